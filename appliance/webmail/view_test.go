@@ -72,8 +72,8 @@ func (e *elsewhere) take() []string {
 	return asked
 }
 
-// newWebmail serves the pages to Anna, whose mailbox is empty.
-func newWebmail(t *testing.T) (at string, mail access.Mail, kept *rows.Store) {
+// newWebmail serves the pages to Anna, whose mailbox is empty. The options change the default dependencies.
+func newWebmail(t *testing.T, options ...func(*Deps)) (at string, mail access.Mail, kept *rows.Store) {
 	j := journaltest.NewDisk(t).Open(t)
 	boxes := mailstore.New(j, mailstore.Options{Quota: func(mesh.MailboxID) int64 { return 1 << 30 }})
 	kept = rows.New(j, time.Now)
@@ -90,7 +90,7 @@ func newWebmail(t *testing.T) (at string, mail access.Mail, kept *rows.Store) {
 		t.Fatal(err)
 	}
 	var lent []admin.SharedFolder
-	s, err := New(Deps{
+	deps := Deps{
 		SharedFolders: func(context.Context, string) ([]admin.SharedFolder, error) { return lent, nil },
 		ShareFolder: func(_ context.Context, r admin.FolderShare) (f admin.SharedFolder, err error) {
 			if lent = nil; r.Access != admin.NoAccess {
@@ -113,7 +113,11 @@ func newWebmail(t *testing.T) (at string, mail access.Mail, kept *rows.Store) {
 		People:     func(context.Context, portal.Person, string, int) []Somebody { return nil },
 		Check:      func(context.Context, portal.Person, string, string) error { return nil },
 		MaxMessage: func() int64 { return 10 << 20 },
-	})
+	}
+	for _, option := range options {
+		option(&deps)
+	}
+	s, err := New(deps)
 	if err != nil {
 		t.Fatal(err)
 	}
