@@ -18,7 +18,6 @@ const (
 	// logged in on. A whole office may stand behind it, or a proxy.
 	strangersPerAddr = 50
 	maxConns         = 2000 // of all together
-	bodyTimeout      = 30 * time.Second
 )
 
 // door counts the connections of the HTTPS port.
@@ -190,16 +189,4 @@ func Known(r *http.Request) {
 	if v, ok := r.Context().Value(visitorKey{}).(*visitor); ok {
 		v.known()
 	}
-}
-
-// hurry gives a request's body a time limit. One for all requests in
-// http.Server would end the stream of events too.
-func hurry(h http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.ContentLength != 0 {
-			// An error means that this connection has no deadlines, as in tests.
-			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout))
-		}
-		h.ServeHTTP(w, r)
-	})
 }

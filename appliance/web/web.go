@@ -216,18 +216,18 @@ func (s *Server) Public() http.Handler {
 	guard := http.NewCrossOriginProtection()
 	all := http.NewServeMux()
 	all.Handle("GET /static/", headers(http.StripPrefix("/static/", http.FileServerFS(assets))))
-	offices := s.near(headers(hurry(guard.Handler(speaking(mux)))))
+	offices := s.near(headers(guard.Handler(speaking(mux))))
 	all.Handle("/", offices)
 	people := s.d.Open[portal.LoginPath]
 	if people == nil {
 		people = http.NotFoundHandler()
 	}
 	all.Handle("GET /{$}", headers(s.first(offices, people)))
-	all.Handle("POST "+portal.LoginPath, headers(hurry(guard.Handler(s.everybody(people)))))
+	all.Handle("POST "+portal.LoginPath, headers(guard.Handler(s.everybody(people))))
 	for pattern, h := range s.d.Open {
-		all.Handle(pattern, headers(hurry(s.apart(pattern == portal.LogoutPath, h))))
+		all.Handle(pattern, headers(s.apart(pattern == portal.LogoutPath, h)))
 	}
-	return all
+	return guardUploads(all)
 }
 
 // machines adds what other machines ask.

@@ -123,7 +123,8 @@
       kept = at;
       sessionStorage.removeItem(store);
     }
-    if (!failed || request.status >= 400 && request.status < 500) { // the server has them, or does not want them
+    const refused = request.status >= 400 && request.status < 500 && request.status !== 408; // 408: the upload stalled
+    if (!failed || refused) { // the server has them, or does not want them
       files = files.filter((f) => !some.includes(f));
       for (const f of some) f.label.remove();
     }
