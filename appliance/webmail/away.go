@@ -3,9 +3,7 @@ package webmail
 import (
 	"bytes"
 	"io"
-	"maps"
 	"net/http"
-	"slices"
 	"time"
 
 	"posthouse/appliance/language"
@@ -112,11 +110,7 @@ func (s *Webmail) sendAway(v *visit, l *letter) error {
 	if err := l.write(&limited{&text, s.d.MaxMessage()}); err != nil {
 		return s.tooLarge(v, err)
 	}
-	to := map[string]bool{}
-	for _, a := range slices.Concat(l.To, l.Cc, l.Bcc) {
-		to[a.Address] = true
-	}
-	err := s.d.Submit(v.Context(), v.Who, l.From.Address, slices.Sorted(maps.Keys(to)), bytes.NewReader(text.Bytes()))
+	err := s.d.Submit(v.Context(), v.Who, l.From.Address, distinctAddresses(l.To, l.Cc, l.Bcc), bytes.NewReader(text.Bytes()))
 	if err != nil {
 		return &refusal{http.StatusUnprocessableEntity, v.Lang.Translate(transport.AsFault(err).Text)}
 	}

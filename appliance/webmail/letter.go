@@ -44,13 +44,14 @@ type attached struct {
 // write writes the letter as it is kept and sent (RFC 5322, RFC 2045).
 func (l *letter) write(w io.Writer) error {
 	var h mail.Header
-	h.SetDate(l.Date)
-	h.SetAddressList("From", []*mail.Address{l.From})
 	for name, list := range map[string][]*mail.Address{"To": l.To, "Cc": l.Cc, "Bcc": l.Bcc} {
 		if len(list) > 0 {
 			h.SetAddressList(name, list)
 		}
 	}
+	// Fields are written in reverse order. These must precede the recipients, which can exhaust a parser's limits.
+	h.SetDate(l.Date)
+	h.SetAddressList("From", []*mail.Address{l.From})
 	h.SetSubject(l.Subject)
 	h.SetMessageID(l.ID)
 	if l.InReplyTo != "" {

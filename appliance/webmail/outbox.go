@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"mime"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -177,9 +175,18 @@ func (s *Webmail) submit(ctx context.Context, p pending) error {
 	} else if err != nil {
 		return err
 	}
-	to := map[string]bool{}
-	for _, a := range slices.Concat(m.Envelope.To, m.Envelope.Cc, m.Envelope.Bcc) {
-		to[email(a)] = true
+	refuse := func(why string) error {
+		s.undo.refused(p.Draft, p.Mailbox) // first: the message has the page look again
+		return s.tell(ctx, box, who, m.Envelope.Subject, why)
+	}
+	if err := loadAddresses(ctx, box, m); errors.Is(err, errHeaderTooLarge) {
+		return refuse(errHeaderTooLarge.text)
+	} else if err != nil {
+		return err
+	}
+	to := distinctAddresses(people(m.Envelope.To), people(m.Envelope.Cc), people(m.Envelope.Bcc))
+	if len(to) > maxRecipients { // queued by a version that did not check this
+		return refuse(tooManyRecipients)
 	}
 	text, err := box.Open(ctx, p.Draft, "")
 	if err != nil {
@@ -190,10 +197,9 @@ func (s *Webmail) submit(ctx context.Context, p pending) error {
 	if len(m.Envelope.From) > 0 {
 		from = email(m.Envelope.From[0])
 	}
-	if err := s.d.Submit(ctx, who, from, slices.Sorted(maps.Keys(to)), text); err != nil {
+	if err := s.d.Submit(ctx, who, from, to, text); err != nil {
 		if f := transport.AsFault(err); !f.Temporary() || s.d.Now().Sub(time.UnixMilli(p.At)) >= tellAfter {
-			s.undo.refused(p.Draft, p.Mailbox) // first: the message has the page look again
-			return s.tell(ctx, box, who, m.Envelope.Subject, f.Text)
+			return refuse(f.Text)
 		}
 		return err
 	}

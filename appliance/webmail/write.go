@@ -92,6 +92,9 @@ func (s *Webmail) write(v *visit) error {
 		if err != nil {
 			return err
 		}
+		if err := loadAddresses(v.Context(), v.Mail, m); err != nil {
+			return err
+		}
 		if err := of.fill(v, &p, m); err != nil {
 			return err
 		}
@@ -450,6 +453,9 @@ func (s *Webmail) letter(v *visit, p *writePage) (l *letter, wrong string) {
 	}
 	if wrong == "" && len(l.To)+len(l.Cc)+len(l.Bcc) == 0 {
 		wrong = v.Lang.Say("Who is to get the message?")
+	}
+	if wrong == "" && len(distinctAddresses(l.To, l.Cc, l.Bcc)) > maxRecipients {
+		wrong = v.Lang.Say(tooManyRecipients)
 	}
 	return l, wrong
 }

@@ -32,6 +32,13 @@ func (d desk) Message(context.Context, access.ID) (*access.Message, error) {
 			{Type: "text/html", Number: "1"}, {Type: "image/png", Number: "2", Name: "logo.png", ContentID: "logo"}}}}, nil
 }
 
+func (d desk) Open(context.Context, access.ID, string) (io.ReadSeekCloser, error) {
+	return struct {
+		io.ReadSeeker
+		io.Closer
+	}{strings.NewReader("From: jan@example.net\r\n\r\n"), io.NopCloser(nil)}, nil
+}
+
 func (d desk) Text(context.Context, access.ID, string) (io.ReadCloser, error) {
 	return io.NopCloser(strings.NewReader(d.text)), nil
 }
