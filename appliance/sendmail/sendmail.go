@@ -110,16 +110,24 @@ func (s *Server) take(r *http.Request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var names []string
+	var lists [][]byte
 	for _, x := range q["to"] {
-		names = append(names, named([]byte(x))...)
+		lists = append(lists, []byte(x))
 	}
 	if q.Has("header") {
 		for f := range mime.Fields(head) {
-			if f.Is("To") || f.Is("Cc") || f.Is("Bcc") {
-				names = append(names, named(f.Value)...)
+			if isRecipientField(f) {
+				lists = append(lists, f.Value)
 			}
 		}
+	}
+	var names []string
+	for _, list := range lists {
+		more, err := named(list)
+		if err != nil {
+			return "", err
+		}
+		names = append(names, more...)
 	}
 	var to []mesh.Address
 	for _, x := range names {
@@ -185,9 +193,14 @@ func (s *Server) address(domain, text string) (mesh.Address, error) {
 	return mesh.ParseAddress("postmaster@" + domain)
 }
 
-// named are the addresses in a list as people write it.
-func named(value []byte) (names []string) {
-	list, _ := mime.ParseAddresses(value, mime.MaxAddresses)
+func isRecipientField(f mime.Field) bool { return f.Is("To") || f.Is("Cc") || f.Is("Bcc") }
+
+// named returns the addresses in an address list. It refuses a list that is too long to parse completely.
+func named(value []byte) (names []string, err error) {
+	list, cut := mime.ParseAddresses(value, mime.MaxAddresses)
+	if cut {
+		return nil, transport.Faultf(550, "5.5.3", "A recipient list has more than %d entries; send several messages", mime.MaxAddresses)
+	}
 	for _, a := range list {
 		switch a.Host {
 		case "": // the start or end of a group
@@ -197,7 +210,7 @@ func named(value []byte) (names []string) {
 			names = append(names, a.Mailbox+"@"+a.Host)
 		}
 	}
-	return names
+	return names, nil
 }
 
 // signed returns the header with a From that people can answer to: its own if that

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"slices"
 
 	"posthouse/mailstore/mime"
 	"posthouse/transport"
@@ -82,10 +83,22 @@ func split(t io.Reader) (head []byte, rest io.Reader, err error) {
 		case err == nil && isField(line, len(head) > 0):
 			head = append(head, line...)
 			continue
+		case errors.Is(err, bufio.ErrBufferFull) && isField(line, len(head) > 0) && endsWithRecipients(slices.Concat(head, line)):
+			// Treating this line as the start of the body would drop its recipients.
+			return nil, nil, transport.Faultf(552, "5.3.4", "A line of recipients is longer than %d bytes; fold it or send several messages",
+				r.Size())
 		}
 		return append(head, "\r\n"...), io.MultiReader(bytes.NewReader(bytes.Clone(line)), r), nil
 	}
 	return nil, nil, transport.Faultf(552, "5.3.4", "The header of the message is larger than %d bytes", mime.MaxHeaderSize)
+}
+
+// endsWithRecipients reports whether the last field of a header is To, Cc or Bcc.
+func endsWithRecipients(head []byte) (found bool) {
+	for f := range mime.Fields(head) {
+		found = isRecipientField(f)
+	}
+	return found
 }
 
 // isField reports whether a line is a header field (RFC 5322 section 2.2), or goes
