@@ -107,15 +107,16 @@ type offline struct {
 
 func openOffline(ctx context.Context, data string) (*offline, error) {
 	logger := slog.New(slog.DiscardHandler)
-	j, err := journal.Open(ctx, journal.Options{Log: log.Options{Dir: filepath.Join(data, "log")},
-		View: kv.Options{Dir: filepath.Join(data, "view")}, Logger: logger})
+	opts := journalOptions(data, time.Now())
+	opts.Logger = logger
+	j, err := journal.Open(ctx, opts)
 	if errors.Is(err, kv.ErrLocked) {
 		return nil, admin.Errorf(admin.Unavailable, "store.in-use", "Posthouse runs; stop it first (systemctl stop posthouse).")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open the store: %w", err)
 	}
-	o := &offline{j, mailstore.New(j, mailstore.Options{}), rows.New(j, time.Now)}
+	o := &offline{j, mailstore.New(j, storeOptions(time.Now)), rows.New(j, time.Now)}
 	archive.New(archive.Deps{Journal: j, Decode: archived.Decode}) // it says what the log has to keep
 	queue.New(j, queueDeps(queue.Deps{
 		Carrier: func(transport.Destination) transport.Carrier { return nil },

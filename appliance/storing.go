@@ -43,24 +43,41 @@ type storage struct {
 	publisher *publish.Publisher
 }
 
+// keepDeletedDays is how long users can recover mail that they have deleted.
+const keepDeletedDays = 14
+
+// journalOptions returns the journal options for a data directory. The running node and the offline commands both start from them.
+func journalOptions(data string, now time.Time) journal.Options {
+	// A node on an older copy of its disk must not reuse a file name that its backup already has.
+	above := uint64(max(now.Unix(), 0))
+	return journal.Options{Log: log.Options{Dir: filepath.Join(data, "log"), Above: above}, View: kv.Options{Dir: filepath.Join(data, "view")}}
+}
+
+// storeOptions returns the mail store options that the running node and the offline commands share. Every option that
+// affects what is stored or retained belongs here: otherwise an offline compaction discards what the node keeps.
+func storeOptions(now func() time.Time) mailstore.Options {
+	return mailstore.Options{Now: now, KeepDeleted: keepDeletedDays}
+}
+
 // openStore opens log and view, registers the engines that keep things, and
 // brings the view up to the log.
 func (sg *storage) openStore(ctx context.Context) (err error) {
 	n := sg.n
-	view := n.env.View
-	view.Dir = n.viewDir()
-	// A node on an older copy of its disk must not give a name twice that its backup has.
-	above := uint64(max(n.now().Unix(), 0))
-	n.journal, err = journal.Open(ctx, journal.Options{Log: log.Options{Dir: filepath.Join(n.cfg.Data, "log"), FS: n.env.Disk, Above: above},
-		View: view, Logger: n.logger("store"), Space: n.space.diskSpace})
-	if err != nil {
+	journalOpts := journalOptions(n.cfg.Data, n.now())
+	journalOpts.View = n.env.View
+	journalOpts.View.Dir = n.viewDir()
+	journalOpts.Log.FS, journalOpts.Logger, journalOpts.Space = n.env.Disk, n.logger("store"), n.space.diskSpace
+	if n.journal, err = journal.Open(ctx, journalOpts); err != nil {
 		return fmt.Errorf("open the store: %w", err)
 	}
-	n.store = mailstore.New(n.journal, mailstore.Options{Quota: n.mailboxes.quota, Self: n.id, Now: n.now, KeepDeleted: 14,
-		FullChanged: n.space.notify, Home: func(m mesh.MailboxID) (mesh.NodeID, uint64) {
-			home, version, _ := n.state.Home(m)
-			return home, version
-		}, Renamed: func(ctx context.Context, m mesh.MailboxID, from, to string) { n.people.FolderRenamed(ctx, m, from, to) }})
+	storeOpts := storeOptions(n.now)
+	storeOpts.Quota, storeOpts.Self, storeOpts.FullChanged = n.mailboxes.quota, n.id, n.space.notify
+	storeOpts.Home = func(m mesh.MailboxID) (mesh.NodeID, uint64) {
+		home, version, _ := n.state.Home(m)
+		return home, version
+	}
+	storeOpts.Renamed = func(ctx context.Context, m mesh.MailboxID, from, to string) { n.people.FolderRenamed(ctx, m, from, to) }
+	n.store = mailstore.New(n.journal, storeOpts)
 	defer func() {
 		if err != nil {
 			sg.closeWords()

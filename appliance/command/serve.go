@@ -201,7 +201,8 @@ first.`, Args: usage(cobra.NoArgs), RunE: func(c *cobra.Command, _ []string) err
 		Long: `Writes two checkpoints of the index into the message log and rewrites every
 segment of which something is not needed any more. A running office does the same
 by itself, a little at a time. Stop Posthouse first. It needs room for the
-checkpoints and for what is still needed of one segment.`, Args: usage(cobra.NoArgs), RunE: func(c *cobra.Command, _ []string) error {
+checkpoints and for what is still needed of one segment. Deleted mail that users
+can still recover is kept, unless the disk is full.`, Args: usage(cobra.NoArgs), RunE: func(c *cobra.Command, _ []string) error {
 			dir, err := folder()
 			if err != nil {
 				return err
