@@ -2,6 +2,10 @@ module posthouse
 
 go 1.26.3
 
+// Half of the certificates that Samba generates have a negative serial number, which Go rejects by default.
+// RFC 5280 section 4.1.2.2 asks clients to tolerate them.
+godebug x509negativeserial=1
+
 require (
 	blitiri.com.ar/go/spf v1.6.0
 	filippo.io/age v1.3.2
