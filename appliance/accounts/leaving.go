@@ -199,6 +199,7 @@ func (acc *Accounts) askingToLeave(ctx context.Context, r admin.Leaving) (admin.
 	if err != nil {
 		return admin.Question{}, err
 	}
+	l.Rules = acc.ruleSummary(ctx, u)
 	q := admin.Question{Text: NameOf(u) + " is logged out at once, and cannot log in any more. All of it can be undone.", Lines: l.Lines(),
 		Do: "Close the account of " + NameOf(u), Done: NameOf(u) + " has left."}
 	switch {
@@ -221,10 +222,14 @@ func (acc *Accounts) LeaveCompany(ctx context.Context, r admin.Leaving) (admin.L
 		return l, err
 	}
 	if r.On != "" {
-		return l, acc.plan(ctx, u, members, &r)
+		err = acc.plan(ctx, u, members, &r)
+	} else {
+		l.Since = acc.d.Now().UTC().Truncate(time.Second)
+		err = acc.closeAccount(ctx, u, members, &r, &l)
 	}
-	l.Since = acc.d.Now().UTC().Truncate(time.Second)
-	err = acc.closeAccount(ctx, u, members, &r, &l)
+	if err == nil { // last, so that a slow home office does not delay the lockout
+		l.Rules = acc.ruleSummary(ctx, u)
+	}
 	return l, err
 }
 

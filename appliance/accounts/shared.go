@@ -326,6 +326,7 @@ func (acc *Accounts) creatingShared(ctx context.Context, r admin.SharedChange) (
 	case now.person != nil:
 		q.Text = fmt.Sprintf("%s is the mailbox of %s, who cannot log in any more. The members read all that is there, and get new mail.",
 			now.person.Address, NameOf(now.person))
+		q.Lines = append(q.Lines, acc.ruleSummary(ctx, now.person).PauseLines()...)
 		q.Lines = append(q.Lines, "The log-in comes back with: posthouse user enable "+now.person.Address)
 		q.Do, q.Done = "Share the mailbox of "+NameOf(now.person), now.person.Address+" is a shared mailbox."
 	case now.group != nil:

@@ -34,6 +34,8 @@ type Left struct {
 	Members []string `json:"members,omitempty"`
 	// Groups are those that the person leaves. Who returns is back in them.
 	Groups []string `json:"groups,omitempty"`
+	// Rules summarizes the user's own rules, which are paused until the user returns.
+	Rules RuleSummary `json:"rules,omitzero"`
 	// DeleteOn is as in Leaving.
 	DeleteOn string `json:"delete_on,omitempty"`
 	// Missing is what could not be done, as a sentence; "": all is done.
@@ -52,6 +54,7 @@ func (l *Left) Lines() (lines []string) {
 	default:
 		lines = append(lines, "New mail goes to "+l.MailTo+" too.")
 	}
+	lines = append(lines, l.Rules.PauseLines()...)
 	if len(l.Members) > 0 {
 		lines = append(lines, "The mailbox, with all old mail, is open to "+List(l.Members)+".")
 	}

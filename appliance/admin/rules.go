@@ -34,3 +34,33 @@ type MailRulesChange struct {
 	CalendarOnly *bool   `json:"calendar_only,omitempty"`
 	Signature    *string `json:"signature,omitempty"`
 }
+
+// RuleSummary describes the rules that a user has created under Settings, Rules.
+type RuleSummary struct {
+	Count int `json:"count"`
+	// ForwardsTo lists the addresses that the rules forward copies to.
+	ForwardsTo []string `json:"forwards_to,omitempty"`
+	// Paused is set while the user cannot log in: delivery then ignores the rules.
+	Paused bool `json:"paused,omitempty"`
+	// Office is the user's home office. If Outdated or Unreachable is set, the fields above are unknown.
+	Office string `json:"office,omitempty"`
+	// Outdated is set if the office runs a release that neither lists nor pauses rules.
+	Outdated    bool `json:"outdated,omitempty"`
+	Unreachable bool `json:"unreachable,omitempty"`
+}
+
+// PauseLines describes what happens to the rules when the user's login ends. It is empty if there are no rules.
+func (s RuleSummary) PauseLines() []string {
+	switch {
+	case s.Outdated:
+		return []string{"The office " + s.Office + " runs an older version: any rules of this user keep forwarding mail until you update it."}
+	case s.Unreachable:
+		return []string{"The office " + s.Office + " is unreachable, so the user's rules cannot be listed.",
+			"They are paused when it reconnects, unless it runs an older version."}
+	case len(s.ForwardsTo) > 0:
+		return []string{"The user's rules are paused and no longer forward mail to " + List(s.ForwardsTo) + "."}
+	case s.Count > 0:
+		return []string{"The user's rules are paused and no longer sort or delete new mail."}
+	}
+	return nil
+}

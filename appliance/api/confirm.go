@@ -28,7 +28,7 @@ var Harmless = []Operation{
 	// they read
 	Trace, OfficeTrace, SearchArchive, SearchOfficeArchive, LookInOfficeArchive, ArchivedText, FindDoor, MailRules, FreeBusy, DomainDNS,
 	TestFilter, TestDirectory, TryAlarm, SharedFolders, ShowQuarantined, Restoring, Importing, CheckCertificate,
-	FindQueued, OfficeQueue, OfficeSent, ReadPeople, // these too
+	FindQueued, OfficeQueue, OfficeSent, ReadPeople, RuleSummary, // these too
 	BackUpNow, Restore, Import, ChangeOldServer, CopyOldMail, BeginOldMail, StopOldMail, EndOldMail, Init, Join,
 	AddPeople, Invitations, // a list is read first
 	Theft, FindPeople, ChangeNewPeople, CreateUser, RestoreUser, ReturnToCompany, MoveMailbox, CancelMove, ChangeMailRules, ShareCalendar,

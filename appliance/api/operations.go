@@ -103,6 +103,7 @@ const (
 
 	MailRules       Op[string, admin.MailRules]                = "users/rules"
 	ChangeMailRules Op[admin.MailRulesChange, admin.MailRules] = "users/rules/change"
+	RuleSummary     Op[string, admin.RuleSummary]              = "users/rules/summary"
 
 	// A shared mailbox is deleted, restored and moved as a user.
 	SharedMailboxes Read[[]admin.SharedMailbox]                 = "shared"

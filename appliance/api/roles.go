@@ -27,7 +27,7 @@ var Allowed = map[admin.Role][]Operation{
 	admin.DomainAdmin: {
 		ChangeOwnPassword, Status, TryAlarm, Overview, Trace, Settings, ChangeSettings,
 		Users, DeletedUsers, CreateUser, ChangeUser, DeleteUser, RestoreUser, LeaveCompany, ReturnToCompany,
-		NewPeople, ChangeNewPeople, FindPeople, MailRules, ChangeMailRules, Import, Importing, MoveMailbox,
+		NewPeople, ChangeNewPeople, FindPeople, MailRules, ChangeMailRules, RuleSummary, Import, Importing, MoveMailbox,
 		OldMail, ChangeOldServer, CopyOldMail, StopOldMail,
 		ReadPeople, AddPeople, PeopleAdded, Invitations, SendInvitations,
 		CancelMove, Moves,
@@ -42,7 +42,7 @@ var Allowed = map[admin.Role][]Operation{
 	admin.OfficeAdmin: {
 		ChangeOwnPassword, Status, Overview, Trace, Settings, Domains, Authority,
 		Users, DeletedUsers, CreateUser, ChangeUser, DeleteUser, RestoreUser, LeaveCompany, ReturnToCompany, MailRules, ChangeMailRules,
-		FindPeople, ReadPeople, AddPeople, PeopleAdded, Invitations, SendInvitations,
+		RuleSummary, FindPeople, ReadPeople, AddPeople, PeopleAdded, Invitations, SendInvitations,
 		CompanyQueue, FindQueued, QueueRetry, QueueHold, QueueRelease, QueueDelete,
 		CompanyQuarantine, ShowQuarantined, ReleaseQuarantined, DeleteQuarantined,
 	},

@@ -82,6 +82,26 @@ func forwarded(r admin.MailRules) string {
 	return "goes to " + r.ForwardTo + " alone"
 }
 
+// describeRules returns the "rules" row of user show, or "" if the user has no rules.
+func describeRules(s admin.RuleSummary) string {
+	switch {
+	case s.Outdated:
+		return "unknown: " + s.Office + " runs an older version, which applies them even while the login is disabled"
+	case s.Unreachable:
+		return "unknown: " + s.Office + " is unreachable"
+	case s.Count == 0:
+		return ""
+	}
+	text := admin.Count(s.Count, "rule", "rules")
+	if len(s.ForwardsTo) > 0 {
+		text += ", forwarding to " + admin.List(s.ForwardsTo)
+	}
+	if s.Paused {
+		text += " (paused while the login is disabled)"
+	}
+	return text
+}
+
 func onVacation(r admin.MailRules) string {
 	switch {
 	case r.Vacation == "":
@@ -121,13 +141,18 @@ func (a *app) showUser() *cobra.Command {
 		}
 		all := struct {
 			admin.User
-			Rules *admin.MailRules `json:"rules,omitempty"` // nil: the home cannot be asked
+			Rules       *admin.MailRules  `json:"rules,omitempty"` // nil: the home cannot be asked
+			RuleSummary admin.RuleSummary `json:"rule_summary,omitzero"`
 		}{User: u}
 		mail, vacation, text, invitations := "not known: "+u.Home+" cannot be asked now", "not known", "", ""
 		r, err := api.MailRules.Call(c.Context(), n, u.Address)
 		if e, refused := errors.AsType[*admin.Error](err); err == nil {
 			all.Rules, mail, vacation, text = &r, forwarded(r), onVacation(r), r.Vacation
 			invitations = invitedBy(r)
+			if all.RuleSummary, err = api.RuleSummary.Call(c.Context(), n, u.Address); err != nil {
+				all.RuleSummary = admin.RuleSummary{Office: u.Home, Outdated: errors.Is(err, api.ErrNoPath)}
+				all.RuleSummary.Unreachable = !all.RuleSummary.Outdated
+			}
 		} else if refused && e.Code == "node.plain" {
 			mail, vacation = "not shown", "not shown"
 			a.onlyHere("what people of other offices want done with their mail")
@@ -154,6 +179,9 @@ func (a *app) showUser() *cobra.Command {
 				add("send-as", strings.Join(u.SendAs, ","))
 			}
 			add("new-mail", mail)
+			if rules := describeRules(all.RuleSummary); rules != "" {
+				add("rules", rules)
+			}
 			add("vacation", vacation)
 			if text != "" {
 				add("reply", strings.Join(strings.Fields(text), " "))

@@ -2,11 +2,14 @@ package personal
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"posthouse/appliance/accounts"
 	"posthouse/appliance/admin"
+	"posthouse/appliance/api"
 	"posthouse/appliance/portal"
 	"posthouse/mailstore/rules"
 )
@@ -68,4 +71,29 @@ func forwards(list []rules.Rule) (all []string) {
 		}
 	}
 	return all
+}
+
+// ruleSummary implements api.RuleSummary. An outdated home office is a result and not an error: callers have to warn
+// that it does not pause rules.
+func (p mailRules) ruleSummary(ctx context.Context, address string) (admin.RuleSummary, error) {
+	summary, err := api.RuleSummary.AtHome(p.Offices, func(a string) string { return a }, p.localRuleSummary)(ctx, address)
+	if e, ok := errors.AsType[*admin.Error](err); ok && e.Code == "home.older" {
+		if u, ok := p.state.Login(address); ok {
+			return admin.RuleSummary{Office: p.state.NodeName(u.Home), Outdated: true}, nil
+		}
+	}
+	return summary, err
+}
+
+func (p mailRules) localRuleSummary(_ context.Context, address string) (admin.RuleSummary, error) {
+	u, err := p.user(address)
+	if err != nil {
+		return admin.RuleSummary{}, err
+	}
+	list, err := p.rules.List(u.Mailbox)
+	if err != nil && !errors.Is(err, rules.ErrUnreadable) { // delivery ignores unreadable rules too
+		return admin.RuleSummary{}, err
+	}
+	return admin.RuleSummary{Count: len(list), ForwardsTo: forwards(list), Paused: accounts.RulesPaused(u),
+		Office: p.state.NodeName(u.Home)}, nil
 }

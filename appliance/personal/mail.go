@@ -43,6 +43,7 @@ func (p *People) MailPart() part.Part {
 		Ops: []api.Served{
 			api.MailRules.By(api.MailRules.AtHome(p.Offices, func(a string) string { return a }, m.show)),
 			api.ChangeMailRules.By(api.ChangeMailRules.AtHome(p.Offices, func(r admin.MailRulesChange) string { return r.Address }, m.change)),
+			api.RuleSummary.By(m.ruleSummary),
 			api.SharedFolders.By(api.SharedFolders.AtHome(p.Offices, func(a string) string { return a }, p.SharedFolders)),
 			api.ShareFolder.By(api.ShareFolder.AtHome(p.Offices, func(r admin.FolderShare) string { return r.Owner }, p.ShareFolder)),
 		},
@@ -67,9 +68,16 @@ func (p mailRules) register() {
 			if !ok {
 				return rules.Person{}, false
 			}
-			return rules.Person{Address: u.Address, Name: u.Name, Zone: p.Company.Zone(),
-				Left: u.Attributes[accounts.LeftAttribute] != ""}, true
+			return ruleOwner(u, p.Company.Zone()), true
 		}})
+}
+
+// ruleOwner describes a user to the rules that run at delivery.
+func ruleOwner(u *domain.User, zone *time.Location) rules.Person {
+	p := rules.Person{Address: u.Address, Name: u.Name, Zone: zone, Left: u.Attributes[accounts.LeftAttribute] != "",
+		RulesPaused: accounts.RulesPaused(u)}
+	p.Successor, p.HandoverPending = accounts.PendingHandover(u)
+	return p
 }
 
 // FolderRenamed has the rules of a mailbox go on with a folder under its new name.

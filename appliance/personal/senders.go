@@ -40,7 +40,10 @@ func (p *People) judged(_ context.Context, a *part.Arrival) error {
 	}
 	switch {
 	case slices.Contains(all, rules.Blocked):
-		a.Use = mailstore.Junk
+		// The block list of an offboarded user must not keep mail from the successor.
+		if u, ok := p.state.UserByMailbox(a.Recipient.Mailbox); !ok || !accounts.HasLeft(u) {
+			a.Use = mailstore.Junk
+		}
 	case a.Use == mailstore.Junk && len(all) == 1 && all[0] == rules.Allowed:
 		forged, err := p.forged(a, from[0])
 		if err != nil {

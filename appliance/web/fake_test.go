@@ -49,6 +49,7 @@ type fakeOps struct {
 	updated      string // an office
 	leaver       *admin.User
 	rules        *admin.MailRules // of the leaver; nil: the office is away
+	ruleSummary  admin.RuleSummary
 	leaving      admin.Leaving
 }
 
@@ -220,6 +221,7 @@ func (f *fakeOps) served() []api.Served {
 			}
 			return *f.rules, nil
 		}),
+		api.RuleSummary.By(func(context.Context, string) (admin.RuleSummary, error) { return f.ruleSummary, nil }),
 		api.LeaveCompany.By(func(_ context.Context, r admin.Leaving) (admin.Left, error) { f.leaving = r; return admin.Left{}, nil }),
 		api.PutGroup.By(func(_ context.Context, r admin.GroupChange) (admin.Group, error) { f.group = r; return r.Group, nil }),
 		api.ChangeSettings.By(func(_ context.Context, r admin.SettingsChange) (admin.Settings, error) {

@@ -167,6 +167,7 @@ func (s *Server) personPage(ctx context.Context, x *frame, r *http.Request) erro
 		Moves          []*admin.Move
 		Answer         string // to senders, after somebody has left
 		Mail           handedOn
-	}{us[i], in, others, moves, s.hasLeft(&us[i], "…"), s.handedOn(ctx, &us[i])}
+		Rules          admin.RuleSummary
+	}{us[i], in, others, moves, s.hasLeft(&us[i], "…"), s.handedOn(ctx, &us[i]), s.ruleSummary(ctx, &us[i])}
 	return nil
 }

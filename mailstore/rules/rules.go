@@ -44,6 +44,12 @@ type Person struct {
 	Zone          *time.Location // in which Until ends
 	// Left says that nobody opens the mailbox any more.
 	Left bool
+	// RulesPaused makes delivery ignore the list of rules. Forwarding of all mail and the vacation reply still apply.
+	RulesPaused bool
+	// HandoverPending means that the user has left, but the stored forwarding may still be the user's own.
+	// Mail is then forwarded only if that address is Successor, which is "" if there is none.
+	HandoverPending bool
+	Successor       string
 }
 
 // ErrMany says that somebody has asked for too much.
@@ -291,11 +297,14 @@ func (s *Store) Arrived(ctx context.Context, m mesh.MailboxID, env *transport.En
 		return err
 	}
 	p, ok := s.d.Person(m)
+	if p.HandoverPending && s.d.Who(r.ForwardTo) != s.d.Who(p.Successor) {
+		r.ForwardTo = ""
+	}
 	junk := place.Use == mailstore.Junk
 	if !ok || junk && !(p.Left && r.ForwardTo != "" && s.d.Colleague(r.ForwardTo)) {
 		return nil
 	}
-	if junk {
+	if junk || p.RulesPaused {
 		r.list = nil
 	}
 	o := s.Decide(r.list, &Letter{Envelope: st.Envelope, Size: body.Size(), Files: st.HasFiles(),

@@ -1,0 +1,42 @@
+package accounts
+
+import (
+	"context"
+
+	"posthouse/appliance/admin"
+	"posthouse/appliance/api"
+	"posthouse/mesh/domain"
+)
+
+// RulesPaused reports whether delivery ignores the user's mail rules. Rules run only while their owner can log in:
+// nobody else can edit them, and they could leak mail or hide it from a successor. This covers offboarded users,
+// disabled accounts, and personal mailboxes that were turned into shared ones.
+func RulesPaused(u *domain.User) bool { return u.Disabled }
+
+// HasLeft reports whether the user was offboarded and has not been enabled again.
+func HasLeft(u *domain.User) bool { return gone(u) }
+
+// PendingHandover reports whether the home office of an offboarded user has yet to confirm the new forwarding.
+// successor is the address that was chosen to receive the mail, or "" for none.
+func PendingHandover(u *domain.User) (successor string, pending bool) {
+	if !gone(u) {
+		return "", false
+	}
+	c, ok := chosenFor(u)
+	return c.MailTo, ok && u.Attributes[lastDayAttribute] == ""
+}
+
+// ruleSummary requests a summary of the user's rules from the home office. An unreachable office must not prevent
+// closing an account, so a failure is reported in the summary.
+func (acc *Accounts) ruleSummary(ctx context.Context, u *domain.User) admin.RuleSummary {
+	unknown := admin.RuleSummary{Office: acc.d.State.NodeName(u.Home), Unreachable: true}
+	if !acc.d.Online(u.Home) {
+		return unknown
+	}
+	summary, err := api.RuleSummary.Call(ctx, acc.d.API(), u.Address)
+	if err != nil {
+		acc.d.Log.Info("cannot list a user's rules", "user", u.Address, "err", err)
+		return unknown
+	}
+	return summary
+}

@@ -1,0 +1,23 @@
+package language
+
+import (
+	"testing"
+
+	"posthouse/appliance/admin"
+)
+
+func TestPausedRulesAreTranslated(t *testing.T) {
+	for _, s := range []admin.RuleSummary{{Count: 1}, {Count: 2, ForwardsTo: []string{"a@example.org", "b@example.org"}},
+		{Office: "praha", Outdated: true}, {Office: "praha", Unreachable: true}} {
+		if len(s.PauseLines()) == 0 {
+			t.Errorf("%+v is not described", s)
+		}
+		for _, line := range s.PauseLines() {
+			for _, l := range All[1:] {
+				if left := stays(l, line); left != "" {
+					t.Errorf("%s: %q has no translation, in %q", l.Name, left, line)
+				}
+			}
+		}
+	}
+}
