@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -130,6 +131,9 @@ func TestWhatAReleasedVersionHasStoredIsRead(t *testing.T) {
 			t.Run("mail", r.mail)
 			t.Run("calendars", r.calendars)
 			t.Run("rules", r.rules)
+			if filepath.Base(f) != "a86ac42" { // that release has neither filter rules nor a webmail
+				t.Run("filter rules and drafts", r.filterRulesAndDrafts)
+			}
 			t.Run("moves", r.moves)
 			t.Run("history", r.history)
 			t.Run("publications", r.publications)
@@ -236,6 +240,55 @@ func (r *released) rules(t *testing.T) {
 	if want := (rules.Rules{ForwardTo: "friend@example.net", KeepCopy: true}); err != nil || got != want {
 		t.Errorf("%+v %v", got, err)
 	}
+}
+
+// filterRulesAndDrafts reads what the upgrade test's clerk has saved in the web interface.
+func (r *released) filterRulesAndDrafts(t *testing.T) {
+	var drafts []string
+	var filters []rules.Rule
+	if err := r.store.Mailboxes(func(m mesh.MailboxID) bool {
+		list, err := rules.New(rules.Deps{Rows: r.rows}).List(m)
+		if err != nil {
+			t.Error(err)
+		}
+		if len(list) > 0 {
+			filters, drafts = append(filters, list...), append(drafts, r.subjects(t, m, "Drafts")...)
+		}
+		return true
+	}); err != nil {
+		t.Fatal(err)
+	}
+	want := []rules.Rule{{If: []rules.Condition{{What: rules.Subject, Text: "invoice"}}, Then: rules.Action{Folder: "Invoices", Flag: true}}}
+	if !reflect.DeepEqual(filters, want) {
+		t.Errorf("filter rules: %+v, want %+v", filters, want)
+	}
+	if want := []string{"notes of clerk-praha", "draft 0 of clerk-praha"}; !slices.Equal(drafts, want) {
+		t.Errorf("drafts: %q, want %q", drafts, want)
+	}
+}
+
+func (r *released) subjects(t *testing.T, mailbox mesh.MailboxID, folder string) (subjects []string) {
+	t.Helper()
+	box, err := r.store.Mailbox(mailbox)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := box.Folder(folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, list, err := f.List()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, entry := range list {
+		m, err := f.Message(entry.UID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		subjects = append(subjects, m.Structure.Envelope.Subject)
+	}
+	return subjects
 }
 
 func (r *released) moves(t *testing.T) {

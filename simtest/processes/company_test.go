@@ -268,7 +268,7 @@ func (was company) same(t *testing.T, m *Mesh) {
 }
 
 // volatile are facts of the moment.
-var volatile = []string{"used", "last", "at", "since", "next", "records", "until", "attempts", "reason", "bytes", "waiting"}
+var volatile = []string{"used", "last", "at", "due", "since", "next", "records", "until", "attempts", "reason", "bytes", "waiting"}
 
 // covers reports whether all that was there is there still.
 func covers(is, was any) bool {

@@ -17,10 +17,14 @@ type mixed struct {
 	*Mesh
 	ivo   demo.User // moves to each office that gets another program
 	since int       // how many got one
+
+	runs         map[string]string  // each office's program
+	movedBetween map[[2]string]bool // the programs at the source and the target of Ivo's moves
 }
 
-func newMixed(m *Mesh) *mixed {
+func newMixed(m *Mesh, program string) *mixed {
 	x := &mixed{Mesh: m, ivo: demo.User{Address: "ivo@company.test", Password: "seven green boats", Home: "hq"}}
+	x.runs, x.movedBetween = map[string]string{"hq": program, "plzen": program, "praha": program}, map[[2]string]bool{}
 	m.typed("hq", x.ivo.Password+"\n", "user", "add", x.ivo.Address, "--home", "hq")
 	return x
 }
@@ -108,10 +112,12 @@ func (x *mixed) moves(t *testing.T, office string) {
 		moved := x.ivo
 		moved.Home = office
 		mail, err := x.Inbox(moved)
+		mail = slices.DeleteFunc(mail, func(subject string) bool { return !strings.HasPrefix(subject, "to Ivo") })
 		us, bad := api.Users.Call(t.Context(), x.API(office))
 		return err == nil && bad == nil && len(mail) == x.since &&
 			slices.ContainsFunc(us, func(u admin.User) bool { return u.Address == moved.Address && u.Home == office })
 	})
+	x.movedBetween[[2]string{x.runs[x.ivo.Home], x.runs[office]}] = true
 	x.ivo.Home = office
 }
 

@@ -12,31 +12,34 @@ import (
 var writeRelease = flag.String("write-release", "", "keep praha's data folder, as a released version has filled it, here")
 
 // TestUpgrade has the program of each released version found a company, and updates its offices one
-// after the other while mail flows. Then one office goes back and forward again.
+// after the other while mail flows. Then one office goes back and forward again. The workload
+// covers shares, the webmail and rules, as far as featuresOf says that the release has them.
 func TestUpgrade(t *testing.T) {
 	for _, commit := range released(t) {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
-			old := program(t, commit)
+			has, old := featuresOf(t, commit), program(t, commit)
 			t.Run("its command lines are understood", func(t *testing.T) { commandLines(t, old, Binary(t)) })
-			t.Run("its company is updated", func(t *testing.T) { upgrade(t, old, Binary(t)) })
+			t.Run("its company is updated", func(t *testing.T) { upgrade(t, old, Binary(t), has) })
 		})
 	}
 }
 
-func upgrade(t *testing.T, old, current string) {
+func upgrade(t *testing.T, old, current string, has features) {
+	t.Parallel()
 	began := time.Now()
 	step := func(what string) { t.Logf("%4.0f s: %s", time.Since(began).Seconds(), what) }
 	m := upWith(t, old, three)
 	step("founded")
 	key := fill(t, m)
 	before := survey(t, m)
+	x := newMixed(m, old)
+	daily := newWorkload(t, m, has, &x.ivo)
 	step("filled")
 	if *writeRelease != "" {
 		m.keep(t, "praha", filepath.Join(*writeRelease, filepath.Base(filepath.Dir(old))), key)
 	}
 
-	x := newMixed(m)
 	// Those whose mailboxes are compared get no mail meanwhile.
 	var to []string
 	for _, office := range three {
@@ -55,15 +58,18 @@ func upgrade(t *testing.T, old, current string) {
 	stop := func() { cancel(); wg.Wait() }
 	defer stop()
 
-	runs := map[string]string{"hq": old, "plzen": old, "praha": old}
 	replaced := func(office, program string) {
 		t.Helper()
+		daily.beforeReplacing(office)
 		m.replace(office, program)
-		runs[office] = program
+		x.runs[office] = program
 		m.agree(30*time.Second, three...)
+		daily.useWebmail()
 		x.workTogether(t, office)
-		m.bin = runs["hq"]
+		m.bin = x.runs["hq"]
 		before.same(t, m)
+		m.bin = program
+		daily.check(office)
 		step(office + " runs another version")
 	}
 	for _, office := range []string{"praha", "plzen", "hq"} { // the master last
@@ -78,6 +84,9 @@ func upgrade(t *testing.T, old, current string) {
 
 	replaced("plzen", old)
 	replaced("plzen", current)
+	if !x.movedBetween[[2]string{old, current}] || !x.movedBetween[[2]string{current, old}] {
+		t.Errorf("a mailbox must move from an old to a new office and the reverse; moves: %v", x.movedBetween)
+	}
 	m.healthy()
 	stop()
 	tr.Settle(time.Minute, 0)
