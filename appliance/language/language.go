@@ -15,6 +15,7 @@ import (
 	"maps"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -29,12 +30,20 @@ type Language struct {
 	Code string // as in the attribute lang of HTML
 	Name string // of itself
 
-	texts map[string]string
-	form  func(n int) int // which form a number takes
+	form    func(n int) int          // which form a number takes
+	catalog func() *catalog          // loaded on first use: most commands translate nothing
+	offices func(name string) string // see Calling
+}
 
+// catalog holds the translations into one language, keyed by their English text.
+type catalog struct {
+	texts      map[string]string // of pages
 	operations map[string]string // see Translate
-	patterns   []pattern
-	offices    func(name string) string // see Calling
+	patterns   []pattern         // the entries of operations that have placeholders
+}
+
+func newCatalog(texts, operations map[string]string) *catalog {
+	return &catalog{texts, operations, patterns(operations)}
 }
 
 // All lists the languages, the first being that of who speaks none of them.
@@ -53,7 +62,8 @@ var All = []*Language{
 }
 
 // Commands is English as the command line has it, for letters to administrators.
-var Commands = &Language{Code: "en", Name: "English", form: oneOrMany, operations: unchanged(nil), patterns: patterns(unchanged(nil))}
+var Commands = &Language{Code: "en", Name: "English", form: oneOrMany,
+	catalog: sync.OnceValue(func() *catalog { return newCatalog(nil, unchanged(nil)) })}
 
 // unchanged returns what operations say in English, but for those that are given.
 func unchanged(but map[string]string) map[string]string {
@@ -73,16 +83,13 @@ func oneOrMany(n int) int {
 }
 
 func load(code, name string, form func(int) int) *Language {
-	l := &Language{Code: code, Name: name, form: form}
-	if code != "en" {
-		l.texts = read("texts/" + code + ".toml")
-	}
-	l.operations = read("texts/operations/" + code + ".toml")
-	if code == "en" { // the other sentences stay, but for the names of offices in them
-		l.operations = unchanged(l.operations)
-	}
-	l.patterns = patterns(l.operations)
-	return l
+	return &Language{Code: code, Name: name, form: form, catalog: sync.OnceValue(func() *catalog {
+		operations := read("texts/operations/" + code + ".toml")
+		if code == "en" { // the other sentences stay, but for the names of offices in them
+			return newCatalog(nil, unchanged(operations))
+		}
+		return newCatalog(read("texts/"+code+".toml"), operations)
+	})}
 }
 
 // read returns the texts of a file, by their English ones.
@@ -131,7 +138,7 @@ func Of(accept string) *Language {
 }
 
 func (l *Language) text(key string) string {
-	if t, ok := l.texts[key]; ok {
+	if t, ok := l.catalog().texts[key]; ok {
 		return t
 	}
 	key, _, _ = strings.Cut(key, "§")

@@ -62,7 +62,7 @@ func TestEveryTextIsThereInEveryLanguage(t *testing.T) {
 	}
 	for _, l := range All[1:] {
 		for _, text := range texts {
-			with, ok := l.texts[text]
+			with, ok := l.catalog().texts[text]
 			if !ok {
 				t.Errorf("%s: %q is missing", l.Name, text)
 				continue
@@ -74,7 +74,7 @@ func TestEveryTextIsThereInEveryLanguage(t *testing.T) {
 				}
 			}
 		}
-		for text := range l.texts {
+		for text := range l.catalog().texts {
 			if !slices.Contains(texts, text) {
 				t.Errorf("%s: nobody says %q", l.Name, text)
 			}

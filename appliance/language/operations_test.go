@@ -184,7 +184,7 @@ func TestWhatBecomesOfWhoLeavesIsTranslated(t *testing.T) {
 // The test of pages compares verbs; here a verb may stand for a text that is translated too.
 func TestTranslationsHaveTheGapsOfTheirText(t *testing.T) {
 	for _, l := range All[1:] {
-		for text, with := range l.operations {
+		for text, with := range l.catalog().operations {
 			want := gap.FindAllString(strings.Split(text, "|")[0], -1)
 			for form := range strings.SplitSeq(with, "|") {
 				if got := gap.FindAllString(form, -1); !slices.Equal(got, want) {

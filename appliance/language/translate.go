@@ -81,7 +81,7 @@ var (
 
 // listed says a list of names, or of words that have a translation, as admin.List writes it.
 func (l *Language) listed(text string) (said string, names []string, ok bool) {
-	and := l.operations["and"]
+	and := l.catalog().operations["and"]
 	if and == "" {
 		return "", nil, false
 	}
@@ -111,7 +111,7 @@ func (l *Language) listed(text string) (said string, names []string, ok bool) {
 
 // item says one of a list.
 func (l *Language) item(text string) (said string, names []string, ok bool) {
-	if said, ok := l.operations[text]; ok {
+	if said, ok := l.catalog().operations[text]; ok {
 		return said, nil, true
 	}
 	return l.Office(text), []string{text}, name.MatchString(text)
@@ -185,14 +185,14 @@ func (l *Language) TranslateLines(text string) string {
 
 // sentence returns the translation of a text, and the values in it.
 func (l *Language) sentence(text string) (said string, values []string, ok bool) {
-	if said, ok := l.operations[text]; ok {
+	if said, ok := l.catalog().operations[text]; ok {
 		return said, nil, true
 	}
-	if said, ok := l.texts[text]; ok { // which a page says too
+	if said, ok := l.catalog().texts[text]; ok { // which a page says too
 		return said, nil, true
 	}
 	looked := false
-	for _, p := range l.patterns {
+	for _, p := range l.catalog().patterns {
 		if p.parts[0] == "" && !looked { // a sentence may begin with a list
 			if said, names, ok := l.listed(text); ok {
 				return said, names, true

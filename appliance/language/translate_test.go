@@ -16,7 +16,8 @@ func TestWhatOperationsSayIsTranslatedOnPages(t *testing.T) {
 		"%s: %v":                    "%s: %v",
 		"Gone: nobody knows. Sorry": "Weg.",
 	}
-	l := &Language{texts: Named("de").texts, operations: texts, patterns: patterns(texts), form: oneOrMany}
+	c := newCatalog(Named("de").catalog().texts, texts)
+	l := &Language{catalog: func() *catalog { return c }, form: oneOrMany}
 	for text, want := range map[string]string{
 		"":                                              "",
 		"There is no office Plzeň.":                     "Es gibt keinen Standort Plzeň.",
