@@ -88,6 +88,7 @@ small outside world (a mail server and a DNS server).`}
 	up.Flags().StringVar(&o.Domain, "domain", "company.test", "the mail domain")
 	up.Flags().IntVar(&o.Users, "users", 3, "people an office")
 	up.Flags().StringVar(&o.Net, "net", "", "loopback network such as 127.0.5.0/24 (default: the first free one)")
+	up.Flags().BoolVar(&o.RandomPorts, "random-ports", false, "listen on free ports chosen at random instead of 2525, 2143, 2443 and so on")
 	up.Flags().BoolVar(&o.Filter, "filter", false, "check mail with rspamd and ClamAV (Debian packages rspamd and clamav-daemon)")
 	up.Flags().BoolVar(&detach, "detach", false, "return when all offices are ready, and let it run")
 

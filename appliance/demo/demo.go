@@ -25,6 +25,7 @@ import (
 
 	"posthouse/appliance/admin"
 	"posthouse/appliance/api"
+	"posthouse/appliance/demo/loopback"
 	"posthouse/appliance/demo/outside"
 	"posthouse/appliance/login"
 )
@@ -39,6 +40,8 @@ type Options struct {
 	Filter  bool   // with rspamd and ClamAV, which must be installed
 	Exe     string // this program
 	Out     io.Writer
+	// RandomPorts selects free ports at random instead of the standard ones (2525, 2143, ...).
+	RandomPorts bool
 }
 
 // outsideDomain is the domain of the outside world.
@@ -75,12 +78,22 @@ func Up(ctx context.Context, o Options) (*State, error) {
 	defer unlock()
 	s, err := Load(o.Dir)
 	fresh := err != nil
+	var addrs addresses
 	if fresh {
-		if s, err = prepare(o); err != nil {
+		addrs, err = chooseAddresses(o)
+	} else {
+		err = addrs.useNetwork(s.Net)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer addrs.release()
+	if fresh {
+		if s, err = prepare(o, addrs); err != nil {
 			return nil, err
 		}
 	}
-	if err := startAll(ctx, o, s, fresh); err != nil {
+	if err := startAll(ctx, o, s, addrs, fresh); err != nil {
 		if fresh {
 			for i := range s.Nodes {
 				stop(s.Nodes[i].Pid, s.Nodes[i].Config)
@@ -95,8 +108,8 @@ func Up(ctx context.Context, o Options) (*State, error) {
 	return s, nil
 }
 
-// prepare chooses addresses and writes every file of a new demo.
-func prepare(o Options) (*State, error) {
+// prepare writes every file of a new demo.
+func prepare(o Options, addrs addresses) (*State, error) {
 	entries, err := os.ReadDir(o.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("read demo folder: %w", err)
@@ -108,21 +121,14 @@ func prepare(o Options) (*State, error) {
 	if len(o.Offices) == 0 || len(o.Offices) > 80 {
 		return nil, errors.New("a demo has 1 to 80 offices")
 	}
-	network, err := chooseNet(o.Net, len(o.Offices))
-	if err != nil {
-		return nil, err
-	}
-	at := func(i int) netip.Addr {
-		b := network.Addr().As4()
-		b[3] = byte(i)
-		return netip.AddrFrom4(b)
-	}
-	s := &State{Domain: o.Domain, Net: network.String(), CAFile: filepath.Join(o.Dir, "ca.pem")}
-	out := at(100).String()
-	s.Outside = Outside{Name: "outside", SMTP: net.JoinHostPort(out, "2525"), DNS: net.JoinHostPort(out, "2553"), Domain: outsideDomain,
+	at := func(host int) netip.Addr { return loopback.Host(addrs.prefix, host) }
+	s := &State{Domain: o.Domain, Net: addrs.prefix.String(), CAFile: filepath.Join(o.Dir, "ca.pem")}
+	out := at(outsideHost).String()
+	s.Outside = Outside{Name: "outside", Domain: outsideDomain,
+		SMTP: net.JoinHostPort(out, strconv.Itoa(addrs.ports.SMTP)), DNS: net.JoinHostPort(out, strconv.Itoa(addrs.dnsPort)),
 		Folder: filepath.Join(o.Dir, "outside"), Config: filepath.Join(o.Dir, "outside.json"), Log: filepath.Join(o.Dir, "outside.log")}
 	if o.Filter {
-		if s.Filter, err = prepareFilter(o.Dir, at(100), s.Outside.DNS); err != nil {
+		if s.Filter, err = prepareFilter(o.Dir, at(outsideHost), s.Outside.DNS); err != nil {
 			return nil, err
 		}
 	}
@@ -138,9 +144,9 @@ func prepare(o Options) (*State, error) {
 		fmt.Sprintf("calendar.%s. 60 IN MX 10 mail.%s.", partnerDomain, outsideDomain),
 		fmt.Sprintf(`%s. 60 IN TXT "v=spf1 -all"`, strictDomain), fmt.Sprintf(`_dmarc.%s. 60 IN TXT "v=DMARC1; p=reject"`, strictDomain)}
 	for i, name := range o.Offices {
-		addr := at(11 + i)
+		addr := at(firstOfficeHost + i)
 		host := name + "." + o.Domain
-		n := Node{Name: name, Address: addr.String(), Ports: demoPorts, Data: filepath.Join(o.Dir, name),
+		n := Node{Name: name, Address: addr.String(), Ports: addrs.ports, Data: filepath.Join(o.Dir, name),
 			Log: filepath.Join(o.Dir, name+".log"), Socket: filepath.Join(o.Dir, name+".sock"), Config: filepath.Join(o.Dir, name+".toml")}
 		if len(n.Socket) > 107 {
 			return nil, fmt.Errorf("%s is too long a path for a control socket; name a shorter folder with --dir", n.Socket)
@@ -152,7 +158,7 @@ func prepare(o Options) (*State, error) {
 		// The mesh names no address of a demo: nobody is to publish those of loopback.
 		records = append(records, ptr, fmt.Sprintf("%s. 60 IN A %s", host, addr), fmt.Sprintf("mail.%s. 60 IN A %s", o.Domain, addr),
 			fmt.Sprintf("%s. 60 IN MX %d %s.", o.Domain, 10*(i+1), host),
-			fmt.Sprintf("_posthouse._udp.%s. 60 IN SRV %d 0 %d %s.", o.Domain, i, demoPorts.Mesh, host))
+			fmt.Sprintf("_posthouse._udp.%s. 60 IN SRV %d 0 %d %s.", o.Domain, i, addrs.ports.Mesh, host))
 		if err := os.WriteFile(n.Config, []byte(nodeConfig(n, host, s, addr)), 0o600); err != nil {
 			return nil, fmt.Errorf("write configuration of %s: %w", name, err)
 		}
@@ -199,48 +205,11 @@ mesh = %q
 		at(n.Ports.HTTP), at(n.Ports.Mesh))
 }
 
-// chooseNet returns the network asked for, or the first 127.0.k.0/24 in which
-// the demo's ports are free.
-func chooseNet(want string, offices int) (netip.Prefix, error) {
-	if want != "" {
-		p, err := netip.ParsePrefix(want)
-		if err != nil || !p.Addr().Is4() || !p.Addr().IsLoopback() || p.Bits() != 24 {
-			return p, fmt.Errorf("--net %q: want a loopback network such as 127.0.5.0/24", want)
-		}
-		return p.Masked(), nil
-	}
-	for k := 1; k < 255; k++ {
-		p := netip.PrefixFrom(netip.AddrFrom4([4]byte{127, 0, byte(k), 0}), 24)
-		if free(p, offices) {
-			return p, nil
-		}
-	}
-	return netip.Prefix{}, errors.New("no 127.0.k.0/24 is free on this machine; end an earlier demo, or name one with --net")
-}
-
-func free(p netip.Prefix, offices int) bool {
-	for _, last := range []byte{11, byte(10 + offices), 100} {
-		b := p.Addr().As4()
-		b[3] = last
-		addr := netip.AddrPortFrom(netip.AddrFrom4(b), uint16(demoPorts.SMTP))
-		l, err := net.Listen("tcp", addr.String())
-		if err != nil {
-			return false
-		}
-		l.Close()
-		u, err := net.ListenPacket("udp", netip.AddrPortFrom(addr.Addr(), uint16(demoPorts.Mesh)).String())
-		if err != nil {
-			return false
-		}
-		u.Close()
-	}
-	return true
-}
-
 // startAll starts what does not run; a fresh mesh is founded and filled.
-func startAll(ctx context.Context, o Options, s *State, fresh bool) error {
+func startAll(ctx context.Context, o Options, s *State, addrs addresses, fresh bool) error {
 	if !alive(s.Outside.Pid, s.Outside.Config) {
-		pid, err := spawn(o.Exe, s.Outside.Log, "demo", "outside", s.Outside.Config)
+		// The outside world runs as long as the demo, so it holds the network's reservation.
+		pid, err := spawn(o.Exe, s.Outside.Log, addrs.inherited(), "demo", "outside", s.Outside.Config)
 		if err != nil {
 			return err
 		}
@@ -290,7 +259,7 @@ func launch(exe string, n *Node) error {
 	if alive(n.Pid, n.Config) {
 		return nil
 	}
-	pid, err := spawn(exe, n.Log, "serve", "--config", n.Config)
+	pid, err := spawn(exe, n.Log, nil, "serve", "--config", n.Config)
 	if err != nil {
 		return err
 	}
@@ -403,7 +372,7 @@ func people(ctx context.Context, o Options, s *State, ops *api.Client) error {
 	return nil
 }
 
-// waitMesh waits until every node serves and all name the same master and term.
+// waitMesh waits until every node serves and all agree on the master, the term and the changes so far.
 func waitMesh(ctx context.Context, s *State) error {
 	for {
 		why := disagreement(ctx, s)
@@ -448,6 +417,8 @@ func disagreement(ctx context.Context, s *State) string {
 			first = st
 		} else if st.Master != first.Master || st.Term != first.Term {
 			return fmt.Sprintf("%s and %s disagree about the master", s.Nodes[0].Name, n.Name)
+		} else if st.AppliedIndex < first.AppliedIndex {
+			return n.Name + " has not applied all changes yet"
 		}
 		if err := certified(ctx, s, &n); err != nil {
 			return fmt.Sprintf("%s has no certificate for mail clients yet: %v", n.Name, err)

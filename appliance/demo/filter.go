@@ -86,7 +86,7 @@ func (f *Filter) start() error {
 		if err != nil {
 			return err
 		}
-		if f.ClamdPid, err = spawn(clamd, f.Dir+".log", "--config-file="+filepath.Join(f.Dir, "clamd.conf")); err != nil {
+		if f.ClamdPid, err = spawn(clamd, f.Dir+".log", nil, "--config-file="+filepath.Join(f.Dir, "clamd.conf")); err != nil {
 			return err
 		}
 	}
@@ -102,7 +102,7 @@ func (f *Filter) start() error {
 		for _, v := range []string{"DBDIR", "RUNDIR", "LOGDIR"} {
 			args = append(args, "--var="+v+"="+filepath.Join(f.Dir, "state"))
 		}
-		if f.RspamdPid, err = spawn(rspamd, f.Dir+".log", args...); err != nil {
+		if f.RspamdPid, err = spawn(rspamd, f.Dir+".log", nil, args...); err != nil {
 			return err
 		}
 	}

@@ -21,16 +21,16 @@ const (
 	step       = 20 * time.Millisecond
 )
 
-// spawn starts this program with args as a process of its own session that
-// holds nothing of ours; what it prints goes to the end of logFile.
-func spawn(exe, logFile string, args ...string) (pid int, err error) {
+// spawn starts exe in a session of its own and appends its output to logFile. The process
+// inherits only the given files.
+func spawn(exe, logFile string, inherited []*os.File, args ...string) (pid int, err error) {
 	out, err := os.OpenFile(logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return 0, fmt.Errorf("open log: %w", err)
 	}
 	defer out.Close()
 	c := exec.Command(exe, args...)
-	c.Stdout, c.Stderr = out, out
+	c.Stdout, c.Stderr, c.ExtraFiles = out, out, inherited
 	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	c.Dir = "/"
 	if err := c.Start(); err != nil {

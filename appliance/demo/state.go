@@ -50,8 +50,6 @@ type Ports struct {
 	Mesh        int `json:"mesh"`
 }
 
-var demoPorts = Ports{SMTP: 2525, Submission: 2587, Submissions: 2465, IMAP: 2143, IMAPS: 2993, HTTPS: 2443, HTTP: 2080, Mesh: 44337}
-
 // User is a person of the demo.
 type User struct {
 	Address  string `json:"address"`

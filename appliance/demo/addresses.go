@@ -1,0 +1,108 @@
+package demo
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+
+	"posthouse/appliance/demo/loopback"
+)
+
+// The last byte of each address in the demo's network.
+const (
+	firstOfficeHost = 11
+	outsideHost     = 100
+)
+
+// addresses are the network and the ports on which a demo listens.
+type addresses struct {
+	prefix      netip.Prefix
+	ports       Ports             // of every office; the outside world uses the same SMTP port
+	dnsPort     int               // of the outside world
+	reservation *loopback.Network // nil if another process holds it
+}
+
+// standardAddresses has the ports that a demo uses unless they are taken.
+func standardAddresses() addresses {
+	return addresses{dnsPort: 2553,
+		ports: Ports{SMTP: 2525, Submission: 2587, Submissions: 2465, IMAP: 2143, IMAPS: 2993, HTTPS: 2443, HTTP: 2080, Mesh: 44337}}
+}
+
+// chooseAddresses selects the network and ports of a new demo. The caller must call release.
+func chooseAddresses(o Options) (addresses, error) {
+	a := standardAddresses()
+	var err error
+	if o.Net != "" {
+		err = a.useNetwork(o.Net)
+	} else {
+		err = a.findNetwork(o.RandomPorts)
+	}
+	if err != nil || !o.RandomPorts && a.portsAreFree(a.prefix) {
+		return a, err
+	}
+	p, err := loopback.FreePorts(loopback.Host(a.prefix, firstOfficeHost), 9)
+	if err != nil {
+		a.release()
+		return a, err
+	}
+	a.ports = Ports{SMTP: p[0], Submission: p[1], Submissions: p[2], IMAP: p[3], IMAPS: p[4], HTTPS: p[5], HTTP: p[6], Mesh: p[7]}
+	a.dnsPort = p[8]
+	return a, nil
+}
+
+// useNetwork selects a named network. It may be reserved already: by the script or test that
+// named it, or by the demo that is being restarted.
+func (a *addresses) useNetwork(name string) error {
+	p, err := netip.ParsePrefix(name)
+	if err != nil || !p.Addr().Is4() || !p.Addr().IsLoopback() || p.Bits() != 24 {
+		return fmt.Errorf("--net %q: want a loopback network such as 127.0.5.0/24", name)
+	}
+	a.prefix = p.Masked()
+	if a.reservation, err = loopback.Reserve(a.prefix); errors.Is(err, loopback.ErrReserved) {
+		return nil
+	}
+	return err
+}
+
+// findNetwork reserves a network, preferring one in which the standard ports are free. There is
+// none if a program, such as an installed Posthouse, holds one of them on all addresses.
+func (a *addresses) findNetwork(randomPorts bool) (err error) {
+	if !randomPorts {
+		a.reservation, err = loopback.ReserveAny(a.portsAreFree)
+	}
+	if a.reservation == nil {
+		a.reservation, err = loopback.ReserveAny(nil)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; stop an earlier demo, or name a network with --net", err)
+	}
+	a.prefix = a.reservation.Prefix
+	return nil
+}
+
+func (a *addresses) portsAreFree(prefix netip.Prefix) bool {
+	p := a.ports
+	for _, host := range []int{firstOfficeHost, outsideHost} {
+		for _, port := range []int{p.SMTP, p.Submission, p.Submissions, p.IMAP, p.IMAPS, p.HTTPS, p.HTTP, p.Mesh, a.dnsPort} {
+			if !loopback.IsFree(loopback.Host(prefix, host), port) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// inherited returns the files through which a child process keeps the network reserved.
+func (a *addresses) inherited() []*os.File {
+	if a.reservation == nil {
+		return nil
+	}
+	return []*os.File{a.reservation.File()}
+}
+
+func (a *addresses) release() {
+	if a.reservation != nil {
+		a.reservation.Release()
+	}
+}
