@@ -27,6 +27,12 @@ type Client struct {
 // ErrNoAnswer is wrapped when the node did not answer at all.
 var ErrNoAnswer = errors.New("nothing answers")
 
+// NewClient returns a client that sends its requests through transport. Error messages describe
+// the node with where, such as "at plzen".
+func NewClient(where string, transport http.RoundTripper) *Client {
+	return &Client{base: "http://node" + Prefix, name: where, http: &http.Client{Transport: transport}}
+}
+
 // Local returns a client of the node behind a control socket.
 func Local(socket string) *Client {
 	return Through("behind "+socket, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "unix", socket) })
@@ -34,16 +40,16 @@ func Local(socket string) *Client {
 
 // Through is Local by a connection that dial makes; where says to whom.
 func Through(where string, dial func(context.Context) (net.Conn, error)) *Client {
-	return &Client{base: "http://node" + Prefix, name: where, http: &http.Client{Transport: &http.Transport{
+	return NewClient(where, &http.Transport{
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
 		DisableKeepAlives: true,
-	}}}
+	})
 }
 
 // Here returns a client of operations in this process, in the name of the actor in
 // each call's context.
 func Here(h http.Handler) *Client {
-	return &Client{base: "http://node" + Prefix, name: "here", http: &http.Client{Transport: here{h}}}
+	return NewClient("here", here{h})
 }
 
 type here struct{ http.Handler }

@@ -23,7 +23,7 @@ const maxActor = 255
 // Stream returns a client of a node that dial reaches; name is the node's. actor is
 // who asks.
 func Stream(name, actor string, dial func(context.Context) (net.Conn, error)) *Client {
-	return &Client{base: "http://node" + Prefix, name: "at " + name, http: &http.Client{Transport: Transport(actor, dial)}}
+	return NewClient("at "+name, Transport(actor, dial))
 }
 
 // Transport carries HTTP requests to another node, a stream each. actor is who asks; ""

@@ -62,7 +62,7 @@ func press(ts *testscript.TestScript, neg bool, args []string) {
 
 // browse posts as a browser does, and returns the page that it shows then.
 func browse(ts *testscript.TestScript, path, kind, body string) (int, string) {
-	node := "https://" + ts.Getenv("ADDRESS") + ":2443"
+	node := "https://" + listenerAddress(ts, "https")
 	jar := fixedCookie{&http.Cookie{Name: "__Host-posthouse", Value: ts.Getenv("SESSION")}}
 	c := &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
 	r, err := http.NewRequest("POST", node+path, strings.NewReader(body))

@@ -36,7 +36,7 @@ func TestADemoEndsWithItsTerminal(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer read.Close()
-			c := exec.Command("posthouse", "demo", "up", "--offices", "hq", "--users", "1")
+			c := exec.Command("posthouse", "demo", "up", "--offices", "hq", "--users", "1", "--random-ports")
 			c.Env = append(os.Environ(), "TMPDIR="+tmp)
 			c.Stdout, c.Stderr = write, t.Output()
 			if err := c.Start(); err != nil {

@@ -21,15 +21,6 @@ import (
 // The commands with which a script sends mail and says at its end where every
 // message is that a node has answered for with a 250.
 
-// on NAME has the commands that follow talk to that node.
-func on(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 1 {
-		ts.Fatalf("usage: on NODE")
-	}
-	ts.Setenv("POSTHOUSE_SOCKET", ts.MkAbs(args[0]+".sock"))
-	ts.Setenv("ADDRESS", ts.Getenv("ADDRESS_"+args[0]))
-}
-
 // send CODE TO [BYTES] hands one message of a sender of its own to port 25 of the node,
 // and wants that code for it.
 func send(ts *testscript.TestScript, neg bool, args []string) {
@@ -45,7 +36,7 @@ func send(ts *testscript.TestScript, neg bool, args []string) {
 	sent, _ := os.ReadFile(ts.MkAbs("sent"))
 	number := strings.Count(string(sent), "\n")
 	from := fmt.Sprintf("m%d@example.net", number)
-	code := handIn(ts, ":2525", from, from, args[1], from, body)
+	code := handIn(ts, "smtp", from, from, args[1], from, body)
 	if code != args[0] {
 		ts.Fatalf("mail to %s was answered with %s, want %s", args[1], code, args[0])
 	}
@@ -61,14 +52,14 @@ func submit(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 4 {
 		ts.Fatalf("usage: submit CODE SENDER FROM TO")
 	}
-	if code := handIn(ts, ":2587", args[1], args[2], args[3], "scan", "x\r\n"); code != args[0] {
+	if code := handIn(ts, "submission", args[1], args[2], args[3], "scan", "x\r\n"); code != args[0] {
 		ts.Fatalf("mail of %s was answered with %s, want %s", args[1], code, args[0])
 	}
 }
 
 // handIn returns the code that ended the transaction.
-func handIn(ts *testscript.TestScript, port, sender, from, to, subject, body string) string {
-	c, err := net.Dial("tcp", ts.Getenv("ADDRESS")+port)
+func handIn(ts *testscript.TestScript, listener, sender, from, to, subject, body string) string {
+	c, err := net.Dial("tcp", listenerAddress(ts, listener))
 	ts.Check(err)
 	defer c.Close()
 	c.SetDeadline(time.Now().Add(time.Minute))
@@ -150,7 +141,7 @@ func mailboxesAt(ts *testscript.TestScript, node, password string, places map[st
 		if u.Home != name {
 			continue
 		}
-		c, err := imapclient.DialStartTLS(ts.Getenv("ADDRESS_"+node)+":2143",
+		c, err := imapclient.DialStartTLS(ts.Getenv("ADDRESS_"+node)+":"+ts.Getenv("IMAP_PORT"),
 			&imapclient.Options{TLSConfig: &tls.Config{InsecureSkipVerify: true}})
 		ts.Check(err)
 		func() {

@@ -24,7 +24,7 @@ func as(ts *testscript.TestScript, neg bool, args []string) {
 	jar, err := cookiejar.New(nil)
 	ts.Check(err)
 	c := &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
-	node := "https://" + ts.Getenv("ADDRESS") + ":2443"
+	node := "https://" + listenerAddress(ts, "https")
 	at, err := url.Parse(node)
 	ts.Check(err)
 	if args[0] == "-" {

@@ -3,13 +3,11 @@ package command
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/signal"
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,12 +46,13 @@ func runScripts(t *testing.T, dir string, variables ...string) {
 			for v := range slices.Chunk(variables, 2) {
 				e.Setenv(v[0], v[1])
 			}
-			return nil
+			return reserveNetwork(e)
 		},
 	})
 }
 
-// exits CODE posthouse ARGS... runs a command and wants that exit code.
+// exits CODE posthouse ARGS... runs a command, checks its exit code, and waits until all
+// offices have applied what it changed.
 func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits CODE command args...")
@@ -68,46 +67,7 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if fmt.Sprint(got) != args[0] {
 		ts.Fatalf("exit code %d (%v), want %s", got, err, args[0])
 	}
-}
-
-// addresses counts those that scripts have got, so that two that begin together get two.
-var addresses atomic.Int64
-
-// configure NAME [LINE...] writes NAME.toml of a node of that name on a loopback
-// address that is free, with further lines, and points POSTHOUSE_SOCKET at it.
-func configure(ts *testscript.TestScript, _ bool, args []string) {
-	name := args[0]
-	node, _, _ := strings.Cut(name, "_") // NAME_2 is a second machine of the node NAME
-	// TCP first: whoever holds these ports of an address is another test's node.
-	for range 250 {
-		ip := fmt.Sprintf("127.77.%d.%d", os.Getpid()%250+1, 1+addresses.Add(1)%250)
-		l, err := net.Listen("tcp", ip+":2525")
-		if err != nil {
-			continue
-		}
-		l.Close()
-		text := fmt.Sprintf(`name = %q
-host = "%s.company.test"
-data = %q
-control_socket = %q
-%s
-
-[listen]
-smtp = "%[6]s:2525"
-submission = "%[6]s:2587"
-submissions = "%[6]s:2465"
-imap = "%[6]s:2143"
-imaps = "%[6]s:2993"
-https = "%[6]s:2443"
-mesh = "%[6]s:44337"
-`, node, node, ts.MkAbs(name), ts.MkAbs(name+".sock"), strings.Join(args[1:], "\n"), ip)
-		ts.Check(os.WriteFile(ts.MkAbs(name+".toml"), []byte(text), 0o600))
-		ts.Setenv("POSTHOUSE_SOCKET", ts.MkAbs(name+".sock"))
-		ts.Setenv("ADDRESS", ip)
-		ts.Setenv("ADDRESS_"+name, ip)
-		return
-	}
-	ts.Fatalf("no free loopback address")
+	barrier(ts)
 }
 
 // await NAME STATE [WORD] waits until the node says that it is in that state,

@@ -186,7 +186,7 @@ func TestPartCandidatesShareThePublicCertificateOfTheCommonName(t *testing.T) {
 	const common = "mail.company.test"
 	a := startAuthority(t)
 	offices := []string{"hq", "plzen", "praha", "brno"}
-	m := Up(t, offices...)
+	m := upWith(t, Binary(t), offices) // Pebble validates at the standard HTTP port
 	for _, o := range offices {
 		a.lead(o+".company.test", m.Node(o).Address)
 	}
@@ -213,7 +213,7 @@ func TestPartCandidatesShareThePublicCertificateOfTheCommonName(t *testing.T) {
 // the latter lead to one of them; nobody answers for another's own name.
 func TestPartCertificatesOfAPublicAuthority(t *testing.T) {
 	a := startAuthority(t)
-	m := Up(t, "hq", "plzen")
+	m := upWith(t, Binary(t), []string{"hq", "plzen"}) // Pebble validates at the standard HTTP port
 	hq, plzen := m.Node("hq"), m.Node("plzen")
 	a.lead("hq.company.test", hq.Address)
 	a.lead("plzen.company.test", hq.Address) // wrong: hq may not answer for it

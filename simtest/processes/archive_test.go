@@ -17,6 +17,7 @@ import (
 // TestPartFilterAndArchiveGoOnThoughTheMasterWasKilled kills the master while mail comes
 // from outside and goes there, and then changes one byte of an archive.
 func TestPartFilterAndArchiveGoOnThoughTheMasterWasKilled(t *testing.T) {
+	t.Parallel()
 	m := filtered(t, "hq", "plzen", "praha")
 	ctx := t.Context()
 	if _, err := api.ChangeFilter.Call(ctx, m.API("hq"), admin.FilterChange{Settings: map[string]string{"hourly": "0"}}); err != nil {

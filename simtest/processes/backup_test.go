@@ -88,7 +88,7 @@ func TestABurntOfficesPeopleReadTheirOldMailAtAnother(t *testing.T) {
 	}
 	backedUp := func() {
 		t.Helper()
-		m.sameState("hq", "plzen")
+		m.Barrier("hq")
 		since := time.Now()
 		m.WaitFor("plzen has a backup", 30*time.Second, func() bool {
 			api.BackUpNow.Call(ctx, m.API("plzen"), admin.BackupNow{})

@@ -63,7 +63,7 @@ func TestABranchOnlyOfficeGetsItsMailBackWithoutTheKeyOfTheBackups(t *testing.T)
 	if err := api.ChangeNode.Do(ctx, m.API("hq"), admin.NodeChange{Name: "praha", Candidate: &no}); err != nil {
 		t.Fatal(err)
 	}
-	m.sameState("hq", "praha")
+	m.Barrier("hq")
 	c, _, err := m.folder(eva, "INBOX")
 	if err != nil {
 		t.Fatal(err)
@@ -93,12 +93,12 @@ func TestABranchOnlyOfficeGetsItsMailBackWithoutTheKeyOfTheBackups(t *testing.T)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.sameState("hq", "praha")
+	m.Barrier("hq")
 	m.typed("praha", "", "backup", "now")
 	if _, err := api.ChangeBackup.Call(ctx, m.API("hq"), admin.BackupChange{}); err != nil { // the next one would lack what is deleted
 		t.Fatal(err)
 	}
-	m.sameState("hq", "praha")
+	m.Barrier("hq")
 	remove := func(which imap.NumSet) {
 		t.Helper()
 		if _, err := c.Select("Contracts/2026", nil).Wait(); err != nil {

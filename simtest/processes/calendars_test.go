@@ -221,6 +221,7 @@ func TestARoomIsBookedFromAnotherOfficeAlsoAcrossACut(t *testing.T) {
 // TestPartCalendarProgramsWorkAtAForeignOfficeAsAtHome has other people's programs keep
 // the calendar and the contacts of somebody of plzen, at home and at hq.
 func TestPartCalendarProgramsWorkAtAForeignOfficeAsAtHome(t *testing.T) {
+	t.Parallel()
 	const python = "/usr/bin/python3" // Debian's, which has Debian's modules
 	if _, err := exec.LookPath("vdirsyncer"); err != nil || exec.Command(python, "-c", "import caldav").Run() != nil {
 		t.Skip("needs vdirsyncer and python3-caldav; make parts installs them when run as root")

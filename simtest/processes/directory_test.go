@@ -34,6 +34,7 @@ func (m *Mesh) typed(office, input string, args ...string) string {
 	if err := c.Run(); err != nil {
 		m.tb.Fatalf("%v: %v\n%s%s", args, err, out.String(), errs.String())
 	}
+	m.Barrier(office)
 	return out.String()
 }
 
@@ -72,6 +73,7 @@ func (m *Mesh) addDirectory(s *slapdtest.Slapd, office, password string, args ..
 }
 
 func TestPartPeopleOfADirectoryWorkAtAllOffices(t *testing.T) {
+	t.Parallel()
 	s := slapdtest.Start(t, slapdtest.RFC2307("Plzen", 200))
 	m := Up(t, "hq", "plzen")
 	out := m.addDirectory(s, "plzen", slapdtest.ReaderPassword, "--home", "ou:Plzen=plzen", "--dry-run")
@@ -223,6 +225,7 @@ func TestPartPeopleOfADirectoryWorkAtAllOffices(t *testing.T) {
 }
 
 func TestPartPeopleOfADeletedDirectoryGetNewPasswords(t *testing.T) {
+	t.Parallel()
 	s := slapdtest.Start(t, slapdtest.RFC2307("Plzen", 3))
 	m := Up(t, "hq")
 	const here = "made here first"
@@ -263,6 +266,7 @@ func TestPartPeopleOfADeletedDirectoryGetNewPasswords(t *testing.T) {
 
 // Two servers have the same people; the second one, which plzen asks, does not hear of changes.
 func TestPartADirectoryServerThatIsBehind(t *testing.T) {
+	t.Parallel()
 	const enabled, disabled = "userAccountControl: 512\nuserPassword: ", "userAccountControl: 514\nmsExchRecipientTypeDetails: "
 	tree := strings.NewReplacer(enabled+slapdtest.Password(0), disabled+"16", enabled+slapdtest.Password(1), disabled+"4").
 		Replace(slapdtest.ActiveDirectory("Sales", 10))
@@ -321,6 +325,7 @@ func TestPartADirectoryServerThatIsBehind(t *testing.T) {
 
 // The fourth office is a plain member, which cannot read the reader's password.
 func TestPartPeopleOfActiveDirectoryDoWhatOthersDo(t *testing.T) {
+	t.Parallel()
 	s := slapdtest.Start(t, slapdtest.ActiveDirectory("Sales", 200))
 	m := Up(t, "hq", "plzen", "praha", "brno")
 	m.addDirectory(s, "plzen", slapdtest.ReaderPassword, "--home", "group:field=brno", "--home", "hq", "--yes")

@@ -118,6 +118,7 @@ var virus = "Content-Type: application/octet-stream; name=a.bin\r\nContent-Dispo
 	base64.StdEncoding.EncodeToString([]byte(eicar))
 
 func TestPartRspamdAndClamAVDecideWhereMailEnters(t *testing.T) {
+	t.Parallel()
 	m := filtered(t, "hq", "plzen")
 	if out, err := m.Command("filter", "status", "--socket", m.Node("hq").Socket); err != nil || !strings.Contains(out, ": works\n") {
 		t.Errorf("%v\n%s", err, out)

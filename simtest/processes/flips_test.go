@@ -230,7 +230,12 @@ func TestAFlippedBitIsHarmlessOrNamed(t *testing.T) {
 		var words string
 		ok := false
 		var after office
-		for end := time.Now().Add(12 * time.Second); !ok && time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		inLog := slices.ContainsFunc(fs, func(f flip) bool { return strings.HasPrefix(f.File, "log/") })
+		limit := 12 * time.Second
+		if !inLog { // the node must recover completely, however slow the machine is
+			limit += slack
+		}
+		for end := time.Now().Add(limit); !ok && time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 			after = office{}
 			st, err := m.Status("hq")
 			if err != nil {
@@ -262,7 +267,7 @@ func TestAFlippedBitIsHarmlessOrNamed(t *testing.T) {
 			}
 			met[f.class()] = c
 		}
-		if !ok && !slices.ContainsFunc(fs, func(f flip) bool { return strings.HasPrefix(f.File, "log/") }) {
+		if !ok && !inLog {
 			t.Errorf("with %v, none of them in the log, the node differs (-before +after):\n%.3000s", fs, cmp.Diff(before, after))
 		}
 		if d := wrongBodies(after); d != "" {

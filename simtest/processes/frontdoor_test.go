@@ -102,6 +102,7 @@ SyncState *
 // TestPartMailProgramsWorkAtAForeignOfficeAsAtHome has other people's programs read and
 // send for somebody of plzen, at home and at hq.
 func TestPartMailProgramsWorkAtAForeignOfficeAsAtHome(t *testing.T) {
+	t.Parallel()
 	for _, p := range []string{"mbsync", "curl", "swaks"} {
 		if _, err := exec.LookPath(p); err != nil {
 			t.Skipf("needs %s; make parts installs it when run as root", p)
@@ -180,6 +181,7 @@ func TestPartMailProgramsWorkAtAForeignOfficeAsAtHome(t *testing.T) {
 }
 
 func TestSomebodyReadsAndSendsAtAForeignOffice(t *testing.T) {
+	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	u := m.User("plzen", 0)
 	s, err := m.Submit(u, "hq")

@@ -190,6 +190,7 @@ func p99(ds []time.Duration) time.Duration {
 // people go on sending through it, and compares what the process holds before
 // and afterwards.
 func TestBadInputIsRefusedAndDisturbsNobody(t *testing.T) {
+	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	n := m.Node("hq")
 	// One of everything first, so that the baseline has what is made once.

@@ -123,6 +123,7 @@ service imap-login {
 // TestPartMailComesOnceFromDovecot brings the mail of a person from the server that the
 // company had before, twice.
 func TestPartMailComesOnceFromDovecot(t *testing.T) {
+	t.Parallel()
 	const messages = 1000
 	asRoot(t)
 	m := Up(t, "hq", "plzen")

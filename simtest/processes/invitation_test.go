@@ -30,6 +30,7 @@ func accepting(event, address string) string {
 }
 
 func TestPartAPartnersInvitationIsAnsweredFromTheCalendarOrByMail(t *testing.T) {
+	t.Parallel()
 	m := filtered(t, "hq", "plzen")
 	const petra = "petra@partner.example"
 	guest := m.User("plzen", 0)

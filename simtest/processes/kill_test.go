@@ -76,16 +76,6 @@ func (m *Mesh) agree(limit time.Duration, offices ...string) (master string, ter
 	return master, term
 }
 
-// sameState waits until two offices know the same changes.
-func (m *Mesh) sameState(one, other string) {
-	m.tb.Helper()
-	m.WaitFor(one+" and "+other+" know the same", slack, func() bool {
-		a, e1 := m.Status(one)
-		b, e2 := m.Status(other)
-		return e1 == nil && e2 == nil && a.StateHash == b.StateHash
-	})
-}
-
 func TestAKilledOfficeGetsItsMailWhenItReturns(t *testing.T) {
 	t.Parallel()
 	m := Up(t, three...)

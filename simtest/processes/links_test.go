@@ -15,6 +15,7 @@ import (
 // TestPartOthersReadACalendarByALink has Anna, whose mailbox is at hq, give a link to a customer
 // while she visits plzen. The customer's program knows no password, and asks any office.
 func TestPartOthersReadACalendarByALink(t *testing.T) {
+	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	anna := m.User("hq", 0)
 	for uid, more := range map[string]string{"open": "", "private": "CLASS:PRIVATE\r\n"} {

@@ -49,6 +49,7 @@ func settle(t *testing.T, m *Mesh, l *Ledger, limit time.Duration) time.Duration
 }
 
 func TestMailBetweenAllPairsArrivesOnceInTheRightMailbox(t *testing.T) {
+	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	offices := []string{"hq", "plzen", "praha"}
 	l := NewLedger()

@@ -118,13 +118,13 @@ func TestSIGTERMUnderLoadEndsCleanly(t *testing.T) {
 	for i := range 6 {
 		load.Go(func() {
 			s := m.person(three[i%3], i/3, from(three, i), from(all, i)...)
-			s.Pause = 2 * time.Millisecond
+			s.Pause = loadPause
 			tr.Run(ctx, s, 1<<30)
 		})
 	}
 	load.Go(func() {
 		s := outsider("out", []string{"plzen"}, all[:len(all)-1]...)
-		s.Pause = 2 * time.Millisecond
+		s.Pause = loadPause
 		tr.Run(ctx, s, 1<<30)
 	})
 	for range Count(2, 6) {

@@ -93,6 +93,7 @@ func (f *flagger) run(ctx context.Context, uids []uint32) {
 			}
 			f.set[uid] = word
 			k++
+			<-time.After(loadPause)
 		}
 		c.Close()
 	}
@@ -115,7 +116,7 @@ func (m *Mesh) use(l *Ledger, u demo.User, uids []uint32) (f *flagger, stop func
 					m.tb.Error(err)
 					return
 				}
-				<-time.After(5 * time.Millisecond)
+				<-time.After(loadPause)
 			}
 		})
 	}
@@ -158,7 +159,8 @@ func TestAMailboxMovesWhileItIsUsed(t *testing.T) {
 		t.Fatalf("%+v", x)
 	}
 	eva.Home = "praha"
-	<-time.After(time.Second) // the load goes on at the new home
+	atMove := l.Total()
+	m.WaitFor("the load continues at the new home", 10*time.Second, func() bool { return l.Total() >= atMove+50 })
 	stop()
 	t.Logf("%d messages in all, %d flags", l.Total(), len(f.set))
 	settle := func() {
@@ -221,6 +223,7 @@ func (m *Mesh) idle(ctx context.Context, u demo.User, heard *atomic.Int64) {
 // TestPartAMailboxOfOneGigabyteMovesWhileItIsUsed also has mbsync copy it before and
 // after: it must find what it knows.
 func TestPartAMailboxOfOneGigabyteMovesWhileItIsUsed(t *testing.T) {
+	t.Parallel()
 	if _, err := exec.LookPath("mbsync"); err != nil {
 		t.Skip("needs mbsync; make parts installs it when run as root")
 	}

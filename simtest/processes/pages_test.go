@@ -21,12 +21,12 @@ import (
 // namespaced runs the test that calls it again in namespaces of its own, where it may
 // change the network, and returns true there.
 func namespaced(t *testing.T) bool {
-	if os.Getenv("IN_NAMESPACE") != "" {
+	if inNamespace() {
 		return true
 	}
 	c := exec.Command("unshare", "--net", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--mount-proc",
 		"sh", "-c", "ip link set lo up && exec \"$0\" -test.v -test.run \"^$1\\$\"", os.Args[0], t.Name())
-	c.Env = append(os.Environ(), "IN_NAMESPACE=yes")
+	c.Env = append(os.Environ(), "IN_NAMESPACE=yes", binaryVariable+"="+Binary(t))
 	out, err := c.CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {
@@ -140,6 +140,7 @@ const button = chromedp.CSS("main button")
 // An administrator's day on the pages of real offices: a new office, a new colleague, a
 // message that somebody misses, and a line that is cut.
 func TestPartADayOnThePages(t *testing.T) {
+	t.Parallel()
 	if !namespaced(t) {
 		return
 	}

@@ -25,6 +25,7 @@ const datesInThunderbird = `(async (from, to) => {
 // TestPartThunderbirdShowsWhatTheBrowserPlanned: a series of which one date moves and the rest
 // changes, and a weekly call by the clocks of New York in the weeks in which only those have changed.
 func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
+	t.Parallel()
 	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare"} {
 		if _, err := exec.LookPath(p); err != nil {
 			t.Skipf("needs %s; make parts installs it when run as root", p)

@@ -28,7 +28,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -38,6 +37,7 @@ import (
 	"posthouse/appliance/admin"
 	"posthouse/appliance/api"
 	"posthouse/appliance/demo"
+	"posthouse/appliance/demo/loopback"
 )
 
 // Full reports whether everything is to be proven, however long it takes.
@@ -51,10 +51,16 @@ func Count(part, full int) int {
 	return part
 }
 
+// binaryVariable passes the program to a test that runs in a child process, which then need not link it again.
+const binaryVariable = "POSTHOUSE_TEST_BINARY"
+
 // built is the folder that build made.
 var built string
 
 var build = sync.OnceValues(func() (string, error) {
+	if bin := os.Getenv(binaryVariable); bin != "" {
+		return bin, nil
+	}
 	dir, err := os.MkdirTemp("", "posthouse-bin-")
 	if err != nil {
 		return "", err
@@ -63,13 +69,13 @@ var build = sync.OnceValues(func() (string, error) {
 	// go test caches a result by what the test has opened, and does not see what is built
 	// here: it is to run again when anything of the program has changed.
 	filepath.WalkDir(filepath.Join("..", ".."), func(_ string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && slices.Contains([]string{".git", "bin", "dist"}, d.Name()) {
+		if err == nil && d.IsDir() && slices.Contains([]string{".git", "bin", "dist", "node_modules"}, d.Name()) {
 			return filepath.SkipDir
 		}
 		return nil // files of other tests come and go
 	})
 	bin := filepath.Join(dir, "posthouse")
-	if out, err := exec.Command("go", "build", "-o", bin, "posthouse/cmd/posthouse").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", bin, "posthouse/cmd/posthouse").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build: %w\n%s", err, out)
 	}
 	return bin, nil
@@ -103,24 +109,19 @@ type Mesh struct {
 	hosts map[string]string
 }
 
-var networks atomic.Uint32
-
-// network returns a loopback network that no other mesh of this process has:
-// several may start at once, when none of them has a port open yet.
+// network reserves a loopback network until the test ends, even while its demo is down.
 func network(tb testing.TB) string {
 	tb.Helper()
-	for range 200 {
-		k := 20 + (uint32(os.Getpid())*7+networks.Add(1))%230
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.%d.11:2525", k))
-		if err != nil {
-			continue
-		}
-		l.Close()
-		return fmt.Sprintf("127.0.%d.0/24", k)
+	n, err := loopback.ReserveAny(nil)
+	if err != nil {
+		tb.Fatal(err)
 	}
-	tb.Fatal("no loopback network is free")
-	return ""
+	tb.Cleanup(n.Release)
+	return n.Prefix.String()
 }
+
+// inNamespace reports whether this process was started by namespaced and has a private network.
+func inNamespace() bool { return os.Getenv("IN_NAMESPACE") != "" }
 
 // Up starts a demo of these offices and ends it with the test. What its nodes
 // logged is printed when the test has failed.
@@ -129,13 +130,18 @@ func Up(tb testing.TB, offices ...string) *Mesh {
 	return up(tb, offices)
 }
 
-// up is Up with further words for posthouse demo up.
+// up is Up with more arguments for posthouse demo up. The demo gets random ports, except in a
+// private network namespace, where the standard ports are always free.
 func up(tb testing.TB, offices []string, words ...string) *Mesh {
 	tb.Helper()
+	if !inNamespace() {
+		words = append(words, "--random-ports")
+	}
 	return upWith(tb, Binary(tb), offices, words...)
 }
 
-// upWith is up with another program, such as an older one.
+// upWith starts a demo of the given program, such as a released version, on the standard ports
+// unless words say otherwise.
 func upWith(tb testing.TB, bin string, offices []string, words ...string) *Mesh {
 	tb.Helper()
 	dir, err := os.MkdirTemp("", "posthouse-mesh-")
@@ -143,6 +149,7 @@ func upWith(tb testing.TB, bin string, offices []string, words ...string) *Mesh 
 		tb.Fatal(err)
 	}
 	m := &Mesh{tb: tb, Dir: dir, bin: bin}
+	prefix := network(tb) // first, so that it is released after the demo has stopped
 	tb.Cleanup(func() {
 		m.Command("demo", "down", "--dir", dir)
 		if tb.Failed() {
@@ -155,7 +162,7 @@ func upWith(tb testing.TB, bin string, offices []string, words ...string) *Mesh 
 		os.RemoveAll(dir)
 	})
 	if out, err := m.Command(append([]string{"demo", "up", "--detach", "--dir", dir, "--offices", strings.Join(offices, ","), "--net",
-		network(tb)}, words...)...); err != nil {
+		prefix}, words...)...); err != nil {
 		tb.Fatalf("demo up: %v\n%s", err, out)
 	}
 	return m
@@ -177,11 +184,15 @@ func (m *Mesh) printLogs() {
 	}
 }
 
-// Command runs the program and returns what it printed.
+// Command runs the program and returns its output. A command for an office (--socket) is
+// followed by the barrier.
 func (m *Mesh) Command(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, m.bin, args...).CombinedOutput()
+	if i := slices.Index(args, "--socket"); i >= 0 && err == nil {
+		m.barrier(args[i+1])
+	}
 	return string(out), err
 }
 
@@ -209,9 +220,6 @@ func (m *Mesh) Node(office string) demo.Node {
 	m.tb.Fatalf("no office %s", office)
 	return demo.Node{}
 }
-
-// API returns the operations of an office's node.
-func (m *Mesh) API(office string) *api.Client { return api.Local(m.Node(office).Socket) }
 
 // Kill ends an office by SIGKILL.
 func (m *Mesh) Kill(office string) {
@@ -247,14 +255,20 @@ const slack = 2 * time.Minute
 func (m *Mesh) WaitFor(what string, limit time.Duration, f func() bool) time.Duration {
 	m.tb.Helper()
 	began := time.Now()
-	for !f() {
+	for polled := began; !f(); polled = time.Now() {
 		if time.Since(began) > limit+slack {
 			m.explain()
 			m.tb.Fatalf("%s: not within %v", what, limit+slack)
 		}
-		<-time.After(20 * time.Millisecond)
+		pauseAfterPoll(polled)
 	}
 	return time.Since(began)
+}
+
+// pauseAfterPoll waits twice as long as the poll that began at the given time took, from 20 ms to
+// a second. Expensive polls, such as reading a whole mailbox, would otherwise starve the nodes.
+func pauseAfterPoll(began time.Time) {
+	<-time.After(min(max(2*time.Since(began), 20*time.Millisecond), time.Second))
 }
 
 // explain logs how each office sees itself.

@@ -224,7 +224,7 @@ func (in *internet) found(branches ...string) {
 		in.person([]string{"anna", "boris", "clara", "david", "eva"}[k], o)
 	}
 	for _, o := range branches {
-		in.sameState("hq", o)
+		in.Barrier("hq")
 		in.WaitFor("the company has signed the certificate of "+o, 30*time.Second, func() bool {
 			code, _ := in.dav(in.User(o, 0), o, "GET", "calendar/", "")
 			return code != 0
@@ -364,6 +364,7 @@ func (in *internet) movesAround(u demo.User, offices []string) {
 // nobody can foresee: they reach each other by way of hq, the other two directly, also at ports
 // that hq alone sees.
 func TestPartOfficesBehindRouters(t *testing.T) {
+	t.Parallel()
 	for _, tool := range []string{"ip", "nft", "unshare"} {
 		if _, err := exec.LookPath(tool); err != nil || os.Getuid() != 0 {
 			t.Skip("needs root and nftables; make parts installs it")

@@ -21,6 +21,7 @@ import (
 // TestTheDoorsForMailKeepTheirRules asks the real ports what the doors promise
 // of them: who may send what as whom, to whom, and by which door.
 func TestTheDoorsForMailKeepTheirRules(t *testing.T) {
+	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	t.Run("no open relay", func(t *testing.T) { relayMatrix(t, m) })
 	t.Run("log-in only under TLS, and never on 25", func(t *testing.T) { authOnlyUnderTLS(t, m) })
@@ -243,6 +244,7 @@ func submissionRules(t *testing.T, m *Mesh) {
 // TestPartSwaksSends sends as an admin would to try the server: STARTTLS, log-in, a UTF-8
 // header.
 func TestPartSwaksSends(t *testing.T) {
+	t.Parallel()
 	swaks, err := exec.LookPath("swaks")
 	if err != nil {
 		t.Skip("needs swaks and libnet-ssleay-perl; make parts installs them when run as root")

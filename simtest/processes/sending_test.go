@@ -68,6 +68,7 @@ for i in range(n):
 // TestPartOurSignaturesVerifyAfterTwoHops has another implementation check what the
 // outside gets from an office that does not send itself.
 func TestPartOurSignaturesVerifyAfterTwoHops(t *testing.T) {
+	t.Parallel()
 	const python = "/usr/bin/python3" // Debian's: another one does not see Debian's packages
 	if err := exec.Command(python, "-c", "import dkim, nacl").Run(); err != nil {
 		t.Skip("needs python3-dkim; make parts installs it when run as root")
@@ -155,7 +156,7 @@ func strangers(t *testing.T, m *Mesh) {
 		if _, err := api.ChangeDomain.Call(t.Context(), m.API("hq"), c); err != nil {
 			t.Fatal(err)
 		}
-		m.sameState("hq", "plzen")
+		m.Barrier("hq")
 	}
 	old, user, none := "mail.example.net", m.User("hq", 0), ""
 	set(admin.DomainChange{UnknownTo: &old})

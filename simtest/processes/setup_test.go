@@ -16,6 +16,7 @@ import (
 // Two new machines are set up in a browser: the first founds the
 // mesh, and the line that it shows last brings the second one in.
 func TestPartFirstSetUpInABrowser(t *testing.T) {
+	t.Parallel()
 	net := strings.TrimSuffix(network(t), "0/24")
 	dir := t.TempDir()
 	type machine struct {

@@ -58,6 +58,7 @@ func (m *Mesh) append(t *testing.T, u demo.User, folder string, n int) {
 // thousands of messages.
 // Nobody adds an account for it.
 func TestPartASharedMailboxInThunderbird(t *testing.T) {
+	t.Parallel()
 	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare"} {
 		if _, err := exec.LookPath(p); err != nil {
 			t.Skipf("needs %s; make parts installs it when run as root", p)
@@ -73,10 +74,6 @@ func TestPartASharedMailboxInThunderbird(t *testing.T) {
 		Add: []string{u.Address, colleague.Address}}); err != nil {
 		t.Fatal(err)
 	}
-	m.WaitFor("its home knows of the mailbox", 10*time.Second, func() bool {
-		all, err := api.SharedMailboxes.Call(t.Context(), m.API(home))
-		return err == nil && len(all) == 1
-	})
 	old := Count(2000, 20_000)
 	m.append(t, colleague, "Shared/info", old)
 

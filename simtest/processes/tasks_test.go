@@ -41,6 +41,7 @@ const inThunderbird = `(async title => {
 
 // TestPartThunderbirdAndTheBrowserHaveTheSameTasks has somebody do tasks in both, by turns.
 func TestPartThunderbirdAndTheBrowserHaveTheSameTasks(t *testing.T) {
+	t.Parallel()
 	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare"} {
 		if _, err := exec.LookPath(p); err != nil {
 			t.Skipf("needs %s; make parts installs it when run as root", p)

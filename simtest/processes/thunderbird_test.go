@@ -358,6 +358,7 @@ func (d *desk) picture() string {
 // TestPartADayWithThunderbird has somebody work with Thunderbird who knows an address and a
 // password, and whose computer does not trust the company's authority.
 func TestPartADayWithThunderbird(t *testing.T) {
+	t.Parallel()
 	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare"} {
 		if _, err := exec.LookPath(p); err != nil {
 			t.Skipf("needs %s; make parts installs it when run as root", p)

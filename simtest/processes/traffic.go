@@ -15,6 +15,10 @@ import (
 // Friend is who gets the mail to the outside.
 const Friend = "friend@example.net"
 
+// loadPause separates the requests of one client that runs in the background of a test. Without
+// it the load grows with the test's duration, which on a busy machine makes the test longer still.
+const loadPause = 20 * time.Millisecond
+
 // Traffic is continuous mail from several senders, each with one message after
 // the other and the recipients in turn; a sender that meets an error goes to the
 // next office. What is answered with 250 counts, what nobody knows may be there.
@@ -151,6 +155,7 @@ func (t *Traffic) Settle(limit time.Duration, copies int) time.Duration {
 	began := time.Now()
 	users := t.m.State().Users
 	for {
+		polled := time.Now()
 		late := t.check(users, copies)
 		if late == "" {
 			return time.Since(began)
@@ -158,7 +163,7 @@ func (t *Traffic) Settle(limit time.Duration, copies int) time.Duration {
 		if time.Since(began) > limit+slack {
 			t.m.tb.Fatalf("not all mail is there after %v: %s", limit+slack, late)
 		}
-		<-time.After(50 * time.Millisecond)
+		pauseAfterPoll(polled)
 	}
 }
 

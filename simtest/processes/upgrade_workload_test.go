@@ -100,7 +100,6 @@ func newWorkload(t *testing.T, m *Mesh, has features, mover *demo.User) *workloa
 		m.typed("hq", u.Password+"\n", "user", "add", u.Address, "--home", office)
 		w.residents = append(w.residents, &workloadUser{User: u})
 	}
-	w.awaitState()
 	for _, u := range w.users() {
 		u.name, _, _ = strings.Cut(u.Address, "@")
 		u.sent = map[string][]string{}
@@ -118,11 +117,6 @@ func (w *workload) users() []*workloadUser { return append(slices.Clone(w.reside
 
 // recipient gets what the users send from the webmail.
 func (w *workload) recipient() demo.User { return w.User("hq", 2) }
-
-func (w *workload) awaitState() {
-	w.sameState("hq", "plzen")
-	w.sameState("hq", "praha")
-}
 
 func (w *workload) must(err error) {
 	w.t.Helper()
@@ -194,7 +188,7 @@ func (w *workload) createShares() {
 			contents: u.folders["Projects"]})
 		commands = append(commands, "folder list "+u.Address)
 	}
-	w.awaitState()
+	w.Barrier("hq")
 	c := w.connect(*w.residents[0].User)
 	defer c.Close()
 	for _, office := range three {

@@ -65,6 +65,7 @@ func (b tab) picture(name string) {
 // visit to plzen: she searches, reads, answers with a bold word and a file, regrets a message, and tidies up
 // with the keyboard alone.
 func TestPartAnEmployeeWorksInTheBrowser(t *testing.T) {
+	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	anna, ida := m.User("hq", 0), m.User("praha", 0)
 	s, err := m.Submit(ida, "praha")
@@ -159,10 +160,8 @@ func TestPartAnEmployeeWorksInTheBrowser(t *testing.T) {
 	if got := b.run(`document.querySelector("[name=text]").value.trim()`); got != "x\n\n-- \nAnna, hall 2" {
 		t.Errorf("as a plain text the draft has %q", got)
 	}
-	time.Sleep(11 * time.Second)
-	if bytes.Contains(mailbox(t, m, ida), []byte("Regretted")) {
-		t.Error("a message arrived that was taken back")
-	}
+	b.run(`document.querySelector("[name=subject]").value = "Reconsidered"`)
+	b.do("send it after all", chromedp.Click(chromedp.CSS("[data-send]")), chromedp.WaitNotPresent(chromedp.CSS("#letter")))
 
 	// New mail shows by itself; the first is archived by the keyboard, and comes back.
 	b.do("the inbox", chromedp.Click(chromedp.CSS("header nav a")))
@@ -184,6 +183,12 @@ func TestPartAnEmployeeWorksInTheBrowser(t *testing.T) {
 	}
 	b.press("undo", "z")
 	b.says("#list", "It shows by itself")
+
+	// The outbox sends in order, so the undone message would have arrived before its replacement.
+	m.WaitFor("the replacement arrives", 30*time.Second, func() bool { return bytes.Contains(mailbox(t, m, ida), []byte("Reconsidered")) })
+	if bytes.Contains(mailbox(t, m, ida), []byte("Regretted")) {
+		t.Error("a message arrived that was taken back")
+	}
 }
 
 // mailbox returns all texts of somebody's inbox, as a mail program reads them.

@@ -104,7 +104,7 @@ func TestNothingSecretIsOnTheWireOrInTheLogs(t *testing.T) {
 		wire[k] = v
 	}
 	s := sniff(t, wire)
-	c, err := net.Dial("udp", m.Node("hq").Address+":44337")
+	c, err := net.Dial("udp", fmt.Sprintf("%s:%d", m.Node("hq").Address, m.Node("hq").Ports.Mesh))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +121,7 @@ func TestNothingSecretIsOnTheWireOrInTheLogs(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Spare("brno", 21)
-	m.join("brno", admin.JoinRequest{Target: token.Secret, At: m.Node("plzen").Address + ":44337"})
+	m.join("brno", admin.JoinRequest{Target: token.Secret, At: fmt.Sprintf("%s:%d", m.Node("plzen").Address, m.Node("plzen").Ports.Mesh)})
 	m.serves("brno", 4, 15*time.Second)
 	send := func(x *Sender, err error, to string) {
 		t.Helper()

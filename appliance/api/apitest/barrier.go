@@ -1,0 +1,69 @@
+// Package apitest lets tests on real processes wait until a change to the domain state has
+// reached every office. Only tests import it.
+package apitest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"posthouse/appliance/admin"
+	"posthouse/appliance/api"
+)
+
+// Node is a node that a test has started. It need not be running or be a member of the mesh.
+type Node struct {
+	Name   string
+	Socket string // the control socket
+}
+
+// statusTimeout bounds one status request. Only a suspended process takes this long.
+const statusTimeout = 5 * time.Second
+
+// Barrier waits until the nodes have applied every change that the node behind the origin socket
+// has applied, so that a test can change one office and then read at another.
+//
+// It ignores nodes that are not running and nodes that the origin does not list as serving members,
+// so it also returns when an office is killed, cut off or revoked. It fails only when ctx ends.
+func Barrier(ctx context.Context, origin string, nodes []Node) error {
+	view, err := status(ctx, origin)
+	if err != nil {
+		return nil
+	}
+	target := view.AppliedIndex
+	for _, n := range nodes {
+		for n.Socket != origin && isBehind(ctx, n, &view, target) {
+			select {
+			case <-ctx.Done():
+				return fmt.Errorf("%s has not applied change %d of %s: %w", n.Name, target, view.Node, ctx.Err())
+			case <-time.After(10 * time.Millisecond):
+			}
+			if view, err = status(ctx, origin); err != nil {
+				break
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// isBehind reports whether n is a serving member in the origin's view and has not applied the
+// change with the target index.
+func isBehind(ctx context.Context, n Node, view *admin.Status, target uint64) bool {
+	i := slices.IndexFunc(view.Members, func(m admin.Member) bool { return m.Name == n.Name && m.State == "serving" })
+	if i < 0 {
+		return false
+	}
+	s, err := status(ctx, n.Socket)
+	if err != nil || s.AppliedIndex >= target {
+		return false
+	}
+	// A replaced machine has the member's name, but another ID.
+	return slices.ContainsFunc(s.Members, func(m admin.Member) bool { return m.Path == "self" && m.ID == view.Members[i].ID })
+}
+
+func status(ctx context.Context, socket string) (admin.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	return api.Status.Call(ctx, api.Local(socket))
+}
