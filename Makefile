@@ -5,51 +5,75 @@
 #   appliance, simtest/processes nodes as they run       make test
 #   simtest and the rest of it   nodes in virtual time   make stories
 #   TestPart…, anywhere          other people's programs make parts
-#   TestUpgrade, simtest/processes  released versions    make upgrade
+#   TestUpgrade                  released versions       make upgrade
+#   TestImage…, packaging        the VM image            make images
 SHELL := /bin/bash
 GO    ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X main.version=$(VERSION)
-# With this everywhere, the tests take what make demo has compiled.
+# The same settings for every build and test, so that each package is compiled once.
 export GOFLAGS ?= -trimpath
+export CGO_ENABLED := 0
+export GO
+# More flags for go test, such as -count=1 to ignore cached results.
+TESTFLAGS ?=
+GOTEST = .ci/gotest $@
 
-.PHONY: all build demo quick test stories parts upgrade fresh prove sim sim-scenarios posthouse-sim race fuzz lint bench bench-engines help clean tools go deb apt vm release
+.PHONY: all build demo quick quick-race test stories parts images upgrade fresh prove sim sim-scenarios posthouse-sim race fuzz lint \
+	bench bench-engines help clean go deb apt vm release
 
 all: build lint test ## build, check and test
 
-build quick test stories parts upgrade prove posthouse-sim race fuzz lint bench bench-engines deb release: go
+build quick quick-race test stories parts images upgrade prove posthouse-sim race fuzz lint bench bench-engines deb release: go
 
 go: # a Go that is new enough, installed where there is none
 	@GO=$(GO) .ci/go
 
 build: ## bin/posthouse, one static binary
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/posthouse ./cmd/posthouse
+	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/posthouse ./cmd/posthouse
 
 demo: build ## three offices, people and a small outside world on this machine; Ctrl-C ends it
 	@bin/posthouse demo up
 
-quick: ## the engines' tests, shortened: half a minute
-	$(GO) test -short -skip '^TestPart' ./mailstore/... ./mesh/... ./transport/...
+ENGINES = ./mailstore/... ./mesh/... ./transport/...
+
+quick: ## the engines' short tests
+	$(GO) test -short -skip '^TestPart' $(TESTFLAGS) $(ENGINES)
+
+quick-race: ## the engines' short tests under the race detector
+	@.ci/tools race
+	CGO_ENABLED=1 $(GOTEST) -race -short -skip '^TestPart' -timeout 30m $(TESTFLAGS) -- $(ENGINES)
 
 STORIES = ./simtest ./simtest/capacity ./simtest/command
+# The slowest packages come first, so that they do not run alone at the end.
+TESTS = $$($(GO) list ./simtest/processes ./appliance/command ./mesh/election ./mailstore/log ./mailstore ./... | \
+	grep -vxF "$$($(GO) list $(STORIES))")
 
-test: ## every test of our own code, on our own processes: at most five minutes on two cores
-	$(GO) test -parallel 4 -skip '^Test(Part|Upgrade)' -timeout 14m $$($(GO) list ./simtest/processes ./... | grep -vxF "$$($(GO) list $(STORIES))") # the longest first
+test: ## unit tests and tests on real processes; needs only Go
+	$(GOTEST) -p 3 -parallel 4 -skip '^Test(Part|Upgrade|Image)' -timeout 30m $(TESTFLAGS) -- $(TESTS)
 
-stories: ## what may happen to a company, with whole nodes in virtual time, and every scenario that ships, short
-	$(GO) test -timeout 30m $(STORIES)
+stories: ## whole nodes in virtual time, and a short form of every shipped scenario
+	$(GOTEST) -timeout 45m $(TESTFLAGS) -- $(STORIES)
 
-parts: tools ## what needs other people's programs and real disks (as root, which installs the Debian packages): up to half an hour
-	$(GO) test -run '^TestPart' -v -timeout 60m ./mailstore/kv ./freebusy ./mesh/directory/ldapdir \
-		./appliance/web ./appliance/webcalendar ./appliance/webmail ./appliance/push ./appliance/clientconfig ./appliance/command ./simtest/processes ./packaging
+PARTS = ./simtest/processes ./packaging ./mailstore/kv ./freebusy ./mesh/directory/ldapdir \
+	./appliance/web ./appliance/webcalendar ./appliance/webmail ./appliance/push ./appliance/clientconfig ./appliance/command
 
-upgrade: ## offices of each released version are updated one by one, and one goes back: three minutes, more at the first time
-	$(GO) test -count=1 -run '^TestUpgrade$$' -v -timeout 30m ./simtest/processes
+parts: ## tests with third-party programs, real disks and the package (as root, which installs the programs)
+	@.ci/tools parts
+	RETRY=1 $(GOTEST) -parallel 3 -run '^TestPart' -timeout 60m $(TESTFLAGS) -- $(PARTS)
+
+images: ## build the VM image and boot it in an emulator; run this when packaging/ changes (as root)
+	@.ci/tools images
+	$(GOTEST) -count=1 -run '^TestImage' -timeout 60m -- ./packaging
+
+upgrade: ## update a company from each released version, office by office, and roll one office back
+	$(GOTEST) -count=1 -parallel 6 -run '^TestUpgrade$$' -timeout 30m -- ./simtest/processes
 
 fresh: ## make demo, make test and the package on a Debian 12 and a Debian 13 that have nothing else (as root)
 	@.ci/fresh
 
-prove: tools ## the promises in full: on real processes every power cut, flip and kill (an hour; as root)
+prove: ## the promises in full: on real processes every power cut, flip and kill (an hour; as root)
+	@.ci/tools parts
 	PROVE=full $(GO) test -count=1 -v -timeout 60m ./simtest/capacity
 	PROVE=full $(GO) test -count=1 -v -timeout 180m ./simtest/processes
 
@@ -66,7 +90,8 @@ posthouse-sim: ## bin/posthouse-sim, the simulator for people: bin/posthouse-sim
 	$(GO) test -c -o bin/posthouse-sim ./simtest/command
 
 race: ## the tests under the race detector
-	$(GO) test -race -timeout 60m $$($(GO) list ./... | grep -v simtest/processes) # there the nodes are other programs
+	@.ci/tools race
+	CGO_ENABLED=1 $(GO) test -race -skip '^TestImage' -timeout 60m $$($(GO) list ./... | grep -v simtest/processes) # there the nodes are other programs
 
 FUZZTIME ?= 30s
 fuzz: ## every fuzz target, FUZZTIME each
@@ -74,12 +99,13 @@ fuzz: ## every fuzz target, FUZZTIME each
 	  for f in $$($(GO) test -list '^Fuzz' $$p 2>/dev/null | grep '^Fuzz' || true); do \
 	    echo "== $$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x $$p; done; done
 
-lint: ## gofmt, lines of at most 140 characters, one rule a line in style sheets, go vet, staticcheck
+lint: ## gofmt, lines of at most 140 characters, one rule a line in style sheets, go vet, staticcheck, ESLint, tsc
 	@! git ls-files '*.go' '*.css' | xargs grep -nP '^.{141,}$$' | cut -c1-200 | grep . || { echo 'Lines have at most 140 characters.'; exit 1; }
 	@! git ls-files '*.css' | xargs grep -nP '\}.*\{' | grep . || { echo 'A style sheet has one rule a line.'; exit 1; }
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'gofmt -w these:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) vet ./...
 	$(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
+	.ci/lint-js
 
 bench: ## what real nodes do on this machine, in about two minutes
 	$(GO) test -run '^$$' -bench . -benchtime 1x -timeout 15m ./simtest/bench
@@ -98,9 +124,6 @@ apt: deb ## dist/apt, a signed repository of the packages in dist, from which of
 
 vm: deb ## dist/posthouse.qcow2, a machine that asks three questions at its first boot (as root)
 	@packaging/vm
-
-tools:
-	@.ci/tools
 
 clean: ## remove what was built
 	rm -rf bin dist

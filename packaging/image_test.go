@@ -116,20 +116,21 @@ func (c *computer) shell(line string) string {
 	return c.shows("DONE")
 }
 
-// TestPartTwoImagesFormAMesh boots the machine image twice. The first, with UEFI, founds a
+// TestImageFormsAMesh boots the machine image twice. The first, with UEFI, founds a
 // mesh as the credentials say that it was started with; at the second, with a BIOS, a person
 // fills in the three fields on the console. A message goes across.
-func TestPartTwoImagesFormAMesh(t *testing.T) {
+func TestImageFormsAMesh(t *testing.T) {
 	for _, tool := range []string{"mmdebstrap", "qemu-system-x86_64", "sgdisk", "mcopy", "syslinux", "dh"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed: make tools, as root", tool)
+			t.Skipf("%s is not installed: run make images as root", tool)
 		}
 	}
 	if os.Getuid() != 0 {
 		t.Skip("only root can make the image")
 	}
-	dist := filepath.Join(t.TempDir(), "dist")
-	release(t, dist, "0.1~1")
+	repo := newRepository(t, "file:/srv/dist/apt")
+	dist := repo.dist
+	repo.publish("0.1~1")
 	cmd := exec.Command("./vm")
 	cmd.Env = append(os.Environ(), "DIST="+dist)
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -11,40 +11,30 @@ import (
 	"time"
 )
 
-// release makes a package of that version and the repository with it.
-func release(t *testing.T, dist, version string) {
-	t.Helper()
-	for _, step := range []string{"./deb", "./apt"} {
-		cmd := exec.Command(step)
-		cmd.Env = append(os.Environ(), "DIST="+dist, "VERSION="+version, "URL=file:/srv/dist/apt",
-			"KEYS="+filepath.Join(filepath.Dir(dist), "keys"))
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", step, err, out)
-		}
-	}
-}
-
-// TestPartThePackageCarriesACompany installs the package on two machines from its
-// repository: one founds a mesh, the other joins it, by answers that were given
-// before. Mail goes across, also after both were updated by apt.
+// TestPartThePackageCarriesACompany installs the package from its repository with preseeded
+// answers: a Debian 13 machine founds a mesh and a Debian 12 machine joins it. Mail flows between
+// them, also after apt has updated both.
 func TestPartThePackageCarriesACompany(t *testing.T) {
+	t.Parallel()
 	for _, tool := range []string{"mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "lintian"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed: make tools, as root", tool)
+			t.Skipf("%s is not installed: run make parts as root", tool)
 		}
 	}
 	if os.Getuid() != 0 {
 		t.Skip("only root can boot machines")
 	}
-	dist := filepath.Join(t.TempDir(), "dist")
-	release(t, dist, "0.1~1")
+	repo := newRepository(t, "file:/srv/dist/apt")
+	dist := repo.dist
+	repo.publish("0.1~1")
 	if out, err := exec.Command("lintian", "--allow-root", "--fail-on", "error",
 		filepath.Join(dist, "posthouse_0.1~1_amd64.deb")).CombinedOutput(); err != nil {
 		t.Errorf("lintian: %v\n%s", err, out)
 	}
-	tar := debian(t, "systemd-sysv,dbus,iproute2,adduser,ca-certificates,cron,curl,hostname,rspamd,clamav-daemon")
+	const packages = "systemd-sysv,dbus,iproute2,adduser,ca-certificates,cron,curl,hostname,rspamd,clamav-daemon"
 	hosts := "127.0.0.1 localhost\n10.77.0.1 hq.company.test hq\n10.77.0.2 plzen.company.test plzen\n"
-	hq, plzen := boot(t, tar, "hq", hosts, dist), boot(t, tar, "plzen", hosts, dist)
+	hq := boot(t, debian(t, "trixie", packages), "hq", hosts, dist)
+	plzen := boot(t, debian(t, "bookworm", packages), "plzen", hosts, dist)
 	connect(t, hq, plzen)
 
 	install := func(m *machine, answers, page string) time.Duration {
@@ -76,6 +66,10 @@ posthouse posthouse/token password sudo "posthouse join `+token+` --at hq.compan
 		t.Errorf("the token stays in debconf's database: %s", left)
 	}
 
+	for _, m := range []*machine{hq, plzen} {
+		m.run("test", "-e", "/etc/rspamd/local.d/antivirus.conf") // the package has configured rspamd
+	}
+
 	// ClamAV starts by itself when its first list of viruses is there.
 	for _, m := range []*machine{hq, plzen} {
 		m.has("ClamAV fetches its list of viruses", "posthouse", "filter", "status")
@@ -101,7 +95,7 @@ posthouse posthouse/token password sudo "posthouse join `+token+` --at hq.compan
 		t.Errorf("what an administrator wrote for rspamd is now %q", got)
 	}
 
-	release(t, dist, "0.1~2")
+	repo.publish("0.1~2")
 	for _, m := range []*machine{hq, plzen} {
 		m.shell("apt-get update && apt-get upgrade -y")
 		m.has("0.1~2", "posthouse", "status", "--json")

@@ -45,35 +45,6 @@ func run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// debian makes a tar file of a minimal Debian 12 with these packages more, from this
-// machine's own apt sources.
-func debian(t *testing.T, packages string) string {
-	t.Helper()
-	tar := filepath.Join(t.TempDir(), "debian.tar")
-	settings := filepath.Join(t.TempDir(), "apt.conf")
-	dump, err := exec.Command("apt-config", "dump").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var own []string
-	for line := range strings.Lines(string(dump)) {
-		if strings.HasPrefix(line, "Acquire::") {
-			own = append(own, line)
-		}
-	}
-	if err := os.WriteFile(settings, []byte(strings.Join(own, "")), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	args := []string{"--mount", "--propagation", "private", "mmdebstrap", "--quiet", "--variant=minbase", "--include=" + packages,
-		"--aptopt=" + settings, "bookworm", tar}
-	for _, pattern := range []string{"/etc/apt/sources.list", "/etc/apt/sources.list.d/*.list", "/etc/apt/sources.list.d/*.sources"} {
-		sources, _ := filepath.Glob(pattern)
-		args = append(args, sources...)
-	}
-	run(t, "unshare", args...)
-	return tar
-}
-
 // boot starts a machine from a tar file; shared is a folder that it sees as /srv/dist.
 func boot(t *testing.T, tar, name, hosts, shared string) *machine {
 	t.Helper()
@@ -88,14 +59,16 @@ func boot(t *testing.T, tar, name, hosts, shared string) *machine {
 
 	// Each machine wants a control group of its own. All processes and mounts end
 	// with unshare, and that with this test.
-	mark := "POSTHOUSE_TEST=" + name + strconv.Itoa(os.Getpid())
+	group := "posthouse-" + t.Name() + "-" + name
+	mark := "POSTHOUSE_TEST=" + group + strconv.Itoa(os.Getpid())
 	cmd := exec.Command("unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child=KILL", "--mount-proc",
 		"sh", "-ec", `
 		for top in /sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgroup/unified; do
 			[ ! -e $top/cgroup.procs ] || { mkdir -p $top/$2; echo $$ >$top/$2/cgroup.procs; }
 		done
-		exec systemd-nspawn --quiet --register=no --keep-unit --private-network --directory="$1" --bind-ro="$3:/srv/dist" --setenv="$4" --boot`,
-		"sh", m.root, "posthouse-test-"+name, shared, mark)
+		exec systemd-nspawn --quiet --register=no --keep-unit --private-network --directory="$1" --bind-ro="$3:/srv/dist" --setenv="$4" \
+			--boot SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1`, // Debian 13 needs this on a host with cgroup v1
+		"sh", m.root, group, shared, mark)
 	var console bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &console, &console
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -209,4 +182,16 @@ func (m *machine) has(text string, args ...string) string {
 		<-time.After(200 * time.Millisecond)
 	}
 	return string(out)
+}
+
+// debian returns a tar file of a minimal Debian system with these additional packages.
+func debian(t *testing.T, suite, packages string) string {
+	t.Helper()
+	cmd := exec.Command("../.ci/debian-root", suite, packages)
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("bootstrap Debian %s: %v", suite, err)
+	}
+	return strings.TrimSpace(string(out))
 }

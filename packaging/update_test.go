@@ -16,32 +16,6 @@ import (
 // released is the version from which the offices are updated.
 const released = "a86ac42"
 
-// oldRelease makes the package of a released commit as that commit made it. Its program is the one that
-// make upgrade has built, if there is one.
-func oldRelease(t *testing.T, dist, version string) {
-	t.Helper()
-	source := t.TempDir()
-	run(t, "sh", "-ec", `git -C .. archive "$1" | tar -x -C "$2"`, "sh", released, source)
-	history, err := filepath.Abs(strings.TrimSpace(run(t, "git", "rev-parse", "--git-common-dir")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(filepath.Join(source, "packaging/deb"))
-	cmd.Env = append(os.Environ(), "DIST="+dist, "VERSION="+version, "GIT_DIR="+history)
-	if cache, err := os.UserCacheDir(); err == nil {
-		if built := filepath.Join(cache, "posthouse", "released", released, "posthouse"); exec.Command("test", "-x", built).Run() == nil {
-			compiler := filepath.Join(t.TempDir(), "go") // go build -trimpath -ldflags … -o FILE PACKAGE
-			if err := os.WriteFile(compiler, []byte("#!/bin/sh\ncp "+built+" \"$6\"\n"), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			cmd.Env = append(cmd.Env, "GO="+compiler)
-		}
-	}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("the package of %s: %v\n%s", released, err, out)
-	}
-}
-
 // served answers on port 8000 of a machine with the files of a folder, as the company's web server does.
 func served(t *testing.T, m *machine, folder string) {
 	t.Helper()
@@ -81,9 +55,10 @@ const people = `
 // by apt to today's, and by themselves to tomorrow's, one after the other, while people write. The day after
 // the new version does not start.
 func TestPartOfficesAreUpdatedInARow(t *testing.T) {
+	t.Parallel()
 	for _, tool := range []string{"mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "python3"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed: make tools, as root", tool)
+			t.Skipf("%s is not installed: run make parts as root", tool)
 		}
 	}
 	if os.Getuid() != 0 {
@@ -93,13 +68,10 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 	step := func(format string, args ...any) {
 		t.Logf("%4.0f s: %s", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
 	}
-	dist := filepath.Join(t.TempDir(), "dist")
-	t.Setenv("URL", "http://hq.company.test:8000")
-	t.Setenv("DPKG_DEB_COMPRESSOR_TYPE", "gzip") // a second, and not a minute
-	t.Setenv("DPKG_DEB_COMPRESSOR_LEVEL", "1")
-	oldRelease(t, dist, "0.1~1")
-	repository(t, dist)
-	tar := debian(t, "systemd-sysv,dbus,iproute2,adduser,ca-certificates,curl")
+	repo := newRepository(t, "http://hq.company.test:8000")
+	dist := repo.dist
+	repo.publishReleased(released, "0.1~1")
+	tar := debian(t, "bookworm", "systemd-sysv,dbus,iproute2,adduser,ca-certificates,curl")
 	names := []string{"hq", "plzen", "praha"}
 	hosts := "127.0.0.1 localhost\n"
 	for i, name := range names {
@@ -151,7 +123,7 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 		m.has("(serving)", "posthouse", "status")
 	}
 
-	publish(t, dist, "0.1~2")
+	repo.publish("0.1~2")
 	for _, name := range []string{"praha", "plzen", "hq"} {
 		m := offices[name]
 		m.shell("apt-get update && apt-get install -y --no-install-recommends posthouse")
@@ -159,7 +131,7 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 		step("%s is updated by apt; the longest time without a mailbox there: %s", name, away(t, m))
 	}
 
-	another(t, dist, "0.1~3", "sed -i s/0.1~2/0.1~3/g usr/bin/posthouse")
+	repo.publishModified("0.1~2", "0.1~3", "sed -i s/0.1~2/0.1~3/g usr/bin/posthouse")
 	hq.run("posthouse", "update", "look")
 	hq.has("0.1~3", "posthouse", "update", "status")
 	step("%s", hq.run("posthouse", "update", "now", "praha"))
@@ -171,7 +143,7 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 		step("%s has followed; without a mailbox: %s", name, away(t, offices[name]))
 	}
 
-	another(t, dist, "0.1~4", "printf '#!/bin/sh\necho this version is broken\nexit 1\n' >usr/bin/posthouse")
+	repo.publishModified("0.1~2", "0.1~4", "printf '#!/bin/sh\necho this version is broken\nexit 1\n' >usr/bin/posthouse")
 	hq.run("posthouse", "update", "look")
 	hq.has("0.1~4", "posthouse", "update", "status")
 	hq.run("posthouse", "update", "all")
@@ -233,37 +205,6 @@ for x in c.fetch("1:*", "(BODY.PEEK[HEADER.FIELDS (SUBJECT)])")[1]:
 	got := strings.Fields(out)
 	slices.Sort(got)
 	return got
-}
-
-// publish makes the next version and puts it into the repository.
-func publish(t *testing.T, dist, version string) {
-	t.Helper()
-	cmd := exec.Command("./deb")
-	cmd.Env = append(os.Environ(), "DIST="+dist, "VERSION="+version, "KEYS="+filepath.Join(filepath.Dir(dist), "keys"))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("make deb: %v\n%s", err, out)
-	}
-	repository(t, dist)
-}
-
-func repository(t *testing.T, dist string) {
-	t.Helper()
-	cmd := exec.Command("./apt")
-	cmd.Env = append(os.Environ(), "DIST="+dist, "KEYS="+filepath.Join(filepath.Dir(dist), "keys"))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("make apt: %v\n%s", err, out)
-	}
-}
-
-// another publishes version 0.1~2 once more, under another number and with a change to its files.
-func another(t *testing.T, dist, version, change string) {
-	t.Helper()
-	dir := filepath.Join(t.TempDir(), "package")
-	run(t, "dpkg-deb", "--raw-extract", filepath.Join(dist, "posthouse_0.1~2_amd64.deb"), dir)
-	run(t, "sed", "-i", "s/^Version: .*/Version: "+version+"/", dir+"/DEBIAN/control")
-	run(t, "sh", "-ec", "cd "+dir+"; "+change)
-	run(t, "dpkg-deb", "--root-owner-group", "--build", dir, filepath.Join(dist, "posthouse_"+version+"_amd64.deb"))
-	repository(t, dist)
 }
 
 // away returns the longest time in which nobody could open a mailbox at a machine since it was asked last.
