@@ -142,7 +142,7 @@ func (u *uploadGuard) startResponse() bool {
 }
 
 func (u *uploadGuard) WriteHeader(code int) {
-	if u.startResponse() {
+	if code < http.StatusOK || u.startResponse() { // the final status follows a 1xx (RFC 9110 section 15.2)
 		u.ResponseWriter.WriteHeader(code)
 	}
 }

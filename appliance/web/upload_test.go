@@ -186,3 +186,21 @@ func TestIncompleteBodyIsNotOK(t *testing.T) {
 		})
 	}
 }
+
+func TestUploadStatusFollowsAnInterimResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := guardUploads(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusContinue)
+			w.WriteHeader(http.StatusPreconditionFailed)
+		}))
+		client := http.Client{Transport: serveInMemory(t, &http.Server{Handler: h}, false)}
+		resp, err := client.Post("http://office/", "text/plain", strings.NewReader("text"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusPreconditionFailed {
+			t.Errorf("got %s, want 412", resp.Status)
+		}
+	})
+}
