@@ -96,10 +96,14 @@ posthouse posthouse/token password sudo "posthouse join `+token+` --at hq.compan
 	}
 
 	repo.publish("0.1~2")
+	hq.run("systemctl", "--quiet", "disable", "clamav-daemon.service")
 	for _, m := range []*machine{hq, plzen} {
 		m.shell("apt-get update && apt-get upgrade -y")
 		m.has("0.1~2", "posthouse", "status", "--json")
 		m.has("(serving)", "posthouse", "status")
+	}
+	if hq.command("systemctl", "is-enabled", "clamav-daemon.service").Run() == nil {
+		t.Error("the update enabled a ClamAV that the administrator had disabled")
 	}
 	inbox(plzen, "petr", "the first report")
 	plzen.shell("echo an answer | runuser -u nobody -- sendmail anna@company.test")
