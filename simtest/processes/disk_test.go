@@ -184,12 +184,15 @@ func run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// asRoot ends a test that nobody else can make: only root mounts a disk.
-func asRoot(t *testing.T) {
+// canMountDisks runs the calling test again in its own mount namespace and returns true there. In
+// the host's namespace, a container that another test starts would copy the mounts and keep them busy.
+// Tests that call it cannot be parallel, because holdWriteback changes the whole machine.
+func canMountDisks(t *testing.T) bool {
 	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("only root can mount a disk to take its power away: run make parts as root")
 	}
+	return namespaced(t)
 }
 
 // running reports whether a process lives; one that hangs in a frozen disk does.

@@ -125,7 +125,9 @@ service imap-login {
 func TestPartMailComesOnceFromDovecot(t *testing.T) {
 	t.Parallel()
 	const messages = 1000
-	asRoot(t)
+	if os.Getuid() != 0 {
+		t.Skip("only root can start Dovecot: run make parts as root")
+	}
 	m := Up(t, "hq", "plzen")
 	address := dovecot(t)
 	eva := m.User("plzen", 0)

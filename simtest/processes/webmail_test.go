@@ -160,8 +160,9 @@ func TestPartAnEmployeeWorksInTheBrowser(t *testing.T) {
 	if got := b.run(`document.querySelector("[name=text]").value.trim()`); got != "x\n\n-- \nAnna, hall 2" {
 		t.Errorf("as a plain text the draft has %q", got)
 	}
-	b.run(`document.querySelector("[name=subject]").value = "Reconsidered"`)
-	b.do("send it after all", chromedp.Click(chromedp.CSS("[data-send]")), chromedp.WaitNotPresent(chromedp.CSS("#letter")))
+	b.do("send it under another subject", chromedp.SendKeys(field("subject"), " Reconsidered "),
+		chromedp.Click(chromedp.CSS("[data-send]")))
+	b.says(".did", "1 message sent")
 
 	// New mail shows by itself; the first is archived by the keyboard, and comes back.
 	b.do("the inbox", chromedp.Click(chromedp.CSS("header nav a")))
@@ -186,7 +187,7 @@ func TestPartAnEmployeeWorksInTheBrowser(t *testing.T) {
 
 	// The outbox sends in order, so the undone message would have arrived before its replacement.
 	m.WaitFor("the replacement arrives", 30*time.Second, func() bool { return bytes.Contains(mailbox(t, m, ida), []byte("Reconsidered")) })
-	if bytes.Contains(mailbox(t, m, ida), []byte("Regretted")) {
+	if bytes.Contains(mailbox(t, m, ida), []byte("Subject: Regretted\r\n")) {
 		t.Error("a message arrived that was taken back")
 	}
 }
