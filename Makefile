@@ -53,7 +53,7 @@ test: ## unit tests and tests on real processes; needs only Go
 	$(GOTEST) -p 3 -parallel 4 -skip '^Test(Part|Upgrade|Image)' -timeout 30m $(TESTFLAGS) -- $(TESTS)
 
 stories: ## whole nodes in virtual time, and a short form of every shipped scenario
-	$(GOTEST) -timeout 45m $(TESTFLAGS) -- $(STORIES)
+	GOGC=400 $(GOTEST) -timeout 45m $(TESTFLAGS) -- $(STORIES)
 
 PARTS = ./simtest/processes ./packaging ./mailstore/kv ./freebusy ./mesh/directory/ldapdir \
 	./appliance/web ./appliance/webcalendar ./appliance/webmail ./appliance/push ./appliance/clientconfig ./appliance/command
@@ -99,12 +99,14 @@ fuzz: ## every fuzz target, FUZZTIME each
 	  for f in $$($(GO) test -list '^Fuzz' $$p 2>/dev/null | grep '^Fuzz' || true); do \
 	    echo "== $$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x $$p; done; done
 
-lint: ## gofmt, lines of at most 140 characters, one rule a line in style sheets, go vet, staticcheck, ESLint, tsc
+lint: ## gofmt, lines of at most 140 characters, one rule a line in style sheets, go vet, staticcheck, ShellCheck, ESLint, tsc
 	@! git ls-files '*.go' '*.css' | xargs grep -nP '^.{141,}$$' | cut -c1-200 | grep . || { echo 'Lines have at most 140 characters.'; exit 1; }
 	@! git ls-files '*.css' | xargs grep -nP '\}.*\{' | grep . || { echo 'A style sheet has one rule a line.'; exit 1; }
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'gofmt -w these:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) vet ./...
 	$(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
+	@.ci/tools lint
+	shellcheck --severity=warning $$(git grep -lE '^#!(/bin/sh|/usr/bin/env bash)' -- . ':!*.go' ':!*.md')
 	.ci/lint-js
 
 bench: ## what real nodes do on this machine, in about two minutes
