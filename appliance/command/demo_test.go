@@ -2,17 +2,21 @@ package command
 
 import (
 	"bufio"
+	"errors"
+	"net/netip"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"posthouse/appliance/demo"
+	"posthouse/appliance/demo/loopback"
 )
 
 // However a demo in the foreground ends, its processes and its folder go: also
@@ -84,4 +88,39 @@ func TestADemoEndsWithItsTerminal(t *testing.T) {
 func running(pid int) bool {
 	args, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
 	return err == nil && len(args) > 0
+}
+
+func TestDemosThatStartTogetherGetDifferentNetworks(t *testing.T) {
+	t.Parallel()
+	dirs := make([]string, 2)
+	var wg sync.WaitGroup
+	for i := range dirs {
+		dir, err := os.MkdirTemp("", "demo-") // t.TempDir is too long for a control socket
+		if err != nil {
+			t.Fatal(err)
+		}
+		dirs[i] = dir
+		t.Cleanup(func() { demo.Down(dir); os.RemoveAll(dir) })
+		wg.Go(func() {
+			up := exec.Command("posthouse", "demo", "up", "--detach", "--dir", dir, "--offices", "hq", "--users", "1", "--random-ports")
+			if out, err := up.CombinedOutput(); err != nil {
+				t.Errorf("demo up: %v\n%s", err, out)
+			}
+		})
+	}
+	wg.Wait()
+	seen := map[string]bool{}
+	for _, dir := range dirs {
+		s, err := demo.Load(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if seen[s.Net] {
+			t.Errorf("both demos use %s", s.Net)
+		}
+		seen[s.Net] = true
+		if _, err := loopback.Reserve(netip.MustParsePrefix(s.Net)); !errors.Is(err, loopback.ErrReserved) {
+			t.Errorf("%s is not reserved while its demo runs: %v", s.Net, err)
+		}
+	}
 }

@@ -104,7 +104,7 @@ func TestNothingSecretIsOnTheWireOrInTheLogs(t *testing.T) {
 		wire[k] = v
 	}
 	s := sniff(t, wire)
-	c, err := net.Dial("udp", fmt.Sprintf("%s:%d", m.Node("hq").Address, m.Node("hq").Ports.Mesh))
+	c, err := net.Dial("udp", net.JoinHostPort(m.Node("hq").Address, strconv.Itoa(m.Node("hq").Ports.Mesh)))
 	if err != nil {
 		t.Fatal(err)
 	}
