@@ -360,8 +360,11 @@ func TestAMessageThatCannotBeReadIsArchivedAsThat(t *testing.T) {
 func TestRecordsAreRemovedAfterTheirTimeAlsoFromCopies(t *testing.T) {
 	o := newOffice(t)
 	day := time.Now()
+	o.end() // the running archive reads the clock and the settings
 	o.now = func() time.Time { return day }
 	o.set.Keep = 100 * 24 * time.Hour
+	o.disk.Close(t)
+	o.open()
 	names := func(dir string) string {
 		all, err := files(o.fs, dir)
 		if err != nil {
