@@ -383,6 +383,9 @@ func TestRecordsAreRemovedAfterTheirTimeAlsoFromCopies(t *testing.T) {
 		o.disk.Close(t)
 		o.open()
 	}
+	o.end() // waits for the expiry at the start, which would remove files while they are read below
+	o.disk.Close(t)
+	o.open()
 	got := o.all("archive")
 	if len(got) < 9 || len(got) > 11 || !strings.HasPrefix(got[len(got)-1], "15 taken") {
 		t.Errorf("after 150 days of which 100 are kept there are %q", got)
