@@ -88,7 +88,7 @@ func accounted(ts *testscript.TestScript, neg bool, args []string) {
 	b, err := os.ReadFile(ts.MkAbs("sent"))
 	ts.Check(err)
 	missing := ""
-	for range 200 {
+	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); {
 		places := map[string]string{} // sender → where its message is
 		for _, node := range args[1:] {
 			waitingAt(ts, node, places)

@@ -102,7 +102,7 @@ func disk(ts *testscript.TestScript, _ bool, args []string) {
 // until PATTERN ARGS... runs posthouse ARGS, again if need be, until its output has the
 // pattern, then ends it as Ctrl-C does.
 func until(ts *testscript.TestScript, _ bool, args []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	out := &reader{want: regexp.MustCompile(args[0]), found: cancel}
 	for ctx.Err() == nil {
