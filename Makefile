@@ -53,7 +53,7 @@ test: ## unit tests and tests on real processes; needs only Go
 	$(GOTEST) -p 3 -parallel 4 -skip '^Test(Part|Upgrade|Image)' -timeout 30m $(TESTFLAGS) -- $(TESTS)
 
 stories: ## whole nodes in virtual time, and a short form of every shipped scenario
-	GOGC=400 $(GOTEST) -timeout 45m $(TESTFLAGS) -- $(STORIES)
+	$(GOTEST) -timeout 45m $(TESTFLAGS) -- $(STORIES)
 
 PARTS = ./simtest/processes ./packaging ./mailstore/kv ./freebusy ./mesh/directory/ldapdir \
 	./appliance/web ./appliance/webcalendar ./appliance/webmail ./appliance/push ./appliance/clientconfig ./appliance/command

@@ -14,6 +14,7 @@ func TestMain(m *testing.M) {
 	if p := flag.Lookup("test.parallel"); p.Value.String() == p.DefValue {
 		p.Value.Set("4")
 	}
+	os.Unsetenv("GOGC") // the nodes run with the garbage collector's default settings, as in production
 	code := m.Run()
 	Clean()
 	os.Exit(code)
