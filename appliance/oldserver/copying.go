@@ -280,6 +280,9 @@ func (c *copies) state(u *domain.User) (s admin.ImportState, ok bool, err error)
 	if x := c.now[u.Mailbox]; x != nil {
 		s, ok = x.state, true
 		s.Left = slices.Clone(s.Left)
+		if !s.Running { // finish is saving the result, and the next import cannot start yet
+			s.Running, s.Error, s.Why, s.Kind = true, "", "", 0
+		}
 	}
 	c.mu.Unlock()
 	if ok {

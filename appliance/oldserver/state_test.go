@@ -1,0 +1,19 @@
+package oldserver
+
+import (
+	"testing"
+
+	"posthouse/appliance/admin"
+	"posthouse/mesh/domain"
+)
+
+// A caller that sees an import end may start the next one at once. That is refused while the
+// result is still being saved, so the import has to be reported as running until then.
+func TestAnImportRunsUntilTheNextOneCanStart(t *testing.T) {
+	c, user := newCopies(Deps{}), &domain.User{}
+	c.now[user.Mailbox] = &copying{state: admin.ImportState{Progress: admin.Progress{Error: "Wrong password."}, Why: admin.ImportLogin}}
+	s, _, err := c.state(user)
+	if err != nil || !s.Running || s.Error != "" || s.Why != "" {
+		t.Errorf("state = %+v, %v; want it running and without a result", s, err)
+	}
+}
