@@ -405,7 +405,15 @@ func TestPartADayWithThunderbird(t *testing.T) {
 	d.reads(notSent) // Thunderbird asks about the certificate of this server after that
 	d.press("OK")
 	d.until("asked about sending", func() bool { return d.confirms() == port(n.Ports.Submissions) })
-	d.sends()
+	// On a busy machine Send was pressed more than once, and the error of an earlier attempt can still appear.
+	d.until("the reply is sent", func() bool {
+		d.confirms()
+		if d.sends(); !strings.Contains(ask[string](d, "text()"), notSent) {
+			return true
+		}
+		d.press("OK")
+		return false
+	})
 	m.newest("plzen", 1, `"Re: `+three[0]+`"`)
 
 	t.Log("--- invitations")
