@@ -116,7 +116,7 @@ func TestDeliveryToClosedAccounts(t *testing.T) {
 				t.Errorf("sent to %q and stored in %q, want %q and %q", sent, a.Use, c.wantSent, c.wantUse)
 			}
 			if c.disabled && (len(a.Flags) > 0 || a.Done != slices.Contains(sent, successor)) {
-				t.Errorf("the message is hidden from whoever reads the mailbox: %+v", a.Place)
+				t.Errorf("the message is hidden from the readers of the mailbox: %+v", a.Place)
 			}
 		})
 	}
