@@ -285,7 +285,7 @@ func (c *Component) Busy(now time.Time, home *time.Location, me func(address str
 		}
 		if t, busy := o.Event.busyType(me); busy {
 			b := freebusy.Busy{Interval: o.Interval, Type: t}
-			if !o.Event.Private() {
+			if !c.IsPrivate(o.Event) {
 				b.Title = o.Event.Text("SUMMARY")
 			}
 			out = append(out, b)
@@ -293,34 +293,6 @@ func (c *Component) Busy(now time.Time, home *time.Location, me func(address str
 	}
 	return out, err
 }
-
-// Private reports whether colleagues may know only when an event is, not what it is
-// about (RFC 5545 section 3.8.1.3).
-func (c *Component) Private() bool {
-	class := strings.ToUpper(strings.TrimSpace(c.Value("CLASS")))
-	return class == "PRIVATE" || class == "CONFIDENTIAL"
-}
-
-// ForColleagues returns the object with its private events as nothing but busy times,
-// and whether it has any.
-func (c *Component) ForColleagues() (*Component, bool) {
-	out := c.Clone()
-	has := false
-	for _, e := range out.Events() {
-		if !e.Private() {
-			continue
-		}
-		has = true
-		e.Sub = nil
-		e.Props = slices.DeleteFunc(e.Props, func(p *Property) bool { return !slices.Contains(timeProps, p.Name) })
-		e.Set("SUMMARY", "Busy")
-	}
-	return out, has
-}
-
-// timeProps say which event it is, and when.
-var timeProps = []string{"UID", "DTSTAMP", "SEQUENCE", "CLASS", "STATUS", "TRANSP", "DTSTART", "DTEND", "DUE", "DURATION", "RRULE", "RDATE",
-	"EXDATE", "RECURRENCE-ID"}
 
 func (c *Component) busyType(me func(string) bool) (freebusy.Type, bool) {
 	status := strings.ToUpper(c.Value("STATUS"))
