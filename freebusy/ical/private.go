@@ -20,28 +20,62 @@ func (c *Component) Private() bool {
 // IsPrivate reports whether colleagues may know only the time of e, an event or task of the object c. Every occurrence of a
 // private series is private, whatever its own class.
 func (c *Component) IsPrivate(e *Component) bool {
-	return e.Private() || slices.ContainsFunc(c.Sub, func(series *Component) bool {
-		return series.Name == e.Name && series.Get("RECURRENCE-ID") == nil && series.Value("UID") == e.Value("UID") && series.Private()
+	if e.Private() {
+		return true
+	}
+	uid := e.Value("UID")
+	return e.Get("RECURRENCE-ID") != nil && slices.ContainsFunc(c.Sub, func(series *Component) bool {
+		return series.Private() && series.Get("RECURRENCE-ID") == nil && series.Value("UID") == uid
 	})
 }
 
-// ForColleagues returns the object with its private events as nothing but busy times,
-// and whether it has any.
-func (c *Component) ForColleagues() (*Component, bool) {
-	out := c.Clone()
-	has := false
-	for _, e := range out.Events() {
-		if !c.IsPrivate(e) {
-			continue
-		}
-		has = true
-		e.Sub = nil
-		e.Props = slices.DeleteFunc(e.Props, func(p *Property) bool { return !slices.Contains(timeProps, p.Name) })
-		e.Set("SUMMARY", "Busy")
-	}
-	return out, has
+// HasPrivate reports whether any event or task of the object c is private.
+func (c *Component) HasPrivate() bool { return slices.ContainsFunc(c.Sub, (*Component).Private) }
+
+// redactedProperty marks the events that ForColleagues has reduced to their times.
+const redactedProperty = "X-POSTHOUSE-REDACTED"
+
+// IsRedacted reports whether the object c is a copy from which ForColleagues has removed details.
+func (c *Component) IsRedacted() bool {
+	return slices.ContainsFunc(c.Sub, func(e *Component) bool { return e.Get(redactedProperty) != nil })
 }
 
-// timeProps say which event it is, and when.
-var timeProps = []string{"UID", "DTSTAMP", "SEQUENCE", "CLASS", "STATUS", "TRANSP", "DTSTART", "DTEND", "DUE", "DURATION", "RRULE", "RDATE",
-	"EXDATE", "RECURRENCE-ID"}
+// ForColleagues returns a copy of the object in which private events and tasks have only their times and the title "Busy".
+// It also reports whether there are any.
+func (c *Component) ForColleagues() (*Component, bool) {
+	out := c.Clone()
+	if !c.HasPrivate() {
+		return out, false
+	}
+	// A ticket's calendar is often named after its event.
+	out.Props = slices.DeleteFunc(out.Props, func(p *Property) bool { return p.Name != "VERSION" && p.Name != "CALSCALE" })
+	out.Set("PRODID", New("").Value("PRODID"))
+	for i, e := range out.Sub {
+		if e.Name != "VTIMEZONE" && c.IsPrivate(c.Sub[i]) {
+			e.redact()
+		}
+	}
+	return out, true
+}
+
+// The properties and parameters that identify an event or task and give its times.
+var (
+	timeProps = []string{"UID", "DTSTAMP", "SEQUENCE", "STATUS", "TRANSP", "DTSTART", "DTEND", "DUE", "COMPLETED", "DURATION",
+		"RRULE", "RDATE", "EXRULE", "EXDATE", "RECURRENCE-ID"}
+	timeParams = []string{"TZID", "VALUE", "RANGE"}
+)
+
+// redact reduces an event or task to its times.
+func (c *Component) redact() {
+	props := c.Props
+	c.Props, c.Sub = nil, nil
+	for _, p := range props {
+		if slices.Contains(timeProps, p.Name) {
+			params := slices.DeleteFunc(slices.Clone(p.Params), func(x Param) bool { return !slices.Contains(timeParams, x.Name) })
+			c.Add(&Property{Name: p.Name, Params: params, Value: p.Value})
+		}
+	}
+	c.Set("CLASS", "PRIVATE")
+	c.Set("SUMMARY", "Busy")
+	c.Set(redactedProperty, "TRUE")
+}

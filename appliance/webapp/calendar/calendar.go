@@ -43,6 +43,8 @@ type Calendar struct {
 	Owner Somebody
 	Mine  bool // the owner is the person who asks
 	Write bool
+	// IsMember is true for a calendar of a shared mailbox in which the user has full access.
+	IsMember bool
 	// Internet says that an own calendar is read from there, and Ink is its colour.
 	Internet bool
 	Ink      string
