@@ -135,7 +135,7 @@ func Open(ctx context.Context, opt Options) (*Journal, error) {
 		j.note(CondViewRebuilt, "the mail store index was set aside and rebuilt from the log: "+why)
 	}
 	var err error
-	if j.view, err = kv.Open(ctx, opt.View); err != nil {
+	if j.view, err = openView(ctx, opt); err != nil {
 		return nil, err
 	}
 	opt.Log.Synced, opt.Log.Refused, opt.Log.Position = j.synced, j.refusedByLog, j.view.Durable()
@@ -149,6 +149,15 @@ func Open(ctx context.Context, opt Options) (*Journal, error) {
 		return nil, err
 	}
 	return j, nil
+}
+
+// openView opens the view. If space is short, it first takes back what an interrupted compaction borrowed.
+func openView(ctx context.Context, opt Options) (*kv.View, error) {
+	view, err := kv.Open(ctx, opt.View)
+	if errors.Is(err, kv.ErrNoSpace) && log.RemoveUnfinished(opt.Log) == nil {
+		return kv.Open(ctx, opt.View)
+	}
+	return view, err
 }
 
 // settle decides what a disagreement of log and view means.

@@ -306,7 +306,7 @@ func (p *tidy) compact(ctx context.Context, t *Tidied) error {
 	}
 	for _, r := range runs {
 		if p.full {
-			p.budget = j.view.Lend() // what was rewritten before has made room
+			p.budget = j.view.LendForCompaction() // earlier runs have freed space
 		}
 		if r.inline > p.budget {
 			continue

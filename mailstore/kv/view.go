@@ -211,6 +211,17 @@ func (v *View) Lend() int64 {
 	return n
 }
 
+// LendForCompaction is Lend for one temporary file that replaces a larger one. It also lends the reserve for the next open, except
+// what Badger's unfinished tables need: on a disk that others have filled, the rest is too small for the live part of a log segment.
+// If Open then fails with ErrNoSpace after a crash, the caller must remove that file.
+func (v *View) LendForCompaction() int64 {
+	n := v.Lend()
+	if v.space == nil {
+		return n
+	}
+	return max(n, v.space.free()-v.space.room)
+}
+
 // Scarce reports whether the disk will be below its floor soon, and how many bytes it
 // has for new things until then.
 func (v *View) Scarce() (left int64, scarce bool) {

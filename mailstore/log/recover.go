@@ -69,6 +69,30 @@ func readFolder(ctx context.Context, fs FS, dir string) (*folder, error) {
 	return d, nil
 }
 
+// RemoveUnfinished removes the temporary files of a log that is not open, as Open would. It needs no free space.
+func RemoveUnfinished(opt Options) error {
+	if err := opt.defaults(); err != nil {
+		return err
+	}
+	lock, err := opt.FS.Lock(opt.Dir)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	infos, err := opt.FS.ReadDir(opt.Dir)
+	if err != nil {
+		return err
+	}
+	for _, fi := range infos {
+		if _, ext, ok := parseName(fi.Name); ok && !fi.Dir && ext == extTemp {
+			if err := opt.FS.Remove(filepath.Join(opt.Dir, fi.Name)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 func (d *folder) add(fs FS, dir, name string, number uint64) error {
 	f, err := fs.OpenFile(filepath.Join(dir, name))
 	if err != nil {
