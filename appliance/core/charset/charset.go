@@ -1,0 +1,222 @@
+// Package charset determines the character encoding of a file that a user imports and converts the
+// file to UTF-8. The imports of users, contacts and calendars share it. Mail, which always declares
+// its encoding, is decoded by mailstore/mime.
+package charset
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/unicode"
+
+	"posthouse/appliance/core/i18n"
+)
+
+// Names of the encodings that callers treat specially.
+const (
+	UTF8        = "utf-8"
+	UTF16LE     = "utf-16le"
+	UTF16BE     = "utf-16be"
+	Windows1250 = "windows-1250"
+	Windows1252 = "windows-1252"
+)
+
+const utf8BOM = "\ufeff"
+
+// Choice is an encoding that a user can select when the detected one is wrong.
+type Choice struct {
+	Name  string
+	Label i18n.Text
+}
+
+// singleByte lists the encodings that can be detected. The earlier one wins a tie.
+var singleByte = []struct {
+	Choice
+	table *charmap.Charmap
+}{
+	{Choice{Windows1250, i18n.Text("Central European (Windows-1250)")}, charmap.Windows1250},
+	{Choice{Windows1252, i18n.Text("Western European (Windows-1252)")}, charmap.Windows1252},
+	{Choice{"iso-8859-2", i18n.Text("Central European (ISO 8859-2)")}, charmap.ISO8859_2},
+	{Choice{"iso-8859-15", i18n.Text("Western European (ISO 8859-15)")}, charmap.ISO8859_15},
+	{Choice{"windows-1251", i18n.Text("Cyrillic (Windows-1251)")}, charmap.Windows1251},
+	{Choice{"koi8-r", i18n.Text("Cyrillic (KOI8-R)")}, charmap.KOI8R},
+	{Choice{"windows-1253", i18n.Text("Greek (Windows-1253)")}, charmap.Windows1253},
+	{Choice{"windows-1254", i18n.Text("Turkish (Windows-1254)")}, charmap.Windows1254},
+	{Choice{"windows-1257", i18n.Text("Baltic (Windows-1257)")}, charmap.Windows1257},
+	{Choice{"ibm852", i18n.Text("Central European (DOS 852)")}, charmap.CodePage852},
+	{Choice{"ibm850", i18n.Text("Western European (DOS 850)")}, charmap.CodePage850},
+	{Choice{"macintosh", i18n.Text("Western European (Mac)")}, charmap.Macintosh},
+}
+
+// Choices returns every encoding that Detect can guess, for a menu.
+func Choices() []Choice {
+	var choices []Choice
+	for _, e := range singleByte {
+		choices = append(choices, e.Choice)
+	}
+	return append(choices, Choice{UTF8, i18n.Text("Unicode (UTF-8)")})
+}
+
+// lookup returns the encoding with a name, or nil.
+func lookup(name string) encoding.Encoding {
+	for _, e := range singleByte {
+		if e.Name == name {
+			return e.table
+		}
+	}
+	switch name {
+	case UTF16LE:
+		return unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
+	case UTF16BE:
+		return unicode.UTF16(unicode.BigEndian, unicode.UseBOM)
+	}
+	if e, err := htmlindex.Get(name); err == nil && e != encoding.Replacement {
+		return e
+	}
+	return nil
+}
+
+// Result is a decoded file.
+type Result struct {
+	// Text is UTF-8 without a byte order mark. If the file is UTF-8 with lines folded inside a
+	// character (RFC 5545 section 3.1), Text is valid only after unfolding.
+	Text     string
+	Encoding string
+	// IsGuess reports that Encoding was inferred from the letters, so the user should check it.
+	IsGuess bool
+}
+
+// Decode converts a file to UTF-8 from the encoding that Detect finds. Bytes that the encoding does
+// not define become U+FFFD.
+func Decode(data []byte, declared string) Result {
+	name, isGuess := Detect(data, declared)
+	result := Result{Encoding: name, IsGuess: isGuess}
+	if name == UTF8 && !isGuess {
+		result.Text = string(bytes.TrimPrefix(data, []byte(utf8BOM)))
+		return result
+	}
+	var text strings.Builder
+	text.Grow(len(data))
+	buffer := make([]byte, min(3*len(data)+1, 32<<10))
+	io.CopyBuffer(&text, NewReader(data, name), buffer) // decoders replace bad input instead of failing
+	result.Text = text.String()
+	return result
+}
+
+// NewReader streams data as UTF-8 without a byte order mark. name is a result of Detect.
+func NewReader(data []byte, name string) io.Reader {
+	r := bytes.NewReader(bytes.TrimPrefix(data, []byte(utf8BOM)))
+	if e := lookup(name); e != nil {
+		return e.NewDecoder().Reader(r)
+	}
+	return r
+}
+
+// Detect returns the name of a file's encoding. declared is the encoding that the file's source
+// names or that the user selected, or "". Unicode is recognizable, so it overrides a declaration:
+// servers and editors often convert a file without updating its label. A declaration that is
+// unknown or cannot be true is ignored.
+func Detect(data []byte, declared string) (name string, isGuess bool) {
+	if name := DetectUTF16(data); name != "" {
+		return name, false
+	}
+	declared = strings.ToLower(strings.TrimSpace(declared))
+	if declared == "iso-2022-jp" && bytes.IndexByte(data, 0x1b) >= 0 { // seven bits, so also valid UTF-8
+		return declared, false
+	}
+	valid, invalid := countUTF8(data)
+	if invalid == 0 && (valid == 0 || !isAccidentalUTF8(data)) {
+		return UTF8, false
+	}
+	isFalse := strings.Contains(declared, "utf") || strings.Contains(declared, "ascii") || strings.Contains(declared, "unicode")
+	if !isFalse && lookup(declared) != nil {
+		return declared, false
+	}
+	if invalid > 0 && valid > 2*invalid { // damaged, for example by a field cut off inside a character
+		return UTF8, true
+	}
+	return guess(data), true
+}
+
+// DetectUTF16 returns UTF16LE or UTF16BE for a file in UTF-16, with or without a byte order mark,
+// and "" for any other file.
+func DetectUTF16(data []byte) string {
+	switch {
+	case bytes.HasPrefix(data, []byte{0xff, 0xfe}):
+		return UTF16LE
+	case bytes.HasPrefix(data, []byte{0xfe, 0xff}):
+		return UTF16BE
+	}
+	sample := data[:min(len(data), 1000)]
+	var zeros [2]int // at even and odd offsets: every ASCII character has one
+	for i, b := range sample {
+		if b == 0 {
+			zeros[i%2]++
+		}
+	}
+	switch {
+	case len(sample) < 4 || 4*(zeros[0]+zeros[1]) < len(sample): // a few are stray bytes
+		return ""
+	case zeros[0] > zeros[1]:
+		return UTF16BE
+	}
+	return UTF16LE
+}
+
+// countUTF8 counts the valid multibyte characters and the invalid bytes in data.
+func countUTF8(data []byte) (valid, invalid int) {
+	for i := 0; i < len(data); {
+		if data[i] < utf8.RuneSelf {
+			i++
+		} else if size := foldedRuneSize(data[i:]); size > 0 {
+			valid, i = valid+1, i+size
+		} else {
+			invalid, i = invalid+1, i+1
+		}
+	}
+	return valid, invalid
+}
+
+// foldedRuneSize returns the length of the multibyte character at the start of data, including any
+// line folds inside it, or 0 if there is no such character.
+func foldedRuneSize(data []byte) int {
+	var char [utf8.UTFMax]byte
+	size := 0
+	for n := 0; n < len(char) && size < len(data); n++ {
+		if c := data[size]; c == '\r' || c == '\n' {
+			rest := bytes.TrimPrefix(data[size:], []byte("\r"))
+			if len(rest) < 3 || rest[0] != '\n' || rest[1] != ' ' && rest[1] != '\t' {
+				return 0
+			}
+			size = len(data) - len(rest) + 2
+		}
+		char[n], size = data[size], size+1
+		if utf8.FullRune(char[:n+1]) {
+			if utf8.Valid(char[:n+1]) {
+				return size
+			}
+			return 0
+		}
+	}
+	return 0
+}
+
+// isAccidentalUTF8 reports whether valid UTF-8 is more likely a name in capitals in a single-byte
+// encoding. In Windows-1250, the ÍŠ of MÍŠA is also the UTF-8 of a rare combining mark.
+func isAccidentalUTF8(data []byte) bool {
+	isCapital := func(i int) bool { return i >= 0 && i < len(data) && data[i] >= 'A' && data[i] <= 'Z' }
+	for i := 0; i < len(data); {
+		r, size := utf8.DecodeRune(data[i:])
+		isRare := r >= 0x340 && r < 0x370 || r >= 0x680 && r < 0x800
+		if r >= utf8.RuneSelf && !(isRare && (isCapital(i-1) || isCapital(i+size))) {
+			return false
+		}
+		i += size
+	}
+	return true
+}
