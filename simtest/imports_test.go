@@ -216,7 +216,7 @@ var shared = []string{"cluster/join", "core/api", "core/apitypes", "monitor/aler
 	"webapp/autoconfig", "webapp/calendar", "webapp/compose", "webapp/layout", "webapp/outbox", "webapp/portal",
 	"webapp/preferences", "webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates",
 	"webapp/rulejob", "webapp/webmail/content", "webapp/webmail/sanitize",
-	"webapp/unsubscribe", "mailflow/recall", "core/charset"}
+	"webapp/eventtext", "webapp/unsubscribe", "mailflow/recall", "core/charset"}
 
 // A package with a capability of a node returns a part.Part. It says in interfaces of its own
 // what it needs, and knows neither the node nor another capability.

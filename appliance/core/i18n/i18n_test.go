@@ -33,7 +33,7 @@ func spoken(t *testing.T) []string {
 		"Junk§folder", "Trash§folder", "Archive§folder")
 	for _, dir := range []string{"core/i18n", "webapp/webmail", "webapp/contacts", "webapp/feeds", "webapp/layout", "users/welcome",
 		"users/onboarding/pages", "users/onboarding/welcome.go", "data/imapimport", "webapp/scheduling", "webapp/portal", "webapp/preferences",
-		"users/passwords/restriction.go", "webapp/compose", "webapp/outbox", "webapp/signatures",
+		"users/passwords/restriction.go", "webapp/eventtext", "webapp/compose", "webapp/outbox", "webapp/signatures",
 		"webapp/push", "webapp/calendar", "admin/ui", "admin/setup", "mail_local.go", "webapp/userdata/calendars.go", "webapp/userdata/mail.go",
 		"core/charset", "mailflow/recall", "../mailstore/calendars"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, d fs.DirEntry, err error) error {

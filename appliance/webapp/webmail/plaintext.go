@@ -8,17 +8,14 @@ import (
 	"strings"
 
 	"posthouse/appliance/webapp/webmail/quoting"
+	"posthouse/appliance/webapp/webmail/sanitize"
 )
 
 // maxQuoteDepth is how many ">" marks at the start of a line are interpreted.
 const maxQuoteDepth = 20
 
-var (
-	// linkPattern matches a web URL with any punctuation that follows it, or an email address.
-	linkPattern = regexp.MustCompile(`(?i)(https?://|\bwww\.)[^\s<>"“”„«»\x{a0}]+|[\pL\d_][\pL\d_.+'-]*@[\pL\d_-]+(?:\.[\pL\d_-]+)+`)
-	// columnGap matches a gap between words that is too wide for prose.
-	columnGap = regexp.MustCompile(`(?m)\S(?: {3,}| *\t\s*)\S`)
-)
+// columnGap matches a gap between words that is too wide for prose.
+var columnGap = regexp.MustCompile(`(?m)\S(?: {3,}| *\t\s*)\S`)
 
 // hasColumns reports whether a plain text contains a table, which needs a monospaced font.
 func hasColumns(text string) bool { return len(columnGap.FindAllStringIndex(text, 2)) == 2 }
@@ -80,40 +77,14 @@ func cutQuoteMarks(line string) (depth int, rest string) {
 
 func writeLinkedText(b *strings.Builder, line string) {
 	written := 0
-	if strings.ContainsAny(line, "@/") || strings.Contains(strings.ToLower(line), "www.") { // the pattern is slow
-		for _, m := range linkPattern.FindAllStringSubmatchIndex(line, -1) {
-			text := line[m[0]:m[1]]
-			target := "/webmail/write?" + url.Values{"to": {text}}.Encode()
-			if isURL := m[2] >= 0; isURL {
-				prefix := line[m[2]:m[3]]
-				if text = trimURL(text); len(text) <= len(prefix) {
-					continue
-				}
-				if target = text; strings.EqualFold(prefix, "www.") {
-					target = "http://" + text
-				}
-			}
-			b.WriteString(html.EscapeString(line[written:m[0]]) + `<a href="` + html.EscapeString(target) +
-				`" target="_blank" rel="noopener noreferrer">` + html.EscapeString(text) + "</a>")
-			written = m[0] + len(text)
+	for l := range sanitize.TextLinks(line) {
+		text, target := line[l.Start:l.End], l.URL
+		if target == "" {
+			target = "/webmail/write?" + url.Values{"to": {text}}.Encode()
 		}
+		b.WriteString(html.EscapeString(line[written:l.Start]) + `<a href="` + html.EscapeString(target) +
+			`" target="_blank" rel="noopener noreferrer">` + html.EscapeString(text) + "</a>")
+		written = l.End
 	}
 	b.WriteString(html.EscapeString(line[written:]))
-}
-
-// trimURL removes the surrounding sentence from the end of a URL: everything from a closing bracket
-// that the URL did not open, and final punctuation.
-func trimURL(text string) string {
-	var open [3]int
-	for i, r := range text {
-		if k := strings.IndexRune("([{", r); k >= 0 {
-			open[k]++
-		} else if k := strings.IndexRune(")]}", r); k >= 0 {
-			if open[k]--; open[k] < 0 {
-				text = text[:i]
-				break
-			}
-		}
-	}
-	return strings.TrimRight(text, ".,;:!?'’‘*…。，")
 }
