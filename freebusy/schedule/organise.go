@@ -149,6 +149,11 @@ func (c *Calendar) view(to string, o *ical.Component) dates {
 	}
 	series := v[""]
 	if series == nil {
+		for date, e := range v {
+			if !e.Private() && o.IsPrivate(all[date]) { // the attendee does not get the series that makes it private
+				e.Set("CLASS", "PRIVATE")
+			}
+		}
 		return v
 	}
 	for _, date := range all.keys() {
@@ -299,6 +304,9 @@ func says(e *ical.Component, all bool) string {
 		}
 		slices.Sort(list)
 		b.WriteString("\n" + strings.Join(list, " "))
+		if e.Private() { // guests and rooms must hide it from their colleagues too
+			b.WriteString("\nprivate")
+		}
 	}
 	return b.String()
 }

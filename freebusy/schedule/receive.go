@@ -142,6 +142,9 @@ func (c *Calendar) keepOwn(e, before *ical.Component) {
 	if p := before.Get("TRANSP"); p != nil {
 		e.Set("TRANSP", p.Value)
 	}
+	if before.Private() && !e.Private() { // the owner may have made it private, so only the owner reveals it
+		e.Set("CLASS", "PRIVATE")
+	}
 }
 
 // cancelled marks an event, or some of its dates, as cancelled.
