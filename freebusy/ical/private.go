@@ -32,12 +32,12 @@ func (c *Component) IsPrivate(e *Component) bool {
 // HasPrivate reports whether any event or task of the object c is private.
 func (c *Component) HasPrivate() bool { return slices.ContainsFunc(c.Sub, (*Component).Private) }
 
-// redactedProperty marks the events that ForColleagues has reduced to their times.
-const redactedProperty = "X-POSTHOUSE-REDACTED"
+// RedactedProperty marks the events that ForColleagues has reduced to their times.
+const RedactedProperty = "X-POSTHOUSE-REDACTED"
 
 // IsRedacted reports whether the object c is a copy from which ForColleagues has removed details.
 func (c *Component) IsRedacted() bool {
-	return slices.ContainsFunc(c.Sub, func(e *Component) bool { return e.Get(redactedProperty) != nil })
+	return slices.ContainsFunc(c.Sub, func(e *Component) bool { return e.Get(RedactedProperty) != nil })
 }
 
 // ForColleagues returns a copy of the object in which private events and tasks have only their times and the title "Busy".
@@ -77,5 +77,5 @@ func (c *Component) redact() {
 	}
 	c.Set("CLASS", "PRIVATE")
 	c.Set("SUMMARY", "Busy")
-	c.Set(redactedProperty, "TRUE")
+	c.Set(RedactedProperty, "TRUE")
 }

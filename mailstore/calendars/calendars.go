@@ -10,7 +10,6 @@
 package calendars
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -21,6 +20,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -182,6 +182,8 @@ type Store struct {
 	d    Deps
 	poke chan struct{} // a token: there is something to send
 	news chan struct{} // a token: there are notes or answers to write into events
+
+	lastZone atomic.Pointer[parsedZone] // spares parsing a calendar's zone for each of its events
 
 	mu       sync.Mutex
 	notes    []note
@@ -444,11 +446,25 @@ func (s *Store) save(t *rows.Tx, m mesh.MailboxID, c *Collection) error {
 
 // Change changes a collection's name, properties or shares.
 func (s *Store) Change(ctx context.Context, m mesh.MailboxID, id string, f func(*Collection) error) error {
-	err := s.update(ctx, m, func(t *rows.Tx) error { return s.changeIn(t, m, id, f) })
-	if err == nil {
-		s.d.Changed(m)
+	affectsBusy := false
+	err := s.update(ctx, m, func(t *rows.Tx) error {
+		return s.changeIn(t, m, id, func(c *Collection) error {
+			zone, isFree := c.Props[timeZoneProperty], c.Free
+			err := f(c)
+			affectsBusy = c.Props[timeZoneProperty] != zone || c.Free != isFree && c.Feed == nil
+			return err
+		})
+	})
+	if err != nil {
+		return err
 	}
-	return err
+	if p, ok := s.d.Person(m); ok && affectsBusy {
+		if err := s.reindex(ctx, m, p); err != nil { // the change is stored, and the weekly pass catches up
+			s.d.Log.Warn("cannot recompute free/busy information", "mailbox", m.String(), "err", err)
+		}
+	}
+	s.d.Changed(m)
+	return nil
 }
 
 func (s *Store) changeIn(t *rows.Tx, m mesh.MailboxID, id string, f func(*Collection) error) error {
@@ -505,10 +521,6 @@ func (s *Store) ShowMembers(ctx context.Context, m mesh.MailboxID, id string, me
 	}
 	return err
 }
-
-// HasClass reports whether an event may be private (RFC 5545 section 3.8.1.3), without
-// reading all of it.
-func HasClass(data []byte) bool { return bytes.Contains(bytes.ToUpper(data), []byte("\nCLASS")) }
 
 // changeAtOnce is how many objects one transaction removes: a record of the log holds
 // their names, not more.
@@ -627,8 +639,7 @@ func (s *Store) Objects(m mesh.MailboxID, col string, f func(*Object) bool) erro
 // are new or different, and the names of those that are gone. ok is false when since
 // is not a number of this collection: it was written before changes were lost.
 func (s *Store) Changes(m mesh.MailboxID, col string, since uint64) (changed []*Object, gone []string, err error) {
-	// Who may write sees private events whole, others do not: when that was changed, they
-	// look different.
+	// A change of permissions can change who sees the details of private events.
 	shared, _, err := get[uint64](s.d.Rows, in(m).shared(col))
 	if err != nil {
 		return nil, nil, err
@@ -684,7 +695,7 @@ func (s *Store) Booked(room mesh.MailboxID, w freebusy.Interval) (all []freebusy
 		at, _, err := get[place](s.d.Rows, in(room).box+"u/"+uid)
 		o, ok, err2 := get[Object](s.d.Rows, in(room).object(at.Collection, at.Name))
 		if bad = errors.Join(bad, err, err2); ok {
-			if data, err := ical.Parse(o.Data); err == nil && len(data.Events()) > 0 && !data.Events()[0].Private() {
+			if data, err := ical.Parse(o.Data); err == nil && len(data.Events()) > 0 && !data.HasPrivate() {
 				by = ical.Address(data.Events()[0].Get("ORGANIZER"))
 			}
 		}

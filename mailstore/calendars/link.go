@@ -104,7 +104,7 @@ func (s *Store) Published(m mesh.MailboxID, secret string) (*Published, error) {
 
 const (
 	// publishedForm grows when File writes the same events in another way.
-	publishedForm = 1
+	publishedForm = 2
 	// publishedPast is how far back the events of a link with details reach.
 	publishedPast = 366 * 24 * time.Hour
 	maxPublished  = 32 << 20 // bytes
@@ -148,7 +148,7 @@ func (x *Published) each(within freebusy.Interval, f func(*ical.Component) error
 func (x *Published) times(out *bytes.Buffer, busy string) error {
 	var all []freebusy.Busy
 	err := x.each(freebusy.Interval{Start: x.now.Add(-freebusy.Past), End: x.now.Add(freebusy.Known)}, func(data *ical.Component) error {
-		times, _ := data.Busy(x.now, x.person.Zone, x.person.Mine)
+		times, _ := data.Busy(x.now, x.store.timeZone(x.person, &x.Collection), x.person.Mine)
 		for _, b := range times {
 			b.Title = ""
 			all = append(all, b)

@@ -24,6 +24,9 @@ type Write struct {
 	Data       []byte // nil: it is deleted
 	// UID is that of a contact; calendar data says its own.
 	UID string
+	// Colleague is the user who writes into a calendar that was shared with them. It is zero for the owner and for the members
+	// of a shared mailbox, who may also change private items.
+	Colleague mesh.MailboxID
 	// Check is asked with the object that is there, nil for none, before anything is
 	// changed: its error ends the write.
 	Check func(*Object) error
@@ -76,6 +79,9 @@ func (s *Store) Write(ctx context.Context, w Write) (out Written, err error) {
 		var before *Object
 		if had {
 			before = &old
+		}
+		if err := x.protectPrivate(&c, before, w); err != nil { // first: a failed precondition would not give the reason
+			return err
 		}
 		if w.Check != nil {
 			if err := w.Check(before); err != nil {
@@ -371,7 +377,7 @@ func (x *change) busy(c *Collection, o *Object, data *ical.Component) {
 	}
 	if !c.Free {
 		// A rule that is not expanded leaves what is known of it: the rest is unknown.
-		if busy, _ := data.Busy(x.now, x.p.Zone, me); len(busy) > 0 {
+		if busy, _ := data.Busy(x.now, x.timeZone(x.p, c), me); len(busy) > 0 {
 			packed = freebusy.Pack(freebusy.Merge(busy))
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/emersion/go-vcard"
 
 	"posthouse/freebusy/ical"
+	"posthouse/mailstore/calendars"
 )
 
 // contactUID reads a contact as far as it is needed. One without a name is taken if it says
@@ -30,22 +31,38 @@ func contactUID(data []byte) (string, error) {
 	return "", errors.New("a contact that says nothing")
 }
 
-// card4 reports whether a program asks for vCard 4.0 (RFC 6350), by the version in an
-// address-data or in an Accept field.
-func card4(asked string) bool {
-	asked = strings.ReplaceAll(asked, `"`, "")
-	return asked == "4.0" || strings.Contains(asked, "version=4.0")
+// asksForCard4 reports whether the version of an address-data element, or an Accept field, asks for vCard 4.0 (RFC 6350).
+func asksForCard4(version string) bool {
+	version = strings.ReplaceAll(version, `"`, "")
+	return version == "4.0" || strings.Contains(version, "version=4.0")
 }
 
-// data returns what a program reads of an object that asks for a version of vCards, see card4:
-// contacts that came as vCard 4.0 are vCard 3.0 for all others. Macs refuse them else, and
-// then the whole address book. The ETag stays that of what is stored.
-func (r *resource) data(asked string) []byte {
-	if !strings.HasPrefix(r.path, Prefix+"contacts/") || card4(asked) {
+// isContact reports whether the resource is in an address book.
+func (r *resource) isContact() bool { return strings.HasPrefix(r.path, Prefix+"contacts/") }
+
+// data returns the object's body. version is that of an address-data element; if it is "", the Accept field decides.
+// A contact that is stored as vCard 4.0 is converted to 3.0 unless the client asks for 4.0, because macOS would reject it
+// and with it the whole address book.
+func (r *resource) data(version string) []byte {
+	if !r.isContact() || asksForCard4(version) || version == "" && r.wantsCard4 {
 		return r.obj.Data
 	}
 	return Version3(r.obj.Data)
 }
+
+// etag returns the strong ETag of the body that a GET with the request's Accept field returns. The version in an address-data
+// element has no effect on it: clients compare the getetag of a multiget with that of a listing, which names no version.
+//
+// The default version keeps the ETag that earlier releases gave to both, so that clients do not download their contacts again.
+func (r *resource) etag() string {
+	if r.wantsCard4 && r.isContact() && !bytes.Equal(Version3(r.obj.Data), r.obj.Data) {
+		return card4ETag(r.obj)
+	}
+	return r.obj.ETag()
+}
+
+// card4ETag returns the ETag of the vCard 4.0 body of a contact that is also served as 3.0.
+func card4ETag(o *calendars.Object) string { return strings.TrimSuffix(o.ETag(), `"`) + `-4"` }
 
 // Version3 returns a contact as vCard 3.0 (RFC 2426). What that does not have gets the names
 // that Apple's programs use, or stays: programs pass over what they do not know.

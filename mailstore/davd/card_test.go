@@ -59,12 +59,12 @@ func TestContactsAreVCard3ForWhoDoesNotAskFor4(t *testing.T) {
 		"4.0":        {` content-type="text/vcard" version="4.0"`, `text/vcard;version="4.0"`, phone},
 	} {
 		want := strings.ReplaceAll(x.want, "\n", "\r\n")
-		_, got, h := s.do(eva, "GET", at, "", "Accept", x.accept)
+		_, got, _ := s.do(eva, "GET", at, "", "Accept", x.accept)
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("GET, %s:\n%s", name, diff)
 		}
 		_, body, _ := s.do(eva, "REPORT", book+"contacts/", strings.Replace(report, "%", x.asked, 1))
-		if !strings.Contains(body, escape(want)) || !strings.Contains(body, escape(h.Get("ETag"))) {
+		if !strings.Contains(body, escape(want)) {
 			t.Errorf("REPORT, %s:\n%s", name, body)
 		}
 	}

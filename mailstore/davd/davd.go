@@ -84,8 +84,11 @@ type Deps struct {
 	// Elsewhere serves what belongs to the person of a mailbox that lives at another
 	// node; nil when it lives here.
 	Elsewhere func(mesh.MailboxID) http.Handler
-	Now       func() time.Time
-	Log       *slog.Logger
+	// IsMember reports whether a user has full access to a shared mailbox, and therefore to its private events and tasks.
+	// If it is nil, only owners have.
+	IsMember func(mailbox, user mesh.MailboxID) bool
+	Now      func() time.Time
+	Log      *slog.Logger
 }
 
 // Server answers programs. It is safe for concurrent use.
@@ -98,6 +101,9 @@ func New(d Deps) *Server {
 	}
 	if d.Elsewhere == nil {
 		d.Elsewhere = func(mesh.MailboxID) http.Handler { return nil }
+	}
+	if d.IsMember == nil {
+		d.IsMember = func(_, _ mesh.MailboxID) bool { return false }
 	}
 	if d.Log == nil {
 		d.Log = slog.New(slog.DiscardHandler)
@@ -141,6 +147,12 @@ type resource struct {
 	name  string                // of the object; "" for a collection
 	obj   *calendars.Object     // nil: there is none yet
 	write bool
+
+	hidesPrivate bool // the user sees only the times of the calendar's private items
+	isRedacted   bool // obj has such items, so the user cannot change it
+	wantsCard4   bool // the request's Accept field asks for vCard 4.0
+
+	zone *time.Location // of a calendar-query; see Server.timeZone
 }
 
 var (
@@ -214,15 +226,14 @@ func (s *Server) find(me Principal, p string) (*resource, error) {
 			return nil, errNotFound
 		}
 		r.write = may
+		r.hidesPrivate = c.Kind != calendars.Contacts && !s.d.IsMember(r.owner, me.Mailbox)
 	}
 	r.write = r.write && c.Feed == nil
 	if r.name != "" {
-		if r.obj, err = s.d.Store.Object(r.owner, r.id, r.name); errors.Is(err, calendars.ErrNoObject) {
-			r.obj = nil
-		} else if err != nil {
+		if o, err := s.d.Store.Object(r.owner, r.id, r.name); err == nil {
+			r.setObject(o)
+		} else if !errors.Is(err, calendars.ErrNoObject) {
 			return nil, err
-		} else {
-			r.obj = r.shown(r.obj)
 		}
 	}
 	return r, nil
@@ -303,26 +314,8 @@ func SharedID(x Shared) string { return "~" + x.Owner.String() + "~" + x.ID }
 // with is an object of a collection.
 func (r *resource) with(o *calendars.Object) *resource {
 	x := *r
-	x.path, x.name, x.obj = r.path+o.Name, o.Name, r.shown(o)
-	return &x
-}
-
-// shown returns an object as the person who asks may read it: of a colleague's private
-// events only the times, unless that person may write there.
-func (r *resource) shown(o *calendars.Object) *calendars.Object {
-	if r.owner == r.who.Mailbox || r.write || !calendars.HasClass(o.Data) {
-		return o
-	}
-	data, err := ical.Parse(o.Data)
-	if err != nil {
-		return o
-	}
-	hidden, has := data.ForColleagues()
-	if !has {
-		return o
-	}
-	x := *o
-	x.Data = hidden.Bytes()
+	x.path, x.name = r.path+o.Name, o.Name
+	x.setObject(o)
 	return &x
 }
 
@@ -343,6 +336,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if errors.Is(err, errElsewhere) {
 		err = s.elsewhere(w, r)
 	} else if err == nil {
+		t.wantsCard4 = asksForCard4(r.Header.Get("Accept"))
 		err = s.serve(me, t, w, r)
 	}
 	if err != nil {
@@ -378,7 +372,7 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if errors.As(err, &name) {
 		err = cannotInvite(name.Reason)
 	}
-	switch {
+	switch err = explainPrivate(err); {
 	case errors.As(err, &x):
 	case errors.Is(err, calendars.ErrFeed):
 		err = errReadOnly
@@ -457,9 +451,12 @@ func (s *Server) serve(me Principal, t *resource, w http.ResponseWriter, r *http
 		if t.obj == nil {
 			return refuse(http.StatusMethodNotAllowed, "")
 		}
-		s.tags(w, t)
+		setTags(w, t)
+		if t.isContact() {
+			w.Header().Add("Vary", "Accept")
+		}
 		w.Header().Set("Content-Type", t.contentType())
-		data := t.data(r.Header.Get("Accept"))
+		data := t.data("")
 		w.Header().Set("Content-Length", strconv.Itoa(len(data)))
 		w.Header().Set("Last-Modified", t.obj.Changed.UTC().Format(http.TimeFormat))
 		if r.Method == http.MethodGet {
@@ -485,8 +482,8 @@ func (s *Server) serve(me Principal, t *resource, w http.ResponseWriter, r *http
 	return refuse(http.StatusMethodNotAllowed, "")
 }
 
-func (s *Server) tags(w http.ResponseWriter, t *resource) {
-	w.Header().Set("ETag", t.obj.ETag())
+func setTags(w http.ResponseWriter, t *resource) {
+	w.Header().Set("ETag", t.etag())
 	if t.obj.ScheduleTag > 0 {
 		w.Header().Set("Schedule-Tag", scheduleTag(t.obj))
 	}

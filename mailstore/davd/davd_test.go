@@ -373,8 +373,8 @@ func TestASharedCalendarIsAmongOnesOwn(t *testing.T) {
 	if _, body, _ := s.do(jan, "REPORT", at, fmt.Sprintf(sync, token)); !strings.Contains(body, "3.ics") || strings.Contains(body, "1.ics") {
 		t.Errorf("what looks different to a new writer: %s", body)
 	}
-	if _, body, _ := s.do(jan, "GET", at+"3.ics", ""); !strings.Contains(body, "Doctor") {
-		t.Errorf("whoever may write sees all: %s", body)
+	if _, body, _ := s.do(jan, "GET", at+"3.ics", ""); strings.Contains(body, "Doctor") || !strings.Contains(body, "SUMMARY:Busy") {
+		t.Errorf("a writer reads a private event: %s", body)
 	}
 	if code, _, _ := s.do(jan, "PUT", at+"2.ics", strings.Replace(meeting, "UID:1", "UID:2", 1)); code != 201 {
 		t.Errorf("a writer writes: %d", code)
@@ -478,7 +478,7 @@ func FuzzXML(f *testing.F) {
 		e.inner()
 		var c calendars.Collection
 		patch(&c, e)
-		if flt, err := newFilter(e); err == nil {
+		if flt, err := newFilter(e, time.UTC); err == nil {
 			flt.match(&calendars.Object{Data: []byte(strings.ReplaceAll(meeting, "\n", "\r\n"))})
 			flt.match(&calendars.Object{Data: []byte(strings.ReplaceAll(contact, "\n", "\r\n"))})
 		}

@@ -18,10 +18,11 @@ type filter struct {
 	calendar []*element // the comp-filters below VCALENDAR
 	contact  *element
 	ranges   map[*element]freebusy.Interval // of the time-ranges
+	zone     *time.Location                 // of dates and floating times
 }
 
-func newFilter(body *element) (*filter, error) {
-	f := &filter{ranges: map[*element]freebusy.Interval{}, contact: body.kid(nsCardDAV, "filter")}
+func newFilter(body *element, zone *time.Location) (*filter, error) {
+	f := &filter{ranges: map[*element]freebusy.Interval{}, contact: body.kid(nsCardDAV, "filter"), zone: zone}
 	f.calendar = body.kid(nsCalDAV, "filter").kid(nsCalDAV, "comp-filter").all(nsCalDAV, "comp-filter")
 	for _, c := range f.calendar {
 		if t := c.kid(nsCalDAV, "time-range"); t != nil {
@@ -80,7 +81,7 @@ func (f *filter) component(e *element, in, cal *ical.Component) bool {
 	}
 	if t := e.kid(nsCalDAV, "time-range"); t != nil && in == cal {
 		i := f.ranges[t]
-		l, err := cal.Occurrences(i.Start, i.End, time.UTC)
+		l, err := cal.Occurrences(i.Start, i.End, f.zone)
 		if err == nil && len(l) == 0 && !timeless(hits) {
 			return false
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 func (r *resource) contentType() string {
-	if strings.HasPrefix(r.path, Prefix+"contacts/") {
+	if r.isContact() {
 		return "text/vcard; charset=utf-8"
 	}
 	return "text/calendar; charset=utf-8"
@@ -112,7 +112,7 @@ func (s *Server) davProp(me Principal, r *resource, name string, holds bool) (st
 		if r.kind == outbox {
 			list = append(list, "c:schedule-send", "c:schedule-send-invite", "c:schedule-send-reply", "c:schedule-send-freebusy")
 		}
-		if r.write || r.kind == calendarHome || r.kind == contactHome {
+		if r.write && !r.isRedacted || r.kind == calendarHome || r.kind == contactHome {
 			list = append(list, "d:write", "d:write-content", "d:write-properties", "d:bind", "d:unbind")
 		}
 		return empties("d:privilege", list...), true
@@ -120,7 +120,7 @@ func (s *Server) davProp(me Principal, r *resource, name string, holds bool) (st
 		list := []string{"d:expand-property", "d:principal-property-search", "d:principal-search-property-set"}
 		if holds {
 			list = append(list, "d:sync-collection")
-			if strings.HasPrefix(r.path, Prefix+"contacts/") {
+			if r.isContact() {
 				list = append(list, "a:addressbook-query", "a:addressbook-multiget")
 			} else {
 				list = append(list, "c:calendar-query", "c:calendar-multiget", "c:free-busy-query")
@@ -153,7 +153,7 @@ func (s *Server) davProp(me Principal, r *resource, name string, holds bool) (st
 	}
 	switch name {
 	case "getetag":
-		return escape(r.obj.ETag()), true
+		return escape(r.etag()), true
 	case "getcontenttype":
 		return r.contentType(), true
 	case "getcontentlength":
@@ -232,6 +232,9 @@ func (s *Server) number(r *resource) string {
 		return ""
 	}
 	epoch, _ := s.d.Store.Epoch()
+	if r.hidesPrivate {
+		return fmt.Sprintf("%d-%d%s", epoch, r.col.Rev, redactedSuffix)
+	}
 	return fmt.Sprintf("%d-%d", epoch, r.col.Rev)
 }
 

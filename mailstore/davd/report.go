@@ -34,6 +34,7 @@ func (s *Server) report(me Principal, t *resource, w http.ResponseWriter, r *htt
 			}
 			x, err := s.find(me, u.Path)
 			if err == nil && x.obj != nil {
+				x.wantsCard4 = t.wantsCard4
 				m.add(s.withData(me, x, want))
 			} else {
 				m.add(status(u.Path, http.StatusNotFound))
@@ -85,7 +86,7 @@ func (s *Server) withData(me Principal, x *resource, want *element) string {
 			return "", false
 		}
 		if i, err := timeRange(e.kid(nsCalDAV, "expand")); err == nil && e.kid(nsCalDAV, "expand") != nil {
-			if b, ok := expand(x.obj, i); ok {
+			if b, ok := expand(x.obj, i, s.timeZone(x)); ok {
 				return escape(string(b)), true
 			}
 		}
@@ -93,13 +94,24 @@ func (s *Server) withData(me Principal, x *resource, want *element) string {
 	})
 }
 
+// timeZone returns the zone in which a request reads dates and floating times (RFC 4791 section 9.9).
+func (s *Server) timeZone(r *resource) *time.Location {
+	switch {
+	case r.zone != nil:
+		return r.zone
+	case r.col == nil:
+		return time.UTC
+	}
+	return s.d.Store.TimeZone(r.owner, r.col)
+}
+
 // expand writes each occurrence as an event of its own (RFC 4791 section 9.6.5).
-func expand(o *calendars.Object, i freebusy.Interval) ([]byte, bool) {
+func expand(o *calendars.Object, i freebusy.Interval, zone *time.Location) ([]byte, bool) {
 	c, err := ical.Parse(o.Data)
 	if err != nil {
 		return nil, false
 	}
-	l, err := c.Occurrences(i.Start, i.End, time.UTC)
+	l, err := c.Occurrences(i.Start, i.End, zone)
 	if err != nil {
 		return nil, false
 	}
@@ -107,12 +119,13 @@ func expand(o *calendars.Object, i freebusy.Interval) ([]byte, bool) {
 	for _, x := range l {
 		e := x.Event.Clone()
 		if !x.ID.IsZero() && e.Get("RECURRENCE-ID") == nil {
-			e = c.Single(x.Event, ical.Stamp{Time: x.ID, Zone: time.UTC})
+			e = c.Single(x.Event, ical.Stamp{Time: x.ID, Zone: zone})
 		}
 		if !x.AllDay {
-			e.Set("DTSTART", ical.UTC(x.Start))
-			if e.Get("DTEND") != nil {
-				e.Set("DTEND", ical.UTC(x.End))
+			for name, at := range map[string]time.Time{"DTSTART": x.Start, "DTEND": x.End, "DUE": x.End} {
+				if e.Get(name) != nil {
+					e.Set(name, ical.UTC(at))
+				}
 			}
 			if !x.ID.IsZero() {
 				e.Set("RECURRENCE-ID", ical.UTC(x.ID))
@@ -124,6 +137,12 @@ func expand(o *calendars.Object, i freebusy.Interval) ([]byte, bool) {
 }
 
 func (s *Server) query(me Principal, t *resource, body, want *element, m *multistatus) error {
+	if e := body.kid(nsCalDAV, "timezone"); e != nil { // RFC 4791 section 9.8
+		if t.zone = calendars.ParseTimeZone(strings.TrimSpace(e.text)); t.zone == nil {
+			return refuse(http.StatusForbidden, "<c:valid-calendar-data/>"+description("The query's time zone is not a valid VTIMEZONE."))
+		}
+	}
+	t.zone = s.timeZone(t) // once for all children
 	kids := []*resource{t}
 	if t.obj == nil {
 		var err error
@@ -131,7 +150,7 @@ func (s *Server) query(me Principal, t *resource, body, want *element, m *multis
 			return err
 		}
 	}
-	f, err := newFilter(body)
+	f, err := newFilter(body, t.zone)
 	if err != nil {
 		return err
 	}
@@ -149,9 +168,10 @@ func (s *Server) changes(me Principal, t *resource, body, want *element, m *mult
 	if t.kind != company && (t.col == nil || t.name != "") {
 		return refuse(http.StatusForbidden, "<d:supported-report/>") // Apple asks the home itself
 	}
-	now, since := s.number(t), uint64(0)
+	now, since, wasRedacted := s.number(t), uint64(0), t.hidesPrivate
 	if token := body.kid(nsDAV, "sync-token"); token != nil && strings.TrimSpace(token.text) != "" {
 		epoch, rev, ok := strings.Cut(strings.TrimPrefix(strings.TrimSpace(token.text), "data:,"), "-")
+		rev, wasRedacted = strings.CutSuffix(rev, redactedSuffix)
 		n, err := strconv.ParseUint(rev, 10, 64)
 		if !ok || err != nil || !strings.HasPrefix(now, epoch+"-") {
 			return stale
@@ -169,7 +189,7 @@ func (s *Server) changes(me Principal, t *resource, body, want *element, m *mult
 			}
 		}
 	} else {
-		changed, gone, err := s.d.Store.Changes(t.owner, t.id, since)
+		changed, gone, err := s.changedObjects(t, since, wasRedacted != t.hidesPrivate)
 		if err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ func check(r *http.Request) func(*calendars.Object) error {
 		switch {
 		case none == "*" && o != nil,
 			tag != "" && (o == nil || tag != scheduleTag(o)),
-			match != "" && tag == "" && (o == nil || match != "*" && !strings.Contains(match, o.ETag())):
+			match != "" && tag == "" && (o == nil || match != "*" && !strings.Contains(match, o.ETag()) && !strings.Contains(match, card4ETag(o))):
 			return refuse(http.StatusPreconditionFailed, "")
 		}
 		return nil
@@ -57,7 +57,7 @@ func (s *Server) put(me Principal, t *resource, w http.ResponseWriter, r *http.R
 		return err
 	}
 	x := calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name, Data: data, Check: check(r), Comment: comment(r),
-		CommentOn: r.Header.Get(CommentOnField)}
+		CommentOn: r.Header.Get(CommentOnField), Colleague: t.colleague()}
 	if t.col.Kind == calendars.Contacts {
 		if x.UID, err = contactUID(data); err != nil {
 			return refuse(http.StatusForbidden, "<a:valid-address-data/>")
@@ -73,8 +73,8 @@ func (s *Server) put(me Principal, t *resource, w http.ResponseWriter, r *http.R
 		}
 		return err
 	}
-	t.obj = out.Object
-	s.tags(w, t)
+	t.obj, t.wantsCard4 = out.Object, true // the ETag is that of the version that the client sent
+	setTags(w, t)
 	if !out.Kept { // the program has to read what the server made of it
 		w.Header().Del("ETag")
 	}
@@ -135,7 +135,7 @@ func (s *Server) delete(me Principal, t *resource, w http.ResponseWriter, r *htt
 		return nil
 	}
 	_, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name, Check: check(r),
-		Comment: comment(r), Quiet: strings.EqualFold(r.Header.Get("Schedule-Reply"), "F")})
+		Colleague: t.colleague(), Comment: comment(r), Quiet: strings.EqualFold(r.Header.Get("Schedule-Reply"), "F")})
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)
 	}
@@ -147,6 +147,9 @@ func (s *Server) move(me Principal, t *resource, w http.ResponseWriter, r *http.
 	if err != nil || t.obj == nil || !t.write {
 		return refuse(http.StatusForbidden, "")
 	}
+	if t.isRedacted {
+		return calendars.ErrPrivate
+	}
 	d, err := s.find(me, u.Path)
 	switch {
 	case err != nil || d.kind != collection || d.col == nil || d.name == "" || !d.write || d.owner != t.owner || d.id == t.id:
@@ -156,10 +159,11 @@ func (s *Server) move(me Principal, t *resource, w http.ResponseWriter, r *http.
 	}
 	// Written there and deleted here: nobody is told, since it lives on.
 	if _, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: d.owner, Collection: d.id, Name: d.name, Data: t.obj.Data,
-		UID: t.obj.UID}); err != nil {
+		UID: t.obj.UID, Colleague: d.colleague()}); err != nil {
 		return err
 	}
-	if _, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name}); err != nil {
+	if _, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name,
+		Colleague: t.colleague()}); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusCreated)

@@ -200,6 +200,10 @@ func (a *answer) refused() error {
 		return &refusal{a.code, i18n.Text("The change could not be saved because the calendar or the disk is full.")}
 	case says("allowed-attendee-scheduling-object-change"):
 		return &refusal{a.code, i18n.Text("Only the organizer can reschedule this event.")}
+	case says(davd.PrivateCondition):
+		return &refusal{a.code, i18n.Text("Only the calendar's owner can change or delete a private item, or a series that includes one.")}
+	case says(davd.MarkPrivateCondition):
+		return &refusal{a.code, markPrivateText}
 	case says("need-privileges"):
 		return &refusal{a.code, i18n.Text("You can view this calendar but not edit it.")}
 	}

@@ -34,10 +34,11 @@ func (s *Pages) search(v *visit, p *shown, cs []ticked, text string) {
 			p.Notes = append(p.Notes, s.missing(v, c, failed[i]))
 		}
 		for _, o := range hits[i] {
-			if !slices.ContainsFunc(o.Events(), func(e *ical.Component) bool { return c.shows(e) && says(e, words) }) {
+			matches := func(e *ical.Component) bool { return !c.hides(o.Component, e) && says(e, words) }
+			if !slices.ContainsFunc(o.Events(), matches) {
 				continue
 			}
-			x, ok := nearest(o.Component, today, func(x ical.Occurrence) bool { return c.shows(x.Event) && says(x.Event, words) })
+			x, ok := nearest(o.Component, today, func(x ical.Occurrence) bool { return matches(x.Event) })
 			if !ok {
 				continue
 			}
@@ -54,9 +55,6 @@ func (s *Pages) search(v *visit, p *shown, cs []ticked, text string) {
 	slices.SortStableFunc(p.Earlier, func(a, b *entry) int { return cmp.Or(b.Start.Compare(a.Start), cmp.Compare(a.Title, b.Title)) })
 	p.Coming, p.Earlier = p.Coming[:min(len(p.Coming), maxFound)], p.Earlier[:min(len(p.Earlier), maxFound)]
 }
-
-// shows reports whether the person may read what an event is about.
-func (c *ticked) shows(e *ical.Component) bool { return c.Mine || c.Write || !e.Private() }
 
 // says reports whether an event has all words, in its texts or among its guests.
 func says(e *ical.Component, words []string) bool {

@@ -56,6 +56,7 @@ func (p *Service) holding(kind string, who portal.User) (out []calendar.Calendar
 		x := p.principal(u)
 		one := calendar.Calendar{ID: id, Name: c.Name, Owner: calendar.Somebody{Name: x.Name, Address: x.Address},
 			Mine: owner == who.Mailbox, Write: write && c.Feed == nil, Readers: p.readers(c)}
+		one.IsMember = !one.Mine && p.isSharedMailboxMember(owner, who.Mailbox)
 		if c.Feed != nil {
 			one.Internet, one.Ink = true, c.Props[calendar.ColourProperty]
 			if x := c.Feed; !x.Since.IsZero() && p.Now().Sub(x.Since) > 24*time.Hour {

@@ -111,7 +111,7 @@ func (p *Service) openCalendars() {
 			b := p.busyTimes(m, w)
 			return davd.FreeBusy{Busy: b.Busy, Until: b.Until}
 		},
-		Shared: p.shared, Elsewhere: p.elsewhere,
+		Shared: p.shared, Elsewhere: p.elsewhere, IsMember: p.isSharedMailboxMember,
 	})
 }
 
