@@ -112,11 +112,31 @@ func WithUser(ctx context.Context, user User) context.Context {
 type Page = func(http.ResponseWriter, *http.Request, User)
 
 // RequireAuth serves h to non-browser clients. Unauthenticated requests get a 401 response.
+// Basic credentials take precedence over a session cookie, even if they are incorrect: a client
+// that shares a browser's cookies may send that of another user who signed in to the webmail.
 func (p *Portal) RequireAuth(h Page) http.Handler {
-	return p.handler(h, nil, func(w http.ResponseWriter, _ *http.Request) {
+	authenticate := p.handler(h, nil, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Your email address and password", charset="UTF-8"`)
 		http.Error(w, "Sign in with your email address and password.", http.StatusUnauthorized)
 	})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, _, ok := r.BasicAuth(); ok && HasSessionCookie(r) {
+			r = withoutSession(r) // so that an older home office does not use it either
+		}
+		authenticate.ServeHTTP(w, r)
+	})
+}
+
+// withoutSession returns a copy of r without the session cookie.
+func withoutSession(r *http.Request) *http.Request {
+	out := r.Clone(r.Context())
+	out.Header.Del("Cookie")
+	for _, c := range r.Cookies() {
+		if c.Name != cookieName {
+			out.AddCookie(c)
+		}
+	}
+	return out
 }
 
 // RequireAuthUnlessPrivate serves h to clients with a loopback, private or link-local address, and
