@@ -33,7 +33,7 @@ import (
 	"posthouse/transport"
 )
 
-// Errors that programs tell apart.
+// Errors that callers distinguish.
 var (
 	ErrNoCollection = errors.New("no such calendar or address book")
 	ErrNoObject     = errors.New("no such event or contact")
@@ -48,10 +48,10 @@ type ConflictError struct{ Collection, Name string }
 
 func (e *ConflictError) Error() string { return "the same event already exists as " + e.Name }
 
-// Bounds.
+// Limits.
 const (
-	MaxCollections = 100      // of a person
-	MaxObjects     = 50_000   // of a collection
+	MaxCollections = 100      // per user
+	MaxObjects     = 50_000   // per collection
 	MaxPropCount   = 200      // properties of a collection
 	MaxProps       = 64 << 10 // bytes of all properties of a collection
 	keepSeen       = 200 * 24 * time.Hour
@@ -64,10 +64,10 @@ type Kind string
 const (
 	Calendar Kind = "calendar"
 	Contacts Kind = "contacts"
-	Inbox    Kind = "inbox" // invitations and answers that came (RFC 6638 section 2.2)
+	Inbox    Kind = "inbox" // received invitations and replies (RFC 6638 section 2.2)
 )
 
-// The collections that everybody has.
+// The collections that every user has.
 const (
 	DefaultCalendar = "calendar"
 	DefaultTasks    = "tasks"
@@ -77,78 +77,75 @@ const (
 
 // Collection is a calendar, a task list or an address book.
 type Collection struct {
-	ID   string `cbor:"1,keyasint"` // in addresses
+	ID   string `cbor:"1,keyasint"` // used in URLs
 	Kind Kind   `cbor:"2,keyasint"`
-	Name string `cbor:"3,keyasint"` // for people
+	Name string `cbor:"3,keyasint"` // display name
 	// Components are the kinds of objects of a calendar: VEVENT, VTODO, VJOURNAL.
 	Components []string `cbor:"4,keyasint,omitempty"`
-	// Props are what programs keep here, such as a colour: name → inner XML.
+	// Props has the properties that clients store, such as a color: name → inner XML.
 	Props map[string]string `cbor:"5,keyasint,omitempty"`
-	// Shares are the colleagues who see it, by mailbox; true: they may write.
+	// Shares has the colleagues with access, by mailbox. The value is true if they can edit.
 	Shares map[string]bool `cbor:"6,keyasint,omitempty"`
-	// Rev is the number of the last change in it.
+	// Rev is the revision of the collection's last change.
 	Rev     uint64 `cbor:"7,keyasint"`
 	Objects int    `cbor:"8,keyasint"`
-	// Free says that what is in it keeps nobody busy.
+	// Free is true if the calendar's events do not mark the owner as busy.
 	Free bool `cbor:"9,keyasint,omitempty"`
-	// Feed says where it is read from; nil: people write in it. It has a row of its own.
+	// Feed is the source of a subscribed calendar, or nil. It is stored in its own row.
 	Feed *Feed `cbor:"-" json:"-"`
 }
 
 // Object is an event, task or contact.
 type Object struct {
-	Name string `cbor:"1,keyasint"` // in addresses, such as "4711.ics"
+	Name string `cbor:"1,keyasint"` // used in URLs, such as "4711.ics"
 	UID  string `cbor:"2,keyasint"`
-	Data []byte `cbor:"3,keyasint"` // not to be changed
+	Data []byte `cbor:"3,keyasint"` // read-only
 	Rev  uint64 `cbor:"4,keyasint"`
-	// ScheduleTag changes when somebody else than the attendees' answers has changed
-	// the object (RFC 6638 section 3.2.10).
+	// ScheduleTag changes with every change to the object other than attendees' replies (RFC 6638 section 3.2.10).
 	ScheduleTag uint64    `cbor:"5,keyasint,omitempty"`
 	Changed     time.Time `cbor:"6,keyasint"`
 }
 
-// ETag names the bytes, in quotes.
+// ETag returns a quoted hash of the data.
 func (o *Object) ETag() string {
 	h := sha256.Sum256(o.Data)
 	return `"` + hex.EncodeToString(h[:12]) + `"`
 }
 
-// Person is whose calendars they are.
+// Person is the user or room that owns a mailbox's calendars.
 type Person struct {
 	Mailbox mesh.MailboxID
-	Address string // main address, in lower case
+	Address string // primary address, in lowercase
 	Name    string
 	Mine    func(address string) bool
 	Zone    *time.Location
-	// Silent says that the person wants no mail about what the calendar has.
+	// Silent is true if the user wants no mail about invitations that are in the calendar.
 	Silent bool
-	// Room is set for a room or a thing, which answers by itself. MayBook reports
-	// whether an address may book it.
+	// Room is set for a room or equipment, which replies automatically. MayBook reports whether an address may book it.
 	Room    *schedule.Room
 	MayBook func(address string) bool
 }
 
-// Member is one of a group.
+// Member is a member of a group.
 type Member struct{ Address, Name string }
 
 // Mail is a message to send.
 type Mail struct {
-	ID       transport.MessageID // the same whenever it is sent again
+	ID       transport.MessageID // unchanged when the message is sent again
 	From, To string
 	Text     []byte // header and body, CRLF
 }
 
-// Deps are what a Store needs.
+// Deps holds the dependencies of a Store.
 type Deps struct {
 	Rows *rows.Store
-	// Person returns who has a mailbox at this node.
+	// Person returns the owner of a mailbox that this node hosts.
 	Person func(mesh.MailboxID) (Person, bool)
-	// Ours reports whether an address belongs to somebody of the company.
+	// Ours reports whether an address belongs to the company.
 	Ours func(address string) bool
-	// Send takes a message into custody. An error means that it was not taken.
+	// Send submits a message for delivery. An error means that it was not accepted.
 	Send func(context.Context, Mail) error
-	// Changed is told that a person's busy times may have changed; nil: nobody is.
-	// It must not block.
+	// Changed, if not nil, is called when a user's free/busy information may have changed. It must not block.
 	Changed func(mesh.MailboxID)
 	// SharesRestored, if not nil, is called after RestoreSettings, so that ShowMembers is called again.
 	SharesRestored func()
@@ -156,15 +153,14 @@ type Deps struct {
 	Main func(address string) string
 	// Room is schedule.Calendar.Room.
 	Room func(address string) string
-	// Members returns whom a group leads to; nil for what is no group, or one too large to
-	// invite each of them.
+	// Members returns a group's members. It returns nil for any other address, and for a group that is too large to invite its
+	// members individually.
 	Members func(address string) []Member
-	// Waits says why somebody cannot be told now, or "": the organiser hears of it, and so it is
-	// in the organiser's words.
+	// Waits returns why an attendee cannot be notified now, in the organizer's language, or "".
 	Waits func(organiser, address string) string
-	// Words returns those of mail to somebody, of the company or outside; nil: all is English.
+	// Words returns the language of mail to an internal or external address. If it is nil, all mail is in English.
 	Words func(address string) Words
-	// CannotName says why this node cannot invite people in the name of a colleague, or "".
+	// CannotName returns why this node cannot send invitations on behalf of a colleague, or "".
 	CannotName func(address string) string
 	// Users identifies the company's users across address changes. If it is nil, addresses never change.
 	Users Users
@@ -177,17 +173,17 @@ type Deps struct {
 	Log          *slog.Logger
 }
 
-// Store holds the calendars of this node's people. It is safe for concurrent use.
+// Store holds the calendars of this node's users. It is safe for concurrent use.
 type Store struct {
 	d    Deps
-	poke chan struct{} // a token: there is something to send
-	news chan struct{} // a token: there are notes or answers to write into events
+	poke chan struct{} // signals that there is mail to send
+	news chan struct{} // signals that there are delivery results or replies to write into events
 
 	lastZone atomic.Pointer[parsedZone] // spares parsing a calendar's zone for each of its events
 
 	mu       sync.Mutex
 	notes    []note
-	answered map[event]bool // events with answers that the colleagues have not heard of
+	answered map[event]bool // events with replies that the other guests have not received
 	carried  map[event]*ical.Component
 }
 
@@ -319,7 +315,7 @@ func scan[T any](r rows.Reader, prefix string, f func(rest string, v T) bool) er
 	return errors.Join(err, bad)
 }
 
-// defaults are the collections that a person has from the start.
+// defaults returns the collections that a new user has.
 func (s *Store) defaults(m mesh.MailboxID) []Collection {
 	cs := []Collection{{ID: DefaultCalendar, Kind: Calendar, Name: "Calendar", Components: []string{"VEVENT"}},
 		{ID: InboxID, Kind: Inbox, Name: "Invitations"}}
@@ -330,7 +326,7 @@ func (s *Store) defaults(m mesh.MailboxID) []Collection {
 		Collection{ID: DefaultContacts, Kind: Contacts, Name: "Contacts"})
 }
 
-// Collections returns what a person has, by kind and name.
+// Collections returns a user's collections, sorted by kind and name.
 func (s *Store) Collections(m mesh.MailboxID) ([]Collection, error) {
 	return s.collections(s.d.Rows, m)
 }
@@ -339,7 +335,7 @@ func (s *Store) collections(r rows.Reader, m mesh.MailboxID) ([]Collection, erro
 	var cs []Collection
 	dropped := map[string]bool{}
 	err := scan(r, in(m).collection(""), func(id string, c Collection) bool {
-		if c.ID == "" { // a default one that was removed
+		if c.ID == "" { // a default collection that was removed
 			dropped[id] = true
 		} else {
 			cs = append(cs, c)
@@ -363,7 +359,7 @@ func (s *Store) collections(r rows.Reader, m mesh.MailboxID) ([]Collection, erro
 	return cs, err
 }
 
-// order puts the default ones first.
+// order returns a sort key that puts the default collections first.
 func order(id string) string {
 	if id == DefaultCalendar || id == DefaultContacts {
 		return " "
@@ -371,7 +367,7 @@ func order(id string) string {
 	return ""
 }
 
-// Collection returns one of them; ErrNoCollection.
+// Collection returns one collection, or ErrNoCollection.
 func (s *Store) Collection(m mesh.MailboxID, id string) (Collection, error) {
 	return s.collection(s.d.Rows, m, id)
 }
@@ -398,7 +394,7 @@ func (s *Store) update(ctx context.Context, m mesh.MailboxID, f func(t *rows.Tx)
 	return s.d.Rows.Update(ctx, in(m).box, f)
 }
 
-// Make makes a collection.
+// Make creates a collection.
 func (s *Store) Make(ctx context.Context, m mesh.MailboxID, c Collection) error {
 	if c.ID == "" || len(c.ID) > 200 || strings.ContainsAny(c.ID, "/\x00") || c.Kind != Calendar && c.Kind != Contacts {
 		return ErrPlace
@@ -420,7 +416,7 @@ func (s *Store) Make(ctx context.Context, m mesh.MailboxID, c Collection) error 
 		if slices.ContainsFunc(cs, func(x Collection) bool { return x.ID == c.ID }) {
 			return ErrExists
 		}
-		// Numbers go on where one of that name has ended: a program may have seen them.
+		// Revisions continue from a deleted collection with the same ID, because a client may still have its sync token.
 		c.Rev, c.Objects = 1, 0
 		if err := scan(t, in(m).gone(c.ID, ""), func(_ string, rev uint64) bool { c.Rev = max(c.Rev, rev+1); return true }); err != nil {
 			return err
@@ -488,8 +484,8 @@ func (s *Store) changeIn(t *rows.Tx, m mesh.MailboxID, id string, f func(*Collec
 	return s.save(t, m, &c)
 }
 
-// ShowMembers shows a collection to those who use a shared mailbox, and to nobody else. With nil it is one
-// person's again, who showed it to others before, or to nobody.
+// ShowMembers shares a collection with the members of a shared mailbox and suspends all other shares. If members is nil, it
+// restores the suspended shares.
 func (s *Store) ShowMembers(ctx context.Context, m mesh.MailboxID, id string, members map[string]bool) error {
 	_, kept, err := get[map[string]bool](s.d.Rows, in(m).kept(id))
 	if err != nil || members == nil && !kept {
@@ -522,13 +518,11 @@ func (s *Store) ShowMembers(ctx context.Context, m mesh.MailboxID, id string, me
 	return err
 }
 
-// changeAtOnce is how many objects one transaction removes: a record of the log holds
-// their names, not more.
+// changeAtOnce is how many objects one transaction removes. A log record has room for that many names.
 const changeAtOnce = 5000
 
-// Drop removes a collection with all that is in it. Nobody is told: whoever deletes
-// a calendar has not declined its meetings. A large one goes in several transactions: after
-// an error a part of it may be left.
+// Drop removes a collection and its objects. Attendees and organizers are not notified, because deleting a calendar does not
+// decline its meetings. A large collection takes several transactions, so part of it may remain after an error.
 func (s *Store) Drop(ctx context.Context, m mesh.MailboxID, id string) error {
 	if id == DefaultCalendar || id == InboxID {
 		return ErrDefault
@@ -576,7 +570,7 @@ func (s *Store) dropSome(t *rows.Tx, m mesh.MailboxID, id string) (left bool, er
 	if left {
 		c.Objects = max(0, c.Objects-changeAtOnce)
 		put(t, in(m).collection(id), c)
-		if c.Feed != nil { // if no more of it goes, all of it is read again
+		if c.Feed != nil { // if the removal stops here, the whole feed is fetched again
 			c.Feed.ETag, c.Feed.Modified = "", ""
 			put(t, in(m).feed(id), c.Feed)
 		}
@@ -602,7 +596,7 @@ func (s *Store) dropSome(t *rows.Tx, m mesh.MailboxID, id string) (left bool, er
 	return false, nil
 }
 
-// Remove removes all that a mailbox has here.
+// Remove removes all calendars and address books of a mailbox.
 func (s *Store) Remove(ctx context.Context, m mesh.MailboxID) error {
 	var keys []string
 	if err := s.d.Rows.Scan(in(m).box, func(k string, _ []byte) bool { keys = append(keys, k); return true }); err != nil {
@@ -621,7 +615,7 @@ func (s *Store) Remove(ctx context.Context, m mesh.MailboxID) error {
 	return nil
 }
 
-// Object returns one object; ErrNoObject.
+// Object returns one object, or ErrNoObject.
 func (s *Store) Object(m mesh.MailboxID, col, name string) (*Object, error) {
 	o, ok, err := get[Object](s.d.Rows, in(m).object(col, name))
 	if err == nil && !ok {
@@ -635,9 +629,7 @@ func (s *Store) Objects(m mesh.MailboxID, col string, f func(*Object) bool) erro
 	return scan(s.d.Rows, in(m).object(col, ""), func(_ string, o Object) bool { return f(&o) })
 }
 
-// Changes returns what happened in a collection after the change since: objects that
-// are new or different, and the names of those that are gone. ok is false when since
-// is not a number of this collection: it was written before changes were lost.
+// Changes returns the objects that were added or changed after the revision since, and the names of those that were deleted.
 func (s *Store) Changes(m mesh.MailboxID, col string, since uint64) (changed []*Object, gone []string, err error) {
 	// A change of permissions can change who sees the details of private events.
 	shared, _, err := get[uint64](s.d.Rows, in(m).shared(col))
@@ -661,11 +653,10 @@ func (s *Store) Changes(m mesh.MailboxID, col string, since uint64) (changed []*
 	return changed, gone, err
 }
 
-// Epoch is rows.Store.Epoch: numbers of changes are good for one epoch.
+// Epoch returns rows.Store.Epoch. Revisions are valid within one epoch.
 func (s *Store) Epoch() (uint64, error) { return s.d.Rows.Epoch() }
 
-// Busy returns when a person or a room is taken in w, which is known from one month ago
-// to a year ahead.
+// Busy returns when a user or room is busy within w. The data covers one month back and one year ahead.
 func (s *Store) Busy(m mesh.MailboxID, w freebusy.Interval) ([]freebusy.Busy, error) {
 	var all []freebusy.Busy
 	var bad error
@@ -677,8 +668,7 @@ func (s *Store) Busy(m mesh.MailboxID, w freebusy.Interval) ([]freebusy.Busy, er
 	return freebusy.Merge(all), errors.Join(err, bad)
 }
 
-// Booked is Busy of a room, with the address of who has booked it in place of each title: "" for
-// private meetings.
+// Booked is like Busy for a room, but each title is the organizer's address, or "" for a meeting with any private date.
 func (s *Store) Booked(room mesh.MailboxID, w freebusy.Interval) (all []freebusy.Busy, err error) {
 	prefix, bookings := in(room).box+"b/", map[string][]freebusy.Busy{} // by hash of the UID
 	var bad error

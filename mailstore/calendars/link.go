@@ -15,28 +15,27 @@ import (
 	"posthouse/mesh"
 )
 
-// Link lets anybody who has its secret read a calendar. The secret itself is kept nowhere.
+// Link lets anyone who has its secret read a calendar. The secret itself is not stored.
 type Link struct {
-	Calendar string `cbor:"1,keyasint"` // id of the collection
-	// Details says that events are read whole, but for private ones; otherwise only when their owner
-	// is busy.
+	Calendar string `cbor:"1,keyasint"` // ID of the collection
+	// Details is true if the link shows the details of public events. Otherwise it shows only when the owner is busy.
 	Details bool      `cbor:"2,keyasint,omitempty"`
-	For     string    `cbor:"3,keyasint,omitempty"` // who has it, as a note of the owner
+	For     string    `cbor:"3,keyasint,omitempty"` // the owner's note on who has the link
 	Made    time.Time `cbor:"4,keyasint"`
 }
 
-// MaxLinks is how many links a person may have, and maxFor how long a note is, in bytes.
+// MaxLinks limits a user's links, and maxNoteBytes the length of Link.For.
 const (
-	MaxLinks = 50
-	maxFor   = 200
+	MaxLinks     = 50
+	maxNoteBytes = 200
 )
 
-// minSecret is a length that nobody guesses: 26 letters of base 32 are 130 bits.
+// minSecret is the length of an unguessable secret: 26 characters of base 32 are 130 bits.
 const minSecret = 26
 
-// Publish makes a link. The same secret once more is the same link.
+// Publish creates a link. Publishing the same secret again replaces that link.
 func (s *Store) Publish(ctx context.Context, m mesh.MailboxID, secret string, l Link) error {
-	if len(secret) < minSecret || len(secret) > 2*minSecret || len(l.For) > maxFor {
+	if len(secret) < minSecret || len(secret) > 2*minSecret || len(l.For) > maxNoteBytes {
 		return ErrPlace
 	}
 	return s.update(ctx, m, func(t *rows.Tx) error {
@@ -59,13 +58,13 @@ func (s *Store) Publish(ctx context.Context, m mesh.MailboxID, secret string, l 
 	})
 }
 
-// Links returns a person's links by their ids, which are no secrets.
+// Links returns a user's links by ID. The IDs are not secret.
 func (s *Store) Links(m mesh.MailboxID) (map[string]Link, error) {
 	all := map[string]Link{}
 	return all, scan(s.d.Rows, in(m).link(""), func(id string, l Link) bool { all[id] = l; return true })
 }
 
-// Unpublish ends a link; harmless when there is none.
+// Unpublish revokes a link. It does nothing if the link does not exist.
 func (s *Store) Unpublish(ctx context.Context, m mesh.MailboxID, id string) error {
 	if strings.Contains(id, "/") {
 		return nil
@@ -73,11 +72,11 @@ func (s *Store) Unpublish(ctx context.Context, m mesh.MailboxID, id string) erro
 	return s.update(ctx, m, func(t *rows.Tx) error { t.Delete(in(m).link(id)); return nil })
 }
 
-// Published is a calendar as who has a link reads it.
+// Published is a calendar as seen through a link.
 type Published struct {
 	Link
 	Collection
-	// Version changes with what File writes.
+	// Version changes whenever the output of File does.
 	Version string
 
 	store  *Store
@@ -85,7 +84,7 @@ type Published struct {
 	now    time.Time
 }
 
-// Published finds what a secret leads to; ErrNoCollection when that is nothing.
+// Published returns the calendar for a secret, or ErrNoCollection.
 func (s *Store) Published(m mesh.MailboxID, secret string) (*Published, error) {
 	p, here := s.d.Person(m)
 	l, ok, err := get[Link](s.d.Rows, in(m).link(hash(secret)))
@@ -103,15 +102,15 @@ func (s *Store) Published(m mesh.MailboxID, secret string) (*Published, error) {
 }
 
 const (
-	// publishedForm grows when File writes the same events in another way.
+	// publishedForm must be incremented when File's output for the same events changes.
 	publishedForm = 2
 	// publishedPast is how far back the events of a link with details reach.
 	publishedPast = 366 * 24 * time.Hour
 	maxPublished  = 32 << 20 // bytes
 )
 
-// File writes the calendar under a name. Busy is the word for times of which no more is told.
-// Who is invited stands nowhere: guests have not agreed to that.
+// File returns the calendar as an iCalendar file with the given name. busy is the title of events without details. Guests are
+// never included, because they have not agreed to be published.
 func (x *Published) File(name, busy string) ([]byte, error) {
 	head := ical.New("")
 	head.SetText("X-WR-CALNAME", name)
@@ -130,7 +129,7 @@ func (x *Published) File(name, busy string) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// each calls f with the objects that have to do with a time.
+// each calls f with the objects that may overlap an interval.
 func (x *Published) each(within freebusy.Interval, f func(*ical.Component) error) (err error) {
 	bad := x.store.Objects(x.person.Mailbox, x.Calendar, func(o *Object) bool {
 		if ical.Elsewhen(o.Data, within) {
@@ -171,12 +170,12 @@ func (x *Published) times(out *bytes.Buffer, busy string) error {
 	return err
 }
 
-// told are the properties that a link with details tells.
-var told = []string{"UID", "DTSTAMP", "SEQUENCE", "CREATED", "LAST-MODIFIED", "DTSTART", "DTEND", "DURATION", "RRULE", "RDATE", "EXDATE",
+// publishedProps are the properties that a link with details shows.
+var publishedProps = []string{"UID", "DTSTAMP", "SEQUENCE", "CREATED", "LAST-MODIFIED", "DTSTART", "DTEND", "DURATION", "RRULE", "RDATE", "EXDATE",
 	"RECURRENCE-ID", "SUMMARY", "LOCATION", "GEO", "DESCRIPTION", "URL", "CATEGORIES", "STATUS", "TRANSP"}
 
-// toldParams are what stays of their parameters.
-var toldParams = []string{"TZID", "VALUE", "RANGE"}
+// publishedParams are the parameters that those properties keep.
+var publishedParams = []string{"TZID", "VALUE", "RANGE"}
 
 // details writes the events.
 func (x *Published) details(out *bytes.Buffer, busy string) error {
@@ -192,17 +191,17 @@ func (x *Published) details(out *bytes.Buffer, busy string) error {
 			off := strings.EqualFold(e.Value("STATUS"), "CANCELLED") || x.declined(data.Events()[i])
 			if off && e.Get("RECURRENCE-ID") == nil {
 				continue
-			} else if off { // the series has that date
+			} else if off { // the series would otherwise show that date
 				e.Set("STATUS", "CANCELLED")
 			}
 			if e.Private() {
 				e.SetText("SUMMARY", busy)
 			}
 			e.Sub = nil
-			e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool { return !slices.Contains(told, p.Name) })
+			e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool { return !slices.Contains(publishedProps, p.Name) })
 			for _, p := range e.Props {
 				for _, x := range p.Params {
-					if !slices.Contains(toldParams, x.Name) {
+					if !slices.Contains(publishedParams, x.Name) {
 						p.SetParam(x.Name, "")
 					}
 				}
@@ -219,15 +218,14 @@ func (x *Published) details(out *bytes.Buffer, busy string) error {
 	})
 }
 
-// declined reports whether the owner does not come.
+// declined reports whether the owner has declined an event.
 func (x *Published) declined(e *ical.Component) bool {
 	return slices.ContainsFunc(e.All("ATTENDEE"), func(a *ical.Property) bool {
 		return strings.EqualFold(a.Param("PARTSTAT"), "DECLINED") && x.person.Mine(ical.Address(a))
 	})
 }
 
-// writeZones writes the time zones of an object, once each. Programs give the same name to different
-// ones: then one gets another name.
+// writeZones writes each time zone of an object once. If clients used one name for different zones, the later one is renamed.
 func writeZones(out *bytes.Buffer, o *ical.Component, zones map[string][]byte) (renamed map[string]string) {
 	renamed = map[string]string{}
 	for _, z := range o.Sub {

@@ -13,8 +13,8 @@ import (
 	"posthouse/mailstore/calendars"
 )
 
-// contactUID reads a contact as far as it is needed. One without a name is taken if it says
-// anything else: phones keep numbers alone.
+// contactUID validates a contact and returns its UID. A contact without a name is valid if it has any other data, because phones
+// store bare numbers.
 func contactUID(data []byte) (string, error) {
 	c, err := vcard.NewDecoder(bytes.NewReader(ical.Clean(data))).Decode()
 	if err != nil {
@@ -64,8 +64,8 @@ func (r *resource) etag() string {
 // card4ETag returns the ETag of the vCard 4.0 body of a contact that is also served as 3.0.
 func card4ETag(o *calendars.Object) string { return strings.TrimSuffix(o.ETag(), `"`) + `-4"` }
 
-// Version3 returns a contact as vCard 3.0 (RFC 2426). What that does not have gets the names
-// that Apple's programs use, or stays: programs pass over what they do not know.
+// Version3 returns a contact as vCard 3.0 (RFC 2426). Properties that this version lacks get the names that Apple's clients use,
+// or are kept, because clients ignore unknown properties.
 func Version3(data []byte) []byte {
 	if !bytes.Contains(data, []byte("VERSION:4.0")) {
 		return data
@@ -106,7 +106,7 @@ func param4(x ical.Param) bool {
 func property3(p *ical.Property) *ical.Property {
 	group, name := "", p.Name
 	if i := strings.IndexByte(name, '.'); i >= 0 {
-		group, name = p.String()[:i+1], name[i+1:] // as it was written: its label has the same one
+		group, name = p.String()[:i+1], name[i+1:] // keeps the case, which the label's group must match
 	}
 	if names3[name] == "" && !slices.Contains(values3, name) && !slices.ContainsFunc(p.Params, param4) {
 		return p
@@ -144,7 +144,7 @@ func property3(p *ical.Property) *ical.Property {
 			n.Params = slices.DeleteFunc(n.Params, func(x ical.Param) bool { return x.Name == "VALUE" || x.Name == "MEDIATYPE" })
 			n.Params = append(n.Params, ical.Param{Name: "ENCODING", Values: []string{"b"}})
 			n.Value, types = picture, []string{strings.ToUpper(kind[strings.IndexByte(kind, '/')+1:])}
-		} else if p.Param("VALUE") == "" { // 3.0 takes it for the picture else
+		} else if p.Param("VALUE") == "" { // 3.0 would otherwise read it as the image itself
 			n.Params = append(n.Params, ical.Param{Name: "VALUE", Values: []string{"uri"}})
 		}
 	}
@@ -155,8 +155,8 @@ func property3(p *ical.Property) *ical.Property {
 	return n
 }
 
-// birthday3 writes a date of RFC 6350 section 4.3.1 with dashes. Without a year it is written
-// as Apple's programs do, and what is no full date is kept under another name.
+// birthday3 writes a date of RFC 6350 section 4.3.1 with dashes. A date without a year uses Apple's convention, and any other
+// incomplete date is kept under another name.
 func birthday3(p *ical.Property, kind string) {
 	v, _, _ := strings.Cut(p.Value, "T")
 	if t, err := time.Parse("20060102", v); err == nil {

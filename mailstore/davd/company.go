@@ -72,7 +72,7 @@ var semicolons = strings.NewReplacer(";", ",")
 
 func (s *Server) colleagues(r *resource) (out []*resource) {
 	for _, p := range s.listed() {
-		out = append(out, r.with(colleague(p)))
+		out = append(out, r.child(colleague(p)))
 	}
 	return out
 }

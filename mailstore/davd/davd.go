@@ -27,62 +27,61 @@ import (
 	"posthouse/transport"
 )
 
-// Prefix is where everything lies.
+// Prefix is the URL path under which all resources are served.
 const Prefix = "/dav/"
 
 // MaxObject bounds an event or a contact, in bytes.
 const MaxObject = ical.MaxSize
 
-// Principal is a person, a group or a room as programs see it.
+// Principal is a user, a group or a room as clients see it.
 type Principal struct {
-	Address string // main address, in lower case
+	Address string // primary address, in lowercase
 	Name    string
 	Mailbox mesh.MailboxID // zero for a group
-	Emails  []string       // further addresses
-	// Also are the same addresses under further names of their domains. Meetings from
-	// before a rename have them: a program must know its user in them.
+	Emails  []string       // aliases
+	// Also has the same addresses under the other names of their domains. Meetings from before a domain was renamed use them, and
+	// a client must recognize its user there.
 	Also []string
 	// Type is INDIVIDUAL, GROUP, ROOM or RESOURCE (RFC 5545 section 3.2.3).
 	Type     string
 	Location string
 	Hidden   bool // not in the company's address book
-	// Company and Office are where somebody works, Place is in the office, such as a room's
-	// number. "" is what is not known.
+	// Company and Office are where the user works, and Place is a location in the office, such as a room number. Each is "" if it
+	// is unknown.
 	Company, Office, Place string
 	Title, Phone, Mobile   string
 }
 
-// FreeBusy is when somebody is taken, as far as it is known.
+// FreeBusy is the known free/busy information of a user or room.
 type FreeBusy struct {
 	Busy  []freebusy.Busy
-	Until time.Time // what is later is not known; zero: nothing is
+	Until time.Time // end of the known period; zero if nothing is known
 }
 
-// Shared is a calendar or address book that somebody shows to a colleague.
+// Shared is a calendar or address book that its owner shares with a colleague.
 type Shared struct {
 	Owner mesh.MailboxID
 	ID    string
-	// Collection is what is known of it here, without its objects, and Write whether the
-	// colleague may write: it stays in the list while the owner's node is away.
+	// Collection is this node's copy of the collection without its objects, and Write reports whether the colleague can edit it.
+	// They keep the collection in listings while the owner's office is unreachable.
 	Collection calendars.Collection
 	Write      bool
 }
 
-// Deps are what a Server needs.
+// Deps holds the dependencies of a Server.
 type Deps struct {
 	Store *calendars.Store
-	// Find returns who has an address, of the whole company.
+	// Find returns the principal with an address, at any office.
 	Find func(address string) (Principal, bool)
-	// By returns who has a mailbox.
+	// By returns the owner of a mailbox.
 	By func(mesh.MailboxID) (Principal, bool)
-	// All returns everybody, by name.
+	// All returns all principals, sorted by name.
 	All func() []Principal
-	// FreeBusy returns when the person of a mailbox is taken within a time.
+	// FreeBusy returns when a mailbox's owner is busy within an interval.
 	FreeBusy func(mesh.MailboxID, freebusy.Interval) FreeBusy
-	// Shared returns what colleagues show to the person of a mailbox; nil: nothing.
+	// Shared returns the collections that colleagues share with a mailbox's owner. It may be nil.
 	Shared func(mesh.MailboxID) []Shared
-	// Elsewhere serves what belongs to the person of a mailbox that lives at another
-	// node; nil when it lives here.
+	// Elsewhere returns a proxy to the office that hosts a mailbox, or nil if this node hosts it.
 	Elsewhere func(mesh.MailboxID) http.Handler
 	// IsMember reports whether a user has full access to a shared mailbox, and therefore to its private events and tasks.
 	// If it is nil, only owners have.
@@ -91,7 +90,7 @@ type Deps struct {
 	Log      *slog.Logger
 }
 
-// Server answers programs. It is safe for concurrent use.
+// Server handles CalDAV and CardDAV requests. It is safe for concurrent use.
 type Server struct{ d Deps }
 
 // New returns a Server.
@@ -113,16 +112,16 @@ func New(d Deps) *Server {
 
 type whoKey struct{}
 
-// As says whose request it is.
+// As returns a context that marks a request as coming from the authenticated principal p.
 func As(ctx context.Context, p Principal) context.Context { return context.WithValue(ctx, whoKey{}, p) }
 
-// Who returns whose request it is.
+// Who returns the principal that As stored in the context.
 func Who(ctx context.Context) Principal {
 	p, _ := ctx.Value(whoKey{}).(Principal)
 	return p
 }
 
-// kind is what an address leads to.
+// kind is the type of a resource.
 type kind uint8
 
 const (
@@ -131,21 +130,21 @@ const (
 	principal
 	calendarHome
 	contactHome
-	collection // with what it holds
+	collection // or an object in it
 	outbox
 	company // the address book of all colleagues
 )
 
-// resource is what a request's path leads to.
+// resource is the target of a request path.
 type resource struct {
-	path  string // as the program writes it, with a final slash where it holds others
+	path  string // as the client wrote it; a collection's ends in a slash
 	kind  kind
-	who   Principal             // whose it is
-	owner mesh.MailboxID        // in whose calendars it lies; for a shared one not who's
-	id    string                // of the collection there
-	col   *calendars.Collection // nil: there is none yet
+	who   Principal             // the requesting user, or the principal that the path names
+	owner mesh.MailboxID        // mailbox that stores it; differs from who's if it is shared
+	id    string                // of the collection in that mailbox
+	col   *calendars.Collection // nil if it does not exist
 	name  string                // of the object; "" for a collection
-	obj   *calendars.Object     // nil: there is none yet
+	obj   *calendars.Object     // nil if it does not exist
 	write bool
 
 	hidesPrivate bool // the user sees only the times of the calendar's private items
@@ -160,7 +159,7 @@ var (
 	errElsewhere = errors.New("it lives at another node")
 )
 
-// find resolves a path for me.
+// find resolves a path for the user me.
 func (s *Server) find(me Principal, p string) (*resource, error) {
 	clean := path.Clean("/" + p)
 	q := strings.Split(strings.Trim(clean, "/"), "/")
@@ -183,7 +182,7 @@ func (s *Server) find(me Principal, p string) (*resource, error) {
 			r.kind = principal
 		}
 		return r, nil
-	case q[1] != "calendars" && q[1] != "contacts" || len(q) < 3 || !s.is(me, q[2]):
+	case q[1] != "calendars" && q[1] != "contacts" || len(q) < 3 || !s.isOwnAddress(me, q[2]):
 		return nil, errNotFound
 	case len(q) == 3:
 		if r.kind = calendarHome; q[1] == "contacts" {
@@ -217,7 +216,7 @@ func (s *Server) find(me Principal, p string) (*resource, error) {
 	case (c.Kind == calendars.Contacts) != (q[1] == "contacts"):
 		return nil, errNotFound
 	case c.Kind == calendars.Inbox:
-		r.write = true // programs delete what they have shown
+		r.write = true // clients delete the messages that they have shown
 	}
 	r.col = &c
 	if r.owner != me.Mailbox {
@@ -239,14 +238,13 @@ func (s *Server) find(me Principal, p string) (*resource, error) {
 	return r, nil
 }
 
-// is reports whether an address is me's, such as one from before a rename: programs keep
-// the paths that they were told.
-func (s *Server) is(me Principal, address string) bool {
+// isOwnAddress reports whether an address belongs to me. It may be from before a rename, because clients keep their paths.
+func (s *Server) isOwnAddress(me Principal, address string) bool {
 	p, ok := s.d.Find(strings.ToLower(address))
 	return ok && p.Mailbox == me.Mailbox
 }
 
-// findShared reads the id of a colleague's collection: ~MAILBOX~ID.
+// findShared parses the ID of a colleague's collection: ~MAILBOX~ID.
 func (s *Server) findShared(me Principal, r *resource, id string) error {
 	box, id, ok := strings.Cut(id, "~")
 	if !ok || r.owner.UnmarshalText([]byte(box)) != nil {
@@ -259,7 +257,7 @@ func (s *Server) findShared(me Principal, r *resource, id string) error {
 	return nil
 }
 
-// children are what a collection holds.
+// children returns the members of a collection.
 func (s *Server) children(me Principal, r *resource) (out []*resource, err error) {
 	sub := func(name string, kind kind) *resource {
 		return &resource{path: r.path + name + "/", kind: kind, who: me, owner: me.Mailbox, id: name, write: kind != company}
@@ -291,7 +289,7 @@ func (s *Server) children(me Principal, r *resource) (out []*resource, err error
 		}
 		if r.kind == calendarHome {
 			out = append(out, sub("outbox", outbox))
-		} else { // last: some programs show the first one only
+		} else { // last, because some clients show only the first address book
 			out = append(out, sub(CompanyID, company))
 		}
 	case company:
@@ -301,18 +299,18 @@ func (s *Server) children(me Principal, r *resource) (out []*resource, err error
 			return nil, nil
 		}
 		err = s.d.Store.Objects(r.owner, r.id, func(o *calendars.Object) bool {
-			out = append(out, r.with(o))
+			out = append(out, r.child(o))
 			return true
 		})
 	}
 	return out, err
 }
 
-// SharedID names a colleague's collection in the addresses of who sees it.
+// SharedID returns the path segment of a shared collection in the colleague's URLs.
 func SharedID(x Shared) string { return "~" + x.Owner.String() + "~" + x.ID }
 
-// with is an object of a collection.
-func (r *resource) with(o *calendars.Object) *resource {
+// child returns the resource for an object of the collection r.
+func (r *resource) child(o *calendars.Object) *resource {
 	x := *r
 	x.path, x.name = r.path+o.Name, o.Name
 	x.setObject(o)
@@ -344,7 +342,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// ownerOf returns whose a shared collection is, which find has said is elsewhere.
+// ownerOf returns the mailbox of the shared collection in a path, or zero.
 func ownerOf(p string) (m mesh.MailboxID) {
 	for q := range strings.SplitSeq(p, "/") {
 		if x, ok := strings.CutPrefix(q, "~"); ok {
@@ -355,7 +353,7 @@ func ownerOf(p string) (m mesh.MailboxID) {
 	return m
 }
 
-// refusal is an answer with a condition (RFC 4918 section 16).
+// refusal is an error response with a precondition (RFC 4918 section 16).
 type refusal struct {
 	code      int
 	condition string // XML
@@ -409,7 +407,7 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	io.WriteString(w, xml.Header+"<d:error"+namespaces+">"+x.condition+"</d:error>")
 }
 
-// multistatus writes an answer of many responses as they come.
+// multistatus streams a 207 response.
 type multistatus struct {
 	w    *bufio.Writer
 	http http.ResponseWriter
@@ -431,7 +429,7 @@ func (m *multistatus) end() {
 }
 
 func (s *Server) serve(me Principal, t *resource, w http.ResponseWriter, r *http.Request) error {
-	there := t.kind != collection && t.kind != company || t.col != nil && (t.name == "" || t.obj != nil) || t.kind == company &&
+	exists := t.kind != collection && t.kind != company || t.col != nil && (t.name == "" || t.obj != nil) || t.kind == company &&
 		(t.name == "" || t.obj != nil)
 	switch r.Method {
 	case http.MethodOptions:
@@ -443,7 +441,7 @@ func (s *Server) serve(me Principal, t *resource, w http.ResponseWriter, r *http
 	case "MKCOL", "MKCALENDAR":
 		return s.make(t, w, r)
 	}
-	if !there {
+	if !exists {
 		return errNotFound
 	}
 	switch r.Method {

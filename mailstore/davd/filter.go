@@ -36,8 +36,7 @@ func newFilter(body *element, zone *time.Location) (*filter, error) {
 	return f, nil
 }
 
-// match reports whether an object passes. What cannot be read or expanded is shown,
-// never hidden.
+// match reports whether an object passes the filter. An object that cannot be parsed or expanded always passes.
 func (f *filter) match(o *calendars.Object) bool {
 	if f.contact != nil {
 		c, err := vcard.NewDecoder(bytes.NewReader(o.Data)).Decode()
@@ -68,7 +67,7 @@ func (f *filter) match(o *calendars.Object) bool {
 	return true
 }
 
-// component answers one comp-filter about the components below in.
+// component evaluates one comp-filter on the subcomponents of in.
 func (f *filter) component(e *element, in, cal *ical.Component) bool {
 	var hits []*ical.Component
 	for _, c := range in.Sub {
@@ -101,7 +100,7 @@ func (f *filter) component(e *element, in, cal *ical.Component) bool {
 	return false
 }
 
-// timeless reports whether nothing says when: such a task is in every range.
+// timeless reports whether no component has a start or due date. Such a task matches every time range.
 func timeless(cs []*ical.Component) bool {
 	for _, c := range cs {
 		if c.Get("DTSTART") != nil || c.Get("DUE") != nil {

@@ -20,7 +20,7 @@ func (r *resource) contentType() string {
 	return "text/calendar; charset=utf-8"
 }
 
-// types is the resourcetype of each kind, as XML.
+// types returns the resourcetype property as XML.
 func (r *resource) types() string {
 	if r.obj != nil {
 		return ""
@@ -65,7 +65,7 @@ func (s *Server) prop(me Principal, r *resource, n xml.Name) (v string, ok bool)
 	case nsServer:
 		switch {
 		case n.Local == "getctag" && (holds || r.kind == company && r.obj == nil):
-			return s.number(r), true
+			return s.revision(r), true
 		case n.Local == "calendar-proxy-read-for" || n.Local == "calendar-proxy-write-for":
 			return "", r.kind == principal
 		case n.Local == "email-address-set" && r.kind == principal:
@@ -132,7 +132,7 @@ func (s *Server) davProp(me Principal, r *resource, name string, holds bool) (st
 		}
 		return b.String(), true
 	case "sync-token":
-		return "data:," + s.number(r), holds
+		return "data:," + s.revision(r), holds
 	case "displayname":
 		switch {
 		case r.obj != nil:
@@ -180,7 +180,8 @@ func (s *Server) calendarProp(r *resource, n xml.Name, holds bool) (string, bool
 	case "supported-calendar-data":
 		return `<c:calendar-data content-type="text/calendar" version="2.0"/>`, holds && r.col.Kind != calendars.Contacts
 	case "supported-address-data":
-		// 4.0 is taken, and given to who asks for it: phones would write it for all others too.
+		// Version 4.0 is accepted, and served on request, but not advertised: phones would then write it for all other clients
+		// too.
 		return `<a:address-data-type content-type="text/vcard" version="3.0"/>`, r.kind == company || holds && r.col.Kind == calendars.Contacts
 	case "schedule-calendar-transp":
 		if holds && r.col.Kind == calendars.Calendar {
@@ -223,8 +224,8 @@ func componentSet(kinds []string) (v string) {
 	return v
 }
 
-// number names the last change of a collection.
-func (s *Server) number(r *resource) string {
+// revision identifies the last change of a collection. It is the CTag and the body of the sync token.
+func (s *Server) revision(r *resource) string {
 	if r.kind == company {
 		return s.companyNumber()
 	}
@@ -238,8 +239,8 @@ func (s *Server) number(r *resource) string {
 	return fmt.Sprintf("%d-%d", epoch, r.col.Rev)
 }
 
-// response is one d:response with the properties that want names: those that are
-// there, and those that are not. more, if not nil, is asked first.
+// response returns a d:response with the properties that want names, including the missing ones. If more is not nil, it is tried
+// first for each property.
 func (s *Server) response(me Principal, r *resource, want *element, more func(*element) (string, bool)) string {
 	names := make([]*element, 0, len(allProps))
 	byName := want != nil && want.is(nsDAV, "prop")
@@ -311,9 +312,8 @@ func (s *Server) propfind(me Principal, t *resource, w http.ResponseWriter, r *h
 	return nil
 }
 
-// shownElsewhere returns the responses for what colleagues at other nodes show to me:
-// their nodes are asked. What a node that does not answer shows stays in the list, since
-// programs throw away what is gone from it.
+// shownElsewhere returns the responses for the collections that colleagues at other offices share with me, by querying those
+// offices. The collections of an unreachable office stay in the list, because clients discard those that disappear.
 func (s *Server) shownElsewhere(ctx context.Context, me Principal, t *resource, want *element) (out []string) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -328,7 +328,7 @@ func (s *Server) shownElsewhere(ctx context.Context, me Principal, t *resource, 
 			continue
 		}
 		q.Header.Set("Depth", "0")
-		a := &answer{header: http.Header{}}
+		a := &recorder{header: http.Header{}}
 		h.ServeHTTP(a, q)
 		if _, rest, ok := strings.Cut(a.body.String(), "<d:response>"); ok && a.code == http.StatusMultiStatus {
 			if x, _, ok := strings.Cut(rest, "</d:multistatus>"); ok {
@@ -350,16 +350,16 @@ func tagOr(want *element) string {
 	return tag(want.Name, want.inner())
 }
 
-// answer keeps what another node answers.
-type answer struct {
+// recorder stores another node's response.
+type recorder struct {
 	header http.Header
 	code   int
 	body   strings.Builder
 }
 
-func (a *answer) Header() http.Header { return a.header }
-func (a *answer) WriteHeader(c int)   { a.code = c }
-func (a *answer) Write(b []byte) (int, error) {
+func (a *recorder) Header() http.Header { return a.header }
+func (a *recorder) WriteHeader(c int)   { a.code = c }
+func (a *recorder) Write(b []byte) (int, error) {
 	if a.code == 0 {
 		a.code = http.StatusOK
 	}
@@ -369,7 +369,7 @@ func (a *answer) Write(b []byte) (int, error) {
 	return a.body.Write(b)
 }
 
-// patch sets and removes what a program stores in a collection, and returns the names.
+// patch applies a client's property changes to a collection and returns the property names as XML.
 func patch(c *calendars.Collection, body *element) (names string) {
 	if body == nil {
 		return ""
@@ -421,7 +421,7 @@ func (s *Server) proppatch(me Principal, t *resource, w http.ResponseWriter, r *
 	}
 	names, status := "", "200 OK"
 	if t.col == nil || t.name != "" || t.owner != me.Mailbox {
-		// Apple sets default alarms on the home, which nobody keeps.
+		// Apple's clients set default alarms on the home collection, which has no storage for them.
 		names, status = patch(&calendars.Collection{}, body), "403 Forbidden"
 	} else if err := s.d.Store.Change(r.Context(), t.owner, t.id, func(c *calendars.Collection) error {
 		names = patch(c, body)

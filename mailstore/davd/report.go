@@ -45,7 +45,7 @@ func (s *Server) report(me Principal, t *resource, w http.ResponseWriter, r *htt
 			return err
 		}
 	case "sync-collection":
-		if err := s.changes(me, t, body, want, m); err != nil {
+		if err := s.syncCollection(me, t, body, want, m); err != nil {
 			return err
 		}
 	case "free-busy-query":
@@ -60,7 +60,7 @@ func (s *Server) report(me Principal, t *resource, w http.ResponseWriter, r *htt
 		s.search(me, r.URL.Path, body, want, m)
 	case "principal-match":
 		m.add(s.response(me, &resource{path: principalPath(me.Address), kind: principal, who: me, owner: me.Mailbox}, want, nil))
-	case "expand-property": // Apple asks for delegates: nobody has any
+	case "expand-property": // Apple's clients ask for delegates, which no user has
 		m.add(s.response(me, t, &element{Name: body.Name}, func(*element) (string, bool) { return "", false }))
 	case "principal-search-property-set":
 		w.Header().Set("Content-Type", "application/xml; charset=utf-8")
@@ -79,7 +79,7 @@ func (s *Server) report(me Principal, t *resource, w http.ResponseWriter, r *htt
 	return nil
 }
 
-// withData is a response that may hold the object itself.
+// withData returns a response element that can include the object's body.
 func (s *Server) withData(me Principal, x *resource, want *element) string {
 	return s.response(me, x, want, func(e *element) (string, bool) {
 		if x.obj == nil || e.Local != "calendar-data" && e.Local != "address-data" {
@@ -162,13 +162,13 @@ func (s *Server) query(me Principal, t *resource, body, want *element, m *multis
 	return nil
 }
 
-// changes answers sync-collection (RFC 6578 section 3.2).
-func (s *Server) changes(me Principal, t *resource, body, want *element, m *multistatus) error {
+// syncCollection handles the sync-collection report (RFC 6578 section 3.2).
+func (s *Server) syncCollection(me Principal, t *resource, body, want *element, m *multistatus) error {
 	stale := refuse(http.StatusForbidden, "<d:valid-sync-token/>")
 	if t.kind != company && (t.col == nil || t.name != "") {
-		return refuse(http.StatusForbidden, "<d:supported-report/>") // Apple asks the home itself
+		return refuse(http.StatusForbidden, "<d:supported-report/>") // Apple's clients also try the home collection
 	}
-	now, since, wasRedacted := s.number(t), uint64(0), t.hidesPrivate
+	now, since, wasRedacted := s.revision(t), uint64(0), t.hidesPrivate
 	if token := body.kid(nsDAV, "sync-token"); token != nil && strings.TrimSpace(token.text) != "" {
 		epoch, rev, ok := strings.Cut(strings.TrimPrefix(strings.TrimSpace(token.text), "data:,"), "-")
 		rev, wasRedacted = strings.CutSuffix(rev, redactedSuffix)
@@ -177,7 +177,7 @@ func (s *Server) changes(me Principal, t *resource, body, want *element, m *mult
 			return stale
 		}
 		if since = n; t.kind == company {
-			since = 1 // the same number: nothing has changed
+			since = 1 // the token is current, so nothing has changed
 		} else if since > t.col.Rev {
 			return stale
 		}
@@ -194,7 +194,7 @@ func (s *Server) changes(me Principal, t *resource, body, want *element, m *mult
 			return err
 		}
 		for _, o := range changed {
-			m.add(s.withData(me, t.with(o), want))
+			m.add(s.withData(me, t.child(o), want))
 		}
 		for _, n := range gone {
 			m.add(status(t.path+n, http.StatusNotFound))
@@ -204,10 +204,10 @@ func (s *Server) changes(me Principal, t *resource, body, want *element, m *mult
 	return nil
 }
 
-// maxFound bounds the people that a search returns.
+// maxFound limits the principals that a search returns.
 const maxFound = 100
 
-// search finds people, groups and rooms by name or address.
+// search finds users, groups and rooms by name or address.
 func (s *Server) search(me Principal, requestPath string, body, want *element, m *multistatus) {
 	var words []string
 	for _, k := range body.kids {

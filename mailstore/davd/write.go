@@ -11,8 +11,8 @@ import (
 	"posthouse/mailstore/calendars"
 )
 
-// check returns the preconditions of a request as a question about what is there.
-func check(r *http.Request) func(*calendars.Object) error {
+// preconditions returns a function that checks a request's conditional headers against the stored object.
+func preconditions(r *http.Request) func(*calendars.Object) error {
 	match, none, tag := r.Header.Get("If-Match"), r.Header.Get("If-None-Match"), r.Header.Get("If-Schedule-Tag-Match")
 	return func(o *calendars.Object) error {
 		switch {
@@ -25,11 +25,10 @@ func check(r *http.Request) func(*calendars.Object) error {
 	}
 }
 
-// CommentField is a header field of ours: what the person says with an answer or a cancellation, as in
-// a query of an address.
+// CommentField is a header of our own. It has the user's comment on a reply or cancellation, escaped like a URL query.
 const CommentField = "X-Posthouse-Comment"
 
-// CommentOnField is calendars.Write.CommentOn, beside CommentField.
+// CommentOnField accompanies CommentField and has the value for calendars.Write.CommentOn.
 const CommentOnField = "X-Posthouse-Comment-On"
 
 func comment(r *http.Request) string {
@@ -56,7 +55,7 @@ func (s *Server) put(me Principal, t *resource, w http.ResponseWriter, r *http.R
 		}
 		return err
 	}
-	x := calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name, Data: data, Check: check(r), Comment: comment(r),
+	x := calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name, Data: data, Check: preconditions(r), Comment: comment(r),
 		CommentOn: r.Header.Get(CommentOnField), Colleague: t.colleague()}
 	if t.col.Kind == calendars.Contacts {
 		if x.UID, err = contactUID(data); err != nil {
@@ -75,7 +74,7 @@ func (s *Server) put(me Principal, t *resource, w http.ResponseWriter, r *http.R
 	}
 	t.obj, t.wantsCard4 = out.Object, true // the ETag is that of the version that the client sent
 	setTags(w, t)
-	if !out.Kept { // the program has to read what the server made of it
+	if !out.Kept { // the client must fetch the object that the server has changed
 		w.Header().Del("ETag")
 	}
 	w.WriteHeader(map[bool]int{true: http.StatusCreated, false: http.StatusNoContent}[out.Created])
@@ -113,12 +112,12 @@ func (s *Server) make(t *resource, w http.ResponseWriter, r *http.Request) error
 }
 
 func (s *Server) delete(me Principal, t *resource, w http.ResponseWriter, r *http.Request) error {
-	ends := t.col != nil && t.col.Feed != nil && t.name == "" && t.owner == me.Mailbox // who reads it no more
-	if t.kind != collection || !t.write && !ends {
+	unsubscribes := t.col != nil && t.col.Feed != nil && t.name == "" && t.owner == me.Mailbox // a subscription is read-only, but can be ended
+	if t.kind != collection || !t.write && !unsubscribes {
 		return errReadOnly
 	}
 	if t.name == "" {
-		if t.owner != me.Mailbox { // a colleague's: it is not shown any more
+		if t.owner != me.Mailbox { // deleting a colleague's collection only ends the share
 			err := s.d.Store.Change(r.Context(), t.owner, t.id, func(c *calendars.Collection) error {
 				delete(c.Shares, me.Mailbox.String())
 				return nil
@@ -134,7 +133,7 @@ func (s *Server) delete(me Principal, t *resource, w http.ResponseWriter, r *htt
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
-	_, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name, Check: check(r),
+	_, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: t.owner, Collection: t.id, Name: t.name, Check: preconditions(r),
 		Colleague: t.colleague(), Comment: comment(r), Quiet: strings.EqualFold(r.Header.Get("Schedule-Reply"), "F")})
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)
@@ -157,7 +156,7 @@ func (s *Server) move(me Principal, t *resource, w http.ResponseWriter, r *http.
 	case d.obj != nil && r.Header.Get("Overwrite") == "F":
 		return refuse(http.StatusPreconditionFailed, "")
 	}
-	// Written there and deleted here: nobody is told, since it lives on.
+	// The object is written first and then deleted. Attendees are not notified, because it still exists.
 	if _, err := s.d.Store.Write(r.Context(), calendars.Write{Mailbox: d.owner, Collection: d.id, Name: d.name, Data: t.obj.Data,
 		UID: t.obj.UID, Colleague: d.colleague()}); err != nil {
 		return err

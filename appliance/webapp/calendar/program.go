@@ -19,29 +19,29 @@ import (
 	"posthouse/mailstore/davd"
 )
 
-// Limits of what a program is answered.
+// Limits on a CalDAV request.
 const (
-	answerLimit = 10 * time.Second // another office may have to be asked
+	answerLimit = 10 * time.Second // the request may go to another office
 	maxAnswer   = 64 << 20         // bytes
 )
 
-// program asks as a calendar program of one person does.
+// program is a CalDAV client that acts for one user.
 type program struct {
 	serve func(http.ResponseWriter, *http.Request, portal.User)
 	who   portal.User
-	// comment goes along with the answer or the cancellation that follows from a write. commentOn is the
-	// RECURRENCE-ID of the one date that it is about, or "".
+	// comment accompanies the reply or cancellation that a write causes. commentOn is the RECURRENCE-ID of the occurrence that it
+	// concerns, or "".
 	comment, commentOn string
 }
 
 func (s *Pages) program(v *visit) program { return program{serve: s.d.Program, who: v.Who} }
 
-// path returns where an object of a calendar is, or the calendar for "".
+// path returns the URL path of an object, or of the calendar if name is "".
 func (p program) path(calendar, name string) string {
 	return "/dav/calendars/" + url.PathEscape(p.who.Address) + "/" + url.PathEscape(calendar) + "/" + url.PathEscape(name)
 }
 
-// answer keeps what is answered.
+// answer records a response.
 type answer struct {
 	header http.Header
 	code   int
@@ -63,12 +63,12 @@ func (a *answer) Write(b []byte) (int, error) {
 	return a.body.Write(b)
 }
 
-// ask sends one request. Headers are names and values.
+// ask sends one request. headers alternates names and values.
 func (p program) ask(ctx context.Context, method, path string, body []byte, headers ...string) (*answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
-	// A proxy to another office ends the page's own connection when the line breaks in the middle,
-	// if it finds the page's server here.
+	// If the proxy to another office found the page's server in the context, it would abort the page's own connection when the
+	// link breaks during a response.
 	ctx = context.WithValue(ctx, http.ServerContextKey, nil)
 	r, err := http.NewRequestWithContext(ctx, method, path, bytes.NewReader(body))
 	if err != nil {
@@ -83,13 +83,13 @@ func (p program) ask(ctx context.Context, method, path string, body []byte, head
 	return a, ctx.Err()
 }
 
-// object is an event as the calendar has it, with all dates of its series.
+// object is a stored event or task, with all occurrences of its series.
 type object struct {
 	Calendar, Name string
-	Tag            string // changes when somebody else than a guest has changed it
+	Tag            string // changes with every change other than a guest's reply
 	*ical.Component
 
-	etag string // names the bytes that were read
+	etag string // identifies the bytes that were read
 }
 
 // get reads an object.
@@ -106,8 +106,7 @@ func (p program) get(ctx context.Context, calendar, name string) (o object, err 
 	return o, err
 }
 
-// put writes an object, or deletes it for nil. etag is that of what is there: "" for nothing, "*"
-// for anything.
+// put writes an object, or deletes it if data is nil. etag is that of the stored object: "" if none may exist, "*" for any.
 func (p program) put(ctx context.Context, calendar, name string, data []byte, etag string) error {
 	method, match := http.MethodPut, "If-Match"
 	switch {
@@ -146,9 +145,9 @@ const query = `<c:calendar-query xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:
 const everyEvent = `<c:calendar-query xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:prop><c:calendar-data/></d:prop>` +
 	`<c:filter><c:comp-filter name="VCALENDAR"><c:comp-filter name="VEVENT"/></c:comp-filter></c:filter></c:calendar-query>`
 
-// events returns what a calendar has at a time, and perhaps more.
+// events returns a calendar's events within an interval, and possibly others.
 func (p program) events(ctx context.Context, calendar string, within freebusy.Interval) ([]object, error) {
-	// Days have no zone: the server may take them for another time than the person does.
+	// Dates have no time zone, and the server may read them in another zone than the user's.
 	from, to := ical.UTC(within.Start.AddDate(0, 0, -1)), ical.UTC(within.End.AddDate(0, 0, 1))
 	return p.find(ctx, calendar, fmt.Appendf(nil, query, from, to))
 }
@@ -175,7 +174,7 @@ func (p program) find(ctx context.Context, calendar string, query []byte) ([]obj
 	for _, x := range found.Response {
 		data, err := ical.Parse([]byte(x.Data))
 		if err != nil {
-			continue // such as one from before it was checked: no program shows it
+			continue // such as an object stored before validation existed, which no client can show
 		}
 		name, err := url.PathUnescape(x.Href[strings.LastIndexByte(x.Href, '/')+1:])
 		if err != nil {
@@ -186,7 +185,7 @@ func (p program) find(ctx context.Context, calendar string, query []byte) ([]obj
 	return out, nil
 }
 
-// refused returns what an answer says to people.
+// refused returns the error for an unsuccessful response, worded for the user if possible.
 func (a *answer) refused() error {
 	says := func(what string) bool { return bytes.Contains(a.body.Bytes(), []byte(what)) }
 	switch {

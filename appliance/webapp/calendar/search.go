@@ -13,11 +13,10 @@ import (
 	"posthouse/mailstore/access"
 )
 
-// maxFound is how many events the page names of those that come, and of those that were.
+// maxFound limits the results, separately for upcoming and past events.
 const maxFound = 100
 
-// search fills the page with the events that have all words of a text. Of a series it has the next
-// date, or the last one.
+// search fills the page with the events that contain all words of a text. A series is shown with its next or last occurrence.
 func (s *Pages) search(v *visit, p *shown, cs []ticked, text string) {
 	p.View, p.Title, p.Back = searched, text, Path+"?"+url.Values{"find": {text}}.Encode()
 	words := strings.Fields(access.Fold(text))
@@ -34,7 +33,7 @@ func (s *Pages) search(v *visit, p *shown, cs []ticked, text string) {
 			p.Notes = append(p.Notes, s.missing(v, c, failed[i]))
 		}
 		for _, o := range hits[i] {
-			matches := func(e *ical.Component) bool { return !c.hides(o.Component, e) && says(e, words) }
+			matches := func(e *ical.Component) bool { return !c.hides(o.Component, e) && containsWords(e, words) }
 			if !slices.ContainsFunc(o.Events(), matches) {
 				continue
 			}
@@ -56,8 +55,8 @@ func (s *Pages) search(v *visit, p *shown, cs []ticked, text string) {
 	p.Coming, p.Earlier = p.Coming[:min(len(p.Coming), maxFound)], p.Earlier[:min(len(p.Earlier), maxFound)]
 }
 
-// says reports whether an event has all words, in its texts or among its guests.
-func says(e *ical.Component, words []string) bool {
+// containsWords reports whether all words appear in an event's texts or guests.
+func containsWords(e *ical.Component, words []string) bool {
 	all := []string{e.Get("SUMMARY").Text(), e.Get("LOCATION").Text(), e.Get("DESCRIPTION").Text()}
 	for _, a := range e.All("ATTENDEE") {
 		all = append(all, a.Param("CN"), ical.Address(a))
@@ -66,7 +65,7 @@ func says(e *ical.Component, words []string) bool {
 	return !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(text, w) })
 }
 
-// nearest returns the first date of an event from a day on that is wanted, or the last one before.
+// nearest returns the first wanted occurrence on or after day, or else the last one before it.
 func nearest(o *ical.Component, day time.Time, wanted func(ical.Occurrence) bool) (x ical.Occurrence, ok bool) {
 	first, last := day, day.Add(freebusy.Known)
 	for _, e := range o.Events() {
