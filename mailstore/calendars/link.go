@@ -171,8 +171,8 @@ func (x *Published) times(out *bytes.Buffer, busy string) error {
 }
 
 // publishedProps are the properties that a link with details shows.
-var publishedProps = []string{"UID", "DTSTAMP", "SEQUENCE", "CREATED", "LAST-MODIFIED", "DTSTART", "DTEND", "DURATION", "RRULE", "RDATE", "EXDATE",
-	"RECURRENCE-ID", "SUMMARY", "LOCATION", "GEO", "DESCRIPTION", "URL", "CATEGORIES", "STATUS", "TRANSP"}
+var publishedProps = []string{"UID", "DTSTAMP", "SEQUENCE", "CREATED", "LAST-MODIFIED", "DTSTART", "DTEND", "DURATION", "RRULE", "RDATE",
+	"EXDATE", "RECURRENCE-ID", "SUMMARY", "LOCATION", "GEO", "DESCRIPTION", "URL", "CATEGORIES", "STATUS", "TRANSP"}
 
 // publishedParams are the parameters that those properties keep.
 var publishedParams = []string{"TZID", "VALUE", "RANGE"}

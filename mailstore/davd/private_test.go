@@ -184,7 +184,8 @@ func TestClientsConvergeWhenAccessToPrivateItemsChanges(t *testing.T) {
 		t.Helper()
 		listing, _ := s.expect(207, jan, "PROPFIND", at, props("s:getctag"), "Depth", "0")
 		body, _ := s.expect(207, jan, "REPORT", at, syncRequest(token))
-		if strings.Count(body, "<d:response>") != 1 || !strings.Contains(body, want) || "data:,"+elementText(listing, "s:getctag") == token {
+		if strings.Count(body, "<d:response>") != 1 || !strings.Contains(body, want) ||
+			"data:,"+elementText(listing, "s:getctag") == token {
 			t.Errorf("want a new CTag and one change with %s:\n%s\n%s", want, listing, body)
 		}
 		token = elementText(body, "d:sync-token")

@@ -14,11 +14,14 @@ import (
 // preconditions returns a function that checks a request's conditional headers against the stored object.
 func preconditions(r *http.Request) func(*calendars.Object) error {
 	match, none, tag := r.Header.Get("If-Match"), r.Header.Get("If-None-Match"), r.Header.Get("If-Schedule-Tag-Match")
+	matches := func(o *calendars.Object) bool { // either version of a contact identifies the stored one
+		return match == "*" || strings.Contains(match, o.ETag()) || strings.Contains(match, card4ETag(o))
+	}
 	return func(o *calendars.Object) error {
 		switch {
 		case none == "*" && o != nil,
 			tag != "" && (o == nil || tag != scheduleTag(o)),
-			match != "" && tag == "" && (o == nil || match != "*" && !strings.Contains(match, o.ETag()) && !strings.Contains(match, card4ETag(o))):
+			match != "" && tag == "" && (o == nil || !matches(o)):
 			return refuse(http.StatusPreconditionFailed, "")
 		}
 		return nil
@@ -112,7 +115,8 @@ func (s *Server) make(t *resource, w http.ResponseWriter, r *http.Request) error
 }
 
 func (s *Server) delete(me Principal, t *resource, w http.ResponseWriter, r *http.Request) error {
-	unsubscribes := t.col != nil && t.col.Feed != nil && t.name == "" && t.owner == me.Mailbox // a subscription is read-only, but can be ended
+	// A subscription is read-only, but its owner can end it.
+	unsubscribes := t.col != nil && t.col.Feed != nil && t.name == "" && t.owner == me.Mailbox
 	if t.kind != collection || !t.write && !unsubscribes {
 		return errReadOnly
 	}
