@@ -16,6 +16,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/webapp/browsertest"
 )
 
 // namespaced runs the test that calls it again in namespaces of its own, where it may
@@ -73,10 +74,7 @@ type tab struct {
 }
 
 func newBrowser(t *testing.T) tab {
-	ctx, cancel := chromedp.NewExecAllocator(t.Context(),
-		append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.IgnoreCertErrors)...)
-	t.Cleanup(cancel)
-	return tab{t, ctx}.another()
+	return tab{t, browsertest.Allocator(t)}.another()
 }
 
 // another opens a tab. A test fails when its browser has refused something that a page of ours wanted.

@@ -9,16 +9,15 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+
+	"posthouse/appliance/webapp/browsertest"
 )
 
 // chromium shows the first page to an administrator who is logged in.
 func chromium(t *testing.T, s *Server) (ctx context.Context, at string) {
 	node := httptest.NewTLSServer(s.PublicHandler())
 	t.Cleanup(node.Close)
-	ctx, cancel := chromedp.NewExecAllocator(t.Context(),
-		append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.IgnoreCertErrors)...)
-	t.Cleanup(cancel)
-	ctx, cancel = chromedp.NewContext(ctx)
+	ctx, cancel := chromedp.NewContext(browsertest.Allocator(t))
 	t.Cleanup(cancel)
 	ctx, cancel = context.WithTimeout(ctx, time.Minute)
 	t.Cleanup(cancel)

@@ -71,19 +71,26 @@ type tab struct {
 // violates its Content Security Policy.
 func Start(t testing.TB) *Browser {
 	t.Helper()
-	path, err := exec.LookPath("chromium")
+	return openTab(t, Allocator(t, chromedp.Env(timeZone)))
+}
+
+// Allocator returns a context in which chromedp.NewContext starts Chromium, until the test ends. It uses the headless shell, which
+// has the same engine as the full browser and needs about a third less CPU time.
+func Allocator(t testing.TB, extra ...chromedp.ExecAllocatorOption) context.Context {
+	t.Helper()
+	path, err := exec.LookPath("chromium-headless-shell")
 	if err != nil {
 		t.Fatalf("%v; run .ci/tools parts", err)
 	}
 	// The default options turn background networking off.
 	options := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(path), chromedp.IgnoreCertErrors,
-		chromedp.DisableGPU, chromedp.Env(timeZone), chromedp.WSURLReadTimeout(timeout),
+		chromedp.DisableGPU, chromedp.WSURLReadTimeout(timeout),
 		chromedp.Flag("no-sandbox", os.Getuid() == 0), // Chromium's sandbox refuses to run as root
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-smooth-scrolling", true),
 		chromedp.Flag("disable-site-isolation-trials", true)) // saves a process for each sandboxed frame
-	ctx, cancel := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), options...)
+	ctx, cancel := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), append(options, extra...)...)
 	t.Cleanup(cancel)
-	return openTab(t, ctx)
+	return ctx
 }
 
 // NewTab opens another tab, which shares cookies and storage with b.
