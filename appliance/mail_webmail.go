@@ -36,8 +36,8 @@ func webmailPart(n *Node, door *portal.Portal, snoozed *snooze.Service) (Part, e
 		Senders: w.senders, People: w.people, Colleague: w.colleague, Named: w.named, OurHost: w.ourHost,
 		OurAddress: w.ourAddress, Check: w.check, Away: w.away, KeepSent: n.people.SaveSentCopy,
 		Signature:     func(p portal.User) (string, error) { return n.people.Rules().Signature(p.Mailbox) },
-		OwnSignatures: n.people.Signatures().Own,
-		Outbox:        n.outbox, Snooze: snoozed, Owners: w.owners, Aliases: w.aliases, Domains: w.domains,
+		OwnSignatures: n.people.Signatures().Own, Groups: n.people.ContactGroups(),
+		Outbox: n.outbox, Snooze: snoozed, Owners: w.owners, Aliases: w.aliases, Domains: w.domains,
 		Unsubscribe: lists, Recall: n.recall, AutoReply: w.autoReply, Rules: n.people.Rules,
 		SetAutoReply: func(ctx context.Context, p portal.User, r webmail.AutoReply) error {
 			return n.people.SetAutoReply(ctx, p, r.Text, r.InternalText, r.From, r.Until)

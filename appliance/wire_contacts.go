@@ -8,10 +8,10 @@ import (
 	"posthouse/appliance/webapp/portal"
 )
 
-// contactsPart has the page People.
+// contactsPart serves the Contacts pages.
 func contactsPart(n *Node, door *portal.Portal) (Part, error) {
 	pages, err := contacts.New(contacts.Deps{Started: n.started, Store: n.people.Calendars, Company: n.people.AddressList,
-		Now: n.now, Log: n.logger("contacts")})
+		Groups: n.people.ContactGroups(), Now: n.now, Log: n.logger("contacts")})
 	if err != nil {
 		return Part{}, err
 	}

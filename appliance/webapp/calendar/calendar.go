@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/freebusy"
@@ -97,6 +98,8 @@ type Deps struct {
 	Lists func(portal.User) ([]Calendar, error)
 	// Everybody lists whom somebody may invite, by name.
 	Everybody func() []Somebody
+	// Groups holds the users' contact groups. It may be nil.
+	Groups *groups.Service
 	// Same reports whether two addresses are one person's.
 	Same  func(a, b string) bool
 	Times func(address string, within freebusy.Interval) Times

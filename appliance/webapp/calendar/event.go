@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
@@ -54,6 +55,7 @@ type eventPage struct {
 	Back      string
 
 	lang   *i18n.Language
+	groups *groups.Book
 	was    freebusy.Interval // when it takes place as long as nothing is saved
 	object object
 	event  *ical.Component // of the date that is shown
@@ -109,7 +111,7 @@ func (s *Pages) calendar(v *visit, id string) (Calendar, error) {
 // open reads the event that a form or an address names.
 func (s *Pages) open(v *visit) (*eventPage, error) {
 	p := &eventPage{Everybody: s.d.Everybody(), Repeating: repeats, Zone: v.zone().String(),
-		ZoneName: layout.TimeZoneName(v.Now), Name: v.Form.Get("name"), Scope: one, lang: v.Lang}
+		ZoneName: layout.TimeZoneName(v.Now), Name: v.Form.Get("name"), Scope: one, lang: v.Lang, groups: s.contactGroups(v)}
 	if p.Name == "" {
 		return p, s.blank(v, p)
 	}

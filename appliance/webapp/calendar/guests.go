@@ -39,7 +39,9 @@ var (
 )
 
 // People are those whom the form offers.
-func (p *eventPage) People() []Somebody { return some(p.Everybody, false) }
+func (p *eventPage) People() []Somebody {
+	return append(some(p.Everybody, false), p.groupSuggestions()...)
+}
 
 // somebody is who has an address, by the name in the company or that in the event.
 func (s *Pages) somebody(p *eventPage, address, name string) Somebody {
@@ -104,7 +106,7 @@ func (s *Pages) guests(v *visit, p *eventPage) (all []Somebody) {
 // chosen reads who shall be invited besides those who are.
 func (s *Pages) chosen(v *visit, p *eventPage) (all []Somebody) {
 	p.New, p.Typed, p.Lost = nil, nil, ""
-	for _, text := range v.Form["guest"] {
+	for _, text := range s.expandGroups(v, p, v.Form["guest"]) {
 		names := namesearch.Split(text)
 		if _, wrong := s.named(p, text); wrong == "" { // a name may have a comma
 			names = []string{text}

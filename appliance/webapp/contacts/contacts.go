@@ -10,7 +10,6 @@ import (
 	"embed"
 	"errors"
 	"html/template"
-	"io/fs"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -18,6 +17,7 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/webapp/contacts/card"
+	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/calendars"
@@ -31,23 +31,27 @@ var pages embed.FS
 //go:embed static
 var static embed.FS
 
-// Kind is what an entry of the list is.
+const staticPath = "/contacts/static/"
+
+// Kind is the type of an entry in the list.
 type Kind string
 
 // The kinds.
 const (
-	Own    Kind = "own" // a contact
-	Person Kind = "person"
-	Group  Kind = "group"
-	Room   Kind = "room" // or a thing
+	Own          Kind = "own" // a contact
+	ContactGroup Kind = "contact-group"
+	Person       Kind = "person"
+	Group        Kind = "group" // of the company
+	Room         Kind = "room"  // or equipment
 )
 
-// Deps are what the pages need.
+// Deps holds the dependencies of Contacts.
 type Deps struct {
-	// Started returns an error for people until Store can be used.
+	// Started returns an error until Store can be used.
 	Started func() error
-	// Store has the contacts of the people who live here.
-	Store func() *calendars.Store
+	// Store holds the address books of this office's users, and Groups the groups in them.
+	Store  func() *calendars.Store
+	Groups *groups.Service
 	// Company is the company's address list.
 	Company func() []davd.Principal
 	Now     func() time.Time
@@ -58,14 +62,15 @@ type Deps struct {
 type Contacts struct {
 	d     Deps
 	pages layout.Templates
-	own   read
+	own   entryCache
 	undo  undos
 	files files
 }
 
 // New returns the pages.
 func New(d Deps) (*Contacts, error) {
-	ps, err := layout.New(pages, template.FuncMap{"dial": dial, "write": writeTo, "months": months, "same": same})
+	ps, err := layout.New(pages, template.FuncMap{"dial": dial, "write": writeTo, "months": months, "same": same,
+		"file": layout.AssetURLFunc(static, "static", staticPath)})
 	return &Contacts{d: d, pages: ps}, err
 }
 
@@ -75,7 +80,7 @@ func dial(number string) template.URL {
 	for i, r := range number {
 		if r >= '0' && r <= '9' || r == '+' && i == 0 || r == '*' || r == '#' {
 			digits = append(digits, r)
-		} else if r == 'e' || r == 'x' || r == 'k' { // an extension is dialled by hand
+		} else if r == 'e' || r == 'x' || r == 'k' { // an extension is dialed by hand
 			break
 		}
 	}
@@ -84,32 +89,21 @@ func dial(number string) template.URL {
 
 func writeTo(address string) string { return "/webmail/write?to=" + url.QueryEscape(address) }
 
-// Static serves scripts and styles. They are the same for everybody.
-func (s *Contacts) Static() http.Handler {
-	sub, err := fs.Sub(static, "static")
-	if err != nil {
-		panic(err) // the folder is part of the program
-	}
-	files := http.StripPrefix("/contacts/static/", http.FileServerFS(sub))
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Cache-Control", "max-age=3600")
-		files.ServeHTTP(w, r)
-	})
-}
+// Static serves the scripts and style sheets, which are the same for all users.
+func (s *Contacts) Static() http.Handler { return layout.FileServer(static, "static", staticPath) }
 
-// Pages are the pages that anybody with a mailbox may ask for, by pattern of http.ServeMux.
-// What changes something is a POST.
+// Pages returns the pages for signed-in users, by http.ServeMux pattern. Only POST requests change data.
 func (s *Contacts) Pages() map[string]func(http.ResponseWriter, *http.Request, portal.User) {
 	return map[string]func(http.ResponseWriter, *http.Request, portal.User){
 		"GET /contacts":              s.serve(s.list),
 		"GET /contacts/photo":        s.serve(s.photo),
-		"GET /contacts/new":          s.serve(s.fresh),
+		"GET /contacts/new":          s.serve(s.newContact),
 		"GET /contacts/edit":         s.serve(s.edit),
 		"POST /contacts/save":        s.serve(s.save),
 		"POST /contacts/delete":      s.serve(s.remove),
-		"POST /contacts/undo":        s.serve(s.takeBack),
+		"POST /contacts/undo":        s.serve(s.undoAction),
 		"GET /contacts/deleted":      s.serve(s.deletedContacts),
-		"POST /contacts/deleted":     s.serve(s.bringBack),
+		"POST /contacts/deleted":     s.serve(s.restore),
 		"GET /contacts/import":       s.serve(s.choose),
 		"POST /contacts/import":      s.serve(s.upload),
 		"POST /contacts/import/add":  s.serve(s.add),
@@ -118,7 +112,7 @@ func (s *Contacts) Pages() map[string]func(http.ResponseWriter, *http.Request, p
 	}
 }
 
-// visit is one request of a person.
+// visit is one request of a signed-in user.
 type visit struct {
 	http.ResponseWriter
 	*http.Request
@@ -126,10 +120,10 @@ type visit struct {
 	Lang *i18n.Language
 }
 
-// refusal is an error for the person.
+// refusal is an error for the user.
 type refusal struct {
 	code int
-	text string // as it is said in the person's language
+	text string // translated
 }
 
 func (x *refusal) Error() string { return x.text }
@@ -138,7 +132,7 @@ func (v *visit) refuse(code int, text i18n.Text, args ...any) error {
 	return &refusal{code, v.Lang.T(text, args...)}
 }
 
-// serve shows what went wrong in a page.
+// serve adapts a page, and renders its error.
 func (s *Contacts) serve(page func(*visit) error) func(http.ResponseWriter, *http.Request, portal.User) {
 	return func(w http.ResponseWriter, r *http.Request, who portal.User) {
 		v := &visit{w, r, who, i18n.FromRequest(r)}
@@ -151,21 +145,25 @@ func (s *Contacts) serve(page func(*visit) error) func(http.ResponseWriter, *htt
 		if err == nil || r.Context().Err() != nil {
 			return
 		}
-		said, code := s.explain(v, err)
+		message, code := s.explain(v, err)
 		w.Header().Del("Content-Disposition")
-		s.draw(v, code, "sorry.html", v.Lang.T("Action not completed"), said)
+		s.draw(v, code, "sorry.html", v.Lang.T("Action not completed"), message)
 	}
 }
 
-// explain says an error to the person.
-func (s *Contacts) explain(v *visit, err error) (said string, code int) {
+// explain returns the message and the HTTP status for an error.
+func (s *Contacts) explain(v *visit, err error) (message string, code int) {
 	if x := (*refusal)(nil); errors.As(err, &x) {
 		return x.text, x.code
 	}
 	switch {
 	case errors.Is(err, calendars.ErrNoObject), errors.Is(err, calendars.ErrNoCollection):
 		return v.Lang.T("This contact no longer exists."), http.StatusNotFound
-	case errors.Is(err, errChanged):
+	case errors.Is(err, groups.ErrNoAddressBook):
+		return v.Lang.T("You do not have an address book. Create one on your phone or in your mail client."), http.StatusConflict
+	case errors.Is(err, groups.ErrTooLarge):
+		return v.Lang.T("This contact is too large to save."), http.StatusRequestEntityTooLarge
+	case errors.Is(err, errChanged), errors.Is(err, groups.ErrChanged):
 		return v.Lang.T("This contact was changed in another app. Open it again to see the latest version."), http.StatusConflict
 	case errors.Is(err, calendars.ErrTooMany):
 		return v.Lang.T("Your address book is full. The limit is %d contacts.", calendars.MaxObjects), http.StatusInsufficientStorage
@@ -181,7 +179,7 @@ func (s *Contacts) draw(v *visit, code int, page, title string, body any) error 
 		layout.Page{Title: title, Section: "people", User: v.Who, SearchQuery: v.URL.Query().Get("find"), Body: body})
 }
 
-// months are the numbers of a year's months.
+// months returns the months of a year.
 func months() []time.Month {
 	out := make([]time.Month, 12)
 	for i := range out {
@@ -190,7 +188,7 @@ func months() []time.Month {
 	return out
 }
 
-// same reports whether an option of a form is the one that was chosen.
+// same reports whether an option is the selected one.
 func same(a, b any) bool { return a == b }
 
 // Kinds that the form offers for addresses and for numbers.

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/davd"
@@ -53,6 +54,7 @@ func newOffice(t testing.TB) *office {
 		Find: func(a string) (davd.Principal, bool) { return anna, a == anna.Address },
 		By:   func(m mesh.MailboxID) (davd.Principal, bool) { return anna, m == anna.Mailbox }})
 	s, err := New(Deps{Started: func() error { return nil }, Store: func() *calendars.Store { return store },
+		Groups:  groups.New(groups.Deps{Store: func() *calendars.Store { return store }, Owner: o.owner, Follow: o.follow, Now: clock}),
 		Company: func() []davd.Principal { return o.all }, Now: clock, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -303,7 +305,7 @@ func BenchmarkList(b *testing.B) {
 	}
 	o.post("/contacts/import/add", url.Values{"file": {form(o.send(all.String(), 200)).Get("file")}}, 200)
 	for b.Loop() {
-		if page := o.get("/contacts?find=a", 200); len(listed(page)) != atOnce {
+		if page := o.get("/contacts?find=a", 200); len(listed(page)) != pageSize {
 			b.Fatal(page)
 		}
 	}

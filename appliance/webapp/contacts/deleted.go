@@ -11,10 +11,10 @@ import (
 	"posthouse/mailstore/calendars"
 )
 
-// deletedRow is a contact that the person has deleted, in whichever program.
+// deletedRow is a contact or group that the user has deleted in any client.
 type deletedRow struct {
 	Ref, Name, Detail string
-	Gone              string // when
+	DeletedAt         string
 }
 
 func (s *Contacts) deletedContacts(v *visit) error {
@@ -29,17 +29,17 @@ func (s *Contacts) deletedContacts(v *visit) error {
 			continue
 		}
 		c := it.Contact()
-		r := deletedRow{Ref: x.Collection + "/" + x.Object.Name, Name: c.Name, Gone: v.Lang.ShortDate(x.At, s.d.Now())}
-		if len(c.Addresses) > 0 {
-			r.Detail = c.Addresses[0].Value
+		r := deletedRow{Ref: x.Collection + "/" + x.Object.Name, Name: c.Name, DeletedAt: v.Lang.ShortDate(x.At, s.d.Now())}
+		if r.Detail = it.PreferredAddress(); it.IsGroup() {
+			r.Detail = v.Lang.T("Contact group")
 		}
 		list = append(list, r)
 	}
 	return s.draw(v, http.StatusOK, "deleted.html", v.Lang.T("Deleted contacts"), list)
 }
 
-// bringBack writes a contact where it was, or into the first address book.
-func (s *Contacts) bringBack(v *visit) error {
+// restore returns a deleted contact or group to its address book, or to the default one.
+func (s *Contacts) restore(v *visit) error {
 	v.Body = http.MaxBytesReader(v.ResponseWriter, v.Body, maxForm)
 	m := v.Who.Mailbox
 	all, err := s.d.Store().Deleted(m, calendars.Contacts)
@@ -63,6 +63,9 @@ func (s *Contacts) bringBack(v *visit) error {
 	}
 	d := s.undo.add(&done{mailbox: m, Text: i18n.Text("Contact “%s” restored."), Name: it.Contact().Name, size: len(o.Data),
 		lead: "/contacts", back: func(ctx context.Context) error { return s.write(ctx, m, book, &calendars.Object{Name: o.Name}, tag(o)) }})
+	if it.IsGroup() {
+		d.Text = i18n.Text("Group “%s” restored.")
+	}
 	http.Redirect(v.ResponseWriter, v.Request, at(v.PostForm, "contact", book+"/"+o.Name, "did", d.Token), http.StatusSeeOther)
 	return nil
 }

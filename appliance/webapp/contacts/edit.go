@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/webapp/contacts/card"
+	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
@@ -21,18 +22,19 @@ import (
 
 const (
 	maxForm  = 1 << 20 // bytes
-	maxLines = 50      // addresses, and numbers, of a contact
+	maxLines = 50      // of each: email addresses, phone numbers and postal addresses
 )
 
-// shownContact is one of the person's own contacts.
+// shownContact is one of the user's own contacts.
 type shownContact struct {
 	card.Contact
-	Ref string
-	Tag string // names what is stored
+	Ref    string
+	Tag    string // identifies the stored version
+	Postal []card.Postal
 }
 
-// born writes the birthday.
-func (c *shownContact) born(l *i18n.Language) string {
+// formatBirthday returns the birthday as text.
+func (c *shownContact) formatBirthday(l *i18n.Language) string {
 	d := c.Birthday
 	if d.Year == 0 {
 		return l.Date(time.Date(2000, time.Month(d.Month), d.Day, 0, 0, 0, 0, time.UTC), "2 January")
@@ -40,7 +42,7 @@ func (c *shownContact) born(l *i18n.Language) string {
 	return l.Date(time.Date(d.Year, time.Month(d.Month), d.Day, 0, 0, 0, 0, time.UTC), "2 January 2006")
 }
 
-// stored reads a contact that a page names.
+// stored reads the contact with a reference BOOK/NAME.
 func (s *Contacts) stored(m mesh.MailboxID, ref string) (book string, o *calendars.Object, x card.Card, err error) {
 	book, name, _ := strings.Cut(ref, "/")
 	c, err := s.d.Store().Collection(m, book)
@@ -61,10 +63,10 @@ func (s *Contacts) shown(v *visit, ref string) (*shownContact, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &shownContact{x.Contact(), ref, tag(o)}, nil
+	return &shownContact{x.Contact(), ref, tag(o), x.PostalAddresses()}, nil
 }
 
-// photo serves the photo that stands in a contact.
+// photo serves a contact's embedded photo.
 func (s *Contacts) photo(v *visit) error {
 	_, _, x, err := s.stored(v.Who.Mailbox, v.URL.Query().Get("contact"))
 	if err != nil {
@@ -76,33 +78,33 @@ func (s *Contacts) photo(v *visit) error {
 	}
 	h := v.Header()
 	h.Set("Content-Type", kind)
-	h.Set("Cache-Control", "private, max-age=86400") // the address has the tag
+	h.Set("Cache-Control", "private, max-age=86400") // the URL contains the tag
 	h.Set("Content-Security-Policy", "sandbox; default-src 'none'")
 	http.ServeContent(v.ResponseWriter, v.Request, "", time.Time{}, bytes.NewReader(data))
 	return nil
 }
 
-// Header is that of the answer: http.Request has one too.
+// Header returns the response header, which http.Request.Header would make ambiguous.
 func (v *visit) Header() http.Header { return v.ResponseWriter.Header() }
 
 type editPage struct {
 	shownContact
 	Error string
-	// There is a contact that has the address already, which another page has asked to add.
-	There *entry
-	Kept  map[string]string
-	Back  string // where the form leads when nothing is saved
+	// Existing is a contact that already has the address that another page offered to add.
+	Existing *entry
+	Kept     map[string]string
+	Back     string // the target of Cancel
 }
 
-// Lines of the form: what there is, and two empty ones.
+// lines returns the lines of the form: the existing ones and two blank ones.
 func lines(all []card.Line) []card.Line {
-	return append(slices.Clone(all), card.Line{}, card.Line{})[:min(len(all)+2, maxLines)]
+	return append(slices.Clone(all), card.Line{}, card.Line{})
 }
 
 func (p *editPage) AddressLines() []card.Line { return lines(p.Addresses) }
 func (p *editPage) PhoneLines() []card.Line   { return lines(p.Phones) }
 
-// KindsOf are the choices of a line: also what another program has called it.
+// KindsOf returns the types to choose from for a line, including its custom label.
 func (p *editPage) KindsOf(l card.Line, phone bool) []string {
 	all := addressKinds
 	if phone {
@@ -114,15 +116,16 @@ func (p *editPage) KindsOf(l card.Line, phone bool) []string {
 	return append([]string{l.Kind}, all...)
 }
 
-// fresh shows the form for a new contact; other pages fill it in by name and address.
-func (s *Contacts) fresh(v *visit) error {
+// newContact shows the form for a new contact. Other pages can prefill the name and the address.
+func (s *Contacts) newContact(v *visit) error {
 	q := v.URL.Query()
+	if q.Has("group") {
+		return s.editGroup(v)
+	}
 	p := editPage{Kept: keep(q), Back: at(q)}
 	name, address := strings.TrimSpace(q.Get("name")), strings.TrimSpace(q.Get("address"))
-	if p.Given = name; name == address {
-		p.Given = ""
-	} else if i := strings.LastIndexByte(name, ' '); i > 0 {
-		p.Given, p.Family = name[:i], name[i+1:]
+	if name != address {
+		p.Given, p.Family = card.SplitName(name)
 	}
 	if address != "" {
 		p.Addresses = []card.Line{{Value: address}}
@@ -131,7 +134,7 @@ func (s *Contacts) fresh(v *visit) error {
 			return err
 		}
 		if i := slices.IndexFunc(own, func(e entry) bool { return slices.Contains(e.emails, strings.ToLower(address)) }); i >= 0 {
-			p.There = &own[i]
+			p.Existing = &own[i]
 		}
 	}
 	return s.draw(v, http.StatusOK, "edit.html", v.Lang.T("New contact"), &p)
@@ -139,6 +142,9 @@ func (s *Contacts) fresh(v *visit) error {
 
 func (s *Contacts) edit(v *visit) error {
 	q := v.URL.Query()
+	if q.Has("group") {
+		return s.editGroup(v)
+	}
 	c, err := s.shown(v, q.Get("contact"))
 	if err != nil {
 		return err
@@ -146,14 +152,14 @@ func (s *Contacts) edit(v *visit) error {
 	return s.draw(v, http.StatusOK, "edit.html", c.Name, &editPage{shownContact: *c, Kept: keep(q), Back: at(q, "contact", c.Ref)})
 }
 
-// typed reads the form.
-func typed(f url.Values) (c card.Contact) {
+// readContact returns the contact in a form.
+func readContact(f url.Values) (c card.Contact) {
 	one := func(name string) string { return strings.TrimSpace(f.Get(name)) }
 	c = card.Contact{Given: one("given"), Family: one("family"), Company: one("company"), Title: one("title"),
 		Note: strings.ReplaceAll(one("note"), "\r\n", "\n")}
 	several := func(name string) (out []card.Line) {
 		kinds, was := f[name+"-kind"], f[name+"-was"]
-		for i, value := range f[name][:min(len(f[name]), maxLines)] {
+		for i, value := range f[name] {
 			l := card.Line{Value: strings.TrimSpace(value)}
 			if i < len(kinds) {
 				l.Kind = kinds[i]
@@ -174,14 +180,18 @@ func typed(f url.Values) (c card.Contact) {
 	return c
 }
 
-// wrong says what is wrong with a form, or "".
-func wrong(l *i18n.Language, c, was *card.Contact) string {
+// validate returns the error message for an edited contact, or "".
+func validate(l *i18n.Language, c, was *shownContact) string {
+	if len(c.Addresses) > max(maxLines, len(was.Addresses)) || len(c.Phones) > max(maxLines, len(was.Phones)) ||
+		len(c.Postal) > max(maxLines, len(was.Postal)) {
+		return l.T("A contact can have at most %d each of email addresses, phone numbers and postal addresses.", maxLines)
+	}
 	if c.Given+c.Family+c.Company == "" && len(c.Addresses) == 0 && len(c.Phones) == 0 {
 		return l.T("Enter a name, email address or phone number.")
 	}
 	for _, a := range c.Addresses {
 		if slices.ContainsFunc(was.Addresses, func(w card.Line) bool { return w.Value == a.Value }) {
-			continue // another program has written it
+			continue // another client stored it
 		}
 		if _, err := mesh.ParseAddress(a.Value); err != nil {
 			return l.T("“%s” is not a valid email address.", a.Value)
@@ -193,14 +203,17 @@ func wrong(l *i18n.Language, c, was *card.Contact) string {
 	return ""
 }
 
-// save makes or changes a contact.
+// save creates or changes a contact or a group.
 func (s *Contacts) save(v *visit) error {
 	v.Body = http.MaxBytesReader(v.ResponseWriter, v.Body, maxForm)
 	if err := v.ParseForm(); err != nil {
 		return v.refuse(http.StatusRequestEntityTooLarge, i18n.Text("This contact is too large to save."))
 	}
+	if v.PostForm.Has("group") {
+		return s.saveGroup(v)
+	}
 	ctx, m, ref := v.Context(), v.Who.Mailbox, v.PostForm.Get("contact")
-	p := editPage{shownContact: shownContact{typed(v.PostForm), ref, v.PostForm.Get("tag")}, Kept: keep(v.PostForm),
+	p := editPage{shownContact: shownContact{readContact(v.PostForm), ref, v.PostForm.Get("tag"), nil}, Kept: keep(v.PostForm),
 		Back: at(v.PostForm, "contact", ref)}
 	var book string
 	var old *calendars.Object
@@ -212,9 +225,12 @@ func (s *Contacts) save(v *visit) error {
 		}
 		title = x.Contact().Name
 	}
-	was := x.Contact()
-	p.Photo = was.Photo
-	if p.Error = wrong(v.Lang, &p.Contact, &was); p.Error == "" && old != nil && p.Tag != tag(old) {
+	was := shownContact{Contact: x.Contact(), Postal: x.PostalAddresses()}
+	p.Photo, p.Postal = was.Photo, was.Postal
+	if postal, ok := readPostal(v.PostForm); ok {
+		p.Postal = postal
+	}
+	if p.Error = validate(v.Lang, &p.shownContact, &was); p.Error == "" && old != nil && p.Tag != tag(old) {
 		p.Error = v.Lang.T("This contact was changed in another app while you were editing it. Your changes are shown below. " +
 			"Save again to keep them.")
 		p.Tag = tag(old)
@@ -227,12 +243,13 @@ func (s *Contacts) save(v *visit) error {
 		if err != nil {
 			return err
 		} else if len(books) == 0 {
-			return v.refuse(http.StatusConflict, i18n.Text("You do not have an address book. Create one on your phone or in your mail client."))
+			return groups.ErrNoAddressBook
 		}
 		book = books[0].ID
 		old = &calendars.Object{Name: x.UID() + ".vcf", UID: x.UID()}
 	}
 	x.Change(p.Contact, s.d.Now())
+	x.SetPostalAddresses(p.Postal)
 	to := &calendars.Object{Name: old.Name, UID: old.UID, Data: x.Bytes()}
 	if len(to.Data) > ical.MaxSize {
 		return v.refuse(http.StatusRequestEntityTooLarge, i18n.Text("This contact is too large to save."))
@@ -251,10 +268,10 @@ func (s *Contacts) save(v *visit) error {
 	return nil
 }
 
-// errChanged says that a contact is not as a page has shown it.
+// errChanged reports that a contact differs from the version that a page showed.
 var errChanged = errors.New("the contact was modified by another client")
 
-// tag names what is stored of a contact; "" for one that is not there.
+// tag identifies the stored version of a contact. It is "" if the contact does not exist.
 func tag(o *calendars.Object) string {
 	if o == nil || o.Data == nil {
 		return ""
@@ -262,7 +279,7 @@ func tag(o *calendars.Object) string {
 	return strings.Trim(o.ETag(), `"`)
 }
 
-// write stores a contact in the place of what has the tag was; one without Data is deleted.
+// write stores a contact if the stored version has the tag was. An object without Data is deleted.
 func (s *Contacts) write(ctx context.Context, m mesh.MailboxID, book string, o *calendars.Object, was string) error {
 	_, err := s.d.Store().Write(ctx, calendars.Write{Mailbox: m, Collection: book, Name: o.Name, UID: o.UID, Data: o.Data,
 		Check: func(now *calendars.Object) error {
@@ -274,9 +291,12 @@ func (s *Contacts) write(ctx context.Context, m mesh.MailboxID, book string, o *
 	return err
 }
 
-// remove deletes a contact.
+// remove deletes a contact or a group.
 func (s *Contacts) remove(v *visit) error {
 	v.Body = http.MaxBytesReader(v.ResponseWriter, v.Body, maxForm)
+	if ref := v.PostFormValue("group"); ref != "" {
+		return s.deleteGroup(v, ref)
+	}
 	ref := v.PostFormValue("contact")
 	book, old, x, err := s.stored(v.Who.Mailbox, ref)
 	if err != nil {

@@ -11,25 +11,31 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/webapp/contacts/card"
+	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/davd"
 	"posthouse/mesh"
 )
 
-// entry is a line of the list.
+// entry is a row of the list.
 type entry struct {
 	Kind   Kind
 	Name   string
 	Detail string // company, title or address
 	Office string
-	Ref    string // BOOK/NAME of a contact, the address of a colleague
+	Ref    string // BOOK/NAME of a contact, the address of a colleague, or groups.Group.Ref
 
 	sort    string
-	text    string   // all that it is found by, folded
+	text    string   // the searchable text, folded
 	numbers []string // digits
 	emails  []string // in lower case
+	// isColleagueCopy is set for a card that only repeats a colleague, as a member of a group.
+	isColleagueCopy bool
 }
+
+// Email returns the entry's first email address, or "".
+func (e *entry) Email() string { return first(e.emails) }
 
 func entryOf(kind Kind, ref, name, detail, office string, phones []string, words ...string) entry {
 	e := entry{Kind: kind, Name: name, Detail: detail, Office: office, Ref: ref, sort: access.Fold(name)}
@@ -56,8 +62,8 @@ func digits(s string) string {
 	}, s)
 }
 
-// finder reports whether an entry has all words of what somebody types, or a number. Who dials
-// from home begins with 0 or 00, where others have written the country.
+// finder returns a function that reports whether an entry contains all the typed words, or the
+// typed phone number. Leading zeros are ignored, because a stored number may have a country code instead.
 func finder(typed string) func(*entry) bool {
 	words := strings.Fields(access.Fold(typed))
 	number := ""
@@ -79,8 +85,8 @@ func finder(typed string) func(*entry) bool {
 	}
 }
 
-// read keeps the entries of people's address books while these do not change.
-type read struct {
+// entryCache holds the entries of users' address books until these change.
+type entryCache struct {
 	mu    sync.Mutex
 	books map[bookID]book
 	size  int
@@ -96,10 +102,10 @@ type book struct {
 	entries []entry
 }
 
-// maxRead bounds the entries that are kept: some 50 MB.
-const maxRead = 100_000
+// maxCachedEntries limits the cache to about 50 MB.
+const maxCachedEntries = 100_000
 
-func (r *read) get(id bookID, rev uint64) ([]entry, bool) {
+func (r *entryCache) get(id bookID, rev uint64) ([]entry, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if b, ok := r.books[id]; ok && b.rev == rev {
@@ -108,23 +114,23 @@ func (r *read) get(id bookID, rev uint64) ([]entry, bool) {
 	return nil, false
 }
 
-func (r *read) put(id bookID, b book) {
+func (r *entryCache) put(id bookID, b book) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.size += len(b.entries) - len(r.books[id].entries)
-	if r.books == nil || r.size > maxRead {
+	if r.books == nil || r.size > maxCachedEntries {
 		r.books, r.size = map[bookID]book{}, len(b.entries)
 	}
 	r.books[id] = b
 }
 
-// books returns the person's address books, the first one for new contacts.
+// books returns the user's address books. New contacts go into the first.
 func (s *Contacts) books(m mesh.MailboxID) ([]calendars.Collection, error) {
 	cs, err := s.d.Store().Collections(m)
 	return slices.DeleteFunc(cs, func(c calendars.Collection) bool { return c.Kind != calendars.Contacts }), err
 }
 
-// contacts returns the person's own contacts.
+// contacts returns the user's own contacts and group cards.
 func (s *Contacts) contacts(m mesh.MailboxID) (out []entry, err error) {
 	books, err := s.books(m)
 	if err != nil {
@@ -154,6 +160,9 @@ func contactEntry(book string, o *calendars.Object) entry {
 		return entryOf(Own, ref, strings.TrimSuffix(o.Name, ".vcf"), "", "", nil)
 	}
 	c := x.Contact()
+	if x.IsGroup() {
+		return entryOf(ContactGroup, ref, c.Name, "", "", nil)
+	}
 	var words, phones []string
 	for _, a := range c.Addresses {
 		words = append(words, a.Value)
@@ -167,7 +176,10 @@ func contactEntry(book string, o *calendars.Object) entry {
 	}
 	detail = cmp.Or(detail, first(words), first(phones))
 	e := entryOf(Own, ref, c.Name, detail, "", phones, append(words, c.Company, c.Title)...)
-	if c.Given != "" { // without what stands before it, such as Dr.
+	e.text += "\n" + access.Fold(strings.Join(c.Places, "\n"))
+	e.isColleagueCopy = x.Colleague() != "" && len(c.Addresses) == 1 && !c.Photo && c.Birthday == card.Day{} &&
+		len(c.Phones)+len(c.Places)+len(c.Websites) == 0 && c.Company+c.Title+c.Note == ""
+	if c.Given != "" { // without a prefix such as Dr.
 		e.sort = access.Fold(c.Given + " " + c.Family)
 	}
 	return e
@@ -180,7 +192,7 @@ func first(all []string) string {
 	return all[0]
 }
 
-// kindOf returns what somebody of the company's address list is.
+// kindOf returns the kind of an entry in the company's address list.
 func kindOf(p *davd.Principal) Kind {
 	switch p.Type {
 	case "GROUP":
@@ -191,7 +203,7 @@ func kindOf(p *davd.Principal) Kind {
 	return Person
 }
 
-// company returns the company's people, groups and rooms.
+// company returns the company's users, groups and rooms.
 func company(all []davd.Principal) []entry {
 	out := make([]entry, len(all))
 	for i := range all {
@@ -202,35 +214,49 @@ func company(all []davd.Principal) []entry {
 	return out
 }
 
-// atOnce is how many entries a page has.
-const atOnce = 100
+// pageSize is the number of entries on a page.
+const pageSize = 100
 
 type listPage struct {
-	Rows       []row
-	All        int
-	Find, Only string // the filter: "", own, group, room, or office and a name
-	Office     string
-	Filters    []filter
-	Offices    []filter
-	Before     string // addresses of the pages before and after
-	After      string
-	List       string // address of the page without whom it shows
-	Contact    *shownContact
-	Colleague  *colleague
-	Edit, Born string // of the contact: the address of its form, the birthday
-	Kept       map[string]string
-	Done       *done
-	Undone     bool
+	Rows              []row
+	All               int
+	Find, Only        string // the search text, and a Kind or ""
+	Office            string
+	Filters           []filter
+	Offices           []filter
+	Before            string // URLs of the previous and the next page
+	After             string
+	List              string // URL of the page without the details
+	Contact           *shownContact
+	Colleague         *colleague
+	Group             *shownGroup
+	Memberships       []membership // of Contact or Colleague
+	EditURL, Birthday string       // of Contact
+	Heading           string       // title of the current filter
+	DismissURL        string       // this page without Done
+	Kept              map[string]string
+	Done              *done
+	Undone            bool
 }
 
-// colleague is somebody of the company.
+// colleague is a user, group or room of the company.
 type colleague struct {
 	davd.Principal
 	Kind Kind
 }
 
-// Open reports whether the page shows somebody.
-func (p *listPage) Open() bool { return p.Contact != nil || p.Colleague != nil }
+// IsInGroups reports whether the person shown is in any contact group.
+func (p *listPage) IsInGroups() bool {
+	return slices.ContainsFunc(p.Memberships, func(m membership) bool { return m.IsMember })
+}
+
+// CanJoinGroup reports whether there is a contact group that the person shown is not in.
+func (p *listPage) CanJoinGroup() bool {
+	return slices.ContainsFunc(p.Memberships, func(m membership) bool { return !m.IsMember })
+}
+
+// Open reports whether the page shows the details of an entry.
+func (p *listPage) Open() bool { return p.Contact != nil || p.Colleague != nil || p.Group != nil }
 
 type row struct {
 	*entry
@@ -241,13 +267,14 @@ type row struct {
 type filter struct {
 	Title, Address string
 	N              int
-	Now            bool
+	IsCurrent      bool
+	Kind           Kind
 }
 
-// kept are the fields of a page's address that stay while one goes through the list.
+// kept lists the query fields that are preserved while the user moves around the list.
 var kept = []string{"find", "only", "office", "from"}
 
-// keep returns those of a page or a form.
+// keep returns the kept fields of a query or a form.
 func keep(q url.Values) map[string]string {
 	out := map[string]string{}
 	for _, k := range kept {
@@ -258,7 +285,7 @@ func keep(q url.Values) map[string]string {
 	return out
 }
 
-// at returns the address of the list with some fields changed; "" leaves one out.
+// at returns the URL of the list with some fields changed. An empty value removes a field.
 func at(q url.Values, change ...string) string {
 	n := url.Values{}
 	for k, v := range keep(q) {
@@ -275,79 +302,131 @@ func at(q url.Values, change ...string) string {
 	return "/contacts?" + n.Encode()
 }
 
+// editURL returns the URL of the form for a contact or a group.
+func editURL(q url.Values, field, ref string) string {
+	return "/contacts/edit" + strings.TrimPrefix(at(q, field, ref), "/contacts")
+}
+
+// queryField returns the query field that opens an entry of a kind.
+func queryField(kind Kind) string {
+	switch kind {
+	case Own:
+		return "contact"
+	case ContactGroup:
+		return "group"
+	}
+	return "colleague"
+}
+
 func (s *Contacts) list(v *visit) error {
-	q := v.URL.Query()
+	return s.drawList(v, http.StatusOK, v.URL.Query(), memberForm{})
+}
+
+func (s *Contacts) drawList(v *visit, code int, q url.Values, form memberForm) error {
 	own, err := s.contacts(v.Who.Mailbox)
 	if err != nil {
 		return err
 	}
+	book, err := s.d.Groups.Load(v.Who.Mailbox)
+	if err != nil {
+		return err
+	}
 	colleagues := s.d.Company()
-	all := slices.Concat(own, company(colleagues))
+	all := slices.DeleteFunc(slices.Concat(own, company(colleagues)), func(e entry) bool { return e.Kind == ContactGroup })
+	for _, g := range book.Groups {
+		e := entryOf(ContactGroup, g.Ref, g.Name, "", "", nil)
+		e.Detail = v.Lang.Count(book.Size(g), "%d member|%d members")
+		all = append(all, e)
+	}
 	p := listPage{Find: q.Get("find"), Only: q.Get("only"), Office: q.Get("office"), List: at(q), Kept: keep(q),
-		Done: s.undo.show(q.Get("did"), v.Who.Mailbox), Undone: q.Has("undone")}
-	s.filters(v, &p, all)
+		Done: s.undo.show(q.Get("did"), v.Who.Mailbox), Undone: q.Has("undone"),
+		DismissURL: at(q, "contact", q.Get("contact"), "colleague", q.Get("colleague"), "group", q.Get("group"))}
+	p.addFilters(v, q, all)
 	found := finder(p.Find)
 	all = slices.DeleteFunc(all, func(e entry) bool {
-		return p.Only != "" && string(e.Kind) != p.Only || p.Office != "" && e.Office != p.Office || !found(&e)
+		return p.Only == "" && e.isColleagueCopy || p.Only != "" && string(e.Kind) != p.Only ||
+			p.Office != "" && e.Office != p.Office || !found(&e)
 	})
 	slices.SortStableFunc(all, func(a, b entry) int { return strings.Compare(a.sort, b.sort) })
 	p.All = len(all)
 	from, _ := strconv.Atoi(q.Get("from"))
-	from = max(0, min(from, len(all)-1)/atOnce*atOnce)
+	from = max(0, min(from, len(all)-1)/pageSize*pageSize)
 	if from > 0 {
-		p.Before = at(q, "from", strconv.Itoa(from-atOnce))
+		p.Before = at(q, "from", strconv.Itoa(from-pageSize))
 	}
-	if from+atOnce < len(all) {
-		p.After = at(q, "from", strconv.Itoa(from+atOnce))
+	if from+pageSize < len(all) {
+		p.After = at(q, "from", strconv.Itoa(from+pageSize))
 	}
-	show := map[Kind]string{Own: q.Get("contact"), Person: q.Get("colleague"), Group: q.Get("colleague"), Room: q.Get("colleague")}
-	for i := range all[from:min(from+atOnce, len(all))] {
+	for i := range all[from:min(from+pageSize, len(all))] {
 		e := &all[from+i]
-		field := "colleague"
-		if e.Kind == Own {
-			field = "contact"
-		}
-		p.Rows = append(p.Rows, row{e, at(q, field, e.Ref), e.Ref == show[e.Kind]})
+		p.Rows = append(p.Rows, row{e, at(q, queryField(e.Kind), e.Ref), e.Ref == q.Get(queryField(e.Kind))})
 	}
-	if ref := q.Get("contact"); ref != "" {
-		if p.Contact, err = s.shown(v, ref); err != nil {
+	if err := s.addDetails(v, q, &p, book, colleagues); err != nil {
+		return err
+	}
+	if p.Group != nil {
+		p.Group.memberForm = form
+	}
+	return s.draw(v, code, "people.html", v.Lang.T("Contacts"), &p)
+}
+
+// addDetails adds the group, contact or colleague that the query names.
+func (s *Contacts) addDetails(v *visit, q url.Values, p *listPage, book *groups.Book, colleagues []davd.Principal) (err error) {
+	contact, address := q.Get("contact"), q.Get("colleague")
+	switch {
+	case q.Get("group") != "", book.Group(contact) != nil: // a group card can be addressed like any other card
+		g, err := findGroup(v, book, cmp.Or(q.Get("group"), contact))
+		if err == nil {
+			p.Group, err = s.showGroup(v, q, book, g)
+		}
+		return err
+	case contact != "":
+		if p.Contact, err = s.shown(v, contact); err != nil {
 			return err
 		}
-		p.Edit, p.Born = "/contacts/edit"+strings.TrimPrefix(at(q, "contact", ref), "/contacts"), p.Contact.born(v.Lang)
-	} else if address := q.Get("colleague"); address != "" {
+		p.EditURL, p.Birthday = editURL(q, "contact", contact), p.Contact.formatBirthday(v.Lang)
+		p.Memberships = memberships(q, book, groups.Person{Ref: contact})
+	case address != "":
 		i := slices.IndexFunc(colleagues, func(c davd.Principal) bool { return strings.EqualFold(c.Address, address) })
 		if i < 0 {
 			return v.refuse(http.StatusNotFound, i18n.Text("No contact found for %s."), address)
 		}
 		p.Colleague = &colleague{colleagues[i], kindOf(&colleagues[i])}
+		p.Memberships = memberships(q, book, groups.Person{Address: address})
 	}
-	return s.draw(v, http.StatusOK, "people.html", v.Lang.T("Contacts"), &p)
+	return nil
 }
 
-// filters has what the list can be narrowed to.
-func (s *Contacts) filters(v *visit, p *listPage, all []entry) {
-	q, kinds, offices := v.URL.Query(), map[Kind]int{}, map[string]int{}
+// addFilters adds the kinds and the offices to which the list can be narrowed.
+func (p *listPage) addFilters(v *visit, q url.Values, all []entry) {
+	kinds, offices := map[Kind]int{}, map[string]int{}
 	for i := range all {
-		kinds[all[i].Kind]++
+		if kinds[all[i].Kind]++; !all[i].isColleagueCopy {
+			kinds[""]++
+		}
 		if all[i].Office != "" {
 			offices[all[i].Office]++
 		}
 	}
-	add := func(title string, kind Kind, n int) {
-		p.Filters = append(p.Filters, filter{Title: title, Address: at(q, "only", string(kind), "office", "", "from", ""), N: n,
-			Now: p.Office == "" && p.Only == string(kind)})
+	p.Heading = p.Office
+	add := func(title string, kind Kind) {
+		f := filter{title, at(q, "only", string(kind), "office", "", "from", ""), kinds[kind], p.Office == "" && p.Only == string(kind), kind}
+		if p.Filters = append(p.Filters, f); f.IsCurrent {
+			p.Heading = title
+		}
 	}
-	add(v.Lang.T("All contacts"), "", len(all))
-	add(v.Lang.T("My contacts"), Own, kinds[Own])
-	add(v.Lang.T("Colleagues"), Person, kinds[Person])
+	add(v.Lang.T("All contacts"), "")
+	add(v.Lang.T("My contacts"), Own)
+	add(v.Lang.T("My groups"), ContactGroup)
+	add(v.Lang.T("Colleagues"), Person)
 	if kinds[Group] > 0 {
-		add(v.Lang.T("Groups"), Group, kinds[Group])
+		add(v.Lang.T("Company groups"), Group)
 	}
 	if kinds[Room] > 0 {
-		add(v.Lang.T("Rooms"), Room, kinds[Room])
+		add(v.Lang.T("Rooms"), Room)
 	}
 	for name, n := range offices {
-		p.Offices = append(p.Offices, filter{name, at(q, "only", "", "office", name, "from", ""), n, p.Office == name})
+		p.Offices = append(p.Offices, filter{name, at(q, "only", "", "office", name, "from", ""), n, p.Office == name, "office"})
 	}
 	slices.SortFunc(p.Offices, func(a, b filter) int { return strings.Compare(access.Fold(a.Title), access.Fold(b.Title)) })
 }

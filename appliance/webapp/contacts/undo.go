@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// undoFor is how long a page can take back what it has done.
+	// undoFor is how long an action can be undone.
 	undoFor = 10 * time.Minute
-	// undoBytes bounds what is kept for that, of all people together.
+	// undoBytes limits the data held for undoing, for all users together.
 	undoBytes = 32 << 20
 )
 
-// done is something that can be taken back.
+// done is an action that can be undone.
 type done struct {
 	Token string
-	Text  i18n.Text // with the name, or with how many where N is set
+	Text  i18n.Text // takes Name or, if that is "", N
 	Name  string
 	N     int
 
@@ -30,10 +30,10 @@ type done struct {
 	at      time.Time
 	size    int
 	back    func(context.Context) error
-	lead    string // where the page leads then
+	lead    string // the page to show after undoing
 }
 
-// undos keeps what was done lately, the newest last. A restart forgets it.
+// undos holds the recent actions, the newest last. They are lost at a restart.
 type undos struct {
 	mu   sync.Mutex
 	done []*done
@@ -52,7 +52,7 @@ func (u *undos) add(d *done) *done {
 	return d
 }
 
-// show returns what a token stands for, or nil.
+// show returns the action with a token, or nil.
 func (u *undos) show(token string, whose mesh.MailboxID) *done {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -64,7 +64,7 @@ func (u *undos) show(token string, whose mesh.MailboxID) *done {
 	return nil
 }
 
-// take does so once.
+// take is like show, but removes the action.
 func (u *undos) take(token string, whose mesh.MailboxID) *done {
 	d := u.show(token, whose)
 	u.mu.Lock()
@@ -77,7 +77,7 @@ func (u *undos) take(token string, whose mesh.MailboxID) *done {
 	return nil
 }
 
-func (s *Contacts) takeBack(v *visit) error {
+func (s *Contacts) undoAction(v *visit) error {
 	v.Body = http.MaxBytesReader(v.ResponseWriter, v.Body, maxForm)
 	d := s.undo.take(v.PostFormValue("did"), v.Who.Mailbox)
 	if d == nil {

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"posthouse/appliance/users/namesearch"
-	"posthouse/freebusy/ical"
+	"posthouse/appliance/webapp/contacts/card"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
@@ -35,22 +35,23 @@ func (p *Service) FindContacts(m mesh.MailboxID, query string, limit int) (out [
 	return out, err
 }
 
-// contact returns the addresses of a contact for which somebody looks.
+// contact returns the addresses of a contact that match the words. It leaves out the address by which a
+// colleague is a member of a contact group, because the company's address list has the current one.
 func contact(data []byte, words []string) (out []Contact) {
 	data = bytes.ReplaceAll(data, []byte("\r\n "), nil)
 	if !mentions(data, words[0]) {
 		return nil
 	}
-	c, err := ical.ParseCard(data)
+	x, err := card.Read(data)
 	if err != nil {
 		return nil
 	}
-	name := c.Text("FN")
-	for _, p := range c.Props {
-		if p.Name != "EMAIL" && !strings.HasSuffix(p.Name, ".EMAIL") {
+	c := x.Contact()
+	for _, line := range c.Addresses {
+		name, address := c.Name, line.Value
+		if x.Colleague() != "" && address == x.PreferredAddress() {
 			continue
 		}
-		address := strings.TrimSpace(p.Value)
 		if strings.Contains(address, "@") && namesearch.Matches(name+" "+address, strings.Join(words, " ")) {
 			out = append(out, Contact{name, address})
 		}
@@ -58,10 +59,9 @@ func contact(data []byte, words []string) (out []Contact) {
 	return out
 }
 
-// mentions looks for a text in names and addresses alone: to read each contact whole, with its
-// picture, would take too long.
-func mentions(card []byte, find string) bool {
-	for line := range bytes.Lines(card) {
+// mentions searches only names and addresses, because parsing each contact with its photo would take too long.
+func mentions(data []byte, find string) bool {
+	for line := range bytes.Lines(data) {
 		name, _, _ := bytes.Cut(line[:min(len(line), 100)], []byte(":"))
 		name = bytes.ToUpper(name)
 		if (bytes.HasPrefix(name, []byte("FN")) || bytes.Contains(name, []byte("EMAIL"))) && strings.Contains(access.Fold(string(line)), find) {

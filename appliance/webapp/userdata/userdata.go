@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/appliance/webapp/calendar"
+	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/preferences"
 	"posthouse/appliance/webapp/rulejob"
@@ -170,6 +171,8 @@ type Service struct {
 	portal     *portal.Portal
 	browser    *calendar.Pages // the calendar in a browser
 
+	contactGroups *groups.Service
+
 	// These are there once the parts are registered.
 	calendars *calendars.Store
 	rules     *rules.Store
@@ -216,6 +219,7 @@ func New(d Deps) (*Service, error) {
 		return nil, err
 	}
 	p.portal = p.newPortal()
+	p.contactGroups = p.newContactGroups()
 	p.browser, err = p.newBrowser()
 	return p, err
 }

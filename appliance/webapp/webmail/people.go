@@ -23,6 +23,12 @@ const (
 	historyDepth = 60
 )
 
+// suggestion is a person or, if Group is set, a contact group that a recipient field offers.
+type suggestion struct {
+	Person
+	Group *groupSuggestion
+}
+
 // suggestRecipients lists the people who match what is being typed: first those to whom the user
 // writes most, and last those who have only written to the user.
 func (s *Webmail) suggestRecipients(v *request) error {
@@ -49,12 +55,15 @@ func (s *Webmail) suggestRecipients(v *request) error {
 	slices.SortStableFunc(found, func(a, b Person) int {
 		return cmp.Compare(counts[strings.ToLower(b.Address)], counts[strings.ToLower(a.Address)])
 	})
-	var suggestions []Person
+	var suggestions []suggestion
 	seen := map[string]bool{}
 	for _, p := range found {
 		if address := strings.ToLower(p.Address); !seen[address] && len(suggestions) < maxSuggestions {
-			suggestions, seen[address] = append(suggestions, p), true
+			suggestions, seen[address] = append(suggestions, suggestion{Person: p}), true
 		}
+	}
+	if suggestions, err = s.addGroups(v, suggestions, find); err != nil {
+		return err
 	}
 	return s.render(v, http.StatusOK, "people.html", frame{User: v.User, Body: suggestions})
 }
@@ -64,7 +73,10 @@ func (s *Webmail) suggestRecipientsAway(v *request) error {
 	if v.URL.Query().Has("parse") {
 		return parseRecipients(v)
 	}
-	found := s.d.People(v.Context(), v.User, v.URL.Query().Get("find"), maxSuggestions)
+	var found []suggestion
+	for _, p := range s.d.People(v.Context(), v.User, v.URL.Query().Get("find"), maxSuggestions) {
+		found = append(found, suggestion{Person: p})
+	}
 	return s.render(v, http.StatusOK, "people.html", frame{User: v.User, Body: found})
 }
 

@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/webapp/compose"
+	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/portal"
@@ -67,6 +68,8 @@ type Deps struct {
 	// People finds possible recipients by a part of their name or address: up to limit in the
 	// company, and as many in the user's contacts.
 	People func(ctx context.Context, who portal.User, find string, limit int) []Person
+	// Groups holds the users' contact groups. It may be nil.
+	Groups *groups.Service
 	// Colleague returns the name and office of the user who has an address. Named reports whether a
 	// user has that name, OurHost whether an office has that host name, and OurAddress whether an
 	// address is in one of the company's domains.

@@ -186,7 +186,11 @@ func (s *Webmail) startDraft(v *request, q url.Values) (*composeForm, error) {
 		if q.Has("template") {
 			return s.templateForm(v, author, q)
 		}
-		return s.newMessageForm(v, author, q), nil
+		form := s.newMessageForm(v, author, q)
+		if q.Has("group") {
+			err = s.addressToGroup(v, form, q.Get("group"))
+		}
+		return form, err
 	}
 	ref, err := access.ParseRef(cmp.Or(q.Get("answer"), q.Get("forward")))
 	if err != nil {

@@ -19,29 +19,29 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// Contact is what people read and type.
+// Contact holds the fields that a user views and edits.
 type Contact struct {
-	Name             string // as the contact is called, made of the others where nothing says it
+	Name             string // display name; derived from the other fields if the card has none
 	Given, Family    string
 	Company, Title   string
-	Addresses        []Line // mail addresses
+	Addresses        []Line // email addresses
 	Phones           []Line
 	Birthday         Day
 	Note             string
-	Places, Websites []string // to be read only
+	Places, Websites []string // read-only; see also Card.PostalAddresses
 	Photo            bool
 }
 
-// Line is one of several mail addresses or telephone numbers.
+// Line is one of several email addresses or phone numbers.
 type Line struct {
 	Value string
-	// Kind is one of Kinds, "" for none, or what the person has called it in another program.
+	// Kind is one of the constants below, "" for none, or a custom label from another client.
 	Kind string
-	// Was is the place of the property that it comes from in the card, from 1 on; 0: it is new.
+	// Was is the position of its property among those of the same name, from 1. It is 0 for a new line.
 	Was int
 }
 
-// Kinds of a Line. A mail address is never Mobile or Fax.
+// Kinds of a Line. An email address is never Mobile or Fax.
 const (
 	Work   = "work"
 	Home   = "home"
@@ -49,10 +49,10 @@ const (
 	Fax    = "fax"
 )
 
-// Day is a day of each year. Year is 0 where nobody has said it.
+// Day is a birthday. Year is 0 if it is unknown.
 type Day struct{ Year, Month, Day int }
 
-// Valid reports whether there is such a day.
+// Valid reports whether the date exists.
 func (d Day) Valid() bool {
 	year := d.Year
 	if year == 0 {
@@ -65,7 +65,7 @@ func (d Day) Valid() bool {
 // Card is a contact as it is stored.
 type Card struct{ c *ical.Component }
 
-// Read reads a card that is stored.
+// Read parses a stored card.
 func Read(data []byte) (Card, error) {
 	c, err := ical.ParseCard(data)
 	if err == nil && c.Value("VERSION") != "2.1" {
@@ -78,7 +78,7 @@ func Read(data []byte) (Card, error) {
 	return all[0].card()
 }
 
-// New returns an empty card in the form that all programs read.
+// New returns an empty card in version 3.0, which all clients read.
 func New(uid string) Card {
 	c := &ical.Component{Name: "VCARD"}
 	c.Set("VERSION", "3.0")
@@ -90,18 +90,18 @@ func New(uid string) Card {
 // Bytes returns the card as it is to be stored.
 func (x Card) Bytes() []byte { return x.c.Bytes() }
 
-// UID returns the card's own name among all cards, or "".
+// UID returns the card's unique identifier, or "".
 func (x Card) UID() string { return x.text("UID") }
 
 // base returns a property's name without its group: "TEL" of "ITEM1.TEL".
 func base(p *ical.Property) string { return p.Name[strings.IndexByte(p.Name, '.')+1:] }
 
-// group returns the group of a property with its point, as it was written: "item1.", or "".
+// group returns the group of a property with its dot, in the original case: "item1.", or "".
 func group(p *ical.Property) string {
 	return p.String()[:strings.IndexByte(p.Name, '.')+1]
 }
 
-// all returns the properties of a name, in whichever group, that say something.
+// all returns the properties of a name, in any group, that are not empty.
 func (x Card) all(name string) (out []*ical.Property) {
 	for _, p := range x.c.Props {
 		if base(p) == name && strings.Trim(p.Value, "; ") != "" {
@@ -121,28 +121,33 @@ func (x Card) first(name string) *ical.Property {
 func (x Card) text(name string) string { return strings.TrimSpace(x.first(name).Text()) }
 
 // parts returns the parts of a structured value, such as N and ADR.
-func parts(p *ical.Property) (out []string) {
+func parts(p *ical.Property) []string {
 	if p == nil {
 		return nil
 	}
-	from := 0
-	for i := 0; i < len(p.Value); i++ {
-		switch p.Value[i] {
-		case '\\':
-			i++
-		case ';':
-			out, from = append(out, p.Value[from:i]), i+1
-		}
-	}
-	return append(out, p.Value[from:])
+	return splitValue(p.Value, ';')
 }
 
-// plain returns a part as people read it.
+// splitValue splits a value at each separator that is not escaped. The pieces stay escaped.
+func splitValue(value string, separator byte) (pieces []string) {
+	from := 0
+	for i := 0; i < len(value); i++ {
+		switch value[i] {
+		case '\\':
+			i++
+		case separator:
+			pieces, from = append(pieces, value[from:i]), i+1
+		}
+	}
+	return append(pieces, value[from:])
+}
+
+// plain returns a part unescaped.
 func plain(part string) string {
 	return strings.TrimSpace((&ical.Property{Value: part}).Text())
 }
 
-// part returns a part of a structured value as people read it, or "".
+// part returns a part of a structured value unescaped, or "".
 func part(p *ical.Property, i int) string {
 	if all := parts(p); i < len(all) {
 		return plain(all[i])
@@ -152,7 +157,7 @@ func part(p *ical.Property, i int) string {
 
 var escape = strings.NewReplacer("\r\n", `\n`, "\n", `\n`, "\r", "", ",", `\,`, ";", `\;`, `\`, `\\`)
 
-// Contact returns what people see of a card.
+// Contact returns the fields of a card.
 func (x Card) Contact() Contact {
 	n := x.first("N")
 	c := Contact{Name: x.text("FN"), Family: part(n, 0), Given: part(n, 1), Company: part(x.first("ORG"), 0), Title: x.text("TITLE"),
@@ -164,25 +169,14 @@ func (x Card) Contact() Contact {
 		c.Phones = append(c.Phones, Line{Value: number(p), Kind: x.kind(p), Was: i + 1})
 	}
 	if c.Name == "" {
-		c.Name = x.called(c)
+		c.Name = x.derivedName(c)
 	}
 	if c.Given == "" && c.Family == "" && !x.company() && !slices.Contains(x.substitutes(c), c.Name) {
-		c.Given = c.Name
-		if i := strings.LastIndexByte(c.Name, ' '); i > 0 {
-			c.Given, c.Family = c.Name[:i], c.Name[i+1:]
-		}
+		c.Given, c.Family = SplitName(c.Name)
 	}
 	c.Birthday = day(x.first("BDAY"))
-	for _, p := range x.all("ADR") {
-		// Post office box, extended address, street, town, region, postal code, country.
-		var lines []string
-		town := strings.TrimSpace(part(p, 5) + " " + part(p, 3))
-		for _, s := range []string{part(p, 2), part(p, 1), part(p, 0), town, part(p, 4), part(p, 6)} {
-			if s != "" {
-				lines = append(lines, s)
-			}
-		}
-		c.Places = append(c.Places, strings.Join(lines, ", "))
+	for _, a := range x.PostalAddresses() {
+		c.Places = append(c.Places, strings.Join(a.Lines(), ", "))
 	}
 	for _, p := range x.all("URL") {
 		c.Websites = append(c.Websites, strings.TrimSpace(p.Text()))
@@ -191,13 +185,21 @@ func (x Card) Contact() Contact {
 	return c
 }
 
-// company reports whether a program shows the card as that of a company.
+// SplitName splits a full name before its last word.
+func SplitName(name string) (given, family string) {
+	if i := strings.LastIndexByte(name, ' '); i > 0 {
+		return name[:i], name[i+1:]
+	}
+	return name, ""
+}
+
+// company reports whether clients show the card as a company.
 func (x Card) company() bool {
 	return strings.EqualFold(x.text("X-ABSHOWAS"), "COMPANY") || strings.EqualFold(x.text("KIND"), "org")
 }
 
-// called makes a name of what a contact has.
-func (x Card) called(c Contact) string {
+// derivedName builds a display name from the other fields.
+func (x Card) derivedName(c Contact) string {
 	n := x.first("N")
 	var words []string
 	for _, w := range []string{part(n, 3), c.Given, part(n, 2), c.Family, part(n, 4)} {
@@ -216,7 +218,7 @@ func (x Card) called(c Contact) string {
 	return ""
 }
 
-// substitutes are what a contact without a name is called by.
+// substitutes returns the values that can replace a missing name, the best first.
 func (x Card) substitutes(c Contact) []string {
 	return slices.Concat([]string{c.Company, x.text("NICKNAME")}, values(c.Addresses), values(c.Phones))
 }
@@ -228,7 +230,7 @@ func values(ls []Line) (out []string) {
 	return out
 }
 
-// number returns a telephone number as people dial it. vCard 4.0 may have tel:+420-…;ext=12
+// number returns a phone number as it is dialed. vCard 4.0 may have tel:+420-…;ext=12
 // (RFC 3966).
 func number(p *ical.Property) string {
 	s := strings.TrimSpace(p.Text())
@@ -239,14 +241,13 @@ func number(p *ical.Property) string {
 	return s
 }
 
-// kindNames are the words for kinds in TYPE, in the order in which they count: a fax at work is
-// a fax.
+// kindNames maps TYPE values to kinds, in order of precedence: a fax at work is a fax.
 var kindNames = []struct{ word, kind string }{
 	{"fax", Fax}, {"cell", Mobile}, {"mobile", Mobile}, {"iphone", Mobile}, {"work", Work}, {"home", Home},
 }
 
-// labels are those of Apple's programs.
-var labels = map[string]string{"_$!<work>!$_": Work, "_$!<home>!$_": Home, "_$!<mobile>!$_": Mobile, "_$!<other>!$_": ""}
+// appleLabels maps the built-in labels of Apple's clients to kinds.
+var appleLabels = map[string]string{"_$!<work>!$_": Work, "_$!<home>!$_": Home, "_$!<mobile>!$_": Mobile, "_$!<other>!$_": ""}
 
 func types(p *ical.Property) (out []string) {
 	for _, x := range p.Params {
@@ -257,10 +258,14 @@ func types(p *ical.Property) (out []string) {
 	return out
 }
 
-// label returns the property with the person's own word for p, or nil.
+// label returns the property with the custom label of p, or nil.
 func (x Card) label(p *ical.Property) *ical.Property {
 	if i := strings.IndexByte(p.Name, '.'); i > 0 {
-		return x.c.Get(strings.ToUpper(p.Name[:i]) + ".X-ABLABEL")
+		for _, q := range x.c.Props {
+			if strings.EqualFold(q.Name, p.Name[:i]+".X-ABLABEL") {
+				return q
+			}
+		}
 	}
 	return nil
 }
@@ -268,7 +273,7 @@ func (x Card) label(p *ical.Property) *ical.Property {
 // kind returns the Kind of a property.
 func (x Card) kind(p *ical.Property) string {
 	if l := x.label(p).Text(); l != "" {
-		if k, ok := labels[strings.ToLower(l)]; ok {
+		if k, ok := appleLabels[strings.ToLower(l)]; ok {
 			return k
 		}
 		return l
@@ -282,8 +287,8 @@ func (x Card) kind(p *ical.Property) string {
 	return ""
 }
 
-// day reads a birthday as programs write it: 1985-04-12, 19850412, --0412, each perhaps with a
-// time behind it. Apple's have a year that is none, and say so.
+// day parses a birthday such as 1985-04-12, 19850412 or --0412, with an optional time. Apple's
+// clients write a placeholder year, whose parameter other clients may have dropped.
 func day(p *ical.Property) (d Day) {
 	if p == nil {
 		return d
@@ -300,7 +305,7 @@ func day(p *ical.Property) (d Day) {
 	if len(rest) != 4 {
 		return d
 	}
-	if no := p.Param("X-APPLE-OMIT-YEAR"); no != "" && no == strconv.Itoa(year) {
+	if no := p.Param("X-APPLE-OMIT-YEAR"); no == strconv.Itoa(year) || year == placeholderYear {
 		year = 0
 	}
 	month, _ := strconv.Atoi(rest[:2])
@@ -311,11 +316,13 @@ func day(p *ical.Property) (d Day) {
 	return d
 }
 
-// pictures are the kinds of photos that are shown: no browser runs anything in them.
-var pictures = []string{"image/jpeg", "image/png", "image/gif", "image/webp"}
+// placeholderYear stands for an unknown year in vCard 3.0.
+const placeholderYear = 1604
 
-// Photo returns the photo that stands in a card, and its media type; nil where there is none. A
-// photo that stands elsewhere on the Internet is not fetched.
+// photoTypes are the media types that are shown. None of them can contain scripts.
+var photoTypes = []string{"image/jpeg", "image/png", "image/gif", "image/webp"}
+
+// Photo returns the embedded photo and its media type, or nil. A photo that is given by URL is not fetched.
 func (x Card) Photo() (data []byte, kind string) {
 	p := x.first("PHOTO")
 	if p == nil || strings.EqualFold(p.Param("VALUE"), "uri") && !strings.HasPrefix(strings.ToLower(p.Value), "data:") {
@@ -326,13 +333,13 @@ func (x Card) Photo() (data []byte, kind string) {
 		_, s, _ = strings.Cut(strings.ReplaceAll(s, `\,`, ","), ",")
 	}
 	data, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(s), ""))
-	if kind = http.DetectContentType(data); err != nil || !slices.Contains(pictures, kind) {
+	if kind = http.DetectContentType(data); err != nil || !slices.Contains(photoTypes, kind) {
 		return nil, ""
 	}
 	return data, kind
 }
 
-// Same reports whether two cards say the same, whoever has folded their lines.
+// Same reports whether two cards are equal apart from line folding.
 func Same(a, b []byte) bool {
 	x, err := ical.ParseCard(a)
 	y, wrong := ical.ParseCard(b)

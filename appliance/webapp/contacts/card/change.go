@@ -3,17 +3,20 @@ package card
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"posthouse/freebusy/ical"
 )
 
-// Change has the card say what a person has typed. What differs from Contact is written, and
-// nothing else; Name, Places, Websites and Photo are not read. now is for the card's REV.
+// Change applies an edit. It writes only the fields that differ from Contact, and ignores Name,
+// Places, Websites and Photo. now is for the card's REV.
 func (x Card) Change(to Contact, now time.Time) {
 	was := x.Contact()
-	name, made := x.text("FN"), x.called(was)
+	to.Given, to.Family = keepLineBreaks(was.Given, to.Given), keepLineBreaks(was.Family, to.Family)
+	to.Company, to.Title = keepLineBreaks(was.Company, to.Company), keepLineBreaks(was.Title, to.Title)
+	name, derived := x.text("FN"), x.derivedName(was)
 	if to.Company != was.Company {
 		all := parts(x.first("ORG"))
 		if len(all) == 0 {
@@ -30,10 +33,14 @@ func (x Card) Change(to Contact, now time.Time) {
 		for len(n) < 5 {
 			n = append(n, "")
 		}
-		n[0], n[1] = escape.Replace(to.Family), escape.Replace(to.Given)
+		for i, s := range []string{to.Family, to.Given} {
+			if plain(n[i]) != s {
+				n[i] = escape.Replace(s)
+			}
+		}
 		x.set("N", strings.Join(n, ";"))
 	}
-	if now := x.called(to); now != name && (renamed || name == "" || name == made) {
+	if now := x.derivedName(to); now != name && (renamed || name == "" || name == derived) {
 		x.set("FN", escape.Replace(now))
 	}
 	for _, s := range []struct{ name, was, to string }{{"TITLE", was.Title, to.Title}, {"NOTE", was.Note, to.Note}} {
@@ -44,13 +51,27 @@ func (x Card) Change(to Contact, now time.Time) {
 	if to.Birthday != was.Birthday {
 		x.setBirthday(to.Birthday)
 	}
-	if p := x.c.Get("REV"); p != nil {
-		form := "2006-01-02T15:04:05Z"
-		if x.version4() {
-			form = "20060102T150405Z"
-		}
-		x.set("REV", now.UTC().Format(form))
+	x.Touch(now)
+}
+
+// Touch updates the card's REV, if it has one.
+func (x Card) Touch(now time.Time) {
+	if x.c.Get("REV") == nil {
+		return
 	}
+	layout := "2006-01-02T15:04:05Z"
+	if x.version4() {
+		layout = "20060102T150405Z"
+	}
+	x.set("REV", now.UTC().Format(layout))
+}
+
+// keepLineBreaks returns was if typed is what a browser makes of it in a single-line field, and otherwise typed.
+func keepLineBreaks(was, typed string) string {
+	if strings.ReplaceAll(was, "\n", "") == typed {
+		return was
+	}
+	return typed
 }
 
 func (x Card) version4() bool { return x.c.Value("VERSION") == "4.0" }
@@ -64,18 +85,19 @@ func (x Card) set(name, value string) {
 	}
 }
 
-// replace gives a property another value; "" removes it, and what its group says of it.
-func (x Card) replace(p *ical.Property, value string) {
+// replace replaces a property with one that has another value, and returns that. An empty value
+// removes the property, together with the extensions in its group if nothing else is left there.
+func (x Card) replace(p *ical.Property, value string) *ical.Property {
 	i := slices.Index(x.c.Props, p)
 	if value != "" {
 		n := &ical.Property{Name: group(p) + base(p), Value: value}
 		for _, a := range p.Params {
-			if a.Name != "ENCODING" && a.Name != "CHARSET" && a.Name != "VALUE" {
+			if a.Name != "ENCODING" && a.Name != "CHARSET" && a.Name != "VALUE" && a.Name != "SORT-AS" {
 				n.Params = append(n.Params, a)
 			}
 		}
 		x.c.Props[i] = n
-		return
+		return n
 	}
 	x.c.Props = slices.Delete(x.c.Props, i, i+1)
 	own := strings.ToUpper(group(p))
@@ -83,10 +105,11 @@ func (x Card) replace(p *ical.Property, value string) {
 	if own != "" && !slices.ContainsFunc(x.c.Props, func(q *ical.Property) bool { return others(q) && !strings.HasPrefix(base(q), "X-") }) {
 		x.c.Props = slices.DeleteFunc(x.c.Props, others)
 	}
+	return nil
 }
 
-// lines has the properties of a name say what to has. One that is there keeps its property,
-// whatever was typed above it.
+// lines changes the properties of a name from was to to. An existing line keeps its property even
+// if its position has changed.
 func (x Card) lines(name string, was, to []Line) {
 	props := x.all(name)
 	of := make([]*ical.Property, len(to)) // the property of each line
@@ -108,30 +131,27 @@ func (x Card) lines(name string, was, to []Line) {
 		}
 	}
 	for i, p := range props {
-		if !taken[p] {
+		if !taken[p] || to[slices.Index(of, p)].Value == "" {
 			x.replace(p, "")
 			continue
 		}
 		l := to[slices.Index(of, p)]
-		at := slices.Index(x.c.Props, p)
-		if l.Value != was[i].Value {
-			x.replace(p, escape.Replace(l.Value))
+		if keepLineBreaks(was[i].Value, l.Value) != was[i].Value {
+			p = x.replace(p, escape.Replace(l.Value))
 		}
 		if l.Kind != was[i].Kind {
-			x.setKind(at, l.Kind)
+			x.setKind(p, l.Kind)
 		}
 	}
 	for i, l := range to {
 		if of[i] == nil {
-			x.c.Add(&ical.Property{Name: name, Value: escape.Replace(l.Value)})
-			x.setKind(len(x.c.Props)-1, l.Kind)
+			x.setKind(x.c.Add(&ical.Property{Name: name, Value: escape.Replace(l.Value)}), l.Kind)
 		}
 	}
 }
 
-// setKind gives the property at a place another Kind.
-func (x Card) setKind(at int, kind string) {
-	p := x.c.Props[at]
+// setKind replaces a property with one of another Kind.
+func (x Card) setKind(p *ical.Property, kind string) {
 	if l := x.label(p); l != nil {
 		x.c.Props = slices.DeleteFunc(x.c.Props, func(q *ical.Property) bool { return q == l })
 	}
@@ -153,6 +173,12 @@ func (x Card) setKind(at int, kind string) {
 		words = append(words, "CELL")
 	case Work, Home, Fax:
 		words = append(words, strings.ToUpper(kind))
+	case "":
+	default:
+		if group(n) == "" {
+			n.Name = x.unusedGroup() + n.Name
+		}
+		x.c.Add(&ical.Property{Name: group(n) + "X-ABLabel", Value: escape.Replace(kind)})
 	}
 	if len(words) > 0 {
 		n.Params = append(n.Params, ical.Param{Name: "TYPE", Values: words})
@@ -160,21 +186,40 @@ func (x Card) setKind(at int, kind string) {
 	x.c.Props[slices.Index(x.c.Props, p)] = n
 }
 
-// setBirthday writes a birthday as each version of vCards has it; one of 3.0 has a year, which
-// Apple's programs leave out where it says so.
-func (x Card) setBirthday(d Day) {
-	if p := x.first("BDAY"); p != nil {
-		x.replace(p, "")
+// unusedGroup returns a property group, with its dot, that the card does not have yet.
+func (x Card) unusedGroup() string {
+	used := map[string]bool{}
+	for _, p := range x.c.Props {
+		used[strings.ToLower(group(p))] = true
 	}
+	for i := 1; ; i++ {
+		if name := fmt.Sprintf("item%d.", i); !used[name] {
+			return name
+		}
+	}
+}
+
+// setBirthday writes a birthday in the form of the card's version. Version 3.0 requires a year, so
+// an unknown one is written as Apple's clients do.
+func (x Card) setBirthday(d Day) {
+	value, omittedYear := "", ""
 	switch {
 	case d == Day{}:
 	case x.version4() && d.Year == 0:
-		x.c.Set("BDAY", fmt.Sprintf("--%02d%02d", d.Month, d.Day))
+		value = fmt.Sprintf("--%02d%02d", d.Month, d.Day)
 	case x.version4():
-		x.c.Set("BDAY", fmt.Sprintf("%04d%02d%02d", d.Year, d.Month, d.Day))
+		value = fmt.Sprintf("%04d%02d%02d", d.Year, d.Month, d.Day)
 	case d.Year == 0:
-		x.c.Set("BDAY", fmt.Sprintf("1604-%02d-%02d", d.Month, d.Day), ical.Param{Name: "X-APPLE-OMIT-YEAR", Values: []string{"1604"}})
+		value, omittedYear = fmt.Sprintf("%d-%02d-%02d", placeholderYear, d.Month, d.Day), strconv.Itoa(placeholderYear)
 	default:
-		x.c.Set("BDAY", fmt.Sprintf("%04d-%02d-%02d", d.Year, d.Month, d.Day))
+		value = fmt.Sprintf("%04d-%02d-%02d", d.Year, d.Month, d.Day)
+	}
+	if p := x.first("BDAY"); p != nil && p.Param("ALTID") != "" { // other forms of the same date (RFC 6350 section 5.4)
+		x.c.Props = slices.DeleteFunc(x.c.Props, func(q *ical.Property) bool {
+			return q != p && base(q) == "BDAY" && q.Param("ALTID") == p.Param("ALTID")
+		})
+	}
+	if x.set("BDAY", value); value != "" {
+		x.first("BDAY").SetParam("X-APPLE-OMIT-YEAR", omittedYear)
 	}
 }

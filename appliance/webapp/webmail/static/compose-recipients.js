@@ -332,7 +332,10 @@ export class RecipientField {
     const name = find(option, "b").textContent ?? "", address = find(option, "span").textContent ?? "";
     this.input.value = "";
     this.#closeOptions();
-    this.#add(name && name !== address ? { text: `"${name.replace(/["\\]/g, "\\$&")}" <${address}>`, name } : { text: address });
+    const members = option.getAttribute("data-recipients"), warning = option.getAttribute("data-warning"); // of a contact group
+    if (warning) this.#view.notify(`group-${encodeURIComponent(name)}`, "warn", warning);
+    if (members !== null) this.#add({ text: members, name });
+    else this.#add(name && name !== address ? { text: `"${name.replace(/["\\]/g, "\\$&")}" <${address}>`, name } : { text: address });
     this.#onChange();
   }
 }
