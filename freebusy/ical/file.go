@@ -5,132 +5,344 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
-// File is a file with many events, such as a calendar on the web.
+// MaxFileComponents is the number of components that a file may have, including the changed occurrences of its series.
+const MaxFileComponents = 500_000
+
+// Errors of ReadFile. They wrap ErrInvalid.
+var (
+	ErrNoCalendar        = bad("the data is not a calendar")
+	ErrTruncated         = bad("the data is truncated")
+	ErrTooManyComponents = bad("too many components: the limit is %d", MaxFileComponents)
+)
+
+// File is an iCalendar file with many events, such as an export or a feed. It is safe for concurrent use.
 type File struct {
-	// Calendar has the properties of the file itself, such as its name.
+	// Calendar has the properties of the file's first VCALENDAR, such as its name.
 	Calendar *Component
-	zones    map[string]*Component
-	events   map[string][][]byte // as they stand in the file, by UID
+
+	groups []*group // in the order of the file
+	byUID  map[string]*group
 }
 
-// ReadFile reads the events of a file. It is more forgiving than Parse, since nobody can be told to
-// mend such a file: what is wrong with one line or event does not hide the others. Its error says
-// that the file is no calendar, or not all of it.
+// group holds the components that have one UID.
+type group struct {
+	uid   string
+	parts []rawComponent
+}
+
+// rawComponent is a component that has not been parsed yet.
+type rawComponent struct {
+	kind     string
+	data     []byte
+	line     int
+	calendar *fileCalendar
+}
+
+// fileCalendar is one VCALENDAR. In concatenated files, each one has its own meaning for a TZID.
+type fileCalendar struct {
+	method string
+	zones  map[string]*Component
+}
+
+// Problem is the reason why an entry of a file cannot be stored.
+type Problem string
+
+// The problems of entries.
+const (
+	Malformed   Problem = "malformed"
+	NoStart     Problem = "start"     // DTSTART is missing or is not a date
+	TooLarge    Problem = "large"     // it exceeds MaxSize or another limit of Parse
+	Unsupported Problem = "kind"      // it is neither an event nor a task
+	Duplicate   Problem = "duplicate" // the file has it twice
+)
+
+// Entry is an event, a series with its changed occurrences, or a task.
+type Entry struct {
+	// Object is the entry as a calendar object (RFC 4791 section 4.1), or nil if there is a Problem. Its time zones are shared with
+	// other entries and must not be changed.
+	Object  *Component
+	Problem Problem
+	UID     string
+	Kind    string // such as VEVENT
+	Title   string
+	Line    int    // where it begins in the file
+	Method  string // of its VCALENDAR, in capitals
+	// HasInvalidLines is true if lines that are not properties were left out.
+	HasInvalidLines bool
+}
+
+// ReadFile splits a file in UTF-8 into its entries, and keeps b. It is more tolerant than Parse, because the user cannot fix the
+// file: a fault in one line or event does not hide the others, and text around the calendar is ignored.
 func ReadFile(b []byte) (*File, error) {
-	f := &File{zones: map[string]*Component{}, events: map[string][][]byte{}}
-	var head []byte // the lines that stand in no component of the calendar
-	depth, read, at, start := 0, false, 0, 0
-	b = Clean(b)
+	if b = Clean(b); !bytes.Contains(b, []byte("\n")) {
+		b = bytes.ReplaceAll(b, []byte("\r"), []byte("\n"))
+	}
+	f := &File{byUID: map[string]*group{}}
+	var (
+		head                                 []byte // the properties of the current VCALENDAR
+		current                              rawComponent
+		depth, start, end, lines, components int
+	)
 	for line := range bytes.Lines(b) {
-		name, value, _ := strings.Cut(strings.TrimRight(string(line[:min(len(line), 100)]), " \t\r\n"), ":")
-		begins, ends := strings.EqualFold(name, "BEGIN"), strings.EqualFold(name, "END")
+		end, lines = end+len(line), lines+1
+		isBegin, kind := delimiter(line)
 		switch {
-		case depth == 0 && name == "":
-		case depth == 0 && !(begins && strings.EqualFold(value, "VCALENDAR")):
-			return nil, bad("%.40q is outside the calendar", line)
-		case begins:
+		case depth == 0:
+			if isBegin && kind == "VCALENDAR" {
+				depth, head, current.calendar = 1, nil, &fileCalendar{zones: map[string]*Component{}}
+			} else if isBegin && (kind == "VEVENT" || kind == "VTODO") {
+				return nil, ErrTruncated
+			}
+		case kind == "":
+			if depth == 1 && len(head)+len(line) < MaxSize/2 { // the rest can be no name or method
+				head = append(head, line...)
+			}
+		case isBegin:
+			if depth > 1 && (kind == "VEVENT" || kind == "VTODO") { // the previous component has no END
+				current.data, depth = b[start:end-len(line)], 1
+				f.add(current)
+			}
 			if depth++; depth == 2 {
-				start = at
+				if components++; components > MaxFileComponents {
+					return nil, ErrTooManyComponents
+				}
+				start, current.kind, current.line = end-len(line), kind, lines
 			}
-		case ends:
-			if depth--; depth == 1 {
-				f.add(strings.ToUpper(value), b[start:at+len(line)])
-			}
-			read = read || depth == 0
 		case depth == 1:
-			head = append(head, line...)
+			if kind != "VCALENDAR" {
+				continue
+			}
+			calendar, err := parse(slices.Concat([]byte("BEGIN:VCALENDAR\n"), head, []byte("\nEND:VCALENDAR\n")), kind, true)
+			if err != nil {
+				return nil, err
+			}
+			current.calendar.method = strings.ToUpper(strings.TrimSpace(calendar.Value("METHOD")))
+			f.Calendar, depth = cmp.Or(f.Calendar, calendar), 0
+		default:
+			if depth--; depth == 1 || kind == current.kind {
+				current.data, depth = b[start:end], 1
+				f.add(current)
+			}
 		}
-		at += len(line)
 	}
-	if !read || depth > 0 {
-		return nil, bad("the data is truncated")
+	if depth > 0 {
+		return nil, ErrTruncated
+	} else if f.Calendar == nil {
+		return nil, ErrNoCalendar
 	}
-	var err error
-	f.Calendar, err = parse(slices.Concat([]byte("BEGIN:VCALENDAR\n"), head, []byte("\nEND:VCALENDAR\n")), "VCALENDAR", true)
-	return f, err
+	return f, nil
 }
 
-// add takes a component of the calendar.
-func (f *File) add(kind string, data []byte) {
-	if kind != "VEVENT" && kind != "VTIMEZONE" {
+// delimiter returns the kind of component that a line begins or ends, or "" for any other line.
+func delimiter(line []byte) (isBegin bool, kind string) {
+	line = bytes.TrimPrefix(line, []byte("\ufeff")) // where files were concatenated
+	if isBegin = hasPrefixFold(line, "BEGIN:"); !isBegin && !hasPrefixFold(line, "END:") {
+		return false, ""
+	}
+	_, value, _ := bytes.Cut(line, []byte(":"))
+	return isBegin, strings.ToUpper(strings.Trim(string(value[:min(len(value), 100)]), " \t\r\n\x00\x1a"))
+}
+
+func (f *File) add(c rawComponent) {
+	if c.kind == "VTIMEZONE" {
+		if z, err := parse(c.data, c.kind, true); err == nil {
+			c.calendar.zones[z.Text("TZID")] = z
+		}
 		return
 	}
-	c, err := parse(data, kind, true)
-	switch {
-	case err != nil:
-	case kind == "VTIMEZONE":
-		f.zones[c.Value("TZID")] = c
-	case c.Get("DTSTART") != nil:
-		uid := cmp.Or(strings.TrimSpace(c.Value("UID")), nameless(c))
-		f.events[uid] = append(f.events[uid], data)
+	uid := scanUID(c.data)
+	if uid == "" {
+		uid = fmt.Sprint("line ", c.line)
+		if e, err := parse(c.data, c.kind, true); err == nil {
+			uid = derivedUID(e)
+		}
 	}
+	g := f.byUID[uid]
+	if g == nil {
+		g = &group{uid: uid}
+		f.byUID[uid], f.groups = g, append(f.groups, g)
+	}
+	g.parts = append(g.parts, c)
 }
 
-// nameless names an event by what it says: the same in each version of the file.
-func nameless(e *Component) string {
-	h := sha256.Sum256([]byte(e.Value("DTSTART") + "\n" + e.Value("DTEND") + "\n" + e.Value("SUMMARY")))
+// scanUID returns the UID of a component without parsing its other lines, or "".
+func scanUID(data []byte) string {
+	depth, offset := 0, 0
+	for line := range bytes.Lines(data) {
+		if isBegin, kind := delimiter(line); isBegin {
+			depth++
+		} else if kind != "" {
+			depth--
+		} else if depth == 1 && (hasPrefixFold(line, "UID:") || hasPrefixFold(line, "UID;")) { // an alarm may have its own
+			for whole := range unfolded(data[offset:]) {
+				if p, err := parseLine(whole); err == nil {
+					return strings.TrimSpace(p.Value)
+				}
+				break
+			}
+		}
+		offset += len(line)
+	}
+	return ""
+}
+
+// derivedUID identifies an event by its time and title, which stay the same in each version of a file.
+func derivedUID(e *Component) string {
+	return shortHash(e.Value("DTSTART") + "\n" + e.Value("DTEND") + "\n" + e.Value("SUMMARY"))
+}
+
+func shortHash(s string) string {
+	h := sha256.Sum256([]byte(s))
 	return hex.EncodeToString(h[:16])
 }
 
-// Len is how many objects the file has, as far as their UIDs say it.
-func (f *File) Len() int { return len(f.events) }
+// Len returns the number of different UIDs in the file.
+func (f *File) Len() int { return len(f.groups) }
 
-// Objects calls f with each event, or series with its exceptions, as an object of its own (RFC 4791
-// section 4.1), until that returns false. They have no alarms: those are the owner's.
-func (f *File) Objects(yield func(uid string, o *Component) bool) {
-	for _, uid := range slices.Sorted(maps.Keys(f.events)) {
-		var first []*Component
-		others := map[string]*Component{} // events that the file gives the same UID by mistake
-		for _, data := range f.events[uid] {
-			e, err := parse(data, "VEVENT", true)
-			if err != nil {
-				continue
-			}
-			e.Sub = nil
-			if e.Get("DTSTAMP") == nil {
-				e.Set("DTSTAMP", "19700101T000000Z")
-			}
-			is := uid
-			if e.Get("RECURRENCE-ID") == nil && slices.ContainsFunc(first, func(x *Component) bool { return x.Get("RECURRENCE-ID") == nil }) {
-				is = uid + "-" + nameless(e)
-				others[is] = e
-			} else {
-				first = append(first, e)
-			}
-			e.Set("UID", is)
-		}
-		if len(first) > 0 && !yield(uid, f.object(first...)) {
-			return
-		}
-		for _, is := range slices.Sorted(maps.Keys(others)) {
-			if _, taken := f.events[is]; !taken && !yield(is, f.object(others[is])) {
-				return
+// Entries yields all entries, including those that cannot be stored. No two objects have the same UID.
+func (f *File) Entries() iter.Seq[Entry] {
+	return func(yield func(Entry) bool) {
+		for _, g := range f.groups {
+			for _, entry := range f.entriesOf(g) {
+				if !yield(entry) {
+					return
+				}
 			}
 		}
 	}
 }
 
-// object is a calendar with these events and the time zones that they name.
-func (f *File) object(events ...*Component) *Component {
-	named := map[string]bool{}
+// entriesOf returns one entry for a series and its changed occurrences, and one for each event that has the same UID by mistake.
+func (f *File) entriesOf(g *group) []Entry {
+	var (
+		main   Entry
+		others []Entry
+		events []*Component
+	)
+	dates, contents, uids := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	for _, raw := range g.parts {
+		e, entry := raw.read()
+		if entry.UID = g.uid; e == nil {
+			others = append(others, entry)
+			continue
+		}
+		content := ""
+		if len(g.parts) > 1 {
+			content = New("", e).Fingerprint()
+		}
+		switch date := e.Value("RECURRENCE-ID"); {
+		case contents[content] || date != "" && dates[date]:
+			entry.Problem = Duplicate
+			others = append(others, entry)
+		case dates[date] || len(events) > 0 && events[0].Name != e.Name:
+			if entry.UID += "-" + derivedUID(e); uids[entry.UID] || f.byUID[entry.UID] != nil {
+				entry.UID = g.uid + "-" + content
+			}
+			uids[entry.UID] = true
+			others = append(others, entry.with(raw.calendar, e))
+		default:
+			hasInvalidLines := main.HasInvalidLines || entry.HasInvalidLines
+			if len(events) == 0 || date == "" {
+				main = entry
+			}
+			main.HasInvalidLines, dates[date], events = hasInvalidLines, true, append(events, e)
+		}
+		contents[content] = true
+	}
+	if len(events) == 0 {
+		return others
+	}
+	return append([]Entry{main.with(g.parts[0].calendar, events...)}, others...)
+}
+
+// read parses a component. It returns nil if the entry has a Problem.
+func (c rawComponent) read() (*Component, Entry) {
+	entry := Entry{Kind: c.kind, Line: c.line, Method: c.calendar.method}
+	if len(c.data) > MaxSize {
+		entry.Problem = TooLarge
+		return nil, entry
+	}
+	data := c.data
+	if !utf8.Valid(data) {
+		data, entry.HasInvalidLines = bytes.ToValidUTF8(data, []byte("\ufffd")), true
+	}
+	e, err := parse(data, c.kind, false)
+	if err != nil {
+		e, err = parse(data, c.kind, true)
+		entry.HasInvalidLines = true
+	}
+	entry.Title = e.Text("SUMMARY")
+	switch {
+	case err != nil:
+		entry.Problem = Malformed
+	case c.kind != "VEVENT" && c.kind != "VTODO":
+		entry.Problem = Unsupported
+	case c.kind == "VEVENT" && !hasValidDate(e.Get("DTSTART")):
+		entry.Problem = NoStart
+	default:
+		return e, entry
+	}
+	return nil, entry
+}
+
+// with returns the entry with an object that holds the events and the time zones that they use.
+func (entry Entry) with(calendar *fileCalendar, events ...*Component) Entry {
+	zones := map[string]*Component{}
 	for _, e := range events {
+		if e.Value("UID") != entry.UID {
+			e.Set("UID", entry.UID)
+		}
+		if e.Get("DTSTAMP") == nil {
+			e.Set("DTSTAMP", "19700101T000000Z")
+		}
 		for _, p := range e.Props {
-			if id := p.Param("TZID"); id != "" {
-				named[id] = true
+			if id := p.zoneID(); id != "" && calendar.zones[id] != nil {
+				zones[id] = calendar.zones[id]
 			}
 		}
 	}
-	out := New("")
-	for _, id := range slices.Sorted(maps.Keys(named)) {
-		if z := f.zones[id]; z != nil {
-			out.Sub = append(out.Sub, z)
+	o := New("")
+	for _, id := range slices.Sorted(maps.Keys(zones)) {
+		o.Sub = append(o.Sub, zones[id])
+	}
+	o.Sub = append(o.Sub, events...)
+	if components, properties, depth := o.measure(); components > maxComponents || properties > maxProperties || depth > maxDepth ||
+		len(o.Bytes()) > MaxSize {
+		entry.Problem = TooLarge
+	} else {
+		entry.Object = o
+	}
+	return entry
+}
+
+// measure returns the figures that Parse limits.
+func (c *Component) measure() (components, properties, depth int) {
+	for _, s := range c.Sub {
+		n, p, d := s.measure()
+		components, properties, depth = components+n, properties+p, max(depth, d)
+	}
+	return components + 1, properties + len(c.Props), depth + 1
+}
+
+// Objects calls yield with the events of a feed until it returns false. They have no alarms, which are the publisher's.
+func (f *File) Objects(yield func(uid string, o *Component) bool) {
+	for entry := range f.Entries() {
+		if entry.Object == nil || entry.Kind != "VEVENT" {
+			continue
+		}
+		for _, e := range entry.Object.Events() {
+			e.Sub = nil
+		}
+		if !yield(entry.UID, entry.Object) {
+			return
 		}
 	}
-	out.Sub = append(out.Sub, events...)
-	return out
 }
