@@ -15,26 +15,28 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
+	"posthouse/appliance/core/charset"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/safehttp"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
-	charsets "posthouse/mailstore/mime"
 	"posthouse/mesh"
 	"posthouse/transport"
 )
 
 const (
-	// maxFile is above the largest calendars that people read: those of whole leagues have some MB.
+	// maxFile exceeds the largest feeds in use: those of whole sports leagues have a few megabytes.
 	maxFile = 20 << 20 // bytes
-	// readLimit is how long a server may take: some write such a file anew for each reader.
+	// readLimit is how long a server may take. Some generate the file for each request.
 	readLimit  = 30 * time.Second
 	maxAddress = 2000 // bytes
+	// userAgent starts like a browser's, because Microsoft 365 redirects all other clients to an error page. Every server gets it,
+	// since short links and companies' own host names lead there too.
+	userAgent = "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/143.0.0.0 Safari/537.36 Posthouse"
 )
 
-// problem is why a calendar cannot be read. It is kept by its name, which stays the same.
+// problem is the reason why a feed cannot be fetched. Its name is stored, so it must not change.
 type problem struct {
 	name  string
 	about string // such as the host
@@ -42,7 +44,7 @@ type problem struct {
 
 func (p *problem) Error() string { return p.name + " " + p.about }
 
-// The problems, with what people read; a verb stands for what it is about.
+// The names of problems. In their texts, %s stands for problem.about.
 const (
 	noAddress = "address"
 	noHost    = "host"
@@ -77,7 +79,7 @@ var texts = map[string]string{
 	noRoom:    i18n.Text("The calendar could not be saved because the disk is full."),
 }
 
-// say tells people about a problem that is kept.
+// say returns the message for a stored problem.
 func say(l *i18n.Language, name, about string) string {
 	text := cmp.Or(texts[name], texts[failed])
 	if !strings.Contains(text, "%s") {
@@ -86,8 +88,7 @@ func say(l *i18n.Language, name, about string) string {
 	return l.T(text, about)
 }
 
-// parseAddress reads what somebody has pasted. Calendar programs write webcal for http and for
-// https.
+// parseAddress parses a pasted URL. The scheme webcal stands for either http or https.
 func parseAddress(text string) (*url.URL, error) {
 	text = strings.TrimSpace(text)
 	if !strings.Contains(text, "://") {
@@ -108,7 +109,7 @@ func parseAddress(text string) (*url.URL, error) {
 	return u, checkPort(u)
 }
 
-// hostOf is the server that people read about.
+// hostOf returns the host name to show in messages.
 func hostOf(address string) string {
 	if u, err := url.Parse(address); err == nil {
 		return u.Hostname()
@@ -116,7 +117,7 @@ func hostOf(address string) string {
 	return ""
 }
 
-// checkPort refuses ports of servers that are none of the web.
+// checkPort rejects the well-known ports of services other than HTTP.
 func checkPort(u *url.URL) error {
 	if p, err := strconv.Atoi(cmp.Or(u.Port(), "443")); err != nil || p < 1024 && p != 80 && p != 443 {
 		return &problem{name: noAddress}
@@ -124,13 +125,13 @@ func checkPort(u *url.URL) error {
 	return nil
 }
 
-// get asks the server of a calendar. Its error is a *problem.
+// get requests a feed from its server. Its error is a *problem.
 func (f *Feeds) get(ctx context.Context, x *calendars.Feed) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, x.Address, nil)
 	if err != nil {
 		return nil, &problem{name: noAddress}
 	}
-	r.Header.Set("User-Agent", "Posthouse")
+	r.Header.Set("User-Agent", userAgent)
 	r.Header.Set("Accept", "text/calendar, */*;q=0.5")
 	if x.ETag != "" {
 		r.Header.Set("If-None-Match", x.ETag)
@@ -147,13 +148,13 @@ func (f *Feeds) get(ctx context.Context, x *calendars.Feed) (*http.Response, err
 	}}
 	w, err := client.Do(r)
 	if err != nil {
-		return nil, f.why(err, r.URL.Hostname())
+		return nil, f.classify(err, r.URL.Hostname())
 	}
 	return w, nil
 }
 
-// fetch reads a calendar of somebody. It returns nil when that is the same as before, and notes in x
-// how the server names this version.
+// fetch downloads a user's feed and stores the server's validators in x. It returns nil if the feed
+// has not changed.
 func (f *Feeds) fetch(ctx context.Context, m mesh.MailboxID, x *calendars.Feed) (*ical.File, error) {
 	select {
 	case f.free <- struct{}{}:
@@ -187,12 +188,12 @@ func (f *Feeds) fetch(ctx context.Context, m mesh.MailboxID, x *calendars.Feed) 
 	data, err := io.ReadAll(io.LimitReader(w.Body, maxFile+1))
 	switch {
 	case err != nil:
-		return nil, f.why(err, host)
+		return nil, f.classify(err, host)
 	case len(data) > maxFile:
 		return nil, &problem{name: tooLarge}
 	}
 	kind, params, _ := mime.ParseMediaType(w.Header.Get("Content-Type"))
-	file, err := ical.ReadFile(inUTF8(data, params["charset"]))
+	file, err := ical.ReadFile([]byte(charset.Decode(data, params["charset"]).Text))
 	if err != nil {
 		start := bytes.ToLower(bytes.TrimSpace(data[:min(len(data), 1000)]))
 		if kind == "text/html" || bytes.HasPrefix(start, []byte("<!doctype html")) || bytes.HasPrefix(start, []byte("<html")) {
@@ -200,28 +201,20 @@ func (f *Feeds) fetch(ctx context.Context, m mesh.MailboxID, x *calendars.Feed) 
 		}
 		return nil, &problem{noFile, host}
 	}
-	x.ETag, x.Modified = named(w.Header.Get("ETag")), named(w.Header.Get("Last-Modified"))
+	x.ETag, x.Modified = validator(w.Header.Get("ETag")), validator(w.Header.Get("Last-Modified"))
 	return file, nil
 }
 
-// named is a header of a server that it gets back, unless nobody would keep it.
-func named(header string) string {
+// validator returns an ETag or Last-Modified value to store, or "" if it is unreasonably long.
+func validator(header string) string {
 	if len(header) > 500 {
 		return ""
 	}
 	return header
 }
 
-// inUTF8 reads a text whose server may not have said in which letters it is written.
-func inUTF8(data []byte, charset string) []byte {
-	if data = ical.Clean(data); utf8.Valid(data) {
-		return data
-	}
-	return []byte(charsets.FromCharset(cmp.Or(charset, "windows-1250"), string(data)))
-}
-
-// why says why no answer came. The address may be a secret, and stands in the errors of package http.
-func (f *Feeds) why(err error, host string) error {
+// classify turns a failed request into a *problem. It removes the URL, which may be a secret, from the errors of package http.
+func (f *Feeds) classify(err error, host string) error {
 	if x, ok := errors.AsType[*problem](err); ok {
 		return x
 	}
@@ -244,8 +237,7 @@ func (f *Feeds) why(err error, host string) error {
 	return &problem{away, host}
 }
 
-// read reads a calendar that somebody has, and notes how that went. Its error is a *problem, or one
-// of the store.
+// read refreshes a subscription and records the result. Its error is a *problem or comes from the store.
 func (f *Feeds) read(ctx context.Context, m mesh.MailboxID, id string, x calendars.Feed) (changed int, err error) {
 	file, err := f.fetch(ctx, m, &x)
 	if ctx.Err() != nil {
@@ -266,7 +258,7 @@ func (f *Feeds) read(ctx context.Context, m mesh.MailboxID, id string, x calenda
 	if !ok {
 		return changed, err
 	}
-	if x.Problem, x.About = p.name, p.about; file != nil { // not all of it stands in the calendar
+	if x.Problem, x.About = p.name, p.about; file != nil { // it was stored only in part
 		x.ETag, x.Modified = "", ""
 	}
 	if x.Since.IsZero() {
@@ -275,7 +267,7 @@ func (f *Feeds) read(ctx context.Context, m mesh.MailboxID, id string, x calenda
 	return changed, errors.Join(err, f.d.Store().Tried(ctx, m, id, x))
 }
 
-// full is what an error of the store says to people, if they can do something.
+// full turns an error of the store into a *problem if the user can act on it.
 func full(err error) error {
 	switch {
 	case errors.Is(err, calendars.ErrTooMany):
