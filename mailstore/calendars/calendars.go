@@ -396,33 +396,35 @@ func (s *Store) update(ctx context.Context, m mesh.MailboxID, f func(t *rows.Tx)
 
 // Make creates a collection.
 func (s *Store) Make(ctx context.Context, m mesh.MailboxID, c Collection) error {
+	return s.update(ctx, m, func(t *rows.Tx) error { return s.makeIn(t, m, &c) })
+}
+
+func (s *Store) makeIn(t *rows.Tx, m mesh.MailboxID, c *Collection) error {
 	if c.ID == "" || len(c.ID) > 200 || strings.ContainsAny(c.ID, "/\x00") || c.Kind != Calendar && c.Kind != Contacts {
 		return ErrPlace
 	}
-	return s.update(ctx, m, func(t *rows.Tx) error {
-		cs, err := s.collections(t, m)
-		if err != nil {
-			return err
+	cs, err := s.collections(t, m)
+	if err != nil {
+		return err
+	}
+	feeds := 0
+	for _, x := range cs {
+		if x.Feed != nil {
+			feeds++
 		}
-		feeds := 0
-		for _, x := range cs {
-			if x.Feed != nil {
-				feeds++
-			}
-		}
-		if len(cs) >= MaxCollections || c.Feed != nil && feeds >= MaxFeeds {
-			return ErrTooMany
-		}
-		if slices.ContainsFunc(cs, func(x Collection) bool { return x.ID == c.ID }) {
-			return ErrExists
-		}
-		// Revisions continue from a deleted collection with the same ID, because a client may still have its sync token.
-		c.Rev, c.Objects = 1, 0
-		if err := scan(t, in(m).gone(c.ID, ""), func(_ string, rev uint64) bool { c.Rev = max(c.Rev, rev+1); return true }); err != nil {
-			return err
-		}
-		return s.save(t, m, &c)
-	})
+	}
+	if len(cs) >= MaxCollections || c.Feed != nil && feeds >= MaxFeeds {
+		return ErrTooMany
+	}
+	if slices.ContainsFunc(cs, func(x Collection) bool { return x.ID == c.ID }) {
+		return ErrExists
+	}
+	// Revisions continue from a deleted collection with the same ID, because a client may still have its sync token.
+	c.Rev, c.Objects = 1, 0
+	if err := scan(t, in(m).gone(c.ID, ""), func(_ string, rev uint64) bool { c.Rev = max(c.Rev, rev+1); return true }); err != nil {
+		return err
+	}
+	return s.save(t, m, c)
 }
 
 func (s *Store) save(t *rows.Tx, m mesh.MailboxID, c *Collection) error {

@@ -14,29 +14,29 @@ import (
 	"posthouse/mesh"
 )
 
-// Feed is where the events of a calendar come from that is read from the Internet. Nobody writes in
-// such a calendar but Fill. It is found by no invitation: its events may be those of another one too.
+// Feed is the source of a subscribed calendar. Only Fill writes to such a calendar. Invitations never match its
+// events, whose UIDs may also occur in another calendar.
 type Feed struct {
-	Address string `cbor:"1,keyasint"` // may be a secret: it is in no log
-	// ETag and Modified are the server's names for what was read last.
+	Address string `cbor:"1,keyasint"` // may be a secret, so it is never logged
+	// ETag and Modified are the server's validators for the last version that was fetched.
 	ETag     string    `cbor:"2,keyasint,omitempty"`
 	Modified string    `cbor:"3,keyasint,omitempty"`
-	Read     time.Time `cbor:"4,keyasint"` // when it was last read; zero: never
-	Tried    time.Time `cbor:"5,keyasint"` // when that was tried last
-	// Since is when it could not be read for the first time after Read; zero: it could. Problem says
-	// why, and About what that is about, such as a host.
+	Read     time.Time `cbor:"4,keyasint"` // the last successful refresh, or zero
+	Tried    time.Time `cbor:"5,keyasint"` // the last attempt
+	// Since is the first failed attempt after Read, or zero. Problem is the reason, and About its
+	// subject, such as a host.
 	Since   time.Time `cbor:"6,keyasint"`
 	Problem string    `cbor:"7,keyasint,omitempty"`
 	About   string    `cbor:"8,keyasint,omitempty"`
 }
 
-// MaxFeeds is how many calendars from the Internet a person may have.
+// MaxFeeds is the number of subscriptions that a user may have.
 const MaxFeeds = 50
 
-// ErrFeed says that nobody writes in a calendar from the Internet.
+// ErrFeed reports a write to a subscribed calendar.
 var ErrFeed = errors.New("this calendar is a read-only subscription")
 
-// withFeed adds where a collection comes from.
+// withFeed loads the Feed of a collection, if it has one.
 func (s space) withFeed(r rows.Reader, c *Collection) error {
 	f, ok, err := get[Feed](r, s.feed(c.ID))
 	if ok && err == nil {
@@ -45,7 +45,7 @@ func (s space) withFeed(r rows.Reader, c *Collection) error {
 	return err
 }
 
-// Tried notes that a calendar was to be read from the Internet.
+// Tried records an attempt to refresh a subscription.
 func (s *Store) Tried(ctx context.Context, m mesh.MailboxID, id string, f Feed) error {
 	return s.update(ctx, m, func(t *rows.Tx) error {
 		if c, err := s.collection(t, m, id); err != nil || c.Feed == nil {
@@ -63,16 +63,16 @@ func errUnlessFeed(c Collection) error {
 	return nil
 }
 
-// fillAtOnce bounds the events that one transaction writes, and fillBytes their size.
+// Limits of one transaction of a refresh or an import.
 const (
-	fillAtOnce = 500
-	fillBytes  = 2 << 20
+	objectsPerBatch = 500
+	bytesPerBatch   = 2 << 20
 )
 
-// Fill gives a calendar from the Internet the events that a file has now, and notes that it was read.
-// An event that says the same as before stays as it is, also under another UID: many servers date
-// their events anew for each reader, and some name them anew. It returns how many are new or
-// different or gone. After an error a part of it may be done.
+// Fill replaces the events of a subscribed calendar with those of a file, and records the refresh.
+// An event with the same contents stays as it is, even under another UID: many servers generate new
+// timestamps for each request, and some new UIDs. It returns the number of added, changed and removed
+// events. After an error, some of the changes may have been made.
 func (s *Store) Fill(ctx context.Context, m mesh.MailboxID, id string, file *ical.File, f Feed) (changed int, err error) {
 	p, ok := s.d.Person(m)
 	if !ok {
@@ -81,7 +81,7 @@ func (s *Store) Fill(ctx context.Context, m mesh.MailboxID, id string, file *ica
 	if file.Len() > MaxObjects {
 		return 0, ErrTooMany
 	}
-	was, byText := map[string]string{}, map[string][]string{} // what each object says, and the names of what says the same
+	was, byText := map[string]string{}, map[string][]string{} // the contents by name, and the reverse
 	if err := s.Objects(m, id, func(o *Object) bool {
 		text := content(Calendar, o.Data)
 		was[o.Name], byText[text] = text, append(byText[text], o.Name)
@@ -89,7 +89,7 @@ func (s *Store) Fill(ctx context.Context, m mesh.MailboxID, id string, file *ica
 	}); err != nil {
 		return 0, err
 	}
-	is, all := map[string]bool{}, 0 // the names that the file has
+	is, all := map[string]bool{}, 0 // the object names in the file
 	file.Objects(func(uid string, _ *ical.Component) bool { is[arrivedAs(uid)] = true; all++; return true })
 	if all > MaxObjects {
 		return 0, ErrTooMany
@@ -119,7 +119,7 @@ func (s *Store) Fill(ctx context.Context, m mesh.MailboxID, id string, file *ica
 		}
 		keep[o.Name] = true
 		some, size = append(some, o), size+len(o.Data)
-		if len(some) == fillAtOnce || size > fillBytes {
+		if len(some) == objectsPerBatch || size > bytesPerBatch {
 			err = write()
 		}
 		return err == nil
@@ -134,7 +134,7 @@ func (s *Store) Fill(ctx context.Context, m mesh.MailboxID, id string, file *ica
 		}
 	}
 	slices.Sort(gone)
-	for part := range slices.Chunk(gone, fillAtOnce) {
+	for part := range slices.Chunk(gone, objectsPerBatch) {
 		if err := write(part...); err != nil {
 			return changed, err
 		}
@@ -152,7 +152,7 @@ func (s *Store) Fill(ctx context.Context, m mesh.MailboxID, id string, file *ica
 	})
 }
 
-// fill writes some events, and removes others.
+// fill writes and removes events in one transaction.
 func (s *Store) fill(ctx context.Context, p Person, id string, some []Object, gone []string) error {
 	return s.update(ctx, p.Mailbox, func(t *rows.Tx) error {
 		c, err := s.collection(t, p.Mailbox, id)
@@ -180,8 +180,8 @@ func (s *Store) fill(ctx context.Context, p Person, id string, some []Object, go
 	})
 }
 
-// feedBusy notes the times that a calendar from the Internet takes, if it does: in one row, by the
-// calendar's name.
+// feedBusy stores the busy times of a subscribed calendar in one row, with the calendar's name as
+// their title.
 func (x *change) feedBusy(c *Collection) error {
 	key := x.space().feedTimes(c.ID)
 	if c.Free {
@@ -195,7 +195,7 @@ func (x *change) feedBusy(c *Collection) error {
 			return true
 		}
 		if data, err := ical.Parse(o.Data); err == nil {
-			times, _ := data.Busy(x.now, x.p.Zone, x.p.Mine)
+			times, _ := data.Busy(x.now, x.timeZone(x.p, c), x.p.Mine)
 			for _, b := range times {
 				b.Title = c.Name
 				all = append(all, b)

@@ -1,0 +1,58 @@
+package schedule
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"posthouse/freebusy/ical"
+)
+
+// IsUpcomingMeeting reports whether an object has an organizer and attendees, and is not over.
+func (c *Calendar) IsUpcomingMeeting(o *ical.Component) bool {
+	return slices.ContainsFunc(o.Events(), func(e *ical.Component) bool {
+		return e.Get("ORGANIZER") != nil && e.Get("ATTENDEE") != nil
+	}) && !c.over(o)
+}
+
+// PrepareImport changes an object from a file so that it can be stored without notifying anybody. Participants and their responses
+// stay, and later changes notify them as for any other meeting. An import books nothing, so an upcoming meeting loses the rooms
+// and resources that this company would have to book; the result reports whether it had any.
+func (c *Calendar) PrepareImport(o *ical.Component) (hadRooms bool) {
+	ScheduleOnServer(o)
+	for _, e := range o.Events() {
+		organizer := ical.Address(e.Get("ORGANIZER"))
+		isRoom := func(p *ical.Property) bool {
+			address := ical.Address(p)
+			return p.Name == "ATTENDEE" && (c.room(address) != "" || !ical.Person(p) && (c.Ours(address) || c.Ours(organizer)))
+		}
+		if slices.ContainsFunc(e.Props, isRoom) && (hadRooms || !c.over(o)) {
+			hadRooms = true
+			e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool { return isRoom(p) || p.Name == "LOCATION" && p.Param(placed) != "" })
+		}
+	}
+	return hadRooms
+}
+
+// IsOlderCopy reports whether o, an object from a file, was last changed before the stored object.
+func IsOlderCopy(o, stored *ical.Component) bool {
+	a, b := revisionOf(o), revisionOf(stored)
+	if a.sequence != b.sequence || a == b {
+		return a.sequence < b.sequence
+	}
+	// In a file, DTSTAMP is often the time of the export. In a stored object, an app may have updated only one of the two.
+	return cmp.Or(a.modified, a.stamp) < max(b.modified, b.stamp)
+}
+
+// revision has the highest SEQUENCE, LAST-MODIFIED and DTSTAMP of an object's events.
+type revision struct {
+	sequence        int
+	modified, stamp string
+}
+
+func revisionOf(o *ical.Component) (r revision) {
+	for _, e := range o.Events() {
+		r = revision{max(r.sequence, sequence(e)), max(r.modified, strings.TrimSpace(e.Value("LAST-MODIFIED"))), max(r.stamp, stamped(e))}
+	}
+	return r
+}
