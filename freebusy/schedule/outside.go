@@ -6,26 +6,25 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// ReceiveOutside is Receive for an organiser outside the company. from reports whether an
-// address is proven to be the sender's. Only the owner says here whether the owner comes:
-// what the organiser writes of it does not count.
+// ReceiveOutside is Receive for an external organizer. from reports whether an address is verified
+// as the sender's. The owner's PARTSTAT in the message is ignored, because only the owner can respond.
 func (c *Calendar) ReceiveOutside(old, m *ical.Component, from func(address string) bool) Received {
 	method := strings.ToUpper(strings.TrimSpace(m.Value("METHOD")))
 	in := ical.New(method, zones(m)...)
-	organiser := ""
+	organizer := ""
 	for _, e := range m.Events() {
 		who := ical.Address(e.Get("ORGANIZER"))
 		switch {
-		case who == "" || organiser != "" && who != organiser || !from(who):
+		case who == "" || organizer != "" && who != organizer || !from(who):
 			return Received{}
-		case c.Ours(who): // colleagues log in
+		case c.Ours(who): // colleagues sign in
 			return Received{}
 		case method == "REQUEST" && e.Name == "VEVENT" && e.Get("DTSTART") == nil: // RFC 5546 section 3.2.2
 			return Received{}
 		case len(e.All("RRULE")) > 1 || e.Get("RRULE") != nil && e.Get("RECURRENCE-ID") != nil: // each one costs time to expand
 			return Received{}
 		}
-		organiser = who
+		organizer = who
 		in.Sub = append(in.Sub, c.fromOutside(e))
 	}
 	was, now := c.dates(old), c.dates(in)
@@ -37,7 +36,7 @@ func (c *Calendar) ReceiveOutside(old, m *ical.Component, from func(address stri
 		for d, e := range was {
 			switch {
 			case d == "" || now[d] != nil:
-			case newer(e, series): // mail from outside comes in any order
+			case newer(e, series): // external mail arrives in any order
 				in.Sub = append(in.Sub, e.Clone())
 			case c.answeredApart(was[""], e) && c.happens(in, d) && c.same(in, now, old, e, d):
 				s, _ := old.Stamp(e.Get("RECURRENCE-ID"), c.Zone)
@@ -48,14 +47,14 @@ func (c *Calendar) ReceiveOutside(old, m *ical.Component, from func(address stri
 	return c.Receive(old, in, from, true, false)
 }
 
-// answeredApart reports whether the owner has answered to a date otherwise than to its series.
+// answeredApart reports whether the owner has responded differently to one date than to its series.
 func (c *Calendar) answeredApart(series, date *ical.Component) bool {
 	to, all := c.invited(date), c.invited(series)
 	return to != nil && all != nil && partstat(to) != partstat(all) && !strings.EqualFold(date.Value("STATUS"), "CANCELLED")
 }
 
-// fromOutside returns what a colleague would have sent: nothing in it answers for the owner,
-// makes more of the time than a question, or keeps the owner's answer here.
+// fromOutside returns a copy of an event that cannot respond for the owner, mark the time as more
+// than tentative, or prevent the owner's reply from being sent.
 func (c *Calendar) fromOutside(e *ical.Component) *ical.Component {
 	e = forOthers(e)
 	e.Del("X-MICROSOFT-CDO-BUSYSTATUS")
@@ -67,8 +66,8 @@ func (c *Calendar) fromOutside(e *ical.Component) *ical.Component {
 	return e
 }
 
-// cancelledAhead keeps the cancelled dates of a series that has not come yet. Of one that the
-// owner has removed nothing is kept.
+// cancelledAhead stores the canceled dates of a series that has not arrived yet, unless the owner
+// has deleted the series.
 func (c *Calendar) cancelledAhead(m *ical.Component) Received {
 	if c.Seen != "" {
 		return Received{}

@@ -14,23 +14,34 @@ import (
 	"posthouse/transport"
 )
 
-// Arrived applies the calendar part of a message, if it has one: see Invite. It reports
-// whether the message is for the calendar only. What somebody asks or cancels is mail
-// too, at each delivery: the mailbox takes a message once.
+// Arrived applies the calendar part of a message, if it has one; see Invite. It reports whether the
+// message is for the calendar only. Invitations and cancellations are mail too, even if they are
+// delivered again, because the mailbox stores a message once.
 func (s *Store) Arrived(
 	ctx context.Context, m mesh.MailboxID, st *mime.Structure, body transport.Body, from Sender, known bool,
 ) (silent bool, err error) {
-	data, h, err := read(st, body)
+	part := findPart(st.Root, 0, isCalendarPart)
+	isAttachment := part == nil
+	if isAttachment {
+		part = findPart(st.Root, 0, isCalendarFile)
+	}
+	data, h, err := read(part, body)
 	if err != nil || data == nil {
 		return false, err
+	}
+	if isAttachment { // not a scheduling message (RFC 6047 section 2.4), but the user may open it in an app
+		return false, s.recordInvitation(ctx, m, data)
 	}
 	if known {
 		s.localize(data)
 	}
 	if method(data) != "REPLY" && !known {
-		return false, s.inviteFromOutside(ctx, m, data, from, h)
+		if applied, err := s.inviteFromOutside(ctx, m, data, from, h); applied || err != nil {
+			return false, err
+		}
+		return false, s.recordInvitation(ctx, m, data)
 	}
-	// An answer from outside often has a machine's return address: the person stands in From.
+	// An external reply often has an automated return address, and the attendee's address in From.
 	if people := st.Envelope.From; !known && len(people) == 1 {
 		returned := from.Is
 		from.Is = func(a string) bool { return returned(a) || strings.EqualFold(a, people[0].Mailbox+"@"+people[0].Host) }
@@ -40,40 +51,45 @@ func (s *Store) Arrived(
 		quiet = quiet || known && f.Is(QuietField)
 	}
 	applied, err := s.Invite(ctx, m, data, from, known, quiet)
-	return applied && (quiet || !s.told(m, data)), err
+	if !applied && err == nil { // such as an invitation that a colleague has forwarded
+		err = s.recordInvitation(ctx, m, data)
+	}
+	return applied && (quiet || !s.isDeliveredAsMail(m, data)), err
 }
 
-// inviteFromOutside applies what an organiser outside the company asks, changes or cancels.
-// The message is mail, whatever becomes of it here. Rooms are for colleagues.
-func (s *Store) inviteFromOutside(ctx context.Context, m mesh.MailboxID, data *ical.Component, from Sender, header []byte) error {
+// inviteFromOutside applies an external organizer's invitation, update or cancellation if its sender
+// is verified, and reports whether it did. Only colleagues can book rooms.
+func (s *Store) inviteFromOutside(ctx context.Context, m mesh.MailboxID, data *ical.Component, from Sender, header []byte) (bool, error) {
 	if from.Proven == nil {
-		return nil
+		return false, nil
 	}
 	proven := from.Proven(header)
 	if len(proven) == 0 {
-		return nil
+		return false, nil
 	}
-	_, err := s.apply(ctx, m, data, func(x *change, who *schedule.Calendar, _ string, old *ical.Component) (schedule.Received, error) {
+	return s.apply(ctx, m, data, func(x *change, who *schedule.Calendar, _ string, old *ical.Component) (schedule.Received, error) {
 		if x.p.Room != nil {
 			return schedule.Received{}, nil
 		}
 		return who.ReceiveOutside(old, data, func(a string) bool { return slices.Contains(proven, a) }), nil
 	})
-	return err
 }
 
-// Answer returns what a message answers to an invitation, nil for nothing.
+// Answer returns the reply to an invitation that a message contains, or nil.
 func Answer(st *mime.Structure, body transport.Body) (*ical.Component, error) {
-	data, _, err := read(st, body)
+	data, _, err := read(findPart(st.Root, 0, isCalendarPart), body)
 	if err != nil || data == nil || method(data) != "REPLY" {
 		return nil, err
 	}
 	return data, nil
 }
 
-// Answered notes in a person's own calendar what the person has answered by mail. Nobody is
-// told: the organiser gets that mail.
+// Answered records in a user's calendar a reply that the user has sent by mail. It sends nothing,
+// because the organizer gets that mail.
 func (s *Store) Answered(ctx context.Context, m mesh.MailboxID, answer *ical.Component) error {
+	if err := s.recordMailedReply(ctx, m, answer); err != nil {
+		return err
+	}
 	_, err := s.apply(ctx, m, answer, func(x *change, who *schedule.Calendar, _ string, old *ical.Component) (schedule.Received, error) {
 		o := who.Answered(old, answer)
 		return schedule.Received{Applied: o != nil, Object: o}, nil
@@ -85,10 +101,9 @@ func method(data *ical.Component) string {
 	return strings.ToUpper(strings.TrimSpace(data.Value("METHOD")))
 }
 
-// read returns the calendar part of a message, and the header of the message; nil when there
-// is none, or none that can be read: people may read what we cannot.
-func read(st *mime.Structure, body transport.Body) (data *ical.Component, header []byte, err error) {
-	part := calendarPart(st.Root, 0)
+// read returns a calendar part and the header of its message. data is nil if part is nil or
+// invalid, which is no error, because the user may still be able to read the message.
+func read(part *mime.Part, body transport.Body) (data *ical.Component, header []byte, err error) {
 	if part == nil {
 		return nil, nil, nil
 	}
@@ -113,23 +128,28 @@ func read(st *mime.Structure, body transport.Body) (data *ical.Component, header
 	return data, header, nil
 }
 
-// told reports whether a person is to read a message that the calendar has.
-func (s *Store) told(m mesh.MailboxID, data *ical.Component) bool {
+// isDeliveredAsMail reports whether a message that the calendar has applied also goes to the inbox.
+func (s *Store) isDeliveredAsMail(m mesh.MailboxID, data *ical.Component) bool {
 	p, ok := s.d.Person(m)
 	return ok && p.Room == nil && !p.Silent && (method(data) == "REQUEST" || method(data) == "CANCEL")
 }
 
-// calendarPart finds the first text/calendar of a message that is no attachment of
-// another message.
-func calendarPart(p *mime.Part, depth int) *mime.Part {
+func isCalendarPart(p *mime.Part) bool { return p.Type == "text" && p.Subtype == "calendar" }
+
+func isCalendarFile(p *mime.Part) bool {
+	return p.Type == "application" && p.Subtype == "ics" || strings.HasSuffix(strings.ToLower(p.Filename()), ".ics")
+}
+
+// findPart returns the first matching part of a message, or nil. It skips attached messages.
+func findPart(p *mime.Part, depth int, matches func(*mime.Part) bool) *mime.Part {
 	if p == nil || depth > 4 || p.IsMessage() {
 		return nil
 	}
-	if p.Type == "text" && p.Subtype == "calendar" {
+	if matches(p) {
 		return p
 	}
 	for _, c := range p.Children {
-		if x := calendarPart(c, depth+1); x != nil {
+		if x := findPart(c, depth+1, matches); x != nil {
 			return x
 		}
 	}

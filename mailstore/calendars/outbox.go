@@ -71,6 +71,8 @@ func (s *Store) Run(ctx context.Context) error {
 		if err := s.send(ctx); err != nil && ctx.Err() == nil {
 			s.d.Log.Warn("send invitations", "err", err)
 			again = time.After(sendAgain)
+		} else if left, _ := s.waiting(""); len(left) > 0 { // held replies
+			again = time.After(sendAgain)
 		}
 	}
 	for send(); ; {
@@ -144,7 +146,7 @@ func (s *Store) send(ctx context.Context) error {
 			return cmp.Or(err, bad)
 		}
 		after = ms[len(ms)-1].order
-		ms = slices.DeleteFunc(ms, func(m waiting) bool { return updated[m.mailbox()] != nil })
+		ms = slices.DeleteFunc(ms, func(m waiting) bool { return updated[m.mailbox()] != nil || s.isHeld(m) })
 		refused, err := s.sendSome(ctx, ms)
 		if err != nil || ctx.Err() != nil {
 			return err

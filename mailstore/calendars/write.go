@@ -266,11 +266,12 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 			}
 		}
 	default:
-		if tell, err = who.Attend(old, data); err != nil {
+		var hasResponded bool
+		if tell, hasResponded, err = x.attend(who, old, data); err != nil {
 			return out, err
 		}
 		// Who moves an event to another calendar does not answer at the same time.
-		other = other || elsewhere && before == nil && at.Name == arrivedAs(uid) && len(tell) > 0
+		other = other || elsewhere && before == nil && at.Name == arrivedAs(uid) && hasResponded
 	}
 	if changed := data.Bytes(); string(changed) == string(first) {
 		out.Kept = asItCame
