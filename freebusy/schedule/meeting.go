@@ -45,6 +45,10 @@ type Meeting struct {
 	// that would be added with this one.
 	CanAdd, HasCopy bool
 	OtherEvents     int
+	// CanDelete, also set by the store, is true if the user can take the event out of the calendar without notifying anybody.
+	CanDelete bool
+	// Event is the component that Title and Place come from. It must not be changed.
+	Event *ical.Component
 }
 
 // Guest is somebody who is invited, or a room.
@@ -97,7 +101,7 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 			x.CanRemove = x.Method == "CANCEL" && isUsable(m) && !strings.EqualFold(own.Value("STATUS"), "CANCELLED")
 		}
 	}
-	x.Title, x.Place, x.Rule = e.Text("SUMMARY"), e.Text("LOCATION"), e.Value("RRULE")
+	x.Event, x.Title, x.Place, x.Rule = e, e.Text("SUMMARY"), e.Text("LOCATION"), e.Value("RRULE")
 	x.Interval, x.AllDay = c.Next(in, e)
 	if last, ok := c.Last(in, e); ok {
 		x.Last = last.Time

@@ -73,24 +73,47 @@ func PersonalCopies(m *ical.Component) (copies []*ical.Component) {
 // ApplyByHand returns what the calendar has once its owner has added the event in m, or removed the
 // one that m cancels; nil means nothing. old is what it has now, or nil.
 func (c *Calendar) ApplyByHand(old, m *ical.Component) *ical.Component {
-	dates := c.dates(m)
-	hasSeries := dates[""] != nil
 	if methodOf(m) == "CANCEL" {
-		if hasSeries || old == nil {
-			return nil
-		}
-		if r := c.cancelled(old, m); r.Remove || r.Object != nil {
-			return r.Object
-		}
-		return old
+		return c.Without(old, m)
 	}
+	dates := c.dates(m)
 	o := ical.New("", zones(m)...)
-	if old != nil && !hasSeries { // the other dates stay
+	if old != nil && dates[""] == nil { // the other dates stay
 		o = old.Clone()
 		o.Sub = slices.DeleteFunc(o.Sub, func(e *ical.Component) bool { return e.Name == "VEVENT" && dates[c.date(old, e)] != nil })
 	}
 	for _, date := range dates.keys() {
 		o.Sub = append(o.Sub, dates[date])
+	}
+	return o
+}
+
+// Without returns old without the event or the single dates that the message m is about. It returns nil if nothing remains, and old
+// itself if that has none of them.
+func (c *Calendar) Without(old, m *ical.Component) *ical.Component {
+	if old == nil || c.dates(m)[""] != nil {
+		return nil
+	}
+	o, isChanged := old.Clone(), false
+	stored := c.dates(o)
+	for _, e := range m.Events() {
+		id, ok := m.Stamp(e.Get("RECURRENCE-ID"), c.Zone)
+		date := c.date(m, e)
+		if !ok || !c.happens(old, date) {
+			continue
+		}
+		isChanged = true
+		o.Sub = slices.DeleteFunc(o.Sub, func(s *ical.Component) bool { return s == stored[date] })
+		if series := stored[""]; series != nil {
+			if p := o.Single(series, id).Get("RECURRENCE-ID"); p != nil { // in the zone and value type of the series
+				series.Add(&ical.Property{Name: "EXDATE", Params: p.Params, Value: p.Value})
+			}
+		}
+	}
+	if !isChanged {
+		return old
+	} else if len(o.Events()) == 0 {
+		return nil
 	}
 	return o
 }

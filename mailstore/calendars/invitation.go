@@ -10,11 +10,11 @@ import (
 	"posthouse/mesh"
 )
 
-// ErrNothingToAnswer says that an invitation is over, cancelled, or for somebody else.
+// ErrNothingToAnswer reports that an invitation is over, canceled, or for another user.
 var ErrNothingToAnswer = errors.New("there is no invitation to respond to")
 
-// Meeting returns what a message with the calendar part data is about, for who has the
-// mailbox; nil for what is no meeting, or cannot be read.
+// Meeting describes the calendar part of a message for the mailbox's owner. It returns nil if the
+// part is invalid or has no event.
 func (s *Store) Meeting(m mesh.MailboxID, data []byte) (*schedule.Meeting, error) {
 	p, ok := s.d.Person(m)
 	part, err := ical.Parse(data)
@@ -42,7 +42,16 @@ func (s *Store) meetingOf(r rows.Reader, p Person, part *ical.Component) (*sched
 	switch {
 	case x == nil || x.Method == "PUBLISH" && len(copies) == 0:
 		return nil, nil
-	case x.Kept || x.Method == "REPLY" || x.Method == "REQUEST" && (x.Answer != "" || who.Organiser(part)) || p.Room != nil:
+	case x.Method == "REPLY" || p.Room != nil || who.Organiser(part) && (x.Kept || x.Method == "REQUEST"):
+		return x, nil
+	case x.Kept:
+		// An attendee who has accepted must decline first, or the organizer would still count on them.
+		isExpected := !x.Cancelled && (x.Answer == "ACCEPTED" || x.Answer == "TENTATIVE")
+		isSecretarys := x.Answer == "" && s.d.Ours(x.Organiser.Address) // deleting it here would cancel it
+		x.CanDelete = !x.CanRemove && !isExpected && !isSecretarys && who.Without(old, first) != old
+		return x, nil
+	case x.Method == "REQUEST" && x.Answer != "":
+		x.CanAdd = old == nil && !x.Cancelled && who.Admit(nil, first.Clone()).Object != nil
 		return x, nil
 	}
 	x.OtherEvents = max(0, len(copies)-1)
@@ -54,15 +63,17 @@ func (s *Store) meetingOf(r rows.Reader, p Person, part *ical.Component) (*sched
 		if own := who.Meeting(old, c); own != nil {
 			x.HasCopy = x.HasCopy || own.Kept
 			x.CanRemove = x.CanRemove || own.CanRemove
+			x.CanDelete = x.CanDelete || own.Kept && who.Without(old, c) != old
 			x.CanAdd = x.CanAdd || !x.Cancelled && (!own.Kept || own.IsUnapplied)
 		}
 	}
+	x.CanDelete = x.CanDelete && !x.CanRemove
 	return x, nil
 }
 
 func uidOf(o *ical.Component) string { return o.Events()[0].Value("UID") }
 
-// existing returns the object with a UID and where it is, nil for none.
+// existing returns the object with a UID and its location. The object is nil if there is none.
 func existing(r rows.Reader, m mesh.MailboxID, uid string) (at place, o *Object, data *ical.Component, err error) {
 	at, ok, err := get[place](r, in(m).uid("u", uid))
 	if err != nil || !ok {
@@ -76,9 +87,9 @@ func existing(r rows.Reader, m mesh.MailboxID, uid string) (at place, o *Object,
 	return at, &found, data, err
 }
 
-// Reply answers the invitation of a message, whose calendar part is data, with a PARTSTAT and
-// perhaps a comment, as a calendar program does: in the own calendar, which has the organiser told. What the calendar
-// does not have yet is put there. It returns the answer from before; ErrNothingToAnswer.
+// Reply responds to the invitation in a calendar part with a PARTSTAT and an optional comment. Like a calendar app, it changes
+// the event in the user's calendar, adding it if necessary, which notifies the organizer. It returns the previous response, or
+// ErrNothingToAnswer.
 func (s *Store) Reply(ctx context.Context, m mesh.MailboxID, data []byte, answer, comment string) (before string, err error) {
 	p, ok := s.d.Person(m)
 	part, err := ical.Parse(data)

@@ -22,6 +22,17 @@ type edit struct {
 // message, and sends no mail. It returns the number of changed events and a function that reverts
 // those that have not changed again since. If neither is offered, the error is ErrNothingToAnswer.
 func (s *Store) ApplyMessage(ctx context.Context, m mesh.MailboxID, data []byte) (events int, undo func(context.Context) error, err error) {
+	return s.editFromMessage(ctx, m, data, (*change).applyMessage)
+}
+
+// DeleteMessageEvents is like ApplyMessage for schedule.Meeting.CanDelete.
+func (s *Store) DeleteMessageEvents(ctx context.Context, m mesh.MailboxID, data []byte) (int, func(context.Context) error, error) {
+	return s.editFromMessage(ctx, m, data, (*change).deleteMessageEvents)
+}
+
+func (s *Store) editFromMessage(
+	ctx context.Context, m mesh.MailboxID, data []byte, f func(*change, *ical.Component) ([]edit, error),
+) (events int, undo func(context.Context) error, err error) {
 	p, ok := s.d.Person(m)
 	part, err := ical.Parse(data)
 	if !ok || err != nil || len(part.Events()) == 0 {
@@ -33,7 +44,7 @@ func (s *Store) ApplyMessage(ctx context.Context, m mesh.MailboxID, data []byte)
 	s.localize(part)
 	var edits []edit
 	err = s.changeQuietly(ctx, p, func(x *change) (err error) {
-		edits, err = x.applyMessage(part)
+		edits, err = f(x, part)
 		return err
 	})
 	if err != nil {
@@ -59,13 +70,14 @@ func (x *change) applyMessage(part *ical.Component) (edits []edit, err error) {
 	} else if meeting == nil || !meeting.CanAdd && !meeting.CanRemove {
 		return nil, ErrNothingToAnswer
 	}
-	messages := []*ical.Component{schedule.FirstEvent(part)}
-	if !meeting.Kept {
-		messages = schedule.PersonalCopies(part)
-	}
 	who := x.owned(x.p, x.now, "")
-	for _, message := range messages {
-		e := edit{at: place{Collection: DefaultCalendar, Name: arrivedAs(uidOf(message))}, uid: uidOf(message)}
+	if !meeting.Kept && meeting.Method == "REQUEST" && meeting.Answer != "" { // the user can still respond later
+		e := newEdit(part)
+		e.after = who.Admit(nil, schedule.FirstEvent(part)).Object
+		return []edit{e}, x.replace(e.at, e.uid, nil, e.after)
+	}
+	for _, message := range messagesOf(meeting, part) {
+		e := newEdit(message)
 		at, stored, old, err := existing(x.t, x.p.Mailbox, e.uid)
 		if err != nil {
 			return nil, err
@@ -83,6 +95,41 @@ func (x *change) applyMessage(part *ical.Component) (edits []edit, err error) {
 			return nil, err
 		}
 		edits = append(edits, e)
+	}
+	return edits, nil
+}
+
+func newEdit(message *ical.Component) edit {
+	return edit{at: place{Collection: DefaultCalendar, Name: arrivedAs(uidOf(message))}, uid: uidOf(message)}
+}
+
+// messagesOf splits a calendar part into one message for each event, with the UID that the event has in the user's calendar.
+func messagesOf(meeting *schedule.Meeting, part *ical.Component) []*ical.Component {
+	if meeting.Kept {
+		return []*ical.Component{schedule.FirstEvent(part)}
+	}
+	return schedule.PersonalCopies(part)
+}
+
+func (x *change) deleteMessageEvents(part *ical.Component) (edits []edit, err error) {
+	meeting, err := x.meetingOf(x.t, x.p, part)
+	if err != nil {
+		return nil, err
+	} else if meeting == nil || !meeting.CanDelete {
+		return nil, ErrNothingToAnswer
+	}
+	who := x.owned(x.p, x.now, "")
+	for _, message := range messagesOf(meeting, part) {
+		at, stored, old, err := existing(x.t, x.p.Mailbox, uidOf(message))
+		if err != nil {
+			return nil, err
+		}
+		if e := (edit{at: at, uid: uidOf(message), before: old, after: who.Without(old, message)}); e.after != old {
+			if err := x.replace(at, e.uid, stored, e.after); err != nil {
+				return nil, err
+			}
+			edits = append(edits, e)
+		}
 	}
 	return edits, nil
 }

@@ -84,7 +84,10 @@ func TestCancellationOfOneDateKeepsSeries(t *testing.T) {
 	w := newOffice(t)
 	w.acceptCard(w.card("invitation", "SUMMARY", "RRULE:FREQ=WEEKLY\nSUMMARY"))
 	w.apply(w.card("invitation-cancelled", "SUMMARY", "RECURRENCE-ID:20270113T120000Z\nSUMMARY", "20270106", "20270113"), 1)
-	w.check(cardUser, "w-google ACCEPTED CANCELLED NEEDS-ACTION")
+	w.check(cardUser, "w-google ACCEPTED")
+	if !strings.Contains(w.stored(), "EXDATE:20270113T120000Z") {
+		t.Errorf("the date is still there:\n%s", w.stored())
+	}
 }
 
 func TestEventIsAddedWithoutInvitation(t *testing.T) {

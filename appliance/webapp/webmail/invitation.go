@@ -91,7 +91,7 @@ func (s *Webmail) meeting(v *request, m *access.Message) (*schedule.Meeting, []b
 		return nil, nil
 	}
 	if _, _, ours := s.d.Colleague(x.Organiser.Address); ours && !x.Kept && s.sender(m).IsExternal {
-		x.Open = false // an external sender cannot invite in a colleague's name
+		x.Open, x.CanAdd = false, x.CanAdd && x.Answer == "" // an external sender cannot invite in a colleague's name
 	}
 	return x, []byte(text)
 }
