@@ -44,7 +44,7 @@ var doors = map[string][]string{
 	"software.sslmate.com/src/go-pkcs12":   {"appliance/certs/uploaded"},
 	"github.com/SherClockHolmes":           {"appliance/webapp/push"},
 	"golang.org/x/crypto/argon2":           {"appliance/users/passwords"},
-	"golang.org/x/text/encoding":           {"mailstore/mime", "appliance/core/charset", "appliance/users/listimport"},
+	"golang.org/x/text/encoding":           {"mailstore/mime", "appliance/core/charset"},
 	"testing/synctest":                     {},
 	"github.com/google/go-cmp":             {},
 	"github.com/chromedp":                  {},
@@ -217,7 +217,7 @@ var shared = []string{"cluster/join", "core/api", "core/apitypes", "monitor/aler
 	"webapp/preferences", "webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates",
 	"webapp/contacts/card", "webapp/contacts/groups",
 	"webapp/rulejob", "webapp/webmail/content", "webapp/webmail/sanitize",
-	"webapp/eventtext", "webapp/unsubscribe", "mailflow/recall", "core/charset"}
+	"webapp/eventtext", "webapp/unsubscribe", "mailflow/recall", "core/charset", "core/table"}
 
 // A package with a capability of a node returns a part.Part. It says in interfaces of its own
 // what it needs, and knows neither the node nor another capability.

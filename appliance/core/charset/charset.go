@@ -5,7 +5,7 @@ package charset
 
 import (
 	"bytes"
-	"io"
+	"math"
 	"strings"
 	"unicode/utf8"
 
@@ -13,6 +13,7 @@ import (
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"posthouse/appliance/core/i18n"
 )
@@ -95,52 +96,70 @@ type Result struct {
 // not define become U+FFFD.
 func Decode(data []byte, declared string) Result {
 	name, isGuess := Detect(data, declared)
-	result := Result{Encoding: name, IsGuess: isGuess}
 	if name == UTF8 && !isGuess {
-		result.Text = string(bytes.TrimPrefix(data, []byte(utf8BOM)))
-		return result
+		return Result{Text: string(bytes.TrimPrefix(data, []byte(utf8BOM))), Encoding: name}
 	}
-	var text strings.Builder
-	text.Grow(len(data))
-	buffer := make([]byte, min(3*len(data)+1, 32<<10))
-	io.CopyBuffer(&text, NewReader(data, name), buffer) // decoders replace bad input instead of failing
-	result.Text = text.String()
-	return result
+	text, _ := Convert(data, name, math.MaxInt)
+	return Result{text, name, isGuess}
 }
 
-// NewReader streams data as UTF-8 without a byte order mark. name is a result of Detect.
-func NewReader(data []byte, name string) io.Reader {
-	r := bytes.NewReader(bytes.TrimPrefix(data, []byte(utf8BOM)))
-	if e := lookup(name); e != nil {
-		return e.NewDecoder().Reader(r)
+// Convert returns data as valid UTF-8 without a byte order mark. name is a result of Detect. If the
+// text is longer than maxBytes, Convert returns false without allocating more than that.
+func Convert(data []byte, name string, maxBytes int) (text string, ok bool) {
+	data = bytes.TrimPrefix(data, []byte(utf8BOM))
+	e := lookup(name)
+	if e == nil {
+		e = unicode.UTF8
 	}
-	return r
+	if e == unicode.UTF8 && len(data) <= maxBytes && utf8.Valid(data) {
+		return string(data), true
+	}
+	var out strings.Builder
+	out.Grow(min(3*len(data), maxBytes)) // no byte becomes more than three
+	decoder, chunk := e.NewDecoder(), make([]byte, min(3*len(data)+utf8.UTFMax, 32<<10))
+	for {
+		written, read, err := decoder.Transform(chunk, data, true)
+		if out.Len()+written > maxBytes {
+			return "", false
+		}
+		out.Write(chunk[:written])
+		if data = data[read:]; err != transform.ErrShortDst { // decoders replace bad input instead of failing
+			return out.String(), true
+		}
+	}
 }
 
-// Detect returns the name of a file's encoding. declared is the encoding that the file's source
-// names or that the user selected, or "". Unicode is recognizable, so it overrides a declaration:
-// servers and editors often convert a file without updating its label. A declaration that is
-// unknown or cannot be true is ignored.
+// Detect returns the name of a file's encoding: the result of Identify, or else a guess.
 func Detect(data []byte, declared string) (name string, isGuess bool) {
-	if name := DetectUTF16(data); name != "" {
+	if name := Identify(data, declared); name != "" {
 		return name, false
 	}
-	declared = strings.ToLower(strings.TrimSpace(declared))
-	if declared == "iso-2022-jp" && bytes.IndexByte(data, 0x1b) >= 0 { // seven bits, so also valid UTF-8
-		return declared, false
-	}
-	valid, invalid := countUTF8(data)
-	if invalid == 0 && (valid == 0 || !isAccidentalUTF8(data)) {
-		return UTF8, false
-	}
-	isFalse := strings.Contains(declared, "utf") || strings.Contains(declared, "ascii") || strings.Contains(declared, "unicode")
-	if !isFalse && lookup(declared) != nil {
-		return declared, false
-	}
-	if invalid > 0 && valid > 2*invalid { // damaged, for example by a field cut off inside a character
+	if valid, invalid := countUTF8(data); invalid > 0 && valid > 2*invalid { // for example, a field cut off inside a character
 		return UTF8, true
 	}
 	return guess(data), true
+}
+
+// Identify returns the name of a file's encoding, or "" if that would be a guess. declared is the
+// encoding that the file's source names or that the user selected, or "". Unicode is recognizable,
+// so it overrides a declaration: servers and editors often convert a file without updating its
+// label. A declaration that is unknown or cannot be true is ignored.
+func Identify(data []byte, declared string) string {
+	if name := DetectUTF16(data); name != "" {
+		return name
+	}
+	declared = strings.ToLower(strings.TrimSpace(declared))
+	if declared == "iso-2022-jp" && bytes.IndexByte(data, 0x1b) >= 0 { // seven bits, so also valid UTF-8
+		return declared
+	}
+	if valid, invalid := countUTF8(data); invalid == 0 && (valid == 0 || !isAccidentalUTF8(data)) {
+		return UTF8
+	}
+	isFalse := strings.Contains(declared, "utf") || strings.Contains(declared, "ascii") || strings.Contains(declared, "unicode")
+	if isFalse || lookup(declared) == nil {
+		return ""
+	}
+	return declared
 }
 
 // DetectUTF16 returns UTF16LE or UTF16BE for a file in UTF-16, with or without a byte order mark,

@@ -7,7 +7,7 @@
 package listimport
 
 import (
-	"bytes"
+	"errors"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/table"
 )
 
 // Limits on a list.
@@ -25,10 +26,10 @@ const (
 	MaxUsers = 2000
 	maxRows  = 10000
 	maxCells = 100  // of a row
-	maxCell  = 1000 // bytes; the rest is a remark that nobody needs here
+	maxCell  = 1000 // bytes; only remarks, which are not imported, are longer
 )
 
-// row is a line of a list. Its cells have neither blanks around them nor line breaks.
+// row is a line of a list. Its cells have neither surrounding spaces nor line breaks.
 type row struct {
 	line  int // as the file's own program counts, from 1
 	cells []string
@@ -41,7 +42,7 @@ func (r row) cell(i int) string {
 	return r.cells[i]
 }
 
-// filled returns how many cells have something in them.
+// filled returns the number of nonempty cells.
 func (r row) filled() (n int) {
 	for _, c := range r.cells {
 		n += min(len(c), 1)
@@ -55,22 +56,17 @@ type sheet struct {
 }
 
 // add appends a row, unless it is empty.
-func (s *sheet) add(line int, cells []string) error {
-	r := row{line, make([]string, min(len(cells), maxCells))}
-	for i := range r.cells {
-		r.cells[i] = tidy(cells[i])
+func (s *sheet) add(source table.Row) {
+	r := row{source.Line, make([]string, source.Width)}
+	for i, cell := range source.Cells {
+		r.cells[i] = tidy(cell)
 	}
-	if r.filled() == 0 {
-		return nil
+	if r.filled() > 0 {
+		s.rows = append(s.rows, r)
 	}
-	if len(s.rows) == maxRows {
-		return wrong("The list cannot have more than %d lines.", maxRows)
-	}
-	s.rows = append(s.rows, r)
-	return nil
 }
 
-// tidy returns a cell on one line, its letters in the usual form, without signs that nobody sees.
+// tidy returns a cell on one line, in Unicode form NFC and without invisible characters.
 func tidy(cell string) string {
 	if len(cell) > maxCell {
 		end := maxCell
@@ -95,79 +91,52 @@ func wrong(format string, args ...any) *apitypes.Error {
 	return apitypes.Errorf(apitypes.Usage, "people.list", format, args...)
 }
 
-// read returns the sheets of a file. letters is as in apitypes.ListOptions; the one that is returned
-// is set when the file leaves it open.
-func read(file []byte, letters string) (sheets []sheet, open string, err error) {
-	switch {
-	case len(file) > MaxFileBytes:
+// read returns the sheets of a file. encoding is as in apitypes.ListOptions. The encoding used is
+// returned if the file could also be in the other one.
+func read(file []byte, encoding string) (sheets []sheet, ambiguous string, err error) {
+	if len(file) > MaxFileBytes {
 		return nil, "", wrong("The list cannot be larger than %d MB.", MaxFileBytes>>20)
-	case bytes.HasPrefix(file, []byte("PK\x03\x04")):
-		sheets, err = readZip(file)
-	case bytes.HasPrefix(file, []byte("\xd0\xcf\x11\xe0")):
-		err = wrong("This file is password-protected or in Excel 2003 or an older format. Save it as “Excel Workbook (.xlsx)” without " +
-			"a password.")
-	case bytes.HasPrefix(file, []byte("%PDF")):
-		err = wrong("PDF files cannot be imported. Choose the original spreadsheet, or copy and paste its cells.")
-	default:
-		var text string
-		if text, open, err = decode(file, letters); err == nil {
-			var s sheet
-			s, err = separated(text)
-			sheets = []sheet{s}
-		}
 	}
+	content, err := table.Read(file, table.Options{Encoding: chooseEncoding(file, encoding), MaxRows: maxRows, MaxColumns: maxCells,
+		MaxCellBytes: MaxFileBytes, IgnoreExcess: true})
 	if err != nil {
+		return nil, "", explain(err)
+	}
+	if ambiguous, err = checkEncoding(file, content.Encoding); err != nil {
 		return nil, "", err
 	}
-	for i := range sheets {
-		if err := sheets[i].unfold(); err != nil {
-			return nil, "", err
+	for _, source := range content.Sheets {
+		s := sheet{name: tidy(source.Name)}
+		for r := range source.Rows {
+			s.add(r)
 		}
+		sheets = append(sheets, s)
 	}
 	if !slices.ContainsFunc(sheets, func(s sheet) bool { return len(s.rows) > 0 }) {
 		return nil, "", wrong("The list is empty.")
 	}
-	return sheets, open, nil
+	return sheets, ambiguous, nil
 }
 
-// unfold takes lines apart whose cells all stand in the first column: a CSV file that was opened by
-// a program that expects another separator, and saved again.
-func (s *sheet) unfold() error {
-	var text strings.Builder
-	for _, r := range s.rows {
-		if r.filled() != 1 || r.cell(0) == "" {
-			return nil
-		}
-		text.WriteString(r.cells[0] + "\n")
+// explain converts an error of the table reader into advice for the administrator.
+func explain(err error) *apitypes.Error {
+	limit, isLimit := errors.AsType[*table.LimitError](err)
+	switch {
+	case isLimit && limit.Limit == table.Rows:
+		return wrong("The list cannot have more than %d lines.", limit.Max)
+	case isLimit && limit.Limit == table.Columns:
+		return wrong("The list cannot have more than %d columns.", limit.Max)
+	case isLimit:
+		return wrong("This workbook is too large. Copy the rows that contain users into a new workbook.")
+	case errors.Is(err, table.ErrLegacyExcel):
+		return wrong("This file is password-protected or in Excel 2003 or an older format. Save it as “Excel Workbook (.xlsx)” without " +
+			"a password.")
+	case errors.Is(err, table.ErrPDF):
+		return wrong("PDF files cannot be imported. Choose the original spreadsheet, or copy and paste its cells.")
+	case errors.Is(err, table.ErrDamagedZip):
+		return wrong("This file is damaged. Save it again and retry.")
+	case errors.Is(err, table.ErrNotSpreadsheet):
+		return wrong("This file is not a spreadsheet. Choose an Excel workbook (.xlsx), an OpenDocument spreadsheet (.ods) or a CSV file.")
 	}
-	again, err := separated(text.String())
-	if err != nil || len(again.rows) != len(s.rows) || again.width() < 2 {
-		return nil // they are whole as they are
-	}
-	for i := range again.rows {
-		again.rows[i].line = s.rows[i].line
-	}
-	s.rows = again.rows
-	return nil
-}
-
-// width returns how many cells most rows have.
-func (s *sheet) width() int {
-	n, _ := commonest(s.rows)
-	return n
-}
-
-// commonest returns the number of cells that most rows have, and how many rows that are. Of
-// equals the larger one counts.
-func commonest(rows []row) (cells, count int) {
-	counts := map[int]int{}
-	for _, r := range rows {
-		counts[len(r.cells)]++
-	}
-	for n, k := range counts {
-		if k > count || k == count && n > cells {
-			cells, count = n, k
-		}
-	}
-	return cells, count
+	return wrong("This workbook cannot be read. Save it again, or save it as “CSV UTF-8”.")
 }

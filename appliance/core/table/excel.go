@@ -1,0 +1,182 @@
+package table
+
+import (
+	"encoding/xml"
+	"path"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// excel holds what the cells of an .xlsx file refer to.
+type excel struct {
+	*workbook
+	sharedStrings []string
+	isDateStyle   []bool // by style index; empty without Options.ISODates
+	uses1904      bool   // dates count from 1904, as in old versions for the Mac
+}
+
+// readExcel reads the visible sheets of an .xlsx file.
+func (w *workbook) readExcel() error {
+	x := &excel{workbook: w}
+	names, parts, err := x.listSheets()
+	if err == nil {
+		err = x.readSharedStrings()
+	}
+	if err == nil && w.options.ISODates {
+		err = x.readStyles()
+	}
+	for i := 0; i < len(parts) && err == nil; i++ {
+		w.addSheet(names[i])
+		err = x.readSheet(parts[i])
+	}
+	return err
+}
+
+func (x *excel) listSheets() (names, parts []string, err error) {
+	targets := map[string]string{}
+	if err := x.eachElement("xl/_rels/workbook.xml.rels", func(_ *parser, e xml.StartElement) error {
+		target, isAbsolute := strings.CutPrefix(attribute(e, "Target"), "/")
+		if !isAbsolute {
+			target = path.Join("xl", target)
+		}
+		if targets[attribute(e, "Id")] = target; len(targets) > maxDefinitions {
+			return ErrBadWorkbook
+		}
+		return nil
+	}); err != nil {
+		return nil, nil, err
+	}
+	err = x.eachElement("xl/workbook.xml", func(_ *parser, e xml.StartElement) error {
+		switch {
+		case e.Name.Local == "workbookPr" && attribute(e, "date1904") != "":
+			x.uses1904, _ = strconv.ParseBool(attribute(e, "date1904"))
+		case e.Name.Local != "sheet" || strings.Contains(strings.ToLower(attribute(e, "state")), "hidden"):
+		case len(parts) < maxSheets:
+			names, parts = append(names, attribute(e, "name")), append(parts, targets[attribute(e, "id")])
+		case !x.options.IgnoreExcess:
+			return &LimitError{Limit: Sheets, Max: maxSheets}
+		}
+		return nil
+	})
+	return names, parts, err
+}
+
+func (x *excel) readSharedStrings() error {
+	return x.eachElement("xl/sharedStrings.xml", func(p *parser, e xml.StartElement) error {
+		if e.Name.Local != "si" {
+			return nil
+		}
+		if len(x.sharedStrings) == maxWorkbookCells {
+			return &LimitError{Limit: WorkbookCells, Max: maxWorkbookCells}
+		}
+		text, err := p.text("t")
+		x.sharedStrings = append(x.sharedStrings, text)
+		return err
+	})
+}
+
+// formatLiterals matches the parts of a number format that are not placeholders.
+var formatLiterals = regexp.MustCompile(`"[^"]*"|\[[^]]*\]|\\.`)
+
+// readStyles finds the styles that display a number as a date (ECMA-376 part 1, section 18.8.30).
+func (x *excel) readStyles() error {
+	isDateFormat := map[string]bool{"14": true, "15": true, "16": true, "17": true, "22": true}
+	inCellStyles := false
+	return x.eachElement("xl/styles.xml", func(p *parser, e xml.StartElement) error {
+		switch {
+		case len(isDateFormat)+len(x.isDateStyle) > maxDefinitions:
+			return ErrBadWorkbook
+		case p.depth == 2:
+			inCellStyles = e.Name.Local == "cellXfs"
+		case p.depth == 3 && e.Name.Local == "numFmt":
+			code := formatLiterals.ReplaceAllString(attribute(e, "formatCode"), "")
+			isDateFormat[attribute(e, "numFmtId")] = strings.ContainsAny(code, "dDyY")
+		case inCellStyles && e.Name.Local == "xf":
+			x.isDateStyle = append(x.isDateStyle, isDateFormat[attribute(e, "numFmtId")])
+		}
+		return nil
+	})
+}
+
+func (x *excel) readSheet(part string) error {
+	line, cells := 0, []string(nil)
+	if err := x.eachElement(part, func(p *parser, e xml.StartElement) error {
+		switch e.Name.Local {
+		case "row":
+			if err := x.addRow(line, cells); err != nil {
+				return err
+			}
+			line, cells = line+1, cells[:0]
+			if n, err := strconv.Atoi(attribute(e, "r")); err == nil {
+				line = n
+			}
+		case "c":
+			column := columnIndex(attribute(e, "r"))
+			if column < 0 {
+				column = len(cells)
+			}
+			text, err := p.text("v", "t")
+			if err == nil {
+				cells, err = x.setCells(cells, line, column, 1, x.value(e, text))
+			}
+			return err
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	return x.addRow(line, cells)
+}
+
+// columnIndex returns the zero-based column of a cell reference, such as 27 for AB7, or -1.
+func columnIndex(reference string) int {
+	n := 0
+	for _, c := range strings.TrimRight(reference, "0123456789") {
+		if c < 'A' || c > 'Z' || n > maxPaddedColumns {
+			return -1
+		}
+		n = n*26 + int(c-'A') + 1
+	}
+	return n - 1
+}
+
+// value returns the content of a cell whose stored text is given.
+func (x *excel) value(cell xml.StartElement, text string) string {
+	switch attribute(cell, "t") {
+	case "s":
+		if i, err := strconv.Atoi(text); err == nil && i >= 0 && i < len(x.sharedStrings) {
+			return x.sharedStrings[i]
+		}
+		return ""
+	case "", "n":
+		number, err := strconv.ParseFloat(text, 64)
+		style, _ := strconv.Atoi(attribute(cell, "s"))
+		if err == nil && style >= 0 && style < len(x.isDateStyle) && x.isDateStyle[style] && number >= 1 && number < 3e6 {
+			return x.date(int(number))
+		}
+		return plainNumber(text)
+	case "e", "b": // errors such as #N/A, and Booleans
+		return ""
+	}
+	return text
+}
+
+// date converts a serial day number. Excel counts February 29, 1900, which did not exist, so the
+// result is right from March 1900 on.
+func (x *excel) date(serial int) string {
+	epoch := time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)
+	if x.uses1904 {
+		epoch = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
+	}
+	return epoch.AddDate(0, 0, serial).Format(time.DateOnly)
+}
+
+// plainNumber writes out an integer, because a phone number may be stored as 4.20777123456E11.
+func plainNumber(text string) string {
+	if v, err := strconv.ParseFloat(text, 64); err == nil && v == float64(int64(v)) {
+		return strconv.FormatInt(int64(v), 10)
+	}
+	return text
+}

@@ -1,0 +1,71 @@
+package table
+
+import (
+	"encoding/xml"
+	"strconv"
+	"strings"
+)
+
+// readOpenDocument reads the visible sheets of an .ods file.
+func (w *workbook) readOpenDocument() error {
+	line, nextLine, style, isHidden := 0, 1, "", map[string]bool{}
+	var cells []string
+	endRow := func() error {
+		row := cells
+		cells = cells[:0]
+		return w.addRow(line, row)
+	}
+	if err := w.eachElement("content.xml", func(p *parser, e xml.StartElement) error {
+		switch e.Name.Local {
+		case "style":
+			style = attribute(e, "name")
+		case "table-properties":
+			if isHidden[style] = attribute(e, "display") == "false"; len(isHidden) > maxDefinitions {
+				return ErrBadWorkbook
+			}
+		case "table":
+			if isHidden[attribute(e, "style-name")] {
+				return p.skip()
+			}
+			if err := endRow(); err != nil {
+				return err
+			}
+			if len(w.sheets) == maxSheets {
+				return &LimitError{Limit: Sheets, Max: maxSheets}
+			}
+			w.addSheet(attribute(e, "name"))
+			nextLine = 1
+		case "table-row":
+			if err := endRow(); err != nil {
+				return err
+			}
+			line = nextLine
+			nextLine += repeatCount(e, "number-rows-repeated")
+		case "table-cell", "covered-table-cell":
+			text, err := p.text("p")
+			if err != nil {
+				return err
+			}
+			if date := attribute(e, "date-value"); date != "" && w.options.ISODates {
+				text, _, _ = strings.Cut(date, "T")
+			} else if number := attribute(e, "value"); number != "" && strings.Contains(text, "E+") {
+				text = plainNumber(number)
+			}
+			cells, err = w.setCells(cells, line, len(cells), repeatCount(e, "number-columns-repeated"), text)
+			return err
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	return endRow()
+}
+
+// repeatCount returns how many identical rows or cells an element stands for.
+func repeatCount(e xml.StartElement, name string) int {
+	n, err := strconv.Atoi(attribute(e, name))
+	if err != nil || n < 1 || n > 1<<20 {
+		return 1
+	}
+	return n
+}
