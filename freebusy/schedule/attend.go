@@ -21,6 +21,7 @@ func (c *Calendar) Attend(old, o *ical.Component) ([]Message, error) {
 	if o == nil {
 		return c.leave(old), nil
 	}
+	c.keepRoomlessDates(old, o)
 	was, now := c.dates(old), c.dates(o)
 	answers := dates{}
 	for _, d := range now.keys() {

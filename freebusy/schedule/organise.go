@@ -24,6 +24,7 @@ func (c *Calendar) Organise(old, o *ical.Component) []Message {
 	stamp := c.nextStamp(old, o)
 	was := c.dates(old)
 	if o != nil {
+		c.followSeries(old, o)
 		for _, e := range o.Events() {
 			c.prepare(old, was, o, e, stamp, over)
 			if !over {
@@ -41,7 +42,7 @@ func (c *Calendar) Organise(old, o *ical.Component) []Message {
 			ms = c.tell(to, old, o, stamp)
 			told[key] = ms
 		}
-		for _, m := range ms {
+		for _, m := range c.tellResource(to, old, o, ms, stamp) {
 			if m.To = to; m.Quiet || !over {
 				out = append(out, m)
 			}

@@ -6,8 +6,8 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// placed is a parameter of ours: it marks a LOCATION that the server wrote, and names the
-// room. It stands in the organiser's calendar only.
+// placed is a parameter that marks a LOCATION as written by the server, and has the room's
+// address. It appears only in the organizer's calendar.
 const placed = "X-POSTHOUSE-ROOM"
 
 // room returns the name of the room that has an address, or "".
@@ -18,22 +18,22 @@ func (c *Calendar) room(address string) string {
 	return c.Room(address)
 }
 
-// keepPlace finds out whether the LOCATION that a program has written is still the server's.
-// A program that saves an older copy, without it, gets it back. before may be nil.
+// keepPlace determines whether the LOCATION that a client has written is still the server's, and
+// restores it if the client saved an older copy without it. before may be nil.
 func (c *Calendar) keepPlace(e, before *ical.Component) {
 	now, was := e.Get("LOCATION"), before.Get("LOCATION")
 	text := strings.TrimSpace(now.Text())
 	switch room := now.Param(placed); {
 	case was.Param(placed) != "" && (text == "" || text == was.Text()):
 		e.Set("LOCATION", was.Value, was.Params...)
-	case room != "" && text != c.room(room): // a person has changed it
+	case room != "" && text != c.room(room): // a user has changed it
 		now.SetParam(placed, "")
 	}
 }
 
-// place writes the first room that has accepted into an event without a place. A place that
-// the server wrote goes when its room declines or is not invited any more; while the room is
-// asked again it stays. What a person wrote is never touched.
+// place makes the first room that has accepted the location of an event that has none. Such a
+// location is removed when its room declines or is no longer invited, but not while the room has
+// yet to answer a change. A location that a user entered is never changed.
 func (c *Calendar) place(e *ical.Component) {
 	l := e.Get("LOCATION")
 	ours := l.Param(placed)

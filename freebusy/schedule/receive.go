@@ -222,6 +222,7 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 	o := old.Clone()
 	now, known, who := c.dates(o), false, ""
 	answers := c.dates(m)
+	c.extendToRoomlessDates(o, now, answers, from)
 	// The series comes last: a date that is made from it begins with the answer from before.
 	for _, d := range slices.Backward(answers.keys()) {
 		e := answers[d]
@@ -242,8 +243,6 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 			}
 			s, _ := m.Stamp(e.Get("RECURRENCE-ID"), c.Zone)
 			x = o.Single(now[""], s)
-			o.Sub = append(o.Sub, x)
-			now[d] = x
 		}
 		a := c.attendee(x, address)
 		if a == nil {
@@ -253,6 +252,9 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 		// An answer to an earlier time does not count for the present one.
 		if sequence(e) < sequence(x) || stamped(e) <= a.Param(replied) {
 			continue
+		}
+		if c.isResource(a) && e.Get("DTSTART") != nil && c.start(m, e) != c.start(o, x) {
+			continue // the date was moved and then reset, which also resets its SEQUENCE
 		}
 		comment := CommentOf(e)
 		if comment == CommentOf(x) { // the organiser's own, which came back
@@ -269,6 +271,9 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 		a.SetParam(commented, comment)
 		if c.room(address) != "" {
 			c.place(x)
+		}
+		if now[d] == nil {
+			o.Sub = append(o.Sub, x)
 		}
 		who = address
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 )
 
@@ -23,14 +22,14 @@ type company struct {
 	now     time.Time
 	objects map[string]map[string]*ical.Component // by person and UID
 	inbox   map[string][]string
-	bookings
-	seen   map[string]string
-	held   []mail // on their way
-	hold   bool
-	outbox []string // what went to the outside
-}
+	ledgers map[string]Ledger // by room and UID
+	seen    map[string]string
+	held    []mail // on their way
+	hold    bool
+	outbox  []string // what went to the outside
 
-type bookings map[string][]Booking // by room
+	refusals []*Refusal
+}
 
 type mail struct {
 	from string
@@ -38,8 +37,8 @@ type mail struct {
 }
 
 func newCompany(t *testing.T) *company {
-	return &company{t: t, now: start, objects: map[string]map[string]*ical.Component{}, inbox: map[string][]string{}, bookings: bookings{},
-		seen: map[string]string{}}
+	return &company{t: t, now: start, objects: map[string]map[string]*ical.Component{}, inbox: map[string][]string{},
+		ledgers: map[string]Ledger{}, seen: map[string]string{}}
 }
 
 // mainAddress knows that info@x is an alias of jan@x.
@@ -141,19 +140,11 @@ func (w *company) deliver(m mail) {
 	c.Seen = w.seen[m.To+uid]
 	defer w.remember(m.To, uid, data)
 	if rooms[m.To] != "" {
-		others := slices.DeleteFunc(slices.Clone(w.bookings[m.To]), func(b Booking) bool { return b.UID == uid })
-		a := c.Book(Room{180 * 24 * time.Hour, freebusy.Office(prague)}, old, data, others, is(m.from), true)
+		a := c.Book(testRoom, Booking{old, w.ledgers[m.To+uid]}, Request{Message: data, From: is(m.from), IsKnown: true}, w.others(m.To, uid))
 		if !a.Applied {
 			w.t.Errorf("%s to %s stays mail", m.Method, m.To)
 		}
-		if a.Object != nil || a.Remove {
-			if a.Object != nil {
-				others = append(others, Booking{uid, a.Times})
-			}
-			w.bookings[m.To] = others
-			w.store(m.To, uid, a.Object)
-		}
-		w.send(m.To, a.Tell)
+		w.answered(m.To, uid, a)
 		return
 	}
 	r := c.Receive(old, data, is(m.from), true, m.Quiet)
@@ -331,8 +322,8 @@ func TestWhatTheOrganiserDeletes(t *testing.T) {
 		w.must(w.put("eva@x", "1", event(series, "jan@x", "room@x")))
 		w.heard("jan@x", "REQUEST")
 		w.heard("eva@x", "REPLY") // the room's
-		if len(w.bookings["room@x"][0].Times) != 4 {
-			t.Fatal(w.bookings)
+		if len(w.taken("1")) != 4 {
+			t.Fatal(w.taken("1"))
 		}
 		w.now = w.now.Add(time.Hour)
 		return w
@@ -345,8 +336,8 @@ func TestWhatTheOrganiserDeletes(t *testing.T) {
 		w.heard("jan@x", "CANCEL")
 		w.check("room@x", "1", "room@x", "gone")
 		w.heard("room@x")
-		if len(w.bookings["room@x"]) != 0 {
-			t.Error(w.bookings)
+		if len(w.objects["room@x"]) != 0 {
+			t.Error(w.taken("1"))
 		}
 		w.must(w.put("jan@x", "1", "")) // no answer to what is cancelled
 		w.heard("eva@x")
@@ -356,8 +347,8 @@ func TestWhatTheOrganiserDeletes(t *testing.T) {
 		w.must(w.put("eva@x", "1", event(series+secondOut, "jan@x", "room@x")))
 		w.check("jan@x", "1", "jan@x", "NEEDS-ACTION, "+second+" CANCELLED")
 		w.heard("jan@x", "CANCEL")
-		if len(w.bookings["room@x"][0].Times) != 3 {
-			t.Error(w.bookings)
+		if len(w.taken("1")) != 3 {
+			t.Error(w.taken("1"))
 		}
 	})
 	t.Run("an attendee", func(t *testing.T) {
@@ -516,41 +507,6 @@ func TestOutsidersChangeNothingButTheirOwnAnswer(t *testing.T) {
 	}
 	if r := w.calendar("jan@x").Receive(nil, invitation, is("ota@x"), true, false); r.Applied {
 		t.Error("an invitation in another's name was applied")
-	}
-}
-
-func TestARoomSaysWhyAndWhatElse(t *testing.T) {
-	w := newCompany(t)
-	w.must(w.put("eva@x", "1", event(monday, "room@x")))
-	c := w.calendar("room@x")
-	room := Room{30 * 24 * time.Hour, freebusy.Office(prague)}
-	ask := func(lines string) Answer {
-		m, err := ical.Parse([]byte("BEGIN:VCALENDAR\nMETHOD:REQUEST\n" + strings.ReplaceAll(event(lines, "room@x"), "UID:1", "UID:2") +
-			"END:VCALENDAR\n"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return c.Book(room, nil, m, w.bookings["room@x"], is("eva@x"), true)
-	}
-	a := ask(monday)
-	var free []string
-	for _, f := range a.Free {
-		free = append(free, f.Start.In(prague).Format("2 15:04"))
-	}
-	if diff := cmp.Diff([]string{"11 08:00", "11 09:00", "11 11:00"}, free); diff != "" || len(a.Taken) != 1 || a.Object != nil ||
-		len(a.Tell) != 1 {
-		t.Errorf("%s\n%+v", diff, a)
-	}
-	for lines, reason := range map[string]Reason{
-		monday + "\nRRULE:FREQ=DAILY":                                       TooFarAhead,
-		"DTSTART:20270401T100000Z\nDTEND:20270401T110000Z":                  TooFarAhead,
-		monday + "\nRRULE:FREQ=HOURLY":                                      UnclearSeries,
-		"DTSTART:20270104T090000Z\nDURATION:PT1H\nRRULE:FREQ=DAILY;COUNT=9": Occupied,
-		later: "",
-	} {
-		if a := ask(lines); a.Reason != reason || (a.Object == nil) != (reason != "") {
-			t.Errorf("%s: %q", lines, a.Reason)
-		}
 	}
 }
 

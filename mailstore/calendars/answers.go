@@ -58,6 +58,9 @@ func (s *Store) Note(id transport.MessageID, status string) {
 // Resume has a person's events written whose answers came just before this node started,
 // or before the person's mailbox came here.
 func (s *Store) Resume(m mesh.MailboxID) error {
+	if p, ok := s.d.Person(m); ok && p.Room != nil {
+		s.roomArrived(m)
+	}
 	prefix := in(m).box + "a/"
 	return s.d.Rows.Scan(prefix, func(k string, _ []byte) bool {
 		s.answerCame(event{m, k[len(prefix) : len(prefix)+len(hash(""))]})

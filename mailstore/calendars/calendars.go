@@ -153,6 +153,9 @@ type Deps struct {
 	Main func(address string) string
 	// Room is schedule.Calendar.Room.
 	Room func(address string) string
+	// OtherRooms returns the rooms that an organizer may book instead of a room, the most similar first, with
+	// their busy times in a period. It may be nil.
+	OtherRooms func(room, organizer string, period freebusy.Interval) []OtherRoom
 	// Members returns a group's members. It returns nil for any other address, and for a group that is too large to invite its
 	// members individually.
 	Members func(address string) []Member
@@ -181,10 +184,14 @@ type Store struct {
 
 	lastZone atomic.Pointer[parsedZone] // spares parsing a calendar's zone for each of its events
 
+	roomNews chan struct{} // signals that arrivedRooms has grown
+
 	mu       sync.Mutex
 	notes    []note
 	answered map[event]bool // events with replies that the other guests have not received
 	carried  map[event]*ical.Component
+
+	arrivedRooms []mesh.MailboxID // have not been reindexed since the start or their move; guarded by mu
 }
 
 // New returns a Store.
@@ -194,6 +201,9 @@ func New(d Deps) *Store {
 	}
 	if d.Main == nil {
 		d.Main = func(a string) string { return a }
+	}
+	if d.OtherRooms == nil {
+		d.OtherRooms = func(string, string, freebusy.Interval) []OtherRoom { return nil }
 	}
 	if d.Members == nil {
 		d.Members = func(string) []Member { return nil }
@@ -220,7 +230,7 @@ func New(d Deps) *Store {
 		d.Log = slog.New(slog.DiscardHandler)
 	}
 	return &Store{d: d, poke: make(chan struct{}, 1), news: make(chan struct{}, 1), answered: map[event]bool{},
-		carried: map[event]*ical.Component{}}
+		carried: map[event]*ical.Component{}, roomNews: make(chan struct{}, 1)}
 }
 
 // Rows, by prefix. M is the mailbox, in hex.
@@ -234,6 +244,7 @@ func New(d Deps) *Store {
 //	cal/M/s/HASH OF UID           seen: how far an object was known that is gone
 //	cal/M/x/HASH OF UID           how far it was known when its organiser took it back
 //	cal/M/b/HASH OF UID           busy times of that object, packed
+//	cal/M/q/HASH OF UID           ledgerRow: what a room remembers about that booking
 //	cal/M/w/HASH OF UID           secretary: who organises that event in place of M
 //	cal/M/m/HASH OF UID           meetingAt: in whose calendar that meeting of M stands
 //	cal/M/r/HASH OF UID           Replacements: not yet made in that past meeting

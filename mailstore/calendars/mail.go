@@ -188,33 +188,6 @@ func writeBase64(b *bytes.Buffer, data []byte) {
 	b.WriteString(s + "\r\n")
 }
 
-// explain tells the organiser why a room has declined, and when it is free.
-func (x *change) explain(old, data *ical.Component, to string, a schedule.Answer) {
-	to = strings.ToLower(to)
-	e, in := data.Events()[0], x.d.Words(to)
-	lines := []string{x.because(a.Reason, in), "", x.describe(data, e, in)}
-	for i, t := range a.Taken {
-		if i == 0 {
-			lines = append(lines, "", in.T("Already booked:"))
-		}
-		lines = append(lines, "- "+spoken(in, t, x.p.Zone, false))
-	}
-	for i, t := range a.Free {
-		if i == 0 {
-			lines = append(lines, "", in.T("Available alternatives:"))
-		}
-		lines = append(lines, "- "+spoken(in, t, x.p.Zone, false))
-	}
-	// Once for each time that is asked for, whatever else changes.
-	key := "declined " + e.Value("UID") + schedule.Version(old)
-	for _, e := range data.Events() {
-		for _, n := range []string{"DTSTART", "DTEND", "DURATION", "RRULE"} {
-			key += " " + e.Value(n)
-		}
-	}
-	x.mail(to, key, text(in.T("%s is unavailable: %s", x.p.Name, title(in, e)), strings.Join(lines, "\r\n")))
-}
-
 // reindexEvery is how often busy times are computed anew: series go on, and what is a
 // year ahead comes nearer.
 const reindexEvery = 7 * 24 * time.Hour
@@ -253,6 +226,11 @@ func (s *Store) reindex(ctx context.Context, m mesh.MailboxID, p Person) error {
 		return err
 	}
 	defer s.d.Changed(m)
+	if p.Room != nil {
+		if err := s.review(ctx, p); err != nil {
+			return err
+		}
+	}
 	for _, c := range cs {
 		if c.Feed != nil {
 			if err := s.update(ctx, m, func(t *rows.Tx) error {

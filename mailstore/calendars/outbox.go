@@ -58,6 +58,8 @@ const (
 	gatherFor = 5 * time.Second
 	// lastWrite is how long Run writes at its end what it has gathered.
 	lastWrite = 3 * time.Second
+	// reviewAgain is the pause after a room's bookings could not be reviewed, as during a mailbox move.
+	reviewAgain = 10 * time.Minute
 )
 
 // Run hands messages to the mail system, and writes what comes back into the organisers'
@@ -65,7 +67,7 @@ const (
 func (s *Store) Run(ctx context.Context) error {
 	reindex := time.NewTicker(reindexEvery)
 	defer reindex.Stop()
-	var again, gathered <-chan time.Time
+	var again, gathered, roomsDue <-chan time.Time
 	send := func() {
 		again = nil
 		if err := s.send(ctx); err != nil && ctx.Err() == nil {
@@ -92,6 +94,15 @@ func (s *Store) Run(ctx context.Context) error {
 					s.d.Log.Warn("write answers into events", "err", err)
 				}
 				gathered = time.After(gatherFor)
+			}
+		case <-s.roomNews:
+			roomsDue = time.After(0)
+		case <-roomsDue:
+			if err := s.reindexArrivedRooms(ctx); err != nil && ctx.Err() == nil {
+				if !errors.Is(err, rows.ErrHeld) {
+					s.d.Log.Warn("cannot review room bookings", "err", err)
+				}
+				roomsDue = time.After(reviewAgain)
 			}
 		case <-reindex.C:
 			if err := s.Reindex(ctx); err != nil && ctx.Err() == nil {

@@ -88,20 +88,6 @@ func (x *change) answer(e *ical.Component, what string, in Words) (subject, text
 	return in.T("Response: %s", what), in.T("%s has responded to this invitation.", x.p.Name)
 }
 
-// because says why this room has declined.
-func (x *change) because(r schedule.Reason, in Words) string {
-	switch r {
-	case schedule.TooFarAhead:
-		last := x.now.Add(x.p.Room.Horizon).In(x.p.Zone)
-		return in.T("%s could not be booked because it accepts bookings only until %s.", x.p.Name, in.Date(last, "2 January 2006"))
-	case schedule.UnclearSeries:
-		return in.T("%s could not be booked because the recurrence is too complex to check for conflicts.", x.p.Name)
-	case schedule.NotAllowed:
-		return in.T("%s could not be booked because you do not have permission to book it.", x.p.Name)
-	}
-	return in.T("%s could not be booked because it is unavailable at that time.", x.p.Name)
-}
-
 // notInvited says why an invitation did not arrive.
 func notInvited(in Words, address, status string) string {
 	why := in.T("%s did not receive your invitation because email to that address could not be delivered.", address)

@@ -378,7 +378,13 @@ func (x *change) busy(c *Collection, o *Object, data *ical.Component) {
 	}
 	if !c.Free {
 		// A rule that is not expanded leaves what is known of it: the rest is unknown.
-		if busy, _ := data.Busy(x.now, x.timeZone(x.p, c), me); len(busy) > 0 {
+		busy, _ := data.Busy(x.now, x.timeZone(x.p, c), me)
+		if x.p.Room != nil && schedule.IsRecurring(data) {
+			// After a rollback, the older release books by these times alone, and may not recompute them for a long time.
+			later, _ := data.Busy(x.now.Add(freebusy.Known), x.timeZone(x.p, c), me)
+			busy = append(busy, later...)
+		}
+		if len(busy) > 0 {
 			packed = freebusy.Pack(freebusy.Merge(busy))
 		}
 	}
@@ -644,54 +650,4 @@ func (x *change) inbox(data *ical.Component) error {
 	b := data.Bytes()
 	x.store(&c, nil, &Object{Name: hash(string(b)) + ".ics", UID: data.Events()[0].Value("UID"), Data: b})
 	return nil
-}
-
-// book has a room decide. Its other bookings are read in the same transaction: no two
-// of them ever overlap.
-func (x *change) book(who *schedule.Calendar, uid string, old, data *ical.Component, from Sender, known bool) (schedule.Received, error) {
-	var others []schedule.Booking
-	own := x.space().uid("b", uid)
-	err := x.t.Scan(x.space().box+"u/", func(k string, _ []byte) bool {
-		others = append(others, schedule.Booking{UID: k[len(x.space().box)+2:]})
-		return true
-	})
-	if err != nil {
-		return schedule.Received{}, err
-	}
-	others = slices.DeleteFunc(others, func(b schedule.Booking) bool { return x.space().box+"b/"+b.UID == own })
-	for i := range others {
-		key := x.space().box + "b/" + others[i].UID
-		b, err := x.t.Get(key)
-		if err != nil || b == nil {
-			if err != nil {
-				return schedule.Received{}, err
-			}
-			continue
-		}
-		l, err := freebusy.Unpack(b, freebusy.Interval{Start: x.now, End: x.now.Add(freebusy.Known)})
-		if err != nil {
-			return schedule.Received{}, err
-		}
-		for _, t := range l {
-			others[i].Times = append(others[i].Times, t.Interval)
-		}
-	}
-	if known && x.p.MayBook != nil && !x.p.MayBook(from.Address) && strings.EqualFold(data.Value("METHOD"), "REQUEST") {
-		return x.refuse(who, old, data, from, schedule.NotAllowed)
-	}
-	a := who.Book(*x.p.Room, old, data, others, from.Is, known)
-	if a.Reason != "" {
-		x.explain(old, data, from.Address, a)
-	}
-	return a.Received, nil
-}
-
-func (x *change) refuse(who *schedule.Calendar, old, data *ical.Component, from Sender, reason schedule.Reason) (schedule.Received, error) {
-	// A horizon of nothing declines everything.
-	a := who.Book(schedule.Room{Hours: freebusy.Office(x.p.Zone)}, old, data, nil, from.Is, true)
-	if a.Applied && a.Reason != "" {
-		a.Reason, a.Free = reason, nil
-		x.explain(old, data, from.Address, a)
-	}
-	return a.Received, nil
 }

@@ -1,0 +1,189 @@
+package schedule
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"posthouse/freebusy/ical"
+)
+
+// A date that a room declines becomes an exception in the organizer's and the guests' objects, although no
+// user has changed it. The functions here keep such a date in step with its series.
+
+// isResource reports whether an attendee is one of the company's rooms or pieces of equipment.
+func (c *Calendar) isResource(a *ical.Property) bool {
+	return a != nil && (c.room(ical.Address(a)) != "" || !ical.Person(a) && c.Ours(ical.Address(a)))
+}
+
+// roomlessDates returns the dates of o that a room has declined, and that take place when the series has them.
+func (c *Calendar) roomlessDates(o *ical.Component, all dates) []string {
+	return slices.DeleteFunc(all.keys(), func(date string) bool {
+		return date == "" || !slices.ContainsFunc(all[date].All("ATTENDEE"), func(a *ical.Property) bool {
+			return partstat(a) == "DECLINED" && c.isResource(a)
+		}) || !c.same(o, dates{"": all[""]}, o, all[date], date)
+	})
+}
+
+// seriesDate returns a date as the series of o has it, disregarding exceptions, or nil.
+func (c *Calendar) seriesDate(o, series *ical.Component, date string) *ical.Component {
+	at, ok := o.Stamp(&ical.Property{Value: date}, c.Zone)
+	if !ok || !c.happens(ical.New("", append(zones(o), series)...), date) {
+		return nil
+	}
+	return o.Single(series, ical.Stamp{Time: at.Time, Zone: c.Zone})
+}
+
+// inherited are the properties that a date without a room takes from its series.
+var inherited = []string{"SUMMARY", "DESCRIPTION", "X-ALT-DESC", "LOCATION", "URL", "CONFERENCE", "ATTACH", "CLASS", "STATUS", "TRANSP",
+	"COLOR", "CATEGORIES"}
+
+// followSeries applies the organizer's change of a series to its dates without a room. Clients change only
+// the series, or save a copy from before the room's reply.
+func (c *Calendar) followSeries(old, o *ical.Component) {
+	was, now := c.dates(old), c.dates(o)
+	if was[""] == nil || now[""] == nil {
+		return
+	}
+	for _, date := range c.roomlessDates(old, was) {
+		before, e, fresh := was[date], now[date], c.seriesDate(o, now[""], date)
+		switch {
+		case e == nil:
+			if fresh != nil && c.start(old, before) == c.start(o, fresh) && slices.ContainsFunc(fresh.All("ATTENDEE"), c.isResource) {
+				o.Sub = append(o.Sub, fresh) // prepare restores the responses
+			}
+		case c.start(old, before) != c.start(o, e): // the organizer has moved it
+		case fresh != nil:
+			if c.start(o, e) != c.start(o, fresh) {
+				for _, name := range []string{"DTSTART", "DTEND", "DURATION"} {
+					copyProperty(e, fresh, name)
+				}
+			}
+			c.inherit(e, was[""], now[""])
+		case !slices.ContainsFunc(inherited, func(name string) bool { return userText(e, name) != userText(was[""], name) }):
+			o.Sub = slices.DeleteFunc(o.Sub, func(s *ical.Component) bool { return s == e }) // it would remain as a stray meeting
+		}
+	}
+	c.renumberRemainingDates(was, now)
+}
+
+// userText returns the values of a property, except for a location that the server wrote.
+func userText(e *ical.Component, name string) (text string) {
+	for _, p := range e.All(name) {
+		if p.Param(placed) == "" {
+			text += strings.TrimSpace(p.Text())
+		}
+	}
+	return text
+}
+
+func copyProperty(to, from *ical.Component, name string) {
+	to.Del(name)
+	for _, p := range from.All(name) {
+		to.Add(p.Clone())
+	}
+}
+
+// inherit applies the difference between two versions of a series to a date, unless it has values of its own.
+func (c *Calendar) inherit(e, before, series *ical.Component) {
+	for _, name := range inherited {
+		if was := userText(before, name); userText(series, name) != was && series.Text(name) != before.Text(name) && userText(e, name) == was {
+			copyProperty(e, series, name)
+		}
+	}
+	e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool {
+		return p.Name == "ATTENDEE" && c.attendee(before, ical.Address(p)) != nil && c.attendee(series, ical.Address(p)) == nil
+	})
+	for _, a := range series.All("ATTENDEE") {
+		if c.attendee(before, ical.Address(a)) == nil && c.attendee(e, ical.Address(a)) == nil {
+			e.Add(a.Clone())
+		}
+	}
+}
+
+// renumberRemainingDates raises the SEQUENCE of the dates that keep a room which leaves the series, so that
+// the request for them supersedes the cancellation of the series.
+func (c *Calendar) renumberRemainingDates(was, now dates) {
+	highest := 0
+	for _, e := range was {
+		highest = max(highest, sequence(e))
+	}
+	for _, a := range was[""].All("ATTENDEE") {
+		if !c.isResource(a) || c.attendee(now[""], ical.Address(a)) != nil {
+			continue
+		}
+		for _, date := range c.invitedTo(ical.Address(a), now) {
+			now[date].Set("SEQUENCE", strconv.Itoa(max(sequence(now[date]), highest+1)))
+		}
+	}
+}
+
+// tellResource replaces the messages ms that tell has built for an attendee, if that is a room. A room gets all its
+// dates with every change, so that the order of arrival does not matter. It also gets every new SEQUENCE,
+// without which the organizer would ignore a later refusal.
+func (c *Calendar) tellResource(to string, old, o *ical.Component, ms []Message, stamp string) []Message {
+	if old == nil || o == nil ||
+		!slices.ContainsFunc(o.Events(), func(e *ical.Component) bool { return c.isResource(c.attendee(e, to)) }) {
+		return ms
+	}
+	before, now := c.view(to, old), c.view(to, o)
+	isRenumbered := func(date string) bool { return before[date] == nil || sequence(before[date]) != sequence(now[date]) }
+	if len(ms) == 0 && !slices.ContainsFunc(now.keys(), isRenumbered) {
+		return nil
+	}
+	var events []*ical.Component
+	for _, date := range now.keys() {
+		events = append(events, now[date])
+	}
+	request := message("REQUEST", to, o, events...)
+	request.Change = len(before) > 0
+	request.Quiet = !slices.ContainsFunc(ms, func(m Message) bool { return m.Method == "REQUEST" && !m.Quiet })
+	switch {
+	case now[""] != nil:
+		return []Message{request}
+	case before[""] != nil:
+		return []Message{c.cancel(to, old, dates{"": before[""]}, stamp, false), request}
+	}
+	return append(slices.DeleteFunc(slices.Clone(ms), func(m Message) bool { return m.Method == "REQUEST" }), request)
+}
+
+// keepRoomlessDates restores the dates without a room in what a guest has written, o, and applies the
+// guest's response to the series to them.
+func (c *Calendar) keepRoomlessDates(old, o *ical.Component) {
+	was, now := c.dates(old), c.dates(o)
+	before, answer := c.invited(was[""]), c.invited(now[""])
+	if before == nil || answer == nil {
+		return
+	}
+	for _, date := range c.roomlessDates(old, was) {
+		e := now[date]
+		if e == nil {
+			if c.seriesDate(o, now[""], date) == nil {
+				continue
+			}
+			e = was[date].Clone()
+			c.keepOwn(e, now[""])
+			o.Sub = append(o.Sub, e)
+		}
+		if me := c.invited(e); me != nil && partstat(me) == partstat(before) && partstat(c.invited(was[date])) == partstat(before) &&
+			partstat(me) != partstat(answer) {
+			me.SetParam("PARTSTAT", partstat(answer))
+			me.SetParam("RSVP", "")
+		}
+	}
+}
+
+// extendToRoomlessDates adds the dates without a room to a guest's answers, if these are about the series.
+// External guests never learn that such a date is an exception, and colleagues may not have yet.
+func (c *Calendar) extendToRoomlessDates(o *ical.Component, all, answers dates, from func(string) bool) {
+	if all[""] == nil || answers[""] == nil {
+		return
+	}
+	for _, date := range c.roomlessDates(o, all) {
+		if answers[date] == nil && slices.ContainsFunc(all[date].All("ATTENDEE"), func(a *ical.Property) bool {
+			return from(ical.Address(a)) && !c.isResource(a) && partstat(a) == partstat(c.attendee(all[""], ical.Address(a)))
+		}) {
+			answers[date] = answers[""]
+		}
+	}
+}

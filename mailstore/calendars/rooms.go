@@ -1,0 +1,204 @@
+package calendars
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"posthouse/freebusy"
+	"posthouse/freebusy/ical"
+	"posthouse/freebusy/schedule"
+	"posthouse/mailstore/rows"
+	"posthouse/mesh"
+)
+
+// ledgerRow is the row cal/M/q/HASH OF UID of a room. It outlives the booking by keepSeen.
+type ledgerRow struct {
+	Ledger schedule.Ledger `cbor:"1,keyasint"`
+	At     int64           `cbor:"2,keyasint"` // when it was written, in Unix seconds
+}
+
+func (s space) ledger(uid string) string { return s.uid("q", uid) }
+
+// roomBooking is a booking with its place in the room's calendars.
+type roomBooking struct {
+	schedule.Booking
+	collection string
+	object     Object
+}
+
+// bookings reads the room's objects that may touch a period, except the one with a UID.
+func (x *change) bookings(period freebusy.Interval, exceptUID string) (all []roomBooking, err error) {
+	collections, err := x.collections(x.t, x.p.Mailbox)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range collections {
+		if c.Kind != Calendar || c.Feed != nil || c.Free {
+			continue
+		}
+		var unreadable error
+		err := scan(x.t, x.space().object(c.ID, ""), func(_ string, o Object) bool {
+			if o.UID == exceptUID || ical.Elsewhen(o.Data, period) {
+				return true
+			}
+			data, err := ical.Parse(o.Data)
+			if err != nil {
+				unreadable = err
+				return false
+			}
+			all = append(all, roomBooking{schedule.Booking{Object: data}, c.ID, o})
+			return true
+		})
+		if err != nil || unreadable != nil {
+			return nil, errors.Join(err, unreadable)
+		}
+	}
+	for i, b := range all {
+		if schedule.IsRecurring(b.Object) {
+			row, _, err := get[ledgerRow](x.t, x.space().ledger(b.object.UID))
+			if err != nil {
+				return nil, err
+			}
+			all[i].Ledger = row.Ledger
+		}
+	}
+	return all, nil
+}
+
+func withoutPlaces(bookings []roomBooking) []schedule.Booking {
+	out := make([]schedule.Booking, len(bookings))
+	for i, b := range bookings {
+		out[i] = b.Booking
+	}
+	return out
+}
+
+// book has a room decide about a message. Its other bookings are read in the same transaction, so no two
+// of them overlap.
+func (x *change) book(who *schedule.Calendar, uid string, old, data *ical.Component, from Sender, known bool) (schedule.Received, error) {
+	row, _, err := get[ledgerRow](x.t, x.space().ledger(uid))
+	if err != nil {
+		return schedule.Received{}, err
+	}
+	request := schedule.Request{Message: data, From: from.Is, IsKnown: known,
+		IsForbidden: known && x.p.MayBook != nil && !x.p.MayBook(from.Address)}
+	a := who.Book(*x.p.Room, schedule.Booking{Object: old, Ledger: row.Ledger}, request, func(period freebusy.Interval) []schedule.Booking {
+		var others []roomBooking
+		others, err = x.bookings(period, uid)
+		return withoutPlaces(others)
+	})
+	if err != nil {
+		return schedule.Received{}, err
+	}
+	x.recordAnswer(uid, a)
+	return a.Received, nil
+}
+
+// recordAnswer stores the ledger of a room's answer, and the message that explains a refusal.
+func (x *change) recordAnswer(uid string, a schedule.Answer) {
+	if a.Ledger != nil {
+		put(x.t, x.space().ledger(uid), ledgerRow{*a.Ledger, x.now.Unix()})
+	}
+	if a.Refusal != nil {
+		x.explainRefusal(a.Refusal)
+	}
+}
+
+// reviewAtOnce is how many series lose dates in one transaction.
+const reviewAtOnce = 4
+
+// review resolves the conflicts between a room's series; see schedule.Calendar.Review. A series loses its
+// dates in the same transaction that stores the messages to its organizer.
+func (s *Store) review(ctx context.Context, p Person) error {
+	if err := s.d.UpdateAddresses(ctx, p.Mailbox); err != nil {
+		return err
+	}
+	for changed := reviewAtOnce; changed == reviewAtOnce; {
+		err := s.update(ctx, p.Mailbox, func(t *rows.Tx) error {
+			x := &change{Store: s, t: t, p: p, now: s.d.Now()}
+			bookings, err := x.bookings(freebusy.Interval{Start: x.now, End: x.now.Add(2 * schedule.Checked)}, "")
+			if err != nil {
+				return err
+			}
+			answers := s.owned(p, x.now, "").Review(*p.Room, withoutPlaces(bookings), reviewAtOnce)
+			changed = len(answers)
+			for _, i := range slices.Sorted(maps.Keys(answers)) {
+				o, a := bookings[i].object, answers[i]
+				if err := x.received(place{Collection: bookings[i].collection, Name: o.Name}, o.UID, &o, a.Received, false); err != nil {
+					return err
+				}
+				x.recordAnswer(o.UID, a)
+				x.tell(a.Tell, o.UID)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		if changed > 0 {
+			s.wake()
+		}
+	}
+	return s.forgetLedgers(ctx, p.Mailbox)
+}
+
+// forgetLedgers deletes the ledgers of bookings that are long gone.
+func (s *Store) forgetLedgers(ctx context.Context, m mesh.MailboxID) error {
+	return s.update(ctx, m, func(t *rows.Tx) error {
+		var expired []string
+		err := scan(t, in(m).box+"q/", func(id string, row ledgerRow) bool {
+			if s.d.Now().Sub(time.Unix(row.At, 0)) > keepSeen {
+				expired = append(expired, id)
+			}
+			return true
+		})
+		deleted := 0
+		for _, id := range expired {
+			at, err := t.Get(in(m).box + "u/" + id)
+			if err != nil {
+				return err
+			}
+			if at == nil && deleted < changeAtOnce {
+				t.Delete(in(m).box + "q/" + id)
+				deleted++
+			}
+		}
+		return err
+	})
+}
+
+// roomArrived has Run reindex a room soon. Its office may have been off for months, or restarted too often
+// for the weekly pass.
+func (s *Store) roomArrived(m mesh.MailboxID) {
+	s.mu.Lock()
+	s.arrivedRooms = append(s.arrivedRooms, m)
+	s.mu.Unlock()
+	select {
+	case s.roomNews <- struct{}{}:
+	default:
+	}
+}
+
+// reindexArrivedRooms reindexes the rooms that roomArrived has noted. Those that fail remain noted.
+func (s *Store) reindexArrivedRooms(ctx context.Context) (failure error) {
+	s.mu.Lock()
+	rooms := s.arrivedRooms
+	s.arrivedRooms = nil
+	s.mu.Unlock()
+	for _, m := range rooms {
+		p, ok := s.d.Person(m)
+		if !ok {
+			continue
+		}
+		if err := s.reindex(ctx, m, p); err != nil {
+			failure = errors.Join(failure, err)
+			s.mu.Lock()
+			s.arrivedRooms = append(s.arrivedRooms, m)
+			s.mu.Unlock()
+		}
+	}
+	return failure
+}
