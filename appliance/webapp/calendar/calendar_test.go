@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
@@ -120,7 +121,7 @@ func newOffice(t testing.TB) *office {
 			return []Somebody{{Name: eva.Name, Address: eva.Address}, {Name: jan.Name, Address: jan.Address},
 				{Name: "Big room", Address: "big@x", Room: true}}
 		},
-		Same: strings.EqualFold,
+		Same: strings.EqualFold, Groups: groups.New(groups.Deps{Store: func() *calendars.Store { return o.store }}),
 		Share: func(ctx context.Context, who portal.User, id, address string, may Access) error {
 			if address != jan.Address {
 				return ErrNobody
