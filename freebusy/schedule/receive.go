@@ -260,7 +260,8 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 		if comment == CommentOf(x) { // the organiser's own, which came back
 			comment = ""
 		}
-		if a.Param(replied) != "" && partstat(a) == partstat(answer) && a.Param("SCHEDULE-STATUS") == "2.0" &&
+		isException := now[d] == nil && answers[""] != nil // the answer to the series is about to change
+		if !isException && a.Param(replied) != "" && partstat(a) == partstat(answer) && a.Param("SCHEDULE-STATUS") == "2.0" &&
 			a.Param(commented) == comment {
 			continue
 		}

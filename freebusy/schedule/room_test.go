@@ -207,6 +207,15 @@ func TestDeclinedDateIsBookedAtAFreeTime(t *testing.T) {
 	}
 }
 
+func TestDeclinedSeriesIsLaterBookedExceptForOneDate(t *testing.T) {
+	w := newCompany(t)
+	w.must(w.put("ota@x", "2", byOta("2", event(series, "room@x"))))
+	w.must(w.put("eva@x", "1", event(series, "room@x")))
+	w.must(w.put("ota@x", "2", byOta("2", event(secondAt, "room@x"))))
+	w.must(w.put("eva@x", "1", event(series+"\nSUMMARY:Plan", "room@x")))
+	w.check("eva@x", "1", "room@x", "ACCEPTED 2.0, "+second+" DECLINED 2.0")
+}
+
 func TestRefusalReasons(t *testing.T) {
 	for _, tt := range []struct {
 		name, other, request string
