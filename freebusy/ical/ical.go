@@ -190,55 +190,6 @@ func printable(r rune) rune {
 	return r
 }
 
-// parseLine reads name *(";" param) ":" value.
-func parseLine(line string) (*Property, error) {
-	end := strings.IndexAny(line, ";:")
-	if end <= 0 || strings.ContainsAny(line[:end], " \t") {
-		return nil, bad("%.40q is not a property", line)
-	}
-	p := &Property{Name: strings.ToUpper(line[:end]), line: line}
-	rest := line[end:]
-	for rest[0] == ';' {
-		rest = rest[1:]
-		eq := strings.IndexAny(rest, "=;:")
-		if eq < 0 {
-			return nil, bad("%.40q has no value", line)
-		}
-		param := Param{Name: strings.ToUpper(rest[:eq])}
-		if rest[eq] != '=' { // Outlook writes parameters without a value
-			p.Params = append(p.Params, param)
-			rest = rest[eq:]
-			continue
-		}
-		for more := true; more; {
-			rest = rest[eq+1:]
-			var v string
-			if strings.HasPrefix(rest, `"`) {
-				q := strings.IndexByte(rest[1:], '"')
-				if q < 0 {
-					return nil, bad("%.40q has an unclosed quotation mark", line)
-				}
-				v, rest = rest[1:1+q], rest[q+2:]
-				eq = strings.IndexAny(rest, ",;:")
-				if eq != 0 {
-					return nil, bad("%.40q has text after a closing quotation mark", line)
-				}
-			} else {
-				if eq = strings.IndexAny(rest, ",;:"); eq < 0 {
-					return nil, bad("%.40q has no value", line)
-				}
-				v, rest = rest[:eq], rest[eq:]
-				eq = 0
-			}
-			param.Values = append(param.Values, unCaret.Replace(v))
-			more = rest[0] == ','
-		}
-		p.Params = append(p.Params, param)
-	}
-	p.Value = rest[1:]
-	return p, nil
-}
-
 // RFC 6868: what parameters cannot hold as it is.
 var (
 	unCaret = strings.NewReplacer("^n", "\n", "^'", `"`, "^^", "^")

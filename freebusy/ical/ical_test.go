@@ -76,8 +76,8 @@ func TestBadDataIsRefused(t *testing.T) {
 	deep := strings.Repeat("BEGIN:X\n", 100_000)
 	for name, s := range map[string]string{
 		"empty": "", "cut off": "BEGIN:VCALENDAR\n", "wrong end": "BEGIN:VCALENDAR\nEND:VEVENT\n",
-		"no colon":   "BEGIN:VCALENDAR\nA;B=c\nEND:VCALENDAR\n",
-		"open quote": "BEGIN:VCALENDAR\nA;B=\"c:d\nEND:VCALENDAR\n", "deep": "BEGIN:VCALENDAR\n" + deep,
+		"no colon":             "BEGIN:VCALENDAR\nA;B=c\nEND:VCALENDAR\n",
+		"open quote, no value": "BEGIN:VCALENDAR\nA;B=\"c\nEND:VCALENDAR\n", "deep": "BEGIN:VCALENDAR\n" + deep,
 		"two":    "BEGIN:VCALENDAR\nEND:VCALENDAR\nBEGIN:VCALENDAR\nEND:VCALENDAR\n",
 		"a card": "BEGIN:VCARD\nEND:VCARD\n", "outside": "A:b\n", "not UTF-8": "BEGIN:VCALENDAR\nA:\xff\nEND:VCALENDAR\n",
 		"ends with a parameter": "BEGIN:VCALENDAR\nA;", "large": strings.Repeat("x", MaxSize+1),
@@ -126,6 +126,7 @@ func TestFilesOfWindowsProgramsAreTaken(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
+	f.Add([]byte("BEGIN:VCALENDAR\nATTENDEE;CN=\"a \\\"b\\\"\";X=\"c;SENT-BY=mailto:d:mailto:e\nEND:VCALENDAR\n"))
 	f.Add([]byte("\ufeffBEGIN:VCALENDAR\nA:\xc5\n \x99\nEND:VCALENDAR"))
 	const rules = "RRULE:FREQ=YEARLY;BYMONTH=10;BYDAY=-1SU;UNTIL=20141026T000000Z\nRDATE:20270901T000000\n"
 	f.Add(crlf(zoned(`A\, B`, "A, B", observance("STANDARD", "20001029T030000", "+0300", "+0200", rules), "20270701")))

@@ -43,8 +43,8 @@ const (
 // UTC writes a time as calendar data has it in UTC.
 func UTC(t time.Time) string { return t.UTC().Format(utcFormat) }
 
-// Stamps reads DTSTART, EXDATE and the like: one or more dates or times; of a
-// period its start. Times without a zone are in home.
+// Stamps returns the dates or times of a property as they are written, and the start of a period. Times without a
+// zone are in home. For EXDATE, RDATE and RECURRENCE-ID, use SeriesStamps.
 func (c *Component) Stamps(p *Property, home *time.Location) (out []Stamp) {
 	if p == nil {
 		return nil
@@ -81,10 +81,11 @@ func (c *Component) Stamp(p *Property, home *time.Location) (Stamp, bool) {
 	return Stamp{}, false
 }
 
-// span is how long an event lasts.
+// span is the length of an event: calendar days, which a change of the clocks makes longer or shorter, plus an
+// exact time (RFC 5545 section 3.3.6).
 type span struct {
-	days int           // of an event of whole days
-	time time.Duration // of another
+	days int
+	time time.Duration
 }
 
 func (c *Component) span(e *Component, start Stamp, home *time.Location) span {
@@ -102,10 +103,15 @@ func (c *Component) span(e *Component, start Stamp, home *time.Location) span {
 	if start.Date {
 		return span{days: max(1, int(d/(24*time.Hour)))}
 	}
-	return span{time: max(0, d)}
+	if d <= 0 {
+		return span{}
+	}
+	datePart, _, _ := strings.Cut(e.Value("DURATION"), "T")
+	days := duration(datePart) / (24 * time.Hour)
+	return span{days: int(days), time: d - days*24*time.Hour}
 }
 
-// duration reads RFC 5545 section 3.3.6, such as P1DT2H; 0 for nonsense.
+// duration parses a value such as P1DT2H (RFC 5545 section 3.3.6). It returns 0 for an invalid one.
 func duration(s string) (d time.Duration) {
 	negative := strings.HasPrefix(s, "-")
 	s = strings.TrimLeft(s, "+-")
@@ -140,7 +146,11 @@ func (s span) from(start Stamp, home *time.Location) freebusy.Interval {
 	if start.Date {
 		return freebusy.Interval{Start: start.Time, End: freebusy.At(start.Wall.AddDate(0, 0, s.days), home)}
 	}
-	return freebusy.Interval{Start: start.Time, End: start.Time.Add(s.time)}
+	end := start.Time
+	if s.days > 0 {
+		end = freebusy.At(start.Wall.AddDate(0, 0, s.days), start.Zone)
+	}
+	return freebusy.Interval{Start: start.Time, End: end.Add(s.time)}
 }
 
 // touches is RFC 4791 section 9.9: an event without length counts where it begins.
@@ -148,10 +158,9 @@ func touches(i, w freebusy.Interval) bool {
 	return i.Overlaps(w) || i.Start.Equal(i.End) && !i.Start.Before(w.Start) && i.Start.Before(w.End)
 }
 
-// Occurrences returns when the events and tasks of c happen between from and to,
-// by their start; what was moved stands where it was moved to. home is the zone of
-// times and days that name none; nil: UTC. With freebusy.ErrRule some of its times
-// are not known, and those that are returned are right.
+// Occurrences returns the occurrences of a calendar object between from and to, sorted by their start. An override
+// appears at its own time. home is the zone of dates and of times without a zone; nil means UTC. If the error is
+// freebusy.ErrRule, the returned occurrences are correct but incomplete.
 func (c *Component) Occurrences(from, to time.Time, home *time.Location) (out []Occurrence, err error) {
 	if home == nil {
 		home = time.UTC
@@ -164,13 +173,20 @@ func (c *Component) Occurrences(from, to time.Time, home *time.Location) (out []
 		}
 		return len(out) < maxOccurrences
 	}
-	var series []*Component
+	var series, overrides []*Component
 	for _, e := range c.Events() {
-		id, moved := c.Stamp(e.Get("RECURRENCE-ID"), home)
-		if !moved {
+		if _, ok := c.Stamp(e.Get("RECURRENCE-ID"), home); ok {
+			overrides = append(overrides, e)
+		} else {
 			series = append(series, e)
-			continue
 		}
+	}
+	var own *Series
+	for _, e := range overrides {
+		if own == nil {
+			own = c.Series(home)
+		}
+		id, _ := own.ID(c, e)
 		replaced[id.Unix()] = true
 		if s, ok := c.begins(e, home); ok {
 			add(s, c.span(e, s, home), e, id.Time)
@@ -182,9 +198,10 @@ func (c *Component) Occurrences(from, to time.Time, home *time.Location) (out []
 			continue
 		}
 		d := c.span(e, s, home)
+		values := &Series{object: c, event: e, start: s, home: home}
 		gone := map[int64]bool{}
 		for _, p := range e.All("EXDATE") {
-			for _, x := range c.Stamps(p, home) {
+			for _, x := range values.Stamps(c, p) {
 				gone[x.Unix()] = true
 			}
 		}
@@ -214,8 +231,7 @@ func (c *Component) Occurrences(from, to time.Time, home *time.Location) (out []
 			}
 		}
 		for _, p := range e.All("RDATE") {
-			for _, x := range c.Stamps(p, home) {
-				x.Date = s.Date
+			for _, x := range values.Stamps(c, p) {
 				at(x)
 			}
 		}
@@ -341,17 +357,20 @@ func Person(p *Property) bool {
 	return kind != "ROOM" && kind != "RESOURCE"
 }
 
-// Length returns how long an event of c takes; whole days count 24 hours.
+// Length returns the length of an event of c, or of its first occurrence. The days of an all-day event count 24 hours.
 func (c *Component) Length(e *Component, home *time.Location) time.Duration {
 	s, ok := c.begins(e, home)
 	if !ok {
 		return 0
 	}
 	d := c.span(e, s, home)
-	return time.Duration(d.days)*24*time.Hour + d.time
+	if s.Date {
+		return time.Duration(d.days) * 24 * time.Hour
+	}
+	return d.from(s, home).End.Sub(s.Time)
 }
 
-// Single returns one date of a series as the component that replaces it, unchanged.
+// Single returns an override for one occurrence that repeats the values of its series.
 func (c *Component) Single(series *Component, date Stamp) *Component {
 	e := series.Clone()
 	e.Del("RRULE", "RDATE", "EXDATE", "RECURRENCE-ID", "DURATION")
@@ -374,7 +393,7 @@ func (c *Component) Single(series *Component, date Stamp) *Component {
 	e.Set("DTSTART", value(at.Wall), start.Params...)
 	d := c.span(series, s, date.Zone)
 	if series.Get("DTEND") != nil || series.Get("DURATION") != nil {
-		end := freebusy.Wall(at.Time.Add(d.time), s.Zone)
+		end := freebusy.Wall(d.from(at, date.Zone).End, s.Zone)
 		if s.Date {
 			end = at.Wall.AddDate(0, 0, d.days)
 		}
