@@ -183,7 +183,7 @@ func (s *Pages) Pages() map[string]Page {
 	return map[string]Page{
 		"GET " + Path:              s.serve(s.show),
 		"POST " + Path + "/show":   s.serve(s.choose),
-		"GET " + Path + "/event":   s.serve(s.event),
+		"GET " + Path + "/event":   s.serve(s.eventOrPopover),
 		"POST " + Path + "/event":  s.serve(s.save),
 		"POST " + Path + "/guests": s.serve(s.guestFields),
 		"POST " + Path + "/move":   s.serve(s.move),

@@ -32,6 +32,7 @@ func places() []byte {
 		}
 	}
 	for hours := lastHour - firstHour; hours <= 24; hours++ {
+		fmt.Fprintf(&b, ".hours%d { --hours: %d; }\n", hours, hours)
 		fmt.Fprintf(&b, "@media print { .hours%d { --step: %.2fpx; } }\n", hours, float64(onPaper)/float64(hours*hourLong))
 	}
 	return b.Bytes()
@@ -45,8 +46,19 @@ func (p place) Class() string {
 	return fmt.Sprintf("t%d h%d l%dof%d", p.Top, p.Height, p.Lane, p.Lanes)
 }
 
-// Brief says that there is room for one line alone.
-func (p place) Brief() bool { return p.Height < hourLong/2 }
+// Brief reports whether there is room for only one line of text.
+func (p place) Brief() bool { return p.Height < 3*hourLong/4 }
+
+// SizeClass returns the CSS class that fits the text to the height: all on one line, or a title of one or two lines.
+func (p place) SizeClass() string {
+	switch {
+	case p.Brief():
+		return "brief"
+	case p.Height < 3*hourLong/2:
+		return "compact"
+	}
+	return "tall"
+}
 
 // steps is how far into its day a clock on the wall is.
 func steps(t time.Time) int { return (t.Hour()*60 + t.Minute()) / step }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/appliance/core/i18n"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 )
@@ -179,19 +178,4 @@ func (s *Pages) booked(v *visit, p *shown) {
 			p.Again = Path + "/event?" + q.Encode()
 		}
 	}
-}
-
-// roomsSaid is what the rooms of a meeting have answered, for its entry: nothing when all are booked.
-func roomsSaid(l *i18n.Language, e *ical.Component) (said []string) {
-	for _, a := range e.All("ATTENDEE") {
-		name := cmp.Or(a.Param("CN"), ical.Address(a))
-		switch says := strings.ToUpper(a.Param("PARTSTAT")); {
-		case ical.Person(a) || says == "ACCEPTED":
-		case says == "DECLINED":
-			said = append(said, l.T("%s is unavailable§room", name))
-		default:
-			said = append(said, l.T("%s is awaiting confirmation", name))
-		}
-	}
-	return said
 }

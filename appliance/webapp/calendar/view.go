@@ -37,22 +37,24 @@ const listLong = 30
 type entry struct {
 	freebusy.Interval // in the zone of the person
 	place
-	AllDay   bool
-	Title    string
-	Place    string
-	Said     string // what the guests have answered
-	Colour   int
-	Open     bool     // the person has not answered, or not for certain
-	Maybe    bool     // the person has answered so
-	Off      bool     // it does not take place, or not with the person
-	Link     string   // to the event; "" for busy times
-	Calendar string   // its name
-	Moves    bool     // the mouse may move it
-	Goes     bool     // it has begun on the day before
-	key      string   // of the calendar
-	own      bool     // it stands in a calendar of the person
-	uid      string   // the same in the calendars of all who are invited; "": of whom only the times are known
-	who      []string // is invited, or busy
+	AllDay bool
+	Title  string
+	Place  string
+	Said   string // what the guests have answered
+	// RoomWarning names the rooms that have declined this date, or is "".
+	RoomWarning string
+	Colour      int
+	Open        bool     // the person has not answered, or not for certain
+	Maybe       bool     // the person has answered so
+	Off         bool     // it does not take place, or not with the person
+	Link        string   // to the event; "" for busy times
+	Calendar    string   // its name
+	Moves       bool     // the mouse may move it
+	Goes        bool     // it has begun on the day before
+	key         string   // of the calendar
+	own         bool     // it stands in a calendar of the person
+	uid         string   // the same in the calendars of all who are invited; "": of whom only the times are known
+	who         []string // is invited, or busy
 }
 
 // Minutes are when it begins, after midnight, and how long it takes.
@@ -346,8 +348,8 @@ func (s *Pages) entry(v *visit, c ticked, o object, x ical.Occurrence) *entry {
 	e := &entry{Interval: freebusy.Interval{Start: x.Start.In(v.zone()), End: x.End.In(v.zone())}, AllDay: x.AllDay, Colour: c.Colour,
 		Title: cmp.Or(x.Event.Get("SUMMARY").Text(), v.Lang.T("(no title)")), Place: x.Event.Get("LOCATION").Text(),
 		Calendar: c.Label, key: c.Key, own: c.Mine, uid: x.Event.Value("UID")}
-	if !c.Write && !c.Mine && x.Event.Private() {
-		e.Title = v.Lang.T("Busy")
+	if c.hides(o.Component, x.Event) {
+		e.Title, e.Place = v.Lang.T("Busy"), ""
 	}
 	q := url.Values{"in": {c.ID}, "name": {o.Name}}
 	if !x.ID.IsZero() {
@@ -357,10 +359,11 @@ func (s *Pages) entry(v *visit, c ticked, o object, x ical.Occurrence) *entry {
 		q.Set("view", now)
 	}
 	e.Link = Path + "/event?" + q.Encode()
-	e.Moves = c.Write
 	e.Off = strings.EqualFold(x.Event.Value("STATUS"), "CANCELLED")
 	guests, yes := 0, 0
 	organiser := ical.Address(x.Event.Get("ORGANIZER"))
+	e.Moves = c.canChange(o.Component) && (organiser == "" || s.d.Same(organiser, c.Owner.Address) || s.d.Same(organiser, v.Who.Address))
+	var declinedRooms, pendingRooms []string
 	for _, a := range x.Event.All("ATTENDEE") {
 		who, says := ical.Address(a), strings.ToUpper(a.Param("PARTSTAT"))
 		e.who = append(e.who, strings.ToLower(who))
@@ -373,6 +376,10 @@ func (s *Pages) entry(v *visit, c ticked, o object, x ical.Occurrence) *entry {
 			if guests++; says == "ACCEPTED" {
 				yes++
 			}
+		case says == "DECLINED":
+			declinedRooms = append(declinedRooms, v.Lang.T("%s is unavailable§room", cmp.Or(a.Param("CN"), who)))
+		case says != "ACCEPTED":
+			pendingRooms = append(pendingRooms, v.Lang.T("%s is awaiting confirmation", cmp.Or(a.Param("CN"), who)))
 		}
 	}
 	// Whoever invites has chosen a colour for the own calendar, not for those of the guests.
@@ -383,10 +390,11 @@ func (s *Pages) entry(v *visit, c ticked, o object, x ical.Occurrence) *entry {
 		e.Said = v.Lang.T("%d of %d accepted", yes, guests)
 		e.Open = e.Open || yes == 0
 	}
-	if strings.EqualFold(organiser, c.Owner.Address) {
-		if rooms := strings.Join(roomsSaid(v.Lang, x.Event), ", "); rooms != "" {
-			e.Said = strings.TrimPrefix(e.Said+", "+rooms, ", ")
-		}
+	if len(pendingRooms) > 0 && strings.EqualFold(organiser, c.Owner.Address) {
+		e.Said = strings.TrimPrefix(e.Said+", "+strings.Join(pendingRooms, ", "), ", ")
+	}
+	if !e.Off {
+		e.RoomWarning = strings.Join(declinedRooms, ", ")
 	}
 	return e
 }

@@ -56,7 +56,7 @@
     const scrolls = [hours.closest(".sheet"), hours.closest(".days")].find((x) => x.scrollHeight > x.clientHeight);
     if (scrolls && !scrolls.scrollTop) scrolls.scrollTop = Math.max(0, 7.5 - hours.dataset.hour) * 12 * step(hours);
   };
-  const step = (hours) => parseFloat(getComputedStyle(hours).getPropertyValue("--step"));
+  const step = (hours) => hours.closest(".grid").querySelector("li").offsetHeight / 12;
   addEventListener("click", (e) => {
     if (e.target.closest("[data-print]")) print();
     if (e.target.closest("[data-key='?']")) document.body.classList.toggle("keys"); // each button shows its own

@@ -5,7 +5,7 @@
   let held, moved = false;
   const quarter = (minutes) => Math.round(minutes / 15) * 15;
   const clock = (minutes) => [minutes / 60, minutes % 60].map((n) => String(Math.floor(n)).padStart(2, "0")).join(":");
-  const step = (hours) => parseFloat(getComputedStyle(hours).getPropertyValue("--step")); // pixels of five minutes
+  const step = (hours) => hours.querySelector(".free").getBoundingClientRect().height / 6; // pixels of five minutes
   const under = (e, what) => document.elementsFromPoint(e.clientX, e.clientY).find((x) => x.matches(what));
 
   // save sends where an event has been put. The server asks first if others are concerned.
