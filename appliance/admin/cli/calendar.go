@@ -31,7 +31,7 @@ func (a *app) room() *cobra.Command {
 	flags := func(c *cobra.Command) *cobra.Command {
 		c.Flags().StringVar(&name, "name", "", "display name, such as \"Big room\"")
 		c.Flags().IntVar(&capacity, "capacity", 0, "number of seats")
-		c.Flags().StringVar(&horizon, "horizon", "180d", "how many days in advance the room can be booked")
+		c.Flags().StringVar(&horizon, "horizon", "180d", "how many days in advance an event, or the first date of a series, can be booked")
 		c.Flags().StringVar(&group, "group", "", "allow only members of this group to book the room; \"\" allows everyone")
 		return c
 	}

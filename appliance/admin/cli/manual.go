@@ -306,10 +306,14 @@ clients that are already connected.`,
 
 	"posthouse room": {`Users book a room by inviting its address to a meeting from any calendar app. The room's
 home office handles requests in the order they arrive, so a room is never double-booked.
-While the home office is unreachable, requests are queued and answered later.`, `  posthouse room list
+While the home office is unreachable, requests are queued and answered later.
+
+Only the first date of a recurring meeting must lie within the room's horizon. The room
+declines the dates on which it is taken and books the rest.`, `  posthouse room list
   posthouse room add big@company.com --home hq --name 'Big room' --capacity 12`},
 	"posthouse room list": {`Lists rooms and equipment with their home office and capacity. DAYS-AHEAD is how many days
-in advance a room can be booked. GROUP is the group that is allowed to book it.`, `  posthouse room list
+in advance an event, or the first date of a series, can be booked. GROUP is the group that
+is allowed to book the room.`, `  posthouse room list
   posthouse room list --json`},
 	"posthouse room show": {"Shows a room's details. You can omit the domain from the address.", `  posthouse room show big`},
 	"posthouse room add": {`Creates a room or, with --thing, a piece of equipment such as a car or a projector.

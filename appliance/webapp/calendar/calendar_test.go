@@ -42,6 +42,7 @@ type office struct {
 	dav   *davd.Server
 	store *calendars.Store
 	mux   *http.ServeMux
+	deps  *Deps // of the pages
 	who   portal.User
 	zone  string
 	links []Link
@@ -158,6 +159,7 @@ func newOffice(t testing.TB) *office {
 	if err != nil {
 		t.Fatal(err)
 	}
+	o.deps = &pages.d
 	for pattern, page := range pages.Pages() {
 		o.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { page(w, r, o.who) })
 	}

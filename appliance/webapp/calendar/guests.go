@@ -20,30 +20,32 @@ import (
 
 const maxGuests = 500
 
-// invited is a guest with what has become of the invitation, or somebody who may get one.
+// invited is a guest or room with its response, or one that may be invited.
 type invited struct {
 	Somebody
 	Says     string
 	Good     bool
-	On       bool // has the tick
-	Told     bool // the person knows that the guest is busy
+	On       bool // its checkbox is selected
+	Told     bool // the user has been warned of Busy
 	Declined bool
-	Busy     string // what is known of other plans at that time
+	Busy     string // why a guest is busy or a room will decline, or ""
+	Taken    string // the dates that a room will decline while it accepts the rest of the series, or ""
+	isRule   bool   // Busy names a booking rule of the room, not another booking
 }
 
-// What guests have answered, and rooms.
+// The responses of guests and of rooms. A room also declines when it is free but its rules forbid the booking.
 var (
 	answers = map[string]string{"ACCEPTED": i18n.Text("yes"), "TENTATIVE": i18n.Text("maybe"), "DECLINED": i18n.Text("no"),
 		"DELEGATED": i18n.Text("delegated")}
-	roomAnswers = map[string]string{"ACCEPTED": i18n.Text("booked"), "DECLINED": i18n.Text("unavailable")}
+	roomAnswers = map[string]string{"ACCEPTED": i18n.Text("booked"), "DECLINED": i18n.Text("not booked")}
 )
 
-// People are those whom the form offers.
+// People returns the guests that the form suggests.
 func (p *eventPage) People() []Somebody {
 	return append(some(p.Everybody, false), p.groupSuggestions()...)
 }
 
-// somebody is who has an address, by the name in the company or that in the event.
+// somebody returns the user with an address, or else an external guest with the given name.
 func (s *Pages) somebody(p *eventPage, address, name string) Somebody {
 	for _, x := range p.Everybody {
 		if strings.EqualFold(x.Address, address) {
@@ -62,7 +64,7 @@ func (s *Pages) participant(v *visit, p *eventPage, property *ical.Property) Som
 	return s.somebody(p, address, name)
 }
 
-// readGuests fills the page with who is invited, and what they have answered.
+// readGuests adds the guests and their responses to the page.
 func (s *Pages) readGuests(v *visit, p *eventPage, organiser string) {
 	owner := p.Calendar.Owner.Address
 	for _, a := range p.event.All("ATTENDEE") {
@@ -85,6 +87,9 @@ func (s *Pages) readGuests(v *visit, p *eventPage, organiser string) {
 		if x.Says = v.Lang.T(cmp.Or(text, i18n.Text("no response yet"))); x.Room && text == "" && p.May {
 			x.Says = s.asked(v, who)
 		}
+		if x.Room && x.Good && p.Series {
+			x.Says, _ = s.bookedExcept(v, p.object.Component, who)
+		}
 		if said := schedule.CommentBy(a); said != "" {
 			x.Says += " “" + said + "”"
 		}
@@ -92,7 +97,7 @@ func (s *Pages) readGuests(v *visit, p *eventPage, organiser string) {
 	}
 }
 
-// guests reads from the form who is invited: those who stay, and those who are new.
+// guests returns the guests in the form: those that remain and the new ones.
 func (s *Pages) guests(v *visit, p *eventPage) (all []Somebody) {
 	for i := range p.Invited {
 		x := &p.Invited[i]
@@ -103,7 +108,7 @@ func (s *Pages) guests(v *visit, p *eventPage) (all []Somebody) {
 	return append(all, s.chosen(v, p)...)
 }
 
-// chosen reads who shall be invited besides those who are.
+// chosen returns the guests that the form adds.
 func (s *Pages) chosen(v *visit, p *eventPage) (all []Somebody) {
 	p.New, p.Typed, p.Lost = nil, nil, ""
 	for _, text := range s.expandGroups(v, p, v.Form["guest"]) {
@@ -135,7 +140,7 @@ func (s *Pages) chosen(v *visit, p *eventPage) (all []Somebody) {
 	return all
 }
 
-// named finds whom somebody means, or says why it does not.
+// named resolves a typed name or address, or returns an error message.
 func (s *Pages) named(p *eventPage, text string) (x Somebody, wrong i18n.Text) {
 	x, n := namesearch.Find(p.Everybody, func(x Somebody) (string, string) { return x.Name, x.Address }, text)
 	if n == 1 {
@@ -151,7 +156,7 @@ func (s *Pages) named(p *eventPage, text string) (x Somebody, wrong i18n.Text) {
 	return x, i18n.Text("No one matches “%s”. Enter an email address.")
 }
 
-// look finds out who of the guests and rooms has other plans at the time of the event.
+// look determines which guests and rooms are busy during the event.
 func (s *Pages) look(v *visit, p *eventPage) {
 	for _, x := range []struct {
 		list []invited
@@ -160,20 +165,20 @@ func (s *Pages) look(v *visit, p *eventPage) {
 		for i := range x.list {
 			g := &x.list[i]
 			switch {
-			case g.Room && (!x.know || g.Declined):
-				g.Busy = s.refuses(v, p, *g)
+			case g.Room && (!x.know || g.Declined || !p.Series && len(p.dates()) > 1):
+				f := s.forecast(v, p, *g)
+				g.Busy, g.Taken, g.isRule = f.refusal, f.taken, f.isRule
 			case !x.know:
 				g.Busy = s.busy(v, p, *g)
 			}
-			// A room that is taken is more than a note beside a name: who saves hears of it once more.
+			// A note beside its name is not warning enough for a room that will decline, so saving asks again.
 			g.Told = g.On && g.Busy != "" && (!g.Room || x.know || p.Error != "" || slices.Contains(v.Form["told"], g.Address))
 		}
 	}
 	s.instead(v, p)
 }
 
-// busy says when somebody is busy during the event, but for the event itself; "" is for never, and
-// for who is not known.
+// busy describes a guest's other events during this one. It returns "" if none are known.
 func (s *Pages) busy(v *visit, p *eventPage, x invited) string {
 	var times []string
 	for _, b := range s.plans(p, x, p.Interval) {
@@ -188,20 +193,32 @@ func (s *Pages) busy(v *visit, p *eventPage, x invited) string {
 	return v.Lang.T("busy: %s", strings.Join(times, ", "))
 }
 
-// unmoved reports whether the event takes place when it did until now.
+// unmoved reports whether the form leaves the time of the event unchanged.
 func (p *eventPage) unmoved() bool { return p.Start.Equal(p.was.Start) && p.End.Equal(p.was.End) }
 
-// unsaid are the names of the guests who have other plans, of which the form has not told yet.
-func (p *eventPage) unsaid(told []string) (names []string) {
+// conflictWarning warns of the busy guests and the rooms that will decline, except those whose addresses
+// are in told. It returns "" if there are none.
+func (p *eventPage) conflictWarning(told []string) string {
+	var busy, warnings []string
 	for _, x := range slices.Concat(p.Invited, p.New, p.Rooms) {
-		if x.On && x.Busy != "" && !(x.Declined && p.unmoved()) && !slices.Contains(told, x.Address) {
-			names = append(names, x.Name)
+		switch {
+		case !x.On || x.Busy == "" || x.Declined && p.unmoved() || slices.Contains(told, x.Address):
+		case x.isRule:
+			warnings = append(warnings, p.lang.T("%s cannot be booked (%s).", x.Name, x.Busy))
+		default:
+			busy = append(busy, x.Name)
 		}
 	}
-	return names
+	switch {
+	case len(busy) > 0:
+		warnings = append(warnings, p.lang.T("Busy at this time: %s. Save again to send the invitation anyway.", strings.Join(busy, ", ")))
+	case len(warnings) > 0:
+		warnings = append(warnings, p.lang.T("Save again to send the invitation anyway."))
+	}
+	return strings.Join(warnings, " ")
 }
 
-// plan is the address of the page that finds a time for these guests, and leads back here with it.
+// plan returns the URL of the page that finds a time for these guests and returns to this form.
 func (p *eventPage) plan() string {
 	long := p.End.Sub(p.Start)
 	if long <= 0 || long > 10*time.Hour {
@@ -225,7 +242,7 @@ func (p *eventPage) plan() string {
 	return "/plan?" + q.Encode()
 }
 
-// guestFields answers with the part of the form that is about guests, as it is after a change.
+// guestFields renders the guest section of the form after a change.
 func (s *Pages) guestFields(v *visit) error {
 	p, err := s.open(v)
 	if err != nil {
@@ -235,7 +252,7 @@ func (s *Pages) guestFields(v *visit) error {
 		return &refusal{http.StatusForbidden, i18n.Text("Only the organizer can reschedule this event.")}
 	}
 	if _, wrong := s.typed(v, p); wrong != "" && wrong != p.Lost {
-		p.Interval = freebusy.Interval{} // nobody is busy at no time
+		p.Interval = freebusy.Interval{} // without a valid time, there are no conflicts
 	}
 	s.look(v, p)
 	return s.pages.Render(v.ResponseWriter, v.Request, http.StatusOK, "guests", p)

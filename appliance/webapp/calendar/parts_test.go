@@ -1,7 +1,6 @@
 package calendar
 
 import (
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -85,21 +84,5 @@ func TestOnlyPeopleAreCountedAsGuests(t *testing.T) {
 			strings.Contains(page, "0 of 1") {
 			t.Error(page)
 		}
-	})
-}
-
-// A room that is taken on one date declines the whole series.
-func TestARoomIsTakenOnALaterDateOfASeries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		o := newOffice(t) // the room is busy on 11 January from 9 to 10
-		f := form(o.get(Path + "/event?day=2026-12-28&from=09:30&guest=big@x"))
-		f.Set("repeats", "week")
-		f.Set("do", "save")
-		code, page, _ := o.send(Path+"/event", f)
-		if code != http.StatusUnprocessableEntity || !strings.Contains(page, "unavailable on 11 January") {
-			t.Fatalf("%d %s", code, alert(page))
-		}
-		f.Set("ends", "2027-01-10")
-		o.post(Path+"/event", f)
 	})
 }

@@ -90,7 +90,7 @@ func TestPopoverShowsOnlyWhatIsPermitted(t *testing.T) {
 		if got := strings.Contains(week, `title="`+tt.title+`" data-at`); got != tt.isDraggable {
 			t.Errorf("%s: draggable = %v", tt.name, got)
 		}
-		if got := strings.Contains(week, "Hall is unavailable"); got != (tt.week == popoverWeek) {
+		if got := strings.Contains(week, "Hall is not booked"); got != (tt.week == popoverWeek) {
 			t.Errorf("%s: room warning in the grid = %v", tt.name, got)
 		}
 	}

@@ -14,46 +14,23 @@ import (
 // maxOthers is how many rooms are offered in place of one.
 const maxOthers = 3
 
-// Booking is what somebody should know of a room before inviting it.
+// Booking has the rules by which a room can be booked.
 type Booking struct {
-	Group string    // whose members alone may book it; "" for who may
-	Until time.Time // how far ahead it can be booked; zero: as far as one likes
+	Group string    // the group to which it is restricted; "" if the user may book it
+	Until time.Time // the latest end of an event or of the first date of a series; zero: no limit
+	// IsAllOrNothing is true if the room's office runs an older release, which declines a series unless every
+	// date is free and ends by Until.
+	IsAllOrNothing bool
 }
 
-// noRoom is a chosen room that declines the event, with what would do.
+// noRoom is a chosen room that will decline the event or some of its dates, with the alternatives.
 type noRoom struct {
 	invited
-	Others []Somebody // are free then
-	At     string     // a later time of that day at which the room and all guests are free, or ""
+	Others []Somebody // rooms that are free on all dates
+	At     string     // a later time on that day at which the room and all guests are free, or ""
 }
 
-// refuses says why a room will decline the event, or is "".
-func (s *Pages) refuses(v *visit, p *eventPage, x invited) string {
-	b := s.d.Booking(x.Address, p.Calendar.Owner.Address)
-	if b.Group != "" {
-		return v.Lang.T("restricted to %s", b.Group)
-	}
-	if dates := p.dates(); !b.Until.IsZero() && dates[len(dates)-1].End.After(b.Until) {
-		return v.Lang.T("can be booked until %s", v.Lang.Date(b.Until.In(v.zone()), "2 January 2006"))
-	}
-	var times []string
-	for _, b := range s.plans(p, x, p.Interval) {
-		if b.End.Sub(b.Start) >= 23*time.Hour {
-			return v.Lang.T("unavailable all day")
-		}
-		one := b.Start.In(v.zone()).Format("15:04") + " – " + b.End.In(v.zone()).Format("15:04")
-		if b.Title != "" {
-			one += " (" + b.Title + ")"
-		}
-		times = append(times, one)
-	}
-	if len(times) > 0 {
-		return v.Lang.T("unavailable %s", strings.Join(times, ", "))
-	}
-	return s.clashes(v, p, x.Address)
-}
-
-// plans returns when somebody is busy, but for the event itself.
+// plans returns when a user or room is busy, apart from the event itself.
 func (s *Pages) plans(p *eventPage, x invited, within freebusy.Interval) []freebusy.Busy {
 	if !within.End.After(within.Start) {
 		return nil
@@ -63,17 +40,17 @@ func (s *Pages) plans(p *eventPage, x invited, within freebusy.Interval) []freeb
 	})
 }
 
-// instead finds what would do for each chosen room that declines.
+// instead finds alternatives for each chosen room that will decline.
 func (s *Pages) instead(v *visit, p *eventPage) {
 	p.NoRoom = nil
 	for _, x := range slices.Concat(p.Invited, p.Rooms) {
-		if !x.Room || !x.On || x.Busy == "" {
+		if !x.Room || !x.On || x.Busy == "" && x.Taken == "" {
 			continue
 		}
 		n := noRoom{invited: x, At: s.later(p, x)}
 		for _, o := range s.d.Alike(x.Address) {
 			other := invited{Somebody: o}
-			if len(n.Others) < maxOthers && s.refuses(v, p, other) == "" &&
+			if len(n.Others) < maxOthers && s.forecast(v, p, other) == (forecast{}) &&
 				!slices.ContainsFunc(p.Invited, func(y invited) bool { return y.Address == o.Address }) {
 				n.Others = append(n.Others, o)
 			}
@@ -85,7 +62,7 @@ func (s *Pages) instead(v *visit, p *eventPage) {
 // later returns a time after the event's, on the same day, at which a room and all guests are free.
 func (s *Pages) later(p *eventPage, room invited) string {
 	day := freebusy.Interval{Start: p.Start, End: midnight(p.Start, 1)}
-	if p.AllDay || p.End.After(day.End) || len(p.dates()) > 1 || s.d.Booking(room.Address, p.Calendar.Owner.Address).Group != "" {
+	if p.AllDay || p.End.After(day.End) || len(p.dates()) > 1 || room.isRule {
 		return ""
 	}
 	busy := [][]freebusy.Busy{s.plans(p, room, day), s.plans(p, invited{Somebody: p.Calendar.Owner}, day)}
@@ -100,7 +77,7 @@ func (s *Pages) later(p *eventPage, room invited) string {
 	return ""
 }
 
-// suit changes the fields of the form as a button of instead says: another room, or another time.
+// suit applies a chosen alternative, another room or time, to the fields of the form.
 func suit(v *visit, what, value string) {
 	f := v.Form
 	switch what {
@@ -121,7 +98,7 @@ func suit(v *visit, what, value string) {
 	}
 }
 
-// meeting is an event that was written, at a date of its series or at none.
+// meeting identifies a saved event. date is zero unless it was saved from one date of a series.
 type meeting struct {
 	calendar, name string
 	date           time.Time
@@ -133,7 +110,7 @@ type roomAnswer struct {
 	No, Waits  bool
 }
 
-// asked says what is to come of an invitation that a room has not answered yet.
+// asked describes a request that a room has not answered yet.
 func (s *Pages) asked(v *visit, room string) string {
 	if s.d.Times(room, freebusy.Interval{}).Away {
 		return v.Lang.T("requested; the room will respond when its office is back online")
@@ -141,7 +118,7 @@ func (s *Pages) asked(v *visit, room string) string {
 	return v.Lang.T("requested; awaiting confirmation")
 }
 
-// booked fills the page with what the rooms have answered to the meeting that was written last.
+// booked adds the rooms' answers to the meeting that was just saved to the page.
 func (s *Pages) booked(v *visit, p *shown) {
 	if p.Done == nil || p.Done.meeting.name == "" {
 		return
@@ -149,22 +126,25 @@ func (s *Pages) booked(v *visit, p *shown) {
 	m := p.Done.meeting
 	o, err := s.program(v).get(v.Context(), m.calendar, m.name)
 	if err != nil || len(o.Events()) == 0 {
-		return // it is gone, or far away
+		return // it was deleted, or its office is unreachable
 	}
 	e := on(o.Component, v.zone(), m.date)
 	if e == nil {
-		e = o.Events()[0]
+		e = cmp.Or(series(o.Component), o.Events()[0])
 	}
 	for _, a := range e.All("ATTENDEE") {
 		if ical.Person(a) {
 			continue
 		}
-		x := roomAnswer{Name: cmp.Or(a.Param("CN"), ical.Address(a))}
+		x, date := roomAnswer{Name: cmp.Or(a.Param("CN"), ical.Address(a))}, m.date
 		switch strings.ToUpper(a.Param("PARTSTAT")) {
 		case "ACCEPTED":
-			x.Says = v.Lang.T("booked")
+			if x.Says = v.Lang.T("booked"); repeating(e) {
+				x.Says, date = s.bookedExcept(v, o.Component, ical.Address(a))
+				x.No = !date.IsZero()
+			}
 		case "DECLINED":
-			x.Says, x.No = v.Lang.T("unavailable"), true
+			x.Says, x.No = v.Lang.T("not booked"), true
 		default:
 			x.Says, x.Waits = s.asked(v, ical.Address(a)), true
 		}
@@ -172,8 +152,8 @@ func (s *Pages) booked(v *visit, p *shown) {
 		p.Waits = p.Waits || x.Waits
 		if x.No {
 			q := url.Values{"in": {m.calendar}, "name": {m.name}, "back": {p.Back}}
-			if !m.date.IsZero() {
-				q.Set("date", ical.UTC(m.date))
+			if !date.IsZero() {
+				q.Set("date", ical.UTC(date))
 			}
 			p.Again = Path + "/event?" + q.Encode()
 		}

@@ -53,9 +53,7 @@ func (s *Pages) save(v *visit) error {
 		}
 		if wrong == "" {
 			s.look(v, p)
-			if busy := p.unsaid(v.Form["told"]); len(busy) > 0 {
-				wrong = v.Lang.T("Busy at this time: %s. Save again to send the invitation anyway.", strings.Join(busy, ", "))
-			}
+			wrong = p.conflictWarning(v.Form["told"])
 		}
 		if wrong == "" {
 			d, err = s.write(v, p, was, is)

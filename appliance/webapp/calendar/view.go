@@ -377,7 +377,7 @@ func (s *Pages) entry(v *visit, c ticked, o object, x ical.Occurrence) *entry {
 				yes++
 			}
 		case says == "DECLINED":
-			declinedRooms = append(declinedRooms, v.Lang.T("%s is unavailable§room", cmp.Or(a.Param("CN"), who)))
+			declinedRooms = append(declinedRooms, v.Lang.T("%s is not booked", cmp.Or(a.Param("CN"), who)))
 		case says != "ACCEPTED":
 			pendingRooms = append(pendingRooms, v.Lang.T("%s is awaiting confirmation", cmp.Or(a.Param("CN"), who)))
 		}

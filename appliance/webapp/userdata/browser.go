@@ -143,6 +143,7 @@ func (p *Service) booking(room, who string) (b calendar.Booking) {
 		return b
 	}
 	if r, ok := accounts.RoomOf(u); ok {
+		b.IsAllOrNothing = p.isAllOrNothing(u)
 		if b.Until = p.Now().Add(r.Horizon); r.Group != "" && !p.isMember(who, r.Group) {
 			b.Group = r.Group
 		}

@@ -36,6 +36,8 @@ const (
 type busyPiece struct {
 	Until int64  `cbor:"1,keyasint"` // end of the period that Busy covers, in Unix seconds
 	Busy  []byte `cbor:"2,keyasint"` // encoded by freebusy.Pack
+	// BooksDates is true for a room whose office books the free dates of a series. Older releases omit it.
+	BooksDates bool `cbor:"3,keyasint,omitempty"`
 }
 
 // busyTimes is when somebody is busy, as far as this node knows.
@@ -162,7 +164,8 @@ func (p *Service) publish(ctx context.Context) error {
 func (p *Service) publishPerson(ctx context.Context, u *domain.User) error {
 	now := p.Now()
 	b := p.busyTimes(u.Mailbox, freebusy.Interval{Start: now.Add(-freebusy.Past), End: now.Add(freebusy.Known)})
-	data, err := cbor.Marshal(busyPiece{Until: b.Until.Truncate(24 * time.Hour).Unix(), Busy: freebusy.Pack(b.Busy)})
+	_, isRoom := accounts.RoomOf(u)
+	data, err := cbor.Marshal(busyPiece{Until: b.Until.Truncate(24 * time.Hour).Unix(), Busy: freebusy.Pack(b.Busy), BooksDates: isRoom})
 	if err != nil {
 		return err
 	}

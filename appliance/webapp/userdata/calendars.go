@@ -86,6 +86,7 @@ func (p *Service) openCalendars() {
 		Rows: p.Store.Rows(), Now: p.Now, Log: p.NewLogger("calendars"), Person: p.person, Ours: p.ours, Send: p.send, Changed: p.busyChanged,
 		Waits: p.waits, Words: func(address string) calendars.Words { return p.wordsOf(address) }, Main: p.mainAddress, Members: p.groupMembers,
 		Room: p.roomName, CannotName: p.cannotName, Users: calendarUsers{p}, UpdateAddresses: p.Addresses.Update,
+		OtherRooms:     p.otherRooms,
 		SharesRestored: func() { p.members.restored.Store(true); p.members.changed() },
 		RemovedSince: func(backup rows.Reader, m mesh.MailboxID) (calendars.Replacements, error) {
 			changes, err := p.Addresses.ChangesSince(backup, m)
