@@ -34,28 +34,28 @@ var pages embed.FS
 //go:embed static
 var static embed.FS
 
-// Path is the page that the navigation leads to.
+// Path is the URL path of the calendar's main page.
 const Path = "/calendar"
 
-// Calendar is one that a person may read.
+// Calendar is a calendar that a user may read.
 type Calendar struct {
-	ID    string // as in the addresses that the person's calendar programs use
+	ID    string // as in the user's CalDAV URLs
 	Name  string
 	Owner Somebody
-	Mine  bool // the owner is the person who asks
+	Mine  bool // the user is the owner
 	Write bool
 	// IsMember is true for a calendar of a shared mailbox in which the user has full access.
 	IsMember bool
-	// Internet says that an own calendar is read from there, and Ink is its colour.
+	// Internet reports whether the calendar is a subscription; Ink is then its color.
 	Internet bool
 	Ink      string
-	AsOf     time.Time // when it was read last, if that has not been possible for a day
-	// Readers are the colleagues who see an own calendar, by name.
+	AsOf     time.Time // the last successful refresh, if refreshing has failed for a day
+	// Readers are the colleagues with whom the user shares the calendar, sorted by name.
 	Readers []Reader
 	Links   []Link
 }
 
-// Reader is a colleague who sees a calendar.
+// Reader is a colleague with whom a calendar is shared.
 type Reader struct {
 	Somebody
 	Write bool
@@ -64,57 +64,57 @@ type Reader struct {
 // Access is what a colleague may do with a calendar.
 type Access string
 
-// The ways to show a calendar.
+// The access levels.
 const (
 	Hidden   Access = ""
 	Readable Access = "read"
 	Writable Access = "write"
 )
 
-// ErrNobody says that a calendar cannot be shown to who has that address.
+// ErrNobody reports that a calendar cannot be shared with an address.
 var ErrNobody = errors.New("not a user in this company")
 
-// Somebody is a person, a group or a room.
+// Somebody is a user, a group or a room.
 type Somebody struct {
 	Name, Address string
 	Room          bool
 }
 
-// Times is when a room is taken.
+// Times holds the busy times of a room or a colleague.
 type Times struct {
 	Busy []freebusy.Busy
-	// Away says that the office cannot be reached, and AsOf from when the times are.
+	// Away reports that the office is unreachable; AsOf is then the time of the cached data.
 	Away bool
 	AsOf time.Time
 }
 
-// Deps are what the pages need.
+// Deps are the dependencies of the pages.
 type Deps struct {
-	// Program answers a request of a person's calendar program.
+	// Program serves a CalDAV request on behalf of a user.
 	Program func(http.ResponseWriter, *http.Request, portal.User)
-	// Calendars are those that somebody may read, the own ones first.
+	// Calendars returns the calendars that a user may read, the user's own first.
 	Calendars func(portal.User) ([]Calendar, error)
-	// Lists are those of them that take tasks, and the lists that take nothing else.
+	// Lists returns the calendars that accept tasks, including those that accept nothing else.
 	Lists func(portal.User) ([]Calendar, error)
-	// Everybody lists whom somebody may invite, by name.
+	// Everybody returns the users, groups and rooms that can be invited, sorted by name.
 	Everybody func() []Somebody
 	// Groups holds the users' contact groups. It may be nil.
 	Groups *groups.Service
-	// Same reports whether two addresses are one person's.
+	// Same reports whether two addresses belong to the same user.
 	Same  func(a, b string) bool
 	Times func(address string, within freebusy.Interval) Times
-	// Booking says whether and when somebody may book a room; Alike are the rooms that can stand in for
-	// one, the most similar first.
+	// Booking returns a room's restrictions for a user. Alike returns the rooms that can replace a
+	// room, the most similar first.
 	Booking func(room, who string) Booking
 	Alike   func(room string) []Somebody
-	// Share shows an own calendar to a colleague, or no more. Its error may be ErrNobody.
+	// Share sets a colleague's access to one of the user's calendars. Its error may be ErrNobody.
 	Share func(ctx context.Context, who portal.User, calendar, address string, may Access) error
-	// Publish makes a link with a secret, and returns its address; Unpublish ends one by its id.
+	// Publish creates a link with a secret and returns its URL. Unpublish revokes a link by its ID.
 	Publish   func(ctx context.Context, who portal.User, secret string, l Link) (address string, err error)
 	Unpublish func(ctx context.Context, who portal.User, id string) error
-	// Deleted is what somebody has deleted lately from the own calendars, the last first.
+	// Deleted returns the items recently deleted from the user's calendars, the latest first.
 	Deleted func(portal.User) ([]Deleted, error)
-	// Zone is the company's time zone, for who has not told another one.
+	// Zone returns the company's time zone, which applies until a browser reports its own.
 	Zone func() *time.Location
 	Now  func() time.Time
 	Log  *slog.Logger
@@ -132,16 +132,16 @@ func New(d Deps) (*Pages, error) {
 	ps, err := layout.New(pages, template.FuncMap{
 		"iso":  func(t time.Time) string { return t.Format(time.DateOnly) },
 		"hour": func(t time.Time) string { return t.Format("15:04") },
-		"file": version(),
+		"file": staticURLFunc(),
 	})
 	return &Pages{d: d, pages: ps}, err
 }
 
-// version returns what writes the address of a style or script. It differs when one of them does, so that
-// a browser that keeps the files of an older version does not draw new pages with them.
-func version() func(name string) string {
+// staticURLFunc returns a function that builds the URL of a style sheet or script. The URLs change
+// when any file does, so that a browser does not render new pages with cached files of an older version.
+func staticURLFunc() func(name string) string {
 	h := sha256.New()
-	h.Write(places())
+	h.Write(positionCSS())
 	err := fs.WalkDir(static, ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -151,34 +151,34 @@ func version() func(name string) string {
 		return err
 	})
 	if err != nil {
-		panic(err) // the folder is part of the program
+		panic(err) // the directory is embedded
 	}
 	sum := hex.EncodeToString(h.Sum(nil)[:4])
 	return func(name string) string { return Path + "/static/" + name + "?" + sum }
 }
 
-// Static serves scripts and styles. They are the same for everybody.
+// Static serves scripts and style sheets, which are the same for all users.
 func (s *Pages) Static() http.Handler {
 	sub, err := fs.Sub(static, "static")
 	if err != nil {
-		panic(err) // the folder is part of the program
+		panic(err) // the directory is embedded
 	}
-	files, places := http.StripPrefix(Path+"/static/", http.FileServerFS(sub)), places()
+	files, positions := http.StripPrefix(Path+"/static/", http.FileServerFS(sub)), positionCSS()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "max-age=3600")
 		if strings.HasSuffix(r.URL.Path, "/places.css") {
 			w.Header().Set("Content-Type", "text/css; charset=utf-8")
-			w.Write(places)
+			w.Write(positions)
 			return
 		}
 		files.ServeHTTP(w, r)
 	})
 }
 
-// Page serves a page to somebody who is logged in.
+// Page serves a page to a signed-in user.
 type Page = func(http.ResponseWriter, *http.Request, portal.User)
 
-// Pages are the pages, by pattern of http.ServeMux. What changes something is a POST.
+// Pages returns the handlers by http.ServeMux pattern. Every change is a POST.
 func (s *Pages) Pages() map[string]Page {
 	return map[string]Page{
 		"GET " + Path:              s.serve(s.show),
@@ -203,23 +203,23 @@ func (s *Pages) Pages() map[string]Page {
 	}
 }
 
-const maxForm = 1 << 20 // bytes
+const maxFormBytes = 1 << 20
 
-// visit is one request of a person.
+// visit is one request of a signed-in user.
 type visit struct {
 	http.ResponseWriter
 	*http.Request
 	Who  portal.User
 	Lang *i18n.Language
-	Now  time.Time // in the zone in which the person reads times
+	Now  time.Time // in the user's time zone
 }
 
 func (v *visit) zone() *time.Location { return v.Now.Location() }
 
-// serve shows what went wrong in a page.
+// serve adapts a handler, and renders its error as a page.
 func (s *Pages) serve(page func(*visit) error) Page {
 	return func(w http.ResponseWriter, r *http.Request, who portal.User) {
-		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 		v := &visit{ResponseWriter: w, Request: r, Who: who, Lang: i18n.FromRequest(r), Now: s.d.Now().In(layout.TimeZone(r, s.d.Zone()))}
 		err := r.ParseForm()
 		if err != nil {
@@ -235,12 +235,12 @@ func (s *Pages) serve(page func(*visit) error) Page {
 			s.d.Log.Error("calendar page failed", "path", r.URL.Path, "user", who.Address, "err", err)
 			x = &refusal{http.StatusInternalServerError, i18n.Text("Something went wrong. Try again in a moment.")}
 		}
-		said := v.Lang.T(x.text)
-		s.draw(v, x.code, "sorry.html", said, said)
+		message := v.Lang.T(x.text)
+		s.draw(v, x.code, "sorry.html", message, message)
 	}
 }
 
-// refusal is an error with a text of the files of texts.
+// refusal is an error for the user, whose text is a key of the translation catalogs.
 type refusal struct {
 	code int
 	text string

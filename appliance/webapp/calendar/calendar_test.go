@@ -744,7 +744,7 @@ func TestOneMeetingStandsInTheWeekOnce(t *testing.T) {
 		return e
 	}
 	var got []string
-	for _, e := range together([]*entry{x("Jan", "1", false, false), x("Mine", "1", true, false), x("Ida", "1", false, false),
+	for _, e := range mergeDuplicates([]*entry{x("Jan", "1", false, false), x("Mine", "1", true, false), x("Ida", "1", false, false),
 		x("Ida", "2", false, true),
 		x("Mine", "3", true, true), x("Room", "", false, false), x("Car", "", false, false), x("Hall@x", "", false, false)}) {
 		got = append(got, e.Calendar)

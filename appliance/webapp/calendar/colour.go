@@ -9,9 +9,9 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// Colour is one that a calendar can have on the pages.
+// Colour is a color that a calendar can have.
 type Colour struct {
-	Ink  string // as calendar programs write it
+	Ink  string // as calendar clients write it
 	Name string
 }
 
@@ -20,10 +20,10 @@ var Colours = []Colour{{"#1B5FB8FF", i18n.Text("Blue")}, {"#12794AFF", i18n.Text
 	{"#7A3FB0FF", i18n.Text("Purple")}, {"#B3261EFF", i18n.Text("Red")}, {"#00707AFF", i18n.Text("Turquoise")},
 	{"#A8286BFF", i18n.Text("Pink")}, {"#5B6877FF", i18n.Text("Gray")}}
 
-// inEvent are the names of Colours for the property COLOR of one event (RFC 7986 section 5.9).
+// inEvent holds the name of each of Colours for an event's COLOR property (RFC 7986 section 5.9).
 var inEvent = []string{"blue", "green", "brown", "purple", "red", "turquoise", "deeppink", "gray"}
 
-// colourOf returns the name of the colour that an event has for itself, or "".
+// colourOf returns the name of an event's own color, or "".
 func colourOf(e *ical.Component) string {
 	if name := strings.ToLower(strings.TrimSpace(e.Value("COLOR"))); slices.Contains(inEvent, name) {
 		return name
@@ -31,43 +31,43 @@ func colourOf(e *ical.Component) string {
 	return ""
 }
 
-// ink is a colour that the form of an event offers.
-type ink struct {
+// colorOption is a color that the event form offers.
+type colorOption struct {
 	Value string // of COLOR
 	Class int
 	Name  string
 }
 
-// Inks are the colours that an event can have for itself.
-func (p *eventPage) Inks() (all []ink) {
+// Inks returns the colors that an event can have.
+func (p *eventPage) Inks() (all []colorOption) {
 	for i, name := range inEvent {
-		all = append(all, ink{name, i, Colours[i].Name})
+		all = append(all, colorOption{name, i, Colours[i].Name})
 	}
 	return all
 }
 
-// ColourProperty is the property by which calendar programs know the colour of a calendar.
+// ColourProperty is the WebDAV property in which clients store a calendar's color.
 const ColourProperty = "http://apple.com/ns/ical/ calendar-color"
 
-// Nearest is the number of the colour that comes next to one that a program has chosen.
+// Nearest returns the index in Colours of the color closest to one that a client has chosen.
 func Nearest(ink string) int {
-	want, ok := rgb(ink)
+	want, ok := parseRGB(ink)
 	best, least := len(Colours)-1, 1<<20
 	for i, x := range Colours {
-		is, _ := rgb(x.Ink)
-		far := 0
+		is, _ := parseRGB(x.Ink)
+		distance := 0
 		for k := range is {
-			far += (is[k] - want[k]) * (is[k] - want[k])
+			distance += (is[k] - want[k]) * (is[k] - want[k])
 		}
-		if ok && far < least {
-			best, least = i, far
+		if ok && distance < least {
+			best, least = i, distance
 		}
 	}
 	return best
 }
 
-// rgb reads #RRGGBB, with what may stand behind it.
-func rgb(s string) (out [3]int, ok bool) {
+// parseRGB parses #RRGGBB and ignores anything after it.
+func parseRGB(s string) (out [3]int, ok bool) {
 	s = strings.TrimSpace(s)
 	if len(s) < 7 || s[0] != '#' {
 		return out, false

@@ -12,14 +12,14 @@ import (
 	"posthouse/mesh/identity"
 )
 
-// firstList is the list of tasks that everybody has: a new task goes there.
+// firstList is the task list that every user has, and the default for new tasks.
 const firstList = "tasks"
 
-// newList is what a calendar program sends to make a list of tasks (RFC 4791 section 5.3.1).
-const newList = `<c:mkcalendar xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:set><d:prop><d:displayname>%s</d:displayname>` +
+// createListBody is the MKCALENDAR request for a task list (RFC 4791 section 5.3.1).
+const createListBody = `<c:mkcalendar xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:set><d:prop><d:displayname>%s</d:displayname>` +
 	`<c:supported-calendar-component-set><c:comp name="VTODO"/></c:supported-calendar-component-set></d:prop></d:set></c:mkcalendar>`
 
-// changeLists makes a list of tasks, or removes one.
+// changeLists creates or deletes a task list.
 func (s *Pages) changeLists(v *visit) error {
 	to := at(tasked, v.Now)
 	if v.Form.Get("do") != "add" {
@@ -39,7 +39,7 @@ func (s *Pages) changeLists(v *visit) error {
 		return err
 	}
 	id := identity.NewID().String()
-	a, err := s.program(v).ask(v.Context(), "MKCALENDAR", s.program(v).path(id, ""), fmt.Appendf(nil, newList, text.String()))
+	a, err := s.program(v).ask(v.Context(), "MKCALENDAR", s.program(v).path(id, ""), fmt.Appendf(nil, createListBody, text.String()))
 	if err == nil && a.code/100 != 2 {
 		err = a.refused()
 	}
@@ -50,17 +50,17 @@ func (s *Pages) changeLists(v *visit) error {
 	return nil
 }
 
-// listPage asks before a list goes with its tasks.
+// listPage is the confirmation for deleting a list that has tasks.
 type listPage struct {
 	List  ticked
 	Tasks int
 }
 
-// removeList removes an own list. When it has tasks, the person is asked first.
+// removeList deletes one of the user's lists. If the list has tasks, it first asks for confirmation.
 func (s *Pages) removeList(v *visit) (removed bool, err error) {
 	list, ok, err := s.removable(v, v.Form.Get("in"))
 	if err != nil || !ok {
-		return err == nil, err // it is gone already
+		return err == nil, err // already deleted
 	}
 	p := s.program(v)
 	tasks, err := p.find(v.Context(), list.ID, fmt.Appendf(nil, taskQuery, ""))
@@ -77,8 +77,8 @@ func (s *Pages) removeList(v *visit) (removed bool, err error) {
 	return err == nil, err
 }
 
-// removable returns a list that the person may remove: an own one, but for the first, and for
-// calendars that have events too.
+// removable returns a list if the user may delete it: the user's own, except the first list and
+// calendars that also hold events.
 func (s *Pages) removable(v *visit, id string) (list ticked, ok bool, err error) {
 	lists, err := s.taskLists(v)
 	if err != nil {

@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-// Pages may have no styles of their own, so each place that an event can take has a class: t120
-// begins ten hours below the top, h12 is an hour long, l1of3 is the second of three beside each
-// other. On paper hours10 to hours24 are as many hours on one sheet.
+// The Content Security Policy forbids inline styles, so every position has a class: t120 starts ten
+// hours below the top, h12 is one hour high, and l1of3 is the second of three lanes. The classes
+// hours10 to hours24 fit that many hours into the window or onto a printed page.
 const (
-	step     = 5 // minutes
-	hourLong = 60 / step
-	dayLong  = 24 * hourLong
-	shortest = 4   // steps: a line of text
-	onPaper  = 500 // pixels that the hours have on a sheet of A4
-	maxLanes = 8   // events beside each other; what is more stands in the list
+	step        = 5 // minutes
+	hourSteps   = 60 / step
+	daySteps    = 24 * hourSteps
+	minSteps    = 4   // steps that one line of text needs
+	printPixels = 500 // height of the grid on an A4 page
+	maxLanes    = 8   // events side by side; the list view shows the rest
 )
 
-// places is the style sheet with these classes.
-func places() []byte {
+// positionCSS returns places.css, the style sheet with these classes.
+func positionCSS() []byte {
 	var b bytes.Buffer
-	for i := range dayLong + 1 {
+	for i := range daySteps + 1 {
 		fmt.Fprintf(&b, ".t%d { top: calc(%d * var(--step)); }\n.h%d { height: calc(%d * var(--step)); }\n", i, i, i, i)
 	}
 	for of := 1; of <= maxLanes; of++ {
@@ -33,38 +33,38 @@ func places() []byte {
 	}
 	for hours := lastHour - firstHour; hours <= 24; hours++ {
 		fmt.Fprintf(&b, ".hours%d { --hours: %d; }\n", hours, hours)
-		fmt.Fprintf(&b, "@media print { .hours%d { --step: %.2fpx; } }\n", hours, float64(onPaper)/float64(hours*hourLong))
+		fmt.Fprintf(&b, "@media print { .hours%d { --step: %.2fpx; } }\n", hours, float64(printPixels)/float64(hours*hourSteps))
 	}
 	return b.Bytes()
 }
 
-// place is where an event stands in the column of a day.
+// place is the position of an event in a day's column, in steps and lanes.
 type place struct{ Top, Height, Lane, Lanes int }
 
-// Class is for the page.
+// Class returns the CSS classes for the position.
 func (p place) Class() string {
 	return fmt.Sprintf("t%d h%d l%dof%d", p.Top, p.Height, p.Lane, p.Lanes)
 }
 
 // Brief reports whether there is room for only one line of text.
-func (p place) Brief() bool { return p.Height < 3*hourLong/4 }
+func (p place) Brief() bool { return p.Height < 3*hourSteps/4 }
 
 // SizeClass returns the CSS class that fits the text to the height: all on one line, or a title of one or two lines.
 func (p place) SizeClass() string {
 	switch {
 	case p.Brief():
 		return "brief"
-	case p.Height < 3*hourLong/2:
+	case p.Height < 3*hourSteps/2:
 		return "compact"
 	}
 	return "tall"
 }
 
-// steps is how far into its day a clock on the wall is.
-func steps(t time.Time) int { return (t.Hour()*60 + t.Minute()) / step }
+// stepOfDay returns the wall-clock time of t in steps since midnight.
+func stepOfDay(t time.Time) int { return (t.Hour()*60 + t.Minute()) / step }
 
-// arrange puts the events of a day beside each other where they overlap, and returns how many
-// have no room. They come with Top and Height.
+// arrange assigns lanes to a day's overlapping events, whose Top and Height are set. It returns the
+// events that fit and the number of those that do not.
 func arrange(es []*entry) (rest []*entry, more int) {
 	slices.SortStableFunc(es, func(a, b *entry) int { return cmp.Or(cmp.Compare(a.Top, b.Top), cmp.Compare(b.Height, a.Height)) })
 	for i := 0; i < len(es); {

@@ -18,7 +18,7 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// view is how much of the calendar a page shows.
+// view selects the period and the layout of the page.
 type view string
 
 const (
@@ -30,39 +30,38 @@ const (
 	searched view = "found"
 )
 
-// listLong is how many days the list has.
-const listLong = 30
+// listDays is the number of days in the list view.
+const listDays = 30
 
-// entry is an event on a page.
+// entry is an occurrence of an event, or a busy time, on a page.
 type entry struct {
-	freebusy.Interval // in the zone of the person
+	freebusy.Interval // in the user's time zone
 	place
-	AllDay bool
-	Title  string
-	Place  string
-	Said   string // what the guests have answered
-	// RoomWarning names the rooms that have declined this date, or is "".
-	RoomWarning string
-	Colour      int
-	Open        bool     // the person has not answered, or not for certain
-	Maybe       bool     // the person has answered so
-	Off         bool     // it does not take place, or not with the person
-	Link        string   // to the event; "" for busy times
-	Calendar    string   // its name
-	Moves       bool     // the mouse may move it
-	Goes        bool     // it has begun on the day before
-	key         string   // of the calendar
-	own         bool     // it stands in a calendar of the person
-	uid         string   // the same in the calendars of all who are invited; "": of whom only the times are known
-	who         []string // is invited, or busy
+	AllDay        bool
+	Title         string
+	Place         string
+	Responses     string // summarizes the guests' responses for the organizer
+	RoomWarning   string // names the rooms that have declined this date, or is ""
+	Colour        int
+	IsUnconfirmed bool // the user has not accepted or declined, or is the organizer and no guest has accepted
+	IsTentative   bool
+	Off           bool   // canceled, or declined by the user
+	Link          string // to the event's page; "" for busy times
+	Calendar      string // its name
+	IsDraggable   bool
+	IsContinued   bool     // started on the previous day
+	key           string   // of the calendar
+	own           bool     // in one of the user's calendars
+	uid           string   // the same in all participants' calendars; "" for busy times
+	who           []string // addresses of the attendees, or of the busy room or colleague
 }
 
-// Minutes are when it begins, after midnight, and how long it takes.
+// Minutes returns the start in minutes after midnight, and the duration in minutes.
 func (e *entry) Minutes() [2]int {
 	return [2]int{e.Start.Hour()*60 + e.Start.Minute(), int(e.End.Sub(e.Start).Minutes())}
 }
 
-// Times is when it takes place that day, for people.
+// Times formats the start and end time. It returns "" for an all-day event.
 func (e *entry) Times() string {
 	switch {
 	case e.AllDay:
@@ -73,35 +72,35 @@ func (e *entry) Times() string {
 	return e.Start.Format("15:04") + " – " + e.End.Format("15:04")
 }
 
-// column is a day on a page.
+// column is one day on a page.
 type column struct {
 	Day           time.Time
-	Calendar      *ticked // that it is for; nil: for all
+	Calendar      *ticked // nil if the column shows all calendars
 	Today, Chosen bool
-	Other         bool // it belongs to another month
+	Other         bool // the day belongs to another month
 	Whole         []*entry
-	Tasks         []*taskLine // that are due then
+	Tasks         []*taskLine // due on this day
 	Entries       []*entry
-	More          int    // events that have no room
-	Free          []free // where a click makes an event
-	Now           string // class of the line that shows the time, or ""
+	More          int    // the number of events that do not fit
+	Free          []slot // a click on one creates an event
+	Now           string // CSS classes of the current-time line, or ""
 }
 
-// free is half an hour that can be clicked.
-type free struct {
+// slot is a period in the grid with its start time: a clickable half hour, or an hour's label.
+type slot struct {
 	place
 	At string
 }
 
-// shown is what the page says.
+// shown is the data of pages/calendar.html.
 type shown struct {
 	View               view
 	Day                time.Time
 	Title              string
 	Before, After      time.Time
 	Today              time.Time
-	Hours              []free
-	Hour               int   // the first one
+	Hours              []slot
+	Hour               int   // the first hour of the grid
 	Long               place // the height of a day
 	Columns            []*column
 	Weeks              [][]*column
@@ -110,15 +109,15 @@ type shown struct {
 	Notes              []string
 	Error              string
 	Done               *done
-	Did                string // its token
+	Did                string // the undo token of Done
 	Booked             []roomAnswer
-	Waits              bool   // for a room's answer
-	Again              string // the address of a meeting whose room is not free, or ""
+	Waits              bool   // a room has yet to respond
+	Again              string // URL of a meeting whose room has declined, or ""
 	Zone               string
-	Back               string // the address of this page
+	Back               string // URL of this page
 	Views              []viewLink
-	Coming, Earlier    []*entry  // that were searched
-	First, Last, Until time.Time // the days that are shown, and the first one that is not
+	Coming, Earlier    []*entry  // search results
+	First, Last, Until time.Time // the first and last day shown, and the day after
 }
 
 type viewLink struct {
@@ -130,7 +129,7 @@ type viewLink struct {
 var views = []viewLink{{daily, i18n.Text("Day"), "d"}, {weekly, i18n.Text("Week"), "w"}, {monthly, i18n.Text("Month"), "m"},
 	{listed, i18n.Text("List"), "l"}, {tasked, i18n.Text("Tasks"), "k"}}
 
-// At is the address of the calendar at a day.
+// At returns the URL of a view at a day.
 func (p *shown) At(v view, day time.Time) string { return at(v, day) }
 
 func at(v view, day time.Time) string {
@@ -141,7 +140,7 @@ func at(v view, day time.Time) string {
 	return Path + "?" + q.Encode()
 }
 
-// Month has the weeks of the month, for who goes to another day.
+// Month returns the weeks of the month for the date picker.
 func (p *shown) Month() (weeks [][]time.Time) {
 	first := time.Date(p.Day.Year(), p.Day.Month(), 1, 0, 0, 0, 0, p.Day.Location())
 	for d := monday(first); d.Before(first.AddDate(0, 1, 0)); d = midnight(d, 7) {
@@ -158,11 +157,11 @@ func midnight(t time.Time, days int) time.Time {
 	return time.Date(t.Year(), t.Month(), t.Day()+days, 0, 0, 0, 0, t.Location())
 }
 
-// monday returns the first day of a week.
+// monday returns the first day of t's week.
 func monday(t time.Time) time.Time { return midnight(t, -int(t.Weekday()+6)%7) }
 
-// read reads which days a request asks for.
-func read(v *visit) *shown {
+// parseView returns the page for the view and day in a request, without events.
+func parseView(v *visit) *shown {
 	p := &shown{View: view(v.Form.Get("view")), Day: midnight(v.Now, 0), Today: midnight(v.Now, 0), Zone: v.zone().String(), Views: views}
 	if d, err := time.ParseInLocation(time.DateOnly, v.Form.Get("day"), v.zone()); err == nil && d.Year() > 1900 && d.Year() < 3000 {
 		p.Day = d
@@ -179,8 +178,8 @@ func read(v *visit) *shown {
 		p.Before, p.After = first.AddDate(0, -1, 0), next
 		p.Title = v.Lang.T(monthNames[p.Day.Month()-1]) + p.Day.Format(" 2006")
 	case listed:
-		p.First, p.Until = p.Day, midnight(p.Day, listLong)
-		p.Before, p.After = midnight(p.Day, -listLong), p.Until
+		p.First, p.Until = p.Day, midnight(p.Day, listDays)
+		p.Before, p.After = midnight(p.Day, -listDays), p.Until
 	case tasked:
 		p.First, p.Until, p.Title = p.Day, midnight(p.Day, 1), v.Lang.T("Tasks")
 	default:
@@ -189,20 +188,20 @@ func read(v *visit) *shown {
 		p.Before, p.After = midnight(p.Day, -7), midnight(p.Day, 7)
 	}
 	if p.Last = midnight(p.Until, -1); p.Title == "" {
-		p.Title = span(v.Lang, p.First, p.Last)
+		p.Title = formatDateRange(v.Lang, p.First, p.Last)
 	}
 	p.Back = at(p.View, p.Day)
 	return p
 }
 
-// monthNames are those that stand alone: a language may have other forms for them in a date.
+// monthNames are the standalone forms; a language may use other forms within a date.
 var monthNames = []string{i18n.Text("January§alone"), i18n.Text("February§alone"), i18n.Text("March§alone"),
 	i18n.Text("April§alone"), i18n.Text("May§alone"), i18n.Text("June§alone"), i18n.Text("July§alone"),
 	i18n.Text("August§alone"), i18n.Text("September§alone"), i18n.Text("October§alone"), i18n.Text("November§alone"),
 	i18n.Text("December§alone")}
 
-// span writes two days as shortly as people do: 11 – 17 January 2027.
-func span(l *i18n.Language, from, to time.Time) string {
+// formatDateRange omits what both days share, as in "11 – 17 January 2027".
+func formatDateRange(l *i18n.Language, from, to time.Time) string {
 	first := l.Date(from, "2 January")
 	switch {
 	case from.Year() != to.Year():
@@ -213,12 +212,12 @@ func span(l *i18n.Language, from, to time.Time) string {
 	return first + " – " + l.Date(to, "2 January 2006")
 }
 
-// show draws the calendar.
+// show renders the calendar.
 func (s *Pages) show(v *visit) error {
 	if begins := v.Form.Get(notified); begins != "" {
 		return s.meeting(v, begins)
 	}
-	p := read(v)
+	p := parseView(v)
 	if v.Form.Has(portal.NotSavedParam) {
 		p.Error = v.Lang.T("Your change was not saved because you had to sign in first. Make the change again.")
 	}
@@ -263,8 +262,8 @@ func (s *Pages) show(v *visit) error {
 		p.Columns = append(p.Columns, &column{Day: d, Today: d.Equal(p.Today), Chosen: d.Equal(p.Day), Other: d.Month() != p.Day.Month()})
 	}
 	if p.View != daily {
-		es = together(es)
-	} else if len(cs) > 1 { // calendars stand side by side
+		es = mergeDuplicates(es)
+	} else if len(cs) > 1 { // one column for each calendar
 		day := p.Columns[0]
 		p.Columns = nil
 		for i := range cs {
@@ -273,7 +272,7 @@ func (s *Pages) show(v *visit) error {
 			p.Columns = append(p.Columns, &c)
 		}
 	}
-	p.fill(es)
+	p.fillColumns(es)
 	switch p.View {
 	case monthly:
 		for _, c := range p.Columns {
@@ -283,19 +282,19 @@ func (s *Pages) show(v *visit) error {
 	case listed:
 		p.Columns = slices.DeleteFunc(p.Columns, func(c *column) bool { return len(c.Whole)+len(c.Entries) == 0 && !c.Chosen })
 	default:
-		p.hours(v.Now)
+		p.layOutGrid(v.Now)
 		s.due(v, p)
 	}
 	return s.draw(v, http.StatusOK, "calendar.html", p.Title, p)
 }
 
-// entries returns what calendars have at a time, and what people should know of them.
+// entries returns the calendars' entries in a period, and notices about missing or outdated data.
 func (s *Pages) entries(v *visit, cs []ticked, within freebusy.Interval) (out []*entry, notes []string) {
 	found, failed := make([][]object, len(cs)), make([]error, len(cs))
 	var wg sync.WaitGroup
 	for i, c := range cs {
 		if c.Room {
-			es, note := s.taken(v, c, within)
+			es, note := s.busyEntries(v, c, within)
 			out, notes = append(out, es...), append(notes, note...)
 			continue
 		}
@@ -320,8 +319,8 @@ func (s *Pages) entries(v *visit, cs []ticked, within freebusy.Interval) (out []
 	return out, notes
 }
 
-// taken returns when a room is.
-func (s *Pages) taken(v *visit, c ticked, within freebusy.Interval) (out []*entry, notes []string) {
+// busyEntries returns the busy times of a room or a colleague.
+func (s *Pages) busyEntries(v *visit, c ticked, within freebusy.Interval) (out []*entry, notes []string) {
 	t := s.d.Times(c.Owner.Address, within)
 	if t.Away {
 		notes = append(notes, v.Lang.T("The office that hosts %s is unreachable. Showing availability as of %s.", c.Name,
@@ -334,7 +333,7 @@ func (s *Pages) taken(v *visit, c ticked, within freebusy.Interval) (out []*entr
 	return out, notes
 }
 
-// missing says why a calendar is not on the page.
+// missing returns the notice for a calendar that could not be loaded.
 func (s *Pages) missing(v *visit, c ticked, err error) string {
 	if x, ok := errors.AsType[*refusal](err); !ok && !errors.Is(err, context.DeadlineExceeded) {
 		s.d.Log.Warn("cannot read calendar", "user", v.Who.Address, "err", err)
@@ -361,37 +360,38 @@ func (s *Pages) entry(v *visit, c ticked, o object, x ical.Occurrence) *entry {
 	e.Link = Path + "/event?" + q.Encode()
 	e.Off = strings.EqualFold(x.Event.Value("STATUS"), "CANCELLED")
 	guests, yes := 0, 0
-	organiser := ical.Address(x.Event.Get("ORGANIZER"))
-	e.Moves = c.canChange(o.Component) && (organiser == "" || s.d.Same(organiser, c.Owner.Address) || s.d.Same(organiser, v.Who.Address))
+	organizer := ical.Address(x.Event.Get("ORGANIZER"))
+	isOrganizer := organizer == "" || s.d.Same(organizer, c.Owner.Address) || s.d.Same(organizer, v.Who.Address)
+	e.IsDraggable = isOrganizer && c.canChange(o.Component)
 	var declinedRooms, pendingRooms []string
 	for _, a := range x.Event.All("ATTENDEE") {
-		who, says := ical.Address(a), strings.ToUpper(a.Param("PARTSTAT"))
+		who, status := ical.Address(a), strings.ToUpper(a.Param("PARTSTAT"))
 		e.who = append(e.who, strings.ToLower(who))
 		switch {
-		case who == organiser:
+		case who == organizer:
 		case strings.EqualFold(who, c.Owner.Address):
-			e.Off = e.Off || says == "DECLINED"
-			e.Open, e.Maybe = says != "ACCEPTED" && says != "DECLINED", says == "TENTATIVE"
+			e.Off = e.Off || status == "DECLINED"
+			e.IsUnconfirmed, e.IsTentative = status != "ACCEPTED" && status != "DECLINED", status == "TENTATIVE"
 		case ical.Person(a):
-			if guests++; says == "ACCEPTED" {
+			if guests++; status == "ACCEPTED" {
 				yes++
 			}
-		case says == "DECLINED":
+		case status == "DECLINED":
 			declinedRooms = append(declinedRooms, v.Lang.T("%s is not booked", cmp.Or(a.Param("CN"), who)))
-		case says != "ACCEPTED":
+		case status != "ACCEPTED":
 			pendingRooms = append(pendingRooms, v.Lang.T("%s is awaiting confirmation", cmp.Or(a.Param("CN"), who)))
 		}
 	}
-	// Whoever invites has chosen a colour for the own calendar, not for those of the guests.
-	if i := slices.Index(inEvent, colourOf(x.Event)); i >= 0 && (organiser == "" || strings.EqualFold(organiser, c.Owner.Address)) {
+	// The organizer's choice of color does not apply to the guests' calendars.
+	if i := slices.Index(inEvent, colourOf(x.Event)); i >= 0 && (organizer == "" || strings.EqualFold(organizer, c.Owner.Address)) {
 		e.Colour = i
 	}
-	if guests > 0 && strings.EqualFold(organiser, c.Owner.Address) {
-		e.Said = v.Lang.T("%d of %d accepted", yes, guests)
-		e.Open = e.Open || yes == 0
+	if guests > 0 && strings.EqualFold(organizer, c.Owner.Address) {
+		e.Responses = v.Lang.T("%d of %d accepted", yes, guests)
+		e.IsUnconfirmed = e.IsUnconfirmed || yes == 0
 	}
-	if len(pendingRooms) > 0 && strings.EqualFold(organiser, c.Owner.Address) {
-		e.Said = strings.TrimPrefix(e.Said+", "+strings.Join(pendingRooms, ", "), ", ")
+	if len(pendingRooms) > 0 && strings.EqualFold(organizer, c.Owner.Address) {
+		e.Responses = strings.TrimPrefix(e.Responses+", "+strings.Join(pendingRooms, ", "), ", ")
 	}
 	if !e.Off {
 		e.RoomWarning = strings.Join(declinedRooms, ", ")
@@ -399,12 +399,12 @@ func (s *Pages) entry(v *visit, c ticked, o object, x ical.Occurrence) *entry {
 	return e
 }
 
-// together leaves of a meeting that stands in several calendars one entry, the person's own if there
-// is one, and nothing of what colleagues have cancelled or declined.
-func together(es []*entry) (out []*entry) {
+// mergeDuplicates keeps one entry for a meeting that is in several calendars, preferably the user's
+// own, and drops what colleagues have canceled or declined.
+func mergeDuplicates(es []*entry) (out []*entry) {
 	at := map[string]int{}
 	for _, e := range es {
-		if e.Off && !e.own || e.uid == "" && slices.ContainsFunc(es, e.isFor) {
+		if e.Off && !e.own || e.uid == "" && slices.ContainsFunc(es, e.isBusyFor) {
 			continue
 		}
 		key := e.uid + ical.UTC(e.Start)
@@ -423,13 +423,13 @@ func together(es []*entry) (out []*entry) {
 	return out
 }
 
-// isFor reports whether the time at which somebody is busy is that of a meeting.
-func (e *entry) isFor(m *entry) bool {
+// isBusyFor reports whether the busy time e is caused by the meeting m.
+func (e *entry) isBusyFor(m *entry) bool {
 	return m.uid != "" && !m.Off && m.Start.Equal(e.Start) && m.End.Equal(e.End) && slices.Contains(m.who, strings.ToLower(e.who[0]))
 }
 
-// fill puts events into the columns of their days.
-func (p *shown) fill(es []*entry) {
+// fillColumns adds entries to the columns of their days.
+func (p *shown) fillColumns(es []*entry) {
 	for _, e := range es {
 		for _, c := range p.Columns {
 			next := midnight(c.Day, 1)
@@ -439,45 +439,45 @@ func (p *shown) fill(es []*entry) {
 			case e.AllDay, e.End.Sub(e.Start) >= 24*time.Hour:
 				c.Whole = append(c.Whole, e)
 			default:
-				x := *e // it may go on after midnight
-				x.Goes = x.Start.Before(c.Day)
-				x.Moves = x.Moves && (p.View == monthly || !x.Goes && !x.End.After(next))
-				end := dayLong
+				x := *e // a copy, because the event may continue after midnight
+				x.IsContinued = x.Start.Before(c.Day)
+				x.IsDraggable = x.IsDraggable && (p.View == monthly || !x.IsContinued && !x.End.After(next))
+				end := daySteps
 				if x.End.Before(next) {
-					end = steps(x.End.Add((step - 1) * time.Minute))
+					end = stepOfDay(x.End.Add((step - 1) * time.Minute))
 				}
 				if x.Start.After(c.Day) {
-					x.Top = steps(x.Start)
+					x.Top = stepOfDay(x.Start)
 				}
-				x.Height = max(end-x.Top, shortest)
-				x.Top = min(x.Top, dayLong-x.Height)
+				x.Height = max(end-x.Top, minSteps)
+				x.Top = min(x.Top, daySteps-x.Height)
 				c.Entries = append(c.Entries, &x)
 			}
 		}
 	}
 }
 
-// Hours that a page has in any case.
+// The grid always includes these hours.
 const firstHour, lastHour = 8, 18
 
-// hours draws the hours of a day or a week, from the first that has something to the last.
-func (p *shown) hours(now time.Time) {
+// layOutGrid positions the entries of a day or week view, and extends the grid to include all of them.
+func (p *shown) layOutGrid(now time.Time) {
 	first, last := firstHour, lastHour
 	for _, c := range p.Columns {
 		for _, e := range c.Entries {
-			first, last = min(first, e.Top/hourLong), max(last, (e.Top+e.Height+hourLong-1)/hourLong)
+			first, last = min(first, e.Top/hourSteps), max(last, (e.Top+e.Height+hourSteps-1)/hourSteps)
 		}
 	}
 	p.Hour = first
-	p.Long = place{Height: (last - first) * hourLong}
+	p.Long = place{Height: (last - first) * hourSteps}
 	for h := first; h < last; h++ {
-		p.Hours = append(p.Hours, free{place{Top: (h - first) * hourLong, Height: hourLong}, clock(2 * h)})
+		p.Hours = append(p.Hours, slot{place{Top: (h - first) * hourSteps, Height: hourSteps}, clock(2 * h)})
 	}
 	for _, c := range p.Columns {
 		for _, e := range c.Entries {
-			e.Top -= first * hourLong
+			e.Top -= first * hourSteps
 		}
-		var off []*entry // lies below what takes place
+		var off []*entry // canceled and declined events appear behind the others
 		on := slices.DeleteFunc(c.Entries, func(e *entry) bool {
 			if e.Off {
 				e.Lanes = 1
@@ -488,20 +488,20 @@ func (p *shown) hours(now time.Time) {
 		on, c.More = arrange(on)
 		c.Entries = append(off, on...)
 		for half := 2 * first; half < 2*last; half++ {
-			c.Free = append(c.Free, free{place{Top: (half - 2*first) * hourLong / 2, Height: hourLong / 2, Lanes: 1}, clock(half)})
+			c.Free = append(c.Free, slot{place{Top: (half - 2*first) * hourSteps / 2, Height: hourSteps / 2, Lanes: 1}, clock(half)})
 		}
-		if t := steps(now) - first*hourLong; c.Today && t >= 0 && t < p.Long.Height {
+		if t := stepOfDay(now) - first*hourSteps; c.Today && t >= 0 && t < p.Long.Height {
 			c.Now = place{Top: t}.Class()
 		}
 	}
 }
 
-// clock is what a clock shows some half hours after midnight.
+// clock formats the time that is a number of half hours after midnight.
 func clock(halves int) string {
 	return time.Date(0, 1, 1, 0, 30*halves, 0, 0, time.UTC).Format("15:04")
 }
 
-// maxInMonth is how many events a day of a month names.
+// maxInMonth is how many lines of events a day has in the month view.
 const maxInMonth = 4
 
 func (c *column) shorten() {
