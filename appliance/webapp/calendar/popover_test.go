@@ -202,11 +202,29 @@ func TestPartEventPopover(t *testing.T) {
 		b.WaitText("[name=title]", "Tea")
 	})
 
-	run("dragging does not open it", popoverWeek, func(_ *testing.T, b *browsertest.Browser) {
+	run("dragging and resizing do not open it", popoverWeek, func(t *testing.T, b *browsertest.Browser) {
 		b.Drag(tea, ".free[href$='2027-01-14&from=14%3a00']")
 		b.WaitVisible(".did")
 		b.WaitVisible("[data-day='2027-01-14'] [title='13:45 – 14:45 Tea']")
 		b.WaitGone(".popover")
+		box := browsertest.Eval[[3]float64](b,
+			`(r => [r.x + 9, r.bottom - 3, r.height])(document.querySelector("`+tea+`").getBoundingClientRect())`)
+		for i, kind := range []input.DispatchMouseEventType{press, "mouseMoved", release} {
+			dispatchMouse(t, b, input.DispatchMouseEventParams{Type: kind, X: box[0], Y: box[1] + box[2]*float64(min(i, 1)), ClickCount: 1})
+		}
+		b.WaitVisible("[title='13:45 – 15:45 Tea']")
+		b.WaitGone(".popover")
+	})
+
+	run("a click with a modifier key is left to the browser", popoverWeek, func(t *testing.T, b *browsertest.Browser) {
+		// The listener runs last, and keeps the browser from opening another tab.
+		browsertest.Eval[any](b, `addEventListener("click", (e) => { window.isLeft = !e.defaultPrevented; e.preventDefault(); }) ?? true`)
+		at := browsertest.Eval[[2]float64](b, cornerOf(tea))
+		for _, kind := range []input.DispatchMouseEventType{press, release} {
+			const control = 2
+			dispatchMouse(t, b, input.DispatchMouseEventParams{Type: kind, X: at[0], Y: at[1], ClickCount: 1, Modifiers: control})
+		}
+		b.Wait(`window.isLeft && !document.querySelector(".popover")`)
 	})
 
 	browser.Phone()
@@ -246,11 +264,21 @@ func serveThrough(t *testing.T, o *office, filter func(*http.Request) bool) stri
 // sendMouse sends mouse events at an element's top left corner, even if the popover's backdrop covers it.
 func sendMouse(t *testing.T, b *browsertest.Browser, selector string, clickCount int64, kinds ...input.DispatchMouseEventType) {
 	t.Helper()
-	at := browsertest.Eval[[2]float64](b, `(r => [r.x + 9, r.y + 5])(document.querySelector("`+selector+`").getBoundingClientRect())`)
+	at := browsertest.Eval[[2]float64](b, cornerOf(selector))
 	for _, kind := range kinds {
-		event := input.DispatchMouseEventParams{Type: kind, X: at[0], Y: at[1], Button: "left", ClickCount: clickCount}
-		if _, err := chromedp.Call(b.Context(), input.DispatchMouseEvent, event); err != nil {
-			t.Fatal(err)
-		}
+		dispatchMouse(t, b, input.DispatchMouseEventParams{Type: kind, X: at[0], Y: at[1], ClickCount: clickCount})
+	}
+}
+
+// cornerOf returns a script for a point just inside an element's top left corner.
+func cornerOf(selector string) string {
+	return `(r => [r.x + 9, r.y + 5])(document.querySelector("` + selector + `").getBoundingClientRect())`
+}
+
+func dispatchMouse(t *testing.T, b *browsertest.Browser, event input.DispatchMouseEventParams) {
+	t.Helper()
+	event.Button = "left"
+	if _, err := chromedp.Call(b.Context(), input.DispatchMouseEvent, event); err != nil {
+		t.Fatal(err)
 	}
 }
