@@ -16,7 +16,7 @@ func (c *Calendar) Answered(old, m *ical.Component) *ical.Component {
 		!strings.EqualFold(strings.TrimSpace(m.Value("METHOD")), "REPLY") || events[0].Value("UID") != old.Events()[0].Value("UID") {
 		return nil
 	}
-	o := old.Clone()
+	o, m := old.Clone(), c.aligned(old, m)
 	now, answers, changed := c.dates(o), c.dates(m), false
 	// The series comes last: a date that is made from it begins with the answer from before.
 	for _, d := range slices.Backward(answers.keys()) {
@@ -24,7 +24,7 @@ func (c *Calendar) Answered(old, m *ical.Component) *ical.Component {
 		answer, x := c.invited(e), now[d]
 		single := x == nil && d != "" && c.invited(now[""]) != nil && c.happens(old, d)
 		if single {
-			s, _ := m.Stamp(e.Get("RECURRENCE-ID"), c.Zone)
+			s, _ := m.RecurrenceID(e, c.Zone)
 			x = o.Single(now[""], s)
 		}
 		me := c.invited(x)

@@ -30,15 +30,8 @@ func (c *Calendar) Attend(old, o *ical.Component) ([]Message, error) {
 		if before == nil {
 			before = was[""]
 		}
-		if c.invited(was[d]) != nil && c.timing(old, was[d]) != c.timing(o, e) {
-			if c.start(old, was[d]) != c.start(o, e) || !c.sameDates(old, was[d], o, e) {
-				return nil, ErrNotYours
-			}
-			// The program writes the same dates in another way: the organiser's stays.
-			e.Del("RRULE", "RDATE")
-			for _, p := range append(was[d].All("RRULE"), was[d].All("RDATE")...) {
-				e.Add(p.Clone())
-			}
+		if err := c.keepTimes(old, was, o, e, d); err != nil {
+			return nil, err
 		}
 		me := c.invited(e)
 		if c.invited(before) != nil {
@@ -56,16 +49,11 @@ func (c *Calendar) Attend(old, o *ical.Component) ([]Message, error) {
 			answers[d] = e
 		}
 	}
-	if series := now[""]; series != nil && was[""] != nil {
-		had := c.excluded(old, was[""])
-		for d, s := range c.excluded(o, series) {
-			if _, known := had[d]; !known && c.happens(old, d) {
-				e := c.single(old, was, d, s)
-				if a := c.invited(e); a != nil && partstat(a) != "DECLINED" && !strings.EqualFold(e.Value("STATUS"), "CANCELLED") {
-					a.SetParam("PARTSTAT", "DECLINED")
-					answers[d] = e
-				}
-			}
+	for d, s := range c.newlyExcluded(old, was, o, now) {
+		e := c.single(old, was, d, s)
+		if a := c.invited(e); a != nil && partstat(a) != "DECLINED" && !strings.EqualFold(e.Value("STATUS"), "CANCELLED") {
+			a.SetParam("PARTSTAT", "DECLINED")
+			answers[d] = e
 		}
 	}
 	if over {
@@ -158,6 +146,7 @@ func (c *Calendar) answer(o *ical.Component, answers dates) []Message {
 		stamp := c.answerStamp(own)
 		own.SetParam(replied, stamp)
 		e.Del("ATTENDEE", "DESCRIPTION", "ATTACH", "RRULE", "RDATE", "EXDATE", "X-ALT-DESC")
+		c.spellID(o.Series(c.Zone), o, e)
 		e.Add(me)
 		e.Set("DTSTAMP", stamp)
 		c.comment(e)

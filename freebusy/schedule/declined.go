@@ -173,14 +173,16 @@ func (c *Calendar) keepRoomlessDates(old, o *ical.Component) {
 	}
 }
 
-// extendToRoomlessDates adds the dates without a room to a guest's answers, if these are about the series.
+// extendToUnchangedDates adds the dates without a room, and overrides that repeat the series, to a guest's answers to the series.
 // External guests never learn that such a date is an exception, and colleagues may not have yet.
-func (c *Calendar) extendToRoomlessDates(o *ical.Component, all, answers dates, from func(string) bool) {
+func (c *Calendar) extendToUnchangedDates(o *ical.Component, all, answers dates, from func(string) bool) {
 	if all[""] == nil || answers[""] == nil {
 		return
 	}
-	for _, date := range c.roomlessDates(o, all) {
-		if answers[date] == nil && slices.ContainsFunc(all[date].All("ATTENDEE"), func(a *ical.Property) bool {
+	roomless := c.roomlessDates(o, all)
+	for _, date := range all.keys() {
+		isUnchanged := slices.Contains(roomless, date) || c.repeatsSeries(o, all, date)
+		if isUnchanged && answers[date] == nil && slices.ContainsFunc(all[date].All("ATTENDEE"), func(a *ical.Property) bool {
 			return from(ical.Address(a)) && !c.isResource(a) && partstat(a) == partstat(c.attendee(all[""], ical.Address(a)))
 		}) {
 			answers[date] = answers[""]

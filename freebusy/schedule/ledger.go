@@ -70,7 +70,7 @@ func (c *Calendar) merge(old, m *ical.Component, l *Ledger) (o *ical.Component, 
 	if old == nil && !l.Whole.IsSet && len(l.Dates) == 0 && Version(m) <= c.Seen {
 		return nil, nil
 	}
-	stored, said := c.dates(orEmpty(old).Clone()), c.dates(m.Clone())
+	stored, said := c.dates(orEmpty(old).Clone()), c.dates(c.aligned(old, m).Clone())
 	if series := stored[""]; series != nil && messageRevision(series).supersedes(l.Whole) { // an older release stored it
 		l.Whole = messageRevision(series)
 	}

@@ -63,6 +63,7 @@ type Guest struct {
 // that UID, nil for nothing. It returns nil unless m is an invitation, a cancellation, a reply or a
 // published event, which includes a file without a METHOD.
 func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
+	m = c.aligned(old, m)
 	x := &Meeting{Method: methodOf(m)}
 	said := c.dates(m)
 	if len(said) == 0 || len(m.Events()) > 500 || m.Events()[0].Name != "VEVENT" ||
@@ -94,14 +95,14 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 		case own == nil:
 			x.Cancelled = date != "" && was[""] != nil
 		case x.Method == "REPLY" || c.Ours(organiser) || !newer(e, own): // else it is from outside, and nobody could prove by whom
-			x.Changed = x.Method == "REQUEST" && c.timing(m, e) != c.timing(old, own)
+			x.Changed = x.Method == "REQUEST" && !c.sameDates(old, own, m, e)
 			e, in = own, old
 		default:
 			x.IsUnapplied = true
 			x.CanRemove = x.Method == "CANCEL" && isUsable(m) && !strings.EqualFold(own.Value("STATUS"), "CANCELLED")
 		}
 	}
-	x.Event, x.Title, x.Place, x.Rule = e, e.Text("SUMMARY"), e.Text("LOCATION"), e.Value("RRULE")
+	x.Event, x.Title, x.Place, x.Rule = e, e.Text("SUMMARY"), e.Text("LOCATION"), ruleOf(e)
 	x.Interval, x.AllDay = c.Next(in, e)
 	if last, ok := c.Last(in, e); ok {
 		x.Last = last.Time
@@ -132,7 +133,7 @@ func (c *Calendar) on(o *ical.Component, all dates, m, e *ical.Component, date s
 	if all[date] != nil || date == "" || all[""] == nil || !c.happens(o, date) {
 		return all[date]
 	}
-	s, _ := m.Stamp(e.Get("RECURRENCE-ID"), c.Zone)
+	s, _ := m.RecurrenceID(e, c.Zone)
 	return o.Single(all[""], s)
 }
 
@@ -164,7 +165,7 @@ func (c *Calendar) Admit(old, m *ical.Component) Received {
 // OneDate returns the RECURRENCE-ID, as the object o has it, of the one date that the message m is about;
 // "" for a whole series and for what is none.
 func (c *Calendar) OneDate(o, m *ical.Component) string {
-	asked := c.dates(m).keys()
+	asked := c.dates(c.aligned(o, m)).keys()
 	if len(asked) != 1 || asked[0] == "" || c.dates(o)[asked[0]] == nil {
 		return ""
 	}
@@ -177,7 +178,7 @@ func (c *Calendar) Say(old, m *ical.Component, answer string) *ical.Component {
 	if old == nil || c.Organiser(old) {
 		return nil
 	}
-	o := old.Clone()
+	o, m := old.Clone(), c.aligned(old, m)
 	now, asked := c.dates(o), c.dates(m)
 	for _, d := range asked.keys() {
 		if x := c.on(o, now, m, asked[d], d); x != nil && now[d] == nil && asked[""] == nil {

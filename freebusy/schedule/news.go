@@ -2,12 +2,12 @@ package schedule
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
+	"posthouse/freebusy/recurrence"
 )
 
 // earlier is a property of ours, in messages only: when the event took place until the change
@@ -20,7 +20,7 @@ func (c *Calendar) news(old *ical.Component, before dates, o *ical.Component, no
 	changed := dates{}
 	for d, e := range now {
 		w := before[d]
-		if w == nil || c.digest(old, dates{d: w}, true) != c.digest(o, dates{d: e}, true) {
+		if w == nil || says(w, true) != says(e, true) || !c.sameDates(old, w, o, e) {
 			changed[d] = e
 		}
 	}
@@ -36,7 +36,7 @@ func (c *Calendar) news(old *ical.Component, before dates, o *ical.Component, no
 func (c *Calendar) changedUntil(old *ical.Component, before dates, o *ical.Component, now dates) bool {
 	for d, e := range now {
 		w := before[d]
-		if w == nil || c.times(old, w, false) != c.times(o, e, false) || says(w, false) != says(e, false) {
+		if w == nil || !c.differsOnlyInEnd(old, w, o, e) || says(w, false) != says(e, false) {
 			return true
 		}
 	}
@@ -85,7 +85,7 @@ func (c *Calendar) Next(o, e *ical.Component) (at freebusy.Interval, allDay bool
 		return at, false
 	}
 	at = freebusy.Interval{Start: s.Time, End: s.Add(o.Length(e, c.Zone))}
-	if e.Get("RRULE") != nil && !at.End.After(c.Now) {
+	if isRecurring(e) && !at.End.After(c.Now) {
 		if l, _ := o.Occurrences(c.Now, c.Now.Add(freebusy.Known), c.Zone); len(l) > 0 {
 			at = l[0].Interval
 		}
@@ -100,12 +100,12 @@ const maxLast = 2000
 // and for one with very many dates.
 func (c *Calendar) Last(o, e *ical.Component) (last ical.Stamp, ok bool) {
 	s, begins := o.Stamp(e.Get("DTSTART"), c.Zone)
-	rule := e.Get("RRULE")
-	if !begins || rule == nil || !strings.Contains(rule.Value, "UNTIL=") && !strings.Contains(rule.Value, "COUNT=") {
+	rule, err := recurrence.Parse(ruleOf(e))
+	if !begins || err != nil || rule.Count == 0 && rule.Until == "" {
 		return last, false
 	}
 	n := 0
-	err := freebusy.Repeat(rule.Value, s.Wall, s.Zone, func(wall time.Time) bool {
+	err = freebusy.Repeat(ruleOf(e), s.Wall, s.Zone, func(wall time.Time) bool {
 		last = ical.Stamp{Wall: wall, Zone: s.Zone, Date: s.Date}
 		n++
 		return n < maxLast
@@ -156,14 +156,11 @@ func (c *Calendar) Rest(old, o *ical.Component, uid string) *ical.Component {
 	for _, p := range append(series.All("RRULE"), append(series.All("RDATE"), series.All("EXDATE")...)...) {
 		e.Add(p.Clone())
 	}
-	for _, r := range e.All("RRULE") {
-		parts := strings.Split(r.Value, ";")
-		for i, p := range parts {
-			if n, err := strconv.Atoi(strings.TrimPrefix(p, "COUNT=")); err == nil {
-				parts[i] = "COUNT=" + strconv.Itoa(max(1, n-len(kept)))
-			}
+	for _, p := range e.All("RRULE") {
+		if rule, err := recurrence.Parse(p.Value); err == nil && rule.Count > 0 {
+			rule.Count = max(1, rule.Count-len(kept))
+			*p = ical.Property{Name: p.Name, Value: rule.String()}
 		}
-		r.Value = strings.Join(parts, ";")
 	}
 	out := ical.New("", append(zones(old), e)...)
 	for _, d := range was.keys() {

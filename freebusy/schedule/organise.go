@@ -25,12 +25,14 @@ func (c *Calendar) Organise(old, o *ical.Component) []Message {
 	was := c.dates(old)
 	if o != nil {
 		c.followSeries(old, o)
+		c.keepAnsweredDates(old, o)
 		for _, e := range o.Events() {
 			c.prepare(old, was, o, e, stamp, over)
 			if !over {
 				c.place(e)
 			}
 		}
+		c.keepSequence(old, o)
 	}
 	now := c.dates(o)
 	var out []Message
@@ -146,6 +148,7 @@ func (c *Calendar) view(to string, o *ical.Component) dates {
 	for date, e := range all {
 		if c.attendee(e, to) != nil {
 			v[date] = forOthers(e)
+			c.spellID(o.Series(c.Zone), o, v[date])
 		}
 	}
 	series := v[""]
@@ -177,11 +180,11 @@ func (c *Calendar) tell(to string, old, o *ical.Component, stamp string) (out []
 		return []Message{c.cancel(to, old, before, stamp, o == nil)}
 	}
 	ours := c.Ours(to)
-	loud := c.Renamed && !ours || c.digest(old, before, false) != c.digest(o, now, false) || c.back(old, o, before, now)
+	loud := c.Renamed && !ours || c.differs(old, before, o, now, false) || c.back(old, o, before, now)
 	if loud && ours && CarriedOn(old, o) != "" { // they hear of the series that goes on
 		loud = c.changedUntil(old, before, o, now)
 	}
-	if loud || ours && (c.Renamed || c.digest(old, before, true) != c.digest(o, now, true)) {
+	if loud || ours && (c.Renamed || c.differs(old, before, o, now, true)) {
 		said := now
 		if loud && !c.Renamed {
 			said = c.news(old, before, o, now)
@@ -198,13 +201,8 @@ func (c *Calendar) tell(to string, old, o *ical.Component, stamp string) (out []
 	}
 	// Dates that are gone since, of a series that goes on.
 	gone := dates{}
-	if series := before[""]; series != nil && now[""] != nil {
-		had := c.excluded(old, series)
-		for d, s := range c.excluded(o, now[""]) {
-			if _, known := had[d]; !known && c.happens(old, d) {
-				gone[d] = c.single(old, before, d, s)
-			}
-		}
+	for d, s := range c.newlyExcluded(old, before, o, now) {
+		gone[d] = c.single(old, before, d, s)
 	}
 	for d, e := range before {
 		if d != "" && now[d] == nil && now[""] == nil {
@@ -221,7 +219,7 @@ func (c *Calendar) tell(to string, old, o *ical.Component, stamp string) (out []
 func (c *Calendar) back(old, o *ical.Component, before, now dates) bool {
 	out := c.excluded(o, now[""])
 	for d := range c.excluded(old, before[""]) {
-		if _, still := out[d]; !still && c.happens(o, d) {
+		if _, still := out[d]; !still && before[d] == nil && c.happens(o, d) {
 			return true
 		}
 	}
@@ -270,15 +268,6 @@ func cancelled(v dates) bool {
 		}
 	}
 	return true
-}
-
-// digest is what makes a change worth a message: when it takes place, and says.
-func (c *Calendar) digest(o *ical.Component, v dates, all bool) string {
-	var b strings.Builder
-	for _, d := range v.keys() {
-		b.WriteString("\n" + d + " " + c.timing(o, v[d]) + says(v[d], all))
-	}
-	return b.String()
 }
 
 // says is what people should know of an event beside its time: place, status and the links by

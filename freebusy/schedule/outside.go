@@ -9,6 +9,7 @@ import (
 // ReceiveOutside is Receive for an external organizer. from reports whether an address is verified
 // as the sender's. The owner's PARTSTAT in the message is ignored, because only the owner can respond.
 func (c *Calendar) ReceiveOutside(old, m *ical.Component, from func(address string) bool) Received {
+	m = c.aligned(old, m)
 	method := strings.ToUpper(strings.TrimSpace(m.Value("METHOD")))
 	in := ical.New(method, zones(m)...)
 	organizer := ""
@@ -21,7 +22,7 @@ func (c *Calendar) ReceiveOutside(old, m *ical.Component, from func(address stri
 			return Received{}
 		case method == "REQUEST" && e.Name == "VEVENT" && e.Get("DTSTART") == nil: // RFC 5546 section 3.2.2
 			return Received{}
-		case len(e.All("RRULE")) > 1 || e.Get("RRULE") != nil && e.Get("RECURRENCE-ID") != nil: // each one costs time to expand
+		case hasUnsupportedRules(e):
 			return Received{}
 		}
 		organizer = who
@@ -39,7 +40,7 @@ func (c *Calendar) ReceiveOutside(old, m *ical.Component, from func(address stri
 			case newer(e, series): // external mail arrives in any order
 				in.Sub = append(in.Sub, e.Clone())
 			case c.answeredApart(was[""], e) && c.happens(in, d) && c.same(in, now, old, e, d):
-				s, _ := old.Stamp(e.Get("RECURRENCE-ID"), c.Zone)
+				s, _ := old.RecurrenceID(e, c.Zone)
 				in.Sub = append(in.Sub, in.Single(series, s))
 			}
 		}

@@ -96,7 +96,7 @@ func TestWhoMayInviteAndCancelFromOutside(t *testing.T) {
 		"somebody who is not asked":         {strings.ReplaceAll(invited, "jan@x", "ota@x"), petra},
 		"a date in the name of another one": {strings.Replace(invited, "END:VCALENDAR", ofAnother+"END:VCALENDAR", 1), petra},
 		"a rule in many words":              {letter("REQUEST", 0, series+"\nRRULE:FREQ=DAILY"), petra},
-		"a rule of a single date":           {letter("REQUEST", 0, series+"\nRECURRENCE-ID:"+second), petra},
+		"a rule for the following dates":    {letter("REQUEST", 0, series+"\nRECURRENCE-ID;RANGE=THISANDFUTURE:"+second), petra},
 		"a cancelled date for others":       {strings.ReplaceAll(letter("CANCEL", 1, "RECURRENCE-ID:"+second), "jan@x", "ota@x"), petra},
 	} {
 		w := newCompany(t)

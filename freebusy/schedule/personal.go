@@ -20,8 +20,7 @@ func methodOf(m *ical.Component) string {
 // isUsable reports whether the events of a message can be stored in a calendar.
 func isUsable(m *ical.Component) bool {
 	return !slices.ContainsFunc(m.Events(), func(e *ical.Component) bool {
-		hasManyRules := len(e.All("RRULE")) > 1 || e.Get("RRULE") != nil && e.Get("RECURRENCE-ID") != nil // each costs time to expand
-		return e.Name != "VEVENT" || hasManyRules || methodOf(m) != "CANCEL" && e.Get("DTSTART") == nil
+		return e.Name != "VEVENT" || hasUnsupportedRules(e) || methodOf(m) != "CANCEL" && e.Get("DTSTART") == nil
 	})
 }
 
@@ -76,6 +75,7 @@ func (c *Calendar) ApplyByHand(old, m *ical.Component) *ical.Component {
 	if methodOf(m) == "CANCEL" {
 		return c.Without(old, m)
 	}
+	m = c.aligned(old, m)
 	dates := c.dates(m)
 	o := ical.New("", zones(m)...)
 	if old != nil && dates[""] == nil { // the other dates stay
@@ -94,10 +94,11 @@ func (c *Calendar) Without(old, m *ical.Component) *ical.Component {
 	if old == nil || c.dates(m)[""] != nil {
 		return nil
 	}
+	m = c.aligned(old, m)
 	o, isChanged := old.Clone(), false
 	stored := c.dates(o)
 	for _, e := range m.Events() {
-		id, ok := m.Stamp(e.Get("RECURRENCE-ID"), c.Zone)
+		id, ok := m.RecurrenceID(e, c.Zone)
 		date := c.date(m, e)
 		if !ok || !c.happens(old, date) {
 			continue

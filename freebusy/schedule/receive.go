@@ -42,6 +42,7 @@ func (c *Calendar) Receive(old, m *ical.Component, from func(address string) boo
 			return Received{}
 		}
 	}
+	m = c.aligned(old, m)
 	organiser := ical.Address(events[0].Get("ORGANIZER"))
 	switch method := strings.ToUpper(strings.TrimSpace(m.Value("METHOD"))); {
 	case method == "REPLY":
@@ -222,7 +223,7 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 	o := old.Clone()
 	now, known, who := c.dates(o), false, ""
 	answers := c.dates(m)
-	c.extendToRoomlessDates(o, now, answers, from)
+	c.extendToUnchangedDates(o, now, answers, from)
 	// The series comes last: a date that is made from it begins with the answer from before.
 	for _, d := range slices.Backward(answers.keys()) {
 		e := answers[d]
@@ -241,7 +242,7 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 				known = true
 				continue
 			}
-			s, _ := m.Stamp(e.Get("RECURRENCE-ID"), c.Zone)
+			s, _ := m.RecurrenceID(e, c.Zone)
 			x = o.Single(now[""], s)
 		}
 		a := c.attendee(x, address)

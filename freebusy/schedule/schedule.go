@@ -19,7 +19,6 @@ import (
 	"strings"
 	"time"
 
-	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 )
 
@@ -147,15 +146,15 @@ func (c *Calendar) comment(e *ical.Component) {
 	}
 }
 
-// dates are the components of an object by the date that they are of: "" is the
-// series, or the event that does not repeat.
+// dates maps recurrence IDs, as UTC times, to the components of an object. "" is the series, or the event that does not recur.
 type dates map[string]*ical.Component
 
 func (c *Calendar) dates(o *ical.Component) dates {
 	d := dates{}
 	if o != nil {
+		series := o.Series(c.Zone)
 		for _, e := range o.Events() {
-			d[c.date(o, e)] = e
+			d[dateKey(series.ID(o, e))] = e
 		}
 	}
 	return d
@@ -163,107 +162,28 @@ func (c *Calendar) dates(o *ical.Component) dates {
 
 func (d dates) keys() []string { return slices.Sorted(maps.Keys(d)) }
 
-// date names the occurrence that a component replaces, by its instant.
-func (c *Calendar) date(o, e *ical.Component) string {
-	s, ok := o.Stamp(e.Get("RECURRENCE-ID"), c.Zone)
-	if !ok {
+// date returns the key in dates of a component of o.
+func (c *Calendar) date(o, e *ical.Component) string { return dateKey(o.RecurrenceID(e, c.Zone)) }
+
+func dateKey(id ical.Stamp, isOverride bool) string {
+	if !isOverride {
 		return ""
 	}
-	return ical.UTC(s.Time)
+	return ical.UTC(id.Time)
 }
 
-// excluded returns the dates that a series leaves out, as date names them, with
-// the value and zone to write them.
+// excluded returns the times that the series e of o excludes, by their keys in dates. e may be nil.
 func (c *Calendar) excluded(o, e *ical.Component) map[string]ical.Stamp {
 	out := map[string]ical.Stamp{}
 	if e != nil {
+		series := o.Series(c.Zone)
 		for _, p := range e.All("EXDATE") {
-			for _, s := range o.Stamps(p, c.Zone) {
+			for _, s := range series.Stamps(o, p) {
 				out[ical.UTC(s.Time)] = s
 			}
 		}
 	}
 	return out
-}
-
-// timing is when an event takes place, but for the dates that a series leaves out.
-func (c *Calendar) timing(o, e *ical.Component) string { return c.times(o, e, true) }
-
-// times is timing; without ends it does not matter how long a series goes on.
-func (c *Calendar) times(o, e *ical.Component, ends bool) string {
-	if e == nil {
-		return ""
-	}
-	var more []string
-	start, _ := o.Stamp(e.Get("DTSTART"), c.Zone)
-	for _, p := range e.All("RRULE") {
-		more = append(more, shortRule(p.Value, start.Wall, ends))
-	}
-	for _, p := range e.All("RDATE") {
-		for _, s := range o.Stamps(p, c.Zone) {
-			more = append(more, ical.UTC(s.Time))
-		}
-	}
-	slices.Sort(more)
-	return c.start(o, e) + " " + strings.Join(more, " ")
-}
-
-// start is when an event begins and how long it takes, without its repetitions.
-func (c *Calendar) start(o, e *ical.Component) string {
-	s, ok := o.Stamp(e.Get("DTSTART"), c.Zone)
-	if !ok {
-		return c.length(o, e)
-	}
-	return c.length(o, e) + " " + ical.UTC(s.Time)
-}
-
-// shortRule writes a rule without what programs add to it though it changes nothing, and with
-// its end only if that is wanted.
-func shortRule(rule string, start time.Time, ends bool) string {
-	rule = strings.ToUpper(strings.TrimSpace(rule))
-	weekly := strings.Contains(rule, "FREQ=WEEKLY")
-	parts := slices.DeleteFunc(strings.Split(rule, ";"), func(p string) bool {
-		return p == "" || p == "INTERVAL=1" || p == "WKST=MO" || weekly && p == "BYDAY="+strings.ToUpper(start.Weekday().String()[:2]) ||
-			!ends && (strings.HasPrefix(p, "UNTIL=") || strings.HasPrefix(p, "COUNT="))
-	})
-	slices.Sort(parts)
-	return strings.Join(parts, ";")
-}
-
-// maxCompared is how many dates of two rules are compared.
-const maxCompared = 500
-
-// sameDates reports whether two series that begin at the same time have the same dates, as
-// far as that can be said.
-func (c *Calendar) sameDates(old, was, o, e *ical.Component) bool {
-	a, known := c.repeats(old, was)
-	b, also := c.repeats(o, e)
-	return !known || !also || slices.Equal(a, b)
-}
-
-// repeats returns the first dates of a series; known is false for a rule that is not expanded.
-func (c *Calendar) repeats(o, e *ical.Component) (out []string, known bool) {
-	s, ok := o.Stamp(e.Get("DTSTART"), c.Zone)
-	if !ok {
-		return nil, false
-	}
-	for _, p := range e.All("RRULE") {
-		n := 0
-		if err := freebusy.Repeat(p.Value, s.Wall, s.Zone, func(wall time.Time) bool {
-			out = append(out, ical.UTC(freebusy.At(wall, s.Zone)))
-			n++
-			return n < maxCompared
-		}); err != nil {
-			return nil, false
-		}
-	}
-	for _, p := range e.All("RDATE") {
-		for _, s := range o.Stamps(p, c.Zone) {
-			out = append(out, ical.UTC(s.Time))
-		}
-	}
-	slices.Sort(out)
-	return slices.Compact(out), true
 }
 
 // over reports whether nothing of what an object holds is still to come; nil holds nothing.
@@ -283,45 +203,6 @@ func (c *Calendar) over(o *ical.Component) bool {
 		}
 	}
 	return true
-}
-
-// length is how long an event takes, and whether it takes whole days.
-func (c *Calendar) length(o, e *ical.Component) string {
-	s, ok := o.Stamp(e.Get("DTSTART"), c.Zone)
-	if !ok {
-		return ""
-	}
-	return o.Length(e, c.Zone).String() + strconv.FormatBool(s.Date)
-}
-
-// same reports whether e takes place as it did in the object before: at its own
-// date, or at that which the series gave it.
-func (c *Calendar) same(old *ical.Component, was dates, o, e *ical.Component, date string) bool {
-	if w := was[date]; w != nil {
-		return c.timing(old, w) == c.timing(o, e)
-	}
-	series := was[""]
-	if date == "" || series == nil {
-		return false
-	}
-	s, ok := o.Stamp(e.Get("DTSTART"), c.Zone)
-	return ok && ical.UTC(s.Time) == date && c.length(old, series) == c.length(o, e)
-}
-
-// holds reports whether the answers to an event of the object before hold for e: it takes place
-// as it did, or is a series that only goes on for a longer or shorter time. more says that it has
-// dates which it did not have.
-func (c *Calendar) holds(old *ical.Component, was dates, o, e *ical.Component, date string) (yes, more bool) {
-	w := was[date]
-	if c.same(old, was, o, e, date) {
-		return true, false
-	}
-	if w == nil || c.times(old, w, false) != c.times(o, e, false) {
-		return false, true
-	}
-	before, known := c.repeats(old, w)
-	now, also := c.repeats(o, e)
-	return true, !known || !also || len(now) > len(before)
 }
 
 func sequence(e *ical.Component) int {
@@ -418,6 +299,7 @@ func partstat(p *ical.Property) string {
 // forOthers returns a copy of e without what concerns only its owner.
 func forOthers(e *ical.Component) *ical.Component {
 	e = e.Clone()
+	dropCopiedRule(e)
 	e.Sub = slices.DeleteFunc(e.Sub, func(s *ical.Component) bool { return s.Name == "VALARM" })
 	e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool { return strings.HasPrefix(p.Name, "X-MOZ-") || p.Name == earlier })
 	for _, p := range e.Props {
