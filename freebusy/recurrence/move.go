@@ -114,7 +114,7 @@ func (m *Moved) try(dates []time.Time, isComplete bool) bool {
 		}
 		return m.plan.fillsGaps && t.Before(want[found])
 	})
-	if err != nil || found < len(want) {
+	if err != nil || found < len(want) || !m.startsOnRule() && m.old.startsOnRule() {
 		return false
 	}
 	if !isComplete {

@@ -48,6 +48,17 @@ func (s Series) Last() (wall time.Time, ok bool) {
 	return wall, true
 }
 
+// startsOnRule reports whether the rule produces Start, which is an occurrence even if it does not.
+func (s Series) startsOnRule() bool {
+	s.Rule.Count, s.Rule.Until = 2, ""
+	n := 0
+	err := s.each(func(time.Time) bool {
+		n++
+		return true
+	})
+	return err == nil && n == s.Rule.Count
+}
+
 // Until returns the value of UNTIL that makes wall the last included time. Its type follows from that of
 // DTSTART (RFC 5545 section 3.3.10).
 func (s Series) Until(wall time.Time) string {
