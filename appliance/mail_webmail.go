@@ -61,6 +61,9 @@ func webmailPart(n *Node, door *portal.Portal, snoozed *snooze.Service) (Part, e
 		ApplyToCalendar: func(ctx context.Context, p portal.User, part []byte) (int, func(context.Context) error, error) {
 			return n.Calendars().ApplyMessage(ctx, p.Mailbox, part)
 		},
+		DeleteFromCalendar: func(ctx context.Context, p portal.User, part []byte) (int, func(context.Context) error, error) {
+			return n.Calendars().DeleteMessageEvents(ctx, p.Mailbox, part)
+		},
 		Sent: func(ctx context.Context, p portal.User, ms []apitypes.SentMessage) (apitypes.DeliveryReport, error) {
 			sent, err := n.history.SentStatus(ctx, historyDeps(n), apitypes.DeliveryReportRequest{Login: p.Address, Messages: ms})
 			return sent.WithDisplayNames(n.state.OfficeCalled), err

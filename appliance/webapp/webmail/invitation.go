@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/webapp/eventtext"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/schedule"
@@ -20,14 +21,16 @@ import (
 // invitation is the card above a message that has a calendar part.
 type invitation struct {
 	schedule.Meeting
-	ID       access.Ref // of the message
-	Back     string     // URL of the page with the card
-	When     string
-	Before   string // the previous time, if the message reschedules the event
-	Repeats  string
-	People   string // the guests and their responses
-	SameTime string // the user's conflicting events
-	Day      *day
+	ID          access.Ref // of the message
+	Back        string     // URL of the page with the card
+	When        string
+	Before      string // the previous time, if the message reschedules the event
+	Repeats     string
+	People      string // the guests and their responses
+	SameTime    string // the user's conflicting events
+	Day         *day
+	Call        *eventtext.Call
+	Description template.HTML
 }
 
 // LinkedPlace returns the location as HTML in which URLs and email addresses are links.
@@ -56,33 +59,13 @@ const (
 // maxGuestsShown is how many guests a card lists.
 const maxGuestsShown = 12
 
-// calendarPart returns a message's iCalendar part (RFC 6047), or nil. It skips attached messages.
-func calendarPart(p *access.Part) *access.Part {
-	switch {
-	case p == nil || p.Message != nil:
-		return nil
-	case p.Type == "text/calendar":
-		return p
-	}
-	for i := range p.Parts {
-		if x := calendarPart(&p.Parts[i]); x != nil {
-			return x
-		}
-	}
-	return nil
-}
-
 // meeting returns the event in a message and the text of its calendar part, or nil. m must have its
 // Header and Body.
 func (s *Webmail) meeting(v *request, m *access.Message) (*schedule.Meeting, []byte) {
-	p := calendarPart(m.Body)
-	if p == nil {
-		return nil, nil
-	}
-	text, err := readText(v.Context(), v.Mail, m.ID, p.Number, ical.MaxSize+1)
+	text, err := readCalendar(v, m)
 	var x *schedule.Meeting
-	if err == nil {
-		x, err = s.d.Meeting(v.User, []byte(text))
+	if err == nil && text != nil {
+		x, err = s.d.Meeting(v.User, text)
 	}
 	if err != nil { // the message is still readable
 		s.d.Log.Warn("cannot read invitation", "user", v.User.Address, "err", err)
@@ -93,7 +76,7 @@ func (s *Webmail) meeting(v *request, m *access.Message) (*schedule.Meeting, []b
 	if _, _, ours := s.d.Colleague(x.Organiser.Address); ours && !x.Kept && s.sender(m).IsExternal {
 		x.Open, x.CanAdd = false, x.CanAdd && x.Answer == "" // an external sender cannot invite in a colleague's name
 	}
-	return x, []byte(text)
+	return x, text
 }
 
 // invitation returns the card for a message, or nil.
@@ -105,6 +88,9 @@ func (s *Webmail) invitation(v *request, m *access.Message, x *message) *invitat
 	out := &invitation{Meeting: *event, ID: m.Ref(), Back: x.Link, When: formatMeetingTime(v, event), Repeats: formatRecurrence(v, event)}
 	if event.Was != nil && !event.Changed {
 		out.Before = formatMeetingTime(v, event.Was)
+	}
+	if event.Event != nil && event.Method != "REPLY" && !event.Cancelled {
+		out.Call, out.Description = eventtext.FindCall(event.Event), eventtext.Description(event.Event).HTML(v.Lang)
 	}
 	var people []string
 	if event.Method == "REPLY" {
@@ -299,12 +285,16 @@ func (s *Webmail) attend(v *request, d *actionResult, id access.ID, says string)
 	return err
 }
 
-// changeCalendar adds the events of a message to the user's calendar, or removes a canceled one.
+// changeCalendar adds the events of a message to the user's calendar, or removes them.
 func (s *Webmail) changeCalendar(v *request, d *actionResult, meeting *schedule.Meeting, data []byte, action string) error {
-	if meeting == nil || action == addEvent && !meeting.CanAdd || action == removeEvent && !meeting.CanRemove {
+	if meeting == nil || action == addEvent && !meeting.CanAdd || action == removeEvent && !meeting.CanRemove && !meeting.CanDelete {
 		return &userError{http.StatusConflict, i18n.Text("This page is out of date. Reload it and try again.")}
 	}
-	events, undo, err := s.d.ApplyToCalendar(v.Context(), v.User, data)
+	change := s.d.ApplyToCalendar
+	if action == removeEvent && meeting.CanDelete {
+		change = s.d.DeleteFromCalendar
+	}
+	events, undo, err := change(v.Context(), v.User, data)
 	d.N, d.undo = events, func(ctx context.Context, _ access.Mail) error { return undo(ctx) }
 	return err
 }

@@ -103,6 +103,8 @@ type Deps struct {
 	Reply   func(ctx context.Context, who portal.User, part []byte, answer, comment string) (before string, err error)
 	// ApplyToCalendar adds or removes the events of a calendar part; see calendars.Store.ApplyMessage.
 	ApplyToCalendar func(ctx context.Context, who portal.User, part []byte) (events int, undo func(context.Context) error, err error)
+	// DeleteFromCalendar is the same for calendars.Store.DeleteMessageEvents.
+	DeleteFromCalendar func(ctx context.Context, who portal.User, part []byte) (events int, undo func(context.Context) error, err error)
 	// Busy returns when a user is busy, with titles except for private events.
 	Busy func(who portal.User, within freebusy.Interval) ([]freebusy.Busy, error)
 	// Sent reports the delivery status of a user's sent messages, as far as it is known when ctx ends. It may be nil.
