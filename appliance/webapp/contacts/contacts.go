@@ -7,6 +7,7 @@
 package contacts
 
 import (
+	"crypto/rand"
 	"embed"
 	"errors"
 	"html/template"
@@ -70,7 +71,7 @@ type Contacts struct {
 // New returns the pages.
 func New(d Deps) (*Contacts, error) {
 	ps, err := layout.New(pages, template.FuncMap{"dial": dial, "write": writeTo, "months": months, "same": same,
-		"file": layout.AssetURLFunc(static, "static", staticPath)})
+		"uniqueID": rand.Text, "file": layout.AssetURLFunc(static, "static", staticPath)})
 	return &Contacts{d: d, pages: ps}, err
 }
 

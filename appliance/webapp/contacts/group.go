@@ -219,8 +219,8 @@ func (s *Contacts) saveGroup(v *visit) error {
 	switch {
 	case f.Has("name"):
 		return s.saveGroupForm(v, book, g)
-	case f.Has("remove"):
-		change, err := book.Remove(v.Context(), g, f.Get("remove"))
+	case f.Has("remove-member"):
+		change, err := book.Remove(v.Context(), g, f.Get("remove-member"))
 		if err != nil {
 			return err
 		}

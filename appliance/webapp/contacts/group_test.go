@@ -94,7 +94,7 @@ func TestGroupFromCreationToDeletion(t *testing.T) {
 	o.wantMembers(ref, "David Černý no longer in the company", all[1], all[2], all[3])
 	o.all[1].Address = "david@x"
 
-	page := o.post("/contacts/save", url.Values{"group": {ref}, "remove": {"4711"}}, 200)
+	page := o.post("/contacts/save", url.Values{"group": {ref}, "remove-member": {"4711"}}, 200)
 	o.wantMembers(ref, all[0], all[2], all[3])
 	o.undoLast(page, 200)
 	o.undoLast(o.post("/contacts/save", url.Values{"group": {ref}, "colleague": {"anna@x"}}, 200), 200)
@@ -136,7 +136,7 @@ func TestGroupsOfOtherClients(t *testing.T) {
 
 	// Undo changes nothing if a client has changed one of the cards since.
 	page := o.post("/contacts/delete", url.Values{"group": {"/Sport"}}, 200)
-	o.post("/contacts/save", url.Values{"group": {"contacts/family.vcf"}, "remove": {"bb"}}, 200)
+	o.post("/contacts/save", url.Values{"group": {"contacts/family.vcf"}, "remove-member": {"bb"}}, 200)
 	o.undoLast(page, 409)
 	o.wantListed("only=contact-group", "Kin")
 	if got := o.storedCard("b.vcf"); !strings.Contains(got, "\nCATEGORIES:myContacts\n") {
@@ -164,7 +164,7 @@ func TestGroupFormsKeepTheInputOfAnError(t *testing.T) {
 		}
 	}
 	o.post("/contacts/save", url.Values{"group": {ref}, "contact": {"calendar/x.ics"}}, 404)
-	o.post("/contacts/save", url.Values{"group": {""}, "remove": {"x"}}, 404)
+	o.post("/contacts/save", url.Values{"group": {""}, "remove-member": {"x"}}, 404)
 	o.wantListed("only=own", "David Černý")
 }
 
