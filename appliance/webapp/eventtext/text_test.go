@@ -90,6 +90,14 @@ func TestLinksBeyondTheLimitRemainText(t *testing.T) {
 	}
 }
 
+// Converting such a host to Punycode would take quadratic time.
+func TestOverlongHostRemainsText(t *testing.T) {
+	text := "https://" + strings.Repeat("語", 200) + ".test/"
+	if got := markup(Parse(text)); got != text {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestFindCall(t *testing.T) {
 	for lines, want := range map[string]string{
 		"CONFERENCE;FEATURE=PHONE:tel:+1\nCONFERENCE;FEATURE=CHAT:https://c.test/\nCONFERENCE;FEATURE=AUDIO,VIDEO:https://v.test/1": "v.test ",

@@ -51,7 +51,11 @@ func parseWebURL(ref string) (normalized, host string) {
 	return scheme + "://" + rest, host
 }
 
-// hostOf returns the host, in its DNS form, of a URL without a scheme.
+// maxHostBytes is twice the length of the longest DNS name, to allow for UTF-8. The conversion to
+// Punycode takes quadratic time, so a longer host must not reach it.
+const maxHostBytes = 2 * 253
+
+// hostOf returns the host, in its DNS form, of a URL without a scheme, or "" if the host is too long to exist.
 func hostOf(ref string) string {
 	if i := strings.IndexAny(ref, "/?#"); i >= 0 {
 		ref = ref[:i]
@@ -59,6 +63,9 @@ func hostOf(ref string) string {
 	host := ref[strings.LastIndexByte(ref, '@')+1:]
 	if i := strings.LastIndexByte(host, ':'); i >= 0 && !strings.HasSuffix(host, "]") {
 		host = host[:i]
+	}
+	if len(host) > maxHostBytes {
+		return ""
 	}
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
 	if ascii, err := idna.Lookup.ToASCII(host); err == nil {
