@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of what Parse reads.
+// The limits of Parse.
 const (
 	MaxSize       = 1 << 20 // bytes of an object
 	maxDepth      = 6       // a VALARM in a VEVENT in a VCALENDAR is 3 deep
@@ -24,7 +24,7 @@ const (
 
 // Component is a VCALENDAR, VEVENT and the like.
 type Component struct {
-	Name  string // in capitals
+	Name  string // in upper case
 	Props []*Property
 	Sub   []*Component
 
@@ -33,17 +33,17 @@ type Component struct {
 
 // Property is one content line.
 type Property struct {
-	Name   string // in capitals
+	Name   string // in upper case
 	Params []Param
-	// Value is as it stands in the line: text is escaped, see Text.
+	// Value is the raw value, in which text is escaped; see Text.
 	Value string
-	// line is the line as it came, unfolded; "" once the property was changed.
+	// line is the original line, unfolded, or "" once the property has been changed.
 	line string
 }
 
 // Param is a parameter of a property with its values, unquoted.
 type Param struct {
-	Name   string // in capitals
+	Name   string // in upper case
 	Values []string
 }
 
@@ -57,11 +57,11 @@ func bad(format string, args ...any) error {
 // Parse reads one VCALENDAR.
 func Parse(b []byte) (*Component, error) { return parse(b, "VCALENDAR", false) }
 
-// ParseCard reads one contact (vCard, RFC 6350): its lines have the same form. A property of
-// a group has the group in its name, such as "ITEM1.TEL".
+// ParseCard reads one contact (vCard, RFC 6350), whose lines have the same syntax. The name of a grouped property
+// includes the group, as in "ITEM1.TEL".
 func ParseCard(b []byte) (*Component, error) { return parse(b, "VCARD", false) }
 
-// parse reads one component of a kind. forgiving leaves out lines that are no properties.
+// parse reads one component of a kind. If forgiving is true, it skips lines that are not properties.
 func parse(b []byte, kind string, forgiving bool) (*Component, error) {
 	if len(b) > MaxSize {
 		return nil, bad("the data is larger than %d bytes", MaxSize)
@@ -120,10 +120,8 @@ func parse(b []byte, kind string, forgiving bool) (*Component, error) {
 	return top, nil
 }
 
-// Clean returns calendar data or a contact without what some programs do to a file: a byte
-// order mark goes, and letters that were folded in two are whole again. Only those lines are
-// joined that are broken within a letter (RFC 5545 section 3.1). What needs none of this is
-// returned as it is; what is changed gets shorter.
+// Clean removes a byte order mark from calendar or contact data, and joins the lines that were folded within a UTF-8
+// sequence (RFC 5545 section 3.1). Other data is returned unchanged; a changed result is always shorter.
 func Clean(b []byte) []byte {
 	b = bytes.TrimPrefix(b, []byte("\ufeff"))
 	if utf8.Valid(b) {
@@ -131,7 +129,7 @@ func Clean(b []byte) []byte {
 	}
 	out := make([]byte, 0, len(b))
 	for len(b) > 0 {
-		if n := folding(b); n > 0 && cutLetter(out) {
+		if n := folding(b); n > 0 && endsWithinRune(out) {
 			b = b[n:]
 			continue
 		}
@@ -150,8 +148,8 @@ func folding(b []byte) int {
 	return 0
 }
 
-// cutLetter reports whether b ends within a letter.
-func cutLetter(b []byte) bool {
+// endsWithinRune reports whether b ends within a UTF-8 sequence.
+func endsWithinRune(b []byte) bool {
 	for n := 1; n < utf8.UTFMax && n <= len(b); n++ {
 		if end := b[len(b)-n:]; utf8.RuneStart(end[0]) {
 			return !utf8.FullRune(end)
@@ -160,8 +158,8 @@ func cutLetter(b []byte) bool {
 	return false
 }
 
-// unfolded gives the lines of b without their ends; a line that begins with a
-// space or tab goes on the one before (RFC 5545 section 3.1).
+// unfolded yields the lines of b without line ends. A line that begins with a space or tab continues the previous one
+// (RFC 5545 section 3.1).
 func unfolded(b []byte) func(yield func(string) bool) {
 	return func(yield func(string) bool) {
 		var line []byte
@@ -182,7 +180,7 @@ func unfolded(b []byte) func(yield func(string) bool) {
 	}
 }
 
-// printable removes line ends and what no text has.
+// printable drops line ends and other control characters, except tabs.
 func printable(r rune) rune {
 	if r < ' ' && r != '\t' || r == 0x7f {
 		return -1
@@ -190,7 +188,7 @@ func printable(r rune) rune {
 	return r
 }
 
-// RFC 6868: what parameters cannot hold as it is.
+// The escapes in parameter values (RFC 6868).
 var (
 	unCaret = strings.NewReplacer("^n", "\n", "^'", `"`, "^^", "^")
 	caret   = strings.NewReplacer("\r\n", "^n", "\n", "^n", `"`, "^'", "^", "^^", "\r", "")
@@ -256,7 +254,7 @@ var (
 	escape   = strings.NewReplacer("\r\n", `\n`, "\n", `\n`, "\r", "", ",", `\,`, ";", `\;`, `\`, `\\`)
 )
 
-// Text returns the value as people read it (RFC 5545 section 3.3.11).
+// Text returns the unescaped value (RFC 5545 section 3.3.11).
 func (p *Property) Text() string {
 	if p == nil {
 		return ""
@@ -313,7 +311,7 @@ func (c *Component) Value(name string) string {
 	return ""
 }
 
-// Text returns the first property of that name as people read it, or "".
+// Text returns the unescaped value of the first property of that name, or "".
 func (c *Component) Text(name string) string { return c.Get(name).Text() }
 
 // All returns the properties of that name.
@@ -326,8 +324,7 @@ func (c *Component) All(name string) (ps []*Property) {
 	return ps
 }
 
-// Set gives the first property of that name a value, which is as it stands in the
-// line, and appends one if there is none. Its parameters go.
+// Set replaces the raw value and the parameters of the first property of that name, or appends the property.
 func (c *Component) Set(name, value string, params ...Param) *Property {
 	n := &Property{Name: name, Value: value, Params: params}
 	for i, p := range c.Props {
@@ -339,7 +336,7 @@ func (c *Component) Set(name, value string, params ...Param) *Property {
 	return c.Add(n)
 }
 
-// SetText is Set for text as people write it.
+// SetText is Set for unescaped text.
 func (c *Component) SetText(name, text string) *Property { return c.Set(name, escape.Replace(text)) }
 
 // Add appends a property.
@@ -362,13 +359,13 @@ func (c *Component) Clone() *Component {
 	return n
 }
 
-// Clone returns a copy whose changes do not show in p.
+// Clone returns a copy whose changes do not affect p.
 func (p *Property) Clone() *Property {
 	q := *p
 	return &q
 }
 
-// New returns a VCALENDAR of ours. method is that of RFC 5546, or "".
+// New returns a VCALENDAR with Posthouse's PRODID. method is an RFC 5546 method, or "".
 func New(method string, sub ...*Component) *Component {
 	c := &Component{Name: "VCALENDAR", Sub: sub}
 	c.Set("VERSION", "2.0")
@@ -379,8 +376,7 @@ func New(method string, sub ...*Component) *Component {
 	return c
 }
 
-// Events returns the components of c that are no time zones: events, tasks,
-// journals, free/busy.
+// Events returns the components of c other than time zones: events, tasks, journals and free/busy information.
 func (c *Component) Events() (out []*Component) {
 	for _, s := range c.Sub {
 		if s.Name != "VTIMEZONE" {
@@ -390,8 +386,8 @@ func (c *Component) Events() (out []*Component) {
 	return out
 }
 
-// Object returns the UID and the kind of what a calendar object holds. RFC 4791
-// section 4.1: one UID, one kind, and no METHOD.
+// Object returns the UID and component kind of a calendar object, which must have one UID, one kind and no METHOD
+// (RFC 4791 section 4.1).
 func (c *Component) Object() (uid, kind string, err error) {
 	if c.Get("METHOD") != nil {
 		return "", "", bad("a stored object must not have a METHOD")

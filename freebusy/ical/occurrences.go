@@ -9,15 +9,14 @@ import (
 	"posthouse/freebusy"
 )
 
-// Occurrence is one time at which an event happens.
+// Occurrence is one instance of an event.
 type Occurrence struct {
 	freebusy.Interval
 	AllDay bool
-	// Event is the component that says how it is: the series, or the one that
-	// replaces this occurrence.
+	// Event is the component that describes the occurrence: the series or an override.
 	Event *Component
-	// ID is the time at which the series has this occurrence, also when it was
-	// moved (RECURRENCE-ID); zero for an event that does not repeat.
+	// ID is the recurrence ID: the start that the series gives this occurrence, even if it was moved. It is zero for an
+	// event that does not recur.
 	ID time.Time
 }
 
@@ -27,7 +26,7 @@ const maxOccurrences = 10_000
 // Stamp is a date or time of calendar data.
 type Stamp struct {
 	time.Time
-	// Wall is what the calendar says, as if it were UTC.
+	// Wall is the wall-clock time in Zone, as if it were UTC.
 	Wall time.Time
 	Zone *time.Location
 	Date bool // a whole day
@@ -40,7 +39,7 @@ const (
 	dateFormat = "20060102"
 )
 
-// UTC writes a time as calendar data has it in UTC.
+// UTC formats a time as an iCalendar UTC value.
 func UTC(t time.Time) string { return t.UTC().Format(utcFormat) }
 
 // Stamps returns the dates or times of a property as they are written, and the start of a period. Times without a
@@ -153,7 +152,7 @@ func (s span) from(start Stamp, home *time.Location) freebusy.Interval {
 	return freebusy.Interval{Start: start.Time, End: end.Add(s.time)}
 }
 
-// touches is RFC 4791 section 9.9: an event without length counts where it begins.
+// touches reports whether i matches the time range w. An event without length matches at its start (RFC 4791 section 9.9).
 func touches(i, w freebusy.Interval) bool {
 	return i.Overlaps(w) || i.Start.Equal(i.End) && !i.Start.Before(w.Start) && i.Start.Before(w.End)
 }
@@ -240,9 +239,8 @@ func (c *Component) Occurrences(from, to time.Time, home *time.Location) (out []
 	return out, err
 }
 
-// Elsewhen reports whether an object is a single event that has nothing to do with a time. It reads
-// no more than the two lines which say that, so false means "perhaps": most events of a large
-// calendar need not be parsed.
+// Elsewhen reports whether an object is a single event that certainly lies outside w. It reads only DTSTART and
+// DTEND, so that most events of a large calendar need not be parsed; false is inconclusive.
 func Elsewhen(data []byte, w freebusy.Interval) bool {
 	i := bytes.Index(data, []byte("\nBEGIN:VEVENT"))
 	if i < 0 || bytes.Count(data, []byte("BEGIN:VEVENT")) > 1 || bytes.Contains(data[i:], []byte("\nR")) &&
@@ -251,12 +249,12 @@ func Elsewhen(data []byte, w freebusy.Interval) bool {
 	}
 	start, ok1 := dayIn(data[i:], "\nDTSTART")
 	end, ok2 := dayIn(data[i:], "\nDTEND")
-	const zones = 48 * time.Hour // more than any two of them differ
+	const zones = 48 * time.Hour // more than the difference between any two zones
 	return ok1 && ok2 && (start.Add(-zones).After(w.End) || end.Add(24*time.Hour+zones).Before(w.Start))
 }
 
-// Lacks reports whether an object may have a component of a kind without a property. It reads no
-// more than where the lines begin, so that most tasks that are done need not be parsed.
+// Lacks reports whether an object may have a component of a kind without a property. It reads only the beginnings of
+// lines, so that most completed tasks need not be parsed.
 func Lacks(data []byte, kind, property string) bool {
 	_, data, ok := bytes.Cut(data, []byte("\nBEGIN:"+kind))
 	if !ok || bytes.Contains(data, []byte("\nBEGIN:"+kind)) {
@@ -266,7 +264,7 @@ func Lacks(data []byte, kind, property string) bool {
 	return !bytes.Contains(own, []byte("\n"+property+":")) && !bytes.Contains(own, []byte("\n"+property+";"))
 }
 
-// dayIn returns the day that the only property of that name has.
+// dayIn returns the date in the only property of that name.
 func dayIn(data []byte, name string) (time.Time, bool) {
 	_, line, ok := bytes.Cut(data, []byte(name))
 	if !ok || bytes.Contains(line, []byte(name)) {
@@ -289,10 +287,9 @@ func (c *Component) begins(e *Component, home *time.Location) (Stamp, bool) {
 	return c.Stamp(e.Get("DUE"), home)
 }
 
-// Busy returns the times at which the calendar of a person is taken by the events
-// of c, from one month before now to a year after. me reports whether an address
-// is the person's: what somebody has declined does not count. The whole time is
-// taken when a rule is not expanded.
+// Busy returns the times at which the events of c occupy a user, from one month before now to a year after. me
+// reports whether an address is the user's; declined events do not count. If a rule is not expanded, it also returns
+// that error, and the whole period must count as busy.
 func (c *Component) Busy(now time.Time, home *time.Location, me func(address string) bool) (out []freebusy.Busy, err error) {
 	list, err := c.Occurrences(now.Add(-freebusy.Past), now.Add(freebusy.Known), home)
 	for _, o := range list {
@@ -351,7 +348,7 @@ func Address(p *Property) string {
 	return ""
 }
 
-// Person reports whether an ATTENDEE is one, and no room or thing (RFC 5545 section 3.2.3).
+// Person reports whether an ATTENDEE is a person rather than a room or equipment (RFC 5545 section 3.2.3).
 func Person(p *Property) bool {
 	kind := strings.ToUpper(p.Param("CUTYPE"))
 	return kind != "ROOM" && kind != "RESOURCE"

@@ -8,11 +8,10 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// Attend prepares what an attendee has written, o, in place of old (nil: it is
-// new), and returns the answer for the organiser, if there is one. An attendee
-// changes the own answer and what nobody else sees; ErrNotYours refuses another
-// time. With o nil the attendee has deleted it, which declines. Whoever is not among the
-// attendees has a private copy. Nobody is told about what is over.
+// Attend adjusts the object o that an attendee writes in place of old (nil for a new one), and returns the reply to
+// the organizer, if any. Attendees may change their response and what only they see; other times return ErrNotYours.
+// A nil o means that the attendee deletes the event, which declines it. A user who is not an attendee has a private
+// copy. Past events cause no reply.
 func (c *Calendar) Attend(old, o *ical.Component) ([]Message, error) {
 	over := c.over(old) && c.over(o)
 	if o == nil && over {
@@ -59,7 +58,7 @@ func (c *Calendar) Attend(old, o *ical.Component) ([]Message, error) {
 	if over {
 		return nil, nil
 	}
-	if len(answers) == 0 && c.Comment != "" { // the same answer, with a comment: the series speaks for its dates
+	if len(answers) == 0 && c.Comment != "" { // an unchanged response with a comment; one for the series covers its dates
 		for _, d := range now.keys() {
 			if a := c.invited(now[d]); len(answers) == 0 && a != nil && partstat(a) != "NEEDS-ACTION" {
 				answers[d] = now[d]
@@ -69,8 +68,8 @@ func (c *Calendar) Attend(old, o *ical.Component) ([]Message, error) {
 	return c.answer(o, answers), nil
 }
 
-// restore gives an attendee's event back what belongs to the organiser: the others
-// and their answers, and a place that the program has not seen yet.
+// restore resets what the organizer controls in an attendee's event: the other attendees with their responses, and a
+// location that the app has not synchronized yet.
 func (c *Calendar) restore(e, before *ical.Component, me *ical.Property) {
 	var list []*ical.Property
 	for _, a := range before.All("ATTENDEE") {
@@ -100,12 +99,12 @@ func (c *Calendar) restore(e, before *ical.Component, me *ical.Property) {
 	if p := before.Get("SEQUENCE"); p != nil {
 		e.Set("SEQUENCE", p.Value)
 	}
-	if p := before.Get("DTSTAMP"); p != nil { // the organiser's: it tells an older invitation from a newer one
+	if p := before.Get("DTSTAMP"); p != nil { // the organizer's value, which orders invitations
 		e.Set("DTSTAMP", p.Value)
 	}
 }
 
-// leave declines what was not declined or cancelled before.
+// leave declines everything that is not already declined or canceled.
 func (c *Calendar) leave(old *ical.Component) []Message {
 	answers := dates{}
 	for d, e := range c.dates(old) {
@@ -117,20 +116,19 @@ func (c *Calendar) leave(old *ical.Component) []Message {
 		c.invited(e).SetParam("PARTSTAT", "DECLINED")
 		answers[d] = e
 	}
-	if len(answers) > 1 && answers[""] != nil { // the series speaks for its dates
+	if len(answers) > 1 && answers[""] != nil { // the reply to the series covers its dates
 		maps.DeleteFunc(answers, func(d string, _ *ical.Component) bool { return d != "" })
 	}
 	return c.answer(old, answers)
 }
 
-// answerStamp is the time of an answer: later than the one before it, which the
-// attendee's own copy has.
+// answerStamp returns the DTSTAMP for a reply. It is later than that of the previous reply, which the attendee's copy records.
 func (c *Calendar) answerStamp(own *ical.Property) string {
 	last := &ical.Component{Name: "VEVENT", Props: []*ical.Property{{Name: "DTSTAMP", Value: own.Param(replied)}}}
 	return c.nextStamp(&ical.Component{Sub: []*ical.Component{last}})
 }
 
-// answer makes one REPLY of what an attendee says to some dates.
+// answer builds one REPLY from an attendee's responses to some dates.
 func (c *Calendar) answer(o *ical.Component, answers dates) []Message {
 	var events []*ical.Component
 	to := ""

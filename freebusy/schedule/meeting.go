@@ -10,29 +10,28 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// Meeting is what somebody reads above a message about a meeting: as the own calendar has it
-// now, or as the message says, if that is all there is.
+// Meeting is the summary shown above a message about a meeting. It reflects the user's calendar if that has the
+// meeting, and otherwise the message.
 type Meeting struct {
 	// Method is that of the message: REQUEST, CANCEL, REPLY or PUBLISH (RFC 5546 section 1.4).
 	Method       string
 	Title, Place string
-	// Interval is when it takes place, of a series the next date; whole days in the owner's zone.
+	// Interval is the time of the event, or of the next occurrence of a series. Whole days are in the owner's zone.
 	freebusy.Interval
 	AllDay bool
 	Rule   string // of a series (RFC 5545 section 3.3.10), or ""
 	// Last is the last date of a series that ends, or zero.
 	Last      time.Time
 	Organiser Guest
-	Guests    []Guest // the others who are invited
-	Sender    Guest   // who has answered, in a REPLY
-	// Answer is the owner's: a PARTSTAT, or "" for who is not invited.
+	Guests    []Guest // the other attendees
+	Sender    Guest   // the respondent, in a REPLY
+	// Answer is the owner's PARTSTAT, or "" if the owner is not invited.
 	Answer    string
-	Kept      bool // it stands in the owner's calendar
+	Kept      bool // the owner's calendar has it
 	Cancelled bool
-	Changed   bool // it takes place at another time than the message says
-	Open      bool // the owner can answer
-	// Update says that the message tells of a change, and Was has the Interval from before if that
-	// was another one.
+	Changed   bool // the calendar has another time than the message
+	Open      bool // the owner can respond
+	// Update is true if the message announces a change. Was has the previous Interval if that differs.
 	Update bool
 	Was    *Meeting
 	// IsUnapplied is set if the calendar has an older version than the message, whose sender could
@@ -51,17 +50,17 @@ type Meeting struct {
 	Event *ical.Component
 }
 
-// Guest is somebody who is invited, or a room.
+// Guest is an attendee or a room.
 type Guest struct {
 	Name, Address string
 	Answer        string // a PARTSTAT
-	Comment       string // said with the answer, or ""
+	Comment       string // sent with the reply, or ""
 	Room          bool
 }
 
-// Meeting reads the calendar part m of a message; old is what the owner's calendar has with
-// that UID, nil for nothing. It returns nil unless m is an invitation, a cancellation, a reply or a
-// published event, which includes a file without a METHOD.
+// Meeting summarizes the calendar part m of a message. old is the owner's object with that UID, or nil. It returns
+// nil unless m is an invitation, a cancellation, a reply or a published event, which includes a file without a
+// METHOD.
 func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 	m = c.aligned(old, m)
 	x := &Meeting{Method: methodOf(m)}
@@ -84,9 +83,9 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 			x.Sender.Comment = CommentOf(e)
 		}
 	}
-	organiser := ical.Address(e.Get("ORGANIZER"))
-	if old != nil && !c.isSameUser(ical.Address(old.Events()[0].Get("ORGANIZER")), organiser) && (x.Method != "REPLY" || !c.Organiser(old)) {
-		old = nil // somebody else's UID
+	organizer := ical.Address(e.Get("ORGANIZER"))
+	if old != nil && !c.isSameUser(ical.Address(old.Events()[0].Get("ORGANIZER")), organizer) && (x.Method != "REPLY" || !c.Organiser(old)) {
+		old = nil // the UID belongs to another organizer
 	}
 	if x.Kept = old != nil; x.Kept {
 		was := c.dates(old)
@@ -94,7 +93,7 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 		switch {
 		case own == nil:
 			x.Cancelled = date != "" && was[""] != nil
-		case x.Method == "REPLY" || c.Ours(organiser) || !newer(e, own): // else it is from outside, and nobody could prove by whom
+		case x.Method == "REPLY" || c.Ours(organizer) || !newer(e, own): // otherwise the sender could not be verified
 			x.Changed = x.Method == "REQUEST" && !c.sameDates(old, own, m, e)
 			e, in = own, old
 		default:
@@ -116,7 +115,7 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 		switch {
 		case c.Mine(ical.Address(a)):
 			x.Answer = partstat(a)
-		case ical.Address(a) != organiser:
+		case ical.Address(a) != organizer:
 			x.Guests = append(x.Guests, c.guest(a))
 		}
 	}
@@ -124,11 +123,11 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 	if date != "" {
 		past = !x.End.After(c.Now)
 	}
-	x.Open = x.Method == "REQUEST" && x.Answer != "" && !x.Cancelled && !past && !c.Mine(organiser)
+	x.Open = x.Method == "REQUEST" && x.Answer != "" && !x.Cancelled && !past && !c.Mine(organizer)
 	return x
 }
 
-// on returns what the object o has on a date of the event e of m, nil for nothing.
+// on returns the component of o for the date of the event e of m, or nil if o has no such occurrence.
 func (c *Calendar) on(o *ical.Component, all dates, m, e *ical.Component, date string) *ical.Component {
 	if all[date] != nil || date == "" || all[""] == nil || !c.happens(o, date) {
 		return all[date]
@@ -144,9 +143,8 @@ func (c *Calendar) guest(p *ical.Property) Guest {
 	return g
 }
 
-// Admit applies an invitation that the owner answers by hand, and which the owner's calendar
-// does not have: nobody could prove who has sent it, or it was removed. What a colleague
-// has changed is there already.
+// Admit applies an invitation to which the owner responds manually, and which the calendar lacks because its sender
+// could not be verified or the event was deleted. A colleague's changes are already applied.
 func (c *Calendar) Admit(old, m *ical.Component) Received {
 	now := *c
 	now.Seen = ""
@@ -162,8 +160,8 @@ func (c *Calendar) Admit(old, m *ical.Component) Received {
 	return Received{}
 }
 
-// OneDate returns the RECURRENCE-ID, as the object o has it, of the one date that the message m is about;
-// "" for a whole series and for what is none.
+// OneDate returns the RECURRENCE-ID, as written in o, of the single date that the message m is about. It returns ""
+// for a whole series and for an event that does not recur.
 func (c *Calendar) OneDate(o, m *ical.Component) string {
 	asked := c.dates(c.aligned(o, m)).keys()
 	if len(asked) != 1 || asked[0] == "" || c.dates(o)[asked[0]] == nil {
@@ -172,8 +170,8 @@ func (c *Calendar) OneDate(o, m *ical.Component) string {
 	return c.dates(o)[asked[0]].Value("RECURRENCE-ID")
 }
 
-// Say returns the owner's copy old with an answer, a PARTSTAT, to the invitation m; nil when
-// there is nothing to answer. Dates that were answered apart from their series stay so.
+// Say returns the owner's copy old with a response (a PARTSTAT) to the invitation m, or nil if there is nothing to
+// respond to. Dates with a response of their own keep it.
 func (c *Calendar) Say(old, m *ical.Component, answer string) *ical.Component {
 	if old == nil || c.Organiser(old) {
 		return nil

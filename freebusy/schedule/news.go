@@ -10,12 +10,11 @@ import (
 	"posthouse/freebusy/recurrence"
 )
 
-// earlier is a property of ours, in messages only: when the event took place until the change
-// that the message tells of.
+// earlier is the property, used only in messages, that has the event's time before the change.
 const earlier = "X-POSTHOUSE-EARLIER"
 
-// news returns the dates that are worth a message, of an object that somebody had as before and
-// has as now: those that have changed, or all when the series itself has.
+// news returns the components to send to an attendee whose view changes from before to now: those that have changed,
+// or all if the series has.
 func (c *Calendar) news(old *ical.Component, before dates, o *ical.Component, now dates) dates {
 	changed := dates{}
 	for d, e := range now {
@@ -31,8 +30,7 @@ func (c *Calendar) news(old *ical.Component, before dates, o *ical.Component, no
 	return changed
 }
 
-// changedUntil reports whether a series that ends earlier has changed in another way too, worth a
-// message.
+// changedUntil reports whether a shortened series has another change that justifies a notification.
 func (c *Calendar) changedUntil(old *ical.Component, before dates, o *ical.Component, now dates) bool {
 	for d, e := range now {
 		w := before[d]
@@ -43,7 +41,7 @@ func (c *Calendar) changedUntil(old *ical.Component, before dates, o *ical.Compo
 	return false
 }
 
-// compare notes in a message how its first event was until now, as somebody had it as before.
+// compare records in a message the previous version of its first event, taken from the recipient's view before.
 func (c *Calendar) compare(m *Message, old *ical.Component, before dates) {
 	e := m.Data.Events()[0]
 	date := c.date(m.Data, e)
@@ -70,7 +68,7 @@ func (c *Calendar) compare(m *Message, old *ical.Component, before dates) {
 	e.Set(earlier, write(at.Start)+"/"+write(at.End))
 }
 
-// earlierTime reads what compare has noted.
+// earlierTime returns the previous time that compare has recorded.
 func (c *Calendar) earlierTime(o, e *ical.Component) (at freebusy.Interval, days, ok bool) {
 	from, to, _ := strings.Cut(e.Value(earlier), "/")
 	start, ok1 := o.Stamp(&ical.Property{Value: from}, c.Zone)
@@ -78,7 +76,7 @@ func (c *Calendar) earlierTime(o, e *ical.Component) (at freebusy.Interval, days
 	return freebusy.Interval{Start: start.Time, End: end.Time}, start.Date, ok1 && ok2
 }
 
-// Next returns when an event of o takes place; of a series that has begun, the next date.
+// Next returns the time of an event of o, or the next occurrence of a series that has begun.
 func (c *Calendar) Next(o, e *ical.Component) (at freebusy.Interval, allDay bool) {
 	s, ok := o.Stamp(e.Get("DTSTART"), c.Zone)
 	if !ok {
@@ -93,11 +91,10 @@ func (c *Calendar) Next(o, e *ical.Component) (at freebusy.Interval, allDay bool
 	return at, s.Date
 }
 
-// maxLast is how many dates Last looks at.
+// maxLast is the number of dates that Last expands.
 const maxLast = 2000
 
-// Last returns the last date of a series whose rule has an end; ok is false for any other event,
-// and for one with very many dates.
+// Last returns the last date of a series whose rule has an end. ok is false for any other event, and for 2,000 or more dates.
 func (c *Calendar) Last(o, e *ical.Component) (last ical.Stamp, ok bool) {
 	s, begins := o.Stamp(e.Get("DTSTART"), c.Zone)
 	rule, err := recurrence.Parse(ruleOf(e))
@@ -114,8 +111,7 @@ func (c *Calendar) Last(o, e *ical.Component) (last ical.Stamp, ok bool) {
 	return last, err == nil && n < maxLast
 }
 
-// CarriedOn returns the UID of the series that goes on where o ends from now on, as o says and old
-// did not (RFC 9253 section 5, RELTYPE=NEXT), or "".
+// CarriedOn returns the UID of the series that continues o (RFC 9253 section 5, RELTYPE=NEXT) if old did not name it yet, or "".
 func CarriedOn(old, o *ical.Component) (uid string) {
 	if uid = related(o, "NEXT"); uid == related(old, "NEXT") {
 		return ""
@@ -123,7 +119,7 @@ func CarriedOn(old, o *ical.Component) (uid string) {
 	return uid
 }
 
-// related returns the UID to which a series says that it has a relation, or "".
+// related returns the UID in the series' RELATED-TO of a kind, or "".
 func related(o *ical.Component, kind string) string {
 	if o != nil {
 		for _, e := range o.Events() {
@@ -137,8 +133,8 @@ func related(o *ical.Component, kind string) string {
 	return ""
 }
 
-// Rest returns what the series old has after the end of o, which has the same dates until then, as
-// an object with another UID; nil for nothing.
+// Rest returns the dates of the series old after the end of o, as an object with another UID, or nil if there are
+// none. Until that end, o must have the same dates as old.
 func (c *Calendar) Rest(old, o *ical.Component, uid string) *ical.Component {
 	was, now := c.dates(old), c.dates(o)
 	series := was[""]

@@ -11,11 +11,10 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// Organise prepares what the organiser has written, o, in place of old (nil: it is
-// new), and returns whom to tell. Answers belong to the attendees: they are kept,
-// and asked for again where the time has changed. With o nil the organiser has
-// deleted it. Nobody is told about what is over, as when somebody copies an old calendar
-// here: only the colleagues' copies of it are still brought up to date.
+// Organise adjusts the object o that the organizer writes in place of old (nil for a new one), and returns the
+// messages to send. Responses belong to the attendees: they are preserved, and requested again where the time has
+// changed. A nil o means that the organizer deletes the event. Past events, such as those of an imported calendar,
+// notify nobody, but colleagues' copies are still updated.
 func (c *Calendar) Organise(old, o *ical.Component) []Message {
 	over := c.over(old) && c.over(o)
 	if over && (old == nil || o == nil) {
@@ -36,7 +35,7 @@ func (c *Calendar) Organise(old, o *ical.Component) []Message {
 	}
 	now := c.dates(o)
 	var out []Message
-	told := map[string][]Message{} // by the dates to which somebody was and is invited
+	told := map[string][]Message{} // by the dates to which an attendee was and is invited
 	for _, to := range c.attendees(old, o) {
 		key := fmt.Sprintf("%q %q %t", c.invitedTo(to, was), c.invitedTo(to, now), c.Ours(to))
 		ms, known := told[key]
@@ -53,13 +52,12 @@ func (c *Calendar) Organise(old, o *ical.Component) []Message {
 	return out
 }
 
-// invitedTo returns the dates of an object to which somebody is invited.
+// invitedTo returns the dates of an object to which an attendee is invited.
 func (c *Calendar) invitedTo(to string, all dates) []string {
 	return slices.DeleteFunc(all.keys(), func(date string) bool { return c.attendee(all[date], to) == nil })
 }
 
-// prepare sets what the server knows better than the program that wrote e. over says that
-// nobody is asked again.
+// prepare sets the values of e that the server controls. If over is true, no response is requested again.
 func (c *Calendar) prepare(old *ical.Component, was dates, o, e *ical.Component, stamp string, over bool) {
 	date := c.date(o, e)
 	holds, more := c.holds(old, was, o, e, date)
@@ -75,7 +73,7 @@ func (c *Calendar) prepare(old *ical.Component, was dates, o, e *ical.Component,
 		}
 		e.Set("SEQUENCE", strconv.Itoa(n))
 	}
-	if n, _, ok := strings.Cut(c.Seen, " "); ok && old == nil { // it was deleted, and is back
+	if n, _, ok := strings.Cut(c.Seen, " "); ok && old == nil { // a deleted event is being restored
 		last, _ := strconv.Atoi(n)
 		e.Set("SEQUENCE", strconv.Itoa(max(sequence(e), last+1)))
 	}
@@ -91,10 +89,10 @@ func (c *Calendar) prepare(old *ical.Component, was dates, o, e *ical.Component,
 		if !told(a) {
 			continue
 		}
-		if c.room(ical.Address(a)) != "" && a.Param("CUTYPE") == "" { // whoever counts guests counts people
+		if c.room(ical.Address(a)) != "" && a.Param("CUTYPE") == "" { // so that it is not counted as a guest
 			a.SetParam("CUTYPE", "ROOM")
 		}
-		// A room has to look whether it is free on dates that are new.
+		// A room must check its availability on new dates.
 		if w := c.attendee(before, ical.Address(a)); w != nil && holds && !((more || c.Renamed) && c.room(ical.Address(a)) != "") {
 			for _, n := range []string{"PARTSTAT", "SCHEDULE-STATUS", replied, commented} {
 				a.SetParam(n, w.Param(n))
@@ -112,11 +110,10 @@ func (c *Calendar) prepare(old *ical.Component, was dates, o, e *ical.Component,
 	}
 }
 
-// attendees are those of both objects whom the server tells, each by the address that
-// stands there last.
+// attendees returns the attendees of the objects whom the server notifies, each by the address that appears last.
 func (c *Calendar) attendees(os ...*ical.Component) []string {
 	all := map[string]bool{}
-	of := map[string]string{} // the address of each person
+	of := map[string]string{} // the listed address for each primary address
 	for _, o := range os {
 		if o == nil {
 			continue
@@ -124,7 +121,7 @@ func (c *Calendar) attendees(os ...*ical.Component) []string {
 		for _, e := range o.Events() {
 			for _, a := range e.All("ATTENDEE") {
 				if to := ical.Address(a); to != "" && !c.Mine(to) {
-					// What the program says last counts: from then on it cancels too.
+					// The latest SCHEDULE-AGENT counts: an app that takes over also sends the cancellation.
 					all[to] = told(a)
 					if c.Main != nil {
 						if was := of[c.Main(to)]; was != "" && was != to {
@@ -140,8 +137,7 @@ func (c *Calendar) attendees(os ...*ical.Component) []string {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// view is what an attendee sees of an object: the dates to which that person is
-// invited. A series leaves out the others.
+// view returns the components of an object to which an attendee is invited. The series excludes the other dates.
 func (c *Calendar) view(to string, o *ical.Component) dates {
 	v := dates{}
 	all := c.dates(o)
@@ -169,8 +165,8 @@ func (c *Calendar) view(to string, o *ical.Component) dates {
 	return v
 }
 
-// tell returns the messages to one attendee. They depend on the dates to which the
-// attendee was and is invited, and on whether it is a colleague.
+// tell returns the messages to one attendee. They depend only on the dates to which the attendee was and is invited,
+// and on whether the attendee is a colleague.
 func (c *Calendar) tell(to string, old, o *ical.Component, stamp string) (out []Message) {
 	before, now := c.view(to, old), c.view(to, o)
 	if len(now) == 0 {
@@ -181,7 +177,7 @@ func (c *Calendar) tell(to string, old, o *ical.Component, stamp string) (out []
 	}
 	ours := c.Ours(to)
 	loud := c.Renamed && !ours || c.differs(old, before, o, now, false) || c.back(old, o, before, now)
-	if loud && ours && CarriedOn(old, o) != "" { // they hear of the series that goes on
+	if loud && ours && CarriedOn(old, o) != "" { // the series that continues it sends the notification
 		loud = c.changedUntil(old, before, o, now)
 	}
 	if loud || ours && (c.Renamed || c.differs(old, before, o, now, true)) {
@@ -199,7 +195,7 @@ func (c *Calendar) tell(to string, old, o *ical.Component, stamp string) (out []
 		}
 		out = append(out, m)
 	}
-	// Dates that are gone since, of a series that goes on.
+	// Cancel the dates that were removed from a series that continues.
 	gone := dates{}
 	for d, s := range c.newlyExcluded(old, before, o, now) {
 		gone[d] = c.single(old, before, d, s)
@@ -215,7 +211,7 @@ func (c *Calendar) tell(to string, old, o *ical.Component, stamp string) (out []
 	return out
 }
 
-// back reports whether a series has a date again that it left out.
+// back reports whether a series has regained a date that it excluded.
 func (c *Calendar) back(old, o *ical.Component, before, now dates) bool {
 	out := c.excluded(o, now[""])
 	for d := range c.excluded(old, before[""]) {
@@ -226,7 +222,7 @@ func (c *Calendar) back(old, o *ical.Component, before, now dates) bool {
 	return false
 }
 
-// happens reports whether the object has an occurrence at a date.
+// happens reports whether the object has an occurrence with a recurrence ID.
 func (c *Calendar) happens(o *ical.Component, date string) bool {
 	at, ok := o.Stamp(&ical.Property{Value: date}, c.Zone)
 	if !ok {
@@ -236,7 +232,7 @@ func (c *Calendar) happens(o *ical.Component, date string) bool {
 	return slices.ContainsFunc(l, func(x ical.Occurrence) bool { return x.ID.Equal(at.Time) }) || c.dates(o)[date] != nil
 }
 
-// single returns one date of a series as an event of its own.
+// single returns one date of a series as a separate component.
 func (c *Calendar) single(o *ical.Component, view dates, date string, s ical.Stamp) *ical.Component {
 	if e := view[date]; e != nil {
 		return e.Clone()
@@ -244,8 +240,8 @@ func (c *Calendar) single(o *ical.Component, view dates, date string, s ical.Sta
 	return o.Single(view[""], s)
 }
 
-// cancel tells somebody that v does not take place for them. Where the event goes on its
-// number stays: they may be invited to it again.
+// cancel builds the cancellation of v for one attendee. If the event continues for others, its SEQUENCE stays, so
+// that the attendee can be invited again.
 func (c *Calendar) cancel(to string, o *ical.Component, v dates, stamp string, all bool) Message {
 	var events []*ical.Component
 	for _, d := range v.keys() {
@@ -270,9 +266,9 @@ func cancelled(v dates) bool {
 	return true
 }
 
-// says is what people should know of an event beside its time: place, status and the links by
-// which people take part for everybody; also texts, the list of attendees and the room that
-// the server wrote for colleagues.
+// says returns, for comparison, the details of an event that justify a notification: location, status and links for
+// joining. If all is true, it adds what only colleagues' copies receive: texts, the attendee list and a location that
+// the server wrote.
 func says(e *ical.Component, all bool) string {
 	var b strings.Builder
 	for _, n := range []string{"LOCATION", "STATUS", "SUMMARY", "DESCRIPTION", "URL", "CONFERENCE", "ATTACH",
@@ -280,7 +276,7 @@ func says(e *ical.Component, all bool) string {
 		text := e.Text(n)
 		switch {
 		case !all && e.Get(n).Param(placed) != "":
-			b.WriteString("\n") // as if there were none
+			b.WriteString("\n") // equal to an empty location
 		case all, n == "LOCATION", n == "STATUS":
 			b.WriteString("\n" + text)
 		case n != "SUMMARY" && n != "ATTACH":

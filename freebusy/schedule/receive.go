@@ -9,28 +9,25 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// Received is what a message does to a calendar.
+// Received is the effect of a message on a calendar.
 type Received struct {
-	// Applied says that the calendar has it now, or had it before, so that it need
-	// not be read as mail too.
+	// Applied is true if the calendar has the change, now or from before, so that the message need not be read as mail.
 	Applied bool
-	// Object is what is stored from now on; nil: nothing changes. Remove says that
-	// it goes.
+	// Object is the new version to store, or nil for no change. Remove is true if the object must be deleted.
 	Object *ical.Component
 	Remove bool
-	// Inbox says that the owner should hear of it.
+	// Inbox is true if the owner should be notified.
 	Inbox bool
-	// Tell has the messages that follow.
+	// Tell has the messages to send as a result.
 	Tell []Message
-	// Answer is the address of an attendee whose answer has changed the organiser's
-	// object, or "": the colleagues hear of it by ShareAnswers.
+	// Answer is the address of an attendee whose reply has changed the organizer's object, or "". ShareAnswers passes the
+	// reply on to colleagues.
 	Answer string
 }
 
-// Receive applies a message of RFC 5546 to the object old that has its UID, nil
-// for none. from reports whether an address is the sender's, and known says that the sender has
-// logged in: from outside only an answer is believed, about its sender alone. What
-// is not Applied stays mail.
+// Receive applies an RFC 5546 message to old, the object with its UID or nil. from reports whether an address is the
+// sender's, and known is true if the sender has signed in. Of other senders, only a reply about the sender is
+// trusted. A message that is not Applied remains ordinary mail.
 func (c *Calendar) Receive(old, m *ical.Component, from func(address string) bool, known, quiet bool) Received {
 	events := m.Events()
 	if len(events) == 0 || len(events) > 500 {
@@ -43,19 +40,19 @@ func (c *Calendar) Receive(old, m *ical.Component, from func(address string) boo
 		}
 	}
 	m = c.aligned(old, m)
-	organiser := ical.Address(events[0].Get("ORGANIZER"))
+	organizer := ical.Address(events[0].Get("ORGANIZER"))
 	switch method := strings.ToUpper(strings.TrimSpace(m.Value("METHOD"))); {
 	case method == "REPLY":
-		if old == nil && known && c.Mine(organiser) && c.Seen != "" {
+		if old == nil && known && c.Mine(organizer) && c.Seen != "" {
 			return Received{Applied: true} // the event was deleted meanwhile
 		}
 		return c.replied(old, m, from)
-	case !known || !from(organiser) || c.Mine(organiser):
+	case !known || !from(organizer) || c.Mine(organizer):
 		return Received{}
 	case old == nil && Version(m) <= c.Seen:
 		return Received{Applied: true}
-	case old != nil && !c.isSameUser(ical.Address(old.Events()[0].Get("ORGANIZER")), organiser):
-		return Received{} // somebody else's UID
+	case old != nil && !c.isSameUser(ical.Address(old.Events()[0].Get("ORGANIZER")), organizer):
+		return Received{} // the UID belongs to another organizer
 	case method == "REQUEST" && slices.ContainsFunc(events, func(e *ical.Component) bool { return c.invited(e) != nil }):
 		return c.invitation(old, m, quiet)
 	case method == "CANCEL":
@@ -64,8 +61,7 @@ func (c *Calendar) Receive(old, m *ical.Component, from func(address string) boo
 	return Received{}
 }
 
-// invitation takes what the organiser sends. A message with the series has all of
-// it; one without has some of its dates.
+// invitation applies a REQUEST. A message with the series contains the whole event; one without it contains single dates.
 func (c *Calendar) invitation(old, m *ical.Component, quiet bool) Received {
 	was, now := c.dates(old), c.dates(m)
 	if series := now[""]; series != nil { // a message about one date may have overtaken it
@@ -86,14 +82,14 @@ func (c *Calendar) invitation(old, m *ical.Component, quiet bool) Received {
 		changed = true
 		holds, _ := c.holds(old, was, m, e, d)
 		if !holds {
-			quiet = false // the message that should have told of it is still on its way
+			quiet = false // the notifying message has not arrived yet
 		}
 		if before == nil {
 			before = was[""]
 		}
 		if me, w := c.invited(e), c.invited(before); me != nil && w != nil && holds &&
 			!strings.EqualFold(before.Value("STATUS"), "CANCELLED") {
-			// An answer stands as long as the time does, and nobody cancels.
+			// A response remains valid until the time changes or the event is canceled.
 			me.SetParam("PARTSTAT", w.Param("PARTSTAT"))
 		}
 		if me, w := c.invited(e), c.invited(before); me != nil && w != nil {
@@ -112,7 +108,7 @@ func (c *Calendar) invitation(old, m *ical.Component, quiet bool) Received {
 			o.Sub = append(o.Sub, z)
 		}
 	}
-	if now[""] == nil { // some dates: the others stay
+	if now[""] == nil { // the message has single dates, so the others stay
 		for d, e := range was {
 			if now[d] == nil {
 				now[d] = e
@@ -132,7 +128,7 @@ func orEmpty(o *ical.Component) *ical.Component {
 	return o
 }
 
-// keepOwn gives a new version the owner's alarms, and whether it keeps the owner busy.
+// keepOwn copies the owner's alarms, TRANSP and privacy to a new version.
 func (c *Calendar) keepOwn(e, before *ical.Component) {
 	e.Sub = slices.DeleteFunc(e.Sub, func(s *ical.Component) bool { return s.Name == "VALARM" })
 	for _, s := range before.Sub {
@@ -148,11 +144,11 @@ func (c *Calendar) keepOwn(e, before *ical.Component) {
 	}
 }
 
-// cancelled marks an event, or some of its dates, as cancelled.
+// cancelled marks an event, or some of its dates, as canceled.
 func (c *Calendar) cancelled(old, m *ical.Component) Received {
 	was := c.dates(old)
 	if len(was) == 0 {
-		return Received{Applied: true} // never seen, or gone
+		return Received{Applied: true} // never received, or deleted
 	}
 	o := old.Clone()
 	now, changed := c.dates(o), false
@@ -191,12 +187,11 @@ func (c *Calendar) cancelled(old, m *ical.Component) Received {
 	return Received{Applied: true, Object: o, Inbox: true}
 }
 
-// regret is how long organisers are offered to take back what they did.
+// regret is how long organizers are offered Undo.
 const regret = 10 * time.Minute
 
-// regretted reports whether the cancellation m leaves nothing to keep in the calendar: all of it
-// is cancelled, and it was an invitation that somebody has taken back before it was answered, or
-// the later dates of a series that stands there.
+// regretted reports whether the cancellation m leaves nothing worth keeping: the whole event is canceled, and it was
+// either withdrawn before the owner responded or the later part of a series that is in the calendar.
 func (c *Calendar) regretted(old, o, m *ical.Component) bool {
 	if !cancelled(c.dates(o)) {
 		return false
@@ -215,7 +210,7 @@ func (c *Calendar) regretted(old, o, m *ical.Component) bool {
 	return true
 }
 
-// replied notes an attendee's answer in the organiser's event.
+// replied records an attendee's reply in the organizer's event.
 func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Received {
 	if old == nil || !c.Organiser(old) {
 		return Received{}
@@ -224,7 +219,7 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 	now, known, who := c.dates(o), false, ""
 	answers := c.dates(m)
 	c.extendToUnchangedDates(o, now, answers, from)
-	// The series comes last: a date that is made from it begins with the answer from before.
+	// The series comes last, so that an override created from it starts with the previous response.
 	for _, d := range slices.Backward(answers.keys()) {
 		e := answers[d]
 		i := slices.IndexFunc(e.Props, func(p *ical.Property) bool { return p.Name == "ATTENDEE" && from(ical.Address(p)) })
@@ -238,7 +233,7 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 			if c.attendee(now[""], address) == nil {
 				continue
 			}
-			if !c.happens(old, d) { // the date was cancelled meanwhile
+			if !c.happens(old, d) { // the date was canceled meanwhile
 				known = true
 				continue
 			}
@@ -250,7 +245,7 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 			continue
 		}
 		known = true
-		// An answer to an earlier time does not count for the present one.
+		// A reply to an earlier time does not count for the current one.
 		if sequence(e) < sequence(x) || stamped(e) <= a.Param(replied) {
 			continue
 		}
@@ -258,7 +253,7 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 			continue // the date was moved and then reset, which also resets its SEQUENCE
 		}
 		comment := CommentOf(e)
-		if comment == CommentOf(x) { // the organiser's own, which came back
+		if comment == CommentOf(x) { // the attendee's app has echoed the organizer's comment
 			comment = ""
 		}
 		isException := now[d] == nil && answers[""] != nil // the answer to the series is about to change
@@ -285,7 +280,7 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 	return Received{Applied: true, Object: o, Inbox: true, Answer: who}
 }
 
-// AnswerOf returns what a REPLY says of its sender, to be passed on; nil when that is nothing.
+// AnswerOf returns the part of a REPLY that concerns its sender, for forwarding, or nil if there is none.
 func AnswerOf(m *ical.Component, from func(address string) bool) *ical.Component {
 	m = m.Clone()
 	others := func(p *ical.Property) bool { return p.Name == "ATTENDEE" && !from(ical.Address(p)) }
@@ -299,15 +294,13 @@ func AnswerOf(m *ical.Component, from func(address string) bool) *ical.Component
 	return m
 }
 
-// MaxSharing is the most attendees of an event who hear how the others have answered. Each
-// of them gets the whole list each time, and nobody reads a longer one. More of them hear of
-// a room's answer only: it is where they meet.
+// MaxSharing is the largest number of attendees who receive each other's responses. Each gets the whole list every
+// time, and nobody reads a longer one. Larger meetings share only a room's response, because it sets the location.
 const MaxSharing = 50
 
-// ShareAnswers returns quiet messages that bring the colleagues' copies up to date with the
-// organiser's object o, after some attendees have answered; nil when nobody needs one. The
-// caller gathers answers: one call serves any number of them. o is changed if there are
-// messages: they are newer than it was.
+// ShareAnswers returns quiet messages that update the colleagues' copies of the organizer's object o after some
+// attendees have replied, or nil if none are needed. The caller batches replies: one call serves any number of them.
+// If there are messages, o gets their newer DTSTAMP.
 func (c *Calendar) ShareAnswers(o *ical.Component, answered []string) (out []Message) {
 	all := c.attendees(o)
 	if len(all) > MaxSharing && !slices.ContainsFunc(answered, func(a string) bool { return c.room(a) != "" }) {
@@ -324,7 +317,7 @@ func (c *Calendar) ShareAnswers(o *ical.Component, answered []string) (out []Mes
 		by[main(a)] = true
 	}
 	all = slices.DeleteFunc(all, func(to string) bool {
-		return !c.Ours(to) || len(by) == 1 && by[main(to)] // who answered knows that answer
+		return !c.Ours(to) || len(by) == 1 && by[main(to)] // the only respondent needs no update
 	})
 	if len(all) == 0 {
 		return nil
@@ -334,7 +327,7 @@ func (c *Calendar) ShareAnswers(o *ical.Component, answered []string) (out []Mes
 		e.Set("DTSTAMP", stamp)
 	}
 	now := c.dates(o)
-	told := map[string]Message{} // by the dates to which somebody is invited
+	told := map[string]Message{} // by the dates to which an attendee is invited
 	for _, to := range all {
 		key := fmt.Sprintf("%q", c.invitedTo(to, now))
 		m, known := told[key]

@@ -22,26 +22,25 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// Message tells one person of a change.
+// Message notifies one participant of a change.
 type Message struct {
 	To     string // mail address, in lower case
 	Method string // REQUEST, REPLY or CANCEL (RFC 5546 section 1.4)
-	// Data is shared by the messages that say the same, and not to be changed.
+	// Data is shared by identical messages and must not be modified.
 	Data *ical.Component
-	// Quiet messages bring a colleague's copy up to date, and nobody is told.
+	// Quiet messages update a colleague's copy without a notification.
 	Quiet bool
-	// Change says that the person has been invited to it before.
+	// Change is true if the recipient was already invited.
 	Change bool
-	// Was is how the first event of Data was for that person until now, as an object; nil: nobody
-	// knew it. It is not to be changed either.
+	// Was is the recipient's previous version of the first event of Data, as an object, or nil. It must not be modified.
 	Was *ical.Component
-	// Answers says that only the answers of others are new in it.
+	// Answers is true if only the responses of other attendees have changed.
 	Answers bool
 	// IsHandover is true if the message makes its recipient the organizer.
 	IsHandover bool
 }
 
-// Key names a message by what it says: the same whenever it is made again.
+// Key identifies a message by its content, so a rebuilt message has the same key.
 func (m *Message) Key() string {
 	h := sha256.New()
 	for _, s := range []string{m.Method, m.To, strconv.FormatBool(m.Quiet)} {
@@ -58,40 +57,38 @@ func (m *Message) Key() string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// ErrNotYours says that an attendee changed what belongs to the organiser.
+// ErrNotYours means that an attendee has changed what only the organizer may change.
 var ErrNotYours = errors.New("only the organizer can change the time of this event")
 
-// Calendar is whose calendar changes, and when.
+// Calendar describes the owner of the calendar that changes, and the time of the change.
 type Calendar struct {
-	// Address is the owner's main address, in lower case, and Name the name.
+	// Address is the owner's primary address, in lower case, and Name the owner's name.
 	Address, Name string
 	// Mine reports whether an address is one of the owner's.
 	Mine func(address string) bool
-	// Ours reports whether an address belongs to somebody of the company.
+	// Ours reports whether an address belongs to the company.
 	Ours func(address string) bool
-	// Main returns the main address of whoever an address stands for, in lower case, and an
-	// address that nobody of the company has as it is; nil: everybody has one address.
+	// Main returns the primary address for an alias, in lower case, and an external address unchanged. If it is nil,
+	// there are no aliases.
 	Main func(address string) string
-	// Room returns the name of the room that has an address, and "" for whatever else has it;
-	// nil: there are no rooms.
+	// Room returns the name of the room with an address, or "" if that is not a room. If it is nil, there are no rooms.
 	Room func(address string) string
-	Zone *time.Location // of times that name none
+	Zone *time.Location // for dates and floating times
 	Now  time.Time
-	// Seen is the Version up to which the object was known that is gone now: what
-	// is older does not bring it back. "" for none.
+	// Seen is the last known Version of a deleted object, or "". Older messages do not restore the object.
 	Seen string
 	// Withdrawn is the Version of the cancellation that has removed the object, or "".
 	Withdrawn string
-	// Comment is what the owner says with an answer or a cancellation, or "".
+	// Comment is the owner's note for a reply or cancellation, or "".
 	Comment string
-	// CommentOn is the RECURRENCE-ID, as the object has it, of the one date that Comment is about; "" for
-	// whatever is answered.
+	// CommentOn is the RECURRENCE-ID, as written in the object, of the occurrence that Comment is about. If it is "",
+	// Comment applies to every response.
 	CommentOn string
-	// Renamed says that the object of before had another UID: nobody knows it by the new one.
+	// Renamed is true if the previous object had another UID, so that no attendee knows the new one.
 	Renamed bool
 }
 
-// Organiser reports whether the owner has organised what the object holds.
+// Organiser reports whether the owner is the organizer of an object.
 func (c *Calendar) Organiser(o *ical.Component) bool {
 	for _, e := range o.Events() {
 		if p := e.Get("ORGANIZER"); p != nil {
@@ -101,7 +98,7 @@ func (c *Calendar) Organiser(o *ical.Component) bool {
 	return false
 }
 
-// invited returns the owner's place among the attendees of an event, or nil.
+// invited returns the owner's ATTENDEE property in an event, or nil.
 func (c *Calendar) invited(e *ical.Component) *ical.Property {
 	if e == nil {
 		return nil
@@ -114,22 +111,22 @@ func (c *Calendar) invited(e *ical.Component) *ical.Property {
 	return nil
 }
 
-// replied is a parameter of ours: the DTSTAMP of the answer that counts.
+// replied is the parameter that records the DTSTAMP of an attendee's latest reply.
 const replied = "X-POSTHOUSE-REPLIED"
 
-// commented is one too: what the attendee has said with that answer.
+// commented is the parameter that records the comment of that reply.
 const commented = "X-POSTHOUSE-COMMENT"
 
-// maxComment is how much of a comment is kept, in characters.
+// maxComment is the length, in characters, to which a comment is shortened.
 const maxComment = 200
 
-// CommentOf returns what somebody says with an answer or a cancellation, as one line.
+// CommentOf returns the comment of a reply or cancellation, as one line.
 func CommentOf(e *ical.Component) string { return Comment(e.Text("COMMENT")) }
 
-// CommentBy returns what an attendee of the organiser's event has said with the answer.
+// CommentBy returns the comment of an attendee's reply, as recorded in the organizer's event.
 func CommentBy(attendee *ical.Property) string { return attendee.Param(commented) }
 
-// Comment returns a text as one line that is not too long.
+// Comment returns a text as one line of at most 200 characters.
 func Comment(text string) string {
 	text = strings.Join(strings.Fields(text), " ")
 	if r := []rune(text); len(r) > maxComment {
@@ -138,7 +135,7 @@ func Comment(text string) string {
 	return text
 }
 
-// comment writes the owner's Comment into an event for others. Without one, that of the owner's program stays.
+// comment writes the owner's Comment into an outgoing event. If that is empty, the comment from the owner's app stays.
 func (c *Calendar) comment(e *ical.Component) {
 	if text := Comment(c.Comment); text != "" {
 		e.Del("COMMENT")
@@ -186,8 +183,8 @@ func (c *Calendar) excluded(o, e *ical.Component) map[string]ical.Stamp {
 	return out
 }
 
-// over reports whether nothing of what an object holds is still to come; nil holds nothing.
-// A series counts by its last date. What cannot be said is not over, nor is a task.
+// over reports whether an object, which may be nil, has no future occurrence. Tasks and series whose dates are
+// unknown are never over.
 func (c *Calendar) over(o *ical.Component) bool {
 	if o == nil {
 		return true
@@ -197,7 +194,7 @@ func (c *Calendar) over(o *ical.Component) bool {
 			return false
 		}
 	}
-	for _, years := range []int{1, 100} { // most of what goes on has a date within a year
+	for _, years := range []int{1, 100} { // most running series have a date within a year
 		if l, err := o.Occurrences(c.Now, c.Now.AddDate(years, 0, 0), c.Zone); err != nil || len(l) > 0 {
 			return false
 		}
@@ -210,9 +207,8 @@ func sequence(e *ical.Component) int {
 	return max(0, n)
 }
 
-// Version orders what was known of an object: by SEQUENCE, then by DTSTAMP. Whoever
-// removes an object keeps the greatest Version of it and of the messages about it
-// (Calendar.Seen).
+// Version orders the versions of an object by SEQUENCE, then DTSTAMP. A caller that deletes an object stores the
+// greatest Version of it and of the messages about it (Calendar.Seen).
 func Version(o *ical.Component) (v string) {
 	if o != nil {
 		for _, e := range o.Events() {
@@ -222,7 +218,7 @@ func Version(o *ical.Component) (v string) {
 	return v
 }
 
-// stamped returns when a component was made by its organiser.
+// stamped returns the DTSTAMP of a component.
 func stamped(e *ical.Component) string { return strings.TrimSpace(e.Value("DTSTAMP")) }
 
 // newer reports whether e was made after w: by SEQUENCE, then by DTSTAMP
@@ -234,8 +230,7 @@ func newer(e, w *ical.Component) bool {
 	return stamped(e) > stamped(w)
 }
 
-// nextStamp is the time of a change: later than all that the object has, so that
-// two changes within a second differ.
+// nextStamp returns the DTSTAMP for a change. It is later than any in the objects, so that two changes within a second differ.
 func (c *Calendar) nextStamp(os ...*ical.Component) string {
 	t := c.Now.UTC().Truncate(time.Second)
 	if _, s, _ := strings.Cut(c.Seen, " "); s != "" {
@@ -254,7 +249,7 @@ func (c *Calendar) nextStamp(os ...*ical.Component) string {
 	return ical.UTC(t)
 }
 
-// attendee returns the property of whoever has an address, or nil.
+// attendee returns the ATTENDEE property of the user with an address or alias, or nil.
 func (c *Calendar) attendee(e *ical.Component, address string) *ical.Property {
 	if a := attendee(e, address); a != nil || e == nil || c.Main == nil {
 		return a
@@ -267,7 +262,7 @@ func (c *Calendar) attendee(e *ical.Component, address string) *ical.Property {
 	return nil
 }
 
-// attendee returns the property of an address, or nil.
+// attendee returns the ATTENDEE property with exactly this address, or nil.
 func attendee(e *ical.Component, address string) *ical.Property {
 	if e != nil {
 		for _, a := range e.All("ATTENDEE") {
@@ -279,8 +274,8 @@ func attendee(e *ical.Component, address string) *ical.Property {
 	return nil
 }
 
-// told reports whether the server tells this attendee or organiser: programs may
-// say that they do it themselves (RFC 6638 section 7.1).
+// told reports whether the server notifies an attendee or organizer. An app may declare that it does so itself (RFC
+// 6638 section 7.1).
 func told(p *ical.Property) bool {
 	switch strings.ToUpper(p.Param("SCHEDULE-AGENT")) {
 	case "CLIENT", "NONE":
@@ -296,7 +291,7 @@ func partstat(p *ical.Property) string {
 	return "NEEDS-ACTION"
 }
 
-// forOthers returns a copy of e without what concerns only its owner.
+// forOthers returns a copy of e without the alarms and bookkeeping that concern only its owner.
 func forOthers(e *ical.Component) *ical.Component {
 	e = e.Clone()
 	dropCopiedRule(e)
@@ -312,7 +307,7 @@ func forOthers(e *ical.Component) *ical.Component {
 	return e
 }
 
-// zones are the VTIMEZONEs of an object: Outlook needs them.
+// zones returns the VTIMEZONEs of an object, which Outlook needs in every message.
 func zones(o *ical.Component) (out []*ical.Component) {
 	for _, s := range o.Sub {
 		if s.Name == "VTIMEZONE" {
@@ -322,7 +317,7 @@ func zones(o *ical.Component) (out []*ical.Component) {
 	return out
 }
 
-// message takes the events over.
+// message builds a message and takes ownership of the events.
 func message(method, to string, o *ical.Component, events ...*ical.Component) Message {
 	for _, e := range events {
 		if l := e.Get("LOCATION"); l != nil {
@@ -332,9 +327,8 @@ func message(method, to string, o *ical.Component, events ...*ical.Component) Me
 	return Message{To: to, Method: method, Data: ical.New(method, append(zones(o), events...)...)}
 }
 
-// Status notes what became of the message to an attendee (RFC 6638 section 3.2.9):
-// 1.1 sent to the outside, 1.2 delivered, 5.1 it could not be delivered. It
-// reports whether that says something new.
+// Status records the delivery status of the message to an attendee (RFC 6638 section 3.2.9): 1.1 sent to an external
+// address, 1.2 delivered, 5.1 undeliverable. It reports whether the status changed.
 func Status(o *ical.Component, address, status string) (changed bool) {
 	for _, e := range o.Events() {
 		if a := attendee(e, address); a != nil && told(a) && strings.HasPrefix(a.Param("SCHEDULE-STATUS"), "1.") &&
