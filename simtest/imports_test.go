@@ -217,7 +217,7 @@ var shared = []string{"cluster/join", "core/api", "core/apitypes", "monitor/aler
 	"webapp/preferences", "webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates",
 	"webapp/contacts/card", "webapp/contacts/groups",
 	"webapp/rulejob", "webapp/webmail/content", "webapp/webmail/sanitize",
-	"webapp/eventtext", "webapp/unsubscribe", "mailflow/recall", "core/charset", "core/table"}
+	"webapp/eventtext", "webapp/calendarfiles", "webapp/unsubscribe", "mailflow/recall", "core/charset", "core/table"}
 
 // A package with a capability of a node returns a part.Part. It says in interfaces of its own
 // what it needs, and knows neither the node nor another capability.

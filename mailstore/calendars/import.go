@@ -147,7 +147,7 @@ func planImport(r rows.Reader, m mesh.MailboxID, who *schedule.Calendar, o *ical
 // once its batch is on disk. After an error, the earlier batches remain. ErrTooMany means that a calendar is full or that the
 // user has too many calendars.
 func (i *Import) Add(ctx context.Context, to ImportTarget, objects iter.Seq[*ical.Component], report func(ImportResult)) error {
-	if c := to.Calendar; c.Kind != Calendar || c.Feed != nil || !takes(c, "VEVENT") {
+	if c := to.Calendar; c.Kind != Calendar || c.Feed != nil || !c.Takes("VEVENT") {
 		return ErrPlace
 	}
 	var batch []*ical.Component
@@ -167,7 +167,8 @@ func (i *Import) Add(ctx context.Context, to ImportTarget, objects iter.Seq[*ica
 	return i.addBatch(ctx, to, batch, report)
 }
 
-func takes(c Collection, kind string) bool {
+// Takes reports whether a calendar holds components of a kind, such as VEVENT.
+func (c Collection) Takes(kind string) bool {
 	return len(c.Components) == 0 || slices.Contains(c.Components, kind)
 }
 
@@ -212,7 +213,7 @@ func (i *Import) write(x *change, target Collection, plan importPlan, data *ical
 	record := importChange{uid: plan.uid}
 	if plan.stored != nil {
 		target, record.before = Collection{ID: plan.at.Collection}, plan.stored.Data
-	} else if plan.at.Name = arrivedAs(plan.uid); plan.IsTask && !takes(target, "VTODO") {
+	} else if plan.at.Name = arrivedAs(plan.uid); plan.IsTask && !target.Takes("VTODO") {
 		target = Collection{ID: DefaultTasks, Kind: Calendar, Name: "Tasks", Components: []string{"VTODO"}}
 	}
 	c, err := x.collection(x.t, x.p.Mailbox, target.ID)
@@ -223,7 +224,7 @@ func (i *Import) write(x *change, target Collection, plan importPlan, data *ical
 	switch {
 	case err != nil:
 		return err
-	case c.Kind != Calendar || c.Feed != nil || !takes(c, data.Events()[0].Name):
+	case c.Kind != Calendar || c.Feed != nil || !c.Takes(data.Events()[0].Name):
 		return ErrPlace
 	case plan.stored == nil && c.Objects >= MaxObjects:
 		return ErrTooMany

@@ -82,6 +82,9 @@ func userPages() []userPage {
 		{"calendar/readers", "", "/calendar/readers", clicks("[action='/calendar/link'] button"), ".made"},
 		{"calendar/deleted", "", "/calendar/deleted", nil, ".readers button"},
 		{"calendar/sorry", "", "/calendar/event?in=calendar&name=none.ics", nil, "main.narrow [role=alert]"},
+		{"calendarfiles/transfer", "choose", "/calendar?transfer", nil, "[name=file]"},
+		{"calendarfiles/transfer", "preview", "", previewCalendarImport, "[name=in-0]"},
+		{"calendarfiles/transfer", "canceled", "", clicks("[value=close]"), "[name=file]"},
 		{"feeds/internet", "", "/calendar/internet", nil, "[name=address]"},
 		{"scheduling/find", "", "/plan?who={colleague}&seats=2&minutes=60", nil, ".choice"},
 		{"scheduling/made", "", "", submitReleasedBookingForm, ".card .sentence"},
@@ -188,6 +191,12 @@ func submitReleasedBookingForm(f *pageFixture, b *browsertest.Browser) {
 func previewContactImport(f *pageFixture, b *browsertest.Browser) {
 	b.ChooseFiles("[name=file]", f.writeFile("contacts.csv", "First Name,Last Name,E-mail Address\nPetra,Novak,petra@example.net\n"+
 		"Tom,"+longName+",tom@example.net\n"))
+	b.Click("button.main")
+}
+
+func previewCalendarImport(f *pageFixture, b *browsertest.Browser) {
+	b.ChooseFiles("[name=file]", f.writeFile("work.ics", "BEGIN:VCALENDAR\nBEGIN:VEVENT\nDTSTART:20200106T090000Z\nSUMMARY:"+longName+
+		"\nEND:VEVENT\nBEGIN:VEVENT\nSUMMARY:No date\nEND:VEVENT\nEND:VCALENDAR\n"))
 	b.Click("button.main")
 }
 

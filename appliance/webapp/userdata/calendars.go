@@ -66,14 +66,14 @@ func (p *Service) CalendarsPart() part.Part {
 			}
 		},
 		Run: []func(context.Context) error{func(ctx context.Context) error { return p.calendars.Run(ctx) }, p.publish, p.members.run,
-			p.releaseAbandonedBookings},
+			p.releaseAbandonedBookings, p.files.Run},
 	}
 	here := map[string]portal.Page{ // of who is on a visit, and whose calendar is out of reach
 		"GET " + calendar.Path: func(w http.ResponseWriter, r *http.Request, _ portal.User) {
 			http.Redirect(w, r, "/plan", http.StatusSeeOther)
 		},
 	}
-	for pattern, h := range p.browser.Pages() {
+	for pattern, h := range p.files.AddTo(p.browser.Pages()) {
 		out.PublicHandlers[pattern] = guard.Handler(p.portal.RequireSessionWithFallback(h, here[pattern])) // which lets every GET pass
 	}
 	out.PublicHandlers["GET "+calendar.Path+"/static/"] = p.browser.Static()

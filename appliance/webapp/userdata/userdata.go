@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/appliance/webapp/calendar"
+	"posthouse/appliance/webapp/calendarfiles"
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/preferences"
@@ -169,6 +170,7 @@ type Service struct {
 	signatures *signatures.Service
 	ruleJobs   *rulejob.Service
 	portal     *portal.Portal
+	files      *calendarfiles.Service
 	browser    *calendar.Pages // the calendar in a browser
 
 	contactGroups *groups.Service
@@ -219,6 +221,9 @@ func New(d Deps) (*Service, error) {
 		return nil, err
 	}
 	p.portal = p.newPortal()
+	if p.files, err = p.newCalendarFiles(); err != nil {
+		return nil, err
+	}
 	p.contactGroups = p.newContactGroups()
 	p.browser, err = p.newBrowser()
 	return p, err

@@ -1,0 +1,52 @@
+package calendarfiles
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"testing"
+
+	"posthouse/appliance/webapp/browsertest"
+	"posthouse/appliance/webapp/layout"
+)
+
+func TestPartImportWithFileChooser(t *testing.T) {
+	f := newFixture(t)
+	f.mux.Handle("GET "+layout.Prefix, layout.Static())
+	for path, dir := range map[string]string{"/static/": "../../admin/ui/static", "/calendar/static/": "../calendar/static"} {
+		f.mux.Handle("GET "+path, http.StripPrefix(path, http.FileServer(http.Dir(dir))))
+	}
+	server := httptest.NewServer(f.mux)
+	t.Cleanup(server.Close)
+	sample, err := filepath.Abs("testdata/google.ics")
+	f.check(err)
+
+	b := browsertest.Start(t)
+	b.Open(server.URL + pageURL)
+	b.ChooseFiles("[name=file]", sample)
+	b.Click("button.main")
+	b.WaitText("h2", "4 new events")
+	b.WaitGone(".new-name")
+	b.Click("[name=in-0]")
+	b.Press("End")
+	b.Press("Enter")
+	b.Fill("[name=name-0]", "Work")
+
+	proceed := make(chan struct{})
+	f.beforeBatch.Store(new(func(ctx context.Context) error {
+		select {
+		case <-proceed:
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	}))
+	b.Click("button.main")
+	b.WaitText("[data-progress]", "Importing")
+	close(proceed)
+	b.WaitText("h2", "4 events imported")
+	f.expectCalendars("Calendar 0", "Tasks 1", "Work 4")
+	b.Click("[value=undo]")
+	b.WaitText("h2", "The import of 5 entries was undone")
+	f.expectCalendars("Calendar 0", "Tasks 0")
+}

@@ -1,0 +1,134 @@
+// Package calendarfiles implements the web calendar's page for importing and exporting iCalendar files.
+//
+// An upload (upload.go) becomes a background job (job.go) that previews, imports and undoes with calendars.Import. Jobs are kept in
+// memory only: after a restart or a mailbox move, the user uploads the file again, and the import adds what is missing. Exports
+// are streamed (export.go). Package userdata serves the page at the user's home office.
+package calendarfiles
+
+import (
+	"context"
+	"embed"
+	"errors"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/webapp/calendar"
+	"posthouse/appliance/webapp/layout"
+	"posthouse/appliance/webapp/portal"
+	"posthouse/mailstore/calendars"
+	"posthouse/mesh"
+)
+
+//go:embed pages
+var pages embed.FS
+
+// The page is selected by a query parameter on paths of package calendar, because an older office forwards only the paths it knows.
+const (
+	actionParam = "transfer"
+	pageURL     = calendar.Path + "?" + actionParam
+)
+
+// Deps holds the dependencies of a Service.
+type Deps struct {
+	// CheckStarted returns an error if Store is not ready yet.
+	CheckStarted func() error
+	Store        func() *calendars.Store
+	// Calendars and TaskLists return what a user may read; see calendar.Deps.
+	Calendars, TaskLists func(portal.User) ([]calendar.Calendar, error)
+	// ServeDAV serves a CalDAV request on behalf of a user. It decides what the user sees of a colleague's calendar.
+	ServeDAV portal.Page
+	// TimeZone returns the company's time zone, which is used if the browser has not reported its own.
+	TimeZone func() *time.Location
+	Now      func() time.Time
+	Log      *slog.Logger
+}
+
+// Service serves the page and runs its jobs. It is safe for concurrent use.
+type Service struct {
+	d     Deps
+	pages layout.Templates
+	slots chan struct{} // holds a value for each job that is working
+	// ctx outlives the request that starts a job, and ends with Run.
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	mu        sync.Mutex
+	jobs      map[mesh.MailboxID]*job
+	heldBytes int64 // of uploads in progress and of the jobs' files
+}
+
+// New returns a Service. The caller must call Run.
+func New(d Deps) (*Service, error) {
+	templates, err := layout.New(pages, nil)
+	s := &Service{d: d, pages: templates, slots: make(chan struct{}, concurrentJobs), jobs: map[mesh.MailboxID]*job{}}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s, err
+}
+
+// Run waits until ctx is done, and then interrupts all jobs and waits for them.
+func (s *Service) Run(ctx context.Context) error {
+	<-ctx.Done()
+	s.mu.Lock()
+	s.cancel()
+	for _, j := range s.jobs {
+		s.discard(j)
+	}
+	s.mu.Unlock()
+	s.wg.Wait()
+	return nil
+}
+
+// AddTo adds the page to the result of calendar.Pages.Pages, which it returns.
+func (s *Service) AddTo(all map[string]portal.Page) map[string]portal.Page {
+	for pattern, handle := range map[string]func(*request) error{"GET " + calendar.Path: s.get, "POST " + calendar.Path + "/show": s.post} {
+		next := all[pattern]
+		all[pattern] = func(w http.ResponseWriter, r *http.Request, user portal.User) {
+			if r.URL.Query().Has(actionParam) {
+				s.serve(handle, w, r, user)
+			} else {
+				next(w, r, user)
+			}
+		}
+	}
+	return all
+}
+
+type request struct {
+	http.ResponseWriter
+	*http.Request
+	user portal.User
+	lang *i18n.Language
+	zone *time.Location
+}
+
+// userError is an error that the page explains. text is a key of the translation catalogs.
+type userError struct {
+	status int
+	text   string
+	args   []any
+}
+
+func (e *userError) Error() string { return e.text }
+
+func refuse(status int, text string, args ...any) error { return &userError{status, text, args} }
+
+var errOutdated = refuse(http.StatusConflict, i18n.Text("This import has expired. Choose the file again; nothing is imported twice."))
+
+func (s *Service) serve(handle func(*request) error, w http.ResponseWriter, r *http.Request, user portal.User) {
+	v := &request{ResponseWriter: w, Request: r, user: user, lang: i18n.FromRequest(r), zone: layout.TimeZone(r, s.d.TimeZone())}
+	err := s.d.CheckStarted()
+	if err == nil {
+		err = handle(v)
+	}
+	if e, ok := errors.AsType[*userError](err); ok {
+		err = s.render(v, e.status, v.lang.T(e.text, e.args...))
+	}
+	if err != nil && r.Context().Err() == nil {
+		s.d.Log.Error("calendar import and export page failed", "user", user.Address, "err", err)
+		http.Error(w, v.lang.T("Something went wrong. Try again in a moment."), http.StatusInternalServerError)
+	}
+}
