@@ -134,7 +134,7 @@ func Detect(data []byte, declared string) (name string, isGuess bool) {
 	if name := Identify(data, declared); name != "" {
 		return name, false
 	}
-	if valid, invalid := countUTF8(data); invalid > 0 && valid > 2*invalid { // for example, a field cut off inside a character
+	if valid, invalid := countUTF8(data, 1000); invalid > 0 && valid > 2*invalid { // such as a field cut off inside a character
 		return UTF8, true
 	}
 	return guess(data), true
@@ -152,7 +152,7 @@ func Identify(data []byte, declared string) string {
 	if declared == "iso-2022-jp" && bytes.IndexByte(data, 0x1b) >= 0 { // seven bits, so also valid UTF-8
 		return declared
 	}
-	if valid, invalid := countUTF8(data); invalid == 0 && (valid == 0 || !isAccidentalUTF8(data)) {
+	if valid, invalid := countUTF8(data, 1); invalid == 0 && (valid == 0 || !isAccidentalUTF8(data)) {
 		return UTF8
 	}
 	isFalse := strings.Contains(declared, "utf") || strings.Contains(declared, "ascii") || strings.Contains(declared, "unicode")
@@ -187,9 +187,9 @@ func DetectUTF16(data []byte) string {
 	return UTF16LE
 }
 
-// countUTF8 counts the valid multibyte characters and the invalid bytes in data.
-func countUTF8(data []byte) (valid, invalid int) {
-	for i := 0; i < len(data); {
+// countUTF8 counts the valid multibyte characters and the invalid bytes in data, up to maxInvalid of those.
+func countUTF8(data []byte, maxInvalid int) (valid, invalid int) {
+	for i := 0; i < len(data) && invalid < maxInvalid; {
 		if data[i] < utf8.RuneSelf {
 			i++
 		} else if size := foldedRuneSize(data[i:]); size > 0 {

@@ -121,10 +121,11 @@ func Read(data []byte, o Options) (file File, err error) {
 // splitFirstColumn repairs a CSV file that was opened by a program that expected another separator
 // and saved again, which leaves each whole line in the first column.
 func splitFirstColumn(rows iter.Seq[Row], o Options) iter.Seq[Row] {
+	const maxLineBytes, maxTotalBytes = 64 << 10, 2 * sampleBytes // the repair copies the text
 	var text strings.Builder
 	var lines []int
 	for row := range rows {
-		if len(row.Cells) != 1 || text.Len()+len(row.Cells[0]) > 2*sampleBytes {
+		if len(row.Cells) != 1 || len(row.Cells[0]) > maxLineBytes || text.Len() > maxTotalBytes {
 			return rows
 		}
 		text.WriteString(strings.ReplaceAll(row.Cells[0], "\n", " ") + "\n")

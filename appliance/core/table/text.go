@@ -7,7 +7,7 @@ import (
 
 const (
 	// MaxTextBytes bounds a text file after its conversion to UTF-8.
-	MaxTextBytes = 40 << 20
+	MaxTextBytes = 40_000_000
 	// sampleBytes is how much of a file decides its separator.
 	sampleBytes = 2 << 20
 	// maxLines and maxPaddedColumns bound empty rows and cells, which spreadsheets write for

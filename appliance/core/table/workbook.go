@@ -15,8 +15,8 @@ import (
 
 // Limits on a workbook.
 const (
-	maxUnpackedBytes     = 64 << 20
-	maxWorkbookTextBytes = 16 << 20
+	maxUnpackedBytes     = 70_000_000
+	maxWorkbookTextBytes = 17_000_000
 	maxWorkbookCells     = 1_200_000
 	maxSheets            = 20
 	// No spreadsheet program reaches the following limits.

@@ -2,14 +2,13 @@
 // 2426) or 4.0 (RFC 6350) that clients store. An edit changes only the properties concerned and
 // leaves the rest of the card as the client wrote it.
 //
-// It also reads and writes the vCard and CSV files used to import and export contacts (file.go and
-// table.go). It does no I/O of its own.
+// It also reads and writes the files used to import and export contacts (file.go and
+// export.go). It does no I/O of its own.
 package card
 
 import (
 	"bytes"
 	"encoding/base64"
-	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -71,11 +70,7 @@ func Read(data []byte) (Card, error) {
 	if err == nil && c.Value("VERSION") != "2.1" {
 		return Card{c}, nil
 	}
-	all := split(Text(data))
-	if len(all) != 1 {
-		return Card{}, fmt.Errorf("%w: expected exactly one contact", ical.ErrInvalid)
-	}
-	return all[0].card()
+	return readLeniently(data)
 }
 
 // New returns an empty card in version 3.0, which all clients read.

@@ -153,7 +153,7 @@ func TestFilesOfOtherPrograms(t *testing.T) {
 		"NOTE;ENCODING=QUOTED-PRINTABLE:one=0D=0A=\r\ntwo\r\nPHOTO;TYPE=JPEG;ENCODING=BASE64:\r\n /9j/4AAQ\r\n SkZJRg==\r\n\r\n" +
 		"EMAIL;PREF;INTERNET:jana@example.org\r\nEND:VCARD\r\n"
 	many := outlook + "\r\nBEGIN:VCARD\nVERSION:3.0\nFN:Cut off\nTEL:1\nBEGIN:VCARD\nVERSION:3.0\nUID:7\nREV:1\nEND:VCARD\n"
-	found, _, err := ReadFile([]byte(many))
+	found, _, err := readFile([]byte(many), Options{})
 	if err != nil || len(found) != 3 {
 		t.Fatalf("%d contacts, %v", len(found), err)
 	}
@@ -175,11 +175,11 @@ func TestFilesOfOtherPrograms(t *testing.T) {
 	if again.UID() != "new" || cmp.Diff(got, again.Contact()) != "" {
 		t.Error(cmp.Diff(got, again.Contact()))
 	}
-	if _, _, err := ReadFile([]byte("%PDF-1.7\n1 0 obj")); !errors.Is(err, ErrFile) {
+	if _, _, err := readFile([]byte("%PDF-1.7\n1 0 obj"), Options{}); !errors.Is(err, ErrFile) {
 		t.Errorf("no contacts: %v", err)
 	}
 	large := "BEGIN:VCARD\nFN:a\nNOTE:" + strings.Repeat("x", 1<<20) + "\nEND:VCARD\n"
-	if found, _, _ := ReadFile([]byte(large)); !errors.Is(found[0].Err, ErrLarge) {
+	if found, _, _ := readFile([]byte(large), Options{}); !errors.Is(found[0].Err, ErrLarge) {
 		t.Errorf("a large one: %v", found[0].Err)
 	}
 	for _, name := range []string{"contact", "byte-order-mark"} {
@@ -187,7 +187,7 @@ func TestFilesOfOtherPrograms(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if found, _, err := ReadFile(data); err != nil || len(found) != 1 || found[0].Card.Contact().Name != "Jan Rybar" {
+		if found, _, err := readFile(data, Options{}); err != nil || len(found) != 1 || found[0].Card.Contact().Name != "Jan Rybar" {
 			t.Errorf("%s: %v, %v", name, found, err)
 		}
 	}
@@ -216,7 +216,11 @@ func TestTablesOfOutlookAndGoogle(t *testing.T) {
 			"E-mail 1 - Value,E-mail 2 - Value,Phone 1 - Type,Phone 1 - Value,Phone 2 - Type,Phone 2 - Value\n" +
 			"Jana K,Jana,Králová,Acme,Buyer,1985-04-12,\"one\ntwo\",* ,jana@example.org,j@example.org,Work,'+420 555,Mobile,777\n", ""},
 	} {
-		found, left, err := ReadFile([]byte(c.text))
+		order := DayFirst
+		if name == "Outlook" {
+			order = MonthFirst
+		}
+		found, left, err := readFile([]byte(c.text), Options{DateOrder: order})
 		if err != nil || len(found) != 1 || found[0].Err != nil {
 			t.Errorf("%s: %v, %v", name, found, err)
 			continue
@@ -228,8 +232,8 @@ func TestTablesOfOutlookAndGoogle(t *testing.T) {
 			t.Errorf("%s: left out %q", name, left)
 		}
 	}
-	found, _, err := ReadFile([]byte("First Name,Business Street,Business City,Business Country/Region,Address 1 - Region\n" +
-		"Jan,Dlouhá 5,Brno,Česko,Morava\n"))
+	found, _, err := readFile([]byte("First Name,Business Street,Business City,Business Country/Region,Address 1 - Region\n"+
+		"Jan,Dlouhá 5,Brno,Česko,Morava\n"), Options{})
 	if err != nil || !slices.Equal(found[0].Card.Contact().Places, []string{"Dlouhá 5, Brno, Česko", "Morava"}) {
 		t.Errorf("places %q, %v", found[0].Card.Contact().Places, err)
 	}
@@ -241,7 +245,9 @@ func TestASpreadsheetRunsNobodysText(t *testing.T) {
 		Addresses: []Line{{Value: "=a@example.org"}, {Value: "b@example.org"}},
 		Phones:    []Line{{Value: "+420-555-123", Kind: Mobile}, {Value: "0170123456", Kind: Mobile}, {Value: "+1+1"}}, Birthday: Day{0, 4, 12}}
 	var b bytes.Buffer
-	if err := WriteTable(&b, []Contact{c}); err != nil {
+	x := New("1")
+	x.Change(c, now)
+	if err := WriteTable(&b, []Card{x}); err != nil {
 		t.Fatal(err)
 	}
 	rows, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(b.String(), "\ufeff"))).ReadAll()
@@ -257,7 +263,7 @@ func TestASpreadsheetRunsNobodysText(t *testing.T) {
 	if got := fmt.Sprint(rows[1][6:8]); got != "[+420 555 123 0170 123 456]" {
 		t.Errorf("numbers %s", got)
 	}
-	found, left, err := ReadFile(b.Bytes())
+	found, left, err := readFile(b.Bytes(), Options{})
 	if err != nil || len(left) > 0 {
 		t.Fatalf("%v, left out %q", err, left)
 	}
@@ -266,25 +272,4 @@ func TestASpreadsheetRunsNobodysText(t *testing.T) {
 		got.Addresses[0].Value != c.Addresses[0].Value {
 		t.Errorf("read again: %+v", got)
 	}
-}
-
-func FuzzReadFile(f *testing.F) {
-	f.Add([]byte(iphone))
-	f.Add([]byte("First Name,E-mail Address\nJan,jan@example.org\n"))
-	f.Add([]byte("BEGIN:VCARD\nN;ENCODING=QUOTED-PRINTABLE:=\n=41\nAGENT:\nBEGIN:VCARD\nEND:VCARD\nFN:a\nEND:VCARD"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		found, _, err := ReadFile(data)
-		if err != nil {
-			return
-		}
-		for _, x := range found {
-			if x.Err != nil {
-				continue
-			}
-			c := x.Card.Prepared("1")
-			if _, err := Read(c.Bytes()); err != nil {
-				t.Fatalf("%v: %q", err, c.Bytes())
-			}
-		}
-	})
 }

@@ -1,398 +1,412 @@
 package card
 
 import (
-	"encoding/csv"
+	"cmp"
+	"errors"
 	"fmt"
-	"io"
+	"iter"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/charset"
+	"posthouse/appliance/core/table"
 	"posthouse/freebusy/ical"
-	"posthouse/mailstore/access"
 )
-
-// Outlook and Google name the columns of their tables, Outlook in the language that it speaks.
-
-// role is what a column holds.
-type role uint8
 
 const (
-	unknown role = iota
-	nothing      // what nobody would miss
-	given
-	family
-	middle
-	prefix
-	suffix
-	full
-	company
-	department
-	title
-	address
-	phone
-	label // of the address or number that stands beside it
-	birthday
-	note
-	website
-	street
-	city
-	region
-	code
-	country
+	// maxColumns allows for Google, which adds columns until its largest contact fits. Outlook has about 90.
+	maxColumns = 500
+	// googleSeparator separates several values in one cell.
+	googleSeparator = " ::: "
+	// googleAllContacts is the label that Google gives every contact.
+	googleAllContacts = "* myContacts"
 )
 
-// titles are names of columns without capitals, accents and signs.
-var titles = map[string]role{
-	"first name": given, "given name": given, "vorname": given, "jmeno": given, "krestni jmeno": given,
-	"last name": family, "family name": family, "surname": family, "nachname": family, "familienname": family, "prijmeni": family,
-	"middle name": middle, "additional name": middle, "weitere vornamen": middle, "dalsi jmeno": middle, "prostredni jmeno": middle,
-	"title": prefix, "name prefix": prefix, "anrede": prefix, "titul": prefix, "osloveni": prefix,
-	"suffix": suffix, "name suffix": suffix, "titul za jmenem": suffix,
-	"name": full, "full name": full, "display name": full, "jmeno a prijmeni": full, "cele jmeno": full, "vollstandiger name": full,
-	"company": company, "organization name": company, "organization 1 name": company, "organisation": company, "organization": company,
-	"firma": company, "unternehmen": company, "spolecnost": company, "organizace": company,
-	"department": department, "organization department": department, "organization 1 department": department, "abteilung": department,
-	"oddeleni":  department,
-	"job title": title, "organization title": title, "organization 1 title": title, "position": title, "funkce": title, "pozice": title,
-	"pracovni funkce": title, "pracovni pozice": title,
-	"birthday": birthday, "geburtstag": birthday, "geburtsdatum": birthday, "narozeniny": birthday, "datum narozeni": birthday,
-	"notes": note, "note": note, "notizen": note, "notiz": note, "poznamky": note, "poznamka": note,
-	"web page": website, "website 1 value": website, "website": website, "webseite": website, "webova stranka": website,
-	"file as": nothing, "photo": nothing, "labels": nothing, "group membership": nothing, "priority": nothing, "private": nothing,
-	"sensitivity": nothing, "gender": nothing, "prioritat": nothing, "privat": nothing, "vertraulichkeit": nothing, "geschlecht": nothing,
-	"priorita": nothing, "soukrome": nothing, "utajeni": nothing, "pohlavi": nothing, "language": nothing,
+// contactTable is a sheet whose headings have been found.
+type contactTable struct {
+	sheet    table.Sheet
+	headings table.Row
+	position int // of the headings among the nonempty rows
+	columns  []column
+	isText   bool
+	order    DateOrder
+	now      time.Time
 }
 
-// words are parts of such names that say enough, in the order in which they count.
-var words = []struct {
-	role  role
-	parts []string
-}{
-	{nothing, []string{"phonetic", "yomi", "formatted"}},
-	{address, []string{"mail"}},
-	{phone, []string{"phone", "telefon", "mobil", "handy", "fax"}},
-	{street, []string{"street", "strasse", "ulice"}},
-	{code, []string{"postal code", "postleitzahl", "psc"}},
-	{city, []string{"city", "ort ", "mesto"}},
-	{region, []string{"state", "bundesland", "kraj"}},
-	{country, []string{"country", "land", "zeme"}},
-	{region, []string{"region"}},
-}
-
-// places are words for the Kind of a column.
-var places = []struct {
-	kind  string
-	parts []string
-}{
-	{Fax, []string{"fax"}},
-	{Mobile, []string{"mobil", "handy", "cell"}},
-	{Work, []string{"business", "work", "company", "geschaft", "firma", "firmen", "arbeit", "zamest", "prace", "prac", "spolecnost"}},
-	{Home, []string{"home", "privat", "domu", "domac", "bydliste"}},
-}
-
-func kindOf(text string) string {
-	text = access.Fold(text)
-	for _, p := range places {
-		if slices.ContainsFunc(p.parts, func(w string) bool { return strings.Contains(text, w) }) {
-			return p.kind
+func openTable(data []byte, o Options, now time.Time) (*File, error) {
+	source, err := table.Read(data, table.Options{Encoding: o.Encoding, MaxRows: MaxCards + table.HeadingRows, MaxColumns: maxColumns,
+		MaxCellBytes: ical.MaxSize, ISODates: true, RateHeadings: rateHeadings})
+	if errors.Is(err, table.ErrPDF) || errors.Is(err, table.ErrNotSpreadsheet) {
+		return nil, ErrFile
+	} else if err != nil {
+		return nil, err
+	}
+	f := &File{}
+	var t *contactTable
+	for _, sheet := range source.Sheets {
+		if found := findHeadings(sheet); found != nil {
+			if f.Sheets = append(f.Sheets, sheet.Name); t == nil || sheet.Name == o.Sheet {
+				t = found
+			}
 		}
 	}
-	return ""
-}
-
-type column struct {
-	name string // as it stands in the file
-	role role
-	kind string
-	key  string // what belongs together has the same: the street and the city of one place
-	used bool
-}
-
-// columnOf reads the name of a column.
-func columnOf(name string) column {
-	c := column{name: strings.TrimSpace(name)}
-	key := strings.Join(strings.FieldsFunc(access.Fold(name), func(r rune) bool { return strings.ContainsRune(" -:*()/_.", r) }), " ")
-	key = strings.ReplaceAll(key, "e mail", "email")
-	if c.role = titles[key]; c.role != unknown {
-		return c
+	if t == nil {
+		return nil, ErrFile
 	}
-	c.kind = kindOf(key)
-	for _, w := range words {
-		if slices.ContainsFunc(w.parts, func(p string) bool { return strings.Contains(key+" ", p) }) {
-			c.role = w.role
+	t.isText, t.now = source.Encoding != "", now
+	if t.isText && charset.Identify(data, "") == "" {
+		f.GuessedEncoding = source.Encoding
+	}
+	f.Sheet, f.TitleRows = t.sheet.Name, t.position
+	if err := t.survey(f, o.DateOrder); err != nil {
+		return nil, err
+	}
+	f.Entries = func(yield func(Entry) bool) {
+		for row := range t.rows() {
+			if !yield(t.entry(row)) {
+				return
+			}
+		}
+	}
+	return f, nil
+}
+
+// findHeadings takes the row with the most known headings, which skips any titles above it. It
+// returns nil if there is none, or no row below it.
+func findHeadings(sheet table.Sheet) *contactTable {
+	t, best, position := &contactTable{sheet: sheet}, 0, 0
+	for row := range sheet.Rows {
+		if rating := rateHeadings(row.Cells); rating > best {
+			t.headings, t.position, best = row, position, rating
+		}
+		if position++; position == table.HeadingRows {
 			break
 		}
 	}
-	c.key = key
-	for _, end := range []string{" type", " label", " typ"} { // Google's E-mail 1 - Type, beside E-mail 1 - Value
-		if before, ok := strings.CutSuffix(key, end); ok {
-			c.role, c.key = label, before
-		}
+	if best == 0 || t.position == position-1 && position < table.HeadingRows {
+		return nil
 	}
-	c.key = strings.TrimSuffix(c.key, " value")
-	if c.role >= street {
-		if c.key = c.kind; strings.HasPrefix(key, "address ") {
-			c.key = strings.Join(strings.Fields(key)[:2], " ")
-		}
-	}
-	return c
+	t.columns = columnsOf(t.headings.Cells)
+	return t
 }
 
-// readTable reads a table whose first line names the columns.
-func readTable(text string) (out []Found, left []string, err error) {
-	if first, rest, ok := strings.Cut(text, "\n"); ok && strings.HasPrefix(strings.ToLower(first), "sep=") {
-		text = rest // for Excel
-	}
-	first, _, _ := strings.Cut(text, "\n")
-	r := csv.NewReader(strings.NewReader(text))
-	r.LazyQuotes, r.FieldsPerRecord = true, -1
-	for _, c := range ";\t" {
-		if strings.Count(first, string(c)) > strings.Count(first, string(r.Comma)) {
-			r.Comma = c
+// rows yields the rows below the headings, except repetitions of the headings.
+func (t *contactTable) rows() iter.Seq[table.Row] {
+	return func(yield func(table.Row) bool) {
+		position := 0
+		for row := range t.sheet.Rows {
+			if position++; position > t.position && !slices.Equal(row.Cells, t.headings.Cells) && !yield(row) {
+				return
+			}
 		}
 	}
-	head, err := r.Read()
-	if err != nil {
-		return nil, nil, ErrFile
-	}
-	cols := make([]column, len(head))
-	known := false
-	for i, name := range head {
-		cols[i] = columnOf(name)
-		known = known || cols[i].role == address || cols[i].role == phone || cols[i].role >= given && cols[i].role <= full
-	}
-	if !known {
-		return nil, nil, ErrFile
-	}
-	for {
-		row, err := r.Read()
-		if err == io.EOF {
-			break
+}
+
+// honorific matches the values that show a column "Title" to precede the name.
+var honorific = regexp.MustCompile(`(?i)^(mr|mrs|ms|mx|miss|dr|prof|sir|herr|frau|ing|mgr|bc)\b|^\pL+\.`)
+
+// survey makes the decisions that depend on all values of a column, and records them in f.
+func (t *contactTable) survey(f *File, selected DateOrder) error {
+	find := func(r role) int { return slices.IndexFunc(t.columns, func(c column) bool { return c.role == r }) }
+	birthday, prefix := find(roleBirthday), find(rolePrefix)
+	isIgnored := make([]bool, len(t.columns))
+	var birthdays []string
+	count, honorifics := 0, 0
+	for row := range t.rows() {
+		if count++; count > MaxCards {
+			return ErrMany
 		}
-		if strings.TrimSpace(strings.Join(row, "")) == "" && err == nil {
+		if t.check(row) != nil {
 			continue
 		}
-		if len(out) == MaxCards {
-			return nil, nil, ErrMany
-		}
-		line, _ := r.FieldPos(0)
-		x := New("")
-		if err == nil {
-			x.fill(cols, row)
-			if x.empty() {
-				err = ErrNothing
-			} else if len(x.Bytes()) > ical.MaxSize {
-				err = ErrLarge
+		for i, cell := range row.Cells[:min(len(row.Cells), len(t.columns))] {
+			switch c := t.columns[i]; {
+			case cell == "" || isIgnored[i] || c.heading == "":
+			case c.role == roleUnknown:
+				isIgnored[i] = !noDate.MatchString(cell)
+			case c.role == roleSetting:
+				isIgnored[i] = !slices.Contains(defaultSettings, strings.Join(headingWords(cell), " "))
+			case i == birthday:
+				birthdays = append(birthdays, unescapeFormula(cell))
+			case i == prefix && honorific.MatchString(cell):
+				honorifics++
+			case i == prefix:
+				honorifics--
 			}
 		}
-		out = append(out, Found{Card: x, Line: line, Err: err})
 	}
-	for _, c := range cols {
-		if c.role == unknown && c.used && c.name != "" {
-			left = append(left, c.name)
+	if count == 0 {
+		return ErrFile
+	}
+	if honorifics < 0 && t.columns[prefix].words == "title" && find(roleJobTitle) < 0 {
+		t.columns[prefix].role = roleJobTitle
+	}
+	for i, c := range t.columns {
+		if isIgnored[i] {
+			f.IgnoredColumns = append(f.IgnoredColumns, c.heading)
 		}
 	}
-	return out, left, nil
+	if birthday >= 0 {
+		f.Dates = chooseDateOrder(birthdays, selected, t.now)
+		f.Dates.Column, t.order = t.columns[birthday].heading, f.Dates.Order
+	}
+	return nil
 }
 
-// fill makes a card of a row.
-func (x Card) fill(cols []column, row []string) {
-	var c Contact
-	name, labels, where := map[role]string{}, map[string]string{}, map[string]map[role]string{}
-	for i, v := range row[:min(len(row), len(cols))] {
-		v = strings.TrimSpace(unguarded(v))
-		row[i] = v
-		if v != "" {
-			cols[i].used = true
-		}
-		if cols[i].role == label {
-			labels[cols[i].key] = v
-		}
+// check returns an error for a row that is too large or whose values may be in the wrong columns.
+func (t *contactTable) check(row table.Row) error {
+	size, fields := 0, 0
+	for _, cell := range row.Cells {
+		size, fields = size+len(cell), fields+countFields(cell)+strings.Count(cell, ":::")+strings.Count(cell, "@")
 	}
-	for i, v := range row[:min(len(row), len(cols))] {
-		col := &cols[i]
-		switch {
-		case v == "":
-		case col.role == address, col.role == phone:
-			kind := col.kind
-			if l := labels[col.key]; l != "" {
-				kind = kindOf(l)
-			}
-			for one := range strings.SplitSeq(v, " ::: ") { // Google has several in one
-				if one = strings.TrimSpace(one); col.role == phone && strings.ContainsAny(one, "0123456789") {
-					c.Phones = append(c.Phones, Line{Value: one, Kind: kind})
-				} else if col.role == address && strings.Contains(one, "@") && !strings.ContainsAny(one, " /()") {
-					c.Addresses = append(c.Addresses, Line{Value: one, Kind: kind})
-				}
-			}
-		case col.role >= street:
-			if where[col.key] == nil {
-				where[col.key] = map[role]string{}
-			}
-			where[col.key][col.role] = strings.TrimPrefix(where[col.key][col.role]+", "+v, ", ")
-		case name[col.role] == "":
-			name[col.role] = v
-		}
+	switch {
+	case row.HasOpenQuote:
+		return ErrOpenQuote
+	case t.isText && len(row.Cells) > t.headings.Width:
+		return ErrExtraCells
+	case size > ical.MaxSize:
+		return ErrLarge
+	case fields > MaxCardFields:
+		return ErrCardFields
 	}
-	c.Given, c.Family, c.Company, c.Title, c.Note = name[given], name[family], name[company], name[title], name[note]
-	if c.Given == "" && c.Family == "" {
-		c.Given = name[full]
-		if i := strings.LastIndexByte(c.Given, ' '); i > 0 {
-			c.Given, c.Family = c.Given[:i], c.Given[i+1:]
-		}
+	return nil
+}
+
+// rowReader converts one row into a card.
+type rowReader struct {
+	Entry
+	values        [roleCount]string   // of the roles that occur once
+	labels        map[string][]string // by column key
+	postal        []*postalCells
+	customLabels  int
+	exchangeEmail int // the position in Omitted, from 1, of an Exchange address in the latest email column
+}
+
+// postalCells are the cells of one postal address, indexed by role from roleBox.
+type postalCells struct {
+	column column
+	cells  [roleCount - roleBox]string
+}
+
+func (t *contactTable) entry(row table.Row) Entry {
+	if err := t.check(row); err != nil {
+		return Entry{Line: row.Line, Err: err}
 	}
-	c.Birthday = typedDay(name[birthday])
-	x.c.Set("N", strings.Join([]string{"", "", escape.Replace(name[middle]), escape.Replace(name[prefix]), escape.Replace(name[suffix])}, ";"))
-	if d := name[department]; d != "" {
-		x.c.Set("ORG", ";"+escape.Replace(d))
+	r := &rowReader{Entry: Entry{Card: New(""), Line: row.Line}, labels: map[string][]string{}}
+	for i := range row.Cells {
+		row.Cells[i] = replaceControls(row.Cells[i])
 	}
-	x.Change(c, time.Time{})
-	for _, w := range strings.Split(name[website], " ::: ") {
-		if w != "" {
-			x.c.Add(&ical.Property{Name: "URL", Value: w})
+	for i, c := range t.columns[:min(len(row.Cells), len(t.columns))] {
+		if c.role == roleLabel && row.Cells[i] != "" {
+			r.labels[c.key] = strings.Split(row.Cells[i], googleSeparator)
 		}
 	}
-	for _, key := range []string{Work, Home, "", "address 1", "address 2", "address 3"} {
-		if p := where[key]; p != nil {
-			a := &ical.Property{Name: "ADR", Value: ";"}
-			for _, r := range []role{street, city, region, code, country} {
-				a.Value += ";" + escape.Replace(p[r])
-			}
-			if key == Work || key == Home {
-				a.SetParam("TYPE", strings.ToUpper(key))
-			}
-			x.c.Add(a)
+	for i, cell := range row.Cells {
+		var c column
+		if i < len(t.columns) {
+			c = t.columns[i]
+		}
+		if cell = strings.TrimSpace(unescapeFormula(cell)); cell != "" {
+			r.read(c, cell)
+		}
+	}
+	r.setNames()
+	for _, address := range r.postal {
+		r.addPostal(address)
+	}
+	if text := r.values[roleBirthday]; text != "" && !noDate.MatchString(text) {
+		written := parseWrittenDate(text)
+		if d := written.in(t.order, t.now); d.Day > 0 {
+			r.Card.setBirthday(d)
+		} else if t.order == "" && slices.ContainsFunc(dateOrders, func(o DateOrder) bool { return written.in(o, t.now).Day > 0 }) {
+			r.OpenBirthday = text
+		} else {
+			r.omit(t.columns[slices.IndexFunc(t.columns, func(c column) bool { return c.role == roleBirthday })], text)
+		}
+	}
+	if r.Card.isEmpty() {
+		r.Err = ErrNothing
+	} else if len(r.Card.c.Props) > MaxCardFields/2 {
+		r.Err = ErrCardFields
+	} else if r.Card.isTooLarge() {
+		r.Err = ErrLarge
+	}
+	return r.Entry
+}
+
+func (r *rowReader) omit(c column, value string) {
+	r.Omitted = append(r.Omitted, Omission{c.heading, value})
+}
+
+var (
+	emailAddress = regexp.MustCompile(`[^\s<>()\[\],;:"]+@[^\s<>()\[\],;:"'/]+`)
+	// roundedNumber matches a phone number whose last digits a spreadsheet has already discarded.
+	roundedNumber = regexp.MustCompile(`^\d([.,]\d+)?[eE]\+\d+$`)
+)
+
+func (r *rowReader) read(c column, cell string) {
+	switch {
+	case c.heading == "":
+		r.omit(c, cell)
+	case c.role <= roleLabel:
+	case c.role == roleDisplayName: // for an Exchange user, only "Jana (jana@example.org)" has the real address
+		if address := emailAddress.FindString(cell); address != "" && r.exchangeEmail > 0 {
+			r.Omitted, r.exchangeEmail = slices.Delete(r.Omitted, r.exchangeEmail-1, r.exchangeEmail), 0
+			r.addProperty("EMAIL", escape.Replace(address), "")
+		}
+	case c.role == roleEmail || c.role == rolePhone || c.role == roleWebsite:
+		for i, value := range strings.Split(cell, googleSeparator) {
+			r.addLine(c, strings.TrimSpace(value), r.kind(c, i))
+		}
+	case c.role == roleFormatted && emailAddress.FindString(cell) == cell: // a column "Address" can mean either
+		r.addProperty("EMAIL", escape.Replace(cell), c.kind)
+	case c.role == roleCategories:
+		r.addCategories(cell)
+	case c.role >= roleBox:
+		i := slices.IndexFunc(r.postal, func(p *postalCells) bool { return p.column.key == c.key })
+		if i < 0 {
+			i, r.postal = len(r.postal), append(r.postal, &postalCells{column: c})
+		}
+		part := &r.postal[i].cells[c.role-roleBox]
+		*part = strings.TrimPrefix(*part+", "+cell, ", ")
+	case r.values[c.role] == "":
+		r.values[c.role] = cell
+	case c.role == roleNote:
+		r.values[c.role] += "\n" + cell
+	case r.values[c.role] != cell:
+		r.omit(c, cell)
+	}
+}
+
+// kind returns the kind or custom label of the nth value in a cell.
+func (r *rowReader) kind(c column, n int) string {
+	labels := r.labels[c.key]
+	if labels == nil {
+		return c.kind
+	}
+	label := strings.TrimSpace(strings.TrimPrefix(labels[min(n, len(labels)-1)], "*")) // Google marks the primary value
+	words := headingWords(label)
+	if kind := kindOfWords(words...); kind != "" || len(words) == 0 || slices.Contains([]string{"other", "smtp", "ex"}, words[0]) {
+		return cmp.Or(kind, c.kind)
+	}
+	return label
+}
+
+func (r *rowReader) addLine(c column, value, kind string) {
+	switch {
+	case value == "":
+	case c.role == roleWebsite:
+		r.addProperty("URL", escapeLineBreaks.Replace(value), "")
+	case c.role == rolePhone && strings.ContainsAny(value, "0123456789") && !roundedNumber.MatchString(value) && !strings.Contains(value, "@"):
+		r.addProperty("TEL", escape.Replace(value), kind)
+	case c.role == rolePhone:
+		r.omit(c, value)
+	case hasPrefixFold(value, "/o="):
+		r.omit(c, value)
+		r.exchangeEmail = len(r.Omitted)
+	default:
+		r.exchangeEmail = 0
+		addresses := emailAddress.FindAllString(value, -1)
+		rest := strings.Trim(emailAddress.ReplaceAllString(strings.TrimPrefix(value, "mailto:"), ""), " ,;/\n")
+		if len(addresses) == 0 || rest != "" && !strings.Contains(rest, "<>") { // a mistyped address must not become a wrong one
+			r.omit(c, value)
+			return
+		}
+		for _, address := range addresses {
+			r.addProperty("EMAIL", escape.Replace(address), kind)
 		}
 	}
 }
 
-// typedDay reads a day as tables have it: 1985-04-12, 12.4.1985, 4/12/1985.
-func typedDay(s string) (d Day) {
-	if d = day(&ical.Property{Value: s}); d.Day > 0 {
-		return d
+// addProperty adds an escaped value with a kind, or with a custom label in the form that Apple and Google use.
+func (r *rowReader) addProperty(name, value, kind string) {
+	p := &ical.Property{Name: name, Value: value}
+	r.Card.c.Add(p)
+	switch kind {
+	case "":
+	case Mobile:
+		p.SetParam("TYPE", "CELL")
+	case Work, Home, Fax:
+		p.SetParam("TYPE", strings.ToUpper(kind))
+	default:
+		r.customLabels++
+		p.Name = fmt.Sprintf("ITEM%d.%s", r.customLabels, name)
+		r.Card.c.Add(&ical.Property{Name: fmt.Sprintf("ITEM%d.X-ABLABEL", r.customLabels), Value: escape.Replace(kind)})
 	}
-	s, _, _ = strings.Cut(strings.ReplaceAll(s, ". ", "."), " ")
-	var n [3]int
-	for i, part := range strings.FieldsFunc(s, func(r rune) bool { return r == '.' || r == '/' }) {
-		if i == 3 {
-			return Day{}
-		}
-		n[i], _ = strconv.Atoi(part)
-	}
-	d = Day{n[2], n[1], n[0]}
-	if strings.Contains(s, "/") && n[0] <= 12 { // as in the United States
-		d = Day{n[2], n[0], n[1]}
-	}
-	if !d.Valid() {
-		return Day{}
-	}
-	return d
 }
 
-// A spreadsheet takes what begins with one of these for a formula, and runs it.
-const formula = "=+-@\t\r＝＋－＠"
-
-// guarded returns a text as a cell that stays one.
-func guarded(s string) string {
-	if s != "" && strings.ContainsRune(formula, []rune(s)[0]) {
-		return "'" + s
+func (r *rowReader) addCategories(cell string) {
+	separator := ";"
+	if strings.Contains(cell, googleSeparator) {
+		separator = googleSeparator
 	}
-	return s
+	var names []string
+	for name := range strings.SplitSeq(cell, separator) {
+		name = strings.TrimPrefix(strings.TrimSpace(name), "* ")
+		if name != "" && "* "+name != googleAllContacts && name != "My Contacts" {
+			names = append(names, name)
+		}
+	}
+	if names != nil {
+		r.addProperty("CATEGORIES", joinEscaped(",", names...), "")
+	}
 }
 
-func unguarded(s string) string {
-	if r := []rune(s); len(r) > 1 && r[0] == '\'' && strings.ContainsRune(formula, r[1]) {
-		return s[1:]
+func joinEscaped(separator string, values ...string) string {
+	escaped := make([]string, len(values))
+	for i, value := range values {
+		escaped[i] = escape.Replace(value)
 	}
-	return s
+	return strings.Join(escaped, separator)
 }
 
-// dialled returns a telephone number as a cell that other programs import as one: +420 555 000
-// 000. With blanks alone between its digits it is neither a sum nor a number without its zeros.
-func dialled(s string) string {
-	digits, ok := strings.CutPrefix(s, "+")
-	if strings.Trim(digits, "0123456789 -/().\u00a0") != "" || digits == "" {
-		return guarded(s)
+func (r *rowReader) setNames() {
+	v := &r.values
+	for _, role := range []role{roleGiven, roleFamily, roleFullName} {
+		v[role] = strings.Join(strings.Fields(v[role]), " ")
 	}
-	groups := strings.FieldsFunc(digits, func(r rune) bool { return r < '0' || r > '9' })
-	if len(groups) == 1 {
-		all := groups[0]
-		for groups = nil; len(all) > 4; all = all[:len(all)-3] {
-			groups = append([]string{all[len(all)-3:]}, groups...)
+	if full := v[roleFullName]; v[roleGiven] == "" && v[roleFamily] == "" {
+		if family, given, ok := strings.Cut(full, ", "); ok && !strings.ContainsAny(given, ".,") { // not "Acme, Inc."
+			v[roleGiven], v[roleFamily] = given, family
+		} else if i := strings.LastIndexByte(full, ' '); i > 0 {
+			v[roleGiven], v[roleFamily] = full[:i], full[i+1:]
+		} else {
+			v[roleGiven] = full
 		}
-		groups = append([]string{all}, groups...)
+	} else if (v[roleGiven] == "" || v[roleFamily] == "") && full != "" {
+		r.Card.c.Set("FN", escape.Replace(full))
 	}
-	return map[bool]string{true: "+"}[ok] + strings.Join(groups, " ")
+	r.Card.c.Set("N", joinEscaped(";", v[roleFamily], v[roleGiven], v[roleMiddle], v[rolePrefix], v[roleSuffix]))
+	organization := escape.Replace(v[roleCompany])
+	if v[roleDepartment] != "" {
+		organization += ";" + escape.Replace(v[roleDepartment])
+	}
+	r.Card.set("ORG", organization)
+	r.Card.set("NICKNAME", escape.Replace(v[roleNickname]))
+	r.Card.set("TITLE", escape.Replace(v[roleJobTitle]))
+	r.Card.set("NOTE", escape.Replace(v[roleNote]))
 }
 
-// WriteTable writes contacts as a table that Outlook, Google and spreadsheets read.
-func WriteTable(w io.Writer, cs []Contact) error {
-	phones := []struct{ kind, name string }{{Mobile, "Mobile Phone"}, {Work, "Business Phone"}, {Home, "Home Phone"}, {Fax, "Business Fax"},
-		{"", "Other Phone"}}
-	of := func(c *Contact, kind string) (out []string) {
-		for _, l := range c.Phones {
-			other := !slices.Contains([]string{Mobile, Work, Home, Fax}, l.Kind)
-			if l.Kind == kind || kind == "" && other {
-				out = append(out, dialled(l.Value))
-			}
+// addPostal adds the addresses in a set of cells; Google puts several with the same label in one.
+func (r *rowReader) addPostal(p *postalCells) {
+	const street, formatted = roleStreet - roleBox, roleFormatted - roleBox
+	for n := 0; p.cells != (postalCells{}).cells; n++ {
+		var parts [len(p.cells)]string
+		for i := range p.cells {
+			parts[i], p.cells[i], _ = strings.Cut(p.cells[i], strings.TrimSpace(googleSeparator))
+			parts[i] = strings.TrimSpace(parts[i])
 		}
-		return out
-	}
-	most, addresses := make([]int, len(phones)), 1
-	for i := range cs {
-		addresses = max(addresses, len(cs[i].Addresses))
-		for n, p := range phones {
-			most[n] = max(most[n], len(of(&cs[i], p.kind)), 1)
+		rest := parts[formatted]
+		for _, part := range parts[:formatted] {
+			rest = strings.Replace(rest, part, "", 1)
 		}
-	}
-	head := []string{"First Name", "Last Name", "Company", "Job Title", "E-mail Address"}
-	for i := 2; i <= addresses; i++ {
-		head = append(head, fmt.Sprintf("E-mail %d Address", i))
-	}
-	for n, p := range phones {
-		head = append(head, p.name)
-		for i := 2; i <= most[n]; i++ {
-			head = append(head, fmt.Sprintf("%s %d", p.name, i))
+		if parts[street] == "" && strings.Trim(rest, ", \n") != "" {
+			parts[street] = parts[formatted]
+		}
+		if value := joinEscaped(";", parts[:formatted]...); strings.Trim(value, ";") != "" {
+			r.addProperty("ADR", value, r.kind(p.column, n))
 		}
 	}
-	if _, err := io.WriteString(w, "\ufeff"); err != nil { // Excel reads UTF-8 by it
-		return err
-	}
-	out := csv.NewWriter(w)
-	out.UseCRLF = true
-	out.Write(append(head, "Birthday", "Notes"))
-	for i := range cs {
-		c := &cs[i]
-		if c.Given == "" && c.Family == "" && c.Company == "" {
-			c.Given = c.Name
-		}
-		row := []string{guarded(c.Given), guarded(c.Family), guarded(c.Company), guarded(c.Title)}
-		row = filled(row, guardedAll(values(c.Addresses)), addresses)
-		for n, p := range phones {
-			row = filled(row, of(c, p.kind), most[n])
-		}
-		born := ""
-		if d := c.Birthday; d.Year > 0 {
-			born = fmt.Sprintf("%04d-%02d-%02d", d.Year, d.Month, d.Day)
-		} else if d.Day > 0 {
-			born = guarded(fmt.Sprintf("--%02d-%02d", d.Month, d.Day))
-		}
-		out.Write(append(row, born, guarded(c.Note)))
-	}
-	out.Flush()
-	return out.Error()
-}
-
-func guardedAll(all []string) (out []string) {
-	for _, s := range all {
-		out = append(out, guarded(s))
-	}
-	return out
-}
-
-// filled appends cells and empty ones to a row, n together.
-func filled(row, cells []string, n int) []string {
-	return append(append(row, cells...), make([]string, n-len(cells))...)
 }

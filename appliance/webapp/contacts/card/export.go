@@ -1,0 +1,219 @@
+package card
+
+import (
+	"encoding/csv"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"posthouse/mailstore/access"
+)
+
+// A spreadsheet runs a cell that begins with one of these characters as a formula.
+const formulaStarts = "=+-@\t\r＝＋－＠"
+
+// escapeFormula returns a cell that a spreadsheet treats as text.
+func escapeFormula(s string) string {
+	if s != "" && strings.ContainsRune(formulaStarts, []rune(s)[0]) {
+		return "'" + s
+	}
+	return s
+}
+
+func unescapeFormula(s string) string {
+	rest, isEscaped := strings.CutPrefix(s, "'")
+	if r, _ := utf8.DecodeRuneInString(rest); isEscaped && strings.ContainsRune(formulaStarts, r) {
+		return rest
+	}
+	return s
+}
+
+// phoneCell formats a phone number like +420 555 000 000. With only spaces between the digits, a
+// spreadsheet neither evaluates it nor drops leading zeros, and other programs still import it.
+func phoneCell(s string) string {
+	digits, ok := strings.CutPrefix(s, "+")
+	if strings.Trim(digits, "0123456789 -/().\u00a0") != "" || digits == "" {
+		return escapeFormula(s)
+	}
+	groups := strings.FieldsFunc(digits, func(r rune) bool { return r < '0' || r > '9' })
+	if len(groups) == 1 {
+		all := groups[0]
+		for groups = nil; len(all) > 4; all = all[:len(all)-3] {
+			groups = append([]string{all[len(all)-3:]}, groups...)
+		}
+		groups = append([]string{all}, groups...)
+	}
+	return map[bool]string{true: "+"}[ok] + strings.Join(groups, " ")
+}
+
+// WriteTable writes an address book as CSV with the headings of Outlook, which Google also reads.
+func WriteTable(w io.Writer, cards []Card) error {
+	cs := exportedContacts(cards)
+	phones := []struct{ kind, name string }{{Mobile, "Mobile Phone"}, {Work, "Business Phone"}, {Home, "Home Phone"}, {Fax, "Business Fax"},
+		{"", "Other Phone"}}
+	phonesOf := func(c *exportedContact, kind string) (out []string) {
+		for _, l := range c.Phones {
+			other := !slices.Contains([]string{Mobile, Work, Home, Fax}, l.Kind)
+			if l.Kind == kind || kind == "" && other {
+				out = append(out, phoneCell(l.Value))
+			}
+		}
+		return out
+	}
+	most, addresses := make([]int, len(phones)), 1
+	for i := range cs {
+		addresses = max(addresses, len(cs[i].Addresses))
+		for n, p := range phones {
+			most[n] = max(most[n], len(phonesOf(&cs[i], p.kind)), 1)
+		}
+	}
+	head := []string{"First Name", "Last Name", "Company", "Job Title", "E-mail Address"}
+	for i := 2; i <= addresses; i++ {
+		head = append(head, fmt.Sprintf("E-mail %d Address", i))
+	}
+	for n, p := range phones {
+		head = append(head, p.name)
+		for i := 2; i <= most[n]; i++ {
+			head = append(head, fmt.Sprintf("%s %d", p.name, i))
+		}
+	}
+	if _, err := io.WriteString(w, "\ufeff"); err != nil { // Excel recognizes UTF-8 only by this mark
+		return err
+	}
+	out := csv.NewWriter(w)
+	out.UseCRLF = true
+	head = append(head, "Birthday", "Notes", "Categories")
+	slots := postalSlots(cs)
+	for _, slot := range slots {
+		head = append(head, slot.headings()...)
+	}
+	out.Write(head)
+	for i := range cs {
+		c := &cs[i]
+		if c.Given == "" && c.Family == "" && c.Company == "" {
+			c.Given = c.Name
+		}
+		row := []string{escapeFormula(c.Given), escapeFormula(c.Family), escapeFormula(c.Company), escapeFormula(c.Title)}
+		row = appendPadded(row, escapeFormulas(values(c.Addresses)), addresses)
+		for n, p := range phones {
+			row = appendPadded(row, phonesOf(c, p.kind), most[n])
+		}
+		birthday := ""
+		if d := c.Birthday; d.Year > 0 {
+			birthday = fmt.Sprintf("%04d-%02d-%02d", d.Year, d.Month, d.Day)
+		} else if d.Day > 0 {
+			birthday = escapeFormula(fmt.Sprintf("--%02d-%02d", d.Month, d.Day))
+		}
+		row = append(row, birthday, escapeFormula(c.Note), escapeFormula(joinCategories(c.groups)))
+		for _, slot := range slots {
+			row = append(row, escapeFormulas(slot.cells(c))...)
+		}
+		out.Write(row)
+	}
+	out.Flush()
+	return out.Error()
+}
+
+func escapeFormulas(all []string) (out []string) {
+	for _, s := range all {
+		out = append(out, escapeFormula(s))
+	}
+	return out
+}
+
+// appendPadded appends cells to a row and pads them to n.
+func appendPadded(row, cells []string, n int) []string {
+	return append(append(row, cells...), make([]string, n-len(cells))...)
+}
+
+type exportedContact struct {
+	Contact
+	groups []string
+	postal map[string][]Postal // by the first word of the heading
+}
+
+// exportedContacts returns the contacts sorted by name. A table has no rows for groups, so each
+// group becomes a category of its members.
+func exportedContacts(cards []Card) (contacts []exportedContact) {
+	groupsOf := map[string][]string{}
+	for _, x := range cards {
+		if x.IsGroup() {
+			for _, member := range x.Members() {
+				groupsOf[member.Key] = append(groupsOf[member.Key], x.text("FN"))
+			}
+		}
+	}
+	for _, x := range cards {
+		if x.IsGroup() {
+			continue
+		}
+		c := exportedContact{Contact: x.Contact(), groups: slices.Concat(x.Categories(), groupsOf[MemberKey(x.UID())]),
+			postal: map[string][]Postal{}}
+		for _, address := range c.Addresses {
+			c.groups = append(c.groups, groupsOf[MemberKey("mailto:"+address.Value)]...)
+		}
+		slices.Sort(c.groups)
+		c.groups = slices.Compact(c.groups)
+		for _, address := range x.PostalAddresses() {
+			prefix := "Other"
+			if address.Kind == Work {
+				prefix = "Business"
+			} else if address.Kind == Home {
+				prefix = "Home"
+			}
+			c.postal[prefix] = append(c.postal[prefix], address)
+		}
+		contacts = append(contacts, c)
+	}
+	slices.SortStableFunc(contacts, func(a, b exportedContact) int { return strings.Compare(access.Fold(a.Name), access.Fold(b.Name)) })
+	return contacts
+}
+
+// joinCategories separates names as Outlook does, or as Google does if a name contains a semicolon.
+func joinCategories(names []string) string {
+	if slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, ";") }) {
+		return strings.Join(append(names, googleAllContacts), googleSeparator)
+	}
+	return strings.Join(names, ";")
+}
+
+// postalSlot is the set of columns for a contact's nth postal address of one kind.
+type postalSlot struct {
+	prefix string
+	index  int
+}
+
+// postalSlots returns the slots that at least one contact needs.
+func postalSlots(contacts []exportedContact) (slots []postalSlot) {
+	for _, prefix := range []string{"Business", "Home", "Other"} {
+		count := 0
+		for _, c := range contacts {
+			count = max(count, len(c.postal[prefix]))
+		}
+		for i := range count {
+			slots = append(slots, postalSlot{prefix, i})
+		}
+	}
+	return slots
+}
+
+func (s postalSlot) headings() (headings []string) {
+	prefix := s.prefix
+	if s.index > 0 {
+		prefix = fmt.Sprintf("%s Address %d", prefix, s.index+1)
+	}
+	for _, name := range []string{"Street", "Street 2", "City", "State", "Postal Code", "Country/Region", "PO Box"} {
+		headings = append(headings, prefix+" "+name)
+	}
+	return headings
+}
+
+func (s postalSlot) cells(c *exportedContact) []string {
+	var a Postal
+	if all := c.postal[s.prefix]; s.index < len(all) {
+		a = all[s.index]
+	}
+	return []string{a.Street, a.Extended, a.City, a.Region, a.Code, a.Country, a.Box}
+}

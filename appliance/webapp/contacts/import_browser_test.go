@@ -1,0 +1,47 @@
+package contacts
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"posthouse/appliance/webapp/browsertest"
+	"posthouse/appliance/webapp/layout"
+)
+
+func TestPartImportPreview(t *testing.T) {
+	b := browsertest.Start(t)
+	o := newOffice(t)
+	o.dav("PUT", "1.vcf", ofPhone)
+	mux := http.NewServeMux()
+	mux.Handle("/", o.pages)
+	mux.Handle(staticPath, new(Contacts).Static())
+	mux.Handle(layout.Prefix, layout.Static())
+	mux.Handle("/static/", http.FileServer(http.Dir("../../admin/ui")))
+	mux.Handle("/webmail/static/", http.FileServer(http.Dir("..")))
+	b.AllowErrors("manifest.json") // served by the node
+	server := httptest.NewServer(mux)
+	defer server.Close()
+	path := filepath.Join(t.TempDir(), "customers.csv")
+	if err := os.WriteFile(path, []byte(ambiguousFile+"Jana Kr\xe1lov\xe1;jk@example.org;;;+420 555 123\n;;1/1/2000\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	b.Open(server.URL + "/contacts/import")
+	b.ChooseFiles("[name=file]", path)
+	b.Click("button.main")
+	b.WaitText(".import-samples", "Jan Mañák")
+	b.Audit()
+	b.Click("button.main") // the browser refuses, because no date format is selected
+	b.Wait(`document.activeElement.name === "dates"`)
+	b.Click("[name=dates][value=dmy]")
+	b.Press("Shift+Tab")
+	b.Press("ArrowUp")
+	b.Click("[name=update]")
+	b.WaitText(".import-samples", "Jan Mańák")
+	b.WaitText(".import-list", "2 January 1990")
+	b.Click("button.main")
+	b.WaitText("body", "1 contact imported.")
+	wantInPage(t, o.get("/contacts/contacts.vcf", 200), "FN:Jan Mańák\r\n", "BDAY:1990-01-02\r\n")
+}
