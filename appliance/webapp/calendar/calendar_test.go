@@ -208,7 +208,7 @@ var (
 	field  = regexp.MustCompile(`<(?:input|option)([^>]*)>`)
 	attr   = regexp.MustCompile(`(\w+)="([^"]*)"`)
 	link   = regexp.MustCompile(`href="(/calendar/event\?[^"]*name=[^"]*)"[^>]*title="([^"]*)"`)
-	choose = regexp.MustCompile(`(?s)<select name="(\w+)".*?</select>`)
+	choose = regexp.MustCompile(`(?s)<select name="([\w-]+)".*?</select>`)
 	area   = regexp.MustCompile(`(?s)<textarea name="(\w+)"[^>]*>\n(.*?)</textarea>`)
 )
 
@@ -226,7 +226,7 @@ func form(page string) url.Values {
 		page = strings.Replace(page, m[0], "", 1)
 	}
 	for _, m := range area.FindAllStringSubmatch(page, -1) {
-		f.Add(m[1], html.UnescapeString(m[2]))
+		f.Add(m[1], strings.ReplaceAll(html.UnescapeString(m[2]), "\n", "\r\n"))
 	}
 	for _, x := range field.FindAllStringSubmatch(page, -1) {
 		a := map[string]string{}
@@ -235,7 +235,7 @@ func form(page string) url.Values {
 		}
 		if a["name"] != "" && !strings.Contains(x[1], " disabled") &&
 			(a["type"] != "checkbox" && a["type"] != "radio" || strings.Contains(x[1], " checked")) {
-			f.Add(a["name"], a["value"])
+			f.Add(a["name"], strings.ReplaceAll(a["value"], "\n", "")) // a one-line field drops line breaks
 		}
 	}
 	return f

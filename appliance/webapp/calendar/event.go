@@ -2,6 +2,7 @@ package calendar
 
 import (
 	"cmp"
+	"html/template"
 	"net/http"
 	"slices"
 	"strings"
@@ -9,65 +10,89 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/webapp/contacts/groups"
+	"posthouse/appliance/webapp/eventtext"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
-	"posthouse/mailstore/access"
 	"posthouse/mesh"
 	"posthouse/mesh/identity"
 )
 
-// eventPage is the form of an event, or what somebody reads who may not change it.
+// eventPage is the event form, or the read-only page for a user who cannot edit the event.
 type eventPage struct {
 	details
-	Calendar  Calendar
-	Calendars []Calendar // where a new one may stand
-	ID        string     // of a new event: sent twice, it is the same one
-	Name      string     // of the object; "" for a new one
-	Tag       string     // how far it was known
-	Date      string     // of a series
-	Scope     scope
-	Series    bool
-	May       bool   // the person may change it
-	Answer    string // of the person, a PARTSTAT; "" for who is not invited
-	Invited   []invited
-	New       []invited // who shall be invited too
-	Rooms     []invited // that are not invited yet
-	NoRoom    []noRoom
-	Typed     []string // who is nobody that is known
-	Organiser string
-	Everybody []Somebody
-	Repeating []repeat
-	Day, Last string // as the form has them
-	From, To  string
-	Ends      string
-	When      string
-	Zone      string
-	ZoneName  string // for people
-	Elsewhere string // the place by whose clocks the fields are, "" for the person's
-	Error     string
-	Next      bool   // the next guest is typed now
-	Held      bool   // Enter was pressed, which sends no invitations
-	Chosen    bool   // the person has said whether to be free meanwhile
-	Moved     bool   // by the mouse: the person has yet to say that it shall be so
-	Lost      string // says who is not known
-	Ask       bool   // whether those who are invited shall hear that it is cancelled
-	Back      string
+	Calendar    Calendar
+	Calendars   []Calendar // that can take a new event
+	ID          string     // of a new event, so that submitting the form twice creates one event
+	Name        string     // of the object; "" for a new event
+	Tag         string     // the version that the form shows
+	Date        string     // the recurrence ID of the opened occurrence
+	Scope       scope
+	Series      bool
+	May         bool   // the user can edit the event
+	CanRemind   bool   // the user cannot edit the event, but can set reminders on this copy
+	Answer      string // the user's PARTSTAT; "" if the user is not invited
+	Invited     []invited
+	New         []invited // guests to add
+	Rooms       []invited // that are not invited yet
+	NoRoom      []noRoom
+	Typed       []string // entries that match no guest
+	Organiser   string
+	Everybody   []Somebody
+	Recurrence  recurrenceForm
+	Day, Last   string // the dates and times as the form has them
+	From, To    string
+	Ends        string
+	When        string
+	Zone        string
+	ZoneName    string // for display
+	Elsewhere   string // the city whose time zone the fields are in; "" for the user's
+	Error       string
+	PrivateNote string // why privacy makes the event read-only
+	Next        bool   // the field for the next guest has the focus
+	Held        bool   // the user pressed Enter, which sends no invitations
+	Chosen      bool   // the user has set "Show as free" explicitly
+	Moved       bool   // the event was dragged, and the user has yet to confirm
+	AtReminders bool   // the user has just added or removed a reminder without JavaScript
+	Lost        string // the message about an unknown guest
+	Ask         bool   // the page asks for confirmation before notifying guests of a cancellation
+	Back        string
 
-	lang   *i18n.Language
-	groups *groups.Book
-	was    freebusy.Interval // when it takes place as long as nothing is saved
-	object object
-	event  *ical.Component // of the date that is shown
-	at     time.Time       // the date, zero for what does not repeat
+	lang    *i18n.Language
+	home    *time.Location    // the user's time zone
+	stored  details           // the form's values before any change
+	was     freebusy.Interval // the stored time
+	object  object
+	groups  *groups.Book
+	event   *ical.Component     // of the opened occurrence
+	at      time.Time           // its recurrence ID; zero if the event does not repeat
+	planned []freebusy.Interval // caches dates
+	problem string              // what is wrong with the submitted time or recurrence
 }
 
-// Reminders are those that the form offers.
-func (p *eventPage) Reminders() []reminder { return reminders }
+// DescriptionHTML returns the description with links.
+func (p *eventPage) DescriptionHTML() template.HTML {
+	return eventtext.Description(p.event).HTML(p.lang)
+}
 
-// On is the date of a series that is shown, and Which says of how many the question is.
+// LocationHTML returns the location with links.
+func (p *eventPage) LocationHTML() template.HTML { return eventtext.ParsePlain(p.Place).HTML(p.lang) }
+
+// Call returns the stored event's video call, or nil.
+func (p *eventPage) Call() *eventtext.Call {
+	if p.event == nil {
+		return nil
+	}
+	return eventtext.FindCall(p.event)
+}
+
+// LineCount returns the number of rows that a field needs for text, up to 12.
+func (p *eventPage) LineCount(text string) int { return min(strings.Count(text, "\n")+1, 12) }
+
+// On returns the date of the opened occurrence.
 func (p *eventPage) On() string { return p.lang.Date(p.was.Start, "Monday, 2 January") }
 
+// Which names the occurrences that a confirmation is about.
 func (p *eventPage) Which() string {
 	switch {
 	case !p.Series:
@@ -80,12 +105,13 @@ func (p *eventPage) Which() string {
 	return p.lang.T("Only the event on %s.", p.On())
 }
 
-// Called is what the person calls a calendar.
+// Called returns the display name of a calendar.
 func (p *eventPage) Called(c Calendar) string { return label(p.lang, c) }
 
-// Told is how many hear of it when the event is deleted.
+// Told returns how many guests are notified if the event is deleted.
 func (p *eventPage) Told() int { return len(p.Guests) }
 
+// some returns either the rooms in list or the other entries.
 func some(list []Somebody, rooms bool) (out []Somebody) {
 	for _, x := range list {
 		if x.Room == rooms {
@@ -95,7 +121,7 @@ func some(list []Somebody, rooms bool) (out []Somebody) {
 	return out
 }
 
-// calendar returns one that the person may read.
+// calendar returns the calendar with the given ID if the user may read it.
 func (s *Pages) calendar(v *visit, id string) (Calendar, error) {
 	cs, err := s.d.Calendars(v.Who)
 	if err != nil {
@@ -108,10 +134,10 @@ func (s *Pages) calendar(v *visit, id string) (Calendar, error) {
 	return cs[i], nil
 }
 
-// open reads the event that a form or an address names.
+// open reads the event that the request names.
 func (s *Pages) open(v *visit) (*eventPage, error) {
-	p := &eventPage{Everybody: s.d.Everybody(), Repeating: repeats, Zone: v.zone().String(),
-		ZoneName: layout.TimeZoneName(v.Now), Name: v.Form.Get("name"), Scope: one, lang: v.Lang, groups: s.contactGroups(v)}
+	p := &eventPage{Everybody: s.d.Everybody(), Zone: v.zone().String(),
+		ZoneName: layout.TimeZoneName(v.Now), Name: v.Form.Get("name"), Scope: one, lang: v.Lang, home: v.zone(), groups: s.contactGroups(v)}
 	if p.Name == "" {
 		return p, s.blank(v, p)
 	}
@@ -127,7 +153,7 @@ func (s *Pages) open(v *visit) (*eventPage, error) {
 	p.Series = repeating(e)
 	if date, err := time.Parse("20060102T150405Z", v.Form.Get("date")); err == nil {
 		if p.event = on(p.object.Component, v.zone(), date); p.event == nil && p.Series {
-			p.event = p.object.Single(e, ical.Stamp{Time: date, Zone: v.zone()})
+			p.event = newOverride(p.object.Component, v.zone(), date)
 		}
 		if p.at = date; p.event != nil {
 			p.Date = v.Form.Get("date")
@@ -137,8 +163,9 @@ func (s *Pages) open(v *visit) (*eventPage, error) {
 		if p.event = e; p.Series {
 			if s, ok := p.object.Stamp(e.Get("DTSTART"), v.zone()); ok {
 				p.at, p.Date = s.Time, ical.UTC(s.Time)
+				p.event = cmp.Or(on(p.object.Component, v.zone(), s.Time), e)
 			}
-		} else if e == nil { // invited to some dates of a series only
+		} else if e == nil { // the user is invited to only some occurrences
 			p.event = p.object.Events()[0]
 		}
 	}
@@ -146,7 +173,7 @@ func (s *Pages) open(v *visit) (*eventPage, error) {
 	return p, nil
 }
 
-// blank is a new event at the time that the address names.
+// blank fills the page with a new event at the time that the request names.
 func (s *Pages) blank(v *visit, p *eventPage) error {
 	cs, err := s.d.Calendars(v.Who)
 	if err != nil {
@@ -183,33 +210,43 @@ func (s *Pages) blank(v *visit, p *eventPage) error {
 	p.Title, p.Place, p.Note = v.Form.Get("title"), v.Form.Get("place"), lines(v.Form.Get("note"))
 	s.chosen(v, p)
 	p.fields()
+	p.showStoredRecurrence()
 	return nil
 }
 
-// read fills the page with what the event says.
+// read fills the page from the stored event.
 func (s *Pages) read(v *visit, p *eventPage) {
-	e, home := p.event, v.zone()
-	p.Title, p.Place, p.Note = e.Get("SUMMARY").Text(), e.Get("LOCATION").Text(), lines(e.Get("DESCRIPTION").Text())
-	p.Reminder, p.Colour = reminderOf(e), colourOf(e)
-	p.Private, p.Free = e.Private(), strings.EqualFold(e.Value("TRANSP"), "TRANSPARENT")
-	start, _ := p.object.Stamp(e.Get("DTSTART"), home)
+	e, o, home := p.event, p.object.Component, v.zone()
+	p.Title, p.Place, p.Note = formText(e, "SUMMARY"), formText(e, "LOCATION"), formText(e, "DESCRIPTION")
+	if p.PrivateNote = p.Calendar.privateNote(v.Lang, o, e); p.Calendar.hides(o, e) {
+		p.Title = v.Lang.T("Busy")
+	}
+	p.Reminders, p.Colour = reminderKeys(e), colourOf(e)
+	p.Private, p.Free = o.IsPrivate(e), strings.EqualFold(e.Value("TRANSP"), "TRANSPARENT")
+	start, _ := o.Stamp(e.Get("DTSTART"), home)
 	p.AllDay = start.Date
 	p.Start = start.In(home)
-	if p.End = p.Start.Add(p.object.Length(e, home)); p.AllDay {
-		p.End = midnight(p.Start, max(1, int(p.object.Length(e, home).Hours()/24)))
+	if p.End = p.Start.Add(o.Length(e, home)); p.AllDay {
+		p.End = midnight(p.Start, max(1, int(o.Length(e, home)/oneDay)))
 	}
 	if p.Series {
-		p.Repeats, p.Until = repetition(p.object, home)
+		p.repetition(o, home)
 	}
 	p.was = p.Interval
-	organiser, owner := ical.Address(e.Get("ORGANIZER")), p.Calendar.Owner.Address
-	p.May = p.Calendar.Write && (organiser == "" || s.d.Same(organiser, owner) || s.d.Same(organiser, v.Who.Address))
+	organizer, owner := ical.Address(e.Get("ORGANIZER")), p.Calendar.Owner.Address
+	canChange := p.Calendar.canChange(o)
+	p.May = canChange && (organizer == "" || s.d.Same(organizer, owner) || s.d.Same(organizer, v.Who.Address))
+	p.CanRemind = canChange && !p.May
 	p.Organiser = s.participant(v, p, e.Get("ORGANIZER")).Name
-	s.readGuests(v, p, organiser)
+	if s.readGuests(v, p, organizer); !canChange {
+		p.Answer = ""
+	}
 	if !p.May {
 		p.Scope = all
 	}
+	p.stored = p.details
 	p.fields()
+	p.showStoredRecurrence()
 	p.When = when(v, &p.details)
 }
 
@@ -218,7 +255,7 @@ func overnight(d *details) bool {
 	return !d.AllDay && midnight(d.End, 0).Equal(midnight(d.Start, 1)) && d.End.Sub(d.Start) <= 12*time.Hour
 }
 
-// fields writes the times as the form has them.
+// fields sets the date and time fields of the form.
 func (p *eventPage) fields() {
 	p.Day, p.From, p.To = p.Start.Format(time.DateOnly), p.Start.Format("15:04"), p.End.Format("15:04")
 	end := p.End
@@ -228,12 +265,9 @@ func (p *eventPage) fields() {
 	if p.Last = end.Format(time.DateOnly); p.Last == p.Day || overnight(&p.details) {
 		p.Last = ""
 	}
-	if p.Ends = ""; !p.Until.IsZero() {
-		p.Ends = p.Until.Format(time.DateOnly)
-	}
 }
 
-// when writes when an event takes place.
+// when describes the date and time of an event.
 func when(v *visit, d *details) string {
 	date := func(t time.Time) string { return v.Lang.Date(t, "Monday, 2 January 2006") }
 	end := d.End
@@ -255,112 +289,13 @@ func when(v *visit, d *details) string {
 	return out
 }
 
-// typed reads what somebody has written into the form; the error says what is wrong with it.
-func (s *Pages) typed(v *visit, p *eventPage) (d details, wrong string) {
-	f := v.Form
-	p.Day, p.Last, p.From, p.To, p.Ends = f.Get("day"), f.Get("last"), f.Get("from"), f.Get("to"), f.Get("ends")
-	d = details{Title: strings.TrimSpace(f.Get("title")), Place: strings.TrimSpace(f.Get("place")),
-		Note:   strings.TrimSpace(lines(f.Get("note"))),
-		AllDay: f.Has("allday"), Private: f.Has("private"), Free: f.Has("free"), Repeats: f.Get("repeats")}
-	if d.Note == strings.TrimSpace(p.Note) {
-		d.Note = p.Note
-	}
-	if d.Title == strings.TrimSpace(p.Title) {
-		d.Title = p.Title
-	}
-	if d.Repeats == custom && p.Repeats != custom || !slices.ContainsFunc(repeats, func(r repeat) bool { return r.Key == d.Repeats }) {
-		d.Repeats = p.Repeats
-	}
-	if d.Reminder = f.Get("reminder"); !slices.ContainsFunc(reminders, func(r reminder) bool { return r.Key == d.Reminder }) {
-		d.Reminder = p.Reminder
-	}
-	if d.Colour = f.Get("colour"); !slices.Contains(inEvent, d.Colour) {
-		d.Colour = ""
-	}
-	// A birthday keeps nobody from a meeting, unless the person says so.
-	p.Chosen = f.Has("chosen")
-	d.Free = d.Free || p.Name == "" && d.AllDay && d.Repeats == "year" && !p.Chosen
-	p.Scope = scope(f.Get("scope"))
-	defer func() { // the page shows what was typed, also when it is wrong
-		p.details = d
-	}()
-	wrong = within(v, p, &d)
-	if d.Guests = s.guests(v, p); wrong == "" && len(d.Guests) > maxGuests {
-		wrong = v.Lang.T("An event can have at most %d guests. Invite a group instead.", maxGuests)
-	}
-	return d, cmp.Or(wrong, p.Lost)
-}
-
-// zoneOf returns the time zone of a large city, or one of that name.
-func zoneOf(place string) (zone *time.Location, ok bool) {
-	if zone, ok = freebusy.Zone(place); ok || strings.Contains(place, "/") {
-		return zone, ok
-	}
-	words := strings.Fields(access.Fold(place))
-	for i, w := range words {
-		words[i] = strings.ToUpper(w[:1]) + w[1:]
-	}
-	city := strings.Join(words, "_")
-	for _, part := range []string{"Europe/", "America/", "Asia/", "Africa/", "Australia/", "Pacific/", "Atlantic/", "Indian/"} {
-		if zone, ok = freebusy.Zone(part + city); ok {
-			return zone, true
-		}
-	}
-	return nil, false
-}
-
-// within reads when the event takes place, by the fields of the form.
-func within(v *visit, p *eventPage, d *details) (wrong string) {
-	zone := v.zone()
-	if p.Elsewhere = strings.TrimSpace(v.Form.Get("zone")); p.Elsewhere != "" && !d.AllDay {
-		var ok bool
-		if zone, ok = zoneOf(p.Elsewhere); !ok {
-			return v.Lang.T("No time zone was found for %s. Enter a major city, such as New York.", p.Elsewhere)
-		}
-		d.Zone = zone
-	}
-	day, err := time.ParseInLocation(time.DateOnly, p.Day, zone)
-	if err != nil || day.Year() < 1900 || day.Year() > 3000 {
-		return v.Lang.T("Enter a valid start date.")
-	}
-	last := day
-	if p.Last != "" {
-		if last, err = time.ParseInLocation(time.DateOnly, p.Last, zone); err != nil || last.Year() > 3000 {
-			return v.Lang.T("%s is not a valid date.", p.Last)
-		}
-	}
-	if p.Ends != "" && d.Repeats != "" {
-		if d.Until, err = time.ParseInLocation(time.DateOnly, p.Ends, v.zone()); err != nil || p.Ends < p.Day {
-			return v.Lang.T("The recurrence cannot end before the event starts.")
-		}
-	}
-	if d.Interval = (freebusy.Interval{Start: day, End: midnight(last, 1)}); !d.AllDay {
-		from, err1 := time.Parse("15:04", p.From)
-		to, err2 := time.Parse("15:04", p.To)
-		if err1 != nil || err2 != nil {
-			return v.Lang.T("Enter a start and end time, or select “All day”.")
-		}
-		d.Start = time.Date(day.Year(), day.Month(), day.Day(), from.Hour(), from.Minute(), 0, 0, zone)
-		d.End = time.Date(last.Year(), last.Month(), last.Day(), to.Hour(), to.Minute(), 0, 0, zone)
-	}
-	if next := *d; p.Last == "" && d.End.Before(d.Start) {
-		if next.End = d.End.AddDate(0, 0, 1); overnight(&next) {
-			d.End = next.End
-		}
-	}
-	if d.End.Before(d.Start) || d.AllDay && last.Before(day) {
-		return v.Lang.T("The event cannot end before it starts.")
-	}
-	return ""
-}
-
 // event shows the form.
 func (s *Pages) event(v *visit) error {
 	p, err := s.open(v)
 	if err != nil {
 		return err
 	}
-	if p.Name != "" && v.Form.Has("day") { // it was moved by the mouse, and somebody has to be asked
+	if p.Name != "" && v.Form.Has("day") { // the event was dragged, and the move needs confirmation
 		p.Day, p.Last, p.From, p.To = v.Form.Get("day"), v.Form.Get("last"), v.Form.Get("from"), v.Form.Get("to")
 		d := p.details
 		if wrong := within(v, p, &d); wrong == "" && p.May {
@@ -373,6 +308,7 @@ func (s *Pages) event(v *visit) error {
 
 func (s *Pages) form(v *visit, code int, p *eventPage) error {
 	if p.May {
+		p.summarizeRecurrence()
 		s.look(v, p)
 	}
 	day := p.Start

@@ -165,7 +165,7 @@ func (s *Pages) look(v *visit, p *eventPage) {
 		for i := range x.list {
 			g := &x.list[i]
 			switch {
-			case g.Room && (!x.know || g.Declined || !p.Series && len(p.dates()) > 1):
+			case g.Room && (!x.know || g.Declined || !p.stored.sameRecurrence(&p.details)):
 				f := s.forecast(v, p, *g)
 				g.Busy, g.Taken, g.isRule = f.refusal, f.taken, f.isRule
 			case !x.know:

@@ -10,18 +10,18 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/i18n"
 	"posthouse/freebusy/ical"
 )
 
-// A series that was changed from one date on has several parts, each an object of its own. The
-// first one names the next, and the others the first (RFC 9253 section 5), so that "all dates" are
-// those of all parts.
+// A series that was changed with "This and following events" consists of several parts, each a separate object. A part links to
+// the next one and to the first (RFC 9253 section 5), so that "All events" can reach every part.
 const (
 	nextPart  = "NEXT"
 	firstPart = "FIRST"
 )
 
-// relation returns the UID to which a component has a relation, or "".
+// relation returns the UID that e links to with the given RELTYPE, or "".
 func relation(e *ical.Component, kind string) string {
 	for _, p := range e.All("RELATED-TO") {
 		if strings.EqualFold(p.Param("RELTYPE"), kind) {
@@ -38,11 +38,15 @@ func relate(e *ical.Component, kind, uid string) {
 	e.Add(&ical.Property{Name: "RELATED-TO", Params: []ical.Param{{Name: "RELTYPE", Values: []string{kind}}}, Value: uid})
 }
 
-// carry names the parts into which a series was cut.
-func carry(before, rest *ical.Component, uid string) {
-	first := cmp.Or(relation(before, firstPart), before.Value("UID"))
+// startNewPart gives rest, the remainder of the series head, its own UID and links the two.
+func startNewPart(head, rest *ical.Component, uid string) {
+	before := series(head)
+	relate(series(rest), firstPart, cmp.Or(relation(before, firstPart), before.Value("UID")))
 	relate(before, nextPart, uid)
-	relate(rest, firstPart, first)
+	for _, e := range rest.Events() {
+		e.Set("UID", uid)
+		e.Del("SEQUENCE", "X-MICROSOFT-CDO-APPT-SEQUENCE", "X-MICROSOFT-CDO-OWNERAPPTID")
+	}
 }
 
 const partsQuery = `<c:calendar-query xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:prop><c:calendar-data/></d:prop>` +
@@ -56,7 +60,7 @@ type seriesPart struct {
 	begins time.Time
 }
 
-// otherParts returns the other parts of the series of a page, in order: from a date of it on, or all.
+// otherParts returns the other parts of the page's series that are within the scope, in order.
 func (s *Pages) otherParts(v *visit, p *eventPage, which scope) (out []seriesPart, err error) {
 	e := series(p.object.Component)
 	if !p.Series || which == one || relation(e, firstPart)+relation(e, nextPart) == "" {
@@ -91,55 +95,66 @@ func (s *Pages) otherParts(v *visit, p *eventPage, which scope) (out []seriesPar
 	return out, nil
 }
 
-// goesOn reports whether one of the parts comes after a date, and before the series ends: then it
-// is that part which has the end.
-func goesOn(others []seriesPart, after, until time.Time) bool {
+// continuesAfter reports whether a part begins after a date and no later than the day until, if that is set. The end of the
+// series then belongs to that part.
+func continuesAfter(others []seriesPart, after, until time.Time) bool {
 	return slices.ContainsFunc(others, func(x seriesPart) bool {
 		return x.begins.After(after) && (until.IsZero() || x.begins.Before(midnight(until, 1)))
 	})
 }
 
-// writeParts changes the other parts of a series as the person has changed the one on the page. What
-// a part has for itself stays, such as another time.
+// lastDay returns the day of the last occurrence by the form's count. A count cannot span several parts, but a date can.
+func (p *eventPage) lastDay() (time.Time, error) {
+	o, err := p.preview()
+	if err != nil {
+		return time.Time{}, err
+	}
+	s, _ := recurrenceOf(o, series(o), p.home)
+	last, ok := s.Last()
+	if !ok {
+		return time.Time{}, invalidChange(i18n.Text("Enter the date on which the recurrence ends."))
+	}
+	return time.Date(last.Year(), last.Month(), last.Day(), 0, 0, 0, 0, p.home), nil
+}
+
+// writeParts applies the user's change to the other parts of the series. What is specific to a part stays, such as another time.
 func (s *Pages) writeParts(v *visit, p *eventPage, d *done, others []seriesPart, was, is details) error {
-	ends := !was.Until.Equal(is.Until)
+	isEndChanged := !was.sameEnd(&is)
 	for _, x := range others {
 		c := &change{Component: x.Component, home: v.zone(), owner: p.Calendar.Owner, was: was, is: is}
 		begins := x.begins.In(v.zone())
-		if is.Repeats == "" || ends && !is.Until.IsZero() && !begins.Before(midnight(is.Until, 1)) {
+		if is.Repeats == "" || isEndChanged && !is.Until.IsZero() && !begins.Before(midnight(is.Until, 1)) {
 			if err := d.put(v.Context(), p.Calendar.ID, x.Name, nil, x.etag); err != nil {
 				return errors.Join(err, d.back(v.Context()))
 			}
 			continue
 		}
-		long, moved := x.Length(x.series, v.zone()), !midnight(was.Start, 0).Equal(midnight(is.Start, 0))
-		if clock := "15:04"; begins.Format(clock) != was.Start.Format(clock) || long != was.long() ||
-			moved && begins.Weekday() != was.Start.Weekday() {
-			c.is.Interval, c.is.AllDay = was.Interval, was.AllDay
+		isDayChanged := !midnight(was.Start, 0).Equal(midnight(is.Start, 0))
+		if clock := "15:04"; begins.Format(clock) != was.Start.Format(clock) || x.Length(x.series, v.zone()) != was.length() ||
+			isDayChanged && !fallsOn(x, was.Start.Weekday(), v.zone()) {
+			c.is.Interval, c.is.AllDay, c.is.Zone = was.Interval, was.AllDay, nil
 		}
-		repeats, until := repetition(x.object, v.zone())
-		if c.was.Until, c.is.Until = until, until; repeats != was.Repeats || was.Repeats == is.Repeats {
-			c.was.Repeats, c.is.Repeats = repeats, repeats
+		c.was.repetition(x.Component, v.zone())
+		if c.was.Repeats != was.Repeats || was.samePattern(&is) {
+			c.is.Repeats, c.is.Pattern = c.was.Repeats, ""
 		}
-		if ends && begins.After(was.Start) && !goesOn(others, x.begins, is.Until) {
-			c.is.Until = is.Until
+		if !isEndChanged || !begins.After(was.Start) || continuesAfter(others, x.begins, is.Until) {
+			c.is.Until, c.is.Count = c.was.Until, c.was.Count
 		}
-		c.whole(x.series)
-		if err := d.put(v.Context(), p.Calendar.ID, x.Name, x.Component, x.etag); err != nil {
+		err := c.applyToSeries()
+		if err == nil {
+			err = d.put(v.Context(), p.Calendar.ID, x.Name, x.Component, x.etag)
+		}
+		if err != nil {
 			return errors.Join(err, d.back(v.Context()))
 		}
 	}
 	return nil
 }
 
-// repetition returns how a series repeats, as a key of repeats, and its last day or zero.
-func repetition(o object, home *time.Location) (key string, until time.Time) {
-	e := series(o.Component)
-	first, _ := o.Stamp(e.Get("DTSTART"), home)
-	rule := e.Value("RRULE")
-	_, values := parts(rule)
-	if u, ok := o.Stamp(&ical.Property{Value: values["UNTIL"]}, home); ok {
-		until = midnight(u.In(home), 0)
-	}
-	return repeatOf(rule, first.Wall), until
+// fallsOn reports whether a part takes place on a weekday during its first week.
+func fallsOn(x seriesPart, day time.Weekday, home *time.Location) bool {
+	firstWeek, _ := x.Occurrences(x.begins, x.begins.AddDate(0, 0, 7), home)
+	return x.begins.In(home).Weekday() == day ||
+		slices.ContainsFunc(firstWeek, func(o ical.Occurrence) bool { return o.ID.In(home).Weekday() == day })
 }

@@ -1,25 +1,27 @@
 package calendar
 
 import (
-	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
+	"posthouse/freebusy/recurrence"
 )
 
-// repeat is a way to repeat that the form offers.
+// repeat is a preset of the Repeat field.
 type repeat struct {
 	Key  string
 	Text string
-	rule func(start time.Time) string // as RFC 5545 section 3.3.10 has it; start is a local time
+	rule func(start time.Time) string // RFC 5545 section 3.3.10; start is a wall-clock time
 }
 
-// custom is a rule that another program has written: it stays.
-const custom = "custom"
+// Values of the Repeat field besides the presets.
+const (
+	custom       = "custom" // keep the stored rule
+	customEditor = "editor" // use the fields of the recurrence editor
+)
 
 func always(rule string) func(time.Time) string { return func(time.Time) string { return rule } }
 
@@ -31,142 +33,119 @@ var repeats = []repeat{
 	{"twoweeks", i18n.Text("Every two weeks"), always("FREQ=WEEKLY;INTERVAL=2")},
 	{"month", i18n.Text("Monthly on the same date"), always("FREQ=MONTHLY")},
 	{"weekday", i18n.Text("Monthly on the same day of the week"), func(start time.Time) string {
-		return "FREQ=MONTHLY;BYDAY=" + nth(start)
+		day := recurrence.DayOf(start)
+		if recurrence.IsLast(start) {
+			day.N = -1
+		}
+		return recurrence.Rule{Freq: recurrence.Monthly, ByDay: []recurrence.Day{day}}.String()
 	}},
 	{"year", i18n.Text("Yearly"), always("FREQ=YEARLY")},
 }
 
-// nth names a weekday in its month: 2TU is the second Tuesday, and -1TU the last one.
-func nth(t time.Time) string {
-	n := (t.Day() + 6) / 7
-	if t.AddDate(0, 0, 7).Month() != t.Month() {
-		n = -1
-	}
-	return strconv.Itoa(n) + ical.Weekday(t.Weekday())
+func isPreset(key string) bool {
+	return slices.ContainsFunc(repeats, func(r repeat) bool { return r.Key == key })
 }
 
-// parts reads a rule.
-func parts(rule string) (names []string, values map[string]string) {
-	values = map[string]string{}
-	for p := range strings.SplitSeq(strings.ToUpper(strings.TrimSpace(rule)), ";") {
-		if k, v, ok := strings.Cut(p, "="); ok && values[k] == "" {
-			names, values[k] = append(names, k), v
-		}
+// presetRule returns the rule of a preset for a series that starts at a wall-clock time, or "" if it has none.
+func presetRule(key string, start time.Time) string {
+	if i := slices.IndexFunc(repeats, func(r repeat) bool { return r.Key == key }); i >= 0 {
+		return repeats[i].rule(start)
 	}
-	return names, values
+	return ""
 }
 
-func joined(names []string, values map[string]string) string {
-	var out []string
-	for _, k := range names {
-		if v := values[k]; v != "" {
-			out = append(out, k+"="+v)
-		}
-	}
-	return strings.Join(out, ";")
+// patternOf returns a rule without its end, in a spelling that all equivalent rules share.
+func patternOf(rule recurrence.Rule, start time.Time) string {
+	rule.Count, rule.Until = 0, ""
+	return rule.Normalize(start).String()
 }
 
-// repeatOf returns the key of the way in which a rule repeats what begins at the local time start.
-func repeatOf(rule string, start time.Time) string {
-	names, v := parts(rule)
-	delete(v, "UNTIL")
-	delete(v, "WKST")
-	if v["INTERVAL"] == "1" {
-		delete(v, "INTERVAL")
-	}
-	if v["FREQ"] == "WEEKLY" && v["BYDAY"] == ical.Weekday(start.Weekday()) {
-		delete(v, "BYDAY")
-	}
-	if v["BYMONTHDAY"] == strconv.Itoa(start.Day()) && v["BYDAY"] == "" {
-		delete(v, "BYMONTHDAY")
-		if v["BYMONTH"] == strconv.Itoa(int(start.Month())) && v["FREQ"] == "YEARLY" {
-			delete(v, "BYMONTH")
-		}
-	}
-	plain := strings.Split(joined(names, v), ";")
-	slices.Sort(plain)
+// presetOf returns the key of the preset that has the pattern of rule, or custom.
+func presetOf(rule recurrence.Rule, start time.Time) string {
+	pattern := patternOf(rule, start)
 	for _, r := range repeats {
-		with := strings.Split(r.rule(start), ";")
-		if slices.Sort(with); slices.Equal(plain, with) {
+		if preset, err := recurrence.Parse(r.rule(start)); err == nil && patternOf(preset, start) == pattern {
 			return r.Key
 		}
 	}
 	return custom
 }
 
-// ruleFor returns the rule of a key, "" for none. until is the last day, or zero.
-func ruleFor(key string, k ical.Clock, start, until time.Time) string {
-	i := slices.IndexFunc(repeats, func(r repeat) bool { return r.Key == key })
-	if i < 0 || key == "" {
-		return ""
+// recurrenceOf returns the start and the rule of the event or task e of the object o. hasRule is false unless e has exactly one
+// rule, and that one is valid.
+func recurrenceOf(o, e *ical.Component, home *time.Location) (s recurrence.Series, hasRule bool) {
+	p := e.Get("DTSTART")
+	if p == nil {
+		p = e.Get("DUE")
 	}
-	return ends(repeats[i].rule(start), k, until)
+	k, start, ok := clockOf(o, p, home)
+	if !ok {
+		return recurrence.Series{Zone: home}, false
+	}
+	s = startingAt(k, start.Wall)
+	rule, err := recurrence.Parse(e.Value("RRULE"))
+	if err != nil || len(e.All("RRULE")) != 1 || e.Get("EXRULE") != nil {
+		return s, false
+	}
+	s.Rule = rule
+	return s, true
 }
 
-// ends has a rule end with a local day, which is zero for a rule without an end.
-func ends(rule string, k ical.Clock, day time.Time) string {
-	names, v := parts(rule)
-	delete(v, "UNTIL")
-	if !day.IsZero() {
-		delete(v, "COUNT")
-		names, v["UNTIL"] = append(slices.DeleteFunc(names, func(n string) bool { return n == "UNTIL" }), "UNTIL"), last(k, midnight(day, 1))
-	}
-	return joined(names, v)
+// startingAt returns a series without a rule that starts at a wall-clock time of k.
+func startingAt(k ical.Clock, wall time.Time) recurrence.Series {
+	written := k.Write(wall)
+	isFloating := !k.Date && written[len(written)-1] != 'Z' && (&ical.Property{Params: k.Params}).Param("TZID") == ""
+	return recurrence.Series{Start: wall, Zone: k.Zone, AllDay: k.Date, Floating: isFloating}
 }
 
-// last writes for UNTIL that nothing happens from a local time on.
-func last(k ical.Clock, from time.Time) string {
-	if k.Date {
-		return from.Add(-time.Second).Format("20060102")
+// untilDay returns the last day that the UNTIL of s includes, by the series' own clock, as midnight in home. It is zero without UNTIL.
+func untilDay(s recurrence.Series, home *time.Location) time.Time {
+	until, ok := (&ical.Component{}).Stamp(&ical.Property{Value: s.Rule.Until}, s.Zone)
+	if !ok {
+		return time.Time{}
 	}
-	wall := time.Date(from.Year(), from.Month(), from.Day(), from.Hour(), from.Minute(), from.Second(), 0, time.UTC)
-	return ical.UTC(k.At(wall).Add(-time.Second)) // RFC 5545 section 3.3.10: in UTC, unless the start has no zone
+	wall := freebusy.Wall(until.Time, s.Zone)
+	if s.AllDay || until.Date {
+		wall = until.Wall
+	} else if timeOfDay(wall) < timeOfDay(s.Start) { // that day's occurrence would be too late
+		wall = wall.AddDate(0, 0, -1)
+	}
+	return time.Date(wall.Year(), wall.Month(), wall.Day(), 0, 0, 0, 0, home)
 }
 
-// shifted is a rule of what begins at the local time to, and began at from: whatever was on
-// Tuesdays is on Wednesdays.
-func shifted(rule string, k ical.Clock, from, to time.Time) string {
-	names, v := parts(rule)
-	days := int(midnight(to, 0).Sub(midnight(from, 0)).Hours() / 24)
-	if by := v["BYDAY"]; by != "" && days != 0 {
-		var out []string
-		for one := range strings.SplitSeq(by, ",") {
-			d := slices.IndexFunc(week, func(d string) bool { return strings.HasSuffix(one, d) })
-			switch {
-			case d < 0:
-				out = append(out, one)
-			case len(one) > 2:
-				out = append(out, nth(to))
-			default:
-				out = append(out, week[((d+days)%7+7)%7])
-			}
-		}
-		slices.Sort(out)
-		v["BYDAY"] = strings.Join(slices.Compact(out), ",")
-	}
-	if v["BYMONTHDAY"] == strconv.Itoa(from.Day()) {
-		v["BYMONTHDAY"] = strconv.Itoa(to.Day())
-	}
-	if v["BYMONTH"] == strconv.Itoa(int(from.Month())) {
-		v["BYMONTH"] = strconv.Itoa(int(to.Month()))
-	}
-	if u, ok := (&ical.Component{}).Stamp(&ical.Property{Value: v["UNTIL"]}, k.Zone); ok {
-		if u.Date || k.Date {
-			v["UNTIL"] = u.Wall.AddDate(0, 0, days).Format("20060102")
-		} else {
-			v["UNTIL"] = ical.UTC(k.At(k.Wall(u.Time).Add(to.Sub(from))))
-		}
-	}
-	return joined(names, v)
+// wallDay returns midnight of the date that t shows, as a wall-clock time.
+func wallDay(t time.Time) time.Time {
+	return time.Date(t.Year(), t.Month(), t.Day(), 0, 0, 0, 0, time.UTC)
 }
 
-var week = []string{"SU", "MO", "TU", "WE", "TH", "FR", "SA"}
+func timeOfDay(wall time.Time) time.Duration { return wall.Sub(wallDay(wall)) }
 
-// fewer is a rule without the dates of its first n, for one that counts them.
-func fewer(rule string, n int) string {
-	names, v := parts(rule)
-	if all, err := strconv.Atoi(v["COUNT"]); err == nil {
-		v["COUNT"] = fmt.Sprint(max(1, all-n))
+// setEnd makes s end after count occurrences, or else with the day until, or else never.
+func setEnd(s *recurrence.Series, until time.Time, count int) {
+	s.Rule.Count, s.Rule.Until = count, ""
+	if count == 0 && !until.IsZero() {
+		s.Rule.Until = s.Until(wallDay(until).Add(oneDay - time.Second))
 	}
-	return joined(names, v)
+}
+
+// firstMatch returns the first wall-clock time from start on that fits the days of rule. A series must start with one of its
+// occurrences (RFC 5545 section 3.8.5.3). ok is false if no date fits, as with 30 February.
+func firstMatch(rule recurrence.Rule, start time.Time) (first time.Time, ok bool) {
+	rule = rule.Normalize(start)
+	rule.Interval, rule.Count, rule.Until = 1, 0, ""
+	// Repeat always reports its start, so begin a day early.
+	err := freebusy.Repeat(rule.String(), start.AddDate(0, 0, -1), time.UTC, func(wall time.Time) bool {
+		first, ok = wall, !wall.Before(start)
+		return !ok
+	})
+	return first, ok && err == nil
+}
+
+// repetition sets the recurrence fields of d from the series in the object o.
+func (d *details) repetition(o *ical.Component, home *time.Location) {
+	s, hasRule := recurrenceOf(o, series(o), home)
+	d.Repeats, d.Until, d.Count = custom, time.Time{}, 0
+	if hasRule {
+		d.Repeats, d.Until, d.Count = presetOf(s.Rule, s.Start), untilDay(s, home), s.Rule.Count
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 	"posthouse/mesh/identity"
 )
 
-// save does what a button of the form says.
+// save handles the buttons of the event page.
 func (s *Pages) save(v *visit) error {
 	p, err := s.open(v)
 	if err != nil {
@@ -23,124 +24,149 @@ func (s *Pages) save(v *visit) error {
 		return &refusal{http.StatusConflict, i18n.Text("This event has changed since you opened it. Open it again.")}
 	}
 	var d *done
-	do, value, _ := strings.Cut(v.Form.Get("do"), " ")
-	switch suit(v, do, value); do {
-	case "yes", "maybe", "no":
-		d, err = s.answer(v, p, do)
-	case "delete", "sure":
-		if p.May && len(p.Guests) > 0 && do != "sure" {
+	action, value, _ := strings.Cut(v.Form.Get("do"), " ")
+	p.AtReminders = action == "add-reminder" || action == "remove-reminder"
+	switch suit(v, action, value); {
+	case action == "yes" || action == "maybe" || action == "no":
+		d, err = s.answer(v, p, action)
+	case action == "reminders":
+		d, err = s.saveOwnCopy(v, p, s.begin(v, i18n.Text("Saved.")))
+	case p.AtReminders && !p.May:
+		p.Reminders = p.submittedReminders(v)
+		return s.form(v, http.StatusOK, p)
+	case action == "delete" || action == "sure":
+		if p.May && len(p.Guests) > 0 && action != "sure" {
 			p.Ask, p.Scope = true, scope(v.Form.Get("scope"))
 			return s.form(v, http.StatusOK, p)
 		}
 		d, err = s.remove(v, p, scope(v.Form.Get("scope")))
 	default:
-		was := p.details
-		is, wrong := s.typed(v, p)
-		if wrong == "" && p.Series && p.Scope == one && (was.Repeats != is.Repeats || !was.Until.Equal(is.Until)) {
-			wrong = v.Lang.T("The recurrence cannot be changed for a single event. Select “This and following events” or “All events”.")
-		}
-		if do == "plan" {
-			http.Redirect(v.ResponseWriter, v.Request, p.plan(), http.StatusSeeOther)
-			return nil
-		}
-		if do == "room" || do == "at" {
-			p.Error = wrong
-			return s.form(v, http.StatusOK, p)
-		}
-		if do == "add" || do == "enter" && wrong == "" && len(is.Guests) > 0 { // Enter invites nobody
-			p.Error, p.Next, p.Held = p.Lost, true, do == "enter"
-			return s.form(v, http.StatusOK, p)
-		}
-		if wrong == "" {
-			s.look(v, p)
-			wrong = p.conflictWarning(v.Form["told"])
-		}
-		if wrong == "" {
-			d, err = s.write(v, p, was, is)
-		}
-		if x, ok := errors.AsType[*refusal](err); ok {
-			wrong = v.Lang.T(x.text)
-		}
-		if wrong != "" {
-			p.Error = wrong
-			return s.form(v, http.StatusUnprocessableEntity, p)
-		}
+		return s.submit(v, p, action)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		s.did(v, d, p.Start.In(v.zone()))
 	}
-	s.did(v, d, p.Start.In(v.zone()))
-	return nil
+	return err
 }
 
-// write writes the event as somebody wants it.
+// submit handles the buttons that read the form's fields.
+func (s *Pages) submit(v *visit, p *eventPage, action string) error {
+	is, problem := s.typed(v, p)
+	switch {
+	case v.Form.Get("part") == "recurrence": // recurrence.js updates the summary
+		p.summarizeRecurrence()
+		return s.pages.Render(v.ResponseWriter, v.Request, http.StatusOK, "recurrence", p)
+	case action == "plan":
+		http.Redirect(v.ResponseWriter, v.Request, p.plan(), http.StatusSeeOther)
+		return nil
+	case p.AtReminders:
+		return s.form(v, http.StatusOK, p)
+	case action == "room" || action == "at":
+		p.Error = problem
+		return s.form(v, http.StatusOK, p)
+	case action == "add" || action == "enter" && problem == "" && len(is.Guests) > 0: // Enter sends no invitations
+		p.Error, p.Next, p.Held = p.Lost, true, action == "enter"
+		return s.form(v, http.StatusOK, p)
+	}
+	if problem == "" {
+		s.look(v, p)
+		problem = p.conflictWarning(v.Form["told"])
+	}
+	if problem == "" {
+		d, err := s.write(v, p, p.stored, is)
+		x, isRefusal := errors.AsType[*refusal](err)
+		if !isRefusal {
+			if err == nil {
+				s.did(v, d, p.Start.In(v.zone()))
+			}
+			return err
+		}
+		problem = v.Lang.T(x.text)
+	}
+	p.Error = problem
+	return s.form(v, http.StatusUnprocessableEntity, p)
+}
+
+// create stores a new event.
+func (s *Pages) create(v *visit, p *eventPage, d *done, is details) (*done, error) {
+	e := &ical.Component{Name: "VEVENT"}
+	e.Set("UID", p.ID)
+	e.Set("DTSTAMP", ical.UTC(s.d.Now()))
+	c := &change{Component: ical.New("", e), home: v.zone(), owner: p.Calendar.Owner, is: is}
+	if err := c.applyToEvent(e); err != nil {
+		return nil, err
+	}
+	d.meeting = meeting{calendar: p.Calendar.ID, name: p.ID + ".ics"}
+	err := d.put(v.Context(), p.Calendar.ID, p.ID+".ics", c.Component, "")
+	if x, ok := errors.AsType[*refusal](err); ok && x.code == http.StatusPreconditionFailed {
+		return nil, nil // the form was submitted twice
+	}
+	return d, err
+}
+
+// write stores the differences between was and is.
 func (s *Pages) write(v *visit, p *eventPage, was, is details) (*done, error) {
 	d := s.begin(v, i18n.Text("Saved."))
-	c := &change{Component: p.object.Component, home: v.zone(), owner: p.Calendar.Owner, was: was, is: is}
 	if p.Name == "" {
-		e := &ical.Component{Name: "VEVENT"}
-		e.Set("UID", p.ID)
-		e.Set("DTSTAMP", ical.UTC(s.d.Now()))
-		c.Component, c.was = ical.New("", e), details{}
-		c.alone(e)
-		d.meeting = meeting{calendar: p.Calendar.ID, name: p.ID + ".ics"}
-		err := d.put(v.Context(), p.Calendar.ID, p.ID+".ics", c.Component, "")
-		if x, ok := errors.AsType[*refusal](err); ok && x.code == http.StatusPreconditionFailed {
-			return nil, nil // the form was sent twice
-		}
-		return d, err
+		return s.create(v, p, d, is)
 	}
 	if !p.May {
 		return nil, &refusal{http.StatusForbidden, i18n.Text("Only the organizer can reschedule this event.")}
 	}
 	in, name := p.Calendar.ID, p.Name
+	if was.same(&is) { // no override, no new part, and no message to the guests
+		return nil, nil
+	}
 	others, err := s.otherParts(v, p, p.Scope)
 	if err != nil {
 		return nil, err
 	}
-	if goesOn(others, p.at, is.Until) {
-		c.is.Until = was.Until
-	}
-	d.meeting = meeting{calendar: in, name: name, date: p.at}
-	e := series(c.Component)
-	switch {
-	case !p.Series:
-		c.alone(p.event)
-	case p.Scope == all:
-		c.whole(e)
-	case p.Scope == later:
-		rest := c.cut(p.at)
-		if rest == nil {
-			c.whole(e)
-			break
-		}
-		id := identity.NewID().String()
-		d.meeting = meeting{calendar: in, name: id + ".ics"}
-		carry(e, series(rest), id)
-		// The old series ends first: its room has to be free for the new one.
-		if err := d.put(v.Context(), in, name, c.Component, p.object.etag); err != nil {
+	if is.Count > 0 && continuesAfter(others, p.at, time.Time{}) {
+		if is.Until, err = p.lastDay(); err != nil {
 			return nil, err
 		}
-		for _, x := range rest.Events() {
-			x.Set("UID", id)
-			x.Del("SEQUENCE")
-		}
-		c.Component = rest
-		c.whole(series(rest))
-		if err := d.put(v.Context(), in, id+".ics", rest, ""); err != nil {
-			return nil, errors.Join(err, d.back(v.Context()))
-		}
-		return d, s.writeParts(v, p, d, others, was, is)
-	default:
-		c.alone(single(c.Component, c.home, p.at))
+		is.Count = 0
 	}
+	// The page keeps the stored object, in case it has to show the form again.
+	c := &change{Component: p.object.Clone(), home: v.zone(), owner: p.Calendar.Owner, was: was, is: is, date: p.at}
+	if continuesAfter(others, p.at, is.Until) {
+		c.is.Until, c.is.Count = was.Until, was.Count
+	}
+	d.meeting = meeting{calendar: in, name: name, date: p.at}
+	var rest *ical.Component
+	if p.Series && p.Scope == later {
+		rest = c.split(p.at)
+	}
+	switch {
+	case !p.Series:
+		err = c.applyToEvent(c.Sub[slices.Index(p.object.Sub, p.event)])
+	case p.Scope == one:
+		err = c.applyToEvent(single(c.Component, c.home, p.at))
+	case rest == nil:
+		err = c.applyToSeries()
+	default:
+		following := *c
+		following.Component = rest
+		startNewPart(c.Component, rest, identity.NewID().String())
+		err = following.applyToSeries()
+	}
+	if err != nil {
+		return nil, err
+	}
+	// The old part ends first, so that its room is free for the new one.
 	if err := d.put(v.Context(), in, name, c.Component, p.object.etag); err != nil {
 		return nil, err
+	}
+	if rest != nil {
+		d.meeting = meeting{calendar: in, name: series(rest).Value("UID") + ".ics"}
+		if err := d.put(v.Context(), in, d.meeting.name, rest, ""); err != nil {
+			return nil, errors.Join(err, d.back(v.Context()))
+		}
 	}
 	return d, s.writeParts(v, p, d, others, was, is)
 }
 
-// remove deletes an event, or dates of a series. Who is only invited declines by it.
+// remove deletes an event or occurrences of a series. For a guest, that declines the invitation.
 func (s *Pages) remove(v *visit, p *eventPage, which scope) (*done, error) {
 	d := s.begin(v, i18n.Text("Deleted."))
 	d.program.comment = v.Form.Get("comment")
@@ -156,19 +182,19 @@ func (s *Pages) remove(v *visit, p *eventPage, which scope) (*done, error) {
 	}
 	if p.Series && which != all {
 		if which == later {
-			if c.cut(p.at) == nil {
+			if c.split(p.at) == nil {
 				return d, d.put(v.Context(), p.Calendar.ID, p.Name, nil, p.object.etag)
 			}
 		} else {
-			c.without(p.at)
+			c.exclude(p.at)
 		}
 		return d, d.put(v.Context(), p.Calendar.ID, p.Name, c.Component, p.object.etag)
 	}
 	return d, d.put(v.Context(), p.Calendar.ID, p.Name, nil, p.object.etag)
 }
 
-// answer tells who invites whether the person comes.
-func (s *Pages) answer(v *visit, p *eventPage, says string) (*done, error) {
+// answer stores the user's response to an invitation.
+func (s *Pages) answer(v *visit, p *eventPage, response string) (*done, error) {
 	d := s.begin(v, i18n.Text("Response saved."))
 	d.program.comment = v.Form.Get("comment")
 	o, events := p.object.Component, p.object.Events()
@@ -179,16 +205,41 @@ func (s *Pages) answer(v *visit, p *eventPage, says string) (*done, error) {
 	for _, e := range events {
 		for _, a := range e.All("ATTENDEE") {
 			if s.d.Same(ical.Address(a), p.Calendar.Owner.Address) {
-				a.SetParam("PARTSTAT", map[string]string{"yes": "ACCEPTED", "maybe": "TENTATIVE", "no": "DECLINED"}[says])
+				a.SetParam("PARTSTAT", map[string]string{"yes": "ACCEPTED", "maybe": "TENTATIVE", "no": "DECLINED"}[response])
 				a.SetParam("RSVP", "")
 			}
 		}
 	}
-	return d, d.put(v.Context(), p.Calendar.ID, p.Name, o, p.object.etag)
+	return s.saveOwnCopy(v, p, d)
 }
 
-// move takes an event to where the mouse has put it. When others are concerned, or other dates,
-// the form asks.
+// saveOwnCopy stores an invitation with the submitted reminders. They apply to every occurrence: an override that only held a
+// reminder would not survive the organizer's next update of the series.
+func (s *Pages) saveOwnCopy(v *visit, p *eventPage, d *done) (*done, error) {
+	was, is := p.Reminders, p.submittedReminders(v)
+	objects := []object{p.object}
+	if !slices.Equal(was, is) {
+		others, err := s.otherParts(v, p, all)
+		if err != nil {
+			return nil, err
+		}
+		for _, x := range others {
+			objects = append(objects, x.object)
+		}
+	}
+	for _, o := range objects {
+		for _, e := range o.Events() {
+			updateReminders(e, was, is)
+		}
+		if err := d.put(v.Context(), p.Calendar.ID, o.Name, o.Component, o.etag); err != nil {
+			return nil, errors.Join(err, d.back(v.Context()))
+		}
+		d.program.comment = "" // it belongs to the response
+	}
+	return d, nil
+}
+
+// move handles a dragged event. If guests or other occurrences are affected, it opens the form for confirmation.
 func (s *Pages) move(v *visit) error {
 	p, err := s.open(v)
 	if err != nil {
@@ -219,8 +270,7 @@ func (s *Pages) move(v *visit) error {
 	return err
 }
 
-// toDay writes into the form when an event takes place that was taken from one day to another, by
-// the part of it that stood there.
+// toDay sets the form's dates for an event that was dragged from the day was, which may be any of the days that it covers.
 func (s *Pages) toDay(v *visit, p *eventPage, was time.Time) {
 	to, err := time.ParseInLocation(time.DateOnly, v.Form.Get("day"), v.zone())
 	if err != nil {
@@ -235,7 +285,7 @@ func (s *Pages) toDay(v *visit, p *eventPage, was time.Time) {
 	p.Interval = p.was
 }
 
-// did leads back to the calendar, which offers to take back what was done; nil: nothing was.
+// did redirects to the calendar, which offers to undo d. d is nil if nothing has changed.
 func (s *Pages) did(v *visit, d *done, day time.Time) {
 	u, err := url.Parse(v.Form.Get("back"))
 	if err != nil || !strings.HasPrefix(v.Form.Get("back"), Path+"?") {
@@ -252,7 +302,7 @@ func (s *Pages) did(v *visit, d *done, day time.Time) {
 	s.lead(v, u.String())
 }
 
-// takeBack takes back what was done last.
+// takeBack undoes an action.
 func (s *Pages) takeBack(v *visit) error {
 	d := s.undo.take(v.Form.Get("did"), v.Who.Mailbox)
 	if d == nil {

@@ -1,6 +1,7 @@
 package calendar
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"slices"
@@ -18,16 +19,18 @@ import (
 type taskPage struct {
 	*taskLine
 	Tag        string
-	Into       []ticked // the lists where it could be
+	Into       []ticked // the lists that it can be moved to
 	Priorities []struct {
 		Level int
 		Text  string
 	}
-	Level     int
-	Repeating []repeat
-	Day, At   string // as the form has them
-	Error     string
-	Zone      string
+	Level       int
+	Repeating   []repeat
+	Recurrence  string // describes a rule that is no preset
+	Day, At     string // as the form has them
+	PrivateNote string // why privacy makes the task read-only
+	Error       string
+	Zone        string
 
 	object object
 }
@@ -40,7 +43,7 @@ var priorities = []struct {
 	Text  string
 }{{0, i18n.Text("None§priority")}, {1, i18n.Text("High")}, {5, i18n.Text("Medium")}, {9, i18n.Text("Low")}}
 
-// openTask reads the task that a form or an address names.
+// openTask reads the task that the request names.
 func (s *Pages) openTask(v *visit) (*taskPage, error) {
 	lists, err := s.taskLists(v)
 	if err != nil {
@@ -61,10 +64,17 @@ func (s *Pages) openTask(v *visit) (*taskPage, error) {
 	if !ok {
 		return nil, gone
 	}
-	p := &taskPage{taskLine: &taskLine{todo: t, List: lists[i], Name: o.Name}, Tag: o.etag, Priorities: priorities, Level: level(t.Priority),
-		Repeating: repeats, Zone: v.zone().String(), object: o}
+	if lists[i].hides(t.data, t.event) {
+		t.Title = v.Lang.T("Busy")
+	}
+	p := &taskPage{taskLine: &taskLine{todo: t, List: lists[i], Name: o.Name}, Tag: o.etag, Priorities: priorities,
+		Level: level(t.Priority), Repeating: repeats, Zone: v.zone().String(), object: o}
 	if p.Back = v.Form.Get("back"); !strings.HasPrefix(p.Back, Path+"?") {
 		p.Back = at(tasked, v.Now)
+	}
+	p.PrivateNote = p.List.privateNote(v.Lang, t.data, t.event)
+	if p.Recurrence = describeRecurrence(v.Lang, o.Component, v.zone()); p.Recurrence == "" {
+		p.Recurrence = v.Lang.T("Custom (unchanged)")
 	}
 	if !t.Due.IsZero() {
 		p.Day = t.Due.Format(time.DateOnly)
@@ -97,7 +107,7 @@ func (s *Pages) taskForm(v *visit, code int, p *taskPage) error {
 	return s.draw(v, code, "task.html", title, p)
 }
 
-// changeTask does what a button says.
+// changeTask handles the buttons of the task form and the task list.
 func (s *Pages) changeTask(v *visit) error {
 	var d *done
 	var err error
@@ -108,8 +118,8 @@ func (s *Pages) changeTask(v *visit) error {
 		if p, err = s.openTask(v); err != nil {
 			return err
 		}
-		if !p.List.Write {
-			return &refusal{http.StatusForbidden, i18n.Text("You can view this list but not edit it.")}
+		if !p.CanChange() {
+			return &refusal{http.StatusForbidden, cmp.Or(p.PrivateNote, i18n.Text("You can view this list but not edit it."))}
 		}
 		switch v.Form.Get("do") {
 		case "tick", "reopen":
@@ -135,7 +145,7 @@ func (s *Pages) changeTask(v *visit) error {
 	return nil
 }
 
-// addTask makes a task of one line, and perhaps a day. A form that was sent twice makes one.
+// addTask creates a task from a title and an optional due date. Submitting the form twice creates one task.
 func (s *Pages) addTask(v *visit) (*done, error) {
 	title := strings.TrimSpace(v.Form.Get("title"))
 	if title == "" {
@@ -163,7 +173,9 @@ func (s *Pages) addTask(v *visit) (*done, error) {
 	if day, err := time.ParseInLocation(time.DateOnly, v.Form.Get("due"), v.zone()); err == nil && sane(day) {
 		is.Due = day
 	}
-	t.change(is, s.d.Now())
+	if err := t.change(is, s.d.Now()); err != nil {
+		return nil, err
+	}
 	d := s.begin(v, added)
 	err = d.put(v.Context(), list.ID, id.String()+".ics", t.data, "")
 	if x, ok := errors.AsType[*refusal](err); ok && x.code == http.StatusPreconditionFailed {
@@ -172,11 +184,11 @@ func (s *Pages) addTask(v *visit) (*done, error) {
 	return d, err
 }
 
-// sane reports whether somebody may mean a day.
+// sane reports whether a date is plausible.
 func sane(day time.Time) bool { return day.Year() >= 1900 && day.Year() < 3000 }
 
-// tickTask does a task, or has it to be done again. The form names the date that was seen: a task
-// that repeats moves on once, however often somebody clicks.
+// tickTask completes or reopens a task. The form names the occurrence that the user saw, so that repeated clicks advance a
+// recurring task only once.
 func (s *Pages) tickTask(v *visit, p *taskPage) (*done, error) {
 	tick := v.Form.Get("do") == "tick"
 	if p.Over == tick || v.Form.Get("seen") != p.Seen() {
@@ -196,7 +208,7 @@ func (s *Pages) tickTask(v *visit, p *taskPage) (*done, error) {
 	return d, d.put(v.Context(), p.List.ID, p.Name, p.data, p.object.etag)
 }
 
-// Seen names the date of a task that repeats.
+// Seen identifies the current occurrence of a recurring task.
 func (x *taskLine) Seen() string {
 	if x.Repeats == "" {
 		return ""
@@ -204,21 +216,18 @@ func (x *taskLine) Seen() string {
 	return strconv.FormatInt(x.Due.Unix(), 10)
 }
 
-// saveTask writes what somebody has changed in the form; wrong says why that cannot be.
+// saveTask stores the user's changes. wrong tells the user what to correct.
 func (s *Pages) saveTask(v *visit, p *taskPage) (d *done, wrong string, err error) {
 	f := v.Form
 	if f.Get("tag") != p.Tag {
 		return nil, "", &refusal{http.StatusConflict, changedTask}
 	}
 	is := p.todo.task
-	is.Title = strings.TrimSpace(f.Get("title"))
-	if note := strings.TrimSpace(lines(f.Get("note"))); note != strings.TrimSpace(is.Note) {
-		is.Note = note
-	}
+	is.Title, is.Note = editedText(f.Get("title"), is.Title), editedText(f.Get("note"), is.Note)
 	if n, err := strconv.Atoi(f.Get("priority")); err == nil && n >= 0 && n <= 9 && n != p.Level {
 		is.Priority = n
 	}
-	if r := f.Get("repeats"); slices.ContainsFunc(repeats, func(x repeat) bool { return x.Key == r }) {
+	if r := f.Get("repeats"); isPreset(r) {
 		is.Repeats = r
 	}
 	p.Day, p.At, p.Level = f.Get("due"), f.Get("at"), level(is.Priority)
@@ -229,7 +238,7 @@ func (s *Pages) saveTask(v *visit, p *taskPage) (d *done, wrong string, err erro
 		if err != nil || !sane(day) || bad != nil && p.At != "" {
 			wrong = i18n.Text("Enter a valid due date.")
 		}
-		is.Due = time.Date(day.Year(), day.Month(), day.Day(), at.Hour(), at.Minute(), 0, 0, v.zone())
+		is.Due = editedTime(day, at, p.Due)
 	}
 	switch {
 	case wrong != "":
@@ -244,7 +253,10 @@ func (s *Pages) saveTask(v *visit, p *taskPage) (d *done, wrong string, err erro
 	}
 	d = s.begin(v, i18n.Text("Saved."))
 	if is != p.todo.task {
-		p.change(is, s.d.Now())
+		if x, ok := errors.AsType[*refusal](p.change(is, s.d.Now())); ok {
+			p.todo.task = is
+			return nil, x.text, nil
+		}
 		if err := d.put(v.Context(), p.List.ID, p.Name, p.data, p.object.etag); err != nil {
 			return nil, "", err
 		}

@@ -18,9 +18,9 @@ const (
 
 	taskQuery = `<c:calendar-query xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:prop><c:calendar-data/></d:prop><c:filter>` +
 		`<c:comp-filter name="VCALENDAR"><c:comp-filter name="VTODO">%s</c:comp-filter></c:comp-filter></c:filter></c:calendar-query>`
-	// notDone leaves out most of what is done (RFC 4791 section 7.8.9): programs keep that for years.
+	// notDone filters out most completed tasks (RFC 4791 section 7.8.9), which clients keep for years.
 	notDone = `<c:prop-filter name="COMPLETED"><c:is-not-defined/></c:prop-filter>`
-	// maxOver is how many tasks the page has that are done: the last ones.
+	// maxOver is how many of the most recently completed tasks the page shows.
 	maxOver = 50
 )
 
@@ -29,10 +29,10 @@ type taskLine struct {
 	*todo
 	List ticked
 	Name string // of the object
-	When string // it is due, or was done
+	When string // it is due, or was completed
 	Late bool
 	Link string
-	Back string // the page where it stands
+	Back string // the page that lists it
 }
 
 // taskGroup is a part of the list.
@@ -51,13 +51,13 @@ type tasksPage struct {
 	Goes   bool // the list that is shown can be removed
 	Groups []taskGroup
 	ID     string // of the next task
-	Adding bool   // one was added just now: the next one may follow
-	// Over are tasks that are done, the last first, WithOver whether the page has them.
+	Adding bool   // a task was just added, so the field keeps the focus
+	// Over holds the completed tasks, most recent first, if WithOver is set.
 	Over     []*taskLine
 	WithOver bool
 }
 
-// taskLists returns the lists of tasks that the person reads.
+// taskLists returns the task lists that the user may read.
 func (s *Pages) taskLists(v *visit) (all []ticked, err error) {
 	lists, err := s.d.Lists(v.Who)
 	if i := slices.IndexFunc(lists, func(c Calendar) bool { return c.ID == firstList }); i > 0 {
@@ -77,7 +77,7 @@ func (s *Pages) taskLists(v *visit) (all []ticked, err error) {
 	return all, err
 }
 
-// readTasks returns the tasks of some lists that pass a filter, and what people should know of them.
+// readTasks returns the tasks in lists that match filter, and notes about the lists that could not be read.
 func (s *Pages) readTasks(v *visit, p *shown, lists []ticked, filter string) (out []*taskLine, notes []string) {
 	found, failed := make([][]object, len(lists)), make([]error, len(lists))
 	var wg sync.WaitGroup
@@ -107,7 +107,9 @@ func (s *Pages) readTasks(v *visit, p *shown, lists []ticked, filter string) (ou
 func line(v *visit, back string, list ticked, name string, t *todo) *taskLine {
 	x := &taskLine{todo: t, List: list, Name: name, Back: back,
 		Link: Path + "/task?" + url.Values{"in": {list.ID}, "name": {name}, "back": {back}}.Encode()}
-	t.Title = cmp.Or(t.Title, v.Lang.T("(no title)"))
+	if t.Title = cmp.Or(t.Title, v.Lang.T("(no title)")); list.hides(t.data, t.event) {
+		t.Title = v.Lang.T("Busy")
+	}
 	today := midnight(v.Now, 0)
 	x.Late = !t.Over && !t.Due.IsZero() && (t.Due.Before(today) || t.Timed && t.Due.Before(v.Now))
 	switch at := t.Due; {
@@ -127,7 +129,7 @@ func line(v *visit, back string, list ticked, name string, t *todo) *taskLine {
 	return x
 }
 
-// day writes a day as shortly as people do.
+// day formats a date briefly, such as "today".
 func day(v *visit, t time.Time) string {
 	switch day := midnight(t, 0); {
 	case day.Equal(midnight(v.Now, 0)):
@@ -140,10 +142,13 @@ func day(v *visit, t time.Time) string {
 	return v.Lang.Date(t, "2 January 2006")
 }
 
-// Urgent says how important a task is, or "".
+// CanChange reports whether the user may edit, complete or delete the task.
+func (x *taskLine) CanChange() bool { return x.List.canChange(x.data) }
+
+// Urgent returns "high", "low" or "" for the task's priority.
 func (x *taskLine) Urgent() string { return map[int]string{1: "high", 9: "low"}[level(x.Priority)] }
 
-// level is the priority that the form has for one of those from 1 to 9.
+// level maps a priority from 1 to 9 to one of the form's options.
 func level(priority int) int {
 	switch {
 	case priority == 0:
@@ -156,7 +161,7 @@ func level(priority int) int {
 	return 9
 }
 
-// tasks draws the list of tasks.
+// tasks renders the task list.
 func (s *Pages) tasks(v *visit, p *shown) error {
 	lists, err := s.taskLists(v)
 	if err != nil {
@@ -183,7 +188,7 @@ func (s *Pages) tasks(v *visit, p *shown) error {
 	if err != nil {
 		return err
 	}
-	for _, c := range lists { // a calendar that could take tasks, and has none, is no list to people
+	for _, c := range lists { // a calendar without tasks is not shown as a task list
 		if slices.ContainsFunc(cs, func(x Calendar) bool { return x.ID == c.ID }) &&
 			!slices.ContainsFunc(all, func(x *taskLine) bool { return x.List.ID == c.ID }) {
 			continue
@@ -201,7 +206,7 @@ func (s *Pages) tasks(v *visit, p *shown) error {
 		case page.In != "" && x.List.ID != page.In:
 			continue
 		case x.Over:
-			if page.WithOver { // some are, though they do not say when
+			if page.WithOver { // the filter passes completed tasks that lack COMPLETED
 				page.Over = append(page.Over, x)
 			}
 			continue
@@ -220,7 +225,7 @@ func (s *Pages) tasks(v *visit, p *shown) error {
 	return s.draw(v, http.StatusOK, "tasks.html", p.Title, page)
 }
 
-// due puts the person's own tasks into the columns of the days when they are due.
+// due adds the user's own tasks to the columns of their due dates.
 func (s *Pages) due(v *visit, p *shown) {
 	lists, err := s.taskLists(v)
 	if err != nil {
@@ -231,7 +236,7 @@ func (s *Pages) due(v *visit, p *shown) {
 	p.Notes = append(p.Notes, notes...)
 	shown := map[time.Time]bool{}
 	for _, c := range p.Columns {
-		if shown[c.Day] { // on the page of one day, calendars stand beside each other
+		if shown[c.Day] { // the day view has one column per calendar
 			continue
 		}
 		shown[c.Day] = true

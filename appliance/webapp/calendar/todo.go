@@ -1,6 +1,7 @@
 package calendar
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,36 +11,34 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// task is what people write about a task.
+// task holds the values of the task form.
 type task struct {
 	Title, Note string
-	Due         time.Time // in the zone of the person; zero: none
+	Due         time.Time // in the user's time zone; zero for none
 	Timed       bool      // Due has a time of day
 	Priority    int       // 1 to 9, the highest first; 0: none
-	Repeats     string    // a key of repeats
+	Repeats     string    // a key of repeats, or custom
 }
 
-// todo is a task (VTODO, RFC 5545 section 3.6.2) with its calendar data, of which the page changes
-// no more than it knows.
+// todo is a task (VTODO, RFC 5545 section 3.6.2) with its calendar data. Properties that the form does not know are preserved.
 //
-// One that repeats is shown at one date. When that is done, the task moves on to the next one, as
-// Tasks.org has it. Thunderbird keeps a component for each date that is done: an object that has
-// such goes on in that way.
+// A recurring task is shown at one occurrence. Completing it advances the task to the next one, as in Tasks.org. Thunderbird
+// instead stores an override for each completed occurrence; an object that has overrides continues in that style.
 type todo struct {
 	task
-	Over  bool      // it is done, or cancelled
-	Ended time.Time // when; zero: not known
+	Over  bool      // completed or canceled
+	Ended time.Time // when; zero if unknown
 
-	data   *ical.Component
-	home   *time.Location
-	series *ical.Component // the task, without single dates
-	event  *ical.Component // what is shown: the series, or the component of one date
-	apart  bool            // single dates have components
-	begin  ical.Stamp      // of the series
-	by     time.Duration   // how far the date that is shown is from there, on the wall
+	data         *ical.Component
+	home         *time.Location
+	series       *ical.Component // the component that is no override
+	event        *ical.Component // the component shown: the series or an override
+	hasOverrides bool
+	begin        ical.Stamp    // of the series
+	offset       time.Duration // from begin to the occurrence shown, in wall-clock time
 }
 
-// readTodo reads a task; ok is false for an object that is none.
+// readTodo reads a task. ok is false if the object is not a task.
 func readTodo(data *ical.Component, home *time.Location, now time.Time) (t *todo, ok bool) {
 	t = &todo{data: data, home: home}
 	dates := map[int64]*ical.Component{}
@@ -47,7 +46,7 @@ func readTodo(data *ical.Component, home *time.Location, now time.Time) (t *todo
 		if e.Name != "VTODO" {
 			return nil, false
 		}
-		if id, apart := data.Stamp(e.Get("RECURRENCE-ID"), home); apart {
+		if id, isOverride := data.RecurrenceID(e, home); isOverride {
 			dates[id.Unix()] = e
 		} else {
 			t.series = e
@@ -59,24 +58,28 @@ func readTodo(data *ical.Component, home *time.Location, now time.Time) (t *todo
 		}
 		t.series, dates = data.Events()[0], nil
 	}
-	t.event, t.apart = t.series, len(dates) > 0
+	t.event, t.hasOverrides = t.series, len(dates) > 0
 	if t.begin, ok = data.Stamp(t.series.Get("DTSTART"), home); !ok {
 		t.begin, ok = data.Stamp(t.series.Get("DUE"), home)
 	}
 	t.Over = over(t.series)
-	if rule := t.series.Value("RRULE"); rule != "" && ok {
-		if t.Repeats = repeatOf(rule, t.begin.Wall); !t.Over {
+	if t.series.Value("RRULE") != "" && ok {
+		t.Repeats = custom
+		if s, hasRule := recurrenceOf(data, t.series, home); hasRule && s.Rule.Count == 0 {
+			t.Repeats = presetOf(s.Rule, s.Start)
+		}
+		if !t.Over {
 			t.find(dates, now)
 		}
 	}
-	t.Title, t.Note = t.event.Get("SUMMARY").Text(), lines(t.event.Get("DESCRIPTION").Text())
+	t.Title, t.Note = formText(t.event, "SUMMARY"), formText(t.event, "DESCRIPTION")
 	t.Priority, _ = strconv.Atoi(strings.TrimSpace(t.event.Value("PRIORITY")))
 	if t.Priority < 0 || t.Priority > 9 {
 		t.Priority = 0
 	}
 	if due, ok := t.due(t.event); ok {
 		if t.event == t.series {
-			due.Wall = due.Wall.Add(t.by)
+			due.Wall = due.Wall.Add(t.offset)
 		}
 		t.Due, t.Timed = freebusy.At(due.Wall, due.Zone).In(home), !due.Date
 	}
@@ -86,13 +89,13 @@ func readTodo(data *ical.Component, home *time.Location, now time.Time) (t *todo
 	return t, true
 }
 
-// over reports whether nothing is to be done any more.
+// over reports whether a task is completed or canceled.
 func over(e *ical.Component) bool {
 	status := strings.ToUpper(strings.TrimSpace(e.Value("STATUS")))
 	return status == "COMPLETED" || status == "CANCELLED" || status == "" && e.Get("COMPLETED") != nil
 }
 
-// due returns when a component is due. One that repeats may say only when it begins.
+// due returns when a component is due. A recurring task may have only a start.
 func (t *todo) due(e *ical.Component) (ical.Stamp, bool) {
 	if s, ok := t.data.Stamp(e.Get("DUE"), t.home); ok {
 		return s, true
@@ -105,14 +108,14 @@ func (t *todo) due(e *ical.Component) (ical.Stamp, bool) {
 	return s, ok && t.series.Get("RRULE") != nil
 }
 
-// maxDates bounds how many dates of a series are looked at: 27 years of each day.
+// maxDates bounds how many occurrences are examined: 27 years of a daily series.
 const maxDates = 10_000
 
-// each calls f with the dates of the series that it does not leave out, as the wall shows them.
+// each calls f with the occurrences that are not excluded, until f returns false.
 func (t *todo) each(f func(wall, at time.Time) bool) error {
 	gone := map[int64]bool{}
 	for _, p := range t.series.All("EXDATE") {
-		for _, s := range t.data.Stamps(p, t.home) {
+		for _, s := range t.data.SeriesStamps(p, t.home) {
 			gone[s.Unix()] = true
 		}
 	}
@@ -128,8 +131,8 @@ func (t *todo) each(f func(wall, at time.Time) bool) error {
 	return err
 }
 
-// find looks for the date of a series that is to be done: the first one. Where single dates have
-// components, it is the last one until today that comes after all that are done, or the next.
+// find selects the open occurrence, normally the first. With overrides, it is the latest one up to today that follows all
+// completed ones, or else the next.
 func (t *todo) find(dates map[int64]*ical.Component, now time.Time) {
 	tomorrow := midnight(now.In(t.home), 1)
 	var open, last *ical.Component
@@ -144,24 +147,24 @@ func (t *todo) find(dates map[int64]*ical.Component, now time.Time) {
 		case e == nil:
 			e = t.series
 		}
-		open, t.event, t.by = e, e, wall.Sub(t.begin.Wall)
-		return t.apart
+		open, t.event, t.offset = e, e, wall.Sub(t.begin.Wall)
+		return t.hasOverrides
 	})
 	if open == nil && err == nil {
-		t.Over, t.by = true, 0
+		t.Over, t.offset = true, 0
 		if last != nil {
 			t.event = last
 		}
 	}
 }
 
-// tick does the task. One that repeats moves on to its next date from today on.
+// tick completes the task. A recurring task advances to its next occurrence from today on.
 func (t *todo) tick(now time.Time) {
 	switch {
 	case t.Repeats == "" || t.Over:
-	case t.apart:
-		t.alone()
-	case t.moveOn(now):
+	case t.hasOverrides:
+		t.addOverride()
+	case t.advance(now):
 		return
 	}
 	t.event.Set("STATUS", "COMPLETED")
@@ -170,23 +173,21 @@ func (t *todo) tick(now time.Time) {
 	touch(t.event, now)
 }
 
-// moveOn has the series begin at its next date. It reports whether there is one.
-func (t *todo) moveOn(now time.Time) bool {
+// advance starts the series at its next occurrence and reports whether there is one.
+func (t *todo) advance(now time.Time) bool {
 	due, _ := t.due(t.series)
 	late, today := due.Wall.Sub(t.begin.Wall), midnight(now.In(t.home), 0)
-	passed, next := 0, time.Time{}
+	var next time.Time
 	if err := t.each(func(wall, _ time.Time) bool {
-		if wall.Sub(t.begin.Wall) > t.by && !freebusy.At(wall.Add(late), due.Zone).Before(today) {
+		if wall.Sub(t.begin.Wall) > t.offset && !freebusy.At(wall.Add(late), due.Zone).Before(today) {
 			next = wall
 			return false
 		}
-		passed++
 		return true
 	}); err != nil || next.IsZero() {
 		return false
 	}
-	t.shift(t.series, next.Sub(t.begin.Wall))
-	t.series.Set("RRULE", fewer(t.series.Value("RRULE"), passed))
+	t.skipTo(next)
 	t.series.Del("PERCENT-COMPLETE")
 	if t.series.Get("STATUS") != nil {
 		t.series.Set("STATUS", "NEEDS-ACTION")
@@ -195,7 +196,7 @@ func (t *todo) moveOn(now time.Time) bool {
 	return true
 }
 
-// reopen has the task to be done again.
+// reopen marks the task as not completed.
 func (t *todo) reopen(now time.Time) {
 	t.event.Set("STATUS", "NEEDS-ACTION")
 	t.event.Del("COMPLETED", "PERCENT-COMPLETE")
@@ -207,8 +208,8 @@ func touch(e *ical.Component, now time.Time) {
 	e.Set("LAST-MODIFIED", ical.UTC(now))
 }
 
-// alone gives the date that is shown a component, if it has none.
-func (t *todo) alone() {
+// addOverride gives the occurrence shown its own component, if it has none.
+func (t *todo) addOverride() {
 	if t.event != t.series {
 		return
 	}
@@ -218,135 +219,144 @@ func (t *todo) alone() {
 	}
 	t.event = t.series.Clone()
 	t.event.Del("RRULE", "RDATE", "EXDATE")
-	t.shift(t.event, t.by)
+	t.shift(t.event, t.offset)
 	t.event.Set("RECURRENCE-ID", t.event.Value(name), t.event.Get(name).Params...)
 	t.data.Sub = append(t.data.Sub, t.event)
 }
 
-// shift moves the dates of a component on the wall, and its alarms with them.
+// shift moves the dates and alarms of a component by a wall-clock duration.
 func (t *todo) shift(e *ical.Component, by time.Duration) {
 	if by == 0 {
 		return
 	}
 	instants := freebusy.At(t.begin.Wall.Add(by), t.begin.Zone).Sub(t.begin.Time)
 	for _, p := range []*ical.Property{e.Get("DTSTART"), e.Get("DUE")} {
-		if k, s, ok := t.clock(p); ok && k.Zone == time.UTC && !k.Date {
+		if k, s, ok := clockOf(t.data, p, t.home); ok && k.Zone == time.UTC && !k.Date {
 			e.Set(p.Name, k.Write(s.Wall.Add(instants)), p.Params...)
 		} else if ok {
 			e.Set(p.Name, k.Write(s.Wall.Add(by)), p.Params...)
 		}
 	}
-	t.ring(e, instants)
+	moveAlarms(t.data, e, t.home, instants)
 }
 
-// ring moves the alarms that name a time. Others follow the task by themselves.
-func (t *todo) ring(e *ical.Component, by time.Duration) {
-	for _, alarm := range e.Sub {
-		if p := alarm.Get("TRIGGER"); strings.EqualFold(p.Param("VALUE"), "DATE-TIME") {
-			if k, s, ok := t.clock(p); ok {
-				alarm.Set(p.Name, k.Write(s.Wall.Add(by)), p.Params...)
-			}
-		}
-	}
-}
-
-// clock returns how a property writes its time, and the time.
-func (t *todo) clock(p *ical.Property) (k ical.Clock, s ical.Stamp, ok bool) {
-	if s, ok = t.data.Stamp(p, t.home); ok {
-		k, ok = t.data.ClockOf(&ical.Component{Props: []*ical.Property{{Name: "DTSTART", Params: p.Params, Value: p.Value}}}, t.home)
-	}
-	return k, s, ok
-}
-
-// change writes what somebody has changed.
-func (t *todo) change(is task, now time.Time) {
+// change writes the differences between the task and is.
+func (t *todo) change(is task, now time.Time) error {
 	both := []*ical.Component{t.series}
 	if t.event != t.series {
 		both = append(both, t.event)
 	}
 	for _, e := range both {
-		for _, x := range []struct{ name, was, is string }{{"SUMMARY", t.Title, is.Title}, {"DESCRIPTION", t.Note, is.Note}} {
-			if x.was == x.is {
-				continue
-			}
-			if e.SetText(x.name, x.is); x.is == "" {
-				e.Del(x.name)
-			}
+		if is.Title != t.Title {
+			setText(e, "SUMMARY", is.Title)
+		}
+		if is.Note != t.Note {
+			setText(e, "DESCRIPTION", is.Note)
 		}
 		if is.Priority != t.Priority {
-			if e.Set("PRIORITY", strconv.Itoa(is.Priority)); is.Priority == 0 {
+			if setValue(e, "PRIORITY", strconv.Itoa(is.Priority)); is.Priority == 0 {
 				e.Del("PRIORITY")
 			}
 		}
 		touch(e, now)
 	}
 	if !is.Due.Equal(t.Due) || is.Timed != t.Timed || is.Repeats != t.Repeats {
-		t.plan(is)
+		if err := t.schedule(is); err != nil {
+			return err
+		}
 	}
 	t.task = is
+	return nil
 }
 
-// plan writes when the task is due, and how it repeats.
-func (t *todo) plan(is task) {
-	again := is.Repeats != t.Repeats
+// schedule writes the due date and the recurrence.
+func (t *todo) schedule(is task) error {
+	isNewRule := is.Repeats != t.Repeats
 	switch {
-	case again: // it begins anew with the date that is shown
+	case isNewRule: // the series restarts with the current occurrence
 		t.data.Sub = slices.DeleteFunc(t.data.Sub, func(x *ical.Component) bool { return x.Get("RECURRENCE-ID") != nil && x != t.series })
 		t.series.Del("RDATE", "EXDATE")
-		t.event, t.apart = t.series, false
-		t.shift(t.series, t.by)
-	case t.apart && t.Repeats != "":
-		t.alone()
+		t.event, t.hasOverrides = t.series, false
+		t.shift(t.series, t.offset)
+	case t.hasOverrides && t.Repeats != "":
+		t.addOverride()
 	case t.event == t.series:
-		t.shift(t.series, t.by)
+		t.skipTo(t.begin.Wall.Add(t.offset))
 	}
 	e := t.event
-	old, had := t.due(e)
-	start, _ := t.data.Stamp(e.Get("DTSTART"), t.home)
 	if is.Due.IsZero() {
 		if e.Get("DUE") == nil {
 			e.Del("DTSTART")
 		}
 		e.Del("DUE", "DURATION", "RRULE")
-		return
+		return nil
 	}
-	k := ical.Days(t.home)
-	if is.Timed {
-		if was, _, ok := t.clock(e.Get("DUE")); ok && !was.Date {
-			k = was
-		} else {
-			k = t.data.InZone(t.home, is.Due)
+	oldDue, hadDue := t.due(e)
+	anchor := cmp.Or(e.Get("DTSTART"), e.Get("DUE"))
+	dueClock, _, ok := clockOf(t.data, cmp.Or(e.Get("DUE"), anchor), t.home)
+	if !is.Timed {
+		dueClock = ical.Days(t.home)
+	} else if !ok || dueClock.Date {
+		dueClock = t.data.InZone(t.home, is.Due)
+	}
+	before, oldStart, hadAnchor := clockOf(t.data, anchor, t.home)
+	isSameKind := hadAnchor && before.Date == dueClock.Date
+	after := dueClock
+	if isSameKind {
+		after = before
+	}
+	// The task starts as long before it is due as it did.
+	start := after.Wall(is.Due)
+	if e.Get("DTSTART") != nil && hadDue {
+		start = start.Add(-max(0, before.Wall(freebusy.At(oldDue.Wall, oldDue.Zone)).Sub(oldStart.Wall)))
+	} else if e.Get("DTSTART") != nil && hadAnchor && oldStart.Before(is.Due) {
+		start = after.Wall(oldStart.Time)
+	}
+	if after.Date {
+		start = wallDay(start)
+	}
+	if !isNewRule && e.Get("RRULE") != nil && hadAnchor {
+		old, hasRule := recurrenceOf(t.data, e, t.home)
+		next, mapDate, ok := moveSeries(old, hasRule, old.Start, startingAt(after, start))
+		if !ok {
+			return invalidChange(cannotMoveSeries)
+		}
+		moveExceptions(t.data, e, t.home, before, after, isSameKind, mapDate)
+		if next.Rule.String() != old.Rule.String() {
+			setValue(e, "RRULE", next.Rule.String())
 		}
 	}
-	due := k.Wall(is.Due)
-	from, began := due, old.Wall
-	if e.Get("DTSTART") != nil { // it begins as long before as it did
-		began = start.Wall
-		ahead := due.Sub(began)
-		if had {
-			ahead = old.Wall.Sub(began)
+	if hadDue {
+		moveAlarms(t.data, e, t.home, is.Due.Sub(freebusy.At(oldDue.Wall, oldDue.Zone)))
+	}
+	// Without DUE, DTSTART and DURATION continue to express the due date if they can.
+	if e.Get("DUE") != nil || !hadDue || !isSameKind || isNewRule && e.Get("DURATION") == nil {
+		e.Del("DURATION")
+		setTime(e, "DUE", dueClock, dueClock.Wall(is.Due))
+	}
+	if e.Get("DTSTART") != nil || e == t.series && is.Repeats != "" { // a series must have a start
+		setTime(e, "DTSTART", after, start)
+	}
+	if isNewRule {
+		setValue(e, "RRULE", presetRule(is.Repeats, start))
+	}
+	return nil
+}
+
+// skipTo starts the series with its occurrence at a wall-clock time.
+func (t *todo) skipTo(wall time.Time) {
+	if rule := t.series.Value("RRULE"); rule != "" {
+		passed := 0
+		// The caller has found wall by expanding the same rule.
+		_ = freebusy.Repeat(rule, t.begin.Wall, t.begin.Zone, func(date time.Time) bool {
+			if date.Before(wall) {
+				passed++
+			}
+			return date.Before(wall)
+		})
+		if passed > 0 {
+			setValue(t.series, "RRULE", withFewerDates(rule, passed))
 		}
-		if from = due.Add(-max(0, ahead)); k.Date {
-			from = from.Truncate(24 * time.Hour)
-		}
 	}
-	if had {
-		t.ring(e, is.Due.Sub(freebusy.At(old.Wall, old.Zone)))
-	}
-	e.Del("DURATION")
-	e.Set("DUE", k.Write(due), k.Params...)
-	rule := e.Value("RRULE")
-	if again {
-		rule = ruleFor(is.Repeats, k, from, time.Time{})
-	} else if rule != "" {
-		rule = shifted(rule, k, began, from)
-	}
-	if e.Get("DTSTART") != nil || rule != "" { // a series has to say when it begins
-		e.Set("DTSTART", k.Write(from), k.Params...)
-	}
-	if rule != e.Value("RRULE") {
-		if e.Set("RRULE", rule); rule == "" {
-			e.Del("RRULE")
-		}
-	}
+	t.shift(t.series, wall.Sub(t.begin.Wall))
 }

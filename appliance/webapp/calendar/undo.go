@@ -12,13 +12,13 @@ import (
 	"posthouse/mesh"
 )
 
-// How long something can be taken back, and how much is kept for that in all. A restart forgets it.
+// How long an action can be undone, and how many actions are remembered for all users together. A restart forgets them.
 const (
 	undoFor  = 10 * time.Minute
 	maxUndos = 1000
 )
 
-// done is what one click has changed, with what was there before.
+// done records the changes of one action and the previous data.
 type done struct {
 	Text string
 
@@ -26,20 +26,20 @@ type done struct {
 	mailbox mesh.MailboxID
 	at      time.Time
 	before  []written
-	meeting meeting // that has rooms, or none
+	meeting meeting // whose rooms' responses the calendar shows; may be zero
 }
 
 type written struct {
 	calendar, name string
-	data           []byte // nil: nothing was there
-	movedTo        string // another calendar, in which it is now; "": it was written
+	data           []byte // nil if the object did not exist
+	movedTo        string // the calendar that it was moved to; "" if it was written in place
 }
 
 func (s *Pages) begin(v *visit, text string) *done {
 	return &done{Text: text, program: s.program(v), mailbox: v.Who.Mailbox}
 }
 
-// put writes an object, or deletes it for nil. etag is that of what is there, "" for nothing.
+// put writes an object, or deletes it if o is nil. etag is that of the stored object, or "" if there is none.
 func (d *done) put(ctx context.Context, calendar, name string, o *ical.Component, etag string) error {
 	old := written{calendar: calendar, name: name}
 	if etag != "" {
@@ -60,7 +60,7 @@ func (d *done) put(ctx context.Context, calendar, name string, o *ical.Component
 	return err
 }
 
-// move takes an object to another calendar of the same owner.
+// move moves an object to another calendar of the same owner.
 func (d *done) move(ctx context.Context, from, name, to string) error {
 	err := d.program.move(ctx, from, name, to)
 	if err == nil {
@@ -69,7 +69,7 @@ func (d *done) move(ctx context.Context, from, name, to string) error {
 	return err
 }
 
-// back writes what was there before. Who was told of the change is told of this one.
+// back restores the previous data. Guests who were notified of the change are notified again.
 func (d *done) back(ctx context.Context) (err error) {
 	d.program.comment = ""
 	for i := len(d.before) - 1; i >= 0; i-- {
@@ -83,7 +83,7 @@ func (d *done) back(ctx context.Context) (err error) {
 	return err
 }
 
-// undos keeps what was done lately.
+// undos stores the recent actions.
 type undos struct {
 	mu   sync.Mutex
 	done map[string]*done
@@ -105,7 +105,7 @@ func (u *undos) add(d *done) (token string) {
 	return token
 }
 
-// show returns what a token stands for, or nil; take does so once.
+// show returns the mailbox's action with the given token, or nil.
 func (u *undos) show(token string, whose mesh.MailboxID) *done {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -115,6 +115,7 @@ func (u *undos) show(token string, whose mesh.MailboxID) *done {
 	return nil
 }
 
+// take is like show, and forgets the action.
 func (u *undos) take(token string, whose mesh.MailboxID) *done {
 	d := u.show(token, whose)
 	u.mu.Lock()

@@ -41,7 +41,7 @@
     const old = form.querySelector("#guests"), focus = old.contains(document.activeElement) && document.activeElement;
     const field = names(next).at(-1), rooms = next.querySelector("details");
     field.value = texts().filter((x) => !sent.has(x)).join(", ");
-    if (rooms) rooms.open = old.querySelector("details").open;
+    if (rooms) rooms.open = old.querySelector("details")?.open ?? rooms.open;
     swaps = true; // a field that goes away says that it has changed
     old.replaceWith(next);
     for (const x of form.querySelectorAll(":scope > [role=alert]")) x.remove(); // was said of what stood there before
@@ -50,7 +50,7 @@
     ([...next.querySelectorAll("[type=checkbox]")].find((x) => focus.type === "checkbox" && x.value === focus.value) ?? field).focus();
   };
   form.addEventListener("change", (e) => {
-    if (swaps || !/^(guest|keep|day|last|from|to|allday|zone|repeats|ends|scope)$/.test(e.target.name)) return;
+    if (swaps || !/^(guest|keep|day|last|from|to|allday|zone|repeats|repeat-.*|ends|scope)$/.test(e.target.name)) return;
     if (e.target === document.activeElement && names().includes(e.target)) names().at(-1).focus(); // was chosen from the list
     look();
   });

@@ -1,0 +1,80 @@
+package calendar
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+
+	"posthouse/appliance/webapp/browsertest"
+)
+
+// chooseOption clicks a select element and picks the option that starts with text from its list.
+func chooseOption(b *browsertest.Browser, selector, text string) {
+	b.Click(selector)
+	b.Type(text + "\n")
+}
+
+func TestPartEventForm(t *testing.T) {
+	o := newOffice(t)
+	browser, address := startBrowser(t, o)
+	origin := strings.TrimSuffix(address, Path)
+
+	t.Run("a Monday-and-Thursday series without an end, with two reminders", func(t *testing.T) {
+		b := browser.For(t)
+		b.Open(address + "/event?day=2027-01-11&from=12:00")
+		id := browsertest.Eval[string](b, `document.querySelector("[name=id]").value`)
+		b.Fill("[name=title]", "Stand-up")
+		b.WaitGone(".repeat-pattern")
+		chooseOption(b, "[name=repeats]", "Custom")
+		b.WaitText(".repeat-summary", "Weekly on Monday")
+		b.Click(`[name=repeat-weekdays][value="4"] + span`)
+		b.WaitText(".repeat-summary", "Weekly on Monday and Thursday")
+		for range 3 {
+			b.Click("[value=add-reminder]")
+		}
+		b.Click(".reminder:nth-of-type(2) button")
+		b.Audit()
+		b.Click("[value=save]")
+		b.WaitVisible(".days .did")
+		e := series(o.objectsOf(id)[0])
+		if e.Value("RRULE") != "FREQ=WEEKLY;BYDAY=MO,TH" || !slices.Equal(triggersOf(e), []string{"-PT10M", "-P1D"}) {
+			t.Errorf("%s", e.Bytes())
+		}
+	})
+
+	t.Run("choosing all events refreshes the guests after the only room was booked", func(t *testing.T) {
+		b := browser.For(t)
+		o.putObject("booked.ics", calendarOf("booked", "DTSTART:20270112T120000Z\nDURATION:PT1H\nRRULE:FREQ=WEEKLY;BYDAY=TU,FR\n"+
+			"ORGANIZER:mailto:eva@x\nATTENDEE:mailto:jan@x\nATTENDEE;CUTYPE=ROOM:mailto:big@x"))
+		b.Open(origin + eventURL("booked.ics", "") + "&" + url.Values{"day": {"2027-01-13"}, "from": {"13:00"}, "to": {"14:00"}}.Encode())
+		b.Click("[name=keep][value='big@x']")
+		b.Wait(`!document.querySelector("[name=keep][value='big@x']").defaultChecked`)
+		browsertest.Eval[bool](b, `!!(window.guestsBefore = document.querySelector("#guests"))`)
+		b.Click("[name=scope][value=all]")
+		b.Wait(`!window.guestsBefore.isConnected`)
+		b.WaitText(".repeat-summary", "Weekly on Wednesday and Saturday")
+		b.Wait(`document.querySelector("[name=repeat-weekdays][value='6']").checked`)
+		b.Click("[value=save]")
+		b.WaitVisible(".days .did")
+		if got := datesOf(t, 2, o.objectsOf("booked")...); got != "Jan13 Jan16" {
+			t.Error(got)
+		}
+	})
+
+	t.Run("a reminder on an invitation, without JavaScript", func(t *testing.T) {
+		b := browser.For(t)
+		o.putObject("invitation.ics", calendarOf("invitation", "DTSTART:20270504T080000Z\nRRULE:FREQ=WEEKLY\nSUMMARY:Review\n"+
+			"ORGANIZER;CN=Pat:mailto:pat@example.net\nATTENDEE:mailto:eva@x\nLOCATION:https://meet.google.com/abc-defg-hij\n"+
+			`DESCRIPTION:<b>Agenda</b><br><a href="https://example.net/notes">Notes</a>`))
+		b.DisableScripts()
+		b.Open(origin + eventURL("invitation.ics", ""))
+		b.Click("[value=add-reminder]")
+		b.WaitVisible(".reminder")
+		b.Click("[value=reminders]")
+		b.WaitVisible(".days .did")
+		if got := triggersOf(series(o.objectsOf("invitation")[0])); !slices.Equal(got, []string{"-PT10M"}) {
+			t.Error(got)
+		}
+	})
+}
