@@ -3,6 +3,7 @@ package freebusy
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -65,6 +66,9 @@ func Repeat(rule string, start time.Time, zone *time.Location, f func(wall time.
 	if o.Freq > rrule.DAILY || o.Freq == rrule.DAILY && len(o.Bysetpos) > 0 || times > maxTimesADay || o.Interval < 0 || o.Count < 0 {
 		return ErrRule
 	}
+	if isOutOfRange(o) {
+		return ErrRule
+	}
 	if until != "" {
 		if o.Until, err = untilWall(until, zone); err != nil {
 			return fmt.Errorf("%w: %w", ErrRule, err)
@@ -86,6 +90,17 @@ func Repeat(rule string, start time.Time, zone *time.Location, f func(wall time.
 			return nil
 		}
 	}
+}
+
+// maxInterval is far beyond any real series, and keeps date arithmetic from overflowing.
+const maxInterval = 1_000_000
+
+// isOutOfRange reports whether a rule has a value on which rrule-go can panic, such as the tenth Monday of a month or
+// its own BYEASTER extension.
+func isOutOfRange(o *rrule.ROption) bool {
+	countsInMonth := o.Freq == rrule.MONTHLY || o.Freq == rrule.YEARLY && len(o.Bymonth) > 0
+	return o.Interval > maxInterval || len(o.Byeaster) > 0 ||
+		countsInMonth && slices.ContainsFunc(o.Byweekday, func(day rrule.Weekday) bool { return day.N() > 5 || day.N() < -5 })
 }
 
 // untilWall reads UNTIL as the last local time that counts.

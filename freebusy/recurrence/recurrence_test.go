@@ -142,7 +142,7 @@ func TestMovedDate(t *testing.T) {
 
 func FuzzRule(f *testing.F) {
 	for _, seed := range []string{"FREQ=MONTHLY;BYDAY=TH;BYSETPOS=2;COUNT=3", "FREQ=WEEKLY;INTERVAL=2;BYDAY=SU,TH;WKST=SU;UNTIL=20280101",
-		"FREQ=YEARLY;BYMONTH=4,5;BYMONTHDAY=8,-1;X-A=b", "FREQ=MONTHLY;BYDAY=2TH,-1MO"} {
+		"FREQ=YEARLY;BYMONTH=4,5;BYMONTHDAY=8,-1;X-A=b", "FREQ=MONTHLY;BYDAY=2TH,-1MO", "FREQ=MONTHLY;BYDAY=10MO"} {
 		f.Add(seed, int8(9))
 	}
 	f.Fuzz(func(t *testing.T, text string, days int8) {
