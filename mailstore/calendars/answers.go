@@ -15,7 +15,7 @@ import (
 	"posthouse/transport"
 )
 
-// What became of a message to an attendee (RFC 6638 section 3.2.9).
+// The delivery statuses of a message to an attendee (RFC 6638 section 3.2.9).
 const (
 	Sent         = "1.1"
 	Delivered    = "1.2"
@@ -23,28 +23,28 @@ const (
 	Undelivered  = "5.1"
 )
 
-// event names an organiser's event.
+// event identifies an organizer's event.
 type event struct {
 	mailbox mesh.MailboxID
 	uid     string // hash
 }
 
-// note says what became of a message.
+// note is the delivery status of a message.
 type note struct {
 	id     transport.MessageID
 	status string
 }
 
-// answer is a REPLY that an organiser has got. It stays until the colleagues have heard of
-// it, see schedule.ShareAnswers.
+// answer is a REPLY that an organizer has received. It is stored until it has been passed on to the colleagues; see
+// schedule.ShareAnswers.
 type answer struct {
-	From string `cbor:"1,keyasint"` // which attendee in it has sent it
+	From string `cbor:"1,keyasint"` // the attendee who sent it
 	Data []byte `cbor:"2,keyasint"`
 }
 
 func (s space) answers(uid string) string { return s.box + "a/" + uid + "/" }
 
-// Note has the organiser's event say what became of a message, soon. It does not wait.
+// Note schedules writing the delivery status of a message into the organizer's event. It does not block.
 func (s *Store) Note(id transport.MessageID, status string) {
 	if Copy(id) {
 		return
@@ -55,8 +55,8 @@ func (s *Store) Note(id transport.MessageID, status string) {
 	s.newsCame()
 }
 
-// Resume has a person's events written whose answers came just before this node started,
-// or before the person's mailbox came here.
+// Resume schedules the work that a restart or a mailbox move has left undone: writing a user's pending replies into
+// their events, and reindexing a room.
 func (s *Store) Resume(m mesh.MailboxID) error {
 	if p, ok := s.d.Person(m); ok && p.Room != nil {
 		s.roomArrived(m)
@@ -82,8 +82,8 @@ func (s *Store) newsCame() {
 	}
 }
 
-// keep keeps the answer that r has applied. The first one to an event is written at once,
-// those that come soon after it together: with many attendees the event is large.
+// keep stores the reply that r has applied. The first reply to an event is written immediately and those that follow
+// it closely are batched, because an event with many attendees is large.
 func (x *change) keep(uid string, r *schedule.Received, data *ical.Component) error {
 	b := data.Bytes()
 	prefix := x.space().answers(hash(uid))
@@ -103,7 +103,7 @@ func (x *change) keep(uid string, r *schedule.Received, data *ical.Component) er
 	return nil
 }
 
-// withAnswers returns the organiser's event o with the answers that are not written yet.
+// withAnswers returns the organizer's event o with the pending replies applied.
 func (x *change) withAnswers(who *schedule.Calendar, uid string, o *ical.Component) (_ *ical.Component, from []string, err error) {
 	var bad error
 	err = scan(x.t, x.space().answers(uid), func(_ string, a answer) bool {
@@ -121,8 +121,7 @@ func (x *change) withAnswers(who *schedule.Calendar, uid string, o *ical.Compone
 	return o, from, errors.Join(err, bad)
 }
 
-// writeNews writes into the organisers' events what became of messages, and which answers
-// came.
+// writeNews writes the pending delivery statuses and replies into the organizers' events.
 func (s *Store) writeNews(ctx context.Context) error {
 	s.mu.Lock()
 	notes, answered := s.notes, s.answered
@@ -130,7 +129,7 @@ func (s *Store) writeNews(ctx context.Context) error {
 	s.mu.Unlock()
 	type news struct {
 		notes []note
-		to    []string // of the same index
+		to    []string // the recipient of each note
 	}
 	all := map[event]*news{}
 	for e := range answered {
@@ -162,8 +161,8 @@ func (s *Store) writeNews(ctx context.Context) error {
 	return bad
 }
 
-// writeEvent writes the news of one event, and has the colleagues hear of the answers. to
-// has whom the message of each note was for.
+// writeEvent does that for one event, and passes the replies on to the colleagues. to has the recipient of each
+// note's message.
 func (s *Store) writeEvent(ctx context.Context, e event, notes []note, to []string) error {
 	p, known := s.d.Person(e.mailbox)
 	if !known { // moved away, with the answers, or deleted
@@ -206,7 +205,7 @@ func (s *Store) writeEvent(ctx context.Context, e event, notes []note, to []stri
 			}
 			if in := x.d.Words(x.p.Address); n.status == NoSuchPerson || n.status == Undelivered {
 				x.mail(x.p.Address, "lost "+n.id.String(), text(in.T("Invitation not delivered: %s", to[i]),
-					notInvited(in, to[i], n.status)+"\r\n\r\n"+x.describe(data, data.Events()[0], in)))
+					undeliveredText(in, to[i], n.status)+"\r\n\r\n"+x.describe(data, data.Events()[0], in)))
 			}
 		}
 		data, from, err := x.withAnswers(who, e.uid, data)
@@ -237,7 +236,7 @@ func (s *Store) writeEvent(ctx context.Context, e event, notes []note, to []stri
 	return err
 }
 
-// forget removes the answers that were written.
+// forget deletes the pending replies to an event.
 func (x *change) forget(uid string) error {
 	return x.t.Scan(x.space().answers(uid), func(k string, _ []byte) bool { x.t.Delete(k); return true })
 }

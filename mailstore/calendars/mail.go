@@ -20,27 +20,27 @@ import (
 	"posthouse/transport"
 )
 
-// QuietField stands in messages that bring a colleague's calendar up to date without
-// telling anybody. It counts only from who has logged in.
+// QuietField is the header field of messages that update a colleague's calendar without a notification. It is honored
+// only if the sender was authenticated.
 const QuietField = "X-Posthouse-Quiet"
 
-// mark begins the ids of messages that this package sends: what became of them is
-// asked for at each mail of the node.
+// mark is the prefix of the IDs of the messages that this package sends. It is checked for every delivery on the
+// node.
 const mark = "\xca\x1e\x17"
 
-// copyMark follows it in those that Copy is true for, and in no others but by a chance of 2^-40.
+// copyMark follows mark in the IDs for which Copy is true, and in others only with a probability of 2^-40.
 const copyMark = "\x00\x00\x00\x00\x00"
 
-// Ours reports whether a message is one that Note wants to hear of.
+// Ours reports whether the delivery status of a message should be passed to Note.
 func Ours(id transport.MessageID) bool { return string(id[:len(mark)]) == mark }
 
-// Copy reports whether a message tells a colleague's calendar how others have answered, and
-// another message with the same text, for which this is false, tells somebody else.
+// Copy reports whether a message carries other guests' responses to a colleague's calendar, and duplicates a message
+// to another colleague for which Copy is false.
 func Copy(id transport.MessageID) bool {
 	return string(id[:len(mark)+len(copyMark)]) == mark+copyMark
 }
 
-// sent says who is invited by a message that is on its way.
+// sent identifies the guest whom a message in transit invites.
 type sent struct {
 	_       struct{} `cbor:",toarray"`
 	Mailbox mesh.MailboxID
@@ -50,8 +50,7 @@ type sent struct {
 
 const sentPrefix = "calsent/"
 
-// tell puts messages to others into the transaction. What several people are told is there
-// once.
+// tell adds outgoing messages to the transaction. A text for several recipients is stored once.
 func (x *change) tell(ms []schedule.Message, uid string) {
 	ms = slices.DeleteFunc(slices.Clone(ms), func(m schedule.Message) bool { return x.d.Users.IsDeleted(m.To) })
 	type content struct {
@@ -62,7 +61,7 @@ func (x *change) tell(ms []schedule.Message, uid string) {
 		isInternal             bool
 	}
 	same := func(m schedule.Message) content {
-		return content{m.Data, m.Was, m.Method, m.Quiet, m.Change, m.Answers, x.wordsOf(m), x.d.Ours(m.To)}
+		return content{m.Data, m.Was, m.Method, m.Quiet, m.Change, m.Answers, x.languageOf(m), x.d.Ours(m.To)}
 	}
 	people := map[content]int{}
 	for _, m := range ms {
@@ -91,7 +90,7 @@ func (x *change) tell(ms []schedule.Message, uid string) {
 	}
 }
 
-// id names a message to somebody by its key: the same one is never there twice.
+// id derives the ID of a message from its recipient and key, so that the same message is never queued twice.
 func (x *change) id(to, key string, isCopy bool) (id transport.MessageID) {
 	h := sha256.Sum256([]byte(x.p.Address + "\x00" + to + "\x00" + key))
 	n := copy(id[:], mark)
@@ -102,12 +101,12 @@ func (x *change) id(to, key string, isCopy bool) (id transport.MessageID) {
 	return id
 }
 
-// mail has a text sent to somebody. key names it, see id.
+// mail queues a text for one recipient. key identifies it; see id.
 func (x *change) mail(to, key string, text []byte) {
 	x.post(x.id(to, key, false), to, x.signed(text, to == x.p.Address))
 }
 
-// signed is a text with the header fields that name its sender. auto: nobody has written it.
+// signed prepends the header fields that name the sender. auto marks the message as automatic.
 func (x *change) signed(text []byte, auto bool) []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "From: %s\r\nDate: %s\r\nMIME-Version: 1.0\r\n", person(x.p.Name, x.p.Address),
@@ -119,7 +118,7 @@ func (x *change) signed(text []byte, auto bool) []byte {
 	return b.Bytes()
 }
 
-// addressed is a signed text with the header fields that are different for each recipient.
+// addressed prepends the header fields that differ for each recipient to a signed text.
 func addressed(id transport.MessageID, from, to string, text []byte) []byte {
 	return append(fmt.Appendf(nil, "To: <%s>\r\nMessage-ID: <%x@%s>\r\n", to, id[len(mark):len(mark)+12],
 		from[strings.LastIndexByte(from, '@')+1:]), text...)
@@ -132,8 +131,7 @@ func person(name, address string) string {
 	return mime.QEncoding.Encode("utf-8", name) + " <" + address + ">"
 }
 
-// invitation is a message of RFC 5546 as mail (RFC 6047): a text for people, and the
-// calendar data for programs.
+// invitation renders a scheduling message as mail (RFC 6047), with a text part and a calendar part.
 func (x *change) invitation(m schedule.Message, in Words) []byte {
 	e := m.Data.Events()[0]
 	subject, says := x.says(m, in)
@@ -156,7 +154,7 @@ func (x *change) invitation(m schedule.Message, in Words) []byte {
 	return b.Bytes()
 }
 
-// text is a mail with nothing but a text.
+// text renders a plain text message.
 func text(subject, text string) []byte {
 	var b bytes.Buffer
 	b.WriteString("Subject: " + mime.QEncoding.Encode("utf-8", oneLine(subject)) + "\r\n")
@@ -188,11 +186,12 @@ func writeBase64(b *bytes.Buffer, data []byte) {
 	b.WriteString(s + "\r\n")
 }
 
-// reindexEvery is how often busy times are computed anew: series go on, and what is a
-// year ahead comes nearer.
-const reindexEvery = 7 * 24 * time.Hour
+// reindexInterval is how often busy times are recomputed, as later dates come within the known year. It must be less
+// than the margin of schedule.Checked.
+const reindexInterval = 7 * 24 * time.Hour
 
-// Reindex computes the busy times of everybody here anew.
+// Reindex recomputes the busy times of all local users and rooms, and resolves the conflicts between each room's
+// series.
 func (s *Store) Reindex(ctx context.Context) error {
 	var boxes []mesh.MailboxID
 	last := ""
@@ -217,8 +216,8 @@ func (s *Store) Reindex(ctx context.Context) error {
 	return bad
 }
 
-// reindexAtOnce is how many events have their busy times written in one transaction.
-const reindexAtOnce = 200
+// reindexBatchSize is how many events have their busy times written in one transaction.
+const reindexBatchSize = 200
 
 func (s *Store) reindex(ctx context.Context, m mesh.MailboxID, p Person) error {
 	cs, err := s.Collections(m)
@@ -246,7 +245,7 @@ func (s *Store) reindex(ctx context.Context, m mesh.MailboxID, p Person) error {
 		if err := s.Objects(m, c.ID, func(o *Object) bool { names = append(names, o.Name); return true }); err != nil {
 			return err
 		}
-		for some := range slices.Chunk(names, reindexAtOnce) {
+		for some := range slices.Chunk(names, reindexBatchSize) {
 			if err := s.update(ctx, m, func(t *rows.Tx) error {
 				x := &change{Store: s, t: t, p: p, now: s.d.Now()}
 				for _, name := range some {

@@ -16,14 +16,13 @@ import (
 	"posthouse/transport"
 )
 
-// letter is a text that several people get, each as a mail of their own, which is made when
-// it is sent.
+// letter is a text for several recipients. The message to each is built when it is sent.
 type letter struct {
 	From string `cbor:"1,keyasint"`
 	Text []byte `cbor:"2,keyasint"` // see signed
 }
 
-// addressee is somebody who has yet to get a letter.
+// addressee is a recipient to whom a shared text has yet to be sent.
 type addressee struct {
 	ID transport.MessageID `cbor:"1,keyasint"`
 	To string              `cbor:"2,keyasint"`
@@ -35,14 +34,14 @@ const (
 	toPrefix     = "calto/"
 )
 
-// post puts a mail to one person into the transaction.
+// post adds a message for one recipient to the transaction.
 func (x *change) post(id transport.MessageID, to string, text []byte) {
 	put(x.t, fmt.Sprintf("%s%s/%020d/%s", sendPrefix, x.p.Mailbox, x.now.UnixNano(), id),
 		Mail{ID: id, From: x.p.Address, To: to, Text: addressed(id, x.p.Address, to, text)})
 	x.sends = true
 }
 
-// letter puts a text for several people into the transaction, and returns its name.
+// letter adds a text for several recipients to the transaction, and returns its name.
 func (x *change) letter(text []byte) (name string) {
 	name = fmt.Sprintf("%s/%020d/%s", x.p.Mailbox, x.now.UnixNano(), hash(string(text)))
 	put(x.t, letterPrefix+name, letter{From: x.p.Address, Text: text})
@@ -51,30 +50,30 @@ func (x *change) letter(text []byte) (name string) {
 }
 
 const (
-	// sendAgain is the pause after a message was not taken, as on a full disk.
-	sendAgain = 5 * time.Second
-	// gatherFor is how long answers and what became of messages are gathered: then the
-	// organiser's event is written, and the colleagues hear of it, once for all of them.
-	gatherFor = 5 * time.Second
-	// lastWrite is how long Run writes at its end what it has gathered.
-	lastWrite = 3 * time.Second
-	// reviewAgain is the pause after a room's bookings could not be reviewed, as during a mailbox move.
-	reviewAgain = 10 * time.Minute
+	// sendRetryDelay is the pause after a message was not accepted, as on a full disk.
+	sendRetryDelay = 5 * time.Second
+	// batchDelay is how long replies and delivery statuses are batched before the organizer's event is
+	// written and the colleagues are updated.
+	batchDelay = 5 * time.Second
+	// shutdownWriteTimeout is how long Run may take to write the last batch when it stops.
+	shutdownWriteTimeout = 3 * time.Second
+	// reviewRetryDelay is the pause after a room's bookings could not be reviewed, as during a mailbox move.
+	reviewRetryDelay = 10 * time.Minute
 )
 
-// Run hands messages to the mail system, and writes what comes back into the organisers'
-// events, until ctx ends.
+// Run submits outgoing messages, writes replies and delivery statuses into the organizers' events, and reindexes
+// calendars, until ctx ends.
 func (s *Store) Run(ctx context.Context) error {
-	reindex := time.NewTicker(reindexEvery)
+	reindex := time.NewTicker(reindexInterval)
 	defer reindex.Stop()
 	var again, gathered, roomsDue <-chan time.Time
 	send := func() {
 		again = nil
 		if err := s.send(ctx); err != nil && ctx.Err() == nil {
 			s.d.Log.Warn("send invitations", "err", err)
-			again = time.After(sendAgain)
+			again = time.After(sendRetryDelay)
 		} else if left, _ := s.waiting(""); len(left) > 0 { // held replies
-			again = time.After(sendAgain)
+			again = time.After(sendRetryDelay)
 		}
 	}
 	for send(); ; {
@@ -85,7 +84,7 @@ func (s *Store) Run(ctx context.Context) error {
 			send()
 		case <-s.news:
 			if gathered == nil {
-				gathered = time.After(gatherFor)
+				gathered = time.After(batchDelay)
 			}
 		case <-gathered:
 			gathered = nil
@@ -93,7 +92,7 @@ func (s *Store) Run(ctx context.Context) error {
 				if !errors.Is(err, rows.ErrHeld) {
 					s.d.Log.Warn("write answers into events", "err", err)
 				}
-				gathered = time.After(gatherFor)
+				gathered = time.After(batchDelay)
 			}
 		case <-s.roomNews:
 			roomsDue = time.After(0)
@@ -102,15 +101,15 @@ func (s *Store) Run(ctx context.Context) error {
 				if !errors.Is(err, rows.ErrHeld) {
 					s.d.Log.Warn("cannot review room bookings", "err", err)
 				}
-				roomsDue = time.After(reviewAgain)
+				roomsDue = time.After(reviewRetryDelay)
 			}
 		case <-reindex.C:
 			if err := s.Reindex(ctx); err != nil && ctx.Err() == nil {
-				s.d.Log.Warn("compute busy times anew", "err", err)
+				s.d.Log.Warn("recompute busy times", "err", err)
 			}
 		case <-ctx.Done():
-			// What became of messages is known in memory only.
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWrite)
+			// Delivery statuses exist only in memory.
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownWriteTimeout)
 			defer cancel()
 			if err := s.writeNews(last); err != nil {
 				s.d.Log.Info("some answers are written into events after the next start", "err", err)
@@ -120,8 +119,8 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
-// sendAtOnce is how many messages are sent before their rows are deleted.
-const sendAtOnce = 500
+// sendBatchSize is how many messages are sent before their rows are deleted.
+const sendBatchSize = 500
 
 // waiting is a message to send.
 type waiting struct {
@@ -136,7 +135,7 @@ func (m waiting) mailbox() string {
 	return id
 }
 
-// send hands over all that waits. A message that is not taken stops no other one.
+// send submits all pending messages. One that is refused does not hold up the others.
 func (s *Store) send(ctx context.Context) error {
 	var bad error
 	for after := ""; ; {
@@ -158,7 +157,7 @@ func (s *Store) send(ctx context.Context) error {
 		}
 		after = ms[len(ms)-1].order
 		ms = slices.DeleteFunc(ms, func(m waiting) bool { return updated[m.mailbox()] != nil || s.isHeld(m) })
-		refused, err := s.sendSome(ctx, ms)
+		refused, err := s.sendBatch(ctx, ms)
 		if err != nil || ctx.Err() != nil {
 			return err
 		}
@@ -180,7 +179,7 @@ func (s *Store) waiting(after string) ([]waiting, error) {
 		m := waiting{key: k, order: k[len(sendPrefix):]}
 		bad = cbor.Unmarshal(b, &m.Mail)
 		ms = append(ms, m)
-		return bad == nil && len(ms) < sendAtOnce
+		return bad == nil && len(ms) < sendBatchSize
 	})
 	n := len(ms)
 	if err = cmp.Or(err, bad); err != nil {
@@ -192,17 +191,17 @@ func (s *Store) waiting(after string) ([]waiting, error) {
 		m := waiting{Mail: Mail{ID: a.ID, To: a.To}, key: k, order: k[len(toPrefix):]}
 		m.letter = m.order[:strings.LastIndexByte(m.order, '/')]
 		ms = append(ms, m)
-		return bad == nil && len(ms) < n+sendAtOnce
+		return bad == nil && len(ms) < n+sendBatchSize
 	})
 	if err = cmp.Or(err, bad); err != nil {
-		return nil, fmt.Errorf("read whom to send a text: %w", err)
+		return nil, fmt.Errorf("read the recipients of shared texts: %w", err)
 	}
 	slices.SortFunc(ms, func(a, b waiting) int { return cmp.Compare(a.order, b.order) })
-	return ms[:min(len(ms), sendAtOnce)], nil
+	return ms[:min(len(ms), sendBatchSize)], nil
 }
 
-// sendSome hands over messages. refused is why one was not taken: it stays.
-func (s *Store) sendSome(ctx context.Context, ms []waiting) (refused, err error) {
+// sendBatch submits messages. refused is the error of one that was not accepted and remains pending.
+func (s *Store) sendBatch(ctx context.Context, ms []waiting) (refused, err error) {
 	var sent []waiting
 	var text letter
 	name := ""

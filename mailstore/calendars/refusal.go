@@ -44,7 +44,7 @@ func (x *change) explainRefusal(r *schedule.Refusal) {
 	default:
 		lines = append(lines, "", in.T("Already booked:"))
 		for _, c := range r.Dates[:min(len(r.Dates), maxListedTimes)] {
-			lines = append(lines, "- "+spoken(in, c.Taken[0], x.p.Zone, false))
+			lines = append(lines, "- "+formatPeriod(in, c.Taken[0], x.p.Zone, false))
 		}
 		if n := len(r.Dates) - maxListedTimes; n > 0 {
 			lines = append(lines, "- "+in.Count(n, "%d more|%d more"))
@@ -100,12 +100,12 @@ func (x *change) alternatives(r *schedule.Refusal, organizer string, in Words) (
 			lines = append(lines, heading)
 		}
 		for _, t := range times[:min(len(times), maxListedTimes)] {
-			lines = append(lines, "- "+spoken(in, t, x.p.Zone, false))
+			lines = append(lines, "- "+formatPeriod(in, t, x.p.Zone, false))
 		}
 	}
 	for _, c := range listed {
 		if lines = append(lines, ""); r.Reason == "" {
-			lines = append(lines, in.T("Not booked: %s", spoken(in, c.Interval, x.p.Zone, false)))
+			lines = append(lines, in.T("Not booked: %s", formatPeriod(in, c.Interval, x.p.Zone, false)))
 		} else {
 			list(in.T("Already booked:"), c.Taken)
 		}
@@ -125,7 +125,7 @@ func (x *change) alternatives(r *schedule.Refusal, organizer string, in Words) (
 		if i == 0 {
 			lines = append(lines, "")
 		}
-		lines = append(lines, in.T("Not booked: %s", spoken(in, c.Interval, x.p.Zone, false)))
+		lines = append(lines, in.T("Not booked: %s", formatPeriod(in, c.Interval, x.p.Zone, false)))
 	}
 	return lines
 }

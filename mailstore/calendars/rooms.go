@@ -107,8 +107,8 @@ func (x *change) recordAnswer(uid string, a schedule.Answer) {
 	}
 }
 
-// reviewAtOnce is how many series lose dates in one transaction.
-const reviewAtOnce = 4
+// reviewBatchSize is how many series lose dates in one transaction.
+const reviewBatchSize = 4
 
 // review resolves the conflicts between a room's series; see schedule.Calendar.Review. A series loses its
 // dates in the same transaction that stores the messages to its organizer.
@@ -116,14 +116,14 @@ func (s *Store) review(ctx context.Context, p Person) error {
 	if err := s.d.UpdateAddresses(ctx, p.Mailbox); err != nil {
 		return err
 	}
-	for changed := reviewAtOnce; changed == reviewAtOnce; {
+	for changed := reviewBatchSize; changed == reviewBatchSize; {
 		err := s.update(ctx, p.Mailbox, func(t *rows.Tx) error {
 			x := &change{Store: s, t: t, p: p, now: s.d.Now()}
 			bookings, err := x.bookings(freebusy.Interval{Start: x.now, End: x.now.Add(2 * schedule.Checked)}, "")
 			if err != nil {
 				return err
 			}
-			answers := s.owned(p, x.now, "").Review(*p.Room, withoutPlaces(bookings), reviewAtOnce)
+			answers := s.owned(p, x.now, "").Review(*p.Room, withoutPlaces(bookings), reviewBatchSize)
 			changed = len(answers)
 			for _, i := range slices.Sorted(maps.Keys(answers)) {
 				o, a := bookings[i].object, answers[i]

@@ -97,6 +97,7 @@ Available alternatives:
 - Monday, 1 February 2027, 08:00 to 09:00 (UTC)
 - Monday, 1 February 2027, 09:00 to 10:00 (UTC)
 - Monday, 1 February 2027, 11:00 to 12:00 (UTC)
+Available at that time: Attic
 `},
 		{"most dates", "20270125T100000Z", "FREQ=WEEKLY;COUNT=3", `eva@x: Roo is unavailable on too many dates: Planning
 Roo is not booked for this series because it is taken on too many of its dates. Choose another room or time.
@@ -119,6 +120,9 @@ Repeats every week.
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := newOffice(t)
+			w.s.SetOtherRooms(calendars.OtherRoom{Name: "Taken", Horizon: year.End, Known: year.End, Busy: []freebusy.Busy{{Interval: year}}},
+				calendars.OtherRoom{Name: "Unknown", Horizon: year.End}, calendars.OtherRoom{Name: "Short notice", Horizon: now, Known: year.End},
+				calendars.OtherRoom{Name: "Attic", Horizon: year.End, Known: year.End})
 			w.must(w.write("jan@x", "2", roomRequest("2", "jan@x", "20270201T100000Z", "FREQ=WEEKLY;COUNT=2")))
 			w.post()
 			request := roomRequest("1", "eva@x", tt.start, tt.rule)

@@ -14,17 +14,15 @@ import (
 	"posthouse/freebusy/schedule"
 )
 
-// What people read in mail about meetings.
-
-// Words are those of a language. T says an English text in it, with what stands for its verbs as
-// in fmt; Count says one whose first verb is a number; Date writes a time in a layout of package time.
+// Words is a language. T translates an English text and formats it as fmt does, Count does so for a text whose first
+// verb is a number, and Date formats a time with a layout of package time.
 type Words interface {
 	T(text string, args ...any) string
 	Count(n int, text string, args ...any) string
 	Date(t time.Time, layout string) string
 }
 
-// english are the words as they stand here.
+// english leaves texts untranslated.
 type english struct{}
 
 func (english) T(text string, args ...any) string { return fmt.Sprintf(text, args...) }
@@ -39,16 +37,16 @@ func (english) Count(n int, text string, args ...any) string {
 
 func (english) Date(t time.Time, layout string) string { return t.Format(layout) }
 
-// wordsOf returns those of a message. Who gets answers for the calendar alone reads nothing: one
-// text is enough for all of them.
-func (x *change) wordsOf(m schedule.Message) Words {
+// languageOf returns the language of a message. Nobody reads a message that only carries responses, so one text serves
+// all its recipients.
+func (x *change) languageOf(m schedule.Message) Words {
 	if m.Answers {
 		return x.d.Words("")
 	}
 	return x.d.Words(m.To)
 }
 
-// title is that of an event.
+// title returns the title of an event on one line.
 func title(in Words, e *ical.Component) string {
 	return cmp.Or(oneLine(e.Get("SUMMARY").Text()), in.T("(no title)"))
 }
@@ -73,7 +71,7 @@ func (x *change) says(m schedule.Message, in Words) (subject, text string) {
 	return in.T("Invitation: %s", what), in.T("%s has invited you to this event.", x.p.Name)
 }
 
-// answer does what says does, for the answer to an invitation.
+// answer is like says for the reply to an invitation.
 func (x *change) answer(e *ical.Component, what string, in Words) (subject, text string) {
 	for _, a := range e.All("ATTENDEE") {
 		switch strings.ToUpper(a.Param("PARTSTAT")) {
@@ -88,8 +86,8 @@ func (x *change) answer(e *ical.Component, what string, in Words) (subject, text
 	return in.T("Response: %s", what), in.T("%s has responded to this invitation.", x.p.Name)
 }
 
-// notInvited says why an invitation did not arrive.
-func notInvited(in Words, address, status string) string {
+// undeliveredText explains why an invitation was not delivered.
+func undeliveredText(in Words, address, status string) string {
 	why := in.T("%s did not receive your invitation because email to that address could not be delivered.", address)
 	if status == NoSuchPerson {
 		why = in.T("%s did not receive your invitation because the address does not exist.", address)
@@ -97,7 +95,7 @@ func notInvited(in Words, address, status string) string {
 	return why + " " + in.T("Correct the address in the event to send the invitation again.")
 }
 
-// describe says in a few lines what an event is, when and where.
+// describe returns the title, time, recurrence and location of an event, one per line.
 func (x *change) describe(o, e *ical.Component, in Words) string {
 	lines := []string{title(in, e)}
 	if at := x.when(o, e, in); at != "" {
@@ -114,8 +112,8 @@ func (x *change) describe(o, e *ical.Component, in Words) string {
 
 func venue(e *ical.Component) string { return oneLine(e.Get("LOCATION").Text()) }
 
-// spoken writes a time as people do.
-func spoken(in Words, i freebusy.Interval, zone *time.Location, day bool) string {
+// formatPeriod formats a period for readers.
+func formatPeriod(in Words, i freebusy.Interval, zone *time.Location, day bool) string {
 	from, to := i.Start.In(zone), i.End.In(zone)
 	date := func(t time.Time) string { return in.Date(t, "Monday, 2 January 2006") }
 	midnight := func(t time.Time) bool { return t.Hour()+t.Minute() == 0 }
@@ -131,18 +129,18 @@ func spoken(in Words, i freebusy.Interval, zone *time.Location, day bool) string
 	return in.T("%s to %s", date(from)+from.Format(", 15:04"), date(to)+to.Format(", 15:04 (MST)"))
 }
 
-// when writes when an event of o takes place, in the company's time zone; of a series the next date.
+// when formats the time of an event of o, or the next date of a series, in the company's time zone.
 func (x *change) when(o, e *ical.Component, in Words) string {
 	if _, ok := o.Stamp(e.Get("DTSTART"), x.p.Zone); !ok {
 		return ""
 	}
 	at, days := x.owned(x.p, x.now, "").Next(o, e)
-	return spoken(in, at, x.p.Zone, days)
+	return formatPeriod(in, at, x.p.Zone, days)
 }
 
 var interval = regexp.MustCompile(`\bINTERVAL=(\d+)`)
 
-// repeats writes how often an event does, such as "every week until 3 May 2027", or "".
+// repeats describes the recurrence of an event, such as "every week until 3 May 2027", or returns "".
 func (x *change) repeats(o, e *ical.Component, in Words) (out string) {
 	rule, n := strings.ToUpper(e.Value("RRULE")), 1
 	if m := interval.FindStringSubmatch(rule); m != nil {
@@ -172,7 +170,7 @@ func (x *change) repeats(o, e *ical.Component, in Words) (out string) {
 	return out
 }
 
-// differs says in which ways a message changes what somebody had.
+// differs reports what a message changes for its recipient.
 func (x *change) differs(m schedule.Message) (time, dates, where bool) {
 	if m.Was == nil {
 		return false, false, false
@@ -181,7 +179,7 @@ func (x *change) differs(m schedule.Message) (time, dates, where bool) {
 	return x.when(m.Data, e, in) != x.when(m.Was, w, in), e.Value("RRULE") != w.Value("RRULE"), venue(e) != venue(w)
 }
 
-// changed says what a person has done to a meeting.
+// changed describes what the organizer has changed.
 func (x *change) changed(m schedule.Message, in Words) string {
 	e := m.Data.Events()[0]
 	switch time, dates, where := x.differs(m); {
@@ -197,7 +195,7 @@ func (x *change) changed(m schedule.Message, in Words) string {
 	return in.T("%s has updated an event that you are invited to.", x.p.Name)
 }
 
-// before is a line that says how a meeting was until now, or "".
+// before returns a line with the previous time, recurrence or location, or "".
 func (x *change) before(m schedule.Message, in Words) string {
 	time, dates, where := x.differs(m)
 	var was []string
@@ -216,10 +214,10 @@ func (x *change) before(m schedule.Message, in Words) string {
 	return "\r\n" + in.T("Previously: %s", oneLine(strings.Join(was, ", ")))
 }
 
-// maxNamed is how many people a text names.
-const maxNamed = 10
+// maxNamedGuests is how many guests a message names.
+const maxNamedGuests = 10
 
-// invited is a line that says who is invited.
+// invited returns a line that names the guests.
 func invited(m schedule.Message, e *ical.Component, in Words) string {
 	if m.Method != "REQUEST" {
 		return ""
@@ -230,13 +228,13 @@ func invited(m schedule.Message, e *ical.Component, in Words) string {
 			names = append(names, oneLine(cmp.Or(a.Param("CN"), address)))
 		}
 	}
-	if n := len(names) - maxNamed; n > 0 {
-		names = append(names[:maxNamed], in.Count(n, "%d more|%d more"))
+	if n := len(names) - maxNamedGuests; n > 0 {
+		names = append(names[:maxNamedGuests], in.Count(n, "%d more|%d more"))
 	}
 	return "\r\n" + in.T("Guests: %s", strings.Join(names, ", "))
 }
 
-// comment is a line with what somebody says with an answer or a cancellation.
+// comment returns a line with the comment on a reply or cancellation, or "".
 func comment(m schedule.Message, e *ical.Component, in Words) string {
 	text := schedule.CommentOf(e)
 	if m.Method == "REQUEST" || text == "" {
@@ -245,7 +243,7 @@ func comment(m schedule.Message, e *ical.Component, in Words) string {
 	return "\r\n" + in.T("Comment: %s", text)
 }
 
-// notes are what the organiser has written about the event.
+// notes returns the organizer's description of the event.
 func notes(m schedule.Message, e *ical.Component) string {
 	text := strings.TrimSpace(e.Get("DESCRIPTION").Text())
 	if m.Method != "REQUEST" || text == "" {

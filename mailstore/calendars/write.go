@@ -16,41 +16,38 @@ import (
 	"posthouse/mesh"
 )
 
-// Write is what a program writes.
+// Write describes a change that a client makes to an object.
 type Write struct {
 	Mailbox    mesh.MailboxID
 	Collection string
 	Name       string
 	Data       []byte // nil: it is deleted
-	// UID is that of a contact; calendar data says its own.
+	// UID is that of a contact; calendar data contains its own.
 	UID string
 	// Colleague is the user who writes into a calendar that was shared with them. It is zero for the owner and for the members
 	// of a shared mailbox, who may also change private items.
 	Colleague mesh.MailboxID
-	// Check is asked with the object that is there, nil for none, before anything is
-	// changed: its error ends the write.
+	// Check is called with the stored object, or nil, before anything is changed. Its error aborts the write.
 	Check func(*Object) error
-	// Organiser is a colleague who writes into the calendar of somebody else a meeting that
-	// the data says is the colleague's own, and to whose home the answers may come.
+	// Organiser is set if a colleague writes a meeting into another user's calendar as its organizer.
+	// Replies may then arrive at that colleague's home.
 	Organiser Member
 	// Quiet deletes an invitation without declining it (Schedule-Reply: F).
 	Quiet bool
-	// Comment goes along with the answer or the cancellation that follows, if there is one. CommentOn is
-	// that of schedule.Calendar.
+	// Comment is sent with the resulting reply or cancellation, if any. For CommentOn, see schedule.Calendar.
 	Comment, CommentOn string
 }
 
-// Written is what became of a write.
+// Written is the result of a Write.
 type Written struct {
 	Object  *Object // nil when it was deleted
 	Created bool
-	// Kept says that the bytes are stored as they came, so that the program has what
-	// the server has.
+	// Kept is true if the data was stored unchanged, so that the client need not fetch it again.
 	Kept bool
 }
 
-// Write writes or deletes an object, and has those told whom it concerns. Errors are
-// those of this package, schedule.ErrNotYours, or say what is wrong with the data.
+// Write writes or deletes an object and notifies its participants. It returns an error of this package,
+// schedule.ErrNotYours, or one that describes invalid data.
 func (s *Store) Write(ctx context.Context, w Write) (out Written, err error) {
 	if w.Name == "" || len(w.Name) > 300 || strings.ContainsAny(w.Name, "/\x00") {
 		return out, ErrPlace
@@ -116,16 +113,16 @@ func (s *Store) wake() {
 	}
 }
 
-// change is one transaction on a person's calendars.
+// change is one transaction on a user's calendars.
 type change struct {
 	*Store
 	t     *rows.Tx
-	p     Person // in whose name others are told
+	p     Person // in whose name messages are sent
 	now   time.Time
 	sends bool
-	// These are those of Write.
+	// See Write.
 	comment, commentOn string
-	// owner knows the addresses of who has the calendar, when that is not p.
+	// owner matches the addresses of the calendar's owner, if that is not p.
 	owner func(address string) bool
 	// formerOrganizers has the IDs of the users who handed the meeting over; who loads it.
 	formerOrganizers []string
@@ -133,7 +130,7 @@ type change struct {
 
 func (x *change) space() space { return in(x.p.Mailbox) }
 
-// who is the person as schedule knows people. seen is of the UID that changes.
+// who returns the schedule.Calendar for a change to the object with a UID.
 func (x *change) who(uid string) (*schedule.Calendar, error) {
 	if err := x.inName(uid); err != nil {
 		return nil, err
@@ -151,13 +148,13 @@ func (x *change) who(uid string) (*schedule.Calendar, error) {
 	return c, err
 }
 
-// owned is a person's calendar as schedule knows it.
+// owned returns a user's schedule.Calendar.
 func (s *Store) owned(p Person, now time.Time, seen string) *schedule.Calendar {
 	return &schedule.Calendar{Address: p.Address, Name: p.Name, Mine: p.Mine, Ours: s.d.Ours, Main: s.d.Main,
 		Room: s.d.Room, Zone: p.Zone, Now: now, Seen: seen}
 }
 
-// see notes how far an object was known that is not here any more.
+// see records the highest version of an object that is no longer stored.
 func (x *change) see(c *schedule.Calendar, uid string, os ...*ical.Component) {
 	v := c.Seen
 	for _, o := range os {
@@ -239,15 +236,15 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 	if err != nil {
 		return out, err
 	}
-	// Mail programs read an invitation before they ask for the calendar: they write the event
-	// anew, by a name of their own, which takes the place of the one that came.
+	// A mail client may show an invitation before it has synchronized the calendar. It then writes the
+	// event under a name of its own, which replaces the one that came by mail.
 	if other && (x.p.Room != nil || who.Organiser(data)) {
 		return out, conflict
 	}
 	var tell []schedule.Message
 	switch {
 	case x.p.Room != nil:
-		// What somebody writes into a room's own calendar is a block of its time.
+		// An event that is written into a room's own calendar blocks that time.
 	case who.Organiser(data):
 		x.expand(data)
 		if old == nil {
@@ -270,7 +267,7 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 		if tell, hasResponded, err = x.attend(who, old, data); err != nil {
 			return out, err
 		}
-		// Who moves an event to another calendar does not answer at the same time.
+		// A client that moves an event to another calendar does not reply in the same write.
 		other = other || elsewhere && before == nil && at.Name == arrivedAs(uid) && hasResponded
 	}
 	if changed := data.Bytes(); string(changed) == string(first) {
@@ -297,7 +294,7 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 	return out, nil
 }
 
-// expand invites the people of a group in its place, so that each of them answers.
+// expand replaces each invited group by its members, so that each of them can respond.
 func (x *change) expand(o *ical.Component) {
 	for _, e := range o.Events() {
 		there := map[string]bool{}
@@ -362,13 +359,13 @@ func (x *change) store(c *Collection, before, o *Object) {
 	put(x.t, x.space().collection(c.ID), c)
 }
 
-// index notes where an object is, and the times that it takes.
+// index records where an object is stored, and its busy times.
 func (x *change) index(c *Collection, o *Object, data *ical.Component) {
 	put(x.t, x.space().uid("u", o.UID), place{Collection: c.ID, Name: o.Name})
 	x.busy(c, o, data)
 }
 
-// busy notes the times that an object takes, if they are others than before.
+// busy stores an object's busy times if they have changed.
 func (x *change) busy(c *Collection, o *Object, data *ical.Component) {
 	key := x.space().uid("b", o.UID)
 	var packed []byte
@@ -456,21 +453,19 @@ func (x *change) delete(c *Collection, o *Object, quiet bool) error {
 	return nil
 }
 
-// Sender is who sent a message: the main address, and whether another one is the same
-// person's.
+// Sender is the sender of a message. Address is the main address, and Is reports whether an address belongs to the
+// same user.
 type Sender struct {
 	Address string
 	Is      func(address string) bool
-	// Proven returns, by the header of a message from outside, the addresses in whose name
-	// it was sent for certain; nil: there is none.
+	// Proven returns the verified sender addresses of an external message, given its header. It may be nil.
 	Proven func(header []byte) []string
 	// IsCalendar is true if the Store of an office wrote the message, so that no user can have forged it.
 	IsCalendar bool
 }
 
-// Invite applies a message of RFC 5546 that came by mail to the calendars of its
-// recipient. from is its sender, and known says that the sender has logged in. It
-// reports whether that was done, or had been before.
+// Invite applies a scheduling message (RFC 5546) that came by mail to its recipient's calendars. known is true if the
+// sender was authenticated. It reports whether the message is applied, now or earlier.
 func (s *Store) Invite(ctx context.Context, m mesh.MailboxID, data *ical.Component, from Sender, known, quiet bool) (applied bool,
 	err error) {
 	return s.apply(ctx, m, data, func(x *change, who *schedule.Calendar, uid string, old *ical.Component) (schedule.Received, error) {
@@ -486,18 +481,18 @@ func (s *Store) Invite(ctx context.Context, m mesh.MailboxID, data *ical.Compone
 			}
 		}
 		is := from.Is
-		if x.owner != nil && known && is(x.p.Address) { // the secretary's home has seen who answers
+		if x.owner != nil && known && is(x.p.Address) { // the secretary's home has verified the sender
 			is = func(string) bool { return true }
 		}
 		return who.Receive(old, data, is, known, quiet), nil
 	})
 }
 
-// decide says what a message does to the object old that has its UID, nil for none.
+// decide returns the effect of a message on old, the object with its UID, which may be nil.
 type decide func(x *change, who *schedule.Calendar, uid string, old *ical.Component) (schedule.Received, error)
 
-// apply does to a person's calendars what d decides about a message, in one transaction. It
-// reports whether that was done, or had been before.
+// apply stores what d decides about a message in one transaction. It reports whether the message is applied, now or
+// earlier.
 func (s *Store) apply(ctx context.Context, m mesh.MailboxID, data *ical.Component, d decide) (applied bool, err error) {
 	p, ok := s.d.Person(m)
 	events := data.Events()
@@ -512,7 +507,7 @@ func (s *Store) apply(ctx context.Context, m mesh.MailboxID, data *ical.Componen
 		if err != nil {
 			return err
 		}
-		if !here && method(data) != "REPLY" { // it stands in another calendar now
+		if !here && method(data) != "REPLY" { // the meeting is in another calendar now
 			t.Delete(in(m).uid("w", uid))
 		}
 		who, err := x.who(uid)
@@ -557,7 +552,7 @@ func (s *Store) apply(ctx context.Context, m mesh.MailboxID, data *ical.Componen
 		if r.Remove || r.Object == nil && old == nil {
 			x.see(who, uid, old, data)
 		}
-		whole := events[0].Get("RECURRENCE-ID") == nil // the mail that invited says then that it is cancelled
+		whole := events[0].Get("RECURRENCE-ID") == nil // the invitation is then shown as canceled
 		if (r.Remove || r.Object == nil && old == nil && whole) && method(data) == "CANCEL" && p.Room == nil {
 			put(t, in(m).uid("x", uid), schedule.Version(data))
 		}
@@ -592,8 +587,8 @@ func arrivedAs(uid string) string { return hash(uid) + ".ics" }
 // errNothing ends a transaction that changes nothing.
 var errNothing = errors.New("nothing to do")
 
-// received stores what a message has made of an object. answers says that only answers are new
-// in it: the person's program may still write what it has (RFC 6638 section 3.2.10).
+// received stores the effect of a message on an object. answers is true if only responses have changed, so that the
+// user's client may still write its copy (RFC 6638 section 3.2.10).
 func (x *change) received(at place, uid string, before *Object, r schedule.Received, answers bool) error {
 	if r.Object == nil && !r.Remove {
 		return nil
@@ -622,11 +617,10 @@ func (x *change) received(at place, uid string, before *Object, r schedule.Recei
 	return x.deleteIfPresent(x.space().uid("r", uid))
 }
 
-// maxInbox is how many invitations and answers the inbox holds: programs look at the
-// last ones.
+// maxInbox is how many scheduling messages the inbox holds. Clients read only the latest.
 const maxInbox = 200
 
-// inbox keeps a message for programs that ask what came (RFC 6638 section 4.1).
+// inbox adds a message to the scheduling inbox (RFC 6638 section 4.1).
 func (x *change) inbox(data *ical.Component) error {
 	c, err := x.collection(x.t, x.p.Mailbox, InboxID)
 	if err != nil {
