@@ -47,6 +47,7 @@ type office struct {
 	zone  string
 	links []Link
 	more  []Calendar
+	lists []Calendar  // colleagues' task lists
 	asked http.Header // of the program's last request
 }
 
@@ -116,7 +117,7 @@ func newOffice(t testing.TB) *office {
 					out = append(out, Calendar{ID: c.ID, Name: c.Name, Owner: Somebody{who.Name, who.Address, false}, Mine: true, Write: true})
 				}
 			}
-			return out, err
+			return append(out, o.lists...), err
 		},
 		Everybody: func() []Somebody {
 			return []Somebody{{Name: eva.Name, Address: eva.Address}, {Name: jan.Name, Address: jan.Address},
