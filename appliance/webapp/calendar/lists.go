@@ -16,7 +16,8 @@ import (
 const firstList = "tasks"
 
 // createListBody is the MKCALENDAR request for a task list (RFC 4791 section 5.3.1).
-const createListBody = `<c:mkcalendar xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:set><d:prop><d:displayname>%s</d:displayname>` +
+const createListBody = `<c:mkcalendar xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:set><d:prop>` +
+	`<d:displayname>%s</d:displayname>` +
 	`<c:supported-calendar-component-set><c:comp name="VTODO"/></c:supported-calendar-component-set></d:prop></d:set></c:mkcalendar>`
 
 // changeLists creates or deletes a task list.

@@ -65,6 +65,10 @@ func (s *Pages) newPopover(v *visit, p *eventPage) *popover {
 	out.Title = cmp.Or(event.Text("SUMMARY"), v.Lang.T("(no title)"))
 	out.Location = eventtext.ParsePlain(event.Text("LOCATION")).HTML(v.Lang)
 	out.Description = eventtext.Description(event).HTML(v.Lang)
+	out.Recurrence = p.RecurrenceSummary()
+	if p.Calendar.Write { // a reader is not reminded
+		out.Reminders = p.ReminderTexts()
+	}
 	out.IsSeries, out.IsPrivate = p.Series, object.IsPrivate(event)
 	out.IsCanceled = strings.EqualFold(event.Value("STATUS"), "CANCELLED")
 	out.CanDelete = p.Calendar.canChange(object)

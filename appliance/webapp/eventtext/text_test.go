@@ -32,14 +32,16 @@ var parseTests = []struct{ name, in, plain, html string }{ // plain "": unchange
 	{"bare links", "See (https://a.test/x), bo@b.test.", "",
 		`See (<a href="https://a.test/x">https://a.test/x</a>), <a href="/webmail/write?to=bo%40b.test">bo@b.test</a>.`},
 	{"Outlook", "Join now<https://a.test/1> | Help<https://a.test/2>\nDial: +1 555,,12#<tel:+1555,,12#>", "",
-		`<a href="https://a.test/1">Join now</a> | <a href="https://a.test/2">Help</a><br>Dial: <a href="tel:+1555,,12%23">+1 555,,12#</a>`},
+		`<a href="https://a.test/1">Join now</a> | <a href="https://a.test/2">Help</a><br>` +
+			`Dial: <a href="tel:+1555,,12%23">+1 555,,12#</a>`},
 	{"Outlook address", "Ask bo@b.test<mailto:bo@b.test>", "", `Ask <a href="/webmail/write?to=bo%40b.test">bo@b.test</a>`},
 	{"quoted URL", "See <https://a.test/>", "", `See &lt;<a href="https://a.test/">https://a.test/</a>&gt;`},
 	{"Google", "<b>Plan</b> &amp; more\nnext<ol><li>a<ul><li><i>b</i></li></ul></li>\n<li>c</li></ol>",
 		"Plan & more\nnext\n1. a\n\u00a0\u00a0• b\n2. c", "<b>Plan</b> &amp; more<br>next<br>1. a<br>\u00a0\u00a0• <i>b</i><br>2. c"},
 	{"document", "<html><style>p{}</style><p>one\ntwo</p><script>x()</script><p>three</p></html>", "one two\nthree", "one two<br>three"},
 	{"both forms", "<b>a</b><br>Join<https://a.test/>", "a\nJoin<https://a.test/>", `<b>a</b><br><a href="https://a.test/">Join</a>`},
-	{"other schemes", `<a href=" java&#10;script:x()">a</a> <a href="/logout">b</a> <a href="#c">c</a><img src=x onerror=y()>`, "a b c", "a b c"},
+	{"other schemes", `<a href=" java&#10;script:x()">a</a> <a href="/logout">b</a> <a href="#c">c</a><img src=x onerror=y()>`,
+		"a b c", "a b c"},
 	{"image link", `<a href="https://a.test/"><img src="https://a.test/i"></a>`, "https://a.test/",
 		`<a href="https://a.test/">https://a.test/</a>`},
 	{"misleading label", `<a href="https://evil.test/">https://<b>bank</b>.com</a>`, "https://bank.com <https://evil.test/>",
@@ -100,7 +102,8 @@ func TestOverlongHostRemainsText(t *testing.T) {
 
 func TestFindCall(t *testing.T) {
 	for lines, want := range map[string]string{
-		"CONFERENCE;FEATURE=PHONE:tel:+1\nCONFERENCE;FEATURE=CHAT:https://c.test/\nCONFERENCE;FEATURE=AUDIO,VIDEO:https://v.test/1": "v.test ",
+		"CONFERENCE;FEATURE=PHONE:tel:+1\nCONFERENCE;FEATURE=CHAT:https://c.test/\n" +
+			"CONFERENCE;FEATURE=AUDIO,VIDEO:https://v.test/1": "v.test ",
 
 		"X-GOOGLE-CONFERENCE:https://meet.google.com/abc-defg-hij\nLOCATION:https://zoom.us/j/1":     "meet.google.com Google Meet",
 		"X-MICROSOFT-SKYPETEAMSMEETINGURL:https://teams.microsoft.com/l/meetup-join/19%3am/0":        "teams.microsoft.com Microsoft Teams",
