@@ -86,3 +86,14 @@ func TestEveryEntryOfAFileIsAccountedFor(t *testing.T) {
 		}
 	}
 }
+
+func TestTrailingSpacesDoNotHideATimeZone(t *testing.T) {
+	f, err := ReadFile(bytes.ReplaceAll(customZoneFile("1", "-0500"), []byte("\r\n"), []byte(" \r\n")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := slices.Collect(f.Entries())[0].Object
+	if start, _ := o.Stamp(o.Events()[0].Get("DTSTART"), time.UTC); UTC(start.Time) != "20270104T130000Z" {
+		t.Errorf("the event starts at %s", start.UTC())
+	}
+}

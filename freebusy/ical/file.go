@@ -154,7 +154,11 @@ func delimiter(line []byte) (isBegin bool, kind string) {
 func (f *File) add(c rawComponent) {
 	if c.kind == "VTIMEZONE" {
 		if z, err := parse(c.data, c.kind, true); err == nil {
-			c.calendar.zones[z.Text("TZID")] = z
+			id := z.Text("TZID")
+			if c.calendar.zones[id] = z; strings.TrimSpace(id) != id { // events do not repeat the space at the end of the line
+				z = z.Clone()
+				c.calendar.zones[z.SetText("TZID", strings.TrimSpace(id)).Text()] = z
+			}
 		}
 		return
 	}
