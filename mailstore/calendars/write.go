@@ -484,7 +484,11 @@ func (s *Store) Invite(ctx context.Context, m mesh.MailboxID, data *ical.Compone
 		if x.owner != nil && known && is(x.p.Address) { // the secretary's home has verified the sender
 			is = func(string) bool { return true }
 		}
-		return who.Receive(old, data, is, known, quiet), nil
+		r := who.Receive(old, data, is, known, quiet)
+		if old == nil && r.Object != nil {
+			return r, who.Inherit(r.Object, x.findByUID)
+		}
+		return r, nil
 	})
 }
 
