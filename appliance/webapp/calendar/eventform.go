@@ -113,7 +113,7 @@ func within(v *visit, p *eventPage, d *details) (problem string) {
 // which hour is meant on the night when clocks are set back.
 func editedTime(day, clock, stored time.Time) time.Time {
 	shown, seconds := stored.In(day.Location()), 0
-	if shown.Hour() == clock.Hour() && shown.Minute() == clock.Minute() {
+	if !stored.IsZero() && shown.Hour() == clock.Hour() && shown.Minute() == clock.Minute() {
 		if wallDay(shown).Equal(wallDay(day)) {
 			return shown
 		}

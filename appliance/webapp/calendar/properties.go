@@ -70,7 +70,7 @@ func setText(e *ical.Component, name, text string) {
 	case "LOCATION":
 		e.Del("GEO", "X-APPLE-STRUCTURED-LOCATION", "X-MICROSOFT-LATITUDE", "X-MICROSOFT-LONGITUDE")
 		e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool { return strings.HasPrefix(p.Name, "X-MICROSOFT-LOCATION") })
-		e.Sub = slices.DeleteFunc(e.Sub, func(x *ical.Component) bool { return x.Name == "VLOCATION" && x.Text("NAME") == old })
+		e.Sub = slices.DeleteFunc(e.Sub, func(x *ical.Component) bool { return x.Name == "VLOCATION" && x.Get("NAME").Text() == old })
 		return
 	case "DESCRIPTION":
 		e.Del("X-ALT-DESC", "STYLED-DESCRIPTION")

@@ -255,7 +255,7 @@ func updateReminders(e *ical.Component, was, is []string) {
 			alarm := &ical.Component{Name: "VALARM"}
 			alarm.Set("ACTION", "DISPLAY")
 			alarm.Set("TRIGGER", key)
-			alarm.SetText("DESCRIPTION", e.Text("SUMMARY"))
+			alarm.SetText("DESCRIPTION", e.Get("SUMMARY").Text())
 			e.Sub = append(e.Sub, alarm)
 		}
 	}

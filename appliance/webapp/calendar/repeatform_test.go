@@ -16,6 +16,7 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/freebusy/ical"
+	"posthouse/mailstore/calendars"
 )
 
 // datesOf lists the first occurrences of objects as month and day.
@@ -305,4 +306,44 @@ func TestPartMovedSeries(t *testing.T) {
 			t.Errorf("%s\n%v\ngot  %q\nwant %q", labels[i], groups[i], got[i], want)
 		}
 	}
+}
+
+func TestRuleThatCannotMoveIsRefused(t *testing.T) {
+	o := newOffice(t)
+	o.putObject("a.ics", calendarOf("hourly", "DTSTART:20270504T080000Z\nRRULE:FREQ=HOURLY;BYHOUR=8,9;BYDAY=TU"))
+	before := o.stored()
+	f := form(o.get(eventURL("a.ics", "")))
+	f.Set("scope", "all")
+	f.Set("day", "2027-05-05")
+	if code, page, _ := o.send(Path+"/event", f); code != 422 || alert(page) != cannotMoveSeries || !slices.Equal(o.stored(), before) {
+		t.Errorf("%d %q %q", code, alert(page), o.stored())
+	}
+	f.Set("repeats", "week")
+	o.post(Path+"/event", f)
+	if got := datesOf(t, 2, o.objectsOf("hourly")...); got != "May5 May12" {
+		t.Error(got)
+	}
+}
+
+// FuzzEventForm opens and moves an event with any rule and alarm trigger. The form may refuse the move, but must not fail.
+func FuzzEventForm(f *testing.F) {
+	f.Add("FREQ=MONTHLY;BYDAY=TU;BYSETPOS=1", "-PT10M", "later")
+	f.Add("FREQ=YEARLY;BYMONTH=13;BYMONTHDAY=0", "-P9999W9999DT99999H9999999M999999999S", "all")
+	f.Add("FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=30;UNTIL=1", "20270101T000000Z", "all")
+	f.Add("FREQ=MONTHLY;BYMONTHDAY=28,29,30,31,1;BYSETPOS=-1;COUNT=1", "P", "later")
+	f.Add("", "", "one")
+	f.Fuzz(func(t *testing.T, rule, trigger, which string) {
+		o := newOffice(t)
+		data := calendarOf("fuzz", "DTSTART:20270504T080000Z\nRRULE:"+rule+alarmLines("DISPLAY", ":"+trigger))
+		write := calendars.Write{Mailbox: eva.Mailbox, Collection: "calendar", Name: "a.ics", Data: []byte(data)}
+		if _, err := o.store.Write(t.Context(), write); err != nil {
+			return // the server does not store it
+		}
+		fields := form(o.get(eventURL("a.ics", "20270601T080000Z")))
+		fields.Set("scope", which)
+		fields.Set("day", "2027-06-09")
+		if code, page, _ := o.send(Path+"/event", fields); code >= 500 {
+			t.Errorf("%d %s", code, alert(page))
+		}
+	})
 }
