@@ -118,6 +118,10 @@ func planImport(r rows.Reader, m mesh.MailboxID, who *schedule.Calendar, o *ical
 			plan.Outcome = ImportUnchanged
 			return plan, nil
 		}
+		if o.IsRedacted() && !old.IsRedacted() { // a colleague's export has only the times of private items
+			plan.Outcome = ImportSkipped
+			return plan, nil
+		}
 	}
 	isMeeting := who.IsUpcomingMeeting(o)
 	losesRooms := who.PrepareImport(o)

@@ -47,6 +47,14 @@ func TestARoomHidesAMeetingThatBecomesPrivate(t *testing.T) {
 	}
 }
 
+func TestAnImportDoesNotReplaceAnEventWithItsRedactedCopy(t *testing.T) {
+	w := newOffice(t)
+	written, err := w.write("eva@x", "1.ics", strings.Replace(event("1", 10), "SUMMARY:", "CLASS:PRIVATE\r\nSUMMARY:", 1))
+	w.must(written, err)
+	redacted, _ := written.Object.ForColleagues()
+	w.importFile(intoDefault, string(redacted.Data), calendars.ImportSkipped)
+}
+
 func FuzzPrivateObject(f *testing.F) {
 	for _, class := range []string{"CLASS:PRIVATE", "class;x=y:secret", "C\r\n LA\n\tSS:PRIVATE", "\x01CLAſS:PRIVATE", "\n CLASS:PRIVATE",
 		"CLASS:PUBLIC", "CLASS:PRIVATE\r\nnot a property"} {
