@@ -300,8 +300,10 @@ func (s *Pages) event(v *visit) error {
 		d := p.details
 		if wrong := within(v, p, &d); wrong == "" && p.May {
 			p.details, p.When, p.Moved = d, when(v, &d), true
-			s.chosen(v, p)
 		}
+	}
+	if p.Name != "" && p.May {
+		s.chosen(v, p) // also lists the rooms that can be added
 	}
 	return s.form(v, http.StatusOK, p)
 }

@@ -1,7 +1,6 @@
 package calendar
 
 import (
-	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -43,21 +42,26 @@ func TestPartEventForm(t *testing.T) {
 		}
 	})
 
-	t.Run("choosing all events refreshes the guests after the only room was booked", func(t *testing.T) {
+	t.Run("choosing all events refreshes the guests, and the days follow a move", func(t *testing.T) {
 		b := browser.For(t)
-		o.putObject("booked.ics", calendarOf("booked", "DTSTART:20270112T120000Z\nDURATION:PT1H\nRRULE:FREQ=WEEKLY;BYDAY=TU,FR\n"+
-			"ORGANIZER:mailto:eva@x\nATTENDEE:mailto:jan@x\nATTENDEE;CUTYPE=ROOM:mailto:big@x"))
-		b.Open(origin + eventURL("booked.ics", "") + "&" + url.Values{"day": {"2027-01-13"}, "from": {"13:00"}, "to": {"14:00"}}.Encode())
-		b.Click("[name=keep][value='big@x']")
-		b.Wait(`!document.querySelector("[name=keep][value='big@x']").defaultChecked`)
+		o.putObject("meeting.ics", calendarOf("meeting", "DTSTART:20270112T120000Z\nDURATION:PT1H\nRRULE:FREQ=WEEKLY;BYDAY=TU,FR\n"+
+			"ORGANIZER:mailto:eva@x\nATTENDEE:mailto:jan@x"))
+		b.Open(origin + eventURL("meeting.ics", ""))
+		b.WaitText("#guests details", "Big room")
+		// The page of a released office has no list of rooms until its first refresh.
+		browsertest.Eval[bool](b, `!document.querySelector("#guests details").remove()`)
 		browsertest.Eval[bool](b, `!!(window.guestsBefore = document.querySelector("#guests"))`)
 		b.Click("[name=scope][value=all]")
 		b.Wait(`!window.guestsBefore.isConnected`)
+		b.Click(".title input")
+		b.Press("Tab")
+		b.Press("Tab") // from the month to the day
+		b.Press("ArrowUp")
 		b.WaitText(".repeat-summary", "Weekly on Wednesday and Saturday")
 		b.Wait(`document.querySelector("[name=repeat-weekdays][value='6']").checked`)
 		b.Click("[value=save]")
 		b.WaitVisible(".days .did")
-		if got := datesOf(t, 2, o.objectsOf("booked")...); got != "Jan13 Jan16" {
+		if got := datesOf(t, 2, o.objectsOf("meeting")...); got != "Jan13 Jan16" {
 			t.Error(got)
 		}
 	})
