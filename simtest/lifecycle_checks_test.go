@@ -28,6 +28,7 @@ func (l *lifecycle) check() {
 	l.checkCalendarAccess()
 	l.checkNewcomers()
 	l.checkTemplates()
+	l.checkContactGroups()
 	if l.eva.canSignIn() {
 		l.checkOwnData()
 		l.checkReferences()

@@ -47,6 +47,7 @@ func (l *lifecycle) build() {
 	l.configureMail()
 	l.writeSignatures()
 	l.fillCalendars()
+	l.createContactGroups()
 	l.settle()
 	if invitations := l.takeGuestMail(); invitations != 1 {
 		l.t.Errorf("the external guest has received %d invitations", invitations)

@@ -18,7 +18,7 @@ import (
 var coveredParts = map[string]string{
 	"accounts":    "send-as rights, an alias, a group, shares, a printer, a room, a catch-all, the postmaster, a planned successor",
 	"assignments": "a message in a shared mailbox that is assigned to Eva",
-	"calendars":   "a contact, an event, meetings as organizer and as guest, shares in both directions, a public link",
+	"calendars":   "a contact, a contact group, an event, meetings as organizer and as guest, shares in both directions, a public link",
 	"push":        "a phone",
 	"mailboxes":   "a quota warning",
 	"oldserver":   "a finished import",

@@ -93,6 +93,8 @@ func userPages() []userPage {
 		{"contacts/people", "list", "/contacts", nil, ".entry"},
 		{"contacts/people", "contact", "", clicks(".entry|Petra"), "#shown dl"},
 		{"contacts/edit", "", "", clicks("#shown a|Edit"), "[name=given]"},
+		{"contacts/group", "", "/contacts/new?group=", nil, "[name=members]"},
+		{"contacts/people", "group", "", createContactGroup, ".members li"},
 		{"contacts/import", "choose", "/contacts/import", nil, "[name=file]"},
 		{"contacts/import", "preview", "", previewContactImport, "[name=also]"},
 		{"contacts/deleted", "", "/contacts/deleted", nil, "main form button"},
@@ -186,6 +188,12 @@ func submitReleasedBookingForm(f *pageFixture, b *browsertest.Browser) {
 	action := fmt.Sprintf("/plan/book?id=%032x&start=%d&who=%s", 1, time.Now().AddDate(0, 2, 0).Unix(), f.colleague.Address)
 	browsertest.Eval[chromedp.Void](b, `document.querySelector("main").innerHTML = '<form method="post" action="`+action+`"><button>Book'`)
 	b.Click("main button")
+}
+
+func createContactGroup(_ *pageFixture, b *browsertest.Browser) {
+	b.Fill("[name=name]", "Customers "+longName)
+	b.Fill("[name=members]", "petra@example.net, tom@example.net")
+	b.ClickText("main button", "Save")
 }
 
 func previewContactImport(f *pageFixture, b *browsertest.Browser) {

@@ -141,11 +141,32 @@ func (l *loader) loadContacts(ctx context.Context) error {
 		}
 		given, family, _ := strings.Cut(p.name, " ")
 		card := []string{"BEGIN:VCARD", "VERSION:3.0", "UID:sample-" + string(p.id), "FN:" + p.name, "N:" + family + ";" + given + ";;;",
-			"ORG:" + p.company, "TITLE:" + p.title, "EMAIL;TYPE=WORK:" + l.address(p.id), "TEL;TYPE=WORK:" + p.phone, "END:VCARD", ""}
-		a := l.account(anna)
-		if err := l.create(ctx, a, contactsPath(a)+"sample-"+string(p.id)+".vcf", []byte(strings.Join(card, "\r\n"))); err != nil {
+			"ORG:" + p.company, "TITLE:" + p.title, "EMAIL;TYPE=WORK:" + l.address(p.id), "TEL;TYPE=WORK:" + p.phone}
+		if p.id == petra {
+			card = append(card, "ADR;TYPE=WORK:;;12 Linden Street;Springfield;;12345;", "BDAY;X-APPLE-OMIT-YEAR=1604:1604-04-12")
+		}
+		if err := l.createCard(ctx, string(p.id), card); err != nil {
+			return err
+		}
+	}
+	for _, g := range []struct {
+		id, name string
+		members  []personID
+	}{{"customers", "Key customers", []personID{petra, tom, lena, nina}}, {"suppliers", "Suppliers", []personID{marek, oscar}}} {
+		card := []string{"BEGIN:VCARD", "VERSION:3.0", "UID:sample-" + g.id, "FN:" + g.name, "N:" + g.name + ";;;;",
+			"X-ADDRESSBOOKSERVER-KIND:group"}
+		for _, member := range g.members {
+			card = append(card, "X-ADDRESSBOOKSERVER-MEMBER:urn:uuid:sample-"+string(member))
+		}
+		if err := l.createCard(ctx, g.id, card); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// createCard stores a vCard, given without its last line, in the main user's address book.
+func (l *loader) createCard(ctx context.Context, id string, lines []string) error {
+	a := l.account(anna)
+	return l.create(ctx, a, contactsPath(a)+"sample-"+id+".vcf", []byte(strings.Join(lines, "\r\n")+"\r\nEND:VCARD\r\n"))
 }

@@ -47,7 +47,8 @@ func (o *office) undoLast(page string, code int) string {
 func (o *office) wantMembers(ref string, want ...string) {
 	o.Helper()
 	var got []string
-	for _, m := range regexp.MustCompile(`(?s)<li>.*?<div>(.*?)</div>`).FindAllStringSubmatch(o.get("/contacts?group="+url.QueryEscape(ref), 200), -1) {
+	page := o.get("/contacts?group="+url.QueryEscape(ref), 200)
+	for _, m := range regexp.MustCompile(`(?s)<li>.*?<div>(.*?)</div>`).FindAllStringSubmatch(page, -1) {
 		got = append(got, strings.Join(strings.Fields(html.UnescapeString(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(m[1], ""))), " "))
 	}
 	if !slices.Equal(got, want) {
@@ -192,11 +193,22 @@ func TestPostalAddressesInTheForm(t *testing.T) {
 	f := open()
 	f["postal-city"][0], f["postal-city"][1], f["postal-country"][1] = "Zlín", "Wien", "Austria"
 	o.post("/contacts/save", f, 200)
-	if got, want := o.storedCard("1.vcf"), strings.NewReplacer("Brno", "Zlín", "END:", "ADR;TYPE=WORK:;;;Wien;;;Austria\nEND:"); got != want.Replace(before) {
+	want := strings.NewReplacer("Brno", "Zlín", "END:", "ADR;TYPE=WORK:;;;Wien;;;Austria\nEND:").Replace(before)
+	if got := o.storedCard("1.vcf"); got != want {
 		t.Error(got)
 	}
 	o.wantListed("find=zlin", "A B")
 	f = open()
 	f["phone"][maxLines+5] = "999"
 	o.post("/contacts/save", f, 422)
+}
+
+func TestExportedGroupKeepsItsMembersWhenImported(t *testing.T) {
+	from, to := newOffice(t), newOffice(t)
+	from.dav("PUT", "1.vcf", ofPhone)
+	from.post("/contacts/save", url.Values{"group": {""}, "name": {"Team"}, "members": {"jana; david@x; tom@example.org"}}, 200)
+	to.dav("PUT", "1.vcf", strings.Replace(ofPhone, "UID:4711", "UID:other", 1)) // Jana is skipped as a duplicate
+	preview := to.send(from.get("/contacts/contacts.vcf", 200), 200)
+	to.post("/contacts/import/add", url.Values{"file": {form(preview).Get("file")}}, 200)
+	to.wantMembers("/Team", "David Černý david@x", "Jana Králová jana@example.org", "tom@example.org")
 }

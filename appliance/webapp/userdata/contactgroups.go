@@ -22,9 +22,6 @@ func (p *Service) newContactGroups() *groups.Service {
 func (p *Service) followColleague(owner mesh.ID, address string) string {
 	current, _ := binding.Binding{Owner: owner, IsPrimary: true}.Follow(p.state, address)
 	if binding.IsPlaceholder(current) {
-		if !p.ours(address) { // the card was imported from another company
-			return address
-		}
 		return ""
 	}
 	if u, ok := p.state.User(owner); ok && u.Disabled && u.Attributes[accounts.OffboardedAttribute] != "" {

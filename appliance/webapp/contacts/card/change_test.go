@@ -126,7 +126,8 @@ func TestLabelFollowsItsAddress(t *testing.T) {
 		change func(*Postal)
 		want   []string
 	}{
-		"street": {func(a *Postal) { a.Street = "Hof 7" }, []string{"ADR;TYPE=WORK:;;Hof 7;Wien;;1010;", `LABEL;TYPE=WORK:Acme\nHof 7\nWien 1010`}},
+		"street": {func(a *Postal) { a.Street = "Hof 7" },
+			[]string{"ADR;TYPE=WORK:;;Hof 7;Wien;;1010;", `LABEL;TYPE=WORK:Acme\nHof 7\nWien 1010`}},
 		"new country": {func(a *Postal) { a.Country = "Austria" },
 			[]string{adr + "Austria", `LABEL;TYPE=WORK:Ring 1\n1010 Wien\nAustria`}},
 		"type":    {func(a *Postal) { a.Kind = "" }, []string{"ADR:;;Ring 1;Wien;;1010;", `LABEL:Acme\nRing 1\nWien 1010`}},
@@ -143,7 +144,8 @@ func TestLabelFollowsItsAddress(t *testing.T) {
 }
 
 func TestBirthdaysWithoutAYear(t *testing.T) {
-	for _, line := range []string{"BDAY:--0229", "BDAY:--02-29", "BDAY:1604-02-29", "BDAY:0000-02-29", "BDAY;X-APPLE-OMIT-YEAR=1604:1604-02-29"} {
+	for _, line := range []string{"BDAY:--0229", "BDAY:--02-29", "BDAY:1604-02-29", "BDAY:0000-02-29",
+		"BDAY;X-APPLE-OMIT-YEAR=1604:1604-02-29"} {
 		x := mustReadLines(t, "VERSION:3.0", "N:A;;;;", "FN:A", line)
 		c := x.Contact()
 		if c.Birthday != (Day{0, 2, 29}) {
