@@ -11,7 +11,8 @@ import (
 
 func TestZoneHistoryMatchesTheZoneDatabase(t *testing.T) {
 	now := time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC)
-	for _, name := range []string{"Europe/Prague", "America/New_York", "America/Sao_Paulo", "Europe/Moscow", "Australia/Sydney", "Asia/Tokyo"} {
+	for _, name := range []string{"Europe/Prague", "America/New_York", "America/Sao_Paulo", "Europe/Moscow",
+		"Australia/Sydney", "Asia/Tokyo"} {
 		zone, err := time.LoadLocation(name)
 		if err != nil {
 			t.Fatal(err)
@@ -53,7 +54,8 @@ func TestExportKeepsZonesWithOneNameApart(t *testing.T) {
 		lines("BEGIN:VCALENDAR", "BEGIN:VEVENT", "UID:4", "DTSTART;TZID=Asia/Tokyo:20270104T100000", "END:VEVENT", "END:VCALENDAR")), w)
 	w.Close()
 	got := describe(out.Bytes(), nil)
-	if !slices.Equal(got, want) || got[0][:5] != "07:00" || got[1][:5] != "13:00" || bytes.Count(out.Bytes(), []byte("BEGIN:VTIMEZONE")) != 3 {
+	if !slices.Equal(got, want) || got[0][:5] != "07:00" || got[1][:5] != "13:00" ||
+		bytes.Count(out.Bytes(), []byte("BEGIN:VTIMEZONE")) != 3 {
 		t.Errorf("got %q, want %q:\n%s", got, want, &out)
 	}
 }

@@ -28,7 +28,9 @@ func (c *Calendar) PrepareImport(o *ical.Component) (hadRooms bool) {
 		}
 		if slices.ContainsFunc(e.Props, isRoom) && (hadRooms || !c.over(o)) {
 			hadRooms = true
-			e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool { return isRoom(p) || p.Name == "LOCATION" && p.Param(placed) != "" })
+			e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool {
+				return isRoom(p) || p.Name == "LOCATION" && p.Param(placed) != ""
+			})
 		}
 	}
 	return hadRooms

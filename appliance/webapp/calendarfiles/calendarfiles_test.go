@@ -68,7 +68,8 @@ func newFixture(t testing.TB) *fixture {
 	byMailbox := func(m mesh.MailboxID) (davd.Principal, bool) {
 		return find(func(u portal.User) bool { return u.Mailbox == m })
 	}
-	f.store = calendars.New(calendars.Deps{Rows: f.rows, Now: clock, Ours: func(a string) bool { return strings.HasSuffix(a, "@company.test") },
+	f.store = calendars.New(calendars.Deps{Rows: f.rows, Now: clock,
+		Ours: func(a string) bool { return strings.HasSuffix(a, "@company.test") },
 		Person: func(m mesh.MailboxID) (calendars.Person, bool) {
 			p, ok := byMailbox(m)
 			return calendars.Person{Mailbox: m, Address: p.Address, Zone: time.UTC, Mine: func(a string) bool { return a == p.Address }}, ok
@@ -219,7 +220,8 @@ func calendarOf(name string, events int, lines string) string {
 	var b strings.Builder
 	b.WriteString("BEGIN:VCALENDAR\r\nX-WR-CALNAME:" + name + "\r\n")
 	for n := range events {
-		fmt.Fprintf(&b, "BEGIN:VEVENT\r\nUID:%s%d\r\nDTSTART:%s\r\n%sEND:VEVENT\r\n", name, n, ical.UTC(now.Add(time.Duration(-4*n)*time.Hour)), lines)
+		fmt.Fprintf(&b, "BEGIN:VEVENT\r\nUID:%s%d\r\nDTSTART:%s\r\n%sEND:VEVENT\r\n", name, n,
+			ical.UTC(now.Add(time.Duration(-4*n)*time.Hour)), lines)
 	}
 	return b.String() + "END:VCALENDAR\r\n"
 }
@@ -384,7 +386,8 @@ func FuzzReadArchive(f *testing.F) {
 
 // BenchmarkImportTenYears previews and imports 20,000 meetings of 4 KB each.
 func BenchmarkImportTenYears(b *testing.B) {
-	file := calendarOf("Work", 20_000, "SUMMARY:Planning\r\nDTEND;TZID=Europe/Prague:20170101T100000\r\nORGANIZER:mailto:eva@company.test\r\n"+
+	file := calendarOf("Work", 20_000, "SUMMARY:Planning\r\nDTEND;TZID=Europe/Prague:20170101T100000\r\n"+
+		"ORGANIZER:mailto:eva@company.test\r\n"+
 		strings.Repeat("ATTENDEE;CN=Guest;PARTSTAT=ACCEPTED:mailto:guest@example.net\r\n", 6)+
 		"DESCRIPTION:"+strings.Repeat(strings.Repeat("x", 70)+"\r\n ", 48)+"\r\n")
 	for b.Loop() {

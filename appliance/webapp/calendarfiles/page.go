@@ -248,7 +248,8 @@ func (s *Service) readTargets(v *request, j *job) (targets []calendars.ImportTar
 			return calendars.Collection{}, nil // the import creates it
 		} else if all[i].Objects += n; all[i].Objects > calendars.MaxObjects {
 			return all[i], refuse(http.StatusUnprocessableEntity,
-				i18n.Text("“%s” would have more than %d entries. Choose another calendar or export a shorter period."), all[i].Name, calendars.MaxObjects)
+				i18n.Text("“%s” would have more than %d entries. Choose another calendar or export a shorter period."),
+				all[i].Name, calendars.MaxObjects)
 		}
 		return all[i], nil
 	}
@@ -263,7 +264,8 @@ func (s *Service) readTargets(v *request, j *job) (targets []calendars.ImportTar
 			all = append(all, calendars.Collection{ID: id, Kind: calendars.Calendar, Name: name, Components: []string{"VEVENT"}})
 			if len(all) > calendars.MaxCollections {
 				return nil, refuse(http.StatusUnprocessableEntity,
-					i18n.Text("You can have at most %d calendars, task lists and address books. Choose an existing calendar."), calendars.MaxCollections)
+					i18n.Text("You can have at most %d calendars, task lists and address books. Choose an existing calendar."),
+					calendars.MaxCollections)
 			}
 		}
 		c, err := reserve(id, added.events)

@@ -17,7 +17,7 @@ func calendarParts(p *access.Part) (parts []*access.Part) {
 	switch {
 	case p == nil || p.Message != nil:
 		return nil
-	case len(p.Parts) == 0 && (p.Type == "text/calendar" || p.Type == "application/ics" || strings.HasSuffix(strings.ToLower(p.Name), ".ics")):
+	case p.Type == "text/calendar", p.Type == "application/ics", len(p.Parts) == 0 && strings.HasSuffix(strings.ToLower(p.Name), ".ics"):
 		return []*access.Part{p}
 	}
 	for i := range p.Parts {

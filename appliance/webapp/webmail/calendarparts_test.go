@@ -98,7 +98,8 @@ func TestCardsAddAndRemoveEventsOfRealMessages(t *testing.T) {
 	t.Run("an invitation is accepted and canceled", func(t *testing.T) {
 		c := newCardClient(t)
 		card := c.press(read("invitation"), respond+" addevent", "yes", "6 Review")
-		if text := card.text(); !strings.Contains(text, "Join video call") || !strings.Contains(text, "Prices") || strings.Contains(text, "<li>") {
+		text := card.text()
+		if !strings.Contains(text, "Join video call") || !strings.Contains(text, "Prices") || strings.Contains(text, "<li>") {
 			t.Errorf("card: %s", text)
 		}
 		c.press(read("invitation-canceled"), "removeevent", "removeevent")
@@ -116,8 +117,8 @@ func TestCardsAddAndRemoveEventsOfRealMessages(t *testing.T) {
 			c, attendee := newCardClient(t), []string{"mailto:anna@company.test", "mailto:" + name}
 			c.press(read("invitation", append(attendee, "SUMMARY", "RRULE:FREQ=WEEKLY;COUNT=3\nSUMMARY")...), buttons, "addevent",
 				"6 Review", "13 Review", "20 Review")
-			c.press(read("invitation-canceled", append(attendee, "SUMMARY", "RECURRENCE-ID:20270113T120000Z\nSUMMARY", "20270106", "20270113")...),
-				"removeevent", "removeevent", "6 Review", "20 Review")
+			c.press(read("invitation-canceled", append(attendee, "SUMMARY", "RECURRENCE-ID:20270113T120000Z\nSUMMARY",
+				"20270106", "20270113")...), "removeevent", "removeevent", "6 Review", "20 Review")
 		})
 	}
 	_, ticketPart, _ := strings.Cut(read("ticket"), publishType)
@@ -127,8 +128,8 @@ func TestCardsAddAndRemoveEventsOfRealMessages(t *testing.T) {
 	}{
 		"an invitation to a list": {read("invitation-to-list"), []string{"8 Fair"}},
 		"a ticket":                {read("ticket"), []string{"8 Train to Brno"}},
-		"a binary attachment without a method": {read("ticket", publishType, "application/octet-stream; name=Ticket.ICS", "METHOD:PUBLISH\n", "",
-			"Train to Brno", "Vlak do Plzn\xec, p\xf8estup"), []string{"8 Vlak do Plzně, přestup"}},
+		"a binary attachment without a method": {read("ticket", publishType, "application/octet-stream; name=Ticket.ICS",
+			"METHOD:PUBLISH\n", "", "Train to Brno", "Vlak do Plzn\xec, p\xf8estup"), []string{"8 Vlak do Plzně, přestup"}},
 		"a file for each journey": {read("ticket", "alternative", "mixed", "--b--\n", "--b\nContent-Type: application/ics"+
 			strings.NewReplacer("w-ticket", "back", "Brno", "Prague", "20270108", "20270109").Replace(ticketPart)),
 			[]string{"8 Train to Brno", "9 Train to Prague"}},
