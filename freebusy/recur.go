@@ -10,13 +10,17 @@ import (
 	"github.com/teambition/rrule-go"
 )
 
-// ErrRule says that a recurrence is not expanded: it is finer than daily, or its
-// parts could keep a processor busy for long. The event is kept, and its time is
-// called unknown.
+// ErrRule means that a recurrence is not expanded, because it is finer than daily or too
+// expensive. The event is stored, and its time counts as unknown.
 var ErrRule = errors.New("unsupported recurrence rule")
 
-// maxTimesADay bounds what BYHOUR, BYMINUTE and BYSECOND make of one day.
-const maxTimesADay = 24
+const (
+	// maxTimesADay bounds the times that BYHOUR, BYMINUTE and BYSECOND give to one day.
+	maxTimesADay = 24
+	// maxRuleBytes and maxSetPositions bound the lists that rrule-go searches for every day. A list of all days of the year fits.
+	maxRuleBytes    = 2000
+	maxSetPositions = 31
+)
 
 // At returns the instant of a local time, given as if it were UTC: what a clock
 // on the wall of that zone shows. A time that comes twice, when clocks are set
@@ -49,6 +53,9 @@ func Wall(t time.Time, zone *time.Location) time.Time {
 // zone, until f returns false. start itself is always the first. It returns
 // ErrRule for a rule that is not expanded.
 func Repeat(rule string, start time.Time, zone *time.Location, f func(wall time.Time) bool) error {
+	if len(rule) > maxRuleBytes {
+		return ErrRule
+	}
 	until := ""
 	var parts []string
 	for p := range strings.SplitSeq(strings.ToUpper(strings.TrimSpace(rule)), ";") {
@@ -66,7 +73,7 @@ func Repeat(rule string, start time.Time, zone *time.Location, f func(wall time.
 	if o.Freq > rrule.DAILY || o.Freq == rrule.DAILY && len(o.Bysetpos) > 0 || times > maxTimesADay || o.Interval < 0 || o.Count < 0 {
 		return ErrRule
 	}
-	if isOutOfRange(o) {
+	if isOutOfRange(o) || len(o.Bysetpos) > maxSetPositions {
 		return ErrRule
 	}
 	if until != "" {
@@ -79,6 +86,10 @@ func Repeat(rule string, start time.Time, zone *time.Location, f func(wall time.
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRule, err)
 	}
+	if isEmpty(*o) {
+		f(start)
+		return nil
+	}
 	next, first := r.Iterator(), true
 	for {
 		t, ok := next()
@@ -90,6 +101,34 @@ func Repeat(rule string, start time.Time, zone *time.Location, f func(wall time.
 			return nil
 		}
 	}
+}
+
+// isEmpty reports whether a valid rule never yields a date, as for February 30. rrule-go looks for the next date up to
+// the year 9999, regardless of UNTIL, and cannot be interrupted. So the rule is tried on the same calendar shortly
+// before that year. A rule that yields one date yields more, because the calendar repeats.
+func isEmpty(o rrule.ROption) bool {
+	isWeekdayList := o.Freq == rrule.WEEKLY || len(o.Byweekday) == 0
+	if isWeekdayList && len(o.Bymonth)+len(o.Bymonthday)+len(o.Byyearday)+len(o.Byweekno)+len(o.Bysetpos) == 0 {
+		return false
+	}
+	start := o.Dtstart
+	hasDate := func(years, interval int) bool {
+		o.Dtstart, o.Interval, o.Count, o.Until = start.AddDate(years, 0, 0), interval, 0, time.Time{}
+		r, err := rrule.NewRRule(o)
+		if err != nil {
+			return false
+		}
+		_, ok := r.Iterator()()
+		return ok
+	}
+	// Within a century, 28 years have every kind of year. With an interval, only the whole cycle of 400 years is exact;
+	// rrule-go returns no date more than 292 years after the start of a rule without UNTIL.
+	const shortCycle, longCycle, reach = 28, 400, 293
+	years, interval := rrule.MAXYEAR-shortCycle-start.Year(), o.Interval
+	for at := start.AddDate(years, 0, 0); at.Weekday() != start.Weekday() || at.Day() != start.Day(); at = start.AddDate(years, 0, 0) {
+		years--
+	}
+	return !hasDate(years, 1) || interval > 1 && !hasDate(max(0, rrule.MAXYEAR-reach-start.Year())/longCycle*longCycle, interval)
 }
 
 // maxInterval is far beyond any real series, and keeps date arithmetic from overflowing.
