@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
@@ -232,8 +233,13 @@ func (f *File) entriesOf(g *group) []Entry {
 		events []*Component
 	)
 	dates, contents, uids := map[string]bool{}, map[string]bool{}, map[string]bool{}
-	for _, raw := range g.parts {
-		e, entry := raw.read()
+	components, entries := make([]*Component, len(g.parts)), make([]Entry, len(g.parts))
+	for i, raw := range g.parts {
+		components[i], entries[i] = raw.read()
+	}
+	dateOf := g.parts[0].calendar.recurrenceKeys(components)
+	for i, raw := range g.parts {
+		e, entry := components[i], entries[i]
 		if entry.UID = g.uid; e == nil {
 			others = append(others, entry)
 			continue
@@ -242,7 +248,7 @@ func (f *File) entriesOf(g *group) []Entry {
 		if len(g.parts) > 1 {
 			content = New("", e).Fingerprint()
 		}
-		switch date := e.Value("RECURRENCE-ID"); {
+		switch date := dateOf(e); {
 		case contents[content] || date != "" && dates[date]:
 			entry.Problem = Duplicate
 			others = append(others, entry)
@@ -265,6 +271,41 @@ func (f *File) entriesOf(g *group) []Entry {
 		return others
 	}
 	return append([]Entry{main.with(g.parts[0].calendar, events...)}, others...)
+}
+
+// recurrenceKeys returns a function that identifies the occurrence that one of the components replaces, however its
+// RECURRENCE-ID is spelled. The key of a series is "". Components may be nil.
+func (calendar *fileCalendar) recurrenceKeys(components []*Component) func(*Component) string {
+	events := slices.DeleteFunc(slices.Clone(components), func(e *Component) bool { return e == nil })
+	o := &Component{Sub: append(calendar.zonesOf(events), events...)}
+	var series *Series
+	return func(e *Component) string {
+		if len(events) > 1 && len(events) <= maxComponents && e.Get("RECURRENCE-ID") != nil { // more are refused anyway
+			if series == nil {
+				series = o.Series(time.UTC)
+			}
+			if id, ok := series.ID(o, e); ok {
+				return UTC(id.Time)
+			}
+		}
+		return e.Value("RECURRENCE-ID")
+	}
+}
+
+// zonesOf returns the time zones that the events use, sorted by their TZID.
+func (calendar *fileCalendar) zonesOf(events []*Component) (out []*Component) {
+	zones := map[string]*Component{}
+	for _, e := range events {
+		for _, p := range e.Props {
+			if id := p.zoneID(); id != "" && calendar.zones[id] != nil {
+				zones[id] = calendar.zones[id]
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(zones)) {
+		out = append(out, zones[id])
+	}
+	return out
 }
 
 // read parses a component. It returns nil if the entry has a Problem.
@@ -299,7 +340,6 @@ func (c rawComponent) read() (*Component, Entry) {
 
 // with returns the entry with an object that holds the events and the time zones that they use.
 func (entry Entry) with(calendar *fileCalendar, events ...*Component) Entry {
-	zones := map[string]*Component{}
 	for _, e := range events {
 		if e.Value("UID") != entry.UID {
 			e.Set("UID", entry.UID)
@@ -307,17 +347,8 @@ func (entry Entry) with(calendar *fileCalendar, events ...*Component) Entry {
 		if e.Get("DTSTAMP") == nil {
 			e.Set("DTSTAMP", "19700101T000000Z")
 		}
-		for _, p := range e.Props {
-			if id := p.zoneID(); id != "" && calendar.zones[id] != nil {
-				zones[id] = calendar.zones[id]
-			}
-		}
 	}
-	o := New("")
-	for _, id := range slices.Sorted(maps.Keys(zones)) {
-		o.Sub = append(o.Sub, zones[id])
-	}
-	o.Sub = append(o.Sub, events...)
+	o := New("", append(calendar.zonesOf(events), events...)...)
 	if components, properties, depth := o.measure(); components > maxComponents || properties > maxProperties || depth > maxDepth ||
 		len(o.Bytes()) > MaxSize {
 		entry.Problem = TooLarge

@@ -2,6 +2,7 @@ package ical
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -98,14 +99,19 @@ func (c *Component) span(e *Component, start Stamp, home *time.Location) span {
 	case ok:
 		return span{time: max(0, end.Time.Sub(start.Time))}
 	}
-	d := duration(e.Value("DURATION"))
 	if start.Date {
-		return span{days: max(1, int(d/(24*time.Hour)))}
+		return span{days: max(1, int(duration(e.Value("DURATION"))/(24*time.Hour)))}
 	}
+	return durationSpan(e.Value("DURATION"))
+}
+
+// durationSpan returns the span of a duration value, which is empty if the value is invalid or negative.
+func durationSpan(value string) span {
+	d := duration(value)
 	if d <= 0 {
 		return span{}
 	}
-	datePart, _, _ := strings.Cut(e.Value("DURATION"), "T")
+	datePart, _, _ := strings.Cut(value, "T")
 	days := duration(datePart) / (24 * time.Hour)
 	return span{days: int(days), time: d - days*24*time.Hour}
 }
@@ -158,8 +164,9 @@ func touches(i, w freebusy.Interval) bool {
 }
 
 // Occurrences returns the occurrences of a calendar object between from and to, sorted by their start. An override
-// appears at its own time. home is the zone of dates and of times without a zone; nil means UTC. If the error is
-// freebusy.ErrRule, the returned occurrences are correct but incomplete.
+// appears at its own time, and replaces one occurrence even if it has RANGE=THISANDFUTURE. home is the zone of dates
+// and of times without a zone; nil means UTC. If the error is freebusy.ErrRule, the returned occurrences are correct
+// but incomplete.
 func (c *Component) Occurrences(from, to time.Time, home *time.Location) (out []Occurrence, err error) {
 	if home == nil {
 		home = time.UTC
@@ -206,7 +213,7 @@ func (c *Component) Occurrences(from, to time.Time, home *time.Location) (out []
 		}
 		rules := e.All("RRULE")
 		repeats := len(rules) > 0 || e.Get("RDATE") != nil
-		seen := map[int64]bool{}
+		seen, periods := map[int64]bool{}, values.periods()
 		at := func(x Stamp) bool {
 			k := x.Unix()
 			if seen[k] || gone[k] || replaced[k] {
@@ -217,7 +224,7 @@ func (c *Component) Occurrences(from, to time.Time, home *time.Location) (out []
 			if repeats {
 				id = x.Time
 			}
-			return add(x, d, e, id)
+			return add(x, cmp.Or(periods[k], d), e, id)
 		}
 		at(s)
 		for _, r := range rules[:min(len(rules), 2)] {
@@ -388,8 +395,9 @@ func (c *Component) Single(series *Component, date Stamp) *Component {
 	}
 	e.Set("RECURRENCE-ID", value(at.Wall), start.Params...)
 	e.Set("DTSTART", value(at.Wall), start.Params...)
-	d := c.span(series, s, date.Zone)
-	if series.Get("DTEND") != nil || series.Get("DURATION") != nil {
+	period, isPeriod := (&Series{object: c, event: series, start: s, home: date.Zone}).periods()[date.Unix()]
+	d := cmp.Or(period, c.span(series, s, date.Zone))
+	if isPeriod || series.Get("DTEND") != nil || series.Get("DURATION") != nil {
 		end := freebusy.Wall(d.from(at, date.Zone).End, s.Zone)
 		if s.Date {
 			end = at.Wall.AddDate(0, 0, d.days)
