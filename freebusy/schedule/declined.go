@@ -2,7 +2,6 @@ package schedule
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 
 	"posthouse/freebusy/ical"
@@ -64,7 +63,6 @@ func (c *Calendar) followSeries(old, o *ical.Component) {
 			o.Sub = slices.DeleteFunc(o.Sub, func(s *ical.Component) bool { return s == e }) // it would remain as a stray meeting
 		}
 	}
-	c.renumberRemainingDates(was, now)
 }
 
 // userText returns the values of a property, except for a location that the server wrote.
@@ -101,23 +99,6 @@ func (c *Calendar) inherit(e, before, series *ical.Component) {
 	}
 }
 
-// renumberRemainingDates raises the SEQUENCE of the dates that keep a room which leaves the series, so that
-// the request for them supersedes the cancellation of the series.
-func (c *Calendar) renumberRemainingDates(was, now dates) {
-	highest := 0
-	for _, e := range was {
-		highest = max(highest, sequence(e))
-	}
-	for _, a := range was[""].All("ATTENDEE") {
-		if !c.isResource(a) || c.attendee(now[""], ical.Address(a)) != nil {
-			continue
-		}
-		for _, date := range c.invitedTo(ical.Address(a), now) {
-			now[date].Set("SEQUENCE", strconv.Itoa(max(sequence(now[date]), highest+1)))
-		}
-	}
-}
-
 // tellResource replaces the messages ms that tell has built for an attendee, if that is a room. A room gets all its
 // dates with every change, so that the order of arrival does not matter. It also gets every new SEQUENCE,
 // without which the organizer would ignore a later refusal.
@@ -142,7 +123,7 @@ func (c *Calendar) tellResource(to string, old, o *ical.Component, ms []Message,
 	case now[""] != nil:
 		return []Message{request}
 	case before[""] != nil:
-		return []Message{c.cancel(to, old, dates{"": before[""]}, stamp, false), request}
+		return []Message{c.cancel(to, old, dates{"": before[""]}, stamp, false), request} // a room applies them in any order
 	}
 	return append(slices.DeleteFunc(slices.Clone(ms), func(m Message) bool { return m.Method == "REQUEST" }), request)
 }

@@ -22,9 +22,11 @@ func (c *Calendar) Organise(old, o *ical.Component) []Message {
 	}
 	stamp := c.nextStamp(old, o)
 	was := c.dates(old)
+	var renumbered dates
 	if o != nil {
 		c.followSeries(old, o)
 		c.keepAnsweredDates(old, o)
+		renumbered = c.renumberRemainingDates(was, c.dates(o))
 		for _, e := range o.Events() {
 			c.prepare(old, was, o, e, stamp, over)
 			if !over {
@@ -40,7 +42,7 @@ func (c *Calendar) Organise(old, o *ical.Component) []Message {
 		key := fmt.Sprintf("%q %q %t", c.invitedTo(to, was), c.invitedTo(to, now), c.Ours(to))
 		ms, known := told[key]
 		if !known {
-			ms = c.tell(to, old, o, stamp)
+			ms = c.tell(to, old, o, renumbered, stamp)
 			told[key] = ms
 		}
 		for _, m := range c.tellResource(to, old, o, ms, stamp) {
@@ -166,8 +168,8 @@ func (c *Calendar) view(to string, o *ical.Component) dates {
 }
 
 // tell returns the messages to one attendee. They depend only on the dates to which the attendee was and is invited,
-// and on whether the attendee is a colleague.
-func (c *Calendar) tell(to string, old, o *ical.Component, stamp string) (out []Message) {
+// and on whether the attendee is a colleague. renumbered is the result of renumberRemainingDates.
+func (c *Calendar) tell(to string, old, o *ical.Component, renumbered dates, stamp string) (out []Message) {
 	before, now := c.view(to, old), c.view(to, o)
 	if len(now) == 0 {
 		if len(before) == 0 || cancelled(before) {
@@ -175,14 +177,19 @@ func (c *Calendar) tell(to string, old, o *ical.Component, stamp string) (out []
 		}
 		return []Message{c.cancel(to, old, before, stamp, o == nil)}
 	}
+	if before[""] != nil && now[""] == nil && !isCanceled(before[""]) {
+		return c.tellRemainingDates(to, old, o, before, now, stamp)
+	}
 	ours := c.Ours(to)
-	loud := c.Renamed && !ours || c.differs(old, before, o, now, false) || c.back(old, o, before, now)
+	// A guest who misses a new SEQUENCE would send replies that look outdated.
+	isOutdated := c.Renamed || slices.ContainsFunc(now.keys(), func(date string) bool { return renumbered[date] != nil })
+	loud := isOutdated && !ours || c.differs(old, before, o, now, false) || c.back(old, o, before, now)
 	if loud && ours && CarriedOn(old, o) != "" { // the series that continues it sends the notification
 		loud = c.changedUntil(old, before, o, now)
 	}
-	if loud || ours && (c.Renamed || c.differs(old, before, o, now, true)) {
+	if loud || ours && (isOutdated || c.differs(old, before, o, now, true)) {
 		said := now
-		if loud && !c.Renamed {
+		if loud && !isOutdated {
 			said = c.news(old, before, o, now)
 		}
 		var events []*ical.Component

@@ -164,6 +164,9 @@ func (c *Calendar) cancelled(old, m *ical.Component) Received {
 		switch {
 		case d == "":
 			for _, x := range now {
+				if outlives(x, e) {
+					continue
+				}
 				x.Set("STATUS", "CANCELLED")
 				x.Set("SEQUENCE", e.Value("SEQUENCE"))
 				x.Set("DTSTAMP", stamped(e))

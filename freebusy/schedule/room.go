@@ -55,7 +55,7 @@ const (
 	Occupied         Reason = "occupied"
 	TooManyConflicts Reason = "too many conflicts" // see HasTooManyConflicts
 	TooFarAhead      Reason = "too far ahead"      // see Room.Horizon
-	UnclearSeries    Reason = "unclear series"     // the recurrence rule cannot be expanded
+	UnclearSeries    Reason = "unclear series"     // the recurrence rule cannot be expanded, or see hasRange
 	NotAllowed       Reason = "not allowed"
 )
 
@@ -120,6 +120,7 @@ func (c *Calendar) Book(r Room, b Booking, request Request, others func(freebusy
 	if methodOf(m) == "CANCEL" {
 		return d.answer()
 	}
+	d.hasRange = slices.ContainsFunc(m.Events(), mentionsRange) || slices.ContainsFunc(o.Events(), mentionsRange)
 	var all []Booking
 	if len(d.upcoming) > 0 && !request.IsForbidden {
 		period := d.period()
@@ -140,6 +141,12 @@ func (c *Calendar) Book(r Room, b Booking, request Request, others func(freebusy
 		}
 	}
 	return d.answer()
+}
+
+// mentionsRange reports whether a component overrides all later dates, or is a series that excludes such an override
+// because the room is not invited to it.
+func mentionsRange(e *ical.Component) bool {
+	return changesLaterDates(e) || slices.ContainsFunc(e.All("EXDATE"), func(p *ical.Property) bool { return p.Param("RANGE") != "" })
 }
 
 // isRoomRequest reports whether a message is the organizer's invitation to the room or cancellation.
@@ -168,6 +175,7 @@ type decision struct {
 
 	upcoming  []ical.Occurrence // of object, as far as compared
 	isUnclear bool
+	hasRange  bool             // an override applies to all later dates, whose times Occurrences does not change
 	held      map[timeKey]bool // the upcoming times of old
 	rank      int64            // of old
 	taken     timeline
@@ -261,7 +269,7 @@ func (d *decision) decide(asked dates) {
 		var conflicts []Conflict
 		isDeclined := false
 		switch {
-		case date == "" && d.isUnclear:
+		case date == "" && (d.isUnclear || d.hasRange), changesLaterDates(e):
 			reason = UnclearSeries
 		case d.refusal != "" && (len(times[e]) > 0 || len(d.upcoming) == 0 && !d.over(d.object)):
 			reason = d.refusal

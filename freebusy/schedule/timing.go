@@ -28,6 +28,9 @@ type timing struct {
 	length   string
 	rules    []string
 	rdates   []int64 // Unix times, sorted
+	// periods has the dates with a length of their own, and isRange is true for an override of all later dates.
+	periods map[int64]time.Duration
+	isRange bool
 	// excluded and overrides have the dates, as keys of dates, that the rules do not decide.
 	excluded  map[string]ical.Stamp
 	overrides dates
@@ -35,7 +38,7 @@ type timing struct {
 
 // timing returns the timing of a component of o. An override is one occurrence, even if it has a copy of the series' rule.
 func (c *Calendar) timing(o, e *ical.Component) timing {
-	t := timing{length: c.length(o, e)}
+	t := timing{length: c.length(o, e), isRange: changesLaterDates(e)}
 	t.start, t.hasStart = o.Stamp(e.Get("DTSTART"), c.Zone)
 	if !isRecurring(e) {
 		return t
@@ -51,6 +54,8 @@ func (c *Calendar) timing(o, e *ical.Component) timing {
 		}
 	}
 	slices.Sort(t.rdates)
+	t.periods = series.PeriodLengths()
+	maps.DeleteFunc(t.periods, func(_ int64, length time.Duration) bool { return length == o.Length(e, c.Zone) })
 	t.excluded, t.overrides = c.excluded(o, e), c.dates(o)
 	return t
 }
@@ -113,9 +118,14 @@ func (t timing) isSpelledLike(other timing, limit time.Time) bool {
 		}
 		return text
 	}
-	return t.start.Equal(other.start.Time) && slices.Equal(t.rdates, other.rdates) &&
+	return t.start.Equal(other.start.Time) && slices.Equal(t.rdates, other.rdates) && t.hasSameExtents(other) &&
 		slices.EqualFunc(t.rules, other.rules, func(a, b string) bool { return a == b || normalize(a) == normalize(b) }) &&
 		(len(t.rules) == 0 || t.start.Wall.Equal(other.start.Wall) && haveSameOffsets(t.start.Zone, other.start.Zone, t.start.Time, limit))
+}
+
+// hasSameExtents compares what expand does not show.
+func (t timing) hasSameExtents(other timing) bool {
+	return t.isRange == other.isRange && maps.Equal(t.periods, other.periods)
 }
 
 // haveSameOffsets reports whether the clocks of two zones agree from one time to another.
@@ -143,7 +153,7 @@ func haveSameOffsets(a, b *time.Location, from, to time.Time) bool {
 // count, because they are handled one by one.
 type difference struct {
 	hasAdded, hasRemoved bool
-	// isUnknown is set, with the other two, if the versions differ in a rule that is not expanded.
+	// isUnknown is set, with the other two, if the versions differ in a rule that is not expanded, a period or a range.
 	isUnknown bool
 }
 
@@ -161,6 +171,8 @@ func (c *Calendar) difference(was, now timing) (d difference) {
 	switch {
 	case was.length != now.length || was.hasStart != now.hasStart:
 		return difference{hasAdded: true, hasRemoved: true}
+	case !was.hasSameExtents(now):
+		return difference{true, true, true}
 	case !was.hasStart || was.isSpelledLike(now, c.horizon(was, comparedYears)):
 		return d
 	}
@@ -249,12 +261,13 @@ func (c *Calendar) same(old *ical.Component, was dates, o, e *ical.Component, da
 		return false
 	}
 	s, ok := o.Stamp(e.Get("DTSTART"), c.Zone)
-	if !ok || ical.UTC(s.Time) != date {
+	if !ok || ical.UTC(s.Time) != date || changesLaterDates(e) {
 		return false
 	}
 	// The second length differs from the first if a DURATION in days spans a change of the clocks.
 	length := c.length(o, e)
-	return length == c.length(old, series) || length == c.length(old, old.Single(series, ical.Stamp{Time: s.Time, Zone: c.Zone}))
+	_, isPeriod := old.Series(c.Zone).PeriodLengths()[s.Unix()]
+	return !isPeriod && length == c.length(old, series) || length == c.length(old, old.Single(series, ical.Stamp{Time: s.Time, Zone: c.Zone}))
 }
 
 // holds reports whether the responses to a component of old remain valid for e: it takes place as it did, or is a
