@@ -68,14 +68,17 @@ func (x *change) tell(ms []schedule.Message, uid string) {
 		people[same(m)]++
 	}
 	letters := map[content]string{}
-	for _, m := range ms {
-		c := same(m)
+	for i, m := range ms {
+		c, at := same(m), x.now
+		if m.Method == "CANCEL" && i+1 < len(ms) && ms[i+1].To == m.To { // it would also cancel the dates that the next message requests
+			at = at.Add(-time.Nanosecond)
+		}
 		id := x.id(m.To, m.Key(), m.Answers && letters[c] != "")
 		if people[c] == 1 {
-			x.post(id, m.To, x.signed(x.invitation(m, c.in), false))
+			x.post(id, m.To, x.signed(x.invitation(m, c.in), false), at)
 		} else {
 			if letters[c] == "" {
-				letters[c] = x.letter(x.signed(x.invitation(m, c.in), false))
+				letters[c] = x.letter(x.signed(x.invitation(m, c.in), false), at)
 			}
 			put(x.t, toPrefix+letters[c]+"/"+id.String(), addressee{ID: id, To: m.To})
 		}
@@ -103,7 +106,7 @@ func (x *change) id(to, key string, isCopy bool) (id transport.MessageID) {
 
 // mail queues a text for one recipient. key identifies it; see id.
 func (x *change) mail(to, key string, text []byte) {
-	x.post(x.id(to, key, false), to, x.signed(text, to == x.p.Address))
+	x.post(x.id(to, key, false), to, x.signed(text, to == x.p.Address), x.now)
 }
 
 // signed prepends the header fields that name the sender. auto marks the message as automatic.

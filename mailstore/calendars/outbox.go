@@ -34,16 +34,16 @@ const (
 	toPrefix     = "calto/"
 )
 
-// post adds a message for one recipient to the transaction.
-func (x *change) post(id transport.MessageID, to string, text []byte) {
-	put(x.t, fmt.Sprintf("%s%s/%020d/%s", sendPrefix, x.p.Mailbox, x.now.UnixNano(), id),
+// post adds a message for one recipient to the transaction. Messages are sent in the order of their times.
+func (x *change) post(id transport.MessageID, to string, text []byte, at time.Time) {
+	put(x.t, fmt.Sprintf("%s%s/%020d/%s", sendPrefix, x.p.Mailbox, at.UnixNano(), id),
 		Mail{ID: id, From: x.p.Address, To: to, Text: addressed(id, x.p.Address, to, text)})
 	x.sends = true
 }
 
-// letter adds a text for several recipients to the transaction, and returns its name.
-func (x *change) letter(text []byte) (name string) {
-	name = fmt.Sprintf("%s/%020d/%s", x.p.Mailbox, x.now.UnixNano(), hash(string(text)))
+// letter adds a text for several recipients to the transaction, and returns its name. at is as for post.
+func (x *change) letter(text []byte, at time.Time) (name string) {
+	name = fmt.Sprintf("%s/%020d/%s", x.p.Mailbox, at.UnixNano(), hash(string(text)))
 	put(x.t, letterPrefix+name, letter{From: x.p.Address, Text: text})
 	x.sends = true
 	return name
