@@ -93,24 +93,6 @@ func Within(list []Busy, w Interval) (out []Busy) {
 	return out
 }
 
-// Clashes returns those of the times, which are sorted, at which the list has something else than
-// own: the same event, as it takes place until now.
-func Clashes(times []Interval, list []Busy, own []Interval) (out []Interval) {
-	list = slices.DeleteFunc(slices.Clone(list), func(b Busy) bool {
-		return slices.ContainsFunc(own, func(i Interval) bool { return i.Start.Equal(b.Start) && i.End.Equal(b.End) })
-	})
-	slices.SortFunc(list, func(a, b Busy) int { return a.End.Compare(b.End) })
-	for _, t := range times {
-		for len(list) > 0 && !list[0].End.After(t.Start) { // it is over
-			list = list[1:]
-		}
-		if slices.ContainsFunc(list, func(b Busy) bool { return b.Overlaps(t) }) {
-			out = append(out, t)
-		}
-	}
-	return out
-}
-
 // Hours are the times at which people meet: from From to To after midnight, on
 // the days of the week that are set, in Zone.
 type Hours struct {

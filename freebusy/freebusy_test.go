@@ -1,7 +1,6 @@
 package freebusy
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -84,17 +83,4 @@ func FuzzUnpack(f *testing.F) {
 			}
 		}
 	})
-}
-
-func TestClashesAreWithOtherEvents(t *testing.T) {
-	at := func(day, hour int) Interval {
-		from := time.Date(2027, 1, day, hour, 0, 0, 0, time.UTC)
-		return Interval{from, from.Add(time.Hour)}
-	}
-	weekly := []Interval{at(4, 10), at(11, 10), at(18, 10), at(25, 10)}
-	list := []Busy{{Interval: Interval{at(1, 0).Start, at(4, 10).Start}}, {Interval: at(11, 10)}, {Interval: at(18, 10)},
-		{Interval: Interval{at(25, 9).Start, at(25, 12).End}}}
-	if got, want := Clashes(weekly, list, []Interval{at(18, 10)}), []Interval{at(11, 10), at(25, 10)}; !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
-	}
 }

@@ -1,0 +1,84 @@
+package calendars
+
+import (
+	"fmt"
+	"time"
+
+	"posthouse/freebusy"
+	"posthouse/freebusy/ical"
+	"posthouse/mesh"
+)
+
+// Reminder is a time at which a user wants to be reminded of one occurrence of an event.
+type Reminder struct {
+	At                time.Time
+	freebusy.Interval // of the occurrence
+	UID               string
+	// Title is "" for a private event, and the calendar's name for an event of a subscribed calendar.
+	Title     string
+	AllDay    bool
+	IsDefault bool // see ical.Reminder
+}
+
+// Revision returns a value that changes whenever a user's calendars do. It reads no events.
+func (s *Store) Revision(m mesh.MailboxID) (string, error) {
+	collections, err := s.Collections(m)
+	var revision []byte
+	for _, c := range collections {
+		if c.Kind == Calendar {
+			revision = fmt.Appendf(revision, "%s/%d/", c.ID, c.Rev)
+		}
+	}
+	return string(revision), err
+}
+
+// Reminders calls f with the reminders that are due in w in a user's own calendars, in no particular order; see
+// ical.Component.Reminders. It reads every event. A calendar that does not make the user busy has no default reminders.
+// The alarms of a subscribed calendar are its publisher's, so they are ignored.
+func (s *Store) Reminders(m mesh.MailboxID, w freebusy.Interval, f func(Reminder)) error {
+	p, ok := s.d.Person(m)
+	if !ok {
+		return nil
+	}
+	collections, err := s.Collections(m)
+	if err != nil {
+		return err
+	}
+	reach := ical.ReminderReach(w)
+	for _, c := range collections {
+		if c.Kind != Calendar || c.Feed != nil && c.Free {
+			continue
+		}
+		zone := s.timeZone(p, &c)
+		err := s.Objects(m, c.ID, func(o *Object) bool {
+			if ical.Elsewhen(o.Data, reach) {
+				return true
+			}
+			data, err := ical.Parse(o.Data)
+			if err != nil {
+				return true // it has no busy times either
+			}
+			if c.Feed != nil {
+				for _, e := range data.Events() {
+					e.Sub = nil
+				}
+			}
+			for _, r := range data.Reminders(w, zone, p.Mine) {
+				reminder := Reminder{At: r.At, Interval: r.Interval, UID: o.UID, AllDay: r.AllDay, IsDefault: r.IsDefault}
+				if c.Feed != nil {
+					reminder.Title = c.Name
+				} else if !data.IsPrivate(r.Event) {
+					reminder.Title = r.Event.Text("SUMMARY")
+				}
+				if !r.IsDefault || !c.Free {
+					f(reminder)
+				}
+			}
+			return true
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
