@@ -252,6 +252,7 @@ func New(d Deps) *Store {
 //	cal/M/a/HASH OF UID/HASH      answer: to M's event, while others have not heard of it
 //	cal/M/f/COLLECTION            Feed: it is read from the Internet
 //	cal/M/l/HASH OF SECRET        Link: who has the secret reads a calendar
+//	cal/M/i                       when Reindex last recomputed M, in Unix seconds
 //	cal/M/d                       how many objects M has deleted
 //	cal/M/d/NUMBER                Deleted: one of the last
 //	calsend/M/TIME/ID             Mail to send

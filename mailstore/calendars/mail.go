@@ -2,8 +2,6 @@ package calendars
 
 import (
 	"bytes"
-	"cmp"
-	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -15,7 +13,6 @@ import (
 
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/schedule"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/transport"
 )
@@ -187,101 +184,4 @@ func writeBase64(b *bytes.Buffer, data []byte) {
 		s = s[76:]
 	}
 	b.WriteString(s + "\r\n")
-}
-
-// reindexInterval is how often busy times are recomputed, as later dates come within the known year. It must be less
-// than the margin of schedule.Checked.
-const reindexInterval = 7 * 24 * time.Hour
-
-// Reindex recomputes the busy times of all local users and rooms, and resolves the conflicts between each room's
-// series.
-func (s *Store) Reindex(ctx context.Context) error {
-	var boxes []mesh.MailboxID
-	last := ""
-	if err := s.d.Rows.Scan("cal/", func(k string, _ []byte) bool {
-		if b := k[4:36]; b != last {
-			last = b
-			var m mesh.MailboxID
-			if m.UnmarshalText([]byte(b)) == nil {
-				boxes = append(boxes, m)
-			}
-		}
-		return true
-	}); err != nil {
-		return err
-	}
-	var bad error
-	for _, m := range boxes {
-		if p, ok := s.d.Person(m); ok {
-			bad = cmp.Or(bad, s.reindex(ctx, m, p))
-		}
-	}
-	return bad
-}
-
-// reindexBatchSize is how many events have their busy times written in one transaction.
-const reindexBatchSize = 200
-
-func (s *Store) reindex(ctx context.Context, m mesh.MailboxID, p Person) error {
-	cs, err := s.Collections(m)
-	if err != nil {
-		return err
-	}
-	defer s.d.Changed(m)
-	if p.Room != nil {
-		if err := s.review(ctx, p); err != nil {
-			return err
-		}
-	}
-	for _, c := range cs {
-		if c.Feed != nil {
-			if err := s.update(ctx, m, func(t *rows.Tx) error {
-				return (&change{Store: s, t: t, p: p, now: s.d.Now()}).feedBusy(&c)
-			}); err != nil {
-				return err
-			}
-		}
-		if c.Kind != Calendar || c.Feed != nil {
-			continue
-		}
-		var names []string
-		if err := s.Objects(m, c.ID, func(o *Object) bool { names = append(names, o.Name); return true }); err != nil {
-			return err
-		}
-		for some := range slices.Chunk(names, reindexBatchSize) {
-			if err := s.update(ctx, m, func(t *rows.Tx) error {
-				x := &change{Store: s, t: t, p: p, now: s.d.Now()}
-				for _, name := range some {
-					o, ok, err := get[Object](t, in(m).object(c.ID, name))
-					if err != nil {
-						return err
-					}
-					if data, err := parse(&o); ok && err == nil {
-						x.busy(&c, &o, data)
-					}
-				}
-				return nil
-			}); err != nil {
-				return err
-			}
-		}
-	}
-	return s.update(ctx, m, func(t *rows.Tx) error {
-		if err := (&change{Store: s, t: t, p: p, now: s.d.Now()}).forgetDeleted(); err != nil {
-			return err
-		}
-		now := s.d.Now().Unix()
-		return scan(t, in(m).box+"s/", func(k string, v seen) bool {
-			if now-v.At > int64(keepSeen/time.Second) {
-				t.Delete(in(m).box + "s/" + k)
-				t.Delete(in(m).box + "x/" + k)
-				if here, err := t.Get(in(m).box + "u/" + k); err == nil && here == nil {
-					t.Delete(in(m).box + "w/" + k)
-					t.Delete(in(m).box + "r/" + k)
-					t.Delete(in(m).box + "t/" + k)
-				}
-			}
-			return true
-		})
-	})
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
@@ -64,8 +65,9 @@ const (
 // Run submits outgoing messages, writes replies and delivery statuses into the organizers' events, and reindexes
 // calendars, until ctx ends.
 func (s *Store) Run(ctx context.Context) error {
-	reindex := time.NewTicker(reindexInterval)
-	defer reindex.Stop()
+	var reindexing sync.WaitGroup // in its own goroutine, so that invitations do not wait for it
+	defer reindexing.Wait()
+	reindexing.Go(func() { s.reindexPeriodically(ctx) })
 	var again, gathered, roomsDue <-chan time.Time
 	send := func() {
 		again = nil
@@ -102,10 +104,6 @@ func (s *Store) Run(ctx context.Context) error {
 					s.d.Log.Warn("cannot review room bookings", "err", err)
 				}
 				roomsDue = time.After(reviewRetryDelay)
-			}
-		case <-reindex.C:
-			if err := s.Reindex(ctx); err != nil && ctx.Err() == nil {
-				s.d.Log.Warn("recompute busy times", "err", err)
 			}
 		case <-ctx.Done():
 			// Delivery statuses exist only in memory.

@@ -170,8 +170,7 @@ func (s *Store) forgetLedgers(ctx context.Context, m mesh.MailboxID) error {
 	})
 }
 
-// roomArrived has Run reindex a room soon. Its office may have been off for months, or restarted too often
-// for the weekly pass.
+// roomArrived has Run reindex a room soon. Its office may have been off for months.
 func (s *Store) roomArrived(m mesh.MailboxID) {
 	s.mu.Lock()
 	s.arrivedRooms = append(s.arrivedRooms, m)
