@@ -17,9 +17,13 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
+func isDentistReminder(text string) bool { return strings.HasPrefix(text, "dentist: Starts on") }
+
 // check compares the company with the model, and ends the test if they differ.
 func (l *lifecycle) check() {
-	l.phone.heard()
+	if slices.ContainsFunc(l.phone.heard(), isDentistReminder) {
+		l.t.Error("Eva's phone shows a reminder again")
+	}
 	l.sendProbes()
 	l.settle()
 	l.checkMail()

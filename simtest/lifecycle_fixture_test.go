@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -215,7 +216,8 @@ func (l *lifecycle) fillCalendars() {
 		}
 		l.putEvent(user, l.calendarPath(user, user)+uid+".ics", data+"END:VEVENT\nEND:VCALENDAR\n")
 	}
-	add(l.eva, "dentist", "")
+	add(l.eva, "dentist", "BEGIN:VALARM\nACTION:DISPLAY\nTRIGGER;VALUE=DATE-TIME:"+icalTime(time.Now())+"\nEND:VALARM\n")
+	l.w.Until("the reminder arrives", 2*time.Minute, func() bool { return slices.ContainsFunc(l.phone.heard(), isDentistReminder) })
 	add(l.eva, "weekly", "RRULE:FREQ=WEEKLY;COUNT=4\n", l.address(l.olga), l.address(l.petr), l.at("room"), guestAddress)
 	add(l.petr, "review", "", l.address(l.eva), l.address(l.olga))
 	for owner, with := range map[*account]*account{l.eva: l.olga, l.petr: l.eva} {

@@ -19,7 +19,7 @@ var coveredParts = map[string]string{
 	"accounts":    "send-as rights, an alias, a group, shares, a printer, a room, a catch-all, the postmaster, a planned successor",
 	"assignments": "a message in a shared mailbox that is assigned to Eva",
 	"calendars":   "a contact, a contact group, an event, meetings as organizer and as guest, shares in both directions, a public link",
-	"push":        "a phone",
+	"push":        "a phone, a reminder that it has received",
 	"mailboxes":   "a quota warning",
 	"oldserver":   "a finished import",
 	"personal":    "forwarding, rules, a rule applied to existing mail, automatic replies, a signature, a blocked sender, a successor",

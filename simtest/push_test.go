@@ -247,7 +247,7 @@ func TestAPhoneRingsWhereverTheMailboxIs(t *testing.T) {
 		rings("a meeting", "Budget: Starts at "+begins.In(time.Local).Format("15:04"))
 		opens(praha, `name="title" value="Budget"`)
 
-		time.Sleep(15 * time.Minute) // another home would remind of it too: rather twice than never
+		// The new home does not repeat the reminder.
 		if _, err := api.MoveMailbox.Call(Ctx(), hq.API(), apitypes.MoveRequest{User: who + "@" + Domain, To: "plzen"}); err != nil {
 			t.Fatal(err)
 		}

@@ -169,7 +169,7 @@ func (p *Push) test(w http.ResponseWriter, r *http.Request, who portal.User) {
 			continue
 		}
 		asked.Go(func() {
-			got := p.notify(r.Context(), u, d, "test", ahead, func(l *i18n.Language, _ bool) note {
+			got := p.notify(r.Context(), u, d, "test", minLife, func(l *i18n.Language, _ bool) note {
 				return note{Title: l.T("Test notification"), Text: l.T("Notifications about new messages and meetings will look like this."),
 					Open: Path}
 			})

@@ -2,10 +2,11 @@
 // page is open. It implements Web Push (RFC 8030) with message encryption (RFC 8291) and VAPID
 // signatures made with the company's key (RFC 8292).
 //
-// The user's home office detects new mail and upcoming meetings (mail.go, meetings.go) and queues
-// notifications in memory until they are sent. The key is stored as a secret setting, which only
-// master candidates can read, so they send all notifications (sender.go), including those of other
-// offices (offices.go). Delivery is best effort; mail delivery never depends on it.
+// The user's home office detects new mail and upcoming meetings (mail.go, reminders.go) and queues
+// notifications in memory until they are sent. Sent reminders are recorded in the mailbox (sent.go),
+// so a restart neither repeats nor loses one. The key is stored as a secret setting, which only master
+// candidates can read, so they send all notifications (sender.go), including those of other offices
+// (offices.go). Delivery is best effort; mail delivery never depends on it.
 //
 // Devices and preferences are stored as user attributes (devices.go), so they still apply after a
 // mailbox moves.
@@ -22,7 +23,9 @@ import (
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/freebusy"
+	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/mime"
+	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -54,6 +57,12 @@ type Offices interface {
 	View() *mesh.View
 }
 
+// Calendars reads the calendars of local users; see calendars.Store.
+type Calendars interface {
+	Revision(mesh.MailboxID) (string, error)
+	Reminders(mesh.MailboxID, freebusy.Interval, func(calendars.Reminder)) error
+}
+
 // Deps holds what Push needs from the node.
 type Deps struct {
 	Company Company
@@ -65,8 +74,9 @@ type Deps struct {
 	// Transport connects to push services, whose URLs come from browsers and are untrusted; see
 	// package safehttp.
 	Transport http.RoundTripper
-	// BusyPeriods returns a local user's busy periods, with their titles.
-	BusyPeriods func(mesh.MailboxID, freebusy.Interval) ([]freebusy.Busy, error)
+	// Calendars and Rows return the stores of this office. They are not called before the node has started.
+	Calendars func() Calendars
+	Rows      func() *rows.Store
 	// Language returns the code of a local user's chosen language, or "".
 	Language func(mesh.MailboxID) (string, error)
 	// MessagePath returns the URL path that opens a message received at the given time.
@@ -84,9 +94,10 @@ type Push struct {
 	pages   layout.Templates
 	limiter changeLimiter
 	tokens  tokenCache
+	sending sync.Map // the row keys of the reminders that are being sent
 
-	look   chan struct{} // a token: something waits to be sent
-	people chan struct{} // a token: somebody may have a device now
+	look   chan struct{} // signals that a notification is queued
+	people chan struct{} // signals that users or their devices have changed
 
 	mu      sync.Mutex
 	waiting map[string]*ring     // by device and topic
@@ -118,8 +129,9 @@ func (p *Push) Part() part.Part {
 		OfficeHandlers: map[string]http.Handler{
 			"POST " + changePath: http.HandlerFunc(p.serveChange), "POST " + sendPath: http.HandlerFunc(p.serveSend),
 		},
-		References: p.references(),
-		OnArrival:  p.arrived,
+		MailboxRows: func(m mesh.MailboxID) []string { return []string{sentPrefix(m)} },
+		References:  p.references(),
+		OnArrival:   p.arrived,
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Homes) != 0 {
 				poke(p.people)
@@ -129,7 +141,7 @@ func (p *Push) Part() part.Part {
 	}
 }
 
-// poke leaves a token for whoever waits at c.
+// poke signals c without blocking.
 func poke(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

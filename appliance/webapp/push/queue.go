@@ -50,28 +50,32 @@ type ring struct {
 	note       func(l *i18n.Language, show bool) note
 	due, worth time.Time // when to try, and until when it is worth it
 	tries      int
+	remindsAt  time.Time // when the reminder was due; zero for other notifications
 }
 
 func (r *ring) key() string { return r.device + " " + r.topic }
 
-// ringAll has all devices of a person ring. A notification about the same that still waits is
-// replaced.
+// ringAll queues a notification for all devices of a user.
 func (p *Push) ringAll(u *domain.User, topic string, life time.Duration, say func(*i18n.Language, bool) note) {
-	now := time.Now()
-	p.mu.Lock()
 	for _, d := range devicesOf(u) {
-		if !d.rings(u) {
-			continue
+		if d.rings(u) {
+			p.enqueue(&ring{person: u.ID, device: d.id(), topic: topic, note: say}, life)
 		}
-		r := &ring{person: u.ID, device: d.id(), topic: topic, note: say, due: now.Add(gather), worth: now.Add(life)}
-		if last, ok := p.rang[r.key()]; ok && last.Add(pause).After(r.due) {
-			r.due = last.Add(pause)
-		}
-		if old := p.waiting[r.key()]; old != nil {
-			r.due, r.tries = old.due, old.tries // the push service may have asked for a pause
-		}
-		p.waiting[r.key()] = r
 	}
+}
+
+// enqueue queues a notification. It replaces a waiting one with the same device and topic.
+func (p *Push) enqueue(r *ring, life time.Duration) {
+	now := time.Now()
+	r.due, r.worth = now.Add(gather), now.Add(life)
+	p.mu.Lock()
+	if last, ok := p.rang[r.key()]; ok && last.Add(pause).After(r.due) {
+		r.due = last.Add(pause)
+	}
+	if old := p.waiting[r.key()]; old != nil {
+		r.due, r.tries = old.due, old.tries // the push service may have asked for a pause
+	}
+	p.waiting[r.key()] = r
 	p.mu.Unlock()
 	poke(p.look)
 }
@@ -135,7 +139,7 @@ func (p *Push) try(ctx context.Context, r *ring) {
 	if d == nil || !d.rings(u) {
 		return // it was removed meanwhile
 	}
-	got := p.notify(ctx, u, d, r.topic, time.Until(r.worth), r.note)
+	got := p.sendOnce(ctx, u.Mailbox, r, func() outcome { return p.notify(ctx, u, d, r.topic, max(0, time.Until(r.worth)), r.note) })
 	log := p.d.Log.With("user", u.Address, "device", d.Name)
 	switch {
 	case got.verdict == sent:

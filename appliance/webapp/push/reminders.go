@@ -1,0 +1,205 @@
+package push
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"time"
+
+	"posthouse/appliance/core/i18n"
+	"posthouse/freebusy"
+	"posthouse/mailstore/calendars"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+const (
+	// minLife and maxLife bound how long after it was due a reminder is still sent.
+	minLife = 10 * time.Minute
+	maxLife = 24 * time.Hour
+	// planPeriod is the least time for which a user's reminders are read ahead. It is up to twice as long, depending on the
+	// mailbox, so that the users' calendars are not all read again in the same minute.
+	planPeriod = 12 * time.Hour
+	// maxPlanned is how many reminders of one user are held in memory.
+	maxPlanned = 500
+	// clockOnly is the distance within which a time needs no date.
+	clockOnly = 12 * time.Hour
+)
+
+// plan caches a user's next reminders, so that the check of each minute reads no events.
+type plan struct {
+	revision  string // of the calendars and the company's time zone
+	checked   time.Time
+	expires   time.Time
+	reminders []calendars.Reminder // by time
+}
+
+// remind queues the reminders that are due. It checks each minute while a local user wants them.
+func (p *Push) remind(ctx context.Context) error {
+	var plans map[mesh.MailboxID]*plan
+	for {
+		now, current := p.d.Now().Round(0), map[mesh.MailboxID]*plan{} // events follow the wall clock
+		for _, u := range p.state.Users() {
+			if ctx.Err() != nil {
+				return nil
+			}
+			if u.Home == p.d.Offices.Self() && !u.Disabled && len(devicesOf(u)) > 0 && choiceOf(u).Meetings {
+				current[u.Mailbox] = cmp.Or(plans[u.Mailbox], &plan{})
+				p.remindUser(u, current[u.Mailbox], now)
+			}
+		}
+		plans = current
+		var nextMinute <-chan time.Time
+		if len(plans) > 0 {
+			nextMinute = time.After(min(time.Minute, now.Truncate(time.Minute).Add(time.Minute).Sub(p.d.Now())))
+		}
+		select {
+		case <-nextMinute:
+		case <-p.people:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// remindUser queues a user's due reminders. Those that were sent before are dropped later, by sendOnce.
+func (p *Push) remindUser(u *domain.User, pl *plan, now time.Time) {
+	if err := p.updatePlan(u.Mailbox, pl, now); err != nil {
+		p.d.Log.Warn("cannot check for reminders", "user", u.Address, "err", err)
+		return
+	}
+	for _, r := range pl.takeDue(now) {
+		for _, d := range devicesOf(u) {
+			if d.rings(u) && d.Since <= r.At.Add(minLife).Unix() { // a new device gets no old reminders
+				p.enqueue(&ring{person: u.ID, device: d.id(), topic: topicOf(r), remindsAt: r.At,
+					note: func(l *i18n.Language, show bool) note { return p.reminderNote(l, r, show) }}, expiry(r).Sub(p.d.Now()))
+			}
+		}
+	}
+}
+
+// updatePlan reads a user's reminders again if the plan is out of date. It includes overdue ones that are still useful: the
+// office may have been down, or the event may have moved.
+func (p *Push) updatePlan(m mesh.MailboxID, pl *plan, now time.Time) error {
+	revision, err := p.d.Calendars().Revision(m)
+	if err != nil {
+		return err
+	}
+	revision += p.d.Company.TimeZone().String()
+	if now.Before(pl.checked) { // the clock was set back
+		*pl = plan{}
+	}
+	if revision == pl.revision && now.Before(pl.expires) {
+		return nil
+	}
+	period := freebusy.Interval{Start: now.Add(-maxLife), End: now.Add(planPeriod + planPeriod/256*time.Duration(m[len(m)-1]))}
+	var list []calendars.Reminder
+	isCut := false
+	keepEarliest := func() {
+		slices.SortFunc(list, func(a, b calendars.Reminder) int {
+			return cmp.Or(a.At.Compare(b.At), a.Start.Compare(b.Start), cmp.Compare(a.Title, b.Title), cmp.Compare(a.UID, b.UID))
+		})
+		list = slices.CompactFunc(list, func(a, b calendars.Reminder) bool { // copies of one meeting
+			return a.IsDefault && b.IsDefault && a.Start.Equal(b.Start) && a.Title == b.Title
+		})
+		isCut = isCut || len(list) > maxPlanned
+		list = list[:min(len(list), maxPlanned)]
+	}
+	err = p.d.Calendars().Reminders(m, period, func(r calendars.Reminder) {
+		// A meeting that was entered at the last minute needs no default reminder.
+		if !expiry(r).After(now) || r.IsDefault && !r.At.After(pl.checked) {
+			return
+		}
+		r.Title = short(r.Title)
+		if list = append(list, r); len(list) == 2*maxPlanned {
+			keepEarliest()
+		}
+	})
+	if err != nil {
+		return err
+	}
+	keepEarliest()
+	pl.revision, pl.expires, pl.reminders = revision, period.End, list
+	if isCut {
+		p.d.Log.Warn("too many reminders; some may be late or skipped", "mailbox", m.String(), "limit", maxPlanned)
+		pl.expires = now.Add(max(list[len(list)-1].At.Sub(now), minLife))
+	}
+	return nil
+}
+
+// takeDue removes the due reminders and returns those to send: the latest of each occurrence, unless it has expired.
+func (pl *plan) takeDue(now time.Time) map[string]calendars.Reminder {
+	due := map[string]calendars.Reminder{} // by topic
+	for pl.checked = now; len(pl.reminders) > 0 && !pl.reminders[0].At.After(now); pl.reminders = pl.reminders[1:] {
+		if r := pl.reminders[0]; expiry(r).After(now) {
+			due[topicOf(r)] = r
+		}
+	}
+	return due
+}
+
+// expiry returns when a reminder is no longer worth sending: when its event starts, or an all-day event ends.
+func expiry(r calendars.Reminder) time.Time {
+	until := r.Start
+	if r.AllDay {
+		until = r.End
+	}
+	return r.At.Add(min(max(until.Sub(r.At), minLife), maxLife))
+}
+
+// topicOf identifies an occurrence, so that its later reminder replaces the earlier one on the device. A topic has at most 32
+// characters (RFC 8030 section 5.4).
+func topicOf(r calendars.Reminder) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %s", r.Start.Unix(), r.UID))
+	return fmt.Sprintf("meeting-%x", sum[:12])
+}
+
+// reminderNote words a reminder. It never says "tomorrow", because a device that is off gets the text later.
+func (p *Push) reminderNote(l *i18n.Language, r calendars.Reminder, showsTitle bool) note {
+	n := note{Title: l.T("Reminder"), Open: p.d.MeetingPath(r.Start)}
+	if showsTitle && r.IsDefault {
+		n.Title = cmp.Or(r.Title, l.T("Meeting"))
+	} else if showsTitle {
+		n.Title = cmp.Or(r.Title, n.Title)
+	}
+	if r.AllDay {
+		// Midday is on the same date in the user's zone. The extra second opens the day instead of a meeting at noon.
+		n.Open = p.d.MeetingPath(r.Start.Add(12*time.Hour + time.Second))
+		n.Text = l.T("All day on %s", l.Date(r.Start, "Monday, 2 January"))
+		if lastDay := r.End.Add(-time.Second); lastDay.Sub(r.Start) > 25*time.Hour {
+			n.Text = l.Date(r.Start, "Monday, 2 January") + " – " + l.Date(lastDay, "Monday, 2 January")
+		}
+		return n
+	}
+	isAboutStart, hasEnded := !r.At.After(r.Start), r.At.After(r.End)
+	t := r.End.In(p.d.Company.TimeZone())
+	if isAboutStart {
+		t = r.Start.In(t.Location())
+	}
+	if t.Sub(p.d.Now()).Abs() >= clockOnly {
+		// The device converts a time to its own zone but not a date, so this text names its zone instead.
+		switch date := l.Date(t, "Monday, 2 January") + t.Format(", 15:04 MST"); {
+		case isAboutStart:
+			n.Text = l.T("Starts on %s", date)
+		case hasEnded:
+			n.Text = l.T("Ended on %s", date)
+		default:
+			n.Text = l.T("Ends on %s", date)
+		}
+		return n
+	}
+	n.At, n.Clock = t.Unix(), t.Format("15:04")
+	switch {
+	case isAboutStart && !showsTitle:
+		n.Title = l.T("A meeting starts at %s", n.Clock)
+	case isAboutStart:
+		n.Text = l.T("Starts at %s", n.Clock)
+	case hasEnded:
+		n.Text = l.T("Ended at %s", n.Clock)
+	default:
+		n.Text = l.T("Ends at %s", n.Clock)
+	}
+	return n
+}

@@ -1,0 +1,75 @@
+package push
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	"posthouse/appliance/core/part"
+	"posthouse/mailstore/rows"
+	"posthouse/mesh"
+)
+
+const (
+	// recordTimeout is how long recording a sent reminder may delay a shutdown.
+	recordTimeout = 3 * time.Second
+	// maxPruned is how many old rows one transaction deletes.
+	maxPruned = 1000
+)
+
+// sentPrefix starts the rows rules/MAILBOX/push/sent/DEVICE/TOPIC. Each holds when the last reminder that the device got for
+// that occurrence was due, in decimal Unix seconds.
+func sentPrefix(m mesh.MailboxID) string { return part.SettingsRows(m) + "push/sent/" }
+
+// dueTime decodes a row. A missing or invalid one yields a time long ago.
+func dueTime(value []byte) time.Time {
+	seconds, _ := strconv.ParseInt(string(value), 10, 64)
+	return time.Unix(seconds, 0)
+}
+
+// sendOnce calls send, unless r is a reminder that its device already has. It records a reminder only after the push service
+// has answered, so a restart loses none; a crash between the two repeats it.
+func (p *Push) sendOnce(ctx context.Context, m mesh.MailboxID, r *ring, send func() outcome) outcome {
+	if r.remindsAt.IsZero() {
+		return send()
+	}
+	key := sentPrefix(m) + r.device + "/" + r.topic
+	if _, isSending := p.sending.LoadOrStore(key, true); isSending {
+		return outcome{verdict: later, err: errors.New("an earlier attempt has not finished")}
+	}
+	defer p.sending.Delete(key)
+	var last []byte
+	// Unlike Get, Update fails while the mailbox is moving. The reminder could not be recorded then, and the new home sends it.
+	err := p.d.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) (err error) {
+		last, err = t.Get(key)
+		return err
+	})
+	if err != nil {
+		return outcome{verdict: later, err: err}
+	}
+	if !dueTime(last).Before(r.remindsAt) {
+		return outcome{verdict: sent}
+	}
+	got := send()
+	if got.verdict != sent && got.verdict != refused {
+		return got
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	defer cancel()
+	err = p.d.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
+		t.Put(key, strconv.AppendInt(nil, r.remindsAt.Unix(), 10))
+		pruned, oldest := 0, p.d.Now().Add(-2*maxLife) // twice, in case the clock is set back
+		return t.Scan(sentPrefix(m), func(key string, value []byte) bool {
+			if dueTime(value).Before(oldest) {
+				t.Delete(key)
+				pruned++
+			}
+			return pruned < maxPruned
+		})
+	})
+	if err != nil {
+		p.d.Log.Warn("cannot record a sent reminder", "mailbox", m.String(), "err", err)
+	}
+	return got
+}
