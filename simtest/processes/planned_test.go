@@ -7,11 +7,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"posthouse/appliance/webapp/browsertest"
 )
 
-// datesInThunderbird lists the dates of events in a month as Thunderbird's calendar has them, by
-// the clocks of Prague.
-const datesInThunderbird = `(async (from, to) => {
+// datesInThunderbird lists the occurrences of the events with the given titles as Thunderbird has
+// them, in Prague time.
+const datesInThunderbird = `(async (from, to, titles) => {
 	const { cal } = ChromeUtils.importESModule("resource:///modules/calendar/calUtils.sys.mjs");
 	const list = cal.manager.getCalendars().find(c => c.name == "Calendar");
 	if (!list) return "no calendar among " + cal.manager.getCalendars().map(c => c.name);
@@ -19,11 +21,18 @@ const datesInThunderbird = `(async (from, to) => {
 	const kinds = Ci.calICalendar.ITEM_FILTER_TYPE_EVENT | Ci.calICalendar.ITEM_FILTER_CLASS_OCCURRENCES;
 	const prague = cal.timezoneService.getTimezone("Europe/Prague");
 	const all = await list.getItemsAsArray(kinds, 0, cal.createDateTime(from), cal.createDateTime(to));
-	return all.map(e => e.startDate.getInTimezone(prague).icalString.slice(4, 13) + " " + e.title).sort().join(", ");
+	return all.filter(e => titles.includes(e.title))
+		.map(e => e.startDate.getInTimezone(prague).icalString.slice(4, 13) + " " + e.title).sort().join(", ");
 })(...arguments)`
 
-// TestPartThunderbirdShowsWhatTheBrowserPlanned: a series of which one date moves and the rest
-// changes, and a weekly call by the clocks of New York in the weeks in which only those have changed.
+// hasAlert reports whether a page shows an error. The content of a template element is not shown.
+func hasAlert(page string) bool {
+	return strings.Contains(regexp.MustCompile(`(?s)<template.*?</template>`).ReplaceAllString(page, ""), `role="alert"`)
+}
+
+// TestPartThunderbirdShowsWhatTheBrowserPlanned reads back a series that was split after one date had
+// moved, a weekly call in New York time while only New York has daylight saving time, and a series
+// with guests at two offices whose room is taken on one date. Thunderbird also accepts such a series.
 func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare"} {
@@ -64,7 +73,7 @@ func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
 			f.Set(k, v)
 		}
 		page = browser.ask("POST", "/calendar/event", "application/x-www-form-urlencoded", strings.NewReader(f.Encode()))
-		if strings.Contains(page, `role="alert"`) {
+		if hasAlert(page) {
 			t.Fatalf("%v: %s", f, page)
 		}
 	}
@@ -95,12 +104,23 @@ func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
 	save(event("Weekly", "2027-03-15"), map[string]string{"scope": "one", "day": "2027-03-16", "last": "2027-03-16"})
 	save(event("Weekly", "2027-03-22"), map[string]string{"scope": "later", "from": "10:00", "to": "10:30", "zone": "Europe/Prague"})
 
+	standup, review, neighbor := newRoomSeries(t, m, "Stand-up", 13), newRoomSeries(t, m, "Review", 15), m.User("plzen", 1)
+	b := browsertest.Start(t)
+	standup.planInBrowser(t, b, u, colleague, neighbor)
+	standup.acceptInBrowser(b, colleague)
+	b.Open("about:blank") // newDesk changes the network
+	review.inviteByCalDAV(t, colleague, u)
+
 	d := newDesk(t, m)
 	d.setsUp(u)
 	const want = "0308T0900 Weekly, 0316T0900 Weekly, 0317T2000 Call, 0322T1000 Weekly, 0324T2000 Call, 0329T1000 Weekly, 0331T2100 Call"
 	d.until("Thunderbird shows "+want, func() bool {
-		got := ask[string](d, datesInThunderbird, "20270302T000000Z", "20270402T000000Z")
+		got := ask[string](d, datesInThunderbird, "20270302T000000Z", "20270402T000000Z", []string{"Weekly", "Call"})
 		t.Log(got)
 		return got == want
 	})
+	standup.checkInThunderbird(d, map[string]string{colleague.Address: "ACCEPTED", neighbor.Address: "NEEDS-ACTION"})
+	review.checkInThunderbird(d, map[string]string{u.Address: "NEEDS-ACTION"})
+	review.acceptInThunderbird(d, colleague, u)
+	review.checkInThunderbird(d, map[string]string{u.Address: "ACCEPTED"})
 }

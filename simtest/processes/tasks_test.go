@@ -59,7 +59,7 @@ func TestPartThunderbirdAndTheBrowserHaveTheSameTasks(t *testing.T) {
 		t.Helper()
 		f.Set("back", list)
 		page := browser.ask("POST", "/calendar/task", "application/x-www-form-urlencoded", strings.NewReader(f.Encode()))
-		if strings.Contains(page, `role="alert"`) {
+		if hasAlert(page) {
 			t.Fatalf("%v: %s", f, page)
 		}
 	}

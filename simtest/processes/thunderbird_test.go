@@ -234,11 +234,11 @@ func (d *desk) setsUp(u demo.User) (asked []string) {
 	return asked
 }
 
-// accepts opens an invitation and presses the button in it.
-func (d *desk) accepts(subject string) {
+// accepts opens an invitation and presses its button, which is "Accept", or "Accept all" for a series.
+func (d *desk) accepts(subject, button string) {
 	d.t.Helper()
 	d.chooses(message, subject)
-	d.press("Accept")
+	d.press(button)
 	d.until("accepted", func() bool {
 		// Thunderbird takes the list of tasks for a calendar, and asks into which one.
 		if strings.Contains(ask[string](d, "text()"), "Which calendar do you want") {
@@ -381,7 +381,7 @@ func TestPartADayWithThunderbird(t *testing.T) {
 	if code, text := m.dav(colleague, "plzen", "PUT", "calendar/inside.ics", inside); code != 201 {
 		t.Fatal(code, text)
 	}
-	d.accepts("Planning inside")
+	d.accepts("Planning inside", "Accept")
 	m.WaitFor("the colleague has the answer", 10*time.Second, func() bool {
 		_, event := m.dav(colleague, "plzen", "GET", "calendar/inside.ics", "")
 		return answerOf(event, u.Address) == "ACCEPTED 2.0" && strings.Count(event, u.Address) == 1
@@ -401,7 +401,7 @@ func TestPartADayWithThunderbird(t *testing.T) {
 	if err := o.SendText("", letter(partner, u.Address, "Come to us", body), u.Address); err != nil {
 		t.Fatal(err)
 	}
-	d.accepts("Come to us")
+	d.accepts("Come to us", "Accept")
 	text, env := m.taken("Accepted: Planning outside")
 	if !strings.Contains(string(text), "method=REPLY") || !slices.Equal(env.To, []string{partner}) {
 		t.Errorf("the partner got, for %v:\n%s", env.To, text)
