@@ -71,7 +71,7 @@ func TestPartOthersReadACalendarByALink(t *testing.T) {
 	b.do("end it", chromedp.Navigate(at+"/calendar/readers"), chromedp.Click(chromedp.CSS("form[action='/calendar/link/end'] button")))
 	b.says("[role=alertdialog]", "cannot be undone")
 	b.do("surely", chromedp.Click(chromedp.CSS("[role=alertdialog] button")))
-	b.says(".readers", "Public links")
+	b.says(".readers h3 + p + form[action='/calendar/link']", "Create link") // no link is listed between them
 	m.WaitFor("the link ends", 10*time.Second, func() bool { code, _ := read("plzen", link); return code == 404 })
 
 	// What the company's own machines have is in no calendar of the Internet, whatever the DNS says.
