@@ -44,7 +44,7 @@ func (x *excel) listSheets() (names, parts []string, err error) {
 		if targets[attribute(e, "Id")] = target; len(targets) > maxDefinitions {
 			return ErrBadWorkbook
 		}
-		return nil
+		return x.store(len(attribute(e, "Id")) + len(target))
 	}); err != nil {
 		return nil, nil, err
 	}
@@ -53,10 +53,13 @@ func (x *excel) listSheets() (names, parts []string, err error) {
 		case e.Name.Local == "workbookPr" && attribute(e, "date1904") != "":
 			x.uses1904, _ = strconv.ParseBool(attribute(e, "date1904"))
 		case e.Name.Local != "sheet" || strings.Contains(strings.ToLower(attribute(e, "state")), "hidden"):
-		case len(parts) < maxSheets:
+		case len(parts) < MaxSheets:
 			names, parts = append(names, attribute(e, "name")), append(parts, targets[attribute(e, "id")])
+			return x.store(len(attribute(e, "name")))
 		case !x.options.IgnoreExcess:
-			return &LimitError{Limit: Sheets, Max: maxSheets}
+			return &LimitError{Limit: Sheets, Max: MaxSheets}
+		default:
+			x.hasSkippedSheets = true
 		}
 		return nil
 	})
@@ -72,8 +75,11 @@ func (x *excel) readSharedStrings() error {
 			return &LimitError{Limit: WorkbookCells, Max: maxWorkbookCells}
 		}
 		text, err := p.text("t")
+		if err != nil {
+			return err
+		}
 		x.sharedStrings = append(x.sharedStrings, text)
-		return err
+		return x.store(len(text))
 	})
 }
 
@@ -93,6 +99,7 @@ func (x *excel) readStyles() error {
 		case p.depth == 3 && e.Name.Local == "numFmt":
 			code := formatLiterals.ReplaceAllString(attribute(e, "formatCode"), "")
 			isDateFormat[attribute(e, "numFmtId")] = strings.ContainsAny(code, "dDyY")
+			return x.store(len(attribute(e, "numFmtId")))
 		case inCellStyles && e.Name.Local == "xf":
 			x.isDateStyle = append(x.isDateStyle, isDateFormat[attribute(e, "numFmtId")])
 		}

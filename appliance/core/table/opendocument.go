@@ -23,6 +23,7 @@ func (w *workbook) readOpenDocument() error {
 			if isHidden[style] = attribute(e, "display") == "false"; len(isHidden) > maxDefinitions {
 				return ErrBadWorkbook
 			}
+			return w.store(len(style))
 		case "table":
 			if isHidden[attribute(e, "style-name")] {
 				return p.skip()
@@ -30,11 +31,12 @@ func (w *workbook) readOpenDocument() error {
 			if err := endRow(); err != nil {
 				return err
 			}
-			if len(w.sheets) == maxSheets {
-				return &LimitError{Limit: Sheets, Max: maxSheets}
+			if len(w.sheets) == MaxSheets {
+				return &LimitError{Limit: Sheets, Max: MaxSheets}
 			}
 			w.addSheet(attribute(e, "name"))
 			nextLine = 1
+			return w.store(len(attribute(e, "name")))
 		case "table-row":
 			if err := endRow(); err != nil {
 				return err
@@ -48,8 +50,10 @@ func (w *workbook) readOpenDocument() error {
 			}
 			if date := attribute(e, "date-value"); date != "" && w.options.ISODates {
 				text, _, _ = strings.Cut(date, "T")
+				w.pendingBytes += len(date)
 			} else if number := attribute(e, "value"); number != "" && strings.Contains(text, "E+") {
 				text = plainNumber(number)
+				w.pendingBytes += len(number)
 			}
 			cells, err = w.setCells(cells, line, len(cells), repeatCount(e, "number-columns-repeated"), text)
 			return err

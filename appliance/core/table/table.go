@@ -55,8 +55,10 @@ type Options struct {
 	Encoding string
 	// MaxRows bounds the nonempty rows of a sheet.
 	MaxRows, MaxColumns, MaxCellBytes int
+	// MaxStoredBytes, if positive, bounds the text of a workbook that is held in memory.
+	MaxStoredBytes int
 	// IgnoreExcess skips the columns beyond MaxColumns and the last sheets of a workbook with too
-	// many, instead of refusing the file.
+	// many, instead of refusing the file. See Sheet.WideLines and File.HasSkippedSheets.
 	IgnoreExcess bool
 	// ISODates returns the date cells of a workbook as YYYY-MM-DD.
 	ISODates bool
@@ -70,6 +72,8 @@ type File struct {
 	Sheets []Sheet // without hidden ones; a text file has one
 	// Encoding is the encoding of a text file, and "" for a workbook.
 	Encoding string
+	// HasSkippedSheets is true if Options.IgnoreExcess has left out the sheets after MaxSheets.
+	HasSkippedSheets bool
 }
 
 // Sheet is one table.
@@ -78,6 +82,16 @@ type Sheet struct {
 	// Rows yields the nonempty rows and may be iterated repeatedly. The rows of a text file are
 	// parsed on demand, so that a file of tiny cells does not multiply in memory.
 	Rows iter.Seq[Row]
+	// WideLines are the lines in which Options.IgnoreExcess has skipped a value, up to Options.MaxRows of them.
+	WideLines []int
+}
+
+// addWideLine appends a line to a list for Sheet.WideLines.
+func (o Options) addWideLine(lines []int, line int) []int {
+	if len(lines) == o.MaxRows || len(lines) > 0 && lines[len(lines)-1] == line {
+		return lines
+	}
+	return append(lines, line)
 }
 
 // Row is a row with at least one nonempty cell.
@@ -95,7 +109,7 @@ type Row struct {
 func Read(data []byte, o Options) (file File, err error) {
 	switch {
 	case bytes.HasPrefix(data, []byte("PK\x03\x04")):
-		file.Sheets, err = readWorkbook(data, o)
+		file, err = readWorkbook(data, o)
 	case bytes.HasPrefix(data, []byte("\xd0\xcf\x11\xe0")):
 		err = ErrLegacyExcel
 	case bytes.HasPrefix(data, []byte("%PDF")):
@@ -113,27 +127,27 @@ func Read(data []byte, o Options) (file File, err error) {
 		return File{}, err
 	}
 	for i, s := range file.Sheets {
-		file.Sheets[i].Rows = splitFirstColumn(s.Rows, o)
+		file.Sheets[i] = splitFirstColumn(s, o)
 	}
 	return file, nil
 }
 
 // splitFirstColumn repairs a CSV file that was opened by a program that expected another separator
 // and saved again, which leaves each whole line in the first column.
-func splitFirstColumn(rows iter.Seq[Row], o Options) iter.Seq[Row] {
+func splitFirstColumn(source Sheet, o Options) Sheet {
 	const maxLineBytes, maxTotalBytes = 64 << 10, 2 * sampleBytes // the repair copies the text
 	var text strings.Builder
 	var lines []int
-	for row := range rows {
+	for row := range source.Rows {
 		if len(row.Cells) != 1 || len(row.Cells[0]) > maxLineBytes || text.Len() > maxTotalBytes {
-			return rows
+			return source
 		}
 		text.WriteString(strings.ReplaceAll(row.Cells[0], "\n", " ") + "\n")
 		lines = append(lines, row.Line)
 	}
 	sheet, err := readText(text.String(), o)
-	if err != nil || o.RateHeadings != nil && o.rate(sheet.Rows) <= o.rate(rows) {
-		return rows
+	if err != nil || o.RateHeadings != nil && o.rate(sheet.Rows) <= o.rate(source.Rows) {
+		return source
 	}
 	widths, count := map[int]int{}, 0
 	for row := range sheet.Rows {
@@ -141,9 +155,12 @@ func splitFirstColumn(rows iter.Seq[Row], o Options) iter.Seq[Row] {
 		count++
 	}
 	if width, _ := mostCommon(widths); width < 2 || count != len(lines) {
-		return rows
+		return source
 	}
-	return func(yield func(Row) bool) {
+	for _, line := range sheet.WideLines {
+		source.WideLines = append(source.WideLines, lines[min(line, len(lines))-1])
+	}
+	source.Rows = func(yield func(Row) bool) {
 		i := 0
 		for row := range sheet.Rows {
 			row.Line, i = lines[i], i+1
@@ -152,6 +169,7 @@ func splitFirstColumn(rows iter.Seq[Row], o Options) iter.Seq[Row] {
 			}
 		}
 	}
+	return source
 }
 
 // rate returns the best rating of the first rows as column headings.

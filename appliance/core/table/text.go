@@ -26,7 +26,7 @@ func readText(text string, o Options) (Sheet, error) {
 			return Sheet{}, &LimitError{Limit: Rows, Max: o.MaxRows}
 		}
 	}
-	return Sheet{Rows: start.rows}, s.err
+	return Sheet{Rows: start.rows, WideLines: s.wideLines}, s.err
 }
 
 // cutSeparatorLine removes a first line such as "sep=;", by which a file tells Excel its separator.
@@ -81,6 +81,7 @@ type scanner struct {
 	separator byte
 	options   Options
 	linesRead int
+	wideLines []int
 	err       error
 
 	// The current row.
@@ -137,6 +138,8 @@ func (s *scanner) readRow() (hasContent bool) {
 		case n > maxPaddedColumns || !isEmpty && !o.IgnoreExcess:
 			s.err = &LimitError{Limit: Columns, Max: o.MaxColumns, Line: s.line}
 			return false
+		case !isEmpty:
+			s.wideLines = o.addWideLine(s.wideLines, s.line)
 		}
 		if s.text == "" || s.text[0] != s.separator {
 			s.text = s.text[lineBreakSize(s.text):]

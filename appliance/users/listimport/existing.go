@@ -40,7 +40,7 @@ func (p *plan) known(x *apitypes.ListedUser) (best *apitypes.User) {
 
 // exists notes that a person is there, and what the list knows besides.
 func (p *plan) exists(x *apitypes.ListedUser, u *apitypes.User) {
-	if x.State != apitypes.ListedUserNew && x.State != apitypes.ListedUserInvalid {
+	if x.State != apitypes.ListedUserNew && x.State != apitypes.ListedUserInvalid || p.longColumn(x) > 0 {
 		return
 	}
 	x.State, x.Reason, x.Address, x.Office = apitypes.ListedUserExists, "already exists and will not be changed", u.Address, u.Home

@@ -26,13 +26,14 @@ const (
 	MaxUsers = 2000
 	maxRows  = 10000
 	maxCells = 100  // of a row
-	maxCell  = 1000 // bytes; only remarks, which are not imported, are longer
+	maxCell  = 1000 // bytes; a longer cell makes its row invalid if the column is imported
 )
 
 // row is a line of a list. Its cells have neither surrounding spaces nor line breaks.
 type row struct {
 	line  int // as the file's own program counts, from 1
 	cells []string
+	long  []int // the columns whose cells exceed maxCell, and are shortened
 }
 
 func (r row) cell(i int) string {
@@ -53,27 +54,33 @@ func (r row) filled() (n int) {
 type sheet struct {
 	name string
 	rows []row // without empty ones
+	// wideLines have values after column maxCells, which are not read.
+	wideLines []int
+	// isInLargeWorkbook is true if the last sheets of its workbook are not read.
+	isInLargeWorkbook bool
 }
 
 // add appends a row, unless it is empty.
 func (s *sheet) add(source table.Row) {
-	r := row{source.Line, make([]string, source.Width)}
+	r := row{line: source.Line, cells: make([]string, source.Width)}
 	for i, cell := range source.Cells {
-		r.cells[i] = tidy(cell)
+		if r.cells[i] = tidy(cell); len(cell) > maxCell {
+			r.long = append(r.long, i)
+		}
 	}
 	if r.filled() > 0 {
 		s.rows = append(s.rows, r)
 	}
 }
 
-// tidy returns a cell on one line, in Unicode form NFC and without invisible characters.
+// tidy returns a cell on one line, in Unicode form NFC and without invisible characters. An ellipsis replaces what exceeds maxCell.
 func tidy(cell string) string {
 	if len(cell) > maxCell {
 		end := maxCell
 		for !utf8.RuneStart(cell[end]) {
 			end--
 		}
-		cell = cell[:end]
+		cell = cell[:end] + "…"
 	}
 	cell = strings.Map(func(r rune) rune {
 		switch {
@@ -106,7 +113,7 @@ func read(file []byte, encoding string) (sheets []sheet, ambiguous string, err e
 		return nil, "", err
 	}
 	for _, source := range content.Sheets {
-		s := sheet{name: tidy(source.Name)}
+		s := sheet{name: tidy(source.Name), wideLines: source.WideLines, isInLargeWorkbook: content.HasSkippedSheets}
 		for r := range source.Rows {
 			s.add(r)
 		}

@@ -57,6 +57,7 @@ func Plan(list apitypes.UserList, c *Company) (apitypes.UserImportPlan, error) {
 			raw: map[int]row{}, had: map[string]int{}}
 		x.Sheet, x.Encoding = s.name, letters
 		x.read()
+		x.noteUnread(s)
 		if p == nil || x.good() > p.good() {
 			p = x
 		}
@@ -251,6 +252,8 @@ func (p *plan) judge() {
 		switch {
 		case p.choices.Skip[x.Line]:
 			x.State, x.Reason = apitypes.ListedUserSkipped, "left out"
+		case p.longColumn(x) > 0:
+			p.wrong(x, "the value in column %d is longer than %d bytes: shorten it, or do not import that column", p.longColumn(x), maxCell)
 		case x.Name != "" && !isName(x.Name):
 			p.wrong(x, "%q does not look like a person's name", x.Name)
 		case utf8.RuneCountInString(x.Name) > 100:

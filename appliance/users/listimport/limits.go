@@ -1,0 +1,36 @@
+package listimport
+
+import (
+	"fmt"
+	"slices"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/table"
+)
+
+// longColumn returns the first imported column, from 1, in which a user's cell exceeds maxCell, or 0.
+func (p *plan) longColumn(x *apitypes.ListedUser) int {
+	for _, i := range p.raw[x.Line].long {
+		if p.columns[i] != apitypes.ColumnUnused {
+			return i + 1
+		}
+	}
+	return 0
+}
+
+// noteUnread names the parts of the file that are beyond the limits.
+func (p *plan) noteUnread(s sheet) {
+	if s.isInLargeWorkbook {
+		p.Notes = append(p.Notes, fmt.Sprintf("Only the first %d sheets of the workbook are read.", table.MaxSheets))
+	}
+	if len(s.wideLines) == 0 {
+		return
+	}
+	p.Notes = append(p.Notes, fmt.Sprintf("Only the first %d columns are read. The first line with values after them is line %d.",
+		maxCells, s.wideLines[0]))
+	for i := range p.Users {
+		if x := &p.Users[i]; slices.Contains(s.wideLines, x.Line) {
+			x.Notes = append(x.Notes, fmt.Sprintf("values after column %d are ignored", maxCells))
+		}
+	}
+}
