@@ -62,9 +62,9 @@ func WriteTable(w io.Writer, cards []Card) error {
 		}
 		return out
 	}
-	most, addresses := make([]int, len(phones)), 1
+	most, addresses, websites := make([]int, len(phones)), 1, 1
 	for i := range cs {
-		addresses = max(addresses, len(cs[i].Addresses))
+		addresses, websites = max(addresses, len(cs[i].Addresses)), max(websites, len(cs[i].Websites))
 		for n, p := range phones {
 			most[n] = max(most[n], len(phonesOf(&cs[i], p.kind)), 1)
 		}
@@ -84,7 +84,11 @@ func WriteTable(w io.Writer, cards []Card) error {
 	}
 	out := csv.NewWriter(w)
 	out.UseCRLF = true
-	head = append(head, "Birthday", "Notes", "Categories")
+	// New columns go after Notes, because users' spreadsheets and scripts rely on the positions up to there.
+	head = append(head, "Birthday", "Notes", "Categories", "Title", "Middle Name", "Suffix", "Nickname", "Department", "Web Page")
+	for i := 2; i <= websites; i++ {
+		head = append(head, fmt.Sprintf("Web Page %d", i))
+	}
 	slots := postalSlots(cs)
 	for _, slot := range slots {
 		head = append(head, slot.headings()...)
@@ -107,6 +111,8 @@ func WriteTable(w io.Writer, cards []Card) error {
 			birthday = escapeFormula(fmt.Sprintf("--%02d-%02d", d.Month, d.Day))
 		}
 		row = append(row, birthday, escapeFormula(c.Note), escapeFormula(joinCategories(c.groups)))
+		row = append(row, escapeFormulas([]string{c.prefix, c.middle, c.suffix, c.nickname, c.department})...)
+		row = appendPadded(row, escapeFormulas(c.Websites), websites)
 		for _, slot := range slots {
 			row = append(row, escapeFormulas(slot.cells(c))...)
 		}
@@ -130,6 +136,8 @@ func appendPadded(row, cells []string, n int) []string {
 
 type exportedContact struct {
 	Contact
+	prefix, middle, suffix, nickname, department string
+
 	groups []string
 	postal map[string][]Postal // by the first word of the heading
 }
@@ -151,6 +159,9 @@ func exportedContacts(cards []Card) (contacts []exportedContact) {
 		}
 		c := exportedContact{Contact: x.Contact(), groups: slices.Concat(x.Categories(), groupsOf[MemberKey(x.UID())]),
 			postal: map[string][]Postal{}}
+		name := x.first("N")
+		c.middle, c.prefix, c.suffix = part(name, 2), part(name, 3), part(name, 4)
+		c.nickname, c.department = x.text("NICKNAME"), x.department()
 		for _, address := range c.Addresses {
 			c.groups = append(c.groups, groupsOf[MemberKey("mailto:"+address.Value)]...)
 		}
@@ -169,6 +180,17 @@ func exportedContacts(cards []Card) (contacts []exportedContact) {
 	}
 	slices.SortStableFunc(contacts, func(a, b exportedContact) int { return strings.Compare(access.Fold(a.Name), access.Fold(b.Name)) })
 	return contacts
+}
+
+// department returns the organizational units of a card, from the highest.
+func (x Card) department() string {
+	var units []string
+	for i, unit := range parts(x.first("ORG")) {
+		if i > 0 && plain(unit) != "" {
+			units = append(units, plain(unit))
+		}
+	}
+	return strings.Join(units, ", ")
 }
 
 // joinCategories separates names as Outlook does, or as Google does if a name contains a semicolon.

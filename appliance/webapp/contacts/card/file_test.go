@@ -253,7 +253,7 @@ func TestExportedTableKeepsGroupsAndAddresses(t *testing.T) {
 	if err := WriteTable(&b, []Card{team, jana}); err != nil {
 		t.Fatal(err)
 	}
-	const want = "Jana Králová|Acme, s.r.o.|jana@example.org|chata@example.org|+420 777 123 456 mobile|+420 555 000 000|" +
+	const want = "Ing. Jana Marie Králová|Acme, s.r.o.|jana@example.org|chata@example.org|+420 777 123 456 mobile|+420 555 000 000|" +
 		"Dlouhá 5/Brno//602 00/Česko/home|Main 1/Linz////home|0000-04-12|první\ndruhá, třetí|Golf+R;D"
 	if got := summarize(b.Bytes(), Options{}); got != want {
 		t.Errorf("%s\nwant:\n%s", got, want)
