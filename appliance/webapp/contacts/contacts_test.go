@@ -31,9 +31,10 @@ var (
 // office has the pages, and CardDAV for Anna's phone.
 type office struct {
 	testing.TB
-	pages *http.ServeMux
-	phone *davd.Server
-	all   []davd.Principal
+	contacts *Contacts
+	pages    *http.ServeMux
+	phone    *davd.Server
+	all      []davd.Principal
 }
 
 func newOffice(t testing.TB) *office {
@@ -59,6 +60,7 @@ func newOffice(t testing.TB) *office {
 	if err != nil {
 		t.Fatal(err)
 	}
+	o.contacts = s
 	who := portal.User{Address: anna.Address, Name: anna.Name, Mailbox: anna.Mailbox}
 	for pattern, page := range s.Pages() {
 		o.pages.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { page(w, r, who) })

@@ -162,7 +162,9 @@ func (s *Contacts) showPreview(v *visit, u upload, o card.Options) error {
 	if err != nil {
 		return refuse(explainFile(v.Lang, err))
 	}
-	if u.Preview, err = s.buildPreview(v, f, o); err != nil {
+	if u.Preview, err = s.buildPreview(v, f, o); errors.Is(err, errManyAddresses) {
+		return refuse(v.Lang.T("The file contains more than %d email addresses. Split it into smaller files.", maxFileAddresses))
+	} else if err != nil {
 		return err
 	}
 	if p := u.Preview; len(p.matches) == 0 && len(p.Sheets) < 2 {
@@ -293,22 +295,29 @@ func (s *Contacts) importFile(v *visit, f *card.File, matches []match) error {
 	if err := s.each(m, func(o *calendars.Object) { isTaken[card.MemberKey(o.UID)] = true }); err != nil {
 		return err
 	}
-	objects, err := newObjects(f, matches, isTaken)
-	if err != nil {
-		return err
+	total := books[0].Objects
+	for _, match := range matches {
+		if !match.isDuplicate {
+			total++
+		}
 	}
-	if books[0].Objects+len(objects) > calendars.MaxObjects {
+	if total > calendars.MaxObjects {
 		return calendars.ErrTooMany
 	}
-	added, err := s.d.Store().AddContacts(v.Context(), m, book, objects)
+	var added []*calendars.Object
+	err = storeInBatches(f, matches, isTaken, func(batch []*calendars.Object) error {
+		stored, err := s.d.Store().AddContacts(v.Context(), m, book, batch)
+		for _, o := range stored {
+			o.Data = nil // Undo needs only Rev, to detect later changes
+		}
+		added = append(added, stored...)
+		return err
+	})
 	d := &done{mailbox: m, Text: i18n.Text("%d contact imported.|%d contacts imported."), N: len(added), lead: "/contacts",
 		size: 200 * len(added), back: func(ctx context.Context) error {
 			_, err := s.d.Store().RemoveContacts(ctx, m, book, added)
 			return err
 		}}
-	for _, o := range added {
-		o.Data = nil // Undo needs only Rev, to detect later changes
-	}
 	if err != nil && len(added) == 0 {
 		return err
 	} else if err != nil {
@@ -320,9 +329,12 @@ func (s *Contacts) importFile(v *visit, f *card.File, matches []match) error {
 	return nil
 }
 
-// newObjects returns the cards to store. A card whose UID is taken gets a new one. Groups follow
-// such a change, and refer to the existing contact in place of a skipped duplicate.
-func newObjects(f *card.File, matches []match, isTaken map[string]bool) (objects []*calendars.Object, err error) {
+// storeInBatches passes the new cards to store, the groups last. A card whose UID is taken gets a new
+// one. Groups follow such a change, and refer to the existing contact in place of a skipped duplicate.
+func storeInBatches(f *card.File, matches []match, isTaken map[string]bool, store func([]*calendars.Object) error) error {
+	const maxBatchBytes = 2 << 20
+	var batch []*calendars.Object
+	batchBytes := 0
 	var storedUIDs []string        // by position among the readable entries
 	newUIDs := map[string]string{} // by the MemberKey of the UID in the file
 	var groupObjects []*calendars.Object
@@ -342,10 +354,17 @@ func newObjects(f *card.File, matches []match, isTaken map[string]bool) (objects
 			}
 			uid = x.UID()
 			isTaken[card.MemberKey(uid)] = true
-			objects = append(objects, &calendars.Object{Name: id + ".vcf", UID: uid, Data: x.Bytes()})
-			if x.IsGroup() {
-				groupObjects = append(groupObjects, objects[len(objects)-1])
+			if o := (&calendars.Object{Name: id + ".vcf", UID: uid, Data: x.Bytes()}); x.IsGroup() {
+				groupObjects = append(groupObjects, o)
+			} else {
+				batch, batchBytes = append(batch, o), batchBytes+len(o.Data)
 			}
+		}
+		if batchBytes > maxBatchBytes {
+			if err := store(batch); err != nil {
+				return err
+			}
+			batch, batchBytes = nil, 0
 		}
 		if storedUIDs = append(storedUIDs, uid); key != "" && newUIDs[key] == "" {
 			newUIDs[key] = uid
@@ -354,10 +373,10 @@ func newObjects(f *card.File, matches []match, isTaken map[string]bool) (objects
 	for _, o := range groupObjects {
 		x, err := card.Read(o.Data)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		x.RemapMembers(newUIDs)
 		o.Data = x.Bytes()
 	}
-	return objects, nil
+	return store(append(batch, groupObjects...))
 }

@@ -2,6 +2,8 @@ package contacts
 
 import (
 	"cmp"
+	"errors"
+	"hash/maphash"
 	"slices"
 	"strings"
 
@@ -18,6 +20,11 @@ const (
 	maxTextSamples  = 10
 	maxPreviewRunes = 150
 )
+
+// maxFileAddresses bounds the email addresses of a file, each of which is remembered to find duplicates.
+const maxFileAddresses = 200_000
+
+var errManyAddresses = errors.New("the file has too many email addresses")
 
 // preview describes what importing a file would do. It holds no cards: the import parses the file again.
 type preview struct {
@@ -115,18 +122,23 @@ func (s *Contacts) buildPreview(v *visit, f *card.File, o card.Options) (*previe
 		match
 		name string
 	}
-	originals := map[string]original{}
+	// Keys are hashed, because names and addresses can be as large as the file.
+	originals, seed := map[uint64]*original{}, maphash.MakeSeed()
+	hash := func(key string) uint64 { return maphash.String(seed, key) }
+	remember := func(keys []string, x original) {
+		for _, key := range keys {
+			originals[hash(key)] = &x
+		}
+	}
 	if err := s.each(v.Who.Mailbox, func(object *calendars.Object) {
 		if x, err := card.Read(object.Data); err == nil {
 			c := x.Contact()
-			for _, key := range duplicateKeys(x, c) {
-				originals[key] = original{match{isDuplicate: true, uid: object.UID}, shorten(c.Name)}
-			}
+			remember(duplicateKeys(x, c), original{match{isDuplicate: true, uid: object.UID}, shorten(c.Name)})
 		}
 	}); err != nil {
 		return nil, err
 	}
-	p := newPreview(f, o)
+	p, addresses := newPreview(f, o), 0
 	for entry := range f.Entries {
 		if err := v.Context().Err(); err != nil {
 			return nil, err
@@ -136,18 +148,20 @@ func (s *Contacts) buildPreview(v *visit, f *card.File, o card.Options) (*previe
 			continue
 		}
 		c := entry.Card.Contact()
+		if addresses += len(c.Addresses); addresses > maxFileAddresses {
+			return nil, errManyAddresses
+		}
 		row, keys := p.describe(entry, c), duplicateKeys(entry.Card, c)
-		if i := slices.IndexFunc(keys, func(key string) bool { return originals[key].isDuplicate }); i >= 0 {
-			row.MatchName = originals[keys[i]].name
+		if i := slices.IndexFunc(keys, func(key string) bool { return originals[hash(key)] != nil }); i >= 0 {
+			found := originals[hash(keys[i])]
+			row.MatchName = found.name
 			p.Duplicates.add(row)
-			p.matches = append(p.matches, originals[keys[i]].match)
+			p.matches = append(p.matches, found.match)
 			continue
 		}
 		p.New.add(row)
 		p.matches = append(p.matches, match{})
-		for _, key := range keys {
-			originals[key] = original{match{isDuplicate: true, earlier: len(p.matches)}, row.Name}
-		}
+		remember(keys, original{match{isDuplicate: true, earlier: len(p.matches)}, row.Name})
 	}
 	return p, nil
 }

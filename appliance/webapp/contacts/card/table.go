@@ -18,6 +18,9 @@ import (
 const (
 	// maxColumns allows for Google, which adds columns until its largest contact fits. Outlook has about 90.
 	maxColumns = 500
+	// maxWorkbookBytes keeps an import below 100 MB of memory besides the upload, including the garbage
+	// that accumulates between collections.
+	maxWorkbookBytes = 16_000_000
 	// googleSeparator separates several values in one cell.
 	googleSeparator = " ::: "
 	// googleAllContacts is the label that Google gives every contact.
@@ -37,7 +40,7 @@ type contactTable struct {
 
 func openTable(data []byte, o Options, now time.Time) (*File, error) {
 	source, err := table.Read(data, table.Options{Encoding: o.Encoding, MaxRows: MaxCards + table.HeadingRows, MaxColumns: maxColumns,
-		MaxCellBytes: ical.MaxSize, ISODates: true, RateHeadings: rateHeadings})
+		MaxCellBytes: ical.MaxSize, MaxStoredBytes: maxWorkbookBytes, ISODates: true, RateHeadings: rateHeadings})
 	if errors.Is(err, table.ErrPDF) || errors.Is(err, table.ErrNotSpreadsheet) {
 		return nil, ErrFile
 	} else if err != nil {
