@@ -80,6 +80,9 @@ func Repeat(rule string, start time.Time, zone *time.Location, f func(wall time.
 		if o.Until, err = untilWall(until, zone); err != nil {
 			return fmt.Errorf("%w: %w", ErrRule, err)
 		}
+	} else if start.Year() < 1900 {
+		// rrule-go would stop 292 years after the start, and Apple starts a birthday without a year in 1604.
+		o.Until = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 	}
 	o.Dtstart = start
 	r, err := rrule.NewRRule(*o)

@@ -34,3 +34,14 @@ func FuzzRepeat(f *testing.F) {
 		}
 	})
 }
+
+func TestSeriesFromAnEarlyCenturyReachesThePresent(t *testing.T) {
+	var last time.Time
+	err := Repeat("FREQ=YEARLY", time.Date(1604, 4, 12, 0, 0, 0, 0, time.UTC), time.UTC, func(wall time.Time) bool {
+		last = wall
+		return wall.Year() < 2100
+	})
+	if err != nil || last.Year() != 2100 {
+		t.Errorf("the last date is %v: %v", last, err)
+	}
+}
