@@ -25,7 +25,8 @@ func TestNothingIsShortenedSilently(t *testing.T) {
 	const (
 		head, eva  = "Name,Email,Position,Remarks\n", "Eva Malá,eva@company.test,"
 		evaPlanned = "Eva Malá|eva@company.test|hq"
-		tooLong    = "|" + apitypes.ListedUserInvalid + ": the value in column 3 is longer than 1000 bytes: shorten it, or do not import that column"
+		tooLong    = "|" + apitypes.ListedUserInvalid +
+			": the value in column 3 is longer than 1000 bytes: shorten it, or do not import that column"
 		tooWide    = "|(values after column 100 are ignored)"
 		wideNote   = "Only the first 100 columns are read. The first line with values after them is line 2."
 		cells      = `<c t="str"><v>Eva Malá</v></c><c t="str"><v>eva@company.test</v></c>`

@@ -84,7 +84,7 @@ func TestImportedGroupsKeepTheirMembers(t *testing.T) {
 	if want := []string{"Jana Králová", "Petr", "Ota"}; !slices.Equal(first, want) || !slices.Equal(second, want) {
 		t.Errorf("members are %q, and %q after another export and import", first, second)
 	}
-	wantInPage(t, o.get("/contacts/contacts.csv", 200), ",Golf;Petr\r\n")
+	wantInPage(t, o.get("/contacts/contacts.csv", 200), ",Golf;Petr,")
 }
 
 // TestOversizedFilesAreRefusedCheaply counts all allocation, which is an upper bound on the memory in use.

@@ -302,7 +302,8 @@ func (r *rowReader) addLine(c column, value, kind string) {
 	case value == "":
 	case c.role == roleWebsite:
 		r.addProperty("URL", escapeLineBreaks.Replace(value), "")
-	case c.role == rolePhone && strings.ContainsAny(value, "0123456789") && !roundedNumber.MatchString(value) && !strings.Contains(value, "@"):
+	case c.role == rolePhone && strings.ContainsAny(value, "0123456789") && !roundedNumber.MatchString(value) &&
+		!strings.Contains(value, "@"):
 		r.addProperty("TEL", escape.Replace(value), kind)
 	case c.role == rolePhone:
 		r.omit(c, value)
