@@ -27,9 +27,9 @@ func TestNothingIsShortenedSilently(t *testing.T) {
 		evaPlanned = "Eva Malá|eva@company.test|hq"
 		tooLong    = "|" + apitypes.ListedUserInvalid +
 			": the value in column 3 is longer than 1000 bytes: shorten it, or do not import that column"
-		tooWide    = "|(values after column 100 are ignored)"
-		wideNote   = "Only the first 100 columns are read. The first line with values after them is line 2."
-		cells      = `<c t="str"><v>Eva Malá</v></c><c t="str"><v>eva@company.test</v></c>`
+		tooWide  = "|(values after column 100 are ignored)"
+		wideNote = "Only the first 100 columns are read. The first line with values after them is line 2."
+		cells    = `<c t="str"><v>Eva Malá</v></c><c t="str"><v>eva@company.test</v></c>`
 	)
 	long, gap := strings.Repeat("é", 501), strings.Repeat(",", 100)
 	excel := func(sheets int, cells string) string {
