@@ -59,6 +59,11 @@ func (s *Store) Restore(ctx context.Context, m mesh.MailboxID, from rows.Reader,
 				if added, err = x.restore(c, o); err != nil || !added {
 					return err
 				}
+				if c.Kind == Calendar {
+					if err := x.restoreLedger(from, then, o.UID); err != nil {
+						return err
+					}
+				}
 				by, hasSecretary, err := get[secretary](from, in(then).uid("w", o.UID))
 				if hasSecretary && c.Kind == Calendar {
 					removed.replace(&by.Address)
@@ -76,8 +81,24 @@ func (s *Store) Restore(ctx context.Context, m mesh.MailboxID, from rows.Reader,
 	}
 	if n > 0 {
 		s.d.Changed(m)
+		if p.Room != nil { // it may have accepted other bookings while it lacked these
+			s.roomArrived(m)
+		}
 	}
 	return n, nil
+}
+
+// restoreLedger restores what a room remembers about a booking, such as its place among the series, unless it has a ledger here.
+func (x *change) restoreLedger(from rows.Reader, then mesh.MailboxID, uid string) error {
+	row, ok, err := get[ledgerRow](from, in(then).ledger(uid))
+	if err != nil || !ok {
+		return err
+	}
+	here, err := x.t.Get(x.space().ledger(uid))
+	if err == nil && here == nil {
+		put(x.t, x.space().ledger(uid), row)
+	}
+	return err
 }
 
 // restoreFeed brings back that a calendar is read from the Internet, not what was in it: that is
