@@ -373,6 +373,16 @@ func (d *decision) answer() Answer {
 	for _, e := range d.replies {
 		d.invited(e).SetParam(replied, d.ledger.Replied)
 	}
+	// Releases before 035ac45 may apply the answer to the series first, copy it to a date, and then ignore
+	// an answer to that date that is not later.
+	if series := d.replies[""]; series != nil {
+		stamp := d.answerStamp(d.invited(series))
+		for date, e := range d.replies {
+			if date != "" {
+				d.invited(e).SetParam(replied, stamp)
+			}
+		}
+	}
 	a.Tell = d.Calendar.answer(d.object, d.replies)
 	if d.news.Reason != "" || len(d.news.Dates) > 0 {
 		d.news.Object, a.Refusal = d.object.Clone(), &d.news
