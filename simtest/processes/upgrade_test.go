@@ -13,7 +13,7 @@ var writeRelease = flag.String("write-release", "", "keep praha's data folder, a
 
 // TestUpgrade has the program of each released version found a company, and updates its offices one
 // after the other while mail flows. Then one office goes back and forward again. The workload
-// covers shares, the webmail and rules, as far as featuresOf says that the release has them.
+// covers shares, rooms, the web pages and rules, as far as featuresOf says that the release has them.
 func TestUpgrade(t *testing.T) {
 	for _, commit := range released(t) {
 		t.Run(commit, func(t *testing.T) {
@@ -35,6 +35,7 @@ func upgrade(t *testing.T, old, current string, has features) {
 	before := survey(t, m)
 	x := newMixed(m, old)
 	daily := newWorkload(t, m, has, &x.ivo)
+	hall := daily.bookHall()
 	step("filled")
 	if *writeRelease != "" {
 		m.keep(t, "praha", filepath.Join(*writeRelease, filepath.Base(filepath.Dir(old))), key)
@@ -72,9 +73,17 @@ func upgrade(t *testing.T, old, current string, has features) {
 		daily.check(office)
 		step(office + " runs another version")
 	}
-	for _, office := range []string{"praha", "plzen", "hq"} { // the master last
-		replaced(office, current)
-	}
+	replaced("praha", current)
+	hall.checkOldRefusal()
+	daily.useCalendarAndContacts("praha", true)
+	daily.useCalendarAndContacts("plzen", false)
+	replaced("plzen", current)
+	hall.bookSeries()
+	hall.rename(hall.series[0])
+	hall.checkSeriesBlocksOthers()
+	step("an updated room serves a released office")
+	replaced("hq", current) // the master last
+	hall.checkSeries()
 	m.healthy()
 	step("all offices are updated, and whole")
 	m.bin = old // scripts use the API as these commands do
@@ -87,7 +96,12 @@ func upgrade(t *testing.T, old, current string, has features) {
 	replaced("plzen", old)
 	atPlzen.checkWaiting()
 	atHQ.checkMoveIsRefused("plzen")
+	hall.acceptSeries()
+	hall.checkSeriesBlocksOthers()
+	step("the room has its series after the rollback")
 	replaced("plzen", current)
+	hall.rename(hall.series[1])
+	hall.checkSeriesBlocksOthers()
 	atPlzen.checkWaiting()
 	atPlzen.sendNow()
 	if !x.movedBetween[[2]string{old, current}] || !x.movedBetween[[2]string{current, old}] {
