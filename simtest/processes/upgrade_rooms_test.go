@@ -26,18 +26,18 @@ const (
 // roomBookings follows weekly series without an end, which no release lets a room accept.
 type roomBookings struct {
 	*workload
-	series []roomSeries
+	series []hallSeries
 	others []time.Time // the single bookings that the hall has accepted besides those in takenWeek
 }
 
-type roomSeries struct {
+type hallSeries struct {
 	uid       string
 	first     time.Time
 	organizer demo.User
 	guests    []demo.User
 }
 
-func (s roomSeries) date(week int) time.Time { return s.first.AddDate(0, 0, 7*week) }
+func (s hallSeries) date(week int) time.Time { return s.first.AddDate(0, 0, 7*week) }
 
 func (w *workload) resident(office string) demo.User {
 	return *w.residents[slices.Index(three, office)].User
@@ -47,7 +47,7 @@ func (w *workload) resident(office string) demo.User {
 func (w *workload) bookHall() *roomBookings {
 	w.t.Helper()
 	first := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 7).Add(9 * time.Hour)
-	r := &roomBookings{workload: w, series: []roomSeries{
+	r := &roomBookings{workload: w, series: []hallSeries{
 		{"from-hq", first, w.resident("hq"), []demo.User{w.User("hq", 1), w.resident("praha")}},
 		{"from-praha", first.AddDate(0, 0, 1), w.resident("praha"), []demo.User{w.User("hq", 1)}},
 	}}
@@ -133,7 +133,7 @@ func (r *roomBookings) bookSeries() {
 }
 
 // rename has an organizer change the title of the main component, as a calendar client does.
-func (r *roomBookings) rename(s roomSeries) {
+func (r *roomBookings) rename(s hallSeries) {
 	r.t.Helper()
 	_, event := r.dav(s.organizer, s.organizer.Home, "GET", "calendar/"+s.uid+".ics", "")
 	r.put(s.organizer, s.uid, strings.Replace(event, "SUMMARY:", "SUMMARY:Weekly ", 1))
