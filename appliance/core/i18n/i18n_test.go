@@ -21,8 +21,8 @@ var said = regexp.MustCompile(
 // a value is appended to the text, which makes it a sentence of the operations catalogs.
 var fields = regexp.MustCompile(`\b(?:(?:Title|Text|Button|ConfirmLabel|Message):\s+|x\.Title[^="]*= )"((?:[^"\\]|\\.)+)"( \+)?`)
 
-// other is what says nothing in a person's language: comments, and functions of the same names.
-var other = regexp.MustCompile(`(?m)^\s*//.*$|\b(?:bytes|strings)\.Count\(`)
+// other matches what is not interface text: comments, functions of the same names, and reads of an iCalendar property.
+var other = regexp.MustCompile(`(?m)^\s*//.*$|\b(?:bytes|strings)\.Count\(|\.Text\("[A-Z][A-Z-]+"\)`)
 
 // lineBreak separates the pieces of a string literal that is too long for one line.
 var lineBreak = regexp.MustCompile(`" ?\+\n\s*"`)
