@@ -22,18 +22,18 @@ func (c *Calendar) Organise(old, o *ical.Component) []Message {
 	}
 	stamp := c.nextStamp(old, o)
 	was := c.dates(old)
-	var renumbered dates
+	renumbered := dates{}
 	if o != nil {
 		c.followSeries(old, o)
 		c.keepAnsweredDates(old, o)
-		renumbered = c.renumberRemainingDates(was, c.dates(o))
+		maps.Copy(renumbered, c.renumberRemainingDates(was, c.dates(o)))
 		for _, e := range o.Events() {
 			c.prepare(old, was, o, e, stamp, over)
 			if !over {
 				c.place(e)
 			}
 		}
-		c.keepSequence(old, o)
+		c.keepSequence(old, o, renumbered)
 	}
 	now := c.dates(o)
 	var out []Message
@@ -168,7 +168,7 @@ func (c *Calendar) view(to string, o *ical.Component) dates {
 }
 
 // tell returns the messages to one attendee. They depend only on the dates to which the attendee was and is invited,
-// and on whether the attendee is a colleague. renumbered is the result of renumberRemainingDates.
+// and on whether the attendee is a colleague. renumbered has the dates whose new SEQUENCE every guest must get.
 func (c *Calendar) tell(to string, old, o *ical.Component, renumbered dates, stamp string) (out []Message) {
 	before, now := c.view(to, old), c.view(to, o)
 	if len(now) == 0 {

@@ -165,27 +165,46 @@ func (c *Calendar) keepAnsweredDates(old, o *ical.Component) {
 	}
 }
 
-// keepSequence undoes an app's increase of SEQUENCE in o if nothing else has changed. The guests get no message
-// then, so their later replies would look outdated.
-func (c *Calendar) keepSequence(old, o *ical.Component) {
-	was, now := c.dates(old), c.dates(o)
-	previous := func(date string) *ical.Component {
-		if was[date] != nil {
-			return was[date]
-		}
-		return was[""]
-	}
-	isRenumbered := func(date string) bool { return sequence(now[date]) != sequence(previous(date)) }
-	isToldByApp := func(e *ical.Component) bool {
-		return slices.ContainsFunc(e.All("ATTENDEE"), func(a *ical.Property) bool { return !told(a) })
-	}
-	if c.Renamed || !slices.ContainsFunc(now.keys(), isRenumbered) || len(c.attendees(o)) == 0 ||
-		slices.ContainsFunc(o.Events(), isToldByApp) || c.differs(old, was, o, now, true) || c.back(old, o, was, now) ||
-		len(c.newlyExcluded(old, was, o, now)) > 0 {
+// keepSequence undoes an app's increase of SEQUENCE in each component of o whose change does not notify all its
+// guests, because their later replies would look outdated. Where the increase must stay, it adds the component to
+// renumbered instead, so that the guests get it.
+func (c *Calendar) keepSequence(old, o *ical.Component, renumbered dates) {
+	if c.Renamed || len(c.attendees(o)) == 0 {
 		return
 	}
+	was, now := c.dates(old), c.dates(o)
+	c.supersedeDroppedDates(o, was, now, renumbered)
+	isToldByApp := func(a *ical.Property) bool { return !told(a) && !c.Mine(ical.Address(a)) }
 	for date, e := range now {
-		e.Set("SEQUENCE", strconv.Itoa(sequence(previous(date))))
+		before := was[date]
+		if before == nil && was[""] != nil {
+			before = c.seriesDate(old, was[""], date)
+		}
+		switch {
+		case before == nil || sequence(e) == sequence(before) || renumbered[date] != nil:
+		case says(before, false) != says(e, false) || !c.sameDates(old, before, o, e): // every guest is notified
+		case slices.ContainsFunc(e.All("ATTENDEE"), isToldByApp), // the app sends the new number itself
+			date == "" && c.back(old, o, was, now):
+			renumbered[date] = e
+		default:
+			e.Set("SEQUENCE", strconv.Itoa(sequence(before)))
+		}
+	}
+}
+
+// supersedeDroppedDates raises the SEQUENCE of the series of o to that of the overrides that it has lost, and adds it to
+// renumbered. A guest would otherwise keep such an override as newer. A date that is excluded is canceled instead.
+func (c *Calendar) supersedeDroppedDates(o *ical.Component, was, now, renumbered dates) {
+	series := now[""]
+	if series == nil || was[""] == nil {
+		return
+	}
+	excluded := c.excluded(o, series)
+	for date, e := range was {
+		if _, isExcluded := excluded[date]; now[date] == nil && !isExcluded && sequence(e) > sequence(was[""]) {
+			series.Set("SEQUENCE", strconv.Itoa(max(sequence(series), sequence(e))))
+			renumbered[""] = series
+		}
 	}
 }
 
