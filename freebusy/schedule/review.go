@@ -9,25 +9,33 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// Review resolves the conflicts that have come within Checked since a room's series were booked: the
-// younger series loses the date. It returns an answer for each booking that changes, by its index, and
-// stops after limit of them.
+// Review resolves the conflicts within Checked: those that have come closer since a room's series were booked, and
+// those with restored bookings and later blocks. A block never loses, a series loses the date to a single booking or an
+// older series, and of two single bookings the one that the room has confirmed last stays, because a restored one may
+// have been canceled since the backup. Review returns an answer for each booking that changes, by its index, and stops
+// after limit of them.
 func (c *Calendar) Review(r Room, bookings []Booking, limit int) map[int]Answer {
 	taken := c.newTimeline(bookings, freebusy.Interval{Start: c.Now, End: c.Now.Add(Checked + alternativesWithin)})
-	var series []int
+	var order []int
+	ranks, confirmed := make([]int64, len(bookings)), make([]string, len(bookings))
 	for i, b := range bookings {
-		if c.rank(b) >= 0 {
-			series = append(series, i)
+		if ranks[i] = c.rank(b); ranks[i] == singleRank {
+			confirmed[i] = c.lastReply(b.Object)
+		}
+		if ranks[i] != blockRank {
+			order = append(order, i)
 		}
 	}
-	slices.SortStableFunc(series, func(a, b int) int { return cmp.Compare(bookings[a].Ledger.Order, bookings[b].Ledger.Order) })
-	for rank, i := range series { // no two are equal from here on
+	slices.SortStableFunc(order, func(a, b int) int {
+		return cmp.Or(cmp.Compare(ranks[a], ranks[b]), cmp.Compare(confirmed[b], confirmed[a]))
+	})
+	for rank, i := range order { // no two are equal from here on
 		for _, s := range taken.byBooking[i] {
 			s.rank = int64(rank)
 		}
 	}
 	answers := map[int]Answer{}
-	for rank, i := range series {
+	for rank, i := range order {
 		if len(answers) == limit {
 			break
 		}
@@ -63,12 +71,21 @@ const (
 func (c *Calendar) rank(b Booking) int64 {
 	events := b.Object.Events()
 	switch {
-	case slices.ContainsFunc(events, func(e *ical.Component) bool { return e.Get("ORGANIZER") == nil || c.invited(e) == nil }):
+	case slices.ContainsFunc(events, func(e *ical.Component) bool { return e.Get("ORGANIZER") == nil || c.invited(e) == nil }),
+		c.lastReply(b.Object) == "":
 		return blockRank
 	case !IsRecurring(b.Object):
 		return singleRank
 	}
 	return b.Ledger.Order
+}
+
+// lastReply returns the DTSTAMP of the room's latest reply to an object, which may be nil, or "" if there is none.
+func (c *Calendar) lastReply(o *ical.Component) (stamp string) {
+	for _, e := range orEmpty(o).Events() {
+		stamp = max(stamp, c.invited(e).Param(replied))
+	}
+	return stamp
 }
 
 // IsRecurring reports whether an object is a series or has dates of one.

@@ -41,7 +41,7 @@ type Room struct {
 
 // Booking is what a room stores about one UID.
 type Booking struct {
-	// Object has only what the room has accepted, or is nil. An object to which the room is not invited
+	// Object has only what the room has accepted, or is nil. An object to which the room has never replied
 	// was written into the room's calendar directly, and blocks its times.
 	Object *ical.Component
 	Ledger Ledger
@@ -165,7 +165,7 @@ func (c *Calendar) isRoomRequest(old *ical.Component, r Request) bool {
 		methodOf(r.Message) == "REQUEST" && slices.ContainsFunc(events, func(e *ical.Component) bool { return c.invited(e) != nil })
 }
 
-// decision is the state of one call of Book, or of one series in Review.
+// decision is the state of one call of Book, or of one booking in Review.
 type decision struct {
 	*Calendar
 	room   Room
@@ -367,9 +367,7 @@ func (d *decision) decideSeries(series *ical.Component, times []ical.Occurrence)
 func (d *decision) answer() Answer {
 	a := Answer{Received: Received{Applied: true}, Ledger: &d.ledger}
 	// Organizers ignore a reply that is not later than the previous one.
-	for _, e := range orEmpty(d.old).Events() {
-		d.ledger.Replied = max(d.ledger.Replied, d.invited(e).Param(replied))
-	}
+	d.ledger.Replied = max(d.ledger.Replied, d.lastReply(d.old))
 	for _, e := range d.replies {
 		d.invited(e).SetParam(replied, d.ledger.Replied)
 	}

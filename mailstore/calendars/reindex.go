@@ -39,7 +39,7 @@ func (s *Store) reindexPeriodically(ctx context.Context) {
 }
 
 // Reindex recomputes the busy times of the local users and rooms for which it has not done so for a week, and resolves
-// the conflicts between those rooms' series. Each mailbox stores that time, so a restart or a move neither postpones
+// the conflicts between those rooms' bookings. Each mailbox stores that time, so a restart or a move neither postpones
 // nor repeats the work. A mailbox that fails does not stop the others.
 func (s *Store) Reindex(ctx context.Context) (failure error) {
 	for from := rowPrefix; ctx.Err() == nil; {

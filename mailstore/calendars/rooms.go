@@ -57,13 +57,11 @@ func (x *change) bookings(period freebusy.Interval, exceptUID string) (all []roo
 		}
 	}
 	for i, b := range all {
-		if schedule.IsRecurring(b.Object) {
-			row, _, err := get[ledgerRow](x.t, x.space().ledger(b.object.UID))
-			if err != nil {
-				return nil, err
-			}
-			all[i].Ledger = row.Ledger
+		row, _, err := get[ledgerRow](x.t, x.space().ledger(b.object.UID))
+		if err != nil {
+			return nil, err
 		}
+		all[i].Ledger = row.Ledger
 	}
 	return all, nil
 }
@@ -107,10 +105,10 @@ func (x *change) recordAnswer(uid string, a schedule.Answer) {
 	}
 }
 
-// reviewBatchSize is how many series lose dates in one transaction.
+// reviewBatchSize is how many bookings lose dates in one transaction.
 const reviewBatchSize = 4
 
-// review resolves the conflicts between a room's series; see schedule.Calendar.Review. A series loses its
+// review resolves the conflicts between a room's bookings; see schedule.Calendar.Review. A booking loses its
 // dates in the same transaction that stores the messages to its organizer.
 func (s *Store) review(ctx context.Context, p Person) error {
 	if err := s.d.UpdateAddresses(ctx, p.Mailbox); err != nil {
