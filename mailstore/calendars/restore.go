@@ -30,6 +30,14 @@ func (s *Store) Restore(ctx context.Context, m mesh.MailboxID, from rows.Reader,
 	if err := scan(from, in(then).collection(""), func(_ string, c Collection) bool { cs = append(cs, c); return true }); err != nil {
 		return 0, err
 	}
+	defer func() { // also for what was added before an error
+		if n > 0 {
+			s.d.Changed(m)
+			if p.Room != nil { // it may have accepted other bookings while it lacked these
+				s.roomArrived(m)
+			}
+		}
+	}()
 	for _, c := range cs {
 		if c.ID == "" || c.Kind == Inbox {
 			continue
@@ -60,7 +68,7 @@ func (s *Store) Restore(ctx context.Context, m mesh.MailboxID, from rows.Reader,
 					return err
 				}
 				if c.Kind == Calendar {
-					if err := x.restoreLedger(from, then, o.UID); err != nil {
+					if err := errors.Join(x.restoreLedger(from, then, o.UID), x.restoreFormerOrganizers(from, then, o.UID)); err != nil {
 						return err
 					}
 				}
@@ -79,12 +87,6 @@ func (s *Store) Restore(ctx context.Context, m mesh.MailboxID, from rows.Reader,
 			}
 		}
 	}
-	if n > 0 {
-		s.d.Changed(m)
-		if p.Room != nil { // it may have accepted other bookings while it lacked these
-			s.roomArrived(m)
-		}
-	}
 	return n, nil
 }
 
@@ -97,6 +99,16 @@ func (x *change) restoreLedger(from rows.Reader, then mesh.MailboxID, uid string
 	here, err := x.t.Get(x.space().ledger(uid))
 	if err == nil && here == nil {
 		put(x.t, x.space().ledger(uid), row)
+	}
+	return err
+}
+
+// restoreFormerOrganizers restores who organized a transferred meeting before. Guests and rooms that have missed the
+// transfer accept only messages that name them.
+func (x *change) restoreFormerOrganizers(from rows.Reader, then mesh.MailboxID, uid string) error {
+	formers, ok, err := get[[]string](from, in(then).uid("t", uid))
+	if ok && err == nil {
+		put(x.t, x.space().uid("t", uid), formers)
 	}
 	return err
 }
