@@ -1,9 +1,7 @@
 package webmail
 
 import (
-	"context"
 	"html/template"
-	"io"
 	"net/url"
 	"strings"
 
@@ -216,15 +214,4 @@ func describeDelivery(l *i18n.Language, d content.Delivery) reportLine {
 		}
 	}
 	return line
-}
-
-// readText returns up to limit bytes of a text part, in UTF-8.
-func readText(ctx context.Context, mail access.Mail, id access.ID, number string, limit int64) (string, error) {
-	r, err := mail.Text(ctx, id, number)
-	if err != nil {
-		return "", err
-	}
-	defer r.Close()
-	b, err := io.ReadAll(io.LimitReader(r, limit))
-	return strings.ToValidUTF8(string(b), "\uFFFD"), err
 }
