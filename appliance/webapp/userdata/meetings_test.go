@@ -153,7 +153,7 @@ func TestMailAboutMeetingsSpeaksTheReadersLanguage(t *testing.T) {
 		}
 		synctest.Wait()
 		check("jan@x", "Abgelehnt: Porada", "Room hat abgelehnt.")
-		check("jan@x", "Room ist nicht verfügbar: Porada",
+		check("jan@x", "Room konnte nicht gebucht werden: Porada",
 			"Room konnte nicht gebucht werden, da Buchungen nur bis zum 31. Januar 2000 möglich sind.")
 	})
 }
