@@ -5,9 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/users/namesearch"
 	"posthouse/appliance/webapp/contacts/groups"
 )
+
+var duplicateAddress = i18n.Text("duplicate address")
 
 // contactGroups returns the user's contact groups. The form works without them if they cannot be read.
 func (s *Pages) contactGroups(v *visit) *groups.Book {
@@ -32,20 +35,53 @@ func (p *eventPage) groupSuggestions() (all []Somebody) {
 	return all
 }
 
-// groupNamed returns the contact group that a text means, or nil. A bare name means the company's
-// user, group or room if there is one of that name.
+// groupNamed returns the contact group that a text means, or nil. Part of a name is enough if it
+// matches nothing else.
 func (p *eventPage) groupNamed(text string) *groups.Group {
 	text = strings.TrimSpace(text)
 	if i := slices.IndexFunc(p.groups.Groups, func(g *groups.Group) bool { return p.groupOption(g) == text }); i >= 0 {
 		return p.groups.Groups[i]
 	}
+	matches := p.groupsMatching(text)
+	if len(matches) == 0 {
+		return nil
+	} else if g := p.groups.Named(text); g != nil {
+		return g
+	} else if len(matches) > 1 || len(groups.Match(p.Everybody, nameAndAddress, text)) > 0 {
+		return nil
+	}
+	return matches[0]
+}
+
+// groupsMatching returns the contact groups whose names contain the words of a text. It returns none
+// for the name of one of the company's users, groups or rooms, which takes precedence.
+func (p *eventPage) groupsMatching(text string) (matches []*groups.Group) {
+	text = strings.TrimSpace(text)
 	if strings.Contains(text, "@") || slices.ContainsFunc(p.Everybody, func(x Somebody) bool {
 		local, _, _ := strings.Cut(x.Address, "@")
 		return strings.EqualFold(x.Name, text) || strings.EqualFold(local, text)
 	}) {
 		return nil
 	}
-	return p.groups.Named(text)
+	for _, g := range p.groups.Groups {
+		if namesearch.Matches(g.Name, text) {
+			matches = append(matches, g)
+		}
+	}
+	return matches
+}
+
+// skipReason returns why a member's address adds no guest, or "". It is also "" for the exact address
+// of the organizer or a guest, because that person is visibly taking part.
+func (s *Pages) skipReason(p *eventPage, address string) i18n.Text {
+	isAliasOf := func(other string) bool { return !strings.EqualFold(address, other) && s.d.Same(address, other) }
+	switch {
+	case isAliasOf(p.Calendar.Owner.Address):
+		return i18n.Text("organizer’s address")
+	case slices.ContainsFunc(p.Invited, func(x invited) bool { return x.On && isAliasOf(x.Address) }):
+		return duplicateAddress
+	}
+	return ""
 }
 
 // expandGroups replaces the contact groups in the guest fields with their members. It names the
@@ -74,7 +110,15 @@ func (s *Pages) expandGroups(v *visit, p *eventPage, fields []string) (expanded 
 				continue
 			}
 			for _, m := range e.Recipients {
+				if m.Problem = s.skipReason(p, m.Address); m.Problem != "" {
+					e.Skipped = append(e.Skipped, m)
+					continue
+				}
 				expanded = append(expanded, (&mail.Address{Name: m.Name, Address: m.Address}).String())
+			}
+			for _, m := range e.Duplicates {
+				m.Problem = duplicateAddress
+				e.Skipped = append(e.Skipped, m)
 			}
 			p.Lost = strings.TrimSpace(p.Lost + " " + e.Warning(v.Lang))
 		}

@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/users/namesearch"
 	"posthouse/appliance/users/references/binding"
+	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/schedule"
@@ -119,10 +120,11 @@ func (s *Pages) chosen(v *visit, p *eventPage) (all []Somebody) {
 		for _, one := range names {
 			x, wrong := s.named(p, one)
 			if wrong != "" {
-				p.Typed, p.Lost = append(p.Typed, one), cmp.Or(p.Lost, v.Lang.T(wrong, one))
+				p.Typed, p.Lost = append(p.Typed, one), cmp.Or(p.Lost, wrong)
 				continue
 			}
-			if s.d.Same(x.Address, p.Calendar.Owner.Address) || slices.Contains(all, x) ||
+			if s.d.Same(x.Address, p.Calendar.Owner.Address) ||
+				slices.ContainsFunc(all, func(y Somebody) bool { return strings.EqualFold(x.Address, y.Address) }) ||
 				slices.ContainsFunc(p.Invited, func(y invited) bool { return y.On && s.d.Same(x.Address, y.Address) }) {
 				continue
 			}
@@ -141,20 +143,25 @@ func (s *Pages) chosen(v *visit, p *eventPage) (all []Somebody) {
 }
 
 // named resolves a typed name or address, or returns an error message.
-func (s *Pages) named(p *eventPage, text string) (x Somebody, wrong i18n.Text) {
-	x, n := namesearch.Find(p.Everybody, func(x Somebody) (string, string) { return x.Name, x.Address }, text)
-	if n == 1 {
-		return x, ""
+func (s *Pages) named(p *eventPage, text string) (x Somebody, wrong string) {
+	matches := groups.Match(p.Everybody, nameAndAddress, text)
+	for _, g := range p.groupsMatching(text) {
+		matches = append(matches, Somebody{Name: p.groupOption(g)})
+	}
+	if len(matches) == 1 && matches[0].Address != "" {
+		return matches[0], ""
 	}
 	a, err := mail.ParseAddress(text)
 	switch {
 	case err == nil && !strings.ContainsAny(a.Address, "\r\n\""):
 		return s.somebody(p, strings.ToLower(a.Address), a.Name), ""
-	case n > 1:
-		return x, i18n.Text("More than one colleague matches “%s”. Select one from the list.")
+	case len(matches) > 1:
+		return x, groups.Ambiguous(p.lang, matches, nameAndAddress, text)
 	}
-	return x, i18n.Text("No one matches “%s”. Enter an email address.")
+	return x, p.lang.T("No one matches “%s”. Enter an email address.", text)
 }
+
+func nameAndAddress(x Somebody) (name, address string) { return x.Name, x.Address }
 
 // look determines which guests and rooms are busy during the event.
 func (s *Pages) look(v *visit, p *eventPage) {

@@ -25,6 +25,7 @@ const maxSuggestions = 5000
 type shownGroup struct {
 	Ref, Name   string
 	Members     []memberRow
+	Size        int // without deleted contacts
 	Suggestions []string
 	EditURL     string
 	memberForm
@@ -70,7 +71,8 @@ func (s *Contacts) showGroup(v *visit, q url.Values, book *groups.Book, g *group
 	for _, c := range company {
 		isListed[c.Address] = true
 	}
-	shown := &shownGroup{Ref: g.Ref, Name: g.Name, Suggestions: suggestions(book, company), EditURL: editURL(q, "group", g.Ref)}
+	shown := &shownGroup{Ref: g.Ref, Name: g.Name, Size: book.Size(g), Suggestions: suggestions(book, company),
+		EditURL: editURL(q, "group", g.Ref)}
 	for _, m := range members {
 		row := memberRow{Member: m, Label: m.Label(v.Lang)}
 		switch {
@@ -127,9 +129,7 @@ func (s *Contacts) readPeople(v *visit, book *groups.Book) (people []groups.Pers
 	}
 	company := s.d.Company()
 	all := candidates(book, company)
-	find := func(name string) (groups.Person, int) {
-		return namesearch.Find(all, func(p groups.Person) (string, string) { return p.Name, p.Address }, name)
-	}
+	nameAndAddress := func(p groups.Person) (string, string) { return p.Name, p.Address }
 	for _, r := range compose.ParseRecipients(cmp.Or(v.PostForm.Get("colleague"), v.PostForm.Get("members"))) {
 		var names []string
 		if r.IsValid() {
@@ -137,8 +137,8 @@ func (s *Contacts) readPeople(v *visit, book *groups.Book) (people []groups.Pers
 				r.Name = cmp.Or(r.Name, company[i].Name)
 			}
 			people = append(people, groups.Person{Name: r.Name, Address: r.Address})
-		} else if p, n := find(r.Name); n == 1 { // a name can contain a comma
-			people = append(people, p)
+		} else if found := groups.Match(all, nameAndAddress, r.Name); len(found) == 1 { // a name can contain a comma
+			people = append(people, found[0])
 		} else {
 			names = namesearch.Split(r.Name)
 		}
@@ -146,14 +146,13 @@ func (s *Contacts) readPeople(v *visit, book *groups.Book) (people []groups.Pers
 			return nil, groups.ErrTooManyMembers
 		}
 		for _, name := range names {
-			switch p, n := find(name); n {
+			switch found := groups.Match(all, nameAndAddress, name); len(found) {
 			case 0:
 				return nil, v.refuse(http.StatusUnprocessableEntity, i18n.Text("No one matches “%s”. Enter an email address."), name)
 			case 1:
-				people = append(people, p)
+				people = append(people, found[0])
 			default:
-				return nil, v.refuse(http.StatusUnprocessableEntity,
-					i18n.Text("More than one contact matches “%s”. Select one from the list."), name)
+				return nil, &refusal{http.StatusUnprocessableEntity, groups.Ambiguous(v.Lang, found, nameAndAddress, name)}
 			}
 		}
 	}

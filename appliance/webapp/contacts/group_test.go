@@ -212,3 +212,23 @@ func TestExportedGroupKeepsItsMembersWhenImported(t *testing.T) {
 	to.post("/contacts/import/add", url.Values{"file": {form(preview).Get("file")}}, 200)
 	to.wantMembers("/Team", "David Černý david@x", "Jana Králová jana@example.org", "tom@example.org")
 }
+
+func TestAmbiguousMemberIsRefusedWithTheCandidates(t *testing.T) {
+	o := newOffice(t)
+	o.putCard("1.vcf", "VERSION:3.0", "UID:1", "FN:David Malý", "EMAIL:maly@example.org")
+	o.putCard("2.vcf", "VERSION:3.0", "UID:2", "FN:Tom Baker", "EMAIL:a@example.org")
+	o.putCard("3.vcf", "VERSION:3.0", "UID:3", "FN:Tom Baker", "EMAIL:b@example.org")
+	for typed, want := range map[string][]string{
+		"David":     {"David Černý (david@x)", "David Malý (maly@example.org)"},
+		"baker tom": {"Tom Baker (a@example.org)", "Tom Baker (b@example.org)"},
+	} {
+		page := o.post("/contacts/save", url.Values{"group": {""}, "name": {"Team"}, "members": {typed}}, 422)
+		wantInPage(t, page, append(want, "has more than one match")...)
+	}
+	ref := form(o.post("/contacts/save", url.Values{"group": {""}, "name": {"Team"},
+		"members": {"David Malý, david@x, b@example.org"}}, 200)).Get("group")
+	o.wantMembers(ref, "David Černý david@x", "David Malý maly@example.org", "Tom Baker b@example.org")
+
+	o.post("/contacts/delete", url.Values{"contact": {"contacts/1.vcf"}}, 200)
+	wantInPage(t, o.get("/contacts?only=contact-group&group="+ref, 200), "Contact group, 2 members", `"detail">2 members`)
+}

@@ -83,8 +83,10 @@ func (b *Book) members(g *Group) (all []Member) {
 	return all
 }
 
-// Size returns the number of a group's members.
-func (b *Book) Size(g *Group) int { return len(b.members(g)) }
+// Size returns the number of a group's members, not counting deleted contacts.
+func (b *Book) Size(g *Group) int {
+	return len(slices.DeleteFunc(b.members(g), func(m Member) bool { return m.Problem == Deleted }))
+}
 
 // Members returns a group's members, sorted by name.
 func (b *Book) Members(g *Group) ([]Member, error) { return b.nameAndSort(b.members(g)) }
@@ -134,6 +136,7 @@ type Expansion struct {
 	Name       string
 	Recipients []Member // each address once
 	Skipped    []Member // those with a Problem
+	Duplicates []Member // those with the address of a recipient
 }
 
 // Expand returns the recipients of a group and of the groups in it.
@@ -159,6 +162,8 @@ func (b *Book) Expand(g *Group) (Expansion, error) {
 			e.Skipped = append(e.Skipped, m)
 		} else if !addresses[address] {
 			e.Recipients, addresses[address] = append(e.Recipients, m), true
+		} else {
+			e.Duplicates = append(e.Duplicates, m)
 		}
 	}
 	return e, err
