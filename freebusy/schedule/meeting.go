@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"posthouse/freebusy"
@@ -19,7 +20,9 @@ type Meeting struct {
 	// Interval is the time of the event, or of the next occurrence of a series. Whole days are in the owner's zone.
 	freebusy.Interval
 	AllDay bool
-	Rule   string // of a series (RFC 5545 section 3.3.10), or ""
+	// Zones are those in which the message may state the time: the company's, and the event's unless that is UTC.
+	Zones []*time.Location
+	Rule  string // of a series (RFC 5545 section 3.3.10), or ""
 	// Last is the last date of a series that ends, or zero.
 	Last      time.Time
 	Organiser Guest
@@ -56,6 +59,8 @@ type Guest struct {
 	Answer        string // a PARTSTAT
 	Comment       string // sent with the reply, or ""
 	Room          bool
+	// Except has the upcoming dates of a series that a room which has accepted it is not booked for.
+	Except []time.Time
 }
 
 // Meeting summarizes the calendar part m of a message. old is the owner's object with that UID, or nil. It returns
@@ -103,6 +108,10 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 	}
 	x.Event, x.Title, x.Place, x.Rule = e, e.Text("SUMMARY"), e.Text("LOCATION"), ruleOf(e)
 	x.Interval, x.AllDay = c.Next(in, e)
+	x.Zones = []*time.Location{c.Zone}
+	if start, ok := in.Stamp(e.Get("DTSTART"), c.Zone); ok && start.Zone.String() != "UTC" {
+		x.Zones = append(x.Zones, start.Zone)
+	}
 	if last, ok := c.Last(in, e); ok {
 		x.Last = last.Time
 	}
@@ -119,12 +128,33 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 			x.Guests = append(x.Guests, c.guest(a))
 		}
 	}
+	if date == "" && len(in.Events()) > 1 {
+		c.addUnbookedDates(in, x.Guests)
+	}
 	past := c.over(in)
 	if date != "" {
 		past = !x.End.After(c.Now)
 	}
 	x.Open = x.Method == "REQUEST" && x.Answer != "" && !x.Cancelled && !past && !c.Mine(organizer)
 	return x
+}
+
+// addUnbookedDates sets Except for the company's rooms among the guests of the series o.
+func (c *Calendar) addUnbookedDates(o *ical.Component, guests []Guest) {
+	upcoming := sync.OnceValue(func() []ical.Occurrence {
+		all, _ := o.Occurrences(c.Now, c.Now.Add(Checked), c.Zone)
+		return all
+	})
+	for i, g := range guests {
+		if c.room(g.Address) == "" || g.Answer != "ACCEPTED" {
+			continue
+		}
+		for _, x := range upcoming() {
+			if a := c.attendee(x.Event, g.Address); !isCanceled(x.Event) && (a == nil || partstat(a) == "DECLINED") {
+				guests[i].Except = append(guests[i].Except, x.Start)
+			}
+		}
+	}
 }
 
 // on returns the component of o for the date of the event e of m, or nil if o has no such occurrence.

@@ -34,7 +34,7 @@ func (c *Calendar) news(old *ical.Component, before dates, o *ical.Component, no
 func (c *Calendar) changedUntil(old *ical.Component, before dates, o *ical.Component, now dates) bool {
 	for d, e := range now {
 		w := before[d]
-		if w == nil || !c.differsOnlyInEnd(old, w, o, e) || says(w, false) != says(e, false) {
+		if w == nil || !c.differsOnlyInEnd(old, w, o, e) || says(w, false) != says(e, false) || c.newRoom(w, e) != "" {
 			return true
 		}
 	}
@@ -48,6 +48,9 @@ func (c *Calendar) compare(m *Message, old *ical.Component, before dates) {
 	was := c.on(old, before, m.Data, e, date)
 	if was == nil {
 		return
+	}
+	if address := c.newRoom(was, e); address != "" {
+		m.NewRoom = c.room(address)
 	}
 	m.Was = ical.New("", append(zones(old), was)...)
 	if date == "" {

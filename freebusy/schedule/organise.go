@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -31,6 +32,7 @@ func (c *Calendar) Organise(old, o *ical.Component) []Message {
 			c.prepare(old, was, o, e, stamp, over)
 			if !over {
 				c.place(e)
+				c.placeReplacement(e, cmp.Or(was[c.date(o, e)], was[""]))
 			}
 		}
 		c.keepSequence(old, o, renumbered)

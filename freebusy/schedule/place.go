@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"slices"
 	"strings"
 
 	"posthouse/freebusy/ical"
@@ -56,4 +57,39 @@ func (c *Calendar) place(e *ical.Component) {
 	case ours != "":
 		e.Del("LOCATION")
 	}
+}
+
+// placeReplacement makes a room that replaces another the location of an event that has none, before the room has
+// answered, so that the update to the guests names it. before may be nil.
+func (c *Calendar) placeReplacement(e, before *ical.Component) {
+	if address := c.newRoom(before, e); address != "" && strings.TrimSpace(e.Text("LOCATION")) == "" {
+		e.SetText("LOCATION", c.room(address)).SetParam(placed, address)
+	}
+}
+
+// newRoom returns the address of the room in e that replaces a room of the version before, which has been removed or
+// has declined. It returns "" for a first booking and for an additional room. before may be nil.
+func (c *Calendar) newRoom(before, e *ical.Component) string {
+	if before == nil {
+		return ""
+	}
+	if was, now := before.Get("LOCATION").Param(placed), e.Get("LOCATION").Param(placed); was != "" && now != "" {
+		if was == now {
+			return ""
+		}
+		return now
+	}
+	isLost := func(a *ical.Property) bool {
+		now := c.attendee(e, ical.Address(a))
+		return c.room(ical.Address(a)) != "" && (now == nil || partstat(now) == "DECLINED")
+	}
+	if !slices.ContainsFunc(before.All("ATTENDEE"), isLost) {
+		return ""
+	}
+	for _, a := range e.All("ATTENDEE") {
+		if address := ical.Address(a); told(a) && c.room(address) != "" && c.attendee(before, address) == nil {
+			return address
+		}
+	}
+	return ""
 }

@@ -43,9 +43,13 @@ func TestTheRoomThatAcceptsIsThePlace(t *testing.T) {
 		"the program has read the place, without our mark": {
 			[]string{with(monday, "room@x"), with(monday+"\nLOCATION:Big room", "room@x"), with(monday + "\nLOCATION:Big room")}, "", 1},
 		"another room": {
-			[]string{with(monday, "room@x"), with(monday+"\nLOCATION:Big room", "attic@x")}, "The attic, left", 1},
+			[]string{with(monday, "room@x"), with(monday+"\nLOCATION:Big room", "attic@x")}, "The attic, left", 2},
 		"the second of two rooms": {
 			[]string{with(monday, "room@x", "attic@x"), with(monday, "attic@x")}, "The attic, left", 1},
+		"the room that is the location is removed": {
+			[]string{with(monday, "room@x"), with(monday, "room@x", "attic@x"), with(monday, "attic@x")}, "The attic, left", 2},
+		"an additional room":     {[]string{with(monday, "room@x"), with(monday, "room@x", "attic@x")}, "Big room", 1},
+		"a room is added later":  {[]string{with(monday), with(monday, "room@x")}, "Big room", 1},
 		"the room is given back": {[]string{with(monday, "room@x"), with(monday)}, "", 1},
 		"a person adds the floor, and gives the room back": {
 			[]string{with(monday, "room@x"), with(monday+"\nLOCATION;X-POSTHOUSE-ROOM=room@x:Big room, 2nd floor", "room@x"),
@@ -67,8 +71,8 @@ func TestTheRoomThatAcceptsIsThePlace(t *testing.T) {
 					t.Errorf("%s meets at %q, want %q", who, got, x.want)
 				}
 			}
-			if len(w.inbox["jan@x"]) != x.loud || len(w.outbox) != x.loud {
-				t.Errorf("told %v %v, want %d times", w.inbox["jan@x"], w.outbox, x.loud)
+			if w.mailed["jan@x"] != x.loud || len(w.inbox["jan@x"]) > x.loud || len(w.outbox) != x.loud {
+				t.Errorf("told %d %v %v, want %d times", w.mailed["jan@x"], w.inbox["jan@x"], w.outbox, x.loud)
 			}
 		})
 	}

@@ -182,7 +182,8 @@ func (c *Calendar) keepSequence(old, o *ical.Component, renumbered dates) {
 		}
 		switch {
 		case before == nil || sequence(e) == sequence(before) || renumbered[date] != nil:
-		case says(before, false) != says(e, false) || !c.sameDates(old, before, o, e): // every guest is notified
+		case says(before, false) != says(e, false), c.newRoom(before, e) != "",
+			!c.sameDates(old, before, o, e): // every guest is notified
 		case slices.ContainsFunc(e.All("ATTENDEE"), isToldByApp), // the app sends the new number itself
 			date == "" && c.back(old, o, was, now):
 			renumbered[date] = e
@@ -208,8 +209,8 @@ func (c *Calendar) supersedeDroppedDates(o *ical.Component, was, now, renumbered
 	}
 }
 
-// differs reports whether the components now of o differ from the components before of old in their times or in what
-// says returns. An override that repeats its series equals none. Exclusions are left to back and newlyExcluded.
+// differs reports whether the components now of o differ from the components before of old in their times, their
+// room or what says returns. An override that repeats its series equals none. Exclusions are left to back and newlyExcluded.
 func (c *Calendar) differs(old *ical.Component, before dates, o *ical.Component, now dates, all bool) bool {
 	for _, date := range slices.Compact(slices.Sorted(slices.Values(append(before.keys(), now.keys()...)))) {
 		w, e := before[date], now[date]
@@ -219,7 +220,7 @@ func (c *Calendar) differs(old *ical.Component, before dates, o *ical.Component,
 		if e == nil && now[""] != nil {
 			e = c.seriesDate(o, now[""], date)
 		}
-		if w == nil || e == nil || says(w, all) != says(e, all) || !c.sameDates(old, w, o, e) {
+		if w == nil || e == nil || says(w, all) != says(e, all) || c.newRoom(w, e) != "" || !c.sameDates(old, w, o, e) {
 			return true
 		}
 	}

@@ -34,6 +34,8 @@ type Message struct {
 	Change bool
 	// Was is the recipient's previous version of the first event of Data, as an object, or nil. It must not be modified.
 	Was *ical.Component
+	// NewRoom is the name of the room that replaces a room of Was, or "".
+	NewRoom string
 	// Answers is true if only the responses of other attendees have changed.
 	Answers bool
 	// IsHandover is true if the message makes its recipient the organizer.

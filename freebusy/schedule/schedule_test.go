@@ -29,6 +29,8 @@ type company struct {
 	outbox  []string // what went to the outside
 
 	refusals []*Refusal
+	// mailed counts the messages that each colleague gets as mail, which includes those that a quiet update has overtaken.
+	mailed map[string]int
 }
 
 type mail struct {
@@ -38,7 +40,7 @@ type mail struct {
 
 func newCompany(t *testing.T) *company {
 	return &company{t: t, now: start, objects: map[string]map[string]*ical.Component{}, inbox: map[string][]string{},
-		ledgers: map[string]Ledger{}, seen: map[string]string{}}
+		ledgers: map[string]Ledger{}, seen: map[string]string{}, mailed: map[string]int{}}
 }
 
 // mainAddress knows that info@x is an alias of jan@x.
@@ -131,6 +133,9 @@ func (w *company) send(from string, ms []Message) {
 func (w *company) deliver(m mail) {
 	w.t.Helper()
 	m.To = mainAddress(m.To)
+	if !m.Quiet {
+		w.mailed[m.To]++
+	}
 	data, err := ical.Parse(m.Data.Bytes())
 	if err != nil {
 		w.t.Fatal(err)

@@ -90,7 +90,7 @@ Roo is taken on the dates below; this does not affect the other dates of the ser
 
 Planning
 When: Monday, 11 January 2027, 10:00 to 11:00 (UTC)
-Repeats every 3 weeks.
+Repeats every 3 weeks on Monday.
 
 Not booked: Monday, 1 February 2027, 10:00 to 11:00 (UTC)
 Available alternatives:
@@ -104,18 +104,18 @@ Roo is not booked for this series because it is taken on too many of its dates. 
 
 Planning
 When: Monday, 25 January 2027, 10:00 to 11:00 (UTC)
-Repeats every week until 8 February 2027.
+Repeats weekly on Monday, until 8 February 2027.
 
 Already booked:
 - Monday, 1 February 2027, 10:00 to 11:00 (UTC)
 - Monday, 8 February 2027, 10:00 to 11:00 (UTC)
 `},
-		{"the horizon", "20270607T100000Z", "FREQ=WEEKLY", `eva@x: Roo could not be booked: Planning
+		{"the horizon", "20270607T100000Z", "FREQ=WEEKLY;BYDAY=MO,TH", `eva@x: Roo could not be booked: Planning
 Roo could not be booked because the first date of a series must be no later than 4 April 2027.
 
 Planning
 When: Monday, 7 June 2027, 10:00 to 11:00 (UTC)
-Repeats every week.
+Repeats weekly on Monday and Thursday.
 `},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -3,14 +3,15 @@ package calendars
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
+	"posthouse/freebusy/recurrence"
 	"posthouse/freebusy/schedule"
 )
 
@@ -25,7 +26,10 @@ type Words interface {
 // english leaves texts untranslated.
 type english struct{}
 
-func (english) T(text string, args ...any) string { return fmt.Sprintf(text, args...) }
+func (english) T(text string, args ...any) string {
+	text, _, _ = strings.Cut(text, "§")
+	return fmt.Sprintf(text, args...)
+}
 
 func (english) Count(n int, text string, args ...any) string {
 	one, many, _ := strings.Cut(text, "|")
@@ -138,34 +142,24 @@ func (x *change) when(o, e *ical.Component, in Words) string {
 	return formatPeriod(in, at, x.p.Zone, days)
 }
 
-var interval = regexp.MustCompile(`\bINTERVAL=(\d+)`)
-
-// repeats describes the recurrence of an event, such as "every week until 3 May 2027", or returns "".
-func (x *change) repeats(o, e *ical.Component, in Words) (out string) {
-	rule, n := strings.ToUpper(e.Value("RRULE")), 1
-	if m := interval.FindStringSubmatch(rule); m != nil {
-		n, _ = strconv.Atoi(m[1])
+// repeats describes the recurrence of an event, such as "weekly on Monday, until 3 May 2027", or returns "".
+func (x *change) repeats(o, e *ical.Component, in Words) string {
+	rule, err := recurrence.Parse(e.Value("RRULE"))
+	start, ok := o.Stamp(e.Get("DTSTART"), x.p.Zone)
+	if err != nil || !ok {
+		return ""
 	}
-	switch some := n > 1; {
-	case strings.Contains(rule, "FREQ=DAILY") && some:
-		out = in.Count(n, "every %d day|every %d days")
-	case strings.Contains(rule, "FREQ=DAILY"):
-		out = in.T("every day")
-	case strings.Contains(rule, "FREQ=WEEKLY") && some:
-		out = in.Count(n, "every %d week|every %d weeks")
-	case strings.Contains(rule, "FREQ=WEEKLY"):
-		out = in.T("every week")
-	case strings.Contains(rule, "FREQ=MONTHLY") && some:
-		out = in.Count(n, "every %d month|every %d months")
-	case strings.Contains(rule, "FREQ=MONTHLY"):
-		out = in.T("every month")
-	case strings.Contains(rule, "FREQ=YEARLY") && some:
-		out = in.Count(n, "every %d year|every %d years")
-	case strings.Contains(rule, "FREQ=YEARLY"):
-		out = in.T("every year")
+	out := rule.Describe(in, start.Wall)
+	if out == "" {
+		return ""
 	}
-	if last, ok := x.owned(x.p, x.now, "").Last(o, e); ok && out != "" {
-		out += " " + in.T("until %s", in.Date(last.In(x.p.Zone), "2 January 2006"))
+	first, size := utf8.DecodeRuneInString(out)
+	out = string(unicode.ToLower(first)) + out[size:] // it continues a sentence
+	if !start.Date && start.In(x.p.Zone).Day() != start.Wall.Day() {
+		out += " (" + start.Zone.String() + ")" // the days are not those of the company's time zone
+	}
+	if last, ok := x.owned(x.p, x.now, "").Last(o, e); ok {
+		out = in.T("%s, until %s", out, in.Date(last.In(x.p.Zone), "2 January 2006"))
 	}
 	return out
 }
@@ -191,6 +185,8 @@ func (x *change) changed(m schedule.Message, in Words) string {
 		return in.T("%s has removed the location of this event.", x.p.Name)
 	case where:
 		return in.T("%s has changed the location of this event to %s.", x.p.Name, venue(e))
+	case m.NewRoom != "":
+		return in.T("%s has changed the location of this event to %s.", x.p.Name, oneLine(m.NewRoom))
 	}
 	return in.T("%s has updated an event that you are invited to.", x.p.Name)
 }

@@ -127,9 +127,9 @@ func TestMailAboutMeetingsSpeaksTheReadersLanguage(t *testing.T) {
 		write("LOCATION:Brno\r\nRRULE:FREQ=WEEKLY;COUNT=2\r\n"+at(11, 4), guests...)
 		check(guests[0], "Einladung: Porada", "Eva hat Sie zu diesem Termin eingeladen.",
 			"Wann: Dienstag, 11. Januar 2000, 10:00 bis 11:00 (CET)",
-			"Wiederholt sich jede Woche bis 18. Januar 2000.", "Wo: Brno")
+			"Wiederholt sich wöchentlich am Dienstag, bis 18. Januar 2000.", "Wo: Brno")
 		check(guests[1], "Pozvánka: Porada", "Eva vás zve na tuto událost.", "Kdy: úterý 11. ledna 2000, 10:00 – 11:00 (CET)",
-			"Opakuje se každý týden do 18. ledna 2000.", "Kde: Brno", "Hosté: jan@x, petr@outside.example")
+			"Opakuje se týdně: úterý, do 18. ledna 2000.", "Kde: Brno", "Hosté: jan@x, petr@outside.example")
 
 		write("SEQUENCE:1\r\nRRULE:FREQ=WEEKLY;COUNT=2\r\n"+at(12, 5), guests...)
 		check(guests[0], "Aktualisiert: Porada", "Eva hat diesen Termin verschoben. Neue Zeit: Mittwoch, 12. Januar 2000, 11:00 bis 12:00 (CET).")

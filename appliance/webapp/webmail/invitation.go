@@ -86,6 +86,7 @@ func (s *Webmail) invitation(v *request, m *access.Message, x *message) *invitat
 		return nil
 	}
 	out := &invitation{Meeting: *event, ID: m.Ref(), Back: x.Link, When: formatMeetingTime(v, event), Repeats: formatRecurrence(v, event)}
+	out.When += zoneSuffix(v, event)
 	if event.Was != nil && !event.Changed {
 		out.Before = formatMeetingTime(v, event.Was)
 	}
@@ -173,11 +174,40 @@ func (s *Webmail) formatResponse(v *request, g schedule.Guest) string {
 	if g.Room && roomResponses[g.Answer] != "" {
 		label = roomResponses[g.Answer]
 	}
-	out := cmp.Or(name, g.Name, g.Address) + ": " + v.Lang.T(cmp.Or(label, guestResponses["NEEDS-ACTION"]))
+	response := v.Lang.T(cmp.Or(label, guestResponses["NEEDS-ACTION"]))
+	if len(g.Except) > 0 {
+		response = v.Lang.T("booked, except on %s", formatDates(v, g.Except))
+	}
+	out := cmp.Or(name, g.Name, g.Address) + ": " + response
 	if g.Comment != "" {
 		out += " “" + g.Comment + "”"
 	}
 	return out
+}
+
+// maxDatesShown is how many dates without a room a card names.
+const maxDatesShown = 3
+
+func formatDates(v *request, dates []time.Time) string {
+	var names []string
+	for _, date := range dates[:min(len(dates), maxDatesShown)] {
+		names = append(names, v.Lang.Date(date.In(v.Now.Location()), "2 January"))
+	}
+	if n := len(dates) - maxDatesShown; n > 0 {
+		names = append(names, v.Lang.Count(n, "%d more|%d more"))
+	}
+	return strings.Join(names, ", ")
+}
+
+// zoneSuffix names the user's time zone if the message may state the meeting's time in another one.
+func zoneSuffix(v *request, m *schedule.Meeting) string {
+	name, offset := m.Start.In(v.Now.Location()).Zone()
+	for _, zone := range m.Zones {
+		if _, other := m.Start.In(zone).Zone(); other != offset && !m.AllDay && !m.Start.IsZero() {
+			return " (" + name + ")"
+		}
+	}
+	return ""
 }
 
 // meetingZone returns the time zone for displaying a meeting. An all-day event has the same date in
