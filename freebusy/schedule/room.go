@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -443,7 +444,33 @@ func (d *decision) alternatives(declined freebusy.Interval) []freebusy.Interval 
 			busy = append(busy, freebusy.Busy{Interval: x.Interval})
 		}
 	}
-	return freebusy.Suggest([][]freebusy.Busy{busy}, period, length, d.room.Hours, maxAlternatives)
+	return nearestTimes(busy, period, declined, d.room.Hours)
+}
+
+// nearestTimes returns free times within a period, in order. It prefers earlier days, and on each day the times of day
+// that are nearest to the wanted one.
+func nearestTimes(busy []freebusy.Busy, period, wanted freebusy.Interval, hours freebusy.Hours) (out []freebusy.Interval) {
+	const day = 24 * time.Hour
+	wall := func(i freebusy.Interval) time.Time { return freebusy.Wall(i.Start, hours.Zone) }
+	timeOfDay := func(i freebusy.Interval) time.Duration { return wall(i).Sub(wall(i).Truncate(day)) }
+	distance := func(i freebusy.Interval) time.Duration { return (timeOfDay(i) - timeOfDay(wanted)).Abs() }
+	next := func() []freebusy.Interval {
+		return freebusy.Suggest([][]freebusy.Busy{busy}, period, wanted.End.Sub(wanted.Start), hours, 1)
+	}
+	for first := next(); len(first) > 0 && len(out) < maxAlternatives; first = next() {
+		var sameDay []freebusy.Interval
+		for free := first; len(free) > 0 && wall(free[0]).Truncate(day).Equal(wall(first[0]).Truncate(day)); free = next() {
+			sameDay, period.Start = append(sameDay, free[0]), free[0].Start.Add(time.Minute)
+		}
+		slices.SortStableFunc(sameDay, func(a, b freebusy.Interval) int { return cmp.Compare(distance(a), distance(b)) })
+		for _, free := range sameDay {
+			if len(out) < maxAlternatives && !slices.ContainsFunc(out, free.Overlaps) {
+				out = append(out, free)
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b freebusy.Interval) int { return a.Start.Compare(b.Start) })
+	return out
 }
 
 func isCanceled(e *ical.Component) bool { return strings.EqualFold(e.Value("STATUS"), "CANCELLED") }
