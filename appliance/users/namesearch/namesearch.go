@@ -50,31 +50,14 @@ func inOrder(name string) string {
 	return strings.Join(words, " ")
 }
 
-// Find returns the item that text identifies: the first one whose address, local part or full name
-// is text, or else the only one whose name contains the words of text. The result n is the number
-// of matches, and found is valid only if n is 1.
+// Find returns the item that text identifies, and the number of items that FindAll returns. The item
+// is valid only if that number is 1.
 func Find[T any](items []T, nameAndAddress func(T) (name, address string), text string) (found T, n int) {
-	folded, name := access.Fold(strings.TrimSpace(text)), inOrder(text)
-	if folded == "" {
-		return found, 0
+	all := FindAll(items, nameAndAddress, text)
+	if len(all) == 1 {
+		found = all[0]
 	}
-	for _, x := range items {
-		has, address := nameAndAddress(x)
-		local, _, _ := strings.Cut(address, "@")
-		if strings.EqualFold(address, text) || access.Fold(local) == folded || inOrder(has) == name {
-			return x, 1
-		}
-	}
-	var one T
-	for _, x := range items {
-		if has, _ := nameAndAddress(x); Matches(has, text) {
-			one, n = x, n+1
-		}
-	}
-	if n == 1 {
-		found = one
-	}
-	return found, n
+	return found, len(all)
 }
 
 // FindAll returns the items that text may refer to. It tries three kinds of match in order and
