@@ -57,6 +57,8 @@ type eventPage struct {
 	Lost        string // the message about an unknown guest
 	Ask         bool   // the page asks for confirmation before notifying guests of a cancellation
 	Back        string
+	Comment     string              // for the organizer, as the user has entered it
+	Unbooked    map[string][]string // by address, the dates that a room has declined although it has accepted the series
 
 	lang    *i18n.Language
 	home    *time.Location    // the user's time zone
@@ -107,6 +109,19 @@ func (p *eventPage) Which() string {
 
 // Called returns the display name of a calendar.
 func (p *eventPage) Called(c Calendar) string { return label(p.lang, c) }
+
+// OnBehalfOf returns the name of the calendar's owner, or "" if that is the user.
+func (p *eventPage) OnBehalfOf() string {
+	if p.Calendar.Mine {
+		return ""
+	}
+	return p.Calendar.Owner.Name
+}
+
+// OffersOthersCalendars reports whether the new event can go into a calendar that is not the user's.
+func (p *eventPage) OffersOthersCalendars() bool {
+	return slices.ContainsFunc(p.Calendars, func(c Calendar) bool { return !c.Mine })
+}
 
 // Told returns how many guests are notified if the event is deleted.
 func (p *eventPage) Told() int { return len(p.Guests) }
@@ -241,9 +256,11 @@ func (s *Pages) read(v *visit, p *eventPage) {
 	if s.readGuests(v, p, organizer); !canChange {
 		p.Answer = ""
 	}
-	if !p.May {
+	// The first response is for the series. A later one is usually an exception.
+	if !p.May && (p.Answer == "" || p.Answer == "NEEDS-ACTION") {
 		p.Scope = all
 	}
+	s.readUnbooked(v, p)
 	p.stored = p.details
 	p.fields()
 	p.showStoredRecurrence()

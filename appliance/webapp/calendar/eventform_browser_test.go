@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"posthouse/appliance/webapp/browsertest"
+	"posthouse/freebusy/ical"
+	"posthouse/mailstore/calendars"
 )
 
 // chooseOption clicks a select element and picks the option that starts with text from its list.
@@ -64,6 +66,54 @@ func TestPartEventForm(t *testing.T) {
 		if got := datesOf(t, 2, o.objectsOf("meeting")...); got != "Jan13 Jan16" {
 			t.Error(got)
 		}
+	})
+
+	t.Run("the summary follows typing, and a colleague's calendar has no private events", func(t *testing.T) {
+		b := browser.For(t)
+		o.more = []Calendar{{ID: "jans", Name: "Calendar", Owner: Somebody{Name: "Jan", Address: jan.Address}, Write: true}}
+		b.Open(address + "/event?day=2027-01-11&from=09:00&guest=big@x")
+		b.WaitVisible("[name=private]")
+		chooseOption(b, "[name=in]", "Jan")
+		b.WaitGone("[name=private]")
+		chooseOption(b, "[name=in]", "Calendar")
+		b.Click("[name=private]")
+		b.WaitGone(".private-warning")
+		chooseOption(b, "[name=in]", "Jan")
+		b.WaitVisible(".private-warning")
+		b.Click("[name=private]")
+		chooseOption(b, "[name=in]", "Calendar")
+		chooseOption(b, "[name=repeats]", "Weekly")
+		chooseOption(b, "[name=repeat-end]", "After")
+		b.WaitText(".repeat-summary", "10 times")
+		b.WaitText(".noroom", "Big room is taken on 11 January")
+		b.Fill("[name=repeat-count]", "6")
+		b.WaitText(".repeat-summary", "6 times")
+		b.Click("[value=save]")
+		b.WaitVisible(".days .did")
+	})
+
+	t.Run("changing the room starts at the rooms", func(t *testing.T) {
+		b := browser.For(t)
+		o.putObject("declined.ics", calendarOf("declined", "DTSTART:20270111T080000Z\nDURATION:PT1H\nRRULE:FREQ=WEEKLY\nSUMMARY:Roomless\n"+
+			"ORGANIZER:mailto:eva@x\nATTENDEE;CUTYPE=ROOM:mailto:big@x"))
+		reply, err := ical.Parse([]byte(calendarOf("declined", "ORGANIZER:mailto:eva@x\nATTENDEE;PARTSTAT=DECLINED:mailto:big@x")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		reply.Set("METHOD", "REPLY")
+		room := calendars.Sender{Address: "big@x", Is: func(a string) bool { return a == "big@x" }}
+		if _, err := o.store.Invite(t.Context(), eva.Mailbox, reply, room, true, false); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(o.get(eventURL("declined.ics", "")), "not booked") {
+			t.Fatal("the room's response was not stored")
+		}
+		b.Open(address + "?view=list&day=2027-01-11")
+		b.Click(`.event[href*="declined.ics"]`)
+		b.Click(".popover .banner a")
+		b.WaitVisible(".noroom")
+		b.Wait(`document.querySelector("#guests").getBoundingClientRect().bottom <=
+			document.querySelector("[value=save]").getBoundingClientRect().top`)
 	})
 
 	t.Run("a reminder on an invitation, without JavaScript", func(t *testing.T) {

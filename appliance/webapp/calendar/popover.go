@@ -30,10 +30,14 @@ type popover struct {
 	Organizer                 Somebody // zero for an event without guests
 	Guests, MoreGuests, Rooms []invited
 	GuestCount, AcceptedCount int
+	Unbooked                  map[string][]string // see eventPage
+	OnBehalfOf                string              // see eventPage
 
 	IsSeries, IsCanceled, IsPrivate bool
 	IsExternal                      bool // the organizer chose the name, so the address is shown too
 	CanEdit, CanDelete              bool
+	CanRemind                       bool       // the user is a guest and can set reminders on the event's page
+	Scope                           scope      // that a response has by default
 	Response                        string     // the user's PARTSTAT; "" if the user cannot respond
 	PageURL                         string     // of the event's page; "" if that has nothing more to show
 	Fields                          url.Values // identify the event in a form
@@ -84,6 +88,8 @@ func (s *Pages) newPopover(v *visit, p *eventPage) *popover {
 		out.IsExternal = out.Organizer.Name == organizer.Param("CN") && !slices.Contains(p.Everybody, out.Organizer)
 	}
 	out.addParticipants(p.Invited)
+	out.Unbooked, out.OnBehalfOf, out.Scope = p.Unbooked, p.OnBehalfOf(), p.Scope
+	out.CanRemind = p.CanRemind && p.Calendar.Mine && !out.IsCanceled
 
 	out.Fields = url.Values{"in": {p.Calendar.ID}, "name": {p.Name}, "back": {v.Form.Get("back")}}
 	if !strings.HasPrefix(v.Form.Get("back"), Path+"?") {

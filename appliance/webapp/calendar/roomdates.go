@@ -18,7 +18,11 @@ type forecast struct {
 	refusal string // why it will decline the event or the whole series
 	isRule  bool   // the refusal is about its booking rules, not about other bookings
 	taken   string // the dates that it will decline while it accepts the others
+	// dates are all the dates that taken or refusal abbreviates.
+	dates []freebusy.Interval
 }
+
+func (f forecast) acceptsAll() bool { return f.refusal == "" && f.taken == "" }
 
 // forecast predicts a room's answer to the form, as schedule.Calendar.Book decides.
 func (s *Pages) forecast(v *visit, p *eventPage, room invited) forecast {
@@ -61,11 +65,11 @@ func (s *Pages) forecast(v *visit, p *eventPage, room invited) forecast {
 	case len(taken) == len(upcoming):
 		return forecast{refusal: v.Lang.T("unavailable on all dates")}
 	case rules.IsAllOrNothing:
-		return forecast{refusal: v.Lang.T("unavailable on %s", dateList(v, taken))}
+		return forecast{refusal: v.Lang.T("unavailable on %s", dateList(v, taken)), dates: taken}
 	case schedule.HasTooManyConflicts(conflicts, len(upcoming), isBooked):
-		return forecast{refusal: v.Lang.T("unavailable on too many dates: %s", dateList(v, taken))}
+		return forecast{refusal: v.Lang.T("unavailable on too many dates: %s", dateList(v, taken)), dates: taken}
 	}
-	return forecast{taken: dateList(v, taken)}
+	return forecast{taken: dateList(v, taken), dates: taken}
 }
 
 // isTaken reports whether a room is busy during a date, other than at the times that the event itself holds.
@@ -141,6 +145,22 @@ func (s *Pages) bookedExcept(v *visit, o *ical.Component, room string) (text str
 	return v.Lang.T("booked, except on %s", dateList(v, times)), declined[0].ID
 }
 
+// readUnbooked sets p.Unbooked.
+func (s *Pages) readUnbooked(v *visit, p *eventPage) {
+	p.Unbooked = map[string][]string{}
+	for _, x := range p.Invited {
+		if x.Room && x.Good && p.Series {
+			_, declined := s.roomDates(v, p.object.Component, x.Address)
+			for _, date := range declined {
+				p.Unbooked[x.Address] = append(p.Unbooked[x.Address], fullDate(v, date.Start))
+			}
+		}
+	}
+}
+
+func fullDate(v *visit, t time.Time) string { return v.Lang.Date(t.In(v.zone()), "Mon 2 Jan 2006") }
+
+// dateList names the first dates and counts the others.
 func dateList(v *visit, dates []freebusy.Interval) string {
 	var names []string
 	for _, date := range dates[:min(len(dates), maxNamedDates)] {

@@ -28,6 +28,7 @@ type noRoom struct {
 	invited
 	Others []Somebody // rooms that are free on all dates
 	At     string     // a later time on that day at which the room and all guests are free, or ""
+	Dates  []string   // on which the room is taken, if the event is a series
 }
 
 // plans returns when a user or room is busy, apart from the event itself.
@@ -48,9 +49,12 @@ func (s *Pages) instead(v *visit, p *eventPage) {
 			continue
 		}
 		n := noRoom{invited: x, At: s.later(p, x)}
+		for _, date := range s.forecast(v, p, x).dates {
+			n.Dates = append(n.Dates, fullDate(v, date.Start))
+		}
 		for _, o := range s.d.Alike(x.Address) {
 			other := invited{Somebody: o}
-			if len(n.Others) < maxOthers && s.forecast(v, p, other) == (forecast{}) &&
+			if len(n.Others) < maxOthers && s.forecast(v, p, other).acceptsAll() &&
 				!slices.ContainsFunc(p.Invited, func(y invited) bool { return y.Address == o.Address }) {
 				n.Others = append(n.Others, o)
 			}

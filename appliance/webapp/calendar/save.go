@@ -1,6 +1,7 @@
 package calendar
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -20,20 +21,25 @@ func (s *Pages) save(v *visit) error {
 	if err != nil {
 		return err
 	}
-	if p.Name != "" && v.Form.Get("tag") != p.Tag {
-		return &refusal{http.StatusConflict, i18n.Text("This event has changed since you opened it. Open it again.")}
-	}
 	var d *done
 	action, value, _ := strings.Cut(v.Form.Get("do"), " ")
 	p.AtReminders = action == "add-reminder" || action == "remove-reminder"
+	// A guest's reminders do not depend on what the organizer has changed, so they apply to the current version.
+	isPersonal := p.CanRemind && (action == "reminders" || p.AtReminders)
+	if p.Name != "" && v.Form.Get("tag") != p.Tag && !isPersonal {
+		if !p.CanRemind {
+			return &refusal{http.StatusConflict, i18n.Text("This event has changed since you opened it. Open it again.")}
+		}
+		p.Error = v.Lang.T("This event has changed since you opened it. Review the details below and try again.")
+		return s.invitationAgain(v, http.StatusConflict, p)
+	}
 	switch suit(v, action, value); {
 	case action == "yes" || action == "maybe" || action == "no":
 		d, err = s.answer(v, p, action)
 	case action == "reminders":
 		d, err = s.saveOwnCopy(v, p, s.begin(v, i18n.Text("Saved.")))
 	case p.AtReminders && !p.May:
-		p.Reminders = p.submittedReminders(v)
-		return s.form(v, http.StatusOK, p)
+		return s.invitationAgain(v, http.StatusOK, p)
 	case action == "delete" || action == "sure":
 		if p.May && len(p.Guests) > 0 && action != "sure" {
 			p.Ask, p.Scope = true, scope(v.Form.Get("scope"))
@@ -48,6 +54,23 @@ func (s *Pages) save(v *visit) error {
 	}
 	return err
 }
+
+// invitationAgain shows the current version of an invitation with what the guest has entered.
+func (s *Pages) invitationAgain(v *visit, code int, p *eventPage) error {
+	p.Reminders, p.Comment = p.submittedReminders(v), v.Form.Get("comment")
+	if which := scope(v.Form.Get("scope")); which == one || which == all {
+		p.Scope = which
+	}
+	return s.form(v, code, p)
+}
+
+// savedTexts and deletedTexts confirm which occurrences of a series an action has changed.
+var (
+	savedTexts = map[scope]string{one: i18n.Text("Saved for this event only."), later: i18n.Text("Saved for this and following events."),
+		all: i18n.Text("Saved for all events in the series.")}
+	deletedTexts = map[scope]string{one: i18n.Text("Deleted this event only."), later: i18n.Text("Deleted this and following events."),
+		all: i18n.Text("Deleted all events in the series.")}
+)
 
 // submit handles the buttons that read the form's fields.
 func (s *Pages) submit(v *visit, p *eventPage, action string) error {
@@ -113,6 +136,9 @@ func (s *Pages) write(v *visit, p *eventPage, was, is details) (*done, error) {
 	if !p.May {
 		return nil, &refusal{http.StatusForbidden, i18n.Text("Only the organizer can reschedule this event.")}
 	}
+	if p.Series {
+		d.Text = savedTexts[p.Scope]
+	}
 	in, name := p.Calendar.ID, p.Name
 	if was.same(&is) { // no override, no new part, and no message to the guests
 		return nil, nil
@@ -169,6 +195,9 @@ func (s *Pages) write(v *visit, p *eventPage, was, is details) (*done, error) {
 // remove deletes an event or occurrences of a series. For a guest, that declines the invitation.
 func (s *Pages) remove(v *visit, p *eventPage, which scope) (*done, error) {
 	d := s.begin(v, i18n.Text("Deleted."))
+	if p.Series {
+		d.Text = cmp.Or(deletedTexts[which], deletedTexts[one])
+	}
 	d.program.comment = v.Form.Get("comment")
 	c := &change{Component: p.object.Component, home: v.zone()}
 	others, err := s.otherParts(v, p, which)

@@ -39,9 +39,9 @@
     const next = new DOMParser().parseFromString(await answer.text(), "text/html").querySelector("#guests");
     if (!next || mine !== asked) return;
     const old = form.querySelector("#guests"), focus = old.contains(document.activeElement) && document.activeElement;
-    const field = names(next).at(-1), rooms = next.querySelector("details");
+    const field = names(next).at(-1), rooms = next.querySelector(":scope > details");
     field.value = texts().filter((x) => !sent.has(x)).join(", ");
-    if (rooms) rooms.open = old.querySelector("details")?.open ?? rooms.open;
+    if (rooms) rooms.open = old.querySelector(":scope > details")?.open ?? rooms.open;
     swaps = true; // a field that goes away says that it has changed
     old.replaceWith(next);
     for (const x of form.querySelectorAll(":scope > [role=alert]")) x.remove(); // was said of what stood there before

@@ -63,12 +63,18 @@ function setUp(form, section) {
   }
 
   section.addEventListener("input", () => { latestRequest++; }); // a response must not overwrite what is being typed
+  form.addEventListener("input", (event) => { // "change" comes only when the cursor leaves a number field
+    const typed = /** @type {HTMLInputElement} */ (event.target);
+    if (typed.type !== "number" || !inputs.test(typed.name) || !typed.value || !typed.validity.valid) return;
+    adjust(typed);
+    refresh();
+  });
   form.addEventListener("change", (event) => {
     const changed = /** @type {HTMLInputElement} */ (event.target);
     if (!inputs.test(changed.name)) return;
     adjust(changed);
     refresh();
-  });
+  }, { capture: true }); // event.js must read the adjusted fields when it checks the rooms
 }
 
 const recurrence = document.querySelector("#recurrence"), eventForm = recurrence?.closest("form");
