@@ -112,7 +112,7 @@ func (a *app) calendar() *cobra.Command {
 		return apitypes.AccessRead
 	}, "%s now has access to %s's calendar.\n")
 	add.Long = "Share a user's calendar with a colleague.\n\n" +
-		"The colleague sees only the times of private events and tasks, and cannot change, delete or create them."
+		"The colleague sees only the times of private events and tasks,\nand cannot change, delete or create them."
 	add.Flags().BoolVar(&write, "write", false, "allow the colleague to make changes, except to private events and tasks")
 	c.AddCommand(add, share("unshare", "Stop sharing a calendar with a colleague", func() string {
 		return apitypes.AccessNone
