@@ -57,11 +57,12 @@ stories: ## run whole nodes in virtual time, including a short version of every 
 
 # This test boots three containers, so it runs with the image instead of in CI.
 APT_UPDATES = ^TestPartOfficesAreUpdatedInARow
-PARTS = ./simtest/processes ./packaging $$(git grep -l '^func TestPart' -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
+PARTS = ./simtest/processes ./packaging ./appliance/webapp/webmail \
+	$$(git grep -l '^func TestPart' -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
 parts: ## run tests with third-party programs, real disks and the package (as root; installs the programs)
 	@.ci/tools parts
-	RETRY=1 $(GOTEST) -parallel 3 -run '^TestPart' -skip '$(APT_UPDATES)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
+	RETRY=1 $(GOTEST) -p 3 -parallel 3 -run '^TestPart' -skip '$(APT_UPDATES)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
 
 images: ## boot the VM image and update offices with apt; run this when packaging/ or updates change (as root)
 	@.ci/tools parts images

@@ -3,6 +3,7 @@ package browsertest
 import (
 	"encoding/base64"
 
+	"github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
@@ -21,6 +22,9 @@ func (b *Browser) DropFiles(selector string, paths ...string) {
 // PasteImage puts a PNG image on the clipboard, as taking a screenshot does, and presses Control+V.
 func (b *Browser) PasteImage(png []byte) {
 	b.t.Helper()
+	// The full browser allows this after a user gesture; the headless shell denies every permission by default.
+	call(b, browser.SetPermission, browser.SetPermissionParams{Setting: "granted",
+		Permission: &browser.PermissionDescriptor{Name: "clipboard-write"}})
 	script := `navigator.clipboard.write([new ClipboardItem({"image/png": new Blob([Uint8Array.from(atob("` +
 		base64.StdEncoding.EncodeToString(png) + `"), (c) => c.charCodeAt(0))], {type: "image/png"})})])`
 	if _, err := evaluate[chromedp.Void](b, script, func(p *runtime.EvaluateParams) { p.UserGesture = new(true) }); err != nil {
