@@ -12,6 +12,7 @@ import (
 
 	"posthouse/mailstore"
 	"posthouse/mesh"
+	"posthouse/mesh/peerjson"
 )
 
 // Client implements Mail for a mailbox hosted at another office.
@@ -82,7 +83,7 @@ func (q rpc[Q, R]) call(ctx context.Context, c *Client, x Q) (out R, err error) 
 		return out, err
 	}
 	defer resp.Body.Close()
-	if err := json.NewDecoder(resp.Body).Decode(&out); err != nil {
+	if err := json.NewDecoder(peerjson.NewReader(resp.Body, &out)).Decode(&out); err != nil {
 		return out, fmt.Errorf("read response from %s: %w", c.office, err)
 	}
 	return out, nil
@@ -263,7 +264,8 @@ func (c *Client) add(ctx context.Context, m NewMessage, q addRequest) (id ID, er
 		return id, err
 	}
 	defer resp.Body.Close()
-	return id, json.NewDecoder(resp.Body).Decode(&id)
+	err = json.NewDecoder(peerjson.NewReader(resp.Body, &id)).Decode(&id)
+	return id, err
 }
 
 // Text returns the body of a text part as UTF-8. See Mail.Text.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"posthouse/mesh"
+	"posthouse/mesh/peerjson"
 )
 
 // Handler returns an HTTP handler that gives other offices access to the mailboxes hosted here. path
@@ -124,12 +125,13 @@ func register[Q, R any](s *server, q rpc[Q, R], do func(context.Context, Mail, Q
 
 // decodeRequest decodes a request. An unknown field means that the client runs a newer version.
 func decodeRequest(r io.Reader, x any) error {
-	d := json.NewDecoder(r)
+	d := json.NewDecoder(peerjson.NewReader(r, x))
 	d.DisallowUnknownFields()
-	if err := d.Decode(x); err != nil {
-		return fmt.Errorf("%w: %w", errUnsupported, err)
+	err := d.Decode(x)
+	if err == nil || errors.Is(err, peerjson.ErrTooLarge) {
+		return err
 	}
-	return nil
+	return fmt.Errorf("%w: %w", errUnsupported, err)
 }
 
 func (s *server) part(w http.ResponseWriter, r *http.Request, m Mail) error {

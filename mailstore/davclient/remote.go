@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+
+	"posthouse/mesh/peerjson"
 )
 
 // Limits on the messages between offices, in bytes.
@@ -122,7 +124,7 @@ func (r *remote) send(ctx context.Context, c call) (reply, error) {
 		return reply{}, fmt.Errorf("the relaying office %w: %s", ErrUnreachable, statusText(resp.StatusCode))
 	}
 	var out reply
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxReply)).Decode(&out); err != nil {
+	if err := json.NewDecoder(peerjson.NewReader(io.LimitReader(resp.Body, maxReply), &out)).Decode(&out); err != nil {
 		return reply{}, fmt.Errorf("the relaying office %w: %w", ErrUnreachable, err)
 	}
 	switch {

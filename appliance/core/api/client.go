@@ -22,8 +22,8 @@ type Client struct {
 	http *http.Client
 	base string
 	name string // of the node, for sentences
-	// maxResponseBytes bounds the body of a successful response. It is 0, for no limit, if the node is the local one.
-	maxResponseBytes int64
+	// isPeer is true if the node is another office, whose responses are bounded because it may be stolen.
+	isPeer bool
 }
 
 // ErrNoResponse is wrapped by the error that a call returns when the node sends no API response.
@@ -94,9 +94,6 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte) (*htt
 		return nil, c.noAnswer(err)
 	}
 	if resp.StatusCode == http.StatusOK {
-		if c.maxResponseBytes > 0 {
-			resp.Body = http.MaxBytesReader(nil, resp.Body, c.maxResponseBytes)
-		}
 		return resp, nil
 	}
 	defer resp.Body.Close()

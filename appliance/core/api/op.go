@@ -9,6 +9,7 @@ import (
 	"net/http"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh/peerjson"
 )
 
 // Read is a read-only operation without a request body. Its string value is its URL path, relative to
@@ -133,11 +134,11 @@ func (c *Client) exchange(ctx context.Context, method, path string, body []byte,
 		return err
 	}
 	defer resp.Body.Close()
-	err = json.NewDecoder(resp.Body).Decode(response)
-	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return fmt.Errorf("decode response: it exceeds the limit of %d bytes", tooLarge.Limit)
+	var r io.Reader = resp.Body
+	if c.isPeer {
+		r = peerjson.NewReader(r, response)
 	}
-	if err != nil {
+	if err := json.NewDecoder(r).Decode(response); err != nil {
 		return fmt.Errorf("decode response: %w", err)
 	}
 	return nil

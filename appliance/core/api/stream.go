@@ -21,16 +21,12 @@ import (
 // maxActor bounds an actor's name, in bytes.
 const maxActor = 255
 
-// maxOfficeResponseBytes bounds a response from another office, which may be stolen. The largest
-// legitimate one is an archived message of 128 MiB in base64.
-const maxOfficeResponseBytes = 192 << 20
-
 // NewStreamClient returns a client for the API of another node, which is identified by name. The
 // client calls dial to open a stream (a connection to that node) for each request. actor is the name
 // of the caller on whose behalf the requests are made.
 func NewStreamClient(name, actor string, dial func(context.Context) (net.Conn, error)) *Client {
 	c := NewClient("at "+name, NewStreamTransport(actor, dial))
-	c.maxResponseBytes = maxOfficeResponseBytes
+	c.isPeer = true
 	return c
 }
 

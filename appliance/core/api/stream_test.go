@@ -3,30 +3,36 @@ package api
 import (
 	"bufio"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"strings"
 	"testing"
+
+	"posthouse/mesh/peerjson"
 )
 
-func TestResponseFromAnotherOfficeIsBounded(t *testing.T) {
-	c := NewStreamClient("plzen", "", func(context.Context) (net.Conn, error) {
+func officeThatAnswers(body string) *Client {
+	return NewStreamClient("plzen", "", func(context.Context) (net.Conn, error) {
 		client, office := net.Pipe()
 		go func() {
 			defer office.Close()
 			in := bufio.NewReader(office)
 			in.Discard(1) // the length of the actor's name
 			http.ReadRequest(in)
-			io.WriteString(office, "HTTP/1.1 200 OK\r\n\r\n"+`{"office":"`+strings.Repeat("a", 4096)+`"}`)
+			io.WriteString(office, "HTTP/1.1 200 OK\r\n\r\n"+body)
 		}()
 		return client, nil
 	})
-	if d, err := OfficeDiskSpace.Call(t.Context(), c); err != nil || len(d.Office) != 4096 || c.maxResponseBytes == 0 {
-		t.Fatalf("with a limit of %d bytes, got %d bytes and %v", c.maxResponseBytes, len(d.Office), err)
+}
+
+func TestResponseFromAnotherOfficeIsBounded(t *testing.T) {
+	entries := func(n int) string { return "[" + strings.Repeat("{},", n-1) + "{}]" }
+	if queued, err := Queue.Call(t.Context(), officeThatAnswers(entries(10_000))); err != nil || len(queued) != 10_000 {
+		t.Fatalf("got %d entries and %v", len(queued), err)
 	}
-	c.maxResponseBytes = 1024
-	if _, err := OfficeDiskSpace.Call(t.Context(), c); err == nil || !strings.Contains(err.Error(), "limit of 1024 bytes") {
+	if _, err := Queue.Call(t.Context(), officeThatAnswers(entries(3_000_000))); !errors.Is(err, peerjson.ErrTooLarge) {
 		t.Errorf("the error is %v", err)
 	}
 }
