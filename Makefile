@@ -116,8 +116,8 @@ lint: ## check line length and CSS layout; run gofmt, go vet, staticcheck, Shell
 	shellcheck --severity=warning $$(git grep -lE '^#!(/bin/sh|/usr/bin/env bash)' -- . ':!*.go' ':!*.md')
 	.ci/lint-js
 
-bench: ## benchmark real nodes on this machine (several minutes)
-	$(GO) test -run '^$$' -bench . -benchtime 1x -timeout 30m ./simtest/bench
+bench: ## benchmark real nodes on this machine (allow up to an hour)
+	$(GO) test -run '^$$' -bench . -benchtime 1x -timeout 60m ./simtest/bench
 
 bench-engines: ## benchmark each engine separately
 	$(GO) test -run '^$$' -bench . -benchmem $$($(GO) list ./... | grep -v simtest/bench)

@@ -36,15 +36,27 @@ func (m *mesh) waitForReplicas(b *testing.B) {
 	})
 }
 
+// waitForIndex waits until plzen has indexed the mail that it has received.
+func (m *mesh) waitForIndex(b *testing.B) {
+	b.Helper()
+	time.Sleep(26 * time.Second) // the indexer's longest pause after a burst of mail; see mailstore/access/indexer.go
+	m.WaitFor("an idle indexer", 10*time.Minute, func() bool {
+		before := m.plzen.cpu()
+		time.Sleep(2 * time.Second)
+		return m.plzen.cpu()-before < 50*time.Millisecond
+	})
+}
+
 // BenchmarkReplicaCPU compares the home's CPU time per delivered message with and without replicas. The
-// runs alternate, each on a new company, and last until the replicas are current.
+// runs alternate, each on a new company. The time is read when the replicas are current, and again when
+// the search index is too.
 func BenchmarkReplicaCPU(b *testing.B) {
 	const repetitions = 3
 	for _, c := range []struct {
 		entry          string
 		size, messages int
 	}{{"hq", 4 << 10, 10000}, {"plzen", 4 << 10, 10000}, {"hq", 100 << 10, 2000}, {"plzen", 100 << 10, 2000}} {
-		cpu := map[bool][]time.Duration{}
+		cpu, cpuWithIndex := map[bool][]time.Duration{}, map[bool][]time.Duration{}
 		for i := range 2 * repetitions {
 			on := i%2 == 1
 			b.Run(fmt.Sprintf("at=%s/%dKiB/on=%v", c.entry, c.size>>10, on), func(b *testing.B) {
@@ -57,15 +69,23 @@ func BenchmarkReplicaCPU(b *testing.B) {
 					m.waitForReplicas(b)
 				}
 				cpu[on] = append(cpu[on], m.plzen.cpu()-before)
+				m.waitForIndex(b)
+				cpuWithIndex[on] = append(cpuWithIndex[on], m.plzen.cpu()-before)
 			})
 		}
 		if len(cpu[true]) == 0 || len(cpu[false]) == 0 {
 			continue // not selected
 		}
-		with, without := quantile(cpu[true], 0.5), quantile(cpu[false], 0.5)
-		table = append(table, line{what: fmt.Sprintf("home with replicas, %d KiB accepted at %s", c.size>>10, c.entry),
-			cost: each(with, c.messages), rest: fmt.Sprintf("%.2f times the %s without", float64(with)/float64(without), each(without, c.messages))})
+		what := fmt.Sprintf("home with replicas, %d KiB accepted at %s", c.size>>10, c.entry)
+		table = append(table, cpuRatio(what, cpu, c.messages), cpuRatio("the same, including the search index", cpuWithIndex, c.messages))
 	}
+}
+
+// cpuRatio compares the median CPU times of the runs with replicas (true) and without.
+func cpuRatio(what string, cpu map[bool][]time.Duration, messages int) line {
+	with, without := quantile(cpu[true], 0.5), quantile(cpu[false], 0.5)
+	return line{what: what, cost: each(with, messages),
+		rest: fmt.Sprintf("%.2f times the %s without", float64(with)/float64(without), each(without, messages))}
 }
 
 // BenchmarkFirstCopy measures the first copy of POSTHOUSE_GIGABYTES (default 1) in messages of 100 KiB.
