@@ -22,6 +22,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -448,6 +449,11 @@ func (e *Election) facts(l *raftInstance) (Facts, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	f := Facts{Self: e.cfg.Self, Members: members, Servers: servers, Commit: l.raft.AppliedIndex()}
+	isMember := func(id mesh.NodeID) bool {
+		return slices.ContainsFunc(members, func(m Member) bool { return m.ID == id })
+	}
+	// A revoked node that joins again must not get a vote on the strength of its old answers.
+	maps.DeleteFunc(e.contacts, func(id mesh.NodeID, _ Contact) bool { return !isMember(id) })
 	for _, m := range members {
 		c, ok := e.contacts[m.ID]
 		if !ok && m.ID != e.cfg.Self { // unheard since we lead: the silence counts from now
@@ -459,7 +465,7 @@ func (e *Election) facts(l *raftInstance) (Facts, bool) {
 		}
 	}
 	for id, until := range e.leaving {
-		if now.After(until) || !slices.ContainsFunc(f.Members, func(m Member) bool { return m.ID == id }) {
+		if now.After(until) || !isMember(id) {
 			delete(e.leaving, id) // it was not revoked after all; or it is, and may join again
 			continue
 		}

@@ -416,6 +416,23 @@ func TestANodeThatIsNotRevokedAfterAllTakesPartAgain(t *testing.T) {
 	})
 }
 
+func TestReadmittedNodeMustAnswerBeforeItVotes(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a := w.found(3, inMemory)
+		if err := a.Withdraw(context.Background(), 2); err != nil {
+			t.Fatal(err)
+		}
+		w.nodes[2].shut()
+		a.say("revoke %s", mesh.NodeID(2))
+		time.Sleep(time.Second)
+		a.say("admit %s 0", mesh.NodeID(2))
+		time.Sleep(10 * time.Second)
+		if s := a.State(); len(s.Voters) != 1 || s.Role != mesh.RoleMaster {
+			t.Errorf("the state is %+v, want a master with the only vote", s)
+		}
+	})
+}
+
 func TestADeadVoterIsReplacedByALiveSpare(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.found(4, inMemory)
