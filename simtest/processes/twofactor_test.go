@@ -114,7 +114,7 @@ func TestPartTwoFactorSignInAtEveryOffice(t *testing.T) {
 	b.Wait(`document.querySelector("[data-copy]").textContent === "Copied" || getSelection().toString().includes("-")`)
 	audit("recovery", "Save your recovery codes")
 	b.ClickText("a", "I have saved the codes")
-	b.ClickText("a", "Add a passkey or an app")
+	b.ClickText("a", "Add a passkey or authenticator app")
 	b.Fill("[name=device]", "Laptop")
 	audit("choose", "Create a passkey")
 	b.ClickText("button", "Create a passkey")
@@ -187,7 +187,7 @@ func TestPartTwoFactorSignInAtEveryOffice(t *testing.T) {
 	secret, step = strings.ReplaceAll(b.Text("#key"), " ", ""), 0
 	enterCode()
 	b.ClickText("a", "I have saved the codes")
-	b.ClickText("a", "Add a passkey or an app")
+	b.ClickText("a", "Add a passkey or authenticator app")
 	b.ClickText("button", "Create a passkey")
 	audit("admin-overview", "has been added")
 	m.Barrier("praha")

@@ -131,7 +131,7 @@ func (r *report) addElection(v *mesh.View, members []*domain.Node, office mesh.M
 	case !e.canKeepMajority:
 		r.Obstacles = append(r.Obstacles, lostMajorityText(office.Name))
 	case v.Master == office.ID || v.Master == 0 && office.Role != mesh.RoleMember:
-		r.pending("Handing over the master role.")
+		r.pending("Transferring the master role to another office.")
 	case !e.hasMajority:
 		r.pending("Transferring the office's vote in master elections to another master candidate.")
 	}
