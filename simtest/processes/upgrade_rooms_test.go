@@ -197,6 +197,11 @@ func (r *roomBookings) acceptSeries() {
 	r.t.Helper()
 	for _, s := range r.series {
 		r.accepts(s.guests[0], s.uid)
-		r.awaitAnswers(s.organizer, s.uid, s.first, s.guests[0].Address, func(int) string { return "ACCEPTED" })
+	}
+	// The organizer's office passes replies on a few seconds later, so wait until the other guest has this one too.
+	for _, s := range r.series {
+		for _, u := range append([]demo.User{s.organizer}, s.guests...) {
+			r.awaitAnswers(u, s.uid, s.first, s.guests[0].Address, func(int) string { return "ACCEPTED" })
+		}
 	}
 }
