@@ -10,9 +10,14 @@ import (
 // A date that a room declines becomes an exception in the organizer's and the guests' objects, although no
 // user has changed it. The functions here keep such a date in step with its series.
 
-// isResource reports whether an attendee is one of the company's rooms or pieces of equipment.
+// isBookable reports whether an address is one of the company's rooms or pieces of equipment.
+func (c *Calendar) isBookable(address string) bool {
+	return c.room(address) != "" || c.IsResource != nil && c.IsResource(address)
+}
+
+// isResource reports whether an attendee is bookable, or has a company address and is marked as a room or equipment.
 func (c *Calendar) isResource(a *ical.Property) bool {
-	return a != nil && (c.room(ical.Address(a)) != "" || !ical.Person(a) && c.Ours(ical.Address(a)))
+	return a != nil && (c.isBookable(ical.Address(a)) || !ical.Person(a) && c.Ours(ical.Address(a)))
 }
 
 // roomlessDates returns the dates of o that a room has declined, and that take place when the series has them.

@@ -24,7 +24,7 @@ func (c *Calendar) PrepareImport(o *ical.Component) (hadRooms bool) {
 		organizer := ical.Address(e.Get("ORGANIZER"))
 		isRoom := func(p *ical.Property) bool {
 			address := ical.Address(p)
-			return p.Name == "ATTENDEE" && (c.room(address) != "" || !ical.Person(p) && (c.Ours(address) || c.Ours(organizer)))
+			return p.Name == "ATTENDEE" && (c.isBookable(address) || !ical.Person(p) && (c.Ours(address) || c.Ours(organizer)))
 		}
 		if slices.ContainsFunc(e.Props, isRoom) && (hadRooms || !c.over(o)) {
 			hadRooms = true

@@ -139,14 +139,14 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 	return x
 }
 
-// addUnbookedDates sets Except for the company's rooms among the guests of the series o.
+// addUnbookedDates sets Except for the company's rooms and equipment among the guests of the series o.
 func (c *Calendar) addUnbookedDates(o *ical.Component, guests []Guest) {
 	upcoming := sync.OnceValue(func() []ical.Occurrence {
 		all, _ := o.Occurrences(c.Now, c.Now.Add(Checked), c.Zone)
 		return all
 	})
 	for i, g := range guests {
-		if c.room(g.Address) == "" || g.Answer != "ACCEPTED" {
+		if !c.isBookable(g.Address) || g.Answer != "ACCEPTED" {
 			continue
 		}
 		for _, x := range upcoming() {
@@ -168,8 +168,7 @@ func (c *Calendar) on(o *ical.Component, all dates, m, e *ical.Component, date s
 
 func (c *Calendar) guest(p *ical.Property) Guest {
 	g := Guest{Name: p.Param("CN"), Address: ical.Address(p), Answer: partstat(p), Comment: CommentBy(p)}
-	room := c.room(g.Address)
-	g.Name, g.Room = cmp.Or(room, g.Name), room != "" || !ical.Person(p)
+	g.Name, g.Room = cmp.Or(c.room(g.Address), g.Name), c.isBookable(g.Address) || !ical.Person(p)
 	return g
 }
 

@@ -10,8 +10,8 @@ import (
 )
 
 // PrepareMigration changes an object from another server so that this server can continue its scheduling. Unlike
-// PrepareImport it keeps the rooms; see RoomRequest. isResource reports whether an address is a room or equipment.
-func (c *Calendar) PrepareMigration(o *ical.Component, isResource func(address string) bool) {
+// PrepareImport it keeps the rooms; see RoomRequest.
+func (c *Calendar) PrepareMigration(o *ical.Component) {
 	if !c.IsUpcomingMeeting(o) {
 		ScheduleOnServer(o)
 		return
@@ -33,7 +33,7 @@ func (c *Calendar) PrepareMigration(o *ical.Component, isResource func(address s
 			if status := p.Param("SCHEDULE-STATUS"); status != "1.1" && status != "1.2" && !strings.HasPrefix(status, "2.") {
 				p.SetParam("SCHEDULE-STATUS", "") // the old server's queue or failure
 			}
-			if isOrganizer && p.Name == "ATTENDEE" && isResource(address) {
+			if isOrganizer && p.Name == "ATTENDEE" && c.isBookable(address) {
 				p.SetParam(replied, "")
 				if partstat(p) != "DECLINED" {
 					p.SetParam("PARTSTAT", "NEEDS-ACTION") // until the room has answered here

@@ -93,11 +93,16 @@ func (c *Calendar) prepare(old *ical.Component, was dates, o, e *ical.Component,
 		if !told(a) {
 			continue
 		}
-		if c.room(ical.Address(a)) != "" && a.Param("CUTYPE") == "" { // so that it is not counted as a guest
-			a.SetParam("CUTYPE", "ROOM")
+		isBookable := c.isBookable(ical.Address(a))
+		if isBookable && a.Param("CUTYPE") == "" { // so that it is not counted as a guest
+			kind := "RESOURCE"
+			if c.room(ical.Address(a)) != "" {
+				kind = "ROOM"
+			}
+			a.SetParam("CUTYPE", kind)
 		}
-		// A room must check its availability on new dates.
-		if w := c.attendee(before, ical.Address(a)); w != nil && holds && !((more || c.Renamed) && c.room(ical.Address(a)) != "") {
+		// Rooms and equipment must check their availability on new dates.
+		if w := c.attendee(before, ical.Address(a)); w != nil && holds && !((more || c.Renamed) && isBookable) {
 			for _, n := range []string{"PARTSTAT", "SCHEDULE-STATUS", replied, commented} {
 				a.SetParam(n, w.Param(n))
 			}

@@ -321,8 +321,8 @@ func (c *Calendar) ShareAnswers(o *ical.Component, answered []string) (out []Mes
 	}
 	isSeries := IsRecurring(o)
 	all = slices.DeleteFunc(all, func(to string) bool {
-		if isSeries && c.room(to) != "" {
-			return true // a room at an older release would decide again, and decline a series that exceeds its horizon
+		if isSeries && c.isBookable(to) {
+			return true // an older release would decide again, and decline a series that exceeds its horizon
 		}
 		return !c.Ours(to) || len(by) == 1 && by[main(to)] // the only respondent needs no update
 	})

@@ -74,6 +74,9 @@ type Calendar struct {
 	Main func(address string) string
 	// Room returns the name of the room with an address, or "" if that is not a room. If it is nil, there are no rooms.
 	Room func(address string) string
+	// IsResource reports whether an address is one of the company's rooms or pieces of equipment. If it is nil, only rooms are.
+	IsResource func(address string) bool
+
 	Zone *time.Location // for dates and floating times
 	Now  time.Time
 	// Seen is the last known Version of a deleted object, or "". Older messages do not restore the object.

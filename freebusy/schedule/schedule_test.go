@@ -53,10 +53,12 @@ func mainAddress(a string) string {
 
 var rooms = map[string]string{"room@x": "Big room", "attic@x": "The attic, left"}
 
+func isResource(address string) bool { return rooms[address] != "" || address == "car@x" }
+
 func (w *company) calendar(who string) *Calendar {
 	return &Calendar{Address: who, Mine: func(a string) bool { return mainAddress(a) == who }, Main: mainAddress,
 		Room: func(a string) string { return rooms[a] }, Ours: func(a string) bool { return strings.HasSuffix(a, "@x") }, Zone: prague,
-		Now: w.now}
+		IsResource: isResource, Now: w.now}
 }
 
 // put is what a calendar program does; "" deletes.
@@ -144,7 +146,7 @@ func (w *company) deliver(m mail) {
 	c, old := w.calendar(m.To), w.objects[m.To][uid]
 	c.Seen = w.seen[m.To+uid]
 	defer w.remember(m.To, uid, data)
-	if rooms[m.To] != "" {
+	if isResource(m.To) {
 		a := c.Book(testRoom, Booking{old, w.ledgers[m.To+uid]}, Request{Message: data, From: is(m.from), IsKnown: true}, w.others(m.To, uid))
 		if !a.Applied {
 			w.t.Errorf("%s to %s stays mail", m.Method, m.To)

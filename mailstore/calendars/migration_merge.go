@@ -217,7 +217,7 @@ func (m *merge) prepare(item *MigrationItem) (err error) {
 	}
 	m.theirs = sourceDigest(m.data)
 	before := m.data.Bytes()
-	m.owned(m.p, m.now, "").PrepareMigration(m.data, m.d.IsResource)
+	m.owned(m.p, m.now, "").PrepareMigration(m.data)
 	if after := m.data.Bytes(); !bytes.Equal(before, after) {
 		m.bytes = after
 	}

@@ -151,7 +151,7 @@ func (x *change) who(uid string) (*schedule.Calendar, error) {
 // owned returns a user's schedule.Calendar.
 func (s *Store) owned(p Person, now time.Time, seen string) *schedule.Calendar {
 	return &schedule.Calendar{Address: p.Address, Name: p.Name, Mine: p.Mine, Ours: s.d.Ours, Main: s.d.Main,
-		Room: s.d.Room, Zone: p.Zone, Now: now, Seen: seen}
+		Room: s.d.Room, IsResource: s.d.IsResource, Zone: p.Zone, Now: now, Seen: seen}
 }
 
 // see records the highest version of an object that is no longer stored.
