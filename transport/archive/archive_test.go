@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -25,6 +26,7 @@ type office struct {
 	fs   *simfs.FS
 	j    *journal.Journal
 	a    *Archive
+	mu   sync.Mutex // guards set while the archive runs
 	set  Settings
 	now  func() time.Time
 	lost []string // what was archived as unreadable
@@ -37,9 +39,15 @@ func newOffice(t *testing.T) *office {
 	return o
 }
 
+func (o *office) settings() Settings {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.set
+}
+
 func (o *office) open() {
 	o.j = o.disk.Open(o)
-	o.a = New(Deps{Journal: o.j, FS: o.fs, Dir: "archive", Settings: func() Settings { return o.set },
+	o.a = New(Deps{Journal: o.j, FS: o.fs, Dir: "archive", Settings: o.settings,
 		Now: func() time.Time { return o.now() }, Unreadable: func(x *Record) { o.lost = append(o.lost, x.Subject) },
 		Decode: func(r log.Record) (Message, bool, error) {
 			who, subject, _ := strings.Cut(string(r.Meta), " ")
@@ -207,7 +215,9 @@ func TestEveryMessageIsArchivedOnceAlsoOverACrash(t *testing.T) {
 	if n, flaws, err := Verify(o.fs, "archive"); n != 7 || len(flaws) > 0 || err != nil {
 		t.Error(n, flaws, err)
 	}
+	o.mu.Lock()
 	o.set.OutsideOnly = true
+	o.mu.Unlock()
 	o.mail(log.KindAccept, "eva@x Inside", "A: b\r\n\r\nx")
 	o.mail(log.KindAccept, "ada@e.net Outside", "A: b\r\n\r\nx")
 	if got := o.all("archive"); len(got) != 8 {
