@@ -171,8 +171,9 @@ func (h *half) arm(at *time.Time, timer **time.Timer, t time.Time) {
 	defer h.mu.Unlock()
 	*at = t
 	stop(*timer)
-	if !t.IsZero() {
-		*timer = time.AfterFunc(time.Until(t), func() {
+	// A past deadline needs no timer, and under synctest, timers that fire at once can crash Go 1.26's race detector.
+	if wait := time.Until(t); wait > 0 {
+		*timer = time.AfterFunc(wait, func() {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			h.cond.Broadcast()
