@@ -239,8 +239,9 @@ func (s *session) close(err error) {
 		err = errRevoked
 		s.w.reply(421, "4.7.0", "Your account has changed, reconnect and sign in again")
 	case s.ctx.Err() != nil:
-		err = context.Cause(s.ctx)
-		s.w.reply(421, "4.3.2", "Server is shutting down, try again later")
+		if err = context.Cause(s.ctx); err != errCrowded && err != errClosed { // those end only this connection, without a reply
+			s.w.reply(421, "4.3.2", "Server is shutting down, try again later")
+		}
 	case s.resumed && err == io.EOF: // the node in between goes down, unless the client is gone anyway
 		s.w.reply(421, "4.3.2", "Server is shutting down, try again later")
 	case err == errTooOld:
