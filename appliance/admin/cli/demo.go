@@ -130,6 +130,9 @@ server).`}
 	meet := in(&cobra.Command{Use: "meet", Short: "Schedule a test meeting", Args: usage(cobra.NoArgs),
 		Example: "  posthouse demo meet --dir d --from david@company.test --with anna@company.test,big@company.test",
 		RunE: func(c *cobra.Command, _ []string) error {
+			if !c.Flags().Changed("at") {
+				when = time.Now().AddDate(0, 0, 1).Format(time.DateOnly) + " 11:00"
+			}
 			at, err := time.ParseInLocation("2006-01-02 15:04", when, time.Local)
 			if err != nil {
 				return &ExitError{exUsage, fmt.Errorf("--at %q: expected a date and time, such as '2027-01-11 10:00'", when)}
@@ -144,7 +147,7 @@ server).`}
 	meet.Flags().StringVar(&from, "from", "", "address of the organizer, a demo user")
 	meet.Flags().StringSliceVar(&with, "with", nil, "users and rooms to invite")
 	meet.Flags().StringVar(&title, "title", "Planning", "meeting title")
-	meet.Flags().StringVar(&when, "at", time.Now().AddDate(0, 0, 1).Format("2006-01-02")+" 11:00", "start time; the meeting lasts one hour")
+	meet.Flags().StringVar(&when, "at", "", `start of the one-hour meeting, such as "2027-01-11 10:00" (default: tomorrow at 11:00)`)
 	meet.Args = required(meet.Args, "from", "with")
 	var remove bool
 	guard := &cobra.Command{Use: "guard DIR", Hidden: true, Args: usage(cobra.ExactArgs(1)),
