@@ -82,6 +82,16 @@ func (m *Mesh) mailbox(u demo.User) string {
 	return all[i].Mailbox
 }
 
+// meetingDay returns midnight UTC of the Wednesday that is 7 to 13 days away. Tests book on a fixed
+// weekday because the demo's own meetings occupy its rooms on Mondays.
+func meetingDay() time.Time {
+	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 7)
+	for day.Weekday() != time.Wednesday {
+		day = day.AddDate(0, 0, 1)
+	}
+	return day
+}
+
 func meeting(uid string, at time.Time, organiser string, invited ...string) string {
 	s := fmt.Sprintf("BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nUID:%s\r\nSUMMARY:Planning "+
 		"%s\r\nDTSTART:%s\r\nDURATION:PT1H\r\nORGANIZER:mailto:%s\r\nATTENDEE;PARTSTAT=ACCEPTED:mailto:%s\r\n", uid, uid,
@@ -119,7 +129,7 @@ func TestARoomIsBookedFromAnotherOfficeAlsoAcrossACut(t *testing.T) {
 	if big.Home != "hq" {
 		t.Fatal(m.State().Rooms)
 	}
-	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 7)
+	day := meetingDay()
 	says := func(u demo.User, uid, want string, within time.Duration) {
 		t.Helper()
 		got := ""

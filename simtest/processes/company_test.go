@@ -89,7 +89,7 @@ func fill(t *testing.T, m *Mesh) (key string) {
 	}
 
 	// Two rooms are booked: by a meeting of one hour, and by one each week without the second time.
-	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 7).Add(9 * time.Hour)
+	day := meetingDay().Add(9 * time.Hour)
 	weekly := "RRULE:FREQ=WEEKLY;COUNT=5\r\nEXDATE:" + day.AddDate(0, 0, 7).Format("20060102T150405Z") + "\r\nDURATION"
 	series := strings.Replace(meeting("series", day, eva.Address, "small@company.test"), "DURATION", weekly, 1)
 	one := strings.Replace(meeting("one", day, eva.Address, "big@company.test", jan.Address), "SUMMARY:", "LOCATION:"+czech+"\r\nSUMMARY:", 1)

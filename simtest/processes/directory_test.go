@@ -349,7 +349,7 @@ func TestPartPeopleOfActiveDirectoryDoWhatOthersDo(t *testing.T) {
 	}
 
 	big := m.State().Rooms[0]
-	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 7)
+	day := meetingDay()
 	if code, text := m.dav(first, "praha", "PUT", "calendar/planning.ics",
 		meeting("planning", day.Add(10*time.Hour), first.Address, big.Address)); code != 201 {
 		t.Fatal(code, text)

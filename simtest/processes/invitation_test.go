@@ -43,7 +43,7 @@ func TestPartAPartnersInvitationIsAnsweredFromTheCalendarOrByMail(t *testing.T) 
 		t.Fatal(err)
 	}
 	defer s.Close()
-	at := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 7)
+	at := meetingDay()
 	send := func(method, uid, subject string, sequence int) {
 		t.Helper()
 		lines := fmt.Sprintf("SEQUENCE:%d\r\nDTSTAMP:%s\r\nSUMMARY", sequence, time.Now().UTC().Format("20060102T150405Z"))

@@ -293,7 +293,7 @@ func (in *internet) logsInAnywhere(offices []string) {
 // meet puts a meeting into each person's calendar, all on the day that it returns.
 func (in *internet) meet(offices []string) (day time.Time) {
 	in.t.Helper()
-	day = time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 7)
+	day = meetingDay()
 	for _, home := range offices {
 		u, id := in.User(home, 0), NewID()
 		if code, text := in.dav(u, home, "PUT", "calendar/"+id+".ics", meeting(id, day.Add(9*time.Hour), u.Address)); code != 201 {

@@ -385,7 +385,7 @@ func TestPartADayWithThunderbird(t *testing.T) {
 	m.newest("plzen", 1, `"Re: `+three[0]+`"`)
 
 	t.Log("--- invitations")
-	at := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 7).Add(10 * time.Hour)
+	at := meetingDay().Add(10 * time.Hour)
 	inside := meeting("inside", at, colleague.Address, u.Address)
 	if code, text := m.dav(colleague, "plzen", "PUT", "calendar/inside.ics", inside); code != 201 {
 		t.Fatal(code, text)

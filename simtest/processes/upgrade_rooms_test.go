@@ -46,7 +46,7 @@ func (w *workload) resident(office string) demo.User {
 // bookHall creates the hall and books one date of each future series. All offices still run the release.
 func (w *workload) bookHall() *roomBookings {
 	w.t.Helper()
-	first := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 7).Add(9 * time.Hour)
+	first := meetingDay().Add(9 * time.Hour)
 	r := &roomBookings{workload: w, series: []hallSeries{
 		{"from-hq", first, w.resident("hq"), []demo.User{w.User("hq", 1), w.resident("praha")}},
 		{"from-praha", first.AddDate(0, 0, 1), w.resident("praha"), []demo.User{w.User("hq", 1)}},
