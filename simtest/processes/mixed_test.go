@@ -80,7 +80,7 @@ func (x *mixed) meets(t *testing.T, office string) {
 		}
 	}
 	uid := fmt.Sprintf("mixed-%d", x.since)
-	at := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 20+x.since).Add(9 * time.Hour)
+	at := meetingDay().AddDate(0, 0, 13+x.since).Add(14 * time.Hour) // other bookings of these rooms are in the morning
 	event := meeting(uid, at, me.Address, room, others[0].Address, others[1].Address)
 	if code, answer := x.dav(me, office, "PUT", "calendar/"+uid+".ics", event); code != 201 {
 		t.Fatal(code, answer)
