@@ -38,8 +38,8 @@ type roomSeries struct {
 	room         demo.Room
 }
 
-// newRoomSeries chooses a Monday one to two weeks ahead, and has another user book the room on the
-// date that is to be taken. It returns when every office knows that booking.
+// newRoomSeries chooses the Monday after next, because the demo books the room on the next one. Another
+// user books the room on the date that is to be taken. It returns when every office knows that booking.
 func newRoomSeries(t *testing.T, m *Mesh, title string, hour int) roomSeries {
 	t.Helper()
 	prague, err := time.LoadLocation("Europe/Prague")
@@ -47,7 +47,7 @@ func newRoomSeries(t *testing.T, m *Mesh, title string, hour int) roomSeries {
 		t.Fatal(err)
 	}
 	now := time.Now().In(prague)
-	start := time.Date(now.Year(), now.Month(), now.Day()+7+(8-int(now.Weekday()))%7, hour, 0, 0, 0, prague)
+	start := time.Date(now.Year(), now.Month(), now.Day()+14-(int(now.Weekday())+6)%7, hour, 0, 0, 0, prague)
 	s := roomSeries{mesh: m, title: title, start: start, taken: start.AddDate(0, 0, 10), room: m.State().Rooms[0]}
 	other, uid := m.User("hq", 1), fmt.Sprint("taken-", hour)
 	booking := meeting(uid, s.taken, other.Address, s.room.Address)
