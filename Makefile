@@ -12,7 +12,7 @@ GO    ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 # The same settings for every build and test, so that each package is compiled once.
-export GOFLAGS ?= -trimpath
+export GOFLAGS += -trimpath
 export CGO_ENABLED := 0
 export GO
 # More flags for go test, such as -count=1 to ignore cached results.
