@@ -25,6 +25,7 @@ import (
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
 )
 
@@ -103,6 +104,8 @@ type Deps struct {
 	// Same reports whether two addresses belong to the same user.
 	Same  func(a, b string) bool
 	Times func(address string, within freebusy.Interval) Times
+	// FindTime serves the page that suggests times for an open event form.
+	FindTime func(http.ResponseWriter, *http.Request, portal.User, scheduling.Event)
 	// Booking returns a room's restrictions for a user. Alike returns the rooms that can replace a
 	// room, the most similar first.
 	Booking func(room, who string) Booking

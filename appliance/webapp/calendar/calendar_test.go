@@ -17,6 +17,7 @@ import (
 
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
@@ -161,6 +162,7 @@ func newOffice(t testing.TB) *office {
 		t.Fatal(err)
 	}
 	o.deps = &pages.d
+	o.deps.FindTime = func(http.ResponseWriter, *http.Request, portal.User, scheduling.Event) {} // see addPlanner
 	for pattern, page := range pages.Pages() {
 		o.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { page(w, r, o.who) })
 	}
@@ -590,11 +592,6 @@ func TestWhoIsBusyIsSaidBeforeTheInvitation(t *testing.T) {
 			t.Error(page)
 		}
 		f = form(page)
-		f.Set("do", "plan")
-		f.Set("place", "York")
-		if to := o.post(Path+"/event", f); to != "/plan?from=2027-01-11&minutes=60&place=York&title=&who=jan%40x" {
-			t.Error(to)
-		}
 		f.Set("do", "save")
 		o.post(Path+"/event", f)
 	})

@@ -52,7 +52,7 @@ type eventPage struct {
 	Next        bool   // the field for the next guest has the focus
 	Held        bool   // the user pressed Enter, which sends no invitations
 	Chosen      bool   // the user has set "Show as free" explicitly
-	Moved       bool   // the event was dragged, and the user has yet to confirm
+	Moved       bool   // the event was dragged or given a suggested time, and the user has yet to confirm
 	AtReminders bool   // the user has just added or removed a reminder without JavaScript
 	Lost        string // the message about an unknown guest
 	Ask         bool   // the page asks for confirmation before notifying guests of a cancellation

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"net/mail"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -223,30 +221,6 @@ func (p *eventPage) conflictWarning(told []string) string {
 		warnings = append(warnings, p.lang.T("Save again to send the invitation anyway."))
 	}
 	return strings.Join(warnings, " ")
-}
-
-// plan returns the URL of the page that finds a time for these guests and returns to this form.
-func (p *eventPage) plan() string {
-	long := p.End.Sub(p.Start)
-	if long <= 0 || long > 10*time.Hour {
-		long = time.Hour
-	}
-	q := url.Values{"minutes": {strconv.Itoa(int(max(long, 15*time.Minute).Minutes()))}, "from": {p.Day}, "title": {p.Title}}
-	for _, x := range slices.Concat(p.Invited, p.New) {
-		if x.On && !x.Room {
-			q.Add("who", x.Address)
-		}
-	}
-	rest := map[string]string{"place": p.Place, "note": p.Note}
-	if p.Name != "" {
-		rest = map[string]string{"in": p.Calendar.ID, "name": p.Name, "date": p.Date}
-	}
-	for k, x := range rest {
-		if x != "" {
-			q.Set(k, x)
-		}
-	}
-	return "/plan?" + q.Encode()
 }
 
 // guestFields renders the guest section of the form after a change.

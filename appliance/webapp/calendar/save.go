@@ -17,6 +17,9 @@ import (
 
 // save handles the buttons of the event page.
 func (s *Pages) save(v *visit) error {
+	if err := restoreEventForm(v); err != nil {
+		return err
+	}
 	p, err := s.open(v)
 	if err != nil {
 		return err
@@ -79,12 +82,15 @@ func (s *Pages) submit(v *visit, p *eventPage, action string) error {
 	case v.Form.Get("part") == "recurrence": // recurrence.js updates the summary
 		p.summarizeRecurrence()
 		return s.pages.Render(v.ResponseWriter, v.Request, http.StatusOK, "recurrence", p)
-	case action == "plan":
-		http.Redirect(v.ResponseWriter, v.Request, p.plan(), http.StatusSeeOther)
+	case action == "plan" && p.Lost == "": // suggestions would ignore an unknown guest
+		s.findTime(v, p)
 		return nil
 	case p.AtReminders:
 		return s.form(v, http.StatusOK, p)
-	case action == "room" || action == "at":
+	case action == "resume":
+		p.Error, p.When, p.Moved = problem, when(v, &is), problem == "" && p.Name != "" && !p.unmoved()
+		return s.form(v, http.StatusOK, p)
+	case action == "room" || action == "at" || action == "plan":
 		p.Error = problem
 		return s.form(v, http.StatusOK, p)
 	case action == "add" || action == "enter" && problem == "" && len(is.Guests) > 0: // Enter sends no invitations
@@ -307,11 +313,16 @@ func (s *Pages) toDay(v *visit, p *eventPage, was time.Time) {
 	}
 	days := int(to.Sub(was).Round(24*time.Hour).Hours() / 24)
 	p.Start, p.End = p.Start.AddDate(0, 0, days), p.End.AddDate(0, 0, days)
+	p.setTimeFields(v.Form)
+	p.Interval = p.was
+}
+
+// setTimeFields writes the page's start and end to the fields of a submitted form.
+func (p *eventPage) setTimeFields(f url.Values) {
 	p.fields()
 	for k, x := range map[string]string{"day": p.Day, "last": p.Last, "from": p.From, "to": p.To} {
-		v.Form.Set(k, x)
+		f.Set(k, x)
 	}
-	p.Interval = p.was
 }
 
 // did redirects to the calendar, which offers to undo d. d is nil if nothing has changed.

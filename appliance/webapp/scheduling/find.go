@@ -29,8 +29,8 @@ type question struct {
 	From    time.Time // first day to search, in the user's time zone
 	After   time.Time // suggest only later times; zero for no limit
 	Title   string
-	// EventFields holds the other fields of the event form, which are passed back to it with the
-	// chosen time.
+	// EventFields holds the fields of the event form in a URL that an earlier release has made. They are passed back to the form
+	// with the chosen time. The current form uses Event.
 	EventFields []field
 }
 
@@ -54,7 +54,7 @@ type findBody struct {
 	Candidates []Invitee // users who can be added
 	Chosen     []Invitee
 	Unmatched  string // an entered name that did not match exactly one user
-	Durations  []int
+	Event      *Event // nil unless the search is for an open event form
 	Searched   bool
 	answer
 	Zone            clock
@@ -79,7 +79,7 @@ func (p *Planner) read(r *http.Request) (q question, wrong i18n.Text) {
 			q.People = append(q.People, a)
 		}
 	}
-	if n, err := strconv.Atoi(r.FormValue("minutes")); err == nil && n >= 15 && n <= 600 {
+	if n, err := strconv.Atoi(r.FormValue("minutes")); err == nil && n > 0 && n <= 600 {
 		q.Minutes = n
 	}
 	if n, err := strconv.Atoi(r.FormValue("seats")); err == nil && n > 0 && n < 10_000 {
@@ -105,10 +105,20 @@ func (p *Planner) read(r *http.Request) (q question, wrong i18n.Text) {
 	return q, ""
 }
 
+// Durations returns the meeting lengths that the form offers, in minutes.
+func (b *findBody) Durations() []int {
+	all := []int{15, 30, 45, 60, 90, 120, 180, 240, b.Minutes}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// LastEnd returns the end of the last suggestion. There must be one.
+func (b *findBody) LastEnd() time.Time { return b.Choices[len(b.Choices)-1].End }
+
 // LaterURL returns the URL of the next page of suggestions.
 func (b *findBody) LaterURL() string {
 	v := url.Values{"who": b.People, "minutes": {strconv.Itoa(b.Minutes)}, "seats": {strconv.Itoa(b.Seats)}, "title": {b.Title},
-		"from": {b.From.Format(time.DateOnly)}, "after": {strconv.FormatInt(b.Choices[len(b.Choices)-1].End.Unix(), 10)}}
+		"from": {b.From.Format(time.DateOnly)}, "after": {strconv.FormatInt(b.LastEnd().Unix(), 10)}}
 	for _, x := range b.EventFields {
 		v.Set(x.Name, x.Value)
 	}
@@ -120,7 +130,7 @@ func (p *Planner) ServeFindTime(w http.ResponseWriter, r *http.Request, user por
 	r.Body = http.MaxBytesReader(w, r.Body, 64<<10)
 	l := i18n.FromRequest(r)
 	q, wrong := p.read(r)
-	b := findBody{question: q, Durations: []int{15, 30, 45, 60, 90, 120, 180, 240}, Searched: r.Form.Has("minutes"), Zone: clockAt(q.From),
+	b := findBody{question: q, Searched: r.Form.Has("minutes"), Zone: clockAt(q.From),
 		UnreachableHome: p.d.UnreachableHome(user)}
 	if r.URL.Query().Has(portal.NotSavedParam) {
 		b.Error = l.T("No invitations were sent. Search for a time again.")
@@ -147,7 +157,42 @@ func (p *Planner) ServeFindTime(w http.ResponseWriter, r *http.Request, user por
 	case wrong != "":
 		b.Error = l.T(wrong)
 	case b.Searched:
-		b.answer = p.search(l, b.question, user)
+		attendees := []Invitee{{Address: user.Address, Name: user.Name}}
+		for _, address := range b.People {
+			attendees = append(attendees, Invitee{Address: address})
+		}
+		b.answer = p.search(l, b.question, user, attendees)
+	}
+	p.render(w, r, http.StatusOK, "find.html", layout.Page{Title: "Find a time", Section: calendar, User: user, Body: &b})
+}
+
+// EventFormField is the form field in which the page posts Event.Form back to the calendar.
+const EventFormField = "event-form"
+
+// Event is an open event form that needs a time.
+type Event struct {
+	Form      string // all fields of the form, which the page does not interpret
+	Title     string
+	Day       string        // the first day to search, as time.DateOnly
+	Length    time.Duration // an hour is used if it is not between a minute and 10 hours
+	Attendees []Invitee     // the calendar's owner, the guests and the rooms
+}
+
+// ServeEventTimes serves the page that suggests times for an event; r's form must be parsed. The page posts to the event form's URL.
+// Its field "time" has the selected start and end in Unix seconds, or is empty if the user goes back. Without that field, the
+// request is another search, for which the calendar calls ServeEventTimes again.
+func (p *Planner) ServeEventTimes(w http.ResponseWriter, r *http.Request, user portal.User, e Event) {
+	r = r.Clone(r.Context())
+	if r.Form = r.PostForm; !r.Form.Has(EventFormField) {
+		r.Form = url.Values{"from": {e.Day}, "minutes": {strconv.Itoa(int(e.Length.Minutes()))}}
+	}
+	l := i18n.FromRequest(r)
+	q, _ := p.read(r) // the only error is about q.People, which is not used
+	b := findBody{question: q, Event: &e, Zone: clockAt(q.From), Searched: len(e.Attendees)-1 <= maxPeople}
+	if b.Searched {
+		b.answer = p.search(l, q, user, e.Attendees)
+	} else {
+		b.Error = l.T("You can check availability for up to 200 people at a time.")
 	}
 	p.render(w, r, http.StatusOK, "find.html", layout.Page{Title: "Find a time", Section: calendar, User: user, Body: &b})
 }
@@ -165,7 +210,7 @@ func named(all []Invitee, typed string) (found Invitee, wrong i18n.Text) {
 }
 
 // search returns the first times that suit all, and what people should know about them.
-func (p *Planner) search(l *i18n.Language, q question, who portal.User) (out answer) {
+func (p *Planner) search(l *i18n.Language, q question, who portal.User, attendees []Invitee) (out answer) {
 	names := map[string]string{}
 	var rooms []Invitee
 	for _, s := range p.d.Invitees() {
@@ -182,7 +227,10 @@ func (p *Planner) search(l *i18n.Language, q question, who portal.User) (out ans
 		since = now
 	}
 	var busy [][]freebusy.Busy
-	people := append([]string{who.Address}, q.People...)
+	var people []string
+	for _, x := range attendees {
+		people, names[x.Address] = append(people, x.Address), cmp.Or(names[x.Address], x.Name, x.Address)
+	}
 	known := make([]Availability, len(people))
 	for i, a := range people {
 		t := p.d.Availability(a, freebusy.Interval{Start: since, End: until})

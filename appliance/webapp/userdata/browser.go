@@ -25,7 +25,7 @@ func (p *Service) newBrowser() (*calendar.Pages, error) {
 			t := p.times(address, within)
 			return calendar.Times{Busy: t.Busy, Away: t.Unreachable, AsOf: t.AsOf}
 		},
-		Booking: p.booking, Alike: p.alike, Groups: p.contactGroups,
+		Booking: p.booking, Alike: p.alike, Groups: p.contactGroups, FindTime: p.pages.ServeEventTimes,
 		Share: p.show, Publish: p.publishCalendar, Unpublish: p.unpublish, Deleted: p.deletedEvents,
 		Zone: p.Company.TimeZone, Now: p.Now, Log: p.NewLogger("webcalendar")})
 }
