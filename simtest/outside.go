@@ -34,10 +34,11 @@ type delivery struct{ subject, to string }
 
 // taking is one time that the outside took a delivery.
 type taking struct {
-	at       time.Time
-	from     netip.Addr // of the node that brought it
-	answered bool       // and the answer was read, as far as the outside can know
-	lastLine string     // of the body
+	at             time.Time
+	from           netip.Addr // of the node that brought it
+	answered       bool       // and the answer was read, as far as the outside can know
+	lastLine       string     // of the body
+	unsubscribeURL string     // the first one in List-Unsubscribe
 }
 
 func newOutside(w *World) *Outside {
@@ -123,7 +124,7 @@ func (o *Outside) serve(c net.Conn) {
 				continue
 			}
 			say("354 go on")
-			subject, text, inBody := "", []byte(nil), false
+			subject, unsubscribeURL, text, inBody := "", "", []byte(nil), false
 			for {
 				line, err := r.ReadString('\n')
 				if err != nil {
@@ -137,13 +138,15 @@ func (o *Outside) serve(c net.Conn) {
 					text = append(append(text, strings.TrimPrefix(line, ".")...), "\r\n"...)
 				} else if s, ok := strings.CutPrefix(line, "Subject: "); ok && subject == "" {
 					subject = s
+				} else if s, ok := strings.CutPrefix(line, "List-Unsubscribe: <"); ok {
+					unsubscribeURL, _, _ = strings.Cut(s, ">")
 				}
 				inBody = inBody || line == ""
 			}
 			if isTest(subject) && string(text) != body(subject, o.w.ledger.size(subject)) {
 				o.w.violation(OneOutcome, "%s was altered on its way to the external recipients %v (%d bytes)", subject, rcpts, len(text))
 			}
-			switch answer := o.take(subject, text, from, rcpts); answer {
+			switch answer := o.take(subject, unsubscribeURL, text, from, rcpts); answer {
 			case "":
 				return
 			default:
@@ -163,7 +166,7 @@ func (o *Outside) serve(c net.Conn) {
 }
 
 // take decides about a text; "" hangs up.
-func (o *Outside) take(subject string, text []byte, from netip.Addr, rcpts []string) string {
+func (o *Outside) take(subject, unsubscribeURL string, text []byte, from netip.Addr, rcpts []string) string {
 	text = bytes.TrimSpace(text)
 	lastLine := string(text[bytes.LastIndexByte(text, '\n')+1:])
 	o.mu.Lock()
@@ -180,7 +183,7 @@ func (o *Outside) take(subject string, text []byte, from netip.Addr, rcpts []str
 	}
 	for _, to := range rcpts {
 		d := delivery{subject, to}
-		o.got[d] = append(o.got[d], taking{time.Now(), from, !drop, lastLine})
+		o.got[d] = append(o.got[d], taking{time.Now(), from, !drop, lastLine, unsubscribeURL})
 	}
 	if drop {
 		return ""

@@ -159,7 +159,7 @@ func (t *Target) confirmApproval(ctx context.Context, r apitypes.MergeApproval) 
 		switch item.Kind {
 		case "domain":
 			domains = append(domains, item.Address)
-		case "user", "room", "shared mailbox":
+		case "user", "room", "shared mailbox", "mailing list":
 			mailboxes++
 		}
 	}

@@ -46,6 +46,7 @@ func Build(state *domain.Machine, self mesh.NodeID, nextSeal mesh.SealKey, now t
 	for _, d := range state.Devices(self) {
 		m.Devices = append(m.Devices, *d)
 	}
+	m.addOmitted(state, append(state.Users(), state.DeletedUsers(domain.TimeOf(now))...))
 	sealed, err := m.withSecrets(func(about string, secret []byte) ([]byte, error) { return identity.Seal(nextSeal, about, secret) })
 	if err != nil {
 		return nil, fmt.Errorf("seal the %w", err)
@@ -77,7 +78,7 @@ func (m *Manifest) addUsers(state *domain.Machine, self mesh.NodeID, now time.Ti
 		if box, ok := sharing.MailboxOf(u); ok && box.EveryoneCanRead && len(everyone) <= sharing.MaxMembers {
 			maps.Copy(attributes, sharing.Mailbox{Members: box.Members, Readers: everyone}.Attributes())
 		}
-		maps.DeleteFunc(attributes, func(key, value string) bool { return value == "" || !slices.Contains(carriedAttributes, key) })
+		maps.DeleteFunc(attributes, func(key, value string) bool { return value == "" || !isCarriedAttribute(key) })
 		m.Users = append(m.Users, User{ID: u.ID, Mailbox: u.Mailbox, Address: u.Address, Aliases: u.Aliases, Name: u.Name,
 			Verifier: []byte(verifier), SendAs: u.SendAs, IsDisabled: u.Disabled, QuotaBytes: cmp.Or(u.Quota, state.Settings().Quota),
 			IsDeleted: u.Deleted != 0, Attributes: attributes, HadSecondFactor: credentials.FactorsOf(u).IsEnrolled()})
@@ -151,6 +152,7 @@ const (
 	kindUser userKind = iota
 	kindRoom
 	kindShared
+	kindList
 )
 
 func kindOf(attributes map[string]string) userKind {
@@ -158,13 +160,16 @@ func kindOf(attributes map[string]string) userKind {
 	if _, ok := accounts.RoomOf(u); ok {
 		return kindRoom
 	}
+	if accounts.IsList(u) {
+		return kindList
+	}
 	if _, ok := sharing.MailboxOf(u); ok {
 		return kindShared
 	}
 	return kindUser
 }
 
-// UserCount returns the number of users, without rooms, shared mailboxes and deleted users.
+// UserCount returns the number of users, without rooms, shared mailboxes, mailing lists and deleted users.
 func (m *Manifest) UserCount() (count int) {
 	for _, u := range m.Users {
 		if !u.IsDeleted && kindOf(u.Attributes) == kindUser {
@@ -184,6 +189,7 @@ func (m *Manifest) NotCarriedOver() []string {
 		"Push subscriptions are not carried over. Users must turn notifications on again.",
 		"The joining server's certificate authority is not carried over, so mail clients will see a new certificate.",
 		"Users will be signed out in all browsers.",
+		"The joining server's audit log, join tokens, join requests and records of former offices are not carried over.",
 	}
 	add := func(count int, format string) {
 		if count > 0 {
@@ -203,5 +209,5 @@ func (m *Manifest) NotCarriedOver() []string {
 	}
 	add(m.Omitted.Directory, "Directory sync is not carried over. Users who need a new password or a link to the company's directory: %d.")
 	add(m.Omitted.SetupLinks, "Users who need a new password setup link: %d.")
-	return lines
+	return append(lines, m.Omitted.sentences()...)
 }

@@ -325,12 +325,18 @@ func (c *creator) putLists() error {
 	return nil
 }
 
+// isInternal reports whether an address is in a domain of either company, or stands for a deleted user.
+func (c *creator) isInternal(address string) bool {
+	_, host := split(address)
+	return c.m.addressKey(address) != "" || c.state.IsLocalDomain(host) || binding.IsPlaceholder(address)
+}
+
 func (c *creator) putGroup(listed Group, members []domain.Target) error {
 	g := listed.Group
 	g.Address, g.Aliases = c.assign(g.ID, listed.addresses())
 	g.Members = members
 	// The owner is the envelope sender of the group's mail, so it must not be one of the company's users.
-	if _, host := split(g.Owner); c.m.addressKey(g.Owner) != "" || c.state.IsLocalDomain(host) || binding.IsPlaceholder(g.Owner) {
+	if c.isInternal(g.Owner) {
 		g.Owner = c.ownAddress(g.Owner)
 	}
 	if existing, ok := c.state.Group(g.ID); ok && slices.Equal(encode(existing), encode(g)) {

@@ -38,7 +38,7 @@ type Manifest struct {
 	Version int `cbor:"1,keyasint"`
 	// Domains lists the server's mail domains, with the main domain first.
 	Domains []Domain `cbor:"2,keyasint"`
-	// Users lists the server's users, including rooms, shared mailboxes and deleted users.
+	// Users lists the server's users, including rooms, shared mailboxes, mailing lists and deleted users.
 	Users []User `cbor:"3,keyasint"`
 	// Groups lists the server's groups and their members.
 	Groups []Group `cbor:"4,keyasint,omitempty"`
@@ -54,8 +54,7 @@ type Manifest struct {
 	// DKIMKeys holds the private DKIM keys named by DKIMName. They are encrypted in the same way as
 	// User.Verifier.
 	DKIMKeys []byte `cbor:"9,keyasint,omitempty"`
-	// Omitted counts the users whose way of signing in is left out of the manifest. They need a new
-	// password or setup link after the merge.
+	// Omitted describes what the server has and the manifest leaves out.
 	Omitted Omitted `cbor:"10,keyasint"`
 }
 
@@ -76,7 +75,7 @@ type Domain struct {
 	UnknownTo string `cbor:"6,keyasint,omitempty"`
 }
 
-// User is a user, room or shared mailbox that a joining server brings into another company.
+// User is a user, room, shared mailbox or mailing list that a joining server brings into another company.
 type User struct {
 	// ID is the user's ID on the joining server.
 	ID mesh.ID `cbor:"1,keyasint"`
@@ -116,7 +115,7 @@ type Group struct {
 	IsDynamic bool `cbor:"2,keyasint,omitempty"`
 }
 
-// Omitted counts the users whose way of signing in cannot be carried over to the other company.
+// Omitted describes what is not carried over to the other company. It holds names, never values.
 type Omitted struct {
 	// Directory is the number of users who sign in through an LDAP directory, which is not carried
 	// over. They need a new password or a link to the other company's directory.
@@ -124,6 +123,24 @@ type Omitted struct {
 	// SetupLinks is the number of users who have not used their password setup link yet. They need
 	// a new link.
 	SetupLinks int `cbor:"3,keyasint,omitempty"`
+	// Admins names the administrators. Earlier releases send neither this field nor the following ones.
+	Admins []string `cbor:"4,keyasint,omitempty"`
+	// Settings names the company's settings and secrets.
+	Settings []string `cbor:"5,keyasint,omitempty"`
+	// Records names deleted users, aliases and devices.
+	Records []string `cbor:"6,keyasint,omitempty"`
+	// Attributes lists the user attributes, sorted by name.
+	Attributes []OmittedAttribute `cbor:"7,keyasint,omitempty"`
+}
+
+// OmittedAttribute is a user attribute that is not carried over.
+type OmittedAttribute struct {
+	// Name is the attribute's key, without any ID at its end.
+	Name string `cbor:"1,keyasint"`
+	// Count is the number of users who have the attribute.
+	Count int `cbor:"2,keyasint"`
+	// Users holds the addresses of the first of those users.
+	Users []string `cbor:"3,keyasint"`
 }
 
 func (d Domain) names() []string   { return append([]string{d.Name}, d.Aliases...) }

@@ -31,7 +31,7 @@ func (m *Manifest) items() (items []apitypes.MergeItem) {
 		items = append(items, apitypes.MergeItem{Kind: "domain", Address: d.Name, Aliases: d.Aliases,
 			Recipients: slices.DeleteFunc([]string{d.CatchAll, d.UnknownTo}, func(s string) bool { return s == "" })})
 	}
-	kinds := map[userKind]string{kindUser: "user", kindRoom: "room", kindShared: "shared mailbox"}
+	kinds := map[userKind]string{kindUser: "user", kindRoom: "room", kindShared: "shared mailbox", kindList: "mailing list"}
 	for _, u := range m.Users {
 		item := apitypes.MergeItem{Kind: kinds[kindOf(u.Attributes)], Address: u.Address, Name: u.Name, Aliases: u.Aliases}
 		if u.IsDeleted {
@@ -55,7 +55,7 @@ func (m *Manifest) items() (items []apitypes.MergeItem) {
 // notes returns sentences about the effects of a merge that the list itself does not show.
 func notes(state *domain.Machine, m *Manifest, server record) []string {
 	c := newCreator(state, m, server, nil)
-	return slices.Concat(c.domainNotes(), c.relayNotes(), c.userNotes(), policyNotes(state))
+	return slices.Concat(c.domainNotes(), c.relayNotes(), c.recipientNotes(), c.userNotes(), policyNotes(state))
 }
 
 func (c *creator) domainNotes() (lines []string) {
@@ -100,6 +100,47 @@ func (c *creator) relayNotes() (lines []string) {
 	return lines
 }
 
+// recipientNotes names the recipients and group owners that creation leaves out.
+func (c *creator) recipientNotes() (lines []string) {
+	check := func(holder string, targets ...domain.Target) {
+		for _, t := range targets {
+			if t.Address != "" && !c.willResolve(t.Address) {
+				lines = append(lines, fmt.Sprintf("Messages to %s will no longer go to %s.", holder, binding.Display(t.Address)))
+			}
+		}
+	}
+	for _, d := range c.m.Domains {
+		check("*@"+d.Name, domain.Target{Address: d.CatchAll})
+	}
+	for _, a := range c.m.Aliases {
+		check(a.Address, a.Targets...)
+	}
+	for _, listed := range c.m.Groups {
+		g := listed.Group
+		check(g.Address, g.Members...)
+		if _, isOwn := c.ownerOf[c.m.addressKey(g.Owner)]; !isOwn && c.isInternal(g.Owner) && c.ownAddress(g.Owner) == "" {
+			lines = append(lines, fmt.Sprintf("%s will no longer own %s.", binding.Display(g.Owner), g.Address))
+		}
+	}
+	return lines
+}
+
+// willResolve reports, before anything is created, whether creator.recipient will keep an address.
+func (c *creator) willResolve(address string) bool {
+	if d, ok := c.m.domainOf(address); ok {
+		local, host := split(address)
+		base, _, _ := strings.Cut(strings.ToLower(local), "+")
+		owner := cmp.Or(c.ownerOf[c.m.addressKey(address)], c.ownerOf[c.m.addressKey(base+"@"+host)])
+		if !owner.IsZero() || base == "postmaster" || base == "abuse" {
+			return true
+		}
+		if _, isShared := c.sharedDomain(d); !isShared {
+			return false
+		}
+	}
+	return c.recipient(address) != ""
+}
+
 func (c *creator) userNotes() (lines []string) {
 	isForeign := func(address string) bool {
 		_, isOwn := c.ownerOf[c.m.addressKey(address)]
@@ -131,6 +172,9 @@ func (c *creator) userNotes() (lines []string) {
 		}
 	}
 	for _, d := range c.m.Devices {
+		if !slices.ContainsFunc(d.Senders, func(sender string) bool { return !binding.IsPlaceholder(sender) }) {
+			lines = append(lines, fmt.Sprintf("The device %s has no sender address and is left out.", cmp.Or(d.Name, d.CIDR)))
+		}
 		for _, sender := range d.Senders {
 			listed, isListed := c.m.domainOf(sender)
 			if _, isShared := c.sharedDomain(listed); isForeign(sender) && (isShared || !isListed) {

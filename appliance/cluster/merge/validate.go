@@ -13,12 +13,15 @@ import (
 )
 
 // carriedAttributes lists the user attributes that a merge keeps. The others grant administrator
-// rights, depend on the old company's keys, offices or directories, or are unknown.
+// rights, depend on the old company's keys, offices or directories, or are unknown; addOmitted names them.
 var carriedAttributes = []string{
 	"calendar.hidden", "calendar.titles", "delete.on", "deleted.owned", "leave.answer", "leave.chosen", "leave.on", "left", "left.mail",
 	"list.mobile", "list.phone", "list.place", "list.title", "room.capacity", "room.group", "room.horizon", "room.type",
 	"shared", "shared.folders", "shared.members", "shared.readers", "signin.apps",
+	"mailinglist", "mailinglist.policy", "mailinglist.prefix", "mailinglist.subscription",
 }
+
+func isCarriedAttribute(key string) bool { return slices.Contains(carriedAttributes, key) }
 
 const (
 	maxVerifierBytes = 1 << 10
@@ -60,7 +63,7 @@ func (m *Manifest) validateRecords() error {
 			return fmt.Errorf("the password of %.80q is malformed", u.Address)
 		}
 		for key := range u.Attributes {
-			if !slices.Contains(carriedAttributes, key) {
+			if !isCarriedAttribute(key) {
 				return fmt.Errorf("the attribute %.80q cannot be carried over", key)
 			}
 		}

@@ -51,7 +51,7 @@ type MergePreview struct {
 // MergeItem is a domain, user or other record that a joining Posthouse server would bring into the
 // company.
 type MergeItem struct {
-	// Kind is "domain", "user", "room", "shared mailbox", "deleted user", "group", "alias" or "device".
+	// Kind is "domain", "user", "room", "shared mailbox", "mailing list", "deleted user", "group", "alias" or "device".
 	Kind string `json:"kind"`
 	// Address is the item's primary email address. For a domain it is the domain name, and for a
 	// device it is the device's network.

@@ -76,7 +76,7 @@ func newOffice(t *testing.T, policy Policy) *office {
 	admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("verifier"), key)
 	o.must(err)
 	o.apply(&domain.Found{Lineage: mesh.ID{1}, Admin: admin, Key: *key,
-		Node:   domain.AdmitNode{ID: hq, Name: "hq", Key: keys.Hash(), Seal: keys.SealKey(), Voter: true, Level: requiredLevel},
+		Node:   domain.AdmitNode{ID: hq, Name: "hq", Key: keys.Hash(), Seal: keys.SealKey(), Voter: true, Level: RequiredLevel},
 		Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
 		User:   domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{1}, Address: moderator, Home: hq}})
 	o.apply(&domain.CreateUser{User: domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{2}, Address: colleague, Home: hq}})

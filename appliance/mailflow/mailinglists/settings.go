@@ -44,8 +44,8 @@ const (
 	subscriptionAttribute = "mailinglist.subscription"
 	prefixAttribute       = "mailinglist.prefix"
 
-	// requiredLevel is the domain.Level from which an office sends posts and adds unsubscribe links.
-	requiredLevel = 4
+	// RequiredLevel is the domain.Level from which an office sends posts and adds unsubscribe links.
+	RequiredLevel = 4
 	// MaxPrefixRunes is the maximum length of List.SubjectPrefix.
 	MaxPrefixRunes = 40
 )
@@ -151,7 +151,7 @@ func (s *Service) Create(ctx context.Context, address, office string, settings S
 	if err != nil {
 		return List{}, err
 	}
-	older := officelevel.Require(s.state.Members(), requiredLevel, "list.older")
+	older := officelevel.Require(s.state.Members(), RequiredLevel, "list.older")
 	if err := cmp.Or(s.d.Company.CheckNewMailbox(ctx, address, u.Home), older); err != nil {
 		return List{}, err
 	}
