@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
@@ -15,7 +14,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// This file removes app passwords and second factors, and ends sessions, when an account is reset, closed or
+// This file removes app passwords and second factors when an account is reset, closed or
 // exposed by a theft. See "Resets and removal" in appliance/security/DESIGN.md.
 
 // hasCredentials reports whether a user has an app password or a second factor.
@@ -115,26 +114,6 @@ func (acc *Accounts) finishPasswordReset(ctx context.Context, id mesh.ID) error 
 	return nil
 }
 
-// endSessions permanently ends the sessions of a user who cannot sign in at present, or is about to be
-// deleted. It stores the same password again, because every session records the password's version: that
-// needs no attribute, and older offices honor it. A failure is only logged, because it must not keep an
-// account open.
-func (acc *Accounts) endSessions(ctx context.Context, id mesh.ID) {
-	u, ok := acc.d.State.User(id)
-	if !ok {
-		return
-	}
-	ctx = apitypes.WithActor(ctx, apitypes.Actor{}) // the audit log must not report a new password
-	_, err := acc.d.Propose(ctx, &domain.SetPassword{User: id, Verifier: u.Verifier, IfVersion: u.CredVersion})
-	if stolen, none := strconv.ParseUint(u.Attributes[knownAttribute], 10, 64); err == nil && none == nil && u.CredVersion <= stolen {
-		stillStolen := map[string]string{knownAttribute: strconv.FormatUint(u.CredVersion+1, 10)}
-		_, err = acc.d.Propose(ctx, &domain.UpdateUser{User: id, Attributes: stillStolen})
-	}
-	if err != nil {
-		acc.d.Log.Warn("cannot end the sessions of a closed account permanently", "user", u.Address, "err", err)
-	}
-}
-
 // revokeAppPasswords revokes a user's app passwords, if there are any.
 func (acc *Accounts) revokeAppPasswords(ctx context.Context, u *domain.User) error {
 	if u.Attributes[credentials.AppPasswordsAttribute] == "" {
@@ -151,7 +130,7 @@ func (acc *Accounts) prepareDeletion(ctx context.Context, u *domain.User) error 
 	if isPostmaster || !mayLeave(u) { // the deletion will be refused, or nobody signs in
 		return nil
 	}
-	acc.endSessions(ctx, u.ID)
+	acc.warnOfSessions(u, acc.advancePasswordVersion(ctx, u.ID))
 	return acc.revokeAppPasswords(ctx, u)
 }
 
@@ -276,9 +255,6 @@ func (acc *Accounts) disableWithoutHandover(ctx context.Context, u *domain.User)
 	yes := true
 	if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &yes, Attributes: noCredentials()}); err != nil {
 		return err
-	}
-	if !u.Disabled {
-		acc.endSessions(ctx, u.ID)
 	}
 	return &apitypes.Error{Kind: apitypes.Conflict, Code: "leaving.no-room",
 		Text:     "Sign-in is disabled, but there is not enough space in the account to save its mail handling settings.",

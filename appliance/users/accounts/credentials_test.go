@@ -33,7 +33,12 @@ type protectedUser struct {
 const evaAddress = "eva@company.test"
 
 func newProtectedUser(t *testing.T) protectedUser {
-	acc, eva, do := withBranch(t)
+	acc, eva, _ := withBranch(t)
+	apply := acc.d.Propose
+	do := func(body domain.Body) { apply(t.Context(), body) } // a refusal fails the test
+	acc.d.Propose = func(ctx context.Context, body domain.Body) (domain.Result, error) {
+		return acc.ProposeAndFollow(ctx, body, apply)
+	}
 	acc.d.NewVerifier, acc.d.Random = passwords.NewWeakVerifier, rand.Reader
 	acc.d.IsOnline, acc.d.IsOverQuota = func(mesh.NodeID) bool { return false }, func(mesh.NodeID, mesh.MailboxID) bool { return false }
 	acc.d.ActorName, acc.d.Language = func(context.Context) string { return "root" }, func() *i18n.Language { return i18n.All[0] }
@@ -278,7 +283,7 @@ func TestTheftRemovesExposedCredentials(t *testing.T) {
 func TestEndingSessionsKeepsAStolenPasswordListed(t *testing.T) {
 	p := newProtectedUser(t)
 	p.do(&domain.UpdateUser{User: p.id, Attributes: map[string]string{knownAttribute: fmt.Sprint(p.user().CredVersion)}})
-	if p.acc.endSessions(p.ctx, p.id); p.user().Attributes[knownAttribute] != fmt.Sprint(p.user().CredVersion) {
+	if p.check(p.acc.endSessions(p.ctx, p.user())); p.user().Attributes[knownAttribute] != fmt.Sprint(p.user().CredVersion) {
 		t.Errorf("version %d is marked as %s", p.user().CredVersion, p.user().Attributes[knownAttribute])
 	}
 }

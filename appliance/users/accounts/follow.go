@@ -24,9 +24,10 @@ const CatchAllKey = "domain.catch-all."
 
 // ProposeAndFollow submits a configuration command through propose and makes stored addresses follow
 // the change. If the command renames or removes an address, the settings that use it are updated to
-// keep pointing at the same user or group. All address changes must use this method.
-func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body,
-	propose func(context.Context, domain.Body) (domain.Result, error)) (domain.Result, error) {
+// keep pointing at the same user or group. All address changes must use this method. It also ends the
+// sessions of a user whom the command disables, enables or restores.
+func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body, propose proposeFunc) (domain.Result, error) {
+	propose = acc.withSessionsEnded(propose)
 	state := acc.d.State
 	claimed, changesAddresses := acc.addressEffects(body)
 	if len(claimed) == 0 && !changesAddresses || acc.d.CheckCanAdminister() != nil {

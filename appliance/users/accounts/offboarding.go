@@ -299,9 +299,6 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, members [
 	if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &yes, Attributes: attributes}); err != nil {
 		return err
 	}
-	if !gone(u) {
-		acc.endSessions(ctx, u.ID)
-	}
 	for _, g := range groups {
 		if _, err := acc.d.Propose(ctx, &domain.ChangeMembers{Group: g.ID, Remove: []domain.Target{{ID: u.ID}}}); err != nil {
 			return err
@@ -380,7 +377,9 @@ func (acc *Accounts) UndoOffboarding(ctx context.Context, address string) (apity
 			return apitypes.User{}, err
 		}
 		maps.Copy(attributes, noCredentials())
-		acc.endSessions(ctx, u.ID) // again, in case an older office closed the account
+		if was.Disabled { // otherwise enabling the user does this
+			acc.warnOfSessions(u, acc.advancePasswordVersion(ctx, u.ID))
+		}
 	}
 	if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &was.Disabled, Attributes: attributes}); err != nil {
 		return apitypes.User{}, err
