@@ -171,6 +171,7 @@ func New(cfg *config.Config, env Environment, version string) (_ *Node, err erro
 		NodeByName: n.nodeByName, IsForwardingBlocked: n.forwardingPolicy().Blocks,
 		ActorName: n.actor, Random: env.Random, Log: n.logger("accounts"), Master: offices{n}.Master, Now: settings{n}.now,
 		Language: settings{n}.language, ListReferences: n.listReferences, NewVerifier: env.NewVerifier,
+		NotifyUser:      func(ctx context.Context, user, subject, text string) error { return tell(ctx, n, user, subject, text) },
 		EditCredentials: n.editCredentials, ReplaceCodeKey: func(ctx context.Context) error { return n.security.factors.ReplaceKey(ctx) }})
 	n.security = newSecurity(n)
 	n.disk, n.logo = newDiskMonitor(n), newLogo(n)
@@ -228,7 +229,7 @@ func New(cfg *config.Config, env Environment, version string) (_ *Node, err erro
 
 // API returns a client that calls the node's operations in the same process.
 func (n *Node) API() *api.Client {
-	return api.NewInProcessClient(api.Handler(n.parts.operations(), n.status.Watch))
+	return api.NewInProcessClient(api.Handler(n.operations(), n.status.Watch))
 }
 
 // now is what the wall clock shows, UTC: see Environment.Now.
@@ -389,7 +390,7 @@ func (n *Node) keepSessions(g *group, server *ui.Server) {
 
 // newConsole returns the admin console of this node.
 func (n *Node) newConsole() (*ui.Server, error) {
-	return ui.New(ui.Deps{API: n.parts.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.adminLogin,
+	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.adminLogin,
 		ResumeSession: n.resumeAdmin, LookupAdmin: n.lookupAdmin, AdminNotBefore: n.adminNotBefore,
 		Gate: n.security.gate, TwoFactor: new(twoFactorDeps(n)), NotifyAdmin: n.notifyAccount, Now: n.now,
 		CheckAdminSignIn: n.mayAdminister, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeCalled, CandidateURL: n.members.leading,

@@ -49,7 +49,7 @@ func companyPart(n *Node) Part {
 			})
 		}}},
 		Run: []func(context.Context) error{func(ctx context.Context) error {
-			return streams.Run(ctx, api.Handler(n.parts.operations(), n.status.Watch), n.logger("api"))
+			return streams.Run(ctx, api.Handler(n.operations(), n.status.Watch), n.logger("api"))
 		}},
 	}
 }

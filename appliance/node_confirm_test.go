@@ -32,7 +32,7 @@ func TestEveryOperationAsksBeforeHarmOrIsHarmless(t *testing.T) {
 		}
 		scripts = append(scripts, script...)
 	}
-	for _, o := range n.parts.operations() {
+	for _, o := range n.operations() {
 		harmless := slices.Contains(api.WithoutConfirmation, o.Operation)
 		switch reads := strings.HasPrefix(o.Pattern(), "GET "); {
 		case reads && harmless:

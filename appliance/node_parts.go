@@ -176,9 +176,11 @@ func (ps parts) forOffices() map[string]http.Handler {
 	return all
 }
 
-func (ps parts) operations() (all []api.Route) {
-	for _, p := range ps {
+// operations returns the operations of all parts, as the API, the admin console and the command line call them.
+func (n *Node) operations() []api.Route {
+	var all []api.Route
+	for _, p := range n.parts {
 		all = append(all, p.Ops...)
 	}
-	return all
+	return api.Guard(all, n.accounts.CheckRank)
 }

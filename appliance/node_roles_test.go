@@ -19,12 +19,12 @@ func TestEveryOperationSaysWhoMayCallIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := api.Handler(n.parts.operations(), n.status.Watch)
+	h := api.Handler(n.operations(), n.status.Watch)
 	var stand []api.Operation
 	for _, ops := range api.RoleOperations {
 		stand = append(stand, ops...)
 	}
-	for _, o := range n.parts.operations() {
+	for _, o := range n.operations() {
 		i := slices.Index(stand, o.Operation)
 		if i < 0 {
 			t.Errorf("%s: api.Allowed has to say who may call it", o.Pattern())
@@ -48,7 +48,7 @@ func TestEveryOperationSaysWhoMayCallIt(t *testing.T) {
 		}
 	}
 	for _, o := range stand {
-		if !slices.ContainsFunc(n.parts.operations(), func(s api.Route) bool { return s.Operation == o }) {
+		if !slices.ContainsFunc(n.operations(), func(s api.Route) bool { return s.Operation == o }) {
 			t.Errorf("%s is no operation of a node", o.Pattern())
 		}
 	}

@@ -43,10 +43,13 @@ func Handler(ops []Route, watch WatchFunc) http.Handler {
 				h(w, r)
 			}
 		}
-		mux.HandleFunc(o.Pattern(), allowed(o.handler))
-		if o.question != nil {
-			mux.HandleFunc(strings.Replace(o.Pattern(), Prefix, Prefix+ConfirmationPath, 1), allowed(o.question))
+		op, hasRequest := o.Operation.(requestMaker)
+		if !hasRequest {
+			mux.HandleFunc(o.Pattern(), allowed(o.handler))
+			continue
 		}
+		mux.HandleFunc(o.Pattern(), allowed(serveOp(op, o.path, o.perform)))
+		mux.HandleFunc(strings.Replace(o.Pattern(), Prefix, Prefix+ConfirmationPath, 1), allowed(serveOp(op, o.path, o.buildConfirmation)))
 	}
 	mux.HandleFunc("GET "+OpenAPIPath, serveOpenAPI)
 	mux.HandleFunc("GET "+Prefix+"events", func(w http.ResponseWriter, r *http.Request) { events(watch, w, r) })

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh/peerjson"
@@ -30,7 +31,27 @@ type Route struct {
 	// beforehand, for the administrator to confirm.
 	HasConfirmation bool
 	handler         http.HandlerFunc
-	question        http.HandlerFunc // nil for a Read
+	// An Op has these instead of a handler.
+	path                       string
+	perform, buildConfirmation untypedHandler
+}
+
+// Guard returns a copy of routes in which check must accept each request before it is performed or its confirmation is
+// built. The request is a pointer to the operation's request type. A Read has no request and is not checked.
+func Guard(routes []Route, check func(ctx context.Context, o Operation, request any) error) []Route {
+	guarded := slices.Clone(routes)
+	for i, r := range routes {
+		guard := func(next untypedHandler) untypedHandler {
+			return func(ctx context.Context, request any) (any, error) {
+				if err := check(ctx, r.Operation, request); err != nil {
+					return nil, err
+				}
+				return next(ctx, request)
+			}
+		}
+		guarded[i].perform, guarded[i].buildConfirmation = guard(r.perform), guard(r.buildConfirmation)
+	}
+	return guarded
 }
 
 // The compiler generates the methods of Read and Op for each of several hundred operations, in every
@@ -63,8 +84,7 @@ func newRoute(o requestMaker, path string, perform, buildConfirmation untypedHan
 	if !hasConfirmation {
 		buildConfirmation = func(context.Context, any) (any, error) { return apitypes.Confirmation{}, nil }
 	}
-	return Route{Operation: o, HasConfirmation: hasConfirmation, handler: serveOp(o, path, perform),
-		question: serveOp(o, path, buildConfirmation)}
+	return Route{Operation: o, HasConfirmation: hasConfirmation, path: path, perform: perform, buildConfirmation: buildConfirmation}
 }
 
 func serveRead(f func(context.Context) (any, error)) http.HandlerFunc {

@@ -23,7 +23,8 @@ func (o Op[Q, R]) Pattern() string { return "POST " + Prefix + string(o) }
 // that every operation is listed.
 //
 // An office administrator can read and change only the users of their own office and those users'
-// mail. The handlers enforce this limit; see accounts.Accounts.CheckOfficeAccess.
+// mail. The handlers enforce this limit; see accounts.Accounts.CheckOfficeAccess. Neither an office
+// nor a domain administrator can act on a higher administrator; see accounts.Accounts.CheckRank.
 var RoleOperations = map[apitypes.Role][]Operation{
 	apitypes.DomainAdmin: {
 		Connections, Disconnect, DiskSpace, Logo, SetLogo, RemoveLogo, ManualPages,

@@ -40,8 +40,6 @@ type Company interface {
 	// CheckOfficeAccess returns an error if the caller may not manage the given office (home), because
 	// the caller administers only a different one.
 	CheckOfficeAccess(ctx context.Context, home mesh.NodeID) error
-	// CheckAdminRank returns an error if u is an administrator with a higher role than the caller's.
-	CheckAdminRank(ctx context.Context, u *domain.User) error
 	// RecordAudit adds an audit log entry for an action of the caller identified by ctx.
 	RecordAudit(ctx context.Context, text string) error
 }
@@ -200,8 +198,8 @@ func (s *Service) authorize(ctx context.Context, address string) (u *domain.User
 		return nil, nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)
 	} else if err := s.d.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
 		return nil, nil, err
-	} else if err := s.d.Company.CheckAdminRank(ctx, u); err != nil || u.Home == s.d.Offices.Self() {
-		return u, nil, err
+	} else if u.Home == s.d.Offices.Self() {
+		return u, nil, nil
 	}
 	home, ok = s.d.Company.State().Node(u.Home)
 	if !ok || api.PeerFromContext(ctx) != 0 { // the two offices disagree about the home

@@ -37,8 +37,6 @@ type Company interface {
 	CheckCanAdminister() error
 	// CheckOfficeAccess returns an error if the caller in ctx may not manage the users of the given office.
 	CheckOfficeAccess(ctx context.Context, home mesh.NodeID) error
-	// CheckAdminRank returns an error if u has a company-wide administrator role that the caller in ctx lacks.
-	CheckAdminRank(ctx context.Context, u *domain.User) error
 	// Language returns the company's default language.
 	Language() *i18n.Language
 	// Now returns the current time in the company's time zone.

@@ -54,7 +54,7 @@ func checkCanSignIn(u *domain.User) error {
 func (s *Service) create(ctx context.Context, q apitypes.AppPasswordRequest) (apitypes.NewAppPassword, error) {
 	u, err := s.managedUser(ctx, q.Address)
 	if err == nil {
-		err = cmp.Or(s.d.Company.CheckCanAdminister(), s.d.Company.CheckAdminRank(ctx, u), checkCanSignIn(u))
+		err = cmp.Or(s.d.Company.CheckCanAdminister(), checkCanSignIn(u))
 	}
 	if err != nil {
 		return apitypes.NewAppPassword{}, err

@@ -295,7 +295,6 @@ func TestWhoMayReset(t *testing.T) {
 		"a user":                    {f.as(apitypes.DomainAdmin), eva, f.eva, true},
 		"an administrator":          {f.as(apitypes.CompanyAdmin), karla, f.karla, true},
 		"a greater administrator":   {f.as(apitypes.DomainAdmin), karla, f.karla, false},
-		"a greater one's mailbox":   {f.as(apitypes.DomainAdmin), anna, f.anna, false},
 		"a user of another office":  {f.as(apitypes.OfficeAdmin), eva, f.eva, false},
 		"the caller's own account":  {f.asKarla(), karla, f.karla, false},
 		"the caller's own mailbox":  {f.asKarla(), anna, f.anna, false},

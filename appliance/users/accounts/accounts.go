@@ -75,6 +75,8 @@ type Deps struct {
 	ReplaceCodeKey func(context.Context) error
 	// IsForwardingBlocked reports whether the company forbids forwarding to an address.
 	IsForwardingBlocked func(address string) bool
+	// NotifyUser emails a system message, given in English, to a user. If it is nil, no messages are sent.
+	NotifyUser func(ctx context.Context, user, subject, text string) error
 	// Master returns the ID of the master office, or 0 if none is known.
 	Master func() mesh.NodeID
 	// Now returns the current time in the company's time zone.

@@ -172,22 +172,6 @@ func (acc *Accounts) works(a *domain.Admin, person mesh.ID) bool {
 	return person.IsZero() || ok && !u.Disabled || acc.notLast(a) != nil
 }
 
-// mayClose returns an error when the account of somebody may not be closed by who asks: that would
-// close the administration to somebody who may do more.
-func (acc *Accounts) mayClose(ctx context.Context, u *domain.User) error {
-	a, ok := acc.LinkedAdmin(u.ID)
-	if !ok {
-		return nil
-	}
-	switch who, is := apitypes.ActorFromContext(ctx).Role, acc.Actor(a).Role; {
-	case who == "", who == apitypes.CompanyAdmin, who == is, is == apitypes.OfficeAdmin:
-		return nil
-	}
-	return &apitypes.Error{Kind: apitypes.Denied, Code: "denied.administrator",
-		Text:     DisplayName(u) + " has an administrator role for the whole company.",
-		NextStep: "Ask a company administrator to make this change."}
-}
-
 // remove deletes a user, and the administrator's account of that person.
 func (acc *Accounts) remove(ctx context.Context, u *domain.User) error {
 	if err := acc.prepareDeletion(ctx, u); err != nil {

@@ -96,14 +96,8 @@ func TestAPersonIsAnAdministratorAsLongAsSheWorksHere(t *testing.T) {
 		t.Errorf("after the change: %+v", now)
 	}
 
-	// Who looks after people only closes no administrator of the company; her mailbox closes both.
-	lower, yes, no := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "ida", Role: apitypes.DomainAdmin}), true, false
-	if err := acc.DeleteUser(lower, u.Address); err == nil {
-		t.Error("an administrator of the domain has deleted one of the company")
-	}
-	if _, err := acc.CreateSharedMailbox(lower, apitypes.SharedMailboxChange{Address: u.Address, Add: []string{u.Address}}); err == nil {
-		t.Error("an administrator of the domain has shut one of the company out, and shared her mail")
-	}
+	// Disabling her mailbox also locks her administrator account.
+	yes, no := true, false
 	set := func(disabled *bool) {
 		t.Helper()
 		if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: disabled}); err != nil {
@@ -168,7 +162,7 @@ func TestWhoMayDoLessClosesNobodyWhoMayDoMore(t *testing.T) {
 		if err := acc.setRole(t.Context(), a.ID, map[bool]string{true: string(x.role)}[x.role != apitypes.CompanyAdmin]); err != nil {
 			t.Fatal(err)
 		}
-		if err := acc.mayClose(apitypes.WithActor(t.Context(), apitypes.Actor{Role: x.asks}), u); err == nil != x.may {
+		if err := acc.checkRankOf(apitypes.WithActor(t.Context(), apitypes.Actor{Role: x.asks}), who); err == nil != x.may {
 			t.Errorf("%s closes %s: %v", x.asks, x.role, err)
 		}
 	}

@@ -1,7 +1,6 @@
 package accounts
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -18,7 +17,7 @@ import (
 func (acc *Accounts) deletingUser(ctx context.Context, address string) (apitypes.Confirmation, error) {
 	u, err := acc.user(ctx, address)
 	if err == nil {
-		err = cmp.Or(acc.mayDelete(u), acc.mayClose(ctx, u))
+		err = acc.mayDelete(u)
 	}
 	if err != nil {
 		return apitypes.Confirmation{}, err
@@ -65,9 +64,6 @@ func (acc *Accounts) changingUser(ctx context.Context, r apitypes.UserChange) (a
 	u, err := acc.user(ctx, r.Address)
 	if err == nil {
 		err = acc.mayChange(u, &r)
-	}
-	if err == nil && (r.NewAddress != nil || r.Password != nil) {
-		err = acc.CheckCanChangeSignIn(ctx, u)
 	}
 	var lost []string
 	if err == nil && r.Password != nil {

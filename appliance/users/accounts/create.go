@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh/domain"
 )
@@ -25,6 +26,9 @@ func (acc *Accounts) AddressConflict(ctx context.Context, address string) string
 	}
 	if err := acc.mayTake(ctx, address); err != nil {
 		return address + " delivers to users at another office"
+	}
+	if acc.CheckRank(ctx, api.CreateUser, &apitypes.UserChange{Address: address}) != nil {
+		return address + " is already used by another user"
 	}
 	if was, ok := acc.deletedUser(address); ok {
 		return fmt.Sprintf("%s was deleted %s ago and can be restored on the Users page", was.Address,

@@ -67,10 +67,7 @@ func (acc *Accounts) CheckCanResetCredentials(ctx context.Context, u *domain.Use
 	if err := acc.d.CheckCanAdminister(); err != nil {
 		return err
 	}
-	if err := acc.CheckOfficeAccess(ctx, u.Home); err != nil {
-		return err
-	}
-	return acc.mayClose(ctx, u)
+	return acc.CheckOfficeAccess(ctx, u.Home)
 }
 
 // DescribePasswordReset describes the app passwords and second factors that u would lose in a

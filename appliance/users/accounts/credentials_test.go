@@ -167,16 +167,6 @@ func TestConfirmationsNameTheCredentials(t *testing.T) {
 	}
 }
 
-func TestLesserAdministratorCannotResetAGreaterOnesPassword(t *testing.T) {
-	p := newProtectedUser(t)
-	p.do(&domain.UpdateUser{User: p.id, Attributes: AdminLinkAttributes(p.acc.d.State.Admins()[0].ID, 0)})
-	before, ctx := p.user(), apitypes.WithActor(p.ctx, apitypes.Actor{Name: "petr", Role: apitypes.DomainAdmin})
-	_, err := p.acc.ChangeUser(ctx, apitypes.UserChange{Address: evaAddress, Password: new("unrelated tulip ladder")})
-	if err == nil || p.acc.ResetForSetupLink(ctx, before) == nil || p.user().CredVersion != before.CredVersion || !hasCredentials(p.user()) {
-		t.Errorf("the reset returned %v", err)
-	}
-}
-
 func TestOffboardingWithoutRoom(t *testing.T) {
 	handover := apitypes.Offboarding{Address: evaAddress, Members: []string{"person1@company.test"}, AutoReply: new("Gone"),
 		DeleteOn: "2099-01-01"}

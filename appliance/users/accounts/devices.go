@@ -51,10 +51,14 @@ func (acc *Accounts) PutDevice(ctx context.Context, d apitypes.Device) (apitypes
 		d.Network = p.Masked().String()
 	}
 	device := domain.Device{ID: identity.NewID(), Name: d.Name, CIDR: d.Network, Senders: []string{acc.parkSender(d.Sender)}}
-	if old := acc.device(d.Name); old != nil {
+	old := acc.device(d.Name)
+	if old != nil {
 		device.ID, device.Node = old.ID, old.Node
 	}
 	_, err := acc.d.Propose(ctx, &domain.PutDevice{Device: device})
+	if err == nil && (old == nil || !slices.Equal(old.Senders, device.Senders)) {
+		acc.notifyOfSender(ctx, d.Sender, d.Name)
+	}
 	return d, err
 }
 

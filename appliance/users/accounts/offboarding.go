@@ -125,9 +125,6 @@ func (acc *Accounts) leaving(ctx context.Context, r *apitypes.Offboarding) (u *d
 	if !mayLeave(u) {
 		return nil, nil, l, apitypes.Errorf(apitypes.Usage, "user.shared", "%s is a shared mailbox, not a user.", u.Address)
 	}
-	if err := acc.mayClose(ctx, u); err != nil {
-		return nil, nil, l, err
-	}
 	l = apitypes.OffboardingResult{Address: u.Address, Name: u.Name, LastDay: r.LastDay, ForwardOnly: r.ForwardOnly, DeleteOn: r.DeleteOn}
 	for _, g := range acc.groupsToLeave(u) {
 		l.Groups = append(l.Groups, g.Address)

@@ -1,24 +1,206 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
+	"slices"
+	"strings"
 
-	"posthouse/appliance/security/signin"
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/users/references/effects"
+	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// CheckAdminRank returns an error if u has a company-wide administrator role that the caller in ctx lacks.
-func (acc *Accounts) CheckAdminRank(ctx context.Context, u *domain.User) error {
-	return acc.mayClose(ctx, u)
-}
-
-// CheckCanChangeSignIn returns an error if the caller's role is too low to change how u signs in: the password,
-// setup link or address. See CheckAdminRank. A new password would let the caller enroll a second factor, and a
-// new address would let the caller link a single sign-on identity. The check is skipped if u has no app
-// passwords or second factors, and both two-factor authentication and single sign-on are off.
-func (acc *Accounts) CheckCanChangeSignIn(ctx context.Context, u *domain.User) error {
-	if state := acc.d.State; !hasCredentials(u) && signin.PolicyOf(state).Mode == signin.Off && signin.ProviderEpoch(state) == "" {
+// CheckRank refuses a request that acts on the account, mail or addresses of a user who has a company-wide administrator
+// role that the caller lacks. The request is a pointer to the operation's request type.
+//
+// The node calls it before every operation (see api.Guard), so handlers do not. The exception is an imported list of users,
+// whose entries are not in the request. Only the office that the caller signed in to knows the caller's role.
+func (acc *Accounts) CheckRank(ctx context.Context, o api.Operation, request any) error {
+	if role := apitypes.ActorFromContext(ctx).Role; role == "" || role == apitypes.CompanyAdmin {
 		return nil
 	}
-	return acc.CheckAdminRank(ctx, u)
+	switch o {
+	case api.ShowQuarantined:
+		return acc.checkQuarantineRank(ctx, request.(*apitypes.QueueSelector))
+	case api.HandOver:
+		return acc.checkHandoverRank(ctx, request.(*apitypes.Handover))
+	}
+	return acc.checkRankOf(ctx, acc.subjects(o, request)...)
+}
+
+// subjects returns the addresses that a request acts on or claims. Users who only gain something, such as a group's members,
+// are not subjects. A test requires every operation of a lesser role to be covered here or exempted with a reason.
+func (acc *Accounts) subjects(o api.Operation, request any) []string {
+	switch o {
+	case api.DeleteUser, api.RestoreUser, api.UndoOffboarding, api.SignOutEverywhere, api.FileImportStatus, api.StopFileImport,
+		api.CancelMove, api.DeleteAlias:
+		return []string{*request.(*string)}
+	case api.PreviewRetention, api.ImportStatus, api.ImportReport: // these only read, but share a request type with a change
+		return nil
+	}
+	switch r := request.(type) {
+	case *apitypes.UserChange:
+		names := append(acc.addedSenders(r), r.Address)
+		if r.NewAddress != nil {
+			names = append(names, *r.NewAddress)
+		}
+		return names
+	case *apitypes.StartImportsRequest:
+		names := slices.Clone(r.Users)
+		for _, l := range r.Logins {
+			names = append(names, l.User, l.Login)
+		}
+		return names
+	case *apitypes.ImportRequest: // with a master account, Login opens anyone's mail on the old server
+		return []string{r.User, r.Login}
+	case *apitypes.StopImportsRequest:
+		return r.Users
+	case *apitypes.InvitationRequest:
+		return r.Users
+	case *apitypes.Device:
+		return []string{unparkSender(r.Sender), r.Sender}
+	case *apitypes.Offboarding:
+		return []string{r.Address}
+	case *apitypes.MailRulesChange:
+		return []string{r.Address}
+	case *apitypes.AppPasswordRequest:
+		return []string{r.Address}
+	case *apitypes.AppPasswordRevocation:
+		return []string{r.Address}
+	case *apitypes.SessionRef:
+		return []string{r.Address}
+	case *apitypes.Alias:
+		return []string{r.Address}
+	case *apitypes.GroupChange:
+		return []string{r.Address}
+	case *apitypes.SharedMailboxChange:
+		return []string{r.Address}
+	case *apitypes.MailingListChange:
+		return []string{r.Address}
+	case *apitypes.RoomChange:
+		return []string{r.Address}
+	case *apitypes.FolderShare:
+		return []string{r.Owner}
+	case *apitypes.CalendarShare:
+		return []string{r.Owner}
+	case *apitypes.ReferenceKey:
+		return []string{r.Holder}
+	case *apitypes.ReferenceTransfer:
+		return []string{r.Holder}
+	case *apitypes.TwoFactorReset:
+		return []string{r.User}
+	case *apitypes.DisconnectRequest:
+		return []string{r.User}
+	case *apitypes.RetentionChange:
+		return []string{r.User}
+	case *apitypes.MoveRequest:
+		return []string{r.User}
+	case *apitypes.ImportDeletionsDecision:
+		return []string{r.User}
+	case *apitypes.FileImportRequest:
+		return []string{r.User}
+	case *apitypes.FileChunk:
+		return []string{r.User}
+	case *apitypes.ExportRequest:
+		return []string{r.User}
+	case *apitypes.ExportPosition:
+		return []string{r.User}
+	}
+	return nil
+}
+
+// addedSenders returns the send-as addresses that a change would add.
+func (acc *Accounts) addedSenders(r *apitypes.UserChange) []string {
+	u, ok := acc.d.State.Login(r.Address)
+	if !ok || r.SendAs == nil {
+		return nil
+	}
+	addresses, _ := acc.whom(*r.SendAs) // the operation reports an unknown name
+	return slices.DeleteFunc(addresses, func(a string) bool { return slices.Contains(u.SendAs, a) })
+}
+
+// checkHandoverRank also covers the users whose settings a handover would redirect.
+func (acc *Accounts) checkHandoverRank(ctx context.Context, h *apitypes.Handover) error {
+	from, ok := acc.d.State.Login(h.From)
+	if !ok {
+		return nil
+	}
+	list, err := acc.d.ListReferences(ctx, apitypes.ReferenceQuery{User: h.From})
+	names := []string{h.From}
+	for _, r := range effects.Responsibilities(list, from) {
+		if r.CanTransfer {
+			names = append(names, r.Holder)
+		}
+	}
+	return cmp.Or(err, acc.checkRankOf(ctx, names...))
+}
+
+// checkQuarantineRank refuses to show a quarantined message whose recipients all outrank the caller.
+func (acc *Accounts) checkQuarantineRank(ctx context.Context, s *apitypes.QueueSelector) error {
+	all, err := api.CompanyQuarantine.Call(ctx, acc.d.APIClient())
+	if err != nil {
+		return err
+	}
+	office := cmp.Or(s.Office, acc.d.State.NodeName(acc.d.Self()))
+	for _, m := range all.Entries {
+		if m.ID != s.ID || !strings.EqualFold(m.Office, office) {
+			continue
+		}
+		if slices.ContainsFunc(m.Recipients, func(to string) bool { return acc.checkRankOf(ctx, to) == nil }) {
+			return nil
+		}
+		return acc.checkRankOf(ctx, m.Recipients...)
+	}
+	// An office administrator's list omits the mail of other offices.
+	return cmp.Or(acc.CheckOfficeAccess(ctx, 0),
+		error(apitypes.Errorf(apitypes.NotFound, "quarantine.unknown", "The message is not in quarantine.")))
+}
+
+// checkRankOf returns an error if one of the addresses belongs to a user who outranks the caller.
+func (acc *Accounts) checkRankOf(ctx context.Context, addresses ...string) error {
+	caller := apitypes.ActorFromContext(ctx).Role
+	for _, address := range addresses {
+		u, ok := acc.ownerOf(address)
+		if !ok {
+			continue
+		}
+		id, _ := LinkedAdminID(u)
+		if slices.ContainsFunc(acc.d.State.Admins(), func(a *domain.Admin) bool { return a.ID == id && outranks(acc.Actor(a).Role, caller) }) {
+			return cmp.Or(acc.CheckOfficeAccess(ctx, u.Home), error(&apitypes.Error{Kind: apitypes.Denied, Code: "denied.administrator",
+				Text:     DisplayName(u) + " has an administrator role for the whole company.",
+				NextStep: "Ask a company administrator to make this change."}))
+		}
+	}
+	return nil
+}
+
+// outranks reports whether role is a company-wide role that caller lacks.
+func outranks(role, caller apitypes.Role) bool {
+	return role != apitypes.OfficeAdmin && role != caller && caller != apitypes.CompanyAdmin
+}
+
+// ownerOf returns the user, possibly deleted, to whom a sign-in name or an address belongs. That includes an address with a
+// "+tag", a placeholder, and an alias that leads to no one else. A group's address belongs to none of its members.
+func (acc *Accounts) ownerOf(address string) (*domain.User, bool) {
+	state := acc.d.State
+	address = acc.unparked(bare(strings.TrimSpace(address)))
+	if u, ok := state.Login(address); ok {
+		return u, true
+	}
+	id, _ := state.AddressOwner(address)
+	if id.IsZero() {
+		return acc.deletedUser(address)
+	}
+	for seen := map[mesh.ID]bool{}; !seen[id]; {
+		seen[id] = true
+		if alias, ok := state.Alias(id); ok && len(alias.Targets) == 1 {
+			if id = alias.Targets[0].ID; id.IsZero() {
+				id, _ = state.AddressOwner(alias.Targets[0].Address)
+			}
+		}
+	}
+	return state.User(id)
 }

@@ -1,41 +1,155 @@
 package accounts
 
 import (
-	"errors"
+	"context"
+	"net/http/httptest"
+	"reflect"
+	"slices"
+	"strings"
 	"testing"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/security/signin"
+	"posthouse/appliance/users/references/binding"
 	"posthouse/mesh/domain"
 )
 
-func TestLesserAdministratorCannotTakeOverAGreaterOnesSignIn(t *testing.T) {
-	for name, c := range map[string]struct {
-		settings                    map[string]string
-		hasCredentials, isProtected bool
-	}{
-		"credentials without a password":   {hasCredentials: true, isProtected: true},
-		"two-factor before the enrollment": {settings: map[string]string{signin.ModeKey: string(signin.Required)}, isProtected: true},
-		"single sign-on":                   {settings: map[string]string{signin.ProviderEpochKey: "1"}, isProtected: true},
-		"the defaults":                     {},
-	} {
-		p := newProtectedUser(t)
-		p.do(&domain.SetPassword{User: p.id})
-		p.do(&domain.UpdateUser{User: p.id, Attributes: AdminLinkAttributes(p.acc.d.State.Admins()[0].ID, 0)})
-		if !c.hasCredentials {
-			p.do(&domain.UpdateUser{User: p.id, Attributes: noCredentials()})
-		}
-		if c.settings != nil {
-			p.do(&domain.SetSettings{Values: c.settings})
-		}
-		ctx := apitypes.WithActor(p.ctx, apitypes.Actor{Name: "petr", Role: apitypes.DomainAdmin})
-		_, password := p.acc.ChangeUser(ctx, apitypes.UserChange{Address: evaAddress, Password: new("unrelated tulip ladder")})
-		_, rename := p.acc.ChangeUser(ctx, apitypes.UserChange{Address: evaAddress, NewAddress: new("petr@company.test")})
-		for action, err := range map[string]error{"password": password, "rename": rename} {
-			e, isForUser := errors.AsType[*apitypes.Error](err)
-			if c.isProtected && (!isForUser || e.Code != "denied.administrator") || !c.isProtected && err != nil {
-				t.Errorf("%s with %s: %v", action, name, err)
+// rankedRequests maps a request, in which WHO is a user's address, to the operations that must check that user's rank.
+var rankedRequests = map[string][]api.Operation{
+	`"WHO"`: {api.DeleteUser, api.RestoreUser, api.UndoOffboarding, api.SignOutEverywhere, api.FileImportStatus, api.StopFileImport,
+		api.CancelMove, api.DeleteAlias},
+	`{"address":"WHO"}`: {api.CreateUser, api.ChangeUser, api.OffboardUser, api.ChangeMailRules, api.CreateAppPassword,
+		api.RevokeAppPassword, api.EndSession, api.CreateAlias, api.ChangeAlias, api.PutGroup, api.CreateSharedMailbox,
+		api.ChangeSharedMailbox, api.CreateMailingList, api.ChangeMailingList, api.CreateRoom, api.ChangeRoom},
+	`{"user":"WHO"}`: {api.ResetTwoFactor, api.Disconnect, api.ChangeRetention, api.MoveMailbox, api.Import, api.DecideImportDeletions,
+		api.StartFileImport, api.UploadFileChunk, api.StartExport, api.ReadExport, api.StopExport},
+
+	`{"people":["WHO"]}`: {api.Invitations, api.SendInvitations, api.StartImports, api.StartImportDryRun, api.StopImports},
+	`{"owner":"WHO"}`:    {api.ShareFolder, api.ShareCalendar},
+	`{"holder":"WHO"}`:   {api.RemoveReference, api.TransferReference},
+	`{"as":"WHO"}`:       {api.PutDevice},
+	`{"from":"WHO"}`:     {api.HandOver},
+	`{"id":"WHO"}`:       {api.ShowQuarantined},
+
+	`{"address":"person2","send_as":["WHO"]}`: {api.ChangeUser},
+	`{"address":"person2","rename":"WHO"}`:    {api.ChangeUser},
+	`{"user":"person2","login":"WHO"}`:        {api.Import},
+	`{"logins":[{"user":"WHO"}]}`:             {api.StartImports},
+	`{"logins":[{"login":"WHO"}]}`:            {api.StartImports},
+}
+
+// unrankedOperations are open to lesser administrators whoever they concern.
+var unrankedOperations = []api.Operation{
+	// These show settings and delivery records, but no message body or secret.
+	api.Connections, api.Trace, api.UserDetails, api.UserSessions, api.SearchSignIns, api.AppPasswords, api.PreviewRetention, api.FindUsers,
+	api.MailRules, api.RuleSummary, api.ImportStatus, api.ImportReport, api.References, api.SharedFolders, api.FreeBusy, api.PreviewFooter,
+	api.TestAccess, api.FindQueued, api.SearchQuarantine, api.TestFilter, api.DomainDNS,
+	// These act on the company, or on something that is not a user.
+	api.SetLogo, api.RemoveLogo, api.ChangeOwnPassword, api.SendTestAlert, api.ChangeSettings, api.ChangeUserDefaults, api.ChangeOldServer,
+	api.ChangeImportSchedule, api.RunImportsNow, api.StartCutover, api.ShowMailingList, api.DeleteMailingList, api.ListMembers,
+	api.AddListMembers, api.RemoveListMembers, api.ResumeListMembers, api.HeldPosts, api.ShowHeldPost, api.ApprovePost, api.RejectPost,
+	api.DeleteRoom, api.DeleteDevice, api.SetFooter, api.RemoveFooter, api.ChangeMembers, api.DeleteGroup, api.ChangeSenders,
+	api.ChangeFilter, api.CreateDomain, api.ChangeDomain, api.DeleteDomain,
+	// These manage mail in transit without showing or redirecting it.
+	api.QueueRetry, api.QueueHold, api.QueueRelease, api.QueueDelete, api.ReleaseQuarantined, api.DeleteQuarantined, api.ReleaseSelection,
+	api.DeleteSelection,
+	// Each entry of the list is checked.
+	api.PreviewUserList, api.ImportUserList,
+	// Reading everyone's archived mail is the purpose of the auditor's role.
+	api.SearchArchive, api.ShowArchived,
+}
+
+func TestEveryOperationIsRankedOrExempt(t *testing.T) {
+	decided := slices.Clone(unrankedOperations)
+	for _, operations := range rankedRequests {
+		decided = append(decided, operations...)
+	}
+	for role, operations := range api.RoleOperations {
+		for _, o := range operations {
+			if role != apitypes.CompanyAdmin && strings.HasPrefix(o.Pattern(), "POST ") && !slices.Contains(decided, o) {
+				t.Errorf("%s: add it to Accounts.subjects and rankedRequests, or to unrankedOperations", o.Pattern())
 			}
 		}
 	}
+}
+
+// newRankedUser returns eva as a company administrator. She and person1 each have a quarantined message whose ID is the address.
+func newRankedUser(t *testing.T) protectedUser {
+	p := newProtectedUser(t)
+	p.do(&domain.UpdateUser{User: p.id, Name: new("Eva Malá"), Aliases: &[]string{"former@company.test"},
+		Attributes: AdminLinkAttributes(p.acc.d.State.Admins()[0].ID, 0)})
+	quarantine := api.CompanyQuarantine.Handle(func(context.Context) (q apitypes.CompanyQuarantine, _ error) {
+		for _, to := range []string{evaAddress, "person1@company.test"} {
+			q.Entries = append(q.Entries, apitypes.QuarantinedMessage{Office: "hq", ID: to, Recipients: []string{to}})
+		}
+		return q, nil
+	})
+	p.acc.d.APIClient = func() *api.Client { return api.NewInProcessClient(api.Handler([]api.Route{quarantine}, nil)) }
+	return p
+}
+
+// expectRank sends a request, and one for its confirmation, to a guarded operation that does nothing.
+func (p protectedUser) expectRank(role apitypes.Role, o api.Operation, request string, isRefused bool) {
+	p.t.Helper()
+	handle := reflect.ValueOf(o).MethodByName("Handle")
+	signature := handle.Type().In(0)
+	route := handle.Call([]reflect.Value{reflect.MakeFunc(signature, func([]reflect.Value) []reflect.Value {
+		return []reflect.Value{reflect.Zero(signature.Out(0)), reflect.Zero(signature.Out(1))}
+	})})[0].Interface().(api.Route)
+	handler := api.Handler(api.Guard([]api.Route{route}, p.acc.CheckRank), nil)
+	ctx := apitypes.WithActor(p.ctx, apitypes.Actor{Name: "petr", Role: role, Office: p.user().Home})
+	for _, prefix := range []string{api.Prefix, api.Prefix + api.ConfirmationPath} {
+		w, path := httptest.NewRecorder(), prefix+reflect.ValueOf(o).String()
+		handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", path, strings.NewReader(request)))
+		if isRefused && !strings.Contains(w.Body.String(), "denied.administrator") || !isRefused && w.Code != 200 {
+			p.t.Errorf("%s %s as %s: %d %s", path, request, role, w.Code, w.Body)
+		}
+	}
+}
+
+func TestRankedOperationsRefuseLesserAdministrators(t *testing.T) {
+	p := newRankedUser(t)
+	for request, operations := range rankedRequests {
+		for _, o := range operations {
+			for role := range api.RoleOperations {
+				if api.IsAllowed(role, o) {
+					p.expectRank(role, o, strings.ReplaceAll(request, "WHO", evaAddress), role != apitypes.CompanyAdmin)
+					p.expectRank(role, o, strings.ReplaceAll(request, "WHO", "person1@company.test"), false)
+				}
+			}
+		}
+	}
+}
+
+func TestRankCoversEveryNameOfAUser(t *testing.T) {
+	p := newRankedUser(t)
+	const role = apitypes.DomainAdmin
+	for _, a := range []apitypes.Alias{{Address: "ceo@company.test", Target: "eva"},
+		{Address: "top@company.test", Target: "ceo@company.test"}} {
+		_, err := p.acc.CreateAlias(p.ctx, a)
+		p.check(err)
+	}
+	_, err := p.acc.PutGroup(p.ctx, apitypes.GroupChange{Group: apitypes.Group{Address: "team@company.test", Members: []string{"eva"}}})
+	p.check(err)
+	sendAs := func(name string) string { return `{"address":"person2","send_as":["` + name + `"]}` }
+	placeholder := binding.Placeholder("x@company.test", p.id)
+	for _, name := range []string{"eva", " EVA@Company.test", "eva mala", "X <eva@company.test>", "eva+bank@company.test", "former",
+		"ceo@company.test", "top+x@company.test", placeholder} {
+		p.expectRank(role, api.ChangeUser, sendAs(name), true)
+	}
+	p.expectRank(role, api.PutDevice, `{"as":"`+p.acc.parkSender(placeholder)+`"}`, true)
+	p.expectRank(role, api.ChangeUser, sendAs("team@company.test"), false)
+	if p.acc.AddressConflict(apitypes.WithActor(p.ctx, apitypes.Actor{Role: role}), "eva+bank@company.test") == "" {
+		t.Error("an imported list can take one of her addresses")
+	}
+
+	// A right that a company administrator granted does not block other changes, but it cannot be passed on.
+	_, err = p.acc.ChangeUser(p.ctx, apitypes.UserChange{Address: "person2", SendAs: &[]string{evaAddress}})
+	p.check(err)
+	p.expectRank(role, api.ChangeUser, sendAs(evaAddress), false)
+	p.acc.d.ListReferences = func(context.Context, apitypes.ReferenceQuery) (apitypes.ReferenceList, error) {
+		key := apitypes.ReferenceKey{Kind: apitypes.RefSuccessor, Holder: evaAddress}
+		return apitypes.ReferenceList{References: []apitypes.Reference{{ReferenceKey: key, IsSolelyResponsible: true, CanTransfer: true}}}, nil
+	}
+	p.expectRank(role, api.HandOver, `{"from":"person2"}`, true)
 }

@@ -209,7 +209,7 @@ func (acc *Accounts) holder(ctx context.Context, address string) (h holder, err 
 				NextStep: "To make the address available: posthouse alias delete " + address}
 		}
 		h.person, h.name = u, u.Name
-		return h, cmp.Or(acc.CheckOfficeAccess(ctx, u.Home), acc.mayClose(ctx, u))
+		return h, acc.CheckOfficeAccess(ctx, u.Home)
 	}
 	var targets []domain.Target
 	if h.group = acc.groupByAddress(address); h.group != nil {

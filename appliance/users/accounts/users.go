@@ -205,17 +205,11 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 	if err == nil {
 		err = acc.mayChange(u, &r)
 	}
-	if err == nil && r.Disabled != nil && *r.Disabled {
-		err = acc.mayClose(ctx, u)
-	}
 	if err == nil && r.NewAddress != nil && IsList(u) {
 		_, err = ParseListAddress(*r.NewAddress)
 	}
 	if err == nil && r.NewAddress != nil {
 		err = acc.mayTake(ctx, *r.NewAddress)
-	}
-	if err == nil && (r.NewAddress != nil || r.Password != nil) {
-		err = acc.CheckCanChangeSignIn(ctx, u)
 	}
 	if err == nil {
 		err = ValidateQuota(r.Quota)
@@ -290,16 +284,14 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 	if r.Disabled != nil && !*r.Disabled {
 		attributes[DeleteDateAttribute] = "" // the day of who had left
 	}
+	addedSenders := acc.addedSenders(&r)
 	if r.SendAs != nil {
 		named, err := acc.whom(*r.SendAs)
 		if err != nil {
 			return apitypes.User{}, err
 		}
 		r.SendAs = &named
-		for _, address := range named {
-			if slices.Contains(u.SendAs, address) {
-				continue
-			}
+		for _, address := range addedSenders {
 			if a, err := mesh.ParseAddress(address); err != nil || acc.d.State.Resolve(a).Kind != domain.Inside {
 				return apitypes.User{}, apitypes.Errorf(apitypes.NotFound, "user.send-as", "No one in the company has the address %s.", address)
 			}
@@ -317,6 +309,9 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 		if _, err := acc.d.Propose(ctx, c); err != nil {
 			return apitypes.User{}, err
 		}
+	}
+	for _, address := range addedSenders {
+		acc.notifyOfSender(ctx, address, u.Address)
 	}
 	if u, err = acc.user(ctx, r.Address); err != nil {
 		return apitypes.User{}, err
@@ -347,7 +342,7 @@ func (acc *Accounts) renamed(u *domain.User, to string) []string {
 func (acc *Accounts) DeleteUser(ctx context.Context, address string) error {
 	u, err := acc.user(ctx, address)
 	if err == nil {
-		err = cmp.Or(acc.mayDelete(u), acc.mayClose(ctx, u))
+		err = acc.mayDelete(u)
 	}
 	if err != nil {
 		return err

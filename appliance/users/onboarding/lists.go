@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/rows"
@@ -331,6 +332,10 @@ func (n *Service) complete(ctx context.Context, l *list) {
 	}
 	for _, c := range l.Changes {
 		if err := n.until(ctx, l, func(ctx context.Context) error {
+			onlyJoinsGroups := c == apitypes.UserChange{Address: c.Address}
+			if err := n.d.Company.CheckRank(ctx, api.ChangeUser, &c); err != nil && !onlyJoinsGroups {
+				return err
+			}
 			_, err := n.d.Company.ChangeUser(ctx, c)
 			return err
 		}); ctx.Err() != nil {

@@ -8,7 +8,6 @@
 package onboarding
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -53,9 +52,9 @@ type Company interface {
 	UserBySetupCode(code string) (*domain.User, bool)
 	// CheckCanSetPassword returns an error if the user cannot be given a password in Posthouse.
 	CheckCanSetPassword(*domain.User) error
-	// CheckCanChangeSignIn returns an error if the caller's role is too low to change how the user
-	// signs in. Issuing a setup link is such a change.
-	CheckCanChangeSignIn(context.Context, *domain.User) error
+	// CheckRank returns an error if a request acts on an administrator who outranks the caller. The node has checked the
+	// users that a request names, but not those in a list.
+	CheckRank(ctx context.Context, o api.Operation, request any) error
 	// DescribePasswordReset describes the app passwords and second factors that a user would lose if
 	// a new setup link reset the password. It returns the lines for a confirmation, or nil if none
 	// would be lost. It returns an error if the caller may not remove them.
@@ -204,7 +203,8 @@ func (n *Service) invited(ctx context.Context, r apitypes.InvitationRequest) (us
 		}
 		for i := range l.Users {
 			m := &l.Users[i]
-			if u, ok := n.state.User(m.ID); ok && u.Deleted == 0 && u.Attributes[accounts.OffboardedAttribute] == "" {
+			if u, ok := n.state.User(m.ID); ok && u.Deleted == 0 && u.Attributes[accounts.OffboardedAttribute] == "" &&
+				n.d.Company.CheckRank(ctx, api.Invitations, &apitypes.InvitationRequest{Users: []string{u.Address}}) == nil {
 				us, private[m.ID] = append(us, u), m
 			}
 		}
@@ -277,7 +277,7 @@ func (n *Service) invitations(ctx context.Context, r apitypes.InvitationRequest)
 
 // renew gives somebody a new link.
 func (n *Service) renew(ctx context.Context, u *domain.User) (*domain.User, error) {
-	if err := cmp.Or(n.d.Company.CheckCanSetPassword(u), n.d.Company.CheckCanChangeSignIn(ctx, u)); err != nil {
+	if err := n.d.Company.CheckCanSetPassword(u); err != nil {
 		return nil, err
 	}
 	if err := n.d.Company.ResetForSetupLink(ctx, u); err != nil {

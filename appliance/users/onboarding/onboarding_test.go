@@ -360,3 +360,24 @@ func TestAListCompletesWhoIsThere(t *testing.T) {
 		t.Error("there is something left to do")
 	}
 }
+
+func TestListHidesTheLinkOfAHigherAdministrator(t *testing.T) {
+	o := newOffice(t)
+	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "karel", Role: apitypes.DomainAdmin})
+	if _, err := o.x.add(ctx, listOf(2)); err != nil {
+		t.Fatal(err)
+	}
+	request := apitypes.InvitationRequest{ImportID: o.run(over).ID, Renew: true}
+	before, err := o.x.invitations(ctx, request)
+	if err != nil || len(before) != 2 {
+		t.Fatalf("%+v, %v", before, err)
+	}
+	u, _ := o.state.Login(before[0].Address)
+	link := accounts.AdminLinkAttributes(o.state.Admins()[0].ID, 0)
+	if _, err := o.propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: link}); err != nil {
+		t.Fatal(err)
+	}
+	if after, err := o.x.invitations(ctx, request); err != nil || len(after) != 1 || after[0].Address == u.Address {
+		t.Errorf("%+v, %v", after, err)
+	}
+}

@@ -39,7 +39,7 @@ func (p *Service) CalendarsPart() part.Part {
 		Ops: []api.Route{
 			api.FreeBusy.Handle(p.freeBusy),
 			api.ShareCalendar.Handle(api.RouteToHome(api.ShareCalendar, p.Offices, func(r apitypes.CalendarShare) string { return r.Owner },
-				api.NoResult(p.share))),
+				api.NoResult(p.shareCalendarAsAdmin))),
 		},
 		PublicHandlers: map[string]http.Handler{
 			davd.Prefix: programs, "/.well-known/caldav": toRoot, "/.well-known/carddav": toRoot,

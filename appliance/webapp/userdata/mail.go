@@ -52,7 +52,7 @@ func (p *Service) MailPart() part.Part {
 			api.RuleSummary.Handle(m.ruleSummary),
 			api.SharedFolders.Handle(api.RouteToHome(api.SharedFolders, p.Offices, func(a string) string { return a }, p.SharedFolders)),
 			api.ShareFolder.Handle(api.RouteToHome(api.ShareFolder, p.Offices,
-				func(r apitypes.FolderShare) string { return r.Owner }, p.ShareFolder)),
+				func(r apitypes.FolderShare) string { return r.Owner }, p.shareFolderAsAdmin)),
 		},
 		OfficeHandlers: map[string]http.Handler{"POST " + foldersPath: http.HandlerFunc(p.serveFolders)},
 		PublicHandlers: web,

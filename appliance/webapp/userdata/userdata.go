@@ -73,6 +73,8 @@ type Company interface {
 	// ActorName returns the name under which all offices record the caller's actions, or "" if the
 	// context has no caller.
 	ActorName(context.Context) string
+	// NotifyOfAccess tells a user that the calling administrator gave someone access to the user's data.
+	NotifyOfAccess(ctx context.Context, address, subject, sentence string)
 	// RecordAuditAs adds an audit log entry, attributed to actor, for a change that affects only
 	// this office.
 	RecordAuditAs(ctx context.Context, actor, text string) error
