@@ -264,7 +264,7 @@ func New(d Deps) *Store {
 //	cal/M/i                       when Reindex last recomputed M, in Unix seconds
 //	cal/M/d                       how many objects M has deleted
 //	cal/M/d/NUMBER                Deleted: one of the last
-//	cal/M/d/m-HASH OF KEY         Deleted: by a Migration
+//	cal/M/d/m-HASH OF KEY         Deleted: removed or replaced by a Migration
 //	cal/M/v/HOME VERSION          Baseline: the revisions at that takeover
 //	cal/M/e                       empty: M had been restored before a takeover
 //	calsend/M/TIME/ID             Mail to send

@@ -13,7 +13,7 @@ import (
 	"posthouse/mesh"
 )
 
-// ImportOutcome is what an import does with one event or task. They are matched by UID, across all of the user's calendars.
+// ImportOutcome is what an import does with one event or task. They are matched across all of the user's calendars; see assignUID.
 type ImportOutcome int
 
 // The outcomes of an import.
@@ -94,9 +94,10 @@ func (i *Import) Preview(ctx context.Context, objects iter.Seq[*ical.Component],
 
 type importPlan struct {
 	ImportResult
-	uid    string
-	at     place
-	stored *Object // nil if the object is new
+	uid     string
+	newName string
+	at      place
+	stored  *Object // nil if the object is new
 }
 
 // planImport decides the outcome for an object and prepares it for storing.
@@ -107,7 +108,15 @@ func planImport(r rows.Reader, m mesh.MailboxID, who *schedule.Calendar, o *ical
 	} else if kind != "VEVENT" && kind != "VTODO" {
 		return plan, ErrPlace
 	}
-	plan.uid, plan.IsTask = uid, kind == "VTODO"
+	if plan.newName, err = assignUID(r, m, o, false); err != nil {
+		return plan, err
+	}
+	plan.uid, plan.IsTask = uidOf(o), kind == "VTODO"
+	if plan.uid != uid && len(o.Bytes()) > ical.MaxSize {
+		plan.Outcome = ImportSkipped
+		return plan, nil
+	}
+	uid = plan.uid
 	var old *ical.Component
 	if plan.at, plan.stored, old, err = existing(r, m, uid); err != nil {
 		return plan, err
@@ -217,7 +226,7 @@ func (i *Import) write(x *change, target Collection, plan importPlan, data *ical
 	record := importChange{uid: plan.uid}
 	if plan.stored != nil {
 		target, record.before = Collection{ID: plan.at.Collection}, plan.stored.Data
-	} else if plan.at.Name = arrivedAs(plan.uid); plan.IsTask && !target.Takes("VTODO") {
+	} else if plan.at.Name = plan.newName; plan.IsTask && !target.Takes("VTODO") {
 		target = Collection{ID: DefaultTasks, Kind: Calendar, Name: "Tasks", Components: []string{"VTODO"}}
 	}
 	c, err := x.collection(x.t, x.p.Mailbox, target.ID)

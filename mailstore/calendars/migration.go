@@ -21,6 +21,9 @@ var ErrRoomImport = errors.New("the calendar of a room is not imported; importin
 type Migration struct {
 	// ExtendsHorizon asks rooms to accept bookings up to a year ahead, whatever their policy. Only an administrator's import sets it.
 	ExtendsHorizon bool
+	// IsFromFiles is true if the items come from files, which are not snapshots of one server. Put then changes the UID of an item if an
+	// unrelated object has it, adds what was deleted here, skips older versions, and keeps what it replaces among the deleted items.
+	IsFromFiles bool
 
 	store   *Store
 	mailbox mesh.MailboxID

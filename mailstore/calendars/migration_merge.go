@@ -32,6 +32,8 @@ const (
 	MigrationFull MigrationOutcome = 8
 	// MigrationLostPhoto appears only as MigrationRecord.Problem; see MigrationItem.HasLostPhoto.
 	MigrationLostPhoto MigrationOutcome = 9
+	// MigrationOutdated means that the version here takes precedence over the one in a file. It is never stored.
+	MigrationOutdated MigrationOutcome = 10
 )
 
 // foreignDigest is in MigrationRecord.Ours if the object was here first, and differs from the source's.
@@ -143,11 +145,19 @@ type merge struct {
 	data    *ical.Component
 	digests []string
 	theirs  string
+	name    string // of a new event or task, or "" for the default
 }
 
 // put merges one item, and returns the size of the object that was here.
 func (g *Migration) put(x *change, collection string, item *MigrationItem) (outcome MigrationOutcome, size int, err error) {
 	m := &merge{change: x, migration: g}
+	if g.IsFromFiles {
+		if m.name, err = g.assignItemUID(x, collection, item); err != nil {
+			return 0, 0, err
+		} else if len(item.data) > ical.MaxSize { // because of a longer UID
+			return MigrationConflict, 0, nil
+		}
+	}
 	if m.record, _, err = get[MigrationRecord](x.t, objectRecords(g.mailbox)+recordID(item.Type.Kind(), item.Key)); err != nil {
 		return 0, 0, err
 	}
@@ -164,9 +174,12 @@ func (g *Migration) put(x *change, collection string, item *MigrationItem) (outc
 	if err := m.prepare(item); err != nil {
 		return 0, 0, err
 	}
-	if m.here == nil {
+	switch {
+	case m.here == nil:
 		outcome, err = m.add()
-	} else {
+	case g.IsFromFiles && r.Theirs != m.theirs && m.here.isUnedited(r) && m.isOutdated():
+		return MigrationOutdated, size, nil
+	default:
 		outcome, err = m.update()
 	}
 	if m.target != nil || m.here == nil {
@@ -228,10 +241,11 @@ func (m *merge) prepare(item *MigrationItem) (err error) {
 // add handles an object that is not here.
 func (m *merge) add() (MigrationOutcome, error) {
 	r := &m.record
+	wasDeleted := len(r.Ours) > 0 && !m.migration.IsFromFiles
 	switch {
-	case len(r.Ours) > 0 && r.Theirs == m.theirs:
+	case wasDeleted && r.Theirs == m.theirs:
 		return MigrationUnchanged, nil
-	case len(r.Ours) > 0 || m.target == nil:
+	case wasDeleted || m.target == nil:
 		return MigrationDeletedHere, nil
 	case m.target.Objects >= MaxObjects:
 		return MigrationFull, nil
@@ -241,7 +255,7 @@ func (m *merge) add() (MigrationOutcome, error) {
 		if outcome, err := m.checkMeetingIsNew(); err != nil || outcome != MigrationAdded {
 			return outcome, err
 		}
-		name = arrivedAs(r.UID)
+		name = cmp.Or(m.name, arrivedAs(r.UID))
 		// The row of a deleted meeting would let the imported one send in the name of its secretary.
 		if err := m.deleteIfPresent(m.space().uid("w", r.UID)); err != nil {
 			return 0, err
@@ -264,6 +278,7 @@ func (m *merge) checkMeetingIsNew() (MigrationOutcome, error) {
 	case has(rows.uid("m", uid)): // it is in a colleague's calendar, and a copy here would take its replies
 		return MigrationConflict, err
 	case !has(rows.uid("s", uid)):
+	case m.migration.IsFromFiles && !m.owned(m.p, m.now, "").IsUpcomingMeeting(m.data):
 	case has(rows.uid("x", uid)), !schedule.IsRecurring(m.data), has(rows.gone(DefaultCalendar, arrivedAs(uid))):
 		return MigrationDeletedHere, err
 	}
@@ -296,6 +311,10 @@ func (m *merge) update() (outcome MigrationOutcome, err error) {
 	}
 	if outcome != MigrationChanged {
 		m.bytes, m.data = here.object.Data, here.data
+	} else if m.migration.IsFromFiles {
+		if err := m.keepReplaced(); err != nil {
+			return 0, err
+		}
 	}
 	isMoved, err := m.followsMove()
 	switch {

@@ -260,18 +260,32 @@ func (x *change) restoreCopy(kind Kind, o Object, used bool) error {
 	if c.Objects >= MaxObjects {
 		return ErrTooMany
 	}
-	uid := hash(o.UID + " " + string(o.Data))
-	if kind == Contacts {
-		o.Name = uid + ".vcf"
-		if used {
-			o.Data, o.UID = withUID(o.Data, uid), uid
-		}
+	data, err := detachCopy(kind, &o, used)
+	if err != nil {
+		return err
+	} else if kind == Contacts {
 		x.store(&c, nil, &o)
 		return nil
 	}
+	o.ScheduleTag = c.Rev + 1
+	x.store(&c, nil, &o)
+	x.index(&c, &o, data)
+	return nil
+}
+
+// detachCopy turns o into a copy that can be stored beside the original and notifies nobody. It returns the parsed copy, or nil for
+// a contact, which keeps its UID unless that is taken.
+func detachCopy(kind Kind, o *Object, isUIDTaken bool) (*ical.Component, error) {
+	uid := hash(o.UID + " " + string(o.Data))
+	if kind == Contacts {
+		if o.Name = uid + ".vcf"; isUIDTaken {
+			o.Data, o.UID = withUID(o.Data, uid), uid
+		}
+		return nil, nil
+	}
 	data, err := ical.Parse(o.Data)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, e := range data.Events() {
 		e.Set("UID", uid)
@@ -281,10 +295,8 @@ func (x *change) restoreCopy(kind Kind, o Object, used bool) error {
 			}
 		}
 	}
-	o.Name, o.UID, o.Data, o.ScheduleTag = uid+".ics", uid, data.Bytes(), c.Rev+1
-	x.store(&c, nil, &o)
-	x.index(&c, &o, data)
-	return nil
+	o.Name, o.UID, o.Data = uid+".ics", uid, data.Bytes()
+	return data, nil
 }
 
 // content names what an object says to people: not how often it was written, by which

@@ -114,6 +114,13 @@ func describeItems(messages, events, contacts int) string {
 
 func (a *app) printFileImport(state apitypes.FileImport) {
 	fmt.Fprintf(a.Out, "Imported %s. Already present: %d.\n", describeItems(state.Messages, state.Events, state.Contacts), state.Existing)
+	if state.ReplacedCount > 0 {
+		fmt.Fprintf(a.Out, "Replaced (%d):\n", state.ReplacedCount)
+		for _, title := range state.Replaced {
+			fmt.Fprintln(a.Out, printable("  "+title))
+		}
+		fmt.Fprintln(a.Out, `The previous versions can be restored for 30 days from "Deleted events and tasks" or "Deleted contacts".`)
+	}
 	if state.LeftOutCount > 0 {
 		fmt.Fprintf(a.Out, "Left out (%d):\n", state.LeftOutCount)
 	}

@@ -63,12 +63,17 @@ type FileImport struct {
 	Percent int `json:"percent"`
 	// Messages is the number of messages added.
 	Messages int `json:"messages"`
-	// Events is the number of events and tasks added.
+	// Events is the number of events and tasks added or replaced.
 	Events int `json:"events"`
-	// Contacts is the number of contacts added.
+	// Contacts is the number of contacts added or replaced.
 	Contacts int `json:"contacts"`
 	// Existing is the number of items that were skipped because the user already had them.
 	Existing int `json:"existing"`
+	// Replaced has the titles of the first 1,000 events, tasks and contacts that replaced an earlier
+	// version. The user can restore those versions from the deleted items for 30 days.
+	Replaced []string `json:"replaced,omitempty"`
+	// ReplacedCount is the total number of events, tasks and contacts that replaced an earlier version.
+	ReplacedCount int `json:"replaced_count,omitempty"`
 	// LeftOut lists the first 1,000 items that were not imported or were imported only in part.
 	LeftOut []LeftOutItem `json:"left_out,omitempty"`
 	// LeftOutCount is the total number of items that were not imported or were imported only in

@@ -65,6 +65,7 @@ var (
 	errRepeated     = newError(apitypes.Usage, "repeated", "An earlier entry has the same ID.")
 	errPartial      = newError(apitypes.Usage, "partial", "The entry was imported, but its invalid values were omitted.")
 	errChangedHere  = newError(apitypes.Usage, "changed", "The entry was skipped because it has been changed or deleted in Posthouse.")
+	errOutdated     = newError(apitypes.Usage, "outdated", "The entry was skipped because Posthouse has a newer or more complete version.")
 	errNoCollection = newError(apitypes.Usage, "collection", "The calendar or address book is full, or cannot be created.")
 	errNoRoom       = newError(apitypes.Usage, "room", "The meeting was imported, but its room is not booked.")
 

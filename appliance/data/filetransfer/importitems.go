@@ -28,20 +28,21 @@ const (
 	batchItems       = 200
 )
 
-// itemImporter adds events, tasks and contacts with a calendars.Migration, which matches them by UID and notifies nobody.
+// itemImporter adds events, tasks and contacts with a calendars.Migration, which notifies nobody.
 type itemImporter struct {
 	*importer
 	migration *calendars.Migration
-	// events has the UIDs so far, because Google exports a meeting with each calendar that shows it.
-	events map[string]bool
+	events    calendars.SeenEntries
 	// contacts has the address book of each UID so far, and under "BOOK/UID" a hash of the card.
 	contacts map[string]string
+	// storedUIDs has the UID under which each contact of the current file is stored, by the UID that readContact gave it.
+	storedUIDs map[string]string
 }
 
 func (im *importer) importItems(ctx context.Context, sources []*archive.Source, described []*archive.Collection) error {
-	x := &itemImporter{importer: im, migration: im.store.Calendars().NewMigration(im.box.ID()), events: map[string]bool{},
+	x := &itemImporter{importer: im, migration: im.store.Calendars().NewMigration(im.box.ID()), events: calendars.SeenEntries{},
 		contacts: map[string]string{}}
-	x.migration.ExtendsHorizon = im.isByAdministrator
+	x.migration.ExtendsHorizon, x.migration.IsFromFiles = im.isByAdministrator, true
 	if err := x.migration.Check(); errors.Is(err, calendars.ErrRoomImport) {
 		for _, source := range sources {
 			im.leaveOut(source.Path, "", errNoCollection)
@@ -125,7 +126,7 @@ func (x *itemImporter) readEvent(place string, entry ical.Entry) (item calendars
 	switch {
 	case entry.Problem == ical.Unsupported || !slices.Contains([]string{"", "PUBLISH", "REQUEST"}, entry.Method):
 		x.leaveOut(place, "", errNotEvent)
-	case entry.Problem == ical.Duplicate || x.events[entry.UID]:
+	case entry.Problem == ical.Duplicate || entry.Problem == "" && !x.events.Add(entry.Object):
 		x.leaveOut(place, "", errRepeated)
 	case entry.Problem != "":
 		x.leaveOut(place, "", errEntry)
@@ -137,7 +138,6 @@ func (x *itemImporter) readEvent(place string, entry ical.Entry) (item calendars
 		} else if entry.HasInvalidLines {
 			x.leaveOut(place, item.Title, errPartial)
 		}
-		x.events[strings.Clone(entry.UID)] = true
 		return item, true
 	}
 	return item, false
@@ -155,13 +155,36 @@ func (x *itemImporter) importContacts(ctx context.Context, source *archive.Sourc
 		return errDamaged
 	}
 	target := cmp.Or(source.Collection, &archive.Collection{ID: calendars.DefaultContacts, Name: "Contacts", IsAddressBook: true})
-	return x.put(ctx, source, *target, func(yield func(calendars.MigrationItem) bool) {
-		for entry := range file.Entries {
-			if item, ok := x.readContact(fmt.Sprintf("%s:%d", source.Path, entry.Line), target.ID, entry); ok && !yield(item) {
-				return
+	x.storedUIDs = map[string]string{}
+	members, hasGroups := map[string]string{}, false // members has UIDs by the MemberKey in the file
+	cards := func(areGroups bool) iter.Seq[calendars.MigrationItem] {
+		return func(yield func(calendars.MigrationItem) bool) {
+			for entry := range file.Entries {
+				isGroup, key := entry.Err == nil && entry.Card.IsGroup(), ""
+				if hasGroups = hasGroups || isGroup; isGroup != areGroups {
+					continue
+				} else if isGroup {
+					entry.Card.RemapMembers(members)
+				} else if entry.Err == nil {
+					key = strings.Clone(card.MemberKey(entry.Card.UID()))
+				}
+				item, ok := x.readContact(fmt.Sprintf("%s:%d", source.Path, entry.Line), target.ID, entry)
+				if key != "" && members[key] == "" {
+					members[key] = item.UID
+				}
+				if ok && !yield(item) {
+					return
+				}
 			}
 		}
-	})
+	}
+	if err := x.put(ctx, source, *target, cards(false)); err != nil || !hasGroups {
+		return err
+	}
+	for key, uid := range members { // groups come last, because their members may have got other UIDs
+		members[key] = cmp.Or(x.storedUIDs[uid], uid)
+	}
+	return x.put(ctx, source, *target, cards(true))
 }
 
 func (x *itemImporter) readContact(place, book string, entry card.Entry) (item calendars.MigrationItem, ok bool) {
@@ -213,9 +236,12 @@ func (x *itemImporter) put(ctx context.Context, source *archive.Source, target a
 		if err != nil {
 			return err
 		}
-		outcomes, err := x.migration.Put(ctx, id, batch)
+		stored := slices.Clone(batch)
+		outcomes, err := x.migration.Put(ctx, id, stored)
 		for i, outcome := range outcomes {
-			x.count(source, batch[i], outcome)
+			if x.count(source, batch[i], outcome); target.IsAddressBook {
+				x.storedUIDs[batch[i].UID] = stored[i].UID
+			}
 		}
 		batch = nil
 		return err
@@ -234,10 +260,17 @@ func (x *itemImporter) count(source *archive.Source, item calendars.MigrationIte
 	switch outcome {
 	case calendars.MigrationConflict, calendars.MigrationDeletedHere:
 		x.leaveOut(source.Path, item.Title, errChangedHere)
+	case calendars.MigrationOutdated:
+		x.leaveOut(source.Path, item.Title, errOutdated)
 	case calendars.MigrationFull:
 		x.leaveOut(source.Path, item.Title, errNoCollection)
 	default:
 		x.update(func(f *apitypes.FileImport) {
+			if outcome == calendars.MigrationChanged {
+				if f.ReplacedCount++; len(f.Replaced) < maxListedItems {
+					f.Replaced = append(f.Replaced, shorten(item.Title))
+				}
+			}
 			if outcome != calendars.MigrationAdded && outcome != calendars.MigrationChanged {
 				f.Existing++
 			} else if item.Type == calendars.ContactItem {

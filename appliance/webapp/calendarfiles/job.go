@@ -145,20 +145,18 @@ func countEntries(sources []source) (n int) {
 	return n
 }
 
-// objects yields the objects of a source that can be imported. Before that, it calls visit with each entry and its rejection. uids
-// has those of the earlier sources: Google exports a meeting with each calendar that shows it.
-func (s *Service) objects(j *job, from source, uids map[string]bool, visit func(ical.Entry, string)) iter.Seq[*ical.Component] {
+// objects yields the objects of a source that can be imported. Before that, it calls visit with each entry and its rejection. seen
+// has the entries of the earlier sources.
+func (s *Service) objects(j *job, from source, seen calendars.SeenEntries, visit func(ical.Entry, string)) iter.Seq[*ical.Component] {
 	return func(yield func(*ical.Component) bool) {
 		for entry := range from.file.Entries() {
-			if entry.Problem == "" && uids[entry.UID] {
+			if rejection(entry) == "" && !seen.Add(entry.Object) {
 				entry.Problem = ical.Duplicate
 			}
 			s.locked(func() { j.Done = min(j.Done+1, j.Total) })
 			reason := rejection(entry)
-			if visit(entry, reason); reason == "" {
-				if uids[entry.UID] = true; !yield(entry.Object) {
-					return
-				}
+			if visit(entry, reason); reason == "" && !yield(entry.Object) {
+				return
 			}
 		}
 	}
@@ -168,10 +166,10 @@ func (s *Service) objects(j *job, from source, uids map[string]bool, visit func(
 func (s *Service) startPreview(j *job, zone *time.Location) {
 	sources := j.sources
 	s.start(j, previewing, countEntries(sources), func(ctx context.Context) error {
-		found, uids := summary{added: make([]addedCounts, len(sources))}, map[string]bool{}
+		found, seen := summary{added: make([]addedCounts, len(sources))}, calendars.SeenEntries{}
 		for i, from := range sources {
 			var current ical.Entry
-			objects := s.objects(j, from, uids, func(entry ical.Entry, reason string) {
+			objects := s.objects(j, from, seen, func(entry ical.Entry, reason string) {
 				if current = entry; reason != "" {
 					found.Unreadable.add(maxProblems, listedEntry{Title: shorten(entry.Title), Reason: reason, File: from.fileName, Line: entry.Line})
 				}
@@ -202,9 +200,9 @@ func (s *Service) startImport(j *job) {
 		}
 	}
 	s.start(j, importing, countEntries(sources), func(ctx context.Context) error {
-		uids := map[string]bool{}
+		seen := calendars.SeenEntries{}
 		for i, from := range sources {
-			if err := j.importer.Add(ctx, targets[i], s.objects(j, from, uids, func(ical.Entry, string) {}), count); err != nil {
+			if err := j.importer.Add(ctx, targets[i], s.objects(j, from, seen, func(ical.Entry, string) {}), count); err != nil {
 				return err
 			}
 		}
