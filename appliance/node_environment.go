@@ -58,7 +58,7 @@ type Environment struct {
 	// OldServerRoots holds the CAs that are trusted when importing from another server. Only the
 	// simulator sets it; if it is nil, the system's are used.
 	OldServerRoots *x509.CertPool
-	// ConserveMemory keeps the heap small until release is called. It is used while mail is imported from
+	// ConserveMemory keeps the heap small until release is called. It is used during imports from files and
 	// another server. It affects the whole process, so the simulator leaves it nil.
 	ConserveMemory func() (release func())
 	// OpenElection opens the storage in dir for the Raft state, with which offices elect the master

@@ -20,7 +20,8 @@ import (
 func filesPart(n *Node) (Part, error) {
 	s, err := filetransfer.New(filetransfer.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n},
 		Disk: n.env.Disk, Directory: filepath.Join(n.cfg.DataDir, "uploads"), Now: n.now, Log: n.logger("files"),
-		Settings: func(u *domain.User) (map[string]any, error) { return exportedSettings(n, u) },
+		ConserveMemory: n.env.ConserveMemory,
+		Settings:       func(u *domain.User) (map[string]any, error) { return exportedSettings(n, u) },
 		FreeBytes: func() int64 {
 			var fs unix.Statfs_t
 			if _, isReal := n.env.Disk.(log.Disk); !isReal || unix.Statfs(n.cfg.DataDir, &fs) != nil {

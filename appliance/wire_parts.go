@@ -140,7 +140,8 @@ func historyDeps(n *Node) tracking.Deps {
 // newPeople has what people with a mailbox set for themselves, and their pages.
 func newPeople(n *Node) (*userdata.Service, error) {
 	return userdata.New(userdata.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n},
-		Sign: n.sign, Authenticate: n.logins.httpLogin, FindUser: n.directories.UserByLogin, OnAuthenticated: ui.MarkAuthenticated,
+		ConserveMemory: n.env.ConserveMemory,
+		Sign:           n.sign, Authenticate: n.logins.httpLogin, FindUser: n.directories.UserByLogin, OnAuthenticated: ui.MarkAuthenticated,
 		Gate:           n.security.gate,
 		SubmitMessage:  n.post,
 		ForwardMessage: n.sendOn, Addresses: n.references.Tracker(), Senders: browserMail{n}.senders,

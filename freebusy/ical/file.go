@@ -2,7 +2,6 @@ package ical
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -17,20 +16,40 @@ import (
 // MaxFileComponents is the number of components that a file may have, including the changed occurrences of its series.
 const MaxFileComponents = 500_000
 
+// MaxIndexBytes limits File.IndexBytes.
+const MaxIndexBytes = 64 << 20
+
+const (
+	// maxGroupBytes limits the memory for parsing the components that have one UID. It is far more than one object needs, because
+	// some programs give all events the same UID.
+	maxGroupBytes = 40 << 20
+	// nodeBytes is the approximate memory of one property, parameter, group or rawComponent, without its text.
+	nodeBytes = 120
+)
+
+// parsedBytes estimates the memory that data takes once it is parsed.
+func parsedBytes(data []byte) int {
+	return 2*len(data) + nodeBytes*(bytes.Count(data, []byte("\n"))+bytes.Count(data, []byte(";"))+bytes.Count(data, []byte(",")))
+}
+
 // Errors of ReadFile. They wrap ErrInvalid.
 var (
 	ErrNoCalendar        = bad("the data is not a calendar")
 	ErrTruncated         = bad("the data is truncated")
 	ErrTooManyComponents = bad("too many components: the limit is %d", MaxFileComponents)
+	ErrIndexTooLarge     = bad("too many entries and time zones: the limit is %d bytes of memory", MaxIndexBytes)
 )
 
 // File is an iCalendar file with many events, such as an export or a feed. It is safe for concurrent use.
 type File struct {
 	// Calendar has the properties of the file's first VCALENDAR, such as its name.
 	Calendar *Component
+	// IndexBytes estimates the memory that the File holds besides its text: its time zones and its list of entries.
+	IndexBytes int
 
 	groups []*group // in the order of the file
 	byUID  map[string]*group
+	zones  map[[sha256.Size]byte]*Component // by their text, which concatenated files repeat
 }
 
 // group holds the components that have one UID.
@@ -80,13 +99,17 @@ type Entry struct {
 	HasInvalidLines bool
 }
 
-// ReadFile splits a file in UTF-8 into its entries, and keeps b. It is more tolerant than Parse, because the user cannot fix the
+// ReadFile splits a file in UTF-8 into its entries, and takes over b. It is more tolerant than Parse, because the user cannot fix the
 // file: a fault in one line or event does not hide the others, and text around the calendar is ignored.
 func ReadFile(b []byte) (*File, error) {
 	if b = Clean(b); !bytes.Contains(b, []byte("\n")) {
-		b = bytes.ReplaceAll(b, []byte("\r"), []byte("\n"))
+		for i, c := range b {
+			if c == '\r' {
+				b[i] = '\n'
+			}
+		}
 	}
-	f := &File{byUID: map[string]*group{}}
+	f := &File{byUID: map[string]*group{}, zones: map[[sha256.Size]byte]*Component{}}
 	var (
 		head                                 []byte // the properties of the current VCALENDAR
 		current                              rawComponent
@@ -126,12 +149,18 @@ func ReadFile(b []byte) (*File, error) {
 				return nil, err
 			}
 			current.calendar.method = strings.ToUpper(strings.TrimSpace(calendar.Value("METHOD")))
-			f.Calendar, depth = cmp.Or(f.Calendar, calendar), 0
+			if f.IndexBytes += 3*nodeBytes + len(head); f.Calendar == nil {
+				f.Calendar, f.IndexBytes = calendar, f.IndexBytes+parsedBytes(head)
+			}
+			depth = 0
 		default:
 			if depth--; depth == 1 || kind == current.kind {
 				current.data, depth = b[start:end], 1
 				f.add(current)
 			}
+		}
+		if f.IndexBytes > MaxIndexBytes {
+			return nil, ErrIndexTooLarge
 		}
 	}
 	if depth > 0 {
@@ -152,15 +181,27 @@ func delimiter(line []byte) (isBegin bool, kind string) {
 	return isBegin, strings.ToUpper(strings.Trim(string(value[:min(len(value), 100)]), " \t\r\n\x00\x1a"))
 }
 
-func (f *File) add(c rawComponent) {
-	if c.kind == "VTIMEZONE" {
-		if z, err := parse(c.data, c.kind, true); err == nil {
-			id := z.Text("TZID")
-			if c.calendar.zones[id] = z; strings.TrimSpace(id) != id { // events do not repeat the space at the end of the line
-				z = z.Clone()
-				c.calendar.zones[z.SetText("TZID", strings.TrimSpace(id)).Text()] = z
-			}
+func (f *File) addZone(c rawComponent) {
+	key := sha256.Sum256(c.data)
+	z := f.zones[key]
+	if z == nil {
+		var err error
+		if z, err = parse(c.data, c.kind, true); err != nil {
+			return
 		}
+		f.zones[key], f.IndexBytes = z, f.IndexBytes+parsedBytes(c.data)
+	}
+	id := z.Text("TZID")
+	f.IndexBytes += len(id)
+	if c.calendar.zones[id] = z; strings.TrimSpace(id) != id { // events do not repeat the space at the end of the line
+		z, f.IndexBytes = z.Clone(), f.IndexBytes+parsedBytes(c.data)
+		c.calendar.zones[z.SetText("TZID", strings.TrimSpace(id)).Text()] = z
+	}
+}
+
+func (f *File) add(c rawComponent) {
+	if f.IndexBytes += nodeBytes + len(c.kind); c.kind == "VTIMEZONE" {
+		f.addZone(c)
 		return
 	}
 	uid := scanUID(c.data)
@@ -172,7 +213,7 @@ func (f *File) add(c rawComponent) {
 	}
 	g := f.byUID[uid]
 	if g == nil {
-		g = &group{uid: uid}
+		g, f.IndexBytes = &group{uid: uid}, f.IndexBytes+nodeBytes+len(uid)
 		f.byUID[uid], f.groups = g, append(f.groups, g)
 	}
 	g.parts = append(g.parts, c)
@@ -187,9 +228,9 @@ func scanUID(data []byte) string {
 		} else if kind != "" {
 			depth--
 		} else if depth == 1 && (hasPrefixFold(line, "UID:") || hasPrefixFold(line, "UID;")) { // an alarm may have its own
-			for whole := range unfolded(data[offset:]) {
+			for whole := range unfolded(data[offset:min(len(data), offset+MaxSize)]) {
 				if p, err := parseLine(whole); err == nil {
-					return strings.TrimSpace(p.Value)
+					return strings.Clone(strings.TrimSpace(p.Value))
 				}
 				break
 			}
@@ -216,7 +257,9 @@ func (f *File) Len() int { return len(f.groups) }
 func (f *File) Entries() iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		for _, g := range f.groups {
-			for _, entry := range f.entriesOf(g) {
+			entries := f.entriesOf(g)
+			for i, entry := range entries {
+				entries[i] = Entry{} // an object grows when the caller resolves its time zones
 				if !yield(entry) {
 					return
 				}
@@ -227,6 +270,17 @@ func (f *File) Entries() iter.Seq[Entry] {
 
 // entriesOf returns one entry for a series and its changed occurrences, and one for each event that has the same UID by mistake.
 func (f *File) entriesOf(g *group) []Entry {
+	size := 0
+	for _, raw := range g.parts {
+		if size += 4 * nodeBytes; len(raw.data) <= MaxSize { // a larger one is not parsed
+			size += parsedBytes(raw.data)
+		}
+		if size > maxGroupBytes {
+			_, entry := g.parts[0].read()
+			entry.UID, entry.Problem = g.uid, TooLarge
+			return []Entry{entry}
+		}
+	}
 	var (
 		main   Entry
 		others []Entry

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"strings"
 
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/schedule"
@@ -223,7 +224,7 @@ func (i *Import) addBatch(ctx context.Context, to ImportTarget, batch []*ical.Co
 }
 
 func (i *Import) write(x *change, target Collection, plan importPlan, data *ical.Component) error {
-	record := importChange{uid: plan.uid}
+	record := importChange{uid: strings.Clone(plan.uid)}
 	if plan.stored != nil {
 		target, record.before = Collection{ID: plan.at.Collection}, plan.stored.Data
 	} else if plan.at.Name = plan.newName; plan.IsTask && !target.Takes("VTODO") {

@@ -26,6 +26,9 @@ type MigrationItem struct {
 	data []byte
 }
 
+// SizeBytes returns the size of the item's text.
+func (i MigrationItem) SizeBytes() int { return len(i.data) }
+
 // maxMigratedUID leaves room for the generous identifiers of Exchange.
 const maxMigratedUID = 2000
 

@@ -130,17 +130,21 @@ type roomTask struct {
 // BookRooms brings the rooms' calendars in line with the migrated meetings that the user organizes, and reports what
 // remains open. Each call asks again for what was declined or has failed before.
 func (g *Migration) BookRooms(ctx context.Context, report func(RoomProblem)) error {
-	records, err := g.Records()
-	if err != nil {
+	var records []string // their IDs
+	if err := scan(g.store.d.Rows, objectRecords(g.mailbox), func(_ string, r MigrationRecord) bool {
+		if r.IsOrganized || len(r.Rooms) > 0 {
+			records = append(records, r.id())
+		}
+		return true
+	}); err != nil {
 		return err
 	}
-	records = slices.DeleteFunc(records, func(r MigrationRecord) bool { return !r.IsOrganized && len(r.Rooms) == 0 })
 	unreachable := map[string]error{} // by room, so that each costs one timeout
 	for {
 		var tasks []roomTask
 		var problems []RoomProblem
 		if _, err := g.inBatches(ctx, len(records), func(x *change, i int) (int, error) {
-			due, unbookable, err := g.planRooms(x, records[i].id())
+			due, unbookable, err := g.planRooms(x, records[i])
 			tasks, problems = append(tasks, due...), append(problems, unbookable...)
 			return 0, err
 		}); err != nil {

@@ -6,6 +6,10 @@ import "time"
 // response.
 const MaxFileChunkBytes = 1 << 20
 
+// MaxImportMemoryBytes limits what the import of one upload holds in memory. Together with the entry
+// that is being parsed and with uncollected garbage, that is less than 400 MiB.
+const MaxImportMemoryBytes = 220 << 20
+
 // FileImportRequest starts the upload of a file to import into a user's account. The file is an
 // mbox, .eml, .ics or .vcf file, or a ZIP archive of such files and of Maildir folders.
 type FileImportRequest struct {

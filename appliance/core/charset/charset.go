@@ -5,6 +5,7 @@ package charset
 
 import (
 	"bytes"
+	"io"
 	"math"
 	"strings"
 	"unicode/utf8"
@@ -139,6 +140,23 @@ func Convert(data []byte, name string, maxBytes int) (text string, ok bool) {
 			return out.String(), true
 		}
 	}
+}
+
+// ConvertBytes is Convert for large files. It calls reserve with the size of the result before it allocates
+// exactly that much, and returns the error of reserve.
+func ConvertBytes(data []byte, name string, reserve func(bytes int64) error) ([]byte, error) {
+	e := lookup(name)
+	if e == nil {
+		e = unicode.UTF8
+	}
+	data = bytes.TrimPrefix(data, []byte(utf8BOM))
+	size, _ := io.Copy(io.Discard, e.NewDecoder().Reader(bytes.NewReader(data))) // decoders replace bad input instead of failing
+	if err := reserve(size); err != nil {
+		return nil, err
+	}
+	text := make([]byte, size)
+	_, err := io.ReadFull(e.NewDecoder().Reader(bytes.NewReader(data)), text)
+	return text, err
 }
 
 // Detect returns the name of a file's encoding. declared is the encoding that the file is said to

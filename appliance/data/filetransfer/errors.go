@@ -69,6 +69,15 @@ var (
 	errNoCollection = newError(apitypes.Usage, "collection", "The calendar or address book is full, or cannot be created.")
 	errNoRoom       = newError(apitypes.Usage, "room", "The meeting was imported, but its room is not booked.")
 
+	errManyFolders   = newError(apitypes.Usage, "folders", "The archive contains more than 2,000 mail folders.")
+	errManyItemFiles = newError(apitypes.Usage, "itemfiles", "The archive contains more than 100,000 calendar and contact files. "+
+		"Split the archive and import each part separately.")
+	errMemory = newError(apitypes.Usage, "memory", "Reading the upload requires more than 220 MB of memory. "+
+		"Split the file into smaller files.")
+	errLargeIndex = newError(apitypes.Usage, "index", "The time zones and the list of entries require more than 64 MB of memory. "+
+		"Split the file into smaller files.")
+	errLargeEntry = newError(apitypes.Usage, "largeentry", "The entry or series is larger than 1 MB or has too many parts.")
+
 	errOutlook = newError(apitypes.Usage, "pst", "Outlook data files (.pst, .ost) cannot be imported. "+
 		"Add this account to Outlook and copy the folders to it, or convert the file to mbox with readpst.")
 )
@@ -79,18 +88,21 @@ func explainKnown(err error) *apitypes.Error {
 		return known
 	}
 	for known, causes := range map[*apitypes.Error][]error{
-		errQuota:      {mailstore.ErrQuota},
-		errNoSpace:    {transport.ErrNoSpace, syscall.ENOSPC, syscall.EDQUOT},
-		errMoving:     {mailstore.ErrNotHome, mailstore.ErrNoMailbox, rows.ErrHeld, calendars.ErrNoCollection},
-		errStopped:    {mailstore.ErrNoFolder}, // the user deleted a folder that was being filled
-		errDamaged:    {archive.ErrDamaged, archive.ErrUnreadable},
-		errManyFiles:  {archive.ErrTooManyFiles},
-		errExpansion:  {archive.ErrExpansion},
-		errUnknown:    {archive.ErrUnknown, mailfile.ErrNotMail},
-		errOutlook:    {archive.ErrOutlook},
-		errPacked:     {archive.ErrPacked},
-		errSettings:   {archive.ErrSettings},
-		errIncomplete: {archive.ErrIncomplete},
+		errQuota:         {mailstore.ErrQuota},
+		errNoSpace:       {transport.ErrNoSpace, syscall.ENOSPC, syscall.EDQUOT},
+		errMoving:        {mailstore.ErrNotHome, mailstore.ErrNoMailbox, rows.ErrHeld, calendars.ErrNoCollection},
+		errStopped:       {mailstore.ErrNoFolder}, // the user deleted a folder that was being filled
+		errDamaged:       {archive.ErrDamaged, archive.ErrUnreadable},
+		errManyFiles:     {archive.ErrTooManyFiles},
+		errManyFolders:   {archive.ErrTooManyFolders},
+		errManyItemFiles: {archive.ErrTooManyItemFiles},
+		errMemory:        {archive.ErrLargeList},
+		errExpansion:     {archive.ErrExpansion},
+		errUnknown:       {archive.ErrUnknown, mailfile.ErrNotMail},
+		errOutlook:       {archive.ErrOutlook},
+		errPacked:        {archive.ErrPacked},
+		errSettings:      {archive.ErrSettings},
+		errIncomplete:    {archive.ErrIncomplete},
 	} {
 		for _, cause := range causes {
 			if errors.Is(err, cause) {

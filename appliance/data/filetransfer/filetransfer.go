@@ -84,6 +84,8 @@ type Deps struct {
 	Settings func(*domain.User) (map[string]any, error)
 	Now      func() time.Time
 	Log      *slog.Logger
+	// ConserveMemory, if set, keeps the heap small until release is called.
+	ConserveMemory func() (release func())
 }
 
 // Service runs the imports and exports of this office's users. It is safe for concurrent use.

@@ -24,12 +24,16 @@ type importer struct {
 	update            func(func(*apitypes.FileImport))
 
 	readBytes, totalBytes int64
+	listBytes             int64 // the memory that the list of files takes
 }
 
 func (im *importer) run(ctx context.Context, files []archive.File) error {
-	contents := archive.Scan(ctx, files, func(path string, reason error) { im.leaveOut(path, "", explainKnown(reason)) })
-	if err := ctx.Err(); err != nil {
+	contents, err := archive.Scan(ctx, files, func(path string, reason error) { im.leaveOut(path, "", explainKnown(reason)) })
+	if err != nil {
 		return err
+	}
+	for i := range files {
+		im.listBytes += files[i].MemoryBytes()
 	}
 	var mail, others []*archive.Source
 	for _, source := range contents.Sources {

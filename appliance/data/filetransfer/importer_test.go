@@ -290,7 +290,8 @@ func TestReasonsAreTranslated(t *testing.T) {
 	reasons := []*apitypes.Error{errBusy, errExports, errFormat, errFolder, errEmpty, errUpload, errExport, errStopped, errInternal, errMoving,
 		errRestarted, errNoSpace, errQuota, errTooLarge, errDamaged, errManyFiles, errExpansion, errUnknown, errPacked, errSettings,
 		errIncomplete, errExpunged, errLargeMessage, errKeywords, errNoFolder, errLargeFile, errOldCalendar, errEntry, errNotEvent,
-		errRepeated, errPartial, errChangedHere, errNoCollection, errNoRoom, errOutlook, errOutdated}
+		errRepeated, errPartial, errChangedHere, errNoCollection, errNoRoom, errOutlook, errOutdated,
+		errManyFolders, errManyItemFiles, errMemory, errLargeIndex, errLargeEntry}
 	for _, l := range i18n.All[1:] {
 		for _, reason := range reasons {
 			for sentence := range strings.SplitSeq(reason.Text, ". ") {

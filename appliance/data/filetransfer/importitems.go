@@ -26,6 +26,8 @@ const (
 	maxCalendarBytes = 100 << 20
 	maxContactsBytes = 32 << 20
 	batchItems       = 200
+	// seenBytes is the memory of one element of itemImporter.events or contacts.
+	seenBytes = 130
 )
 
 // itemImporter adds events, tasks and contacts with a calendars.Migration, which notifies nobody.
@@ -33,7 +35,7 @@ type itemImporter struct {
 	*importer
 	migration *calendars.Migration
 	events    calendars.SeenEntries
-	// contacts has the address book of each UID so far, and under "BOOK/UID" a hash of the card.
+	// contacts has the address book of each UID so far, and under "BOOK/UID" a hash of the card. The UIDs are hashed too.
 	contacts map[string]string
 	// storedUIDs has the UID under which each contact of the current file is stored, by the UID that readContact gave it.
 	storedUIDs map[string]string
@@ -75,9 +77,19 @@ func (im *importer) importItems(ctx context.Context, sources []*archive.Source, 
 	return x.migration.BookRooms(ctx, func(p calendars.RoomProblem) { im.leaveOut(p.Room, p.Title, errNoRoom) })
 }
 
-func readWhole(f *archive.File, limit int64) ([]byte, error) {
+// checkMemory returns errMemory unless the import can hold that many bytes for the current file.
+func (x *itemImporter) checkMemory(bytes int64) error {
+	if x.listBytes+seenBytes*int64(len(x.events)+len(x.contacts))+bytes > apitypes.MaxImportMemoryBytes {
+		return errMemory
+	}
+	return nil
+}
+
+func (x *itemImporter) readWhole(f *archive.File, limit int64) ([]byte, error) {
 	if f.Size > limit {
 		return nil, errLargeFile
+	} else if err := x.checkMemory(2 * f.Size); err != nil { // parsing may copy it
+		return nil, err
 	}
 	data, err := f.Read(limit + 1) // reading to the end verifies the checksum
 	if err != nil {
@@ -87,18 +99,25 @@ func readWhole(f *archive.File, limit int64) ([]byte, error) {
 }
 
 func (x *itemImporter) importCalendar(ctx context.Context, source *archive.Source) error {
-	data, err := readWhole(source.Files[0], maxCalendarBytes)
+	data, err := x.readWhole(source.Files[0], maxCalendarBytes)
 	if err != nil {
 		return err
 	} else if encoding, isGuess := charset.Detect(data, ""); encoding != charset.UTF8 || isGuess {
-		data = []byte(charset.Decode(data, "").Text)
+		reserve := func(size int64) error { return x.checkMemory(int64(len(data)) + size) }
+		if data, err = charset.ConvertBytes(data, encoding, reserve); err != nil {
+			return err
+		}
 	}
 	file, err := ical.ReadFile(data)
 	switch {
 	case errors.Is(err, ical.ErrTooManyComponents):
 		return errLargeFile
+	case errors.Is(err, ical.ErrIndexTooLarge):
+		return errLargeIndex
 	case err != nil:
 		return errDamaged
+	case x.checkMemory(int64(len(data)+file.IndexBytes+seenBytes*file.Len())) != nil:
+		return errMemory
 	case strings.TrimSpace(file.Calendar.Value("VERSION")) == "1.0":
 		return errOldCalendar
 	}
@@ -128,6 +147,8 @@ func (x *itemImporter) readEvent(place string, entry ical.Entry) (item calendars
 		x.leaveOut(place, "", errNotEvent)
 	case entry.Problem == ical.Duplicate || entry.Problem == "" && !x.events.Add(entry.Object):
 		x.leaveOut(place, "", errRepeated)
+	case entry.Problem == ical.TooLarge:
+		x.leaveOut(place, "", errLargeEntry)
 	case entry.Problem != "":
 		x.leaveOut(place, "", errEntry)
 	default:
@@ -144,7 +165,7 @@ func (x *itemImporter) readEvent(place string, entry ical.Entry) (item calendars
 }
 
 func (x *itemImporter) importContacts(ctx context.Context, source *archive.Source) error {
-	data, err := readWhole(source.Files[0], maxContactsBytes)
+	data, err := x.readWhole(source.Files[0], maxContactsBytes)
 	if err != nil {
 		return err
 	}
@@ -194,7 +215,7 @@ func (x *itemImporter) readContact(place, book string, entry card.Entry) (item c
 	}
 	sum := shortHash(entry.Card.Bytes())
 	contact := entry.Card.Prepared(sum)
-	if earlier := x.contacts[book+"/"+contact.UID()]; earlier == sum { // Google exports a contact with each of its groups
+	if earlier := x.contacts[book+"/"+shortHash([]byte(contact.UID()))]; earlier == sum { // Google repeats a contact for each group
 		x.update(func(f *apitypes.FileImport) { f.Existing++ })
 		return item, false
 	} else if earlier != "" {
@@ -207,7 +228,7 @@ func (x *itemImporter) readContact(place, book string, entry card.Entry) (item c
 	} else if len(entry.Omitted) > 0 || item.HasLostPhoto {
 		x.leaveOut(place, item.Title, errPartial)
 	}
-	uid := strings.Clone(contact.UID())
+	uid := shortHash([]byte(contact.UID()))
 	if x.contacts[book+"/"+uid] = sum; x.contacts[uid] == "" {
 		x.contacts[uid] = book
 	} else if x.contacts[uid] != book {
@@ -225,6 +246,7 @@ func shortHash(data []byte) string {
 func (x *itemImporter) put(ctx context.Context, source *archive.Source, target archive.Collection,
 	items iter.Seq[calendars.MigrationItem]) error {
 	var batch []calendars.MigrationItem
+	size := 0
 	flush := func() error {
 		if len(batch) == 0 {
 			return ctx.Err()
@@ -243,11 +265,11 @@ func (x *itemImporter) put(ctx context.Context, source *archive.Source, target a
 				x.storedUIDs[batch[i].UID] = stored[i].UID
 			}
 		}
-		batch = nil
+		batch, size = nil, 0
 		return err
 	}
 	for item := range items {
-		if batch = append(batch, item); len(batch) == batchItems {
+		if batch, size = append(batch, item), size+item.SizeBytes(); len(batch) == batchItems || size >= batchBytes {
 			if err := flush(); err != nil {
 				return err
 			}

@@ -1,11 +1,13 @@
 package filetransfer
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"posthouse/appliance/webapp/contacts/card"
+	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"
 )
 
@@ -25,7 +27,7 @@ func (a *account) find(text string) (w calendars.Write, found calendars.Object) 
 	for _, id := range []string{calendars.DefaultCalendar, calendars.DefaultTasks, calendars.DefaultContacts} {
 		a.check(a.calendars.Objects(a.box.ID(), id, func(o *calendars.Object) bool {
 			if strings.Contains(string(o.Data), text) {
-				n, found, w = n+1, *o, calendars.Write{Mailbox: a.box.ID(), Collection: id, Name: o.Name}
+				n, found, w = n+1, *o, calendars.Write{Mailbox: a.box.ID(), Collection: id, Name: o.Name, UID: o.UID}
 			}
 			return true
 		}))
@@ -120,5 +122,18 @@ func TestGroupFollowsAMemberWhoseUIDWasTaken(t *testing.T) {
 	group, err := card.Read(golf.Data)
 	if a.check(err); !slices.Equal(group.Members(), []card.Member{{Key: card.MemberKey(ota.UID)}}) {
 		t.Errorf("members: %v", group.Members())
+	}
+}
+
+func TestTooManyFoldersAreRefusedBeforeImporting(t *testing.T) {
+	var entries []string
+	for i := range mailstore.MaxFolders + 1 {
+		entries = append(entries, fmt.Sprint(i, []string{"/m.eml", "/cur/m", ".mbox"}[i%3]), "")
+	}
+	a := newAccount(t)
+	before := len(a.box.Folders())
+	_, err := a.importData(zipOf(entries...), "")
+	if known := explainKnown(err); known == nil || !strings.Contains(known.Text, "2,000 mail folders") || len(a.box.Folders()) != before {
+		t.Errorf("%d folders, error %v", len(a.box.Folders()), err)
 	}
 }

@@ -160,6 +160,9 @@ func (s *Service) runImport(ctx context.Context, j *importJob, u *domain.User, b
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	if s.d.ConserveMemory != nil {
+		defer s.d.ConserveMemory()()
+	}
 	files, err := archive.Open(file, size, r.Name)
 	if err != nil {
 		return err

@@ -45,6 +45,8 @@ type Deps struct {
 	TimeZone func() *time.Location
 	Now      func() time.Time
 	Log      *slog.Logger
+	// ConserveMemory, if set, keeps the heap small until release is called.
+	ConserveMemory func() (release func())
 }
 
 // Service serves the page for importing and exporting iCalendar files, and runs the imports in the

@@ -312,7 +312,7 @@ func TestUnusableFilesAreRefusedByName(t *testing.T) {
 	}
 	f.upload(strings.Replace(sample, "PUBLISH", "CANCEL", 1), "No new events", "a cancellation or a response")
 	f.upload(calendarOf("Work", 1, "DTEND;TZID=Nowhere:20270104T120000\r\n"), "The time zone is unknown")
-	f.check((&reservation{service: f.service}).grow(maxHeldBytes - 1000))
+	f.service.locked(func() { f.service.heldBytes = maxHeldBytes - 1000 })
 	f.upload(sample, "Other large imports are in progress")
 }
 

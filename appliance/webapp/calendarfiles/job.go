@@ -93,6 +93,9 @@ func (s *Service) start(j *job, next step, total int, work func(context.Context)
 		var err error
 		select {
 		case s.slots <- struct{}{}:
+			if s.d.ConserveMemory != nil {
+				defer s.d.ConserveMemory()()
+			}
 			err = work(ctx)
 			<-s.slots
 		case <-ctx.Done():

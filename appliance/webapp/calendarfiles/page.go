@@ -126,6 +126,9 @@ func (s *Service) render(v *request, code int, message string) error {
 }
 
 func (s *Service) post(v *request) error {
+	if s.d.ConserveMemory != nil {
+		defer s.d.ConserveMemory()()
+	}
 	act := s.changeJob
 	if v.URL.Query().Get(actionParam) == "upload" {
 		act = s.upload
@@ -189,11 +192,13 @@ func (s *Service) changeJob(v *request) (err error) {
 		}
 		return errOutdated
 	}
+	decoded := &reservation{service: s}
+	defer s.locked(decoded.release)
 	hasPreview := seen.Step == previewing && !seen.IsRunning && seen.Failure == ""
 	if hasPreview && action == "import" {
 		seen.targets, err = s.readTargets(v, &seen)
 	} else if hasPreview && action == "encoding" {
-		seen.sources, err = decodeAgain(seen.sources, v.PostFormValue("encoding"))
+		seen.sources, err = decodeAgain(seen.sources, v.PostFormValue("encoding"), decoded)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -206,7 +211,13 @@ func (s *Service) changeJob(v *request) (err error) {
 		j.stop()
 	case j.IsRunning:
 	case action == "encoding" && hasPreview:
-		j.sources = seen.sources
+		var replaced int64
+		for _, from := range j.sources {
+			if from.original != nil {
+				replaced += from.decodedBytes
+			}
+		}
+		j.sources, j.memory.bytes, decoded.bytes = seen.sources, j.memory.bytes-replaced+decoded.bytes, replaced
 		s.startPreview(j, v.zone)
 	case action == "import" && (hasPreview || j.Step == importing && j.Failure != ""):
 		j.targets = seen.targets
@@ -218,11 +229,11 @@ func (s *Service) changeJob(v *request) (err error) {
 }
 
 // decodeAgain returns the sources with another encoding for those whose encoding was guessed.
-func decodeAgain(sources []source, encoding string) (out []source, err error) {
+func decodeAgain(sources []source, encoding string, memory *reservation) (out []source, err error) {
 	out = slices.Clone(sources)
 	for i, from := range sources {
 		if from.original != nil {
-			if out[i], err = readSource(from.fileName, from.original, encoding); err != nil {
+			if out[i], err = readSource(from.fileName, from.original, encoding, memory); err != nil {
 				return nil, err
 			}
 			out[i].original = from.original

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/charset"
 	"posthouse/appliance/core/i18n"
 	"posthouse/freebusy/ical"
@@ -27,11 +28,15 @@ const (
 	maxHeldBytes      = 3 * maxFileBytes
 	maxArchiveEntries = 10_000
 	maxNameLength     = 200 // characters of a calendar's name
+	jobBytesPerEntry  = 250 // for finding duplicates, and for undo
 )
 
 var (
 	errTooLarge = refuse(http.StatusRequestEntityTooLarge,
 		i18n.Text("The file is larger than %d MB. Export a shorter period or one calendar at a time."), maxFileBytes>>20)
+	errMemory = refuse(http.StatusRequestEntityTooLarge,
+		i18n.Text("Reading the file requires more than %d MB of memory. Export a shorter period or one calendar at a time."),
+		apitypes.MaxImportMemoryBytes>>20)
 	errBusy    = refuse(http.StatusServiceUnavailable, i18n.Text("Other large imports are in progress. Try again in a few minutes."))
 	errNoFile  = refuse(http.StatusBadRequest, i18n.Text("Choose a file to import."))
 	errArchive = refuse(http.StatusUnprocessableEntity,
@@ -49,6 +54,8 @@ type source struct {
 	// original is kept only if the encoding was guessed, so that the user can select another one.
 	original []byte
 	encoding string
+	// decodedBytes is what readSource has reserved: the converted text and the index.
+	decodedBytes int64
 }
 
 // reservation is a share of maxHeldBytes.
@@ -60,7 +67,9 @@ type reservation struct {
 func (r *reservation) grow(n int64) error {
 	r.service.mu.Lock()
 	defer r.service.mu.Unlock()
-	if r.service.heldBytes+n > maxHeldBytes {
+	if r.bytes+n > apitypes.MaxImportMemoryBytes {
+		return errMemory
+	} else if r.service.heldBytes+n > maxHeldBytes {
 		return errBusy
 	}
 	r.service.heldBytes, r.bytes = r.service.heldBytes+n, r.bytes+n
@@ -101,7 +110,7 @@ func readUpload(v *request, memory *reservation) ([]source, error) {
 		return readArchive(data.Bytes(), memory)
 	}
 	_, params, _ := mime.ParseMediaType(part.Header.Get("Content-Type"))
-	one, err := readSource(part.FileName(), data.Bytes(), params["charset"])
+	one, err := readSource(part.FileName(), data.Bytes(), params["charset"], memory)
 	return []source{one}, err
 }
 
@@ -143,7 +152,7 @@ func readArchive(data []byte, memory *reservation) (sources []source, err error)
 		if r.Close(); err != nil {
 			return nil, errArchive
 		}
-		one, err := readSource(path.Base(f.Name), text.Bytes(), "")
+		one, err := readSource(path.Base(f.Name), text.Bytes(), "", memory)
 		if err != nil {
 			return nil, err
 		}
@@ -153,14 +162,17 @@ func readArchive(data []byte, memory *reservation) (sources []source, err error)
 }
 
 // readSource reads one file. declared is its encoding, or "" to detect it.
-func readSource(fileName string, data []byte, declared string) (s source, err error) {
+func readSource(fileName string, data []byte, declared string, memory *reservation) (s source, err error) {
+	before := memory.bytes
 	s.fileName = shorten(fileName)
 	encoding, isGuess := charset.Detect(data, declared)
 	if s.encoding = encoding; isGuess {
 		s.original = data
 	}
 	if encoding != charset.UTF8 || isGuess {
-		data = []byte(charset.Decode(data, declared).Text)
+		if data, err = charset.ConvertBytes(data, encoding, memory.grow); err != nil {
+			return source{}, err
+		}
 	}
 	s.file, err = ical.ReadFile(data)
 	fail := func(text string, args ...any) (source, error) {
@@ -171,6 +183,9 @@ func readSource(fileName string, data []byte, declared string) (s source, err er
 		return fail(i18n.Text("“%s” is incomplete. Export or download it again."))
 	case errors.Is(err, ical.ErrTooManyComponents), err == nil && s.file.Len() > calendars.MaxObjects:
 		return fail(i18n.Text("“%s” has more than %d events and tasks. Export a shorter period."), calendars.MaxObjects)
+	case errors.Is(err, ical.ErrIndexTooLarge):
+		return fail(i18n.Text("The time zones and the list of entries in “%s” require more than %d MB of memory. Export a shorter period."),
+			ical.MaxIndexBytes>>20)
 	case err != nil:
 		return fail(i18n.Text("“%s” is not an iCalendar file. Export your calendar in the iCalendar format (.ics)."))
 	case strings.TrimSpace(s.file.Calendar.Value("VERSION")) == "1.0": // its text and recurrence rules would be misread
@@ -178,7 +193,9 @@ func readSource(fileName string, data []byte, declared string) (s source, err er
 	}
 	s.name = cmp.Or(shorten(s.file.Calendar.Text("NAME")), shorten(s.file.Calendar.Text("X-WR-CALNAME")),
 		strings.TrimSuffix(s.fileName, path.Ext(s.fileName)))
-	return s, nil
+	err = memory.grow(int64(s.file.IndexBytes + jobBytesPerEntry*s.file.Len()))
+	s.decodedBytes = memory.bytes - before
+	return s, err
 }
 
 // shorten makes a text from a file fit for display.

@@ -1,6 +1,8 @@
 package calendarfiles
 
 import (
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -16,4 +18,12 @@ func TestUnrelatedEventsShareAUID(t *testing.T) {
 	}
 	f.upload(archiveOf("a.ics", courses, "b.ics", shifts), "2 entries are already in your calendars.")
 	f.expectCalendars("Calendar 2", "Tasks 0")
+}
+
+func TestCalendarsOfAnArchiveShareTheMemoryLimit(t *testing.T) {
+	f := newFixture(t)
+	file := calendarOf(strings.Repeat(",", 400_000), 0, "")
+	if f.upload(archiveOf(slices.Repeat([]string{"a.ics", file}, 5)...), "more than 220 MB of memory"); f.service.heldBytes != 0 {
+		t.Errorf("%d bytes are still reserved", f.service.heldBytes)
+	}
 }

@@ -179,6 +179,8 @@ type Deps struct {
 	Now     func() time.Time
 	// NewLogger returns a logger for the named component of the node.
 	NewLogger func(name string) *slog.Logger
+	// ConserveMemory, if set, keeps the heap small until release is called.
+	ConserveMemory func() (release func())
 }
 
 // Service manages the data of this office's users. It is safe for concurrent use.

@@ -4,6 +4,7 @@ import (
 	"archive/zip"
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -36,7 +37,7 @@ func zipOf(entries ...string) []byte {
 func scan(data []byte) (string, error) {
 	files, err := Open(bytes.NewReader(data), int64(len(data)), "upload")
 	var found []string
-	contents := Scan(context.Background(), files, func(path string, reason error) { found = append(found, path+": "+reason.Error()) })
+	contents, _ := Scan(context.Background(), files, func(path string, reason error) { found = append(found, path+": "+reason.Error()) })
 	for _, s := range contents.Sources {
 		found = append(found, fmt.Sprintf("%s=%s(%d)", []string{"maildir", "mbox", "eml", "ics", "vcf"}[s.Format],
 			strings.Join(s.Levels, "|"), len(s.Files)))
@@ -88,9 +89,40 @@ func TestOpenRefusesBombsAndTruncatedArchives(t *testing.T) {
 	if _, err := scan(whole[:len(whole)-30]); !errors.Is(err, ErrDamaged) {
 		t.Errorf("truncated: %v", err)
 	}
-	guard := &directoryGuard{ReaderAt: bytes.NewReader(whole), isActive: true, entries: MaxFiles + 2000}
-	if _, err := zip.NewReader(guard, int64(len(whole))); !errors.Is(err, ErrTooManyFiles) {
-		t.Errorf("too many entries: %v", err)
+}
+
+func TestDirectoryIsReadInPieces(t *testing.T) {
+	var entries []string
+	for i := range 50 {
+		entries = append(entries, fmt.Sprintf("%03000d", i), fmt.Sprint(i))
+	}
+	for _, prefix := range []string{"", "PK\x07\x08"} {
+		data := append([]byte(prefix), zipOf(entries...)...)
+		files, err := Open(bytes.NewReader(data), int64(len(data)), "upload")
+		if err != nil || len(files) != 50 {
+			t.Fatalf("%d files, %v", len(files), err)
+		}
+		for i, f := range files {
+			if text, err := f.Read(10); err != nil || string(text) != fmt.Sprint(i) {
+				t.Errorf("file %d: %q, %v", i, text, err)
+			}
+		}
+	}
+}
+
+func TestTooManyFilesAreRefusedByTheirCount(t *testing.T) {
+	const length = entryBytes * (MaxFiles + 1)
+	data := make([]byte, length+end64Bytes+locatorBytes+endBytes)
+	copy(data, "PK\x03\x04")
+	end64, locator := data[length:], data[length+end64Bytes:]
+	copy(end64, "PK\x06\x06")
+	binary.LittleEndian.PutUint64(end64[32:], MaxFiles+1)
+	binary.LittleEndian.PutUint64(end64[40:], length)
+	copy(locator, "PK\x06\x07")
+	binary.LittleEndian.PutUint64(locator[8:], length)
+	copy(locator[locatorBytes:], "PK\x05\x06")
+	if _, err := scan(data); !errors.Is(err, ErrTooManyFiles) {
+		t.Errorf("got %v", err)
 	}
 }
 
@@ -98,7 +130,7 @@ func TestDeepNamesTakeLimitedMemory(t *testing.T) {
 	manifest := `{"version":1,"folders":[{"path":"a","name":"` + strings.Repeat("/", maxManifestBytes/2) + `"}]}`
 	open := func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(manifest)), nil }
 	refused := 0
-	contents := Scan(t.Context(), []File{{Path: "x/" + ManifestFile, Open: open}, {Path: "y/" + ManifestFile, Open: open}},
+	contents, _ := Scan(t.Context(), []File{{Path: "x/" + ManifestFile, Open: open}, {Path: "y/" + ManifestFile, Open: open}},
 		func(string, error) { refused++ })
 	if levels := len(contents.Sources[0].Levels); levels > 1000 || refused != 1 {
 		t.Errorf("a folder has %d levels, and %d manifests were refused", levels, refused)

@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/charset"
 	"posthouse/appliance/data/filetransfer/mailfile"
+	"posthouse/mailstore"
 )
 
 // Format is the format of the files of a Source.
@@ -60,6 +61,17 @@ var (
 	ErrIncomplete = errors.New("the export is incomplete")
 )
 
+// maxItemFiles limits the calendar and contact files of an upload.
+const maxItemFiles = 100_000
+
+// Errors of Scan.
+var (
+	// ErrTooManyFolders means that the upload has more mail folders than a mailbox can have.
+	ErrTooManyFolders = errors.New("the archive has too many mail folders")
+	// ErrTooManyItemFiles means that the upload has more than 100,000 calendar and contact files.
+	ErrTooManyItemFiles = errors.New("the archive has too many calendar and contact files")
+)
+
 // Contents is the importable data that Scan has found in a set of files.
 type Contents struct {
 	Sources []*Source // the mail folders, calendar files and contact files
@@ -69,7 +81,8 @@ type Contents struct {
 
 type scanner struct {
 	Contents
-	byPath      map[string]*File
+	files       []File
+	itemFiles   int                // the Sources that are not mail
 	directories map[string]*Source // of the formats Maildir and Messages
 	leaveOut    func(path string, reason error)
 	// manifestBytes is the size of the manifests so far, which share one limit because they stay in memory.
@@ -77,10 +90,9 @@ type scanner struct {
 }
 
 // Scan finds the mail folders, calendars and address books among files. It calls leaveOut for each
-// file that cannot be imported, except for indexes and similar metadata. The result is incomplete if
-// ctx ends.
-func Scan(ctx context.Context, files []File, leaveOut func(path string, reason error)) Contents {
-	s := &scanner{byPath: map[string]*File{}, directories: map[string]*Source{}, leaveOut: leaveOut}
+// file that cannot be imported, except for indexes and similar metadata. The files must be sorted by path.
+func Scan(ctx context.Context, files []File, leaveOut func(path string, reason error)) (Contents, error) {
+	s := &scanner{files: files, directories: map[string]*Source{}, leaveOut: leaveOut}
 	var others []*File
 	for i := range files {
 		f := &files[i]
@@ -93,15 +105,21 @@ func Scan(ctx context.Context, files []File, leaveOut func(path string, reason e
 			source := s.directory(directoryOf(parent), Maildir)
 			source.Files = append(source.Files, f)
 		default:
-			s.byPath[f.Path], others = f, append(others, f)
+			others = append(others, f)
+		}
+		if err := s.checkLimits(); err != nil {
+			return Contents{}, err
 		}
 	}
 	var manifests []*File
 	for _, f := range others {
 		if path.Base(f.Path) == ManifestFile {
 			manifests = append(manifests, f)
-		} else if !f.IsDirectory && !isMetadata(f.Path) && ctx.Err() == nil {
+		} else if !f.IsDirectory && !isMetadata(f.Path) {
 			s.addFile(f)
+		}
+		if err := cmp.Or(ctx.Err(), s.checkLimits()); err != nil {
+			return Contents{}, err
 		}
 	}
 	s.nameFolders()
@@ -109,9 +127,25 @@ func Scan(ctx context.Context, files []File, leaveOut func(path string, reason e
 		const maxManifests = 10
 		if i >= maxManifests || !s.readManifest(f) {
 			leaveOut(f.Path, ErrUnreadable)
+		} else if err := s.checkLimits(); err != nil {
+			return Contents{}, err
 		}
 	}
-	return s.Contents
+	return s.Contents, nil
+}
+
+func (s *scanner) checkLimits() error {
+	if len(s.Sources)-s.itemFiles > mailstore.MaxFolders {
+		return ErrTooManyFolders
+	} else if s.itemFiles > maxItemFiles {
+		return ErrTooManyItemFiles
+	}
+	return nil
+}
+
+func (s *scanner) has(name string) bool {
+	_, ok := slices.BinarySearchFunc(s.files, name, func(f File, name string) int { return strings.Compare(f.Path, name) })
+	return ok
 }
 
 // isMaildirMessage tells a message from another file in a directory that happens to be named "new".
@@ -160,7 +194,7 @@ func (s *scanner) addFile(f *File) {
 		return
 	}
 	format, err := Messages, error(nil)
-	isThunderbirdFolder := s.byPath[f.Path+".msf"] != nil || s.byPath[f.Path+".sbd"] != nil || path.Ext(parent) == ".sbd"
+	isThunderbirdFolder := s.has(f.Path+".msf") || s.has(f.Path+".sbd") || path.Ext(parent) == ".sbd"
 	if f.Size == 0 && (extension == ".mbox" || base == "mbox" || extension == "" || isThunderbirdFolder) {
 		format = Mbox
 		if _, openErr := f.Read(1); openErr != nil {
@@ -177,6 +211,9 @@ func (s *scanner) addFile(f *File) {
 		source.Files = append(source.Files, f)
 	default:
 		s.Sources = append(s.Sources, &Source{Format: format, Path: f.Path, Files: []*File{f}})
+		if format > Messages {
+			s.itemFiles++
+		}
 	}
 }
 
@@ -258,6 +295,9 @@ func (s *scanner) nameFolders() {
 
 // splitPath returns the directories that may be mere wrappers, and the levels that certainly belong to the folder's name.
 func (s *Source) splitPath(roots map[string]bool) (outer, inner []string) {
+	if strings.Count(s.Path, "/")+strings.Count(s.Path, ".") > maxPathBytes/8 { // too long for a folder's name, and costly to split
+		return nil, []string{s.Path}
+	}
 	levels := strings.FieldsFunc(s.Path, func(r rune) bool { return r == '/' })
 	last := len(levels) - 1
 	switch {

@@ -15,14 +15,16 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/charset"
 )
 
 const (
 	// MaxFiles is the maximum number of entries in a ZIP archive. It is limited because their list is
 	// held in memory.
-	MaxFiles          = 1_000_000
-	maxDirectoryBytes = 256 << 20
+	MaxFiles = 1_000_000
+	// fileBytes is the memory that one listed file takes, without its path.
+	fileBytes = 120
 	// An archive may expand to maxExpansion times its size, plus freeBytes. Mail usually expands less than tenfold.
 	maxExpansion = 100
 	freeBytes    = 256 << 20
@@ -35,8 +37,9 @@ const (
 var (
 	// ErrDamaged means that the ZIP archive is corrupt or truncated.
 	ErrDamaged = errors.New("the archive is damaged or incomplete")
-	// ErrTooManyFiles means that the ZIP archive has more than MaxFiles entries, or that its list of
-	// entries is too large to hold in memory.
+	// ErrLargeList means that the ZIP archive's list of entries exceeds apitypes.MaxImportMemoryBytes.
+	ErrLargeList = errors.New("the archive's list of files is too large")
+	// ErrTooManyFiles means that the ZIP archive has more than MaxFiles entries, or that their paths have too many levels.
 	ErrTooManyFiles = errors.New("the archive has too many files")
 	// ErrExpansion means that the extracted files would be implausibly large for the archive's size,
 	// as in a ZIP bomb.
@@ -65,87 +68,75 @@ func Open(r io.ReaderAt, size int64, name string) ([]File, error) {
 		open := func() (io.ReadCloser, error) { return io.NopCloser(io.NewSectionReader(r, 0, size)), nil }
 		return []File{{Path: path.Base(cleanPath(name)), Size: size, Open: open}}, nil
 	}
-	guard := &directoryGuard{ReaderAt: r, isActive: true}
-	z, err := zip.NewReader(guard, size)
-	if guard.isActive = false; guard.isExceeded() {
+	d, err := findDirectory(r, size)
+	if err != nil {
+		return nil, err
+	} else if d.count > MaxFiles {
 		return nil, ErrTooManyFiles
-	} else if err != nil && !errors.Is(err, zip.ErrInsecurePath) {
-		return nil, ErrDamaged
 	}
-	decode := nameDecoder(z.File)
+	decode, err := nameDecoder(d)
+	if err != nil {
+		return nil, err
+	}
 	allowed := uint64(size)*maxExpansion + freeBytes
-	files, separators := make([]File, 0, len(z.File)), 0
-	for _, f := range z.File {
+	files, separators, listBytes := make([]File, 0, d.count), 0, int64(0)
+	err = d.walk(func(f *zip.File, open func() (io.ReadCloser, error)) error {
 		separators += strings.Count(f.Name, "/") + strings.Count(f.Name, `\`) + strings.Count(f.Name, ".") // Maildir++ uses dots
-		if separators > maxSeparators {
-			return nil, ErrTooManyFiles
+		if separators > maxSeparators || len(files) == MaxFiles {
+			return ErrTooManyFiles
 		}
 		if f.UncompressedSize64 > allowed { // package zip reads no more than the declared size
-			return nil, ErrExpansion
+			return ErrExpansion
 		} else if len(f.Name) > maxPathBytes {
-			return nil, ErrDamaged
+			return ErrDamaged
 		}
 		allowed -= f.UncompressedSize64
 		name := decode(f.Name)
-		file := File{Path: cleanPath(name), Size: int64(f.UncompressedSize64), Open: f.Open,
+		file := File{Path: strings.Clone(cleanPath(name)), Size: int64(f.UncompressedSize64), Open: open,
 			IsDirectory: f.Mode().IsDir() || strings.HasSuffix(name, `\`)}
+		if listBytes += file.MemoryBytes(); listBytes > apitypes.MaxImportMemoryBytes {
+			return ErrLargeList
+		}
 		if f.Modified.Year() > 1980 { // the format's first year stands for no date
-			file.Modified = f.Modified
+			file.Modified = f.Modified.UTC() // each entry would keep its own time zone
 		}
 		if isEncrypted := f.Flags&1 != 0; isEncrypted || !f.Mode().IsRegular() {
 			file.Open = func() (io.ReadCloser, error) { return nil, errors.ErrUnsupported }
 		}
 		files = append(files, file)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	slices.SortStableFunc(files, func(a, b File) int { return strings.Compare(a.Path, b.Path) })
 	return files, nil
 }
 
 // nameDecoder returns a function that converts names to UTF-8. Windows writes them in a code page that the archive does not name.
-func nameDecoder(files []*zip.File) func(string) string {
+func nameDecoder(d *directory) (func(string) string, error) {
 	var sample []byte
-	for _, f := range files {
+	err := d.walk(func(f *zip.File, _ func() (io.ReadCloser, error)) error {
 		if len(sample) < 64<<10 && !utf8.ValidString(f.Name) {
 			sample = append(append(sample, f.Name...), '\n')
 		}
-	}
+		return nil
+	})
 	encoding, _ := charset.Detect(sample, "")
 	return func(name string) string {
 		if !utf8.ValidString(name) {
 			name, _ = charset.Convert([]byte(name), encoding, 4*maxPathBytes)
 		}
 		return name
-	}
+	}, err
 }
 
 func cleanPath(name string) string {
 	return path.Clean("/" + strings.ReplaceAll(norm.NFC.String(strings.ToValidUTF8(name, "_")), `\`, "/"))[1:]
 }
 
-// directoryGuard stops package zip from loading a directory that would take too much memory.
-type directoryGuard struct {
-	io.ReaderAt
-	isActive       bool
-	bytes, entries int
-}
-
-func (g *directoryGuard) isExceeded() bool {
-	const rereadEntries = 2000 // the end of the directory is read twice
-	return g.bytes > maxDirectoryBytes || g.entries > MaxFiles+rereadEntries
-}
-
-// ReadAt implements io.ReaderAt. While the archive's list of entries is being loaded, it returns
-// ErrTooManyFiles once that list has too many entries or bytes.
-func (g *directoryGuard) ReadAt(p []byte, offset int64) (int, error) {
-	n, err := g.ReaderAt.ReadAt(p, offset)
-	if g.isActive {
-		g.bytes, g.entries = g.bytes+n, g.entries+bytes.Count(p[:n], []byte("PK\x01\x02"))
-		if g.isExceeded() {
-			return 0, ErrTooManyFiles
-		}
-	}
-	return n, err
-}
+// MemoryBytes estimates the memory that f takes in the results of Open and Scan.
+func (f *File) MemoryBytes() int64 { return fileBytes + int64(len(f.Path)) }
 
 // Read returns up to limit bytes from the start of the file.
 func (f *File) Read(limit int64) ([]byte, error) {
