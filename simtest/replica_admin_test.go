@@ -189,3 +189,35 @@ func TestRestoredOfficeIsFailedOverToItsNewerReplicas(t *testing.T) {
 		a.await("hq", apitypes.ReplicasReplicating)
 	})
 }
+
+func TestRevokedOfficesUsersStayOutOfTheirHostsGroups(t *testing.T) {
+	founded(t, []string{"hq", "plzen", "praha"}, 3, func(t *testing.T, w *World) {
+		a := replicaAdmin{t, w, w.Office("hq").API()}
+		wantMembers := func(want string) {
+			t.Helper()
+			time.Sleep(70 * time.Second) // for the master's cleanup
+			groups, err := api.Groups.Call(Ctx(), a.at)
+			a.must(err)
+			if got := strings.Join(slices.Sorted(slices.Values(groups[0].Members)), " "); strings.ReplaceAll(got, "@"+Domain, "") != want {
+				t.Errorf("the members are %s, want %s", got, want)
+			}
+		}
+		a.must(api.PutGroup.Do(Ctx(), a.at, apitypes.GroupChange{New: true, NewDynamicScope: new("praha"),
+			Group: apitypes.Group{Address: "all-praha@" + Domain}}))
+		a.must(w.addUser("hq", "former", "plzen"))
+		w.Until("all offices know the user", time.Minute, w.Equal)
+		a.deliver("plzen", "former")
+		a.must(api.ChangeReplicas.Do(Ctx(), a.at, apitypes.ReplicasChange{On: true}))
+		a.await("plzen", apitypes.ReplicasReplicating)
+		a.must(api.DeleteUser.Do(Ctx(), a.at, "former@"+Domain))
+		w.Burn("plzen")
+		a.await("plzen", apitypes.ReplicasHomeDown)
+		a.must(api.FailOver.Do(Ctx(), a.at, apitypes.FailoverRequest{Office: "plzen"}))
+		a.must(api.RevokeNode.Do(Ctx(), a.at, "plzen"))
+		a.must(api.RestoreUser.Do(Ctx(), a.at, "former@"+Domain))
+		wantMembers("praha")
+
+		a.must(api.ChangeUser.Do(Ctx(), a.at, apitypes.UserChange{Address: "plzen@" + Domain, Home: new("praha")}))
+		wantMembers("plzen praha")
+	})
+}

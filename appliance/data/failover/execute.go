@@ -148,16 +148,11 @@ func (s *Service) prepareHere(ctx context.Context, refs []apitypes.ReplicaRef) (
 }
 
 // setHome makes an office the home of a mailbox, unless its home has changed since u was read. It
-// first notes the user's own office, so that the user never drops out of that office's groups.
+// first notes the user's own office, so that the user never gets the groups and access rules of the new home.
 func (s *Service) setHome(ctx context.Context, u *domain.User, to mesh.NodeID) error {
 	state := s.Company.State()
-	if office, ok := state.Node(accounts.OfficeOf(u)); ok && office.Member() {
-		if value := accounts.FailoverValue(office.ID, u.HomeVersion+1); u.Attributes[accounts.FailoverAttribute] != value {
-			c := &domain.UpdateUser{User: u.ID, Attributes: map[string]string{accounts.FailoverAttribute: value}}
-			if _, err := s.Company.Propose(ctx, c); err != nil {
-				s.Log.Warn("could not note a user's office before a failover", "mailbox", u.Mailbox.String(), "err", err)
-			}
-		}
+	if err := accounts.KeepOffice(ctx, u, s.Company.Propose); err != nil {
+		return err
 	}
 	_, err := s.Company.Propose(ctx, &domain.SetHome{User: u.ID, Home: to, IfVersion: u.HomeVersion})
 	if home, version, _ := state.Home(u.Mailbox); home == to && version == u.HomeVersion+1 {

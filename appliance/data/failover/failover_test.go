@@ -2,6 +2,7 @@ package failover
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -244,4 +245,41 @@ func TestLagIsReportedAfterAnHour(t *testing.T) {
 			c.t.Errorf("got the status %+v", st)
 		}
 	})
+}
+
+func TestUsersNeverJoinTheOfficeOfTheirReplica(t *testing.T) {
+	for _, steps := range []string{"failover revoke", "revoke failover", "revoke replace", "refuse failover"} {
+		withCompany(t, "hq plzen praha", func(c *company) {
+			hq, david, wantHome := c.at("hq"), c.addUser("david", "plzen"), "praha"
+			c.turnOn()
+			c.replicate(david, "praha", time.Second)
+			c.setOff("plzen", true)
+			for step := range strings.FieldsSeq(steps) {
+				switch plzen, _ := c.state.Node(david.Home); step {
+				case "failover":
+					_, err := hq.failOver(c.ctx, failOverPlzen)
+					c.must(err)
+				case "revoke":
+					c.propose(&domain.RevokeNode{Node: plzen.ID})
+				case "replace":
+					c.must(hq.PrepareReplacement(c.ctx, plzen, c.at("praha").node.ID))
+				case "refuse":
+					wantHome = "plzen"
+					c.with(func() {
+						c.refuse = func(b domain.Body) error {
+							if _, ok := b.(*domain.UpdateUser); ok {
+								return errors.New("the master has changed")
+							}
+							return nil
+						}
+					})
+				}
+			}
+			time.Sleep(2 * placementInterval)
+			c.expectHome(david, wantHome)
+			if got := accounts.OfficeOf(c.user(david)); got != david.Home {
+				c.t.Errorf("%s: the user belongs to %s", steps, c.state.NodeName(got))
+			}
+		})
+	}
 }

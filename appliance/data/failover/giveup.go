@@ -17,8 +17,12 @@ import (
 // DescribeRevocation returns sentences that explain how revoking the office x affects replicas. They
 // are added to the confirmation prompt of api.RevokeNode.
 func (s *Service) DescribeRevocation(ctx context.Context, x *domain.Node) (lines []string, err error) {
+	if len(failedOverFrom(s.Company.State(), x.ID)) > 0 {
+		text := fmt.Sprintf("Users who were failed over from %s keep that office's groups and access rules until you move them.", x.Name)
+		lines = append(lines, text)
+	}
 	if !replicas.IsEnabled(s.Company.State()) {
-		return nil, nil
+		return lines, nil
 	}
 	v, err := s.survey(ctx)
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/users/accounts"
 	storereplica "posthouse/mailstore/replica"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -208,8 +207,8 @@ func placementKeys(state *domain.Machine) (keys []string) {
 	return keys
 }
 
-// removeObsolete removes the placements that no longer apply, the failover marks of offices that have
-// returned or were removed, and the users' references to removed offices.
+// removeObsolete removes the placements that no longer apply, and the failover marks of offices that have
+// returned or were removed.
 func (s *Service) removeObsolete(ctx context.Context) error {
 	state, obsolete := s.Company.State(), map[string]string{}
 	for _, key := range placementKeys(state) {
@@ -224,20 +223,8 @@ func (s *Service) removeObsolete(ctx context.Context) error {
 		maps.DeleteFunc(obsolete, func(key, _ string) bool { return needed[key] })
 	}
 	if len(obsolete) > 0 {
-		if _, err := s.Company.Propose(ctx, &domain.SetSettings{Values: obsolete}); err != nil {
-			return err
-		}
-	}
-	for _, x := range state.Nodes() {
-		if x.Member() {
-			continue
-		}
-		for _, u := range failedOverFrom(state, x.ID) {
-			c := &domain.UpdateUser{User: u.ID, Attributes: map[string]string{accounts.FailoverAttribute: ""}}
-			if _, err := s.Company.Propose(ctx, c); err != nil {
-				return err
-			}
-		}
+		_, err := s.Company.Propose(ctx, &domain.SetSettings{Values: obsolete})
+		return err
 	}
 	return nil
 }

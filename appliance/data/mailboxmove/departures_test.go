@@ -1,13 +1,18 @@
 package mailboxmove
 
 import (
+	"context"
+	"crypto/rand"
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/identity"
 )
 
 // fixedOutbox implements only HasScheduled.
@@ -36,5 +41,53 @@ func TestOlderOfficeGetsNoScheduledMessages(t *testing.T) {
 		if got != test.want || isFinal != test.isRefused || isFinal && !strings.Contains(refusal.Text, "praha") {
 			t.Errorf("%s: got %v, %v", test.name, got, err)
 		}
+	}
+}
+
+// localCompany applies each command at once. It implements only State and Propose.
+type localCompany struct {
+	Company
+	state *domain.Machine
+}
+
+func (c localCompany) State() *domain.Machine { return c.state }
+
+func (c localCompany) Propose(_ context.Context, b domain.Body) (domain.Result, error) {
+	command, err := c.state.Prepare((&domain.Command{ID: identity.NewID(), Body: b}).Encode(), 1, time.Now())
+	if err != nil {
+		return domain.Result{}, err
+	}
+	index, _ := c.state.Applied()
+	r, err := c.state.ApplyResult(index+1, 1, command)
+	return r, errors.Join(err, r.Err())
+}
+
+func TestAbandonedMoveKeepsAFailedOverUsersOffice(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	k, err := identity.Generate(rand.Reader)
+	must(err)
+	c, ring := localCompany{state: domain.NewMachine()}, identity.Keyring{Key: k, Node: 1}
+	c.state.SetKeyring(ring)
+	key, err := domain.NewCandidateKey(ring, k.SealKey())
+	must(err)
+	admin, david := domain.Admin{ID: identity.NewID(), Name: "jana"}, identity.NewID()
+	admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("hash"), key)
+	must(err)
+	_, err = c.Propose(t.Context(), &domain.Found{Lineage: mesh.ID{1}, Admin: admin, Key: *key,
+		Node:   domain.AdmitNode{ID: 1, Name: "hq", Key: k.Hash(), Seal: k.SealKey(), Voter: true, Level: domain.Level},
+		Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
+		User: domain.User{ID: david, Mailbox: mesh.MailboxID{1}, Address: "david@company.test", Home: 1,
+			Attributes: map[string]string{accounts.FailoverAttribute: accounts.FailoverValue(2, 1)}}})
+	must(err)
+
+	v := &Mover{Deps: Deps{Company: c, Offices: fixedOffice{id: 1}}}
+	must(v.point(t.Context(), &domain.SetHome{User: david, Home: 1, IfVersion: 1}))
+	if u, _ := c.state.User(david); accounts.OfficeOf(u) != 2 {
+		t.Errorf("the user now belongs to %s", accounts.OfficeOf(u))
 	}
 }

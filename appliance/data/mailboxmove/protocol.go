@@ -8,6 +8,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/move"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -60,8 +61,7 @@ type moveReply struct {
 // point has the master told of a home, by a candidate if this node is none.
 func (v *Mover) point(ctx context.Context, b *domain.SetHome) error {
 	if v.Company.State().Allows(b, v.Offices.Self()) == nil {
-		_, err := v.Company.Propose(ctx, b)
-		return err
+		return v.setHome(ctx, b)
 	}
 	u, ok := v.Company.State().User(b.User)
 	if !ok {
@@ -128,7 +128,7 @@ func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 		if u.Home != s.Peer() {
 			return c.Write(&moveReply{Error: "the requesting node is not the user's home office"})
 		}
-		if _, err := v.Company.Propose(ctx, &domain.SetHome{User: u.ID, Home: q.Home, IfVersion: q.Version}); err != nil {
+		if err := v.setHome(ctx, &domain.SetHome{User: u.ID, Home: q.Home, IfVersion: q.Version}); err != nil {
 			return c.Write(&moveReply{Error: err.Error()})
 		}
 		return c.Write(&moveReply{})
@@ -147,4 +147,15 @@ func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 		return v.merge(ctx, s.Peer(), c, u, q)
 	}
 	return c.Write(&moveReply{Error: "unknown request"})
+}
+
+// setHome proposes b. An abandoned move raises the home version too, which must not change the office of a failed-over user.
+func (v *Mover) setHome(ctx context.Context, b *domain.SetHome) error {
+	if u, ok := v.Company.State().User(b.User); ok && u.Home == b.Home && u.HomeVersion == b.IfVersion && accounts.OfficeOf(u) != u.Home {
+		if err := accounts.KeepOffice(ctx, u, v.Company.Propose); err != nil {
+			return err
+		}
+	}
+	_, err := v.Company.Propose(ctx, b)
+	return err
 }

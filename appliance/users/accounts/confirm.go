@@ -123,6 +123,10 @@ func (acc *Accounts) settingHome(ctx context.Context, r apitypes.UserChange) (ap
 		return apitypes.Confirmation{}, err
 	}
 	home, err := acc.d.NodeByName(*r.Home)
+	if err == nil && acc.joinsHost(u, home.ID) {
+		return apitypes.Confirmation{Text: fmt.Sprintf("%s will get the automatic groups and access rules of the office %s.", u.Address,
+			home.Name), ActionLabel: "Change the office", SuccessMessage: u.Address + " now has a mailbox at " + home.Name + "."}, nil
+	}
 	if was, ok := acc.d.State.Node(u.Home); err != nil || home.ID == u.Home || ok && was.Member() { // the last is refused
 		return apitypes.Confirmation{}, err
 	}

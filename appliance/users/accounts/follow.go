@@ -45,7 +45,7 @@ func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body, pro
 	var result domain.Result
 	var err error
 	for _, c := range slices.Concat(acc.revokeOrphanedSendAs(claimed), acc.parkAddresses(body), acc.recordOwnedGroups(body),
-		[]domain.Body{body}) {
+		acc.recordOffice(body), []domain.Body{body}) {
 		if result, err = propose(ctx, c); err != nil {
 			break
 		}
@@ -67,7 +67,7 @@ func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body, pro
 		_, err := propose(context.WithoutCancel(ctx), fix)
 		failed = cmp.Or(failed, err)
 	}
-	for _, fix := range acc.restoreOwnedGroups(body) {
+	for _, fix := range append(acc.restoreOwnedGroups(body), acc.restoreOffice(body)...) {
 		_, err := propose(context.WithoutCancel(ctx), fix)
 		failed = cmp.Or(failed, err)
 	}

@@ -239,13 +239,8 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 					acc.d.State.NodeName(u.Home)),
 				NextStep: fmt.Sprintf("posthouse move %s --to %s", u.Address, home.Name)}
 		}
-		if home.ID != u.Home { // the mailbox starts empty unless its replica is there
-			if _, err := acc.usesReplica(ctx, u, home.ID); err != nil {
-				return apitypes.User{}, err
-			}
-			if _, err := acc.d.Propose(ctx, &domain.SetHome{User: u.ID, Home: home.ID, IfVersion: u.HomeVersion}); err != nil {
-				return apitypes.User{}, err
-			}
+		if err := acc.rehome(ctx, u, home.ID); err != nil {
+			return apitypes.User{}, err
 		}
 	}
 	if r.Password != nil {
