@@ -25,11 +25,12 @@ type pointStory struct {
 	*lifecycle
 	zone   *time.Location
 	offset time.Duration // of all clocks
+	at     string        // the office where restores are requested
 }
 
 func newPointStory(t *testing.T, w *World) *pointStory {
 	zone, keep := "Pacific/Kiritimati", apitypes.ProposedRetention()
-	s := &pointStory{lifecycle: &lifecycle{t: t, w: w}, zone: time.FixedZone(zone, 14*3600)}
+	s := &pointStory{lifecycle: &lifecycle{t: t, w: w}, zone: time.FixedZone(zone, 14*3600), at: "hq"}
 	s.must(api.ChangeSettings.Do(Ctx(), w.Office("hq").API(), apitypes.SettingsChange{TimeZone: &zone}))
 	s.nextDay()
 	b, err := api.ChangeBackup.Call(Ctx(), w.Office("hq").API(), apitypes.BackupChange{To: "hq", Keep: &keep})
@@ -140,15 +141,34 @@ func (s *pointStory) damageState(office string) {
 	s.t.Fatalf("%s has no configuration", dir)
 }
 
-// restore runs a restore that is requested at hq and returns its final state.
+// copyBackups copies the backups that hq stores to a new folder on a disk.
+func (s *pointStory) copyBackups(disk *simfs.FS) string {
+	folder, hq := s.t.TempDir(), s.w.Office("hq")
+	var copyDir func(from, to string)
+	copyDir = func(from, to string) {
+		files, err := hq.disk().ReadDir(from)
+		s.must(errors.Join(err, disk.MkdirAll(to), os.MkdirAll(to, 0o700))) // the node checks its permissions on the real file system
+		for _, f := range files {
+			if f.Dir {
+				copyDir(filepath.Join(from, f.Name), filepath.Join(to, f.Name))
+			} else {
+				disk.Poke(filepath.Join(to, f.Name), slices.Concat([]byte{}, hq.disk().Peek(filepath.Join(from, f.Name))))
+			}
+		}
+	}
+	copyDir(filepath.Join(hq.cfg.DataDir, "backups"), folder)
+	return folder
+}
+
+// restore runs a restore that is requested at s.at and returns its final state.
 func (s *pointStory) restore(r apitypes.RestoreRequest) apitypes.RestoreState {
 	s.t.Helper()
 	r.Key = s.backupKey
-	state, err := api.Restore.Call(Ctx(), s.w.Office("hq").API(), r)
+	state, err := api.Restore.Call(Ctx(), s.w.Office(s.at).API(), r)
 	s.must(err)
 	status := apitypes.RestoreRequest{User: state.User}
 	s.w.Until("the restore has ended", 5*time.Minute, func() bool {
-		state, err = api.RestoreStatus.Call(Ctx(), s.w.Office("hq").API(), status)
+		state, err = api.RestoreStatus.Call(Ctx(), s.w.Office(s.at).API(), status)
 		return err == nil && !state.Running
 	})
 	return state
@@ -167,7 +187,7 @@ func (s *pointStory) wantRestored(r apitypes.RestoreRequest, office, day string,
 func (s *pointStory) wantRefused(r apitypes.RestoreRequest, text string) {
 	s.t.Helper()
 	r.Key = s.backupKey
-	if err := api.Restore.Do(Ctx(), s.w.Office("hq").API(), r); err == nil || !strings.Contains(err.Error(), text) {
+	if err := api.Restore.Do(Ctx(), s.w.Office(s.at).API(), r); err == nil || !strings.Contains(err.Error(), text) {
 		s.t.Errorf("%+v returned %v, want %q", r, err, text)
 	}
 }
@@ -285,20 +305,8 @@ func TestLostOfficeIsRestoredAsOfADay(t *testing.T) {
 			t.Errorf("hq has %d messages in the original folder", n)
 		}
 
-		folder, disk, hq := t.TempDir(), simfs.New(), w.Office("hq")
-		var copyDir func(from, to string)
-		copyDir = func(from, to string) {
-			files, err := hq.disk().ReadDir(from)
-			s.must(errors.Join(err, disk.MkdirAll(to), os.MkdirAll(to, 0o700))) // the node checks its permissions on the real file system
-			for _, f := range files {
-				if f.Dir {
-					copyDir(filepath.Join(from, f.Name), filepath.Join(to, f.Name))
-				} else {
-					disk.Poke(filepath.Join(to, f.Name), slices.Concat([]byte{}, hq.disk().Peek(filepath.Join(from, f.Name))))
-				}
-			}
-		}
-		copyDir(filepath.Join(hq.cfg.DataDir, "backups"), folder)
+		disk := simfs.New()
+		folder := s.copyBackups(disk)
 		plzen.PowerCut(simfs.LoseAll, DropView)
 		plzen.waitExited()
 		plzen.wipe(disk, election.NewMemStorage())
@@ -316,5 +324,59 @@ func TestLostOfficeIsRestoredAsOfADay(t *testing.T) {
 		}()
 		w.Until("the office has the first day's mail", 5*time.Minute, func() bool { return w.messageCount("plzen", "plzen", "Bills") == 1 })
 		s.wantContacts("plzen", "plzen@"+Domain, "default: Sam Supplier")
+	})
+}
+
+func TestReplacementRestoresTheReplacedMachinesBackup(t *testing.T) {
+	founded(t, []string{"hq", "plzen", "praha"}, 3, func(t *testing.T, w *World) {
+		const user = "plzen@" + Domain
+		type request = apitypes.RestoreRequest
+		s, hq, plzen := newPointStory(t, w), w.Office("hq"), w.Office("plzen")
+		s.at = "plzen"
+		s.store("plzen", "plzen", "Bills", 1000, "alpha", "beta", "gamma", "delta", "epsilon")
+		first, oldID := s.endDay("plzen"), hq.sees("plzen").ID
+		w.LoseDisk("plzen")
+		s.must(w.Replace("plzen", 5*time.Minute))
+		w.Until("the user has an empty mailbox", time.Minute, func() bool { return w.Equal() && w.messageCount("plzen", "plzen", "INBOX") == 0 })
+		second, newID := s.endDay("plzen"), hq.sees("plzen").ID
+		folder := s.copyBackups(plzen.disk())
+
+		s.wantRestored(request{Office: "plzen", User: user, Message: "alpha"}, "plzen", first, 1)
+		s.wantRestored(request{User: user, Message: "beta"}, "plzen", first, 1)
+		s.wantRestored(request{Office: "plzen", User: user, AsOf: second, Message: "gamma"}, "plzen", first, 1)
+		s.wantRestored(request{Office: "plzen", User: user, From: folder, Message: "delta"}, "plzen", first, 1)
+		s.wantRestored(request{Office: newID}, "plzen", second, 0)
+		s.emptyFolder("plzen", "plzen", "Restored/Bills")
+
+		partial := s.copyBackups(plzen.disk()) // as on a new backup disk
+		for _, dir := range []string{oldID, oldID + ".history"} {
+			files, err := plzen.disk().ReadDir(filepath.Join(partial, dir))
+			s.must(err)
+			for _, f := range files {
+				if !f.Dir {
+					s.must(plzen.disk().Remove(filepath.Join(partial, dir, f.Name)))
+				}
+			}
+		}
+		s.wantRefused(request{Office: "plzen", From: partial}, "replaced machine "+oldID)
+
+		s.wantRestored(request{Office: "plzen"}, "plzen", first, 5)
+		s.wantRestored(request{Office: "plzen", From: folder}, "plzen", first, 0) // the new machine's backup there is still empty
+
+		s.store("plzen", "plzen", "Orders", 1000, "zeta")
+		third := s.endDay("plzen")
+		s.emptyFolder("plzen", "plzen", "Orders")
+		s.wantRestored(request{Office: "plzen"}, "plzen", third, 1)
+		s.wantRestored(request{User: user}, "plzen", third, 0)
+		s.wantRestored(request{Office: "plzen", AsOf: second}, "plzen", first, 0)
+		s.wantRestored(request{Office: oldID, AsOf: third}, "plzen", first, 0)
+		s.wantRestored(request{Office: newID, From: folder}, "plzen", second, 0)
+
+		b, err := api.Backup.Call(Ctx(), hq.API())
+		s.must(err)
+		if listed := fmt.Sprint(b.LatestStored()); !strings.Contains(listed, oldID) || !strings.Contains(listed, newID) ||
+			strings.Count(listed, "revoked or removed") != 1 {
+			t.Errorf("the status does not tell the machines apart: %s", listed)
+		}
 	})
 }

@@ -36,7 +36,7 @@ func (a *app) backup() *cobra.Command {
 				if !o.At.IsZero() {
 					last = o.At.Local().Format("2006-01-02 15:04")
 				}
-				add(o.Office, dash(o.To), last, state)
+				add(o.Office, dash(o.To), last, withMachine(state, o.Machine))
 			}
 			for _, o := range s.Offices {
 				switch {
@@ -119,6 +119,14 @@ func (a *app) backup() *cobra.Command {
 	return c
 }
 
+// withMachine adds to a backup's state the ID, if any, that tells machines with the same name apart.
+func withMachine(state, machine string) string {
+	if machine == "" {
+		return state
+	}
+	return state + " (machine " + machine + ")"
+}
+
 func (a *app) restore() *cobra.Command {
 	var r apitypes.RestoreRequest
 	c := &cobra.Command{Use: "restore [OFFICE]", Short: "Restore an office or its mail from a backup", Args: usage(cobra.MaximumNArgs(1))}
@@ -187,6 +195,10 @@ func (a *app) restore() *cobra.Command {
 		if (r.AsOf != "" || r.Office+r.From == "") && !a.json {
 			fmt.Fprintf(a.Out, "Using the restore point of %s from %s.\n", printable(begun.Office), begun.BackupTime.Format("2006-01-02 15:04"))
 		}
+		if begun.IsFormer && begun.Machine != "" && !a.json {
+			fmt.Fprintf(a.Out, "Using the backup of the replaced machine %s. "+
+				"For another backup, specify its machine ID from posthouse backup status instead of the office name.\n", printable(begun.Machine))
+		}
 		s, err := watch(c.Context(), a, func() (s apitypes.RestoreState, err error) {
 			if begun.Running { // what was found is said first
 				s, begun.Running = begun, false
@@ -203,7 +215,10 @@ func (a *app) restore() *cobra.Command {
 		var report apitypes.RestoreReport
 		hasReport := false
 		if r.User == "" && (s.Error == "" || s.Users > 0) {
-			if report, hasReport, err = findRestoreReport(c.Context(), n, r.Office); err != nil {
+			if _, err := mesh.ParseNodeID(r.Office); err == nil {
+				r.Office = begun.Office
+			}
+			if report, hasReport, err = findRestoreReport(c.Context(), n, r.Office, begun.BackupTime); err != nil {
 				return err
 			}
 		}

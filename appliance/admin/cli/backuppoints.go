@@ -57,7 +57,8 @@ type listedPoint struct {
 	Office   string `json:"office"`
 	StoredAt string `json:"stored_at"`
 	apitypes.RestorePoint
-	NeedsEarlierKey bool `json:"earlier_key,omitempty"`
+	NeedsEarlierKey bool   `json:"earlier_key,omitempty"`
+	Machine         string `json:"machine,omitempty"`
 }
 
 func (p listedPoint) kinds() string {
@@ -84,11 +85,11 @@ func listPoints(s apitypes.Backup, office string) []listedPoint {
 	rows := []listedPoint{}
 	for _, keeper := range s.Offices {
 		for _, x := range keeper.Stored {
-			if office != "" && !strings.EqualFold(office, x.Office) {
+			if office != "" && !strings.EqualFold(office, x.Office) && !strings.EqualFold(office, x.Node.String()) {
 				continue
 			}
 			for _, p := range x.Points {
-				rows = append(rows, listedPoint{x.Office, cmp.Or(x.Folder, keeper.Office), p, p.KeyMark != s.KeyMark})
+				rows = append(rows, listedPoint{x.Office, cmp.Or(x.Folder, keeper.Office), p, p.KeyMark != s.KeyMark, x.Machine})
 			}
 		}
 	}
@@ -122,7 +123,8 @@ func (a *app) backupList() *cobra.Command {
 			}
 			return a.print(rows, "OFFICE STORED-AT TIME KEPT-AS SIZE STATE", func(add func(...any)) {
 				for _, p := range rows {
-					add(p.Office, p.StoredAt, p.At.Local().Format("2006-01-02 15:04"), p.kinds(), apitypes.FormatSize(p.Bytes), p.state())
+					add(p.Office, p.StoredAt, p.At.Local().Format("2006-01-02 15:04"), p.kinds(), apitypes.FormatSize(p.Bytes),
+						withMachine(p.state(), p.Machine))
 				}
 			})
 		})})

@@ -94,10 +94,16 @@ func (a *app) printRestoreReport(r apitypes.RestoreReport, skipped []string) {
 }
 
 // findRestoreReport returns the latest report about the named office, or about any if office is "".
-func findRestoreReport(ctx context.Context, n *api.Client, office string) (report apitypes.RestoreReport, ok bool, err error) {
+// A report about the backup made at backupTime is preferred, because two machines can have the same name.
+func findRestoreReport(ctx context.Context, n *api.Client, office string, backupTime time.Time) (
+	report apitypes.RestoreReport, ok bool, err error) {
 	list, err := api.RestoreReports.Call(ctx, n)
 	if errors.Is(err, api.ErrUnknownPath) { // the running node is older than this command
 		return report, false, nil
+	}
+	isOther := func(r apitypes.RestoreReport) bool { return !r.BackupTime.Equal(backupTime) }
+	if same := slices.DeleteFunc(slices.Clone(list.Reports), isOther); len(same) > 0 {
+		list.Reports = same
 	}
 	for _, r := range list.Reports {
 		if (office == "" || strings.EqualFold(r.Office, office)) && (!ok || r.LostAt.After(report.LostAt)) {
@@ -115,7 +121,7 @@ const pendingLimit = time.Minute
 func (a *app) completeOfficeRestore(ctx context.Context, n *api.Client, r apitypes.RestoreRequest, s apitypes.Status) (
 	report apitypes.RestoreReport, skipped []string, err error) {
 	for started := time.Now(); ; {
-		if report, _, err = findRestoreReport(ctx, n, s.Node); err != nil {
+		if report, _, err = findRestoreReport(ctx, n, s.Node, time.Time{}); err != nil {
 			return report, nil, err
 		}
 		if !report.IsPending || s.Master == "" || time.Since(started) > pendingLimit {
@@ -144,6 +150,6 @@ func (a *app) completeOfficeRestore(ctx context.Context, n *api.Client, r apityp
 	if state.Error != "" {
 		state.Skipped = append(state.Skipped, state.Error)
 	}
-	report, _, err = findRestoreReport(ctx, n, s.Node)
+	report, _, err = findRestoreReport(ctx, n, s.Node, time.Time{})
 	return report, state.Skipped, err
 }

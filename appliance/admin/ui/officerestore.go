@@ -15,8 +15,9 @@ const officeRestorePath = "/system/restore"
 
 // restoreChoices holds the options of the forms that restore mail.
 type restoreChoices struct {
-	Offices []string // the members, and the former offices that have a backup
-	Days    []string // the days that have a restore point, such as 2026-12-18, newest first
+	Offices  []string                // the members, and the former offices that have a backup
+	Machines []apitypes.OfficeBackup // the latest backups of machines that share a name
+	Days     []string                // the days that have a restore point, such as 2026-12-18, newest first
 }
 
 func (s *Server) restoreChoices(ctx context.Context, x *frame) (c restoreChoices) {
@@ -28,6 +29,9 @@ func (s *Server) restoreChoices(ctx context.Context, x *frame) (c restoreChoices
 		return c // the restore itself reports what is wrong
 	}
 	for _, o := range b.LatestStored() {
+		if o.Machine != "" {
+			c.Machines = append(c.Machines, o)
+		}
 		if !o.At.IsZero() && !slices.Contains(c.Offices, o.Office) {
 			c.Offices = append(c.Offices, o.Office)
 		}

@@ -21,7 +21,8 @@ func TestPartRestoreFormsOfferTheRestorePoints(t *testing.T) {
 	replaced := []api.Route{
 		api.Backup.Handle(func(context.Context) (apitypes.Backup, error) {
 			points := []apitypes.RestorePoint{{At: day(1, 2)}, {At: day(17, 23)}, {At: day(18, 9)}, {At: day(20, 2)}}
-			stored := []apitypes.StoredBackup{{Office: "plzen", At: day(20, 2), Points: points}}
+			stored := []apitypes.StoredBackup{{Office: "plzen", At: day(20, 2), Points: points},
+				{Office: "plzen", At: day(1, 1), Machine: "0000000000000007", IsFormer: true}}
 			return apitypes.Backup{On: true, Offices: []apitypes.OfficeBackup{{Office: "hq", Stored: stored}}}, nil
 		}),
 		api.Restore.HandleWithConfirmation(func(_ context.Context, r apitypes.RestoreRequest) (c apitypes.Confirmation, _ error) {
@@ -58,6 +59,10 @@ func TestPartRestoreFormsOfferTheRestorePoints(t *testing.T) {
 		const options = `[...document.querySelectorAll("[name=as_of] option")].map((o) => o.text).join()`
 		if got := browsertest.Eval[string](b, options); got != "Latest backup,20 December 2026,18 December 2026,1 December 2026" {
 			t.Errorf("the page offers %s", got)
+		}
+		const machine = `document.querySelector("[name=office] [value='0000000000000007']").text`
+		if got := browsertest.Eval[string](b, machine); got != "plzen, 2026-12-01 02:00, revoked or removed (0000000000000007)" {
+			t.Errorf("the page offers the replaced machine as %s", got)
 		}
 		b.Fill("#restore [name=key]", "secret")
 		b.Press("Shift+Tab") // the list of a select opens outside the page, where no click reaches it

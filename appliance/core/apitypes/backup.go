@@ -33,17 +33,21 @@ type Backup struct {
 	Space BackupSpace `json:"space,omitzero"`
 }
 
-// LatestStored returns the newest stored backup of each office, sorted by office name. It covers
+// LatestStored returns the newest stored backup of each machine, sorted by office name. It covers
 // backups at other offices and in folders. An entry's Error is set if the office that was backed up is
 // not responding, or was revoked or removed.
 func (b Backup) LatestStored() (out []OfficeBackup) {
+	const removed = "revoked or removed"
 	named := func(name string) func(OfficeBackup) bool {
 		return func(o OfficeBackup) bool { return strings.EqualFold(o.Office, name) }
 	}
 	for _, keeper := range b.Offices {
 		for _, k := range keeper.Stored {
-			x := OfficeBackup{Office: k.Office, To: cmp.Or(k.Folder, keeper.Office), At: k.At, Expires: k.Expires}
-			switch i := slices.IndexFunc(out, named(k.Office)); {
+			x := OfficeBackup{Office: k.Office, Machine: k.Machine, To: cmp.Or(k.Folder, keeper.Office), At: k.At, Expires: k.Expires}
+			if k.IsFormer {
+				x.Error = removed
+			}
+			switch i := slices.IndexFunc(out, func(o OfficeBackup) bool { return named(k.Office)(o) && o.Machine == k.Machine }); {
 			case i < 0:
 				out = append(out, x)
 			case k.At.After(out[i].At):
@@ -52,19 +56,20 @@ func (b Backup) LatestStored() (out []OfficeBackup) {
 		}
 	}
 	for _, name := range b.Unreachable {
-		if !slices.ContainsFunc(out, named(name)) {
+		if !slices.ContainsFunc(out, func(o OfficeBackup) bool { return named(name)(o) && o.Error == "" }) {
 			out = append(out, OfficeBackup{Office: name})
 		}
 	}
 	for i, x := range out {
 		switch {
+		case x.Error != "":
 		case slices.ContainsFunc(b.Unreachable, func(name string) bool { return strings.EqualFold(name, x.Office) }):
 			out[i].Error = "not responding"
 		case !slices.ContainsFunc(b.Offices, named(x.Office)):
-			out[i].Error = "revoked or removed"
+			out[i].Error = removed
 		}
 	}
-	slices.SortFunc(out, func(a, b OfficeBackup) int { return strings.Compare(a.Office, b.Office) })
+	slices.SortFunc(out, func(a, b OfficeBackup) int { return cmp.Or(strings.Compare(a.Office, b.Office), b.At.Compare(a.At)) })
 	return out
 }
 
@@ -72,6 +77,9 @@ func (b Backup) LatestStored() (out []OfficeBackup) {
 type OfficeBackup struct {
 	// Office is the name of the office.
 	Office string `json:"office"`
+	// Machine is the node ID that selects this backup in a restore. It is omitted unless several machines
+	// have had the office's name.
+	Machine string `json:"machine,omitempty"`
 	// To is the office or folder that stores the last complete backup or, if there is no backup
 	// yet, that will store the first one.
 	To string `json:"to,omitempty"`
@@ -99,6 +107,11 @@ type StoredBackup struct {
 	Office string `json:"office"`
 	// Node is the node ID of the office that was backed up.
 	Node mesh.NodeID `json:"node"`
+	// Machine is the node ID that selects this backup in a restore. It is omitted unless several machines
+	// have had the office's name.
+	Machine string `json:"machine,omitempty"`
+	// IsFormer is true if the machine that was backed up has been revoked or removed.
+	IsFormer bool `json:"former,omitempty"`
 	// At is when the backup was made.
 	At time.Time `json:"at"`
 	// Folder is the folder that contains the backup. It is omitted if the backup is in the data
@@ -151,7 +164,9 @@ const CodeRestoreDeletedUser = "restore.deleted"
 // are now hosted at the office that receives the request.
 type RestoreRequest struct {
 	// Office is the name of the office whose backup is read. It can be omitted if User is set: the
-	// backup of the office that hosted the mailbox is then read.
+	// backup of the office that hosted the mailbox is then read. The name of a replaced machine selects that
+	// machine's backup until it has been restored and the replacement has made a new one. A node ID in place
+	// of the name selects one machine.
 	Office string `json:"office"`
 	// Key is the backup key.
 	Key string `json:"key"`
@@ -186,6 +201,11 @@ type RestoreState struct {
 	BackupTime time.Time `json:"of,omitzero"`    // when the backup was made
 	// Office is the name of the office whose backup is read.
 	Office string `json:"office,omitempty"`
+	// Machine is the node ID that selects this backup in a restore. It is omitted unless several machines
+	// have had the office's name.
+	Machine string `json:"machine,omitempty"`
+	// IsFormer is true if the machine that was backed up has been revoked or removed.
+	IsFormer bool `json:"former,omitempty"`
 	// BackupBytes is the size of the backup.
 	BackupBytes int64 `json:"backup_bytes,omitempty"`
 	// FetchedBytes is the number of bytes of the backup downloaded so far. It applies only when mail is

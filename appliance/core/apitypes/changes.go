@@ -59,6 +59,7 @@ var SettingLabels = []ChangeLabel{
 		"*": "Backups now keep daily, weekly and monthly restore points: %s"}},
 	{"backup.key", "backup key", nil},
 	{"backup.place", "backup destination", map[string]string{"none": "Turned off backups"}},
+	{"backup.restored.", "", nil},
 	{"backup.to", "", nil},
 	{"certificates.acme", "certificates", map[string]string{"letsencrypt": "Certificates are now issued by Let's Encrypt",
 		"*": "Certificates are now issued by %s", "none": "Certificates are now issued by the company's own certificate authority"}},

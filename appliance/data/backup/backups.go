@@ -418,7 +418,9 @@ func (b *Backups) status(ctx context.Context) (apitypes.Backup, error) {
 	}
 	var err error
 	out.Unreachable, err = api.CallAll(ctx, b.Offices, api.OfficeTimeout, api.OfficeBackup.Call, b.here,
-		func(_ string, o apitypes.OfficeBackup) { out.Offices = append(out.Offices, o) })
+		func(_ string, o apitypes.OfficeBackup) {
+			out.Offices = append(out.Offices, identifyMachines(b.state, o))
+		})
 	slices.SortFunc(out.Offices, func(a, b apitypes.OfficeBackup) int { return strings.Compare(a.Office, b.Office) })
 	out.Space = totalSpace(out.Offices)
 	return out, err

@@ -14,7 +14,7 @@ import (
 	"posthouse/mesh"
 )
 
-// Find returns the latest backup of an office in a local folder. If office is empty, the folder
+// Find returns the latest backup of an office, given by name or node ID, in a local folder. If office is empty, the folder
 // must hold the backup of only one office. Errors are worded for administrators.
 func Find(disk log.FS, folder, office string) (nodeID mesh.NodeID, x Summary, err error) {
 	if err := readable(folder); err != nil {
@@ -23,7 +23,7 @@ func Find(disk log.FS, folder, office string) (nodeID mesh.NodeID, x Summary, er
 	var names []string
 	for id, y := range (&Store{FS: disk, Dir: folder}).All() {
 		names = append(names, y.Office)
-		if (office == "" || strings.EqualFold(y.Office, office)) && y.At.After(x.At) {
+		if (office == "" || strings.EqualFold(y.Office, office) || strings.EqualFold(id.String(), office)) && y.At.After(x.At) {
 			nodeID, x = id, y
 		}
 	}

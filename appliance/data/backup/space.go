@@ -73,11 +73,11 @@ func (h *history) usedBytes() (total int64) {
 
 // totalSpace adds up the space figures that the offices reported.
 func totalSpace(offices []apitypes.OfficeBackup) (space apitypes.BackupSpace) {
-	type location struct{ office, folder string }
+	type location struct{ office, machine, folder string }
 	latest, counted := map[string]apitypes.StoredBackup{}, map[location]bool{}
 	for _, o := range offices {
 		for _, x := range o.Stored {
-			if at := (location{x.Office, x.Folder}); x.Folder == "" || !counted[at] { // offices may mount the same share
+			if at := (location{x.Office, x.Machine, x.Folder}); x.Folder == "" || !counted[at] { // offices may mount the same share
 				space.UsedBytes += max(x.UsedBytes, x.Bytes)
 				counted[at] = true
 			}

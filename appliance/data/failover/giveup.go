@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -177,10 +178,14 @@ func (s *Service) planRehome(ctx context.Context, users []*domain.User, old *dom
 // PrepareReplacement puts a revoked office's replicas to use before that office (old) is replaced by
 // another (by). It fails over the mailboxes whose replicas are at the replacement, and assigns deleted
 // users to the office that has their replicas. It fails whenever CheckRehome would. It must succeed
-// before domain.ReplaceNode is proposed.
+// before domain.ReplaceNode is proposed, also without replicas: it records that the other mailboxes await a restore.
 func (s *Service) PrepareReplacement(ctx context.Context, old *domain.Node, by mesh.NodeID) error {
 	state := s.Company.State()
-	moves, v, err := s.planRehome(ctx, hostedAt(state, old.ID), old, by)
+	users := hostedAt(state, old.ID)
+	moves, v, err := s.planRehome(ctx, users, old, by)
+	if err == nil && len(moves) < len(users) {
+		err = backup.AwaitRestore(ctx, state, old.ID, s.Company.Propose)
+	}
 	if err != nil || v == nil {
 		return err
 	}

@@ -170,6 +170,9 @@ func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 	if r.Missing {
 		return rs.beginMissing(ctx, r)
 	}
+	if r.Office, err = rs.chooseMachine(ctx, r); err != nil {
+		return out, err
+	}
 	src := keptBackup{key: r.Key}
 	if r.From != "" {
 		src.dial = rs.folderDialer(r.From)
@@ -246,6 +249,8 @@ func explainKey(err error) error {
 func (rs *restorer) start(src keptBackup, user, step string, work func(context.Context) error) (out apitypes.RestoreState, err error) {
 	describe := func(s *apitypes.RestoreState) {
 		s.User, s.Office, s.BackupTime, s.BackupBytes = user, src.kept.Office, src.kept.At, src.kept.SizeBytes
+		x, ok := rs.Company.State().Node(src.of)
+		s.Machine, s.IsFormer = backup.MachineOf(rs.Company.State(), src.of), ok && !x.Member()
 	}
 	if !rs.job.begin(step, func(ctx context.Context) error {
 		rs.job.step(describe)
@@ -314,7 +319,7 @@ func (rs *restorer) restoreUserAsOf(ctx context.Context, r apitypes.RestoreReque
 					return err
 				}
 			}
-			return rs.missed(r, nil)
+			return rs.missed(r, src, nil)
 		})
 	})
 }
@@ -329,17 +334,14 @@ func (rs *restorer) find(ctx context.Context, office string) (from, of mesh.Node
 			silent = append(silent, keeper.Name)
 			continue
 		}
-		for _, o := range rs.Company.State().Nodes() {
-			if !strings.EqualFold(o.Name, office) {
-				continue
-			}
-			x, err := backup.List(ctx, o.ID, rs.BackupDialer(keeper.ID))
+		for _, id := range rs.nodesNamed(office) {
+			x, err := backup.List(ctx, id, rs.BackupDialer(keeper.ID))
 			if err != nil {
 				silent = append(silent, keeper.Name)
 				break
 			}
 			if x.At.After(kept.At) || !x.At.IsZero() && x.At.Equal(kept.At) && keeper.ID == rs.Offices.Self() {
-				from, of, kept = keeper.ID, o.ID, x
+				from, of, kept = keeper.ID, id, x
 			}
 		}
 	}
@@ -359,7 +361,7 @@ func (rs *restorer) find(ctx context.Context, office string) (from, of mesh.Node
 func (rs *restorer) bring(ctx context.Context, r apitypes.RestoreRequest, src keptBackup, only mesh.MailboxID, then *domain.Machine) error {
 	if r.User != "" {
 		record := restoreRecord{Mailboxes: map[mesh.MailboxID]uint64{}} // restoring one user's mail needs no report
-		return rs.withPartialBackup(ctx, src, func(old *OpenedBackup) error { return rs.mailboxes(ctx, r, old, only, then, &record) })
+		return rs.withPartialBackup(ctx, src, func(old *OpenedBackup) error { return rs.mailboxes(ctx, r, src, old, only, then, &record) })
 	}
 	record, err := rs.newRecord(ctx, src)
 	if err != nil {
@@ -373,7 +375,7 @@ func (rs *restorer) bring(ctx context.Context, r apitypes.RestoreRequest, src ke
 	for m, from := range recovered {
 		record.markRecovered(m, from)
 	}
-	err = rs.withBackup(ctx, src, func(old *OpenedBackup) error { return rs.mailboxes(ctx, r, old, only, then, &record) })
+	err = rs.withBackup(ctx, src, func(old *OpenedBackup) error { return rs.mailboxes(ctx, r, src, old, only, then, &record) })
 	if len(record.Mailboxes)+len(record.Recovered)+len(record.Missing) > 0 {
 		err = cmp.Or(err, rs.records.put(record))
 	}
@@ -384,8 +386,8 @@ func (rs *restorer) bring(ctx context.Context, r apitypes.RestoreRequest, src ke
 }
 
 // mailboxes restores the requested mailboxes of an open backup and adds them to record.
-func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, old *OpenedBackup, only mesh.MailboxID, then *domain.Machine,
-	record *restoreRecord) error {
+func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, src keptBackup, old *OpenedBackup, only mesh.MailboxID,
+	then *domain.Machine, record *restoreRecord) error {
 	var boxes []mesh.MailboxID
 	if err := old.Mail.Mailboxes(func(id mesh.MailboxID) bool { boxes = append(boxes, id); return true }); err != nil {
 		return err
@@ -396,6 +398,7 @@ func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, ol
 	}
 	elsewhere := map[string]int{}     // people, by home
 	silent := map[mesh.NodeID]error{} // homes that take nothing
+	isComplete, skipped := r.User+r.Folder+r.Message == "", len(rs.job.get().Skipped)
 	for _, id := range boxes {
 		if a := arrivals[id]; a.Replica != nil && !a.IsFinal { // the live mailbox is in the backup of its home
 			if id == only {
@@ -415,6 +418,7 @@ func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, ol
 		}
 		if u.Home != rs.Offices.Self() && !rs.branchOnly(u.Home) {
 			elsewhere[rs.Company.State().NodeName(u.Home)]++
+			isComplete = isComplete && !rs.isReplacedBy(src.of, u.Home)
 			continue
 		}
 		rs.job.step(func(s *apitypes.RestoreState) { s.Step, s.Users = "restoring the mail of "+u.Address, s.Users+1 })
@@ -434,7 +438,10 @@ func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, ol
 		}
 		rs.job.step(func(s *apitypes.RestoreState) { s.Skipped = append(s.Skipped, u.Address+": "+err.Error()) })
 	}
-	return rs.missed(r, elsewhere)
+	if s := rs.job.get(); isComplete && (s.Users > 0 || len(elsewhere) == 0) && len(s.Skipped) == skipped {
+		rs.markRestored(ctx, src.of)
+	}
+	return rs.missed(r, src, elsewhere)
 }
 
 // owner returns who has a mailbox of a backup now, nil for nobody.
@@ -459,7 +466,7 @@ func (rs *restorer) owner(id mesh.MailboxID, then *domain.Machine) *domain.User 
 
 // missed returns an error when a restoring brought nothing back for a reason that people
 // can do something about, and notes whose mail has to be restored at another office.
-func (rs *restorer) missed(r apitypes.RestoreRequest, elsewhere map[string]int) error {
+func (rs *restorer) missed(r apitypes.RestoreRequest, src keptBackup, elsewhere map[string]int) error {
 	homes := slices.Sorted(maps.Keys(elsewhere))
 	s := rs.job.get()
 	none := func(format string, args ...any) error {
@@ -471,7 +478,7 @@ func (rs *restorer) missed(r apitypes.RestoreRequest, elsewhere map[string]int) 
 			apitypes.FormatList(homes))
 	case s.Users == 0 && len(homes) > 0:
 		return none("the users in the backup of the office %s are now hosted at %s: run posthouse restore %s there", r.Office,
-			apitypes.FormatList(homes), r.Office)
+			apitypes.FormatList(homes), rs.selector(src))
 	case s.Users == 0 && r.User != "":
 		return none("the backup of the office %s contains no mail for %s", r.Office, r.User)
 	case s.Users == 0:
@@ -481,7 +488,7 @@ func (rs *restorer) missed(r apitypes.RestoreRequest, elsewhere map[string]int) 
 	}
 	for _, home := range homes {
 		users := apitypes.Pluralize(elsewhere[home], "user", "users")
-		line := fmt.Sprintf("the mail of %s at %s: run posthouse restore %s there", users, home, r.Office)
+		line := fmt.Sprintf("the mail of %s at %s: run posthouse restore %s there", users, home, rs.selector(src))
 		if r.AsOf != "" {
 			line = fmt.Sprintf("the mail of %s at %s: repeat the restore there with the same date", users, home)
 		}

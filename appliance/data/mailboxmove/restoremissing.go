@@ -176,6 +176,9 @@ func (rs *restorer) beginMissing(ctx context.Context, r apitypes.RestoreRequest)
 	if err != nil {
 		return out, err
 	}
+	if id, err := mesh.ParseNodeID(r.Office); err == nil {
+		r.Office = rs.Company.State().NodeName(id)
+	}
 	reports := slices.DeleteFunc(list.Reports, func(x apitypes.RestoreReport) bool {
 		return !strings.EqualFold(x.Office, r.Office) || len(x.Missing)+len(x.Outdated) == 0
 	})
@@ -200,7 +203,7 @@ func (rs *restorer) beginMissing(ctx context.Context, r apitypes.RestoreRequest)
 	}) {
 		return out, errRestoreRunning()
 	}
-	out.Running, out.Step = true, step
+	out.Running, out.Step, out.Office = true, step, r.Office
 	return out, nil
 }
 

@@ -155,10 +155,10 @@ func (l pointList) withUnreachable(e *apitypes.Error) error {
 	return e
 }
 
-// nodesNamed returns the current and former offices with a name.
+// nodesNamed returns the current and former offices with a name, or the one whose node ID is given as the name.
 func (rs *restorer) nodesNamed(name string) (ids []mesh.NodeID) {
 	for _, x := range rs.Company.State().Nodes() {
-		if strings.EqualFold(x.Name, name) {
+		if strings.EqualFold(x.Name, name) || strings.EqualFold(x.ID.String(), name) {
 			ids = append(ids, x.ID)
 		}
 	}
@@ -169,7 +169,7 @@ func (rs *restorer) nodesNamed(name string) (ids []mesh.NodeID) {
 func (rs *restorer) officeAsOf(ctx context.Context, r apitypes.RestoreRequest, latest keptBackup) (keptBackup, error) {
 	offices, zone := []mesh.NodeID{latest.of}, rs.Now().Location()
 	x, isOurs := rs.Company.State().Node(latest.of)
-	if isOurs {
+	if isOurs && !strings.EqualFold(r.Office, x.ID.String()) {
 		offices = rs.nodesNamed(x.Name) // a replacement machine has another ID
 	}
 	list := rs.listPoints(ctx, offices, r.From, r.From == "")

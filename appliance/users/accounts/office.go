@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -105,6 +106,8 @@ func (acc *Accounts) rehome(ctx context.Context, u *domain.User, to mesh.NodeID)
 	isFailover, err := acc.usesReplica(ctx, u, to)
 	if err == nil && isFailover {
 		err = KeepOffice(ctx, u, acc.d.Propose)
+	} else if err == nil {
+		err = backup.AwaitRestore(ctx, acc.d.State, u.Home, acc.d.Propose)
 	}
 	if err == nil {
 		_, err = acc.d.Propose(ctx, &domain.SetHome{User: u.ID, Home: to, IfVersion: u.HomeVersion})

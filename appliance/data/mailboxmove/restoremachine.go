@@ -1,0 +1,118 @@
+package mailboxmove
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/backup"
+	"posthouse/appliance/users/accounts"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+// A replacement backs up its empty mailboxes within minutes, often under the name of the lost machine. The
+// newest backup is therefore the right one only if it was made after the lost machine's was restored.
+
+// chooseMachine returns the node ID of the replaced machine whose backup a request needs. If it needs none, or
+// selects a machine itself, chooseMachine returns r.Office.
+func (rs *restorer) chooseMachine(ctx context.Context, r apitypes.RestoreRequest) (string, error) {
+	machines, lost := rs.machinesFor(r)
+	if _, err := mesh.ParseNodeID(r.Office); err == nil || len(machines) < 2 || len(lost) == 0 {
+		return r.Office, nil
+	}
+	list := rs.listPoints(ctx, machines, r.From, r.From == "")
+	points := list.points
+	if r.AsOf != "" {
+		points, _ = list.onOrBefore(r.AsOf, rs.Now().Location())
+	}
+	if len(points) == 0 {
+		return r.Office, nil // the restore reports this
+	}
+	newest := points[0]
+	var pending, restored, absent []string
+	for _, x := range lost {
+		switch at, isPending := backup.RestoreOf(rs.Company.State(), x.ID); {
+		case !isPending && !newest.at.Before(at), r.AsOf != "" && newest.at.Before(time.UnixMilli(int64(x.Admitted))):
+		case !slices.ContainsFunc(points, func(p restorePoint) bool { return p.of == x.ID }):
+			absent = append(absent, x.ID.String())
+		case isPending:
+			pending = append(pending, x.ID.String())
+		default:
+			restored = append(restored, x.ID.String())
+		}
+	}
+	if len(pending) == 0 {
+		pending = restored
+	}
+	switch {
+	case len(pending) == 1:
+		return pending[0], nil
+	case len(pending) > 1:
+		return "", &apitypes.Error{Kind: apitypes.Usage, Code: "backup.which",
+			Text:     fmt.Sprintf("Several replaced machines have a backup: %s.", apitypes.FormatList(pending)),
+			NextStep: "Specify a machine ID instead of the office name."}
+	case len(absent) > 0 && (r.User == "" || len(list.unreachable) > 0): // if that backup is gone, users still need their newer mail
+		return "", list.withUnreachable(&apitypes.Error{Kind: apitypes.NotFound, Code: "backup.none",
+			Text:     fmt.Sprintf("No backup of the replaced machine %s was found.", absent[0]),
+			NextStep: fmt.Sprintf("Specify its backup folder with --from, or select the newer backup by its machine ID, %s.", newest.of)})
+	}
+	return r.Office, nil
+}
+
+// machinesFor returns the machines whose backups a request can mean, and those among them whose users were
+// given empty mailboxes.
+func (rs *restorer) machinesFor(r apitypes.RestoreRequest) (machines []mesh.NodeID, lost []*domain.Node) {
+	state := rs.Company.State()
+	u, hasUser := state.Login(r.User)
+	for _, deleted := range state.DeletedUsers(0) {
+		if !hasUser && strings.EqualFold(deleted.Address, r.User) {
+			u, hasUser = deleted, true
+		}
+	}
+	if r.Office == "" && r.User == "" && r.From != "" {
+		if _, only, err := backup.Find(rs.Disk, r.From, ""); err == nil { // otherwise the restore reports the error
+			r.Office = only.Office
+		}
+	}
+	for _, x := range state.Nodes() {
+		if r.Office != "" && !strings.EqualFold(x.Name, r.Office) ||
+			r.Office == "" && (!hasUser || x.ID != u.Home && !rs.isReplacedBy(x.ID, u.Home)) {
+			continue
+		}
+		machines = append(machines, x.ID)
+		if hasUser && (!slices.Contains(u.Before, x.ID) || r.Office == "" && accounts.OfficeOf(u) == x.ID) {
+			continue // the user was never there, or continued from a replica
+		}
+		if at, isPending := backup.RestoreOf(state, x.ID); !x.Member() && (isPending || !at.IsZero()) {
+			lost = append(lost, x)
+		}
+	}
+	return machines, lost
+}
+
+// isReplacedBy reports whether an office took over a lost machine's users or its name.
+func (rs *restorer) isReplacedBy(lost, by mesh.NodeID) bool {
+	x, ok := rs.Company.State().Node(lost)
+	return ok && (x.ReplacedBy == by || strings.EqualFold(x.Name, rs.Company.State().NodeName(by)))
+}
+
+// markRestored makes later restores use the replacement's own backups. A failure is only logged, because the
+// mail is back and repeating the restore does no harm.
+func (rs *restorer) markRestored(ctx context.Context, lost mesh.NodeID) {
+	if _, isPending := backup.RestoreOf(rs.Company.State(), lost); !isPending {
+		return
+	}
+	if _, err := rs.Company.Propose(ctx, backup.MarkRestored(lost, rs.Now())); err != nil {
+		rs.Log.Warn("could not record the restore of a replaced machine", "node_id", lost.String(), "err", err)
+	}
+}
+
+// selector returns the argument of the restore command that selects a backup.
+func (rs *restorer) selector(src keptBackup) string {
+	return cmp.Or(backup.MachineOf(rs.Company.State(), src.of), src.kept.Office)
+}
