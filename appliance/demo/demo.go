@@ -185,9 +185,9 @@ func prepare(o Options, addrs addresses) (*State, error) {
 }
 
 func nodeConfig(n Node, host string, s *State, addr netip.Addr) string {
-	rspamd := ""
+	rspamd := NoRspamd(n.Address)
 	if s.Filter != nil {
-		rspamd = fmt.Sprintf("rspamd = %q\n", s.Filter.RspamdAddr)
+		rspamd = s.Filter.RspamdAddr
 	}
 	at := func(port int) string { return netip.AddrPortFrom(addr, uint16(port)).String() }
 	return fmt.Sprintf(`# Configuration of a demo office. A real office rarely needs more than name and host.
@@ -199,7 +199,8 @@ resolver = %q
 smtp_out_port = %d
 take_back = "10s"
 advertise = [%q]
-%s
+rspamd = %q
+
 [listen]
 smtp = %q
 submission = %q

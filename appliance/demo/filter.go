@@ -29,6 +29,10 @@ type Filter struct {
 	Dir string `json:"dir"`
 }
 
+// NoRspamd returns a value for the configuration key rspamd that refuses connections. Without the key,
+// the office at this IPv4 address would use the rspamd that is installed on the machine.
+func NoRspamd(address string) string { return address + ":1" }
+
 // filterLimit is how long rspamd may take to start: it compiles its rules the first
 // time, and tells nobody how far it is.
 const filterLimit = 5 * time.Minute

@@ -35,7 +35,7 @@ server).`}
 			if err != nil {
 				return fmt.Errorf("locate executable: %w", err)
 			}
-			o.Exe, o.SkipEvents = exe, withSample
+			o.Exe, o.SkipEvents = exe, o.SkipEvents || withSample
 			if withSample {
 				if err := checkSampleUsers(o); err != nil {
 					return &ExitError{exUsage, err}
@@ -108,6 +108,7 @@ server).`}
 	up.Flags().BoolVar(&o.RandomPorts, "random-ports", false, "listen on random free ports instead of 2525, 2143, 2443 and so on")
 	up.Flags().BoolVar(&o.EnableFilter, "filter", false, "filter mail with rspamd and ClamAV (Debian packages rspamd and clamav-daemon)")
 	up.Flags().BoolVar(&withSample, "sample", false, "load the mail, calendars and contacts of a fictional company")
+	up.Flags().BoolVar(&o.SkipEvents, "no-meetings", false, "leave all calendars and rooms empty (ignored with --sample)")
 	up.Flags().BoolVar(&detach, "detach", false, "leave the demo running in the background once all offices are ready")
 
 	var dir string
