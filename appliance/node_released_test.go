@@ -51,6 +51,12 @@ type released struct {
 	written map[string]map[string]bool // keys of rows, by their first word: also of those that were removed again
 	toSend  map[string][]byte          // rows of calsend/
 	jan     mesh.MailboxID             // a person with one of everything
+
+	arrivals map[mesh.MailboxID]mailboxmove.Arrival
+}
+
+func (r *released) isReplica(m mesh.MailboxID) bool {
+	return r.arrivals[m].Replica != nil && !r.arrivals[m].Served
 }
 
 func openReleased(t *testing.T, fixture string) *released {
@@ -105,11 +111,14 @@ func openReleased(t *testing.T, fixture string) *released {
 	for _, c := range r.Conditions() {
 		t.Error(c.Text)
 	}
+	if r.arrivals, err = mailboxmove.LoadArrivals(r.rows); err != nil {
+		t.Fatal(err)
+	}
 	if err := r.store.Mailboxes(func(m mesh.MailboxID) bool {
 		box, err := r.store.Mailbox(m)
 		if err != nil {
 			t.Error(err)
-		} else if _, err := box.Folder("Přátelé"); err == nil {
+		} else if _, err := box.Folder("Přátelé"); err == nil && !r.isReplica(m) {
 			r.jan = m
 		}
 		return true
@@ -121,18 +130,23 @@ func openReleased(t *testing.T, fixture string) *released {
 
 // TestWhatAReleasedVersionHasStoredIsRead reads each stored form with the code of today.
 func TestWhatAReleasedVersionHasStoredIsRead(t *testing.T) {
-	fixtures, err := filepath.Glob("testdata/released/*")
-	if err != nil || len(fixtures) == 0 {
-		t.Fatal("no fixtures:", err)
+	list, err := os.ReadFile("../packaging/released")
+	commits := regexp.MustCompile(`(?m)^[0-9a-f]+$`).FindAllString(string(list), -1)
+	if err != nil || len(commits) == 0 {
+		t.Fatal("no releases:", err)
 	}
-	for _, f := range fixtures {
-		t.Run(filepath.Base(f), func(t *testing.T) {
-			r := openReleased(t, f)
+	for i, commit := range commits {
+		t.Run(commit, func(t *testing.T) {
+			r := openReleased(t, filepath.Join("testdata", "released", commit))
 			t.Run("mail", r.mail)
 			t.Run("calendars", r.calendars)
 			t.Run("rules", r.rules)
-			if filepath.Base(f) != "a86ac42" { // that release has neither filter rules nor a webmail
+			if i >= slices.Index(commits, "035ac45") {
 				t.Run("filter rules and drafts", r.filterRulesAndDrafts)
+			}
+			if i >= slices.Index(commits, "2219652") {
+				t.Run("replicas", r.replicas)
+				t.Run("restore points", r.restorePoints)
 			}
 			t.Run("moves", r.moves)
 			t.Run("history", r.history)
@@ -251,7 +265,7 @@ func (r *released) filterRulesAndDrafts(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-		if len(list) > 0 {
+		if len(list) > 0 && !r.isReplica(m) {
 			filters, drafts = append(filters, list...), append(drafts, r.subjects(t, m, "Drafts")...)
 		}
 		return true
@@ -291,17 +305,23 @@ func (r *released) subjects(t *testing.T, mailbox mesh.MailboxID, folder string)
 	return subjects
 }
 
-func (r *released) moves(t *testing.T) {
-	came, err := mailboxmove.LoadArrivals(r.rows)
-	if err != nil {
-		t.Fatal(err)
+// replicas looks for the last message that the upgrade test has sent to a user of plzen.
+func (r *released) replicas(t *testing.T) {
+	for m, a := range r.arrivals {
+		if r.isReplica(m) && a.Ready && slices.Contains(r.subjects(t, m, "INBOX"), "before the rollback") {
+			return
+		}
 	}
-	for _, a := range came {
+	t.Errorf("no replica has the message: %+v", r.arrivals)
+}
+
+func (r *released) moves(t *testing.T) {
+	for _, a := range r.arrivals {
 		if a.Ready && a.Served {
 			return
 		}
 	}
-	t.Errorf("nobody has moved here: %+v", came)
+	t.Errorf("nobody has moved here: %+v", r.arrivals)
 }
 
 func (r *released) history(t *testing.T) {
@@ -366,20 +386,46 @@ func (r *released) backups(t *testing.T) {
 		if err := x.CheckKey(r.key); err != nil {
 			t.Error(err)
 		}
-		dir := filepath.Join(r.dir, "restored", of.String())
-		if err := backup.Fetch(t.Context(), log.Disk{}, dir, of, r.key, func(context.Context) (net.Conn, error) {
-			here, there := net.Pipe()
-			go s.Serve(1, there)
-			return here, nil
-		}, func(int) {}); err != nil {
+		r.checkBackup(t, of, dialBackups(s))
+	}
+}
+
+func (r *released) restorePoints(t *testing.T) {
+	s, count := &backup.Store{FS: log.Disk{}, Dir: filepath.Join(r.dir, "backups")}, 0
+	for of := range s.All() {
+		points, err := backup.ListPoints(t.Context(), of, dialBackups(s))
+		if err != nil {
 			t.Fatal(err)
 		}
-		v, err := log.Verify(t.Context(), log.Disk{}, dir, func(d log.Damage) { t.Error(d) })
-		if err != nil || v.Records < 50 {
-			t.Errorf("%+v %v", v, err)
+		for _, p := range points {
+			r.checkBackup(t, of, backup.AtPoint(dialBackups(s), p.ID))
+			count++
 		}
 	}
-	os.RemoveAll(filepath.Join(r.dir, "restored"))
+	if count == 0 {
+		t.Error("no restore points")
+	}
+}
+
+func dialBackups(s *backup.Store) backup.Dial {
+	return func(context.Context) (net.Conn, error) {
+		here, there := net.Pipe()
+		go s.Serve(1, there)
+		return here, nil
+	}
+}
+
+// checkBackup decrypts the backup of a node and verifies its log.
+func (r *released) checkBackup(t *testing.T, of mesh.NodeID, dial backup.Dial) {
+	t.Helper()
+	dir := t.TempDir()
+	if err := backup.Fetch(t.Context(), log.Disk{}, dir, of, r.key, dial, func(int) {}); err != nil {
+		t.Fatal(err)
+	}
+	v, err := log.Verify(t.Context(), log.Disk{}, dir, func(d log.Damage) { t.Error(d) })
+	if err != nil || v.Records < 50 {
+		t.Errorf("%+v %v", v, err)
+	}
 }
 
 func (r *released) peers(t *testing.T) {

@@ -24,6 +24,12 @@ import (
 // later is an address outside that takes no mail: the next attempt is to come later.
 const later = "later@example.net"
 
+// The rooms that fill creates. A release's demo has bookings in its own rooms.
+const (
+	hqRoom    = "boardroom@company.test"
+	prahaRoom = "studio@company.test"
+)
+
 const czech = "Příliš žluťoučký kůň úpěl ďábelské ódy."
 
 // fill gives a company of three offices one of everything, by the program that its
@@ -37,6 +43,8 @@ func fill(t *testing.T, m *Mesh) (key string) {
 		"user delete was@company.test --yes",
 		"group add sales@company.test "+eva.Address+" guest@example.net --outside --owner="+anna.Address,
 		"alias add nabídka@company.test "+jan.Address,
+		"room add "+hqRoom+" --home=hq",
+		"room add "+prahaRoom+" --home=praha",
 		"room add car@company.test --home=plzen --thing --name=Car",
 		"device add copier --from=192.0.2.0/24 --as=scanner@company.test",
 		"domain add second.test",
@@ -91,8 +99,8 @@ func fill(t *testing.T, m *Mesh) (key string) {
 	// Two rooms are booked: by a meeting of one hour, and by one each week without the second time.
 	day := meetingDay().Add(9 * time.Hour)
 	weekly := "RRULE:FREQ=WEEKLY;COUNT=5\r\nEXDATE:" + day.AddDate(0, 0, 7).Format("20060102T150405Z") + "\r\nDURATION"
-	series := strings.Replace(meeting("series", day, eva.Address, "small@company.test"), "DURATION", weekly, 1)
-	one := strings.Replace(meeting("one", day, eva.Address, "big@company.test", jan.Address), "SUMMARY:", "LOCATION:"+czech+"\r\nSUMMARY:", 1)
+	series := strings.Replace(meeting("series", day, eva.Address, prahaRoom), "DURATION", weekly, 1)
+	one := strings.Replace(meeting("one", day, eva.Address, hqRoom, jan.Address), "SUMMARY:", "LOCATION:"+czech+"\r\nSUMMARY:", 1)
 	// The invitation of somebody outside waits.
 	waits := meeting("waits", day, jan.Address, later)
 	if code, answer := m.dav(jan, "praha", "PUT", "calendar/waits.ics", waits); code != 201 {
@@ -107,10 +115,10 @@ func fill(t *testing.T, m *Mesh) (key string) {
 	m.WaitFor("the rooms' answers", 20*time.Second, func() bool {
 		_, one := m.dav(eva, "plzen", "GET", "calendar/one.ics", "")
 		_, series := m.dav(eva, "plzen", "GET", "calendar/series.ics", "")
-		return answerOf(one, "big@company.test") == "ACCEPTED 2.0" && answerOf(series, "small@company.test") == "ACCEPTED 2.0"
+		return answerOf(one, hqRoom) == "ACCEPTED 2.0" && answerOf(series, prahaRoom) == "ACCEPTED 2.0"
 	})
 	m.WaitFor("the invitation", 20*time.Second, func() bool {
-		return strings.Contains(m.events(jan), "PARTSTAT=ACCEPTED:mailto:big@company.test")
+		return strings.Contains(m.events(jan), "PARTSTAT=ACCEPTED:mailto:"+hqRoom)
 	})
 
 	text, forward, keep := "Jsem na dovolené. "+czech, Friend, true
@@ -289,7 +297,8 @@ func (was company) same(t *testing.T, m *Mesh) {
 }
 
 // volatile are facts of the moment.
-var volatile = []string{"used", "last", "at", "due", "since", "next", "records", "until", "attempts", "reason", "bytes", "waiting"}
+var volatile = []string{"used", "last", "at", "due", "since", "next", "records", "until", "attempts", "reason", "bytes", "waiting",
+	"mail_bytes", "used_bytes", "latest_bytes"}
 
 // covers reports whether all that was there is there still.
 func covers(is, was any) bool {

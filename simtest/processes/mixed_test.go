@@ -71,8 +71,10 @@ func (x *mixed) changesAlias(office string) {
 // meets invites somebody from each other office, and a room of another one.
 func (x *mixed) meets(t *testing.T, office string) {
 	t.Helper()
-	rooms := x.State().Rooms
-	room := rooms[slices.IndexFunc(rooms, func(r demo.Room) bool { return r.Home != office })].Address
+	room := hqRoom
+	if office == "hq" {
+		room = prahaRoom
+	}
 	me, others := x.User(office, 1), []demo.User{}
 	for _, other := range three {
 		if other != office {

@@ -1,6 +1,7 @@
 package processes
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -8,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"posthouse/appliance/demo"
 )
 
 // released returns the commits from which offices may be updated.
@@ -62,6 +65,30 @@ func program(t *testing.T, commit string) string {
 		t.Fatal(err)
 	}
 	return bin
+}
+
+// upRelease starts a released program's demo of three offices. That demo would use this machine's rspamd
+// when asked about the filter, so it is restarted with another address.
+func upRelease(t *testing.T, program string) *Mesh {
+	t.Helper()
+	m := upWith(t, program, three)
+	run(t, program, "demo", "down", "--dir", m.Dir)
+	for _, n := range m.State().Nodes {
+		config, err := os.ReadFile(n.ConfigFile)
+		if err == nil && !strings.Contains(string(config), "\nrspamd =") {
+			err = os.WriteFile(n.ConfigFile, fmt.Appendf(nil, "rspamd = %q\n%s", demo.NoRspamd(n.Address), config), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	run(t, program, "demo", "up", "--detach", "--dir", m.Dir)
+	m.WaitFor("hq is the master again", 30*time.Second, func() bool {
+		s, err := m.Status("hq")
+		return err == nil && s.Master == "hq"
+	})
+	m.agree(30*time.Second, three...)
+	return m
 }
 
 // stop ends an office as an update does.

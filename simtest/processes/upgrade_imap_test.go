@@ -59,23 +59,23 @@ func (w *workload) mustExchange(u *workloadUser, office string, commands ...stri
 
 // checkIMAPExtensions checks that the extensions depend on the home's version, not on that of the
 // office that the client connects to.
-func (w *workload) checkIMAPExtensions(phone *upgradePhone, isUpdated func(office string) bool) {
+func (w *workload) checkIMAPExtensions(phone *upgradePhone, hasExtensions func(office string) bool) {
 	w.t.Helper()
 	for _, u := range w.residents {
 		capabilities := w.mustExchange(u, nextOffice(u.Home), "CAPABILITY")[0]
 		for _, name := range []string{" QRESYNC ", " SORT ", " ACL ", " NOTIFY ", " MULTIAPPEND "} {
-			if strings.Contains(capabilities, name) != isUpdated(u.Home) {
+			if strings.Contains(capabilities, name) != hasExtensions(u.Home) {
 				w.t.Errorf("round %d, %s:%sin %s", w.round, u.name, name, capabilities)
 			}
 		}
-		if !w.has.sharing || !isUpdated(u.Home) {
+		if !w.has.sharing || !hasExtensions(u.Home) {
 			continue
 		}
 		for _, home := range three {
 			got := w.mustExchange(u, nextOffice(u.Home), "ENABLE QRESYNC", "EXAMINE "+sharedPath(teamAddress(home))+" (QRESYNC (1 1))",
 				"FETCH 1 MODSEQ", "SORT (DATE) UTF-8 1", "THREAD REFERENCES UTF-8 1", "MYRIGHTS "+sharedPath(teamAddress(home)), "FETCH 1 UID")
 			want := []string{"a OK", "[NOMODSEQ]", "a BAD", "a NO", "a NO", "* MYRIGHTS", "(UID 1)"}
-			if isUpdated(home) {
+			if hasExtensions(home) {
 				want = []string{"a OK", "[HIGHESTMODSEQ ", "MODSEQ (", "* SORT 1\n", "* THREAD (1)\n", "* MYRIGHTS", "(UID 1)"}
 			}
 			for i := range want {
@@ -85,7 +85,7 @@ func (w *workload) checkIMAPExtensions(phone *upgradePhone, isUpdated func(offic
 			}
 		}
 	}
-	w.changeAndResync(phone, isUpdated(w.mover.Home))
+	w.changeAndResync(phone, hasExtensions(w.mover.Home))
 }
 
 // changeAndResync changes a folder in any version, and resynchronizes the phone if that is possible.

@@ -43,7 +43,7 @@ func (w *workload) useCalendarAndContacts(home string, isHomeUpdated bool) {
 	if events := w.events(w.resident(home)); !strings.Contains(events, "SUMMARY:Lunch "+name) {
 		w.t.Errorf("round %d: the event form at %s has not saved the event: %s", w.round, home, events)
 	}
-	if isHomeUpdated { // no release imports or exports calendars
+	if isHomeUpdated || w.has.calendarFiles {
 		const page, form = "/calendar?transfer", "/calendar/show"
 		open(page)
 		web.upload(form+"?transfer=upload", "events.ics", "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nUID:"+name+

@@ -21,7 +21,7 @@ import (
 	"posthouse/appliance/monitor/alerts"
 )
 
-// replication follows replicas, maintenance and restore points, which no release has. The office that
+// replication follows replicas, maintenance and restore points, which the early releases lack. The office that
 // rolls back, plzen, stores the replicas of both others.
 type replication struct {
 	*workload
@@ -33,7 +33,7 @@ type replication struct {
 // replicaPlace returns the office that stores an office's replicas.
 func replicaPlace(office string) string {
 	if office == "plzen" {
-		return "hq"
+		return "praha"
 	}
 	return "plzen"
 }
@@ -80,7 +80,7 @@ func (r *replication) checkRefusals() {
 	r.checkRefused("hq", r.restoreLine("hq", "2999-01-01"), `unknown field "as_of"`)
 }
 
-// turnOn turns on replicas and restore points. All offices are updated.
+// turnOn turns on replicas and restore points. All offices run a version that has them.
 func (r *replication) turnOn() {
 	r.t.Helper()
 	r.eventually("replicas are turned on", func() error { // hq may not have reported its version yet
@@ -175,9 +175,15 @@ func (r *replication) restorePoints() (points []apitypes.RestorePoint) {
 }
 
 // checkRolledBack checks that the alert names plzen, and that plzen neither serves its replicas nor returns
-// them as old mail.
+// them as old mail. A release that has replicas must keep them current instead.
 func (r *replication) checkRolledBack() {
 	r.t.Helper()
+	if r.has.replicas {
+		r.sendFromPlzen("during the rollback")
+		r.awaitReplicas()
+		r.checkNoOldMail()
+		return
+	}
 	r.eventually("the alert names plzen", func() error {
 		s, err := r.Status("hq")
 		if !slices.ContainsFunc(s.Conditions, func(c alerts.Condition) bool {

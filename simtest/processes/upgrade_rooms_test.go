@@ -23,7 +23,7 @@ const (
 	weekly    = "RRULE:FREQ=WEEKLY\r\n"
 )
 
-// roomBookings follows weekly series without an end, which no release lets a room accept.
+// roomBookings follows weekly series without an end, which rooms of the early releases decline.
 type roomBookings struct {
 	*workload
 	series []hallSeries

@@ -9,7 +9,7 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// scheduledMail is a message that a user has scheduled for next week, which no release knows how to send.
+// scheduledMail is a message that a user has scheduled for next week, which the early releases cannot send.
 type scheduledMail struct {
 	*workload
 	author  demo.User
@@ -41,7 +41,7 @@ func (s scheduledMail) checkWaiting() {
 	}
 }
 
-// checkMoveIsRefused checks that the mailbox does not move to an office that runs a release.
+// checkMoveIsRefused checks that the mailbox does not move to an office that cannot send the message.
 func (s scheduledMail) checkMoveIsRefused(office string) {
 	s.t.Helper()
 	out, err := s.Command("move", s.author.Address, "--to", office, "--socket", s.Node(s.author.Home).ControlSocket)

@@ -3,6 +3,7 @@ package processes
 import (
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -18,21 +19,24 @@ import (
 )
 
 // signInSecurity follows two-factor authentication, app passwords, access rules and the ban on external
-// forwarding, which no release has.
+// forwarding, which the early releases lack.
 type signInSecurity struct {
 	*workload
 	old, current string
 	// remote works at praha, which stays updated, and local at plzen, which rolls back.
 	remote, local  securedUser
-	releaseSession *webSession // of remote
+	releaseSession *webSession
 }
+
+const forwardingBan = "the ban on external forwarding"
 
 type securedUser struct {
 	demo.User
 	codeSecret, appPassword string
 }
 
-// newSignInSecurity creates the users and signs one in. All offices still run the release.
+// newSignInSecurity creates the users and signs a colleague in. All offices still run the release, which also
+// creates the credentials if it can.
 func newSignInSecurity(w *workload, old, current string) *signInSecurity {
 	w.t.Helper()
 	add := func(office string) securedUser {
@@ -41,7 +45,10 @@ func newSignInSecurity(w *workload, old, current string) *signInSecurity {
 		return securedUser{User: u}
 	}
 	s := &signInSecurity{workload: w, old: old, current: current, remote: add("praha"), local: add("plzen")}
-	s.releaseSession, _ = s.enterPassword(s.remote.User, "plzen")
+	if s.has.signInSecurity {
+		s.turnOn()
+	}
+	s.releaseSession, _ = s.enterPassword(w.User("praha", 1), "plzen")
 	s.checkOpensPages("the release's session", s.releaseSession, true)
 	return s
 }
@@ -117,7 +124,7 @@ func (s *signInSecurity) settingChanges(office string) map[string]func() error {
 		"two-factor authentication": func() error {
 			return api.ChangeSettings.Do(ctx, client, apitypes.SettingsChange{TwoFactor: new("optional")})
 		},
-		"the ban on external forwarding": func() error {
+		forwardingBan: func() error {
 			return api.ChangeSettings.Do(ctx, client, apitypes.SettingsChange{ExternalForwarding: new(apitypes.ForwardingForbid)})
 		},
 		"access rules": func() error {
@@ -180,29 +187,44 @@ func (s *signInSecurity) enroll(u *securedUser) {
 	s.Barrier(u.Home)
 }
 
+// turnOn turns on the features that do not affect the workload, and enrolls both users.
+func (s *signInSecurity) turnOn() {
+	s.t.Helper()
+	for name, change := range s.settingChanges("hq") {
+		if name != forwardingBan {
+			s.must(change())
+		}
+	}
+	s.enroll(&s.remote)
+	s.enroll(&s.local)
+}
+
 // rollBackAndUpdate turns the features on, and has plzen run the release and then the current program. It is separate from
 // the workload's rollback, whose users forward their mail externally.
 func (s *signInSecurity) rollBackAndUpdate() {
 	s.t.Helper()
 	pop3 := s.openPOP3()
 	s.checkPOP3(pop3, " messages (")
-	var names []string
-	for name, change := range s.settingChanges("hq") {
-		s.must(change())
-		names = append(names, name)
+	if !s.has.signInSecurity {
+		s.turnOn()
 	}
-	s.enroll(&s.remote)
-	s.enroll(&s.local)
+	changes := s.settingChanges("hq")
+	s.must(changes[forwardingBan]())
 
 	s.replace("plzen", s.old)
 	s.agree(30*time.Second, three...)
-	s.checkAlert(names)
-	s.checkPOP3(pop3, "-ERR [SYS/TEMP] Your mailbox is hosted at plzen, which runs an older version")
+	if s.has.signInSecurity {
+		s.checkAlert(nil)
+		s.checkPOP3(pop3, " messages (")
+	} else {
+		s.checkAlert(slices.Collect(maps.Keys(changes)))
+		s.checkPOP3(pop3, "-ERR [SYS/TEMP] Your mailbox is hosted at plzen, which runs an older version")
+	}
 	s.must(s.setPOP3("hq", false))
 	s.checkMainPasswordIsRefused(s.remote)
 	s.checkAppPasswordOpensNoPage()
 	weak, _ := s.enterPassword(s.local.User, "plzen")
-	s.checkOpensPages("the password at a home that runs the release", weak, true) // as the alert warns
+	s.checkOpensPages("the password at a home that runs the release", weak, !s.has.signInSecurity) // as the alert warns
 	if s.has.signedSessions {
 		s.checkOpensPages("the session that plzen has signed, at hq", s.carry(weak, "hq"), false)
 	}

@@ -14,7 +14,8 @@ var writeRelease = flag.String("write-release", "", "keep praha's data folder, a
 // TestUpgrade has the program of each released version found a company, and updates its offices one
 // after the other while mail flows. Then one office goes back and forward again. The workload
 // covers shares, rooms, the web pages and rules, as far as featuresOf says that the release has them.
-// Replicas and restore points are on during the rollback, and sign-in security during a second one.
+// Replicas and restore points are on during the rollback, and sign-in security during a second one. If the
+// release has them, they are on from the start.
 func TestUpgrade(t *testing.T) {
 	for _, commit := range released(t) {
 		t.Run(commit, func(t *testing.T) {
@@ -30,7 +31,7 @@ func upgrade(t *testing.T, old, current string, has features) {
 	t.Parallel()
 	began := time.Now()
 	step := func(what string) { t.Logf("%4.0f s: %s", time.Since(began).Seconds(), what) }
-	m := upWith(t, old, three)
+	m := upRelease(t, old)
 	step("founded")
 	key := fill(t, m)
 	before := survey(t, m)
@@ -39,6 +40,11 @@ func upgrade(t *testing.T, old, current string, has features) {
 	hall := daily.bookHall()
 	replicas := &replication{workload: daily, current: current, backupKey: key}
 	security := newSignInSecurity(daily, old, current)
+	before.lists["settings show"] = daily.listing("hq", "settings show") // two-factor authentication may be on now
+	if has.replicas {
+		replicas.turnOn()
+		replicas.prepareRollback()
+	}
 	step("filled")
 	if *writeRelease != "" {
 		m.keep(t, "praha", filepath.Join(*writeRelease, filepath.Base(filepath.Dir(old))), key)
@@ -75,11 +81,13 @@ func upgrade(t *testing.T, old, current string, has features) {
 		before.same(t, m)
 		m.bin = program
 		daily.check(office)
-		daily.checkIMAPExtensions(phone, func(office string) bool { return x.runs[office] == current })
+		daily.checkIMAPExtensions(phone, func(office string) bool { return has.imapExtensions || x.runs[office] == current })
 		step(office + " runs another version")
 	}
 	replaced("praha", current)
-	hall.checkOldRefusal()
+	if !has.endlessSeries {
+		hall.checkOldRefusal()
+	}
 	daily.useCalendarAndContacts("praha", true)
 	daily.useCalendarAndContacts("plzen", false)
 	replaced("plzen", current)
@@ -87,8 +95,14 @@ func upgrade(t *testing.T, old, current string, has features) {
 	hall.rename(hall.series[0])
 	hall.checkSeriesBlocksOthers()
 	step("an updated room serves a released office")
-	replicas.checkRefusals()
-	security.checkRefusals()
+	if has.replicas {
+		replicas.awaitReplicas()
+	} else {
+		replicas.checkRefusals()
+	}
+	if !has.signInSecurity {
+		security.checkRefusals()
+	}
 	step("new features wait for the last office")
 	replaced("hq", current) // the master last
 	hall.checkSeries()
@@ -101,15 +115,19 @@ func upgrade(t *testing.T, old, current string, has features) {
 	step("the older commands work with the newer nodes")
 
 	m.bin = current
-	replicas.turnOn()
 	atHQ, atPlzen := daily.schedule("hq"), daily.schedule("plzen")
-	replicas.prepareRollback()
+	if !has.replicas {
+		replicas.turnOn()
+		replicas.prepareRollback()
+	}
 	step("replicas and restore points are on")
 	replaced("plzen", old)
 	replicas.checkRolledBack()
-	step("the replicas are left alone")
+	step("the replicas have survived the rollback")
 	atPlzen.checkWaiting()
-	atHQ.checkMoveIsRefused("plzen")
+	if !has.sendLater {
+		atHQ.checkMoveIsRefused("plzen")
+	}
 	hall.acceptSeries()
 	hall.checkSeriesBlocksOthers()
 	step("the room has its series after the rollback")

@@ -28,6 +28,13 @@ type features struct {
 	calendarPages  bool // /calendar, /contacts
 	signedSessions bool // browser sessions survive a restart
 	sameAuditText  bool // mesh/domain words the audit log, which is part of the state hash, as the current version does
+	imapExtensions bool // QRESYNC, SORT, ACL, NOTIFY
+	calendarFiles  bool // calendar import and export
+	endlessSeries  bool // rooms accept a series without an end
+	sendLater      bool // scheduled messages
+	replicas       bool // also maintenance and restore points
+	signInSecurity bool // two-factor authentication, app passwords, access rules, POP3
+	mailingLists   bool // posthouse mailing-list
 }
 
 // featuresOf returns the features of a commit in packaging/released.
@@ -37,6 +44,9 @@ func featuresOf(t *testing.T, commit string) features {
 		"85a8aa5": {},
 		"a86ac42": {sameAuditText: true},
 		"035ac45": {webmail: true, filterRules: true, sharing: true, calendarPages: true, signedSessions: true, sameAuditText: true},
+		"2219652": {webmail: true, filterRules: true, sharing: true, calendarPages: true, signedSessions: true, sameAuditText: true,
+			imapExtensions: true, calendarFiles: true, endlessSeries: true, sendLater: true, replicas: true, signInSecurity: true,
+			mailingLists: true},
 	}[commit]
 	if !ok {
 		t.Fatalf("the features of release %s are unknown: add it to the table in featuresOf", commit)
@@ -58,7 +68,7 @@ type workload struct {
 	mover     *workloadUser // moves to another office in each round
 	shares    []workloadShare
 	listings  map[string]any // by command line: its JSON output under the old release
-	forwarded []string       // subjects that the users' rules have forwarded to Friend
+	forwarded []string       // subjects that the users' rules and the mailing lists have forwarded to Friend
 }
 
 type workloadUser struct {
@@ -89,6 +99,9 @@ func nextOffice(office string) string { return three[(slices.Index(three, office
 // teamAddress is the address of an office's shared mailbox.
 func teamAddress(office string) string { return "team-" + office + "@company.test" }
 
+// officeList is the address of an office's mailing list.
+func officeList(office string) string { return "news-" + office + "@company.test" }
+
 // sharedPath is the folder under which other users see the mailbox with an address.
 func sharedPath(address string) string {
 	return "Shared/" + strings.TrimSuffix(address, "@company.test")
@@ -111,6 +124,12 @@ func newWorkload(t *testing.T, m *Mesh, has features, mover *demo.User) *workloa
 	}
 	if has.sharing {
 		w.createShares()
+	}
+	if has.mailingLists {
+		for _, office := range three {
+			m.commands("mailing-list add "+officeList(office)+" --policy=anyone --home="+office,
+				"mailing-list members add "+officeList(office)+" "+Friend)
+		}
 	}
 	w.deliver("hq")
 	w.checkMailboxes("hq")
@@ -280,7 +299,7 @@ func (w *workload) eachShare(yield func(*workloadUser, workloadShare) bool) {
 	}
 }
 
-// deliver sends a message to each shared mailbox, and one to each user that the user's rules act on.
+// deliver sends a message to each shared mailbox and mailing list, and one to each user that the user's rules act on.
 func (w *workload) deliver(office string) {
 	w.t.Helper()
 	s, err := w.Submit(w.User(office, 1), office)
@@ -301,6 +320,13 @@ func (w *workload) deliver(office string) {
 			subject := fmt.Sprintf("inquiry %d for %s", w.round, share.address)
 			w.must(s.Send(subject, share.address))
 			share.contents[subject] = nil
+		}
+	}
+	if w.has.mailingLists {
+		for _, home := range three {
+			subject := fmt.Sprintf("news %d from %s", w.round, home)
+			w.must(s.Send(subject, officeList(home)))
+			w.forwarded = append(w.forwarded, subject)
 		}
 	}
 }
