@@ -82,8 +82,8 @@ func (m *Mesh) mailbox(u demo.User) string {
 	return all[i].Mailbox
 }
 
-// meetingDay returns midnight UTC of the Wednesday that is 7 to 13 days away. Tests book on a fixed
-// weekday because the demo's own meetings occupy its rooms on Mondays.
+// meetingDay returns midnight UTC of the Wednesday that is 7 to 13 days away. Rooms accept only
+// future bookings, and a fixed weekday gives a test the same week whenever it runs.
 func meetingDay() time.Time {
 	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, 7)
 	for day.Weekday() != time.Wednesday {

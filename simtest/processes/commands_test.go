@@ -92,6 +92,7 @@ func commandLines(t *testing.T, old, current string) {
 			if slices.ContainsFunc(onMachine, func(s string) bool { return strings.HasPrefix(line, s) }) {
 				continue
 			}
+			line = strings.ReplaceAll(line, " /", " ./") // such as this machine's control socket
 			if examples++; code(current, line) == wrongLine && code(old, line) != wrongLine {
 				t.Errorf("not understood any more: %s", line)
 			}

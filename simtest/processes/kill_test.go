@@ -3,7 +3,6 @@ package processes
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -151,9 +150,7 @@ func TestAnyNodeMayBeKilledAtAnyInstant(t *testing.T) {
 	}
 	level := m.Level(pids())
 	kills, total := Count(6, 100), Count(600, 10000)
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(seed, 1))
+	rng := newRandom(t)
 	tr := m.NewTraffic()
 	all := m.everybody()
 	var sources []Source

@@ -1,8 +1,11 @@
 package processes
 
 import (
+	"cmp"
 	"flag"
+	"math/rand/v2"
 	"os"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -15,9 +18,20 @@ func TestMain(m *testing.M) {
 		p.Value.Set("4")
 	}
 	os.Unsetenv("GOGC") // the nodes run with the garbage collector's default settings, as in production
+	// A command without --socket must not reach a node that is installed on this machine.
+	os.Setenv("POSTHOUSE_SOCKET", os.DevNull)
 	code := m.Run()
 	Clean()
 	os.Exit(code)
+}
+
+// newRandom returns a generator with the seed of the property tests: RAPID_SEED, or a random one if that is unset or 0.
+func newRandom(t *testing.T) *rand.Rand {
+	t.Helper()
+	seed, _ := strconv.ParseUint(os.Getenv("RAPID_SEED"), 10, 64)
+	seed = cmp.Or(seed, rand.Uint64())
+	t.Logf("RAPID_SEED=%d", seed)
+	return rand.New(rand.NewPCG(seed, 1))
 }
 
 // settle waits until every ledger entry is where it belongs, and fails on a

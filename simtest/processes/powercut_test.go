@@ -111,9 +111,7 @@ func TestPartAPowerCutLosesNothingThatWasAnswered(t *testing.T) {
 	m := Up(t, "hq", "plzen")
 	d := m.onDisk(t, "hq")
 	l := NewLedger()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 1))
+	random := newRandom(t)
 	cuts := Count(5, 50)
 	var slowest time.Duration
 	for i := range cuts {
@@ -129,7 +127,7 @@ var errBody = errors.New("the body is not what was sent")
 
 // ofDemo reports whether the demo itself has sent a message.
 func ofDemo(subject string) bool {
-	return strings.HasPrefix(subject, "Welcome") || subject == "Hello from outside" || subject == "Invitation: Company planning"
+	return strings.HasPrefix(subject, "Welcome") || subject == "Hello from outside"
 }
 
 // checkBodies reads every message whole and compares it with what its id says.

@@ -2,7 +2,7 @@
 // disks. It starts the production binary through its demo command, drives it with real clients and
 // accounts for every message.
 //
-// Only its own tests use it. Long tests run in reduced form under `make test` and in full under
+// Only its own tests use it. Long tests run in reduced form by default, and in full under
 // `make prove` (PROVE=full). If PROVE_KEEP is set, the mesh directory of a failed test is kept for
 // inspection.
 package processes
@@ -131,13 +131,13 @@ func Up(tb testing.TB, offices ...string) *Mesh {
 }
 
 // up is Up with more arguments for posthouse demo up. The demo gets random ports, except in a
-// private network namespace, where the standard ports are always free.
+// private network namespace, where the standard ports are always free. Its calendars and rooms start empty.
 func up(tb testing.TB, offices []string, words ...string) *Mesh {
 	tb.Helper()
 	if !inNamespace() {
 		words = append(words, "--random-ports")
 	}
-	return upWith(tb, Binary(tb), offices, words...)
+	return upWith(tb, Binary(tb), offices, append(words, "--no-meetings")...)
 }
 
 // upWith starts a demo of the given program, such as a released version, on the standard ports

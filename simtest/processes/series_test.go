@@ -38,7 +38,7 @@ type roomSeries struct {
 	room         demo.Room
 }
 
-// newRoomSeries chooses the Monday after next, because the demo books the room on the next one. Another
+// newRoomSeries chooses the Monday after next, which is in the future in every time zone. Another
 // user books the room on the date that is to be taken. It returns when every office knows that booking.
 func newRoomSeries(t *testing.T, m *Mesh, title string, hour int) roomSeries {
 	t.Helper()

@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/demo"
 )
 
 // Two new machines are set up in a browser: the first founds the
@@ -28,8 +29,8 @@ func TestPartFirstSetUpInABrowser(t *testing.T) {
 		at := fmt.Sprintf("%s%d", net, last)
 		socket := filepath.Join(dir, name+".sock")
 		file := filepath.Join(dir, name+".toml")
-		text := fmt.Sprintf("data=%q\ncontrol_socket=%q\nadvertise=[\"%s:44337\"]\n[listen]\nmesh=\"%s:44337\"\n", filepath.Join(dir, name),
-			socket, at, at)
+		text := fmt.Sprintf("data=%q\ncontrol_socket=%q\nrspamd=%q\nadvertise=[\"%s:44337\"]\n[listen]\nmesh=\"%s:44337\"\n",
+			filepath.Join(dir, name), socket, demo.NoRspamd(at), at, at)
 		for port, n := range map[string]int{"smtp": 2525, "submission": 2587, "submissions": 2465, "imap": 2143, "imaps": 2993, "https": 2443,
 			"http": 2080} {
 			text += fmt.Sprintf("%s=\"%s:%d\"\n", port, at, n)

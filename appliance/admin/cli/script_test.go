@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -45,6 +46,7 @@ func runScripts(t *testing.T, dir string, variables ...string) {
 		},
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("NO_COLOR", "1")
+			e.Setenv("POSTHOUSE_SOCKET", filepath.Join(e.WorkDir, "none.sock")) // the default is an installed node's
 			for v := range slices.Chunk(variables, 2) {
 				e.Setenv(v[0], v[1])
 			}
