@@ -1,12 +1,12 @@
 # `make` builds, lints and tests Posthouse. `make help` lists all targets.
 #
 # Tests are selected by package and by name prefix:
-#   mailstore, mesh, transport   the engines             make quick (go test -short), make test
-#   appliance, simtest/processes running nodes           make test
-#   the rest of simtest          nodes in virtual time   make stories
-#   TestPart…, anywhere          third-party programs    make parts
-#   TestUpgrade                  released versions       make upgrade
-#   TestImage…, packaging        the VM image            make images
+#   the packages in STORIES   nodes in virtual time   make stories
+#   TestIntegration…          slow tests              make integration
+#   TestPart…                 third-party programs    make parts
+#   TestUpgrade               released versions       make upgrade
+#   TestImageFormsAMesh       the VM image            make images
+#   all others                                        make test
 SHELL := /bin/bash
 GO    ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
@@ -18,13 +18,22 @@ export GO
 # More flags for go test, such as -count=1 to ignore cached results.
 TESTFLAGS ?=
 GOTEST = .ci/gotest $@
+# The seed of property tests and random faults; 0 picks a new one.
+export RAPID_SEED ?= 1
 
-.PHONY: all build demo quick quick-race test stories parts images upgrade fresh prove sim sim-scenarios posthouse-sim race fuzz lint \
-	bench bench-engines compare docs help clean go deb apt vm release
+# Tests that need more than Go, and those together with the slow ones.
+EXTERNAL = ^TestPart[A-Z]|^TestUpgrade$$|^TestImageFormsAMesh$$
+NOT_QUICK = ^TestIntegration|$(EXTERNAL)
+# packages-with lists the packages that have a test whose name starts with $(1).
+packages-with = $$(git grep --untracked -l '^func $(1)' -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
+
+.PHONY: all build demo quick quick-race test integration stress stories parts images upgrade fresh prove sim sim-scenarios posthouse-sim \
+	race fuzz lint lint-format lint-vet lint-staticcheck lint-shell lint-js bench bench-engines compare docs help clean go deb apt vm release
 
 all: build lint test ## build, lint and test
 
-build quick quick-race test stories parts images upgrade prove posthouse-sim race fuzz lint bench bench-engines compare deb release: go
+build quick quick-race test integration stress stories parts images upgrade prove posthouse-sim race fuzz \
+	lint-format lint-vet lint-staticcheck bench bench-engines compare deb release: go
 
 go: # check the Go version, and install Go if it is missing
 	@GO=$(GO) .ci/go
@@ -39,38 +48,47 @@ demo: build ## run a demo company with three offices and sample data; Ctrl-C sto
 ENGINES = ./transport/link ./mailstore/... ./mesh/... ./transport/...
 
 quick: ## run the engines' short tests
-	$(GO) test -short -skip '^TestPart' $(TESTFLAGS) $(ENGINES)
+	$(GO) test -short -skip '$(NOT_QUICK)' $(TESTFLAGS) $(ENGINES)
 
 quick-race: ## run the engines' short tests under the race detector
 	@.ci/tools race
-	CGO_ENABLED=1 $(GOTEST) -race -short -skip '^TestPart' -timeout 30m $(TESTFLAGS) -- $(ENGINES)
+	CGO_ENABLED=1 $(GOTEST) -race -short -skip '$(EXTERNAL)' -timeout 30m $(TESTFLAGS) -- $(ENGINES)
 
 STORIES = ./simtest ./simtest/capacity ./simtest/command
 # The slowest packages come first, so that they do not run alone at the end.
 TESTS = $$($(GO) list ./simtest/processes ./appliance/admin/cli ./mesh/election ./mailstore/log ./mailstore ./... | \
 	grep -vxF "$$($(GO) list $(STORIES))")
 
-test: ## run unit tests and tests on real processes; needs only Go
-	$(GOTEST) -p 3 -parallel 4 -skip '^Test(Part|Upgrade|Image)' -timeout 30m $(TESTFLAGS) -- $(TESTS)
+test: ## run unit tests and the main job on real processes; needs only Go
+	$(GOTEST) -p 3 -parallel 6 -skip '$(NOT_QUICK)' -timeout 30m $(TESTFLAGS) -- $(TESTS)
+
+integration: ## run the slow tests: more on real processes, command-line scripts and exhaustive crash tests; needs only Go
+	$(GOTEST) -p 3 -parallel 4 -run '^TestIntegration' -timeout 30m $(TESTFLAGS) -- \
+	  ./simtest/processes $(call packages-with,TestIntegration)
+
+COUNT ?= 20
+stress: ## repeat the tests of the packages changed since BASE, or of PACKAGES, COUNT times under the race detector
+	@.ci/tools race
+	packages="$(or $(PACKAGES),$$(.ci/changed $(BASE)))" && \
+	  CGO_ENABLED=1 $(GOTEST) -race -count=$(COUNT) -skip '$(EXTERNAL)' -timeout 4h $(TESTFLAGS) -- $$packages
 
 stories: ## run whole nodes in virtual time, including a short version of every built-in scenario
 	$(GOTEST) -timeout 45m $(TESTFLAGS) -- $(STORIES)
 
 # This test boots three containers, so it runs with the image instead of in CI.
 APT_UPDATES = ^TestPartOfficesAreUpdatedInARow
-PARTS = ./simtest/processes ./packaging ./appliance/webapp/webmail \
-	$$(git grep -l '^func TestPart' -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
+PARTS = ./simtest/processes ./packaging ./appliance/webapp/webmail $(call packages-with,TestPart[A-Z])
 
 parts: ## run tests with third-party programs, real disks and the package (as root; installs the programs)
 	@.ci/tools parts
-	RETRY=1 $(GOTEST) -p 3 -parallel 3 -run '^TestPart' -skip '$(APT_UPDATES)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
+	$(GOTEST) -p 3 -parallel 3 -run '^TestPart[A-Z]' -skip '$(APT_UPDATES)' -timeout 60m $(TESTFLAGS) -- $(PARTS)
 
 images: ## boot the VM image and update offices with apt; run this when packaging/ or updates change (as root)
 	@.ci/tools parts images
-	$(GOTEST) -count=1 -parallel 1 -run '^TestImage|$(APT_UPDATES)' -timeout 60m -- ./packaging
+	$(GOTEST) -count=1 -parallel 1 -run '^TestImageFormsAMesh$$|$(APT_UPDATES)' -timeout 60m -- ./packaging
 
-upgrade: ## test a rolling update from each release, and a rollback of one office
-	$(GOTEST) -count=1 -parallel 6 -run '^TestUpgrade$$' -timeout 30m -- ./simtest/processes
+upgrade: ## test a rolling update from each release (or RELEASES='a86ac42|2219652'), and a rollback of one office
+	$(GOTEST) -count=1 -parallel 6 -run '^TestUpgrade$$/($(RELEASES))' -timeout 30m -- ./simtest/processes
 
 fresh: ## test make demo, make test and the package on a bare Debian 12 and a bare Debian 13 (as root)
 	@.ci/fresh
@@ -78,7 +96,7 @@ fresh: ## test make demo, make test and the package on a bare Debian 12 and a ba
 prove: ## run every power cut, bit flip and kill test on real processes (over an hour; as root)
 	@.ci/tools parts
 	PROVE=full $(GO) test -count=1 -v -timeout 60m ./simtest/capacity
-	PROVE=full $(GO) test -count=1 -v -timeout 180m ./simtest/processes
+	PROVE=full RAPID_SEED=0 $(GO) test -count=1 -v -timeout 180m ./simtest/processes
 
 MINUTES ?= 10
 FROM    ?= 1
@@ -95,10 +113,12 @@ posthouse-sim: ## build the simulator bin/posthouse-sim (see docs/simulator.md)
 
 race: ## run the tests under the race detector
 	@.ci/tools race
-	CGO_ENABLED=1 $(GO) test -race -skip '^TestImage' -timeout 60m $$($(GO) list ./... | grep -v simtest/processes) # its nodes run as separate processes
+	CGO_ENABLED=1 $(GO) test -race -skip '^TestImageFormsAMesh$$' -timeout 60m $$($(GO) list ./... | grep -v simtest/processes) # its nodes run as separate processes
 
 FUZZTIME ?= 30s
-fuzz: ## run every fuzz target for FUZZTIME
+fuzz: ## run the property tests with random seeds, then every fuzz target for FUZZTIME
+	RAPID_SEED=0 $(GOTEST) -count=1 -skip '$(EXTERNAL)' -timeout 30m -- \
+	  $$($(GO) list -test -f '{{.ImportPath}} {{.Deps}}' ./... | sed -n 's|^\([^ ]*\)\.test .*pgregory.net/rapid.*|\1|p')
 	@set -e; for p in $$($(GO) list ./...); do \
 	  for f in $$($(GO) test -list '^Fuzz' $$p 2>/dev/null | grep '^Fuzz' || true); do \
 	    echo "== $$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x $$p; done; done
@@ -106,14 +126,24 @@ fuzz: ## run every fuzz target for FUZZTIME
 docs: go ## regenerate the command, configuration and API references from the source
 	POSTHOUSE_UPDATE_DOCS=1 $(GO) test -count=1 -run '^TestReferenceIsCurrent$$' ./appliance/admin/cli ./appliance/core/config ./appliance/core/api
 
-lint: ## check line length and CSS layout; run gofmt, go vet, staticcheck, ShellCheck, ESLint and tsc
+lint: lint-format lint-vet lint-staticcheck lint-shell lint-js ## check formatting; run go vet, staticcheck, ShellCheck, ESLint and tsc
+
+lint-format:
 	@! git ls-files '*.go' '*.css' | xargs grep -nP '^.{141,}$$' | cut -c1-200 | grep . || { echo 'Lines must not exceed 140 characters.'; exit 1; }
 	@! git ls-files '*.css' | xargs grep -nP '\}.*\{' | grep . || { echo 'Put each CSS rule on its own line.'; exit 1; }
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'Run gofmt -w on these files:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
+
+lint-vet:
 	$(GO) vet ./...
+
+lint-staticcheck:
 	$(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
+
+lint-shell:
 	@.ci/tools lint
 	shellcheck --severity=warning $$(git grep -lE '^#!(/bin/sh|/usr/bin/env bash)' -- . ':!*.go' ':!*.md')
+
+lint-js:
 	.ci/lint-js
 
 bench: ## benchmark real nodes on this machine (allow up to an hour)
