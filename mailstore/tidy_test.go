@@ -111,7 +111,7 @@ func TestWhatWasExpungedLeavesTheDiskAndNothingElseChanges(t *testing.T) {
 
 // With housekeeping: every disk operation of it, and of what is
 // written after it, is a crash point; the view is there or not.
-func TestACrashAtAnyDiskOperationOfTidyingLosesNothing(t *testing.T) {
+func TestIntegrationACrashAtAnyDiskOperationOfTidyingLosesNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
@@ -305,7 +305,7 @@ func TestBodiesReadTheSameWhileTheLogIsTidied(t *testing.T) {
 
 // A mailbox through which mail passes for weeks of virtual time: everything is
 // expunged a little after it came.
-func TestTheDiskStaysBoundedWhileMailComesAndGoes(t *testing.T) {
+func TestIntegrationTheDiskStaysBoundedWhileMailComesAndGoes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

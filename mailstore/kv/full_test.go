@@ -221,7 +221,7 @@ func verify(t *testing.T, dir string, least uint64) uint64 {
 	return at
 }
 
-func TestKillsLeaveTheViewAtARecord(t *testing.T) {
+func TestIntegrationKillsLeaveTheViewAtARecord(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

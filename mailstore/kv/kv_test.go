@@ -26,7 +26,7 @@ func TestMemoryConforms(t *testing.T) {
 	kvtest.Run(t, func(testing.TB) kvtest.Place { return &memory{} })
 }
 
-func TestBadgerConforms(t *testing.T) {
+func TestIntegrationBadgerConforms(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

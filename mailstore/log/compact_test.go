@@ -153,7 +153,7 @@ func TestCompactionKeepsWhatIsKept(t *testing.T) {
 	l.Close()
 }
 
-func TestACrashDuringCompactionKeepsOldOrNew(t *testing.T) {
+func TestIntegrationACrashDuringCompactionKeepsOldOrNew(t *testing.T) {
 	for _, n := range []int{1, 2} {
 		t.Run(fmt.Sprintf("%d at once", n), func(t *testing.T) { crashCompaction(t, n) })
 	}

@@ -252,7 +252,7 @@ func restarts(t testing.TB, m *model, fs *simfs.FS, position uint64) {
 	}
 }
 
-func TestACrashAtAnyOperationLosesNothingAcknowledged(t *testing.T) {
+func TestIntegrationACrashAtAnyOperationLosesNothingAcknowledged(t *testing.T) {
 	clean := simfs.New()
 	if err := workload(&model{}, clean); err != nil {
 		t.Fatal(err)
@@ -274,7 +274,7 @@ func TestACrashAtAnyOperationLosesNothingAcknowledged(t *testing.T) {
 	}
 }
 
-func TestACrashDuringRecoveryLosesNothing(t *testing.T) {
+func TestIntegrationACrashDuringRecoveryLosesNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
@@ -423,9 +423,9 @@ func TestAfterAFailedSyncTheLogSaysSo(t *testing.T) {
 	}
 }
 
-// TestAFullDiskIsSurvived lets the disk be full at each operation, for one
+// TestIntegrationAFullDiskIsSurvived lets the disk be full at each operation, for one
 // operation or for several, and goes on.
-func TestAFullDiskIsSurvived(t *testing.T) {
+func TestIntegrationAFullDiskIsSurvived(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
@@ -498,8 +498,8 @@ func TestAFullDiskIsSurvived(t *testing.T) {
 	}
 }
 
-// TestAFullDiskThenACrash crashes at each operation after the disk was full.
-func TestAFullDiskThenACrash(t *testing.T) {
+// TestIntegrationAFullDiskThenACrash crashes at each operation after the disk was full.
+func TestIntegrationAFullDiskThenACrash(t *testing.T) {
 	for full := 5; full <= 30; full++ {
 		for k := full + 1; k < full+12; k++ {
 			fs := simfs.New()

@@ -87,7 +87,7 @@ func names(t testing.TB, fs log.FS, dir, ext string) (out []string) {
 	return out
 }
 
-func TestEveryFlippedBitIsNamedOrHarmless(t *testing.T) {
+func TestIntegrationEveryFlippedBitIsNamedOrHarmless(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

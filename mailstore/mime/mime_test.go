@@ -235,9 +235,9 @@ func TestAnErrorOfTheReaderIsReturned(t *testing.T) {
 	}
 }
 
-// TestCosts: at most 64 MiB each, and an end: what costs
+// TestIntegrationCosts: at most 64 MiB each, and an end: what costs
 // more than its length would take hours.
-func TestCosts(t *testing.T) {
+func TestIntegrationCosts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

@@ -412,7 +412,7 @@ func TestAPlainMemberThatIsPromotedHoldsItsOwnPeoplesSecretsUntilOthersReturn(t 
 	}
 }
 
-func TestThousandsOfSecretsAreSealedAnewInBoundedCommands(t *testing.T) {
+func TestIntegrationThousandsOfSecretsAreSealedAnewInBoundedCommands(t *testing.T) {
 	m := newSealedMesh(t)
 	m.admit(second, true)
 	const users = resealAtOnce + 100

@@ -362,7 +362,7 @@ func say(t *testing.T, k int, mode simfs.Mode) {
 var modes = []simfs.Mode{simfs.LoseAll, simfs.KeepAll, simfs.Random, simfs.Torn}
 
 // What Raft and the election were told is on disk is there.
-func TestEveryDiskOperationOfTheStoresIsACrashPoint(t *testing.T) {
+func TestIntegrationEveryDiskOperationOfTheStoresIsACrashPoint(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
@@ -504,7 +504,7 @@ func threeAt(t *testing.T, victim mesh.NodeID, k int, mode simfs.Mode) (met bool
 }
 
 // The same for a command of the domain state, on the whole election.
-func TestEveryDiskOperationOfACommandIsACrashPoint(t *testing.T) {
+func TestIntegrationEveryDiskOperationOfACommandIsACrashPoint(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

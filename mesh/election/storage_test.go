@@ -90,7 +90,7 @@ func right(t testing.TB, dir string, n int, what string) (whole bool) {
 	return int(last) == n
 }
 
-func TestTheLogOpensAgainOverManySegments(t *testing.T) {
+func TestIntegrationTheLogOpensAgainOverManySegments(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
@@ -106,7 +106,7 @@ func TestTheLogOpensAgainOverManySegments(t *testing.T) {
 	}
 }
 
-func TestAFlippedBitIsNeverWrongData(t *testing.T) {
+func TestIntegrationAFlippedBitIsNeverWrongData(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

@@ -62,9 +62,9 @@ func TestWholeFilesAreFoundWhole(t *testing.T) {
 	}
 }
 
-// TestAFlippedBitOfTheElectionsFilesIsNamedOrHarmless flips bits all over the
+// TestIntegrationAFlippedBitOfTheElectionsFilesIsNamedOrHarmless flips bits all over the
 // files: each that is not named must leave what is read as it was.
-func TestAFlippedBitOfTheElectionsFilesIsNamedOrHarmless(t *testing.T) {
+func TestIntegrationAFlippedBitOfTheElectionsFilesIsNamedOrHarmless(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

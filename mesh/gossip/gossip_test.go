@@ -325,7 +325,7 @@ func both(t *testing.T, n int, f func(t *testing.T, w *world)) {
 	t.Run("over the link", func(t *testing.T) { overTheLink(t, n, f) })
 }
 
-func TestFiveNodesFindEachOtherAndNoticeACutAndAHeal(t *testing.T) {
+func TestIntegrationFiveNodesFindEachOtherAndNoticeACutAndAHeal(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

@@ -62,7 +62,7 @@ func TestNothingIsDecodedAfterARefusal(t *testing.T) {
 	}
 }
 
-func TestLengthIsBounded(t *testing.T) {
+func TestIntegrationLengthIsBounded(t *testing.T) {
 	for length, want := range map[int64]error{maxBytes: nil, maxBytes + 1: ErrTooLarge} {
 		// The brackets and commas are inside a string, so only the length counts.
 		_, err := io.Copy(io.Discard, NewReader(io.LimitReader(endless(`["`, `[,{\"\\`), length), new([]large)))

@@ -17,8 +17,8 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// TestABurntOfficesPeopleReadTheirOldMailAtAnother destroys an office and its disk.
-func TestABurntOfficesPeopleReadTheirOldMailAtAnother(t *testing.T) {
+// TestIntegrationABurntOfficesPeopleReadTheirOldMailAtAnother destroys an office and its disk.
+func TestIntegrationABurntOfficesPeopleReadTheirOldMailAtAnother(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	ctx, eva := t.Context(), m.User("plzen", 0)

@@ -56,7 +56,7 @@ func remembers(t *testing.T, pid int, text string) bool {
 	return false
 }
 
-func TestABranchOnlyOfficeGetsItsMailBackWithoutTheKeyOfTheBackups(t *testing.T) {
+func TestIntegrationABranchOnlyOfficeGetsItsMailBackWithoutTheKeyOfTheBackups(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	ctx, eva, no := t.Context(), m.User("praha", 0), false

@@ -195,7 +195,7 @@ func sendWork(t *testing.T, m *Mesh) *Ledger {
 	return l
 }
 
-func TestTheIndexIsMadeAnewFromTheLog(t *testing.T) {
+func TestIntegrationTheIndexIsMadeAnewFromTheLog(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	l := sendWork(t, m)

@@ -149,10 +149,10 @@ func verify(t *testing.T, bin, dir string) []appliance.FileDamage {
 	return v.Damage
 }
 
-// TestAFlippedBitIsHarmlessOrNamed flips bits in a stopped node's files and
+// TestIntegrationAFlippedBitIsHarmlessOrNamed flips bits in a stopped node's files and
 // starts the node on them: as people and peers see it, it has to be as before,
 // or say where it is not.
-func TestAFlippedBitIsHarmlessOrNamed(t *testing.T) {
+func TestIntegrationAFlippedBitIsHarmlessOrNamed(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq") // alone: nobody gives back what it loses
 	sendWork(t, m)

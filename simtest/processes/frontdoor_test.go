@@ -180,7 +180,7 @@ func TestPartMailProgramsWorkAtAForeignOfficeAsAtHome(t *testing.T) {
 	m.newest("hq", 0, `"without home"`)
 }
 
-func TestSomebodyReadsAndSendsAtAForeignOffice(t *testing.T) {
+func TestIntegrationSomebodyReadsAndSendsAtAForeignOffice(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	u := m.User("plzen", 0)

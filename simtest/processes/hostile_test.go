@@ -186,10 +186,10 @@ func p99(ds []time.Duration) time.Duration {
 	return ds[min(len(ds)-1, len(ds)*99/100)]
 }
 
-// TestBadInputIsRefusedAndDisturbsNobody attacks every port of a node while
+// TestIntegrationBadInputIsRefusedAndDisturbsNobody attacks every port of a node while
 // people go on sending through it, and compares what the process holds before
 // and afterwards.
-func TestBadInputIsRefusedAndDisturbsNobody(t *testing.T) {
+func TestIntegrationBadInputIsRefusedAndDisturbsNobody(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	n := m.Node("hq")

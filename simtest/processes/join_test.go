@@ -236,7 +236,7 @@ func TestNodesJoinByThreeDoorsAndArePutOutAgain(t *testing.T) {
 	}
 }
 
-func TestAJoinWaitsForAMaster(t *testing.T) {
+func TestIntegrationAJoinWaitsForAMaster(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	token, err := api.CreateToken.Call(t.Context(), m.API("hq"), apitypes.TokenRequest{})
@@ -255,7 +255,7 @@ func TestAJoinWaitsForAMaster(t *testing.T) {
 	t.Logf("a member %v after the master came back", took.Round(time.Millisecond))
 }
 
-func TestEachNodeRestartsWhileAnotherIsCutOff(t *testing.T) {
+func TestIntegrationEachNodeRestartsWhileAnotherIsCutOff(t *testing.T) {
 	t.Parallel()
 	m := Up(t, three...)
 	procs := map[string]*Proc{}

@@ -130,7 +130,7 @@ func TestAKilledOfficeGetsItsMailWhenItReturns(t *testing.T) {
 	}
 }
 
-func TestAnyNodeMayBeKilledAtAnyInstant(t *testing.T) {
+func TestIntegrationAnyNodeMayBeKilledAtAnyInstant(t *testing.T) {
 	t.Parallel()
 	m := Up(t, three...)
 	var procs []*Proc

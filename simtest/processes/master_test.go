@@ -106,7 +106,7 @@ func TestTheMasterIsKilledAndReplacedAndTakesTheLeadBack(t *testing.T) {
 	anew.Settle(5*time.Second, 0)
 }
 
-func TestSIGTERMUnderLoadEndsCleanly(t *testing.T) {
+func TestIntegrationSIGTERMUnderLoadEndsCleanly(t *testing.T) {
 	t.Parallel()
 	m := Up(t, three...)
 	plzen := m.Adopt("plzen")
@@ -176,7 +176,7 @@ func (m *Mesh) newUser(office, local string) error {
 	return err
 }
 
-func TestTwoOfficesArePromotedApartAndHeal(t *testing.T) {
+func TestIntegrationTwoOfficesArePromotedApartAndHeal(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	hq, plzen := m.Adopt("hq"), m.Adopt("plzen")

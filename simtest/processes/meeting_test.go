@@ -159,7 +159,7 @@ func (m *Mesh) meets(people []demo.User) (invited, answered cost) {
 
 // Answers are batched. Sending each answer to every guest would make the log grow quadratically,
 // to about 59 MB for 50 guests. BenchmarkMeeting measures the CPU time.
-func TestAMeetingWithManyColleaguesIsCheap(t *testing.T) {
+func TestIntegrationAMeetingWithManyColleaguesIsCheap(t *testing.T) {
 	t.Parallel()
 	sizes := []int{50}
 	if Full() {

@@ -126,7 +126,7 @@ func (m *Mesh) use(l *Ledger, u demo.User, uids []uint32) (f *flagger, stop func
 	return f, func() { end(); wg.Wait() }
 }
 
-func TestAMailboxMovesWhileItIsUsed(t *testing.T) {
+func TestIntegrationAMailboxMovesWhileItIsUsed(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	ctx, eva := t.Context(), m.User("plzen", 0)
@@ -364,9 +364,9 @@ func (m *Mesh) home(u demo.User, limit time.Duration) demo.User {
 	return u
 }
 
-// TestAMailboxIsWholeOnOneSideWhenAnOfficeDiesAsItMoves kills either office while it is
+// TestIntegrationAMailboxIsWholeOnOneSideWhenAnOfficeDiesAsItMoves kills either office while it is
 // copied, and while the home changes.
-func TestAMailboxIsWholeOnOneSideWhenAnOfficeDiesAsItMoves(t *testing.T) {
+func TestIntegrationAMailboxIsWholeOnOneSideWhenAnOfficeDiesAsItMoves(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	ctx, eva := t.Context(), m.User("plzen", 0)

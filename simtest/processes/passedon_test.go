@@ -77,7 +77,7 @@ func (s *atPartner) Data(r io.Reader) error {
 
 // The people of the server to which unknown addresses are passed on write to these too, and so do our
 // own people from its network: here all of them come from one address.
-func TestMailFromTheServerThatGetsMailForUnknownAddresses(t *testing.T) {
+func TestIntegrationMailFromTheServerThatGetsMailForUnknownAddresses(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq")
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -26,7 +26,7 @@ func (m *Mesh) asks(office string, r apitypes.MailRulesChange) {
 	}
 }
 
-func TestMailIsAnsweredAndSentOnAsPeopleWant(t *testing.T) {
+func TestIntegrationMailIsAnsweredAndSentOnAsPeopleWant(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	t.Run("a vacation reply goes once, and never to a list", func(t *testing.T) { vacation(t, m) })

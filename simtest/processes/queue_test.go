@@ -13,7 +13,7 @@ import (
 )
 
 // What waits for an office that is off hides nothing else, however much it is.
-func TestQueueCommandsReachWhatWaitsBehindThousandsOfMessages(t *testing.T) {
+func TestIntegrationQueueCommandsReachWhatWaitsBehindThousandsOfMessages(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	m.Kill("plzen")

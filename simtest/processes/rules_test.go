@@ -18,9 +18,9 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// TestTheDoorsForMailKeepTheirRules asks the real ports what the doors promise
+// TestIntegrationTheDoorsForMailKeepTheirRules asks the real ports what the doors promise
 // of them: who may send what as whom, to whom, and by which door.
-func TestTheDoorsForMailKeepTheirRules(t *testing.T) {
+func TestIntegrationTheDoorsForMailKeepTheirRules(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	t.Run("no open relay", func(t *testing.T) { relayMatrix(t, m) })

@@ -14,7 +14,7 @@ import (
 	"posthouse/appliance/webapp/browsertest"
 )
 
-func TestSampleDataIsLoadedOnce(t *testing.T) {
+func TestIntegrationSampleDataIsLoadedOnce(t *testing.T) {
 	t.Parallel()
 	m := up(t, []string{"hq", "plzen"}, "--sample", "--users", "5")
 	anna := m.User("hq", 0)

@@ -150,7 +150,7 @@ func TestPartOurSignaturesVerifyAfterTwoHops(t *testing.T) {
 	}
 }
 
-func TestTheCompanyAndTheOutside(t *testing.T) {
+func TestIntegrationTheCompanyAndTheOutside(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	t.Run("forwarded mail leaves under our name", func(t *testing.T) { forwarded(t, m) })
@@ -423,8 +423,8 @@ func (h *relayHost) Data(r io.Reader) error {
 	return err
 }
 
-// TestASmarthostTakesMailFromWhoLogsIn has a host with a user name and a port of its own.
-func TestASmarthostTakesMailFromWhoLogsIn(t *testing.T) {
+// TestIntegrationASmarthostTakesMailFromWhoLogsIn has a host with a user name and a port of its own.
+func TestIntegrationASmarthostTakesMailFromWhoLogsIn(t *testing.T) {
 	cert, _ := testcert.For("relay.example.net")
 	authority := filepath.Join(t.TempDir(), "authority.pem")
 	if err := os.WriteFile(authority, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificates[0].Certificate[0]}),

@@ -9,7 +9,7 @@ import (
 
 // Connections on which nothing comes keep people from nothing: pages and calendars, their
 // mailbox, sending mail.
-func TestThousandsOfSilentConnectionsKeepNobodyOut(t *testing.T) {
+func TestIntegrationThousandsOfSilentConnectionsKeepNobodyOut(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq")
 	n, eva := m.Node("hq"), m.User("hq", 0)

@@ -73,7 +73,7 @@ func (v visitor) send(subject, text string, to ...string) string {
 }
 
 // Gita of praha is in plzen when praha goes off. She writes on, and so does Hugo, who has yet to log in.
-func TestAVisitorWritesWhileTheHomeIsAway(t *testing.T) {
+func TestIntegrationAVisitorWritesWhileTheHomeIsAway(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	gita, hugo, anna := m.User("praha", 0), m.User("praha", 1), m.User("hq", 0)

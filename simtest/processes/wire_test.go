@@ -87,7 +87,7 @@ func (s *sniffer) end() map[string]string {
 	return s.seen
 }
 
-func TestNothingSecretIsOnTheWireOrInTheLogs(t *testing.T) {
+func TestIntegrationNothingSecretIsOnTheWireOrInTheLogs(t *testing.T) {
 	t.Parallel()
 	m := Up(t, three...)
 	canary := "zz" + NewID()
@@ -257,7 +257,7 @@ func socketAddr(s string) string {
 	return netip.AddrPortFrom(a, uint16(p)).String()
 }
 
-func TestANodeHasOneUDPPortAndTheDocumentedDoors(t *testing.T) {
+func TestIntegrationANodeHasOneUDPPortAndTheDocumentedDoors(t *testing.T) {
 	t.Parallel()
 	m := Up(t, three...)
 	tr := m.NewTraffic()

@@ -90,7 +90,7 @@ func TestACutIsNoticedAndAHealIsUsed(t *testing.T) {
 	}
 }
 
-func TestAfterAnHourAPeerIsDialledLessButAHintHelps(t *testing.T) {
+func TestIntegrationAfterAnHourAPeerIsDialledLessButAHintHelps(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

@@ -25,7 +25,7 @@ func far(t *testing.T, f func(t *testing.T, a, b *node, l *Listener)) {
 	})
 }
 
-func TestALargeMessageUsesALongFastLine(t *testing.T) {
+func TestIntegrationALargeMessageUsesALongFastLine(t *testing.T) {
 	far(t, func(t *testing.T, a, b *node, l *Listener) {
 		const size = 50 << 20
 		var took, worst time.Duration

@@ -100,7 +100,7 @@ func sameSet(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-func TestMailOverASlowLineToMailboxesThatFillAndEmptyComesOnce(t *testing.T) {
+func TestIntegrationMailOverASlowLineToMailboxesThatFillAndEmptyComesOnce(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

@@ -155,7 +155,7 @@ func wayAt(t *testing.T, p place) (met bool) {
 }
 
 // A node's power may go at any moment of what it does on its disk.
-func TestEveryDiskOperationOfEitherEndIsACrashPoint(t *testing.T) {
+func TestIntegrationEveryDiskOperationOfEitherEndIsACrashPoint(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

@@ -21,7 +21,7 @@ import (
 
 // However a demo in the foreground ends, its processes and its folder go: also
 // an office that another command started meanwhile.
-func TestADemoEndsWithItsTerminal(t *testing.T) {
+func TestIntegrationADemoEndsWithItsTerminal(t *testing.T) {
 	for _, way := range []struct {
 		name string
 		end  func(c *exec.Cmd, out *os.File)
@@ -90,7 +90,7 @@ func running(pid int) bool {
 	return err == nil && len(args) > 0
 }
 
-func TestDemosThatStartTogetherGetDifferentNetworks(t *testing.T) {
+func TestIntegrationDemosThatStartTogetherGetDifferentNetworks(t *testing.T) {
 	t.Parallel()
 	dirs := make([]string, 2)
 	var wg sync.WaitGroup

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	})
 }
 
-func TestScripts(t *testing.T) { runScripts(t, "testdata/script") }
+func TestIntegrationScripts(t *testing.T) { runScripts(t, "testdata/script") }
 
 // runScripts runs the scripts of a folder, with further variables: a name, its value, and so on.
 func runScripts(t *testing.T, dir string, variables ...string) {

@@ -104,7 +104,7 @@ func TestCreationResumesAfterEveryCommandAndNeverBounces(t *testing.T) {
 }
 
 // The company adds the domain and the addresses at every possible moment before the merge has them.
-func TestAddressTakenAfterApprovalLosesNoMailbox(t *testing.T) {
+func TestIntegrationAddressTakenAfterApprovalLosesNoMailbox(t *testing.T) {
 	for moment := 0; ; moment++ {
 		s := newScenario(t, separateDomain)
 		s.join()

@@ -16,7 +16,7 @@ type original struct{ *strings.Reader }
 func (o original) Open() (transport.BodyReader, error) { return o, nil }
 func (o original) Close() error                        { return nil }
 
-func TestReportsOnMailAreTranslated(t *testing.T) {
+func TestIntegrationReportsOnMailAreTranslated(t *testing.T) {
 	when := time.Date(2026, 12, 24, 15, 4, 0, 0, time.UTC)
 	for _, l := range All[1:] {
 		said := 0

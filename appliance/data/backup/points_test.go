@@ -224,7 +224,7 @@ func TestFullDiskKeepsPointsUntilTheyArePruned(t *testing.T) {
 }
 
 // The backup that is interrupted replaces a file, retires another and prunes a point.
-func TestPointsSurviveACrashAtEachStep(t *testing.T) {
+func TestIntegrationPointsSurviveACrashAtEachStep(t *testing.T) {
 	before := newKeeper(t, Retention{Daily: 3})
 	before.backUpDays(3)
 	next := map[string]string{"1.seg": "rolled back", "9.seg": "new"}

@@ -15,7 +15,7 @@ import (
 	"posthouse/mesh"
 )
 
-func TestDrillRunsMonthlyAndIsReported(t *testing.T) {
+func TestIntegrationDrillRunsMonthlyAndIsReported(t *testing.T) {
 	withCompany(t, "hq shop", func(c *company) {
 		shop, petr := c.at("shop"), c.addUser("petr", "shop")
 		c.turnOn()

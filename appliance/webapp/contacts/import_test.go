@@ -87,9 +87,9 @@ func TestImportedGroupsKeepTheirMembers(t *testing.T) {
 	wantInPage(t, o.get("/contacts/contacts.csv", 200), ",Golf;Petr,")
 }
 
-// TestOversizedFilesAreRefusedCheaply counts all allocation, which is an upper bound on the memory in use.
+// TestIntegrationOversizedFilesAreRefusedCheaply counts all allocation, which is an upper bound on the memory in use.
 // POSTHOUSE_ALL_LARGE_FILES=1 adds the slower cases.
-func TestOversizedFilesAreRefusedCheaply(t *testing.T) {
+func TestIntegrationOversizedFilesAreRefusedCheaply(t *testing.T) {
 	const table, vcard = "Name,E-mail\nA", "BEGIN:VCARD\nVERSION:3.0\nN"
 	utf16 := func(text string) string { return strings.Join(strings.Split(text, ""), "\x00") + "\x00" }
 	o := newOffice(t)
