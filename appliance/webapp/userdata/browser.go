@@ -101,7 +101,7 @@ func (p *Service) readers(c calendars.Collection) (out []calendar.Reader) {
 func (p *Service) show(ctx context.Context, who portal.User, name, address string, may calendar.Access) error {
 	access := map[calendar.Access]string{calendar.Hidden: apitypes.AccessNone, calendar.Readable: apitypes.AccessRead,
 		calendar.Writable: apitypes.AccessWrite}[may]
-	err := p.share(ctx, apitypes.CalendarShare{Owner: who.Address, With: address, Calendar: name, Access: access})
+	_, err := p.share(ctx, apitypes.CalendarShare{Owner: who.Address, With: address, Calendar: name, Access: access})
 	if x, ok := errors.AsType[*apitypes.Error](err); ok && (x.Kind == apitypes.NotFound || x.Kind == apitypes.Usage) {
 		return calendar.ErrNobody
 	}

@@ -17,21 +17,22 @@ import (
 )
 
 // share does api.ShareCalendar, at the owner's home.
-func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) error {
+// isGranted reports whether the colleague has more access than before.
+func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) (isGranted bool, err error) {
 	if err := p.Store.CheckStarted(); err != nil {
-		return err
+		return false, err
 	}
 	owner, ok := p.state.Login(r.Owner)
 	with, known := p.state.Login(r.With)
 	if !ok || !known {
-		return apitypes.Errorf(apitypes.NotFound, "user.unknown", "Both addresses must belong to users in the company.")
+		return false, apitypes.Errorf(apitypes.NotFound, "user.unknown", "Both addresses must belong to users in the company.")
 	}
 	if owner.ID == with.ID {
-		return apitypes.Errorf(apitypes.Usage, "calendar.share", "%s is the owner and already has access.", owner.Address)
+		return false, apitypes.Errorf(apitypes.Usage, "calendar.share", "%s is the owner and already has access.", owner.Address)
 	}
 	cs, err := p.calendars.Collections(owner.Mailbox)
 	if err != nil {
-		return err
+		return false, err
 	}
 	name := r.Calendar
 	if name == "" {
@@ -41,15 +42,18 @@ func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) error {
 		return c.Kind != calendars.Inbox && (strings.EqualFold(c.ID, name) || strings.EqualFold(c.Name, name))
 	})
 	if i < 0 {
-		return apitypes.Errorf(apitypes.NotFound, "calendar.unknown", "%s has no calendar or address book named %s.", owner.Address, name)
+		return false, apitypes.Errorf(apitypes.NotFound, "calendar.unknown", "%s has no calendar or address book named %s.", owner.Address, name)
 	}
-	return p.changeShares(ctx, owner, cs[i].ID, func(shares map[string]bool) {
+	err = p.changeShares(ctx, owner, cs[i].ID, func(shares map[string]bool) {
 		if r.Access == apitypes.AccessNone {
 			delete(shares, with.Mailbox.String())
 		} else {
+			couldWrite, wasShared := shares[with.Mailbox.String()]
+			isGranted = !wasShared || !couldWrite && r.Access == apitypes.AccessWrite
 			shares[with.Mailbox.String()] = r.Access == apitypes.AccessWrite
 		}
 	})
+	return isGranted, err
 }
 
 // changeShares changes who may use a collection; see calendars.Store.ChangeShares.
