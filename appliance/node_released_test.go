@@ -468,7 +468,7 @@ func (r *released) listed(t *testing.T) {
 		}
 	}
 	for word := range r.written {
-		if !slices.Contains(forms, word+"/") {
+		if !slices.ContainsFunc(forms, func(f string) bool { return strings.HasPrefix(f, word+"/") }) {
 			t.Errorf("docs/stored.md does not have the rows %s/", word)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -117,10 +118,11 @@ func (m *Mesh) keep(t *testing.T, office, dir, key string) {
 		t.Fatal(err)
 	}
 	data := m.Node(office).DataDir
+	isEmpty := func(name string) bool { info, err := os.Stat(name); return err != nil || info.Size() == 0 }
 	for _, copies := range []string{"archive-copies/*/*.arc", "backups/*/backup.json"} {
 		m.WaitFor(office+" keeps "+copies+" of both others", time.Minute, func() bool {
 			found, err := filepath.Glob(filepath.Join(data, copies))
-			return err == nil && len(found) == 2
+			return err == nil && len(found) == 2 && !slices.ContainsFunc(found, isEmpty)
 		})
 	}
 	m.stop(office)
