@@ -59,7 +59,7 @@ func (rs *restorer) chooseMachine(ctx context.Context, r apitypes.RestoreRequest
 	case len(absent) > 0 && (r.User == "" || len(list.unreachable) > 0): // if that backup is gone, users still need their newer mail
 		return "", list.withUnreachable(&apitypes.Error{Kind: apitypes.NotFound, Code: "backup.none",
 			Text:     fmt.Sprintf("No backup of the replaced machine %s was found.", absent[0]),
-			NextStep: fmt.Sprintf("Specify its backup folder with --from, or select the newer backup by its machine ID, %s.", newest.of)})
+			NextStep: fmt.Sprintf("Specify its backup folder, or select the newer backup by its machine ID, %s.", newest.of)})
 	}
 	return r.Office, nil
 }
