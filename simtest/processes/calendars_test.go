@@ -282,7 +282,7 @@ verify = %[10]q
 			t.Fatal(err)
 		}
 	}
-	const event = "BEGIN:VCALENDAR\nVERSION:2.0\nPRODID:test\nBEGIN:VEVENT\nUID:%[1]s\nDTSTAMP:20270101T000000Z\nDTSTART:20270111T100000Z\n" +
+	const event = "BEGIN:VCALENDAR\nVERSION:2.0\nPRODID:test\nBEGIN:VEVENT\nUID:%[1]s\nDTSTAMP:20210101T000000Z\nDTSTART:20210111T100000Z\n" +
 		"SUMMARY:%[1]s\nEND:VEVENT\nEND:VCALENDAR\n"
 	const card = "BEGIN:VCARD\nVERSION:3.0\nUID:%[1]s\nFN:%[1]s\nN:%[1]s;;;;\nEND:VCARD\n"
 	for _, office := range []string{"plzen", "hq"} {
@@ -321,10 +321,10 @@ c = caldav.DAVClient(url="https://%s:%d/", username=%q, password=%q, ssl_verify_
 p = c.principal()
 cal = p.make_calendar(name="Made by a program at %s")
 utc = datetime.timezone.utc
-e = cal.save_event(dtstart=datetime.datetime(2027,1,12,9,tzinfo=utc), dtend=datetime.datetime(2027,1,12,10,tzinfo=utc),
+e = cal.save_event(dtstart=datetime.datetime(2021,1,12,9,tzinfo=utc), dtend=datetime.datetime(2021,1,12,10,tzinfo=utc),
   summary="Daily", rrule={"FREQ": "DAILY", "COUNT": 5})
-first = len(cal.date_search(start=datetime.datetime(2027,1,14), end=datetime.datetime(2027,1,15)))
-later = len(cal.date_search(start=datetime.datetime(2027,1,24), end=datetime.datetime(2027,1,25)))
+first = len(cal.date_search(start=datetime.datetime(2021,1,14), end=datetime.datetime(2021,1,15)))
+later = len(cal.date_search(start=datetime.datetime(2021,1,24), end=datetime.datetime(2021,1,25)))
 seen = cal.objects_by_sync_token(load_objects=True)
 t = cal.save_todo(summary="Task") 
 changed = len(list(cal.objects_by_sync_token(sync_token=seen.sync_token)))

@@ -172,7 +172,7 @@ func (c *cachingClients) setEvent(uid, summary string) {
 	method, body := http.MethodDelete, ""
 	if summary != "" {
 		method, body = http.MethodPut, "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nPRODID:test\r\nBEGIN:VEVENT\r\nUID:"+uid+
-			"\r\nDTSTAMP:20270101T000000Z\r\nDTSTART:20270111T100000Z\r\nSUMMARY:"+summary+"\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n"
+			"\r\nDTSTAMP:20210101T000000Z\r\nDTSTART:20210111T100000Z\r\nSUMMARY:"+summary+"\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n"
 	}
 	if code, answer := c.m.dav(c.user, c.user.Home, method, "calendar/"+uid+".ics", body); code/100 != 2 {
 		c.t.Fatalf("%s %s: %d %s", method, uid, code, answer)

@@ -97,12 +97,12 @@ func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
 		}
 		return f
 	}
-	save("/calendar/event?day=2027-03-01", with(on("2027-03-01", "09:00", "09:30"), "title", "Weekly", "repeats", "week",
-		"ends", "2027-04-05", "guest", colleague.Address, "zone", "Europe/Prague"))
-	save("/calendar/event?day=2027-03-17", with(on("2027-03-17", "15:00", "16:00"), "title", "Call", "repeats", "week",
-		"ends", "2027-04-05", "zone", "New York"))
-	save(event("Weekly", "2027-03-15"), map[string]string{"scope": "one", "day": "2027-03-16", "last": "2027-03-16"})
-	save(event("Weekly", "2027-03-22"), map[string]string{"scope": "later", "from": "10:00", "to": "10:30", "zone": "Europe/Prague"})
+	save("/calendar/event?day=2021-03-01", with(on("2021-03-01", "09:00", "09:30"), "title", "Weekly", "repeats", "week",
+		"ends", "2021-04-05", "guest", colleague.Address, "zone", "Europe/Prague"))
+	save("/calendar/event?day=2021-03-17", with(on("2021-03-17", "15:00", "16:00"), "title", "Call", "repeats", "week",
+		"ends", "2021-04-05", "zone", "New York"))
+	save(event("Weekly", "2021-03-15"), map[string]string{"scope": "one", "day": "2021-03-16", "last": "2021-03-16"})
+	save(event("Weekly", "2021-03-22"), map[string]string{"scope": "later", "from": "10:00", "to": "10:30", "zone": "Europe/Prague"})
 
 	standup, review, neighbor := newRoomSeries(t, m, "Stand-up", 13), newRoomSeries(t, m, "Review", 15), m.User("plzen", 1)
 	b := browsertest.Start(t)
@@ -115,7 +115,7 @@ func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
 	d.setsUp(u)
 	const want = "0308T0900 Weekly, 0316T0900 Weekly, 0317T2000 Call, 0322T1000 Weekly, 0324T2000 Call, 0329T1000 Weekly, 0331T2100 Call"
 	d.until("Thunderbird shows "+want, func() bool {
-		got := ask[string](d, datesInThunderbird, "20270302T000000Z", "20270402T000000Z", []string{"Weekly", "Call"})
+		got := ask[string](d, datesInThunderbird, "20210302T000000Z", "20210402T000000Z", []string{"Weekly", "Call"})
 		t.Log(got)
 		return got == want
 	})
