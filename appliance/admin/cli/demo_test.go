@@ -34,7 +34,11 @@ func TestIntegrationADemoEndsWithItsTerminal(t *testing.T) {
 			if way.name == "its terminal goes away" && signal.Ignored(syscall.SIGHUP) {
 				t.Skip("nohup started this test, and what it starts stays when its terminal goes")
 			}
-			tmp := t.TempDir()
+			tmp, err := os.MkdirTemp("", "demo-") // t.TempDir is too long for a control socket
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer os.RemoveAll(tmp)
 			read, write, err := os.Pipe()
 			if err != nil {
 				t.Fatal(err)
