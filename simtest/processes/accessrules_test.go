@@ -69,8 +69,8 @@ func TestPartConsoleEditsAccessRules(t *testing.T) {
 	b.Click("[aria-label='Move rule 2 up']")
 	b.WaitText("#rules", "2. Mail clients")
 
-	b.Fill("#test [name=from]", "203.0.113.7")
-	b.Fill("#test [name=as]", admin.Name+"\n")
+	b.Fill("#test [name=as]", admin.Name) // here, Enter would select a suggestion if one had arrived
+	b.Fill("#test [name=from]", "203.0.113.7\n")
 	b.WaitText(".access-verdict", "The sign-in would be refused. Rule 2 (Mail clients) applies")
 	audit("access")
 
