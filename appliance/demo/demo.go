@@ -249,6 +249,11 @@ func startAll(ctx context.Context, o Options, s *State, addrs addresses, fresh b
 		if err := found(ctx, o, s); err != nil {
 			return err
 		}
+		if s.Filter != nil {
+			if err := s.Filter.finishFirstStart(ctx); err != nil {
+				return err
+			}
+		}
 		if err := s.save(o.Dir); err != nil {
 			return err
 		}

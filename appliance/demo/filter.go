@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -123,11 +124,13 @@ func (f *Filter) ready(ctx context.Context) error {
 	defer cancel()
 	client := &http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: new(net.Dialer).DialContext}}
 	answers := func() bool {
-		resp, err := client.Get("http://" + f.RspamdAddr + "/ping")
-		if err != nil {
-			return false
+		for _, worker := range []string{f.RspamdAddr, strings.Replace(f.RspamdAddr, ":11333", ":11334", 1)} {
+			resp, err := client.Get("http://" + worker + "/ping")
+			if err != nil {
+				return false
+			}
+			resp.Body.Close()
 		}
-		resp.Body.Close()
 		c, err := net.Dial("unix", filepath.Join(f.Dir, "clamd.sock"))
 		if err != nil {
 			return false
@@ -146,6 +149,19 @@ func (f *Filter) ready(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// finishFirstStart restarts the filter if an rspamd worker could not open its statistics and so cannot learn. At the
+// first start, all workers create the same SQLite files, and each waits only about 100 ms for the others' locks.
+func (f *Filter) finishFirstStart(ctx context.Context) error {
+	if err := f.ready(ctx); err != nil {
+		return err
+	}
+	if log, err := os.ReadFile(f.Dir + ".log"); err != nil || !strings.Contains(string(log), "cannot init backend") {
+		return err
+	}
+	f.stop()
+	return f.start()
 }
 
 // stop ends both.
