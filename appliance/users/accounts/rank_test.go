@@ -38,7 +38,7 @@ var rankedRequests = map[string][]api.Operation{
 	`{"logins":[{"login":"WHO"}]}`:            {api.StartImports},
 }
 
-// unrankedOperations are open to lesser administrators whoever they concern.
+// unrankedOperations are open to lesser administrators, regardless of which user they concern.
 var unrankedOperations = []api.Operation{
 	// These show settings and delivery records, but no message body or secret.
 	api.Connections, api.Trace, api.UserDetails, api.UserSessions, api.SearchSignIns, api.AppPasswords, api.PreviewRetention, api.FindUsers,
