@@ -122,6 +122,41 @@ func (g *Migration) assignItemUID(x *change, collection string, item *MigrationI
 	return name, err
 }
 
+// assignServerItemUID is assignItemUID for an item from a server. It compares the item only when it first arrives. After that the
+// record identifies it, however much it changes. An item with an alternate UID has its UID at the server at the start of its key.
+func (g *Migration) assignServerItemUID(x *change, collection string, item *MigrationItem) error {
+	r, isKnown, err := get[MigrationRecord](x.t, objectRecords(g.mailbox)+recordID(item.Type.Kind(), item.Key))
+	switch {
+	case err != nil:
+		return err
+	case isKnown && r.UID != item.UID:
+		return item.setUID(r.UID)
+	case r.Origin != Origin{}:
+		return nil
+	}
+	sourceUID := item.UID
+	if _, err = g.assignItemUID(x, collection, item); item.UID != sourceUID {
+		item.Key = sourceUID + "\n" + item.Key
+	}
+	return err
+}
+
+func (i *MigrationItem) setUID(uid string) error {
+	if i.UID = uid; i.Type == ContactItem {
+		i.data = withUID(i.data, uid)
+		return nil
+	}
+	o, err := ical.Parse(i.data)
+	if err != nil {
+		return err
+	}
+	for _, e := range o.Events() {
+		e.Set("UID", uid)
+	}
+	i.data = o.Bytes()
+	return nil
+}
+
 func (g *Migration) assignContactUID(x *change, book string, item *MigrationItem, wasMerged bool) error {
 	uid := hash(item.UID + "\n" + strings.ToLower(item.Title))
 	key := strings.TrimSuffix(item.Key, item.UID) + uid

@@ -21,8 +21,8 @@ var ErrRoomImport = errors.New("the calendar of a room is not imported; importin
 type Migration struct {
 	// ExtendsHorizon asks rooms to accept bookings up to a year ahead, whatever their policy. Only an administrator's import sets it.
 	ExtendsHorizon bool
-	// IsFromFiles is true if the items come from files, which are not snapshots of one server. Put then changes the UID of an item if an
-	// unrelated object has it, adds what was deleted here, skips older versions, and keeps what it replaces among the deleted items.
+	// IsFromFiles is true if the items come from files, which are not snapshots of one server. Put then checks the UID of every item, not
+	// only of new ones, adds what was deleted here, skips older versions, and keeps what it replaces among the deleted items.
 	IsFromFiles bool
 
 	store   *Store
@@ -64,8 +64,8 @@ func (t ItemType) Kind() Kind {
 	return Calendar
 }
 
-// Origin is where an object is at the source. A Migration only stores it. It is zero for an object from a file, and for
-// one that the source no longer has.
+// Origin is where an object is at the source. It is zero for an object from a file. One that the source no longer has
+// keeps at most its Href.
 type Origin struct {
 	Source     string `cbor:"1,keyasint,omitempty"`
 	Collection string `cbor:"2,keyasint,omitempty"`
@@ -95,6 +95,14 @@ type MigrationRecord struct {
 }
 
 func (r *MigrationRecord) id() string { return recordID(r.Type.Kind(), r.Key) }
+
+// SourceUID returns the object's UID at the server. It differs from UID if an unrelated object here already had that UID.
+func (r *MigrationRecord) SourceUID() string {
+	if uid, _, ok := strings.Cut(r.Key, "\n"); ok {
+		return uid
+	}
+	return r.UID
+}
 
 func (x *change) saveRecord(r *MigrationRecord) {
 	if key := objectRecords(x.p.Mailbox) + r.id(); r.Origin == (Origin{}) && len(r.Ours) == 0 && len(r.Rooms) == 0 {

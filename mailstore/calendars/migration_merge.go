@@ -123,7 +123,7 @@ func (g *Migration) findContact(x *change, r *MigrationRecord) (found *counterpa
 
 // Put merges the source's versions of some objects. collection is the ID from Collection, or that of a default
 // collection; an event or task that it does not take goes to the default one. Put returns an outcome for each item
-// that is on disk, also with an error. BookRooms must follow.
+// that is on disk, also with an error. BookRooms must follow. Put changes the UID and Key of an item if an unrelated object has its UID.
 func (g *Migration) Put(ctx context.Context, collection string, items []MigrationItem) ([]MigrationOutcome, error) {
 	outcomes := make([]MigrationOutcome, len(items))
 	done, err := g.inBatches(ctx, len(items), func(x *change, i int) (size int, err error) {
@@ -151,12 +151,16 @@ type merge struct {
 // put merges one item, and returns the size of the object that was here.
 func (g *Migration) put(x *change, collection string, item *MigrationItem) (outcome MigrationOutcome, size int, err error) {
 	m := &merge{change: x, migration: g}
+	sourceUID := item.UID
 	if g.IsFromFiles {
-		if m.name, err = g.assignItemUID(x, collection, item); err != nil {
-			return 0, 0, err
-		} else if len(item.data) > ical.MaxSize { // because of a longer UID
-			return MigrationConflict, 0, nil
-		}
+		m.name, err = g.assignItemUID(x, collection, item)
+	} else {
+		err = g.assignServerItemUID(x, collection, item)
+	}
+	if err != nil {
+		return 0, 0, err
+	} else if item.UID != sourceUID && len(item.data) > ical.MaxSize { // because of a longer UID
+		return MigrationConflict, 0, nil
 	}
 	if m.record, _, err = get[MigrationRecord](x.t, objectRecords(g.mailbox)+recordID(item.Type.Kind(), item.Key)); err != nil {
 		return 0, 0, err
@@ -413,8 +417,12 @@ func (g *Migration) Remove(ctx context.Context, records []MigrationRecord, how R
 		if how == PreviewRemoval {
 			return 0, nil
 		}
+		href := r.Origin.Href
 		r.Origin, r.Problem, r.Title = Origin{}, 0, ""
 		if outcomes[i] != MigrationRemoved {
+			if here != nil { // so that it is not taken for an object from a file if it returns to the source
+				r.Origin.Href = href
+			}
 			x.saveRecord(&r)
 			return 0, nil
 		}

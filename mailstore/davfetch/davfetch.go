@@ -124,10 +124,18 @@ func (r *run) loadRecords() (err error) {
 	}
 	records, err := r.to.Records()
 	for _, record := range records {
-		e, id := &entry{MigrationRecord: record}, identity{record.Type.Kind(), record.UID}
+		e, id := &entry{MigrationRecord: record}, identity{record.Type.Kind(), record.SourceUID()}
 		r.byUID[id] = append(r.byUID[id], e)
 		if record.Origin.Source == r.source {
 			r.imported, r.byHref[record.Origin.Href] = append(r.imported, e), e
+		}
+	}
+	// Once an item has an alternate UID, the entry from a file that has its original UID must not be matched with it.
+	for id, entries := range r.byUID {
+		if slices.ContainsFunc(entries, func(e *entry) bool { return e.UID != id.uid }) {
+			for _, e := range entries {
+				e.isFound = e.UID == id.uid && e.Origin == calendars.Origin{}
+			}
 		}
 	}
 	return err
