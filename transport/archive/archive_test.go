@@ -463,3 +463,59 @@ func TestASearchGoesOnWhereItEnded(t *testing.T) {
 		}
 	}
 }
+
+// interruptedConn ends after a number of bytes.
+type interruptedConn struct {
+	net.Conn
+	r io.Reader
+}
+
+func (c interruptedConn) Read(b []byte) (int, error) { return c.r.Read(b) }
+
+func TestInterruptedCopyHasNoFlaw(t *testing.T) {
+	o := newOffice(t)
+	defer o.end()
+	o.mail(log.KindAccept, "ada@e.net One", "A: b\r\n\r\nx")
+	o.all("archive")
+	for _, limitBytes := range []int64{0, header - 1, header, header + 10} {
+		disk, requests := simfs.New(), 0
+		fetch := func(isInterrupted bool) error {
+			_, err := Fetch(t.Context(), disk, "copy", func(context.Context) (net.Conn, error) {
+				here, there := net.Pipe()
+				go o.a.Serve(there)
+				if requests++; isInterrupted && requests > 1 { // the first request lists the files
+					return interruptedConn{here, io.LimitReader(here, limitBytes)}, nil
+				}
+				return here, nil
+			})
+			return err
+		}
+		if fetch(true) == nil {
+			t.Errorf("a copy that ended after %d bytes succeeded", limitBytes)
+		}
+		if n, flaws, err := Verify(disk, "copy"); n != 0 || len(flaws) > 0 || err != nil {
+			t.Errorf("after %d bytes: %d records, %v, %v", limitBytes, n, flaws, err)
+		}
+		disk.Poke("copy/000000000001.arc.new", []byte("PH")) // left by a crash
+		err := fetch(false)
+		if n, flaws, verifyErr := Verify(disk, "copy"); n != 1 || len(flaws) > 0 || errors.Join(err, verifyErr) != nil {
+			t.Errorf("resumed after %d bytes: %d records, %v, %v, %v", limitBytes, n, flaws, err, verifyErr)
+		}
+	}
+}
+
+func TestEmptiedCopyIsAFlawUntilItIsFetchedAgain(t *testing.T) {
+	o := newOffice(t)
+	defer o.end()
+	o.mail(log.KindAccept, "ada@e.net One", "A: b\r\n\r\nx")
+	o.all("archive")
+	o.fetch()
+	o.fs.Poke("copy/000000000001.arc", []byte{})
+	if _, flaws, err := Verify(o.fs, "copy"); len(flaws) != 1 || err != nil {
+		t.Errorf("the empty file: %v, %v", flaws, err)
+	}
+	o.fetch()
+	if n, flaws, err := Verify(o.fs, "copy"); n != 1 || len(flaws) > 0 || err != nil {
+		t.Errorf("after the next fetch: %d records, %v, %v", n, flaws, err)
+	}
+}

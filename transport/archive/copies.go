@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -134,10 +135,10 @@ func Fetch(ctx context.Context, fs log.FS, dir string, dial func(context.Context
 
 func fetchFile(ctx context.Context, fs log.FS, path string, size int64, dial func(context.Context) (net.Conn, error)) (n int64, err error) {
 	f, err := fs.OpenFile(path)
-	if err != nil {
-		if f, err = fs.Create(path); err != nil {
-			return 0, err
-		}
+	if errors.Is(err, os.ErrNotExist) {
+		return fetchNewFile(ctx, fs, path, size, dial)
+	} else if err != nil {
+		return 0, err
 	}
 	defer f.Close()
 	have, err := f.Size()
@@ -153,6 +154,39 @@ func fetchFile(ctx context.Context, fs log.FS, path string, size int64, dial fun
 			}
 		}
 	}
+	if err == nil {
+		err = f.Sync()
+	}
+	return n, err
+}
+
+// fetchNewFile copies a file that the copy does not have yet. The file gets its name only once its header is
+// synced, because Verify must report a file without a header as truncated.
+func fetchNewFile(ctx context.Context, fs log.FS, path string, size int64, dial func(context.Context) (net.Conn, error)) (n int64,
+	err error) {
+	temporary := path + ".new"
+	fs.Remove(temporary) // left by a crash; if it remains, Create fails
+	f, err := fs.Create(temporary)
+	if err != nil {
+		return 0, err
+	}
+	defer fs.Remove(temporary)
+	defer f.Close()
+	err = ask(ctx, dial, filepath.Base(path)+" 0", func(r io.Reader) (err error) {
+		w := io.NewOffsetWriter(f, 0)
+		if n, err = io.CopyN(w, r, min(size, header)); err != nil {
+			return err
+		}
+		if err := f.Sync(); err != nil {
+			return err
+		}
+		if err := fs.Rename(temporary, path); err != nil {
+			return err
+		}
+		rest, err := io.CopyN(w, r, size-n)
+		n += rest
+		return err
+	})
 	if err == nil {
 		err = f.Sync()
 	}
@@ -180,8 +214,7 @@ func readOn(ctx context.Context, f log.File, name string, have, size int64, dial
 		if !bytes.Equal(there, known) {
 			return ErrReplaced
 		}
-		k, err := io.Copy(io.NewOffsetWriter(f, have), io.LimitReader(r, size-have))
-		n = k
+		n, err = io.CopyN(io.NewOffsetWriter(f, have), r, size-have)
 		return err
 	})
 	return n, err
