@@ -192,7 +192,7 @@ func (a *app) restore() *cobra.Command {
 		}
 		withKey := r
 		r.Key, r.User = "", cmp.Or(begun.User, r.User) // the current address of the user who receives the mail
-		if (r.AsOf != "" || r.Office+r.From == "") && !a.json {
+		if (r.AsOf != "" || r.Office+r.From == "") && !r.Missing && !a.json {
 			fmt.Fprintf(a.Out, "Using the restore point of %s from %s.\n", printable(begun.Office), begun.BackupTime.Format("2006-01-02 15:04"))
 		}
 		if begun.IsFormer && begun.Machine != "" && !a.json {

@@ -10,6 +10,9 @@ import (
 type RestoreReport struct {
 	// Office is the name of the office whose backup was restored.
 	Office string `json:"office"`
+	// Machine is the ID of the machine that made the backup. It is set only if another current or
+	// former machine has the same name.
+	Machine string `json:"machine,omitempty"`
 	// ReportedBy is the name of the office at which the restore ran.
 	ReportedBy string `json:"reported_by"`
 	// BackupTime is when the backup was made.

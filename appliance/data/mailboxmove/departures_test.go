@@ -62,31 +62,48 @@ func (c localCompany) Propose(_ context.Context, b domain.Body) (domain.Result, 
 	return r, errors.Join(err, r.Err())
 }
 
-func TestAbandonedMoveKeepsAFailedOverUsersOffice(t *testing.T) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+func (c localCompany) must(t *testing.T, b domain.Body) {
+	t.Helper()
+	if _, err := c.Propose(t.Context(), b); err != nil {
+		t.Fatal(err)
 	}
+}
+
+func newKey(t *testing.T) *identity.Key {
 	k, err := identity.Generate(rand.Reader)
-	must(err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return k
+}
+
+// newLocalCompany founds a company with one user and the office hq, whose ID is 1.
+func newLocalCompany(t *testing.T, u domain.User) localCompany {
+	k := newKey(t)
 	c, ring := localCompany{state: domain.NewMachine()}, identity.Keyring{Key: k, Node: 1}
 	c.state.SetKeyring(ring)
+	admin := domain.Admin{ID: identity.NewID(), Name: "jana"}
 	key, err := domain.NewCandidateKey(ring, k.SealKey())
-	must(err)
-	admin, david := domain.Admin{ID: identity.NewID(), Name: "jana"}, identity.NewID()
-	admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("hash"), key)
-	must(err)
-	_, err = c.Propose(t.Context(), &domain.Found{Lineage: mesh.ID{1}, Admin: admin, Key: *key,
+	if err == nil {
+		admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("hash"), key)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.must(t, &domain.Found{Lineage: mesh.ID{1}, Admin: admin, Key: *key, User: u,
 		Node:   domain.AdmitNode{ID: 1, Name: "hq", Key: k.Hash(), Seal: k.SealKey(), Voter: true, Level: domain.Level},
-		Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
-		User: domain.User{ID: david, Mailbox: mesh.MailboxID{1}, Address: "david@company.test", Home: 1,
-			Attributes: map[string]string{accounts.FailoverAttribute: accounts.FailoverValue(2, 1)}}})
-	must(err)
+		Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"}})
+	return c
+}
 
+func TestAbandonedMoveKeepsAFailedOverUsersOffice(t *testing.T) {
+	david := identity.NewID()
+	c := newLocalCompany(t, domain.User{ID: david, Mailbox: mesh.MailboxID{1}, Address: "david@company.test", Home: 1,
+		Attributes: map[string]string{accounts.FailoverAttribute: accounts.FailoverValue(2, 1)}})
 	v := &Mover{Deps: Deps{Company: c, Offices: fixedOffice{id: 1}}}
-	must(v.point(t.Context(), &domain.SetHome{User: david, Home: 1, IfVersion: 1}))
+	if err := v.point(t.Context(), &domain.SetHome{User: david, Home: 1, IfVersion: 1}); err != nil {
+		t.Fatal(err)
+	}
 	if u, _ := c.state.User(david); accounts.OfficeOf(u) != 2 {
 		t.Errorf("the user now belongs to %s", accounts.OfficeOf(u))
 	}

@@ -176,11 +176,13 @@ func (rs *restorer) beginMissing(ctx context.Context, r apitypes.RestoreRequest)
 	if err != nil {
 		return out, err
 	}
+	name, machine := r.Office, ""
 	if id, err := mesh.ParseNodeID(r.Office); err == nil {
-		r.Office = rs.Company.State().NodeName(id)
+		name, machine = rs.Company.State().NodeName(id), id.String()
 	}
 	reports := slices.DeleteFunc(list.Reports, func(x apitypes.RestoreReport) bool {
-		return !strings.EqualFold(x.Office, r.Office) || len(x.Missing)+len(x.Outdated) == 0
+		isOtherMachine := machine != "" && x.Machine != "" && x.Machine != machine // an older office reports only the name
+		return !strings.EqualFold(x.Office, name) || isOtherMachine || len(x.Missing)+len(x.Outdated) == 0
 	})
 	if len(reports) == 0 {
 		return out, apitypes.Errorf(apitypes.NotFound, "restore.none", "No reachable office reports missing mailboxes after a restore of %s.",
@@ -203,7 +205,10 @@ func (rs *restorer) beginMissing(ctx context.Context, r apitypes.RestoreRequest)
 	}) {
 		return out, errRestoreRunning()
 	}
-	out.Running, out.Step, out.Office = true, step, r.Office
+	out.Running, out.Step, out.Office = true, step, name
+	if len(reports) == 1 {
+		out.BackupTime = reports[0].BackupTime
+	}
 	return out, nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/backup"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -66,7 +67,7 @@ func (rs *restorer) users(boxes []mesh.MailboxID) (out []*domain.User) {
 // report describes a record with current names and addresses. It leaves Review empty.
 func (rs *restorer) report(r restoreRecord) apitypes.RestoreReport {
 	out := apitypes.RestoreReport{Office: rs.officeName(r), ReportedBy: rs.Offices.Name(), BackupTime: r.BackupTime, LostAt: r.LostAt,
-		IsPending: r.IsPending}
+		IsPending: r.IsPending, Machine: backup.MachineOf(rs.Company.State(), r.Node)}
 	for _, u := range rs.users(slices.Collect(maps.Keys(r.Recovered))) {
 		from := r.Recovered[u.Mailbox]
 		out.Recovered = append(out.Recovered, apitypes.RecoveredMailbox{User: u.Address, Office: from.Office, BackupTime: from.Time})
