@@ -205,8 +205,10 @@ func TestRevokedOfficesUsersStayOutOfTheirHostsGroups(t *testing.T) {
 		a.must(api.PutGroup.Do(Ctx(), a.at, apitypes.GroupChange{New: true, NewDynamicScope: new("praha"),
 			Group: apitypes.Group{Address: "all-praha@" + Domain}}))
 		a.must(w.addUser("hq", "former", "plzen"))
-		w.Until("all offices know the user", time.Minute, w.Equal)
+		a.must(w.addUser("hq", "early", "plzen"))
+		w.Until("all offices know the users", time.Minute, w.Equal)
 		a.deliver("plzen", "former")
+		a.must(api.DeleteUser.Do(Ctx(), a.at, "early@"+Domain)) // while replicas are off
 		a.must(api.ChangeReplicas.Do(Ctx(), a.at, apitypes.ReplicasChange{On: true}))
 		a.await("plzen", apitypes.ReplicasReplicating)
 		a.must(api.DeleteUser.Do(Ctx(), a.at, "former@"+Domain))
@@ -215,6 +217,7 @@ func TestRevokedOfficesUsersStayOutOfTheirHostsGroups(t *testing.T) {
 		a.must(api.FailOver.Do(Ctx(), a.at, apitypes.FailoverRequest{Office: "plzen"}))
 		a.must(api.RevokeNode.Do(Ctx(), a.at, "plzen"))
 		a.must(api.RestoreUser.Do(Ctx(), a.at, "former@"+Domain))
+		a.must(api.RestoreUser.Do(Ctx(), a.at, "early@"+Domain))
 		wantMembers("praha")
 
 		a.must(api.ChangeUser.Do(Ctx(), a.at, apitypes.UserChange{Address: "plzen@" + Domain, Home: new("praha")}))

@@ -78,6 +78,7 @@ var SettingLabels = []ChangeLabel{
 			"none": "Mail for unknown addresses at %s is no longer relayed to another server"}},
 	{"external-forwarding", "external forwarding setting", map[string]string{"forbid": "External forwarding is now forbidden",
 		"none": "External forwarding is now allowed"}},
+	{"failover.deleted.", "", nil},
 	{"filter.allow", "networks exempt from spam filtering", nil},
 	{"filter.attachments", "blocked attachment types", map[string]string{"*": "These attachment types are now blocked: %s",
 		"none": "All attachment types are now accepted"}},

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -223,6 +224,24 @@ func TestFailoverMovesDeletedUsersThatARevocationLeft(t *testing.T) {
 		c.must(err)
 		c.expectHome(gone, "praha")
 	})
+}
+
+func TestReplacementRecordsTheOfficeOfDeletedUsers(t *testing.T) {
+	for _, by := range []string{"praha", "hq"} {
+		withCompany(t, "hq plzen praha", func(c *company) {
+			plzen, gone := c.at("plzen").node, c.addUser("gone", "plzen")
+			c.propose(&domain.DeleteUser{User: gone.ID})
+			c.turnOn()
+			c.replicate(gone, "praha", time.Second)
+			c.setOff("plzen", true)
+			c.propose(&domain.RevokeNode{Node: plzen.ID})
+			c.must(c.at("hq").PrepareReplacement(c.ctx, plzen, c.at(by).node.ID))
+			tag := fmt.Sprintf("%.8s.%d", gone.ID, c.user(gone).Deleted)
+			if got := c.state.Settings().Values["failover.deleted."+tag]; got != tag+"="+plzen.ID.String() {
+				c.t.Errorf("replaced by %s: the setting is %q", by, got)
+			}
+		})
+	}
 }
 
 func TestLagIsReportedAfterAnHour(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
+	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -125,6 +126,9 @@ func (s *Service) rehomeDeleted(ctx context.Context, old *domain.Node, v *survey
 	if _, hosted := s.Company.State().UserCount(old.ID); hosted > 0 || target == 0 {
 		return nil
 	}
+	if err := accounts.KeepDeletedOffices(ctx, s.Company.State(), old.ID, s.Company.Propose); err != nil {
+		return err
+	}
 	_, err := s.Company.Propose(ctx, &domain.ReplaceNode{Old: old.ID, New: target})
 	return err
 }
@@ -196,8 +200,10 @@ func (s *Service) PrepareReplacement(ctx context.Context, old *domain.Node, by m
 	if len(f.Failed) > 0 {
 		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "failover.failed", Text: f.Failed[0]}
 	}
-	if target := s.deletedTarget(old.ID, v); target == 0 || target == by {
+	if target := s.deletedTarget(old.ID, v); target == 0 {
 		return nil
+	} else if target == by {
+		return accounts.KeepDeletedOffices(ctx, state, old.ID, s.Company.Propose)
 	}
 	for _, u := range hostedAt(state, old.ID) {
 		if _, err := s.Company.Propose(ctx, &domain.SetHome{User: u.ID, Home: by, IfVersion: u.HomeVersion}); err != nil {

@@ -42,6 +42,7 @@ func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body, pro
 			return address
 		})
 	}
+	office := acc.keptOfficeFor(body)
 	var result domain.Result
 	var err error
 	for _, c := range slices.Concat(acc.revokeOrphanedSendAs(claimed), acc.parkAddresses(body), acc.recordOwnedGroups(body),
@@ -67,7 +68,7 @@ func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body, pro
 		_, err := propose(context.WithoutCancel(ctx), fix)
 		failed = cmp.Or(failed, err)
 	}
-	for _, fix := range append(acc.restoreOwnedGroups(body), acc.restoreOffice(body)...) {
+	for _, fix := range append(acc.restoreOwnedGroups(body), acc.restoreOffice(body, office)...) {
 		_, err := propose(context.WithoutCancel(ctx), fix)
 		failed = cmp.Or(failed, err)
 	}

@@ -1,8 +1,10 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -65,9 +67,65 @@ func (acc *Accounts) recordOffice(body domain.Body) []domain.Body {
 	return nil
 }
 
+// deletedOfficesKey begins the keys of the settings that KeepDeletedOffices writes. Each value is a list of entries,
+// separated by spaces. An entry is a deletionTag, "=", and the ID of that user's office.
+const deletedOfficesKey = "failover.deleted."
+
+// deletedPerValue is the number of entries, of 40 bytes each, that fit into one setting.
+const deletedPerValue = 100
+
+// deletionTag identifies one deletion of a user, so that an entry no longer applies once the user has been restored.
+func deletionTag(u *domain.User) string { return fmt.Sprintf("%.8s.%d", u.ID, u.Deleted) }
+
+// KeepDeletedOffices is KeepOffice for the deleted users whom a lost office hosts. Their attributes cannot change, so
+// it uses settings for those whom recordOffice did not cover, such as users who were deleted while replicas were off.
+func KeepDeletedOffices(ctx context.Context, state *domain.Machine, lost mesh.NodeID,
+	propose func(context.Context, domain.Body) (domain.Result, error)) error {
+	var entries []string
+	for _, u := range state.DeletedUsers(0) {
+		isNoted := u.Attributes[FailoverAttribute] == FailoverValue(OfficeOf(u), u.HomeVersion+1)
+		if u.Home == lost && !isNoted && keptOffice(state, u) == 0 {
+			entries = append(entries, deletionTag(u)+"="+OfficeOf(u).String())
+		}
+	}
+	for chunk := range slices.Chunk(entries, deletedPerValue) {
+		tag, _, _ := strings.Cut(chunk[0], "=")
+		values := map[string]string{deletedOfficesKey + tag: strings.Join(chunk, " ")}
+		if _, err := propose(ctx, &domain.SetSettings{Values: values}); err != nil {
+			return fmt.Errorf("record the offices of deleted users: %w", err)
+		}
+	}
+	return nil
+}
+
+// keptOffice returns the office that KeepDeletedOffices recorded for a deleted user, or 0.
+func keptOffice(state *domain.Machine, u *domain.User) mesh.NodeID {
+	for key, value := range state.Settings().Values {
+		if !strings.HasPrefix(key, deletedOfficesKey) {
+			continue
+		}
+		if _, rest, ok := strings.Cut(value, deletionTag(u)+"="); ok {
+			id, _, _ := strings.Cut(rest, " ")
+			office, _ := mesh.ParseNodeID(id)
+			return office
+		}
+	}
+	return 0
+}
+
+// keptOfficeFor returns keptOffice of the user whom body is about to restore, or 0.
+func (acc *Accounts) keptOfficeFor(body domain.Body) mesh.NodeID {
+	if c, ok := body.(*domain.RestoreUser); ok {
+		if u, ok := acc.d.State.UserOrDeleted(c.User); ok {
+			return keptOffice(acc.d.State, u)
+		}
+	}
+	return 0
+}
+
 // restoreOffice undoes recordOffice after a restore or a failed deletion, so that the user's next move
-// changes the office as usual.
-func (acc *Accounts) restoreOffice(body domain.Body) []domain.Body {
+// changes the office as usual. kept is the result of keptOfficeFor before the restore.
+func (acc *Accounts) restoreOffice(body domain.Body, kept mesh.NodeID) []domain.Body {
 	var id mesh.ID
 	switch c := body.(type) {
 	case *domain.DeleteUser:
@@ -76,13 +134,13 @@ func (acc *Accounts) restoreOffice(body domain.Body) []domain.Body {
 		id = c.User
 	}
 	u, ok := acc.d.State.User(id)
-	switch {
-	case !ok:
+	if !ok {
 		return nil
-	case OfficeOf(u) == u.Home:
-		return noteOffice(u, "")
 	}
-	return noteOffice(u, FailoverValue(OfficeOf(u), u.HomeVersion))
+	if office := cmp.Or(kept, OfficeOf(u)); office != u.Home {
+		return noteOffice(u, FailoverValue(office, u.HomeVersion))
+	}
+	return noteOffice(u, "")
 }
 
 // joinsHost reports whether setting a user's home to an office ends a failover from a removed office.

@@ -1,10 +1,13 @@
 package accounts
 
 import (
+	"crypto/rand"
+	"fmt"
 	"testing"
 
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/identity"
 )
 
 func TestFailedOverUsersBelongToTheirOfficeUntilMoved(t *testing.T) {
@@ -17,5 +20,55 @@ func TestFailedOverUsersBelongToTheirOfficeUntilMoved(t *testing.T) {
 		if got := OfficeOf(u); got != want {
 			t.Errorf("at home version %d, the user belongs to %s, want %s", version, got, want)
 		}
+	}
+}
+
+func TestDeletedUsersKeepTheirOfficeThroughFailovers(t *testing.T) {
+	const hq, plzen, praha mesh.NodeID = 1, 2, 3
+	acc, older := following(t)
+	state := acc.d.State
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for id, name := range map[mesh.NodeID]string{plzen: "plzen", praha: "praha"} {
+		k, err := identity.Generate(rand.Reader)
+		must(nil, err)
+		older(&domain.AdmitNode{ID: id, Name: name, Key: k.Hash(), Seal: k.SealKey(), Level: domain.Level})
+	}
+	var users []mesh.ID
+	for i := range deletedPerValue + 10 { // more than one setting holds
+		u, _ := state.Login(fmt.Sprintf("person%d@company.test", i+1))
+		users = append(users, u.ID)
+		older(&domain.SetHome{User: u.ID, Home: plzen})
+		if i == 0 {
+			older(&domain.SetHome{User: u.ID, Home: hq})
+		}
+		older(&domain.DeleteUser{User: u.ID})
+	}
+	for _, c := range []*domain.ReplaceNode{{Old: plzen, New: praha}, {Old: praha, New: hq}} {
+		must(nil, KeepDeletedOffices(t.Context(), state, c.Old, acc.d.Propose))
+		older(c)
+	}
+	wantRestoredAt := func(id mesh.ID, want mesh.NodeID) {
+		t.Helper()
+		must(acc.d.Propose(t.Context(), &domain.RestoreUser{User: id}))
+		if u, _ := state.User(id); u.Home != hq || OfficeOf(u) != want {
+			t.Errorf("%s is hosted at %s and belongs to %s, want %s", u.Address, u.Home, OfficeOf(u), want)
+		}
+	}
+	wantRestoredAt(users[0], hq) // moved before the deletion
+	for _, id := range users[1:] {
+		wantRestoredAt(id, plzen)
+	}
+
+	// An entry does not apply to a later deletion of the same user.
+	u, _ := state.User(users[1])
+	later := *u
+	later.Deleted = 1
+	if got := keptOffice(state, &later); got != 0 {
+		t.Errorf("another deletion has the office %s", got)
 	}
 }
