@@ -15,6 +15,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/api/apitest"
 )
 
 // The scripts in testdata/script are the specification of the command line: a
@@ -46,6 +47,7 @@ func runScripts(t *testing.T, dir string, variables ...string) {
 		},
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("NO_COLOR", "1")
+			e.Setenv("TZ", apitest.DaytimeZone())
 			e.Setenv("POSTHOUSE_SOCKET", filepath.Join(e.WorkDir, "none.sock")) // the default is an installed node's
 			for v := range slices.Chunk(variables, 2) {
 				e.Setenv(v[0], v[1])
