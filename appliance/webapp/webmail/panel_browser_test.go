@@ -141,7 +141,10 @@ func TestPartPanels(t *testing.T) {
 	t.Run("ShortcutsAndAutoReply", func(t *testing.T) {
 		var stored storedAutoReply
 		stored.Store(&AutoReply{Text: "Away", Until: "2027-01-04"})
-		f, _ := newListFixture(t, stored.install, func(d *Deps) { d.Zone = func() *time.Location { return time.UTC } })
+		f, _ := newListFixture(t, stored.install, func(d *Deps) {
+			d.Zone = func() *time.Location { return time.UTC }
+			d.Now = func() time.Time { return time.Date(2026, 12, 28, 12, 0, 0, 0, time.UTC) }
+		})
 		b := start(t, f)
 		defer b.Open("about:blank")
 		b.visit("/webmail")
