@@ -18,6 +18,7 @@ import (
 	"github.com/emersion/go-imap/v2/imapclient"
 	"github.com/google/go-cmp/cmp"
 
+	"posthouse/appliance/core/api/apitest"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/demo"
 )
@@ -122,6 +123,7 @@ func startMigration(t *testing.T, users int) *migration {
 	offices := []string{"hq", "plzen", "praha", "brno"} // the fourth is branch-only
 	m := &migration{Mesh: Up(t, offices...), t: t, front: newUnreliableFront(), dovecot: dovecot(t),
 		meetingTime: time.Now().UTC().AddDate(0, 0, 60).Truncate(24 * time.Hour).Add(9 * time.Hour)}
+	m.typed("hq", "", "settings", "set", "--time-zone", apitest.DaytimeZone()) // a nightly run would take the changes of the test's runs
 	var logins []string
 	for i := range users {
 		u := &migrant{login: fmt.Sprintf("user%02d", i), mail: map[string]string{}, objects: map[string]string{}}

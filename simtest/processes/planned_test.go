@@ -44,6 +44,8 @@ func TestPartThunderbirdShowsWhatTheBrowserPlanned(t *testing.T) {
 		return
 	}
 	m := up(t, []string{"hq", "plzen"})
+	// The forms and the room's message use the company's time zone, and the expected dates are in Prague.
+	m.typed("hq", "", "settings", "set", "--time-zone", "Europe/Prague")
 	u, colleague := m.User("plzen", 0), m.User("hq", 0)
 	browser := m.visitor(t, "plzen")
 	browser.logIn(u)

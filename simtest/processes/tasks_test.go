@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"posthouse/appliance/core/api/apitest"
 )
 
 // inThunderbird does the task with a title as Thunderbird's list of tasks does: of one that
@@ -51,6 +53,11 @@ func TestPartThunderbirdAndTheBrowserHaveTheSameTasks(t *testing.T) {
 		return
 	}
 	m := up(t, []string{"hq", "plzen"})
+	zone, err := time.LoadLocation(apitest.DaytimeZone())
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.typed("hq", "", "settings", "set", "--time-zone", zone.String())
 	u := m.User("plzen", 0)
 	browser := m.visitor(t, "plzen")
 	browser.logIn(u)
@@ -79,7 +86,7 @@ func TestPartThunderbirdAndTheBrowserHaveTheSameTasks(t *testing.T) {
 		t.Fatalf("the browser has no task %s", title)
 		return nil
 	}
-	today := time.Now()
+	today := time.Now().In(zone)
 	day := func(n int) string { return today.AddDate(0, 0, n).Format(time.DateOnly) }
 	for _, title := range []string{"Call", "Write", "Water"} {
 		send(url.Values{"do": {"add"}, "title": {title}, "due": {day(0)}})
@@ -94,7 +101,7 @@ func TestPartThunderbirdAndTheBrowserHaveTheSameTasks(t *testing.T) {
 	}
 	send(water)
 
-	d := newDesk(t, m)
+	d := newDesk(t, m, "TZ="+zone.String())
 	d.setsUp(u)
 	shows := func(tick string, days ...int) {
 		t.Helper()

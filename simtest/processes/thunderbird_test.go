@@ -47,8 +47,8 @@ user_pref("calendar.timezone.useSystemTimezone", true);
 `
 
 // newDesk starts Thunderbird without an account. It needs a network of its own: what
-// Thunderbird asks its makers stays in there.
-func newDesk(t *testing.T, m *Mesh) *desk {
+// Thunderbird asks its makers stays in there. extraEnv is added to its environment.
+func newDesk(t *testing.T, m *Mesh, extraEnv ...string) *desk {
 	t.Helper()
 	d := &desk{Mesh: m, t: t}
 	d.names()
@@ -79,7 +79,7 @@ func newDesk(t *testing.T, m *Mesh) *desk {
 	d.screen = filepath.Join(home, "Xvfb_screen0")
 
 	env := []string{"DISPLAY=:" + strings.TrimSpace(display), "HOME=" + home, "XDG_RUNTIME_DIR=" + home, "GDK_BACKEND=x11", "LANG=C.UTF-8"}
-	spawn(t, env, "thunderbird", "--marionette", "-remote-allow-system-access", "--no-remote", "--profile", profile)
+	spawn(t, append(env, extraEnv...), "thunderbird", "--marionette", "-remote-allow-system-access", "--no-remote", "--profile", profile)
 	var conn net.Conn
 	waitFor(t, "Thunderbird starts", func() bool {
 		conn, err = net.Dial("tcp", "127.0.0.1:2828") // in this test's own network
