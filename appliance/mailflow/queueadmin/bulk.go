@@ -201,6 +201,16 @@ func (b bulkAction) runHere(ctx context.Context, ids []string) failures {
 			failed[id] = errGone.Text
 		}
 	}
+	if b.op == api.DeleteSelection {
+		refused, err := b.refusals(ctx, found...)
+		if err != nil {
+			return failAll(ids, explain(b.offices.Name(), err))
+		}
+		for id, refusal := range refused {
+			failed[id.String()] = explain(b.offices.Name(), refusal)
+		}
+		found = slices.DeleteFunc(found, func(id queue.ID) bool { return refused[id] != nil })
+	}
 	if len(found) == 0 {
 		return failed
 	}

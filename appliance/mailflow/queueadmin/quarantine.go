@@ -1,6 +1,7 @@
 package queueadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -220,6 +221,11 @@ func (qs quarantine) end(ctx context.Context, op api.Op[apitypes.QueueSelector, 
 	id, err := qs.find(ctx, a.ID)
 	if err != nil {
 		return 0, err
+	}
+	if op == api.DeleteQuarantined {
+		if refused, err := qs.refusals(ctx, id); err != nil || len(refused) > 0 {
+			return 0, cmp.Or(err, refused[id])
+		}
 	}
 	if err := qs.note(ctx, done, id); err != nil {
 		return 0, err

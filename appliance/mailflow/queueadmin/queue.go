@@ -24,7 +24,7 @@ func (m *Manager) QueuePart(confirmDelete func(context.Context, apitypes.QueueSe
 		Ops: []api.Route{
 			api.Queue.Handle(m.ListLocal), api.CompanyQueue.Handle(m.ListAll), api.FindQueued.Handle(m.Find), api.OfficeQueue.Handle(m.here),
 			api.QueueRetry.Handle(m.Retry), api.QueueHold.Handle(m.Hold), api.QueueRelease.Handle(m.Release),
-			api.QueueDelete.HandleWithConfirmation(confirmDelete, m.Delete),
+			api.QueueDelete.HandleWithConfirmation(m.mentionSkipped(confirmDelete), m.Delete),
 		},
 		OnPeerUp:       func(id mesh.NodeID) { m.store.Queue().PeerUp(id) },
 		RemovalBlocker: m.leaving,
@@ -200,7 +200,7 @@ func (m *Manager) Hold(ctx context.Context, a apitypes.QueueSelector) (int, erro
 	if k, done, err := elsewhere(ctx, m, api.QueueHold, a); done {
 		return k, err
 	}
-	return m.change(ctx, a, m.store.Queue().Hold)
+	return m.change(ctx, a, m.withinRank(m.store.Queue().Hold))
 }
 
 // Release resumes delivery of the selected messages that are on hold, and returns the number of
@@ -218,7 +218,7 @@ func (m *Manager) Delete(ctx context.Context, a apitypes.QueueSelector) (int, er
 	if k, done, err := elsewhere(ctx, m, api.QueueDelete, a); done {
 		return k, err
 	}
-	return m.change(ctx, a, func(ctx context.Context, ids ...queue.ID) (int, error) {
+	return m.change(ctx, a, m.withinRank(func(ctx context.Context, ids ...queue.ID) (int, error) {
 		if len(ids) == 0 {
 			return 0, nil
 		}
@@ -226,7 +226,7 @@ func (m *Manager) Delete(ctx context.Context, a apitypes.QueueSelector) (int, er
 			return 0, err
 		}
 		return m.store.Queue().Delete(ctx, apitypes.ActorFromContext(ctx).Name, ids...)
-	})
+	}))
 }
 
 // note records in the record of changes what an administrator does with messages here.

@@ -32,6 +32,9 @@ type Company interface {
 	// ManagesUsers reports whether the caller administers at least one of the given users (some)
 	// and whether the caller administers every one of them (all).
 	ManagesUsers(ctx context.Context, users ...string) (some, all bool)
+	// MailRankCheck returns a function that refuses a message if it belongs to an administrator who
+	// outranks the caller. The caller may not hold or delete such a message.
+	MailRankCheck(context.Context) func(from string, recipients []string, isQuarantined bool) error
 	// RecordAudit adds an audit log entry for an action that the caller performed at this office.
 	RecordAudit(ctx context.Context, text string) error
 }

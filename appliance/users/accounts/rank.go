@@ -16,8 +16,9 @@ import (
 // CheckRank refuses a request that acts on the account, mail or addresses of a user who has a company-wide administrator
 // role that the caller lacks. The request is a pointer to the operation's request type.
 //
-// The node calls it before every operation (see api.Guard), so handlers do not. The exception is an imported list of users,
-// whose entries are not in the request. Only the office that the caller signed in to knows the caller's role.
+// The node calls it before every operation (see api.Guard), so handlers do not. The exceptions are an imported list of users
+// and queued mail (see MailRankCheck), whose addresses are not in the request. Only at the office that the caller signed in to
+// does ctx hold the caller's role.
 func (acc *Accounts) CheckRank(ctx context.Context, o api.Operation, request any) error {
 	if role := apitypes.ActorFromContext(ctx).Role; role == "" || role == apitypes.CompanyAdmin {
 		return nil
@@ -38,6 +39,8 @@ func (acc *Accounts) subjects(o api.Operation, request any) []string {
 	case api.DeleteUser, api.RestoreUser, api.UndoOffboarding, api.SignOutEverywhere, api.FileImportStatus, api.StopFileImport,
 		api.CancelMove, api.DeleteAlias:
 		return []string{*request.(*string)}
+	case api.DeleteDomain: // deleting a domain alias frees every address under it
+		return acc.adminAddressesIn(*request.(*string))
 	case api.PreviewRetention, api.ImportStatus, api.ImportReport: // these only read, but share a request type with a change
 		return nil
 	}
@@ -122,6 +125,28 @@ func (acc *Accounts) addedSenders(r *apitypes.UserChange) []string {
 	return slices.DeleteFunc(addresses, func(a string) bool { return slices.Contains(u.SendAs, a) })
 }
 
+// adminAddressesIn returns the administrators' addresses in the domain that has the given name or alias.
+func (acc *Accounts) adminAddressesIn(name string) (addresses []string) {
+	d, ok := acc.d.State.LocalDomain(name)
+	if !ok {
+		return nil
+	}
+	aliases := acc.aliases()
+	for _, u := range acc.d.State.Users() {
+		if id, _ := LinkedAdminID(u); !id.IsZero() {
+			addresses = slices.Concat(addresses, []string{u.Address}, u.Aliases, aliases[u.ID])
+		}
+	}
+	return slices.DeleteFunc(addresses, func(address string) bool {
+		in, ok := acc.domainOf(address)
+		return !ok || in.ID != d.ID
+	})
+}
+
+func (acc *Accounts) domainOf(address string) (*domain.Domain, bool) {
+	return acc.d.State.LocalDomain(address[strings.LastIndexByte(address, '@')+1:])
+}
+
 // checkHandoverRank also covers the users whose settings a handover would redirect.
 func (acc *Accounts) checkHandoverRank(ctx context.Context, h *apitypes.Handover) error {
 	from, ok := acc.d.State.Login(h.From)
@@ -149,14 +174,48 @@ func (acc *Accounts) checkQuarantineRank(ctx context.Context, s *apitypes.QueueS
 		if m.ID != s.ID || !strings.EqualFold(m.Office, office) {
 			continue
 		}
-		if slices.ContainsFunc(m.Recipients, func(to string) bool { return acc.checkRankOf(ctx, to) == nil }) {
-			return nil
-		}
-		return acc.checkRankOf(ctx, m.Recipients...)
+		return acc.MailRankCheck(ctx)(m.From, m.Recipients, true)
 	}
 	// An office administrator's list omits the mail of other offices.
 	return cmp.Or(acc.CheckOfficeAccess(ctx, 0),
 		error(apitypes.Errorf(apitypes.NotFound, "quarantine.unknown", "The message is not in quarantine.")))
+}
+
+// MailRankCheck returns a function that refuses a queued message whose sender or any of whose recipients outranks the caller.
+// It refuses a quarantined message only if all recipients do, because spam has many recipients and a forged sender.
+// The function is meant for one request and is not safe for concurrent use.
+//
+// The office that holds the mail makes this check, so that a bulk action can skip single messages. A request from another
+// office names the administrator but not the role, which is therefore looked up.
+func (acc *Accounts) MailRankCheck(ctx context.Context) func(from string, recipients []string, isQuarantined bool) error {
+	if caller := apitypes.ActorFromContext(ctx); caller.Role == apitypes.CompanyAdmin && caller.Name != apitypes.LocalActor {
+		if a, ok := acc.d.State.Admin(caller.Name); ok {
+			ctx = apitypes.WithActor(ctx, acc.Actor(a))
+		}
+	}
+	refusals := map[string]error{}
+	check := func(address string) error {
+		if _, isLocal := acc.domainOf(address); !isLocal { // a spam run has too many addresses to look each one up
+			return nil
+		}
+		if _, isKnown := refusals[address]; !isKnown {
+			refusals[address] = acc.checkRankOf(ctx, address)
+		}
+		return refusals[address]
+	}
+	return func(from string, recipients []string, isQuarantined bool) (refusal error) {
+		for _, to := range recipients {
+			err := check(to)
+			if err == nil && isQuarantined {
+				return nil
+			}
+			refusal = cmp.Or(refusal, err)
+		}
+		if isQuarantined {
+			return refusal
+		}
+		return cmp.Or(refusal, check(from))
+	}
 }
 
 // checkRankOf returns an error if one of the addresses belongs to a user who outranks the caller.

@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/identity"
 )
 
 // rankedRequests maps a request, in which WHO is a user's address, to the operations that must check that user's rank.
@@ -49,10 +50,13 @@ var unrankedOperations = []api.Operation{
 	api.ChangeImportSchedule, api.RunImportsNow, api.StartCutover, api.ShowMailingList, api.DeleteMailingList, api.ListMembers,
 	api.AddListMembers, api.RemoveListMembers, api.ResumeListMembers, api.HeldPosts, api.ShowHeldPost, api.ApprovePost, api.RejectPost,
 	api.DeleteRoom, api.DeleteDevice, api.SetFooter, api.RemoveFooter, api.ChangeMembers, api.DeleteGroup, api.ChangeSenders,
-	api.ChangeFilter, api.CreateDomain, api.ChangeDomain, api.DeleteDomain,
-	// These manage mail in transit without showing or redirecting it.
-	api.QueueRetry, api.QueueHold, api.QueueRelease, api.QueueDelete, api.ReleaseQuarantined, api.DeleteQuarantined, api.ReleaseSelection,
-	api.DeleteSelection,
+	api.ChangeFilter, api.CreateDomain, api.ChangeDomain,
+	// See TestRankCoversDomainAliases.
+	api.DeleteDomain,
+	// These only deliver mail to its own recipients.
+	api.QueueRetry, api.QueueRelease, api.ReleaseQuarantined, api.ReleaseSelection,
+	// Each message is checked with MailRankCheck.
+	api.QueueHold, api.QueueDelete, api.DeleteQuarantined, api.DeleteSelection,
 	// Each entry of the list is checked.
 	api.PreviewUserList, api.ImportUserList,
 	// Reading everyone's archived mail is the purpose of the auditor's role.
@@ -152,4 +156,44 @@ func TestRankCoversEveryNameOfAUser(t *testing.T) {
 		return apitypes.ReferenceList{References: []apitypes.Reference{{ReferenceKey: key, IsSolelyResponsible: true, CanTransfer: true}}}, nil
 	}
 	p.expectRank(role, api.HandOver, `{"from":"person2"}`, true)
+}
+
+// A deleted domain alias could be added again as a separate domain, whose catch-all would get her mail.
+func TestRankCoversDomainAliases(t *testing.T) {
+	p := newRankedUser(t)
+	d := *p.acc.d.State.LocalDomains()[0]
+	d.Aliases = []string{"old.test"}
+	p.do(&domain.PutDomain{Domain: d})
+	p.do(&domain.PutDomain{Domain: domain.Domain{ID: identity.NewID(), Name: "shop.test", Aliases: []string{"store.test"}}})
+	p.expectRank(apitypes.DomainAdmin, api.DeleteDomain, `"OLD.test"`, true)
+	p.expectRank(apitypes.CompanyAdmin, api.DeleteDomain, `"old.test"`, false)
+	p.expectRank(apitypes.DomainAdmin, api.DeleteDomain, `"store.test"`, false)
+	_, err := p.acc.CreateAlias(p.ctx, apitypes.Alias{Address: "ceo@shop.test", Target: "eva"})
+	p.check(err)
+	p.expectRank(apitypes.DomainAdmin, api.DeleteDomain, `"store.test"`, true)
+}
+
+func TestMailRankCheck(t *testing.T) {
+	p := newRankedUser(t)
+	const colleague, stranger = "person1@company.test", "zora@example.net"
+	for _, c := range []struct {
+		from                     string
+		to                       []string
+		isQuarantined, isRefused bool
+	}{
+		{stranger, []string{colleague}, false, false},
+		{"", []string{evaAddress}, false, true},
+		{stranger, []string{colleague, evaAddress}, false, true},
+		{"former@company.test", []string{stranger}, false, true},
+		{stranger, []string{evaAddress}, true, true},
+		{stranger, []string{evaAddress, colleague}, true, false},
+		{evaAddress, []string{colleague}, true, false},
+	} {
+		for _, role := range []apitypes.Role{apitypes.OfficeAdmin, apitypes.DomainAdmin, apitypes.CompanyAdmin} {
+			check := p.acc.MailRankCheck(apitypes.WithActor(p.ctx, apitypes.Actor{Name: "petr", Role: role}))
+			if err := check(c.from, c.to, c.isQuarantined); (err != nil) != (c.isRefused && role != apitypes.CompanyAdmin) {
+				t.Errorf("%+v as %s: %v", c, role, err)
+			}
+		}
+	}
 }
