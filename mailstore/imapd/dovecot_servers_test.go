@@ -161,6 +161,7 @@ func startDovecot(t *testing.T) *dovecotServer {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(program, "-F", "-c", file)
+	cmd.Env = append(os.Environ(), "TZ=UTC") // Dovecot compares internal dates in its own time zone
 	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

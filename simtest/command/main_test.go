@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
+	"time"
 )
 
 // words are those of the command line, when this binary is posthouse-sim.
@@ -14,6 +15,7 @@ var words []string
 // TestMain lets the binary be posthouse-sim when that is its name: then it runs
 // one test, the program.
 func TestMain(m *testing.M) {
+	time.Local = time.UTC // a seed must give the same run on every machine
 	if strings.HasPrefix(filepath.Base(os.Args[0]), "posthouse-sim") {
 		words = append([]string{}, os.Args[1:]...)
 		os.Args = []string{os.Args[0], "-test.run=^TestPosthouseSim$", "-test.timeout=0"}
