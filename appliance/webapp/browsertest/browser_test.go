@@ -89,6 +89,14 @@ func TestPartBrowser(t *testing.T) {
 		})
 	}
 
+	t.Run("audit during a live update", func(t *testing.T) {
+		b := browser.For(t).NewTab()
+		b.Open(serve(t, `<details ontoggle="list.innerHTML = list.innerHTML; this.ontoggle = null"><summary>First</summary></details>
+			<div id="list"><details ontoggle="window.isAudited = true"><summary>Second</summary></details></div>`))
+		b.Audit()
+		b.Wait(`window.isAudited`)
+	})
+
 	t.Run("without scripts", func(t *testing.T) {
 		b := browser.For(t).NewTab()
 		b.DisableScripts()

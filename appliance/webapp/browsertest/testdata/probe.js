@@ -139,7 +139,8 @@ globalThis.testProbe ??= (() => {
     if (!isIntercepted) await nextFrame();
     delete globalThis.onTestMouseEvent;
     if (receives(element, receiver)) return;
-    if (isIntercepted && !element.isConnected) { // a live update has replaced it since the measurement
+    if (!element.isConnected) { // a live update has replaced it since the measurement
+      if (!isIntercepted) receiver?.closest("details")?.removeAttribute("open");
       clicked.delete(key);
       return;
     }
@@ -161,11 +162,12 @@ globalThis.testProbe ??= (() => {
       if (control.matches("a.free") && (scrollTo(control, "center"), elementAtCenter(control)?.closest(".event"))) continue;
       if (isCandidate(control)) yield* click(control, true);
     }
-    for (const summary of all("details:not([open]) > summary", root).filter(isCandidate)) {
+    // A live update can replace menus, so each one is looked up just before its click.
+    for (let i = 0, summary; (summary = all("details:not([open]) > summary", root).filter(isCandidate)[i]); i++) {
       const details = summary.parentElement;
       yield* click(summary, false);
       if (details.open) yield* clickAll(details);
-      else problems.add(`a click on ${describe(summary)} opened nothing`);
+      else if (summary.isConnected) problems.add(`a click on ${describe(summary)} opened nothing`);
       details.open = false;
     }
   }
