@@ -339,7 +339,8 @@ func (w *World) keepsOrder(office string) bool {
 	return !slices.ContainsFunc(dests, func(d string) bool { return w.called(d) == office })
 }
 
-// Equal reports whether all running nodes have the same domain state.
+// Equal reports whether all running nodes have the same domain state. A node that is starting or stopping reports
+// no state, so it does not agree.
 func (w *World) Equal() bool {
 	hash := ""
 	for _, o := range w.belonging() {
@@ -347,7 +348,7 @@ func (w *World) Equal() bool {
 			continue
 		}
 		s := o.Status()
-		if hash != "" && s.StateHash != hash {
+		if s.StateHash == "" || hash != "" && s.StateHash != hash {
 			return false
 		}
 		hash = s.StateHash
