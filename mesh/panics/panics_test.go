@@ -1,0 +1,34 @@
+package panics_test
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+
+	"posthouse/mesh/panics"
+)
+
+func TestPanicIsLoggedAndReported(t *testing.T) {
+	var out strings.Builder
+	var reported []string
+	log := slog.New(panics.Watch(slog.NewTextHandler(&out, nil), func(what string) { reported = append(reported, what) })).With("part", "a")
+
+	if err := panics.Catch(log, "reader", func() error { return io.EOF }); err != io.EOF {
+		t.Errorf("an ordinary error became %v", err)
+	}
+	log.Error("ordinary error", "in", "reader")
+	if err := panics.Catch(log, "indexer", func() error { panic("bad message") }); !errors.Is(err, panics.ErrRecovered) {
+		t.Errorf("a panic became %v", err)
+	}
+	if !slices.Equal(reported, []string{"indexer"}) {
+		t.Errorf("reported %q", reported)
+	}
+	for _, want := range []string{"bad message", "TestPanicIsLoggedAndReported"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the log lacks %q:\n%s", want, &out)
+		}
+	}
+}
