@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"posthouse/transport/plainmail"
 )
 
 // Send sends a short test message. If the sender is a demo user, the message is submitted with that
@@ -77,16 +79,9 @@ func Send(dir, from, to, via, subject string) error {
 	if subject == "" {
 		subject = "Demo message"
 	}
-	fmt.Fprintf(w, "From: <%s>\r\n"+
-		"To: <%s>\r\n"+
-		"Subject: %s\r\n"+
-		"Date: %s\r\n"+
-		"Message-ID: <%s@%s>\r\n"+
-		"MIME-Version: 1.0\r\n"+
-		"Content-Type: text/plain; charset=utf-8\r\n"+
-		"\r\n"+
-		"Sent at %s via %s.\r\n",
-		from, to, subject, time.Now().Format(time.RFC1123Z), strings.ToLower(rand.Text()), host, time.Now().Format(time.TimeOnly), n.Name)
+	now := time.Now()
+	w.Write(plainmail.Message{From: from, To: to, Subject: subject, Date: now, ID: strings.ToLower(rand.Text()) + "@" + host,
+		Text: fmt.Sprintf("Sent at %s via %s.\n", now.Format(time.TimeOnly), n.Name)}.Bytes()) // Close reports a failure
 	if err := w.Close(); err != nil {
 		return fmt.Errorf("send: %w", err)
 	}

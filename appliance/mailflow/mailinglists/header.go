@@ -5,12 +5,12 @@ import (
 	"cmp"
 	"fmt"
 	stdmime "mime"
-	"net/mail"
 	"net/url"
 	"slices"
 	"strings"
 
 	"posthouse/mailstore/mime"
+	"posthouse/transport/plainmail"
 )
 
 // loopField names each list that has sent a message. Unlike List-Id, it survives a pass through another list.
@@ -59,7 +59,7 @@ func rewriteHeader(l List, m *message, subscribeURL string, rewritesFrom bool) [
 		fmt.Fprintf(&out, "Subject: %s\r\n", stdmime.QEncoding.Encode("utf-8", l.SubjectPrefix))
 	}
 	if rewritesFrom {
-		fmt.Fprintf(&out, "From: %s\r\n", fold((&mail.Address{Name: viaName(l, m.structure.Envelope.From), Address: l.Address}).String()))
+		fmt.Fprintf(&out, "From: %s\r\n", plainmail.NameAddr(viaName(l, m.structure.Envelope.From), l.Address))
 		if len(bytes.TrimSpace(author)) > 0 {
 			fmt.Fprintf(&out, "X-Original-From:%s\r\n", author)
 			if !hasReplyTo {
@@ -68,8 +68,7 @@ func rewriteHeader(l List, m *message, subscribeURL string, rewritesFrom bool) [
 		}
 	}
 	// RFC 2919 section 3. The phrase is quoted or encoded like a display name.
-	phrase := strings.TrimSuffix((&mail.Address{Name: oneLine(l.Name), Address: "a@b"}).String(), "<a@b>")
-	fmt.Fprintf(&out, "List-Id: %s<%s>\r\n", fold(phrase), l.ListID)
+	fmt.Fprintf(&out, "List-Id: %s\r\n", plainmail.NameAddr(oneLine(l.Name), l.ListID))
 	// RFC 2369 section 3
 	owner := mailto(l.tagged(ownerTag))
 	fmt.Fprintf(&out, "List-Post: <%s>\r\nList-Help: <%s?subject=help>\r\nList-Owner: <%[2]s>\r\n", mailto(l.Address), owner)
@@ -106,9 +105,6 @@ func viaName(l List, from []mime.Address) string {
 	// Filters take an address in a display name for phishing.
 	return strings.ReplaceAll(oneLine(cmp.Or(from[i].Name, from[i].Mailbox+"@"+from[i].Host)), "@", " at ") + " via " + list
 }
-
-// fold breaks a line between encoded words.
-func fold(value string) string { return strings.ReplaceAll(value, "?= =?", "?=\r\n =?") }
 
 // mailto returns the URL of an address (RFC 6068).
 func mailto(address string) string { return "mailto:" + url.PathEscape(address) }
