@@ -62,6 +62,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	reftest.CheckFile(t, "openapi.json", append(document, '\n'))
+	reftest.CheckFile(t, "testdata/roles.txt", roleTable())
 }
 
 func TestOpenAPIIsServedWithoutSignIn(t *testing.T) {
@@ -92,18 +93,12 @@ type generator struct {
 
 func (g *generator) addOperation(paths map[string]object, op Operation, name, description string) {
 	method, url, _ := strings.Cut(op.Pattern(), " ")
-	var roles []string
-	for _, role := range slices.Sorted(maps.Keys(RoleOperations)) {
-		if IsAllowed(role, op) {
-			roles = append(roles, string(role))
-		}
-	}
 	tag, _, _ := strings.Cut(strings.TrimPrefix(url, Prefix), "/")
 	call := reflect.ValueOf(op).MethodByName("Call").Type() // func(ctx, client[, request]) (response, error)
 	add := func(url, id, description string, response reflect.Type) {
 		summary, _, _ := strings.Cut(strings.TrimSuffix(description, "."), ". ")
 		operation := object{"operationId": id, "tags": []string{tag}, "summary": summary,
-			"description": description + " Roles: " + strings.Join(roles, ", ") + ".",
+			"description": description + " Roles: " + strings.Join(allowedRoles(op), ", ") + ".",
 			"responses": object{"200": object{"description": "Success.", "content": g.content(response)},
 				"default": object{"$ref": "#/components/responses/Error"}}}
 		if method == http.MethodPost {
