@@ -1,7 +1,9 @@
-// Package api defines a node's operations and carries them over HTTP as JSON. Each operation is
-// declared once, in operations.go, and implemented in another package. A node serves the operations
-// on its control socket and under /api/v1 of the admin console (see Op.Handle). The command line,
-// the admin console and other nodes call them (see Op.Call).
+// Package api defines a node's operations and carries them over HTTP as JSON. A node serves the
+// operations on its control socket and under /api/v1 of the admin console (see Op.Handle). The command
+// line, the admin console and other nodes call them (see Op.Call). Other packages implement them.
+//
+// Each operation is declared once, with its path, roles and effect, in the ops_*.go file of its
+// topic. Its comment is published in the API reference, which make docs regenerates.
 //
 // An error response is a JSON object {"code","text","next"} with the HTTP status of the error's
 // kind.

@@ -8,10 +8,9 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// An operation that can do harm has a question, which says with figures what a request
-// would do. It is served under ConfirmationPath, takes the same request, and changes nothing.
-// Pages, and commands on a terminal, have it asked by WithConfirmer; a script that calls the
-// operation is not asked.
+// A destructive operation has a confirmation, which describes with figures what a request would do.
+// It is served under ConfirmationPath, takes the same request, and changes nothing. The admin console
+// and commands on a terminal request it through WithConfirmer; a script that calls the API does not.
 
 // ConfirmationPath is the URL segment for fetching an operation's confirmation. It goes between
 // Prefix and the operation's path.
@@ -20,40 +19,6 @@ const ConfirmationPath = "question/"
 // ErrUnknownPath is wrapped by the error that a call returns when the node runs an older version
 // that does not serve the requested path.
 var ErrUnknownPath = errors.New("404 Not Found")
-
-// WithoutConfirmation lists the operations that never need confirmation because they only read,
-// only add, or are easy to undo. A test checks that every other Op has a confirmation.
-var WithoutConfirmation = []Operation{
-	// These operations only read.
-	PreviewRetention, OfficeRetentionEstimate,
-	Trace, OfficeTrace, SearchArchive, SearchOfficeArchive, SearchOfficeArchivePage, ShowArchived, ProbeJoinAddress, MailRules,
-	FreeBusy, DomainDNS, UserDetails, MailboxUsage, UserSessions, SearchSignIns, TestSingleSignOn,
-	TestAccess, TestFilter, TestDirectory, SendTestAlert, SharedFolders, ShowQuarantined, RestoreStatus, ImportStatus, CheckCertificate,
-	FindQueued, OfficeQueue, OfficeSentStatus, PreviewUserList, RuleSummary, // also read-only
-	BackUpNow, Import, ChangeOldServer, StartImports, StartOfficeImports, StopImports, StopOfficeImports, Init, Join,
-	StartImportDryRun, ChangeImportSchedule, RunImportsNow, ImportReport, AssignOfficeImports, RunOfficeImports, OfficeFinalImports,
-	PlaceReplicas, VerifyReplicas, PlanFailover, VerifyOfficeReplicas,
-	PrepareOfficeReplicas, DiscardOfficeReplicas, // the calling office has asked for confirmation
-	AcknowledgeAlerts, PreviewMerge, PreviewMainAddresses,
-	CancelBringUsers,
-	SearchLog, SearchOfficeLog, Connections, OfficeConnections, SetLogo,
-	DisconnectAtOffice, // the calling office has asked for confirmation
-	PreviewFooter, SetFooter,
-	ImportUserList, // a list is previewed first
-	TheftReport, FindUsers, ChangeUserDefaults, CreateUser, RestoreUser, UndoOffboarding, MoveMailbox, CancelMove, ChangeMailRules,
-	ShareCalendar, References, OfficeReferences, TransferReference, HandOver,
-	PutDevice, ChangeSharedMailbox, ShareFolder, CreateRoom, ChangeRoom, PutGroup, ChangeMembers, CreateAlias, ChangeAlias,
-	ShowMailingList, OfficeListCounts, CreateMailingList, ListMembers, AddListMembers, ResumeListMembers, HeldPosts, ShowHeldPost,
-	AppPasswords, CreateAppPassword,
-	StartFileImport, UploadFileChunk, FileImportStatus, StopFileImport, StartExport, ReadExport, StopExport,
-	ChangeOwnPassword,
-	CreateAdministrator, ChangeAdministrator, CreateDirectory, ChangeDirectory, SyncDirectory, // directory changes have a dry run
-	QueueRetry, QueueHold, QueueRelease, ReleaseQuarantined, SearchQuarantine, ChangeSenders,
-	MaintenanceStatus, OfficeHandover, ResumeNode,
-	CreateDomain, RotateDKIMKeys, ChangeFilter,
-	CreateToken, RevokeToken, ApproveJoin, RejectJoin, TransferMaster, Follow, DismissDiscardedChanges, ChangeChecklistStep,
-	StartUpdate, CheckForUpdates, ChangeUpdates, // the old version is kept until the new one runs
-}
 
 // HandleWithConfirmation returns a Route that calls f to perform the operation and
 // buildConfirmation to build its confirmation. buildConfirmation must return the same errors as f

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -28,17 +29,13 @@ const apiDescription = "The administration API of a Posthouse office. Call it th
 
 func TestReferenceIsCurrent(t *testing.T) {
 	g := &generator{t: t, schemas: object{}, types: map[string]reflect.Type{}, sources: map[string]reftest.Source{}}
-	names := map[string]string{} // of the constants, by pattern
-	source := reftest.ReadSource(t, ".")
-	for _, m := range operationDeclarations(t) {
-		names[map[string]string{"Read": "GET ", "Op": "POST "}[m[2]]+Prefix+source.Constants[m[1]]] = m[1]
-	}
+	names, source := operationNames(t), reftest.ReadSource(t, ".")
 	paths := map[string]object{}
 	for _, ops := range RoleOperations {
 		for _, op := range ops {
 			name := names[op.Pattern()]
 			if source.Comments[name] == "" {
-				t.Fatalf("%s needs a constant with a comment in operations.go", op.Pattern())
+				t.Fatalf("%s needs a variable with a comment in a var block of an ops_*.go file", op.Pattern())
 			}
 			g.addOperation(paths, op, name, reftest.Describe(name, source.Comments[name]))
 		}
@@ -73,14 +70,26 @@ func TestOpenAPIIsServedWithoutSignIn(t *testing.T) {
 	}
 }
 
-// operationDeclarations returns each operation's name (index 1) and "Read" or "Op" (index 2).
+// operationNames returns the name of each operation's variable, by pattern.
 // Paths alone are ambiguous, because a GET and a POST can share one.
-func operationDeclarations(t *testing.T) [][]string {
-	text, err := os.ReadFile("operations.go")
-	if err != nil {
-		t.Fatal(err)
+func operationNames(t *testing.T) map[string]string {
+	declaration := regexp.MustCompile(`(?m)^\t(\w+) += new(Read|Op)\[.*\]\(\s*"(.*?)"`)
+	names := map[string]string{}
+	files, _ := filepath.Glob("ops_*.go") // fails only for a malformed pattern
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range declaration.FindAllStringSubmatch(string(text), -1) {
+			pattern := map[string]string{"Read": "GET ", "Op": "POST "}[m[2]] + Prefix + m[3]
+			if names[pattern] != "" {
+				t.Errorf("%s and %s are both %s", names[pattern], m[1], pattern)
+			}
+			names[pattern] = m[1]
+		}
 	}
-	return regexp.MustCompile(`(?m)^\t(\w+) +(Read|Op)\[`).FindAllStringSubmatch(string(text), -1)
+	return names
 }
 
 // generator derives JSON schemas from Go types and their comments.

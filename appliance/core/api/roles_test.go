@@ -3,9 +3,25 @@ package api
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
+	"testing"
+
+	"posthouse/appliance/core/apitypes"
 )
+
+// An operation that bypasses newOp has no roles and no effect. The node's tests report it if it is served.
+func TestUndeclaredOperationGetsTheStrictestRules(t *testing.T) {
+	op := Op[None, None]("undeclared")
+	if got := allowedRoles(op); !slices.Equal(got, []string{string(apitypes.CompanyAdmin)}) {
+		t.Errorf("allowed for %q", got)
+	}
+	got, err := op.FetchConfirmation(t.Context(), NewInProcessClient(http.NotFoundHandler()), None{})
+	if err != nil || got.Text == "" {
+		t.Errorf("got confirmation %+v, %v", got, err)
+	}
+}
 
 // allowedRoles returns the sorted names of the roles that may call op.
 func allowedRoles(op Operation) (roles []string) {

@@ -1,0 +1,35 @@
+package api
+
+import "posthouse/appliance/core/apitypes"
+
+var (
+	// AccessRules lists the client access rules. Each comes with the number of sign-ins that it has
+	// allowed or denied, summed over all offices.
+	AccessRules = newRead[apitypes.AccessRules]("access/rules", domainAdmin)
+	// OfficeAccessHits returns the number of sign-ins that each client access rule has allowed or
+	// denied at this office, by rule ID. Internal: used between offices.
+	OfficeAccessHits = newRead[map[string]apitypes.AccessHits]("access/hits/here", companyAdmin)
+	// AddAccessRule adds a client access rule.
+	AddAccessRule = newOp[apitypes.NewAccessRule, apitypes.AccessRule]("access/rules/add", companyAdmin, destructive)
+	// ChangeAccessRule edits, moves, disables or enables a client access rule.
+	ChangeAccessRule = newOp[apitypes.AccessRuleChange, apitypes.AccessRule]("access/rules/change", companyAdmin, destructive)
+	// RemoveAccessRule removes a client access rule and returns it. The request is its ID, name or position.
+	RemoveAccessRule = newOp[string, apitypes.AccessRule]("access/rules/remove", companyAdmin, destructive)
+	// NamedNetworks lists the networks that access rules can refer to by name.
+	NamedNetworks = newRead[[]apitypes.NamedNetwork]("access/networks", domainAdmin)
+	// SetNamedNetwork creates a named network or replaces its addresses.
+	SetNamedNetwork = newOp[apitypes.NetworkDefinition, apitypes.NamedNetwork]("access/networks/set", companyAdmin, destructive)
+	// RemoveNamedNetwork removes a named network that no access rule uses. For the built-in network
+	// "offices", it restores the default addresses instead. The request is the network's name, and
+	// the response is its former definition.
+	RemoveNamedNetwork = newOp[string, apitypes.NamedNetwork]("access/networks/remove", companyAdmin, destructive)
+	// TestAccess reports whether a sign-in would be allowed, and which access rule would decide it.
+	TestAccess = newOp[apitypes.AccessTest, apitypes.AccessVerdict]("access/test", domainAdmin, readOnly)
+	// Devices lists the devices, such as printers and scanners, that may send mail without signing
+	// in.
+	Devices = newRead[[]apitypes.Device]("devices", domainAdmin)
+	// PutDevice adds a device that may send mail without signing in, or replaces its settings.
+	PutDevice = newOp[apitypes.Device, apitypes.Device]("devices/put", domainAdmin, harmless)
+	// DeleteDevice deletes a device. The request is the device name.
+	DeleteDevice = newOp[string, None]("devices/delete", domainAdmin, destructive)
+)

@@ -1,0 +1,16 @@
+package api
+
+import "posthouse/appliance/core/apitypes"
+
+var (
+	// Administrators lists all administrator accounts.
+	Administrators = newRead[[]apitypes.Administrator]("administrators", companyAdmin)
+	// CreateAdministrator creates an administrator account.
+	CreateAdministrator = newOp[apitypes.AdministratorChange, None]("administrators/create", companyAdmin, harmless)
+	// ChangeAdministrator changes an administrator's password, role, office or linked user.
+	ChangeAdministrator = newOp[apitypes.AdministratorChange, None]("administrators/change", companyAdmin, harmless)
+	// DeleteAdministrator deletes an administrator account. The request is the account name.
+	DeleteAdministrator = newOp[string, None]("administrators/delete", companyAdmin, destructive)
+	// ChangeOwnPassword changes the calling administrator's password.
+	ChangeOwnPassword = newOp[apitypes.OwnPasswordChange, None]("administrators/password", domainAdmin|officeAdmin|auditor, harmless)
+)

@@ -1,0 +1,29 @@
+package api
+
+import "posthouse/appliance/core/apitypes"
+
+var (
+	// Archive returns the archive settings and the status of every office's archive.
+	Archive = newRead[apitypes.Archive]("archive", auditor)
+	// OfficeArchive returns the status of this office's archive. Internal: used between offices.
+	OfficeArchive = newRead[apitypes.OfficeArchive]("archive/here", companyAdmin)
+	// ChangeArchive turns archiving on or off and sets its scope and retention period.
+	ChangeArchive = newOp[apitypes.ArchiveChange, apitypes.Archive]("archive/change", companyAdmin, destructive)
+	// SearchArchive searches the archives of all offices and returns one page of results.
+	SearchArchive = newOp[apitypes.ArchiveSearch, apitypes.ArchiveSearchResult]("archive/search", auditor, readOnly)
+	// SearchOfficeArchive searches this office's archive without paging. Internal: used between
+	// offices, by versions that predate paging.
+	SearchOfficeArchive = newOp[apitypes.ArchiveSearch, []apitypes.ArchivedMessage]("archive/search/here", companyAdmin, readOnly)
+	// SearchOfficeArchivePage returns this office's contribution to one page of archive search
+	// results, from its own archive or its copies of other offices' archives. Internal: used
+	// between offices.
+	SearchOfficeArchivePage = newOp[apitypes.OfficeArchiveSearch, []apitypes.ArchivedMessage]("archive/look/here", companyAdmin, readOnly)
+	// ShowArchived returns the full source of an archived message. The access is recorded in the
+	// archive.
+	ShowArchived = newOp[apitypes.ArchivedRef, apitypes.ArchivedContent]("archive/text", auditor, readOnly)
+	// VerifyArchive verifies the integrity of the archives at all offices.
+	VerifyArchive = newRead[apitypes.ArchiveCheck]("archive/verify", auditor)
+	// VerifyOfficeArchive verifies the integrity of the archives stored at this office. Internal:
+	// used between offices.
+	VerifyOfficeArchive = newRead[[]apitypes.VerifiedArchive]("archive/verify/here", companyAdmin)
+)

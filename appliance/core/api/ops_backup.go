@@ -1,0 +1,29 @@
+package api
+
+import "posthouse/appliance/core/apitypes"
+
+var (
+	// Backup returns the backup settings and the backup status of every office.
+	Backup = newRead[apitypes.Backup]("backup", companyAdmin)
+	// OfficeBackup returns the backup status of this office. Internal: used between offices and by
+	// the command line.
+	OfficeBackup = newRead[apitypes.OfficeBackup]("backup/here", companyAdmin)
+	// ChangeBackup turns backups on or off, sets their destination, or replaces the backup key.
+	ChangeBackup = newOp[apitypes.BackupChange, apitypes.Backup]("backup/change", companyAdmin, destructive)
+	// BackUpNow starts a backup of this office, or of all reachable offices.
+	BackUpNow = newOp[apitypes.BackupRequest, None]("backup/now", companyAdmin, harmless)
+	// PruneBackups immediately deletes this office's restore points that exceed the configured
+	// numbers. Without it, lowering those numbers takes effect only after a safety delay. It is
+	// accepted only on the office's own control socket.
+	PruneBackups = newOp[apitypes.BackupPruning, apitypes.PrunedBackups]("backup/prune", companyAdmin, destructive)
+	// Restore starts restoring mail from an office's backup. On a node that has not been set up, it
+	// restores the entire office.
+	Restore = newOp[apitypes.RestoreRequest, apitypes.RestoreState]("backup/restore", companyAdmin, destructive)
+	// RestoreStatus returns the progress of a restore.
+	RestoreStatus = newOp[apitypes.RestoreRequest, apitypes.RestoreState]("backup/restoring", companyAdmin, readOnly)
+	// RestoreReports returns the reports on office restores that no administrator has acknowledged yet.
+	RestoreReports = newRead[apitypes.RestoreReportList]("backup/reports", companyAdmin)
+	// OfficeRestoreReports returns the reports of the restores that ran at this office. Internal: used
+	// between offices.
+	OfficeRestoreReports = newRead[[]apitypes.RestoreReport]("backup/reports/here", companyAdmin)
+)

@@ -1,0 +1,22 @@
+package api
+
+import "posthouse/appliance/core/apitypes"
+
+var (
+	// CACertificate returns the certificate of the company's own CA, which clients must trust
+	// unless the servers have certificates from a public CA.
+	CACertificate = newRead[apitypes.CertificateAuthority]("domain/ca", domainAdmin|officeAdmin)
+	// Certificates returns the TLS certificates that each office serves to clients.
+	Certificates = newRead[apitypes.Certificates]("certificate", companyAdmin)
+	// OfficeCertificate returns the TLS certificate that this office serves to clients. Internal:
+	// used between offices.
+	OfficeCertificate = newRead[apitypes.OfficeCertificate]("certificate/here", companyAdmin)
+	// CheckCertificate validates certificate and key files and reports what installing them would
+	// do. It changes nothing.
+	CheckCertificate = newOp[apitypes.CertificateFiles, apitypes.CertificatePlan]("certificate/check", companyAdmin, readOnly)
+	// SetCertificate installs a certificate and its key at the specified offices, or at this office
+	// if none are specified.
+	SetCertificate = newOp[apitypes.CertificateFiles, apitypes.CertificateInstallResult]("certificate/set", companyAdmin, destructive)
+	// RemoveCertificate removes uploaded certificates. The request is a list of office names, or an empty list for this office.
+	RemoveCertificate = newOp[[]string, None]("certificate/remove", companyAdmin, destructive)
+)

@@ -1,0 +1,45 @@
+package api
+
+import "posthouse/appliance/core/apitypes"
+
+var (
+	// Status returns the state of this office, a list of the company's offices, and the current
+	// alerts and notices.
+	Status = newRead[apitypes.Status]("status", domainAdmin|officeAdmin)
+	// SendTestAlert sends a test alert to the alert recipients and reports whether it was
+	// delivered.
+	SendTestAlert = newOp[None, apitypes.TestAlertResult]("alarm/try", domainAdmin, harmless)
+	// Overview returns mail statistics and events for the last 24 hours, as known to this office.
+	Overview = newRead[apitypes.Overview]("overview", domainAdmin|officeAdmin)
+	// Trace searches all offices for messages by sender, recipient, subject or ID and returns their
+	// delivery history.
+	Trace = newOp[apitypes.TraceRequest, apitypes.Trace]("trace", domainAdmin|officeAdmin, readOnly)
+	// OfficeTrace searches this office's delivery history on behalf of a company-wide message
+	// trace. Internal: used between offices.
+	OfficeTrace = newOp[apitypes.TraceRequest, []apitypes.TracedMessage]("trace/here", companyAdmin, readOnly)
+	// OfficeSentStatus returns the delivery status of messages that a user sent at this office, for
+	// the webmail. Internal: used between offices.
+	OfficeSentStatus = newOp[apitypes.DeliveryReportRequest, apitypes.DeliveryReport]("sent/here", companyAdmin, readOnly)
+	// AcknowledgeAlerts clears an office's alerts about past events, such as a restore or a
+	// repaired file, and returns the number cleared.
+	AcknowledgeAlerts = newOp[apitypes.AlertAcknowledgment, int]("status/acknowledge", companyAdmin, harmless)
+	// SearchLog searches the recent log entries of all offices, or of one.
+	SearchLog = newOp[apitypes.LogSearch, apitypes.Log]("log/search", companyAdmin, readOnly)
+	// SearchOfficeLog searches the recent log entries of this office. Internal: used between offices.
+	SearchOfficeLog = newOp[apitypes.LogSearch, apitypes.Log]("log/search-here", companyAdmin, readOnly)
+	// Connections lists the open client connections at all offices. An office administrator sees
+	// only the connections of that office's users.
+	Connections = newOp[apitypes.ConnectionFilter, apitypes.ConnectionList]("connections/list", domainAdmin|officeAdmin, readOnly)
+	// OfficeConnections lists the open client connections at this office. Internal: used between offices.
+	OfficeConnections = newOp[apitypes.OfficeConnectionFilter, apitypes.ConnectionList]("connections/list-here", companyAdmin, readOnly)
+	// Disconnect closes one client connection, or all of a user's connections at all offices.
+	Disconnect = newOp[apitypes.DisconnectRequest, apitypes.DisconnectResult]("connections/disconnect", domainAdmin|officeAdmin, destructive)
+	// DisconnectAtOffice closes the matching client connections at this office and returns the
+	// number closed. Internal: used between offices.
+	DisconnectAtOffice = newOp[apitypes.OfficeConnectionFilter, int]("connections/disconnect-here", companyAdmin, confirmedByCaller)
+	// DiskSpace returns the free disk space of all offices, and a forecast of when each disk will be full.
+	DiskSpace = newRead[apitypes.DiskSpace]("disks", domainAdmin)
+	// OfficeDiskSpace returns this office's free disk space and a forecast of when the disk will be
+	// full. Internal: used between offices.
+	OfficeDiskSpace = newRead[apitypes.Disk]("disks/here", companyAdmin)
+)

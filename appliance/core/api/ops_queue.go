@@ -1,0 +1,27 @@
+package api
+
+import "posthouse/appliance/core/apitypes"
+
+var (
+	// Queue lists the messages queued at this office. Internal: used between offices.
+	Queue = newRead[[]apitypes.QueueEntry]("queue", companyAdmin)
+	// CompanyQueue lists the messages queued at all offices.
+	CompanyQueue = newRead[apitypes.CompanyQueue]("queue/company", domainAdmin|officeAdmin)
+	// FindQueued lists the queued messages that match a selector, and that a retry, hold, release or
+	// deletion would therefore affect. It searches the office named in the request, or all offices if
+	// none is named.
+	FindQueued = newOp[apitypes.QueueSelector, apitypes.CompanyQueue]("queue/find", domainAdmin|officeAdmin, readOnly)
+	// OfficeQueue lists the messages queued at this office that a queue action would affect.
+	// Internal: used between offices.
+	OfficeQueue = newOp[apitypes.QueueSelector, apitypes.CompanyQueue]("queue/office", companyAdmin, readOnly)
+	// QueueRetry retries delivery of the selected queued messages now and returns the number
+	// affected.
+	QueueRetry = newOp[apitypes.QueueSelector, int]("queue/retry", domainAdmin|officeAdmin, harmless)
+	// QueueHold puts the selected queued messages on hold and returns the number affected.
+	QueueHold = newOp[apitypes.QueueSelector, int]("queue/hold", domainAdmin|officeAdmin, harmless)
+	// QueueRelease releases the selected messages from hold and returns the number affected.
+	QueueRelease = newOp[apitypes.QueueSelector, int]("queue/release", domainAdmin|officeAdmin, harmless)
+	// QueueDelete permanently deletes the selected queued messages and returns the number deleted.
+	// Senders receive no bounce message.
+	QueueDelete = newOp[apitypes.QueueSelector, int]("queue/delete", domainAdmin|officeAdmin, destructive)
+)

@@ -1,0 +1,43 @@
+package api
+
+import "posthouse/appliance/core/apitypes"
+
+var (
+	// SingleSignOn returns the single sign-on settings, the redirect URIs to register at the
+	// identity provider, and the users who are linked to accounts there.
+	SingleSignOn = newRead[apitypes.SingleSignOn]("sso", companyAdmin)
+	// SetSingleSignOn tests the identity provider with the changed single sign-on settings, and
+	// saves the settings unless a test fails.
+	SetSingleSignOn = newOp[apitypes.SingleSignOnChange, apitypes.SingleSignOn]("sso/set", companyAdmin, destructive)
+	// TestSingleSignOn tests the single sign-on identity provider from this office. A failed test
+	// is reported in the response, not as an error.
+	TestSingleSignOn = newOp[None, apitypes.SingleSignOn]("sso/test", companyAdmin, readOnly)
+	// TurnOffSingleSignOn removes the single sign-on settings and ends the sessions that were
+	// started through the identity provider.
+	TurnOffSingleSignOn = newOp[None, apitypes.SingleSignOn]("sso/off", companyAdmin, destructive)
+	// UnlinkSingleSignOn removes users' links to their accounts at the identity provider and signs
+	// those users out everywhere. It returns the number of users.
+	UnlinkSingleSignOn = newOp[apitypes.SingleSignOnUnlink, int]("sso/unlink", companyAdmin, destructive)
+	// AppPasswords lists a user's app passwords and their last use. The request is the user's email address.
+	AppPasswords = newOp[string, apitypes.AppPasswordList]("users/app-passwords", domainAdmin|officeAdmin, readOnly)
+	// CreateAppPassword creates an app password, returns it and notifies the user. The password
+	// cannot be retrieved again later.
+	CreateAppPassword = newOp[apitypes.AppPasswordRequest, apitypes.NewAppPassword](
+		"users/app-passwords/create", domainAdmin|officeAdmin, harmless)
+	// RevokeAppPassword revokes one or all of a user's app passwords, ends their sessions and returns the revoked ones.
+	RevokeAppPassword = newOp[apitypes.AppPasswordRevocation, apitypes.AppPasswordList](
+		"users/app-passwords/revoke", domainAdmin|officeAdmin, destructive)
+	// UserSessions lists the browsers in which a user is signed in. The request is the user's email address.
+	UserSessions = newOp[string, apitypes.UserSessions]("users/sessions", domainAdmin|officeAdmin, readOnly)
+	// EndSession signs a user out in one browser.
+	EndSession = newOp[apitypes.SessionRef, None]("users/sessions/end", domainAdmin|officeAdmin, destructive)
+	// SignOutEverywhere ends all of a user's sessions at all offices. Passwords keep working. The request is the user's email address.
+	SignOutEverywhere = newOp[string, None]("users/sign-out", domainAdmin|officeAdmin, destructive)
+	// SearchSignIns searches the sign-in history of all offices. Only a company administrator sees administrators' sign-ins.
+	SearchSignIns = newOp[apitypes.SignInSearch, apitypes.SignInList]("sign-ins/search", domainAdmin|officeAdmin, readOnly)
+	// TwoFactorStatus returns the two-factor authentication policy and lists which accounts have enrolled.
+	TwoFactorStatus = newRead[apitypes.TwoFactorStatus]("two-factor", domainAdmin|officeAdmin)
+	// ResetTwoFactor removes the second factors of a user or an administrator. It ends all of that
+	// account's sessions and notifies the user.
+	ResetTwoFactor = newOp[apitypes.TwoFactorReset, None]("two-factor/reset", domainAdmin|officeAdmin, destructive)
+)

@@ -1,0 +1,20 @@
+package api
+
+import "posthouse/appliance/core/apitypes"
+
+var (
+	// Updates returns the software version and update status of every office.
+	Updates = newRead[apitypes.Updates]("updates", companyAdmin)
+	// OfficeUpdate returns the software version and update status of this office. Internal: used
+	// between offices.
+	OfficeUpdate = newRead[apitypes.OfficeUpdate]("updates/here", companyAdmin)
+	// StartUpdate starts updating one office to the version available in the package repository.
+	// The request is the office name.
+	StartUpdate = newOp[string, None]("updates/begin", companyAdmin, harmless) // the old version is kept until the new one runs
+	// CheckForUpdates checks the package repository for a new version. The request is true to check
+	// at this office only, or false to check at all offices.
+	CheckForUpdates = newOp[bool, None]("updates/look", companyAdmin, harmless)
+	// ChangeUpdates sets the hour of nightly automatic updates, or starts updating now. Offices are
+	// updated one at a time.
+	ChangeUpdates = newOp[apitypes.UpdatesChange, apitypes.Updates]("updates/change", companyAdmin, harmless)
+)
