@@ -10,6 +10,7 @@ import (
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/words"
+	"posthouse/mesh/panics"
 )
 
 const (
@@ -50,6 +51,8 @@ type Indexer struct {
 	log   *slog.Logger
 	wake  chan struct{} // a token: messages have arrived
 
+	content func(mailstore.Stored) (*mailstore.Message, error) // mail.Content, except in tests
+
 	mu      sync.Mutex
 	waiting []mailstore.Stored
 	missed  bool // some stored messages are not in waiting
@@ -64,7 +67,7 @@ type Indexer struct {
 // NewIndexer returns an Indexer that keeps index up to date with the given mail store. It must be
 // called before the store's journal is started.
 func NewIndexer(index *words.Index, mail *mailstore.Store, log *slog.Logger) *Indexer {
-	x := &Indexer{index: index, mail: mail, log: log, wake: make(chan struct{}, 1), missed: true}
+	x := &Indexer{index: index, mail: mail, content: mail.Content, log: log, wake: make(chan struct{}, 1), missed: true}
 	index.YieldCPU = x.pause
 	mail.OnStored(x.enqueue)
 	return x
@@ -176,7 +179,8 @@ func (x *Indexer) addThreads(ctx context.Context, position uint64, messages []ma
 		}
 		x.pause(ctx)
 		if e.Record != record {
-			e = x.threadEntry(s)
+			e = words.ThreadEntry{}
+			x.catch(s, func() { e = x.threadEntry(s) })
 		}
 		if e.Mailbox = s.Mailbox; e.Record == record {
 			entries = append(entries, e)
@@ -194,7 +198,7 @@ func (x *Indexer) addThreads(ctx context.Context, position uint64, messages []ma
 // threadEntry reads a message's StableID and links. It returns the zero entry if the message cannot
 // be read; requests then read it themselves and report the error.
 func (x *Indexer) threadEntry(s mailstore.Stored) words.ThreadEntry {
-	msg, err := x.mail.Content(s)
+	msg, err := x.content(s)
 	if err != nil {
 		return words.ThreadEntry{}
 	}
@@ -222,7 +226,7 @@ func (x *Indexer) addWords(ctx context.Context, at uint64, messages []mailstore.
 			return context.Cause(ctx)
 		}
 		x.pause(ctx)
-		x.readWords(b, s)
+		x.catch(s, func() { x.readWords(b, s) })
 		if last := i == len(messages)-1; last || b.MemoryBytes() >= batchBytes && messages[i+1].Record.Seq != record {
 			if err := x.index.Add(ctx, b, record); err != nil {
 				return err
@@ -231,6 +235,17 @@ func (x *Indexer) addWords(ctx context.Context, at uint64, messages []mailstore.
 		}
 	}
 	return nil
+}
+
+// catch calls read, and skips the message if read panics. Otherwise the indexer would fail on it again after each restart.
+// Writes to the index must stay outside, because its state is unknown after a panic.
+func (x *Indexer) catch(s mailstore.Stored, read func()) {
+	defer func() {
+		if p := recover(); p != nil {
+			panics.Report(x.log.With("mailbox", s.Mailbox.String(), "record", s.Record.Seq), "search indexer", p)
+		}
+	}()
+	read()
 }
 
 // pause rests if the indexer has worked for workSlice. Every long operation calls it.
@@ -251,7 +266,7 @@ func (x *Indexer) pause(ctx context.Context) {
 // readWords adds the searchable text of a message to b. An unreadable message is left out, so
 // searches read it and report the error.
 func (x *Indexer) readWords(b *words.Batch, s mailstore.Stored) {
-	msg, err := x.mail.Content(s)
+	msg, err := x.content(s)
 	if err != nil {
 		return
 	}
@@ -266,6 +281,12 @@ func (x *Indexer) readWords(b *words.Batch, s mailstore.Stored) {
 	if m == nil {
 		return // a copy in another folder was already added
 	}
+	isComplete := false
+	defer func() { // also after a panic
+		if !isComplete {
+			m.MarkIncomplete()
+		}
+	}()
 	add := func(k words.Kind, s string) bool {
 		m.Begin(k)
 		c.plain = append(c.plain[:0], s...)
@@ -295,9 +316,7 @@ func (x *Indexer) readWords(b *words.Batch, s mailstore.Stored) {
 			return more, err
 		})
 	}
-	if err != nil || msg.Structure.Cut { // searches must then read the message
-		m.MarkIncomplete()
-	}
+	isComplete = err == nil && !msg.Structure.Cut
 }
 
 // clean removes permanently deleted messages from the indexes.

@@ -18,6 +18,8 @@ import (
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
+	"posthouse/transport"
 )
 
 // office is a store with one mailbox, which is searched both with and without an index.
@@ -314,5 +316,43 @@ func TestHTMLTextOmitsTags(t *testing.T) {
 		if err != nil || string(got) != want {
 			t.Errorf("%.60q: %q %v, want %q", in, got, err, want)
 		}
+	}
+}
+
+// panickingBody panics when it is read.
+type panickingBody struct {
+	transport.Body
+	transport.BodyReader
+}
+
+func (b panickingBody) Size() int64                         { return b.Body.Size() }
+func (b panickingBody) Open() (transport.BodyReader, error) { return b, nil }
+func (panickingBody) Close() error                          { return nil }
+
+func TestIndexerSkipsAMessageThatPanics(t *testing.T) {
+	disk := journaltest.NewDisk(t)
+	o := newOffice(t, t, disk, new(kv.Memory))
+	defer o.close(t, disk)
+	reports := 0
+	o.indexer.log = slog.New(panics.Watch(slog.DiscardHandler, func(string) { reports++ }))
+	o.indexer.content = func(s mailstore.Stored) (*mailstore.Message, error) {
+		m, err := o.store.Content(s)
+		if err == nil && m.Structure.Envelope.Subject == "poison" {
+			m.Body = panickingBody{Body: m.Body}
+		}
+		return m, err
+	}
+	for _, subject := range []string{"first", "poison", "last"} {
+		o.add("INBOX", "Subject: "+subject+"\r\n\r\nneedle\r\n")
+	}
+	o.check(o.indexer.CatchUp(t.Context()))
+	_, infos := o.inbox()
+	position, err := o.index.Position()
+	if o.check(err); reports == 0 || position != infos[2].Record {
+		t.Errorf("%d reports and position %d, want some and %d", reports, position, infos[2].Record)
+	}
+	found, err := o.with.Search(o.ctx, "INBOX", Query{Body: []string{"needle"}}, 0, 10)
+	if o.check(err); len(found.Messages) != 3 {
+		t.Errorf("found %d messages, want 3", len(found.Messages))
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -150,7 +151,8 @@ func (s *Store) writeNews(ctx context.Context) error {
 	for _, e := range slices.SortedFunc(maps.Keys(all), func(a, b event) int {
 		return cmp.Or(bytes.Compare(a.mailbox[:], b.mailbox[:]), cmp.Compare(a.uid, b.uid))
 	}) {
-		if err := s.writeEvent(ctx, e, all[e].notes, all[e].to); err != nil {
+		err := panics.Catch(s.d.Log, "calendar replies", func() error { return s.writeEvent(ctx, e, all[e].notes, all[e].to) })
+		if err != nil && !errors.Is(err, panics.ErrRecovered) { // a retry would panic again
 			bad = cmp.Or(bad, err)
 			s.mu.Lock()
 			s.answered[e] = true

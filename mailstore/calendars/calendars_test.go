@@ -41,6 +41,8 @@ type office struct {
 	full  string // begins the addresses whose mail is not taken
 	later time.Duration
 	had   map[transport.MessageID]bool
+
+	panicsFor mesh.MailboxID // looking up its owner panics
 }
 
 type text string
@@ -86,6 +88,9 @@ func (w *office) open() {
 		Person: func(m mesh.MailboxID) (calendars.Person, bool) {
 			for a, b := range people {
 				if b == m {
+					if m == w.panicsFor {
+						panic("bug")
+					}
 					p := calendars.Person{Mailbox: m, Address: a, Name: strings.ToUpper(a[:1]) + a[1:3], Mine: func(x string) bool { return x == a },
 						Zone: time.UTC}
 					if a == "room@x" {

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 const (
@@ -51,7 +52,7 @@ func (s *Store) Reindex(ctx context.Context) (failure error) {
 		from = rowPrefix + id + "0" // follows all rows of this mailbox, because "0" follows "/"
 		var m mesh.MailboxID
 		if m.UnmarshalText([]byte(id)) == nil {
-			failure = cmp.Or(failure, s.reindexIfDue(ctx, m))
+			failure = cmp.Or(failure, panics.Catch(s.d.Log, "calendar reindexing", func() error { return s.reindexIfDue(ctx, m) }))
 		}
 	}
 	return ctx.Err()

@@ -3,6 +3,7 @@ package calendars_test
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 
 	"posthouse/freebusy"
 	"posthouse/mailstore/calendars"
+	"posthouse/mesh/panics"
 )
 
 // runFor runs the store for some virtual time, and stops it.
@@ -65,5 +67,19 @@ func TestReindexTimeFormat(t *testing.T) {
 	}
 	if b, err := w.rows.Get(calendars.RowPrefix(people["eva@x"]) + "i"); err != nil || hex.EncodeToString(b) != "1a6b3b5f90" {
 		t.Errorf("%x, %v", b, err)
+	}
+}
+
+func TestReindexContinuesAfterAPanic(t *testing.T) {
+	w := newOffice(t)
+	for _, who := range []string{"eva@x", "jan@x"} {
+		w.must(w.write(who, "1", strings.Replace(event("1", 10), "END:VEVENT", "RRULE:FREQ=DAILY\r\nEND:VEVENT", 1)))
+	}
+	w.later, w.panicsFor = 30*oneDay, people["eva@x"]
+	if err := w.s.Reindex(t.Context()); !errors.Is(err, panics.ErrRecovered) {
+		t.Errorf("got %v, want ErrRecovered", err)
+	}
+	if got := w.busyDaysAhead("jan@x"); got != 365 {
+		t.Errorf("the busy times of the next user reach %d days ahead, want 365", got)
 	}
 }

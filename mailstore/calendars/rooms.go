@@ -12,6 +12,7 @@ import (
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 // ledgerRow is the row cal/M/q/HASH OF UID of a room. It outlives the booking by keepSeen.
@@ -179,7 +180,7 @@ func (s *Store) roomArrived(m mesh.MailboxID) {
 	}
 }
 
-// reindexArrivedRooms reindexes the rooms that roomArrived has noted. Those that fail remain noted.
+// reindexArrivedRooms reindexes the rooms that roomArrived has noted. Those that fail remain noted, except after a panic.
 func (s *Store) reindexArrivedRooms(ctx context.Context) (failure error) {
 	s.mu.Lock()
 	rooms := s.arrivedRooms
@@ -190,7 +191,8 @@ func (s *Store) reindexArrivedRooms(ctx context.Context) (failure error) {
 		if !ok {
 			continue
 		}
-		if err := s.reindex(ctx, m, p); err != nil {
+		err := panics.Catch(s.d.Log, "calendar reindexing", func() error { return s.reindex(ctx, m, p) })
+		if err != nil && !errors.Is(err, panics.ErrRecovered) {
 			failure = errors.Join(failure, err)
 			s.mu.Lock()
 			s.arrivedRooms = append(s.arrivedRooms, m)

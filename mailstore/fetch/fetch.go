@@ -1,5 +1,5 @@
 // Package fetch imports a user's mail, with folders, dates and flags, from another IMAP server (the source) into a local
-// mailbox. It never modifies the source. Mailbox and Add only add messages. Sync also follows moves, renamed folders, flags and
+// mailbox. It never modifies the source. Add only adds messages. Sync also follows moves, renamed folders, flags and
 // deletions, without undoing what the user did locally. DESIGN.md describes the merge.
 //
 // The source is untrusted, so response sizes and times are limited. It may also be old or broken: items that cannot be parsed or
@@ -9,6 +9,7 @@ package fetch
 import (
 	"context"
 	"crypto/x509"
+	"log/slog"
 	"net"
 	"strings"
 	"time"
@@ -16,10 +17,9 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/rows"
-	"posthouse/mesh"
 )
 
-// Deps are the dependencies of a Fetcher. All but Roots are required.
+// Deps are the dependencies of a Fetcher. All but Roots and Log are required.
 type Deps struct {
 	Dial       func(ctx context.Context, network, address string) (net.Conn, error)
 	Now        func() time.Time
@@ -28,6 +28,7 @@ type Deps struct {
 	Admit      func(ctx context.Context, size int64) error
 	MaxMessage func() int64   // bytes
 	Roots      *x509.CertPool // trusted CAs; nil for the machine's
+	Log        *slog.Logger   // for panics; nil for slog.Default()
 }
 
 // Fetcher imports mail. It is safe for concurrent use with different mailboxes.
@@ -56,19 +57,6 @@ func (f *Fetcher) Sync(ctx context.Context, src Source, to *mailstore.Mailbox, o
 // Add is like Sync, but only adds the messages that are new in each folder of the source. It changes no existing message.
 func (f *Fetcher) Add(ctx context.Context, src Source, to *mailstore.Mailbox, report func(Progress)) (Result, error) {
 	return (&run{d: &f.d, to: to, isAddOnly: true, report: report}).execute(ctx, src)
-}
-
-// Mailbox is Add for callers that need only the progress.
-func (f *Fetcher) Mailbox(ctx context.Context, src Source, to *mailstore.Mailbox, report func(Progress)) error {
-	_, err := f.Add(ctx, src, to, report)
-	return err
-}
-
-// Forget deletes all import state of a mailbox. A later run recognizes existing messages by their content.
-func (f *Fetcher) Forget(ctx context.Context, m mesh.MailboxID) error {
-	return f.d.Rows.Update(ctx, space(m), func(t *rows.Tx) error {
-		return t.Scan(space(m), func(k string, _ []byte) bool { t.Delete(k); return true })
-	})
 }
 
 func cause(ctx context.Context, err error) error {

@@ -1,13 +1,16 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"io"
+	"log/slog"
 
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
+	"posthouse/mesh/panics"
 )
 
 // headerReceiver passes each header to a function.
@@ -73,6 +76,10 @@ func (r *messageReceiver) read(size int64, text io.Reader) error {
 	d := &download{draft: r.d.NewDraft()}
 	if err := r.fill(d, text); err != nil {
 		d.draft.Discard()
+		if errors.Is(err, panics.ErrRecovered) {
+			r.refusal = err
+			return nil
+		}
 		return err
 	}
 	r.current = d
@@ -99,7 +106,7 @@ func (r *messageReceiver) fill(d *download, text io.Reader) error {
 		return err
 	}
 	defer body.Close()
-	if d.structure, err = mime.Parse(body, d.draft.Size()); err != nil {
+	if d.structure, err = r.d.parse(body, d.draft.Size()); err != nil {
 		return err
 	}
 	header := r.buffer[:min(d.structure.Root.Body, maxHeaderBytes)]
@@ -108,6 +115,15 @@ func (r *messageReceiver) fill(d *download, text io.Reader) error {
 	}
 	d.header, d.sum = digestOfBytes(header), newDigest(hash.Sum(nil))
 	return nil
+}
+
+// parse is mime.Parse, except that a panic becomes an error, so that the import continues without the message.
+func (d *Deps) parse(text io.ReaderAt, size int64) (s *mime.Structure, err error) {
+	err = panics.Catch(cmp.Or(d.Log, slog.Default()), "mail import", func() error {
+		s, err = mime.Parse(text, size)
+		return err
+	})
+	return s, err
 }
 
 func (r *messageReceiver) accept(m *remoteMessage) bool {

@@ -147,7 +147,7 @@ func (p *pass) leaveOutMessages(f *sourceFolder, failed []failedMessage) error {
 	}
 	envelopes := map[uint32]*mime.Envelope{}
 	if err := p.readHeaders(f, described, 1, func(m *remoteMessage, header []byte) {
-		if s, err := mime.Parse(bytes.NewReader(header), int64(len(header))); err == nil {
+		if s, err := p.d.parse(bytes.NewReader(header), int64(len(header))); err == nil {
 			envelopes[m.uid] = &s.Envelope
 		}
 	}); err != nil {

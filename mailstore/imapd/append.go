@@ -11,6 +11,7 @@ import (
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
+	"posthouse/mesh/panics"
 )
 
 // batch collects the messages of one APPEND. Discard undoes Add, and does nothing after Commit.
@@ -169,10 +170,13 @@ func (b *sharedBatch) Add(ctx context.Context, m access.NewMessage) error {
 	m.Content = r
 	result := make(chan error, 1)
 	go func() {
-		id, err := b.mail.Add(ctx, b.folder, m)
-		if err == nil {
-			b.added = append(b.added, id)
-		}
+		err := panics.Catch(b.session.srv.log, "IMAP session", func() error {
+			id, err := b.mail.Add(ctx, b.folder, m)
+			if err == nil {
+				b.added = append(b.added, id)
+			}
+			return err
+		})
 		r.Close()
 		result <- err
 	}()

@@ -3,10 +3,10 @@ package imapd
 import (
 	"context"
 	"net/netip"
-	"runtime/debug"
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
+	"posthouse/mesh/panics"
 )
 
 // session is the state of one connection. One goroutine reads its commands, executes them in order
@@ -62,7 +62,7 @@ func (s *session) state() state {
 func (s *session) serveCommands() {
 	defer func() {
 		if p := recover(); p != nil {
-			s.srv.log.Error("imap session panicked", "user", s.user, "panic", p, "stack", string(debug.Stack()))
+			panics.Report(s.srv.log.With("user", s.user), "IMAP session", p)
 			s.conn.abort()
 		}
 	}()

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"sort"
+	"sync"
 	"time"
 
 	"posthouse/mailstore/kv"
@@ -87,6 +88,14 @@ var ErrBusy = errors.New("the mail store is being compacted or copied")
 // floor it writes within what is kept free for those who make room, and saves
 // whatever can be saved.
 func (j *Journal) Tidy(ctx context.Context, opt TidyOptions) (t Tidied, err error) {
+	// The state of the log is unknown after a panic here. A separate goroutine keeps the caller from recovering.
+	var wg sync.WaitGroup
+	wg.Go(func() { t, err = j.reclaim(ctx, opt) })
+	wg.Wait()
+	return t, err
+}
+
+func (j *Journal) reclaim(ctx context.Context, opt TidyOptions) (t Tidied, err error) {
 	if !j.tidying.CompareAndSwap(false, true) {
 		return t, ErrBusy
 	}

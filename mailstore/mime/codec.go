@@ -197,15 +197,6 @@ func (s *Structure) UnmarshalBinary(data []byte) error {
 	return d.structure(s)
 }
 
-// UnmarshalEnvelope reads only the envelope of a stored Structure.
-func UnmarshalEnvelope(data []byte, e *Envelope) error {
-	d := decoder{s: string(data)}
-	*e = Envelope{}
-	d.header(&Structure{})
-	d.envelope(e)
-	return d.bad
-}
-
 type decoder struct {
 	s     string
 	pos   int

@@ -139,11 +139,6 @@ func TestStoredFormWithinCBOR(t *testing.T) {
 	if s.Envelope.Date.Format(time.RFC3339) != back.S.Envelope.Date.Format(time.RFC3339) {
 		t.Error("the sender's zone is lost")
 	}
-	var e Envelope
-	raw, _ := s.MarshalBinary()
-	if err := UnmarshalEnvelope(raw, &e); err != nil || !cmp.Equal(e, s.Envelope) {
-		t.Error("the envelope alone differs", err)
-	}
 }
 
 func TestParseDate(t *testing.T) {

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"posthouse/mesh/panics"
 )
 
 const acceptPause = 100 * time.Millisecond
@@ -56,6 +58,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 
 func (s *Server) serveClient(ctx context.Context, socket net.Conn) {
 	defer socket.Close()
+	defer s.recoverSession()
 	remote, _ := netip.ParseAddrPort(socket.RemoteAddr().String())
 	from := remote.Addr().Unmap().WithZone("")
 	stopWaiting, ok := s.startWaiting(from)
@@ -89,9 +92,17 @@ func (s *Server) serveClient(ctx context.Context, socket net.Conn) {
 // caller has checked the account. Resume returns when the session or ctx has ended, and closes conn.
 func (s *Server) Resume(ctx context.Context, conn net.Conn, from netip.Addr, account Account) {
 	defer conn.Close()
+	defer s.recoverSession()
 	x := s.newSession(ctx, conn, from)
 	defer x.close()
 	x.transact(account)
+}
+
+// recoverSession, when deferred, makes a panic end only the session that caused it.
+func (s *Server) recoverSession() {
+	if p := recover(); p != nil {
+		panics.Report(s.deps.Log, "POP3 session", p)
+	}
 }
 
 // Recheck ends the sessions whose accounts are no longer valid. It does not wait for them.

@@ -4,14 +4,18 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"log/slog"
+	"net"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
+	"posthouse/mesh/panics"
 	"posthouse/simtest/bufpipe"
 )
 
@@ -258,5 +262,30 @@ func FuzzSession(f *testing.F) {
 				o.expectInbox(1, 1)
 			}
 		})
+	})
+}
+
+func TestPanicEndsOnlyItsSession(t *testing.T) {
+	inOffice(t, func(t *testing.T, o *office) {
+		var reports atomic.Int32
+		o.add("Subject: one\r\n\r\n")
+		other := o.signIn()
+		synctest.Wait()
+		o.server.deps.Log = slog.New(panics.Watch(slog.DiscardHandler, func(string) { reports.Add(1) }))
+		o.server.deps.Mailbox = nil // opening the inbox panics
+
+		c := o.connect()
+		c.ask("USER ada", "+OK")
+		c.send("PASS " + password)
+		c.expectEnd()
+
+		client, server := net.Pipe()
+		defer client.Close()
+		o.server.Resume(t.Context(), server, netip.Addr{}, o.account())
+
+		other.ask("STAT", "+OK 1 ")
+		if synctest.Wait(); reports.Load() != 2 || len(o.server.signedIn) != 1 {
+			t.Errorf("%d reports and %d sessions, want 2 and 1", reports.Load(), len(o.server.signedIn))
+		}
 	})
 }
