@@ -327,3 +327,11 @@ const (
 	// configured client ID or secret.
 	SSOClientRejected = "sso.client"
 )
+
+// Faults in background work. Package core/task raises these alerts.
+const (
+	// TaskFailing reports that a background task has failed repeatedly for some time.
+	TaskFailing = "task.failing"
+	// InternalError reports that this office has recovered from a panic within the last day.
+	InternalError = "internal.error"
+)
