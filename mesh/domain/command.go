@@ -1,6 +1,7 @@
 package domain
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -143,6 +144,9 @@ type Command struct {
 	// Seal is what the command changes in how secrets are sealed; the master
 	// alone attaches it (Prepare). It holds if the command does.
 	Seal *Reseal
+	// IfUnchanged makes the command conditional. It is a result of Machine.Fingerprint, and Prepare refuses the command
+	// as Stale if the master's fingerprint differs. It never reaches the log, and older masters ignore it.
+	IfUnchanged []byte
 }
 
 type wireCommand struct {
@@ -154,6 +158,8 @@ type wireCommand struct {
 	At      Time            `cbor:"6,keyasint,omitempty"`
 	Body    cbor.RawMessage `cbor:"7,keyasint"`
 	Seal    cbor.RawMessage `cbor:"8,keyasint,omitempty"`
+
+	IfUnchanged []byte `cbor:"9,keyasint,omitempty"`
 }
 
 const (
@@ -182,7 +188,7 @@ func (c *Command) Encode() []byte {
 	if c.ID.IsZero() || c.Body == nil {
 		panic("domain: command without id or body")
 	}
-	w := wireCommand{commandVersion, c.Body.kind(), c.ID, c.Actor, c.Via, c.At, mustEncode(c.Body), nil}
+	w := wireCommand{commandVersion, c.Body.kind(), c.ID, c.Actor, c.Via, c.At, mustEncode(c.Body), nil, c.IfUnchanged}
 	if c.Seal != nil {
 		w.Seal = mustEncode(c.Seal)
 	}
@@ -206,7 +212,7 @@ func Decode(b []byte) (*Command, error) {
 	if w.Version == 0 || w.ID.IsZero() || len(w.Actor) > maxActor {
 		return nil, ErrMalformed
 	}
-	c := &Command{w.ID, w.Actor, w.Via, w.At, info.new(), nil}
+	c := &Command{w.ID, w.Actor, w.Via, w.At, info.new(), nil, w.IfUnchanged}
 	if err := decodePart(w.Kind, w.Body, c.Body); err != nil {
 		return nil, err
 	}
@@ -232,8 +238,9 @@ func decodePart(kind Kind, b []byte, to any) error {
 
 // Prepare makes command ready to be proposed: the master calls it with its own
 // clock and the authenticated node that the command came from. It refuses what
-// is malformed, what some admitted node does not know yet, and what the node
-// that sent it may not ask for. To a command that changes a home or the candidates it
+// is malformed, what some admitted node does not know yet, what the node
+// that sent it may not ask for, a stale conditional command, and what fails
+// CheckReserve. To a command that changes a home or the candidates it
 // attaches the secrets, sealed anew, as far as this node can open them. It
 // changes no state, and is the only place with randomness in it: the Keyring's.
 func (m *Machine) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]byte, error) {
@@ -250,7 +257,10 @@ func (m *Machine) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]by
 	if r := m.allow(c, from); r.Code != OK {
 		return nil, r.Err()
 	}
-	c.Via, c.At, c.Seal = from, TimeOf(now), nil
+	if err := cmp.Or(m.checkUnchanged(c), m.CheckReserve(c)); err != nil {
+		return nil, err
+	}
+	c.Via, c.At, c.Seal, c.IfUnchanged = from, TimeOf(now), nil, nil
 	if err := m.attach(c); err != nil {
 		return nil, fmt.Errorf("seal the secrets anew: %w", err)
 	}

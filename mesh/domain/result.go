@@ -31,6 +31,7 @@ const (
 	Limit        Code = 15 // there are too many of these already
 	Resealed     Code = 16 // sealed for nodes that are not the ones any more: seal again and repeat
 	Forbidden    Code = 17 // the node that asks may not change this
+	Stale        Code = 19 // the values behind Command.IfUnchanged have changed; only Prepare returns it
 )
 
 var codeNames = map[Code]string{
@@ -38,7 +39,7 @@ var codeNames = map[Code]string{
 	TokenUnknown: "token unknown", TokenExpired: "token expired", TokenUsed: "token used", TokenRevoked: "token revoked",
 	TokenName:  "token for another node",
 	KeyRevoked: "key revoked", NotPending: "not pending", NotFounded: "not founded", Founded: "already founded",
-	WrongLineage: "wrong lineage", Limit: "limit", Resealed: "resealed", Forbidden: "forbidden",
+	WrongLineage: "wrong lineage", Limit: "limit", Resealed: "resealed", Forbidden: "forbidden", Stale: "stale",
 }
 
 func (c Code) String() string {

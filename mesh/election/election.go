@@ -37,6 +37,9 @@ type Machine interface {
 	// or refuses it. An error with a method Answer() []byte is answered with
 	// those bytes, in place of a result, to whichever node asked.
 	Prepare(command []byte, from mesh.NodeID, now time.Time) ([]byte, error)
+	// IsConditional reports whether the command may be applied only to the state that Prepare saw.
+	// The master then proposes no other command from before Prepare until this one is applied.
+	IsConditional(command []byte) bool
 	// Apply applies a command and returns its encoded result. An error means
 	// that this build cannot go on: this node's Raft stops.
 	Apply(index, term uint64, command []byte) (result []byte, err error)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/semaphore"
 
 	"posthouse/mesh"
 )
@@ -33,6 +34,8 @@ type raftInstance struct {
 	quit      chan struct{}
 	wg        sync.WaitGroup
 	readyTerm atomic.Uint64 // the term in which this master has applied all before it
+	// proposals is held from Prepare until the command is applied: all of it for a conditional command, one unit for any other.
+	proposals *semaphore.Weighted
 
 	must   atomic.Bool // the machine's state is of another lineage: the leader's has to come first
 	halted atomic.Pointer[error]
@@ -52,6 +55,8 @@ const (
 	// followers that are a little late.
 	snapshotAfter = 2048
 	trailing      = 2048
+	// allProposals is the size of raftInstance.proposals, which is not meant to limit ordinary commands.
+	allProposals = 1 << 30
 )
 
 func (e *Election) raftConfig(l *raftInstance) *raft.Config {
@@ -70,7 +75,7 @@ func (e *Election) raftConfig(l *raftInstance) *raft.Config {
 // open prepares an instance without starting Raft.
 func (e *Election) open() (*raftInstance, error) {
 	l := &raftInstance{e: e, log: e.log, notify: make(chan bool, 8), observe: make(chan raft.Observation, 64), barrier: make(chan struct{}, 1),
-		quit: make(chan struct{})}
+		quit: make(chan struct{}), proposals: semaphore.NewWeighted(allProposals)}
 	st, err := e.d.Storage.open(e.log, l.damaged)
 	if err != nil {
 		return nil, err

@@ -152,7 +152,7 @@ func (e *Election) try(ctx context.Context, q request) (reply, error) {
 	case 0:
 		return reply{}, errRetry
 	case e.cfg.Self:
-		return e.lead(e.cfg.Self, q)
+		return e.lead(ctx, e.cfg.Self, q)
 	}
 	ctx, cancel := context.WithTimeout(ctx, forwardTime)
 	defer cancel()
@@ -218,7 +218,9 @@ func (e *Election) answer(from mesh.NodeID, req []byte) reply {
 		}
 		return reply{Code: replyOK, Index: l.raft.AppliedIndex()}
 	case askPropose, askCurrent:
-		r, err := e.lead(from, q)
+		ctx, cancel := context.WithTimeout(context.Background(), forwardTime) // the peer waits no longer
+		defer cancel()
+		r, err := e.lead(ctx, from, q)
 		switch {
 		case err == nil:
 			return r
@@ -232,7 +234,7 @@ func (e *Election) answer(from mesh.NodeID, req []byte) reply {
 }
 
 // lead does at the master what a node asks of it.
-func (e *Election) lead(from mesh.NodeID, q request) (reply, error) {
+func (e *Election) lead(ctx context.Context, from mesh.NodeID, q request) (reply, error) {
 	e.mu.Lock()
 	l := e.instance
 	e.mu.Unlock()
@@ -242,7 +244,7 @@ func (e *Election) lead(from mesh.NodeID, q request) (reply, error) {
 	if q.Kind == askCurrent {
 		return e.confirm(l)
 	}
-	return e.appendCommand(l, from, q.Command)
+	return e.appendCommand(ctx, l, from, q.Command)
 }
 
 // confirm says how far the machine is, once a majority has confirmed that this
@@ -259,8 +261,20 @@ func (e *Election) confirm(l *raftInstance) (reply, error) {
 	return reply{Code: replyOK, Index: at}, nil
 }
 
-// appendCommand puts a command into the log.
-func (e *Election) appendCommand(l *raftInstance, from mesh.NodeID, command []byte) (reply, error) {
+// appendCommand puts a command into the log. ctx bounds only the wait for other commands.
+func (e *Election) appendCommand(ctx context.Context, l *raftInstance, from mesh.NodeID, command []byte) (reply, error) {
+	weight := int64(1)
+	if e.d.Machine.IsConditional(command) {
+		weight = allProposals
+	}
+	if l.proposals.Acquire(ctx, weight) != nil {
+		return reply{}, errRetry
+	}
+	defer l.proposals.Release(weight)
+	// A new term may have begun during the wait, with commands that this node has not applied yet.
+	if !l.leads() || l.makeReady() != nil {
+		return reply{}, errRetry
+	}
 	prepared, err := e.d.Machine.Prepare(command, from, e.d.Now())
 	var refusal interface{ Answer() []byte }
 	if errors.As(err, &refusal) {

@@ -52,8 +52,18 @@ func (m *ledger) Prepare(c []byte, _ mesh.NodeID, _ time.Time) ([]byte, error) {
 	if !strings.Contains(string(c), " ") {
 		return nil, errors.New("that is no command")
 	}
+	if _, want, ok := strings.Cut(string(c), " if-lines "); ok {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if want != fmt.Sprint(len(m.v.Lines)) {
+			return nil, badCommand{errors.New("stale")}
+		}
+	}
 	return c, nil
 }
+
+// IsConditional recognizes "id if-lines N", which requires that the ledger has N lines.
+func (m *ledger) IsConditional(c []byte) bool { return strings.Contains(string(c), " if-lines ") }
 
 func (m *ledger) Apply(index, term uint64, c []byte) ([]byte, error) {
 	id, text, _ := strings.Cut(string(c), " ")
