@@ -1,0 +1,211 @@
+// Package setting gives features typed access to the company's settings and to user attributes, and changes them
+// without losing concurrent changes. It defines no stored format: each Codec reads and writes its feature's bytes.
+//
+//	var blocked = setting.Key[[]string]{Name: "domain.blocked.", Codec: setting.List(" ")}
+//
+//	senders := blocked.For(d.ID.String()).Get(company.State())
+//
+//	err := blocked.For(d.ID.String()).Update(ctx, company, func(senders *[]string) error {
+//		*senders = append(*senders, sender)
+//		return nil
+//	})
+//
+// Edit and EditUser change several keys in one command. Company.Update does the same for any command, such as
+// one that replaces a group or also writes a secret.
+//
+// Every edit function may run several times. It must read the state again each time and have no other effects.
+package setting
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+// Company reads and changes the replicated domain state.
+type Company interface {
+	State() *domain.Machine
+	// Update proposes the command that build derives from the state. See Updater.Update for the contract.
+	Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error)
+}
+
+// ErrTooLarge reports that a document does not fit into the Pieces of its Key.
+var ErrTooLarge = errors.New("the value is too large")
+
+// maxPieceBytes is what remains of the 4 KiB of a settings value.
+const maxPieceBytes = 4<<10 - len("[]")
+
+// Key is a typed value in the company's settings.
+type Key[T any] struct {
+	Name  string
+	Codec Codec[T]
+	// Pieces is set for a document that is split over several values, and returns their keys in order.
+	// Each piece is stored in square brackets, which keep its content out of the audit log.
+	Pieces func(name string) []string
+}
+
+// Numbered returns the Pieces that append 0, 1 and so on, up to count-1, to the name.
+func Numbered(count int) func(name string) []string {
+	return func(name string) (keys []string) {
+		for i := range count {
+			keys = append(keys, name+strconv.Itoa(i))
+		}
+		return keys
+	}
+}
+
+// For returns the key of one domain, office or other owner. Its name is Name followed directly by suffix.
+func (k Key[T]) For(suffix string) Key[T] {
+	k.Name += suffix
+	return k
+}
+
+// Get returns the value. A value that cannot be decoded counts as absent; Read reports it.
+func (k Key[T]) Get(state *domain.Machine) T {
+	return k.Codec.decodeOrAbsent(k.Text(state.Settings().Values))
+}
+
+// Read decodes the value from domain.Settings.Values.
+func (k Key[T]) Read(values map[string]string) (T, error) {
+	return k.Codec.decode(k.Name, k.Text(values))
+}
+
+// Text returns the encoded value from domain.Settings.Values, with its pieces joined, or "" if it is absent.
+func (k Key[T]) Text(values map[string]string) string {
+	if k.Pieces == nil {
+		return values[k.Name]
+	}
+	var text strings.Builder
+	for _, key := range k.Pieces(k.Name) {
+		text.WriteString(strings.TrimSuffix(strings.TrimPrefix(values[key], "["), "]"))
+	}
+	return text.String()
+}
+
+// Put adds the value to changes, which are the Values of a domain.SetSettings command. It names all pieces, also
+// the unused ones. The error is the Codec's or ErrTooLarge, and changes must then be discarded.
+func (k Key[T]) Put(changes map[string]string, value T) error {
+	text, err := k.Codec.Encode(value)
+	if err != nil {
+		return err
+	}
+	if k.Pieces == nil {
+		changes[k.Name] = text
+		return nil
+	}
+	for _, key := range k.Pieces(k.Name) {
+		end := min(len(text), maxPieceBytes)
+		for end > 0 && end < len(text) && !utf8.RuneStart(text[end]) { // the domain state holds only valid UTF-8
+			end--
+		}
+		if changes[key] = ""; end > 0 {
+			changes[key], text = "["+text[:end]+"]", text[end:]
+		}
+	}
+	if text != "" {
+		return fmt.Errorf("store %s: %w", k.Name, ErrTooLarge)
+	}
+	return nil
+}
+
+// Set replaces the value. It proposes a command even if the value is already stored.
+func (k Key[T]) Set(ctx context.Context, c Company, value T) error {
+	command := &domain.SetSettings{Values: map[string]string{}}
+	if err := k.Put(command.Values, value); err != nil {
+		return err
+	}
+	_, err := c.Update(ctx, func() (domain.Body, error) { return command, nil })
+	return err
+}
+
+// Update stores what edit makes of the current value, unless that is no change. It fails rather than overwrite a value
+// that cannot be decoded.
+func (k Key[T]) Update(ctx context.Context, c Company, edit func(*T) error) error {
+	return Edit(ctx, c, func(changes map[string]string) error {
+		value, err := k.Read(c.State().Settings().Values)
+		if err == nil {
+			err = edit(&value)
+		}
+		if err != nil {
+			return err
+		}
+		return k.Put(changes, value)
+	})
+}
+
+// Edit stores the values that edit puts into changes, which starts empty, in one command, unless none of them differs
+// from the stored one. Only the keys in changes are protected from concurrent writes, so to depend on another key,
+// put its current value there too.
+func Edit(ctx context.Context, c Company, edit func(changes map[string]string) error) error {
+	_, err := c.Update(ctx, func() (domain.Body, error) {
+		changes := map[string]string{}
+		if err := edit(changes); err != nil || isStored(changes, c.State().Settings().Values) {
+			return nil, err
+		}
+		return &domain.SetSettings{Values: changes}, nil
+	})
+	return err
+}
+
+func isStored(changes, stored map[string]string) bool {
+	for key, value := range changes {
+		if stored[key] != value {
+			return false
+		}
+	}
+	return true
+}
+
+// Attribute is a typed value in a user's attributes.
+type Attribute[T any] struct {
+	Name  string
+	Codec Codec[T]
+}
+
+// Get returns the user's value. A value that cannot be decoded counts as absent.
+func (a Attribute[T]) Get(u *domain.User) T { return a.Codec.decodeOrAbsent(u.Attributes[a.Name]) }
+
+// Put adds the value to changes, which are the Attributes of a domain.UpdateUser command.
+func (a Attribute[T]) Put(changes map[string]string, value T) error {
+	return Key[T]{Name: a.Name, Codec: a.Codec}.Put(changes, value)
+}
+
+// Set replaces the user's value, unless that is no change.
+func (a Attribute[T]) Set(ctx context.Context, c Company, user mesh.ID, value T) error {
+	return EditUser(ctx, c, user, func(_ *domain.User, changes map[string]string) error { return a.Put(changes, value) })
+}
+
+// Update is Key.Update for the value of one user.
+func (a Attribute[T]) Update(ctx context.Context, c Company, user mesh.ID, edit func(*T) error) error {
+	return EditUser(ctx, c, user, func(u *domain.User, changes map[string]string) error {
+		value, err := a.Codec.decode(a.Name, u.Attributes[a.Name])
+		if err == nil {
+			err = edit(&value)
+		}
+		if err != nil {
+			return err
+		}
+		return a.Put(changes, value)
+	})
+}
+
+// EditUser is Edit for the attributes of a user. edit receives the current record. If the user does not exist, the
+// error is the domain state's refusal.
+func EditUser(ctx context.Context, c Company, user mesh.ID, edit func(u *domain.User, changes map[string]string) error) error {
+	_, err := c.Update(ctx, func() (domain.Body, error) {
+		changes := map[string]string{}
+		if u, ok := c.State().User(user); ok {
+			if err := edit(u, changes); err != nil || isStored(changes, u.Attributes) {
+				return nil, err
+			}
+		}
+		return &domain.UpdateUser{User: user, Attributes: changes}, nil
+	})
+	return err
+}
