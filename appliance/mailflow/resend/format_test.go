@@ -4,16 +4,23 @@ import (
 	"bytes"
 	"context"
 	"encoding/hex"
+	"encoding/json"
+	"io"
 	"math"
+	"net/http"
+	"net/http/httptest"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/rows"
+	"posthouse/mesh"
 	"posthouse/transport"
 )
 
@@ -67,12 +74,34 @@ func FuzzProtocol(f *testing.F) {
 	f.Add([]byte(`{"mailboxes":[` + id + `],"deliveries":[{"id":` + id + `,"mailbox":` + id + `}]}`))
 	f.Add([]byte(`{"hosted":{` + id + `:{"version":2,"takeovers":[{"version":2,"age":-1}]}},"has":[true]}`))
 	f.Add([]byte(`{"has":[true,false]}`))
+	f.Add([]byte(`{"mailboxes":[` + strings.Repeat(id+",", maxMailboxes) + id + `]}`))
+	f.Add([]byte(`null`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if q, err := parseRequest(bytes.NewReader(body)); err == nil && (len(q.Mailboxes) > maxMailboxes || len(q.Deliveries) > maxDeliveries) {
-			t.Error("accepted an oversized request")
+		s := New(Deps{Company: responder{}, WaitUntilReady: func(context.Context) error { return context.Canceled },
+			Transport: func(mesh.NodeID) http.RoundTripper { return responder{body: body} }})
+		reply := httptest.NewRecorder()
+		s.endpoint().Handler.ServeHTTP(reply, httptest.NewRequestWithContext(api.WithPeer(t.Context(), anyOffice), "POST", check.Path,
+			bytes.NewReader(body)))
+		var q request
+		isValid := json.Unmarshal(body, &q) == nil && len(q.Mailboxes) <= maxMailboxes && len(q.Deliveries) <= maxDeliveries
+		if !isValid && reply.Code != http.StatusBadRequest {
+			t.Errorf("status %d for a malformed or oversized request", reply.Code)
 		}
-		if r, err := parseResponse(bytes.NewReader(body), &request{Deliveries: make([]delivery, 1)}); err == nil && len(r.Has) != 1 {
+		if r, err := s.call(t.Context(), anyOffice, &request{Deliveries: make([]delivery, 1)}); err == nil && len(r.Has) != 1 {
 			t.Errorf("accepted %d results for one delivery", len(r.Has))
 		}
 	})
+}
+
+// responder is a company whose other offices respond to every request with body.
+type responder struct {
+	Company
+	body []byte
+}
+
+func (responder) Self() mesh.NodeID            { return 1 }
+func (responder) IsReachable(mesh.NodeID) bool { return true }
+
+func (r responder) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(r.body))}, nil
 }

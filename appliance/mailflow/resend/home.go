@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore"
 	"posthouse/mailstore/rows"
@@ -74,7 +75,7 @@ func (s *Service) sweepReceipts(ctx context.Context) error {
 }
 
 // serve answers a request from an office, which may be this one.
-func (s *Service) serve(ctx context.Context, q *request) (*response, error) {
+func (s *Service) serve(ctx context.Context, _ peer.Caller, q *request) (*response, error) {
 	r := &response{Hosted: map[mesh.MailboxID]hosted{}, Has: make([]bool, len(q.Deliveries))}
 	for _, m := range q.Mailboxes {
 		switch h, err := s.describe(ctx, m); {

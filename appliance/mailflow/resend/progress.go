@@ -69,7 +69,7 @@ func (s *Service) onPinWritten(_ string, value []byte) {
 		_, version, _ := s.d.Company.Home(t.Mailbox)
 		return t.Version < version
 	}) {
-		signal(s.wake)
+		s.wake.Notify()
 	}
 }
 
@@ -205,7 +205,7 @@ func (o orderedSource) Next(ctx context.Context) (*transport.Leg, error) {
 		}
 		if timeout == nil {
 			timeout = time.After(maxHold)
-			signal(o.s.wake)
+			o.s.wake.Notify()
 		}
 		select {
 		case <-changed:

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/rows"
@@ -105,8 +106,8 @@ type Deps struct {
 type Service struct {
 	d        Deps
 	started  time.Time
-	wake     chan struct{}
-	diskFull chan struct{}
+	wake     task.Signal
+	diskFull task.Signal
 	load     func() error // fills mailboxes from the rows, once
 
 	mu        sync.Mutex
@@ -117,8 +118,7 @@ type Service struct {
 // New returns a Service. It resends messages, and discards expired ones, only while the node runs the
 // task in Service.Part.
 func New(d Deps) *Service {
-	s := &Service{d: d, started: time.Now(), wake: make(chan struct{}, 1), diskFull: make(chan struct{}, 1),
-		mailboxes: map[mesh.MailboxID]*progress{}, changed: make(chan struct{})}
+	s := &Service{d: d, started: time.Now(), mailboxes: map[mesh.MailboxID]*progress{}, changed: make(chan struct{})}
 	s.load = sync.OnceValue(s.loadProgress)
 	return s
 }
@@ -126,17 +126,19 @@ func New(d Deps) *Service {
 // Part returns what the node must register for resending: hooks, a background task, and handlers for
 // requests from other offices.
 func (s *Service) Part() part.Part {
+	check := s.endpoint()
 	return part.Part{
-		Name: "resend", OfficeHandlers: s.handlers(), Run: []func(context.Context) error{s.run}, RemovalBlocker: s.removalBlocker,
+		Name: "resend", OfficeHandlers: map[string]http.Handler{check.Pattern: check.Handler},
+		Run: []func(context.Context) error{s.run}, RemovalBlocker: s.removalBlocker,
 		Conditions: s.conditions,
 		RegisterData: func() {
 			RegisterKeeper(s.d.Journal(), s.d.Rows())
 			s.d.Rows().Watch(pinPrefix, s.onPinWritten)
 		},
-		OnPeerUp: func(mesh.NodeID) { signal(s.wake) },
+		OnPeerUp: func(mesh.NodeID) { s.wake.Notify() },
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Homes) != 0 {
-				signal(s.wake)
+				s.wake.Notify()
 			}
 		},
 	}
@@ -144,14 +146,7 @@ func (s *Service) Part() part.Part {
 
 // OnDiskFull makes the service free disk space by discarding the older messages that it keeps for
 // resending. It does not block.
-func (s *Service) OnDiskFull() { signal(s.diskFull) }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (s *Service) OnDiskFull() { s.diskFull.Notify() }
 
 // run resends and releases messages until ctx is done. One goroutine does both, so a message is never
 // released while it is being resent.
@@ -173,9 +168,9 @@ func (s *Service) run(ctx context.Context) error {
 		select {
 		case <-retry:
 			delay = min(2*delay, lastRetry)
-		case <-s.wake:
+		case <-s.wake.C():
 			delay = firstRetry
-		case <-s.diskFull:
+		case <-s.diskFull.C():
 			sweep.Reset(0)
 		case <-sweep.C:
 			if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
@@ -198,6 +193,6 @@ func (s *Service) removalBlocker(_ context.Context, office mesh.NodeID) (string,
 	if err := s.load(); err != nil || len(s.unsettled()) == 0 {
 		return "", err
 	}
-	signal(s.wake)
+	s.wake.Notify()
 	return "mail to resend after a failover", nil
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/peer"
 	"posthouse/mailstore/log"
 	"posthouse/mesh"
 	"posthouse/transport"
@@ -22,10 +23,10 @@ func (s *Service) settleAll(ctx context.Context) bool {
 	byHome := s.unsettled()
 	for _, office := range slices.Sorted(maps.Keys(byHome)) {
 		err := s.settle(ctx, office, byHome[office])
-		if errors.Is(err, errOlder) {
+		if errors.Is(err, peer.ErrOlder) {
 			s.release(byHome[office])
 		}
-		if err != nil && ctx.Err() == nil && !errors.Is(err, errOffline) {
+		if err != nil && ctx.Err() == nil && !errors.Is(err, peer.ErrOffline) {
 			s.d.Log.Info("cannot resend mail to a new home; will retry", "peer", office.String(), "err", err)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/journal/journaltest"
@@ -200,12 +201,15 @@ func (o *office) route(r *transport.Recipient) (transport.Destination, bool) {
 	return transport.Destination{Scope: transport.ScopeNode, Node: home}, false
 }
 
+// anyOffice stands for the caller, whose identity makes no difference to the response.
+const anyOffice mesh.NodeID = 99
+
 func (o *office) RoundTrip(r *http.Request) (*http.Response, error) {
 	reply := httptest.NewRecorder()
 	if o.isOlder.Load() {
 		http.NotFound(reply, r)
 	} else {
-		o.s.handlers()["POST "+r.URL.Path].ServeHTTP(reply, r)
+		o.s.endpoint().Handler.ServeHTTP(reply, r.WithContext(api.WithPeer(r.Context(), anyOffice)))
 	}
 	return reply.Result(), nil
 }
@@ -319,7 +323,7 @@ func (o *office) learn(m mesh.MailboxID, p placement) {
 	o.homes[m] = p
 	o.mu.Unlock()
 	o.q.Reroute()
-	signal(o.s.wake)
+	o.s.wake.Notify()
 }
 
 func (w *world) failOver(m mesh.MailboxID, to placement, r replica) {
