@@ -51,19 +51,19 @@ func newCertificates(n *Node) *certificates {
 	c := &certificates{n: n, asking: make(chan struct{}, 4)}
 	c.public = acme.New(acme.Deps{
 		Dir: filepath.Join(n.cfg.DataDir, "acme"), Log: n.logger("certificates"),
-		OnIssued: func(name string) { n.board.Clear(alerts.PublicCertificateFailed, name) },
+		OnIssued: func(name string) { n.alerts.Clear(alerts.PublicCertificateFailed, name) },
 		OnFailure: func(name string, why acme.Failure) {
 			if c.given.IsSufficient(name) {
 				return
 			}
-			n.board.Set(alerts.Condition{Name: alerts.PublicCertificateFailed, Subject: name, Severity: n.sending.gravity(),
+			n.alerts.Set(alerts.Condition{Name: alerts.PublicCertificateFailed, Subject: name, Severity: n.sending.gravity(),
 				Text: why.Text, NextStep: why.NextStep})
 		},
 	})
 	c.given = uploaded.New(uploaded.Deps{
 		Company: company{n.accounts, n}, Offices: offices{n}, Files: n.env.Files, Path: c.path("certificate.pem"),
 		ConfiguredCertificate: func() (string, *tls.Certificate) { return n.cfg.TLS.Certificate, c.current.Load() },
-		PublicCA:              c.authority, OnChange: c.hear, HealthRegistry: n.board, Log: n.logger("certificates"),
+		PublicCA:              c.authority, OnChange: c.hear, HealthRegistry: n.alerts, Log: n.logger("certificates"),
 	})
 	c.common = sharedcert.New(sharedcert.Deps{
 		State: n.state, Now: n.now, Random: n.env.Random,
@@ -132,9 +132,9 @@ func (c *certificates) part() Part {
 
 // hear has what keeps certificates look again.
 func (c *certificates) hear() {
-	for _, x := range c.n.board.Conditions() {
+	for _, x := range c.n.alerts.Conditions() {
 		if x.Name == alerts.PublicCertificateFailed && c.given.IsSufficient(x.Subject) {
-			c.n.board.Clear(x.Name, x.Subject)
+			c.n.alerts.Clear(x.Name, x.Subject)
 		}
 	}
 	for _, changed := range c.changed {
@@ -151,12 +151,12 @@ func (c *certificates) keepPublic(ctx context.Context, changed <-chan struct{}) 
 	var orders *group
 	stop := func() {
 		if orders != nil {
-			orders.stop()
+			orders.Stop()
 		}
 		orders = nil
-		for _, x := range n.board.Conditions() {
+		for _, x := range n.alerts.Conditions() {
 			if x.Name == alerts.PublicCertificateFailed {
-				n.board.Clear(x.Name, x.Subject)
+				n.alerts.Clear(x.Name, x.Subject)
 			}
 		}
 	}
@@ -172,7 +172,7 @@ func (c *certificates) keepPublic(ctx context.Context, changed <-chan struct{}) 
 			stop()
 			if authority != "" {
 				orders = newGroup(func(err error) { n.logger("certificates").Error("public certificate management failed", "err", err) })
-				orders.run("public certificates", func(ctx context.Context) error {
+				orders.Go("public certificates", func(ctx context.Context) error {
 					return c.public.Run(ctx, authority, n.cfg.Listen.HTTP, names, kept)
 				})
 			}
@@ -274,7 +274,7 @@ func (c *certificates) listenHTTP(ctx context.Context) net.Listener {
 	}
 	l, err := n.env.Listen(ctx, "tcp", n.cfg.Listen.HTTP)
 	if err != nil {
-		n.board.Set(alerts.Condition{Name: alerts.HTTPPortUnavailable, Severity: alerts.SeverityNotice,
+		n.alerts.Set(alerts.Condition{Name: alerts.HTTPPortUnavailable, Severity: alerts.SeverityNotice,
 			Text:     sentence("browsers are not redirected to HTTPS, and no public certificate can be obtained: " + err.Error()),
 			NextStep: "Stop the program that is using the port and restart Posthouse, or set listen.http to off."})
 		return nil

@@ -64,7 +64,7 @@ func (c *certificates) open() error {
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		n.log.Error("cannot read the TLS certificate; requesting a new one", "err", err)
-		n.board.Set(alerts.Condition{Name: alerts.CertificateDamaged, Severity: alerts.SeverityNotice,
+		n.alerts.Set(alerts.Condition{Name: alerts.CertificateDamaged, Severity: alerts.SeverityNotice,
 			Text: sentence("the TLS certificate could not be read and is being replaced: " + err.Error())})
 	}
 	own, err := ca.SelfSigned(n.cfg.Host, n.now(), n.env.Random)
@@ -129,9 +129,9 @@ func (c *certificates) watchFiles(ctx context.Context) error {
 		err := c.reload()
 		switch {
 		case err == nil:
-			c.n.board.Clear(alerts.CertificateFilesUnusable, "")
+			c.n.alerts.Clear(alerts.CertificateFilesUnusable, "")
 		case failed:
-			c.n.board.Set(alerts.Condition{Name: alerts.CertificateFilesUnusable, Severity: alerts.SeverityWarning,
+			c.n.alerts.Set(alerts.Condition{Name: alerts.CertificateFilesUnusable, Severity: alerts.SeverityWarning,
 				Text:     sentence("the renewed TLS certificate cannot be used, so the old one is still being served: " + err.Error()),
 				NextStep: "Check the two files specified under [tls] in the configuration file."})
 		}
@@ -316,7 +316,7 @@ func (c *certificates) renew(ctx context.Context, ask func(ctx context.Context, 
 	if err := c.n.env.Files.Write(c.path("tls.pem"), text, 0o600); err != nil {
 		return err
 	}
-	c.n.board.Clear(alerts.CertificateDamaged, "")
+	c.n.alerts.Clear(alerts.CertificateDamaged, "")
 	c.current.Store(&pair)
 	return nil
 }
@@ -329,7 +329,7 @@ func (c *certificates) atMaster(ctx context.Context, changed <-chan struct{}, f 
 		return nil
 	}
 	for said := ""; ; {
-		lead := n.live.wait()
+		lead := n.Changes.Wait()
 		var again <-chan time.Time
 		if e := n.elections.elected(); e != nil && e.State().Master == n.id {
 			lead = nil // who leads is looked at again below
@@ -345,7 +345,7 @@ func (c *certificates) atMaster(ctx context.Context, changed <-chan struct{}, f 
 				again = time.After(next)
 			}
 		} else if c.common.IsShared() {
-			n.board.Clear(alerts.PublicCertificateFailed, strings.ToLower(n.state.Settings().ClientName)) // who leads now says it
+			n.alerts.Clear(alerts.PublicCertificateFailed, strings.ToLower(n.state.Settings().ClientName)) // who leads now says it
 		}
 		select {
 		case <-lead:
@@ -380,10 +380,10 @@ func (c *certificates) keepCertificate(ctx context.Context, changed <-chan struc
 		wait := renewal.OfficeCheckInterval
 		switch err := n.certs.renew(ctx, ask); {
 		case err == nil || c.given.IsSufficient(n.cfg.Host):
-			n.board.Clear(alerts.CertificateMissing, "")
+			n.alerts.Clear(alerts.CertificateMissing, "")
 		default:
 			wait = renewal.OfficeRetryInterval
-			n.board.Set(missingCertificate(err))
+			n.alerts.Set(missingCertificate(err))
 		}
 		select {
 		case <-changed:

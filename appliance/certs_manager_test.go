@@ -58,7 +58,7 @@ func TestACertificateFromFilesIsReadAgainWhenItChanges(t *testing.T) {
 			return string(pair.Certificate[0])
 		}
 		first := issue(true, true)
-		n := &Node{cfg: &files, log: slog.New(slog.DiscardHandler), lifecycle: lifecycle{board: alerts.New(nil)}, state: domain.NewMachine(),
+		n := &Node{cfg: &files, log: slog.New(slog.DiscardHandler), lifecycle: lifecycle{alerts: alerts.New(nil)}, state: domain.NewMachine(),
 			env: Environment{Now: time.Now}}
 		c := newCertificates(n)
 		if err := c.open(); err != nil {
@@ -75,7 +75,7 @@ func TestACertificateFromFilesIsReadAgainWhenItChanges(t *testing.T) {
 			if err != nil || string(shown.Certificate[0]) != want {
 				t.Errorf("%s: clients see another certificate (%v)", what, err)
 			}
-			if cs := n.board.Conditions(); len(cs) != conditions {
+			if cs := n.alerts.Conditions(); len(cs) != conditions {
 				t.Errorf("%s: conditions %v", what, cs)
 			}
 		}

@@ -48,10 +48,10 @@ func (ms *members) part() Part {
 			api.Tokens.Handle(ms.Tokens), api.CreateToken.Handle(ms.CreateToken), api.RevokeToken.Handle(api.NoResult(ms.RevokeToken)),
 			api.PendingNodes.Handle(ms.PendingNodes), api.ApproveJoin.Handle(api.NoResult(ms.Approve)),
 			api.RejectJoin.Handle(api.NoResult(ms.Reject)),
-			api.ChangeNode.HandleWithConfirmation(n.questions.ChangeNode, api.NoResult(ms.ChangeNode)),
-			api.RevokeNode.HandleWithConfirmation(n.questions.RevokeNode, api.NoResult(ms.RevokeNode)),
-			api.RemoveNode.HandleWithConfirmation(n.questions.RemoveNode, api.NoResult(ms.RemoveNode)),
-			api.TransferMaster.Handle(api.NoResult(n.elections.Transfer)), api.Promote.HandleWithConfirmation(n.questions.Promote,
+			api.ChangeNode.HandleWithConfirmation(n.confirmations.ChangeNode, api.NoResult(ms.ChangeNode)),
+			api.RevokeNode.HandleWithConfirmation(n.confirmations.RevokeNode, api.NoResult(ms.RevokeNode)),
+			api.RemoveNode.HandleWithConfirmation(n.confirmations.RemoveNode, api.NoResult(ms.RemoveNode)),
+			api.TransferMaster.Handle(api.NoResult(n.elections.Transfer)), api.Promote.HandleWithConfirmation(n.confirmations.Promote,
 				n.elections.Promote),
 			api.Follow.Handle(api.NoResult(n.elections.Follow)),
 			api.DiscardedChanges.Handle(n.elections.DiscardedChanges),
@@ -112,7 +112,7 @@ func dialled(x *domain.Node) []string {
 // Init implements api.Init. It creates a new mesh with this node as its first member.
 func (ms *members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.InitResult, error) {
 	n := ms.n
-	if err := n.started(); err != nil {
+	if err := n.CheckStarted(); err != nil {
 		return apitypes.InitResult{}, err
 	}
 	// One that serves and is no member yet began to found a mesh and failed.
@@ -251,7 +251,7 @@ func (ms *members) firstLineage(ctx context.Context) (mesh.ID, error) {
 	ms.clearJoin()
 	n.elections.becomeMember()
 	for {
-		changed := n.live.wait()
+		changed := n.Changes.Wait()
 		if n.elections.elected() != nil {
 			break
 		}
@@ -279,7 +279,7 @@ func noneToAsk(context.Context, []byte) ([]byte, error) {
 // fetches the current member list instead. Join implements api.Join.
 func (ms *members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	n := ms.n
-	if err := n.started(); err != nil {
+	if err := n.CheckStarted(); err != nil {
 		return err
 	}
 	phase := *n.peers.phase.Load()
@@ -320,7 +320,7 @@ func (ms *members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	if revoked {
 		ms.joinLine("this office was revoked; it restarts with a new key and keeps its mail")
 		n.peers.setPhase(mesh.Joining)
-		n.running.fail(&RestartError{intent: in})
+		n.Running.Fail(&RestartError{intent: in})
 		return nil
 	}
 	n.peers.setPhase(mesh.Joining)
@@ -351,7 +351,7 @@ func (ms *members) clearProgress() {
 // ProbeJoinAddress returns the join address and verification code of the node that responds at the
 // given name. It implements api.ProbeJoinAddress.
 func (ms *members) ProbeJoinAddress(ctx context.Context, at string) (apitypes.JoinEndpoint, error) {
-	if err := ms.n.started(); err != nil {
+	if err := ms.n.CheckStarted(); err != nil {
 		return apitypes.JoinEndpoint{}, err
 	}
 	addr, code, err := ms.joiner(false).Probe(ctx, at)
@@ -374,7 +374,7 @@ func (ms *members) startJoin(in join.Intent) {
 	ms.joinStop, ms.joinEnded = cancel, ended
 	ms.progress = nil
 	ms.mu.Unlock()
-	ms.n.running.run("join", func(g context.Context) error {
+	ms.n.Running.Go("join", func(g context.Context) error {
 		defer close(ended)
 		stop := context.AfterFunc(g, cancel)
 		defer stop()
@@ -386,9 +386,9 @@ func (ms *members) startJoin(in join.Intent) {
 
 // clearJoin forgets why an earlier try to join failed.
 func (ms *members) clearJoin() {
-	for _, c := range ms.n.board.Conditions() {
+	for _, c := range ms.n.alerts.Conditions() {
 		if c.Subject == "join" {
-			ms.n.board.Clear(c.Name, c.Subject)
+			ms.n.alerts.Clear(c.Name, c.Subject)
 		}
 	}
 }
@@ -402,7 +402,7 @@ func (ms *members) joiner(plain bool) *join.Joiner {
 				CommandLevel: domain.Level, SealKey: n.key.SealKey(), BranchOnly: plain}
 		},
 		Now:       n.now,
-		LookupSRV: ms.lookUpSRV, LookupHost: n.env.typed.LookupHost, Dial: ms.dialDoor,
+		LookupSRV: ms.lookUpSRV, LookupHost: n.env.SearchResolver.LookupHost, Dial: ms.dialDoor,
 		OnProgress: func(string) {}, OnFailure: func(*join.Failure) {},
 		SaveAddresses: func(name string, addrs []string) {
 			n.record.change(func(r *record) { r.JoinAddresses = map[string][]string{name: addrs} })
@@ -422,13 +422,13 @@ func (ms *members) join(ctx context.Context, in join.Intent) {
 	}
 	j.OnProgress, j.NeedsMerge = ms.joinLine, n.isArriving()
 	j.OnFailure = func(f *join.Failure) {
-		n.board.Set(alerts.Condition{Name: f.Code, Subject: "join", Severity: alerts.SeverityCritical,
+		n.alerts.Set(alerts.Condition{Name: f.Code, Subject: "join", Severity: alerts.SeverityCritical,
 			Text:     "This office has not joined yet: " + f.Text,
 			NextStep: f.NextStep})
 		ms.joinLine(f.Error())
-		for _, c := range n.board.Conditions() {
+		for _, c := range n.alerts.Conditions() {
 			if c.Subject == "join" && c.Name != f.Code {
-				n.board.Clear(c.Name, c.Subject)
+				n.alerts.Clear(c.Name, c.Subject)
 			}
 		}
 	}
@@ -450,7 +450,7 @@ func (ms *members) join(ctx context.Context, in join.Intent) {
 	ms.clearJoin()
 	if a.Node != n.id {
 		// Its key was admitted before, and its record was lost since.
-		n.running.fail(fmt.Errorf("the mesh has this key registered to node %s; a restart with that node ID is required", a.Node))
+		n.Running.Fail(fmt.Errorf("the mesh has this key registered to node %s; a restart with that node ID is required", a.Node))
 		return
 	}
 	n.peers.setPeers(nil)
@@ -478,12 +478,12 @@ func (ms *members) joinLine(line string) {
 	ms.mu.Unlock()
 	if !seen {
 		ms.n.logger("join").Info(line)
-		ms.n.live.send()
+		ms.n.Changes.Send()
 	}
 }
 
 func (ms *members) lookUpSRV(ctx context.Context, name string) ([]string, error) {
-	_, srvs, err := ms.n.env.typed.LookupSRV(ctx, "posthouse", "udp", name)
+	_, srvs, err := ms.n.env.SearchResolver.LookupSRV(ctx, "posthouse", "udp", name)
 	if err != nil {
 		return nil, err
 	}
@@ -559,13 +559,13 @@ func (ms *members) keepDoor(ctx context.Context) error {
 		Company:      n.identifyCompany, Merge: n.merges.HandleOffer,
 	}
 	g := newGroup(func(error) {})
-	defer g.stop()
+	defer g.Stop()
 	for {
 		c, err := l.Accept(ctx)
 		if err != nil {
 			return nil // the link or this node stops
 		}
-		g.run("joining", func(ctx context.Context) error {
+		g.Go("joining", func(ctx context.Context) error {
 			s := &join.Session{Conn: c, SetDeadline: c.SetDeadline, PeerKey: c.Key, Exporter: c.Exporter}
 			if err := d.Serve(ctx, s, c.Addr); err != nil {
 				n.logger("join").Info("a node did not complete its join", "from", c.Addr.String(), "err", err)

@@ -31,7 +31,7 @@ func running(t testing.TB, dir string) (n *Node, stop func()) {
 			t.Error(err)
 		}
 	}()
-	for changed := n.live.wait(); n.ready() != nil; changed = n.live.wait() {
+	for changed := n.Changes.Wait(); n.CheckReady() != nil; changed = n.Changes.Wait() {
 		select {
 		case <-changed:
 		case <-ended:

@@ -51,7 +51,7 @@ func newCatchUp(n *Node) *catchUp {
 // start begins to hold back requests. It is called once, before a member loads its domain state.
 func (c *catchUp) start(g *group) {
 	c.pending.Store(true)
-	g.run("catch-up", c.run)
+	g.Go("catch-up", c.run)
 }
 
 // run returns when this office has caught up, is isolated, or has waited for the longest time allowed.

@@ -71,7 +71,7 @@ func (el *elections) membership(ctx context.Context) error {
 	e, err := election.New(election.Config{Self: n.id, TakeBack: time.Duration(n.cfg.TakeBackDelay)}, election.Deps{
 		Machine: n.state, Storage: storage, Network: raftNetwork{n, l}, Forward: forwarder{n}, Members: el.voters,
 		Trusted: func(id mesh.NodeID) bool { return !n.rollback.IsRolledBack(id) }, MayLead: el.mayLead, Refused: el.refusedLeader,
-		GivenUp: n.reunion.SaveChanges,
+		GivenUp: n.reconciler.SaveChanges,
 		Reached: n.peers.reached, Since: el.commandsSince, Now: n.now, Rand: n.env.Random, Logger: n.logger("election"),
 	})
 	if err != nil {
@@ -79,7 +79,7 @@ func (el *elections) membership(ctx context.Context) error {
 	}
 	stop := e.Watch(func(s election.State) {
 		n.peers.refreshView()
-		n.live.send()         // of what the view does not show, too
+		n.Changes.Send()      // of what the view does not show, too
 		poke(n.peers.changed) // mail may have to go another way
 		el.logMaster(s)
 		el.logUnreadable()
@@ -91,16 +91,16 @@ func (el *elections) membership(ctx context.Context) error {
 	el.mu.Unlock()
 	n.peers.setPhase(mesh.Serving)
 	talk := newGroup(func(error) {})
-	defer talk.stop()
-	talk.run("version", el.reportVersion)
-	talk.run("gossip", func(ctx context.Context) error {
+	defer talk.Stop()
+	talk.Go("version", el.reportVersion)
+	talk.Go("gossip", func(ctx context.Context) error {
 		err := n.peers.gossip.Run(ctx)
 		if err != nil {
 			n.logger("gossip").Error("gossip stopped", "err", err)
 		}
 		return err
 	})
-	talk.run("restored", func(ctx context.Context) error {
+	talk.Go("restored", func(ctx context.Context) error {
 		select {
 		case <-e.Ready():
 			close(el.restored)
@@ -214,7 +214,7 @@ func (el *elections) untilFounded(ctx context.Context) bool {
 		return false
 	}
 	for {
-		changed := el.n.live.wait()
+		changed := el.n.Changes.Wait()
 		if el.n.state.Founded() {
 			return true
 		}
@@ -255,7 +255,7 @@ func (el *elections) refusedLeader(id mesh.NodeID) {
 	if c, ok := n.members.candidateHost(); ok {
 		next = fmt.Sprintf("If that office became a master candidate while this office was unreachable, run: posthouse join %s. ", c) + next
 	}
-	n.board.Set(alerts.Condition{Name: alerts.MasterRejected, Subject: x.Name, Severity: alerts.SeverityWarning,
+	n.alerts.Set(alerts.Condition{Name: alerts.MasterRejected, Subject: x.Name, Severity: alerts.SeverityWarning,
 		Text: fmt.Sprintf("%s is a branch-only office but claims to be the master. This office does not recognize that claim.",
 			x.Name),
 		NextStep: next})
@@ -293,7 +293,7 @@ func (el *elections) onMaster(ctx context.Context, c call, f func() error) error
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
 	for {
-		changed := el.n.live.wait()
+		changed := el.n.Changes.Wait()
 		master, err := el.master(ctx)
 		switch {
 		case err != nil:
@@ -400,7 +400,7 @@ func (el *elections) waitMaster(ctx context.Context, f func(mesh.NodeID) bool) b
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for {
-		changed := el.n.live.wait()
+		changed := el.n.Changes.Wait()
 		if f(el.elected().State().Master) {
 			return true
 		}
@@ -467,7 +467,7 @@ func (el *elections) Follow(_ context.Context, name string) error {
 		el.followed = map[mesh.NodeID]bool{}
 	}
 	el.followed[x.ID] = true
-	n.board.Clear(alerts.MasterRejected, x.Name)
+	n.alerts.Clear(alerts.MasterRejected, x.Name)
 	return nil
 }
 
@@ -589,7 +589,7 @@ func (el *elections) DiscardedChanges(context.Context) ([]apitypes.DiscardedChan
 // changes that were lost in a manual promotion to master. It also clears the list of addresses that
 // users did not get back when their lost accounts were recreated.
 func (el *elections) ClearDiscardedChanges(ctx context.Context, _ api.None) error {
-	if err := el.n.reunion.Dismiss(); err != nil {
+	if err := el.n.reconciler.Dismiss(); err != nil {
 		return err
 	}
 	if e := el.elected(); e != nil {

@@ -35,13 +35,13 @@ func (g *changeGate) leave() {
 	g.mu.Lock()
 	g.active--
 	g.mu.Unlock()
-	g.finished.send()
+	g.finished.Send()
 }
 
 // freeze refuses new proposals until thaw is called, and waits for those in progress.
 func (g *changeGate) freeze(ctx context.Context) error {
 	for {
-		finished := g.finished.wait()
+		finished := g.finished.Wait()
 		g.mu.Lock()
 		g.isFrozen = true
 		active := g.active

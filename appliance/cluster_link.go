@@ -62,10 +62,10 @@ func (n *Node) runMesh(ctx context.Context, g *group, early map[string]*link.Lis
 	if err := n.peers.buildGossip(func() { poke(changed); poke(news) }); err != nil {
 		return err
 	}
-	g.run("membership", n.elections.membership)
+	g.Go("membership", n.elections.membership)
 	rec := n.record.get()
 	if rec.Member {
-		n.setStage("users and settings are loading")
+		n.SetStage("users and settings are loading")
 		n.catchUp.start(g)
 		n.elections.becomeMember()
 		select {
@@ -81,7 +81,7 @@ func (n *Node) runMesh(ctx context.Context, g *group, early map[string]*link.Lis
 			e.Kick()
 		}
 		n.parts.changed(c)
-		n.live.send()
+		n.Changes.Send()
 	})
 	stopLink := n.link.Watch(func(e link.Event) {
 		if e.Up {
@@ -96,12 +96,12 @@ func (n *Node) runMesh(ctx context.Context, g *group, early map[string]*link.Lis
 		poke(changed)
 		poke(news)
 	})
-	g.run("watchers", func(ctx context.Context) error { <-ctx.Done(); stopState(); stopLink(); return nil })
-	g.run("peer history", n.rollback.Run)
-	g.run("rollback rechecks", n.rollback.RunRechecks)
-	g.run("rollback check", func(ctx context.Context) error { return n.rollback.askPeers(ctx, up) })
-	g.run("indirect routes", func(ctx context.Context) error { return n.peers.detours(ctx, news) })
-	g.run("peers", func(ctx context.Context) error { return n.peers.keepPeers(ctx, changed) })
+	g.Go("watchers", func(ctx context.Context) error { <-ctx.Done(); stopState(); stopLink(); return nil })
+	g.Go("peer history", n.rollback.Run)
+	g.Go("rollback rechecks", n.rollback.RunRechecks)
+	g.Go("rollback check", func(ctx context.Context) error { return n.rollback.askPeers(ctx, up) })
+	g.Go("indirect routes", func(ctx context.Context) error { return n.peers.detours(ctx, news) })
+	g.Go("peers", func(ctx context.Context) error { return n.peers.keepPeers(ctx, changed) })
 	running := n.parts
 	if n.isArriving() {
 		running, n.members.resumed = arrivalParts(n), n.switchover.Plan().Intent

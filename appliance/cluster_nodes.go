@@ -93,9 +93,9 @@ func (ms *members) CreateToken(ctx context.Context, r apitypes.TokenRequest) (ap
 // openDoor is where a new node can join: at this one, unless another office found that it does
 // not answer from outside; then at the first of the others that does.
 func (ms *members) openDoor(others []*domain.Node) string {
-	if here, _ := ms.n.reaching.of(ms.n.id); here.Join == reachability.Unreachable {
+	if here, _ := ms.n.reachability.of(ms.n.id); here.Join == reachability.Unreachable {
 		for _, x := range others {
-			if there, _ := ms.n.reaching.of(x.ID); there.Join == reachability.Reachable && there.JoinAddress != "" {
+			if there, _ := ms.n.reachability.of(x.ID); there.Join == reachability.Reachable && there.JoinAddress != "" {
 				return there.JoinAddress
 			}
 		}
@@ -284,7 +284,7 @@ func (ms *members) ChangeNode(ctx context.Context, r apitypes.NodeChange) error 
 		}
 	}
 	if r.MX != nil {
-		if err := ms.n.reaching.setKeepsMX(ctx, x, *r.MX); err != nil {
+		if err := ms.n.reachability.setKeepsMX(ctx, x, *r.MX); err != nil {
 			return err
 		}
 	} else {

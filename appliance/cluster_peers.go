@@ -54,7 +54,7 @@ func newPeers(n *Node) *peers {
 func (ps *peers) setPhase(s mesh.State) {
 	ps.phase.Store(&s)
 	ps.publishTags()
-	ps.n.live.send()
+	ps.n.Changes.Send()
 }
 
 // keepPeers keeps the link's peers as the domain state has them. Nothing waits for
@@ -151,7 +151,7 @@ func (ps *peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 	if here >= 0 && !nodes[here].Member() {
 		ps.setAdmitted(nil)
 		n.peers.setPhase(mesh.Left)
-		n.board.Set(status.RevokedCondition)
+		n.alerts.Set(status.RevokedCondition)
 		return nil, nil
 	}
 	told := n.members.toldMembers() // newer than the copy here
@@ -205,7 +205,7 @@ func (ps *peers) lookUp(ctx context.Context, names []string) map[string][]netip.
 			if err != nil {
 				return
 			}
-			found, err := ps.n.env.typed.LookupNetIP(ctx, "ip", host)
+			found, err := ps.n.env.SearchResolver.LookupNetIP(ctx, "ip", host)
 			if err != nil || len(found) == 0 {
 				return
 			}
@@ -295,7 +295,7 @@ func (ps *peers) refreshView() {
 	v.Starting = !ps.settled.Load()
 	ps.view.Store(v)
 	if !sameView(old, v) {
-		n.live.send()
+		n.Changes.Send()
 	}
 }
 
@@ -334,7 +334,7 @@ func (ps *peers) revoked() bool { return *ps.phase.Load() == mesh.Left || ps.ref
 // it until it has the domain state.
 func (ps *peers) refusedByAll() bool {
 	n := ps.n
-	if n.ready() != nil || n.link.Connected() { // asked for each message
+	if n.CheckReady() != nil || n.link.Connected() { // asked for each message
 		return false
 	}
 	if e := n.elections.elected(); e != nil && e.State().Master == n.id {

@@ -148,7 +148,7 @@ func (r *reaching) of(id mesh.NodeID) (reachability.Result, bool) {
 // Reachability returns the result of the last test of whether an office is reachable from the
 // Internet, or nil if the office has not been tested.
 func (o offices) Reachability(id mesh.NodeID) *apitypes.Reachability {
-	r, ok := o.n.reaching.of(id)
+	r, ok := o.n.reachability.of(id)
 	if !ok {
 		return nil
 	}

@@ -94,7 +94,7 @@ func (ms *members) joinAgain(ctx context.Context, in join.Intent) error {
 	ms.told.Store(&a.Peers)
 	poke(n.peers.changed)
 	current := make(chan struct{})
-	n.running.run("join", func(ctx context.Context) error {
+	n.Running.Go("join", func(ctx context.Context) error {
 		for n.elections.current(ctx) != nil {
 			select {
 			case <-time.After(time.Second):
@@ -104,9 +104,9 @@ func (ms *members) joinAgain(ctx context.Context, in join.Intent) error {
 		}
 		ms.told.CompareAndSwap(&a.Peers, nil) // the domain state has them now
 		for _, p := range a.Peers {
-			n.board.Clear(alerts.MasterRejected, p.Name)
+			n.alerts.Clear(alerts.MasterRejected, p.Name)
 		}
-		n.live.send()
+		n.Changes.Send()
 		close(current)
 		return nil
 	})

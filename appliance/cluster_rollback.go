@@ -60,7 +60,7 @@ func (r *recovery) open() {
 			}
 			return ids
 		},
-		QueryStatus: r.askStanding, LogEnd: n.journal.Applied, PublishLogEnd: n.peers.publishTags, OnRollback: n.live.send, NodeName: n.nodeName,
+		QueryStatus: r.askStanding, LogEnd: n.journal.Applied, PublishLogEnd: n.peers.publishTags, OnRollback: n.Changes.Send, NodeName: n.nodeName,
 		Logger: n.logger("mesh"),
 	})
 }
@@ -103,7 +103,7 @@ func (r *recovery) setCut(f func()) { r.mu.Lock(); r.cutSessions = f; r.mu.Unloc
 // older copy of its disk itself. It is asked again until it has caught up.
 func (r *recovery) askPeers(ctx context.Context, up <-chan mesh.NodeID) error {
 	g := newGroup(func(error) {})
-	defer g.stop()
+	defer g.Stop()
 	for {
 		var id mesh.NodeID
 		select {
@@ -111,7 +111,7 @@ func (r *recovery) askPeers(ctx context.Context, up <-chan mesh.NodeID) error {
 		case <-ctx.Done():
 			return nil
 		}
-		g.run("standing", func(ctx context.Context) error {
+		g.Go("standing", func(ctx context.Context) error {
 			for {
 				a, err := r.askStanding(ctx, id, 0)
 				switch {
@@ -181,7 +181,7 @@ func (r *recovery) reconcile(ctx context.Context, peer mesh.NodeID, a rollback.S
 		return
 	}
 	log := n.logger("mesh")
-	if err := n.waiting.HoldOutbound(ctx); err != nil {
+	if err := n.queueAdmin.HoldOutbound(ctx); err != nil {
 		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
 	}
 	if !n.mailboxes.moves.IsRestoredOffice() { // a restore has its own notice
@@ -195,7 +195,7 @@ func (r *recovery) reconcile(ctx context.Context, peer mesh.NodeID, a rollback.S
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			n.running.fail(fmt.Errorf("renew the mailboxes after a rollback: %w", err))
+			n.Running.Fail(fmt.Errorf("renew the mailboxes after a rollback: %w", err))
 		}
 		return
 	}
@@ -257,7 +257,7 @@ func (r *recovery) alertRollback() {
 		c.NextStep = "Outgoing external mail that may already have been sent is on hold. Review it with posthouse queue list, then release " +
 			"or delete it."
 	}
-	r.n.board.Set(c)
+	r.n.alerts.Set(c)
 }
 
 // reportableDamage returns the election's description of damage, or "" if it needs no alert. The

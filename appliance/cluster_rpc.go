@@ -158,7 +158,7 @@ func (cs calls) serve(ctx context.Context, peer mesh.NodeID, c *call) ([]byte, e
 	case c.Method == callStanding:
 		return cbor.Marshal(n.rollback.Status(peer))
 	case c.Method == callReach:
-		return n.reaching.answer(ctx, peer, c.Body)
+		return n.reachability.answer(ctx, peer, c.Body)
 	case c.Method == callACME:
 		return n.certs.answerHere(string(c.Body))
 	case c.Method == callLearn:

@@ -15,7 +15,7 @@ import (
 func (n *Node) serveStreams(ctx context.Context, l *link.Listener, part string, serve func(context.Context, *link.Conn) error) error {
 	defer l.Close()
 	g := newGroup(func(error) {})
-	defer g.stop()
+	defer g.Stop()
 	for {
 		c, err := l.Accept(ctx)
 		if err != nil {
@@ -24,7 +24,7 @@ func (n *Node) serveStreams(ctx context.Context, l *link.Listener, part string, 
 			}
 			return err
 		}
-		g.run(part+" stream", func(ctx context.Context) error {
+		g.Go(part+" stream", func(ctx context.Context) error {
 			if err := serve(ctx, c); err != nil {
 				n.logger(part).Debug("stream ended", "peer", n.nodeName(c.Peer()), "err", err)
 			}

@@ -45,7 +45,7 @@ func mailPart(n *Node) Part {
 				},
 				OnJunkMove: func(box mesh.MailboxID, spam bool, text transport.Body) {
 					n.filter.QueueTraining(spam, text)
-					n.people.OnSpamReport(box, spam, text)
+					n.userData.OnSpamReport(box, spam, text)
 				},
 			})
 			if n.words != nil {
@@ -100,7 +100,7 @@ func (n *Node) OpenMailbox(ctx context.Context, userID mesh.ID, mailbox mesh.Mai
 	if box.Home == n.id {
 		return open(ctx, u, mailbox)
 	}
-	return access.NewClient(n.nodeName(box.Home), path, mailbox, n.people.Transport(box.Home, u.Address)), nil
+	return access.NewClient(n.nodeName(box.Home), path, mailbox, n.userData.Transport(box.Home, u.Address)), nil
 }
 
 type openMail = func(context.Context, *domain.User, mesh.MailboxID) (access.Mail, error)
@@ -158,4 +158,4 @@ func (m mailAccess) here(ctx context.Context, mailbox mesh.MailboxID) (*access.M
 
 // Calendars returns the calendar store of the users hosted at this office. It is available only
 // while the node is running.
-func (n *Node) Calendars() *calendars.Store { return n.people.Calendars() }
+func (n *Node) Calendars() *calendars.Store { return n.userData.Calendars() }

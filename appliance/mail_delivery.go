@@ -24,7 +24,7 @@ func (n *Node) arrive(ctx context.Context, d *mailstore.Delivery) error {
 		if d.Draft == nil {
 			a.Body = n.journal.Body(d.Source)
 		}
-		if slices.ContainsFunc(n.people.Rules().ForwardingAddresses(a.Recipient.Mailbox), n.forwardingPolicy().LeadsOutside) {
+		if slices.ContainsFunc(n.userData.Rules().ForwardingAddresses(a.Recipient.Mailbox), n.forwardingPolicy().LeadsOutside) {
 			if err := n.catchUp.waitBeforeForwarding(ctx); err != nil {
 				return err
 			}

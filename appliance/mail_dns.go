@@ -61,7 +61,7 @@ func (s *sending) gravity() alerts.Severity {
 
 // dns does api.DomainDNS.
 func (s *sending) dns(ctx context.Context, r apitypes.DNSRequest) ([]apitypes.DNSRecord, error) {
-	if err := s.n.started(); err != nil {
+	if err := s.n.CheckStarted(); err != nil {
 		return nil, err
 	}
 	if !s.n.state.Founded() {
@@ -127,12 +127,12 @@ func (s *sending) facts(ctx context.Context, check bool) (all []dnsrecords.Confi
 	}
 	places := s.places(ctx, members, f.LANAddress)
 	for i, x := range members {
-		tried, _ := n.reaching.of(x.ID)
+		tried, _ := n.reachability.of(x.ID)
 		f.Servers = append(f.Servers, dnsrecords.Server{Name: x.Name, Host: x.Host, ClientHost: x.ClientName,
 			Addresses:    dnsrecords.PublicAddresses(places[i].now),
 			AllAddresses: places[i].now,
 			BranchOnly:   !x.Candidate(), IsMX: x.MX, SendsOutbound: s.gateway(x),
-			ForceMX: n.reaching.keepsMX(x), SMTPPortClosed: tried.Mail == reachability.Unreachable,
+			ForceMX: n.reachability.keepsMX(x), SMTPPortClosed: tried.Mail == reachability.Unreachable,
 			MeshPortClosed: tried.Join == reachability.Unreachable})
 		f.FormerLocations = append(f.FormerLocations, dnsrecords.FormerLocation{Office: x.Name, Addresses: places[i].former})
 	}
@@ -178,7 +178,7 @@ func (s *sending) places(ctx context.Context, offices []*domain.Node, here netip
 			p := dnsrecords.Location{Resolved: s.addresses(ctx, x), Recorded: saidAddresses(x), Observed: seen[x.ID]}
 			port, _ := strconv.ParseUint(n.peers.meshPort(x.ID), 10, 16)
 			out[i].now, out[i].former = p.Addresses(func(a netip.Addr) bool {
-				return n.reaching.prober.Responds(ctx, x.ID, x.Host, netip.AddrPortFrom(a, uint16(port)))
+				return n.reachability.prober.Responds(ctx, x.ID, x.Host, netip.AddrPortFrom(a, uint16(port)))
 			})
 			if len(dnsrecords.PublicAddresses(out[i].now)) == 0 { // the DNS that is asked here may have private ones
 				out[i].now = append(out[i].now, dnsrecords.PublicAddresses(p.Recorded)...)
@@ -262,7 +262,7 @@ func (s *sending) servePolicy(w http.ResponseWriter, _ *http.Request) {
 
 // certified reports whether others trust the certificate of one of our exchangers.
 func (s *sending) certified(ctx context.Context, host string) error {
-	c, err := s.n.env.dialHost(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(cmp.Or(s.n.cfg.SMTPOutPort, 25))))
+	c, err := s.n.env.DialAbsolute(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(cmp.Or(s.n.cfg.SMTPOutPort, 25))))
 	if err != nil {
 		return err
 	}

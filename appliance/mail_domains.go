@@ -38,8 +38,8 @@ func domainsPart(n *Node) Part {
 	d := domains{n}
 	return Part{Name: "domains", OnChange: d.changed, Ops: []api.Route{
 		api.Domains.Handle(d.List), api.CreateDomain.Handle(d.Create),
-		api.ChangeDomain.HandleWithConfirmation(n.questions.ChangeDomain, d.Change),
-		api.DeleteDomain.HandleWithConfirmation(n.questions.DeleteDomain, api.NoResult(d.Delete)),
+		api.ChangeDomain.HandleWithConfirmation(n.confirmations.ChangeDomain, d.Change),
+		api.DeleteDomain.HandleWithConfirmation(n.confirmations.DeleteDomain, api.NoResult(d.Delete)),
 	}}
 }
 
@@ -319,10 +319,10 @@ func (s movedInSource) again(ctx context.Context, leg *transport.Leg, to transpo
 
 func (d domains) reached(name, host string, err error) {
 	if err == nil {
-		d.n.board.Clear(alerts.OldServerUnreachable, name)
+		d.n.alerts.Clear(alerts.OldServerUnreachable, name)
 		return
 	}
-	d.n.board.Set(alerts.Condition{Name: alerts.OldServerUnreachable, Subject: name, Severity: alerts.SeverityWarning,
+	d.n.alerts.Set(alerts.Condition{Name: alerts.OldServerUnreachable, Subject: name, Severity: alerts.SeverityWarning,
 		Text:     fmt.Sprintf("Mail for users who have not been migrated yet is queued: the old server %s is not responding.", host),
 		NextStep: "Start that server, or specify another one: posthouse domain set " + name + " --unknown-to HOST."})
 }
@@ -336,7 +336,7 @@ func (d domains) changed(c domain.Change) {
 		for _, name := range x.Names() {
 			if d.unknownTo(name) == "" {
 				d.n.queue.Room(transport.Destination{Scope: transport.ScopeOutside, Domain: mesh.DomainKey(name)})
-				d.n.board.Clear(alerts.OldServerUnreachable, mesh.DomainKey(name))
+				d.n.alerts.Clear(alerts.OldServerUnreachable, mesh.DomainKey(name))
 			}
 		}
 	}

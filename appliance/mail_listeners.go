@@ -54,7 +54,7 @@ func (ds doors) intakeInto(c custody) *intake.Intake {
 	n := ds.n
 	return intake.New(intake.Deps{
 		Now: n.now, Node: n.id, Host: func() string { return n.cfg.Host }, NewDraft: n.journal.NewDraft, Admit: n.journal.Admit,
-		Router: recallRouter{n.people.WrapRouter(c), n}, MaySend: lookup{n}.mayWrite, Random: n.env.Random,
+		Router: recallRouter{n.userData.WrapRouter(c), n}, MaySend: lookup{n}.mayWrite, Random: n.env.Random,
 		History: n.history, Filter: n.filter, Ours: n.isOffice,
 	})
 }
@@ -77,7 +77,7 @@ func (ds doors) openSMTP(g *group) (drain func(), err error) {
 	if err != nil {
 		return func() {}, err
 	}
-	g.run("sessions", func(ctx context.Context) error { return ds.endSessions(ctx, smtp.EndUser, smtp.Recheck) })
+	g.Go("sessions", func(ctx context.Context) error { return ds.endSessions(ctx, smtp.EndUser, smtp.Recheck) })
 	ds.servePrograms(g, in)
 	ds.servePassedOn(g, serviceSubmission, func(ctx context.Context, s *link.Conn, who passedOn) error {
 		smtp.Resume(ctx, smtpd.Client{Conn: s, Remote: who.from, Helo: who.Helo, TLS: who.TLS},
@@ -113,11 +113,11 @@ func (ds doors) openIMAP(g *group) (drain func(), err error) {
 		Login: n.logins.imapLogin, Failures: &n.logins.failures, Mailbox: n.mail.Mailbox,
 		MaxMessage: settings{n}.maxMessage, TLS: n.certs.config(), Log: n.logger("imapd"), Shared: n.sharing.IMAPMailboxes,
 		Sharing: sharing.ACL{State: n.state, Resolve: n.accounts.ResolveTarget, CanReceive: userdata.IsColleague,
-			SharedFolders: n.people.SharedFolders, ShareFolder: n.people.ShareFolder},
+			SharedFolders: n.userData.SharedFolders, ShareFolder: n.userData.ShareFolder},
 		Subscriptions: sharing.Subscriptions{State: n.state, Self: n.id, Rows: n.rows, Location: subscriptionRows},
 	})
 	n.sharing.SetIMAPServer(imap)
-	g.run("sessions", func(ctx context.Context) error {
+	g.Go("sessions", func(ctx context.Context) error {
 		const reason = "your account has changed; sign in again"
 		return ds.endSessions(ctx, func(user mesh.ID) { imap.EndUser(user.String(), reason) }, func() { imap.Recheck(reason) })
 	})
@@ -152,11 +152,11 @@ func (ds doors) listen(g *group, what, address string, serve func(context.Contex
 	if address == config.Off {
 		return nil
 	}
-	l, err := ds.n.env.Listen(g.ctx, "tcp", address)
+	l, err := ds.n.env.Listen(g.Context, "tcp", address)
 	if err != nil {
 		return fmt.Errorf("open the %s: %w", what, err)
 	}
-	g.run(what, func(ctx context.Context) error { return serve(ctx, l) })
+	g.Go(what, func(ctx context.Context) error { return serve(ctx, l) })
 	return nil
 }
 

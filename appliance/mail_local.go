@@ -30,7 +30,7 @@ func (ds doors) servePrograms(g *group, in *intake.Intake) {
 	n := ds.n
 	log := n.logger("sendmail")
 	socket := config.MailSocket(n.cfg.ControlSocket)
-	l, err := n.env.Listen(g.ctx, "unix", socket)
+	l, err := n.env.Listen(g.Context, "unix", socket)
 	if err != nil {
 		log.Warn("local programs cannot send mail", "err", err)
 		return
@@ -68,8 +68,8 @@ func (ds doors) servePrograms(g *group, in *intake.Intake) {
 		},
 	})
 	server := &http.Server{Handler: s, ConnContext: sendmail.ConnContext, ReadHeaderTimeout: 10 * time.Second,
-		BaseContext: func(net.Listener) context.Context { return g.ctx }}
-	g.run("mail from programs", func(ctx context.Context) error {
+		BaseContext: func(net.Listener) context.Context { return g.Context }}
+	g.Go("mail from programs", func(ctx context.Context) error {
 		stop := context.AfterFunc(ctx, func() { server.Close() })
 		defer stop()
 		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -90,7 +90,7 @@ func tell(ctx context.Context, n *Node, person, subject, text string) error {
 func letter(ctx context.Context, n *Node, person, subject, text string) (transport.MessageID, error) {
 	l := settings{n}.language()
 	if u, ok := n.state.Login(person); ok && person != "" {
-		l = n.people.Language(u.Mailbox)
+		l = n.userData.Language(u.Mailbox)
 	}
 	return write(ctx, n, l.T("Posthouse at %s", n.cfg.Name), "", cmp.Or(person, n.storage.postmaster()), l.Translate(subject),
 		l.TranslateLines(text))

@@ -32,7 +32,7 @@ func (d lookup) Resolve(a mesh.Address) route.Resolution {
 	r := d.n.state.Resolve(a)
 	if r.Kind == domain.Unknown {
 		turning := d.n.state.Settings().Values[accounts.ConvertingAddressKey]
-		if d.n.reunion.IsPendingAddress(a) || merge.IsPendingDomain(d.n.state, a.Domain) ||
+		if d.n.reconciler.IsPendingAddress(a) || merge.IsPendingDomain(d.n.state, a.Domain) ||
 			turning != "" && d.n.state.AddressKey(a.String()) == d.n.state.AddressKey(turning) {
 			return route.Resolution{Returning: true}
 		}
@@ -257,7 +257,7 @@ func (d lookup) outside(x route.Decision) (n int) {
 // next says where a waiting recipient goes by the state and view of now.
 func (d lookup) next(r *transport.Recipient) (dest transport.Destination, gone bool) {
 	dest, known := d.routing().Next(r)
-	return dest, !known && d.n.elections.stateAge() < route.CurrentFor && !d.n.reunion.IsPendingMailbox(r.Mailbox)
+	return dest, !known && d.n.elections.stateAge() < route.CurrentFor && !d.n.reconciler.IsPendingMailbox(r.Mailbox)
 }
 
 // ourHost reports whether a name is an office's, or in a domain of ours.

@@ -37,18 +37,18 @@ func newMailboxes(n *Node) *mailboxes {
 		Outbox:           movingOutbox{n},
 		OpenBackup:       n.openBackup,
 		ZoneOf:           companyZone,
-		BulkTransport:    func(to mesh.NodeID, person string) http.RoundTripper { return n.people.BulkTransport(to, person) },
+		BulkTransport:    func(to mesh.NodeID, person string) http.RoundTripper { return n.userData.BulkTransport(to, person) },
 		BackUpSoon:       n.backups.BackUpSoon, References: n.references.List, ReadFile: n.env.Files.Read,
 		WriteFile:    func(name string, b []byte) error { return n.env.Files.Write(name, b, 0o600) },
 		BackupDialer: n.backups.Dialer,
 		NotifyUser: func(ctx context.Context, id transport.MessageID, u *domain.User, subject, text string) error {
-			l := n.people.Language(u.Mailbox)
+			l := n.userData.Language(u.Mailbox)
 			return writeOnce(ctx, n, id, l.T("Posthouse at %s", n.cfg.Name), "", u.Address, l.Translate(subject), l.TranslateLines(text))
 		},
 		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {
-			return n.people.ReattachFolderShares(ctx, user, names)
+			return n.userData.ReattachFolderShares(ctx, user, names)
 		},
-		Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.board, Now: settings{n}.now, Log: n.logger("move"),
+		Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.alerts, Now: settings{n}.now, Log: n.logger("move"),
 	})
 	return ms
 }
@@ -166,7 +166,7 @@ func (ms *mailboxes) sizes(ctx context.Context) map[string]int64 {
 // sizesHere does api.MailboxSizes.
 func (ms *mailboxes) sizesHere(context.Context) (map[string]int64, error) {
 	all := map[string]int64{}
-	if ms.n.ready() != nil {
+	if ms.n.CheckReady() != nil {
 		return all, nil
 	}
 	for _, u := range ms.n.state.Users() {
@@ -204,7 +204,7 @@ func (ms *mailboxes) usage(ctx context.Context, u *domain.User) (usage apitypes.
 
 // localUsage implements api.MailboxUsage.
 func (ms *mailboxes) localUsage(_ context.Context, address string) (apitypes.MailboxUsage, error) {
-	if err := ms.n.ready(); err != nil {
+	if err := ms.n.CheckReady(); err != nil {
 		return apitypes.MailboxUsage{}, err
 	}
 	u, ok := ms.n.state.Login(address)
@@ -300,7 +300,7 @@ func (ms *mailboxes) removeOwnerless(ctx context.Context) error {
 	now := map[mesh.MailboxID]int{}
 	var over []mesh.MailboxID
 	err := n.store.Mailboxes(func(m mesh.MailboxID) bool {
-		if n.reunion.IsPendingMailbox(m) {
+		if n.reconciler.IsPendingMailbox(m) {
 			return true
 		}
 		u, known := n.state.UserByMailbox(m)

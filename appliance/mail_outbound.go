@@ -59,7 +59,7 @@ const (
 
 func newSending(n *Node) *sending {
 	from := sourceip.Deps{Host: n.cfg.Host, LocalAddr: n.env.SourceAddr, Resolver: n.env.PublicResolver}
-	policies := &http.Transport{DialContext: n.env.dialHost, TLSClientConfig: &tls.Config{Time: n.now}, DisableKeepAlives: true}
+	policies := &http.Transport{DialContext: n.env.DialAbsolute, TLSClientConfig: &tls.Config{Time: n.now}, DisableKeepAlives: true}
 	return &sending{n: n, look: make(chan struct{}, 1), origin: sourceip.New(from),
 		policies: mtasts.New(mtasts.Deps{LookupTXT: n.env.Resolver.LookupTXT, Transport: policies})}
 }
@@ -169,7 +169,7 @@ func (s *sending) client(to string) *smtpout.Carrier {
 	}
 	names, choose := n.env.Resolver, s.origin.Choose
 	if cfg.Smarthost != nil {
-		names, choose = n.env.typed, nil
+		names, choose = n.env.SearchResolver, nil
 	}
 	c, err := smtpout.New(cfg, smtpout.Deps{Resolver: names, Dial: n.env.Dial, Logger: n.logger("smtpout"), Rand: n.env.Random,
 		TLS: &tls.Config{Time: n.now},

@@ -32,17 +32,17 @@ func webmailPart(n *Node, door *portal.Portal, snoozed *snooze.Service) (Part, e
 		Mail: func(ctx context.Context, p portal.User) (access.Mail, error) {
 			return n.sharing.OpenCombined(ctx, p.ID, p.Mailbox)
 		},
-		Shared: w.shared, SharedFolders: n.people.SharedFolders, ShareFolder: n.people.ShareFolder, Colleagues: w.colleagues,
+		Shared: w.shared, SharedFolders: n.userData.SharedFolders, ShareFolder: n.userData.ShareFolder, Colleagues: w.colleagues,
 		Senders: w.senders, People: w.people, Colleague: w.colleague, Named: w.named, OurHost: w.ourHost,
-		OurAddress: w.ourAddress, Check: w.check, Away: w.away, KeepSent: n.people.SaveSentCopy,
-		Signature:     func(p portal.User) (string, error) { return n.people.Rules().Signature(p.Mailbox) },
-		OwnSignatures: n.people.Signatures().Own, Groups: n.people.ContactGroups(),
+		OurAddress: w.ourAddress, Check: w.check, Away: w.away, KeepSent: n.userData.SaveSentCopy,
+		Signature:     func(p portal.User) (string, error) { return n.userData.Rules().Signature(p.Mailbox) },
+		OwnSignatures: n.userData.Signatures().Own, Groups: n.userData.ContactGroups(),
 		Outbox: n.outbox, Snooze: snoozed, Owners: w.owners, Aliases: w.aliases, Domains: w.domains,
 		RetentionDays: w.retentionDays,
-		Unsubscribe:   lists, Recall: n.recall, AutoReply: w.autoReply, Rules: n.people.Rules,
+		Unsubscribe:   lists, Recall: n.recall, AutoReply: w.autoReply, Rules: n.userData.Rules,
 		TrackStream: n.trackWebStream,
 		SetAutoReply: func(ctx context.Context, p portal.User, r webmail.AutoReply) error {
-			return n.people.SetAutoReply(ctx, p, r.Text, r.InternalText, r.From, r.Until)
+			return n.userData.SetAutoReply(ctx, p, r.Text, r.InternalText, r.From, r.Until)
 		},
 		Usage: func(p portal.User) (used, quota int64, err error) {
 			box, err := n.store.Mailbox(p.Mailbox)
@@ -106,11 +106,11 @@ func (w browserMail) owners() (hosted []compose.Owner) {
 
 // autoReply implements webmail.Deps.AutoReply.
 func (w browserMail) autoReply(p portal.User) (webmail.AutoReply, error) {
-	r, err := w.n.people.Rules().Get(p.Mailbox)
+	r, err := w.n.userData.Rules().Get(p.Mailbox)
 	if err != nil || r.Vacation == "" {
 		return webmail.AutoReply{}, err
 	}
-	away, err := w.n.people.Rules().Away(p.Mailbox)
+	away, err := w.n.userData.Rules().Away(p.Mailbox)
 	return webmail.AutoReply{Text: r.Vacation, InternalText: away.Colleagues, From: away.From, Until: r.Until}, err
 }
 
@@ -192,7 +192,7 @@ func (w browserMail) people(_ context.Context, p portal.User, find string, most 
 	}
 	slices.SortFunc(out, func(a, b webmail.Person) int { return strings.Compare(access.Fold(a.Name), access.Fold(b.Name)) })
 	out = out[:min(most, len(out))]
-	own, err := w.n.people.FindContacts(p.Mailbox, find, most)
+	own, err := w.n.userData.FindContacts(p.Mailbox, find, most)
 	if err != nil {
 		w.n.logger("webmail").Warn("cannot search the user's address books", "user", p.Address, "err", err)
 	}
@@ -204,7 +204,7 @@ func (w browserMail) people(_ context.Context, p portal.User, find string, most 
 
 // colleagues implements webmail.Deps.Colleagues.
 func (w browserMail) colleagues(p portal.User) (out []webmail.Person) {
-	for _, u := range w.n.people.Colleagues(p.ID) {
+	for _, u := range w.n.userData.Colleagues(p.ID) {
 		out = append(out, webmail.Person{Name: accounts.DisplayName(u), Address: u.Address})
 	}
 	for _, g := range w.n.state.Groups() {

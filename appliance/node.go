@@ -80,16 +80,16 @@ type Node struct {
 	state  *domain.Machine
 
 	// The other offices.
-	link      *link.Endpoint
-	peers     *peers
-	elections *elections
-	catchUp   *catchUp
-	members   *members
-	rollback  *recovery
-	space     *space
-	reunion   *reconcile.Reconciler
-	merges    *merge.Target
-	reaching  *reaching
+	link         *link.Endpoint
+	peers        *peers
+	elections    *elections
+	catchUp      *catchUp
+	members      *members
+	rollback     *recovery
+	space        *space
+	reconciler   *reconcile.Reconciler
+	merges       *merge.Target
+	reachability *reaching
 
 	// Joining another company with this one's users.
 	switchover *switchover.Switchover
@@ -98,31 +98,31 @@ type Node struct {
 
 	// Users and their mail.
 	storage
-	accounts    *accounts.Accounts
-	references  *references.Service
-	waiting     *queueadmin.Manager
-	questions   *confirm.Builder
-	lists       *mailinglists.Service
-	logins      *logins
-	security    *security
-	directories *ldapsync.Directories
-	certs       *certificates
-	sending     *sending
-	callout     *callout.Callout
-	mailboxes   *mailboxes
-	replicas    *replicator.Replicator
-	sharing     *sharing.Mailboxes
-	backups     *backup.Backups
-	failover    *failover.Service
-	people      *userdata.Service
-	outbox      *outbox.Outbox
-	recall      *recall.Service
-	resend      *resend.Service
-	retention   *retention.Service
-	filter      *filtering.Filter
-	setup       *firstSetup
-	status      *status.Monitor
-	logo        *logo.Service
+	accounts      *accounts.Accounts
+	references    *references.Service
+	queueAdmin    *queueadmin.Manager
+	confirmations *confirm.Builder
+	lists         *mailinglists.Service
+	logins        *logins
+	security      *security
+	directories   *ldapsync.Directories
+	certs         *certificates
+	sending       *sending
+	callout       *callout.Callout
+	mailboxes     *mailboxes
+	replicas      *replicator.Replicator
+	sharing       *sharing.Mailboxes
+	backups       *backup.Backups
+	failover      *failover.Service
+	userData      *userdata.Service
+	outbox        *outbox.Outbox
+	recall        *recall.Service
+	resend        *resend.Service
+	retention     *retention.Service
+	filter        *filtering.Filter
+	setup         *firstSetup
+	status        *status.Monitor
+	logo          *logo.Service
 
 	// Monitoring.
 	connections connections.Registry
@@ -136,7 +136,7 @@ const drainLimit = 20 * time.Second
 // New creates a node. It starts no goroutines and does not access the disk.
 func New(cfg *config.Config, env Environment, version string) (_ *Node, err error) {
 	n := &Node{cfg: cfg, env: env, version: version, state: domain.NewMachine()}
-	n.env.typed, n.env.Resolver = env.Resolver, resolver.Absolute{R: env.Resolver}
+	n.env.SearchResolver, n.env.Resolver = env.Resolver, resolver.Absolute{R: env.Resolver}
 	if n.env.PublicResolver = n.env.Resolver; env.PublicResolver != nil {
 		n.env.PublicResolver = resolver.Absolute{R: env.PublicResolver}
 	}
@@ -146,23 +146,25 @@ func New(cfg *config.Config, env Environment, version string) (_ *Node, err erro
 	if n.env.Now == nil {
 		n.env.Now = func() time.Time { return time.Now().Round(0) }
 	}
-	n.began, n.record = time.Now(), newKeeper(n.env.Files, cfg.DataDir)
+	n.Began, n.record = time.Now(), newKeeper(n.env.Files, cfg.DataDir)
 	n.recentLog = logs.NewBuffer(n.env.Now)
 	n.log = slog.New(n.recentLog.Handler(env.Logger.With("node", cfg.Name).Handler()))
-	n.board = alerts.New(n.live.send)
+	n.alerts = alerts.New(n.Changes.Send)
 	n.peers, n.elections, n.members, n.rollback, n.space = newPeers(n), newElections(n), &members{n: n}, newRecovery(n), newSpace(n)
-	n.reunion, n.reaching, n.catchUp = newReunion(n), newReaching(n), newCatchUp(n)
+	n.reconciler, n.reachability, n.catchUp = newReconciler(n), newReaching(n), newCatchUp(n)
 	n.switchover, n.joining = newSwitchover(n)
-	n.setStage("this office is starting")
+	n.SetStage("this office is starting")
 	n.peers.setPhase(mesh.Fresh)
 	if n.logins, err = newLogins(n); err != nil {
 		return nil, err
 	}
 	n.accounts = accounts.New(accounts.Deps{State: n.state, Self: func() mesh.NodeID { return n.id }, APIClient: n.API,
-		HasMailbox:  func(ctx context.Context, u *domain.User) (bool, error) { return n.mailboxes.moves.HasMailbox(ctx, u) },
-		SourceOf:    func(id mesh.ID) accounts.Source { return n.directories.SourceOf(id) },
-		IsOverQuota: func(home mesh.NodeID, m mesh.MailboxID) bool { return n.ready() == nil && n.space.mailboxFull(home, m) },
-		IsOnline:    n.peers.online, MailboxSizes: func(ctx context.Context) map[string]int64 { return n.mailboxes.sizes(ctx) },
+		HasMailbox: func(ctx context.Context, u *domain.User) (bool, error) { return n.mailboxes.moves.HasMailbox(ctx, u) },
+		SourceOf:   func(id mesh.ID) accounts.Source { return n.directories.SourceOf(id) },
+		IsOverQuota: func(home mesh.NodeID, m mesh.MailboxID) bool {
+			return n.CheckReady() == nil && n.space.mailboxFull(home, m)
+		},
+		IsOnline: n.peers.online, MailboxSizes: func(ctx context.Context) map[string]int64 { return n.mailboxes.sizes(ctx) },
 		MailboxUsage: func(ctx context.Context, u *domain.User) (apitypes.MailboxUsage, bool) {
 			return n.mailboxes.usage(ctx, u)
 		},
@@ -177,17 +179,17 @@ func New(cfg *config.Config, env Environment, version string) (_ *Node, err erro
 	n.disk, n.logo = newDiskMonitor(n), newLogo(n)
 	n.references = newReferences(n)
 	n.directories = ldapsync.New(ldapsync.Deps{Company: company{n.accounts, n}, Offices: offices{n}, PasswordChecker: n.logins.check,
-		Rows: func() *rows.Store { return n.rows }, Dial: n.env.Dial, Random: env.Random, HealthRegistry: n.board, Now: n.now,
+		Rows: func() *rows.Store { return n.rows }, Dial: n.env.Dial, Random: env.Random, HealthRegistry: n.alerts, Now: n.now,
 		NewLogger: n.logger})
-	n.waiting = queueadmin.New(company{n.accounts, n}, offices{n}, store{n}, n.now, n.logger("filter"))
-	n.questions = confirm.New(confirm.Deps{State: n.state, NodeName: cfg.Name, NodeByName: n.nodeByName, IsOnline: n.peers.online,
+	n.queueAdmin = queueadmin.New(company{n.accounts, n}, offices{n}, store{n}, n.now, n.logger("filter"))
+	n.confirmations = confirm.New(confirm.Deps{State: n.state, NodeName: cfg.Name, NodeByName: n.nodeByName, IsOnline: n.peers.online,
 		CheckCanAdminister: n.mayAdminister, ListReferences: n.listReferences,
 		MailboxSizes:   func(ctx context.Context) map[string]int64 { return n.mailboxes.sizes(ctx) },
 		Administrators: n.accounts.Administrators,
 		LookupMX:       func(ctx context.Context, name string) ([]*net.MX, error) { return n.env.Resolver.LookupMX(ctx, name) },
 		ArchiveStatus:  func(ctx context.Context) (apitypes.Archive, error) { return api.Archive.Call(ctx, n.API()) },
 		BackupStatus:   func(ctx context.Context) (apitypes.Backup, error) { return api.Backup.Call(ctx, n.API()) },
-		FindQueued:     n.waiting.Find, ListQuarantined: n.waiting.ListQuarantined,
+		FindQueued:     n.queueAdmin.Find, ListQuarantined: n.queueAdmin.ListQuarantined,
 		Outbound:            func(id mesh.NodeID) mesh.Outbound { return n.sending.outbound(id) },
 		Replicas:            replicaChecks{n},
 		DescribeAccessRules: n.security.rules.DescribeOfficeRemoval,
@@ -195,24 +197,24 @@ func New(cfg *config.Config, env Environment, version string) (_ *Node, err erro
 	})
 	n.storage = storage{n: n, history: tracking.New(n.now)}
 	n.backups = backup.New(backup.Deps{
-		Company: company{n.accounts, n}, Offices: offices{n}, CheckReady: n.ready, Journal: func() *journal.Journal { return n.journal },
-		EncodeOffice: machine{n}.office, OnChange: n.live.send, Disk: n.env.Disk, DataDir: cfg.DataDir, Alerts: n.board,
+		Company: company{n.accounts, n}, Offices: offices{n}, CheckReady: n.CheckReady, Journal: func() *journal.Journal { return n.journal },
+		EncodeOffice: machine{n}.office, OnChange: n.Changes.Send, Disk: n.env.Disk, DataDir: cfg.DataDir, Alerts: n.alerts,
 		Now: settings{n}.now,
 		Log: n.logger("backup")})
 	n.certs, n.sending, n.mailboxes = newCertificates(n), newSending(n), newMailboxes(n)
 	n.replicas = newReplicas(n)
-	n.callout = &callout.Callout{Host: cfg.Host, Dial: n.env.dialTyped,
+	n.callout = &callout.Callout{Host: cfg.Host, Dial: n.env.DialSearch,
 		LookupHost: func(ctx context.Context, host string) ([]netip.Addr, error) {
-			return n.env.typed.LookupNetIP(ctx, "ip", host)
+			return n.env.SearchResolver.LookupNetIP(ctx, "ip", host)
 		}}
 	n.sharing = sharing.New(sharing.Deps{State: n.state, Self: func() mesh.NodeID { return n.id }, OpenMail: n.OpenMailbox,
 		Transfers: access.NewTransfers(access.TransferDeps{Rows: func() *rows.Store { return n.rows }, Open: n.OpenMailbox, Now: n.now,
 			Log: n.logger("shared")}),
 		Log:          n.logger("shared"),
-		NewTransport: func(to mesh.NodeID, person string) http.RoundTripper { return n.people.Transport(to, person) }})
+		NewTransport: func(to mesh.NodeID, person string) http.RoundTripper { return n.userData.Transport(to, person) }})
 	n.filter, n.outbox = newFilter(n), newOutbox(n)
 	n.status = newStatus(n)
-	if n.people, err = newPeople(n); err != nil {
+	if n.userData, err = newUserData(n); err != nil {
 		return nil, err
 	}
 	n.recall = newRecall(n)
@@ -265,8 +267,8 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return err
 	}
 	pages := newGroup(fail)
-	defer pages.stop()
-	pages.run("certificate files", n.certs.watchFiles)
+	defer pages.Stop()
+	pages.Go("certificate files", n.certs.watchFiles)
 	if err := n.servePages(pages); err != nil {
 		return err
 	}
@@ -274,7 +276,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		broken = starting{n}.openSelf(ctx)
 	}
 	if broken == nil {
-		n.setStage("the message store is opening")
+		n.SetStage("the message store is opening")
 		broken = starting{n}.patiently(ctx, func() error { return n.storage.openStore(ctx) })
 	}
 	if broken != nil {
@@ -300,13 +302,13 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return err
 	}
 	links := newGroup(fail)
-	defer links.stop()
-	links.run("link", n.link.Run)
+	defer links.Stop()
+	links.Go("link", n.link.Run)
 	defer closeStore() // before the link
 
-	n.running = newGroup(fail)
-	defer n.running.stop()
-	if err := n.runMesh(ctx, n.running, early); err != nil {
+	n.Running = newGroup(fail)
+	defer n.Running.Stop()
+	if err := n.runMesh(ctx, n.Running, early); err != nil {
 		return asked(err)
 	}
 	if n.isArriving() {
@@ -318,21 +320,21 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	}
 
 	carriers := newGroup(fail)
-	defer carriers.stop()
-	carriers.run("queue", n.queue.Run)
-	carriers.run("housekeeping", n.storage.housekeep)
+	defer carriers.Stop()
+	carriers.Go("queue", n.queue.Run)
+	carriers.Go("housekeeping", n.storage.housekeep)
 
 	open := newGroup(fail)
 	drain, err := doors{n}.open(open)
 	defer func() {
 		drain()
-		open.stop()
+		open.Stop()
 	}()
 	if err != nil {
 		return err
 	}
-	n.setStage("")
-	n.log.Info("ready", "version", n.version, "after", time.Since(n.began).Round(time.Millisecond).String(), "node_id", n.id.String())
+	n.SetStage("")
+	n.log.Info("ready", "version", n.version, "after", time.Since(n.Began).Round(time.Millisecond).String(), "node_id", n.id.String())
 
 	select {
 	case <-ctx.Done():
@@ -341,7 +343,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		err = fmt.Errorf("the store stopped: %w", n.journal.Err())
 	}
 	n.peers.leaving.Store(errors.Is(err, context.Canceled))
-	n.setStage("this office is stopping")
+	n.SetStage("this office is stopping")
 	n.peers.setPhase(mesh.Draining)
 	var again *RestartError
 	if err = asked(err); errors.As(err, &again) {
@@ -370,7 +372,7 @@ func (n *Node) keepSessions(g *group, server *ui.Server) {
 			n.log.Warn("could not restore sessions; administrators must sign in again", "err", err)
 		}
 	}
-	g.run("sessions", func(ctx context.Context) error {
+	g.Go("sessions", func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			select {
 			case <-server.Changed():
@@ -399,7 +401,7 @@ func (n *Node) newConsole() (*ui.Server, error) {
 		IsMailbox: n.logins.hasMailbox, AdminHasMailbox: n.logins.ownMailbox,
 		IsAdministrator: n.logins.administers, CompanyName: settings{n}.company, IsAllowedAddr: n.ofOffice, PublicRoutes: n.parts.web(),
 		ProviderLabel: func() string { return signin.ProviderLabel(n.state) },
-		CheckReady:    n.ready, TimeZone: settings{n}.zone, Language: settings{n}.chosenLanguage,
+		CheckReady:    n.CheckReady, TimeZone: settings{n}.zone, Language: settings{n}.chosenLanguage,
 		Metrics: metrics.New(n.status.Status, func() []metrics.Metric {
 			return slices.Concat(n.storage.figures(), n.failover.Metrics(), n.disk.Metrics())
 		}),
@@ -413,15 +415,15 @@ func (n *Node) servePages(g *group) error {
 		return err
 	}
 	n.keepSessions(g, server)
-	control, err := n.env.Listen(g.ctx, "unix", n.cfg.ControlSocket)
+	control, err := n.env.Listen(g.Context, "unix", n.cfg.ControlSocket)
 	if err != nil {
 		return fmt.Errorf("open the control socket: %w", err)
 	}
 	serve := func(l net.Listener, h http.Handler) {
 		s := &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 			ErrorLog:    slog.NewLogLogger(n.logger("web").Handler(), slog.LevelDebug),
-			BaseContext: func(net.Listener) context.Context { return g.ctx }, ConnContext: server.ConnContext, ConnState: server.ConnState}
-		g.run("web server", func(ctx context.Context) error {
+			BaseContext: func(net.Listener) context.Context { return g.Context }, ConnContext: server.ConnContext, ConnState: server.ConnState}
+		g.Go("web server", func(ctx context.Context) error {
 			stop := context.AfterFunc(ctx, func() { s.Close() })
 			defer stop()
 			if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -434,13 +436,13 @@ func (n *Node) servePages(g *group) error {
 	if n.cfg.Listen.HTTPS == config.Off {
 		return nil
 	}
-	l, err := n.env.Listen(g.ctx, "tcp", n.cfg.Listen.HTTPS)
+	l, err := n.env.Listen(g.Context, "tcp", n.cfg.Listen.HTTPS)
 	if err != nil {
 		return fmt.Errorf("open the HTTPS port: %w", err)
 	}
 	serve(tls.NewListener(server.LimitListener(l), n.certs.config("h2", "http/1.1")),
 		n.setup.pages.RedirectToSetup(n.catchUp.hold(server.PublicHandler())))
-	if l := n.certs.listenHTTP(g.ctx); l != nil {
+	if l := n.certs.listenHTTP(g.Context); l != nil {
 		serve(server.LimitListener(l), n.certs.plainHTTP())
 	}
 	return nil

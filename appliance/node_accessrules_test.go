@@ -40,7 +40,7 @@ func nodeWithIMAPS(b *testing.B) (*Node, string) {
 	ctx, cancel := context.WithCancel(b.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
-	for changed := n.live.wait(); n.ready() != nil; changed = n.live.wait() {
+	for changed := n.Changes.Wait(); n.CheckReady() != nil; changed = n.Changes.Wait() {
 		select {
 		case <-changed:
 		case err := <-ended:

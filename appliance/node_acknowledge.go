@@ -55,13 +55,13 @@ func (n *Node) acknowledgeAlerts(ctx context.Context, r apitypes.AlertAcknowledg
 		case alerts.MeshDamaged:
 			n.rollback.acknowledgeDamage()
 		default:
-			n.board.Clear(c.Name, c.Subject)
+			n.alerts.Clear(c.Name, c.Subject)
 		}
 		count++
 		if err := n.audit.Record(ctx, n.actor(ctx), fmt.Sprintf("Acknowledged the alert: %s", c.Text)); err != nil {
 			return count, err
 		}
 	}
-	n.live.send()
+	n.Changes.Send()
 	return count, nil
 }

@@ -134,7 +134,7 @@ func (c company) ProposeAs(ctx context.Context, actor string, b domain.Body) (do
 
 // CheckStarted returns a user-facing error if the storage is not ready yet. The other methods may
 // be called once it returns nil.
-func (s store) CheckStarted() error { return s.n.started() }
+func (s store) CheckStarted() error { return s.n.CheckStarted() }
 
 // Journal returns the journal, which writes this office's message log and updates the index built
 // from it.
@@ -147,10 +147,10 @@ func (s store) Mail() *mailstore.Store { return s.n.store }
 func (s store) Rows() *rows.Store { return s.n.rows }
 
 // Calendars returns the store of local users' calendars and address books.
-func (s store) Calendars() *calendars.Store { return s.n.people.Calendars() }
+func (s store) Calendars() *calendars.Store { return s.n.userData.Calendars() }
 
 // Rules returns the store of local users' mail rules.
-func (s store) Rules() *rules.Store { return s.n.people.Rules() }
+func (s store) Rules() *rules.Store { return s.n.userData.Rules() }
 
 // Publisher returns the service through which each office publishes data to all other offices.
 func (s store) Publisher() *publish.Publisher { return s.n.publisher }

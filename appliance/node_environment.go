@@ -43,9 +43,9 @@ type Environment struct {
 	// PublicResolver resolves names as the rest of the Internet sees them, ignoring this machine's
 	// hosts file. If it is nil, Resolver is used.
 	PublicResolver resolver.Resolver
-	// typed looks up the names that an administrator typed for a server, such as "dc1":
+	// SearchResolver looks up the names that an administrator typed for a server, such as "dc1":
 	// with the machine's search list, as every other program there does.
-	typed resolver.Resolver
+	SearchResolver resolver.Resolver
 	// Disk is the file system that holds the message log.
 	Disk log.FS
 	// ViewOptions configures the view, which is the key-value database that indexes the message log. The
@@ -119,22 +119,22 @@ func SystemEnvironment(dnsServer string, logger *slog.Logger) Environment {
 	}
 }
 
-// web returns Web, or what it stands for.
-func (e *Environment) web() http.RoundTripper {
+// WebTransport returns Web, or what it stands for.
+func (e *Environment) WebTransport() http.RoundTripper {
 	if e.HTTPTransport != nil {
 		return e.HTTPTransport
 	}
 	return safehttp.NewTransport(e.Resolver, e.Dial, e.Now)
 }
 
-// dialHost connects to a host by its absolute name.
-func (e *Environment) dialHost(ctx context.Context, network, address string) (net.Conn, error) {
+// DialAbsolute connects to a host by its absolute name.
+func (e *Environment) DialAbsolute(ctx context.Context, network, address string) (net.Conn, error) {
 	return e.dial(ctx, e.Resolver, network, address)
 }
 
-// dialTyped connects to a host whose name an administrator typed.
-func (e *Environment) dialTyped(ctx context.Context, network, address string) (net.Conn, error) {
-	return e.dial(ctx, e.typed, network, address)
+// DialSearch connects to a host whose name an administrator typed.
+func (e *Environment) DialSearch(ctx context.Context, network, address string) (net.Conn, error) {
+	return e.dial(ctx, e.SearchResolver, network, address)
 }
 
 func (e *Environment) dial(ctx context.Context, names resolver.Resolver, network, address string) (net.Conn, error) {

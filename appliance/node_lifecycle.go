@@ -15,29 +15,29 @@ import (
 // lifecycle is how far the start of a node is, and what is wrong with it. live tells of
 // each change, also of those in the mesh.
 type lifecycle struct {
-	began time.Time // of New
-	live  broadcast
-	board *alerts.Registry
+	Began   time.Time // of New
+	Changes broadcast
+	alerts  *alerts.Registry
 	// stage says how far the start is, for /readyz; "" when the node is ready.
 	stage atomic.Pointer[string]
-	// running is what runs while the node is linked with others; an error of it ends the node.
-	running *group
+	// Running is what runs while the node is linked with others; an error of it ends the node.
+	Running *group
 }
 
-func (lc *lifecycle) setStage(s string) { lc.stage.Store(&s); lc.live.send() }
+func (lc *lifecycle) SetStage(s string) { lc.stage.Store(&s); lc.Changes.Send() }
 
-// ready returns nil when the node takes mail.
-func (lc *lifecycle) ready() error {
+// CheckReady returns nil when the node takes mail.
+func (lc *lifecycle) CheckReady() error {
 	if s := *lc.stage.Load(); s != "" {
 		return errors.New(s)
 	}
 	return nil
 }
 
-// started is ready in the words of an operation: while the node starts, its parts
+// CheckStarted is ready in the words of an operation: while the node starts, its parts
 // are not all there.
-func (lc *lifecycle) started() error {
-	if err := lc.ready(); err != nil {
+func (lc *lifecycle) CheckStarted() error {
+	if err := lc.CheckReady(); err != nil {
 		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "node.starting", Text: sentence(err.Error()),
 			NextStep: "Try again when posthouse status shows that the office is running."}
 	}
@@ -46,31 +46,31 @@ func (lc *lifecycle) started() error {
 
 // group is goroutines that are stopped as one.
 type group struct {
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	wg     sync.WaitGroup
-	fail   func(error)
+	Context context.Context
+	cancel  context.CancelCauseFunc
+	wg      sync.WaitGroup
+	Fail    func(error)
 }
 
 func newGroup(fail func(error)) *group {
-	g := &group{fail: fail}
-	g.ctx, g.cancel = context.WithCancelCause(context.Background())
+	g := &group{Fail: fail}
+	g.Context, g.cancel = context.WithCancelCause(context.Background())
 	return g
 }
 
-// run starts f; an error of it before the group is stopped ends the node.
-func (g *group) run(what string, f func(context.Context) error) {
+// Go starts f; an error of it before the group is stopped ends the node.
+func (g *group) Go(what string, f func(context.Context) error) {
 	g.wg.Go(func() {
-		if err := f(g.ctx); err != nil && g.ctx.Err() == nil {
-			g.fail(fmt.Errorf("%s: %w", what, err))
+		if err := f(g.Context); err != nil && g.Context.Err() == nil {
+			g.Fail(fmt.Errorf("%s: %w", what, err))
 		}
 	})
 }
 
 var errStopping = errors.New("this office is stopping")
 
-// stop ends the group and waits for it.
-func (g *group) stop() {
+// Stop ends the group and waits for it.
+func (g *group) Stop() {
 	g.cancel(errStopping)
 	g.wg.Wait()
 }
@@ -81,7 +81,7 @@ type broadcast struct {
 	ch chan struct{}
 }
 
-func (b *broadcast) send() {
+func (b *broadcast) Send() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.ch != nil {
@@ -90,8 +90,8 @@ func (b *broadcast) send() {
 	}
 }
 
-// wait returns a channel that is closed at the next change.
-func (b *broadcast) wait() <-chan struct{} {
+// Wait returns a channel that is closed at the next change.
+func (b *broadcast) Wait() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.ch == nil {

@@ -13,7 +13,7 @@ import (
 func (n *Node) optionalListener(protocol, configKey, address string, isOn func() bool,
 	serve func(context.Context, net.Listener) error) listener.Optional {
 	return listener.Optional{Protocol: protocol, ConfigKey: configKey, Address: address, IsOn: isOn, Serve: serve,
-		Listen: n.env.Listen, Alerts: n.board, Log: n.logger("listener"),
+		Listen: n.env.Listen, Alerts: n.alerts, Log: n.logger("listener"),
 		Watch: func(changed func()) func() {
 			return n.state.Watch(func(c domain.Change) {
 				if c.Parts&domain.Values != 0 {

@@ -62,10 +62,10 @@ func (ps parts) run(n *Node, g *group, early map[string]*link.Listener) error {
 					return err
 				}
 			}
-			g.run(p.Name, func(ctx context.Context) error { return n.serveStreams(ctx, l, p.Name, s.Serve) })
+			g.Go(p.Name, func(ctx context.Context) error { return n.serveStreams(ctx, l, p.Name, s.Serve) })
 		}
 		for _, f := range p.Run {
-			g.run(p.Name, f)
+			g.Go(p.Name, f)
 		}
 	}
 	return nil

@@ -40,7 +40,7 @@ func newFirstSetup(n *Node) (f *firstSetup, err error) {
 	d := setup.Deps{Node: struct {
 		*status.Monitor
 		*members
-	}{n.status, n.members}, Access: f.access, IsMember: func() bool { return n.record.get().Member }, CheckReady: n.ready, Host: n.cfg.Host,
+	}{n.status, n.members}, Access: f.access, IsMember: func() bool { return n.record.get().Member }, CheckReady: n.CheckReady, Host: n.cfg.Host,
 		CancelJoin: n.members.giveUpJoin, Log: n.logger("setup"),
 		DNSRecords: n.sending.firstRecords, DisplayName: n.state.OfficeCalled}
 	if !n.cfg.HasExplicitHost() {
@@ -90,7 +90,7 @@ const answerFirst = time.Second
 // renameHost gives this machine another name, under which the node starts again.
 func (f *firstSetup) renameHost(host string) error {
 	n := f.n
-	if err := n.started(); err != nil {
+	if err := n.CheckStarted(); err != nil {
 		return err
 	}
 	for _, p := range n.cfg.WithHost(host).Validate() {
@@ -102,10 +102,10 @@ func (f *firstSetup) renameHost(host string) error {
 	if err := n.record.change(func(r *record) { r.Host = host }); err != nil {
 		return err
 	}
-	n.running.run("rename", func(ctx context.Context) error {
+	n.Running.Go("rename", func(ctx context.Context) error {
 		select {
 		case <-time.After(answerFirst):
-			n.running.fail(&RestartError{access: f.access})
+			n.Running.Fail(&RestartError{access: f.access})
 		case <-ctx.Done():
 		}
 		return nil
@@ -116,7 +116,7 @@ func (f *firstSetup) renameHost(host string) error {
 // giveUpJoin ends the attempts to join, and forgets the intent.
 func (ms *members) giveUpJoin() error {
 	n := ms.n
-	if err := n.started(); err != nil {
+	if err := n.CheckStarted(); err != nil {
 		return err
 	}
 	ms.mu.Lock()

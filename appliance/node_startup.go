@@ -50,7 +50,7 @@ func (st starting) openSelf(ctx context.Context) error {
 	}
 	if damage := cmp.Or(first, second); !created && damage != nil {
 		n.log.Warn("the node's key was damaged and has been restored from its copy", "err", damage)
-		n.board.Set(alerts.Condition{Name: alerts.KeyRestored, Severity: alerts.SeverityNotice,
+		n.alerts.Set(alerts.Condition{Name: alerts.KeyRestored, Severity: alerts.SeverityNotice,
 			Text: "One of the two copies of this office's key was damaged and has been restored from the other.", NextStep: "Check the disk."})
 	}
 	return nil
@@ -138,22 +138,22 @@ func (st starting) patiently(ctx context.Context, step func() error) error {
 				n.log.Warn("the disk is full; released the reserved disk space to start", "err", err)
 				continue
 			}
-			n.setStage("the disk is full: " + err.Error())
-			n.board.Set(full)
-			n.board.Clear(fails.Name, fails.Subject)
+			n.SetStage("the disk is full: " + err.Error())
+			n.alerts.Set(full)
+			n.alerts.Clear(fails.Name, fails.Subject)
 			wait = spacePoll
 		case failing(err):
 			n.log.Error("disk error; retrying startup", "err", err)
-			n.setStage("the disk is failing: " + err.Error())
+			n.SetStage("the disk is failing: " + err.Error())
 			fails.Text = sentence("Posthouse cannot start at this office because of a disk error: " + err.Error())
-			n.board.Set(fails)
-			n.board.Clear(full.Name, full.Subject)
+			n.alerts.Set(fails)
+			n.alerts.Clear(full.Name, full.Subject)
 			pause = min(2*pause, failedPollMax)
 			wait = pause
 		default:
-			n.board.Clear(full.Name, full.Subject)
-			n.board.Clear(fails.Name, fails.Subject)
-			n.setStage(was)
+			n.alerts.Clear(full.Name, full.Subject)
+			n.alerts.Clear(fails.Name, fails.Subject)
+			n.SetStage(was)
 			return err
 		}
 		select {
@@ -176,10 +176,10 @@ func (st starting) explain(ctx context.Context, err error) error {
 		return err
 	}
 	n.log.Error("the node cannot start", "err", err)
-	n.board.Set(alerts.Condition{Name: alerts.CannotStart, Severity: alerts.SeverityCritical,
+	n.alerts.Set(alerts.Condition{Name: alerts.CannotStart, Severity: alerts.SeverityCritical,
 		Text:     sentence("Posthouse cannot start at this office: " + err.Error()),
 		NextStep: "Fix the problem and restart Posthouse. Other offices keep running."})
-	n.setStage("Posthouse cannot start at this office: " + err.Error())
+	n.SetStage("Posthouse cannot start at this office: " + err.Error())
 	<-ctx.Done()
 	return asked(context.Cause(ctx))
 }

@@ -77,7 +77,7 @@ func (sg *storage) openStore(ctx context.Context) (err error) {
 		return home, version
 	}
 	storeOpts.Renamed = func(ctx context.Context, m mesh.MailboxID, from, to string) {
-		n.people.OnFolderRenamed(ctx, m, from, to)
+		n.userData.OnFolderRenamed(ctx, m, from, to)
 		n.retention.OnFolderRenamed(m)
 	}
 	n.store = mailstore.New(n.journal, storeOpts)
@@ -97,7 +97,7 @@ func (sg *storage) openStore(ctx context.Context) (err error) {
 		Foreign:  sg.foreign,
 		GiveBack: func() bool { return (n.sending.line.IsDown() || n.peers.isRelieved()) && n.peers.sender() != "" },
 		Lost:     n.peers.gatewayLost, Event: sg.mailLog, Rand: n.env.Random, Logger: n.logger("queue"),
-		Clock: queueClock{n.env.Now, n.began}, Pin: n.resend.Pin,
+		Clock: queueClock{n.env.Now, n.Began}, Pin: n.resend.Pin,
 	}))
 	if err := n.journal.Start(ctx); err != nil {
 		n.journal.Close()
@@ -164,7 +164,7 @@ func (sg *storage) closeStore() {
 // figures are what the store counts, for the metrics.
 func (sg *storage) figures() []metrics.Metric {
 	n := sg.n
-	if n.ready() != nil {
+	if n.CheckReady() != nil {
 		return nil // the store may not be open yet
 	}
 	s, d := n.journal.Stats(), n.journal.Disk()
@@ -218,11 +218,11 @@ func (sg *storage) showStore() {
 		if t.severity == 0 {
 			t.severity = alerts.SeverityWarning
 		}
-		n.board.Set(alerts.Condition{Name: c.Name, Severity: t.severity, Text: sentence(c.Text), NextStep: t.next, Since: c.Since.UTC()})
+		n.alerts.Set(alerts.Condition{Name: c.Name, Severity: t.severity, Text: sentence(c.Text), NextStep: t.next, Since: c.Since.UTC()})
 	}
 	for name := range storeTexts {
 		if !now[name] {
-			n.board.Clear(name, "")
+			n.alerts.Clear(name, "")
 		}
 	}
 }
@@ -231,7 +231,7 @@ func (sg *storage) showStore() {
 // chosen another.
 func (sg *storage) translate(reader, text string) string {
 	if u, ok := sg.n.state.Login(reader); ok {
-		return sg.n.people.Language(u.Mailbox).Translate(text)
+		return sg.n.userData.Language(u.Mailbox).Translate(text)
 	}
 	return settings{sg.n}.language().Translate(text)
 }
@@ -260,7 +260,7 @@ func (sg *storage) mailLog(e queue.Event) {
 		e.Result.By = n.nodeName(e.Result.Home)
 	}
 	if calendars.Ours(e.ID) {
-		n.people.RecordDelivery(e)
+		n.userData.RecordDelivery(e)
 	} else {
 		step := tracking.Step{MessageID: e.ID.String(), Action: e.What, To: []string{e.Recipient}, By: e.Result.By, Detail: e.Result.Text}
 		n.history.Add(step)

@@ -207,7 +207,7 @@ func (ms *members) branchOnly(id mesh.NodeID) string {
 
 // whose implements ui.Deps.SignedInUser.
 func (lg *logins) whose(r *http.Request) (portal.User, string) {
-	p, ok := lg.n.people.Portal().SessionUser(r)
+	p, ok := lg.n.userData.Portal().SessionUser(r)
 	if a, is := lg.n.accounts.LinkedAdmin(p.ID); ok && is {
 		return p, a.Name
 	}
@@ -240,7 +240,7 @@ func (n *Node) ofOffice(a netip.Addr) bool {
 	if o, err := apitypes.ParseAdminNetworks(n.state.Settings().Values[valueOrigins]); err == nil && o.Allows(a) {
 		return true
 	}
-	if n.ready() != nil {
+	if n.CheckReady() != nil {
 		return false
 	}
 	for _, p := range n.link.Peers() {

@@ -105,7 +105,7 @@ func (lg *logins) askOnce(ctx context.Context, home mesh.NodeID, service string,
 // servePassedOn serves this node's people who log in at others.
 func (ds doors) servePassedOn(g *group, service string, session func(ctx context.Context, s *link.Conn, who passedOn) error) {
 	n := ds.n
-	g.run(service, func(ctx context.Context) error {
+	g.Go(service, func(ctx context.Context) error {
 		l, err := n.link.Listen(service)
 		if err != nil {
 			return err

@@ -10,8 +10,8 @@ import (
 // appPasswordsPart lets users and administrators manage app passwords.
 func appPasswordsPart(n *Node) (Part, error) {
 	s, err := apppasswords.New(apppasswords.Deps{Company: company{n.accounts, n}, Offices: offices{n},
-		Edit: n.security.credentials.Edit, Usage: n.security.history.Usage, Language: n.people.Language, Transport: n.people.Transport,
-		RequireSession: n.people.Portal().RequireVerifiedSession, Permit: n.security.gate.Permit, Servers: settings{n}.ownMailServers,
+		Edit: n.security.credentials.Edit, Usage: n.security.history.Usage, Language: n.userData.Language, Transport: n.userData.Transport,
+		RequireSession: n.userData.Portal().RequireVerifiedSession, Permit: n.security.gate.Permit, Servers: settings{n}.ownMailServers,
 		SendMail: func(ctx context.Context, l *i18n.Language, to, subject, text string) error {
 			_, err := write(ctx, n, l.T("Posthouse at %s", n.cfg.Name), "", to, subject, text)
 			return err

@@ -20,8 +20,8 @@ import (
 	"posthouse/mailstore/davd"
 )
 
-// mailProgramsPart tells mail programs where the servers are.
-func mailProgramsPart(n *Node) Part {
+// autoconfigPart tells mail programs where the servers are.
+func autoconfigPart(n *Node) Part {
 	p := Part{Name: "mail programs", PublicHandlers: map[string]http.Handler{},
 		Ops: []api.Route{api.CACertificate.Handle(settings{n}.authority)}}
 	h := autoconfig.Handler(settings{n}.mailServers)
@@ -93,7 +93,7 @@ func (st settings) trusted() bool {
 
 // authority does api.CACertificate.
 func (st settings) authority(context.Context) (apitypes.CertificateAuthority, error) {
-	if err := st.n.started(); err != nil {
+	if err := st.n.CheckStarted(); err != nil {
 		return apitypes.CertificateAuthority{}, err
 	}
 	text := st.n.state.Authority()

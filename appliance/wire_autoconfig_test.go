@@ -19,7 +19,7 @@ func TestProgramsOfEveryDomainAreLedToTheServerAndItsAuthority(t *testing.T) {
 	if _, err := n.propose(t.Context(), &domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{1}, Name: "second.test"}}); err != nil {
 		t.Fatal(err)
 	}
-	part := mailProgramsPart(n)
+	part := autoconfigPart(n)
 	ask := func(url string) (code int, body string) {
 		r, w := httptest.NewRequest("GET", url, nil), httptest.NewRecorder()
 		pattern := "/" + strings.SplitN(r.URL.Path, "/", 3)[1]

@@ -10,8 +10,8 @@ import (
 
 // contactsPart serves the Contacts pages.
 func contactsPart(n *Node, door *portal.Portal) (Part, error) {
-	pages, err := contacts.New(contacts.Deps{Started: n.started, Store: n.people.Calendars, Company: n.people.AddressList,
-		Groups: n.people.ContactGroups(), Now: n.now, Log: n.logger("contacts")})
+	pages, err := contacts.New(contacts.Deps{Started: n.CheckStarted, Store: n.userData.Calendars, Company: n.userData.AddressList,
+		Groups: n.userData.ContactGroups(), Now: n.now, Log: n.logger("contacts")})
 	if err != nil {
 		return Part{}, err
 	}

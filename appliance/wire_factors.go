@@ -20,9 +20,9 @@ const seedsFile = "factors.json"
 func newFactors(n *Node) *factors.Service {
 	seeds := filepath.Join(n.cfg.DataDir, seedsFile)
 	return factors.New(factors.Deps{Company: company{n.accounts, n}, Offices: offices{n},
-		Transport: func(to mesh.NodeID) http.RoundTripper { return n.people.Transport(to, "") },
+		Transport: func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
 		Rows: func() (*rows.Store, error) {
-			if err := n.started(); err != nil {
+			if err := n.CheckStarted(); err != nil {
 				return nil, err
 			}
 			return n.rows, nil

@@ -11,7 +11,7 @@ import (
 // newFailover creates the administrator's side of replicas; see package failover.
 func newFailover(n *Node) *failover.Service {
 	return failover.New(failover.Deps{
-		Company: company{n.accounts, n}, Offices: offices{n}, Replicator: n.replicas, CheckStarted: n.started,
+		Company: company{n.accounts, n}, Offices: offices{n}, Replicator: n.replicas, CheckStarted: n.CheckStarted,
 		Publisher: func() failover.Publisher { return n.publisher },
 		DiskUsage: func(ctx context.Context) (mailBytes, freeBytes int64, err error) {
 			sizes, err := n.mailboxes.sizesHere(ctx)
@@ -31,7 +31,7 @@ func newFailover(n *Node) *failover.Service {
 			s := e.State()
 			return s.Master != 0 && s.Master != n.id && n.peers.reached(s.Master) || s.Reached >= s.Needs
 		},
-		ConfirmPromotion: n.questions.Promote, Promote: n.elections.Promote,
+		ConfirmPromotion: n.confirmations.Promote, Promote: n.elections.Promote,
 		HasBackups:       func() bool { return n.backups.PublicKey() != "" },
 		VerifyBackups:    n.backups.Verify,
 		NotifyPostmaster: func(ctx context.Context, subject, text string) error { return tell(ctx, n, "", subject, text) },

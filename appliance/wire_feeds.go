@@ -10,7 +10,7 @@ import (
 
 // feedsPart has the calendars that people read from the Internet.
 func feedsPart(n *Node, door *portal.Portal) (Part, error) {
-	f, err := feeds.New(feeds.Deps{CheckStarted: n.started, Store: n.people.Calendars, Transport: n.env.web(),
+	f, err := feeds.New(feeds.Deps{CheckStarted: n.CheckStarted, Store: n.userData.Calendars, Transport: n.env.WebTransport(),
 		TimeZone: settings{n}.zone, Now: n.now,
 		Log: n.logger("feeds"),
 		LocalUsers: func() (here []mesh.MailboxID) {
@@ -27,7 +27,7 @@ func feedsPart(n *Node, door *portal.Portal) (Part, error) {
 			if u, ok := n.state.UserByMailbox(who); ok {
 				address = u.Address
 			}
-			return n.people.Transport(office, address)
+			return n.userData.Transport(office, address)
 		}})
 	if err != nil {
 		return Part{}, err

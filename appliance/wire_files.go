@@ -32,17 +32,17 @@ func filesPart(n *Node) (Part, error) {
 	if err != nil {
 		return Part{}, err
 	}
-	return s.Part(func(pages map[string]portal.Page) map[string]http.Handler { return behind(n.people.Portal(), pages) }), nil
+	return s.Part(func(pages map[string]portal.Page) map[string]http.Handler { return behind(n.userData.Portal(), pages) }), nil
 }
 
 // exportedSettings returns the mail settings that a user has made.
 func exportedSettings(n *Node, u *domain.User) (map[string]any, error) {
-	store := n.people.Rules()
+	store := n.userData.Rules()
 	general, generalErr := store.Get(u.Mailbox)
 	rules, rulesErr := store.List(u.Mailbox)
 	senders, sendersErr := store.Senders(u.Mailbox)
 	signature, signatureErr := store.Signature(u.Mailbox)
-	own, ownErr := n.people.Signatures().Own(portal.User{ID: u.ID, Mailbox: u.Mailbox, Address: u.Address})
+	own, ownErr := n.userData.Signatures().Own(portal.User{ID: u.ID, Mailbox: u.Mailbox, Address: u.Address})
 	signatures := map[string]map[string]string{}
 	for address, s := range own {
 		signatures[address] = map[string]string{"text": s.Text, "html": s.HTML}

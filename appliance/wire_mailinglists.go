@@ -24,7 +24,7 @@ func newMailingLists(n *Node) *mailinglists.Service {
 		},
 		Language: func(address string) *i18n.Language {
 			if u, ok := n.state.Login(address); ok {
-				return n.people.Language(u.Mailbox)
+				return n.userData.Language(u.Mailbox)
 			}
 			return settings{n}.language()
 		},

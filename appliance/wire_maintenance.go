@@ -16,12 +16,12 @@ import (
 var errMaintenance = transport.Faultf(451, "4.3.2", "This server is in maintenance, try another MX or try again later")
 
 func maintenancePart(n *Node) Part {
-	return maintenance.New(maintenance.Deps{Company: company{n.accounts, n}, Offices: offices{n}, CheckStarted: n.started,
+	return maintenance.New(maintenance.Deps{Company: company{n.accounts, n}, Offices: offices{n}, CheckStarted: n.CheckStarted,
 		Queue:          func() maintenance.Queue { return n.queue },
 		Replicas:       n.replicas.Outgoing,
 		TransferMaster: func(ctx context.Context, to mesh.NodeID) error { return n.elections.elected().TransferTo(ctx, to) },
 		IsReachableMX: func(x *domain.Node) bool {
-			result, _ := n.reaching.of(x.ID)
+			result, _ := n.reachability.of(x.ID)
 			return x.MX && result.Mail != reachability.Unreachable
 		},
 		Log: n.logger("maintenance")}).Part()
@@ -70,7 +70,7 @@ func (c gatewayCarrier) Carry(ctx context.Context, d transport.Destination, src 
 	}
 	wg.Go(func() {
 		for {
-			changed := c.n.live.wait()
+			changed := c.n.Changes.Wait()
 			if slices.ContainsFunc(c.n.peers.view.Load().Members, isNewlyRelieved) {
 				end()
 			}

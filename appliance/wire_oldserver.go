@@ -12,15 +12,15 @@ import (
 	"posthouse/transport/link"
 )
 
-// oldMailPart migrates users' mail, calendars and contacts from the company's previous server.
-func oldMailPart(n *Node) (Part, error) {
+// oldServerPart migrates users' mail, calendars and contacts from the company's previous server.
+func oldServerPart(n *Node) (Part, error) {
 	importer, err := imapimport.New(imapimport.Deps{
 		Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n},
 		Checks: imapimport.Checks{Users: n.accounts.Users, Domains: domains{n}.List, HasTrustedCertificate: settings{n}.trusted,
 			DNS: func(ctx context.Context) ([]apitypes.DNSRecord, error) {
 				return n.sending.dns(ctx, apitypes.DNSRequest{Check: true})
 			}},
-		Dial: n.env.dialTyped, LookupSRV: n.env.Resolver.LookupSRV, Roots: n.env.OldServerRoots, ConserveMemory: n.env.ConserveMemory,
+		Dial: n.env.DialSearch, LookupSRV: n.env.Resolver.LookupSRV, Roots: n.env.OldServerRoots, ConserveMemory: n.env.ConserveMemory,
 		DialOffice: func(ctx context.Context, office mesh.NodeID, service string) (net.Conn, error) {
 			// An import may stop reading for a long time, like a mail client, and must not hold up deliveries then.
 			return n.link.Dial(ctx, office, service, link.Client)
@@ -31,5 +31,5 @@ func oldMailPart(n *Node) (Part, error) {
 	if err != nil {
 		return Part{}, err
 	}
-	return importer.Part(func(pages map[string]portal.Page) map[string]http.Handler { return behind(n.people.Portal(), pages) }), nil
+	return importer.Part(func(pages map[string]portal.Page) map[string]http.Handler { return behind(n.userData.Portal(), pages) }), nil
 }

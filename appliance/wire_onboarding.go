@@ -13,8 +13,8 @@ import (
 // sign signs for this office what identity.Signed checks.
 func (n *Node) sign(about string, data []byte) []byte { return n.key.Sign(about, data) }
 
-// newcomersPart makes the people of a list, and lets them choose their passwords.
-func newcomersPart(n *Node) (Part, error) {
+// onboardingPart makes the people of a list, and lets them choose their passwords.
+func onboardingPart(n *Node) (Part, error) {
 	x, err := onboarding.New(onboarding.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n}, Now: n.now,
 		Log: n.logger("newcomers"), Sign: n.sign, Servers: settings{n}.mailServers,
 		SendMail: func(ctx context.Context, id transport.MessageID, to, subject, text string) error {
@@ -22,7 +22,7 @@ func newcomersPart(n *Node) (Part, error) {
 		},
 		SignIn: func(w http.ResponseWriter, r *http.Request, u *domain.User) { signInAfterWelcome(n, w, r, u) },
 		ProxyTo: func(office mesh.NodeID) http.Handler {
-			return n.people.Portal().ProxyTo(office, func(*http.Request) http.RoundTripper { return n.people.Transport(office, "") })
+			return n.userData.Portal().ProxyTo(office, func(*http.Request) http.RoundTripper { return n.userData.Transport(office, "") })
 		}})
 	return x.Part(), err
 }

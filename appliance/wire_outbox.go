@@ -73,14 +73,14 @@ func newOutbox(n *Node) *outbox.Outbox {
 			return current
 		},
 		MarkAnswered:    markAnswered,
-		Language:        func(who portal.User) *i18n.Language { return n.people.Language(who.Mailbox) },
+		Language:        func(who portal.User) *i18n.Language { return n.userData.Language(who.Mailbox) },
 		MaxMessageBytes: settings{n}.maxMessage, Now: n.now, Log: n.logger("outbox"),
 	})
 }
 
 // waitUntilCurrent blocks until the office is ready and has caught up with the company configuration.
 func waitUntilCurrent(ctx context.Context, n *Node) error {
-	for changed := n.live.wait(); n.ready() != nil; changed = n.live.wait() {
+	for changed := n.Changes.Wait(); n.CheckReady() != nil; changed = n.Changes.Wait() {
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -257,6 +257,6 @@ func (q outboxQueue) SavesSentCopy(who portal.User, from string) bool {
 // Notify implements outbox.Queue: it emails a notice to the user, unless a notice with the same ID
 // was already sent.
 func (q outboxQueue) Notify(ctx context.Context, id transport.MessageID, who portal.User, subject, text string) error {
-	name := q.n.people.Language(who.Mailbox).T("Posthouse at %s", q.n.cfg.Name)
+	name := q.n.userData.Language(who.Mailbox).T("Posthouse at %s", q.n.cfg.Name)
 	return writeOnce(ctx, q.n, id, name, "", who.Address, subject, text)
 }

@@ -29,13 +29,13 @@ import (
 func makeParts(n *Node) (parts, error) {
 	snoozed := newSnooze(n)
 	n.merges = newMergeTarget(n)
-	webmail, err := webmailPart(n, n.people.Portal(), snoozed)
+	webmail, err := webmailPart(n, n.userData.Portal(), snoozed)
 	push, failed := pushPart(n)
-	signIns, signInsErr := n.security.history.Part(n.people.Portal().RequireVerifiedSession)
-	contacts, wrong := contactsPart(n, n.people.Portal())
-	feeds, unread := feedsPart(n, n.people.Portal())
-	newcomers, bad := newcomersPart(n)
-	oldMail, unseen := oldMailPart(n)
+	signIns, signInsErr := n.security.history.Part(n.userData.Portal().RequireVerifiedSession)
+	contacts, wrong := contactsPart(n, n.userData.Portal())
+	feeds, unread := feedsPart(n, n.userData.Portal())
+	newcomers, bad := onboardingPart(n)
+	oldMail, unseen := oldServerPart(n)
 	files, filesErr := filesPart(n)
 	listOperations, listPages, listsErr := listParts(n)
 	twoFactor, twoFactorErr := twoFactorPart(n)
@@ -62,7 +62,7 @@ func makeParts(n *Node) (parts, error) {
 		newcomers,
 		domainsPart(n),
 		n.footers().Part(),
-		n.waiting.QueuePart(n.questions.QueueDelete),
+		n.queueAdmin.QueuePart(n.confirmations.QueueDelete),
 		companyPart(n),
 		n.mailboxes.part(),
 		carriers{n}.part(),
@@ -71,35 +71,35 @@ func makeParts(n *Node) (parts, error) {
 		n.elections.secretsPart(),
 		n.certs.part(),
 		n.certs.given.Part(),
-		reunionPart(n),
+		reconcilePart(n),
 		n.merges.Part(),
 		switchoverPart(n),
 		n.filter.Part(),
 		n.lists.Part(),
 		mailPart(n),
 		pop3Part(n),
-		n.waiting.QuarantinePart(n.questions.DeleteQuarantined),
+		n.queueAdmin.QuarantinePart(n.confirmations.DeleteQuarantined),
 		archiving.New(archiving.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n},
-			Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.board, Now: n.now,
-			Log: n.logger("archive")}).Part(n.questions.ChangeArchive),
-		n.backups.Part(n.questions.ChangeBackup),
+			Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.alerts, Now: n.now,
+			Log: n.logger("archive")}).Part(n.confirmations.ChangeArchive),
+		n.backups.Part(n.confirmations.ChangeBackup),
 		auditPart(n),
 		historyPart(n),
-		mailProgramsPart(n),
-		n.people.PortalPart(func() map[string]http.Handler { return n.catchUp.holdAll(n.parts.forOffices()) }),
+		autoconfigPart(n),
+		n.userData.PortalPart(func() map[string]http.Handler { return n.catchUp.holdAll(n.parts.forOffices()) }),
 		twoFactor,
-		n.people.SendersPart(),
+		n.userData.SendersPart(),
 		ssoPart(n),
-		n.people.CalendarsPart(),
+		n.userData.CalendarsPart(),
 		n.directories.Part(),
 		n.mailboxes.moves.Part(),
 		n.replicas.Part(),
 		n.failover.Part(),
 		oldMail,
 		files,
-		n.people.MailPart(),
+		n.userData.MailPart(),
 		n.security.forwarding.Part(),
-		n.people.Signatures().Part(),
+		n.userData.Signatures().Part(),
 		withOutbox(n, webmail),
 		snoozePart(snoozed),
 		n.retention.Part(),
@@ -118,7 +118,7 @@ func makeParts(n *Node) (parts, error) {
 				_, err := n.sending.dns(ctx, apitypes.DNSRequest{Check: true})
 				return err
 			}}).Part(),
-		n.reaching.part(),
+		n.reachability.part(),
 		maintenancePart(n),
 		updates.New(updates.Deps{Company: company{n.accounts, n}, Offices: offices{n}, ReadFile: n.env.Files.Read,
 			WriteFile: func(name string, b []byte) error { return n.env.Files.Write(name, b, 0o600) },
@@ -134,11 +134,11 @@ func historyPart(n *Node) Part {
 
 func historyDeps(n *Node) tracking.Deps {
 	return tracking.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n},
-		ListQueued: n.waiting.ListAll, ListQuarantined: n.waiting.ListQuarantined}
+		ListQueued: n.queueAdmin.ListAll, ListQuarantined: n.queueAdmin.ListQuarantined}
 }
 
-// newPeople has what people with a mailbox set for themselves, and their pages.
-func newPeople(n *Node) (*userdata.Service, error) {
+// newUserData has what people with a mailbox set for themselves, and their pages.
+func newUserData(n *Node) (*userdata.Service, error) {
 	return userdata.New(userdata.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n},
 		ConserveMemory: n.env.ConserveMemory,
 		Sign:           n.sign, Authenticate: n.logins.httpLogin, FindUser: n.directories.UserByLogin, OnAuthenticated: ui.MarkAuthenticated,
@@ -156,11 +156,11 @@ func newPeople(n *Node) (*userdata.Service, error) {
 			return n.OpenMailbox(ctx, p.ID, p.Mailbox)
 		},
 		ListQuarantined: func(ctx context.Context, p portal.User) ([]apitypes.QuarantinedMessage, []string, error) {
-			return n.waiting.ListUserQuarantine(ctx, p.Mailbox, func(id mesh.NodeID) http.RoundTripper { return n.people.Transport(id, p.Address) })
+			return n.queueAdmin.ListUserQuarantine(ctx, p.Mailbox, func(id mesh.NodeID) http.RoundTripper { return n.userData.Transport(id, p.Address) })
 		},
 		ReleaseQuarantined: func(ctx context.Context, p portal.User, office, id string) error {
-			return n.waiting.ReleaseForUser(ctx, p.Mailbox, p.Address, office, id,
-				func(id mesh.NodeID) http.RoundTripper { return n.people.Transport(id, p.Address) })
+			return n.queueAdmin.ReleaseForUser(ctx, p.Mailbox, p.Address, office, id,
+				func(id mesh.NodeID) http.RoundTripper { return n.userData.Transport(id, p.Address) })
 		},
 		NotifyUser: func(ctx context.Context, person, subject, text string) error {
 			return tell(ctx, n, person, subject, text)
@@ -173,7 +173,7 @@ func newPeople(n *Node) (*userdata.Service, error) {
 func newFilter(n *Node) *filtering.Filter {
 	return filtering.New(filtering.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n},
 		RspamdAddr: n.cfg.Rspamd, FileExists: n.env.IsInstalled, Host: n.cfg.Host, Dial: n.env.Dial, IsOwnHost: n.ourHost,
-		Alerts: n.board,
+		Alerts: n.alerts,
 		Log:    n.logger("filter"),
 		ReportState: func(state string) error {
 			if n.env.IsInstalled == nil || !n.env.IsInstalled("/usr/lib/posthouse/control-clamav") {

@@ -35,7 +35,7 @@ func newPolicy(n *Node) *policy.Service {
 			return servers.URL("/me/two-factor").String()
 		},
 		SendMail: func(ctx context.Context, id transport.MessageID, to *domain.User, subject, text string) error {
-			l := n.people.Language(to.Mailbox)
+			l := n.userData.Language(to.Mailbox)
 			return writeOnce(ctx, n, id, l.T("Posthouse at %s", n.cfg.Name), "", to.Address, l.Translate(subject), l.TranslateLines(text))
 		},
 		LoadSent: func() ([]byte, error) { return n.rows.Get(sentNoticesRow) },

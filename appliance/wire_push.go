@@ -10,12 +10,12 @@ import (
 
 // pushPart sends notifications to users' devices. It must follow the parts that decide where a message goes.
 func pushPart(n *Node) (Part, error) {
-	p, err := push.New(push.Deps{Company: company{n.accounts, n}, Offices: offices{n}, RequireSession: n.people.Portal().RequireSession,
-		OfficeTransport: n.people.Transport,
-		Transport:       n.env.web(), Now: n.now, Log: n.logger("push"),
+	p, err := push.New(push.Deps{Company: company{n.accounts, n}, Offices: offices{n}, RequireSession: n.userData.Portal().RequireSession,
+		OfficeTransport: n.userData.Transport,
+		Transport:       n.env.WebTransport(), Now: n.now, Log: n.logger("push"),
 		Calendars: func() push.Calendars { return n.Calendars() }, Rows: func() *rows.Store { return n.rows },
 		MessagePath: webmail.Notified, MeetingPath: calendar.Notified,
-		Language: func(m mesh.MailboxID) (string, error) { return n.people.Rules().Language(m) }})
+		Language: func(m mesh.MailboxID) (string, error) { return n.userData.Rules().Language(m) }})
 	if err != nil {
 		return Part{}, err
 	}

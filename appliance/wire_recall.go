@@ -22,9 +22,9 @@ func newRecall(n *Node) *recall.Service {
 	return recall.New(recall.Deps{
 		Company: recallCompany{offices{n}}, Rows: func() *rows.Store { return n.rows }, Mail: func() *mailstore.Store { return n.store },
 		PrepareMailbox: n.mailboxes.home, NewMessage: n.newMail,
-		Transport:      func(to mesh.NodeID) http.RoundTripper { return n.people.Transport(to, "") },
+		Transport:      func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
 		WaitUntilReady: func(ctx context.Context) error { return waitUntilCurrent(ctx, n) },
-		Language:       n.people.Language, Postmaster: n.storage.postmaster,
+		Language:       n.userData.Language, Postmaster: n.storage.postmaster,
 		OnRecalled: func(id transport.MessageID, original *mime.Envelope, recipient string) {
 			n.history.Add(tracking.RecallStep(id, original, recipient))
 		},

@@ -17,7 +17,7 @@ import (
 	"posthouse/mesh/election"
 )
 
-func newReunion(n *Node) *reconcile.Reconciler {
+func newReconciler(n *Node) *reconcile.Reconciler {
 	name := filepath.Join(n.cfg.DataDir, "reunion.json")
 	return reconcile.New(reconcile.Deps{
 		State: n.state, Self: func() mesh.NodeID { return n.id }, Logger: n.logger("reunion"),
@@ -41,18 +41,18 @@ func newReunion(n *Node) *reconcile.Reconciler {
 	})
 }
 
-// reunionPart has the people of a side that was given up made again.
-func reunionPart(n *Node) Part {
+// reconcilePart has the people of a side that was given up made again.
+func reconcilePart(n *Node) Part {
 	return Part{
 		Name: "reunion",
 		RegisterData: func() {
-			if err := n.reunion.Open(); err != nil {
+			if err := n.reconciler.Open(); err != nil {
 				n.logger("reunion").Error("users created before another office was promoted may have to be created again", "err", err)
 			}
 		},
-		OnChange:   func(domain.Change) { n.reunion.NotifyChanged() },
+		OnChange:   func(domain.Change) { n.reconciler.NotifyChanged() },
 		Conditions: func(_ time.Time, add func(alerts.Condition)) { reunionConditions(n, add) },
-		Run:        []func(context.Context) error{n.reunion.Run},
+		Run:        []func(context.Context) error{n.reconciler.Run},
 	}
 }
 
@@ -70,14 +70,14 @@ func (el *elections) settled(ctx context.Context, commands []mesh.ID) error {
 // reunionConditions name people who cannot come back yet, and the addresses that those who
 // came back could not have again.
 func reunionConditions(n *Node, add func(alerts.Condition)) {
-	if all := n.reunion.StrandedAddresses(); len(all) > 0 {
+	if all := n.reconciler.StrandedAddresses(); len(all) > 0 {
 		add(alerts.Condition{Name: alerts.UsersMissing, Subject: n.cfg.Name, Severity: alerts.SeverityWarning, Since: n.now(),
 			Text: fmt.Sprintf("Users missing since another office was promoted manually: %s. Their mail is still stored at %s.",
 				apitypes.FormatList(all), n.cfg.Name),
 			NextStep: fmt.Sprintf("Start the server at each office that is still shut down. "+
 				"If that does not restore the users, run: posthouse node set %s --can-lead.", n.cfg.Name)})
 	}
-	for _, t := range n.reunion.Conflicts() {
+	for _, t := range n.reconciler.Conflicts() {
 		u, ok := n.state.UserByMailbox(t.Mailbox)
 		if !ok {
 			continue

@@ -19,7 +19,7 @@ func newResend(n *Node) *resend.Service {
 		Rows: func() *rows.Store { return n.rows }, Queue: func() resend.Queue { return n.queue }, Carrier: carriers{n}.carrier,
 		PrepareMailbox: n.mailboxes.home,
 		Delivered:      func(id transport.MessageID, m mesh.MailboxID) (bool, error) { return n.store.Delivered(id, m) },
-		Transport:      func(to mesh.NodeID) http.RoundTripper { return n.people.Transport(to, "") },
+		Transport:      func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
 		WaitUntilReady: func(ctx context.Context) error { return waitUntilCurrent(ctx, n) },
 		BeforeResend:   n.recall.WithdrawAgain, Now: n.now, Log: n.logger("resend"),
 	})

@@ -30,7 +30,7 @@ func newSecurity(n *Node) *security {
 	s.gate = &signin.Gate{State: n.state, Now: n.now, Rules: s.rules, Record: s.history.Record}
 	s.credentials = editor.New(editor.Deps{Company: company{n.accounts, n}, Self: offices{n}.Self, Master: n.elections.master,
 		Log:       n.logger("credentials"),
-		Transport: func(to mesh.NodeID) http.RoundTripper { return n.people.Transport(to, "") }})
+		Transport: func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") }})
 	s.factors = newFactors(n)
 	s.policy = newPolicy(n)
 	s.forwarding = newForwarding(n)

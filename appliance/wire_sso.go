@@ -11,9 +11,9 @@ import (
 
 // ssoPart signs users in through the company's OpenID Connect provider.
 func ssoPart(n *Node) Part {
-	return sso.New(sso.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Portal: n.people.Portal(),
-		PortalUser: userdata.PortalUser, EditCredentials: n.security.credentials.Edit, CheckStarted: n.started,
-		Transport: func(to mesh.NodeID) http.RoundTripper { return n.people.Transport(to, "") },
-		HTTPSPort: portOf(n.cfg.Listen.HTTPS, 443), Network: provider.Environment{Dial: n.env.dialTyped, Now: n.now},
+	return sso.New(sso.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Portal: n.userData.Portal(),
+		PortalUser: userdata.PortalUser, EditCredentials: n.security.credentials.Edit, CheckStarted: n.CheckStarted,
+		Transport: func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
+		HTTPSPort: portOf(n.cfg.Listen.HTTPS, 443), Network: provider.Environment{Dial: n.env.DialSearch, Now: n.now},
 		Random: n.env.Random, Log: n.logger("sso")}).Part()
 }

@@ -14,7 +14,7 @@ func TestReadingTheStatusIsNoNews(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 100 { // there may be other news at first
-		news := n.live.wait()
+		news := n.Changes.Wait()
 		if _, err := n.status.Status(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -28,7 +28,7 @@ func newSwitchover(n *Node) (*switchover.Switchover, *joiningOffice) {
 		Load:       func() ([]byte, error) { return n.env.Files.Read(name) },
 		Save:       func(b []byte) error { return n.env.Files.Write(name, b, 0o600) },
 		Remove:     func() error { return n.env.Files.Remove(name) },
-		OnProgress: n.members.joinLine, Alerts: n.board, Log: n.logger("join"),
+		OnProgress: n.members.joinLine, Alerts: n.alerts, Log: n.logger("join"),
 	}), office
 }
 
@@ -56,7 +56,7 @@ func (o *joiningOffice) plan(ctx context.Context, r apitypes.BringUsersRequest) 
 	if n.switchover.Plan().Stage != switchover.None {
 		return p, switchover.ErrBusy
 	}
-	if err := n.started(); err != nil {
+	if err := n.CheckStarted(); err != nil {
 		return p, err
 	}
 	if *n.peers.phase.Load() != mesh.Serving || !n.record.get().Member || !n.state.Founded() || n.peers.revoked() {

@@ -21,7 +21,7 @@ func twoFactorDeps(n *Node) twofactor.Deps {
 
 // twoFactorPart serves the users' second step of signing in, and the pages on which they manage their factors.
 func twoFactorPart(n *Node) (Part, error) {
-	users := twofactor.Users{Portal: n.people.Portal(), State: n.state, PortalUser: userdata.PortalUser, Authenticate: n.logins.httpLogin,
+	users := twofactor.Users{Portal: n.userData.Portal(), State: n.state, PortalUser: userdata.PortalUser, Authenticate: n.logins.httpLogin,
 		SendMail: func(ctx context.Context, address, subject, text string) error {
 			return tell(ctx, n, address, subject, text)
 		}}
@@ -37,5 +37,5 @@ func signInAfterWelcome(n *Node, w http.ResponseWriter, r *http.Request, u *doma
 			n.logger("twofactor").Warn("cannot record use of welcome link", "user", u.Address, "err", err)
 		}
 	}
-	n.people.Portal().ContinueSignIn(w, r, userdata.PortalUser(u), portal.StartPath)
+	n.userData.Portal().ContinueSignIn(w, r, userdata.PortalUser(u), portal.StartPath)
 }

@@ -9,8 +9,8 @@ import (
 
 func newUnsubscribe(n *Node) *unsubscribe.Service {
 	return unsubscribe.New(unsubscribe.Deps{
-		Transport: n.env.web(), LookupTXT: n.env.Resolver.LookupTXT, IsOffline: n.isOffline, OnlineOffices: n.onlineOffices,
-		OfficeTransport: func(office mesh.NodeID, user string) http.RoundTripper { return n.people.Transport(office, user) },
+		Transport: n.env.WebTransport(), LookupTXT: n.env.Resolver.LookupTXT, IsOffline: n.isOffline, OnlineOffices: n.onlineOffices,
+		OfficeTransport: func(office mesh.NodeID, user string) http.RoundTripper { return n.userData.Transport(office, user) },
 		Log:             n.logger("unsubscribe"),
 	})
 }
