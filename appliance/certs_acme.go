@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/certs/uploaded"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/mesh"
@@ -148,7 +149,7 @@ func (c *certificates) keepPublic(ctx context.Context, changed <-chan struct{}) 
 	if !n.elections.untilFounded(ctx) {
 		return nil
 	}
-	var orders *group
+	var orders *lifecycle.Group
 	stop := func() {
 		if orders != nil {
 			orders.Stop()
@@ -171,7 +172,7 @@ func (c *certificates) keepPublic(ctx context.Context, changed <-chan struct{}) 
 			was = now
 			stop()
 			if authority != "" {
-				orders = newGroup(func(err error) { n.logger("certificates").Error("public certificate management failed", "err", err) })
+				orders = lifecycle.NewGroup(func(err error) { n.logger("certificates").Error("public certificate management failed", "err", err) })
 				orders.Go("public certificates", func(ctx context.Context) error {
 					return c.public.Run(ctx, authority, n.cfg.Listen.HTTP, names, kept)
 				})

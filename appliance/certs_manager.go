@@ -22,6 +22,7 @@ import (
 	"posthouse/appliance/certs/renewal"
 	"posthouse/appliance/certs/sharedcert"
 	"posthouse/appliance/certs/uploaded"
+	"posthouse/appliance/core/environment"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -77,7 +78,7 @@ func (c *certificates) open() error {
 
 // readPair reads tls.pem: the node's certificate, the authority's and the node's
 // key. The signatures show whether a certificate is as it was written.
-func readPair(files Files, name string) (pair tls.Certificate, err error) {
+func readPair(files environment.Files, name string) (pair tls.Certificate, err error) {
 	text, err := files.Read(name)
 	if err != nil {
 		return pair, err
@@ -329,7 +330,7 @@ func (c *certificates) atMaster(ctx context.Context, changed <-chan struct{}, f 
 		return nil
 	}
 	for said := ""; ; {
-		lead := n.Changes.Wait()
+		lead := n.life.Changes.Wait()
 		var again <-chan time.Time
 		if e := n.elections.elected(); e != nil && e.State().Master == n.id {
 			lead = nil // who leads is looked at again below

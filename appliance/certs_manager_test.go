@@ -23,6 +23,7 @@ import (
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -58,8 +59,8 @@ func TestACertificateFromFilesIsReadAgainWhenItChanges(t *testing.T) {
 			return string(pair.Certificate[0])
 		}
 		first := issue(true, true)
-		n := &Node{cfg: &files, log: slog.New(slog.DiscardHandler), lifecycle: lifecycle{alerts: alerts.New(nil)}, state: domain.NewMachine(),
-			env: Environment{Now: time.Now}}
+		n := &Node{cfg: &files, log: slog.New(slog.DiscardHandler), alerts: alerts.New(nil), state: domain.NewMachine(),
+			env: &environment.Environment{Now: time.Now}}
 		c := newCertificates(n)
 		if err := c.open(); err != nil {
 			t.Fatal(err)
@@ -120,7 +121,7 @@ func TestADamagedCertificateIsNotUsed(t *testing.T) {
 		if err := os.WriteFile(file, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return readPair(DiskFiles(), file)
+		return readPair(environment.DiskFiles(), file)
 	}
 	want, err := read(whole)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/passwords"
@@ -112,7 +113,7 @@ func dialled(x *domain.Node) []string {
 // Init implements api.Init. It creates a new mesh with this node as its first member.
 func (ms *members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.InitResult, error) {
 	n := ms.n
-	if err := n.CheckStarted(); err != nil {
+	if err := n.life.CheckStarted(); err != nil {
 		return apitypes.InitResult{}, err
 	}
 	// One that serves and is no member yet began to found a mesh and failed.
@@ -251,7 +252,7 @@ func (ms *members) firstLineage(ctx context.Context) (mesh.ID, error) {
 	ms.clearJoin()
 	n.elections.becomeMember()
 	for {
-		changed := n.Changes.Wait()
+		changed := n.life.Changes.Wait()
 		if n.elections.elected() != nil {
 			break
 		}
@@ -279,7 +280,7 @@ func noneToAsk(context.Context, []byte) ([]byte, error) {
 // fetches the current member list instead. Join implements api.Join.
 func (ms *members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	n := ms.n
-	if err := n.CheckStarted(); err != nil {
+	if err := n.life.CheckStarted(); err != nil {
 		return err
 	}
 	phase := *n.peers.phase.Load()
@@ -320,7 +321,7 @@ func (ms *members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	if revoked {
 		ms.joinLine("this office was revoked; it restarts with a new key and keeps its mail")
 		n.peers.setPhase(mesh.Joining)
-		n.Running.Fail(&RestartError{intent: in})
+		n.life.Running.Fail(&RestartError{intent: in})
 		return nil
 	}
 	n.peers.setPhase(mesh.Joining)
@@ -351,7 +352,7 @@ func (ms *members) clearProgress() {
 // ProbeJoinAddress returns the join address and verification code of the node that responds at the
 // given name. It implements api.ProbeJoinAddress.
 func (ms *members) ProbeJoinAddress(ctx context.Context, at string) (apitypes.JoinEndpoint, error) {
-	if err := ms.n.CheckStarted(); err != nil {
+	if err := ms.n.life.CheckStarted(); err != nil {
 		return apitypes.JoinEndpoint{}, err
 	}
 	addr, code, err := ms.joiner(false).Probe(ctx, at)
@@ -374,7 +375,7 @@ func (ms *members) startJoin(in join.Intent) {
 	ms.joinStop, ms.joinEnded = cancel, ended
 	ms.progress = nil
 	ms.mu.Unlock()
-	ms.n.Running.Go("join", func(g context.Context) error {
+	ms.n.life.Running.Go("join", func(g context.Context) error {
 		defer close(ended)
 		stop := context.AfterFunc(g, cancel)
 		defer stop()
@@ -450,7 +451,7 @@ func (ms *members) join(ctx context.Context, in join.Intent) {
 	ms.clearJoin()
 	if a.Node != n.id {
 		// Its key was admitted before, and its record was lost since.
-		n.Running.Fail(fmt.Errorf("the mesh has this key registered to node %s; a restart with that node ID is required", a.Node))
+		n.life.Running.Fail(fmt.Errorf("the mesh has this key registered to node %s; a restart with that node ID is required", a.Node))
 		return
 	}
 	n.peers.setPeers(nil)
@@ -478,7 +479,7 @@ func (ms *members) joinLine(line string) {
 	ms.mu.Unlock()
 	if !seen {
 		ms.n.logger("join").Info(line)
-		ms.n.Changes.Send()
+		ms.n.life.Changes.Send()
 	}
 }
 
@@ -558,7 +559,7 @@ func (ms *members) keepDoor(ctx context.Context) error {
 		FillResponse: ms.welcome,
 		Company:      n.identifyCompany, Merge: n.merges.HandleOffer,
 	}
-	g := newGroup(func(error) {})
+	g := lifecycle.NewGroup(func(error) {})
 	defer g.Stop()
 	for {
 		c, err := l.Accept(ctx)

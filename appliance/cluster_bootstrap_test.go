@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
 	"posthouse/mesh"
 )
 
@@ -19,7 +20,7 @@ func running(t testing.TB, dir string) (n *Node, stop func()) {
 	cfg.DataDir, cfg.ControlSocket = dir, filepath.Join(t.TempDir(), "s")
 	cfg.Listen = config.Listen{SMTP: config.Off, Submission: config.Off, Submissions: config.Off, IMAP: config.Off, IMAPS: config.Off,
 		HTTPS: config.Off, Mesh: "127.0.0.1:0"}
-	n, err := New(cfg, SystemEnvironment("", slog.New(slog.DiscardHandler)), "test")
+	n, err := New(cfg, environment.System("", slog.New(slog.DiscardHandler)), "test")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +32,7 @@ func running(t testing.TB, dir string) (n *Node, stop func()) {
 			t.Error(err)
 		}
 	}()
-	for changed := n.Changes.Wait(); n.CheckReady() != nil; changed = n.Changes.Wait() {
+	for changed := n.life.Changes.Wait(); n.life.CheckReady() != nil; changed = n.life.Changes.Wait() {
 		select {
 		case <-changed:
 		case <-ended:

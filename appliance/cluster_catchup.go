@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/mesh/domain"
 )
 
@@ -49,7 +50,7 @@ func newCatchUp(n *Node) *catchUp {
 }
 
 // start begins to hold back requests. It is called once, before a member loads its domain state.
-func (c *catchUp) start(g *group) {
+func (c *catchUp) start(g *lifecycle.Group) {
 	c.pending.Store(true)
 	g.Go("catch-up", c.run)
 }

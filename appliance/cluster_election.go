@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
@@ -79,7 +80,7 @@ func (el *elections) membership(ctx context.Context) error {
 	}
 	stop := e.Watch(func(s election.State) {
 		n.peers.refreshView()
-		n.Changes.Send()      // of what the view does not show, too
+		n.life.Changes.Send() // of what the view does not show, too
 		poke(n.peers.changed) // mail may have to go another way
 		el.logMaster(s)
 		el.logUnreadable()
@@ -90,7 +91,7 @@ func (el *elections) membership(ctx context.Context) error {
 	el.election = e
 	el.mu.Unlock()
 	n.peers.setPhase(mesh.Serving)
-	talk := newGroup(func(error) {})
+	talk := lifecycle.NewGroup(func(error) {})
 	defer talk.Stop()
 	talk.Go("version", el.reportVersion)
 	talk.Go("gossip", func(ctx context.Context) error {
@@ -214,7 +215,7 @@ func (el *elections) untilFounded(ctx context.Context) bool {
 		return false
 	}
 	for {
-		changed := el.n.Changes.Wait()
+		changed := el.n.life.Changes.Wait()
 		if el.n.state.Founded() {
 			return true
 		}
@@ -293,7 +294,7 @@ func (el *elections) onMaster(ctx context.Context, c call, f func() error) error
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
 	for {
-		changed := el.n.Changes.Wait()
+		changed := el.n.life.Changes.Wait()
 		master, err := el.master(ctx)
 		switch {
 		case err != nil:
@@ -400,7 +401,7 @@ func (el *elections) waitMaster(ctx context.Context, f func(mesh.NodeID) bool) b
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for {
-		changed := el.n.Changes.Wait()
+		changed := el.n.life.Changes.Wait()
 		if f(el.elected().State().Master) {
 			return true
 		}

@@ -5,12 +5,13 @@ import (
 	"sync"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/lifecycle"
 )
 
 // changeGate lets a company's only office stop all changes to the domain state, which then all start
 // at this node. The zero value is open.
 type changeGate struct {
-	finished broadcast
+	finished lifecycle.Broadcast
 
 	mu       sync.Mutex // guards what follows
 	isFrozen bool

@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/rollback"
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport/link"
@@ -57,7 +58,7 @@ func (n *Node) buildLink(socket net.PacketConn) (err error) {
 // waits for it. It returns when the domain state is what it was at the last
 // stop: nobody may see this node's peers, or ask it for a mailbox, while the
 // state still grows command by command.
-func (n *Node) runMesh(ctx context.Context, g *group, early map[string]*link.Listener) error {
+func (n *Node) runMesh(ctx context.Context, g *lifecycle.Group, early map[string]*link.Listener) error {
 	changed, news := n.peers.changed, make(chan struct{}, 1)
 	if err := n.peers.buildGossip(func() { poke(changed); poke(news) }); err != nil {
 		return err
@@ -65,7 +66,7 @@ func (n *Node) runMesh(ctx context.Context, g *group, early map[string]*link.Lis
 	g.Go("membership", n.elections.membership)
 	rec := n.record.get()
 	if rec.Member {
-		n.SetStage("users and settings are loading")
+		n.life.SetStage("users and settings are loading")
 		n.catchUp.start(g)
 		n.elections.becomeMember()
 		select {
@@ -81,7 +82,7 @@ func (n *Node) runMesh(ctx context.Context, g *group, early map[string]*link.Lis
 			e.Kick()
 		}
 		n.parts.changed(c)
-		n.Changes.Send()
+		n.life.Changes.Send()
 	})
 	stopLink := n.link.Watch(func(e link.Event) {
 		if e.Up {

@@ -54,7 +54,7 @@ func newPeers(n *Node) *peers {
 func (ps *peers) setPhase(s mesh.State) {
 	ps.phase.Store(&s)
 	ps.publishTags()
-	ps.n.Changes.Send()
+	ps.n.life.Changes.Send()
 }
 
 // keepPeers keeps the link's peers as the domain state has them. Nothing waits for
@@ -295,7 +295,7 @@ func (ps *peers) refreshView() {
 	v.Starting = !ps.settled.Load()
 	ps.view.Store(v)
 	if !sameView(old, v) {
-		n.Changes.Send()
+		n.life.Changes.Send()
 	}
 }
 
@@ -334,7 +334,7 @@ func (ps *peers) revoked() bool { return *ps.phase.Load() == mesh.Left || ps.ref
 // it until it has the domain state.
 func (ps *peers) refusedByAll() bool {
 	n := ps.n
-	if n.CheckReady() != nil || n.link.Connected() { // asked for each message
+	if n.life.CheckReady() != nil || n.link.Connected() { // asked for each message
 		return false
 	}
 	if e := n.elections.elected(); e != nil && e.State().Master == n.id {

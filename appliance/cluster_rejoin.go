@@ -94,7 +94,7 @@ func (ms *members) joinAgain(ctx context.Context, in join.Intent) error {
 	ms.told.Store(&a.Peers)
 	poke(n.peers.changed)
 	current := make(chan struct{})
-	n.Running.Go("join", func(ctx context.Context) error {
+	n.life.Running.Go("join", func(ctx context.Context) error {
 		for n.elections.current(ctx) != nil {
 			select {
 			case <-time.After(time.Second):
@@ -106,7 +106,7 @@ func (ms *members) joinAgain(ctx context.Context, in join.Intent) error {
 		for _, p := range a.Peers {
 			n.alerts.Clear(alerts.MasterRejected, p.Name)
 		}
-		n.Changes.Send()
+		n.life.Changes.Send()
 		close(current)
 		return nil
 	})

@@ -54,7 +54,7 @@ func (m machine) IsEmpty() bool { return !m.n.record.get().Member && !m.n.state.
 
 // Restart implements mailboxmove.Machine: it makes Node.Run return a *RestartError, so that the
 // process starts a new Node.
-func (m machine) Restart() { m.n.Running.Fail(&RestartError{}) }
+func (m machine) Restart() { m.n.life.Running.Fail(&RestartError{}) }
 
 // CheckCanRestore implements mailboxmove.Machine: it returns an error if a backup of office cannot
 // be restored onto this node, because the node has already been set up or its configuration sets a

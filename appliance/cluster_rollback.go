@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/rollback"
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -60,7 +61,7 @@ func (r *recovery) open() {
 			}
 			return ids
 		},
-		QueryStatus: r.askStanding, LogEnd: n.journal.Applied, PublishLogEnd: n.peers.publishTags, OnRollback: n.Changes.Send, NodeName: n.nodeName,
+		QueryStatus: r.askStanding, LogEnd: n.journal.Applied, PublishLogEnd: n.peers.publishTags, OnRollback: n.life.Changes.Send, NodeName: n.nodeName,
 		Logger: n.logger("mesh"),
 	})
 }
@@ -102,7 +103,7 @@ func (r *recovery) setCut(f func()) { r.mu.Lock(); r.cutSessions = f; r.mu.Unloc
 // not heard of this node's incarnation speaks of the one before: it may run on an
 // older copy of its disk itself. It is asked again until it has caught up.
 func (r *recovery) askPeers(ctx context.Context, up <-chan mesh.NodeID) error {
-	g := newGroup(func(error) {})
+	g := lifecycle.NewGroup(func(error) {})
 	defer g.Stop()
 	for {
 		var id mesh.NodeID
@@ -195,7 +196,7 @@ func (r *recovery) reconcile(ctx context.Context, peer mesh.NodeID, a rollback.S
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			n.Running.Fail(fmt.Errorf("renew the mailboxes after a rollback: %w", err))
+			n.life.Running.Fail(fmt.Errorf("renew the mailboxes after a rollback: %w", err))
 		}
 		return
 	}

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"testing"
 
-	"posthouse/appliance/cluster/rollback"
-
 	"github.com/fxamacker/cbor/v2"
+
+	"posthouse/appliance/cluster/rollback"
 )
 
 // FuzzCalls reads what a peer may send as a call or as the answer to one: it is

@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/transport/link"
 )
 
@@ -14,7 +15,7 @@ import (
 // a stream is for the log alone: the other side sees its end.
 func (n *Node) serveStreams(ctx context.Context, l *link.Listener, part string, serve func(context.Context, *link.Conn) error) error {
 	defer l.Close()
-	g := newGroup(func(error) {})
+	g := lifecycle.NewGroup(func(error) {})
 	defer g.Stop()
 	for {
 		c, err := l.Accept(ctx)

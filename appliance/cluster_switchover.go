@@ -242,7 +242,7 @@ func arrivalParts(n *Node) parts {
 
 // arriveInCompany waits until the users exist, and then asks for an ordinary start.
 func (n *Node) arriveInCompany(ctx context.Context) error {
-	n.SetStage("this office is joining " + n.switchover.Plan().Company + " with its users")
+	n.life.SetStage("this office is joining " + n.switchover.Plan().Company + " with its users")
 	if err := n.switchover.Arrive(ctx); err != nil {
 		return err
 	}

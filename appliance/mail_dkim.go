@@ -143,7 +143,7 @@ func (s *sending) run(ctx context.Context) error {
 		return nil
 	}
 	for {
-		changed := s.n.Changes.Wait()
+		changed := s.n.life.Changes.Wait()
 		var again <-chan time.Time
 		if e := s.n.elections.elected(); e != nil && e.State().Master == s.n.id {
 			changed = nil // who leads is asked about again below

@@ -61,7 +61,7 @@ func (s *sending) gravity() alerts.Severity {
 
 // dns does api.DomainDNS.
 func (s *sending) dns(ctx context.Context, r apitypes.DNSRequest) ([]apitypes.DNSRecord, error) {
-	if err := s.n.CheckStarted(); err != nil {
+	if err := s.n.life.CheckStarted(); err != nil {
 		return nil, err
 	}
 	if !s.n.state.Founded() {

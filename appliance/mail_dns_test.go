@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/resolver"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
@@ -130,7 +131,7 @@ func TestAnOfficeThatHasMovedKnowsItsOwnAddress(t *testing.T) {
 
 func TestWhatIsAStepIsNoAlarm(t *testing.T) {
 	now := time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC)
-	s := &sending{n: &Node{env: Environment{Now: func() time.Time { return now }}}}
+	s := &sending{n: &Node{env: &environment.Environment{Now: func() time.Time { return now }}}}
 	mx := func(states ...string) (out []apitypes.DNSRecord) {
 		for _, state := range states {
 			out = append(out, apitypes.DNSRecord{Type: "MX", State: state})

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/userdata"
@@ -31,7 +32,7 @@ type doors struct{ n *Node }
 
 // open lets people and foreign servers in, as the last step of the start. drain refuses new
 // sessions and lets those in hand finish; call it before the group is stopped, also after an error.
-func (ds doors) open(g *group) (drain func(), err error) {
+func (ds doors) open(g *lifecycle.Group) (drain func(), err error) {
 	noSMTP, err := ds.openSMTP(g)
 	if err != nil {
 		return noSMTP, err
@@ -60,7 +61,7 @@ func (ds doors) intakeInto(c custody) *intake.Intake {
 }
 
 // openSMTP takes mail from other servers and from mail programs.
-func (ds doors) openSMTP(g *group) (drain func(), err error) {
+func (ds doors) openSMTP(g *lifecycle.Group) (drain func(), err error) {
 	n := ds.n
 	var trusted []netip.Prefix
 	for _, t := range n.cfg.TrustedNetworks {
@@ -107,7 +108,7 @@ func (ds doors) openSMTP(g *group) (drain func(), err error) {
 }
 
 // openIMAP gives people their mail.
-func (ds doors) openIMAP(g *group) (drain func(), err error) {
+func (ds doors) openIMAP(g *lifecycle.Group) (drain func(), err error) {
 	n := ds.n
 	imap := imapd.New(imapd.Config{}, imapd.Deps{
 		Login: n.logins.imapLogin, Failures: &n.logins.failures, Mailbox: n.mail.Mailbox,
@@ -148,7 +149,7 @@ func (ds doors) openIMAP(g *group) (drain func(), err error) {
 }
 
 // listen serves a port, unless it is off.
-func (ds doors) listen(g *group, what, address string, serve func(context.Context, net.Listener) error) error {
+func (ds doors) listen(g *lifecycle.Group, what, address string, serve func(context.Context, net.Listener) error) error {
 	if address == config.Off {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/mailflow/sendmail"
 	"posthouse/appliance/monitor/alertmail"
 	"posthouse/appliance/users/references/binding"
@@ -26,7 +27,7 @@ import (
 
 // servePrograms takes mail from the programs on this machine. A node without this
 // socket serves its people all the same.
-func (ds doors) servePrograms(g *group, in *intake.Intake) {
+func (ds doors) servePrograms(g *lifecycle.Group, in *intake.Intake) {
 	n := ds.n
 	log := n.logger("sendmail")
 	socket := config.MailSocket(n.cfg.ControlSocket)

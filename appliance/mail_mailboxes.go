@@ -166,7 +166,7 @@ func (ms *mailboxes) sizes(ctx context.Context) map[string]int64 {
 // sizesHere does api.MailboxSizes.
 func (ms *mailboxes) sizesHere(context.Context) (map[string]int64, error) {
 	all := map[string]int64{}
-	if ms.n.CheckReady() != nil {
+	if ms.n.life.CheckReady() != nil {
 		return all, nil
 	}
 	for _, u := range ms.n.state.Users() {
@@ -204,7 +204,7 @@ func (ms *mailboxes) usage(ctx context.Context, u *domain.User) (usage apitypes.
 
 // localUsage implements api.MailboxUsage.
 func (ms *mailboxes) localUsage(_ context.Context, address string) (apitypes.MailboxUsage, error) {
-	if err := ms.n.CheckReady(); err != nil {
+	if err := ms.n.life.CheckReady(); err != nil {
 		return apitypes.MailboxUsage{}, err
 	}
 	u, ok := ms.n.state.Login(address)

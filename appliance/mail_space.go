@@ -54,7 +54,7 @@ func (r *space) part() Part {
 // Mailboxes that are still full keep their schedule.
 func (r *space) heardNotice(peer mesh.NodeID, is notice.Facts) {
 	n := r.n
-	n.Changes.Send()
+	n.life.Changes.Send()
 	if is.Full {
 		n.logger("notice").Info("the disk of another office is full", "peer", n.nodeName(peer))
 		return

@@ -26,7 +26,8 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
-	"posthouse/appliance/core/resolver"
+	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/failover"
 	"posthouse/appliance/data/replicator"
@@ -66,12 +67,13 @@ import (
 // is documented where its type is declared.
 type Node struct {
 	cfg     *config.Config
-	env     Environment
+	env     *environment.Environment
 	log     *slog.Logger
 	version string
 	parts   parts
 
-	lifecycle
+	life   lifecycle.State
+	alerts *alerts.Registry
 
 	// Who it is, and what the company decided.
 	record *keeper
@@ -134,26 +136,16 @@ type Node struct {
 const drainLimit = 20 * time.Second
 
 // New creates a node. It starts no goroutines and does not access the disk.
-func New(cfg *config.Config, env Environment, version string) (_ *Node, err error) {
-	n := &Node{cfg: cfg, env: env, version: version, state: domain.NewMachine()}
-	n.env.SearchResolver, n.env.Resolver = env.Resolver, resolver.Absolute{R: env.Resolver}
-	if n.env.PublicResolver = n.env.Resolver; env.PublicResolver != nil {
-		n.env.PublicResolver = resolver.Absolute{R: env.PublicResolver}
-	}
-	if n.env.SourceAddr == nil {
-		n.env.SourceAddr = func(netip.Addr) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
-	}
-	if n.env.Now == nil {
-		n.env.Now = func() time.Time { return time.Now().Round(0) }
-	}
-	n.Began, n.record = time.Now(), newKeeper(n.env.Files, cfg.DataDir)
+func New(cfg *config.Config, env environment.Environment, version string) (_ *Node, err error) {
+	n := &Node{cfg: cfg, env: env.WithDefaults(), version: version, state: domain.NewMachine()}
+	n.life.Began, n.record = time.Now(), newKeeper(n.env.Files, cfg.DataDir)
 	n.recentLog = logs.NewBuffer(n.env.Now)
 	n.log = slog.New(n.recentLog.Handler(env.Logger.With("node", cfg.Name).Handler()))
-	n.alerts = alerts.New(n.Changes.Send)
+	n.alerts = alerts.New(n.life.Changes.Send)
 	n.peers, n.elections, n.members, n.rollback, n.space = newPeers(n), newElections(n), &members{n: n}, newRecovery(n), newSpace(n)
 	n.reconciler, n.reachability, n.catchUp = newReconciler(n), newReaching(n), newCatchUp(n)
 	n.switchover, n.joining = newSwitchover(n)
-	n.SetStage("this office is starting")
+	n.life.SetStage("this office is starting")
 	n.peers.setPhase(mesh.Fresh)
 	if n.logins, err = newLogins(n); err != nil {
 		return nil, err
@@ -162,7 +154,7 @@ func New(cfg *config.Config, env Environment, version string) (_ *Node, err erro
 		HasMailbox: func(ctx context.Context, u *domain.User) (bool, error) { return n.mailboxes.moves.HasMailbox(ctx, u) },
 		SourceOf:   func(id mesh.ID) accounts.Source { return n.directories.SourceOf(id) },
 		IsOverQuota: func(home mesh.NodeID, m mesh.MailboxID) bool {
-			return n.CheckReady() == nil && n.space.mailboxFull(home, m)
+			return n.life.CheckReady() == nil && n.space.mailboxFull(home, m)
 		},
 		IsOnline: n.peers.online, MailboxSizes: func(ctx context.Context) map[string]int64 { return n.mailboxes.sizes(ctx) },
 		MailboxUsage: func(ctx context.Context, u *domain.User) (apitypes.MailboxUsage, bool) {
@@ -197,8 +189,8 @@ func New(cfg *config.Config, env Environment, version string) (_ *Node, err erro
 	})
 	n.storage = storage{n: n, history: tracking.New(n.now)}
 	n.backups = backup.New(backup.Deps{
-		Company: company{n.accounts, n}, Offices: offices{n}, CheckReady: n.CheckReady, Journal: func() *journal.Journal { return n.journal },
-		EncodeOffice: machine{n}.office, OnChange: n.Changes.Send, Disk: n.env.Disk, DataDir: cfg.DataDir, Alerts: n.alerts,
+		Company: company{n.accounts, n}, Offices: offices{n}, CheckReady: n.life.CheckReady, Journal: func() *journal.Journal { return n.journal },
+		EncodeOffice: machine{n}.office, OnChange: n.life.Changes.Send, Disk: n.env.Disk, DataDir: cfg.DataDir, Alerts: n.alerts,
 		Now: settings{n}.now,
 		Log: n.logger("backup")})
 	n.certs, n.sending, n.mailboxes = newCertificates(n), newSending(n), newMailboxes(n)
@@ -266,7 +258,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if err := n.certs.open(); err != nil {
 		return err
 	}
-	pages := newGroup(fail)
+	pages := lifecycle.NewGroup(fail)
 	defer pages.Stop()
 	pages.Go("certificate files", n.certs.watchFiles)
 	if err := n.servePages(pages); err != nil {
@@ -276,7 +268,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		broken = starting{n}.openSelf(ctx)
 	}
 	if broken == nil {
-		n.SetStage("the message store is opening")
+		n.life.SetStage("the message store is opening")
 		broken = starting{n}.patiently(ctx, func() error { return n.storage.openStore(ctx) })
 	}
 	if broken != nil {
@@ -301,14 +293,14 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	links := newGroup(fail)
+	links := lifecycle.NewGroup(fail)
 	defer links.Stop()
 	links.Go("link", n.link.Run)
 	defer closeStore() // before the link
 
-	n.Running = newGroup(fail)
-	defer n.Running.Stop()
-	if err := n.runMesh(ctx, n.Running, early); err != nil {
+	n.life.Running = lifecycle.NewGroup(fail)
+	defer n.life.Running.Stop()
+	if err := n.runMesh(ctx, n.life.Running, early); err != nil {
 		return asked(err)
 	}
 	if n.isArriving() {
@@ -319,12 +311,12 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return asked(fmt.Errorf("resume after restoring from a backup: %w", err))
 	}
 
-	carriers := newGroup(fail)
+	carriers := lifecycle.NewGroup(fail)
 	defer carriers.Stop()
 	carriers.Go("queue", n.queue.Run)
 	carriers.Go("housekeeping", n.storage.housekeep)
 
-	open := newGroup(fail)
+	open := lifecycle.NewGroup(fail)
 	drain, err := doors{n}.open(open)
 	defer func() {
 		drain()
@@ -333,8 +325,8 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	n.SetStage("")
-	n.log.Info("ready", "version", n.version, "after", time.Since(n.Began).Round(time.Millisecond).String(), "node_id", n.id.String())
+	n.life.SetStage("")
+	n.log.Info("ready", "version", n.version, "after", time.Since(n.life.Began).Round(time.Millisecond).String(), "node_id", n.id.String())
 
 	select {
 	case <-ctx.Done():
@@ -343,7 +335,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		err = fmt.Errorf("the store stopped: %w", n.journal.Err())
 	}
 	n.peers.leaving.Store(errors.Is(err, context.Canceled))
-	n.SetStage("this office is stopping")
+	n.life.SetStage("this office is stopping")
 	n.peers.setPhase(mesh.Draining)
 	var again *RestartError
 	if err = asked(err); errors.As(err, &again) {
@@ -365,7 +357,7 @@ func asked(err error) error {
 
 // keepSessions lets administrators stay logged in on the pages while the node restarts, also after a
 // power cut.
-func (n *Node) keepSessions(g *group, server *ui.Server) {
+func (n *Node) keepSessions(g *lifecycle.Group, server *ui.Server) {
 	file := filepath.Join(n.cfg.DataDir, "sessions.json")
 	if saved, err := n.env.Files.Read(file); err == nil {
 		if err := server.RestoreSessions(saved); err != nil {
@@ -401,7 +393,7 @@ func (n *Node) newConsole() (*ui.Server, error) {
 		IsMailbox: n.logins.hasMailbox, AdminHasMailbox: n.logins.ownMailbox,
 		IsAdministrator: n.logins.administers, CompanyName: settings{n}.company, IsAllowedAddr: n.ofOffice, PublicRoutes: n.parts.web(),
 		ProviderLabel: func() string { return signin.ProviderLabel(n.state) },
-		CheckReady:    n.CheckReady, TimeZone: settings{n}.zone, Language: settings{n}.chosenLanguage,
+		CheckReady:    n.life.CheckReady, TimeZone: settings{n}.zone, Language: settings{n}.chosenLanguage,
 		Metrics: metrics.New(n.status.Status, func() []metrics.Metric {
 			return slices.Concat(n.storage.figures(), n.failover.Metrics(), n.disk.Metrics())
 		}),
@@ -409,7 +401,7 @@ func (n *Node) newConsole() (*ui.Server, error) {
 }
 
 // servePages opens the control socket and the HTTPS port.
-func (n *Node) servePages(g *group) error {
+func (n *Node) servePages(g *lifecycle.Group) error {
 	server, err := n.newConsole()
 	if err != nil {
 		return err

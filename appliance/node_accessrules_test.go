@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/mesh/domain"
@@ -33,14 +34,14 @@ func nodeWithIMAPS(b *testing.B) (*Node, string) {
 	cfg.DataDir, cfg.ControlSocket = b.TempDir(), filepath.Join(b.TempDir(), "s")
 	cfg.Listen = config.Listen{SMTP: config.Off, Submission: config.Off, Submissions: config.Off, IMAP: config.Off, IMAPS: l.Addr().String(),
 		HTTPS: config.Off, Mesh: "127.0.0.1:0"}
-	n, err := New(cfg, SystemEnvironment("", slog.New(slog.DiscardHandler)), "test")
+	n, err := New(cfg, environment.System("", slog.New(slog.DiscardHandler)), "test")
 	if err != nil {
 		b.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(b.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
-	for changed := n.Changes.Wait(); n.CheckReady() != nil; changed = n.Changes.Wait() {
+	for changed := n.life.Changes.Wait(); n.life.CheckReady() != nil; changed = n.life.Changes.Wait() {
 		select {
 		case <-changed:
 		case err := <-ended:

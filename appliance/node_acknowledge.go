@@ -62,6 +62,6 @@ func (n *Node) acknowledgeAlerts(ctx context.Context, r apitypes.AlertAcknowledg
 			return count, err
 		}
 	}
-	n.Changes.Send()
+	n.life.Changes.Send()
 	return count, nil
 }

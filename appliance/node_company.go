@@ -134,7 +134,7 @@ func (c company) ProposeAs(ctx context.Context, actor string, b domain.Body) (do
 
 // CheckStarted returns a user-facing error if the storage is not ready yet. The other methods may
 // be called once it returns nil.
-func (s store) CheckStarted() error { return s.n.CheckStarted() }
+func (s store) CheckStarted() error { return s.n.life.CheckStarted() }
 
 // Journal returns the journal, which writes this office's message log and updates the index built
 // from it.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/environment"
 	"posthouse/appliance/data/mailboxmove"
 	"posthouse/appliance/mailflow/archiving"
 	"posthouse/appliance/mailflow/resend"
@@ -100,10 +101,10 @@ func VerifyStore(ctx context.Context, dataDir string) (VerifyResult, error) {
 	if second != nil {
 		v.Damage = append(v.Damage, FileDamage{"node.key.copy", 0, second.Error()})
 	}
-	if err := newKeeper(osFiles{}, dataDir).open(rand.Reader); err != nil {
+	if err := newKeeper(environment.DiskFiles(), dataDir).open(rand.Reader); err != nil {
 		v.Damage = append(v.Damage, FileDamage{"node.json", 0, err.Error()})
 	}
-	if _, err := readPair(osFiles{}, filepath.Join(dataDir, "tls.pem")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if _, err := readPair(environment.DiskFiles(), filepath.Join(dataDir, "tls.pem")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		v.Damage = append(v.Damage, FileDamage{"tls.pem", 0, err.Error() + "; Posthouse creates a new certificate automatically"})
 	}
 	return v, nil

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/rows"
@@ -52,7 +53,7 @@ func (ps parts) listen(l *link.Endpoint) (early map[string]*link.Listener, err e
 }
 
 // run starts what the parts serve and run.
-func (ps parts) run(n *Node, g *group, early map[string]*link.Listener) error {
+func (ps parts) run(n *Node, g *lifecycle.Group, early map[string]*link.Listener) error {
 	for _, p := range ps {
 		for _, s := range p.Services {
 			l := early[s.Name]

@@ -16,6 +16,7 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/rollback"
+	"posthouse/appliance/core/environment"
 	"posthouse/mesh"
 )
 
@@ -58,7 +59,7 @@ func checksum(text []byte) string {
 
 // keeper reads and writes the record.
 type keeper struct {
-	files Files
+	files environment.Files
 	name  string
 
 	start uint64 // the number of this one
@@ -67,7 +68,7 @@ type keeper struct {
 	rec record
 }
 
-func newKeeper(files Files, dir string) *keeper {
+func newKeeper(files environment.Files, dir string) *keeper {
 	return &keeper{files: files, name: filepath.Join(dir, "node.json")}
 }
 

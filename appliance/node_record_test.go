@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/environment"
 	"posthouse/mesh"
 )
 
 func TestARecordThatWasHandedOutDoesNotChange(t *testing.T) {
-	k := newKeeper(DiskFiles(), t.TempDir())
+	k := newKeeper(environment.DiskFiles(), t.TempDir())
 	peers := []join.Peer{{ID: 7, Key: mesh.KeyHash{1}}}
 	if err := k.change(func(r *record) { r.Peers = peers }); err != nil {
 		t.Fatal(err)
@@ -32,7 +33,7 @@ func TestARecordThatWasHandedOutDoesNotChange(t *testing.T) {
 
 func TestADamagedRecordIsRefused(t *testing.T) {
 	dir := t.TempDir()
-	k := newKeeper(DiskFiles(), dir)
+	k := newKeeper(environment.DiskFiles(), dir)
 	if err := k.open(rand.Reader); err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +52,7 @@ func TestADamagedRecordIsRefused(t *testing.T) {
 		if err := os.WriteFile(k.name, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := newKeeper(DiskFiles(), dir).open(rand.Reader); err == nil {
+		if err := newKeeper(environment.DiskFiles(), dir).open(rand.Reader); err == nil {
 			t.Fatalf("with bit %d flipped at the end of %q it is taken", i%8, whole[:i/8+1])
 		}
 	}
@@ -61,7 +62,7 @@ func TestADamagedRecordIsRefused(t *testing.T) {
 	if err := os.Remove(k.name); err != nil {
 		t.Fatal(err)
 	}
-	if err := newKeeper(DiskFiles(), dir).open(rand.Reader); err == nil {
+	if err := newKeeper(environment.DiskFiles(), dir).open(rand.Reader); err == nil {
 		t.Error("a node with a key but without a record takes another id")
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/environment"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/mailboxmove"
 	"posthouse/appliance/mailflow/tracking"
@@ -81,7 +82,7 @@ func openReleased(t *testing.T, fixture string) *released {
 	if v, err := VerifyStore(t.Context(), r.dir); err != nil || len(v.Damage) > 0 || v.Records < 100 {
 		t.Errorf("%+v %v", v, err)
 	}
-	r.node = newKeeper(osFiles{}, r.dir)
+	r.node = newKeeper(environment.DiskFiles(), r.dir)
 	if err := r.node.open(rand.Reader); err != nil {
 		t.Fatal(err)
 	}

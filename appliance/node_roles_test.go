@@ -10,12 +10,13 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
 )
 
 func TestEveryOperationSaysWhoMayCallIt(t *testing.T) {
 	cfg, _ := config.Parse(`host = "hq.company.test"`)
 	cfg.DataDir = t.TempDir()
-	n, err := New(cfg, SystemEnvironment("", slog.New(slog.DiscardHandler)), "test")
+	n, err := New(cfg, environment.System("", slog.New(slog.DiscardHandler)), "test")
 	if err != nil {
 		t.Fatal(err)
 	}

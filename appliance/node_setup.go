@@ -11,13 +11,14 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
 	"posthouse/appliance/monitor/status"
 	"posthouse/mesh"
 )
 
 // ApplySavedHost returns cfg with the host name that was entered during initial setup. It returns
 // cfg unchanged if the configuration file sets a host name or none was saved.
-func ApplySavedHost(cfg *config.Config, env Environment) *config.Config {
+func ApplySavedHost(cfg *config.Config, env environment.Environment) *config.Config {
 	k := newKeeper(env.Files, cfg.DataDir)
 	if cfg.HasExplicitHost() || k.open(env.Random) != nil || k.get().Host == "" {
 		return cfg // what is wrong with the record, Run says
@@ -40,7 +41,7 @@ func newFirstSetup(n *Node) (f *firstSetup, err error) {
 	d := setup.Deps{Node: struct {
 		*status.Monitor
 		*members
-	}{n.status, n.members}, Access: f.access, IsMember: func() bool { return n.record.get().Member }, CheckReady: n.CheckReady, Host: n.cfg.Host,
+	}{n.status, n.members}, Access: f.access, IsMember: func() bool { return n.record.get().Member }, CheckReady: n.life.CheckReady, Host: n.cfg.Host,
 		CancelJoin: n.members.giveUpJoin, Log: n.logger("setup"),
 		DNSRecords: n.sending.firstRecords, DisplayName: n.state.OfficeCalled}
 	if !n.cfg.HasExplicitHost() {
@@ -90,7 +91,7 @@ const answerFirst = time.Second
 // renameHost gives this machine another name, under which the node starts again.
 func (f *firstSetup) renameHost(host string) error {
 	n := f.n
-	if err := n.CheckStarted(); err != nil {
+	if err := n.life.CheckStarted(); err != nil {
 		return err
 	}
 	for _, p := range n.cfg.WithHost(host).Validate() {
@@ -102,10 +103,10 @@ func (f *firstSetup) renameHost(host string) error {
 	if err := n.record.change(func(r *record) { r.Host = host }); err != nil {
 		return err
 	}
-	n.Running.Go("rename", func(ctx context.Context) error {
+	n.life.Running.Go("rename", func(ctx context.Context) error {
 		select {
 		case <-time.After(answerFirst):
-			n.Running.Fail(&RestartError{access: f.access})
+			n.life.Running.Fail(&RestartError{access: f.access})
 		case <-ctx.Done():
 		}
 		return nil
@@ -116,7 +117,7 @@ func (f *firstSetup) renameHost(host string) error {
 // giveUpJoin ends the attempts to join, and forgets the intent.
 func (ms *members) giveUpJoin() error {
 	n := ms.n
-	if err := n.CheckStarted(); err != nil {
+	if err := n.life.CheckStarted(); err != nil {
 		return err
 	}
 	ms.mu.Lock()

@@ -120,7 +120,7 @@ func failing(err error) bool { return errors.Is(err, syscall.EIO) || errors.Is(e
 // enough for most of them.
 func (st starting) patiently(ctx context.Context, step func() error) error {
 	n := st.n
-	was := *n.stage.Load()
+	was := n.life.Stage()
 	full := alerts.Condition{Name: journal.CondNoSpace, Subject: "start", Severity: alerts.SeverityCritical,
 		Text:     "Posthouse cannot start at this office because the disk is full.",
 		NextStep: "Free up disk space. Posthouse will then start automatically."}
@@ -138,13 +138,13 @@ func (st starting) patiently(ctx context.Context, step func() error) error {
 				n.log.Warn("the disk is full; released the reserved disk space to start", "err", err)
 				continue
 			}
-			n.SetStage("the disk is full: " + err.Error())
+			n.life.SetStage("the disk is full: " + err.Error())
 			n.alerts.Set(full)
 			n.alerts.Clear(fails.Name, fails.Subject)
 			wait = spacePoll
 		case failing(err):
 			n.log.Error("disk error; retrying startup", "err", err)
-			n.SetStage("the disk is failing: " + err.Error())
+			n.life.SetStage("the disk is failing: " + err.Error())
 			fails.Text = sentence("Posthouse cannot start at this office because of a disk error: " + err.Error())
 			n.alerts.Set(fails)
 			n.alerts.Clear(full.Name, full.Subject)
@@ -153,7 +153,7 @@ func (st starting) patiently(ctx context.Context, step func() error) error {
 		default:
 			n.alerts.Clear(full.Name, full.Subject)
 			n.alerts.Clear(fails.Name, fails.Subject)
-			n.SetStage(was)
+			n.life.SetStage(was)
 			return err
 		}
 		select {
@@ -179,7 +179,7 @@ func (st starting) explain(ctx context.Context, err error) error {
 	n.alerts.Set(alerts.Condition{Name: alerts.CannotStart, Severity: alerts.SeverityCritical,
 		Text:     sentence("Posthouse cannot start at this office: " + err.Error()),
 		NextStep: "Fix the problem and restart Posthouse. Other offices keep running."})
-	n.SetStage("Posthouse cannot start at this office: " + err.Error())
+	n.life.SetStage("Posthouse cannot start at this office: " + err.Error())
 	<-ctx.Done()
 	return asked(context.Cause(ctx))
 }

@@ -97,7 +97,7 @@ func (sg *storage) openStore(ctx context.Context) (err error) {
 		Foreign:  sg.foreign,
 		GiveBack: func() bool { return (n.sending.line.IsDown() || n.peers.isRelieved()) && n.peers.sender() != "" },
 		Lost:     n.peers.gatewayLost, Event: sg.mailLog, Rand: n.env.Random, Logger: n.logger("queue"),
-		Clock: queueClock{n.env.Now, n.Began}, Pin: n.resend.Pin,
+		Clock: queueClock{n.env.Now, n.life.Began}, Pin: n.resend.Pin,
 	}))
 	if err := n.journal.Start(ctx); err != nil {
 		n.journal.Close()
@@ -164,7 +164,7 @@ func (sg *storage) closeStore() {
 // figures are what the store counts, for the metrics.
 func (sg *storage) figures() []metrics.Metric {
 	n := sg.n
-	if n.CheckReady() != nil {
+	if n.life.CheckReady() != nil {
 		return nil // the store may not be open yet
 	}
 	s, d := n.journal.Stats(), n.journal.Disk()

@@ -240,7 +240,7 @@ func (n *Node) ofOffice(a netip.Addr) bool {
 	if o, err := apitypes.ParseAdminNetworks(n.state.Settings().Values[valueOrigins]); err == nil && o.Allows(a) {
 		return true
 	}
-	if n.CheckReady() != nil {
+	if n.life.CheckReady() != nil {
 		return false
 	}
 	for _, p := range n.link.Peers() {

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"time"
 
+	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/authproxy"
@@ -103,7 +104,7 @@ func (lg *logins) askOnce(ctx context.Context, home mesh.NodeID, service string,
 }
 
 // servePassedOn serves this node's people who log in at others.
-func (ds doors) servePassedOn(g *group, service string, session func(ctx context.Context, s *link.Conn, who passedOn) error) {
+func (ds doors) servePassedOn(g *lifecycle.Group, service string, session func(ctx context.Context, s *link.Conn, who passedOn) error) {
 	n := ds.n
 	g.Go(service, func(ctx context.Context) error {
 		l, err := n.link.Listen(service)

@@ -307,7 +307,7 @@ func (lg *logins) httpLogin(ctx context.Context, r signin.Request) (portal.User,
 // client's concurrent attempts, and delays the error for a wrong password.
 func (lg *logins) logInThrottled(ctx context.Context, r signin.Request) (login, error) {
 	n := lg.n
-	if err := n.CheckStarted(); err != nil {
+	if err := n.life.CheckStarted(); err != nil {
 		return login{}, err
 	}
 	began, end := time.Now(), func() {}

@@ -93,7 +93,7 @@ func (st settings) trusted() bool {
 
 // authority does api.CACertificate.
 func (st settings) authority(context.Context) (apitypes.CertificateAuthority, error) {
-	if err := st.n.CheckStarted(); err != nil {
+	if err := st.n.life.CheckStarted(); err != nil {
 		return apitypes.CertificateAuthority{}, err
 	}
 	text := st.n.state.Authority()

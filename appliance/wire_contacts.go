@@ -10,7 +10,7 @@ import (
 
 // contactsPart serves the Contacts pages.
 func contactsPart(n *Node, door *portal.Portal) (Part, error) {
-	pages, err := contacts.New(contacts.Deps{Started: n.CheckStarted, Store: n.userData.Calendars, Company: n.userData.AddressList,
+	pages, err := contacts.New(contacts.Deps{Started: n.life.CheckStarted, Store: n.userData.Calendars, Company: n.userData.AddressList,
 		Groups: n.userData.ContactGroups(), Now: n.now, Log: n.logger("contacts")})
 	if err != nil {
 		return Part{}, err

@@ -22,7 +22,7 @@ func newFactors(n *Node) *factors.Service {
 	return factors.New(factors.Deps{Company: company{n.accounts, n}, Offices: offices{n},
 		Transport: func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
 		Rows: func() (*rows.Store, error) {
-			if err := n.CheckStarted(); err != nil {
+			if err := n.life.CheckStarted(); err != nil {
 				return nil, err
 			}
 			return n.rows, nil

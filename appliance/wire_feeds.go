@@ -10,7 +10,7 @@ import (
 
 // feedsPart has the calendars that people read from the Internet.
 func feedsPart(n *Node, door *portal.Portal) (Part, error) {
-	f, err := feeds.New(feeds.Deps{CheckStarted: n.CheckStarted, Store: n.userData.Calendars, Transport: n.env.WebTransport(),
+	f, err := feeds.New(feeds.Deps{CheckStarted: n.life.CheckStarted, Store: n.userData.Calendars, Transport: n.env.WebTransport(),
 		TimeZone: settings{n}.zone, Now: n.now,
 		Log: n.logger("feeds"),
 		LocalUsers: func() (here []mesh.MailboxID) {

@@ -13,7 +13,7 @@ func (n *Node) forwardingPolicy() forwarding.Policy {
 }
 
 func newForwarding(n *Node) *forwarding.Service {
-	return forwarding.New(forwarding.Deps{Policy: n.forwardingPolicy(), Offices: offices{n}, CheckStarted: n.CheckStarted,
+	return forwarding.New(forwarding.Deps{Policy: n.forwardingPolicy(), Offices: offices{n}, CheckStarted: n.life.CheckStarted,
 		Rules: func() forwarding.Rules { return n.userData.Rules() }, CheckCanAdminister: n.mayAdminister, Log: n.logger("forwarding"),
 		NotifyUser: func(ctx context.Context, user, subject, text string) error { return tell(ctx, n, user, subject, text) }})
 }

@@ -16,7 +16,7 @@ import (
 var errMaintenance = transport.Faultf(451, "4.3.2", "This server is in maintenance, try another MX or try again later")
 
 func maintenancePart(n *Node) Part {
-	return maintenance.New(maintenance.Deps{Company: company{n.accounts, n}, Offices: offices{n}, CheckStarted: n.CheckStarted,
+	return maintenance.New(maintenance.Deps{Company: company{n.accounts, n}, Offices: offices{n}, CheckStarted: n.life.CheckStarted,
 		Queue:          func() maintenance.Queue { return n.queue },
 		Replicas:       n.replicas.Outgoing,
 		TransferMaster: func(ctx context.Context, to mesh.NodeID) error { return n.elections.elected().TransferTo(ctx, to) },
@@ -70,7 +70,7 @@ func (c gatewayCarrier) Carry(ctx context.Context, d transport.Destination, src 
 	}
 	wg.Go(func() {
 		for {
-			changed := c.n.Changes.Wait()
+			changed := c.n.life.Changes.Wait()
 			if slices.ContainsFunc(c.n.peers.view.Load().Members, isNewlyRelieved) {
 				end()
 			}

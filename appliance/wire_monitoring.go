@@ -37,7 +37,7 @@ func (n *Node) trackWebStream(user mesh.ID, client netip.Addr, disconnect func()
 func newDiskMonitor(n *Node) *diskspace.Monitor {
 	file := filepath.Join(n.cfg.DataDir, "disk-usage.json")
 	return diskspace.New(diskspace.Deps{Offices: offices{n}, Alerts: n.alerts, Now: n.now, Log: n.logger("diskspace"),
-		Measure: func() (total, free int64, err error) { return n.journal.View().Capacity() }, CheckStarted: n.CheckStarted,
+		Measure: func() (total, free int64, err error) { return n.journal.View().Capacity() }, CheckStarted: n.life.CheckStarted,
 		Load: func() ([]byte, error) { return n.env.Files.Read(file) },
 		Save: func(content []byte) error { return n.env.Files.Write(file, content, 0o600) }})
 }

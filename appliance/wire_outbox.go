@@ -80,7 +80,7 @@ func newOutbox(n *Node) *outbox.Outbox {
 
 // waitUntilCurrent blocks until the office is ready and has caught up with the company configuration.
 func waitUntilCurrent(ctx context.Context, n *Node) error {
-	for changed := n.Changes.Wait(); n.CheckReady() != nil; changed = n.Changes.Wait() {
+	for changed := n.life.Changes.Wait(); n.life.CheckReady() != nil; changed = n.life.Changes.Wait() {
 		select {
 		case <-changed:
 		case <-ctx.Done():

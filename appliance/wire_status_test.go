@@ -14,7 +14,7 @@ func TestReadingTheStatusIsNoNews(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 100 { // there may be other news at first
-		news := n.Changes.Wait()
+		news := n.life.Changes.Wait()
 		if _, err := n.status.Status(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -56,7 +56,7 @@ func (o *joiningOffice) plan(ctx context.Context, r apitypes.BringUsersRequest) 
 	if n.switchover.Plan().Stage != switchover.None {
 		return p, switchover.ErrBusy
 	}
-	if err := n.CheckStarted(); err != nil {
+	if err := n.life.CheckStarted(); err != nil {
 		return p, err
 	}
 	if *n.peers.phase.Load() != mesh.Serving || !n.record.get().Member || !n.state.Founded() || n.peers.revoked() {

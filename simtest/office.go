@@ -23,6 +23,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/log/simfs"
 	"posthouse/mesh/election"
@@ -162,7 +163,7 @@ func (o *Office) start() {
 	ctx, end := context.WithCancelCause(context.Background())
 	cancel := func() { end(errSignal) }
 	p.cancel, o.run = cancel, p
-	env := appliance.Environment{
+	env := environment.Environment{
 		ListenPacket: func(address string) (net.PacketConn, error) {
 			if strings.HasSuffix(address, ":0") {
 				return o.freePort(), nil
@@ -181,7 +182,7 @@ func (o *Office) start() {
 			}
 			return o.w.dial(ctx, netip.AddrPortFrom(o.Addr, nodePort), address)
 		},
-		Resolver: names{o.w, o.Addr}, Disk: o.disk(), ViewOptions: o.viewOptions(), Files: files{appliance.DiskFiles(), p}, Random: rand.Reader,
+		Resolver: names{o.w, o.Addr}, Disk: o.disk(), ViewOptions: o.viewOptions(), Files: files{environment.DiskFiles(), p}, Random: rand.Reader,
 		Now: o.now, HTTPTransport: pushServices{o.w}, NewVerifier: o.w.NewVerifier, OldServerRoots: o.w.oldServerRoots,
 		OpenElection: func(dir string) (election.Storage, error) {
 			if o.votesOnDisk {
@@ -489,7 +490,7 @@ func (o *Office) Status() apitypes.Status {
 // files are the node's small files, on the real disk: they are written whole
 // or not at all. A dead process writes none.
 type files struct {
-	appliance.Files
+	environment.Files
 	p *process
 }
 

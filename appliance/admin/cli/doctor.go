@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"posthouse/appliance"
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/resolver"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/monitor/doctor"
@@ -46,7 +46,7 @@ address. Before this office has joined, use --at to specify the office to test.`
 					return &ExitError{exConfig, err}
 				}
 			}
-			machine := appliance.SystemEnvironment(cfg.Resolver, nil)
+			machine := environment.System(cfg.Resolver, nil)
 			d := doctor.Deps{Config: cfg, Resolver: names, Dial: machine.Dial, IsGateway: true, TestDomain: outside,
 				SystemResolver: machine.Resolver, Root: os.DirFS("/")}
 			if at != "" {

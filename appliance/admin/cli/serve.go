@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
 	"posthouse/appliance/data/backup"
 )
 
@@ -64,7 +65,7 @@ Events are logged to standard error as JSON, one per line.`,
 				if err := backup.Install(cfg.DataDir); err != nil {
 					return fmt.Errorf("install restored data: %w", err)
 				}
-				env := appliance.SystemEnvironment(cfg.Resolver, logger)
+				env := environment.System(cfg.Resolver, logger)
 				n, err := appliance.New(appliance.ApplySavedHost(cfg, env), env, a.version)
 				if err != nil {
 					return err

@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"posthouse/appliance"
 	"posthouse/appliance/cluster/updates"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/environment"
 )
 
 func (a *app) update() *cobra.Command {
@@ -117,7 +117,7 @@ func (a *app) updateFrom() *cobra.Command {
 					return err
 				}
 			}
-			if err := appliance.DiskFiles().Write(file, []byte(text), 0o644); err != nil { // half a file would stop all of apt
+			if err := environment.DiskFiles().Write(file, []byte(text), 0o644); err != nil { // half a file would stop all of apt
 				return &ExitError{exCantCreate, fmt.Errorf("write apt source file: %w", err)}
 			}
 			// The machine looks there at once, if it was set up by the package.

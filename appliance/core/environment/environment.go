@@ -1,9 +1,13 @@
-package appliance
+// Package environment is a node's interface to the machine that it runs on: network, DNS, disk, clock and
+// randomness. The simulator substitutes its own, so it runs the same code that ships.
+package environment
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -22,8 +26,8 @@ import (
 	"posthouse/mesh/election"
 )
 
-// Environment is a node's interface to the machine that it runs on, real or simulated. Packages
-// below appliance never open sockets, resolve names or read the local time zone directly.
+// Environment is a real or simulated machine. Packages below appliance never open sockets, resolve names or
+// read the local time zone directly.
 type Environment struct {
 	// ListenPacket opens the UDP socket for traffic between offices.
 	ListenPacket func(address string) (net.PacketConn, error)
@@ -37,14 +41,14 @@ type Environment struct {
 	// IsInstalled detects other software on this machine by reporting whether any file matches the
 	// glob pattern. If IsInstalled is nil, other software cannot be detected.
 	IsInstalled func(pattern string) bool
-	// Resolver resolves names and must honor context cancellation. New wraps it so that all names
-	// are treated as absolute.
+	// Resolver resolves names and must honor context cancellation. WithDefaults wraps it so that
+	// all names are treated as absolute.
 	Resolver resolver.Resolver
 	// PublicResolver resolves names as the rest of the Internet sees them, ignoring this machine's
 	// hosts file. If it is nil, Resolver is used.
 	PublicResolver resolver.Resolver
-	// SearchResolver looks up the names that an administrator typed for a server, such as "dc1":
-	// with the machine's search list, as every other program there does.
+	// SearchResolver resolves server names that an administrator entered, such as "dc1", with the machine's
+	// search list. WithDefaults sets it.
 	SearchResolver resolver.Resolver
 	// Disk is the file system that holds the message log.
 	Disk log.FS
@@ -79,9 +83,9 @@ type Environment struct {
 	NewVerifier func(password string, random io.Reader) (string, error)
 }
 
-// SystemEnvironment returns the Environment of the real machine. dnsServer is the address:port of a
+// System returns the Environment of the real machine. dnsServer is the address:port of a
 // DNS server, or "" for the system's DNS servers.
-func SystemEnvironment(dnsServer string, logger *slog.Logger) Environment {
+func System(dnsServer string, logger *slog.Logger) Environment {
 	r := &net.Resolver{PreferGo: true}
 	if dnsServer != "" {
 		r.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -94,7 +98,7 @@ func SystemEnvironment(dnsServer string, logger *slog.Logger) Environment {
 		ListenPacket: func(address string) (net.PacketConn, error) { return net.ListenPacket("udp", address) },
 		Listen: func(ctx context.Context, network, address string) (net.Listener, error) {
 			l, err := new(net.ListenConfig).Listen(ctx, network, address)
-			if err == nil && network == "unix" { // whoever can open it administers the node
+			if err == nil && network == "unix" { // access to the socket grants full administrative rights
 				if err = os.Chmod(address, 0o600); err != nil {
 					l.Close()
 				}
@@ -119,7 +123,20 @@ func SystemEnvironment(dnsServer string, logger *slog.Logger) Environment {
 	}
 }
 
-// WebTransport returns Web, or what it stands for.
+// WithDefaults returns a copy of e in which the optional clock, resolvers and SourceAddr are set.
+func (e Environment) WithDefaults() *Environment {
+	e.SearchResolver, e.Resolver = e.Resolver, resolver.Absolute{R: e.Resolver}
+	e.PublicResolver = resolver.Absolute{R: cmp.Or(e.PublicResolver, e.SearchResolver)}
+	if e.SourceAddr == nil {
+		e.SourceAddr = func(netip.Addr) (netip.Addr, error) { return netip.Addr{}, errors.ErrUnsupported }
+	}
+	if e.Now == nil {
+		e.Now = func() time.Time { return time.Now().Round(0) }
+	}
+	return &e
+}
+
+// WebTransport returns HTTPTransport or its default.
 func (e *Environment) WebTransport() http.RoundTripper {
 	if e.HTTPTransport != nil {
 		return e.HTTPTransport
@@ -132,7 +149,7 @@ func (e *Environment) DialAbsolute(ctx context.Context, network, address string)
 	return e.dial(ctx, e.Resolver, network, address)
 }
 
-// DialSearch connects to a host whose name an administrator typed.
+// DialSearch connects to a host whose name an administrator entered; see SearchResolver.
 func (e *Environment) DialSearch(ctx context.Context, network, address string) (net.Conn, error) {
 	return e.dial(ctx, e.SearchResolver, network, address)
 }
