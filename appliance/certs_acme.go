@@ -62,7 +62,7 @@ func newCertificates(n *Node) *certificates {
 		},
 	})
 	c.given = uploaded.New(uploaded.Deps{
-		Company: company{n.accounts, n}, Offices: offices{n}, Files: n.env.Files, Path: c.path("certificate.pem"),
+		Company: n.company(), Offices: offices{n}, Files: n.env.Files, Path: c.path("certificate.pem"),
 		ConfiguredCertificate: func() (string, *tls.Certificate) { return n.cfg.TLS.Certificate, c.current.Load() },
 		PublicCA:              c.authority, OnChange: c.hear, HealthRegistry: n.alerts, Log: n.logger("certificates"),
 	})

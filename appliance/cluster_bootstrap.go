@@ -18,6 +18,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/passwords"
@@ -210,7 +211,7 @@ func (ms *members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 	if err != nil { // an earlier init was cut off at its very end: what it founded holds
 		return apitypes.InitResult{}, err
 	}
-	s := &domain.SetSettings{Values: map[string]string{valueZone: r.TimeZone, valueOrigins: r.AdminsFrom, valueLanguage: r.Language,
+	s := &domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: r.TimeZone, valueOrigins: r.AdminsFrom, part.LanguageSetting: r.Language,
 		domain.OfficeNameKey + strings.ToLower(n.cfg.Name): shown}}
 	if u, ok := n.state.Login(r.Postmaster); ok {
 		s.Postmaster = &u.ID
@@ -700,4 +701,28 @@ func (ms *members) welcome(a *join.Response) {
 	if ds := n.state.LocalDomains(); len(ds) > 0 {
 		a.Domain = ds[0].Name
 	}
+}
+
+// giveUpJoin ends the attempts to join, and forgets the intent.
+func (ms *members) giveUpJoin() error {
+	n := ms.n
+	if err := n.life.CheckStarted(); err != nil {
+		return err
+	}
+	ms.mu.Lock()
+	stop, ended := ms.joinStop, ms.joinEnded
+	ms.mu.Unlock()
+	if stop != nil {
+		stop()
+		<-ended
+	}
+	if n.record.get().Member {
+		return nil // it was admitted in the last moment
+	}
+	ms.clearJoin()
+	if err := n.record.change(func(r *record) { r.Intent = join.Intent{} }); err != nil {
+		return err
+	}
+	n.peers.setPhase(mesh.Fresh)
+	return nil
 }

@@ -509,7 +509,7 @@ func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 			NextStep: "To transfer the master role, run: posthouse mesh transfer."}
 	}
 	known, others := "has them now, with no contact with other offices since it started", "the other offices"
-	if now := (settings{n}).now(); !s.Contact.IsZero() {
+	if now := n.company().Now(); !s.Contact.IsZero() {
 		known = "had them at " + apitypes.FormatTime(s.Contact, now)
 	}
 	if away := el.away(); len(away) > 0 {

@@ -1,7 +1,6 @@
 package appliance
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -14,16 +13,9 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/merge"
 	"posthouse/appliance/cluster/reachability"
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/mailflow/recall"
+	"posthouse/appliance/core/config"
 	"posthouse/appliance/monitor/alerts"
-	"posthouse/appliance/security/forwarding"
-	"posthouse/appliance/security/policy"
-	"posthouse/appliance/security/signin"
-	"posthouse/appliance/users/accounts"
-	"posthouse/freebusy"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -411,170 +403,80 @@ func (ms *members) withdraw(ctx context.Context, x *domain.Node) error {
 	return el.onMaster(ctx, call{Method: callWithdraw, Node: x.ID}, func() error { return el.elected().Withdraw(ctx, x.ID) })
 }
 
-// settings are those of the company.
-type settings struct{ n *Node }
-
-func (st settings) part() Part {
-	return Part{Name: "settings", Ops: []api.Route{api.Settings.Handle(st.Settings),
-		api.ChangeSettings.HandleWithConfirmation(st.confirmChange, st.ChangeSettings)}}
-}
-
-// confirmChange builds the confirmation for api.ChangeSettings. Most settings need none.
-func (st settings) confirmChange(ctx context.Context, r apitypes.SettingsChange) (apitypes.Confirmation, error) {
-	c, err := st.n.security.policy.ConfirmChange(ctx, r)
-	if err != nil || r.ExternalForwarding == nil {
-		return c, err
+// mayAdminister returns nil on a node from which the company can be changed, and
+// else the error that names such nodes.
+func (n *Node) mayAdminister() error {
+	x, known := n.state.Node(n.id)
+	if !known || !x.Member() || x.Candidate() {
+		return nil
 	}
-	return st.addForwardingConfirmation(ctx, c, *r.ExternalForwarding)
+	return n.members.plainMember()
 }
 
-// maxMessage is the largest message that is taken, in bytes.
-func (st settings) maxMessage() int64 {
-	if m := st.n.state.Settings().MaxMessage; m > 0 {
-		return m
+func (ms *members) plainMember() error {
+	var names []string
+	for _, x := range ms.n.state.Members() {
+		if x.Candidate() {
+			names = append(names, x.Name)
+		}
 	}
-	return domain.DefaultMaxMessage
+	return &apitypes.Error{Kind: apitypes.Denied, Code: "node.plain",
+		Text: fmt.Sprintf("%s is a branch-only office: company-wide changes cannot be made here.", ms.n.cfg.Name),
+		NextStep: fmt.Sprintf("Make the change at %s: open %s, or run the same command there.", strings.Join(names, " or "),
+			strings.Join(ms.adminPages(), " or "))}
 }
 
-const valueZone = "time-zone" // a name of the IANA's
-
-// zone is the time zone of days and times that name none.
-func (st settings) zone() *time.Location { return companyZone(st.n.state) }
-
-func companyZone(state *domain.Machine) *time.Location {
-	if z, ok := freebusy.Zone(state.Settings().Values[valueZone]); ok {
-		return z
+// adminPages are the addresses of the pages where administrators log in.
+func (ms *members) adminPages() (urls []string) {
+	for _, x := range ms.n.state.Members() {
+		if at := ms.pages(x); at != "" && x.Candidate() {
+			urls = append(urls, at)
+		}
 	}
-	return time.Local
+	return urls
 }
 
-// now is the present time as people of the company read it.
-func (st settings) now() time.Time { return st.n.now().In(st.zone()) }
-
-// valueLanguage is the language in which the offices write, by its code.
-const valueLanguage = "language"
-
-// language is the one that the company has chosen, or English.
-func (st settings) language() *i18n.Language { return cmp.Or(st.chosenLanguage(), i18n.All[0]) }
-
-// chosenLanguage returns nil where nobody has chosen one.
-func (st settings) chosenLanguage() *i18n.Language {
-	return i18n.ByCode(st.n.state.Settings().Values[valueLanguage])
-}
-
-func checkLanguage(code string) error {
-	if code != "" && i18n.ByCode(code) == nil {
-		return apitypes.Errorf(apitypes.Usage, "settings.language", "The language %q is not supported. Use en, cs or de.", code)
+// leading implements ui.Deps.CandidateURL: the master's pages, if there are any.
+func (ms *members) leading() (at string) {
+	for _, x := range ms.n.state.Members() {
+		if p := ms.pages(x); x.Candidate() && ms.n.peers.online(x.ID) && (at == "" || x.ID == ms.n.peers.view.Load().Master) {
+			at = p
+		}
 	}
-	return nil
+	return at
 }
 
-func checkZone(name string) error {
-	if _, ok := freebusy.Zone(name); !ok && name != "" {
-		return apitypes.Errorf(apitypes.Usage, "settings.zone", "Unknown time zone %q. Use a name such as Europe/Prague.", name)
-	}
-	return nil
-}
-
-// company is what people read above the log-in: the main domain, "" when it is not known yet.
-func (st settings) company() string {
-	if all := st.n.state.LocalDomains(); len(all) > 0 {
-		return all[0].Name
+// branch implements ui.Deps.BranchURL.
+func (ms *members) branch(name string) string {
+	for _, x := range ms.n.state.Members() {
+		if x.Name == name && !x.Candidate() {
+			return ms.pages(x)
+		}
 	}
 	return ""
 }
 
-// Settings returns the company-wide settings. It implements api.Settings.
-func (st settings) Settings(context.Context) (apitypes.Settings, error) {
-	n := st.n
-	s := n.state.Settings()
-	m, _ := st.mailServers("")
-	twoFactor := signin.PolicyOf(n.state)
-	return apitypes.Settings{MaxMessageBytes: settings{n}.maxMessage(), Quota: s.Quota, Smarthost: s.Smarthost,
-		SmarthostUser: s.Values[smarthostUser],
-		MTASTS:        string(n.sending.mode()), ClientName: s.ClientName, Postmaster: n.accounts.TargetAddress(domain.Target{ID: s.Postmaster}),
-		ACME: s.Values[valueACME], TimeZone: s.Values[valueZone], AdminsFrom: s.Values[valueOrigins], Language: s.Values[valueLanguage],
-		MailServers: apitypes.MailServers{Host: m.Host, IMAPPort: m.IMAPPort, SubmissionPort: m.SubmissionPort,
-			POP3Port: m.POP3Port, LDAPPort: m.LDAPPort, LDAPBase: m.LDAPBase},
-		Recall: s.Values[recall.SettingKey] != recall.SettingOff, LocalDNS: st.inside(), ExternalForwarding: n.forwardingPolicy().Setting(),
-		TwoFactor: string(twoFactor.Mode), TwoFactorDeadline: twoFactor.Deadline, LDAPAddressBook: st.isLDAPOn(), POP3: st.isPOP3On()}, nil
+// branchOnly implements ui.Deps.BranchOnlyName.
+func (ms *members) branchOnly(id mesh.NodeID) string {
+	if x, ok := ms.n.state.Node(id); ok && !x.Candidate() {
+		return x.Name
+	}
+	return ""
 }
 
-// ChangeSettings changes the company-wide settings that are set in r. It implements
-// api.ChangeSettings.
-func (st settings) ChangeSettings(ctx context.Context, r apitypes.SettingsChange) (apitypes.Settings, error) {
-	c := &domain.SetSettings{MaxMessage: r.MaxMessageBytes, Quota: r.Quota, Smarthost: r.Smarthost, ClientName: r.ClientName}
-	if err := checkMessageLimit(r.MaxMessageBytes, st.maxMessage()); err != nil {
-		return apitypes.Settings{}, err
+// pages is the address of an office's pages, or "".
+func (ms *members) pages(x *domain.Node) string {
+	n, port := ms.n, ""
+	if x.Host == "" {
+		return ""
 	}
-	if err := accounts.ValidateQuota(r.Quota); err != nil {
-		return apitypes.Settings{}, err
-	}
-	if err := st.n.sending.change(r, c); err != nil {
-		return apitypes.Settings{}, err
-	}
-	if r.Postmaster != nil {
-		t := st.n.accounts.ResolveTarget(*r.Postmaster)
-		if t.ID.IsZero() {
-			return apitypes.Settings{}, apitypes.Errorf(apitypes.NotFound, "user.unknown", "There is no user or group %s.", *r.Postmaster)
+	if _, p, ok := strings.Cut(n.cfg.Listen.HTTPS, ":"); ok && n.cfg.Listen.HTTPS != config.Off {
+		if i := strings.LastIndexByte(p, ':'); i >= 0 { // an IPv6 address
+			p = p[i+1:]
 		}
-		c.Postmaster = &t.ID
-	}
-	if c.Values == nil {
-		c.Values = map[string]string{}
-	}
-	if r.ACME != nil {
-		if err := checkACME(*r.ACME); err != nil {
-			return apitypes.Settings{}, err
-		}
-		c.Values[valueACME] = *r.ACME
-	}
-	if err := st.n.certs.checkSharedName(ctx, r); err != nil {
-		return apitypes.Settings{}, err
-	}
-	if r.TimeZone != nil {
-		if err := checkZone(*r.TimeZone); err != nil {
-			return apitypes.Settings{}, err
-		}
-		c.Values[valueZone] = *r.TimeZone
-	}
-	if r.Language != nil {
-		if err := checkLanguage(*r.Language); err != nil {
-			return apitypes.Settings{}, err
-		}
-		c.Values[valueLanguage] = *r.Language
-	}
-	if r.AdminsFrom != nil {
-		o, err := apitypes.ParseAdminNetworks(*r.AdminsFrom)
-		if err != nil {
-			return apitypes.Settings{}, err
-		}
-		c.Values[valueOrigins] = o.String()
-	}
-	if r.Recall != nil {
-		c.Values[recall.SettingKey] = recall.SettingOff
-		if *r.Recall {
-			c.Values[recall.SettingKey] = "" // removes the key
+		if p != "443" {
+			port = ":" + p // offices of one company mostly use the same
 		}
 	}
-	if err := st.addLDAPSetting(r.LDAPAddressBook, c.Values); err != nil {
-		return apitypes.Settings{}, err
-	}
-	if err := st.addPOP3Setting(r.POP3, c.Values); err != nil {
-		return apitypes.Settings{}, err
-	}
-	if err := policy.AddSettings(ctx, st.n.state, r, st.now(), c.Values); err != nil {
-		return apitypes.Settings{}, err
-	}
-	if r.ExternalForwarding != nil {
-		value, err := st.n.forwardingPolicy().StoredValue(ctx, *r.ExternalForwarding)
-		if err != nil {
-			return apitypes.Settings{}, err
-		}
-		c.Values[forwarding.SettingKey] = value
-	}
-	if _, err := st.n.propose(ctx, c); err != nil {
-		return apitypes.Settings{}, err
-	}
-	return st.Settings(ctx)
+	return "https://" + x.Host + port + "/"
 }

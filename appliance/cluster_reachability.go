@@ -88,7 +88,7 @@ func (r *reaching) run(ctx context.Context) error {
 			}
 			return n.publisher.Set(ctx, reachKind, data)
 		},
-		Now: settings{n}.now, Log: n.logger("reach"),
+		Now: n.company().Now, Log: n.logger("reach"),
 	}
 	return k.Run(ctx)
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"posthouse/appliance/users/passwords"
-	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
 )
@@ -56,22 +54,4 @@ func (el *elections) keepSealed(ctx context.Context) error {
 			return nil
 		}
 	}
-}
-
-// verifierHere is what this node knows of a user's password for the questions of
-// others: only the home answers, and only if it can open the verifier.
-func (lg *logins) verifierHere(user mesh.ID) (passwords.Credential, string, bool) {
-	n := lg.n
-	u, ok := n.state.User(user)
-	if !ok || u.Home != n.id || u.Disabled {
-		return passwords.Credential{}, "", false
-	}
-	if n.directories.Manages(u) {
-		return credential(u), "", true
-	}
-	if u.Verifier == nil {
-		return passwords.Credential{}, "", false
-	}
-	v, err := n.state.Verifier(u)
-	return credential(u), v, err == nil
 }

@@ -24,7 +24,7 @@ type mailAccess struct{ n *Node }
 func mailPart(n *Node) Part {
 	var indexer *access.Indexer
 	var listings *listing.Cache
-	m, paths := mailAccess{n}, n.sharing.Handlers()
+	m, paths := n.mailAccess, n.sharing.Handlers()
 	for path, open := range map[string]openMail{access.Path: m.whole, access.GrantedPath: m.granted} {
 		paths[path] = access.Handler(path, m.asked(open), n.logger("mail"))
 	}
@@ -93,9 +93,9 @@ func (n *Node) OpenMailbox(ctx context.Context, userID mesh.ID, mailbox mesh.Mai
 	if !ok || !there {
 		return nil, mailstore.ErrNoMailbox
 	}
-	path, open := access.Path, mailAccess{n}.whole
+	path, open := access.Path, n.mailAccess.whole
 	if sharing.PermissionOf(n.state, u, box) == sharing.NoAccess && len(sharing.GrantsOf(n.state, u, box)) > 0 {
-		path, open = access.GrantedPath, mailAccess{n}.granted
+		path, open = access.GrantedPath, n.mailAccess.granted
 	}
 	if box.Home == n.id {
 		return open(ctx, u, mailbox)

@@ -35,7 +35,7 @@ const (
 )
 
 func domainsPart(n *Node) Part {
-	d := domains{n}
+	d := n.domains
 	return Part{Name: "domains", OnChange: d.changed, Ops: []api.Route{
 		api.Domains.Handle(d.List), api.CreateDomain.Handle(d.Create),
 		api.ChangeDomain.HandleWithConfirmation(n.confirmations.ChangeDomain, d.Change),

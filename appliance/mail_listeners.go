@@ -6,8 +6,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -15,12 +18,14 @@ import (
 
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/mailflow/sendmail"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/userdata"
 	"posthouse/mailstore/imapd"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/transport"
 	"posthouse/transport/intake"
 	"posthouse/transport/link"
 	"posthouse/transport/smtpd"
@@ -55,7 +60,7 @@ func (ds doors) intakeInto(c custody) *intake.Intake {
 	n := ds.n
 	return intake.New(intake.Deps{
 		Now: n.now, Node: n.id, Host: func() string { return n.cfg.Host }, NewDraft: n.journal.NewDraft, Admit: n.journal.Admit,
-		Router: recallRouter{n.userData.WrapRouter(c), n}, MaySend: lookup{n}.mayWrite, Random: n.env.Random,
+		Router: recallRouter{n.userData.WrapRouter(c), n}, MaySend: n.lookup.mayWrite, Random: n.env.Random,
 		History: n.history, Filter: n.filter, Ours: n.isOffice,
 	})
 }
@@ -70,9 +75,9 @@ func (ds doors) openSMTP(g *lifecycle.Group) (drain func(), err error) {
 	in := ds.intake()
 	mailTLS := n.certs.config()
 	smtp, err := smtpd.New(smtpd.Config{Hostname: n.cfg.Host, Trusted: trusted}, smtpd.Deps{
-		Recipients: recipients{lookup{n}}, Senders: senders{lookup{n}}, Authenticator: authenticator{n.logins}, Failures: &n.logins.failures,
+		Recipients: recipients{n.lookup}, Senders: senders{n.lookup}, Authenticator: authenticator{n.logins}, Failures: &n.logins.failures,
 		Intake: in,
-		TLS:    func() *tls.Config { return mailTLS }, MaxSize: settings{n}.maxMessage, Reverse: ds.reverse, Logger: n.logger("smtpd"),
+		TLS:    func() *tls.Config { return mailTLS }, MaxSize: n.company().MaxMessageBytes, Reverse: ds.reverse, Logger: n.logger("smtpd"),
 		Rand: n.env.Random, TrackIncoming: n.trackIncoming,
 	})
 	if err != nil {
@@ -112,7 +117,7 @@ func (ds doors) openIMAP(g *lifecycle.Group) (drain func(), err error) {
 	n := ds.n
 	imap := imapd.New(imapd.Config{}, imapd.Deps{
 		Login: n.logins.imapLogin, Failures: &n.logins.failures, Mailbox: n.mail.Mailbox,
-		MaxMessage: settings{n}.maxMessage, TLS: n.certs.config(), Log: n.logger("imapd"), Shared: n.sharing.IMAPMailboxes,
+		MaxMessage: n.company().MaxMessageBytes, TLS: n.certs.config(), Log: n.logger("imapd"), Shared: n.sharing.IMAPMailboxes,
 		Sharing: sharing.ACL{State: n.state, Resolve: n.accounts.ResolveTarget, CanReceive: userdata.IsColleague,
 			SharedFolders: n.userData.SharedFolders, ShareFolder: n.userData.ShareFolder},
 		Subscriptions: sharing.Subscriptions{State: n.state, Self: n.id, Rows: n.rows, Location: subscriptionRows},
@@ -223,4 +228,59 @@ func (ds doors) endSessions(ctx context.Context, end func(user mesh.ID), recheck
 		}
 		known = now
 	}
+}
+
+// servePrograms takes mail from the programs on this machine. A node without this
+// socket serves its people all the same.
+func (ds doors) servePrograms(g *lifecycle.Group, in *intake.Intake) {
+	n := ds.n
+	log := n.logger("sendmail")
+	socket := config.MailSocket(n.cfg.ControlSocket)
+	l, err := n.env.Listen(g.Context, "unix", socket)
+	if err != nil {
+		log.Warn("local programs cannot send mail", "err", err)
+		return
+	}
+	if _, file := l.(*net.UnixListener); file {
+		if err := os.Chmod(socket, 0o666); err != nil {
+			log.Warn("only local programs running as root can send mail", "err", err)
+		}
+	}
+	s := sendmail.New(sendmail.Deps{
+		Host: func() string { return n.cfg.Host }, MaxMessageBytes: n.company().MaxMessageBytes, Log: log,
+		Domain: func() string {
+			if ds := n.state.LocalDomains(); len(ds) > 0 {
+				return ds[0].Name
+			}
+			return ""
+		},
+		AddressExists: func(a mesh.Address) bool { return len(n.lookup.Resolve(a).Targets) > 0 },
+		QueueMessage: func(ctx context.Context, from mesh.Address, to []mesh.Address, body io.Reader) (string, error) {
+			if n.peers.revoked() {
+				return "", errRevoked
+			}
+			env := &transport.Envelope{Origin: transport.OriginDevice, Helo: "localhost"}
+			if from != (mesh.Address{}) {
+				env.From = from.String()
+			}
+			rcpts := make([]transport.Recipient, len(to))
+			for i, a := range to {
+				rcpts[i].Address = a.String()
+				if f := n.lookup.routing().Check(env, rcpts[i]); f != nil {
+					return "", f
+				}
+			}
+			return in.Accept(ctx, env, rcpts, body)
+		},
+	})
+	server := &http.Server{Handler: s, ConnContext: sendmail.ConnContext, ReadHeaderTimeout: 10 * time.Second,
+		BaseContext: func(net.Listener) context.Context { return g.Context }}
+	g.Go("mail from programs", func(ctx context.Context) error {
+		stop := context.AfterFunc(ctx, func() { server.Close() })
+		defer stop()
+		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			return err
+		}
+		return nil
+	})
 }

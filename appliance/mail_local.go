@@ -4,17 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"net"
-	"net/http"
-	"os"
-	"time"
 
-	"posthouse/appliance/core/config"
-	"posthouse/appliance/core/lifecycle"
-	"posthouse/appliance/mailflow/sendmail"
 	"posthouse/appliance/monitor/alertmail"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mailstore/log"
@@ -22,63 +14,7 @@ import (
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
 	"posthouse/transport"
-	"posthouse/transport/intake"
 )
-
-// servePrograms takes mail from the programs on this machine. A node without this
-// socket serves its people all the same.
-func (ds doors) servePrograms(g *lifecycle.Group, in *intake.Intake) {
-	n := ds.n
-	log := n.logger("sendmail")
-	socket := config.MailSocket(n.cfg.ControlSocket)
-	l, err := n.env.Listen(g.Context, "unix", socket)
-	if err != nil {
-		log.Warn("local programs cannot send mail", "err", err)
-		return
-	}
-	if _, file := l.(*net.UnixListener); file {
-		if err := os.Chmod(socket, 0o666); err != nil {
-			log.Warn("only local programs running as root can send mail", "err", err)
-		}
-	}
-	s := sendmail.New(sendmail.Deps{
-		Host: func() string { return n.cfg.Host }, MaxMessageBytes: settings{n}.maxMessage, Log: log,
-		Domain: func() string {
-			if ds := n.state.LocalDomains(); len(ds) > 0 {
-				return ds[0].Name
-			}
-			return ""
-		},
-		AddressExists: func(a mesh.Address) bool { return len(lookup{n}.Resolve(a).Targets) > 0 },
-		QueueMessage: func(ctx context.Context, from mesh.Address, to []mesh.Address, body io.Reader) (string, error) {
-			if n.peers.revoked() {
-				return "", errRevoked
-			}
-			env := &transport.Envelope{Origin: transport.OriginDevice, Helo: "localhost"}
-			if from != (mesh.Address{}) {
-				env.From = from.String()
-			}
-			rcpts := make([]transport.Recipient, len(to))
-			for i, a := range to {
-				rcpts[i].Address = a.String()
-				if f := (lookup{n}).routing().Check(env, rcpts[i]); f != nil {
-					return "", f
-				}
-			}
-			return in.Accept(ctx, env, rcpts, body)
-		},
-	})
-	server := &http.Server{Handler: s, ConnContext: sendmail.ConnContext, ReadHeaderTimeout: 10 * time.Second,
-		BaseContext: func(net.Listener) context.Context { return g.Context }}
-	g.Go("mail from programs", func(ctx context.Context) error {
-		stop := context.AfterFunc(ctx, func() { server.Close() })
-		defer stop()
-		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			return err
-		}
-		return nil
-	})
-}
 
 // tell writes a mail of this office to a person, "" for the postmaster. subject and text are English, as
 // operations speak; the mail is in the person's language, or that of the company.
@@ -89,7 +25,7 @@ func tell(ctx context.Context, n *Node, person, subject, text string) error {
 
 // letter does what tell does, and returns the id of the message.
 func letter(ctx context.Context, n *Node, person, subject, text string) (transport.MessageID, error) {
-	l := settings{n}.language()
+	l := n.company().Language()
 	if u, ok := n.state.Login(person); ok && person != "" {
 		l = n.userData.Language(u.Mailbox)
 	}
@@ -113,15 +49,15 @@ func writeOnce(ctx context.Context, n *Node, id transport.MessageID, name, bounc
 		return err
 	}
 	mail := alertmail.BuildMessage(name, n.storage.postmaster(), to.String(), fmt.Sprintf("%s@%s", id, n.cfg.Host), subject, text,
-		settings{n}.now())
-	return n.put(ctx, custody{lookup{n}, n.queue, true}, &transport.Envelope{ID: id, From: bounces, Body: transport.Body8Bit},
+		n.company().Now())
+	return n.put(ctx, custody{n.lookup, n.queue, true}, &transport.Envelope{ID: id, From: bounces, Body: transport.Body8Bit},
 		transport.Recipient{Address: to.String()}, mail)
 }
 
 // post takes a message of the node's own into custody. Its error is a *transport.Fault
 // when the recipient is refused.
 func (n *Node) post(ctx context.Context, env *transport.Envelope, to transport.Recipient, text []byte) error {
-	return n.put(ctx, custody{lookup{n}, n.queue, false}, env, to, text)
+	return n.put(ctx, custody{n.lookup, n.queue, false}, env, to, text)
 }
 
 func (n *Node) put(ctx context.Context, into custody, env *transport.Envelope, to transport.Recipient, text []byte) error {
@@ -171,7 +107,7 @@ func (n *Node) sendOn(ctx context.Context, env *transport.Envelope, to transport
 	env.EntryNode = n.id // other offices believe this one about no other
 	routes, inside := n.queue.Routes(), *env
 	inside.Origin = transport.OriginLocal
-	d := lookup{n}.routing().Decide(&inside, []transport.Recipient{to})
+	d := n.lookup.routing().Decide(&inside, []transport.Recipient{to})
 	if f := d.Faults[0]; f != nil {
 		return fmt.Errorf("%w: %w", rules.ErrNobody, f)
 	}

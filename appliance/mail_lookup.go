@@ -119,7 +119,7 @@ func (d recipients) Check(ctx context.Context, s *smtpd.Session, r transport.Rec
 	if f := d.routing().Check(env, r); f != nil {
 		err = f
 	} else {
-		err = domains{d.n}.confirm(ctx, server, r.Path())
+		err = d.n.domains.confirm(ctx, server, r.Path())
 	}
 	if err != nil {
 		d.n.history.Add(tracking.RejectedRecipientStep(s.ID, env.From, r.Address, s.Remote.String(), transport.AsFault(err)))

@@ -29,14 +29,14 @@ type mailboxes struct {
 func newMailboxes(n *Node) *mailboxes {
 	ms := &mailboxes{n: n}
 	ms.moves = mailboxmove.New(mailboxmove.Deps{
-		Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n}, Machine: machine{n}, EnsureMailbox: ms.home,
+		Company: n.company(), Offices: offices{n}, Store: store{n}, Machine: machine{n}, EnsureMailbox: ms.home,
 		TakeOver: func(ctx context.Context, m mesh.MailboxID, a mailboxmove.Arrival, version uint64, release func()) error {
 			return n.replicas.TakeOver(ctx, m, a, version, release)
 		},
 		NotifyPostmaster: func(ctx context.Context, subject, text string) error { return tell(ctx, n, "", subject, text) },
 		Outbox:           movingOutbox{n},
 		OpenBackup:       n.openBackup,
-		ZoneOf:           companyZone,
+		ZoneOf:           func(s *domain.Machine) *time.Location { return part.CompanyReader{Machine: s}.TimeZone() },
 		BulkTransport:    func(to mesh.NodeID, person string) http.RoundTripper { return n.userData.BulkTransport(to, person) },
 		BackUpSoon:       n.backups.BackUpSoon, References: n.references.List, ReadFile: n.env.Files.Read,
 		WriteFile:    func(name string, b []byte) error { return n.env.Files.Write(name, b, 0o600) },
@@ -48,7 +48,7 @@ func newMailboxes(n *Node) *mailboxes {
 		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {
 			return n.userData.ReattachFolderShares(ctx, user, names)
 		},
-		Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.alerts, Now: settings{n}.now, Log: n.logger("move"),
+		Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.alerts, Now: n.company().Now, Log: n.logger("move"),
 	})
 	return ms
 }

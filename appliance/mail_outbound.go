@@ -146,10 +146,10 @@ func (s *sending) client(to string) *smtpout.Carrier {
 	cfg := smtpout.Config{Hostname: n.cfg.Host, Port: uint16(n.cfg.SMTPOutPort)}
 	smarthost, sender := n.state.Settings().Smarthost, s.sender
 	reached := func(domain string, err error) { n.sending.line.RecordAttempt(n.now(), smarthost, domain, err) }
-	if old := (domains{n}).unknownTo(to); old != "" {
-		host, port := domains{n}.server(old)
+	if old := n.domains.unknownTo(to); old != "" {
+		host, port := n.domains.server(old)
 		cfg.Smarthost = &smtpout.Smarthost{Host: host, Port: port}
-		reached = func(domain string, err error) { domains{n}.reached(domain, host, err) }
+		reached = func(domain string, err error) { n.domains.reached(domain, host, err) }
 		sender = nil // it is ours too, and sees who wrote
 	} else if smarthost != "" {
 		host, port, err := domain.ParseSmarthost(smarthost)
@@ -244,7 +244,7 @@ func (s *sending) setOutbound(ctx context.Context, x *domain.Node, o mesh.Outbou
 // smarthost tells one way out to a domain, or log-in there, from another.
 func (s *sending) smarthost(to string) string {
 	x := s.n.state.Settings()
-	return fmt.Sprintf("%s %s %s %d", domains{s.n}.unknownTo(to), x.Smarthost, x.Values[smarthostUser], x.Secrets[smarthostPassword].Version)
+	return fmt.Sprintf("%s %s %s %d", s.n.domains.unknownTo(to), x.Smarthost, x.Values[smarthostUser], x.Secrets[smarthostPassword].Version)
 }
 
 // smarthostCarrier stops taking messages when the smart host setting changes. Otherwise a Carry to

@@ -27,7 +27,7 @@ import (
 
 // webmailPart serves the webmail at every office.
 func webmailPart(n *Node, door *portal.Portal, snoozed *snooze.Service) (Part, error) {
-	w, lists := browserMail{n}, newUnsubscribe(n)
+	w, lists := n.webmail, newUnsubscribe(n)
 	pages, err := webmail.New(webmail.Deps{
 		Mail: func(ctx context.Context, p portal.User) (access.Mail, error) {
 			return n.sharing.OpenCombined(ctx, p.ID, p.Mailbox)
@@ -52,8 +52,8 @@ func webmailPart(n *Node, door *portal.Portal, snoozed *snooze.Service) (Part, e
 			_, used = box.Usage()
 			return used, box.Quota(), nil
 		},
-		MaxMessage: settings{n}.maxMessage, Rows: func() *rows.Store { return n.rows },
-		Zone: settings{n}.zone, Now: n.now, Log: n.logger("webmail"),
+		MaxMessage: n.company().MaxMessageBytes, Rows: func() *rows.Store { return n.rows },
+		Zone: n.company().TimeZone, Now: n.now, Log: n.logger("webmail"),
 		Meeting: func(p portal.User, part []byte) (*schedule.Meeting, error) {
 			return n.Calendars().Meeting(p.Mailbox, part)
 		},
@@ -78,7 +78,7 @@ func webmailPart(n *Node, door *portal.Portal, snoozed *snooze.Service) (Part, e
 		return Part{}, err
 	}
 	part := Part{Name: "webmail", PublicHandlers: map[string]http.Handler{"GET /webmail/static/": pages.Static(),
-		"GET " + layout.Prefix: layout.Static(), "GET " + layout.ManifestPath: layout.Manifest(settings{n}.company)},
+		"GET " + layout.Prefix: layout.Static(), "GET " + layout.ManifestPath: layout.Manifest(n.company().Name)},
 		Run: []func(context.Context) error{pages.Run}, MailboxRows: webmail.MailboxRows, OfficeHandlers: lists.OfficeHandlers()}
 	guard, away := http.NewCrossOriginProtection(), pages.Away()
 	for pattern, page := range pages.Pages() {
@@ -243,4 +243,12 @@ func (w browserMail) ourHost(host string) bool {
 // check implements webmail.Deps.Check.
 func (w browserMail) check(_ context.Context, p portal.User, from, to string) error {
 	return outboxQueue{n: w.n}.Check(p, from, to)
+}
+
+// retentionDays implements webmail.Deps.RetentionDays.
+func (w browserMail) retentionDays(address string) (trashDays, junkDays int) {
+	if u, ok := w.n.state.Login(address); ok {
+		return w.n.retention.Days(u)
+	}
+	return 0, 0
 }

@@ -6,25 +6,17 @@ package appliance
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/http"
-	"net/netip"
-	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
 	"posthouse/appliance/admin/confirm"
-	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/cluster/merge"
 	"posthouse/appliance/cluster/reconcile"
 	"posthouse/appliance/cluster/switchover"
 	"posthouse/appliance/core/api"
-	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/lifecycle"
@@ -43,9 +35,7 @@ import (
 	"posthouse/appliance/monitor/connections"
 	"posthouse/appliance/monitor/diskspace"
 	"posthouse/appliance/monitor/logs"
-	"posthouse/appliance/monitor/metrics"
 	"posthouse/appliance/monitor/status"
-	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/references"
@@ -53,9 +43,6 @@ import (
 	"posthouse/appliance/webapp/logo"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/userdata"
-	"posthouse/mailstore/access"
-	"posthouse/mailstore/journal"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -125,6 +112,13 @@ type Node struct {
 	setup         *firstSetup
 	status        *status.Monitor
 	logo          *logo.Service
+	history       *tracking.History
+	lookup        lookup
+	listeners     doors
+	carriers      carriers
+	webmail       browserMail
+	mailAccess    mailAccess
+	domains       domains
 
 	// Monitoring.
 	connections connections.Registry
@@ -142,68 +136,29 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.recentLog = logs.NewBuffer(n.env.Now)
 	n.log = slog.New(n.recentLog.Handler(env.Logger.With("node", cfg.Name).Handler()))
 	n.alerts = alerts.New(n.life.Changes.Send)
-	n.peers, n.elections, n.members, n.rollback, n.space = newPeers(n), newElections(n), &members{n: n}, newRecovery(n), newSpace(n)
+	n.peers, n.elections, n.members, n.rollback, n.space = newPeers(n), newElections(n), newMembers(n), newRecovery(n), newSpace(n)
 	n.reconciler, n.reachability, n.catchUp = newReconciler(n), newReaching(n), newCatchUp(n)
+	n.lookup, n.carriers, n.domains = newLookup(n), newCarriers(n), newDomains(n)
+	n.listeners, n.webmail, n.mailAccess = newListeners(n), newWebmail(n), newMailAccess(n)
 	n.switchover, n.joining = newSwitchover(n)
 	n.life.SetStage("this office is starting")
 	n.peers.setPhase(mesh.Fresh)
 	if n.logins, err = newLogins(n); err != nil {
 		return nil, err
 	}
-	n.accounts = accounts.New(accounts.Deps{State: n.state, Self: func() mesh.NodeID { return n.id }, APIClient: n.API,
-		HasMailbox: func(ctx context.Context, u *domain.User) (bool, error) { return n.mailboxes.moves.HasMailbox(ctx, u) },
-		SourceOf:   func(id mesh.ID) accounts.Source { return n.directories.SourceOf(id) },
-		IsOverQuota: func(home mesh.NodeID, m mesh.MailboxID) bool {
-			return n.life.CheckReady() == nil && n.space.mailboxFull(home, m)
-		},
-		IsOnline: n.peers.online, MailboxSizes: func(ctx context.Context) map[string]int64 { return n.mailboxes.sizes(ctx) },
-		MailboxUsage: func(ctx context.Context, u *domain.User) (apitypes.MailboxUsage, bool) {
-			return n.mailboxes.usage(ctx, u)
-		},
-		CheckRehome:        replicaChecks{n}.CheckRehome,
-		CheckCanAdminister: n.mayAdminister, AuthenticateAdmin: n.logins.adminLogin, IsMailboxPassword: n.logins.opens, Propose: n.propose,
-		NodeByName: n.nodeByName, IsForwardingBlocked: n.forwardingPolicy().Blocks,
-		ActorName: n.actor, Random: env.Random, Log: n.logger("accounts"), Master: offices{n}.Master, Now: settings{n}.now,
-		Language: settings{n}.language, ListReferences: n.listReferences, NewVerifier: env.NewVerifier,
-		NotifyUser:      func(ctx context.Context, user, subject, text string) error { return tell(ctx, n, user, subject, text) },
-		EditCredentials: n.editCredentials, ReplaceCodeKey: func(ctx context.Context) error { return n.security.factors.ReplaceKey(ctx) }})
+	n.accounts = newAccounts(n)
 	n.security = newSecurity(n)
 	n.disk, n.logo = newDiskMonitor(n), newLogo(n)
 	n.references = newReferences(n)
-	n.directories = ldapsync.New(ldapsync.Deps{Company: company{n.accounts, n}, Offices: offices{n}, PasswordChecker: n.logins.check,
-		Rows: func() *rows.Store { return n.rows }, Dial: n.env.Dial, Random: env.Random, HealthRegistry: n.alerts, Now: n.now,
-		NewLogger: n.logger})
-	n.queueAdmin = queueadmin.New(company{n.accounts, n}, offices{n}, store{n}, n.now, n.logger("filter"))
-	n.confirmations = confirm.New(confirm.Deps{State: n.state, NodeName: cfg.Name, NodeByName: n.nodeByName, IsOnline: n.peers.online,
-		CheckCanAdminister: n.mayAdminister, ListReferences: n.listReferences,
-		MailboxSizes:   func(ctx context.Context) map[string]int64 { return n.mailboxes.sizes(ctx) },
-		Administrators: n.accounts.Administrators,
-		LookupMX:       func(ctx context.Context, name string) ([]*net.MX, error) { return n.env.Resolver.LookupMX(ctx, name) },
-		ArchiveStatus:  func(ctx context.Context) (apitypes.Archive, error) { return api.Archive.Call(ctx, n.API()) },
-		BackupStatus:   func(ctx context.Context) (apitypes.Backup, error) { return api.Backup.Call(ctx, n.API()) },
-		FindQueued:     n.queueAdmin.Find, ListQuarantined: n.queueAdmin.ListQuarantined,
-		Outbound:            func(id mesh.NodeID) mesh.Outbound { return n.sending.outbound(id) },
-		Replicas:            replicaChecks{n},
-		DescribeAccessRules: n.security.rules.DescribeOfficeRemoval,
-		PromoteToMaster:     n.elections.Promote, UnreachableVoters: n.elections.away, Now: settings{n}.now,
-	})
-	n.storage = storage{n: n, history: tracking.New(n.now)}
-	n.backups = backup.New(backup.Deps{
-		Company: company{n.accounts, n}, Offices: offices{n}, CheckReady: n.life.CheckReady, Journal: func() *journal.Journal { return n.journal },
-		EncodeOffice: machine{n}.office, OnChange: n.life.Changes.Send, Disk: n.env.Disk, DataDir: cfg.DataDir, Alerts: n.alerts,
-		Now: settings{n}.now,
-		Log: n.logger("backup")})
+	n.directories = newDirectories(n)
+	n.queueAdmin = newQueueAdmin(n)
+	n.confirmations = newConfirmations(n)
+	n.storage, n.history = newStorage(n), newHistory(n)
+	n.backups = newBackups(n)
 	n.certs, n.sending, n.mailboxes = newCertificates(n), newSending(n), newMailboxes(n)
 	n.replicas = newReplicas(n)
-	n.callout = &callout.Callout{Host: cfg.Host, Dial: n.env.DialSearch,
-		LookupHost: func(ctx context.Context, host string) ([]netip.Addr, error) {
-			return n.env.SearchResolver.LookupNetIP(ctx, "ip", host)
-		}}
-	n.sharing = sharing.New(sharing.Deps{State: n.state, Self: func() mesh.NodeID { return n.id }, OpenMail: n.OpenMailbox,
-		Transfers: access.NewTransfers(access.TransferDeps{Rows: func() *rows.Store { return n.rows }, Open: n.OpenMailbox, Now: n.now,
-			Log: n.logger("shared")}),
-		Log:          n.logger("shared"),
-		NewTransport: func(to mesh.NodeID, person string) http.RoundTripper { return n.userData.Transport(to, person) }})
+	n.callout = newCallout(n)
+	n.sharing = newSharing(n)
 	n.filter, n.outbox = newFilter(n), newOutbox(n)
 	n.status = newStatus(n)
 	if n.userData, err = newUserData(n); err != nil {
@@ -285,7 +240,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if err := n.buildLink(socket); err != nil {
 		return err
 	}
-	carriers{n}.buildRelay()
+	n.carriers.buildRelay()
 	if err := buildPublisher(n); err != nil {
 		return err
 	}
@@ -317,7 +272,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	carriers.Go("housekeeping", n.storage.housekeep)
 
 	open := lifecycle.NewGroup(fail)
-	drain, err := doors{n}.open(open)
+	drain, err := n.listeners.open(open)
 	defer func() {
 		drain()
 		open.Stop()
@@ -353,89 +308,4 @@ func asked(err error) error {
 		return nil
 	}
 	return err
-}
-
-// keepSessions lets administrators stay logged in on the pages while the node restarts, also after a
-// power cut.
-func (n *Node) keepSessions(g *lifecycle.Group, server *ui.Server) {
-	file := filepath.Join(n.cfg.DataDir, "sessions.json")
-	if saved, err := n.env.Files.Read(file); err == nil {
-		if err := server.RestoreSessions(saved); err != nil {
-			n.log.Warn("could not restore sessions; administrators must sign in again", "err", err)
-		}
-	}
-	g.Go("sessions", func(ctx context.Context) error {
-		for ctx.Err() == nil {
-			select {
-			case <-server.Changed():
-			case <-ctx.Done():
-			}
-			saved, err := server.MarshalSessions()
-			if err == nil {
-				err = n.env.Files.Write(file, saved, 0o600)
-			}
-			if err != nil {
-				n.log.Warn("could not save sessions; administrators may have to sign in again after a restart", "err", err)
-			}
-		}
-		return nil
-	})
-}
-
-// newConsole returns the admin console of this node.
-func (n *Node) newConsole() (*ui.Server, error) {
-	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.adminLogin,
-		ResumeSession: n.resumeAdmin, LookupAdmin: n.lookupAdmin, AdminNotBefore: n.adminNotBefore,
-		Gate: n.security.gate, TwoFactor: new(twoFactorDeps(n)), NotifyAdmin: n.notifyAccount, Now: n.now,
-		CheckAdminSignIn: n.mayAdminister, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeCalled, CandidateURL: n.members.leading,
-		BranchURL:      n.members.branch,
-		BranchOnlyName: n.members.branchOnly, SignedInUser: n.logins.whose,
-		IsMailbox: n.logins.hasMailbox, AdminHasMailbox: n.logins.ownMailbox,
-		IsAdministrator: n.logins.administers, CompanyName: settings{n}.company, IsAllowedAddr: n.ofOffice, PublicRoutes: n.parts.web(),
-		ProviderLabel: func() string { return signin.ProviderLabel(n.state) },
-		CheckReady:    n.life.CheckReady, TimeZone: settings{n}.zone, Language: settings{n}.chosenLanguage,
-		Metrics: metrics.New(n.status.Status, func() []metrics.Metric {
-			return slices.Concat(n.storage.figures(), n.failover.Metrics(), n.disk.Metrics())
-		}),
-		LogoURL: n.logo.URL, Version: n.version, Log: n.logger("web")})
-}
-
-// servePages opens the control socket and the HTTPS port.
-func (n *Node) servePages(g *lifecycle.Group) error {
-	server, err := n.newConsole()
-	if err != nil {
-		return err
-	}
-	n.keepSessions(g, server)
-	control, err := n.env.Listen(g.Context, "unix", n.cfg.ControlSocket)
-	if err != nil {
-		return fmt.Errorf("open the control socket: %w", err)
-	}
-	serve := func(l net.Listener, h http.Handler) {
-		s := &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
-			ErrorLog:    slog.NewLogLogger(n.logger("web").Handler(), slog.LevelDebug),
-			BaseContext: func(net.Listener) context.Context { return g.Context }, ConnContext: server.ConnContext, ConnState: server.ConnState}
-		g.Go("web server", func(ctx context.Context) error {
-			stop := context.AfterFunc(ctx, func() { s.Close() })
-			defer stop()
-			if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-				return err
-			}
-			return nil
-		})
-	}
-	serve(control, server.ControlHandler())
-	if n.cfg.Listen.HTTPS == config.Off {
-		return nil
-	}
-	l, err := n.env.Listen(g.Context, "tcp", n.cfg.Listen.HTTPS)
-	if err != nil {
-		return fmt.Errorf("open the HTTPS port: %w", err)
-	}
-	serve(tls.NewListener(server.LimitListener(l), n.certs.config("h2", "http/1.1")),
-		n.setup.pages.RedirectToSetup(n.catchUp.hold(server.PublicHandler())))
-	if l := n.certs.listenHTTP(g.Context); l != nil {
-		serve(server.LimitListener(l), n.certs.plainHTTP())
-	}
-	return nil
 }

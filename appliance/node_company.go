@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"
@@ -60,28 +62,52 @@ func (n *Node) at(ctx context.Context, x *domain.Node) *api.Client {
 		func(ctx context.Context) (net.Conn, error) { return n.link.Dial(ctx, x.ID, serviceAPI, link.Control) })
 }
 
-// These adapters expose the node to feature packages, each of which declares the methods that it
-// needs in its own Company, Offices and Store interfaces. company provides the replicated
-// configuration and permission checks, offices the connections to other offices, and store this
-// office's storage.
+// These adapters implement the interfaces of part.Host, which document their methods.
 type (
 	company struct {
+		part.CompanyReader
 		*accounts.Accounts
 		n *Node
 	}
-	offices struct{ n *Node }
-	store   struct{ n *Node }
+	offices  struct{ n *Node }
+	store    struct{ n *Node }
+	notifier struct{ n *Node }
 )
 
-// State returns the state machine that holds the company's replicated configuration (users, groups,
-// domains, offices).
-func (c company) State() *domain.Machine { return c.n.state }
+// host returns the part.Host for the feature that appears in the log under the given name.
+func (n *Node) host(feature string) part.Host {
+	return part.Host{Company: n.company(), Offices: offices{n}, Store: store{n}, Notify: notifier{n}, Alerts: n.alerts, Lifecycle: &n.life,
+		Config: n.cfg, Env: n.env, Log: n.logger(feature)}
+}
 
-// Name returns the company name for the sign-in page: the first mail domain, or "" if there is none yet.
-func (c company) Name() string { return settings{c.n}.company() }
+func (n *Node) company() company {
+	return company{part.CompanyReader{Machine: n.state, Office: n.cfg.Name, Clock: n.now}, n.accounts, n}
+}
 
-// NodeByName returns the named office, or an error suitable for display.
-func (c company) NodeByName(name string) (*domain.Node, error) { return c.n.nodeByName(name) }
+func (c company) CheckOfficeAccess(ctx context.Context, office mesh.NodeID) error {
+	return c.CompanyReader.CheckOfficeAccess(ctx, office)
+}
+
+func (c company) WaitUntilReady(ctx context.Context) error {
+	if err := c.n.life.WaitUntilReady(ctx); err != nil {
+		return err
+	}
+	return c.n.catchUp.wait(ctx)
+}
+
+func (o offices) IsCandidate(id mesh.NodeID) bool { return o.n.candidate(id) }
+
+func (o offices) Transport(to mesh.NodeID, user string) http.RoundTripper {
+	return o.n.userData.Transport(to, user)
+}
+
+func (m notifier) Send(ctx context.Context, address, subject, text string) error {
+	return tell(ctx, m.n, address, subject, text)
+}
+
+func (m notifier) Language(mailbox mesh.MailboxID) *i18n.Language {
+	return m.n.userData.Language(mailbox)
+}
 
 // CheckCanAdminister returns a user-facing error if this office may not administer the company. Only an
 // office that can become the master may do so.
@@ -91,24 +117,8 @@ func (c company) CheckCanAdminister() error { return c.n.mayAdminister() }
 // call.
 func (c company) WaitUntilCaughtUp(ctx context.Context) error { return c.n.elections.current(ctx) }
 
-// MaxMessageBytes returns the company's maximum message size in bytes.
-func (c company) MaxMessageBytes() int64 { return settings{c.n}.maxMessage() }
-
-// TimeZone returns the company's time zone, or the machine's if none is set.
-func (c company) TimeZone() *time.Location { return settings{c.n}.zone() }
-
-// Language returns the company's default language, or English if none is set.
-func (c company) Language() *i18n.Language { return settings{c.n}.language() }
-
-// ActorName returns the name under which the caller in ctx appears in the audit log, or "" if there
-// is no caller.
-func (c company) ActorName(ctx context.Context) string { return c.n.actor(ctx) }
-
 // ChangeDetails describes, for the audit log, what e changed in the company configuration.
 func (c company) ChangeDetails(e domain.Entry) []string { return c.n.audit.Details(e) }
-
-// Now returns the current time in the company's time zone.
-func (c company) Now() time.Time { return settings{c.n}.now() }
 
 // RecordAudit adds an audit log entry for an action that the caller in ctx performed at this
 // office.
@@ -323,3 +333,6 @@ func everywhere[R any](ctx context.Context, n *Node, ask func(context.Context, *
 	here func(context.Context) (R, error), add func(office string, r R)) (silent []string, err error) {
 	return api.CallAll(ctx, offices{n}, companyLimit, ask, here, add)
 }
+
+// settings are those of the company.
+type settings struct{ n *Node }

@@ -8,12 +8,10 @@ import (
 	"time"
 
 	"posthouse/appliance/admin/setup"
-	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/monitor/status"
-	"posthouse/mesh"
 )
 
 // ApplySavedHost returns cfg with the host name that was entered during initial setup. It returns
@@ -111,29 +109,5 @@ func (f *firstSetup) renameHost(host string) error {
 		}
 		return nil
 	})
-	return nil
-}
-
-// giveUpJoin ends the attempts to join, and forgets the intent.
-func (ms *members) giveUpJoin() error {
-	n := ms.n
-	if err := n.life.CheckStarted(); err != nil {
-		return err
-	}
-	ms.mu.Lock()
-	stop, ended := ms.joinStop, ms.joinEnded
-	ms.mu.Unlock()
-	if stop != nil {
-		stop()
-		<-ended
-	}
-	if n.record.get().Member {
-		return nil // it was admitted in the last moment
-	}
-	ms.clearJoin()
-	if err := n.record.change(func(r *record) { r.Intent = join.Intent{} }); err != nil {
-		return err
-	}
-	n.peers.setPhase(mesh.Fresh)
 	return nil
 }

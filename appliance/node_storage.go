@@ -37,7 +37,6 @@ type storage struct {
 	words     *words.Index  // what searches ask; nil where it cannot be opened: they read the mail
 	rows      *rows.Store   // what capabilities keep
 	audit     *audit.Log    // who changed what
-	history   *tracking.History
 	queue     *queue.Queue
 	relay     *relay.Relay // once the link is built, as is the publisher
 	publisher *publish.Publisher
@@ -90,10 +89,10 @@ func (sg *storage) openStore(ctx context.Context) (err error) {
 	n.rows = rows.New(n.journal, n.now)
 	n.parts.register()
 	n.queue = queue.New(n.journal, queueDeps(queue.Deps{
-		Self: n.id, Carrier: carriers{n}.queueCarrier, Route: lookup{n}.next, Full: n.space.destinationFull, Seen: n.peers.destinationSeen,
-		Resolve: lookup{n}.resolveReport, Domain: route.ToDomain,
+		Self: n.id, Carrier: n.carriers.queueCarrier, Route: n.lookup.next, Full: n.space.destinationFull, Seen: n.peers.destinationSeen,
+		Resolve: n.lookup.resolveReport, Domain: route.ToDomain,
 		Member: func(id mesh.NodeID) bool { x, ok := n.state.Node(id); return ok && x.Member() },
-		Host:   func() string { return n.cfg.Host }, Postmaster: sg.postmaster, Zone: settings{n}.zone, Translate: sg.translate,
+		Host:   func() string { return n.cfg.Host }, Postmaster: sg.postmaster, Zone: n.company().TimeZone, Translate: sg.translate,
 		Foreign:  sg.foreign,
 		GiveBack: func() bool { return (n.sending.line.IsDown() || n.peers.isRelieved()) && n.peers.sender() != "" },
 		Lost:     n.peers.gatewayLost, Event: sg.mailLog, Rand: n.env.Random, Logger: n.logger("queue"),
@@ -233,7 +232,7 @@ func (sg *storage) translate(reader, text string) string {
 	if u, ok := sg.n.state.Login(reader); ok {
 		return sg.n.userData.Language(u.Mailbox).Translate(text)
 	}
-	return settings{sg.n}.language().Translate(text)
+	return sg.n.company().Language().Translate(text)
 }
 
 // foreign reports whether an address is nobody's here.

@@ -2,16 +2,13 @@ package appliance
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/config"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
@@ -144,67 +141,6 @@ func (n *Node) adminNotBefore(id mesh.ID) int64 {
 	return credentials.Account{ID: id, IsAdmin: true}.Factors(n.state).NotBefore
 }
 
-// mayAdminister returns nil on a node from which the company can be changed, and
-// else the error that names such nodes.
-func (n *Node) mayAdminister() error {
-	x, known := n.state.Node(n.id)
-	if !known || !x.Member() || x.Candidate() {
-		return nil
-	}
-	return n.members.plainMember()
-}
-
-func (ms *members) plainMember() error {
-	var names []string
-	for _, x := range ms.n.state.Members() {
-		if x.Candidate() {
-			names = append(names, x.Name)
-		}
-	}
-	return &apitypes.Error{Kind: apitypes.Denied, Code: "node.plain",
-		Text: fmt.Sprintf("%s is a branch-only office: company-wide changes cannot be made here.", ms.n.cfg.Name),
-		NextStep: fmt.Sprintf("Make the change at %s: open %s, or run the same command there.", strings.Join(names, " or "),
-			strings.Join(ms.adminPages(), " or "))}
-}
-
-// adminPages are the addresses of the pages where administrators log in.
-func (ms *members) adminPages() (urls []string) {
-	for _, x := range ms.n.state.Members() {
-		if at := ms.pages(x); at != "" && x.Candidate() {
-			urls = append(urls, at)
-		}
-	}
-	return urls
-}
-
-// leading implements ui.Deps.CandidateURL: the master's pages, if there are any.
-func (ms *members) leading() (at string) {
-	for _, x := range ms.n.state.Members() {
-		if p := ms.pages(x); x.Candidate() && ms.n.peers.online(x.ID) && (at == "" || x.ID == ms.n.peers.view.Load().Master) {
-			at = p
-		}
-	}
-	return at
-}
-
-// branch implements ui.Deps.BranchURL.
-func (ms *members) branch(name string) string {
-	for _, x := range ms.n.state.Members() {
-		if x.Name == name && !x.Candidate() {
-			return ms.pages(x)
-		}
-	}
-	return ""
-}
-
-// branchOnly implements ui.Deps.BranchOnlyName.
-func (ms *members) branchOnly(id mesh.NodeID) string {
-	if x, ok := ms.n.state.Node(id); ok && !x.Candidate() {
-		return x.Name
-	}
-	return ""
-}
-
 // whose implements ui.Deps.SignedInUser.
 func (lg *logins) whose(r *http.Request) (portal.User, string) {
 	p, ok := lg.n.userData.Portal().SessionUser(r)
@@ -212,23 +148,6 @@ func (lg *logins) whose(r *http.Request) (portal.User, string) {
 		return p, a.Name
 	}
 	return p, ""
-}
-
-// pages is the address of an office's pages, or "".
-func (ms *members) pages(x *domain.Node) string {
-	n, port := ms.n, ""
-	if x.Host == "" {
-		return ""
-	}
-	if _, p, ok := strings.Cut(n.cfg.Listen.HTTPS, ":"); ok && n.cfg.Listen.HTTPS != config.Off {
-		if i := strings.LastIndexByte(p, ':'); i >= 0 { // an IPv6 address
-			p = p[i+1:]
-		}
-		if p != "443" {
-			port = ":" + p // offices of one company mostly use the same
-		}
-	}
-	return "https://" + x.Host + port + "/"
 }
 
 // valueOrigins is where administrators may come from: apitypes.AdminNetworks.

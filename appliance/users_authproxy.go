@@ -52,7 +52,7 @@ func (lg *logins) askHome(ctx context.Context, home mesh.NodeID, q passwords.Req
 	if isKnown {
 		limit = knownLimit
 		if service == serviceSubmission && !n.peers.destinationSeen(transport.Destination{Scope: transport.ScopeNode, Node: home}) {
-			return nil, "", lookup{n}.errHome(home, nil) // this office can serve the client at once
+			return nil, "", n.lookup.errHome(home, nil) // this office can serve the client at once
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -68,12 +68,12 @@ func (lg *logins) askHome(ctx context.Context, home mesh.NodeID, q passwords.Req
 			return nil, "", transport.Faultf(454, "4.7.0",
 				"Your mailbox is hosted at %s, which runs an older version without POP3", n.nodeName(home))
 		case reply.Verdict != passwords.Busy:
-			return nil, "", lookup{n}.errHome(home, err)
+			return nil, "", n.lookup.errHome(home, err)
 		}
 		select {
 		case <-time.After(busyPause):
 		case <-ctx.Done():
-			return nil, "", lookup{n}.errHome(home, errors.New("the office is busy with other sign-ins"))
+			return nil, "", n.lookup.errHome(home, errors.New("the office is busy with other sign-ins"))
 		}
 	}
 }

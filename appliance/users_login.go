@@ -171,7 +171,7 @@ func (lg *logins) authenticate(ctx context.Context, r signin.Request) (login, er
 	case err != nil && !errors.Is(err, domain.ErrSealed):
 		return login{}, err
 	case u.Home == n.id && !isKnown: // it was moved here by an office that could not reseal its verifier
-		return login{}, lookup{n}.errHome(u.Home, err)
+		return login{}, n.lookup.errHome(u.Home, err)
 	case u.Home == n.id, isKnown && gate.Permit(l.attempt) != nil:
 		return l, gate.Admit(l.attempt)
 	}
@@ -257,7 +257,7 @@ func (lg *logins) imapLogin(ctx context.Context, name, password string, from net
 	u := l.user
 	here, err := n.mailboxes.home(ctx, u.Mailbox)
 	if err == nil && !here {
-		err = lookup{n}.errHome(u.Home, nil)
+		err = n.lookup.errHome(u.Home, nil)
 	}
 	return imapd.Account{User: u.ID.String(), LoginName: name, Mailbox: u.Mailbox, Still: lg.still(u, l.attempt),
 		Track: n.sessionTracker(signin.IMAP, u.ID, from, 0)}, err
@@ -333,4 +333,22 @@ func (lg *logins) logInThrottled(ctx context.Context, r signin.Request) (login, 
 		return login{}, err
 	}
 	return l, nil
+}
+
+// verifierHere is what this node knows of a user's password for the questions of
+// others: only the home answers, and only if it can open the verifier.
+func (lg *logins) verifierHere(user mesh.ID) (passwords.Credential, string, bool) {
+	n := lg.n
+	u, ok := n.state.User(user)
+	if !ok || u.Home != n.id || u.Disabled {
+		return passwords.Credential{}, "", false
+	}
+	if n.directories.Manages(u) {
+		return credential(u), "", true
+	}
+	if u.Verifier == nil {
+		return passwords.Credential{}, "", false
+	}
+	v, err := n.state.Verifier(u)
+	return credential(u), v, err == nil
 }

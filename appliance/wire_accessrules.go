@@ -9,7 +9,7 @@ import (
 
 func newAccessRules(n *Node) *accessrules.Service {
 	hitsFile := filepath.Join(n.cfg.DataDir, "access-hits.json")
-	return accessrules.New(accessrules.Deps{Company: company{n.accounts, n}, Offices: offices{n},
+	return accessrules.New(accessrules.Deps{Company: n.company(), Offices: offices{n},
 		AdminNetworks: func() apitypes.AdminNetworks {
 			networks, _ := apitypes.ParseAdminNetworks(n.state.Settings().Values[valueOrigins]) // it was checked when it was set
 			return networks

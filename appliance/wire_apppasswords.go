@@ -9,7 +9,7 @@ import (
 
 // appPasswordsPart lets users and administrators manage app passwords.
 func appPasswordsPart(n *Node) (Part, error) {
-	s, err := apppasswords.New(apppasswords.Deps{Company: company{n.accounts, n}, Offices: offices{n},
+	s, err := apppasswords.New(apppasswords.Deps{Company: n.company(), Offices: offices{n},
 		Edit: n.security.credentials.Edit, Usage: n.security.history.Usage, Language: n.userData.Language, Transport: n.userData.Transport,
 		RequireSession: n.userData.Portal().RequireVerifiedSession, Permit: n.security.gate.Permit, Servers: settings{n}.ownMailServers,
 		SendMail: func(ctx context.Context, l *i18n.Language, to, subject, text string) error {

@@ -19,7 +19,7 @@ const seedsFile = "factors.json"
 
 func newFactors(n *Node) *factors.Service {
 	seeds := filepath.Join(n.cfg.DataDir, seedsFile)
-	return factors.New(factors.Deps{Company: company{n.accounts, n}, Offices: offices{n},
+	return factors.New(factors.Deps{Company: n.company(), Offices: offices{n},
 		Transport: func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
 		Rows: func() (*rows.Store, error) {
 			if err := n.life.CheckStarted(); err != nil {

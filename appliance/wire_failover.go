@@ -11,7 +11,7 @@ import (
 // newFailover creates the administrator's side of replicas; see package failover.
 func newFailover(n *Node) *failover.Service {
 	return failover.New(failover.Deps{
-		Company: company{n.accounts, n}, Offices: offices{n}, Replicator: n.replicas, CheckStarted: n.life.CheckStarted,
+		Company: n.company(), Offices: offices{n}, Replicator: n.replicas, CheckStarted: n.life.CheckStarted,
 		Publisher: func() failover.Publisher { return n.publisher },
 		DiskUsage: func(ctx context.Context) (mailBytes, freeBytes int64, err error) {
 			sizes, err := n.mailboxes.sizesHere(ctx)

@@ -11,7 +11,7 @@ import (
 // feedsPart has the calendars that people read from the Internet.
 func feedsPart(n *Node, door *portal.Portal) (Part, error) {
 	f, err := feeds.New(feeds.Deps{CheckStarted: n.life.CheckStarted, Store: n.userData.Calendars, Transport: n.env.WebTransport(),
-		TimeZone: settings{n}.zone, Now: n.now,
+		TimeZone: n.company().TimeZone, Now: n.now,
 		Log: n.logger("feeds"),
 		LocalUsers: func() (here []mesh.MailboxID) {
 			for _, u := range n.state.Users() {

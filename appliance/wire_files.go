@@ -18,7 +18,7 @@ import (
 
 // filesPart imports users' data from files and exports it.
 func filesPart(n *Node) (Part, error) {
-	s, err := filetransfer.New(filetransfer.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n},
+	s, err := filetransfer.New(filetransfer.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
 		Disk: n.env.Disk, Directory: filepath.Join(n.cfg.DataDir, "uploads"), Now: n.now, Log: n.logger("files"),
 		ConserveMemory: n.env.ConserveMemory,
 		Settings:       func(u *domain.User) (map[string]any, error) { return exportedSettings(n, u) },

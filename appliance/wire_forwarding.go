@@ -9,7 +9,7 @@ import (
 )
 
 func (n *Node) forwardingPolicy() forwarding.Policy {
-	return forwarding.Policy{State: n.state, Resolve: lookup{n}.Resolve}
+	return forwarding.Policy{State: n.state, Resolve: n.lookup.Resolve}
 }
 
 func newForwarding(n *Node) *forwarding.Service {

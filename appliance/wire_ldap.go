@@ -19,7 +19,7 @@ func ldapAddressBookPart(n *Node) Part {
 	return Part{Name: "LDAP address book", Run: []func(context.Context) error{
 		n.optionalListener("LDAP", "listen.ldaps", n.cfg.Listen.LDAPS, settings{n}.isLDAPOn, server.Serve).Run,
 		// A session does not depend on the user's home, so it continues after a move.
-		func(ctx context.Context) error { return doors{n}.endSessions(ctx, func(mesh.ID) {}, server.Recheck) },
+		func(ctx context.Context) error { return n.listeners.endSessions(ctx, func(mesh.ID) {}, server.Recheck) },
 	}}
 }
 

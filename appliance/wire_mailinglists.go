@@ -17,8 +17,8 @@ import (
 
 func newMailingLists(n *Node) *mailinglists.Service {
 	return mailinglists.New(mailinglists.Deps{
-		Company: company{n.accounts, n}, Store: listStore{store{n}}, Queue: listQueue{n}, Self: offices{n}.Self,
-		WaitUntilReady: func(ctx context.Context) error { return waitUntilCurrent(ctx, n) },
+		Company: n.company(), Store: listStore{store{n}}, Queue: listQueue{n}, Self: offices{n}.Self,
+		WaitUntilReady: n.company().WaitUntilReady,
 		BaseURL: func() string { // the shared host name leads to reachable offices, and outlives any one of them
 			return strings.TrimSuffix(n.members.pages(&domain.Node{Host: n.state.Settings().ClientName}), "/")
 		},
@@ -26,7 +26,7 @@ func newMailingLists(n *Node) *mailinglists.Service {
 			if u, ok := n.state.Login(address); ok {
 				return n.userData.Language(u.Mailbox)
 			}
-			return settings{n}.language()
+			return n.company().Language()
 		},
 		Postmaster: func() string { return n.storage.postmaster() }, IsCompanyHost: n.ourHost,
 		LookupTXT: func(ctx context.Context, name string) ([]string, error) { return n.env.Resolver.LookupTXT(ctx, name) },
@@ -72,7 +72,7 @@ func (q listQueue) HasAccepted(ctx context.Context, id transport.MessageID) (boo
 // except the list's own mailbox. A message ID is queued only once.
 func (q listQueue) Send(ctx context.Context, list mesh.MailboxID, env *transport.Envelope, to []transport.Recipient, text io.Reader) error {
 	n := q.n
-	routes, decision := n.queue.Routes(), lookup{n}.routing().Decide(listRouting(), to)
+	routes, decision := n.queue.Routes(), n.lookup.routing().Decide(listRouting(), to)
 	bounces := make(map[string]string, len(to))
 	for _, r := range to {
 		bounces[r.Address] = r.Bounces

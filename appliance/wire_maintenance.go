@@ -16,7 +16,7 @@ import (
 var errMaintenance = transport.Faultf(451, "4.3.2", "This server is in maintenance, try another MX or try again later")
 
 func maintenancePart(n *Node) Part {
-	return maintenance.New(maintenance.Deps{Company: company{n.accounts, n}, Offices: offices{n}, CheckStarted: n.life.CheckStarted,
+	return maintenance.New(maintenance.Deps{Company: n.company(), Offices: offices{n}, CheckStarted: n.life.CheckStarted,
 		Queue:          func() maintenance.Queue { return n.queue },
 		Replicas:       n.replicas.Outgoing,
 		TransferMaster: func(ctx context.Context, to mesh.NodeID) error { return n.elections.elected().TransferTo(ctx, to) },

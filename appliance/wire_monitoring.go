@@ -12,11 +12,11 @@ import (
 )
 
 func logsPart(n *Node) Part {
-	return logs.Service{Buffer: n.recentLog, Company: company{n.accounts, n}, Offices: offices{n}}.Part()
+	return logs.Service{Buffer: n.recentLog, Company: n.company(), Offices: offices{n}}.Part()
 }
 
 func connectionsPart(n *Node) Part {
-	return connections.New(&n.connections, company{n.accounts, n}, offices{n}).Part()
+	return connections.New(&n.connections, n.company(), offices{n}).Part()
 }
 
 // sessionTracker returns the function with which a server registers a user's session. via is the office that proxies it, or 0.

@@ -15,8 +15,8 @@ import (
 // oldServerPart migrates users' mail, calendars and contacts from the company's previous server.
 func oldServerPart(n *Node) (Part, error) {
 	importer, err := imapimport.New(imapimport.Deps{
-		Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n},
-		Checks: imapimport.Checks{Users: n.accounts.Users, Domains: domains{n}.List, HasTrustedCertificate: settings{n}.trusted,
+		Company: n.company(), Offices: offices{n}, Store: store{n},
+		Checks: imapimport.Checks{Users: n.accounts.Users, Domains: n.domains.List, HasTrustedCertificate: settings{n}.trusted,
 			DNS: func(ctx context.Context) ([]apitypes.DNSRecord, error) {
 				return n.sending.dns(ctx, apitypes.DNSRequest{Check: true})
 			}},

@@ -15,10 +15,10 @@ func (n *Node) sign(about string, data []byte) []byte { return n.key.Sign(about,
 
 // onboardingPart makes the people of a list, and lets them choose their passwords.
 func onboardingPart(n *Node) (Part, error) {
-	x, err := onboarding.New(onboarding.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n}, Now: n.now,
+	x, err := onboarding.New(onboarding.Deps{Company: n.company(), Offices: offices{n}, Store: store{n}, Now: n.now,
 		Log: n.logger("newcomers"), Sign: n.sign, Servers: settings{n}.mailServers,
 		SendMail: func(ctx context.Context, id transport.MessageID, to, subject, text string) error {
-			return writeOnce(ctx, n, id, settings{n}.company(), n.storage.postmaster(), to, subject, text)
+			return writeOnce(ctx, n, id, n.company().Name(), n.storage.postmaster(), to, subject, text)
 		},
 		SignIn: func(w http.ResponseWriter, r *http.Request, u *domain.User) { signInAfterWelcome(n, w, r, u) },
 		ProxyTo: func(office mesh.NodeID) http.Handler {

@@ -26,16 +26,16 @@ import (
 
 func newOutbox(n *Node) *outbox.Outbox {
 	openOwn := func(ctx context.Context, m mesh.MailboxID) (access.Mail, error) {
-		own, err := mailAccess{n}.here(ctx, m)
+		own, err := n.mailAccess.here(ctx, m)
 		if err != nil {
 			return nil, err
 		}
 		return own, nil
 	}
 	return outbox.New(outbox.Deps{
-		Queue: outboxQueue{n, sync.OnceValue(func() *intake.Intake { return doors{n}.intakeInto(custody{lookup{n}, n.queue, true}) })},
+		Queue: outboxQueue{n, sync.OnceValue(func() *intake.Intake { return n.listeners.intakeInto(custody{n.lookup, n.queue, true}) })},
 		Rows:  func() *rows.Store { return n.rows }, Self: func() mesh.NodeID { return n.id },
-		WaitUntilReady: func(ctx context.Context) error { return waitUntilCurrent(ctx, n) },
+		WaitUntilReady: n.company().WaitUntilReady,
 		Mailboxes: func() (hosted []mesh.MailboxID) {
 			for _, u := range slices.Concat(n.state.Users(), n.state.DeletedUsers(0)) {
 				if u.Home == n.id {
@@ -74,20 +74,8 @@ func newOutbox(n *Node) *outbox.Outbox {
 		},
 		MarkAnswered:    markAnswered,
 		Language:        func(who portal.User) *i18n.Language { return n.userData.Language(who.Mailbox) },
-		MaxMessageBytes: settings{n}.maxMessage, Now: n.now, Log: n.logger("outbox"),
+		MaxMessageBytes: n.company().MaxMessageBytes, Now: n.now, Log: n.logger("outbox"),
 	})
-}
-
-// waitUntilCurrent blocks until the office is ready and has caught up with the company configuration.
-func waitUntilCurrent(ctx context.Context, n *Node) error {
-	for changed := n.life.Changes.Wait(); n.life.CheckReady() != nil; changed = n.life.Changes.Wait() {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	return n.catchUp.wait(ctx) // a user may have been disabled while this office was off
 }
 
 // withOutbox adds the outbox's rows and background work to the webmail's part.
@@ -206,7 +194,7 @@ func (q outboxQueue) Check(who portal.User, from, to string) error {
 	if a, err := mesh.ParseAddress(from); err != nil || !sharing.CanSendFrom(q.n.state, who.ID, a) {
 		return transport.Faultf(553, "5.7.1", "You are not allowed to send as <%s>", from)
 	}
-	if fault := (lookup{q.n}).routing().Check(webmailEnvelope(who, from), transport.Recipient{Address: to}); fault != nil {
+	if fault := q.n.lookup.routing().Check(webmailEnvelope(who, from), transport.Recipient{Address: to}); fault != nil {
 		return fault
 	}
 	return nil

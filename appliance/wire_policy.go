@@ -28,7 +28,7 @@ func (n *Node) editCredentials(ctx context.Context, account credentials.Account,
 const sentNoticesRow = "two-factor/notices"
 
 func newPolicy(n *Node) *policy.Service {
-	return policy.New(policy.Deps{Company: company{n.accounts, n}, Self: offices{n}.Self, Edit: n.editCredentials,
+	return policy.New(policy.Deps{Company: n.company(), Self: offices{n}.Self, Edit: n.editCredentials,
 		OtherFeatures: n.securityFeatures, Log: n.logger("two-factor"),
 		EnrollmentURL: func(u *domain.User) string {
 			servers, _ := settings{n}.mailServers(u.Address) // a user's domain is always the company's

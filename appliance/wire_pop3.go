@@ -62,7 +62,7 @@ func pop3Part(n *Node) Part {
 			},
 			// Account.IsValid covers every reason to end a session.
 			func(ctx context.Context) error {
-				return doors{n}.endSessions(ctx, func(mesh.ID) {}, p.server().Recheck)
+				return n.listeners.endSessions(ctx, func(mesh.ID) {}, p.server().Recheck)
 			},
 		},
 	}
@@ -91,7 +91,7 @@ func (p *pop3Service) logIn(ctx context.Context, name, password string, from net
 	}
 	isHere, err := n.mailboxes.home(ctx, l.user.Mailbox)
 	if err == nil && !isHere {
-		err = lookup{n}.errHome(l.user.Home, nil)
+		err = n.lookup.errHome(l.user.Home, nil)
 	}
 	return p.account(l.user.Mailbox, n.logins.still(l.user, l.attempt), connections.Connection{User: l.user.ID, Client: from}), err
 }

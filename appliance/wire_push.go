@@ -10,7 +10,7 @@ import (
 
 // pushPart sends notifications to users' devices. It must follow the parts that decide where a message goes.
 func pushPart(n *Node) (Part, error) {
-	p, err := push.New(push.Deps{Company: company{n.accounts, n}, Offices: offices{n}, RequireSession: n.userData.Portal().RequireSession,
+	p, err := push.New(push.Deps{Company: n.company(), Offices: offices{n}, RequireSession: n.userData.Portal().RequireSession,
 		OfficeTransport: n.userData.Transport,
 		Transport:       n.env.WebTransport(), Now: n.now, Log: n.logger("push"),
 		Calendars: func() push.Calendars { return n.Calendars() }, Rows: func() *rows.Store { return n.rows },

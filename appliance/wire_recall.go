@@ -23,12 +23,12 @@ func newRecall(n *Node) *recall.Service {
 		Company: recallCompany{offices{n}}, Rows: func() *rows.Store { return n.rows }, Mail: func() *mailstore.Store { return n.store },
 		PrepareMailbox: n.mailboxes.home, NewMessage: n.newMail,
 		Transport:      func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
-		WaitUntilReady: func(ctx context.Context) error { return waitUntilCurrent(ctx, n) },
+		WaitUntilReady: n.company().WaitUntilReady,
 		Language:       n.userData.Language, Postmaster: n.storage.postmaster,
 		OnRecalled: func(id transport.MessageID, original *mime.Envelope, recipient string) {
 			n.history.Add(tracking.RecallStep(id, original, recipient))
 		},
-		Zone: settings{n}.zone, Now: n.now, Log: n.logger("recall"),
+		Zone: n.company().TimeZone, Now: n.now, Log: n.logger("recall"),
 	})
 }
 
@@ -97,7 +97,7 @@ func (r recallRouter) Route(env *transport.Envelope, rcpts []transport.Recipient
 	}
 	sent, isListed := recall.Sent{ID: env.ID, Sender: u.Mailbox}, map[mesh.MailboxID]bool{}
 	for _, given := range rcpts {
-		resolved := lookup{r.n}.Resolve(given.Path())
+		resolved := r.n.lookup.Resolve(given.Path())
 		isExternal := resolved.Kind == route.Outside
 		for _, target := range resolved.Targets {
 			if target.Mailbox.IsZero() {

@@ -9,7 +9,7 @@ import (
 )
 
 func newReferences(n *Node) *references.Service {
-	return references.New(references.Deps{State: n.state, Company: company{n.accounts, n}, Offices: offices{n},
+	return references.New(references.Deps{State: n.state, Company: n.company(), Offices: offices{n},
 		Parts: func() []Part { return n.parts }, Rows: func() *rows.Store { return n.rows }, CheckStarted: n.life.CheckStarted,
 		IsForwardingBlocked: n.forwardingPolicy().Blocks, Log: n.logger("references")})
 }

@@ -1,7 +1,6 @@
 package appliance
 
 import (
-	"context"
 	"net/http"
 
 	"posthouse/appliance/data/replicas"
@@ -16,11 +15,11 @@ import (
 func newResend(n *Node) *resend.Service {
 	return resend.New(resend.Deps{
 		Company: resendCompany{recallCompany{offices{n}}}, Journal: func() *journal.Journal { return n.journal },
-		Rows: func() *rows.Store { return n.rows }, Queue: func() resend.Queue { return n.queue }, Carrier: carriers{n}.carrier,
+		Rows: func() *rows.Store { return n.rows }, Queue: func() resend.Queue { return n.queue }, Carrier: n.carriers.carrier,
 		PrepareMailbox: n.mailboxes.home,
 		Delivered:      func(id transport.MessageID, m mesh.MailboxID) (bool, error) { return n.store.Delivered(id, m) },
 		Transport:      func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
-		WaitUntilReady: func(ctx context.Context) error { return waitUntilCurrent(ctx, n) },
+		WaitUntilReady: n.company().WaitUntilReady,
 		BeforeResend:   n.recall.WithdrawAgain, Now: n.now, Log: n.logger("resend"),
 	})
 }

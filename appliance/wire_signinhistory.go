@@ -11,7 +11,7 @@ import (
 
 // newSignInHistory is called before the portal and the credential editor exist, so it refers to them through functions.
 func newSignInHistory(n *Node) *history.Service {
-	return history.New(history.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Store: store{n},
+	return history.New(history.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
 		Sessions: func() history.Sessions { return n.userData.Portal() },
 		Edit: func(ctx context.Context, account credentials.Account, change credentials.Change) error {
 			return n.security.credentials.Edit(ctx, account, change)

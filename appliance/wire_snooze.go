@@ -11,21 +11,21 @@ import (
 
 func newSnooze(n *Node) *snooze.Service {
 	return snooze.New(snooze.Deps{
-		Rows: func() *rows.Store { return n.rows }, WaitUntilReady: func(ctx context.Context) error { return waitUntilCurrent(ctx, n) },
+		Rows: func() *rows.Store { return n.rows }, WaitUntilReady: n.company().WaitUntilReady,
 		Mailboxes: func() (enabled []mesh.MailboxID) {
-			for _, owner := range (browserMail{n}).owners() {
+			for _, owner := range n.webmail.owners() {
 				enabled = append(enabled, owner.Mailbox)
 			}
 			return enabled
 		},
 		Open: func(ctx context.Context, m mesh.MailboxID) (access.Mail, error) {
-			own, err := mailAccess{n}.here(ctx, m)
+			own, err := n.mailAccess.here(ctx, m)
 			if err != nil {
 				return nil, err
 			}
 			return own, nil
 		},
-		Zone: settings{n}.zone, Now: n.now, Log: n.logger("snooze"),
+		Zone: n.company().TimeZone, Now: n.now, Log: n.logger("snooze"),
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 
 // ssoPart signs users in through the company's OpenID Connect provider.
 func ssoPart(n *Node) Part {
-	return sso.New(sso.Deps{Company: company{n.accounts, n}, Offices: offices{n}, Portal: n.userData.Portal(),
+	return sso.New(sso.Deps{Company: n.company(), Offices: offices{n}, Portal: n.userData.Portal(),
 		PortalUser: userdata.PortalUser, EditCredentials: n.security.credentials.Edit, CheckStarted: n.life.CheckStarted,
 		Transport: func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
 		HTTPSPort: portOf(n.cfg.Listen.HTTPS, 443), Network: provider.Environment{Dial: n.env.DialSearch, Now: n.now},

@@ -14,7 +14,7 @@ import (
 
 // newStatus makes what tells people how this office and the company are: see package status.
 func newStatus(n *Node) *status.Monitor {
-	return status.New(company{n.accounts, n}, offices{n}, store{n}, status.Deps{
+	return status.New(n.company(), offices{n}, store{n}, status.Deps{
 		Host: n.cfg.Host, StartTime: n.life.Began, NodeStatus: n.self, Alerts: n.alerts, NextChange: n.life.Changes.Wait, Log: n.logger("status"),
 		SetupPage:             func() (page, code string) { return n.setup.page(), n.setup.access.Code },
 		CollectOutboundAlerts: n.sending.conditions,
@@ -37,7 +37,7 @@ func newStatus(n *Node) *status.Monitor {
 // self is what this node says of itself, with Health while it does not take mail yet.
 func (n *Node) self() apitypes.Status {
 	s := apitypes.Status{Node: n.cfg.Name, Host: n.cfg.Host, State: string(*n.peers.phase.Load()), Version: n.version,
-		AsOf: settings{n}.now(), UptimeSeconds: int64(time.Since(n.life.Began).Seconds()), JoinProgress: n.members.joinProgress()}
+		AsOf: n.company().Now(), UptimeSeconds: int64(time.Since(n.life.Began).Seconds()), JoinProgress: n.members.joinProgress()}
 	s.JoiningCompany = n.switchover.Plan().Company
 	if ds := n.state.LocalDomains(); len(ds) > 0 {
 		s.Domain = ds[0].Name

@@ -14,7 +14,7 @@ import (
 
 // twoFactorDeps returns what the flows of users and administrators share.
 func twoFactorDeps(n *Node) twofactor.Deps {
-	return twofactor.Deps{Company: company{n.accounts, n}, Gate: n.security.gate, Factors: n.security.factors,
+	return twofactor.Deps{Company: n.company(), Gate: n.security.gate, Factors: n.security.factors,
 		Edit: n.security.credentials.Edit, Usage: n.security.history.Usage, Self: offices{n}.Self, Sign: n.sign, Now: n.now,
 		Log: n.logger("twofactor")}
 }

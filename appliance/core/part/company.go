@@ -1,0 +1,97 @@
+package part
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n"
+	"posthouse/freebusy"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+// The names of the settings that CompanyReader reads.
+const (
+	TimeZoneSetting = "time-zone" // an IANA name
+	LanguageSetting = "language"  // a language code
+)
+
+// CompanyReader implements the methods of Company that only read this node's copy of the configuration.
+type CompanyReader struct {
+	Machine *domain.Machine
+	// Office is the name of this office.
+	Office string
+	// Clock returns the wall-clock time.
+	Clock func() time.Time
+}
+
+// State returns the company's replicated configuration: users, groups, domains, offices and settings.
+func (c CompanyReader) State() *domain.Machine { return c.Machine }
+
+// Name returns the company's name for sign-in pages: its first mail domain, or "" if there is none yet.
+func (c CompanyReader) Name() string {
+	if all := c.Machine.LocalDomains(); len(all) > 0 {
+		return all[0].Name
+	}
+	return ""
+}
+
+// TimeZone returns the company's time zone, or the machine's if none is set.
+func (c CompanyReader) TimeZone() *time.Location {
+	if zone, ok := freebusy.Zone(c.Machine.Settings().Values[TimeZoneSetting]); ok {
+		return zone
+	}
+	return time.Local
+}
+
+// Now returns the current time in the company's time zone.
+func (c CompanyReader) Now() time.Time { return c.Clock().In(c.TimeZone()) }
+
+// Language returns the company's default language, or English if none is set.
+func (c CompanyReader) Language() *i18n.Language { return cmp.Or(c.ChosenLanguage(), i18n.All[0]) }
+
+// ChosenLanguage returns the company's default language, or nil if none is set.
+func (c CompanyReader) ChosenLanguage() *i18n.Language {
+	return i18n.ByCode(c.Machine.Settings().Values[LanguageSetting])
+}
+
+// MaxMessageBytes returns the company's maximum message size.
+func (c CompanyReader) MaxMessageBytes() int64 {
+	if limit := c.Machine.Settings().MaxMessage; limit > 0 {
+		return limit
+	}
+	return domain.DefaultMaxMessage
+}
+
+// NodeByName returns the named office, or a user-facing error.
+func (c CompanyReader) NodeByName(name string) (*domain.Node, error) {
+	if office, ok := c.Machine.NodeByName(name); ok {
+		return office, nil
+	}
+	var names []string
+	for _, office := range c.Machine.Members() {
+		names = append(names, office.Name)
+	}
+	return nil, apitypes.Errorf(apitypes.NotFound, "node.unknown", "There is no office named %q. Available offices: %s.", name,
+		strings.Join(names, ", "))
+}
+
+// CheckOfficeAccess returns a user-facing error if the caller administers only another office.
+func (c CompanyReader) CheckOfficeAccess(ctx context.Context, office mesh.NodeID) error {
+	if a := apitypes.ActorFromContext(ctx); !a.CanManageOffice(office) {
+		return apitypes.Errorf(apitypes.Denied, "denied.office", "You can manage only users at the office %s.", c.Machine.NodeName(a.Office))
+	}
+	return nil
+}
+
+// ActorName returns the name under which the caller appears in the audit log, or "" if there is no caller.
+func (c CompanyReader) ActorName(ctx context.Context) string {
+	name := apitypes.ActorFromContext(ctx).Name
+	if name == apitypes.LocalActor { // the command line
+		return "root on " + c.Office
+	}
+	return name
+}
