@@ -48,14 +48,14 @@ func (n *Node) keepSessions(g *lifecycle.Group, server *ui.Server) {
 
 // newConsole returns the admin console of this node.
 func (n *Node) newConsole() (*ui.Server, error) {
-	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.adminLogin,
+	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.AuthenticateAdmin,
 		ResumeSession: n.resumeAdmin, LookupAdmin: n.lookupAdmin, AdminNotBefore: n.adminNotBefore,
 		Gate: n.security.gate, TwoFactor: new(twoFactorDeps(n)), NotifyAdmin: n.notifyAccount, Now: n.now,
-		CheckAdminSignIn: n.mayAdminister, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeCalled, CandidateURL: n.members.leading,
-		BranchURL:      n.members.branch,
-		BranchOnlyName: n.members.branchOnly, SignedInUser: n.logins.whose,
-		IsMailbox: n.logins.hasMailbox, AdminHasMailbox: n.logins.ownMailbox,
-		IsAdministrator: n.logins.administers, CompanyName: n.company().Name, IsAllowedAddr: n.ofOffice, PublicRoutes: n.parts.web(),
+		CheckAdminSignIn: n.mayAdminister, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeCalled, CandidateURL: n.members.CandidateURL,
+		BranchURL:      n.members.BranchURL,
+		BranchOnlyName: n.members.BranchOnlyName, SignedInUser: n.logins.SignedInUser,
+		IsMailbox: n.logins.IsMailbox, AdminHasMailbox: n.logins.AdminHasMailbox,
+		IsAdministrator: n.logins.IsAdministrator, CompanyName: n.company().Name, IsAllowedAddr: n.ofOffice, PublicRoutes: n.parts.web(),
 		ProviderLabel: func() string { return signin.ProviderLabel(n.state) },
 		CheckReady:    n.life.CheckReady, TimeZone: n.company().TimeZone, Language: n.company().ChosenLanguage,
 		Metrics: metrics.New(n.status.Status, func() []metrics.Metric {
@@ -96,10 +96,10 @@ func (n *Node) servePages(g *lifecycle.Group) error {
 	if err != nil {
 		return fmt.Errorf("open the HTTPS port: %w", err)
 	}
-	serve(tls.NewListener(server.LimitListener(l), n.certs.config("h2", "http/1.1")),
-		n.setup.pages.RedirectToSetup(n.catchUp.hold(server.PublicHandler())))
-	if l := n.certs.listenHTTP(g.Context); l != nil {
-		serve(server.LimitListener(l), n.certs.plainHTTP())
+	serve(tls.NewListener(server.LimitListener(l), n.certs.TLSConfig("h2", "http/1.1")),
+		n.setup.pages.RedirectToSetup(n.catchUp.Hold(server.PublicHandler())))
+	if l := n.certs.ListenHTTP(g.Context); l != nil {
+		serve(server.LimitListener(l), n.certs.PlainHTTP())
 	}
 	return nil
 }

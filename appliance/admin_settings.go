@@ -53,7 +53,7 @@ func (st settings) Settings(context.Context) (apitypes.Settings, error) {
 	twoFactor := signin.PolicyOf(n.state)
 	return apitypes.Settings{MaxMessageBytes: n.company().MaxMessageBytes(), Quota: s.Quota, Smarthost: s.Smarthost,
 		SmarthostUser: s.Values[smarthostUser],
-		MTASTS:        string(n.sending.mode()), ClientName: s.ClientName, Postmaster: n.accounts.TargetAddress(domain.Target{ID: s.Postmaster}),
+		MTASTS:        string(n.sending.Mode()), ClientName: s.ClientName, Postmaster: n.accounts.TargetAddress(domain.Target{ID: s.Postmaster}),
 		ACME: s.Values[valueACME], TimeZone: s.Values[part.TimeZoneSetting], AdminsFrom: s.Values[valueOrigins], Language: s.Values[part.LanguageSetting],
 		MailServers: apitypes.MailServers{Host: m.Host, IMAPPort: m.IMAPPort, SubmissionPort: m.SubmissionPort,
 			POP3Port: m.POP3Port, LDAPPort: m.LDAPPort, LDAPBase: m.LDAPBase},
@@ -71,7 +71,7 @@ func (st settings) ChangeSettings(ctx context.Context, r apitypes.SettingsChange
 	if err := accounts.ValidateQuota(r.Quota); err != nil {
 		return apitypes.Settings{}, err
 	}
-	if err := st.n.sending.change(r, c); err != nil {
+	if err := st.n.sending.Change(r, c); err != nil {
 		return apitypes.Settings{}, err
 	}
 	if r.Postmaster != nil {
@@ -90,7 +90,7 @@ func (st settings) ChangeSettings(ctx context.Context, r apitypes.SettingsChange
 		}
 		c.Values[valueACME] = *r.ACME
 	}
-	if err := st.n.certs.checkSharedName(ctx, r); err != nil {
+	if err := st.n.certs.CheckSharedName(ctx, r); err != nil {
 		return apitypes.Settings{}, err
 	}
 	if r.TimeZone != nil {

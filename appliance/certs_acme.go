@@ -50,39 +50,39 @@ func checkACME(s string) error {
 
 func newCertificates(n *Node) *certificates {
 	c := &certificates{n: n, asking: make(chan struct{}, 4)}
-	c.public = acme.New(acme.Deps{
+	c.Public = acme.New(acme.Deps{
 		Dir: filepath.Join(n.cfg.DataDir, "acme"), Log: n.logger("certificates"),
 		OnIssued: func(name string) { n.alerts.Clear(alerts.PublicCertificateFailed, name) },
 		OnFailure: func(name string, why acme.Failure) {
-			if c.given.IsSufficient(name) {
+			if c.Uploaded.IsSufficient(name) {
 				return
 			}
-			n.alerts.Set(alerts.Condition{Name: alerts.PublicCertificateFailed, Subject: name, Severity: n.sending.gravity(),
+			n.alerts.Set(alerts.Condition{Name: alerts.PublicCertificateFailed, Subject: name, Severity: n.sending.Gravity(),
 				Text: why.Text, NextStep: why.NextStep})
 		},
 	})
-	c.given = uploaded.New(uploaded.Deps{
+	c.Uploaded = uploaded.New(uploaded.Deps{
 		Company: n.company(), Offices: offices{n}, Files: n.env.Files, Path: c.path("certificate.pem"),
 		ConfiguredCertificate: func() (string, *tls.Certificate) { return n.cfg.TLS.Certificate, c.current.Load() },
-		PublicCA:              c.authority, OnChange: c.hear, HealthRegistry: n.alerts, Log: n.logger("certificates"),
+		PublicCA:              c.ACMEDirectory, OnChange: c.hear, HealthRegistry: n.alerts, Log: n.logger("certificates"),
 	})
-	c.common = sharedcert.New(sharedcert.Deps{
+	c.Shared = sharedcert.New(sharedcert.Deps{
 		State: n.state, Now: n.now, Random: n.env.Random,
 		Propose: func(ctx context.Context, s *domain.SetSettings) error {
 			_, err := n.proposeAs(ctx, "posthouse on "+n.cfg.Name, s)
 			return err
 		},
 		PublicCA: func() string {
-			authority, common := c.authority(), strings.ToLower(n.state.Settings().ClientName)
+			authority, common := c.ACMEDirectory(), strings.ToLower(n.state.Settings().ClientName)
 			if authority == "" || common == "" || !slices.Contains(c.sharedNames(), common) {
 				return ""
 			}
 			return authority
 		},
 		Order: func(ctx context.Context, authority, name string) ([]byte, error) {
-			return c.public.Order(ctx, authority, c.takenPort(), name)
+			return c.Public.Order(ctx, authority, c.takenPort(), name)
 		},
-		RenewalInfo: c.public.RenewalInfo,
+		RenewalInfo: c.Public.RenewalInfo,
 		NodeCertificate: func() *tls.Certificate {
 			if n.cfg.TLS.Certificate != "" {
 				return nil
@@ -104,7 +104,7 @@ func (c *certificates) takenPort() string {
 	return ""
 }
 
-func (c *certificates) part() Part {
+func (c *certificates) Part() Part {
 	var runs []func(context.Context) error
 	// hearing runs f with a channel of c.changed.
 	hearing := func(f func(context.Context, <-chan struct{}) error) {
@@ -113,10 +113,10 @@ func (c *certificates) part() Part {
 		runs = append(runs, func(ctx context.Context) error { return f(ctx, changed) })
 	}
 	hearing(func(ctx context.Context, changed <-chan struct{}) error {
-		return c.atMaster(ctx, changed, c.common.RenewPrivate)
+		return c.atMaster(ctx, changed, c.Shared.RenewPrivate)
 	})
 	hearing(func(ctx context.Context, changed <-chan struct{}) error {
-		return c.atMaster(ctx, changed, c.common.RenewPublic)
+		return c.atMaster(ctx, changed, c.Shared.RenewPublic)
 	})
 	hearing(c.keepCertificate)
 	hearing(c.keepPublic)
@@ -134,7 +134,7 @@ func (c *certificates) part() Part {
 // hear has what keeps certificates look again.
 func (c *certificates) hear() {
 	for _, x := range c.n.alerts.Conditions() {
-		if x.Name == alerts.PublicCertificateFailed && c.given.IsSufficient(x.Subject) {
+		if x.Name == alerts.PublicCertificateFailed && c.Uploaded.IsSufficient(x.Subject) {
 			c.n.alerts.Clear(x.Name, x.Subject)
 		}
 	}
@@ -146,7 +146,7 @@ func (c *certificates) hear() {
 // keepPublic has certificates ordered as the settings say.
 func (c *certificates) keepPublic(ctx context.Context, changed <-chan struct{}) error {
 	n := c.n
-	if !n.elections.untilFounded(ctx) {
+	if !n.elections.WaitUntilFounded(ctx) {
 		return nil
 	}
 	var orders *lifecycle.Group
@@ -174,7 +174,7 @@ func (c *certificates) keepPublic(ctx context.Context, changed <-chan struct{}) 
 			if authority != "" {
 				orders = lifecycle.NewGroup(func(err error) { n.logger("certificates").Error("public certificate management failed", "err", err) })
 				orders.Go("public certificates", func(ctx context.Context) error {
-					return c.public.Run(ctx, authority, n.cfg.Listen.HTTP, names, kept)
+					return c.Public.Run(ctx, authority, n.cfg.Listen.HTTP, names, kept)
 				})
 			}
 		}
@@ -209,13 +209,13 @@ func (c *certificates) leadsHere(ctx context.Context, name string, was map[strin
 		return was[name]
 	}
 	self, _ := n.state.Node(n.id)
-	own := n.sending.addresses(ctx, self)
+	own := n.sending.Addresses(ctx, self)
 	was[name] = slices.ContainsFunc(found, func(a netip.Addr) bool { return slices.Contains(own, a.Unmap()) })
 	return was[name]
 }
 
-// authority returns the address of the public authority, "" for none.
-func (c *certificates) authority() string {
+// ACMEDirectory returns the address of the public authority, "" for none.
+func (c *certificates) ACMEDirectory() string {
 	if s := c.n.state.Settings().Values[valueACME]; s != "letsencrypt" {
 		return s
 	}
@@ -258,17 +258,17 @@ func (c *certificates) ordered() (authority string, names []string, kept string)
 	}
 	common := strings.ToLower(n.state.Settings().ClientName)
 	for _, name := range c.sharedNames() {
-		if name == common && (c.common.IsShared() || self == nil || !self.Candidate()) {
+		if name == common && (c.Shared.IsShared() || self == nil || !self.Candidate()) {
 			kept = name
 			continue
 		}
 		names = append(names, name)
 	}
-	return c.authority(), slices.DeleteFunc(names, c.given.IsSufficient), kept
+	return c.ACMEDirectory(), slices.DeleteFunc(names, c.Uploaded.IsSufficient), kept
 }
 
-// listenHTTP opens port 80. A node without it lacks public certificates alone.
-func (c *certificates) listenHTTP(ctx context.Context) net.Listener {
+// ListenHTTP opens port 80. A node without it lacks public certificates alone.
+func (c *certificates) ListenHTTP(ctx context.Context) net.Listener {
 	n := c.n
 	if n.cfg.Listen.HTTP == config.Off || n.cfg.Listen.HTTP == "" {
 		return nil
@@ -283,9 +283,9 @@ func (c *certificates) listenHTTP(ctx context.Context) net.Listener {
 	return l
 }
 
-// plainHTTP is what port 80 answers: the questions of a certificate authority, those of mail
+// PlainHTTP is what port 80 answers: the questions of a certificate authority, those of mail
 // programs for their settings, and to everybody else where the pages are.
-func (c *certificates) plainHTTP() http.Handler {
+func (c *certificates) PlainHTTP() http.Handler {
 	n := c.n
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /.well-known/acme-challenge/{token}", func(w http.ResponseWriter, r *http.Request) {
@@ -330,7 +330,7 @@ func (c *certificates) answerAuthority(ctx context.Context, name, token string) 
 	if text, ok := acme.ChallengeResponse(name, token); ok {
 		return text, true
 	}
-	if c.authority() == "" || !slices.Contains(c.sharedNames(), name) || len(token) > maxToken {
+	if c.ACMEDirectory() == "" || !slices.Contains(c.sharedNames(), name) || len(token) > maxToken {
 		return "", false
 	}
 	ctx, cancel := context.WithTimeout(ctx, companyLimit)
@@ -343,7 +343,7 @@ func (c *certificates) answerAuthority(ctx context.Context, name, token string) 
 	}
 	var found atomic.Pointer[string]
 	var wg sync.WaitGroup
-	for _, m := range n.peers.view.Load().Members {
+	for _, m := range n.peers.View.Load().Members {
 		if m.ID == n.id || m.State != mesh.Serving {
 			continue
 		}
@@ -362,9 +362,9 @@ func (c *certificates) answerAuthority(ctx context.Context, name, token string) 
 	return "", false
 }
 
-// answerHere is what another office is told: the answer to an order of this node for a
+// AnswerChallenge is what another office is told: the answer to an order of this node for a
 // name that offices share.
-func (c *certificates) answerHere(token string) ([]byte, error) {
+func (c *certificates) AnswerChallenge(token string) ([]byte, error) {
 	for _, name := range c.sharedNames() {
 		if text, ok := acme.ChallengeResponse(name, token); ok {
 			return []byte(text), nil

@@ -31,11 +31,11 @@ import (
 // certificates is what the node shows to clients: from files that the admin named, the one that
 // somebody has given it, from a public authority or the mesh's own, or self-signed until one is there.
 type certificates struct {
-	n       *Node
-	given   *uploaded.Manager
-	current atomic.Pointer[tls.Certificate]
-	common  *sharedcert.Manager // of the name that all candidates answer to
-	public  *acme.Manager       // by name; they come before those of the mesh's authority
+	n        *Node
+	Uploaded *uploaded.Manager
+	current  atomic.Pointer[tls.Certificate]
+	Shared   *sharedcert.Manager // of the name that all candidates answer to
+	Public   *acme.Manager       // by name; they come before those of the mesh's authority
 	// asking holds a token for each question of a certificate authority that the other
 	// offices are being asked.
 	asking chan struct{}
@@ -45,9 +45,9 @@ type certificates struct {
 
 func (c *certificates) path(name string) string { return filepath.Join(c.n.cfg.DataDir, name) }
 
-// open loads what is there. What is damaged is said, and got anew where it can
+// Open loads what is there. What is damaged is said, and got anew where it can
 // be: mail goes on without.
-func (c *certificates) open() error {
+func (c *certificates) Open() error {
 	n := c.n
 	if n.cfg.TLS.Certificate != "" {
 		pair, err := tls.LoadX509KeyPair(n.cfg.TLS.Certificate, n.cfg.TLS.Key)
@@ -57,7 +57,7 @@ func (c *certificates) open() error {
 		c.current.Store(&pair)
 		return nil
 	}
-	c.given.Load()
+	c.Uploaded.Load()
 	pair, err := readPair(n.env.Files, c.path("tls.pem"))
 	if err == nil {
 		c.current.Store(&pair)
@@ -113,10 +113,10 @@ func (c *certificates) reload() error {
 	return nil
 }
 
-// watchFiles shows clients a certificate from files as it is renewed, until ctx
+// WatchFiles shows clients a certificate from files as it is renewed, until ctx
 // ends. Certificate and key are replaced one after the other: that they do not fit
 // once is no fault yet.
-func (c *certificates) watchFiles(ctx context.Context) error {
+func (c *certificates) WatchFiles(ctx context.Context) error {
 	if c.n.cfg.TLS.Certificate == "" {
 		return nil
 	}
@@ -144,7 +144,7 @@ func (c *certificates) watchFiles(ctx context.Context) error {
 func (c *certificates) conditions(now time.Time, add func(alerts.Condition)) {
 	c.nameConditions(add)
 	leaf, err := x509.ParseCertificate(c.current.Load().Certificate[0])
-	if x := c.common.PrivateCertificate(); x != nil && c.n.cfg.TLS.Certificate == "" && err == nil && x.Leaf.NotAfter.Before(leaf.NotAfter) {
+	if x := c.Shared.PrivateCertificate(); x != nil && c.n.cfg.TLS.Certificate == "" && err == nil && x.Leaf.NotAfter.Before(leaf.NotAfter) {
 		leaf = x.Leaf
 	}
 	if err != nil || leaf.NotAfter.Sub(now) > renewal.WarningPeriod {
@@ -164,9 +164,9 @@ func (c *certificates) conditions(now time.Time, add func(alerts.Condition)) {
 	add(x)
 }
 
-// show chooses what a client sees: the name that it asks for decides. One that names none has
+// Show chooses what a client sees: the name that it asks for decides. One that names none has
 // only an address, or is most likely an old mail program, which was told the common name.
-func (c *certificates) show(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (c *certificates) Show(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	own, common := c.current.Load(), strings.ToLower(c.n.state.Settings().ClientName)
 	if c.n.cfg.TLS.Certificate != "" {
 		return own, nil
@@ -175,19 +175,19 @@ func (c *certificates) show(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	if name == "" && !hasAddress(own, hello.Conn) {
 		name = common
 	}
-	if x := c.given.Lookup(name); x != nil {
+	if x := c.Uploaded.Lookup(name); x != nil {
 		return x, nil
 	}
 	if name != "" && name == common {
-		if x := c.common.PublicCertificate(); x != nil {
+		if x := c.Shared.PublicCertificate(); x != nil {
 			return x, nil
 		}
 	}
-	if x := c.public.Lookup(name); x != nil {
+	if x := c.Public.Lookup(name); x != nil {
 		return x, nil
 	}
 	if name != "" && name == common {
-		if x := c.common.PrivateCertificate(); x != nil {
+		if x := c.Shared.PrivateCertificate(); x != nil {
 			return x, nil
 		}
 	}
@@ -204,14 +204,14 @@ func hasAddress(x *tls.Certificate, conn net.Conn) bool {
 	return err == nil && x.Leaf.VerifyHostname(at.Addr().Unmap().String()) == nil
 }
 
-// config returns TLS settings that always show the certificate of now.
-func (c *certificates) config(protocols ...string) *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, Time: c.n.now, NextProtos: protocols, GetCertificate: c.show}
+// TLSConfig returns TLS settings that always show the certificate of now.
+func (c *certificates) TLSConfig(protocols ...string) *tls.Config {
+	return &tls.Config{MinVersion: tls.VersionTLS12, Time: c.n.now, NextProtos: protocols, GetCertificate: c.Show}
 }
 
-// found makes the authority of a new mesh: its certificate, and both certificate
+// Found makes the authority of a new mesh: its certificate, and both certificate
 // and key, PEM, which are a secret for the domain state alone.
-func (c *certificates) found(domain string, networks []netip.Prefix) (certificate, secret []byte, err error) {
+func (c *certificates) Found(domain string, networks []netip.Prefix) (certificate, secret []byte, err error) {
 	a, err := ca.New([]string{domain}, networks, c.n.now(), c.n.env.Random)
 	if err != nil {
 		return nil, nil, err
@@ -266,10 +266,10 @@ func (c *certificates) isFromFormerCompany(leaf *x509.Certificate) bool {
 	return err == nil && leaf.CheckSignatureFrom(authority) != nil
 }
 
-// sign issues a certificate for a member's request; only candidates can. That of a plain
+// Sign issues a certificate for a member's request; only candidates can. That of a plain
 // member, whose machine may be stolen, does not get the common name, for which the first
 // release still asks.
-func (c *certificates) sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
+func (c *certificates) Sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
 	secret, err := c.n.state.AuthoritySecret()
 	if err != nil {
 		return nil, fmt.Errorf("read the CA key: %w", err)
@@ -291,9 +291,9 @@ func (c *certificates) sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
 	return a.Issue(csr, allowed, c.n.now(), c.n.env.Random, without...)
 }
 
-// renew gets a certificate when one is due: signed here by a candidate, asked
+// Renew gets a certificate when one is due: signed here by a candidate, asked
 // for elsewhere.
-func (c *certificates) renew(ctx context.Context, ask func(ctx context.Context, csr []byte) ([]byte, error)) error {
+func (c *certificates) Renew(ctx context.Context, ask func(ctx context.Context, csr []byte) ([]byte, error)) error {
 	if !c.due() {
 		return nil
 	}
@@ -303,7 +303,7 @@ func (c *certificates) renew(ctx context.Context, ask func(ctx context.Context, 
 		return err
 	}
 	var chain []byte
-	if chain, err = c.sign(c.n.id, csr); errors.Is(err, domain.ErrSealed) {
+	if chain, err = c.Sign(c.n.id, csr); errors.Is(err, domain.ErrSealed) {
 		chain, err = ask(ctx, csr)
 	}
 	if err != nil {
@@ -326,13 +326,13 @@ func (c *certificates) renew(ctx context.Context, ask func(ctx context.Context, 
 // time has passed that f returns.
 func (c *certificates) atMaster(ctx context.Context, changed <-chan struct{}, f func(context.Context) (time.Duration, error)) error {
 	n := c.n
-	if !n.elections.untilFounded(ctx) {
+	if !n.elections.WaitUntilFounded(ctx) {
 		return nil
 	}
 	for said := ""; ; {
 		lead := n.life.Changes.Wait()
 		var again <-chan time.Time
-		if e := n.elections.elected(); e != nil && e.State().Master == n.id {
+		if e := n.elections.Election(); e != nil && e.State().Master == n.id {
 			lead = nil // who leads is looked at again below
 			next, err := f(ctx)
 			if err != nil && ctx.Err() == nil {
@@ -345,7 +345,7 @@ func (c *certificates) atMaster(ctx context.Context, changed <-chan struct{}, f 
 			if next > 0 {
 				again = time.After(next)
 			}
-		} else if c.common.IsShared() {
+		} else if c.Shared.IsShared() {
 			n.alerts.Clear(alerts.PublicCertificateFailed, strings.ToLower(n.state.Settings().ClientName)) // who leads now says it
 		}
 		select {
@@ -361,12 +361,12 @@ func (c *certificates) atMaster(ctx context.Context, changed <-chan struct{}, f 
 // keepCertificate gets and renews this node's own certificate.
 func (c *certificates) keepCertificate(ctx context.Context, changed <-chan struct{}) error {
 	n := c.n
-	if !n.elections.untilFounded(ctx) {
+	if !n.elections.WaitUntilFounded(ctx) {
 		return nil
 	}
 	ask := func(ctx context.Context, csr []byte) ([]byte, error) {
 		err := errors.New("no master candidate is reachable")
-		for _, m := range n.peers.view.Load().Members {
+		for _, m := range n.peers.View.Load().Members {
 			if x, ok := n.state.Node(m.ID); m.ID == n.id || m.State != mesh.Serving || !ok || !x.Candidate() {
 				continue
 			}
@@ -379,8 +379,8 @@ func (c *certificates) keepCertificate(ctx context.Context, changed <-chan struc
 	}
 	for {
 		wait := renewal.OfficeCheckInterval
-		switch err := n.certs.renew(ctx, ask); {
-		case err == nil || c.given.IsSufficient(n.cfg.Host):
+		switch err := n.certs.Renew(ctx, ask); {
+		case err == nil || c.Uploaded.IsSufficient(n.cfg.Host):
 			n.alerts.Clear(alerts.CertificateMissing, "")
 		default:
 			wait = renewal.OfficeRetryInterval

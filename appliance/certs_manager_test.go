@@ -62,17 +62,17 @@ func TestACertificateFromFilesIsReadAgainWhenItChanges(t *testing.T) {
 		n := &Node{cfg: &files, log: slog.New(slog.DiscardHandler), alerts: alerts.New(nil), state: domain.NewMachine(),
 			env: &environment.Environment{Now: time.Now}}
 		c := newCertificates(n)
-		if err := c.open(); err != nil {
+		if err := c.Open(); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { defer close(done); c.watchFiles(ctx) }()
+		go func() { defer close(done); c.WatchFiles(ctx) }()
 		defer func() { cancel(); <-done }()
 		check := func(what, want string, conditions int) {
 			t.Helper()
 			time.Sleep(time.Minute)
-			shown, err := c.config().GetCertificate(&tls.ClientHelloInfo{})
+			shown, err := c.TLSConfig().GetCertificate(&tls.ClientHelloInfo{})
 			if err != nil || string(shown.Certificate[0]) != want {
 				t.Errorf("%s: clients see another certificate (%v)", what, err)
 			}
@@ -155,7 +155,7 @@ func TestMailProgramsFindTheirSettingsWithoutTLS(t *testing.T) {
 		"http://mail.company.test/me":                                                        "302 ",
 	} {
 		w := httptest.NewRecorder()
-		n.certs.plainHTTP().ServeHTTP(w, httptest.NewRequest("GET", url, nil))
+		n.certs.PlainHTTP().ServeHTTP(w, httptest.NewRequest("GET", url, nil))
 		_, name, _ := strings.Cut(w.Body.String(), "<domain>")
 		name, _, _ = strings.Cut(name, "</domain>")
 		if got := fmt.Sprint(w.Code, " ", name); got != want {
@@ -171,7 +171,7 @@ func TestPeopleAreToldTheNameOfTheirOffice(t *testing.T) {
 	}
 	told := func(who string) string {
 		w := httptest.NewRecorder()
-		n.certs.plainHTTP().ServeHTTP(w, httptest.NewRequest("GET", "http://autoconfig.company.test/mail/config-v1.1.xml?emailaddress="+who, nil))
+		n.certs.PlainHTTP().ServeHTTP(w, httptest.NewRequest("GET", "http://autoconfig.company.test/mail/config-v1.1.xml?emailaddress="+who, nil))
 		_, name, _ := strings.Cut(w.Body.String(), "<hostname>")
 		name, _, _ = strings.Cut(name, "</hostname>")
 		return name

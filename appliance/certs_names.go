@@ -32,16 +32,16 @@ func (c *certificates) explainOutsideCA(name string) (reason, nextStep string) {
 			"or upload a certificate for the name to each office that uses it."
 }
 
-// checkSharedName returns an error if r changes the shared host name to a name that the master
+// CheckSharedName returns an error if r changes the shared host name to a name that the master
 // candidates would have no certificate for.
-func (c *certificates) checkSharedName(ctx context.Context, r apitypes.SettingsChange) error {
+func (c *certificates) CheckSharedName(ctx context.Context, r apitypes.SettingsChange) error {
 	if r.ClientName == nil || strings.EqualFold(*r.ClientName, c.n.state.Settings().ClientName) {
 		return nil // the admin console submits unchanged fields too
 	}
 	if _, err := mesh.ParseAddress("x@" + *r.ClientName); err != nil || !strings.Contains(*r.ClientName, ".") {
 		return nil // package domain rejects a malformed name with a more useful message
 	}
-	publicCA := c.authority()
+	publicCA := c.ACMEDirectory()
 	if r.ACME != nil {
 		publicCA = *r.ACME
 	}
@@ -51,16 +51,16 @@ func (c *certificates) checkSharedName(ctx context.Context, r apitypes.SettingsC
 			candidates = append(candidates, x)
 		}
 	}
-	return c.checkName(ctx, "settings.client-name", *r.ClientName, publicCA, candidates...)
+	return c.CheckName(ctx, "settings.client-name", *r.ClientName, publicCA, candidates...)
 }
 
-// checkName returns an error with the given code if the offices would have no certificate for name.
+// CheckName returns an error with the given code if the offices would have no certificate for name.
 // publicCA is "" if the company uses no public CA.
-func (c *certificates) checkName(ctx context.Context, code, name, publicCA string, offices ...*domain.Node) error {
+func (c *certificates) CheckName(ctx context.Context, code, name, publicCA string, offices ...*domain.Node) error {
 	if publicCA != "" || !c.isOutsideCA(name) {
 		return nil
 	}
-	if isCovered, err := c.given.IsCoveredAt(ctx, name, offices); err != nil || isCovered {
+	if isCovered, err := c.Uploaded.IsCoveredAt(ctx, name, offices); err != nil || isCovered {
 		return err
 	}
 	reason, nextStep := c.explainOutsideCA(name)
@@ -78,15 +78,15 @@ func (c *certificates) nameConditions(add func(alerts.Condition)) {
 		return
 	}
 	var names []string
-	if c.authority() == "" && self.Candidate() {
+	if c.ACMEDirectory() == "" && self.Candidate() {
 		names = append(names, n.state.Settings().ClientName)
 	}
-	if c.authority() == "" || n.cfg.Listen.HTTP == config.Off { // an office orders its own names through port 80
+	if c.ACMEDirectory() == "" || n.cfg.Listen.HTTP == config.Off { // an office orders its own names through port 80
 		names = append(names, self.ClientName)
 	}
 	for _, name := range names {
 		// missingCertificate reports the office's own host name.
-		if c.isOutsideCA(name) && !strings.EqualFold(name, n.cfg.Host) && c.given.Lookup(name) == nil {
+		if c.isOutsideCA(name) && !strings.EqualFold(name, n.cfg.Host) && c.Uploaded.Lookup(name) == nil {
 			reason, nextStep := c.explainOutsideCA(name)
 			add(alerts.Condition{Name: alerts.CertificateMissing, Subject: name, Severity: alerts.SeverityWarning,
 				Text: fmt.Sprintf("Mail clients get no valid certificate for %s.", name) + " " + reason, NextStep: nextStep})

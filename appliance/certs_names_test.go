@@ -128,7 +128,7 @@ func TestAlertForAnExistingNameWithoutACertificate(t *testing.T) {
 	if _, err := n.propose(t.Context(), &domain.SetSettings{ClientName: &name}); err != nil { // as earlier versions allowed
 		t.Fatal(err)
 	}
-	if err := n.certs.renew(t.Context(), nil); err != nil || n.certs.due() {
+	if err := n.certs.Renew(t.Context(), nil); err != nil || n.certs.due() {
 		t.Errorf("the name keeps the office from renewing its own certificate: %v", err)
 	}
 	alert := func() (text string) {

@@ -30,7 +30,7 @@ import (
 // members is how nodes come into the mesh and leave it, this one among them.
 type members struct {
 	n       *Node
-	resumed join.Intent                 // what the Node before was asked
+	Resumed join.Intent                 // what the Node before was asked
 	told    atomic.Pointer[[]join.Peer] // see toldMembers
 	refused atomic.Pointer[refusal]     // the last one
 
@@ -40,8 +40,8 @@ type members struct {
 	joinEnded chan struct{} // closed when the loop that joinStop ends has ended
 }
 
-// part is who belongs to the mesh, and who leads it.
-func (ms *members) part() Part {
+// Part is who belongs to the mesh, and who leads it.
+func (ms *members) Part() Part {
 	n := ms.n
 	return Part{
 		Name: "mesh",
@@ -118,7 +118,7 @@ func (ms *members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 		return apitypes.InitResult{}, err
 	}
 	// One that serves and is no member yet began to found a mesh and failed.
-	if phase := *n.peers.phase.Load(); phase != mesh.Fresh && (phase != mesh.Serving || n.record.get().Member) {
+	if phase := *n.peers.Phase.Load(); phase != mesh.Fresh && (phase != mesh.Serving || n.record.Get().Member) {
 		return apitypes.InitResult{}, apitypes.Errorf(apitypes.Conflict, "mesh.member",
 			"This office cannot set up a company because it already belongs to one or is joining one (state: %s).", phase)
 	}
@@ -156,7 +156,7 @@ func (ms *members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 		}
 		networks = append(networks, p)
 	}
-	certificate, secret, err := n.certs.found(r.Domain, networks)
+	certificate, secret, err := n.certs.Found(r.Domain, networks)
 	if err != nil {
 		return apitypes.InitResult{}, err
 	}
@@ -205,7 +205,7 @@ func (ms *members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 	if err != nil && result.Code != domain.Founded {
 		return apitypes.InitResult{}, err
 	}
-	if err := n.record.change(func(r2 *record) { r2.Member, r2.Domain = true, n.state.LocalDomains()[0].Name }); err != nil {
+	if err := n.record.Update(func(r2 *record) { r2.Member, r2.Domain = true, n.state.LocalDomains()[0].Name }); err != nil {
 		return apitypes.InitResult{}, err
 	}
 	if err != nil { // an earlier init was cut off at its very end: what it founded holds
@@ -223,7 +223,7 @@ func (ms *members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 	}
 	// The mesh is founded whatever becomes of the certificate: a condition says
 	// what clients will not like, such as a host name outside the domain.
-	if err := n.certs.renew(ctx, noneToAsk); err != nil {
+	if err := n.certs.Renew(ctx, noneToAsk); err != nil {
 		n.log.Warn("could not issue the certificate for mail clients", "err", err)
 	}
 	n.log.Info("mesh created", "domain", r.Domain)
@@ -254,7 +254,7 @@ func (ms *members) firstLineage(ctx context.Context) (mesh.ID, error) {
 	n.elections.becomeMember()
 	for {
 		changed := n.life.Changes.Wait()
-		if n.elections.elected() != nil {
+		if n.elections.Election() != nil {
 			break
 		}
 		select {
@@ -263,7 +263,7 @@ func (ms *members) firstLineage(ctx context.Context) (mesh.ID, error) {
 			return mesh.ID{}, context.Cause(ctx)
 		}
 	}
-	e := n.elections.elected()
+	e := n.elections.Election()
 	lineage, err := e.Bootstrap(ctx)
 	if begun := e.State().Lineages; err != nil && len(begun) > 0 {
 		return begun[0].ID, nil
@@ -284,13 +284,13 @@ func (ms *members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	if err := n.life.CheckStarted(); err != nil {
 		return err
 	}
-	phase := *n.peers.phase.Load()
-	revoked := n.peers.revoked()
+	phase := *n.peers.Phase.Load()
+	revoked := n.peers.IsRevoked()
 	in := intentOf(r)
 	if in.Target == "" {
 		return errNoJoinTarget
 	}
-	if phase == mesh.Serving && !revoked && n.record.get().Member && !strings.HasPrefix(strings.ToUpper(in.Target), "PH1") {
+	if phase == mesh.Serving && !revoked && n.record.Get().Member && !strings.HasPrefix(strings.ToUpper(in.Target), "PH1") {
 		return ms.joinAgain(ctx, in)
 	}
 	if phase != mesh.Fresh && phase != mesh.Joining && !revoked {
@@ -311,7 +311,7 @@ func (ms *members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 		kept = join.Intent{} // without the password it could not go on after a restart
 	}
 	ms.clearProgress()
-	if err := n.record.change(func(rec *record) {
+	if err := n.record.Update(func(rec *record) {
 		rec.Intent = kept
 		if revoked {
 			rec.Member, rec.Rejoining, rec.Peers = false, true, nil
@@ -321,11 +321,11 @@ func (ms *members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	}
 	if revoked {
 		ms.joinLine("this office was revoked; it restarts with a new key and keeps its mail")
-		n.peers.setPhase(mesh.Joining)
+		n.peers.SetPhase(mesh.Joining)
 		n.life.Running.Fail(&RestartError{intent: in})
 		return nil
 	}
-	n.peers.setPhase(mesh.Joining)
+	n.peers.SetPhase(mesh.Joining)
 	ms.startJoin(in)
 	return nil
 }
@@ -407,9 +407,9 @@ func (ms *members) joiner(plain bool) *join.Joiner {
 		LookupSRV: ms.lookUpSRV, LookupHost: n.env.SearchResolver.LookupHost, Dial: ms.dialDoor,
 		OnProgress: func(string) {}, OnFailure: func(*join.Failure) {},
 		SaveAddresses: func(name string, addrs []string) {
-			n.record.change(func(r *record) { r.JoinAddresses = map[string][]string{name: addrs} })
+			n.record.Update(func(r *record) { r.JoinAddresses = map[string][]string{name: addrs} })
 		},
-		LoadAddresses: func(name string) []string { return n.record.get().JoinAddresses[name] },
+		LoadAddresses: func(name string) []string { return n.record.Get().JoinAddresses[name] },
 	}
 }
 
@@ -437,12 +437,12 @@ func (ms *members) join(ctx context.Context, in join.Intent) {
 	a, err := j.Run(ctx, in)
 	var f *join.Failure
 	if errors.As(err, &f) {
-		n.peers.setPhase(mesh.Fresh) // a person has to ask for it anew
+		n.peers.SetPhase(mesh.Fresh) // a person has to ask for it anew
 	}
 	if err != nil {
 		return
 	}
-	err = n.record.change(func(r *record) {
+	err = n.record.Update(func(r *record) {
 		r.Member, r.Node, r.Intent, r.Peers, r.Domain = true, a.Node, join.Intent{}, a.Peers, a.Domain
 	})
 	if err != nil {
@@ -459,8 +459,8 @@ func (ms *members) join(ctx context.Context, in join.Intent) {
 	n.elections.becomeMember()
 }
 
-// joinProgress is what is to be said of a join.
-func (ms *members) joinProgress() []string {
+// JoinProgress is what is to be said of a join.
+func (ms *members) JoinProgress() []string {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	return slices.Clone(ms.progress)
@@ -511,7 +511,7 @@ func (ms *members) dialDoor(ctx context.Context, addr string, expect func(mesh.K
 // keepDoor lets other nodes in while this one is a member.
 func (ms *members) keepDoor(ctx context.Context) error {
 	n := ms.n
-	if !n.elections.untilFounded(ctx) {
+	if !n.elections.WaitUntilFounded(ctx) {
 		return nil
 	}
 	l, err := n.link.ListenJoin()
@@ -520,7 +520,7 @@ func (ms *members) keepDoor(ctx context.Context) error {
 	}
 	defer l.Close()
 	d := &join.Server{Key: n.key, Name: n.cfg.Name, SoftwareVersion: n.version, Now: n.now,
-		WaitUntilCaughtUp: n.elections.current,
+		WaitUntilCaughtUp: n.elections.WaitUntilCaughtUp,
 		LookupToken: func(public []byte) (mesh.ID, bool) {
 			for _, t := range n.state.Tokens() {
 				if string(t.Public) == string(public) {
@@ -539,7 +539,7 @@ func (ms *members) keepDoor(ctx context.Context) error {
 		},
 		RedirectHosts: ms.candidatesElsewhere,
 		RecordFailure: func(name string, from netip.Addr) time.Duration {
-			return n.logins.adminFailures.Failed(from, name, time.Now())
+			return n.logins.AdminFailures.Failed(from, name, time.Now())
 		},
 		DecoySecret: func() []byte {
 			secret, err := n.state.AuthoritySecret()
@@ -703,8 +703,8 @@ func (ms *members) welcome(a *join.Response) {
 	}
 }
 
-// giveUpJoin ends the attempts to join, and forgets the intent.
-func (ms *members) giveUpJoin() error {
+// CancelJoin ends the attempts to join, and forgets the intent.
+func (ms *members) CancelJoin() error {
 	n := ms.n
 	if err := n.life.CheckStarted(); err != nil {
 		return err
@@ -716,13 +716,13 @@ func (ms *members) giveUpJoin() error {
 		stop()
 		<-ended
 	}
-	if n.record.get().Member {
+	if n.record.Get().Member {
 		return nil // it was admitted in the last moment
 	}
 	ms.clearJoin()
-	if err := n.record.change(func(r *record) { r.Intent = join.Intent{} }); err != nil {
+	if err := n.record.Update(func(r *record) { r.Intent = join.Intent{} }); err != nil {
 		return err
 	}
-	n.peers.setPhase(mesh.Fresh)
+	n.peers.SetPhase(mesh.Fresh)
 	return nil
 }

@@ -52,12 +52,12 @@ func TestAFoundingThatWasCutOffIsRepeated(t *testing.T) {
 	bad := r
 	bad.AdminName = "ad min"
 	var e *apitypes.Error
-	if _, err := n.members.Init(t.Context(), bad); !errors.As(err, &e) || e.Kind != apitypes.Usage || *n.peers.phase.Load() != mesh.Fresh {
-		t.Errorf("%v, the node is %s", err, *n.peers.phase.Load())
+	if _, err := n.members.Init(t.Context(), bad); !errors.As(err, &e) || e.Kind != apitypes.Usage || *n.peers.Phase.Load() != mesh.Fresh {
+		t.Errorf("%v, the node is %s", err, *n.peers.Phase.Load())
 	}
 	n.cfg.Host = "hq..company.test" // the master refuses it
-	if _, err := n.members.Init(t.Context(), r); !errors.As(err, &e) || e.Kind != apitypes.Usage || *n.peers.phase.Load() != mesh.Fresh {
-		t.Errorf("%v, the node is %s", err, *n.peers.phase.Load())
+	if _, err := n.members.Init(t.Context(), r); !errors.As(err, &e) || e.Kind != apitypes.Usage || *n.peers.Phase.Load() != mesh.Fresh {
+		t.Errorf("%v, the node is %s", err, *n.peers.Phase.Load())
 	}
 	if _, err := n.members.firstLineage(t.Context()); err != nil { // as far as an init came that was killed then
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestAFoundingThatWasCutOffIsRepeated(t *testing.T) {
 		t.Errorf("founded again: %v", err)
 	}
 	// Killed before it had noted that it is a member.
-	if err := n.record.change(func(r *record) { r.Member = false }); err != nil {
+	if err := n.record.Update(func(r *record) { r.Member = false }); err != nil {
 		t.Fatal(err)
 	}
 	stop()
@@ -88,7 +88,7 @@ func TestAFoundingThatWasCutOffIsRepeated(t *testing.T) {
 	if _, err := n.members.Init(t.Context(), r); !errors.As(err, &e) || e.Kind != apitypes.Conflict {
 		t.Errorf("founded again: %v", err)
 	}
-	if !n.record.get().Member || len(n.state.Users()) != 1 {
+	if !n.record.Get().Member || len(n.state.Users()) != 1 {
 		t.Error("the node does not belong to the mesh that it founded")
 	}
 }

@@ -76,7 +76,7 @@ func (c *catchUp) run(ctx context.Context) error {
 	}
 	c.waitUntil(ctx, signOutsLimit, func() bool {
 		return !slices.ContainsFunc(n.state.Members(), func(x *domain.Node) bool {
-			return x.ID != n.id && n.peers.reached(x.ID) && n.publisher.AsOf(x.ID).Before(startedAt)
+			return x.ID != n.id && n.peers.IsReachable(x.ID) && n.publisher.AsOf(x.ID).Before(startedAt)
 		})
 	})
 	return nil
@@ -88,10 +88,10 @@ func (c *catchUp) run(ctx context.Context) error {
 func (c *catchUp) waitForLineageAndState(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
 	defer cancel()
-	n, e := c.n, c.n.elections.elected()
+	n, e := c.n, c.n.elections.Election()
 	if e != nil && !c.waitUntil(ctx, catchUpLimit, func() bool {
 		return !slices.ContainsFunc(n.state.Members(), func(x *domain.Node) bool {
-			return x.ID != n.id && x.Candidate() && n.peers.reached(x.ID) && e.FollowsOtherLineage(ctx, x.ID)
+			return x.ID != n.id && x.Candidate() && n.peers.IsReachable(x.ID) && e.FollowsOtherLineage(ctx, x.ID)
 		})
 	}) {
 		return errors.New("this office or another was promoted manually, and they do not agree yet")
@@ -104,8 +104,8 @@ func (c *catchUp) waitForState(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
 	defer cancel()
 	for {
-		err := c.n.elections.current(ctx) // gives up sooner than catchUpLimit
-		if err == nil || c.n.elections.dataError() != nil {
+		err := c.n.elections.WaitUntilCaughtUp(ctx) // gives up sooner than catchUpLimit
+		if err == nil || c.n.elections.DataError() != nil {
 			return err
 		}
 		select {
@@ -130,8 +130,8 @@ func (c *catchUp) waitUntil(ctx context.Context, limit time.Duration, condition 
 	return true
 }
 
-// wait blocks until credentials may be checked. Its only error is that of ctx.
-func (c *catchUp) wait(ctx context.Context) error {
+// Wait blocks until credentials may be checked. Its only error is that of ctx.
+func (c *catchUp) Wait(ctx context.Context) error {
 	if !c.pending.Load() {
 		return nil
 	}
@@ -143,12 +143,12 @@ func (c *catchUp) wait(ctx context.Context) error {
 	}
 }
 
-// waitBeforeForwarding blocks until the domain state is current. After an outage, queued mail arrives
+// WaitBeforeForwarding blocks until the domain state is current. After an outage, queued mail arrives
 // sooner than the changes that this office has missed, such as an offboarding, and a message that has
 // left the company cannot be taken back. An isolated office does not wait, and one without a master
 // gives up after catchUpLimit. Its only error is that of ctx.
-func (c *catchUp) waitBeforeForwarding(ctx context.Context) error {
-	if err := c.wait(ctx); err != nil {
+func (c *catchUp) WaitBeforeForwarding(ctx context.Context) error {
+	if err := c.Wait(ctx); err != nil {
 		return err
 	}
 	select {
@@ -173,11 +173,11 @@ func (c *catchUp) waitBeforeForwarding(ctx context.Context) error {
 	return nil
 }
 
-// hold delays the requests to h, except for those of monitoring systems.
-func (c *catchUp) hold(h http.Handler) http.Handler {
+// Hold delays the requests to h, except for those of monitoring systems.
+func (c *catchUp) Hold(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if path := r.URL.Path; path != "/livez" && path != "/readyz" && path != "/metrics" {
-			if err := c.wait(r.Context()); err != nil {
+			if err := c.Wait(r.Context()); err != nil {
 				http.Error(w, "This office is starting.", http.StatusServiceUnavailable)
 				return
 			}
@@ -186,10 +186,10 @@ func (c *catchUp) hold(h http.Handler) http.Handler {
 	})
 }
 
-// holdAll applies hold to each of the handlers, in place.
-func (c *catchUp) holdAll(handlers map[string]http.Handler) map[string]http.Handler {
+// HoldAll applies hold to each of the handlers, in place.
+func (c *catchUp) HoldAll(handlers map[string]http.Handler) map[string]http.Handler {
 	for pattern, h := range handlers {
-		handlers[pattern] = c.hold(h)
+		handlers[pattern] = c.Hold(h)
 	}
 	return handlers
 }

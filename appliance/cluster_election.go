@@ -73,15 +73,15 @@ func (el *elections) membership(ctx context.Context) error {
 		Machine: n.state, Storage: storage, Network: raftNetwork{n, l}, Forward: forwarder{n}, Members: el.voters,
 		Trusted: func(id mesh.NodeID) bool { return !n.rollback.IsRolledBack(id) }, MayLead: el.mayLead, Refused: el.refusedLeader,
 		GivenUp: n.reconciler.SaveChanges,
-		Reached: n.peers.reached, Since: el.commandsSince, Now: n.now, Rand: n.env.Random, Logger: n.logger("election"),
+		Reached: n.peers.IsReachable, Since: el.commandsSince, Now: n.now, Rand: n.env.Random, Logger: n.logger("election"),
 	})
 	if err != nil {
 		return err
 	}
 	stop := e.Watch(func(s election.State) {
-		n.peers.refreshView()
+		n.peers.RefreshView()
 		n.life.Changes.Send() // of what the view does not show, too
-		poke(n.peers.changed) // mail may have to go another way
+		poke(n.peers.Changed) // mail may have to go another way
 		el.logMaster(s)
 		el.logUnreadable()
 		poke(el.reseal)
@@ -90,7 +90,7 @@ func (el *elections) membership(ctx context.Context) error {
 	el.mu.Lock()
 	el.election = e
 	el.mu.Unlock()
-	n.peers.setPhase(mesh.Serving)
+	n.peers.SetPhase(mesh.Serving)
 	talk := lifecycle.NewGroup(func(error) {})
 	defer talk.Stop()
 	talk.Go("version", el.reportVersion)
@@ -132,7 +132,7 @@ func (el *elections) logMaster(s election.State) {
 
 // logUnreadable writes a line, once, when this office cannot read the company's data.
 func (el *elections) logUnreadable() {
-	err := el.dataError()
+	err := el.DataError()
 	el.mu.Lock()
 	said := el.unread
 	el.unread = err != nil
@@ -142,8 +142,8 @@ func (el *elections) logUnreadable() {
 	}
 }
 
-// elected returns the election, nil before the node is a member.
-func (el *elections) elected() *election.Election {
+// Election returns the election, nil before the node is a member.
+func (el *elections) Election() *election.Election {
 	el.mu.Lock()
 	defer el.mu.Unlock()
 	return el.election
@@ -153,7 +153,7 @@ func (el *elections) elected() *election.Election {
 // An office in maintenance ranks lower still.
 func (el *elections) voters() []election.Member {
 	var out []election.Member
-	v := el.n.peers.view.Load()
+	v := el.n.peers.View.Load()
 	for _, x := range el.n.state.Members() {
 		m := election.Member{ID: x.ID, Name: x.Name, Voter: x.Voter, Priority: x.Priority}
 		if seen, _ := v.Member(x.ID); seen.Offline {
@@ -179,10 +179,10 @@ func (el *elections) commandsSince(index uint64) []election.Command {
 	return out
 }
 
-// current returns when this node's copy of the domain state holds all that the
+// WaitUntilCaughtUp returns when this node's copy of the domain state holds all that the
 // mesh had decided before the call. The error is a sentence.
-func (el *elections) current(ctx context.Context) error {
-	e := el.elected()
+func (el *elections) WaitUntilCaughtUp(ctx context.Context) error {
+	e := el.Election()
 	if e == nil {
 		return noMeshYet
 	}
@@ -192,10 +192,10 @@ func (el *elections) current(ctx context.Context) error {
 	return nil
 }
 
-// stateAge is how long ago this node's copy of the domain state was last known
+// StateAge is how long ago this node's copy of the domain state was last known
 // to be current.
-func (el *elections) stateAge() time.Duration {
-	e := el.elected()
+func (el *elections) StateAge() time.Duration {
+	e := el.Election()
 	if e == nil {
 		return time.Hour
 	}
@@ -206,9 +206,9 @@ func (el *elections) stateAge() time.Duration {
 	return time.Since(at)
 }
 
-// untilFounded waits until the node has started and belongs to a mesh; false when
+// WaitUntilFounded waits until the node has started and belongs to a mesh; false when
 // ctx ends before.
-func (el *elections) untilFounded(ctx context.Context) bool {
+func (el *elections) WaitUntilFounded(ctx context.Context) bool {
 	select {
 	case <-el.startup:
 	case <-ctx.Done():
@@ -295,7 +295,7 @@ func (el *elections) onMaster(ctx context.Context, c call, f func() error) error
 	defer cancel()
 	for {
 		changed := el.n.life.Changes.Wait()
-		master, err := el.master(ctx)
+		master, err := el.Master(ctx)
 		switch {
 		case err != nil:
 			return err
@@ -328,7 +328,7 @@ func (el *elections) unchangeable(cause *election.NoMaster) *apitypes.Error {
 	e := &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.no-master", Text: "A new master is being elected.",
 		NextStep: "Mail is not affected. You can change users and settings again in a moment."}
 	var names []string
-	for _, m := range el.away() {
+	for _, m := range el.UnreachableVoters() {
 		names = append(names, m.Name)
 	}
 	switch {
@@ -345,10 +345,10 @@ func (el *elections) unchangeable(cause *election.NoMaster) *apitypes.Error {
 	return e
 }
 
-// dataError returns why this office cannot read the company's data and the way back,
+// DataError returns why this office cannot read the company's data and the way back,
 // nil when it can: a newer version wrote what this one does not know.
-func (el *elections) dataError() *apitypes.Error {
-	e := el.elected()
+func (el *elections) DataError() *apitypes.Error {
+	e := el.Election()
 	if e == nil || !errors.Is(e.State().Cause, domain.ErrUnknownCommand) {
 		return nil
 	}
@@ -369,9 +369,9 @@ func (el *elections) dataError() *apitypes.Error {
 			"No mail is lost, but until you reinstall, users may be unable to sign in at this office and their mail may be delayed.", install, apt)}
 }
 
-// frozen is the condition of a node whose copy of the domain state stands still.
-func (el *elections) frozen(why string, now time.Time) alerts.Condition {
-	if err := el.dataError(); err != nil {
+// Frozen is the condition of a node whose copy of the domain state stands still.
+func (el *elections) Frozen(why string, now time.Time) alerts.Condition {
+	if err := el.DataError(); err != nil {
 		return alerts.Condition{Name: alerts.MeshUnreadable, Severity: alerts.SeverityCritical, Since: now,
 			Text: err.Text, NextStep: err.NextStep}
 	}
@@ -380,13 +380,13 @@ func (el *elections) frozen(why string, now time.Time) alerts.Condition {
 		NextStep: "Mail still works for the users that this office already knows about."}
 }
 
-// master returns who leads. While the mesh elects a master it waits, as a change
+// Master returns who leads. While the mesh elects a master it waits, as a change
 // to the domain state does.
-func (el *elections) master(ctx context.Context) (mesh.NodeID, error) {
-	if el.elected() == nil {
+func (el *elections) Master(ctx context.Context) (mesh.NodeID, error) {
+	if el.Election() == nil {
 		return 0, noMeshYet
 	}
-	if err := el.dataError(); err != nil {
+	if err := el.DataError(); err != nil {
 		return 0, err
 	}
 	var master mesh.NodeID
@@ -402,7 +402,7 @@ func (el *elections) waitMaster(ctx context.Context, f func(mesh.NodeID) bool) b
 	defer cancel()
 	for {
 		changed := el.n.life.Changes.Wait()
-		if f(el.elected().State().Master) {
+		if f(el.Election().State().Master) {
 			return true
 		}
 		select {
@@ -423,7 +423,7 @@ func (el *elections) Transfer(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if e := el.elected(); e != nil && e.State().Master == x.ID {
+	if e := el.Election(); e != nil && e.State().Master == x.ID {
 		return apitypes.Errorf(apitypes.Conflict, "mesh.leads", "%s is already the master office.", name)
 	}
 	if !x.Candidate() {
@@ -439,10 +439,10 @@ func (el *elections) Transfer(ctx context.Context, name string) error {
 	away := &apitypes.Error{Kind: apitypes.Unavailable, Code: "node.away",
 		Text:     x.Name + " cannot become the master office now because it is unreachable or not up to date.",
 		NextStep: "Try again when posthouse node list shows the office as serving."}
-	if !el.n.peers.reached(x.ID) {
+	if !el.n.peers.IsReachable(x.ID) {
 		return away
 	}
-	err = el.onMaster(ctx, call{Method: callTransfer, Node: x.ID}, func() error { return el.elected().TransferTo(ctx, x.ID) })
+	err = el.onMaster(ctx, call{Method: callTransfer, Node: x.ID}, func() error { return el.Election().TransferTo(ctx, x.ID) })
 	if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == masterFailed {
 		el.n.log.Info("could not transfer the master role", "to", x.Name, "err", err)
 		return away
@@ -476,7 +476,7 @@ func (el *elections) Follow(_ context.Context, name string) error {
 // set, it only reports what may be lost.
 func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (apitypes.PromoteResult, error) {
 	n := el.n
-	e := el.elected()
+	e := el.Election()
 	if e == nil {
 		return apitypes.PromoteResult{}, apitypes.Errorf(apitypes.Unavailable, "mesh.fresh", "This office does not belong to a company yet.")
 	}
@@ -512,7 +512,7 @@ func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 	if now := n.company().Now(); !s.Contact.IsZero() {
 		known = "had them at " + apitypes.FormatTime(s.Contact, now)
 	}
-	if away := el.away(); len(away) > 0 {
+	if away := el.UnreachableVoters(); len(away) > 0 {
 		var names []string
 		for _, m := range away {
 			names = append(names, m.Name)
@@ -528,7 +528,7 @@ func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 			"Currently reachable: %d of %d voting offices.",
 			s.Reached, len(s.Voters)),
 	}}
-	if other := el.otherCandidate(); s.Waits && other != "" {
+	if other := el.ReachableCandidate(); s.Waits && other != "" {
 		res.PossibleLosses = append(res.PossibleLosses,
 			fmt.Sprintf("This office was restored from a backup. Unless %s was also restored, it has newer data, so run this command there instead.",
 				other))
@@ -552,21 +552,21 @@ func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 	return res, nil
 }
 
-// otherCandidate names an office that can be reached and may lead; "" for none.
-func (el *elections) otherCandidate() string {
+// ReachableCandidate names an office that can be reached and may lead; "" for none.
+func (el *elections) ReachableCandidate() string {
 	for _, x := range el.n.state.Members() {
-		if x.ID != el.n.id && x.Candidate() && el.n.peers.reached(x.ID) {
+		if x.ID != el.n.id && x.Candidate() && el.n.peers.IsReachable(x.ID) {
 			return x.Name
 		}
 	}
 	return ""
 }
 
-// away returns the offices that vote and cannot be reached.
-func (el *elections) away() (out []mesh.Member) {
-	voters := el.elected().State().Voters
-	for _, m := range el.n.peers.view.Load().Members {
-		if slices.Contains(voters, m.ID) && !el.n.peers.reached(m.ID) {
+// UnreachableVoters returns the offices that vote and cannot be reached.
+func (el *elections) UnreachableVoters() (out []mesh.Member) {
+	voters := el.Election().State().Voters
+	for _, m := range el.n.peers.View.Load().Members {
+		if slices.Contains(voters, m.ID) && !el.n.peers.IsReachable(m.ID) {
 			out = append(out, m)
 		}
 	}
@@ -577,7 +577,7 @@ func (el *elections) away() (out []mesh.Member) {
 // configuration that were lost when another office was manually promoted to master.
 func (el *elections) DiscardedChanges(context.Context) ([]apitypes.DiscardedChange, error) {
 	out := []apitypes.DiscardedChange{}
-	if e := el.elected(); e != nil {
+	if e := el.Election(); e != nil {
 		for _, c := range e.State().Forked {
 			out = append(out, apitypes.DiscardedChange{Index: c.Index, Time: c.At, Actor: c.Actor, Description: tracking.DescribeChange(c.Text,
 				"another office")})
@@ -593,7 +593,7 @@ func (el *elections) ClearDiscardedChanges(ctx context.Context, _ api.None) erro
 	if err := el.n.reconciler.Dismiss(); err != nil {
 		return err
 	}
-	if e := el.elected(); e != nil {
+	if e := el.Election(); e != nil {
 		return e.ForgetForked(ctx)
 	}
 	return nil

@@ -68,14 +68,14 @@ func (ps *peers) tags() gossip.Tags {
 	n := ps.n
 	epoch, published := n.publisher.Standing()
 	digests := map[string]uint64{logDigest: n.journal.Applied(), digestEpoch: epoch, digestNumber: published}
-	if n.sending.line.IsDown() {
+	if n.sending.Line.IsDown() {
 		digests[digestOffline] = 1
 	}
-	return gossip.Tags{Version: n.version, State: *n.peers.phase.Load(), Boot: n.record.start, Digests: digests}
+	return gossip.Tags{Version: n.version, State: *n.peers.Phase.Load(), Boot: n.record.start, Digests: digests}
 }
 
-// publishTags spreads what this node says of itself.
-func (ps *peers) publishTags() {
+// PublishTags spreads what this node says of itself.
+func (ps *peers) PublishTags() {
 	if ps.gossip == nil {
 		return
 	}
@@ -87,7 +87,7 @@ func (ps *peers) publishTags() {
 // leaveGossip tells the others that this node goes on purpose, if it does.
 func (ps *peers) leaveGossip() {
 	n := ps.n
-	if !ps.leaving.Load() {
+	if !ps.Leaving.Load() {
 		return
 	}
 	for _, p := range n.link.Peers() {
@@ -126,8 +126,8 @@ func (ps *peers) detours(ctx context.Context, news <-chan struct{}) error {
 				if _, err := n.ask(ctx, p.ID, call{Method: callHello}); err == nil && p.Via == 0 {
 					n.queue.PeerUp(p.ID)
 					n.relay.PeerUp(p.ID)
-					n.space.notices.PeerUp(p.ID)
-					ps.refreshView()
+					n.space.Notices.PeerUp(p.ID)
+					ps.RefreshView()
 				}
 			})
 		}

@@ -40,7 +40,7 @@ func (n *Node) buildLink(socket net.PacketConn) (err error) {
 		},
 		Unknown: n.members.keyRefused,
 		Learned: func(id mesh.NodeID, at netip.AddrPort) {
-			n.record.change(func(r *record) {
+			n.record.Update(func(r *record) {
 				next := map[mesh.NodeID]netip.AddrPort{id: at}
 				for k, v := range r.LearnedAddresses {
 					if k != id {
@@ -59,12 +59,12 @@ func (n *Node) buildLink(socket net.PacketConn) (err error) {
 // stop: nobody may see this node's peers, or ask it for a mailbox, while the
 // state still grows command by command.
 func (n *Node) runMesh(ctx context.Context, g *lifecycle.Group, early map[string]*link.Listener) error {
-	changed, news := n.peers.changed, make(chan struct{}, 1)
+	changed, news := n.peers.Changed, make(chan struct{}, 1)
 	if err := n.peers.buildGossip(func() { poke(changed); poke(news) }); err != nil {
 		return err
 	}
 	g.Go("membership", n.elections.membership)
-	rec := n.record.get()
+	rec := n.record.Get()
 	if rec.Member {
 		n.life.SetStage("users and settings are loading")
 		n.catchUp.start(g)
@@ -78,7 +78,7 @@ func (n *Node) runMesh(ctx context.Context, g *lifecycle.Group, early map[string
 	up := make(chan mesh.NodeID, 256)
 	stopState := n.state.Watch(func(c domain.Change) {
 		poke(changed)
-		if e := n.elections.elected(); e != nil && c.Parts&domain.Nodes != 0 {
+		if e := n.elections.Election(); e != nil && c.Parts&domain.Nodes != 0 {
 			e.Kick()
 		}
 		n.parts.changed(c)
@@ -105,7 +105,7 @@ func (n *Node) runMesh(ctx context.Context, g *lifecycle.Group, early map[string
 	g.Go("peers", func(ctx context.Context) error { return n.peers.keepPeers(ctx, changed) })
 	running := n.parts
 	if n.isArriving() {
-		running, n.members.resumed = arrivalParts(n), n.switchover.Plan().Intent
+		running, n.members.Resumed = arrivalParts(n), n.switchover.Plan().Intent
 	}
 	if err := running.run(n, g, early); err != nil {
 		return err
@@ -115,11 +115,11 @@ func (n *Node) runMesh(ctx context.Context, g *lifecycle.Group, early map[string
 		target, at := join.ParseCommand(n.cfg.Join)
 		in = join.Intent{Target: target, JoinAddresses: cmp.Or(at, n.cfg.JoinAt)}
 	}
-	if n.members.resumed.Target != "" {
-		in = n.members.resumed
+	if n.members.Resumed.Target != "" {
+		in = n.members.Resumed
 	}
 	if !rec.Member && in.Target != "" {
-		n.peers.setPhase(mesh.Joining)
+		n.peers.SetPhase(mesh.Joining)
 		n.members.startJoin(in)
 	}
 	return nil

@@ -85,9 +85,9 @@ func (ms *members) CreateToken(ctx context.Context, r apitypes.TokenRequest) (ap
 // openDoor is where a new node can join: at this one, unless another office found that it does
 // not answer from outside; then at the first of the others that does.
 func (ms *members) openDoor(others []*domain.Node) string {
-	if here, _ := ms.n.reachability.of(ms.n.id); here.Join == reachability.Unreachable {
+	if here, _ := ms.n.reachability.Of(ms.n.id); here.Join == reachability.Unreachable {
 		for _, x := range others {
-			if there, _ := ms.n.reachability.of(x.ID); there.Join == reachability.Reachable && there.JoinAddress != "" {
+			if there, _ := ms.n.reachability.Of(x.ID); there.Join == reachability.Reachable && there.JoinAddress != "" {
 				return there.JoinAddress
 			}
 		}
@@ -271,7 +271,7 @@ func (ms *members) ChangeNode(ctx context.Context, r apitypes.NodeChange) error 
 		}
 	}
 	if r.Outbound != nil {
-		if err := ms.n.sending.setOutbound(ctx, x, mesh.Outbound(*r.Outbound)); err != nil {
+		if err := ms.n.sending.SetOutbound(ctx, x, mesh.Outbound(*r.Outbound)); err != nil {
 			return err
 		}
 	}
@@ -336,7 +336,7 @@ func (ms *members) checkClientName(ctx context.Context, x *domain.Node, name str
 	if strings.EqualFold(name, x.ClientName) {
 		return nil
 	}
-	return ms.n.certs.checkName(ctx, "node.client-name", name, ms.n.certs.authority(), x)
+	return ms.n.certs.CheckName(ctx, "node.client-name", name, ms.n.certs.ACMEDirectory(), x)
 }
 
 // replace gives the people of nodes that were lost, all of one name, their home
@@ -374,7 +374,7 @@ func (ms *members) RevokeNode(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if e := n.elections.elected(); x.ID == n.id && e != nil && e.State().Master == x.ID {
+	if e := n.elections.Election(); x.ID == n.id && e != nil && e.State().Master == x.ID {
 		return apitypes.Errorf(apitypes.Conflict, "mesh.self",
 			"%s is the master. Transfer the master role first (posthouse mesh transfer), then revoke this office's access from another office.",
 			name)
@@ -392,7 +392,7 @@ func (ms *members) RevokeNode(ctx context.Context, name string) error {
 // withdraw takes the lead from another node, if it has it, and its vote.
 func (ms *members) withdraw(ctx context.Context, x *domain.Node) error {
 	el := ms.n.elections
-	if e := el.elected(); e != nil && e.State().Master == x.ID {
+	if e := el.Election(); e != nil && e.State().Master == x.ID {
 		if err := el.onMaster(ctx, call{Method: callTransfer, Node: ms.n.id}, func() error { return nil }); err != nil {
 			return err
 		}
@@ -400,7 +400,7 @@ func (ms *members) withdraw(ctx context.Context, x *domain.Node) error {
 			return apitypes.Errorf(apitypes.Unavailable, "mesh.no-master", "The transfer of the master role timed out.")
 		}
 	}
-	return el.onMaster(ctx, call{Method: callWithdraw, Node: x.ID}, func() error { return el.elected().Withdraw(ctx, x.ID) })
+	return el.onMaster(ctx, call{Method: callWithdraw, Node: x.ID}, func() error { return el.Election().Withdraw(ctx, x.ID) })
 }
 
 // mayAdminister returns nil on a node from which the company can be changed, and
@@ -429,43 +429,43 @@ func (ms *members) plainMember() error {
 // adminPages are the addresses of the pages where administrators log in.
 func (ms *members) adminPages() (urls []string) {
 	for _, x := range ms.n.state.Members() {
-		if at := ms.pages(x); at != "" && x.Candidate() {
+		if at := ms.ConsoleURL(x); at != "" && x.Candidate() {
 			urls = append(urls, at)
 		}
 	}
 	return urls
 }
 
-// leading implements ui.Deps.CandidateURL: the master's pages, if there are any.
-func (ms *members) leading() (at string) {
+// CandidateURL implements ui.Deps.CandidateURL: the master's pages, if there are any.
+func (ms *members) CandidateURL() (at string) {
 	for _, x := range ms.n.state.Members() {
-		if p := ms.pages(x); x.Candidate() && ms.n.peers.online(x.ID) && (at == "" || x.ID == ms.n.peers.view.Load().Master) {
+		if p := ms.ConsoleURL(x); x.Candidate() && ms.n.peers.IsOnline(x.ID) && (at == "" || x.ID == ms.n.peers.View.Load().Master) {
 			at = p
 		}
 	}
 	return at
 }
 
-// branch implements ui.Deps.BranchURL.
-func (ms *members) branch(name string) string {
+// BranchURL implements ui.Deps.BranchURL.
+func (ms *members) BranchURL(name string) string {
 	for _, x := range ms.n.state.Members() {
 		if x.Name == name && !x.Candidate() {
-			return ms.pages(x)
+			return ms.ConsoleURL(x)
 		}
 	}
 	return ""
 }
 
-// branchOnly implements ui.Deps.BranchOnlyName.
-func (ms *members) branchOnly(id mesh.NodeID) string {
+// BranchOnlyName implements ui.Deps.BranchOnlyName.
+func (ms *members) BranchOnlyName(id mesh.NodeID) string {
 	if x, ok := ms.n.state.Node(id); ok && !x.Candidate() {
 		return x.Name
 	}
 	return ""
 }
 
-// pages is the address of an office's pages, or "".
-func (ms *members) pages(x *domain.Node) string {
+// ConsoleURL is the address of an office's pages, or "".
+func (ms *members) ConsoleURL(x *domain.Node) string {
 	n, port := ms.n, ""
 	if x.Host == "" {
 		return ""

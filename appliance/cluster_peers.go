@@ -32,11 +32,11 @@ type peers struct {
 	n          *Node
 	gossip     *gossip.Gossip
 	gossipDoor *link.Listener
-	changed    chan struct{} // a token: the link has to be told who belongs to the mesh
+	Changed    chan struct{} // a token: the link has to be told who belongs to the mesh
 
-	phase   atomic.Pointer[mesh.State] // of this node
-	leaving atomic.Bool                // the node stops because it was asked to
-	view    atomic.Pointer[mesh.View]
+	Phase   atomic.Pointer[mesh.State] // of this node
+	Leaving atomic.Bool                // the node stops because it was asked to
+	View    atomic.Pointer[mesh.View]
 	settled atomic.Bool // it has run for settleTime, or has reached a master
 	// viewing is held while a view is made; nothing under it waits.
 	viewing sync.Mutex
@@ -46,14 +46,14 @@ type peers struct {
 }
 
 func newPeers(n *Node) *peers {
-	ps := &peers{n: n, changed: make(chan struct{}, 1)}
-	ps.view.Store(&mesh.View{})
+	ps := &peers{n: n, Changed: make(chan struct{}, 1)}
+	ps.View.Store(&mesh.View{})
 	return ps
 }
 
-func (ps *peers) setPhase(s mesh.State) {
-	ps.phase.Store(&s)
-	ps.publishTags()
+func (ps *peers) SetPhase(s mesh.State) {
+	ps.Phase.Store(&s)
+	ps.PublishTags()
 	ps.n.life.Changes.Send()
 }
 
@@ -71,7 +71,7 @@ func (ps *peers) keepPeers(ctx context.Context, changed <-chan struct{}) error {
 	last := ""
 	for {
 		names, away := ps.setPeers(known)
-		ps.refreshView()
+		ps.RefreshView()
 		if key := ps.routeKey(); key != last {
 			last = key
 			ps.n.queue.Reroute()
@@ -120,7 +120,7 @@ func (ps *peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 	}
 	ps.admitting.Lock()
 	defer ps.admitting.Unlock()
-	rec := n.record.get()
+	rec := n.record.Get()
 	var peers []link.Peer
 	add := func(id mesh.NodeID, key mesh.KeyHash, addrs []string) {
 		p := link.Peer{ID: id, Key: key}
@@ -150,7 +150,7 @@ func (ps *peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 	}
 	if here >= 0 && !nodes[here].Member() {
 		ps.setAdmitted(nil)
-		n.peers.setPhase(mesh.Left)
+		n.peers.SetPhase(mesh.Left)
 		n.alerts.Set(status.RevokedCondition)
 		return nil, nil
 	}
@@ -225,7 +225,7 @@ func (ps *peers) lookUp(ctx context.Context, names []string) map[string][]netip.
 // routeKey changes when mail may have to go another way.
 func (ps *peers) routeKey() string {
 	var b bytes.Buffer
-	v := ps.view.Load()
+	v := ps.View.Load()
 	fmt.Fprintf(&b, "%x %d %v;", uint64(v.Master), v.Authority.Generation, v.Starting)
 	for _, m := range v.Members {
 		fmt.Fprintf(&b, "%x %v %v %v %v;", uint64(m.ID), m.Gateway, m.Outbound, m.State, m.Offline)
@@ -238,15 +238,15 @@ func (ps *peers) routeKey() string {
 	return b.String()
 }
 
-// refreshView publishes how this node sees the mesh, and wakes whoever waits for news if that
+// RefreshView publishes how this node sees the mesh, and wakes whoever waits for news if that
 // has changed: reading the status comes by here, and must not wake its own reader.
-func (ps *peers) refreshView() {
+func (ps *peers) RefreshView() {
 	n := ps.n
 	ps.viewing.Lock() // or an older picture could replace a newer one
 	defer ps.viewing.Unlock()
 	v := &mesh.View{Self: n.id}
 	var es election.State
-	if e := n.elections.elected(); e != nil {
+	if e := n.elections.Election(); e != nil {
 		es = e.State()
 		v.Master, v.Authority = es.Master, es.Authority
 	}
@@ -254,9 +254,9 @@ func (ps *peers) refreshView() {
 	for _, p := range n.link.Peers() {
 		linked[p.ID] = p
 	}
-	old, said := ps.view.Load(), ps.heard()
+	old, said := ps.View.Load(), ps.heard()
 	for _, x := range n.state.Members() {
-		m := mesh.Member{ID: x.ID, Name: x.Name, Host: x.Host, Gateway: ps.n.sending.gateway(x), Outbound: ps.n.sending.outbound(x.ID),
+		m := mesh.Member{ID: x.ID, Name: x.Name, Host: x.Host, Gateway: ps.n.sending.Gateway(x), Outbound: ps.n.sending.Outbound(x.ID),
 			Version: x.Version, Role: mesh.RoleMember, Maintenance: maintenance.IsOn(n.state, x.ID)}
 		g := said[x.ID]
 		if g.Tags.Version != "" {
@@ -265,7 +265,7 @@ func (ps *peers) refreshView() {
 		m.Offline = g.Tags.Digests[digestOffline] != 0
 		switch p := linked[x.ID]; {
 		case x.ID == n.id:
-			m.State, m.Version, m.Offline = *n.peers.phase.Load(), n.version, n.sending.line.IsDown()
+			m.State, m.Version, m.Offline = *n.peers.Phase.Load(), n.version, n.sending.Line.IsDown()
 		case p.Connected:
 			m.State, m.RTT = saidState(g), p.RTT
 		case g.Status == gossip.Left:
@@ -293,7 +293,7 @@ func (ps *peers) refreshView() {
 		ps.settled.Store(true)
 	}
 	v.Starting = !ps.settled.Load()
-	ps.view.Store(v)
+	ps.View.Store(v)
 	if !sameView(old, v) {
 		n.life.Changes.Send()
 	}
@@ -316,7 +316,7 @@ func saidState(g gossip.Member) mesh.State {
 	return mesh.Serving
 }
 
-func (ps *peers) reached(id mesh.NodeID) bool {
+func (ps *peers) IsReachable(id mesh.NodeID) bool {
 	for _, p := range ps.n.link.Peers() {
 		if p.ID == id {
 			return p.Connected || p.Via != 0
@@ -325,19 +325,19 @@ func (ps *peers) reached(id mesh.NodeID) bool {
 	return id == ps.n.id
 }
 
-// revoked reports whether this node was revoked: its copy of the domain state
+// IsRevoked reports whether this node was revoked: its copy of the domain state
 // says so, or the candidates, which no longer talk to it.
-func (ps *peers) revoked() bool { return *ps.phase.Load() == mesh.Left || ps.refusedByAll() }
+func (ps *peers) IsRevoked() bool { return *ps.Phase.Load() == mesh.Left || ps.IsRejected() }
 
-// refusedByAll reports whether no node talks to this one, and a candidate says
+// IsRejected reports whether no node talks to this one, and a candidate says
 // that it is not admitted. The master belongs to the mesh: an office that joins refuses
 // it until it has the domain state.
-func (ps *peers) refusedByAll() bool {
+func (ps *peers) IsRejected() bool {
 	n := ps.n
 	if n.life.CheckReady() != nil || n.link.Connected() { // asked for each message
 		return false
 	}
-	if e := n.elections.elected(); e != nil && e.State().Master == n.id {
+	if e := n.elections.Election(); e != nil && e.State().Master == n.id {
 		return false
 	}
 	refused := false
@@ -349,16 +349,16 @@ func (ps *peers) refusedByAll() bool {
 	return refused
 }
 
-// online reports whether a node is this one or can be reached now, as far as is known.
-func (ps *peers) online(id mesh.NodeID) bool {
-	m, ok := ps.view.Load().Member(id)
+// IsOnline reports whether a node is this one or can be reached now, as far as is known.
+func (ps *peers) IsOnline(id mesh.NodeID) bool {
+	m, ok := ps.View.Load().Member(id)
 	return id == ps.n.id || ok && (m.State == mesh.Serving || m.State == mesh.Draining)
 }
 
-// destinationSeen reports whether a node, or for outside mail any gateway, seems to
+// IsDestinationOnline reports whether a node, or for outside mail any gateway, seems to
 // be alive: connected, or reached through a third.
-func (ps *peers) destinationSeen(d transport.Destination) bool {
-	for _, m := range ps.view.Load().Members {
+func (ps *peers) IsDestinationOnline(d transport.Destination) bool {
+	for _, m := range ps.View.Load().Members {
 		wanted := m.ID == d.Node || d.Node == 0 && d.Scope == transport.ScopeGateway && m.Gateway && m.ID != ps.n.id
 		if wanted && (m.State == mesh.Serving || m.State == mesh.Draining) {
 			return true
@@ -371,14 +371,14 @@ func (ps *peers) destinationSeen(d transport.Destination) bool {
 // what it has taken and not told the end of: it may have sent some of it already.
 const gatewayLostAfter = 4 * time.Hour
 
-// gatewayLost reports whether a gateway was revoked, or has been out of reach for
+// GatewayLost reports whether a gateway was revoked, or has been out of reach for
 // long while another one could be reached.
-func (ps *peers) gatewayLost(id mesh.NodeID) bool {
+func (ps *peers) GatewayLost(id mesh.NodeID) bool {
 	if x, ok := ps.n.state.Node(id); ok && !x.Member() {
 		return true
 	}
 	away, other := false, false
-	for _, m := range ps.view.Load().Members {
+	for _, m := range ps.View.Load().Members {
 		switch up, since := m.State == mesh.Serving || m.State == mesh.Draining, time.Since(m.Since); {
 		case m.ID == id:
 			if !up && replicas.IsLost(ps.n.state, id) { // an administrator has failed it over
@@ -392,23 +392,23 @@ func (ps *peers) gatewayLost(id mesh.NodeID) bool {
 	return away && other
 }
 
-// sender names the office that sends to the Internet while it does not answer this one; "" for none.
-func (ps *peers) sender() string {
-	v := ps.view.Load()
+// Sender names the office that sends to the Internet while it does not answer this one; "" for none.
+func (ps *peers) Sender() string {
+	v := ps.View.Load()
 	m, _ := v.Member(route.Sender(v))
 	return m.Name
 }
 
-// rank orders gateways: the highest priority first.
-func (ps *peers) rank(id mesh.NodeID) int {
+// Rank orders gateways: the highest priority first.
+func (ps *peers) Rank(id mesh.NodeID) int {
 	if x, ok := ps.n.state.Node(id); ok {
 		return -x.Priority
 	}
 	return 0
 }
 
-// meshPort is the UDP port on which a node is reached.
-func (ps *peers) meshPort(id mesh.NodeID) string {
+// MeshPort is the UDP port on which a node is reached.
+func (ps *peers) MeshPort(id mesh.NodeID) string {
 	if x, ok := ps.n.state.Node(id); ok && len(x.Addresses) > 0 {
 		if _, port, err := net.SplitHostPort(x.Addresses[0]); err == nil {
 			return port

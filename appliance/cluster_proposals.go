@@ -32,7 +32,7 @@ func (n *Node) proposeAs(ctx context.Context, actor string, body domain.Body) (d
 
 // proposeCommand is proposeAs for a command that has its id already.
 func (n *Node) proposeCommand(ctx context.Context, c *domain.Command) (domain.Result, error) {
-	e := n.elections.elected()
+	e := n.elections.Election()
 	if e == nil {
 		return domain.Result{}, noMeshYet
 	}
@@ -57,7 +57,7 @@ func (n *Node) proposeCommand(ctx context.Context, c *domain.Command) (domain.Re
 		if !errors.As(err, &none) {
 			return domain.Result{}, &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.refused", Text: sentence(err.Error())}
 		}
-		if err := n.elections.dataError(); err != nil {
+		if err := n.elections.DataError(); err != nil {
 			return domain.Result{}, err
 		}
 		return domain.Result{}, n.elections.unchangeable(none)

@@ -44,7 +44,7 @@ func buildPublisher(n *Node) (err error) {
 				n.logger("publish").Error("could not read the row store's epoch", "err", err)
 			}
 			return epoch
-		}, Changed: n.peers.publishTags,
+		}, Changed: n.peers.PublishTags,
 		Dial: func(ctx context.Context, to mesh.NodeID, service string) (net.Conn, error) {
 			return n.link.Dial(ctx, to, service, link.Bulk)
 		},

@@ -26,12 +26,12 @@ const reachKind = "reach"
 // reaching is whether offices answer from outside: see package reachability.
 type reaching struct {
 	n      *Node
-	prober *reachability.Prober
+	Prober *reachability.Prober
 }
 
 func newReaching(n *Node) *reaching {
 	r := &reaching{n: n}
-	r.prober = reachability.NewProber(reachability.Deps{Name: n.cfg.Name, Host: n.cfg.Host, Now: n.now,
+	r.Prober = reachability.NewProber(reachability.Deps{Name: n.cfg.Name, Host: n.cfg.Host, Now: n.now,
 		PeerAddr: func(id mesh.NodeID) netip.Addr {
 			for _, p := range n.link.Peers() {
 				if p.ID == id && p.Connected {
@@ -54,18 +54,18 @@ func newReaching(n *Node) *reaching {
 		DialSMTP: func(ctx context.Context, at netip.Addr) (net.Conn, error) {
 			return n.env.Dial(ctx, "tcp", net.JoinHostPort(at.String(), strconv.Itoa(cmp.Or(n.cfg.SMTPOutPort, 25))))
 		},
-		CanSendMail: func() bool { return n.state.Settings().Smarthost == "" && n.sending.line.IsConfirmedUp() },
+		CanSendMail: func() bool { return n.state.Settings().Smarthost == "" && n.sending.Line.IsConfirmedUp() },
 	})
 	return r
 }
 
-func (r *reaching) part() Part {
+func (r *reaching) Part() Part {
 	return Part{Name: "reach", Run: []func(context.Context) error{r.run}}
 }
 
 func (r *reaching) run(ctx context.Context) error {
 	n := r.n
-	if !n.elections.untilFounded(ctx) {
+	if !n.elections.WaitUntilFounded(ctx) {
 		return nil
 	}
 	door := n.members.doorAddress()
@@ -80,7 +80,7 @@ func (r *reaching) run(ctx context.Context) error {
 	}
 	k := reachability.Monitor{Port: uint16(number), JoinAddress: door, Peers: r.peers, RequestProbe: r.ask,
 		IndirectPeers: r.indirect,
-		LastResult:    func() (reachability.Result, bool) { return r.of(n.id) },
+		LastResult:    func() (reachability.Result, bool) { return r.Of(n.id) },
 		SaveResult: func(ctx context.Context, x reachability.Result) error {
 			data, err := x.Encode()
 			if err != nil {
@@ -100,7 +100,7 @@ func (r *reaching) peers() (out []mesh.NodeID) {
 			out = append(out, p.ID)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b mesh.NodeID) int { return r.n.peers.rank(a) - r.n.peers.rank(b) })
+	slices.SortStableFunc(out, func(a, b mesh.NodeID) int { return r.n.peers.Rank(a) - r.n.peers.Rank(b) })
 	return out
 }
 
@@ -125,15 +125,15 @@ func (r *reaching) answer(ctx context.Context, peer mesh.NodeID, body []byte) ([
 	if !ok {
 		return nil, errors.New("not a member")
 	}
-	got, err := r.prober.Probe(ctx, peer, x.Host, q)
+	got, err := r.Prober.Probe(ctx, peer, x.Host, q)
 	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(got)
 }
 
-// of returns how an office was found from outside; false when nobody knows.
-func (r *reaching) of(id mesh.NodeID) (reachability.Result, bool) {
+// Of returns how an office was found from outside; false when nobody knows.
+func (r *reaching) Of(id mesh.NodeID) (reachability.Result, bool) {
 	p, ok := r.n.publisher.Get(id, reachKind)
 	if !ok {
 		return reachability.Result{}, false
@@ -148,7 +148,7 @@ func (r *reaching) of(id mesh.NodeID) (reachability.Result, bool) {
 // Reachability returns the result of the last test of whether an office is reachable from the
 // Internet, or nil if the office has not been tested.
 func (o offices) Reachability(id mesh.NodeID) *apitypes.Reachability {
-	r, ok := o.n.reachability.of(id)
+	r, ok := o.n.reachability.Of(id)
 	if !ok {
 		return nil
 	}
@@ -164,19 +164,19 @@ const indirectAfter = 10 * time.Minute
 func (r *reaching) indirect(last []mesh.NodeID) (out []mesh.NodeID) {
 	for _, p := range r.n.link.Peers() {
 		lasts := time.Since(p.Since) >= indirectAfter || !p.Met && slices.Contains(last, p.ID)
-		if x, ok := r.n.state.Node(p.ID); ok && x.Candidate() && !p.Connected && lasts && r.n.peers.online(p.ID) {
+		if x, ok := r.n.state.Node(p.ID); ok && x.Candidate() && !p.Connected && lasts && r.n.peers.IsOnline(p.ID) {
 			out = append(out, p.ID)
 		}
 	}
 	return out
 }
 
-// hub is the condition that the company stands still without one office, and the offices that
+// Hub is the condition that the company stands still without one office, and the offices that
 // reach each other only through it; none when that is not so.
-func (r *reaching) hub(asOf time.Time) (c alerts.Condition, between []string) {
+func (r *reaching) Hub(asOf time.Time) (c alerts.Condition, between []string) {
 	var offices []reachability.Office
 	for _, x := range r.n.state.Members() {
-		result, _ := r.of(x.ID)
+		result, _ := r.Of(x.ID)
 		offices = append(offices, reachability.Office{ID: x.ID, IsCandidate: x.Candidate(), Result: result})
 	}
 	hub, others, ok := reachability.FindHub(offices, asOf)
@@ -189,14 +189,14 @@ func (r *reaching) hub(asOf time.Time) (c alerts.Condition, between []string) {
 	slices.Sort(between)
 	return alerts.Condition{Name: alerts.SingleHub, Severity: alerts.SeverityNotice, Since: asOf,
 		Text:     fmt.Sprintf("%s can reach each other only through %s.", apitypes.FormatList(between), r.n.nodeName(hub)),
-		NextStep: "Open UDP port " + r.n.peers.meshPort(hub) + " at a second office to remove this single point of failure."}, between
+		NextStep: "Open UDP port " + r.n.peers.MeshPort(hub) + " at a second office to remove this single point of failure."}, between
 }
 
 // mxKey + a node's id is "yes" in the settings' values when an administrator has given it an MX
 // record: then it keeps that, also while it does not answer from outside.
 const mxKey = "mx."
 
-func (r *reaching) keepsMX(x *domain.Node) bool {
+func (r *reaching) KeepsMX(x *domain.Node) bool {
 	return r.n.state.Settings().Values[mxKey+x.ID.String()] != ""
 }
 

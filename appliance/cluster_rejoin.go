@@ -43,9 +43,9 @@ func (ms *members) knowsKey(key mesh.KeyHash) bool {
 	})
 }
 
-// behind returns the condition of an office that has no master and refuses a node
+// Behind returns the condition of an office that has no master and refuses a node
 // that may be it; false when there is no such node, or no candidate to ask.
-func (ms *members) behind(asOf time.Time) (alerts.Condition, bool) {
+func (ms *members) Behind(asOf time.Time) (alerts.Condition, bool) {
 	if r := ms.refused.Load(); r == nil || time.Since(r.at) > refusalCounts || ms.knowsKey(r.key) {
 		return alerts.Condition{}, false // a new office may call before the master's change tells of it
 	}
@@ -92,10 +92,10 @@ func (ms *members) joinAgain(ctx context.Context, in join.Intent) error {
 		return err
 	}
 	ms.told.Store(&a.Peers)
-	poke(n.peers.changed)
+	poke(n.peers.Changed)
 	current := make(chan struct{})
 	n.life.Running.Go("join", func(ctx context.Context) error {
-		for n.elections.current(ctx) != nil {
+		for n.elections.WaitUntilCaughtUp(ctx) != nil {
 			select {
 			case <-time.After(time.Second):
 			case <-ctx.Done():

@@ -27,7 +27,7 @@ func (ms *members) RemoveNode(ctx context.Context, name string) error {
 	}
 	if x.ID == n.id {
 		for _, other := range n.state.Members() {
-			if other.ID == n.id || !other.Candidate() || !n.peers.reached(other.ID) {
+			if other.ID == n.id || !other.Candidate() || !n.peers.IsReachable(other.ID) {
 				continue
 			}
 			err := api.RemoveNode.Do(ctx, n.at(ctx, other), name)
@@ -35,7 +35,7 @@ func (ms *members) RemoveNode(ctx context.Context, name string) error {
 				return err
 			}
 			// The line is cut before the answer comes.
-			for end := time.After(companyLimit); err != nil && !n.peers.revoked(); {
+			for end := time.After(companyLimit); err != nil && !n.peers.IsRevoked(); {
 				select {
 				case <-time.After(50 * time.Millisecond):
 				case <-end:
@@ -46,7 +46,7 @@ func (ms *members) RemoveNode(ctx context.Context, name string) error {
 		}
 		return apitypes.Errorf(apitypes.Unavailable, "node.alone", "No other master candidate is reachable.")
 	}
-	if !n.peers.reached(x.ID) {
+	if !n.peers.IsReachable(x.ID) {
 		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "node.away",
 			Text:     x.Name + " is unreachable and may still have queued mail, which must be delivered before you continue.",
 			NextStep: "If the office is permanently lost, revoke its access: posthouse node revoke " + x.Name + "."}
@@ -71,7 +71,7 @@ func (ms *members) RemoveNode(ctx context.Context, name string) error {
 				apitypes.FormatList(who)),
 			NextStep: "Move the mailboxes first: posthouse node leave " + x.Name + " --move-to OFFICE."}
 	}
-	if err := n.mailboxes.moves.CollectDeleted(ctx, x); err != nil {
+	if err := n.mailboxes.Moves.CollectDeleted(ctx, x); err != nil {
 		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, leaveLimit)
@@ -86,7 +86,7 @@ func (ms *members) RemoveNode(ctx context.Context, name string) error {
 			if _, err := n.propose(ctx, &domain.RevokeNode{Node: x.ID, Left: true, Rehome: n.id}); err != nil {
 				return err
 			}
-			n.mailboxes.moves.AdoptDeleted(ctx)
+			n.mailboxes.Moves.AdoptDeleted(ctx)
 			return nil
 		}
 		if err == nil {
@@ -115,7 +115,7 @@ func (ms *members) mayLeave(ctx context.Context, x *domain.Node) (string, error)
 		return string(what), err
 	}
 	for _, other := range n.state.Members() {
-		if other.ID == x.ID || !n.peers.reached(other.ID) {
+		if other.ID == x.ID || !n.peers.IsReachable(other.ID) {
 			continue
 		}
 		what, err := "", error(nil)

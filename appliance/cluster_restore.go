@@ -22,10 +22,10 @@ import (
 // machine implements mailboxmove.Machine.
 type machine struct{ n *Node }
 
-// office is what the backup has of this office beside its mail; nil while there is no company.
-func (m machine) office() ([]byte, error) {
+// EncodeOffice is what the backup has of this office beside its mail; nil while there is no company.
+func (m machine) EncodeOffice() ([]byte, error) {
 	n := m.n
-	e := n.elections.elected()
+	e := n.elections.Election()
 	self, known := n.state.Node(n.id)
 	if e == nil || !known {
 		return nil, nil
@@ -34,7 +34,7 @@ func (m machine) office() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	now := n.record.get()
+	now := n.record.Get()
 	rec := record{Version: now.Version, Node: n.id, BootCount: now.BootCount, Member: true, Domain: now.Domain, Host: self.Host,
 		Restored: true}
 	o := backup.Office{NodeKey: key, Lineages: e.State().Lineages}
@@ -50,7 +50,7 @@ func (m machine) office() ([]byte, error) {
 }
 
 // IsEmpty implements mailboxmove.Machine: it reports whether this node does not belong to a company yet.
-func (m machine) IsEmpty() bool { return !m.n.record.get().Member && !m.n.state.Founded() }
+func (m machine) IsEmpty() bool { return !m.n.record.Get().Member && !m.n.state.Founded() }
 
 // Restart implements mailboxmove.Machine: it makes Node.Run return a *RestartError, so that the
 // process starts a new Node.
@@ -60,7 +60,7 @@ func (m machine) Restart() { m.n.life.Running.Fail(&RestartError{}) }
 // be restored onto this node, because the node has already been set up or its configuration sets a
 // different host name.
 func (m machine) CheckCanRestore(office *domain.Node) error {
-	if phase := *m.n.peers.phase.Load(); phase != mesh.Fresh {
+	if phase := *m.n.peers.Phase.Load(); phase != mesh.Fresh {
 		return apitypes.Errorf(apitypes.Conflict, "mesh.member",
 			"An office can be restored only on a server that does not belong to a company (current state: %s).", phase)
 	}
@@ -87,12 +87,12 @@ func (m machine) CheckNotRunning(ctx context.Context, office *domain.Node) error
 	return nil
 }
 
-// returned does what a node owes others that has come back from a backup, before it serves:
+// ResumeAfterRestore does what a node owes others that has come back from a backup, before it serves:
 // it gave out UIDs and sent mail after the backup was made, and has forgotten that. Offices
 // that remember it find out more: see rollback.go.
-func (r *recovery) returned(ctx context.Context) error {
+func (r *recovery) ResumeAfterRestore(ctx context.Context) error {
 	n := r.n
-	if !n.record.get().Restored {
+	if !n.record.Get().Restored {
 		return nil
 	}
 	if err := n.queueAdmin.HoldOutbound(ctx); err != nil {
@@ -103,7 +103,7 @@ func (r *recovery) returned(ctx context.Context) error {
 	}
 	// With others there it follows them; if all are lost, a person lets it lead.
 	if len(n.state.Members()) == 1 {
-		p, err := n.elections.elected().Promote(ctx)
+		p, err := n.elections.Election().Promote(ctx)
 		if err == nil {
 			_, err = n.propose(ctx, &domain.Promote{Lineage: p.Lineage.ID, Generation: p.Lineage.Generation, Fork: p.Lineage.Fork})
 		}
@@ -112,5 +112,5 @@ func (r *recovery) returned(ctx context.Context) error {
 		}
 	}
 	n.log.Warn("this office was restored from a backup", "people", len(n.state.Users()), "offices", len(n.state.Members()))
-	return n.record.change(func(r *record) { r.Restored = false })
+	return n.record.Update(func(r *record) { r.Restored = false })
 }

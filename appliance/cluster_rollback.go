@@ -48,20 +48,20 @@ const (
 // open reads how far the others were.
 func (r *recovery) open() {
 	n := r.n
-	r.History = rollback.New(n.record.get().PeerPositions, rollback.Deps{
+	r.History = rollback.New(n.record.Get().PeerPositions, rollback.Deps{
 		Incarnation: r.incarnation,
 		SavePositions: func(seen map[mesh.NodeID]rollback.Position) error {
-			return n.record.change(func(r *record) { r.PeerPositions = seen })
+			return n.record.Update(func(r *record) { r.PeerPositions = seen })
 		},
 		Peers: func() (ids []mesh.NodeID) {
-			for _, m := range n.peers.view.Load().Members {
+			for _, m := range n.peers.View.Load().Members {
 				if m.ID != n.id && m.State == mesh.Serving {
 					ids = append(ids, m.ID)
 				}
 			}
 			return ids
 		},
-		QueryStatus: r.askStanding, LogEnd: n.journal.Applied, PublishLogEnd: n.peers.publishTags, OnRollback: n.life.Changes.Send, NodeName: n.nodeName,
+		QueryStatus: r.askStanding, LogEnd: n.journal.Applied, PublishLogEnd: n.peers.PublishTags, OnRollback: n.life.Changes.Send, NodeName: n.nodeName,
 		Logger: n.logger("mesh"),
 	})
 }
@@ -96,8 +96,8 @@ func newRecovery(n *Node) *recovery {
 	return r
 }
 
-// setCut names what cuts the IMAP sessions of all people who live here.
-func (r *recovery) setCut(f func()) { r.mu.Lock(); r.cutSessions = f; r.mu.Unlock() }
+// SetCut names what cuts the IMAP sessions of all people who live here.
+func (r *recovery) SetCut(f func()) { r.mu.Lock(); r.cutSessions = f; r.mu.Unlock() }
 
 // askPeers asks each peer that comes up how this node stands with it. A peer that has
 // not heard of this node's incarnation speaks of the one before: it may run on an
@@ -144,9 +144,9 @@ func (r *recovery) askStanding(ctx context.Context, id, about mesh.NodeID) (a ro
 	return a, callDecoder.Unmarshal(b, &a)
 }
 
-// waitChecked gives the peers a moment to say that this node was rolled back,
+// WaitChecked gives the peers a moment to say that this node was rolled back,
 // before it serves.
-func (r *recovery) waitChecked(ctx context.Context) {
+func (r *recovery) WaitChecked(ctx context.Context) {
 	if len(r.n.state.Members()) < 2 {
 		return
 	}
@@ -185,8 +185,8 @@ func (r *recovery) reconcile(ctx context.Context, peer mesh.NodeID, a rollback.S
 	if err := n.queueAdmin.HoldOutbound(ctx); err != nil {
 		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
 	}
-	if !n.mailboxes.moves.IsRestoredOffice() { // a restore has its own notice
-		log.Error("this node is running on an older copy of its disk", "by", n.nodeName(peer), "boots", n.record.get().BootCount,
+	if !n.mailboxes.Moves.IsRestoredOffice() { // a restore has its own notice
+		log.Error("this node is running on an older copy of its disk", "by", n.nodeName(peer), "boots", n.record.Get().BootCount,
 			"seen_boots", a.BootCount, "log", n.journal.Applied(), "seen_log", a.LogEnd)
 		r.alertRollback()
 	}
@@ -206,7 +206,7 @@ func (r *recovery) reconcile(ctx context.Context, peer mesh.NodeID, a rollback.S
 	if cut != nil {
 		cut()
 	}
-	n.peers.publishTags() // the rows' epoch
+	n.peers.PublishTags() // the rows' epoch
 	err = r.fetchAnew(ctx)
 	if err != nil {
 		log.Warn("could not fetch the domain state again", "err", err)
@@ -237,10 +237,10 @@ func (r *recovery) reconcile(ctx context.Context, peer mesh.NodeID, a rollback.S
 		}
 	}
 	// Raise the boot counter above every value that a peer has recorded.
-	if err := n.record.change(func(r *record) { r.BootCount = max(r.BootCount, a.BootCount) }); err != nil {
+	if err := n.record.Update(func(r *record) { r.BootCount = max(r.BootCount, a.BootCount) }); err != nil {
 		log.Warn("could not update the boot counter", "err", err)
 	}
-	if err := n.mailboxes.moves.MarkReadmitted(); err != nil {
+	if err := n.mailboxes.Moves.MarkReadmitted(); err != nil {
 		log.Warn("could not record the readmission", "err", err)
 	}
 	log.Warn("this node was readmitted after a rollback", "incarnation", a.Incarnation)
@@ -261,9 +261,9 @@ func (r *recovery) alertRollback() {
 	r.n.alerts.Set(c)
 }
 
-// reportableDamage returns the election's description of damage, or "" if it needs no alert. The
+// ReportableDamage returns the election's description of damage, or "" if it needs no alert. The
 // election files are also set aside after a rollback or a restore, which is no fault of the disk.
-func (r *recovery) reportableDamage(damage string) string {
+func (r *recovery) ReportableDamage(damage string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if damage == errRolledBack.Error() || damage == r.acknowledgedDamage {
@@ -272,9 +272,9 @@ func (r *recovery) reportableDamage(damage string) string {
 	return damage
 }
 
-// acknowledgeDamage ends the alert about damaged election files until other damage is found.
-func (r *recovery) acknowledgeDamage() {
-	if e := r.n.elections.elected(); e != nil {
+// AcknowledgeDamage ends the alert about damaged election files until other damage is found.
+func (r *recovery) AcknowledgeDamage() {
+	if e := r.n.elections.Election(); e != nil {
 		damage := e.State().Damaged
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -285,7 +285,7 @@ func (r *recovery) acknowledgeDamage() {
 // fetchAnew has Raft sent to this node anew. Where it had the only vote, a person
 // has to promote the other office first.
 func (r *recovery) fetchAnew(ctx context.Context) error {
-	e := r.n.elections.elected()
+	e := r.n.elections.Election()
 	if e == nil {
 		return noMeshYet
 	}

@@ -149,7 +149,7 @@ func (cs calls) answer(ctx context.Context, conn *link.Conn) error {
 
 func (cs calls) serve(ctx context.Context, peer mesh.NodeID, c *call) ([]byte, error) {
 	n := cs.n
-	e := n.elections.elected()
+	e := n.elections.Election()
 	switch {
 	case c.Method == callHello:
 		return nil, nil
@@ -160,11 +160,11 @@ func (cs calls) serve(ctx context.Context, peer mesh.NodeID, c *call) ([]byte, e
 	case c.Method == callReach:
 		return n.reachability.answer(ctx, peer, c.Body)
 	case c.Method == callACME:
-		return n.certs.answerHere(string(c.Body))
+		return n.certs.AnswerChallenge(string(c.Body))
 	case c.Method == callLearn:
 		return nil, n.filter.HandleTraining(ctx, peer, c.Body)
 	case c.Method == callSign:
-		return n.certs.sign(peer, c.Body)
+		return n.certs.Sign(peer, c.Body)
 	case e == nil:
 		return nil, errors.New("this office is not taking part in elections yet")
 	case c.Method == callCommand:
@@ -175,7 +175,7 @@ func (cs calls) serve(ctx context.Context, peer mesh.NodeID, c *call) ([]byte, e
 		return nil, n.queue.Refuse(ctx, time.Time{})
 	case c.Method == callLeave:
 		if c.Node == n.id {
-			if what := n.mailboxes.moves.DeletedBlocker(peer); what != "" {
+			if what := n.mailboxes.Moves.DeletedBlocker(peer); what != "" {
 				return []byte(what), nil
 			}
 		}

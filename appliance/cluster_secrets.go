@@ -11,8 +11,8 @@ import (
 // keyring is this node's key for what the domain state holds sealed.
 func (n *Node) keyring() identity.Keyring { return identity.Keyring{Key: n.key, Node: n.id} }
 
-// secretsPart has passwords sealed to the nodes that may read them.
-func (el *elections) secretsPart() Part {
+// SecretsPart has passwords sealed to the nodes that may read them.
+func (el *elections) SecretsPart() Part {
 	return Part{
 		Name: "secrets",
 		OnChange: func(c domain.Change) {
@@ -34,7 +34,7 @@ func (el *elections) keepSealed(ctx context.Context) error {
 	actor := "posthouse on " + n.cfg.Name
 	for {
 		var again <-chan time.Time
-		if e := n.elections.elected(); e != nil {
+		if e := n.elections.Election(); e != nil {
 			if master := e.State().Master; master != 0 {
 				r, err := n.state.Mend(master)
 				if err == nil && r != nil {

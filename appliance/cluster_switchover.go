@@ -125,7 +125,7 @@ func (o *joiningOffice) BackUp(ctx context.Context, p switchover.Plan) error {
 // is called, and waits for the changes in progress.
 func (o *joiningOffice) Freeze(ctx context.Context) (thaw func(), err error) {
 	if err = o.n.changes.freeze(ctx); err == nil {
-		err = o.n.elections.current(ctx) // a proposal whose caller gave up may still be applied
+		err = o.n.elections.WaitUntilCaughtUp(ctx) // a proposal whose caller gave up may still be applied
 	}
 	return o.n.changes.thaw, err
 }
@@ -173,7 +173,7 @@ func (o *joiningOffice) Leave(p switchover.Plan) error {
 		return err
 	}
 	n.logger("join").Info("adopted the new key")
-	return n.record.change(func(r *record) {
+	return n.record.Update(func(r *record) {
 		nights := maps.Clone(r.OwnerlessNights)
 		for _, u := range m.Users {
 			delete(nights, u.Mailbox) // the other company starts a new period for restoring deleted users
@@ -191,20 +191,20 @@ func (o *joiningOffice) Complete(ctx context.Context, p switchover.Plan) error {
 	if err != nil {
 		return err
 	}
-	if !n.elections.untilFounded(ctx) {
+	if !n.elections.WaitUntilFounded(ctx) {
 		return context.Cause(ctx)
 	}
-	if err := n.elections.current(ctx); err != nil {
+	if err := n.elections.WaitUntilCaughtUp(ctx); err != nil {
 		return err
 	}
 	n.members.joinLine("waiting for the users to be created")
 	err = errors.New("no other master candidate is reachable")
 	for _, x := range n.state.Members() {
-		if x.ID == n.id || !x.Candidate() || !n.peers.reached(x.ID) {
+		if x.ID == n.id || !x.Candidate() || !n.peers.IsReachable(x.ID) {
 			continue
 		}
 		if err = o.completeAt(ctx, x.ID, m); err == nil {
-			return errors.Join(n.elections.current(ctx), n.env.Files.Remove(o.nextKeyFile()))
+			return errors.Join(n.elections.WaitUntilCaughtUp(ctx), n.env.Files.Remove(o.nextKeyFile()))
 		}
 	}
 	return err

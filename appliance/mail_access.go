@@ -126,7 +126,7 @@ func (m mailAccess) whole(ctx context.Context, u *domain.User, mailbox mesh.Mail
 	if right == sharing.NoAccess {
 		return nil, access.ErrForbidden
 	}
-	mail, err := m.here(ctx, mailbox)
+	mail, err := m.OpenLocal(ctx, mailbox)
 	if err != nil || right == sharing.ReadWrite {
 		return mail, err
 	}
@@ -139,15 +139,15 @@ func (m mailAccess) granted(ctx context.Context, u *domain.User, mailbox mesh.Ma
 	if len(grants()) == 0 {
 		return nil, access.ErrForbidden
 	}
-	mail, err := m.here(ctx, mailbox)
+	mail, err := m.OpenLocal(ctx, mailbox)
 	if err != nil {
 		return nil, err
 	}
 	return mail.WithGrants(grants), nil
 }
 
-func (m mailAccess) here(ctx context.Context, mailbox mesh.MailboxID) (*access.Mailbox, error) {
-	switch here, err := m.n.mailboxes.home(ctx, mailbox); {
+func (m mailAccess) OpenLocal(ctx context.Context, mailbox mesh.MailboxID) (*access.Mailbox, error) {
+	switch here, err := m.n.mailboxes.Prepare(ctx, mailbox); {
 	case err != nil:
 		return nil, err
 	case !here:

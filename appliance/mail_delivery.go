@@ -25,7 +25,7 @@ func (n *Node) arrive(ctx context.Context, d *mailstore.Delivery) error {
 			a.Body = n.journal.Body(d.Source)
 		}
 		if slices.ContainsFunc(n.userData.Rules().ForwardingAddresses(a.Recipient.Mailbox), n.forwardingPolicy().LeadsOutside) {
-			if err := n.catchUp.waitBeforeForwarding(ctx); err != nil {
+			if err := n.catchUp.WaitBeforeForwarding(ctx); err != nil {
 				return err
 			}
 		}

@@ -140,13 +140,13 @@ const publishedEvery = 10 * time.Minute
 // run keeps the secrets of sending, at the master: it makes the one for forwarded mail,
 // and has keys follow one another.
 func (s *sending) run(ctx context.Context) error {
-	if !s.n.elections.untilFounded(ctx) {
+	if !s.n.elections.WaitUntilFounded(ctx) {
 		return nil
 	}
 	for {
 		changed := s.n.life.Changes.Wait()
 		var again <-chan time.Time
-		if e := s.n.elections.elected(); e != nil && e.State().Master == s.n.id {
+		if e := s.n.elections.Election(); e != nil && e.State().Master == s.n.id {
 			changed = nil // who leads is asked about again below
 			next, err := s.tend(ctx)
 			if err != nil && ctx.Err() == nil {

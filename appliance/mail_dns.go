@@ -36,8 +36,8 @@ type dnsCheck struct {
 	at      time.Time
 }
 
-// known returns what the last check of all records found, whoever asked for it.
-func (s *sending) known() ([]apitypes.DNSRecord, time.Time) {
+// CachedDNS returns what the last check of all records found, whoever asked for it.
+func (s *sending) CachedDNS() ([]apitypes.DNSRecord, time.Time) {
 	if last := s.checked.Load(); last != nil {
 		return last.records, last.at
 	}
@@ -47,10 +47,10 @@ func (s *sending) known() ([]apitypes.DNSRecord, time.Time) {
 // preparing is how long a check that found no MX record of ours is believed.
 const preparing = 7 * 24 * time.Hour
 
-// gravity is that of what is missing for mail and browsers from outside: a notice while the company
+// Gravity is that of what is missing for mail and browsers from outside: a notice while the company
 // prepares and no mail comes here, since it is one of the first steps.
-func (s *sending) gravity() alerts.Severity {
-	records, at := s.known()
+func (s *sending) Gravity() alerts.Severity {
+	records, at := s.CachedDNS()
 	mx := func(r apitypes.DNSRecord) bool { return r.Type == "MX" }
 	here := func(r apitypes.DNSRecord) bool { return mx(r) && r.State == apitypes.RecordOK }
 	if s.n.now().Sub(at) < preparing && slices.ContainsFunc(records, mx) && !slices.ContainsFunc(records, here) {
@@ -59,8 +59,8 @@ func (s *sending) gravity() alerts.Severity {
 	return alerts.SeverityWarning
 }
 
-// dns does api.DomainDNS.
-func (s *sending) dns(ctx context.Context, r apitypes.DNSRequest) ([]apitypes.DNSRecord, error) {
+// DNS does api.DomainDNS.
+func (s *sending) DNS(ctx context.Context, r apitypes.DNSRequest) ([]apitypes.DNSRecord, error) {
 	if err := s.n.life.CheckStarted(); err != nil {
 		return nil, err
 	}
@@ -100,15 +100,15 @@ func (s *sending) dns(ctx context.Context, r apitypes.DNSRequest) ([]apitypes.DN
 	return out, nil
 }
 
-// firstRecords are those for the last page of the set-up, joined with what is there already if the DNS
+// FirstRecords are those for the last page of the set-up, joined with what is there already if the DNS
 // answers soon.
-func (s *sending) firstRecords(ctx context.Context) ([]apitypes.DNSRecord, error) {
+func (s *sending) FirstRecords(ctx context.Context) ([]apitypes.DNSRecord, error) {
 	limited, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if records, err := s.dns(limited, apitypes.DNSRequest{Check: true}); err == nil && limited.Err() == nil {
+	if records, err := s.DNS(limited, apitypes.DNSRequest{Check: true}); err == nil && limited.Err() == nil {
 		return records, nil
 	}
-	return s.dns(ctx, apitypes.DNSRequest{})
+	return s.DNS(ctx, apitypes.DNSRequest{})
 }
 
 // facts are what the records of each domain follow from; to check them it takes more.
@@ -127,12 +127,12 @@ func (s *sending) facts(ctx context.Context, check bool) (all []dnsrecords.Confi
 	}
 	places := s.places(ctx, members, f.LANAddress)
 	for i, x := range members {
-		tried, _ := n.reachability.of(x.ID)
+		tried, _ := n.reachability.Of(x.ID)
 		f.Servers = append(f.Servers, dnsrecords.Server{Name: x.Name, Host: x.Host, ClientHost: x.ClientName,
 			Addresses:    dnsrecords.PublicAddresses(places[i].now),
 			AllAddresses: places[i].now,
-			BranchOnly:   !x.Candidate(), IsMX: x.MX, SendsOutbound: s.gateway(x),
-			ForceMX: n.reachability.keepsMX(x), SMTPPortClosed: tried.Mail == reachability.Unreachable,
+			BranchOnly:   !x.Candidate(), IsMX: x.MX, SendsOutbound: s.Gateway(x),
+			ForceMX: n.reachability.KeepsMX(x), SMTPPortClosed: tried.Mail == reachability.Unreachable,
 			MeshPortClosed: tried.Join == reachability.Unreachable})
 		f.FormerLocations = append(f.FormerLocations, dnsrecords.FormerLocation{Office: x.Name, Addresses: places[i].former})
 	}
@@ -175,10 +175,10 @@ func (s *sending) places(ctx context.Context, offices []*domain.Node, here netip
 	var wg sync.WaitGroup
 	for i, x := range offices {
 		wg.Go(func() {
-			p := dnsrecords.Location{Resolved: s.addresses(ctx, x), Recorded: saidAddresses(x), Observed: seen[x.ID]}
-			port, _ := strconv.ParseUint(n.peers.meshPort(x.ID), 10, 16)
+			p := dnsrecords.Location{Resolved: s.Addresses(ctx, x), Recorded: saidAddresses(x), Observed: seen[x.ID]}
+			port, _ := strconv.ParseUint(n.peers.MeshPort(x.ID), 10, 16)
 			out[i].now, out[i].former = p.Addresses(func(a netip.Addr) bool {
-				return n.reachability.prober.Responds(ctx, x.ID, x.Host, netip.AddrPortFrom(a, uint16(port)))
+				return n.reachability.Prober.Responds(ctx, x.ID, x.Host, netip.AddrPortFrom(a, uint16(port)))
 			})
 			if len(dnsrecords.PublicAddresses(out[i].now)) == 0 { // the DNS that is asked here may have private ones
 				out[i].now = append(out[i].now, dnsrecords.PublicAddresses(p.Recorded)...)
@@ -200,14 +200,14 @@ func (s *sending) left(ctx context.Context, members []*domain.Node) []dnsrecords
 			continue
 		}
 		out[i].Host = x.Host
-		wg.Go(func() { out[i].Addresses = append(out[i].Addresses, s.addresses(ctx, x)...) })
+		wg.Go(func() { out[i].Addresses = append(out[i].Addresses, s.Addresses(ctx, x)...) })
 	}
 	wg.Wait()
 	return out
 }
 
-// addresses are a node's, as the DNS has them, else as the node says itself.
-func (s *sending) addresses(ctx context.Context, x *domain.Node) (out []netip.Addr) {
+// Addresses are a node's, as the DNS has them, else as the node says itself.
+func (s *sending) Addresses(ctx context.Context, x *domain.Node) (out []netip.Addr) {
 	found, err := s.n.env.PublicResolver.LookupNetIP(ctx, "ip", x.Host)
 	if err == nil {
 		for _, a := range found {
@@ -227,8 +227,8 @@ func saidAddresses(x *domain.Node) (out []netip.Addr) {
 	return out
 }
 
-// mode is what we ask of those who write to us.
-func (s *sending) mode() mtasts.Mode {
+// Mode is what we ask of those who write to us.
+func (s *sending) Mode() mtasts.Mode {
 	return cmp.Or(mtasts.Mode(s.n.state.Settings().Values[mtastsMode]), mtasts.None)
 }
 
@@ -240,7 +240,7 @@ func (s *sending) policy() *mtasts.Policy {
 	if s.n.state.Settings().Values[mtastsMode] == "" {
 		return nil
 	}
-	p := &mtasts.Policy{Mode: s.mode(), MaxAge: policyAge}
+	p := &mtasts.Policy{Mode: s.Mode(), MaxAge: policyAge}
 	for _, x := range s.n.state.Members() {
 		if x.MX && x.Host != "" {
 			p.MX = append(p.MX, mesh.DomainKey(x.Host))

@@ -67,7 +67,7 @@ func TestNobodyIsToldToPublishAnAddressThatLeadsNowhere(t *testing.T) {
 		if _, err := n.propose(t.Context(), &domain.UpdateNode{Node: n.id, Addresses: &tc.said}); err != nil {
 			t.Fatal(err)
 		}
-		records, err := n.sending.dns(t.Context(), apitypes.DNSRequest{Check: true})
+		records, err := n.sending.DNS(t.Context(), apitypes.DNSRequest{Check: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -122,7 +122,7 @@ func TestAnOfficeThatHasMovedKnowsItsOwnAddress(t *testing.T) {
 	n.env.SourceAddr = func(netip.Addr) (netip.Addr, error) { return netip.MustParseAddr("203.0.113.2"), nil }
 	for listen, want := range map[string]string{":993": "203.0.113.2", "127.0.0.1:993": "203.0.113.1"} {
 		n.cfg.Listen.IMAPS = listen
-		records, err := n.sending.dns(t.Context(), apitypes.DNSRequest{})
+		records, err := n.sending.DNS(t.Context(), apitypes.DNSRequest{})
 		if err != nil || records[0].Name != "hq.company.test" || records[0].Value != want {
 			t.Errorf("at %s: %v %v, want %s", listen, records[0], err, want)
 		}
@@ -148,8 +148,8 @@ func TestWhatIsAStepIsNoAlarm(t *testing.T) {
 		{"it comes to one office", &dnsCheck{mx(apitypes.RecordOK, apitypes.RecordMissing), now}, alerts.SeverityWarning},
 		{"that was long ago", &dnsCheck{mx(apitypes.RecordMissing), now.Add(-preparing)}, alerts.SeverityWarning},
 	} {
-		if s.checked.Store(c.last); s.gravity() != c.want {
-			t.Errorf("%s: %v, want %v", c.is, s.gravity(), c.want)
+		if s.checked.Store(c.last); s.Gravity() != c.want {
+			t.Errorf("%s: %v, want %v", c.is, s.Gravity(), c.want)
 		}
 	}
 }

@@ -227,7 +227,7 @@ func (d domains) unknown(a mesh.Address) (route.Resolution, bool) {
 		return route.Resolution{Kind: route.Found, Targets: []route.Target{{Recipient: transport.Recipient{Address: a.String()}}}}, true
 	}
 	x, ok := d.n.state.LocalDomain(a.Domain)
-	if !ok || d.n.elections.stateAge() > route.CurrentFor { // somebody may have the address by now
+	if !ok || d.n.elections.StateAge() > route.CurrentFor { // somebody may have the address by now
 		return route.Resolution{}, false
 	}
 	to, err := mesh.ParseAddress(d.n.state.Settings().Values[catchAllKey+x.ID.String()])

@@ -35,9 +35,9 @@ import (
 // our people who logs in at another node.
 type doors struct{ n *Node }
 
-// open lets people and foreign servers in, as the last step of the start. drain refuses new
+// Open lets people and foreign servers in, as the last step of the start. drain refuses new
 // sessions and lets those in hand finish; call it before the group is stopped, also after an error.
-func (ds doors) open(g *lifecycle.Group) (drain func(), err error) {
+func (ds doors) Open(g *lifecycle.Group) (drain func(), err error) {
 	noSMTP, err := ds.openSMTP(g)
 	if err != nil {
 		return noSMTP, err
@@ -53,14 +53,14 @@ func (ds doors) open(g *lifecycle.Group) (drain func(), err error) {
 
 // intake takes what people, programs and other servers send.
 func (ds doors) intake() *intake.Intake {
-	return ds.intakeInto(custody{lookup(ds), ds.n.queue, false})
+	return ds.IntakeInto(custody{lookup(ds), ds.n.queue, false})
 }
 
-func (ds doors) intakeInto(c custody) *intake.Intake {
+func (ds doors) IntakeInto(c custody) *intake.Intake {
 	n := ds.n
 	return intake.New(intake.Deps{
 		Now: n.now, Node: n.id, Host: func() string { return n.cfg.Host }, NewDraft: n.journal.NewDraft, Admit: n.journal.Admit,
-		Router: recallRouter{n.userData.WrapRouter(c), n}, MaySend: n.lookup.mayWrite, Random: n.env.Random,
+		Router: recallRouter{n.userData.WrapRouter(c), n}, MaySend: n.lookup.MayWrite, Random: n.env.Random,
 		History: n.history, Filter: n.filter, Ours: n.isOffice,
 	})
 }
@@ -73,7 +73,7 @@ func (ds doors) openSMTP(g *lifecycle.Group) (drain func(), err error) {
 		trusted = append(trusted, netip.MustParsePrefix(t)) // Validate has seen it
 	}
 	in := ds.intake()
-	mailTLS := n.certs.config()
+	mailTLS := n.certs.TLSConfig()
 	smtp, err := smtpd.New(smtpd.Config{Hostname: n.cfg.Host, Trusted: trusted}, smtpd.Deps{
 		Recipients: recipients{n.lookup}, Senders: senders{n.lookup}, Authenticator: authenticator{n.logins}, Failures: &n.logins.failures,
 		Intake: in,
@@ -117,7 +117,7 @@ func (ds doors) openIMAP(g *lifecycle.Group) (drain func(), err error) {
 	n := ds.n
 	imap := imapd.New(imapd.Config{}, imapd.Deps{
 		Login: n.logins.imapLogin, Failures: &n.logins.failures, Mailbox: n.mail.Mailbox,
-		MaxMessage: n.company().MaxMessageBytes, TLS: n.certs.config(), Log: n.logger("imapd"), Shared: n.sharing.IMAPMailboxes,
+		MaxMessage: n.company().MaxMessageBytes, TLS: n.certs.TLSConfig(), Log: n.logger("imapd"), Shared: n.sharing.IMAPMailboxes,
 		Sharing: sharing.ACL{State: n.state, Resolve: n.accounts.ResolveTarget, CanReceive: userdata.IsColleague,
 			SharedFolders: n.userData.SharedFolders, ShareFolder: n.userData.ShareFolder},
 		Subscriptions: sharing.Subscriptions{State: n.state, Self: n.id, Rows: n.rows, Location: subscriptionRows},
@@ -127,7 +127,7 @@ func (ds doors) openIMAP(g *lifecycle.Group) (drain func(), err error) {
 		const reason = "your account has changed; sign in again"
 		return ds.endSessions(ctx, func(user mesh.ID) { imap.EndUser(user.String(), reason) }, func() { imap.Recheck(reason) })
 	})
-	n.rollback.setCut(func() {
+	n.rollback.SetCut(func() {
 		for _, u := range n.state.Users() {
 			if u.Home == n.id {
 				imap.EndUser(u.ID.String(), "the mailboxes were reset; reconnect to resynchronize")
@@ -135,7 +135,7 @@ func (ds doors) openIMAP(g *lifecycle.Group) (drain func(), err error) {
 		}
 	})
 	ds.servePassedOn(g, serviceIMAP, func(ctx context.Context, s *link.Conn, who passedOn) error {
-		if _, err := n.mailboxes.home(ctx, who.mailbox); err != nil {
+		if _, err := n.mailboxes.Prepare(ctx, who.mailbox); err != nil {
 			return err
 		}
 		imap.Resume(imapd.Client{Conn: s, Tag: who.Tag, From: who.from},
@@ -256,7 +256,7 @@ func (ds doors) servePrograms(g *lifecycle.Group, in *intake.Intake) {
 		},
 		AddressExists: func(a mesh.Address) bool { return len(n.lookup.Resolve(a).Targets) > 0 },
 		QueueMessage: func(ctx context.Context, from mesh.Address, to []mesh.Address, body io.Reader) (string, error) {
-			if n.peers.revoked() {
+			if n.peers.IsRevoked() {
 				return "", errRevoked
 			}
 			env := &transport.Envelope{Origin: transport.OriginDevice, Helo: "localhost"}
@@ -266,7 +266,7 @@ func (ds doors) servePrograms(g *lifecycle.Group, in *intake.Intake) {
 			rcpts := make([]transport.Recipient, len(to))
 			for i, a := range to {
 				rcpts[i].Address = a.String()
-				if f := n.lookup.routing().Check(env, rcpts[i]); f != nil {
+				if f := n.lookup.Routing().Check(env, rcpts[i]); f != nil {
 					return "", f
 				}
 			}

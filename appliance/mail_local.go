@@ -107,7 +107,7 @@ func (n *Node) sendOn(ctx context.Context, env *transport.Envelope, to transport
 	env.EntryNode = n.id // other offices believe this one about no other
 	routes, inside := n.queue.Routes(), *env
 	inside.Origin = transport.OriginLocal
-	d := n.lookup.routing().Decide(&inside, []transport.Recipient{to})
+	d := n.lookup.Routing().Decide(&inside, []transport.Recipient{to})
 	if f := d.Faults[0]; f != nil {
 		return fmt.Errorf("%w: %w", rules.ErrNobody, f)
 	}

@@ -55,7 +55,7 @@ func (d lookup) resolution(r domain.Resolution) route.Resolution {
 		for _, x := range r.Recipients {
 			out.Targets = append(out.Targets, route.Target{Recipient: transport.Recipient{Mailbox: x.Mailbox, Address: x.Address, Detail: r.Detail},
 				Home: x.Home,
-				Full: !x.Mailbox.IsZero() && d.n.space.mailboxFull(x.Home, x.Mailbox)})
+				Full: !x.Mailbox.IsZero() && d.n.space.MailboxFull(x.Home, x.Mailbox)})
 		}
 	}
 	return out
@@ -74,9 +74,9 @@ func (n *Node) deliveryHome(m mesh.MailboxID) (home mesh.NodeID, version uint64,
 	return 0, 0, false
 }
 
-// routing is what a decision stands on now.
-func (d lookup) routing() route.State {
-	return route.State{View: d.n.peers.view.Load(), Lookup: d, Age: d.n.elections.stateAge()}
+// Routing is what a decision stands on now.
+func (d lookup) Routing() route.State {
+	return route.State{View: d.n.peers.View.Load(), Lookup: d, Age: d.n.elections.StateAge()}
 }
 
 // noMesh is the fault of every mail while the node belongs to no mesh.
@@ -87,7 +87,7 @@ var noMesh = transport.Faultf(451, "4.3.2", "This office does not belong to a co
 var errUnread = transport.Faultf(451, "4.3.2", "This office cannot read the company's data at the moment, try again later")
 
 func (d lookup) unfounded() error {
-	if d.n.elections.dataError() != nil {
+	if d.n.elections.DataError() != nil {
 		return errUnread
 	}
 	return noMesh
@@ -116,7 +116,7 @@ func (d recipients) Check(ctx context.Context, s *smtpd.Session, r transport.Rec
 		server = s.Remote
 	}
 	var err error
-	if f := d.routing().Check(env, r); f != nil {
+	if f := d.Routing().Check(env, r); f != nil {
 		err = f
 	} else {
 		err = d.n.domains.confirm(ctx, server, r.Path())
@@ -143,7 +143,7 @@ func (d senders) Check(_ context.Context, s *smtpd.Session, from mesh.Address, _
 	if !d.n.state.Founded() {
 		return 0, d.unfounded()
 	}
-	if d.n.peers.revoked() {
+	if d.n.peers.IsRevoked() {
 		return 0, errRevoked
 	}
 	if s.Login != nil {
@@ -169,8 +169,8 @@ func (d senders) Check(_ context.Context, s *smtpd.Session, from mesh.Address, _
 	return transport.OriginOutside, nil
 }
 
-// errHome is the answer while a home cannot be asked.
-func (d lookup) errHome(home mesh.NodeID, cause error) error {
+// ErrHome is the answer while a home cannot be asked.
+func (d lookup) ErrHome(home mesh.NodeID, cause error) error {
 	name := "another office"
 	if x, ok := d.n.state.Node(home); ok {
 		name = x.Name
@@ -179,8 +179,8 @@ func (d lookup) errHome(home mesh.NodeID, cause error) error {
 		Cause: cause}
 }
 
-// mayWrite reports whether the user who logged in may write as a.
-func (d lookup) mayWrite(user string, a mesh.Address) bool {
+// MayWrite reports whether the user who logged in may write as a.
+func (d lookup) MayWrite(user string, a mesh.Address) bool {
 	u, ok := d.n.state.Login(user)
 	return ok && sharing.CanSendFrom(d.n.state, u.ID, a)
 }
@@ -196,7 +196,7 @@ type custody struct {
 // recipient is no longer acceptable, it defers the whole message.
 func (c custody) Route(env *transport.Envelope, rcpts []transport.Recipient) (intake.Plan, *transport.Fault) {
 	routes := c.queue.Routes()
-	d := c.routing().Decide(env, sharing.AddSentCopy(c.n.state, env, rcpts))
+	d := c.Routing().Decide(env, sharing.AddSentCopy(c.n.state, env, rcpts))
 	for _, f := range d.Faults {
 		// A recipient that was fine at RCPT is not any more. Nothing is taken. The
 		// client is to try again: it is then told at RCPT, for that recipient alone.
@@ -232,12 +232,12 @@ func (p plan) Take(ctx context.Context, env *transport.Envelope, draft *log.Draf
 	return id.String(), nil
 }
 
-// resolveReport routes a report to an address for the queue.
-func (d lookup) resolveReport(env *transport.Envelope, address string) []transport.Bundle {
+// ResolveReport routes a report to an address for the queue.
+func (d lookup) ResolveReport(env *transport.Envelope, address string) []transport.Bundle {
 	if _, err := mesh.ParseAddress(address); err != nil {
 		return nil
 	}
-	return d.routing().Decide(env, []transport.Recipient{{Address: address, Notify: transport.NotifyNever}}).Bundles
+	return d.Routing().Decide(env, []transport.Recipient{{Address: address, Notify: transport.NotifyNever}}).Bundles
 }
 
 // outside returns how many addresses outside the company get a message. What goes to a
@@ -254,10 +254,10 @@ func (d lookup) outside(x route.Decision) (n int) {
 	return n
 }
 
-// next says where a waiting recipient goes by the state and view of now.
-func (d lookup) next(r *transport.Recipient) (dest transport.Destination, gone bool) {
-	dest, known := d.routing().Next(r)
-	return dest, !known && d.n.elections.stateAge() < route.CurrentFor && !d.n.reconciler.IsPendingMailbox(r.Mailbox)
+// Next says where a waiting recipient goes by the state and view of now.
+func (d lookup) Next(r *transport.Recipient) (dest transport.Destination, gone bool) {
+	dest, known := d.Routing().Next(r)
+	return dest, !known && d.n.elections.StateAge() < route.CurrentFor && !d.n.reconciler.IsPendingMailbox(r.Mailbox)
 }
 
 // ourHost reports whether a name is an office's, or in a domain of ours.

@@ -23,13 +23,13 @@ import (
 // mailboxes are those of the people who live here; moves brings them here and away.
 type mailboxes struct {
 	n     *Node
-	moves *mailboxmove.Mover
+	Moves *mailboxmove.Mover
 }
 
 func newMailboxes(n *Node) *mailboxes {
 	ms := &mailboxes{n: n}
-	ms.moves = mailboxmove.New(mailboxmove.Deps{
-		Company: n.company(), Offices: offices{n}, Store: store{n}, Machine: machine{n}, EnsureMailbox: ms.home,
+	ms.Moves = mailboxmove.New(mailboxmove.Deps{
+		Company: n.company(), Offices: offices{n}, Store: store{n}, Machine: machine{n}, EnsureMailbox: ms.Prepare,
 		TakeOver: func(ctx context.Context, m mesh.MailboxID, a mailboxmove.Arrival, version uint64, release func()) error {
 			return n.replicas.TakeOver(ctx, m, a, version, release)
 		},
@@ -53,8 +53,8 @@ func newMailboxes(n *Node) *mailboxes {
 	return ms
 }
 
-// part makes the mailboxes of people who live here.
-func (ms *mailboxes) part() Part {
+// Part makes the mailboxes of people who live here.
+func (ms *mailboxes) Part() Part {
 	changed := make(chan struct{}, 1)
 	return Part{
 		Name:        "mailboxes",
@@ -70,13 +70,13 @@ func (ms *mailboxes) part() Part {
 	}
 }
 
-// home makes the mailbox of a user who lives here, if it is not there yet. It
+// Prepare makes the mailbox of a user who lives here, if it is not there yet. It
 // returns false for a mailbox that lives elsewhere.
-func (ms *mailboxes) home(ctx context.Context, m mesh.MailboxID) (bool, error) {
+func (ms *mailboxes) Prepare(ctx context.Context, m mesh.MailboxID) (bool, error) {
 	n := ms.n
 	home, version, known := n.state.Home(m)
 	if known && home == n.id {
-		if err := ms.moves.CompleteArrival(ctx, m, version); err != nil {
+		if err := ms.Moves.CompleteArrival(ctx, m, version); err != nil {
 			return false, err
 		}
 	}
@@ -86,7 +86,7 @@ func (ms *mailboxes) home(ctx context.Context, m mesh.MailboxID) (bool, error) {
 	if !known || home != n.id {
 		return false, nil
 	}
-	ms.moves.Release(m) // held since it has left, if it was here before
+	ms.Moves.Release(m) // held since it has left, if it was here before
 	return true, n.store.Create(ctx, m, ms.epochs(version))
 }
 
@@ -105,10 +105,10 @@ func (ms *mailboxes) epochs(version uint64) uint32 {
 func (ms *mailboxes) makeMailboxes(ctx context.Context) (hasFailed bool) {
 	n := ms.n
 	for _, u := range n.state.Users() {
-		if u.Home != n.id || n.store.Has(u.Mailbox) && !ms.moves.IsIncomingCopy(u.Mailbox) {
+		if u.Home != n.id || n.store.Has(u.Mailbox) && !ms.Moves.IsIncomingCopy(u.Mailbox) {
 			continue
 		}
-		if _, err := ms.home(ctx, u.Mailbox); err != nil {
+		if _, err := ms.Prepare(ctx, u.Mailbox); err != nil {
 			if ctx.Err() != nil {
 				return true
 			}
@@ -149,9 +149,9 @@ func (ms *mailboxes) quota(m mesh.MailboxID) int64 {
 // mailboxes hold: the list is good without it.
 const sizesLimit = 2 * time.Second
 
-// sizes returns the bytes in each mailbox of the company, as far as the homes answer and
+// Sizes returns the bytes in each mailbox of the company, as far as the homes answer and
 // this node may ask them.
-func (ms *mailboxes) sizes(ctx context.Context) map[string]int64 {
+func (ms *mailboxes) Sizes(ctx context.Context) map[string]int64 {
 	if ms.n.mayAdminister() != nil {
 		all, _ := ms.sizesHere(ctx) // it has no errors
 		return all
@@ -180,9 +180,9 @@ func (ms *mailboxes) sizesHere(context.Context) (map[string]int64, error) {
 	return all, nil
 }
 
-// usage returns the size of one mailbox, or false if its home office does not respond in time.
-func (ms *mailboxes) usage(ctx context.Context, u *domain.User) (usage apitypes.MailboxUsage, ok bool) {
-	if u.Home != ms.n.id && !ms.n.peers.online(u.Home) {
+// Usage returns the size of one mailbox, or false if its home office does not respond in time.
+func (ms *mailboxes) Usage(ctx context.Context, u *domain.User) (usage apitypes.MailboxUsage, ok bool) {
+	if u.Home != ms.n.id && !ms.n.peers.IsOnline(u.Home) {
 		return usage, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, sizesLimit)
@@ -293,10 +293,10 @@ func nightsDeleted(before int, u *domain.User, known bool) int {
 // heard of a user who was restored.
 func (ms *mailboxes) removeOwnerless(ctx context.Context) error {
 	n := ms.n
-	if n.elections.stateAge() > route.CurrentFor {
+	if n.elections.StateAge() > route.CurrentFor {
 		return nil
 	}
-	was := n.record.get().OwnerlessNights
+	was := n.record.Get().OwnerlessNights
 	now := map[mesh.MailboxID]int{}
 	var over []mesh.MailboxID
 	err := n.store.Mailboxes(func(m mesh.MailboxID) bool {
@@ -318,9 +318,9 @@ func (ms *mailboxes) removeOwnerless(ctx context.Context) error {
 		if err := (store{n}).AwaitTakeover(ctx, m); err != nil {
 			return err
 		}
-		if replica, ok := ms.moves.Replicas()[m]; ok {
+		if replica, ok := ms.Moves.Replicas()[m]; ok {
 			now[m] = keptNights // the home may send it again before it removes the original
-			if err := ms.moves.DropReplica(ctx, m, replica); err != nil {
+			if err := ms.Moves.DropReplica(ctx, m, replica); err != nil {
 				n.logger("store").Warn("cannot remove the replica of a deleted user; will retry", "mailbox", m.String(), "err", err)
 			}
 			continue
@@ -336,5 +336,5 @@ func (ms *mailboxes) removeOwnerless(ctx context.Context) error {
 	if len(now)+len(was) == 0 {
 		return nil
 	}
-	return n.record.change(func(r *record) { r.OwnerlessNights = now })
+	return n.record.Update(func(r *record) { r.OwnerlessNights = now })
 }

@@ -33,7 +33,7 @@ import (
 type sending struct {
 	n        *Node
 	policies *mtasts.Finder       // of the domains that we write to
-	line     connectivity.Monitor // the way out
+	Line     connectivity.Monitor // the way out
 	origin   *sourceip.Selector   // from where mail leaves
 	look     chan struct{}        // the keys may have changed, or their records
 	checked  atomic.Pointer[dnsCheck]
@@ -64,11 +64,11 @@ func newSending(n *Node) *sending {
 		policies: mtasts.New(mtasts.Deps{LookupTXT: n.env.Resolver.LookupTXT, Transport: policies})}
 }
 
-func (s *sending) part() Part {
+func (s *sending) Part() Part {
 	return Part{
 		Name:           "sending",
 		PublicHandlers: map[string]http.Handler{"GET " + mtasts.Path: http.HandlerFunc(s.servePolicy)},
-		Ops:            []api.Route{api.DomainDNS.Handle(s.dns), api.DKIMKeys.Handle(s.list), api.RotateDKIMKeys.Handle(s.rotate)},
+		Ops:            []api.Route{api.DomainDNS.Handle(s.DNS), api.DKIMKeys.Handle(s.list), api.RotateDKIMKeys.Handle(s.rotate)},
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Values|domain.Nodes) != 0 {
 				poke(s.look)
@@ -78,14 +78,14 @@ func (s *sending) part() Part {
 	}
 }
 
-// conditions are what is wrong with the way to the Internet. waits: mail waits for it.
-func (s *sending) conditions(now time.Time, waits bool, add func(alerts.Condition)) {
+// Conditions are what is wrong with the way to the Internet. waits: mail waits for it.
+func (s *sending) Conditions(now time.Time, waits bool, add func(alerts.Condition)) {
 	if c, ok := s.origin.Condition(now); ok && s.n.state.Settings().Smarthost == "" {
-		c.Severity = min(c.Severity, s.gravity())
+		c.Severity = min(c.Severity, s.Gravity())
 		add(c)
 	}
-	if waits || s.line.IsDown() {
-		if c, ok := s.line.Condition(now, s.n.peers.sender()); ok {
+	if waits || s.Line.IsDown() {
+		if c, ok := s.Line.Condition(now, s.n.peers.Sender()); ok {
 			add(c)
 		}
 	}
@@ -111,10 +111,10 @@ func (s *sending) reach(ctx context.Context, domain string) {
 
 // watchLine has another office send while the Internet does not answer this one.
 func (s *sending) watchLine(ctx context.Context) error {
-	s.line.Watch(ctx, s.reach, func() {
-		s.n.logger("sending").Info("Internet connectivity changed", "down", s.line.IsDown())
-		s.n.peers.publishTags()
-		poke(s.n.peers.changed)
+	s.Line.Watch(ctx, s.reach, func() {
+		s.n.logger("sending").Info("Internet connectivity changed", "down", s.Line.IsDown())
+		s.n.peers.PublishTags()
+		poke(s.n.peers.Changed)
 	})
 	return nil
 }
@@ -128,7 +128,7 @@ func (s *sending) collect(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		v := s.n.peers.view.Load()
+		v := s.n.peers.View.Load()
 		if self, _ := v.Member(v.Self); (!self.Gateway || self.Offline) && route.Sender(v) == 0 {
 			continue
 		}
@@ -145,7 +145,7 @@ func (s *sending) client(to string) *smtpout.Carrier {
 	n := s.n
 	cfg := smtpout.Config{Hostname: n.cfg.Host, Port: uint16(n.cfg.SMTPOutPort)}
 	smarthost, sender := n.state.Settings().Smarthost, s.sender
-	reached := func(domain string, err error) { n.sending.line.RecordAttempt(n.now(), smarthost, domain, err) }
+	reached := func(domain string, err error) { n.sending.Line.RecordAttempt(n.now(), smarthost, domain, err) }
 	if old := n.domains.unknownTo(to); old != "" {
 		host, port := n.domains.server(old)
 		cfg.Smarthost = &smtpout.Smarthost{Host: host, Port: port}
@@ -209,21 +209,21 @@ func (s *sending) client(to string) *smtpout.Carrier {
 	return c
 }
 
-// outbound is how the mail of a node's people leaves for the Internet.
-func (s *sending) outbound(id mesh.NodeID) mesh.Outbound {
+// Outbound is how the mail of a node's people leaves for the Internet.
+func (s *sending) Outbound(id mesh.NodeID) mesh.Outbound {
 	if o := s.n.state.Settings().Values[outboundKey+id.String()]; o != "" {
 		return mesh.Outbound(o)
 	}
 	return mesh.OutboundMaster
 }
 
-// gateway reports whether a node hands mail to the Internet: only candidates have the
+// Gateway reports whether a node hands mail to the Internet: only candidates have the
 // keys that it takes.
-func (s *sending) gateway(x *domain.Node) bool {
-	return x.Candidate() && s.outbound(x.ID) != mesh.OutboundNone
+func (s *sending) Gateway(x *domain.Node) bool {
+	return x.Candidate() && s.Outbound(x.ID) != mesh.OutboundNone
 }
 
-func (s *sending) setOutbound(ctx context.Context, x *domain.Node, o mesh.Outbound) error {
+func (s *sending) SetOutbound(ctx context.Context, x *domain.Node, o mesh.Outbound) error {
 	switch o {
 	case mesh.OutboundMaster, mesh.OutboundNone:
 	case mesh.OutboundDirect:
@@ -292,8 +292,8 @@ func (s endingSource) Next(ctx context.Context) (*transport.Leg, error) {
 	return leg, err
 }
 
-// change adds to a change of the settings what concerns sending.
-func (s *sending) change(r apitypes.SettingsChange, c *domain.SetSettings) error {
+// Change adds to a change of the settings what concerns sending.
+func (s *sending) Change(r apitypes.SettingsChange, c *domain.SetSettings) error {
 	if err := s.changeSmarthost(r, c); err != nil || r.MTASTS == nil {
 		return err
 	}

@@ -21,8 +21,8 @@ import (
 // carriers carry mail onward: to mailboxes here, to other nodes and outside.
 type carriers struct{ n *Node }
 
-// part takes mail from other nodes.
-func (cs carriers) part() Part {
+// Part takes mail from other nodes.
+func (cs carriers) Part() Part {
 	return Part{
 		Name:     "relay",
 		Services: []Service{{Name: relay.Service, Serve: cs.serveRelay, RegisterEarly: true}},
@@ -30,8 +30,8 @@ func (cs carriers) part() Part {
 	}
 }
 
-// buildRelay makes both ends of the relay between nodes.
-func (cs carriers) buildRelay() {
+// BuildRelay makes both ends of the relay between nodes.
+func (cs carriers) BuildRelay() {
 	n := cs.n
 	n.relay = relay.New(relay.Deps{
 		Self: n.id,
@@ -39,7 +39,7 @@ func (cs carriers) buildRelay() {
 			if n.rollback.IsRolledBack(to) {
 				return nil, errors.New("the office is running from an older copy of its disk; mail is queued until it has resynchronized")
 			}
-			if n.space.notices.Full(to) {
+			if n.space.Notices.Full(to) {
 				return nil, errors.New("the office's disk is full; mail is queued until it reports free space")
 			}
 			c, err := n.link.Dial(ctx, to, service, link.Bulk)
@@ -50,10 +50,10 @@ func (cs carriers) buildRelay() {
 		},
 		Name:     n.nodeName,
 		Member:   func(id mesh.NodeID) bool { x, ok := n.state.Node(id); return ok && x.Member() },
-		Gateways: func() []mesh.NodeID { return route.Gateways(n.peers.view.Load(), n.peers.rank) },
+		Gateways: func() []mesh.NodeID { return route.Gateways(n.peers.View.Load(), n.peers.Rank) },
 		IsGateway: func() bool {
 			x, ok := n.state.Node(n.id)
-			return ok && n.sending.gateway(x) && !n.peers.isRelieved()
+			return ok && n.sending.Gateway(x) && !n.peers.IsRelieved()
 		},
 		// As for log-ins: a home is believed about its own people, a candidate about all.
 		LoggedIn: func(peer mesh.NodeID, address string) bool {
@@ -149,7 +149,7 @@ type homeStore struct{ n *Node }
 // yet, applies the delivery hooks and starts storing the message.
 func (h homeStore) StartDelivery(ctx context.Context, d *mailstore.Delivery) (*mailstore.Pending, error) {
 	for i := range d.Rcpts {
-		if _, err := h.n.mailboxes.home(ctx, d.Rcpts[i].Mailbox); err != nil {
+		if _, err := h.n.mailboxes.Prepare(ctx, d.Rcpts[i].Mailbox); err != nil {
 			return nil, err
 		}
 	}

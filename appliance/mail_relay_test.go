@@ -61,12 +61,12 @@ func TestAGatewayIsLostWhenItWasAwayForHoursAndAnotherWasThere(t *testing.T) {
 		n := &Node{id: self, state: domain.NewMachine()}
 		n.peers = newPeers(n)
 		ago := func(d time.Duration) time.Time { return time.Now().Add(-d) }
-		n.peers.view.Store(&mesh.View{Self: self, Members: []mesh.Member{
+		n.peers.View.Store(&mesh.View{Self: self, Members: []mesh.Member{
 			{ID: self, State: mesh.Serving, Gateway: true, Since: ago(9 * time.Hour)},
 			{ID: first, State: mesh.Unreachable, Gateway: true, Since: ago(x.away)},
 			{ID: second, State: x.otherIs, Gateway: true, Since: ago(x.other)},
 		}})
-		if lost := n.peers.gatewayLost(first); lost != x.lost {
+		if lost := n.peers.GatewayLost(first); lost != x.lost {
 			t.Errorf("%s: lost %v", name, lost)
 		}
 	}

@@ -17,14 +17,14 @@ import (
 // mailboxes: see transport/notice.
 type space struct {
 	n        *Node
-	notices  *notice.Board
+	Notices  *notice.Board
 	noticed  chan struct{} // a token: what this node says of itself may have changed
-	diskFull atomic.Bool   // as the store said last
+	DiskFull atomic.Bool   // as the store said last
 }
 
 func newSpace(n *Node) *space {
 	r := &space{n: n, noticed: make(chan struct{}, 1)}
-	r.notices = notice.New(notice.Deps{
+	r.Notices = notice.New(notice.Deps{
 		Dial: func(ctx context.Context, to mesh.NodeID, service string) (net.Conn, error) {
 			return n.link.Dial(ctx, to, service, link.Control)
 		},
@@ -33,20 +33,20 @@ func newSpace(n *Node) *space {
 	return r
 }
 
-// part tells the other nodes of full disks and mailboxes, and hears them.
-func (r *space) part() Part {
+// Part tells the other nodes of full disks and mailboxes, and hears them.
+func (r *space) Part() Part {
 	return Part{
 		Name: "notice",
 		Services: []Service{{Name: notice.Service, RegisterEarly: true, Serve: func(ctx context.Context, c *link.Conn) error {
-			return r.notices.Serve(ctx, c.Peer(), c)
+			return r.Notices.Serve(ctx, c.Peer(), c)
 		}}},
-		OnPeerUp: func(id mesh.NodeID) { r.notices.PeerUp(id) },
+		OnPeerUp: func(id mesh.NodeID) { r.Notices.PeerUp(id) },
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Homes|domain.Values|domain.Nodes) != 0 {
-				r.notify() // quotas, and who lives here
+				r.Notify() // quotas, and who lives here
 			}
 		},
-		Run: []func(context.Context) error{r.tellNotices, r.notices.Run},
+		Run: []func(context.Context) error{r.tellNotices, r.Notices.Run},
 	}
 }
 
@@ -64,10 +64,10 @@ func (r *space) heardNotice(peer mesh.NodeID, is notice.Facts) {
 	n.relay.PeerUp(peer) // it does not dial a full disk
 }
 
-// diskSpace is told by the store that the disk is full, or has room again.
-func (r *space) diskSpace(full bool) {
-	r.diskFull.Store(full)
-	r.notify()
+// DiskSpace is told by the store that the disk is full, or has room again.
+func (r *space) DiskSpace(full bool) {
+	r.DiskFull.Store(full)
+	r.Notify()
 	r.n.storage.showStore()
 	if full {
 		r.n.resend.OnDiskFull()
@@ -76,8 +76,8 @@ func (r *space) diskSpace(full bool) {
 	}
 }
 
-// notify lets tellNotices look again. It does not wait.
-func (r *space) notify() { poke(r.noticed) }
+// Notify lets tellNotices look again. It does not wait.
+func (r *space) Notify() { poke(r.noticed) }
 
 // tellNotices keeps what this node says of itself as it is, until ctx ends.
 func (r *space) tellNotices(ctx context.Context) error {
@@ -88,7 +88,7 @@ func (r *space) tellNotices(ctx context.Context) error {
 		if found {
 			room++
 		}
-		r.notices.Set(notice.Facts{Full: r.diskFull.Load(), Mailboxes: full, Room: room})
+		r.Notices.Set(notice.Facts{Full: r.DiskFull.Load(), Mailboxes: full, Room: room})
 		// The store does not know after a start what it had no room for before.
 		if first || found || !slices.Equal(before, full) {
 			r.n.queue.Room(transport.Destination{Scope: transport.ScopeLocal})
@@ -102,29 +102,29 @@ func (r *space) tellNotices(ctx context.Context) error {
 	}
 }
 
-// mailboxFull reports whether the home of a mailbox, by the domain state, says
+// MailboxFull reports whether the home of a mailbox, by the domain state, says
 // that it is over its quota. What is not known is not full.
-func (r *space) mailboxFull(home mesh.NodeID, m mesh.MailboxID) bool {
+func (r *space) MailboxFull(home mesh.NodeID, m mesh.MailboxID) bool {
 	n := r.n
 	if home == n.id {
 		return n.store != nil && n.store.IsFull(m)
 	}
-	return r.notices != nil && r.notices.MailboxFull(home, m)
+	return r.Notices != nil && r.Notices.MailboxFull(home, m)
 }
 
-// destinationFull is mailboxFull for what waits in the queue.
-func (r *space) destinationFull(d transport.Destination, m mesh.MailboxID) bool {
+// DestinationFull is mailboxFull for what waits in the queue.
+func (r *space) DestinationFull(d transport.Destination, m mesh.MailboxID) bool {
 	switch d.Scope {
 	case transport.ScopeLocal:
-		return r.mailboxFull(r.n.id, m)
+		return r.MailboxFull(r.n.id, m)
 	case transport.ScopeNode:
-		return r.mailboxFull(d.Node, m)
+		return r.MailboxFull(d.Node, m)
 	}
 	return false
 }
 
-// fullMailboxes are those that are full as their homes say, each with 0.
-func (r *space) fullMailboxes() map[mesh.MailboxID]int {
+// FullMailboxes are those that are full as their homes say, each with 0.
+func (r *space) FullMailboxes() map[mesh.MailboxID]int {
 	n := r.n
 	full := map[mesh.MailboxID]int{}
 	say := func(home mesh.NodeID, ms []mesh.MailboxID) {
@@ -134,9 +134,9 @@ func (r *space) fullMailboxes() map[mesh.MailboxID]int {
 			}
 		}
 	}
-	say(n.id, r.notices.Own().Mailboxes)
+	say(n.id, r.Notices.Own().Mailboxes)
 	for _, x := range n.state.Members() {
-		say(x.ID, r.notices.FullMailboxes(x.ID))
+		say(x.ID, r.Notices.FullMailboxes(x.ID))
 	}
 	return full
 }

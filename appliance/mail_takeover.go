@@ -12,7 +12,7 @@ import (
 // hook.
 func (s store) AwaitTakeover(ctx context.Context, m mesh.MailboxID) error {
 	if home, version, ok := s.n.state.Home(m); ok && home == s.n.id {
-		return s.n.mailboxes.moves.CompleteArrival(ctx, m, version)
+		return s.n.mailboxes.Moves.CompleteArrival(ctx, m, version)
 	}
 	return nil
 }

@@ -141,7 +141,7 @@ func (w browserMail) shared(p portal.User) (all []webmail.SharedMailbox) {
 
 // away implements webmail.Deps.Away.
 func (w browserMail) away(p portal.User) (office string, since time.Time) {
-	if m, _ := w.n.peers.view.Load().Member(p.Home); m.State == mesh.Unreachable || m.State == mesh.Left {
+	if m, _ := w.n.peers.View.Load().Member(p.Home); m.State == mesh.Unreachable || m.State == mesh.Left {
 		return w.n.state.OfficeName(p.Home), m.Since
 	}
 	return w.n.state.OfficeName(p.Home), w.n.now() // it has not been noticed yet

@@ -142,7 +142,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.listeners, n.webmail, n.mailAccess = newListeners(n), newWebmail(n), newMailAccess(n)
 	n.switchover, n.joining = newSwitchover(n)
 	n.life.SetStage("this office is starting")
-	n.peers.setPhase(mesh.Fresh)
+	n.peers.SetPhase(mesh.Fresh)
 	if n.logins, err = newLogins(n); err != nil {
 		return nil, err
 	}
@@ -206,16 +206,16 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return fmt.Errorf("create data directory: %w", err)
 	}
 	var broken error
-	if broken = n.record.open(n.env.Random); broken == nil {
-		n.id = n.record.get().Node
+	if broken = n.record.Open(n.env.Random); broken == nil {
+		n.id = n.record.Get().Node
 		broken = n.switchover.Open() // before the former company's sessions are restored
 	}
-	if err := n.certs.open(); err != nil {
+	if err := n.certs.Open(); err != nil {
 		return err
 	}
 	pages := lifecycle.NewGroup(fail)
 	defer pages.Stop()
-	pages.Go("certificate files", n.certs.watchFiles)
+	pages.Go("certificate files", n.certs.WatchFiles)
 	if err := n.servePages(pages); err != nil {
 		return err
 	}
@@ -240,7 +240,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if err := n.buildLink(socket); err != nil {
 		return err
 	}
-	n.carriers.buildRelay()
+	n.carriers.BuildRelay()
 	if err := buildPublisher(n); err != nil {
 		return err
 	}
@@ -261,8 +261,8 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if n.isArriving() {
 		return asked(n.arriveInCompany(ctx))
 	}
-	n.rollback.waitChecked(ctx)
-	if err := n.rollback.returned(ctx); err != nil {
+	n.rollback.WaitChecked(ctx)
+	if err := n.rollback.ResumeAfterRestore(ctx); err != nil {
 		return asked(fmt.Errorf("resume after restoring from a backup: %w", err))
 	}
 
@@ -272,7 +272,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	carriers.Go("housekeeping", n.storage.housekeep)
 
 	open := lifecycle.NewGroup(fail)
-	drain, err := n.listeners.open(open)
+	drain, err := n.listeners.Open(open)
 	defer func() {
 		drain()
 		open.Stop()
@@ -289,9 +289,9 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	case <-n.journal.Done():
 		err = fmt.Errorf("the store stopped: %w", n.journal.Err())
 	}
-	n.peers.leaving.Store(errors.Is(err, context.Canceled))
+	n.peers.Leaving.Store(errors.Is(err, context.Canceled))
 	n.life.SetStage("this office is stopping")
-	n.peers.setPhase(mesh.Draining)
+	n.peers.SetPhase(mesh.Draining)
 	var again *RestartError
 	if err = asked(err); errors.As(err, &again) {
 		return again

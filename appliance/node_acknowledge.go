@@ -49,11 +49,11 @@ func (n *Node) acknowledgeAlerts(ctx context.Context, r apitypes.AlertAcknowledg
 		}
 		switch c.Name {
 		case alerts.OfficeRestored:
-			if err := n.mailboxes.moves.AcknowledgeRestore(c.Subject); err != nil {
+			if err := n.mailboxes.Moves.AcknowledgeRestore(c.Subject); err != nil {
 				return count, err
 			}
 		case alerts.MeshDamaged:
-			n.rollback.acknowledgeDamage()
+			n.rollback.AcknowledgeDamage()
 		default:
 			n.alerts.Clear(c.Name, c.Subject)
 		}

@@ -92,7 +92,7 @@ func (c company) WaitUntilReady(ctx context.Context) error {
 	if err := c.n.life.WaitUntilReady(ctx); err != nil {
 		return err
 	}
-	return c.n.catchUp.wait(ctx)
+	return c.n.catchUp.Wait(ctx)
 }
 
 func (o offices) IsCandidate(id mesh.NodeID) bool { return o.n.candidate(id) }
@@ -115,7 +115,9 @@ func (c company) CheckCanAdminister() error { return c.n.mayAdminister() }
 
 // WaitUntilCaughtUp blocks until State includes every change that the mesh committed before the
 // call.
-func (c company) WaitUntilCaughtUp(ctx context.Context) error { return c.n.elections.current(ctx) }
+func (c company) WaitUntilCaughtUp(ctx context.Context) error {
+	return c.n.elections.WaitUntilCaughtUp(ctx)
+}
 
 // ChangeDetails describes, for the audit log, what e changed in the company configuration.
 func (c company) ChangeDetails(e domain.Entry) []string { return c.n.audit.Details(e) }
@@ -169,11 +171,11 @@ func (s store) Publisher() *publish.Publisher { return s.n.publisher }
 func (s store) Queue() *queue.Queue { return s.n.queue }
 
 // IsDiskFull reports whether an office has announced that its disk is full.
-func (s store) IsDiskFull(id mesh.NodeID) bool { return s.n.space.notices.Full(id) }
+func (s store) IsDiskFull(id mesh.NodeID) bool { return s.n.space.Notices.Full(id) }
 
 // FullMailboxes returns the mailboxes that their home offices report as full, as the keys of a new
 // map. The values start at 0, so that the caller can count each mailbox's waiting messages in it.
-func (s store) FullMailboxes() map[mesh.MailboxID]int { return s.n.space.fullMailboxes() }
+func (s store) FullMailboxes() map[mesh.MailboxID]int { return s.n.space.FullMailboxes() }
 
 // Name returns the name of this office.
 func (o offices) Name() string { return o.n.cfg.Name }
@@ -183,25 +185,25 @@ func (o offices) Self() mesh.NodeID { return o.n.id }
 
 // View returns a snapshot of the offices in the mesh and the status of each, as this node sees
 // them.
-func (o offices) View() *mesh.View { return o.n.peers.view.Load() }
+func (o offices) View() *mesh.View { return o.n.peers.View.Load() }
 
 // IsOnline reports whether an office is up and running, as far as this node knows. This office
 // always is.
-func (o offices) IsOnline(id mesh.NodeID) bool { return o.n.peers.online(id) }
+func (o offices) IsOnline(id mesh.NodeID) bool { return o.n.peers.IsOnline(id) }
 
 // IsReachable reports whether this node is connected to an office, directly or through another office.
 // Unlike IsOnline, it ignores whether the office is in service. This office is always reachable.
-func (o offices) IsReachable(id mesh.NodeID) bool { return o.n.peers.reached(id) }
+func (o offices) IsReachable(id mesh.NodeID) bool { return o.n.peers.IsReachable(id) }
 
 // MeshPort returns the UDP port on which an office accepts mesh traffic, or the default port if
 // that is unknown.
-func (o offices) MeshPort(id mesh.NodeID) string { return o.n.peers.meshPort(id) }
+func (o offices) MeshPort(id mesh.NodeID) string { return o.n.peers.MeshPort(id) }
 
 // IsDestinationOnline reports whether an office that can take mail for d is online. For internal mail,
 // that is the destination office. For external mail, it is any other gateway (an office that delivers
 // directly to the Internet).
 func (o offices) IsDestinationOnline(d transport.Destination) bool {
-	return o.n.peers.destinationSeen(d)
+	return o.n.peers.IsDestinationOnline(d)
 }
 
 // APIClient returns a client for another office's API that acts on behalf of the caller in ctx.
@@ -231,7 +233,7 @@ func (o offices) CallOthers(
 		if x.ID == n.id {
 			continue
 		}
-		if m, _ := n.peers.view.Load().Member(x.ID); m.State == mesh.Unreachable || m.State == mesh.Left {
+		if m, _ := n.peers.View.Load().Member(x.ID); m.State == mesh.Unreachable || m.State == mesh.Left {
 			mu.Lock()
 			unreachable = append(unreachable, x.Name)
 			mu.Unlock()
@@ -252,7 +254,7 @@ func (o offices) CallOthers(
 
 // Master returns the ID of the master office, or 0 if there is no master.
 func (o offices) Master() mesh.NodeID {
-	if e := o.n.elections.elected(); e != nil {
+	if e := o.n.elections.Election(); e != nil {
 		return e.State().Master
 	}
 	return 0
@@ -266,7 +268,7 @@ func (o offices) CallMaster(ctx context.Context, call func(context.Context, *api
 	if err := n.mayAdminister(); err != nil {
 		return false, err
 	}
-	id, err := n.elections.master(ctx)
+	id, err := n.elections.Master(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -278,7 +280,7 @@ func (o offices) CallMaster(ctx context.Context, call func(context.Context, *api
 		return true, nil
 	}
 	if err = call(ctx, n.at(ctx, master)); err == nil {
-		err = n.elections.elected().Current(ctx) // wait until the master's change is visible here
+		err = n.elections.Election().Current(ctx) // wait until the master's change is visible here
 	}
 	return false, err
 }
@@ -291,7 +293,7 @@ func (o offices) CallHome(ctx context.Context, address string, call func(context
 	u, ok := n.state.Login(address)
 	if !ok { // this office may have been offline when the user or address was added
 		limited, cancel := context.WithTimeout(ctx, companyLimit/2)
-		n.elections.current(limited)
+		n.elections.WaitUntilCaughtUp(limited)
 		cancel()
 		u, ok = n.state.Login(address)
 	}

@@ -61,7 +61,7 @@ func (sg *storage) housekeep(ctx context.Context) error {
 			if err := n.mailboxes.removeOwnerless(ctx); err != nil && ctx.Err() == nil {
 				log.Error("remove the mailboxes of deleted users", "err", err)
 			}
-			if err := n.mailboxes.moves.RemoveStaleCopies(ctx); err != nil && ctx.Err() == nil {
+			if err := n.mailboxes.Moves.RemoveStaleCopies(ctx); err != nil && ctx.Err() == nil {
 				log.Error("remove leftovers of incomplete mailbox moves", "err", err)
 			}
 		}

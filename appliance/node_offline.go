@@ -101,7 +101,7 @@ func VerifyStore(ctx context.Context, dataDir string) (VerifyResult, error) {
 	if second != nil {
 		v.Damage = append(v.Damage, FileDamage{"node.key.copy", 0, second.Error()})
 	}
-	if err := newKeeper(environment.DiskFiles(), dataDir).open(rand.Reader); err != nil {
+	if err := newKeeper(environment.DiskFiles(), dataDir).Open(rand.Reader); err != nil {
 		v.Damage = append(v.Damage, FileDamage{"node.json", 0, err.Error()})
 	}
 	if _, err := readPair(environment.DiskFiles(), filepath.Join(dataDir, "tls.pem")); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -72,9 +72,9 @@ func newKeeper(files environment.Files, dir string) *keeper {
 	return &keeper{files: files, name: filepath.Join(dir, "node.json")}
 }
 
-// open loads the record, or makes one with a random node id. It writes
+// Open loads the record, or makes one with a random node id. It writes
 // nothing: boot does.
-func (k *keeper) open(random io.Reader) error {
+func (k *keeper) Open(random io.Reader) error {
 	var rec record
 	b, err := k.files.Read(k.name)
 	switch {
@@ -117,21 +117,21 @@ func (k *keeper) open(random io.Reader) error {
 	return nil
 }
 
-// boot counts this start, durably.
-func (k *keeper) boot() error {
-	k.start = k.get().BootCount + 1
-	return k.change(func(r *record) { r.BootCount = k.start })
+// CountStart counts this start, durably.
+func (k *keeper) CountStart() error {
+	k.start = k.Get().BootCount + 1
+	return k.Update(func(r *record) { r.BootCount = k.start })
 }
 
-// get returns the record as it is now; what it refers to does not change.
-func (k *keeper) get() record {
+// Get returns the record as it is now; what it refers to does not change.
+func (k *keeper) Get() record {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.rec
 }
 
-// change alters the record and writes it.
-func (k *keeper) change(f func(*record)) error {
+// Update alters the record and writes it.
+func (k *keeper) Update(f func(*record)) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.rec.Peers = slices.Clone(k.rec.Peers) // who was given the record before may still read its peers

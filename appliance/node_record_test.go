@@ -15,18 +15,18 @@ import (
 func TestARecordThatWasHandedOutDoesNotChange(t *testing.T) {
 	k := newKeeper(environment.DiskFiles(), t.TempDir())
 	peers := []join.Peer{{ID: 7, Key: mesh.KeyHash{1}}}
-	if err := k.change(func(r *record) { r.Peers = peers }); err != nil {
+	if err := k.Update(func(r *record) { r.Peers = peers }); err != nil {
 		t.Fatal(err)
 	}
-	had := k.get()
+	had := k.Get()
 	had.Peers[0].KeyHex = "as it was" // stands for what another goroutine reads
-	if err := k.change(func(r *record) { r.BootCount++ }); err != nil {
+	if err := k.Update(func(r *record) { r.BootCount++ }); err != nil {
 		t.Fatal(err)
 	}
 	if had.Peers[0].KeyHex != "as it was" {
 		t.Error("a change wrote into a record that was handed out")
 	}
-	if now := k.get(); now.BootCount != 1 || now.Peers[0].KeyHex != peers[0].Key.String() {
+	if now := k.Get(); now.BootCount != 1 || now.Peers[0].KeyHex != peers[0].Key.String() {
 		t.Errorf("%+v", now)
 	}
 }
@@ -34,10 +34,10 @@ func TestARecordThatWasHandedOutDoesNotChange(t *testing.T) {
 func TestADamagedRecordIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	k := newKeeper(environment.DiskFiles(), dir)
-	if err := k.open(rand.Reader); err != nil {
+	if err := k.Open(rand.Reader); err != nil {
 		t.Fatal(err)
 	}
-	if err := k.change(func(r *record) {
+	if err := k.Update(func(r *record) {
 		r.BootCount, r.Member, r.Domain, r.Peers = 3, true, "company.test", []join.Peer{{ID: 7, Key: mesh.KeyHash{1}, Name: "hq"}}
 	}); err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func TestADamagedRecordIsRefused(t *testing.T) {
 		if err := os.WriteFile(k.name, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := newKeeper(environment.DiskFiles(), dir).open(rand.Reader); err == nil {
+		if err := newKeeper(environment.DiskFiles(), dir).Open(rand.Reader); err == nil {
 			t.Fatalf("with bit %d flipped at the end of %q it is taken", i%8, whole[:i/8+1])
 		}
 	}
@@ -62,7 +62,7 @@ func TestADamagedRecordIsRefused(t *testing.T) {
 	if err := os.Remove(k.name); err != nil {
 		t.Fatal(err)
 	}
-	if err := newKeeper(environment.DiskFiles(), dir).open(rand.Reader); err == nil {
+	if err := newKeeper(environment.DiskFiles(), dir).Open(rand.Reader); err == nil {
 		t.Error("a node with a key but without a record takes another id")
 	}
 }

@@ -83,7 +83,7 @@ func openReleased(t *testing.T, fixture string) *released {
 		t.Errorf("%+v %v", v, err)
 	}
 	r.node = newKeeper(environment.DiskFiles(), r.dir)
-	if err := r.node.open(rand.Reader); err != nil {
+	if err := r.node.Open(rand.Reader); err != nil {
 		t.Fatal(err)
 	}
 	for _, x := range (&backup.Store{FS: log.Disk{}, Dir: filepath.Join(r.dir, "backups")}).All() {
@@ -337,13 +337,13 @@ func (r *released) history(t *testing.T) {
 }
 
 func (r *released) publications(t *testing.T) {
-	self := r.node.get().Node
+	self := r.node.Get().Node
 	p, err := publish.New(publish.Deps{Self: self, Rows: publicationRows{r.rows}, Kinds: publications,
 		Now: func() time.Time { return r.now }, Name: mesh.NodeID.String, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, peer := range r.node.get().Peers {
+	for _, peer := range r.node.Get().Peers {
 		n := 0
 		err := p.Scan(peer.ID, userdata.BusyKind+"/", func(string, publish.Piece) error { n++; return nil })
 		if err != nil || n == 0 || p.AsOf(peer.ID).IsZero() {
@@ -430,7 +430,7 @@ func (r *released) checkBackup(t *testing.T, of mesh.NodeID, dial backup.Dial) {
 }
 
 func (r *released) peers(t *testing.T) {
-	x := r.node.get()
+	x := r.node.Get()
 	if !x.Member || len(x.Peers) != 3 || len(x.PeerPositions) != 2 {
 		t.Errorf("%+v", x)
 	}

@@ -18,30 +18,30 @@ import (
 // cfg unchanged if the configuration file sets a host name or none was saved.
 func ApplySavedHost(cfg *config.Config, env environment.Environment) *config.Config {
 	k := newKeeper(env.Files, cfg.DataDir)
-	if cfg.HasExplicitHost() || k.open(env.Random) != nil || k.get().Host == "" {
+	if cfg.HasExplicitHost() || k.Open(env.Random) != nil || k.Get().Host == "" {
 		return cfg // what is wrong with the record, Run says
 	}
-	return cfg.WithHost(k.get().Host)
+	return cfg.WithHost(k.Get().Host)
 }
 
 // firstSetup is what a node shows in a browser while it belongs to no mesh.
 type firstSetup struct {
 	n      *Node
-	access *setup.Access
+	Access *setup.Access
 	pages  *setup.Wizard
 }
 
 func newFirstSetup(n *Node) (f *firstSetup, err error) {
 	f = &firstSetup{n: n}
-	if f.access, err = setup.NewAccess(n.env.Random); err != nil {
+	if f.Access, err = setup.NewAccess(n.env.Random); err != nil {
 		return nil, err
 	}
 	d := setup.Deps{Node: struct {
 		*status.Monitor
 		*members
-	}{n.status, n.members}, Access: f.access, IsMember: func() bool { return n.record.get().Member }, CheckReady: n.life.CheckReady, Host: n.cfg.Host,
-		CancelJoin: n.members.giveUpJoin, Log: n.logger("setup"),
-		DNSRecords: n.sending.firstRecords, DisplayName: n.state.OfficeCalled}
+	}{n.status, n.members}, Access: f.Access, IsMember: func() bool { return n.record.Get().Member }, CheckReady: n.life.CheckReady, Host: n.cfg.Host,
+		CancelJoin: n.members.CancelJoin, Log: n.logger("setup"),
+		DNSRecords: n.sending.FirstRecords, DisplayName: n.state.OfficeCalled}
 	if !n.cfg.HasExplicitHost() {
 		d.SetHost = f.renameHost
 	}
@@ -57,7 +57,7 @@ func setupPart(n *Node) Part {
 		PublicHandlers: map[string]http.Handler{setup.Path: h, setup.Path + "/": h},
 		Run: []func(context.Context) error{func(context.Context) error {
 			if page := n.setup.page(); page != "" {
-				n.logger("setup").Info("this node is not set up yet: open the setup page in a browser", "page", page, "code", n.setup.access.Code)
+				n.logger("setup").Info("this node is not set up yet: open the setup page in a browser", "page", page, "code", n.setup.Access.Code)
 			}
 			return nil
 		}},
@@ -67,7 +67,7 @@ func setupPart(n *Node) Part {
 // page is where the first set-up is done, "" if it is done or has no page.
 func (f *firstSetup) page() string {
 	n := f.n
-	if n.record.get().Member || n.cfg.Listen.HTTPS == config.Off {
+	if n.record.Get().Member || n.cfg.Listen.HTTPS == config.Off {
 		return ""
 	}
 	host := n.cfg.Host // which the DNS may not know yet
@@ -98,13 +98,13 @@ func (f *firstSetup) renameHost(host string) error {
 				host)
 		}
 	}
-	if err := n.record.change(func(r *record) { r.Host = host }); err != nil {
+	if err := n.record.Update(func(r *record) { r.Host = host }); err != nil {
 		return err
 	}
 	n.life.Running.Go("rename", func(ctx context.Context) error {
 		select {
 		case <-time.After(answerFirst):
-			n.life.Running.Fail(&RestartError{access: f.access})
+			n.life.Running.Fail(&RestartError{access: f.Access})
 		case <-ctx.Done():
 		}
 		return nil

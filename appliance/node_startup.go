@@ -25,11 +25,11 @@ type starting struct{ n *Node }
 // openSelf counts this start and loads the node's key.
 func (st starting) openSelf(ctx context.Context) error {
 	n := st.n
-	if err := st.patiently(ctx, n.record.boot); err != nil {
+	if err := st.patiently(ctx, n.record.CountStart); err != nil {
 		return err
 	}
 	file := filepath.Join(n.cfg.DataDir, "node.key")
-	if n.record.get().Rejoining {
+	if n.record.Get().Rejoining {
 		if err := st.patiently(ctx, func() error { return st.forgetMesh(file) }); err != nil {
 			return err
 		}
@@ -44,7 +44,7 @@ func (st starting) openSelf(ctx context.Context) error {
 		return err
 	}
 	n.state.SetKeyring(n.keyring())
-	if created && n.record.get().Member {
+	if created && n.record.Get().Member {
 		return errors.New("this office has already joined a company, but its key is missing: restore node.key from a backup, or have an " +
 			"administrator revoke this office and then run posthouse join")
 	}
@@ -70,9 +70,9 @@ func (*RestartError) Error() string { return "Posthouse is restarting" }
 // Resume makes a new Node continue a join or setup that was interrupted by a restart. r is the error
 // that the previous Node's Run returned. Call Resume before Run.
 func (n *Node) Resume(r *RestartError) {
-	n.members.resumed = r.intent
+	n.members.Resumed = r.intent
 	if r.access != nil {
-		n.setup.access.Inherit(r.access)
+		n.setup.Access.Inherit(r.access)
 	}
 }
 
@@ -90,7 +90,7 @@ func (st starting) forgetMesh(keyFile string) error {
 	if err := identity.Renew(keyFile, n.env.Random); err != nil {
 		return err
 	}
-	return n.record.change(func(r *record) { r.Rejoining = false })
+	return n.record.Update(func(r *record) { r.Rejoining = false })
 }
 
 // A node that starts on a full disk looks again every spacePoll; on one that

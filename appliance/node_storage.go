@@ -65,12 +65,12 @@ func (sg *storage) openStore(ctx context.Context) (err error) {
 	journalOpts := journalOptions(n.cfg.DataDir, n.now())
 	journalOpts.View = n.env.ViewOptions
 	journalOpts.View.Dir = n.viewDir()
-	journalOpts.Log.FS, journalOpts.Logger, journalOpts.Space = n.env.Disk, n.logger("store"), n.space.diskSpace
+	journalOpts.Log.FS, journalOpts.Logger, journalOpts.Space = n.env.Disk, n.logger("store"), n.space.DiskSpace
 	if n.journal, err = journal.Open(ctx, journalOpts); err != nil {
 		return fmt.Errorf("open the store: %w", err)
 	}
 	storeOpts := storeOptions(n.now)
-	storeOpts.Quota, storeOpts.Self, storeOpts.FullChanged = n.mailboxes.quota, n.id, n.space.notify
+	storeOpts.Quota, storeOpts.Self, storeOpts.FullChanged = n.mailboxes.quota, n.id, n.space.Notify
 	storeOpts.Home = func(m mesh.MailboxID) (mesh.NodeID, uint64) {
 		home, version, _ := n.deliveryHome(m)
 		return home, version
@@ -89,13 +89,13 @@ func (sg *storage) openStore(ctx context.Context) (err error) {
 	n.rows = rows.New(n.journal, n.now)
 	n.parts.register()
 	n.queue = queue.New(n.journal, queueDeps(queue.Deps{
-		Self: n.id, Carrier: n.carriers.queueCarrier, Route: n.lookup.next, Full: n.space.destinationFull, Seen: n.peers.destinationSeen,
-		Resolve: n.lookup.resolveReport, Domain: route.ToDomain,
+		Self: n.id, Carrier: n.carriers.QueueCarrier, Route: n.lookup.Next, Full: n.space.DestinationFull, Seen: n.peers.IsDestinationOnline,
+		Resolve: n.lookup.ResolveReport, Domain: route.ToDomain,
 		Member: func(id mesh.NodeID) bool { x, ok := n.state.Node(id); return ok && x.Member() },
 		Host:   func() string { return n.cfg.Host }, Postmaster: sg.postmaster, Zone: n.company().TimeZone, Translate: sg.translate,
 		Foreign:  sg.foreign,
-		GiveBack: func() bool { return (n.sending.line.IsDown() || n.peers.isRelieved()) && n.peers.sender() != "" },
-		Lost:     n.peers.gatewayLost, Event: sg.mailLog, Rand: n.env.Random, Logger: n.logger("queue"),
+		GiveBack: func() bool { return (n.sending.Line.IsDown() || n.peers.IsRelieved()) && n.peers.Sender() != "" },
+		Lost:     n.peers.GatewayLost, Event: sg.mailLog, Rand: n.env.Random, Logger: n.logger("queue"),
 		Clock: queueClock{n.env.Now, n.life.Began}, Pin: n.resend.Pin,
 	}))
 	if err := n.journal.Start(ctx); err != nil {
@@ -103,7 +103,7 @@ func (sg *storage) openStore(ctx context.Context) (err error) {
 		return fmt.Errorf("open the store: %w", err)
 	}
 	sg.showStore()
-	if err := n.mailboxes.moves.Open(ctx); err != nil {
+	if err := n.mailboxes.Moves.Open(ctx); err != nil {
 		n.journal.Close()
 		return fmt.Errorf("load pending mailbox moves: %w", err)
 	}

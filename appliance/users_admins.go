@@ -22,9 +22,9 @@ import (
 // candidates, so a plain member, whose machine may be stolen, neither holds nor
 // sees one: its commands and pages say where to go instead.
 
-// adminLogin checks an administrator's password and records a wrong one. It opens nothing: the admin console
+// AuthenticateAdmin checks an administrator's password and records a wrong one. It opens nothing: the admin console
 // starts a session only if the gate admits it.
-func (lg *logins) adminLogin(ctx context.Context, name, password string, from netip.Addr) (apitypes.Actor, error) {
+func (lg *logins) AuthenticateAdmin(ctx context.Context, name, password string, from netip.Addr) (apitypes.Actor, error) {
 	n := lg.n
 	if err := n.mayAdminister(); err != nil {
 		return apitypes.Actor{}, err
@@ -50,7 +50,7 @@ func (lg *logins) adminLogin(ctx context.Context, name, password string, from ne
 			n.security.gate.Record(signin.Attempt{Account: credentials.Account{ID: a.ID, IsAdmin: true}, Protocol: signin.Admin,
 				Proof: passwordProof(""), From: from}, signin.ErrWrongPassword)
 		}
-		delayFailure(ctx, &lg.adminFailures, from, name, began, end)
+		delayFailure(ctx, &lg.AdminFailures, from, name, began, end)
 		return apitypes.Actor{}, &apitypes.Error{Kind: apitypes.Denied, Code: "login", Text: "The user name or password is incorrect.",
 			NextStep: "Administrators have a separate user name and password; a mailbox password does not work in the admin console."}
 	}
@@ -58,7 +58,7 @@ func (lg *logins) adminLogin(ctx context.Context, name, password string, from ne
 	if err != nil {
 		return apitypes.Actor{}, err
 	}
-	lg.adminFailures.Succeeded(from, name)
+	lg.AdminFailures.Succeeded(from, name)
 	who := n.accounts.SessionActor(a)
 	if !who.Valid() {
 		return apitypes.Actor{}, apitypes.Errorf(apitypes.Denied, "login.closed",
@@ -88,25 +88,25 @@ func (lg *logins) opens(ctx context.Context, u *domain.User, password string) (b
 	return lg.check.Check(ctx, credential(u), verifier, password)
 }
 
-// hasMailbox implements ui.Deps.OpenMailbox.
-func (lg *logins) hasMailbox(name string) bool {
+// IsMailbox implements ui.Deps.OpenMailbox.
+func (lg *logins) IsMailbox(name string) bool {
 	u, ok := lg.n.directories.UserByLogin(name)
 	return ok && !u.Disabled && (u.Verifier != nil || lg.n.directories.Manages(u)) // the founder's may have no password
 }
 
-// ownMailbox implements ui.Deps.AdminHasMailbox.
-func (lg *logins) ownMailbox(name string) bool {
+// AdminHasMailbox implements ui.Deps.AdminHasMailbox.
+func (lg *logins) AdminHasMailbox(name string) bool {
 	a, ok := lg.n.state.Admin(name)
 	if !ok {
 		return false
 	}
 	u := lg.n.accounts.LinkedUser(a.ID)
-	return u != nil && lg.hasMailbox(u.Address)
+	return u != nil && lg.IsMailbox(u.Address)
 }
 
-// administers implements ui.Deps.IsAdministrator. The mailbox is here: no other office is to see what
+// IsAdministrator implements ui.Deps.IsAdministrator. The mailbox is here: no other office is to see what
 // may be the administrator's password.
-func (lg *logins) administers(name string) bool {
+func (lg *logins) IsAdministrator(name string) bool {
 	_, ok := lg.n.state.Admin(name)
 	u, person := lg.n.directories.UserByLogin(name)
 	return ok && person && u.Home == lg.n.id
@@ -141,8 +141,8 @@ func (n *Node) adminNotBefore(id mesh.ID) int64 {
 	return credentials.Account{ID: id, IsAdmin: true}.Factors(n.state).NotBefore
 }
 
-// whose implements ui.Deps.SignedInUser.
-func (lg *logins) whose(r *http.Request) (portal.User, string) {
+// SignedInUser implements ui.Deps.SignedInUser.
+func (lg *logins) SignedInUser(r *http.Request) (portal.User, string) {
 	p, ok := lg.n.userData.Portal().SessionUser(r)
 	if a, is := lg.n.accounts.LinkedAdmin(p.ID); ok && is {
 		return p, a.Name

@@ -51,8 +51,8 @@ func (lg *logins) askHome(ctx context.Context, home mesh.NodeID, q passwords.Req
 	service, limit := serviceOf(signin.Protocol(q.Protocol)), passwords.ResponseTimeout
 	if isKnown {
 		limit = knownLimit
-		if service == serviceSubmission && !n.peers.destinationSeen(transport.Destination{Scope: transport.ScopeNode, Node: home}) {
-			return nil, "", n.lookup.errHome(home, nil) // this office can serve the client at once
+		if service == serviceSubmission && !n.peers.IsDestinationOnline(transport.Destination{Scope: transport.ScopeNode, Node: home}) {
+			return nil, "", n.lookup.ErrHome(home, nil) // this office can serve the client at once
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -68,12 +68,12 @@ func (lg *logins) askHome(ctx context.Context, home mesh.NodeID, q passwords.Req
 			return nil, "", transport.Faultf(454, "4.7.0",
 				"Your mailbox is hosted at %s, which runs an older version without POP3", n.nodeName(home))
 		case reply.Verdict != passwords.Busy:
-			return nil, "", n.lookup.errHome(home, err)
+			return nil, "", n.lookup.ErrHome(home, err)
 		}
 		select {
 		case <-time.After(busyPause):
 		case <-ctx.Done():
-			return nil, "", n.lookup.errHome(home, errors.New("the office is busy with other sign-ins"))
+			return nil, "", n.lookup.ErrHome(home, errors.New("the office is busy with other sign-ins"))
 		}
 	}
 }
@@ -171,7 +171,7 @@ func (p *homePolicy) Admit(q passwords.Request, appPasswordID string) error {
 // receive checks the sign-in at the start of a stream. The other office is trusted only about the client's address.
 func (lg *logins) receive(ctx context.Context, s *link.Conn, service string) (who passedOn, err error) {
 	n := lg.n
-	if err := n.catchUp.wait(ctx); err != nil {
+	if err := n.catchUp.Wait(ctx); err != nil {
 		return who, err
 	}
 	policy := &homePolicy{n: n, peer: s.Peer(), protocol: signin.Submission}

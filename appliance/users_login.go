@@ -39,8 +39,8 @@ type logins struct {
 	check    *passwords.Checker
 	server   *passwords.Server        // for users who sign in at other offices
 	failures passwords.FailureTracker // shared by all listeners of this node
-	// adminFailures is separate, because an administrator often has the name of a mailbox with another password.
-	adminFailures passwords.FailureTracker
+	// AdminFailures is separate, because an administrator often has the name of a mailbox with another password.
+	AdminFailures passwords.FailureTracker
 	turns         passwords.Limiter // for HTTP, where a client can send many requests at once
 }
 
@@ -54,7 +54,7 @@ func newLogins(n *Node) (*logins, error) {
 	lg.failures.OnFailure = func(from netip.Addr, user string, times int) {
 		n.logger("login").Warn("wrong password", "from", from.String(), "user", user, "times", times)
 	}
-	lg.adminFailures.OnFailure = lg.failures.OnFailure
+	lg.AdminFailures.OnFailure = lg.failures.OnFailure
 	lg.server.CheckDirectory = func(ctx context.Context, user mesh.ID, password string) (bool, error) {
 		u, ok := n.state.User(user)
 		if !ok {
@@ -143,11 +143,11 @@ func (lg *logins) logIn(ctx context.Context, r signin.Request) (login, error) {
 // authenticate is logIn without its effect on the delay after wrong passwords.
 func (lg *logins) authenticate(ctx context.Context, r signin.Request) (login, error) {
 	n, gate := lg.n, lg.n.security.gate
-	if err := n.catchUp.wait(ctx); err != nil {
+	if err := n.catchUp.Wait(ctx); err != nil {
 		return login{}, err
 	}
 	u, ok := n.directories.UserByLogin(r.Name)
-	if !ok && n.elections.dataError() != nil {
+	if !ok && n.elections.DataError() != nil {
 		return login{}, errUnread
 	}
 	if !ok || u.Disabled {
@@ -171,7 +171,7 @@ func (lg *logins) authenticate(ctx context.Context, r signin.Request) (login, er
 	case err != nil && !errors.Is(err, domain.ErrSealed):
 		return login{}, err
 	case u.Home == n.id && !isKnown: // it was moved here by an office that could not reseal its verifier
-		return login{}, n.lookup.errHome(u.Home, err)
+		return login{}, n.lookup.ErrHome(u.Home, err)
 	case u.Home == n.id, isKnown && gate.Permit(l.attempt) != nil:
 		return l, gate.Admit(l.attempt)
 	}
@@ -255,9 +255,9 @@ func (lg *logins) imapLogin(ctx context.Context, name, password string, from net
 		}}, nil
 	}
 	u := l.user
-	here, err := n.mailboxes.home(ctx, u.Mailbox)
+	here, err := n.mailboxes.Prepare(ctx, u.Mailbox)
 	if err == nil && !here {
-		err = n.lookup.errHome(u.Home, nil)
+		err = n.lookup.ErrHome(u.Home, nil)
 	}
 	return imapd.Account{User: u.ID.String(), LoginName: name, Mailbox: u.Mailbox, Still: lg.still(u, l.attempt),
 		Track: n.sessionTracker(signin.IMAP, u.ID, from, 0)}, err
@@ -290,8 +290,8 @@ func (d authenticator) Authenticate(ctx context.Context, name, password string, 
 	return who, nil
 }
 
-// httpLogin implements portal.Deps.Authenticate.
-func (lg *logins) httpLogin(ctx context.Context, r signin.Request) (portal.User, error) {
+// AuthenticateHTTP implements portal.Deps.Authenticate.
+func (lg *logins) AuthenticateHTTP(ctx context.Context, r signin.Request) (portal.User, error) {
 	l, err := lg.logInThrottled(ctx, r)
 	if errors.Is(err, errLogin) {
 		return portal.User{}, portal.ErrBadCredentials

@@ -61,7 +61,7 @@ func (st settings) mailServers(who string) (autoconfig.Servers, bool) {
 	if s.Host == "" {
 		s.Host = n.cfg.Host
 	}
-	s.Certificate, _ = n.certs.show(&tls.ClientHelloInfo{ServerName: s.Host}) // which knows no error
+	s.Certificate, _ = n.certs.Show(&tls.ClientHelloInfo{ServerName: s.Host}) // which knows no error
 	if !st.publicly(s.Host) {
 		s.CACert = n.state.Authority()
 	}
@@ -81,8 +81,8 @@ func (st settings) ownMailServers(address string) autoconfig.Servers {
 // authority has not signed: a public one's, or what the admin of this node has put there.
 func (st settings) publicly(host string) bool {
 	certs := st.n.certs
-	return st.n.cfg.TLS.Certificate != "" || certs.given.IsTrusted(host) || certs.public.Lookup(strings.ToLower(host)) != nil ||
-		st.common(host) && certs.common.HasPublicCertificate()
+	return st.n.cfg.TLS.Certificate != "" || certs.Uploaded.IsTrusted(host) || certs.Public.Lookup(strings.ToLower(host)) != nil ||
+		st.common(host) && certs.Shared.HasPublicCertificate()
 }
 
 // trusted reports whether programs trust the server that people are told without more ado.

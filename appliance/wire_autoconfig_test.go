@@ -41,7 +41,7 @@ func TestProgramsOfEveryDomainAreLedToTheServerAndItsAuthority(t *testing.T) {
 		}
 	}
 	w := httptest.NewRecorder()
-	n.certs.plainHTTP().ServeHTTP(w, httptest.NewRequest("GET", "http://autodiscover.second.test/autodiscover/autodiscover.xml", nil))
+	n.certs.PlainHTTP().ServeHTTP(w, httptest.NewRequest("GET", "http://autodiscover.second.test/autodiscover/autodiscover.xml", nil))
 	if to, err := w.Result().Location(); err != nil || to.Scheme != "https" || to.Hostname() != "mail.company.test" {
 		t.Errorf("without a certificate for its name Outlook is led to %d %s, %v", w.Code, to, err)
 	}

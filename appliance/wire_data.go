@@ -8,7 +8,7 @@ import (
 func newBackups(n *Node) *backup.Backups {
 	return backup.New(backup.Deps{
 		Company: n.company(), Offices: offices{n}, CheckReady: n.life.CheckReady, Journal: func() *journal.Journal { return n.journal },
-		EncodeOffice: machine{n}.office, OnChange: n.life.Changes.Send, Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.alerts,
+		EncodeOffice: machine{n}.EncodeOffice, OnChange: n.life.Changes.Send, Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.alerts,
 		Now: n.company().Now,
 		Log: n.logger("backup")})
 }

@@ -55,5 +55,5 @@ func (st settings) isTrustedHost(host string) bool {
 	if slices.ContainsFunc(own, func(name string) bool { return strings.EqualFold(name, host) }) {
 		return st.publicly(host)
 	}
-	return st.publicly(host) || st.n.certs.authority() != "" || slices.ContainsFunc(own, st.publicly)
+	return st.publicly(host) || st.n.certs.ACMEDirectory() != "" || slices.ContainsFunc(own, st.publicly)
 }

@@ -18,18 +18,18 @@ func newFailover(n *Node) *failover.Service {
 			for _, size := range sizes {
 				mailBytes += size
 			}
-			if err == nil && !n.space.diskFull.Load() {
+			if err == nil && !n.space.DiskFull.Load() {
 				freeBytes, err = n.journal.View().Free()
 			}
 			return mailBytes, freeBytes, err
 		},
 		CanElect: func() bool {
-			e := n.elections.elected()
+			e := n.elections.Election()
 			if e == nil {
 				return false
 			}
 			s := e.State()
-			return s.Master != 0 && s.Master != n.id && n.peers.reached(s.Master) || s.Reached >= s.Needs
+			return s.Master != 0 && s.Master != n.id && n.peers.IsReachable(s.Master) || s.Reached >= s.Needs
 		},
 		ConfirmPromotion: n.confirmations.Promote, Promote: n.elections.Promote,
 		HasBackups:       func() bool { return n.backups.PublicKey() != "" },

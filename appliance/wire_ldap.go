@@ -15,7 +15,7 @@ import (
 // ldapAddressBookPart serves the company address list over LDAP while the setting is on.
 func ldapAddressBookPart(n *Node) Part {
 	server := ldapd.New(ldapd.Deps{LogIn: n.logins.ldapLogin, AddressList: n.userData.AddressList, Revision: n.state.Applied,
-		TLS: n.certs.config(), Log: n.logger("ldapd")})
+		TLS: n.certs.TLSConfig(), Log: n.logger("ldapd")})
 	return Part{Name: "LDAP address book", Run: []func(context.Context) error{
 		n.optionalListener("LDAP", "listen.ldaps", n.cfg.Listen.LDAPS, settings{n}.isLDAPOn, server.Serve).Run,
 		// A session does not depend on the user's home, so it continues after a move.

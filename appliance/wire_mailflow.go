@@ -38,7 +38,7 @@ func newFilter(n *Node) *filtering.Filter {
 		},
 		CountExternal: func(env *transport.Envelope, rcpts []transport.Recipient) int {
 			l := n.lookup
-			return l.outside(l.routing().Decide(env, rcpts))
+			return l.outside(l.Routing().Decide(env, rcpts))
 		},
 		OnReject: func(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body, why *transport.Fault) {
 			n.history.Add(tracking.RejectedMessageStep(env, rcpts, body, why))

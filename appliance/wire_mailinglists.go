@@ -20,7 +20,7 @@ func newMailingLists(n *Node) *mailinglists.Service {
 		Company: n.company(), Store: listStore{store{n}}, Queue: listQueue{n}, Self: offices{n}.Self,
 		WaitUntilReady: n.company().WaitUntilReady,
 		BaseURL: func() string { // the shared host name leads to reachable offices, and outlives any one of them
-			return strings.TrimSuffix(n.members.pages(&domain.Node{Host: n.state.Settings().ClientName}), "/")
+			return strings.TrimSuffix(n.members.ConsoleURL(&domain.Node{Host: n.state.Settings().ClientName}), "/")
 		},
 		Language: func(address string) *i18n.Language {
 			if u, ok := n.state.Login(address); ok {
@@ -43,7 +43,7 @@ func (s listStore) Mailbox(ctx context.Context, m mesh.MailboxID) (*mailstore.Ma
 	if err := s.CheckStarted(); err != nil {
 		return nil, err
 	}
-	if isHome, err := s.n.mailboxes.home(ctx, m); err != nil {
+	if isHome, err := s.n.mailboxes.Prepare(ctx, m); err != nil {
 		return nil, err
 	} else if !isHome {
 		return nil, mailinglists.ErrNotHome
@@ -59,7 +59,7 @@ func listRouting() *transport.Envelope { return &transport.Envelope{Origin: tran
 
 // Check implements mailinglists.Queue: it returns the reason why mail to address would be refused, or nil.
 func (q listQueue) Check(address string) *transport.Fault {
-	return lookup(q).routing().Check(listRouting(), transport.Recipient{Address: address})
+	return lookup(q).Routing().Check(listRouting(), transport.Recipient{Address: address})
 }
 
 // HasAccepted implements mailinglists.Queue: it reports whether this office has queued a message
@@ -72,7 +72,7 @@ func (q listQueue) HasAccepted(ctx context.Context, id transport.MessageID) (boo
 // except the list's own mailbox. A message ID is queued only once.
 func (q listQueue) Send(ctx context.Context, list mesh.MailboxID, env *transport.Envelope, to []transport.Recipient, text io.Reader) error {
 	n := q.n
-	routes, decision := n.queue.Routes(), n.lookup.routing().Decide(listRouting(), to)
+	routes, decision := n.queue.Routes(), n.lookup.Routing().Decide(listRouting(), to)
 	bounces := make(map[string]string, len(to))
 	for _, r := range to {
 		bounces[r.Address] = r.Bounces

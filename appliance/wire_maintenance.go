@@ -19,9 +19,9 @@ func maintenancePart(n *Node) Part {
 	return maintenance.New(maintenance.Deps{Company: n.company(), Offices: offices{n}, CheckStarted: n.life.CheckStarted,
 		Queue:          func() maintenance.Queue { return n.queue },
 		Replicas:       n.replicas.Outgoing,
-		TransferMaster: func(ctx context.Context, to mesh.NodeID) error { return n.elections.elected().TransferTo(ctx, to) },
+		TransferMaster: func(ctx context.Context, to mesh.NodeID) error { return n.elections.Election().TransferTo(ctx, to) },
 		IsReachableMX: func(x *domain.Node) bool {
-			result, _ := n.reachability.of(x.ID)
+			result, _ := n.reachability.Of(x.ID)
 			return x.MX && result.Mail != reachability.Unreachable
 		},
 		Log: n.logger("maintenance")}).Part()
@@ -30,7 +30,7 @@ func maintenancePart(n *Node) Part {
 // CurrentView returns a snapshot of the offices in the mesh and the status of each. Unlike View, it
 // first refreshes the snapshot with every configuration change that this node has applied.
 func (o offices) CurrentView() *mesh.View {
-	o.n.peers.refreshView()
+	o.n.peers.RefreshView()
 	return o.View()
 }
 
@@ -45,9 +45,9 @@ func relieveGateways(members []mesh.Member) {
 	}
 }
 
-// isRelieved reports whether this office is in maintenance and leaves external mail to the others.
-func (ps *peers) isRelieved() bool {
-	self, _ := ps.view.Load().Member(ps.n.id)
+// IsRelieved reports whether this office is in maintenance and leaves external mail to the others.
+func (ps *peers) IsRelieved() bool {
+	self, _ := ps.View.Load().Member(ps.n.id)
 	return self.IsRelieved()
 }
 
@@ -63,7 +63,7 @@ func (c gatewayCarrier) Carry(ctx context.Context, d transport.Destination, src 
 	defer wg.Wait()
 	pull, end := context.WithCancel(ctx)
 	defer end()
-	before := c.n.peers.view.Load()
+	before := c.n.peers.View.Load()
 	isNewlyRelieved := func(m mesh.Member) bool {
 		was, _ := before.Member(m.ID)
 		return m.IsRelieved() && was.Gateway
@@ -71,7 +71,7 @@ func (c gatewayCarrier) Carry(ctx context.Context, d transport.Destination, src 
 	wg.Go(func() {
 		for {
 			changed := c.n.life.Changes.Wait()
-			if slices.ContainsFunc(c.n.peers.view.Load().Members, isNewlyRelieved) {
+			if slices.ContainsFunc(c.n.peers.View.Load().Members, isNewlyRelieved) {
 				end()
 			}
 			select {

@@ -18,7 +18,7 @@ func oldServerPart(n *Node) (Part, error) {
 		Company: n.company(), Offices: offices{n}, Store: store{n},
 		Checks: imapimport.Checks{Users: n.accounts.Users, Domains: n.domains.List, HasTrustedCertificate: settings{n}.trusted,
 			DNS: func(ctx context.Context) ([]apitypes.DNSRecord, error) {
-				return n.sending.dns(ctx, apitypes.DNSRequest{Check: true})
+				return n.sending.DNS(ctx, apitypes.DNSRequest{Check: true})
 			}},
 		Dial: n.env.DialSearch, LookupSRV: n.env.Resolver.LookupSRV, Roots: n.env.OldServerRoots, ConserveMemory: n.env.ConserveMemory,
 		DialOffice: func(ctx context.Context, office mesh.NodeID, service string) (net.Conn, error) {

@@ -26,14 +26,14 @@ import (
 
 func newOutbox(n *Node) *outbox.Outbox {
 	openOwn := func(ctx context.Context, m mesh.MailboxID) (access.Mail, error) {
-		own, err := n.mailAccess.here(ctx, m)
+		own, err := n.mailAccess.OpenLocal(ctx, m)
 		if err != nil {
 			return nil, err
 		}
 		return own, nil
 	}
 	return outbox.New(outbox.Deps{
-		Queue: outboxQueue{n, sync.OnceValue(func() *intake.Intake { return n.listeners.intakeInto(custody{n.lookup, n.queue, true}) })},
+		Queue: outboxQueue{n, sync.OnceValue(func() *intake.Intake { return n.listeners.IntakeInto(custody{n.lookup, n.queue, true}) })},
 		Rows:  func() *rows.Store { return n.rows }, Self: func() mesh.NodeID { return n.id },
 		WaitUntilReady: n.company().WaitUntilReady,
 		Mailboxes: func() (hosted []mesh.MailboxID) {
@@ -188,13 +188,13 @@ func asRecipients(addresses []string) []transport.Recipient {
 // Check implements outbox.Queue: it returns an error if the user may not send mail with the given
 // sender and recipient addresses.
 func (q outboxQueue) Check(who portal.User, from, to string) error {
-	if q.n.peers.revoked() {
+	if q.n.peers.IsRevoked() {
 		return errRevoked
 	}
 	if a, err := mesh.ParseAddress(from); err != nil || !sharing.CanSendFrom(q.n.state, who.ID, a) {
 		return transport.Faultf(553, "5.7.1", "You are not allowed to send as <%s>", from)
 	}
-	if fault := q.n.lookup.routing().Check(webmailEnvelope(who, from), transport.Recipient{Address: to}); fault != nil {
+	if fault := q.n.lookup.Routing().Check(webmailEnvelope(who, from), transport.Recipient{Address: to}); fault != nil {
 		return fault
 	}
 	return nil

@@ -47,7 +47,7 @@ func pop3Part(n *Node) Part {
 	p := &pop3Service{n: n}
 	p.server = sync.OnceValue(func() *pop3d.Server {
 		return pop3d.New(pop3d.Deps{Login: p.logIn, Failures: &n.logins.failures, Mailbox: n.mail.Mailbox, Rows: n.rows, Location: pop3Rows,
-			TLS: n.certs.config(), Log: n.logger("pop3d")})
+			TLS: n.certs.TLSConfig(), Log: n.logger("pop3d")})
 	})
 	return Part{
 		Name:     "pop3",
@@ -89,9 +89,9 @@ func (p *pop3Service) logIn(ctx context.Context, name, password string, from net
 			authproxy.Proxy(client, buffered, authproxy.Client{}, l.home, ctx.Done())
 		}}, nil
 	}
-	isHere, err := n.mailboxes.home(ctx, l.user.Mailbox)
+	isHere, err := n.mailboxes.Prepare(ctx, l.user.Mailbox)
 	if err == nil && !isHere {
-		err = n.lookup.errHome(l.user.Home, nil)
+		err = n.lookup.ErrHome(l.user.Home, nil)
 	}
 	return p.account(l.user.Mailbox, n.logins.still(l.user, l.attempt), connections.Connection{User: l.user.ID, Client: from}), err
 }
@@ -103,7 +103,7 @@ func (p *pop3Service) serveForwarded(ctx context.Context, stream *link.Conn) err
 	if err != nil {
 		return err
 	}
-	if _, err := p.n.mailboxes.home(ctx, who.mailbox); err != nil {
+	if _, err := p.n.mailboxes.Prepare(ctx, who.mailbox); err != nil {
 		return err
 	}
 	c := connections.Connection{User: who.user, Client: who.from, Via: stream.Peer()}

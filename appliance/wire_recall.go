@@ -21,7 +21,7 @@ import (
 func newRecall(n *Node) *recall.Service {
 	return recall.New(recall.Deps{
 		Company: recallCompany{offices{n}}, Rows: func() *rows.Store { return n.rows }, Mail: func() *mailstore.Store { return n.store },
-		PrepareMailbox: n.mailboxes.home, NewMessage: n.newMail,
+		PrepareMailbox: n.mailboxes.Prepare, NewMessage: n.newMail,
 		Transport:      func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
 		WaitUntilReady: n.company().WaitUntilReady,
 		Language:       n.userData.Language, Postmaster: n.storage.postmaster,

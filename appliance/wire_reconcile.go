@@ -24,12 +24,12 @@ func newReconciler(n *Node) *reconcile.Reconciler {
 		LoadPending: func() ([]byte, error) { return n.env.Files.Read(name) },
 		SavePending: func(b []byte) error { return n.env.Files.Write(name, b, 0o600) },
 		Lineage: func() mesh.ID {
-			if e := n.elections.elected(); e != nil {
+			if e := n.elections.Election(); e != nil {
 				return e.State().Authority.Lineage
 			}
 			return mesh.ID{}
 		},
-		WaitUntilCaughtUp: n.elections.current, OnReapplied: n.elections.settled,
+		WaitUntilCaughtUp: n.elections.WaitUntilCaughtUp, OnReapplied: n.elections.settled,
 		Propose: func(ctx context.Context, c *domain.Command) error {
 			c.Actor = "posthouse on " + n.cfg.Name
 			if b, ok := c.Body.(*domain.CreateUser); ok {
@@ -58,7 +58,7 @@ func reconcilePart(n *Node) Part {
 
 // settled takes commands that hold again off the list of those that were discarded.
 func (el *elections) settled(ctx context.Context, commands []mesh.ID) error {
-	e := el.elected()
+	e := el.Election()
 	if e == nil || len(commands) == 0 {
 		return nil
 	}

@@ -16,7 +16,7 @@ func newResend(n *Node) *resend.Service {
 	return resend.New(resend.Deps{
 		Company: resendCompany{recallCompany{offices{n}}}, Journal: func() *journal.Journal { return n.journal },
 		Rows: func() *rows.Store { return n.rows }, Queue: func() resend.Queue { return n.queue }, Carrier: n.carriers.carrier,
-		PrepareMailbox: n.mailboxes.home,
+		PrepareMailbox: n.mailboxes.Prepare,
 		Delivered:      func(id transport.MessageID, m mesh.MailboxID) (bool, error) { return n.store.Delivered(id, m) },
 		Transport:      func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
 		WaitUntilReady: n.company().WaitUntilReady,
@@ -32,7 +32,7 @@ func (c resendCompany) HasReplicas() bool { return replicas.IsEnabled(c.n.state)
 
 // IsCurrent implements resend.Company: it reports whether the master has recently confirmed that
 // this office's copy of the company configuration is up to date.
-func (c resendCompany) IsCurrent() bool { return c.n.elections.stateAge() <= route.CurrentFor }
+func (c resendCompany) IsCurrent() bool { return c.n.elections.StateAge() <= route.CurrentFor }
 
 // Home implements resend.Company: it returns the office that hosts a mailbox and the version number
 // of that assignment, or false if the mailbox's user is unknown or deleted.
@@ -45,8 +45,8 @@ func (c resendCompany) Address(m mesh.MailboxID) (string, bool) {
 	return u.Address, ok
 }
 
-// queueCarrier is the carrier for the queue, whose mail must not overtake a resend.
-func (cs carriers) queueCarrier(d transport.Destination) transport.Carrier {
+// QueueCarrier is the carrier for the queue, whose mail must not overtake a resend.
+func (cs carriers) QueueCarrier(d transport.Destination) transport.Carrier {
 	if d.Scope == transport.ScopeLocal || d.Scope == transport.ScopeNode {
 		return cs.n.resend.Ordered(cs.carrier(d))
 	}

@@ -9,7 +9,7 @@ import (
 func newRetention(n *Node) *retention.Service {
 	return retention.New(retention.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
 		WaitUntilReady:   n.company().WaitUntilReady,
-		Open:             n.mailAccess.here,
+		Open:             n.mailAccess.OpenLocal,
 		IsDiskFull:       func() bool { return n.journal.Full() },
 		HasNightlyImport: func(u *domain.User) bool { return imapimport.HasNightlyImport(n.state, u) },
 		Log:              n.logger("retention")})

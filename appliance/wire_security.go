@@ -28,7 +28,7 @@ func newSecurity(n *Node) *security {
 	s := &security{rules: newAccessRules(n)}
 	s.history = newSignInHistory(n)
 	s.gate = &signin.Gate{State: n.state, Now: n.now, Rules: s.rules, Record: s.history.Record}
-	s.credentials = editor.New(editor.Deps{Company: n.company(), Self: offices{n}.Self, Master: n.elections.master,
+	s.credentials = editor.New(editor.Deps{Company: n.company(), Self: offices{n}.Self, Master: n.elections.Master,
 		Log:       n.logger("credentials"),
 		Transport: func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") }})
 	s.factors = newFactors(n)

@@ -19,7 +19,7 @@ func newSnooze(n *Node) *snooze.Service {
 			return enabled
 		},
 		Open: func(ctx context.Context, m mesh.MailboxID) (access.Mail, error) {
-			own, err := n.mailAccess.here(ctx, m)
+			own, err := n.mailAccess.OpenLocal(ctx, m)
 			if err != nil {
 				return nil, err
 			}

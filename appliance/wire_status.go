@@ -16,8 +16,8 @@ import (
 func newStatus(n *Node) *status.Monitor {
 	return status.New(n.company(), offices{n}, store{n}, status.Deps{
 		Host: n.cfg.Host, StartTime: n.life.Began, NodeStatus: n.self, Alerts: n.alerts, NextChange: n.life.Changes.Wait, Log: n.logger("status"),
-		SetupPage:             func() (page, code string) { return n.setup.page(), n.setup.access.Code },
-		CollectOutboundAlerts: n.sending.conditions,
+		SetupPage:             func() (page, code string) { return n.setup.page(), n.setup.Access.Code },
+		CollectOutboundAlerts: n.sending.Conditions,
 		CollectAlerts: func(now time.Time, add func(alerts.Condition)) {
 			for _, p := range n.parts {
 				if p.Conditions != nil {
@@ -36,13 +36,13 @@ func newStatus(n *Node) *status.Monitor {
 
 // self is what this node says of itself, with Health while it does not take mail yet.
 func (n *Node) self() apitypes.Status {
-	s := apitypes.Status{Node: n.cfg.Name, Host: n.cfg.Host, State: string(*n.peers.phase.Load()), Version: n.version,
-		AsOf: n.company().Now(), UptimeSeconds: int64(time.Since(n.life.Began).Seconds()), JoinProgress: n.members.joinProgress()}
+	s := apitypes.Status{Node: n.cfg.Name, Host: n.cfg.Host, State: string(*n.peers.Phase.Load()), Version: n.version,
+		AsOf: n.company().Now(), UptimeSeconds: int64(time.Since(n.life.Began).Seconds()), JoinProgress: n.members.JoinProgress()}
 	s.JoiningCompany = n.switchover.Plan().Company
 	if ds := n.state.LocalDomains(); len(ds) > 0 {
 		s.Domain = ds[0].Name
 	} else {
-		s.Domain = n.record.get().Domain
+		s.Domain = n.record.Get().Domain
 	}
 	if err := n.life.CheckReady(); err != nil {
 		s.Health = apitypes.Health{Level: alerts.SeverityCritical.String(), Summary: sentence(err.Error())}
@@ -59,16 +59,16 @@ func (n *Node) self() apitypes.Status {
 // connections to the other offices and of the master election.
 func (o offices) RefreshMesh(now time.Time) status.MeshSnapshot {
 	n := o.n
-	n.peers.refreshView()
-	m := status.MeshSnapshot{Links: n.link.Peers(), IsRejected: n.peers.refusedByAll(), ReachableCandidate: n.elections.otherCandidate(),
-		IsUnreadable: n.elections.dataError() != nil}
-	m.HubCondition, m.Spokes = n.reachability.hub(now)
-	m.OutdatedCondition, _ = n.members.behind(now)
-	if e := n.elections.elected(); e != nil {
+	n.peers.RefreshView()
+	m := status.MeshSnapshot{Links: n.link.Peers(), IsRejected: n.peers.IsRejected(), ReachableCandidate: n.elections.ReachableCandidate(),
+		IsUnreadable: n.elections.DataError() != nil}
+	m.HubCondition, m.Spokes = n.reachability.Hub(now)
+	m.OutdatedCondition, _ = n.members.Behind(now)
+	if e := n.elections.Election(); e != nil {
 		es := e.State()
-		es.Damaged = n.rollback.reportableDamage(es.Damaged)
+		es.Damaged = n.rollback.ReportableDamage(es.Damaged)
 		if m.Election = &es; es.Stopped != "" {
-			m.FrozenCondition = n.elections.frozen(es.Stopped, now)
+			m.FrozenCondition = n.elections.Frozen(es.Stopped, now)
 		}
 	}
 	return m

@@ -59,7 +59,7 @@ func (o *joiningOffice) plan(ctx context.Context, r apitypes.BringUsersRequest) 
 	if err := n.life.CheckStarted(); err != nil {
 		return p, err
 	}
-	if *n.peers.phase.Load() != mesh.Serving || !n.record.get().Member || !n.state.Founded() || n.peers.revoked() {
+	if *n.peers.Phase.Load() != mesh.Serving || !n.record.Get().Member || !n.state.Founded() || n.peers.IsRevoked() {
 		return p, errNoOtherCompany
 	}
 	if p.Intent = intentOf(r.JoinRequest); p.Intent.Target == "" {
@@ -192,7 +192,7 @@ func (o *joiningOffice) start(ctx context.Context, r apitypes.BringUsersRequest)
 
 // awaitsAdmission reports whether the office has left its company and is still trying to reach the other one.
 func (o *joiningOffice) awaitsAdmission() bool {
-	return o.n.isArriving() && *o.n.peers.phase.Load() == mesh.Joining && !o.n.record.get().Member
+	return o.n.isArriving() && *o.n.peers.Phase.Load() == mesh.Joining && !o.n.record.Get().Member
 }
 
 // redirect continues the join at another address, because the office that took the offer may have moved or failed.

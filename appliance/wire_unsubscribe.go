@@ -17,13 +17,13 @@ func newUnsubscribe(n *Node) *unsubscribe.Service {
 
 // isOffline reports whether this office is known to have no Internet connection.
 func (n *Node) isOffline() bool {
-	m, _ := n.peers.view.Load().Member(n.id)
+	m, _ := n.peers.View.Load().Member(n.id)
 	return m.Offline
 }
 
 // onlineOffices returns the other offices that are reachable and have an Internet connection.
 func (n *Node) onlineOffices() (online []mesh.NodeID) {
-	for _, m := range n.peers.view.Load().Members {
+	for _, m := range n.peers.View.Load().Members {
 		if m.ID != n.id && m.State == mesh.Serving && !m.Offline {
 			online = append(online, m.ID)
 		}

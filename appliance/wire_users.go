@@ -16,17 +16,17 @@ import (
 
 func newAccounts(n *Node) *accounts.Accounts {
 	return accounts.New(accounts.Deps{State: n.state, Self: func() mesh.NodeID { return n.id }, APIClient: n.API,
-		HasMailbox: func(ctx context.Context, u *domain.User) (bool, error) { return n.mailboxes.moves.HasMailbox(ctx, u) },
+		HasMailbox: func(ctx context.Context, u *domain.User) (bool, error) { return n.mailboxes.Moves.HasMailbox(ctx, u) },
 		SourceOf:   func(id mesh.ID) accounts.Source { return n.directories.SourceOf(id) },
 		IsOverQuota: func(home mesh.NodeID, m mesh.MailboxID) bool {
-			return n.life.CheckReady() == nil && n.space.mailboxFull(home, m)
+			return n.life.CheckReady() == nil && n.space.MailboxFull(home, m)
 		},
-		IsOnline: n.peers.online, MailboxSizes: func(ctx context.Context) map[string]int64 { return n.mailboxes.sizes(ctx) },
+		IsOnline: n.peers.IsOnline, MailboxSizes: func(ctx context.Context) map[string]int64 { return n.mailboxes.Sizes(ctx) },
 		MailboxUsage: func(ctx context.Context, u *domain.User) (apitypes.MailboxUsage, bool) {
-			return n.mailboxes.usage(ctx, u)
+			return n.mailboxes.Usage(ctx, u)
 		},
 		CheckRehome:        replicaChecks{n}.CheckRehome,
-		CheckCanAdminister: n.mayAdminister, AuthenticateAdmin: n.logins.adminLogin, IsMailboxPassword: n.logins.opens, Propose: n.propose,
+		CheckCanAdminister: n.mayAdminister, AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.opens, Propose: n.propose,
 		NodeByName: n.nodeByName, IsForwardingBlocked: n.forwardingPolicy().Blocks,
 		ActorName: n.actor, Random: n.env.Random, Log: n.logger("accounts"), Master: offices{n}.Master, Now: n.company().Now,
 		Language: n.company().Language, ListReferences: n.listReferences, NewVerifier: n.env.NewVerifier,

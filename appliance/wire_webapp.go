@@ -21,7 +21,7 @@ import (
 func newUserData(n *Node) (*userdata.Service, error) {
 	return userdata.New(userdata.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
 		ConserveMemory: n.env.ConserveMemory,
-		Sign:           n.sign, Authenticate: n.logins.httpLogin, FindUser: n.directories.UserByLogin, OnAuthenticated: ui.MarkAuthenticated,
+		Sign:           n.sign, Authenticate: n.logins.AuthenticateHTTP, FindUser: n.directories.UserByLogin, OnAuthenticated: ui.MarkAuthenticated,
 		Gate:           n.security.gate,
 		SubmitMessage:  n.post,
 		ForwardMessage: n.sendOn, Addresses: n.references.Tracker(), Senders: n.webmail.senders,
@@ -50,7 +50,7 @@ func newUserData(n *Node) (*userdata.Service, error) {
 }
 
 func portalPart(n *Node) Part {
-	return n.userData.PortalPart(func() map[string]http.Handler { return n.catchUp.holdAll(n.parts.forOffices()) })
+	return n.userData.PortalPart(func() map[string]http.Handler { return n.catchUp.HoldAll(n.parts.forOffices()) })
 }
 
 func manualPart(n *Node) Part {
