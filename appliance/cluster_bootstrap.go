@@ -211,7 +211,8 @@ func (ms *members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 	if err != nil { // an earlier init was cut off at its very end: what it founded holds
 		return apitypes.InitResult{}, err
 	}
-	s := &domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: r.TimeZone, valueOrigins: r.AdminsFrom, part.LanguageSetting: r.Language,
+	s := &domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: r.TimeZone, valueOrigins: r.AdminsFrom,
+		part.LanguageSetting: r.Language,
 		domain.OfficeNameKey + strings.ToLower(n.cfg.Name): shown}}
 	if u, ok := n.state.Login(r.Postmaster); ok {
 		s.Postmaster = &u.ID

@@ -419,7 +419,7 @@ func (el *elections) Transfer(ctx context.Context, name string) error {
 	if err := el.n.mayAdminister(); err != nil {
 		return err
 	}
-	x, err := el.n.nodeByName(name)
+	x, err := el.n.company().NodeByName(name)
 	if err != nil {
 		return err
 	}
@@ -455,7 +455,7 @@ func (el *elections) Transfer(ctx context.Context, name string) error {
 // The choice is not saved across restarts.
 func (el *elections) Follow(_ context.Context, name string) error {
 	n := el.n
-	x, err := n.nodeByName(name)
+	x, err := n.company().NodeByName(name)
 	if err != nil {
 		return err
 	}
@@ -483,7 +483,7 @@ func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 	s := e.State()
 	ids := func(names []string) (out []mesh.NodeID, err error) {
 		for _, name := range names {
-			x, err := n.nodeByName(name)
+			x, err := n.company().NodeByName(name)
 			if err != nil {
 				return nil, err
 			}

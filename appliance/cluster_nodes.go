@@ -251,7 +251,7 @@ func (ms *members) Reject(ctx context.Context, id string) error {
 // ChangeNode changes the settings of an office, or makes it the replacement for a revoked office.
 // It implements api.ChangeNode.
 func (ms *members) ChangeNode(ctx context.Context, r apitypes.NodeChange) error {
-	x, err := ms.n.nodeByName(r.Name)
+	x, err := ms.n.company().NodeByName(r.Name)
 	if err != nil {
 		return err
 	}
@@ -370,7 +370,7 @@ func (ms *members) RevokeNode(ctx context.Context, name string) error {
 	if err := n.mayAdminister(); err != nil {
 		return err
 	}
-	x, err := n.nodeByName(name)
+	x, err := n.company().NodeByName(name)
 	if err != nil {
 		return err
 	}

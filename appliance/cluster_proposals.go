@@ -8,25 +8,52 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/election"
 	"posthouse/mesh/identity"
 )
 
-// propose gives a command to the mesh in the name of whoever asks in ctx and
-// returns when it holds here. Refusals and a missing master become *apitypes.Error.
+// propose submits a change on behalf of the caller in ctx and returns when this node has applied it. Refusals and a
+// missing master become *apitypes.Error.
 func (n *Node) propose(ctx context.Context, body domain.Body) (domain.Result, error) {
-	return n.proposeAs(ctx, cmp.Or(n.actor(ctx), "posthouse on "+n.cfg.Name), body)
+	return n.proposeAs(ctx, n.proposer(ctx), body)
+}
+
+func (n *Node) proposer(ctx context.Context) string {
+	return cmp.Or(n.company().ActorName(ctx), "posthouse on "+n.cfg.Name)
+}
+
+// Update implements part.Company.
+func (c company) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+	n := c.n
+	return setting.Updater{State: n.state, CatchUp: n.elections.WaitUntilCaughtUp,
+		Propose: func(ctx context.Context, body domain.Body, ifUnchanged []byte) (domain.Result, error) {
+			return n.proposeIf(ctx, n.proposer(ctx), body, ifUnchanged)
+		}}.Update(ctx, build)
 }
 
 var noMeshYet = &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.fresh", Text: "This office does not belong to a company yet.",
 	NextStep: "To set up a new company, run: posthouse init. If another office already runs Posthouse, run: posthouse join."}
 
-// proposeAs gives a command to the mesh and returns when it holds here.
+// proposeAs is like propose, but attributes the change to actor.
 func (n *Node) proposeAs(ctx context.Context, actor string, body domain.Body) (domain.Result, error) {
-	return n.accounts.ProposeAndFollow(ctx, body, func(ctx context.Context, body domain.Body) (domain.Result, error) {
-		return n.proposeCommand(ctx, &domain.Command{ID: identity.NewID(), Actor: actor, Body: body})
+	return n.proposeIf(ctx, actor, body, nil)
+}
+
+// proposeIf is like proposeAs, with a domain.Command.IfUnchanged for body. The commands that make stored addresses
+// follow the change have no condition.
+func (n *Node) proposeIf(ctx context.Context, actor string, body domain.Body, ifUnchanged []byte) (domain.Result, error) {
+	return n.accounts.ProposeAndFollow(ctx, body, func(ctx context.Context, b domain.Body) (domain.Result, error) {
+		c := &domain.Command{ID: identity.NewID(), Actor: actor, Body: b}
+		if b == body {
+			c.IfUnchanged = ifUnchanged
+		}
+		if err := n.state.CheckReserve(c); err != nil { // an older master does not check it
+			return domain.Result{}, refused(err)
+		}
+		return n.proposeCommand(ctx, c)
 	})
 }
 
@@ -69,15 +96,6 @@ func (n *Node) proposeCommand(ctx context.Context, c *domain.Command) (domain.Re
 	return r, refused(r.Err())
 }
 
-// actor returns who asks in ctx, as every office records it; "" where nobody does.
-func (n *Node) actor(ctx context.Context) string {
-	name := apitypes.ActorFromContext(ctx).Name
-	if name == apitypes.LocalActor { // the command line
-		name = "root on " + n.cfg.Name
-	}
-	return name
-}
-
 // refused converts a rejection by the domain state into an API error. The original text is
 // replicated state and cannot change, so it is reworded here.
 func refused(err error) error {
@@ -91,7 +109,7 @@ func refused(err error) error {
 		kind = apitypes.Denied
 	case domain.NotFound, domain.TokenUnknown:
 		kind = apitypes.NotFound
-	case domain.NameTaken, domain.Conflict, domain.InUse, domain.Founded, domain.NotPending, domain.NotFounded:
+	case domain.NameTaken, domain.Conflict, domain.InUse, domain.Founded, domain.NotPending, domain.NotFounded, domain.Stale:
 		kind = apitypes.Conflict
 	case domain.Limit:
 		kind = apitypes.Unavailable
@@ -103,15 +121,3 @@ func refused(err error) error {
 func sentence(s string) string { return apitypes.FormatSentence(s) }
 
 func (n *Node) nodeName(id mesh.NodeID) string { return n.state.NodeName(id) }
-
-func (n *Node) nodeByName(name string) (*domain.Node, error) {
-	if x, ok := n.state.NodeByName(name); ok {
-		return x, nil
-	}
-	var names []string
-	for _, x := range n.state.Members() {
-		names = append(names, x.Name)
-	}
-	return nil, apitypes.Errorf(apitypes.NotFound, "node.unknown", "There is no office named %q. Available offices: %s.", name,
-		strings.Join(names, ", "))
-}

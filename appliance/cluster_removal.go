@@ -21,7 +21,7 @@ func (ms *members) RemoveNode(ctx context.Context, name string) error {
 	if err := n.mayAdminister(); err != nil {
 		return err
 	}
-	x, err := n.nodeByName(name)
+	x, err := n.company().NodeByName(name)
 	if err != nil {
 		return err
 	}

@@ -61,8 +61,9 @@ func (r *recovery) open() {
 			}
 			return ids
 		},
-		QueryStatus: r.askStanding, LogEnd: n.journal.Applied, PublishLogEnd: n.peers.PublishTags, OnRollback: n.life.Changes.Send, NodeName: n.nodeName,
-		Logger: n.logger("mesh"),
+		QueryStatus: r.askStanding, LogEnd: n.journal.Applied, PublishLogEnd: n.peers.PublishTags, OnRollback: n.life.Changes.Send,
+		NodeName: n.nodeName,
+		Logger:   n.logger("mesh"),
 	})
 }
 

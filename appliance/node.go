@@ -20,6 +20,7 @@ import (
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/failover"
 	"posthouse/appliance/data/replicator"
@@ -46,6 +47,7 @@ import (
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
+	"posthouse/mesh/panics"
 	"posthouse/transport/link"
 )
 
@@ -134,8 +136,8 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n := &Node{cfg: cfg, env: env.WithDefaults(), version: version, state: domain.NewMachine()}
 	n.life.Began, n.record = time.Now(), newKeeper(n.env.Files, cfg.DataDir)
 	n.recentLog = logs.NewBuffer(n.env.Now)
-	n.log = slog.New(n.recentLog.Handler(env.Logger.With("node", cfg.Name).Handler()))
 	n.alerts = alerts.New(n.life.Changes.Send)
+	n.log = slog.New(panics.Watch(n.recentLog.Handler(env.Logger.With("node", cfg.Name).Handler()), task.AlertOnPanic(n.alerts)))
 	n.peers, n.elections, n.members, n.rollback, n.space = newPeers(n), newElections(n), newMembers(n), newRecovery(n), newSpace(n)
 	n.reconciler, n.reachability, n.catchUp = newReconciler(n), newReaching(n), newCatchUp(n)
 	n.lookup, n.carriers, n.domains = newLookup(n), newCarriers(n), newDomains(n)

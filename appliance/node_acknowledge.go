@@ -18,7 +18,7 @@ func acknowledgePart(n *Node) Part {
 // acknowledgeAlerts implements api.AcknowledgeAlerts.
 func (n *Node) acknowledgeAlerts(ctx context.Context, r apitypes.AlertAcknowledgment) (count int, err error) {
 	if r.Office != "" {
-		x, err := n.nodeByName(r.Office)
+		x, err := n.company().NodeByName(r.Office)
 		if err != nil {
 			return 0, err
 		}
@@ -58,7 +58,7 @@ func (n *Node) acknowledgeAlerts(ctx context.Context, r apitypes.AlertAcknowledg
 			n.alerts.Clear(c.Name, c.Subject)
 		}
 		count++
-		if err := n.audit.Record(ctx, n.actor(ctx), fmt.Sprintf("Acknowledged the alert: %s", c.Text)); err != nil {
+		if err := n.audit.Record(ctx, n.company().ActorName(ctx), fmt.Sprintf("Acknowledged the alert: %s", c.Text)); err != nil {
 			return count, err
 		}
 	}

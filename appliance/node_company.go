@@ -58,7 +58,7 @@ func companyPart(n *Node) Part {
 
 // at returns a client for another office's API that acts on behalf of the caller in ctx.
 func (n *Node) at(ctx context.Context, x *domain.Node) *api.Client {
-	return api.NewStreamClient(x.Name, n.actor(ctx),
+	return api.NewStreamClient(x.Name, n.company().ActorName(ctx),
 		func(ctx context.Context) (net.Conn, error) { return n.link.Dial(ctx, x.ID, serviceAPI, link.Control) })
 }
 
@@ -125,7 +125,7 @@ func (c company) ChangeDetails(e domain.Entry) []string { return c.n.audit.Detai
 // RecordAudit adds an audit log entry for an action that the caller in ctx performed at this
 // office.
 func (c company) RecordAudit(ctx context.Context, text string) error {
-	return c.RecordAuditAs(ctx, c.n.actor(ctx), text)
+	return c.RecordAuditAs(ctx, c.n.company().ActorName(ctx), text)
 }
 
 // RecordAuditAs is like RecordAudit, but attributes the action to actor.

@@ -11,10 +11,12 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 	"posthouse/transport/link"
 )
 
@@ -56,6 +58,8 @@ func (ps parts) listen(l *link.Endpoint) (early map[string]*link.Listener, err e
 // run starts what the parts serve and run.
 func (ps parts) run(n *Node, g *lifecycle.Group, early map[string]*link.Listener) error {
 	for _, p := range ps {
+		runner := task.Runner{Log: n.logger(p.Name), Alerts: n.alerts, Changed: n.life.Changes.Wait,
+			IsReady: func() bool { return n.life.Stage() == "" }, IsMaster: func() bool { return offices{n}.Master() == n.id }}
 		for _, s := range p.Services {
 			l := early[s.Name]
 			if l == nil {
@@ -67,7 +71,10 @@ func (ps parts) run(n *Node, g *lifecycle.Group, early map[string]*link.Listener
 			g.Go(p.Name, func(ctx context.Context) error { return n.serveStreams(ctx, l, p.Name, s.Serve) })
 		}
 		for _, f := range p.Run {
-			g.Go(p.Name, f)
+			g.Go(p.Name, func(ctx context.Context) error { return runner.Supervise(ctx, p.Name, f) })
+		}
+		for _, t := range p.Tasks {
+			g.Go(t.Name, func(ctx context.Context) error { runner.Run(ctx, t); return nil })
 		}
 	}
 	return nil
@@ -174,6 +181,9 @@ func (ps parts) forOffices() map[string]http.Handler {
 	all := ps.web()
 	for _, p := range ps {
 		maps.Copy(all, p.OfficeHandlers)
+		for _, c := range p.Calls {
+			all[c.Pattern] = c.Handler
+		}
 	}
 	return all
 }
@@ -203,7 +213,11 @@ func (n *Node) serveStreams(ctx context.Context, l *link.Listener, part string, 
 			return err
 		}
 		g.Go(part+" stream", func(ctx context.Context) error {
-			if err := serve(ctx, c); err != nil {
+			err := panics.Catch(n.logger(part), part, func() error { return serve(ctx, c) })
+			if errors.Is(err, panics.ErrRecovered) {
+				c.Close()
+			}
+			if err != nil {
 				n.logger(part).Debug("stream ended", "peer", n.nodeName(c.Peer()), "err", err)
 			}
 			return nil

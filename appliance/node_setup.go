@@ -39,7 +39,8 @@ func newFirstSetup(n *Node) (f *firstSetup, err error) {
 	d := setup.Deps{Node: struct {
 		*status.Monitor
 		*members
-	}{n.status, n.members}, Access: f.Access, IsMember: func() bool { return n.record.Get().Member }, CheckReady: n.life.CheckReady, Host: n.cfg.Host,
+	}{n.status, n.members}, Access: f.Access, IsMember: func() bool { return n.record.Get().Member }, CheckReady: n.life.CheckReady,
+		Host:       n.cfg.Host,
 		CancelJoin: n.members.CancelJoin, Log: n.logger("setup"),
 		DNSRecords: n.sending.FirstRecords, DisplayName: n.state.OfficeCalled}
 	if !n.cfg.HasExplicitHost() {

@@ -12,7 +12,7 @@ import (
 )
 
 func newConfirmations(n *Node) *confirm.Builder {
-	return confirm.New(confirm.Deps{State: n.state, NodeName: n.cfg.Name, NodeByName: n.nodeByName, IsOnline: n.peers.IsOnline,
+	return confirm.New(confirm.Deps{State: n.state, NodeName: n.cfg.Name, NodeByName: n.company().NodeByName, IsOnline: n.peers.IsOnline,
 		CheckCanAdminister: n.mayAdminister, ListReferences: n.listReferences,
 		MailboxSizes:   func(ctx context.Context) map[string]int64 { return n.mailboxes.Sizes(ctx) },
 		Administrators: n.accounts.Administrators,

@@ -21,7 +21,8 @@ func twoFactorDeps(n *Node) twofactor.Deps {
 
 // twoFactorPart serves the users' second step of signing in, and the pages on which they manage their factors.
 func twoFactorPart(n *Node) (Part, error) {
-	users := twofactor.Users{Portal: n.userData.Portal(), State: n.state, PortalUser: userdata.PortalUser, Authenticate: n.logins.AuthenticateHTTP,
+	users := twofactor.Users{Portal: n.userData.Portal(), State: n.state, PortalUser: userdata.PortalUser,
+		Authenticate: n.logins.AuthenticateHTTP,
 		SendMail: func(ctx context.Context, address, subject, text string) error {
 			return tell(ctx, n, address, subject, text)
 		}}

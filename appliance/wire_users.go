@@ -27,8 +27,8 @@ func newAccounts(n *Node) *accounts.Accounts {
 		},
 		CheckRehome:        replicaChecks{n}.CheckRehome,
 		CheckCanAdminister: n.mayAdminister, AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.opens, Propose: n.propose,
-		NodeByName: n.nodeByName, IsForwardingBlocked: n.forwardingPolicy().Blocks,
-		ActorName: n.actor, Random: n.env.Random, Log: n.logger("accounts"), Master: offices{n}.Master, Now: n.company().Now,
+		NodeByName: n.company().NodeByName, IsForwardingBlocked: n.forwardingPolicy().Blocks,
+		ActorName: n.company().ActorName, Random: n.env.Random, Log: n.logger("accounts"), Master: offices{n}.Master, Now: n.company().Now,
 		Language: n.company().Language, ListReferences: n.listReferences, NewVerifier: n.env.NewVerifier,
 		NotifyUser:      func(ctx context.Context, user, subject, text string) error { return tell(ctx, n, user, subject, text) },
 		EditCredentials: n.editCredentials, ReplaceCodeKey: func(ctx context.Context) error { return n.security.factors.ReplaceKey(ctx) }})

@@ -21,10 +21,11 @@ import (
 func newUserData(n *Node) (*userdata.Service, error) {
 	return userdata.New(userdata.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
 		ConserveMemory: n.env.ConserveMemory,
-		Sign:           n.sign, Authenticate: n.logins.AuthenticateHTTP, FindUser: n.directories.UserByLogin, OnAuthenticated: ui.MarkAuthenticated,
-		Gate:           n.security.gate,
-		SubmitMessage:  n.post,
-		ForwardMessage: n.sendOn, Addresses: n.references.Tracker(), Senders: n.webmail.senders,
+		Sign:           n.sign, Authenticate: n.logins.AuthenticateHTTP, FindUser: n.directories.UserByLogin,
+		OnAuthenticated: ui.MarkAuthenticated,
+		Gate:            n.security.gate,
+		SubmitMessage:   n.post,
+		ForwardMessage:  n.sendOn, Addresses: n.references.Tracker(), Senders: n.webmail.senders,
 		OnForwarded: func(env *transport.Envelope, st *mime.Structure, by rules.Person, to string, kept bool) {
 			n.history.Add(tracking.ForwardStep(env, st, by.Address, to, kept))
 		},
@@ -36,7 +37,8 @@ func newUserData(n *Node) (*userdata.Service, error) {
 			return n.OpenMailbox(ctx, p.ID, p.Mailbox)
 		},
 		ListQuarantined: func(ctx context.Context, p portal.User) ([]apitypes.QuarantinedMessage, []string, error) {
-			return n.queueAdmin.ListUserQuarantine(ctx, p.Mailbox, func(id mesh.NodeID) http.RoundTripper { return n.userData.Transport(id, p.Address) })
+			return n.queueAdmin.ListUserQuarantine(ctx, p.Mailbox,
+				func(id mesh.NodeID) http.RoundTripper { return n.userData.Transport(id, p.Address) })
 		},
 		ReleaseQuarantined: func(ctx context.Context, p portal.User, office, id string) error {
 			return n.queueAdmin.ReleaseForUser(ctx, p.Mailbox, p.Address, office, id,

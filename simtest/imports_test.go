@@ -221,6 +221,7 @@ func TestEveryPackageHasItsCharter(t *testing.T) {
 // shared are the packages of appliance that its capabilities may import: words, forms and rules
 // that need no node, and the pages of people.
 var shared = []string{"cluster/join", "core/api", "core/apitypes", "monitor/alerts", "core/i18n", "core/officelevel", "core/part",
+	"core/config", "core/environment", "core/lifecycle", "core/listener", "core/peer", "core/resolver", "core/setting", "core/task",
 	"core/safehttp", "data/arrival", "data/backup", "data/replicas", "data/takeover", "monitor/metrics",
 	"certs/ca", "certs/renewal", "users/references/binding", "users/references/effects",
 	"security/credentials", "security/factors", "security/signin",

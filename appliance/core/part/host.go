@@ -70,6 +70,9 @@ type Company interface {
 	// Propose submits a change and blocks until this node has applied it. The change must not be derived from
 	// a value that it overwrites; use a setting.Key or Update for that.
 	Propose(ctx context.Context, b domain.Body) (domain.Result, error)
+	// Update proposes the change that build derives from State, and calls build again if another change overwrote
+	// the same data first. See setting.Updater.Update for the contract.
+	Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error)
 	// ProposeAs is like Propose, but attributes the change to actor.
 	ProposeAs(ctx context.Context, actor string, b domain.Body) (domain.Result, error)
 	// RecordAudit adds an audit log entry for an action that affects only this office.

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/takeover"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore"
@@ -30,6 +32,8 @@ type Part struct {
 	// PublicHandlers maps http.ServeMux patterns to handlers on the HTTPS port, which is open to
 	// the Internet. Handlers for signed-in users must be wrapped by a portal.Portal.
 	PublicHandlers map[string]http.Handler
+	// Calls are the requests that only other offices can make. Each states which offices may make it.
+	Calls []peer.Endpoint
 	// OfficeHandlers maps patterns to handlers that only other offices can reach. In these
 	// handlers, apitypes.ActorFromContext returns the user on whose behalf the office is calling,
 	// or no user if the office is not trusted to act for that user.
@@ -69,8 +73,11 @@ type Part struct {
 	// the feature computes on demand. Conditions that are set and cleared by events belong in the
 	// node's alerts.Registry.
 	Conditions func(now time.Time, add func(alerts.Condition))
-	// Run holds the feature's background tasks. They start once the node has loaded the company
-	// configuration and run until ctx is done. An error stops the node.
+	// Tasks are the feature's background work. They start once the node is ready.
+	Tasks []task.Task
+	// Run holds long-running loops that do not fit a Task, such as servers. They start once the node has
+	// loaded the company configuration and run until ctx is done. An error stops the node. After a panic,
+	// the function is called again.
 	Run []func(ctx context.Context) error
 }
 
