@@ -15,7 +15,13 @@ import (
 )
 
 func (a *app) archive() *cobra.Command {
-	c := &cobra.Command{Use: "archive", Short: "Manage the tamper-evident mail archive"}
+	c := &cobra.Command{Use: "archive", Short: "Manage the tamper-evident mail archive",
+		Long: `The archive stores every message that the company sends or receives. Each record is
+numbered and includes the hash of the previous record, so changed or missing records can
+be detected. A message is stored at the office that first received it, and two master
+candidates hold copies. Every access to the archive is also recorded.`,
+		Example: `  posthouse archive on --keep 10y
+  posthouse archive search anna@company.com contract`}
 	show := func(s apitypes.Archive) error {
 		if !s.On && !a.json {
 			fmt.Fprintln(a.Out, s.DescribePolicy()+" To turn on archiving: posthouse archive on")
@@ -41,6 +47,10 @@ func (a *app) archive() *cobra.Command {
 	var r apitypes.ArchiveChange
 	var keep string
 	on := a.asks(&cobra.Command{Use: "on", Short: "Turn on archiving for new mail", Args: usage(cobra.NoArgs),
+		Long: `Turns on archiving, starting with the next message. To change the retention period or
+whether internal mail is archived, run the command again.`,
+		Example: `  posthouse archive on --keep 10y
+  posthouse archive on --outside-only`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			r.On = true
 			if keep != "" {
@@ -60,6 +70,8 @@ func (a *app) archive() *cobra.Command {
 	on.Flags().StringVar(&keep, "keep", "", "retention period, such as 10y or 90d (default: forever)")
 	on.Flags().BoolVar(&r.ExternalOnly, "outside-only", false, "archive only external mail, not mail between colleagues")
 	c.AddCommand(on, a.asks(&cobra.Command{Use: "off", Short: "Turn off archiving and keep the existing archive", Args: usage(cobra.NoArgs),
+		Long:    "Turns off archiving. Messages already archived are kept and remain searchable.",
+		Example: `  posthouse archive off`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			if _, err := api.ChangeArchive.Call(c.Context(), n, apitypes.ArchiveChange{}); err != nil {
 				return err
@@ -67,6 +79,14 @@ func (a *app) archive() *cobra.Command {
 			fmt.Fprintln(a.Out, "New mail is no longer archived. The existing archive is kept.")
 			return nil
 		})}), a.listing(&cobra.Command{Use: "status", Short: "Show the archive status of each office", Args: usage(cobra.NoArgs),
+		Long: `Shows how up to date each office's archive is, and which offices hold copies:
+
+  RECORDS          the number of records ever archived, including expired ones
+  COMPLETE-UNTIL   the time of the latest record
+  PENDING          the number of messages that are not archived yet
+  HOLDS-COPIES-OF  the offices whose archives are copied to this office`,
+		Example: `  posthouse archive status
+  posthouse archive status --json`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			s, err := api.Archive.Call(c.Context(), n)
 			if err == nil {
@@ -106,7 +126,13 @@ func archiveQuery(c *cobra.Command) func([]string) (apitypes.ArchiveSearch, erro
 const archiveShown = 1000
 
 func (a *app) searchArchive() *cobra.Command {
-	c := a.listing(&cobra.Command{Use: "search [WORD...]", Short: "Search the archive by address, text or date"})
+	c := a.listing(&cobra.Command{Use: "search [WORD...]", Short: "Search the archive by address, text or date",
+		Long: `Searches the archives of all offices for messages that contain all of the words in their
+sender, recipients, subject or body. If an office is unreachable or has been
+decommissioned, a copy of its archive is searched. Results are listed newest first and
+limited to 1000 unless --all is specified.`,
+		Example: `  posthouse archive search contract
+  posthouse archive search anna@company.com --from 2026-12-01 --to 2026-12-31`})
 	query := archiveQuery(c)
 	all := c.Flags().Bool("all", false, fmt.Sprintf("show all results, not only the newest %d", archiveShown))
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) error {
@@ -158,7 +184,10 @@ func (a *app) missingArchives(ctx context.Context, n *api.Client, silent []strin
 
 func (a *app) exportArchive() *cobra.Command {
 	c := &cobra.Command{Use: "export FILE [WORD...]", Short: "Export archived messages to an mbox file",
-		Args: usage(cobra.MinimumNArgs(1))}
+		Args: usage(cobra.MinimumNArgs(1)),
+		Long: `Exports every message that posthouse archive search --all would find to a new mbox file,
+oldest first, and reports its progress.`,
+		Example: `  posthouse archive export contracts.mbox contract --from 2026-01-01`}
 	query := archiveQuery(c)
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) (err error) {
 		r, err := query(args[1:])
@@ -209,6 +238,9 @@ func (a *app) exportArchive() *cobra.Command {
 
 func (a *app) verifyArchive() *cobra.Command {
 	return a.listing(&cobra.Command{Use: "verify", Short: "Verify that no archived message was changed or removed", Args: usage(cobra.NoArgs),
+		Long: `Reads all archives and their copies, and reports each record that was changed or is
+missing. Exits with 1 if it finds any such records.`,
+		Example: `  posthouse archive verify`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			v, err := api.VerifyArchive.Call(c.Context(), n)
 			if err == nil {

@@ -19,7 +19,14 @@ import (
 )
 
 func (a *app) backup() *cobra.Command {
-	c := &cobra.Command{Use: "backup", Short: "Back up each office's mail to another office or a folder"}
+	c := &cobra.Command{Use: "backup", Short: "Back up each office's mail to another office or a folder",
+		Long: `Every night, each office backs up its new mail and calendar data to another office or to a
+folder. The folder must be on a disk or network share that is mounted at each office.
+Backups are encrypted, so the office that stores them cannot read them. The backup key is
+shown only once and is not stored at any office.`,
+		Example: `  posthouse backup on praha
+  posthouse backup on /mnt/backup
+  posthouse backup status`}
 	show := func(s apitypes.Backup) error {
 		kept := s.LatestStored()
 		switch {
@@ -66,7 +73,24 @@ func (a *app) backup() *cobra.Command {
 	var newKey bool
 	var keep string
 	on := a.asks(&cobra.Command{Use: "on OFFICE|/FOLDER", Short: "Turn on nightly backups to an office or a folder",
-		Args: usage(cobra.RangeArgs(1, 2)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.RangeArgs(1, 2)),
+		Long: `Turns on nightly backups. OFFICE stores the backups of all other offices. The backup of
+OFFICE itself is stored at another office. Alternatively, specify a folder as an absolute
+path. Each office must have a disk or share mounted there that the posthouse user can
+write to.
+
+The first time you run the command, it shows the backup key. Nothing can be restored
+without this key. If the key is lost, use --new-key to create a new one; all mail is then
+backed up again.
+
+With --keep, the first backup of each day, week and month is kept as a restore point: by
+default 7 daily, 4 weekly and 12 monthly ones. They share unchanged files. The setting stays
+until you pass --keep again. Lower numbers and --keep=off take effect after 7 days.`,
+		Example: `  posthouse backup on praha
+  posthouse backup on /mnt/backup
+  posthouse backup on praha --keep
+  posthouse backup on praha --keep=14,8,24`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			retention, err := keepFlag(c, keep, args)
 			if err != nil {
 				return err
@@ -96,6 +120,8 @@ func (a *app) backup() *cobra.Command {
 	on.Flags().StringVar(&keep, "keep", "", "keep `DAILY,WEEKLY,MONTHLY` restore points, or off for only the latest backup")
 	on.Flags().Lookup("keep").NoOptDefVal = apitypes.ProposedRetention().String()
 	c.AddCommand(on, a.asks(&cobra.Command{Use: "off", Short: "Turn off backups and keep the existing ones", Args: usage(cobra.NoArgs),
+		Long:    "Turns off backups. Existing backups are kept and can still be restored with the key.",
+		Example: `  posthouse backup off`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			_, err := api.ChangeBackup.Call(c.Context(), n, apitypes.BackupChange{})
 			if err == nil {
@@ -103,6 +129,10 @@ func (a *app) backup() *cobra.Command {
 			}
 			return err
 		})}), a.listing(&cobra.Command{Use: "status", Short: "Show the last successful backup of each office", Args: usage(cobra.NoArgs),
+		Long: `Shows where each office's backup is stored and when it was made, including the backups
+of lost offices.`,
+		Example: `  posthouse backup status
+  posthouse backup status --json`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			s, err := api.Backup.Call(c.Context(), n)
 			if err == nil {
@@ -129,7 +159,42 @@ func withMachine(state, machine string) string {
 
 func (a *app) restore() *cobra.Command {
 	var r apitypes.RestoreRequest
-	c := &cobra.Command{Use: "restore [OFFICE]", Short: "Restore an office or its mail from a backup", Args: usage(cobra.MaximumNArgs(1))}
+	c := &cobra.Command{Use: "restore [OFFICE]", Short: "Restore an office or its mail from a backup", Args: usage(cobra.MaximumNArgs(1)),
+		Long: `To recover a lost office, run this command on an empty machine, with --from set to the
+backup folder. The machine becomes that office, with its users, passwords, settings,
+mail, calendars and contacts. If the restore is interrupted, run the same command again
+to resume.
+
+Alternatively, reassign the lost office's users to another office (posthouse node set
+--replaces) and restore there. Their old mail returns to its original folders, alongside
+any new mail and without duplicates.
+
+Users who moved to the office after its backup get their mailboxes from the newest backup
+of another office that contains them. If there is none, the command names those users and
+fails. To try again, for example with another backup disk, add --missing.
+
+With --user, restores only the items that are missing from that user's mailbox. They are
+placed in a folder named Restored. Add --message to select messages by subject or sender.
+Only the selected messages are downloaded from the backup.
+
+With --as-of, uses the newest restore point on or before that day in the company's time
+zone. With --user, the office can be omitted: the command finds the backup that held the
+mailbox on that day, even if the user has since been renamed or moved. For a deleted user,
+add --to with the user who receives the mail. Without --user, the mail that users have
+deleted since that day returns to its original folders, so the command asks first. Events
+and contacts that they have deleted come back only with --user.
+
+The command prompts for the backup key, which decrypts the mail of all offices. Enter the
+key at a master candidate. That office decrypts the backup and sends the mail to each
+user's home office. A branch-only office never needs or asks for the key.`,
+		Example: `  posthouse restore --from /mnt/backup
+  posthouse restore plzen --from /mnt/backup
+  posthouse restore plzen
+  posthouse restore plzen --missing --from /mnt/praha
+  posthouse restore --user eva@company.com --as-of 2026-12-18 --message invoice
+  posthouse restore --user jan@company.com --as-of 2026-12-18 --to eva@company.com
+  posthouse restore plzen --user eva@company.com --folder INBOX
+  posthouse restore plzen --user eva@company.com --message invoice`}
 	c.Flags().StringVar(&r.From, "from", "", "local folder to restore from (on an empty machine, the entire office is restored)")
 	c.Flags().StringVar(&r.User, "user", "",
 		"restore only this user's missing items into a folder, a calendar and an address book, each named Restored")

@@ -15,6 +15,11 @@ import (
 func (a *app) backupNow() *cobra.Command {
 	var all bool
 	c := &cobra.Command{Use: "now", Short: "Back up this office, or all offices, now", Args: usage(cobra.NoArgs),
+		Long: `Backs up this office and waits for the backup to finish. Only changes since the last
+backup are transferred. With --all, backs up every office and fails if any of them could
+not be backed up.`,
+		Example: `  posthouse backup now
+  posthouse backup now --all`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			s, err := api.Status.Call(c.Context(), n)
 			if err != nil {

@@ -98,6 +98,11 @@ func listPoints(s apitypes.Backup, office string) []listedPoint {
 
 func (a *app) backupList() *cobra.Command {
 	return a.listing(&cobra.Command{Use: "list [OFFICE]", Short: "List the restore points", Args: usage(cobra.MaximumNArgs(1)),
+		Long: `Lists the restore points of all offices, or of OFFICE. SIZE is the size of a restore from
+that point; points share files, so together they take less. A point kept as "latest" is
+replaced by the next backup.`,
+		Example: `  posthouse backup list
+  posthouse backup list plzen --json`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			s, err := api.Backup.Call(c.Context(), n)
 			if err == nil {
@@ -133,7 +138,13 @@ func (a *app) backupList() *cobra.Command {
 func (a *app) backupPrune() *cobra.Command {
 	var r apitypes.BackupPruning
 	c := a.asks(&cobra.Command{Use: "prune", Short: "Delete the restore points stored here that are no longer wanted",
-		Args: usage(cobra.NoArgs), RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
+		Args: usage(cobra.NoArgs),
+		Long: `Deletes the restore points stored at this office that exceed the --keep setting, without
+waiting for 7 days after it was lowered. Use it when the backup disk is full. It works only
+on the server that stores the backups; other offices cannot delete restore points.`,
+		Example: `  posthouse backup prune
+  posthouse backup prune --damaged`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			pruned, err := api.PruneBackups.Call(c.Context(), n, r)
 			switch {
 			case err != nil:

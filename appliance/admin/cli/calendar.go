@@ -21,8 +21,24 @@ var rooms = things[apitypes.Room]{"room", "rooms", api.Rooms.Call, "ADDRESS NAME
 	}}
 
 func (a *app) room() *cobra.Command {
-	c := &cobra.Command{Use: "room", Short: "Manage bookable rooms and equipment"}
-	c.AddCommand(rooms.list(a), rooms.show(a))
+	c := &cobra.Command{Use: "room", Short: "Manage bookable rooms and equipment",
+		Long: `Users book a room by inviting its address to a meeting from any calendar app. The room's
+home office handles requests in the order they arrive, so a room is never double-booked.
+While the home office is unreachable, requests are queued and answered later.
+
+Only the first date of a recurring meeting must lie within the room's horizon. The room
+declines the dates on which it is taken and books the rest.`,
+		Example: `  posthouse room list
+  posthouse room add big@company.com --home hq --name 'Big room' --capacity 12`}
+	c.AddCommand(withHelp(rooms.list(a),
+		`Lists rooms and equipment with their home office and capacity. DAYS-AHEAD is how many days
+in advance an event, or the first date of a series, can be booked. GROUP is the group that
+is allowed to book the room.`,
+		`  posthouse room list
+  posthouse room list --json`),
+		withHelp(rooms.show(a),
+			"Shows a room's details. You can omit the domain from the address.",
+			`  posthouse room show big`))
 	var (
 		name, home, horizon, group string
 		capacity                   int
@@ -55,6 +71,8 @@ func (a *app) room() *cobra.Command {
 		return r, nil
 	}
 	add := flags(&cobra.Command{Use: "add ADDRESS", Short: "Add a room or a piece of equipment",
+		Long: `Creates a room or, with --thing, a piece of equipment such as a car or a projector.
+Everyone in the company can book it, unless --group restricts booking to one group.`,
 		Example: "  posthouse room add big@company.com --home hq --name 'Big room' --capacity 12",
 		Args:    usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			r, err := change(c, args[0])
@@ -71,6 +89,10 @@ func (a *app) room() *cobra.Command {
 	add.Flags().StringVar(&home, "home", "", "home office, which handles the bookings (default: this office)")
 	add.Flags().BoolVar(&thing, "thing", false, "add equipment, such as a car or a projector, instead of a room")
 	c.AddCommand(add, flags(&cobra.Command{Use: "set ADDRESS", Short: "Change a room's settings", Args: usage(cobra.ExactArgs(1)),
+		Long: `Changes the specified settings of a room and leaves the others unchanged. Existing
+bookings are kept.`,
+		Example: `  posthouse room set big@company.com --capacity 14 --horizon 90d
+  posthouse room set big@company.com --group board@company.com`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			r, err := change(c, args[0])
 			if err != nil {
@@ -82,14 +104,21 @@ func (a *app) room() *cobra.Command {
 			}
 			fmt.Fprintf(a.Out, "Updated %s.\n", x.Address)
 			return nil
-		})}), a.asks(a.remove("ADDRESS", "Delete a room (can be undone for 30 days)",
-		"Deleted %[1]s. It can no longer be booked.\nTo undo this within 30 days: posthouse user restore %[1]s\n", api.DeleteRoom.Do)))
+		})}), a.asks(withHelp(a.remove("ADDRESS", "Delete a room (can be undone for 30 days)",
+		"Deleted %[1]s. It can no longer be booked.\nTo undo this within 30 days: posthouse user restore %[1]s\n", api.DeleteRoom.Do),
+		`Deletes a room. Organizers who invite it are told that the address does not exist. To
+undo this within 30 days, run posthouse user restore.`,
+		`  posthouse room delete big@company.com`)))
 	return c
 }
 
 // calendar is what administrators do with people's calendars.
 func (a *app) calendar() *cobra.Command {
-	c := &cobra.Command{Use: "calendar", Short: "Manage calendar and address book sharing"}
+	c := &cobra.Command{Use: "calendar", Short: "Manage calendar and address book sharing",
+		Long: `Calendars and address books can be shared with colleagues at any office. They appear
+next to the colleague's own calendars and address books.`,
+		Example: `  posthouse calendar share anna@company.com petr@company.com
+  posthouse calendar unshare anna@company.com petr@company.com`}
 	var calendar string
 	var write bool
 	share := func(use, short string, access func() string, said string) *cobra.Command {
@@ -105,24 +134,35 @@ func (a *app) calendar() *cobra.Command {
 		x.Flags().StringVar(&calendar, "calendar", "", "name of the calendar or address book (default: the owner's main calendar)")
 		return x
 	}
-	add := share("share", "Share a user's calendar with a colleague", func() string {
+	add := withHelp(share("share", "Share a user's calendar with a colleague", func() string {
 		if write {
 			return apitypes.AccessWrite
 		}
 		return apitypes.AccessRead
-	}, "%s now has access to %s's calendar.\n")
+	}, "%s now has access to %s's calendar.\n"),
+		`Shares one of OWNER's calendars with COLLEAGUE. Access is read-only unless --write is
+specified.`,
+		`  posthouse calendar share anna@company.com petr@company.com
+  posthouse calendar share anna@company.com petr@company.com --calendar Contacts --write`)
 	add.Long = "Share a user's calendar with a colleague.\n\n" +
 		"The colleague sees only the times of private events and tasks,\nand cannot change, delete or create them."
 	add.Flags().BoolVar(&write, "write", false, "allow the colleague to make changes, except to private events and tasks")
-	c.AddCommand(add, share("unshare", "Stop sharing a calendar with a colleague", func() string {
-		return apitypes.AccessNone
-	}, "%s no longer has access to %s's calendar.\n"))
+	c.AddCommand(add,
+		withHelp(share("unshare", "Stop sharing a calendar with a colleague", func() string {
+			return apitypes.AccessNone
+		}, "%s no longer has access to %s's calendar.\n"),
+			"Stops sharing one of OWNER's calendars with COLLEAGUE.",
+			`  posthouse calendar unshare anna@company.com petr@company.com`))
 	return c
 }
 
 func (a *app) freebusy() *cobra.Command {
 	var from, to string
 	c := a.listing(&cobra.Command{Use: "freebusy ADDRESS", Short: "Show free/busy information for a user or room",
+		Long: `Shows when a user or room is busy, based on the information available at this office. If
+the home office is unreachable, shows the cached information and when it was last
+updated. The JSON output has the fields busy (start, end, type), as_of, until and
+reachable.`,
 		Example: "  posthouse freebusy anna@company.com --from 2027-01-11 --to 2027-01-15",
 		Args:    usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			now := time.Now()

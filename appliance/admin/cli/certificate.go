@@ -14,9 +14,28 @@ import (
 )
 
 func (a *app) certificate() *cobra.Command {
-	c := &cobra.Command{Use: "certificate", Short: "Manage TLS certificates from a commercial CA"}
+	c := &cobra.Command{Use: "certificate", Short: "Manage TLS certificates from a commercial CA",
+		Long: `Each office serves an automatic certificate to browsers and mail clients, unless you
+install one from a commercial CA.
+
+Installing a certificate at a branch-only office requires confirmation. If that machine is
+stolen, the thief can use the private key to impersonate every host name in the
+certificate.`,
+		Example: `  posthouse certificate list
+  posthouse certificate set company.crt company.key`}
 	list := a.listing(&cobra.Command{Use: "list", Short: "List the certificate that each office serves",
-		Args: usage(cobra.NoArgs), RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
+		Args: usage(cobra.NoArgs),
+		Long: `Lists the certificate that each office serves to browsers and mail clients. The SOURCE
+column shows:
+
+  automatic      obtained by Posthouse automatically
+  given          installed by an administrator, in the admin console or with
+                 posthouse certificate set
+  configuration  read from the files under [tls] in the office's configuration file;
+                 these files take precedence`,
+		Example: `  posthouse certificate list
+  posthouse certificate list --json`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			s, err := api.Certificates.Call(c.Context(), n)
 			if err != nil {
 				return err
@@ -38,6 +57,10 @@ func (a *app) certificate() *cobra.Command {
 			})
 		})})
 	remove := a.asks(&cobra.Command{Use: "remove [OFFICE...]", Short: "Switch back to the automatic certificate",
+		Long: `Deletes the installed certificate and its private key from this office, or from the
+specified offices. Those offices then serve the automatic certificate.`,
+		Example: `  posthouse certificate remove
+  posthouse certificate remove hq praha --yes`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			err := api.RemoveCertificate.Do(c.Context(), n, args)
 			if err == nil {
@@ -52,7 +75,21 @@ func (a *app) certificate() *cobra.Command {
 func (a *app) setCertificate() *cobra.Command {
 	var r apitypes.CertificateFiles
 	var dry bool
-	c := a.asks(a.listing(&cobra.Command{Use: "set [FILE...]", Short: "Install a certificate and its private key"}))
+	c := a.asks(a.listing(&cobra.Command{Use: "set [FILE...]", Short: "Install a certificate and its private key",
+		Long: `Installs a certificate at this office, or at the offices specified with --office. The
+certificate, its chain and its private key can be in any order, in PEM, PKCS #12 (.pfx)
+or PKCS #7 (.p7b) files. For encrypted files, enter the password at the prompt or pass it
+as one line on standard input. The command prints the names and offices that the
+certificate covers. The certificate takes effect immediately, without a restart.
+
+Without FILE, uses the certificate already installed at this office. This lets you copy it
+to an office that was unreachable earlier.
+
+If a file is invalid, nothing is changed. The private key is not included in backups, so
+keep the files.`,
+		Example: `  posthouse certificate set company.pfx --dry-run
+  posthouse certificate set company.crt chain.crt company.key --office hq,praha
+  posthouse certificate set --office praha`}))
 	c.Flags().StringSliceVar(&r.Offices, "office", nil, "offices at which to install the certificate (default: this office)")
 	c.Flags().BoolVar(&dry, "dry-run", false, "show the names and offices that the certificate covers, without installing it")
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) error {

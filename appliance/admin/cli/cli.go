@@ -2,6 +2,9 @@
 // package api on the local node through its control socket, and prints the results; the operations
 // themselves are implemented by the node. Every command that lists something supports --json, and
 // exit codes follow sysexits.h. The main package in cmd/posthouse calls Main.
+//
+// A command is built, with its help and examples, in the file of its topic. One AddCommand line attaches it to
+// its parent, or to the root in newRoot. make docs regenerates the command reference.
 package cli
 
 import (
@@ -178,11 +181,33 @@ Some checks also use these exit codes:
 		a.archive(), a.backup(), a.restore(), a.move(), a.withFileImport(a.imports()), a.export(),
 		a.node(), a.token(), a.mesh(), a.settings(), a.store(), a.doctor(),
 		a.replica(), a.update(), a.sendmail(), a.demo(), documents(), a.printVersion())
-	root.AddCommand(a.signIns(), a.domain(), a.merge(), a.certificate(), a.dkim(), a.access(), a.sso())
-	root.AddCommand(a.retention())
+	root.AddCommand(a.signIns(), a.domain(), a.merge(), a.certificate(), a.dkim(), a.access(), a.sso(), a.retention())
 	root.AddCommand(a.searchLog(), a.connection(), a.diskSpace(), a.logo(), a.readManual())
-	fill(root)
+	rejectUnknownCommands(root)
 	return root
+}
+
+// withHelp sets the long description and the examples of a command that a shared constructor has built.
+func withHelp(c *cobra.Command, long, example string) *cobra.Command {
+	c.Long, c.Example = long, example
+	return c
+}
+
+// rejectUnknownCommands makes each command that only groups subcommands fail on an unknown one, instead of printing its help.
+func rejectUnknownCommands(c *cobra.Command) {
+	for _, sub := range c.Commands() {
+		rejectUnknownCommands(sub)
+	}
+	if c.HasSubCommands() && !c.Runnable() {
+		c.DisableFlagsInUseLine = true
+		c.Args = cobra.ArbitraryArgs
+		c.RunE = func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return c.Help()
+			}
+			return unknownCommand(c, args[0])
+		}
+	}
 }
 
 // usage wraps cobra's argument checks so that their errors say what is wanted

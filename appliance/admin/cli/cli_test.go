@@ -21,15 +21,13 @@ func every(c *cobra.Command, f func(*cobra.Command)) {
 }
 
 func TestEveryCommandExplainsItself(t *testing.T) {
-	known := map[string]bool{}
 	every(newRoot("v", Streams{}), func(c *cobra.Command) {
 		path := c.CommandPath()
-		known[path] = true
 		if c.Short == "" || strings.HasSuffix(c.Short, ".") || len(c.Short) > 70 {
 			t.Errorf("%s: its one line is %q; want one without a full stop, of at most 70 letters", path, c.Short)
 		}
 		if len(c.Long) < 40 {
-			t.Errorf("%s: a page of the manual is missing", path)
+			t.Errorf("%s: the long description is missing", path)
 		}
 		if c.Example == "" {
 			t.Errorf("%s: an example is missing", path)
@@ -48,11 +46,6 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 			t.Errorf("%s: no --json", path)
 		}
 	})
-	for path := range manual {
-		if !known[path] {
-			t.Errorf("the manual has a page of %q, which is no command", path)
-		}
-	}
 }
 
 // TestEveryExampleIsACommand runs the words of every example as far as the

@@ -25,10 +25,19 @@ func (a *app) demo() *cobra.Command {
 		Long: `Runs a demo company with several offices on this machine. Each office is a separate
 process that listens on unprivileged ports in an unused 127.0.k.0/24 network. The demo
 includes users, an alias, a group and a simulated Internet (a mail server and a DNS
-server).`}
+server).`,
+		Example: `  posthouse demo up
+  posthouse demo up --dir /tmp/d --detach
+  posthouse demo kill --dir /tmp/d plzen`}
 	o := demo.Options{Out: a.Out}
 	var detach, withSample bool
 	up := &cobra.Command{Use: "up", Short: "Start a demo; press Ctrl-C to stop it",
+		Long: `Starts the offices, waits until all are ready, and prints their addresses, the users and
+their passwords, and some commands to try. If --dir contains an earlier demo, restarts it
+with its data. Without --dir, all data is removed when the demo stops.
+
+With --sample, also loads the mail, calendars and contacts of a fictional company, which
+needs at least 9 users in all. The data is loaded only once per directory.`,
 		Example: "  posthouse demo up\n  posthouse demo up --sample\n  posthouse demo up --dir /tmp/d --detach",
 		Args:    usage(cobra.NoArgs), RunE: func(c *cobra.Command, _ []string) error {
 			exe, err := os.Executable()
@@ -119,6 +128,8 @@ server).`}
 	}
 	var from, to, via, subject string
 	send := in(&cobra.Command{Use: "send", Short: "Send a test message", Args: usage(cobra.NoArgs),
+		Long: `Sends a test message. Mail from a demo user is submitted with that user's password. Mail
+from any other address arrives on the SMTP port as external mail.`,
 		Example: "  posthouse demo send --dir /tmp/d --from anna@company.test --to david@company.test",
 		RunE:    func(*cobra.Command, []string) error { return a.said(demo.Send(dir, from, to, via, subject), "Sent.") }})
 	send.Flags().StringVar(&from, "from", "", "sender address: a demo user or any external address")
@@ -129,6 +140,8 @@ server).`}
 	var with []string
 	var title, when string
 	meet := in(&cobra.Command{Use: "meet", Short: "Schedule a test meeting", Args: usage(cobra.NoArgs),
+		Long: `Adds a meeting to a user's calendar as a calendar app would, and prints the responses of
+the guests. Rooms respond immediately.`,
 		Example: "  posthouse demo meet --dir d --from david@company.test --with anna@company.test,big@company.test",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !c.Flags().Changed("at") {
@@ -158,12 +171,19 @@ server).`}
 	guard.Flags().BoolVar(&remove, "remove", false, "also remove the demo directory")
 	c.AddCommand(up, send, meet,
 		in(&cobra.Command{Use: "down", Short: "Stop a demo and keep its data", Args: usage(cobra.NoArgs),
-			RunE: func(*cobra.Command, []string) error { return demo.Down(dir) }}),
+			Long: `Stops all processes of a demo and keeps its data. To restart the demo, run
+posthouse demo up with the same directory.`,
+			Example: `  posthouse demo down --dir /tmp/d`,
+			RunE:    func(*cobra.Command, []string) error { return demo.Down(dir) }}),
 		in(&cobra.Command{Use: "kill OFFICE", Short: "Kill an office to simulate a power failure", Args: usage(cobra.ExactArgs(1)),
+			Long:    "Kills an office's process with SIGKILL. It stays down until you run posthouse demo start.",
+			Example: `  posthouse demo kill --dir /tmp/d plzen`,
 			RunE: func(_ *cobra.Command, args []string) error {
 				return a.said(demo.Kill(dir, args[0]), "Killed "+args[0]+". The outage appears in posthouse status within a few seconds.")
 			}}),
 		in(&cobra.Command{Use: "start OFFICE", Short: "Restart a killed office", Args: usage(cobra.ExactArgs(1)),
+			Long:    "Restarts a killed office and waits until it accepts connections.",
+			Example: `  posthouse demo start --dir /tmp/d plzen`,
 			RunE: func(c *cobra.Command, args []string) error {
 				exe, err := os.Executable()
 				if err != nil {

@@ -14,8 +14,18 @@ var devices = things[apitypes.Device]{"device", "devices", api.Devices.Call, "NA
 	func(d apitypes.Device) []any { return []any{d.Name, d.Network, readableAddress(d.Sender)} }}
 
 func (a *app) device() *cobra.Command {
-	c := &cobra.Command{Use: "device", Short: "Manage printers and scanners that send mail without signing in"}
-	c.AddCommand(devices.list(a), devices.show(a))
+	c := &cobra.Command{Use: "device", Short: "Manage printers and scanners that send mail without signing in",
+		Long: `Manages printers and scanners that cannot sign in. Each device has a network and one
+sender address. From that network, it can send mail without a password, on port 25 or 587
+of any office. A device has the same hourly limit on external recipients as a user.`,
+		Example: `  posthouse device list
+  posthouse device add copier --from 10.1.0.0/24 --as scanner@company.com`}
+	c.AddCommand(withHelp(devices.list(a),
+		"Lists the devices with their networks and sender addresses.",
+		`  posthouse device list --json`),
+		withHelp(devices.show(a),
+			"Shows a device's network and sender address.",
+			`  posthouse device show copier`))
 	var d apitypes.Device
 	put := func(c *cobra.Command, n *api.Client) error {
 		if err := a.complete(c, &d.Sender); err != nil {
@@ -39,6 +49,7 @@ func (a *app) device() *cobra.Command {
 		return c
 	}
 	c.AddCommand(flags(&cobra.Command{Use: "add NAME", Short: "Allow a device to send mail from one address",
+		Long:    "Allows a device to send mail. The sender address does not need to have a mailbox.",
 		Example: "  posthouse device add copier --from 10.1.0.0/24 --as scanner@company.com",
 		Args:    required(usage(cobra.ExactArgs(1)), "from", "as"), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			if old, _, err := devices.find(c.Context(), n, args[0]); err == nil {
@@ -48,6 +59,8 @@ func (a *app) device() *cobra.Command {
 			return put(c, n)
 		})}),
 		flags(&cobra.Command{Use: "set NAME", Short: "Change a device's network or sender address", Args: usage(cobra.ExactArgs(1)),
+			Long:    "Changes a device's network, its sender address, or both.",
+			Example: "  posthouse device set copier --from 10.2.0.17",
 			RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 				old, _, err := devices.find(c.Context(), n, args[0])
 				if err != nil {
@@ -58,6 +71,8 @@ func (a *app) device() *cobra.Command {
 				keep(c, "as", &d.Sender, old.Sender)
 				return put(c, n)
 			})}),
-		a.asks(a.remove("NAME", "Delete a device", "%s can no longer send mail.\n", api.DeleteDevice.Do)))
+		a.asks(withHelp(a.remove("NAME", "Delete a device", "%s can no longer send mail.\n", api.DeleteDevice.Do),
+			"Deletes a device. Its mail is then treated like any other external mail.",
+			`  posthouse device delete copier`)))
 	return c
 }

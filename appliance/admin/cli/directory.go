@@ -31,8 +31,28 @@ var directories = things[apitypes.Directory]{"directory", "directories", api.Dir
 
 // directory is people and groups from LDAP or Active Directory.
 func (a *app) directory() *cobra.Command {
-	c := &cobra.Command{Use: "directory", Short: "Sync users and groups from LDAP or Active Directory"}
-	c.AddCommand(directories.list(a), directories.show(a), a.addDirectory(), a.setDirectory(), a.syncDirectory(), a.testDirectory())
+	c := &cobra.Command{Use: "directory", Short: "Sync users and groups from LDAP or Active Directory",
+		Long: `Syncs users and groups from Active Directory or an LDAP directory (RFC 2307). The master
+syncs every 5 minutes. Users sign in with their directory password, even while the
+directory is unreachable. Names, addresses and groups are managed in the directory. The
+home office, quota and all other settings are managed in Posthouse.`,
+		Example: `  posthouse directory add --url ldaps://dc1 --base DC=company,DC=com --dry-run
+  posthouse directory sync`}
+	c.AddCommand(withHelp(directories.list(a),
+		`Lists the directories, with the number of users and groups synced from each. The other
+columns include:
+
+  BIND-ACCOUNT   the account that Posthouse uses to read the directory
+  NEW-MAILBOXES  the rules that assign new users to a home office
+  FILTER         the LDAP filter that selects the entries to sync
+  OFFICES        the offices that use their own directory server, as OFFICE=URL`,
+		`  posthouse directory list
+  posthouse directory list --json`),
+		withHelp(directories.show(a),
+			`Shows a directory's details, including its servers, its base DN, and the rules that
+assign new users to a home office.`,
+			`  posthouse directory show company`),
+		a.addDirectory(), a.setDirectory(), a.syncDirectory(), a.testDirectory())
 	c.AddCommand(a.deleteDirectory())
 	return c
 }
@@ -40,7 +60,13 @@ func (a *app) directory() *cobra.Command {
 func (a *app) deleteDirectory() *cobra.Command {
 	var renew bool
 	c := a.asks(&cobra.Command{Use: "delete NAME", Short: "Remove a directory and keep its users' mailboxes",
-		Args: usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.ExactArgs(1)),
+		Long: `Removes a directory. Its users and groups are kept and can then be edited in Posthouse.
+Each user needs a new password: set it with posthouse user passwd, or use --new-passwords
+to generate one for every user.`,
+		Example: `  posthouse directory delete company
+  posthouse directory delete company --new-passwords`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			who, err := api.Users.Call(c.Context(), n)
 			if err != nil {
 				return err
@@ -116,6 +142,20 @@ func (a *app) addDirectory() *cobra.Command {
 	var name string
 	var dry, yes, link bool
 	c := a.listing(&cobra.Command{Use: "add", Short: "Add a directory and import its users and groups",
+		Long: `Adds a directory and imports its users and groups. The command first shows what the
+directory contains and what would change, then asks for confirmation.
+
+Existing users never lose an address or a mailbox. Directory users without an address in
+a company domain get no mailbox. In Active Directory, a sign-in name such as
+scanner@company.com also counts as an address. To import only users who have an email
+address, use --filter '(mail=*)'.
+
+Exchange shared mailboxes and rooms have disabled accounts, so they get no mailbox. The
+output lists these accounts and shows how to create a group, user or room for each.
+Contacts get no mailbox either; they become group members with their external address.
+
+If you specify several servers, such as --url dc1,dc2, the next server is tried when one
+does not respond.`,
 		Example: "  posthouse directory add --url ldaps://dc1 --base DC=company,DC=com --bind reader@company.com\n" +
 			"  posthouse directory add --url ldaps://dc1 --base DC=company,DC=com --home ou:Sales=praha --dry-run",
 		Args: required(cobra.NoArgs, "url", "base")})
@@ -160,6 +200,16 @@ func (a *app) syncFlags(c *cobra.Command, yes, link *bool) {
 func (a *app) syncDirectory() *cobra.Command {
 	var r apitypes.DirectorySync
 	c := a.listing(&cobra.Command{Use: "sync [NAME]", Short: "Sync with a directory now", Args: usage(cobra.MaximumNArgs(1)),
+		Long: `Syncs with a directory now instead of waiting up to 5 minutes. Users who were removed or
+disabled in the directory can no longer sign in. Their mail is kept until an
+administrator deletes their accounts. If more than 5 percent of the users are missing, the
+command asks for confirmation.
+
+When a directory has several servers, one of them can lag behind. Posthouse therefore
+waits six hours before it treats a missing user as removed. There is no wait if the user
+is missing from the same server that listed the user before. Use --yes to skip the wait.`,
+		Example: `  posthouse directory sync
+  posthouse directory sync company --dry-run`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			r.Name = strings.Join(args, "")
 			done, err := api.SyncDirectory.Call(c.Context(), n, r)
@@ -235,6 +285,8 @@ func (a *app) showReport(r apitypes.DirectoryReport, dry bool) error {
 func (a *app) setDirectory() *cobra.Command {
 	var office string
 	c := &cobra.Command{Use: "set NAME", Short: "Change a directory's settings",
+		Long: `Changes the specified settings of a directory. With --node, --url sets the server or
+servers for that office only.`,
 		Example: "  posthouse directory set company --node plzen --url ldaps://dc-plzen.company.com", Args: usage(cobra.ExactArgs(1))}
 	change := a.directoryFlags(c)
 	c.Flags().StringVar(&office, "node", "", "apply --url to this office only; with --url \"\", the office uses the default server again")
@@ -257,6 +309,9 @@ func (a *app) setDirectory() *cobra.Command {
 func (a *app) testDirectory() *cobra.Command {
 	return a.listing(&cobra.Command{Use: "test [NAME]", Short: "Test each office's connection to the directory",
 		Args: usage(cobra.MaximumNArgs(1)),
+		Long: `Tests each office's connection to its directory server, and shows what a sync would
+change.`,
+		Example: `  posthouse directory test company`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			xs, err := api.TestDirectory.Call(c.Context(), n, strings.Join(args, ""))
 			if err != nil {

@@ -19,9 +19,19 @@ var domains = things[apitypes.Domain]{"domain", "the company's mail domains, mai
 	}}
 
 func (a *app) domain() *cobra.Command {
-	c := &cobra.Command{Use: "domain", Short: "Manage mail domains and their DNS records"}
+	c := &cobra.Command{Use: "domain", Short: "Manage mail domains and their DNS records",
+		Long: `Manages the company's mail domains: their names, the handling of mail to unknown
+addresses, and their DNS records. The first domain is the main domain, which is assumed
+whenever you omit the domain from an address.`,
+		Example: `  posthouse domain list
+  posthouse domain dns --check`}
 	var aliasOf, catchAll, unknownTo string
 	add := &cobra.Command{Use: "add DOMAIN", Short: "Add a domain or a domain alias", Args: usage(cobra.ExactArgs(1)),
+		Long: `Adds a domain with its own addresses. With --alias-of, adds an alias of an existing domain
+instead: petr@company.com then also receives mail for petr@company.example, and can sign
+in and send with either address.`,
+		Example: `  posthouse domain add company.example
+  posthouse domain add company.example --alias-of company.com`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			d, err := api.CreateDomain.Call(c.Context(), n, apitypes.DomainChange{Name: args[0], AliasOf: aliasOf})
 			if err != nil {
@@ -38,7 +48,26 @@ func (a *app) domain() *cobra.Command {
 	add.Flags().StringVar(&aliasOf, "alias-of", "", "make the new domain an alias of this existing domain, with the same addresses")
 	var footer footerOptions
 	set := &cobra.Command{Use: "set DOMAIN", Short: "Set a domain's footer, or how mail to unknown addresses is handled",
-		Args: usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.ExactArgs(1)),
+		Long: `Sets how mail to unknown addresses is handled. By default, it is rejected.
+
+With --catch-all, such mail is delivered to a user or group.
+
+With --unknown-to, such mail is relayed to the old mail server during a migration. If the
+address does not exist there either, the mail is rejected. The old server must accept mail
+from all offices and trust the sender addresses in that mail. If the old server is not
+responding, posthouse status reports the problem.
+
+Setting either option clears the other.
+
+With --footer-file, external mail from the domain gets a footer. Give a text file, an HTML
+file or both; they replace the whole footer. It can contain the sender's {name}, {title},
+{phone}, {mobile} and {email}. To try it first, use posthouse domain footer.`,
+		Example: `  posthouse domain set company.com --catch-all office
+  posthouse domain set company.com --footer-file footer.txt --footer-file footer.html
+  posthouse domain set company.com --unknown-to old.company.com
+  posthouse domain set company.com --unknown-to=`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			r := apitypes.DomainChange{Name: args[0]}
 			if c.Flags().Changed("catch-all") {
 				if err := a.complete(c, &catchAll); err != nil {
@@ -76,7 +105,21 @@ func (a *app) domain() *cobra.Command {
 	set.Flags().StringVar(&catchAll, "catch-all", "", "user or group that receives mail to unknown addresses; \"\" for none")
 	set.Flags().StringVar(&unknownTo, "unknown-to", "", "old mail server to relay to, for users who have not been migrated yet; \"\" for none")
 	rename := a.asks(&cobra.Command{Use: "rename DOMAIN NEW", Short: "Rename a domain and keep the old name as an alias",
-		Args: usage(cobra.ExactArgs(2)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.ExactArgs(2)),
+		Long: `Renames a domain. All addresses change immediately at all offices, without a restart. An
+unreachable office applies the change when it reconnects. The old name becomes a domain
+alias, so the old addresses still receive mail and users can sign in with either address.
+When the old name is no longer used, remove it with posthouse domain delete.
+
+The new domain needs DNS records before anyone sends mail from it. Add it as a domain
+alias first, and publish the records that posthouse domain dns prints for it.
+
+Server host names do not change, so mail clients keep working. Keep the old domain
+registered.`,
+		Example: `  posthouse domain add firma.com --alias-of company.com
+  posthouse domain dns firma.com
+  posthouse domain rename company.com firma.com`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			d, err := api.ChangeDomain.Call(c.Context(), n, apitypes.DomainChange{Name: args[0], NewName: &args[1]})
 			if err != nil {
 				return err
@@ -85,11 +128,39 @@ func (a *app) domain() *cobra.Command {
 			a.toPublish(d.Name)
 			return nil
 		})})
-	c.AddCommand(domains.list(a), add, set, a.domainFooter(), rename, a.deleteDomain())
+	c.AddCommand(withHelp(domains.list(a),
+		`Lists the domains with their aliases. Two columns show what happens to mail for an address
+that does not exist in Posthouse:
+
+  CATCH-ALL   the user or group that receives the mail
+  UNKNOWN-TO  the old mail server that the mail is relayed to during a migration
+
+If neither is set, the mail is rejected. To change this, use posthouse domain set.`,
+		`  posthouse domain list`),
+		add, set, a.domainFooter(), rename, a.deleteDomain())
 	var check bool
 	var file string
 	dns := a.listing(&cobra.Command{Use: "dns [DOMAIN]", Short: "Print or check the DNS records that the domains need",
-		Args: usage(cobra.MaximumNArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.MaximumNArgs(1)),
+		Long: `Prints the DNS records that the company's mail domains need, in zone file format. Add them
+at your DNS provider. The first run also creates the DKIM keys that sign outgoing mail.
+The records are printed in three groups:
+
+  now     required now; these do not affect your current mail delivery
+  change  for the day of the cutover; these direct incoming mail to your offices
+  later   optional, for convenience
+
+With --zone, prints a file for BIND ($INCLUDE) or for import at a DNS provider. Use
+--zone=now, --zone=change or --zone=later for a single group. The current DNS records are
+looked up so that the SPF record keeps its existing entries.
+
+With --check, reports whether each record is published and how to fix it if not, and
+exits with 1 if any record needs attention. New DKIM keys are used as soon as a check
+finds their records. The master also checks for them every ten minutes.`,
+		Example: `  posthouse domain dns
+  posthouse domain dns company.com --zone=now > company.zone
+  posthouse domain dns company.com --check`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			when := []string{"", apitypes.DNSNow, apitypes.DNSCutover, apitypes.DNSOptional, "all"}
 			if !slices.Contains(when, file) {
 				return &ExitError{exUsage, fmt.Errorf("--zone=%s: use one of %s, or --zone without a value for all records", file,
@@ -140,7 +211,17 @@ func (a *app) zoneFile(groups []apitypes.DNSGroup) {
 // authority prints the certificate alone to the output, so that it can be saved, and what to do
 // with it beside that.
 func (a *app) authority() *cobra.Command {
-	c := &cobra.Command{Use: "ca", Short: "Print the certificate of the company's own CA", Args: usage(cobra.NoArgs)}
+	c := &cobra.Command{Use: "ca", Short: "Print the certificate of the company's own CA", Args: usage(cobra.NoArgs),
+		Long: `Prints the certificate of the company's own certificate authority (CA) in PEM format. The
+CA is valid only for the company's own names. It issues the server certificates unless you
+switch to a public CA with posthouse settings set --acme letsencrypt.
+
+Browsers and mail clients that trust the CA connect to any office without warnings. Users
+can download the certificate from Settings in the webmail, and the iPhone profile includes
+it. To deploy it to all computers, use Group Policy. On Debian, save it with the extension
+.crt in /usr/local/share/ca-certificates and run update-ca-certificates.`,
+		Example: `  posthouse domain ca > company.crt
+  posthouse domain ca --json`}
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 		x, err := api.CACertificate.Call(c.Context(), n)
 		switch {
@@ -164,7 +245,16 @@ func (a *app) authority() *cobra.Command {
 
 func (a *app) deleteDomain() *cobra.Command {
 	return a.asksAlways(&cobra.Command{Use: "delete DOMAIN", Short: "Delete a domain alias or a domain that has no addresses",
-		Args: usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.ExactArgs(1)),
+		Long: `Deletes a domain alias, or a domain that has no addresses left. Mail to the domain is then
+rejected, and users can no longer sign in with its addresses. If you delete the old name
+of a renamed domain, mail clients that still use an old address cannot sign in. The
+command asks for confirmation unless --yes is specified.
+
+Offices whose host names are in the domain keep those names. Their DNS records must
+remain published, and posthouse domain dns continues to list them.`,
+		Example: `  posthouse domain delete company.example`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			q, err := api.DeleteDomain.FetchConfirmation(c.Context(), n, args[0])
 			if err != nil {
 				return err
@@ -235,9 +325,26 @@ var signingKeys = things[apitypes.DKIMKey]{"key", "DKIM keys", api.DKIMKeys.Call
 	}}
 
 func (a *app) dkim() *cobra.Command {
-	c := &cobra.Command{Use: "dkim", Short: "Manage the DKIM keys that sign outgoing mail"}
-	c.AddCommand(signingKeys.list(a),
+	c := &cobra.Command{Use: "dkim", Short: "Manage the DKIM keys that sign outgoing mail",
+		Long: `Outgoing mail is signed with an RSA and an Ed25519 DKIM key, so that recipients can verify
+that it comes from the company. The keys are created when you first run
+posthouse domain dns.`,
+		Example: `  posthouse dkim list`}
+	c.AddCommand(withHelp(signingKeys.list(a),
+		`Lists the DKIM keys. The STATE column shows:
+
+  signing  the key signs outgoing mail
+  waiting  the key will be used as soon as its DNS records are published
+  old      the key has been replaced
+
+Keep the DNS records of an old key for a week, until the date under RECORDS-NEEDED-UNTIL.
+Mail signed with that key may still be in transit.`,
+		`  posthouse dkim list`),
 		a.listing(&cobra.Command{Use: "rotate", Short: "Create new DKIM keys", Args: usage(cobra.NoArgs),
+			Long: `Creates new DKIM keys. Do this once a year, and whenever the machine of a master candidate
+is stolen. The old keys stay in use until the DNS records of the new keys are published.
+To print the records, run posthouse domain dns.`,
+			Example: `  posthouse dkim rotate`,
 			RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 				keys, err := api.RotateDKIMKeys.Call(c.Context(), n, api.None{})
 				if err != nil {

@@ -138,7 +138,18 @@ func (a *app) printFileImport(state apitypes.FileImport) {
 func (a *app) export() *cobra.Command {
 	var directory, format string
 	c := a.listing(&cobra.Command{Use: "export ADDRESS --to DIR", Short: "Export a user's mail, calendars and contacts to files",
-		Args: required(usage(cobra.ExactArgs(1)), "to")})
+		Args: required(usage(cobra.ExactArgs(1)), "to"),
+		Long: `Writes all of a user's mail, calendars, tasks, contacts, rules and signatures to a new or
+empty directory on this machine, wherever the mailbox is hosted. Only you can read the files.
+The export is recorded in the audit log.
+
+Mail is written as Maildir, with exact messages, flags and dates. --format mbox writes one file
+per folder instead. Calendars are .ics files and address books are .vcf files. The file
+EXPORT-INCOMPLETE.txt is in the directory until the export has finished.
+
+To read an export into an account, run posthouse import ADDRESS --file DIR.`,
+		Example: `  posthouse export anna --to anna-export
+  posthouse export anna --to anna-mbox --format mbox`})
 	c.Flags().StringVar(&directory, "to", "", "new or empty directory for the files")
 	c.Flags().StringVar(&format, "format", apitypes.ExportMaildir, "format of the mail: maildir, which is exact, or mbox")
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) error {

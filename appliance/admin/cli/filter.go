@@ -18,7 +18,16 @@ import (
 )
 
 func (a *app) filter() *cobra.Command {
-	c := &cobra.Command{Use: "filter", Short: "Manage spam and virus filtering for all offices"}
+	c := &cobra.Command{Use: "filter", Short: "Manage spam and virus filtering for all offices",
+		Long: `Manages spam and virus filtering. Each message is checked at the office that first
+receives it, using rspamd for spam and ClamAV for viruses. Legitimate mail is delivered,
+likely spam goes to the Junk folder, and everything else is rejected during the SMTP
+session. Mail sent by your own users is scanned for viruses only.
+
+Both programs are installed and set up with Posthouse (Debian packages rspamd and
+clamav-daemon). To turn on filtering at all offices, run posthouse filter set --check yes.`,
+		Example: `  posthouse filter status
+  posthouse filter set --check yes`}
 	print := func(f apitypes.Filter) error {
 		if !a.json {
 			fmt.Fprintf(a.Out, "rspamd at %s: %s\n", f.Rspamd, f.State)
@@ -32,6 +41,16 @@ func (a *app) filter() *cobra.Command {
 	var force bool
 	var senders apitypes.SenderChange
 	set := a.listing(&cobra.Command{Use: "set", Short: "Change the filter settings for all offices", Args: usage(cobra.NoArgs),
+		Long: `Changes the filter settings for all offices. An empty value ("") restores the default.
+
+Filtering cannot be turned on while rspamd is not responding at an office that accepts
+external mail, because that office would defer all incoming mail. Use --force to turn it
+on anyway.`,
+		Example: `  posthouse filter set --check yes
+  posthouse filter set --spam quarantine --attachments exe,js,scr
+  posthouse filter set --block 203.0.113.0/24 --allow 203.0.113.7
+  posthouse filter set --allow-sender anna@example.com --block-sender example.net
+  posthouse filter set --inspect-zip yes --encrypted-archives quarantine --junk-score 5`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			change := map[string]string{}
 			for _, o := range filter.Options {
@@ -61,6 +80,19 @@ func (a *app) filter() *cobra.Command {
 	c.AddCommand(set, a.filterSenders(), a.filterTest(), a.filterSetup(),
 		a.listing(&cobra.Command{Use: "status", Short: "Show the filter settings and the status of rspamd and ClamAV",
 			Args: usage(cobra.NoArgs),
+			Long: `Shows the status of rspamd and ClamAV at each office, with the commands to fix any
+problems. The filter settings, which apply to all offices, are listed below that.
+
+With --json, the state of each office is one of these values:
+
+  work     mail is checked for spam and viruses, or will be when the filter is turned on
+  blind    mail is checked for spam, but not for viruses
+  loading  ClamAV is not ready yet, so messages with attachments must wait
+  away     the filter is not installed or not responding
+
+The field silent lists the offices that did not respond.`,
+			Example: `  posthouse filter status
+  posthouse filter status --json`,
 			RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 				f, err := api.CompanyFilter.Call(c.Context(), n)
 				if err != nil {
@@ -88,6 +120,10 @@ func (a *app) filterTest() *cobra.Command {
 	var t apitypes.FilterTest
 	c := a.listing(&cobra.Command{Use: "test FILE", Short: "Test a message against the filter without sending it",
 		Args: usage(cobra.ExactArgs(1)),
+		Long: `Checks the message in FILE with rspamd as if it came from the Internet, and shows which
+rules matched. The message is not sent.`,
+		Example: `  posthouse filter test mail.eml
+  posthouse filter test mail.eml --from boss@example.net --client 203.0.113.7`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) (err error) {
 			if t.Text, err = os.ReadFile(args[0]); err != nil {
 				return &ExitError{exNoInput, fmt.Errorf("read message: %w", err)}
@@ -122,6 +158,16 @@ func (a *app) filterTest() *cobra.Command {
 func (a *app) filterSetup() *cobra.Command {
 	var dir, clamd string
 	c := &cobra.Command{Use: "setup", Short: "Set up rspamd on this machine", Args: usage(cobra.NoArgs),
+		Long: `Configures rspamd on this machine. rspamd then scans mail with ClamAV and adds the results
+to each message's header. It also rejects forged mail according to the DMARC policy of the
+sender's domain. The installer does this automatically if rspamd has not been configured
+yet.
+
+Run the command as root, then restart rspamd. Files that Posthouse did not create are
+reported and left unchanged.`,
+		Example: `  posthouse filter setup
+  posthouse filter setup --clamd 127.0.0.1:3310
+  systemctl restart rspamd`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			files := filter.LocalConfig(clamd)
 			var foreign []string

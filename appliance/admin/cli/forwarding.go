@@ -12,6 +12,9 @@ import (
 func (a *app) externalForwarding() *cobra.Command {
 	return a.listing(&cobra.Command{Use: "forwarding", Short: "List the mailboxes that forward mail out of the company",
 		Args: usage(cobra.NoArgs),
+		Long: `Lists the forwarding settings and rules, at all offices, that send mail out of the company.
+To block them, use posthouse settings set --external-forwarding forbid.`,
+		Example: `  posthouse settings forwarding`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			list, err := api.ExternalForwarding.Call(c.Context(), n)
 			if err != nil {

@@ -76,7 +76,53 @@ func importSteps() []importStep {
 func (a *app) imports() *cobra.Command {
 	r := &importRun{app: a}
 	c := a.asks(a.listing(&cobra.Command{Use: "import [ADDRESS]",
-		Short: "Import mail, calendars and contacts from another server", Args: usage(cobra.MaximumNArgs(1))}))
+		Short: "Import mail, calendars and contacts from another server", Args: usage(cobra.MaximumNArgs(1)),
+		Long: `Imports users' mail, calendars, tasks and contacts from their old server. Nothing is
+changed on the old server, nothing is sent, and nothing is imported twice.
+
+To migrate a company, run these steps in order. Each accepts --json.
+
+  --set-server  Test and save the server: --from with an optional --master, or --provider.
+  --dry-run     Count what would be imported, and list what cannot be.
+  --start       Import all users, or ADDRESS, --office or --csv. With a master login or
+                a provider, the import then repeats every night.
+  --status      Show each user's progress. This is the default without arguments.
+  --checklist   Show what to do before the cutover.
+  --cutover     Run the final import, end the nightly imports and delete the credentials.
+  --report      Show the counts on both sides and each item that was left out.
+
+--run-now, --pause and --resume control the nightly imports. --stop cancels the running
+and nightly imports of ADDRESS or of all users, and keeps what was imported. If a run would
+delete more than 10% of a mailbox, it waits for ADDRESS --deletions apply or keep.
+
+A step waits for its run to end and exits with a nonzero code if the run is incomplete.
+Interrupting the command does not stop the run. Secrets are read from a prompt, standard
+input or --secret-file. If the old server's certificate is self-signed, the command prints
+the fingerprint to pass to --fingerprint.
+
+For Kerio Connect, enable master authentication, use --master with any name, and enter the
+master password. Microsoft 365 and Google need an application credential; the admin console
+lists the steps under Users > Import from the old server.
+
+With --from and no step, the command imports once, only adds, and stores no password. It
+prompts for each user's password, or once for that of --master. Each line of a --csv file
+contains an address, optionally followed by the user name and password on the old server.
+ADDRESS alone repeats that user's last import.
+
+ADDRESS --file imports files instead: mbox, .eml, Maildir, .ics and .vcf, singly or in a
+directory or ZIP archive, such as a Thunderbird profile's mail, a Google Takeout archive or the
+result of posthouse export. It lists each item that is left out, with the reason.`,
+		Example: `  posthouse import --set-server --from imaps://old.company.com --master admin
+  posthouse import --set-server --provider microsoft --tenant TENANT-ID --client CLIENT-ID
+  posthouse import --set-server --provider google --secret-file key.json
+  posthouse import --dry-run
+  posthouse import --start
+  posthouse import petr@company.com --deletions keep
+  posthouse import --cutover
+  posthouse import --report --to report.csv
+  posthouse import anna --file takeout.zip
+  posthouse import petr@company.com --from imaps://old.company.com --as pnovak
+  posthouse import --csv people.csv --from imaps://old.company.com --master admin`}))
 	f := c.Flags()
 	f.StringVar(&r.request.From, "from", "", "URL of the old server, such as imaps://old.company.com; use imap:// for STARTTLS")
 	f.StringVar(&r.request.Login, "as", "", "user name on the old server (default: the user's address)")

@@ -11,19 +11,43 @@ import (
 )
 
 func (a *app) mesh() *cobra.Command {
-	c := &cobra.Command{Use: "mesh", Short: "Manage the master role"}
+	c := &cobra.Command{Use: "mesh", Short: "Manage the master role",
+		Long: `Manages the master role. One office is elected as the master, and only the master changes
+shared data, such as users and settings. The other offices forward their changes to the
+master.`,
+		Example: `  posthouse mesh transfer praha
+  posthouse mesh promote`}
 	c.AddCommand(a.promote(), a.forked(),
-		a.one("transfer OFFICE", "Transfer the master role to another office", "%s is now the master office.\n", api.TransferMaster.Do),
-		a.one("follow OFFICE", "Accept a manually promoted branch-only office as the master",
+		withHelp(a.one("transfer OFFICE", "Transfer the master role to another office", "%s is now the master office.\n", api.TransferMaster.Do),
+			`Transfers the master role to another office, for example before maintenance. An office
+with a higher priority takes the role back after it has been reachable for a while.`,
+			`  posthouse mesh transfer praha`),
+		withHelp(a.one("follow OFFICE", "Accept a manually promoted branch-only office as the master",
 			"This office will accept %s as the master as soon as that office is reachable.\n",
-			api.Follow.Do))
+			api.Follow.Do),
+			`Makes this office accept a manually promoted branch-only office as the master. Offices do
+not accept such a master automatically, because its machine might have been stolen.
+
+You need this command only if all master candidates are lost. First run
+posthouse mesh promote at one branch-only office. Then run this command at every other
+office.`,
+			`  posthouse mesh follow plzen`))
 	return c
 }
 
 func (a *app) forked() *cobra.Command {
 	var done bool
 	c := a.listing(&cobra.Command{Use: "forked", Short: "List the changes discarded by a manual promotion",
-		Args: usage(cobra.NoArgs), RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
+		Args: usage(cobra.NoArgs),
+		Long: `Lists the changes that were discarded by a manual promotion (posthouse mesh promote), so
+that you can redo the ones you still need. These changes were made at other offices while
+the promoted office had no connection to them.
+
+Users created at those offices are not listed, because they were recovered with their
+mail.`,
+		Example: `  posthouse mesh forked
+  posthouse mesh forked --done`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			if done {
 				return a.said(api.DismissDiscardedChanges.Do(c.Context(), n, api.None{}),
 					"Dismissed the reminder about discarded changes at this office.")
@@ -55,7 +79,11 @@ recovered with their mail. posthouse mesh forked lists the discarded changes.
 
 To confirm, you must enter the names of the lost offices. In a script, the command only
 reports what could be lost, unless --yes is specified.`,
-		Args: usage(cobra.NoArgs), RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
+		Args: usage(cobra.NoArgs),
+		Example: `  posthouse mesh promote
+  posthouse mesh promote --yes
+  posthouse mesh promote --yes --revoke hq`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			if a.sure = r.Confirm; !r.Confirm {
 				r.Confirm = isTerminal(a.In) // who is asked
 			}

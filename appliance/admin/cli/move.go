@@ -15,7 +15,24 @@ import (
 )
 
 func (a *app) move() *cobra.Command {
-	c := a.listing(&cobra.Command{Use: "move [USER...]", Short: "Move mailboxes to another office while they are in use"})
+	c := a.listing(&cobra.Command{Use: "move [USER...]", Short: "Move mailboxes to another office while they are in use",
+		Long: `Moves mailboxes to another office, including folders, flags, calendars, contacts and
+rules. Mail clients do not need to download anything again. Users can keep working; the
+mailbox is locked only briefly at the end. Before that final step, you can use --cancel
+to stop the move and leave the mailbox where it was.
+
+Without arguments, shows the progress of all moves. With --json, the state of a move is
+one of these values:
+
+  waits      the move is queued and has not started
+  copying    the mailbox is being copied
+  switching  the user's home office is being changed
+  done       the move is complete
+  cancelled  the move was canceled
+  failed     the move failed; the field error gives the reason`,
+		Example: `  posthouse move petr@company.com --to praha
+  posthouse move
+  posthouse move petr@company.com --cancel`})
 	to := c.Flags().String("to", "", "destination office")
 	cancel := c.Flags().Bool("cancel", false, "cancel the move and leave the mailbox where it is")
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) error {

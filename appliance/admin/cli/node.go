@@ -112,7 +112,15 @@ If this office is the only office of another company, the command lists what is 
 over and offers to bring its users along. In a script, add --bring-users. The office waits
 for an administrator's approval, makes a backup and restarts. Until the restart, --cancel
 leaves it as it was.`,
-		Args: usage(bring.checkArgs), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(bring.checkArgs),
+		Example: `  posthouse join mail.company.com
+  posthouse join PH1-… --at mail.company.com
+  posthouse join mail.company.com --admin anna
+  posthouse join mail.company.com --admin anna --code 2F0K-9XTB-41QM-ZC7R < password.txt
+  posthouse join mail.company.com --branch-only
+  posthouse join PH1-… --at mail.company.com --bring-users
+  posthouse join --cancel`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			if bring.cancel {
 				return a.cancelJoin(c.Context(), n)
 			}
@@ -226,6 +234,20 @@ const (
 func (a *app) status() *cobra.Command {
 	check := false
 	c := a.listing(&cobra.Command{Use: "status", Short: "Show whether mail is flowing and what needs attention", Args: usage(cobra.NoArgs),
+		Long: `Prints the health of this office and of the company, as seen from this office. If there
+are alerts, each is printed with its next step; otherwise, the command prints a one-line
+summary. A list of the offices follows. The exit code is 0 whenever Posthouse responds,
+even if there are alerts.
+
+With --check, intended for monitoring, prints only the summary and exits with:
+
+  0  all mail is flowing
+  1  warning: something needs attention soon
+  2  problem: users are affected now, or Posthouse is not responding`,
+		Example: `  posthouse status
+  posthouse status --check
+  posthouse status --json | jq .health
+  posthouse status --socket /run/posthouse/control.sock`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			s, err := api.Status.Call(c.Context(), n)
 			if check {

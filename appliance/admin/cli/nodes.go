@@ -51,22 +51,67 @@ var tokens = things[apitypes.Token]{"token", "tokens", api.Tokens.Call,
 	}}
 
 func (a *app) node() *cobra.Command {
-	c := &cobra.Command{Use: "node", Aliases: []string{"office"}, Short: "Manage offices and join requests"}
-	pending := waitingNodes.list(a)
+	c := &cobra.Command{Use: "node", Aliases: []string{"office"}, Short: "Manage offices and join requests",
+		Long: `Manages the company's offices, their roles, and join requests from new offices.
+posthouse office is an alias for this command.`,
+		Example: `  posthouse node list
+  posthouse node set praha --mx
+  posthouse node pending`}
+	pending := withHelp(waitingNodes.list(a),
+		`Lists pending join requests. HOST is the new office's host name, and FROM is the network
+address that the request came from. Compare CODE with the code shown at the new office,
+then approve or reject the request.`,
+		`  posthouse node pending
+  posthouse node approve plzen`)
 	pending.Use, pending.Short = "pending", "List pending join requests"
-	show := nodes.show(a)
+	show := withHelp(nodes.show(a),
+		`Shows the details of one office, one field per line. For the meaning of the fields, see
+posthouse node list --help.`,
+		`  posthouse node show plzen
+  posthouse node show plzen --json`)
 	show.Short = "Show office details"
 	var candidate bool
-	approve := a.one("approve ID|NAME|CODE", "Approve a join request after comparing its code", "Approved the join request from %s.\n",
+	approve := withHelp(a.one("approve ID|NAME|CODE", "Approve a join request after comparing its code",
+		"Approved the join request from %s.\n",
 		func(ctx context.Context, n *api.Client, id string) error {
 			return api.ApproveJoin.Do(ctx, n, apitypes.JoinApproval{ID: id, Candidate: candidate})
-		})
+		}),
+		`Approves a join request, identified by the office's name, its code, or a prefix of its
+ID. Compare the code first, because an approved office gains access to the whole domain.
+By default, the first three offices are master candidates and later ones are
+branch-only; see posthouse token add --help.`,
+		`  posthouse node pending
+  posthouse node approve plzen
+  posthouse node approve 3f2a --can-lead`)
 	approve.Flags().SetNormalizeFunc(spokenFlags)
 	approve.Flags().BoolVar(&candidate, "candidate", false,
 		"make the office a master candidate; if its machine is stolen, every user needs a new password (default for the first three offices)")
 	c.AddCommand(a.drain(), a.resume())
-	c.AddCommand(nodes.list(a), show, a.setNode(), a.leave(), a.failover(), a.revoke(), a.stolen(), a.acknowledge(), pending, approve,
-		a.one("refuse ID|NAME|CODE", "Reject a join request", "Rejected the join request from %s.\n", api.RejectJoin.Do))
+	c.AddCommand(withHelp(nodes.list(a),
+		`Lists the offices as seen from this office:
+
+  STATE     not set up, joining, serving, draining (finishing its work before it
+            stops), stopped or unreachable
+  ROLE      master, master candidate or branch-only
+  MX        whether the office has an MX record and accepts mail from the Internet
+  OUTBOUND  how the office sends mail to the Internet: master (through the master),
+            direct or none
+  RTT       the round-trip time to the office
+  PATH      the route to the office: self, direct, via another office, or none
+  QUEUE     the number of recipients at the office whose mail is queued here
+  OLDEST    the age of the oldest of those messages
+
+With --json, the state "not set up" is called fresh, and "stopped" is called left.
+
+If the network between offices is split, the offices on the other side are shown as
+unreachable, even if they are running.`,
+		`  posthouse node list
+  posthouse node list --json`),
+		show, a.setNode(), a.leave(), a.failover(), a.revoke(), a.stolen(), a.acknowledge(), pending, approve,
+		withHelp(a.one("refuse ID|NAME|CODE", "Reject a join request", "Rejected the join request from %s.\n", api.RejectJoin.Do),
+			`Rejects a join request. The office can send a new request after an hour, or join with a
+token.`,
+			`  posthouse node refuse plzen`))
 	return c
 }
 
@@ -85,6 +130,14 @@ func (a *app) leave() *cobra.Command {
 	var to string
 	c := &cobra.Command{Use: "leave OFFICE", Short: "Move an office's users elsewhere and decommission the office",
 		Args: usage(cobra.ExactArgs(1)),
+		Long: `Permanently decommissions an office, even if it is the master. If the office hosts users
+or rooms, the command first lists them and moves them to another office. Users can keep
+working during the move. The office then stops accepting mail and empties its queue. If
+emptying the queue takes more than 20 seconds, the office is not decommissioned.
+
+For a lost or stolen machine, use posthouse node revoke.`,
+		Example: `  posthouse node leave praha
+  posthouse node leave praha --move-to plzen`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			ctx := c.Context()
 			m, _, err := nodes.find(ctx, n, args[0])
@@ -179,12 +232,24 @@ func livesAt(ctx context.Context, n *api.Client, node string) (who []string, err
 }
 
 func (a *app) revoke() *cobra.Command {
-	return a.asksAlways(a.one("revoke OFFICE", "Revoke an office's access immediately, for example after a theft",
+	return a.asksAlways(withHelp(a.one("revoke OFFICE", "Revoke an office's access immediately, for example after a theft",
 		"Revoked access for %[1]s. The office's mail is kept and its users remain assigned to it, in case it rejoins.\n"+
 			"If replicas are on, its users can continue at another office: posthouse node failover %[1]s\n"+
 			"If you recover the machine, run posthouse token add, then run this on that machine: posthouse join TOKEN\n"+
 			"If the machine is lost, add a new office and reassign the users: posthouse node set NEW --replaces %[1]s\n",
-		api.RevokeNode.Do))
+		api.RevokeNode.Do),
+		`Revokes an office's access immediately: all other offices disconnect from it. Use this
+command if a machine is stolen or destroyed. A revoked office keeps its mail but accepts
+no new mail.
+
+The office can rejoin under the same name with a token. It then gets back its users and
+the mail queued for them. Some of those users may have a new mailbox at another office by
+then. Their old mail appears in the new mailbox, in a folder such as "From plzen".
+
+If the machine was stolen, the thief can try to crack the password hashes stored on it.
+The office's users need new passwords, and if it was a master candidate, all users do.`,
+		`  posthouse node revoke plzen
+  posthouse node revoke plzen --yes`))
 }
 
 func (a *app) setNode() *cobra.Command {
@@ -195,7 +260,37 @@ func (a *app) setNode() *cobra.Command {
 		client, shown      string
 	)
 	c := a.asks(&cobra.Command{Use: "set OFFICE", Short: "Change an office's settings, or have it replace a lost office",
-		Args: usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.ExactArgs(1)),
+		Long: `Changes the specified settings of an office and leaves the others unchanged.
+
+The master candidate with the highest --priority becomes the master. A master candidate
+stores the password hashes of all users, so if its machine is stolen, every user needs a
+new password. With --can-lead=false, the office stops receiving those hashes but may keep
+the hashes that it already has. If that is a concern, change the passwords.
+
+With --mx, the office has an MX record and accepts external mail. This applies even if a
+test found that the office is not reachable from the Internet.
+
+Mail to the Internet is normally sent through the master. With --outbound direct, a master
+candidate sends its own users' mail itself. With --outbound none, the office sends no mail
+to the Internet, and its users cannot write to external addresses.
+
+Mail clients are normally given the shared host name, which points to the master
+candidates. With --client-name, the users of an office are given that office's own host
+name instead. Their clients then connect directly, but cannot connect at all while the
+office is unreachable. Clients that are already set up keep their current host name. Use
+--client-name "" to return to the shared host name.
+
+If an office's disk is lost, revoke the office, add a new one, and use --replaces to
+reassign the users to the new office. They get empty mailboxes and receive the mail that
+other offices have queued for them.`,
+		Example: `  posthouse node set praha --mx
+  posthouse node set plzen --can-lead=false
+  posthouse node set plzen --outbound direct
+  posthouse node set plzen --client-name plzen.company.com
+  posthouse node set hq --priority 100
+  posthouse node set plzen --replaces plzen`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			r := apitypes.NodeChange{Name: args[0], Replaces: replaces}
 			if c.Flags().Changed("candidate") {
 				r.Candidate = &candidate
@@ -286,9 +381,25 @@ func (a *app) adviseRestore(ctx context.Context, n *api.Client, lost, by string)
 }
 
 func (a *app) token() *cobra.Command {
-	c := &cobra.Command{Use: "token", Short: "Manage join tokens for new offices"}
+	c := &cobra.Command{Use: "token", Short: "Manage join tokens for new offices",
+		Long: `A join token allows a new office to join the company. By default, a token is valid for
+one office and one day. It is shown only once.`,
+		Example: `  posthouse token add
+  posthouse token list`}
 	var r apitypes.TokenRequest
 	add := a.listing(&cobra.Command{Use: "add", Short: "Create a join token for a new office", Args: usage(cobra.NoArgs),
+		Long: `Creates a token and prints the join command to run at the new office.
+The token will not be shown again.
+
+The token determines the role of the office. By default, the first three offices are
+master candidates and later ones are branch-only; use --can-lead or --branch-only to
+override this. A master candidate stores the password hashes of all users, so if its
+machine is stolen, every user needs a new password. A branch-only office stores only the
+hashes of its own users.`,
+		Example: `  posthouse token add
+  posthouse token add --branch-only
+  posthouse token add --name plzen --hours 2
+  posthouse token add --reusable --hours 168`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			t, err := api.CreateToken.Call(c.Context(), n, r)
 			if err != nil {
@@ -321,7 +432,18 @@ func (a *app) token() *cobra.Command {
 		"make the office a master candidate; if its machine is stolen, every user needs a new password (default for the first three offices)")
 	add.Flags().BoolVar(&r.BranchOnly, "member", false,
 		"make the office branch-only; if its machine is stolen, only its own users need a new password")
-	c.AddCommand(tokens.list(a), tokens.show(a), add, a.remove("ID", "Revoke a join token", "Revoked the token %s.\n",
-		api.RevokeToken.Do))
+	c.AddCommand(withHelp(tokens.list(a),
+		`Lists the join tokens with their state: open (still usable), used, expired or revoked.
+NAME is the office that the token is for, and ROLE is the role that the office gets.`,
+		`  posthouse token list
+  posthouse token list --json`),
+		withHelp(tokens.show(a),
+			"Shows a join token's details, including its state and the office that used it.",
+			`  posthouse token show 3f2a61c09d`),
+		add,
+		withHelp(a.remove("ID", "Revoke a join token", "Revoked the token %s.\n",
+			api.RevokeToken.Do),
+			"Revokes a join token. Offices that have already joined with it are not affected.",
+			`  posthouse token delete 3f2a`))
 	return c
 }

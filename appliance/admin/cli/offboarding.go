@@ -75,7 +75,14 @@ To undo the offboarding, or to cancel it before the last day, run posthouse user
 // returns is the command that undoes leaves.
 func (a *app) returns() *cobra.Command {
 	return a.listing(&cobra.Command{Use: "returns ADDRESS", Short: "Undo or cancel a user's offboarding",
-		Args: usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.ExactArgs(1)),
+		Long: `Reverses posthouse user leaves. Use this command when a user returns to the company, or to
+cancel an offboarding that is scheduled for a later date.
+
+Sign-in, forwarding and the automatic reply go back to their previous settings. Colleagues
+lose access to the mailbox.`,
+		Example: `  posthouse user returns karel`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			u, err := api.UndoOffboarding.Call(c.Context(), n, args[0])
 			if err != nil {
 				return err

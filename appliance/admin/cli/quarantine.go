@@ -21,12 +21,26 @@ import (
 )
 
 func (a *app) quarantine() *cobra.Command {
-	c := &cobra.Command{Use: "quarantine", Short: "Manage quarantined mail"}
+	c := &cobra.Command{Use: "quarantine", Short: "Manage quarantined mail",
+		Long: `The quarantine holds filtered mail until an administrator releases or deletes it. Each
+message stays at the office that received it and is deleted after 30 days. To quarantine
+spam, run posthouse filter set --spam quarantine.`,
+		Example: `  posthouse quarantine list
+  posthouse quarantine release 19`}
 	c.AddCommand(a.quarantineList(), a.quarantineShow(),
-		a.quarantineAction(quarantineAction{"release", "Deliver quarantined messages to their recipients", "Released",
+		withHelp(a.quarantineAction(quarantineAction{"release", "Deliver quarantined messages to their recipients", "Released",
 			api.ReleaseQuarantined, api.ReleaseSelection}),
-		a.quarantineAction(quarantineAction{"delete", "Permanently delete quarantined messages", "Deleted",
-			api.DeleteQuarantined, api.DeleteSelection}))
+			`Delivers quarantined messages to their recipients. Name them by ID, or select them at all
+offices with a search or --all, which needs confirmation. Each failure is reported.`,
+			`  posthouse quarantine release 19 23
+  posthouse quarantine release --from example.net`),
+		withHelp(a.quarantineAction(quarantineAction{"delete", "Permanently delete quarantined messages", "Deleted",
+			api.DeleteQuarantined, api.DeleteSelection}),
+			`Permanently deletes quarantined messages. Name them by ID, or select them at all offices
+with a search or --all. Senders and recipients are not notified.`,
+			`  posthouse quarantine delete 19 23
+  posthouse quarantine delete --search lottery
+  posthouse quarantine delete --all --at praha`))
 	return c
 }
 
@@ -81,6 +95,10 @@ func (a *app) resolveQuarantineIDs(ctx context.Context, n *api.Client, office st
 func (a *app) quarantineList() *cobra.Command {
 	var search apitypes.QuarantineSearch
 	c := a.listing(&cobra.Command{Use: "list", Short: "List or search quarantined messages", Args: usage(cobra.NoArgs),
+		Long: `Lists the quarantined messages at all reachable offices, with the reason for each. A
+message must meet all search conditions. Case and accents are ignored.`,
+		Example: `  posthouse quarantine list
+  posthouse quarantine list --search invoice --to anna --json`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			messages, err := a.searchQuarantine(c.Context(), n, search)
 			if err != nil {
@@ -100,6 +118,9 @@ func (a *app) quarantineList() *cobra.Command {
 func (a *app) quarantineShow() *cobra.Command {
 	var office string
 	c := a.listing(&cobra.Command{Use: "show ID", Short: "Print a quarantined message", Args: usage(cobra.ExactArgs(1)),
+		Long: "Prints the source of a quarantined message, up to 256 KiB.",
+		Example: `  posthouse quarantine show 19
+  posthouse quarantine show 19 --at plzen`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			refs, err := a.resolveQuarantineIDs(c.Context(), n, office, args)
 			if err != nil {

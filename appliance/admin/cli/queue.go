@@ -59,9 +59,22 @@ func (a *app) where(ctx context.Context, n *api.Client, id, at string) (apitypes
 }
 
 func (a *app) queue() *cobra.Command {
-	c := &cobra.Command{Use: "queue", Short: "Manage the mail queues of all offices"}
+	c := &cobra.Command{Use: "queue", Short: "Manage the mail queues of all offices",
+		Long: `Mail that cannot be delivered yet is queued at the office that accepted it. It may be
+waiting for an unreachable office, for an external mail server that is not responding,
+or for an administrator. Queued mail is sent automatically as soon as possible. These
+commands show and manage the queue.`,
+		Example: `  posthouse queue list
+  posthouse queue retry --to example.net`}
 	var which apitypes.QueueSelector
-	list := a.listing(&cobra.Command{Use: "list", Short: "List queued messages", Args: usage(cobra.NoArgs)})
+	list := a.listing(&cobra.Command{Use: "list", Short: "List queued messages", Args: usage(cobra.NoArgs),
+		Long: `Lists the queued messages at all reachable offices. For each message, shows the
+recipients, when it was accepted, when the next attempt is due, and why it is delayed.
+
+DESTINATION is an office, an external domain, local (mailboxes at the same office) or
+gateway (the office that sends mail to the Internet).`,
+		Example: `  posthouse queue list
+  posthouse queue list --json`})
 	list.Flags().StringVar(&which.Destination, "to", "", "list only messages for this destination, as shown in the DESTINATION column")
 	list.Flags().StringVar(&which.Office, "at", "", "list only messages queued at this office")
 	list.RunE = a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
@@ -88,6 +101,10 @@ func (a *app) queue() *cobra.Command {
 	c.AddCommand(list)
 	var at string
 	show := a.listing(&cobra.Command{Use: "show ID", Short: "Show a queued message and its recipients", Args: usage(cobra.ExactArgs(1)),
+		Long: `Shows a queued message with its recipients, the delivery state of each, and the last
+reply from the remote server.`,
+		Example: `  posthouse queue show 19
+  posthouse queue show 19 --json`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			e, err := a.where(c.Context(), n, args[0], at)
 			if err != nil {
@@ -105,18 +122,26 @@ func (a *app) queue() *cobra.Command {
 		})})
 	show.Flags().StringVar(&at, "at", "", "office that holds the message, if the ID exists at several offices")
 	c.AddCommand(show)
-	for _, x := range []struct {
-		use, short, said string
-		sure             bool
-		op               api.Op[apitypes.QueueSelector, int]
-	}{
-		{"retry", "Retry delivery of queued messages now", "%s scheduled for immediate retry.\n", false, api.QueueRetry},
-		{"hold", "Put queued messages on hold", "%s put on hold.\n", false, api.QueueHold},
-		{"release", "Release messages that are on hold", "%s released.\n", false, api.QueueRelease},
-		{"delete", "Permanently delete queued messages without notifying the senders", "%s deleted.\n", true, api.QueueDelete},
-	} {
-		c.AddCommand(a.queueAction(x.use, x.short, x.said, x.sure, x.op))
-	}
+	c.AddCommand(withHelp(a.queueAction("retry", "Retry delivery of queued messages now",
+		"%s scheduled for immediate retry.\n", false, api.QueueRetry),
+		"Retries delivery now instead of waiting for the next scheduled attempt.",
+		`  posthouse queue retry 19
+  posthouse queue retry --to example.net
+  posthouse queue retry --all`))
+	c.AddCommand(withHelp(a.queueAction("hold", "Put queued messages on hold", "%s put on hold.\n", false, api.QueueHold),
+		"Puts messages on hold until they are released. Messages on hold do not expire.",
+		`  posthouse queue hold 19
+  posthouse queue hold --to example.net`))
+	c.AddCommand(withHelp(a.queueAction("release", "Release messages that are on hold", "%s released.\n", false, api.QueueRelease),
+		"Resumes delivery of messages that are on hold or could not be delivered.",
+		`  posthouse queue release 19
+  posthouse queue release --all`))
+	c.AddCommand(withHelp(a.queueAction("delete", "Permanently delete queued messages without notifying the senders",
+		"%s deleted.\n", true, api.QueueDelete),
+		`Permanently deletes queued messages without notifying their senders. In a script,
+deleting with --to or --all requires --yes.`,
+		`  posthouse queue delete 19
+  posthouse queue delete --to example.net --yes`))
 	return c
 }
 

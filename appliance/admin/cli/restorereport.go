@@ -16,6 +16,10 @@ import (
 
 func (a *app) restoreReport() *cobra.Command {
 	return a.listing(&cobra.Command{Use: "report", Short: "Show what a restore brought back and what is missing", Args: usage(cobra.NoArgs),
+		Long: `Shows the outcome of each restore of an office: mailboxes that were taken from other
+backups or are still missing, and the external forwarding, shares and public links of the
+restored mailboxes. A report is kept until you run posthouse node acknowledge.`,
+		Example: `  posthouse backup report`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			list, err := api.RestoreReports.Call(c.Context(), n)
 			if err == nil {
@@ -42,7 +46,12 @@ func (a *app) restoreReport() *cobra.Command {
 
 func (a *app) acknowledge() *cobra.Command {
 	return &cobra.Command{Use: "acknowledge [OFFICE]", Short: "End an office's alerts about past events, such as a restore",
-		Args: usage(cobra.MaximumNArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.MaximumNArgs(1)),
+		Long: `Ends the alerts that report a past event at an office: a restore, a start from an older
+disk image, a repaired file, or a read error in the archive. The report of a restore is
+deleted. Alerts about ongoing problems are not affected. The default is this office.`,
+		Example: `  posthouse node acknowledge plzen`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			count, err := api.AcknowledgeAlerts.Call(c.Context(), n, apitypes.AlertAcknowledgment{Office: strings.Join(args, "")})
 			switch {
 			case err != nil:

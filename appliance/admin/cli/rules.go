@@ -143,7 +143,15 @@ func findUser(ctx context.Context, n *api.Client, name string) (apitypes.User, [
 
 // showUser is the command that prints everything of one person.
 func (a *app) showUser() *cobra.Command {
-	c := users.show(a)
+	c := withHelp(users.show(a),
+		`Shows a user's details, including name, home office, sign-in status and aliases. You can
+omit the domain from the address.
+
+Each "entry" line is something that the user has set up or that points at the user, such
+as forwarding, a membership, a share, a public link or a meeting. The line starts with the
+ID that posthouse user remove-entry and posthouse user transfer-entry take.`,
+		`  posthouse user show anna
+  posthouse user show anna --json`)
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 		u, row, err := findUser(c.Context(), n, args[0])
 		if err != nil {

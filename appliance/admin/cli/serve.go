@@ -26,7 +26,11 @@ func (a *app) serve() *cobra.Command {
 		Long: `Runs the server until it receives SIGTERM. The server then refuses new sessions, lets
 active sessions finish, transfers the master role if this office is the master, and exits.
 Events are logged to standard error as JSON, one per line.`,
-		Args: usage(cobra.NoArgs), RunE: func(c *cobra.Command, _ []string) error {
+		Args: usage(cobra.NoArgs),
+		Example: `  posthouse serve
+  posthouse serve --config /etc/posthouse/posthouse.toml
+  systemctl start posthouse        # run as a service`,
+		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := a.load()
 			if err != nil {
 				return err
@@ -129,7 +133,12 @@ func storeError(err error) error {
 }
 
 func (a *app) store() *cobra.Command {
-	c := &cobra.Command{Use: "store", Short: "Maintain the message store while Posthouse is stopped"}
+	c := &cobra.Command{Use: "store", Short: "Maintain the message store while Posthouse is stopped",
+		Long: `Checks and maintains the message store. The store consists of a message log, which holds
+the authoritative data, and an index, which can be rebuilt from the log at any time.
+Before you use these commands, stop Posthouse with systemctl stop posthouse.`,
+		Example: `  posthouse store verify
+  posthouse store rebuild`}
 	var data string
 	folder := func() (string, error) {
 		dir := data
@@ -156,6 +165,8 @@ Exits with 1 if there is damage, or with 75 if Posthouse is running.
 
 The index is not verified here. It is checked at every start and rebuilt from the log if
 necessary.`, Args: usage(cobra.NoArgs),
+		Example: `  posthouse store verify
+  posthouse store verify --data /var/lib/posthouse --json`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			dir, err := folder()
 			if err != nil {
@@ -183,6 +194,8 @@ necessary.`, Args: usage(cobra.NoArgs),
 	rebuild := flags(&cobra.Command{Use: "rebuild", Short: "Rebuild the index from the message log",
 		Long: `Rebuilds the index from the message log. Mailboxes, UIDs, flags and expunges stay the
 same, and no mail is sent again. The old index is kept as a backup. Stop Posthouse first.`, Args: usage(cobra.NoArgs),
+		Example: `  posthouse store rebuild
+  posthouse store rebuild --data /var/lib/posthouse`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			dir, err := folder()
 			if err != nil {
@@ -208,7 +221,10 @@ users can still recover is kept, unless the disk is full.
 
 Stop Posthouse first. The command saves two copies of the index, then rewrites the files
 (segments) of the message log that contain obsolete data. It needs enough free space for
-both copies and for the data that remains in one segment.`, Args: usage(cobra.NoArgs), RunE: func(c *cobra.Command, _ []string) error {
+both copies and for the data that remains in one segment.`, Args: usage(cobra.NoArgs),
+		Example: `  posthouse store compact
+  posthouse store compact --data /var/lib/posthouse`,
+		RunE: func(c *cobra.Command, _ []string) error {
 			dir, err := folder()
 			if err != nil {
 				return err

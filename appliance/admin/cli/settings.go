@@ -101,7 +101,11 @@ func (a *app) settings() *cobra.Command {
 		recall                            onOff = true
 		pop3                              onOff
 	)
-	c := &cobra.Command{Use: "settings", Short: "Manage company-wide settings"}
+	c := &cobra.Command{Use: "settings", Short: "Manage company-wide settings",
+		Long: `Manages the settings that apply to all offices, such as the maximum message size, the
+mailbox quota, the smart host, the shared host name, and the recipient of postmaster mail.`,
+		Example: `  posthouse settings show
+  posthouse settings set --quota 10G`}
 	print := func(s apitypes.Settings) error {
 		return a.print(s, "SETTING VALUE", func(add func(...any)) {
 			add("max-message", (*size)(&s.MaxMessageBytes))
@@ -126,6 +130,10 @@ func (a *app) settings() *cobra.Command {
 		})
 	}
 	set := a.listing(&cobra.Command{Use: "set", Short: "Change company-wide settings", Args: usage(cobra.NoArgs),
+		Long: "Changes the specified settings, leaves the others unchanged, and shows the result.",
+		Example: `  posthouse settings set --smarthost relay.provider.net:587 --smarthost-user company
+  posthouse settings set --max-message 50M
+  posthouse settings set --recall off`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			var r apitypes.SettingsChange
 			for flag, set := range map[string]func(){
@@ -206,6 +214,9 @@ func (a *app) settings() *cobra.Command {
 	c.AddCommand(a.externalForwarding())
 	c.AddCommand(&cobra.Command{Use: "test-alarm", Short: "Send a test alert and report whether it was delivered",
 		Args: usage(cobra.NoArgs),
+		Long: `Sends a test alert in the same way as a real one, and reports whether it was delivered.
+To change who receives alerts, use posthouse settings set --postmaster.`,
+		Example: `  posthouse settings test-alarm`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			sent, err := api.SendTestAlert.Call(c.Context(), n, api.None{})
 			if err == nil {
@@ -214,6 +225,9 @@ func (a *app) settings() *cobra.Command {
 			return err
 		})})
 	c.AddCommand(set, a.listing(&cobra.Command{Use: "show", Short: "Show company-wide settings", Args: usage(cobra.NoArgs),
+		Long: "Shows the current values of the settings that apply to all offices.",
+		Example: `  posthouse settings show
+  posthouse settings show --json`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			s, err := api.Settings.Call(c.Context(), n)
 			if err != nil {

@@ -20,10 +20,23 @@ var sharedMailboxes = things[apitypes.SharedMailbox]{"shared", "shared mailboxes
 
 // shared are mailboxes that several people use.
 func (a *app) shared() *cobra.Command {
-	c := &cobra.Command{Use: "shared", Short: "Manage shared mailboxes, such as info@"}
-	show := sharedMailboxes.show(a)
+	c := &cobra.Command{Use: "shared", Short: "Manage shared mailboxes, such as info@",
+		Long: `A shared mailbox lets several users handle the mail for one address. The users can be at
+any office, and they sign in to their own accounts. The mailbox appears automatically
+below their own folders in the webmail, and as Shared/NAME in mail clients. All members
+see which messages have been read or replied to. Members can send from the shared address,
+and copies are saved in the shared mailbox's Sent folder.`,
+		Example: `  posthouse shared list
+  posthouse shared add info@company.com --member anna,petr,sales`}
+	show := withHelp(sharedMailboxes.show(a),
+		"Shows a shared mailbox's details. You can omit the domain from the address.",
+		`  posthouse shared show info`)
 	show.Short = "Show shared mailbox details"
-	c.AddCommand(sharedMailboxes.list(a), show)
+	c.AddCommand(withHelp(sharedMailboxes.list(a),
+		`Lists the shared mailboxes with their members and readers. Members can manage the mail and
+send from the shared address. Readers can only read the mail.`,
+		`  posthouse shared list --json`),
+		show)
 	var (
 		r               apitypes.SharedMailboxChange
 		name, home      string
@@ -71,6 +84,13 @@ func (a *app) shared() *cobra.Command {
 		fmt.Fprint(a.Out, "The mailbox appears in these users' webmail, and under Shared in mail clients.\n")
 	}
 	add := flags(&cobra.Command{Use: "add ADDRESS", Short: "Add a shared mailbox, or make one from a group or a former user",
+		Long: `Creates a shared mailbox. The address can be new or already in use.
+
+If the address is a group or an alias, the shared mailbox replaces it, and its recipients
+become members.
+
+If the address belongs to a user who has left the company, that user's mailbox becomes the
+shared mailbox. Sign-in to the user's account is disabled.`,
 		Example: "  posthouse shared add info@company.com --member anna,petr,sales",
 		Args:    usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			if err := change(c, args[0]); err != nil {
@@ -84,6 +104,8 @@ func (a *app) shared() *cobra.Command {
 		})})
 	add.Flags().StringVar(&home, "home", "", "home office, which hosts the mailbox (default: this office)")
 	set := flags(&cobra.Command{Use: "set ADDRESS", Short: "Change a shared mailbox's name, members or readers",
+		Long: `Changes the specified settings of a shared mailbox and leaves the others unchanged.
+Removed members lose access immediately, even in mail clients that are already connected.`,
 		Example: "  posthouse shared set info --add eva",
 		Args:    usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			if err := change(c, args[0]); err != nil {
@@ -97,7 +119,10 @@ func (a *app) shared() *cobra.Command {
 		})})
 	set.Flags().StringSliceVar(&r.Add, "add", nil, "members to add")
 	set.Flags().StringSliceVar(&r.Remove, "remove", nil, "members and readers to remove")
-	c.AddCommand(a.asks(add), set, a.asks(a.remove("ADDRESS", "Delete a shared mailbox (can be undone for 30 days)",
-		"Deleted %[1]s.\nTo undo this within 30 days: posthouse user restore %[1]s\n", api.DeleteUser.Do)))
+	c.AddCommand(a.asks(add), set, a.asks(withHelp(a.remove("ADDRESS", "Delete a shared mailbox (can be undone for 30 days)",
+		"Deleted %[1]s.\nTo undo this within 30 days: posthouse user restore %[1]s\n", api.DeleteUser.Do),
+		`Deletes a shared mailbox and its mail. To undo this within 30 days, run
+posthouse user restore.`,
+		`  posthouse shared delete info@company.com`)))
 	return c
 }

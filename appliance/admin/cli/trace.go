@@ -15,6 +15,14 @@ import (
 func (a *app) trace() *cobra.Command {
 	days := 3
 	c := a.listing(&cobra.Command{Use: "trace WORD...", Short: "Show the delivery history of a message", Args: usage(cobra.MinimumNArgs(1)),
+		Long: `Shows the delivery history of matching messages: when they were accepted, where they
+were sent, and how other servers replied. Searches the sender, recipients, subject and
+message ID at all reachable offices.
+
+With --json, some events have different names: waits means queued, put off means
+temporarily rejected, and sent on means forwarded.`,
+		Example: `  posthouse trace anna@company.com
+  posthouse trace 'offer january' --days 30`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			t, err := api.Trace.Call(c.Context(), n, apitypes.TraceRequest{Text: strings.Join(args, " "), Days: days})
 			if err == nil {

@@ -22,7 +22,14 @@ import (
 )
 
 func (a *app) update() *cobra.Command {
-	c := &cobra.Command{Use: "update", Short: "Update Posthouse at the offices"}
+	c := &cobra.Command{Use: "update", Short: "Update Posthouse at the offices",
+		Long: `Updates Posthouse at the offices. New versions come from the company's own package
+repository, which is built and signed by "make release". Release packages are already
+configured to use this repository. During an update, an office is offline for a few
+seconds while it restarts, and the other offices queue its mail.`,
+		Example: `  posthouse update status
+  posthouse update now plzen
+  posthouse update night 3`}
 	show := func(s apitypes.Updates) error {
 		if !a.json {
 			if x := s.Stopped; x != nil {
@@ -48,7 +55,12 @@ func (a *app) update() *cobra.Command {
 		})
 	}
 	status := a.listing(&cobra.Command{Use: "status", Short: "Show the installed and available versions at each office",
-		Args: usage(cobra.NoArgs), RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
+		Args: usage(cobra.NoArgs),
+		Long: `Shows the version that each office runs, whether a newer version is available, and the
+result of the last update. Offices check the repository once a day.`,
+		Example: `  posthouse update status
+  posthouse update status --json`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			s, err := api.Updates.Call(c.Context(), n)
 			if err != nil {
 				return err
@@ -56,12 +68,21 @@ func (a *app) update() *cobra.Command {
 			return show(s)
 		})})
 	look := &cobra.Command{Use: "look", Short: "Check for updates at all offices now", Args: usage(cobra.NoArgs),
+		Long: `Checks for updates. Every office checks the package repository now instead of waiting for
+its daily check. Nothing is installed.`,
+		Example: `  posthouse update look`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			return a.said(api.CheckForUpdates.Do(c.Context(), n, false),
 				"The offices are checking for updates. In a few seconds, run posthouse update status.")
 		})}
 	now := &cobra.Command{Use: "now [OFFICE]", Short: "Update one office now",
-		Args: usage(cobra.MaximumNArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.MaximumNArgs(1)),
+		Long: `Installs the newest version at OFFICE (default: this office) and reports the progress.
+If the new version fails to start, the previous version is reinstalled. If an office is
+too old to be updated this way, the command prints what to run at that office instead.`,
+		Example: `  posthouse update now
+  posthouse update now plzen`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			s, err := api.Status.Call(c.Context(), n)
 			if err != nil {
 				return err
@@ -69,12 +90,21 @@ func (a *app) update() *cobra.Command {
 			return a.updateOffice(c.Context(), n, append(args, s.Node)[0])
 		})}
 	all := &cobra.Command{Use: "all", Short: "Update all offices now, one at a time", Args: usage(cobra.NoArgs),
+		Long: `Updates all offices one at a time, the master last. Before each update, all offices must
+be running and report no problems, and no mail may be queued for any office. The process
+stops at the first failure and reports the office and the reason.`,
+		Example: `  posthouse update all`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			return a.said(api.ChangeUpdates.Do(c.Context(), n, apitypes.UpdatesChange{Now: true}),
 				"The first office will start updating within a minute. To see the progress: posthouse update status")
 		})}
 	night := &cobra.Command{Use: "night HOUR|off", Short: "Schedule or turn off nightly updates",
-		Args: usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.ExactArgs(1)),
+		Long: `Runs posthouse update all every night, starting at HOUR in the company's time zone.
+Specify off to turn off nightly updates.`,
+		Example: `  posthouse update night 3
+  posthouse update night off`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			hour, err := strconv.Atoi(strings.TrimSuffix(args[0], ":00"))
 			switch {
 			case args[0] == "off":
@@ -97,7 +127,16 @@ func (a *app) update() *cobra.Command {
 func (a *app) updateFrom() *cobra.Command {
 	var expected, file string
 	c := &cobra.Command{Use: "from URL", Short: "Set the package repository that this machine updates from",
-		Args: usage(cobra.ExactArgs(1)), RunE: func(c *cobra.Command, args []string) error {
+		Args: usage(cobra.ExactArgs(1)),
+		Long: `Configures this machine to use a repository built by "make release". Run the command as
+root. It is not needed if Posthouse was installed from a release package.
+
+The command shows the fingerprint of the repository's signing key and asks you to confirm
+that it matches the one printed by "make release". Anyone who has that key can install
+any software on this machine.`,
+		Example: `  posthouse update from https://packages.company.com
+  posthouse update from https://packages.company.com --fingerprint 8BA5C113…`,
+		RunE: func(c *cobra.Command, args []string) error {
 			key, err := fetch(c.Context(), strings.TrimSuffix(args[0], "/")+"/posthouse.asc")
 			if err != nil {
 				return &ExitError{exUnavailable, err}

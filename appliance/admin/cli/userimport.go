@@ -33,7 +33,26 @@ func (a *app) importPeople() *cobra.Command {
 		columns map[string]string
 	)
 	c := a.asks(a.listing(&cobra.Command{Use: "import FILE", Short: "Import users from a spreadsheet or CSV file",
-		Args: usage(cobra.ExactArgs(1))}))
+		Args: usage(cobra.ExactArgs(1)),
+		Long: `Creates users from an Excel or LibreOffice spreadsheet, or from a CSV file with any
+separator and encoding. Use - to read standard input. The meaning of each column is
+detected from its heading and contents. Each new user gets a password setup link, unless
+the file contains a password.
+
+With --dry-run, shows what would be done with each line and why any lines are skipped. On
+a terminal, the command asks for confirmation before it creates users. The STATUS column
+shows:
+
+  new     the user will be created
+  exists  the user already exists; any changes are listed under NOTES
+  out     the line is skipped, for example because it is a duplicate
+  wrong   the line has an error, so the user cannot be created
+
+Importing the same file again does not create duplicates. The exit code is 65 if any
+line could not be imported.`,
+		Example: `  posthouse user import people.xlsx --dry-run
+  posthouse user import people.csv --office Bory=plzen --group Sales=new
+  posthouse user import people.csv --column 3=office --addresses jnovak --json`}))
 	f := c.Flags()
 	f.BoolVar(&dry, "dry-run", false, "show what would be done with each line, without changing anything")
 	f.StringVar(&list.Sheet, "sheet", "", "sheet to import, if the file has several")
@@ -217,7 +236,16 @@ func (a *app) letters() *cobra.Command {
 		csv, doSend bool
 	)
 	c := a.asks(a.listing(&cobra.Command{Use: "letters LIST|ADDRESS...", Short: "Print or send password setup links",
-		Args: usage(cobra.MinimumNArgs(1))}))
+		Args: usage(cobra.MinimumNArgs(1)),
+		Long: `Prints the password setup links that welcome letters contain. Specify individual users or
+the ID of an imported list. A link can also be used to reset a forgotten password. Each
+link works once, at any office, and expires after 14 days or when the password is changed.
+If a user's existing link is not available at this office, the command creates a new link.
+
+With --send, emails the welcome letters to the personal addresses in the imported list.`,
+		Example: `  posthouse user letters petr
+  posthouse user letters 0123456789abcdef0123456789abcdef --csv > links.csv
+  posthouse user letters 0123456789abcdef0123456789abcdef --send --language cs`}))
 	c.Flags().BoolVar(&csv, "csv", false, "print the output as CSV")
 	c.Flags().BoolVar(&doSend, "send", false, "email the welcome letters to the personal addresses in the imported list")
 	c.Flags().StringVar(&r.Language, "language", "en", "language of the welcome letters: en, cs or de")

@@ -63,9 +63,25 @@ var aliases = things[apitypes.Alias]{"alias", "aliases", api.Aliases.Call, "ADDR
 	func(x apitypes.Alias) []any { return []any{x.Address, x.Target} }}
 
 func (a *app) user() *cobra.Command {
-	c := &cobra.Command{Use: "user", Short: "Manage users and their mailboxes"}
+	c := &cobra.Command{Use: "user", Short: "Manage users and their mailboxes",
+		Long: `Lists, adds, changes and deletes users. A change made at one office applies to all
+offices. You can omit the main domain from an address: petr means petr@company.com.`,
+		Example: `  posthouse user list
+  posthouse user add anna@company.com --name 'Anna Nováková' --home plzen`}
 	var deleted bool
-	list, those := users.list(a), deletedUsers.list(a)
+	list := withHelp(users.list(a),
+		`Lists all users with their address, name, home office, mailbox size and aliases. The
+MAILBOX column shows ok, full, or unreachable if the home office is not responding. The
+SIGN-IN column shows:
+
+  yes          the user can sign in
+  disabled     sign-in is blocked
+  no-password  the user has no password yet
+  shared       the address is a shared mailbox`,
+		`  posthouse user list
+  posthouse user list --deleted
+  posthouse user list --json`)
+	those := deletedUsers.list(a)
 	all := list.RunE
 	list.RunE = func(c *cobra.Command, args []string) error {
 		if deleted {
@@ -109,6 +125,10 @@ func (a *app) user() *cobra.Command {
 		}
 	}
 	add := flags(&cobra.Command{Use: "add ADDRESS", Short: "Add a user",
+		Long: `Creates a user with a mailbox at one office. The password must have at least 10
+characters. Enter it at the prompt, pass it as one line on standard input, or use
+--generate to generate and print one. The user can sign in immediately at any office that
+has received the change.`,
 		Example: "  posthouse user add anna@company.com --name 'Anna Nováková' --home plzen",
 		Args:    usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			r := change(c, args[0])
@@ -146,6 +166,8 @@ func (a *app) user() *cobra.Command {
 	listed := map[string]*string{}
 	var rules func(context.Context, *api.Client, string) (bool, error)
 	set := flags(&cobra.Command{Use: "set ADDRESS", Short: "Change a user's details, password, automatic reply or forwarding",
+		Long: `Changes the specified settings of a user and leaves the others unchanged. Changing the
+password ends the user's sessions.`,
 		Example: "  posthouse user set petr --forward-to anna@company.com --keep-copy\n  posthouse user set petr --vacation Away " +
 			"--until 2027-01-15", Args: usage(cobra.ExactArgs(1)),
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
@@ -197,6 +219,10 @@ func (a *app) user() *cobra.Command {
 	set.Flags().Var(&quota, "quota", "mailbox quota, such as 5G; 0 uses the company default")
 	set.Flags().StringSliceVar(&sendAs, "send-as", nil, "other addresses that the user may send from; \"\" for none")
 	c.AddCommand(set, a.asks(&cobra.Command{Use: "rename ADDRESS NEW", Short: "Change a user's address and keep the old one as an alias",
+		Long: `Changes a user's address, for example after a name change. The mailbox, password,
+calendars and group memberships are kept. The old address becomes an alias, so it still
+receives mail, and clients that sign in with it keep working. To free the old address
+for another user, run posthouse alias delete.`,
 		Example: "  posthouse user rename eva.mala@company.com eva.velka@company.com",
 		Args:    usage(cobra.ExactArgs(2)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			u, err := api.ChangeUser.Call(c.Context(), n, apitypes.UserChange{Address: args[0], NewAddress: &args[1]})
@@ -209,6 +235,13 @@ func (a *app) user() *cobra.Command {
 		})}))
 	passwd := &cobra.Command{Use: "passwd ADDRESS", Short: "Set a user's password",
 		Args: usage(cobra.ExactArgs(1)),
+		Long: `Sets a new password and ends the sessions that use the old one. Enter the password at
+the prompt (it is not displayed), pass it as one line on standard input, or use
+--generate to generate and print one. Replacing a password also removes the user's app
+passwords and second factors.`,
+		Example: `  posthouse user passwd anna@company.com
+  posthouse user passwd anna --generate
+  posthouse user passwd anna@company.com < new-password.txt`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			password = generated()
 			if !generate {
@@ -228,13 +261,24 @@ func (a *app) user() *cobra.Command {
 	c.AddCommand(a.asks(passwd), a.userTwoFactor())
 	c.AddCommand(a.leaves(), a.returns(), a.deleteUser(),
 		&cobra.Command{Use: "restore ADDRESS", Short: "Restore a deleted user with their mailbox, groups and aliases",
-			Args: usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+			Args: usage(cobra.ExactArgs(1)),
+			Long: `Restores a user who was deleted within the last 30 days, including the address, sign-in,
+mailbox, group memberships and aliases. Addresses that have since been reassigned are
+not restored.`,
+			Example: `  posthouse user list --deleted
+  posthouse user restore anna@company.com`,
+			RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 				return a.restoreUser(c.Context(), n, args[0])
 			})},
-		a.one("disable ADDRESS", "Block a user's sign-in but keep receiving their mail",
+		withHelp(a.one("disable ADDRESS", "Block a user's sign-in but keep receiving their mail",
 			"%s can no longer sign in. Mail is still delivered to the mailbox.\n",
 			disable(true)),
-		a.one("enable ADDRESS", "Allow a disabled user to sign in again", "%s can sign in again.\n", a.enable))
+			`Ends the user's sessions and blocks sign-in to the account. Mail to the address is still
+accepted and stored.`,
+			`  posthouse user disable anna@company.com`),
+		withHelp(a.one("enable ADDRESS", "Allow a disabled user to sign in again", "%s can sign in again.\n", a.enable),
+			"Allows a disabled user to sign in again with the existing password.",
+			`  posthouse user enable anna@company.com`))
 	return c
 }
 
@@ -297,7 +341,18 @@ func disable(yes bool) byName {
 
 func (a *app) deleteUser() *cobra.Command {
 	c := a.asksAlways(&cobra.Command{Use: "delete ADDRESS", Short: "Delete a user (can be undone for 30 days)",
-		Args: usage(cobra.ExactArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.ExactArgs(1)),
+		Long: `Deletes a user after confirmation. New mail to the address is rejected. The mailbox is
+removed after 30 days. During those 30 days, you can undo the deletion with
+posthouse user restore.
+
+Removing a mailbox does not securely erase it. Its messages can remain on the disk until
+Posthouse reclaims the space, and there is no time limit for that.
+
+To block sign-in but keep receiving mail, use posthouse user disable.`,
+		Example: `  posthouse user delete anna@company.com
+  posthouse user delete anna@company.com --yes`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			if x, _, err := aliases.find(c.Context(), n, args[0]); err == nil {
 				return &apitypes.Error{Kind: apitypes.NotFound, Code: "user.unknown",
 					Text:     fmt.Sprintf("%s is an alias of %s, not a user.", x.Address, x.Target),
@@ -328,8 +383,25 @@ func (a *app) deleteUser() *cobra.Command {
 
 // admin are the administrators, who have accounts of their own.
 func (a *app) admin() *cobra.Command {
-	c := &cobra.Command{Use: "admin", Short: "Manage administrators"}
-	c.AddCommand(administrators.list(a), administrators.show(a), a.adminTwoFactor())
+	c := &cobra.Command{Use: "admin", Short: "Manage administrators",
+		Long: `Administrators manage the company in the admin console of any master candidate. These
+commands are also available only at master candidates.
+
+An administrator account has its own password. If the account is linked to a user, that
+user sees an Administration link in the webmail. Opening the link requires the
+administrator password. The mailbox password never grants administrator access.`,
+		Example: `  posthouse admin add anna
+  posthouse admin list`}
+	c.AddCommand(withHelp(administrators.list(a),
+		`Lists the administrators with their roles and creation dates. The role mesh means company
+administrator. For the other roles, see posthouse admin add --help.`,
+		`  posthouse admin list
+  posthouse admin list --json`),
+		withHelp(administrators.show(a),
+			`Shows an administrator's role and creation date. The role mesh means company
+administrator. For the other roles, see posthouse admin add --help.`,
+			`  posthouse admin show anna`),
+		a.adminTwoFactor())
 	var (
 		r      apitypes.AdministratorChange
 		person string
@@ -351,9 +423,27 @@ func (a *app) admin() *cobra.Command {
 				return nil
 			})}
 	}
-	add := with("add NAME", "Add an administrator account",
-		"%s can now sign in to the admin console of any master candidate, at https://HOST/.\n", api.CreateAdministrator)
+	add := withHelp(with("add NAME", "Add an administrator account",
+		"%s can now sign in to the admin console of any master candidate, at https://HOST/.\n", api.CreateAdministrator),
+		`Creates an administrator. Enter the password at the prompt or pass it as one line on
+standard input. The roles are:
+
+  mesh     company administrator: full access
+  domain   domain administrator: users, groups, aliases, rooms, the mail queue and the
+           quarantine, but not offices, backups or other administrators
+  office   office administrator: the users hosted at one office, and their mail
+  auditor  auditor: can only search, export and verify the archive`,
+		`  posthouse admin add anna
+  posthouse admin add petr --role domain --person petr@company.com
+  posthouse admin add ida --office plzen
+  posthouse admin add eva --role auditor`)
 	set := &cobra.Command{Use: "set NAME", Short: "Change an administrator's role or linked user", Args: usage(cobra.ExactArgs(1)),
+		Long: `Changes an administrator's role and signs the administrator out of the admin console.
+For the roles, see posthouse admin add --help. At least one company administrator must
+remain. With --person, links the account to a user.`,
+		Example: `  posthouse admin set ida --office plzen
+  posthouse admin set ida --person ida@company.com
+  posthouse admin set karel --role domain`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			if c.Flags().Changed("person") {
 				r.User = &person
@@ -375,12 +465,18 @@ func (a *app) admin() *cobra.Command {
 		c.Flags().StringVar(&r.Office, "office", "", "limit the administrator to the users of this office")
 		c.Flags().StringVar(&person, "person", "", "name or email address of the user to link the account to")
 	}
-	c.AddCommand(add, set, with("passwd NAME", "Set an administrator's password",
-		"%s has a new password and has been signed out everywhere.\n",
-		api.ChangeAdministrator))
-	c.AddCommand(a.asks(a.remove("NAME", "Delete an administrator (a mailbox with the same name is kept)",
+	c.AddCommand(add, set,
+		withHelp(with("passwd NAME", "Set an administrator's password",
+			"%s has a new password and has been signed out everywhere.\n",
+			api.ChangeAdministrator),
+			"Sets an administrator's password and signs the administrator out of the admin console.",
+			`  posthouse admin passwd anna`))
+	c.AddCommand(a.asks(withHelp(a.remove("NAME", "Delete an administrator (a mailbox with the same name is kept)",
 		"%s is no longer an administrator.\n",
-		api.DeleteAdministrator.Do)))
+		api.DeleteAdministrator.Do),
+		`Deletes an administrator and ends the administrator's sessions. At least one company
+administrator must remain.`,
+		`  posthouse admin delete anna`)))
 	return c
 }
 
@@ -392,8 +488,25 @@ func mark(b bool) string {
 }
 
 func (a *app) group() *cobra.Command {
-	c := &cobra.Command{Use: "group", Short: "Manage groups (distribution lists)"}
-	c.AddCommand(groups.list(a), groups.show(a))
+	c := &cobra.Command{Use: "group", Short: "Manage groups (distribution lists)",
+		Long: `A group is an address that delivers mail to several members. It accepts mail from
+external senders only if --outside is set.`,
+		Example: `  posthouse group list
+  posthouse group add sales@company.com anna@company.com petr@company.com`}
+	c.AddCommand(withHelp(groups.list(a),
+		`Lists the groups with their members. The other columns include:
+
+  OWNER             the address that receives the group's bounces
+  EXTERNAL-SENDERS  whether the group accepts mail from external senders
+  AUTO-MEMBERS      the users who are members automatically: everybody (all users in
+                    the company) or an office name (all users at that office)`,
+		`  posthouse group list
+  posthouse group list --json`),
+		withHelp(groups.show(a),
+			`Shows a group and its members. You can omit the domain from the address. For the meaning
+of the fields, see posthouse group list --help.`,
+			`  posthouse group show sales
+  posthouse group show sales --json`))
 	c.AddCommand(a.addGroup(), a.setGroup())
 	members := func(use, short string, request func(group string, people []string) apitypes.MembersChange) *cobra.Command {
 		return &cobra.Command{Use: use + " GROUP ADDRESS...", Short: short, Args: usage(cobra.MinimumNArgs(2)),
@@ -406,12 +519,21 @@ func (a *app) group() *cobra.Command {
 				return nil
 			})}
 	}
-	c.AddCommand(members("add-member", "Add members to a group", func(g string, p []string) apitypes.MembersChange {
+	c.AddCommand(withHelp(members("add-member", "Add members to a group", func(g string, p []string) apitypes.MembersChange {
 		return apitypes.MembersChange{Group: g, Add: p}
 	}),
-		members("remove-member", "Remove members from a group",
+		"Adds members to a group and prints the resulting member list.",
+		`  posthouse group add-member sales@company.com jana@company.com`),
+		withHelp(members("remove-member", "Remove members from a group",
 			func(g string, p []string) apitypes.MembersChange { return apitypes.MembersChange{Group: g, Remove: p} }),
-		groups.delete(a, api.DeleteGroup.Do))
+			`Removes members from a group and prints the remaining members. Mail to an empty group is
+rejected.`,
+			`  posthouse group remove-member sales@company.com jana@company.com`),
+		withHelp(groups.delete(a, api.DeleteGroup.Do),
+			`Deletes a group after confirmation. Mail to its address is then rejected. The members
+keep their mailboxes and their mail.`,
+			`  posthouse group delete sales@company.com
+  posthouse group delete sales --yes`))
 	return c
 }
 
@@ -440,6 +562,7 @@ func fillWith(c *cobra.Command) *string {
 func (a *app) addGroup() *cobra.Command {
 	g := apitypes.GroupChange{New: true}
 	return groupFlags(&cobra.Command{Use: "add ADDRESS [MEMBER...]", Short: "Add a group with manual or automatic membership",
+		Long: "Creates a group and prints it. Members can be users, other groups or external addresses.",
 		Example: "  posthouse group add sales@company.com anna@company.com petr@company.com --owner anna@company.com\n" +
 			"  posthouse group add everybody --everybody\n  posthouse group add plzen --everybody-at plzen",
 		Args: usage(cobra.MinimumNArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
@@ -459,7 +582,12 @@ func (a *app) addGroup() *cobra.Command {
 func (a *app) setGroup() *cobra.Command {
 	var g apitypes.GroupChange
 	c := groupFlags(&cobra.Command{Use: "set ADDRESS [MEMBER...]", Short: "Change a group's settings or replace its members",
-		Args: usage(cobra.MinimumNArgs(1)), RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
+		Args: usage(cobra.MinimumNArgs(1)),
+		Long: `Changes the specified settings of a group and prints the result. If members are
+specified, they replace the current members.`,
+		Example: `  posthouse group set sales@company.com anna@company.com petr@company.com
+  posthouse group set sales --outside`,
+		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			old, _, err := groups.find(c.Context(), n, args[0])
 			if err != nil {
 				return err
@@ -522,8 +650,18 @@ func dash(s string) string {
 }
 
 func (a *app) alias() *cobra.Command {
-	c := &cobra.Command{Use: "alias", Short: "Manage aliases (additional addresses for users and groups)"}
-	c.AddCommand(aliases.list(a), aliases.show(a))
+	c := &cobra.Command{Use: "alias", Short: "Manage aliases (additional addresses for users and groups)",
+		Long: `An alias is an additional address that delivers mail to its target. If the target is a
+single user, that user can also send from the alias.`,
+		Example: `  posthouse alias list
+  posthouse alias add info@company.com anna@company.com`}
+	c.AddCommand(withHelp(aliases.list(a),
+		"Lists the aliases with their target addresses.",
+		`  posthouse alias list
+  posthouse alias list --json`),
+		withHelp(aliases.show(a),
+			"Shows the target address that an alias delivers mail to.",
+			`  posthouse alias show info`))
 	with := func(use, short string, op api.Op[apitypes.Alias, apitypes.Alias]) *cobra.Command {
 		return &cobra.Command{Use: use + " ADDRESS TARGET", Short: short, Args: usage(cobra.ExactArgs(2)),
 			RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
@@ -535,7 +673,15 @@ func (a *app) alias() *cobra.Command {
 				return nil
 			})}
 	}
-	c.AddCommand(with("add", "Add an alias", api.CreateAlias), with("set", "Change the target of an alias", api.ChangeAlias),
-		aliases.delete(a, api.DeleteAlias.Do))
+	c.AddCommand(withHelp(with("add", "Add an alias", api.CreateAlias),
+		"Creates an alias for a user, a group or an external address.",
+		`  posthouse alias add info@company.com anna@company.com`),
+		withHelp(with("set", "Change the target of an alias", api.ChangeAlias),
+			"Changes the target of an alias. No mail is rejected during the change.",
+			`  posthouse alias set info@company.com petr@company.com`),
+		withHelp(aliases.delete(a, api.DeleteAlias.Do),
+			"Deletes an alias after confirmation. Mail to its address is then rejected.",
+			`  posthouse alias delete info@company.com
+  posthouse alias delete info --yes`))
 	return c
 }

@@ -10,7 +10,10 @@ import (
 func (a *app) printVersion() *cobra.Command {
 	return &cobra.Command{Use: "version", Short: "Print the version", Args: usage(cobra.NoArgs), Run: func(*cobra.Command, []string) {
 		fmt.Fprintln(a.Out, a.version)
-	}}
+	},
+		Long: `Prints the version of this program. To see which version each office runs, use
+posthouse node list.`,
+		Example: `  posthouse version`}
 }
 
 // commit returns what the program was built from, as Go noted it: 1e2968b, and
