@@ -341,9 +341,7 @@ func (a *app) restoredOffice(ctx context.Context, n *api.Client, request apitype
 	var s apitypes.Status
 	var serving time.Time
 	for s.Master == "" && (serving.IsZero() || time.Since(serving) < masterLimit) {
-		select {
-		case <-time.After(300 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep(ctx, 300*time.Millisecond) {
 			return errors.New("the restore continues in the background")
 		}
 		r, unknown := api.RestoreStatus.Call(ctx, n, apitypes.RestoreRequest{})

@@ -58,9 +58,7 @@ func (a *app) backUpHere(ctx context.Context, n *api.Client) error {
 		return err
 	}
 	for {
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep(ctx, 200*time.Millisecond) {
 			return ctx.Err()
 		}
 		s, err := api.OfficeBackup.Call(ctx, n)
@@ -96,9 +94,7 @@ func (a *app) backUpAll(ctx context.Context, n *api.Client, offices []string) er
 	}
 	var failed []string
 	for started := time.Now(); len(offices) > 0; {
-		select {
-		case <-time.After(300 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep(ctx, 300*time.Millisecond) {
 			return ctx.Err()
 		}
 		now, err := api.Backup.Call(ctx, n)

@@ -2,11 +2,9 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -89,34 +87,11 @@ func (a *app) bringUsers(c *cobra.Command, n *api.Client, join apitypes.JoinRequ
 
 // followSwitchover prints each step once, through the office's restarts, until it serves the other company or has given up.
 func (a *app) followSwitchover(ctx context.Context, n *api.Client) error {
-	printed, lostAt := map[string]bool{}, time.Now()
-	var last apitypes.Status
-	for {
-		err := n.Watch(ctx, func(s apitypes.Status) bool {
-			last = s
-			for _, line := range s.JoinProgress {
-				if !printed[line] {
-					printed[line] = true
-					fmt.Fprintln(a.Out, multiline(line))
-				}
-			}
-			lostAt = time.Time{}
-			return s.JoiningCompany != "" || s.Code == "" // a starting office has no code
-		})
-		if err == nil {
-			break
-		}
-		if lostAt.IsZero() {
-			lostAt = time.Now()
-		}
-		if !errors.Is(err, api.ErrNoResponse) || time.Since(lostAt) > restartTime {
-			return err
-		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+	last, err := a.watchJoin(ctx, n, func(s apitypes.Status) bool {
+		return s.JoiningCompany != "" || s.Code == "" // a starting office has no code
+	})
+	if err != nil {
+		return err
 	}
 	for _, c := range last.Conditions {
 		if c.Name == alerts.JoinFailed {

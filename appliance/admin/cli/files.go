@@ -84,9 +84,7 @@ func (a *app) importFile(ctx context.Context, n *api.Client, request apitypes.Fi
 	}
 	state := started
 	for pause := 20 * time.Millisecond; state.IsActive(); pause = min(2*pause, time.Second) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep(ctx, pause) {
 			return errors.New("the import continues in the background; the user's page in the admin console shows it and can stop it")
 		}
 		if state, err = api.FileImportStatus.Call(ctx, n, request.User); err != nil {

@@ -379,9 +379,7 @@ func watch[S any](ctx context.Context, a *app, get func() (S, error), progress f
 			printed, at = p.Step, time.Now()
 			fmt.Fprintln(a.Err, printable(printed))
 		}
-		select {
-		case <-time.After(300 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep(ctx, 300*time.Millisecond) {
 			return s, errors.New("the operation continues in the background")
 		}
 	}

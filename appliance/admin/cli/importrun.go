@@ -40,10 +40,7 @@ func (r *importRun) poll(ctx context.Context, check func() (apitypes.Progress, e
 			printed = p.Step
 			fmt.Fprintln(r.Err, printable(printed))
 		}
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
-		}
+		sleep(ctx, interval)
 	}
 }
 

@@ -49,9 +49,7 @@ func (a *app) followHandover(ctx context.Context, n *api.Client, m apitypes.Main
 			}
 		}
 		shown = m.Pending
-		select {
-		case <-time.After(500 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep(ctx, 500*time.Millisecond) {
 			return m, context.Cause(ctx)
 		}
 		m, err = api.MaintenanceStatus.Call(ctx, n, m.Office)

@@ -76,9 +76,7 @@ func (a *app) moveAll(ctx context.Context, n *api.Client, people []string, to st
 		}
 	}
 	for said := ""; len(mine) > 0; {
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep(ctx, 200*time.Millisecond) {
 			return errors.New("the move continues in the background; to see its progress: posthouse move")
 		}
 		all, err := api.Moves.Call(ctx, n)

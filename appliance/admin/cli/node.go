@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -181,48 +180,24 @@ func (a *app) compared(ctx context.Context, n *api.Client, at string) (string, e
 	return d.Code, err
 }
 
-// restartTime is how long a node may be away that starts again to join.
-const restartTime = time.Minute
-
-// followJoin prints each step once, until the node is a member and has heard of the
-// domain, or gives up. A node that was revoked starts again meanwhile.
+// followJoin prints each step once, until the node is a member and has received the domain state, or has
+// given up. A node that was revoked restarts meanwhile.
 func (a *app) followJoin(ctx context.Context, n *api.Client) error {
-	said, failed := map[string]bool{}, false
-	var last apitypes.Status
-	var lost time.Time // since when nothing answers
-	for {
-		err := n.Watch(ctx, func(s apitypes.Status) bool {
-			last, lost = s, time.Time{}
-			for _, line := range s.JoinProgress {
-				if said[line] {
-					continue
-				}
-				said[line] = true
-				fmt.Fprintln(a.Out, line)
-			}
-			if !failed && s.State == "joining" && slices.ContainsFunc(s.Conditions, func(c alerts.Condition) bool { return c.Subject == "join" }) {
-				failed = true
-				fmt.Fprintln(a.Out, "You can press Ctrl-C to exit. The office will keep trying to join.")
-			}
-			return s.State == "joining" || s.State == "draining" || s.State == "serving" && s.AppliedIndex == 0
-		})
-		for _, c := range last.Conditions {
-			if last.State == "fresh" && c.Subject == "join" {
-				return &apitypes.Error{Kind: apitypes.Denied, Code: c.Name, Text: c.Text, NextStep: c.NextStep}
-			}
+	isAboutJoin := func(c alerts.Condition) bool { return c.Subject == "join" }
+	hasFailed := false
+	last, err := a.watchJoin(ctx, n, func(s apitypes.Status) bool {
+		if !hasFailed && s.State == "joining" && slices.ContainsFunc(s.Conditions, isAboutJoin) {
+			hasFailed = true
+			fmt.Fprintln(a.Out, "You can press Ctrl-C to exit. The office will keep trying to join.")
 		}
-		if lost.IsZero() {
-			lost = time.Now()
-		}
-		if !errors.Is(err, api.ErrNoResponse) || time.Since(lost) > restartTime {
-			return err
-		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		return s.State == "joining" || s.State == "draining" || s.State == "serving" && s.AppliedIndex == 0
+	})
+	for _, c := range last.Conditions {
+		if last.State == "fresh" && isAboutJoin(c) {
+			return &apitypes.Error{Kind: apitypes.Denied, Code: c.Name, Text: c.Text, NextStep: c.NextStep}
 		}
 	}
+	return err
 }
 
 // Exit codes of status --check, as monitoring plugins have them.

@@ -28,9 +28,7 @@ func notify(ctx context.Context, socket string) {
 	defer node.CloseIdleConnections()
 	state, pause := daemon.SdNotifyReady+"\nSTATUS=Running; see posthouse status for details", probeEvery
 	for {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep(ctx, pause) {
 			daemon.SdNotify(false, daemon.SdNotifyStopping+"\nSTATUS=Posthouse is stopping")
 			return
 		}

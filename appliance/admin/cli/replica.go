@@ -162,9 +162,7 @@ or an office could not be verified.`,
 func (a *app) awaitDrills(ctx context.Context, n *api.Client) (apitypes.Replicas, error) {
 	shown := map[string]apitypes.DrillProgress{}
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !sleep(ctx, wait) {
 			return apitypes.Replicas{}, ctx.Err()
 		}
 		list, err := api.Replicas.Call(ctx, n)

@@ -136,9 +136,7 @@ func (a *app) completeOfficeRestore(ctx context.Context, n *api.Client, r apityp
 		if !report.IsPending || s.Master == "" || time.Since(started) > pendingLimit {
 			break
 		}
-		select {
-		case <-time.After(300 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep(ctx, 300*time.Millisecond) {
 			return report, nil, errors.New("interrupted; to see what is still missing, run: posthouse backup report")
 		}
 	}

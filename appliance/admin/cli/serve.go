@@ -115,9 +115,7 @@ func answers(ctx context.Context, socket string) bool {
 		if time.Now().After(end) {
 			return true
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep(ctx, 20*time.Millisecond) {
 			return true
 		}
 	}

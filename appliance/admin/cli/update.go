@@ -193,9 +193,7 @@ func (a *app) updateOffice(ctx context.Context, n *api.Client, office string) er
 		return err
 	}
 	for last, end := "", time.Now().Add(2*time.Hour); time.Now().Before(end); {
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 		s, err := api.Updates.Call(ctx, n)

@@ -1,0 +1,52 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+)
+
+// restartTime is how long a node that restarts in order to join may be unreachable.
+const restartTime = time.Minute
+
+// sleep waits for d between two polls. It returns false if ctx is done first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// watchJoin prints each step of a join once, until isJoining returns false, and returns the last status.
+// It reconnects when the node restarts.
+func (a *app) watchJoin(ctx context.Context, n *api.Client, isJoining func(apitypes.Status) bool) (last apitypes.Status, err error) {
+	printed := map[string]bool{}
+	var lostAt time.Time
+	for {
+		err := n.Watch(ctx, func(s apitypes.Status) bool {
+			last, lostAt = s, time.Time{}
+			for _, line := range s.JoinProgress {
+				if !printed[line] {
+					printed[line] = true
+					fmt.Fprintln(a.Out, multiline(line))
+				}
+			}
+			return isJoining(s)
+		})
+		if lostAt.IsZero() {
+			lostAt = time.Now()
+		}
+		if !errors.Is(err, api.ErrNoResponse) || time.Since(lostAt) > restartTime {
+			return last, err
+		}
+		if !sleep(ctx, 200*time.Millisecond) {
+			return last, context.Cause(ctx)
+		}
+	}
+}
