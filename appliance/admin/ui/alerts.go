@@ -22,7 +22,7 @@ func (x speaker) alarms(cs []alerts.Condition) (out []alarm) {
 	at := map[[3]string]int{}
 	for _, c := range cs {
 		a := alarm{Condition: c}
-		a.Text, a.NextStep = x.Translate(c.Text), x.Translate(c.NextStep)
+		a.Text, a.NextStep = x.Render(c.TextPhrase()), x.Render(c.NextPhrase())
 		if m := raw.FindStringSubmatch(c.Text); m != nil {
 			a.Text, a.Details = strings.Replace(a.Text, ": "+m[1], "", 1), []string{m[1]}
 		}

@@ -82,7 +82,7 @@ func (q *inquiry) confirming(ctx context.Context) context.Context {
 			return &question{Confirmation: asked, Problem: i18n.FromContext(ctx).T("The text you entered does not match %s. No changes were made.",
 				q.called(asked.RequiredInput))}
 		}
-		q.done = asked.SuccessMessage
+		q.done = i18n.FromContext(ctx).WithOfficeNames(q.called).Render(asked.SuccessPhrase())
 		return q.handOver(ctx, asked)
 	})
 }
@@ -96,7 +96,7 @@ func (q *inquiry) handOver(ctx context.Context, asked apitypes.Confirmation) err
 	transferred, err := api.HandOver.Call(ctx, q.server.node, apitypes.Handover{From: asked.HandoverFrom, To: q.successor})
 	if err != nil {
 		e, l := q.server.explain(err), i18n.FromContext(ctx)
-		return &question{Confirmation: asked, Problem: strings.TrimSpace(l.Translate(e.Text) + " " + l.Translate(e.NextStep))}
+		return &question{Confirmation: asked, Problem: strings.TrimSpace(l.Render(e.TextPhrase()) + " " + l.Render(e.NextPhrase()))}
 	}
 	if len(transferred.References) > 0 {
 		q.handovers = append(q.handovers, "The responsibilities of "+asked.HandoverFrom+" were transferred to "+q.successor+".")

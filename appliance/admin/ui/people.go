@@ -24,7 +24,7 @@ func (s *Server) addPerson(ctx context.Context, r *http.Request) (done, error) {
 	u, err := api.CreateUser.Call(ctx, s.node, c)
 	if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == "user.deleted" {
 		return done{},
-			&page{"deleted", frame{Title: "Action not completed", Body: map[string]any{"Text": e.Text, "Address": c.Address, "Typed": r.PostForm}}}
+			&page{"deleted", frame{Title: "Action not completed", Body: map[string]any{"Error": e, "Address": c.Address, "Typed": r.PostForm}}}
 	}
 	if err != nil {
 		return done{Back: "/people"}, err

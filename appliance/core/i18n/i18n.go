@@ -6,6 +6,9 @@
 // keys with the same English text, such as the folder "Archive§folder" and the button "Archive".
 // Date layouts are keys too: the translation of "2 January" is that language's layout for a day and
 // month. A test reports missing and unused translations.
+//
+// Errors, alerts and confirmations are created in English and translated when they are displayed,
+// with the catalogs in texts/operations; see Language.Render.
 package i18n
 
 import (
@@ -38,9 +41,10 @@ type Language struct {
 
 // catalog holds the translations into one language, keyed by their English text.
 type catalog struct {
-	texts      map[string]string // of pages
-	operations map[string]string // see Translate
-	patterns   []pattern         // the entries of operations that have placeholders
+	texts      map[string]string    // of pages
+	operations map[string]string    // see Translate
+	patterns   []pattern            // the entries of operations that have placeholders
+	shapes     map[string][]pattern // patterns, keyed by shape
 }
 
 // newCatalog adds the sentences of reworded.toml to operations, so that each is displayed like the
@@ -49,7 +53,11 @@ func newCatalog(texts, operations map[string]string) *catalog {
 	for original, current := range read("texts/operations/reworded.toml") {
 		operations[original] = operations[current]
 	}
-	return &catalog{texts, operations, patterns(operations)}
+	c := &catalog{texts, operations, patterns(operations), map[string][]pattern{}}
+	for _, p := range c.patterns {
+		c.shapes[shape(p.parts)] = append(c.shapes[shape(p.parts)], p)
+	}
+	return c
 }
 
 // All lists the supported languages. The first is the default.
@@ -246,9 +254,10 @@ func (l *Language) decimal(x float64) string {
 //
 //	{{say "Reply"}}
 //	{{count .N "%d message|%d messages"}}
-//	{{translate .Error}}
+//	{{render .Error.TextPhrase}}
+//	{{translate .StoredText}}
 //	{{office .Home}}
 func (l *Language) Funcs() template.FuncMap {
 	return template.FuncMap{"say": l.T, "count": l.Count, "date": l.Date, "size": l.Size,
-		"translate": l.Translate, "lang": func() string { return l.Code }, "office": l.Office}
+		"render": l.Render, "translate": l.Translate, "lang": func() string { return l.Code }, "office": l.Office}
 }

@@ -66,6 +66,26 @@ func nameOf(e ast.Expr) string {
 	return ""
 }
 
+// formatArgs has the position of the format among the arguments of each call that creates a phrase.Message.
+var formatArgs = map[string]int{"Errorf": 2, "Noticef": 2, "Warningf": 2, "Criticalf": 2, "Confirmf": 0, "WithText": 0, "WithNext": 0,
+	"WithLine": 0, "WithAction": 0, "WithSuccess": 0, "phrase.New": 0, "phrase.Plural": 0}
+
+// formats returns the formats from which a call creates a phrase.Message.
+func formats(call *ast.CallExpr) []string {
+	name := nameOf(call.Fun)
+	if s, ok := call.Fun.(*ast.SelectorExpr); ok && slices.Contains([]string{"phrase", "fmt"}, nameOf(s.X)) {
+		name = nameOf(s.X) + "." + name
+	}
+	at, ok := formatArgs[name]
+	switch {
+	case !ok || at >= len(call.Args):
+		return nil
+	case name == "phrase.Plural":
+		return strings.Split(made(call.Args[at]), "|")
+	}
+	return []string{made(call.Args[at])}
+}
+
 // answered calls say with each text in a file that an operation answers, a condition says, or an office
 // writes in a letter or in the list of what happened.
 func answered(t *testing.T, file string, say func(string)) {
@@ -93,8 +113,11 @@ func answered(t *testing.T, file string, say func(string)) {
 				}
 			}
 		case *ast.CallExpr:
+			for _, format := range formats(x) {
+				say(formatted(&ast.BasicLit{Value: strconv.Quote(format)}))
+			}
 			switch name := nameOf(x.Fun); {
-			case (name == "Errorf" || name == "Faultf") && len(x.Args) > 2: // of admin and transport
+			case name == "Faultf" && len(x.Args) > 2: // of transport
 				say(formatted(x.Args[2]))
 			case name == "no" && len(x.Args) > 1: // of the domain state
 				say(apitypes.FormatSentence(formatted(x.Args[1])))
@@ -188,7 +211,13 @@ func TestTranslationsHaveTheGapsOfTheirText(t *testing.T) {
 		for text, with := range l.catalog().operations {
 			want := gap.FindAllString(strings.Split(text, "|")[0], -1)
 			for form := range strings.SplitSeq(with, "|") {
-				if got := gap.FindAllString(form, -1); !slices.Equal(got, want) {
+				got, i := make([]string, len(gap.FindAllString(form, -1))), -1
+				for _, verb := range gap.FindAllString(form, -1) {
+					if i = argIndex(verb, i); i < len(got) {
+						got[i] = "%" + verb[len(verb)-1:]
+					}
+				}
+				if !slices.Equal(got, want) {
 					t.Errorf("%s: %q has %v, the English text %v", l.Name, form, got, want)
 				}
 			}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"posthouse/appliance/core/i18n/phrase"
 )
 
 // What operations say, such as refusals, questions before harm and conditions, is English: the
@@ -15,6 +17,9 @@ import (
 // "There is no office %s." = "Es gibt keine Filiale %s.". What stands for %v is translated as well,
 // what stands for another verb stays as it is: somebody may have typed it. A number chooses between
 // forms as it does on pages: "%d person|%d people" = "%d člověk|%d lidé|%d lidí".
+//
+// This file matches finished English text against those sentences. It serves stored texts and older
+// offices, and must not be extended: new code passes a phrase.Message to Render.
 
 // pattern is a sentence with gaps.
 type pattern struct {
@@ -23,7 +28,7 @@ type pattern struct {
 	with  string // the translation, with the same verbs; several forms for a number
 }
 
-var gap = regexp.MustCompile(`%[a-z]`)
+var gap = regexp.MustCompile(`%(?:\[[1-9]\])?[a-z]`) // only translations have an index
 
 func newPattern(english, with string) pattern {
 	return pattern{gap.Split(english, -1), gap.FindAllString(english, -1), with}
@@ -32,7 +37,7 @@ func newPattern(english, with string) pattern {
 func (p pattern) weight() int { return len(strings.Join(p.parts, "")) }
 
 // match returns what fills the gaps of a text.
-func (p pattern) match(text string) (filled []string, ok bool) {
+func (p pattern) match(text string) (filled []phrase.Arg, ok bool) {
 	first := p.parts[0]
 	rest, ok := strings.CutPrefix(text, first)
 	last := len(p.parts) - 1
@@ -48,7 +53,7 @@ func (p pattern) match(text string) (filled []string, ok bool) {
 		if i == 0 && first == "" && clause.MatchString(titles.ReplaceAllString(rest[:at], "")) { // it belongs to another text
 			return nil, false
 		}
-		filled, rest = append(filled, rest[:at]), rest[at+len(part):]
+		filled, rest = append(filled, phrase.Arg{Text: rest[:at]}), rest[at+len(part):]
 	}
 	return filled, ok && rest == ""
 }
@@ -203,12 +208,7 @@ func (l *Language) sentence(text string) (said string, values []string, ok bool)
 		if !ok {
 			continue
 		}
-		with := p.with
-		if forms := strings.Split(with, "|"); len(forms) > 1 {
-			n, _ := strconv.Atoi(filled[slices.Index(p.verbs, "%d")])
-			with = forms[min(l.form(n), len(forms)-1)]
-		}
-		said, values = l.fill(with, filled)
+		said, values = l.fill(p, filled)
 		return said, values, true
 	}
 	return text, nil, false
@@ -216,13 +216,21 @@ func (l *Language) sentence(text string) (said string, values []string, ok bool)
 
 // fill puts texts into the gaps of a sentence, and returns them too. Offices have the names there that
 // people use, but in a command to type.
-func (l *Language) fill(with string, filled []string) (said string, values []string) {
-	from := 0
-	for i, at := range gap.FindAllStringIndex(with, -1) {
-		before, value := with[:at[0]], filled[i]
+func (l *Language) fill(p pattern, filled []phrase.Arg) (said string, values []string) {
+	with := p.with
+	if forms := strings.Split(with, "|"); len(forms) > 1 {
+		n, _ := strconv.Atoi(filled[slices.Index(p.verbs, "%d")].String())
+		with = forms[min(l.form(n), len(forms)-1)]
+	}
+	from, i := 0, -1
+	for _, at := range gap.FindAllStringIndex(with, -1) {
+		i = argIndex(with[at[0]:at[1]], i)
+		before, value := with[:at[0]], filled[i].Text
 		command := strings.LastIndex(before, "posthouse ")
 		switch {
-		case with[at[0]:at[1]] == "%v":
+		case filled[i].Message != nil:
+			value = l.Render(filled[i].Message)
+		case with[at[1]-1] == 'v':
 			var stays []string
 			value, stays = l.translate(value)
 			values = append(values, stays...)
@@ -240,4 +248,12 @@ func (l *Language) fill(with string, filled []string) (said string, values []str
 		from = at[1]
 	}
 	return said + with[from:], values
+}
+
+// argIndex returns the index of the argument for a verb, given that of the previous verb, as in package fmt.
+func argIndex(verb string, previous int) int {
+	if verb[1] == '[' {
+		return int(verb[2] - '1')
+	}
+	return previous + 1
 }

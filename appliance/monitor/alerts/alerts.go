@@ -6,10 +6,14 @@
 package alerts
 
 import (
+	"encoding/json"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"posthouse/appliance/core/i18n/phrase"
 )
 
 // Severity ranks alerts. A higher value is more severe.
@@ -45,13 +49,63 @@ type Condition struct {
 	// SeverityName is Severity as a string. Registry.Set fills it in.
 	SeverityName string `json:"severity"`
 	Text         string `json:"text"` // one sentence that states who is affected and how
+	// Message is the format and arguments of Text. It is omitted if there are no arguments.
+	Message *phrase.Message `json:"message,omitempty"`
 	// NextStep tells the administrator what to do.
 	NextStep string `json:"next,omitempty"`
+	// NextMessage is the format and arguments of NextStep. It is omitted if there are no arguments.
+	NextMessage *phrase.Message `json:"next_message,omitempty"`
 	// Since is when the alert began.
 	Since time.Time `json:"since"`
 	// Stage is incremented when administrators should be notified of the same alert again, for
 	// example as an expiration date approaches.
 	Stage int `json:"-"`
+}
+
+// Noticef returns a notice with a text formatted as by phrase.New. subject may be empty.
+func Noticef(name, subject, format string, args ...any) Condition {
+	return Condition{Name: name, Subject: subject, Severity: SeverityNotice}.WithText(format, args...)
+}
+
+// Warningf returns a warning with a text formatted as by phrase.New. subject may be empty.
+func Warningf(name, subject, format string, args ...any) Condition {
+	return Condition{Name: name, Subject: subject, Severity: SeverityWarning}.WithText(format, args...)
+}
+
+// Criticalf returns a critical alert with a text formatted as by phrase.New. subject may be empty.
+func Criticalf(name, subject, format string, args ...any) Condition {
+	return Condition{Name: name, Subject: subject, Severity: SeverityCritical}.WithText(format, args...)
+}
+
+// WithSince returns a copy of c that began at t.
+func (c Condition) WithSince(t time.Time) Condition {
+	c.Since = t
+	return c
+}
+
+// WithText returns a copy of c with the given text, formatted as by phrase.New.
+func (c Condition) WithText(format string, args ...any) Condition {
+	c.Text, c.Message = phrase.New(format, args...).Fields()
+	return c
+}
+
+// WithNext returns a copy of c with the given next step, formatted as by phrase.New.
+func (c Condition) WithNext(format string, args ...any) Condition {
+	c.NextStep, c.NextMessage = phrase.New(format, args...).Fields()
+	return c
+}
+
+// TextPhrase returns Text as a message to render or nest, even if Text was assigned directly.
+func (c Condition) TextPhrase() *phrase.Message { return phrase.For(c.Text, c.Message) }
+
+// NextPhrase returns NextStep as a message to render or nest, even if NextStep was assigned directly.
+func (c Condition) NextPhrase() *phrase.Message { return phrase.For(c.NextStep, c.NextMessage) }
+
+// MarshalJSON omits the messages of texts that were changed after they were formatted.
+func (c Condition) MarshalJSON() ([]byte, error) {
+	type plain Condition
+	c.Message, c.NextMessage = c.Message.IfCurrent(c.Text), c.NextMessage.IfCurrent(c.NextStep)
+	return json.Marshal(plain(c))
 }
 
 // Registry holds a node's active alerts. It is safe for concurrent use.
@@ -82,7 +136,7 @@ func (b *Registry) Set(c Condition) {
 	c.SeverityName = c.Severity.String()
 	b.list[key] = c
 	b.mu.Unlock()
-	if b.changed != nil && old != c {
+	if b.changed != nil && !reflect.DeepEqual(old, c) {
 		b.changed()
 	}
 }

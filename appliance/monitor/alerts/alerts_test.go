@@ -48,3 +48,14 @@ func TestTheSentenceIsGreenOnlyWhenNothingIsWrong(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingAnEqualMessageIsNoChange(t *testing.T) {
+	changes := 0
+	r := New(func() { changes++ })
+	for _, office := range []string{"hq", "hq", "brno"} {
+		r.Set(Warningf(DiskFull, "", "The disk at %s is full.", office))
+	}
+	if changes != 2 {
+		t.Errorf("got %d changes, want 2", changes)
+	}
+}

@@ -147,5 +147,5 @@ func (s *Service) explain(l *i18n.Language, err error) (code int, text string) {
 		s.d.Log.Warn("a request for a mailing list failed", "err", err)
 		return http.StatusInternalServerError, l.T("Something went wrong. Try again in a moment.")
 	}
-	return e.Kind.HTTPStatus(), l.Translate(e.Text)
+	return e.Kind.HTTPStatus(), l.Render(e.TextPhrase())
 }

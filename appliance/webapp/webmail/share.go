@@ -112,7 +112,7 @@ func (s *Webmail) changeSharing(v *request) error {
 	result, err := s.d.ShareFolder(v.Context(),
 		apitypes.FolderShare{Owner: v.User.Address, Folder: p.Name, With: colleague.Address, Access: permission})
 	if e, refused := errors.AsType[*apitypes.Error](err); refused {
-		if p.Error = v.Lang.Translate(e.Text); e.Code == "folder.full" {
+		if p.Error = v.Lang.Render(e.TextPhrase()); e.Code == "folder.full" {
 			p.Error = v.Lang.T("You have reached the sharing limit. Share with a group instead, or remove access that is no longer needed.")
 		}
 		return s.renderShare(v, http.StatusUnprocessableEntity, p)
