@@ -77,7 +77,7 @@ func (r *messageReceiver) read(size int64, text io.Reader) error {
 	if err := r.fill(d, text); err != nil {
 		d.draft.Discard()
 		if errors.Is(err, panics.ErrRecovered) {
-			r.refusal = err
+			r.refusal = &localError{err}
 			return nil
 		}
 		return err
