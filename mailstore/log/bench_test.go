@@ -10,8 +10,8 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// BenchmarkAppend appends 4 KiB mails on the real disk, each writer waiting
-// for its own. records/sync is how many one sync served.
+// BenchmarkAppend appends 4 KiB messages on the real disk, with each writer waiting for its own. records/sync is the
+// average group size.
 func BenchmarkAppend(b *testing.B) {
 	meta, data := content(1, 400), content(2, 4096)
 	for _, writers := range []int{1, 16, 64, 128} {

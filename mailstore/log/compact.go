@@ -13,26 +13,26 @@ import (
 	"time"
 )
 
-// ErrGone says that compaction dropped the record.
+// ErrGone means that compaction dropped the record.
 var ErrGone = errors.New("record was compacted away")
 
-// Segment is a log segment that Compact may be asked for.
+// Segment describes a log segment that can be passed to Compact.
 type Segment struct {
 	Number    uint64
-	First     uint64 // no record in it has a smaller sequence
-	Last      uint64 // nor a larger one
+	First     uint64 // lower bound of its records' sequences
+	Last      uint64 // upper bound
 	Bytes     int64
-	Bodies    int64 // bytes of the bodies of their own that were begun while it was: most of those that it names
+	Bodies    int64 // bytes of the body segments created while it was current, which are most of those that it refers to
 	Compacted bool
-	Created   time.Time // when it was begun, or compacted, by the wall clock
-	Records   uint64    // how many it has; at most, where it was not compacted
+	Created   time.Time // wall-clock time of its creation or compaction
+	Records   uint64    // exact if it was compacted, otherwise an upper bound
 }
 
-// Usage is what the log takes on disk.
+// Usage is the disk usage of the log.
 type Usage struct {
 	Bytes    int64     // of all files
 	Segments []Segment // those that are complete: all but the last, which is being written
-	Current  Segment   // the last; Number 0: there is none. Last and Records are not known yet
+	Current  Segment   // the last segment, with Number 0 if there is none; Last and Records are not set
 }
 
 // Segments lists the log segments that are complete, in order, without Bodies.
@@ -93,8 +93,8 @@ func (l *Log) Usage() (u Usage, err error) {
 	return u, nil
 }
 
-// Files names the files that hold everything up to the segment being written. They do
-// not change any more; Compact removes some.
+// Files lists the files that hold everything before the current segment. They are immutable, but Compact may remove
+// them.
 func (l *Log) Files() (names []string, err error) {
 	infos, err := l.fs.ReadDir(l.opt.Dir)
 	if err != nil {
@@ -115,25 +115,22 @@ func (l *Log) Files() (names []string, err error) {
 	return names, nil
 }
 
-// Roll makes the next group begin a segment, so that the one before is
-// complete and may be compacted.
+// Roll makes the next group start a new segment, so that the current one is complete and can be compacted.
 func (l *Log) Roll() { l.mu.Lock(); l.rolling = true; l.mu.Unlock() }
 
-// MaxMerge is how many segments one Compact takes at most.
+// MaxMerge is the maximum number of segments in one call of Compact.
 const MaxMerge = 40
 
-// Compact rewrites a segment of Segments, or several adjacent ones as one, with
-// the records that decide keeps, each with its sequence and body and with the
-// kind and meta that decide returns. The new segment is synced before the old
-// ones go, and Refs into those go on working; of a dropped record they give
-// ErrGone. Bodies of dropped records go too. On any error, damage in an old
-// segment among them, the old ones stay.
+// Compact rewrites one complete segment, or several adjacent ones, as a single segment with the records that decide
+// keeps. Each retains its sequence and body, and gets the kind and meta that decide returns. The new segment is synced
+// before the old ones and the bodies of dropped records are removed. Existing Refs stay valid; those of dropped records
+// return ErrGone. On any error, including damage in an old segment, the old segments remain.
 //
-// From now on the log by itself does not tell what was before mark, a position
-// at which the view is durable: see Report.Compacted.
+// mark is a position at which the view is durable. Afterward, the log alone is incomplete before it; see
+// Report.Compacted.
 //
-// decide is called in order, from this goroutine. One Compact runs at a time,
-// beside Append and reads, after Replay.
+// decide is called in log order on the caller's goroutine. Compact must be called after Replay. It may run concurrently
+// with Append and reads, but not with another Compact.
 func (l *Log) Compact(ctx context.Context, numbers []uint64, mark uint64, decide func(Record) (keep bool, kind Kind, meta []byte)) (Segment,
 	error) {
 	l.mu.Lock()
@@ -159,8 +156,7 @@ func (l *Log) Compact(ctx context.Context, numbers []uint64, mark uint64, decide
 	return s.info(), nil
 }
 
-// adjacent returns the segments of these numbers and the one after them; mu is
-// held.
+// adjacent returns the segments with these numbers, and their successor. l.mu is held.
 func (l *Log) adjacent(numbers []uint64) (olds []*segment, next *segment, err error) {
 	i := slices.IndexFunc(l.segs, func(s *segment) bool { return len(numbers) > 0 && s.number == numbers[0] })
 	switch {
@@ -184,9 +180,8 @@ func (l *Log) compact(ctx context.Context, olds []*segment, next *segment, to, m
 	h := *olds[0].h
 	h.flags, h.number, h.mark = h.flags&^flagRecovered|flagCompacted, to, max(h.mark, mark)
 	h.created = time.Now().Unix()
-	// It names the files that it replaces, which a crash may leave behind, the
-	// lowest number that ever stood here, for the order, and the one that the
-	// next segment knows as the one before it.
+	// The header lists the replaced files, which a crash may leave behind; the lowest number that ever held this place,
+	// for ordering; and the number that the next segment has as prev.
 	before := []uint64{}
 	h.replaces = []uint64{olds[0].rank()}
 	for _, s := range olds {
@@ -209,7 +204,7 @@ func (l *Log) compact(ctx context.Context, olds []*segment, next *segment, to, m
 	if err != nil {
 		return nil, err
 	}
-	out := &rewriter{f: f, sync: func() error { return l.turn(f) }, h: &h, seed: h.seed(), off: dataStart, prev: h.prevEnd}
+	out := &rewriter{f: f, sync: func() error { return l.syncInTurn(f) }, h: &h, seed: h.seed(), off: dataStart, prev: h.prevEnd}
 	for _, old := range olds {
 		if err == nil {
 			err = l.copy(ctx, out, old, decide)
@@ -226,7 +221,7 @@ func (l *Log) compact(ctx context.Context, olds []*segment, next *segment, to, m
 	}
 	if err != nil {
 		var fail failure
-		if errors.As(err, &fail) { // the folder's sync: which of the two will be there?
+		if errors.As(err, &fail) { // the directory sync failed, so it is unknown which segment survives a crash
 			return nil, l.die(err)
 		}
 		l.fs.Remove(tmp)
@@ -244,7 +239,7 @@ func (l *Log) compact(ctx context.Context, olds []*segment, next *segment, to, m
 		l.files.forget(old.number)
 	}
 	if err := l.dropOld(numbers, out.dropped); err != nil {
-		// Were they replaced once more, nothing would name what is left of them.
+		// After another compaction, no header would list the leftover files.
 		l.mu.Lock()
 		l.stuck = true
 		l.mu.Unlock()
@@ -253,9 +248,8 @@ func (l *Log) compact(ctx context.Context, olds []*segment, next *segment, to, m
 	return s, nil
 }
 
-// dropOld removes what a compacted segment replaces: the bodies first, so that
-// an open in between finds the segments that tell which, then these from the
-// first to the last, so that of each the one after it tells where it ends.
+// dropOld removes the files that a compacted segment replaces. Bodies go first, so that after a crash the segments that
+// refer to them still exist. Segments go from first to last, so that each one's successor still says where it ends.
 func (l *Log) dropOld(numbers, bodies []uint64) error {
 	for _, n := range bodies {
 		l.files.forget(n)
@@ -293,10 +287,10 @@ type rewriter struct {
 	buf  []byte // records of the next group
 
 	places  []place  // of the records written
-	dropped []uint64 // bodies that nothing names now
+	dropped []uint64 // bodies that are no longer referenced
 }
 
-// copy writes what decide keeps of old.
+// copy writes the records of old that decide keeps.
 func (l *Log) copy(ctx context.Context, out *rewriter, old *segment, decide func(Record) (bool, Kind, []byte)) error {
 	in, err := l.fs.OpenFile(l.path(old.number, extLog))
 	if err != nil {
@@ -307,7 +301,7 @@ func (l *Log) copy(ctx context.Context, out *rewriter, old *segment, decide func
 	w.strict, w.bodies, w.until = true, true, old.until
 	var bad *Damage
 	w.onDamage = func(d Damage) { bad = &d }
-	w.onRecord = func(r *found) error {
+	w.onRecord = func(r *scanned) error {
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}
@@ -328,7 +322,7 @@ func (l *Log) copy(ctx context.Context, out *rewriter, old *segment, decide func
 	if _, err := w.walk(); err != nil {
 		return err
 	}
-	if early(w, old) {
+	if isTruncated(w, old) {
 		bad = &Damage{File: old.name, Offset: w.end, What: "the segment is truncated"}
 	}
 	if bad != nil {
@@ -337,7 +331,7 @@ func (l *Log) copy(ctx context.Context, out *rewriter, old *segment, decide func
 	return nil
 }
 
-// end writes what is left, the seal, and the header, which makes it a segment.
+// end writes the remaining records, the seal and finally the header, which makes the file a valid segment.
 func (o *rewriter) end() error {
 	if err := o.flush(0); err != nil {
 		return err
@@ -350,12 +344,12 @@ func (o *rewriter) end() error {
 	return err
 }
 
-// early reports whether a walked segment lacks its end.
-func early(w *walker, s *segment) bool {
+// isTruncated reports whether a walked segment lacks its last records.
+func isTruncated(w *walker, s *segment) bool {
 	return s.until != math.MaxUint64 && w.last < s.until && !(w.sealed && s.h.flags&flagCompacted != 0)
 }
 
-func (o *rewriter) add(in File, r *found, kind Kind, meta []byte) error {
+func (o *rewriter) add(in File, r *scanned, kind Kind, meta []byte) error {
 	head := r.recHead
 	head.kind, head.metaLen, head.metaCRC = kind, int64(len(meta)), sum(meta)
 	at := len(o.buf)
@@ -376,7 +370,7 @@ func (o *rewriter) add(in File, r *found, kind Kind, meta []byte) error {
 	return nil
 }
 
-// flush writes what was added as a group; with flagSeal, the seal.
+// flush writes the buffered records as a group, or the seal if flags is flagSeal.
 func (o *rewriter) flush(flags uint32) error {
 	if len(o.recs) == 0 && flags == 0 {
 		return nil
@@ -397,17 +391,16 @@ func (o *rewriter) flush(flags uint32) error {
 		return err
 	}
 	o.off += int64(len(b))
-	return o.sync() // a little at a time: the syncs of mail wait behind it
+	return o.sync() // in small steps, because the syncs of incoming mail wait behind it
 }
 
-// finishCompaction drops the segments that a compacted one replaces, where a
-// stop came in between.
-func (l *Log) finishCompaction(d *folder) error {
+// finishCompaction removes replaced segments that an interrupted compaction left behind.
+func (l *Log) finishCompaction(d *listing) error {
 	slices.SortFunc(d.replaced, (*segment).compare)
 	after := map[*segment]uint64{}
 	for _, old := range slices.Backward(d.replaced) {
 		i := slices.IndexFunc(d.segs, func(s *segment) bool { return slices.Contains(s.h.replaces, old.number) })
-		if i < 0 { // replaced by one that was replaced itself
+		if i < 0 { // its replacement has been replaced too
 			continue
 		}
 		old.until = d.segs[i].until
@@ -421,14 +414,15 @@ func (l *Log) finishCompaction(d *folder) error {
 		if i < 0 {
 			continue
 		}
-		had, err := l.named(old, old.until)
+		had, err := l.referencedBodies(old, old.until)
 		var has []uint64
 		if err == nil {
-			has, err = l.named(d.segs[i], d.segs[i].until)
+			has, err = l.referencedBodies(d.segs[i], d.segs[i].until)
 		}
 		if errors.Is(err, ErrDamaged) {
-			// Neither goes, nor a body: a person may want the old one.
-			l.found(Damage{File: old.name, What: fmt.Sprintf("the segment was compacted into %s but cannot be removed: %v", d.segs[i].name, err)})
+			// Keep both segments and all bodies: an operator may need the old segment.
+			l.noteDamage(Damage{File: old.name,
+				What: fmt.Sprintf("the segment was compacted into %s but cannot be removed: %v", d.segs[i].name, err)})
 			continue
 		}
 		if err != nil {
@@ -448,9 +442,9 @@ func (l *Log) finishCompaction(d *folder) error {
 	return nil
 }
 
-// named lists the body segments that the records of s name; ErrDamaged when not
-// all of them can be told.
-func (l *Log) named(s *segment, until uint64) (out []uint64, err error) {
+// referencedBodies lists the body segments that the records of s refer to. It returns ErrDamaged if the list may be
+// incomplete.
+func (l *Log) referencedBodies(s *segment, until uint64) (out []uint64, err error) {
 	f, err := l.fs.OpenFile(l.path(s.number, extLog))
 	if err != nil {
 		return nil, err
@@ -460,7 +454,7 @@ func (l *Log) named(s *segment, until uint64) (out []uint64, err error) {
 	w.strict, w.until = true, until
 	whole := true
 	w.onDamage = func(Damage) { whole = false }
-	w.onRecord = func(r *found) error {
+	w.onRecord = func(r *scanned) error {
 		if r.external {
 			out = append(out, r.bodySeg)
 		}
@@ -481,8 +475,7 @@ type place struct {
 	off int64
 }
 
-// resolve returns where the record of ref is now: what was compacted is found
-// by its sequence.
+// resolve returns the current location of a record. A compacted record is found by its sequence.
 func (l *Log) resolve(ref Ref) (Ref, error) {
 	for {
 		s := l.holder(ref)
@@ -493,7 +486,7 @@ func (l *Log) resolve(ref Ref) (Ref, error) {
 		if ps == nil {
 			var err error
 			if ps, err = l.index(s); err != nil {
-				if l.holder(ref) != s { // compacted again in between
+				if l.holder(ref) != s { // compacted again in the meantime
 					continue
 				}
 				return ref, err
@@ -524,8 +517,8 @@ func (l *Log) resolve(ref Ref) (Ref, error) {
 	}
 }
 
-// holder returns the compacted segment that took over from the one that ref
-// names; nil when the record stands where ref says, or nowhere.
+// holder returns the compacted segment that replaced ref's segment, or nil if the record has not moved or does not
+// exist.
 func (l *Log) holder(ref Ref) *segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -536,7 +529,7 @@ func (l *Log) holder(ref Ref) *segment {
 	return l.segs[i]
 }
 
-// index finds the records of a compacted segment. It is kept: 16 bytes a record.
+// index locates the records of a compacted segment. The result is cached, at 16 bytes per record.
 func (l *Log) index(s *segment) (*[]place, error) {
 	o, err := l.files.get(s.number, extLog)
 	if err != nil {
@@ -550,7 +543,7 @@ func (l *Log) index(s *segment) (*[]place, error) {
 	w := newWalker(o.f, o.name, size, o.h)
 	w.strict = true
 	ps := new([]place)
-	w.onRecord = func(r *found) error { *ps = append(*ps, place{r.seq, r.off}); return nil }
+	w.onRecord = func(r *scanned) error { *ps = append(*ps, place{r.seq, r.off}); return nil }
 	_, err = w.walk()
 	return ps, err
 }

@@ -34,7 +34,7 @@ func runs(l *log.Log, n int) (out [][]uint64) {
 	return slices.Collect(slices.Chunk(numbers, n))
 }
 
-// compacted checks that every record is as it was or as thirds made it.
+// compacted checks that every record is unchanged or as thirds rewrote it.
 func compacted(t *testing.T, l *log.Log, sizes []int, refs []log.Ref) (rewritten int) {
 	t.Helper()
 	got := map[uint64]log.Record{}
@@ -103,7 +103,7 @@ func compactable(t *testing.T) (fs *simfs.FS, sizes []int, refs []log.Ref) {
 	return fs, sizes, refs
 }
 
-func TestCompactionKeepsWhatIsKept(t *testing.T) {
+func TestCompactionKeepsTheSelectedRecords(t *testing.T) {
 	fs, sizes, refs := compactable(t)
 	bodies := len(names(t, fs, "/log", ".body"))
 	opt := small(fs)
@@ -268,7 +268,7 @@ func TestRollEndsASegment(t *testing.T) {
 	}
 }
 
-func TestCompactionThatCannotIsHarmless(t *testing.T) {
+func TestFailedCompactionIsHarmless(t *testing.T) {
 	base, sizes, refs := compactable(t)
 	t.Run("the disk is full", func(t *testing.T) {
 		fs := base.Copy()
@@ -337,7 +337,7 @@ func TestCompactionThatCannotIsHarmless(t *testing.T) {
 	})
 }
 
-func TestWritersReadersAndCompactionAtOnce(t *testing.T) {
+func TestConcurrentWritersReadersAndCompaction(t *testing.T) {
 	opt := log.Options{Dir: t.TempDir(), SegmentSize: 64 << 10, SpoolThreshold: 4 << 10, OpenFiles: 4}
 	var mu sync.Mutex
 	refs := map[uint64]log.Ref{}

@@ -12,13 +12,13 @@ import (
 	"posthouse/transport"
 )
 
-// fate is what is known of an Append.
+// fate is the known outcome of an Append.
 type fate int
 
 const (
-	open_  fate = iota // nobody was answered: all of it or nothing
-	kept               // answered, or seen after an open: there for ever
-	refuse             // refused for want of space: never there
+	open_  fate = iota // not acknowledged: either all of it survives or none
+	kept               // acknowledged, or seen after an open: must survive
+	refuse             // refused for lack of space: must never appear
 )
 
 type attempt struct {
@@ -91,7 +91,7 @@ func (m *model) last() (n uint64) {
 	return n
 }
 
-// check compares what the log holds with what is known, and learns from it.
+// check compares the log with the model, and records the outcomes that it sees.
 func (m *model) check(t testing.TB, l *log.Log) {
 	t.Helper()
 	got := map[uint64]log.Record{}
@@ -155,7 +155,7 @@ func (m *model) clone() *model {
 	return n
 }
 
-// workload runs everything that the log does, until it fails or ends.
+// workload exercises every operation of the log, until one fails.
 func workload(m *model, fs log.FS) error {
 	opt := small(fs)
 	l, err := log.Open(ctx, opt)
@@ -366,11 +366,11 @@ func TestAFailedSyncEndsTheLogAndLosesNothing(t *testing.T) {
 			}
 			failures++
 			if err == nil {
-				t.Fatalf("sync at operation %d failed, and nobody was told", k)
+				t.Fatalf("sync at operation %d failed, but no error was returned", k)
 			}
 			fs.Hook = nil
-			// The last round is a process that comes back at once: it sees the
-			// cache. What it shows must stand, whatever a power cut takes then.
+			// The last round is an immediate restart, which sees the page cache. What it replays must survive a later
+			// power failure.
 			if i < len(outcomes) {
 				fs = fs.After(o.mode, o.seed)
 			}
@@ -392,7 +392,7 @@ func TestAFailedSyncEndsTheLogAndLosesNothing(t *testing.T) {
 	}
 }
 
-func TestAfterAFailedSyncTheLogSaysSo(t *testing.T) {
+func TestFailedSyncIsReported(t *testing.T) {
 	fs := simfs.New()
 	l := open(t, small(fs))
 	mustAppend(t, l, 1, 10)
@@ -423,8 +423,8 @@ func TestAfterAFailedSyncTheLogSaysSo(t *testing.T) {
 	}
 }
 
-// TestIntegrationAFullDiskIsSurvived lets the disk be full at each operation, for one
-// operation or for several, and goes on.
+// TestIntegrationAFullDiskIsSurvived fills the disk at each operation, for one or several operations, and then
+// continues.
 func TestIntegrationAFullDiskIsSurvived(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
@@ -528,7 +528,7 @@ func TestIntegrationAFullDiskThenACrash(t *testing.T) {
 	}
 }
 
-func TestABodyOfAnOlderSegmentIsNoOrphanWhileADraftIsSlow(t *testing.T) {
+func TestSlowDraftDoesNotOrphanABodyOfAnOlderSegment(t *testing.T) {
 	fs := simfs.New()
 	l := open(t, small(fs))
 	slow := l.NewDraft()

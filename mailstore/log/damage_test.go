@@ -87,7 +87,7 @@ func names(t testing.TB, fs log.FS, dir, ext string) (out []string) {
 	return out
 }
 
-func TestIntegrationEveryFlippedBitIsNamedOrHarmless(t *testing.T) {
+func TestIntegrationEveryFlippedBitIsReportedOrHarmless(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
@@ -133,7 +133,7 @@ func TestIntegrationEveryFlippedBitIsNamedOrHarmless(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		// Opening never gives wrong bytes either. The view stands at the end.
+		// Opening never returns wrong bytes either. The view's position is the end of the log.
 		got, rep := stateOf(t, disk.Copy(), end)
 		for seq, s := range got {
 			if want[seq] != s && !strings.HasSuffix(s, "true") {
@@ -247,7 +247,7 @@ func TestDamageToAFileHasADefinedOutcome(t *testing.T) {
 			if c.check != nil {
 				c.check(t, rep)
 			}
-			// It goes on, with numbers never used.
+			// The log continues with unused numbers.
 			if n := mustAppend(t, l, 50, 10, 5000); n != all+1 {
 				t.Errorf("next sequence is %d, want %d", n, all+1)
 			}
@@ -318,7 +318,7 @@ func TestDamageBeforeThePositionIsNeverCut(t *testing.T) {
 				t.Errorf("view at %d: %d records, %+v", position, len(got), rep)
 			}
 		case "cut":
-			// The last group held the last two records: none of it was told.
+			// The last group held the last two records, neither of which was acknowledged.
 			if len(rep.Cut) != 1 || len(rep.Damage) > 0 || rep.LostEnd || len(got) != len(sizes)-2 {
 				t.Errorf("view at %d: %d records, %+v", position, len(got), rep)
 			}
@@ -326,7 +326,7 @@ func TestDamageBeforeThePositionIsNeverCut(t *testing.T) {
 	}
 }
 
-func TestTheMarkTellsAViewThatIsOlder(t *testing.T) {
+func TestMarkRevealsAnOlderView(t *testing.T) {
 	fs := simfs.New()
 	l := open(t, small(fs))
 	mustAppend(t, l, 1, 10)
@@ -346,7 +346,7 @@ func TestTheMarkTellsAViewThatIsOlder(t *testing.T) {
 	}
 }
 
-func TestANewEpochStandsInNewSegments(t *testing.T) {
+func TestNewEpochIsStoredInNewSegments(t *testing.T) {
 	fs := simfs.New()
 	for _, epoch := range []uint64{0, 5, 0} {
 		opt := small(fs)
@@ -412,9 +412,8 @@ func TestVersion1IsStillRead(t *testing.T) {
 	}
 }
 
-// forge makes a segment of data: with a good header, and with the salt and the
-// checksums set right wherever data says that a group or a record begins, so
-// that what lies behind the checksums is reached.
+// forge turns data into a segment with a valid header, and with a valid salt and checksums wherever data starts a group
+// or record, so that the fuzzer reaches the code behind the checksums.
 func forge(data []byte) []byte {
 	table := crc32.MakeTable(crc32.Castagnoli)
 	le := binary.LittleEndian
@@ -454,7 +453,7 @@ func forge(data []byte) []byte {
 	return b
 }
 
-// FuzzSegment reads a folder with one foreign segment and one foreign body.
+// FuzzSegment reads a directory with one arbitrary segment and one arbitrary body.
 func FuzzSegment(f *testing.F) {
 	fs := simfs.New()
 	sample(f, fs, "/log", true)

@@ -14,14 +14,13 @@ import (
 	"posthouse/transport"
 )
 
-// Draft is a body being written: in memory up to Options.SpoolThreshold, then
-// in a spool file that becomes a segment of its own. One goroutine writes and
-// seals; from Seal on it is read-only.
+// Draft is a body being written. It is held in memory up to Options.SpoolThreshold, and beyond that in a spool file
+// that becomes a body segment. One goroutine writes and seals it; after Seal it is read-only.
 type Draft struct {
 	l      *Log
 	mem    []byte // the body, or once spooled the part of the file that is not written yet
 	size   int64
-	crc    uint32 // of the body; once spooled of its chunks' checksums
+	crc    uint32 // of the body or, once spooled, of its chunks' checksums
 	sealed bool
 	err    error       // of an earlier Write
 	gone   atomic.Bool // appended or discarded
@@ -42,8 +41,8 @@ func (l *Log) NewDraft() *Draft { return &Draft{l: l} }
 
 func (d *Draft) spooled() bool { return d.number != 0 }
 
-// Write implements io.Writer. On a full disk it fails with
-// transport.ErrNoSpace. After an error the draft is only good for Discard.
+// Write implements io.Writer. On a full disk it fails with transport.ErrNoSpace. After an error, only Discard may be
+// called.
 func (d *Draft) Write(p []byte) (int, error) {
 	if d.sealed || d.gone.Load() {
 		return 0, errors.New("write to a draft that is sealed or discarded")
@@ -73,7 +72,7 @@ func (d *Draft) Write(p []byte) (int, error) {
 // WriteString implements io.StringWriter.
 func (d *Draft) WriteString(s string) (int, error) { return d.Write([]byte(s)) }
 
-// spool moves what is in memory into a file.
+// spool moves the body from memory to a file.
 func (d *Draft) spool() error {
 	var salt [8]byte
 	if _, err := io.ReadFull(d.l.opt.Rand, salt[:]); err != nil {
@@ -111,16 +110,16 @@ func (d *Draft) spool() error {
 	return d.addChunks(had)
 }
 
-// forget takes a body segment off the list of those that are on their way.
+// forget removes a body segment from l.live.
 func (l *Log) forget(number uint64) {
 	l.mu.Lock()
 	delete(l.live, number)
 	l.mu.Unlock()
 }
 
-// spoolBlock is how many bytes of a spool file are written and synced at a time. A small message's
-// sync waits behind whatever the disk was given at once, and dirty pages count as memory. Blocks are
-// aligned in the file, unlike chunks, so that no page is written twice.
+// spoolBlock is the number of bytes of a spool file that are written and synced at a time. It is small because other
+// syncs wait behind these writes, and dirty pages count as memory. Unlike chunks, blocks are aligned in the file, so
+// that no page is written twice.
 const spoolBlock = 256 << 10
 
 // addChunks appends body bytes to the spool file, with a checksum after each full chunk.
@@ -186,26 +185,25 @@ func (d *Draft) writeBlock() error {
 	return nil
 }
 
-// sync brings the spool file to disk when it is its turn.
-func (d *Draft) sync() error { return d.l.turn(d.f) }
+// sync makes the spool file durable.
+func (d *Draft) sync() error { return d.l.syncInTurn(d.f) }
 
-// turn syncs a file that is written beside the log's end, one at a time.
-func (l *Log) turn(f File) error {
+// syncInTurn syncs a file other than the current segment. Only one such sync runs at a time.
+func (l *Log) syncInTurn(f File) error {
 	l.spools <- struct{}{}
 	defer func() { <-l.spools }()
 	return f.Sync()
 }
 
-// chunkSum binds a chunk to its segment and its place there.
+// chunkSum returns a checksum that also covers the chunk's segment and index.
 func chunkSum(seed uint32, index int64, data []byte) uint32 {
 	var b [8]byte
 	binary.LittleEndian.PutUint64(b[:], uint64(index))
 	return crc32.Update(crc32.Update(seed, castagnoli, b[:]), castagnoli, data)
 }
 
-// Seal ends the body: no more writes. A spooled one is on disk afterwards, its
-// sync done by the caller's goroutine. From then on the draft is a
-// transport.Body until it was appended or discarded.
+// Seal ends writing. A spooled body is synced on the caller's goroutine. The draft is then a valid transport.Body until
+// it is appended or discarded.
 func (d *Draft) Seal(ctx context.Context) error {
 	if d.sealed || d.gone.Load() {
 		return errors.New("seal a draft that is sealed or discarded")
@@ -251,16 +249,16 @@ func (d *Draft) settle() error {
 	return d.failed(err)
 }
 
-// failed says what a failed sync of the spool file means.
+// failed handles a failed sync of the spool file. Any error other than a full disk stops the log.
 func (d *Draft) failed(err error) error {
 	err = fmt.Errorf("sync spool file %s: %w", fileName(d.number, extTemp), err)
 	d.l.mu.Lock()
 	closing := d.l.closing
 	d.l.mu.Unlock()
-	if closing { // Close has taken the file away
+	if closing { // Close has removed the file
 		return fmt.Errorf("%w: %w", ErrClosed, err)
 	}
-	if !full(err) {
+	if !isDiskFull(err) {
 		return d.l.die(err)
 	}
 	var f failure
@@ -270,14 +268,14 @@ func (d *Draft) failed(err error) error {
 	return d.l.noRoom(err)
 }
 
-// Discard drops a draft that will not be appended. Harmless after Append.
+// Discard drops a draft that will not be appended. After Append it does nothing.
 func (d *Draft) Discard() {
 	if !d.gone.Swap(true) {
 		d.drop()
 	}
 }
 
-// drop removes the file. Nothing may name it.
+// drop removes the file. No record may refer to it.
 func (d *Draft) drop() {
 	d.mem = nil
 	if !d.spooled() {
@@ -287,9 +285,9 @@ func (d *Draft) drop() {
 		d.f.Close()
 		d.f = nil
 	}
-	// Who has read it may have left it open: its room on the disk would stay taken.
+	// The file may be in the cache of open files, which would keep its disk space allocated.
 	d.l.files.forget(d.number)
-	// What cannot be removed now is removed at the next open.
+	// If this fails, the next Open removes the file.
 	if d.l.fs.Remove(d.l.path(d.number, extTemp)) != nil {
 		d.l.fs.Remove(d.l.path(d.number, extBody))
 	}
@@ -315,8 +313,7 @@ type memReader struct {
 	all []byte
 }
 
-// Whole returns the body, which is in memory, not to be changed: a reader that
-// knows of it need not copy.
+// Whole returns the body without copying it. The caller must not modify it.
 func (m memReader) Whole() []byte { return m.all }
 
 func (memReader) Close() error { return nil }

@@ -20,8 +20,7 @@ const (
 	groupSize  = 56 // group header
 	recordSize = 48 // record header
 	alignment  = 8  // of records
-	// sector is the alignment of groups: no sector that holds something
-	// acknowledged is ever written again, so none can be torn.
+	// sector is the alignment of groups. A sector with acknowledged data is never written again, so it cannot be torn.
 	sector = 512
 
 	chunkSize = 64 << 10 // bytes of a body segment under one checksum
@@ -39,11 +38,11 @@ const (
 const (
 	flagBody      = 1 << iota // one body in chunks
 	flagCompacted             // live records of older segments, sequences kept, gaps allowed
-	flagRecovered             // holds again the last group of a log that ended without a seal
+	flagRecovered             // a copy of the last group of a log that ended without a seal
 	flagsKnown    = flagBody | flagCompacted | flagRecovered
 )
 
-// flagSeal on a group: nothing follows it in this segment.
+// flagSeal marks the last group of a segment.
 const flagSeal = 1
 
 var (
@@ -54,22 +53,21 @@ var (
 
 func sum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// header is what a segment says of itself.
+// header is a segment header.
 type header struct {
 	flags  uint16
 	number uint64
 	epoch  uint64
-	// salt is random: it starts every group and seeds every checksum, so that
-	// no foreign body can hold what looks like a group of this segment.
+	// salt is random. It starts every group and seeds every checksum, so that an untrusted body cannot imitate a group.
 	salt    uint64
-	first   uint64 // no record in here has a smaller sequence
-	prevEnd uint64 // the log's last sequence before it; what older segments hold beyond is void
+	first   uint64 // lower bound of its records' sequences
+	prevEnd uint64 // last sequence before this segment; later records in older segments are void
 	prev    uint64 // the log segment before it; 0 for none
-	floor   uint64 // no body segment below it was on its way: each is named by an older segment, or by nothing
-	mark    uint64 // view position known durable when it was made
+	floor   uint64 // body segments below it are referenced by an older segment, or not at all
+	mark    uint64 // view position known to be durable at its creation
 
-	created int64  // when it was begun or compacted, in Unix seconds by the wall clock
-	records uint64 // of a compacted segment: how many it has
+	created int64  // wall-clock time of its creation or compaction, in Unix seconds
+	records uint64 // of a compacted segment: its number of records
 
 	bodySize int64  // of a body segment
 	bodySum  uint32 // of a body segment: checksum of its chunks' checksums
@@ -77,7 +75,7 @@ type header struct {
 	replaces []uint64 // of a compacted segment
 }
 
-// seed starts every checksum in the segment.
+// seed returns the initial value of the segment's checksums.
 func (h *header) seed() uint32 {
 	var b [16]byte
 	le.PutUint64(b[0:], h.salt)
@@ -142,8 +140,8 @@ func decodeCopy(b []byte) (*header, error) {
 	return h, nil
 }
 
-// decodeHeader reads the header from its first good copy. bad names the
-// offsets of copies that are not good, with the reason of the last one.
+// decodeHeader reads the header from its first valid copy. bad has the offsets of invalid copies, and why the last
+// one's error.
 func decodeHeader(b []byte) (h *header, bad []int64, why error) {
 	for off := 0; off < dataStart; off += headSize {
 		c, err := decodeCopy(b[min(off, len(b)):min(off+headSize, len(b))])
@@ -162,7 +160,7 @@ type group struct {
 	count  uint32
 	length int64  // bytes of the records that follow
 	first  uint64 // sequence of the first record
-	prev   uint64 // last sequence before the group; first-prev-1 were given up
+	prev   uint64 // last sequence before the group; those in between were abandoned
 	mark   uint64 // view position known durable
 }
 
@@ -190,18 +188,18 @@ func (g *group) decode(b []byte, h *header, seed uint32) bool {
 type recHead struct {
 	crc      uint32 // of the rest of the header; it covers metaCRC
 	kind     Kind
-	external bool // the body is a segment of its own
+	external bool // the body is a separate segment
 	seq      uint64
 	metaLen  int64
 	metaCRC  uint32
 	bodyLen  int64
 	bodySeg  uint64
-	bodyCRC  uint32 // of an inline body; of an external one its segment's bodySum
+	bodyCRC  uint32 // of an inline body, or the bodySum of an external one
 }
 
 const recExternal = 1 // flag
 
-// inline returns the bytes of body that stand in the record.
+// inline returns the number of body bytes stored in the record itself.
 func (r *recHead) inline() int64 {
 	if r.external {
 		return 0
@@ -235,8 +233,7 @@ func (r *recHead) encode(b []byte, seed uint32) {
 	le.PutUint32(b[0:], r.crc)
 }
 
-// decode reports whether b starts with a record header of this segment that
-// obeys the bounds.
+// decode reports whether b starts with a valid record header of this segment.
 func (r *recHead) decode(b []byte, seed uint32) bool {
 	if len(b) < recordSize || b[4] != formatVersion {
 		return false
@@ -252,22 +249,22 @@ func (r *recHead) decode(b []byte, seed uint32) bool {
 	return flags&^recExternal == 0 && r.metaLen <= MaxMeta && r.bodyLen >= 0 && r.inline() <= maxBatch && (r.bodySeg != 0) == r.external
 }
 
-// record returns what callers see of it.
+// record returns the exported form of r.
 func (r *recHead) record(segment uint64, off int64, meta []byte) Record {
 	return Record{Seq: r.seq, Kind: r.kind, Meta: meta, BodySize: r.bodyLen,
 		Ref: Ref{Segment: segment, Offset: off, Seq: r.seq, CRC: r.crc}}
 }
 
-// The kinds of files, by the ends of their names.
+// File name extensions.
 const (
 	extLog  = ".seg"  // log segment
 	extBody = ".body" // body segment
-	extTemp = ".tmp"  // one of them, not finished: never named by anything
+	extTemp = ".tmp"  // either of them, unfinished; never referenced
 )
 
 func fileName(number uint64, ext string) string { return fmt.Sprintf("%012d%s", number, ext) }
 
-// parseName splits a file name of ours; ok is false for others.
+// parseName splits the name of a log file. ok is false for other names.
 func parseName(name string) (number uint64, ext string, ok bool) {
 	ext = filepath.Ext(name)
 	if ext != extLog && ext != extBody && ext != extTemp {

@@ -8,36 +8,35 @@ import (
 	"syscall"
 )
 
-// FS is all that the log asks of a disk. Disk is the real one; simfs has one
-// that loses what was not synced. Paths are the caller's own. Errors keep their
-// errno in the chain: a full disk is syscall.ENOSPC or EDQUOT.
+// FS is the file system that the log uses. Disk is the real one; simfs simulates crashes. Paths are used as given.
+// Errors must wrap their errno: a full disk is syscall.ENOSPC or EDQUOT.
 type FS interface {
-	// MkdirAll makes dir and what is missing above it, durably.
+	// MkdirAll durably creates dir and its missing parents.
 	MkdirAll(dir string) error
-	// Lock takes dir for this process until the result is closed.
+	// Lock locks dir for this process until the result is closed.
 	Lock(dir string) (io.Closer, error)
-	// Create makes a file that must not exist, for reading and writing.
+	// Create creates a file for reading and writing. It must not exist.
 	Create(name string) (File, error)
 	// OpenFile opens an existing file for reading and writing.
 	OpenFile(name string) (File, error)
-	// Rename gives a file another name on the same file system, in one step. After a move, sync the new folder first.
+	// Rename atomically renames a file within a file system. After a move, sync the new directory first.
 	Rename(from, to string) error
 	Remove(name string) error
-	// ReadDir lists a folder by name.
+	// ReadDir lists a directory, sorted by name.
 	ReadDir(dir string) ([]FileInfo, error)
 	// SyncDir makes the names in dir durable.
 	SyncDir(dir string) error
 	Stat(name string) (FileInfo, error)
 }
 
-// FileInfo is one entry of a folder.
+// FileInfo is a directory entry.
 type FileInfo struct {
-	Name string // without the folder
+	Name string // without the directory
 	Size int64  // bytes
 	Dir  bool
 }
 
-// File is an open file. ReadAt and WriteAt may be called by several at once.
+// File is an open file. ReadAt and WriteAt are safe for concurrent use.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
@@ -52,7 +51,7 @@ type File interface {
 // Disk is the real file system. Supported: ext4, XFS, btrfs; not NFS or SMB.
 type Disk struct{}
 
-// MkdirAll implements FS: each folder it makes is synced into the one above.
+// MkdirAll implements FS. It syncs the parent of each directory that it creates.
 func (d Disk) MkdirAll(dir string) error {
 	if fi, err := os.Stat(dir); err == nil && fi.IsDir() {
 		return nil
@@ -69,7 +68,7 @@ func (d Disk) MkdirAll(dir string) error {
 	return d.SyncDir(up)
 }
 
-// Lock implements FS by flock on the folder itself.
+// Lock implements FS with flock on the directory itself.
 func (Disk) Lock(dir string) (io.Closer, error) {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -163,7 +162,7 @@ func (f diskFile) Size() (int64, error) {
 	return fi.Size(), nil
 }
 
-// full reports whether err says that there is no room on the disk.
-func full(err error) bool {
+// isDiskFull reports whether err means that the disk is full.
+func isDiskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// fdatasync syncs content and size, not times: one journal commit less.
+// fdatasync syncs content and size but not timestamps, which saves a file system journal commit.
 func fdatasync(f *os.File) error {
 	rc, err := f.SyscallConn()
 	if err != nil {

@@ -6,5 +6,5 @@ import "os"
 
 func fdatasync(f *os.File) error { return f.Sync() }
 
-// flock does nothing: the appliance runs on Linux, developers elsewhere.
+// flock does nothing: other systems than Linux are used only for development.
 func flock(*os.File) error { return nil }

@@ -5,50 +5,47 @@ import (
 	"time"
 )
 
-// Under load a sync that waits a moment serves many more: what one costs is
-// much the same for 4 and for 40 records, and who writes them is busy anyway.
-// The writer waits only after a group that at least crowd Appends waited for,
-// and only while more keep coming: fewer clients never wait for one another.
+// A sync costs about the same for 4 records as for 40, so under load the writer lingers to collect more. It does so
+// only after a group that at least lingerAfter Appends waited for, and only while more keep arriving, so a few clients
+// never delay each other.
 const (
-	crowd      = 18
-	crowdFew   = 4       // fewer than these in a step: no more are coming
-	crowdMany  = 64      // as many as this: nobody else is waited for
-	crowdSize  = 1 << 20 // bytes that wait: enough for any sync
-	crowdStep  = time.Millisecond
-	crowdSteps = 3
+	lingerAfter       = 18
+	lingerMinArrivals = 4       // stop if fewer Appends arrive in one step
+	lingerMaxAppends  = 64      // stop if this many Appends are waiting
+	lingerMaxBytes    = 1 << 20 // stop if more bytes are waiting
+	lingerStep        = time.Millisecond
+	lingerSteps       = 3
 )
 
-// linger waits for more to put into the next group.
+// linger waits for more Appends to join the next group.
 func (l *Log) linger() {
 	had := 0
-	for range crowdSteps {
+	for range lingerSteps {
 		l.mu.Lock()
-		n, end := l.urgent, l.closing || l.dead != nil || l.waiting > crowdSize || l.room != nil
+		n, end := l.urgent, l.closing || l.dead != nil || l.waiting > lingerMaxBytes || l.room != nil
 		l.mu.Unlock()
-		if end || n >= crowdMany || had > 0 && n-had < crowdFew {
+		if end || n >= lingerMaxAppends || had > 0 && n-had < lingerMinArrivals {
 			return
 		}
 		had = n
-		time.Sleep(crowdStep)
+		time.Sleep(lingerStep)
 	}
 }
 
-// patience is about as long as a client takes from its answer to the next
-// message. Deliveries begin the moment that a group is synced, and a sync for them
-// alone would make the next messages wait for it.
+// patience is roughly the time between a reply and the client's next message. Deliveries start as soon as a group is
+// synced, and a sync for them alone would delay those next messages.
 const patience = 2 * time.Millisecond
 
-// behindMany of what nobody waits for are worth a sync of their own.
-const behindMany = 16
+// maxHeldBack is the number of pending AppendBehind calls that justifies a sync of their own.
+const maxHeldBack = 16
 
-// hold waits while there is something to write, but nothing that somebody waits
-// for.
+// hold waits while all pending entries are from AppendBehind.
 func (l *Log) hold() {
 	var timer *time.Timer
 	for {
 		l.mu.Lock()
 		n := len(l.pending)
-		now := n == 0 || n >= behindMany || l.urgent > 0 || l.closing || l.dead != nil || l.waiting > crowdSize || l.room != nil
+		now := n == 0 || n >= maxHeldBack || l.urgent > 0 || l.closing || l.dead != nil || l.waiting > lingerMaxBytes || l.room != nil
 		l.mu.Unlock()
 		if now {
 			break
@@ -70,7 +67,7 @@ func (l *Log) take() (bs []batch, waited int, mark uint64, marked, closing bool)
 	defer l.mu.Unlock()
 	var n int
 	var size int64
-	for n < len(l.pending) && (n == 0 || size+l.pending[n].size <= gather) {
+	for n < len(l.pending) && (n == 0 || size+l.pending[n].size <= maxGroupBytes) {
 		size += l.pending[n].size
 		if l.pending[n].urgent {
 			waited++
@@ -78,7 +75,7 @@ func (l *Log) take() (bs []batch, waited int, mark uint64, marked, closing bool)
 		n++
 	}
 	l.urgent -= waited
-	if n == len(l.pending) { // the writer is done with what it took before
+	if n == len(l.pending) { // reuse the slice of the previous round
 		clear(l.spare)
 		bs, l.pending, l.spare = l.pending, l.spare[:0], l.pending
 	} else {

@@ -20,32 +20,31 @@ import (
 	"posthouse/transport"
 )
 
-// Kind says which engine a record belongs to and what its Meta holds. The
-// numbers stand on disk: never reuse one.
+// Kind identifies the engine that a record belongs to and the content of its Meta. The numbers are stored: never reuse
+// one.
 type Kind uint8
 
 // The kinds of records.
 const (
-	KindAccept  Kind = 1  // queue: a message taken into custody, with its legs
-	KindLeg     Kind = 2  // queue: what became of recipients of a leg
-	KindDeliver Kind = 3  // mailstore: a message into one or more mailboxes; queue ends its local leg by it
-	KindAppend  Kind = 4  // mailstore: a message by IMAP APPEND
+	KindAccept  Kind = 1  // queue: an accepted message, with its legs
+	KindLeg     Kind = 2  // queue: results for the recipients of a leg
+	KindDeliver Kind = 3  // mailstore: a delivery to one or more mailboxes; it also ends the queue's local leg
+	KindAppend  Kind = 4  // mailstore: a message from IMAP APPEND
 	KindFlags   Kind = 5  // mailstore
 	KindExpunge Kind = 6  // mailstore
 	KindCopy    Kind = 7  // mailstore: copy or move between folders
-	KindFolder  Kind = 8  // mailstore: folder made, renamed, deleted, subscribed
-	KindMailbox Kind = 9  // mailstore: mailbox made or removed
-	KindSeen    Kind = 10 // queue: ids that a gateway keeps of outside legs
+	KindFolder  Kind = 8  // mailstore: folder created, renamed, deleted or subscribed
+	KindMailbox Kind = 9  // mailstore: mailbox created or removed
+	KindSeen    Kind = 10 // queue: IDs of external legs that a gateway remembers
 
-	KindRows    Kind = 13 // rows: small things that engines keep beside the mail
-	KindArchive Kind = 14 // archive: whether it is on, and how far it has read
+	KindRows    Kind = 13 // rows: small values that engines store with the mail
+	KindArchive Kind = 14 // archive: whether it is enabled, and its read position
 
 	KindCheckpoint Kind = 11 // journal: the view's rows at a position
-	KindContent    Kind = 12 // made by compaction: only the body counts, other records name it
+	KindContent    Kind = 12 // written by compaction: a body that other records refer to
 )
 
-// Ref is where a record stands. Engines keep it in the view and hand it back to
-// read; they never compute one.
+// Ref is the location of a record. Engines store it in the view and pass it back to read; they never compute one.
 type Ref struct {
 	_       struct{} `cbor:",toarray"`
 	Segment uint64
@@ -54,68 +53,61 @@ type Ref struct {
 	CRC     uint32 // CRC32C of the record's header and meta
 }
 
-// IsZero reports whether r is "none".
+// IsZero reports whether r refers to no record.
 func (r Ref) IsZero() bool { return r.Segment == 0 && r.Offset == 0 && r.Seq == 0 }
 
-// Record is one record as read back or as just synced.
+// Record is a record that was read back or has just been synced.
 type Record struct {
-	// Seq grows from record to record, by one but where an Append failed for
-	// want of space, after a log that lost its end, and after compaction.
+	// Seq increases by one per record, with gaps after a full disk, the loss of the log's end, and compaction.
 	Seq      uint64
 	Kind     Kind
-	Meta     []byte // the engine's own encoding; not to be changed
+	Meta     []byte // the engine's own encoding; must not be modified
 	BodySize int64  // bytes of the body; 0 for none
 	Ref      Ref
-	// Compacted says that the record was rewritten: it tells what is, and is
-	// never the arrival of anything. Set by Replay only.
+	// Compacted means that the record was rewritten: it describes existing state, not a new event. Only Replay sets it.
 	Compacted bool
 }
 
 // Entry is a record to be written.
 type Entry struct {
 	Kind Kind
-	Meta []byte // at most MaxMeta; owned by the log from Append on
-	Body *Draft // sealed, and in this one entry only; nil for none
+	Meta []byte // at most MaxMeta bytes; Append takes ownership
+	Body *Draft // sealed, and used in no other entry; nil for none
 }
 
-// ErrDamaged is wrapped by every error that says that bytes on disk are not the
-// ones that were written; the message names file and offset.
+// ErrDamaged is wrapped by every error that reports corrupt data on disk. The message names the file and offset.
 var ErrDamaged = errors.New("damaged")
 
-// ErrClosed is returned after Close, or after a failed write or sync ended the
-// log; the cause is in the chain then.
+// ErrClosed is returned after Close, or after a failed write or sync has stopped the log. The error then also wraps the
+// cause.
 var ErrClosed = errors.New("log closed")
 
 // Options configure a Log.
 type Options struct {
-	Dir string // folder of the segments, made when absent
-	// Synced is called with the records of each group, in order, by one
-	// goroutine, after they are on disk and their tickets are answered.
-	// The slice is not used by the log afterwards. May block: then Admit
-	// does so too. Must not call Admit or Close.
+	Dir string // directory of the segments; created if missing
+	// Synced is called with the records of each group, in order and from one goroutine, once they are on disk and their
+	// tickets are complete. It may keep the slice. It may block, which eventually blocks Admit. It must not call Admit
+	// or Close.
 	Synced func([]Record)
 
-	// Refused is called, and must not block, each time a full disk kept a group
-	// or a large body out. Nil: nobody is told.
+	// Refused, if not nil, is called whenever a group or a large body does not fit on the disk. It must not block.
 	Refused func()
 
 	FS FS // nil: Disk
-	// Position is the sequence up to which the view is durable: damage at or
-	// before it is never taken for a torn write. 0 when there is no view.
+	// Position is the sequence up to which the view is durable, or 0 without a view. Damage at or before it is never
+	// treated as a torn write.
 	Position uint64
 	// Epoch of new segments; 0: the highest found, 1 in a new log. A node that
 	// was rolled back starts a higher one.
 	Epoch uint64
-	// Above is a number that no new file gets, nor one below it; 0: the highest in use.
-	// It keeps a log that was restored from a copy from using names that were given out
-	// after the copy was made.
+	// Above is a number that all new file numbers exceed; 0: the highest in use. It keeps a log that was restored from
+	// a backup from reusing names that were assigned after the backup.
 	Above uint64
 
 	SegmentSize    int64 // bytes after which a new segment begins; 0: 64 MiB
 	SpoolThreshold int64 // largest body kept inside a record, bytes; 0: 256 KiB, at most 64 MiB
 	OpenFiles      int   // segments kept open for reading; 0: 64
-	// Patience is how long the writer holds back what was appended with
-	// AppendBehind while nobody waits; 0: 2 ms, negative: not at all.
+	// Patience is how long the writer may delay entries from AppendBehind; 0: 2 ms, negative: no delay.
 	Patience time.Duration
 	Rand     io.Reader    // for salts; nil: crypto/rand
 	Logger   *slog.Logger // nil: silent
@@ -164,7 +156,7 @@ type Log struct {
 	epoch uint64
 	files *files
 
-	buffers      sync.Pool // of *[speculative]byte, for headers of records
+	buffers      sync.Pool // of *[recordReadBytes]byte, for record headers
 	chunkBuffers sync.Pool // of *chunkBuffer, for readers of body segments
 	spoolBuffers sync.Pool // of *[spoolBlock]byte, for drafts
 
@@ -176,37 +168,35 @@ type Log struct {
 	stuck      bool                // a replaced segment could not be removed
 	rolling    bool                // the next group begins a segment
 	pending    []batch             // appended, not yet taken by the writer
-	urgent     int                 // how many of them somebody waits for
-	spare      []batch             // what the writer took last, to be used again
-	waiting    int64               // bytes of pending, of the group being written, and of metas handed on
+	urgent     int                 // number of pending batches that a caller waits for
+	spare      []batch             // the writer's previous batches, for reuse
+	waiting    int64               // bytes of pending, of the group being written, and of metas not yet applied
 	handed     [][]Record          // synced, not yet taken by the applier
 	next       uint64              // sequence of the next record
 	number     uint64              // of the next segment
 	live       map[uint64]struct{} // body segments whose draft has no synced record yet
-	room       chan struct{}       // closed when waiting shrinks; nil when nobody waits
+	room       chan struct{}       // closed when waiting shrinks; nil if no Admit is blocked
 	mark       uint64              // view position for the next group
-	marked     bool                // mark waits for the writer
+	marked     bool                // mark has not been written yet
 	closing    bool
 	dead       error
 	report     Report
 	stats      Stats
 
-	chunks  chan struct{} // holds one: who writes to a spool file
-	spools  chan struct{} // holds one: who syncs a spool file
-	wake    chan struct{} // to the writer; holds one
-	apply   chan struct{} // to the applier; holds one
-	written chan struct{} // closed when the writer is gone
-	applied chan struct{} // closed when the applier is gone
+	chunks  chan struct{} // semaphore for writes to spool files
+	spools  chan struct{} // semaphore for syncs of spool files
+	wake    chan struct{} // wakes the writer
+	apply   chan struct{} // wakes the applier
+	written chan struct{} // closed when the writer has exited
+	applied chan struct{} // closed when the applier has exited
 	failed  chan struct{}
 	closed  sync.Once
 	w       writer // of the writer goroutine
 }
 
-// Open opens or makes the log in opt.Dir, repairs a torn tail and is then
-// ready for Replay and Append. The first record of a new log has Seq 1.
-// Damage does not keep it from opening: see Report. On a disk without room for
-// the repair it fails with transport.ErrNoSpace and has changed nothing that
-// counts.
+// Open opens or creates the log in opt.Dir and repairs a torn tail, ready for Replay and Append. The first record of a
+// new log has Seq 1. Damage does not prevent opening; see Report. If the disk has no space for the repair, Open fails
+// with transport.ErrNoSpace and leaves the records unchanged.
 func Open(ctx context.Context, opt Options) (*Log, error) {
 	if err := opt.defaults(); err != nil {
 		return nil, err
@@ -221,7 +211,7 @@ func Open(ctx context.Context, opt Options) (*Log, error) {
 		return nil, fmt.Errorf("open log %s: %w", opt.Dir, noSpace(err))
 	}
 	go l.write()
-	go l.handOn()
+	go l.runApplier()
 	return l, nil
 }
 
@@ -263,20 +253,16 @@ func (l *Log) Report() Report {
 	return r
 }
 
-// Append gives the entries the next sequence numbers, adjacent and in order,
-// and queues them for the writer; it does not wait for the disk. They reach the
-// disk in one group: after a crash all of them are there or none. Order of
-// calls is order in the log, so a caller that holds its own lock while it
-// chooses a UID and appends gets UIDs in log order.
+// Append assigns consecutive sequence numbers to the entries and queues them for the writer, without waiting for the
+// disk. They are written in one group, so all or none survive a crash. The log order is the order of calls, so a caller
+// that holds its own lock while it chooses a UID and appends gets UIDs in log order.
 //
-// When the disk is full the ticket fails with transport.ErrNoSpace, the log
-// goes on and the numbers are never used again: whoever appended must not have
-// shown anything of the records, and later ones must not build on them.
+// On a full disk the ticket fails with transport.ErrNoSpace, the log continues, and the numbers are never reused. The
+// caller must therefore not expose the records, or make later ones depend on them, before they are synced.
 func (l *Log) Append(entries ...Entry) *Ticket { return l.append(true, entries) }
 
-// AppendBehind is Append for what no client and no peer waits for, such as the
-// record that ends a leg: the writer may hold it back a moment, so that it
-// shares the sync of what somebody does wait for.
+// AppendBehind is Append for entries that no client or peer waits for, such as the record that ends a leg. The writer
+// may delay them briefly, so that they share the sync of an urgent entry.
 func (l *Log) AppendBehind(entries ...Entry) *Ticket { return l.append(false, entries) }
 
 func (l *Log) append(urgent bool, entries []Entry) *Ticket {
@@ -300,7 +286,7 @@ func (l *Log) append(urgent bool, entries []Entry) *Ticket {
 	}
 	l.mu.Unlock()
 	if err != nil {
-		b.t.answer(err)
+		b.t.complete(err)
 		return b.t
 	}
 	poke(l.wake)
@@ -314,13 +300,11 @@ func poke(c chan struct{}) {
 	}
 }
 
-// admitted is how many bytes may wait for the writer and the applier before
-// Admit holds callers back.
-const admitted = 16 << 20
+// maxWaitingBytes is how much may wait for the writer and the applier before Admit blocks.
+const maxWaitingBytes = 16 << 20
 
-// Admit waits until the log takes more: while too many bytes wait for the
-// writer, or synced records for Synced. Call it before taking locks, with the
-// size about to be appended. It reserves nothing.
+// Admit blocks while too many bytes wait for the writer or for Synced. Call it before taking locks, with the size about
+// to be appended. It reserves nothing.
 func (l *Log) Admit(ctx context.Context, size int64) error {
 	for {
 		l.mu.Lock()
@@ -332,7 +316,7 @@ func (l *Log) Admit(ctx context.Context, size int64) error {
 			}
 			return err
 		}
-		if l.waiting == 0 || l.waiting+min(size, l.opt.SpoolThreshold) <= admitted {
+		if l.waiting == 0 || l.waiting+min(size, l.opt.SpoolThreshold) <= maxWaitingBytes {
 			l.mu.Unlock()
 			return ctx.Err()
 		}
@@ -349,7 +333,7 @@ func (l *Log) Admit(ctx context.Context, size int64) error {
 	}
 }
 
-// release takes n bytes off what waits; l.mu is held.
+// release subtracts n from l.waiting and wakes Admit. l.mu is held.
 func (l *Log) release(n int64) {
 	l.waiting -= n
 	if l.room != nil {
@@ -358,9 +342,8 @@ func (l *Log) release(n int64) {
 	}
 }
 
-// Mark notes in the log that the view is durable up to n, so that a view from
-// before can be told at the next start. It stands in the next group; without
-// other work one is written for it. It does not wait.
+// Mark records that the view is durable up to n, so that the next start can detect an older view. The mark is stored in
+// the next group, which is empty if there are no records to write. Mark does not wait.
 func (l *Log) Mark(n uint64) {
 	l.mu.Lock()
 	more := n > l.mark
@@ -373,15 +356,14 @@ func (l *Log) Mark(n uint64) {
 	}
 }
 
-// Failed is closed when a failed write or sync has ended the log. Nothing is
-// known of what was not acknowledged: the process should exit and open anew.
+// Failed is closed when a failed write or sync has stopped the log. The state of unacknowledged records is then
+// unknown, so the process should exit and open the log again.
 func (l *Log) Failed() <-chan struct{} { return l.failed }
 
-// Err returns what ended the log, nil while it lives.
+// Err returns the error that stopped the log, or nil.
 func (l *Log) Err() error { l.mu.Lock(); defer l.mu.Unlock(); return l.dead }
 
-// Close writes out what waits, hands it to Synced, seals the last segment and
-// closes all files. It returns what ended the log before, if anything did.
+// Close writes the pending records, passes them to Synced, seals the last segment and closes all files. It returns Err.
 func (l *Log) Close() error {
 	l.closed.Do(func() {
 		l.mu.Lock()
@@ -398,8 +380,7 @@ func (l *Log) Close() error {
 	return l.Err()
 }
 
-// noRoom is noSpace for a body that is written beside the log's end. Whoever sent
-// it waits for news of room like all others, so it counts as refused.
+// noRoom is noSpace for a spooled body. It also calls Refused, because the sender waits to be notified of free space.
 func (l *Log) noRoom(err error) error {
 	err = noSpace(err)
 	if errors.Is(err, transport.ErrNoSpace) {
@@ -408,22 +389,22 @@ func (l *Log) noRoom(err error) error {
 	return err
 }
 
-// noSpace makes err a transport.ErrNoSpace when the disk is full.
+// noSpace wraps err in transport.ErrNoSpace if the disk is full.
 func noSpace(err error) error {
-	if err != nil && full(err) && !errors.Is(err, transport.ErrNoSpace) {
+	if err != nil && isDiskFull(err) && !errors.Is(err, transport.ErrNoSpace) {
 		return fmt.Errorf("%w: %w", transport.ErrNoSpace, err)
 	}
 	return err
 }
 
-// Ticket is the receipt of an Append.
+// Ticket reports the outcome of an Append.
 type Ticket struct {
 	first uint64
 	err   error
 	done  chan struct{}
 }
 
-func (t *Ticket) answer(err error) {
+func (t *Ticket) complete(err error) {
 	t.err = err
 	close(t.done)
 }
@@ -434,7 +415,6 @@ func (t *Ticket) First() uint64 { return t.first }
 // Done is closed when the entries are on disk or never will be.
 func (t *Ticket) Done() <-chan struct{} { return t.done }
 
-// Err returns why the entries are not on disk; only after Done. With
-// transport.ErrNoSpace in the chain they will never be, and the log goes on.
-// With ErrClosed they may be found at the next open, whole or not at all.
+// Err returns why the entries were not written. It is valid only after Done. With transport.ErrNoSpace they never will
+// be, and the log continues. With ErrClosed the next Open may find either all of them or none.
 func (t *Ticket) Err() error { return t.err }

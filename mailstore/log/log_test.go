@@ -136,7 +136,7 @@ func seqs(rs []log.Record) (out []uint64) {
 	return out
 }
 
-func TestRecordsComeBackAfterAnOrderlyClose(t *testing.T) {
+func TestRecordsSurviveACleanClose(t *testing.T) {
 	for name, dir := range map[string]string{"simulated disk": "", "real disk": t.TempDir()} {
 		t.Run(name, func(t *testing.T) {
 			var got []log.Record
@@ -194,7 +194,7 @@ func TestNewFilesAreNumberedAbove(t *testing.T) {
 	for _, above := range []uint64{0, 1000, 500} {
 		opt.Above = above
 		l := open(t, opt)
-		mustAppend(t, l, 1, 200_000) // this begins two files
+		mustAppend(t, l, 1, 200_000) // this creates two files
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -209,7 +209,7 @@ func TestNewFilesAreNumberedAbove(t *testing.T) {
 	}
 }
 
-func TestASecondLogOnOneFolderIsRefused(t *testing.T) {
+func TestSecondLogInOneDirectoryIsRefused(t *testing.T) {
 	for name, opt := range map[string]log.Options{"simulated disk": small(simfs.New()), "real disk": {Dir: t.TempDir()}} {
 		l := open(t, opt)
 		if l2, err := log.Open(t.Context(), opt); err == nil {
@@ -221,7 +221,7 @@ func TestASecondLogOnOneFolderIsRefused(t *testing.T) {
 	}
 }
 
-func TestOneSyncServesAllThatWait(t *testing.T) {
+func TestOneSyncServesAllPendingAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := simfs.New()
 		fs.SyncTime = time.Millisecond
@@ -250,7 +250,7 @@ func TestOneSyncServesAllThatWait(t *testing.T) {
 	})
 }
 
-func TestWhatNobodyWaitsForSharesTheNextSync(t *testing.T) {
+func TestAppendBehindSharesTheNextSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := simfs.New()
 		fs.SyncTime = 300 * time.Microsecond
@@ -310,7 +310,7 @@ func TestWhatNobodyWaitsForSharesTheNextSync(t *testing.T) {
 	})
 }
 
-// Each of n writers appends and waits, with a little work between: as sessions do.
+// writers runs n writers that each append and wait, with a little work in between, as sessions do.
 func writers(t *testing.T, n, each int) (s log.Stats, took time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := simfs.New()
@@ -343,7 +343,7 @@ func writers(t *testing.T, n, each int) (s log.Stats, took time.Duration) {
 	return s, took
 }
 
-func TestACrowdSharesItsSyncs(t *testing.T) {
+func TestManyWritersShareSyncs(t *testing.T) {
 	s, took := writers(t, 128, 50)
 	if per := float64(s.Records) / float64(s.Syncs); per < 32 {
 		t.Errorf("%.1f records a sync", per)
@@ -353,14 +353,14 @@ func TestACrowdSharesItsSyncs(t *testing.T) {
 	}
 }
 
-func TestAFewWritersWaitForNobody(t *testing.T) {
+func TestFewWritersAreNotDelayed(t *testing.T) {
 	_, took := writers(t, 8, 50)
 	if took > 50*1700*time.Microsecond { // work 1 ms, two syncs
 		t.Errorf("took %v", took)
 	}
 }
 
-func TestAdmitHoldsBackWhileTheWriterOrSyncedIsBehind(t *testing.T) {
+func TestAdmitBlocksWhileTheWriterOrSyncedLags(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := simfs.New()
 		fs.SyncTime = time.Second
@@ -374,7 +374,7 @@ func TestAdmitHoldsBackWhileTheWriterOrSyncedIsBehind(t *testing.T) {
 			t.Errorf("admitted with 20 MiB not applied: %v", err)
 		}
 		cancel()
-		// Append never waits, and tickets are answered all the same.
+		// Append never blocks, and tickets still complete.
 		mustAppend(t, l, 1, 100)
 		close(release)
 		if err := l.Admit(t.Context(), 100); err != nil {
@@ -392,8 +392,7 @@ func TestAdmitHoldsBackWhileTheWriterOrSyncedIsBehind(t *testing.T) {
 	})
 }
 
-// A large message that was looked at and then refused, or was a duplicate, takes
-// no room: a file that is removed and still open does.
+// A large message that was read and then refused must free its space, which a removed file that is still open does not.
 func TestALargeDraftThatWasReadAndIsDiscardedLeavesNoFileOpen(t *testing.T) {
 	fs := simfs.New()
 	l := open(t, log.Options{Dir: "/log", FS: fs})

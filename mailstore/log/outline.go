@@ -69,7 +69,7 @@ func inlineBodies(segment File) (bodies []extent, size int64, err error) {
 	}
 	w := newWalker(segment, fileName(h.number, extLog), size, h)
 	w.strict = true
-	w.onRecord = func(r *found) error {
+	w.onRecord = func(r *scanned) error {
 		if r.inline() > 0 {
 			bodies = append(bodies, extent{r.off + recordSize + r.metaLen, r.inline()})
 		}
@@ -79,7 +79,7 @@ func inlineBodies(segment File) (bodies []extent, size int64, err error) {
 		return nil, 0, err
 	}
 	// Without a seal, Open checks the bodies of the last group to detect a torn write.
-	for !w.sealed && len(bodies) > 0 && bodies[len(bodies)-1].off > w.groupS {
+	for !w.sealed && len(bodies) > 0 && bodies[len(bodies)-1].off > w.groupStart {
 		bodies = bodies[:len(bodies)-1]
 	}
 	return bodies, size, nil

@@ -12,7 +12,7 @@ import (
 	"posthouse/transport"
 )
 
-// files keeps segments open for reading, the least recently used closed first.
+// files is an LRU cache of segments that are open for reading.
 type files struct {
 	l    *Log
 	mu   sync.Mutex
@@ -36,7 +36,7 @@ func newFiles(l *Log) *files { return &files{l: l, open: map[uint64]*openFile{}}
 
 func (c *files) len() int { c.mu.Lock(); defer c.mu.Unlock(); return len(c.open) }
 
-// get returns the segment, opened, until put.
+// get returns an open segment. The caller must release it with put.
 func (c *files) get(number uint64, ext string) (*openFile, error) {
 	c.mu.Lock()
 	if o := c.open[number]; o != nil {
@@ -83,7 +83,7 @@ func (c *files) get(number uint64, ext string) (*openFile, error) {
 	return o, nil
 }
 
-// take counts a user; mu is held.
+// take adds a user of o. c.mu is held.
 func (c *files) take(o *openFile) {
 	c.tick++
 	o.users++
@@ -115,7 +115,7 @@ func (c *files) forget(number uint64) {
 	}
 }
 
-// close closes all files; those in use when their users are done.
+// close closes all files, each once its last user is done.
 func (c *files) close() {
 	c.mu.Lock()
 	c.shut = true
@@ -176,17 +176,17 @@ func damaged(name string, off int64, what string) error {
 	return fmt.Errorf("segment %s at %d: %s: %w", name, off, what, ErrDamaged)
 }
 
-// speculative is how much is read with a record's header: most metas fit.
-const speculative = 2 << 10
+// recordReadBytes is the size of the first read of a record, which is enough for the header and most metas.
+const recordReadBytes = 2 << 10
 
-// Record reads the record at ref, checked.
+// Record reads and verifies the record at ref.
 func (l *Log) Record(ref Ref) (Record, error) { return l.RecordInto(ref, nil) }
 
 // BufferSize is the capacity of a buffer that RecordInto needs for most records.
-const BufferSize = speculative
+const BufferSize = recordReadBytes
 
-// RecordInto is Record for callers that read many: buf is used for the meta if
-// its capacity allows, so that the record is good until buf is used again.
+// RecordInto is Record with a buffer for the meta, which is used if it is large enough. The record is valid until buf
+// is reused.
 func (l *Log) RecordInto(ref Ref, buf []byte) (Record, error) {
 	o, ref, err := l.find(ref)
 	if err != nil {
@@ -200,8 +200,7 @@ func (l *Log) RecordInto(ref Ref, buf []byte) (Record, error) {
 	return r.record(ref.Segment, ref.Offset, meta), nil
 }
 
-// find opens the segment that holds the record of ref, until put, and returns
-// where the record is there.
+// find opens the segment that holds a record, and returns the record's current location. The caller must call put.
 func (l *Log) find(ref Ref) (o *openFile, now Ref, err error) {
 	for tried := uint64(0); ; tried = now.Segment {
 		if now, err = l.resolve(ref); err != nil {
@@ -210,7 +209,7 @@ func (l *Log) find(ref Ref) (o *openFile, now Ref, err error) {
 		if o, err = l.files.get(now.Segment, extLog); err == nil {
 			return o, now, nil
 		}
-		if now.Segment == tried { // else it may have been compacted between the two
+		if now.Segment == tried { // otherwise it may have been compacted between resolve and get
 			return nil, ref, err
 		}
 	}
@@ -219,10 +218,10 @@ func (l *Log) find(ref Ref) (o *openFile, now Ref, err error) {
 // record reads and checks the header and meta at ref, into buf if it is large
 // enough.
 func (o *openFile) record(ref Ref, buf []byte) (r recHead, meta []byte, err error) {
-	if cap(buf) < speculative {
-		buf = make([]byte, speculative)
+	if cap(buf) < recordReadBytes {
+		buf = make([]byte, recordReadBytes)
 	}
-	b := buf[:speculative]
+	b := buf[:recordReadBytes]
 	n, err := o.f.ReadAt(b, ref.Offset)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return r, nil, fmt.Errorf("read %s at %d: %w", o.name, ref.Offset, err)
@@ -249,8 +248,7 @@ func (o *openFile) record(ref Ref, buf []byte) (r recHead, meta []byte, err erro
 // Body returns the body of the record at ref. It opens nothing yet.
 func (l *Log) Body(ref Ref) transport.Body { return &body{l: l, ref: ref} }
 
-// BodyOfSize is Body for a caller who knows how large the body is: it need not
-// be read for that.
+// BodyOfSize is Body for a caller that knows the size, which saves a read.
 func (l *Log) BodyOfSize(ref Ref, size int64) transport.Body {
 	b := &body{l: l, ref: ref}
 	b.size.Store(size + 1)
@@ -260,18 +258,17 @@ func (l *Log) BodyOfSize(ref Ref, size int64) transport.Body {
 type body struct {
 	l    *Log
 	ref  Ref
-	size atomic.Int64 // plus one; 0 while not known
+	size atomic.Int64 // plus one; 0 while unknown
 }
 
-// load opens the segment that holds the record, until put, and reads its
-// header.
+// load opens the segment that holds the record and reads the record's header. The caller must call put.
 func (b *body) load() (o *openFile, r recHead, ref Ref, err error) {
 	if o, ref, err = b.l.find(b.ref); err != nil {
 		return nil, r, ref, err
 	}
-	buf, ok := b.l.buffers.Get().(*[speculative]byte)
+	buf, ok := b.l.buffers.Get().(*[recordReadBytes]byte)
 	if !ok {
-		buf = new([speculative]byte)
+		buf = new([recordReadBytes]byte)
 	}
 	defer b.l.buffers.Put(buf)
 	if r, _, err = o.record(ref, buf[:]); err != nil {
@@ -282,8 +279,7 @@ func (b *body) load() (o *openFile, r recHead, ref Ref, err error) {
 	return o, r, ref, nil
 }
 
-// Size implements transport.Body; 0 when the record cannot be read, which Open
-// then tells.
+// Size implements transport.Body. It returns 0 if the record cannot be read; Open then returns the error.
 func (b *body) Size() int64 {
 	if n := b.size.Load(); n > 0 {
 		return n - 1
@@ -328,7 +324,7 @@ func (b *body) Open() (transport.BodyReader, error) {
 	return memReader{bytes.NewReader(p), p}, nil
 }
 
-// openBody opens a body segment and checks that it is the one meant.
+// openBody opens a body segment and verifies its size and checksum against the record's.
 func (l *Log) openBody(number uint64, size int64, crc uint32) (transport.BodyReader, error) {
 	o, err := l.files.get(number, extBody)
 	if err != nil {
@@ -341,8 +337,7 @@ func (l *Log) openBody(number uint64, size int64, crc uint32) (transport.BodyRea
 	return &bodyReader{c: l.files, o: o}, nil
 }
 
-// bodyReader reads a body segment chunk by chunk, each checked. Its ReadAt may
-// be called by several at once.
+// bodyReader reads a body segment and verifies each chunk. ReadAt is safe for concurrent use.
 type bodyReader struct {
 	c   *files
 	o   *openFile

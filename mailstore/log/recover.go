@@ -18,32 +18,32 @@ type segment struct {
 	number uint64
 	name   string
 	h      *header
-	size   int64  // bytes of it that count
-	until  uint64 // last sequence in it that counts
+	size   int64  // bytes that are valid
+	until  uint64 // last valid sequence
 
-	places atomic.Pointer[[]place] // of a compacted segment, once asked for
+	places atomic.Pointer[[]place] // of a compacted segment; built on first use
 }
 
-// folder is what stands in the log's folder.
-type folder struct {
+// listing is the content of the log's directory.
+type listing struct {
 	segs   []*segment // log segments with a header, in the log's order
 	bodies map[uint64]int64
 	temps  []string
-	other  []string // not ours
+	other  []string // files that do not belong to the log
 	lost   []uint64 // log segments without a good header
 	top    uint64   // highest number in use
 	damage []Damage
 
-	replaced []*segment // that a compacted one in segs replaces
+	replaced []*segment // replaced by a compacted segment in segs
 }
 
-// readFolder lists dir and reads the header of every log segment.
-func readFolder(ctx context.Context, fs FS, dir string) (*folder, error) {
+// readListing lists dir and reads the header of every log segment.
+func readListing(ctx context.Context, fs FS, dir string) (*listing, error) {
 	infos, err := fs.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
-	d := &folder{bodies: map[uint64]int64{}}
+	d := &listing{bodies: map[uint64]int64{}}
 	for _, fi := range infos {
 		if err := context.Cause(ctx); err != nil {
 			return nil, err
@@ -93,7 +93,7 @@ func RemoveUnfinished(opt Options) error {
 	return nil
 }
 
-func (d *folder) add(fs FS, dir, name string, number uint64) error {
+func (d *listing) add(fs FS, dir, name string, number uint64) error {
 	f, err := fs.OpenFile(filepath.Join(dir, name))
 	if err != nil {
 		return err
@@ -130,9 +130,8 @@ func (s *segment) compare(o *segment) int {
 	return cmp.Or(cmp.Compare(s.h.first, o.h.first), cmp.Compare(s.rank(), o.rank()))
 }
 
-// order sets aside what was compacted, sorts the segments, bounds what counts
-// in each, and names the missing.
-func (d *folder) order() {
+// order sets replaced segments aside, sorts the rest, determines their last valid sequences, and reports missing ones.
+func (d *listing) order() {
 	gone := map[uint64]bool{}
 	for _, s := range d.segs {
 		for _, n := range s.h.replaces {
@@ -160,10 +159,9 @@ func (d *folder) order() {
 	}
 }
 
-// recover brings the log into a state that may be appended to. Whatever it
-// does may end at any point and be done again.
+// recover prepares the log for appending. Each step can be interrupted and repeated.
 func (l *Log) recover(ctx context.Context) error {
-	d, err := readFolder(ctx, l.fs, l.opt.Dir)
+	d, err := readListing(ctx, l.fs, l.opt.Dir)
 	if err != nil {
 		return err
 	}
@@ -186,7 +184,7 @@ func (l *Log) recover(ctx context.Context) error {
 		}
 	}
 	for _, x := range d.damage {
-		l.found(x)
+		l.noteDamage(x)
 	}
 	if err := l.finishCompaction(d); err != nil {
 		return err
@@ -197,7 +195,7 @@ func (l *Log) recover(ctx context.Context) error {
 			return err
 		}
 	} else if len(d.lost) == 0 && l.opt.Position == 0 {
-		if err := l.orphans(d, 0, nil); err != nil {
+		if err := l.removeOrphans(d, 0, nil); err != nil {
 			return err
 		}
 	}
@@ -216,9 +214,8 @@ func (l *Log) recover(ctx context.Context) error {
 	return nil
 }
 
-// recoverLast looks through the last segment: the only one in which a write
-// may not have been finished.
-func (l *Log) recoverLast(d *folder, s *segment) error {
+// recoverLast scans the last segment, which is the only one that can have an unfinished write.
+func (l *Log) recoverLast(d *listing, s *segment) error {
 	f, err := l.fs.OpenFile(l.path(s.number, extLog))
 	if err != nil {
 		return err
@@ -233,7 +230,7 @@ func (l *Log) recoverLast(d *folder, s *segment) error {
 		w := newWalker(f, s.name, s.size, s.h)
 		w.strict = strict
 		w.onDamage = func(x Damage) { damage = append(damage, x); whole = false }
-		w.onRecord = func(r *found) error {
+		w.onRecord = func(r *scanned) error {
 			if r.external {
 				named = append(named, r.bodySeg)
 			}
@@ -241,10 +238,10 @@ func (l *Log) recoverLast(d *folder, s *segment) error {
 		}
 		tail, err := w.walk()
 		if err == nil && !strict && !w.sealed {
-			tail, err = w.doubt(tail, l.opt.Position)
+			tail, err = w.checkLastGroup(tail, l.opt.Position)
 		}
 		for _, x := range damage {
-			l.found(x)
+			l.noteDamage(x)
 		}
 		return w, tail, err
 	}
@@ -253,9 +250,9 @@ func (l *Log) recoverLast(d *folder, s *segment) error {
 		return err
 	}
 	end := w.last
-	torn := tail == w.groupS && tail > 0 // the last group, good but for a body
+	torn := tail == w.groupStart && tail > 0 // the last group is valid except for a body
 	if torn {
-		end = w.groupH.prev
+		end = w.groupHeader.prev
 	}
 	cut := int64(0)
 	if tail >= 0 {
@@ -269,13 +266,13 @@ func (l *Log) recoverLast(d *folder, s *segment) error {
 	}
 	switch {
 	case cut > 0 && end < l.opt.Position:
-		// Some of it was synced: this is damage, and stays for a person to see.
+		// Part of it was synced, so this is damage. It is left in place for an operator.
 		if w, _, err = walk(true); err != nil {
 			return err
 		}
 		end, torn = w.last, false
 	case cut > 0:
-		for _, r := range w.groupR {
+		for _, r := range w.groupRecords {
 			if torn && r.external {
 				named = slices.DeleteFunc(named, func(n uint64) bool { return n == r.bodySeg })
 			}
@@ -292,16 +289,16 @@ func (l *Log) recoverLast(d *folder, s *segment) error {
 	rep.End, rep.Sealed, rep.Mark = end, w.sealed, max(rep.Mark, w.mark)
 	for _, n := range named {
 		if _, ok := d.bodies[n]; !ok {
-			l.found(Damage{File: fileName(n, extBody), What: "a body is missing"})
+			l.noteDamage(Damage{File: fileName(n, extBody), What: "a body is missing"})
 			whole = false
 		}
 	}
 	if whole && len(d.lost) == 0 && len(d.damage) == 0 && end >= max(l.opt.Position, rep.Mark) {
-		if err := l.orphans(d, s.h.floor, named); err != nil {
+		if err := l.removeOrphans(d, s.h.floor, named); err != nil {
 			return err
 		}
 	}
-	if w.sealed || torn || len(w.groupR) == 0 || w.groupR[0].seq <= l.opt.Position {
+	if w.sealed || torn || len(w.groupRecords) == 0 || w.groupRecords[0].seq <= l.opt.Position {
 		return nil
 	}
 	return l.writeAgain(d, s, w, f)
@@ -314,28 +311,26 @@ func cutTail(f File, at int64) error {
 	return f.Sync()
 }
 
-// doubt checks the inline bodies of the last group, which may be torn unless
-// the view says that it was synced; it returns its start then, else tail. (What
-// follows it does not help: it may be zeros, garbled, of the same write.)
-func (w *walker) doubt(tail int64, position uint64) (int64, error) {
-	if len(w.groupR) == 0 || w.groupR[0].seq <= position {
+// checkLastGroup verifies the inline bodies of the last group, which may be torn unless position shows that it was
+// synced. It returns the group's start if it is torn, and otherwise tail. Data after the group proves nothing: it may
+// be garbled zeros from the same write.
+func (w *walker) checkLastGroup(tail int64, position uint64) (int64, error) {
+	if len(w.groupRecords) == 0 || w.groupRecords[0].seq <= position {
 		return tail, nil
 	}
-	for i := range w.groupR {
-		bad, err := w.body(&w.groupR[i])
+	for i := range w.groupRecords {
+		bad, err := w.body(&w.groupRecords[i])
 		if err != nil || len(bad) > 0 {
-			return w.groupS, err
+			return w.groupStart, err
 		}
 	}
 	return tail, nil
 }
 
-// orphans removes the body segments that no record names. Those below floor
-// are settled; named are those of the last segment. An older segment can name
-// a body only if it was not complete when the body got its number: if the
-// segment after it has a higher one. Where any of them is damaged nothing is
-// removed.
-func (l *Log) orphans(d *folder, floor uint64, named []uint64) error {
+// removeOrphans removes unreferenced body segments. Those below floor are settled, and named are those of the last
+// segment. An older segment can refer to a body only if it was still open when the body got its number, that is, if its
+// successor has a higher number. If such a segment is damaged, nothing is removed.
+func (l *Log) removeOrphans(d *listing, floor uint64, named []uint64) error {
 	var loose []uint64
 	for n := range d.bodies {
 		if n >= floor && !slices.Contains(named, n) {
@@ -343,7 +338,7 @@ func (l *Log) orphans(d *folder, floor uint64, named []uint64) error {
 		}
 	}
 	for i := len(d.segs) - 1; i > 0 && len(loose) > 0 && d.segs[i].rank() > slices.Min(loose); i-- {
-		more, err := l.named(d.segs[i-1], d.segs[i-1].until)
+		more, err := l.referencedBodies(d.segs[i-1], d.segs[i-1].until)
 		if errors.Is(err, ErrDamaged) {
 			return nil
 		}
@@ -362,27 +357,26 @@ func (l *Log) orphans(d *folder, floor uint64, named []uint64) error {
 	return nil
 }
 
-// writeAgain writes the last group of a log that ended without a seal into a
-// segment of its own, synced, before anyone sees it: if the process before us
-// died of a failed sync, the cache shows good bytes that will never reach the
-// disk. Groups before it were synced, or it would not have been written.
-func (l *Log) writeAgain(d *folder, s *segment, w *walker, f File) error {
+// writeAgain copies the last group of an unsealed log into a new, synced segment before it is replayed. If the previous
+// process died of a failed sync, the page cache shows valid bytes that will never reach the disk. Earlier groups were
+// synced, or this one would not have been written.
+func (l *Log) writeAgain(d *listing, s *segment, w *walker, f File) error {
 	var salt [8]byte
 	if _, err := io.ReadFull(l.opt.Rand, salt[:]); err != nil {
 		return err
 	}
 	h := &header{flags: flagRecovered, number: l.number, epoch: s.h.epoch, salt: binary.LittleEndian.Uint64(salt[:]),
-		first: w.groupH.first, prevEnd: w.groupH.prev, prev: s.number, floor: l.number, mark: l.report.Mark, created: s.h.created}
+		first: w.groupHeader.first, prevEnd: w.groupHeader.prev, prev: s.number, floor: l.number, mark: l.report.Mark, created: s.h.created}
 	l.number++
 	seed := h.seed()
 	b := append(h.encode(), make([]byte, groupSize)...)
-	for i := range w.groupR {
-		r := w.groupR[i].recHead
+	for i := range w.groupRecords {
+		r := w.groupRecords[i].recHead
 		at := len(b)
 		b = append(b, make([]byte, recordSize)...)
-		b = append(b, w.groupR[i].meta...)
+		b = append(b, w.groupRecords[i].meta...)
 		body := make([]byte, r.inline())
-		if n, err := f.ReadAt(body, w.groupR[i].off+recordSize+r.metaLen); n < len(body) {
+		if n, err := f.ReadAt(body, w.groupRecords[i].off+recordSize+r.metaLen); n < len(body) {
 			return fmt.Errorf("read %s again: %w", s.name, err)
 		}
 		b = append(b, body...)
@@ -391,7 +385,7 @@ func (l *Log) writeAgain(d *folder, s *segment, w *walker, f File) error {
 		}
 		r.encode(b[at:], seed)
 	}
-	g := w.groupH
+	g := w.groupHeader
 	g.length = int64(len(b) - dataStart - groupSize)
 	g.encode(b[dataStart:], h, seed)
 	seal := group{flags: flagSeal, first: w.last + 1, prev: w.last, mark: h.mark}
@@ -413,12 +407,12 @@ func (l *Log) writeAgain(d *folder, s *segment, w *walker, f File) error {
 	}
 	s.until = min(s.until, h.prevEnd)
 	d.segs = append(d.segs, &segment{number: h.number, name: fileName(h.number, extLog), h: h, size: int64(len(b)), until: math.MaxUint64})
-	l.report.Recovered = len(w.groupR)
+	l.report.Recovered = len(w.groupRecords)
 	return nil
 }
 
-// found adds damage to the report, once.
-func (l *Log) found(x Damage) {
+// noteDamage adds damage to the report, unless it is already there.
+func (l *Log) noteDamage(x Damage) {
 	l.mu.Lock()
 	known := slices.Contains(l.report.Damage, x)
 	if !known {
@@ -430,9 +424,8 @@ func (l *Log) found(x Damage) {
 	}
 }
 
-// Replay calls f with every record whose Seq is at least from, in order. Only
-// before the first Append. An error of f ends it. Damage does not: it goes into
-// the Report and the records behind it follow.
+// Replay calls f, in order, with every record whose Seq is at least from. It must be called before the first Append. An
+// error from f stops it. Damage does not: it is added to the Report, and Replay continues with the next record.
 func (l *Log) Replay(ctx context.Context, from uint64, f func(Record) error) error {
 	for i, s := range l.segs {
 		if s.until < from {
@@ -442,20 +435,20 @@ func (l *Log) Replay(ctx context.Context, from uint64, f func(Record) error) err
 		if err != nil {
 			return err
 		}
-		if !early(w, s) {
+		if !isTruncated(w, s) {
 			continue
 		}
 		x := Damage{File: s.name, Offset: w.end, What: "the segment is truncated", First: w.last + 1, Last: s.until}
 		if next := l.segs[i+1].h; next.prev != s.number && !slices.Contains(s.h.replaces, next.prev) {
 			x.File, x.Offset, x.What = fileName(next.prev, extLog), 0, "the segment is missing or has no header"
 		}
-		l.found(x)
+		l.noteDamage(x)
 	}
 	return nil
 }
 
-// Latest calls f with the records of a kind, the newest first, until it returns
-// false. Only before the first Append. Damage is passed over.
+// Latest calls f with the records of a kind, newest first, until it returns false. It must be called before the first
+// Append. It skips damage.
 func (l *Log) Latest(ctx context.Context, kind Kind, f func(Record) bool) error {
 	for _, s := range slices.Backward(l.segs) {
 		var found []Record
@@ -477,7 +470,7 @@ func (l *Log) Latest(ctx context.Context, kind Kind, f func(Record) bool) error 
 }
 
 func (l *Log) replay(ctx context.Context, s *segment, from uint64, f func(Record) error) (*walker, error) {
-	return l.each(ctx, s, from, l.found, f)
+	return l.each(ctx, s, from, l.noteDamage, f)
 }
 
 func (l *Log) each(ctx context.Context, s *segment, from uint64, onDamage func(Damage), f func(Record) error) (*walker, error) {
@@ -488,7 +481,7 @@ func (l *Log) each(ctx context.Context, s *segment, from uint64, onDamage func(D
 	defer file.Close()
 	w := newWalker(file, s.name, s.size, s.h)
 	w.strict, w.until, w.onDamage = true, s.until, onDamage
-	w.onRecord = func(r *found) error {
+	w.onRecord = func(r *scanned) error {
 		if r.seq < from {
 			return nil
 		}

@@ -2,17 +2,17 @@ package log
 
 import "fmt"
 
-// Damage is bytes on disk that are not the ones that were written.
+// Damage describes corrupt data on disk.
 type Damage struct {
-	File   string // name in the log's folder
+	File   string // name in the log's directory
 	Offset int64  // bytes from the file's start
 	What   string
-	// First and Last are the sequences of the records that cannot be read for
-	// it, as far as that can be told; Last 0: not known, or none.
+	// First and Last are the sequences of the unreadable records, as far as they are known. Last is 0 if unknown or
+	// none.
 	First, Last uint64
 }
 
-// String says it in one line.
+// String returns a one-line description.
 func (d Damage) String() string {
 	s := fmt.Sprintf("%s at %d: %s", d.File, d.Offset, d.What)
 	switch {
@@ -24,12 +24,11 @@ func (d Damage) String() string {
 	return fmt.Sprintf("%s (records %d to %d)", s, d.First, d.Last)
 }
 
-// Cut is an unfinished write that Open took off the end of the log. Nobody had
-// been told of it.
+// Cut is an unfinished write that Open truncated from the end of the log. It was never acknowledged.
 type Cut struct {
 	File   string
 	Offset int64 // where the file ends now
-	Bytes  int64 // what was cut
+	Bytes  int64 // bytes removed
 }
 
 // Report is what Open found and did, and what Replay found since.
@@ -37,19 +36,17 @@ type Report struct {
 	Segments int    // log segments
 	Bodies   int    // body segments
 	End      uint64 // last sequence found
-	Sealed   bool   // the log was closed in order, or is new
-	// Mark is the highest position that Mark was told in the log's life: a view
-	// that is durable at less has lost something.
+	Sealed   bool   // the log was closed cleanly, or is new
+	// Mark is the highest position ever passed to Log.Mark. A view with a lower durable position has lost data.
 	Mark uint64
-	// LostEnd says that the log ends before Options.Position or before Mark: it
-	// has lost records that were synced.
+	// LostEnd means that the log ends before Options.Position or Mark, so it has lost synced records.
 	LostEnd bool
-	// Compacted is the highest mark given to Compact, 0 for none: what the log
-	// says of before it is not whole, so a view is not made from it alone.
+	// Compacted is the highest mark passed to Compact, or 0. The log is incomplete before it, so a view cannot be built
+	// from the records alone.
 	Compacted uint64
 	Recovered int      // records of an unsealed end, written and synced again
-	Cut       []Cut    // unfinished writes taken off
-	Damage    []Damage // named, never cut, never skipped in silence
+	Cut       []Cut    // unfinished writes that were truncated
+	Damage    []Damage // always reported, never truncated
 	Leftovers int      // unfinished files removed
-	Orphans   int      // bodies removed that no record names
+	Orphans   int      // unreferenced bodies removed
 }

@@ -1,7 +1,7 @@
 package log
 
-// Spill makes the body a segment of its own, whatever its size, so that the sealed draft holds neither
-// memory for it nor a file descriptor. It must be called before the first Write.
+// Spill stores the body as a separate segment regardless of its size, so that the sealed draft holds neither memory nor
+// a file descriptor. It must be called before the first Write.
 func (d *Draft) Spill() error {
 	if d.err == nil && !d.spooled() {
 		d.err = d.spool()

@@ -17,14 +17,13 @@ type Summary struct {
 	Bytes            int64  // of all files of the log
 	First, Last      uint64 // sequences of the first and the last record
 	Damaged          int    // calls of report
-	Orphans          int    // bodies that no record names; the next open may remove them
+	Orphans          int    // unreferenced bodies; the next Open may remove them
 	Leftovers        int    // unfinished files; the next open removes them
 	Foreign          int    // files that are not the log's
 }
 
-// Verify reads the log in dir, every byte of it, with all checksums, bodies
-// too, and reports what is not as it was written. It changes nothing. Run it on
-// a log that is closed: of one that is open the last write may look unfinished.
+// Verify reads the whole log in dir, including bodies, verifies all checksums and reports damage. It changes nothing.
+// The log should be closed, or its last write may look unfinished.
 func Verify(ctx context.Context, fs FS, dir string, report func(Damage)) (Summary, error) {
 	v := &verifier{ctx: ctx, fs: fs, dir: dir, report: report, bodies: map[uint64]recHead{}}
 	if err := v.run(); err != nil {
@@ -39,7 +38,7 @@ type verifier struct {
 	fs     FS
 	dir    string
 	report func(Damage)
-	bodies map[uint64]recHead // by the records that name them
+	bodies map[uint64]recHead // the records that refer to them, by body segment
 }
 
 func (v *verifier) damage(d Damage) {
@@ -48,7 +47,7 @@ func (v *verifier) damage(d Damage) {
 }
 
 func (v *verifier) run() error {
-	d, err := readFolder(v.ctx, v.fs, v.dir)
+	d, err := readListing(v.ctx, v.fs, v.dir)
 	if err != nil {
 		return err
 	}
@@ -74,7 +73,7 @@ func (v *verifier) run() error {
 	return nil
 }
 
-func (v *verifier) segment(d *folder, i int, s *segment) error {
+func (v *verifier) segment(d *listing, i int, s *segment) error {
 	f, err := v.fs.OpenFile(filepath.Join(v.dir, s.name))
 	if err != nil {
 		return err
@@ -84,7 +83,7 @@ func (v *verifier) segment(d *folder, i int, s *segment) error {
 	w := newWalker(f, s.name, s.size, s.h)
 	w.strict = s.until != math.MaxUint64
 	w.until, w.bodies, w.onDamage = s.until, true, v.damage
-	w.onRecord = func(r *found) error {
+	w.onRecord = func(r *scanned) error {
 		v.Records++
 		if v.First == 0 {
 			v.First = r.seq
@@ -109,7 +108,7 @@ func (v *verifier) segment(d *folder, i int, s *segment) error {
 				What: "the log ends in an incomplete group, which is removed at the next start if it was never finished"})
 		}
 	}
-	if !early(w, s) {
+	if !isTruncated(w, s) {
 		return nil
 	}
 	x := Damage{File: s.name, Offset: w.end, What: "the segment is truncated", First: w.last + 1, Last: s.until}
@@ -120,7 +119,7 @@ func (v *verifier) segment(d *folder, i int, s *segment) error {
 	return nil
 }
 
-// body checks a body segment, and that it is the one that its record means.
+// body verifies a body segment, and that it matches its record.
 func (v *verifier) body(number uint64, size int64) error {
 	name := fileName(number, extBody)
 	r, named := v.bodies[number]

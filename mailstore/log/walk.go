@@ -12,7 +12,7 @@ import (
 // window reads a file forward through one buffer.
 type window struct {
 	f    File
-	size int64 // bytes of the file that are looked at
+	size int64 // bytes of the file to read
 	buf  []byte
 	off  int64 // of buf[0]
 }
@@ -41,47 +41,45 @@ func (w *window) at(off int64, n int) ([]byte, error) {
 	return nil, err
 }
 
-// found is a record whose header and meta are good.
-type found struct {
+// scanned is a record with a valid header and meta.
+type scanned struct {
 	recHead
 	off  int64
 	meta []byte
 }
 
-// walker goes through the groups of a log segment. It tells what is damaged
-// from what was never finished: a group is only written after the one before
-// it was synced, so a bad group with a good one behind it is damage, and a bad
-// one with nothing behind it, in a segment without a seal, is a torn write.
+// walker scans the groups of a log segment, and distinguishes damage from unfinished writes. A group is written only
+// after the previous one was synced. A bad group followed by a good one is therefore damage, and a bad group at the end
+// of an unsealed segment is a torn write.
 type walker struct {
 	win    window
 	name   string
 	h      *header
 	seed   uint32
-	until  uint64 // what stands beyond this sequence is void
+	until  uint64 // records after this sequence are void
 	strict bool   // every record was synced: nothing is torn
 	bodies bool   // check inline bodies and padding too
 
-	onRecord func(*found) error
+	onRecord func(*scanned) error
 	onDamage func(Damage)
 
-	last   uint64 // sequence of the last record
-	mark   uint64 // highest view position
-	sealed bool
-	groupS int64   // start of the last good group; 0 for none
-	groupH group   // its header
-	groupR []found // its records
-	end    int64   // end of the last good group
+	last         uint64 // sequence of the last record
+	mark         uint64 // highest view position
+	sealed       bool
+	groupStart   int64     // start of the last good group; 0 for none
+	groupHeader  group     // its header
+	groupRecords []scanned // its records
+	end          int64     // end of the last good group
 }
 
 func newWalker(f File, name string, size int64, h *header) *walker {
 	return &walker{win: window{f: f, size: size}, name: name, h: h, seed: h.seed(), until: math.MaxUint64,
-		onRecord: func(*found) error { return nil }, onDamage: func(Damage) {},
+		onRecord: func(*scanned) error { return nil }, onDamage: func(Damage) {},
 		last: h.prevEnd, mark: h.mark, end: dataStart}
 }
 
-// walk calls onRecord for the good records in order and onDamage for what is
-// between them. tail is where an unfinished group begins, or -1; it is never
-// set when strict.
+// walk calls onRecord for the valid records, in order, and onDamage for corrupt data between them. tail is the start of
+// an unfinished group, or -1. It is always -1 if w.strict is set.
 func (w *walker) walk() (tail int64, err error) {
 	for off := int64(dataStart); off < w.win.size; {
 		if w.last >= w.until {
@@ -147,7 +145,7 @@ func (w *walker) walk() (tail int64, err error) {
 			}
 		}
 		stop = min(alignGroup(stop), w.win.size)
-		w.groupS, w.groupH, w.groupR, w.end = off, g, recs, stop
+		w.groupStart, w.groupHeader, w.groupRecords, w.end = off, g, recs, stop
 		w.last, w.mark = max(w.last, g.prev), max(w.mark, g.mark)
 		if err := w.deliver(recs); err != nil {
 			return -1, err
@@ -162,7 +160,7 @@ func (w *walker) walk() (tail int64, err error) {
 	return -1, nil
 }
 
-func (w *walker) deliver(recs []found) error {
+func (w *walker) deliver(recs []scanned) error {
 	for i := range recs {
 		r := &recs[i]
 		if r.seq <= w.last {
@@ -190,13 +188,12 @@ func (w *walker) group(off int64) (g group, ok bool, err error) {
 	return g, ok, nil
 }
 
-// records reads the records of the group at off. What is bad among them is
-// returned, not reported: it may be a torn write. soft is damage that leaves
-// the record itself whole.
-func (w *walker) records(g group, off int64) (recs []found, bad, soft []Damage, err error) {
+// records reads the records of the group at off. It returns corrupt ones as bad instead of reporting them, because they
+// may be a torn write. soft is damage that leaves a record's header and meta intact.
+func (w *walker) records(g group, off int64) (recs []scanned, bad, soft []Damage, err error) {
 	gaps := w.h.flags&flagCompacted != 0
 	end := g.first + uint64(g.count) - 1 // of the last record, without gaps
-	recs = make([]found, 0, min(g.count, 4096))
+	recs = make([]scanned, 0, min(g.count, 4096))
 	next, hole := g.first, false
 	for p, stop := off+groupSize, off+groupSize+g.length; p < stop; {
 		r, ok, err := w.record(p, stop)
@@ -236,7 +233,7 @@ func (w *walker) records(g group, off int64) (recs []found, bad, soft []Damage, 
 }
 
 // record reads the record at p, which must end by stop.
-func (w *walker) record(p, stop int64) (r found, ok bool, err error) {
+func (w *walker) record(p, stop int64) (r scanned, ok bool, err error) {
 	b, err := w.win.at(p, recordSize)
 	if err != nil {
 		return r, false, fmt.Errorf("read %s at %d: %w", w.name, p, err)
@@ -256,7 +253,7 @@ func (w *walker) record(p, stop int64) (r found, ok bool, err error) {
 }
 
 // body checks the inline body of r and its padding.
-func (w *walker) body(r *found) (bad []Damage, err error) {
+func (w *walker) body(r *scanned) (bad []Damage, err error) {
 	var crc uint32
 	off := r.off + recordSize + r.metaLen
 	stop := off + r.inline()
@@ -334,7 +331,7 @@ func (w *walker) salvage(off, stop int64) error {
 				w.onDamage(d)
 			}
 		}
-		if err := w.deliver([]found{r}); err != nil {
+		if err := w.deliver([]scanned{r}); err != nil {
 			return err
 		}
 		p += r.total()

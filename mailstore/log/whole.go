@@ -6,9 +6,9 @@ import (
 	"io"
 )
 
-// RecordWithBody is RecordInto with the record's body, checked, from a single read of len(buf) bytes.
-// BufferSize plus the size of the body is enough for most records. The body is nil if it does not fit
-// or has a segment of its own. Meta and body are valid until buf is used again.
+// RecordWithBody is RecordInto that also returns the verified body, from a single read of len(buf) bytes. BufferSize
+// plus the body size is enough for most records. The body is nil if it does not fit or is a separate segment. Meta and
+// body are valid until buf is reused.
 func (l *Log) RecordWithBody(ref Ref, buf []byte) (rec Record, body []byte, err error) {
 	o, ref, err := l.find(ref)
 	if err == nil {

@@ -14,7 +14,7 @@ type batch struct {
 	t       *Ticket
 	entries []Entry
 	size    int64 // bytes on disk
-	urgent  bool  // somebody waits for it
+	urgent  bool  // a caller waits for it
 }
 
 // check computes the size and refuses what cannot be written.
@@ -53,13 +53,13 @@ func (b *batch) check() error {
 type Stats struct {
 	Groups    uint64        // group writes
 	Records   uint64        // records synced
-	Bytes     uint64        // bytes written for them, bodies of their own not included
+	Bytes     uint64        // bytes written for them, excluding body segments
 	Syncs     uint64        // fdatasyncs of log segments
-	SyncTime  time.Duration // all of them together
+	SyncTime  time.Duration // total
 	SyncMax   time.Duration // the longest
-	Segments  uint64        // log segments begun
-	NoSpace   uint64        // groups given up because the disk was full
-	Waiting   int64         // bytes that wait now: for the writer, for Synced
+	Segments  uint64        // log segments created
+	NoSpace   uint64        // groups refused because the disk was full
+	Waiting   int64         // bytes currently waiting for the writer or for Synced
 	OpenFiles int           // segments open for reading now
 }
 
@@ -74,15 +74,13 @@ func (l *Log) Stats() Stats {
 }
 
 const (
-	// gather bounds the group of several Appends, in bytes, so that one sync is
-	// not made to wait for what came much later.
-	gather = 4 << 20
-	// ahead is how far the file is filled with zeros beyond a small group: a
-	// sync inside written space changes no metadata and takes two thirds of the
-	// time.
-	ahead = 256 << 10
-	// aheadMax is the largest group for which that pays.
-	aheadMax = 64 << 10
+	// maxGroupBytes bounds a group of several Appends, so that early ones do not wait for data that arrived much later.
+	maxGroupBytes = 4 << 20
+	// zeroAheadBytes is how far the file is filled with zeros after a small group. A sync within written space changes
+	// no metadata and takes two thirds of the time.
+	zeroAheadBytes = 256 << 10
+	// maxZeroAheadGroup is the size in bytes of the largest group for which that pays off.
+	maxZeroAheadGroup = 64 << 10
 )
 
 // writer is the state of the writer goroutine.
@@ -93,14 +91,13 @@ type writer struct {
 	seed uint32
 	off  int64 // end of the last good group
 	size int64 // end of the file, zeros included
-	end  int64 // size of the segment before, when it was written by us
+	end  int64 // size of the previous segment, if this process wrote it
 	prev uint64
 	last uint64 // number of the last log segment
 	buf  []byte
 }
 
-// write is the writer goroutine: it gathers what waits, writes it as one group,
-// syncs once and answers.
+// write is the writer goroutine. It writes the pending batches as one group, syncs once and completes their tickets.
 func (l *Log) write() {
 	defer close(l.written)
 	crowded := false
@@ -110,7 +107,7 @@ func (l *Log) write() {
 		}
 		l.hold()
 		did, waited, closing := l.round()
-		crowded = waited >= crowd
+		crowded = waited >= lingerAfter
 		switch {
 		case did:
 		case closing:
@@ -122,8 +119,7 @@ func (l *Log) write() {
 	}
 }
 
-// round writes the next group, if there is one, and returns how many waited for
-// it.
+// round writes the next group, if there is one, and returns the number of urgent batches in it.
 func (l *Log) round() (did bool, waited int, closing bool) {
 	bs, waited, mark, marked, closing := l.take()
 	switch {
@@ -137,8 +133,7 @@ func (l *Log) round() (did bool, waited int, closing bool) {
 	return false, 0, closing
 }
 
-// drop removes the bodies of records that were refused: nothing names them, and
-// nothing will.
+// drop removes the bodies of refused records, which will never be referenced.
 func drop(bs []batch) {
 	for i := range bs {
 		for j := range bs[i].entries {
@@ -149,8 +144,7 @@ func drop(bs []batch) {
 	}
 }
 
-// writeGroup writes bs as one group, syncs and answers. No batches: a group
-// without records, for the mark.
+// writeGroup writes bs as one group, syncs and completes the tickets. Without batches, the group holds only the mark.
 func (l *Log) writeGroup(bs []batch, mark uint64) {
 	w := &l.w
 	if err := l.Err(); err != nil {
@@ -167,9 +161,8 @@ func (l *Log) writeGroup(bs []batch, mark uint64) {
 	n := int64(len(w.buf))
 	if err := l.put(n); err != nil {
 		err = fmt.Errorf("write group at %d of %s: %w", w.off, w.name, err)
-		// The tail goes before the tickets are answered, so that what failed
-		// never comes back.
-		if full(err) {
+		// Truncate before the tickets fail, so that refused records cannot reappear after a crash.
+		if isDiskFull(err) {
 			if e := l.retract(); e != nil {
 				err = failure{fmt.Errorf("%w, after: %v", e, err)}
 			}
@@ -187,7 +180,7 @@ func (l *Log) writeGroup(bs []batch, mark uint64) {
 	if len(recs) > 0 {
 		w.prev = recs[len(recs)-1].Seq
 	}
-	answer(bs, nil)
+	complete(bs, nil)
 	l.mu.Lock()
 	var size, metas int64
 	for i := range bs {
@@ -213,7 +206,7 @@ func (l *Log) writeGroup(bs []batch, mark uint64) {
 	s.SyncMax = max(s.SyncMax, took)
 	l.mu.Unlock()
 	poke(l.apply)
-	if cap(w.buf) > gather+(1<<20) {
+	if cap(w.buf) > maxGroupBytes+(1<<20) {
 		w.buf = nil
 	}
 }
@@ -228,7 +221,7 @@ func (l *Log) encode(bs []batch, mark uint64) []Record {
 		size += bs[i].size
 	}
 	recs := make([]Record, 0, count)
-	if pad := min(ahead, l.opt.SegmentSize); int64(cap(w.buf)) < size+pad {
+	if pad := min(zeroAheadBytes, l.opt.SegmentSize); int64(cap(w.buf)) < size+pad {
 		w.buf = make([]byte, 0, size+size/2+pad)
 	}
 	buf := w.buf[:groupSize]
@@ -262,17 +255,16 @@ func (l *Log) encode(bs []batch, mark uint64) []Record {
 	return recs
 }
 
-// put writes the n bytes of w.buf at the end, with zeros behind them when that
-// makes the next syncs cheaper and there is room for them.
+// put appends the n bytes of w.buf, followed by zeros if that makes the next syncs cheaper and they fit on the disk.
 func (l *Log) put(n int64) error {
 	w := &l.w
-	if n <= aheadMax && w.off+n > w.size && w.off+n < l.opt.SegmentSize {
-		pad := int(min(ahead, l.opt.SegmentSize-w.off-n))
+	if n <= maxZeroAheadGroup && w.off+n > w.size && w.off+n < l.opt.SegmentSize {
+		pad := int(min(zeroAheadBytes, l.opt.SegmentSize-w.off-n))
 		b := append(w.buf, zeroes[:pad]...)
 		if _, err := w.f.WriteAt(b, w.off); err == nil {
 			w.size = w.off + int64(len(b))
 			return nil
-		} else if !full(err) {
+		} else if !isDiskFull(err) {
 			return err
 		}
 	}
@@ -281,9 +273,9 @@ func (l *Log) put(n int64) error {
 	return err
 }
 
-var zeroes [ahead]byte
+var zeroes [zeroAheadBytes]byte
 
-// retract cuts off what was written after the last good group, durably.
+// retract durably truncates the file after the last good group.
 func (l *Log) retract() error {
 	w := &l.w
 	if err := w.f.Truncate(w.off); err != nil {
@@ -302,10 +294,10 @@ func (l *Log) sync() (time.Duration, error) {
 	return time.Since(start), err
 }
 
-// giveUp fails bs. The log survives a full disk and nothing else.
+// giveUp fails bs. Any error other than a full disk also stops the log.
 func (l *Log) giveUp(bs []batch, err error) {
 	var f failure
-	if !full(err) || errors.As(err, &f) {
+	if !isDiskFull(err) || errors.As(err, &f) {
 		l.refuse(bs, l.die(err))
 		return
 	}
@@ -319,8 +311,7 @@ func (l *Log) giveUp(bs []batch, err error) {
 	l.refuse(bs, err)
 }
 
-// failure marks an error that ends the log even if its errno is ENOSPC: what
-// is on disk is not known.
+// failure marks an error that stops the log even if its errno is ENOSPC, because the state of the disk is unknown.
 type failure struct{ error }
 
 func (f failure) Unwrap() error { return f.error }
@@ -333,16 +324,16 @@ func (l *Log) refuse(bs []batch, err error) {
 	l.mu.Lock()
 	l.release(size)
 	l.mu.Unlock()
-	answer(bs, err)
+	complete(bs, err)
 }
 
-func answer(bs []batch, err error) {
+func complete(bs []batch, err error) {
 	for i := range bs {
-		bs[i].t.answer(err)
+		bs[i].t.complete(err)
 	}
 }
 
-// die ends the log and returns what it answers from now on.
+// die stops the log and returns the error that all later calls return.
 func (l *Log) die(cause error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -391,7 +382,7 @@ func (l *Log) roll(bs []batch) error {
 	return nil
 }
 
-// shouldRoll tells once that Roll was called.
+// shouldRoll consumes a request from Roll, and reports whether there was one and the segment has data.
 func (l *Log) shouldRoll() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -409,8 +400,8 @@ func (l *Log) floor(next uint64) uint64 {
 	return next
 }
 
-// begin makes a log segment that holds only its header: under a temporary name
-// first, so that a name of a segment always has a good header behind it.
+// begin creates a log segment with only a header. It uses a temporary name first, so that a segment file always has a
+// valid header.
 func (l *Log) begin(h *header) (File, error) {
 	var salt [8]byte
 	if _, err := io.ReadFull(l.opt.Rand, salt[:]); err != nil {
@@ -427,8 +418,8 @@ func (l *Log) begin(h *header) (File, error) {
 	}
 	if err != nil {
 		f.Close()
-		if full(err) {
-			l.fs.Remove(tmp) // left over otherwise: the next open removes it
+		if isDiskFull(err) {
+			l.fs.Remove(tmp) // if this fails, the next Open removes it
 		}
 		return nil, err
 	}
@@ -438,7 +429,7 @@ func (l *Log) begin(h *header) (File, error) {
 // finish syncs a temporary file and gives it its name, durably.
 func (l *Log) finish(f File, number uint64, ext string) error {
 	if err := f.Sync(); err != nil {
-		return err // nothing was told of this file yet
+		return err // nothing refers to this file yet
 	}
 	return l.publish(number, ext)
 }
@@ -454,8 +445,8 @@ func (l *Log) publish(number uint64, ext string) error {
 	return nil
 }
 
-// seal ends the segment being written: whatever is bad in it from now on is
-// damage. A full disk may keep the seal out; the cut and the sync it may not.
+// seal ends the current segment, after which any bad data in it is damage. On a full disk the seal may be omitted, but
+// the truncation and the sync must succeed.
 func (l *Log) seal() error {
 	w := &l.w
 	if w.h == nil {
@@ -468,7 +459,7 @@ func (l *Log) seal() error {
 	b := make([]byte, groupSize)
 	g.encode(b, w.h, w.seed)
 	end := w.off + groupSize
-	if _, err := w.f.WriteAt(b, w.off); full(err) {
+	if _, err := w.f.WriteAt(b, w.off); isDiskFull(err) {
 		end = w.off
 	} else if err != nil {
 		return failure{err}
@@ -488,7 +479,7 @@ func (l *Log) seal() error {
 	return nil
 }
 
-// end is the last act of the writer.
+// end cleans up when the writer exits.
 func (l *Log) end() {
 	w := &l.w
 	if l.Err() == nil {
@@ -507,17 +498,17 @@ func (l *Log) end() {
 		}
 	}
 	l.mu.Unlock()
-	for _, n := range left { // drafts that nobody appended
+	for _, n := range left { // drafts that were never appended
 		l.fs.Remove(l.path(n, extTemp))
 		l.fs.Remove(l.path(n, extBody))
 	}
 }
 
-// handOn is the applier goroutine: it calls Synced.
-func (l *Log) handOn() {
+// runApplier is the applier goroutine, which calls Synced.
+func (l *Log) runApplier() {
 	defer close(l.applied)
 	for {
-		if l.hand() {
+		if l.applySynced() {
 			continue
 		}
 		select {
@@ -533,8 +524,8 @@ func (l *Log) handOn() {
 	}
 }
 
-// hand calls Synced with the groups that are on disk; false: there were none.
-func (l *Log) hand() bool {
+// applySynced calls Synced with the groups that are on disk, and reports whether there were any.
+func (l *Log) applySynced() bool {
 	l.mu.Lock()
 	groups := l.handed
 	l.handed = nil

@@ -9,15 +9,15 @@ import (
 // Sector is the unit in which unsynced bytes survive a crash, in bytes.
 const Sector = 512
 
-// Mode says what a crash does to what was not synced.
+// Mode determines what a crash does to unsynced data.
 type Mode int
 
 // The modes.
 const (
-	LoseAll Mode = iota // nothing of it survives
+	LoseAll Mode = iota // none of it survives
 	KeepAll             // all of it does
-	Random              // each sector, size and name on its own, by the seed; some are garbled
-	Torn                // as KeepAll, but the last write is kept only in part
+	Random              // the seed decides for each sector, size and name; some sectors are garbled
+	Torn                // like KeepAll, but only part of the last write survives
 )
 
 func (m Mode) String() string { return [...]string{"lose all", "keep all", "random", "torn"}[m] }
@@ -26,8 +26,7 @@ func (t tree) clone() tree {
 	return tree{files: maps.Clone(t.files), dirs: maps.Clone(t.dirs)}
 }
 
-// Copy returns a disk with the same files, all of them synced. It is meant for
-// one on which nothing is open; this one stays as it is.
+// Copy returns a disk with the same files, all synced. No file should be open. It does not change s.
 func (s *FS) Copy() *FS {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,8 +42,8 @@ func (s *FS) Copy() *FS {
 	return out
 }
 
-// After crashes the disk, if it has not, and returns the one that the next
-// start finds. It may be called again, for another mode or seed.
+// After crashes the disk, if it has not crashed yet, and returns the disk that the next start finds. It may be called
+// again with another mode or seed.
 func (s *FS) After(mode Mode, seed uint64) *FS {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,8 +51,8 @@ func (s *FS) After(mode Mode, seed uint64) *FS {
 	return s.image(mode, seed)
 }
 
-// Image is what After would give, and the disk goes on: for a process that
-// cannot be ended at that instant. What it does from then on is to be ignored.
+// Image is After without the crash, for a process that cannot be stopped at that instant. Ignore what it does
+// afterward.
 func (s *FS) Image(mode Mode, seed uint64) *FS {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,7 +91,7 @@ func (i *inode) after(mode Mode, rnd *rand.Rand, last *write, wholeSectors bool)
 	size := len(i.durable)
 	switch {
 	case mode == KeepAll || mode == Torn:
-		// What a failed sync dropped is gone in every mode: it is not dirty.
+		// Data that a failed sync dropped is not dirty, so it is lost in every mode.
 		size = len(i.cur)
 		if len(i.dirty) == 0 {
 			size = len(i.durable)

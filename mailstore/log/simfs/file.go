@@ -135,8 +135,7 @@ func (f *file) Sync() error {
 	return err
 }
 
-// flush writes the dirty sectors, and no others: what a failed sync dropped
-// stays lost.
+// flush writes only the dirty sectors, so data that a failed sync dropped stays lost.
 func (i *inode) flush() {
 	size := len(i.cur)
 	if size < len(i.durable) {

@@ -15,7 +15,7 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// name runs an operation on names; f changes a tree. mu is held.
+// name runs a directory operation, which f applies to a tree. s.mu is held.
 func (s *FS) name(o Op, f func(tree)) error {
 	fault, err := s.do(o)
 	if err != nil {
@@ -99,7 +99,7 @@ func (s *FS) OpenFile(name string) (log.File, error) {
 	return &file{s: s, ino: ino, name: name}, nil
 }
 
-// Rename implements log.FS, for folders too.
+// Rename implements log.FS. It also renames directories.
 func (s *FS) Rename(from, to string) error {
 	from, to = path.Clean(from), path.Clean(to)
 	s.mu.Lock()
@@ -119,8 +119,7 @@ func (s *FS) Rename(from, to string) error {
 	})
 }
 
-// renameDir gives a folder another name. The journal of a file system keeps the
-// order of names: those in the folder are durable before it is.
+// renameDir renames a directory. A journaling file system orders name changes, so those inside it become durable first.
 func (s *FS) renameDir(from, to string) error {
 	err := s.name(Op{Name: "rename", Path: to}, func(t tree) {
 		for d := range maps.Clone(t.dirs) {
@@ -142,7 +141,7 @@ func (s *FS) renameDir(from, to string) error {
 	return err
 }
 
-// Remove implements log.FS, for empty folders too.
+// Remove implements log.FS. It also removes empty directories.
 func (s *FS) Remove(name string) error {
 	name = path.Clean(name)
 	s.mu.Lock()
@@ -244,8 +243,7 @@ func (s *FS) Stat(name string) (log.FileInfo, error) {
 	return log.FileInfo{}, fail("stat", name, os.ErrNotExist)
 }
 
-// Peek returns a file's bytes as reads see them; nil when there is none. For
-// tests that look, or that damage it: see Poke.
+// Peek returns a file's content as reads see it, or nil if the file does not exist.
 func (s *FS) Peek(name string) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -255,7 +253,7 @@ func (s *FS) Peek(name string) []byte {
 	return nil
 }
 
-// Poke gives a file other bytes, durably, as damage does; nil takes it away.
+// Poke durably replaces a file's content to simulate damage. nil removes the file.
 func (s *FS) Poke(name string, b []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

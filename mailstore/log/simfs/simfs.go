@@ -14,13 +14,12 @@ import (
 	"time"
 )
 
-// ErrCrashed is returned by everything on a disk that crashed, until After
-// gives the disk that the next start finds.
+// ErrCrashed is returned by every operation on a crashed disk. After returns the disk for the next start.
 var ErrCrashed = errors.New("simulated disk: crashed")
 
 // Op is one operation that changes the disk, as the fault hook sees it.
 type Op struct {
-	N    int    // from 1 on, since New
+	N    int    // counts from 1 since New
 	Name string // "create", "write", "sync", "truncate", "rename", "remove", "mkdir", "syncdir"
 	Path string
 	Off  int64 // of a write, or the size of a truncate
@@ -31,29 +30,29 @@ func (o Op) String() string {
 	return fmt.Sprintf("%d %s %s @%d+%d", o.N, o.Name, path.Base(o.Path), o.Off, o.Len)
 }
 
-// Fault is what the hook answers: the zero value lets the operation happen.
+// Fault is the result of the hook. The zero value lets the operation succeed.
 type Fault struct {
 	// Err fails the operation. A failed write keeps half its bytes in the
 	// cache; a failed sync drops the dirty data: reads show it until the crash,
 	// and no later sync writes it.
 	Err error
-	// Written has a sync that fails write nevertheless, as disks may whose error
-	// concerned other data: what was told as failed is there after the crash.
+	// Written makes a failed sync write the data anyway, as when the error concerned other data. The data then survives
+	// a crash.
 	Written bool
-	// Crash stops the disk: the operation takes place in the cache (a sync not
-	// at all), and everything from it on answers ErrCrashed.
+	// Crash stops the disk. The operation reaches only the cache (a sync does nothing), and it and all later ones
+	// return ErrCrashed.
 	Crash bool
 }
 
-// FS is the disk. It is safe for use by several goroutines.
+// FS is a simulated disk. It is safe for concurrent use.
 type FS struct {
-	// Hook is asked before every operation that changes the disk; nil: none.
-	// It is called under the disk's lock. Set it before use.
+	// Hook, if not nil, is called under the disk's lock before every operation that changes the disk. Set it before
+	// use.
 	Hook func(Op) Fault
-	// SyncTime is how long a sync takes, by the time package; 0: no time.
+	// SyncTime is how long a sync sleeps.
 	SyncTime time.Duration
-	// WholeSectors: at a crash a sector is as it was or as it was written, never
-	// garbled. Not every disk promises that; raft-wal counts on it.
+	// WholeSectors makes sector writes atomic, so a crash never garbles one. Not every disk guarantees that, but
+	// raft-wal relies on it.
 	WholeSectors bool
 
 	mu      sync.Mutex
@@ -62,7 +61,7 @@ type FS struct {
 	free    int64 // bytes that files may still grow by; -1: no bound
 	cur     tree
 	durable tree
-	pending []nameOp // of folders not synced, in order
+	pending []nameOp // unsynced directory operations, in order
 	locked  map[string]bool
 	handles int
 	lastOp  *write
@@ -73,7 +72,7 @@ type tree struct {
 	dirs  map[string]bool
 }
 
-// inode is a file's content: as reads see it and as it is on the platter.
+// inode is a file's content, both as reads see it and as it is on disk.
 type inode struct {
 	cur     []byte
 	durable []byte
@@ -87,13 +86,12 @@ type write struct {
 	n   int
 }
 
-// nameOp is a change of names that its folder's sync makes durable.
+// nameOp is a change to a directory, which becomes durable when the directory is synced.
 type nameOp struct {
 	dir  string
 	do   func(tree)
 	path string
-	// moved is the former name of a folder that gets another: what waits in it
-	// is durable before.
+	// moved is the old name of a renamed directory. Pending operations inside it become durable first.
 	moved string
 }
 
@@ -118,13 +116,13 @@ func (s *FS) Ops() int { s.mu.Lock(); defer s.mu.Unlock(); return s.ops }
 // Handles counts the files that are open.
 func (s *FS) Handles() int { s.mu.Lock(); defer s.mu.Unlock(); return s.handles }
 
-// Files counts the files that there are.
+// Files returns the number of files.
 func (s *FS) Files() int { s.mu.Lock(); defer s.mu.Unlock(); return len(s.cur.files) }
 
 // Crash stops the disk.
 func (s *FS) Crash() { s.mu.Lock(); s.crashed = true; s.mu.Unlock() }
 
-// do counts an operation and asks the hook; mu is held.
+// do counts an operation and calls the hook. s.mu is held.
 func (s *FS) do(o Op) (Fault, error) {
 	if s.crashed {
 		return Fault{}, &os.PathError{Op: o.Name, Path: o.Path, Err: ErrCrashed}

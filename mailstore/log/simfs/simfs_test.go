@@ -45,7 +45,7 @@ func prepared(t *testing.T) *simfs.FS {
 	return fs
 }
 
-func TestWhatASyncDidNotCoverMayBeLost(t *testing.T) {
+func TestUnsyncedDataMayBeLost(t *testing.T) {
 	fs := prepared(t)
 	lost := fs.After(simfs.LoseAll, 0)
 	if string(lost.Peek("a")) != "old" || lost.Peek("b") != nil || lost.Peek("c") != nil {
@@ -82,7 +82,7 @@ func TestWhatASyncDidNotCoverMayBeLost(t *testing.T) {
 	}
 }
 
-func TestAFailedSyncDropsWhatReadsGoOnShowing(t *testing.T) {
+func TestFailedSyncLosesDataThatReadsStillShow(t *testing.T) {
 	fs := simfs.New()
 	f := must[log.File](t)(fs.Create("a"))
 	fs.SyncDir(".")
@@ -106,7 +106,7 @@ func TestAFailedSyncDropsWhatReadsGoOnShowing(t *testing.T) {
 	}
 }
 
-func TestAFullDiskTakesWhatFits(t *testing.T) {
+func TestFullDiskWritesAsMuchAsFits(t *testing.T) {
 	fs := simfs.New()
 	f := must[log.File](t)(fs.Create("a"))
 	fs.SetFree(5)
