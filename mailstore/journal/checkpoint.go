@@ -13,14 +13,13 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// A checkpoint is a record whose body holds the rows of the view at a position:
-// exactly what a view that is durable up to there holds. So a view made from it
-// and from the records after its position is the one that was lost, and of the
-// records before only bodies and structures are still needed. Two are kept.
+// A checkpoint is a record whose body holds all rows of the view at one position. Loading it and applying the later
+// records restores a lost view, so only the bodies and structures of earlier records are still needed. Two checkpoints
+// are kept.
 
 const checkpointVersion = 1
 
-// checkpoint is one that stands in the log.
+// checkpoint describes a checkpoint in the log.
 type checkpoint struct {
 	at   uint64 // position of its rows
 	rows uint64
@@ -28,7 +27,7 @@ type checkpoint struct {
 	size int64 // of the body
 }
 
-// checkpointRows are the journal's own rows: one for each checkpoint kept.
+// checkpointRows is the key prefix of the journal's own rows, one for each checkpoint that is kept.
 var checkpointRows = []byte("j/c")
 
 func checkpointKey(seq uint64) []byte {
@@ -82,7 +81,7 @@ func (c *checkpoint) parseRow(b []byte) error {
 	return nil
 }
 
-// checkpoints returns those that the view knows of, the oldest first.
+// checkpoints returns the checkpoints listed in the view, oldest first.
 func (j *Journal) checkpoints() (cs []checkpoint, err error) {
 	var bad error
 	err = j.view.Scan(checkpointRows, nil, func(_, v []byte) bool {
@@ -94,7 +93,7 @@ func (j *Journal) checkpoints() (cs []checkpoint, err error) {
 	return cs, errors.Join(err, bad)
 }
 
-// applyCheckpoint notes a checkpoint and forgets all but the one before it.
+// applyCheckpoint lists a new checkpoint and unlists all earlier ones except the latest.
 func (j *Journal) applyCheckpoint(r log.Record, b *kv.Batch) error {
 	var c checkpoint
 	if err := c.parse(r); err != nil {
@@ -112,22 +111,21 @@ func (j *Journal) applyCheckpoint(r log.Record, b *kv.Batch) error {
 	return nil
 }
 
-// Checker is an Engine that can tell whether its rows contradict each other.
+// Checker is an Engine that can check its rows for consistency.
 type Checker interface {
 	Check() error
 }
 
-// Checkpoint writes the view's rows into the log, after which the log before
-// the checkpoint but one is no longer needed but for its content. pace is told
-// of the bytes as they are written and may wait. Nothing is written when the
-// view is damaged or contradicts itself: then it is no truth to build on.
+// Checkpoint writes the view's rows to the log. Afterward, only the content of the records before the previous
+// checkpoint is needed. pace is called with the size of each write and may block. Nothing is written if the view is
+// damaged or inconsistent.
 func (j *Journal) Checkpoint(ctx context.Context, pace func(int) error) error {
 	d := j.lg.NewDraft()
 	c, err := j.dump(d, pace)
 	if err == nil {
 		err = d.Seal(ctx)
 	}
-	if err == nil { // after the reads: a table that turned bad reads as one without rows
+	if err == nil { // verify after reading, because a table that became corrupt reads as empty
 		err = j.Verify(ctx)
 	}
 	if err != nil || c.at == 0 {
@@ -137,7 +135,7 @@ func (j *Journal) Checkpoint(ctx context.Context, pace func(int) error) error {
 		}
 		return err
 	}
-	j.lg.Roll() // what stands before it becomes a complete segment
+	j.lg.Roll() // so that the earlier records are in a complete segment
 	if err := j.Append(log.Entry{Kind: log.KindCheckpoint, Meta: c.meta(), Body: d}).Applied(ctx); err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
@@ -145,7 +143,7 @@ func (j *Journal) Checkpoint(ctx context.Context, pace func(int) error) error {
 	return nil
 }
 
-// dump writes the rows: for each the lengths of key and value and both.
+// dump writes each row as its key length, value length, key and value.
 func (j *Journal) dump(d *log.Draft, pace func(int) error) (c checkpoint, err error) {
 	w := bufio.NewWriterSize(d, 64<<10)
 	var head []byte
@@ -169,11 +167,11 @@ func (j *Journal) dump(d *log.Draft, pace func(int) error) (c checkpoint, err er
 	return c, err
 }
 
-// Verify reads all of the view with its checksums and has the engines look for
-// contradictions in their rows. What is wrong becomes a condition too.
+// Verify checks all checksums of the view, and has the engines check their rows for consistency. A failure also raises
+// a condition.
 func (j *Journal) Verify(ctx context.Context) error {
 	if err := j.view.Verify(); err != nil {
-		return err // the view has told of damage
+		return err // the view has reported the damage
 	}
 	for _, e := range j.all {
 		if err := ctx.Err(); err != nil {
@@ -191,8 +189,8 @@ func (j *Journal) Verify(ctx context.Context) error {
 	return nil
 }
 
-// readable reads a checkpoint's body whole, checked.
-func (j *Journal) readable(ctx context.Context, c *checkpoint, pace func(int) error) error {
+// verifyCheckpoint reads a checkpoint's whole body to verify its checksums.
+func (j *Journal) verifyCheckpoint(ctx context.Context, c *checkpoint, pace func(int) error) error {
 	r, err := j.lg.Body(c.ref).Open()
 	if err != nil {
 		return err
@@ -216,8 +214,8 @@ func (j *Journal) readable(ctx context.Context, c *checkpoint, pace func(int) er
 	}
 }
 
-// restore fills an empty view from the newest checkpoint that is whole, where
-// the log alone does not tell everything any more, and returns its position.
+// restore loads an empty view from the newest intact checkpoint and returns its position. It does nothing if the log
+// was never compacted.
 func (j *Journal) restore(ctx context.Context) (at uint64, err error) {
 	if j.lg.Report().Compacted == 0 {
 		return 0, nil
@@ -237,7 +235,7 @@ func (j *Journal) restore(ctx context.Context) (at uint64, err error) {
 	}
 	for i := range found {
 		c := &found[i]
-		err := j.readable(ctx, c, func(int) error { return nil })
+		err := j.verifyCheckpoint(ctx, c, func(int) error { return nil })
 		if err == nil {
 			err = j.load(ctx, c)
 		}
@@ -250,15 +248,15 @@ func (j *Journal) restore(ctx context.Context) (at uint64, err error) {
 		}
 		j.note(CondDamaged, fmt.Sprintf("an index checkpoint is damaged, so the previous one is used: %v", err))
 	}
-	// What is left are the messages, where they arrived.
+	// Replay can restore only the messages, in the folders where they arrived.
 	j.renew = true
 	j.note(CondHistoryLost, "the index was lost and no checkpoint is readable: existing messages are back in the folders they were "+
 		"delivered to, without their flags, and queued mail is on hold")
-	return 0, j.emptied(ctx)
+	return 0, j.ensureEmpty(ctx)
 }
 
-// emptied sees to it that the view has no rows: a load may have been cut short.
-func (j *Journal) emptied(ctx context.Context) error {
+// ensureEmpty removes any rows that an interrupted load left in the view.
+func (j *Journal) ensureEmpty(ctx context.Context) error {
 	empty, err := j.view.Empty()
 	if err == nil && !empty {
 		err = j.view.Reset(ctx, "a load was not finished", false)
@@ -267,7 +265,7 @@ func (j *Journal) emptied(ctx context.Context) error {
 }
 
 func (j *Journal) load(ctx context.Context, c *checkpoint) error {
-	if err := j.emptied(ctx); err != nil {
+	if err := j.ensureEmpty(ctx); err != nil {
 		return err
 	}
 	j.view.Target(j.lg.Report().End)

@@ -8,8 +8,7 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// Condition is something about the store that a person should know. The
-// appliance shows it.
+// Condition is a health problem of the store, which the appliance shows to administrators.
 type Condition struct {
 	Name  string    // one of the constants below
 	Text  string    // one sentence for the admin
@@ -18,19 +17,19 @@ type Condition struct {
 
 // The names of conditions.
 const (
-	CondLogLostEnd  = "store.log-lost-end" // the log ends before what had been stored
-	CondViewOld     = "store.view-old"     // the view is from before what had been stored
-	CondDamaged     = "store.damaged"      // bytes of the log are not what was written
+	CondLogLostEnd  = "store.log-lost-end" // the log has lost synced records
+	CondViewOld     = "store.view-old"     // the view is older than the log's mark
+	CondDamaged     = "store.damaged"      // the log is corrupt
 	CondViewDamaged = "store.view-damaged" // the view is to be rebuilt at the next start
-	CondViewWrong   = "store.view-wrong"   // rows of the view contradict each other
-	CondHistoryLost = "store.history-lost" // no view, and no checkpoint to make one from
+	CondViewWrong   = "store.view-wrong"   // the view's rows are inconsistent
+	CondHistoryLost = "store.history-lost" // no view, and no checkpoint to restore it from
 	CondViewRebuilt = "store.view-rebuilt" // the view was rebuilt at this start
 	CondNoSpace     = "store.no-space"     // the disk is below its floor
-	CondScarce      = "store.scarce-space" // it will be soon
+	CondScarce      = "store.scarce-space" // the disk will soon be below its floor
 	CondStopped     = "store.stopped"      // the journal has failed
 )
 
-// maxDamage bounds the conditions that name damage; the log has the rest.
+// maxDamage is the maximum number of conditions for damage. The rest is only logged.
 const maxDamage = 100
 
 func (j *Journal) note(name, text string) {
@@ -39,7 +38,7 @@ func (j *Journal) note(name, text string) {
 	j.conditions = append(j.conditions, Condition{name, text, time.Now().UTC()})
 }
 
-// noteOnce is note for what is found again and again.
+// noteOnce is like note, but does nothing if a condition of that name exists.
 func (j *Journal) noteOnce(name, text string) {
 	j.mu.Lock()
 	known := slices.ContainsFunc(j.conditions, func(c Condition) bool { return c.Name == name })
@@ -49,7 +48,7 @@ func (j *Journal) noteOnce(name, text string) {
 	}
 }
 
-// noteDamaged makes a condition of damage that was met in a part of the log.
+// noteDamaged raises a condition for damage that was found in a part of the log.
 func (j *Journal) noteDamaged(what string, err error) {
 	text := fmt.Sprintf("%s is damaged: %v", what, err)
 	j.mu.Lock()
@@ -61,7 +60,7 @@ func (j *Journal) noteDamaged(what string, err error) {
 	}
 }
 
-// noteDamage makes a condition of each damage that has none yet.
+// noteDamage raises a condition for each damage in r that has none yet.
 func (j *Journal) noteDamage(r log.Report) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -86,8 +85,8 @@ func (j *Journal) noteDamage(r log.Report) {
 	}
 }
 
-// Conditions returns what is wrong now, the oldest first. It may be called at
-// any time after Open, also while Start replays.
+// Conditions returns the current conditions, oldest first. It may be called at any time after Open, including during
+// replay.
 func (j *Journal) Conditions() []Condition {
 	full := j.view.Full()
 	left, scarce := j.view.Scarce()

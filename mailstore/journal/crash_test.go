@@ -13,7 +13,7 @@ import (
 	"posthouse/mailstore/log/simfs"
 )
 
-func TestReplayAfterACrashGivesWhatLiveApplyingGave(t *testing.T) {
+func TestReplayMatchesLiveState(t *testing.T) {
 	holding(t, 50, func(t *testing.T, d *journaltest.Disk, j *journal.Journal) {
 		time.Sleep(time.Second) // the view is on disk up to here
 		add(t, j, 50)
@@ -31,7 +31,7 @@ func TestReplayAfterACrashGivesWhatLiveApplyingGave(t *testing.T) {
 	})
 }
 
-func TestACrashInARebuildIsNoOldView(t *testing.T) {
+func TestCrashDuringRebuildIsNotMistakenForAnOldView(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := journaltest.NewDisk(t)
 		d.Options.View.Delay = -1
@@ -57,9 +57,8 @@ func TestACrashInARebuildIsNoOldView(t *testing.T) {
 	})
 }
 
-// Every operation of the log x a view anywhere at or before what it had x
-// {view as it was, absent, damaged}: after the crash each acknowledged record
-// is applied once, in order, and nothing else is unless it was written.
+// For every log operation, every earlier view position, and an intact, absent or damaged view: after the crash, each
+// acknowledged record is applied once and in order, and no record is applied that was not written.
 func TestEveryCrashPointTimesEveryViewPosition(t *testing.T) {
 	ops := 0
 	for crash := 1; ; crash++ {
@@ -84,7 +83,7 @@ func TestEveryCrashPointTimesEveryViewPosition(t *testing.T) {
 	t.Log(ops, "cases")
 }
 
-// crashAt runs one case; false when the run is over before the crash.
+// crashAt runs one case. It returns false if the workload ends before the crash point.
 func crashAt(t *testing.T, at int, mode simfs.Mode, view string) (crashed bool) {
 	d := journaltest.NewDisk(t)
 	d.Mode, d.Seed = mode, uint64(at)

@@ -78,7 +78,7 @@ func TestADamagedViewIsRebuilt(t *testing.T) {
 	})
 }
 
-func TestDamageInTheLogIsNamed(t *testing.T) {
+func TestDamageInTheLogIsReported(t *testing.T) {
 	holding(t, 20, func(t *testing.T, d *journaltest.Disk, _ *journal.Journal) {
 		d.Close(t)
 		infos, err := d.FS.ReadDir("log")
@@ -102,7 +102,7 @@ func TestDamageInTheLogIsNamed(t *testing.T) {
 	})
 }
 
-func TestRebuildAppliesEverythingAgainAndTellsHowFar(t *testing.T) {
+func TestRebuildReappliesAllRecordsAndReportsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := journaltest.NewDisk(t)
 		j, _ := started(t, d)

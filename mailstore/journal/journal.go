@@ -27,16 +27,14 @@ import (
 	"posthouse/transport"
 )
 
-// Engine applies records. Apply is called by one goroutine, in log order, once
-// per record; live tells a record just written from a replayed one. An error
-// stops the journal: it means a bug or a damaged record, never a full disk.
+// Engine applies records. Apply is called by one goroutine, in log order, once per record. live is false during replay.
+// An error stops the journal, so it must mean a bug or a damaged record, never a full disk.
 type Engine interface {
 	Apply(rec log.Record, b *kv.Batch, live bool) error
 }
 
-// Renewer is an Engine that is told when the log has lost records that clients
-// may have seen: it renews what they rely on, such as UIDVALIDITY. Renew is
-// called by Start after the replay; it may Append and wait.
+// Renewer is an Engine that is notified when the log has lost records that clients may have seen. It renews what
+// clients rely on, such as UIDVALIDITY. Start calls Renew after the replay. Renew may append and wait.
 type Renewer interface {
 	Renew(ctx context.Context) error
 }
@@ -57,29 +55,29 @@ type Journal struct {
 	started atomic.Bool
 
 	applied atomic.Uint64
-	waiting atomic.Int32 // waiters, so that nobody locks when there are none
+	waiting atomic.Int32 // len(waiters), so that synced need not lock when there are none
 
-	// Of the applying goroutine alone.
-	marked  uint64
-	unnoted int64 // bytes of records since the last mark
+	// Used only by the applying goroutine.
+	marked        uint64
+	unmarkedBytes int64 // bytes of records since the last mark
 
-	// Of the one Tidy that may be under way.
-	tidying  atomic.Bool
-	segment  int64            // size of a segment
-	spool    int64            // size up to which a body stands in its record
-	proven   map[uint64]bool  // checkpoints that were read back
-	stubborn map[uint64]int64 // segments that compaction did not make smaller, and what of them was needed then; -1: damaged
+	// Used only by the running Tidy.
+	tidying        atomic.Bool
+	segment        int64            // size of a segment
+	spool          int64            // maximum size of an inline body
+	verified       map[uint64]bool  // checkpoints that were read back
+	incompressible map[uint64]int64 // estimated live bytes of segments that compaction did not shrink; -1: damaged
 
 	space    func(full bool)
-	refusals atomic.Uint64 // groups that a full disk kept out of the log
-	short    chan struct{} // a token: something was refused for want of space
-	removed  chan struct{} // a token: see Removed
-	full     atomic.Bool   // as space was told last
+	refusals atomic.Uint64 // groups that the log refused because the disk was full
+	short    chan struct{} // signals that a write was refused for lack of space
+	removed  chan struct{} // see Removed
+	full     atomic.Bool   // see Full
 
-	done  chan struct{} // closed by fail and by Close
-	watch sync.WaitGroup
-	once  sync.Once
-	err2  error // of Close
+	done     chan struct{} // closed by fail and by Close
+	watch    sync.WaitGroup
+	once     sync.Once
+	closeErr error // of Close
 
 	mu         sync.Mutex
 	waiters    []waiter
@@ -91,22 +89,22 @@ type Journal struct {
 
 type waiter struct {
 	seq uint64
-	ch  chan error // holds one
+	ch  chan error // has a buffer of one
 }
 
 // Options configure a Journal.
 type Options struct {
-	Log  log.Options // Synced, Refused and Position are the journal's own
-	View kv.Options  // Damaged and Rebuilding are the journal's own
-	// Space is called, from one goroutine, when the first thing was refused for
-	// want of space, and when there is room again. Nil: nobody is told.
+	Log  log.Options // the journal sets Synced, Refused and Position
+	View kv.Options  // the journal sets Damaged and Rebuilding
+	// Space, if not nil, is called from one goroutine at the first refusal for lack of space, and when there is space
+	// again.
 	Space func(full bool)
-	// Logger is also the log's and the view's where they have none. Nil: none.
+	// Logger is also the default for the log and the view. Nil disables logging.
 	Logger *slog.Logger
 }
 
-// Open opens view and log, in this order, and settles what they disagree
-// about. Register the engines next, then Start.
+// Open opens the view and then the log, and resolves any mismatch between them. Register the engines next, then call
+// Start.
 func Open(ctx context.Context, opt Options) (*Journal, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
@@ -120,7 +118,7 @@ func Open(ctx context.Context, opt Options) (*Journal, error) {
 	j := &Journal{
 		slog: opt.Logger, engines: map[log.Kind][]Engine{}, space: opt.Space,
 		done: make(chan struct{}), short: make(chan struct{}, 1), removed: make(chan struct{}, 1),
-		segment: opt.Log.SegmentSize, spool: opt.Log.SpoolThreshold, proven: map[uint64]bool{}, stubborn: map[uint64]int64{},
+		segment: opt.Log.SegmentSize, spool: opt.Log.SpoolThreshold, verified: map[uint64]bool{}, incompressible: map[uint64]int64{},
 	}
 	if j.segment <= 0 {
 		j.segment = 64 << 20
@@ -143,7 +141,7 @@ func Open(ctx context.Context, opt Options) (*Journal, error) {
 		j.view.Close()
 		return nil, err
 	}
-	if err := j.settle(ctx); err != nil {
+	if err := j.reconcile(ctx); err != nil {
 		j.lg.Close()
 		j.view.Close()
 		return nil, err
@@ -151,7 +149,7 @@ func Open(ctx context.Context, opt Options) (*Journal, error) {
 	return j, nil
 }
 
-// openView opens the view. If space is short, it first takes back what an interrupted compaction borrowed.
+// openView opens the view. If space is short, it first removes the temporary file of an interrupted compaction.
 func openView(ctx context.Context, opt Options) (*kv.View, error) {
 	view, err := kv.Open(ctx, opt.View)
 	if errors.Is(err, kv.ErrNoSpace) && log.RemoveUnfinished(opt.Log) == nil {
@@ -160,15 +158,14 @@ func openView(ctx context.Context, opt Options) (*kv.View, error) {
 	return view, err
 }
 
-// settle decides what a disagreement of log and view means.
-func (j *Journal) settle(ctx context.Context) error {
+// reconcile resolves a mismatch between the log and the view.
+func (j *Journal) reconcile(ctx context.Context) error {
 	r, at := j.lg.Report(), j.view.Applied()
 	j.noteDamage(r)
 	var why string
 	switch {
 	case r.LostEnd || at > r.End:
-		// The log lost records that were synced: numbers that clients saw may be
-		// given again.
+		// The log lost synced records, so numbers that clients have seen could be assigned again.
 		j.renew = true
 		why = fmt.Sprintf("the message log ends at record %d, but record %d had been stored", r.End, max(at, r.Mark))
 		j.note(CondLogLostEnd, why+"; mail received just before the shutdown may be missing")
@@ -188,8 +185,8 @@ func (j *Journal) settle(ctx context.Context) error {
 	return nil
 }
 
-// Register makes e apply the records of those kinds. Several engines may apply
-// one kind, in the order of registration. Only before Start.
+// Register makes e apply the records of the given kinds. Engines that share a kind apply it in the order of
+// registration. Register must be called before Start.
 func (j *Journal) Register(e Engine, kinds ...log.Kind) {
 	for _, k := range kinds {
 		j.engines[k] = append(j.engines[k], e)
@@ -202,14 +199,13 @@ func (j *Journal) Register(e Engine, kinds ...log.Kind) {
 	j.all = append(j.all, e)
 }
 
-// Start applies what the log has beyond the view, then takes new records.
+// Start replays the records after the view's position, and then accepts new ones.
 func (j *Journal) Start(ctx context.Context) error {
 	return j.start(ctx, func(uint64, uint64) {})
 }
 
-// Rebuild is Start with the view set aside first: every record is applied
-// again. progress is called now and then with the records done and the last
-// one's number, and once at the end.
+// Rebuild is like Start, but sets the view aside first, so that every record is applied again. It calls progress
+// periodically and at the end, with the current and the last sequence.
 func (j *Journal) Rebuild(ctx context.Context, progress func(done, total uint64)) error {
 	if err := j.view.Reset(ctx, "rebuild requested", true); err != nil {
 		return fmt.Errorf("set view aside: %w", err)
@@ -240,7 +236,7 @@ func (j *Journal) start(ctx context.Context, progress func(done, total uint64)) 
 			return err
 		}
 		last = r.Seq
-		// What followed it may have been dropped, also where it stands as it was.
+		// Even if this record is unchanged, later ones may have been dropped.
 		r.Compacted = r.Compacted || r.Seq <= whole
 		return j.apply(r, false)
 	})
@@ -279,8 +275,7 @@ func (j *Journal) start(ctx context.Context, progress func(done, total uint64)) 
 // roomPoll is how often a replay looks for space on a full disk.
 const roomPoll = time.Second
 
-// room waits until the view takes more, also through a full disk: while
-// nothing is served yet there is nobody to refuse.
+// room waits until the view accepts more rows, even on a full disk: during replay there is no client to refuse.
 func (j *Journal) room(ctx context.Context) error {
 	for {
 		err := j.view.Room(ctx)
@@ -322,17 +317,17 @@ func (j *Journal) synced(rs []log.Record) {
 			j.fail(err)
 			return
 		}
-		j.unnoted += int64(len(r.Meta)) + r.BodySize
+		j.unmarkedBytes += int64(len(r.Meta)) + r.BodySize
 	}
 	j.applied.Store(rs[len(rs)-1].Seq)
 	if j.waiting.Load() > 0 {
-		j.answer()
+		j.wakeWaiters()
 	}
 	j.mark()
 }
 
-// A mark is written when the view has come that far since the last one. It
-// costs a share of the next group's sync, nothing when nothing is written.
+// A mark is written when the view has advanced by this many records or bytes. It shares the next group's sync, so an
+// idle journal writes none.
 const (
 	markRecords = 1024
 	markBytes   = 8 << 20
@@ -340,14 +335,14 @@ const (
 
 func (j *Journal) mark() {
 	d := j.view.Durable()
-	if d >= j.marked+markRecords || d > j.marked && j.unnoted >= markBytes {
-		j.marked, j.unnoted = d, 0
+	if d >= j.marked+markRecords || d > j.marked && j.unmarkedBytes >= markBytes {
+		j.marked, j.unmarkedBytes = d, 0
 		j.lg.Mark(d)
 	}
 }
 
-// answer tells the waiters whose records are applied.
-func (j *Journal) answer() {
+// wakeWaiters notifies the waiters whose records are applied.
+func (j *Journal) wakeWaiters() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	at, left := j.applied.Load(), j.waiters[:0]
@@ -363,7 +358,7 @@ func (j *Journal) answer() {
 	j.waiting.Store(int32(len(left)))
 }
 
-// fail stops the journal; the first cause stays.
+// fail stops the journal. Only the first error is kept.
 func (j *Journal) fail(err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -382,16 +377,15 @@ func (j *Journal) fail(err error) {
 	}
 }
 
-// Done is closed when the journal has stopped: it was closed, a record could
-// not be applied, the view not written or the log not synced. The process
-// should end then; what was acknowledged is on disk.
+// Done is closed when the journal has stopped: it was closed, or applying a record, writing the view or syncing the log
+// failed. The process should then exit. Everything acknowledged is on disk.
 func (j *Journal) Done() <-chan struct{} { return j.done }
 
-// Err returns why the journal stopped, nil while it works.
+// Err returns why the journal stopped, or nil.
 func (j *Journal) Err() error { j.mu.Lock(); defer j.mu.Unlock(); return j.failed }
 
-// Admit waits until log and view take size more bytes, and fails with
-// transport.ErrNoSpace below the free-space floor. Call it before taking locks.
+// Admit waits until the log and the view accept size more bytes. It fails with transport.ErrNoSpace below the
+// free-space floor. Call it before taking locks.
 func (j *Journal) Admit(ctx context.Context, size int64) error {
 	if err := j.Err(); err != nil {
 		return err
@@ -407,9 +401,8 @@ func (j *Journal) Admit(ctx context.Context, size int64) error {
 	return j.lg.Admit(ctx, size)
 }
 
-// AdmitRemoval is Admit for what makes room: deletions, and what people do on the way
-// to them, such as flags and moves to the trash. On a full disk it may use what is kept
-// free, and tells Removed.
+// AdmitRemoval is Admit for deletions and the steps that lead to them, such as flag changes and moves to the trash. On
+// a full disk it may use the reserve, and signals Removed.
 func (j *Journal) AdmitRemoval(ctx context.Context, size int64) error {
 	if !j.view.Full() {
 		return j.Admit(ctx, size)
@@ -432,8 +425,7 @@ func (j *Journal) AdmitRemoval(ctx context.Context, size int64) error {
 	return j.lg.Admit(ctx, size)
 }
 
-// Removed has a token when something is removed on a full disk: Tidy is to make room
-// of it soon.
+// Removed signals that something was removed on a full disk. The receiver should soon call Tidy to reclaim the space.
 func (j *Journal) Removed() <-chan struct{} { return j.removed }
 
 // Append writes entries as one group; see log.Log.Append. It does not wait.
@@ -441,8 +433,7 @@ func (j *Journal) Append(entries ...log.Entry) *Ticket {
 	return j.ticket(j.lg.Append(entries...), len(entries))
 }
 
-// AppendBehind is Append for what no client and no peer waits for; see
-// log.Log.AppendBehind.
+// AppendBehind is Append for entries that no client or peer waits for; see log.Log.AppendBehind.
 func (j *Journal) AppendBehind(entries ...log.Entry) *Ticket {
 	return j.ticket(j.lg.AppendBehind(entries...), len(entries))
 }
@@ -479,12 +470,11 @@ func (j *Journal) View() *kv.View { return j.view }
 // Applied returns the sequence of the last record that was applied.
 func (j *Journal) Applied() uint64 { return j.applied.Load() }
 
-// flushLimit is how long Close waits for the view to come up to the log. What is
-// not written by then the next start applies again.
+// flushLimit is how long Close waits for the view to be flushed. The next start replays whatever was not written by
+// then.
 const flushLimit = 10 * time.Second
 
-// Close writes out what waits, applies it, and closes both. It waits, but not for
-// ever for a view whose disk has failed.
+// Close writes and applies the pending records, and closes the log and the view. Its wait for a failed disk is bounded.
 func (j *Journal) Close() error {
 	return j.close(func() error {
 		if j.started.Load() {
@@ -500,8 +490,8 @@ func (j *Journal) Close() error {
 	})
 }
 
-// Abort closes without bringing the view up to the log: with a log on a
-// crashed file system it leaves what a power cut would. Only for tests.
+// Abort closes without flushing the view. With the log on a crashed file system, it simulates a power failure. It is
+// only for tests.
 func (j *Journal) Abort() {
 	j.close(func() error {
 		j.view.Unbound()
@@ -513,14 +503,14 @@ func (j *Journal) Abort() {
 
 func (j *Journal) close(f func() error) error {
 	j.once.Do(func() {
-		j.err2 = f()
+		j.closeErr = f()
 		j.fail(ErrClosed)
 		j.watch.Wait()
 	})
-	return j.err2
+	return j.closeErr
 }
 
-// Ticket is the receipt of an Append.
+// Ticket reports the outcome of an Append.
 type Ticket struct {
 	j    *Journal
 	t    *log.Ticket
@@ -533,13 +523,12 @@ func (t *Ticket) Done() <-chan struct{} { return t.t.Done() }
 // First returns the sequence number of the first entry.
 func (t *Ticket) First() uint64 { return t.t.First() }
 
-// Synced waits until the entries are on disk: from then on they may be
-// answered for. An end of ctx says nothing about whether they will be.
+// Synced waits until the entries are on disk and may be acknowledged. If ctx ends first, they may still be written.
 func (t *Ticket) Synced(ctx context.Context) error {
 	select {
 	case <-t.t.Done():
 		return t.t.Err()
-	default: // also when ctx has ended
+	default: // a result takes precedence over a canceled ctx
 	}
 	select {
 	case <-t.t.Done():
@@ -560,7 +549,7 @@ func (t *Ticket) Applied(ctx context.Context) error {
 	}
 	ch := make(chan error, 1)
 	j.mu.Lock()
-	j.waiting.Add(1) // before the second look, so that synced sees it or we see its record
+	j.waiting.Add(1) // before the second check, so that either synced sees the waiter or we see its record
 	switch {
 	case j.applied.Load() >= t.last:
 		j.waiting.Add(-1)
@@ -582,7 +571,7 @@ func (t *Ticket) Applied(ctx context.Context) error {
 	}
 }
 
-// forget takes a waiter off the list that does not wait any more.
+// forget removes a waiter that has given up.
 func (j *Journal) forget(ch chan error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -18,8 +18,8 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// counter is an engine that cannot hide a record that is applied twice, not at
-// all, or out of order: the view holds a running sum over all records.
+// counter is an engine that keeps a running sum of all records, which reveals any that is applied twice, skipped or out
+// of order.
 type counter struct {
 	j       *journal.Journal
 	applied []uint64
@@ -169,7 +169,7 @@ func TestAWaiterThatGivesUpIsForgotten(t *testing.T) {
 	})
 }
 
-func TestAFailedApplyStopsTheJournalAndAnswersAll(t *testing.T) {
+func TestFailedApplyStopsTheJournalAndWakesAllWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := journaltest.NewDisk(t)
 		j, c := open(t, d)
@@ -181,7 +181,7 @@ func TestAFailedApplyStopsTheJournalAndAnswersAll(t *testing.T) {
 		for range 3 {
 			k := j.Append(log.Entry{Kind: log.KindAppend, Meta: []byte("a")})
 			if err := k.Synced(t.Context()); err != nil {
-				t.Fatal(err) // it is on disk, whatever the engine thinks of it
+				t.Fatal(err) // the record is on disk even though Apply fails
 			}
 			if err := k.Applied(t.Context()); err == nil || !strings.Contains(err.Error(), "bad record") {
 				t.Fatal(err)
@@ -212,7 +212,7 @@ func TestAnIdleJournalDoesNotWakeUp(t *testing.T) {
 	holding(t, 5, func(t *testing.T, d *journaltest.Disk, j *journal.Journal) {
 		time.Sleep(time.Minute)
 		ops := d.FS.Ops()
-		time.Sleep(1000 * time.Hour) // with a timer anywhere this would take its time
+		time.Sleep(1000 * time.Hour) // any periodic timer would make this slow
 		if d.FS.Ops() != ops || j.View().Durable() != 5 {
 			t.Fatal(d.FS.Ops()-ops, j.View().Durable())
 		}

@@ -6,9 +6,9 @@ import (
 	"posthouse/transport"
 )
 
-// Full reports whether nothing new should be begun: the disk is below its floor,
-// or kept a record out a moment ago. What was begun is still written while it
-// fits. Who is told so hears of room by Options.Space.
+// Full reports whether no new work should start, because the disk is below its floor or has just refused a record. Work
+// in progress is still written if it fits. After Full has returned true, Options.Space reports when there is space
+// again.
 func (j *Journal) Full() bool {
 	if j.view.Full() {
 		j.noteShort()
@@ -16,7 +16,7 @@ func (j *Journal) Full() bool {
 	return j.full.Load()
 }
 
-// refuse is Admit's answer to want of space.
+// refuse notes the lack of space and returns the error for Admit.
 func (j *Journal) refuse() error {
 	j.noteShort()
 	return transport.ErrNoSpace
@@ -36,16 +36,14 @@ func (j *Journal) noteShort() {
 	}
 }
 
-// A disk is looked at again every spacePoll, and only while it is full. Where
-// statfs promises room and writes still fail (a quota of the file system), each
-// new "room" is believed later, up to spaceDoubt.
+// A full disk is checked every spacePoll. If statfs reports space but writes keep failing, as with a file system quota,
+// the interval doubles up to maxSpacePoll.
 const (
-	spacePoll  = time.Second
-	spaceDoubt = 5 * time.Second
+	spacePoll    = time.Second
+	maxSpacePoll = 5 * time.Second
 )
 
-// watchSpace tells when the disk is full and when it has room again. It sleeps
-// until something is refused.
+// watchSpace reports when the disk becomes full and when it has space again. It sleeps until a write is refused.
 func (j *Journal) watchSpace() {
 	wait, last := spacePoll, time.Time{}
 	for {
@@ -55,9 +53,9 @@ func (j *Journal) watchSpace() {
 			return
 		}
 		if !j.full.Load() {
-			continue // it was refused before the last "room" was told
+			continue // the refusal predates the last report of space
 		}
-		if wait = min(2*wait, spaceDoubt); last.IsZero() || time.Since(last) > 4*spaceDoubt || j.view.Full() {
+		if wait = min(2*wait, maxSpacePoll); last.IsZero() || time.Since(last) > 4*maxSpacePoll || j.view.Full() {
 			wait = spacePoll
 		}
 		if j.space != nil {
@@ -76,7 +74,7 @@ func (j *Journal) watchSpace() {
 				break
 			}
 		}
-		// Whoever is refused from here on makes a turn of its own.
+		// A refusal after this point starts another iteration.
 		j.full.Store(false)
 		last = time.Now()
 		if j.space != nil {

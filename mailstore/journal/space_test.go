@@ -31,7 +31,7 @@ func TestBelowTheFloorNothingIsAdmittedUntilThereIsSpace(t *testing.T) {
 		if err := j.Admit(t.Context(), 1); err != transport.ErrNoSpace {
 			t.Fatal(err)
 		}
-		add(t, j, 20) // what was admitted before is still taken
+		add(t, j, 20) // what was already admitted is still written
 		time.Sleep(time.Minute)
 		if ns := names(j); !slices.Contains(ns, journal.CondNoSpace) {
 			t.Fatal(ns)
@@ -62,7 +62,7 @@ func TestBelowTheFloorNothingIsAdmittedUntilThereIsSpace(t *testing.T) {
 	})
 }
 
-// told collects what Options.Space was called with.
+// told records the calls of Options.Space.
 type told struct {
 	mu   sync.Mutex
 	said []bool
@@ -79,7 +79,7 @@ func (x *told) take() []bool {
 	return s
 }
 
-func TestWantOfSpaceAndRoomAreToldOnceEach(t *testing.T) {
+func TestFullDiskAndRecoveryAreEachReportedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, x := journaltest.NewDisk(t), &told{}
 		var free atomic.Int64
@@ -91,7 +91,7 @@ func TestWantOfSpaceAndRoomAreToldOnceEach(t *testing.T) {
 		free.Store(1 << 20)
 		time.Sleep(time.Hour)
 		if s := x.take(); len(s) != 0 {
-			t.Fatalf("%v though nobody was refused", s)
+			t.Fatalf("%v although nothing was refused", s)
 		}
 		for range 20 {
 			if err := j.Admit(t.Context(), 1); err != transport.ErrNoSpace {
@@ -109,7 +109,7 @@ func TestWantOfSpaceAndRoomAreToldOnceEach(t *testing.T) {
 		}
 		free.Store(1 << 20)
 		time.Sleep(time.Second)
-		if s := x.take(); !j.Full() || len(s) != 0 { // who asks waits for room as well
+		if s := x.take(); !j.Full() || len(s) != 0 { // a caller of Full also waits for space
 			t.Fatal(s)
 		}
 		time.Sleep(time.Minute)
@@ -122,9 +122,8 @@ func TestWantOfSpaceAndRoomAreToldOnceEach(t *testing.T) {
 	})
 }
 
-// Small mail may still fit where a large body does not: who sent that hears of room
-// as well.
-func TestALargeBodyThatFoundNoRoomIsFollowedByNewsOfRoom(t *testing.T) {
+// Small messages may still fit when a large body does not. Its sender is notified of free space too.
+func TestRefusedLargeBodyIsFollowedByAReportOfSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, x := journaltest.NewDisk(t), &told{}
 		d.Options.Space = x.space
@@ -144,8 +143,8 @@ func TestALargeBodyThatFoundNoRoomIsFollowedByNewsOfRoom(t *testing.T) {
 	})
 }
 
-// A quota of the file system refuses writes while statfs still promises room.
-func TestADiskThatPromisesRoomAndHasNoneIsBelievedLessAndLess(t *testing.T) {
+// A file system quota refuses writes while statfs still reports space.
+func TestSpacePollingBacksOffWhileWritesKeepFailing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, x := journaltest.NewDisk(t), &told{}
 		d.Options.Space = x.space
@@ -161,7 +160,7 @@ func TestADiskThatPromisesRoomAndHasNoneIsBelievedLessAndLess(t *testing.T) {
 		if s := x.take(); refused < 590 || len(s) > 2*refused {
 			t.Fatalf("%d told of %d refusals", len(s), refused)
 		}
-		for range 100 { // refused all the time: never believed
+		for range 100 { // no space is reported while writes keep failing
 			j.Append(log.Entry{Kind: log.KindAppend, Meta: make([]byte, 1<<16)})
 			time.Sleep(500 * time.Millisecond)
 		}

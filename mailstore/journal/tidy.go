@@ -16,35 +16,33 @@ import (
 	"posthouse/transport"
 )
 
-// Keeper is an Engine whose records may be compacted. All engines have to be
-// one, or nothing is.
+// Keeper is an Engine whose records may be compacted. Nothing is compacted unless all engines implement it.
 //
-// An engine whose record hands content on to another engine's (the queue: a
-// delivery names the body of the acceptance) registers after that one: it is
-// asked first, so that what moves between the two questions is seen at least once.
+// An engine that passes content to another one must register after it, as the queue does, because a delivery refers to
+// the body of its accept record. It is then asked first, so content that moves between the two calls of Live is seen at
+// least once.
 type Keeper interface {
 	Engine
-	// Live calls mark with the number of every record that its rows name,
-	// because meta or body are read through them, and with the bytes of its body
-	// as far as they are known.
+	// Live calls mark for every record whose meta or body is read through the engine's rows, with its sequence and, if
+	// known, the size of its body.
 	Live(mark func(seq uint64, size int64)) error
-	// Lasting reports whether records of that kind always stay. They are few,
-	// and make something of a log whose checkpoints are all lost.
+	// Lasting reports whether records of a kind are never dropped. They must be few. They make a partial recovery
+	// possible if all checkpoints are lost.
 	Lasting(log.Kind) bool
 }
 
-// TidyOptions say how thorough Tidy is. The zero value is for every day.
+// TidyOptions configure Tidy. The zero value is for routine use.
 type TidyOptions struct {
-	// Rate bounds what is read and written, in bytes a second; 0: not.
+	// Rate limits reads and writes, in bytes per second; 0: no limit.
 	Rate int64
-	// Growth is how many bytes the log grows by before the next checkpoint.
-	// Default 64 MiB; twice the last checkpoint when that is more.
+	// Growth is the number of bytes by which the log grows between checkpoints, or twice the size of the last
+	// checkpoint if that is more. The default is 64 MiB.
 	Growth int64
-	// Force checkpoints at once and compacts whatever that saves anything.
+	// Force writes checkpoints immediately and compacts every segment where that saves space.
 	Force bool
 }
 
-// Tidied is what Tidy did.
+// Tidied is the result of Tidy.
 type Tidied struct {
 	Checkpoints int   `json:"checkpoints"`
 	Segments    int   `json:"segments"` // rewritten
@@ -52,10 +50,10 @@ type Tidied struct {
 	After       int64 `json:"after"`
 }
 
-// Disk is what the log takes, as Tidy saw it last.
+// Disk is the log's disk usage as of the last Tidy.
 type Disk struct {
 	Bytes      int64  // of all files of the log
-	Live       int64  // of it what is needed, estimated
+	Live       int64  // estimated bytes that are still needed
 	Segments   int    // complete ones
 	Checkpoint uint64 // position of the newest; 0: none
 	At         time.Time
@@ -65,28 +63,25 @@ type Disk struct {
 func (j *Journal) Disk() Disk { j.mu.Lock(); defer j.mu.Unlock(); return j.disk }
 
 const (
-	growth     = 64 << 20
-	recordCost = 1 << 10  // assumed for a live record beside its body
-	worthwhile = 64 << 10 // bytes to be saved in a segment; less where segments are small
-	fewSmall   = 8        // small segments beside each other that are merged
-	// askEvery is how often the engines are asked what they need, which reads
-	// all of the view, while there is neither a new checkpoint nor a full disk.
+	growth           = 64 << 20
+	recordCost       = 1 << 10  // assumed size of a live record without its body
+	minSavedBytes    = 64 << 10 // minimum bytes saved per segment; less if segments are small
+	minSmallSegments = 8        // number of adjacent small segments that are merged
+	// askEvery is how often the engines are asked for their live records, which reads the whole view. A new checkpoint
+	// or a full disk overrides it.
 	askEvery = time.Hour
-	// eraseAfter bounds how long what was removed stays in the log: a segment that
-	// is older by the wall clock, and has anything that nobody needs, is rewritten
-	// whatever that saves. A clock that jumps ahead has that done too early.
+	// eraseAfter bounds how long deleted data stays in the log. An older segment with any unneeded record is rewritten
+	// regardless of the savings. Age is measured by the wall clock, so a jump forward causes early rewrites.
 	eraseAfter = 30 * 24 * time.Hour
 )
 
-// ErrBusy is returned by Tidy and Copy while one of them is under way.
+// ErrBusy is returned by Tidy and Copy while either is running.
 var ErrBusy = errors.New("the mail store is being compacted or copied")
 
-// Tidy reclaims disk: it writes a checkpoint when the log has grown enough, and
-// compacts complete segments that are mostly dead, or many and small, as far as
-// the checkpoint before the newest goes. It may be called at any time after
-// Start, one at a time, and can be ended by ctx at any time. On a disk below its
-// floor it writes within what is kept free for those who make room, and saves
-// whatever can be saved.
+// Tidy reclaims disk space. It writes a checkpoint when the log has grown enough, and compacts complete segments up to
+// the older checkpoint if they are mostly dead, or many and small. It may be called at any time after Start, one call
+// at a time, and ctx may stop it at any point. Below the free-space floor, it writes only within the reserve and
+// reclaims all that it can.
 func (j *Journal) Tidy(ctx context.Context, opt TidyOptions) (t Tidied, err error) {
 	// The state of the log is unknown after a panic here. A separate goroutine keeps the caller from recovering.
 	var wg sync.WaitGroup
@@ -142,8 +137,8 @@ func (j *Journal) reclaim(ctx context.Context, opt TidyOptions) (t Tidied, err e
 	return t, nil
 }
 
-// Copy calls f with the names of the log's files that hold everything up to now. They
-// neither change nor go while it runs. It cannot run beside Tidy.
+// Copy calls f with the names of the log files that hold everything so far. They are not changed or removed while f
+// runs. Copy cannot run concurrently with Tidy.
 func (j *Journal) Copy(ctx context.Context, f func(names []string) error) error {
 	if !j.tidying.CompareAndSwap(false, true) {
 		return ErrBusy
@@ -168,12 +163,11 @@ type tidy struct {
 	pace   *pacer
 	use    log.Usage
 	points []checkpoint
-	live   []need
+	live   []liveRecord
 	needed int64 // bytes of the log that stay, estimated
 }
 
-// checkpoint writes one when it is time, and sees to it that those in points
-// can be read.
+// checkpoint writes a checkpoint if one is due, and ensures that those in p.points are readable.
 func (p *tidy) checkpoint(ctx context.Context, t *Tidied) (err error) {
 	j := p.j
 	if p.points, err = j.checkpoints(); err != nil {
@@ -182,8 +176,8 @@ func (p *tidy) checkpoint(ctx context.Context, t *Tidied) (err error) {
 	whole := p.points[:0:0]
 	for i := range p.points {
 		c := &p.points[i]
-		if !j.proven[c.ref.Seq] {
-			err := j.readable(ctx, c, p.pace.wait)
+		if !j.verified[c.ref.Seq] {
+			err := j.verifyCheckpoint(ctx, c, p.pace.wait)
 			if errors.Is(err, log.ErrDamaged) {
 				j.noteDamaged("an index checkpoint", err)
 				continue
@@ -191,17 +185,17 @@ func (p *tidy) checkpoint(ctx context.Context, t *Tidied) (err error) {
 			if err != nil {
 				return fmt.Errorf("read checkpoint %d: %w", c.ref.Seq, err)
 			}
-			j.proven[c.ref.Seq] = true
+			j.verified[c.ref.Seq] = true
 		}
 		whole = append(whole, *c)
 	}
 	want := 0
 	moved := len(p.points) < 2 || j.Applied() > p.points[0].at+2
 	switch {
-	case p.full && !p.affords():
+	case p.full && !p.canAffordCheckpoints():
 	case len(whole) < len(p.points):
-		want = 2 // both anew: the damaged one leaves the list of two
-	case moved && (p.opt.Force || p.full || p.waits()):
+		want = 2 // two new ones push the damaged one off the list
+	case moved && (p.opt.Force || p.full || p.erasureNeedsCheckpoints()):
 		want = 2
 	case p.grown() >= p.due():
 		want = 1
@@ -215,7 +209,7 @@ func (p *tidy) checkpoint(ctx context.Context, t *Tidied) (err error) {
 			return p.pace.wait(n)
 		})
 		if p.full && errors.Is(err, transport.ErrNoSpace) {
-			break // the older ones may do
+			break // the older ones may be enough
 		}
 		if err != nil {
 			return err
@@ -233,9 +227,9 @@ func (p *tidy) checkpoint(ctx context.Context, t *Tidied) (err error) {
 	return err
 }
 
-// affords reports whether a full disk has room for two checkpoints, and the log enough
-// behind the last but one that they may make more of it.
-func (p *tidy) affords() bool {
+// canAffordCheckpoints reports whether a full disk has space for two checkpoints, and whether the log after the older
+// existing one is large enough that they may save more than they take.
+func (p *tidy) canAffordCheckpoints() bool {
 	if len(p.points) < 2 {
 		return p.budget > 0
 	}
@@ -246,26 +240,25 @@ func (p *tidy) affords() bool {
 			behind -= s.Bytes + s.Bodies
 		}
 	}
-	return 2*size < p.budget && behind > 4*size+worthwhile
+	return 2*size < p.budget && behind > 4*size+minSavedBytes
 }
 
-// old reports whether a segment has to lose what nobody needs. One from the
-// future was written while the clock was wrong.
-func old(s log.Segment) bool {
+// isExpired reports whether a segment's unneeded records must be erased. One from the future was written while the
+// clock was wrong.
+func isExpired(s log.Segment) bool {
 	age := time.Since(s.Created)
 	return age > eraseAfter || age < -time.Hour
 }
 
-// waits reports whether an old segment cannot be rewritten yet, because the
-// checkpoints are from before its end. In a small office a segment takes months to
-// fill up, and so does what calls for a checkpoint.
-func (p *tidy) waits() bool {
+// erasureNeedsCheckpoints reports whether an expired segment cannot be rewritten because the checkpoints predate its
+// end. In a small office it takes months to fill a segment, or to grow enough for a checkpoint.
+func (p *tidy) erasureNeedsCheckpoints() bool {
 	return slices.ContainsFunc(append(p.use.Segments, p.use.Current), func(s log.Segment) bool {
-		return s.Number > 0 && old(s) && (len(p.points) < 2 || s.Last > p.points[0].at)
+		return s.Number > 0 && isExpired(s) && (len(p.points) < 2 || s.Last > p.points[0].at)
 	})
 }
 
-// grown is how much the log grew by since the last checkpoint.
+// grown returns the bytes by which the log has grown since the last checkpoint.
 func (p *tidy) grown() int64 {
 	n, at := p.use.Bytes, uint64(0)
 	if k := len(p.points); k > 0 {
@@ -290,7 +283,7 @@ func (p *tidy) due() int64 {
 	return d
 }
 
-// compact rewrites what pays, the emptiest first.
+// compact rewrites the segments where that pays off, emptiest first.
 func (p *tidy) compact(ctx context.Context, t *Tidied) error {
 	j := p.j
 	if len(p.points) < 2 {
@@ -301,16 +294,16 @@ func (p *tidy) compact(ctx context.Context, t *Tidied) error {
 		return fmt.Errorf("write view: %w", err)
 	}
 	floor := min(p.points[0].at, j.view.Durable())
-	if err := p.ask(); err != nil {
+	if err := p.collectLive(); err != nil {
 		return err
 	}
 	runs := p.runs(floor)
-	for i := range p.points { // the newest too: it is what a rebuild tries first
-		if c := &p.points[i]; len(runs) > 0 && !j.proven[c.ref.Seq] {
-			if err := j.readable(ctx, c, p.pace.wait); err != nil {
+	for i := range p.points { // including the newest, which a rebuild tries first
+		if c := &p.points[i]; len(runs) > 0 && !j.verified[c.ref.Seq] {
+			if err := j.verifyCheckpoint(ctx, c, p.pace.wait); err != nil {
 				return fmt.Errorf("read checkpoint %d back: %w", c.ref.Seq, err)
 			}
-			j.proven[c.ref.Seq] = true
+			j.verified[c.ref.Seq] = true
 		}
 	}
 	for _, r := range runs {
@@ -321,14 +314,14 @@ func (p *tidy) compact(ctx context.Context, t *Tidied) error {
 			continue
 		}
 		s, err := j.lg.Compact(ctx, r.numbers, floor, func(rec log.Record) (bool, log.Kind, []byte) {
-			p.pace.wait(len(rec.Meta) + int(rec.BodySize)) // its error is ctx's, which Compact sees
+			p.pace.wait(len(rec.Meta) + int(rec.BodySize)) // it fails only if ctx has ended, which Compact checks
 			return p.decide(rec)
 		})
 		switch {
 		case errors.Is(err, log.ErrDamaged):
 			j.noteDamaged("the message log", err)
 			for _, n := range r.numbers {
-				j.stubborn[n] = -1
+				j.incompressible[n] = -1
 			}
 			continue
 		case p.full && errors.Is(err, transport.ErrNoSpace):
@@ -337,28 +330,28 @@ func (p *tidy) compact(ctx context.Context, t *Tidied) error {
 			return err
 		}
 		t.Segments += len(r.numbers)
-		if s.Bytes*4 > (r.total-r.ext)*3 { // the estimate was wrong: not again until much less of it is needed
-			j.stubborn[s.Number] = r.live
+		if s.Bytes*4 > (r.total-r.ext)*3 { // the estimate was wrong: retry only when much less is live
+			j.incompressible[s.Number] = r.live
 		}
 	}
 	return nil
 }
 
-// need is a record that is needed, and by which engines.
-type need struct {
+// liveRecord is a record that is still needed.
+type liveRecord struct {
 	seq  uint64
 	size int64
-	by   uint32 // bits by place in Journal.all
+	by   uint32 // the engines that need it, as bits by index in Journal.all
 }
 
-// ask collects what the engines need: see Keeper for the order.
-func (p *tidy) ask() error {
+// collectLive asks the engines for their live records. Keeper explains the order.
+func (p *tidy) collectLive() error {
 	for i, e := range slices.Backward(p.j.all) {
-		if err := e.(Keeper).Live(func(seq uint64, size int64) { p.live = append(p.live, need{seq, size, 1 << i}) }); err != nil {
+		if err := e.(Keeper).Live(func(seq uint64, size int64) { p.live = append(p.live, liveRecord{seq, size, 1 << i}) }); err != nil {
 			return fmt.Errorf("ask what is needed: %w", err)
 		}
 	}
-	slices.SortFunc(p.live, func(a, b need) int { return cmp.Compare(a.seq, b.seq) })
+	slices.SortFunc(p.live, func(a, b liveRecord) int { return cmp.Compare(a.seq, b.seq) })
 	k := 0
 	for _, n := range p.live {
 		if k > 0 && p.live[k-1].seq == n.seq {
@@ -373,15 +366,14 @@ func (p *tidy) ask() error {
 	return nil
 }
 
-// decide says what becomes of a record at or before the floor. State is not
-// its business any more, since both checkpoints have it; only what is read
-// through rows.
+// decide determines whether to keep a record at or before the floor. Both checkpoints have the state that it changed,
+// so it is needed only if rows refer to its content.
 func (p *tidy) decide(r log.Record) (keep bool, kind log.Kind, meta []byte) {
 	engines := p.j.engines[r.Kind]
 	switch {
 	case r.Kind == log.KindCheckpoint:
 		return r.Seq >= p.points[0].ref.Seq, r.Kind, r.Meta
-	case len(engines) == 0 && r.Kind != log.KindContent: // nobody here understands it
+	case len(engines) == 0 && r.Kind != log.KindContent: // no engine knows this kind
 		return true, r.Kind, r.Meta
 	}
 	by := uint32(0)
@@ -397,19 +389,19 @@ func (p *tidy) decide(r log.Record) (keep bool, kind log.Kind, meta []byte) {
 	if by == 0 {
 		return false, 0, nil
 	}
-	// Another engine's rows name its body only: nobody shall apply it again.
+	// Another engine's rows refer only to its body, and it must not be applied again.
 	return true, log.KindContent, nil
 }
 
-// run is adjacent segments to be rewritten as one.
+// run is a series of adjacent segments to be rewritten as one.
 type run struct {
 	numbers          []uint64
 	live, total, ext int64
-	inline           int64 // of live what has to be written: the rest is in files of its own
-	old              bool  // one of them has to be, whatever it saves
+	inline           int64 // live bytes that must be written; the rest is in body segments
+	old              bool  // it includes an expired segment, so the savings do not matter
 }
 
-// runs chooses what to rewrite, and estimates what of the log is needed.
+// runs chooses the segments to rewrite, and estimates how much of the log is live.
 func (p *tidy) runs(floor uint64) (out []run) {
 	segs := p.use.Segments
 	lives, inline, needed := make([]int64, len(segs)), make([]int64, len(segs)), make([]uint64, len(segs))
@@ -427,11 +419,11 @@ func (p *tidy) runs(floor uint64) (out []run) {
 	var r run
 	var dead int64
 	flush := func() {
-		few := fewSmall
+		few := minSmallSegments
 		if p.opt.Force {
 			few = 2
 		}
-		enough := p.opt.Force || p.full || (r.total-r.live)*2 >= r.live // for what is written
+		enough := p.opt.Force || p.full || (r.total-r.live)*2 >= r.live // the savings justify the writes
 		if len(r.numbers) > 0 && (r.old || dead > 0 && enough || len(r.numbers) >= few && !p.full) {
 			out = append(out, r)
 		}
@@ -444,9 +436,9 @@ func (p *tidy) runs(floor uint64) (out []run) {
 		total := s.Bytes + s.Bodies
 		live := min(lives[i], total)
 		p.needed -= total - live
-		had, tried := p.j.stubborn[s.Number]
+		had, tried := p.j.incompressible[s.Number]
 		skip := tried && (had < 0 || live*4 >= had*3)
-		least := min(worthwhile, p.j.segment/16)
+		least := min(minSavedBytes, p.j.segment/16)
 		if p.opt.Force || p.full {
 			least = min(4<<10, least)
 		}
@@ -457,7 +449,7 @@ func (p *tidy) runs(floor uint64) (out []run) {
 		default:
 			pays = pays && live*2 < total
 		}
-		due := !p.full && old(s) && s.Records > needed[i]
+		due := !p.full && isExpired(s) && s.Records > needed[i]
 		if due {
 			pays, skip = true, false
 		}
@@ -470,7 +462,7 @@ func (p *tidy) runs(floor uint64) (out []run) {
 			continue
 		}
 		if len(r.numbers) >= log.MaxMerge || r.live+live > p.j.segment || r.inline+inline[i] > p.budget/2 {
-			flush() // on a full disk the first makes room for the next
+			flush() // on a full disk, each run frees space for the next
 		}
 		r.numbers = append(r.numbers, s.Number)
 		r.live, r.total, r.ext, r.inline = r.live+live, r.total+total, r.ext+s.Bodies, r.inline+inline[i]
@@ -486,7 +478,7 @@ func (p *tidy) runs(floor uint64) (out []run) {
 	return out
 }
 
-// pacer holds a bound of bytes a second.
+// pacer limits a rate in bytes per second.
 type pacer struct {
 	ctx   context.Context
 	rate  int64

@@ -27,8 +27,8 @@ import (
 
 var update = flag.Bool("update", false, "write testdata anew")
 
-// shelf is an engine that keeps things: an APPEND puts one, an EXPUNGE takes it
-// away. Its rows say how often that was done, and where the body is.
+// shelf is an engine that stores named items: APPEND adds one and EXPUNGE removes it. Its rows count the changes and
+// locate the body.
 type shelf struct {
 	j       *journal.Journal
 	renewed int
@@ -92,7 +92,7 @@ func (s *shelf) take(t testing.TB, name string) {
 	}
 }
 
-// things are the names, each with the first byte of its body and how many.
+// things returns the names, each with the first byte of its body and its count.
 func (s *shelf) things(t testing.TB) (out []string) {
 	t.Helper()
 	var refs []log.Ref
@@ -137,7 +137,7 @@ func (s *shelf) tidy(t testing.TB) journal.Tidied {
 	return got
 }
 
-// full is a disk with a shelf of which most was taken away.
+// full returns a disk with a shelf from which most items were removed.
 func full(t testing.TB) (*journaltest.Disk, *shelf) {
 	d := journaltest.NewDisk(t)
 	d.Options.Log.SegmentSize, d.Options.Log.SpoolThreshold = 4<<10, 2<<10
@@ -197,8 +197,7 @@ func TestTidyKeepsStateAndContentAndNothingElse(t *testing.T) {
 	})
 }
 
-// spoil flips a bit in the bodies of the checkpoints that which names, the
-// oldest of those in the log being 0.
+// spoil flips a bit in the bodies of the given checkpoints, where 0 is the oldest in the log.
 func spoil(t testing.TB, d *journaltest.Disk, which ...int) {
 	t.Helper()
 	l, err := log.Open(t.Context(), log.Options{Dir: "log", FS: d.FS})
@@ -221,7 +220,7 @@ func spoil(t testing.TB, d *journaltest.Disk, which ...int) {
 	}
 }
 
-func TestADamagedCheckpointIsNamedAndTheOneBeforeItUsed(t *testing.T) {
+func TestDamagedCheckpointIsReportedAndThePreviousOneUsed(t *testing.T) {
 	for name, c := range map[string]struct {
 		spoiled []int
 		lost    bool
@@ -257,7 +256,7 @@ func TestADamagedCheckpointIsNamedAndTheOneBeforeItUsed(t *testing.T) {
 				d.Close(t)
 				spoil(t, d, c.spoiled...)
 
-				s = shelved(t, d) // nobody needs them yet
+				s = shelved(t, d) // they are not needed yet
 				if got := s.things(t); !slices.Equal(got, want) || len(names(s.j)) > 0 {
 					t.Fatal(got, names(s.j))
 				}
@@ -287,7 +286,7 @@ func TestADamagedCheckpointIsNamedAndTheOneBeforeItUsed(t *testing.T) {
 				if len(s.arrived) == 0 || s.arrived[0] <= 20 {
 					t.Errorf("arrivals: %v", s.arrived)
 				}
-				if c.lost { // everything that was there, but not what was done to it
+				if c.lost { // all items survive, but not the changes to them
 					things, want = things[:len(things)-1], want[:len(want)-1]
 				}
 				if !slices.Equal(things, want) {
@@ -298,7 +297,7 @@ func TestADamagedCheckpointIsNamedAndTheOneBeforeItUsed(t *testing.T) {
 	}
 }
 
-func TestALoadThatWasCutShortBeginsAnew(t *testing.T) {
+func TestInterruptedLoadStartsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, s := full(t)
 		s.tidy(t)
@@ -333,7 +332,7 @@ func TestALoadThatWasCutShortBeginsAnew(t *testing.T) {
 	})
 }
 
-func TestAViewFromBeforeTheHistoryThatIsLeftIsMadeAnew(t *testing.T) {
+func TestViewOlderThanTheCompactedHistoryIsRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := journaltest.NewDisk(t)
 		d.View.KeepHistory()
@@ -359,7 +358,7 @@ func TestAViewFromBeforeTheHistoryThatIsLeftIsMadeAnew(t *testing.T) {
 	})
 }
 
-func TestNoCheckpointIsMadeOfAViewThatIsWrong(t *testing.T) {
+func TestInconsistentViewIsNotCheckpointed(t *testing.T) {
 	for name, harm := range map[string]func(*journaltest.Disk, *shelf){
 		"damaged":            func(d *journaltest.Disk, s *shelf) { d.View.Damage() },
 		"contradicts itself": func(d *journaltest.Disk, s *shelf) { s.wrong = errors.New("two and two is five") },
@@ -381,7 +380,7 @@ func TestNoCheckpointIsMadeOfAViewThatIsWrong(t *testing.T) {
 	}
 }
 
-func TestOnAFullDiskOnlyWhatFreesMuchIsDone(t *testing.T) {
+func TestFullDiskCompactsOnlyWhereItPaysOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
 		free.Store(1 << 40)
@@ -425,7 +424,7 @@ func TestOnAFullDiskOnlyWhatFreesMuchIsDone(t *testing.T) {
 	})
 }
 
-func TestOnAFullDiskWhatIsRemovedMakesRoom(t *testing.T) {
+func TestRemovalsFreeSpaceOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
 		free.Store(1 << 40)
@@ -433,7 +432,7 @@ func TestOnAFullDiskWhatIsRemovedMakesRoom(t *testing.T) {
 		d.Options.Log.SegmentSize, d.Options.Log.SpoolThreshold = 4<<10, 2<<10
 		d.Options.View.Statfs = func(string) (kv.FS, error) { return kv.FS{Total: 1 << 41, Free: free.Load()}, nil }
 		s := shelved(t, d)
-		for i := range 40 { // nothing was ever checkpointed: the disk filled up within minutes
+		for i := range 40 { // no checkpoint exists, because the disk filled up within minutes
 			s.put(t, fmt.Sprintf("%c%02d", 'a'+i%26, i), 100<<(i%6))
 		}
 		time.Sleep(time.Second)
@@ -472,7 +471,7 @@ func TestOnAFullDiskWhatIsRemovedMakesRoom(t *testing.T) {
 	})
 }
 
-func TestTidyKeepsItsRate(t *testing.T) {
+func TestTidyRespectsItsRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, s := full(t)
 		begun := time.Now()
@@ -492,8 +491,8 @@ func TestTidyKeepsItsRate(t *testing.T) {
 	})
 }
 
-// A checkpoint of version 1, as it stands in the log: later versions read it.
-func TestTheFormatOfACheckpointStays(t *testing.T) {
+// Later versions must read a checkpoint as version 1 wrote it.
+func TestCheckpointFormatIsStable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := journaltest.NewDisk(t)
 		s := shelved(t, d)

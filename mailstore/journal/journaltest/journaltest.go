@@ -14,15 +14,14 @@ import (
 	"posthouse/mailstore/log/simfs"
 )
 
-// Disk holds what log and view have on disk. One journal at a time is open.
-// The fields may be changed while none is.
+// Disk holds the persistent state of a log and a view. Only one journal may be open on it. The fields may be changed
+// while none is.
 type Disk struct {
 	FS   *simfs.FS  // of the log
 	View *kv.Memory // the view's rows
-	// Options are what Open opens with; FS and View are set by it.
+	// Options are passed to journal.Open, after Open has set FS and View in them.
 	Options journal.Options
-	// Mode and Seed say what Crash does to what was not synced. Zero: all of it
-	// is lost.
+	// Mode and Seed determine what Crash does to unsynced data. By default all of it is lost.
 	Mode simfs.Mode
 	Seed uint64
 
@@ -38,8 +37,7 @@ func NewDisk(tb testing.TB) *Disk {
 	return d
 }
 
-// Open returns a journal on what the disk holds. It is not started: register
-// the engines, then call its Start.
+// Open opens a journal on the disk. The caller registers the engines and then calls Start.
 func (d *Disk) Open(tb testing.TB) *journal.Journal {
 	tb.Helper()
 	j, err := d.TryOpen()
@@ -49,7 +47,7 @@ func (d *Disk) Open(tb testing.TB) *journal.Journal {
 	return j
 }
 
-// TryOpen is Open for a disk on which it may fail.
+// TryOpen is like Open, but returns the error.
 func (d *Disk) TryOpen() (*journal.Journal, error) {
 	if d.open != nil {
 		panic("journaltest: the disk is open; Close or Crash it first")
@@ -64,7 +62,7 @@ func (d *Disk) TryOpen() (*journal.Journal, error) {
 	return j, err
 }
 
-// Close closes the open journal cleanly. Harmless when none is open.
+// Close closes the open journal, if there is one.
 func (d *Disk) Close(tb testing.TB) {
 	tb.Helper()
 	if err := d.TryClose(); err != nil {
@@ -72,7 +70,7 @@ func (d *Disk) Close(tb testing.TB) {
 	}
 }
 
-// TryClose is Close for a disk on which it may fail.
+// TryClose is like Close, but returns the error.
 func (d *Disk) TryClose() error {
 	if d.open == nil {
 		return nil
@@ -82,9 +80,8 @@ func (d *Disk) TryClose() error {
 	return j.Close()
 }
 
-// Crash ends the open journal as if the power had gone: every record that was
-// synced is there at the next Open, and the view is as of its last commit. The
-// old journal must not be used any more.
+// Crash simulates a power failure. The next Open finds every synced record, and the view as of its last commit. The old
+// journal must no longer be used.
 func (d *Disk) Crash(tb testing.TB) {
 	tb.Helper()
 	d.FS.Crash()
