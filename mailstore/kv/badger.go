@@ -15,21 +15,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// format is the version of the rows on disk. Another one is set aside.
+// format is the version of the rows on disk. A view with another version is set aside.
 const format = 1
 
 // The first byte of each key on disk.
 const (
-	keyMeta = 0 // the one row of meta
+	keyMeta = 0 // the meta row
 	keyRow  = 1 // rows of engines
 	keyRedo = 2 // parts of a commit that is too big for one transaction
 )
 
-// badgerMeta is meta as it is on disk.
+// badgerMeta is the stored form of meta.
 type badgerMeta struct {
 	meta
-	redo    uint32 // number of redo rows to be carried out; 0 for none
-	redoSeq uint64 // Applied after that
+	redo    uint32 // number of redo rows to apply; 0 for none
+	redoSeq uint64 // Applied once they are applied
 }
 
 const metaSize = 2 + 8 + 8 + 8 + 4 + 8
@@ -73,17 +73,17 @@ type badgerStore struct {
 	log      *slog.Logger
 }
 
-// valueLogSize is the least that Badger takes: nothing is ever written there.
+// valueLogSize is the minimum that Badger accepts. Nothing is ever written to the value log.
 const valueLogSize = 1 << 20
 
-// badgerOptions are what we run Badger with. table is called before each table
-// that a compaction writes, on the goroutine that will write it.
+// badgerOptions returns the options for Badger. table is called before a compaction writes each table, on the writing
+// goroutine.
 func badgerOptions(dir string, memTable int64, log *slog.Logger, table func()) badger.Options {
 	return badger.DefaultOptions(dir).
 		WithSyncWrites(true).
 		WithMemTableSize(memTable).
 		WithNumMemtables(2).
-		WithNumCompactors(2). // one is refused
+		WithNumCompactors(2). // Badger refuses 1
 		WithNumLevelZeroTables(3).
 		WithNumLevelZeroTablesStall(8).
 		WithValueThreshold(MaxValue + 1024).
@@ -98,7 +98,7 @@ func badgerOptions(dir string, memTable int64, log *slog.Logger, table func()) b
 }
 
 func openBadger(dir string, memTable int64, opt Options, sp *space) (_ *badgerStore, _ meta, err error) {
-	defer caught(&err)
+	defer catchDamage(&err)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, meta{}, err
 	}
@@ -114,7 +114,7 @@ func openBadger(dir string, memTable int64, opt Options, sp *space) (_ *badgerSt
 		if err != nil {
 			return nil, meta{}, err
 		}
-		if fi.Size() == 0 { // reserved, never taken: Badger refuses it
+		if fi.Size() == 0 { // reserved but never used; Badger would refuse it
 			if err := os.Remove(m); err != nil {
 				return nil, meta{}, err
 			}
@@ -143,7 +143,7 @@ func openBadger(dir string, memTable int64, opt Options, sp *space) (_ *badgerSt
 	return s, m, nil
 }
 
-// begin reserves blocks, ends what a crash interrupted and reads meta.
+// begin reserves blocks, completes a commit that a crash interrupted, and reads meta.
 func (s *badgerStore) begin(opt Options) (meta, error) {
 	mems, err := memFiles(s.dir)
 	if err != nil {
@@ -207,7 +207,7 @@ func (s *badgerStore) memPath(n int) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%05d.mem", n))
 }
 
-// hold reserves blocks where the file system can; errFull when there are none.
+// hold reserves blocks if the file system supports it. It returns errFull if there is no space.
 func (s *badgerStore) hold(path string, size int64, grow bool) error {
 	if !s.reserve || size == 0 {
 		return nil
@@ -229,10 +229,8 @@ func (s *badgerStore) hold(path string, size int64, grow bool) error {
 	return err
 }
 
-// prepare sees to it that the write-ahead file of the next rotation has its
-// blocks before Badger maps it: a write through a mapping to a hole of a full
-// disk would end the process. Badger opens a file of no length as a new one and
-// extends it, which leaves the blocks in place.
+// prepare reserves the blocks of the next write-ahead file before Badger maps it, because a write to a mapped hole on a
+// full disk would kill the process. Badger treats an empty file as new and extends it, which keeps the blocks.
 func (s *badgerStore) prepare() error {
 	if !s.reserve {
 		return nil
@@ -243,8 +241,8 @@ func (s *badgerStore) prepare() error {
 	case err != nil:
 		return err
 	case fi.Size() == 0:
-		return nil // still waiting to be taken
-	default: // taken: a transaction rotates once at most
+		return nil // Badger has not used it yet
+	default: // it is in use; a transaction rotates at most once
 		s.tuneWriteAhead(s.nextMem)
 		s.nextMem++
 	}
@@ -257,7 +255,7 @@ func (s *badgerStore) meta() (meta, bool, error) {
 }
 
 func (s *badgerStore) read() (m badgerMeta, ok bool, err error) {
-	defer caught(&err)
+	defer catchDamage(&err)
 	err = s.db.View(func(t *badger.Txn) error {
 		it, err := t.Get([]byte{keyMeta})
 		if errors.Is(err, badger.ErrKeyNotFound) {
@@ -274,7 +272,7 @@ func (s *badgerStore) read() (m badgerMeta, ok bool, err error) {
 
 // txn runs f in one transaction.
 func (s *badgerStore) txn(f func(*badger.Txn) error) (err error) {
-	defer caught(&err)
+	defer catchDamage(&err)
 	t := s.db.NewTransaction(true)
 	defer t.Discard()
 	if err := f(t); err != nil {
@@ -319,38 +317,37 @@ func (s *badgerStore) commit(rows []row, m meta) error {
 		return setMeta(t, badgerMeta{meta: m})
 	})
 	if fi, e := os.Stat(s.memPath(s.nextMem)); e == nil && fi.Size() > 0 {
-		s.sp.begun() // it rotated: the full one becomes a table now
+		s.sp.wakeWatch() // Badger rotated, and now writes the full memtable as a table
 		s.tuneWriteAhead(s.nextMem)
 	}
 	return err
 }
 
 func (s *badgerStore) close() (err error) {
-	defer caught(&err)
+	defer catchDamage(&err)
 	err = s.db.Close()
 	s.tables.close()
 	if next := s.memPath(s.nextMem); err == nil {
-		if fi, e := os.Stat(next); e == nil && fi.Size() == 0 { // reserved, not taken
+		if fi, e := os.Stat(next); e == nil && fi.Size() == 0 { // reserved but never used
 			os.Remove(next)
 		}
 	}
 	return err
 }
 
-// badgerSnapshot is a read transaction that many readers share: a new one for
-// each read would wait for the commit under way.
+// badgerSnapshot is a read transaction that readers share, because a new one would wait for the running commit.
 type badgerSnapshot struct {
 	t  *badger.Txn
 	db *badger.DB
 }
 
 func (s *badgerStore) snapshot() (_ snapshot, err error) {
-	defer caught(&err)
+	defer catchDamage(&err)
 	return &badgerSnapshot{s.db.NewTransaction(false), s.db}, nil
 }
 
 func (s *badgerSnapshot) verify() (err error) {
-	defer caught(&err)
+	defer catchDamage(&err)
 	if err := s.db.VerifyChecksum(); err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
@@ -360,7 +357,7 @@ func (s *badgerSnapshot) verify() (err error) {
 func (s *badgerSnapshot) release() { s.t.Discard() }
 
 func (s *badgerSnapshot) get(key []byte) (value []byte, ok bool, err error) {
-	defer caught(&err)
+	defer catchDamage(&err)
 	it, err := s.t.Get(append(append(make([]byte, 0, 1+len(key)), keyRow), key...))
 	if errors.Is(err, badger.ErrKeyNotFound) {
 		return nil, false, nil
@@ -374,7 +371,7 @@ func (s *badgerSnapshot) get(key []byte) (value []byte, ok bool, err error) {
 
 func (s *badgerSnapshot) iter(prefix, from []byte) iterator {
 	bi := &badgerIter{}
-	defer caught(&bi.e)
+	defer catchDamage(&bi.e)
 	o := badger.DefaultIteratorOptions
 	o.PrefetchValues = false
 	o.Prefix = append([]byte{keyRow}, prefix...)
@@ -392,32 +389,31 @@ type badgerIter struct {
 func (b *badgerIter) valid() bool { return b.e == nil && b.it.Valid() }
 func (b *badgerIter) key() []byte { return b.it.Item().Key()[1:] }
 func (b *badgerIter) value() (_ []byte, err error) {
-	defer caught(&err)
+	defer catchDamage(&err)
 	b.buf, err = b.it.Item().ValueCopy(b.buf)
 	return b.buf, asDamage(err)
 }
 func (b *badgerIter) next() {
-	defer caught(&b.e)
+	defer catchDamage(&b.e)
 	b.it.Next()
 }
 func (b *badgerIter) err() error { return b.e }
 func (b *badgerIter) close() {
-	defer caught(&b.e)
+	defer catchDamage(&b.e)
 	if b.it != nil {
 		b.it.Close()
 	}
 }
 
-// caught turns a panic of Badger, which is how it reports most damage, into an
-// error.
-func caught(err *error) {
+// catchDamage, when deferred, converts a panic to ErrDamaged. Badger reports most damage by panicking.
+func catchDamage(err *error) {
 	if p := recover(); p != nil {
 		*err = fmt.Errorf("badger: %v: %w", p, ErrDamaged)
 	}
 }
 
-// asDamage marks the errors that mean damage. Badger's wrapping loses the
-// chain, so their text decides.
+// asDamage wraps errors that indicate damage in ErrDamaged. It matches their text, because Badger's wrapping loses the
+// chain.
 func asDamage(err error) error {
 	if err != nil && strings.Contains(err.Error(), "checksum") {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -425,10 +421,9 @@ func asDamage(err error) error {
 	return err
 }
 
-// badgerLog hands Badger's messages to slog; its Info is our Debug. One of them
-// stands between the making of a table and its writing: the only place where
-// Badger can be held before it takes space. A test sees to it that a new version
-// of Badger still says it.
+// badgerLog passes Badger's messages to slog, with Info as Debug. One message is logged between building a table and
+// writing it, which is the only point at which Badger can be paused before it allocates space. A test checks that new
+// versions still log it.
 type badgerLog struct {
 	l     *slog.Logger
 	table func()
@@ -441,7 +436,7 @@ func text(f string, a []any) string { return strings.TrimSpace(fmt.Sprintf(f, a.
 func (b badgerLog) Errorf(f string, a ...any)   { b.l.Error("badger", "text", text(f, a)) }
 func (b badgerLog) Warningf(f string, a ...any) { b.l.Warn("badger", "text", text(f, a)) }
 func (b badgerLog) Infof(f string, a ...any)    { b.l.Debug("badger", "text", text(f, a)) }
-func (b badgerLog) Debugf(f string, _ ...any) { // one a transaction and more
+func (b badgerLog) Debugf(f string, _ ...any) { // called at least once per transaction
 	if strings.Contains(f, tableMessage) {
 		b.table()
 	}

@@ -32,7 +32,7 @@ func fill(t testing.TB, v *View, from, n uint64, size int) {
 	}
 }
 
-func TestBadgerIsRunWithTheOptionsThatKeepData(t *testing.T) {
+func TestBadgerOptionsEnsureDurability(t *testing.T) {
 	o := badgerOptions("x", 4<<20, slog.New(slog.DiscardHandler), func() {})
 	if !o.SyncWrites || o.ReadOnly || o.BypassLockGuard || o.NumCompactors != 2 || o.NumMemtables != 2 {
 		t.Errorf("%+v", o)
@@ -63,7 +63,7 @@ func TestNothingReachesTheValueLog(t *testing.T) {
 	}
 }
 
-func TestTheGateIsAskedByARealCompaction(t *testing.T) {
+func TestRealCompactionCallsTheGate(t *testing.T) {
 	var asked atomic.Int64
 	db, err := badger.Open(badgerOptions(t.TempDir(), 4<<20, slog.New(slog.DiscardHandler), func() { asked.Add(1) }))
 	if err != nil {
@@ -97,7 +97,7 @@ func TestTheWriteAheadFilesHaveTheirBlocksBeforeBadgerMapsThem(t *testing.T) {
 			fill(t, v, seq, 1, 400<<10)
 			seq++
 		}
-		// first is the one in use now: Badger extended it, the blocks stayed.
+		// first is the current file: Badger extended it, and it kept its blocks.
 		for n, size := range map[int]int64{first: 2 * st.memTable, st.nextMem: 0} {
 			var s unix.Stat_t
 			if err := unix.Stat(st.memPath(n), &s); err != nil {
@@ -110,11 +110,11 @@ func TestTheWriteAheadFilesHaveTheirBlocksBeforeBadgerMapsThem(t *testing.T) {
 	}
 }
 
-// marks is a view's folder with what processes that were killed leave in it.
+// marks is a view's directory with the marks that killed processes leave.
 type marks struct {
 	t    *testing.T
 	opt  Options
-	why  []string // it was set aside
+	why  []string // the reasons why it was set aside
 	view *View
 }
 
@@ -159,7 +159,7 @@ func (m *marks) kill() {
 	}
 }
 
-// whole checks that it is the view that was filled.
+// whole checks that the view still has its original rows.
 func (m *marks) whole() {
 	m.t.Helper()
 	if m.view.Applied() != 10 || len(m.why) != 0 {
@@ -176,7 +176,7 @@ func (m *marks) setAside(why string) {
 
 func TestTheSecondCrashInOpenSetsTheViewAside(t *testing.T) {
 	m := newMarks(t)
-	for _, left := range []string{"opens 1 stands 0\n", "", "opens 1 stands 4\n"} { // "": it ended while it wrote
+	for _, left := range []string{"opens 1 stands 0\n", "", "opens 1 stands 4\n"} { // "": the process died while writing the mark
 		m.leave(left)
 		m.open()
 		m.whole()
@@ -203,13 +203,13 @@ func TestKillsOfAnIdleNodeLeaveTheViewAlone(t *testing.T) {
 		m.whole()
 		m.kill()
 	}
-	// Badger may end it again and again soon after the open, too.
+	// Badger may also crash repeatedly soon after the open.
 	m.open()
 	m.setAside("the process exited 5 times within 10s of opening the index")
 	m.view.Close()
 }
 
-func TestAMarkThatCannotBeWrittenSetsNoViewAside(t *testing.T) {
+func TestUnwritableMarkDoesNotSetTheViewAside(t *testing.T) {
 	o := Options{Dir: t.TempDir(), Ballast: -1, MemTable: 4 << 20}
 	o.ID = func() uint64 { // Badger is open by now, and the mark of the opening is written
 		mark := filepath.Join(o.Dir, markFile)
@@ -228,9 +228,9 @@ func TestAMarkThatCannotBeWrittenSetsNoViewAside(t *testing.T) {
 	}
 }
 
-func TestAViewThatHasStoodIsProven(t *testing.T) {
+func TestProbationEndsWithTime(t *testing.T) {
 	m := newMarks(t)
-	m.opt.standing = time.Nanosecond
+	m.opt.probation = time.Nanosecond
 	for range maxStands + 1 {
 		m.open()
 		m.whole()
@@ -241,7 +241,7 @@ func TestAViewThatHasStoodIsProven(t *testing.T) {
 	}
 }
 
-func TestOpensWithNothingToWriteAreNoCrashes(t *testing.T) {
+func TestOpensWithoutWritesDoNotCountAsCrashes(t *testing.T) {
 	o := Options{Dir: t.TempDir(), Ballast: -1, MemTable: 4 << 20}
 	o.Rebuilding = func(why string) { t.Error("set aside:", why) }
 	v, err := Open(t.Context(), o)
@@ -364,7 +364,7 @@ func TestAFullDiskIsNotOpened(t *testing.T) {
 	}
 }
 
-func TestAnInterruptedBigCommitIsEndedAtOpen(t *testing.T) {
+func TestInterruptedBigCommitIsCompletedAtOpen(t *testing.T) {
 	dir := t.TempDir()
 	o := Options{Dir: dir, Ballast: -1, MemTable: 4 << 20}
 	rows := make([]row, 50_000)

@@ -12,8 +12,7 @@ import (
 	"posthouse/mailstore/kv"
 )
 
-// A record of the benchmarks: five rows of 150 bytes, as a delivery has, one of
-// them written by every record.
+// delivery returns a benchmark record: five rows of 150 bytes, like a real delivery. Every record writes one of them.
 func delivery(seq uint64) *kv.Batch {
 	b := new(kv.Batch)
 	for i := range 4 {
@@ -56,7 +55,7 @@ func BenchmarkApplyAndCommit(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	if err := v.Flush(context.Background()); err != nil { // the last of it counts too
+	if err := v.Flush(context.Background()); err != nil { // the final flush counts too
 		b.Fatal(err)
 	}
 	b.ReportMetric(float64(seq)/b.Elapsed().Seconds(), "records/s")

@@ -15,15 +15,14 @@ import (
 	"github.com/dgraph-io/ristretto/v2/z"
 )
 
-// checkers is how many tables are read at once: what a disk can use.
+// checkers is the number of tables that are read concurrently, which is enough to keep a disk busy.
 const checkers = 2
 
-// checkTables reads every table that the manifest in dir names with its
-// checksums; others were never finished, and Badger removes them. Badger does the same
-// when it is asked to, but on a bad block it dereferences nil, and on a bad
-// footer it calls log.Fatal, in goroutines of its own: the process would end.
+// checkTables verifies the checksums of every table in the manifest in dir. Other tables are unfinished, and Badger
+// removes them. Badger's own check would kill the process: it dereferences nil on a bad block and calls log.Fatal on a
+// bad footer, in its own goroutines.
 func checkTables(dir string) (err error) {
-	defer caught(&err)
+	defer catchDamage(&err)
 	f, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil // a new view
@@ -67,7 +66,7 @@ func checkTable(name string) (err error) {
 	if err != nil {
 		return fmt.Errorf("map: %w", err)
 	}
-	defer caught(&err)
+	defer catchDamage(&err)
 	defer m.Close(-1)
 	_, err = table.OpenTable(m, table.Options{ReadOnly: true, BlockSize: 4 << 10, Compression: options.None, ChkMode: options.OnTableRead})
 	if err != nil {
@@ -76,8 +75,8 @@ func checkTable(name string) (err error) {
 	return nil
 }
 
-// checkFooter looks whether a table's end makes sense: index, its length(4), a
-// checksum of it, that one's length(4).
+// checkFooter checks that the end of a table is plausible: the index, its 4-byte length, a checksum, and its 4-byte
+// length.
 func checkFooter(name string) error {
 	f, err := os.Open(name)
 	if err != nil {

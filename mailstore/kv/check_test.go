@@ -10,10 +10,9 @@ import (
 	"testing"
 )
 
-// TestAFlippedBitOfATableIsFoundBeforeBadgerMeetsIt flips bits in a closed
-// view's tables. Each that is not found must be harmless; none may end the
-// process, which is what Badger itself does with most.
-func TestAFlippedBitOfATableIsFoundBeforeBadgerMeetsIt(t *testing.T) {
+// This test flips bits in a closed view's tables. Each flip must be detected or harmless, and none may kill the
+// process, as most do when Badger reads them.
+func TestFlippedBitInATableIsFoundBeforeBadgerReadsIt(t *testing.T) {
 	dir := t.TempDir()
 	v, err := Open(context.Background(), Options{Dir: dir, Ballast: -1})
 	if err != nil {

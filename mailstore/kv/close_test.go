@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// failedDisk is a store that cannot be closed, as Badger on a disk that fails:
-// it tries to write its last table until it succeeds.
+// failedDisk is a store whose close blocks, like Badger on a failing disk, which retries its last table until it
+// succeeds.
 type failedDisk struct {
 	store
 	back chan struct{}

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// halt ends the committer and waits for it.
+// halt stops the committer and waits for it.
 func (v *View) halt() {
-	v.leave()
+	v.signalStop()
 	<-v.done
 }
 
-// leave tells the committer to end.
-func (v *View) leave() {
+// signalStop tells the committer to stop.
+func (v *View) signalStop() {
 	v.stopOnce.Do(func() {
 		close(v.stop)
 	})
@@ -27,7 +27,7 @@ func (v *View) run() {
 	defer v.end()
 	var stands <-chan time.Time
 	if v.files != nil {
-		t := time.NewTimer(time.Until(v.opened.Add(v.opt.standing)))
+		t := time.NewTimer(time.Until(v.opened.Add(v.opt.probation)))
 		defer t.Stop()
 		stands = t.C
 	}
@@ -35,7 +35,7 @@ func (v *View) run() {
 		select {
 		case <-v.work:
 		case <-stands:
-			v.stood()
+			v.endProbationIfDue()
 			continue
 		case <-v.stop:
 			return
@@ -46,14 +46,14 @@ func (v *View) run() {
 	}
 }
 
-// stood ends the trial of a view that has stood for long enough.
-func (v *View) stood() {
-	if v.files != nil && time.Since(v.opened) >= v.opt.standing {
-		v.files.proven()
+// endProbationIfDue ends the probation of a view that has been open long enough.
+func (v *View) endProbationIfDue() {
+	if v.files != nil && time.Since(v.opened) >= v.opt.probation {
+		v.files.endProbation()
 	}
 }
 
-// linger waits for more work to put into one commit. False: stopped.
+// linger waits for more rows to join the next commit. It returns false if the view was stopped.
 func (v *View) linger() bool {
 	if v.opt.Delay < 0 {
 		return true
@@ -80,7 +80,7 @@ func (v *View) linger() bool {
 // fullPoll is how often the committer looks for space while there is none.
 const fullPoll = time.Second
 
-// drain commits all that was applied before the call. False: stopped or failed.
+// drain commits everything applied before the call. It returns false if the view was stopped or a commit failed.
 func (v *View) drain() bool {
 	v.mu.RLock()
 	target := v.applied
@@ -102,7 +102,7 @@ func (v *View) drain() bool {
 			t := time.NewTimer(fullPoll)
 			select {
 			case <-t.C:
-				v.stood() // it does not need to be written for that
+				v.endProbationIfDue() // this needs no free space
 			case <-v.stop:
 				t.Stop()
 				return false
@@ -186,12 +186,12 @@ func (v *View) commit() error {
 	v.mu.Unlock()
 	old.drop()
 	if v.files != nil {
-		v.files.proven()
+		v.files.endProbation()
 	}
 	return nil
 }
 
-// noteFull notes that err is errFull, if it is, and returns it.
+// noteFull records whether err is errFull, and returns err.
 func (v *View) noteFull(err error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -203,19 +203,19 @@ func (v *View) noteFull(err error) error {
 	return err
 }
 
-// room asks whether anything may be written now.
+// room returns an error if nothing may be written now.
 func (v *View) room() error {
 	if v.space != nil && !v.space.check() {
 		return errFull
 	}
 	err := v.st.prepare()
 	if errors.Is(err, errFull) && v.space != nil {
-		v.space.sink()
+		v.space.releaseBallast()
 	}
 	return err
 }
 
-// end is the committer's last act.
+// end commits the remaining rows and closes the store when the committer exits.
 func (v *View) end() {
 	v.mu.RLock()
 	last := !v.abort && v.failed == nil
@@ -224,7 +224,7 @@ func (v *View) end() {
 		v.mu.RLock()
 		last = v.durable < v.applied
 		v.mu.RUnlock()
-		if last && v.commit() != nil { // full or failed: the log has it
+		if last && v.commit() != nil { // the disk is full or has failed; the log has the records
 			break
 		}
 	}
@@ -249,24 +249,22 @@ func (v *View) shut() error {
 	var err error
 	v.space.close()
 	if !v.space.enough() {
-		// Badger's close writes a table through a mapping; on a full disk that
-		// ends the process. All is synced, so leaving it open loses nothing.
-		// Its compactions stay behind the gate.
+		// Badger's Close writes a table through a mapping, which kills the process on a full disk. Everything is
+		// synced, so leaving it open loses nothing. The gate keeps its compactions blocked.
 		v.opt.Logger.Warn("disk full: the view is left as it is, for the next start")
 		err = fmt.Errorf("close view: %w", ErrNoSpace)
 	} else {
 		close(v.space.open)
 		if err = v.st.close(); err == nil {
-			v.files.proven() // also when there was nothing to write: nothing ended the process
+			v.files.endProbation() // a clean close counts even if nothing was written
 		}
 	}
 	v.files.release()
 	return err
 }
 
-// Reset sets the rows aside, or deletes them when keep is false, and begins a
-// new view: Applied is 0. Nothing may be read or applied during the call, and
-// snapshots of before end with it.
+// Reset sets the rows aside, or deletes them if keep is false, and starts an empty view with Applied 0. Nothing may be
+// read or applied during the call, and it ends all earlier snapshots.
 func (v *View) Reset(ctx context.Context, reason string, keep bool) error {
 	v.mu.Lock()
 	v.abort = true
@@ -301,7 +299,7 @@ func (v *View) Reset(ctx context.Context, reason string, keep bool) error {
 	return nil
 }
 
-// adopt takes over the parts of n, which no goroutine has seen yet.
+// adopt takes over the state of n, which no other goroutine may have seen.
 func (v *View) adopt(n *View) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

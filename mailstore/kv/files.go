@@ -13,54 +13,51 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The folder of a view.
+// Names in a view's directory.
 const (
-	rowsDir     = "db"       // Badger's own folder
+	rowsDir     = "db"       // Badger's directory
 	asidePrefix = "db.aside" // db.aside-N: the one view that was set aside last
-	markFile    = "opening"  // there while a view is not proven; holds a trial
-	damageFile  = "damaged"  // there when a read met damage; holds what was met
+	markFile    = "opening"  // exists during probation; holds crashCounts
+	damageFile  = "damaged"  // exists after a read found damage; holds the error
 	ballastFile = "ballast"
 	lockName    = "lock"
 )
 
-// When a process ends that has a view open, nobody can say whether the view was
-// the cause. So a view is on trial until it was written, was closed in good
-// order, or has stood for a while; ends in a row during a trial set it aside.
+// When a process dies with a view open, it is unknown whether the view was the cause. A view is therefore on probation
+// until it is written, is closed cleanly or has been open for a while. Consecutive crashes during probation set it
+// aside.
 const (
-	// maxOpens is how many may fall into the opening itself, which is short:
-	// that was hardly somebody's kill.
+	// maxOpens is the limit for crashes during Open, which is too short to be hit by a kill more than rarely.
 	maxOpens = 2
-	// maxStands is how many may follow within standing after an open that was
-	// done: a node that is killed and started again and again looks the same,
-	// and a view is not made anew for nothing.
+	// maxStands is the limit for crashes in the rest of the probation. It is higher because a node that is repeatedly
+	// killed and restarted looks the same, and a rebuild is expensive.
 	maxStands = 5
-	// standing is by when Badger has done what it does of itself after an open:
-	// its compactors begin within a second.
-	standing = 10 * time.Second
+	// probation covers the work that Badger starts by itself after an open: its compactors start within a second.
+	probation = 10 * time.Second
 )
 
-// trial counts the ends in a row of processes whose view was not proven.
-type trial struct{ opens, stands int }
+// crashCounts counts the consecutive processes that died while opening the view, and during the probation after that.
+type crashCounts struct{ opens, stands int }
 
-// guilty says why a view is to be set aside, or "".
-func (t trial) guilty() string {
+// setAsideReason returns why the view must be set aside, or "".
+func (t crashCounts) setAsideReason() string {
 	switch {
 	case t.opens >= maxOpens:
 		return fmt.Sprintf("the process crashed %d times while opening the index", t.opens)
 	case t.stands >= maxStands:
-		return fmt.Sprintf("the process exited %d times within %v of opening the index", t.stands, standing)
+		return fmt.Sprintf("the process exited %d times within %v of opening the index", t.stands, probation)
 	}
 	return ""
 }
 
-// files is the folder of a view, locked against other processes.
+// files is the directory of a view, locked against other processes.
 type files struct {
 	dir    string
 	lock   *os.File
 	marked atomic.Bool
 }
 
-// lockFiles makes and locks the folder.
+// lockFiles creates and locks the directory.
 func lockFiles(opt Options) (*files, error) {
 	if err := os.MkdirAll(opt.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make view folder: %w", err)
@@ -87,20 +84,20 @@ func (f *files) release() { f.lock.Close() }
 
 func (f *files) path(name string) string { return filepath.Join(f.dir, name) }
 
-// trial returns what the last processes left.
-func (f *files) trial() (t trial) {
+// crashCounts returns the counts that earlier processes left.
+func (f *files) crashCounts() (t crashCounts) {
 	b, err := os.ReadFile(f.path(markFile))
 	if err != nil {
-		return trial{}
+		return crashCounts{}
 	}
 	if n, _ := fmt.Sscanf(string(b), "opens %d stands %d\n", &t.opens, &t.stands); n != 2 {
-		return trial{opens: 1} // the process ended while the mark was written
+		return crashCounts{opens: 1} // the process ended while the mark was written
 	}
 	return t
 }
 
-// mark notes, on disk, how the trial stands should the process end now.
-func (f *files) mark(t trial) error {
+// mark durably stores the counts that apply if the process dies now.
+func (f *files) mark(t crashCounts) error {
 	if err := writeSynced(f.path(markFile), fmt.Sprintf("opens %d stands %d\n", t.opens, t.stands)); err != nil {
 		return fmt.Errorf("mark view: %w", err)
 	}
@@ -108,8 +105,8 @@ func (f *files) mark(t trial) error {
 	return nil
 }
 
-// proven removes the mark.
-func (f *files) proven() {
+// endProbation removes the mark.
+func (f *files) endProbation() {
 	if f.marked.CompareAndSwap(true, false) {
 		os.Remove(f.path(markFile))
 	}
@@ -118,7 +115,7 @@ func (f *files) proven() {
 // noteDamage makes the next open set the view aside.
 func (f *files) noteDamage(err error) { _ = writeSynced(f.path(damageFile), err.Error()+"\n") }
 
-// damage returns what a read met, or "".
+// damage returns the error that noteDamage stored, or "".
 func (f *files) damage() string {
 	b, err := os.ReadFile(f.path(damageFile))
 	if err != nil {
@@ -127,7 +124,7 @@ func (f *files) damage() string {
 	return strings.TrimSpace(string(b)) + " "
 }
 
-// setAside renames the rows, in place of those that were set aside before.
+// setAside renames the directory of the rows, replacing any that was set aside before.
 func (f *files) setAside(reason string) error {
 	old, err := filepath.Glob(f.path(asidePrefix + "-*"))
 	if err != nil {
@@ -145,7 +142,7 @@ func (f *files) setAside(reason string) error {
 	if err := os.Rename(f.path(rowsDir), to); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("set view aside: %w", err)
 	} else if err == nil {
-		_ = writeSynced(filepath.Join(to, "WHY"), reason+"\n") // for a person only
+		_ = writeSynced(filepath.Join(to, "WHY"), reason+"\n") // only for operators
 	}
 	return f.fresh()
 }
@@ -158,7 +155,7 @@ func (f *files) drop() error {
 	return f.fresh()
 }
 
-// dropAside gives back the space of what was set aside.
+// dropAside deletes the view that was set aside, to free its space.
 func (f *files) dropAside() {
 	old, _ := filepath.Glob(f.path(asidePrefix + "-*"))
 	for _, o := range old {
@@ -205,7 +202,7 @@ func syncDir(dir string) error {
 	return err
 }
 
-// openStore opens what opt names and sets v to it.
+// openStore opens the store that v.opt describes.
 func (v *View) openStore() error {
 	if v.opt.Memory {
 		return v.openMemory()
@@ -257,7 +254,7 @@ func (v *View) openFiles(f *files) error {
 	}
 	if !sp.enough() {
 		f.dropAside()
-		sp.sink()
+		sp.releaseBallast()
 	}
 	if !sp.enough() {
 		return fmt.Errorf("%d MiB free, %d needed: %w", sp.free()>>20, sp.need>>20, ErrNoSpace)
@@ -267,8 +264,8 @@ func (v *View) openFiles(f *files) error {
 		v.opt.Rebuilding(reason)
 		return f.setAside(reason)
 	}
-	t := f.trial()
-	why := t.guilty()
+	t := f.crashCounts()
+	why := t.setAsideReason()
 	if d := f.damage(); d != "" {
 		why = "damaged: " + d
 	}
@@ -276,21 +273,21 @@ func (v *View) openFiles(f *files) error {
 		if err := again(why); err != nil {
 			return err
 		}
-		t = trial{}
+		t = crashCounts{}
 	}
 	for first := true; ; first = false {
-		if err := f.mark(trial{t.opens + 1, t.stands}); err != nil {
+		if err := f.mark(crashCounts{t.opens + 1, t.stands}); err != nil {
 			return err
 		}
 		st, m, err := openBadger(f.path(rowsDir), sp.memTable, v.opt, sp)
 		if err == nil {
 			v.st, v.files, v.space, v.opened = st, f, sp, time.Now()
 			if err = v.begin(m); err == nil {
-				if err = f.mark(trial{0, t.stands + 1}); err != nil {
+				if err = f.mark(crashCounts{0, t.stands + 1}); err != nil {
 					st.close()
-					return err // the view is sound: it is not set aside for that
+					return err // the view is intact, so it is not set aside
 				}
-				sp.float()
+				sp.restoreBallast()
 				sp.watch()
 				return nil
 			}
@@ -302,6 +299,6 @@ func (v *View) openFiles(f *files) error {
 		if err := again(err.Error()); err != nil {
 			return err
 		}
-		t = trial{}
+		t = crashCounts{}
 	}
 }

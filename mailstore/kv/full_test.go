@@ -48,8 +48,8 @@ func rowsOf(seq uint64) *kv.Batch {
 	return b
 }
 
-// writer applies records for ever, one each pace or, with 0, as fast as the
-// overlay takes them, and prints how far they are on disk. It ends when its input does.
+// writer applies a record every pace or, if that is 0, as fast as the overlay accepts them, and prints the durable
+// position. It exits when its input ends.
 func writer(dir string, pace time.Duration) error {
 	v, err := kv.Open(context.Background(), kv.Options{Dir: dir, Delay: 20 * time.Millisecond,
 		Rebuilding: func(why string) { fmt.Println("rebuilding", why) },
@@ -101,7 +101,7 @@ type child struct {
 	stdin interface{ Close() error }
 	lines chan string
 	err   bytes.Buffer
-	at    uint64 // durable, as last told
+	at    uint64 // the last durable position that it printed
 	full  bool
 	open  uint64
 	why   string
@@ -133,7 +133,7 @@ func start(t *testing.T, dir string, pace time.Duration) *child {
 	return c
 }
 
-// until reads what the child says until ok; a child that hangs is given up.
+// until reads the child's output until ok returns true, or the child hangs.
 func (c *child) until(what string, ok func(*child) bool) {
 	c.t.Helper()
 	limit := time.After(5 * time.Minute)
@@ -243,8 +243,7 @@ func TestIntegrationKillsLeaveTheViewAtARecord(t *testing.T) {
 	verify(t, dir, least)
 }
 
-// Badger dies, in a goroutine of its own, of some damage to a table while it
-// opens it.
+// Some table damage makes Badger crash in its own goroutine during the open.
 func TestAViewThatKillsItsOpenerIsSetAside(t *testing.T) {
 	dir := t.TempDir()
 	c := start(t, dir, 0)
@@ -314,7 +313,7 @@ func small(t *testing.T, size int) string {
 	return dir
 }
 
-// fill takes all space at once, as another process might.
+// fill allocates all free space at once, as another process might.
 func fill(t *testing.T, dir string) (free func()) {
 	t.Helper()
 	name := filepath.Join(dir, "filler")
@@ -341,12 +340,12 @@ func fill(t *testing.T, dir string) (free func()) {
 	}
 }
 
-// The held time is short here: nothing in the view depends on its length.
+// The disk stays full only briefly, because nothing in the view depends on the duration.
 func TestPartADiskFilledAtOnceAndFreedLosesNothingInTheSameProcess(t *testing.T) {
 	mnt := small(t, 512)
 	dir := filepath.Join(mnt, "view")
-	// A mail server's pace. At full speed, with Badger making tables all the
-	// time, one fill in seven still hits one in the making.
+	// A mail server's pace. At full speed, Badger writes tables constantly, and one fill in seven still hits an
+	// unfinished one.
 	c := start(t, dir, 5*time.Millisecond)
 	c.until("the open", func(c *child) bool { return c.at > 0 })
 	for round := range 2 {

@@ -19,26 +19,26 @@ import (
 	"time"
 )
 
-// Batch collects the rows that one record changes. The zero value is empty and
-// ready. Keys and values belong to the batch from the call on.
+// Batch collects the rows that one record changes. The zero value is an empty batch. It takes ownership of keys and
+// values.
 type Batch struct{ ops []op }
 
 type op struct {
 	key, value []byte
 	del        bool
-	first      bool // no row had the key before
+	first      bool // the key was never used before
 }
 
-// Put sets a row. Values are bounded: MaxValue.
+// Put sets a row. The value may have at most MaxValue bytes.
 func (b *Batch) Put(key, value []byte) { b.ops = append(b.ops, op{key: key, value: value}) }
 
-// Insert is Put with a key that no row ever had, in no record before. If the row
-// is deleted again before its commit, neither is written.
+// Insert is Put for a key that no earlier record has used. If the row is deleted before its commit, neither operation
+// is written.
 func (b *Batch) Insert(key, value []byte) {
 	b.ops = append(b.ops, op{key: key, value: value, first: true})
 }
 
-// Delete removes a row; harmless when there is none.
+// Delete removes a row, if it exists.
 func (b *Batch) Delete(key []byte) { b.ops = append(b.ops, op{key: key, del: true}) }
 
 // Grow makes room for n more operations.
@@ -63,11 +63,11 @@ var (
 	ErrFS      = errors.New("the index requires a local file system (ext4, XFS); locks and syncs are unreliable on network file systems")
 )
 
-// Options configure a View. The zero value of each field but Dir is a default.
+// Options configure a View. Every field except Dir has a default.
 type Options struct {
-	Dir    string // folder of the view, made when absent
+	Dir    string // directory of the view; created if missing
 	Memory bool   // keep everything in memory, for the simulator
-	// Kept is what survives between two opens with Memory; nil for a new one.
+	// Kept holds the rows between two opens with Memory; nil for a new view.
 	Kept *Memory
 
 	Logger *slog.Logger // nil: none
@@ -75,8 +75,8 @@ type Options struct {
 	// Delay is how long the committer waits for more after the first record
 	// that is not on disk. Default 250 ms; negative: none.
 	Delay time.Duration
-	// OverlayBytes and OverlayOps bound what is applied but not on disk;
-	// Apply waits beyond. Default 32 MiB and 300,000 rows.
+	// OverlayBytes and OverlayOps bound what is applied but not on disk; beyond them, Apply blocks. Default 32 MiB and
+	// 300,000 rows.
 	OverlayBytes int
 	OverlayOps   int
 
@@ -86,29 +86,27 @@ type Options struct {
 	// Floor is the free space in bytes below which nothing is written. Default
 	// a sixteenth of the disk, at least 32 MiB, at most 256 MiB.
 	Floor int64
-	// Ballast is the size in bytes of a file that is given up below the floor,
-	// so that what Badger has begun can end. Default 4 x MemTable + 64 MiB; on a
-	// disk smaller than 4 GiB 4 x MemTable + 16 MiB. Negative: none.
+	// Ballast is the size in bytes of a file that is deleted below the floor, so that Badger can finish its work in
+	// progress. Default 4 x MemTable + 64 MiB, or + 32 MiB on a disk smaller than 4 GiB. Negative: none.
 	Ballast int64
-	// Statfs describes the file system that holds a folder. Default: the real.
+	// Statfs describes the file system that holds a directory. Default: statfs(2).
 	Statfs func(dir string) (FS, error)
 
-	// Damaged is called, at most once an open, when a read meets bytes that
-	// were not written so. The view is set aside at the next open.
+	// Damaged is called, at most once per open, when a read finds corrupt data. The view is set aside at the next open.
 	Damaged func(error)
 	// Rebuilding is called at open when a view was set aside, with the reason.
 	Rebuilding func(reason string)
-	// ID gives the random id of a new view. Default math/rand/v2: the id only
-	// tells two views of one log apart.
+	// ID returns the random ID of a new view. Default math/rand/v2, because the ID only distinguishes views of the same
+	// log.
 	ID func() uint64
 
-	standing time.Duration // after which a view is proven; tests have less time
+	probation time.Duration // shorter in tests
 }
 
-// FS is what Statfs says.
+// FS is the result of Statfs.
 type FS struct {
 	Total int64 // bytes
-	Free  int64 // bytes that this process may still take
+	Free  int64 // bytes available to this process
 	Type  int64 // f_type of statfs(2); 0 for unknown
 }
 
@@ -119,8 +117,8 @@ func (o *Options) defaults() {
 	if o.Delay == 0 {
 		o.Delay = 250 * time.Millisecond
 	}
-	if o.standing == 0 {
-		o.standing = standing
+	if o.probation == 0 {
+		o.probation = probation
 	}
 	if o.OverlayBytes <= 0 {
 		o.OverlayBytes = 32 << 20
@@ -142,26 +140,24 @@ func (o *Options) defaults() {
 	}
 }
 
-// meta is what the view says about itself; it is written with every
-// transaction, so it always fits the rows.
+// meta describes the view. It is written in every transaction, so it always matches the rows.
 type meta struct {
-	ID      uint64 // random, made with the view
-	Applied uint64 // every record up to here is in the rows, none beyond
-	// Target is where the log ended when the view was made: while Applied is
-	// below, the view is being built and its being old means nothing.
+	ID      uint64 // random, chosen when the view is created
+	Applied uint64 // the rows reflect exactly the records up to this one
+	// Target is the end of the log when the view was created. While Applied is below it, the view is being built and is
+	// expected to lag.
 	Target uint64
 }
 
-// store is what holds the committed rows: Badger or memory.
+// store holds the committed rows, in Badger or in memory.
 type store interface {
 	// meta returns what was stored last; ok is false in a new store.
 	meta() (m meta, ok bool, err error)
-	// commit writes the rows, in key order, and m, all or none, synced.
+	// commit atomically and durably writes the rows, which are in key order, and m.
 	commit(rows []row, m meta) error
 	// snapshot returns the committed rows as they are now.
 	snapshot() (snapshot, error)
-	// prepare is called before each commit: it makes room, or returns
-	// errFull when nothing may be written now.
+	// prepare is called before each commit. It reserves space, or returns errFull if nothing may be written now.
 	prepare() error
 	close() error
 	// limits returns how many bytes and rows one commit should hold.
@@ -190,10 +186,8 @@ type iterator interface {
 
 var errFull = errors.New("disk below its floor")
 
-// Open opens or makes the view in opt.Dir. A view that cannot be read, whose
-// trial (files.go) went against it, that was found damaged the last time, or of
-// a format that this version does not know, is set aside and a new one begun:
-// Applied is then 0 and the log has to be replayed.
+// Open opens or creates the view in opt.Dir. An existing view is set aside if it is unreadable, failed its probation
+// (see files.go), was found damaged, or has an unknown format. Applied is then 0, and the log must be replayed.
 func Open(ctx context.Context, opt Options) (*View, error) {
 	opt.defaults()
 	if err := ctx.Err(); err != nil {

@@ -8,11 +8,9 @@ import (
 	"time"
 )
 
-// Load fills an empty view with the rows of a Dump, by growing key, and sets
-// its position to at. Until all of them are on disk the position is 0: after a
-// crash in between the view has rows and no position, and Reset must empty it.
-// The same goes for an error. It waits while the disk is below its floor.
-// Nothing may be read or applied during the call.
+// Load fills an empty view with the rows of a Dump, in ascending key order, and sets its position to at. The position
+// stays 0 until all rows are on disk, so after a crash or an error the caller must Reset the view. Load waits while the
+// disk is below its floor. Nothing may be read or applied during the call.
 func (v *View) Load(ctx context.Context, at uint64, next func() (key, value []byte, ok bool, err error)) error {
 	v.mu.RLock()
 	m, begun := v.meta, v.applied > 0 || v.ops > 0
@@ -79,7 +77,7 @@ func (v *View) commitLoaded(ctx context.Context, rows []row, m meta) error {
 			err = v.st.commit(rows, m)
 		}
 		if err == nil && v.files != nil {
-			v.files.proven()
+			v.files.endProbation()
 		}
 		if !errors.Is(err, errFull) {
 			return err

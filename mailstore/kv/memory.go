@@ -6,9 +6,8 @@ import (
 	"github.com/google/btree"
 )
 
-// Memory is what a View with Options.Memory would have on disk: the simulator
-// holds it between a close, or a crash, and the next open. The zero value is
-// an absent view. One View at a time.
+// Memory stands in for the disk of a View with Options.Memory. The simulator keeps it between a close or crash and the
+// next open. The zero value is an absent view. Only one View may use it at a time.
 type Memory struct {
 	mu      sync.Mutex
 	rows    *btree.BTreeG[row]
@@ -25,11 +24,11 @@ type moment struct {
 	meta meta
 }
 
-// KeepHistory makes Rewind possible. Before the first open.
+// KeepHistory enables Rewind. It must be called before the first open.
 func (m *Memory) KeepHistory() { m.mu.Lock(); m.keep = true; m.mu.Unlock() }
 
-// Rewind goes back to the last commit at or before seq and returns where that
-// was; 0 is an absent view. The view must be closed.
+// Rewind returns to the last commit at or before seq and returns its position, or 0 for an absent view. The view must
+// be closed.
 func (m *Memory) Rewind(seq uint64) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

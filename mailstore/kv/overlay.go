@@ -10,18 +10,17 @@ import (
 type row struct {
 	key, value []byte
 	del        bool
-	first      bool // nothing to delete below it
+	first      bool // there is no older row with this key
 }
 
 func rowLess(a, b row) bool { return bytes.Compare(a.key, b.key) < 0 }
 
-// rowCost is what a row takes beside key and value: in the overlay's tree and,
-// more than needed, in Badger's estimate (timestamp, marks, header).
+// rowCost is the overhead of a row in bytes. It covers the overlay's tree, and exceeds Badger's estimate (timestamp,
+// flags, header).
 const rowCost = 32
 
-// generation is a part of the overlay that becomes one commit: the rows of
-// adjacent records, each key once. It is written by Apply under View.mu while
-// it is the last one, then never changed again.
+// generation is a part of the overlay that becomes one commit: the rows of adjacent records, each key once. Apply
+// writes to the last generation under View.mu; the others are immutable.
 type generation struct {
 	rows  *btree.BTreeG[row]
 	shot  *btree.BTreeG[row] // clone of rows as they are now, or nil
@@ -78,8 +77,7 @@ func prefixEnd(prefix []byte) []byte {
 	return nil
 }
 
-// treeIter walks a tree that nobody changes, a piece at a time, so that a scan
-// that ends early costs little.
+// treeIter iterates over an immutable tree in chunks, so that a scan that ends early is cheap.
 type treeIter struct {
 	tree *btree.BTreeG[row]
 	end  []byte
@@ -121,15 +119,15 @@ func (it *treeIter) next() {
 	}
 }
 
-// The rest makes it an iterator of a snapshot: the memory store's.
+// The remaining methods implement iterator for the memory store.
 
 func (it *treeIter) key() []byte            { return it.row().key }
 func (it *treeIter) value() ([]byte, error) { return it.row().value, nil }
 func (it *treeIter) err() error             { return nil }
 func (it *treeIter) close()                 {}
 
-// merge walks the layers of the overlay, the newest first, over the committed
-// rows below, and gives each key once.
+// merge calls f once for each key in the overlay's layers, which are newest first, and in the committed rows below
+// them.
 func merge(layers []*treeIter, base iterator, f func(key, value []byte) bool) error {
 	for {
 		var least []byte

@@ -6,7 +6,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 )
 
-// The tests' own way past the store, to leave what a crash would.
+// Direct access to Badger, so that tests can leave the state that a crash would.
 
 func badgerOpenRaw(dir string) (*badger.DB, error) {
 	return badger.Open(badgerOptions(dir, 4<<20, slog.New(slog.DiscardHandler), func() {}))

@@ -8,7 +8,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 )
 
-// part returns how much of rows fits into one transaction.
+// part returns the prefix of rows that fits into one transaction.
 func (s *badgerStore) part(rows []row) []row {
 	n := 0
 	for i, r := range rows {
@@ -19,10 +19,9 @@ func (s *badgerStore) part(rows []row) []row {
 	return rows
 }
 
-// commitBig writes more rows than one transaction takes, and still all or none:
-// first as redo rows, then a meta row that says that they count, then the rows
-// themselves, then the new position. After a crash in between, begin ends it;
-// after errFull the same call again does.
+// commitBig atomically writes more rows than fit into one transaction. It writes them as redo rows, then a meta row
+// that validates those, then the rows themselves, and then the new position. After a crash, begin completes the commit;
+// after errFull, repeating the call does.
 func (s *badgerStore) commitBig(rows []row, m meta) error {
 	old, ok, err := s.read()
 	if err != nil {
@@ -58,11 +57,11 @@ func (s *badgerStore) commitBig(rows []row, m meta) error {
 	if err := s.txn(func(t *badger.Txn) error { return setMeta(t, old) }); err != nil {
 		return err
 	}
-	return s.carryOut(rows, old)
+	return s.applyRedo(rows, old)
 }
 
-// carryOut writes the rows of a redo and the position after it.
-func (s *badgerStore) carryOut(rows []row, m badgerMeta) error {
+// applyRedo writes the rows of a big commit, and then its position.
+func (s *badgerStore) applyRedo(rows []row, m badgerMeta) error {
 	for len(rows) > 0 {
 		part := s.part(rows)
 		rows = rows[len(part):]
@@ -84,7 +83,7 @@ func (s *badgerStore) carryOut(rows []row, m badgerMeta) error {
 	})
 }
 
-// redo carries out what a crash interrupted.
+// redo completes a big commit that a crash interrupted.
 func (s *badgerStore) redo(m badgerMeta) (badgerMeta, error) {
 	var rows []row
 	err := s.db.View(func(t *badger.Txn) error {
@@ -110,16 +109,16 @@ func (s *badgerStore) redo(m badgerMeta) (badgerMeta, error) {
 	if err != nil {
 		return m, err
 	}
-	if err := s.carryOut(rows, m); err != nil {
+	if err := s.applyRedo(rows, m); err != nil {
 		return m, err
 	}
 	m.Applied, m.redo, m.redoSeq = m.redoSeq, 0, 0
 	return m, nil
 }
 
-// clearRedo removes redo rows that no meta row counts.
+// clearRedo removes redo rows that the meta row does not validate.
 func (s *badgerStore) clearRedo() (err error) {
-	defer caught(&err)
+	defer catchDamage(&err)
 	var keys [][]byte
 	err = s.db.View(func(t *badger.Txn) error {
 		o := badger.DefaultIteratorOptions

@@ -30,8 +30,8 @@ func statfs(dir string) (FS, error) {
 	return FS{Total: int64(s.Blocks) * s.Bsize, Free: int64(s.Bavail) * s.Bsize, Type: int64(uint32(s.Type))}, nil
 }
 
-// space watches the floor and owns the ballast. The committer calls check,
-// sink and float; anyone may call low.
+// space tracks the free-space floor and owns the ballast. The committer calls check, releaseBallast and restoreBallast;
+// any goroutine may call low.
 type space struct {
 	opt      Options
 	path     string // of the ballast; "" for none
@@ -40,21 +40,21 @@ type space struct {
 	ballast  int64
 	need     int64 // bytes that an open, or a close, of Badger may take
 
-	mu    sync.Mutex
-	asked time.Time
-	was   FS
-	under bool // below the floor since; ends with some more than the floor
-	sunk  bool // the ballast was given up
-	lent  bool // rows are written below the floor, since somebody makes room; ends with under
+	mu                sync.Mutex
+	asked             time.Time
+	was               FS
+	under             bool // below the floor; cleared only somewhat above it
+	isBallastReleased bool // the ballast was released
+	lent              bool // rows may be written below the floor, for removals; cleared with under
 
-	room int64         // bytes that the tables under way may take
-	open chan struct{} // closed when gate shall hold nobody any more
-	look chan struct{} // a token: a table is about to be written
+	room int64         // bytes that tables in progress may need
+	open chan struct{} // closed to open the gate permanently
+	look chan struct{} // signals that a table is about to be written
 	quit chan struct{} // closed to end watch
-	done chan struct{} // closed by the end of watch; nil when it never ran
+	done chan struct{} // closed when watch has exited; nil if it never ran
 }
 
-// lowEvery is how old the answer of low may be.
+// lowEvery is the maximum age of the result of low.
 const lowEvery = 100 * time.Millisecond
 
 const smallDisk = 4 << 30
@@ -86,8 +86,7 @@ func newSpace(opt Options, ballast string) (*space, error) {
 			s.ballast = 4*s.memTable + 32<<20
 		}
 	}
-	// Two write-ahead files of twice a memtable, and tables for those that a
-	// crash left.
+	// Two write-ahead files of twice a memtable each, plus tables for the memtables that a crash left.
 	s.need = 4*s.memTable + 3*s.memTable + 8<<20
 	if ballast == "" {
 		s.need = 0
@@ -98,16 +97,14 @@ func newSpace(opt Options, ballast string) (*space, error) {
 	return s, nil
 }
 
-// The watch looks this often, for this long, after a table was begun. An idle
-// view has no watch awake.
+// After a table is started, the watch polls every watchEvery for watchFor. It sleeps while the view is idle.
 const (
 	watchEvery = time.Millisecond
 	watchFor   = 250 * time.Millisecond
 )
 
-// watch gives the ballast up once the disk was filled while Badger makes
-// tables: it cannot be held then. It waits until who fills is done, since he
-// would take the ballast too.
+// watch releases the ballast if the disk fills up while Badger is writing tables, when it cannot be paused. It waits
+// until free space stops falling, because whatever is filling the disk would take the ballast too.
 func (s *space) watch() {
 	s.done = make(chan struct{})
 	go func() {
@@ -124,7 +121,7 @@ func (s *space) watch() {
 			for until := time.Now().Add(watchFor); time.Now().Before(until); {
 				now := s.free()
 				if now < s.room && now >= was && was >= 0 {
-					s.sink()
+					s.releaseBallast()
 					break
 				}
 				was = now
@@ -141,8 +138,8 @@ func (s *space) watch() {
 	}()
 }
 
-// begun starts the watch.
-func (s *space) begun() {
+// wakeWatch makes the watch start polling.
+func (s *space) wakeWatch() {
 	select {
 	case s.look <- struct{}{}:
 	default:
@@ -157,8 +154,8 @@ func (s *space) close() {
 	}
 }
 
-// ask asks the file system. An error counts as no news.
-func (s *space) ask() FS {
+// stat queries the file system. On an error, it returns the previous result.
+func (s *space) stat() FS {
 	if fs, err := s.opt.Statfs(s.opt.Dir); err == nil {
 		s.was = fs
 	}
@@ -166,13 +163,13 @@ func (s *space) ask() FS {
 	return s.was
 }
 
-func (s *space) free() int64 { s.mu.Lock(); defer s.mu.Unlock(); return s.ask().Free }
+func (s *space) free() int64 { s.mu.Lock(); defer s.mu.Unlock(); return s.stat().Free }
 
-// scarce reports whether little is left: less than a tenth of the disk, and than 10 GiB.
+// scarce reports whether the space above the floor is less than both a tenth of the disk and 10 GiB.
 func (s *space) scarce() (left int64, scarce bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	fs := s.ask()
+	fs := s.stat()
 	left = max(0, fs.Free-s.floor)
 	return left, left < min(fs.Total/10, 10<<30)
 }
@@ -180,8 +177,8 @@ func (s *space) scarce() (left int64, scarce bool) {
 // enough reports whether Badger may be opened or closed.
 func (s *space) enough() bool { return s.free() >= s.need }
 
-// judge applies the hysteresis. Called with s.mu held.
-func (s *space) judge(free int64) {
+// updateUnder updates s.under, with hysteresis. s.mu is held.
+func (s *space) updateUnder(free int64) {
 	if free < s.floor {
 		s.under = true
 		return
@@ -190,7 +187,7 @@ func (s *space) judge(free int64) {
 		return
 	}
 	back := s.floor + s.floor/8
-	if s.sunk {
+	if s.isBallastReleased {
 		back += s.ballast
 	}
 	s.under = free < back
@@ -203,47 +200,45 @@ func (s *space) low() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now := time.Now(); s.asked.IsZero() || now.Sub(s.asked) >= lowEvery {
-		s.judge(s.ask().Free)
+		s.updateUnder(s.stat().Free)
 	}
 	return s.under
 }
 
-// check reports whether anything may be written. It asks now, and takes the ballast back
-// when there is space again.
+// check queries the file system and reports whether anything may be written. It restores the ballast if there is space
+// again.
 func (s *space) check() bool {
 	s.mu.Lock()
-	s.judge(s.ask().Free)
-	under, sunk := s.under, s.sunk
+	s.updateUnder(s.stat().Free)
+	under, sunk := s.under, s.isBallastReleased
 	may := !under || s.lent && s.was.Free > s.need
 	s.mu.Unlock()
 	if !under && sunk {
-		s.float()
+		s.restoreBallast()
 	}
 	return may
 }
 
-// lend gives what is below the floor, and the ballast when that is not enough, to
-// those who make room, and returns how many bytes of it they may take. What the
-// next open needs is left.
+// lend makes the space below the floor, and the ballast if necessary, available for removals. It returns the number of
+// bytes that they may use, which excludes what the next open needs.
 func (s *space) lend() int64 {
 	s.mu.Lock()
-	s.judge(s.ask().Free)
+	s.updateUnder(s.stat().Free)
 	s.lent = s.under
-	sink := s.under && !s.sunk && s.was.Free < 2*s.need
+	sink := s.under && !s.isBallastReleased && s.was.Free < 2*s.need
 	s.mu.Unlock()
 	if sink {
-		s.sink()
-		if d, err := os.Open(s.opt.Dir); err == nil { // a file system may give the blocks back with its next commit
-			_ = d.Sync() // an error leaves what there is
+		s.releaseBallast()
+		if d, err := os.Open(s.opt.Dir); err == nil { // the file system may free the blocks only at its next commit
+			_ = d.Sync() // on an error, less is lent
 			d.Close()
 		}
 	}
 	return max(0, s.free()-s.need)
 }
 
-// GiveUpBallast frees the ballast of a view in dir that is not open, and says
-// whether there was any: what has to be written before the view opens can be,
-// on a full disk. The open view makes it anew when there is space again.
+// GiveUpBallast deletes the ballast of the closed view in dir, and reports whether there was one. This frees space on a
+// full disk for writes that must precede Open. The open view restores the ballast when there is space again.
 func GiveUpBallast(dir string) (freed bool, err error) {
 	switch err := os.Remove(filepath.Join(dir, ballastFile)); {
 	case errors.Is(err, os.ErrNotExist):
@@ -254,8 +249,8 @@ func GiveUpBallast(dir string) (freed bool, err error) {
 	return true, nil
 }
 
-// sink gives the ballast up: what Badger has begun can end.
-func (s *space) sink() {
+// releaseBallast deletes the ballast, so that Badger can finish its work in progress.
+func (s *space) releaseBallast() {
 	if s.path == "" {
 		return
 	}
@@ -263,12 +258,12 @@ func (s *space) sink() {
 		s.opt.Logger.Error("ballast cannot be given up", "err", err)
 	}
 	s.mu.Lock()
-	s.sunk = true
+	s.isBallastReleased = true
 	s.mu.Unlock()
 }
 
-// float makes the ballast anew, when the disk stays above its floor with it.
-func (s *space) float() {
+// restoreBallast recreates the ballast if that leaves the disk above its floor.
+func (s *space) restoreBallast() {
 	if s.path == "" {
 		return
 	}
@@ -285,17 +280,17 @@ func (s *space) float() {
 		}
 	}
 	s.mu.Lock()
-	s.sunk = sunk
+	s.isBallastReleased = sunk
 	s.mu.Unlock()
 }
 
-// gatePoll is how often a held compaction looks for space.
+// gatePoll is how often a blocked compaction checks for space.
 const gatePoll = 100 * time.Millisecond
 
-// gate holds a compaction before it writes a table while there is no room for
-// it and its like: a write through a mapping to a full disk ends the process.
+// gate blocks a compaction before it writes a table, until there is space for all tables in progress. A write through a
+// mapping to a full disk would kill the process.
 func (s *space) gate() {
-	s.begun() // its watch gives the ballast up when it is needed
+	s.wakeWatch() // the watch releases the ballast if necessary
 	for s.free() < s.room {
 		t := time.NewTimer(gatePoll)
 		select {
@@ -307,8 +302,8 @@ func (s *space) gate() {
 	}
 }
 
-// reserve makes path, or opens it, and gives it size bytes of real blocks; the
-// length of the file becomes size only when grow is set.
+// reserve creates or opens path and allocates size bytes of blocks for it. The file's length changes only if grow is
+// set.
 func reserve(path string, size int64, grow bool) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

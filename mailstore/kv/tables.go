@@ -13,11 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tables gives each table that Badger makes its blocks the moment it appears.
-// Badger makes a table under a new name, extends it and then writes it through
-// a mapping, a page at a time; a disk that fills up in between would end the
-// process. The folder tells of the new name at once, so what is left of that
-// time is what the kernel takes to wake a goroutine.
+// tables reserves the blocks of each new Badger table as soon as it appears. Badger creates a table, extends it and
+// writes it through a mapping, one page at a time; a disk that fills up meanwhile would kill the process. inotify
+// reports the new file immediately, which shrinks that window to the time that it takes to wake a goroutine.
 type tables struct {
 	f    *os.File // of inotify(7)
 	dir  string
@@ -72,7 +70,7 @@ func (t *tables) events(b []byte) {
 	}
 }
 
-// sizeWait bounds the wait for Badger's next call after it made a table.
+// sizeWait bounds the wait for Badger to extend a table that it has created.
 const sizeWait = 20 * time.Millisecond
 
 // hold reserves the blocks of one table.
@@ -94,7 +92,7 @@ func (t *tables) hold(path string) {
 		return
 	}
 	if err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size); errors.Is(err, unix.ENOSPC) {
-		t.sp.sink()
+		t.sp.releaseBallast()
 		_ = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size)
 	}
 }

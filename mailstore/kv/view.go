@@ -19,12 +19,12 @@ type View struct {
 	files *files // nil in memory
 	space *space // nil when there is no Statfs
 
-	opened time.Time // of the files
+	opened time.Time // when the files were opened
 
-	work     chan struct{} // a token: the committer has something to look at
+	work     chan struct{} // wakes the committer
 	stop     chan struct{} // closed by Close and Abort
 	stopOnce sync.Once
-	done     chan struct{} // closed by the committer's end
+	done     chan struct{} // closed when the committer has exited
 	closeErr error
 	live     sync.WaitGroup // snapshots: the store is closed after the last reader
 
@@ -38,17 +38,17 @@ type View struct {
 	durable  uint64
 	bytes    int // of the overlay
 	ops      int
-	urgent   bool  // the committer shall not wait for more
+	urgent   bool  // the committer must not wait for more rows
 	full     bool  // the committer waits for space
-	abort    bool  // leave without another commit
+	abort    bool  // stop without another commit
 	failed   error // a commit failed: nothing is written any more
 	closed   bool
 	unbound  bool          // Apply does not wait
-	changed  chan struct{} // closed and renewed when one of the fields above changes for waiters
+	changed  chan struct{} // closed and replaced to wake waiters when a field above changes
 	flushing int
 }
 
-// shared is a snapshot that ends with its last reader.
+// shared is a reference-counted snapshot.
 type shared struct {
 	snapshot
 	refs atomic.Int64
@@ -83,7 +83,7 @@ func (v *View) kick() {
 	}
 }
 
-// begin sets the view to what its store holds.
+// begin initializes the view from its store.
 func (v *View) begin(m meta) error {
 	s, err := v.st.snapshot()
 	if err != nil {
@@ -97,10 +97,9 @@ func (v *View) begin(m meta) error {
 	return nil
 }
 
-// Apply puts b into the overlay and queues it for the committer. seq is the
-// record's and grows from call to call; one caller at a time. It waits only
-// while the overlay is over its bound. An error means that the view will take
-// nothing more.
+// Apply adds b to the overlay and queues it for the committer. seq is the record's sequence and must increase from call
+// to call. Calls must not be concurrent. Apply blocks only while the overlay is over its limit. After an error, the
+// view accepts nothing more.
 func (v *View) Apply(seq uint64, b *Batch) error {
 	size := 0
 	for _, o := range b.ops {
@@ -164,8 +163,8 @@ func (v *View) Pending() (bytes, rows int) {
 // isHalfFull reports whether Room waits. v.mu is held.
 func (v *View) isHalfFull() bool { return v.bytes > v.opt.OverlayBytes/2 || v.ops > v.opt.OverlayOps/2 }
 
-// Room waits until the overlay is at most half full, and fails with ErrNoSpace
-// when it is fuller than that and the disk is below its floor.
+// Room waits until the overlay is at most half full. It fails with ErrNoSpace instead of waiting if the disk is below
+// its floor.
 func (v *View) Room(ctx context.Context) error {
 	for {
 		v.mu.RLock()
@@ -199,8 +198,8 @@ func (v *View) Full() bool {
 	return full || v.space != nil && v.space.low()
 }
 
-// Lend lets those who make room use what is kept free, until the disk is above its
-// floor again: rows are written meanwhile. It returns how many bytes may be taken; 0: none.
+// Lend makes the reserve available for removals, so that rows are written even though the disk is below its floor. The
+// loan ends once the disk is above it. Lend returns the number of bytes that may be used, which may be 0.
 func (v *View) Lend() int64 {
 	if v.space == nil {
 		return math.MaxInt64
@@ -208,7 +207,7 @@ func (v *View) Lend() int64 {
 	n := v.space.lend()
 	if n > 0 {
 		v.mu.Lock()
-		v.full = false // the committer finds out by itself
+		v.full = false // the committer sets it again if necessary
 		v.mu.Unlock()
 	}
 	return n
@@ -225,8 +224,7 @@ func (v *View) LendForCompaction() int64 {
 	return max(n, v.space.free()-v.space.room)
 }
 
-// Scarce reports whether the disk will be below its floor soon, and how many bytes it
-// has for new things until then.
+// Scarce returns the bytes left above the floor, and reports whether the disk will reach it soon.
 func (v *View) Scarce() (left int64, scarce bool) {
 	if v.space == nil {
 		return 0, false
@@ -234,8 +232,7 @@ func (v *View) Scarce() (left int64, scarce bool) {
 	return v.space.scarce()
 }
 
-// Free returns the bytes that the disk has for new things, above the floor; all there
-// are where nobody knows.
+// Free returns the bytes left above the floor, or math.MaxInt64 if that is unknown.
 func (v *View) Free() (int64, error) {
 	if v.opt.Statfs == nil || v.space == nil {
 		return math.MaxInt64, nil
@@ -244,7 +241,7 @@ func (v *View) Free() (int64, error) {
 	return max(fs.Free-v.space.floor, 0), err
 }
 
-// Get returns the value of a row, not to be changed, and whether it exists.
+// Get returns the value of a row and whether it exists. The caller must not modify the value.
 func (v *View) Get(key []byte) (value []byte, ok bool, err error) {
 	v.mu.RLock()
 	for i := len(v.gens) - 1; i >= 0; i-- {
@@ -264,16 +261,13 @@ func (v *View) Get(key []byte) (value []byte, ok bool, err error) {
 	return value, ok, v.checked(err)
 }
 
-// Scan calls f with the rows whose key starts with prefix and is at least from
-// (nil: all of them), in key order, until f returns false. It shows the rows of
-// one instant. Key and value are valid during the call only. f must not call
-// Apply.
+// Scan calls f, in key order, with the rows whose key has the prefix and is at least from, which may be nil, until f
+// returns false. It sees a consistent snapshot. Key and value are valid only during the call. f must not call Apply.
 func (v *View) Scan(prefix, from []byte, f func(key, value []byte) bool) error {
 	return v.scan(prefix, from, nil, f)
 }
 
-// Dump is Scan of all rows; at is the position that they show: what a view is
-// that holds exactly these and whose Applied is at.
+// Dump scans all rows and returns the position that they reflect.
 func (v *View) Dump(f func(key, value []byte) bool) (at uint64, err error) {
 	err = v.scan(nil, nil, &at, f)
 	return at, err
@@ -289,7 +283,7 @@ func (v *View) scan(prefix, from []byte, at *uint64, f func(key, value []byte) b
 	}
 	v.mu.RLock()
 	if n := len(v.gens); n > 0 && v.gens[n-1].shot == nil && v.gens[n-1].touches(from, end) {
-		v.mu.RUnlock() // a clone is a change of the tree
+		v.mu.RUnlock() // cloning modifies the tree
 		v.mu.Lock()
 		if g := v.gens; len(g) > 0 && g[len(g)-1].shot == nil {
 			g[len(g)-1].shot = g[len(g)-1].rows.Clone()
@@ -327,10 +321,9 @@ func (v *View) scan(prefix, from []byte, at *uint64, f func(key, value []byte) b
 	return v.checked(merge(layers, it, f))
 }
 
-// Verify reads all that is on disk and checks it, which a read does only in
-// part: Badger takes a table that turns bad after the open for one without the
-// rows. Call it now and then, when there is little else to do. Damage is told to
-// Options.Damaged too.
+// Verify reads and checks everything on disk. Ordinary reads are not enough, because Badger treats a table that becomes
+// corrupt after the open as empty. Call it occasionally, when the node is idle. Damage is also reported to
+// Options.Damaged.
 func (v *View) Verify() error {
 	v.mu.RLock()
 	if v.base == nil {
@@ -343,7 +336,7 @@ func (v *View) Verify() error {
 	return v.checked(s.verify())
 }
 
-// checked tells the owner once when a read met damage.
+// checked returns err. If err is the first damage found, it also reports it to Options.Damaged.
 func (v *View) checked(err error) error {
 	if err != nil && errors.Is(err, ErrDamaged) && v.damaged.CompareAndSwap(false, true) {
 		if v.files != nil {
@@ -355,8 +348,7 @@ func (v *View) checked(err error) error {
 	return err
 }
 
-// Unbound lets Apply pass without waiting, whatever the overlay holds: the
-// owner is about to close.
+// Unbound lifts the overlay's limit, so that Apply never blocks. The owner calls it before closing.
 func (v *View) Unbound() {
 	v.mu.Lock()
 	v.unbound = true
@@ -397,8 +389,8 @@ func (v *View) Flush(ctx context.Context) error {
 	}
 }
 
-// Target notes where the log ends, when the view is new: until it is applied,
-// the view counts as being built. Before the first Apply.
+// Target sets the end of the log for a new view, which counts as being built until it reaches that record. It must be
+// called before the first Apply.
 func (v *View) Target(seq uint64) { v.mu.Lock(); v.meta.Target = seq; v.mu.Unlock() }
 
 // Building reports whether the view has not yet reached its Target on disk.
@@ -408,18 +400,16 @@ func (v *View) Building() bool {
 	return v.durable < v.meta.Target
 }
 
-// ID tells this view from others that were built from the same log.
+// ID distinguishes this view from others that were built from the same log.
 func (v *View) ID() uint64 { v.mu.RLock(); defer v.mu.RUnlock(); return v.meta.ID }
 
-// Close flushes and closes, after the reads under way. What the disk has no
-// space for is left to the log; when there is not even room to close Badger it
-// is left open, which loses nothing, and the error is ErrNoSpace.
+// Close waits for running reads, flushes and closes. Rows that do not fit on the disk are left to replay. If there is
+// not even space to close Badger, it is left open, which loses nothing, and Close returns ErrNoSpace.
 //
-// On a disk that fails Badger tries to write its last table for ever. Close gives
-// up after closeLimit, and the process should end: the log has every row, and the
-// next start repairs or rebuilds the view.
+// On a failing disk, Badger retries its last table forever. Close gives up after closeLimit, and the process should
+// then exit. The log has every row, and the next start repairs or rebuilds the view.
 func (v *View) Close() error {
-	v.leave()
+	v.signalStop()
 	t := time.NewTimer(closeLimit)
 	defer t.Stop()
 	select {
@@ -432,8 +422,7 @@ func (v *View) Close() error {
 
 const closeLimit = 10 * time.Second
 
-// Abort closes without another commit: what is then on disk is what a crash
-// would leave. The simulator and the crash tests call it.
+// Abort closes without another commit, which leaves the disk as a crash would. It is for the simulator and crash tests.
 func (v *View) Abort() error {
 	v.mu.Lock()
 	v.abort = true

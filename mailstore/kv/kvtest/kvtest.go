@@ -18,7 +18,7 @@ import (
 
 // Place is where a view is kept between two opens.
 type Place interface {
-	// Open opens the view; what the test sets in opt stays as it is.
+	// Open opens the view without overriding the options that the test has set.
 	Open(opt kv.Options) (*kv.View, error)
 }
 
@@ -426,7 +426,7 @@ func model(t *testing.T, p Place) {
 	defer func() { v.Close() }()
 	seq := v.Applied()
 	rows := map[string]string{}
-	inserted := "none" // the last key that was
+	inserted := "none" // the last key that was inserted
 	rapid.Check(t, func(rt *rapid.T) {
 		key := rapid.Custom(func(rt *rapid.T) string {
 			return rapid.SampledFrom([]string{"a", "a/", "b", "\xff", "\x00"}).Draw(rt, "p") +
@@ -538,7 +538,7 @@ func loads(t *testing.T, p Place) {
 		if err := v.Load(ctx, at, from(n, end)); !errors.Is(err, end) {
 			t.Fatal(err)
 		}
-		for range 2 { // and as it is on disk
+		for range 2 { // the second time from disk
 			if end != nil && v.Applied() != 0 {
 				t.Fatal(v.Applied())
 			}
