@@ -327,7 +327,7 @@ func TestTransferredMeetingKeepsItsGuestsAndRoom(t *testing.T) {
 		t.Errorf("the external guest got %d messages", len(c.outside))
 	}
 
-	// The room hears of the move before it hears of the second transfer.
+	// The room is notified of the move before the second transfer.
 	c.transfer("o", "j")
 	c.ok(c.store.Send(t.Context()))
 	c.deliver(c.queue[0], true)

@@ -167,7 +167,7 @@ func (s *Store) writeNews(ctx context.Context) error {
 // note's message.
 func (s *Store) writeEvent(ctx context.Context, e event, notes []note, to []string) error {
 	p, known := s.d.Person(e.mailbox)
-	if !known { // moved away, with the answers, or deleted
+	if !known { // it was deleted, or moved to another office with its replies
 		return s.d.Rows.Update(ctx, sentPrefix, func(t *rows.Tx) error {
 			for _, n := range notes {
 				t.Delete(sentPrefix + n.id.String())
@@ -223,7 +223,7 @@ func (s *Store) writeEvent(ctx context.Context, e event, notes []note, to []stri
 		sends = x.sends
 		n := o
 		if n.Data = data.Bytes(); string(n.Data) == before {
-			return nil // there is only one guest, whose answer is written
+			return nil // there is only one guest, whose reply is already written
 		}
 		c, err := s.collection(t, e.mailbox, at.Collection)
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"posthouse/mailstore/mime"
 )
 
-func TestAnAnswerFromOutsideCountsForThePersonInFrom(t *testing.T) {
+func TestExternalReplyCountsForTheFromAddress(t *testing.T) {
 	const invited = "guest@else.net"
 	for name, x := range map[string]struct {
 		from, returned string
@@ -40,7 +40,7 @@ func TestAnAnswerFromOutsideCountsForThePersonInFrom(t *testing.T) {
 	}
 }
 
-func TestAColleagueReadsAnInvitationAndAnswersByMail(t *testing.T) {
+func TestColleagueRepliesToAnInvitationByMail(t *testing.T) {
 	w := newOffice(t)
 	w.must(w.write("eva@x", "1.ics", strings.Replace(event("1", 10, "eva@x", "jan@x"), "DURATION", "LOCATION:Big room\r\nDURATION", 1)))
 	w.send()
@@ -54,13 +54,13 @@ func TestAColleagueReadsAnInvitationAndAnswersByMail(t *testing.T) {
 	}
 	w.post()
 	before := w.revision("jan@x")
-	delete(w.had, invitation.ID) // its delivery is repeated, as after a loss of power: the mail may not be there yet
+	delete(w.had, invitation.ID) // the delivery is repeated, as after a power failure, when the mail may not be stored yet
 	w.deliver(invitation)
 	if want := "jan@x: Invitation: Planning"; !slices.Equal(w.texts, []string{want, want}) || w.revision("jan@x") != before {
 		t.Errorf("after a repeat: %q, and the calendar changed %d times", w.texts, w.revision("jan@x")-before)
 	}
 
-	// Jan's mail program answers, and then his calendar program too.
+	// Jan's mail client replies, and then his calendar client does too.
 	answer := "From: jan@x\r\nSubject: Yes\r\nContent-Type: text/calendar; method=REPLY\r\n\r\n"
 	answer += strings.Replace(event("1", 10, "eva@x", "jan@x"),
 		"ATTENDEE:mailto:eva@x\r\nATTENDEE:", "DTSTAMP:20270105T100000Z\r\nATTENDEE;PARTSTAT=ACCEPTED:", 1)

@@ -246,31 +246,31 @@ func New(d Deps) *Store {
 //
 //	cal/M/c/COLLECTION            Collection
 //	cal/M/o/COLLECTION/NAME       Object
-//	cal/M/g/COLLECTION/NAME       Rev, 8 bytes: the object is gone since
-//	cal/M/p/COLLECTION            Rev of the last change of who sees it
-//	cal/M/k/COLLECTION            to whom M has shown it, while everybody who uses the mailbox sees it
+//	cal/M/g/COLLECTION/NAME       Rev, 8 bytes: when the object was removed
+//	cal/M/p/COLLECTION            Rev of the last change to its access rights
+//	cal/M/k/COLLECTION            M's own shares, while all users of the mailbox see it
 //	cal/M/u/HASH OF UID           place: where the calendar object with that UID is
-//	cal/M/s/HASH OF UID           seen: how far an object was known that is gone
-//	cal/M/x/HASH OF UID           how far it was known when its organiser took it back
+//	cal/M/s/HASH OF UID           seen: the last known version of a removed object
+//	cal/M/x/HASH OF UID           its last known version when its organizer withdrew it
 //	cal/M/b/HASH OF UID           busy times of that object, packed
 //	cal/M/q/HASH OF UID           ledgerRow: what a room remembers about that booking
-//	cal/M/w/HASH OF UID           secretary: who organises that event in place of M
-//	cal/M/m/HASH OF UID           meetingAt: in whose calendar that meeting of M stands
+//	cal/M/w/HASH OF UID           secretary: the organizer of that event, if it is not M
+//	cal/M/m/HASH OF UID           meetingAt: the calendar that holds that meeting of M
 //	cal/M/r/HASH OF UID           Replacements: not yet made in that past meeting
 //	cal/M/t/HASH OF UID           IDs of the users who organized that meeting before M
-//	cal/M/a/HASH OF UID/HASH      answer: to M's event, while others have not heard of it
-//	cal/M/f/COLLECTION            Feed: it is read from the Internet
-//	cal/M/l/HASH OF SECRET        Link: who has the secret reads a calendar
+//	cal/M/a/HASH OF UID/HASH      answer: a reply to M's event that has not been passed on yet
+//	cal/M/f/COLLECTION            Feed: a subscription to an Internet calendar
+//	cal/M/l/HASH OF SECRET        Link: the secret grants read access to a calendar
 //	cal/M/i                       when Reindex last recomputed M, in Unix seconds
 //	cal/M/d                       how many objects M has deleted
-//	cal/M/d/NUMBER                Deleted: one of the last
+//	cal/M/d/NUMBER                Deleted: a recently deleted object
 //	cal/M/d/m-HASH OF KEY         Deleted: removed or replaced by a Migration
 //	cal/M/v/HOME VERSION          Baseline: the revisions at that takeover
 //	cal/M/e                       empty: M had been restored before a takeover
 //	calsend/M/TIME/ID             Mail to send
-//	calletter/M/TIME/HASH         letter: a text for several people
-//	calto/M/TIME/HASH/ID          addressee: who has yet to get it
-//	calsent/ID                    sent: who is invited by a message that is on its way
+//	calletter/M/TIME/HASH         letter: a text for several recipients
+//	calto/M/TIME/HASH/ID          addressee: a recipient that it has not been sent to yet
+//	calsent/ID                    sent: the invitee of a message in transit
 type space struct{ box string }
 
 const rowPrefix = "cal/"
@@ -553,8 +553,8 @@ func (s *Store) ShowMembers(ctx context.Context, m mesh.MailboxID, id string, me
 	return err
 }
 
-// changeAtOnce is how many objects one transaction removes. A log record has room for that many names.
-const changeAtOnce = 5000
+// maxBatchChanges is how many objects one transaction removes. A log record has room for that many names.
+const maxBatchChanges = 5000
 
 // Drop removes a collection and its objects. Attendees and organizers are not notified, because deleting a calendar does not
 // decline its meetings. A large collection takes several transactions, so part of it may remain after an error.
@@ -575,7 +575,7 @@ func (s *Store) Drop(ctx context.Context, m mesh.MailboxID, id string) error {
 	return nil
 }
 
-// dropSome removes objects of a collection, and the collection when none is left.
+// dropSome removes a batch of a collection's objects, and the collection once it is empty.
 func (s *Store) dropSome(t *rows.Tx, m mesh.MailboxID, id string) (left bool, err error) {
 	c, err := s.collection(t, m, id)
 	if err != nil {
@@ -584,7 +584,7 @@ func (s *Store) dropSome(t *rows.Tx, m mesh.MailboxID, id string) (left bool, er
 	c.Rev++
 	n := 0
 	err = scan(t, in(m).object(id, ""), func(name string, o Object) bool {
-		if n++; n > changeAtOnce {
+		if n++; n > maxBatchChanges {
 			left = true
 			return false
 		}
@@ -603,7 +603,7 @@ func (s *Store) dropSome(t *rows.Tx, m mesh.MailboxID, id string) (left bool, er
 		return false, err
 	}
 	if left {
-		c.Objects = max(0, c.Objects-changeAtOnce)
+		c.Objects = max(0, c.Objects-maxBatchChanges)
 		put(t, in(m).collection(id), c)
 		if c.Feed != nil { // if the removal stops here, the whole feed is fetched again
 			c.Feed.ETag, c.Feed.Modified = "", ""
@@ -637,7 +637,7 @@ func (s *Store) Remove(ctx context.Context, m mesh.MailboxID) error {
 	if err := s.d.Rows.Scan(in(m).box, func(k string, _ []byte) bool { keys = append(keys, k); return true }); err != nil {
 		return err
 	}
-	for some := range slices.Chunk(keys, changeAtOnce) {
+	for some := range slices.Chunk(keys, maxBatchChanges) {
 		if err := s.update(ctx, m, func(t *rows.Tx) error {
 			for _, k := range some {
 				t.Delete(k)

@@ -29,16 +29,16 @@ var (
 	year = freebusy.Interval{Start: now, End: now.AddDate(1, 0, 0)}
 )
 
-// office is a store whose people write to each other by mail.
+// office is a store whose users send each other mail.
 type office struct {
 	*testing.T
 	disk  *journaltest.Disk
 	rows  *rows.Store
 	s     *calendars.Store
 	mails []calendars.Mail // to be delivered
-	texts []string         // subjects of what stays mail
+	texts []string         // subjects of the messages that are delivered as mail
 	away  string
-	full  string // begins the addresses whose mail is not taken
+	full  string // prefix of the addresses whose mail is refused
 	later time.Duration
 	had   map[transport.MessageID]bool
 
@@ -61,7 +61,7 @@ func (nopCloser) Close() error { return nil }
 
 var people = map[string]mesh.MailboxID{"eva@x": {1}, "jan@x": {2}, "room@x": {3}, "anna@company.test": {5}, "david@company.test": {6}}
 
-// guests are n colleagues, who are in people from then on.
+// guests adds n colleagues to people.
 func guests(n int) (all []string) {
 	for i := range n {
 		a := fmt.Sprintf("guest%d@x", i)
@@ -125,7 +125,7 @@ func (w *office) open() {
 	})
 }
 
-// send has the store send what waits, to w.mails.
+// send submits the pending messages to w.mails.
 func (w *office) send() {
 	w.Helper()
 	if err := w.s.Send(w.Context()); err != nil && w.full == "" {
@@ -133,7 +133,7 @@ func (w *office) send() {
 	}
 }
 
-// post sends what waits, and delivers it until nothing is on its way.
+// post sends and delivers messages until none are pending.
 func (w *office) post() {
 	w.Helper()
 	for w.send(); len(w.mails) > 0; w.send() {
@@ -150,7 +150,7 @@ func (w *office) post() {
 
 func (w *office) deliver(m calendars.Mail) {
 	w.Helper()
-	if w.had[m.ID] { // the queue takes a message once
+	if w.had[m.ID] { // the queue accepts a message once
 		return
 	}
 	w.had[m.ID] = true
@@ -209,7 +209,7 @@ func (w *office) must(_ calendars.Written, err error) {
 	}
 }
 
-// all writes what somebody's calendar has, in short.
+// all returns a summary of a user's calendar.
 func (w *office) all(who string) (out []string) {
 	w.Helper()
 	err := w.s.Objects(people[who], "calendar", func(o *calendars.Object) bool {
@@ -247,7 +247,7 @@ func TestAMeetingWithAColleagueAndARoom(t *testing.T) {
 	w := newOffice(t)
 	w.must(w.write("eva@x", "1.ics", event("1", 10, "eva@x", "jan@x", "room@x")))
 	w.check("eva@x", "1 NEEDS-ACTION 1.0 NEEDS-ACTION 1.0")
-	w.disk.Crash(t) // what is to be sent stands with the event
+	w.disk.Crash(t) // pending messages are stored with the event
 	w.open()
 	w.post()
 	w.check("eva@x", "1 NEEDS-ACTION 1.2 ACCEPTED 2.0")
@@ -259,7 +259,7 @@ func TestAMeetingWithAColleagueAndARoom(t *testing.T) {
 	if l, err := w.s.Booked(people["room@x"], year); err != nil || len(l) != 1 || l[0].Title != "eva@x" {
 		t.Error(l, err)
 	}
-	if diff := cmp.Diff([]string{"jan@x: Invitation: Planning"}, w.texts); diff != "" { // answers and the room are silent
+	if diff := cmp.Diff([]string{"jan@x: Invitation: Planning"}, w.texts); diff != "" { // no mail for replies or the room
 		t.Error(diff)
 	}
 	in, _, _ := w.s.Changes(people["jan@x"], "inbox", 0)
@@ -274,7 +274,7 @@ func TestAMeetingWithAColleagueAndARoom(t *testing.T) {
 		t.Error(diff)
 	}
 
-	// A new title is no new question.
+	// A new title does not reset the replies.
 	w.must(w.write("jan@x", "2.ics", strings.Replace(event("2", 10, "jan@x", "room@x"), "Planning", "Plan", 1)))
 	w.post()
 	if len(w.texts) != 2 {
@@ -294,7 +294,7 @@ func TestAMeetingWithAColleagueAndARoom(t *testing.T) {
 	}
 }
 
-func TestAGroupIsInvitedOneByOne(t *testing.T) {
+func TestGroupIsExpandedToItsMembers(t *testing.T) {
 	w := newOffice(t)
 	w.must(w.write("eva@x", "1.ics", event("1", 10, "eva@x", "all@x")))
 	w.post()
@@ -302,7 +302,7 @@ func TestAGroupIsInvitedOneByOne(t *testing.T) {
 	w.check("eva@x", "1 NEEDS-ACTION 1.2")
 }
 
-func TestTheOrganiserHearsWhoIsNotInvited(t *testing.T) {
+func TestOrganizerIsNotifiedOfUndeliveredInvitations(t *testing.T) {
 	w := newOffice(t)
 	w.must(w.write("eva@x", "1.ics", event("1", 10, "eva@x", "typo@x")))
 	w.post()
@@ -312,7 +312,7 @@ func TestTheOrganiserHearsWhoIsNotInvited(t *testing.T) {
 	}
 }
 
-func TestARoomThatCannotAnswerNow(t *testing.T) {
+func TestUnreachableRoom(t *testing.T) {
 	w := newOffice(t)
 	w.away = "room@x"
 	w.must(w.write("eva@x", "1.ics", event("1", 10, "eva@x", "room@x")))
@@ -322,7 +322,7 @@ func TestARoomThatCannotAnswerNow(t *testing.T) {
 	}
 }
 
-func TestWhatAProgramWritesTwiceOrWrong(t *testing.T) {
+func TestRepeatedAndInvalidWrites(t *testing.T) {
 	w := newOffice(t)
 	out, err := w.write("eva@x", "1.ics", event("1", 10))
 	if err != nil || !out.Created || !out.Kept {
@@ -337,7 +337,7 @@ func TestWhatAProgramWritesTwiceOrWrong(t *testing.T) {
 			t.Errorf("taken: %s", s)
 		}
 	}
-	// Into another calendar: written there, deleted here. Nobody is told.
+	// A move to another calendar is a write there and a deletion here, and sends no notifications.
 	if err := w.s.Make(t.Context(), people["eva@x"], calendars.Collection{ID: "work", Kind: calendars.Calendar, Name: "Work"}); err != nil {
 		t.Fatal(err)
 	}
@@ -352,7 +352,7 @@ func TestWhatAProgramWritesTwiceOrWrong(t *testing.T) {
 	w.check("jan@x", "4 NEEDS-ACTION")
 }
 
-func TestAProgramSeesWhatChanged(t *testing.T) {
+func TestClientSeesChanges(t *testing.T) {
 	w := newOffice(t)
 	for _, n := range []string{"1", "2", "3"} {
 		w.must(w.write("eva@x", n, event(n, 10)))
@@ -385,7 +385,7 @@ func TestAProgramSeesWhatChanged(t *testing.T) {
 	w.check("eva@x")
 }
 
-// The names of what is removed are more than one record of the log holds.
+// The names of the removed objects exceed one log record.
 func TestALargeCalendarIsRemoved(t *testing.T) {
 	const events = 25_000
 	w := newOffice(t)
@@ -428,8 +428,8 @@ func TestALargeCalendarIsRemoved(t *testing.T) {
 	}
 }
 
-// A year later nobody has written anything, and busy times go on.
-func TestBusyTimesOfASeriesGoOn(t *testing.T) {
+// Busy times are extended a year later, although nothing was written.
+func TestBusyTimesOfASeriesAreExtended(t *testing.T) {
 	w := newOffice(t)
 	weekly := strings.Replace(event("1", 10), "END:VEVENT", "RRULE:FREQ=WEEKLY\r\nEND:VEVENT", 1)
 	for _, who := range []string{"eva@x", "jan@x"} {
@@ -460,7 +460,7 @@ func TestBusyTimesOfASeriesGoOn(t *testing.T) {
 	}
 }
 
-// BenchmarkBusyTimesOf20People is a month of people with 60 weekly events each.
+// BenchmarkBusyTimesOf20People queries a month for users with 60 weekly events each.
 func BenchmarkBusyTimesOf20People(b *testing.B) {
 	j := journaltest.NewDisk(b).Open(b)
 	r := rows.New(j, func() time.Time { return now })
@@ -492,7 +492,7 @@ func BenchmarkBusyTimesOf20People(b *testing.B) {
 	}
 }
 
-// copied is a copy of the rows at one moment, as a backup has them.
+// copied is a snapshot of the rows, as in a backup.
 type copied map[string][]byte
 
 func (c copied) Get(key string) ([]byte, error) { return c[key], nil }
@@ -505,7 +505,7 @@ func (c copied) Scan(prefix string, f func(string, []byte) bool) error {
 	return nil
 }
 
-func TestWhatWasDeletedComesBackBesideTheRestAndTellsNobody(t *testing.T) {
+func TestRestoreLostAddsCopiesWithoutNotifications(t *testing.T) {
 	w := newOffice(t)
 	eva := people["eva@x"]
 	contact := func(name, phone string) calendars.Write {
@@ -564,7 +564,7 @@ func TestWhatWasDeletedComesBackBesideTheRestAndTellsNobody(t *testing.T) {
 	if again, _ := restored(0); len(uids) != 4 || len(again) != 4 {
 		t.Error("restored twice:", uids, again)
 	}
-	// Whoever tidies up afterwards cancels nothing either.
+	// Deleting the restored copies sends no cancellations either.
 	for _, x := range uids {
 		c, name, _ := strings.Cut(x, "/")
 		w.must(w.s.Write(t.Context(), calendars.Write{Mailbox: eva, Collection: c, Name: name}))
@@ -572,8 +572,8 @@ func TestWhatWasDeletedComesBackBesideTheRestAndTellsNobody(t *testing.T) {
 	waits := 0
 	w.rows.Scan("calsend/", func(string, []byte) bool { waits++; return true })
 	if w.post(); waits > 0 {
-		t.Error("somebody was told")
+		t.Error("a notification was sent")
 	}
 	w.check("jan@x", "same NEEDS-ACTION", "deleted NEEDS-ACTION CANCELLED", "moved NEEDS-ACTION")
-	restored(4) // what was deleted from there can come back again
+	restored(4) // deleted copies can be restored again
 }

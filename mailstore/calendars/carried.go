@@ -2,17 +2,16 @@ package calendars
 
 import "posthouse/freebusy/ical"
 
-// A program changes a series from one date on by two writes: the series ends there, and another
-// one begins, with a UID of its own. The first write names that UID (schedule.CarriedOn). What the
-// series had from that date on is kept for the second one: so the guests' answers hold where the
-// time does, and people hear of one change, not of an end and an invitation. After a restart
-// between the two they are invited anew.
+// A client changes a series from one date on with two writes: it ends the series there, and creates another with a new
+// UID. The first write names that UID (schedule.CarriedOn). The removed occurrences are kept for the second write, so
+// that guests' replies stay valid if the time is unchanged, and guests get one update instead of a cancellation and an
+// invitation. After a restart between the two writes, they are invited again.
 
 // maxCarried bounds how many such series wait for their second write.
 const maxCarried = 100
 
 func (x *change) carryOn(uid string, rest *ical.Component) {
-	if rest == nil || len(rest.Events()) > maxCarried { // such a one costs more memory than it is worth
+	if rest == nil || len(rest.Events()) > maxCarried { // not worth the memory
 		return
 	}
 	x.mu.Lock()
@@ -23,11 +22,11 @@ func (x *change) carryOn(uid string, rest *ical.Component) {
 	x.carried[event{x.p.Mailbox, hash(uid)}] = rest
 }
 
-// carriedOn returns, once, what the new event with a UID had been under another one, or nil.
+// carriedOn returns and forgets the occurrences that a new event continues from another series, or nil.
 func (x *change) carriedOn(uid string) *ical.Component {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	e := event{x.p.Mailbox, hash(uid)}
-	defer delete(x.carried, e) // what is deleted and written again later is an invitation
+	defer delete(x.carried, e) // an event that is deleted and written again later is a new invitation
 	return x.carried[e]
 }

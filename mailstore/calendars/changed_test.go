@@ -13,7 +13,7 @@ import (
 	"posthouse/mailstore/mime"
 )
 
-// reads is what the last mail to somebody says to people, and about which meeting.
+// reads returns the text of the last message to a user, and the meeting that it concerns.
 func (w *office) reads(who string) (text string, m *schedule.Meeting) {
 	w.Helper()
 	for w.send(); len(w.mails) > 0; w.send() {
@@ -43,7 +43,7 @@ func (w *office) reads(who string) (text string, m *schedule.Meeting) {
 	return text, m
 }
 
-// data is what somebody's calendar has.
+// data returns the objects in a user's calendar.
 func (w *office) data(who string) (out []string) {
 	w.Helper()
 	if err := w.s.Objects(people[who], "calendar", func(o *calendars.Object) bool {
@@ -55,10 +55,10 @@ func (w *office) data(who string) (out []string) {
 	return out
 }
 
-func TestAMailSaysWhatHasChanged(t *testing.T) {
+func TestUpdateMailDescribesTheChange(t *testing.T) {
 	const monday, tuesday = "20270118T100000Z", "20270119T100000Z"
 	series := strings.Replace(event("1", 10, "eva@x", "jan@x"), "DURATION", "RRULE:FREQ=WEEKLY;COUNT=4\r\nDURATION", 1)
-	date := func(at, more string) string { // one date of the series apart
+	date := func(at, more string) string { // an exception to the series
 		one := strings.Replace(event("1", 10, "eva@x", "jan@x"), "DTSTART:20270111T100000Z", "RECURRENCE-ID:"+monday+"\r\nDTSTART:"+at+more, 1)
 		return strings.Replace(series, "END:VCALENDAR\r\n", one[strings.Index(one, "BEGIN:VEVENT"):], 1)
 	}
@@ -124,8 +124,8 @@ func TestAMailSaysWhatHasChanged(t *testing.T) {
 	}
 }
 
-// The organiser changes a weekly meeting from the third date on, as the browser calendar does.
-func TestASeriesIsCarriedOn(t *testing.T) {
+// The organizer changes a weekly meeting from the third date on, as the web calendar does.
+func TestSeriesIsSplitAtADate(t *testing.T) {
 	series := strings.Replace(event("1", 10, "eva@x", "jan@x", "room@x", "zora@else.net"), "DURATION",
 		"RRULE:FREQ=WEEKLY;COUNT=5\r\nDURATION", 1)
 	first := strings.Replace(series, "COUNT=5", "UNTIL=20270118T100000Z\r\nRELATED-TO;RELTYPE=NEXT:2", 1)
@@ -154,7 +154,7 @@ func TestASeriesIsCarriedOn(t *testing.T) {
 			}
 			w.post()
 			if n := strings.Count(strings.Join(w.texts, " "), "zora"); n != 2 {
-				t.Errorf("who is outside gets %q", w.texts)
+				t.Errorf("the external guest gets %q", w.texts)
 			}
 			for _, who := range []string{"eva@x", "jan@x"} {
 				for _, o := range w.all(who) {
@@ -177,11 +177,11 @@ func TestASeriesIsCarriedOn(t *testing.T) {
 	}
 }
 
-// Eva invites, and takes it back at once: who has not answered has nothing struck out.
-func TestAnInvitationIsTakenBack(t *testing.T) {
+// Eva invites and cancels immediately: a guest who has not replied is left with no canceled event.
+func TestInvitationIsWithdrawn(t *testing.T) {
 	invitation := part("REQUEST", event("1", 10, "eva@x", "jan@x"))
 	for name, x := range map[string]struct {
-		back   string // what she writes then
+		back   string // what she writes next
 		answer bool
 		later  time.Duration
 		want   []string
@@ -218,7 +218,7 @@ func TestAnInvitationIsTakenBack(t *testing.T) {
 }
 
 // Jan has removed a meeting from his calendar before Eva cancels it.
-func TestWhatWasRemovedAndThenCancelledCannotBeAnswered(t *testing.T) {
+func TestRemovedAndCanceledMeetingCannotBeAnswered(t *testing.T) {
 	w := newOffice(t)
 	invitation := part("REQUEST", event("1", 10, "eva@x", "jan@x"))
 	w.must(w.write("eva@x", "1.ics", event("1", 10, "eva@x", "jan@x")))

@@ -9,7 +9,7 @@ import (
 	"posthouse/mailstore/calendars"
 )
 
-func TestTheOrganiserReadsWhatIsSaidWithAnAnswer(t *testing.T) {
+func TestOrganizerSeesTheCommentOfAReply(t *testing.T) {
 	w := newOffice(t)
 	invitation := part("REQUEST", event("1", 10, "eva@x", "jan@x"))
 	w.must(w.write("eva@x", "1.ics", event("1", 10, "eva@x", "jan@x")))
@@ -47,7 +47,7 @@ func TestTheOrganiserReadsWhatIsSaidWithAnAnswer(t *testing.T) {
 	}
 }
 
-func TestACancellationSaysWhy(t *testing.T) {
+func TestCancellationIncludesItsReason(t *testing.T) {
 	w := newOffice(t)
 	w.must(w.write("eva@x", "1.ics", event("1", 10, "eva@x", "jan@x")))
 	w.post()
@@ -58,8 +58,8 @@ func TestACancellationSaysWhy(t *testing.T) {
 	}
 }
 
-// TestACommentOnOneDateOfASeriesStaysThere: the answer is that of the series.
-func TestACommentOnOneDateOfASeriesStaysThere(t *testing.T) {
+// The reply for the occurrence is the same as that for the series.
+func TestCommentAppliesOnlyToItsOccurrence(t *testing.T) {
 	w := newOffice(t)
 	series := strings.Replace(event("1", 10, "eva@x", "jan@x"), "DURATION", "RRULE:FREQ=WEEKLY;COUNT=4\r\nDURATION", 1)
 	w.must(w.write("eva@x", "1.ics", series))
@@ -77,7 +77,7 @@ func TestACommentOnOneDateOfASeriesStaysThere(t *testing.T) {
 	}
 	said(t, data, "I come at 11")
 
-	// It is a date of its own by now, and the answer is the same again.
+	// The occurrence is now an exception, and the reply is the same again.
 	if _, err := w.s.Reply(t.Context(), people["jan@x"], part("REQUEST", one), "ACCEPTED", "No, at 12"); err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestACommentOnOneDateOfASeriesStaysThere(t *testing.T) {
 	said(t, data, "No, at 12")
 }
 
-// said checks that jan@x has commented on the one date of a series that is apart, and on nothing else.
+// said checks that jan@x has commented on the series' only exception, and on nothing else.
 func said(t *testing.T, series *ical.Component, comment string) {
 	t.Helper()
 	for _, e := range series.Events() {

@@ -8,20 +8,19 @@ import (
 	"posthouse/mesh"
 )
 
-// Contacts come in hundreds when somebody changes from another program. Each transaction below
-// has as many as go into a record of the log.
+// A user who switches from another client imports hundreds of contacts. These limits keep each transaction within one
+// log record.
 const (
-	contactsAtOnce = 500
-	bytesAtOnce    = 4 << 20
+	maxBatchContacts = 500
+	maxBatchBytes    = 4 << 20
 )
 
-// AddContacts adds contacts to an address book. Of each it reads Name, UID and Data. One whose
-// UID or name is there stays out. It returns what it has added, also beside an error: ErrTooMany
-// when the address book is full.
+// AddContacts adds contacts to an address book, using their Name, UID and Data. It skips those whose UID or name
+// already exists. It returns the added ones even with an error, which is ErrTooMany if the address book is full.
 func (s *Store) AddContacts(ctx context.Context, m mesh.MailboxID, book string, all []*Object) (added []*Object, err error) {
 	for len(all) > 0 {
 		n, size := 0, 0
-		for n < min(len(all), contactsAtOnce) && (n == 0 || size+len(all[n].Data) <= bytesAtOnce) {
+		for n < min(len(all), maxBatchContacts) && (n == 0 || size+len(all[n].Data) <= maxBatchBytes) {
 			size += len(all[n].Data)
 			n++
 		}
@@ -69,10 +68,10 @@ func (s *Store) addContacts(t *rows.Tx, m mesh.MailboxID, book string, all []*Ob
 	return added, nil
 }
 
-// RemoveContacts removes contacts from an address book, but for those that were changed since
-// they were as given, and returns how many that were.
+// RemoveContacts removes contacts from an address book, except those that have changed since, and returns how many it
+// removed.
 func (s *Store) RemoveContacts(ctx context.Context, m mesh.MailboxID, book string, all []*Object) (n int, err error) {
-	for some := range slices.Chunk(all, contactsAtOnce) {
+	for some := range slices.Chunk(all, maxBatchContacts) {
 		removed := 0
 		if err := s.update(ctx, m, func(t *rows.Tx) error {
 			p, _ := s.d.Person(m)

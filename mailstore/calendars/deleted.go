@@ -9,13 +9,13 @@ import (
 	"posthouse/mesh"
 )
 
-// What somebody deletes, in whichever program, can be brought back for a while.
+// Deleted objects are recoverable for a while, whichever client deleted them.
 const (
 	KeptFor = 30 * 24 * time.Hour
-	maxKept = 500 // the last
+	maxKept = 500 // the most recent ones
 )
 
-// Deleted is an object that somebody has deleted.
+// Deleted is an object that a user has deleted.
 type Deleted struct {
 	Kind       Kind      `cbor:"1,keyasint"`
 	Collection string    `cbor:"2,keyasint"`
@@ -26,7 +26,7 @@ type Deleted struct {
 func (s space) deletions() string          { return s.box + "d" }
 func (s space) deleted(slot string) string { return s.box + "d/" + slot }
 
-// keepDeleted notes what is deleted, in the place of what was deleted maxKept times before.
+// keepDeleted stores a deleted object in a ring of maxKept slots.
 func (x *change) keepDeleted(c *Collection, o *Object) error {
 	n, _, err := get[uint64](x.t, x.space().deletions())
 	if err != nil || x.p.Room != nil {
@@ -37,7 +37,7 @@ func (x *change) keepDeleted(c *Collection, o *Object) error {
 	return nil
 }
 
-// forgetDeleted removes what was deleted too long ago.
+// forgetDeleted removes the deleted objects that have expired.
 func (x *change) forgetDeleted() error {
 	return scan(x.t, x.space().deleted(""), func(slot string, d Deleted) bool {
 		if x.now.Sub(d.At) > KeptFor {
@@ -47,7 +47,7 @@ func (x *change) forgetDeleted() error {
 	})
 }
 
-// Deleted returns what a person has deleted lately and does not have now, the last first.
+// Deleted returns the objects that a user deleted recently and does not have now, most recent first.
 func (s *Store) Deleted(m mesh.MailboxID, kind Kind) (all []Deleted, err error) {
 	cs, err := s.Collections(m)
 	if err != nil {
@@ -71,7 +71,7 @@ func (s *Store) Deleted(m mesh.MailboxID, kind Kind) (all []Deleted, err error) 
 	slices.SortStableFunc(all, func(a, b Deleted) int { return b.At.Compare(a.At) })
 	return slices.DeleteFunc(all, func(d Deleted) bool {
 		was := there[called(&d.Object)]
-		there[called(&d.Object)] = true // one that was deleted several times stands once
+		there[called(&d.Object)] = true // an object that was deleted several times is listed once
 		return was
 	}), err
 }

@@ -8,7 +8,7 @@ import (
 	"posthouse/mailstore/calendars"
 )
 
-func TestWhatIsDeletedIsKeptForAWhile(t *testing.T) {
+func TestDeletedObjectsAreRecoverable(t *testing.T) {
 	w := newOffice(t)
 	deleted := func(want ...string) {
 		t.Helper()

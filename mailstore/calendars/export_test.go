@@ -2,8 +2,8 @@ package calendars
 
 import "context"
 
-// Send does at once what Run does when there is something to send.
+// Send sends the pending messages immediately, as Run would.
 func (s *Store) Send(ctx context.Context) error { return s.send(ctx) }
 
-// WriteNews does at once what Run does some seconds after an answer.
+// WriteNews writes the pending replies immediately; Run does that after some seconds.
 func (s *Store) WriteNews(ctx context.Context) error { return s.writeNews(ctx) }

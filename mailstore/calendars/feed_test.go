@@ -12,7 +12,7 @@ import (
 	"posthouse/mailstore/rows"
 )
 
-// school is a file of the web with events, each "UID hour what".
+// school returns an Internet calendar with events of the form "UID hour title".
 func school(t *testing.T, dated string, events ...string) *ical.File {
 	t.Helper()
 	s := "BEGIN:VCALENDAR\r\nVERSION:2.0\r\n"
@@ -49,13 +49,13 @@ func (w *office) fill(want int, f *ical.File) {
 	}
 }
 
-func TestACalendarOfTheInternetFollowsItsFile(t *testing.T) {
+func TestFeedFollowsItsSource(t *testing.T) {
 	w, eva := newOffice(t), people["eva@x"]
 	w.must(w.write("eva@x", "own.ics", event("1", 10, "eva@x", "jan@x"))) // the school has it under the same UID
 	w.subscribe(true)
 	w.fill(3, school(t, "20270101T000000Z", "1 10 Lesson", "2 11 Trip", "3 12 Party"))
-	w.fill(0, school(t, "20270102T000000Z", "1 10 Lesson", "2 11 Trip", "3 12 Party")) // dated anew
-	w.fill(0, school(t, "20270102T000000Z", "a 10 Lesson", "b 11 Trip", "c 12 Party")) // named anew
+	w.fill(0, school(t, "20270102T000000Z", "1 10 Lesson", "2 11 Trip", "3 12 Party")) // new timestamps
+	w.fill(0, school(t, "20270102T000000Z", "a 10 Lesson", "b 11 Trip", "c 12 Party")) // new UIDs
 	w.fill(2, school(t, "20270102T000000Z", "1 10 Lesson", "2 14 Trip"))
 	texts := ""
 	w.s.Objects(eva, "school", func(o *calendars.Object) bool {
@@ -76,10 +76,10 @@ func TestACalendarOfTheInternetFollowsItsFile(t *testing.T) {
 	if _, err := w.s.Write(t.Context(), calendars.Write{Mailbox: eva, Collection: "school", Name: "x.ics",
 		Data: []byte(event("9", 10))}); !errors.Is(
 		err, calendars.ErrFeed) {
-		t.Errorf("somebody writes there: %v", err)
+		t.Errorf("write to a feed: %v", err)
 	}
 
-	// It takes time only when its reader wants that, and never that of an own event.
+	// A feed counts as busy time only if its subscriber wants that, and never replaces the time of the user's own event.
 	busy := func(want int) {
 		t.Helper()
 		if l, err := w.s.Busy(eva, year); err != nil || len(l) != want {
@@ -112,7 +112,7 @@ func TestACalendarOfTheInternetFollowsItsFile(t *testing.T) {
 	}
 }
 
-func TestACalendarOfTheInternetComesBackWithoutItsEvents(t *testing.T) {
+func TestFeedIsRestoredWithoutItsEvents(t *testing.T) {
 	w, eva := newOffice(t), people["eva@x"]
 	w.subscribe(true)
 	w.fill(1, school(t, "20270101T000000Z", "1 10 Lesson"))
@@ -141,11 +141,11 @@ func TestACalendarOfTheInternetComesBackWithoutItsEvents(t *testing.T) {
 	}
 }
 
-// firstFeed is a Feed as version 1 has written it.
+// firstFeed is a Feed as written by version 1.
 const firstFeed = "a801781c68747470733a2f2f7363686f6f6c2e6578616d706c652f612e696373026322312203647468" +
 	"656e041a6b2b4d80051a6b2b5b90061a6b2b5b900764676f6e65086e7363686f6f6c2e6578616d706c65"
 
-func TestTheFirstFormOfAFeedIsRead(t *testing.T) {
+func TestVersion1FeedIsReadable(t *testing.T) {
 	w, eva := newOffice(t), people["eva@x"]
 	w.subscribe(true)
 	row, err := hex.DecodeString(firstFeed)

@@ -53,12 +53,12 @@ func TestAnInvitationIsReadAndAnswered(t *testing.T) {
 	if w.accepted("eva@x", "1") != 2 || w.meeting("jan@x", invitation).Answer != "ACCEPTED" {
 		t.Errorf("after the answer: %v, %v", w.all("eva@x"), w.all("jan@x"))
 	}
-	w.reply("jan@x", invitation, "NEEDS-ACTION", "ACCEPTED") // it is taken back
+	w.reply("jan@x", invitation, "NEEDS-ACTION", "ACCEPTED") // the reply is withdrawn
 	if w.accepted("eva@x", "1") != 1 || w.meeting("jan@x", invitation).Answer != "NEEDS-ACTION" {
 		t.Errorf("after it was taken back: %v, %v", w.all("eva@x"), w.all("jan@x"))
 	}
 	if len(w.texts) != 0 {
-		t.Errorf("somebody reads %q", w.texts)
+		t.Errorf("unexpected mail %q", w.texts)
 	}
 
 	w.must(w.write("eva@x", "1.ics", event("1", 14, "eva@x", "jan@x", "room@x")))
@@ -76,7 +76,7 @@ func TestAnInvitationIsReadAndAnswered(t *testing.T) {
 	}
 }
 
-func TestWhatTheCalendarDoesNotHaveIsPutThereWithTheAnswer(t *testing.T) {
+func TestReplyAddsAMissingEventToTheCalendar(t *testing.T) {
 	const petra = "petra@else.net"
 	w := newOffice(t)
 	invitation := part("REQUEST", event("1", 10, petra, "jan@x"))
@@ -91,7 +91,7 @@ func TestWhatTheCalendarDoesNotHaveIsPutThereWithTheAnswer(t *testing.T) {
 		t.Fatalf("sent: %v", w.mails)
 	}
 	w.mails = nil
-	// Another time, from a sender who is not proven either: the answer to it takes it over.
+	// A new time from another unverified sender is adopted when the user replies to it.
 	later := part("REQUEST", strings.Replace(event("1", 15, petra, "jan@x"), "SUMMARY", "SEQUENCE:1\r\nSUMMARY", 1))
 	if x := w.meeting("jan@x", later); !x.Open || x.Start.Hour() != 15 {
 		t.Errorf("%+v", x)
@@ -102,11 +102,11 @@ func TestWhatTheCalendarDoesNotHaveIsPutThereWithTheAnswer(t *testing.T) {
 		t.Errorf("the first message: %+v", x)
 	}
 	if x := w.meeting("eva@x", invitation); x.Open || x.Answer != "" {
-		t.Errorf("who is not invited: %+v", x)
+		t.Errorf("uninvited user: %+v", x)
 	}
 }
 
-func TestADateThatWasAnsweredApartKeepsItsAnswer(t *testing.T) {
+func TestOccurrenceKeepsItsOwnReply(t *testing.T) {
 	w := newOffice(t)
 	series := strings.Replace(event("1", 10, "eva@x", "jan@x"), "DURATION", "RRULE:FREQ=WEEKLY;COUNT=4\r\nDURATION", 1)
 	w.must(w.write("eva@x", "1.ics", series))
@@ -126,7 +126,7 @@ func TestADateThatWasAnsweredApartKeepsItsAnswer(t *testing.T) {
 	}
 }
 
-func TestTheNotesOfAMeetingStandInTheText(t *testing.T) {
+func TestInvitationTextIncludesTheMeetingNotes(t *testing.T) {
 	w := newOffice(t)
 	w.must(w.write("eva@x", "1.ics",
 		strings.Replace(event("1", 10, "eva@x", "jan@x"), "SUMMARY", `DESCRIPTION:Bring the plans\, please.\nEva`+"\r\nSUMMARY", 1)))

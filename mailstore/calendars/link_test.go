@@ -24,7 +24,7 @@ func (w *office) publish(l calendars.Link) {
 	}
 }
 
-// published is what who has the link reads: the events with start and title.
+// published returns what the link shows: the events with their start and title.
 func (w *office) published() (events []string, text, version string) {
 	w.Helper()
 	x, err := w.s.Published(people["eva@x"], secret)
@@ -46,7 +46,7 @@ func (w *office) published() (events []string, text, version string) {
 	return events, string(data), x.Version
 }
 
-func TestWhoHasALinkReadsACalendar(t *testing.T) {
+func TestLinkGrantsReadAccess(t *testing.T) {
 	w, eva := newOffice(t), people["eva@x"]
 	one := func(uid string, hour int, more string) {
 		t.Helper()
@@ -88,7 +88,7 @@ func TestWhoHasALinkReadsACalendar(t *testing.T) {
 	}
 	one("new", 16, "")
 	if _, _, third := w.published(); third == second {
-		t.Error("a new event changes nothing for programs")
+		t.Error("a new event did not change the version")
 	}
 
 	all, err := w.s.Links(eva)
@@ -150,8 +150,8 @@ func TestALinkEndsWithItsCalendar(t *testing.T) {
 	}
 }
 
-// TestTimeZonesOfOneNameStayApart has two programs that call different zones the same.
-func TestTimeZonesOfOneNameStayApart(t *testing.T) {
+// Two clients use the same name for different time zones.
+func TestTimeZonesWithTheSameNameStaySeparate(t *testing.T) {
 	w := newOffice(t)
 	for uid, offset := range map[string]string{"a": "+0100", "b": "+0500", "c": "+0100"} {
 		w.must(w.write("eva@x", uid+".ics", "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VTIMEZONE\r\nTZID:Ours\r\nBEGIN:STANDARD\r\n"+
@@ -175,10 +175,10 @@ func TestTimeZonesOfOneNameStayApart(t *testing.T) {
 	}
 }
 
-// firstLink is a Link as version 1 has written it.
+// firstLink is a Link as written by version 1.
 const firstLink = "a4016863616c656e64617202f5036450657472041a6b2b4d80"
 
-func TestTheFirstFormOfALinkIsRead(t *testing.T) {
+func TestVersion1LinkIsReadable(t *testing.T) {
 	w, eva := newOffice(t), people["eva@x"]
 	row, err := hex.DecodeString(firstLink)
 	if err != nil {

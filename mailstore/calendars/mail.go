@@ -134,7 +134,7 @@ func person(name, address string) string {
 // invitation renders a scheduling message as mail (RFC 6047), with a text part and a calendar part.
 func (x *change) invitation(m schedule.Message, in Words) []byte {
 	e := m.Data.Events()[0]
-	subject, says := x.says(m, in)
+	subject, says := x.summarize(m, in)
 	const part = "posthouse-calendar"
 	var b bytes.Buffer
 	b.WriteString("Subject: " + mime.QEncoding.Encode("utf-8", subject) + "\r\n")

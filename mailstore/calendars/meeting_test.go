@@ -10,7 +10,7 @@ import (
 	"posthouse/mailstore/calendars"
 )
 
-// size is how many rows there are under a prefix, and the bytes of their values.
+// size returns the number of rows under a prefix, and the bytes of their values.
 func (w *office) size(prefix string) (n, bytes int) {
 	w.Helper()
 	if err := w.rows.Scan(prefix, func(_ string, v []byte) bool { n++; bytes += len(v); return true }); err != nil {
@@ -19,7 +19,7 @@ func (w *office) size(prefix string) (n, bytes int) {
 	return n, bytes
 }
 
-// accept has somebody accept the event with that UID, whose name in the calendar is found by it.
+// accept makes a user accept the event with a UID.
 func (w *office) accept(who, uid string) {
 	w.Helper()
 	var name, data string
@@ -51,7 +51,7 @@ func (w *office) accepted(who, uid string) (n int) {
 	return n
 }
 
-// revision counts the changes of a person's calendar.
+// revision counts the changes to a user's calendar.
 func (w *office) revision(who string) uint64 {
 	w.Helper()
 	c, err := w.s.Collection(people[who], "calendar")
@@ -61,7 +61,7 @@ func (w *office) revision(who string) uint64 {
 	return c.Rev
 }
 
-// A guest has the event open while another one answers, to all dates or to one of them.
+// A guest has the event open while another guest replies, to the series or to one occurrence.
 func TestAGuestMayAnswerAfterAnotherOne(t *testing.T) {
 	w := newOffice(t)
 	all := guests(2)
@@ -98,8 +98,8 @@ func TestAGuestMayAnswerAfterAnotherOne(t *testing.T) {
 	}
 }
 
-// Eva is free meanwhile, as she does not take part: the room is not.
-func TestARoomIsTakenByWhoIsFree(t *testing.T) {
+// Eva stays free because she does not attend, but the room is busy.
+func TestRoomIsBusyEvenIfTheOrganizerIsFree(t *testing.T) {
 	w := newOffice(t)
 	w.must(w.write("eva@x", "1.ics", strings.Replace(event("1", 10, "eva@x", "room@x"), "SUMMARY", "TRANSP:TRANSPARENT\r\nSUMMARY", 1)))
 	w.post()
@@ -113,7 +113,7 @@ func TestARoomIsTakenByWhoIsFree(t *testing.T) {
 	}
 }
 
-func TestFiveHundredPeopleAreInvited(t *testing.T) {
+func TestFiveHundredGuestsAreInvited(t *testing.T) {
 	w := newOffice(t)
 	all := guests(500)
 	w.must(w.write("eva@x", "1.ics", event("1", 10, append([]string{"eva@x"}, all...)...)))
@@ -121,7 +121,7 @@ func TestFiveHundredPeopleAreInvited(t *testing.T) {
 		t.Errorf("%d texts of %d bytes wait", n, bytes)
 	}
 	if n, _ := w.size("calto/"); n != 500 {
-		t.Errorf("%d people wait for it", n)
+		t.Errorf("%d recipients are pending", n)
 	}
 	w.disk.Crash(t)
 	w.open()
@@ -136,12 +136,12 @@ func TestFiveHundredPeopleAreInvited(t *testing.T) {
 		t.Errorf("the event was written %d times", r)
 	}
 	if len(w.texts) != 500 {
-		t.Errorf("%d people get a mail", len(w.texts))
+		t.Errorf("%d users got mail", len(w.texts))
 	}
 }
 
-// All of a meeting answer within some seconds.
-func TestAnswersAreWrittenTogether(t *testing.T) {
+// All guests of a meeting reply within seconds.
+func TestRepliesAreBatched(t *testing.T) {
 	for _, tt := range []struct {
 		name                string
 		guests, quiet, seen int
@@ -170,7 +170,7 @@ func TestAnswersAreWrittenTogether(t *testing.T) {
 			if n := w.revision("eva@x") - before; n != 1 {
 				t.Errorf("%d answers wrote the event %d times", len(replies), n)
 			}
-			w.disk.Crash(t) // answers that were taken are kept
+			w.disk.Crash(t) // accepted replies survive
 			w.open()
 			if err := w.s.Resume(people["eva@x"]); err != nil {
 				t.Fatal(err)
@@ -204,8 +204,8 @@ func TestAnswersAreWrittenTogether(t *testing.T) {
 	}
 }
 
-// The organiser's program writes the event while answers are gathered: none is lost.
-func TestTheOrganiserChangesTheTitleWhileAnswersCome(t *testing.T) {
+// The organizer's client writes the event while replies are being batched, and none is lost.
+func TestOrganizerChangesTheTitleWhileRepliesArrive(t *testing.T) {
 	w := newOffice(t)
 	all := guests(3)
 	invitation := event("1", 10, append([]string{"eva@x"}, all...)...)
@@ -231,7 +231,7 @@ func TestTheOrganiserChangesTheTitleWhileAnswersCome(t *testing.T) {
 	}
 }
 
-func TestAMessageThatIsNotTakenStopsNoOther(t *testing.T) {
+func TestRefusedMessageDoesNotBlockOthers(t *testing.T) {
 	w := newOffice(t)
 	w.full = "guest0@x"
 	w.must(w.write("eva@x", "1.ics", event("1", 10, append([]string{"eva@x"}, guests(3)...)...)))
@@ -251,7 +251,7 @@ func TestAMessageThatIsNotTakenStopsNoOther(t *testing.T) {
 	w.check("guest0@x", "1 NEEDS-ACTION NEEDS-ACTION NEEDS-ACTION", "2 NEEDS-ACTION")
 }
 
-func TestManyMessagesThatAreNotTakenStopNoOther(t *testing.T) {
+func TestManyRefusedMessagesDoNotBlockOthers(t *testing.T) {
 	w := newOffice(t)
 	w.full = "guest"
 	w.must(w.write("eva@x", "1.ics", event("1", 10, append([]string{"eva@x"}, guests(1100)...)...)))
@@ -270,8 +270,8 @@ func TestManyMessagesThatAreNotTakenStopNoOther(t *testing.T) {
 	}
 }
 
-// A program that knows a shared calendar gets its private events again when somebody else
-// may write, however large they are together.
+// When write access changes, a client that has synced a shared calendar gets its private events again, whatever their
+// total size.
 func TestALargeCalendarIsShared(t *testing.T) {
 	w := newOffice(t)
 	text := "CLASS:PUBLIC\r\nDESCRIPTION:" + strings.Repeat("x", 900_000) + "\r\nEND:VEVENT"

@@ -9,7 +9,7 @@ import (
 	"posthouse/mailstore/rows"
 )
 
-func TestACalendarIsShownAsBeforeWhenTheMailboxIsSharedNoMore(t *testing.T) {
+func TestUnsharingAMailboxRestoresItsCalendarShares(t *testing.T) {
 	w, eva, jan, anna := newOffice(t), people["eva@x"], people["jan@x"].String(), people["anna@company.test"].String()
 	own, members := map[string]bool{jan: false}, map[string]bool{anna: true}
 	must := func(err error) {
@@ -34,7 +34,7 @@ func TestACalendarIsShownAsBeforeWhenTheMailboxIsSharedNoMore(t *testing.T) {
 	show(nil, own)
 	show(members, members)
 
-	// As the first version has written it.
+	// As written by the first version.
 	must(w.rows.Update(context.Background(), "test", func(tx *rows.Tx) error {
 		tx.Put("cal/"+eva.String()+"/k/"+calendars.DefaultCalendar, append([]byte{0xa1, 0x78, byte(len(jan))}, jan+"\xf5"...))
 		return nil

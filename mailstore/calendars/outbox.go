@@ -124,7 +124,7 @@ const sendBatchSize = 500
 type waiting struct {
 	Mail
 	key, order string
-	letter     string // has the text; "": Mail has it
+	letter     string // name of the shared text; "" if Mail has the text
 }
 
 // mailbox returns the ID of the sender's mailbox, in hex.
@@ -163,7 +163,7 @@ func (s *Store) send(ctx context.Context) error {
 	}
 }
 
-// waiting returns the next messages after one, in the order in which they were written.
+// waiting returns the next messages after the given position, in the order in which they were written.
 func (s *Store) waiting(after string) ([]waiting, error) {
 	var ms []waiting
 	var bad error

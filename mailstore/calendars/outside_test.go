@@ -13,7 +13,7 @@ import (
 	"posthouse/mailstore/mime"
 )
 
-// file reads an input that programs have sent.
+// file reads an input that a real client sent.
 func (w *office) file(name string) string {
 	w.Helper()
 	b, err := os.ReadFile(filepath.Join("testdata", name))
@@ -23,8 +23,8 @@ func (w *office) file(name string) string {
 	return string(b)
 }
 
-// arrives has somebody get a message, and reports whether it is for the calendar only. From
-// outside, proven are the addresses in whose name it was sent for certain.
+// arrives delivers a message to a user, and reports whether it is only for the calendar. For external mail, proven
+// lists the verified sender addresses.
 func (w *office) arrives(to, returned, mail string, known bool, proven ...string) (silent bool) {
 	w.Helper()
 	st, err := mime.Parse(strings.NewReader(mail), int64(len(mail)))
@@ -53,7 +53,7 @@ func TestAnOutsidersInvitationIsAnsweredInTheCalendar(t *testing.T) {
 	w.check("room@x")
 	for range 2 { // a repeated delivery
 		if w.arrives("jan@x", petra, letter("REQUEST"), false, petra) {
-			t.Error("nobody reads the mail")
+			t.Error("the message was not delivered as mail")
 		}
 	}
 	w.check("jan@x", "1 NEEDS-ACTION")
@@ -72,7 +72,7 @@ func TestAnOutsidersInvitationIsAnsweredInTheCalendar(t *testing.T) {
 	w.check("jan@x", "1 ACCEPTED CANCELLED")
 }
 
-func TestAnAnswerByMailStandsInBothCalendars(t *testing.T) {
+func TestReplyByMailUpdatesBothCalendars(t *testing.T) {
 	w := newOffice(t)
 	w.must(w.write("eva@x", "1.ics", event("1", 10, "eva@x", "jan@x")))
 	w.post()
@@ -95,19 +95,19 @@ func TestAnAnswerByMailStandsInBothCalendars(t *testing.T) {
 	if !w.arrives("eva@x", "jan@x", mail, true) || w.accepted("eva@x", "1") != 1 {
 		t.Error("the organiser's calendar does not have it")
 	}
-	w.accept("jan@x", "1") // the calendar program says the same
+	w.accept("jan@x", "1") // the calendar client sends the same reply
 	w.send()
 	if len(w.mails) != 0 {
 		t.Errorf("the organiser hears it again: %s", w.mails[0].Text)
 	}
 }
 
-// Who keeps the calendar on the computer invites by mail, and gets the answer as mail.
-func TestAnInvitationByMailFromWhoHasNoCalendarHere(t *testing.T) {
+// A user with a local calendar invites by mail, and gets the reply as mail.
+func TestInvitationByMailFromAUserWithoutACalendar(t *testing.T) {
 	const anna, david = "anna@company.test", "david@company.test"
 	w := newOffice(t)
 	if w.arrives(david, anna, w.file("invitation-by-mail.eml"), true) {
-		t.Error("nobody reads the invitation")
+		t.Error("the invitation was not delivered as mail")
 	}
 	w.check(david, "by-mail@company.test NEEDS-ACTION")
 	w.accept(david, "by-mail@company.test")
@@ -118,7 +118,7 @@ func TestAnInvitationByMailFromWhoHasNoCalendarHere(t *testing.T) {
 	w.check(anna)
 }
 
-func TestAnswersThatProgramsOutsideSend(t *testing.T) {
+func TestRepliesFromExternalClients(t *testing.T) {
 	const anna, uid = "anna@company.test", "meeting@company.test"
 	for name, x := range map[string]struct {
 		returned           string
@@ -151,9 +151,9 @@ func TestAnswersThatProgramsOutsideSend(t *testing.T) {
 	}
 }
 
-// Thunderbird asks for the calendar every half hour. Who accepts a new mail before that has it
-// write the event anew, and say that it tells the organiser, which it does not.
-func TestAProgramThatHasNotHeardOfTheEventAcceptsIt(t *testing.T) {
+// Thunderbird syncs every half hour. If the user accepts a new invitation before that, it writes the event as new and
+// claims to notify the organizer, but does not.
+func TestClientAcceptsAnEventBeforeSyncingIt(t *testing.T) {
 	w := newOffice(t)
 	w.must(w.write("eva@x", "1.ics", event("1", 10, "eva@x", "jan@x")))
 	w.post()
@@ -175,7 +175,7 @@ func TestAProgramThatHasNotHeardOfTheEventAcceptsIt(t *testing.T) {
 		t.Errorf("the organiser has %d answers", n)
 	}
 	if _, gone, err := w.s.Changes(people["jan@x"], "calendar", 1); err != nil || len(gone) != 1 {
-		t.Errorf("other programs hear of %d that are gone, %v", len(gone), err)
+		t.Errorf("other clients see %d removals, %v", len(gone), err)
 	}
 	w.must(w.write("eva@x", "1.ics", strings.Replace(event("1", 12, "eva@x", "jan@x"), "Planning", "Plan", 1)))
 	w.post()
@@ -195,7 +195,7 @@ func TestAProgramThatHasNotHeardOfTheEventAcceptsIt(t *testing.T) {
 		t.Errorf("the organiser has %d answers to the second", n)
 	}
 
-	var conflict *calendars.ConflictError // a second time it is a mistake
+	var conflict *calendars.ConflictError // the second time it is an error
 	if _, err := w.write("jan@x", "again.ics", accepted); !errors.As(err, &conflict) || conflict.Name != "of-thunderbird.ics" {
 		t.Error(err)
 	}

@@ -14,9 +14,8 @@ import (
 	"posthouse/mesh"
 )
 
-// Restore adds what a person had in other rows, such as those of a backup, and what is
-// not here, and returns how many objects that were. What has been changed or deleted here
-// stays as it is, and nobody is told. then is the mailbox that the person had there.
+// Restore adds the user's objects that exist in from, such as a backup, but not here, and returns their number. Local
+// changes and deletions are kept, and no notifications are sent. then is the user's mailbox in from.
 func (s *Store) Restore(ctx context.Context, m mesh.MailboxID, from rows.Reader, then mesh.MailboxID) (n int, err error) {
 	p, ok := s.d.Person(m)
 	if !ok {
@@ -113,8 +112,8 @@ func (x *change) restoreFormerOrganizers(from rows.Reader, then mesh.MailboxID, 
 	return err
 }
 
-// restoreFeed brings back that a calendar is read from the Internet, not what was in it: that is
-// read anew. One that was removed here stays so.
+// restoreFeed restores a subscription to an Internet calendar, unless it was removed here. Its events are fetched
+// again.
 func (s *Store) restoreFeed(ctx context.Context, m mesh.MailboxID, c Collection) error {
 	removed := false
 	if err := s.d.Rows.Scan(in(m).gone(c.ID, ""), func(string, []byte) bool { removed = true; return false }); err != nil || removed {
@@ -136,7 +135,7 @@ func (x *change) restore(was Collection, o Object) (added bool, err error) {
 	}
 	if !ok {
 		c = was
-		c.Rev, c.Objects = was.Rev+1, 0 // programs have seen the numbers before
+		c.Rev, c.Objects = was.Rev+1, 0 // clients have seen the earlier revisions
 	}
 	for _, key := range []string{x.space().object(c.ID, o.Name), x.space().gone(c.ID, o.Name)} {
 		if b, err := x.t.Get(key); err != nil || b != nil {
@@ -145,8 +144,8 @@ func (x *change) restore(was Collection, o Object) (added bool, err error) {
 	}
 	if c.Kind == Contacts {
 		var here *ConflictError
-		if err := x.free(&c, o.UID, o.Name); errors.As(err, &here) {
-			return false, nil // under another name
+		if err := x.checkUIDIsFree(&c, o.UID, o.Name); errors.As(err, &here) {
+			return false, nil // it exists under another name
 		} else if err != nil {
 			return false, err
 		}
@@ -175,11 +174,9 @@ const (
 	restoredName     = "Restored"
 )
 
-// RestoreLost puts what a person had in other rows, and does not have here as it was then,
-// into a calendar and an address book called "Restored", and returns how many objects that
-// were. These are copies: they keep nobody busy, and the server invites nobody by them and
-// answers nobody, also when they are changed or deleted. then is the mailbox that the person
-// had there.
+// RestoreLost copies the user's objects in from that are missing or different here into a calendar and an address book
+// named "Restored", and returns their number. The copies do not count as busy time, and never cause invitations or
+// replies, even when they are changed or deleted. then is the user's mailbox in from.
 func (s *Store) RestoreLost(ctx context.Context, m mesh.MailboxID, from rows.Reader, then mesh.MailboxID) (n int, err error) {
 	p, ok := s.d.Person(m)
 	if !ok {
@@ -209,7 +206,7 @@ func (s *Store) RestoreLost(ctx context.Context, m mesh.MailboxID, from rows.Rea
 		if b, err := from.Get(in(then).feed(c.ID)); err != nil {
 			return n, err
 		} else if b != nil {
-			continue // the Internet has it
+			continue // a feed can be fetched again
 		}
 		var lost []Object
 		if err := scan(from, in(then).object(c.ID, ""), func(_ string, o Object) bool {
@@ -299,8 +296,8 @@ func detachCopy(kind Kind, o *Object, isUIDTaken bool) (*ical.Component, error) 
 	return data, nil
 }
 
-// content names what an object says to people: not how often it was written, by which
-// program, and who has answered.
+// content returns a digest of an object's meaningful content, ignoring its revision, the client that wrote it, and
+// replies.
 func content(kind Kind, data []byte) string {
 	if kind == Contacts {
 		return "contact " + hash(string(vcardWithout(data, "UID", "REV", "PRODID")))
@@ -313,13 +310,13 @@ func content(kind Kind, data []byte) string {
 	for _, e := range o.Events() {
 		e.Del("UID", "DTSTAMP", "CREATED", "LAST-MODIFIED", "SEQUENCE", "ORGANIZER", "ATTENDEE", "REQUEST-STATUS", "X-MOZ-GENERATION",
 			"X-MOZ-LASTACK")
-		e.Sub = nil // alarms, in which programs note that they rang
+		e.Sub = nil // alarms, in which clients record that they have fired
 		b.Write(e.Bytes())
 	}
 	return "event " + hash(b.String())
 }
 
-// vcardWithout leaves some properties of a contact out, with the lines that go on with them.
+// vcardWithout removes the named properties from a contact, including their continuation lines.
 func vcardWithout(data []byte, names ...string) (out []byte) {
 	skip := false
 	for line := range bytes.Lines(data) {

@@ -82,7 +82,7 @@ func TestRestoredMeetingStillNamesItsFormerOrganizer(t *testing.T) {
 		c.write("e", "1.ics", event("1", 10, "eva@x", "jan@x", "room@x"))
 		c.settle()
 	}
-	// The new organizer's office is lost before the guest and the room hear of the transfer.
+	// The new organizer's office is lost before the guest and the room are notified of the transfer.
 	backup.transfer("e", "o")
 	backup.settle()
 	_, err := live.store.Restore(t.Context(), mailboxOf("o"), backup.rows, mailboxOf("o"))

@@ -160,7 +160,7 @@ func (s *Store) forgetLedgers(ctx context.Context, m mesh.MailboxID) error {
 			if err != nil {
 				return err
 			}
-			if at == nil && deleted < changeAtOnce {
+			if at == nil && deleted < maxBatchChanges {
 				t.Delete(in(m).box + "q/" + id)
 				deleted++
 			}

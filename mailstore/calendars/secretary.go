@@ -9,29 +9,29 @@ import (
 	"posthouse/mesh"
 )
 
-// A secretary writes a meeting into the calendar of somebody else, and is named as its
-// organiser. The meeting stands in that calendar alone. Others are told in the name of the
-// secretary, to whom they answer; the secretary's home passes the answers on to the calendar.
+// A secretary writes a meeting into another user's calendar and is named as its organizer. The meeting is stored only
+// in that calendar. Invitations are sent in the secretary's name, and the secretary's home office forwards the replies
+// to the calendar.
 
-// secretary is who organises a meeting in the calendar of somebody else.
+// secretary is the organizer of a meeting in another user's calendar.
 type secretary struct {
 	Address string `cbor:"1,keyasint"`
 	Name    string `cbor:"2,keyasint"`
 }
 
-// meetingAt is in whose calendar somebody's meeting stands.
+// meetingAt identifies the calendar that holds a secretary's meeting.
 type meetingAt struct {
 	Owner string `cbor:"1,keyasint"` // main address
 }
 
-// NameError says why nobody can be invited in the name of who writes.
+// NameError explains why invitations cannot be sent in the writer's name.
 type NameError struct{ Reason string }
 
 func (e *NameError) Error() string { return e.Reason }
 
-// OrganisedAt notes that answers to a person's meeting belong into the calendar of owner, an
-// address. It reports false when the person has the meeting too: then that is where they belong.
-func (s *Store) OrganisedAt(ctx context.Context, m mesh.MailboxID, uid, owner string) (noted bool, err error) {
+// OrganizedAt records that replies to a user's meeting belong in the calendar of owner, an address. It returns false if
+// the user has the meeting too, because the replies then belong there.
+func (s *Store) OrganizedAt(ctx context.Context, m mesh.MailboxID, uid, owner string) (noted bool, err error) {
 	err = s.update(ctx, m, func(t *rows.Tx) error {
 		if b, err := t.Get(in(m).uid("u", uid)); err != nil || b != nil {
 			return err
@@ -46,15 +46,15 @@ func (s *Store) OrganisedAt(ctx context.Context, m mesh.MailboxID, uid, owner st
 	return noted && err == nil, err
 }
 
-// organisedBy notes who organises what is written, data, when that is not the owner of the
-// calendar. by is the secretary who writes it, or nobody; old is what was there.
-func (x *change) organisedBy(by Member, uid string, old, data *ical.Component) error {
+// recordOrganizer records the organizer of data if that is not the calendar's owner. by is the secretary who writes it,
+// or zero, and old is the previous version.
+func (x *change) recordOrganizer(by Member, uid string, old, data *ical.Component) error {
 	key := x.space().uid("w", uid)
 	had, ok, err := get[secretary](x.t, key)
 	if err != nil || x.p.Room != nil {
 		return err
 	}
-	// The owner's copy of an invitation stays one, whoever writes there.
+	// The owner's copy of an invitation remains a copy, whoever writes it.
 	if by.Address != "" && (ok || old == nil || !invites(old, x.p.Mine)) {
 		if why := x.d.CannotName(by.Address); why != "" {
 			return &NameError{why}
@@ -63,7 +63,7 @@ func (x *change) organisedBy(by Member, uid string, old, data *ical.Component) e
 		return nil
 	}
 	if ok && x.d.Main(ical.Address(data.Events()[0].Get("ORGANIZER"))) != x.d.Main(had.Address) {
-		x.t.Delete(key) // somebody else organises it from now on
+		x.t.Delete(key) // it has another organizer now
 	}
 	return nil
 }
@@ -77,9 +77,9 @@ func invites(o *ical.Component, who func(address string) bool) bool {
 	return false
 }
 
-// inName has the change act in the name of the secretary, if the event has one. The owner of
-// the calendar needs no invitation to what stands in it.
-func (x *change) inName(uid string) error {
+// actAsSecretary makes the change act in the name of the event's secretary, if it has one. The calendar's owner needs
+// no invitation.
+func (x *change) actAsSecretary(uid string) error {
 	by, ok, err := get[secretary](x.t, x.space().uid("w", uid))
 	if err != nil || !ok || x.owner != nil {
 		return err
@@ -91,9 +91,9 @@ func (x *change) inName(uid string) error {
 	return nil
 }
 
-// passOn returns the message that hands an answer to a meeting in a colleague's calendar on to
-// it; nil for anything else.
-func (x *change) passOn(uid string, data *ical.Component, from Sender) ([]schedule.Message, error) {
+// forwardReply returns the message that forwards a reply to the colleague whose calendar holds the meeting. It returns
+// nil for other messages.
+func (x *change) forwardReply(uid string, data *ical.Component, from Sender) ([]schedule.Message, error) {
 	at, ok, err := get[meetingAt](x.t, x.space().uid("m", uid))
 	if err != nil || !ok || method(data) != "REPLY" {
 		return nil, err

@@ -55,8 +55,8 @@ func title(in Words, e *ical.Component) string {
 	return cmp.Or(oneLine(e.Get("SUMMARY").Text()), in.T("(no title)"))
 }
 
-// says returns the subject of a message about a meeting, and its first sentence.
-func (x *change) says(m schedule.Message, in Words) (subject, text string) {
+// summarize returns the subject and the first sentence of a message about a meeting.
+func (x *change) summarize(m schedule.Message, in Words) (subject, text string) {
 	e := m.Data.Events()[0]
 	what := title(in, e)
 	switch {

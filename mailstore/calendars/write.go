@@ -29,9 +29,9 @@ type Write struct {
 	Colleague mesh.MailboxID
 	// Check is called with the stored object, or nil, before anything is changed. Its error aborts the write.
 	Check func(*Object) error
-	// Organiser is set if a colleague writes a meeting into another user's calendar as its organizer.
-	// Replies may then arrive at that colleague's home.
-	Organiser Member
+	// Organizer is set if a colleague writes a meeting into another user's calendar as its organizer. Replies may then
+	// arrive at that colleague's home.
+	Organizer Member
 	// Quiet deletes an invitation without declining it (Schedule-Reply: F).
 	Quiet bool
 	// Comment is sent with the resulting reply or cancellation, if any. For CommentOn, see schedule.Calendar.
@@ -132,7 +132,7 @@ func (x *change) space() space { return in(x.p.Mailbox) }
 
 // who returns the schedule.Calendar for a change to the object with a UID.
 func (x *change) who(uid string) (*schedule.Calendar, error) {
-	if err := x.inName(uid); err != nil {
+	if err := x.actAsSecretary(uid); err != nil {
 		return nil, err
 	}
 	v, _, err := get[seen](x.t, x.space().uid("s", uid))
@@ -179,7 +179,7 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 	o := &Object{Name: w.Name, UID: w.UID, Data: ical.Clean(w.Data)}
 	asItCame := len(o.Data) == len(w.Data)
 	if c.Kind == Contacts {
-		if err := x.free(c, o.UID, w.Name); err != nil {
+		if err := x.checkUIDIsFree(c, o.UID, w.Name); err != nil {
 			return out, err
 		}
 		x.store(c, before, o)
@@ -229,7 +229,7 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 	if err := cmp.Or(x.applyPending(uid, old, data), x.deleteIfPresent(x.space().uid("r", uid))); err != nil {
 		return out, err
 	}
-	if err := x.organisedBy(w.Organiser, uid, old, data); err != nil {
+	if err := x.recordOrganizer(w.Organizer, uid, old, data); err != nil {
 		return out, err
 	}
 	who, err := x.who(uid)
@@ -332,8 +332,8 @@ func invitees(o *ical.Component) (all []*ical.Property) {
 	return all
 }
 
-// free refuses a second contact with one UID.
-func (x *change) free(c *Collection, uid, name string) error {
+// checkUIDIsFree refuses a second contact with the same UID.
+func (x *change) checkUIDIsFree(c *Collection, uid, name string) error {
 	var at string
 	err := scan(x.t, x.space().object(c.ID, ""), func(_ string, o Object) bool {
 		if o.UID == uid && o.Name != name {
@@ -374,7 +374,7 @@ func (x *change) busy(c *Collection, o *Object, data *ical.Component) {
 		me = x.owner
 	}
 	if !c.Free {
-		// A rule that is not expanded leaves what is known of it: the rest is unknown.
+		// If the recurrence cannot be fully expanded, the rest of its busy time is unknown.
 		busy, _ := data.Busy(x.now, x.timeZone(x.p, c), me)
 		if x.p.Room != nil && schedule.IsRecurring(data) {
 			// After a rollback, the older release books by these times alone, and may not recompute them for a long time.
@@ -421,7 +421,7 @@ func (x *change) delete(c *Collection, o *Object, quiet bool) error {
 	}
 	moved := at.Collection != c.ID || at.Name != o.Name
 	if err := x.drop(c, o); err != nil || moved {
-		return err // it lives on in another calendar
+		return err // it still exists in another calendar
 	}
 	if err := x.keepDeleted(c, o); err != nil {
 		return err
@@ -476,7 +476,7 @@ func (s *Store) Invite(ctx context.Context, m mesh.MailboxID, data *ical.Compone
 			return x.book(who, uid, old, data, from, known)
 		}
 		if old == nil {
-			if ms, err := x.passOn(uid, data, from); err != nil || ms != nil {
+			if ms, err := x.forwardReply(uid, data, from); err != nil || ms != nil {
 				return schedule.Received{Applied: true, Tell: ms}, err
 			}
 		}
@@ -585,7 +585,7 @@ func (s *Store) apply(ctx context.Context, m mesh.MailboxID, data *ical.Componen
 	return applied, err
 }
 
-// arrivedAs is the name of an object that has come by mail.
+// arrivedAs returns the name for an object that arrived by mail.
 func arrivedAs(uid string) string { return hash(uid) + ".ics" }
 
 // errNothing ends a transaction that changes nothing.
@@ -610,7 +610,7 @@ func (x *change) received(at place, uid string, before *Object, r schedule.Recei
 		return x.drop(&c, before)
 	}
 	if before == nil && c.Objects >= MaxObjects {
-		return errNothing // it is mail only
+		return errNothing // it is delivered only as mail
 	}
 	o := &Object{Name: at.Name, UID: uid, Data: r.Object.Bytes(), ScheduleTag: c.Rev + 1}
 	if before != nil && answers {
