@@ -13,18 +13,18 @@ import (
 	"posthouse/mesh"
 )
 
-// File is when the person of a mailbox is busy, as a file for programs that read one.
+// File returns a user's busy times as an iCalendar file, for clients that fetch one.
 func (s *Server) File(m mesh.MailboxID) []byte {
 	now := s.d.Now()
 	i := freebusy.Interval{Start: now.Add(-7 * 24 * time.Hour), End: now.Add(90 * 24 * time.Hour)}
 	return s.freeBusy(s.d.FreeBusy(m, i), i, nil).Bytes()
 }
 
-// maxAsked bounds the people whom one request asks about.
+// maxAsked bounds the attendees in one free/busy request.
 const maxAsked = 500
 
-// freeBusy writes when somebody is taken as a VFREEBUSY. What is beyond the known time
-// is neither free nor busy: it is BUSY-TENTATIVE, so that nobody relies on it.
+// freeBusy returns a user's busy times as a VFREEBUSY. Time beyond the known range is BUSY-TENTATIVE, so that it is not
+// taken for free.
 func (s *Server) freeBusy(f FreeBusy, i freebusy.Interval, more []*ical.Property) *ical.Component {
 	c := &ical.Component{Name: "VFREEBUSY", Props: more}
 	c.Set("DTSTAMP", ical.UTC(s.d.Now()))
@@ -46,7 +46,7 @@ func (s *Server) freeBusy(f FreeBusy, i freebusy.Interval, more []*ical.Property
 	return ical.New("", c)
 }
 
-// askFreeBusy answers who is free: a POST to the outbox (RFC 6638 section 5).
+// askFreeBusy handles a free/busy request, which is a POST to the outbox (RFC 6638 section 5).
 func (s *Server) askFreeBusy(me Principal, w http.ResponseWriter, r *http.Request) error {
 	bad := refuse(http.StatusForbidden, "<c:valid-calendar-data/>")
 	data, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxObject))
@@ -79,7 +79,7 @@ func (s *Server) askFreeBusy(me Principal, w http.ResponseWriter, r *http.Reques
 			fmt.Fprintf(w, "<c:request-status>5.1;The limit is %d attendees per request</c:request-status></c:response>", maxAsked)
 			continue
 		}
-		f, err := s.about(ical.Address(a), i)
+		f, err := s.attendeeFreeBusy(ical.Address(a), i)
 		if err != nil {
 			fmt.Fprint(w, "<c:request-status>", err, "</c:request-status></c:response>")
 			continue
@@ -93,14 +93,14 @@ func (s *Server) askFreeBusy(me Principal, w http.ResponseWriter, r *http.Reques
 	return nil
 }
 
-// about returns what is known of an attendee; the error is a request status.
-func (s *Server) about(address string, i freebusy.Interval) (FreeBusy, error) {
+// attendeeFreeBusy returns an attendee's busy times. The error is a request status.
+func (s *Server) attendeeFreeBusy(address string, i freebusy.Interval) (FreeBusy, error) {
 	p, ok := s.d.Find(strings.ToLower(address))
 	if !ok || p.Mailbox.IsZero() {
 		return FreeBusy{}, errors.New("3.7;Invalid calendar user")
 	}
 	f := s.d.FreeBusy(p.Mailbox, i)
-	if f.Until.IsZero() { // programs then show "no information"
+	if f.Until.IsZero() { // clients then show "no information"
 		return f, errors.New("5.1;Service unavailable")
 	}
 	return f, nil

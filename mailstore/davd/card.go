@@ -94,7 +94,7 @@ func Version3(data []byte) []byte {
 var names3 = map[string]string{"GENDER": "X-GENDER", "ANNIVERSARY": "X-ANNIVERSARY",
 	"KIND": "X-ADDRESSBOOKSERVER-KIND", "MEMBER": "X-ADDRESSBOOKSERVER-MEMBER"}
 
-// values3 are properties whose values vCard 3.0 writes in another way.
+// values3 are the properties whose values have another format in vCard 3.0.
 var values3 = []string{"TEL", "BDAY", "PHOTO", "LOGO", "SOUND", "KEY"}
 
 // param4 reports whether only vCard 4.0 has a parameter in this form.
@@ -102,7 +102,7 @@ func param4(x ical.Param) bool {
 	return x.Name == "PREF" || x.Name == "TYPE" && slices.ContainsFunc(x.Values, func(v string) bool { return strings.Contains(v, ",") })
 }
 
-// property3 returns a property of vCard 4.0 as vCard 3.0 has it: p itself if that is the same.
+// property3 converts a vCard 4.0 property to 3.0. It returns p itself if nothing changes.
 func property3(p *ical.Property) *ical.Property {
 	group, name := "", p.Name
 	if i := strings.IndexByte(name, '.'); i >= 0 {

@@ -44,7 +44,7 @@ N:;Petra Malá;;;
 END:VCARD
 `
 
-func TestContactsAreVCard3ForWhoDoesNotAskFor4(t *testing.T) {
+func TestContactsAreVCard3UnlessTheClientAsksFor4(t *testing.T) {
 	s := newServer(t)
 	at := book + "contacts/7.vcf"
 	if code, body, _ := s.do(eva, "PUT", at, phone); code != 201 {
@@ -70,7 +70,7 @@ func TestContactsAreVCard3ForWhoDoesNotAskFor4(t *testing.T) {
 	}
 }
 
-func TestCardsThatVCard3WouldReadWrongly(t *testing.T) {
+func TestCardsThatNeedConversionToVCard3(t *testing.T) {
 	for line, want := range map[string]string{
 		"BDAY:19850412":                                "BDAY:1985-04-12",
 		"BDAY:1985-04-12":                              "BDAY:1985-04-12",
@@ -110,7 +110,7 @@ func FuzzCard(f *testing.F) {
 	})
 }
 
-func TestWhatWindowsProgramsAndPhonesWriteIsTaken(t *testing.T) {
+func TestDataFromWindowsClientsAndPhonesIsAccepted(t *testing.T) {
 	s := newServer(t)
 	const mark = "\ufeff"
 	card := func(uid, lines string) string {
@@ -136,7 +136,7 @@ func TestWhatWindowsProgramsAndPhonesWriteIsTaken(t *testing.T) {
 			if !strings.HasPrefix(got, "BEGIN:") || !strings.Contains(got, x.want) {
 				t.Errorf("%q", got)
 			}
-			// The ETag says that the program has what the server has.
+			// An ETag means that the server stored exactly what the client sent.
 			if same := got == strings.ReplaceAll(x.body, "\n", "\r\n"); (h.Get("ETag") != "") != same {
 				t.Errorf("ETag %q, the same bytes: %t", h.Get("ETag"), same)
 			}

@@ -25,8 +25,8 @@ import (
 	"posthouse/transport"
 )
 
-// The files in testdata went wrong once. Programs write them here as they are, into the
-// calendars of a company with two offices.
+// The files in testdata once caused faults. These tests write them unchanged into the calendars of a company with two
+// offices.
 
 var (
 	anna  = Principal{Address: "anna@company.test", Name: "Anna", Mailbox: mesh.MailboxID{1}}
@@ -40,7 +40,7 @@ const (
 	customer = "customer@example.net"
 )
 
-// office is a node with its people.
+// office is a node with its users.
 type office struct {
 	*Server
 	store *calendars.Store
@@ -50,10 +50,10 @@ type office struct {
 type offices struct {
 	*testing.T
 	at    map[mesh.MailboxID]*office
-	mails map[string][]string // subjects of what people get, by address
+	mails map[string][]string // subjects of the delivered messages, by address
 	sent  []calendars.Mail
 	began time.Time
-	plain string // whoever an office cannot name
+	plain string // a user in whose name an office cannot send
 	older bool   // the other office is not updated yet
 }
 
@@ -118,14 +118,14 @@ func (c *offices) open() *office {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				c.at[m].ServeHTTP(w, r)
 				if c.older {
-					w.Header().Del(organiserField)
+					w.Header().Del(organizerField)
 				}
 			})
 		}})
 	return o
 }
 
-// deliver takes a mail to the person's office, as the queue does.
+// deliver passes a message to the recipient's office, as the queue does.
 func (c *offices) deliver(ctx context.Context, m calendars.Mail) error {
 	c.sent = append(c.sent, m)
 	st, err := mime.Parse(bytes.NewReader(m.Text), int64(len(m.Text)))
@@ -155,7 +155,7 @@ type opened struct{ *bytes.Reader }
 
 func (opened) Close() error { return nil }
 
-// got checks what mail somebody has got since the last time.
+// got checks the mail that a user has received since the last call.
 func (c *offices) got(who string, subjects ...string) {
 	c.Helper()
 	time.Sleep(time.Minute)
@@ -175,7 +175,7 @@ func file(t *testing.T, name string) string {
 	return string(b)
 }
 
-// do is a request of a program. where is such as "calendar/1.ics" or "contacts/1.vcf".
+// do sends a client's request. where is a path such as "calendar/1.ics" or "contacts/1.vcf".
 func (c *offices) do(who Principal, method, where, body string) (int, string) {
 	c.Helper()
 	return c.ask(c.at[who.Mailbox], who, method, where, body)
@@ -200,7 +200,7 @@ func (c *offices) put(who Principal, where, body string) {
 	}
 }
 
-// events are the names and the data of what somebody's calendar has.
+// events returns the objects in a user's calendar, by name.
 func (c *offices) events(who Principal) map[string]string {
 	c.Helper()
 	all := map[string]string{}
@@ -213,7 +213,7 @@ func (c *offices) events(who Principal) map[string]string {
 	return all
 }
 
-// partstat is what an event says of somebody.
+// partstat returns an attendee's participation status in an event.
 func partstat(event, address string) string {
 	for l := range strings.Lines(event) {
 		if strings.HasPrefix(l, "ATTENDEE") && strings.HasSuffix(strings.TrimSpace(l), ":mailto:"+address) {
@@ -233,7 +233,7 @@ func (c *offices) check(event, who, want string) {
 	}
 }
 
-// accept has somebody's program accept the only event there, after a change of its text.
+// accept makes a user's client accept the only event in the calendar, after applying replacements to its text.
 func (c *offices) accept(who Principal, replace ...string) {
 	c.Helper()
 	all := c.events(who)
@@ -252,7 +252,7 @@ func (c *offices) accept(who Principal, replace ...string) {
 	}
 }
 
-func TestAnOldMeetingIsKeptAndNobodyIsTold(t *testing.T) {
+func TestPastMeetingIsStoredWithoutInvitations(t *testing.T) {
 	inOffices(t, func(c *offices) {
 		c.put(anna, "calendar/past.ics", file(t, "past-meeting.ics"))
 		c.got(customer)
@@ -260,7 +260,7 @@ func TestAnOldMeetingIsKeptAndNobodyIsTold(t *testing.T) {
 	})
 }
 
-func TestAMeetingReachesWhoHasAMailProgramAlone(t *testing.T) {
+func TestMeetingReachesAUserWithOnlyAMailClient(t *testing.T) {
 	for _, rule := range []string{"FREQ=WEEKLY;INTERVAL=1;COUNT=20", "FREQ=WEEKLY;COUNT=20;WKST=MO", "FREQ=WEEKLY;COUNT=20;BYDAY=MO"} {
 		t.Run("and is accepted with the rule "+rule, func(t *testing.T) {
 			inOffices(t, func(c *offices) {
@@ -296,7 +296,7 @@ func TestTimesInAZoneThatOnlyTheEventDescribes(t *testing.T) {
 	}
 }
 
-func TestFilesAsProgramsSaveThem(t *testing.T) {
+func TestFilesSavedByRealClients(t *testing.T) {
 	for name, want := range map[string]string{
 		"folded-in-a-letter.ics": "sedm, přineste prosím",
 		"byte-order-mark.ics":    "BEGIN:VCALENDAR",
@@ -317,7 +317,7 @@ func TestFilesAsProgramsSaveThem(t *testing.T) {
 	}
 }
 
-// backup is the rows of one moment.
+// backup is a snapshot of the rows.
 type backup map[string][]byte
 
 func (b backup) Get(key string) ([]byte, error) { return b[key], nil }
@@ -330,7 +330,7 @@ func (b backup) Scan(prefix string, f func(string, []byte) bool) error {
 	return nil
 }
 
-func TestWhatAPhoneDeletesComesBackFromTheBackup(t *testing.T) {
+func TestObjectsDeletedByAPhoneAreRestoredFromBackup(t *testing.T) {
 	inOffices(t, func(c *offices) {
 		c.put(anna, "contacts/contact.vcf", file(t, "contact.vcf"))
 		c.put(anna, "calendar/meeting.ics", file(t, "meeting.ics"))

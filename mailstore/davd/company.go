@@ -10,7 +10,7 @@ import (
 	"posthouse/mailstore/calendars"
 )
 
-// CompanyID is the address book with all colleagues, written from what the domain state says.
+// CompanyID is the ID of the address book of all colleagues, which is generated from the domain state.
 const CompanyID = "company"
 
 func (s *Server) listed() (out []Principal) {
@@ -22,7 +22,7 @@ func (s *Server) listed() (out []Principal) {
 	return out
 }
 
-// card writes a colleague, a group or a room as a vCard 3.0, which all programs read.
+// card encodes a colleague, a group or a room as vCard 3.0, which all clients read.
 func card(p Principal) []byte {
 	c := vcard.Card{}
 	c.SetValue(vcard.FieldVersion, "3.0")
@@ -48,7 +48,7 @@ func card(p Principal) []byte {
 	if p.Title != "" {
 		c.SetValue(vcard.FieldTitle, p.Title)
 	}
-	if p.Office != "" { // as a department, which is what programs show
+	if p.Office != "" { // as a department, which clients display
 		c.SetValue(vcard.FieldOrganization, semicolons.Replace(p.Company)+";"+semicolons.Replace(p.Office))
 	}
 	switch p.Type {
@@ -62,12 +62,12 @@ func card(p Principal) []byte {
 	}
 	var b strings.Builder
 	if err := vcard.NewEncoder(&b).Encode(c); err != nil {
-		return nil // it has a version, which is all that the encoder asks for
+		return nil // unreachable: the encoder only requires a version
 	}
 	return []byte(b.String())
 }
 
-// semicolons divide the parts of a value that is a structure.
+// semicolons replaces semicolons, which separate the parts of a structured value.
 var semicolons = strings.NewReplacer(";", ",")
 
 func (s *Server) colleagues(r *resource) (out []*resource) {
@@ -95,7 +95,7 @@ func (s *Server) findColleague(r *resource) error {
 	return nil
 }
 
-// companyNumber changes whenever somebody's entry does.
+// companyNumber returns a tag that changes whenever an entry of the company's address book does.
 func (s *Server) companyNumber() string {
 	h := sha256.New()
 	for _, p := range s.listed() {

@@ -338,7 +338,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	t, err := s.find(me, r.URL.Path)
 	if errors.Is(err, errElsewhere) {
-		err = s.elsewhere(w, r)
+		err = s.forwardToOwner(w, r)
 	} else if err == nil && s.isStoredElsewhere(t) {
 		w.Header().Set("Retry-After", "5")
 		http.Error(w, "Your mailbox is now hosted at another office.", http.StatusServiceUnavailable)
@@ -443,7 +443,7 @@ func (s *Server) serve(me Principal, t *resource, w http.ResponseWriter, r *http
 	switch r.Method {
 	case http.MethodOptions:
 		w.Header().Set("Allow", "OPTIONS, GET, HEAD, PUT, POST, DELETE, PROPFIND, PROPPATCH, REPORT, MKCOL, MKCALENDAR, MOVE")
-		w.Header().Set(organiserField, answersCome)
+		w.Header().Set(organizerField, forwardsReplies)
 		return nil
 	case http.MethodPut:
 		return s.put(me, t, w, r)

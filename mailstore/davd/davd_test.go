@@ -94,7 +94,7 @@ func newServer(t *testing.T) *server {
 	return out
 }
 
-func TestOnAFullDiskThingsCanBeDeletedAndNotAdded(t *testing.T) {
+func TestFullDiskAllowsDeletingButNotAdding(t *testing.T) {
 	synctest.Test(t, onAFullDisk)
 }
 
@@ -171,8 +171,8 @@ func props(names string) string {
 	return b + "</d:prop></d:propfind>"
 }
 
-// What each program asks for, and what it cannot do without.
-func TestRequestsOfRealPrograms(t *testing.T) {
+// The properties that each client requests, and those that it requires.
+func TestRequestsOfRealClients(t *testing.T) {
 	s := newServer(t)
 	s.do(eva, "PUT", cal+"calendar/1.ics", meeting)
 	s.do(eva, "PUT", book+"contacts/c1.vcf", contact)
@@ -300,7 +300,7 @@ func TestRequestsOfRealPrograms(t *testing.T) {
 	}
 }
 
-func TestWhoeverHasSeenTheLastChangeMayWrite(t *testing.T) {
+func TestWriteRequiresTheLatestETag(t *testing.T) {
 	s := newServer(t)
 	code, _, h := s.do(eva, "PUT", cal+"calendar/1.ics", meeting)
 	if code != 201 || h.Get("ETag") == "" {
@@ -327,7 +327,7 @@ func TestWhoeverHasSeenTheLastChangeMayWrite(t *testing.T) {
 	}
 }
 
-func TestASharedCalendarIsAmongOnesOwn(t *testing.T) {
+func TestSharedCalendarIsListedWithTheUsersOwn(t *testing.T) {
 	s := newServer(t)
 	s.do(eva, "PUT", cal+"calendar/1.ics", meeting)
 	at := "/dav/calendars/jan@x/" + SharedID(Shared{Owner: eva.Mailbox, ID: "calendar"}) + "/"
@@ -371,7 +371,7 @@ func TestASharedCalendarIsAmongOnesOwn(t *testing.T) {
 	token, _, _ = strings.Cut(token, "<")
 	share(true)
 	if _, body, _ := s.do(jan, "REPORT", at, fmt.Sprintf(sync, token)); !strings.Contains(body, "3.ics") || strings.Contains(body, "1.ics") {
-		t.Errorf("what looks different to a new writer: %s", body)
+		t.Errorf("changes reported to a new writer: %s", body)
 	}
 	if _, body, _ := s.do(jan, "GET", at+"3.ics", ""); strings.Contains(body, "Doctor") || !strings.Contains(body, "SUMMARY:Busy") {
 		t.Errorf("a writer reads a private event: %s", body)
@@ -384,7 +384,7 @@ func TestASharedCalendarIsAmongOnesOwn(t *testing.T) {
 	}
 }
 
-func TestASharedCalendarStaysInTheListWhileItsOfficeIsAway(t *testing.T) {
+func TestSharedCalendarStaysListedWhileItsOfficeIsUnreachable(t *testing.T) {
 	s := newServer(t)
 	s.d.Shared = func(mesh.MailboxID) []Shared {
 		return []Shared{{Owner: eva.Mailbox, ID: "team", Collection: calendars.Collection{ID: "team", Kind: calendars.Calendar, Name: "Team"}}}
@@ -403,10 +403,10 @@ func TestASharedCalendarStaysInTheListWhileItsOfficeIsAway(t *testing.T) {
 	}
 }
 
-func TestTheCompanysAddressBookStaysTheSame(t *testing.T) {
+func TestCompanyAddressBookIsStable(t *testing.T) {
 	s := newServer(t)
 	if a, b := s.companyNumber(), s.companyNumber(); a != b || !bytes.Equal(card(eva), card(eva)) {
-		t.Error("programs would load it again and again")
+		t.Error("clients would reload it on every sync")
 	}
 }
 
@@ -423,7 +423,7 @@ func TestTheCompanysAddressBookIsReadOnlyWhereverItIsListed(t *testing.T) {
 	}
 }
 
-func TestACalendarOfTheInternetIsReadOnlyAndCanBeNamedAndRemoved(t *testing.T) {
+func TestFeedIsReadOnlyButCanBeRenamedAndRemoved(t *testing.T) {
 	s := newServer(t)
 	if err := s.store.Make(t.Context(), eva.Mailbox, calendars.Collection{ID: "school", Kind: calendars.Calendar, Name: "School", Free: true,
 		Components: []string{"VEVENT"}, Feed: &calendars.Feed{Address: "https://school.example/a.ics"}}); err != nil {
@@ -457,7 +457,7 @@ func TestACalendarOfTheInternetIsReadOnlyAndCanBeNamedAndRemoved(t *testing.T) {
 	}{
 		{"GET", at + name, "", "", "", 200}, {"PUT", at + name, meeting, "", "", 403}, {"PUT", at + "new.ics", meeting, "", "", 403},
 		{"DELETE", at + name, "", "", "", 403}, {"MOVE", at + name, "", "Destination", cal + "calendar/x.ics", 403},
-		{"PUT", cal + "calendar/own.ics", meeting, "", "", 201}, // the same event among the own ones
+		{"PUT", cal + "calendar/own.ics", meeting, "", "", 201}, // the same event in the user's own calendar
 		{"PROPPATCH", at, "<d:propertyupdate" + ns + "><d:set><d:prop><d:displayname>Kids</d:displayname></d:prop></d:set></d:propertyupdate>",
 			"", "", 207},
 		{"DELETE", at, "", "", "", 204}, {"GET", at + name, "", "", "", 404}, {"GET", cal + "calendar/own.ics", "", "", "", 200},

@@ -10,19 +10,18 @@ import (
 	"posthouse/mailstore/calendars"
 )
 
-// organiserField is what the home of somebody who writes a meeting into a colleague's calendar
-// says to the home of that colleague. It counts from the writer's home only. In an answer to
-// OPTIONS it says that the field is understood.
-const organiserField = "X-Posthouse-Organiser"
+// organizerField is the header with which the home office of a user who writes a meeting into a colleague's calendar
+// informs the colleague's home. It is trusted only from the writer's home. In a response to OPTIONS, it signals
+// support.
+const organizerField = "X-Posthouse-Organiser"
 
 // Its values.
 const (
-	answersCome = "yes"  // the writer organises it, and answers are passed on
-	isCopy      = "copy" // it is in a calendar of the writer too, which has the answers
+	forwardsReplies = "yes"  // the writer is the organizer, and replies are forwarded
+	isCopy          = "copy" // the writer's own calendar has the meeting too, and receives the replies
 )
 
-// meetingOf returns the UID of an event that p organises and to which others than the owner of
-// the calendar are invited, or "".
+// meetingOf returns the UID of an event that p organizes and that has guests other than the calendar's owner, or "".
 func meetingOf(data []byte, p, owner Principal) string {
 	o, err := ical.Parse(data)
 	if err != nil {
@@ -46,8 +45,8 @@ func (p Principal) has(address string) bool {
 	return address != "" && (address == p.Address || slices.Contains(p.Emails, address) || slices.Contains(p.Also, address))
 }
 
-// announce says in a request which writes into a colleague's calendar whether I organise that
-// meeting. The home of who writes does it, where the answers will come.
+// announce sets organizerField in a request that writes a meeting of the user into a colleague's calendar. It runs at
+// the writer's home office, where the replies will arrive.
 func (s *Server) announce(me Principal, r *http.Request) error {
 	at := ownerOf(r.URL.Path)
 	if r.Method != http.MethodPut || at.IsZero() || at == me.Mailbox || s.d.Elsewhere(me.Mailbox) != nil {
@@ -57,7 +56,7 @@ func (s *Server) announce(me Principal, r *http.Request) error {
 	if !ok {
 		return nil
 	}
-	r.Header.Del(organiserField)
+	r.Header.Del(organizerField)
 	data, err := io.ReadAll(io.LimitReader(r.Body, MaxObject+1))
 	if err != nil {
 		return refuse(http.StatusBadRequest, "")
@@ -70,24 +69,24 @@ func (s *Server) announce(me Principal, r *http.Request) error {
 	if uid == "" {
 		return nil
 	}
-	noted, err := s.d.Store.OrganisedAt(r.Context(), me.Mailbox, uid, owner.Address)
+	noted, err := s.d.Store.OrganizedAt(r.Context(), me.Mailbox, uid, owner.Address)
 	if err != nil {
 		return err
 	}
-	r.Header.Set(organiserField, map[bool]string{true: answersCome, false: isCopy}[noted])
+	r.Header.Set(organizerField, map[bool]string{true: forwardsReplies, false: isCopy}[noted])
 	return nil
 }
 
-// elsewhere has the home of the owner answer. An older one would take a meeting of mine, and
-// invite nobody: it says nothing of organisers when it is asked what it can do.
-func (s *Server) elsewhere(w http.ResponseWriter, r *http.Request) error {
+// forwardToOwner passes a request to the owner's home office. An older version would store the writer's meeting without
+// sending invitations; it is recognized by the missing organizerField in its response to OPTIONS.
+func (s *Server) forwardToOwner(w http.ResponseWriter, r *http.Request) error {
 	owner := s.d.Elsewhere(ownerOf(r.URL.Path))
-	if r.Header.Get(organiserField) == answersCome {
+	if r.Header.Get(organizerField) == forwardsReplies {
 		q := r.Clone(r.Context())
 		q.Method, q.Body, q.ContentLength = http.MethodOptions, http.NoBody, 0
-		can := answerTo{http.Header{}, http.StatusOK}
+		can := headerRecorder{http.Header{}, http.StatusOK}
 		owner.ServeHTTP(&can, q)
-		if can.code == http.StatusOK && can.header.Get(organiserField) == "" {
+		if can.code == http.StatusOK && can.header.Get(organizerField) == "" {
 			return cannotInvite("The office that hosts this calendar must be updated before it can send these invitations. " +
 				"Create the meeting in your own calendar, or make the owner of this calendar the organizer.")
 		}
@@ -96,32 +95,32 @@ func (s *Server) elsewhere(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// answerTo takes the header of an answer.
-type answerTo struct {
+// headerRecorder is an http.ResponseWriter that keeps only the header and status.
+type headerRecorder struct {
 	header http.Header
 	code   int
 }
 
-func (a *answerTo) Header() http.Header         { return a.header }
-func (a *answerTo) WriteHeader(code int)        { a.code = code }
-func (a *answerTo) Write(b []byte) (int, error) { return len(b), nil }
+func (a *headerRecorder) Header() http.Header         { return a.header }
+func (a *headerRecorder) WriteHeader(code int)        { a.code = code }
+func (a *headerRecorder) Write(b []byte) (int, error) { return len(b), nil }
 
-// organiser returns who organises what me writes into t, when that is not the owner.
-func (s *Server) organiser(me Principal, t *resource, r *http.Request, data []byte) (who calendars.Member, err error) {
+// organizer returns the organizer of the event that me writes into t, if that is not the owner.
+func (s *Server) organizer(me Principal, t *resource, r *http.Request, data []byte) (who calendars.Member, err error) {
 	if t.owner == me.Mailbox || t.col.Kind != calendars.Calendar {
 		return who, nil
 	}
 	switch owner, _ := s.d.By(t.owner); {
-	case r.Header.Get(organiserField) == answersCome:
+	case r.Header.Get(organizerField) == forwardsReplies:
 		return calendars.Member{Address: me.Address, Name: me.Name}, nil
-	case r.Header.Get(organiserField) == "" && meetingOf(data, me, owner) != "":
+	case r.Header.Get(organizerField) == "" && meetingOf(data, me, owner) != "":
 		return who, cannotInvite("Your home office must be updated first, or responses to this meeting would be lost. " +
 			"Create the meeting in your own calendar, or make " + owner.Name + " the organizer.")
 	}
 	return who, nil
 }
 
-// cannotInvite refuses a meeting with a reason for people.
+// cannotInvite refuses a meeting with a user-visible reason.
 func cannotInvite(reason string) error {
 	return refuse(http.StatusForbidden, "<c:allowed-organizer-scheduling-object-change/>"+description("%s", reason))
 }

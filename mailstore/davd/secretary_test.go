@@ -7,7 +7,7 @@ import (
 	"posthouse/mailstore/calendars"
 )
 
-// toBoris lets Boris write in Anna's calendar, and returns where it is for him.
+// toBoris lets Boris write to Anna's calendar, and returns its path for him.
 func (c *offices) toBoris() string {
 	c.Helper()
 	if err := c.at[anna.Mailbox].store.Change(c.Context(), anna.Mailbox, "calendar", func(x *calendars.Collection) error {
@@ -19,7 +19,7 @@ func (c *offices) toBoris() string {
 	return "~" + anna.Mailbox.String() + "~calendar/"
 }
 
-// invite adds people to a meeting.
+// invite adds attendees to a meeting.
 func invite(meeting string, people ...string) string {
 	return strings.Replace(meeting, "END:VEVENT", "ATTENDEE:mailto:"+strings.Join(people, "\nATTENDEE:mailto:")+"\nEND:VEVENT", 1)
 }
@@ -32,7 +32,7 @@ func (c *offices) lastFrom() string {
 	return c.sent[len(c.sent)-1].From
 }
 
-func TestASecretaryInvitesInTheOwnName(t *testing.T) {
+func TestSecretaryInvitesAsOrganizer(t *testing.T) {
 	inOffices(t, func(c *offices) {
 		where := c.toBoris() + "secretary.ics"
 		meeting := invite(file(t, "secretary.ics"), guest, anna.Address)
@@ -45,7 +45,7 @@ func TestASecretaryInvitesInTheOwnName(t *testing.T) {
 		c.accept(david)
 		c.check("secretary.ics", david.Address, "ACCEPTED")
 
-		// Somebody from outside answers by mail.
+		// An external guest replies by mail.
 		reply := "From: " + guest + "\r\nContent-Type: text/calendar; method=REPLY\r\n\r\n" + strings.NewReplacer(
 			"DTSTAMP:20261201", "DTSTAMP:20270105",
 			"ATTENDEE:mailto:"+guest, "ATTENDEE;PARTSTAT=DECLINED:mailto:"+guest,
@@ -55,11 +55,11 @@ func TestASecretaryInvitesInTheOwnName(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.check("secretary.ics", guest, "DECLINED")
-		c.check("secretary.ics", david.Address, "ACCEPTED") // nobody answers for him
+		c.check("secretary.ics", david.Address, "ACCEPTED") // others cannot reply for him
 		c.got(boris.Address)
 		c.got(anna.Address)
 
-		// Anna, in whose calendar it stands, moves it.
+		// Anna, whose calendar holds the meeting, moves it.
 		moved := strings.Replace(c.events(anna)["secretary.ics"], "20270616T1", "20270617T1", 2)
 		c.put(anna, "calendar/secretary.ics", moved)
 		c.got(david.Address, "Updated: Secretary")
@@ -77,7 +77,7 @@ func TestASecretaryInvitesInTheOwnName(t *testing.T) {
 		c.got(anna.Address)
 		c.got(boris.Address)
 		if len(c.events(boris)) > 0 {
-			t.Error("it stands in the calendar of Boris")
+			t.Error("it is in Boris's calendar")
 		}
 	})
 }
@@ -94,7 +94,7 @@ func TestASecretaryInvitesInTheNameOfTheOwner(t *testing.T) {
 	})
 }
 
-func TestTheOwnersCopyOfAnInvitationStaysOne(t *testing.T) {
+func TestOwnersCopyOfAnInvitationRemainsACopy(t *testing.T) {
 	inOffices(t, func(c *offices) {
 		where := c.toBoris()
 		c.put(boris, "calendar/1.ics", invite(file(t, "secretary.ics"), anna.Address))
@@ -110,7 +110,7 @@ func TestTheOwnersCopyOfAnInvitationStaysOne(t *testing.T) {
 	})
 }
 
-func TestAMeetingThatNobodyWouldHearOfIsRefused(t *testing.T) {
+func TestMeetingIsRefusedIfInvitationsCannotBeSent(t *testing.T) {
 	inOffices(t, func(c *offices) {
 		where := c.toBoris() + "secretary.ics"
 		c.plain = boris.Address
@@ -120,7 +120,7 @@ func TestAMeetingThatNobodyWouldHearOfIsRefused(t *testing.T) {
 			t.Errorf("%d %s", code, text)
 		}
 		c.plain = ""
-		// The office of Boris is not updated yet: the request comes without its word.
+		// Boris's office is not updated yet, so the request lacks the organizer header.
 		code, text = c.ask(c.at[anna.Mailbox], boris, "PUT", where, file(t, "secretary.ics"))
 		if code != 403 || !strings.Contains(text, "must be updated first") {
 			t.Errorf("%d %s", code, text)

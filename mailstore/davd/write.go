@@ -65,7 +65,7 @@ func (s *Server) put(me Principal, t *resource, w http.ResponseWriter, r *http.R
 			return refuse(http.StatusForbidden, "<a:valid-address-data/>")
 		}
 	}
-	if x.Organiser, err = s.organiser(me, t, r, data); err != nil {
+	if x.Organizer, err = s.organizer(me, t, r, data); err != nil {
 		return err
 	}
 	out, err := s.d.Store.Write(r.Context(), x)

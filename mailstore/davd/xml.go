@@ -125,7 +125,7 @@ func tag(n xml.Name, inner string) string {
 	return `<x:` + n.Local + ` xmlns:x="` + escape(n.Space) + `">` + inner + `</x:` + n.Local + `>`
 }
 
-// inner writes back what a program stored in a property.
+// inner encodes the content that a client stored in a property.
 func (e *element) inner() string {
 	if len(e.kids) == 0 {
 		return escape(e.text)
