@@ -28,7 +28,7 @@ func (w *world) fill(f *mailstore.Folder, n int) {
 	}
 }
 
-// run sends a command and reads to its end without looking at what comes.
+// run sends a command and discards the responses.
 func (c *client) run(cmd string) int {
 	c.say("q " + cmd + "\r\n")
 	n := 0
@@ -84,8 +84,8 @@ func BenchmarkAppend4KiB(b *testing.B) {
 	}
 }
 
-// BenchmarkAppendInPieces is an import by a client that sends a message and the
-// end of its command apart, without TCP_NODELAY, as Python's imaplib does.
+// BenchmarkAppendInPieces imports with a client that sends a message and the end of its command separately, without
+// TCP_NODELAY, as Python's imaplib does.
 func BenchmarkAppendInPieces(b *testing.B) {
 	w := newWorld(b, Config{})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -117,7 +117,7 @@ func BenchmarkAppendInPieces(b *testing.B) {
 	}
 }
 
-// BenchmarkIdleConnection reports what a connection costs that waits in IDLE.
+// BenchmarkIdleConnection reports the cost of a connection in IDLE.
 func BenchmarkIdleConnection(b *testing.B) {
 	for _, secure := range []bool{false, true} {
 		b.Run(fmt.Sprintf("tls=%v", secure), func(b *testing.B) {

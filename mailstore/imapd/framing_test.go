@@ -22,10 +22,8 @@ func (w *world) canaries() (names []string) {
 	return names
 }
 
-// TestNoBodyIsReadAsACommand: a client that keeps to the rules
-// sends text made of commands in literals of all sizes around all limits, in
-// every kind of command, also in wrong ones. Exactly the commands that it sent
-// are executed, or the connection ends.
+// A conforming client sends text that consists of commands, in literals of sizes around every limit, in every kind of
+// command, including invalid ones. Either exactly its own commands are executed, or the connection ends.
 func TestNoBodyIsReadAsACommand(t *testing.T) {
 	synctest.Test(t, noBodyIsReadAsACommand) // failed logins take their time
 }
@@ -66,7 +64,7 @@ func noBodyIsReadAsACommand(t *testing.T) {
 		out := fmt.Sprintf("%s{%d%s}\r\n", head, n, mark)
 		c.SetReadDeadline(time.Now().Add(20 * time.Second))
 		if plus {
-			// The client sends all at once, and does not care for errors.
+			// The client sends everything at once and ignores errors.
 			io.WriteString(c, out+evil(n)+rest+"\r\nb CREATE after\r\n")
 		} else {
 			io.WriteString(c, out)
@@ -107,7 +105,7 @@ func noBodyIsReadAsACommand(t *testing.T) {
 		if made > 0 && answered {
 			mb.DeleteFolder(t.Context(), "after")
 		}
-		for _, f := range after { // names made of evil text by CREATE and SUBSCRIBE
+		for _, f := range after { // CREATE and SUBSCRIBE use the hostile text as names
 			if f != "INBOX" && f != "Archive" && f != "Drafts" && f != "Junk" && f != "Sent" && f != "Trash" && f != "after" {
 				mb.Subscribe(t.Context(), f, false)
 				mb.DeleteFolder(t.Context(), f)
@@ -175,7 +173,7 @@ func TestBrokenFramingEndsTheConnection(t *testing.T) {
 	}
 }
 
-func TestARefusedCommandDoesNotEndTheConnectionWithoutNeed(t *testing.T) {
+func TestRefusedCommandKeepsTheConnectionIfPossible(t *testing.T) {
 	w := newWorld(t, Config{MaxMessage: 1000})
 	c := w.login("ada")
 	c.no("APPEND Drafts {1001}", "NO [TOOBIG]")
@@ -215,9 +213,8 @@ func TestPipelinedCommandsAreAnsweredInOrder(t *testing.T) {
 	}
 }
 
-// TestWhatIsNotUnderstoodGetsBAD: an empty line, a line without a command and an
-// unknown command do not end the connection, before and after login.
-func TestWhatIsNotUnderstoodGetsBAD(t *testing.T) {
+// An empty line, a line without a command and an unknown command do not end the connection, before or after login.
+func TestInvalidCommandsGetBAD(t *testing.T) {
 	w := newWorld(t, Config{})
 	plain := w.client(w.imap.dial("198.51.100.7:5000"))
 	plain.line()

@@ -12,7 +12,7 @@ import (
 	"posthouse/mailstore/access"
 )
 
-// granting has bob let ada use some of his folders.
+// granting is a world in which bob has granted ada some of his folders.
 type granting struct {
 	*world
 	mu     sync.Mutex
@@ -57,7 +57,7 @@ func (w *granting) grant(folder string, writes bool) {
 	w.grants = []access.Grant{{Folder: st.UIDValidity, Name: folder, CanWrite: writes}}
 }
 
-// open is a session in bob's mailbox, as another office gets it for ada.
+// open opens a session for ada in bob's mailbox, as another office would.
 func (w *granting) open() net.Conn {
 	here, there := net.Pipe()
 	go w.srv.Resume(Client{Conn: there, Tag: SharedTag, From: netip.MustParseAddr("198.51.100.7")},
@@ -65,7 +65,7 @@ func (w *granting) open() net.Conn {
 	return here
 }
 
-func TestSomeFoldersOfAColleagueAreBelowShared(t *testing.T) {
+func TestGrantedFoldersAreListedUnderShared(t *testing.T) {
 	w := newGranting(t)
 	w.grant("Projects", true)
 	ada := w.login("ada")
@@ -95,8 +95,8 @@ func TestSomeFoldersOfAColleagueAreBelowShared(t *testing.T) {
 	ada.no(`CREATE "Shared/bob/Projects/New"`, "NO")
 }
 
-// TestASessionInSomeFoldersDoesNothingElse: another office could send any command.
-func TestASessionInSomeFoldersDoesNothingElse(t *testing.T) {
+// Another office could send any command.
+func TestGrantedSessionIsLimitedToItsFolders(t *testing.T) {
 	w := newGranting(t)
 	w.grant("Projects", true)
 	c := w.client(w.open())
@@ -113,7 +113,7 @@ func TestASessionInSomeFoldersDoesNothingElse(t *testing.T) {
 		c.no(command, "NO [NOPERM]")
 	}
 	c.has("FETCH 1 (FLAGS)", "FETCH")
-	// bob puts the folder elsewhere: it is not followed any longer.
+	// bob moves the folder, which is then no longer followed.
 	box, err := w.mail.Mailbox(boxID("bob"))
 	w.check(err)
 	c.say("i IDLE\r\n")

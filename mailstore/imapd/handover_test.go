@@ -13,7 +13,7 @@ import (
 	"posthouse/simtest/bufpipe"
 )
 
-// visit has the server hand every log-in over to itself, as to another node.
+// visit makes the server hand every login over to itself, as if to another node.
 func visit(w *world) {
 	there := w.srv.deps.Login
 	w.srv.deps.Login = func(ctx context.Context, user, password string, from netip.Addr) (Account, error) {
@@ -35,9 +35,9 @@ func visit(w *world) {
 	}
 }
 
-// TestAClientGoesOnAtItsHome: whatever it sent behind its log-in without waiting is
-// executed there, once and in order, and it sees one answer and no second greeting.
-func TestAClientGoesOnAtItsHome(t *testing.T) {
+// Commands pipelined after the login are executed at the home, once and in order. The client sees one response and no
+// second greeting.
+func TestSessionResumesAtTheHomeOffice(t *testing.T) {
 	w := newWorld(t, Config{})
 	visit(w)
 	plain := base64.StdEncoding.EncodeToString([]byte("\x00ada\x00pw of ada"))
@@ -106,7 +106,7 @@ func TestAClientGoesOnAtItsHome(t *testing.T) {
 	}
 }
 
-func TestAHomeSaysByeWhenTheNodeInBetweenGoesDown(t *testing.T) {
+func TestHomeSendsBYEWhenTheRelayingNodeStops(t *testing.T) {
 	w := newWorld(t, Config{PerUser: 1})
 	front, home := bufpipe.New(&net.TCPAddr{}, &net.TCPAddr{})
 	w.srv.Resume(Client{Conn: home, Tag: "x7"}, Account{User: "ada", Mailbox: boxID("ada")})

@@ -33,7 +33,7 @@ type RestrictedError struct {
 // Error returns Text.
 func (e *RestrictedError) Error() string { return e.Text }
 
-// Account is who logged in.
+// Account is a user who has logged in.
 type Account struct {
 	User    string // key of the user for limits and logs, whatever alias was typed
 	Mailbox mesh.MailboxID
@@ -46,16 +46,15 @@ type Account struct {
 	// Track, if set, is called once the session is authenticated, with a function that ends it at once. The
 	// function that it returns is called when the session has ended.
 	Track func(disconnect func()) (remove func())
-	// Elsewhere, if set, takes the connection over, because the mailbox lives at
-	// another node. It is called once, returns when the client is gone, and closes
-	// the connection. The other fields do not matter then.
+	// Elsewhere, if set, takes over the connection, because the mailbox is at another node. It is called once, closes
+	// the connection and returns when the client is gone. The other fields are then ignored.
 	Elsewhere func(Client)
-	// ReadOnly: nothing in the mailbox may be changed.
+	// ReadOnly forbids all changes to the mailbox.
 	ReadOnly bool
-	// Grants are the folders that the client may use, and nothing else of the mailbox; nil: all of it.
-	// Such a session selects folders and works in them. It is for Shared.Dial alone.
+	// Grants, if not nil, limits the client to selecting and working in the returned folders. It is only for
+	// Shared.Dial.
 	Grants func() []access.Grant
-	// Answers is set, if it is not "", together with \Answered: in a shared mailbox it says who has.
+	// Answers, if not "", is set together with \Answered, to record who replied in a shared mailbox.
 	Answers mailstore.Flag
 }
 
@@ -66,7 +65,7 @@ type Failures interface {
 	Failed(from netip.Addr, user string, now time.Time) time.Duration
 }
 
-// Deps is what a Server stands on. All but MaxMessage and Log are needed.
+// Deps are the dependencies of a Server. All but MaxMessage and Log are required.
 type Deps struct {
 	// Login checks a password. It may block, within ctx. from is the client's
 	// full address. The client is told the text of an error that is a
@@ -75,17 +74,17 @@ type Deps struct {
 	Failures Failures
 	// Mailbox opens a mailbox homed here; see access.Store.Mailbox.
 	Mailbox func(mesh.MailboxID) (*access.Mailbox, error)
-	// Shared lists the mailboxes that somebody (Account.User) uses with others; nil: there are none.
+	// Shared, if not nil, lists the shared mailboxes of a user (Account.User).
 	Shared func(user string) []Shared
 	// Subscriptions stores which of those folders users have hidden; nil: they cannot hide any.
 	Subscriptions Subscriptions
 	// Sharing backs the ACL extension; nil: it is not offered.
 	Sharing Sharing
-	// MaxMessage is asked for the bytes of an APPEND; nil: Config.MaxMessage.
+	// MaxMessage returns the current size limit of APPEND, in bytes; nil: Config.MaxMessage.
 	MaxMessage func() int64
-	// TLS is the certificate to show; there is no login without TLS.
+	// TLS has the server's certificate. Login requires TLS.
 	TLS *tls.Config
-	// Log gets what operators need; nil drops it.
+	// Log may be nil.
 	Log *slog.Logger
 }
 

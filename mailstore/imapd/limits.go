@@ -47,7 +47,7 @@ func (l *limits) arrive(a netip.Addr, most int) bool {
 	return true
 }
 
-// depart ends what arrive counted: the connection is gone, or logged in.
+// depart reverses arrive, when the connection has ended or logged in.
 func (l *limits) depart(a netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,7 +67,7 @@ func (l *limits) login(user string, most int) bool {
 	return true
 }
 
-// logout ends what login counted.
+// logout reverses login.
 func (l *limits) logout(user string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,7 +76,7 @@ func (l *limits) logout(user string) {
 	}
 }
 
-// pause waits, or returns early with ctx.
+// pause waits for d, or until ctx ends.
 func pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -276,7 +276,7 @@ func newPattern(ref, p string) pattern {
 }
 
 func (p pattern) match(name string) bool {
-	at := make([]bool, len(name)+1) // at[i]: what is read of p matches name[:i]
+	at := make([]bool, len(name)+1) // at[i]: the part of p read so far matches name[:i]
 	at[0] = true
 	for i := range len(p) {
 		switch c := p[i]; c {

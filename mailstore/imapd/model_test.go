@@ -13,15 +13,15 @@ import (
 	"posthouse/mailstore"
 )
 
-// watcher is a client that believes what it is told, and nothing else.
+// watcher is a client whose state comes only from the server's responses.
 type watcher struct {
 	*client
 	name     string
 	readOnly bool
-	uids     []int             // by number; 0 is not known yet
+	uids     []int             // by sequence number; 0 if not known yet
 	flags    map[int]string    // by UID, sorted
 	gone     map[int]bool      // UIDs that were expunged
-	asked    map[string]string // verb of each command under way
+	asked    map[string]string // verb of each command in progress
 	pending  string            // tag
 }
 
@@ -35,7 +35,7 @@ func (w *watcher) errorf(format string, args ...any) {
 	w.t.Errorf("%s: %s", w.name, fmt.Sprintf(format, args...))
 }
 
-// hear takes an untagged response.
+// hear processes an untagged response.
 func (w *watcher) hear(l, during string) {
 	m := numbered.FindStringSubmatch(l)
 	if m == nil {
@@ -113,10 +113,9 @@ func (w *watcher) answer() {
 	}
 }
 
-// TestEachSessionsViewIsTheTruth lets sessions on one folder, one of them by
-// EXAMINE, do random things at once, and compares what each was told with what
-// is there.
-func TestEachSessionsViewIsTheTruth(t *testing.T) {
+// Sessions on one folder, one of them opened by EXAMINE, run random commands concurrently. The state that each was told
+// must match the folder.
+func TestEachSessionsViewMatchesTheFolder(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) { truth(t, seed) })
 		if t.Failed() {

@@ -17,7 +17,7 @@ func (c *client) listed(cmd string) (names []string) {
 	return names
 }
 
-// TestFoldersWithAnAmpersand: all programs see the same folders, each in the form that it asked for.
+// All clients see the same folders, each in the encoding that it asked for.
 func TestFoldersWithAnAmpersand(t *testing.T) {
 	for _, enable := range []string{"UTF8=ACCEPT", "IMAP4rev2", "UTF8=ACCEPT IMAP4rev2"} {
 		t.Run(enable, func(t *testing.T) {
@@ -84,8 +84,8 @@ func TestFoldersWithAnAmpersand(t *testing.T) {
 	}
 }
 
-// TestANameInTheWrongForm gets an answer that helps.
-func TestANameInTheWrongForm(t *testing.T) {
+// A name in the wrong encoding gets a helpful error.
+func TestFolderNameInTheWrongEncoding(t *testing.T) {
 	w := newWorld(t, Config{})
 	c := w.login("ada")
 	c.no(`CREATE "Smith & Co"`, `NO [CANNOT] The name is not valid modified UTF-7`)

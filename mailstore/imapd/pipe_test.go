@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// pipe returns two ends of a connection with room for what is written, with
-// deadlines, fit for a synctest bubble.
+// pipe returns both ends of a buffered connection that supports deadlines and works in a synctest bubble.
 func pipe(client, server string) (net.Conn, net.Conn) {
 	a, b := newHalf(), newHalf()
 	ca, sa := fakeAddr(client), fakeAddr(server)

@@ -6,10 +6,8 @@ import (
 	"syscall"
 )
 
-// quickAck has the kernel acknowledge at once what it has received. A client that
-// sends the end of a command in a segment of its own, and without TCP_NODELAY,
-// holds it back until then: 40 ms for each APPEND. The option lasts for one
-// acknowledgement.
+// quickAck makes the kernel acknowledge received data immediately. A client without TCP_NODELAY that sends the end of a
+// command in a separate segment waits for that, which costs 40 ms per APPEND. The option lasts for one acknowledgment.
 func quickAck(c net.Conn) {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()

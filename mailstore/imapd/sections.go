@@ -213,7 +213,7 @@ func binary(root *mime.Part, size int64, body io.ReaderAt, path []int) (b *acces
 	return b, n, err
 }
 
-// sectionOf returns the place of a section in the message.
+// sectionOf returns the byte range of a section in the message.
 func sectionOf(root *mime.Part, size int64, path []int, spec imap.PartSpecifier) (start, end int64, ok bool) {
 	inner := root
 	if len(path) > 0 {

@@ -23,7 +23,7 @@ import (
 	"posthouse/transport"
 )
 
-// secure makes the handshake and goes on in TLS.
+// secure performs the TLS handshake.
 func (c *client) secure(cfg *tls.Config) {
 	c.t.Helper()
 	tc := tls.Client(c.Conn, cfg)
@@ -55,7 +55,7 @@ func TestThereIsNoLoginWithoutTLS(t *testing.T) {
 	c.ok("SELECT INBOX")
 }
 
-func TestNothingCrossesSTARTTLS(t *testing.T) {
+func TestCommandsPipelinedAfterSTARTTLSAreNotExecuted(t *testing.T) {
 	const text = "a STARTTLS\r\nb LOGIN ada \"pw of ada\"\r\nc CREATE pwned\r\n"
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
@@ -177,7 +177,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 		open[0].ok(`LOGIN ada "pw of ada"`)
 		c = w.client(w.imap.dial("198.51.100.7:3"))
 		if !strings.HasPrefix(c.line(), "* OK") {
-			t.Error("who has logged in still counts")
+			t.Error("a connection still counts after its login")
 		}
 		w.login("ada")
 		d := w.dial()
@@ -235,7 +235,7 @@ func TestDrainLetsCommandsFinish(t *testing.T) {
 	})
 }
 
-func TestAnIdleClientIsSentAway(t *testing.T) {
+func TestInactiveClientIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
 		for name, c := range map[string]*client{"not logged in": w.dial(),
@@ -255,7 +255,7 @@ func TestAnIdleClientIsSentAway(t *testing.T) {
 	})
 }
 
-func TestASlowUploadIsNotCutWhileItMoves(t *testing.T) {
+func TestSlowUploadContinuesWhileItMakesProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
 		c := w.login("ada")
@@ -283,7 +283,7 @@ func TestARemovedFolderEndsItsSessions(t *testing.T) {
 	}
 }
 
-func TestWhoDeletesTheSelectedFolderGoesOn(t *testing.T) {
+func TestSessionSurvivesDeletingItsSelectedFolder(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.put(w.folder("ada", "INBOX"), simple)
 	c := w.login("ada")
@@ -301,7 +301,7 @@ func TestWhoDeletesTheSelectedFolderGoesOn(t *testing.T) {
 	c.ok("FETCH 1 FLAGS")
 }
 
-func TestIdleEndsByDoneAlone(t *testing.T) {
+func TestOnlyDONEEndsIdle(t *testing.T) {
 	w := newWorld(t, Config{})
 	c := w.login("ada")
 	c.say("a IDLE\r\n")
@@ -324,7 +324,7 @@ func TestIdleEndsByDoneAlone(t *testing.T) {
 	}
 }
 
-func TestAStopDoesNotWaitForTheAnswerToAWrongPassword(t *testing.T) {
+func TestStopDoesNotWaitForAFailedLoginsDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
 		c := w.dial()
@@ -344,7 +344,7 @@ func TestAStopDoesNotWaitForTheAnswerToAWrongPassword(t *testing.T) {
 	})
 }
 
-func TestAViewIsRightAfterTheStoreForgotItsExpunges(t *testing.T) {
+func TestViewIsCorrectAfterExpungeHistoryIsDropped(t *testing.T) {
 	w := newWorld(t, Config{})
 	f := w.folder("ada", "INBOX")
 	w.put(f, simple, simple, simple, simple)
@@ -353,7 +353,7 @@ func TestAViewIsRightAfterTheStoreForgotItsExpunges(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer o.close()
-	o.fresh = []mailstore.UID{7, 8} // arrived, and gone before it was told
+	o.fresh = []mailstore.UID{7, 8} // arrived and was expunged before the client was told
 	if _, _, err := f.SetFlags(t.Context(), []mailstore.UID{2, 3}, mailstore.FlagsAdd, []mailstore.Flag{mailstore.Deleted}, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -459,9 +459,8 @@ func TestAuthenticatePlainInTwoSteps(t *testing.T) {
 	c.ok("SELECT INBOX")
 }
 
-// TestADamagedBodyIsNeverPassedOff lets reading fail at the start, and in the
-// middle of a long body.
-func TestADamagedBodyIsNeverPassedOff(t *testing.T) {
+// Reading fails at the start of a body, and in the middle of a long one.
+func TestDamagedBodyIsNeverServedAsIntact(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		size  int64

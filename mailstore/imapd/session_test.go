@@ -23,8 +23,8 @@ const multipart = "From: =?utf-8?q?Eva_Nov=C3=A1kov=C3=A1?= <eva@company.com>\r\
 
 const simple = "From: bob@company.com\r\nSubject: plain\r\nDate: Tue, 3 Feb 2026 10:00:00 +0100\r\n\r\nHello, World\r\n"
 
-// TestDialogues plays testdata/*.txt: "C: " is sent, "S: " must come, "S~ " is a
-// pattern that must match, "---" starts with an unused connection.
+// TestDialogues plays testdata/*.txt: "C: " is sent, "S: " is expected, "S~ " is an expected pattern, and "---" starts
+// a new connection.
 func TestDialogues(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -226,7 +226,7 @@ func TestExamineChangesNothing(t *testing.T) {
 	}
 }
 
-func TestAProgramCanShowHowFullAMailboxIs(t *testing.T) {
+func TestQuotaIsReported(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.put(w.folder("ada", "INBOX"), "Subject: x\r\n\r\n"+strings.Repeat("x", 4000), simple)
 	c := w.login("ada")
@@ -323,7 +323,7 @@ func TestTwoSessionsSeeEachOther(t *testing.T) {
 	}
 }
 
-func TestMovingIntoJunkAndOutOfItIsTold(t *testing.T) {
+func TestMovesIntoAndOutOfJunkAreReported(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.put(w.folder("ada", "INBOX"), "Subject: one\r\n\r\nx\r\n", "Subject: two\r\n\r\nx\r\n", "Subject: three\r\n\r\nx\r\n")
 	c := w.login("ada")
@@ -344,9 +344,8 @@ func TestMovingIntoJunkAndOutOfItIsTold(t *testing.T) {
 	}
 }
 
-// TestIdleRepeatsWhatCameBefore: new messages that were told with another command's answer are
-// told again by IDLE, once.
-func TestIdleRepeatsWhatCameBefore(t *testing.T) {
+// IDLE repeats, once, the new messages that were reported with another command's response.
+func TestIdleRepeatsEarlierNewMessages(t *testing.T) {
 	w := newWorld(t, Config{})
 	in := w.folder("ada", "INBOX")
 	w.put(in, "Subject: 1\r\n\r\n")

@@ -11,16 +11,16 @@ import (
 	"posthouse/mesh"
 )
 
-// Shared is a mailbox that somebody uses with others, or of which they may use some folders. Its
-// INBOX is the folder "Shared/" + Name, and its other folders stand below that.
+// Shared is a mailbox that a user shares with others, or in which the user was granted some folders. Its INBOX appears
+// as "Shared/" + Name, with its other folders below that.
 type Shared struct {
 	Name string
-	// Folders are those of the mailbox, as they were last known if it cannot be reached.
+	// Folders returns the mailbox's folders, or the last known ones if it is unreachable.
 	Folders func(context.Context) []access.Folder
-	// Mail opens it, wherever it lives.
+	// Mail opens the mailbox, at any office.
 	Mail func(context.Context) (access.Mail, error)
-	// Dial opens an IMAP session there, in the name of the person: what Resume serves for a Client
-	// with SharedTag. The client is told the text of an error that is a *transport.Fault.
+	// Dial opens an IMAP session for the user at the mailbox's home, where Resume serves it as a Client with SharedTag.
+	// The client is told the text of an error that is a *transport.Fault.
 	Dial func(context.Context) (io.ReadWriteCloser, error)
 	// Mailbox is the mailbox's ID, and Mover moves the user's messages into and out of the mailbox.
 	Mailbox mesh.MailboxID
@@ -42,15 +42,15 @@ func (s *session) sharedMailboxes() []Shared {
 	if s.srv.deps.Shared == nil {
 		return nil
 	}
-	// Who has a folder of that name keeps it.
+	// The user's own folder of the same name takes precedence.
 	return slices.DeleteFunc(s.srv.deps.Shared(s.user), func(x Shared) bool {
 		_, err := s.mb.Box.Folder(sharedPrefix + x.Name)
 		return err == nil
 	})
 }
 
-// sharedAt returns the shared mailbox that has a folder, and the folder's name there; nil for the
-// person's own.
+// sharedAt returns the shared mailbox that has a folder, and the folder's name there. It returns nil for the user's own
+// folders.
 func (s *session) sharedAt(name string) (*Shared, string) {
 	rest, ok := strings.CutPrefix(folderName(name), sharedPrefix)
 	if !ok {
@@ -171,7 +171,7 @@ func (s *session) withShared(own []mailstore.FolderInfo) ([]mailstore.FolderInfo
 	return append(own, shared...), listings
 }
 
-// inShared does something with a folder if it is in a shared mailbox.
+// inShared calls do if the folder is in a shared mailbox.
 func (s *session) inShared(name string, do func(m access.Mail, ctx context.Context, inner string) error) (done bool, err error) {
 	x, inner := s.sharedAt(name)
 	if x == nil {

@@ -12,7 +12,7 @@ import (
 	"posthouse/mailstore/access"
 )
 
-// share has ada use bob's mailbox as info. still says whether she may.
+// share gives ada access to bob's mailbox as "info". Clearing still revokes it.
 func (w *world) share(readOnly bool) (still *atomic.Bool) {
 	still = new(atomic.Bool)
 	still.Store(true)
@@ -70,14 +70,14 @@ func TestASharedMailboxIsAFolder(t *testing.T) {
 	ada.ok(`STORE 1 +FLAGS (\Answered)`)
 	bob.has("NOOP", `\Answered`)
 
-	// Into a folder beside it, into the own inbox, and back.
+	// To a sibling folder, to her own inbox, and back.
 	ada.has(`COPY 1 "Shared/info/R&-D B&APw-ro"`)
 	if _, a := ada.do(`UID COPY 1:* INBOX`); !strings.Contains(a, "COPYUID") || !strings.Contains(a, " 1:2 1:2]") {
 		t.Errorf("copy to the inbox: %s", a)
 	}
 }
 
-func TestMessagesMoveBetweenTheOwnAndASharedMailbox(t *testing.T) {
+func TestMessagesMoveBetweenOwnAndSharedMailboxes(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.share(false)
 	w.put(w.folder("bob", "INBOX"), "Subject: a\r\n\r\na\r\n", "Subject: b\r\n\r\nb\r\n")
@@ -97,7 +97,7 @@ func TestMessagesMoveBetweenTheOwnAndASharedMailbox(t *testing.T) {
 	}
 }
 
-func TestASharedMailboxIsFollowed(t *testing.T) {
+func TestChangesInASharedMailboxAreReported(t *testing.T) {
 	w := newWorld(t, Config{})
 	still := w.share(false)
 	ada := w.login("ada")
@@ -116,7 +116,7 @@ func TestASharedMailboxIsFollowed(t *testing.T) {
 	}
 	ada.ok("NOOP")
 
-	// She leaves the group: out at once, whatever she does.
+	// She leaves the group and loses access immediately, even in IDLE.
 	ada.say("j IDLE\r\n")
 	ada.line()
 	still.Store(false)
@@ -126,7 +126,7 @@ func TestASharedMailboxIsFollowed(t *testing.T) {
 	}
 }
 
-func TestWhoOnlyReadsChangesNothing(t *testing.T) {
+func TestReadOnlyUserCannotChangeASharedMailbox(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.share(true)
 	w.put(w.folder("bob", "INBOX"), "Subject: a\r\n\r\na\r\n")

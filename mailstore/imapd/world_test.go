@@ -34,11 +34,11 @@ type world struct {
 	srv   *Server
 	imap  *pipeListener // port 143
 	imaps *pipeListener // port 993
-	plain *pipeListener // secured already: tests without the cost of TLS
+	plain *pipeListener // treated as secure, to save tests the cost of TLS
 	tls   *tls.Config
 
 	quota  int64       // of each mailbox; 0: none
-	shared []Shared    // what ada uses with others
+	shared []Shared    // ada's shared mailboxes
 	judged chan string // what Deps.OnJunkMove was told: spam, subject, error
 }
 
@@ -128,7 +128,7 @@ func (w *world) servePlain() {
 	}
 }
 
-// failures has each wrong password of a pair wait a second longer.
+// failures adds a second to the delay for each wrong password of an address and user.
 type failures struct{ of sync.Map }
 
 func (f *failures) Failed(from netip.Addr, user string, _ time.Time) time.Duration {
@@ -156,7 +156,7 @@ func (w *world) folder(user, name string) *mailstore.Folder {
 	return f
 }
 
-// put appends messages behind the server's back.
+// put appends messages directly to the store.
 func (w *world) put(f *mailstore.Folder, texts ...string) []mailstore.UID {
 	w.t.Helper()
 	var msgs []mailstore.AppendMessage
@@ -245,8 +245,7 @@ func (c *client) say(s string) {
 	}
 }
 
-// do sends a command and returns its untagged responses and its answer without
-// the tag.
+// do sends a command and returns its untagged responses, and its tagged response without the tag.
 func (c *client) do(cmd string) (untagged []string, answer string) {
 	c.t.Helper()
 	c.tag++
