@@ -222,7 +222,7 @@ func (mb *Mailbox) startAdoptions(claimed []adoption) (*journal.Ticket, []*recor
 	ticket := mb.s.j.Append(entries...)
 	mb.lastChange = ticket
 	for i, effect := range effects {
-		mb.began(ticket.First()+uint64(i), effect)
+		mb.addPending(ticket.First()+uint64(i), effect)
 	}
 	return ticket, effects, nil
 }

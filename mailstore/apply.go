@@ -46,13 +46,13 @@ func (s *Store) Apply(rec log.Record, kb *kv.Batch, live bool) error {
 			if r.Op == opDelete {
 				return mb.applyRemoved(b)
 			}
-			return mb.applyMade(&r, res, b)
+			return mb.applyCreate(&r, res, b)
 		})
 	}
 	return nil
 }
 
-// inMailbox decodes a record that concerns one mailbox and has f apply it there.
+// inMailbox decodes a record that concerns one mailbox and applies it with f.
 func inMailbox[R any, P interface {
 	*R
 	record
@@ -65,8 +65,7 @@ func inMailbox[R any, P interface {
 	return s.with(r.mailbox(), b, func(mb *Mailbox, res *result) error { return f(mb, r, res, b) })
 }
 
-// with runs f on a mailbox with its lock held and writes the rows of the
-// folders that f has touched.
+// with calls f with the mailbox locked, and writes the rows of the folders that f changed.
 func (s *Store) with(id mesh.MailboxID, b *batch, f func(*Mailbox, *result) error) error {
 	mb, err := s.touch(id)
 	if err != nil {
@@ -75,7 +74,7 @@ func (s *Store) with(id mesh.MailboxID, b *batch, f func(*Mailbox, *result) erro
 	mb.mu.Lock()
 	defer mb.mu.Unlock()
 	b.folders = b.folders[:0]
-	if err := f(mb, mb.ended(b.seq)); err != nil {
+	if err := f(mb, mb.takePending(b.seq)); err != nil {
 		return err
 	}
 	for _, f := range b.folders {
@@ -88,12 +87,12 @@ func (s *Store) with(id mesh.MailboxID, b *batch, f func(*Mailbox, *result) erro
 	s.signals.signal(mb.watchers)
 	s.changed(id, Event{})
 	if _, waits := s.refused.get(mb.id); waits {
-		s.opt.FullChanged() // there may be room now
+		s.opt.FullChanged() // there may be space now
 	}
 	return nil
 }
 
-// loadedFolder returns a folder with its messages, nil when it is gone.
+// loadedFolder returns a folder with its messages loaded, or nil if it no longer exists.
 func (mb *Mailbox) loadedFolder(id uint32) (*Folder, error) {
 	f := mb.folders[id]
 	if f == nil {
@@ -103,9 +102,9 @@ func (mb *Mailbox) loadedFolder(id uint32) (*Folder, error) {
 	return f, f.load()
 }
 
-// named returns a loaded folder, and the messages of it that a record names;
-// nil, noted in res, when it is gone.
-func (mb *Mailbox) named(id uint32, packed []byte, res *result) (f *Folder, uids []UID, err error) {
+// recordTarget returns the loaded folder and the UIDs that a record refers to. If the folder no longer exists, it
+// returns nil and sets res.gone.
+func (mb *Mailbox) recordTarget(id uint32, packed []byte, res *result) (f *Folder, uids []UID, err error) {
 	if uids, err = unpackUIDs(packed); err != nil {
 		return nil, nil, err
 	}
@@ -116,7 +115,7 @@ func (mb *Mailbox) named(id uint32, packed []byte, res *result) (f *Folder, uids
 	return f, uids, nil
 }
 
-func (mb *Mailbox) applyMade(r *mailboxRecord, res *result, b *batch) error {
+func (mb *Mailbox) applyCreate(r *mailboxRecord, res *result, b *batch) error {
 	if mb.exists {
 		return nil
 	}
@@ -154,7 +153,7 @@ func (mb *Mailbox) applyAppend(ref log.Ref, r *appendRecord, res *result, b *bat
 }
 
 func (mb *Mailbox) applyFlags(r *flagsRecord, res *result, b *batch) error {
-	f, uids, err := mb.named(r.Folder, r.UIDs, res)
+	f, uids, err := mb.recordTarget(r.Folder, r.UIDs, res)
 	if f == nil {
 		return err
 	}
@@ -172,7 +171,7 @@ func (mb *Mailbox) applyExpunge(r *expungeRecord, res *result, b *batch) error {
 	for _, key := range r.Forget {
 		b.Delete(append(deletedPrefix(mb.id), key...))
 	}
-	f, uids, err := mb.named(r.Folder, r.UIDs, res)
+	f, uids, err := mb.recordTarget(r.Folder, r.UIDs, res)
 	if f == nil {
 		return err
 	}
@@ -191,13 +190,13 @@ func (mb *Mailbox) applyExpunge(r *expungeRecord, res *result, b *batch) error {
 	return nil
 }
 
-// advance takes a change's ModSeq.
+// advance raises the folder's ModSeq to mod.
 func (f *Folder) advance(mod ModSeq) {
 	f.mod = max(f.mod, mod)
 	f.nextMod = max(f.nextMod, f.mod+1)
 }
 
-// count adds a message to the counters, or takes one from them.
+// count adds a message to the counters (by is 1) or subtracts it (by is -1).
 func (f *Folder) count(m *msg, by int) {
 	f.messages += uint32(by)
 	f.size += int64(by) * m.size
@@ -235,15 +234,15 @@ func (f *Folder) add(m *msg, b *batch) {
 	}
 	b.Put(messageKey(f.mb.id, f.id, m.uid), m.row())
 	b.folder(f)
-	if m.seq == b.seq { // else it is a copy
+	if m.seq == b.seq { // otherwise it is a copy
 		f.mb.s.stored(m.stored(f.mb.id))
 	}
 }
 
-// note adds to recent, which is complete after base.
+// note adds a change to f.recent.
 func (f *Folder) note(m *msg) {
 	if len(f.recent) > 256 && len(f.recent) > len(f.msgs)/4 {
-		// Forget the older half; cut between two ModSeqs.
+		// Drop the older half, without splitting a ModSeq.
 		half := len(f.recent) / 2
 		f.base = f.recent[half-1].mod
 		for half < len(f.recent) && f.recent[half].mod == f.base {
@@ -254,7 +253,7 @@ func (f *Folder) note(m *msg) {
 	f.recent = append(f.recent, change{m.mod, m.uid})
 }
 
-// remove takes those of uids out that exist and returns them; loaded.
+// remove removes those of uids that exist and returns them. f is loaded.
 func (f *Folder) remove(uids []UID, mod ModSeq, b *batch) (removed []UID) {
 	f.advance(mod)
 	b.folder(f)
@@ -297,7 +296,7 @@ func (f *Folder) remove(uids []UID, mod ModSeq, b *batch) (removed []UID) {
 	return removed
 }
 
-// forget drops the oldest expunges until three quarters of the room are used.
+// forget drops the oldest expunges until at most three quarters of maxRuns remain.
 func (f *Folder) forget(b *batch) {
 	n := 0
 	for n < len(f.expungedRuns) && f.runs > maxRuns*3/4 {
@@ -314,7 +313,7 @@ func (mb *Mailbox) applyCopy(r *copyRecord, res *result, b *batch) error {
 	if len(r.Deleted) > 0 {
 		return mb.applyRestore(r, res, b)
 	}
-	from, uids, err := mb.named(r.From, r.UIDs, res)
+	from, uids, err := mb.recordTarget(r.From, r.UIDs, res)
 	if err != nil {
 		return err
 	}
@@ -345,7 +344,7 @@ func (mb *Mailbox) applyCopy(r *copyRecord, res *result, b *batch) error {
 		res.source = append(res.source, u)
 		res.dest = append(res.dest, m.uid)
 	}
-	// What was reserved is used up, also by messages that were gone.
+	// The reserved UIDs are used up, even those of messages that no longer exist.
 	to.uidNext = max(to.uidNext, r.First+UID(len(uids)))
 	to.nextUID = max(to.nextUID, to.uidNext)
 	to.advance(r.ToModSeq)

@@ -15,7 +15,7 @@ import (
 	"posthouse/transport"
 )
 
-// onDisk is a store on a real folder.
+// onDisk returns a store in a real directory.
 func onDisk(b *testing.B) *world {
 	b.Helper()
 	dir := b.TempDir()
@@ -110,7 +110,7 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// A store with nothing loaded, on the same journal's rows.
+// Each iteration uses a new store with nothing loaded, on the same journal.
 func BenchmarkOpenFolderOf100k(b *testing.B) {
 	w := onDisk(b)
 	copies(b, w, 100000)

@@ -11,10 +11,9 @@ import (
 	"posthouse/transport"
 )
 
-// What a mailbox serves is the body as it was accepted, with the lines of the
-// final delivery before it and without the Return-Path fields of others
-// (RFC 5321 section 4.4). The bytes are shared by all mailboxes, so this is put
-// together when it is read.
+// A mailbox serves the body as it was accepted, preceded by the fields of final delivery and without foreign
+// Return-Path fields (RFC 5321 section 4.4). All mailboxes share the stored bytes, so the result is assembled on
+// reading.
 
 // returnPath is the line that final delivery adds (RFC 5321 section 4.4).
 func returnPath(sender string) []byte {
@@ -27,16 +26,15 @@ func returnPath(sender string) []byte {
 	return []byte("Return-Path: <" + clean + ">\r\n")
 }
 
-// maxCuts bounds the Return-Path fields that are left out of one message.
+// maxCuts bounds the Return-Path fields that are omitted from one message.
 const maxCuts = 256
 
-// foreignReturnPaths finds the Return-Path fields of a header block; whole says
-// that it has all of it.
+// foreignReturnPaths finds the Return-Path fields in a header block. whole means that the block is complete.
 func foreignReturnPaths(header []byte, whole bool) (cuts []cut) {
 	for at := 0; at < len(header) && len(cuts) < maxCuts; {
 		end := fieldEnd(header, at)
 		if end == len(header) && !whole {
-			break // where this field ends is not known
+			break // the end of this field is unknown
 		}
 		line := header[at:end]
 		if len(bytes.TrimRight(line, "\r\n")) == 0 {
@@ -54,8 +52,7 @@ func foreignReturnPaths(header []byte, whole bool) (cuts []cut) {
 	return cuts
 }
 
-// fieldEnd returns where the field that starts at at ends: behind its line and
-// the continuation lines.
+// fieldEnd returns the end of the field that starts at at, including its continuation lines.
 func fieldEnd(b []byte, at int) int {
 	for {
 		i := bytes.IndexByte(b[at:], '\n')
@@ -85,8 +82,8 @@ func readHeader(b transport.Body, size int64) ([]byte, error) {
 	return h, nil
 }
 
-// shiftStructure moves a structure by the bytes that were put before the body
-// less those that were left out: all of them lie in the top header.
+// shiftStructure adjusts a structure's offsets by the bytes that were prepended minus those omitted. Both are in the
+// top-level header.
 func shiftStructure(st *mime.Structure, by int64, received int) {
 	st.Received += received
 	if st.Root == nil || by == 0 {
@@ -95,7 +92,7 @@ func shiftStructure(st *mime.Structure, by int64, received int) {
 	st.Root.Body += by
 	st.Root.End += by
 	var below func(ps []*mime.Part)
-	below = func(ps []*mime.Part) { // as deep as mime.MaxDepth
+	below = func(ps []*mime.Part) { // at most mime.MaxDepth deep
 		for _, p := range ps {
 			p.Header += by
 			p.Body += by
@@ -143,8 +140,7 @@ type composed struct {
 	size   int64
 }
 
-// piece is the bytes [at, end) of what is served: those of prefix, or those of
-// the body that begin at from.
+// piece is the range [at, end) of the served message. It comes from prefix, or from the body starting at from.
 type piece struct {
 	at, end int64
 	prefix  []byte

@@ -8,15 +8,14 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// What sessions change. Each call looks at the state under the mailbox's lock,
-// reserves what it needs, writes its records and waits for their application,
-// which decides: a message that was expunged in between is left alone.
+// This file has the changes that sessions make. Each call checks the state under the mailbox's lock, reserves what it
+// needs, writes its records and waits until they are applied. Apply decides the outcome: it skips a message that was
+// expunged meanwhile.
 
 // writer is commit or write.
 type writer func(ctx context.Context, entries []log.Entry, acts []*recordEffect) error
 
-// commit is write for what sessions change: ErrNotHome when the mailbox is on its way
-// or has left since mayChange.
+// commit is write for sessions. It returns ErrNotHome if the mailbox is held, or has moved since mayChange.
 func (mb *Mailbox) commit(ctx context.Context, entries []log.Entry, acts []*recordEffect) error {
 	if mb.s.Held(mb.id) || mb.s.livesElsewhere(mb.id) {
 		mb.mu.Unlock()
@@ -30,13 +29,12 @@ func (mb *Mailbox) commit(ctx context.Context, entries []log.Entry, acts []*reco
 	return mb.write(ctx, entries, acts)
 }
 
-// write writes the entries and waits until they are applied. mb.mu is held at
-// the call and free at the return.
+// write writes the entries and waits until they are applied. It is called with mb.mu held, and releases it.
 func (mb *Mailbox) write(ctx context.Context, entries []log.Entry, acts []*recordEffect) error {
 	t := mb.s.j.Append(entries...)
 	mb.lastChange = t
 	for i, a := range acts {
-		mb.began(t.First()+uint64(i), a)
+		mb.addPending(t.First()+uint64(i), a)
 	}
 	mb.mu.Unlock()
 	err := t.Applied(ctx)
@@ -52,7 +50,7 @@ func (mb *Mailbox) write(ctx context.Context, entries []log.Entry, acts []*recor
 	return err
 }
 
-// reserveUIDs takes n UIDs; mb.mu is held.
+// reserveUIDs reserves n UIDs. mb.mu is held.
 func (f *Folder) reserveUIDs(n int) (first UID, err error) {
 	if uint64(f.nextUID)+uint64(n) >= 1<<32-1 {
 		return 0, ErrTooMany
@@ -64,14 +62,12 @@ func (f *Folder) reserveUIDs(n int) (first UID, err error) {
 
 func (f *Folder) reserveMod() ModSeq { f.nextMod++; return f.nextMod - 1 }
 
-// Append adds messages by client's command; returns their UIDs once on disk
-// and visible. All come in or none.
+// Append atomically adds messages from a client, and returns their UIDs once they are on disk and visible.
 func (f *Folder) Append(ctx context.Context, msgs []AppendMessage) (uidValidity uint32, uids []UID, err error) {
 	return f.append(ctx, msgs, nil)
 }
 
-// Replace adds a message and removes an older version of it, in one act: after a crash
-// there are both changes or none. The old one cannot be brought back. It may be gone.
+// Replace atomically adds a message and permanently removes an older version of it, which need not exist.
 func (f *Folder) Replace(ctx context.Context, old UID, m AppendMessage) (uidValidity uint32, uid UID, err error) {
 	was, err := f.Infos([]UID{old})
 	if err != nil {
@@ -110,7 +106,7 @@ func (f *Folder) prepareAppend(m AppendMessage) (preparedAppend, error) {
 	}}, nil
 }
 
-// append adds messages and removes others with the same records.
+// append atomically adds msgs and removes old.
 func (f *Folder) append(ctx context.Context, msgs []AppendMessage, old []Info) (uidValidity uint32, uids []UID, err error) {
 	prepared := make([]preparedAppend, len(msgs))
 	for i, m := range msgs {
@@ -189,29 +185,27 @@ func uidsOf(infos []Info) []UID {
 	return uids
 }
 
-// Expunge removes those of the messages that carry \Deleted; uids nil means all
-// of the folder. It returns the removed UIDs.
+// Expunge removes those of uids that have \Deleted, and returns them. nil means all messages in the folder.
 func (f *Folder) Expunge(ctx context.Context, uids []UID) ([]UID, error) {
-	return f.expungeThose(ctx, uids, false)
+	return f.expungeUIDs(ctx, uids, false)
 }
 
-// Remove removes messages, whatever flags they have, and returns the UIDs of those that
-// were there.
+// Remove removes messages regardless of their flags, and returns the UIDs of those that existed.
 func (f *Folder) Remove(ctx context.Context, uids []UID) ([]UID, error) {
 	if len(uids) == 0 {
 		return nil, nil
 	}
-	return f.expungeThose(ctx, uids, true)
+	return f.expungeUIDs(ctx, uids, true)
 }
 
-func (f *Folder) expungeThose(ctx context.Context, uids []UID, force bool) ([]UID, error) {
+func (f *Folder) expungeUIDs(ctx context.Context, uids []UID, force bool) ([]UID, error) {
 	if err := f.mb.mayChange(ctx); err != nil {
 		return nil, err
 	}
 	if err := f.mb.s.j.AdmitRemoval(ctx, 256); err != nil {
 		return nil, err
 	}
-	uids = growing(uids)
+	uids = sortedUnique(uids)
 	if err := f.lockLoaded(); err != nil {
 		return nil, err
 	}
@@ -244,8 +238,7 @@ func (f *Folder) expungeThose(ctx context.Context, uids []UID, force bool) ([]UI
 	return res.removed, nil
 }
 
-// expunge makes the records that remove uids; mb.mu is held. They can be brought back
-// if day is not 0.
+// expunge returns the records that remove uids, which stay recoverable unless day is 0. mb.mu is held.
 func (f *Folder) expunge(uids []UID, force bool, day uint32, res *result) (entries []log.Entry, acts []*recordEffect) {
 	for part := range slices.Chunk(uids, perRecord) {
 		entries = append(entries, log.Entry{Kind: log.KindExpunge, Meta: encode(&expungeRecord{
@@ -256,13 +249,11 @@ func (f *Folder) expunge(uids []UID, force bool, day uint32, res *result) (entri
 	return entries, acts
 }
 
-// Copy copies messages, flags and internal date into a folder of the same
-// mailbox. All or none; messages that are gone are left out. Keywords for which
-// that folder has no room are left out too.
+// Copy atomically copies messages, with their flags and internal dates, to a folder of the same mailbox. It skips
+// messages that no longer exist and keywords for which that folder has no room.
 //
-// A copy may exceed the quota: many mail programs delete by copying to Trash, and
-// a full mailbox must be emptied somehow. The copies share their bodies on disk,
-// and count in full, so that new mail stays refused until there is room.
+// A copy may exceed the quota, because many mail clients delete by copying to Trash, and users must be able to empty a
+// full mailbox. Copies share their bodies on disk but count in full, so new mail is still refused until there is space.
 func (f *Folder) Copy(ctx context.Context, uids []UID, to string) (CopyResult, error) {
 	return f.transfer(ctx, uids, to, false)
 }
@@ -283,7 +274,7 @@ func (f *Folder) transfer(ctx context.Context, uids []UID, to string, move bool)
 	if err := f.mb.s.j.AdmitRemoval(ctx, 256); err != nil {
 		return CopyResult{}, err
 	}
-	uids = growing(uids)
+	uids = sortedUnique(uids)
 	if err := f.lockLoaded(); err != nil {
 		return CopyResult{}, err
 	}
@@ -317,16 +308,15 @@ func (f *Folder) transfer(ctx context.Context, uids []UID, to string, move bool)
 	return CopyResult{UIDValidity: res.validity, Source: res.source, Dest: res.dest}, nil
 }
 
-// target is where a copy goes: a folder, or one that a record before it makes.
+// target is the destination of a copy: an existing folder, or one that an earlier record creates.
 type target struct {
 	id     uint32
-	folder *Folder // nil: not made yet
+	folder *Folder // nil: not created yet
 	next   UID
 	mod    ModSeq
 }
 
-// copy makes the records that copy or move uids; mb.mu is held. It leaves in
-// dest what is reserved next there.
+// copy returns the records that copy or move uids, and advances the reservations in dest. mb.mu is held.
 func (f *Folder) copy(uids []UID, dest *target, move bool, res *result) (entries []log.Entry, acts []*recordEffect) {
 	for part := range slices.Chunk(uids, perRecord) {
 		r := copyRecord{

@@ -11,9 +11,8 @@ import (
 	"posthouse/transport"
 )
 
-// Copies knows messages by their date and text, so that whoever copies mail into a
-// mailbox again adds only what is missing. The zero value knows none. It is for one
-// goroutine.
+// Copies recognizes messages by date and content, so that a repeated import adds only what is missing. The zero value
+// is empty. It is not safe for concurrent use.
 type Copies struct {
 	have map[stamp][]func() ([32]byte, error)
 }
@@ -23,7 +22,7 @@ type stamp struct {
 	received, size int64
 }
 
-// Add makes the messages of a folder known.
+// Add adds the messages of a folder.
 func (c *Copies) Add(f *Folder) error {
 	_, infos, err := f.List()
 	if err != nil {
@@ -45,7 +44,7 @@ func (c *Copies) Add(f *Folder) error {
 	return nil
 }
 
-// AddAll makes the messages of all folders known.
+// AddAll adds the messages of all folders.
 func (c *Copies) AddAll(mb *Mailbox) error {
 	for _, x := range mb.Folders() {
 		if x.NoSelect {
@@ -55,14 +54,14 @@ func (c *Copies) AddAll(mb *Mailbox) error {
 		if err == nil {
 			err = c.Add(f)
 		}
-		if err != nil && !errors.Is(err, ErrNoFolder) { // removed since
+		if err != nil && !errors.Is(err, ErrNoFolder) { // removed meanwhile
 			return err
 		}
 	}
 	return nil
 }
 
-// Take reports whether a message is known. Each known one is taken once.
+// Take reports whether a message is known. Each known message matches only once.
 func (c *Copies) Take(received time.Time, body transport.Body) (bool, error) {
 	if len(c.have[stamp{received.Unix(), body.Size()}]) == 0 {
 		return false, nil
@@ -71,7 +70,7 @@ func (c *Copies) Take(received time.Time, body transport.Body) (bool, error) {
 	return err == nil && c.TakeSum(received, body.Size(), sum), err
 }
 
-// TakeSum is Take for a message of which only the Sum is there.
+// TakeSum is Take for a caller that has only the message's Sum.
 func (c *Copies) TakeSum(received time.Time, size int64, sum [32]byte) bool {
 	s := stamp{received.Unix(), size}
 	for k, other := range c.have[s] {
@@ -83,7 +82,7 @@ func (c *Copies) TakeSum(received time.Time, size int64, sum [32]byte) bool {
 	return false
 }
 
-// Sum returns the SHA-256 of a text.
+// Sum returns the SHA-256 of a message.
 func Sum(body transport.Body) (sum [32]byte, err error) {
 	r, err := body.Open()
 	if err != nil {
@@ -95,8 +94,8 @@ func Sum(body transport.Body) (sum [32]byte, err error) {
 	return [32]byte(h.Sum(nil)), err
 }
 
-// EnsureFolder opens a folder, and makes it when there is none, subscribed: some mail
-// programs show no others. It is made without the use when another folder has that.
+// EnsureFolder opens a folder, creating it if necessary. A new folder is subscribed, because some mail clients show no
+// others. It gets the special use unless another folder has it.
 func (mb *Mailbox) EnsureFolder(ctx context.Context, name string, use SpecialUse) (*Folder, error) {
 	f, err := mb.Folder(name)
 	if !errors.Is(err, ErrNoFolder) {

@@ -17,16 +17,16 @@ import (
 	"posthouse/transport"
 )
 
-// A mailbox is copied to another node with everything that mail programs remember of
-// it: the State here is made the State there, by as many rounds as it takes.
+// A mailbox is copied to another node with all the state that mail clients cache. The destination is made to match the
+// source's State, in as many rounds as necessary.
 
-// State is a mailbox without the texts of its messages.
+// State is a mailbox without message bodies.
 type State struct {
 	Epoch      uint32        `cbor:"1,keyasint"` // of its UIDVALIDITYs
-	Counter    uint32        `cbor:"2,keyasint"` // the highest number that a folder had
+	Counter    uint32        `cbor:"2,keyasint"` // the highest ID that a folder has had
 	Subscribed []string      `cbor:"3,keyasint,omitempty"`
 	Folders    []FolderState `cbor:"4,keyasint"`
-	// Delivered remembers deliveries: for each the day (4 bytes) and the message.
+	// Delivered is the delivery history. Each entry is the day (4 bytes) and the message ID.
 	Delivered []byte `cbor:"5,keyasint,omitempty"`
 }
 
@@ -38,15 +38,15 @@ type FolderState struct {
 	UIDNext  UID        `cbor:"4,keyasint"`
 	ModSeq   ModSeq     `cbor:"5,keyasint"`
 	Keywords []string   `cbor:"6,keyasint,omitempty"`
-	// Messages are uvarints for each: gap to the UID before, ModSeq, ModSeq less that of
-	// its creation, flags.
+	// Messages has four uvarints per message: the gap from the previous UID, the ModSeq, the ModSeq minus that of its
+	// creation, and the flags.
 	Messages []byte `cbor:"7,keyasint,omitempty"`
 }
 
 const deliveredSize = 4 + 16
 
-// State returns the mailbox as it is. Each folder is of one instant, all of them only
-// while the mailbox is held.
+// State returns the current state. Each folder is a consistent snapshot; the whole is one only while the mailbox is
+// held.
 func (mb *Mailbox) State() (*State, error) {
 	mb.mu.Lock()
 	st := &State{Epoch: mb.base + mb.s.epoch.Load(), Counter: mb.counter, Subscribed: sortedNames(mb.subscribed)}
@@ -118,7 +118,7 @@ func unpackMessages(b []byte, next UID) (ms []msg, err error) {
 	return ms, nil
 }
 
-// Numbered returns the folder with that number in State; ErrNoFolder.
+// Numbered returns the folder with the given FolderState.ID, or ErrNoFolder.
 func (mb *Mailbox) Numbered(id uint32) (*Folder, error) {
 	mb.mu.Lock()
 	defer mb.mu.Unlock()
@@ -128,7 +128,7 @@ func (mb *Mailbox) Numbered(id uint32) (*Folder, error) {
 	return nil, ErrNoFolder
 }
 
-// check refuses what no mailbox is like.
+// check refuses a state that no mailbox could have.
 func (st *State) check() error {
 	ids, names := map[uint32]bool{}, map[string]bool{}
 	for i := range st.Folders {
@@ -167,20 +167,20 @@ func (st *State) Continues(p *Position) bool {
 	})
 }
 
-// Incoming is a mailbox of this node that becomes the copy of another. Nobody else
-// may change it. It is for one goroutine.
+// Incoming is a local mailbox that is being made a copy of another. Nothing else may change it. It is not safe for
+// concurrent use.
 type Incoming struct {
 	mb  *Mailbox
 	st  *State
-	all map[uint32][]msg // as they are to be, by folder
-	// last is the newest message that is here, of the folders that Missing was asked of.
+	all map[uint32][]msg // the source's messages, by folder
+	// last is the highest local UID in each folder for which Missing was called.
 	last map[uint32]UID
 }
 
-// ErrOtherCopy says that what is here was no copy of that mailbox.
+// ErrOtherCopy means that the local mailbox is not a copy of the source.
 var ErrOtherCopy = errors.New("a different mailbox already exists at the destination")
 
-// Receive gives a mailbox here, which it makes if need be, the folders of st.
+// Receive creates the local mailbox if necessary, and gives it the folders of st.
 func (s *Store) Receive(ctx context.Context, id mesh.MailboxID, st *State) (*Incoming, error) {
 	if err := st.check(); err != nil {
 		return nil, err
@@ -266,7 +266,7 @@ func (mb *Mailbox) applyShape(r *folderRecord, b *batch) error {
 		f.uidNext = max(f.uidNext, x.UIDNext)
 		f.nextUID = max(f.nextUID, f.uidNext)
 		f.advance(x.ModSeq)
-		// Who was not up to date there is told what is there now.
+		// Expunges are not copied, so a client that is out of date is told the current contents.
 		f.forgottenUpTo = max(f.forgottenUpTo, x.ModSeq)
 		mb.put(f)
 		b.folder(f)
@@ -282,7 +282,7 @@ func (mb *Mailbox) applyShape(r *folderRecord, b *batch) error {
 	return nil
 }
 
-// Missing returns the messages of a folder that are not here yet, growing.
+// Missing returns the UIDs that a local folder still lacks, in ascending order.
 func (in *Incoming) Missing(folder uint32) (uids []UID, err error) {
 	f, err := in.folder(folder)
 	if err != nil {
@@ -298,14 +298,14 @@ func (in *Incoming) Missing(folder uint32) (uids []UID, err error) {
 			continue
 		}
 		if m.uid < in.last[folder] {
-			return nil, ErrOtherCopy // they come in their order
+			return nil, ErrOtherCopy // a copy receives its messages in UID order
 		}
 		uids = append(uids, m.uid)
 	}
 	return uids, nil
 }
 
-// folder returns a folder with its messages and with mb.mu locked.
+// folder returns a loaded folder, with mb.mu held.
 func (in *Incoming) folder(id uint32) (*Folder, error) {
 	in.mb.mu.Lock()
 	f := in.mb.folders[id]
@@ -316,7 +316,7 @@ func (in *Incoming) folder(id uint32) (*Folder, error) {
 	return f, f.lockLoaded()
 }
 
-// Copied is the text of a message that was missing.
+// Copied is a message that Missing reported.
 type Copied struct {
 	Folder    uint32
 	UID       UID
@@ -325,7 +325,7 @@ type Copied struct {
 	Structure *mime.Structure
 }
 
-// Add adds messages, of each folder in the order of Missing. It takes the drafts.
+// Add adds messages, which must be in the order of Missing within each folder. It takes ownership of the drafts.
 func (in *Incoming) Add(ctx context.Context, cs []Copied) error {
 	size := int64(0)
 	for _, c := range cs {
@@ -367,11 +367,11 @@ func (in *Incoming) flags(folder uint32, b bits) (sys bits, words []string) {
 	return b & systemMask, words
 }
 
-// ErrIncomplete says that messages of the other mailbox are not here.
+// ErrIncomplete means that the copy lacks some of the source's messages.
 var ErrIncomplete = errors.New("messages are missing from the copy")
 
-// Finish makes the flags as they are there, removes what is there no more, and
-// remembers what was delivered there. With whole, it is an error if anything is missing.
+// Finish copies the source's flags and delivery history, and removes the messages that the source no longer has. If
+// whole is set, a missing message is an error.
 func (in *Incoming) Finish(ctx context.Context, whole bool) error {
 	for _, x := range in.st.Folders {
 		if err := in.finish(ctx, &x, whole); err != nil {
@@ -399,7 +399,7 @@ func (in *Incoming) finish(ctx context.Context, x *FolderState, whole bool) erro
 			in.mb.mu.Unlock()
 			return ErrIncomplete
 		}
-		if !ok { // gone there since
+		if !ok { // expunged at the source meanwhile
 			continue
 		}
 		sys, words := in.flags(x.ID, m.flags)
@@ -441,14 +441,13 @@ func (in *Incoming) finish(ctx context.Context, x *FolderState, whole bool) erro
 			return err
 		}
 	}
-	// The changes did not come in the order of their numbers: readers look at all.
+	// The changes did not arrive in ModSeq order, so readers must scan all messages.
 	f.recent, f.base = nil, f.mod
 	in.mb.mu.Unlock()
 	return nil
 }
 
-// remember notes what was delivered to the other mailbox. Such a record is a delivery
-// into no folder.
+// remember stores the source's delivery history, as deliveries to no folder.
 func (in *Incoming) remember(ctx context.Context) error {
 	s := in.mb.s
 	var entries []log.Entry
@@ -460,7 +459,7 @@ func (in *Incoming) remember(ctx context.Context) error {
 			continue
 		}
 		entries = append(entries, log.Entry{Kind: log.KindDeliver, Meta: encode(&deliverRecord{
-			Version: recordVersion, ID: id, Time: int64(binary.BigEndian.Uint32(d)) * secondsADay, Copies: []placed{{Mailbox: in.mb.id}}})})
+			Version: recordVersion, ID: id, Time: int64(binary.BigEndian.Uint32(d)) * secondsPerDay, Copies: []placed{{Mailbox: in.mb.id}}})})
 	}
 	for part := range slices.Chunk(entries, perRecord) {
 		if err := s.j.Admit(ctx, int64(len(part))*128); err != nil {

@@ -51,13 +51,13 @@ func (w *world) copyTo(to *world, n byte, whole bool) {
 	}
 }
 
-// now is the picture without what was long ago, which a copy does not know.
+// now is picture without the expunge history, which a copy lacks.
 func (w *world) now(n byte) string {
 	lines := slices.DeleteFunc(strings.SplitAfter(w.picture(n), "\n"), func(l string) bool { return strings.HasPrefix(l, "  since ") })
 	return strings.Join(lines, "")
 }
 
-func TestACopyIsExactlyWhatTheMailboxIs(t *testing.T) {
+func TestCopyMatchesTheSourceMailbox(t *testing.T) {
 	clock := func() time.Time { return time.Date(2026, 12, 1, 2, 3, 4, 0, time.UTC) }
 	a, b := newWorld(t, mailstore.Options{Now: clock}), newWorld(t, mailstore.Options{Now: clock})
 	ctx := t.Context()
@@ -91,10 +91,10 @@ func TestACopyIsExactlyWhatTheMailboxIs(t *testing.T) {
 		t.Fatal("first round:", diff)
 	}
 
-	// The person goes on meanwhile.
+	// The user keeps working meanwhile.
 	flag(3, mailstore.FlagsAdd, mailstore.Flagged, "New")
 	flag(4, mailstore.FlagsAdd, mailstore.Flagged)
-	flag(4, mailstore.FlagsRemove, mailstore.Flagged) // as before, with another number
+	flag(4, mailstore.FlagsRemove, mailstore.Flagged) // the same flags as before, with another ModSeq
 	flag(1, mailstore.FlagsAdd, mailstore.Deleted)
 	_, err = in.Expunge(ctx, nil)
 	do(err)
@@ -115,22 +115,22 @@ func TestACopyIsExactlyWhatTheMailboxIs(t *testing.T) {
 	}
 	b.sameAfterReplay(1)
 	if c, err := b.folder(1, "INBOX").ChangesSince(synced.HighestModSeq); err != nil || c.Forgotten || len(c.Changed)+len(c.Expunged) > 0 {
-		t.Errorf("a program that is up to date is told %+v %v", c, err)
+		t.Errorf("a client that is up to date is told %+v %v", c, err)
 	}
 	if c, err := b.folder(1, "INBOX").ChangesSince(2); err != nil || !c.Forgotten {
-		t.Errorf("a program that is not up to date is told %+v %v", c, err)
+		t.Errorf("a client that is not up to date is told %+v %v", c, err)
 	}
 	repeated.Draft = b.draft(text("seven"))
 	if rs, err := b.s.Deliver(ctx, repeated); err != nil || outcomes(rs) != "delivered" || b.now(1) != want {
-		t.Error("what was delivered there before comes again:", rs, err)
+		t.Error("a message delivered at the source was stored again:", rs, err)
 	}
-	b.ids = 100 // not those of the other
+	b.ids = 100 // distinct from the other store's IDs
 	b.deliver("eight", 1)
 	if _, is, err := b.folder(1, "INBOX").List(); err != nil || is[len(is)-1].UID != 8 {
 		t.Error("the next message has UID", is[len(is)-1].UID, err)
 	}
 
-	// Held: deliveries come again, sessions wait.
+	// While the mailbox is held, deliveries are retried and sessions wait.
 	if rs := a.deliver("nine", 1); outcomes(rs) != "moved" || a.now(1) != want {
 		t.Error("a held mailbox took mail:", rs)
 	}
@@ -145,11 +145,11 @@ func TestACopyIsExactlyWhatTheMailboxIs(t *testing.T) {
 	}
 }
 
-// Only a folder that is made again, or UIDs that were lost, give another UIDVALIDITY.
-func TestAFolderKeepsItsUIDValidityForEver(t *testing.T) {
+// UIDVALIDITY changes only if the folder is recreated or UIDs were lost.
+func TestUIDValidityIsStable(t *testing.T) {
 	a, b := newWorld(t, mailstore.Options{}), newWorld(t, mailstore.Options{})
 	ctx := t.Context()
-	if err := b.s.Renew(ctx); err != nil { // the offices have different pasts
+	if err := b.s.Renew(ctx); err != nil { // the offices have different epochs
 		t.Fatal(err)
 	}
 	mb := a.create(1)

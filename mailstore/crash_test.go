@@ -9,7 +9,7 @@ import (
 	"posthouse/transport"
 )
 
-func TestACrashWithWorkUnderWayKeepsWhatWasToldAndDoublesNothing(t *testing.T) {
+func TestCrashKeepsAcknowledgedWorkWithoutDuplicates(t *testing.T) {
 	w := newWorld(t, mailstore.Options{})
 	w.create(1)
 	w.create(2)
@@ -84,7 +84,7 @@ func TestACrashWithWorkUnderWayKeepsWhatWasToldAndDoublesNothing(t *testing.T) {
 	w.sameAfterReplay(1, 2)
 }
 
-func TestACallerThatLeavesDoesNotHoldOthersUp(t *testing.T) {
+func TestCanceledCallerDoesNotBlockOthers(t *testing.T) {
 	w := newWorld(t, mailstore.Options{})
 	mb := w.create(1)
 	for i := range 20 {
@@ -100,7 +100,7 @@ func TestACallerThatLeavesDoesNotHoldOthersUp(t *testing.T) {
 	w.sameAfterReplay(1)
 }
 
-func TestADeliveryThatMakesNoSenseIsRefused(t *testing.T) {
+func TestInvalidDeliveryIsRefused(t *testing.T) {
 	w := newWorld(t, mailstore.Options{})
 	w.create(1)
 	for name, spoil := range map[string]func(*mailstore.Delivery){

@@ -19,41 +19,38 @@ import (
 // Delivery is one message for one or more mailboxes of this node.
 type Delivery struct {
 	Envelope transport.Envelope
-	// Rcpts are recipients with Mailbox set; each gets at most one copy for
-	// each (Envelope.ID, Mailbox), however often it is delivered.
+	// Rcpts must have Mailbox set. A mailbox gets at most one copy per Envelope.ID, however often it is delivered.
 	Rcpts []transport.Recipient
-	// Places say where the copy of each recipient goes; nil: all into the INBOX.
+	// Places has the destination of each recipient's copy; nil: INBOX for all.
 	Places []Place
-	// Exactly one of the two is set: Source for a message that the log has
-	// already (the queue's ACCEPT), Draft for one that comes with this record.
+	// Exactly one of these is set: Source for a message that is already in the log (the queue's ACCEPT record), or
+	// Draft for one that is stored with this delivery.
 	Source log.Ref
 	Draft  *log.Draft
-	// Structure is the walk of that body; it is not changed.
+	// Structure is the parsed body. It is not modified.
 	Structure *mime.Structure
-	// LegSeq is the queue's leg that ends with this, or 0.
+	// LegSeq is the queue's leg that this delivery ends, or 0.
 	LegSeq uint64
-	// Trace holds header fields of this hop (a Received field), CRLF line ends,
-	// that stand above the message's own. May be empty.
+	// Trace holds this hop's header fields, such as Received, with CRLF line ends. They precede the message's own. It
+	// may be empty.
 	Trace []byte
 	// IgnoresQuota delivers the message to full mailboxes too. It is for small notices.
 	IgnoresQuota bool
 }
 
-// Place says what becomes of one recipient's copy.
+// Place determines where and how one recipient's copy is stored.
 type Place struct {
-	// Use names the folder, such as `\Junk`; INBOX when it is "" or nobody's.
+	// Use selects a folder, such as `\Junk`. If it is "" or no folder has it, the copy goes to INBOX.
 	Use SpecialUse
-	// Folders name where it goes instead: a copy into each that there is. The usual place
-	// takes it when there is none.
+	// Folders overrides Use: each of them that exists gets a copy. If none exists, Use applies.
 	Folders []string
-	// Flags are those that it has from the start. Keywords for which its folder has no
-	// room are left out.
+	// Flags are the initial flags. Keywords for which the folder has no room are omitted.
 	Flags []Flag
-	// Done says that what the message is about was done already: there is no copy.
+	// Done means that the message was already processed, so no copy is stored.
 	Done bool
 }
 
-// Usual reports whether nothing is asked for: the message goes to the INBOX.
+// Usual reports whether p is the default: the message goes to INBOX without flags.
 func (p *Place) Usual() bool {
 	return p.Use == "" && len(p.Folders) == 0 && len(p.Flags) == 0 && !p.Done
 }
@@ -65,11 +62,10 @@ func (d *Delivery) place(rcpt int) Place {
 	return Place{}
 }
 
-// Deliver puts the message into each recipient's mailbox and returns one result
-// a recipient once that is on disk and visible: Delivered (also when it was
-// there already: a repeat), Deferred 4.2.2 over quota, Failed 5.2.3 when the
-// message alone exceeds the quota, Moved when the mailbox is not here. All copies
-// come in one log record. Calls for one mailbox give UIDs in the order of the calls.
+// Deliver stores the message in each recipient's mailbox, and returns one result per recipient once it is on disk and
+// visible: Delivered (also for a repeat), Deferred 4.2.2 if over quota, Failed 5.2.3 if the message alone exceeds the
+// quota, or Moved if the mailbox is not here. All copies are written atomically. A mailbox assigns UIDs in the order of
+// the calls.
 func (s *Store) Deliver(ctx context.Context, d *Delivery) ([]transport.Result, error) {
 	p, err := s.StartDelivery(ctx, d)
 	if err != nil {
@@ -78,19 +74,18 @@ func (s *Store) Deliver(ctx context.Context, d *Delivery) ([]transport.Result, e
 	return p.Applied(ctx)
 }
 
-// Pending is a delivery whose place in the log is fixed and whose results are
-// not to be told yet.
+// Pending is a delivery that has its place in the log, but must not be acknowledged yet.
 type Pending struct {
 	s       *Store
 	results []transport.Result
 	ticket  *journal.Ticket // nil: nothing was written
-	repeats []repeat        // of deliveries that are under way themselves
-	in      []pendingCopy   // those that get a copy
-	after   []pendingRecord // what is done with copies at once
+	repeats []repeat        // duplicates of deliveries in progress
+	in      []pendingCopy   // the recipients that get a copy
+	after   []pendingRecord // initial flags and additional copies
 	undo    sync.Once
 }
 
-// pendingRecord stands behind the records that deliver.
+// pendingRecord is a record that follows the DELIVER records in their group.
 type pendingRecord struct {
 	mb    *Mailbox
 	entry log.Entry
@@ -102,11 +97,9 @@ type repeat struct {
 	claim *claim
 }
 
-// StartDelivery is the first half of Deliver: it fixes the delivery's place in
-// the log without waiting for the disk, so that a caller who starts deliveries
-// one after the other keeps their order and shares one sync between many. It
-// waits only while the log takes no more. With an error nothing was written and
-// the draft is still the caller's.
+// StartDelivery is the first half of Deliver. It fixes the delivery's place in the log without waiting for the disk, so
+// consecutive deliveries keep their order and share a sync. It blocks only on the log's backpressure. After an error,
+// nothing was written and the caller still owns the draft.
 func (s *Store) StartDelivery(ctx context.Context, d *Delivery) (*Pending, error) {
 	body, err := s.bodyOf(d)
 	if err != nil {
@@ -127,7 +120,7 @@ func (s *Store) StartDelivery(ctx context.Context, d *Delivery) (*Pending, error
 	switch root := d.Structure.Root; {
 	case root == nil:
 		rec.Size = compose(body, rec.Prefix, nil).Size()
-	case d.Structure.Clean: // nothing to cut, and the walk has the size: the body is not touched
+	case d.Structure.Clean: // nothing to cut and the size is known, so the body is not read
 		rec.Size = int64(len(rec.Prefix)) + root.End
 	default:
 		h, err := readHeader(body, root.Body)
@@ -152,7 +145,7 @@ func (s *Store) StartDelivery(ctx context.Context, d *Delivery) (*Pending, error
 	}
 	s.reserve(d, &rec, todo, p)
 	for _, r := range p.repeats {
-		<-r.claim.decided // by its owner, who waits for nobody in between
+		<-r.claim.decided // its owner decides without waiting for other claims
 		if r.claim.ticket == nil && !r.claim.before {
 			p.results[r.rcpt] = resultAgain
 		}
@@ -195,8 +188,8 @@ type pendingCopy struct {
 	act    *recordEffect
 }
 
-// placed returns the folder for a copy, nil when the mailbox is gone, and the folders
-// for more of them. Called with mb.mu held.
+// placed returns the folder for a copy, or nil if the mailbox is gone, and the folders for additional copies. mb.mu is
+// held.
 func (mb *Mailbox) placed(p Place) (found *Folder, more []*Folder) {
 	for _, name := range p.Folders {
 		name, err := FolderName(name)
@@ -219,8 +212,8 @@ func (mb *Mailbox) placed(p Place) (found *Folder, more []*Folder) {
 	return found, nil
 }
 
-// finish makes the records that give a copy its flags, and copy it into more folders.
-// Like a copy that a person makes, those may exceed the quota. Called with mb.mu held.
+// finish adds the records that set a copy's flags and copy it to more folders. Like a user's copies, those may exceed
+// the quota. mb.mu is held.
 func (p *Pending) finish(mb *Mailbox, f *Folder, uid UID, flags []Flag, more []*Folder) {
 	add := func(entries []log.Entry, acts []*recordEffect) {
 		for i := range entries {
@@ -243,8 +236,8 @@ func (p *Pending) finish(mb *Mailbox, f *Folder, uid UID, flags []Flag, more []*
 	}
 }
 
-// claimAll decides for each recipient whether the mailbox is here and whether
-// this message was in it before, and claims the others, ordered by mailbox.
+// claimAll claims the recipients whose mailbox is here and has not had the message, and returns them ordered by
+// mailbox. It sets the results of the others.
 func (s *Store) claimAll(d *Delivery, p *Pending) (list []pendingCopy, err error) {
 	abandon := func() {
 		for _, t := range list {
@@ -267,7 +260,7 @@ func (s *Store) claimAll(d *Delivery, p *Pending) (list []pendingCopy, err error
 		if d.place(i).Done {
 			continue
 		}
-		if c := mine[mb]; c != nil { // named twice
+		if c := mine[mb]; c != nil { // listed twice
 			p.repeats = append(p.repeats, repeat{i, c})
 			continue
 		}
@@ -282,7 +275,7 @@ func (s *Store) claimAll(d *Delivery, p *Pending) (list []pendingCopy, err error
 			abandon()
 			return nil, err
 		}
-		if before { // also where it has moved since: the answer was lost
+		if before { // even if the mailbox has moved since: the earlier reply was lost
 			s.claims.drop(c)
 			continue
 		}
@@ -310,9 +303,8 @@ var (
 		Text: "Another delivery of this message failed, try again"}
 )
 
-// livesElsewhere reports whether this node knows another home of a mailbox, or that
-// it has none: its user was deleted. Who sent it then looks again, and reports
-// what nobody takes.
+// livesElsewhere reports whether a mailbox has another home, or none because its user was deleted. The sender then
+// routes the message again, and bounces it if there is no recipient.
 func (s *Store) livesElsewhere(id mesh.MailboxID) bool {
 	if s.opt.Home == nil {
 		return false
@@ -332,9 +324,8 @@ func (s *Store) moved(id mesh.MailboxID) transport.Result {
 	return r
 }
 
-// reserve gives each mailbox its copy and writes the record. The locks of all
-// mailboxes are held together, in the order of their ids, so that the order of
-// UIDs is that of the log in each of them.
+// reserve assigns each mailbox's UID and appends the records. It holds all mailbox locks at once, taken in ID order, so
+// that UID order matches log order in every mailbox.
 func (s *Store) reserve(d *Delivery, rec *deliverRecord, list []pendingCopy, p *Pending) {
 	for _, t := range list {
 		t.mb.mu.Lock()
@@ -344,9 +335,9 @@ func (s *Store) reserve(d *Delivery, rec *deliverRecord, list []pendingCopy, p *
 		place := d.place(t.rcpt)
 		f, more := t.mb.placed(place)
 		switch {
-		case f == nil || t.mb.removing || s.Held(t.mb.id) || s.livesElsewhere(t.mb.id): // since the look at it
+		case f == nil || t.mb.removing || s.Held(t.mb.id) || s.livesElsewhere(t.mb.id): // changed since claimAll
 			p.results[t.rcpt] = s.moved(t.mb.id)
-		case len(p.in) >= copiesARecord && d.Draft != nil:
+		case len(p.in) >= copiesPerRecord && d.Draft != nil:
 			p.results[t.rcpt] = resultMany
 		case t.quota > 0 && rec.Size > t.quota:
 			p.results[t.rcpt] = transport.Result{Outcome: transport.Failed, Code: 552, Enhanced: "5.2.3",
@@ -371,7 +362,7 @@ func (s *Store) reserve(d *Delivery, rec *deliverRecord, list []pendingCopy, p *
 		s.claims.abandon(t.claim)
 	}
 	all := rec.Copies
-	for part := range slices.Chunk(all, copiesARecord) {
+	for part := range slices.Chunk(all, copiesPerRecord) {
 		rec.Copies = part
 		entries = append(entries, log.Entry{Kind: log.KindDeliver, Meta: encode(rec), Body: d.Draft})
 	}
@@ -382,18 +373,18 @@ func (s *Store) reserve(d *Delivery, rec *deliverRecord, list []pendingCopy, p *
 	if len(entries) > 0 {
 		write := s.j.Append
 		if d.Draft == nil {
-			write = s.j.AppendBehind // it was answered for when it was accepted
+			write = s.j.AppendBehind // the message was acknowledged when it was accepted
 		}
 		p.ticket = write(entries...)
 		for i := range p.in {
 			t := &p.in[i]
 			t.act = &recordEffect{reserved: rec.Size, folders: [2]*Folder{t.folder}}
-			t.mb.began(p.ticket.First()+uint64(i/copiesARecord), t.act)
+			t.mb.addPending(p.ticket.First()+uint64(i/copiesPerRecord), t.act)
 			t.mb.lastDelivery = p.ticket
 			s.claims.reserved(t.claim, p.ticket)
 		}
 		for i, r := range p.after {
-			r.mb.began(p.ticket.First()+uint64(delivering+i), r.act)
+			r.mb.addPending(p.ticket.First()+uint64(delivering+i), r.act)
 		}
 	}
 	for _, t := range list {
@@ -404,16 +395,15 @@ func (s *Store) reserve(d *Delivery, rec *deliverRecord, list []pendingCopy, p *
 	}
 }
 
-// withdraw takes the reservations back of a delivery that is in no log: the
-// disk was full. The UIDs are never used.
+// withdraw undoes the reservations of a delivery that the log refused for lack of space. The UIDs are never used.
 func (p *Pending) withdraw() {
 	for i, t := range p.in {
 		t.mb.mu.Lock()
-		t.mb.undoRecord(p.ticket.First()+uint64(i/copiesARecord), t.act)
+		t.mb.undoRecord(p.ticket.First()+uint64(i/copiesPerRecord), t.act)
 		t.mb.mu.Unlock()
 		p.s.claims.withdraw(t.claim)
 	}
-	behind := uint64((len(p.in) + copiesARecord - 1) / copiesARecord)
+	behind := uint64((len(p.in) + copiesPerRecord - 1) / copiesPerRecord)
 	for i, r := range p.after {
 		r.mb.mu.Lock()
 		r.mb.undoRecord(p.ticket.First()+behind+uint64(i), r.act)
@@ -421,12 +411,11 @@ func (p *Pending) withdraw() {
 	}
 }
 
-// Known returns the results as far as they are known from the start: what is
-// Delivered in them is not to be told before Synced, the others are final.
+// Known returns the results that are known at the start. Delivered must not be reported before Synced; the others are
+// final.
 func (p *Pending) Known() []transport.Result { return slices.Clone(p.results) }
 
-// Synced waits until the delivery is on disk: the results may be told from then
-// on, as a relay does. The messages may be visible a moment later.
+// Synced waits until the delivery is on disk and may be acknowledged. The messages may become visible a moment later.
 func (p *Pending) Synced(ctx context.Context) ([]transport.Result, error) {
 	return p.wait(ctx, (*journal.Ticket).Synced)
 }
@@ -468,39 +457,38 @@ func (s *Store) wasDelivered(k claimKey) (bool, error) {
 	return ok, err
 }
 
-// claims are the deliveries between the look for an earlier one and the row
-// that tells of them, so that two at once never both write.
+// claims tracks each delivery from the check for a duplicate until its row is in the view, so that concurrent
+// duplicates never both write.
 type claims struct {
 	mu      sync.Mutex
-	under   map[claimKey]*claim
+	byKey   map[claimKey]*claim
 	applied []claimKey // by the last record: the view may lack the rows
 }
 
 type claim struct {
 	key     claimKey
-	decided chan struct{} // closed once ticket or before are set, or neither
+	decided chan struct{} // closed when the owner has decided, after it sets ticket or before, if either
 	ticket  *journal.Ticket
-	before  bool // it was delivered long ago
+	before  bool // the message was delivered earlier
 }
 
-// claim returns the claim of k and whether it is the caller's own, who then must
-// call one of reserved, drop and abandon.
+// claim returns the claim of k and whether the caller now owns it. The owner must call reserved, drop or abandon.
 func (c *claims) claim(k claimKey) (cl *claim, mine bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if cl := c.under[k]; cl != nil {
+	if cl := c.byKey[k]; cl != nil {
 		return cl, false
 	}
 	cl = &claim{key: k, decided: make(chan struct{})}
-	c.under[k] = cl
+	c.byKey[k] = cl
 	return cl, true
 }
 
-// has reports whether a claim has its place in the log.
+// has reports whether the delivery of k has been appended to the log.
 func (c *claims) has(k claimKey) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	cl := c.under[k]
+	cl := c.byKey[k]
 	return cl != nil && cl.ticket != nil
 }
 
@@ -511,36 +499,36 @@ func (c *claims) reserved(cl *claim, t *journal.Ticket) {
 	close(cl.decided)
 }
 
-// drop ends a claim on what was delivered before.
+// drop ends the claim of a message that was delivered earlier.
 func (c *claims) drop(cl *claim) { cl.before = true; c.abandon(cl) }
 
 func (c *claims) abandon(cl *claim) { c.withdraw(cl); close(cl.decided) }
 
-// withdraw forgets a claim: the next delivery of its key is the first again.
+// withdraw removes a claim, so that the next delivery of its key counts as the first.
 func (c *claims) withdraw(cl *claim) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.under[cl.key] == cl {
-		delete(c.under, cl.key)
+	if c.byKey[cl.key] == cl {
+		delete(c.byKey, cl.key)
 	}
 }
 
-// settle forgets the claims of the record before: the view has their rows.
+// settle removes the claims of the previous record, whose rows are now in the view.
 func (c *claims) settle() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, k := range c.applied {
-		delete(c.under, k)
+		delete(c.byKey, k)
 	}
 	c.applied = c.applied[:0]
 }
 
 func (c *claims) apply(k claimKey) { c.mu.Lock(); c.applied = append(c.applied, k); c.mu.Unlock() }
 
-const secondsADay = 24 * 60 * 60
+const secondsPerDay = 24 * 60 * 60
 
 func (s *Store) applyDeliver(rec log.Record, r *deliverRecord, b *batch) error {
-	day := uint32(max(r.Time, 0) / secondsADay)
+	day := uint32(max(r.Time, 0) / secondsPerDay)
 	for _, c := range r.Copies {
 		err := s.with(c.Mailbox, b, func(mb *Mailbox, _ *result) error {
 			f := mb.folders[c.Folder]
@@ -569,10 +557,9 @@ func (s *Store) applyDeliver(rec log.Record, r *deliverRecord, b *batch) error {
 	return s.purge(s.j.View(), day, b)
 }
 
-// purge removes some of the rows that remember deliveries of more than keptDays
-// before the day of the record that is being applied: by the records' time, so
-// that a replay removes the same ones. A clock that jumps far ahead makes every
-// day look old, so those of the last laterDays days that had any always stay.
+// purge removes some delivery history that is more than keptDays older than the record being applied. It uses record
+// time, so that replay removes the same rows. A clock that jumps ahead makes every day look old, so the last laterDays
+// days with deliveries are always kept.
 func (s *Store) purge(v *kv.View, day uint32, b *batch) error {
 	if day < keptDays || s.forgotten >= day-keptDays || s.purgeHeldUntil == day {
 		return nil
@@ -605,13 +592,12 @@ func (s *Store) purge(v *kv.View, day uint32, b *batch) error {
 		b.Delete(slices.Clone(k))
 		b.Delete(dedupeKey(key))
 		n++
-		return n < purgeARecord
+		return n < purgesPerRecord
 	})
 	return errors.Join(err, bad)
 }
 
-// nextDay returns the first day at or after from that deliveries are
-// remembered of.
+// nextDay returns the first day at or after from that has delivery history.
 func nextDay(v *kv.View, from uint32) (day uint32, found bool, err error) {
 	var bad error
 	err = v.Scan(dayPrefix, dayKey(from, claimKey{})[:6], func(k, _ []byte) bool {

@@ -192,7 +192,7 @@ func (mb *Mailbox) snapshot(since *Position, o *DeltaOptions) (*Delta, error) {
 		if !mb.continues(since) {
 			return nil, ErrDiverged
 		}
-		b.d = &Delta{Epoch: mb.epoch(), Counter: mb.counter, Record: record, Day: uint32(max(mb.s.opt.Now().Unix(), 0) / secondsADay)}
+		b.d = &Delta{Epoch: mb.epoch(), Counter: mb.counter, Record: record, Day: uint32(max(mb.s.opt.Now().Unix(), 0) / secondsPerDay)}
 		b.wasUnlocked = false
 		if err := b.build(mb); err != nil || !b.wasUnlocked {
 			return b.d, err

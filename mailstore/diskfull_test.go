@@ -13,8 +13,8 @@ import (
 	"posthouse/transport"
 )
 
-// The mailbox of a deleted person goes at night, on a full disk too.
-func TestMailboxesAreRemovedOnAFullDiskAndNotMade(t *testing.T) {
+// A deleted user's mailbox is removed at night, even on a full disk.
+func TestFullDiskAllowsRemovingButNotCreatingMailboxes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
 		free.Store(1 << 40)

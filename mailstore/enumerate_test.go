@@ -11,7 +11,7 @@ import (
 	"posthouse/transport"
 )
 
-// steps is one of each operation, in an order in which each has work to do.
+// steps returns one of each operation, ordered so that each has an effect.
 func steps(w *world, t *testing.T) []func() error {
 	ctx := t.Context()
 	in := func(name string) *mailstore.Folder { return w.folder(1, name) }
@@ -51,7 +51,7 @@ func steps(w *world, t *testing.T) []func() error {
 }
 
 // Every disk operation of every operation is a crash point.
-func TestACrashAtAnyDiskOperationLeavesAllOrNothingOfAStep(t *testing.T) {
+func TestStepsAreAtomicAtEveryCrashPoint(t *testing.T) {
 	var pictures []string // after each step
 	ops := 0
 	run := func(t *testing.T, crashAt int, mode simfs.Mode) {
@@ -94,7 +94,7 @@ func TestACrashAtAnyDiskOperationLeavesAllOrNothingOfAStep(t *testing.T) {
 		if got != before && (done == len(pictures) || got != pictures[done]) {
 			t.Fatalf("crash at operation %d (%s), after %d steps:\n%s\nwant this or the next:\n%s", crashAt, mode, done, got, before)
 		}
-		// The steps that were not answered are tried again: a repeat is harmless.
+		// Retry the steps that were not acknowledged: a repeat is harmless.
 		w.deliverAgain(t, done)
 	}
 	synctest.Test(t, func(t *testing.T) { run(t, 0, simfs.LoseAll) })
@@ -110,8 +110,8 @@ func TestACrashAtAnyDiskOperationLeavesAllOrNothingOfAStep(t *testing.T) {
 	}
 }
 
-// deliverAgain repeats the first delivery, as its sender would without an
-// answer, and wants one copy of it at most.
+// deliverAgain repeats the first delivery, as a sender without a reply would, and checks that there is at most one
+// copy.
 func (w *world) deliverAgain(t *testing.T, done int) {
 	if !w.s.Has(boxID(1)) {
 		return

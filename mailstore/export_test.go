@@ -7,8 +7,7 @@ import (
 	"posthouse/mesh"
 )
 
-// Reader is a second Store on a journal, for reading only: nothing that is
-// written reaches it.
+// Reader returns a second, read-only Store on a journal. It does not see later writes.
 func Reader(j *journal.Journal) *Store {
 	return &Store{
 		j: j, opt: Options{Cached: 1},
@@ -16,5 +15,5 @@ func Reader(j *journal.Journal) *Store {
 	}
 }
 
-// Busy returns how many mailboxes have records under way.
+// Busy returns the number of mailboxes with pending records.
 func (s *Store) Busy() int { s.mu.Lock(); defer s.mu.Unlock(); return len(s.busy) }

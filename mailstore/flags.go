@@ -25,8 +25,8 @@ var systemFlags = [systemBits]Flag{Seen, Answered, Flagged, Deleted, Draft}
 // maxNamedFlags bounds the flags of one request. A record with very many could not be decoded, which would stop the store.
 const maxNamedFlags = 1024
 
-// splitFlags sorts flags into system bits and keywords, each keyword once. What
-// starts with a backslash and is not stored, `\Recent` for one, is left out.
+// splitFlags separates flags into system bits and distinct keywords. It omits system flags that are not stored, such as
+// `\Recent`.
 func splitFlags(flags []Flag) (sys bits, words []string, err error) {
 	if len(flags) > maxNamedFlags {
 		return 0, nil, ErrTooMany
@@ -83,7 +83,7 @@ func (t keywordTable) words(b bits) (ws []string) {
 	return ws
 }
 
-// flags returns b as the API gives it.
+// flags converts b to a list of flags.
 func (t keywordTable) flags(b bits) []Flag {
 	var fs []Flag
 	for i, s := range systemFlags {
@@ -97,7 +97,7 @@ func (t keywordTable) flags(b bits) []Flag {
 	return fs
 }
 
-// combine returns what op makes of old.
+// combine returns the result of applying op with arg to old.
 func (op FlagOp) combine(old, arg bits) bits {
 	switch op {
 	case FlagsSet:

@@ -15,12 +15,12 @@ import (
 // removal every call returns ErrNoFolder. Safe for concurrent use.
 type Folder struct {
 	mb   *Mailbox
-	id   uint32 // within the mailbox, and what its UIDVALIDITY is made of
+	id   uint32 // unique within the mailbox; the basis of its UIDVALIDITY
 	used atomic.Uint64
 
-	// mb.mu guards what follows. Only Apply changes it, but for the reservations.
+	// mb.mu guards the following fields. Except for reservations, only Apply changes them.
 	removed       bool
-	removing      bool // its removal is on its way to the log: nothing is delivered into it
+	removing      bool // its removal is pending, so it accepts no deliveries
 	name          string
 	use           SpecialUse
 	uidNext       UID
@@ -33,11 +33,11 @@ type Folder struct {
 	keywords      keywordTable
 	touchedAt     uint64 // sequence number of the last record that changed it
 
-	// Reservations run ahead of the state by the records under way.
+	// Reservations are ahead of the state while records are pending.
 	nextUID          UID
 	nextMod          ModSeq
-	pending          int          // records under way, and callers that need the messages loaded
-	reservedKeywords keywordTable // keywords that records under way may set
+	pending          int          // pending records, and callers that need the messages loaded
+	reservedKeywords keywordTable // keywords that pending records may set
 
 	// The messages, while loaded.
 	loaded            bool
@@ -48,7 +48,7 @@ type Folder struct {
 	msgs              []msg // by UID
 	expungedRuns      []expunged
 	runs              int      // in expungedRuns
-	recent            []change // since the load or since base, by ModSeq; may be outdated
+	recent            []change // changes after base, by ModSeq; entries may be superseded
 	base              ModSeq   // recent is complete after it
 
 	keywordUses [MaxKeywords]uint32 // number of messages with each keyword; valid while loaded
@@ -56,11 +56,11 @@ type Folder struct {
 	byDate   sortOrder // while loaded
 	byRecord sortOrder // also while not loaded
 
-	sets     map[bits][]Flag // what keywords.flags gave
+	sets     map[bits][]Flag // cached results of keywords.flags
 	watchers map[*watcher]struct{}
 }
 
-// change says that a message got a ModSeq.
+// change records that a message got a ModSeq.
 type change struct {
 	mod ModSeq
 	uid UID
@@ -99,7 +99,7 @@ func (f *Folder) flags(b bits) []Flag {
 
 // find returns the index of a UID; f is loaded.
 func (f *Folder) find(uid UID) (int, bool) {
-	// UIDs mostly are dense at the end: try the place counted from there.
+	// UIDs are usually dense at the end, so try the index counted from there first.
 	n := len(f.msgs)
 	if n == 0 || uid > f.msgs[n-1].uid {
 		return n, false
@@ -126,7 +126,7 @@ func (f *Folder) uids() []UID {
 	return us
 }
 
-// lock takes mb.mu; not taken with an error.
+// lock takes mb.mu, unless it fails.
 func (f *Folder) lock() error {
 	f.mb.mu.Lock()
 	if f.removed {
@@ -136,7 +136,7 @@ func (f *Folder) lock() error {
 	return nil
 }
 
-// lockLoaded takes mb.mu with the messages loaded; not taken with an error.
+// lockLoaded takes mb.mu, unless it fails, and loads the messages.
 func (f *Folder) lockLoaded() error {
 	f.used.Store(f.mb.s.tick.Add(1))
 	if err := f.lock(); err != nil {
@@ -153,7 +153,7 @@ func (f *Folder) lockLoaded() error {
 	return nil
 }
 
-// keepLoaded keeps the messages loaded until release.
+// keepLoaded keeps the messages loaded until unkeepLoaded.
 func (f *Folder) keepLoaded() error {
 	if err := f.lockLoaded(); err != nil {
 		return err
@@ -165,9 +165,8 @@ func (f *Folder) keepLoaded() error {
 
 func (f *Folder) unkeepLoaded() { f.mb.mu.Lock(); f.pending--; f.mb.mu.Unlock() }
 
-// load reads the messages from the view. mb.mu is held at call and return, not
-// in between. See Store.resident for why that is right beside Apply: what a
-// load could miss stands in addedUnindexed or comes into addedWhileLoading.
+// load reads the messages from the view. mb.mu is held, but is released during the read. Messages that a concurrent
+// Apply adds are taken from addedUnindexed and addedWhileLoading; see also Store.resident.
 func (f *Folder) load() error {
 	mb := f.mb
 	for !f.loaded && !f.removed {
@@ -253,7 +252,7 @@ func (s *Store) readFolder(mb *Mailbox, id uint32, n int) (msgs []msg, tombs []e
 	return msgs, tombs, bad
 }
 
-// Status returns the state now. It costs no scan.
+// Status returns the current status, without scanning the messages.
 func (f *Folder) Status() (Status, error) {
 	if err := f.lock(); err != nil {
 		return Status{}, err
@@ -262,7 +261,7 @@ func (f *Folder) Status() (Status, error) {
 	return f.status(), nil
 }
 
-// List returns all messages by growing UID, with the status of that instant.
+// List returns all messages in ascending UID order, and the status at the same instant.
 func (f *Folder) List() (Status, []Info, error) {
 	if err := f.lockLoaded(); err != nil {
 		return Status{}, nil, err
@@ -290,9 +289,9 @@ func (f *Folder) ListFrom(first UID, buf []Info) ([]Info, error) {
 	return buf, nil
 }
 
-// Infos returns the messages with these UIDs, growing; the missing are left out.
+// Infos returns those of the messages that exist, in ascending UID order.
 func (f *Folder) Infos(uids []UID) ([]Info, error) {
-	msgs, err := f.lockMessages(growing(uids))
+	msgs, err := f.lockMessages(sortedUnique(uids))
 	if err != nil {
 		return nil, err
 	}
@@ -304,9 +303,9 @@ func (f *Folder) Infos(uids []UID) ([]Info, error) {
 	return infos, nil
 }
 
-// ChangesSince returns what happened after since, expunges included. A new
-// message that is gone again stands in neither list. It costs what has changed
-// while the folder is in memory, a scan of memory for an older since.
+// ChangesSince returns the changes after since, including expunges. A message that was both added and expunged is in
+// neither list. The cost is proportional to the changes if the folder has been loaded since then; otherwise all
+// messages are scanned in memory.
 func (f *Folder) ChangesSince(since ModSeq) (Changes, error) {
 	if err := f.lockLoaded(); err != nil {
 		return Changes{}, err
@@ -356,14 +355,14 @@ func (c *Changes) add(f *Folder, m *msg, since ModSeq) {
 	}
 }
 
-// Use returns what the folder is for.
+// Use returns the folder's special use.
 func (f *Folder) Use() SpecialUse {
 	f.mb.mu.Lock()
 	defer f.mb.mu.Unlock()
 	return f.use
 }
 
-// Message reads a message's structure from its log record; ErrExpunged.
+// Message reads a message's structure from its log record, or returns ErrExpunged.
 func (f *Folder) Message(uid UID) (*Message, error) {
 	info, ref, err := f.locate(uid)
 	if err != nil {
@@ -390,7 +389,7 @@ func (f *Folder) locate(uid UID) (Info, log.Ref, error) {
 	return f.info(&msgs[0]), msgs[0].ref(), nil
 }
 
-// content reads what the record at ref says of its message.
+// content reads the message in the record at ref.
 func (s *Store) content(ref log.Ref) (*Message, error) {
 	// What is decoded below is copied, so one buffer serves many messages.
 	buf, ok := s.buffers.Get().(*[log.BufferSize]byte)

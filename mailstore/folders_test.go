@@ -23,7 +23,7 @@ func (w *world) validity(n byte) uint32 {
 func TestANewMailboxHasItsFoldersSubscribed(t *testing.T) {
 	w := newWorld(t, mailstore.Options{})
 	if w.s.Has(boxID(1)) {
-		t.Fatal("a mailbox that nobody made is there")
+		t.Fatal("a mailbox exists that was never created")
 	}
 	mb := w.create(1)
 	w.create(1)
@@ -38,7 +38,7 @@ func TestANewMailboxHasItsFoldersSubscribed(t *testing.T) {
 	w.sameAfterReplay(1)
 }
 
-func TestFoldersKeepTheirRules(t *testing.T) {
+func TestFolderOperationsEnforceTheirRules(t *testing.T) {
 	w := newWorld(t, mailstore.Options{})
 	mb := w.create(1)
 	ctx := t.Context()
@@ -81,7 +81,7 @@ func TestFoldersKeepTheirRules(t *testing.T) {
 	w.sameAfterReplay(1)
 }
 
-func TestAFolderMadeAgainHasItsUseUnlessAnotherHasIt(t *testing.T) {
+func TestRecreatedFolderRegainsItsSpecialUseIfFree(t *testing.T) {
 	w := newWorld(t, mailstore.Options{})
 	mb := w.create(1)
 	ctx := t.Context()
@@ -97,7 +97,7 @@ func TestAFolderMadeAgainHasItsUseUnlessAnotherHasIt(t *testing.T) {
 	w.sameAfterReplay(1)
 }
 
-func TestAFolderMadeAgainHasAnotherUIDValidity(t *testing.T) {
+func TestRecreatedFolderHasANewUIDValidity(t *testing.T) {
 	w := newWorld(t, mailstore.Options{})
 	mb := w.create(1)
 	seen := map[uint32]bool{}
@@ -135,9 +135,9 @@ func TestAFolderMadeAgainHasAnotherUIDValidity(t *testing.T) {
 	w.sameAfterReplay(1)
 }
 
-// Its node forgot it with an older disk, was renewed, and hears anew that it is
-// the mailbox's home.
-func TestAMailboxThatIsMadeAgainAfterARenewalHasALaterUIDValidity(t *testing.T) {
+// The node lost the mailbox by going back to an older disk, was renewed, and then learns again that it is the mailbox's
+// home.
+func TestMailboxRecreatedAfterRenewHasALaterUIDValidity(t *testing.T) {
 	made := func(w *world) uint32 {
 		if err := w.s.Create(t.Context(), boxID(1), 1); err != nil {
 			t.Fatal(err)

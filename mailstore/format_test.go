@@ -66,7 +66,7 @@ func fixture() (names []string, values map[string][]byte) {
 	return names, values
 }
 
-func TestRecordsAndRowsOfVersion1AreStillWhatTheyWere(t *testing.T) {
+func TestVersion1RecordsAndRowsAreUnchanged(t *testing.T) {
 	path := filepath.Join("testdata", "v1", "records.txt")
 	names, values := fixture()
 	var b strings.Builder
@@ -122,14 +122,14 @@ func TestARecordOfANewerVersionIsRefused(t *testing.T) {
 	}
 }
 
-func TestPackedUIDsComeBack(t *testing.T) {
+func TestPackedUIDsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		uids := rapid.SliceOfN(rapid.Uint32Range(1, 1<<32-2), 0, 40).Draw(rt, "uids")
 		var in []UID
 		for _, u := range uids {
 			in = append(in, UID(u), UID(u+1))
 		}
-		in = growing(in)
+		in = sortedUnique(in)
 		out, err := unpackUIDs(packUIDs(in))
 		if err != nil || !slices.Equal(in, out) {
 			rt.Fatal(in, out, err)
@@ -164,7 +164,7 @@ func FuzzForeignReturnPaths(f *testing.F) {
 	})
 }
 
-func TestTombsRememberExactlyWhatExisted(t *testing.T) {
+func TestExpungeHistoryRecordsExactlyTheExistingUIDs(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		uid, mod := UID(0), ModSeq(1)
 		created := map[UID]ModSeq{}
@@ -193,8 +193,7 @@ func TestTombsRememberExactlyWhatExisted(t *testing.T) {
 	})
 }
 
-// days applies DELIVER records of these days and returns how many deliveries
-// are remembered then.
+// days applies DELIVER records for these days and returns how many deliveries are still remembered.
 func days(t *testing.T, each int, days ...int64) int {
 	t.Helper()
 	v, err := kv.Open(t.Context(), kv.Options{Memory: true})
@@ -225,7 +224,7 @@ func days(t *testing.T, each int, days ...int64) int {
 	return n
 }
 
-func TestDeliveriesAreForgottenAfterTheirTime(t *testing.T) {
+func TestDeliveryHistoryExpires(t *testing.T) {
 	var spread []int64
 	for d := int64(20000); d < 20150; d++ {
 		spread = append(spread, d)

@@ -9,26 +9,25 @@ import (
 	"posthouse/mesh"
 )
 
-// fullMargin is how little room makes a mailbox full in others' eyes, or an eighth
-// of its quota where that is less. One that merely had no room for a very large
-// message goes on taking small ones.
+// fullMargin is the free space in bytes, or an eighth of the quota if that is less, below which other nodes are told
+// that a mailbox is full. A mailbox that only refused a very large message still accepts small ones.
 const fullMargin = 64 << 10
 
-// refusals are the mailboxes that had no room for a message. It is a hint in memory, so that
-// others need not try in vain, and try again when there is room; the delivery decides.
+// refusals tracks the mailboxes that refused a message for quota. It is only an in-memory hint that tells senders when
+// a retry is useless and when there is space again. Each delivery still checks the quota.
 type refusals struct {
-	n atomic.Int32 // of boxes
+	n atomic.Int32 // len(boxes)
 
 	mu    sync.Mutex
 	boxes map[mesh.MailboxID]refusal
 }
 
 type refusal struct {
-	least int64 // the size of the smallest message that found no room
-	full  bool  // hardly anything fits: others are told
+	least int64 // size of the smallest refused message
+	full  bool  // almost nothing fits, and other nodes are notified
 }
 
-// add notes that a message found no room, and reports whether that is news.
+// add records a refused message, and reports whether that changed the mailbox's entry.
 func (rs *refusals) add(id mesh.MailboxID, size int64, full bool) (isNew bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -52,7 +51,7 @@ func (rs *refusals) get(id mesh.MailboxID) (r refusal, ok bool) {
 	return r, ok
 }
 
-// all returns those that are full, or those that are not.
+// all returns the entries whose full field has the given value.
 func (rs *refusals) all(full bool) map[mesh.MailboxID]refusal {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -61,20 +60,19 @@ func (rs *refusals) all(full bool) map[mesh.MailboxID]refusal {
 	return out
 }
 
-// IsFull reports whether a mailbox was found full by a delivery, and Full has not
-// found room in it since.
+// IsFull reports whether a delivery found a mailbox full, and Full has not found space in it since.
 func (s *Store) IsFull(id mesh.MailboxID) bool {
 	r, _ := s.refused.get(id)
 	return r.full
 }
 
-// Full returns the mailboxes that were found full and are so still, ordered.
-// Those that have room by now are called full no more.
+// Full returns the sorted mailboxes that were found full and still are. It clears that state for those that have space
+// again.
 func (s *Store) Full() []mesh.MailboxID {
 	ids := []mesh.MailboxID{}
 	for id := range s.refused.all(true) {
 		if mb, err := s.resident(id); err != nil || mb.nearQuota() {
-			ids = append(ids, id) // what cannot be read now stays as it was found
+			ids = append(ids, id) // an unreadable mailbox keeps its state
 			continue
 		}
 		s.refused.mu.Lock()
@@ -88,8 +86,8 @@ func (s *Store) Full() []mesh.MailboxID {
 	return ids
 }
 
-// FoundRoom reports whether a mailbox that is not full has room by now for a message that
-// found none. It says so once: who has the message is to try again.
+// FoundRoom reports whether a mailbox that is not full now has space for a message that it refused. It reports each
+// such mailbox once, and the caller should then retry the deliveries.
 func (s *Store) FoundRoom() (found bool) {
 	for id, r := range s.refused.all(false) {
 		mb, err := s.resident(id)
@@ -107,7 +105,7 @@ func (s *Store) FoundRoom() (found bool) {
 	return found
 }
 
-// fits reports whether there is room for a message, or no mailbox any more.
+// fits reports whether a message fits, or the mailbox no longer exists.
 func (mb *Mailbox) fits(size int64) bool {
 	quota := mb.Quota()
 	mb.mu.Lock()
@@ -115,7 +113,7 @@ func (mb *Mailbox) fits(size int64) bool {
 	return !mb.exists || mb.room(size, quota)
 }
 
-// nearQuota reports whether next to nothing fits.
+// nearQuota reports whether almost nothing fits.
 func (mb *Mailbox) nearQuota() bool {
 	quota := mb.Quota()
 	mb.mu.Lock()

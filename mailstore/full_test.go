@@ -9,7 +9,7 @@ import (
 	"posthouse/mesh"
 )
 
-func TestAMailboxIsCalledFullFromTheFirstRefusalUntilThereIsRoom(t *testing.T) {
+func TestMailboxIsFullFromFirstRefusalUntilItHasSpace(t *testing.T) {
 	var told atomic.Int32
 	quota := int64(80 << 10)
 	w := newWorld(t, mailstore.Options{Quota: func(mesh.MailboxID) int64 { return quota }, FullChanged: func() { told.Add(1) }})
@@ -64,7 +64,7 @@ func TestAMailboxIsCalledFullFromTheFirstRefusalUntilThereIsRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	if told.Load() == was {
-		t.Fatal("nobody was told of the room")
+		t.Fatal("the free space was not reported")
 	}
 	if len(w.s.Full()) != 0 || w.s.IsFull(one) {
 		t.Fatal("full, and there is room")

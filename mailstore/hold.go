@@ -7,22 +7,20 @@ import (
 	"posthouse/mesh"
 )
 
-// holds are the mailboxes that nothing may change for the moment.
+// holds tracks the mailboxes in which changes are temporarily blocked.
 type holds struct {
 	mu   sync.Mutex
-	held map[mesh.MailboxID]chan struct{} // closed at the release
+	held map[mesh.MailboxID]chan struct{} // closed by Release
 }
 
-// Hold lets nothing change in a mailbox until Release: sessions wait with what they
-// change, deliveries are told that it moves and come again. What was begun before
-// is in the log before any record that is written after Hold has returned. Holding
-// what is held already is harmless.
+// Hold blocks changes to a mailbox until Release: sessions wait, and deliveries get Moved and are retried. Changes that
+// began earlier precede, in the log, any record written after Hold returns. Hold is idempotent.
 func (s *Store) Hold(id mesh.MailboxID) error {
 	mb, err := s.resident(id)
 	if err != nil {
 		return err
 	}
-	mb.mu.Lock() // who has it may have looked, and not written yet
+	mb.mu.Lock() // its holder may have checked for a hold but not appended yet
 	defer mb.mu.Unlock()
 	s.holds.mu.Lock()
 	defer s.holds.mu.Unlock()
@@ -51,8 +49,8 @@ func (h *holds) of(id mesh.MailboxID) chan struct{} {
 	return h.held[id]
 }
 
-// mayChange waits while the mailbox is held. What a session changes in a mailbox that
-// has moved would be lost: ErrNotHome.
+// mayChange waits while the mailbox is held. It returns ErrNotHome if the mailbox has moved, because a change would be
+// lost.
 func (mb *Mailbox) mayChange(ctx context.Context) error {
 	for {
 		c := mb.s.holds.of(mb.id)

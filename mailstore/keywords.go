@@ -69,9 +69,8 @@ func (f *Folder) lockForKeywords(words []string) error {
 	return f.lockLoaded()
 }
 
-// reserveKeywords checks that the words fit beside the keywords that are in use or that pending
-// records may set. If the folder is not loaded, Apply leaves out the words that do not fit. mb.mu is
-// held.
+// reserveKeywords checks that the words fit together with the keywords that are in use or that pending records may set.
+// If the folder is not loaded, Apply omits the words that do not fit. mb.mu is held.
 func (f *Folder) reserveKeywords(words []string) error {
 	if f.pending == 0 {
 		f.reservedKeywords = nil

@@ -15,10 +15,8 @@ var (
 	_ journal.Checker = (*Store)(nil)
 )
 
-// Live implements journal.Keeper: a message needs the record with its structure
-// and the one with its body. It reads the rows of all messages, and of those deleted
-// ones that can be brought back: for a day more, since somebody may be about to. On a
-// full disk it gives those up.
+// Live implements journal.Keeper. A message needs the records with its structure and its body. Recoverable deleted
+// messages stay live for an extra day, because a user may be about to recover them. On a full disk they are given up.
 func (s *Store) Live(mark func(seq uint64, size int64)) error {
 	var bad error
 	s.erased.Lock()
@@ -46,7 +44,7 @@ func (s *Store) Live(mark func(seq uint64, size int64)) error {
 		}
 		return true
 	}
-	// Messages are deleted, and come back, between two scans.
+	// A message may be deleted or recovered between two scans.
 	for _, rows := range []string{"mG", "mM", "mG"} {
 		if err := s.j.View().Scan([]byte(rows), nil, each); err != nil || bad != nil {
 			return errors.Join(err, bad)
@@ -55,13 +53,11 @@ func (s *Store) Live(mark func(seq uint64, size int64)) error {
 	return nil
 }
 
-// Lasting implements journal.Keeper: without them messages would have no
-// mailbox and no folder to be in.
+// Lasting implements journal.Keeper. Without these records, messages would have no mailbox or folder.
 func (s *Store) Lasting(k log.Kind) bool { return k == log.KindMailbox || k == log.KindFolder }
 
-// Check implements journal.Checker: it compares each folder's counters with its
-// messages, of one instant, and so finds rows that got lost. It keeps about 100
-// bytes a folder in memory.
+// Check implements journal.Checker. It compares each folder's counters with its messages in one snapshot, which detects
+// lost rows. It needs about 100 bytes of memory per folder.
 func (s *Store) Check() error {
 	type count struct {
 		messages, unseen, deleted uint32
@@ -83,7 +79,7 @@ func (s *Store) Check() error {
 		}
 		box := mesh.MailboxID(k[prefix : prefix+16])
 		switch string(k[:prefix]) {
-		case "mB": // comes before all of the others
+		case "mB": // sorts before the other rows
 			boxes[box] = true
 		case "mF":
 			var f Folder

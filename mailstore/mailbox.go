@@ -27,22 +27,21 @@ type Mailbox struct {
 	ready chan struct{} // closed when load has ended
 	err   error         // of load
 
-	// folderLock is held by whoever changes the set of folders, from the look at it
-	// until the record is applied.
+	// folderLock is held during a change to the set of folders, from reading it until the record is applied.
 	folderLock chan struct{}
 
 	mu             sync.Mutex
 	exists         bool
-	removing       bool   // its removal is on its way to the log
+	removing       bool   // its removal is pending
 	removals       int    // calls of Store.Remove that are deleting its folders
-	counter        uint32 // number of the newest folder; UIDVALIDITYs come from it
-	base           uint32 // epochs that lay behind it when it was made, beside the store's
+	counter        uint32 // ID of the newest folder
+	base           uint32 // added to the store's epoch; see Store.Create
 	reshapes       uint64 // counts changes to the set of folders or subscriptions, for Tracker
 	subscribed     map[string]struct{}
 	folders        map[uint32]*Folder
 	names          map[string]*Folder
-	reserved       int64                    // bytes of messages under way
-	pendingRecords map[uint64]*recordEffect // records under way, by their sequence number
+	reserved       int64                    // bytes of pending messages
+	pendingRecords map[uint64]*recordEffect // by sequence number
 	watchers       map[*watcher]struct{}
 	lastChange     *journal.Ticket // of the last write
 	lastDelivery   *journal.Ticket
@@ -50,22 +49,22 @@ type Mailbox struct {
 
 // recordEffect is what happens in memory when a record of this process is applied.
 type recordEffect struct {
-	reserved int64      // bytes that stop being reserved
-	folders  [2]*Folder // whose pending count falls; may be nil
+	reserved int64      // reserved bytes to release
+	folders  [2]*Folder // their pending counts are decremented; may be nil
 	result   *result    // may be nil
-	shape    bool       // Mailbox.folderLock is free again
+	shape    bool       // releases Mailbox.folderLock
 	done     bool
 }
 
 // result is filled in by Apply, for all records of one call.
 type result struct {
-	gone     bool // the folder was removed before
+	gone     bool // the folder no longer exists
 	flags    *flagOutcome
 	removed  []UID
 	source   []UID
 	dest     []UID
 	validity uint32
-	made     *target // a folder that is made with some of it reserved
+	made     *target // a new folder whose first numbers are already reserved
 }
 
 func newMailbox(s *Store, id mesh.MailboxID) *Mailbox {
@@ -121,8 +120,8 @@ func (mb *Mailbox) isPresent() bool {
 	return mb.exists && !mb.removing
 }
 
-// began notes a record under way; mb.mu is held since before its Append.
-func (mb *Mailbox) began(seq uint64, a *recordEffect) {
+// addPending registers a pending record. mb.mu has been held since before its Append.
+func (mb *Mailbox) addPending(seq uint64, a *recordEffect) {
 	if len(mb.pendingRecords) == 0 {
 		mb.s.pin(mb)
 	}
@@ -135,8 +134,8 @@ func (mb *Mailbox) began(seq uint64, a *recordEffect) {
 	}
 }
 
-// ended takes the note back when the record is applied; never nil. mb.mu is held.
-func (mb *Mailbox) ended(seq uint64) *result {
+// takePending unregisters a record that is being applied, and returns its result, which is never nil. mb.mu is held.
+func (mb *Mailbox) takePending(seq uint64) *result {
 	a := mb.pendingRecords[seq]
 	if a == nil {
 		return &result{}
@@ -148,8 +147,8 @@ func (mb *Mailbox) ended(seq uint64) *result {
 	return a.result
 }
 
-// undoRecord takes back what began did with a; mb.mu is held. The number may be
-// another's by now: the log gives the one of an Append that it refused again.
+// undoRecord reverses addPending. seq may belong to another record by now, because the log reuses the number of an
+// Append that it rejected. mb.mu is held.
 func (mb *Mailbox) undoRecord(seq uint64, a *recordEffect) {
 	if a.done {
 		return
@@ -172,7 +171,7 @@ func (mb *Mailbox) undoRecord(seq uint64, a *recordEffect) {
 	}
 }
 
-// ID returns the mailbox's id.
+// ID returns the mailbox's ID.
 func (mb *Mailbox) ID() mesh.MailboxID { return mb.id }
 
 // Usage returns messages and bytes of all folders.
@@ -207,7 +206,7 @@ func (mb *Mailbox) Quota() int64 {
 	return mb.s.opt.Quota(mb.id)
 }
 
-// Folder opens a folder; ErrNoFolder.
+// Folder opens a folder, or returns ErrNoFolder.
 func (mb *Mailbox) Folder(name string) (*Folder, error) {
 	name, err := FolderName(name)
 	if err != nil {
@@ -221,8 +220,7 @@ func (mb *Mailbox) Folder(name string) (*Folder, error) {
 	return nil, ErrNoFolder
 }
 
-// FolderOf opens the folder with that UIDVALIDITY, which no other folder of the mailbox
-// has or had; ErrNoFolder.
+// FolderOf opens the folder with a UIDVALIDITY, or returns ErrNoFolder. No two folders of a mailbox ever share one.
 func (mb *Mailbox) FolderOf(validity uint32) (*Folder, error) {
 	mb.mu.Lock()
 	defer mb.mu.Unlock()
@@ -234,15 +232,13 @@ func (mb *Mailbox) FolderOf(validity uint32) (*Folder, error) {
 	return nil, ErrNoFolder
 }
 
-// SameFolder reports whether two UIDVALIDITYs can be of one folder of a mailbox, before and after
-// Renew.
+// SameFolder reports whether two UIDVALIDITYs may belong to the same folder of a mailbox, before and after Renew.
 func SameFolder(a, b uint32) bool { return FolderNumber(a) == FolderNumber(b) }
 
 // FolderNumber returns the part of a UIDVALIDITY that stays the same when the store is renewed.
 func FolderNumber(validity uint32) uint32 { return validity % renewStep }
 
-// Folders lists all folders, ordered by name with INBOX first. A subscribed
-// name without a folder stands in it with NoSelect.
+// Folders lists all folders by name, with INBOX first. A subscribed name without a folder is listed with NoSelect.
 func (mb *Mailbox) Folders() []FolderInfo {
 	mb.mu.Lock()
 	defer mb.mu.Unlock()
@@ -291,10 +287,9 @@ func parent(name string) string {
 	return ""
 }
 
-// FolderName returns the form in which a folder's name is kept: NFC, "INBOX" in
-// capitals also as the first level, without a delimiter at its end (a client
-// may give one with CREATE, RFC 9051 section 6.3.4). ErrName: empty levels,
-// control characters, wildcards, invalid UTF-8, or too long.
+// FolderName returns the stored form of a folder name: in NFC, with a first level of "INBOX" in upper case, and without
+// a trailing delimiter, which CREATE allows (RFC 9051 section 6.3.4). It returns ErrName for empty levels, control
+// characters, wildcards, invalid UTF-8 and excessive length.
 func FolderName(name string) (string, error) {
 	if !utf8.ValidString(name) || len(name) > MaxName {
 		return "", ErrName
@@ -318,7 +313,7 @@ func FolderName(name string) (string, error) {
 	return name, nil
 }
 
-// lockFolders waits for the right to change the set of folders.
+// lockFolders acquires mb.folderLock.
 func (mb *Mailbox) lockFolders(ctx context.Context) error {
 	select {
 	case mb.folderLock <- struct{}{}:
@@ -328,9 +323,8 @@ func (mb *Mailbox) lockFolders(ctx context.Context) error {
 	}
 }
 
-// changeFolders lets plan look at the folders and say what to write, writes it, and
-// waits until it is applied. plan runs with mb.mu held; seqs are known to it
-// only later, so it returns a recordEffect for each entry.
+// changeFolders writes the entries that plan returns, and waits until they are applied. plan runs with mb.mu held,
+// before the sequence numbers are known, so it returns a recordEffect for each entry.
 func (mb *Mailbox) changeFolders(ctx context.Context, plan func() ([]log.Entry, []*recordEffect, error)) error {
 	return mb.reshape(ctx, mb.commit, plan)
 }
@@ -358,7 +352,7 @@ func (mb *Mailbox) folderEntry(r folderRecord) log.Entry {
 	return log.Entry{Kind: log.KindFolder, Meta: encode(r)}
 }
 
-// missing returns the folders to make so that name and its parents exist.
+// missing returns the folders to create so that name and its parents exist.
 func (mb *Mailbox) missing(name string, use SpecialUse) (nf []newFolder) {
 	id := mb.counter
 	levels := strings.Split(name, "/")
@@ -377,9 +371,8 @@ func (mb *Mailbox) missing(name string, use SpecialUse) (nf []newFolder) {
 	return nf
 }
 
-// usual returns the use of a folder with that name in a new mailbox, unless another one
-// has it.
-func (mb *Mailbox) usual(name string) SpecialUse {
+// standardUse returns the special use that a name has in a new mailbox, unless another folder has that use.
+func (mb *Mailbox) standardUse(name string) SpecialUse {
 	for _, x := range standardFolders {
 		if x.name != name {
 			continue
@@ -394,8 +387,8 @@ func (mb *Mailbox) usual(name string) SpecialUse {
 	return ""
 }
 
-// CreateFolder makes a folder and the parents it needs (RFC 9051 section 6.3.4). One that
-// every mailbox begins with has its use again.
+// CreateFolder creates a folder and its missing parents (RFC 9051 section 6.3.4). A recreated standard folder regains
+// its special use.
 func (mb *Mailbox) CreateFolder(ctx context.Context, name string, use SpecialUse) error {
 	name, err := FolderName(name)
 	if err != nil {
@@ -408,7 +401,7 @@ func (mb *Mailbox) CreateFolder(ctx context.Context, name string, use SpecialUse
 		if mb.names[name] != nil {
 			return nil, nil, ErrExists
 		}
-		nf := mb.missing(name, cmp.Or(use, mb.usual(name)))
+		nf := mb.missing(name, cmp.Or(use, mb.standardUse(name)))
 		if len(mb.folders)+len(nf) > MaxFolders {
 			return nil, nil, ErrTooMany
 		}
@@ -445,7 +438,7 @@ func (mb *Mailbox) deleteFolder(ctx context.Context, write writer, name string) 
 			return nil, nil, ErrNoFolder
 		}
 		f.removing = true
-		// Its messages go in records of bounded size first.
+		// Expunge its messages first, in records of bounded size.
 		entries, acts := f.expunge(f.uids(), true, mb.s.today(), nil)
 		return append(entries, mb.folderEntry(folderRecord{Op: opDelete, Folder: f.id})), append(acts, &recordEffect{}), nil
 	})
@@ -455,9 +448,8 @@ func (mb *Mailbox) deleteFolder(ctx context.Context, write writer, name string) 
 	return err
 }
 
-// RenameFolder renames a folder and its children. Of INBOX it moves the
-// messages to the new folder and leaves INBOX empty (RFC 9051 section 6.3.6).
-// Subscriptions belong to names and stay.
+// RenameFolder renames a folder and its children. For INBOX, it moves the messages to the new folder and leaves INBOX
+// empty (RFC 9051 section 6.3.6). Subscriptions belong to names and do not change.
 func (mb *Mailbox) RenameFolder(ctx context.Context, from, to string) error {
 	from, err := FolderName(from)
 	if err != nil {
@@ -528,7 +520,7 @@ func (mb *Mailbox) RenameFolder(ctx context.Context, from, to string) error {
 	return err
 }
 
-// inTrash reports whether a folder is below that for deleted mail.
+// inTrash reports whether a folder is inside the Trash folder.
 func (mb *Mailbox) inTrash(name string) bool {
 	mb.mu.Lock()
 	defer mb.mu.Unlock()

@@ -14,15 +14,14 @@ import (
 	"posthouse/transport"
 )
 
-// UID names a message in a folder; it only grows (RFC 9051 section 2.3.1.1).
+// UID identifies a message in a folder. UIDs only increase (RFC 9051 section 2.3.1.1).
 type UID uint32
 
 // ModSeq is the modification sequence of RFC 7162: one counter per folder,
 // which grows with each change in it.
 type ModSeq uint64
 
-// Flag is an IMAP system flag such as `\Seen`, or a keyword. Comparison ignores
-// case; `\Recent` is none.
+// Flag is an IMAP system flag such as `\Seen`, or a keyword. Flags are case-insensitive. `\Recent` is not supported.
 type Flag string
 
 // The system flags that are stored.
@@ -37,7 +36,7 @@ const (
 // SpecialUse is a folder's attribute of RFC 6154, such as `\Sent`, or "".
 type SpecialUse string
 
-// What the folders are for that every mailbox begins with, beside the INBOX.
+// The special uses of the standard folders.
 const (
 	Drafts  SpecialUse = `\Drafts`
 	Sent    SpecialUse = `\Sent`
@@ -46,7 +45,7 @@ const (
 	Archive SpecialUse = `\Archive`
 )
 
-// Errors that sessions tell apart.
+// Errors that sessions distinguish.
 var (
 	ErrNoMailbox = errors.New("mailbox not found at this office")
 	ErrNoFolder  = errors.New("no such folder")
@@ -61,10 +60,10 @@ var (
 
 // FolderInfo describes a folder without opening it.
 type FolderInfo struct {
-	Name       string // path with "/" between levels, NFC; "INBOX" in capitals
+	Name       string // NFC path with "/" between levels; "INBOX" is in upper case
 	Use        SpecialUse
 	Subscribed bool
-	NoSelect   bool // a name that is no folder itself: a parent, or only subscribed
+	NoSelect   bool // not a folder, only a parent or a subscribed name
 	Children   bool
 }
 
@@ -80,41 +79,39 @@ type Status struct {
 	HighestModSeq ModSeq
 }
 
-// Info is what is known of a message without touching its log record.
-// Values are immutable snapshots.
+// Info is an immutable snapshot of what is known about a message without reading its log record.
 type Info struct {
 	UID UID
 	// RecordCRC is the checksum of the record. It tells apart records that have the same number, as
 	// after a restore.
 	RecordCRC uint32
 	ModSeq    ModSeq
-	Flags     []Flag    // system flags first, then keywords; not to be changed
+	Flags     []Flag    // system flags first, then keywords; must not be modified
 	Size      int64     // bytes
 	Received  time.Time // internal date: UTC, whole seconds
-	// Record is the number of the record that holds the message; its copies have the same.
+	// Record is the sequence of the log record that holds the message. Copies share it.
 	Record uint64
 }
 
 // Changes is what happened in a folder after a ModSeq.
 type Changes struct {
 	Status   Status
-	Expunged []UID  // growing
-	Changed  []Info // new ones and those with other flags, by growing UID
-	New      []UID  // which of them are new
-	// Forgotten says that since is older than the oldest expunge that is
-	// remembered: Expunged is empty, Changed is right, and what the caller knew
-	// and List does not hold is gone.
+	Expunged []UID  // in ascending order
+	Changed  []Info // new messages and those with changed flags, in ascending UID order
+	New      []UID  // the new messages in Changed
+	// Forgotten means that since is older than the expunge history. Expunged is then empty and Changed is still
+	// correct; the caller must use List to find the expunged messages.
 	Forgotten bool
 }
 
 // Message is one message's stored structure and body.
 type Message struct {
 	Info      Info
-	Structure *mime.Structure // not to be changed
+	Structure *mime.Structure // must not be modified
 	Body      transport.Body
 }
 
-// AppendMessage is a message for Append. Draft is sealed and Structure its walk.
+// AppendMessage is a message for Append. Draft is sealed, and Structure is its parsed form.
 type AppendMessage struct {
 	Draft     *log.Draft
 	Structure *mime.Structure
@@ -122,10 +119,10 @@ type AppendMessage struct {
 	Received  time.Time // zero: now
 }
 
-// FlagOp says how SetFlags combines.
+// FlagOp says how SetFlags combines the given flags with the existing ones.
 type FlagOp uint8
 
-// The flag operations. The numbers stand on disk.
+// The flag operations. The numbers are stored.
 const (
 	FlagsSet FlagOp = iota + 1
 	FlagsAdd
@@ -147,11 +144,11 @@ const (
 	MaxName            = 1000      // bytes of a folder's name
 	MaxLevels          = 50        // of a folder's name
 	MaxSubscribedBytes = 256 << 10 // of all subscribed names of a mailbox
-	maxRuns            = 8192      // remembered runs of expunged UIDs of a folder
+	maxRuns            = 8192      // runs of expunged UIDs that a folder remembers
 	perRecord          = 4096      // messages that one record changes
-	copiesARecord      = 512       // mailboxes that one DELIVER record names
+	copiesPerRecord    = 512       // mailboxes in one DELIVER record
 	renewStep          = 1 << 20   // what Renew adds to every UIDVALIDITY
-	keptDays           = 100       // that a delivery is remembered
-	laterDays          = 30        // with deliveries, that must follow a day before it is forgotten
-	purgeARecord       = 16        // forgotten deliveries that one record removes
+	keptDays           = 100       // days for which a delivery is remembered
+	laterDays          = 30        // days with deliveries that must follow a day before it is purged
+	purgesPerRecord    = 16        // deliveries that one record purges
 )

@@ -16,7 +16,7 @@ import (
 	"posthouse/transport"
 )
 
-// model is what the store should hold, as simply as it can be said.
+// model is a minimal description of what the store should hold.
 type model struct {
 	w        *world
 	boxes    map[byte]*modelBox
@@ -45,7 +45,7 @@ type modelFolder struct {
 
 type modelMsg struct{ subject, flags string }
 
-// session is a client that keeps up by ChangesSince alone.
+// session is a client that stays up to date using only ChangesSince.
 type session struct {
 	box   byte
 	name  string
@@ -110,7 +110,7 @@ func (m *model) add(rt *rapid.T, n byte) {
 	}
 }
 
-// learn takes a new folder's UIDVALIDITY, which must be one never seen.
+// learn records a new folder's UIDVALIDITY, which must never have been seen before.
 func (m *model) learn(rt *rapid.T, n byte, name string) *modelFolder {
 	f, err := m.w.box(n).Folder(name)
 	if err != nil {
@@ -393,7 +393,7 @@ func TestAnyHistoryGivesTheMailboxThatTheModelHas(t *testing.T) {
 				b := m.boxes[n]
 				to := rapid.SampledFrom([]string{"a", "c", "d", "d/e"}).Draw(rt, "to")
 				if err := w.box(n).RenameFolder(ctx, name, to); err != nil {
-					return // the rules of names have their own test
+					return // name validation has its own test
 				}
 				if name == "INBOX" {
 					old := mf.msgs

@@ -12,20 +12,18 @@ import (
 	"posthouse/transport"
 )
 
-// The records of the mailboxes, as they stand in the log. DESIGN.md describes
-// them; testdata/v1 holds one of each. Keys are never reused.
+// The log records of mailboxes. DESIGN.md describes them, and testdata/v1 has one of each. Keys are never reused.
 
 const recordVersion = 1
 
-// deliverRecord is KindDeliver: a message into the INBOX of some mailboxes. Its
-// body is this record's, or Source's.
+// deliverRecord is KindDeliver: a message for one or more mailboxes. The body is in this record or in Source.
 type deliverRecord struct {
 	Version   uint8               `cbor:"1,keyasint"`
 	ID        transport.MessageID `cbor:"2,keyasint"`
 	LegSeq    uint64              `cbor:"3,keyasint,omitempty"`
 	Source    *log.Ref            `cbor:"4,keyasint,omitempty"`
-	Prefix    []byte              `cbor:"5,keyasint,omitempty"` // put before the body
-	Cuts      []cut               `cbor:"6,keyasint,omitempty"` // left out of the body
+	Prefix    []byte              `cbor:"5,keyasint,omitempty"` // prepended to the body
+	Cuts      []cut               `cbor:"6,keyasint,omitempty"` // omitted from the body
 	Size      int64               `cbor:"7,keyasint"`           // as served
 	Time      int64               `cbor:"8,keyasint"`           // Unix seconds, by this node's clock
 	Structure []byte              `cbor:"9,keyasint"`           // mime.Structure in its stored form, of the body alone
@@ -59,7 +57,7 @@ type appendRecord struct {
 	Size      int64          `cbor:"8,keyasint"`
 	Time      int64          `cbor:"9,keyasint"` // internal date, Unix seconds
 	Structure []byte         `cbor:"10,keyasint"`
-	Created   ModSeq         `cbor:"11,keyasint,omitempty"` // that it came with, if another than ModSeq
+	Created   ModSeq         `cbor:"11,keyasint,omitempty"` // the ModSeq of its arrival, if different
 	// Deleted is the DeletedMessage.Key of a deleted message that arrived with its mailbox. Folder is
 	// then 0, which does not exist, so older versions skip the record.
 	Deleted []byte `cbor:"12,keyasint,omitempty"`
@@ -76,11 +74,10 @@ type flagsRecord struct {
 	Keywords       []string       `cbor:"7,keyasint,omitempty"`
 	UIDs           []byte         `cbor:"8,keyasint"`
 	UnchangedSince ModSeq         `cbor:"9,keyasint,omitempty"`
-	Exact          bool           `cbor:"10,keyasint,omitempty"` // the messages get ModSeq in any case
+	Exact          bool           `cbor:"10,keyasint,omitempty"` // the messages get ModSeq even if their flags do not change
 }
 
-// expungeRecord is KindExpunge. Without Force only messages that carry \Deleted
-// when the record is applied go.
+// expungeRecord is KindExpunge. Without Force, it removes only messages that have \Deleted when it is applied.
 type expungeRecord struct {
 	Version uint8          `cbor:"1,keyasint"`
 	Mailbox mesh.MailboxID `cbor:"2,keyasint"`
@@ -88,15 +85,14 @@ type expungeRecord struct {
 	ModSeq  ModSeq         `cbor:"4,keyasint"`
 	UIDs    []byte         `cbor:"5,keyasint"`
 	Force   bool           `cbor:"6,keyasint,omitempty"`
-	// Day is when a person deleted them, in days since 1970: they can be brought back.
+	// Day is when a user deleted the messages, in days since 1970. If it is set, they are recoverable.
 	Day uint32 `cbor:"7,keyasint,omitempty"`
 	// Forget holds the keys of deleted messages that can no longer be restored. Folder is then 0,
 	// which does not exist, so older versions skip the record.
 	Forget [][]byte `cbor:"8,keyasint,omitempty"`
 }
 
-// copyRecord is KindCopy. The n-th of UIDs gets First + n in To, also when one
-// before it is gone by then.
+// copyRecord is KindCopy. The nth of UIDs gets the UID First + n in To, even if earlier ones no longer exist.
 type copyRecord struct {
 	Version  uint8          `cbor:"1,keyasint"`
 	Mailbox  mesh.MailboxID `cbor:"2,keyasint"`
@@ -105,10 +101,10 @@ type copyRecord struct {
 	First    UID            `cbor:"5,keyasint"`
 	ToModSeq ModSeq         `cbor:"6,keyasint"`
 	UIDs     []byte         `cbor:"7,keyasint"`
-	// Move and FromModSeq are set together: the originals go.
+	// Move and FromModSeq are set together, to remove the originals.
 	Move       bool   `cbor:"8,keyasint,omitempty"`
 	FromModSeq ModSeq `cbor:"9,keyasint,omitempty"`
-	// Deleted are messages that come back, in place of UIDs: the ends of their rows' keys.
+	// Deleted replaces UIDs when deleted messages are recovered. It has the suffixes of their row keys.
 	Deleted [][]byte `cbor:"10,keyasint,omitempty"`
 }
 
@@ -128,12 +124,12 @@ type folderRecord struct {
 	Version uint8          `cbor:"1,keyasint"`
 	Mailbox mesh.MailboxID `cbor:"2,keyasint"`
 	Op      uint8          `cbor:"3,keyasint"`
-	New     []newFolder    `cbor:"4,keyasint,omitempty"` // made first, parents before children
+	New     []newFolder    `cbor:"4,keyasint,omitempty"` // created first, parents before children
 	Folder  uint32         `cbor:"5,keyasint,omitempty"` // of opDelete
-	From    string         `cbor:"6,keyasint,omitempty"` // of opRename: it and what is below it
-	Name    string         `cbor:"7,keyasint,omitempty"` // of opRename: the new name; of the subscriptions
+	From    string         `cbor:"6,keyasint,omitempty"` // of opRename: the old name; children are renamed too
+	Name    string         `cbor:"7,keyasint,omitempty"` // the new name for opRename, or the name of a subscription
 
-	// Of opShape: all that the mailbox is to have.
+	// For opShape: the mailbox's complete folders and subscriptions.
 	All        []shapedFolder `cbor:"8,keyasint,omitempty"`
 	Subscribed []string       `cbor:"9,keyasint,omitempty"`
 	Counter    uint32         `cbor:"10,keyasint,omitempty"`
@@ -167,8 +163,7 @@ type mailboxRecord struct {
 	Epoch     uint32         `cbor:"6,keyasint,omitempty"`
 }
 
-// Delivered is what others may know of a KindDeliver record: the queue ends its
-// local leg by it.
+// Delivered is the exported part of a KindDeliver record. The queue uses it to end its local leg.
 type Delivered struct {
 	ID        transport.MessageID
 	LegSeq    uint64           // 0: no leg of this node
@@ -213,7 +208,7 @@ func codec() (cbor.EncMode, cbor.DecMode) {
 	return enc, dec
 }
 
-// encode never fails: the types above hold nothing that CBOR cannot say.
+// encode cannot fail, because CBOR can represent all of the types above.
 func encode(v any) []byte {
 	b, err := encMode.Marshal(v)
 	if err != nil {
@@ -222,7 +217,7 @@ func encode(v any) []byte {
 	return b
 }
 
-// record is what every record can say of itself.
+// record is implemented by all record types.
 type record interface{ version() uint8 }
 
 func (r *deliveredPart) version() uint8 { return r.Version }
@@ -251,8 +246,8 @@ func decode(meta []byte, r record) error {
 	return nil
 }
 
-// packUIDs writes growing UIDs as pairs of uvarints: the gap to the end of the
-// run before, and the run's length less one.
+// packUIDs encodes ascending UIDs as pairs of uvarints: the gap from the end of the previous run, and the run length
+// minus one.
 func packUIDs(uids []UID) []byte {
 	b := make([]byte, 0, 16)
 	end := UID(0)
@@ -292,9 +287,9 @@ func unpackUIDs(b []byte) ([]UID, error) {
 
 var errUIDs = fmt.Errorf("decode record: UIDs: %w", log.ErrDamaged)
 
-// growing returns uids sorted, each once; the argument is not changed.
-func growing(uids []UID) []UID {
-	if slices.IsSorted(uids) && !hasTwins(uids) {
+// sortedUnique returns uids sorted and without duplicates. It does not modify the argument.
+func sortedUnique(uids []UID) []UID {
+	if slices.IsSorted(uids) && !hasDuplicates(uids) {
 		return uids
 	}
 	uids = slices.Clone(uids)
@@ -302,7 +297,7 @@ func growing(uids []UID) []UID {
 	return slices.Compact(uids)
 }
 
-func hasTwins(sorted []UID) bool {
+func hasDuplicates(sorted []UID) bool {
 	for i := 1; i < len(sorted); i++ {
 		if sorted[i] == sorted[i-1] {
 			return true

@@ -8,9 +8,8 @@ import (
 	"posthouse/mesh"
 )
 
-// Remove removes a mailbox with all its mail: nobody can read it through the store.
-// Its bytes leave the log when journal.Tidy rewrites their segment, 30 days later at
-// the latest. One that is not there is no error. Deliveries are told that it has moved.
+// Remove removes a mailbox and all its mail, if it exists. Deliveries to it get Moved. Its bytes leave the log when
+// journal.Tidy rewrites their segment, after at most 30 days.
 func (s *Store) Remove(ctx context.Context, id mesh.MailboxID) error {
 	mb, err := s.Mailbox(id)
 	if errors.Is(err, ErrNoMailbox) {
@@ -40,11 +39,10 @@ func (s *Store) Remove(ctx context.Context, id mesh.MailboxID) error {
 		return err
 	}
 	defer in.unkeepLoaded()
-	// From here on it waits for the log alone: then it is known whether the mailbox
-	// is there.
+	// Ignore cancellation from here on, so that the result tells whether the mailbox still exists.
 	err = mb.reshape(context.WithoutCancel(ctx), mb.write, func() ([]log.Entry, []*recordEffect, error) {
 		if len(mb.folders) != 1 {
-			return nil, nil, ErrExists // somebody made a folder meanwhile
+			return nil, nil, ErrExists // a folder was created meanwhile
 		}
 		mb.removing = true
 		entries, acts := in.expunge(in.uids(), true, 0, nil)
@@ -57,7 +55,7 @@ func (s *Store) Remove(ctx context.Context, id mesh.MailboxID) error {
 	return err
 }
 
-// applyRemoved takes out what is left of the mailbox.
+// applyRemoved removes the remaining rows of the mailbox.
 func (mb *Mailbox) applyRemoved(b *batch) error {
 	for id := range mb.folders {
 		f, err := mb.loadedFolder(id)
@@ -75,8 +73,7 @@ func (mb *Mailbox) applyRemoved(b *batch) error {
 	return nil
 }
 
-// drop removes a folder's rows, also of messages that came in while its removal was
-// under way.
+// drop removes a folder's rows, including those of messages that arrived while its removal was pending.
 func (mb *Mailbox) drop(f *Folder, b *batch) {
 	for i := range f.msgs {
 		b.Delete(messageKey(mb.id, f.id, f.msgs[i].uid))

@@ -10,9 +10,8 @@ import (
 	"posthouse/transport"
 )
 
-// The rows of the view that belong to the mailboxes; all keys start with "m".
-// DESIGN.md describes them. Numbers in keys are big-endian, so that rows stand
-// in their order; values are a version byte and varints.
+// The view's rows for mailboxes, described in DESIGN.md. All keys start with "m". Numbers in keys are big-endian, so
+// that rows sort by them. Values are a version byte and varints.
 
 const rowVersion = 1
 
@@ -69,7 +68,7 @@ var (
 	dayPrefix = []byte("me")
 )
 
-// claimKey names one delivery: a message into a mailbox.
+// claimKey identifies the delivery of a message to a mailbox.
 type claimKey struct {
 	id      transport.MessageID
 	mailbox mesh.MailboxID
@@ -80,7 +79,7 @@ type msg struct {
 	uid      UID
 	crc      uint32
 	mod      ModSeq
-	created  ModSeq // the ModSeq that it came with
+	created  ModSeq // the ModSeq of its arrival
 	flags    bits
 	size     int64
 	received int64 // Unix seconds
@@ -144,7 +143,7 @@ func (m *msg) parse(uid UID, row []byte) error {
 	return nil
 }
 
-// rowReader reads a row's fields; bad is set by the first that is not there.
+// rowReader reads a row's fields. It sets bad at the first missing one.
 type rowReader struct {
 	b   []byte
 	bad bool
@@ -193,7 +192,7 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// row is the folder without its messages.
+// row encodes the folder without its messages.
 func (f *Folder) row() []byte {
 	b := make([]byte, 0, 96)
 	b = append(b, rowVersion)
@@ -235,7 +234,7 @@ func (f *Folder) parse(row []byte) error {
 	return nil
 }
 
-// row is the mailbox without its folders.
+// row encodes the mailbox without its folders.
 func (mb *Mailbox) row() []byte {
 	b := append(make([]byte, 0, 64), rowVersion)
 	b = binary.AppendUvarint(b, uint64(mb.counter))
@@ -275,7 +274,7 @@ type expunged struct {
 	runs []run
 }
 
-// add adds a message to the runs; growing UIDs.
+// add adds a message to the runs. UIDs must be added in ascending order.
 func (t *expunged) add(uid UID, created ModSeq) {
 	if n := len(t.runs); n > 0 {
 		r := &t.runs[n-1]
@@ -297,7 +296,7 @@ func (t *expunged) since(since ModSeq, uids []UID) []UID {
 	for _, r := range t.runs {
 		for u := r.lo; ; u++ {
 			if r.created+ModSeq(u-r.lo)*r.step > since {
-				break // creation grows with the UID
+				break // later UIDs were created later still
 			}
 			uids = append(uids, u)
 			if u == r.hi {

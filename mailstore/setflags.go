@@ -32,10 +32,9 @@ type FlagResult struct {
 	Overtaken []UID
 }
 
-// SetFlags changes flags of those messages that exist, and returns their new
-// Infos by growing UID once on disk. With unchangedSince > 0, messages with a
-// larger ModSeq are left alone and returned in modified (RFC 7162 section 3.1.3).
-// A message whose flags are so already keeps its ModSeq.
+// SetFlags changes the flags of those messages that exist. Once that is on disk, it returns their new Infos in
+// ascending UID order. If unchangedSince > 0, messages with a higher ModSeq are skipped and returned in modified (RFC
+// 7162 section 3.1.3). A message whose flags do not change keeps its ModSeq.
 func (f *Folder) SetFlags(ctx context.Context, uids []UID, op FlagOp, flags []Flag, unchangedSince ModSeq) (changed []Info, modified []UID,
 	err error) {
 	r, err := f.ChangeFlags(ctx, FlagChange{UIDs: uids, Op: op, Flags: flags, UnchangedSince: unchangedSince, WantsInfos: true}, maxModSeq)
@@ -69,7 +68,7 @@ func (f *Folder) changeFlags(ctx context.Context, c FlagChange, out *flagOutcome
 	if err != nil {
 		return err
 	}
-	uids := growing(c.UIDs)
+	uids := sortedUnique(c.UIDs)
 	if err := f.mb.mayChange(ctx); err != nil {
 		return err
 	}

@@ -22,25 +22,21 @@ type Options struct {
 	Quota func(mesh.MailboxID) int64
 	// Self is this node, as Home names it.
 	Self mesh.NodeID
-	// Home returns where this node believes a mailbox to live, and the version
-	// of that belief; zero: unknown. What lives elsewhere takes no mail here,
-	// although its folders may still be on this disk: the result is Moved. Nil:
-	// whatever is here lives here.
+	// Home returns a mailbox's home according to this node, and the version of that information; zero if unknown.
+	// Deliveries to a mailbox with another home get Moved, even if its folders are still on this disk. If Home is nil,
+	// every stored mailbox is local.
 	Home func(mesh.MailboxID) (home mesh.NodeID, version uint64)
 	// Now is the wall clock. Nil: time.Now.
 	Now func() time.Time
-	// FullChanged is called, and must not block, when Full or FoundRoom may give another
-	// answer. Nil: nobody is told.
+	// FullChanged, if not nil, is called when the result of Full or FoundRoom may have changed. It must not block.
 	FullChanged func()
-	// Renamed hears of each folder that has got another name, and those below it with it, before
-	// RenameFolder returns. What comes into the trash so is deleted to people, and not told. Nil:
-	// nobody is told.
+	// Renamed, if not nil, is called before RenameFolder returns, once for a folder and its children. It is not called
+	// for INBOX, or for a move into Trash, which users regard as a deletion.
 	Renamed func(ctx context.Context, m mesh.MailboxID, from, to string)
 	// Cached bounds the folders whose messages are kept in memory without a
 	// watcher. Default 256.
 	Cached int
-	// KeepDeleted is for how many days people can bring back what they have deleted.
-	// Default 0: not at all.
+	// KeepDeleted is the number of days for which deleted messages are recoverable. Default 0.
 	KeepDeleted int
 }
 
@@ -50,8 +46,8 @@ type Store struct {
 	opt Options
 
 	epoch atomic.Uint32 // added to every UIDVALIDITY, times renewStep
-	tick  atomic.Uint64 // orders uses of folders
-	seq   atomic.Uint64 // of the record that is being applied, or was last
+	tick  atomic.Uint64 // logical clock for the LRU order of folders
+	seq   atomic.Uint64 // of the record being applied, or the last one
 
 	batchBytes atomic.Int64 // memory held by all AppendBatches
 
@@ -62,19 +58,18 @@ type Store struct {
 
 	buffers sync.Pool // of *[log.BufferSize]byte, for reading records
 
-	// Only Apply uses these: what the record before has touched stays resident
-	// until the view has its rows.
+	// Only Apply uses these. What the previous record touched stays resident until the view has its rows.
 	touched        []*Mailbox
 	grown          []*Folder
-	forgotten      uint32 // no delivery before this day is remembered; 0: not known
+	forgotten      uint32 // all deliveries before this day are purged; 0: unknown
 	purgeHeldUntil uint32 // the day whose records purge nothing
 	purgingDay     uint32 // the day that is being purged
 
 	mu     sync.Mutex
 	boxes  map[mesh.MailboxID]weak.Pointer[Mailbox]
-	recent [1024]*Mailbox // the newest in memory, to keep them
+	recent [1024]*Mailbox // keeps recently used mailboxes in memory
 	next   int
-	busy   map[*Mailbox]struct{} // with records under way
+	busy   map[*Mailbox]struct{} // with pending records
 	loaded map[*Folder]struct{}  // with messages in memory
 
 	claims  claims
@@ -98,7 +93,7 @@ func New(j *journal.Journal, opt Options) *Store {
 		busy:   map[*Mailbox]struct{}{},
 		loaded: map[*Folder]struct{}{},
 	}
-	s.claims.under = map[claimKey]*claim{}
+	s.claims.byKey = map[claimKey]*claim{}
 	s.holds.held = map[mesh.MailboxID]chan struct{}{}
 	s.refused.boxes = map[mesh.MailboxID]refusal{}
 	if s.opt.FullChanged == nil {
@@ -108,15 +103,14 @@ func New(j *journal.Journal, opt Options) *Store {
 	return s
 }
 
-// Close waits for the watchers' calls that are under way. Call it after the
-// journal was closed.
+// Close waits for running calls of watchers. Call it after the journal is closed.
 func (s *Store) Close() {
 	s.wg.Wait()
 	s.signals.wg.Wait()
 }
 
-// undoIfRefused calls undo when the ticket's records never come into the log. It does
-// so before it returns, unless ctx has ended: then nobody waits for it.
+// undoIfRefused calls undo if the log refuses the ticket's records. It waits for the outcome, or does so in the
+// background if ctx has ended.
 func (s *Store) undoIfRefused(ctx context.Context, t *journal.Ticket, undo func()) {
 	wait := func() {
 		if t.Synced(context.Background()) != nil {
@@ -130,10 +124,9 @@ func (s *Store) undoIfRefused(ctx context.Context, t *journal.Ticket, undo func(
 	s.wg.Go(wait)
 }
 
-// Create makes a mailbox with INBOX, Drafts, Sent, Junk, Trash and Archive,
-// all subscribed. Making one that exists is harmless. Its UIDVALIDITYs are as
-// many epochs later than the store's as is given: a mailbox that lived elsewhere before, and was lost
-// there, has to be of a later one than it was.
+// Create creates a mailbox with INBOX, Drafts, Sent, Junk, Trash and Archive, all subscribed. It does nothing if the
+// mailbox exists. epoch is added to the store's epoch in its UIDVALIDITYs: a mailbox that was lost at another node
+// needs a later epoch than it had there.
 func (s *Store) Create(ctx context.Context, id mesh.MailboxID, epoch uint32) error {
 	if id.IsZero() {
 		return ErrNoMailbox
@@ -145,11 +138,11 @@ func (s *Store) Create(ctx context.Context, id mesh.MailboxID, epoch uint32) err
 	if mb.isPresent() {
 		return nil
 	}
-	if err := s.loadEpoch(); err != nil { // what it is made with is shown at once
+	if err := s.loadEpoch(); err != nil { // the new UIDVALIDITYs are visible immediately
 		return err
 	}
-	// On top of the store's own: a node that forgot it with an older disk, and was
-	// renewed since, makes it again with the same epoch.
+	// The epoch is relative to the store's, because a node that lost the mailbox by going back to an older disk, and
+	// was renewed, creates it again with the same argument.
 	r := mailboxRecord{Version: recordVersion, Op: opCreate, Mailbox: id, Epoch: epoch}
 	for i, f := range standardFolders {
 		r.New = append(r.New, newFolder{ID: uint32(i + 1), Name: f.name, Use: f.use})
@@ -169,7 +162,7 @@ var standardFolders = []struct {
 	{inbox, ""}, {"Drafts", Drafts}, {"Sent", Sent}, {"Junk", Junk}, {"Trash", Trash}, {"Archive", Archive},
 }
 
-// Folder returns the name that the folder for a use has in a new mailbox; "" for none.
+// Folder returns the name of the standard folder with this use, or "".
 func (u SpecialUse) Folder() string {
 	for _, x := range standardFolders {
 		if u != "" && x.use == u {
@@ -190,7 +183,7 @@ func (s *Store) Has(id mesh.MailboxID) bool {
 	return err == nil && mb.isPresent()
 }
 
-// Mailbox opens a mailbox; ErrNoMailbox when it is not here.
+// Mailbox opens a mailbox, or returns ErrNoMailbox if it is not here.
 func (s *Store) Mailbox(id mesh.MailboxID) (*Mailbox, error) {
 	mb, err := s.resident(id)
 	if err != nil {
@@ -212,13 +205,11 @@ func (s *Store) Mailboxes(f func(mesh.MailboxID) bool) error {
 	})
 }
 
-// Renew gives every folder of every mailbox a new UIDVALIDITY, larger than any
-// that it had, even one that a lost end of the log gave it. Whoever finds that
-// the log lost its end calls it before clients are served.
+// Renew gives every folder a new UIDVALIDITY, higher than any that it has had, even in lost log records. It must be
+// called after the log has lost its end, before clients are served.
 func (s *Store) Renew(ctx context.Context) error { return s.RenewAt(ctx, 0) }
 
-// RenewAt is Renew for a store that may have been renewed before and forgotten
-// it: the epoch, of which Renew takes the next, is at least the given one.
+// RenewAt is Renew with a minimum for the new epoch, for a store that may have lost the record of an earlier renewal.
 func (s *Store) RenewAt(ctx context.Context, epoch uint32) error {
 	if err := s.loadEpoch(); err != nil {
 		return err
@@ -246,13 +237,12 @@ func (s *Store) loadEpoch() error {
 
 func epochRow(e uint32) []byte { return binary.AppendUvarint([]byte{rowVersion}, uint64(e)) }
 
-// resident returns the mailbox's state, read from the view when it is not in
-// memory; also of one that does not exist.
+// resident returns a mailbox's state, even if the mailbox does not exist. It loads it from the view if it is not in
+// memory.
 //
-// What makes this right beside Apply: Apply changes only resident mailboxes and
-// keeps those that it touched until the next record, when the view has the rows.
-// So whoever reads a mailbox from the view reads one that no record under way
-// has touched, and Apply waits for a reading that is under way.
+// This is safe concurrently with Apply, which changes only resident mailboxes and keeps them resident until the next
+// record, when the view has their rows. A mailbox that is loaded from the view is therefore untouched by any record in
+// progress, and Apply waits for a load in progress.
 func (s *Store) resident(id mesh.MailboxID) (*Mailbox, error) {
 	s.mu.Lock()
 	mb := s.boxes[id].Value()
@@ -281,7 +271,7 @@ func (s *Store) resident(id mesh.MailboxID) (*Mailbox, error) {
 	return mb, mb.err
 }
 
-// settle forgets what was held for the record before seq: the view has it now.
+// settle releases what was retained for the record before seq, whose rows are now in the view.
 func (s *Store) settle(seq uint64) {
 	s.seq.Store(seq)
 	s.claims.settle()
@@ -304,14 +294,12 @@ func (s *Store) touch(id mesh.MailboxID) (*Mailbox, error) {
 	return mb, err
 }
 
-// pin keeps a mailbox in memory while it has records under way. The caller
-// holds mb.mu, here and in unpin.
+// pin keeps a mailbox in memory while it has pending records. The caller holds mb.mu, here and in unpin.
 func (s *Store) pin(mb *Mailbox) { s.mu.Lock(); s.busy[mb] = struct{}{}; s.mu.Unlock() }
 
 func (s *Store) unpin(mb *Mailbox) { s.mu.Lock(); delete(s.busy, mb); s.mu.Unlock() }
 
-// cache notes that f's messages are in memory and drops those of the folders
-// that were used least when there are too many. No lock is held.
+// cache notes that f is loaded, and unloads the least recently used folders if there are too many. No lock is held.
 func (s *Store) cache(f *Folder) {
 	s.mu.Lock()
 	s.loaded[f] = struct{}{}

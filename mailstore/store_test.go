@@ -45,7 +45,7 @@ func (w *world) open() {
 	}
 }
 
-// crash opens the store again; rebuild also throws the view away.
+// crash reopens the store; rebuild also deletes the view.
 func (w *world) crash(rebuild bool) {
 	w.t.Helper()
 	w.disk.Crash(w.t)
@@ -84,7 +84,7 @@ func (w *world) folder(n byte, name string) *mailstore.Folder {
 	return f
 }
 
-// structure is the walk of a message with one text part.
+// structure returns the structure of a message with one text part.
 func structure(text string) *mime.Structure {
 	body := int64(strings.Index(text, "\r\n\r\n") + 4)
 	subject := ""
@@ -157,7 +157,7 @@ func read(t testing.TB, b transport.Body) string {
 	return string(all)
 }
 
-// picture is all that a client could see of a mailbox.
+// picture returns everything that a client could see of a mailbox.
 func (w *world) picture(n byte) string {
 	w.t.Helper()
 	var b strings.Builder
@@ -182,7 +182,7 @@ func (w *world) picture(n byte) string {
 			if int64(len(body)) != i.Size || m.Structure.Root.End != i.Size {
 				w.t.Fatalf("%s %d: %d bytes served, size %d, structure ends at %d", fi.Name, i.UID, len(body), i.Size, m.Structure.Root.End)
 			}
-			i.Record, i.RecordCRC = 0, 0 // the same message has another one at another node
+			i.Record, i.RecordCRC = 0, 0 // they differ between nodes
 			fmt.Fprintf(&b, "  %v %q\n", i, body)
 		}
 		for since := mailstore.ModSeq(0); since <= st.HighestModSeq; since++ {
@@ -217,7 +217,7 @@ func (w *world) sameAfterReplay(boxes ...byte) {
 	}
 }
 
-func TestAMessageIsDeliveredOnceHoweverOftenItComes(t *testing.T) {
+func TestRepeatedDeliveryStoresOneCopy(t *testing.T) {
 	w := newWorld(t, mailstore.Options{})
 	w.create(1)
 	w.create(2)
@@ -247,7 +247,7 @@ func TestAMessageIsDeliveredOnceHoweverOftenItComes(t *testing.T) {
 	w.sameAfterReplay(1, 2)
 }
 
-func TestRepeatsThatComeTogetherGiveOneCopy(t *testing.T) {
+func TestConcurrentRepeatsStoreOneCopy(t *testing.T) {
 	w := newWorld(t, mailstore.Options{})
 	w.create(1)
 	var ps []*mailstore.Pending
@@ -270,7 +270,7 @@ func TestRepeatsThatComeTogetherGiveOneCopy(t *testing.T) {
 	}
 }
 
-func TestAFormerHomeTakesNoMailAndStillAnswersForWhatItTook(t *testing.T) {
+func TestFormerHomeRefusesNewMailButAcknowledgesRepeats(t *testing.T) {
 	home := mesh.NodeID(1)
 	w := newWorld(t, mailstore.Options{Self: 1, Home: func(mesh.MailboxID) (mesh.NodeID, uint64) { return home, 7 }})
 	w.create(1)
@@ -294,7 +294,7 @@ func TestAFormerHomeTakesNoMailAndStillAnswersForWhatItTook(t *testing.T) {
 	if rs := w.deliver("back again", 1); outcomes(rs) != "delivered" {
 		t.Fatal(rs)
 	}
-	home = 0 // its user was deleted: nobody would ever read it
+	home = 0 // its user was deleted, so the mail would never be read
 	if rs := w.deliver("for nobody", 1); outcomes(rs) != "moved" || rs[0].Home != 0 {
 		t.Fatal(rs)
 	}
@@ -355,7 +355,7 @@ func TestQuotaDefersNewMailButNeverARepeat(t *testing.T) {
 		rs[0].Outcome != transport.Deferred {
 		t.Fatal(rs, err)
 	}
-	// What could never fit does not wait.
+	// A message that could never fit fails instead of being deferred.
 	if rs, err = w.s.Deliver(t.Context(), w.delivery(w.newID(), text(strings.Repeat("large", 20)), 1)); err != nil ||
 		rs[0].Enhanced != "5.2.3" || rs[0].Outcome != transport.Failed {
 		t.Fatal(rs, err)
@@ -365,7 +365,7 @@ func TestQuotaDefersNewMailButNeverARepeat(t *testing.T) {
 		[]mailstore.AppendMessage{{Draft: w.draft(text("x")), Structure: structure(text("x"))}}); err != mailstore.ErrQuota {
 		t.Fatal(err)
 	}
-	// Programs that delete by copying to Trash can empty a full mailbox.
+	// Clients that delete by copying to Trash can empty a full mailbox.
 	if r, err := f.Copy(t.Context(), []mailstore.UID{1}, "Trash"); err != nil || len(r.Dest) != 1 {
 		t.Fatal(r, err)
 	}
@@ -381,7 +381,7 @@ func TestQuotaDefersNewMailButNeverARepeat(t *testing.T) {
 	}
 }
 
-func TestFlagsChangeOnlyWhatChanges(t *testing.T) {
+func TestSetFlagsSkipsUnchangedMessages(t *testing.T) {
 	w := newWorld(t, mailstore.Options{})
 	w.create(1)
 	for i := range 4 {
@@ -472,7 +472,7 @@ func TestCopyAndMoveKeepFlagsAndDates(t *testing.T) {
 	w.sameAfterReplay(1)
 }
 
-func TestACopyGoesWhereARuleSays(t *testing.T) {
+func TestDeliveryFollowsItsPlace(t *testing.T) {
 	w := newWorld(t, mailstore.Options{})
 	w.create(1)
 	w.create(2)
@@ -552,7 +552,7 @@ func TestARulePutsAMessageIntoSeveralFoldersWithFlags(t *testing.T) {
 	w.sameAfterReplay(1)
 }
 
-func TestAnOlderVersionGoesAsTheNewOneComes(t *testing.T) {
+func TestReplaceRemovesTheOlderVersion(t *testing.T) {
 	w := newWorld(t, mailstore.Options{KeepDeleted: 14})
 	w.create(1)
 	f := w.folder(1, "Drafts")
@@ -584,13 +584,13 @@ func TestAnOlderVersionGoesAsTheNewOneComes(t *testing.T) {
 		t.Error(gone, err)
 	}
 	if old, err := w.box(1).Deleted(); err != nil || len(old) != 1 {
-		t.Error("what a person removes cannot be brought back", old, err)
+		t.Error("a removed message is not recoverable", old, err)
 	}
 	w.crash(true)
 	w.sameAfterReplay(1)
 }
 
-func TestWhatWasDeletedComesBackFor14Days(t *testing.T) {
+func TestDeletedMessagesAreRecoverableFor14Days(t *testing.T) {
 	now := time.Now()
 	w := &world{t: t, disk: journaltest.NewDisk(t), opt: mailstore.Options{KeepDeleted: 14, Now: func() time.Time { return now }}}
 	w.disk.Options.Log.SegmentSize, w.disk.Options.Log.SpoolThreshold = 8<<10, 4<<10
@@ -601,7 +601,7 @@ func TestWhatWasDeletedComesBackFor14Days(t *testing.T) {
 		w.deliver(strings.Repeat(fmt.Sprint(i), 2000), 1)
 	}
 	in := w.folder(1, "INBOX")
-	if _, err := in.Copy(ctx, []mailstore.UID{4}, "Archive"); err != nil { // and then it is deleted here: moved, to a person
+	if _, err := in.Copy(ctx, []mailstore.UID{4}, "Archive"); err != nil { // and then deleted here, which to the user is a move
 		t.Fatal(err)
 	}
 	if _, _, err := in.SetFlags(ctx, []mailstore.UID{1, 2, 4}, mailstore.FlagsAdd, []mailstore.Flag{mailstore.Deleted, mailstore.Seen},

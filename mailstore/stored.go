@@ -11,9 +11,8 @@ import (
 	"posthouse/mesh"
 )
 
-// Stored is a message of a mailbox, named by the record that holds it. Its copies in other
-// folders are the same message. It is for whoever makes something of each message once, as the
-// index of words does.
+// Stored identifies a message by its mailbox and log record, so copies in other folders are the same message. It is for
+// callers that process each message once, such as the word index.
 type Stored struct {
 	Mailbox  mesh.MailboxID
 	Record   log.Ref
@@ -29,16 +28,15 @@ func (m *msg) stored(mailbox mesh.MailboxID) Stored {
 // twice, because a message may be deleted or recovered between two scans.
 var messageRowPrefixes = [...]string{"mG", "mM", "mG"}
 
-// OnStored has f called with each new message, in the order of their records; for some twice. f
-// must not block. It is set before the journal is started.
+// OnStored sets the function that is called with each new message, in record order and possibly more than once. f must
+// not block. OnStored must be called before the journal is started.
 func (s *Store) OnStored(f func(Stored)) { s.stored = f }
 
-// StoredAfter returns the first messages whose records come after one, in their order: most of
-// them, and all that are of the last record. It reads the rows of all messages, including
-// recoverable deleted ones.
+// StoredAfter returns the messages after a record, in record order. It returns at most most, plus any others in the
+// last record. It scans the rows of all messages, including recoverable deleted ones.
 func (s *Store) StoredAfter(record uint64, most int) ([]Stored, error) {
 	var all []Stored
-	last := uint64(0) // once there are enough, none after this one is needed
+	last := uint64(0) // once there are enough, later records are skipped
 	tidy := func() {
 		slices.SortFunc(all, func(a, b Stored) int {
 			return cmp.Or(cmp.Compare(a.Record.Seq, b.Record.Seq), slices.Compare(a.Mailbox[:], b.Mailbox[:]))
@@ -78,8 +76,8 @@ func (s *Store) StoredAfter(record uint64, most int) ([]Stored, error) {
 // Content reads a message. Info is not filled in.
 func (s *Store) Content(x Stored) (*Message, error) { return s.content(x.Record) }
 
-// Records returns the numbers of the records that hold the messages of a mailbox, growing, also
-// of those deleted ones that can come back.
+// Records returns the ascending sequences of the records that hold a mailbox's messages, including recoverable deleted
+// ones.
 func (s *Store) Records(id mesh.MailboxID) ([]uint64, error) {
 	var all []uint64
 	var bad error

@@ -20,7 +20,7 @@ import (
 	"posthouse/transport"
 )
 
-func TestManyAtOnceLoseNothingAndSessionsKeepUp(t *testing.T) {
+func TestConcurrentChangesAreAllStoredAndSeen(t *testing.T) {
 	w := newWorld(t, mailstore.Options{Cached: 1})
 	w.create(1)
 	w.create(2)
@@ -34,7 +34,7 @@ func TestManyAtOnceLoseNothingAndSessionsKeepUp(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(uint64(g), 1))
 			for i := range each {
 				id := newID()
-				for range 1 + i%2 { // every second one comes twice, at once
+				for range 1 + i%2 { // every second message is delivered twice, concurrently
 					makers.Go(func() {
 						if _, err := w.s.Deliver(ctx, w.delivery(id, text(id.String()), 1, 2)); err != nil {
 							t.Error(err)
@@ -132,7 +132,7 @@ func TestManyAtOnceLoseNothingAndSessionsKeepUp(t *testing.T) {
 	w.sameAfterReplay(1, 2)
 }
 
-func TestAFullDiskTakesNothingAndHoldsNothing(t *testing.T) {
+func TestFullDiskRefusesMailAndReleasesReservations(t *testing.T) {
 	fs := simfs.New()
 	j, err := journal.Open(t.Context(), journal.Options{
 		Log:  log.Options{Dir: "log", FS: fs, SegmentSize: 1 << 16},

@@ -30,7 +30,7 @@ func (w *world) tidy() journal.Tidied {
 	return got
 }
 
-// files returns what the log takes.
+// files returns the size of the log's files.
 func (w *world) files() (n int64) {
 	w.t.Helper()
 	infos, err := w.disk.FS.ReadDir("log")
@@ -54,7 +54,7 @@ func big(subject string, n int) string {
 	return text(subject) + strings.Repeat("0123456789abcde\n", n/16)
 }
 
-func TestWhatWasExpungedLeavesTheDiskAndNothingElseChanges(t *testing.T) {
+func TestTidyRemovesOnlyExpungedMessages(t *testing.T) {
 	w := smallWorld(t)
 	w.create(1)
 	ctx := t.Context()
@@ -96,7 +96,7 @@ func TestWhatWasExpungedLeavesTheDiskAndNothingElseChanges(t *testing.T) {
 		t.Errorf("it does not come to rest: %+v", got)
 	}
 	w.sameAfterReplay(1)
-	for _, id := range ids { // all are known still
+	for _, id := range ids { // all are still remembered
 		if rs, err := w.s.Deliver(ctx, w.delivery(id, text("again"), 1)); err != nil || outcomes(rs) != "delivered" {
 			t.Fatal(rs, err)
 		}
@@ -109,8 +109,7 @@ func TestWhatWasExpungedLeavesTheDiskAndNothingElseChanges(t *testing.T) {
 	}
 }
 
-// With housekeeping: every disk operation of it, and of what is
-// written after it, is a crash point; the view is there or not.
+// Every disk operation of Tidy, and of the writes after it, is a crash point, with and without the view.
 func TestIntegrationACrashAtAnyDiskOperationOfTidyingLosesNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
@@ -189,7 +188,7 @@ func TestIntegrationACrashAtAnyDiskOperationOfTidyingLosesNothing(t *testing.T) 
 		}
 		w.open()
 		got := w.picture(1)
-		// A step of two records may have come half way: the expunge's flags.
+		// A step of two records may be half done: only the flags of an expunge.
 		half := false
 		if done == 2 {
 			half = strings.Contains(got, `\Deleted`)
@@ -303,8 +302,7 @@ func TestBodiesReadTheSameWhileTheLogIsTidied(t *testing.T) {
 	w.sameAfterReplay(1)
 }
 
-// A mailbox through which mail passes for weeks of virtual time: everything is
-// expunged a little after it came.
+// Mail passes through a mailbox for weeks of virtual time, and each message is expunged soon after it arrives.
 func TestIntegrationTheDiskStaysBoundedWhileMailComesAndGoes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
@@ -355,7 +353,7 @@ func TestIntegrationTheDiskStaysBoundedWhileMailComesAndGoes(t *testing.T) {
 	})
 }
 
-// desk is a queue as far as the log knows one: it accepts, and names what waits.
+// desk is a minimal queue: it writes ACCEPT records and lists the live ones.
 type desk struct {
 	waits   map[uint64]bool
 	refs    map[uint64]log.Ref
@@ -375,7 +373,7 @@ func (d *desk) Live(mark func(uint64, int64)) error {
 	return nil
 }
 
-func TestABodyThatADeliveryNamesStaysAndIsNeverAcceptedAgain(t *testing.T) {
+func TestDeliveredBodyIsKeptAndNotAcceptedAgain(t *testing.T) {
 	disk := journaltest.NewDisk(t)
 	disk.Options.Log.SegmentSize, disk.Options.Log.SpoolThreshold = 4<<10, 2<<10
 	d := &desk{waits: map[uint64]bool{}, refs: map[uint64]log.Ref{}}
@@ -460,7 +458,7 @@ func TestABodyThatADeliveryNamesStaysAndIsNeverAcceptedAgain(t *testing.T) {
 	}
 }
 
-func TestARemovedMailboxLeavesTheDiskAndTakesNoMail(t *testing.T) {
+func TestRemovedMailboxIsErasedAndRefusesMail(t *testing.T) {
 	w := smallWorld(t)
 	w.create(1)
 	w.create(2)
@@ -511,7 +509,7 @@ func (w *world) holds(text string) bool {
 	})
 }
 
-func TestWhatWasRemovedIsErasedAfterThirtyDays(t *testing.T) {
+func TestRemovedDataIsErasedAfterThirtyDays(t *testing.T) {
 	for name, size := range map[string]int64{"in segments that are complete": 8 << 10, "in the one being written": 0} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -522,7 +520,7 @@ func TestWhatWasRemovedIsErasedAfterThirtyDays(t *testing.T) {
 				w.create(2)
 				ctx := t.Context()
 				secrets := []string{"the expunged letter", "the removed mailbox", "a long letter"}
-				for i := range 40 { // most of what stands beside them is needed
+				for i := range 40 { // most of the neighboring records are live
 					w.deliver(fmt.Sprint("a letter that stays ", i), 1)
 					switch i {
 					case 10, 20:
@@ -560,7 +558,7 @@ func TestWhatWasRemovedIsErasedAfterThirtyDays(t *testing.T) {
 						}
 					}
 				}
-				if rewritten > 4 { // those two, twice, in which a mailbox was made and removed
+				if rewritten > 4 { // twice each, the two segments in which a mailbox was created and removed
 					t.Errorf("%d segments were rewritten with nothing to erase", rewritten)
 				}
 				if !w.holds("a letter that stays 3") {

@@ -14,21 +14,21 @@ import (
 	"posthouse/mesh"
 )
 
-// What people delete can be brought back for Options.KeepDeleted days: a row names it,
-// and so keeps its text in the log. A full disk ends that at once.
+// A deleted message is recoverable for Options.KeepDeleted days: a row refers to it, which keeps its body in the log. A
+// full disk ends that period immediately.
 
-// DeletedMessage is a message that was deleted, and that no folder has any more.
+// DeletedMessage is a recoverable message that is no longer in any folder.
 type DeletedMessage struct {
-	Key    string    // names it, for Restore
+	Key    string    // identifies it for Restore
 	Day    time.Time // when it was deleted: midnight, UTC
-	Folder string    // where it was; "" when that is gone too
+	Folder string    // its former folder; "" if that was deleted too
 	Info   Info      // without flags
 	flags  bits
 	ref    log.Ref
 	mb     *Mailbox
 }
 
-// Message reads it.
+// Message reads the message.
 func (d *DeletedMessage) Message() (*Message, error) {
 	m, err := d.mb.s.content(d.ref)
 	if err != nil {
@@ -59,7 +59,7 @@ const deletedKeySize = 2 + 16 + 4 + 4 + 4
 
 func deletedDay(k []byte) uint32 { return binary.BigEndian.Uint32(k[18:]) }
 
-// today is the day by the clock, 0 where deleted messages are not kept.
+// today returns the current day since 1970, or 0 if deleted messages are not kept.
 func (s *Store) today() uint32 {
 	if s.opt.KeepDeleted == 0 {
 		return 0
@@ -67,10 +67,10 @@ func (s *Store) today() uint32 {
 	return uint32(s.opt.Now().Unix() / (24 * 3600))
 }
 
-// erasure orders bringing back and compacting.
+// erasure synchronizes recovery with compaction.
 type erasure struct {
-	sync.RWMutex        // read-held while messages come back
-	upTo         uint32 // what was deleted until that day is not kept: the disk was full
+	sync.RWMutex        // read-locked while messages are being recovered
+	upTo         uint32 // messages deleted up to this day were given up because the disk was full
 }
 
 // oldestDeleted is the first day whose deleted messages are kept.
@@ -79,8 +79,8 @@ func (s *Store) oldestDeleted() uint32 {
 	return max(max(s.today(), keep)-keep, s.erased.upTo+1)
 }
 
-// Deleted returns what was deleted lately, the last first. What was
-// copied elsewhere in the mailbox before, as mail programs do to move it, is left out.
+// Deleted returns the recoverable messages, most recently deleted first. It omits those that still have a copy in the
+// mailbox, because mail clients move a message by copying and deleting it.
 func (mb *Mailbox) Deleted() (out []DeletedMessage, err error) {
 	there := map[uint64]bool{} // by the record with its structure, which copies share
 	names := map[uint32]string{}
@@ -123,8 +123,7 @@ func (mb *Mailbox) Deleted() (out []DeletedMessage, err error) {
 	return slices.DeleteFunc(out, func(d DeletedMessage) bool { had := there[d.ref.Seq]; there[d.ref.Seq] = true; return had }), nil
 }
 
-// Restore brings deleted messages back into the folder. Those that are not there any more
-// are left out: restored counts the others. Their size is not held against the quota.
+// Restore recovers deleted messages into the folder, and returns how many were still recoverable. It ignores the quota.
 func (f *Folder) Restore(ctx context.Context, ds []DeletedMessage) (restored int, err error) {
 	f.mb.s.erased.RLock()
 	defer f.mb.s.erased.RUnlock()
@@ -206,7 +205,7 @@ func (mb *Mailbox) applyRestore(r *copyRecord, res *result, b *batch) error {
 	return nil
 }
 
-// keepDeleted remembers what a record deletes, and forgets some of what is too old.
+// keepDeleted makes the messages that a record deletes recoverable, and removes some expired ones.
 func (f *Folder) keepDeleted(uids []UID, day uint32, b *batch) error {
 	for _, u := range uids {
 		if i, ok := f.find(u); ok {
@@ -225,7 +224,7 @@ func (f *Folder) keepDeleted(uids []UID, day uint32, b *batch) error {
 	})
 }
 
-// forgetDeleted forgets all of it: the mailbox goes.
+// forgetDeleted removes all recoverable messages of a mailbox that is being removed.
 func (mb *Mailbox) forgetDeleted(b *batch) error {
 	return mb.s.j.View().Scan(deletedPrefix(mb.id), nil, func(k, _ []byte) bool { b.Delete(slices.Clone(k)); return true })
 }

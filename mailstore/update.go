@@ -352,7 +352,7 @@ func (u *Update) setFlags(folder uint32, uids []UID, mod ModSeq, system bits, ke
 
 // expunge removes messages, which stay recoverable unless day is 0.
 func (u *Update) expunge(folder uint32, uids []UID, mod ModSeq, day uint32) {
-	for part := range slices.Chunk(growing(uids), perRecord) {
+	for part := range slices.Chunk(sortedUnique(uids), perRecord) {
 		u.entries = append(u.entries, log.Entry{Kind: log.KindExpunge, Meta: encode(&expungeRecord{Version: recordVersion, Mailbox: u.mb.id,
 			Folder: folder, ModSeq: mod, UIDs: packUIDs(part), Force: true, Day: day})})
 	}
@@ -389,7 +389,7 @@ func (u *Update) Finish(ctx context.Context) error {
 			return err
 		}
 		for x := range slices.Chunk(u.d.Delivered, deliveredSize) {
-			if err := u.remember(transport.MessageID(x[4:]), int64(binary.BigEndian.Uint32(x))*secondsADay); err != nil {
+			if err := u.remember(transport.MessageID(x[4:]), int64(binary.BigEndian.Uint32(x))*secondsPerDay); err != nil {
 				return err
 			}
 			if len(u.entries) >= perRecord {

@@ -2,8 +2,7 @@ package mailstore
 
 import "sync"
 
-// signals calls watchers, one goroutine for all of them, which lives while
-// there is something to call.
+// signals calls all watchers from one goroutine, which runs only while calls are due.
 type signals struct {
 	mu   sync.Mutex
 	due  []*watcher
@@ -13,17 +12,16 @@ type signals struct {
 
 type watcher struct {
 	notify func()
-	due    bool // stands in signals.due
+	due    bool // it is in signals.due
 	ended  bool
 }
 
-// Watch calls notify, from another goroutine and never while a lock is held,
-// after each change in the folder, its removal included; several changes may
-// make one call. notify must not block. stop ends it: a call that is under way
-// then may still end after it.
+// Watch calls notify after each change to the folder, including its removal, from another goroutine and without locks.
+// Several changes may result in one call. notify must not block. stop ends the watch, but does not wait for a running
+// call.
 func (f *Folder) Watch(notify func()) (stop func()) { return f.mb.watch(&f.watchers, notify) }
 
-// Watch is Folder.Watch for all folders, and for the set of them.
+// Watch is Folder.Watch for all folders, and for changes to the set of folders.
 func (mb *Mailbox) Watch(notify func()) (stop func()) { return mb.watch(&mb.watchers, notify) }
 
 func (mb *Mailbox) watch(all *map[*watcher]struct{}, notify func()) (stop func()) {
@@ -45,7 +43,7 @@ func (mb *Mailbox) watch(all *map[*watcher]struct{}, notify func()) (stop func()
 	}
 }
 
-// signal has watchers called; the lock of their mailbox is held.
+// signal schedules calls of the watchers. Their mailbox is locked.
 func (s *signals) signal(watchers map[*watcher]struct{}) {
 	if len(watchers) == 0 {
 		return
