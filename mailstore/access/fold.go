@@ -111,8 +111,8 @@ func fold(s string) []byte { return appendFolded(nil, []byte(s)) }
 // compare text.
 func Fold(s string) string { return string(fold(s)) }
 
-// foldStream calls f with the folded text of r, piece by piece. f returns how many bytes of the
-// end it wants to see again, before the next piece; less than 0: it has seen enough.
+// foldStream calls f with the folded text of r, piece by piece. f returns the number of trailing bytes to repeat at the
+// start of the next piece, or a negative number to stop.
 func (c *candidate) foldStream(r io.Reader, f func(folded []byte) (keep int)) error {
 	if c.buffer == nil {
 		c.buffer = make([]byte, textBuffer)

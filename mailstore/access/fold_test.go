@@ -6,14 +6,14 @@ import (
 	"testing/iotest"
 )
 
-func TestTextIsFoundWithoutCapitalsAndAccents(t *testing.T) {
+func TestSearchIgnoresCaseAndAccents(t *testing.T) {
 	for _, x := range []struct {
 		text, sought string
 		want         bool
 	}{
 		{"Eva Králová", "kralova", true},
 		{"Eva Kralova", "KRÁLOVÁ", true},
-		{"Kra\u0301lova\u0301", "králová", true}, // accents as characters of their own
+		{"Kra\u0301lova\u0301", "králová", true}, // combining accents
 		{"Łódź, Øresund, Straße", "lodz", true},
 		{"Łódź, Øresund, Straße", "oresund, strasse", true},
 		{"Žluťoučký kůň", "zlutoucky kun", true},
@@ -39,7 +39,7 @@ func TestTextIsFoundWithoutCapitalsAndAccents(t *testing.T) {
 		if got := c.contains(x.text, sought); got != x.want {
 			t.Errorf("%q in %q: %v", x.sought, x.text, got)
 		}
-		for _, size := range []int{4, 5, 7, 64} { // wherever the reads end
+		for _, size := range []int{4, 5, 7, 64} { // for various read boundaries
 			r := iotest.HalfReader(strings.NewReader("some text before it, " + x.text + " and behind"))
 			got, err := (&candidate{buffer: make([]byte, size)}).streamContains(r, sought)
 			if err != nil || got != x.want {

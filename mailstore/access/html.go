@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// htmlText reads what people see of HTML: no tags, comments and scripts, one blank for each run
-// of them, and characters as themselves. It is for searching alone, and reads whatever is there.
+// htmlText reads the visible text of HTML: it replaces each run of tags, comments and scripts with one space, and
+// decodes entities. It is only for searching, and accepts any input.
 type htmlText struct {
 	r     *bufio.Reader
-	out   []byte // to be read
-	begun []byte // the beginning of an entity whose end is not read yet
-	blank bool   // a blank was last
-	skip  string // the element whose text is not shown, as in "style"
+	out   []byte // not yet returned
+	begun []byte // the start of an unfinished entity
+	blank bool   // the last output was a space
+	skip  string // the enclosing element whose text is hidden, such as "style"
 }
 
 func newHTMLText(r io.Reader) *htmlText { return &htmlText{r: bufio.NewReader(r)} }
@@ -24,10 +24,10 @@ func newHTMLText(r io.Reader) *htmlText { return &htmlText{r: bufio.NewReader(r)
 // examine.
 func HTMLText(r io.Reader) io.Reader { return newHTMLText(r) }
 
-// longestEntity is that of HTML, in bytes.
+// longestEntity is the length of the longest HTML entity, in bytes.
 const longestEntity = 33
 
-// joining are the elements that may stand within a word.
+// joining lists the inline elements, which do not separate words.
 var joining = map[string]bool{
 	"a": true, "abbr": true, "b": true, "bdi": true, "bdo": true, "big": true, "code": true, "del": true, "em": true, "font": true, "i": true,
 	"ins": true, "mark": true, "s": true, "small": true, "span": true, "strong": true, "sub": true, "sup": true, "tt": true,
@@ -46,7 +46,7 @@ func (h *htmlText) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// fill reads text as far as the next tag, and that tag.
+// fill reads the text up to the next tag, and that tag.
 func (h *htmlText) fill() error {
 	run, err := h.r.ReadSlice('<')
 	tag := err == nil
@@ -123,7 +123,7 @@ func (h *htmlText) tag() error {
 			h.end(strings.ToLower(string(name)))
 			return nil
 		case h.skip != "" && (len(name) == 0 && c != '/' || len(name) > 1+len(h.skip)):
-			return nil // no end of what is skipped
+			return nil // not the end tag of the skipped element
 		case (c == '"' || c == '\'') && before == '=':
 			quote = c
 		case c == ' ' || '\t' <= c && c <= '\r':
@@ -136,7 +136,7 @@ func (h *htmlText) tag() error {
 	}
 }
 
-// last returns the error after what was read before it.
+// last postpones io.EOF until the buffered output has been read.
 func (h *htmlText) last(err error) error {
 	if err == io.EOF && len(h.out) > 0 {
 		return nil
@@ -162,7 +162,7 @@ func (h *htmlText) comment() error {
 	}
 }
 
-// end is behind a tag.
+// end handles a complete tag.
 func (h *htmlText) end(name string) {
 	closed, ends := strings.CutPrefix(name, "/")
 	if h.skip != "" {

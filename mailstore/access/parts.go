@@ -277,7 +277,7 @@ func (m *Mailbox) Message(_ context.Context, id ID) (*Message, error) {
 	return &out, nil
 }
 
-// readHeader reads a message's header into buf, as far as mime.MaxHeaderSize.
+// readHeader reads a message's header into buf, up to mime.MaxHeaderSize bytes.
 func readHeader(buf []byte, root *mime.Part, text io.ReaderAt) ([]byte, error) {
 	n := int(min(root.Body-root.Header, mime.MaxHeaderSize))
 	if cap(buf) < n {

@@ -23,11 +23,10 @@ import (
 	"posthouse/transport"
 )
 
-// Stored is what the Body of a local leg implements beside transport.Body: the
-// message stands in the log already.
+// Stored is implemented by the Body of a local leg, whose message is already in the log.
 type Stored interface {
 	Ref() log.Ref
-	Structure() *mime.Structure // not to be changed
+	Structure() *mime.Structure // must not be modified
 }
 
 // Store is the part of mailstore.Store that a Carrier uses.
@@ -37,7 +36,7 @@ type Store interface {
 
 // Config configures a Carrier. The zero value is usable.
 type Config struct {
-	// Window bounds the deliveries that are under way. Default 256.
+	// Window bounds the deliveries in progress. Default 256.
 	Window int
 	// Name returns this node's name for the results; nil: none.
 	Name func() string
@@ -45,14 +44,14 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Carrier is the transport.Carrier of transport.ScopeLocal. It is safe for
-// concurrent use and holds nothing between calls.
+// Carrier is the transport.Carrier of transport.ScopeLocal. It is safe for concurrent use and keeps no state between
+// calls.
 type Carrier struct {
 	cfg   Config
 	store Store
 }
 
-// New returns a Carrier into store.
+// New returns a Carrier that delivers to store.
 func New(cfg Config, store Store) *Carrier {
 	if cfg.Window <= 0 {
 		cfg.Window = 256
@@ -63,7 +62,7 @@ func New(cfg Config, store Store) *Carrier {
 	return &Carrier{cfg: cfg, store: store}
 }
 
-// started is a delivery under way.
+// started is a delivery in progress.
 type started struct {
 	leg     *transport.Leg
 	pending *mailstore.Pending
@@ -79,11 +78,11 @@ func (c *Carrier) Carry(ctx context.Context, dest transport.Destination, src tra
 	under := make(chan *started, c.cfg.Window)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		// The log answers in its order, so waiting in that order loses nothing.
+		// The log completes deliveries in order, so waiting in that order adds no delay.
 		for s := range under {
 			rs, err := s.pending.Applied(ctx)
 			if err != nil {
-				stop(err) // this leg and those behind it are pending again
+				stop(err) // this leg and the later ones are pending again
 				continue
 			}
 			c.finish(src, s.leg, rs)
@@ -118,16 +117,16 @@ func (c *Carrier) pull(ctx context.Context, src transport.Source, under chan<- *
 		select {
 		case under <- s:
 		case <-ctx.Done():
-			// Nobody else waits for it: without this a delivery that the log
-			// refused would keep its claim, and every repeat would fail with it.
+			// Nothing else waits for this delivery. If the log refused it, it would keep its claim, and every repeat
+			// would fail too.
 			s.pending.Applied(ctx)
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// begin starts a delivery; nil: the leg was finished at once. An error says that
-// nothing can be delivered now.
+// begin starts a delivery, or returns nil if the leg finished immediately. An error means that nothing can be delivered
+// now.
 func (c *Carrier) begin(ctx context.Context, src transport.Source, leg *transport.Leg) (*started, error) {
 	stored, ok := leg.Body.(Stored)
 	if !ok {
@@ -139,7 +138,7 @@ func (c *Carrier) begin(ctx context.Context, src transport.Source, leg *transpor
 		if ctx.Err() != nil || errors.Is(err, transport.ErrNoSpace) || errors.Is(err, log.ErrClosed) {
 			return nil, err
 		}
-		// This message cannot be read: it waits for a person, the others go on.
+		// This message is unreadable. It waits for an administrator, and the others continue.
 		c.cfg.Logger.Error("local delivery", "msg_id", leg.Envelope.ID.String(), "err", err)
 		r := transport.AsFault(err).Result("")
 		c.finish(src, leg, slices.Repeat([]transport.Result{r}, len(leg.Rcpts)))

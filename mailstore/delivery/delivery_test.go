@@ -24,7 +24,7 @@ import (
 	"posthouse/transport"
 )
 
-// accepts stands for the queue: it writes ACCEPT records and hands them out.
+// accepts is a fake queue, which writes ACCEPT records and returns their legs.
 type accepts struct {
 	j *journal.Journal
 
@@ -34,7 +34,7 @@ type accepts struct {
 	next    int
 	results map[uint64][]transport.Result
 	order   []uint64
-	open    chan struct{} // nil: Next gives io.EOF at the end; else it waits
+	open    chan struct{} // nil: Next returns io.EOF at the end; otherwise it waits
 }
 
 func (a *accepts) Apply(r log.Record, _ *kv.Batch, _ bool) error {
@@ -205,7 +205,7 @@ type engine func(log.Record) error
 
 func (e engine) Apply(r log.Record, _ *kv.Batch, _ bool) error { return e(r) }
 
-func TestAFullMailboxHoldsOnlyItsOwnMail(t *testing.T) {
+func TestFullMailboxDelaysOnlyItsOwnMail(t *testing.T) {
 	full := mesh.MailboxID{0: 1}
 	a, s := setUp(t, mailstore.Options{Quota: func(m mesh.MailboxID) int64 {
 		if m == full {
@@ -244,7 +244,7 @@ func TestAMessageThatCannotBeReadDoesNotStopTheOthers(t *testing.T) {
 	}
 }
 
-func TestResultsComeWhileTheQueueStaysOpen(t *testing.T) {
+func TestResultsAreReportedWhileTheQueueStaysOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, s := setUp(t, mailstore.Options{}, 1)
 		a.open = make(chan struct{})
@@ -252,7 +252,7 @@ func TestResultsComeWhileTheQueueStaysOpen(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		done := make(chan error)
 		go func() { done <- delivery.New(delivery.Config{}, s).Carry(ctx, local, a) }()
-		time.Sleep(10 * time.Millisecond) // the log holds the record back for company
+		time.Sleep(10 * time.Millisecond) // the log delays the record to share a sync
 		a.mu.Lock()
 		if len(a.results[leg.Seq]) != 1 {
 			t.Error("the result waits for the next leg")

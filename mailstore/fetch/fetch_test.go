@@ -98,8 +98,7 @@ type failures struct{}
 
 func (failures) Failed(netip.Addr, string, time.Time) time.Duration { return 0 }
 
-// serve has the office's mailbox served by IMAP, and returns the address and what
-// certifies it.
+// serve serves the office's mailbox over IMAP, and returns the address and Deps that trust its certificate.
 func (o *office) serve(implicit bool) (string, *fetch.Deps) {
 	cert, roots := testcert.For("old.company.test")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -124,7 +123,7 @@ func (o *office) serve(implicit bool) (string, *fetch.Deps) {
 	return l.Addr().String(), &fetch.Deps{Roots: roots}
 }
 
-// into returns what fetches into an office; every name leads to address.
+// into returns a Fetcher that imports into an office. Every host name resolves to address.
 func (o *office) into(address string, d *fetch.Deps) *fetch.Fetcher {
 	d.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, address)
@@ -136,7 +135,7 @@ func (o *office) into(address string, d *fetch.Deps) *fetch.Fetcher {
 	return fetch.New(*d)
 }
 
-func TestMailComesOnceWithFoldersDatesAndFlags(t *testing.T) {
+func TestMailIsImportedOnceWithFoldersDatesAndFlags(t *testing.T) {
 	for _, scheme := range []string{"imaps", "imap"} {
 		t.Run(scheme, func(t *testing.T) {
 			old, here := newOffice(t), newOffice(t)
@@ -167,7 +166,7 @@ func TestMailComesOnceWithFoldersDatesAndFlags(t *testing.T) {
 				t.Error("the new folder is not subscribed")
 			}
 
-			// What the person deletes here stays deleted, and only what is new comes.
+			// Messages that the user deletes here stay deleted, and only new ones are imported.
 			inbox, err := here.box.Folder("INBOX")
 			here.must(err)
 			_, infos, err := inbox.List()
@@ -188,7 +187,7 @@ func TestMailComesOnceWithFoldersDatesAndFlags(t *testing.T) {
 				t.Error(len(got), p)
 			}
 
-			// A copy that is not remembered is known by its text.
+			// Without the import state, a message is recognized by its content.
 			here.must(f.Forget(t.Context(), here.box.ID()))
 			run()
 			if got := here.all(); len(got) != len(before)+3 || p.Copied != 2 { // the deleted ones
@@ -198,7 +197,7 @@ func TestMailComesOnceWithFoldersDatesAndFlags(t *testing.T) {
 	}
 }
 
-func TestWhatIsTooLargeComesOnceItIsAllowed(t *testing.T) {
+func TestOversizedMessageIsImportedAfterTheLimitIsRaised(t *testing.T) {
 	old, here := newOffice(t), newOffice(t)
 	old.put("INBOX", "Subject: small\r\n\r\n", time.Now())
 	old.put("INBOX", "Subject: large\r\n\r\n"+strings.Repeat("x", 3<<20), time.Now())
@@ -220,7 +219,7 @@ func TestWhatIsTooLargeComesOnceItIsAllowed(t *testing.T) {
 	}
 }
 
-func TestEachFailureHasItsSentence(t *testing.T) {
+func TestEachFailureHasItsOwnMessage(t *testing.T) {
 	old, here := newOffice(t), newOffice(t)
 	address, d := old.serve(true)
 	good := fetch.Source{URL: "imaps://old.company.test", Login: "petr", Password: "right"}
@@ -257,8 +256,7 @@ func TestEachFailureHasItsSentence(t *testing.T) {
 	}
 }
 
-// FuzzServer is a server that answers each line of the client with some bytes; a zero
-// stands between two answers.
+// FuzzServer is a server that answers each line with fuzzed bytes. A zero byte separates the responses.
 func FuzzServer(f *testing.F) {
 	in := "* OK [CAPABILITY IMAP4rev1] hi\r\n\x00T1 OK in\r\n\x00* CAPABILITY NAMESPACE\r\nT2 OK\r\n\x00" +
 		"* NAMESPACE ((\"\" \"/\")) NIL NIL\r\nT3 OK\r\n\x00"
@@ -271,7 +269,7 @@ func FuzzServer(f *testing.F) {
 	f.Add(in + "* LIST (\\All (x) \"\\\" \"a \"b\" &AOQ-&\r\nT4 OK\r\n\x00T5 NO\r\n")
 	cert, roots := testcert.For("old.company.test")
 	f.Fuzz(func(t *testing.T, answers string) {
-		synctest.Test(t, func(t *testing.T) { // where a server that says no more costs no time
+		synctest.Test(t, func(t *testing.T) { // so that a silent server costs no real time
 			here := newOffice(t)
 			deps := fetch.Deps{Roots: roots}
 			here.into("", &deps)

@@ -13,7 +13,7 @@ import (
 	"posthouse/mailstore/mime"
 )
 
-// listed is a message of the open folder.
+// listed is a message in the selected folder.
 type listed struct {
 	uid      uint32
 	flags    []string

@@ -23,13 +23,11 @@ import (
 	"posthouse/simtest/testcert"
 )
 
-// oldServer is what a server answers to the commands that begin with a text; the longest
-// such text counts. Before it may stand the name of the open folder. T is the command's tag; without it OK follows. At "<END>" it ends the
-// connection.
+// oldServer maps command prefixes to responses; the longest prefix wins. A prefix may start with the name of the
+// selected folder. T in a response is the command's tag; without one, OK is appended. "<END>" closes the connection.
 type oldServer map[string]string
 
-// ordinary is a server with two messages in each folder. RFC 3501 section 9: "3:*" names the
-// last message there too.
+// ordinary is a server with two messages in each folder. "3:*" matches the last of them (RFC 3501 section 9).
 var ordinary = oldServer{
 	"":                        "T BAD what?\r\n",
 	"CAPABILITY":              "* CAPABILITY IMAP4rev1\r\n",
@@ -120,7 +118,7 @@ func (o oldServer) serve(c net.Conn) {
 	}
 }
 
-// from has an office fetch from the server, whose name is host.
+// from returns a Fetcher that imports from s under the name host.
 func (o *office) from(host string, s oldServer) *fetch.Fetcher {
 	cert, roots := testcert.For(host)
 	d := &fetch.Deps{Roots: roots}
@@ -143,7 +141,7 @@ func (o *office) subjects() (out []string) {
 	return out
 }
 
-// said returns what a server says in a file of testdata.
+// said returns a server's responses from a file in testdata.
 func said(t *testing.T, file string) string {
 	b, err := os.ReadFile("testdata/" + file)
 	if err != nil {
@@ -152,7 +150,7 @@ func said(t *testing.T, file string) string {
 	return strings.ReplaceAll("\n"+string(b), "\nS: ", "\n")[1:]
 }
 
-func TestAnUnusualAnswerEndsNoImport(t *testing.T) {
+func TestUnusualResponsesDoNotEndTheImport(t *testing.T) {
 	one, two := `INBOX2019-03-01 05:06:07 [\Seen]Subject: 1`, `INBOX2019-03-02 05:06:07 []Subject: 2`
 	both := []string{one, two}
 	in := func(folders ...string) (out []string) {
@@ -253,9 +251,8 @@ func TestAnUnusualAnswerEndsNoImport(t *testing.T) {
 	}
 }
 
-// TestLabelsBringNoSecondCopies has a mailbox as Gmail shows it: each label is a folder,
-// and some folders show what others hold.
-func TestLabelsBringNoSecondCopies(t *testing.T) {
+// In Gmail, each label is a folder, and some folders repeat the messages of others.
+func TestLabelsCreateNoDuplicates(t *testing.T) {
 	other := func(line string, uid int) string {
 		return regexp.MustCompile(`UID \d`).ReplaceAllString(line, fmt.Sprint("UID ", uid))
 	}
@@ -302,9 +299,8 @@ func TestLabelsBringNoSecondCopies(t *testing.T) {
 	}
 }
 
-// TestWhatIsDeletedHereStaysDeleted has the newest message deleted, which a server names
-// again when it is asked for newer ones.
-func TestWhatIsDeletedHereStaysDeleted(t *testing.T) {
+// The newest message is deleted locally, and the server lists it again when it is asked for newer ones.
+func TestLocallyDeletedMessagesStayDeleted(t *testing.T) {
 	here := newOffice(t)
 	f := here.from("old.company.test", ordinary)
 	src := fetch.Source{URL: "imaps://old.company.test", Login: "petr", Password: "x"}
@@ -338,7 +334,7 @@ func TestMasterPasswordOfKerio(t *testing.T) {
 	}
 }
 
-func TestMicrosoftsRefusalSaysWhatWorks(t *testing.T) {
+func TestMicrosoftRefusalSuggestsAnAlternative(t *testing.T) {
 	here := newOffice(t)
 	f := here.from("outlook.office365.com", ordinary.with(oldServer{"LOGIN": "T NO LOGIN failed.\r\n"}))
 	src := fetch.Source{URL: "imaps://outlook.office365.com", Login: "petr", Password: "x"}

@@ -7,9 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestWhatTheFirstReleasesHaveCopiedIsRemembered: a row that is not understood would bring
-// back what people have deleted since.
-func TestWhatTheFirstReleasesHaveCopiedIsRemembered(t *testing.T) {
+// If an old row were not understood, messages that users have deleted since would be imported again.
+func TestImportStateOfTheFirstReleasesIsReadable(t *testing.T) {
 	var got memory
 	if err := cbor.Unmarshal([]byte{0x84, 1, 0x19, 0x12, 0x34, 9, 0x82, 3, 5}, &got); err != nil {
 		t.Fatal(err)

@@ -206,7 +206,7 @@ func TestRefusalsForAnUnknownReasonAreWaitedOut(t *testing.T) {
 	})
 }
 
-func TestLargeFolderComesOverShortConnections(t *testing.T) {
+func TestLargeFolderIsImportedOverShortConnections(t *testing.T) {
 	withMigration(t, func(m *migration, s *fakeSource) {
 		s.fill("INBOX", 900)
 		s.cut = func(size int) int { return min(size, 1000) }
@@ -280,7 +280,7 @@ func TestUnchangedFoldersAreNotListed(t *testing.T) {
 	})
 }
 
-func TestMailDeliveredToBothServersComesOnce(t *testing.T) {
+func TestMailDeliveredToBothServersIsNotDuplicated(t *testing.T) {
 	withMigration(t, func(m *migration, s *fakeSource) {
 		const here, there = "Received: by new\r\n", "Received: by old\r\nReceived: by new\r\n"
 		text := func(subject, body string) string {

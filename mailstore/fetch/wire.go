@@ -41,7 +41,7 @@ type refusal struct {
 
 func (r *refusal) Error() string { return r.text }
 
-// lostError is why a connection cannot be used any more.
+// lostError is the reason why a connection is no longer usable.
 type lostError struct{ why error }
 
 func (l *lostError) Error() string { return l.why.Error() }
@@ -291,7 +291,7 @@ func cutWord(s string) (first, rest string) {
 type words struct {
 	w       *wire
 	line    string // what is left of the line
-	literal bool   // after the line comes a literal, and then a further line
+	literal bool   // the line is followed by a literal, and then by another line
 	left    int64  // bytes of the literal that were not read
 	err     error  // a *lostError
 }
@@ -400,7 +400,7 @@ func (x *words) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// value returns the next word as a text; "" for NIL, a list, or nothing.
+// value returns the next word as a string, or "" for NIL, a list or the end.
 func (x *words) value() string {
 	switch w := x.next(); {
 	case w.kind == literal:

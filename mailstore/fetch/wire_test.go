@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// canned is a connection on which the server has said everything already.
+// canned is a connection with prerecorded responses.
 type canned struct{ io.Reader }
 
 func (canned) Write(p []byte) (int, error)      { return len(p), nil }
@@ -20,8 +20,8 @@ func (canned) SetDeadline(time.Time) error      { return nil }
 func (canned) SetReadDeadline(time.Time) error  { return nil }
 func (canned) SetWriteDeadline(time.Time) error { return nil }
 
-// FuzzWire reads anything as what a server says to one command after the other. Each text
-// that it takes for a message has the size that was said, and is what was sent.
+// FuzzWire parses arbitrary input as the responses to a series of commands. Each message must have its announced size
+// and content.
 func FuzzWire(f *testing.F) {
 	f.Add([]byte("* OK [CAPABILITY IMAP4rev1] hi\r\n* LIST (\\All) \"/\" \"a\\\"b\" (\"X\" (1))\r\n* LIST () \"\\\" &AOQ-&x\r\nT1 OK\r\n"))
 	f.Add([]byte("* OK\r\n* 1 FETCH (UID 1 FLAGS (a (b) \"c d\") RFC822.SIZE 3 " +

@@ -4,17 +4,15 @@ import (
 	"strings"
 )
 
-// ParseAddresses reads the address list of a field value as the world writes
-// it: groups, comments, routes and obsolete forms of RFC 5322 included. It
-// returns at most limit entries; cut says that there were more.
+// ParseAddresses leniently parses an address list, including the groups, comments, routes and obsolete forms of RFC
+// 5322. It returns at most limit entries; cut reports that there were more.
 func ParseAddresses(value []byte, limit int) (list []Address, cut bool) {
 	p := addressParser{s: unfold(value, len(value)), limit: limit}
 	p.run()
 	return p.list, p.cut
 }
 
-// addressParser goes over the value once. What it has seen of the current
-// entry stands in words, local and domain.
+// addressParser parses a value in one pass. It collects the current entry in words, local and domain.
 type addressParser struct {
 	s     string
 	pos   int
@@ -27,7 +25,7 @@ type addressParser struct {
 	local   strings.Builder
 	domain  strings.Builder
 	at      bool // an @ was seen outside of brackets
-	any     bool // the entry has something
+	any     bool // the entry is not empty
 	comment string
 }
 
@@ -109,7 +107,7 @@ func (p *addressParser) reset() {
 	p.at, p.any, p.comment = false, false, ""
 }
 
-// token takes a word of the current entry.
+// token adds a word to the current entry.
 func (p *addressParser) token(t string) {
 	p.any = true
 	if p.at {
@@ -145,7 +143,7 @@ func orMissing(host string) string {
 	return host
 }
 
-// angle reads what stands between "<" and ">" and then ends the entry.
+// angle reads the address between "<" and ">", and ends the entry.
 func (p *addressParser) angle() {
 	name := p.name()
 	if p.at { // "a@b <c@d>": the display name is an address
@@ -184,7 +182,7 @@ func (p *addressParser) angle() {
 	}
 	comment := p.comment
 	local, domain, any := p.local.String(), p.domain.String(), p.any
-	// What follows up to the comma is a comment, or rubbish.
+	// The rest, up to the comma, is a comment or garbage.
 	for p.pos < len(p.s) && p.s[p.pos] != ',' && p.s[p.pos] != ';' {
 		switch p.s[p.pos] {
 		case '(':
@@ -209,8 +207,7 @@ func (p *addressParser) angle() {
 	}
 }
 
-// readAtom reads to the next special. An encoded word is taken whole even if
-// its sender left specials in it.
+// readAtom reads up to the next special character. It reads an encoded word whole, even if that contains specials.
 func (p *addressParser) readAtom() string {
 	start := p.pos
 	if strings.HasPrefix(p.s[p.pos:], "=?") {
@@ -265,7 +262,7 @@ func (p *addressParser) readLiteral() string {
 	return p.s[start:p.pos]
 }
 
-// readComment reads a comment, which may hold others, and returns its text.
+// readComment reads a comment, which may be nested, and returns its text.
 func (p *addressParser) readComment() string {
 	depth := 0
 	var b strings.Builder
@@ -292,9 +289,8 @@ func (p *addressParser) readComment() string {
 	return strings.TrimSpace(b.String())
 }
 
-// MessageIDs returns up to limit msg-ids of a Message-ID, In-Reply-To or
-// References value, without brackets. Phrases between (RFC 5322 section 4.5.4)
-// are left out; a value without any bracket is one id.
+// MessageIDs returns up to limit msg-ids of a Message-ID, In-Reply-To or References value, without brackets. It skips
+// phrases between them (RFC 5322 section 4.5.4). A value without any bracket is one ID.
 func MessageIDs(value []byte, limit int) []string {
 	s := unfold(value, rawFactor*MaxValue)
 	var ids []string

@@ -7,13 +7,12 @@ import (
 	"time"
 )
 
-// The stored form of a Structure. One byte of version, then unsigned varints
-// (offsets as differences), strings as a length and bytes, or as a number of
-// the table below. DESIGN.md describes it byte by byte.
+// The stored form of a Structure is a version byte followed by unsigned varints, with offsets as differences. A string
+// is a length and bytes, or an index in the table below. DESIGN.md has the details.
 const codecVersion = 1
 
-// words are strings stored by number: 2*i+1, where a string of n bytes is 2*n.
-// Their numbers stand on disk: append only.
+// words are the strings that are stored by index, as 2*i+1; any other string of n bytes starts with 2*n. The indexes
+// are stored, so only append to this table.
 var words = [...]string{"", "text", "plain", "html", "multipart", "mixed", "alternative", "related", "application",
 	"octet-stream", "image", "jpeg", "png", "gif", "message", "rfc822", "7BIT", "8BIT", "BASE64", "QUOTED-PRINTABLE",
 	"charset", "utf-8", "UTF-8", "us-ascii", "US-ASCII", "iso-8859-1", "boundary", "name", "filename", "attachment",
@@ -120,7 +119,7 @@ func appendEnvelope(b []byte, e *Envelope) []byte {
 	return b
 }
 
-// appendPart recurses at most MaxDepth deep: only Parse makes trees.
+// appendPart recurses at most MaxDepth deep, because only Parse creates trees.
 func appendPart(b []byte, p *Part, from int64) ([]byte, error) {
 	if p == nil || p.Header < from || p.Body < p.Header || p.End < p.Body {
 		return nil, errors.New("encode structure: a part lies outside of its parent")
@@ -186,12 +185,11 @@ func appendPart(b []byte, p *Part, from int64) ([]byte, error) {
 	return b, nil
 }
 
-// ErrCodec is wrapped when bytes are no stored Structure.
+// ErrCodec is wrapped by errors for data that is not a stored Structure.
 var ErrCodec = errors.New("not a message structure")
 
-// UnmarshalBinary implements encoding.BinaryUnmarshaler. It takes what Parse
-// could have made and refuses trees beyond its limits. All strings of the
-// result share one allocation.
+// UnmarshalBinary implements encoding.BinaryUnmarshaler. It refuses trees beyond the limits of Parse. All strings of
+// the result share one allocation.
 func (s *Structure) UnmarshalBinary(data []byte) error {
 	d := decoder{s: string(data)}
 	return d.structure(s)
@@ -247,7 +245,7 @@ func (d *decoder) int() int64 {
 	return int64(u>>1) ^ -int64(u&1)
 }
 
-// size reads a byte offset or length; a message is never beyond 2^48.
+// size reads a byte offset or length, which is at most 2^48.
 func (d *decoder) size() int64 {
 	v := d.uint()
 	if v > 1<<48 {
@@ -257,7 +255,7 @@ func (d *decoder) size() int64 {
 	return int64(v)
 }
 
-// count reads a number of things, each of which takes at least one byte.
+// count reads the number of items that follow, each of which takes at least one byte.
 func (d *decoder) count(limit int) int {
 	v := d.uint()
 	if v > uint64(limit) || v > uint64(len(d.s)-d.pos) {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// ParseDate reads a date of RFC 5322 section 3.3 with its obsolete forms, and
-// what senders make of it. ok is false when no day and time can be made out.
+// ParseDate parses a date of RFC 5322 section 3.3, including obsolete forms and common deviations. ok is false if it
+// finds no day and time.
 func ParseDate(value []byte) (t time.Time, ok bool) {
 	s := unfold(value, 256)
 	var tokens [16]string

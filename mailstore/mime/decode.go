@@ -8,9 +8,8 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 )
 
-// Decode undoes a Content-Transfer-Encoding (as Part.Encoding has it) while r
-// is read. It overlooks what does not belong there; an error is r's own. known
-// is false for an encoding that we do not know: r comes back as it is.
+// Decode returns a reader that decodes a Content-Transfer-Encoding, given as in Part.Encoding. It tolerates invalid
+// input, so all errors come from r. For an unknown encoding, it returns r and false.
 func Decode(encoding string, r io.Reader) (dec io.Reader, known bool) {
 	switch encoding {
 	case "7BIT", "8BIT", "BINARY", "":
@@ -33,14 +32,13 @@ func (p *Part) Text(r io.Reader) io.Reader {
 	return &guess{r: r}
 }
 
-// guess hands UTF-8 through and reads other bytes as windows-1252 from the
-// first one on that cannot be UTF-8.
+// guess passes UTF-8 through. From the first invalid byte on, it decodes the input as windows-1252.
 type guess struct {
 	r    io.Reader
 	buf  [4096]byte
 	n    int
 	err  error
-	rest io.Reader // set once it is no UTF-8
+	rest io.Reader // set once the input is not UTF-8
 }
 
 func (g *guess) Read(p []byte) (int, error) {
@@ -149,8 +147,8 @@ func (t *transfer) base64(in []byte, _ bool) int {
 	return len(in)
 }
 
-// quoted decodes quoted-printable (RFC 2045 section 6.7). Blanks before a line
-// end are dropped by rule 3 as far as they fit the buffer.
+// quoted decodes quoted-printable (RFC 2045 section 6.7). It drops trailing whitespace (rule 3) as far as that fits in
+// the buffer.
 func (t *transfer) quoted(in []byte, end bool) int {
 	i := 0
 	for i < len(in) {

@@ -6,20 +6,19 @@ import (
 	"iter"
 )
 
-// Field is one field of a header block, with its place in it.
+// Field is one field of a header block, with its position.
 type Field struct {
-	Name  []byte // as written, without blanks before the colon
-	Value []byte // behind the colon, folded as written, without the last line end
+	Name  []byte // as written, without whitespace before the colon
+	Value []byte // after the colon, still folded, without the final line end
 	Start int    // of the field in the block
-	End   int    // behind its last line end
+	End   int    // after its final line end
 }
 
-// Is reports whether the field has that name; case does not count.
+// Is reports whether the field has the given name, ignoring case.
 func (f *Field) Is(name string) bool { return equalFold(f.Name, name) }
 
-// Fields iterates over the fields of a header block (with or without its empty
-// line) from the top, as the walk sees them. Lines that are no field, and all
-// from the empty line on, are left out. The slices point into block.
+// Fields iterates over the fields of a header block, as Parse sees them. It skips lines that are not fields, and stops
+// at the empty line if there is one. The slices point into block.
 func Fields(block []byte) iter.Seq[Field] {
 	return func(yield func(Field) bool) {
 		for pos := 0; pos < len(block); {
@@ -48,7 +47,7 @@ func Fields(block []byte) iter.Seq[Field] {
 	}
 }
 
-// ReadEnvelope returns what the header of a message says of it, without reading the rest.
+// ReadEnvelope returns a message's envelope. It reads only the header.
 func ReadEnvelope(r io.ReaderAt, size int64) (Envelope, error) {
 	header, _, err := ReadHeader(r, size)
 	if err != nil {
@@ -61,8 +60,8 @@ func ReadEnvelope(r io.ReaderAt, size int64) (Envelope, error) {
 	return s.Envelope, nil
 }
 
-// ReadHeader returns the header block at the start of r, with its empty line if
-// it has one: at most MaxHeaderSize bytes of it, cut when there is more.
+// ReadHeader returns the header block at the start of r, including its empty line if any. It returns at most
+// MaxHeaderSize bytes; cut reports that there were more.
 func ReadHeader(r io.ReaderAt, size int64) (block []byte, cut bool, err error) {
 	w := walk{s: newScanner(r, min(size, MaxHeaderSize+bufferSize)), out: &Structure{}}
 	p := w.open(0, "text", "plain")
@@ -94,9 +93,8 @@ func (w *walk) headerStays(line []byte, start int64, p *Part) bool {
 	return fieldName(line) > 0 || isMboxFrom(line) && start == p.Header
 }
 
-// AppendFields appends to dst those fields of block whose name is in names, or
-// with not those whose name is not, byte for byte and in their order, and the
-// empty line that ends a header (RFC 9051 section 6.4.5.1, HEADER.FIELDS).
+// AppendFields appends to dst the fields of block whose name is in names or, if not is set, the others. It keeps their
+// bytes and order, and adds the empty line that ends a header (RFC 9051 section 6.4.5.1, HEADER.FIELDS).
 func AppendFields(dst, block []byte, names []string, not bool) []byte {
 	for f := range Fields(block) {
 		in := false
@@ -116,8 +114,8 @@ func AppendFields(dst, block []byte, names []string, not bool) []byte {
 	return append(dst, '\r', '\n')
 }
 
-// fieldName returns the place of the colon if the line starts a field, else 0.
-// RFC 5322 section 4.5 allows blanks before the colon.
+// fieldName returns the index of the colon if the line starts a field, and otherwise 0. RFC 5322 section 4.5 allows
+// whitespace before the colon.
 func fieldName(line []byte) int {
 	n := 0
 	for n < len(line) && line[n] > ' ' && line[n] != ':' && line[n] != 0x7f {
@@ -171,8 +169,8 @@ func equalFold(b []byte, s string) bool {
 	return true
 }
 
-// field is one of the fields that the walk reads. Those before fieldTo count once;
-// those from fieldContentType up to fieldTo are MIME fields.
+// field identifies a header field that Parse reads. Those before fieldTo are read only once; those from
+// fieldContentType up to fieldTo are MIME fields.
 type field uint8
 
 const (

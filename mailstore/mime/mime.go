@@ -24,35 +24,33 @@ import (
 	"time"
 )
 
-// Limits of the walk. What lies beyond is one opaque part and sets Cut.
+// Limits of Parse. Content beyond them becomes one opaque part and sets Cut.
 const (
 	MaxDepth      = 32
 	MaxParts      = 1000
 	MaxHeaderSize = 256 << 10 // bytes of one header block that are read
 	MaxAddresses  = 1000      // over all address fields of one header
-	MaxParams     = 64        // of one field, pieces of RFC 2231 counted
+	MaxParams     = 64        // of one field, counting each RFC 2231 continuation
 	MaxValue      = 16 << 10  // bytes of one decoded field value kept
 	MaxText       = 256 << 10 // bytes of all strings of one Structure
 	MaxBoundary   = 256       // bytes; RFC 2046 section 5.1.1 allows 70
 )
 
-// MissingDomain is the Host of an address that has none; "" is for groups.
+// MissingDomain is the Host of an address without a domain. An empty Host marks a group.
 const MissingDomain = "MISSING_DOMAIN"
 
-// Address is one mailbox of an address field, or a group's start or end
-// (RFC 3501 section 7.4.2): Host is "" then, and Mailbox the group's name at
-// its start and "" at its end.
+// Address is one mailbox of an address field, or the start or end of a group (RFC 3501 section 7.4.2). For a group,
+// Host is "", and Mailbox is the group's name at its start and "" at its end.
 type Address struct {
 	Name    string // display name, decoded to UTF-8
 	Mailbox string // local part, without quotes
 	Host    string // domain
 }
 
-// Envelope holds the fields that IMAP's ENVELOPE gives (RFC 9051 section
-// 7.5.2), decoded to UTF-8. A field that the header has not is zero: that
-// Sender and ReplyTo are From by default is the reader's business.
+// Envelope holds the fields of IMAP's ENVELOPE (RFC 9051 section 7.5.2), decoded to UTF-8. Missing fields are zero; it
+// is up to the caller to default Sender and ReplyTo to From.
 type Envelope struct {
-	Date      time.Time // in the sender's zone; zero when absent or not to be read
+	Date      time.Time // in the sender's zone; zero if missing or invalid
 	Subject   string
 	From      []Address
 	Sender    []Address
@@ -70,9 +68,8 @@ type Param struct {
 	Value string `json:"Value"`
 }
 
-// Part is one node of the MIME tree, with the places of its header and body in
-// the message: [Header, Body) is the header block with its empty line,
-// [Body, End) the body. Offsets and sizes are bytes.
+// Part is one node of the MIME tree. [Header, Body) is its header block, including the empty line, and [Body, End) its
+// body, as byte offsets in the message.
 type Part struct {
 	Header      int64
 	Body        int64
@@ -90,9 +87,8 @@ type Part struct {
 	Location    string
 	MD5         string
 	Envelope    *Envelope // of a message/rfc822 part's message
-	// Children of a multipart; of message/rfc822 its one body, whose Header is
-	// where the inner message starts. None when the part is opaque: a limit was
-	// met, no boundary is given, or the boundary never came.
+	// Children are the parts of a multipart, or the single body of a message/rfc822, whose Header is the start of the
+	// inner message. An opaque part has none: a limit was reached, or the boundary is missing or never occurs.
 	Children []*Part
 }
 
@@ -122,21 +118,20 @@ func (p *Part) IsMessage() bool {
 	return p.Type == "message" && (p.Subtype == "rfc822" || p.Subtype == "global")
 }
 
-// Structure is what the walk found. It has a compact form of its own
-// (AppendBinary), which CBOR libraries store as one byte string.
+// Structure is the result of Parse. It has a compact binary form (AppendBinary), which CBOR libraries store as one byte
+// string.
 type Structure struct {
 	Envelope Envelope
 	Root     *Part
-	Cut      bool // a limit was met: below that the tree is opaque
+	Cut      bool // a limit was reached, and the tree is opaque beyond it
 	Received int  // number of Received fields in the top header, as far as it is read
-	// Clean says that the whole top header was read and has no Return-Path
-	// field: final delivery need not look for one. False says nothing.
+	// Clean means that the whole top header was read and has no Return-Path field, so final delivery need not look for
+	// one. If it is false, nothing is known.
 	Clean bool
 }
 
-// Parse walks the message of the given size. It reads r once from front to
-// back, holds at most a header block and a buffer in memory, and takes time
-// linear in size. An error is r's own.
+// Parse parses a message of the given size in linear time. It reads r once, sequentially, and holds at most a header
+// block and a buffer in memory. All errors come from r.
 func Parse(r io.ReaderAt, size int64) (*Structure, error) {
 	w := walk{s: newScanner(r, size), out: &Structure{}, room: MaxText}
 	root := w.open(0, "text", "plain")

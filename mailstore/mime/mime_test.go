@@ -172,7 +172,7 @@ func TestFieldsAndFilter(t *testing.T) {
 	for f := range Fields(block) {
 		names = append(names, string(f.Name)+"="+string(f.Value))
 		if !bytes.HasPrefix(block[f.Start:], f.Name) || block[f.End-1] != '\n' {
-			t.Errorf("%s stands elsewhere", f.Name)
+			t.Errorf("%s has the wrong position", f.Name)
 		}
 	}
 	if d := cmp.Diff([]string{"Received= a\r\n b", "Bcc= hidden", "Subject= x", "X-Empty="}, names); d != "" {
@@ -230,8 +230,7 @@ func TestAnErrorOfTheReaderIsReturned(t *testing.T) {
 	}
 }
 
-// TestIntegrationCosts: at most 64 MiB each, and an end: what costs
-// more than its length would take hours.
+// Each input must finish within 64 MiB. Superlinear parsing would take hours.
 func TestIntegrationCosts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")

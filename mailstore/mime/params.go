@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// parseParams reads a value with parameters: Content-Type, Content-Disposition.
-// The value comes back in lower case.
+// parseParams parses a value with parameters, as in Content-Type and Content-Disposition. It returns the value in lower
+// case.
 func parseParams(v []byte) (value string, params []Param, cut bool) {
 	s := unfold(v, rawFactor*MaxValue)
 	cut = len(v) > rawFactor*MaxValue
@@ -62,7 +62,7 @@ func parseParams(v []byte) (value string, params []Param, cut bool) {
 			continue
 		}
 		pos++
-		val := word(";") // blanks in an unquoted value: what senders mean is the whole
+		val := word(";") // senders mean spaces to be part of an unquoted value
 		if len(pieces) >= MaxParams {
 			return value, joinPieces(pieces), true
 		}
@@ -80,11 +80,11 @@ func isToken(s string) bool {
 	return s != ""
 }
 
-// piece is one parameter as written: perhaps one of several of a long value
-// (RFC 2231 section 3), perhaps percent-encoded (section 4).
+// piece is one parameter as written. It may be a continuation of a long value (RFC 2231 section 3) and may be
+// percent-encoded (section 4).
 type piece struct {
 	name    string
-	n       int // place in the value, -1 when the value is whole
+	n       int // index within the value; -1 if the value is not split
 	encoded bool
 	value   string
 }
@@ -102,8 +102,8 @@ func newPiece(name, value string) piece {
 	return p
 }
 
-// joinPieces puts the parameters together. A value in the extended form is
-// preferred to a plain one of that name, which is there for old readers.
+// joinPieces assembles the parameters. An extended value takes precedence over a plain one of the same name, which is
+// meant for old clients.
 func joinPieces(ps []piece) []Param {
 	var out []Param
 	for i, p := range ps {
@@ -143,7 +143,7 @@ func joinValue(ps []piece) string {
 	var b []byte
 	next := 0
 	for i, p := range ps {
-		if i > 0 && p.n != next { // a piece is missing or comes twice
+		if i > 0 && p.n != next { // a piece is missing or duplicated
 			if p.n < next {
 				continue
 			}
@@ -160,7 +160,7 @@ func joinValue(ps []piece) string {
 	if extended {
 		s = toUTF8(charset, s)
 	} else {
-		s = decodeWords(s) // not allowed, widely sent
+		s = decodeWords(s) // not allowed, but common
 	}
 	return clean(truncate(s, MaxValue))
 }

@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-// bufferSize is the longest piece of a line that the scanner hands out.
+// bufferSize is the longest piece of a line that the scanner returns.
 const bufferSize = 32 << 10
 
 // scanner cuts a message into lines, reading each byte once. A line longer than
@@ -14,9 +14,9 @@ const bufferSize = 32 << 10
 type scanner struct {
 	r    io.ReaderAt
 	size int64
-	read int64 // bytes read so far: the place of the end of what buf holds
+	read int64 // bytes read so far, which is the offset of the end of buf
 	buf  []byte
-	pos  int  // next byte of buf to hand out
+	pos  int  // next byte of buf to return
 	n    int  // bytes in buf
 	mid  bool // the last piece had no line end
 	err  error
@@ -74,7 +74,7 @@ func (s *scanner) skipPlainLines() []byte {
 	return b
 }
 
-// fill moves what is left to the front and reads behind it.
+// fill moves the unread bytes to the front of the buffer and reads more.
 func (s *scanner) fill() bool {
 	s.n = copy(s.buf, s.buf[s.pos:s.n])
 	s.pos = 0

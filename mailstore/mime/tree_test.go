@@ -11,15 +11,15 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// grown is a message that was made from a known tree.
+// grown is a message generated from a known tree.
 type grown struct {
 	header, body string
 	typ          string
 	kids         []*grown
 }
 
-// grow makes a random tree of parts with line ends, boundaries that are each
-// other's beginnings, and bodies longer than the walk's buffer.
+// grow generates a random tree of parts, with line ends, boundaries that are prefixes of each other, and bodies longer
+// than the parser's buffer.
 func grow(rnd *rand.Rand, depth int, boundary string) *grown {
 	g := &grown{}
 	pad := strings.Repeat("X-Pad: "+strings.Repeat("p", rnd.IntN(200))+"\r\n", rnd.IntN(4))
@@ -55,7 +55,7 @@ func grow(rnd *rand.Rand, depth int, boundary string) *grown {
 	return g
 }
 
-func TestAGrownTreeIsFoundAgain(t *testing.T) {
+func TestGeneratedTreeIsParsedCorrectly(t *testing.T) {
 	for seed := range uint64(120) {
 		rnd := rand.New(rand.NewPCG(seed, 7))
 		g := grow(rnd, 5, "b")
@@ -86,8 +86,8 @@ func TestAGrownTreeIsFoundAgain(t *testing.T) {
 	}
 }
 
-// TestWhatTheStandardLibraryReadsWeReadAlike compares well-formed fields.
-func TestWhatTheStandardLibraryReadsWeReadAlike(t *testing.T) {
+// This test compares well-formed fields.
+func TestFieldsMatchTheStandardLibrary(t *testing.T) {
 	for _, v := range []string{
 		"a@b.example", "<a@b.example>", "Ann <a@b.example>, Bob B <b@c.example>", `"Q, uoted" <q@x.example>`,
 		"=?utf-8?q?=C5=BDofie?= <z@x.example>",

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// level is one open part on the way from the root to where the walk stands.
+// level is one open part on the path from the root to the current position.
 type level struct {
 	part     *Part
 	boundary string // of an open multipart with parts to come, else ""
@@ -13,25 +13,24 @@ type level struct {
 	bodyLF   int64 // line ends before the body
 }
 
-// walk is the state of one Parse. Depth is the length of stack: nothing here
-// calls itself for a part within a part.
+// walk is the state of one Parse. It uses stack instead of recursion for nested parts.
 type walk struct {
 	s     *scanner
 	out   *Structure
-	room  int // bytes of text that the Structure may still take
+	room  int // bytes of text that the Structure may still hold
 	parts int
 	stack []level
 
 	inHeader bool
 	hdr      []byte // the header block so far
-	full     bool   // the block is longer than what is read of it
+	full     bool   // the block exceeds MaxHeaderSize
 	lf       int64  // line ends passed
 	lastEnd  int    // bytes of the line end before the current line: 0, 1, 2
 	lastByte byte   // before the current piece
 }
 
-// open starts a part at the given place, as a child of the innermost one, with
-// the type it has unless its header says otherwise (RFC 2046 section 5.1.5).
+// open starts a child of the innermost part at the given offset. typ and subtype are the default type (RFC 2046 section
+// 5.1.5).
 func (w *walk) open(at int64, typ, subtype string) *Part {
 	p := &Part{Header: at, Type: typ, Subtype: subtype, Encoding: "7BIT"}
 	if n := len(w.stack); n > 0 {
@@ -66,8 +65,8 @@ func (w *walk) run() error {
 func (w *walk) line(line []byte, start int64, first bool) {
 	ended := line[len(line)-1] == '\n'
 	if !first || !w.delimiter(line, start) {
-		// A header that ends before this line may open an inner message,
-		// to whose header the line then belongs: at most MaxDepth times.
+		// A header that ends before this line may start an inner message, whose header then gets the line. That repeats
+		// at most MaxDepth times.
 		for w.inHeader && !w.headerLine(line, start, first) {
 		}
 	}
@@ -139,14 +138,13 @@ func (w *walk) delimiter(line []byte, start int64) bool {
 	return false
 }
 
-// closeTo ends all parts above depth n before a delimiter line at place at, or
-// at the message's end. The line end before a delimiter belongs to it
-// (RFC 2046 section 5.1.1).
+// closeTo ends all parts deeper than n at offset at, which is a delimiter line or the end of the message. The line end
+// before a delimiter belongs to the delimiter (RFC 2046 section 5.1.1).
 func (w *walk) closeTo(n int, at, lf int64) {
 	if len(w.stack) <= n {
 		return
 	}
-	if w.inHeader { // the header met its multipart's delimiter
+	if w.inHeader { // the delimiter interrupted the header
 		w.inHeader = false
 		l := &w.stack[len(w.stack)-1]
 		w.fields(l.part)
@@ -159,8 +157,7 @@ func (w *walk) closeTo(n int, at, lf int64) {
 	bound := max(end, w.stack[n].part.Body)
 	for i := n; i < len(w.stack); i++ {
 		l := &w.stack[i]
-		// A part that began with the very line end that belongs to the delimiter
-		// is empty, at its parent's end.
+		// A part that starts with the delimiter's own line end is empty, and lies at its parent's end.
 		l.part.Header, l.part.Body = min(l.part.Header, bound), min(l.part.Body, bound)
 		l.part.End = min(max(end, l.part.Body), bound)
 		bound = l.part.End
@@ -171,8 +168,7 @@ func (w *walk) closeTo(n int, at, lf int64) {
 	w.stack = w.stack[:n]
 }
 
-// headerLine takes a line or piece into the header block. It returns false when
-// the header ended before the line.
+// headerLine adds a line or piece to the header block. It returns false if the header ended before the line.
 func (w *walk) headerLine(line []byte, start int64, first bool) bool {
 	if first {
 		switch {
@@ -199,8 +195,7 @@ func (w *walk) headerLine(line []byte, start int64, first bool) bool {
 	return true
 }
 
-// mentions reports whether a line of the header block starts with that name, in
-// lower case, whatever follows it.
+// mentions reports whether any line of the header block starts with name, which is in lower case.
 func mentions(hdr []byte, name string) bool {
 	for at := 0; at+len(name) <= len(hdr); {
 		if equalFold(hdr[at:at+len(name)], name) {
@@ -223,8 +218,8 @@ func isMboxFrom(line []byte) bool {
 	return strings.HasPrefix(string(line[:min(len(line), 6)]), "From ") || strings.HasPrefix(string(line[:min(len(line), 6)]), ">From ")
 }
 
-// endHeader ends the innermost part's header at body and decides what its body
-// is: parts to come, a message, or opaque bytes.
+// endHeader ends the innermost part's header at offset body, and determines whether the body is a multipart, a message
+// or opaque.
 func (w *walk) endHeader(body, lf int64) {
 	w.inHeader = false
 	l := &w.stack[len(w.stack)-1]
@@ -333,7 +328,7 @@ func (w *walk) mimeField(p *Part, k field, v []byte) {
 		w.out.Cut = w.out.Cut || cut
 		typ, sub, ok := strings.Cut(value, "/")
 		if !ok || !isToken(typ) || !isToken(sub) {
-			return // RFC 2045 section 5.2: what cannot be read is the default
+			return // RFC 2045 section 5.2: an invalid type means the default
 		}
 		p.Type, p.Subtype, p.Params = w.keep(typ), w.keep(sub), w.keepParams(params)
 		if p.Type == "" || p.Subtype == "" {

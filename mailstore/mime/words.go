@@ -14,9 +14,8 @@ import (
 // rawFactor is how many raw bytes are read for each byte of a decoded value.
 const rawFactor = 4
 
-// DecodeText returns the text of an unstructured field value as a person reads
-// it: unfolded, encoded words (RFC 2047) decoded, valid UTF-8 without control
-// characters, at most MaxValue bytes.
+// DecodeText returns the readable text of an unstructured field value: unfolded, with encoded words (RFC 2047) decoded,
+// as valid UTF-8 without control characters, and at most MaxValue bytes long.
 func DecodeText(value []byte) string {
 	return clean(truncate(decodeWords(unfold(value, rawFactor*MaxValue)), MaxValue))
 }
@@ -74,7 +73,7 @@ func unfold(v []byte, limit int) string {
 	return strings.Trim(string(b), " \t")
 }
 
-// truncate cuts s to at most n bytes, at a character.
+// truncate cuts s to at most n bytes, at a character boundary.
 func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
@@ -85,8 +84,8 @@ func truncate(s string, n int) string {
 	return s[:n]
 }
 
-// clean makes s valid UTF-8 without control characters, which become blanks.
-// Bytes that are no UTF-8 are read as windows-1252.
+// clean converts s to valid UTF-8 and replaces control characters with spaces. It decodes invalid bytes as
+// windows-1252.
 func clean(s string) string {
 	ok := true
 	for i := range len(s) {
@@ -108,9 +107,9 @@ func clean(s string) string {
 	}, s)
 }
 
-// decodeWords replaces the encoded words in s. Neighbours of one charset are
-// joined before decoding, since senders split characters between them
-// (RFC 2047 section 5 forbids it, and section 6.2 drops the blanks between).
+// decodeWords replaces the encoded words in s. Adjacent words in one charset are joined before decoding, because
+// senders split characters between them (RFC 2047 section 5 forbids that; section 6.2 drops the whitespace between
+// words).
 func decodeWords(s string) string {
 	if !strings.Contains(s, "=?") {
 		return s
@@ -153,9 +152,8 @@ func decodeWords(s string) string {
 	return out.String()
 }
 
-// encodedWord decodes the encoded word at the start of s, which starts with
-// "=?", and returns its length, 0 when it is none. It looks no further than the
-// fourth question mark.
+// encodedWord decodes the encoded word at the start of s, which starts with "=?". It returns its length, or 0 if it is
+// invalid. It reads no further than the fourth question mark.
 func encodedWord(s string) (charset string, text []byte, n int) {
 	cs, rest, ok := cutByte(s[2:], 64)
 	if !ok || cs == "" {
@@ -206,7 +204,7 @@ func decodeQ(s string) []byte {
 	return b
 }
 
-// decodeB decodes base64 and overlooks all that is not of its alphabet.
+// decodeB decodes base64, ignoring bytes outside its alphabet.
 func decodeB(s string) []byte {
 	b := make([]byte, 0, len(s)*3/4)
 	var acc uint32
@@ -214,7 +212,7 @@ func decodeB(s string) []byte {
 	for i := range len(s) {
 		v := base64Values[s[i]]
 		if v < 0 {
-			if s[i] == '=' { // joined pieces each end on their own
+			if s[i] == '=' { // each concatenated piece has its own padding
 				acc, bits = 0, 0
 			}
 			continue
@@ -251,15 +249,14 @@ var base64Values = func() (t [256]int8) {
 	return t
 }()
 
-// charsetOf returns the decoder's charset by its label, nil for UTF-8 and for
-// what we do not know.
+// charsetOf returns the encoding for a charset label, or nil for UTF-8 and unknown labels.
 func charsetOf(label string) encoding.Encoding {
 	label = strings.ToLower(strings.Trim(label, " \t\"'"))
 	switch label {
 	case "", "utf-8", "utf8":
 		return nil
 	case "us-ascii", "ascii", "unknown-8bit", "x-unknown", "default":
-		return nil // what is not ASCII in it is guessed
+		return nil // the encoding of any non-ASCII bytes is guessed
 	case "hz-gb-2312":
 		return simplifiedchinese.HZGB2312
 	case "utf-7", "utf7", "unicode-1-1-utf-7", "csunicode11utf7":
@@ -300,6 +297,5 @@ func toUTF8(charset, s string) string {
 	return strings.ToValidUTF8(s, "\uFFFD")
 }
 
-// FromCharset returns a text that was written in a charset, by the charset's name. It never fails:
-// what cannot be read stands as U+FFFD.
+// FromCharset converts s from the named charset to UTF-8. It never fails: invalid input becomes U+FFFD.
 func FromCharset(charset, s string) string { return toUTF8(charset, s) }

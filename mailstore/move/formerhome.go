@@ -224,5 +224,5 @@ func sendRequested(c *Conn, batch *handoverBatch, messages []*mailstore.Message)
 	if err := c.w.Flush(); err != nil {
 		return 0, err
 	}
-	return len(missing), c.answered()
+	return len(missing), c.readAnswer()
 }

@@ -29,20 +29,19 @@ import (
 	"posthouse/mesh"
 )
 
-// Deps are what both ends need.
+// Deps are the dependencies of both ends.
 type Deps struct {
 	Store   *mailstore.Store
 	Rows    *rows.Store
 	Journal *journal.Journal
-	// Along returns how the keys of a mailbox's rows begin.
+	// Along returns the key prefixes of a mailbox's rows.
 	Along func(mesh.MailboxID) []string
 	// Replica is the position of the replica that Receive completes, if any. A replica must stay usable, so
 	// it accepts only a mailbox that continues it, and loses no message before the last round.
 	Replica *mailstore.Position
 }
 
-// maxFrame bounds what one end has to hold at once: a million messages are described
-// in some 10 MB.
+// maxFrame bounds the bytes that one end holds at once. The state of a million messages takes about 10 MB.
 const maxFrame = 64 << 20
 
 var decoding = func() cbor.DecMode {
@@ -78,14 +77,14 @@ func Read(r io.Reader, v any) error {
 	if n > maxFrame {
 		return errors.New("a frame is too large")
 	}
-	var b bytes.Buffer // grows with what comes
+	var b bytes.Buffer // grows only as data arrives
 	if _, err := io.CopyN(&b, r, int64(n)); err != nil {
 		return errors.Join(err, io.ErrUnexpectedEOF)
 	}
 	return decoding.Unmarshal(b.Bytes(), v)
 }
 
-// plan is what the mailbox is to be.
+// plan is the state that the copy must reach.
 type plan struct {
 	Last  bool            `cbor:"1,keyasint,omitempty"`
 	State mailstore.State `cbor:"2,keyasint"`
@@ -103,11 +102,11 @@ type rowName struct {
 	Sum []byte
 }
 
-// lack is what the new home has not got.
+// lack lists what the new home is missing.
 type lack struct {
 	Error    string       `cbor:"1,keyasint,omitempty"`
 	Messages []lackFolder `cbor:"2,keyasint,omitempty"`
-	Rows     []int        `cbor:"3,keyasint,omitempty"` // of plan.Rows
+	Rows     []int        `cbor:"3,keyasint,omitempty"` // indexes in plan.Rows
 	// Deleted holds indexes into plan.Deleted. AcceptsDeleted is false if the destination runs an older
 	// version.
 	Deleted        []int `cbor:"4,keyasint,omitempty"`
@@ -120,7 +119,7 @@ type lackFolder struct {
 	UIDs   []mailstore.UID
 }
 
-// item is a message, whose text follows, a row, or the end of the round.
+// item is a message, which is followed by its body, or a row, or the end of the round.
 type item struct {
 	Folder   uint32        `cbor:"1,keyasint,omitempty"`
 	UID      mailstore.UID `cbor:"2,keyasint,omitempty"`
@@ -137,7 +136,7 @@ type answer struct {
 	Error string `cbor:"1,keyasint,omitempty"`
 }
 
-// Refusal is what the new home says against it.
+// Refusal is an error that the new home reported.
 type Refusal struct{ Text string }
 
 func (r *Refusal) Error() string { return r.Text }
@@ -171,7 +170,7 @@ func (c *Conn) Write(v any) error { return errors.Join(Write(c.w, v), c.w.Flush(
 // Read reads a value.
 func (c *Conn) Read(v any) error { return Read(c.r, v) }
 
-// Progress is told how much of a round is over.
+// Progress is called with the progress of a round.
 type Progress func(messages int, bytes, ofBytes int64)
 
 // Send performs one round at the source. In the last round the mailbox must not change, and the
@@ -216,7 +215,7 @@ func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tel
 	if err == nil {
 		err = c.Write(&item{})
 	}
-	var a answer // that end may have said why it takes no more
+	var a answer // the peer may have said why it stopped reading
 	if bad := c.Read(&a); bad == nil && a.Error != "" {
 		return 0, &Refusal{a.Error}
 	} else if err == nil {
@@ -245,7 +244,7 @@ func sendAll(
 	for _, x := range l.Messages {
 		f, err := mb.Numbered(x.Folder)
 		if errors.Is(err, mailstore.ErrNoFolder) {
-			continue // removed since
+			continue // removed meanwhile
 		} else if err != nil {
 			return err
 		}
@@ -286,7 +285,7 @@ func sendAll(
 			return err
 		}
 		if v == nil {
-			continue // removed since
+			continue // removed meanwhile
 		}
 		if err := Write(c.w, &item{Key: p.Rows[i].Key, Value: v}); err != nil {
 			return err
@@ -316,16 +315,15 @@ func sendBody(c *Conn, x *item, body io.Reader) error {
 	return err
 }
 
-// Bounds of what is written at once at the new home.
+// Limits of one write at the new home.
 const (
 	batchMessages = 128
 	batchBytes    = 4 << 20
 	batchRows     = 1 << 20 // bytes
 )
 
-// Receive does one round at the new home. renew removes what is here of the mailbox,
-// when that is no copy of the other. Of the last round, whose copy is whole and on disk,
-// ready is told before the old home is.
+// Receive runs one round at the new home. renew is called to remove a local mailbox that is not a copy of the source.
+// In the last round, ready is called once the copy is complete and on disk, before the old home is told.
 func Receive(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, renew, ready func() error) (last bool, err error) {
 	var p plan
 	if err := c.Read(&p); err != nil {
@@ -348,7 +346,7 @@ func Receive(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, renew, read
 		err = in.Finish(ctx, p.Last)
 	}
 	if err == nil && p.Last {
-		err = d.same(m, &p)
+		err = d.checkRows(m, &p)
 	}
 	if err == nil && p.Last {
 		err = ready()
@@ -411,10 +409,10 @@ func (d *Deps) compare(ctx context.Context, m mesh.MailboxID, p *plan) (*mailsto
 	return in, l, nil
 }
 
-// space is that of changes at the new home, where nobody else makes any.
+// space returns the rows.Store space for updates at the new home, where nothing else changes the mailbox's rows.
 func space(m mesh.MailboxID) string { return "move/" + m.String() }
 
-// take stores what comes until the end of the round.
+// take stores the items that arrive until the end of the round.
 func (d *Deps) take(ctx context.Context, c *Conn, m mesh.MailboxID, in *mailstore.Incoming, p *plan) error {
 	var batch []mailstore.Copied
 	var deleted []mailstore.CopiedDeleted
@@ -505,7 +503,7 @@ func (d *Deps) take(ctx context.Context, c *Conn, m mesh.MailboxID, in *mailstor
 	}
 }
 
-// message reads a text. Its structure is not believed but read anew.
+// message reads a message's body, and parses it instead of trusting the peer's structure.
 func (d *Deps) message(ctx context.Context, from io.Reader, x *item) (out mailstore.Copied, err error) {
 	draft := d.Journal.NewDraft()
 	defer func() {
@@ -531,8 +529,8 @@ func (d *Deps) message(ctx context.Context, from io.Reader, x *item) (out mailst
 	return mailstore.Copied{Folder: x.Folder, UID: x.UID, Received: time.Unix(x.Received, 0), Draft: draft, Structure: st}, err
 }
 
-// same checks that all rows are here as they were announced.
-func (d *Deps) same(m mesh.MailboxID, p *plan) error {
+// checkRows checks that the local rows match the plan.
+func (d *Deps) checkRows(m mesh.MailboxID, p *plan) error {
 	here, err := d.names(m)
 	if err != nil {
 		return err

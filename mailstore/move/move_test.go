@@ -28,7 +28,7 @@ type stream struct {
 	io.Writer
 }
 
-// FuzzReceive has another node say what it likes.
+// FuzzReceive feeds arbitrary input from another node to Receive.
 func FuzzReceive(f *testing.F) {
 	m := mesh.MailboxID{1}
 	inbox := mailstore.FolderState{ID: 1, Name: "INBOX", UIDNext: 3, ModSeq: 9, Keywords: []string{"Later"},

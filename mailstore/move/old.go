@@ -17,27 +17,25 @@ import (
 	"posthouse/mailstore/rows"
 )
 
-// Somebody may have got a new mailbox while the node with the old one was away, or may have lost
-// mail that a backup still has. Give and Merge bring what is in the old mailbox into folders of
-// the new one. After an interruption they begin again, and send only what is missing.
+// A user may have received a new mailbox while the old one's node was unreachable, or may have lost mail that a backup
+// still has. Give and Merge copy the old mailbox into folders of the new one. After an interruption they start again,
+// and send only what is missing.
 
-// Part says what GivePart sends of a mailbox.
+// Part selects what GivePart sends.
 type Part struct {
-	// Folder returns the name of the folder that a folder's messages go to, and what that one is
-	// for; "" for a folder that is left out.
+	// Folder returns the name and special use of a folder's destination, or "" to skip the folder.
 	Folder func(mailstore.FolderInfo) (name string, use mailstore.SpecialUse)
 	// Message reports whether a message is wanted.
 	Message func(*mailstore.Message) bool
-	// MailAlone leaves out the rows that belong to the mailbox, such as calendars.
+	// MailAlone omits the mailbox's rows, such as calendars.
 	MailAlone bool
 }
 
-// some is a part of what is in a folder of the old mailbox. One without messages is the
-// last: the rows follow.
-type some struct {
+// folderBatch lists some messages of one folder of the old mailbox. An empty batch is the last, and the rows follow it.
+type folderBatch struct {
 	Folder   string       `cbor:"1,keyasint"`
 	Messages []oldMessage `cbor:"2,keyasint,omitempty"`
-	// Use is what the folder is for. Merge looks at it where Folder is the whole name.
+	// Use is the folder's special use. Merge applies it only if Folder is the whole destination name.
 	Use mailstore.SpecialUse `cbor:"3,keyasint,omitempty"`
 }
 
@@ -49,8 +47,7 @@ type oldMessage struct {
 	Flags    []mailstore.Flag
 }
 
-// Give sends what is in an old mailbox. It returns nil when all of it is on disk at the
-// other end.
+// Give sends an old mailbox. It returns nil once all of it is on disk at the other end.
 func Give(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, tell Progress) error {
 	_, err := GivePart(ctx, d, c, mb, Part{
 		Folder:  func(x mailstore.FolderInfo) (string, mailstore.SpecialUse) { return x.Name, "" },
@@ -64,7 +61,7 @@ func Give(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, tell Prog
 func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Part, tell Progress) (there int, err error) {
 	n, done, total := 0, int64(0), int64(0)
 	var folders []*mailstore.Folder
-	var as []some
+	var as []folderBatch
 	for _, x := range mb.Folders() {
 		if x.NoSelect {
 			continue
@@ -82,7 +79,7 @@ func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Par
 			return 0, err
 		}
 		total += st.Size
-		folders, as = append(folders, f), append(as, some{Folder: name, Use: use})
+		folders, as = append(folders, f), append(as, folderBatch{Folder: name, Use: use})
 	}
 	for k, f := range folders {
 		_, infos, err := f.List()
@@ -131,7 +128,7 @@ func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Par
 			if err := c.w.Flush(); err != nil {
 				return there, err
 			}
-			if err := c.answered(); err != nil {
+			if err := c.readAnswer(); err != nil {
 				return there, err
 			}
 			n += len(missing)
@@ -144,7 +141,7 @@ func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Par
 	if !p.MailAlone {
 		prefixes = d.Along(mb.ID())
 	}
-	if err := c.Write(&some{}); err != nil {
+	if err := c.Write(&folderBatch{}); err != nil {
 		return there, err
 	}
 	return there, d.sendRows(c, prefixes)
@@ -161,7 +158,7 @@ func (d *Deps) sendRows(c *Conn, prefixes []string) (err error) {
 	if err = errors.Join(err, c.Write(&item{})); err != nil {
 		return err
 	}
-	return c.answered()
+	return c.readAnswer()
 }
 
 // offer returns what is missing at the other end, which may refuse.
@@ -177,8 +174,8 @@ func (c *Conn) offer(part any) (missing []int, err error) {
 	return missing, decoding.Unmarshal(b, &missing)
 }
 
-// answered reads whether what was sent is on disk.
-func (c *Conn) answered() error {
+// readAnswer reads the peer's confirmation that everything sent is on disk.
+func (c *Conn) readAnswer() error {
 	var a answer
 	if err := c.Read(&a); err != nil {
 		return err
@@ -189,9 +186,8 @@ func (c *Conn) answered() error {
 	return nil
 }
 
-// Merge takes what Give sends: messages that are nowhere in the mailbox yet go into the
-// folder under, and folders in it. With under "" they go where GivePart has said. restore gets
-// the rows of the old mailbox.
+// Merge receives what Give sends. Messages that the mailbox does not have yet go to the folder under and its subfolders
+// or, if under is "", to the folders that GivePart names. restore is called with the rows of the old mailbox.
 func Merge(ctx context.Context, d Deps, c *Conn, box *mailstore.Mailbox, under string, restore func(rows.Reader) error) error {
 	var have mailstore.Copies
 	return c.conclude(d.merge(ctx, c, box, &have, have.AddAll(box), under, restore))
@@ -217,8 +213,8 @@ func (d *Deps) merge(
 	ctx context.Context, c *Conn, box *mailstore.Mailbox, have *mailstore.Copies, bad error, under string, restore func(rows.Reader) error,
 ) error {
 	for {
-		var part some
-		if err := cmp.Or(c.Read(&part), bad); err != nil { // the other end hears a refusal once it has written
+		var part folderBatch
+		if err := cmp.Or(c.Read(&part), bad); err != nil { // the peer reads a refusal only after it has written
 			return err
 		}
 		if len(part.Messages) == 0 {
@@ -272,8 +268,8 @@ func receiveRows(c *Conn, restore func(rows.Reader) error) error {
 	}
 }
 
-// add reads the texts that were missing, and adds them in one write.
-func (d *Deps) add(ctx context.Context, c *Conn, box *mailstore.Mailbox, part *some, missing []int) error {
+// add reads the missing messages and adds them in one write.
+func (d *Deps) add(ctx context.Context, c *Conn, box *mailstore.Mailbox, part *folderBatch, missing []int) error {
 	if len(missing) == 0 {
 		return nil
 	}
@@ -325,7 +321,7 @@ func discard(batch []mailstore.AppendMessage) {
 	}
 }
 
-// maxRows bounds what an old mailbox's calendars take in memory, in bytes.
+// maxRows bounds the memory for an old mailbox's rows, such as calendars, in bytes.
 const maxRows = 256 << 20
 
 // oldRows implements rows.Reader.

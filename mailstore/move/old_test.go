@@ -16,7 +16,7 @@ import (
 	"posthouse/mesh"
 )
 
-// mailbox makes one.
+// mailbox creates a mailbox.
 func (d *Deps) mailbox(t *testing.T, m mesh.MailboxID) *mailstore.Mailbox {
 	t.Helper()
 	if err := d.Store.Create(t.Context(), m, 0); err != nil {
@@ -55,7 +55,7 @@ func (d *Deps) put(t *testing.T, mb *mailstore.Mailbox, folder, subject string, 
 	}
 }
 
-// list has all messages of a mailbox.
+// list returns all messages of a mailbox.
 func list(t *testing.T, mb *mailstore.Mailbox) (out []string) {
 	t.Helper()
 	for _, x := range mb.Folders() {
@@ -88,7 +88,7 @@ func list(t *testing.T, mb *mailstore.Mailbox) (out []string) {
 	return out
 }
 
-// cutConn breaks after so many bytes.
+// cutConn fails after a given number of bytes.
 type cutConn struct {
 	net.Conn
 	left int
@@ -102,7 +102,7 @@ func (c *cutConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func TestOldMailComesOnceHoweverOftenTheLineBreaks(t *testing.T) {
+func TestOldMailIsMergedOnceDespiteInterruptions(t *testing.T) {
 	there, here := open(t), open(t)
 	m := mesh.MailboxID{1}
 	old, box := there.mailbox(t, m), here.mailbox(t, m)

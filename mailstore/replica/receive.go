@@ -42,8 +42,8 @@ const (
 	reservedBytes = 256 << 20
 	// maxMessageBytes is above any message that a mailbox can hold.
 	maxMessageBytes = 4 << 30
-	// finishersAtOnce lets the rounds of an exchange share their syncs.
-	finishersAtOnce = 32
+	// maxConcurrentFinishers lets the rounds of an exchange share their syncs.
+	maxConcurrentFinishers = 32
 )
 
 // incoming is a round that this node has accepted.
@@ -185,7 +185,7 @@ func checkRoom(d Deps, needed int64) error {
 func (c *Conn) receiveAll(ctx context.Context, d Deps, rounds []*incoming) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	slots := make(chan struct{}, finishersAtOnce)
+	slots := make(chan struct{}, maxConcurrentFinishers)
 	for _, in := range rounds {
 		for _, index := range in.update.Missing {
 			if err := c.receiveMessage(ctx, d, in, index); err != nil {

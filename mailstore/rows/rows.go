@@ -53,14 +53,14 @@ type Store struct {
 	now     func() time.Time
 	watches []watch
 
-	mu    sync.Mutex
-	under map[string]chan struct{} // the updates that are under way, by space; closed at their end
-	held  map[string]bool          // the spaces that nothing may change
+	mu       sync.Mutex
+	updating map[string]chan struct{} // updates in progress, by space; closed when they end
+	held     map[string]bool          // see Hold
 }
 
-// New returns the Store of j, before j is started.
+// New returns a Store on j. It must be called before j is started.
 func New(j *journal.Journal, now func() time.Time) *Store {
-	s := &Store{j: j, now: now, under: map[string]chan struct{}{}, held: map[string]bool{}}
+	s := &Store{j: j, now: now, updating: map[string]chan struct{}{}, held: map[string]bool{}}
 	j.Register(s, log.KindRows)
 	return s
 }
@@ -70,8 +70,8 @@ type watch struct {
 	f      func(key string, value []byte)
 }
 
-// Watch calls f for each row under prefix that changes, just before anybody can read
-// the new value; nil: it is removed. It is called before the journal is started.
+// Watch calls f for each changed row under prefix, just before the new value becomes readable. The value is nil for a
+// removed row. Watch must be called before the journal is started.
 func (s *Store) Watch(prefix string, f func(key string, value []byte)) {
 	s.watches = append(s.watches, watch{prefix, f})
 }
@@ -113,13 +113,13 @@ func (s *Store) Apply(rec log.Record, b *kv.Batch, _ bool) error {
 	return nil
 }
 
-// Live implements journal.Keeper: the rows hold everything.
+// Live implements journal.Keeper. No record is live, because the rows hold all data.
 func (s *Store) Live(func(uint64, int64)) error { return nil }
 
 // Lasting implements journal.Keeper.
 func (s *Store) Lasting(log.Kind) bool { return false }
 
-// epochKey has the row of Epoch.
+// epochKey is the key of the row that stores Epoch.
 const epochKey = "epoch"
 
 // Renew implements journal.Renewer: it begins a new epoch.
@@ -134,8 +134,8 @@ func (s *Store) Renew(ctx context.Context) error {
 	})
 }
 
-// Epoch returns a number that grows whenever changes may have been lost that
-// others have seen. Who hands out numbers that count changes names it with them.
+// Epoch returns a number that increases whenever changes that others have seen may have been lost. Callers include it
+// in any change counters that they hand out.
 func (s *Store) Epoch() (uint64, error) {
 	v, err := s.Get(epochKey)
 	if err != nil || len(v) != 8 {
@@ -144,7 +144,7 @@ func (s *Store) Epoch() (uint64, error) {
 	return binary.BigEndian.Uint64(v), nil
 }
 
-// Get returns the value under key, not to be changed; nil when there is none.
+// Get returns the value of key, or nil if there is none. The caller must not modify it.
 func (s *Store) Get(key string) ([]byte, error) {
 	for range 8 {
 		head, ok, err := s.j.View().Get(rowKey(key))
@@ -166,7 +166,7 @@ func (s *Store) Scan(prefix string, f func(key string, value []byte) bool) error
 	return s.scan(prefix, "", "", nil, f)
 }
 
-// Range is Scan of the keys from one up to another, without that one; "": to the end.
+// Range is Scan for the keys in [from, to). An empty to means no upper bound.
 func (s *Store) Range(prefix, from, to string, f func(key string, value []byte) bool) error {
 	return s.scan(prefix, from, to, nil, f)
 }
@@ -226,7 +226,7 @@ type Reader interface {
 	Scan(prefix string, f func(key string, value []byte) bool) error
 }
 
-// Tx is a transaction: it sees what it has written itself. It is for one goroutine.
+// Tx is a transaction, which sees its own writes. It is not safe for concurrent use.
 type Tx struct {
 	s    *Store
 	over map[string][]byte // nil: removed
@@ -247,7 +247,7 @@ func (t *Tx) Scan(prefix string, f func(key string, value []byte) bool) error {
 	return t.s.scan(prefix, "", "", maps.Clone(t.over), f)
 }
 
-// Put sets a row. The value belongs to the store from the call on.
+// Put sets a row. It takes ownership of value.
 func (t *Tx) Put(key string, value []byte) {
 	if value == nil {
 		value = []byte{}
@@ -255,17 +255,15 @@ func (t *Tx) Put(key string, value []byte) {
 	t.over[key] = value
 }
 
-// Delete removes a row; harmless when there is none.
+// Delete removes a row, if it exists.
 func (t *Tx) Delete(key string) { t.over[key] = nil }
 
-// Removal says that the transaction is there to remove something, though it also puts rows:
-// it is written on a full disk too, as one that only deletes is.
+// Removal marks a transaction that also puts rows as a removal, so that it is written even on a full disk.
 func (t *Tx) Removal() { t.removal = true }
 
-// Update runs f and writes what it has put and deleted, all or nothing: nothing
-// when f returns an error. It returns once that is on disk and seen by everybody.
-// One Update runs at a time for each space, such as a person's calendars: f may
-// rest on what it reads of rows that only updates of the same space write.
+// Update runs f and atomically writes its changes, unless f returns an error. It returns once they are on disk and
+// visible. Updates of one space, such as a user's calendars, are serialized, so f may rely on rows that only updates of
+// the same space write.
 func (s *Store) Update(ctx context.Context, space string, f func(*Tx) error) error {
 	if err := s.lock(ctx, space); err != nil {
 		return err
@@ -299,15 +297,14 @@ func (s *Store) Update(ctx context.Context, space string, f func(*Tx) error) err
 	if err := admit(ctx, size); err != nil {
 		return err
 	}
-	// Whether it holds is known only when the log has answered.
+	// Ignore cancellation: the outcome is known only when the log has replied.
 	return s.j.Append(log.Entry{Kind: log.KindRows, Meta: meta}).Applied(context.WithoutCancel(ctx))
 }
 
-// ErrHeld is the answer to an Update of a space that is held.
+// ErrHeld is returned by an Update of a space that is held.
 var ErrHeld = errors.New("changes are temporarily unavailable, try again in a moment")
 
-// Hold refuses updates of a space until Release. Those under way have ended when it
-// returns.
+// Hold refuses updates of a space until Release. It waits for an update in progress.
 func (s *Store) Hold(ctx context.Context, space string) error {
 	if err := s.lock(ctx, space); errors.Is(err, ErrHeld) {
 		return nil
@@ -327,13 +324,13 @@ func (s *Store) Release(space string) { s.mu.Lock(); delete(s.held, space); s.mu
 func (s *Store) lock(ctx context.Context, space string) error {
 	for {
 		s.mu.Lock()
-		c := s.under[space]
+		c := s.updating[space]
 		if s.held[space] {
 			s.mu.Unlock()
 			return ErrHeld
 		}
 		if c == nil {
-			s.under[space] = make(chan struct{})
+			s.updating[space] = make(chan struct{})
 			s.mu.Unlock()
 			return nil
 		}
@@ -349,12 +346,12 @@ func (s *Store) lock(ctx context.Context, space string) error {
 func (s *Store) unlock(space string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	close(s.under[space])
-	delete(s.under, space)
+	close(s.updating[space])
+	delete(s.updating, space)
 }
 
-// In the view a row is "r/" and its key. A value of more than partSize bytes
-// stands in rows of its own, under "rp/", its key, its hash and a number.
+// A row's key in the view is "r/" and its own key. A value of more than partSize bytes is stored in parts, under "rp/",
+// its key, its hash and a number.
 const (
 	rowPrefix  = "r/"
 	partPrefix = "rp/"
@@ -368,8 +365,8 @@ func partKey(key string, head []byte, i int) []byte {
 	return append(k, byte(i))
 }
 
-// split returns what the row itself holds: a zero and the value, or the number of
-// parts, the length (4 bytes) and the hash of the value.
+// split returns the value of the main row, and any parts. The former is a zero byte and v, or the number of parts, the
+// length (4 bytes) and the hash of v.
 func split(v []byte) (head []byte, parts [][]byte) {
 	if len(v) <= partSize {
 		return append([]byte{0}, v...), nil
@@ -392,7 +389,7 @@ func partsOf(key string, head []byte) (keys [][]byte) {
 	return keys
 }
 
-// join is the reverse of split; whole is false when the value was replaced since.
+// join is the inverse of split. whole is false if the value was replaced meanwhile.
 func (s *Store) join(key string, head []byte) (v []byte, whole bool, err error) {
 	if len(head) == 0 {
 		return nil, false, fmt.Errorf("row %q has no value", key)

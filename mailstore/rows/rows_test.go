@@ -43,7 +43,7 @@ func all(t *testing.T, s *rows.Store, prefix string) map[string]string {
 	return m
 }
 
-func TestRowsOfAnUpdateStandTogetherAfterACrash(t *testing.T) {
+func TestUpdateIsAtomicAcrossACrash(t *testing.T) {
 	large := bytes.Repeat([]byte("0123456789abcdef"), 50_000)
 	for _, view := range []bool{true, false} {
 		d := journaltest.NewDisk(t)
@@ -68,7 +68,7 @@ func TestRowsOfAnUpdateStandTogetherAfterACrash(t *testing.T) {
 	}
 }
 
-func TestAnUpdateSeesWhatItWroteAndOthersDoNot(t *testing.T) {
+func TestUncommittedWritesAreVisibleOnlyToTheirUpdate(t *testing.T) {
 	s := open(t, journaltest.NewDisk(t))
 	update(t, s, func(tx *rows.Tx) { tx.Put("x/1", []byte("a")); tx.Put("x/2", []byte("b")) })
 	stop := errors.New("no")
@@ -90,7 +90,7 @@ func TestAnUpdateSeesWhatItWroteAndOthersDoNot(t *testing.T) {
 	}
 }
 
-func TestUpdatesOfOneSpaceFollowEachOther(t *testing.T) {
+func TestUpdatesOfOneSpaceAreSerialized(t *testing.T) {
 	s := open(t, journaltest.NewDisk(t))
 	var wg sync.WaitGroup
 	for range 50 {

@@ -13,17 +13,15 @@ import (
 	"posthouse/mesh"
 )
 
-// Rule says what is done with messages that are alike. It has nothing that a Sieve script
-// (RFC 5228) could not say.
+// Rule applies an action to matching messages. It has nothing that a Sieve script (RFC 5228) could not express.
 type Rule struct {
-	// Any says that one of the conditions is enough; else all of them have to hold.
+	// Any means that one matching condition is enough. Otherwise all must match.
 	Any  bool        `json:"any,omitempty"`
 	If   []Condition `json:"if"`
 	Then Action      `json:"then"`
 }
 
-// Condition is what a message has to be like. A rule with one that this program does not know
-// is left out.
+// Condition is a test on a message. A rule with a condition that this version does not know is skipped.
 type Condition struct {
 	What What `json:"what"`
 	Not  bool `json:"not,omitempty"`
@@ -34,44 +32,44 @@ type Condition struct {
 	Former []string `json:"former,omitempty"`
 }
 
-// What is what a condition looks at.
+// What is the property that a condition tests.
 type What string
 
-// These are known.
+// The known conditions.
 const (
-	From    What = "from"    // name or address of the sender has Text in it
-	To      What = "to"      // the same of somebody to whom it was written, or who gets a copy
-	Subject What = "subject" // it has Text in it
-	Larger  What = "larger"  // than Size
-	Files   What = "files"   // there are some
-	Outside What = "outside" // that is where it comes from
+	From    What = "from"    // the sender's name or address contains Text
+	To      What = "to"      // the name or address of a To or Cc recipient contains Text
+	Subject What = "subject" // the subject contains Text
+	Larger  What = "larger"  // the message is larger than Size
+	Files   What = "files"   // the message has attachments
+	Outside What = "outside" // the message comes from outside the company
 	Body    What = "body"    // the plain or HTML text contains Text; see Store.ReadBody
 	List    What = "list"    // the List-Id field contains Text
 	AnyList What = "anylist" // the message has a List-Id field
 )
 
-// Action is what becomes of a message.
+// Action is what a rule does with a message.
 type Action struct {
-	Folder  string `json:"folder,omitempty"` // where it goes, or ""
-	Trash   bool   `json:"trash,omitempty"`  // that is where it goes
+	Folder  string `json:"folder,omitempty"` // destination, or ""
+	Trash   bool   `json:"trash,omitempty"`  // move it to Trash
 	Read    bool   `json:"read,omitempty"`
 	Flag    bool   `json:"flag,omitempty"`
 	Forward string `json:"forward,omitempty"` // an address that gets a copy, or ""
-	Stop    bool   `json:"stop,omitempty"`    // the rules behind this one are not asked
+	Stop    bool   `json:"stop,omitempty"`    // skip the later rules
 }
 
-// Bounds of what one person may ask for.
+// Limits per user.
 const (
 	MaxRules      = 100
 	MaxConditions = 20 // of a rule
 	MaxText       = 200
-	MaxForwards   = 5 // addresses in all rules: each message may go to all of them
+	MaxForwards   = 5 // addresses in all rules, because one message may go to all of them
 )
 
-// ErrUnreadable says that something in a row cannot be read, or was written by a newer program.
+// ErrUnreadable means that a row is corrupt or was written by a newer version.
 var ErrUnreadable = errors.New("the user's mail settings cannot be read")
 
-// Letter is what rules look at.
+// Letter is the message that rules are tested against.
 type Letter struct {
 	mime.Envelope
 	Size    int64 // bytes
@@ -84,16 +82,15 @@ type Letter struct {
 	Body   BodyText
 }
 
-// Outcome is what the rules of a person say about a message.
+// Outcome is the result of a user's rules for a message.
 type Outcome struct {
-	Rules []int // those that hold
-	// Action has what they do together: the first one that says where the message goes
-	// decides that. Its Forward is "".
+	Rules []int // the rules that match
+	// Action combines their actions. The first rule with a destination decides it. Forward is always "".
 	Action
 	Forwards []string
 }
 
-// Decide asks the rules in their order about a message.
+// Decide evaluates the rules for a message, in order.
 func (s *Store) Decide(rules []Rule, l *Letter) (o Outcome) {
 	for i := range rules {
 		r := &rules[i]
@@ -171,19 +168,19 @@ func (s *Store) names(c Condition, lists ...[]mime.Address) bool {
 	return false
 }
 
-// list is the row of somebody's rules, as JSON. Some of the rules are packed; see pack.
+// list is the JSON row of a user's rules. Some of the rules are packed; see pack.
 type list struct {
 	Version int    `json:"version"`
 	Rules   []Rule `json:"rules"`
 }
 
-// List returns somebody's rules, in their order.
+// List returns a user's rules, in order.
 func (s *Store) List(m mesh.MailboxID) ([]Rule, error) {
 	l, err := read[list](s, listKey(m))
 	return unpack(l.Rules), err
 }
 
-// SetList replaces them.
+// SetList replaces a user's rules.
 func (s *Store) SetList(ctx context.Context, m mesh.MailboxID, rules []Rule) error {
 	forwards := map[string]bool{}
 	for _, r := range rules {
@@ -201,7 +198,7 @@ func (s *Store) SetList(ctx context.Context, m mesh.MailboxID, rules []Rule) err
 	return s.write(ctx, m, listKey(m), len(rules) == 0, list{1, pack(rules)})
 }
 
-// Renamed has somebody's rules follow a folder that has got another name, and those below it.
+// Renamed updates a user's rules after a folder and its children were renamed.
 func (s *Store) Renamed(ctx context.Context, m mesh.MailboxID, from, to string) error {
 	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error {
 		l, err := read[list](s, listKey(m))
@@ -221,14 +218,14 @@ func (s *Store) Renamed(ctx context.Context, m mesh.MailboxID, from, to string) 
 		}
 		b, err := json.Marshal(l)
 		t.Put(listKey(m), b)
-		t.Removal() // a folder gets another name on a full disk too
+		t.Removal() // a folder can be renamed on a full disk too
 		return err
 	})
 }
 
 func (l list) version() int { return l.Version }
 
-// read reads a row of JSON. It returns the zero value where there is none, and with an error.
+// read reads a JSON row. It returns the zero value if the row is missing, and on an error.
 func read[T interface{ version() int }](s *Store, key string) (T, error) {
 	var x, none T
 	b, err := s.row(key)

@@ -23,7 +23,7 @@ import (
 	"posthouse/transport"
 )
 
-// office is the mail of one that has one person, Petr.
+// office is a store with one user, Petr.
 type office struct {
 	*rules.Store
 	t       *testing.T
@@ -31,7 +31,7 @@ type office struct {
 	mail    *mailstore.Store
 	journal *journal.Journal
 	now     time.Time
-	sent    []string // to whom, and the first line
+	sent    []string // recipient and first line of each message
 	blocked []string // the addresses reported to OnBlocked
 	n       byte
 }
@@ -83,7 +83,7 @@ func (o *office) box() *mailstore.Mailbox {
 	return box
 }
 
-// delivers puts a message into Petr's mailbox as an office does, and says where it is then.
+// delivers delivers a message to Petr's mailbox, and returns where it was stored.
 func (o *office) delivers(env transport.Envelope, letter string) string {
 	o.t.Helper()
 	o.n++
@@ -146,7 +146,7 @@ func letter(from, subject string) string {
 const withFile = "From: shop@y\nTo: petr@x\nSubject: bill\nMIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=a\n\n" +
 	"--a\n\nSee there.\n--a\nContent-Type: application/pdf\nContent-Disposition: attachment; filename=bill.pdf\n\nx\n--a--\n"
 
-func TestMailGoesWhereItsPersonWantsIt(t *testing.T) {
+func TestRulesPlaceMail(t *testing.T) {
 	o := openOffice(t)
 	for _, name := range []string{"Shop", "Team"} {
 		if err := o.box().CreateFolder(t.Context(), name, ""); err != nil {
@@ -206,7 +206,7 @@ func TestMailGoesWhereItsPersonWantsIt(t *testing.T) {
 		}
 	}
 
-	// What nobody can read leaves the mail where people look for it.
+	// With unreadable rules, mail goes to the inbox.
 	for _, bad := range []string{"{", `{"version":2,"rules":[{"if":[{"what":"from","text":"joe"}],"then":{"trash":true}}]}`} {
 		if err := o.rows.Update(t.Context(), "rules/"+petr.String()+"/", func(x *rows.Tx) error {
 			x.Put("rules/"+petr.String()+"/list/set", []byte(bad))
@@ -221,7 +221,7 @@ func TestMailGoesWhereItsPersonWantsIt(t *testing.T) {
 	}
 }
 
-func TestARuleSendsOnAsForwardingDoes(t *testing.T) {
+func TestRuleForwardsLikeTheForwardingSetting(t *testing.T) {
 	o := openOffice(t)
 	rule := func(then rules.Action) []rules.Rule {
 		return []rules.Rule{{If: []rules.Condition{{What: rules.From, Text: "joe"}}, Then: then}}
@@ -265,11 +265,11 @@ func TestARuleSendsOnAsForwardingDoes(t *testing.T) {
 		many = append(many, rule(rules.Action{Forward: fmt.Sprint("n", i, "@y")})...)
 	}
 	if err := o.SetList(t.Context(), petr, many); err == nil {
-		t.Error("each message may go to any number of people")
+		t.Error("the number of forwarding addresses is not limited")
 	}
 }
 
-func TestAVacationHasAFirstDayAndWordsForColleagues(t *testing.T) {
+func TestVacationHasAFirstDayAndATextForColleagues(t *testing.T) {
 	o := openOffice(t)
 	if err := o.Set(t.Context(), petr, rules.Rules{Vacation: "Away.", Until: "2027-01-06"}); err != nil {
 		t.Fatal(err)
@@ -301,7 +301,7 @@ func TestAVacationHasAFirstDayAndWordsForColleagues(t *testing.T) {
 	}
 }
 
-func TestWhatIsSaidOfAnAddressCountsBeforeItsDomain(t *testing.T) {
+func TestAddressEntryOverridesItsDomain(t *testing.T) {
 	o := openOffice(t)
 	for who, is := range map[string]rules.Opinion{"Example.net": rules.Blocked, "anna@example.net": rules.Allowed,
 		"good.example.net": rules.Allowed} {
@@ -325,8 +325,8 @@ func TestWhatIsSaidOfAnAddressCountsBeforeItsDomain(t *testing.T) {
 	}
 }
 
-// TestTheFirstForm reads rows as they were written at first, and brings them back from a copy of the disk.
-func TestTheFirstForm(t *testing.T) {
+// This test reads rows as the first version wrote them, and restores them from a copy of the disk.
+func TestVersion1RowsAreReadable(t *testing.T) {
 	old, now := openOffice(t), openOffice(t)
 	space := "rules/" + petr.String() + "/"
 	if err := old.rows.Update(t.Context(), space, func(x *rows.Tx) error {
@@ -376,7 +376,7 @@ func TestARuleFollowsItsFolder(t *testing.T) {
 		{"Shop/Bills", "Shop/Paid", "Shop/Paid", "Shopping", "Shop"},
 		{"Shop", "Work/Shop", "Work/Shop/Paid", "Shopping", "Work/Shop"},
 		{"Shopping", "Shop", "Work/Shop/Paid", "Shop", "Work/Shop"},
-		// What people delete, most programs put there.
+		// Most clients delete a folder by moving it to Trash.
 		{"Work", "Trash/Work", "INBOX", "Shop", "INBOX"},
 		{"Trash/Work", "Work", "Work/Shop/Paid", "Shop", "Work/Shop"},
 		{"INBOX", "Old", "Work/Shop/Paid", "Shop", "Work/Shop"},

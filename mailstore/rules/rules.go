@@ -31,19 +31,19 @@ import (
 	"posthouse/transport"
 )
 
-// Rules are what one person has asked for. The zero value puts all mail into the mailbox.
+// Rules are a user's forwarding and vacation settings. The zero value stores all mail in the mailbox.
 type Rules struct {
 	ForwardTo string `cbor:"1,keyasint,omitempty"` // an address, or ""
-	KeepCopy  bool   `cbor:"2,keyasint,omitempty"` // of what is sent on
-	Vacation  string `cbor:"3,keyasint,omitempty"` // the text that senders get, or ""
-	Until     string `cbor:"4,keyasint,omitempty"` // last day of it, as 2027-01-15; "": until it is ended
+	KeepCopy  bool   `cbor:"2,keyasint,omitempty"` // of forwarded mail
+	Vacation  string `cbor:"3,keyasint,omitempty"` // the text of the vacation reply, or ""
+	Until     string `cbor:"4,keyasint,omitempty"` // its last day, such as 2027-01-15; "": no end
 }
 
-// Person is whose mail it is.
+// Person is the owner of a mailbox.
 type Person struct {
 	Address, Name string
-	Zone          *time.Location // in which Until ends
-	// Left says that nobody opens the mailbox any more.
+	Zone          *time.Location // the time zone of Until
+	// Left means that the user has left, so nobody reads the mailbox.
 	Left bool
 	// RulesPaused makes delivery ignore the list of rules. Forwarding of all mail and the vacation reply still apply.
 	RulesPaused bool
@@ -53,36 +53,35 @@ type Person struct {
 	Successor       string
 }
 
-// ErrMany says that somebody has asked for too much.
+// ErrMany means that a user's settings exceed a limit.
 var ErrMany = errors.New("too many entries")
 
 // errBlocked means that Deps.IsBlocked prevented a message from being forwarded.
 var errBlocked = errors.New("forwarding to this address is forbidden")
 
-// ErrNobody says that an address takes no mail now.
+// ErrNobody means that an address does not currently accept mail.
 var ErrNobody = errors.New("this address does not accept mail")
 
-// Deps are what a Store needs.
+// Deps are the dependencies of a Store.
 type Deps struct {
 	Rows   *rows.Store
 	Now    func() time.Time
 	Person func(mesh.MailboxID) (Person, bool)
-	// Fold returns a text as people compare it. Nil: without regard to capitals.
+	// Fold normalizes text for comparison. If it is nil, only case is ignored.
 	Fold func(string) string
 	// HTMLText returns the visible text of an HTML part. If it is nil, the markup counts as text.
 	HTMLText func(io.Reader) io.Reader
-	// Who returns the one address of whoever an address leads to, so that two are
-	// compared: of a person the first one, without a tag.
+	// Who returns the canonical form of an address, for comparison. For a user, that is the primary address without a
+	// tag.
 	Who func(address string) string
 	// Colleague reports whether an address is one of the company's.
 	Colleague func(address string) bool
-	// Send takes a message into custody, and names in env where that was. With ErrNobody
-	// it has taken nothing, and never will.
+	// Send queues a message and records in env where it was accepted. ErrNobody is a permanent refusal.
 	Send func(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error
 	// Reply returns the subject of a vacation reply to a message with that subject, in the language of
 	// the mailbox's owner. Nil: in English.
 	Reply func(m mesh.MailboxID, subject string) string
-	// SentOn hears of each message that was sent on to an address, and whether a copy stays.
+	// SentOn is called for each message that was forwarded to an address. kept reports whether a copy stays in the mailbox.
 	SentOn func(env *transport.Envelope, st *mime.Structure, by Person, to string, kept bool)
 	// IsBlocked, if not nil, reports whether the company forbids forwarding to an address.
 	IsBlocked func(address string) bool
@@ -99,19 +98,19 @@ type Deps struct {
 	Log       *slog.Logger
 }
 
-// Store keeps the rules of the people of a node. It is safe for concurrent use.
+// Store holds the rules of a node's users. It is safe for concurrent use.
 type Store struct {
 	d Deps
 
-	opinions sync.Mutex // held while what people think of senders changes
+	opinions sync.Mutex // held while a list of senders changes
 
 	mu    sync.Mutex
 	swept map[mesh.MailboxID]time.Time
-	// rows has those that were asked for once, as each delivery asks: nil is none.
+	// rows caches the rows that were read, because every delivery needs them. nil means that the row does not exist.
 	rows map[string][]byte
 }
 
-// New returns the Store, before the journal of its rows is started.
+// New returns a Store. It must be called before the journal of its rows is started.
 func New(d Deps) *Store {
 	if d.Reply == nil {
 		d.Reply = func(_ mesh.MailboxID, subject string) string { return "Automatic reply: " + subject }
@@ -129,13 +128,12 @@ func New(d Deps) *Store {
 }
 
 const (
-	// onceIn is how long a sender gets no second answer (RFC 3834 section 2 and RFC 5230
-	// section 4.2 have seven days).
-	onceIn = 7 * 24 * time.Hour
-	// sentFor is how long it is known what was sent on: a delivery may be repeated.
-	sentFor = 30 * 24 * time.Hour
-	// maxReceived is the most hand-overs that mail may have behind it to be sent on: more
-	// is a loop through systems that leave no other trace.
+	// replyInterval is the minimum time between replies to one sender (RFC 3834 section 2, RFC 5230 section 4.2).
+	replyInterval = 7 * 24 * time.Hour
+	// rememberForwardsFor is how long a forward is remembered, because a delivery may be repeated.
+	rememberForwardsFor = 30 * 24 * time.Hour
+	// maxReceived is the most Received fields that a forwarded message may have. More indicate a loop through systems
+	// that leave no other trace.
 	maxReceived = 50
 )
 
@@ -155,7 +153,7 @@ func awayKey(m mesh.MailboxID) string    { return prefix(m) + "away" + setSuffix
 func toldKey(m mesh.MailboxID) string    { return prefix(m) + "told/" }
 func sentKey(m mesh.MailboxID) string    { return prefix(m) + "sent/" }
 
-// Get returns what somebody has asked for.
+// Get returns a user's settings.
 func (s *Store) Get(m mesh.MailboxID) (r Rules, err error) {
 	b, err := s.row(setKey(m))
 	if err != nil || b == nil {
@@ -199,14 +197,14 @@ func (s *Store) Set(ctx context.Context, m mesh.MailboxID, r Rules) error {
 	})
 }
 
-// CalendarOnly reports whether somebody wants no mail about what the calendar has anyway. It
-// is no field of Rules: older programs write those anew.
+// CalendarOnly reports whether a user wants no mail about events that are in the calendar anyway. It is not a field of
+// Rules, because older versions would drop it when they rewrite that row.
 func (s *Store) CalendarOnly(m mesh.MailboxID) (bool, error) {
 	b, err := s.row(onlyKey(m))
 	return b != nil, err
 }
 
-// SetCalendarOnly changes that.
+// SetCalendarOnly changes the result of CalendarOnly.
 func (s *Store) SetCalendarOnly(ctx context.Context, m mesh.MailboxID, only bool) error {
 	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error {
 		if only {
@@ -218,14 +216,13 @@ func (s *Store) SetCalendarOnly(ctx context.Context, m mesh.MailboxID, only bool
 	})
 }
 
-// Signature returns what stands below the messages that somebody writes in a browser. It is a
-// row of its own for the same reason.
+// Signature returns a user's signature for the webmail. Like CalendarOnly, it has its own row.
 func (s *Store) Signature(m mesh.MailboxID) (string, error) {
 	b, err := s.row(signKey(m))
 	return string(b), err
 }
 
-// SetSignature changes it; "" ends it.
+// SetSignature sets the signature; "" removes it.
 func (s *Store) SetSignature(ctx context.Context, m mesh.MailboxID, text string) error {
 	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error {
 		if text == "" {
@@ -237,13 +234,13 @@ func (s *Store) SetSignature(ctx context.Context, m mesh.MailboxID, text string)
 	})
 }
 
-// Language returns the code of the language that somebody has chosen, or "": as the browser has it.
+// Language returns the code of a user's chosen language, or "" to follow the browser.
 func (s *Store) Language(m mesh.MailboxID) (string, error) {
 	b, err := s.row(langKey(m))
 	return string(b), err
 }
 
-// SetLanguage changes it.
+// SetLanguage changes the result of Language.
 func (s *Store) SetLanguage(ctx context.Context, m mesh.MailboxID, code string) error {
 	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error {
 		if code == "" {
@@ -255,15 +252,15 @@ func (s *Store) SetLanguage(ctx context.Context, m mesh.MailboxID, code string) 
 	})
 }
 
-// asked is all that somebody has asked for with new mail.
-type asked struct {
+// settings are all of a user's settings for incoming mail.
+type settings struct {
 	Rules
 	away Away
 	list []Rule
 }
 
-// asked leaves out what cannot be read.
-func (s *Store) asked(m mesh.MailboxID) (a asked, err error) {
+// settings reads a user's settings, omitting those that are unreadable.
+func (s *Store) settings(m mesh.MailboxID) (a settings, err error) {
 	var errs [3]error
 	a.Rules, errs[0] = s.Get(m)
 	a.away, errs[1] = s.Away(m)
@@ -289,14 +286,12 @@ func (s *Store) ForwardingAddresses(m mesh.MailboxID) []string {
 	return slices.DeleteFunc(all, func(a string) bool { return a == "" })
 }
 
-// Arrived does what the person of a mailbox has asked for with a message that is about to
-// be put there, and says in place where. Mail that is junk there is neither sent on nor
-// answered, nor is what a rule deletes; only a colleague who gets the mail of somebody who has
-// left gets the junk, too, as junk. The same message may come again: nothing is sent twice. An error defers
-// the message.
+// Arrived applies a user's settings to a message that is about to be delivered, and sets place. Junk, and mail that a
+// rule deletes, is neither forwarded nor answered; only a colleague who receives a departed user's mail also gets the
+// junk, as junk. Nothing is sent twice if the message is delivered again. An error defers the message.
 func (s *Store) Arrived(ctx context.Context, m mesh.MailboxID, env *transport.Envelope, st *mime.Structure, body transport.Body,
 	place *mailstore.Place) error {
-	r, err := s.asked(m)
+	r, err := s.settings(m)
 	if err != nil {
 		return err
 	}
@@ -384,15 +379,15 @@ func (o *Outcome) place(p *mailstore.Place) {
 	}
 }
 
-// forward is an address that a message is sent on to.
+// forward is an address to which a message is forwarded.
 type forward struct {
 	to   string
 	keep bool   // a copy in the mailbox
-	key  string // of the row that says that it was done, behind the message's id
+	key  string // suffix, after the message ID, of the row that records the forward
 }
 
-// forwards lists to whom a message goes: all mail to one address, and what the rules say.
-func (s *Store) forwards(r *asked, o *Outcome) (all []forward) {
+// forwards lists the addresses from the forwarding setting and from the rules.
+func (s *Store) forwards(r *settings, o *Outcome) (all []forward) {
 	if o.Trash {
 		r.ForwardTo = ""
 	}
@@ -418,8 +413,8 @@ func Header(body transport.Body) ([]byte, error) {
 	return h, err
 }
 
-// computed returns the id of what is sent about a message: the same each time.
-func computed(what string, about transport.MessageID, m mesh.MailboxID) (id transport.MessageID) {
+// derivedID returns a deterministic ID for a message that is sent in response to another.
+func derivedID(what string, about transport.MessageID, m mesh.MailboxID) (id transport.MessageID) {
 	h := sha256.Sum256([]byte(what + "\x00" + about.String() + "\x00" + m.String()))
 	copy(id[:], h[:])
 	return id
@@ -432,7 +427,7 @@ func recent(v []byte, now time.Time, limit time.Duration) bool {
 
 func stamp(now time.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(now.Unix())) }
 
-// sweep removes once a day what need not be known any more.
+// sweep removes expired records of forwards and replies, once a day.
 func (s *Store) sweep(t *rows.Tx, m mesh.MailboxID, now time.Time) error {
 	s.mu.Lock()
 	due := now.Sub(s.swept[m]).Abs() > 24*time.Hour
@@ -441,7 +436,7 @@ func (s *Store) sweep(t *rows.Tx, m mesh.MailboxID, now time.Time) error {
 	if !due {
 		return nil
 	}
-	for key, limit := range map[string]time.Duration{toldKey(m): onceIn, sentKey(m): sentFor} {
+	for key, limit := range map[string]time.Duration{toldKey(m): replyInterval, sentKey(m): rememberForwardsFor} {
 		if err := t.Scan(key, func(key string, v []byte) bool {
 			if !recent(v, now, limit) {
 				t.Delete(key)
@@ -454,11 +449,11 @@ func (s *Store) sweep(t *rows.Tx, m mesh.MailboxID, now time.Time) error {
 	return nil
 }
 
-// traceField names who has had a message and sent it on (RFC 9228).
+// traceField lists the users who have forwarded a message (RFC 9228).
 const traceField = "Delivered-To"
 
-// loops reports whether sending on would bring a message back: the person, or the next
-// one, has sent it on before.
+// loops reports whether forwarding would cause a loop, as when the user or the recipient has forwarded the message
+// before.
 func (s *Store) loops(p Person, to string, st *mime.Structure, h []byte) bool {
 	me, next := s.d.Who(p.Address), s.d.Who(to)
 	if me == next || st.Received > maxReceived {
@@ -474,11 +469,11 @@ func (s *Store) loops(p Person, to string, st *mime.Structure, h []byte) bool {
 	return false
 }
 
-// forward sends a message on. The sender stays who it was; the person hears when it
-// cannot be delivered, with the whole text, since nobody else has it.
+// forward forwards a message, keeping its sender. If delivery fails, the user gets a report with the full message,
+// because there may be no other copy.
 func (s *Store) forward(ctx context.Context, t *rows.Tx, m mesh.MailboxID, p Person, f forward, env *transport.Envelope,
 	st *mime.Structure, body transport.Body) (elsewhere bool, err error) {
-	report := env.From == "" // nobody hears of its failure: a copy stays here
+	report := env.From == "" // its failure would not be reported, so keep a copy
 	elsewhere = !f.keep && !report
 	key := sentKey(m) + env.ID.String() + f.key
 	if done, err := t.Get(key); err != nil || done != nil {
@@ -499,7 +494,7 @@ func (s *Store) forward(ctx context.Context, t *rows.Tx, m mesh.MailboxID, p Per
 	}
 	defer text.Close()
 	e := *env
-	e.ID, e.Hops, e.Ret, e.EnvID = computed("forward"+f.key, env.ID, m), 0, "FULL", ""
+	e.ID, e.Hops, e.Ret, e.EnvID = derivedID("forward"+f.key, env.ID, m), 0, "FULL", ""
 	if e.Original.IsZero() {
 		e.Original = env.ID
 	}

@@ -28,8 +28,7 @@ func (t text) Open() (transport.BodyReader, error) {
 	}{strings.NewReader(string(t)), io.NopCloser(nil)}, nil
 }
 
-// TestARepeatedDeliverySendsNothingTwice delivers messages again and again over two
-// weeks, as after lost answers, also when the node was started anew.
+// Messages are delivered repeatedly over two weeks, as after lost replies, including across restarts.
 func TestARepeatedDeliverySendsNothingTwice(t *testing.T) {
 	now := time.Date(2027, 1, 4, 9, 0, 0, 0, time.UTC)
 	petr := mesh.MailboxID{1}
@@ -77,7 +76,7 @@ func TestARepeatedDeliverySendsNothingTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	refuses = true
-	arrives(1, "joe@y", false) // nobody takes it: it stays here
+	arrives(1, "joe@y", false) // the forward is refused, so the message stays here
 	refuses = false
 	arrives(1, "joe@y", true)
 	arrives(1, "joe@y", true)
@@ -85,7 +84,7 @@ func TestARepeatedDeliverySendsNothingTwice(t *testing.T) {
 	disk.Close(t)
 	s = open()
 	arrives(2, "joe@y", true)
-	arrives(3, "", false) // nobody would hear if it did not get there
+	arrives(3, "", false) // a failure of the forward would not be reported
 	now = now.AddDate(0, 0, 8)
 	arrives(2, "joe@y", true)
 	now = now.AddDate(0, 0, 8) // the vacation is over
@@ -104,7 +103,7 @@ func TestARepeatedDeliverySendsNothingTwice(t *testing.T) {
 	}
 }
 
-func TestWhoGetsTheMailOfSomebodyWhoHasLeftGetsTheJunkToo(t *testing.T) {
+func TestSuccessorOfADepartedUserAlsoGetsJunk(t *testing.T) {
 	for name, c := range map[string]struct {
 		left bool
 		to   string

@@ -9,19 +9,19 @@ import (
 	"posthouse/mesh"
 )
 
-// Opinion is what somebody thinks of a sender.
+// Opinion is a user's junk setting for a sender.
 type Opinion string
 
-// The zero Opinion is none.
+// The zero Opinion means no setting.
 const (
 	Allowed Opinion = "allowed" // never junk
 	Blocked Opinion = "blocked" // always junk
 )
 
-// MaxSenders is how many senders somebody may have an opinion of.
+// MaxSenders is the maximum number of senders in a user's list.
 const MaxSenders = 2000
 
-// Sender is an address, or a domain for all addresses in it and in those below it.
+// Sender is an address, or a domain, which covers all addresses in it and its subdomains.
 type Sender struct {
 	Who     string  `json:"who"` // in lower case, such as anna@example.net or example.net
 	Opinion Opinion `json:"is"`
@@ -32,7 +32,7 @@ type senders struct {
 	Senders []Sender `json:"senders"`
 }
 
-// Senders returns of whom somebody has an opinion, in the order of the alphabet.
+// Senders returns a user's allowed and blocked senders, in alphabetical order.
 func (s *Store) Senders(m mesh.MailboxID) ([]Sender, error) {
 	l, err := read[senders](s, sendersKey(m))
 	return l.Senders, err
@@ -40,7 +40,7 @@ func (s *Store) Senders(m mesh.MailboxID) ([]Sender, error) {
 
 func (l senders) version() int { return l.Version }
 
-// SetSender changes what somebody thinks of a sender; "" forgets it.
+// SetSender allows or blocks a sender; "" removes the entry.
 func (s *Store) SetSender(ctx context.Context, m mesh.MailboxID, who string, is Opinion) error {
 	who = strings.ToLower(who)
 	s.opinions.Lock()
@@ -60,8 +60,8 @@ func (s *Store) SetSender(ctx context.Context, m mesh.MailboxID, who string, is 
 	return s.write(ctx, m, sendersKey(m), len(all) == 0, senders{1, all})
 }
 
-// Opinion returns what somebody thinks of an address. What is said of the address counts before
-// what is said of its domain, and that before what is said of one above.
+// Opinion returns a user's setting for an address. The most specific entry applies: the address, then its domain, then
+// parent domains.
 func (s *Store) Opinion(m mesh.MailboxID, address string) (Opinion, error) {
 	all, err := s.Senders(m)
 	if err != nil || len(all) == 0 {

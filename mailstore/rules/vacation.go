@@ -15,17 +15,17 @@ import (
 	"posthouse/transport"
 )
 
-// Away is what a vacation reply has beside Rules, which older programs write anew: these answer
-// everybody alike, from the day on which it was set.
+// Away holds the vacation settings that are not in Rules, where older versions would drop them. Those versions send the
+// same reply to everyone, starting immediately.
 type Away struct {
 	Version int `json:"version"`
-	// From is its first day, such as 2027-01-04; "": it has begun.
+	// From is the first day, such as 2027-01-04; "": immediately.
 	From string `json:"from,omitempty"`
 	// Colleagues get this text, unless it is "".
 	Colleagues string `json:"colleagues,omitempty"`
 }
 
-// Away returns what somebody has asked for with the vacation reply beside Rules.
+// Away returns a user's additional vacation settings.
 func (s *Store) Away(m mesh.MailboxID) (Away, error) { return read[Away](s, awayKey(m)) }
 
 func (a Away) version() int { return a.Version }
@@ -46,8 +46,8 @@ func forgetReplies(t *rows.Tx, m mesh.MailboxID) error {
 	return t.Scan(toldKey(m), func(key string, _ []byte) bool { t.Delete(key); return true })
 }
 
-// answer returns what the sender of a message is told on a day, or "".
-func (r *asked) answer(today string, env *transport.Envelope) string {
+// answer returns the text of the vacation reply to a message on a given day, or "".
+func (r *settings) answer(today string, env *transport.Envelope) string {
 	switch {
 	case r.Vacation == "", today < r.away.From, r.Until != "" && today > r.Until:
 		return ""
@@ -57,8 +57,7 @@ func (r *asked) answer(today string, env *transport.Envelope) string {
 	return r.Vacation
 }
 
-// wantsAnswer reports whether a message was written by a person to this one: RFC 3834
-// section 2.
+// wantsAnswer reports whether a message was written by a person to this user (RFC 3834 section 2).
 func (s *Store) wantsAnswer(p Person, env *transport.Envelope, st *mime.Structure, h []byte) bool {
 	local, _, _ := strings.Cut(strings.ToLower(env.From), "@")
 	switch {
@@ -92,14 +91,14 @@ func (s *Store) wantsAnswer(p Person, env *transport.Envelope, st *mime.Structur
 	return false
 }
 
-// answer tells the sender of a message that the person is away, once a week.
+// answer sends the vacation reply, at most once a week to each sender.
 func (s *Store) answer(ctx context.Context, t *rows.Tx, m mesh.MailboxID, p Person, text string, env *transport.Envelope,
 	st *mime.Structure) error {
 	now, key := s.d.Now(), toldKey(m)+strings.ToLower(env.From)
-	if told, err := t.Get(key); err != nil || recent(told, now, onceIn) {
+	if told, err := t.Get(key); err != nil || recent(told, now, replyInterval) {
 		return err
 	}
-	id := computed("vacation", env.ID, m)
+	id := derivedID("vacation", env.ID, m)
 	var b bytes.Buffer
 	from := "<" + p.Address + ">"
 	if p.Name != "" {
@@ -123,8 +122,7 @@ func (s *Store) answer(ctx context.Context, t *rows.Tx, m mesh.MailboxID, p Pers
 	w := quotedprintable.NewWriter(&b)
 	w.Write([]byte(strings.TrimSpace(strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\n", "\r\n")) + "\r\n"))
 	w.Close()
-	// The null sender: nobody answers an answer. It is the person's own mail, as if a mail
-	// program had sent it.
+	// The null sender prevents replies to the reply. It counts as the user's own submission.
 	e := &transport.Envelope{ID: id, Origin: transport.OriginSubmission, Login: p.Address, EntryTime: now, Body: transport.Body7Bit,
 		SMTPUTF8: env.SMTPUTF8}
 	if err := s.d.Send(ctx, e, transport.Recipient{Address: env.From, Notify: transport.NotifyNever}, &b); err != nil {

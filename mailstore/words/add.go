@@ -13,16 +13,15 @@ import (
 )
 
 const (
-	// pieceSize is the longest word, in bytes. A longer one is in pieces, each of which begins
-	// pieceStep later than the one before: so whatever has up to maxFragment bytes is in one.
+	// pieceSize is the longest word, in bytes. A longer one is indexed as overlapping pieces that start pieceStep
+	// apart, so any substring of up to maxFragment bytes lies within one piece.
 	pieceSize, pieceStep = 64, 32
 	maxFragment          = pieceSize - pieceStep + 1
-	// maxWords is how many different words a message may have. One with more is read.
+	// maxWords bounds the distinct words that are indexed per message. Searches read a message that has more.
 	maxWords = 10_000
 )
 
-// inWord reports whether a byte of folded text belongs to a word: letters and digits do, and all
-// of what is not ASCII.
+// inWord reports whether a byte of folded text belongs to a word: a letter, a digit or any non-ASCII byte.
 func inWord(c byte) bool { return 'a' <= c && c <= 'z' || '0' <= c && c <= '9' || c >= 0x80 }
 
 // Batch collects messages to be added to the index.
@@ -37,7 +36,7 @@ func NewBatch() *Batch { return &Batch{boxes: map[mesh.MailboxID]*part{}} }
 // MemoryBytes returns the approximate memory use of the batch.
 func (b *Batch) MemoryBytes() int { return b.size }
 
-// part is a segment that is being made. Each word begins with its kind.
+// part is a segment under construction. Each word starts with its kind.
 type part struct {
 	messages []message
 	lists    map[string]*list
@@ -45,14 +44,14 @@ type part struct {
 
 func newPart() *part { return &part{lists: map[string]*list{}} }
 
-// list has the places of a word's messages, as they are stored: each as its distance from the
-// one before, the first one from -1.
+// list holds the positions of a word's messages in stored form: each as the distance from the previous one, the first
+// from -1.
 type list struct {
 	last int
 	b    []byte
 }
 
-// add reports whether the place is new.
+// add adds a position and reports whether it is new.
 func (l *list) add(at int) bool {
 	if at == l.last {
 		return false
@@ -75,7 +74,7 @@ type MessageWriter struct {
 	b     *Batch
 	p     *part
 	words int
-	word  []byte // the kind, and the word that is not at its end yet
+	word  []byte // the kind, followed by the unfinished word
 }
 
 // AddMessage adds a message to the batch and returns a writer for its text. record is the message's
@@ -140,12 +139,11 @@ func (m *MessageWriter) put() {
 		m.b.size += 2
 	}
 	if len(m.p.lists) > before {
-		m.b.size += len(m.word) + 100 // what Go needs for it
+		m.b.size += len(m.word) + 100 // estimated overhead in memory
 	}
 }
 
-// take adds the messages of another part, or of a segment, that keep names (nil: all), with
-// their words.
+// take adds the messages of another part or segment, with their words. If keep is not nil, it selects the messages.
 func (p *part) take(messages []message, keep func(record uint64) bool, words func(f func(word, list []byte)) error) error {
 	at := make([]int, len(messages))
 	for i, m := range messages {
@@ -222,7 +220,7 @@ func (x *Index) add(ctx context.Context, m mesh.MailboxID, p *part) error {
 	if n := len(segs); n > 0 {
 		last = segs[n-1].messages[len(segs[n-1].messages)-1].record
 	}
-	// Segments that have no more messages than come behind them are taken in.
+	// Merge in the preceding segments that have no more messages than follow them.
 	from, messages, size := len(segs), len(p.messages), p.size()
 	for from > 0 {
 		s := &segs[from-1]
@@ -251,7 +249,7 @@ func (x *Index) add(ctx context.Context, m mesh.MailboxID, p *part) error {
 	return x.replace(ctx, m, segs[from:], whole)
 }
 
-// size is about what the part will take on disk.
+// size estimates the part's size on disk.
 func (p *part) size() (n int) {
 	for w, l := range p.lists {
 		n += len(w) + 1 + len(l.b)
@@ -259,8 +257,8 @@ func (p *part) size() (n int) {
 	return n
 }
 
-// replace writes a segment in the place of others. Those who ask see the old ones or the new
-// one. What counts no more, or not yet, is named by a row, for tidy.
+// replace replaces segments with a new one. Searches see either the old ones or the new one. A segment that is no
+// longer or not yet valid is marked by a row, for tidy.
 func (x *Index) replace(ctx context.Context, m mesh.MailboxID, old []segment, p *part) error {
 	var change kv.Batch
 	if len(p.messages) > 0 {
@@ -319,7 +317,7 @@ func (x *Index) write(ctx context.Context, m mesh.MailboxID, s *segment, p *part
 	return flush()
 }
 
-// drop removes the rows of a segment that counts no more.
+// drop removes the rows of an invalid segment.
 func (x *Index) drop(ctx context.Context, m mesh.MailboxID, id uint64) error {
 	var b kv.Batch
 	for _, k := range kinds {

@@ -39,44 +39,44 @@ const (
 type Results struct {
 	x       *Index
 	mailbox mesh.MailboxID
-	records []uint64 // growing
+	records []uint64 // in ascending order
 	unsure  bits     // the messages that have to be read
-	texts   []sought
+	texts   []searchTerm
 	all     []stretch
-	last    int // the one of all that was asked last
-	place   int // the last that Place returned
+	last    int // index in all of the last segment used
+	place   int // the last position that IndexOf returned
 }
 
-// stretch has the places of a segment's messages in Found.records.
+// stretch is the range of a segment's messages in Results.records.
 type stretch struct {
 	id       uint64
 	from, to int
 }
 
-// bits is a set of places in Found.records.
+// bits is a set of positions in Results.records.
 type bits []uint64
 
 func newBits(n int) bits      { return make(bits, (n+63)/64) }
 func (b bits) has(i int) bool { return b[i/64]&(1<<(i%64)) != 0 }
 func (b bits) set(i int)      { b[i/64] |= 1 << (i % 64) }
 
-// sought is a text that is looked for. It is cut where words end: each fragment has to be in a
-// word of the message.
-type sought struct {
+// searchTerm is a text to find. It is split at word boundaries, and each fragment must occur within a word of the
+// message.
+type searchTerm struct {
 	*Term
 	fragments []*fragment
-	sure      bool // a message with the fragments has the text
+	sure      bool // a message with the fragments certainly has the text
 	read      bits // of Results.all
 }
 
 type fragment struct {
-	text    []byte // with a 0 where the word begins, or ends, with it
+	text    []byte // with a 0 at each end that must be a word boundary
 	found   bits
-	missing int // how many messages of the segment that is read do not have it, as far as is known
+	missing int // messages of the current segment in which it has not been found yet
 }
 
-// cut finds the fragments of a text.
-func (s *sought) cut() {
+// cut splits the text into fragments.
+func (s *searchTerm) cut() {
 	t := s.Term
 	for i := 0; i < len(t.Folded); i++ {
 		if !inWord(t.Folded[i]) {
@@ -109,7 +109,7 @@ func (x *Index) Find(m mesh.MailboxID, terms []Term) (*Results, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Results{x: x, mailbox: m, texts: make([]sought, len(terms)), all: make([]stretch, len(segs))}
+	f := &Results{x: x, mailbox: m, texts: make([]searchTerm, len(terms)), all: make([]stretch, len(segs))}
 	n := 0
 	for i := range segs {
 		f.all[i] = stretch{id: segs[i].id, from: n, to: n + len(segs[i].messages)}
@@ -135,8 +135,8 @@ func (x *Index) Find(m mesh.MailboxID, terms []Term) (*Results, error) {
 	return f, nil
 }
 
-// look looks for a text in the segment of a place, if that was not done yet.
-func (f *Results) look(s *sought, place int) {
+// look searches for a text in the segment that holds a position, unless that was already done.
+func (f *Results) look(s *searchTerm, place int) {
 	if l := &f.all[f.last]; place < l.from || place >= l.to {
 		f.last, _ = slices.BinarySearchFunc(f.all, place, func(l stretch, place int) int { return cmp.Compare(l.to, place+1) })
 	}
@@ -151,8 +151,8 @@ func (f *Results) look(s *sought, place int) {
 	}
 }
 
-// read looks for a text in a segment, and reports whether that was there until the end.
-func (f *Results) read(s *sought, l *stretch) bool {
+// read searches for a text in a segment, and reports whether the segment existed throughout.
+func (f *Results) read(s *searchTerm, l *stretch) bool {
 	for _, w := range s.fragments {
 		w.missing = l.to - l.from
 	}
@@ -171,10 +171,10 @@ func (f *Results) read(s *sought, l *stretch) bool {
 			return bad == nil && more
 		})
 		if err != nil || bad != nil {
-			return false // the index's own log says why
+			return false // the view logs the cause
 		}
 	}
-	// Its rows go all at once, with the one that names it.
+	// A segment's rows are removed atomically with the row that lists it.
 	for _, named := range []byte{keySegment, keyDropped} {
 		if _, ok, err := f.x.v.Get(numberedKey(named, f.mailbox, l.id)); ok || err != nil {
 			return err == nil
@@ -191,20 +191,20 @@ type row struct {
 	lists      []byte
 	err        error
 
-	left reader // the lists from the word number at on
+	left reader // the lists, starting with that of word number at
 	at   int
 }
 
-// search finds the words that have a fragment.
+// search finds the words that contain a fragment.
 func (r *row) search(w *fragment) {
 	r.left, r.at = reader{b: r.lists}, 0
-	number := -1 // of the word before the place i
+	number := -1 // of the word before offset i
 	for i := 0; r.err == nil && w.missing > 0; {
 		n := bytes.Index(r.words[i:], w.text)
 		if n < 0 {
 			return
 		}
-		end := i + n + 1 // in the word, or where it begins
+		end := i + n + 1 // within the word, or at its start
 		number += bytes.Count(r.words[i:end], []byte{0})
 		r.add(w, number)
 		n = bytes.IndexByte(r.words[end:], 0)
@@ -215,7 +215,7 @@ func (r *row) search(w *fragment) {
 	}
 }
 
-// add adds the messages of a word to what was found. Numbers of words grow from call to call.
+// add adds a word's messages to the results. Word numbers must increase from call to call.
 func (r *row) add(w *fragment, number int) {
 	if r.lists == nil {
 		var ok bool
@@ -247,7 +247,7 @@ func (r *row) add(w *fragment, number int) {
 // IndexOf returns a message's position within the results, to pass to Results.Match. record is the
 // message's sequence number in the message log. The result is -1 if the message is not indexed.
 func (f *Results) IndexOf(record uint64) int {
-	for _, i := range [...]int{f.place - 1, f.place + 1} { // messages are mostly asked about in a row
+	for _, i := range [...]int{f.place - 1, f.place + 1} { // messages are usually requested in order
 		if i >= 0 && i < len(f.records) && f.records[i] == record {
 			f.place = i
 			return i

@@ -45,14 +45,13 @@ const (
 var kinds = []Kind{KindBody, KindHeader, KindParticipants, KindSubject}
 
 const (
-	// format is the version of the rows. An index of another one is made anew.
+	// format is the version of the rows. An index with another version is rebuilt.
 	format = 3
-	// maxSegment is the size in bytes beyond which segments are not put together, and so what a
-	// merge has in memory.
+	// maxSegment is the size in bytes beyond which segments are not merged. It bounds the memory of a merge.
 	maxSegment = 8 << 20
 	// maxMessages bounds a segment too, so that its messages fit into a row.
 	maxMessages = 50_000
-	// A row of words ends when they, or the lists of their messages, have that many bytes.
+	// A row ends when its words, or their lists of messages, reach this many bytes.
 	maxWordRow, maxListRow = 16 << 10, 64 << 10
 )
 
@@ -88,7 +87,7 @@ func Open(ctx context.Context, opt kv.Options) (*Index, error) {
 	return x, nil
 }
 
-// begin ends what was interrupted, and empties an index of another format.
+// begin cleans up after an interrupted change, and empties an index of another format.
 func (x *Index) begin(ctx context.Context) error {
 	row, ok, err := x.v.Get([]byte{keyPosition})
 	if err != nil {
@@ -107,7 +106,7 @@ func (x *Index) begin(ctx context.Context) error {
 	return x.tidy(ctx)
 }
 
-// tidy removes the rows of segments that count no more.
+// tidy removes the rows of invalid segments.
 func (x *Index) tidy(ctx context.Context) error {
 	var dropped [][]byte
 	if err := x.v.Scan([]byte{keyDropped}, nil, func(k, _ []byte) bool {
@@ -143,7 +142,7 @@ func (x *Index) setPosition(record uint64) error {
 	return x.v.Apply(x.next(), &b)
 }
 
-// next is the number of the next change; segments have them as their names.
+// next returns the number of the next change, which is also used as a segment ID.
 func (x *Index) next() uint64 { return x.v.Applied() + 1 }
 
 // apply writes rows once there is room for them.
@@ -161,8 +160,7 @@ type segment struct {
 	messages []message
 }
 
-// message is one that the index has seen. What is large was not taken in as a whole: it has to
-// be read.
+// message is an indexed message. If large is set, it is not fully indexed and searches must read it.
 type message struct {
 	record uint64
 	large  bool
@@ -177,14 +175,14 @@ func numberedKey(first byte, m mesh.MailboxID, n uint64) []byte {
 	return binary.BigEndian.AppendUint64(mailboxKey(first, m), n)
 }
 
-// rowKey is that of the nth row of words, or of lists, of a kind.
+// rowKey returns the key of a segment's nth row of words, or of lists, for a kind.
 func rowKey(first byte, m mesh.MailboxID, k Kind, id uint64, n int) []byte {
 	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(mailboxKey(first, m, byte(k)), id), uint16(n))
 }
 
 var errRow = errors.New("malformed search index row")
 
-// segments returns those of a mailbox, the oldest messages first.
+// segments returns a mailbox's segments, oldest messages first.
 func (x *Index) segments(m mesh.MailboxID) (all []segment, err error) {
 	prefix := mailboxKey(keySegment, m)
 	var bad error
@@ -238,7 +236,7 @@ func (s *segment) parse(row []byte) error {
 	return nil
 }
 
-// reader reads numbers and bytes; bad is set by the first that is not there.
+// reader reads numbers and bytes. It sets bad at the first missing one.
 type reader struct {
 	b   []byte
 	bad bool
@@ -286,7 +284,7 @@ func eachWord(row, lists []byte, f func(word, list []byte)) error {
 	return nil
 }
 
-// eachMessage calls f with the places in a segment that a list has.
+// eachMessage calls f with each position in a list.
 func eachMessage(list []byte, f func(at int)) {
 	r := reader{b: list}
 	for at := -1; len(r.b) > 0; {

@@ -21,7 +21,7 @@ func open(t *testing.T, kept *kv.Memory) *Index {
 	return x
 }
 
-// add adds messages, each with its number and a word that all have.
+// add adds messages that each contain their number and a common word.
 func add(t *testing.T, x *Index, from, to uint64) {
 	t.Helper()
 	b := NewBatch()
@@ -45,9 +45,8 @@ func having(t *testing.T, x *Index, text string) []uint64 {
 	return slices.DeleteFunc(slices.Clone(f.records), func(record uint64) bool { return f.Match(0, f.IndexOf(record)) == MatchNo })
 }
 
-// Whatever a crash leaves, the same messages come again, each is there once, and no rows of
-// segments are left that count no more.
-func TestAnInterruptedIndexGoesOn(t *testing.T) {
+// After any crash, the messages are indexed again, each exactly once, and no rows of invalid segments remain.
+func TestInterruptedIndexingResumes(t *testing.T) {
 	const batches = 6
 	whole := new(kv.Memory)
 	whole.KeepHistory()
@@ -95,9 +94,8 @@ func TestAnInterruptedIndexGoesOn(t *testing.T) {
 	}
 }
 
-// Who asks while segments are put together has the answers of the old ones, and none from those
-// that are gone.
-func TestAnswersWhileTheIndexChanges(t *testing.T) {
+// A search that runs during a merge gets the results of the old segments, and none from those that were removed.
+func TestSearchDuringIndexChanges(t *testing.T) {
 	x := open(t, new(kv.Memory))
 	defer x.Close()
 	add(t, x, 1, 3)
@@ -119,7 +117,7 @@ func TestAnswersWhileTheIndexChanges(t *testing.T) {
 	}
 }
 
-func TestAnIndexOfAnotherFormatIsMadeAnew(t *testing.T) {
+func TestIndexOfAnotherFormatIsRebuilt(t *testing.T) {
 	kept := new(kv.Memory)
 	x := open(t, kept)
 	add(t, x, 1, 5)
@@ -142,7 +140,7 @@ func TestAnIndexOfAnotherFormatIsMadeAnew(t *testing.T) {
 	}
 }
 
-// A message with too many words is left to be read, and takes no more room than others.
+// A message with too many words is marked to be read, and takes no more space than others.
 func TestAMessageWithTooManyWordsIsRead(t *testing.T) {
 	x := open(t, new(kv.Memory))
 	defer x.Close()
