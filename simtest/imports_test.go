@@ -65,7 +65,8 @@ var vocabularies = []string{"mesh", "transport", "freebusy"}
 
 // leaves are pure: bytes or values in, values out. Any engine may import one.
 var leaves = []string{"mesh/directory", "mailstore/mime", "mailstore/mime/display", "mailstore/mime/tnef", "transport/conversion",
-	"transport/dsn", "freebusy/ical", "freebusy/recurrence", "freebusy/schedule", "mailstore/imapd/sortthread", "mesh/peerjson"}
+	"transport/dsn", "freebusy/ical", "freebusy/recurrence", "freebusy/schedule", "mailstore/imapd/sortthread", "mesh/peerjson",
+	"mesh/panics", "transport/plainmail"}
 
 // keepers are what an engine may use to keep things.
 var keepers = []string{"mailstore/journal", "mailstore/log", "mailstore/kv", "mailstore/rows", "mailstore/words"}
@@ -222,6 +223,7 @@ func TestEveryPackageHasItsCharter(t *testing.T) {
 // that need no node, and the pages of people.
 var shared = []string{"cluster/join", "core/api", "core/apitypes", "monitor/alerts", "core/i18n", "core/officelevel", "core/part",
 	"core/config", "core/environment", "core/lifecycle", "core/listener", "core/peer", "core/resolver", "core/setting", "core/task",
+	"core/i18n/phrase",
 	"core/safehttp", "data/arrival", "data/backup", "data/replicas", "data/takeover", "monitor/metrics",
 	"certs/ca", "certs/renewal", "users/references/binding", "users/references/effects",
 	"security/credentials", "security/factors", "security/signin",

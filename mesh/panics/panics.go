@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"runtime/debug"
 )
 
@@ -32,6 +33,21 @@ func Catch(log *slog.Logger, what string, f func() error) (err error) {
 // so that the logged stack includes the panic.
 func Report(log *slog.Logger, what string, value any) {
 	log.Error(message, "in", what, "panic", fmt.Sprint(value), "stack", string(debug.Stack()))
+}
+
+// Handler reports a panic in next and aborts the response. An http.Server would recover too, but without an alert.
+func Handler(log *slog.Logger, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer func() {
+			if value := recover(); value != nil {
+				if value != http.ErrAbortHandler {
+					Report(log, "HTTP request", value)
+				}
+				panic(http.ErrAbortHandler)
+			}
+		}()
+		next.ServeHTTP(w, r)
+	})
 }
 
 // Watch returns a handler that passes records to next and calls notify with the name of the work

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -30,5 +31,21 @@ func TestPanicIsLoggedAndReported(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the log lacks %q:\n%s", want, &out)
 		}
+	}
+}
+
+func TestHandlerReportsOnlyUnintendedPanics(t *testing.T) {
+	for value, want := range map[any]int{"bad request": 1, http.ErrAbortHandler: 0} {
+		reported := 0
+		log := slog.New(panics.Watch(slog.DiscardHandler, func(string) { reported++ }))
+		h := panics.Handler(log, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(value) }))
+		func() {
+			defer func() {
+				if got := recover(); got != http.ErrAbortHandler || reported != want {
+					t.Errorf("panic(%v) became %v and was reported %d times", value, got, reported)
+				}
+			}()
+			h.ServeHTTP(nil, nil)
+		}()
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 // Nodes ask each other for operations as the command line asks its node: by HTTP,
@@ -74,7 +75,7 @@ func NewStreamServer() *StreamServer { return &StreamServer{make(chan net.Conn)}
 
 // Run serves requests with handler until ctx is done. Each request's context carries the actor.
 func (s *StreamServer) Run(ctx context.Context, handler http.Handler, log *slog.Logger) error {
-	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10,
+	server := &http.Server{Handler: panics.Handler(log, handler), ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			if link, ok := c.(*stream).Conn.(interface{ Peer() mesh.NodeID }); ok {

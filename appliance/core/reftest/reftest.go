@@ -32,8 +32,6 @@ func CheckFile(t *testing.T, path string, want []byte) {
 type Source struct {
 	// Comments maps "Name" and "Type.Field" to the comment of that declaration, on one line.
 	Comments map[string]string
-	// Constants maps the name of each constant to its value, if that is a string literal.
-	Constants map[string]string
 }
 
 // ReadSource parses the non-test Go files in dir.
@@ -43,7 +41,7 @@ func ReadSource(t *testing.T, dir string) Source {
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("no Go files in %s: %v", dir, err)
 	}
-	s := Source{Comments: map[string]string{}, Constants: map[string]string{}}
+	s := Source{Comments: map[string]string{}}
 	for _, path := range paths {
 		if strings.HasSuffix(path, "_test.go") {
 			continue
@@ -76,11 +74,6 @@ func (s Source) add(decl *ast.GenDecl) {
 		case *ast.ValueSpec:
 			name := spec.Names[0].Name
 			s.Comments[name] = firstComment(spec.Doc, spec.Comment)
-			if len(spec.Values) == 1 && decl.Tok == token.CONST {
-				if literal, ok := spec.Values[0].(*ast.BasicLit); ok && literal.Kind == token.STRING {
-					s.Constants[name] = literal.Value[1 : len(literal.Value)-1]
-				}
-			}
 		}
 	}
 }
