@@ -2,23 +2,20 @@ package appliance
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
-	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/certs/acme"
-	"posthouse/appliance/certs/sharedcert"
-	"posthouse/appliance/certs/uploaded"
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/lifecycle"
@@ -28,15 +25,15 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// Certificates of a public authority. Each node orders one for its host name, and further ones
-// for the names at which programs look for settings, if these lead to it. That for the common
-// name is ordered by the master alone, which shares it: see package sharedcert. An order for a
-// name that offices share may be checked at any of them: that one asks the others for the answer.
+// Each office orders public certificates for its own host names, and for the discovery names that resolve to it. Only the
+// master orders the one for the shared host name; see package sharedcert. The CA may send the challenge for a shared name
+// to any office, which then looks up the response at the others.
 
-// valueACME is the setting that names the authority; see apitypes.Settings.ACME.
-const valueACME = "certificates.acme"
+// ACMESetting is the name of the setting that selects the public CA; see apitypes.Settings.ACME.
+const ACMESetting = "certificates.acme"
 
-func checkACME(s string) error {
+// CheckACME returns a user-facing error if s is not a valid value of ACMESetting.
+func CheckACME(s string) error {
 	if s == "" || s == "letsencrypt" {
 		return nil
 	}
@@ -48,54 +45,9 @@ func checkACME(s string) error {
 	return nil
 }
 
-func newCertificates(n *Node) *certificates {
-	c := &certificates{n: n, asking: make(chan struct{}, 4)}
-	c.Public = acme.New(acme.Deps{
-		Dir: filepath.Join(n.cfg.DataDir, "acme"), Log: n.logger("certificates"),
-		OnIssued: func(name string) { n.alerts.Clear(alerts.PublicCertificateFailed, name) },
-		OnFailure: func(name string, why acme.Failure) {
-			if c.Uploaded.IsSufficient(name) {
-				return
-			}
-			n.alerts.Set(alerts.Condition{Name: alerts.PublicCertificateFailed, Subject: name, Severity: n.sending.Gravity(),
-				Text: why.Text, NextStep: why.NextStep})
-		},
-	})
-	c.Uploaded = uploaded.New(uploaded.Deps{
-		Company: n.company(), Offices: offices{n}, Files: n.env.Files, Path: c.path("certificate.pem"),
-		ConfiguredCertificate: func() (string, *tls.Certificate) { return n.cfg.TLS.Certificate, c.current.Load() },
-		PublicCA:              c.ACMEDirectory, OnChange: c.hear, HealthRegistry: n.alerts, Log: n.logger("certificates"),
-	})
-	c.Shared = sharedcert.New(sharedcert.Deps{
-		State: n.state, Now: n.now, Random: n.env.Random,
-		Propose: func(ctx context.Context, s *domain.SetSettings) error {
-			_, err := n.proposeAs(ctx, "posthouse on "+n.cfg.Name, s)
-			return err
-		},
-		PublicCA: func() string {
-			authority, common := c.ACMEDirectory(), strings.ToLower(n.state.Settings().ClientName)
-			if authority == "" || common == "" || !slices.Contains(c.sharedNames(), common) {
-				return ""
-			}
-			return authority
-		},
-		Order: func(ctx context.Context, authority, name string) ([]byte, error) {
-			return c.Public.Order(ctx, authority, c.takenPort(), name)
-		},
-		RenewalInfo: c.Public.RenewalInfo,
-		NodeCertificate: func() *tls.Certificate {
-			if n.cfg.TLS.Certificate != "" {
-				return nil
-			}
-			return c.current.Load()
-		},
-	})
-	return c
-}
-
-// takenPort is an address, host:port, at which this node listens.
-func (c *certificates) takenPort() string {
-	l := c.n.cfg.Listen
+// listenAddress returns an address (host:port) on which this node listens.
+func (c *certificates) listenAddress() string {
+	l := c.h.Config.Listen
 	for _, at := range []string{l.HTTP, l.HTTPS, l.SMTP, l.IMAPS, l.Submissions} {
 		if at != "" && at != config.Off {
 			return at
@@ -104,49 +56,9 @@ func (c *certificates) takenPort() string {
 	return ""
 }
 
-func (c *certificates) Part() Part {
-	var runs []func(context.Context) error
-	// hearing runs f with a channel of c.changed.
-	hearing := func(f func(context.Context, <-chan struct{}) error) {
-		changed := make(chan struct{}, 1)
-		c.changed = append(c.changed, changed)
-		runs = append(runs, func(ctx context.Context) error { return f(ctx, changed) })
-	}
-	hearing(func(ctx context.Context, changed <-chan struct{}) error {
-		return c.atMaster(ctx, changed, c.Shared.RenewPrivate)
-	})
-	hearing(func(ctx context.Context, changed <-chan struct{}) error {
-		return c.atMaster(ctx, changed, c.Shared.RenewPublic)
-	})
-	hearing(c.keepCertificate)
-	hearing(c.keepPublic)
-	return Part{
-		Name: "certificates",
-		OnChange: func(x domain.Change) {
-			if x.Parts&(domain.Values|domain.Nodes|domain.Secrets) != 0 {
-				c.hear()
-			}
-		},
-		Conditions: c.conditions, Run: runs,
-	}
-}
-
-// hear has what keeps certificates look again.
-func (c *certificates) hear() {
-	for _, x := range c.n.alerts.Conditions() {
-		if x.Name == alerts.PublicCertificateFailed && c.Uploaded.IsSufficient(x.Subject) {
-			c.n.alerts.Clear(x.Name, x.Subject)
-		}
-	}
-	for _, changed := range c.changed {
-		poke(changed)
-	}
-}
-
-// keepPublic has certificates ordered as the settings say.
-func (c *certificates) keepPublic(ctx context.Context, changed <-chan struct{}) error {
-	n := c.n
-	if !n.elections.WaitUntilFounded(ctx) {
+// runPublicOrders restarts the ACME client whenever the CA or the names change.
+func (c *certificates) runPublicOrders(ctx context.Context) error {
+	if !c.d.WaitUntilFounded(ctx) {
 		return nil
 	}
 	var orders *lifecycle.Group
@@ -155,81 +67,88 @@ func (c *certificates) keepPublic(ctx context.Context, changed <-chan struct{}) 
 			orders.Stop()
 		}
 		orders = nil
-		for _, x := range n.alerts.Conditions() {
-			if x.Name == alerts.PublicCertificateFailed {
-				n.alerts.Clear(x.Name, x.Subject)
-			}
-		}
+		c.clearOrderAlerts(func(string) bool { return true })
 	}
 	defer stop()
 	here := map[string]bool{}
-	for was := ""; ; {
-		authority, names, kept := c.ordered()
+	for running := ""; ; {
+		authority, names, kept := c.publicOrders()
 		if authority != "" {
-			names = slices.DeleteFunc(names, func(name string) bool { return c.settingsName(name) && !c.leadsHere(ctx, name, here) })
+			names = slices.DeleteFunc(names, func(name string) bool { return isDiscoveryName(name) && !c.resolvesHere(ctx, name, here) })
 		}
-		if now := authority + " " + strings.Join(names, " ") + " " + kept; now != was {
-			was = now
+		if wanted := authority + " " + strings.Join(names, " ") + " " + kept; wanted != running {
+			running = wanted
 			stop()
 			if authority != "" {
-				orders = lifecycle.NewGroup(func(err error) { n.logger("certificates").Error("public certificate management failed", "err", err) })
+				orders = lifecycle.NewGroup(func(err error) { c.h.Log.Error("public certificate management failed", "err", err) })
 				orders.Go("public certificates", func(ctx context.Context) error {
-					return c.Public.Run(ctx, authority, n.cfg.Listen.HTTP, names, kept)
+					return c.Public.Run(ctx, authority, c.h.Config.Listen.HTTP, names, kept)
 				})
 			}
 		}
 		select {
-		case <-changed:
-		case <-time.After(lookAgain): // at the DNS
+		case <-c.wakePublic.C():
+		case <-time.After(dnsCheckInterval):
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-const lookAgain = time.Hour
-
-// settingsNames stand before each mail domain: there programs look for the servers, and
-// other companies for our policy.
-var settingsNames = []string{"autoconfig.", "autodiscover.", "mta-sts."}
-
-func (c *certificates) settingsName(name string) bool {
-	return slices.ContainsFunc(settingsNames, func(s string) bool { return strings.HasPrefix(name, s) })
-}
-
-// leadsHere reports whether the DNS names an address of this node for a name. While the
-// DNS does not answer it is as it was.
-func (c *certificates) leadsHere(ctx context.Context, name string, was map[string]bool) bool {
-	n := c.n
-	ctx, cancel := context.WithTimeout(ctx, dnsLimit)
-	defer cancel()
-	found, err := n.env.PublicResolver.LookupNetIP(ctx, "ip", name)
-	var not *net.DNSError
-	if err != nil && !(errors.As(err, &not) && not.IsNotFound) {
-		return was[name]
+// clearOrderAlerts clears the alerts about failed orders for the names that match.
+func (c *certificates) clearOrderAlerts(matches func(name string) bool) {
+	for _, x := range c.h.Alerts.Conditions() {
+		if x.Name == alerts.PublicCertificateFailed && matches(x.Subject) {
+			c.h.Alerts.Clear(x.Name, x.Subject)
+		}
 	}
-	self, _ := n.state.Node(n.id)
-	own := n.sending.Addresses(ctx, self)
-	was[name] = slices.ContainsFunc(found, func(a netip.Addr) bool { return slices.Contains(own, a.Unmap()) })
-	return was[name]
 }
 
-// ACMEDirectory returns the address of the public authority, "" for none.
+const (
+	dnsCheckInterval = time.Hour
+	// dnsTimeout allows for retries at a slow DNS server.
+	dnsTimeout = 15 * time.Second
+)
+
+// discoveryPrefixes precede each mail domain in the names where mail clients look for their settings, and other mail
+// servers for the company's MTA-STS policy.
+var discoveryPrefixes = []string{"autoconfig.", "autodiscover.", "mta-sts."}
+
+func isDiscoveryName(name string) bool {
+	return slices.ContainsFunc(discoveryPrefixes, func(s string) bool { return strings.HasPrefix(name, s) })
+}
+
+// resolvesHere reports whether name resolves to an address of this node. It records the result in last, and repeats it
+// while DNS does not respond.
+func (c *certificates) resolvesHere(ctx context.Context, name string, last map[string]bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
+	defer cancel()
+	found, err := c.h.Env.PublicResolver.LookupNetIP(ctx, "ip", name)
+	var dnsErr *net.DNSError
+	if err != nil && !(errors.As(err, &dnsErr) && dnsErr.IsNotFound) {
+		return last[name]
+	}
+	self, _ := c.state.Node(c.h.Offices.Self())
+	own := c.d.Addresses(ctx, self)
+	last[name] = slices.ContainsFunc(found, func(a netip.Addr) bool { return slices.Contains(own, a.Unmap()) })
+	return last[name]
+}
+
+// ACMEDirectory returns the directory URL of the public CA, or "" if the company uses none.
 func (c *certificates) ACMEDirectory() string {
-	if s := c.n.state.Settings().Values[valueACME]; s != "letsencrypt" {
+	if s := c.state.Settings().Values[ACMESetting]; s != "letsencrypt" {
 		return s
 	}
 	return acme.LetsEncryptURL
 }
 
-// sharedNames are those at which several offices may answer.
+// sharedNames returns the names that several offices may serve. An office's own name is never one of them.
 func (c *certificates) sharedNames() (names []string) {
-	n := c.n
-	all, members := []string{n.state.Settings().ClientName}, n.state.Members()
-	for _, d := range n.state.LocalDomains() {
+	all, members := []string{c.state.Settings().ClientName}, c.state.Members()
+	for _, d := range c.state.LocalDomains() {
 		for _, name := range d.Names() {
-			for _, first := range settingsNames {
-				all = append(all, first+name)
+			for _, prefix := range discoveryPrefixes {
+				all = append(all, prefix+name)
 			}
 		}
 	}
@@ -237,28 +156,25 @@ func (c *certificates) sharedNames() (names []string) {
 		if name != "" && !slices.ContainsFunc(members, func(x *domain.Node) bool {
 			return strings.EqualFold(x.Host, name) || strings.EqualFold(x.ClientName, name)
 		}) {
-			names = append(names, strings.ToLower(name)) // else it is one office's name, and that one's alone
+			names = append(names, strings.ToLower(name))
 		}
 	}
 	return names
 }
 
-// ordered returns what this node orders from which authority, "" for none: its own names, then
-// those that it shares with other offices, but for names of the certificate that somebody has given it.
-// One for the name kept, which this node had ordered once, is shown until it ends.
-func (c *certificates) ordered() (authority string, names []string, kept string) {
-	n := c.n
-	if n.cfg.TLS.Certificate != "" || n.cfg.Listen.HTTP == config.Off {
-		return "", nil, "" // the admin of this node has seen to it
+// publicOrders returns the CA ("" for none) and the names that this office orders: its own, then the shared ones, except
+// those that an uploaded certificate covers. An existing certificate for the name kept is served until it expires.
+func (c *certificates) publicOrders() (authority string, names []string, kept string) {
+	if c.h.Config.TLS.Certificate != "" || c.h.Config.Listen.HTTP == config.Off {
+		return "", nil, "" // the office's administrator has opted out
 	}
-	names = []string{strings.ToLower(n.cfg.Host)}
-	self, _ := n.state.Node(n.id)
-	if self != nil && self.ClientName != "" && !strings.EqualFold(self.ClientName, n.cfg.Host) {
+	names = []string{strings.ToLower(c.h.Config.Host)}
+	self, _ := c.state.Node(c.h.Offices.Self())
+	if self != nil && self.ClientName != "" && !strings.EqualFold(self.ClientName, c.h.Config.Host) {
 		names = append(names, strings.ToLower(self.ClientName))
 	}
-	common := strings.ToLower(n.state.Settings().ClientName)
 	for _, name := range c.sharedNames() {
-		if name == common && (c.Shared.IsShared() || self == nil || !self.Candidate()) {
+		if name == c.sharedHost() && (c.Shared.IsShared() || self == nil || !self.Candidate()) {
 			kept = name
 			continue
 		}
@@ -267,29 +183,27 @@ func (c *certificates) ordered() (authority string, names []string, kept string)
 	return c.ACMEDirectory(), slices.DeleteFunc(names, c.Uploaded.IsSufficient), kept
 }
 
-// ListenHTTP opens port 80. A node without it lacks public certificates alone.
+// ListenHTTP opens port 80. It returns nil if the port is turned off or unavailable, which only prevents public certificates.
 func (c *certificates) ListenHTTP(ctx context.Context) net.Listener {
-	n := c.n
-	if n.cfg.Listen.HTTP == config.Off || n.cfg.Listen.HTTP == "" {
+	if c.h.Config.Listen.HTTP == config.Off || c.h.Config.Listen.HTTP == "" {
 		return nil
 	}
-	l, err := n.env.Listen(ctx, "tcp", n.cfg.Listen.HTTP)
+	l, err := c.h.Env.Listen(ctx, "tcp", c.h.Config.Listen.HTTP)
 	if err != nil {
-		n.alerts.Set(alerts.Condition{Name: alerts.HTTPPortUnavailable, Severity: alerts.SeverityNotice,
-			Text:     sentence("browsers are not redirected to HTTPS, and no public certificate can be obtained: " + err.Error()),
+		c.h.Alerts.Set(alerts.Condition{Name: alerts.HTTPPortUnavailable, Severity: alerts.SeverityNotice,
+			Text:     apitypes.FormatSentence("browsers are not redirected to HTTPS, and no public certificate can be obtained: " + err.Error()),
 			NextStep: "Stop the program that is using the port and restart Posthouse, or set listen.http to off."})
 		return nil
 	}
 	return l
 }
 
-// PlainHTTP is what port 80 answers: the questions of a certificate authority, those of mail
-// programs for their settings, and to everybody else where the pages are.
+// PlainHTTP returns the handler for port 80. It serves ACME challenges and settings for mail clients, and redirects all other
+// requests to HTTPS.
 func (c *certificates) PlainHTTP() http.Handler {
-	n := c.n
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /.well-known/acme-challenge/{token}", func(w http.ResponseWriter, r *http.Request) {
-		text, ok := c.answerAuthority(r.Context(), hostOnly(r.Host), r.PathValue("token"))
+		text, ok := c.findChallengeResponse(r.Context(), hostOnly(r.Host), r.PathValue("token"))
 		if !ok {
 			http.NotFound(w, r)
 			return
@@ -297,14 +211,15 @@ func (c *certificates) PlainHTTP() http.Handler {
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Write([]byte(text))
 	})
-	programs := autoconfig.Handler(settings{n}.mailServers)
+	clientSettings := autoconfig.Handler(c.d.MailServers)
 	for _, path := range autoconfig.PlainHTTPPaths {
-		mux.Handle(path, programs)
+		mux.Handle(path, clientSettings)
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		to := hostOnly(r.Host)
-		if port := portOf(n.cfg.Listen.HTTPS, 443); port != 443 {
-			to = net.JoinHostPort(to, fmt.Sprint(port))
+		_, text, _ := net.SplitHostPort(c.h.Config.Listen.HTTPS) // "" if HTTPS is off
+		if port, err := strconv.Atoi(text); err == nil && port != 443 {
+			to = net.JoinHostPort(to, strconv.Itoa(port))
 		}
 		http.Redirect(w, r, "https://"+to+r.URL.RequestURI(), http.StatusFound)
 	})
@@ -318,37 +233,35 @@ func hostOnly(hostPort string) string {
 	return hostPort
 }
 
-// maxToken is above the length of what authorities ask for: 43 characters.
-const maxToken = 256
+// maxTokenBytes is well above the 43 characters that CAs use.
+const maxTokenBytes = 256
 
-// answerAuthority finds what an authority wants to read under a name. The other
-// offices are asked for the names that offices share alone: who could make them answer for
-// this one's own name would get a certificate for it.
-func (c *certificates) answerAuthority(ctx context.Context, name, token string) (string, bool) {
-	n := c.n
+// findChallengeResponse returns the response to an ACME challenge. It asks the other offices only about shared names, or
+// another office could obtain a certificate for this office's own name.
+func (c *certificates) findChallengeResponse(ctx context.Context, name, token string) (string, bool) {
 	name = strings.ToLower(name)
 	if text, ok := acme.ChallengeResponse(name, token); ok {
 		return text, true
 	}
-	if c.ACMEDirectory() == "" || !slices.Contains(c.sharedNames(), name) || len(token) > maxToken {
+	if c.ACMEDirectory() == "" || !slices.Contains(c.sharedNames(), name) || len(token) > maxTokenBytes {
 		return "", false
 	}
-	ctx, cancel := context.WithTimeout(ctx, companyLimit)
+	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
-	select { // the whole Internet can make us ask
-	case c.asking <- struct{}{}:
-		defer func() { <-c.asking }()
+	select { // anyone on the Internet can cause these requests
+	case c.challengeSlots <- struct{}{}:
+		defer func() { <-c.challengeSlots }()
 	case <-ctx.Done():
 		return "", false
 	}
 	var found atomic.Pointer[string]
 	var wg sync.WaitGroup
-	for _, m := range n.peers.View.Load().Members {
-		if m.ID == n.id || m.State != mesh.Serving {
+	for _, m := range c.h.Offices.View().Members {
+		if m.ID == c.h.Offices.Self() || m.State != mesh.Serving {
 			continue
 		}
 		wg.Go(func() {
-			if text, err := n.ask(ctx, m.ID, call{Method: callACME, Body: []byte(token)}); err == nil {
+			if text, err := c.d.RequestChallenge(ctx, m.ID, []byte(token)); err == nil {
 				answer := string(text)
 				found.Store(&answer)
 				cancel()
@@ -362,8 +275,7 @@ func (c *certificates) answerAuthority(ctx context.Context, name, token string) 
 	return "", false
 }
 
-// AnswerChallenge is what another office is told: the answer to an order of this node for a
-// name that offices share.
+// AnswerChallenge gives another office the response to a challenge for one of this office's orders for a shared name.
 func (c *certificates) AnswerChallenge(token string) ([]byte, error) {
 	for _, name := range c.sharedNames() {
 		if text, ok := acme.ChallengeResponse(name, token); ok {

@@ -22,35 +22,120 @@ import (
 	"posthouse/appliance/certs/renewal"
 	"posthouse/appliance/certs/sharedcert"
 	"posthouse/appliance/certs/uploaded"
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// certificates is what the node shows to clients: from files that the admin named, the one that
-// somebody has given it, from a public authority or the mesh's own, or self-signed until one is there.
-type certificates struct {
-	n        *Node
-	Uploaded *uploaded.Manager
-	current  atomic.Pointer[tls.Certificate]
-	Shared   *sharedcert.Manager // of the name that all candidates answer to
-	Public   *acme.Manager       // by name; they come before those of the mesh's authority
-	// asking holds a token for each question of a certificate authority that the other
-	// offices are being asked.
-	asking chan struct{}
-	// changed has what wants to hear of changes to names, candidates, settings and given.
-	changed []chan struct{}
+// certificateDeps holds what the manager needs from other features.
+type certificateDeps struct {
+	// WaitUntilFounded blocks until this node is a member of a company. It returns false if ctx is done first.
+	WaitUntilFounded func(context.Context) bool
+	// RequestSignature calls Sign at another office, and RequestChallenge calls AnswerChallenge.
+	RequestSignature, RequestChallenge func(ctx context.Context, office mesh.NodeID, body []byte) ([]byte, error)
+	// Addresses returns the public IP addresses of an office.
+	Addresses func(context.Context, *domain.Node) []netip.Addr
+	// FailureSeverity returns the severity of the alert for a failed order at a public CA.
+	FailureSeverity func() alerts.Severity
+	// MailServers returns the settings for mail clients; see autoconfig.Handler.
+	MailServers func(address string) (autoconfig.Servers, bool)
 }
 
-func (c *certificates) path(name string) string { return filepath.Join(c.n.cfg.DataDir, name) }
+// certificates holds the certificates that an office serves to clients. It is safe for concurrent use after Open.
+type certificates struct {
+	Uploaded *uploaded.Manager
+	Shared   *sharedcert.Manager // for the host name that all master candidates share
+	Public   *acme.Manager       // from a public CA, which is preferred to the company CA
 
-// Open loads what is there. What is damaged is said, and got anew where it can
-// be: mail goes on without.
+	h     part.Host
+	d     certificateDeps
+	state *domain.Machine
+	// current is the certificate from the configured files, or else from the company CA, or else a self-signed one.
+	current atomic.Pointer[tls.Certificate]
+	// challengeSlots has an element for each ACME challenge that is being looked up at the other offices.
+	challengeSlots chan struct{}
+	// These wake the background work after a change of the names, candidates, settings or uploaded certificate.
+	wakeOwn, wakePublic, wakeSharedPrivate, wakeSharedPublic task.Signal
+}
+
+// newCertificateManager returns a manager without certificates. Call Open before serving clients.
+func newCertificateManager(h part.Host, d certificateDeps) *certificates {
+	c := &certificates{h: h, d: d, state: h.Company.State(), challengeSlots: make(chan struct{}, 4)}
+	c.Public = acme.New(acme.Deps{
+		Dir: c.path("acme"), Log: h.Log,
+		OnIssued: func(name string) { h.Alerts.Clear(alerts.PublicCertificateFailed, name) },
+		OnFailure: func(name string, why acme.Failure) {
+			if !c.Uploaded.IsSufficient(name) {
+				h.Alerts.Set(alerts.Condition{Name: alerts.PublicCertificateFailed, Subject: name, Severity: d.FailureSeverity(),
+					Text: why.Text, NextStep: why.NextStep})
+			}
+		},
+	})
+	c.Uploaded = uploaded.New(h, uploaded.Deps{PublicCA: c.ACMEDirectory, OnChange: c.wake,
+		ConfiguredCertificate: func() (string, *tls.Certificate) { return h.Config.TLS.Certificate, c.current.Load() }})
+	c.Shared = sharedcert.New(sharedcert.Deps{
+		State: c.state, Now: h.Now, Random: h.Env.Random, RenewalInfo: c.Public.RenewalInfo,
+		Propose: func(ctx context.Context, s *domain.SetSettings) error {
+			_, err := h.Company.ProposeAs(ctx, "posthouse on "+h.Config.Name, s)
+			return err
+		},
+		PublicCA: func() string {
+			if directory := c.ACMEDirectory(); directory != "" && slices.Contains(c.sharedNames(), c.sharedHost()) {
+				return directory
+			}
+			return ""
+		},
+		Order: func(ctx context.Context, directory, name string) ([]byte, error) {
+			return c.Public.Order(ctx, directory, c.listenAddress(), name)
+		},
+		NodeCertificate: func() *tls.Certificate {
+			if h.Config.TLS.Certificate != "" {
+				return nil
+			}
+			return c.current.Load()
+		},
+	})
+	return c
+}
+
+// Part returns the alerts and the background work that renews certificates. Register Uploaded.Part too.
+func (c *certificates) Part() part.Part {
+	return part.Part{
+		Name: "certificates",
+		OnChange: func(x domain.Change) {
+			if x.Parts&(domain.Values|domain.Nodes|domain.Secrets) != 0 {
+				c.wake()
+			}
+		},
+		Conditions: c.conditions,
+		Tasks:      []task.Task{{Name: "certificate renewal", Wake: &c.wakeOwn, Step: c.renewOwn}},
+		Run: []func(context.Context) error{
+			c.atMaster(&c.wakeSharedPrivate, c.Shared.RenewPrivate), c.atMaster(&c.wakeSharedPublic, c.Shared.RenewPublic), c.runPublicOrders},
+	}
+}
+
+// wake makes the background work check all certificates again.
+func (c *certificates) wake() {
+	c.clearOrderAlerts(c.Uploaded.IsSufficient)
+	for _, s := range []*task.Signal{&c.wakeOwn, &c.wakePublic, &c.wakeSharedPrivate, &c.wakeSharedPublic} {
+		s.Notify()
+	}
+}
+
+// sharedHost returns the shared host name in lower case, or "".
+func (c *certificates) sharedHost() string { return strings.ToLower(c.state.Settings().ClientName) }
+
+func (c *certificates) path(name string) string { return filepath.Join(c.h.Config.DataDir, name) }
+
+// Open loads the stored certificates. A damaged one raises an alert and is replaced if possible, so that mail still flows.
 func (c *certificates) Open() error {
-	n := c.n
-	if n.cfg.TLS.Certificate != "" {
-		pair, err := tls.LoadX509KeyPair(n.cfg.TLS.Certificate, n.cfg.TLS.Key)
+	if c.h.Config.TLS.Certificate != "" {
+		pair, err := tls.LoadX509KeyPair(c.h.Config.TLS.Certificate, c.h.Config.TLS.Key)
 		if err != nil {
 			return fmt.Errorf("load the TLS certificate: %w", err)
 		}
@@ -58,17 +143,17 @@ func (c *certificates) Open() error {
 		return nil
 	}
 	c.Uploaded.Load()
-	pair, err := readPair(n.env.Files, c.path("tls.pem"))
+	pair, err := ReadPair(c.h.Env.Files, c.path("tls.pem"))
 	if err == nil {
 		c.current.Store(&pair)
 		return nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		n.log.Error("cannot read the TLS certificate; requesting a new one", "err", err)
-		n.alerts.Set(alerts.Condition{Name: alerts.CertificateDamaged, Severity: alerts.SeverityNotice,
-			Text: sentence("the TLS certificate could not be read and is being replaced: " + err.Error())})
+		c.h.Log.Error("cannot read the TLS certificate; requesting a new one", "err", err)
+		c.h.Alerts.Set(alerts.Condition{Name: alerts.CertificateDamaged, Severity: alerts.SeverityNotice,
+			Text: apitypes.FormatSentence("the TLS certificate could not be read and is being replaced: " + err.Error())})
 	}
-	own, err := ca.SelfSigned(n.cfg.Host, n.now(), n.env.Random)
+	own, err := ca.SelfSigned(c.h.Config.Host, c.h.Now(), c.h.Env.Random)
 	if err != nil {
 		return err
 	}
@@ -76,9 +161,9 @@ func (c *certificates) Open() error {
 	return nil
 }
 
-// readPair reads tls.pem: the node's certificate, the authority's and the node's
-// key. The signatures show whether a certificate is as it was written.
-func readPair(files environment.Files, name string) (pair tls.Certificate, err error) {
+// ReadPair reads tls.pem, which holds the office's certificate, the CA's certificate and the office's key. It verifies
+// the signatures to detect damage.
+func ReadPair(files environment.Files, name string) (pair tls.Certificate, err error) {
 	text, err := files.Read(name)
 	if err != nil {
 		return pair, err
@@ -96,44 +181,42 @@ func readPair(files environment.Files, name string) (pair tls.Certificate, err e
 	return pair, err
 }
 
-// reloadEvery is how often the configured certificate files are read again.
-const reloadEvery = 10 * time.Second
+// reloadInterval is how often the configured certificate files are read again.
+const reloadInterval = 10 * time.Second
 
-// reload reads the files that the admin named again. What cannot be used changes
-// nothing.
+// reload reads the configured files again. If they are unusable, the current certificate stays.
 func (c *certificates) reload() error {
-	pair, err := tls.LoadX509KeyPair(c.n.cfg.TLS.Certificate, c.n.cfg.TLS.Key)
+	pair, err := tls.LoadX509KeyPair(c.h.Config.TLS.Certificate, c.h.Config.TLS.Key)
 	if err != nil {
 		return err
 	}
 	if old := c.current.Load(); !slices.EqualFunc(old.Certificate, pair.Certificate, bytes.Equal) {
 		c.current.Store(&pair)
-		c.n.log.Info("TLS certificate renewed", "ends", pair.Leaf.NotAfter)
+		c.h.Log.Info("TLS certificate renewed", "ends", pair.Leaf.NotAfter)
 	}
 	return nil
 }
 
-// WatchFiles shows clients a certificate from files as it is renewed, until ctx
-// ends. Certificate and key are replaced one after the other: that they do not fit
-// once is no fault yet.
+// WatchFiles reloads the configured certificate until ctx is done. The certificate and the key are replaced one after
+// the other, so a single mismatch raises no alert.
 func (c *certificates) WatchFiles(ctx context.Context) error {
-	if c.n.cfg.TLS.Certificate == "" {
+	if c.h.Config.TLS.Certificate == "" {
 		return nil
 	}
 	failed := false
 	for {
 		select {
-		case <-time.After(reloadEvery):
+		case <-time.After(reloadInterval):
 		case <-ctx.Done():
 			return nil
 		}
 		err := c.reload()
 		switch {
 		case err == nil:
-			c.n.alerts.Clear(alerts.CertificateFilesUnusable, "")
+			c.h.Alerts.Clear(alerts.CertificateFilesUnusable, "")
 		case failed:
-			c.n.alerts.Set(alerts.Condition{Name: alerts.CertificateFilesUnusable, Severity: alerts.SeverityWarning,
-				Text:     sentence("the renewed TLS certificate cannot be used, so the old one is still being served: " + err.Error()),
+			c.h.Alerts.Set(alerts.Condition{Name: alerts.CertificateFilesUnusable, Severity: alerts.SeverityWarning,
+				Text:     apitypes.FormatSentence("the renewed TLS certificate cannot be used, so the old one is still being served: " + err.Error()),
 				NextStep: "Check the two files specified under [tls] in the configuration file."})
 		}
 		failed = err != nil
@@ -144,7 +227,7 @@ func (c *certificates) WatchFiles(ctx context.Context) error {
 func (c *certificates) conditions(now time.Time, add func(alerts.Condition)) {
 	c.nameConditions(add)
 	leaf, err := x509.ParseCertificate(c.current.Load().Certificate[0])
-	if x := c.Shared.PrivateCertificate(); x != nil && c.n.cfg.TLS.Certificate == "" && err == nil && x.Leaf.NotAfter.Before(leaf.NotAfter) {
+	if x := c.Shared.PrivateCertificate(); x != nil && c.h.Config.TLS.Certificate == "" && err == nil && x.Leaf.NotAfter.Before(leaf.NotAfter) {
 		leaf = x.Leaf
 	}
 	if err != nil || leaf.NotAfter.Sub(now) > renewal.WarningPeriod {
@@ -158,17 +241,17 @@ func (c *certificates) conditions(now time.Time, add func(alerts.Condition)) {
 			fmt.Sprintf("The TLS certificate expired on %s: mail clients show a warning or refuse to connect.",
 				leaf.NotAfter.In(now.Location()).Format("2 January 2006"))
 	}
-	if f := c.n.cfg.TLS.Certificate; f != "" {
+	if f := c.h.Config.TLS.Certificate; f != "" {
 		x.NextStep = "Renew " + f + "; Posthouse reloads the file automatically."
 	}
 	add(x)
 }
 
-// Show chooses what a client sees: the name that it asks for decides. One that names none has
-// only an address, or is most likely an old mail program, which was told the common name.
+// Show selects the certificate for the name that a client requests. A client that requests none either knows only an IP
+// address or, more likely, is an old mail client that was set up with the shared host name. The error is always nil.
 func (c *certificates) Show(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	own, common := c.current.Load(), strings.ToLower(c.n.state.Settings().ClientName)
-	if c.n.cfg.TLS.Certificate != "" {
+	own, common := c.current.Load(), c.sharedHost()
+	if c.h.Config.TLS.Certificate != "" {
 		return own, nil
 	}
 	name := strings.ToLower(hello.ServerName)
@@ -194,8 +277,7 @@ func (c *certificates) Show(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	return own, nil
 }
 
-// hasAddress reports whether a certificate has the address at which a client has connected:
-// the demo's do.
+// hasAddress reports whether a certificate covers the IP address that a client connected to, as the demo's certificates do.
 func hasAddress(x *tls.Certificate, conn net.Conn) bool {
 	if x.Leaf == nil || len(x.Leaf.IPAddresses) == 0 || conn == nil {
 		return false
@@ -204,15 +286,14 @@ func hasAddress(x *tls.Certificate, conn net.Conn) bool {
 	return err == nil && x.Leaf.VerifyHostname(at.Addr().Unmap().String()) == nil
 }
 
-// TLSConfig returns TLS settings that always show the certificate of now.
+// TLSConfig returns a server configuration that selects the certificate at each handshake.
 func (c *certificates) TLSConfig(protocols ...string) *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, Time: c.n.now, NextProtos: protocols, GetCertificate: c.Show}
+	return &tls.Config{MinVersion: tls.VersionTLS12, Time: c.h.Now, NextProtos: protocols, GetCertificate: c.Show}
 }
 
-// Found makes the authority of a new mesh: its certificate, and both certificate
-// and key, PEM, which are a secret for the domain state alone.
+// Found creates the CA of a new company. secret holds its certificate and key in PEM, and belongs only in the domain state.
 func (c *certificates) Found(domain string, networks []netip.Prefix) (certificate, secret []byte, err error) {
-	a, err := ca.New([]string{domain}, networks, c.n.now(), c.n.env.Random)
+	a, err := ca.New([]string{domain}, networks, c.h.Now(), c.h.Env.Random)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -222,16 +303,15 @@ func (c *certificates) Found(domain string, networks []netip.Prefix) (certificat
 	return a.Certificate(), secret, nil
 }
 
-// names lists what this node's own certificate should say. A candidate's has the common name
-// too: it is shown until a master shares one, and after the node was a candidate. Names for
-// mail clients that the company CA cannot sign are omitted, or the whole request would fail.
-func (c *certificates) names() (hosts []string, addrs []netip.Addr) {
-	n := c.n
-	hosts = []string{n.cfg.Host}
-	if self, ok := n.state.Node(n.id); ok {
+// ownNames returns the names for this office's own certificate. A candidate's also has the shared host name, for use until
+// a master shares a certificate and after the office stops being a candidate. Names for mail clients that the company CA
+// cannot sign are omitted, or the whole request would fail.
+func (c *certificates) ownNames() (hosts []string, addrs []netip.Addr) {
+	hosts = []string{c.h.Config.Host}
+	if self, ok := c.state.Node(c.h.Offices.Self()); ok {
 		also := []string{self.ClientName}
 		if self.Candidate() {
-			also = append(also, n.state.Settings().ClientName)
+			also = append(also, c.state.Settings().ClientName)
 		}
 		for _, s := range also {
 			if s != "" && !slices.Contains(hosts, s) && !c.isOutsideCA(s) {
@@ -239,26 +319,26 @@ func (c *certificates) names() (hosts []string, addrs []netip.Addr) {
 			}
 		}
 	}
-	if a, err := netip.ParseAddrPort(n.cfg.Listen.IMAPS); err == nil && a.Addr().IsLoopback() {
-		addrs = append(addrs, a.Addr()) // the demo: people reach it by address
+	if a, err := netip.ParseAddrPort(c.h.Config.Listen.IMAPS); err == nil && a.Addr().IsLoopback() {
+		addrs = append(addrs, a.Addr()) // the demo is reached by its IP address
 	}
 	return hosts, addrs
 }
 
-// due reports whether the node needs a (new) certificate from the authority.
-func (c *certificates) due() bool {
-	if c.n.cfg.TLS.Certificate != "" {
+// isDue reports whether the office needs a new certificate from the company CA.
+func (c *certificates) isDue() bool {
+	if c.h.Config.TLS.Certificate != "" {
 		return false
 	}
 	leaf, err := x509.ParseCertificate(c.current.Load().Certificate[0])
-	hosts, _ := c.names()
-	return err != nil || renewal.IsOfficeDue(leaf, hosts, c.n.now()) || c.isFromFormerCompany(leaf)
+	hosts, _ := c.ownNames()
+	return err != nil || renewal.IsOfficeDue(leaf, hosts, c.h.Now()) || c.isFromFormerCompany(leaf)
 }
 
 // isFromFormerCompany reports whether a certificate was issued by another CA than the company's, as it is
 // after the office has brought its users from another company.
 func (c *certificates) isFromFormerCompany(leaf *x509.Certificate) bool {
-	block, _ := pem.Decode(c.n.state.Authority())
+	block, _ := pem.Decode(c.state.Authority())
 	if block == nil {
 		return false
 	}
@@ -266,11 +346,10 @@ func (c *certificates) isFromFormerCompany(leaf *x509.Certificate) bool {
 	return err == nil && leaf.CheckSignatureFrom(authority) != nil
 }
 
-// Sign issues a certificate for a member's request; only candidates can. That of a plain
-// member, whose machine may be stolen, does not get the common name, for which the first
-// release still asks.
+// Sign issues a certificate for a member's request. Only candidates can do so. A branch-only office, which may be stolen,
+// does not get the shared host name, although the first release requests it.
 func (c *certificates) Sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
-	secret, err := c.n.state.AuthoritySecret()
+	secret, err := c.state.AuthoritySecret()
 	if err != nil {
 		return nil, fmt.Errorf("read the CA key: %w", err)
 	}
@@ -278,33 +357,32 @@ func (c *certificates) Sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	x, ok := c.n.state.Node(peer)
+	x, ok := c.state.Node(peer)
 	if !ok || !x.Member() {
 		return nil, errors.New("not a member")
 	}
 	var without []string
-	common := c.n.state.Settings().ClientName
+	common := c.state.Settings().ClientName
 	if !x.Candidate() && !strings.EqualFold(common, x.Host) {
 		without = []string{common}
 	}
 	allowed := func(h string) bool { return h == x.Host || h == x.ClientName || h == common }
-	return a.Issue(csr, allowed, c.n.now(), c.n.env.Random, without...)
+	return a.Issue(csr, allowed, c.h.Now(), c.h.Env.Random, without...)
 }
 
-// Renew gets a certificate when one is due: signed here by a candidate, asked
-// for elsewhere.
-func (c *certificates) Renew(ctx context.Context, ask func(ctx context.Context, csr []byte) ([]byte, error)) error {
-	if !c.due() {
+// Renew replaces this office's certificate if that is due. A candidate signs it itself; any other office calls request.
+func (c *certificates) Renew(ctx context.Context, request func(ctx context.Context, csr []byte) ([]byte, error)) error {
+	if !c.isDue() {
 		return nil
 	}
-	hosts, addrs := c.names()
-	csr, key, err := ca.NewRequest(hosts, addrs, c.n.env.Random)
+	hosts, addrs := c.ownNames()
+	csr, key, err := ca.NewRequest(hosts, addrs, c.h.Env.Random)
 	if err != nil {
 		return err
 	}
 	var chain []byte
-	if chain, err = c.Sign(c.n.id, csr); errors.Is(err, domain.ErrSealed) {
-		chain, err = ask(ctx, csr)
+	if chain, err = c.Sign(c.h.Offices.Self(), csr); errors.Is(err, domain.ErrSealed) {
+		chain, err = request(ctx, csr)
 	}
 	if err != nil {
 		return err
@@ -314,85 +392,74 @@ func (c *certificates) Renew(ctx context.Context, ask func(ctx context.Context, 
 	if err != nil {
 		return fmt.Errorf("parse the issued certificate: %w", err)
 	}
-	if err := c.n.env.Files.Write(c.path("tls.pem"), text, 0o600); err != nil {
+	if err := c.h.Env.Files.Write(c.path("tls.pem"), text, 0o600); err != nil {
 		return err
 	}
-	c.n.alerts.Clear(alerts.CertificateDamaged, "")
+	c.h.Alerts.Clear(alerts.CertificateDamaged, "")
 	c.current.Store(&pair)
 	return nil
 }
 
-// atMaster does f while this node leads the mesh: at once, when changed says so, and when the
-// time has passed that f returns.
-func (c *certificates) atMaster(ctx context.Context, changed <-chan struct{}, f func(context.Context) (time.Duration, error)) error {
-	n := c.n
-	if !n.elections.WaitUntilFounded(ctx) {
-		return nil
-	}
-	for said := ""; ; {
-		lead := n.life.Changes.Wait()
-		var again <-chan time.Time
-		if e := n.elections.Election(); e != nil && e.State().Master == n.id {
-			lead = nil // who leads is looked at again below
-			next, err := f(ctx)
-			if err != nil && ctx.Err() == nil {
-				next = renewal.SharedRetryInterval
-				if text := err.Error(); text != said {
-					said = text
-					n.logger("certificates").Warn("cannot renew the certificate for the shared host name", "err", err)
-				}
-			}
-			if next > 0 {
-				again = time.After(next)
-			}
-		} else if c.Shared.IsShared() {
-			n.alerts.Clear(alerts.PublicCertificateFailed, strings.ToLower(n.state.Settings().ClientName)) // who leads now says it
-		}
-		select {
-		case <-lead:
-		case <-changed:
-		case <-again:
-		case <-ctx.Done():
+// atMaster returns a loop that calls renew while this office is the master: at once, after each wake-up, and after the
+// delay that renew returns. It is not a task.Task, because a former master still has an alert to clear.
+func (c *certificates) atMaster(wake *task.Signal, renew task.Step) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if !c.d.WaitUntilFounded(ctx) {
 			return nil
+		}
+		for logged := ""; ; {
+			masterChanged := c.h.Lifecycle.Changes.Wait()
+			var due <-chan time.Time
+			if c.h.Offices.Master() == c.h.Offices.Self() {
+				masterChanged = nil // the role is checked again before the next call
+				next, err := renew(ctx)
+				if err != nil && ctx.Err() == nil {
+					next = renewal.SharedRetryInterval
+					if text := err.Error(); text != logged {
+						logged = text
+						c.h.Log.Warn("cannot renew the certificate for the shared host name", "err", err)
+					}
+				}
+				if next > 0 {
+					due = time.After(next)
+				}
+			} else if c.Shared.IsShared() {
+				c.h.Alerts.Clear(alerts.PublicCertificateFailed, c.sharedHost()) // the current master reports it
+			}
+			select {
+			case <-masterChanged:
+			case <-wake.C():
+			case <-due:
+			case <-ctx.Done():
+				return nil
+			}
 		}
 	}
 }
 
-// keepCertificate gets and renews this node's own certificate.
-func (c *certificates) keepCertificate(ctx context.Context, changed <-chan struct{}) error {
-	n := c.n
-	if !n.elections.WaitUntilFounded(ctx) {
-		return nil
+// renewOwn is the step of the task that renews this office's own certificate. A failure has its own alert.
+func (c *certificates) renewOwn(ctx context.Context) (time.Duration, error) {
+	if !c.d.WaitUntilFounded(ctx) {
+		return 0, ctx.Err()
 	}
-	ask := func(ctx context.Context, csr []byte) ([]byte, error) {
-		err := errors.New("no master candidate is reachable")
-		for _, m := range n.peers.View.Load().Members {
-			if x, ok := n.state.Node(m.ID); m.ID == n.id || m.State != mesh.Serving || !ok || !x.Candidate() {
-				continue
-			}
-			var chain []byte
-			if chain, err = n.ask(ctx, m.ID, call{Method: callSign, Body: csr}); err == nil {
+	if err := c.Renew(ctx, c.requestFromCandidate); err != nil && !c.Uploaded.IsSufficient(c.h.Config.Host) {
+		c.h.Alerts.Set(missingCertificate(err))
+		return renewal.OfficeRetryInterval, nil
+	}
+	c.h.Alerts.Clear(alerts.CertificateMissing, "")
+	return renewal.OfficeCheckInterval, nil
+}
+
+func (c *certificates) requestFromCandidate(ctx context.Context, csr []byte) (chain []byte, err error) {
+	err = errors.New("no master candidate is reachable")
+	for _, m := range c.h.Offices.View().Members {
+		if m.ID != c.h.Offices.Self() && m.State == mesh.Serving && c.h.Offices.IsCandidate(m.ID) {
+			if chain, err = c.d.RequestSignature(ctx, m.ID, csr); err == nil {
 				return chain, nil
 			}
 		}
-		return nil, err
 	}
-	for {
-		wait := renewal.OfficeCheckInterval
-		switch err := n.certs.Renew(ctx, ask); {
-		case err == nil || c.Uploaded.IsSufficient(n.cfg.Host):
-			n.alerts.Clear(alerts.CertificateMissing, "")
-		default:
-			wait = renewal.OfficeRetryInterval
-			n.alerts.Set(missingCertificate(err))
-		}
-		select {
-		case <-changed:
-		case <-time.After(wait):
-		case <-ctx.Done():
-			return nil
-		}
-	}
+	return nil, err
 }
 
 // missingCertificate returns the alert for a failed request to the company CA.
@@ -405,7 +472,7 @@ func missingCertificate(err error) alerts.Condition {
 			"Use host names in that domain, or a certificate from a public CA."
 		return c
 	}
-	c.Text = sentence("this office does not have a certificate from the company CA yet: " + err.Error())
+	c.Text = apitypes.FormatSentence("this office does not have a certificate from the company CA yet: " + err.Error())
 	c.NextStep = "The certificate will be issued as soon as a master candidate is reachable. A host name outside the mail domain needs " +
 		"a certificate from a commercial CA: posthouse certificate set FILE."
 	return c

@@ -8,9 +8,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
-	"fmt"
-	"log/slog"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -21,21 +18,19 @@ import (
 	"time"
 
 	"posthouse/appliance/certs/ca"
-	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/monitor/alerts"
-	"posthouse/mesh"
-	"posthouse/mesh/domain"
 )
 
-// Whoever renews a certificate in its files does not restart the node.
-func TestACertificateFromFilesIsReadAgainWhenItChanges(t *testing.T) {
+// Renewing the configured files requires no restart.
+func TestConfiguredCertificateIsReloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		files := config.Config{}
 		files.TLS.Certificate, files.TLS.Key = filepath.Join(dir, "fullchain.pem"), filepath.Join(dir, "privkey.pem")
-		// issue writes a certificate, or the key of it, or both.
+		// issue writes a new certificate, its key, or both.
 		issue := func(certificate, key bool) string {
 			pair, err := ca.SelfSigned("hq.company.test", time.Now(), rand.Reader)
 			if err != nil {
@@ -59,9 +54,9 @@ func TestACertificateFromFilesIsReadAgainWhenItChanges(t *testing.T) {
 			return string(pair.Certificate[0])
 		}
 		first := issue(true, true)
-		n := &Node{cfg: &files, log: slog.New(slog.DiscardHandler), alerts: alerts.New(nil), state: domain.NewMachine(),
-			env: &environment.Environment{Now: time.Now}}
-		c := newCertificates(n)
+		office := parttest.NewOffice(t)
+		office.Config = &files
+		c := newCertificateManager(office.Host(), certificateDeps{})
 		if err := c.Open(); err != nil {
 			t.Fatal(err)
 		}
@@ -76,7 +71,7 @@ func TestACertificateFromFilesIsReadAgainWhenItChanges(t *testing.T) {
 			if err != nil || string(shown.Certificate[0]) != want {
 				t.Errorf("%s: clients see another certificate (%v)", what, err)
 			}
-			if cs := n.alerts.Conditions(); len(cs) != conditions {
+			if cs := office.Alerts.Conditions(); len(cs) != conditions {
 				t.Errorf("%s: conditions %v", what, cs)
 			}
 		}
@@ -84,26 +79,26 @@ func TestACertificateFromFilesIsReadAgainWhenItChanges(t *testing.T) {
 		second := issue(true, true)
 		check("renewed", second, 0)
 		issue(true, false)
-		check("the new one does not fit its key", second, 1)
+		check("mismatched key", second, 1)
 		os.Remove(files.TLS.Certificate)
 		check("there is none", second, 1)
 		third := issue(true, true)
-		check("put right", third, 0)
+		check("repaired", third, 0)
 
-		said := func(at time.Duration) (s alerts.Severity) {
+		severity := func(at time.Duration) (s alerts.Severity) {
 			leaf, _ := x509.ParseCertificate([]byte(third))
 			c.conditions(leaf.NotAfter.Add(-at), func(c alerts.Condition) { s = c.Severity })
 			return s
 		}
 		day := 24 * time.Hour
-		if got := []alerts.Severity{said(15 * day), said(13 * day), said(-day)}; got[0] != 0 || got[1] != alerts.SeverityWarning ||
+		if got := []alerts.Severity{severity(15 * day), severity(13 * day), severity(-day)}; got[0] != 0 || got[1] != alerts.SeverityWarning ||
 			got[2] != alerts.SeverityCritical {
-			t.Errorf("15 and 13 days before its end, and after it: %v", got)
+			t.Errorf("15 and 13 days before it expires, and afterward: %v", got)
 		}
 	})
 }
 
-func TestADamagedCertificateIsNotUsed(t *testing.T) {
+func TestDamagedCertificateIsRejected(t *testing.T) {
 	root, err := ca.New([]string{"company.test"}, nil, time.Now(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -121,7 +116,7 @@ func TestADamagedCertificateIsNotUsed(t *testing.T) {
 		if err := os.WriteFile(file, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return readPair(environment.DiskFiles(), file)
+		return ReadPair(environment.DiskFiles(), file)
 	}
 	want, err := read(whole)
 	if err != nil {
@@ -130,68 +125,9 @@ func TestADamagedCertificateIsNotUsed(t *testing.T) {
 	for i := 0; i < len(whole); i += 3 {
 		b := bytes.Clone(whole)
 		b[i] ^= 1
-		// The key file names the public key once more, which nobody reads.
+		// The private key includes a copy of the public key, which is ignored.
 		if got, err := read(b); err == nil && !reflect.DeepEqual(got, want) {
 			t.Errorf("with byte %d altered another certificate or key is used", i)
-		}
-	}
-}
-
-// No certificate here may have a second domain's name, so programs ask for its settings at port 80.
-func TestMailProgramsFindTheirSettingsWithoutTLS(t *testing.T) {
-	n, _ := running(t, t.TempDir())
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.propose(t.Context(), &domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{1}, Name: "second.test"}}); err != nil {
-		t.Fatal(err)
-	}
-	for url, want := range map[string]string{
-		"http://autoconfig.second.test/mail/config-v1.1.xml?emailaddress=jana%40second.test": "200 second.test",
-		"http://second.test/.well-known/autoconfig/mail/config-v1.1.xml":                     "200 second.test",
-		"http://autoconfig.company.test/mail/config-v1.1.xml":                                "200 company.test",
-		"http://autoconfig.third.test/mail/config-v1.1.xml?emailaddress=jana%40third.test":   "404 ",
-		"http://autoconfig.second.test/mail.mobileconfig?address=jana%40second.test":         "302 ",
-		"http://mail.company.test/me":                                                        "302 ",
-	} {
-		w := httptest.NewRecorder()
-		n.certs.PlainHTTP().ServeHTTP(w, httptest.NewRequest("GET", url, nil))
-		_, name, _ := strings.Cut(w.Body.String(), "<domain>")
-		name, _, _ = strings.Cut(name, "</domain>")
-		if got := fmt.Sprint(w.Code, " ", name); got != want {
-			t.Errorf("%s: %s, want %s", url, got, want)
-		}
-	}
-}
-
-func TestPeopleAreToldTheNameOfTheirOffice(t *testing.T) {
-	n, _ := running(t, t.TempDir())
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
-		t.Fatal(err)
-	}
-	told := func(who string) string {
-		w := httptest.NewRecorder()
-		n.certs.PlainHTTP().ServeHTTP(w, httptest.NewRequest("GET", "http://autoconfig.company.test/mail/config-v1.1.xml?emailaddress="+who, nil))
-		_, name, _ := strings.Cut(w.Body.String(), "<hostname>")
-		name, _, _ = strings.Cut(name, "</hostname>")
-		return name
-	}
-	for _, tc := range []struct{ name, fault, admin string }{
-		{"post.company.test", "", "post.company.test"},
-		{"mail.company.test", "is the shared host name", "post.company.test"},
-		{"post.elsewhere.test", "is outside the domains covered", "post.company.test"},
-		{"hq.company.test", "", "hq.company.test"},
-		{"", "", "mail.company.test"},
-	} {
-		err := n.members.ChangeNode(t.Context(), apitypes.NodeChange{Name: "hq", ClientName: &tc.name})
-		if (err == nil) != (tc.fault == "") || err != nil && !strings.Contains(err.Error(), tc.fault) {
-			t.Errorf("%q: %v", tc.name, err)
-		}
-		if got := told("admin%40company.test"); got != tc.admin {
-			t.Errorf("%q: who lives there is told %s, want %s", tc.name, got, tc.admin)
-		}
-		if got := told("nobody%40company.test"); got != "mail.company.test" {
-			t.Errorf("%q: others are told %s", tc.name, got)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"posthouse/appliance/certs/ca"
@@ -19,13 +20,13 @@ import (
 
 // isOutsideCA reports whether the company CA's name constraints exclude name.
 func (c *certificates) isOutsideCA(name string) bool {
-	authority := c.n.state.Authority()
+	authority := c.state.Authority()
 	return name != "" && len(authority) > 0 && !ca.Covers(authority, name)
 }
 
 // explainOutsideCA returns why the company CA cannot issue a certificate for name, and the next step.
 func (c *certificates) explainOutsideCA(name string) (reason, nextStep string) {
-	domains := strings.Join(ca.Domains(c.n.state.Authority()), ", ")
+	domains := strings.Join(ca.Domains(c.state.Authority()), ", ")
 	return fmt.Sprintf("%s is outside the domains covered by the company's certificate authority. "+
 			"The company CA can issue certificates only for names in %s, the mail domain that the company was set up with.", name, domains),
 		"Use a name in that domain, choose a public CA, " +
@@ -35,7 +36,7 @@ func (c *certificates) explainOutsideCA(name string) (reason, nextStep string) {
 // CheckSharedName returns an error if r changes the shared host name to a name that the master
 // candidates would have no certificate for.
 func (c *certificates) CheckSharedName(ctx context.Context, r apitypes.SettingsChange) error {
-	if r.ClientName == nil || strings.EqualFold(*r.ClientName, c.n.state.Settings().ClientName) {
+	if r.ClientName == nil || strings.EqualFold(*r.ClientName, c.state.Settings().ClientName) {
 		return nil // the admin console submits unchanged fields too
 	}
 	if _, err := mesh.ParseAddress("x@" + *r.ClientName); err != nil || !strings.Contains(*r.ClientName, ".") {
@@ -46,7 +47,7 @@ func (c *certificates) CheckSharedName(ctx context.Context, r apitypes.SettingsC
 		publicCA = *r.ACME
 	}
 	var candidates []*domain.Node
-	for _, x := range c.n.state.Members() {
+	for _, x := range c.state.Members() {
 		if x.Candidate() {
 			candidates = append(candidates, x)
 		}
@@ -72,24 +73,37 @@ func (c *certificates) CheckName(ctx context.Context, code, name, publicCA strin
 // certificate can be removed later. A failed order at a public CA has its own alert,
 // alerts.PublicCertificateFailed.
 func (c *certificates) nameConditions(add func(alerts.Condition)) {
-	n := c.n
-	self, ok := n.state.Node(n.id)
-	if !ok || n.cfg.TLS.Certificate != "" {
+	self, ok := c.state.Node(c.h.Offices.Self())
+	if !ok || c.h.Config.TLS.Certificate != "" {
 		return
 	}
 	var names []string
 	if c.ACMEDirectory() == "" && self.Candidate() {
-		names = append(names, n.state.Settings().ClientName)
+		names = append(names, c.state.Settings().ClientName)
 	}
-	if c.ACMEDirectory() == "" || n.cfg.Listen.HTTP == config.Off { // an office orders its own names through port 80
+	if c.ACMEDirectory() == "" || c.h.Config.Listen.HTTP == config.Off { // an office orders its own names through port 80
 		names = append(names, self.ClientName)
 	}
 	for _, name := range names {
 		// missingCertificate reports the office's own host name.
-		if c.isOutsideCA(name) && !strings.EqualFold(name, n.cfg.Host) && c.Uploaded.Lookup(name) == nil {
+		if c.isOutsideCA(name) && !strings.EqualFold(name, c.h.Config.Host) && c.Uploaded.Lookup(name) == nil {
 			reason, nextStep := c.explainOutsideCA(name)
 			add(alerts.Condition{Name: alerts.CertificateMissing, Subject: name, Severity: alerts.SeverityWarning,
 				Text: fmt.Sprintf("Mail clients get no valid certificate for %s.", name) + " " + reason, NextStep: nextStep})
 		}
 	}
+}
+
+// IsPubliclyTrusted reports whether clients trust the certificate for host without installing the company CA.
+func (c *certificates) IsPubliclyTrusted(host string) bool {
+	return c.h.Config.TLS.Certificate != "" || c.Uploaded.IsTrusted(host) || c.Public.Lookup(strings.ToLower(host)) != nil ||
+		strings.EqualFold(hostOnly(host), c.sharedHost()) && c.Shared.HasPublicCertificate()
+}
+
+// IsTrustedHost is like IsPubliclyTrusted for a host name of any office. An office does not know another's
+// certificate, and assumes that it is trusted if its own is.
+func (c *certificates) IsTrustedHost(host string) bool {
+	own, _ := c.ownNames()
+	isOwn := slices.ContainsFunc(own, func(name string) bool { return strings.EqualFold(name, host) })
+	return c.IsPubliclyTrusted(host) || !isOwn && (c.ACMEDirectory() != "" || slices.ContainsFunc(own, c.IsPubliclyTrusted))
 }

@@ -2,6 +2,9 @@ package appliance
 
 import (
 	"crypto/rand"
+	"crypto/tls"
+	"fmt"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +15,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/monitor/alerts"
+	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
@@ -128,11 +132,18 @@ func TestAlertForAnExistingNameWithoutACertificate(t *testing.T) {
 	if _, err := n.propose(t.Context(), &domain.SetSettings{ClientName: &name}); err != nil { // as earlier versions allowed
 		t.Fatal(err)
 	}
-	if err := n.certs.Renew(t.Context(), nil); err != nil || n.certs.due() {
-		t.Errorf("the name keeps the office from renewing its own certificate: %v", err)
+	renew := func() *tls.Certificate {
+		if err := n.certs.Renew(t.Context(), nil); err != nil {
+			t.Errorf("the name keeps the office from renewing its own certificate: %v", err)
+		}
+		own, _ := n.certs.Show(&tls.ClientHelloInfo{ServerName: n.cfg.Host})
+		return own
+	}
+	if first := renew(); renew() != first {
+		t.Error("the office's certificate is still due after its renewal")
 	}
 	alert := func() (text string) {
-		n.certs.conditions(time.Now(), func(c alerts.Condition) { text += c.Name + " " + c.Text + " " + c.NextStep })
+		n.certs.Part().Conditions(time.Now(), func(c alerts.Condition) { text += c.Name + " " + c.Text + " " + c.NextStep })
 		return text
 	}
 	for _, want := range []string{"tls.certificate", name, "only for names in company.test", "public CA", "upload"} {
@@ -142,5 +153,64 @@ func TestAlertForAnExistingNameWithoutACertificate(t *testing.T) {
 	}
 	if err := uploadCertificate(t, n, name); err != nil || alert() != "" {
 		t.Errorf("after an upload: %v, alert %q", err, alert())
+	}
+}
+
+// The company CA cannot sign for a second domain, so mail clients request its settings on port 80.
+func TestAutoconfigWorksWithoutTLS(t *testing.T) {
+	n, _ := running(t, t.TempDir())
+	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.propose(t.Context(), &domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{1}, Name: "second.test"}}); err != nil {
+		t.Fatal(err)
+	}
+	for url, want := range map[string]string{
+		"http://autoconfig.second.test/mail/config-v1.1.xml?emailaddress=jana%40second.test": "200 second.test",
+		"http://second.test/.well-known/autoconfig/mail/config-v1.1.xml":                     "200 second.test",
+		"http://autoconfig.company.test/mail/config-v1.1.xml":                                "200 company.test",
+		"http://autoconfig.third.test/mail/config-v1.1.xml?emailaddress=jana%40third.test":   "404 ",
+		"http://autoconfig.second.test/mail.mobileconfig?address=jana%40second.test":         "302 ",
+		"http://mail.company.test/me":                                                        "302 ",
+	} {
+		w := httptest.NewRecorder()
+		n.certs.PlainHTTP().ServeHTTP(w, httptest.NewRequest("GET", url, nil))
+		_, name, _ := strings.Cut(w.Body.String(), "<domain>")
+		name, _, _ = strings.Cut(name, "</domain>")
+		if got := fmt.Sprint(w.Code, " ", name); got != want {
+			t.Errorf("%s: %s, want %s", url, got, want)
+		}
+	}
+}
+
+func TestAutoconfigNamesTheUsersOffice(t *testing.T) {
+	n, _ := running(t, t.TempDir())
+	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
+		t.Fatal(err)
+	}
+	hostFor := func(who string) string {
+		w := httptest.NewRecorder()
+		n.certs.PlainHTTP().ServeHTTP(w, httptest.NewRequest("GET", "http://autoconfig.company.test/mail/config-v1.1.xml?emailaddress="+who, nil))
+		_, name, _ := strings.Cut(w.Body.String(), "<hostname>")
+		name, _, _ = strings.Cut(name, "</hostname>")
+		return name
+	}
+	for _, tc := range []struct{ name, fault, admin string }{
+		{"post.company.test", "", "post.company.test"},
+		{"mail.company.test", "is the shared host name", "post.company.test"},
+		{"post.elsewhere.test", "is outside the domains covered", "post.company.test"},
+		{"hq.company.test", "", "hq.company.test"},
+		{"", "", "mail.company.test"},
+	} {
+		err := n.members.ChangeNode(t.Context(), apitypes.NodeChange{Name: "hq", ClientName: &tc.name})
+		if (err == nil) != (tc.fault == "") || err != nil && !strings.Contains(err.Error(), tc.fault) {
+			t.Errorf("%q: %v", tc.name, err)
+		}
+		if got := hostFor("admin%40company.test"); got != tc.admin {
+			t.Errorf("%q: a local user gets %s, want %s", tc.name, got, tc.admin)
+		}
+		if got := hostFor("nobody%40company.test"); got != "mail.company.test" {
+			t.Errorf("%q: other users get %s", tc.name, got)
+		}
 	}
 }

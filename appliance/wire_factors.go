@@ -4,8 +4,6 @@ import (
 	"context"
 	"net/http"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/factors"
@@ -33,7 +31,7 @@ func newFactors(n *Node) *factors.Service {
 			return n.security.credentials.Edit(ctx, account, change)
 		},
 		Record: func(a signin.Attempt, err error) { n.security.gate.Record(a, err) },
-		Notify: n.notifyAccount, HasTrustedCertificate: settings{n}.isTrustedHost,
+		Notify: n.notifyAccount, HasTrustedCertificate: func(host string) bool { return n.certs.IsTrustedHost(host) },
 		Now: n.now, Random: n.env.Random, Log: n.logger("factors")})
 }
 
@@ -46,14 +44,4 @@ func (n *Node) notifyAccount(ctx context.Context, account credentials.Account, s
 		address = u.Address
 	}
 	return tell(ctx, n, address, subject, text)
-}
-
-// isTrustedHost reports whether browsers trust the certificate for one of the company's host names. An office
-// does not know another's certificate, and assumes that it is trusted if its own is.
-func (st settings) isTrustedHost(host string) bool {
-	own, _ := st.n.certs.names()
-	if slices.ContainsFunc(own, func(name string) bool { return strings.EqualFold(name, host) }) {
-		return st.publicly(host)
-	}
-	return st.publicly(host) || st.n.certs.ACMEDirectory() != "" || slices.ContainsFunc(own, st.publicly)
 }

@@ -1,8 +1,11 @@
 package appliance
 
 import (
+	"context"
 	"net/http"
+	"net/netip"
 
+	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/accessrules"
 	"posthouse/appliance/security/credentials/editor"
 	"posthouse/appliance/security/factors"
@@ -11,6 +14,7 @@ import (
 	"posthouse/appliance/security/policy"
 	"posthouse/appliance/security/signin"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 // security holds the components that decide who may sign in.
@@ -36,3 +40,21 @@ func newSecurity(n *Node) *security {
 	s.forwarding = newForwarding(n)
 	return s
 }
+
+func newCertificates(n *Node) *certificates {
+	return newCertificateManager(n.host("certificates"), certificateDeps{WaitUntilFounded: n.elections.WaitUntilFounded,
+		MailServers: settings{n}.mailServers, FailureSeverity: func() alerts.Severity { return n.sending.Gravity() },
+		Addresses: func(ctx context.Context, x *domain.Node) []netip.Addr { return n.sending.Addresses(ctx, x) },
+		RequestSignature: func(ctx context.Context, to mesh.NodeID, csr []byte) ([]byte, error) {
+			return n.ask(ctx, to, call{Method: callSign, Body: csr})
+		},
+		RequestChallenge: func(ctx context.Context, to mesh.NodeID, token []byte) ([]byte, error) {
+			return n.ask(ctx, to, call{Method: callACME, Body: token})
+		}})
+}
+
+// Transitional.
+const valueACME = ACMESetting
+
+// Transitional.
+var checkACME, readPair = CheckACME, ReadPair

@@ -6,8 +6,8 @@
 // which only candidates can decrypt. One certificate is issued by the mesh's own CA, and a second
 // one by a public CA if the company has chosen one.
 //
-// Package appliance uses this package. The certificates for the host names of individual offices
-// are managed in package appliance, not here. Package renewal decides when a certificate is due.
+// Package manager uses this package, and manages the certificates for the host names of individual
+// offices. Package renewal decides when a certificate is due.
 package sharedcert
 
 import (

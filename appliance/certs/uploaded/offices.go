@@ -18,7 +18,7 @@ import (
 func (c *Manager) reached(x *domain.Node) (names []string) {
 	all := []string{x.Host, x.ClientName}
 	if x.Candidate() {
-		all = append(all, c.d.Company.State().Settings().ClientName)
+		all = append(all, c.h.Company.State().Settings().ClientName)
 	}
 	for _, name := range all {
 		if name = strings.ToLower(name); name != "" && !slices.Contains(names, name) {
@@ -32,7 +32,7 @@ func (c *Manager) reached(x *domain.Node) (names []string) {
 // the company CA, such as a renamed domain. Without a public CA, mail clients can be given such a
 // name only after its certificate is uploaded, so the upload must not require the name to be in use.
 func (c *Manager) futureNames(p *pair) (names []string) {
-	state := c.d.Company.State()
+	state := c.h.Company.State()
 	var used, domains []string
 	for _, x := range state.Members() {
 		used = append(used, c.reached(x)...)
@@ -64,7 +64,7 @@ func (c *Manager) IsCoveredAt(ctx context.Context, name string, offices []*domai
 			continue
 		}
 		cert := o.Certificate
-		if cert == nil || !c.d.Company.Now().Before(cert.NotAfter) || (&x509.Certificate{DNSNames: cert.Names}).VerifyHostname(name) != nil {
+		if cert == nil || !c.h.Company.Now().Before(cert.NotAfter) || (&x509.Certificate{DNSNames: cert.Names}).VerifyHostname(name) != nil {
 			return false, nil
 		}
 		isCovered = true
@@ -92,8 +92,8 @@ func (c *Manager) at(x *domain.Node, p *pair) apitypes.OfficeCertificatePlan {
 		return out
 	}
 	out.Exposes = slices.Clone(future) // they may become the names of other offices
-	others := []string{strings.ToLower(c.d.Company.State().Settings().ClientName)}
-	for _, o := range c.d.Company.State().Members() {
+	others := []string{strings.ToLower(c.h.Company.State().Settings().ClientName)}
+	for _, o := range c.h.Company.State().Members() {
 		others = append(others, c.reached(o)...)
 	}
 	for _, name := range others {
@@ -108,7 +108,7 @@ func (c *Manager) at(x *domain.Node, p *pair) apitypes.OfficeCertificatePlan {
 func (c *Manager) plan(ctx context.Context, q apitypes.CertificateFiles) (out apitypes.CertificatePlan, err error) {
 	p, err := c.take(q)
 	if err == nil {
-		err = p.check(c.d.Company.Now())
+		err = p.check(c.h.Company.Now())
 	}
 	if err != nil {
 		return out, err
@@ -120,8 +120,8 @@ func (c *Manager) plan(ctx context.Context, q apitypes.CertificateFiles) (out ap
 	}
 	var needed []string
 	covered := false
-	for _, x := range c.d.Company.State().Members() {
-		if x.ID != c.d.Offices.Self() && c.d.Company.CheckCanAdminister() != nil {
+	for _, x := range c.h.Company.State().Members() {
+		if x.ID != c.h.Offices.Self() && c.h.Company.CheckCanAdminister() != nil {
 			continue // a branch-only office changes itself alone
 		}
 		at := c.at(x, p)
@@ -174,15 +174,15 @@ func unreached(p *pair, needed []string) error {
 // asked returns the offices that a request names; none: this one.
 func (c *Manager) asked(names []string) (out []*domain.Node, err error) {
 	if len(names) == 0 {
-		names = []string{c.d.Offices.Name()}
+		names = []string{c.h.Offices.Name()}
 	}
 	for _, name := range names {
-		x, err := c.d.Company.NodeByName(name)
+		x, err := c.h.Company.NodeByName(name)
 		if err != nil {
 			return nil, err
 		}
-		if x.ID != c.d.Offices.Self() {
-			if err := c.d.Company.CheckCanAdminister(); err != nil {
+		if x.ID != c.h.Offices.Self() {
+			if err := c.h.Company.CheckCanAdminister(); err != nil {
 				return nil, err
 			}
 		}
@@ -196,17 +196,17 @@ func (c *Manager) there(ctx context.Context, x *domain.Node, do func(context.Con
 	unavailable := func(text, next string) error {
 		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "office.away", Text: text, NextStep: next}
 	}
-	if !c.d.Offices.IsOnline(x.ID) {
+	if !c.h.Offices.IsOnline(x.ID) {
 		return unavailable(away(x.Name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
-	err := do(ctx, c.d.Offices.APIClient(ctx, x))
+	err := do(ctx, c.h.Offices.APIClient(ctx, x))
 	if errors.Is(err, api.ErrUnknownPath) {
 		return unavailable(older(x.Name))
 	}
 	if _, said := errors.AsType[*apitypes.Error](err); err != nil && !said {
-		c.d.Log.Info("office is not responding", "peer", x.Name, "err", err)
+		c.h.Log.Info("office is not responding", "peer", x.Name, "err", err)
 		return unavailable(away(x.Name))
 	}
 	return err
@@ -222,7 +222,7 @@ func (c *Manager) set(ctx context.Context, q apitypes.CertificateFiles) (out api
 	var first error
 	for _, x := range offices {
 		var err error
-		if x.ID == c.d.Offices.Self() {
+		if x.ID == c.h.Offices.Self() {
 			err = c.use(ctx, p)
 		} else {
 			err = c.there(ctx, x, func(ctx context.Context, at *api.Client) error {
@@ -257,7 +257,7 @@ func (c *Manager) wanted(q apitypes.CertificateFiles) (*pair, []*domain.Node, er
 	}
 	p, err := c.take(q)
 	if err == nil {
-		err = p.check(c.d.Company.Now())
+		err = p.check(c.h.Company.Now())
 	}
 	if err != nil {
 		return nil, nil, err
@@ -272,22 +272,22 @@ func (c *Manager) wanted(q apitypes.CertificateFiles) (*pair, []*domain.Node, er
 
 // use has clients of this office see a certificate from now on.
 func (c *Manager) use(ctx context.Context, p *pair) error {
-	name := c.d.Offices.Name()
+	name := c.h.Offices.Name()
 	if file, _ := c.d.ConfiguredCertificate(); file != "" {
 		text, next := configured(name)
 		return &apitypes.Error{Kind: apitypes.Conflict, Code: "certificate.configured", Text: text, NextStep: next}
 	}
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	if err := c.d.Files.Write(c.d.Path, p.pem, 0o600); err != nil {
+	if err := c.h.Env.Files.Write(c.path(), p.pem, 0o600); err != nil {
 		return err
 	}
 	c.shown.Store(p)
-	c.d.HealthRegistry.Clear(alerts.UploadedCertificateDamaged, "")
+	c.h.Alerts.Clear(alerts.UploadedCertificateDamaged, "")
 	c.d.OnChange()
-	return c.d.Company.RecordAuditAs(ctx, c.d.Company.ActorName(ctx), name+" serves the certificate for "+
+	return c.h.Company.RecordAudit(ctx, name+" serves the certificate for "+
 		apitypes.FormatCertificateNames(p.facts.Names)+", valid until "+
-		p.facts.NotAfter.In(c.d.Company.Now().Location()).Format("2 January 2006"))
+		p.facts.NotAfter.In(c.h.Company.Now().Location()).Format("2 January 2006"))
 }
 
 // beforeSet is the question of api.SetCertificate: the machine of a branch-only office may be stolen.
@@ -306,7 +306,7 @@ func (c *Manager) beforeSet(_ context.Context, q apitypes.CertificateFiles) (out
 		return out, nil
 	}
 	slices.Sort(names)
-	until := p.facts.NotAfter.In(c.d.Company.Now().Location()).Format("2 January 2006")
+	until := p.facts.NotAfter.In(c.h.Company.Now().Location()).Format("2 January 2006")
 	return apitypes.Confirmation{
 		Text: "Anyone who steals the server at " + apitypes.FormatList(at) + " could impersonate " + apitypes.FormatList(slices.Compact(names)) +
 			" until " +
@@ -324,7 +324,7 @@ func (c *Manager) remove(ctx context.Context, names []string) error {
 		return err
 	}
 	for _, x := range offices {
-		if x.ID == c.d.Offices.Self() {
+		if x.ID == c.h.Offices.Self() {
 			err = errors.Join(err, c.forget(ctx))
 			continue
 		}
@@ -339,15 +339,15 @@ func (c *Manager) remove(ctx context.Context, names []string) error {
 func (c *Manager) forget(ctx context.Context) error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	if err := c.d.Files.Remove(c.d.Path); err != nil {
+	if err := c.h.Env.Files.Remove(c.path()); err != nil {
 		return err
 	}
-	c.d.HealthRegistry.Clear(alerts.UploadedCertificateDamaged, "")
+	c.h.Alerts.Clear(alerts.UploadedCertificateDamaged, "")
 	if c.shown.Swap(nil) == nil {
 		return nil
 	}
 	c.d.OnChange()
-	return c.d.Company.RecordAuditAs(ctx, c.d.Company.ActorName(ctx), c.d.Offices.Name()+" serves the automatic certificate again")
+	return c.h.Company.RecordAudit(ctx, c.h.Offices.Name()+" serves the automatic certificate again")
 }
 
 // beforeRemove is the question of api.RemoveCertificate.

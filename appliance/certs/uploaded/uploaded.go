@@ -1,7 +1,7 @@
 // Package uploaded manages a certificate that the company obtained from a commercial CA and
 // uploaded to its offices through the admin console or the command line. Each office stores the
 // certificate and key in its data directory and serves the certificate for the names it covers. For
-// other names, and after the certificate expires, package appliance serves the automatic
+// other names, and after the certificate expires, package manager serves the automatic
 // certificates instead.
 //
 // The private key never appears in an API response, a log or a backup. It is sent to other offices
@@ -14,7 +14,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"io/fs"
-	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -26,57 +26,10 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/monitor/alerts"
-	"posthouse/mesh"
-	"posthouse/mesh/domain"
 )
-
-// Company provides the replicated company configuration, authorization and the audit log.
-type Company interface {
-	// State returns this node's copy of the replicated company configuration.
-	State() *domain.Machine
-	// Now returns the current time in the company's time zone.
-	Now() time.Time
-	// NodeByName returns the office with the given name.
-	NodeByName(name string) (*domain.Node, error)
-	// CheckCanAdminister returns an error if company-wide changes cannot be made at this office.
-	CheckCanAdminister() error
-	// ActorName returns the name under which the caller in the context appears in the audit log.
-	ActorName(context.Context) string
-	// RecordAuditAs adds text to the audit log on behalf of the given actor.
-	RecordAuditAs(ctx context.Context, actor, text string) error
-}
-
-// Offices provides access to this office and the other offices.
-type Offices interface {
-	api.Offices
-	// Self returns the ID of this office.
-	Self() mesh.NodeID
-	// IsOnline reports whether an office is online.
-	IsOnline(mesh.NodeID) bool
-	// APIClient returns an API client for an office.
-	APIClient(context.Context, *domain.Node) *api.Client
-}
-
-// Files stores the uploaded certificate and its key on disk.
-type Files interface {
-	// Read returns the content of a file. If the file is missing, the error wraps fs.ErrNotExist.
-	Read(name string) ([]byte, error)
-	// Write replaces a file atomically.
-	Write(name string, content []byte, mode fs.FileMode) error
-	// Remove deletes a file.
-	Remove(name string) error
-}
 
 // Deps holds the dependencies of a Manager.
 type Deps struct {
-	// Company provides the company configuration, authorization and the audit log.
-	Company Company
-	// Offices identifies this office and calls the other offices.
-	Offices Offices
-	// Files reads and writes the file at Path.
-	Files Files
-	// Path is the path of the file that stores the uploaded certificate and its key.
-	Path string
 	// ConfiguredCertificate returns the certificate file specified in the node's configuration and
 	// the certificate loaded from it. file is "" if the configuration specifies none.
 	ConfiguredCertificate func() (file string, cert *tls.Certificate)
@@ -88,21 +41,21 @@ type Deps struct {
 	// Roots holds the CAs that client devices are assumed to trust. If nil, the system roots are
 	// used.
 	Roots *x509.CertPool
-	// HealthRegistry holds the node's active alerts (health conditions).
-	HealthRegistry *alerts.Registry
-	Log            *slog.Logger
 }
 
 // Manager stores and serves an office's uploaded certificate. It is safe for concurrent use.
 type Manager struct {
+	h     part.Host
 	d     Deps
-	shown atomic.Pointer[pair] // nil: none was given
+	shown atomic.Pointer[pair] // nil if none was uploaded
 
 	writing sync.Mutex // held while the file changes
 }
 
 // New returns a Manager. Call Load to read the stored certificate.
-func New(d Deps) *Manager { return &Manager{d: d} }
+func New(h part.Host, d Deps) *Manager { return &Manager{h: h, d: d} }
+
+func (c *Manager) path() string { return filepath.Join(c.h.Config.DataDir, "certificate.pem") }
 
 // Part returns the API operations and health conditions that the Manager adds to the node.
 func (c *Manager) Part() part.Part {
@@ -116,17 +69,17 @@ func (c *Manager) Part() part.Part {
 // Load reads the previously uploaded certificate, if any. If the file is damaged, Load raises an
 // alert and the office starts without the certificate.
 func (c *Manager) Load() {
-	text, err := c.d.Files.Read(c.d.Path)
+	text, err := c.h.Env.Files.Read(c.path())
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	var p *pair
 	if err == nil {
-		p, err = c.take(apitypes.CertificateFiles{Files: []apitypes.CertificateFile{{Name: c.d.Path, Content: text}}})
+		p, err = c.take(apitypes.CertificateFiles{Files: []apitypes.CertificateFile{{Name: c.path(), Content: text}}})
 	}
 	if err != nil {
-		c.d.Log.Error("cannot read the uploaded certificate", "err", err)
-		c.d.HealthRegistry.Set(alerts.Condition{Name: alerts.UploadedCertificateDamaged, Severity: alerts.SeverityWarning,
+		c.h.Log.Error("cannot read the uploaded certificate", "err", err)
+		c.h.Alerts.Set(alerts.Condition{Name: alerts.UploadedCertificateDamaged, Severity: alerts.SeverityWarning,
 			Text:     "The uploaded certificate cannot be read, so this office is serving the automatic certificate.",
 			NextStep: "Upload the certificate again: posthouse certificate set FILE."})
 		return
@@ -147,7 +100,7 @@ func (c *Manager) take(q apitypes.CertificateFiles) (*pair, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.match(before, c.d.Company.Now(), c.d.Roots)
+	return f.match(before, c.h.Company.Now(), c.d.Roots)
 }
 
 // Lookup returns the uploaded certificate if it covers name and has not expired, and nil otherwise.
@@ -167,7 +120,7 @@ func (c *Manager) IsTrusted(name string) bool {
 
 func (c *Manager) until(name string, left time.Duration) *tls.Certificate {
 	p := c.shown.Load()
-	if p == nil || name == "" || !c.d.Company.Now().Add(left).Before(p.facts.NotAfter) || p.tls.Leaf.VerifyHostname(name) != nil {
+	if p == nil || name == "" || !c.h.Company.Now().Add(left).Before(p.facts.NotAfter) || p.tls.Leaf.VerifyHostname(name) != nil {
 		return nil
 	}
 	return &p.tls
@@ -175,10 +128,10 @@ func (c *Manager) until(name string, left time.Duration) *tls.Certificate {
 
 // here does api.OfficeCertificate.
 func (c *Manager) here(context.Context) (apitypes.OfficeCertificate, error) {
-	out := apitypes.OfficeCertificate{Office: c.d.Offices.Name(), Source: apitypes.CertificateAutomatic}
+	out := apitypes.OfficeCertificate{Office: c.h.Offices.Name(), Source: apitypes.CertificateAutomatic}
 	if file, shown := c.d.ConfiguredCertificate(); file != "" {
 		p := pair{tls: *shown}
-		facts := p.describe(c.d.Company.Now(), c.d.Roots)
+		facts := p.describe(c.h.Company.Now(), c.d.Roots)
 		out.Source, out.File, out.Certificate = apitypes.CertificateConfigured, file, &facts
 	} else if p := c.shown.Load(); p != nil {
 		out.Source, out.Certificate = apitypes.CertificateUploaded, &p.facts
@@ -196,7 +149,7 @@ func (c *Manager) all(ctx context.Context) (out apitypes.Certificates, err error
 		}
 		return o, err
 	}
-	out.Unreachable, err = api.CallAll(ctx, c.d.Offices, api.OfficeTimeout, ask, c.here, func(office string, o apitypes.OfficeCertificate) {
+	out.Unreachable, err = api.CallAll(ctx, c.h.Offices, api.OfficeTimeout, ask, c.here, func(office string, o apitypes.OfficeCertificate) {
 		if o.Source == older {
 			out.Outdated = append(out.Outdated, office)
 			return

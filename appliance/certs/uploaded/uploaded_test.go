@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/monitor/alertmail"
 	"posthouse/appliance/monitor/alerts"
 )
@@ -14,7 +15,7 @@ import (
 func TestPeopleHear30And14And3DaysBeforeTheEndAndThen(t *testing.T) {
 	ends := time.Date(2027, 3, 31, 12, 0, 0, 0, time.UTC)
 	file := ""
-	c := New(Deps{ConfiguredCertificate: func() (string, *tls.Certificate) { return file, nil }})
+	c := New(part.Host{}, Deps{ConfiguredCertificate: func() (string, *tls.Certificate) { return file, nil }})
 	c.shown.Store(&pair{facts: apitypes.Certificate{Names: []string{"*.company.test"}, NotAfter: ends}})
 	var w alertmail.Tracker
 	var told []int
