@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/netip"
 
+	"posthouse/appliance/certs/manager"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/accessrules"
 	"posthouse/appliance/security/credentials/editor"
@@ -41,8 +42,8 @@ func newSecurity(n *Node) *security {
 	return s
 }
 
-func newCertificates(n *Node) *certificates {
-	return newCertificateManager(n.host("certificates"), certificateDeps{WaitUntilFounded: n.elections.WaitUntilFounded,
+func newCertificates(n *Node) *manager.Manager {
+	return manager.New(n.host("certificates"), manager.Deps{WaitUntilFounded: n.elections.WaitUntilFounded,
 		MailServers: settings{n}.mailServers, FailureSeverity: func() alerts.Severity { return n.sending.Gravity() },
 		Addresses: func(ctx context.Context, x *domain.Node) []netip.Addr { return n.sending.Addresses(ctx, x) },
 		RequestSignature: func(ctx context.Context, to mesh.NodeID, csr []byte) ([]byte, error) {
@@ -54,7 +55,10 @@ func newCertificates(n *Node) *certificates {
 }
 
 // Transitional.
-const valueACME = ACMESetting
+const valueACME = manager.ACMESetting
 
 // Transitional.
-var checkACME, readPair = CheckACME, ReadPair
+var checkACME, readPair = manager.CheckACME, manager.ReadPair
+
+// Transitional.
+type certificates = manager.Manager

@@ -1,4 +1,4 @@
-package appliance
+package manager
 
 import (
 	"context"
@@ -19,13 +19,13 @@ import (
 // public CA or an uploaded certificate.
 
 // isOutsideCA reports whether the company CA's name constraints exclude name.
-func (c *certificates) isOutsideCA(name string) bool {
+func (c *Manager) isOutsideCA(name string) bool {
 	authority := c.state.Authority()
 	return name != "" && len(authority) > 0 && !ca.Covers(authority, name)
 }
 
 // explainOutsideCA returns why the company CA cannot issue a certificate for name, and the next step.
-func (c *certificates) explainOutsideCA(name string) (reason, nextStep string) {
+func (c *Manager) explainOutsideCA(name string) (reason, nextStep string) {
 	domains := strings.Join(ca.Domains(c.state.Authority()), ", ")
 	return fmt.Sprintf("%s is outside the domains covered by the company's certificate authority. "+
 			"The company CA can issue certificates only for names in %s, the mail domain that the company was set up with.", name, domains),
@@ -35,7 +35,7 @@ func (c *certificates) explainOutsideCA(name string) (reason, nextStep string) {
 
 // CheckSharedName returns an error if r changes the shared host name to a name that the master
 // candidates would have no certificate for.
-func (c *certificates) CheckSharedName(ctx context.Context, r apitypes.SettingsChange) error {
+func (c *Manager) CheckSharedName(ctx context.Context, r apitypes.SettingsChange) error {
 	if r.ClientName == nil || strings.EqualFold(*r.ClientName, c.state.Settings().ClientName) {
 		return nil // the admin console submits unchanged fields too
 	}
@@ -57,7 +57,7 @@ func (c *certificates) CheckSharedName(ctx context.Context, r apitypes.SettingsC
 
 // CheckName returns an error with the given code if the offices would have no certificate for name.
 // publicCA is "" if the company uses no public CA.
-func (c *certificates) CheckName(ctx context.Context, code, name, publicCA string, offices ...*domain.Node) error {
+func (c *Manager) CheckName(ctx context.Context, code, name, publicCA string, offices ...*domain.Node) error {
 	if publicCA != "" || !c.isOutsideCA(name) {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (c *certificates) CheckName(ctx context.Context, code, name, publicCA strin
 // certificates for. Earlier versions accepted such names, and a public CA or an uploaded
 // certificate can be removed later. A failed order at a public CA has its own alert,
 // alerts.PublicCertificateFailed.
-func (c *certificates) nameConditions(add func(alerts.Condition)) {
+func (c *Manager) nameConditions(add func(alerts.Condition)) {
 	self, ok := c.state.Node(c.h.Offices.Self())
 	if !ok || c.h.Config.TLS.Certificate != "" {
 		return
@@ -95,14 +95,14 @@ func (c *certificates) nameConditions(add func(alerts.Condition)) {
 }
 
 // IsPubliclyTrusted reports whether clients trust the certificate for host without installing the company CA.
-func (c *certificates) IsPubliclyTrusted(host string) bool {
+func (c *Manager) IsPubliclyTrusted(host string) bool {
 	return c.h.Config.TLS.Certificate != "" || c.Uploaded.IsTrusted(host) || c.Public.Lookup(strings.ToLower(host)) != nil ||
 		strings.EqualFold(hostOnly(host), c.sharedHost()) && c.Shared.HasPublicCertificate()
 }
 
 // IsTrustedHost is like IsPubliclyTrusted for a host name of any office. An office does not know another's
 // certificate, and assumes that it is trusted if its own is.
-func (c *certificates) IsTrustedHost(host string) bool {
+func (c *Manager) IsTrustedHost(host string) bool {
 	own, _ := c.ownNames()
 	isOwn := slices.ContainsFunc(own, func(name string) bool { return strings.EqualFold(name, host) })
 	return c.IsPubliclyTrusted(host) || !isOwn && (c.ACMEDirectory() != "" || slices.ContainsFunc(own, c.IsPubliclyTrusted))

@@ -1,4 +1,4 @@
-package appliance
+package manager
 
 import (
 	"bytes"
@@ -56,7 +56,7 @@ func TestConfiguredCertificateIsReloaded(t *testing.T) {
 		first := issue(true, true)
 		office := parttest.NewOffice(t)
 		office.Config = &files
-		c := newCertificateManager(office.Host(), certificateDeps{})
+		c := New(office.Host(), Deps{})
 		if err := c.Open(); err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,6 @@
-package appliance
+// Package manager selects the TLS certificate for each client, and obtains and renews the certificates of an office:
+// from configured files, an upload, a public CA or the company CA. It also serves port 80. The listeners of the node use it.
+package manager
 
 import (
 	"bytes"
@@ -32,8 +34,8 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// certificateDeps holds what the manager needs from other features.
-type certificateDeps struct {
+// Deps holds what the manager needs from other features.
+type Deps struct {
 	// WaitUntilFounded blocks until this node is a member of a company. It returns false if ctx is done first.
 	WaitUntilFounded func(context.Context) bool
 	// RequestSignature calls Sign at another office, and RequestChallenge calls AnswerChallenge.
@@ -46,14 +48,14 @@ type certificateDeps struct {
 	MailServers func(address string) (autoconfig.Servers, bool)
 }
 
-// certificates holds the certificates that an office serves to clients. It is safe for concurrent use after Open.
-type certificates struct {
+// Manager holds the certificates that an office serves to clients. It is safe for concurrent use after Open.
+type Manager struct {
 	Uploaded *uploaded.Manager
 	Shared   *sharedcert.Manager // for the host name that all master candidates share
 	Public   *acme.Manager       // from a public CA, which is preferred to the company CA
 
 	h     part.Host
-	d     certificateDeps
+	d     Deps
 	state *domain.Machine
 	// current is the certificate from the configured files, or else from the company CA, or else a self-signed one.
 	current atomic.Pointer[tls.Certificate]
@@ -63,9 +65,9 @@ type certificates struct {
 	wakeOwn, wakePublic, wakeSharedPrivate, wakeSharedPublic task.Signal
 }
 
-// newCertificateManager returns a manager without certificates. Call Open before serving clients.
-func newCertificateManager(h part.Host, d certificateDeps) *certificates {
-	c := &certificates{h: h, d: d, state: h.Company.State(), challengeSlots: make(chan struct{}, 4)}
+// New returns a manager without certificates. Call Open before serving clients.
+func New(h part.Host, d Deps) *Manager {
+	c := &Manager{h: h, d: d, state: h.Company.State(), challengeSlots: make(chan struct{}, 4)}
 	c.Public = acme.New(acme.Deps{
 		Dir: c.path("acme"), Log: h.Log,
 		OnIssued: func(name string) { h.Alerts.Clear(alerts.PublicCertificateFailed, name) },
@@ -104,7 +106,7 @@ func newCertificateManager(h part.Host, d certificateDeps) *certificates {
 }
 
 // Part returns the alerts and the background work that renews certificates. Register Uploaded.Part too.
-func (c *certificates) Part() part.Part {
+func (c *Manager) Part() part.Part {
 	return part.Part{
 		Name: "certificates",
 		OnChange: func(x domain.Change) {
@@ -120,7 +122,7 @@ func (c *certificates) Part() part.Part {
 }
 
 // wake makes the background work check all certificates again.
-func (c *certificates) wake() {
+func (c *Manager) wake() {
 	c.clearOrderAlerts(c.Uploaded.IsSufficient)
 	for _, s := range []*task.Signal{&c.wakeOwn, &c.wakePublic, &c.wakeSharedPrivate, &c.wakeSharedPublic} {
 		s.Notify()
@@ -128,12 +130,12 @@ func (c *certificates) wake() {
 }
 
 // sharedHost returns the shared host name in lower case, or "".
-func (c *certificates) sharedHost() string { return strings.ToLower(c.state.Settings().ClientName) }
+func (c *Manager) sharedHost() string { return strings.ToLower(c.state.Settings().ClientName) }
 
-func (c *certificates) path(name string) string { return filepath.Join(c.h.Config.DataDir, name) }
+func (c *Manager) path(name string) string { return filepath.Join(c.h.Config.DataDir, name) }
 
 // Open loads the stored certificates. A damaged one raises an alert and is replaced if possible, so that mail still flows.
-func (c *certificates) Open() error {
+func (c *Manager) Open() error {
 	if c.h.Config.TLS.Certificate != "" {
 		pair, err := tls.LoadX509KeyPair(c.h.Config.TLS.Certificate, c.h.Config.TLS.Key)
 		if err != nil {
@@ -185,7 +187,7 @@ func ReadPair(files environment.Files, name string) (pair tls.Certificate, err e
 const reloadInterval = 10 * time.Second
 
 // reload reads the configured files again. If they are unusable, the current certificate stays.
-func (c *certificates) reload() error {
+func (c *Manager) reload() error {
 	pair, err := tls.LoadX509KeyPair(c.h.Config.TLS.Certificate, c.h.Config.TLS.Key)
 	if err != nil {
 		return err
@@ -199,7 +201,7 @@ func (c *certificates) reload() error {
 
 // WatchFiles reloads the configured certificate until ctx is done. The certificate and the key are replaced one after
 // the other, so a single mismatch raises no alert.
-func (c *certificates) WatchFiles(ctx context.Context) error {
+func (c *Manager) WatchFiles(ctx context.Context) error {
 	if c.h.Config.TLS.Certificate == "" {
 		return nil
 	}
@@ -224,7 +226,7 @@ func (c *certificates) WatchFiles(ctx context.Context) error {
 }
 
 // conditions adds the alerts for a name without a certificate and for a certificate that expires soon.
-func (c *certificates) conditions(now time.Time, add func(alerts.Condition)) {
+func (c *Manager) conditions(now time.Time, add func(alerts.Condition)) {
 	c.nameConditions(add)
 	leaf, err := x509.ParseCertificate(c.current.Load().Certificate[0])
 	if x := c.Shared.PrivateCertificate(); x != nil && c.h.Config.TLS.Certificate == "" && err == nil && x.Leaf.NotAfter.Before(leaf.NotAfter) {
@@ -249,7 +251,7 @@ func (c *certificates) conditions(now time.Time, add func(alerts.Condition)) {
 
 // Show selects the certificate for the name that a client requests. A client that requests none either knows only an IP
 // address or, more likely, is an old mail client that was set up with the shared host name. The error is always nil.
-func (c *certificates) Show(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (c *Manager) Show(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	own, common := c.current.Load(), c.sharedHost()
 	if c.h.Config.TLS.Certificate != "" {
 		return own, nil
@@ -287,12 +289,12 @@ func hasAddress(x *tls.Certificate, conn net.Conn) bool {
 }
 
 // TLSConfig returns a server configuration that selects the certificate at each handshake.
-func (c *certificates) TLSConfig(protocols ...string) *tls.Config {
+func (c *Manager) TLSConfig(protocols ...string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, Time: c.h.Now, NextProtos: protocols, GetCertificate: c.Show}
 }
 
 // Found creates the CA of a new company. secret holds its certificate and key in PEM, and belongs only in the domain state.
-func (c *certificates) Found(domain string, networks []netip.Prefix) (certificate, secret []byte, err error) {
+func (c *Manager) Found(domain string, networks []netip.Prefix) (certificate, secret []byte, err error) {
 	a, err := ca.New([]string{domain}, networks, c.h.Now(), c.h.Env.Random)
 	if err != nil {
 		return nil, nil, err
@@ -306,7 +308,7 @@ func (c *certificates) Found(domain string, networks []netip.Prefix) (certificat
 // ownNames returns the names for this office's own certificate. A candidate's also has the shared host name, for use until
 // a master shares a certificate and after the office stops being a candidate. Names for mail clients that the company CA
 // cannot sign are omitted, or the whole request would fail.
-func (c *certificates) ownNames() (hosts []string, addrs []netip.Addr) {
+func (c *Manager) ownNames() (hosts []string, addrs []netip.Addr) {
 	hosts = []string{c.h.Config.Host}
 	if self, ok := c.state.Node(c.h.Offices.Self()); ok {
 		also := []string{self.ClientName}
@@ -326,7 +328,7 @@ func (c *certificates) ownNames() (hosts []string, addrs []netip.Addr) {
 }
 
 // isDue reports whether the office needs a new certificate from the company CA.
-func (c *certificates) isDue() bool {
+func (c *Manager) isDue() bool {
 	if c.h.Config.TLS.Certificate != "" {
 		return false
 	}
@@ -337,7 +339,7 @@ func (c *certificates) isDue() bool {
 
 // isFromFormerCompany reports whether a certificate was issued by another CA than the company's, as it is
 // after the office has brought its users from another company.
-func (c *certificates) isFromFormerCompany(leaf *x509.Certificate) bool {
+func (c *Manager) isFromFormerCompany(leaf *x509.Certificate) bool {
 	block, _ := pem.Decode(c.state.Authority())
 	if block == nil {
 		return false
@@ -348,7 +350,7 @@ func (c *certificates) isFromFormerCompany(leaf *x509.Certificate) bool {
 
 // Sign issues a certificate for a member's request. Only candidates can do so. A branch-only office, which may be stolen,
 // does not get the shared host name, although the first release requests it.
-func (c *certificates) Sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
+func (c *Manager) Sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
 	secret, err := c.state.AuthoritySecret()
 	if err != nil {
 		return nil, fmt.Errorf("read the CA key: %w", err)
@@ -371,7 +373,7 @@ func (c *certificates) Sign(peer mesh.NodeID, csr []byte) ([]byte, error) {
 }
 
 // Renew replaces this office's certificate if that is due. A candidate signs it itself; any other office calls request.
-func (c *certificates) Renew(ctx context.Context, request func(ctx context.Context, csr []byte) ([]byte, error)) error {
+func (c *Manager) Renew(ctx context.Context, request func(ctx context.Context, csr []byte) ([]byte, error)) error {
 	if !c.isDue() {
 		return nil
 	}
@@ -402,7 +404,7 @@ func (c *certificates) Renew(ctx context.Context, request func(ctx context.Conte
 
 // atMaster returns a loop that calls renew while this office is the master: at once, after each wake-up, and after the
 // delay that renew returns. It is not a task.Task, because a former master still has an alert to clear.
-func (c *certificates) atMaster(wake *task.Signal, renew task.Step) func(context.Context) error {
+func (c *Manager) atMaster(wake *task.Signal, renew task.Step) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if !c.d.WaitUntilFounded(ctx) {
 			return nil
@@ -438,7 +440,7 @@ func (c *certificates) atMaster(wake *task.Signal, renew task.Step) func(context
 }
 
 // renewOwn is the step of the task that renews this office's own certificate. A failure has its own alert.
-func (c *certificates) renewOwn(ctx context.Context) (time.Duration, error) {
+func (c *Manager) renewOwn(ctx context.Context) (time.Duration, error) {
 	if !c.d.WaitUntilFounded(ctx) {
 		return 0, ctx.Err()
 	}
@@ -450,7 +452,7 @@ func (c *certificates) renewOwn(ctx context.Context) (time.Duration, error) {
 	return renewal.OfficeCheckInterval, nil
 }
 
-func (c *certificates) requestFromCandidate(ctx context.Context, csr []byte) (chain []byte, err error) {
+func (c *Manager) requestFromCandidate(ctx context.Context, csr []byte) (chain []byte, err error) {
 	err = errors.New("no master candidate is reachable")
 	for _, m := range c.h.Offices.View().Members {
 		if m.ID != c.h.Offices.Self() && m.State == mesh.Serving && c.h.Offices.IsCandidate(m.ID) {

@@ -1,4 +1,4 @@
-package appliance
+package manager
 
 import (
 	"context"
@@ -46,7 +46,7 @@ func CheckACME(s string) error {
 }
 
 // listenAddress returns an address (host:port) on which this node listens.
-func (c *certificates) listenAddress() string {
+func (c *Manager) listenAddress() string {
 	l := c.h.Config.Listen
 	for _, at := range []string{l.HTTP, l.HTTPS, l.SMTP, l.IMAPS, l.Submissions} {
 		if at != "" && at != config.Off {
@@ -57,7 +57,7 @@ func (c *certificates) listenAddress() string {
 }
 
 // runPublicOrders restarts the ACME client whenever the CA or the names change.
-func (c *certificates) runPublicOrders(ctx context.Context) error {
+func (c *Manager) runPublicOrders(ctx context.Context) error {
 	if !c.d.WaitUntilFounded(ctx) {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (c *certificates) runPublicOrders(ctx context.Context) error {
 }
 
 // clearOrderAlerts clears the alerts about failed orders for the names that match.
-func (c *certificates) clearOrderAlerts(matches func(name string) bool) {
+func (c *Manager) clearOrderAlerts(matches func(name string) bool) {
 	for _, x := range c.h.Alerts.Conditions() {
 		if x.Name == alerts.PublicCertificateFailed && matches(x.Subject) {
 			c.h.Alerts.Clear(x.Name, x.Subject)
@@ -120,7 +120,7 @@ func isDiscoveryName(name string) bool {
 
 // resolvesHere reports whether name resolves to an address of this node. It records the result in last, and repeats it
 // while DNS does not respond.
-func (c *certificates) resolvesHere(ctx context.Context, name string, last map[string]bool) bool {
+func (c *Manager) resolvesHere(ctx context.Context, name string, last map[string]bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, dnsTimeout)
 	defer cancel()
 	found, err := c.h.Env.PublicResolver.LookupNetIP(ctx, "ip", name)
@@ -135,7 +135,7 @@ func (c *certificates) resolvesHere(ctx context.Context, name string, last map[s
 }
 
 // ACMEDirectory returns the directory URL of the public CA, or "" if the company uses none.
-func (c *certificates) ACMEDirectory() string {
+func (c *Manager) ACMEDirectory() string {
 	if s := c.state.Settings().Values[ACMESetting]; s != "letsencrypt" {
 		return s
 	}
@@ -143,7 +143,7 @@ func (c *certificates) ACMEDirectory() string {
 }
 
 // sharedNames returns the names that several offices may serve. An office's own name is never one of them.
-func (c *certificates) sharedNames() (names []string) {
+func (c *Manager) sharedNames() (names []string) {
 	all, members := []string{c.state.Settings().ClientName}, c.state.Members()
 	for _, d := range c.state.LocalDomains() {
 		for _, name := range d.Names() {
@@ -164,7 +164,7 @@ func (c *certificates) sharedNames() (names []string) {
 
 // publicOrders returns the CA ("" for none) and the names that this office orders: its own, then the shared ones, except
 // those that an uploaded certificate covers. An existing certificate for the name kept is served until it expires.
-func (c *certificates) publicOrders() (authority string, names []string, kept string) {
+func (c *Manager) publicOrders() (authority string, names []string, kept string) {
 	if c.h.Config.TLS.Certificate != "" || c.h.Config.Listen.HTTP == config.Off {
 		return "", nil, "" // the office's administrator has opted out
 	}
@@ -184,7 +184,7 @@ func (c *certificates) publicOrders() (authority string, names []string, kept st
 }
 
 // ListenHTTP opens port 80. It returns nil if the port is turned off or unavailable, which only prevents public certificates.
-func (c *certificates) ListenHTTP(ctx context.Context) net.Listener {
+func (c *Manager) ListenHTTP(ctx context.Context) net.Listener {
 	if c.h.Config.Listen.HTTP == config.Off || c.h.Config.Listen.HTTP == "" {
 		return nil
 	}
@@ -200,7 +200,7 @@ func (c *certificates) ListenHTTP(ctx context.Context) net.Listener {
 
 // PlainHTTP returns the handler for port 80. It serves ACME challenges and settings for mail clients, and redirects all other
 // requests to HTTPS.
-func (c *certificates) PlainHTTP() http.Handler {
+func (c *Manager) PlainHTTP() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /.well-known/acme-challenge/{token}", func(w http.ResponseWriter, r *http.Request) {
 		text, ok := c.findChallengeResponse(r.Context(), hostOnly(r.Host), r.PathValue("token"))
@@ -238,7 +238,7 @@ const maxTokenBytes = 256
 
 // findChallengeResponse returns the response to an ACME challenge. It asks the other offices only about shared names, or
 // another office could obtain a certificate for this office's own name.
-func (c *certificates) findChallengeResponse(ctx context.Context, name, token string) (string, bool) {
+func (c *Manager) findChallengeResponse(ctx context.Context, name, token string) (string, bool) {
 	name = strings.ToLower(name)
 	if text, ok := acme.ChallengeResponse(name, token); ok {
 		return text, true
@@ -276,7 +276,7 @@ func (c *certificates) findChallengeResponse(ctx context.Context, name, token st
 }
 
 // AnswerChallenge gives another office the response to a challenge for one of this office's orders for a shared name.
-func (c *certificates) AnswerChallenge(token string) ([]byte, error) {
+func (c *Manager) AnswerChallenge(token string) ([]byte, error) {
 	for _, name := range c.sharedNames() {
 		if text, ok := acme.ChallengeResponse(name, token); ok {
 			return []byte(text), nil
