@@ -229,7 +229,8 @@ func (c *Manager) WatchFiles(ctx context.Context) error {
 func (c *Manager) conditions(now time.Time, add func(alerts.Condition)) {
 	c.nameConditions(add)
 	leaf, err := x509.ParseCertificate(c.current.Load().Certificate[0])
-	if x := c.Shared.PrivateCertificate(); x != nil && c.h.Config.TLS.Certificate == "" && err == nil && x.Leaf.NotAfter.Before(leaf.NotAfter) {
+	if x := c.Shared.PrivateCertificate(); x != nil && c.h.Config.TLS.Certificate == "" && err == nil &&
+		x.Leaf.NotAfter.Before(leaf.NotAfter) {
 		leaf = x.Leaf
 	}
 	if err != nil || leaf.NotAfter.Sub(now) > renewal.WarningPeriod {
