@@ -1,10 +1,180 @@
 package appliance
 
 import (
+	"cmp"
+	"context"
+	"net"
 	"path/filepath"
+	"time"
 
+	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/cluster/maintenance"
+	"posthouse/appliance/cluster/membership"
+	"posthouse/appliance/cluster/merge"
+	"posthouse/appliance/cluster/publication"
+	"posthouse/appliance/cluster/reachability"
+	"posthouse/appliance/cluster/reconcile"
+	noderecord "posthouse/appliance/cluster/record"
+	"posthouse/appliance/cluster/switchover"
 	"posthouse/appliance/cluster/updates"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/data/backup"
+	"posthouse/appliance/mailflow/tracking"
+	"posthouse/appliance/monitor/status"
+	"posthouse/appliance/users/ldapsync"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+	"posthouse/mesh/identity"
+	"posthouse/mesh/publish"
+	"posthouse/transport"
+	"posthouse/transport/link"
 )
+
+// newCluster returns the node's membership. meshPart connects it to the features that are built later.
+func newCluster(n *Node) *membership.Cluster {
+	h := n.host("mesh")
+	h.Log = n.log
+	return membership.New(h, n.record, n.version)
+}
+
+func meshPart(n *Node) Part {
+	n.cluster().Connect(membership.Deps{
+		Accounts: n.accounts, Merges: n.merges, Certificates: n.certs, Confirmations: n.confirmations, Failover: n.failover,
+		Moves: n.mailboxes.Moves, Reachability: n.reachability, Reconciler: n.reconciler, Sending: n.sending,
+		FirstSettings: firstSettings, CheckJoin: n.checkJoin, CheckCandidate: n.security.policy.CheckOffice,
+		CheckClientName: func(ctx context.Context, name string, office *domain.Node) error {
+			return n.certs.CheckName(ctx, "node.client-name", name, n.certs.ACMEDirectory(), office)
+		},
+		RecordAdminFailure: n.logins.AdminFailures.Failed, LocalAddress: n.address, IsInternetDown: n.sending.Line.IsDown,
+		HoldOutbound: n.queueAdmin.HoldOutbound, DescribeChange: tracking.DescribeChange, RevokedCondition: status.RevokedCondition,
+		Calls: map[string]membership.CallHandler{
+			membership.CallReach: n.reachability.HandleProbe,
+			membership.CallACME: func(_ context.Context, _ mesh.NodeID, token []byte) ([]byte, error) {
+				return n.certs.AnswerChallenge(string(token))
+			},
+			membership.CallSign: func(_ context.Context, peer mesh.NodeID, csr []byte) ([]byte, error) { return n.certs.Sign(peer, csr) },
+			membership.CallLearn: func(ctx context.Context, peer mesh.NodeID, body []byte) ([]byte, error) {
+				return nil, n.filter.HandleTraining(ctx, peer, body)
+			},
+		},
+		OnChange:       func(c domain.Change) { n.parts.changed(c) },
+		OnPeerUp:       func(id mesh.NodeID) { n.parts.peerUp(id) },
+		RemovalBlocker: func(ctx context.Context, id mesh.NodeID) (string, error) { return n.parts.leaving(ctx, id) },
+		OnIndirectRoute: func(id mesh.NodeID) {
+			n.queue.PeerUp(id)
+			n.relay.PeerUp(id)
+			n.space.Notices.PeerUp(id)
+		},
+		IsArriving: n.joining.IsArriving,
+		Restart:    func(in join.Intent) { n.life.Running.Fail(&RestartError{intent: in}) },
+	})
+	return n.cluster().Members.Part()
+}
+
+// firstSettings implements membership.Deps.FirstSettings.
+func firstSettings(r apitypes.InitRequest) (map[string]string, error) {
+	_, err := apitypes.ParseAdminNetworks(r.AdminsFrom)
+	return map[string]string{part.TimeZoneSetting: r.TimeZone, valueOrigins: r.AdminsFrom, part.LanguageSetting: r.Language},
+		cmp.Or(err, checkZone(r.TimeZone), checkLanguage(r.Language))
+}
+
+func buildPublisher(n *Node) (err error) {
+	n.publisher, err = n.cluster().NewPublisher(publication.Rows{Store: n.rows}, publication.Kinds)
+	return err
+}
+
+// runMesh starts membership and the parts. An arriving node runs no parts, and its queue and mail listeners stay
+// closed, so that no delivery, rule or cleanup mistakes a user who has not been created yet for a deleted one.
+func (n *Node) runMesh(ctx context.Context, g *lifecycle.Group, early map[string]*link.Listener) error {
+	if err := n.cluster().Start(ctx, g); err != nil {
+		return err
+	}
+	running := n.parts
+	if n.joining.IsArriving() {
+		running = parts{{Name: "mesh", Services: n.cluster().Services()}}
+		n.cluster().Members.Resumed = n.switchover.Plan().Intent
+	}
+	if err := running.run(n, g, early); err != nil {
+		return err
+	}
+	n.cluster().ResumeJoin()
+	return nil
+}
+
+// arriveInCompany waits until the other company has created this office's users, and then requests a normal start.
+func (n *Node) arriveInCompany(ctx context.Context) error {
+	n.life.SetStage("this office is joining " + n.switchover.Plan().Company + " with its users")
+	if err := n.switchover.Arrive(ctx); err != nil {
+		return err
+	}
+	select {
+	case <-time.After(time.Second): // lets posthouse join print the last lines
+		return &RestartError{}
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func newSwitchover(n *Node) (*switchover.Switchover, *switchover.Service) {
+	s := switchover.NewService(n.host("join"), n.cluster(), func() *backup.Backups { return n.backups })
+	return s.Switchover, s
+}
+
+func newMergeTarget(n *Node) *merge.Target {
+	return merge.New(merge.Deps{Company: n.company(), Offices: offices{n}, NeedsCandidates: n.cluster().Members.NeedsCandidates,
+		CheckJoin: func(c join.Caller) *join.Verdict {
+			_, refusal := n.checkJoin(c.Key, c.Request, c.Admin, c.From.Addr().Unmap())
+			return refusal
+		}})
+}
+
+func newReconciler(n *Node) *reconcile.Reconciler {
+	name, cl := filepath.Join(n.cfg.DataDir, "reunion.json"), n.cluster()
+	return reconcile.New(reconcile.Deps{
+		State: n.state, Self: offices{n}.Self, Logger: n.logger("reunion"),
+		LoadPending: func() ([]byte, error) { return n.env.Files.Read(name) },
+		SavePending: func(b []byte) error { return n.env.Files.Write(name, b, 0o600) },
+		Lineage:     cl.Elections.Lineage, WaitUntilCaughtUp: cl.Elections.WaitUntilCaughtUp, OnReapplied: cl.Elections.ForgetReapplied,
+		Propose: func(ctx context.Context, c *domain.Command) error {
+			c.Actor = "posthouse on " + n.cfg.Name
+			if b, ok := c.Body.(*domain.CreateUser); ok {
+				ldapsync.UnlinkDuplicate(&b.User, n.state.Users())
+			}
+			r, err := cl.ProposeCommand(ctx, c)
+			return cmp.Or(r.Err(), err)
+		},
+	})
+}
+
+func newReaching(n *Node) *reachability.Service {
+	cl := n.cluster()
+	return reachability.NewService(n.host("reach"), reachability.Mesh{
+		Link: func() *link.Endpoint { return cl.Link },
+		Ask: func(ctx context.Context, to mesh.NodeID, body []byte) ([]byte, error) {
+			return cl.Ask(ctx, to, membership.Call{Method: membership.CallReach, Body: body})
+		},
+		WaitUntilFounded: cl.Elections.WaitUntilFounded, JoinAddress: cl.Members.JoinAddress, Rank: cl.Peers.Rank, Port: cl.Peers.MeshPort,
+	}, func() bool { return n.sending.Line.IsConfirmedUp() })
+}
+
+func maintenancePart(n *Node) Part {
+	return maintenance.New(maintenance.Deps{Company: n.company(), Offices: offices{n}, CheckStarted: n.life.CheckStarted,
+		Queue:    func() maintenance.Queue { return n.queue },
+		Replicas: n.replicas.Outgoing,
+		TransferMaster: func(ctx context.Context, to mesh.NodeID) error {
+			return n.cluster().Elections.Election().TransferTo(ctx, to)
+		},
+		IsReachableMX: n.reachability.IsReachableMX,
+		Log:           n.logger("maintenance")}).Part()
+}
+
+// CurrentView is like View, but first refreshes the snapshot with every change that this node has applied.
+func (o offices) CurrentView() *mesh.View {
+	o.n.peers.RefreshView()
+	return o.View()
+}
 
 func updatesPart(n *Node) Part {
 	return updates.New(updates.Deps{Company: n.company(), Offices: offices{n}, ReadFile: n.env.Files.Read,
@@ -12,4 +182,99 @@ func updatesPart(n *Node) Part {
 		Dir:       filepath.Dir(n.cfg.ControlSocket), Version: n.version, Status: n.status.Status, Log: n.logger("updates")}).Part()
 }
 
-func newMembers(n *Node) *members { return &members{n: n} }
+// gatewayCarrier passes external mail to a gateway until an office gives up that role for maintenance.
+type gatewayCarrier struct{ n *Node }
+
+// Carry implements transport.Carrier.
+func (c gatewayCarrier) Carry(ctx context.Context, d transport.Destination, src transport.Source) error {
+	return maintenance.UntilRelieved(ctx, c.n.host("maintenance"), func(pull context.Context) error {
+		return c.n.relay.Carry(ctx, d, endingSource{src, pull})
+	})
+}
+
+// Update implements part.Company.
+func (c company) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+	return c.n.cluster().Update(ctx, build)
+}
+
+// Reachability returns the result of an office's last test from the Internet, or nil if it has not been tested.
+func (o offices) Reachability(id mesh.NodeID) *apitypes.Reachability {
+	return o.n.reachability.Summary(id)
+}
+
+// Publisher returns the service that exchanges publications with the other nodes. It is nil until the node has started.
+func (n *Node) Publisher() *publish.Publisher { return n.publisher }
+
+// Transitional.
+type (
+	changeGate    = *membership.Cluster // the type of Node.changes, which holds the Cluster
+	keeper        = noderecord.File
+	record        = noderecord.Record
+	peers         = membership.Peers
+	elections     = membership.Elections
+	catchUp       = membership.CatchUp
+	recovery      = membership.Recovery
+	call          = membership.Call
+	reaching      = reachability.Service
+	joiningOffice = switchover.Service
+	machine       struct{ n *Node }
+	members       struct {
+		*membership.Members
+		n *Node
+	}
+)
+
+// Transitional.
+const callSign, callACME, callLearn = membership.CallSign, membership.CallACME, membership.CallLearn
+
+// Transitional.
+var (
+	noMaster, errMaintenance = membership.ErrNoMaster, maintenance.ErrNotAccepting
+	newKeeper, endWith       = noderecord.New, membership.EndWith
+	sentence                 = apitypes.FormatSentence
+)
+
+// Transitional.
+func newPeers(n *Node) *peers {
+	if n.record == nil { // the bare node of a relay test
+		h := part.Host{Company: company{CompanyReader: part.CompanyReader{Machine: n.state}}}
+		return membership.New(h, &keeper{NodeID: n.id}, "").Peers
+	}
+	n.changes = newCluster(n)
+	return n.changes.Peers
+}
+func newElections(n *Node) *elections                  { return n.cluster().Elections }
+func newMembers(n *Node) *members                      { return &members{n.cluster().Members, n} }
+func newRecovery(n *Node) *recovery                    { return n.cluster().Recovery }
+func newCatchUp(n *Node) *catchUp                      { return n.cluster().CatchUp }
+func publishPart(n *Node) Part                         { return n.cluster().PublishPart() }
+func reconcilePart(n *Node) Part                       { return n.reconciler.Part(n.cfg.Name) }
+func switchoverPart(n *Node) Part                      { return n.joining.Part() }
+func (ms *members) Part() Part                         { return meshPart(ms.n) }
+func (n *Node) cluster() *membership.Cluster           { return n.changes }
+func (n *Node) isArriving() bool                       { return n.joining.IsArriving() }
+func (n *Node) keyring() identity.Keyring              { n.cluster().Key = n.key; return n.cluster().Keyring() }
+func (n *Node) candidate(id mesh.NodeID) bool          { return n.cluster().IsCandidate(id) }
+func (n *Node) mayAdminister() error                   { return n.cluster().CheckCanAdminister() }
+func (n *Node) nodeName(id mesh.NodeID) string         { return n.state.NodeName(id) }
+func (m machine) EncodeOffice() ([]byte, error)        { return m.n.rollback.EncodeOffice() }
+func (m machine) IsEmpty() bool                        { return m.n.rollback.IsEmpty() }
+func (m machine) Restart()                             { m.n.rollback.Restart() }
+func (m machine) CheckCanRestore(x *domain.Node) error { return m.n.rollback.CheckCanRestore(x) }
+func (m machine) CheckNotRunning(ctx context.Context, x *domain.Node) error {
+	return m.n.rollback.CheckNotRunning(ctx, x)
+}
+func (n *Node) buildLink(socket net.PacketConn) error {
+	err := n.cluster().OpenLink(socket)
+	n.link = n.cluster().Link
+	return err
+}
+func (n *Node) ask(ctx context.Context, to mesh.NodeID, c call) ([]byte, error) {
+	return n.cluster().Ask(ctx, to, c)
+}
+func (n *Node) propose(ctx context.Context, b domain.Body) (domain.Result, error) {
+	return n.cluster().Propose(ctx, b)
+}
+func (n *Node) proposeAs(ctx context.Context, actor string, b domain.Body) (domain.Result, error) {
+	return n.cluster().ProposeAs(ctx, actor, b)
+}

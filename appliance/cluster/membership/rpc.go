@@ -1,4 +1,4 @@
-package appliance
+package membership
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 	"posthouse/transport/link"
 )
@@ -20,22 +21,22 @@ import (
 const (
 	serviceCall  = "call/1"
 	callCommand  = "command"     // forward a command of the domain state to the master
-	callSign     = "certificate" // sign a client-facing certificate: candidates do
+	CallSign     = "certificate" // sign a client-facing certificate: candidates do
 	callTransfer = "transfer"    // hand the lead over: the master does
 	callWithdraw = "withdraw"    // take a node's vote before it is revoked: the master does
 	callLeave    = "leave"       // say what a node, perhaps the one that is asked, would lose if it left now: see Part.RemovalBlocker
 	callHello    = "hello"       // a sign of life
-	callACME     = "acme"        // the answer to a certificate authority's question: see answerAuthority
-	callLearn    = "learn"       // learn from a message that somebody has called junk, or not: see package filtering
-	callReach    = "reach"       // try whether the asking node answers from outside: see package reachability
+	CallACME     = "acme"        // the answer to a certificate authority's question: see answerAuthority
+	CallLearn    = "learn"       // learn from a message that somebody has called junk, or not: see package filtering
+	CallReach    = "reach"       // try whether the asking node answers from outside: see package reachability
 	callStanding = "standing"    // how the asking node, or the named one, stands with this one: see package rollback
 
-	maxCall   = 2 << 20 // bytes of a request or an answer
-	callLimit = 15 * time.Second
+	maxCallBytes = 2 << 20 // bytes of a request or an answer
+	callLimit    = 15 * time.Second
 )
 
-// call is a request.
-type call struct {
+// Call is a request.
+type Call struct {
 	Method string      `cbor:"1,keyasint"`
 	Body   []byte      `cbor:"2,keyasint,omitempty"`
 	Node   mesh.NodeID `cbor:"3,keyasint,omitempty"`
@@ -72,7 +73,7 @@ func readItem(r io.Reader, v any) error {
 		return fmt.Errorf("read call: %w", err)
 	}
 	size := binary.BigEndian.Uint32(n[:])
-	if size > maxCall {
+	if size > maxCallBytes {
 		return fmt.Errorf("read call: %d bytes exceeds the size limit", size)
 	}
 	b, err := io.ReadAll(io.LimitReader(r, int64(size)))
@@ -88,16 +89,16 @@ func readItem(r io.Reader, v any) error {
 	return nil
 }
 
-// ask makes a request of a node and returns its answer.
-func (n *Node) ask(ctx context.Context, to mesh.NodeID, c call) ([]byte, error) {
+// Ask makes a request of a node and returns its answer.
+func (cl *Cluster) Ask(ctx context.Context, to mesh.NodeID, c Call) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	conn, err := n.link.Dial(ctx, to, serviceCall, link.Control)
+	conn, err := cl.Link.Dial(ctx, to, serviceCall, link.Control)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	stop := endWith(ctx, conn)
+	stop := EndWith(ctx, conn)
 	defer stop()
 	if err := writeItem(conn, c); err != nil {
 		return nil, err
@@ -115,21 +116,18 @@ func (n *Node) ask(ctx context.Context, to mesh.NodeID, c call) ([]byte, error) 
 	return r.Body, nil
 }
 
-// calls answers what other nodes ask.
-type calls struct{ n *Node }
-
 // answer serves one request of another node.
-func (cs calls) answer(ctx context.Context, conn *link.Conn) error {
+func (cl *Cluster) answer(ctx context.Context, conn *link.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
 	defer conn.Close()
-	stop := endWith(ctx, conn)
+	stop := EndWith(ctx, conn)
 	defer stop()
-	var c call
+	var c Call
 	if err := readItem(conn, &c); err != nil {
 		return err
 	}
-	body, err := cs.serve(ctx, conn.Peer(), &c)
+	body, err := cl.serve(ctx, conn.Peer(), &c)
 	r := reply{Body: body}
 	if err != nil {
 		r.Error = err.Error()
@@ -147,39 +145,32 @@ func (cs calls) answer(ctx context.Context, conn *link.Conn) error {
 	return nil
 }
 
-func (cs calls) serve(ctx context.Context, peer mesh.NodeID, c *call) ([]byte, error) {
-	n := cs.n
-	e := n.elections.Election()
+func (cl *Cluster) serve(ctx context.Context, peer mesh.NodeID, c *Call) ([]byte, error) {
+	e := cl.Elections.Election()
 	switch {
 	case c.Method == callHello:
 		return nil, nil
 	case c.Method == callStanding && c.Node != 0:
-		return cbor.Marshal(n.rollback.Status(c.Node))
+		return cbor.Marshal(cl.Recovery.Status(c.Node))
 	case c.Method == callStanding:
-		return cbor.Marshal(n.rollback.Status(peer))
-	case c.Method == callReach:
-		return n.reachability.answer(ctx, peer, c.Body)
-	case c.Method == callACME:
-		return n.certs.AnswerChallenge(string(c.Body))
-	case c.Method == callLearn:
-		return nil, n.filter.HandleTraining(ctx, peer, c.Body)
-	case c.Method == callSign:
-		return n.certs.Sign(peer, c.Body)
+		return cbor.Marshal(cl.Recovery.Status(peer))
+	case cl.d.Calls[c.Method] != nil:
+		return cl.d.Calls[c.Method](ctx, peer, c.Body)
 	case e == nil:
 		return nil, errors.New("this office is not taking part in elections yet")
 	case c.Method == callCommand:
 		return e.HandleForward(peer, c.Body), nil
-	case (c.Method == callTransfer || c.Method == callWithdraw || c.Method == callLeave) && !n.candidate(peer):
+	case (c.Method == callTransfer || c.Method == callWithdraw || c.Method == callLeave) && !cl.IsCandidate(peer):
 		return nil, errors.New("a branch-only office cannot transfer the master role or remove an office")
 	case c.Method == callLeave && c.Node == 0: // it stays
-		return nil, n.queue.Refuse(ctx, time.Time{})
+		return nil, cl.Store.Queue().Refuse(ctx, time.Time{})
 	case c.Method == callLeave:
-		if c.Node == n.id {
-			if what := n.mailboxes.Moves.DeletedBlocker(peer); what != "" {
+		if c.Node == cl.id() {
+			if what := cl.d.Moves.DeletedBlocker(peer); what != "" {
 				return []byte(what), nil
 			}
 		}
-		s, err := n.parts.leaving(ctx, c.Node)
+		s, err := cl.d.RemovalBlocker(ctx, c.Node)
 		return []byte(s), err
 	case c.Method == callTransfer:
 		return nil, e.TransferTo(ctx, c.Node)
@@ -189,26 +180,23 @@ func (cs calls) serve(ctx context.Context, peer mesh.NodeID, c *call) ([]byte, e
 	return nil, fmt.Errorf("this version does not support the request %q", c.Method)
 }
 
-// forwarder implements election.Forwarder.
-type forwarder struct{ n *Node }
-
 // Forward implements election.Forwarder: it sends an encoded request to another node's
 // Election.HandleForward and returns the reply.
-func (f forwarder) Forward(ctx context.Context, to mesh.NodeID, request []byte) ([]byte, error) {
-	return f.n.ask(ctx, to, call{Method: callCommand, Body: request})
+func (r raftNetwork) Forward(ctx context.Context, to mesh.NodeID, request []byte) ([]byte, error) {
+	return r.cl.Ask(ctx, to, Call{Method: callCommand, Body: request})
 }
 
 // raftNetwork implements election.Network.
 type raftNetwork struct {
-	n *Node
-	l *link.Listener
+	cl *Cluster
+	l  *link.Listener
 }
 
 const serviceRaft = "raft/1"
 
 // Dial implements election.Network: it opens a Raft stream to another node.
 func (r raftNetwork) Dial(ctx context.Context, to mesh.NodeID) (net.Conn, error) {
-	return r.n.link.Dial(ctx, to, serviceRaft, link.Control)
+	return r.cl.Link.Dial(ctx, to, serviceRaft, link.Control)
 }
 
 // Accept implements election.Network: it returns the next Raft stream and the node that opened it.
@@ -219,16 +207,30 @@ func (r raftNetwork) Accept(ctx context.Context) (net.Conn, mesh.NodeID, error) 
 		if err != nil {
 			return nil, 0, err
 		}
-		if r.n.rollback.IsRolledBack(c.Peer()) {
+		if r.cl.Recovery.IsRolledBack(c.Peer()) {
 			c.Close() // it has forgotten what it voted, and what it had stored
-			r.n.rollback.RequestRecheck(c.Peer())
+			r.cl.Recovery.RequestRecheck(c.Peer())
 			continue
 		}
 		return c, c.Peer(), nil
 	}
 }
 
-func (n *Node) candidate(id mesh.NodeID) bool {
-	x, ok := n.state.Node(id)
+func (cl *Cluster) IsCandidate(id mesh.NodeID) bool {
+	x, ok := cl.state.Node(id)
 	return ok && x.Candidate()
+}
+
+// EndWith has what is read from and written to conn fail once ctx has ended,
+// until stop is called.
+func EndWith(ctx context.Context, conn net.Conn) (stop func() bool) {
+	return context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
+}
+
+// CallHandler serves one method of Ask for the node peer. The caller receives only the text of an error.
+type CallHandler func(ctx context.Context, peer mesh.NodeID, body []byte) ([]byte, error)
+
+// Services returns the service that responds to Ask.
+func (cl *Cluster) Services() []part.Service {
+	return []part.Service{{Name: serviceCall, Serve: cl.answer}}
 }

@@ -1,4 +1,4 @@
-package appliance
+package membership
 
 import (
 	"context"
@@ -14,90 +14,86 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
-	"posthouse/appliance/mailflow/tracking"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/election"
 )
 
-// elections is this node's part in choosing a master, and what follows from it: whose
+// Elections is this node's part in choosing a master, and what follows from it: whose
 // word counts, and how current the domain state is here.
-type elections struct {
-	n        *Node
-	startup  chan struct{} // closed once this node is a member
+type Elections struct {
+	cl       *Cluster
+	admitted chan struct{} // closed once this node is a member
 	restored chan struct{} // closed once the state is what it was at the last stop
-	reseal   chan struct{} // a token: secrets may be sealed to the wrong nodes
+	reseal   task.Signal   // a token: secrets may be sealed to the wrong nodes
 
-	mu       sync.Mutex // guards what follows
-	election *election.Election
-	ledBy    mesh.NodeID // as last logged
-	ledIn    uint64
-	unread   bool // logged that the company's data cannot be read
-	member   bool
-	followed map[mesh.NodeID]bool // plain members that a person has let lead here
-}
-
-func newElections(n *Node) *elections {
-	return &elections{n: n, startup: make(chan struct{}), restored: make(chan struct{}), reseal: make(chan struct{}, 1)}
+	mu               sync.Mutex // guards what follows
+	election         *election.Election
+	loggedMaster     mesh.NodeID // as last logged
+	loggedTerm       uint64
+	loggedUnreadable bool // logged that the company's data cannot be read
+	isMember         bool
+	followed         map[mesh.NodeID]bool // plain members that a person has let lead here
 }
 
 // becomeMember lets the election start; harmless when it has.
-func (el *elections) becomeMember() {
+func (el *Elections) becomeMember() {
 	el.mu.Lock()
 	defer el.mu.Unlock()
-	if !el.member {
-		el.member = true
-		close(el.startup)
+	if !el.isMember {
+		el.isMember = true
+		close(el.admitted)
 	}
 }
 
-// membership takes part in the election, once the node is a member.
-func (el *elections) membership(ctx context.Context) error {
-	n := el.n
+// run takes part in the election, once the node is a member.
+func (el *Elections) run(ctx context.Context) error {
+	cl := el.cl
 	select {
-	case <-el.startup:
+	case <-el.admitted:
 	case <-ctx.Done():
 		return nil
 	}
-	storage, err := n.env.OpenElection(filepath.Join(n.cfg.DataDir, "election"))
+	storage, err := cl.Env.OpenElection(filepath.Join(cl.Config.DataDir, "election"))
 	if err != nil {
 		return fmt.Errorf("open election storage: %w", err)
 	}
-	l, err := n.link.Listen(serviceRaft)
+	l, err := cl.Link.Listen(serviceRaft)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
-	e, err := election.New(election.Config{Self: n.id, TakeBack: time.Duration(n.cfg.TakeBackDelay)}, election.Deps{
-		Machine: n.state, Storage: storage, Network: raftNetwork{n, l}, Forward: forwarder{n}, Members: el.voters,
-		Trusted: func(id mesh.NodeID) bool { return !n.rollback.IsRolledBack(id) }, MayLead: el.mayLead, Refused: el.refusedLeader,
-		GivenUp: n.reconciler.SaveChanges,
-		Reached: n.peers.IsReachable, Since: el.commandsSince, Now: n.now, Rand: n.env.Random, Logger: n.logger("election"),
+	e, err := election.New(election.Config{Self: cl.id(), TakeBack: time.Duration(cl.Config.TakeBackDelay)}, election.Deps{
+		Machine: cl.state, Storage: storage, Network: raftNetwork{cl, l}, Forward: raftNetwork{cl, l}, Members: el.voters,
+		Trusted: func(id mesh.NodeID) bool { return !cl.Recovery.IsRolledBack(id) }, MayLead: el.mayLead, Refused: el.refusedLeader,
+		GivenUp: cl.d.Reconciler.SaveChanges,
+		Reached: cl.Peers.IsReachable, Since: el.commandsSince, Now: cl.Now, Rand: cl.Env.Random, Logger: cl.logger("election"),
 	})
 	if err != nil {
 		return err
 	}
 	stop := e.Watch(func(s election.State) {
-		n.peers.RefreshView()
-		n.life.Changes.Send() // of what the view does not show, too
-		poke(n.peers.Changed) // mail may have to go another way
+		cl.Peers.RefreshView()
+		cl.Lifecycle.Changes.Send() // of what the view does not show, too
+		cl.Peers.notifyChanged()    // mail may have to go another way
 		el.logMaster(s)
 		el.logUnreadable()
-		poke(el.reseal)
+		el.reseal.Notify()
 	})
 	defer stop()
 	el.mu.Lock()
 	el.election = e
 	el.mu.Unlock()
-	n.peers.SetPhase(mesh.Serving)
+	cl.Peers.SetPhase(mesh.Serving)
 	talk := lifecycle.NewGroup(func(error) {})
 	defer talk.Stop()
 	talk.Go("version", el.reportVersion)
 	talk.Go("gossip", func(ctx context.Context) error {
-		err := n.peers.gossip.Run(ctx)
+		err := cl.Peers.gossip.Run(ctx)
 		if err != nil {
-			n.logger("gossip").Error("gossip stopped", "err", err)
+			cl.logger("gossip").Error("gossip stopped", "err", err)
 		}
 		return err
 	})
@@ -110,40 +106,40 @@ func (el *elections) membership(ctx context.Context) error {
 		return nil
 	})
 	// The goodbye comes after the lead was handed over.
-	defer n.peers.leaveGossip()
+	defer cl.Peers.leaveGossip()
 	return e.Run(ctx)
 }
 
 // logMaster writes a line when another node leads, or none.
-func (el *elections) logMaster(s election.State) {
-	n := el.n
+func (el *Elections) logMaster(s election.State) {
+	cl := el.cl
 	el.mu.Lock()
-	same := el.ledBy == s.Master && (s.Master == 0 || el.ledIn == s.Authority.Term)
-	el.ledBy, el.ledIn = s.Master, s.Authority.Term
+	same := el.loggedMaster == s.Master && (s.Master == 0 || el.loggedTerm == s.Authority.Term)
+	el.loggedMaster, el.loggedTerm = s.Master, s.Authority.Term
 	el.mu.Unlock()
 	switch {
 	case same:
 	case s.Master == 0:
-		n.logger("election").Warn("no master", "term", s.Authority.Term, "reached", s.Reached, "needs", s.Needs)
+		cl.logger("election").Warn("no master", "term", s.Authority.Term, "reached", s.Reached, "needs", s.Needs)
 	default:
-		n.logger("election").Info("master", "name", n.nodeName(s.Master), "term", s.Authority.Term, "generation", s.Authority.Generation)
+		cl.logger("election").Info("master", "name", cl.state.NodeName(s.Master), "term", s.Authority.Term, "generation", s.Authority.Generation)
 	}
 }
 
 // logUnreadable writes a line, once, when this office cannot read the company's data.
-func (el *elections) logUnreadable() {
+func (el *Elections) logUnreadable() {
 	err := el.DataError()
 	el.mu.Lock()
-	said := el.unread
-	el.unread = err != nil
+	said := el.loggedUnreadable
+	el.loggedUnreadable = err != nil
 	el.mu.Unlock()
 	if err != nil && !said {
-		el.n.logger("election").Error("this office cannot read the company's data", "err", err.Text, "next", err.NextStep)
+		el.cl.logger("election").Error("this office cannot read the company's data", "err", err.Text, "next", err.NextStep)
 	}
 }
 
 // Election returns the election, nil before the node is a member.
-func (el *elections) Election() *election.Election {
+func (el *Elections) Election() *election.Election {
 	el.mu.Lock()
 	defer el.mu.Unlock()
 	return el.election
@@ -151,27 +147,27 @@ func (el *elections) Election() *election.Election {
 
 // voters are the members. Who cannot send to the Internet leads only where nobody can.
 // An office in maintenance ranks lower still.
-func (el *elections) voters() []election.Member {
+func (el *Elections) voters() []election.Member {
 	var out []election.Member
-	v := el.n.peers.View.Load()
-	for _, x := range el.n.state.Members() {
+	v := el.cl.Peers.View.Load()
+	for _, x := range el.cl.state.Members() {
 		m := election.Member{ID: x.ID, Name: x.Name, Voter: x.Voter, Priority: x.Priority}
 		if seen, _ := v.Member(x.ID); seen.Offline {
-			m.Priority -= belowAll
+			m.Priority -= priorityPenalty
 		}
-		if maintenance.IsOn(el.n.state, x.ID) {
-			m.Priority -= 2 * belowAll
+		if maintenance.IsOn(el.cl.state, x.ID) {
+			m.Priority -= 2 * priorityPenalty
 		}
 		out = append(out, m)
 	}
 	return out
 }
 
-const belowAll = 1 << 20 // taken from a priority, leaves less than any has
+const priorityPenalty = 1 << 20 // taken from a priority, leaves less than any has
 
 // commandsSince lists the domain state's journal for the election.
-func (el *elections) commandsSince(index uint64) []election.Command {
-	entries, _ := el.n.state.CommandsSince(index)
+func (el *Elections) commandsSince(index uint64) []election.Command {
+	entries, _ := el.cl.state.CommandsSince(index)
 	out := make([]election.Command, 0, len(entries))
 	for _, e := range entries {
 		out = append(out, election.Command{Index: e.Index, ID: e.ID, At: e.At.Std(), Actor: e.Actor, Text: e.Text})
@@ -181,20 +177,20 @@ func (el *elections) commandsSince(index uint64) []election.Command {
 
 // WaitUntilCaughtUp returns when this node's copy of the domain state holds all that the
 // mesh had decided before the call. The error is a sentence.
-func (el *elections) WaitUntilCaughtUp(ctx context.Context) error {
+func (el *Elections) WaitUntilCaughtUp(ctx context.Context) error {
 	e := el.Election()
 	if e == nil {
-		return noMeshYet
+		return errNoMesh
 	}
 	if err := e.Current(ctx); err != nil {
-		return errors.New(sentence(err.Error()))
+		return errors.New(apitypes.FormatSentence(err.Error()))
 	}
 	return nil
 }
 
 // StateAge is how long ago this node's copy of the domain state was last known
 // to be current.
-func (el *elections) StateAge() time.Duration {
+func (el *Elections) StateAge() time.Duration {
 	e := el.Election()
 	if e == nil {
 		return time.Hour
@@ -208,15 +204,15 @@ func (el *elections) StateAge() time.Duration {
 
 // WaitUntilFounded waits until the node has started and belongs to a mesh; false when
 // ctx ends before.
-func (el *elections) WaitUntilFounded(ctx context.Context) bool {
+func (el *Elections) WaitUntilFounded(ctx context.Context) bool {
 	select {
-	case <-el.startup:
+	case <-el.admitted:
 	case <-ctx.Done():
 		return false
 	}
 	for {
-		changed := el.n.life.Changes.Wait()
-		if el.n.state.Founded() {
+		changed := el.cl.Lifecycle.Changes.Wait()
+		if el.cl.state.Founded() {
 			return true
 		}
 		select {
@@ -230,12 +226,12 @@ func (el *elections) WaitUntilFounded(ctx context.Context) bool {
 // mayLead reports whether what a node says as a leader counts here. That of a
 // plain member does not, whatever it has promoted itself to, until a person says
 // so (Follow). While this node joins, it follows the mesh that has admitted it.
-func (el *elections) mayLead(id mesh.NodeID) bool {
-	n := el.n
-	if self, known := n.state.Node(n.id); !known || self.Key != n.key.Hash() {
+func (el *Elections) mayLead(id mesh.NodeID) bool {
+	cl := el.cl
+	if self, known := cl.state.Node(cl.id()); !known || self.Key != cl.Key.Hash() {
 		return true
 	}
-	if n.candidate(id) || slices.ContainsFunc(n.members.toldMembers(), func(p join.Peer) bool { return p.ID == id && p.Candidate }) {
+	if cl.IsCandidate(id) || slices.ContainsFunc(cl.Members.fetchedMembers(), func(p join.Peer) bool { return p.ID == id && p.Candidate }) {
 		return true
 	}
 	el.mu.Lock()
@@ -245,36 +241,36 @@ func (el *elections) mayLead(id mesh.NodeID) bool {
 
 // refusedLeader hears of a node that would lead and may not: a plain member that
 // was promoted, or one that became a candidate while this office was away.
-func (el *elections) refusedLeader(id mesh.NodeID) {
-	n := el.n
-	x, ok := n.state.Node(id)
+func (el *Elections) refusedLeader(id mesh.NodeID) {
+	cl := el.cl
+	x, ok := cl.state.Node(id)
 	if !ok {
 		return
 	}
 	next := fmt.Sprintf("If an administrator promoted that office, run: posthouse mesh follow %s. "+
 		"Otherwise, the office's server may be compromised, so revoke its access: posthouse node revoke %s.", x.Name, x.Name)
-	if c, ok := n.members.candidateHost(); ok {
+	if c, ok := cl.Members.candidateHost(); ok {
 		next = fmt.Sprintf("If that office became a master candidate while this office was unreachable, run: posthouse join %s. ", c) + next
 	}
-	n.alerts.Set(alerts.Condition{Name: alerts.MasterRejected, Subject: x.Name, Severity: alerts.SeverityWarning,
+	cl.Alerts.Set(alerts.Condition{Name: alerts.MasterRejected, Subject: x.Name, Severity: alerts.SeverityWarning,
 		Text: fmt.Sprintf("%s is a branch-only office but claims to be the master. This office does not recognize that claim.",
 			x.Name),
 		NextStep: next})
 }
 
 // reportVersion tells the mesh which version runs here, and where, once it can.
-func (el *elections) reportVersion(ctx context.Context) error {
-	n := el.n
-	actor := "posthouse on " + n.cfg.Name
+func (el *Elections) reportVersion(ctx context.Context) error {
+	cl := el.cl
+	actor := "posthouse on " + cl.Config.Name
 	for {
-		if x, ok := n.state.Node(n.id); ok {
+		if x, ok := cl.state.Node(cl.id()); ok {
 			var err error
-			if x.Version != n.version || x.Level != domain.Level {
-				_, err = n.proposeAs(ctx, actor, &domain.ReportVersion{Node: n.id, Version: n.version, Level: domain.Level})
+			if x.Version != cl.version || x.Level != domain.Level {
+				_, err = cl.ProposeAs(ctx, actor, &domain.ReportVersion{Node: cl.id(), Version: cl.version, Level: domain.Level})
 			}
-			addrs := n.members.toldAddresses(x.Addresses)
+			addrs := cl.Members.advertisedAddresses(x.Addresses)
 			if err == nil && len(addrs) > 0 && !slices.Equal(x.Addresses, addrs) {
-				_, err = n.proposeAs(ctx, actor, &domain.UpdateNode{Node: n.id, Addresses: &addrs})
+				_, err = cl.ProposeAs(ctx, actor, &domain.UpdateNode{Node: cl.id(), Addresses: &addrs})
 			}
 			if err == nil {
 				return nil
@@ -290,19 +286,19 @@ func (el *elections) reportVersion(ctx context.Context) error {
 
 // onMaster runs f here if this node leads, else asks the master. While the mesh
 // elects one it waits.
-func (el *elections) onMaster(ctx context.Context, c call, f func() error) error {
+func (el *Elections) onMaster(ctx context.Context, c Call, f func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
 	for {
-		changed := el.n.life.Changes.Wait()
+		changed := el.cl.Lifecycle.Changes.Wait()
 		master, err := el.Master(ctx)
 		switch {
 		case err != nil:
 			return err
-		case master == el.n.id:
+		case master == el.cl.id():
 			err = f()
 		default:
-			_, err = el.n.ask(ctx, master, c)
+			_, err = el.cl.Ask(ctx, master, c)
 		}
 		switch {
 		case err == nil:
@@ -313,18 +309,18 @@ func (el *elections) onMaster(ctx context.Context, c call, f func() error) error
 		select { // it has just lost the lead
 		case <-changed:
 		case <-ctx.Done():
-			return noMaster
+			return ErrNoMaster
 		}
 	}
 }
 
 const masterFailed = "mesh.master" // Code of an error that the master gave
 
-var noMaster = &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.no-master", Text: "No master is currently reachable.",
+var ErrNoMaster = &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.no-master", Text: "No master is currently reachable.",
 	NextStep: "Mail is not affected. Try again when a master office is available."}
 
-// unchangeable says why users and settings cannot be changed now.
-func (el *elections) unchangeable(cause *election.NoMaster) *apitypes.Error {
+// noMasterError says why users and settings cannot be changed now.
+func (el *Elections) noMasterError(cause *election.NoMaster) *apitypes.Error {
 	e := &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.no-master", Text: "A new master is being elected.",
 		NextStep: "Mail is not affected. You can change users and settings again in a moment."}
 	var names []string
@@ -333,7 +329,7 @@ func (el *elections) unchangeable(cause *election.NoMaster) *apitypes.Error {
 	}
 	switch {
 	case cause.Why != "":
-		e.Text, e.NextStep = sentence(cause.Why), "Mail is not affected. For details, see posthouse status."
+		e.Text, e.NextStep = apitypes.FormatSentence(cause.Why), "Mail is not affected. For details, see posthouse status."
 	case cause.Have >= cause.Need:
 	case len(names) == 1:
 		e.Text, e.NextStep = names[0]+" is unreachable.",
@@ -347,61 +343,61 @@ func (el *elections) unchangeable(cause *election.NoMaster) *apitypes.Error {
 
 // DataError returns why this office cannot read the company's data and the way back,
 // nil when it can: a newer version wrote what this one does not know.
-func (el *elections) DataError() *apitypes.Error {
+func (el *Elections) DataError() *apitypes.Error {
 	e := el.Election()
 	if e == nil || !errors.Is(e.State().Cause, domain.ErrUnknownCommand) {
 		return nil
 	}
-	n := el.n
+	cl := el.cl
 	install, apt := "the previous version", "./posthouse_VERSION_amd64.deb"
 	// What this office reported last is the version that ran here; if that is this one, others were updated.
-	members := n.state.Members()
-	if x, ok := n.state.Node(n.id); ok {
+	members := cl.state.Members()
+	if x, ok := cl.state.Node(cl.id()); ok {
 		members = slices.Insert(members, 0, x)
 	}
-	if i := slices.IndexFunc(members, func(x *domain.Node) bool { return x.Version != "" && x.Version != n.version }); i >= 0 {
+	if i := slices.IndexFunc(members, func(x *domain.Node) bool { return x.Version != "" && x.Version != cl.version }); i >= 0 {
 		install, apt = "version "+members[i].Version, "posthouse="+members[i].Version
 	}
 	return &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.unreadable",
 		Text: fmt.Sprintf("%s cannot read the company's data because it was written by a newer version of Posthouse than the one installed (%s).",
-			n.cfg.Name, n.version),
+			cl.Config.Name, cl.version),
 		NextStep: fmt.Sprintf("Reinstall %s or a newer version: apt install --allow-downgrades %s. "+
 			"No mail is lost, but until you reinstall, users may be unable to sign in at this office and their mail may be delayed.", install, apt)}
 }
 
 // Frozen is the condition of a node whose copy of the domain state stands still.
-func (el *elections) Frozen(why string, now time.Time) alerts.Condition {
+func (el *Elections) Frozen(why string, now time.Time) alerts.Condition {
 	if err := el.DataError(); err != nil {
 		return alerts.Condition{Name: alerts.MeshUnreadable, Severity: alerts.SeverityCritical, Since: now,
 			Text: err.Text, NextStep: err.NextStep}
 	}
 	return alerts.Condition{Name: alerts.MeshFrozen, Severity: alerts.SeverityCritical, Since: now,
-		Text:     sentence("this office's copy of the company's users and settings is no longer being updated: " + why),
+		Text:     apitypes.FormatSentence("this office's copy of the company's users and settings is no longer being updated: " + why),
 		NextStep: "Mail still works for the users that this office already knows about."}
 }
 
 // Master returns who leads. While the mesh elects a master it waits, as a change
 // to the domain state does.
-func (el *elections) Master(ctx context.Context) (mesh.NodeID, error) {
+func (el *Elections) Master(ctx context.Context) (mesh.NodeID, error) {
 	if el.Election() == nil {
-		return 0, noMeshYet
+		return 0, errNoMesh
 	}
 	if err := el.DataError(); err != nil {
 		return 0, err
 	}
 	var master mesh.NodeID
 	if !el.waitMaster(ctx, func(m mesh.NodeID) bool { master = m; return m != 0 }) {
-		return 0, noMaster
+		return 0, ErrNoMaster
 	}
 	return master, nil
 }
 
 // waitMaster waits until the master is as f wants it; false when that takes too long.
-func (el *elections) waitMaster(ctx context.Context, f func(mesh.NodeID) bool) bool {
+func (el *Elections) waitMaster(ctx context.Context, f func(mesh.NodeID) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for {
-		changed := el.n.life.Changes.Wait()
+		changed := el.cl.Lifecycle.Changes.Wait()
 		if f(el.Election().State().Master) {
 			return true
 		}
@@ -415,11 +411,11 @@ func (el *elections) waitMaster(ctx context.Context, f func(mesh.NodeID) bool) b
 
 // Transfer implements api.TransferMaster. It transfers the master role to the named office, which
 // must be reachable and eligible to become the master.
-func (el *elections) Transfer(ctx context.Context, name string) error {
-	if err := el.n.mayAdminister(); err != nil {
+func (el *Elections) Transfer(ctx context.Context, name string) error {
+	if err := el.cl.CheckCanAdminister(); err != nil {
 		return err
 	}
-	x, err := el.n.company().NodeByName(name)
+	x, err := el.cl.Company.NodeByName(name)
 	if err != nil {
 		return err
 	}
@@ -431,7 +427,7 @@ func (el *elections) Transfer(ctx context.Context, name string) error {
 			Text:     x.Name + " is a branch-only office and cannot become the master office.",
 			NextStep: "To make it a master candidate, run: posthouse node set " + x.Name + " --can-lead"}
 	}
-	if maintenance.IsOn(el.n.state, x.ID) {
+	if maintenance.IsOn(el.cl.state, x.ID) {
 		return &apitypes.Error{Kind: apitypes.Conflict, Code: "node.maintenance",
 			Text:     x.Name + " is in maintenance and cannot become the master office.",
 			NextStep: "When the work is finished, run: posthouse node resume " + x.Name + "."}
@@ -439,12 +435,12 @@ func (el *elections) Transfer(ctx context.Context, name string) error {
 	away := &apitypes.Error{Kind: apitypes.Unavailable, Code: "node.away",
 		Text:     x.Name + " cannot become the master office now because it is unreachable or not up to date.",
 		NextStep: "Try again when posthouse node list shows the office as serving."}
-	if !el.n.peers.IsReachable(x.ID) {
+	if !el.cl.Peers.IsReachable(x.ID) {
 		return away
 	}
-	err = el.onMaster(ctx, call{Method: callTransfer, Node: x.ID}, func() error { return el.Election().TransferTo(ctx, x.ID) })
+	err = el.onMaster(ctx, Call{Method: callTransfer, Node: x.ID}, func() error { return el.Election().TransferTo(ctx, x.ID) })
 	if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == masterFailed {
-		el.n.log.Info("could not transfer the master role", "to", x.Name, "err", err)
+		el.cl.Log.Info("could not transfer the master role", "to", x.Name, "err", err)
 		return away
 	}
 	return err
@@ -453,13 +449,13 @@ func (el *elections) Transfer(ctx context.Context, name string) error {
 // Follow implements api.Follow. It makes this node accept the named office as the master, although
 // that office is branch-only (normally not allowed to become the master) and was promoted manually.
 // The choice is not saved across restarts.
-func (el *elections) Follow(_ context.Context, name string) error {
-	n := el.n
-	x, err := n.company().NodeByName(name)
+func (el *Elections) Follow(_ context.Context, name string) error {
+	cl := el.cl
+	x, err := cl.Company.NodeByName(name)
 	if err != nil {
 		return err
 	}
-	if x.ID == n.id {
+	if x.ID == cl.id() {
 		return apitypes.Errorf(apitypes.Usage, "mesh.self", "%s is this office. Specify a different office.", name)
 	}
 	el.mu.Lock()
@@ -468,14 +464,14 @@ func (el *elections) Follow(_ context.Context, name string) error {
 		el.followed = map[mesh.NodeID]bool{}
 	}
 	el.followed[x.ID] = true
-	n.alerts.Clear(alerts.MasterRejected, x.Name)
+	cl.Alerts.Clear(alerts.MasterRejected, x.Name)
 	return nil
 }
 
 // Promote implements api.Promote. It manually promotes this node to master. Unless r.Confirm is
 // set, it only reports what may be lost.
-func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (apitypes.PromoteResult, error) {
-	n := el.n
+func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (apitypes.PromoteResult, error) {
+	cl := el.cl
 	e := el.Election()
 	if e == nil {
 		return apitypes.PromoteResult{}, apitypes.Errorf(apitypes.Unavailable, "mesh.fresh", "This office does not belong to a company yet.")
@@ -483,11 +479,11 @@ func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 	s := e.State()
 	ids := func(names []string) (out []mesh.NodeID, err error) {
 		for _, name := range names {
-			x, err := n.company().NodeByName(name)
+			x, err := cl.Company.NodeByName(name)
 			if err != nil {
 				return nil, err
 			}
-			if x.ID == n.id {
+			if x.ID == cl.id() {
 				return nil, apitypes.Errorf(apitypes.Usage, "mesh.self", "%s is the office being promoted.", name)
 			}
 			out = append(out, x.ID)
@@ -503,13 +499,13 @@ func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 		return apitypes.PromoteResult{}, err
 	}
 	// Who had the only vote by an older copy of its disk follows a promotion alone.
-	if s.Master != 0 && !s.Apart && !(s.Master == n.id && n.rollback.AnyRolledBack()) {
+	if s.Master != 0 && !s.Apart && !(s.Master == cl.id() && cl.Recovery.AnyRolledBack()) {
 		return apitypes.PromoteResult{}, &apitypes.Error{Kind: apitypes.Conflict, Code: "mesh.has-master",
-			Text:     fmt.Sprintf("%s is the master and is reachable, so manual promotion is not needed.", n.nodeName(s.Master)),
+			Text:     fmt.Sprintf("%s is the master and is reachable, so manual promotion is not needed.", cl.state.NodeName(s.Master)),
 			NextStep: "To transfer the master role, run: posthouse mesh transfer."}
 	}
 	known, others := "has them now, with no contact with other offices since it started", "the other offices"
-	if now := n.company().Now(); !s.Contact.IsZero() {
+	if now := cl.Company.Now(); !s.Contact.IsZero() {
 		known = "had them at " + apitypes.FormatTime(s.Contact, now)
 	}
 	if away := el.UnreachableVoters(); len(away) > 0 {
@@ -520,7 +516,7 @@ func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 		others = apitypes.FormatList(names)
 	}
 	res := apitypes.PromoteResult{Generation: s.Authority.Generation + 1, PossibleLosses: []string{
-		fmt.Sprintf("Users, groups and settings are kept as %s %s (change %d).", n.cfg.Name, known, s.Applied),
+		fmt.Sprintf("Users, groups and settings are kept as %s %s (change %d).", cl.Config.Name, known, s.Applied),
 		fmt.Sprintf("Later changes made at %s are discarded. When those offices reconnect, posthouse mesh forked lists the discarded changes.",
 			others),
 		"Only two kinds of change are then reapplied: users added there are restored with their mail, and users deleted there stay deleted.",
@@ -533,18 +529,18 @@ func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 			fmt.Sprintf("This office was restored from a backup. Unless %s was also restored, it has newer data, so run this command there instead.",
 				other))
 	}
-	res.PossibleLosses = append(res.PossibleLosses, el.unreadable()...)
+	res.PossibleLosses = append(res.PossibleLosses, el.sealedLosses()...)
 	if !r.Confirm {
 		return res, nil
 	}
 	p, err := e.Promote(ctx)
 	if err != nil {
-		return res, apitypes.Errorf(apitypes.Conflict, "mesh.promote", "%s", sentence(err.Error()))
+		return res, apitypes.Errorf(apitypes.Conflict, "mesh.promote", "%s", apitypes.FormatSentence(err.Error()))
 	}
 	for _, c := range p.Uncommitted {
 		res.PossibleLosses = append(res.PossibleLosses, "This change may not have been committed before and is now in effect: "+c.Text)
 	}
-	if _, err := n.propose(ctx, &domain.Promote{Lineage: p.Lineage.ID, Generation: p.Lineage.Generation, Fork: p.Lineage.Fork, Revoke: revoke,
+	if _, err := cl.Propose(ctx, &domain.Promote{Lineage: p.Lineage.ID, Generation: p.Lineage.Generation, Fork: p.Lineage.Fork, Revoke: revoke,
 		Forget: forget}); err != nil {
 		return res, err
 	}
@@ -553,9 +549,9 @@ func (el *elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 }
 
 // ReachableCandidate names an office that can be reached and may lead; "" for none.
-func (el *elections) ReachableCandidate() string {
-	for _, x := range el.n.state.Members() {
-		if x.ID != el.n.id && x.Candidate() && el.n.peers.IsReachable(x.ID) {
+func (el *Elections) ReachableCandidate() string {
+	for _, x := range el.cl.state.Members() {
+		if x.ID != el.cl.id() && x.Candidate() && el.cl.Peers.IsReachable(x.ID) {
 			return x.Name
 		}
 	}
@@ -563,10 +559,10 @@ func (el *elections) ReachableCandidate() string {
 }
 
 // UnreachableVoters returns the offices that vote and cannot be reached.
-func (el *elections) UnreachableVoters() (out []mesh.Member) {
+func (el *Elections) UnreachableVoters() (out []mesh.Member) {
 	voters := el.Election().State().Voters
-	for _, m := range el.n.peers.View.Load().Members {
-		if slices.Contains(voters, m.ID) && !el.n.peers.IsReachable(m.ID) {
+	for _, m := range el.cl.Peers.View.Load().Members {
+		if slices.Contains(voters, m.ID) && !el.cl.Peers.IsReachable(m.ID) {
 			out = append(out, m)
 		}
 	}
@@ -575,11 +571,11 @@ func (el *elections) UnreachableVoters() (out []mesh.Member) {
 
 // DiscardedChanges implements api.DiscardedChanges. It lists the changes to the company
 // configuration that were lost when another office was manually promoted to master.
-func (el *elections) DiscardedChanges(context.Context) ([]apitypes.DiscardedChange, error) {
+func (el *Elections) DiscardedChanges(context.Context) ([]apitypes.DiscardedChange, error) {
 	out := []apitypes.DiscardedChange{}
 	if e := el.Election(); e != nil {
 		for _, c := range e.State().Forked {
-			out = append(out, apitypes.DiscardedChange{Index: c.Index, Time: c.At, Actor: c.Actor, Description: tracking.DescribeChange(c.Text,
+			out = append(out, apitypes.DiscardedChange{Index: c.Index, Time: c.At, Actor: c.Actor, Description: el.cl.d.DescribeChange(c.Text,
 				"another office")})
 		}
 	}
@@ -589,8 +585,8 @@ func (el *elections) DiscardedChanges(context.Context) ([]apitypes.DiscardedChan
 // ClearDiscardedChanges implements api.DismissDiscardedChanges. It clears the list of configuration
 // changes that were lost in a manual promotion to master. It also clears the list of addresses that
 // users did not get back when their lost accounts were recreated.
-func (el *elections) ClearDiscardedChanges(ctx context.Context, _ api.None) error {
-	if err := el.n.reconciler.Dismiss(); err != nil {
+func (el *Elections) ClearDiscardedChanges(ctx context.Context, _ api.None) error {
+	if err := el.cl.d.Reconciler.Dismiss(); err != nil {
 		return err
 	}
 	if e := el.Election(); e != nil {
@@ -599,16 +595,35 @@ func (el *elections) ClearDiscardedChanges(ctx context.Context, _ api.None) erro
 	return nil
 }
 
-// unreadable says what a node that becomes master by hand cannot do without the
+// sealedLosses says what a node that becomes master by hand cannot do without the
 // candidates; nothing where it is one.
-func (el *elections) unreadable() []string {
-	n := el.n
-	if n.state.CanOpenAll() {
+func (el *Elections) sealedLosses() []string {
+	cl := el.cl
+	if cl.state.CanOpenAll() {
 		return nil
 	}
-	all, home := n.state.UserCount(n.id)
+	all, home := cl.state.UserCount(cl.id())
 	return []string{apitypes.Errorf(apitypes.Conflict, "mesh.sealed",
 		"This was a branch-only office, so it can verify passwords only for its own users (%d of %d). "+
 			"Other users can sign in at their home office, or elsewhere while their home office is reachable. "+
 			"Certificates for mail clients cannot be issued until one of the previous master candidates is back.", home, all).Text}
+}
+
+// ForgetReapplied takes commands that hold again off the list of those that were discarded.
+func (el *Elections) ForgetReapplied(ctx context.Context, commands []mesh.ID) error {
+	e := el.Election()
+	if e == nil || len(commands) == 0 {
+		return nil
+	}
+	return e.ChangeForked(ctx, func(all []election.Command) []election.Command {
+		return slices.DeleteFunc(all, func(c election.Command) bool { return slices.Contains(commands, c.ID) })
+	})
+}
+
+// Lineage returns the ID of the lineage that this node follows, or zero if it is not a member yet.
+func (el *Elections) Lineage() mesh.ID {
+	if e := el.Election(); e != nil {
+		return e.State().Authority.Lineage
+	}
+	return mesh.ID{}
 }

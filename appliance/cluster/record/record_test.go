@@ -1,4 +1,4 @@
-package appliance
+package record
 
 import (
 	"bytes"
@@ -13,56 +13,56 @@ import (
 )
 
 func TestARecordThatWasHandedOutDoesNotChange(t *testing.T) {
-	k := newKeeper(environment.DiskFiles(), t.TempDir())
+	f := New(environment.DiskFiles(), t.TempDir())
 	peers := []join.Peer{{ID: 7, Key: mesh.KeyHash{1}}}
-	if err := k.Update(func(r *record) { r.Peers = peers }); err != nil {
+	if err := f.Update(func(r *Record) { r.Peers = peers }); err != nil {
 		t.Fatal(err)
 	}
-	had := k.Get()
+	had := f.Get()
 	had.Peers[0].KeyHex = "as it was" // stands for what another goroutine reads
-	if err := k.Update(func(r *record) { r.BootCount++ }); err != nil {
+	if err := f.Update(func(r *Record) { r.BootCount++ }); err != nil {
 		t.Fatal(err)
 	}
 	if had.Peers[0].KeyHex != "as it was" {
 		t.Error("a change wrote into a record that was handed out")
 	}
-	if now := k.Get(); now.BootCount != 1 || now.Peers[0].KeyHex != peers[0].Key.String() {
+	if now := f.Get(); now.BootCount != 1 || now.Peers[0].KeyHex != peers[0].Key.String() {
 		t.Errorf("%+v", now)
 	}
 }
 
 func TestADamagedRecordIsRefused(t *testing.T) {
 	dir := t.TempDir()
-	k := newKeeper(environment.DiskFiles(), dir)
-	if err := k.Open(rand.Reader); err != nil {
+	f := New(environment.DiskFiles(), dir)
+	if err := f.Open(rand.Reader); err != nil {
 		t.Fatal(err)
 	}
-	if err := k.Update(func(r *record) {
+	if err := f.Update(func(r *Record) {
 		r.BootCount, r.Member, r.Domain, r.Peers = 3, true, "company.test", []join.Peer{{ID: 7, Key: mesh.KeyHash{1}, Name: "hq"}}
 	}); err != nil {
 		t.Fatal(err)
 	}
-	whole, err := os.ReadFile(k.name)
+	whole, err := os.ReadFile(f.name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range 8 * len(whole) {
 		b := bytes.Clone(whole)
 		b[i/8] ^= 1 << (i % 8)
-		if err := os.WriteFile(k.name, b, 0o600); err != nil {
+		if err := os.WriteFile(f.name, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := newKeeper(environment.DiskFiles(), dir).Open(rand.Reader); err == nil {
+		if err := New(environment.DiskFiles(), dir).Open(rand.Reader); err == nil {
 			t.Fatalf("with bit %d flipped at the end of %q it is taken", i%8, whole[:i/8+1])
 		}
 	}
 	if err := os.WriteFile(filepath.Join(dir, "node.key"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(k.name); err != nil {
+	if err := os.Remove(f.name); err != nil {
 		t.Fatal(err)
 	}
-	if err := newKeeper(environment.DiskFiles(), dir).Open(rand.Reader); err == nil {
+	if err := New(environment.DiskFiles(), dir).Open(rand.Reader); err == nil {
 		t.Error("a node with a key but without a record takes another id")
 	}
 }

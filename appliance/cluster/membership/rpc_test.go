@@ -1,4 +1,4 @@
-package appliance
+package membership
 
 import (
 	"bytes"
@@ -13,7 +13,7 @@ import (
 // bounded, and what was understood is the same when it is written and read again.
 func FuzzCalls(f *testing.F) {
 	for _, v := range []any{
-		call{Method: callSign, Body: make([]byte, 32), Node: 7},
+		Call{Method: CallSign, Body: make([]byte, 32), Node: 7},
 		reply{Error: "A branch-only office may not decide who leads."},
 		rollback.Status{RolledBack: true, BootCount: 4, LogEnd: 1 << 40, Incarnation: 2},
 	} {
@@ -24,7 +24,7 @@ func FuzzCalls(f *testing.F) {
 		f.Add(b.Bytes())
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		again[call](t, b)
+		again[Call](t, b)
 		again[reply](t, b)
 		again[rollback.Status](t, b)
 	})

@@ -1,4 +1,6 @@
-package appliance
+// Package record reads and writes node.json, which holds what a node must know about itself before it has the
+// company's configuration. Startup, package membership and the offline commands use it.
+package record
 
 import (
 	"crypto/sha256"
@@ -22,7 +24,7 @@ import (
 
 // record is node.json: the few facts about itself that a node keeps beside its
 // key, before and beside the domain state.
-type record struct {
+type Record struct {
 	Version   int         `json:"version"` // format version, currently 1
 	Node      mesh.NodeID `json:"node"`    // this node's ID, chosen at first start
 	BootCount uint64      `json:"boots"`   // number of starts so far
@@ -58,30 +60,33 @@ func checksum(text []byte) string {
 }
 
 // keeper reads and writes the record.
-type keeper struct {
+type File struct {
 	files environment.Files
 	name  string
 
-	start uint64 // the number of this one
+	// NodeID is Record.Node as of Open.
+	NodeID mesh.NodeID
+	// Boot is the number of this start, which CountStart sets.
+	Boot uint64
 
 	mu  sync.Mutex
-	rec record
+	rec Record
 }
 
-func newKeeper(files environment.Files, dir string) *keeper {
-	return &keeper{files: files, name: filepath.Join(dir, "node.json")}
+func New(files environment.Files, dir string) *File {
+	return &File{files: files, name: filepath.Join(dir, "node.json")}
 }
 
 // Open loads the record, or makes one with a random node id. It writes
 // nothing: boot does.
-func (k *keeper) Open(random io.Reader) error {
-	var rec record
-	b, err := k.files.Read(k.name)
+func (f *File) Open(random io.Reader) error {
+	var rec Record
+	b, err := f.files.Read(f.name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		// It is written before the key: a node that has a key had a record.
-		if _, err := k.files.Read(filepath.Join(filepath.Dir(k.name), "node.key")); err == nil {
-			return fmt.Errorf("%s, which identifies this office, is missing: restore it from a backup", k.name)
+		if _, err := f.files.Read(filepath.Join(filepath.Dir(f.name), "node.key")); err == nil {
+			return fmt.Errorf("%s, which identifies this office, is missing: restore it from a backup", f.name)
 		}
 		var id [8]byte
 		for rec.Node == 0 {
@@ -92,63 +97,63 @@ func (k *keeper) Open(random io.Reader) error {
 		}
 		rec.Version = 1
 	case err != nil:
-		return fmt.Errorf("read %s: %w", k.name, err)
+		return fmt.Errorf("read %s: %w", f.name, err)
 	default:
 		text := b[:max(0, len(b)-len(checksum(nil)))]
 		if checksum(text) != string(b[len(text):]) {
-			return fmt.Errorf("%s is damaged: restore it from a backup", k.name)
+			return fmt.Errorf("%s is damaged: restore it from a backup", f.name)
 		}
 		if err := json.Unmarshal(text, &rec); err != nil {
-			return fmt.Errorf("read %s: %w", k.name, err)
+			return fmt.Errorf("read %s: %w", f.name, err)
 		}
 		if rec.Version != 1 {
-			return fmt.Errorf("%s was written by a newer version (format %d): reinstall that version", k.name, rec.Version)
+			return fmt.Errorf("%s was written by a newer version (format %d): reinstall that version", f.name, rec.Version)
 		}
 	}
 	for i := range rec.Peers {
 		p := &rec.Peers[i]
 		if _, err := hex.Decode(p.Key[:], []byte(p.KeyHex)[:min(len(p.KeyHex), 2*len(p.Key))]); err != nil || len(p.KeyHex) != 2*len(p.Key) {
-			return fmt.Errorf("%s is damaged: peer key %q", k.name, p.KeyHex)
+			return fmt.Errorf("%s is damaged: peer key %q", f.name, p.KeyHex)
 		}
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.rec = rec
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.rec, f.NodeID = rec, rec.Node
 	return nil
 }
 
 // CountStart counts this start, durably.
-func (k *keeper) CountStart() error {
-	k.start = k.Get().BootCount + 1
-	return k.Update(func(r *record) { r.BootCount = k.start })
+func (f *File) CountStart() error {
+	f.Boot = f.Get().BootCount + 1
+	return f.Update(func(r *Record) { r.BootCount = f.Boot })
 }
 
 // Get returns the record as it is now; what it refers to does not change.
-func (k *keeper) Get() record {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.rec
+func (f *File) Get() Record {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.rec
 }
 
 // Update alters the record and writes it.
-func (k *keeper) Update(f func(*record)) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.rec.Peers = slices.Clone(k.rec.Peers) // who was given the record before may still read its peers
-	f(&k.rec)
-	k.rec.Peers = slices.Clone(k.rec.Peers) // get has handed the old ones out
-	for i := range k.rec.Peers {
-		k.rec.Peers[i].KeyHex = k.rec.Peers[i].Key.String()
+func (f *File) Update(edit func(*Record)) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.rec.Peers = slices.Clone(f.rec.Peers) // who was given the record before may still read its peers
+	edit(&f.rec)
+	f.rec.Peers = slices.Clone(f.rec.Peers) // edit may have assigned a slice that its caller still uses
+	for i := range f.rec.Peers {
+		f.rec.Peers[i].KeyHex = f.rec.Peers[i].Key.String()
 	}
-	b, err := k.rec.encode()
+	b, err := f.rec.Encode()
 	if err != nil {
-		return fmt.Errorf("write %s: %w", k.name, err)
+		return fmt.Errorf("write %s: %w", f.name, err)
 	}
-	return k.files.Write(k.name, b, 0o600)
+	return f.files.Write(f.name, b, 0o600)
 }
 
 // encode returns the record as node.json has it.
-func (r *record) encode() ([]byte, error) {
+func (r *Record) Encode() ([]byte, error) {
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package appliance
+package membership
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/gossip"
 	"posthouse/transport/link"
@@ -16,9 +17,9 @@ import (
 
 const (
 	serviceGossip = "gossip/1"
-	// detourEvery is how often a node that only others reach is asked for a sign
+	// indirectProbeInterval is how often a node that only others reach is asked for a sign
 	// of life through them; below the minute for which link remembers the way.
-	detourEvery = 30 * time.Second
+	indirectProbeInterval = 30 * time.Second
 	// digestOffline is told while the Internet does not answer this node.
 	digestOffline = "offline"
 )
@@ -42,21 +43,21 @@ func (g gossipNetwork) Accept(ctx context.Context) (gossip.Stream, error) { retu
 
 // buildGossip prepares this node's part of the gossip; heard is called when
 // there is news.
-func (ps *peers) buildGossip(heard func()) (err error) {
-	n := ps.n
-	if ps.gossipDoor, err = n.link.Listen(serviceGossip); err != nil {
+func (ps *Peers) buildGossip(heard func()) (err error) {
+	cl := ps.cl
+	if ps.gossipListener, err = cl.Link.Listen(serviceGossip); err != nil {
 		return err
 	}
-	ps.gossip, err = gossip.New(gossip.Config{Self: n.id, Tags: ps.tags()}, gossip.Deps{
-		Network: gossipNetwork{n.link, ps.gossipDoor}, Log: n.logger("gossip"),
+	ps.gossip, err = gossip.New(gossip.Config{Self: cl.id(), Tags: ps.tags()}, gossip.Deps{
+		Network: gossipNetwork{cl.Link, ps.gossipListener}, Log: cl.logger("gossip"),
 		Events: func(e gossip.Event) {
-			if e.Node == n.id {
+			if e.Node == cl.id() {
 				return
 			}
-			n.rollback.ObserveGossip(e.Node, e.Tags.Boot, e.Tags.Digests[logDigest])
-			heardPublication(n, e)
+			cl.Recovery.ObserveGossip(e.Node, e.Tags.Boot, e.Tags.Digests[logDigest])
+			cl.observePublication(e)
 			if e.Status == gossip.Alive {
-				n.link.Hint(e.Node)
+				cl.Link.Hint(e.Node)
 			}
 			heard()
 		},
@@ -64,44 +65,44 @@ func (ps *peers) buildGossip(heard func()) (err error) {
 	return err
 }
 
-func (ps *peers) tags() gossip.Tags {
-	n := ps.n
-	epoch, published := n.publisher.Standing()
-	digests := map[string]uint64{logDigest: n.journal.Applied(), digestEpoch: epoch, digestNumber: published}
-	if n.sending.Line.IsDown() {
+func (ps *Peers) tags() gossip.Tags {
+	cl := ps.cl
+	epoch, published := cl.Store.Publisher().Standing()
+	digests := map[string]uint64{logDigest: cl.Store.Journal().Applied(), digestEpoch: epoch, digestNumber: published}
+	if cl.d.IsInternetDown() {
 		digests[digestOffline] = 1
 	}
-	return gossip.Tags{Version: n.version, State: *n.peers.Phase.Load(), Boot: n.record.start, Digests: digests}
+	return gossip.Tags{Version: cl.version, State: *cl.Peers.Phase.Load(), Boot: cl.Record.Boot, Digests: digests}
 }
 
 // PublishTags spreads what this node says of itself.
-func (ps *peers) PublishTags() {
+func (ps *Peers) PublishTags() {
 	if ps.gossip == nil {
 		return
 	}
 	if err := ps.gossip.SetTags(ps.tags()); err != nil {
-		ps.n.logger("gossip").Warn("could not publish gossip tags", "err", err)
+		ps.cl.logger("gossip").Warn("could not publish gossip tags", "err", err)
 	}
 }
 
 // leaveGossip tells the others that this node goes on purpose, if it does.
-func (ps *peers) leaveGossip() {
-	n := ps.n
+func (ps *Peers) leaveGossip() {
+	cl := ps.cl
 	if !ps.Leaving.Load() {
 		return
 	}
-	for _, p := range n.link.Peers() {
+	for _, p := range cl.Link.Peers() {
 		if p.Connected {
 			if err := ps.gossip.Leave(); err != nil {
-				n.logger("gossip").Info("peers may not have received the leave message", "err", err)
+				cl.logger("gossip").Info("peers may not have received the leave message", "err", err)
 			}
 			return
 		}
 	}
 }
 
-// heard is what gossip says of each node.
-func (ps *peers) heard() map[mesh.NodeID]gossip.Member {
+// gossipMembers is what gossip says of each node.
+func (ps *Peers) gossipMembers() map[mesh.NodeID]gossip.Member {
 	out := map[mesh.NodeID]gossip.Member{}
 	for _, m := range ps.gossip.Members() {
 		out[m.Node] = m
@@ -109,31 +110,29 @@ func (ps *peers) heard() map[mesh.NodeID]gossip.Member {
 	return out
 }
 
-// detours asks for a sign of life, through others, of each node whose own line
+// probeIndirectRoutes asks for a sign of life, through others, of each node whose own line
 // is cut though gossip says that it lives: the answer proves a way, and shows it.
-func (ps *peers) detours(ctx context.Context, news <-chan struct{}) error {
-	n := ps.n
+func (ps *Peers) probeIndirectRoutes(ctx context.Context, news *task.Signal) error {
+	cl := ps.cl
 	for {
 		var timer <-chan time.Time
 		var asks sync.WaitGroup
-		said := ps.heard()
-		for _, p := range n.link.Peers() {
+		said := ps.gossipMembers()
+		for _, p := range cl.Link.Peers() {
 			if p.Connected || said[p.ID].Status != gossip.Alive {
 				continue
 			}
-			timer = time.After(detourEvery)
+			timer = time.After(indirectProbeInterval)
 			asks.Go(func() {
-				if _, err := n.ask(ctx, p.ID, call{Method: callHello}); err == nil && p.Via == 0 {
-					n.queue.PeerUp(p.ID)
-					n.relay.PeerUp(p.ID)
-					n.space.Notices.PeerUp(p.ID)
+				if _, err := cl.Ask(ctx, p.ID, Call{Method: callHello}); err == nil && p.Via == 0 {
+					cl.d.OnIndirectRoute(p.ID)
 					ps.RefreshView()
 				}
 			})
 		}
 		asks.Wait()
 		select {
-		case <-news:
+		case <-news.C():
 		case <-timer:
 		case <-ctx.Done():
 			return nil

@@ -1,4 +1,4 @@
-package appliance
+package membership
 
 import (
 	"context"
@@ -19,9 +19,9 @@ import (
 // condition mesh.behind says what to type, and Join then asks a candidate that this
 // office knows for the list of members.
 
-// refusalCounts is how long a refused key counts for the condition: a master that is
+// refusalLifetime is how long a refused key counts for the condition: a master that is
 // refused tries again at least every minute.
-const refusalCounts = 3 * time.Minute
+const refusalLifetime = 3 * time.Minute
 
 // refusal is a key that the link refused, since this node did not know it.
 type refusal struct {
@@ -30,23 +30,23 @@ type refusal struct {
 }
 
 // keyRefused hears from the link that it refused a key which it does not know.
-func (ms *members) keyRefused(key mesh.KeyHash) {
+func (ms *Members) keyRefused(key mesh.KeyHash) {
 	if !ms.knowsKey(key) {
-		ms.refused.Store(&refusal{key, time.Now()})
+		ms.lastRefusal.Store(&refusal{key, time.Now()})
 	}
 }
 
 // knowsKey reports whether a key belongs to a member, or did.
-func (ms *members) knowsKey(key mesh.KeyHash) bool {
-	return slices.ContainsFunc(ms.n.state.Nodes(), func(x *domain.Node) bool {
+func (ms *Members) knowsKey(key mesh.KeyHash) bool {
+	return slices.ContainsFunc(ms.cl.state.Nodes(), func(x *domain.Node) bool {
 		return x.Key == key || slices.Contains(x.RevokedKeys, key)
 	})
 }
 
 // Behind returns the condition of an office that has no master and refuses a node
 // that may be it; false when there is no such node, or no candidate to ask.
-func (ms *members) Behind(asOf time.Time) (alerts.Condition, bool) {
-	if r := ms.refused.Load(); r == nil || time.Since(r.at) > refusalCounts || ms.knowsKey(r.key) {
+func (ms *Members) Behind(asOf time.Time) (alerts.Condition, bool) {
+	if r := ms.lastRefusal.Load(); r == nil || time.Since(r.at) > refusalLifetime || ms.knowsKey(r.key) {
 		return alerts.Condition{}, false // a new office may call before the master's change tells of it
 	}
 	host, ok := ms.candidateHost()
@@ -61,27 +61,25 @@ func (ms *members) Behind(asOf time.Time) (alerts.Condition, bool) {
 }
 
 // candidateHost names the host of a candidate that can be reached and is known here.
-func (ms *members) candidateHost() (string, bool) {
-	for _, p := range ms.n.link.Peers() {
-		if x, ok := ms.n.state.Node(p.ID); ok && p.Connected && x.Candidate() {
+func (ms *Members) candidateHost() (string, bool) {
+	for _, p := range ms.cl.Link.Peers() {
+		if x, ok := ms.cl.state.Node(p.ID); ok && p.Connected && x.Candidate() {
 			return x.Host, true
 		}
 	}
 	return "", false
 }
 
-// joinAgain does Join at a member: it learns from a candidate who belongs to the
+// refreshMembers does Join at a member: it learns from a candidate who belongs to the
 // mesh now, and returns when this node's copy of the domain state is current. Its
 // id, key and store stay.
-func (ms *members) joinAgain(ctx context.Context, in join.Intent) error {
-	n := ms.n
-	ms.mu.Lock()
-	ms.progress = nil // of the first join
-	ms.mu.Unlock()
-	j := ms.joiner(in.BranchOnly)
-	j.OnProgress = ms.joinLine
+func (ms *Members) refreshMembers(ctx context.Context, in join.Intent) error {
+	cl := ms.cl
+	ms.ClearProgress()
+	j := ms.NewJoiner(join.Intent{BranchOnly: in.BranchOnly})
+	j.OnProgress = ms.ReportProgress
 	j.IsKnownKey = func(key mesh.KeyHash) bool {
-		x, ok := n.state.NodeByKey(key)
+		x, ok := cl.state.NodeByKey(key)
 		return ok && x.Candidate()
 	}
 	a, err := j.Try(ctx, join.Intent{Target: in.Target, VerificationCode: in.VerificationCode})
@@ -91,29 +89,29 @@ func (ms *members) joinAgain(ctx context.Context, in join.Intent) error {
 	if err != nil {
 		return err
 	}
-	ms.told.Store(&a.Peers)
-	poke(n.peers.Changed)
+	ms.fetched.Store(&a.Peers)
+	cl.Peers.notifyChanged()
 	current := make(chan struct{})
-	n.life.Running.Go("join", func(ctx context.Context) error {
-		for n.elections.WaitUntilCaughtUp(ctx) != nil {
+	cl.Lifecycle.Running.Go("join", func(ctx context.Context) error {
+		for cl.Elections.WaitUntilCaughtUp(ctx) != nil {
 			select {
 			case <-time.After(time.Second):
 			case <-ctx.Done():
 				return nil
 			}
 		}
-		ms.told.CompareAndSwap(&a.Peers, nil) // the domain state has them now
+		ms.fetched.CompareAndSwap(&a.Peers, nil) // the domain state has them now
 		for _, p := range a.Peers {
-			n.alerts.Clear(alerts.MasterRejected, p.Name)
+			cl.Alerts.Clear(alerts.MasterRejected, p.Name)
 		}
-		n.life.Changes.Send()
+		cl.Lifecycle.Changes.Send()
 		close(current)
 		return nil
 	})
 	select {
 	case <-current:
 		return nil
-	case <-time.After(joinAgainLimit):
+	case <-time.After(refreshLimit):
 		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "join.no-master",
 			Text:     "This office now has the current list of offices and is waiting for the master.",
 			NextStep: "No action is needed. This office will catch up as soon as the master is reachable."}
@@ -122,13 +120,13 @@ func (ms *members) joinAgain(ctx context.Context, in join.Intent) error {
 	}
 }
 
-// joinAgainLimit is how long a person waits for the master's changes.
-const joinAgainLimit = 30 * time.Second
+// refreshLimit is how long a person waits for the master's changes.
+const refreshLimit = 30 * time.Second
 
-// toldMembers are the members that a candidate has named, until the domain state
+// fetchedMembers are the members that a candidate has named, until the domain state
 // here is current.
-func (ms *members) toldMembers() []join.Peer {
-	if p := ms.told.Load(); p != nil {
+func (ms *Members) fetchedMembers() []join.Peer {
+	if p := ms.fetched.Load(); p != nil {
 		return *p
 	}
 	return nil

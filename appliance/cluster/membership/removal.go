@@ -1,4 +1,4 @@
-package appliance
+package membership
 
 import (
 	"context"
@@ -16,26 +16,26 @@ const leaveLimit = 20 * time.Second
 
 // RemoveNode waits for a node that hosts no mailboxes to hand off its remaining data, and then
 // removes the node from the mesh. It implements api.RemoveNode.
-func (ms *members) RemoveNode(ctx context.Context, name string) error {
-	n := ms.n
-	if err := n.mayAdminister(); err != nil {
+func (ms *Members) RemoveNode(ctx context.Context, name string) error {
+	cl := ms.cl
+	if err := cl.CheckCanAdminister(); err != nil {
 		return err
 	}
-	x, err := n.company().NodeByName(name)
+	x, err := cl.Company.NodeByName(name)
 	if err != nil {
 		return err
 	}
-	if x.ID == n.id {
-		for _, other := range n.state.Members() {
-			if other.ID == n.id || !other.Candidate() || !n.peers.IsReachable(other.ID) {
+	if x.ID == cl.id() {
+		for _, other := range cl.state.Members() {
+			if other.ID == cl.id() || !other.Candidate() || !cl.Peers.IsReachable(other.ID) {
 				continue
 			}
-			err := api.RemoveNode.Do(ctx, n.at(ctx, other), name)
+			err := api.RemoveNode.Do(ctx, cl.Offices.APIClient(ctx, other), name)
 			if _, refused := errors.AsType[*apitypes.Error](err); refused {
 				return err
 			}
 			// The line is cut before the answer comes.
-			for end := time.After(companyLimit); err != nil && !n.peers.IsRevoked(); {
+			for end := time.After(api.OfficeTimeout); err != nil && !cl.Peers.IsRevoked(); {
 				select {
 				case <-time.After(50 * time.Millisecond):
 				case <-end:
@@ -46,12 +46,12 @@ func (ms *members) RemoveNode(ctx context.Context, name string) error {
 		}
 		return apitypes.Errorf(apitypes.Unavailable, "node.alone", "No other master candidate is reachable.")
 	}
-	if !n.peers.IsReachable(x.ID) {
+	if !cl.Peers.IsReachable(x.ID) {
 		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "node.away",
 			Text:     x.Name + " is unreachable and may still have queued mail, which must be delivered before you continue.",
 			NextStep: "If the office is permanently lost, revoke its access: posthouse node revoke " + x.Name + "."}
 	}
-	if left, err := api.Quarantine.Call(ctx, n.at(ctx, x)); err != nil {
+	if left, err := api.Quarantine.Call(ctx, cl.Offices.APIClient(ctx, x)); err != nil {
 		return err
 	} else if len(left) > 0 {
 		return &apitypes.Error{Kind: apitypes.Conflict, Code: "node.quarantine",
@@ -60,7 +60,7 @@ func (ms *members) RemoveNode(ctx context.Context, name string) error {
 				"--all --at %s.", x.Name)}
 	}
 	var who []string
-	for _, u := range n.state.Users() {
+	for _, u := range cl.state.Users() {
 		if u.Home == x.ID {
 			who = append(who, u.Address)
 		}
@@ -71,22 +71,22 @@ func (ms *members) RemoveNode(ctx context.Context, name string) error {
 				apitypes.FormatList(who)),
 			NextStep: "Move the mailboxes first: posthouse node leave " + x.Name + " --move-to OFFICE."}
 	}
-	if err := n.mailboxes.Moves.CollectDeleted(ctx, x); err != nil {
+	if err := cl.d.Moves.CollectDeleted(ctx, x); err != nil {
 		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, leaveLimit)
 	defer cancel()
 	for still := ""; ; {
-		what, err := ms.mayLeave(limited, x)
+		what, err := ms.removalBlocker(limited, x)
 		if err == nil && what == "" {
 			if err := ms.withdraw(ctx, x); err != nil {
 				return err
 			}
 			// Rehome assigns the deleted users to this office, which now has copies of their mailboxes.
-			if _, err := n.propose(ctx, &domain.RevokeNode{Node: x.ID, Left: true, Rehome: n.id}); err != nil {
+			if _, err := cl.Propose(ctx, &domain.RevokeNode{Node: x.ID, Left: true, Rehome: cl.id()}); err != nil {
 				return err
 			}
-			n.mailboxes.Moves.AdoptDeleted(ctx)
+			cl.d.Moves.AdoptDeleted(ctx)
 			return nil
 		}
 		if err == nil {
@@ -97,8 +97,8 @@ func (ms *members) RemoveNode(ctx context.Context, name string) error {
 		select {
 		case <-time.After(200 * time.Millisecond):
 		case <-limited.Done():
-			if _, err := n.ask(ctx, x.ID, call{Method: callLeave}); err != nil {
-				n.log.Warn("could not cancel the removal of an office; it rejects mail for one minute", "peer", x.Name, "err", err)
+			if _, err := cl.Ask(ctx, x.ID, Call{Method: callLeave}); err != nil {
+				cl.Log.Warn("could not cancel the removal of an office; it rejects mail for one minute", "peer", x.Name, "err", err)
 			}
 			return &apitypes.Error{Kind: apitypes.Unavailable, Code: "node.queue", Text: x.Name + " cannot be removed yet: " + still + ".",
 				NextStep: "Try again when the office has handed off its remaining data; see posthouse queue list."}
@@ -106,24 +106,24 @@ func (ms *members) RemoveNode(ctx context.Context, name string) error {
 	}
 }
 
-// mayLeave asks a node, then all others that can be reached, what it still has that
+// removalBlocker asks a node, then all others that can be reached, what it still has that
 // would be lost if it left.
-func (ms *members) mayLeave(ctx context.Context, x *domain.Node) (string, error) {
-	n := ms.n
-	c := call{Method: callLeave, Node: x.ID}
-	if what, err := n.ask(ctx, x.ID, c); err != nil || len(what) > 0 {
+func (ms *Members) removalBlocker(ctx context.Context, x *domain.Node) (string, error) {
+	cl := ms.cl
+	c := Call{Method: callLeave, Node: x.ID}
+	if what, err := cl.Ask(ctx, x.ID, c); err != nil || len(what) > 0 {
 		return string(what), err
 	}
-	for _, other := range n.state.Members() {
-		if other.ID == x.ID || !n.peers.IsReachable(other.ID) {
+	for _, other := range cl.state.Members() {
+		if other.ID == x.ID || !cl.Peers.IsReachable(other.ID) {
 			continue
 		}
 		what, err := "", error(nil)
-		if other.ID == n.id {
-			what, err = n.parts.leaving(ctx, x.ID)
+		if other.ID == cl.id() {
+			what, err = cl.d.RemovalBlocker(ctx, x.ID)
 		} else {
 			var b []byte
-			b, err = n.ask(ctx, other.ID, c)
+			b, err = cl.Ask(ctx, other.ID, c)
 			what = string(b)
 		}
 		if err != nil || what != "" {

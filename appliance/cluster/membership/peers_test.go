@@ -1,10 +1,12 @@
-package appliance
+package membership
 
 import (
 	"slices"
 	"testing"
 
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/mesh/domain"
 )
 
@@ -31,8 +33,8 @@ func TestANodeTellsItsHostNameBesideWhereOthersSawIt(t *testing.T) {
 		if len(problems) > 0 {
 			t.Fatal(tc.name, problems)
 		}
-		ms := &members{n: &Node{cfg: cfg}}
-		if got := ms.toldAddresses(tc.have); !slices.Equal(got, tc.want) {
+		ms := New(part.Host{Config: cfg, Company: parttest.NewOffice(t).Host().Company}, nil, "test").Members
+		if got := ms.advertisedAddresses(tc.have); !slices.Equal(got, tc.want) {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}
@@ -44,7 +46,7 @@ func TestANodeOfTheFirstReleaseIsDialledByItsHostNameToo(t *testing.T) {
 		{[]string{"192.0.2.1:4000"}, []string{"192.0.2.1:4000", "hq.company.test:44337"}},
 		{[]string{"vpn.company.test:4000"}, []string{"vpn.company.test:4000"}},
 	} {
-		if got := dialled(&domain.Node{Host: "hq.company.test", Addresses: tc.have}); !slices.Equal(got, tc.want) {
+		if got := dialAddresses(&domain.Node{Host: "hq.company.test", Addresses: tc.have}); !slices.Equal(got, tc.want) {
 			t.Errorf("%q: %q, want %q", tc.have, got, tc.want)
 		}
 	}

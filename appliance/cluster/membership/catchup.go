@@ -1,4 +1,4 @@
-package appliance
+package membership
 
 import (
 	"context"
@@ -32,11 +32,11 @@ const (
 	catchUpPoll = 50 * time.Millisecond
 )
 
-// catchUp holds back sign-ins and web requests after a start, because users may have been disabled,
+// CatchUp holds back sign-ins and web requests after a start, because users may have been disabled,
 // changed their passwords or signed out while this office was off. Incoming mail waits only if it
 // may be forwarded out of the company; see waitBeforeForwarding.
-type catchUp struct {
-	n       *Node
+type CatchUp struct {
+	cl      *Cluster
 	pending atomic.Bool   // set before the stored domain state is loaded
 	done    chan struct{} // closed when run returns
 
@@ -45,38 +45,34 @@ type catchUp struct {
 	nextConfirm time.Time     // guarded by that token
 }
 
-func newCatchUp(n *Node) *catchUp {
-	return &catchUp{n: n, done: make(chan struct{}), confirming: make(chan struct{}, 1)}
-}
-
 // start begins to hold back requests. It is called once, before a member loads its domain state.
-func (c *catchUp) start(g *lifecycle.Group) {
+func (c *CatchUp) start(g *lifecycle.Group) {
 	c.pending.Store(true)
 	g.Go("catch-up", c.run)
 }
 
 // run returns when this office has caught up, is isolated, or has waited for the longest time allowed.
-func (c *catchUp) run(ctx context.Context) error {
+func (c *CatchUp) run(ctx context.Context) error {
 	defer close(c.done)
-	n, startedAt := c.n, c.n.now()
+	cl, startedAt := c.cl, c.cl.Now()
 	select {
-	case <-n.elections.restored:
+	case <-cl.Elections.restored:
 	case <-ctx.Done():
 		return nil
 	}
-	if self, ok := n.state.Node(n.id); len(n.state.Members()) < 2 || ok && !self.Member() {
+	if self, ok := cl.state.Node(cl.id()); len(cl.state.Members()) < 2 || ok && !self.Member() {
 		return nil
 	}
-	if !c.waitUntil(ctx, isolationLimit, n.link.Connected) {
-		n.log.Warn("no other office is reachable; using the users and passwords last known here")
+	if !c.waitUntil(ctx, isolationLimit, cl.Link.Connected) {
+		cl.Log.Warn("no other office is reachable; using the users and passwords last known here")
 		return nil
 	}
 	if err := c.waitForLineageAndState(ctx); err != nil {
-		n.log.Warn("could not catch up with the master; using the users and passwords last known here", "err", err)
+		cl.Log.Warn("could not catch up with the master; using the users and passwords last known here", "err", err)
 	}
 	c.waitUntil(ctx, signOutsLimit, func() bool {
-		return !slices.ContainsFunc(n.state.Members(), func(x *domain.Node) bool {
-			return x.ID != n.id && n.peers.IsReachable(x.ID) && n.publisher.AsOf(x.ID).Before(startedAt)
+		return !slices.ContainsFunc(cl.state.Members(), func(x *domain.Node) bool {
+			return x.ID != cl.id() && cl.Peers.IsReachable(x.ID) && cl.Store.Publisher().AsOf(x.ID).Before(startedAt)
 		})
 	})
 	return nil
@@ -85,13 +81,13 @@ func (c *catchUp) run(ctx context.Context) error {
 // waitForLineageAndState is waitForState at a start. An office that had the only vote is its own master again, also
 // if another has been promoted meanwhile and has taken over its users. So it first waits until the candidates
 // that it reaches follow the same lineage.
-func (c *catchUp) waitForLineageAndState(ctx context.Context) error {
+func (c *CatchUp) waitForLineageAndState(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
 	defer cancel()
-	n, e := c.n, c.n.elections.Election()
+	cl, e := c.cl, c.cl.Elections.Election()
 	if e != nil && !c.waitUntil(ctx, catchUpLimit, func() bool {
-		return !slices.ContainsFunc(n.state.Members(), func(x *domain.Node) bool {
-			return x.ID != n.id && x.Candidate() && n.peers.IsReachable(x.ID) && e.FollowsOtherLineage(ctx, x.ID)
+		return !slices.ContainsFunc(cl.state.Members(), func(x *domain.Node) bool {
+			return x.ID != cl.id() && x.Candidate() && cl.Peers.IsReachable(x.ID) && e.FollowsOtherLineage(ctx, x.ID)
 		})
 	}) {
 		return errors.New("this office or another was promoted manually, and they do not agree yet")
@@ -100,12 +96,12 @@ func (c *catchUp) waitForLineageAndState(ctx context.Context) error {
 }
 
 // waitForState blocks until the domain state is current, for at most catchUpLimit.
-func (c *catchUp) waitForState(ctx context.Context) error {
+func (c *CatchUp) waitForState(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
 	defer cancel()
 	for {
-		err := c.n.elections.WaitUntilCaughtUp(ctx) // gives up sooner than catchUpLimit
-		if err == nil || c.n.elections.DataError() != nil {
+		err := c.cl.Elections.WaitUntilCaughtUp(ctx) // gives up sooner than catchUpLimit
+		if err == nil || c.cl.Elections.DataError() != nil {
 			return err
 		}
 		select {
@@ -117,7 +113,7 @@ func (c *catchUp) waitForState(ctx context.Context) error {
 }
 
 // waitUntil reports whether the condition became true within the limit.
-func (c *catchUp) waitUntil(ctx context.Context, limit time.Duration, condition func() bool) bool {
+func (c *CatchUp) waitUntil(ctx context.Context, limit time.Duration, condition func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for !condition() {
@@ -131,7 +127,7 @@ func (c *catchUp) waitUntil(ctx context.Context, limit time.Duration, condition 
 }
 
 // Wait blocks until credentials may be checked. Its only error is that of ctx.
-func (c *catchUp) Wait(ctx context.Context) error {
+func (c *CatchUp) Wait(ctx context.Context) error {
 	if !c.pending.Load() {
 		return nil
 	}
@@ -147,7 +143,7 @@ func (c *catchUp) Wait(ctx context.Context) error {
 // sooner than the changes that this office has missed, such as an offboarding, and a message that has
 // left the company cannot be taken back. An isolated office does not wait, and one without a master
 // gives up after catchUpLimit. Its only error is that of ctx.
-func (c *catchUp) WaitBeforeForwarding(ctx context.Context) error {
+func (c *CatchUp) WaitBeforeForwarding(ctx context.Context) error {
 	if err := c.Wait(ctx); err != nil {
 		return err
 	}
@@ -157,7 +153,7 @@ func (c *catchUp) WaitBeforeForwarding(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if c.n.link.IsIsolated() || c.n.link.Connected() && !c.reconnected.Swap(false) && time.Now().Before(c.nextConfirm) {
+	if c.cl.Link.IsIsolated() || c.cl.Link.Connected() && !c.reconnected.Swap(false) && time.Now().Before(c.nextConfirm) {
 		return nil
 	}
 	switch err := c.waitForState(ctx); {
@@ -165,7 +161,7 @@ func (c *catchUp) WaitBeforeForwarding(ctx context.Context) error {
 		c.nextConfirm = time.Time{}
 		return context.Cause(ctx)
 	case err != nil:
-		c.n.log.Warn("could not catch up with the master; forwarding mail as last known here", "err", err)
+		c.cl.Log.Warn("could not catch up with the master; forwarding mail as last known here", "err", err)
 		c.nextConfirm = time.Now().Add(unconfirmedFor)
 	default:
 		c.nextConfirm = time.Now().Add(confirmedFor)
@@ -174,7 +170,7 @@ func (c *catchUp) WaitBeforeForwarding(ctx context.Context) error {
 }
 
 // Hold delays the requests to h, except for those of monitoring systems.
-func (c *catchUp) Hold(h http.Handler) http.Handler {
+func (c *CatchUp) Hold(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if path := r.URL.Path; path != "/livez" && path != "/readyz" && path != "/metrics" {
 			if err := c.Wait(r.Context()); err != nil {
@@ -187,7 +183,7 @@ func (c *catchUp) Hold(h http.Handler) http.Handler {
 }
 
 // HoldAll applies hold to each of the handlers, in place.
-func (c *catchUp) HoldAll(handlers map[string]http.Handler) map[string]http.Handler {
+func (c *CatchUp) HoldAll(handlers map[string]http.Handler) map[string]http.Handler {
 	for pattern, h := range handlers {
 		handlers[pattern] = c.Hold(h)
 	}

@@ -1,4 +1,4 @@
-package appliance
+package membership
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/cluster/rollback"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/monitor/alerts"
@@ -40,70 +41,65 @@ const (
 	// before it opens its doors: three round trips of a slow line. It does not
 	// wait for the mesh: alone it opens them after that.
 	checkWait = 500 * time.Millisecond
-	// checkAgain is how often a peer that is behind is asked again.
-	checkAgain = 3 * time.Second
-	logDigest  = "log"
+	// recheckInterval is how often a peer that is behind is asked again.
+	recheckInterval = 3 * time.Second
+	logDigest       = "log"
 )
 
 // open reads how far the others were.
-func (r *recovery) open() {
-	n := r.n
-	r.History = rollback.New(n.record.Get().PeerPositions, rollback.Deps{
+func (r *Recovery) open() {
+	cl := r.cl
+	r.History = rollback.New(cl.Record.Get().PeerPositions, rollback.Deps{
 		Incarnation: r.incarnation,
 		SavePositions: func(seen map[mesh.NodeID]rollback.Position) error {
-			return n.record.Update(func(r *record) { r.PeerPositions = seen })
+			return cl.Record.Update(func(r *record.Record) { r.PeerPositions = seen })
 		},
 		Peers: func() (ids []mesh.NodeID) {
-			for _, m := range n.peers.View.Load().Members {
-				if m.ID != n.id && m.State == mesh.Serving {
+			for _, m := range cl.Peers.View.Load().Members {
+				if m.ID != cl.id() && m.State == mesh.Serving {
 					ids = append(ids, m.ID)
 				}
 			}
 			return ids
 		},
-		QueryStatus: r.askStanding, LogEnd: n.journal.Applied, PublishLogEnd: n.peers.PublishTags, OnRollback: n.life.Changes.Send,
-		NodeName: n.nodeName,
-		Logger:   n.logger("mesh"),
+		QueryStatus: r.queryStatus, LogEnd: cl.Store.Journal().Applied, PublishLogEnd: cl.Peers.PublishTags,
+		OnRollback: cl.Lifecycle.Changes.Send,
+		NodeName:   cl.state.NodeName,
+		Logger:     cl.logger("mesh"),
 	})
 }
 
-func (r *recovery) incarnation(id mesh.NodeID) uint64 {
-	if x, ok := r.n.state.Node(id); ok {
+func (r *Recovery) incarnation(id mesh.NodeID) uint64 {
+	if x, ok := r.cl.state.Node(id); ok {
 		return x.Incarnation
 	}
 	return 0
 }
 
-// recovery knows which peers run on an older copy of their disk, and what to do when
+// Recovery knows which peers run on an older copy of their disk, and what to do when
 // they say so of this node.
-type recovery struct {
+type Recovery struct {
 	*rollback.History // once the link is built
-	n                 *Node
+	cl                *Cluster
 	// checked is closed when a peer has said that this node may serve.
 	checked    chan struct{}
 	setChecked func() // closes it
 
 	mu sync.Mutex
-	// reconciling: this node was found to be rolled back, and is not taken in yet.
-	reconciling bool
-	cutSessions func() // of IMAP, whose mailboxes are others now; nil until the doors are open
+	// isRecovering: this node was found to be rolled back, and is not taken in yet.
+	isRecovering bool
+	cutSessions  func() // of IMAP, whose mailboxes are others now; nil until the doors are open
 	// acknowledgedDamage is the damage to the election files that an administrator has seen.
 	acknowledgedDamage string
 }
 
-func newRecovery(n *Node) *recovery {
-	r := &recovery{n: n, checked: make(chan struct{})}
-	r.setChecked = sync.OnceFunc(func() { close(r.checked) })
-	return r
-}
-
 // SetCut names what cuts the IMAP sessions of all people who live here.
-func (r *recovery) SetCut(f func()) { r.mu.Lock(); r.cutSessions = f; r.mu.Unlock() }
+func (r *Recovery) SetCut(f func()) { r.mu.Lock(); r.cutSessions = f; r.mu.Unlock() }
 
-// askPeers asks each peer that comes up how this node stands with it. A peer that has
+// checkWithPeers asks each peer that comes up how this node stands with it. A peer that has
 // not heard of this node's incarnation speaks of the one before: it may run on an
 // older copy of its disk itself. It is asked again until it has caught up.
-func (r *recovery) askPeers(ctx context.Context, up <-chan mesh.NodeID) error {
+func (r *Recovery) checkWithPeers(ctx context.Context, up <-chan mesh.NodeID) error {
 	g := lifecycle.NewGroup(func(error) {})
 	defer g.Stop()
 	for {
@@ -115,19 +111,19 @@ func (r *recovery) askPeers(ctx context.Context, up <-chan mesh.NodeID) error {
 		}
 		g.Go("standing", func(ctx context.Context) error {
 			for {
-				a, err := r.askStanding(ctx, id, 0)
+				a, err := r.queryStatus(ctx, id, 0)
 				switch {
 				case err != nil:
 					return nil
 				case !a.RolledBack:
 					r.setChecked()
 					return nil
-				case a.Incarnation >= r.incarnation(r.n.id):
-					r.reconcile(ctx, id, a)
+				case a.Incarnation >= r.incarnation(r.cl.id()):
+					r.recoverFromRollback(ctx, id, a)
 					return nil
 				}
 				select {
-				case <-time.After(checkAgain):
+				case <-time.After(recheckInterval):
 				case <-ctx.Done():
 					return nil
 				}
@@ -136,9 +132,9 @@ func (r *recovery) askPeers(ctx context.Context, up <-chan mesh.NodeID) error {
 	}
 }
 
-// askStanding asks a node how another one stands with it; 0: this one.
-func (r *recovery) askStanding(ctx context.Context, id, about mesh.NodeID) (a rollback.Status, err error) {
-	b, err := r.n.ask(ctx, id, call{Method: callStanding, Node: about})
+// queryStatus asks a node how another one stands with it; 0: this one.
+func (r *Recovery) queryStatus(ctx context.Context, id, about mesh.NodeID) (a rollback.Status, err error) {
+	b, err := r.cl.Ask(ctx, id, Call{Method: callStanding, Node: about})
 	if err != nil {
 		return a, err
 	}
@@ -147,8 +143,8 @@ func (r *recovery) askStanding(ctx context.Context, id, about mesh.NodeID) (a ro
 
 // WaitChecked gives the peers a moment to say that this node was rolled back,
 // before it serves.
-func (r *recovery) WaitChecked(ctx context.Context) {
-	if len(r.n.state.Members()) < 2 {
+func (r *Recovery) WaitChecked(ctx context.Context) {
+	if len(r.cl.state.Members()) < 2 {
 		return
 	}
 	timer := time.NewTimer(checkWait)
@@ -157,7 +153,7 @@ func (r *recovery) WaitChecked(ctx context.Context) {
 	case <-r.checked:
 	case <-timer.C:
 		r.mu.Lock()
-		busy := r.reconciling
+		busy := r.isRecovering
 		r.mu.Unlock()
 		if busy { // a peer has spoken: it takes a sync or two
 			select {
@@ -171,33 +167,33 @@ func (r *recovery) WaitChecked(ctx context.Context) {
 
 var errRolledBack = errors.New("this office is running on an older copy of its disk")
 
-// reconcile brings a rolled-back node into a state in which it may serve, and
+// recoverFromRollback brings a rolled-back node into a state in which it may serve, and
 // stays with it until the peer that said so trusts it again.
-func (r *recovery) reconcile(ctx context.Context, peer mesh.NodeID, a rollback.Status) {
-	n := r.n
+func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a rollback.Status) {
+	cl := r.cl
 	r.mu.Lock()
-	first := !r.reconciling
-	r.reconciling = true
+	first := !r.isRecovering
+	r.isRecovering = true
 	r.mu.Unlock()
 	if !first {
 		return
 	}
-	log := n.logger("mesh")
-	if err := n.queueAdmin.HoldOutbound(ctx); err != nil {
+	log := cl.logger("mesh")
+	if err := cl.d.HoldOutbound(ctx); err != nil {
 		log.Warn("could not put outgoing mail on hold; some may be sent twice", "err", err)
 	}
-	if !n.mailboxes.Moves.IsRestoredOffice() { // a restore has its own notice
-		log.Error("this node is running on an older copy of its disk", "by", n.nodeName(peer), "boots", n.record.Get().BootCount,
-			"seen_boots", a.BootCount, "log", n.journal.Applied(), "seen_log", a.LogEnd)
+	if !cl.d.Moves.IsRestoredOffice() { // a restore has its own notice
+		log.Error("this node is running on an older copy of its disk", "by", cl.state.NodeName(peer), "boots", cl.Record.Get().BootCount,
+			"seen_boots", a.BootCount, "log", cl.Store.Journal().Applied(), "seen_log", a.LogEnd)
 		r.alertRollback()
 	}
-	err := n.store.RenewAt(ctx, uint32(a.Incarnation)+1)
+	err := cl.Store.Mail().RenewAt(ctx, uint32(a.Incarnation)+1)
 	if err == nil {
-		err = n.rows.Renew(ctx)
+		err = cl.Store.Rows().Renew(ctx)
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			n.life.Running.Fail(fmt.Errorf("renew the mailboxes after a rollback: %w", err))
+			cl.Lifecycle.Running.Fail(fmt.Errorf("renew the mailboxes after a rollback: %w", err))
 		}
 		return
 	}
@@ -207,8 +203,8 @@ func (r *recovery) reconcile(ctx context.Context, peer mesh.NodeID, a rollback.S
 	if cut != nil {
 		cut()
 	}
-	n.peers.PublishTags() // the rows' epoch
-	err = r.fetchAnew(ctx)
+	cl.Peers.PublishTags() // the rows' epoch
+	err = r.refetchState(ctx)
 	if err != nil {
 		log.Warn("could not fetch the domain state again", "err", err)
 	}
@@ -217,11 +213,11 @@ func (r *recovery) reconcile(ctx context.Context, peer mesh.NodeID, a rollback.S
 	for ctx.Err() == nil {
 		var err error
 		if fetched { // in a log of its own alone it would prove nothing
-			_, err = n.proposeAs(ctx, "posthouse on "+n.cfg.Name, &domain.RenewNode{Node: n.id, Incarnation: a.Incarnation + 1})
+			_, err = cl.ProposeAs(ctx, "posthouse on "+cl.Config.Name, &domain.RenewNode{Node: cl.id(), Incarnation: a.Incarnation + 1})
 		}
 		if err == nil {
 			var now rollback.Status
-			if now, err = r.askStanding(ctx, peer, 0); err == nil {
+			if now, err = r.queryStatus(ctx, peer, 0); err == nil {
 				a = now
 			}
 		}
@@ -229,7 +225,7 @@ func (r *recovery) reconcile(ctx context.Context, peer mesh.NodeID, a rollback.S
 			break
 		}
 		if err == nil && !fetched {
-			fetched = r.fetchAnew(ctx) == nil
+			fetched = r.refetchState(ctx) == nil
 		}
 		select {
 		case <-time.After(3 * time.Second):
@@ -238,33 +234,33 @@ func (r *recovery) reconcile(ctx context.Context, peer mesh.NodeID, a rollback.S
 		}
 	}
 	// Raise the boot counter above every value that a peer has recorded.
-	if err := n.record.Update(func(r *record) { r.BootCount = max(r.BootCount, a.BootCount) }); err != nil {
+	if err := cl.Record.Update(func(r *record.Record) { r.BootCount = max(r.BootCount, a.BootCount) }); err != nil {
 		log.Warn("could not update the boot counter", "err", err)
 	}
-	if err := n.mailboxes.Moves.MarkReadmitted(); err != nil {
+	if err := cl.d.Moves.MarkReadmitted(); err != nil {
 		log.Warn("could not record the readmission", "err", err)
 	}
 	log.Warn("this node was readmitted after a rollback", "incarnation", a.Incarnation)
 	r.mu.Lock()
-	r.reconciling = false
+	r.isRecovering = false
 	r.mu.Unlock()
 }
 
 // alertRollback sets the alert, which mentions held mail only if there is any.
-func (r *recovery) alertRollback() {
+func (r *Recovery) alertRollback() {
 	c := alerts.Condition{Name: alerts.RolledBack, Severity: alerts.SeverityCritical,
 		Text: "This office is running on an older copy of " +
 			"its disk. Mail clients will download their mailboxes again. Data stored at this office after the copy was made is lost."}
-	if queues, err := r.n.queue.List(); err != nil || slices.ContainsFunc(queues, func(q queue.DestRow) bool { return q.Held > 0 }) {
+	if queues, err := r.cl.Store.Queue().List(); err != nil || slices.ContainsFunc(queues, func(q queue.DestRow) bool { return q.Held > 0 }) {
 		c.NextStep = "Outgoing external mail that may already have been sent is on hold. Review it with posthouse queue list, then release " +
 			"or delete it."
 	}
-	r.n.alerts.Set(c)
+	r.cl.Alerts.Set(c)
 }
 
 // ReportableDamage returns the election's description of damage, or "" if it needs no alert. The
 // election files are also set aside after a rollback or a restore, which is no fault of the disk.
-func (r *recovery) ReportableDamage(damage string) string {
+func (r *Recovery) ReportableDamage(damage string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if damage == errRolledBack.Error() || damage == r.acknowledgedDamage {
@@ -274,8 +270,8 @@ func (r *recovery) ReportableDamage(damage string) string {
 }
 
 // AcknowledgeDamage ends the alert about damaged election files until other damage is found.
-func (r *recovery) AcknowledgeDamage() {
-	if e := r.n.elections.Election(); e != nil {
+func (r *Recovery) AcknowledgeDamage() {
+	if e := r.cl.Elections.Election(); e != nil {
 		damage := e.State().Damaged
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -283,12 +279,12 @@ func (r *recovery) AcknowledgeDamage() {
 	}
 }
 
-// fetchAnew has Raft sent to this node anew. Where it had the only vote, a person
+// refetchState has Raft sent to this node anew. Where it had the only vote, a person
 // has to promote the other office first.
-func (r *recovery) fetchAnew(ctx context.Context) error {
-	e := r.n.elections.Election()
+func (r *Recovery) refetchState(ctx context.Context) error {
+	e := r.cl.Elections.Election()
 	if e == nil {
-		return noMeshYet
+		return errNoMesh
 	}
 	return e.FetchAnew(ctx, errRolledBack)
 }

@@ -1,4 +1,4 @@
-package appliance
+package membership
 
 import (
 	"context"
@@ -62,4 +62,13 @@ func (g *changeGate) thaw() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.isFrozen = false
+}
+
+// Freeze refuses changes to the domain state until thaw is called, and waits until those in progress have been
+// applied. The caller must call thaw also after an error.
+func (cl *Cluster) Freeze(ctx context.Context) (thaw func(), err error) {
+	if err = cl.changes.freeze(ctx); err == nil {
+		err = cl.Elections.WaitUntilCaughtUp(ctx) // a proposal whose caller gave up may still be applied
+	}
+	return cl.changes.thaw, err
 }

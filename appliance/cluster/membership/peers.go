@@ -1,4 +1,4 @@
-package appliance
+package membership
 
 import (
 	"bytes"
@@ -16,7 +16,6 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/monitor/status"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/election"
@@ -26,13 +25,13 @@ import (
 	"posthouse/transport/route"
 )
 
-// peers is who belongs to the mesh and can be reached: what link and gossip are told,
+// Peers is who belongs to the mesh and can be reached: what link and gossip are told,
 // and what they say.
-type peers struct {
-	n          *Node
-	gossip     *gossip.Gossip
-	gossipDoor *link.Listener
-	Changed    chan struct{} // a token: the link has to be told who belongs to the mesh
+type Peers struct {
+	cl             *Cluster
+	gossip         *gossip.Gossip
+	gossipListener *link.Listener
+	Changed        chan struct{} // a token: the link has to be told who belongs to the mesh
 
 	Phase   atomic.Pointer[mesh.State] // of this node
 	Leaving atomic.Bool                // the node stops because it was asked to
@@ -45,21 +44,15 @@ type peers struct {
 	admitting sync.Mutex
 }
 
-func newPeers(n *Node) *peers {
-	ps := &peers{n: n, Changed: make(chan struct{}, 1)}
-	ps.View.Store(&mesh.View{})
-	return ps
-}
-
-func (ps *peers) SetPhase(s mesh.State) {
+func (ps *Peers) SetPhase(s mesh.State) {
 	ps.Phase.Store(&s)
 	ps.PublishTags()
-	ps.n.life.Changes.Send()
+	ps.cl.Lifecycle.Changes.Send()
 }
 
-// keepPeers keeps the link's peers as the domain state has them. Nothing waits for
+// run keeps the link's peers as the domain state has them. Nothing waits for
 // DNS: it is down where the line is cut.
-func (ps *peers) keepPeers(ctx context.Context, changed <-chan struct{}) error {
+func (ps *Peers) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	known := map[string][]netip.AddrPort{} // what each peer's name meant when it was last found
@@ -74,7 +67,7 @@ func (ps *peers) keepPeers(ctx context.Context, changed <-chan struct{}) error {
 		ps.RefreshView()
 		if key := ps.routeKey(); key != last {
 			last = key
-			ps.n.queue.Reroute()
+			ps.cl.Store.Queue().Reroute()
 		}
 		// A name is asked when its node goes away, and then again and again: the node may have
 		// another address, and the DNS may hear of that later.
@@ -87,9 +80,9 @@ func (ps *peers) keepPeers(ctx context.Context, changed <-chan struct{}) error {
 			wg.Go(func() { found <- ps.lookUp(ctx, away) })
 		}
 		select {
-		case <-changed:
+		case <-ps.Changed:
 		case f := <-found:
-			looking, again = false, time.After(lookUpEvery)
+			looking, again = false, time.After(lookupInterval)
 			maps.Copy(known, f)
 			maps.DeleteFunc(known, func(name string, _ []netip.AddrPort) bool { return !slices.Contains(names, name) })
 		case <-settled:
@@ -104,23 +97,23 @@ func (ps *peers) keepPeers(ctx context.Context, changed <-chan struct{}) error {
 }
 
 const (
-	lookUpEvery = 30 * time.Second
-	lookUpTime  = 5 * time.Second
-	lookUps     = 32 // at once
-	settleTime  = 30 * time.Second
+	lookupInterval = 30 * time.Second
+	lookupLimit    = 5 * time.Second
+	maxLookups     = 32 // at once
+	settleTime     = 30 * time.Second
 )
 
 // setPeers hands the admitted nodes to the link, their names as they are known. It
 // returns the names, and which of them belong to nodes that are not connected.
-func (ps *peers) setPeers(known map[string][]netip.AddrPort) (names, away []string) {
-	n := ps.n
-	connected := map[mesh.NodeID]bool{n.id: true} // this one looks for itself nowhere
-	for _, p := range n.link.Peers() {
+func (ps *Peers) setPeers(known map[string][]netip.AddrPort) (names, away []string) {
+	cl := ps.cl
+	connected := map[mesh.NodeID]bool{cl.id(): true} // this one looks for itself nowhere
+	for _, p := range cl.Link.Peers() {
 		connected[p.ID] = p.Connected
 	}
 	ps.admitting.Lock()
 	defer ps.admitting.Unlock()
-	rec := n.record.Get()
+	rec := cl.Record.Get()
 	var peers []link.Peer
 	add := func(id mesh.NodeID, key mesh.KeyHash, addrs []string) {
 		p := link.Peer{ID: id, Key: key}
@@ -140,27 +133,27 @@ func (ps *peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 		}
 		peers = append(peers, p)
 	}
-	nodes := n.state.Nodes() // once: it may grow meanwhile
+	nodes := cl.state.Nodes() // once: it may grow meanwhile
 	among := func(id mesh.NodeID) int {
 		return slices.IndexFunc(nodes, func(x *domain.Node) bool { return x.ID == id })
 	}
-	here := among(n.id)
-	if here >= 0 && nodes[here].Key != n.key.Hash() {
+	here := among(cl.id())
+	if here >= 0 && nodes[here].Key != cl.Key.Hash() {
 		here = -1 // it was revoked and has joined again: the copy is older than that
 	}
 	if here >= 0 && !nodes[here].Member() {
 		ps.setAdmitted(nil)
-		n.peers.SetPhase(mesh.Left)
-		n.alerts.Set(status.RevokedCondition)
+		cl.Peers.SetPhase(mesh.Left)
+		cl.Alerts.Set(cl.d.RevokedCondition)
 		return nil, nil
 	}
-	told := n.members.toldMembers() // newer than the copy here
+	told := cl.Members.fetchedMembers() // newer than the copy here
 	for _, p := range told {
 		add(p.ID, p.Key, p.Addresses)
 	}
 	for _, x := range nodes {
 		if x.Member() && !slices.ContainsFunc(told, func(p join.Peer) bool { return p.ID == x.ID }) {
-			add(x.ID, x.Key, dialled(x))
+			add(x.ID, x.Key, dialAddresses(x))
 		}
 	}
 	if here < 0 { // the copy grows command by command: those that the join told of come in later
@@ -175,8 +168,8 @@ func (ps *peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 }
 
 // setAdmitted tells link and gossip who belongs to the mesh.
-func (ps *peers) setAdmitted(peers []link.Peer) {
-	ps.n.link.SetPeers(ps.n.id, peers)
+func (ps *Peers) setAdmitted(peers []link.Peer) {
+	ps.cl.Link.SetPeers(ps.cl.id(), peers)
 	ids := make([]mesh.NodeID, len(peers))
 	for i, p := range peers {
 		ids[i] = p.ID
@@ -186,13 +179,13 @@ func (ps *peers) setAdmitted(peers []link.Peer) {
 
 // lookUp asks for what names, as host:port, mean now, all at once. Those that are
 // not found are left out.
-func (ps *peers) lookUp(ctx context.Context, names []string) map[string][]netip.AddrPort {
-	ctx, cancel := context.WithTimeout(ctx, lookUpTime)
+func (ps *Peers) lookUp(ctx context.Context, names []string) map[string][]netip.AddrPort {
+	ctx, cancel := context.WithTimeout(ctx, lookupLimit)
 	defer cancel()
 	var mu sync.Mutex
 	out := map[string][]netip.AddrPort{}
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, lookUps)
+	slots := make(chan struct{}, maxLookups)
 	for _, name := range names {
 		slots <- struct{}{}
 		wg.Go(func() {
@@ -205,7 +198,7 @@ func (ps *peers) lookUp(ctx context.Context, names []string) map[string][]netip.
 			if err != nil {
 				return
 			}
-			found, err := ps.n.env.SearchResolver.LookupNetIP(ctx, "ip", host)
+			found, err := ps.cl.Env.SearchResolver.LookupNetIP(ctx, "ip", host)
 			if err != nil || len(found) == 0 {
 				return
 			}
@@ -223,14 +216,14 @@ func (ps *peers) lookUp(ctx context.Context, names []string) map[string][]netip.
 }
 
 // routeKey changes when mail may have to go another way.
-func (ps *peers) routeKey() string {
+func (ps *Peers) routeKey() string {
 	var b bytes.Buffer
 	v := ps.View.Load()
 	fmt.Fprintf(&b, "%x %d %v;", uint64(v.Master), v.Authority.Generation, v.Starting)
 	for _, m := range v.Members {
 		fmt.Fprintf(&b, "%x %v %v %v %v;", uint64(m.ID), m.Gateway, m.Outbound, m.State, m.Offline)
 	}
-	for _, u := range ps.n.state.Users() {
+	for _, u := range ps.cl.state.Users() {
 		if u.HomeVersion > 1 {
 			fmt.Fprintf(&b, "%x %d;", u.Mailbox[:4], u.HomeVersion)
 		}
@@ -240,38 +233,38 @@ func (ps *peers) routeKey() string {
 
 // RefreshView publishes how this node sees the mesh, and wakes whoever waits for news if that
 // has changed: reading the status comes by here, and must not wake its own reader.
-func (ps *peers) RefreshView() {
-	n := ps.n
+func (ps *Peers) RefreshView() {
+	cl := ps.cl
 	ps.viewing.Lock() // or an older picture could replace a newer one
 	defer ps.viewing.Unlock()
-	v := &mesh.View{Self: n.id}
+	v := &mesh.View{Self: cl.id()}
 	var es election.State
-	if e := n.elections.Election(); e != nil {
+	if e := cl.Elections.Election(); e != nil {
 		es = e.State()
 		v.Master, v.Authority = es.Master, es.Authority
 	}
 	linked := map[mesh.NodeID]link.PeerInfo{}
-	for _, p := range n.link.Peers() {
+	for _, p := range cl.Link.Peers() {
 		linked[p.ID] = p
 	}
-	old, said := ps.View.Load(), ps.heard()
-	for _, x := range n.state.Members() {
-		m := mesh.Member{ID: x.ID, Name: x.Name, Host: x.Host, Gateway: ps.n.sending.Gateway(x), Outbound: ps.n.sending.Outbound(x.ID),
-			Version: x.Version, Role: mesh.RoleMember, Maintenance: maintenance.IsOn(n.state, x.ID)}
+	old, said := ps.View.Load(), ps.gossipMembers()
+	for _, x := range cl.state.Members() {
+		m := mesh.Member{ID: x.ID, Name: x.Name, Host: x.Host, Gateway: ps.cl.d.Sending.Gateway(x), Outbound: ps.cl.d.Sending.Outbound(x.ID),
+			Version: x.Version, Role: mesh.RoleMember, Maintenance: maintenance.IsOn(cl.state, x.ID)}
 		g := said[x.ID]
 		if g.Tags.Version != "" {
 			m.Version = g.Tags.Version
 		}
 		m.Offline = g.Tags.Digests[digestOffline] != 0
 		switch p := linked[x.ID]; {
-		case x.ID == n.id:
-			m.State, m.Version, m.Offline = *n.peers.Phase.Load(), n.version, n.sending.Line.IsDown()
+		case x.ID == cl.id():
+			m.State, m.Version, m.Offline = *cl.Peers.Phase.Load(), cl.version, cl.d.IsInternetDown()
 		case p.Connected:
-			m.State, m.RTT = saidState(g), p.RTT
+			m.State, m.RTT = reportedState(g), p.RTT
 		case g.Status == gossip.Left:
 			m.State = mesh.Left
 		case g.Status == gossip.Alive && p.Via != 0:
-			m.State = saidState(g)
+			m.State = reportedState(g)
 			m.RTT, _ = ps.gossip.RTT(x.ID)
 		default:
 			m.State = mesh.Unreachable
@@ -289,13 +282,13 @@ func (ps *peers) RefreshView() {
 		v.Members = append(v.Members, m)
 	}
 	relieveGateways(v.Members)
-	if master, ok := v.Member(v.Master); ok && (master.ID == n.id || master.State == mesh.Serving) {
+	if master, ok := v.Member(v.Master); ok && (master.ID == cl.id() || master.State == mesh.Serving) {
 		ps.settled.Store(true)
 	}
 	v.Starting = !ps.settled.Load()
 	ps.View.Store(v)
 	if !sameView(old, v) {
-		n.life.Changes.Send()
+		cl.Lifecycle.Changes.Send()
 	}
 }
 
@@ -308,41 +301,41 @@ func sameView(a, b *mesh.View) bool {
 		})
 }
 
-// saidState is how a node that can be reached describes itself.
-func saidState(g gossip.Member) mesh.State {
+// reportedState is how a node that can be reached describes itself.
+func reportedState(g gossip.Member) mesh.State {
 	if g.Status == gossip.Alive && g.Tags.State == mesh.Draining {
 		return mesh.Draining
 	}
 	return mesh.Serving
 }
 
-func (ps *peers) IsReachable(id mesh.NodeID) bool {
-	for _, p := range ps.n.link.Peers() {
+func (ps *Peers) IsReachable(id mesh.NodeID) bool {
+	for _, p := range ps.cl.Link.Peers() {
 		if p.ID == id {
 			return p.Connected || p.Via != 0
 		}
 	}
-	return id == ps.n.id
+	return id == ps.cl.id()
 }
 
 // IsRevoked reports whether this node was revoked: its copy of the domain state
 // says so, or the candidates, which no longer talk to it.
-func (ps *peers) IsRevoked() bool { return *ps.Phase.Load() == mesh.Left || ps.IsRejected() }
+func (ps *Peers) IsRevoked() bool { return *ps.Phase.Load() == mesh.Left || ps.IsRejected() }
 
 // IsRejected reports whether no node talks to this one, and a candidate says
 // that it is not admitted. The master belongs to the mesh: an office that joins refuses
 // it until it has the domain state.
-func (ps *peers) IsRejected() bool {
-	n := ps.n
-	if n.life.CheckReady() != nil || n.link.Connected() { // asked for each message
+func (ps *Peers) IsRejected() bool {
+	cl := ps.cl
+	if cl.Lifecycle.CheckReady() != nil || cl.Link.Connected() { // asked for each message
 		return false
 	}
-	if e := n.elections.Election(); e != nil && e.State().Master == n.id {
+	if e := cl.Elections.Election(); e != nil && e.State().Master == cl.id() {
 		return false
 	}
 	refused := false
-	for _, p := range n.link.Peers() {
-		if x, ok := n.state.Node(p.ID); p.Refused && ok && x.Candidate() {
+	for _, p := range cl.Link.Peers() {
+		if x, ok := cl.state.Node(p.ID); p.Refused && ok && x.Candidate() {
 			refused = true
 		}
 	}
@@ -350,16 +343,16 @@ func (ps *peers) IsRejected() bool {
 }
 
 // IsOnline reports whether a node is this one or can be reached now, as far as is known.
-func (ps *peers) IsOnline(id mesh.NodeID) bool {
+func (ps *Peers) IsOnline(id mesh.NodeID) bool {
 	m, ok := ps.View.Load().Member(id)
-	return id == ps.n.id || ok && (m.State == mesh.Serving || m.State == mesh.Draining)
+	return id == ps.cl.id() || ok && (m.State == mesh.Serving || m.State == mesh.Draining)
 }
 
 // IsDestinationOnline reports whether a node, or for outside mail any gateway, seems to
 // be alive: connected, or reached through a third.
-func (ps *peers) IsDestinationOnline(d transport.Destination) bool {
+func (ps *Peers) IsDestinationOnline(d transport.Destination) bool {
 	for _, m := range ps.View.Load().Members {
-		wanted := m.ID == d.Node || d.Node == 0 && d.Scope == transport.ScopeGateway && m.Gateway && m.ID != ps.n.id
+		wanted := m.ID == d.Node || d.Node == 0 && d.Scope == transport.ScopeGateway && m.Gateway && m.ID != ps.cl.id()
 		if wanted && (m.State == mesh.Serving || m.State == mesh.Draining) {
 			return true
 		}
@@ -373,19 +366,19 @@ const gatewayLostAfter = 4 * time.Hour
 
 // GatewayLost reports whether a gateway was revoked, or has been out of reach for
 // long while another one could be reached.
-func (ps *peers) GatewayLost(id mesh.NodeID) bool {
-	if x, ok := ps.n.state.Node(id); ok && !x.Member() {
+func (ps *Peers) GatewayLost(id mesh.NodeID) bool {
+	if x, ok := ps.cl.state.Node(id); ok && !x.Member() {
 		return true
 	}
 	away, other := false, false
 	for _, m := range ps.View.Load().Members {
 		switch up, since := m.State == mesh.Serving || m.State == mesh.Draining, time.Since(m.Since); {
 		case m.ID == id:
-			if !up && replicas.IsLost(ps.n.state, id) { // an administrator has failed it over
+			if !up && replicas.IsLost(ps.cl.state, id) { // an administrator has failed it over
 				return true
 			}
 			away = !up && since > gatewayLostAfter
-		case m.ID != ps.n.id && m.Gateway && up && since > 10*time.Minute: // else this node itself may have been away
+		case m.ID != ps.cl.id() && m.Gateway && up && since > 10*time.Minute: // else this node itself may have been away
 			other = true
 		}
 	}
@@ -393,26 +386,50 @@ func (ps *peers) GatewayLost(id mesh.NodeID) bool {
 }
 
 // Sender names the office that sends to the Internet while it does not answer this one; "" for none.
-func (ps *peers) Sender() string {
+func (ps *Peers) Sender() string {
 	v := ps.View.Load()
 	m, _ := v.Member(route.Sender(v))
 	return m.Name
 }
 
 // Rank orders gateways: the highest priority first.
-func (ps *peers) Rank(id mesh.NodeID) int {
-	if x, ok := ps.n.state.Node(id); ok {
+func (ps *Peers) Rank(id mesh.NodeID) int {
+	if x, ok := ps.cl.state.Node(id); ok {
 		return -x.Priority
 	}
 	return 0
 }
 
 // MeshPort is the UDP port on which a node is reached.
-func (ps *peers) MeshPort(id mesh.NodeID) string {
-	if x, ok := ps.n.state.Node(id); ok && len(x.Addresses) > 0 {
+func (ps *Peers) MeshPort(id mesh.NodeID) string {
+	if x, ok := ps.cl.state.Node(id); ok && len(x.Addresses) > 0 {
 		if _, port, err := net.SplitHostPort(x.Addresses[0]); err == nil {
 			return port
 		}
 	}
 	return "44337"
+}
+
+// relieveGateways ends the gateway role of the offices in maintenance, unless no other office can send.
+func relieveGateways(members []mesh.Member) {
+	canSend := func(m mesh.Member) bool { return m.Gateway && !m.Maintenance && !m.Offline && m.State == mesh.Serving }
+	if !slices.ContainsFunc(members, canSend) {
+		return
+	}
+	for i := range members {
+		members[i].Gateway = members[i].Gateway && !members[i].Maintenance
+	}
+}
+
+// IsRelieved reports whether this office is in maintenance and leaves external mail to the others.
+func (ps *Peers) IsRelieved() bool {
+	self, _ := ps.View.Load().Member(ps.cl.id())
+	return self.IsRelieved()
+}
+
+func (ps *Peers) notifyChanged() {
+	select {
+	case ps.Changed <- struct{}{}:
+	default:
+	}
 }

@@ -1,4 +1,4 @@
-package appliance
+package switchover
 
 import (
 	"context"
@@ -9,38 +9,59 @@ import (
 	"strings"
 
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/cluster/merge"
-	"posthouse/appliance/cluster/switchover"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
 )
 
 // joinBackupDir is the name of the directory that holds the backup made before joining another company.
 const joinBackupDir = "before-join"
 
-func newSwitchover(n *Node) (*switchover.Switchover, *joiningOffice) {
-	name, office := filepath.Join(n.cfg.DataDir, "switchover.json"), &joiningOffice{n: n}
-	return switchover.New(switchover.Deps{
-		Office:     office,
-		Load:       func() ([]byte, error) { return n.env.Files.Read(name) },
-		Save:       func(b []byte) error { return n.env.Files.Write(name, b, 0o600) },
-		Remove:     func() error { return n.env.Files.Remove(name) },
-		OnProgress: n.members.joinLine, Alerts: n.alerts, Log: n.logger("join"),
-	}), office
+// Service implements the operations that start and cancel a switchover, and the steps of Office.
+type Service struct {
+	// Switchover orders the steps and stores the progress.
+	Switchover *Switchover
+
+	h       part.Host
+	state   *domain.Machine
+	cluster *membership.Cluster
+	backups func() *backup.Backups
+	// joiner remembers which office has the offer. The Switchover makes one call at a time.
+	joiner *join.Joiner
 }
 
-// switchoverPart lets a company's only office join another company with its users.
-func switchoverPart(n *Node) Part {
-	return Part{
+// NewService returns a Service. backups is not called before the node has started.
+func NewService(h part.Host, cluster *membership.Cluster, backups func() *backup.Backups) *Service {
+	o := &Service{h: h, state: h.Company.State(), cluster: cluster, backups: backups}
+	name := filepath.Join(h.Config.DataDir, "switchover.json")
+	o.Switchover = New(Deps{
+		Office:     o,
+		Load:       func() ([]byte, error) { return h.Env.Files.Read(name) },
+		Save:       func(b []byte) error { return h.Env.Files.Write(name, b, 0o600) },
+		Remove:     func() error { return h.Env.Files.Remove(name) },
+		OnProgress: cluster.Members.ReportProgress, Alerts: h.Alerts, Log: h.Log,
+	})
+	return o
+}
+
+// IsArriving reports whether this node has left its company, and its users may not exist in the other one yet.
+func (o *Service) IsArriving() bool { return o.Switchover.Plan().Stage == Arriving }
+
+// Part lets a company's only office join another company with its users.
+func (o *Service) Part() part.Part {
+	return part.Part{
 		Name: "switchover",
 		Ops: []api.Route{
-			api.BringUsers.HandleWithConfirmation(n.joining.confirm, n.joining.start),
-			api.CancelBringUsers.Handle(api.NoResult(func(ctx context.Context, _ api.None) error { return n.switchover.Cancel(ctx) })),
+			api.BringUsers.HandleWithConfirmation(o.confirm, o.start),
+			api.CancelBringUsers.Handle(api.NoResult(func(ctx context.Context, _ api.None) error { return o.Switchover.Cancel(ctx) })),
 		},
-		Run: []func(context.Context) error{n.switchover.Run},
+		Run: []func(context.Context) error{o.Switchover.Run},
 	}
 }
 
@@ -51,26 +72,25 @@ var errNoOtherCompany = &apitypes.Error{Kind: apitypes.Conflict, Code: "join.sam
 	NextStep: "Instead, join without bringing this server's users."}
 
 // plan checks a request and returns its plan without the backup key. It changes nothing.
-func (o *joiningOffice) plan(ctx context.Context, r apitypes.BringUsersRequest) (p switchover.Plan, err error) {
-	n := o.n
-	if n.switchover.Plan().Stage != switchover.None {
-		return p, switchover.ErrBusy
+func (o *Service) plan(ctx context.Context, r apitypes.BringUsersRequest) (p Plan, err error) {
+	if o.Switchover.Plan().Stage != None {
+		return p, ErrBusy
 	}
-	if err := n.life.CheckStarted(); err != nil {
+	if err := o.h.Lifecycle.CheckStarted(); err != nil {
 		return p, err
 	}
-	if *n.peers.Phase.Load() != mesh.Serving || !n.record.Get().Member || !n.state.Founded() || n.peers.IsRevoked() {
+	if *o.cluster.Peers.Phase.Load() != mesh.Serving || !o.cluster.Record.Get().Member || !o.state.Founded() || o.cluster.Peers.IsRevoked() {
 		return p, errNoOtherCompany
 	}
-	if p.Intent = intentOf(r.JoinRequest); p.Intent.Target == "" {
-		return p, errNoJoinTarget
+	if p.Intent = membership.IntentOf(r.JoinRequest); p.Intent.Target == "" {
+		return p, membership.ErrNoJoinTarget
 	}
 	if p.Intent.Admin != "" && p.Intent.VerificationCode == "" {
-		return p, errNoJoinCode
+		return p, membership.ErrNoJoinCode
 	}
-	other, err := n.members.joiner(r.BranchOnly).Identify(ctx, p.Intent)
+	other, err := o.cluster.Members.NewJoiner(join.Intent{BranchOnly: r.BranchOnly}).Identify(ctx, p.Intent)
 	switch notAlone := o.checkAlone(); {
-	case err != nil && notAlone != nil, err == nil && other.ID == n.state.Lineages()[0].ID:
+	case err != nil && notAlone != nil, err == nil && other.ID == o.state.Lineages()[0].ID:
 		return p, errNoOtherCompany // an office that cannot be identified may be one of this company's
 	case err != nil:
 		return p, joinError(err)
@@ -96,10 +116,9 @@ func joinError(err error) error {
 }
 
 // backupFolder returns the directory for the backup, which is never that of the nightly backups.
-func (o *joiningOffice) backupFolder(parent string) (string, error) {
-	n := o.n
+func (o *Service) backupFolder(parent string) (string, error) {
 	if parent == "" {
-		parent = n.backups.Folder()
+		parent = o.backups().Folder()
 	}
 	if parent != "" && !filepath.IsAbs(parent) {
 		return "", apitypes.Errorf(apitypes.Usage, "join.backup-folder", "The backup directory must be an absolute path.")
@@ -107,27 +126,26 @@ func (o *joiningOffice) backupFolder(parent string) (string, error) {
 	if parent != "" {
 		return filepath.Join(parent, joinBackupDir), nil
 	}
-	size, err := n.backups.SizeBytes()
+	size, err := o.backups().SizeBytes()
 	if err != nil {
 		return "", err
 	}
-	free, err := n.journal.FreeBytes()
+	free, err := o.h.Store.Journal().FreeBytes()
 	if err == nil && free < size+size/10 {
 		err = &apitypes.Error{Kind: apitypes.Conflict, Code: "join.backup-space",
 			Text: fmt.Sprintf("The backup made before joining needs about %s, but the mail disk has only %s free.",
 				apitypes.FormatSize(size), apitypes.FormatSize(free)),
 			NextStep: "Mount another disk below /mnt and add its directory to the command: posthouse join --backup-to DIR."}
 	}
-	return filepath.Join(n.cfg.DataDir, joinBackupDir), err
+	return filepath.Join(o.h.Config.DataDir, joinBackupDir), err
 }
 
 // confirm returns the preview of api.BringUsers.
-func (o *joiningOffice) confirm(ctx context.Context, r apitypes.BringUsersRequest) (apitypes.Confirmation, error) {
-	n := o.n
+func (o *Service) confirm(ctx context.Context, r apitypes.BringUsersRequest) (apitypes.Confirmation, error) {
 	if o.awaitsAdmission() {
 		return apitypes.Confirmation{ActionLabel: "Continue",
 			Text: fmt.Sprintf("This office has left its former company and will try to reach %s at the new address.",
-				n.switchover.Plan().Company)}, nil
+				o.Switchover.Plan().Company)}, nil
 	}
 	p, err := o.plan(ctx, r)
 	if errors.Is(err, errNoOtherCompany) {
@@ -136,47 +154,46 @@ func (o *joiningOffice) confirm(ctx context.Context, r apitypes.BringUsersReques
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	m, err := o.manifest(n.key)
+	m, err := o.manifest(o.cluster.Key)
 	if err != nil {
 		return apitypes.Confirmation{}, joinError(err)
 	}
-	size, err := n.backups.SizeBytes()
+	size, err := o.backups().SizeBytes()
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
 	hasFiles := func(dir string) bool { // an archive that is turned off keeps its records
-		files, err := n.env.Disk.ReadDir(filepath.Join(n.cfg.DataDir, dir))
+		files, err := o.h.Env.Disk.ReadDir(filepath.Join(o.h.Config.DataDir, dir))
 		return len(files) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist)
 	}
-	return switchover.Preview{
+	return Preview{
 		Domain: m.Domains[0].Name, Company: p.Company, UserCount: m.UserCount(), NotCarriedOver: m.NotCarriedOver(),
-		BackupFolder: p.BackupFolder, BackupBytes: size, HasBackups: n.backups.PublicKey() != "",
+		BackupFolder: p.BackupFolder, BackupBytes: size, HasBackups: o.backups().PublicKey() != "",
 		HasArchive: hasFiles("archive"), HasArchiveCopies: hasFiles("archive-copies"),
-		HasOldServer: n.state.Settings().Values[apitypes.OldServerKey] != "",
+		HasOldServer: o.state.Settings().Values[apitypes.OldServerKey] != "",
 	}.Confirmation(), nil
 }
 
 // start implements api.BringUsers. It makes the first offer itself, so that the caller sees conflicts at once.
-func (o *joiningOffice) start(ctx context.Context, r apitypes.BringUsersRequest) (result apitypes.BringUsersResult, err error) {
-	n := o.n
+func (o *Service) start(ctx context.Context, r apitypes.BringUsersRequest) (result apitypes.BringUsersResult, err error) {
 	if o.awaitsAdmission() {
 		return o.redirect(ctx, r)
 	}
-	err = n.switchover.Start(func() (p switchover.Plan, err error) {
+	err = o.Switchover.Start(func() (p Plan, err error) {
 		if p, err = o.plan(ctx, r); err != nil {
 			return p, err
 		}
 		result.Company, result.BackupFolder = p.Company, p.BackupFolder
-		if p.BackupKey = n.backups.PublicKey(); p.BackupKey == "" {
+		if p.BackupKey = o.backups().PublicKey(); p.BackupKey == "" {
 			if result.BackupKey, p.BackupKey, err = backup.NewKey(); err != nil {
 				return p, err
 			}
 		}
-		n.members.clearProgress()
+		o.cluster.Members.ClearProgress()
 		answer, err := o.firstOffer(ctx, p)
 		p.Intent.Admin = "" // the password is not stored, so the node's key identifies the later offers
 		if err != nil {
-			return p, joinError(errors.Join(err, n.env.Files.Remove(o.nextKeyFile())))
+			return p, joinError(errors.Join(err, o.h.Env.Files.Remove(o.nextKeyFile())))
 		}
 		if p.Intent.VerificationCode == "" && !strings.HasPrefix(strings.ToUpper(p.Intent.Target), "PH1") {
 			// Only the office whose code the administrators compare may receive the users.
@@ -191,42 +208,42 @@ func (o *joiningOffice) start(ctx context.Context, r apitypes.BringUsersRequest)
 }
 
 // awaitsAdmission reports whether the office has left its company and is still trying to reach the other one.
-func (o *joiningOffice) awaitsAdmission() bool {
-	return o.n.isArriving() && *o.n.peers.Phase.Load() == mesh.Joining && !o.n.record.Get().Member
+func (o *Service) awaitsAdmission() bool {
+	return o.IsArriving() && *o.cluster.Peers.Phase.Load() == mesh.Joining && !o.cluster.Record.Get().Member
 }
 
 // redirect continues the join at another address, because the office that took the offer may have moved or failed.
-func (o *joiningOffice) redirect(ctx context.Context, r apitypes.BringUsersRequest) (result apitypes.BringUsersResult, err error) {
-	n, p, in := o.n, o.n.switchover.Plan(), intentOf(r.JoinRequest)
+func (o *Service) redirect(ctx context.Context, r apitypes.BringUsersRequest) (result apitypes.BringUsersResult, err error) {
+	p, in := o.Switchover.Plan(), membership.IntentOf(r.JoinRequest)
 	in.Admin, in.Password = "", "" // the approved key admits this office
 	in.BranchOnly, in.DisplayName = in.BranchOnly || p.Intent.BranchOnly, p.Intent.DisplayName
 	switch {
 	case in.Target == "":
-		return result, errNoJoinTarget
+		return result, membership.ErrNoJoinTarget
 	case in.VerificationCode == "" && !strings.HasPrefix(strings.ToUpper(in.Target), "PH1"):
-		return result, errNoJoinCode // the office that responds will receive the users' password verifiers
+		return result, membership.ErrNoJoinCode // the office that responds will receive the users' password verifiers
 	}
-	other, err := n.members.joiner(in.BranchOnly).Identify(ctx, in)
+	other, err := o.cluster.Members.NewJoiner(join.Intent{BranchOnly: in.BranchOnly}).Identify(ctx, in)
 	if err != nil {
 		return result, joinError(err)
 	}
 	if other.Domain != p.Company {
 		return result, apitypes.Errorf(apitypes.Conflict, "join.other-company", "That office does not belong to %s.", p.Company)
 	}
-	if err := n.switchover.Redirect(in); err != nil {
+	if err := o.Switchover.Redirect(in); err != nil {
 		return result, err
 	}
 	if o.awaitsAdmission() {
-		n.members.startJoin(in)
+		o.cluster.Members.StartJoin(in)
 	}
 	return apitypes.BringUsersResult{Company: p.Company, BackupFolder: p.BackupFolder}, nil
 }
 
 // firstOffer creates the next key and offers the users.
-func (o *joiningOffice) firstOffer(ctx context.Context, p switchover.Plan) (merge.Answer, error) {
-	key, err := identity.Generate(o.n.env.Random)
+func (o *Service) firstOffer(ctx context.Context, p Plan) (merge.Answer, error) {
+	key, err := identity.Generate(o.h.Env.Random)
 	if err == nil {
-		err = o.n.env.Files.Remove(o.nextKeyFile())
+		err = o.h.Env.Files.Remove(o.nextKeyFile())
 	}
 	if err == nil {
 		err = key.Save(o.nextKeyFile())

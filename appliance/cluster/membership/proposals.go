@@ -1,0 +1,116 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/setting"
+	"posthouse/mesh/domain"
+	"posthouse/mesh/election"
+	"posthouse/mesh/identity"
+)
+
+// Propose submits a change on behalf of the caller in ctx and returns when this node has applied it. Refusals and a
+// missing master become *apitypes.Error.
+func (cl *Cluster) Propose(ctx context.Context, body domain.Body) (domain.Result, error) {
+	return cl.ProposeAs(ctx, cl.proposer(ctx), body)
+}
+
+func (cl *Cluster) proposer(ctx context.Context) string {
+	return cmp.Or(cl.Company.ActorName(ctx), "posthouse on "+cl.Config.Name)
+}
+
+// Update implements part.Company.
+func (cl *Cluster) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+	return setting.Updater{State: cl.state, CatchUp: cl.Elections.WaitUntilCaughtUp,
+		Propose: func(ctx context.Context, body domain.Body, ifUnchanged []byte) (domain.Result, error) {
+			return cl.proposeIf(ctx, cl.proposer(ctx), body, ifUnchanged)
+		}}.Update(ctx, build)
+}
+
+var errNoMesh = &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.fresh", Text: "This office does not belong to a company yet.",
+	NextStep: "To set up a new company, run: posthouse init. If another office already runs Posthouse, run: posthouse join."}
+
+// ProposeAs is like propose, but attributes the change to actor.
+func (cl *Cluster) ProposeAs(ctx context.Context, actor string, body domain.Body) (domain.Result, error) {
+	return cl.proposeIf(ctx, actor, body, nil)
+}
+
+// proposeIf is like proposeAs, with a domain.Command.IfUnchanged for body. The commands that make stored addresses
+// follow the change have no condition.
+func (cl *Cluster) proposeIf(ctx context.Context, actor string, body domain.Body, ifUnchanged []byte) (domain.Result, error) {
+	return cl.d.Accounts.ProposeAndFollow(ctx, body, func(ctx context.Context, b domain.Body) (domain.Result, error) {
+		c := &domain.Command{ID: identity.NewID(), Actor: actor, Body: b}
+		if b == body {
+			c.IfUnchanged = ifUnchanged
+		}
+		if err := cl.state.CheckReserve(c); err != nil { // an older master does not check it
+			return domain.Result{}, refused(err)
+		}
+		return cl.ProposeCommand(ctx, c)
+	})
+}
+
+// ProposeCommand is proposeAs for a command that has its id already.
+func (cl *Cluster) ProposeCommand(ctx context.Context, c *domain.Command) (domain.Result, error) {
+	e := cl.Elections.Election()
+	if e == nil {
+		return domain.Result{}, errNoMesh
+	}
+	if err := cl.changes.enter(); err != nil {
+		return domain.Result{}, err
+	}
+	defer cl.changes.leave()
+	_, promotes := c.Body.(*domain.Promote) // a person has made this node lead
+	if _, known := cl.state.Node(cl.id()); known && !promotes && cl.state.Allows(c.Body, cl.id()) != nil {
+		return domain.Result{}, cl.Members.branchOnlyError()
+	}
+	b, err := e.Propose(ctx, c.Encode())
+	if err != nil {
+		var r *domain.Refusal
+		switch {
+		case errors.As(err, &r):
+			return r.Result, refused(err)
+		case ctx.Err() != nil:
+			return domain.Result{}, context.Cause(ctx)
+		}
+		var none *election.NoMaster
+		if !errors.As(err, &none) {
+			return domain.Result{}, &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.refused", Text: apitypes.FormatSentence(err.Error())}
+		}
+		if err := cl.Elections.DataError(); err != nil {
+			return domain.Result{}, err
+		}
+		return domain.Result{}, cl.Elections.noMasterError(none)
+	}
+	r, err := domain.DecodeResult(b)
+	if err != nil {
+		return r, err
+	}
+	return r, refused(r.Err())
+}
+
+// refused converts a rejection by the domain state into an API error. The original text is
+// replicated state and cannot change, so it is reworded here.
+func refused(err error) error {
+	var r *domain.Refusal
+	if !errors.As(err, &r) {
+		return err
+	}
+	kind, code := apitypes.Usage, "domain."+strings.ReplaceAll(r.Result.Code.String(), " ", "-")
+	switch r.Result.Code {
+	case domain.Forbidden:
+		kind = apitypes.Denied
+	case domain.NotFound, domain.TokenUnknown:
+		kind = apitypes.NotFound
+	case domain.NameTaken, domain.Conflict, domain.InUse, domain.Founded, domain.NotPending, domain.NotFounded, domain.Stale:
+		kind = apitypes.Conflict
+	case domain.Limit:
+		kind = apitypes.Unavailable
+	}
+	return &apitypes.Error{Kind: kind, Code: code, Text: i18n.CLIEnglish.Translate(apitypes.FormatSentence(r.Result.Text))}
+}

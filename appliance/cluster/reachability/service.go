@@ -1,0 +1,247 @@
+package reachability
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
+	"posthouse/appliance/monitor/alerts"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+	"posthouse/transport/link"
+)
+
+// PublicationKind is the publication's kind and only name: how an office was found from outside.
+const PublicationKind = "reach"
+
+// Mesh is what the Service needs from package membership.
+type Mesh struct {
+	// Link returns the mesh endpoint. It is called only after the node has started.
+	Link func() *link.Endpoint
+	// Ask sends a request to another office's Service.HandleProbe.
+	Ask func(ctx context.Context, to mesh.NodeID, body []byte) ([]byte, error)
+	// WaitUntilFounded waits until the node belongs to a company. It returns false if ctx ends first.
+	WaitUntilFounded func(context.Context) bool
+	// JoinAddress returns the address at which new offices join at this one.
+	JoinAddress func() string
+	// Rank orders the offices, with the highest priority first.
+	Rank func(mesh.NodeID) int
+	// Port returns an office's UDP port.
+	Port func(mesh.NodeID) string
+}
+
+// Service has this office probed, publishes the result, and probes other offices at their request.
+type Service struct {
+	Prober *Prober
+
+	h     part.Host
+	state *domain.Machine
+	mesh  Mesh
+}
+
+// NewService returns a Service. isInternetUp reports whether this office is known to reach other mail servers.
+func NewService(h part.Host, m Mesh, isInternetUp func() bool) *Service {
+	r := &Service{h: h, state: h.Company.State(), mesh: m}
+	r.Prober = NewProber(Deps{Name: r.h.Config.Name, Host: r.h.Config.Host, Now: r.h.Now,
+		PeerAddr: func(id mesh.NodeID) netip.Addr {
+			for _, p := range r.mesh.Link().Peers() {
+				if p.ID == id && p.Connected {
+					return p.Addr.Addr()
+				}
+			}
+			return netip.Addr{}
+		},
+		LookupHost: func(ctx context.Context, host string) ([]netip.Addr, error) {
+			return r.h.Env.PublicResolver.LookupNetIP(ctx, "ip", host)
+		},
+		ProbeJoin: func(ctx context.Context, id mesh.NodeID, at netip.AddrPort) (bool, error) {
+			socket, err := r.h.Env.ListenPacket(":0")
+			if err != nil {
+				return false, err
+			}
+			defer socket.Close()
+			return r.mesh.Link().Answers(ctx, socket, id, at) == nil, nil
+		},
+		DialSMTP: func(ctx context.Context, at netip.Addr) (net.Conn, error) {
+			return r.h.Env.Dial(ctx, "tcp", net.JoinHostPort(at.String(), strconv.Itoa(cmp.Or(r.h.Config.SMTPOutPort, 25))))
+		},
+		CanSendMail: func() bool { return r.state.Settings().Smarthost == "" && isInternetUp() },
+	})
+	return r
+}
+
+func (r *Service) Part() part.Part {
+	return part.Part{Name: "reach", Run: []func(context.Context) error{r.run}}
+}
+
+func (r *Service) run(ctx context.Context) error {
+	if !r.mesh.WaitUntilFounded(ctx) {
+		return nil
+	}
+	address := r.mesh.JoinAddress()
+	port := join.DefaultPort
+	if _, p, err := net.SplitHostPort(address); err == nil {
+		port = p
+	}
+	number, err := strconv.ParseUint(port, 10, 16)
+	if err != nil {
+		r.h.Log.Warn("cannot test external reachability: the join address has no valid port", "address", address)
+		return nil
+	}
+	monitor := Monitor{Port: uint16(number), JoinAddress: address, Peers: r.peers, RequestProbe: r.ask,
+		IndirectPeers: r.indirect,
+		LastResult:    func() (Result, bool) { return r.Of(r.h.Offices.Self()) },
+		SaveResult: func(ctx context.Context, x Result) error {
+			data, err := x.Encode()
+			if err != nil {
+				return err
+			}
+			return r.h.Store.Publisher().Set(ctx, PublicationKind, data)
+		},
+		Now: r.h.Company.Now, Log: r.h.Log,
+	}
+	return monitor.Run(ctx)
+}
+
+// peers are the offices with a line of their own to this one, the most important first.
+func (r *Service) peers() (out []mesh.NodeID) {
+	for _, p := range r.mesh.Link().Peers() {
+		if p.Connected {
+			out = append(out, p.ID)
+		}
+	}
+	slices.SortStableFunc(out, func(a, b mesh.NodeID) int { return r.mesh.Rank(a) - r.mesh.Rank(b) })
+	return out
+}
+
+func (r *Service) ask(ctx context.Context, peer mesh.NodeID, q Request) (x Result, err error) {
+	b, err := json.Marshal(q)
+	if err == nil {
+		b, err = r.mesh.Ask(ctx, peer, b)
+	}
+	if err == nil {
+		err = json.Unmarshal(b, &x)
+	}
+	return x, err
+}
+
+// HandleProbe tries the office that asks for it.
+func (r *Service) HandleProbe(ctx context.Context, peer mesh.NodeID, body []byte) ([]byte, error) {
+	var q Request
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, err
+	}
+	x, ok := r.state.Node(peer)
+	if !ok {
+		return nil, errors.New("not a member")
+	}
+	got, err := r.Prober.Probe(ctx, peer, x.Host, q)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(got)
+}
+
+// Of returns how an office was found from outside; false when nobody knows.
+func (r *Service) Of(id mesh.NodeID) (Result, bool) {
+	p, ok := r.h.Store.Publisher().Get(id, PublicationKind)
+	if !ok {
+		return Result{}, false
+	}
+	x, err := Decode(p.Data)
+	if err != nil {
+		r.h.Log.Warn("could not decode an office's reachability result", "peer", r.state.NodeName(id), "err", err)
+	}
+	return x, err == nil
+}
+
+// Summary returns an office's last result for the API, or nil if the office has not been tested.
+func (r *Service) Summary(id mesh.NodeID) *apitypes.Reachability {
+	x, ok := r.Of(id)
+	if !ok {
+		return nil
+	}
+	return &apitypes.Reachability{At: x.ProbedAt, TestedBy: x.ProbedBy, Join: string(x.Join), Mail: string(x.Mail)}
+}
+
+// BestJoinAddress returns the address for a join token. That is this office's, unless it is known to be unreachable
+// from the Internet and one of the others is known to be reachable.
+func (r *Service) BestJoinAddress(others []*domain.Node) string {
+	if here, _ := r.Of(r.h.Offices.Self()); here.Join == Unreachable {
+		for _, x := range others {
+			if there, _ := r.Of(x.ID); there.Join == Reachable && there.JoinAddress != "" {
+				return there.JoinAddress
+			}
+		}
+	}
+	return r.mesh.JoinAddress()
+}
+
+// IsReachableMX reports whether mail from the Internet is known or assumed to reach an office.
+func (r *Service) IsReachableMX(x *domain.Node) bool {
+	result, _ := r.Of(x.ID)
+	return x.MX && result.Mail != Unreachable
+}
+
+// indirectAfter is how long an office has had no line of its own to this one before that is
+// published: an update or a short cut is over by then.
+const indirectAfter = 10 * time.Minute
+
+// indirect are the offices that can lead and that this one reaches only through others. Those
+// that were so before this node started need not last again.
+func (r *Service) indirect(last []mesh.NodeID) (out []mesh.NodeID) {
+	for _, p := range r.mesh.Link().Peers() {
+		lasts := time.Since(p.Since) >= indirectAfter || !p.Met && slices.Contains(last, p.ID)
+		if x, ok := r.state.Node(p.ID); ok && x.Candidate() && !p.Connected && lasts && r.h.Offices.IsOnline(p.ID) {
+			out = append(out, p.ID)
+		}
+	}
+	return out
+}
+
+// Hub is the condition that the company stands still without one office, and the offices that
+// reach each other only through it; none when that is not so.
+func (r *Service) Hub(asOf time.Time) (c alerts.Condition, between []string) {
+	var offices []Office
+	for _, x := range r.state.Members() {
+		result, _ := r.Of(x.ID)
+		offices = append(offices, Office{ID: x.ID, IsCandidate: x.Candidate(), Result: result})
+	}
+	hub, others, ok := FindHub(offices, asOf)
+	if !ok {
+		return c, nil
+	}
+	for _, x := range others {
+		between = append(between, r.state.NodeName(x.ID))
+	}
+	slices.Sort(between)
+	return alerts.Condition{Name: alerts.SingleHub, Severity: alerts.SeverityNotice, Since: asOf,
+		Text:     fmt.Sprintf("%s can reach each other only through %s.", apitypes.FormatList(between), r.state.NodeName(hub)),
+		NextStep: "Open UDP port " + r.mesh.Port(hub) + " at a second office to remove this single point of failure."}, between
+}
+
+// keepsMX is set for an office whose MX record an administrator has requested. Such an office keeps the record while
+// it is unreachable from the Internet.
+var keepsMX = setting.Key[bool]{Name: "mx.", Codec: setting.Flag("yes")}
+
+// KeepsMX reports whether an administrator has requested an MX record for the office.
+func (r *Service) KeepsMX(x *domain.Node) bool { return keepsMX.For(x.ID.String()).Get(r.state) }
+
+// SetKeepsMX stores an administrator's decision about an office's MX record.
+func (r *Service) SetKeepsMX(ctx context.Context, x *domain.Node, keeps bool) error {
+	if r.KeepsMX(x) == keeps {
+		return nil
+	}
+	return keepsMX.For(x.ID.String()).Set(ctx, r.h.Company, keeps)
+}

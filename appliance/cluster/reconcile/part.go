@@ -1,0 +1,52 @@
+package reconcile
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/monitor/alerts"
+	"posthouse/mesh/domain"
+)
+
+// Part returns the background work and the alerts of the Reconciler at the named office.
+func (p *Reconciler) Part(office string) part.Part {
+	return part.Part{
+		Name: "reunion",
+		RegisterData: func() {
+			if err := p.Open(); err != nil {
+				p.d.Logger.Error("users created before another office was promoted may have to be created again", "err", err)
+			}
+		},
+		OnChange:   func(domain.Change) { p.NotifyChanged() },
+		Conditions: func(now time.Time, add func(alerts.Condition)) { p.conditions(office, now, add) },
+		Run:        []func(context.Context) error{p.Run},
+	}
+}
+
+// conditions name people who cannot come back yet, and the addresses that those who
+// came back could not have again.
+func (p *Reconciler) conditions(office string, now time.Time, add func(alerts.Condition)) {
+	if all := p.StrandedAddresses(); len(all) > 0 {
+		add(alerts.Condition{Name: alerts.UsersMissing, Subject: office, Severity: alerts.SeverityWarning, Since: now,
+			Text: fmt.Sprintf("Users missing since another office was promoted manually: %s. Their mail is still stored at %s.",
+				apitypes.FormatList(all), office),
+			NextStep: fmt.Sprintf("Start the server at each office that is still shut down. "+
+				"If that does not restore the users, run: posthouse node set %s --can-lead.", office)})
+	}
+	for _, t := range p.Conflicts() {
+		u, ok := p.d.State.UserByMailbox(t.Mailbox)
+		if !ok {
+			continue
+		}
+		add(alerts.Condition{Name: alerts.AddressTaken, Subject: t.Address, Severity: alerts.SeverityWarning, Since: now,
+			Text: fmt.Sprintf("%s was assigned to another user while the offices were disconnected. "+
+				"The user who had this address at the office %s now has the address %s. No mail was lost.",
+				t.Address, p.d.State.NodeName(u.Home), u.Address),
+			NextStep: fmt.Sprintf("Notify the user. To choose a different address, run: posthouse user rename %s NEW. "+
+				"When you are done, run: posthouse mesh forked --done.",
+				u.Address)})
+	}
+}
