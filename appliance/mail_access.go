@@ -2,74 +2,103 @@ package appliance
 
 import (
 	"context"
-	"path/filepath"
+	"log/slog"
+	"net/http"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
-	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/listing"
+	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
 
-// mailAccess opens mailboxes for people who have logged in, wherever those live.
-type mailAccess struct{ n *Node }
+// mailAccessDeps holds what a mailOpener needs from other features.
+type mailAccessDeps struct {
+	// Sharing returns the shared mailboxes and folders.
+	Sharing func() *sharing.Mailboxes
+	// Prepare makes a mailbox ready for use, and reports whether this office hosts it.
+	Prepare func(context.Context, mesh.MailboxID) (isHere bool, err error)
+	// WordIndex returns the index for searches, or nil if it could not be opened.
+	WordIndex func() *words.Index
+	// ListingDir holds the cached folder listings. Like the word index, it must be in a directory that no backup includes.
+	ListingDir string
+	// IndexLog is the logger of the word indexer.
+	IndexLog *slog.Logger
+	// OnJunkMove is called when a user moves a message into Junk or out of it.
+	OnJunkMove func(box mesh.MailboxID, isSpam bool, text transport.Body)
+}
 
-// mailPart opens the mailboxes of this office to whatever shows mail, here and at the
-// offices where their people log in.
-func mailPart(n *Node) Part {
-	var indexer *access.Indexer
-	var listings *listing.Cache
-	m, paths := n.mailAccess, n.sharing.Handlers()
-	for path, open := range map[string]openMail{access.Path: m.whole, access.GrantedPath: m.granted} {
-		paths[path] = access.Handler(path, m.asked(open), n.logger("mail"))
-	}
-	return Part{
-		Name: "mail",
-		RegisterData: func() {
-			// Like the word index, it is in the view's directory, which no backup includes.
-			listings = listing.New(listing.Config{
-				FS: n.env.Disk, Dir: filepath.Join(n.viewDir(), "listing"), Mail: n.store,
-				FreeBytes: n.journal.View().Free, Log: n.logger("mail"),
-			})
-			binder := sharing.MarkBinder{State: n.state}
-			n.mail = access.New(access.Deps{
-				OpenMailbox: n.store.Mailbox, NewDraft: n.journal.NewDraft, WaitForSpace: n.journal.Admit, Index: n.words,
-				Listings: listings,
-				Marks: &access.MarkDeps{
-					Rows: n.rows, Mail: n.store, Location: markRows, Bind: binder.Bind, Follow: binder.Follow, Now: n.now, Log: n.logger("mail"),
-				},
-				OnJunkMove: func(box mesh.MailboxID, spam bool, text transport.Body) {
-					n.filter.QueueTraining(spam, text)
-					n.userData.OnSpamReport(box, spam, text)
-				},
-			})
-			if n.words != nil {
-				indexer = access.NewIndexer(n.words, n.store, n.logger("words"))
-			}
-		},
-		Run: []func(context.Context) error{func(ctx context.Context) error {
-			if indexer == nil {
-				return nil
-			}
-			return indexer.Run(ctx)
-		}, func(ctx context.Context) error { return n.mail.RunMarkCleanup(ctx) }, n.sharing.Run, n.sharing.Transfers.Run,
-			func(ctx context.Context) error { return listings.Run(ctx) }},
+// mailOpener opens mailboxes for signed-in users. It is safe for concurrent use.
+type mailOpener struct {
+	h     part.Host
+	d     mailAccessDeps
+	state *domain.Machine
+
+	// These are set by RegisterData.
+	local    *access.Store
+	listings *listing.Cache
+	indexer  *access.Indexer // nil without a word index
+}
+
+// makeMailAccess returns a mailOpener. It opens no local mailbox until the node has registered its Part.
+func makeMailAccess(h part.Host, d mailAccessDeps) *mailOpener {
+	return &mailOpener{h: h, d: d, state: h.Company.State()}
+}
+
+// Part serves this office's mailboxes to the offices where their users sign in, and maintains the indexes.
+func (s *mailOpener) Part() part.Part {
+	shared := s.d.Sharing()
+	handlers := shared.Handlers()
+	handlers[access.Path] = s.handler(access.Path, s.openWhole)
+	handlers[access.GrantedPath] = s.handler(access.GrantedPath, s.openGranted)
+	p := part.Part{
+		Name: "mail", RegisterData: s.register,
+		Run: []func(context.Context) error{s.runIndexer, shared.Run, shared.Transfers.Run,
+			func(ctx context.Context) error { return s.local.RunMarkCleanup(ctx) },
+			func(ctx context.Context) error { return s.listings.Run(ctx) }},
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Groups|domain.Homes) != 0 {
-				n.sharing.NotifyChanged()
+				shared.NotifyChanged()
 			}
 		},
-		OfficeHandlers: paths,
 		MailboxRows: func(m mesh.MailboxID) []string {
 			_, prefix := subscriptionRows(m)
 			return []string{prefix}
 		},
 	}
+	for path, h := range handlers { // each checks the user itself, and reports a refusal in its own protocol
+		p.Calls = append(p.Calls, peer.Guard(s.h.Offices, path, peer.AnyOffice, h))
+	}
+	return p
+}
+
+func (s *mailOpener) register() {
+	mail, journal, index := s.h.Store.Mail(), s.h.Store.Journal(), s.d.WordIndex()
+	binder := sharing.MarkBinder{State: s.state}
+	s.listings = listing.New(listing.Config{FS: s.h.Env.Disk, Dir: s.d.ListingDir, Mail: mail, FreeBytes: journal.View().Free, Log: s.h.Log})
+	s.local = access.New(access.Deps{
+		OpenMailbox: mail.Mailbox, NewDraft: journal.NewDraft, WaitForSpace: journal.Admit, Index: index, Listings: s.listings,
+		OnJunkMove: s.d.OnJunkMove,
+		Marks: &access.MarkDeps{
+			Rows: s.h.Store.Rows(), Mail: mail, Location: markRows, Bind: binder.Bind, Follow: binder.Follow, Now: s.h.Now, Log: s.h.Log,
+		},
+	})
+	if index != nil {
+		s.indexer = access.NewIndexer(index, mail, s.d.IndexLog)
+	}
+}
+
+func (s *mailOpener) runIndexer(ctx context.Context) error {
+	if s.indexer == nil {
+		return nil
+	}
+	return s.indexer.Run(ctx)
 }
 
 // subscriptionRows returns where a user's subscriptions to shared folders are stored.
@@ -77,85 +106,89 @@ func subscriptionRows(m mesh.MailboxID) (space, prefix string) {
 	return part.SettingsRows(m), part.SettingsRows(m) + "mail/"
 }
 
-// markRows returns where the marks of a mailbox's messages are stored: among the rows that the
-// webmail part declares.
+// markRows returns where the marks of a mailbox's messages are stored: among the rows that the webmail part declares.
 func markRows(m mesh.MailboxID) (space, prefix string) {
 	return part.SettingsRows(m), part.SettingsRows(m) + "webmail/marks/"
 }
 
-// OpenMailbox opens a mailbox on behalf of a user who has signed in at this office. For someone
-// else's mailbox, it opens only the folders that are shared with the user. A branch-only office
-// (one that cannot become the master) can open mailboxes only on behalf of the users that it hosts,
+// Local returns the store of this office's mailboxes, which checks no permissions. It is nil until the Part is registered.
+func (s *mailOpener) Local() *access.Store { return s.local }
+
+// Open opens a mailbox on behalf of a user who has signed in at this office. For someone else's mailbox, it opens only the
+// folders that are shared with the user. A branch-only office can open mailboxes only on behalf of the users that it hosts,
 // because other offices do not trust it to vouch for anyone else.
-func (n *Node) OpenMailbox(ctx context.Context, userID mesh.ID, mailbox mesh.MailboxID) (access.Mail, error) {
-	u, ok := n.state.User(userID)
-	box, there := n.state.UserByMailbox(mailbox)
-	if !ok || !there {
+func (s *mailOpener) Open(ctx context.Context, userID mesh.ID, mailbox mesh.MailboxID) (access.Mail, error) {
+	u, isUser := s.state.User(userID)
+	box, isMailbox := s.state.UserByMailbox(mailbox)
+	if !isUser || !isMailbox {
 		return nil, mailstore.ErrNoMailbox
 	}
-	path, open := access.Path, n.mailAccess.whole
-	if sharing.PermissionOf(n.state, u, box) == sharing.NoAccess && len(sharing.GrantsOf(n.state, u, box)) > 0 {
-		path, open = access.GrantedPath, n.mailAccess.granted
+	path, open := access.Path, s.openWhole
+	if sharing.PermissionOf(s.state, u, box) == sharing.NoAccess && len(sharing.GrantsOf(s.state, u, box)) > 0 {
+		path, open = access.GrantedPath, s.openGranted
 	}
-	if box.Home == n.id {
+	if box.Home == s.h.Offices.Self() {
 		return open(ctx, u, mailbox)
 	}
-	return access.NewClient(n.nodeName(box.Home), path, mailbox, n.userData.Transport(box.Home, u.Address)), nil
+	return access.NewClient(s.state.NodeName(box.Home), path, mailbox, s.h.Offices.Transport(box.Home, u.Address)), nil
 }
 
-type openMail = func(context.Context, *domain.User, mesh.MailboxID) (access.Mail, error)
-
-// asked opens a mailbox for another office. The context names whoever logged in there, if
-// that office is believed about it.
-func (m mailAccess) asked(open openMail) func(context.Context, mesh.MailboxID) (access.Mail, error) {
-	return func(ctx context.Context, mailbox mesh.MailboxID) (access.Mail, error) {
-		u, ok := m.n.state.Login(apitypes.ActorFromContext(ctx).Name)
+// handler serves a mailbox to another office. A request has a user only if that office is trusted for the user.
+func (s *mailOpener) handler(path string, open func(context.Context, *domain.User, mesh.MailboxID) (access.Mail, error)) http.Handler {
+	return access.Handler(path, func(ctx context.Context, mailbox mesh.MailboxID) (access.Mail, error) {
+		u, ok := s.state.Login(apitypes.ActorFromContext(ctx).Name)
 		if !ok {
 			return nil, access.ErrForbidden
 		}
 		return open(ctx, u, mailbox)
-	}
+	}, s.h.Log)
 }
 
-// whole opens a mailbox of this office for who may use all of it.
-func (m mailAccess) whole(ctx context.Context, u *domain.User, mailbox mesh.MailboxID) (access.Mail, error) {
-	right := sharing.NoAccess
-	if box, ok := m.n.state.UserByMailbox(mailbox); ok && box.Deleted == 0 {
-		right = sharing.PermissionOf(m.n.state, u, box)
+// openWhole opens a local mailbox for a user who has access to all of it.
+func (s *mailOpener) openWhole(ctx context.Context, u *domain.User, mailbox mesh.MailboxID) (access.Mail, error) {
+	permission := sharing.NoAccess
+	if box, ok := s.state.UserByMailbox(mailbox); ok && box.Deleted == 0 {
+		permission = sharing.PermissionOf(s.state, u, box)
 	}
-	if right == sharing.NoAccess {
+	if permission == sharing.NoAccess {
 		return nil, access.ErrForbidden
 	}
-	mail, err := m.OpenLocal(ctx, mailbox)
-	if err != nil || right == sharing.ReadWrite {
+	mail, err := s.OpenOwn(ctx, mailbox)
+	if err != nil || permission == sharing.ReadWrite {
 		return mail, err
 	}
 	return access.ReadOnly(mail), nil
 }
 
-// granted opens a mailbox of this office for who may use some of its folders.
-func (m mailAccess) granted(ctx context.Context, u *domain.User, mailbox mesh.MailboxID) (access.Mail, error) {
-	grants := m.n.sharing.GrantsFunc(u.ID, mailbox)
+// openGranted opens a local mailbox for a user who has access to some of its folders.
+func (s *mailOpener) openGranted(ctx context.Context, u *domain.User, mailbox mesh.MailboxID) (access.Mail, error) {
+	grants := s.d.Sharing().GrantsFunc(u.ID, mailbox)
 	if len(grants()) == 0 {
 		return nil, access.ErrForbidden
 	}
-	mail, err := m.OpenLocal(ctx, mailbox)
+	mail, err := s.OpenLocal(ctx, mailbox)
 	if err != nil {
 		return nil, err
 	}
 	return mail.WithGrants(grants), nil
 }
 
-func (m mailAccess) OpenLocal(ctx context.Context, mailbox mesh.MailboxID) (*access.Mailbox, error) {
-	switch here, err := m.n.mailboxes.Prepare(ctx, mailbox); {
+// OpenLocal opens a mailbox without checking permissions. It returns mailstore.ErrNotHome unless this office hosts it.
+func (s *mailOpener) OpenLocal(ctx context.Context, mailbox mesh.MailboxID) (*access.Mailbox, error) {
+	switch isHere, err := s.d.Prepare(ctx, mailbox); {
 	case err != nil:
 		return nil, err
-	case !here:
+	case !isHere:
 		return nil, mailstore.ErrNotHome
 	}
-	return m.n.mail.Mailbox(mailbox)
+	return s.local.Mailbox(mailbox)
 }
 
-// Calendars returns the calendar store of the users hosted at this office. It is available only
-// while the node is running.
-func (n *Node) Calendars() *calendars.Store { return n.userData.Calendars() }
+// OpenOwn is OpenLocal for callers that take the interface.
+func (s *mailOpener) OpenOwn(ctx context.Context, mailbox mesh.MailboxID) (access.Mail, error) {
+	mail, err := s.OpenLocal(ctx, mailbox)
+	if err != nil {
+		return nil, err
+	}
+	return mail, nil
+}

@@ -3,16 +3,20 @@ package appliance
 import (
 	"context"
 	"net/http"
+	"path/filepath"
 
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/tracking"
+	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/manual"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/userdata"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rules"
+	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/transport"
 )
@@ -61,4 +65,32 @@ func manualPart(n *Node) Part {
 
 func newWebmail(n *Node) browserMail { return browserMail{n} }
 
-func newMailAccess(n *Node) mailAccess { return mailAccess{n} }
+func newMailAccess(n *Node) mailAccess {
+	return makeMailAccess(n.host("mail"), mailAccessDeps{
+		Sharing:    func() *sharing.Mailboxes { return n.sharing },
+		Prepare:    func(ctx context.Context, m mesh.MailboxID) (bool, error) { return n.mailboxes.Prepare(ctx, m) },
+		WordIndex:  func() *words.Index { return n.words },
+		ListingDir: filepath.Join(n.viewDir(), "listing"), IndexLog: n.logger("words"),
+		OnJunkMove: func(box mesh.MailboxID, isSpam bool, text transport.Body) {
+			n.filter.QueueTraining(isSpam, text)
+			n.userData.OnSpamReport(box, isSpam, text)
+		}})
+}
+
+func mailPart(n *Node) Part {
+	p := n.mailAccess.Part()
+	register := p.RegisterData
+	p.RegisterData = func() { register(); n.mail = n.mailAccess.Local() }
+	return p
+}
+
+// OpenMailbox opens a mailbox at any office on behalf of a user who has signed in at this one.
+func (n *Node) OpenMailbox(ctx context.Context, userID mesh.ID, mailbox mesh.MailboxID) (access.Mail, error) {
+	return n.mailAccess.Open(ctx, userID, mailbox)
+}
+
+// Calendars returns the calendar store of the users hosted at this office. It is available only while the node is running.
+func (n *Node) Calendars() *calendars.Store { return n.userData.Calendars() }
+
+// Transitional.
+type mailAccess = *mailOpener

@@ -218,6 +218,21 @@ func (p *Portal) RequireSessionWithFallback(h, fallback Page) http.Handler {
 	})
 }
 
+// RequireSessions wraps pages, given by http.ServeMux pattern, with RequireSession. It also refuses forms that are posted
+// from another origin.
+func (p *Portal) RequireSessions(pages map[string]Page) map[string]http.Handler {
+	return p.RequireSessionsWithFallbacks(pages, nil)
+}
+
+// RequireSessionsWithFallbacks is like RequireSessions, with RequireSessionWithFallback for the patterns in fallbacks.
+func (p *Portal) RequireSessionsWithFallbacks(pages, fallbacks map[string]Page) map[string]http.Handler {
+	handlers, guard := map[string]http.Handler{}, http.NewCrossOriginProtection()
+	for pattern, page := range pages {
+		handlers[pattern] = guard.Handler(p.RequireSessionWithFallback(page, fallbacks[pattern])) // which lets every GET pass
+	}
+	return handlers
+}
+
 func (p *Portal) handler(protocol signin.Protocol, serve, here Page, nobody http.HandlerFunc) http.Handler {
 	h := func(w http.ResponseWriter, r *http.Request, who User) {
 		if p.d.OnAuthenticated != nil {
