@@ -9,6 +9,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/webapp/mailaccess"
 	"posthouse/appliance/webapp/manual"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/userdata"
@@ -66,7 +67,7 @@ func manualPart(n *Node) Part {
 func newWebmail(n *Node) browserMail { return browserMail{n} }
 
 func newMailAccess(n *Node) mailAccess {
-	return makeMailAccess(n.host("mail"), mailAccessDeps{
+	return mailaccess.New(n.host("mail"), mailaccess.Deps{
 		Sharing:    func() *sharing.Mailboxes { return n.sharing },
 		Prepare:    func(ctx context.Context, m mesh.MailboxID) (bool, error) { return n.mailboxes.Prepare(ctx, m) },
 		WordIndex:  func() *words.Index { return n.words },
@@ -93,4 +94,7 @@ func (n *Node) OpenMailbox(ctx context.Context, userID mesh.ID, mailbox mesh.Mai
 func (n *Node) Calendars() *calendars.Store { return n.userData.Calendars() }
 
 // Transitional.
-type mailAccess = *mailOpener
+type mailAccess = *mailaccess.Service
+
+// Transitional.
+var subscriptionRows = mailaccess.SubscriptionRows

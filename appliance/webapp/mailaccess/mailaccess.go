@@ -1,4 +1,7 @@
-package appliance
+// Package mailaccess opens mailboxes on behalf of signed-in users, wherever the mailboxes are hosted, and serves this
+// office's mailboxes to the other offices. The office that hosts a mailbox decides who may use it. Package access
+// implements the operations on a mailbox and their protocol.
+package mailaccess
 
 import (
 	"context"
@@ -18,8 +21,8 @@ import (
 	"posthouse/transport"
 )
 
-// mailAccessDeps holds what a mailOpener needs from other features.
-type mailAccessDeps struct {
+// Deps holds what a Service needs from other features.
+type Deps struct {
 	// Sharing returns the shared mailboxes and folders.
 	Sharing func() *sharing.Mailboxes
 	// Prepare makes a mailbox ready for use, and reports whether this office hosts it.
@@ -34,10 +37,10 @@ type mailAccessDeps struct {
 	OnJunkMove func(box mesh.MailboxID, isSpam bool, text transport.Body)
 }
 
-// mailOpener opens mailboxes for signed-in users. It is safe for concurrent use.
-type mailOpener struct {
+// Service opens mailboxes for signed-in users. It is safe for concurrent use.
+type Service struct {
 	h     part.Host
-	d     mailAccessDeps
+	d     Deps
 	state *domain.Machine
 
 	// These are set by RegisterData.
@@ -46,13 +49,13 @@ type mailOpener struct {
 	indexer  *access.Indexer // nil without a word index
 }
 
-// makeMailAccess returns a mailOpener. It opens no local mailbox until the node has registered its Part.
-func makeMailAccess(h part.Host, d mailAccessDeps) *mailOpener {
-	return &mailOpener{h: h, d: d, state: h.Company.State()}
+// New returns a Service. It opens no local mailbox until the node has registered its Part.
+func New(h part.Host, d Deps) *Service {
+	return &Service{h: h, d: d, state: h.Company.State()}
 }
 
 // Part serves this office's mailboxes to the offices where their users sign in, and maintains the indexes.
-func (s *mailOpener) Part() part.Part {
+func (s *Service) Part() part.Part {
 	shared := s.d.Sharing()
 	handlers := shared.Handlers()
 	handlers[access.Path] = s.handler(access.Path, s.openWhole)
@@ -68,7 +71,7 @@ func (s *mailOpener) Part() part.Part {
 			}
 		},
 		MailboxRows: func(m mesh.MailboxID) []string {
-			_, prefix := subscriptionRows(m)
+			_, prefix := SubscriptionRows(m)
 			return []string{prefix}
 		},
 	}
@@ -78,7 +81,7 @@ func (s *mailOpener) Part() part.Part {
 	return p
 }
 
-func (s *mailOpener) register() {
+func (s *Service) register() {
 	mail, journal, index := s.h.Store.Mail(), s.h.Store.Journal(), s.d.WordIndex()
 	binder := sharing.MarkBinder{State: s.state}
 	s.listings = listing.New(listing.Config{FS: s.h.Env.Disk, Dir: s.d.ListingDir, Mail: mail, FreeBytes: journal.View().Free, Log: s.h.Log})
@@ -94,15 +97,15 @@ func (s *mailOpener) register() {
 	}
 }
 
-func (s *mailOpener) runIndexer(ctx context.Context) error {
+func (s *Service) runIndexer(ctx context.Context) error {
 	if s.indexer == nil {
 		return nil
 	}
 	return s.indexer.Run(ctx)
 }
 
-// subscriptionRows returns where a user's subscriptions to shared folders are stored.
-func subscriptionRows(m mesh.MailboxID) (space, prefix string) {
+// SubscriptionRows returns where a user's subscriptions to shared folders are stored.
+func SubscriptionRows(m mesh.MailboxID) (space, prefix string) {
 	return part.SettingsRows(m), part.SettingsRows(m) + "mail/"
 }
 
@@ -112,12 +115,12 @@ func markRows(m mesh.MailboxID) (space, prefix string) {
 }
 
 // Local returns the store of this office's mailboxes, which checks no permissions. It is nil until the Part is registered.
-func (s *mailOpener) Local() *access.Store { return s.local }
+func (s *Service) Local() *access.Store { return s.local }
 
 // Open opens a mailbox on behalf of a user who has signed in at this office. For someone else's mailbox, it opens only the
 // folders that are shared with the user. A branch-only office can open mailboxes only on behalf of the users that it hosts,
 // because other offices do not trust it to vouch for anyone else.
-func (s *mailOpener) Open(ctx context.Context, userID mesh.ID, mailbox mesh.MailboxID) (access.Mail, error) {
+func (s *Service) Open(ctx context.Context, userID mesh.ID, mailbox mesh.MailboxID) (access.Mail, error) {
 	u, isUser := s.state.User(userID)
 	box, isMailbox := s.state.UserByMailbox(mailbox)
 	if !isUser || !isMailbox {
@@ -134,7 +137,7 @@ func (s *mailOpener) Open(ctx context.Context, userID mesh.ID, mailbox mesh.Mail
 }
 
 // handler serves a mailbox to another office. A request has a user only if that office is trusted for the user.
-func (s *mailOpener) handler(path string, open func(context.Context, *domain.User, mesh.MailboxID) (access.Mail, error)) http.Handler {
+func (s *Service) handler(path string, open func(context.Context, *domain.User, mesh.MailboxID) (access.Mail, error)) http.Handler {
 	return access.Handler(path, func(ctx context.Context, mailbox mesh.MailboxID) (access.Mail, error) {
 		u, ok := s.state.Login(apitypes.ActorFromContext(ctx).Name)
 		if !ok {
@@ -145,7 +148,7 @@ func (s *mailOpener) handler(path string, open func(context.Context, *domain.Use
 }
 
 // openWhole opens a local mailbox for a user who has access to all of it.
-func (s *mailOpener) openWhole(ctx context.Context, u *domain.User, mailbox mesh.MailboxID) (access.Mail, error) {
+func (s *Service) openWhole(ctx context.Context, u *domain.User, mailbox mesh.MailboxID) (access.Mail, error) {
 	permission := sharing.NoAccess
 	if box, ok := s.state.UserByMailbox(mailbox); ok && box.Deleted == 0 {
 		permission = sharing.PermissionOf(s.state, u, box)
@@ -161,7 +164,7 @@ func (s *mailOpener) openWhole(ctx context.Context, u *domain.User, mailbox mesh
 }
 
 // openGranted opens a local mailbox for a user who has access to some of its folders.
-func (s *mailOpener) openGranted(ctx context.Context, u *domain.User, mailbox mesh.MailboxID) (access.Mail, error) {
+func (s *Service) openGranted(ctx context.Context, u *domain.User, mailbox mesh.MailboxID) (access.Mail, error) {
 	grants := s.d.Sharing().GrantsFunc(u.ID, mailbox)
 	if len(grants()) == 0 {
 		return nil, access.ErrForbidden
@@ -174,7 +177,7 @@ func (s *mailOpener) openGranted(ctx context.Context, u *domain.User, mailbox me
 }
 
 // OpenLocal opens a mailbox without checking permissions. It returns mailstore.ErrNotHome unless this office hosts it.
-func (s *mailOpener) OpenLocal(ctx context.Context, mailbox mesh.MailboxID) (*access.Mailbox, error) {
+func (s *Service) OpenLocal(ctx context.Context, mailbox mesh.MailboxID) (*access.Mailbox, error) {
 	switch isHere, err := s.d.Prepare(ctx, mailbox); {
 	case err != nil:
 		return nil, err
@@ -185,7 +188,7 @@ func (s *mailOpener) OpenLocal(ctx context.Context, mailbox mesh.MailboxID) (*ac
 }
 
 // OpenOwn is OpenLocal for callers that take the interface.
-func (s *mailOpener) OpenOwn(ctx context.Context, mailbox mesh.MailboxID) (access.Mail, error) {
+func (s *Service) OpenOwn(ctx context.Context, mailbox mesh.MailboxID) (access.Mail, error) {
 	mail, err := s.OpenLocal(ctx, mailbox)
 	if err != nil {
 		return nil, err
