@@ -4,73 +4,27 @@ package accessrules
 
 import (
 	"context"
-	"io"
-	"log/slog"
 	"net/netip"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/security/signin"
-	"posthouse/mesh"
-	"posthouse/mesh/domain"
 )
-
-// Company reads and changes the company's replicated configuration.
-type Company interface {
-	// State returns the company's replicated configuration (users, groups, domains, offices).
-	State() *domain.Machine
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only an
-	// office that can become the master may do so.
-	CheckCanAdminister() error
-	// Propose submits a configuration change on behalf of the caller in the context, and returns
-	// once this office has applied it.
-	Propose(ctx context.Context, b domain.Body) (domain.Result, error)
-	// WaitUntilCaughtUp blocks until State includes every change committed before the call.
-	WaitUntilCaughtUp(ctx context.Context) error
-	// RecordAudit adds an audit log entry for an action of the caller in ctx.
-	RecordAudit(ctx context.Context, text string) error
-	// TimeZone returns the company's time zone.
-	TimeZone() *time.Location
-}
-
-// Offices identifies this office and the master office, and calls API operations at the master.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// Master returns the ID of the master office, or 0 if there is none.
-	Master() mesh.NodeID
-	// CallMaster invokes call with an API client for the master office, and returns once the resulting
-	// changes have reached this office. If this office is the master, it skips call and returns isLocal as
-	// true, so that the caller does the work itself.
-	CallMaster(ctx context.Context, call func(context.Context, *api.Client) error) (isLocal bool, err error)
-}
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Company Company
-	Offices Offices
 	// AdminNetworks returns the client networks from which the admin console accepts requests. This
 	// limit applies in addition to the access rules.
 	AdminNetworks func() apitypes.AdminNetworks
-	// ReadHits reads the file that counts how many sign-ins each rule has decided at this office.
-	// If the file does not exist, the error wraps fs.ErrNotExist.
-	ReadHits func() ([]byte, error)
-	// WriteHits replaces the file that counts how many sign-ins each rule has decided at this office.
-	WriteHits func([]byte) error
-	Now       func() time.Time
-	// Random is the source of cryptographically secure random bytes.
-	Random io.Reader
-	Log    *slog.Logger
 }
 
 // Service manages the company's client access rules and applies them to sign-ins. It implements
 // signin.Rules and is safe for concurrent use.
 type Service struct {
+	h       part.Host
 	d       Deps
 	hits    *hitCounter
 	editing chan struct{} // held at the master from reading the rules until the change is committed
@@ -87,8 +41,8 @@ type compiledState struct {
 }
 
 // New returns the Service that applies the access rules at this office.
-func New(d Deps) *Service {
-	return &Service{d: d, hits: newHitCounter(), editing: make(chan struct{}, 1)}
+func New(h part.Host, d Deps) *Service {
+	return &Service{h: h, d: d, hits: &hitCounter{byRule: map[string]apitypes.AccessHits{}}, editing: make(chan struct{}, 1)}
 }
 
 // Part returns the API operations, alerts and background task to register with the node. It also lets
@@ -115,12 +69,12 @@ func (s *Service) Part() part.Part {
 
 // current returns the rules, compiled at most once for each change of the domain state.
 func (s *Service) current() *ruleSet {
-	state := s.d.Company.State()
+	state := s.h.Company.State()
 	index, term := state.Applied()
 	if c := s.compiled.Load(); c != nil && c.index == index && c.term == term {
 		return c.set
 	}
-	zone := s.d.Company.TimeZone() // may read a file
+	zone := s.h.Company.TimeZone() // may read a file
 	s.compiling.Lock()
 	defer s.compiling.Unlock()
 	old := s.compiled.Load()
@@ -144,9 +98,9 @@ func (s *Service) decide(a signin.Attempt) (decider *rule, isAllowed bool) {
 		return nil, true
 	}
 	if a.Via == 0 {
-		a.Via = s.d.Offices.Self()
+		a.Via = s.h.Offices.Self()
 	}
-	i, isAllowed := set.decide(set.subjectOf(a, s.d.Now()))
+	i, isAllowed := set.decide(set.subjectOf(a, s.h.Now()))
 	if i < 0 {
 		return nil, isAllowed
 	}
@@ -163,7 +117,7 @@ func (s *Service) Allows(a signin.Attempt) bool {
 func (s *Service) Decide(a signin.Attempt) bool {
 	r, isAllowed := s.decide(a)
 	if r != nil {
-		s.hits.add(r.id(), apitypes.AccessHits{Count: 1, Last: s.d.Now()})
+		s.hits.add(r.id(), apitypes.AccessHits{Count: 1, Last: s.h.Now()})
 	}
 	return isAllowed
 }

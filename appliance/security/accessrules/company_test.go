@@ -1,20 +1,17 @@
 package accessrules
 
 import (
-	"context"
 	"crypto/rand"
 	"errors"
-	"io/fs"
-	"log/slog"
 	"net/netip"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 	_ "time/tzdata"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
@@ -24,10 +21,7 @@ import (
 	"posthouse/mesh/identity"
 )
 
-const (
-	praha mesh.NodeID = 1
-	plzen mesh.NodeID = 2
-)
+const plzen mesh.NodeID = 2
 
 type (
 	when    = apitypes.AccessConditions
@@ -36,7 +30,7 @@ type (
 
 func list(entries ...string) []string { return entries }
 
-// company implements Company and Offices for the master, praha. It has these accounts:
+// company is the master, praha, and the branch-only office plzen. It has these accounts:
 //
 //	eva       at praha, linked to the administrator jana
 //	petr      at plzen, in contractors through the group agency
@@ -44,52 +38,35 @@ func list(entries ...string) []string { return entries }
 //	karel     an administrator without a mailbox
 type company struct {
 	*Service
-	t           *testing.T
-	state       *domain.Machine
-	zone        *time.Location
-	now         time.Time // a Tuesday, 09:00 in zone
-	ids         map[string]mesh.ID
-	adminsFrom  string
-	hitsFile    []byte
-	audit       []string
-	unreachable []string
-
-	mu    sync.Mutex
-	index uint64
+	t            *testing.T
+	praha, plzen *parttest.Office
+	state        *domain.Machine
+	zone         *time.Location
+	now          time.Time // a Tuesday, 09:00 in zone
+	ids          map[string]mesh.ID
+	adminsFrom   string
 }
 
 func newCompany(t *testing.T) *company {
 	t.Helper()
-	c := &company{t: t, state: domain.NewMachine(), ids: map[string]mesh.ID{}, now: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC)}
-	for _, name := range list("eva", "petr", "temp-ida", "jana", "karel", "agency", "contractors", "domain") {
+	o := parttest.NewOffice(t)
+	c := &company{t: t, praha: o, plzen: o.AddOffice("plzen", false), state: o.State, now: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC)}
+	o.Name, o.Env.Now = "praha", func() time.Time { return c.now }
+	c.ids = map[string]mesh.ID{"eva": o.User("anna").ID, "petr": c.plzen.AddUser("petr").ID, "temp-ida": o.AddUser("temp-ida").ID,
+		"domain": c.state.LocalDomains()[0].ID, "agency": identity.NewID(), "contractors": identity.NewID()}
+	c.apply(&domain.UpdateNode{Node: o.ID, Name: &o.Name})
+	c.apply(&domain.UpdateUser{User: c.ids["eva"], Address: new("eva@company.test")})
+	c.apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "Europe/Prague"}})
+	c.zone = o.Host().Company.TimeZone()
+	for _, name := range list("jana", "karel") {
 		c.ids[name] = identity.NewID()
-	}
-	var err error
-	c.zone, err = time.LoadLocation("Europe/Prague")
-	c.must(err)
-	nodeKey, err := identity.Generate(rand.Reader)
-	c.must(err)
-	ring := identity.Keyring{Key: nodeKey, Node: praha}
-	c.state.SetKeyring(ring)
-	key, err := domain.NewCandidateKey(ring, nodeKey.SealKey())
-	c.must(err)
-	admin := func(name string) domain.Admin {
-		verifier, err := domain.SealForCandidates(ring, c.ids[name], []byte("verifier"), key)
+		verifier, err := c.state.SealAdmin(c.ids[name], []byte("verifier"))
 		c.must(err)
-		return domain.Admin{ID: c.ids[name], Name: name, Verifier: verifier}
+		c.apply(&domain.CreateAdmin{Admin: domain.Admin{ID: c.ids[name], Name: name, Verifier: verifier}})
 	}
-	user := func(name string, home mesh.NodeID) domain.User {
-		return domain.User{ID: c.ids[name], Mailbox: mesh.MailboxID(identity.NewID()), Address: name + "@company.test", Home: home}
-	}
-	c.apply(&domain.Found{Lineage: mesh.ID{1}, Admin: admin("jana"), Key: *key, User: user("eva", praha),
-		Node:   domain.AdmitNode{ID: praha, Name: "praha", Key: nodeKey.Hash(), Seal: nodeKey.SealKey(), Voter: true, Level: domain.Level},
-		Domain: domain.Domain{ID: c.ids["domain"], Name: "company.test"}})
-	c.admit(plzen, "plzen", domain.Level)
-	c.apply(&domain.CreateAdmin{Admin: admin("karel")})
+	c.apply(&domain.DeleteAdmin{ID: o.AdminID})
 	c.apply(&domain.UpdateUser{User: c.ids["eva"],
 		Attributes: map[string]string{accounts.AdministratorAttribute: "1 " + c.ids["jana"].String() + " 0"}})
-	c.apply(&domain.CreateUser{User: user("petr", plzen)})
-	c.apply(&domain.CreateUser{User: user("temp-ida", praha)})
 	c.apply(&domain.PutAlias{Alias: domain.Alias{ID: identity.NewID(), Address: "temps@company.test", Targets: c.targets("temp-ida")}})
 	c.apply(&domain.PutGroup{Group: domain.Group{ID: c.ids["agency"], Address: "agency@company.test", Members: c.targets("petr")}})
 	c.apply(&domain.PutGroup{Group: domain.Group{ID: c.ids["contractors"], Address: "contractors@company.test",
@@ -99,23 +76,11 @@ func newCompany(t *testing.T) *company {
 }
 
 func (c *company) restart() {
-	c.Service = New(Deps{Company: c, Offices: c, Now: func() time.Time { return c.now }, Random: rand.Reader,
-		Log: slog.New(slog.DiscardHandler),
-		AdminNetworks: func() apitypes.AdminNetworks {
-			networks, err := apitypes.ParseAdminNetworks(c.adminsFrom)
-			c.must(err)
-			return networks
-		},
-		ReadHits: func() ([]byte, error) {
-			if c.hitsFile == nil {
-				return nil, fs.ErrNotExist
-			}
-			return c.hitsFile, nil
-		},
-		WriteHits: func(data []byte) error {
-			c.hitsFile = data
-			return nil
-		}})
+	c.Service = New(c.praha.Host(), Deps{AdminNetworks: func() apitypes.AdminNetworks {
+		networks, err := apitypes.ParseAdminNetworks(c.adminsFrom)
+		c.must(err)
+		return networks
+	}})
 }
 
 func (c *company) targets(name string) []domain.Target { return []domain.Target{{ID: c.ids[name]}} }
@@ -135,45 +100,7 @@ func (c *company) must(err error) {
 
 func (c *company) apply(b domain.Body) {
 	c.t.Helper()
-	_, err := c.Propose(c.t.Context(), b)
-	c.must(err)
-}
-
-func (c *company) Propose(_ context.Context, b domain.Body) (domain.Result, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	command, err := c.state.Prepare((&domain.Command{ID: identity.NewID(), Body: b}).Encode(), praha, c.now)
-	if err != nil {
-		return domain.Result{}, err
-	}
-	c.index++
-	result, err := c.state.ApplyResult(c.index, 1, command)
-	return result, errors.Join(err, result.Err())
-}
-
-func (c *company) RecordAudit(_ context.Context, text string) error {
-	c.audit = append(c.audit, text)
-	return nil
-}
-
-func (c *company) State() *domain.Machine                  { return c.state }
-func (c *company) CheckCanAdminister() error               { return nil }
-func (c *company) WaitUntilCaughtUp(context.Context) error { return nil }
-func (c *company) TimeZone() *time.Location                { return c.zone }
-func (c *company) Name() string                            { return "praha" }
-func (c *company) Self() mesh.NodeID                       { return praha }
-func (c *company) Master() mesh.NodeID                     { return praha }
-
-func (c *company) CallMaster(context.Context, func(context.Context, *api.Client) error) (bool, error) {
-	return true, nil
-}
-
-func (c *company) CallHome(context.Context, string, func(context.Context, *api.Client) error) (bool, error) {
-	return true, nil
-}
-
-func (c *company) CallOthers(context.Context, time.Duration, func(context.Context, string, *api.Client) error) []string {
-	return c.unreachable
+	c.praha.Apply(b)
 }
 
 func (c *company) add(r newRule) apitypes.AccessRule {

@@ -141,13 +141,13 @@ func (set *ruleSet) admins() (all []credentials.Account) {
 // describeLockout returns a warning if a change would close the admin console to its author, now or at some time of the
 // week. If the author has no console session, it warns if the change would close the console to all administrators.
 func (s *Service) describeLockout(author apitypes.Actor, p plan) string {
-	now := s.d.Now().In(p.after.zone)
+	now := s.h.Now().In(p.after.zone)
 	admin, ok := p.after.state.Admin(author.Name)
 	hasSession := ok && author.Account != ""
 	var attempts []signin.Attempt
 	if hasSession {
 		attempts = []signin.Attempt{{Account: credentials.Account{ID: admin.ID, IsAdmin: true}, Protocol: signin.Admin, From: author.From,
-			Via: s.d.Offices.Self(), Proof: adminProof(author.HasSecondFactor)}}
+			Via: s.h.Offices.Self(), Proof: adminProof(author.HasSecondFactor)}}
 	} else {
 		attempts = s.adminAttempts(p, now)
 	}

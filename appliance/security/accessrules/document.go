@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 )
 
@@ -21,12 +21,13 @@ const (
 	keyPrefix     = "access.rules."
 	formatVersion = 1
 	maxKeys       = 16
-	pieceBytes    = 4<<10 - len("[]")
 	maxRules      = 250
 	maxNetworks   = 100
 	// damagedID is the ID of the rule that replaces a document that cannot be read.
 	damagedID = 0
 )
+
+var documentKey = setting.Key[string]{Name: keyPrefix, Codec: setting.String[string](), Pieces: setting.Numbered(maxKeys)}
 
 // flags has a bit for each entry of apitypes.AccessProtocols or apitypes.AccessCredentials.
 type flags uint8
@@ -144,8 +145,8 @@ func (d *document) usersOfNetwork(name string) []string {
 // storedText joins the pieces of the document and the value of protocolsKey.
 func storedText(values map[string]string) string {
 	var b strings.Builder
-	for i := range maxKeys {
-		b.WriteString(values[keyPrefix+strconv.Itoa(i)])
+	for _, key := range documentKey.Pieces(keyPrefix) {
+		b.WriteString(values[key]) // with the brackets, so that an empty piece counts as damage and not as an absence of rules
 	}
 	if value := values[protocolsKey]; value != "" && b.Len() > 0 {
 		b.WriteString(protocolsSeparator + value)
@@ -241,15 +242,8 @@ func (d *document) encode() (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode access rules: %w", err)
 	}
-	text, values := base64.RawStdEncoding.EncodeToString(data), map[string]string{protocolsKey: d.encodeProtocols()}
-	for i := range maxKeys {
-		piece := text[:min(len(text), pieceBytes)]
-		if text = text[len(piece):]; piece != "" {
-			piece = "[" + piece + "]"
-		}
-		values[keyPrefix+strconv.Itoa(i)] = piece
-	}
-	if text != "" {
+	values := map[string]string{protocolsKey: d.encodeProtocols()}
+	if documentKey.Put(values, base64.RawStdEncoding.EncodeToString(data)) != nil { // setting.ErrTooLarge
 		return nil, apitypes.Errorf(apitypes.Conflict, "access.limit",
 			"The access rules and named networks would exceed their limit of %d KiB. Use groups instead of long lists of users.", maxKeys*4)
 	}

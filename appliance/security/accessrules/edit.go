@@ -50,7 +50,7 @@ type plan struct {
 }
 
 func (s *Service) plan(e edit) (p plan, err error) {
-	if err := s.d.Company.CheckCanAdminister(); err != nil {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return p, err
 	}
 	p.before = s.current()
@@ -82,21 +82,22 @@ func errNoMaster() error {
 }
 
 // commit performs an operation at the master. There it applies e, and report returns the response and a line for the audit log.
+// The write is conditional, but an older master would ignore the condition, so the master also applies edits one at a time.
 func commit[Q, R any](ctx context.Context, s *Service, op api.Op[Q, R], q Q, e edit, report func(plan) (R, string)) (r R, err error) {
 	ctx, cancel := context.WithTimeout(api.WithConfirmer(ctx, nil), editTimeout)
 	defer cancel()
-	isLocal, err := s.d.Offices.CallMaster(ctx, func(ctx context.Context, master *api.Client) (err error) {
+	isLocal, err := s.h.Offices.CallMaster(ctx, func(ctx context.Context, master *api.Client) (err error) {
 		r, err = op.Call(ctx, master, q)
 		return err
 	})
 	if !isLocal {
 		if errors.Is(err, api.ErrUnknownPath) {
-			if older := signin.CheckLevel(s.d.Company.State()); older != nil {
+			if older := signin.CheckLevel(s.h.Company.State()); older != nil {
 				return r, older
 			}
 		}
 		if _, isForUser := errors.AsType[*apitypes.Error](err); err != nil && !isForUser {
-			s.d.Log.Info("the master did not confirm a change of the access rules", "err", err)
+			s.h.Log.Info("the master did not confirm a change of the access rules", "err", err)
 			err = errNoMaster()
 		}
 		return r, err
@@ -108,25 +109,30 @@ func commit[Q, R any](ctx context.Context, s *Service, op api.Op[Q, R], q Q, e e
 		return r, errNoMaster()
 	}
 	// A new master may not have applied its predecessor's last change yet.
-	if s.d.Company.WaitUntilCaughtUp(ctx) != nil || s.d.Offices.Master() != s.d.Offices.Self() {
+	if s.h.Company.WaitUntilCaughtUp(ctx) != nil || s.h.Offices.Master() != s.h.Offices.Self() {
 		return r, errNoMaster()
 	}
-	p, err := s.plan(e)
+	// The proposal outlives a canceled request, so that it is recorded and the next change cannot overtake it.
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), editTimeout)
+	defer cancel()
+	var p plan
+	var isChanged bool
+	_, err = s.h.Company.Update(ctx, func() (_ domain.Body, err error) {
+		p, err = s.plan(e)
+		if isChanged = err == nil && storedText(p.values) != storedText(p.before.state.Settings().Values); !isChanged {
+			return nil, err
+		}
+		return &domain.SetSettings{Values: p.values}, nil
+	})
 	if err != nil {
 		return r, err
 	}
 	r, line := report(p)
-	if storedText(p.values) == storedText(p.before.state.Settings().Values) {
+	if !isChanged {
 		return r, nil
 	}
-	// The proposal outlives a canceled request, so that the next change cannot overtake it.
-	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), editTimeout)
-	defer cancel()
-	if _, err := s.d.Company.Propose(ctx, &domain.SetSettings{Values: p.values}); err != nil {
-		return r, err
-	}
-	if err := s.d.Company.RecordAudit(ctx, line); err != nil { // the log still shows who changed the settings
-		s.d.Log.Warn("cannot record the details of a change of the access rules", "err", err)
+	if err := s.h.Company.RecordAudit(ctx, line); err != nil { // the log still shows who changed the settings
+		s.h.Log.Warn("cannot record the details of a change of the access rules", "err", err)
 	}
 	return r, nil
 }
@@ -203,7 +209,7 @@ func (s *Service) adding(n apitypes.NewAccessRule) edit {
 		var r rule
 		for r.ID == damagedID || slices.ContainsFunc(d.rules, func(other rule) bool { return other.ID == r.ID }) {
 			var b [4]byte
-			if _, err := io.ReadFull(s.d.Random, b[:]); err != nil {
+			if _, err := io.ReadFull(s.h.Env.Random, b[:]); err != nil {
 				return result, fmt.Errorf("generate a rule ID: %w", err)
 			}
 			r.ID = binary.BigEndian.Uint32(b[:])
@@ -212,7 +218,7 @@ func (s *Service) adding(n apitypes.NewAccessRule) edit {
 		if n.Position != 0 {
 			c.Position = &n.Position
 		}
-		result.index, err = d.insert(s.d.Company.State(), r, len(d.rules), c)
+		result.index, err = d.insert(s.h.Company.State(), r, len(d.rules), c)
 		return result, err
 	}
 }
@@ -225,7 +231,7 @@ func (s *Service) changing(c apitypes.AccessRuleChange) edit {
 		}
 		r := d.rules[i]
 		d.rules = slices.Delete(d.rules, i, i+1)
-		if result.index, err = d.insert(s.d.Company.State(), r, i, c); err == nil {
+		if result.index, err = d.insert(s.h.Company.State(), r, i, c); err == nil {
 			result.onlyRemoves = d.rules[result.index].Disabled
 		}
 		return result, err

@@ -39,8 +39,8 @@ func TestInvalidRulesAreRefused(t *testing.T) {
 		c.expectError(want, errorOf(c.addRule(t.Context(), r)))
 		c.expectError(want, errorOf(c.confirmAdd(t.Context(), r)))
 	}
-	if len(c.listed()) != 1 || len(c.audit) != 1 {
-		t.Errorf("the rules are %+v and the audit log is %q", c.listed(), c.audit)
+	if len(c.listed()) != 1 || len(c.praha.Audit()) != 1 {
+		t.Errorf("the rules are %+v and the audit log is %q", c.listed(), c.praha.Audit())
 	}
 }
 
@@ -134,7 +134,7 @@ func TestHitsCountSignInsAndSurviveARestart(t *testing.T) {
 		c := newCompany(t)
 		c.deny(when{Users: list("eva")}, when{})
 		c.add(newRule{Action: "allow"})
-		index := c.index
+		index, _ := c.state.Applied()
 		run := func(f func()) {
 			c.restart()
 			ctx, stop := context.WithCancel(t.Context())
@@ -150,20 +150,20 @@ func TestHitsCountSignInsAndSurviveARestart(t *testing.T) {
 			time.Sleep(saveDelay)
 			synctest.Wait()
 			want := `{"version":1,"rules":{"` + c.listed()[0].ID + `":{"count":1,"last":"2026-12-01T08:00:00Z"}}}`
-			if string(c.hitsFile) != want {
-				t.Errorf("the file is %s, want %s", c.hitsFile, want)
+			if got, _ := c.praha.Env.Files.Read("/data/access-hits.json"); string(got) != want {
+				t.Errorf("the file is %s, want %s", got, want)
 			}
 			c.Decide(c.attempt("as=petr"))
 		})
 		run(func() {
 			c.Decide(c.attempt("at=12:00"))
-			c.unreachable = list("plzen")
+			c.plzen.IsCutOff.Store(true)
 			all, err := c.listRules(t.Context())
 			if r := all.Rules; err != nil || r[0].Hits != 2 || !r[0].LastHit.Equal(c.now) || r[1].Hits != 1 || len(all.Unreachable) != 1 {
 				t.Errorf("got %+v, %v", all, err)
 			}
 		})
-		if c.index != index {
+		if after, _ := c.state.Applied(); after != index {
 			t.Error("a sign-in changed the domain state")
 		}
 	})

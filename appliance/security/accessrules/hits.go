@@ -6,12 +6,14 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/task"
 )
 
 // saveDelay bounds both the rate of writes and the hits that a crash loses.
@@ -24,14 +26,10 @@ type hitsFile struct {
 }
 
 type hitCounter struct {
-	changed chan struct{}
+	changed task.Signal
 
 	mu     sync.Mutex
 	byRule map[string]apitypes.AccessHits
-}
-
-func newHitCounter() *hitCounter {
-	return &hitCounter{changed: make(chan struct{}, 1), byRule: map[string]apitypes.AccessHits{}}
 }
 
 func sumHits(a, b apitypes.AccessHits) apitypes.AccessHits {
@@ -46,10 +44,7 @@ func (c *hitCounter) add(id string, h apitypes.AccessHits) {
 	c.mu.Lock()
 	c.byRule[id] = sumHits(c.byRule[id], h)
 	c.mu.Unlock()
-	select {
-	case c.changed <- struct{}{}:
-	default:
-	}
+	c.changed.Notify()
 }
 
 // snapshot returns a copy of the counts, without those of removed rules.
@@ -65,24 +60,26 @@ func (c *hitCounter) snapshot(d *document) map[string]apitypes.AccessHits {
 	return counts
 }
 
+func (s *Service) hitsPath() string { return filepath.Join(s.h.Config.DataDir, "access-hits.json") }
+
 // persistHits loads the counts, and saves them shortly after they change and when the node stops.
 func (s *Service) persistHits(ctx context.Context) error {
 	var file hitsFile
-	data, err := s.d.ReadHits()
+	data, err := s.h.Env.Files.Read(s.hitsPath())
 	if err == nil {
 		err = json.Unmarshal(data, &file)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.d.Log.Warn("cannot read the hit counts of the access rules; counting from zero", "err", err)
+		s.h.Log.Warn("cannot read the hit counts of the access rules; counting from zero", "err", err)
 	}
 	for id, h := range file.Rules {
 		s.hits.add(id, h)
 	}
 	for {
 		select {
-		case <-s.hits.changed:
+		case <-s.hits.changed.C():
 		case <-ctx.Done():
-			if len(s.hits.changed) > 0 {
+			if len(s.hits.changed.C()) > 0 {
 				s.saveHits()
 			}
 			return nil
@@ -98,10 +95,10 @@ func (s *Service) persistHits(ctx context.Context) error {
 func (s *Service) saveHits() {
 	data, err := json.Marshal(hitsFile{1, s.hits.snapshot(s.current().document)})
 	if err == nil {
-		err = s.d.WriteHits(data)
+		err = s.h.Env.Files.Write(s.hitsPath(), data, 0o600)
 	}
 	if err != nil {
-		s.d.Log.Warn("cannot save the hit counts of the access rules", "err", err)
+		s.h.Log.Warn("cannot save the hit counts of the access rules", "err", err)
 	}
 }
 
@@ -119,7 +116,7 @@ func (s *Service) listRules(ctx context.Context) (list apitypes.AccessRules, err
 	if len(list.Rules) == 0 {
 		return list, nil
 	}
-	list.Unreachable, err = api.CallAll(ctx, s.d.Offices, api.OfficeTimeout, api.OfficeAccessHits.Call, s.localHits,
+	list.Unreachable, err = api.CallAll(ctx, s.h.Offices, api.OfficeTimeout, api.OfficeAccessHits.Call, s.localHits,
 		func(_ string, hits map[string]apitypes.AccessHits) {
 			for i := range list.Rules {
 				r := &list.Rules[i]
@@ -127,9 +124,9 @@ func (s *Service) listRules(ctx context.Context) (list apitypes.AccessRules, err
 				r.Hits, r.LastHit = sum.Count, sum.Last.In(set.zone)
 			}
 		})
-	if s.d.Company.CheckCanAdminister() != nil { // a branch-only office asks no other
+	if s.h.Company.CheckCanAdminister() != nil { // a branch-only office asks no other
 		for _, x := range set.state.Members() {
-			if x.ID != s.d.Offices.Self() {
+			if x.ID != s.h.Offices.Self() {
 				list.Unreachable = append(list.Unreachable, x.Name)
 			}
 		}

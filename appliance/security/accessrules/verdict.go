@@ -18,7 +18,7 @@ func (s *Service) test(_ context.Context, q apitypes.AccessTest) (v apitypes.Acc
 	if err != nil {
 		return v, err
 	}
-	if v.At, err = parseMoment(q.At, s.d.Now().In(set.zone)); err != nil {
+	if v.At, err = parseMoment(q.At, s.h.Now().In(set.zone)); err != nil {
 		return v, err
 	}
 	i, isAllowed := set.decide(set.subjectOf(a, v.At))
@@ -70,7 +70,7 @@ func (s *Service) parseTest(set *ruleSet, q apitypes.AccessTest) (a signin.Attem
 		if !ok {
 			return a, apitypes.Errorf(apitypes.NotFound, "admin.unknown", "Administrator %s does not exist.", name)
 		}
-		a.Account, a.Via = credentials.Account{ID: admin.ID, IsAdmin: true}, s.d.Offices.Self()
+		a.Account, a.Via = credentials.Account{ID: admin.ID, IsAdmin: true}, s.h.Offices.Self()
 	} else {
 		u, ok := set.state.Login(name)
 		if !ok {

@@ -7,8 +7,6 @@ import (
 	"context"
 	"embed"
 	"html/template"
-	"io"
-	"log/slog"
 	"net/http"
 	"strings"
 	"time"
@@ -17,6 +15,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/webapp/autoconfig"
@@ -26,35 +25,8 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// Company reads the company's replicated configuration and checks an administrator's permissions.
-type Company interface {
-	// State returns the company's replicated configuration (users, groups, domains, offices).
-	State() *domain.Machine
-	// ActorName returns the name under which the caller in ctx appears in the audit log.
-	ActorName(ctx context.Context) string
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only an
-	// office that can become the master may do so.
-	CheckCanAdminister() error
-	// CheckOfficeAccess returns an error if the caller in ctx may not manage the users of the given office.
-	CheckOfficeAccess(ctx context.Context, home mesh.NodeID) error
-	// Language returns the company's default language.
-	Language() *i18n.Language
-	// Now returns the current time in the company's time zone.
-	Now() time.Time
-}
-
-// Offices identifies this office and reports which other offices it can reach.
-type Offices interface {
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// IsReachable reports whether this node is connected to an office, directly or through another one.
-	IsReachable(mesh.NodeID) bool
-}
-
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Company Company
-	Offices Offices
 	// Edit has the master office apply a change to an account's credentials. Its errors can be
 	// shown to the user.
 	Edit func(context.Context, credentials.Account, credentials.Change) error
@@ -67,21 +39,13 @@ type Deps struct {
 	Usage func(ctx context.Context, user mesh.ID) apitypes.CredentialUsage
 	// Servers returns the mail client settings for an address.
 	Servers func(address string) autoconfig.Servers
-	// Language returns the language of the user who owns a mailbox. The mailbox must be hosted at this office.
-	Language func(mesh.MailboxID) *i18n.Language
 	// SendMail queues a message from this office. The subject and the text are in the language l.
 	SendMail func(ctx context.Context, l *i18n.Language, to, subject, text string) error
-	// Transport returns an HTTP transport for requests to the handlers that another office
-	// registers in part.Part.OfficeHandlers. The requests are made on behalf of user, or of no one
-	// if user is "".
-	Transport func(to mesh.NodeID, user string) http.RoundTripper
-	// Random is the source of cryptographically secure random bytes.
-	Random io.Reader
-	Log    *slog.Logger
 }
 
 // Service manages app passwords. It is safe for concurrent use.
 type Service struct {
+	h      part.Host
 	d      Deps
 	pages  layout.Templates
 	setups setups
@@ -91,10 +55,10 @@ type Service struct {
 var pages embed.FS
 
 // New parses the page templates and returns a Service.
-func New(d Deps) (*Service, error) {
+func New(h part.Host, d Deps) (*Service, error) {
 	templates, err := layout.New(pages, template.FuncMap{"protocols": formatProtocols,
 		"caCertPath": func() string { return autoconfig.CACertPath }})
-	return &Service{d: d, pages: templates}, err
+	return &Service{h: h, d: d, pages: templates}, err
 }
 
 // Part returns the API operations, user pages and handlers for other offices to register with the node.
@@ -116,10 +80,7 @@ func (s *Service) Part() part.Part {
 			"GET " + phonePath:              http.HandlerFunc(s.servePhone),
 			"GET " + phonePath + "/profile": http.HandlerFunc(s.servePhoneProfile),
 		},
-		OfficeHandlers: map[string]http.Handler{
-			"GET " + languagePath: http.HandlerFunc(s.serveLanguage),
-			"POST " + setupPath:   http.HandlerFunc(s.serveSetup),
-		},
+		Calls: []peer.Endpoint{languageCall.Handle(s.h.Offices, s.serveLanguage), setupCall.Handle(s.h.Offices, s.serveSetup)},
 	}
 }
 
@@ -138,7 +99,7 @@ func (s *Service) generate(u *domain.User, name string) (stored credentials.AppP
 				"An app password named “%s” already exists. Choose another name, or revoke the existing one first.", p.Name)
 		}
 	}
-	return credentials.NewAppPassword(s.d.Random, u.ID, name, s.d.Company.Now())
+	return credentials.NewAppPassword(s.h.Env.Random, u.ID, name, s.h.Company.Now())
 }
 
 // describe returns stored app passwords of u together with their last use.

@@ -3,23 +3,20 @@ package apppasswords
 import (
 	"cmp"
 	"context"
-	"io"
 	"net/http"
 	"net/netip"
 	"strings"
 	"time"
 
-	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/peer"
 	"posthouse/mesh/domain"
 )
 
-const (
-	// languagePath returns the code of the calling user's language, which only the home stores.
-	languagePath = "/office/app-passwords/language"
-	// languageTimeout is short because an administrator is waiting and the company's language will do.
-	languageTimeout = 3 * time.Second
-)
+// languageCall returns the code of the calling user's language, which only the home stores. Its timeout is short because
+// an administrator is waiting and the company's language will do.
+var languageCall = peer.Call[peer.None, peer.Raw]{Method: http.MethodGet, Path: "/office/app-passwords/language", From: peer.ForUser,
+	MaxBytes: 16, Timeout: 3 * time.Second}
 
 // creator is the administrator who created an app password or, if admin is "", the user's own browser.
 type creator struct {
@@ -41,40 +38,21 @@ func (s *Service) notify(ctx context.Context, u *domain.User, name string, by cr
 	}, "\n\n")
 	err := s.d.SendMail(ctx, l, u.Address, l.T("New app password: %s", name), text+"\n")
 	if err != nil {
-		s.d.Log.Warn("cannot notify user of new app password", "user", u.Address, "err", err)
+		s.h.Log.Warn("cannot notify user of new app password", "user", u.Address, "err", err)
 	}
 	return err == nil
 }
 
 // languageOf returns the user's language, or the company's if the home does not respond.
 func (s *Service) languageOf(ctx context.Context, u *domain.User) *i18n.Language {
-	fallback := s.d.Company.Language()
-	if u.Home == s.d.Offices.Self() {
-		return s.d.Language(u.Mailbox)
-	}
-	if !s.d.Offices.IsReachable(u.Home) {
-		return fallback
-	}
-	ctx, cancel := context.WithTimeout(ctx, languageTimeout)
-	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+u.Home.String()+languagePath, nil)
-	if err != nil {
-		return fallback
-	}
-	reply, err := s.d.Transport(u.Home, u.Address).RoundTrip(r)
-	if err != nil {
-		return fallback
-	}
-	defer reply.Body.Close()
-	code, _ := io.ReadAll(io.LimitReader(reply.Body, 16)) // an error page is no language code
-	return cmp.Or(i18n.ByCode(string(code)), fallback)
+	code, _ := languageCall.As(u.Address).Local(s.serveLanguage).Do(ctx, s.h.Offices, u.Home, peer.None{})
+	return cmp.Or(i18n.ByCode(string(code)), s.h.Company.Language())
 }
 
-func (s *Service) serveLanguage(w http.ResponseWriter, r *http.Request) {
-	u, ok := s.d.Company.State().Login(apitypes.ActorFromContext(r.Context()).Name)
+func (s *Service) serveLanguage(_ context.Context, from peer.Caller, _ peer.None) (peer.Raw, error) {
+	u, ok := s.h.Company.State().Login(from.User)
 	if !ok {
-		http.Error(w, "unknown user", http.StatusForbidden)
-		return
+		return nil, peer.ErrForbidden
 	}
-	io.WriteString(w, s.d.Language(u.Mailbox).Code)
+	return peer.Raw(s.h.Notify.Language(u.Mailbox).Code), nil
 }

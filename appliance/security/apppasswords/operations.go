@@ -16,11 +16,11 @@ import (
 
 // managedUser returns the user with the given address if the caller may manage that user.
 func (s *Service) managedUser(ctx context.Context, address string) (*domain.User, error) {
-	u, ok := s.d.Company.State().Login(address)
+	u, ok := s.h.Company.State().Login(address)
 	if !ok {
 		return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)
 	}
-	return u, s.d.Company.CheckOfficeAccess(ctx, u.Home)
+	return u, s.h.Company.CheckOfficeAccess(ctx, u.Home)
 }
 
 // list handles api.AppPasswords.
@@ -54,7 +54,7 @@ func checkCanSignIn(u *domain.User) error {
 func (s *Service) create(ctx context.Context, q apitypes.AppPasswordRequest) (apitypes.NewAppPassword, error) {
 	u, err := s.managedUser(ctx, q.Address)
 	if err == nil {
-		err = cmp.Or(s.d.Company.CheckCanAdminister(), checkCanSignIn(u))
+		err = cmp.Or(s.h.Company.CheckCanAdminister(), checkCanSignIn(u))
 	}
 	if err != nil {
 		return apitypes.NewAppPassword{}, err
@@ -67,7 +67,7 @@ func (s *Service) create(ctx context.Context, q apitypes.AppPasswordRequest) (ap
 		return apitypes.NewAppPassword{}, err
 	}
 	result := apitypes.NewAppPassword{AppPassword: apiAppPassword(stored), Address: u.Address, Password: password}
-	result.IsUserNotified = s.notify(ctx, u, stored.Name, creator{admin: s.d.Company.ActorName(ctx)})
+	result.IsUserNotified = s.notify(ctx, u, stored.Name, creator{admin: s.h.Company.ActorName(ctx)})
 	return result, nil
 }
 
@@ -75,7 +75,7 @@ func (s *Service) create(ctx context.Context, q apitypes.AppPasswordRequest) (ap
 func (s *Service) selectForRevocation(ctx context.Context, q apitypes.AppPasswordRevocation) (
 	*domain.User, []credentials.AppPassword, error) {
 	u, err := s.managedUser(ctx, q.Address)
-	if err = cmp.Or(err, s.d.Company.CheckCanAdminister()); err != nil {
+	if err = cmp.Or(err, s.h.Company.CheckCanAdminister()); err != nil {
 		return nil, nil, err
 	}
 	all := credentials.AppPasswordsOf(u)

@@ -1,19 +1,15 @@
 package apppasswords
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
-	"io"
 	"net/http"
 	"net/netip"
 	"strings"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/passwords"
@@ -32,12 +28,11 @@ const (
 	phonePath   = settingsPath + "/phone"
 	phoneCookie = "__Secure-posthouse-setup"
 	secretBytes = 16
-
-	// setupPath is where the home answers a setupRequest.
-	setupPath         = "/office/app-passwords/setup"
-	maxSetupBytes     = 2 << 10
-	setupFetchTimeout = 10 * time.Second // the user is waiting
 )
+
+// setupCall goes to the user's home while the user is waiting.
+var setupCall = peer.Call[setupRequest, setupResponse]{Path: "/office/app-passwords/setup", From: peer.AnyOffice, MaxBytes: 2 << 10,
+	Timeout: 10 * time.Second}
 
 // setupRequest asks the home for a new password. The secret authorizes it; the office is trusted only about From.
 type setupRequest struct {
@@ -61,7 +56,7 @@ func scanURL(host string, x setup) string {
 
 // redeem answers a request at the home. via is the office that sent it, or 0.
 func (s *Service) redeem(q setupRequest, via mesh.NodeID) setupResponse {
-	u, isKnown := s.d.Company.State().User(q.User)
+	u, isKnown := s.h.Company.State().User(q.User)
 	x, ok := s.setups.withSecret(q.User, q.Secret)
 	if !isKnown || !ok || !x.isUsable(u) || !x.isSignedIn() {
 		return setupResponse{}
@@ -77,40 +72,16 @@ func (s *Service) redeem(q setupRequest, via mesh.NodeID) setupResponse {
 	return setupResponse{Name: x.stored.Name, Password: x.password, PhoneSecret: x.phoneSecret}
 }
 
-func (s *Service) serveSetup(w http.ResponseWriter, r *http.Request) {
-	var q setupRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxSetupBytes)).Decode(&q); err != nil {
-		http.Error(w, "invalid setup request", http.StatusBadRequest)
-		return
-	}
-	json.NewEncoder(w).Encode(s.redeem(q, api.PeerFromContext(r.Context()))) // if this fails, the other office reports it
+func (s *Service) serveSetup(_ context.Context, from peer.Caller, q setupRequest) (setupResponse, error) {
+	return s.redeem(q, from.Office), nil
 }
 
 // fetchSetup sends a request to the user's home, which may be this office.
-func (s *Service) fetchSetup(ctx context.Context, home mesh.NodeID, q setupRequest) (result setupResponse, err error) {
-	if home == s.d.Offices.Self() {
+func (s *Service) fetchSetup(ctx context.Context, home mesh.NodeID, q setupRequest) (setupResponse, error) {
+	if home == s.h.Offices.Self() {
 		return s.redeem(q, 0), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, setupFetchTimeout)
-	defer cancel()
-	body, err := json.Marshal(q)
-	if err != nil {
-		return result, err
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+home.String()+setupPath, bytes.NewReader(body))
-	if err != nil {
-		return result, err
-	}
-	reply, err := s.d.Transport(home, "").RoundTrip(r)
-	if err != nil {
-		return result, err
-	}
-	defer reply.Body.Close()
-	if reply.StatusCode != http.StatusOK {
-		return result, errors.New(reply.Status)
-	}
-	err = json.NewDecoder(io.LimitReader(reply.Body, maxSetupBytes)).Decode(&result)
-	return result, err
+	return setupCall.Do(ctx, s.h.Offices, home, q)
 }
 
 // parseCode splits a code into the user and the secret.
@@ -122,14 +93,14 @@ func parseCode(code string) (user mesh.ID, secret string, ok bool) {
 
 // openSetup returns the setup that a code names. If there is none, it responds with the reason and returns a nil user.
 func (s *Service) openSetup(w http.ResponseWriter, r *http.Request, code string) (*domain.User, setupResponse) {
-	l, state := i18n.FromRequest(r), s.d.Company.State()
+	l, state := i18n.FromRequest(r), s.h.Company.State()
 	status, reason := http.StatusNotFound,
 		l.T("This code has expired or has already been used. If you still need a password, revoke this app password and create a new one.")
 	id, secret, isCode := parseCode(code)
 	if u, ok := state.User(id); ok && isCode {
 		switch result, err := s.fetchSetup(r.Context(), u.Home, setupRequest{User: id, Secret: secret, From: portal.ClientAddr(r)}); {
 		case err != nil:
-			s.d.Log.Info("cannot fetch new app password", "peer", state.NodeName(u.Home), "err", err)
+			s.h.Log.Info("cannot fetch new app password", "peer", state.NodeName(u.Home), "err", err)
 			status = http.StatusServiceUnavailable
 			reason = l.T("Your mailbox is hosted at the office %s, which is currently unreachable.", state.OfficeName(u.Home))
 		case result.IsDenied:

@@ -99,7 +99,7 @@ type userPage func(w http.ResponseWriter, r *http.Request, who portal.User, u *d
 
 func (s *Service) requireUser(h userPage) http.Handler {
 	return s.d.RequireSession(func(w http.ResponseWriter, r *http.Request, who portal.User) {
-		u, ok := s.d.Company.State().User(who.ID)
+		u, ok := s.h.Company.State().User(who.ID)
 		if !ok { // deleted since the session was checked
 			http.Redirect(w, r, portal.LoginPath, http.StatusSeeOther)
 			return
@@ -112,7 +112,7 @@ func (s *Service) requireUser(h userPage) http.Handler {
 func (s *Service) render(w http.ResponseWriter, r *http.Request, code int, name string, who portal.User, body any) {
 	page := layout.Page{Title: i18n.FromRequest(r).T("App passwords"), Section: "settings", User: who, Body: body}
 	if err := s.pages.Render(w, r, code, name, page); err != nil {
-		s.d.Log.Error("cannot render page", "page", name, "err", err)
+		s.h.Log.Error("cannot render page", "page", name, "err", err)
 		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
 	}
 }
@@ -138,10 +138,10 @@ func (s *Service) serveSettings(w http.ResponseWriter, r *http.Request, who port
 
 func (s *Service) showList(w http.ResponseWriter, r *http.Request, code int, who portal.User, u *domain.User, page listPage) {
 	l := i18n.FromRequest(r)
-	page.returnLink, page.Zone = returnLinkOf(r), layout.TimeZone(r, s.d.Company.Now().Location())
+	page.returnLink, page.Zone = returnLinkOf(r), layout.TimeZone(r, s.h.Company.Now().Location())
 	page.AppPasswordList = s.describe(r.Context(), u, credentials.AppPasswordsOf(u))
 	page.IsEnrolled = credentials.FactorsOf(u).IsEnrolled()
-	if signin.CheckLevel(s.d.Company.State()) != nil {
+	if signin.CheckLevel(s.h.Company.State()) != nil {
 		page.Obstacle = l.T("You can create app passwords once your administrator has updated all offices.")
 	} else if len(page.AppPasswords) >= credentials.MaxAppPasswords {
 		page.Obstacle = l.Translate("An account can have at most 20 app passwords. Revoke one first.")
@@ -156,7 +156,7 @@ func (s *Service) showNew(w http.ResponseWriter, r *http.Request, who portal.Use
 		var err error
 		page.ScanURL = scanURL(r.Host, x)
 		if page.QR, err = layout.NewQR(page.ScanURL); err != nil {
-			s.d.Log.Warn("cannot generate QR code", "err", err)
+			s.h.Log.Warn("cannot generate QR code", "err", err)
 		}
 	}
 	s.render(w, r, http.StatusOK, "new.html", who, page)
@@ -168,7 +168,7 @@ func (s *Service) showFailure(w http.ResponseWriter, r *http.Request, who portal
 	page := listPage{Name: r.PostFormValue("name")}
 	switch e, ok := errors.AsType[*apitypes.Error](err); {
 	case !ok:
-		s.d.Log.Warn("cannot change app passwords", "user", u.Address, "err", err)
+		s.h.Log.Warn("cannot change app passwords", "user", u.Address, "err", err)
 		page.Error, code = l.T("Something went wrong. Try again in a moment."), http.StatusInternalServerError
 	case e.Kind == apitypes.Unavailable:
 		code = http.StatusServiceUnavailable
@@ -189,7 +189,7 @@ func (s *Service) newSetup(r *http.Request, who portal.User, u *domain.User, nam
 	ctx := context.WithoutCancel(r.Context())
 	x = setup{user: u.ID, session: portal.SessionName(ctx), proof: who.Proof, isSignedIn: func() bool { return portal.IsSignedIn(ctx) }}
 	var secrets [2 * secretBytes]byte
-	if _, err := io.ReadFull(s.d.Random, secrets[:]); err != nil {
+	if _, err := io.ReadFull(s.h.Env.Random, secrets[:]); err != nil {
 		return x, fmt.Errorf("generate setup code: %w", err)
 	}
 	x.linkSecret, x.phoneSecret = hex.EncodeToString(secrets[:secretBytes]), hex.EncodeToString(secrets[secretBytes:])

@@ -100,8 +100,8 @@ func (c Change) AddsAccess() bool {
 }
 
 // Command returns the configuration command that applies the change to an account, or nil if nothing
-// would change. Its errors can be shown to the user. The caller must wait until one command has been
-// applied before building the next, which would otherwise overwrite it.
+// would change. Its errors can be shown to the user. The command overwrites the values that it was
+// derived from, so propose it with a conditional write.
 func (c Change) Command(state *domain.Machine, account Account, now time.Time) (domain.Body, error) {
 	if c.IfSignedIn != nil && !c.IfSignedIn.isCurrent(state, account) {
 		return nil, apitypes.Errorf(apitypes.Denied, "credentials.signed-out", "Sign in again.")

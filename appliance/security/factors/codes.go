@@ -78,7 +78,7 @@ func (s *Service) enrollment(ref seedRef, x seed) (Enrollment, error) {
 	return Enrollment{Nonce: ref.Nonce, Secret: x.secret(), URL: key.URL()}, nil
 }
 
-func (s *Service) issuer() string { return cmp.Or(s.d.Company.Name(), "Posthouse") }
+func (s *Service) issuer() string { return cmp.Or(s.h.Company.Name(), "Posthouse") }
 
 // label returns the account's name in apps and passkey managers, where an administrator's entry must differ from the mailbox's.
 func (s *Service) label(account credentials.Account) string {
@@ -112,14 +112,14 @@ func (s *Service) ConfirmAuthenticator(ctx context.Context, account credentials.
 	if x == nil || s.isEnrolled(ref) {
 		return nil, apitypes.Errorf(apitypes.Conflict, "factors.expired", "This setup has expired. Start again and scan the new QR code.")
 	}
-	step := x.matchStep(compact(code), s.d.Now())
+	step := x.matchStep(compact(code), s.h.Now())
 	if step == 0 {
 		return nil, errWrongCode()
 	}
 	if err := s.update(ctx, account, func(u *usage) { u.Step = max(u.Step, step) }); err != nil {
 		return nil, err
 	}
-	return &credentials.Authenticator{Nonce: nonce, Created: s.d.Now().Unix()}, nil
+	return &credentials.Authenticator{Nonce: nonce, Created: s.h.Now().Unix()}, nil
 }
 
 // Verify checks an authenticator code or a recovery code that a user typed, marks it as used, and
@@ -153,13 +153,13 @@ func (s *Service) verifyCode(ctx context.Context, a signin.Attempt, code string)
 	if err != nil {
 		return err
 	}
-	step := x.matchStep(code, s.d.Now())
+	step := x.matchStep(code, s.h.Now())
 	g := guess{Account: a.Account, Nonce: authenticator.Nonce, IsWrong: step == 0}
 	// The outcome is revealed only once the guess is on disk, here and at the other offices that check this account.
 	v, isFresh := s.countElsewhere(ctx, g), false
 	if !v.IsTooEarly {
 		err = s.update(ctx, a.Account, func(u *usage) {
-			v.merge(u.Guesses.count(g, s.d.Now()))
+			v.merge(u.Guesses.count(g, s.h.Now()))
 			isFresh = !v.IsTooEarly && !g.IsWrong && u.spend(use{Step: step})
 		})
 	}
@@ -190,7 +190,7 @@ func (s *Service) warn(ctx context.Context, a signin.Attempt) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), issueTimeout)
 	defer cancel()
 	if err := s.d.Notify(ctx, a.Account, "Someone may know your password", text); err != nil {
-		s.d.Log.Warn("could not warn a user about incorrect codes", "user", name, "err", err)
+		s.h.Log.Warn("could not warn a user about incorrect codes", "user", name, "err", err)
 	}
 }
 

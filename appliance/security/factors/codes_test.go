@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/factors/factorstest"
 	"posthouse/appliance/security/signin"
@@ -53,19 +55,19 @@ func TestStoredFormats(t *testing.T) {
 		c.shop.expect(c.eva, a.wrong(), "factors.wrong")
 		c.shop.expect(c.eva, a.recoveryCodes[1], "")
 		quote := func(v any) string { b, _ := json.Marshal(v); return string(b) }
-		recovery := `{"nonce":` + quote(c.eva.Factors(c.machine).Recovery.Nonce) + `,"used":2}`
+		recovery := `{"nonce":` + quote(c.eva.Factors(c.State).Recovery.Nonce) + `,"used":2}`
 		for key, want := range map[string]string{
 			"rules/" + mesh.MailboxID{1}.String() + "/factors/usage": `{"version":1,"step":31556160,"recovery":` + recovery +
 				`,"guesses":{"nonce":` + quote(a.Nonce) + `,"count":1,"since":946684800,"last":946684800}}`,
 			"factors/unreported/user/" + c.eva.ID.String(): `{"account":{"id":` + quote(c.eva.ID) + `},"recovery":` + recovery + `}`,
 		} {
-			if got, err := c.shop.store.Get(key); string(got) != want {
+			if got, err := c.shop.node.Rows.Get(key); string(got) != want {
 				t.Errorf("%s:\n%s (%v), want\n%s", key, got, err, want)
 			}
 		}
 		want := `{"version":1,"seeds":{"authenticator/user/` + c.eva.ID.String() + "/" + hex.EncodeToString(a.Nonce) + `":"`
-		if !strings.HasPrefix(string(c.shop.file), want) {
-			t.Errorf("file %s, want %s…", c.shop.file, want)
+		if !strings.HasPrefix(c.shop.seedFile(), want) {
+			t.Errorf("file %s, want %s…", c.shop.seedFile(), want)
 		}
 	})
 }
@@ -76,7 +78,7 @@ func TestEnrollment(t *testing.T) {
 		var fromPraha Enrollment
 		wg.Go(func() { fromPraha, _ = c.praha.BeginAuthenticator(t.Context(), c.admin) })
 		e, err := c.hq.BeginAuthenticator(t.Context(), c.eva)
-		if wg.Wait(); err != nil || !isCurrent(c.machine, e.Nonce) || !isCurrent(c.machine, fromPraha.Nonce) {
+		if wg.Wait(); err != nil || !isCurrent(c.State, e.Nonce) || !isCurrent(c.State, fromPraha.Nonce) {
 			t.Fatalf("two first enrollments did not get the same key: %v", err)
 		}
 		if !strings.HasPrefix(e.URL, "otpauth://totp/company.test:eva@company.test?") || !strings.Contains(e.URL, "secret="+e.Secret) {
@@ -214,8 +216,8 @@ func TestRecoveryCodeWorksOnceAndWithoutAMaster(t *testing.T) {
 			t.Errorf("%d codes left", left)
 		}
 		c.praha.cut(false)
-		if !c.praha.reportRecoveryCodes(t.Context()) || c.eva.Factors(c.machine).Recovery.Used != 1<<3 {
-			t.Errorf("domain state: %+v", c.eva.Factors(c.machine).Recovery)
+		if !c.praha.reportRecoveryCodes(t.Context()) || c.eva.Factors(c.State).Recovery.Used != 1<<3 {
+			t.Errorf("domain state: %+v", c.eva.Factors(c.State).Recovery)
 		}
 		c.praha.cut(true)
 		if !c.praha.reportRecoveryCodes(t.Context()) {
@@ -246,7 +248,8 @@ func TestBranchOnlyOfficeGetsOnlyItsUsersSeeds(t *testing.T) {
 				t.Errorf("the office enrolls %+v", account)
 			}
 		}
-		if _, err := c.hq.serveSpend(ctx, c.shop.id, use{Account: c.eva, Step: time.Now().Unix()/stepSeconds + 1}); err == nil {
+		next := use{Account: c.eva, Step: time.Now().Unix()/stepSeconds + 1}
+		if _, err := spendCall.Do(ctx, c.shop.h.Offices, c.hq.node.ID, next); !errors.Is(err, peer.ErrForbidden) {
 			t.Error("the office spends another office's codes")
 		}
 
@@ -266,22 +269,22 @@ func TestBranchOnlyOfficeGetsOnlyItsUsersSeeds(t *testing.T) {
 		c.shop.expect(c.eva, a.next(), "")
 		c.shop.expect(c.eva, a.recoveryCodes[0], "")
 
-		c.shop.file = []byte("damaged")
+		c.must(c.shop.node.Env.Files.Write("/data/factors.json", []byte("damaged"), 0o600))
 		c.shop.cut(false)
 		c.shop.restart()
 		c.shop.expect(c.eva, a.next(), "")
 
 		c.shop.keepSeeds(ctx)
 		c.moveEva(c.hq)
-		if c.shop.keepSeeds(ctx); string(c.shop.file) != `{"version":1,"seeds":{}}` {
-			t.Errorf("after the user has left: %s", c.shop.file)
+		if c.shop.keepSeeds(ctx); c.shop.seedFile() != `{"version":1,"seeds":{}}` {
+			t.Errorf("after the user has left: %s", c.shop.seedFile())
 		}
 	})
 }
 
 func TestReplaceKeyInvalidatesAllCodes(t *testing.T) {
 	withCompany(t, func(t *testing.T, c *company) {
-		if c.must(c.praha.ReplaceKey(t.Context())); len(c.machine.Settings().Secrets) > 0 {
+		if c.must(c.praha.ReplaceKey(t.Context())); len(c.State.Settings().Secrets) > 0 {
 			t.Error("a company without codes got a key")
 		}
 		c.moveEva(c.shop)
@@ -292,7 +295,7 @@ func TestReplaceKeyInvalidatesAllCodes(t *testing.T) {
 			o.expect(c.eva, a.next(), "factors.outdated")
 			o.expect(c.eva, a.recoveryCodes[0], "factors.outdated")
 		}
-		if !IsOutdated(c.machine, c.eva) || IsOutdated(c.machine, c.admin) || c.hq.RecoveryCodesLeft(c.eva) != 0 {
+		if !IsOutdated(c.State, c.eva) || IsOutdated(c.State, c.admin) || c.hq.RecoveryCodesLeft(c.eva) != 0 {
 			t.Error("the wrong accounts are reported as outdated")
 		}
 		c.shop.expect(c.eva, c.shop.enroll(c.eva).next(), "")

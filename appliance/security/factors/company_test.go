@@ -2,12 +2,7 @@ package factors
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
-	"io/fs"
-	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"sync"
@@ -15,28 +10,23 @@ import (
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/factors/factorstest"
 	"posthouse/appliance/security/signin"
-	"posthouse/mailstore/journal/journaltest"
-	"posthouse/mailstore/rows"
-	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/identity"
 )
 
-// company has the candidates hq (the master) and praha, and the branch-only office shop. They share one domain
-// state and call each other in process. The user eva is hosted at hq.
+// company has the candidates hq (the master) and praha, and the branch-only office shop. The user eva is hosted at hq.
 type company struct {
+	*parttest.Company
 	t               testing.TB
-	machine         *domain.Machine
 	hq, praha, shop *office
 	eva, admin      credentials.Account
 
 	mu       sync.Mutex
-	index    uint64
 	failures []signin.Factor
 	messages []string
 }
@@ -44,19 +34,15 @@ type company struct {
 type office struct {
 	*company
 	*Service
-	id    mesh.NodeID
-	disk  *journaltest.Disk
-	store *rows.Store
-
-	// Guarded by company.mu.
-	isCutOff bool
-	file     []byte
+	node *parttest.Office
 }
 
 func newCompany(t testing.TB) *company {
-	c := &company{t: t, machine: domain.NewMachine(), eva: credentials.Account{ID: identity.NewID()},
-		admin: credentials.Account{ID: identity.NewID(), IsAdmin: true}}
-	c.hq, c.praha, c.shop = c.admit(1, "hq"), c.admit(2, "praha"), c.admit(3, "shop")
+	hq := parttest.NewOffice(t)
+	c := &company{Company: hq.Company, t: t, eva: credentials.Account{ID: hq.User("anna").ID},
+		admin: credentials.Account{ID: hq.AdminID, IsAdmin: true}}
+	c.Apply(&domain.UpdateUser{User: c.eva.ID, Address: new("eva@company.test")})
+	c.hq, c.praha, c.shop = c.newOffice(hq), c.newOffice(c.AddOffice("praha", true)), c.newOffice(c.AddOffice("shop", false))
 	return c
 }
 
@@ -65,8 +51,7 @@ func withCompany(t *testing.T, f func(*testing.T, *company)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCompany(t)
 		for _, o := range []*office{c.hq, c.praha, c.shop} {
-			o.disk = journaltest.NewDisk(t)
-			o.open()
+			o.node.Open(o.Part())
 		}
 		f(t, c)
 	})
@@ -85,130 +70,54 @@ func (c *company) with(f func()) {
 	f()
 }
 
-func (c *company) admit(id mesh.NodeID, name string) *office {
-	k, err := identity.Generate(rand.Reader)
-	c.must(err)
-	x := domain.AdmitNode{ID: id, Name: name, Host: name + ".company.test", Key: k.Hash(), Seal: k.SealKey(), Voter: name != "shop",
-		Level: domain.Level}
-	if id > 1 {
-		c.must(c.propose(&x))
-	} else {
-		ring := identity.Keyring{Key: k, Node: 1}
-		c.machine.SetKeyring(ring)
-		key, err := domain.NewCandidateKey(ring, k.SealKey())
-		c.must(err)
-		admin := domain.Admin{ID: c.admin.ID, Name: "jana"}
-		admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("hash"), key)
-		c.must(err)
-		c.must(c.propose(&domain.Found{Lineage: mesh.ID{1}, Admin: admin, Key: *key, Node: x,
-			Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
-			User:   domain.User{ID: c.eva.ID, Mailbox: mesh.MailboxID{1}, Address: "eva@company.test", Home: 1}}))
-	}
-	o := &office{company: c, id: id}
+func (c *company) newOffice(node *parttest.Office) *office {
+	o := &office{company: c, node: node}
 	o.newService()
 	return o
 }
 
-func (c *company) propose(b domain.Body) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	command, err := c.machine.Prepare((&domain.Command{ID: identity.NewID(), Body: b}).Encode(), 1, time.Now())
-	if err != nil {
-		return err
-	}
-	c.index++
-	r, err := c.machine.ApplyResult(c.index, 1, command)
-	return errors.Join(err, r.Err())
-}
-
-func (c *company) moveEva(to *office) {
-	c.must(c.propose(&domain.SetHome{User: c.eva.ID, Home: to.id}))
-}
-
-func (o *office) open() {
-	j := o.disk.Open(o.t)
-	o.store = rows.New(j, time.Now)
-	o.must(j.Start(o.t.Context()))
-}
+func (c *company) moveEva(to *office) { c.Apply(&domain.SetHome{User: c.eva.ID, Home: to.node.ID}) }
 
 func (o *office) restart() {
-	o.disk.Crash(o.t)
-	o.open()
+	o.node.Stop()
+	o.node.Disk.Crash(o.t)
 	o.newService()
+	o.node.Open(o.Part())
+}
+
+// slowCompany lets a concurrent request start during each change.
+type slowCompany struct{ part.Company }
+
+func (c slowCompany) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+	return c.Company.Update(ctx, func() (domain.Body, error) {
+		defer time.Sleep(time.Millisecond)
+		return build()
+	})
 }
 
 func (o *office) newService() {
-	o.Service = New(Deps{Company: o, Offices: o, Transport: func(to mesh.NodeID) http.RoundTripper { return line{o, to} },
-		Rows: func() (*rows.Store, error) { return o.store, nil },
-		ReadSeeds: func() (b []byte, err error) {
-			if o.with(func() { b = o.file }); b == nil {
-				err = fs.ErrNotExist
-			}
-			return b, err
-		},
-		WriteSeeds: func(b []byte) error { o.with(func() { o.file = b }); return nil },
-		Edit:       o.edit,
-		Record:     func(a signin.Attempt, _ error) { o.with(func() { o.failures = append(o.failures, a.Factor) }) },
+	h := o.node.Host()
+	h.Company = slowCompany{h.Company}
+	o.Service = New(h, Deps{Edit: o.edit,
+		Record: func(a signin.Attempt, _ error) { o.with(func() { o.failures = append(o.failures, a.Factor) }) },
 		Notify: func(_ context.Context, _ credentials.Account, _, text string) error {
 			o.with(func() { o.messages = append(o.messages, text) })
 			return nil
 		},
-		HasTrustedCertificate: func(host string) bool { return !strings.HasPrefix(host, "praha.") },
-		Now:                   time.Now, Random: rand.Reader, Log: slog.New(slog.DiscardHandler)})
+		HasTrustedCertificate: func(host string) bool { return !strings.HasPrefix(host, "praha.") }})
 }
 
-func (o *office) State() *domain.Machine { return o.machine }
-func (o *office) Name() string           { return "company.test" }
-func (o *office) Self() mesh.NodeID      { return o.id }
-func (o *office) cut(isCutOff bool)      { o.with(func() { o.isCutOff = isCutOff }) }
+func (o *office) cut(isCutOff bool) { o.node.IsCutOff.Store(isCutOff) }
 
-func (o *office) peer(id mesh.NodeID) *office { return []*office{o.hq, o.praha, o.shop}[id-1] }
-
-func (o *office) IsReachable(id mesh.NodeID) (ok bool) {
-	o.with(func() { ok = id == o.id || !o.isCutOff && !o.peer(id).isCutOff })
-	return ok
-}
-
-func (o *office) Master() mesh.NodeID {
-	if !o.IsReachable(1) {
-		return 0
-	}
-	return 1
-}
-
-func (o *office) WaitUntilCaughtUp(context.Context) error {
-	if o.Master() == 0 {
-		return errors.New("no master")
-	}
-	return nil
-}
-
-func (o *office) ProposeAs(_ context.Context, _ string, b domain.Body) (domain.Result, error) {
-	time.Sleep(time.Millisecond) // lets a concurrent request start
-	return domain.Result{}, o.propose(b)
+func (o *office) seedFile() string {
+	b, err := o.node.Env.Files.Read("/data/factors.json")
+	o.must(err)
+	return string(b)
 }
 
 func (o *office) edit(ctx context.Context, account credentials.Account, change credentials.Change) error {
-	command, err := change.Command(o.machine, account, time.Now())
-	if err = errors.Join(err, o.WaitUntilCaughtUp(ctx)); err != nil || command == nil {
-		return err
-	}
-	return o.propose(command)
-}
-
-// line carries requests from one office to another's handlers.
-type line struct {
-	from *office
-	to   mesh.NodeID
-}
-
-func (l line) RoundTrip(r *http.Request) (*http.Response, error) {
-	if !l.from.IsReachable(l.to) {
-		return nil, errors.New("unreachable")
-	}
-	w := httptest.NewRecorder()
-	l.from.peer(l.to).Part().OfficeHandlers["POST "+r.URL.Path].ServeHTTP(w, r.WithContext(api.WithPeer(r.Context(), l.from.id)))
-	return w.Result(), nil
+	_, err := o.node.Host().Company.Update(ctx, func() (domain.Body, error) { return change.Command(o.State, account, time.Now()) })
+	return err
 }
 
 // app is an enrolled authenticator app with its recovery codes.
@@ -264,6 +173,6 @@ func (o *office) expect(account credentials.Account, typed, want string) {
 	o.t.Helper()
 	_, err := o.Verify(o.t.Context(), signin.Attempt{Account: account, From: netip.MustParseAddr("203.0.113.7")}, typed)
 	if errorCode(err) != want {
-		o.t.Fatalf("office %d, %q: %v (%s), want %q", o.id, typed, err, errorCode(err), want)
+		o.t.Fatalf("office %d, %q: %v (%s), want %q", o.node.ID, typed, err, errorCode(err), want)
 	}
 }

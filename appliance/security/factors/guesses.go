@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
-	"posthouse/mesh"
 )
 
 const (
@@ -104,12 +103,7 @@ func (s *Service) countElsewhere(ctx context.Context, g guess) (all verdict) {
 	verdicts := make([]verdict, len(offices))
 	var wg sync.WaitGroup
 	for i, office := range offices {
-		wg.Go(func() {
-			var v verdict
-			if s.call(context.WithoutCancel(ctx), office, guessPath, askTimeout, g, &v) == nil {
-				verdicts[i] = v
-			}
-		})
+		wg.Go(func() { verdicts[i], _ = guessCall.Do(context.WithoutCancel(ctx), s.h.Offices, office, g) })
 	}
 	wg.Wait()
 	for _, v := range verdicts {
@@ -119,23 +113,23 @@ func (s *Service) countElsewhere(ctx context.Context, g guess) (all verdict) {
 }
 
 // serveGuess counts a guess that a candidate has received.
-func (s *Service) serveGuess(ctx context.Context, peer mesh.NodeID, g guess) (v verdict, err error) {
-	if !s.isCandidate(peer) || !s.isEnrolled(seedRef{g.Account, forAuthenticator, g.Nonce}) {
+func (s *Service) serveGuess(ctx context.Context, _ peer.Caller, g guess) (v verdict, err error) {
+	if !s.isEnrolled(seedRef{g.Account, forAuthenticator, g.Nonce}) {
 		return v, errors.New("this guess is not accepted")
 	}
-	err = s.update(ctx, g.Account, func(u *usage) { v = u.Guesses.count(g, s.d.Now()) })
+	err = s.update(ctx, g.Account, func(u *usage) { v = u.Guesses.count(g, s.h.Now()) })
 	return v, err
 }
 
 func errWait(wait time.Duration) error {
-	var text string
+	const kind, code = apitypes.Denied, "factors.wait"
 	switch minutes := int((wait + time.Minute - 1) / time.Minute); {
 	case minutes == 1:
-		text = "Too many incorrect codes. Try again in a minute, or use a passkey or a recovery code."
+		return apitypes.Errorf(kind, code, "Too many incorrect codes. Try again in a minute, or use a passkey or a recovery code.")
 	case minutes <= 120:
-		text = fmt.Sprintf("Too many incorrect codes. Try again in %d minutes, or use a passkey or a recovery code.", minutes)
+		return apitypes.Errorf(kind, code, "Too many incorrect codes. Try again in %d minutes, or use a passkey or a recovery code.", minutes)
 	default:
-		text = fmt.Sprintf("Too many incorrect codes. Try again in %d hours, or use a passkey or a recovery code.", (minutes+59)/60)
+		return apitypes.Errorf(kind, code, "Too many incorrect codes. Try again in %d hours, or use a passkey or a recovery code.",
+			(minutes+59)/60)
 	}
-	return &apitypes.Error{Kind: apitypes.Denied, Code: "factors.wait", Text: text}
 }

@@ -11,9 +11,10 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
-	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
@@ -117,25 +118,27 @@ func (s *Service) storeKey(ctx context.Context, isReplacement bool) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if err := s.d.Company.WaitUntilCaughtUp(ctx); err != nil { // a new master may lack its predecessor's last change
+	if err := s.h.Company.WaitUntilCaughtUp(ctx); err != nil { // the key must be sealed for the current candidates
 		return err
-	}
-	if _, exists := s.state().Settings().Secrets[KeyName]; exists != isReplacement {
-		return nil
 	}
 	key, err := s.random(keyBytes)
 	if err != nil {
 		return err
 	}
-	sealed, err := s.state().SealSecret(KeyName, key)
-	if err != nil {
-		return fmt.Errorf("seal %s: %w", KeyName, err)
-	}
-	// The proposal outlives a canceled request, so that a second key cannot overtake it.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), issueTimeout)
+	// The proposal outlives a canceled request, so that a second key cannot overtake it at an older master.
+	ctx = apitypes.WithActor(context.WithoutCancel(ctx), apitypes.Actor{Name: "posthouse on " + s.h.Offices.Name()})
+	ctx, cancel := context.WithTimeout(ctx, issueTimeout)
 	defer cancel()
-	command := &domain.SetSettings{Secrets: map[string]*domain.Sealed{KeyName: sealed}}
-	_, err = s.d.Company.ProposeAs(ctx, "posthouse on "+s.d.Offices.Name(), command)
+	_, err = s.h.Company.Update(ctx, func() (domain.Body, error) {
+		if _, exists := s.state().Settings().Secrets[KeyName]; exists != isReplacement {
+			return nil, nil
+		}
+		sealed, err := s.state().SealSecret(KeyName, key)
+		if err != nil {
+			return nil, fmt.Errorf("seal %s: %w", KeyName, err)
+		}
+		return &domain.SetSettings{Secrets: map[string]*domain.Sealed{KeyName: sealed}}, nil
+	})
 	return err
 }
 
@@ -151,17 +154,13 @@ func (s *Service) issue(ctx context.Context, account credentials.Account, p purp
 	if err := signin.CheckLevel(s.state()); err != nil {
 		return x, err
 	}
-	ref := seedRef{Account: account, Purpose: p}
-	switch master := s.d.Offices.Master(); master {
-	case 0:
+	master := s.h.Offices.Master()
+	if master == 0 {
 		return x, errCannotEnroll()
-	case s.d.Offices.Self():
-		x, err = s.serveIssue(ctx, master, ref)
-	default:
-		err = s.call(ctx, master, issuePath, issueTimeout, ref, &x)
 	}
+	x, err = issueCall.Local(s.serveIssue).Do(ctx, s.h.Offices, master, seedRef{Account: account, Purpose: p})
 	if err != nil {
-		s.d.Log.Warn("could not get a secret for a new second factor", "err", err)
+		s.h.Log.Warn("could not get a secret for a new second factor", "err", err)
 		return x, errCannotEnroll()
 	}
 	x.issued = time.Now()
@@ -178,11 +177,11 @@ func (s *Service) issue(ctx context.Context, account credentials.Account, p purp
 }
 
 // serveIssue chooses the nonce itself, so that no office can obtain the seed of someone else's future enrollment.
-func (s *Service) serveIssue(ctx context.Context, peer mesh.NodeID, ref seedRef) (issuedSeed, error) {
+func (s *Service) serveIssue(ctx context.Context, from peer.Caller, ref seedRef) (issuedSeed, error) {
 	switch {
-	case s.d.Offices.Master() != s.d.Offices.Self():
+	case s.h.Offices.Master() != s.h.Offices.Self():
 		return issuedSeed{}, errors.New("this office is not the master")
-	case !s.mayCheck(peer, ref.Account) || ref.Purpose != forAuthenticator && ref.Purpose != forRecovery:
+	case !s.mayCheck(from.Office, ref.Account) || ref.Purpose != forAuthenticator && ref.Purpose != forRecovery:
 		return issuedSeed{}, errors.New("the office may not enroll this account")
 	}
 	if _, exists := s.state().Settings().Secrets[KeyName]; !exists {

@@ -113,7 +113,7 @@ func (s *Service) FinishPasskeyRegistration(account credentials.Account, host, n
 		return nil, errChallenge()
 	}
 	return &credentials.Passkey{ID: created.ID, PublicKey: created.PublicKey, RelyingParty: c.relyingParty, Name: name,
-		Created: s.d.Now().Unix(), Flags: uint8(created.Flags.ProtocolValue())}, nil
+		Created: s.h.Now().Unix(), Flags: uint8(created.Flags.ProtocolValue())}, nil
 }
 
 // BeginPasskey starts a sign-in with a passkey. It returns the WebAuthn options
@@ -173,7 +173,7 @@ func (s *Service) verifyPasskey(account credentials.Account, host string, respon
 
 // refusePasskey logs the reason, which would not help the user, and returns the error to show.
 func (s *Service) refusePasskey(reason error) error {
-	s.d.Log.Info("passkey refused", "err", fmt.Sprintf("%.200s", reason))
+	s.h.Log.Info("passkey refused", "err", fmt.Sprintf("%.200s", reason))
 	return apitypes.Errorf(apitypes.Denied, "factors.wrong", "The passkey was not accepted. Try again.")
 }
 

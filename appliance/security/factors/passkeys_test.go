@@ -41,8 +41,8 @@ func (o *office) challenge(account credentials.Account, host string) json.RawMes
 
 func TestPasskeysByHostName(t *testing.T) {
 	c := newCompany(t)
-	c.must(c.propose(&domain.SetSettings{ClientName: new("mail.company.test")}))
-	c.must(c.propose(&domain.UpdateNode{Node: c.praha.id, ClientName: new("mail.firma.co.uk")}))
+	c.Apply(&domain.SetSettings{ClientName: new("mail.company.test")})
+	c.Apply(&domain.UpdateNode{Node: c.praha.node.ID, ClientName: new("mail.firma.co.uk")})
 	evas, admins := c.hq.addPasskey(c.eva), c.hq.addPasskey(c.admin)
 	c.shop.cut(true)
 	for _, tc := range []struct {

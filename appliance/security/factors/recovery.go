@@ -52,8 +52,8 @@ func (s *Service) RecoveryCodesLeft(account credentials.Account) int {
 		return 0
 	}
 	used := set.Used
-	if store, err := s.d.Rows(); err == nil {
-		if u, err := s.load(store, account); err == nil {
+	if s.h.Lifecycle.CheckStarted() == nil {
+		if u, err := s.load(s.h.Store.Rows(), account); err == nil {
 			used |= u.Recovery.Used
 		}
 	}
@@ -88,7 +88,7 @@ func (s *Service) verifyRecoveryCode(ctx context.Context, account credentials.Ac
 	if err := s.update(ctx, account, func(u *usage) { isFresh = u.spend(spent) }); err != nil {
 		return err
 	}
-	wake(s.codeSpent)
+	s.codeSpent.Notify()
 	if !isFresh || !s.spendElsewhere(ctx, spent) {
 		return errUsed
 	}
@@ -97,12 +97,9 @@ func (s *Service) verifyRecoveryCode(ctx context.Context, account credentials.Ac
 
 // reportRecoveryCodes records in the domain state the recovery codes that were used at this office.
 func (s *Service) reportRecoveryCodes(ctx context.Context) (isDone bool) {
-	store, err := s.d.Rows()
-	if err != nil {
-		return false
-	}
+	store := s.h.Store.Rows()
 	reports := map[string][]byte{}
-	err = store.Scan(unreportedPrefix, func(key string, value []byte) bool {
+	err := store.Scan(unreportedPrefix, func(key string, value []byte) bool {
 		reports[key] = bytes.Clone(value)
 		return true
 	})
@@ -110,7 +107,7 @@ func (s *Service) reportRecoveryCodes(ctx context.Context) (isDone bool) {
 		err = errors.Join(err, s.report(ctx, store, key, value))
 	}
 	if err != nil && ctx.Err() == nil {
-		s.d.Log.Info("could not yet tell the other offices about a used recovery code", "err", err)
+		s.h.Log.Info("could not yet tell the other offices about a used recovery code", "err", err)
 	}
 	return err == nil
 }

@@ -7,10 +7,11 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"path/filepath"
 	"slices"
 
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
-	"posthouse/mesh"
 )
 
 // A branch-only office cannot open the company's key. It fetches the seeds of the users that it hosts
@@ -26,10 +27,12 @@ type seedFile struct {
 	Seeds   map[seedID]seed `json:"seeds"`
 }
 
+func (s *Service) seedFilePath() string { return filepath.Join(s.h.Config.DataDir, "factors.json") }
+
 // CanCheckCodes reports whether this office can verify an account's authenticator and recovery
 // codes. Only the user's home office and the offices that can become the master can do that.
 func (s *Service) CanCheckCodes(account credentials.Account) bool {
-	return s.mayCheck(s.d.Offices.Self(), account)
+	return s.mayCheck(s.h.Offices.Self(), account)
 }
 
 // seedOf returns the seed of an enrolled factor.
@@ -40,7 +43,7 @@ func (s *Service) seedOf(ctx context.Context, ref seedRef) (seed, error) {
 	case !s.CanCheckCodes(ref.Account):
 		return nil, errCannotCheck()
 	}
-	if s.isCandidate(s.d.Offices.Self()) {
+	if s.h.Offices.IsCandidate(s.h.Offices.Self()) {
 		if x, err := s.derive(ref); err == nil { // a new candidate may not have the key yet
 			return x, nil
 		}
@@ -49,7 +52,7 @@ func (s *Service) seedOf(ctx context.Context, ref seedRef) (seed, error) {
 		return x, nil
 	}
 	if x := s.fetch(ctx, []seedRef{ref})[ref.id()]; x != nil {
-		wake(s.seedsChanged)
+		s.seedsChanged.Notify()
 		return x, nil
 	}
 	return nil, errCannotCheck()
@@ -72,12 +75,12 @@ func (s *Service) storedSeeds() map[seedID]seed {
 		return seeds
 	}
 	var file seedFile
-	b, err := s.d.ReadSeeds()
+	b, err := s.h.Env.Files.Read(s.seedFilePath())
 	if err == nil {
 		err = json.Unmarshal(b, &file)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.d.Log.Warn("could not read the users' code secrets; fetching them again", "err", err)
+		s.h.Log.Warn("could not read the users' code secrets; fetching them again", "err", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,10 +107,10 @@ func (s *Service) keepSeeds(ctx context.Context) (isDone bool) {
 	if !maps.EqualFunc(stored, wanted, slices.Equal) {
 		b, err := json.Marshal(seedFile{seedFileVersion, wanted})
 		if err == nil {
-			err = s.d.WriteSeeds(b)
+			err = s.h.Env.Files.Write(s.seedFilePath(), b, 0o600)
 		}
 		if err != nil {
-			s.d.Log.Warn("could not save the users' code secrets", "err", err)
+			s.h.Log.Warn("could not save the users' code secrets", "err", err)
 			return false
 		}
 		s.mu.Lock()
@@ -119,8 +122,8 @@ func (s *Service) keepSeeds(ctx context.Context) (isDone bool) {
 
 // hostedRefs returns the valid enrollments of this office's users, if it is branch-only.
 func (s *Service) hostedRefs() (refs []seedRef) {
-	self := s.d.Offices.Self()
-	if _, hasKey := s.state().Settings().Secrets[KeyName]; !hasKey || s.isCandidate(self) {
+	self := s.h.Offices.Self()
+	if _, hasKey := s.state().Settings().Secrets[KeyName]; !hasKey || s.h.Offices.IsCandidate(self) {
 		return nil
 	}
 	for _, u := range s.state().Users() {
@@ -137,9 +140,9 @@ func (s *Service) fetch(ctx context.Context, refs []seedRef) map[seedID]seed {
 	for _, candidate := range s.otherCandidates() {
 		refs = slices.DeleteFunc(slices.Clone(refs), func(r seedRef) bool { return found[r.id()] != nil })
 		for batch := range slices.Chunk(refs, maxSeedsPerRequest) {
-			var seeds map[seedID]seed
-			if err := s.call(ctx, candidate, seedsPath, askTimeout, batch, &seeds); err != nil {
-				s.d.Log.Info("could not fetch the users' code secrets", "peer", candidate, "err", err)
+			seeds, err := seedsCall.Do(ctx, s.h.Offices, candidate, batch)
+			if err != nil {
+				s.h.Log.Info("could not fetch the users' code secrets", "peer", candidate, "err", err)
 				break
 			}
 			for _, ref := range batch {
@@ -152,15 +155,15 @@ func (s *Service) fetch(ctx context.Context, refs []seedRef) map[seedID]seed {
 	return found
 }
 
-// serveSeeds returns those of the requested seeds that are enrolled now, for users whom peer hosts now.
-func (s *Service) serveSeeds(ctx context.Context, peer mesh.NodeID, refs []seedRef) (map[seedID]seed, error) {
+// serveSeeds returns those of the requested seeds that are enrolled now, for users whom the caller hosts now.
+func (s *Service) serveSeeds(ctx context.Context, from peer.Caller, refs []seedRef) (map[seedID]seed, error) {
 	if len(refs) > maxSeedsPerRequest {
 		return nil, errors.New("too many seeds requested")
 	}
-	isRefused := func(ref seedRef) bool { return !s.mayCheck(peer, ref.Account) || !s.isEnrolled(ref) }
+	isRefused := func(ref seedRef) bool { return !s.mayCheck(from.Office, ref.Account) || !s.isEnrolled(ref) }
 	if slices.ContainsFunc(refs, isRefused) { // the peer may have seen a move or an enrollment first
 		limited, cancel := context.WithTimeout(ctx, askTimeout/2)
-		_ = s.d.Company.WaitUntilCaughtUp(limited) // without a master, the present state decides
+		_ = s.h.Company.WaitUntilCaughtUp(limited) // without a master, the present state decides
 		cancel()
 	}
 	seeds := map[seedID]seed{}

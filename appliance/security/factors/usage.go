@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -86,7 +87,7 @@ func (s *Service) load(r rows.Reader, account credentials.Account) (usage, error
 
 // rowOf returns the row to which this office writes an account's usage, and the space for updating it.
 func (s *Service) rowOf(account credentials.Account) (space, key string) {
-	if user, ok := s.user(account); ok && user.Home == s.d.Offices.Self() {
+	if user, ok := s.user(account); ok && user.Home == s.h.Offices.Self() {
 		space = part.SettingsRows(user.Mailbox)
 		return space, space + mailboxRow
 	}
@@ -96,12 +97,11 @@ func (s *Service) rowOf(account credentials.Account) (space, key string) {
 
 // update changes an account's usage, and returns once the change is on disk.
 func (s *Service) update(ctx context.Context, account credentials.Account, change func(*usage)) error {
-	store, err := s.d.Rows()
-	if err != nil {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return err
 	}
 	space, key := s.rowOf(account)
-	err = store.Update(ctx, space, func(tx *rows.Tx) error {
+	err := s.h.Store.Rows().Update(ctx, space, func(tx *rows.Tx) error {
 		u, err := s.load(tx, account)
 		if err != nil {
 			return err
@@ -123,7 +123,7 @@ func (s *Service) update(ctx context.Context, account credentials.Account, chang
 		return nil
 	})
 	if err != nil {
-		s.d.Log.Warn("could not record the use of a code", "err", err)
+		s.h.Log.Warn("could not record the use of a code", "err", err)
 		return errCannotCheck()
 	}
 	return nil
@@ -131,10 +131,7 @@ func (s *Service) update(ctx context.Context, account credentials.Account, chang
 
 // forgetDeletedAccounts removes this office's own rows for accounts that no longer exist.
 func (s *Service) forgetDeletedAccounts(ctx context.Context) (isDone bool) {
-	store, err := s.d.Rows()
-	if err != nil {
-		return false
-	}
+	store := s.h.Store.Rows()
 	var keys []string
 	if store.Scan(officePrefix, func(key string, _ []byte) bool { keys = append(keys, key); return true }) != nil {
 		return false
@@ -145,7 +142,7 @@ func (s *Service) forgetDeletedAccounts(ctx context.Context) (isDone bool) {
 	// An office that is still loading the domain state would forget the guesses of accounts that exist.
 	limited, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if s.d.Company.WaitUntilCaughtUp(limited) != nil {
+	if s.h.Company.WaitUntilCaughtUp(limited) != nil {
 		return false
 	}
 	for _, key := range slices.DeleteFunc(keys, s.isRowNeeded) {
@@ -155,7 +152,7 @@ func (s *Service) forgetDeletedAccounts(ctx context.Context) (isDone bool) {
 			return nil
 		})
 		if err != nil {
-			s.d.Log.Warn("could not remove the used codes of a deleted account", "err", err)
+			s.h.Log.Warn("could not remove the used codes of a deleted account", "err", err)
 			return false
 		}
 	}
@@ -178,7 +175,7 @@ func (s *Service) otherCheckers(account credentials.Account) []mesh.NodeID {
 	switch {
 	case !ok:
 		return s.otherCandidates()
-	case user.Home != s.d.Offices.Self() && s.d.Offices.IsReachable(user.Home):
+	case user.Home != s.h.Offices.Self() && s.h.Offices.IsReachable(user.Home):
 		return []mesh.NodeID{user.Home}
 	}
 	return nil
@@ -191,8 +188,7 @@ func (s *Service) spendElsewhere(ctx context.Context, x use) bool {
 	var wg sync.WaitGroup
 	for _, office := range s.otherCheckers(x.Account) {
 		wg.Go(func() {
-			var response spendResponse
-			if s.call(context.WithoutCancel(ctx), office, spendPath, askTimeout, x, &response) == nil && response.WasSpent {
+			if response, _ := spendCall.Do(context.WithoutCancel(ctx), s.h.Offices, office, x); response.WasSpent {
 				wasSpent.Store(true)
 			}
 		})
@@ -206,16 +202,16 @@ type spendResponse struct {
 }
 
 // serveSpend records a use that a candidate has accepted.
-func (s *Service) serveSpend(ctx context.Context, peer mesh.NodeID, x use) (response spendResponse, err error) {
+func (s *Service) serveSpend(ctx context.Context, _ peer.Caller, x use) (response spendResponse, err error) {
 	_, exists := x.Account.Name(s.state())
 	// A step in the future, from an office with a wrong clock, would block the account's codes until then.
-	if !s.isCandidate(peer) || !exists || x.Step > s.d.Now().Unix()/stepSeconds+2*driftSteps ||
+	if !exists || x.Step > s.h.Now().Unix()/stepSeconds+2*driftSteps ||
 		x.Recovery != nil && !s.isEnrolled(seedRef{x.Account, forRecovery, x.Recovery.Nonce}) {
 		return response, errors.New("the use of this code is not accepted")
 	}
 	err = s.update(ctx, x.Account, func(u *usage) { response.WasSpent = !u.spend(x) })
 	if x.Recovery != nil {
-		wake(s.codeSpent)
+		s.codeSpent.Notify()
 	}
 	return response, err
 }

@@ -1,9 +1,11 @@
 package factors
 
 import (
+	"errors"
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 )
@@ -18,7 +20,7 @@ func TestOnlyADeletedAccountsUsageIsForgotten(t *testing.T) {
 		expectRows := func(accounts []credentials.Account, want bool) {
 			t.Helper()
 			for _, account := range accounts {
-				if row, err := c.praha.store.Get(officePrefix + accountKey(account)); err != nil || (row != nil) != want {
+				if row, err := c.praha.node.Rows.Get(officePrefix + accountKey(account)); err != nil || (row != nil) != want {
 					t.Errorf("%s has the row %q (%v), want one: %v", accountKey(account), row, err, want)
 				}
 			}
@@ -54,7 +56,8 @@ func TestGuessesAtSeveralOfficesShareOneLimit(t *testing.T) {
 			time.Sleep(firstWait)
 			c.praha.expect(account, a.next(), "")
 		}
-		if _, err := c.hq.serveGuess(t.Context(), c.shop.id, guess{c.eva, c.eva.Factors(c.machine).Authenticator.Nonce, true}); err == nil {
+		wrong := guess{c.eva, c.eva.Factors(c.State).Authenticator.Nonce, true}
+		if _, err := guessCall.Do(t.Context(), c.shop.h.Offices, c.hq.node.ID, wrong); !errors.Is(err, peer.ErrForbidden) {
 			t.Error("a branch-only office can use up the guesses of another office's user")
 		}
 	})

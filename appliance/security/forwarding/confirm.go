@@ -25,6 +25,18 @@ func (s *Service) Confirm(ctx context.Context, setting string) (apitypes.Confirm
 	return confirmation(list), nil
 }
 
+// AddConfirmation adds the result of Confirm to c, which describes the rest of a change of the settings.
+func (s *Service) AddConfirmation(ctx context.Context, c apitypes.Confirmation, setting string) (apitypes.Confirmation, error) {
+	ban, err := s.Confirm(ctx, setting)
+	if c.Text == "" || err != nil {
+		return ban, err
+	}
+	if ban.Text != "" {
+		c.Lines = slices.Concat(c.Lines, []string{ban.Text}, ban.Lines)
+	}
+	return c, nil
+}
+
 func confirmation(list apitypes.ExternalForwarding) apitypes.Confirmation {
 	c := apitypes.Confirmation{Text: "Mailboxes will no longer be able to forward mail out of the company automatically.",
 		ActionLabel: "Forbid external forwarding", SuccessMessage: "External forwarding is forbidden."}

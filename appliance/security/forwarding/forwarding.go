@@ -8,24 +8,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
-
-// Offices identifies this office and calls API operations at the other offices.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-}
 
 // Rules stores the mail rules and forwarding settings of this office's mailboxes; see rules.Store.
 type Rules interface {
@@ -42,32 +35,26 @@ type Rules interface {
 // Deps holds the dependencies of a Service.
 type Deps struct {
 	// Policy decides which forwarding addresses are blocked.
-	Policy  Policy
-	Offices Offices
+	Policy Policy
 	// Rules returns the store of this office's mail rules and forwarding settings. It is not called
 	// before this office's storage is open.
 	Rules func() Rules
-	// CheckStarted returns an error until this office's storage is open.
-	CheckStarted func() error
-	// CheckCanAdminister returns an error if this office may not administer the company, which includes
-	// querying the other offices. Only offices that can become the master may do so.
-	CheckCanAdminister func() error
-	// NotifyUser emails a system message, given in English, to a user.
-	NotifyUser func(ctx context.Context, user, subject, text string) error
-	Log        *slog.Logger
 }
 
 // Service lists the mailboxes that forward mail out of the company, and notifies users when their
 // forwarding is blocked. It is safe for concurrent use.
 type Service struct {
+	h       part.Host
 	d       Deps
 	state   *domain.Machine
-	changed chan struct{}
+	changed task.Signal
+	// unrecorded holds the mailboxes whose notice was sent but could not be recorded. Only notifyUsers uses it.
+	unrecorded map[mesh.MailboxID]bool
 }
 
 // New returns the Service of a node. It starts no background work.
-func New(d Deps) *Service {
-	return &Service{d: d, state: d.Policy.State, changed: make(chan struct{}, 1)}
+func New(h part.Host, d Deps) *Service {
+	return &Service{h: h, d: d, state: d.Policy.State, unrecorded: map[mesh.MailboxID]bool{}}
 }
 
 // Part returns the operations and hooks to register with the node.
@@ -77,13 +64,10 @@ func (s *Service) Part() part.Part {
 		Ops:  []api.Route{api.ExternalForwarding.Handle(s.List), api.OfficeExternalForwarding.Handle(s.listLocal)},
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Values|domain.Users|domain.Groups|domain.Aliases|domain.Domains) != 0 {
-				select {
-				case s.changed <- struct{}{}:
-				default:
-				}
+				s.changed.Notify()
 			}
 		},
-		Run: []func(context.Context) error{s.notifyUsers},
+		Tasks: []task.Task{{Name: "forwarding notices", Wake: &s.changed, Step: s.notifyUsers}},
 	}
 }
 
@@ -91,11 +75,11 @@ func (s *Service) Part() part.Part {
 // company. It handles the api.ExternalForwarding operation.
 func (s *Service) List(ctx context.Context) (apitypes.ExternalForwarding, error) {
 	out := apitypes.ExternalForwarding{Forbidden: s.d.Policy.IsForbidden(), Forwards: []apitypes.ExternalForward{}, Exempt: s.exempt()}
-	err := s.d.CheckCanAdminister()
+	err := s.h.Company.CheckCanAdminister()
 	if err != nil {
 		return out, err
 	}
-	out.Unreachable, err = api.CallAll(ctx, s.d.Offices, api.OfficeTimeout, api.OfficeExternalForwarding.Call, s.listLocal,
+	out.Unreachable, err = api.CallAll(ctx, s.h.Offices, api.OfficeTimeout, api.OfficeExternalForwarding.Call, s.listLocal,
 		func(office string, forwards []apitypes.ExternalForward) {
 			out.Forwards = append(out.Forwards, s.credible(office, forwards)...)
 		})
@@ -136,7 +120,7 @@ func (s *Service) exempt() (addresses []string) {
 
 // listLocal implements api.OfficeExternalForwarding.
 func (s *Service) listLocal(context.Context) ([]apitypes.ExternalForward, error) {
-	if err := s.d.CheckStarted(); err != nil {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	out := []apitypes.ExternalForward{}
@@ -151,7 +135,7 @@ func (s *Service) listLocal(context.Context) ([]apitypes.ExternalForward, error)
 }
 
 func (s *Service) localUsers() []*domain.User {
-	return slices.DeleteFunc(s.state.Users(), func(u *domain.User) bool { return u.Home != s.d.Offices.Self() })
+	return slices.DeleteFunc(s.state.Users(), func(u *domain.User) bool { return u.Home != s.h.Offices.Self() })
 }
 
 // forwardsOf returns the external forwarding of a local user that is in effect unless forbidden.
@@ -165,7 +149,7 @@ func (s *Service) forwardsOf(u *domain.User) (out []apitypes.ExternalForward, er
 	}
 	add := func(to string, rule int) {
 		if s.d.Policy.LeadsOutside(to) {
-			out = append(out, apitypes.ExternalForward{Mailbox: u.Address, Office: s.d.Offices.Name(), To: to, Rule: rule})
+			out = append(out, apitypes.ExternalForward{Mailbox: u.Address, Office: s.h.Offices.Name(), To: to, Rule: rule})
 		}
 	}
 	if successor, isPending := accounts.PendingHandover(u); isPending {

@@ -2,44 +2,34 @@ package forwarding
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/identity"
 	"posthouse/transport"
 	"posthouse/transport/route"
 )
 
-const (
-	hq   = mesh.NodeID(1)
-	anna = "anna@company.test"
-)
+const anna = "anna@company.test"
 
-// office is a company with one office and one user, whose mail settings it holds.
+// office holds the mail settings of its only user.
 type office struct {
-	Offices
 	*Service
-	t          *testing.T
-	index      uint64
+	hq         *parttest.Office
 	settings   rules.Rules
 	list       []rules.Rule
 	isNotified bool
 	recordErr  error
-	notices    []string
 }
 
-func (o *office) Name() string                                { return "hq" }
-func (o *office) Self() mesh.NodeID                           { return hq }
 func (o *office) Get(mesh.MailboxID) (rules.Rules, error)     { return o.settings, nil }
 func (o *office) List(mesh.MailboxID) ([]rules.Rule, error)   { return o.list, nil }
 func (o *office) HasBlockNotice(mesh.MailboxID) (bool, error) { return o.isNotified, nil }
@@ -67,44 +57,14 @@ func resolve(a mesh.Address) route.Resolution {
 }
 
 func newOffice(t *testing.T, level uint32) *office {
-	keys, err := identity.Generate(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	state, ring := domain.NewMachine(), identity.Keyring{Key: keys, Node: hq}
-	state.SetKeyring(ring)
-	key, err := domain.NewCandidateKey(ring, keys.SealKey())
-	if err != nil {
-		t.Fatal(err)
-	}
-	admin := domain.Admin{ID: identity.NewID(), Name: "admin"}
-	if admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("verifier"), key); err != nil {
-		t.Fatal(err)
-	}
-	o := &office{t: t}
-	o.Service = New(Deps{Policy: Policy{State: state, Resolve: resolve}, Offices: o, Rules: func() Rules { return o },
-		NotifyUser: func(_ context.Context, _, _, text string) error { o.notices = append(o.notices, text); return nil }})
-	o.apply(&domain.Found{Lineage: mesh.ID{1}, Admin: admin, Key: *key,
-		Node:   domain.AdmitNode{ID: hq, Name: "hq", Key: keys.Hash(), Seal: keys.SealKey(), Voter: true, Level: level},
-		Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
-		User:   domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{1}, Address: anna, Home: hq}})
+	o := &office{hq: parttest.NewOffice(t)}
+	o.hq.Apply(&domain.AdmitNode{ID: 2, Name: "praha", Key: mesh.KeyHash{2}, Seal: mesh.SealKey{2}, Level: level})
+	o.Service = New(o.hq.Host(), Deps{Policy: Policy{State: o.hq.State, Resolve: resolve}, Rules: func() Rules { return o }})
 	return o
 }
 
-func (o *office) apply(body domain.Body) {
-	o.t.Helper()
-	b, err := o.state.Prepare((&domain.Command{ID: identity.NewID(), Body: body}).Encode(), hq, time.Unix(1, 0))
-	if err != nil {
-		o.t.Fatal(err)
-	}
-	o.index++
-	if r, err := o.state.ApplyResult(o.index, 1, b); err != nil || r.Err() != nil {
-		o.t.Fatal(err, r.Err())
-	}
-}
-
 func (o *office) set(value string) {
-	o.apply(&domain.SetSettings{Values: map[string]string{"external-forwarding": value}})
+	o.hq.Apply(&domain.SetSettings{Values: map[string]string{"external-forwarding": value}})
 }
 
 func TestBlocks(t *testing.T) {
@@ -147,7 +107,7 @@ func TestChangeNeedsRoleAndLevel(t *testing.T) {
 }
 
 func TestOneNoticePerBan(t *testing.T) {
-	o, unrecorded := newOffice(t, signin.RequiredLevel), map[mesh.MailboxID]bool{}
+	o := newOffice(t, signin.RequiredLevel)
 	o.settings.ForwardTo = "anna@private.example"
 	o.list = []rules.Rule{{Then: rules.Action{Forward: "eva@company.test"}}, {Then: rules.Action{Forward: "board@company.test"}}}
 	full := errors.New("disk full")
@@ -158,13 +118,13 @@ func TestOneNoticePerBan(t *testing.T) {
 	}{{"", nil, 0}, {"forbid", full, 1}, {"forbid", nil, 1}, {"forbid", nil, 1}, {"", nil, 1}, {"forbid", nil, 2}} {
 		o.set(step.setting)
 		o.recordErr = step.recordErr
-		if err := o.updateNotice(t.Context(), o.localUsers()[0], unrecorded); !errors.Is(err, step.recordErr) || len(o.notices) != step.notices {
-			t.Fatalf("step %d: %d notices, %v", i, len(o.notices), err)
+		if err := o.updateNotice(t.Context(), o.localUsers()[0]); !errors.Is(err, step.recordErr) || len(o.hq.Sent()) != step.notices {
+			t.Fatalf("step %d: %d notices, %v", i, len(o.hq.Sent()), err)
 		}
 	}
 	if want := "\n\nForwarding to anna@private.example is blocked.\nForwarding to board@company.test is blocked.\n\n"; !strings.Contains(
-		o.notices[0], want) {
-		t.Errorf("notice: %q", o.notices[0])
+		o.hq.Sent()[0].Text, want) {
+		t.Errorf("notice: %q", o.hq.Sent()[0].Text)
 	}
 }
 

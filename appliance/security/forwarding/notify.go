@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/mesh"
+	"posthouse/appliance/core/task"
 	"posthouse/mesh/domain"
 )
 
@@ -17,28 +17,19 @@ const retryInterval = time.Minute
 
 // notifyUsers sends each local user one message when the user's forwarding becomes blocked. Each home
 // does this for itself, so an office that was unreachable catches up when it learns of the ban.
-func (s *Service) notifyUsers(ctx context.Context) error {
-	unrecorded := map[mesh.MailboxID]bool{}
-	for {
-		var retry <-chan time.Time
-		for _, u := range s.localUsers() {
-			if err := s.updateNotice(ctx, u, unrecorded); err != nil && ctx.Err() == nil {
-				s.d.Log.Warn("cannot notify user of blocked forwarding; retrying", "user", u.Address, "err", err)
-				retry = time.After(retryInterval)
-			}
-		}
-		select {
-		case <-s.changed:
-		case <-retry:
-		case <-ctx.Done():
-			return nil
+func (s *Service) notifyUsers(ctx context.Context) (time.Duration, error) {
+	next := task.UntilWoken
+	for _, u := range s.localUsers() {
+		if err := s.updateNotice(ctx, u); err != nil && ctx.Err() == nil { // the mailbox may be moving
+			s.h.Log.Warn("cannot notify user of blocked forwarding; retrying", "user", u.Address, "err", err)
+			next = retryInterval
 		}
 	}
+	return next, nil
 }
 
-// updateNotice notifies a user whose forwarding is newly blocked, and forgets the notice once nothing is
-// blocked. unrecorded holds the mailboxes whose notice was sent but could not be recorded.
-func (s *Service) updateNotice(ctx context.Context, u *domain.User, unrecorded map[mesh.MailboxID]bool) error {
+// updateNotice notifies a user whose forwarding is newly blocked, and forgets the notice once nothing is blocked.
+func (s *Service) updateNotice(ctx context.Context, u *domain.User) error {
 	if u.Disabled {
 		return nil
 	}
@@ -51,18 +42,18 @@ func (s *Service) updateNotice(ctx context.Context, u *domain.User, unrecorded m
 		return err
 	}
 	isBlocked := len(blocked) > 0
-	if isBlocked && !isNotified && !unrecorded[u.Mailbox] {
-		if err := s.d.NotifyUser(ctx, u.Address, "Your email is no longer forwarded outside the company", noticeText(blocked)); err != nil {
+	if isBlocked && !isNotified && !s.unrecorded[u.Mailbox] {
+		if err := s.h.Notify.Send(ctx, u.Address, "Your email is no longer forwarded outside the company", noticeText(blocked)); err != nil {
 			return err
 		}
-		unrecorded[u.Mailbox] = true
+		s.unrecorded[u.Mailbox] = true
 	}
 	if isBlocked != isNotified {
 		if err := s.d.Rules().SetBlockNotice(ctx, u.Mailbox, isBlocked); err != nil {
 			return err
 		}
 	}
-	delete(unrecorded, u.Mailbox)
+	delete(s.unrecorded, u.Mailbox)
 	return nil
 }
 

@@ -7,54 +7,19 @@ package history
 import (
 	"cmp"
 	"context"
-	"log/slog"
 	"net/http"
 	"sync"
 	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/webapp/portal"
-	"posthouse/mailstore/rows"
-	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
-
-// Company provides the company's replicated configuration, permission checks and the audit log.
-type Company interface {
-	// State returns the company's replicated configuration (users, groups, domains, offices).
-	State() *domain.Machine
-	// Name returns the company's name, which is its main mail domain.
-	Name() string
-	// CheckOfficeAccess returns an error if the caller in ctx may not manage the users of an office.
-	CheckOfficeAccess(ctx context.Context, home mesh.NodeID) error
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only
-	// offices that can become the master may do so.
-	CheckCanAdminister() error
-	// RecordAudit adds an audit log entry for an action of the caller in ctx.
-	RecordAudit(ctx context.Context, text string) error
-	// TimeZone returns the company's time zone.
-	TimeZone() *time.Location
-}
-
-// Offices identifies this office and reports which offices are online.
-type Offices interface {
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// IsOnline reports whether an office is up and running, as far as this node knows.
-	IsOnline(mesh.NodeID) bool
-}
-
-// Store is this office's storage.
-type Store interface {
-	// CheckStarted returns a user-facing error if the storage is not open yet. Call Rows only after
-	// it returns nil.
-	CheckStarted() error
-	// Rows returns the key-value store that holds the sign-in history.
-	Rows() *rows.Store
-}
 
 // Sessions checks and ends users' browser sessions; see portal.Portal.
 type Sessions interface {
@@ -67,26 +32,19 @@ type Sessions interface {
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Company Company
-	Offices Offices
-	Store   Store
 	// Sessions returns the manager of users' browser sessions.
 	Sessions func() Sessions
 	// Edit changes an account's credentials, such as its app passwords and second factors. The
 	// master office applies the change.
 	Edit func(context.Context, credentials.Account, credentials.Change) error
-	// Transport returns an HTTP transport for requests to the handlers that another office
-	// registers in part.Part.OfficeHandlers.
-	Transport func(mesh.NodeID) http.RoundTripper
-	Now       func() time.Time
-	Log       *slog.Logger
 }
 
 // Service records and searches sign-ins. It is safe for concurrent use.
 type Service struct {
+	h     part.Host
 	d     Deps
 	state *domain.Machine
-	wake  chan struct{} // signals that a day has become urgent
+	wake  task.Signal // signals that a day has become urgent
 
 	mu        sync.Mutex
 	days      map[dayKey]*openDay // today's, and those that are not saved yet
@@ -95,8 +53,8 @@ type Service struct {
 
 // New returns a Service. It records attempts in memory from the start, but writes them to disk only
 // while the node runs the task from Service.Part.
-func New(d Deps) *Service {
-	return &Service{d: d, state: d.Company.State(), wake: make(chan struct{}, 1), days: map[dayKey]*openDay{}}
+func New(h part.Host, d Deps) *Service {
+	return &Service{h: h, d: d, state: h.Company.State(), days: map[dayKey]*openDay{}}
 }
 
 // Part returns what the sign-in history registers with the node: its API operations, the handler
@@ -112,7 +70,7 @@ func (s *Service) Part(requireSession func(portal.Page) http.Handler) (part.Part
 			api.SignOutEverywhere.HandleWithConfirmation(s.confirmSignOut, api.NoResult(s.signOut)),
 		},
 		PublicHandlers: pages,
-		OfficeHandlers: map[string]http.Handler{"POST " + officePath: http.HandlerFunc(s.serveOffice)},
+		Calls:          []peer.Endpoint{queryCall.Handle(s.h.Offices, s.serveQuery)},
 		Run:            []func(context.Context) error{s.run},
 	}, err
 }
@@ -120,7 +78,7 @@ func (s *Service) Part(requireSession func(portal.Page) http.Handler) (part.Part
 // Record implements signin.Gate.Record: it adds an attempt to the sign-in history, as a success if
 // err is nil. It does no I/O.
 func (s *Service) Record(a signin.Attempt, err error) {
-	now := s.d.Now().UnixNano()
+	now := s.h.Now().UnixNano()
 	e := entry{traits: traits{Protocol: protocolOf(a), Method: cmp.Or(a.Method, signin.Password), Factor: a.Factor,
 		AppPasswordID: a.AppPasswordID, Via: a.Via}, From: a.From.Unmap().WithZone(""), First: now, Last: now, Count: 1}
 	if e.Outcome, e.Reason = classify(err); e.isSuccess() {
@@ -184,8 +142,5 @@ func (s *Service) recordNew(key dayKey, name string, e entry) {
 		return
 	}
 	d.urgency = saveSoon
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Notify()
 }

@@ -1,7 +1,6 @@
 package history
 
 import (
-	"bytes"
 	"encoding/hex"
 	"fmt"
 	"net/netip"
@@ -80,8 +79,8 @@ func TestSearch(t *testing.T) {
 	midnight := o.now.Truncate(24 * time.Hour)
 	o.attempt(o.eva, signin.Submission, "::ffff:198.51.100.3", passwords.AccessDenied)
 	o.attempt(o.admin, signin.Admin, "192.0.2.4", signin.ErrWrongFactor)
-	o.apply(&domain.UpdateUser{User: o.eva.ID, Address: new("eva.nova@firma.test")})
-	o.apply(&domain.DeleteUser{User: o.petr.ID})
+	o.node.Apply(&domain.UpdateUser{User: o.eva.ID, Address: new("eva.nova@company.test")})
+	o.node.Apply(&domain.DeleteUser{User: o.petr.ID})
 
 	company := apitypes.Actor{Role: apitypes.CompanyAdmin}
 	for _, c := range []struct {
@@ -103,7 +102,7 @@ func TestSearch(t *testing.T) {
 		{company, search{Until: midnight}, "21"},
 		{company, search{Since: time.Date(1, 1, 2, 0, 0, 0, 0, time.UTC), Until: time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)}, "4321"},
 		{apitypes.Actor{Role: apitypes.DomainAdmin}, search{}, "321"},
-		{apitypes.Actor{Role: apitypes.OfficeAdmin, Office: hq}, search{}, "321"},
+		{apitypes.Actor{Role: apitypes.OfficeAdmin, Office: o.node.ID}, search{}, "321"},
 		{apitypes.Actor{Role: apitypes.OfficeAdmin, Office: 2}, search{}, ""},
 	} {
 		got := ""
@@ -121,7 +120,7 @@ func TestSearch(t *testing.T) {
 			t.Errorf("%s, %+v: got %q, want %q", c.actor.Role, c.q, got, c.want)
 		}
 	}
-	if x := o.search(search{Outcome: apitypes.SignInRefused}).SignIns[0]; x.Account != "eva.nova@firma.test" || x.Reason != "access-rule" {
+	if x := o.search(search{Outcome: apitypes.SignInRefused}).SignIns[0]; x.Account != "eva.nova@company.test" || x.Reason != "access-rule" {
 		t.Errorf("got %+v", x)
 	}
 	for _, q := range []search{{Account: "admin"}, {Account: "nobody"}, {From: "10.0.0"}, {Protocol: "nntp"}, {Outcome: "x"}, {Limit: -1},
@@ -209,7 +208,7 @@ func TestAnotherOfficeIsTrustedOnlySoFar(t *testing.T) {
 	read := func(q query, hits ...hit) ([]hit, error) {
 		b, err := cbor.Marshal(hits)
 		o.must(err)
-		return o.readHits(bytes.NewReader(b), branch, &q)
+		return o.readHits(b, branch, &q)
 	}
 	got, err := read(query{Accounts: []credentials.Account{o.eva, o.admin}, WithAdmins: true},
 		hit{Account: o.eva, Entry: valid}, hit{Account: o.petr, Entry: valid}, hit{Account: o.admin, Entry: valid})
@@ -237,7 +236,7 @@ func FuzzOfficeMessages(f *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		hits, _ := o.readHits(bytes.NewReader(b), &domain.Node{ID: 2}, &query{})
+		hits, _ := o.readHits(b, &domain.Node{ID: 2}, &query{})
 		var q query
 		if cbor.Unmarshal(b, &q) == nil && q.isWellFormed() {
 			own, err := o.answer(t.Context(), &q)

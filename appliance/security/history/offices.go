@@ -1,12 +1,9 @@
 package history
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -15,21 +12,22 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
-// An office answers a query (CBOR) with a list of hits (CBOR). A master candidate may ask about everyone, and a branch-only
-// office about one of its own users.
+// queryCall sends a query (CBOR) and returns a list of hits (CBOR). A master candidate may ask about everyone, and a
+// branch-only office about one of its own users.
+var queryCall = peer.Call[peer.Raw, peer.Raw]{Path: "/office/sign-ins", From: peer.AnyOffice, MaxBytes: 4 << 10,
+	MaxResponseBytes: maxHits << 10, Timeout: searchTimeout}
+
 const (
-	officePath       = "/office/sign-ins"
-	maxQueryBytes    = 4 << 10
-	maxHits          = apitypes.MaxSignInsPerPage + 1 // one more shows that there is another page
-	maxResponseBytes = maxHits << 10
-	maxTextBytes     = 254 // of an email address, the longest text in a hit
+	maxHits      = apitypes.MaxSignInsPerPage + 1 // one more shows that there is another page
+	maxTextBytes = 254                            // of an email address, the longest text in a hit
 )
 
 // hit is an entry that matches a query.
@@ -46,8 +44,6 @@ type results struct {
 	hits                  []hit
 	unreachable, outdated []string
 }
-
-var errOutdated = errors.New("the office keeps no sign-in history")
 
 // mayAsk reports whether an office is entitled to the answer to q.
 func (s *Service) mayAsk(office mesh.NodeID, q *query) bool {
@@ -72,18 +68,19 @@ func (s *Service) collect(ctx context.Context, q query) results {
 		mu sync.Mutex
 		r  results
 	)
-	self := s.d.Offices.Self()
+	self := s.h.Offices.Self()
 	asksOthers := s.mayAsk(self, &q)
 	for _, x := range s.state.Members() {
 		if x.ID != self && !asksOthers {
 			continue
 		}
 		wg.Go(func() {
-			hits, err := s.ask(ctx, x, &q)
+			var hits []hit
+			err := panics.Catch(s.h.Log, "sign-in search", func() (err error) { hits, err = s.ask(ctx, x, &q); return err })
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
-			case errors.Is(err, errOutdated):
+			case errors.Is(err, peer.ErrOlder):
 				r.outdated = append(r.outdated, x.Name)
 			case err != nil:
 				r.unreachable = append(r.unreachable, x.Name)
@@ -99,46 +96,35 @@ func (s *Service) collect(ctx context.Context, q query) results {
 }
 
 func (s *Service) ask(ctx context.Context, office *domain.Node, q *query) ([]hit, error) {
-	if office.ID == s.d.Offices.Self() {
+	if office.ID == s.h.Offices.Self() {
 		return s.answer(ctx, q)
 	}
-	if !s.d.Offices.IsOnline(office.ID) {
-		return nil, errors.New("the office is offline")
+	if !s.h.Offices.IsOnline(office.ID) {
+		return nil, peer.ErrOffline
 	}
 	body, err := cbor.Marshal(q)
 	if err != nil {
 		return nil, fmt.Errorf("encode sign-in query: %w", err)
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+office.ID.String()+officePath, bytes.NewReader(body))
+	response, err := queryCall.Do(ctx, s.h.Offices, office.ID, body)
 	if err != nil {
-		return nil, fmt.Errorf("send sign-in query: %w", err)
+		return nil, err
 	}
-	response, err := s.d.Transport(office.ID).RoundTrip(request)
-	if err != nil {
-		return nil, fmt.Errorf("send sign-in query: %w", err)
-	}
-	defer response.Body.Close()
-	switch response.StatusCode {
-	case http.StatusOK:
-		return s.readHits(response.Body, office, q)
-	case http.StatusNotFound:
-		return nil, errOutdated
-	}
-	return nil, fmt.Errorf("sign-in query: status %d", response.StatusCode)
+	return s.readHits(response, office, q)
 }
 
 // readHits reads another office's answer. The office may be stolen, so only hits that match the query count, and only a
 // candidate can report on administrators.
-func (s *Service) readHits(r io.Reader, office *domain.Node, q *query) ([]hit, error) {
+func (s *Service) readHits(response []byte, office *domain.Node, q *query) ([]hit, error) {
 	mode, err := cbor.DecOptions{MaxArrayElements: maxHits, MaxMapPairs: 64, MaxNestedLevels: 8}.DecMode()
 	if err != nil {
 		return nil, err
 	}
 	var all, hits []hit
-	if err := mode.NewDecoder(io.LimitReader(r, maxResponseBytes)).Decode(&all); err != nil {
+	if err := mode.Unmarshal(response, &all); err != nil {
 		return nil, fmt.Errorf("read sign-ins: %w", err)
 	}
-	now := s.d.Now().UnixNano()
+	now := s.h.Now().UnixNano()
 	for _, h := range all {
 		e := &h.Entry
 		if h.office, e.From = office.ID, e.From.WithZone(""); !h.isWellFormed() {
@@ -163,7 +149,7 @@ func (h *hit) isWellFormed() bool {
 
 // answer runs a query on this office's history.
 func (s *Service) answer(ctx context.Context, q *query) (hits []hit, err error) {
-	if err := s.d.Store.CheckStarted(); err != nil {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	if q.IsSummary {
@@ -172,28 +158,25 @@ func (s *Service) answer(ctx context.Context, q *query) (hits []hit, err error) 
 		hits, err = s.searchHere(ctx, q)
 	}
 	if err != nil && ctx.Err() == nil {
-		s.d.Log.Warn("cannot search the sign-in history", "err", err)
+		s.h.Log.Warn("cannot search the sign-in history", "err", err)
 	}
 	for i := range hits {
-		hits[i].office = s.d.Offices.Self()
+		hits[i].office = s.h.Offices.Self()
 	}
 	return hits, err
 }
 
-func (s *Service) serveOffice(w http.ResponseWriter, r *http.Request) {
+func (s *Service) serveQuery(ctx context.Context, from peer.Caller, body peer.Raw) (peer.Raw, error) {
 	var q query
-	if cbor.NewDecoder(io.LimitReader(r.Body, maxQueryBytes)).Decode(&q) != nil || !q.isWellFormed() {
-		http.Error(w, "invalid sign-in query", http.StatusBadRequest)
-		return
+	if cbor.Unmarshal(body, &q) != nil || !q.isWellFormed() {
+		return nil, peer.ErrInvalid
 	}
-	if !s.mayAsk(api.PeerFromContext(r.Context()), &q) {
-		http.Error(w, "this office may ask only about its own users", http.StatusForbidden)
-		return
+	if !s.mayAsk(from.Office, &q) {
+		return nil, peer.ErrForbidden
 	}
-	hits, err := s.answer(r.Context(), &q)
+	hits, err := s.answer(ctx, &q)
 	if err != nil {
-		http.Error(w, "the sign-in history is unavailable", http.StatusServiceUnavailable)
-		return
+		return nil, errors.New("the sign-in history is unavailable") // the cause is not for a branch-only office
 	}
-	cbor.NewEncoder(w).Encode(hits) // if this fails, the other office reports that this one did not respond
+	return cbor.Marshal(hits)
 }

@@ -43,7 +43,7 @@ type pageBody struct {
 }
 
 func (s *Service) pageHandlers(requireSession func(portal.Page) http.Handler) (map[string]http.Handler, error) {
-	templates, err := layout.New(pageFiles, template.FuncMap{"local": func(t time.Time) time.Time { return t.In(s.d.Company.TimeZone()) }})
+	templates, err := layout.New(pageFiles, template.FuncMap{"local": func(t time.Time) time.Time { return t.In(s.h.Company.TimeZone()) }})
 	p, guard := page{s, templates}, http.NewCrossOriginProtection()
 	return map[string]http.Handler{
 		"GET " + pagePath:                  requireSession(p.show),
@@ -84,7 +84,7 @@ func (p page) render(w http.ResponseWriter, r *http.Request, who portal.User, st
 	b.CurrentSession, b.RetentionDays = portal.SessionName(r.Context()), apitypes.SignInRetentionDays
 	data := layout.Page{Title: l.T("Sign-ins"), Section: "settings", User: who, Body: b}
 	if err := p.templates.Render(w, r, status, "signins.html", data); err != nil {
-		p.d.Log.Error("cannot render page", "page", "sign-ins", "err", err)
+		p.h.Log.Error("cannot render page", "page", "sign-ins", "err", err)
 		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
 	}
 }
@@ -104,7 +104,7 @@ func (p page) act(w http.ResponseWriter, r *http.Request, who portal.User, next 
 	case isForUser:
 		p.render(w, r, who, e.Kind.HTTPStatus(), pageBody{Error: l.Translate(e.Text) + " " + l.Translate(e.NextStep)})
 	default:
-		p.d.Log.Warn("cannot sign out", "user", who.Address, "err", err)
+		p.h.Log.Warn("cannot sign out", "user", who.Address, "err", err)
 		p.render(w, r, who, http.StatusServiceUnavailable, pageBody{Error: l.T("Something went wrong. Try again in a moment.")})
 	}
 }

@@ -94,7 +94,7 @@ func (s *Service) currentName(a credentials.Account, former string) string {
 
 // searchHere returns this office's newest hits. It reads whole days until it has enough.
 func (s *Service) searchHere(ctx context.Context, q *query) ([]hit, error) {
-	today, self := dayOf(s.d.Now().UnixNano()), s.d.Offices.Self()
+	today, self := dayOf(s.h.Now().UnixNano()), s.h.Offices.Self()
 	newest := min(today, dayOf(cmp.Or(q.Until, math.MaxInt64)), dayOf(cmp.Or(q.AfterFirst, math.MaxInt64)))
 	var hits []hit
 	for day := newest; day >= max(today-apitypes.SignInRetentionDays, dayOf(q.Since)) && len(hits) < q.Limit; day-- {
@@ -123,7 +123,7 @@ func (s *Service) Search(ctx context.Context, search apitypes.SignInSearch) (api
 	if err == nil {
 		err = s.selectAccounts(ctx, &q, strings.TrimSpace(search.Account))
 	}
-	if err = cmp.Or(err, s.d.Store.CheckStarted()); err != nil {
+	if err = cmp.Or(err, s.h.Lifecycle.CheckStarted()); err != nil {
 		return apitypes.SignInList{}, err
 	}
 	list := s.list(ctx, q, searchTimeout)
@@ -196,10 +196,10 @@ func (s *Service) selectAccounts(ctx context.Context, q *query, name string) err
 	}
 	address := name
 	if !strings.Contains(name, "@") {
-		address += "@" + s.d.Company.Name()
+		address += "@" + s.h.Company.Name()
 	}
 	if u, ok := s.state.Login(address); ok {
-		if err := s.d.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
+		if err := s.h.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
 			return err
 		}
 		q.Accounts = append(q.Accounts, credentials.Account{ID: u.ID})

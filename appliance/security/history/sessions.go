@@ -41,13 +41,13 @@ func (s *Service) managedUser(ctx context.Context, address string) (*domain.User
 	if !ok {
 		return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)
 	}
-	if err := s.d.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
+	if err := s.h.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
 		return nil, err
 	}
-	if u.Home == s.d.Offices.Self() {
+	if u.Home == s.h.Offices.Self() {
 		return u, nil
 	}
-	return u, s.d.Company.CheckCanAdminister()
+	return u, s.h.Company.CheckCanAdminister()
 }
 
 // userSessions implements api.UserSessions.
@@ -92,7 +92,7 @@ func (s *Service) endSession(ctx context.Context, ref apitypes.SessionRef) error
 	if err := s.endSessionOf(ctx, u, ref.Session); err != nil {
 		return err
 	}
-	return s.d.Company.RecordAudit(ctx, fmt.Sprintf("Signed %s out of a browser", u.Address))
+	return s.h.Company.RecordAudit(ctx, fmt.Sprintf("Signed %s out of a browser", u.Address))
 }
 
 func (s *Service) endSessionOf(ctx context.Context, u *domain.User, name string) error {

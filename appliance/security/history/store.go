@@ -70,7 +70,7 @@ func (s *Service) decode(key string, value []byte) (r row) {
 		return row{}
 	}
 	if err := cbor.Unmarshal(value, &r); err != nil || r.Version != formatVersion {
-		s.d.Log.Warn("cannot read a row of the sign-in history", "key", key, "version", r.Version, "err", err)
+		s.h.Log.Warn("cannot read a row of the sign-in history", "key", key, "version", r.Version, "err", err)
 		return row{}
 	}
 	return r
@@ -113,7 +113,7 @@ func (s *Service) snapshot(key dayKey) (row, bool, error) {
 	var stored row
 	if !isLoaded {
 		var err error
-		if stored, err = s.read(s.d.Store.Rows(), key.rowKey()); err != nil {
+		if stored, err = s.read(s.h.Store.Rows(), key.rowKey()); err != nil {
 			return row{}, false, err
 		}
 	}
@@ -153,7 +153,7 @@ func (s *Service) readDay(day int64, accounts []credentials.Account, visit func(
 	for _, key := range keys {
 		r, isOpen, err := s.snapshot(key)
 		if err == nil && !isOpen {
-			r, err = s.read(s.d.Store.Rows(), key.rowKey())
+			r, err = s.read(s.h.Store.Rows(), key.rowKey())
 		}
 		if err != nil {
 			return err
@@ -165,7 +165,7 @@ func (s *Service) readDay(day int64, accounts []credentials.Account, visit func(
 		return nil
 	}
 	prefix := dayPrefix(day)
-	return s.d.Store.Rows().Scan(prefix, func(key string, value []byte) bool {
+	return s.h.Store.Rows().Scan(prefix, func(key string, value []byte) bool {
 		kind, id, _ := strings.Cut(key[len(prefix):], "/")
 		account := credentials.Account{IsAdmin: kind == "a"}
 		if account.ID.UnmarshalText([]byte(id)) == nil && !seen[account] {
@@ -183,7 +183,7 @@ func (s *Service) run(ctx context.Context) error {
 	for {
 		var err error
 		select {
-		case <-s.wake:
+		case <-s.wake.C():
 			if soon == nil {
 				soon = time.After(saveDelay)
 			}
@@ -195,12 +195,12 @@ func (s *Service) run(ctx context.Context) error {
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 			defer cancel()
 			if err := s.save(last, saveLater); err != nil {
-				s.d.Log.Warn("cannot save the sign-in history before stopping", "err", err)
+				s.h.Log.Warn("cannot save the sign-in history before stopping", "err", err)
 			}
 			return nil
 		}
 		if err != nil && ctx.Err() == nil {
-			s.d.Log.Warn("cannot save the sign-in history; will retry", "err", err)
+			s.h.Log.Warn("cannot save the sign-in history; will retry", "err", err)
 		}
 	}
 }
@@ -239,7 +239,7 @@ func (s *Service) save(ctx context.Context, least urgency) error {
 
 func (s *Service) write(ctx context.Context, keys []dayKey) error {
 	for len(keys) > 0 {
-		err := s.d.Store.Rows().Update(ctx, rowPrefix, func(t *rows.Tx) error {
+		err := s.h.Store.Rows().Update(ctx, rowPrefix, func(t *rows.Tx) error {
 			for size := 0; len(keys) > 0 && size < maxBatchBytes; keys = keys[1:] {
 				r, _, err := s.snapshot(keys[0])
 				if err != nil {
@@ -263,7 +263,7 @@ func (s *Service) write(ctx context.Context, keys []dayKey) error {
 
 // prune removes past days from memory, and deletes the rows that are older than the retention period.
 func (s *Service) prune(ctx context.Context) error {
-	today, lost := dayOf(s.d.Now().UnixNano()), 0
+	today, lost := dayOf(s.h.Now().UnixNano()), 0
 	s.mu.Lock()
 	maps.DeleteFunc(s.days, func(key dayKey, d *openDay) bool {
 		if d.urgency != saved && key.day <= today-maxUnsavedDays {
@@ -274,9 +274,9 @@ func (s *Service) prune(ctx context.Context) error {
 	})
 	s.mu.Unlock()
 	if lost > 0 {
-		s.d.Log.Error("dropped sign-in history that could not be saved for days", "rows", lost)
+		s.h.Log.Error("dropped sign-in history that could not be saved for days", "rows", lost)
 	}
-	store := s.d.Store.Rows()
+	store := s.h.Store.Rows()
 	var expired []string
 	err := store.Range(rowPrefix, "", dayPrefix(today-apitypes.SignInRetentionDays), func(key string, _ []byte) bool {
 		expired = append(expired, key)

@@ -35,13 +35,13 @@ func (s *Service) saveLastUsed(ctx context.Context, key dayKey) error {
 	day, _, err := s.snapshot(key)
 	uses := slices.DeleteFunc(day.Entries, func(e entry) bool { return !e.isSuccess() || e.AppPasswordID == "" })
 	u, ok := s.state.User(key.account.ID)
-	if err != nil || len(uses) == 0 || !ok || u.Home != s.d.Offices.Self() {
+	if err != nil || len(uses) == 0 || !ok || u.Home != s.h.Offices.Self() {
 		return err
 	}
 	slices.SortFunc(uses, func(a, b entry) int { return cmp.Compare(b.Last, a.Last) })
-	return s.d.Store.Rows().Update(ctx, part.SettingsRows(u.Mailbox), func(t *rows.Tx) error {
+	return s.h.Store.Rows().Update(ctx, part.SettingsRows(u.Mailbox), func(t *rows.Tx) error {
 		u, ok := s.state.User(u.ID)
-		if !ok || u.Home != s.d.Offices.Self() {
+		if !ok || u.Home != s.h.Offices.Self() {
 			return nil
 		}
 		r, err := s.read(t, lastUsedKey(u.Mailbox))
@@ -80,14 +80,14 @@ func (s *Service) summarizeHere(ctx context.Context, account credentials.Account
 		return nil, nil
 	}
 	var all []entry
-	if u.Home == s.d.Offices.Self() {
-		r, err := s.read(s.d.Store.Rows(), lastUsedKey(u.Mailbox))
+	if u.Home == s.h.Offices.Self() {
+		r, err := s.read(s.h.Store.Rows(), lastUsedKey(u.Mailbox))
 		if err != nil {
 			return nil, err
 		}
 		all = r.Entries
 	}
-	today := dayOf(s.d.Now().UnixNano())
+	today := dayOf(s.h.Now().UnixNano())
 	for day := today; day >= today-apitypes.SignInRetentionDays; day-- {
 		err := s.readDay(day, []credentials.Account{account}, func(_ credentials.Account, r row) { all = append(all, r.Entries...) })
 		if err = cmp.Or(err, ctx.Err()); err != nil {
@@ -147,7 +147,7 @@ func (s *Service) Usage(ctx context.Context, user mesh.ID) apitypes.CredentialUs
 		case !e.Protocol.IsForClients():
 		case e.AppPasswordID != "":
 			usage.AppPasswords[e.AppPasswordID] = merge(usage.AppPasswords[e.AppPasswordID], e)
-		case s.d.Now().Sub(timeOf(e.Last)) < mainPasswordWindow:
+		case s.h.Now().Sub(timeOf(e.Last)) < mainPasswordWindow:
 			i := slices.IndexFunc(usage.MainPassword, func(x apitypes.CredentialUse) bool { return x.From == addressText(e.From) })
 			if i >= 0 {
 				usage.MainPassword[i] = merge(usage.MainPassword[i], e)

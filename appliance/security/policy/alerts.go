@@ -2,14 +2,18 @@ package policy
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
+	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
+	"posthouse/appliance/users/passwords"
+	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
@@ -42,7 +46,16 @@ func (s *Service) featuresInUse() (names []string) {
 	if slices.ContainsFunc(users, func(u *domain.User) bool { return !u.Disabled && credentials.FactorsOf(u).NotBefore != 0 }) {
 		names = append(names, "signing out everywhere")
 	}
-	return append(names, s.d.OtherFeatures()...)
+	if s.d.IsForwardingForbidden() {
+		names = append(names, "the ban on external forwarding")
+	}
+	if s.d.HasAccessRules() {
+		names = append(names, "access rules")
+	}
+	if signin.ProviderEpoch(s.state) != "" {
+		names = append(names, "single sign-on")
+	}
+	return names
 }
 
 // describeOlder names every feature; apitypes.FormatList would shorten the list.
@@ -82,4 +95,24 @@ func (s *Service) CheckOffice(name string, level uint32) error {
 	return &apitypes.Error{Kind: apitypes.Conflict, Code: "security.older",
 		Text:     describeOlder(name, names),
 		NextStep: fmt.Sprintf("Update %s first.", name)}
+}
+
+// CheckJoin returns a refusal if a node may not join at all. admin is the administrator whose password the node
+// has proved, or ""; needsApproval reports that this password is not enough.
+func (s *Service) CheckJoin(key mesh.KeyHash, q *join.Request, admin string, from netip.Addr) (needsApproval bool, refusal *join.Verdict) {
+	if _, isMember := s.state.NodeByKey(key); !isMember && s.CheckOffice(q.Name, q.CommandLevel) != nil {
+		return false, &join.Verdict{Code: "join.version",
+			Text: "This office runs an older version of Posthouse that would not enforce the company's sign-in security."}
+	}
+	a, ok := s.state.Admin(admin)
+	if !ok {
+		return admin != "", nil
+	}
+	attempt := signin.Attempt{Account: credentials.Account{ID: a.ID, IsAdmin: true}, Protocol: signin.Admin, From: from,
+		Proof: signin.Proof{Method: signin.Password}}
+	if !s.d.Gate.Rules.Allows(attempt) {
+		s.d.Gate.Record(attempt, passwords.AccessDenied)
+		return false, &join.Verdict{Code: "join.refused", Text: "An access rule does not allow this administrator to sign in from here."}
+	}
+	return signin.PolicyOf(s.state).Mode != signin.Off, nil
 }

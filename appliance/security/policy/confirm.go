@@ -38,7 +38,7 @@ func (s *Service) ConfirmChange(ctx context.Context, r apitypes.SettingsChange) 
 	if r.TwoFactor == nil && r.TwoFactorGraceDays == nil {
 		return q, nil
 	}
-	old, now := signin.PolicyOf(s.state), s.d.Company.Now()
+	old, now := signin.PolicyOf(s.state), s.h.Company.Now()
 	p, err := requested(ctx, s.state, r, now)
 	if err != nil {
 		return q, err

@@ -10,8 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
+	"posthouse/mailstore/rows"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
@@ -46,6 +48,8 @@ func newNotice(to *domain.User, occasion, subject string, lines ...string) notic
 	return n
 }
 
+const sentNoticesRow = "two-factor/notices"
+
 // sentNotices is the stored record of the due notices that were sent, as JSON.
 type sentNotices struct {
 	Version int      `json:"version"` // always 1
@@ -60,7 +64,7 @@ func isRecentReset(f credentials.Factors, now time.Time) bool {
 func (s *Service) dueNotices(now time.Time) (due []notice) {
 	const unexpected = "If you did not expect this, contact your administrator at once."
 	p := signin.PolicyOf(s.state)
-	isLocal := func(u *domain.User) bool { return u != nil && u.Home == s.d.Self() && signsIn(u) }
+	isLocal := func(u *domain.User) bool { return u != nil && u.Home == s.h.Offices.Self() && signsIn(u) }
 	for _, u := range s.state.Users() {
 		if !isMandatory(p.Mode) && u.Attributes[credentials.FactorsAttribute] == "" || !isLocal(u) {
 			continue
@@ -88,7 +92,7 @@ func (s *Service) dueNotices(now time.Time) (due []notice) {
 		if !isRecentReset(f, now) {
 			continue
 		}
-		if u := s.d.Company.LinkedUser(a.ID); isLocal(u) {
+		if u := s.d.Accounts.LinkedUser(a.ID); isLocal(u) {
 			due = append(due, newNotice(u, fmt.Sprint("administrator reset ", f.ResetAt), "Your sign-in security was reset",
 				fmt.Sprintf("Two-factor authentication was reset for your administrator account %s. Set it up again in the admin console.", a.Name),
 				unexpected))
@@ -119,7 +123,7 @@ func (s *Service) sendNotices(ctx context.Context, now time.Time) error {
 	if len(due) == 0 {
 		return nil
 	}
-	data, err := s.d.LoadSent()
+	data, err := s.h.Store.Rows().Get(sentNoticesRow)
 	if err != nil {
 		return fmt.Errorf("load sent notices: %w", err)
 	}
@@ -141,43 +145,35 @@ func (s *Service) sendNotices(ctx context.Context, now time.Time) error {
 		return failed
 	}
 	if data, err = json.Marshal(after); err == nil {
-		err = s.d.SaveSent(ctx, data)
+		err = s.h.Store.Rows().Update(ctx, sentNoticesRow, func(t *rows.Tx) error { t.Put(sentNoticesRow, data); return nil })
 	}
 	return errors.Join(failed, err)
 }
 
-func (s *Service) onChange(c domain.Change) {
-	if c.Parts&(domain.Users|domain.Values) != 0 {
-		select {
-		case s.changed <- struct{}{}:
-		default:
-		}
+// noticeStep sends the due notices and returns the time until the reminder.
+func (s *Service) noticeStep(ctx context.Context) (time.Duration, error) {
+	select {
+	case <-time.After(noticePause):
+	case <-ctx.Done():
+		return 0, ctx.Err()
 	}
+	now := s.h.Company.Now()
+	if err := s.sendNotices(ctx, now); err != nil {
+		return retryPause, err
+	}
+	if wait := signin.PolicyOf(s.state).Deadline.Add(-reminderLead).Sub(now); wait > 0 {
+		return min(wait, clockCheck), nil
+	}
+	return task.UntilWoken, nil
 }
 
-func (s *Service) runNotices(ctx context.Context) error {
-	for {
-		now := s.d.Company.Now()
-		var timer <-chan time.Time
-		if wait := signin.PolicyOf(s.state).Deadline.Add(-reminderLead).Sub(now); wait > 0 {
-			timer = time.After(min(wait, clockCheck))
-		}
-		if err := s.sendNotices(ctx, now); err != nil && ctx.Err() == nil {
-			s.d.Log.Warn("cannot send a message about two-factor authentication", "err", err)
-			timer = time.After(retryPause)
-		}
-		select {
-		case <-s.changed:
-			timer = time.After(noticePause)
-		case <-timer:
-			continue
-		case <-ctx.Done():
-			return nil
-		}
-		select {
-		case <-timer:
-		case <-ctx.Done():
-			return nil
-		}
+// NotifyAccount sends a message to a user, or to an administrator's mailbox. The postmaster gets it if there is none.
+func (s *Service) NotifyAccount(ctx context.Context, account credentials.Account, subject, text string) error {
+	address := ""
+	if !account.IsAdmin {
+		address, _ = account.Name(s.state)
+	} else if u := s.d.Accounts.LinkedUser(account.ID); u != nil {
+		address = u.Address
 	}
+	return s.h.Notify.Send(ctx, address, subject, text)
 }

@@ -4,74 +4,50 @@ package policy
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/factors"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/sharing"
-	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
 
-// Company reads the company's replicated configuration and checks permissions.
-type Company interface {
-	// State returns the company's replicated configuration (users, groups, domains, offices).
-	State() *domain.Machine
-	// Now returns the current time in the company's time zone.
-	Now() time.Time
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only
-	// offices that can become the master may do so.
-	CheckCanAdminister() error
-	// CheckCanResetCredentials returns an error if the caller may not reset a user's credentials.
-	// Here, a reset removes the user's second factors.
-	CheckCanResetCredentials(context.Context, *domain.User) error
-	// LinkedUser returns the user linked to an administrator account, or nil.
-	LinkedUser(account mesh.ID) *domain.User
-}
-
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Company Company
-	// Self returns this node's ID.
-	Self func() mesh.NodeID
+	Accounts *accounts.Accounts
+	// Gate applies the access rules to the administrator who lets an office join.
+	Gate *signin.Gate
+	// HasAccessRules and IsForwardingForbidden report features that an office below signin.RequiredLevel would not enforce.
+	HasAccessRules, IsForwardingForbidden func() bool
 	// Edit changes an account's credentials, such as its app passwords and second factors. The
 	// master office applies the change.
 	Edit func(context.Context, credentials.Account, credentials.Change) error
-	// OtherFeatures names the security features in use that the Service does not check itself. An
-	// office with older software would not enforce them; see signin.RequiredLevel. The Service
-	// itself checks two-factor authentication, app passwords and "Sign out everywhere".
-	OtherFeatures func() []string
 	// EnrollmentURL returns the address of the page on which a user sets up a second factor.
 	EnrollmentURL func(*domain.User) string
 	// SendMail sends a message to a local user. It translates the English subject and text.
 	SendMail func(ctx context.Context, id transport.MessageID, to *domain.User, subject, text string) error
-	// LoadSent loads the record of which two-factor notices this office has sent by email. It
-	// returns the data last passed to SaveSent, or nil if there is none.
-	LoadSent func() ([]byte, error)
-	// SaveSent stores this office's record of the two-factor notices that it has emailed.
-	SaveSent func(context.Context, []byte) error
-	Log      *slog.Logger
 }
 
 // Service handles the administrator's operations for two-factor authentication, and emails users
 // about deadlines and resets. It is safe for concurrent use.
 type Service struct {
+	h       part.Host
 	d       Deps
 	state   *domain.Machine
-	changed chan struct{} // wakes runNotices
+	changed task.Signal // wakes the task that sends notices
 }
 
 // New returns the Service that administers two-factor authentication at this office. It starts no goroutines.
-func New(d Deps) *Service {
-	return &Service{d: d, state: d.Company.State(), changed: make(chan struct{}, 1)}
+func New(h part.Host, d Deps) *Service {
+	return &Service{h: h, d: d, state: h.Company.State()}
 }
 
 // Part returns the operations, alerts and background task to register with the node.
@@ -79,7 +55,12 @@ func (s *Service) Part() part.Part {
 	return part.Part{Name: "two-factor policy",
 		Ops: []api.Route{api.TwoFactorStatus.Handle(s.status),
 			api.ResetTwoFactor.HandleWithConfirmation(s.confirmReset, api.NoResult(s.reset))},
-		OnChange: s.onChange, Run: []func(context.Context) error{s.runNotices},
+		OnChange: func(c domain.Change) {
+			if c.Parts&(domain.Users|domain.Values) != 0 {
+				s.changed.Notify()
+			}
+		},
+		Tasks: []task.Task{{Name: "two-factor notices", Wake: &s.changed, Step: s.noticeStep}},
 		Conditions: func(now time.Time, add func(alerts.Condition)) {
 			s.alertDeadline(now, add)
 			s.alertOlderOffices(add)
@@ -124,5 +105,5 @@ func (s *Service) status(ctx context.Context) (apitypes.TwoFactorStatus, error) 
 
 // formatDay returns the date of t in the company's time zone, in a form that pages translate.
 func (s *Service) formatDay(t time.Time) string {
-	return apitypes.FormatDate(t.In(s.d.Company.Now().Location()).Format(time.DateOnly))
+	return apitypes.FormatDate(t.In(s.h.Company.Now().Location()).Format(time.DateOnly))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
@@ -31,25 +31,16 @@ type fixture struct {
 	t                *testing.T
 	s                *Service
 	state            *domain.Machine
-	index            uint64
+	hq               *parttest.Office
 	now              time.Time
 	karla, anna, eva credentials.Account
 	mail             []string // "address: subject"
 	mailErr          error
-	sent             []byte
 }
-
-func (f *fixture) State() *domain.Machine    { return f.state }
-func (f *fixture) Now() time.Time            { return f.now }
-func (f *fixture) CheckCanAdminister() error { return nil }
 
 func (f *fixture) do(b domain.Body) {
 	f.t.Helper()
-	f.index++
-	c := domain.Command{ID: identity.NewID(), Actor: "karla", Via: 1, At: domain.TimeOf(f.now), Body: b}
-	if r, err := f.state.ApplyResult(f.index, 1, c.Encode()); err != nil || r.Code != domain.OK {
-		f.t.Fatalf("%T: %+v, %v", b, r, err)
-	}
+	f.hq.Apply(b)
 }
 
 func must[T any](value T, err error) T {
@@ -64,30 +55,26 @@ func newUser(name string) domain.User {
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{t: t, state: domain.NewMachine(), now: time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC)}
-	key := must(identity.Generate(rand.Reader))
-	ring := identity.Keyring{Key: key, Node: 1}
-	f.state.SetKeyring(ring)
-	candidates := must(domain.NewCandidateKey(ring, key.SealKey()))
-	karla, anna, eva := domain.Admin{ID: identity.NewID(), Name: "karla"}, newUser("anna"), newUser("eva")
-	karla.Verifier = must(domain.SealForCandidates(ring, karla.ID, []byte("hash"), candidates))
-	f.do(&domain.Found{Lineage: mesh.ID{1}, Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"}, User: anna, Admin: karla,
-		Key: *candidates, Node: domain.AdmitNode{ID: 1, Name: "hq", Key: key.Hash(), Seal: key.SealKey(), Voter: true, Level: domain.Level}})
-	f.do(&domain.CreateUser{User: eva})
-	f.karla = credentials.Account{ID: karla.ID, IsAdmin: true}
-	f.anna, f.eva = credentials.Account{ID: anna.ID}, credentials.Account{ID: eva.ID}
-	f.Accounts = accounts.New(accounts.Deps{State: f.state, CheckCanAdminister: f.CheckCanAdminister})
-	f.s = New(Deps{Company: f, Self: func() mesh.NodeID { return 1 }, Edit: f.edit, OtherFeatures: func() []string { return nil },
-		EnrollmentURL: func(*domain.User) string { return "https://hq/me/two-factor" }, Log: slog.New(slog.DiscardHandler),
+	hq := parttest.NewOffice(t)
+	f := &fixture{t: t, hq: hq, state: hq.State, now: time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC),
+		karla: credentials.Account{ID: identity.NewID(), IsAdmin: true},
+		anna:  credentials.Account{ID: hq.User("anna").ID}, eva: credentials.Account{ID: hq.AddUser("eva").ID}}
+	hq.Env.Now = func() time.Time { return f.now }
+	hq.Open()
+	verifier := must(f.state.SealAdmin(f.karla.ID, []byte("hash")))
+	f.do(&domain.CreateAdmin{Admin: domain.Admin{ID: f.karla.ID, Name: "karla", Verifier: verifier}})
+	f.do(&domain.DeleteAdmin{ID: hq.AdminID})
+	f.Accounts = accounts.New(accounts.Deps{State: f.state, CheckCanAdminister: hq.Host().Company.CheckCanAdminister})
+	no := func() bool { return false }
+	f.s = New(hq.Host(), Deps{Accounts: f.Accounts, Edit: f.edit, HasAccessRules: no, IsForwardingForbidden: no,
+		EnrollmentURL: func(*domain.User) string { return "https://hq/me/two-factor" },
 		SendMail: func(_ context.Context, _ transport.MessageID, to *domain.User, subject, text string) error {
 			f.checkTranslated(append(strings.Split(text, "\n"), subject)...)
 			if f.mailErr == nil {
 				f.mail = append(f.mail, to.Address+": "+subject)
 			}
 			return f.mailErr
-		},
-		LoadSent: func() ([]byte, error) { return f.sent, nil },
-		SaveSent: func(_ context.Context, data []byte) error { f.sent = data; return nil }})
+		}})
 	return f
 }
 
@@ -205,9 +192,11 @@ func TestOlderOffice(t *testing.T) {
 	if err := f.edit(t.Context(), f.eva, credentials.Change{AddAppPassword: &app, SignOutEverywhere: true}); err != nil {
 		t.Fatal(err)
 	}
-	f.s.d.OtherFeatures = func() []string { return []string{"access rules", "single sign-on", "the ban on external forwarding"} }
+	yes := func() bool { return true }
+	f.s.d.HasAccessRules, f.s.d.IsForwardingForbidden = yes, yes
+	f.do(&domain.SetSettings{Values: map[string]string{signin.ProviderEpochKey: "1"}})
 	want := "plzen runs an older version of Posthouse that does not enforce the following: two-factor authentication, app passwords, " +
-		"signing out everywhere, access rules, single sign-on and the ban on external forwarding."
+		"signing out everywhere, the ban on external forwarding, access rules and single sign-on."
 	if got := f.alerts(); !slices.Equal(got, []string{want}) {
 		t.Errorf("alerts %q", got)
 	}
@@ -345,8 +334,8 @@ func TestNoticesAreSentOnce(t *testing.T) {
 	}
 	f.mailErr = nil
 	expect("after a failure", "anna"+enroll)
-	if !strings.HasPrefix(string(f.sent), `{"version":1,"ids":["`) || f.alerts() != nil {
-		t.Errorf("the record is %s, the alerts are %q", f.sent, f.alerts())
+	if sent := must(f.hq.Rows.Get("two-factor/notices")); !strings.HasPrefix(string(sent), `{"version":1,"ids":["`) || f.alerts() != nil {
+		t.Errorf("the record is %s, the alerts are %q", sent, f.alerts())
 	}
 	f.now = f.now.Add(12 * day)
 	expect("two days before the deadline", "anna"+enroll)

@@ -20,7 +20,7 @@ func (s *Service) findAccount(ctx context.Context, r apitypes.TwoFactorReset) (a
 		if !ok {
 			return account, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", r.User)
 		}
-		return credentials.Account{ID: u.ID}, s.d.Company.CheckCanResetCredentials(ctx, u)
+		return credentials.Account{ID: u.ID}, s.d.Accounts.CheckCanResetCredentials(ctx, u)
 	}
 	who := apitypes.ActorFromContext(ctx)
 	a, ok := s.state.Admin(r.Administrator)
@@ -35,7 +35,7 @@ func (s *Service) findAccount(ctx context.Context, r apitypes.TwoFactorReset) (a
 			Text:     "You cannot reset your own two-factor authentication.",
 			NextStep: "Ask another administrator, or run this as root at a master candidate: posthouse admin two-factor reset " + a.Name}
 	}
-	return credentials.Account{ID: a.ID, IsAdmin: true}, s.d.Company.CheckCanAdminister()
+	return credentials.Account{ID: a.ID, IsAdmin: true}, s.h.Company.CheckCanAdminister()
 }
 
 // checkReset is like findAccount, and also fails if a reset would have no effect. Under a mandatory policy it has
@@ -67,12 +67,12 @@ func (s *Service) confirmReset(ctx context.Context, r apitypes.TwoFactorReset) (
 		q.Lines = append(q.Lines, apitypes.Pluralize(len(credentials.AppPasswordsOf(u)), "app password keeps working.",
 			"app passwords keep working.")+" If a device was lost, revoke its app password too.")
 	}
-	if account.IsAdmin && s.d.Company.LinkedUser(account.ID) == nil {
+	if account.IsAdmin && s.d.Accounts.LinkedUser(account.ID) == nil {
 		q.Lines = append(q.Lines, "This administrator has no mailbox and will not be notified.")
 	} else {
 		q.Lines = append(q.Lines, "The user will be notified by email.")
 	}
-	if p := signin.PolicyOf(s.state); !isMandatory(p.Mode) || s.d.Company.Now().Before(p.Deadline) {
+	if p := signin.PolicyOf(s.state); !isMandatory(p.Mode) || s.h.Company.Now().Before(p.Deadline) {
 		q.Lines[0] = "The password alone will then be enough to sign in. Make sure that the request is genuine."
 	}
 	return q, nil

@@ -53,7 +53,7 @@ func (s *Service) fail(w http.ResponseWriter, r *http.Request, err error, next s
 
 // checkReady returns an error for the user if this office cannot take part in a sign-in.
 func (s *Service) checkReady() error {
-	if err := s.d.CheckStarted(); err != nil {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return err
 	}
 	if !s.load().isOn() {
@@ -71,7 +71,7 @@ func (s *Service) start(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	// The provider knows only the office's names, and the cookie must be set under the name to which it redirects.
-	names := s.hostNames(s.d.Offices.Self())
+	names := s.hostNames(s.h.Offices.Self())
 	if host := (&url.URL{Host: r.Host}).Hostname(); len(names) > 0 && !slices.Contains(names, strings.ToLower(host)) {
 		http.Redirect(w, r, s.origin(names[0])+startPath+"?"+r.URL.RawQuery, http.StatusSeeOther)
 		return
@@ -137,7 +137,7 @@ func (s *Service) checkResponse(query url.Values) error {
 		return errExpired()
 	case query.Has("error") || query.Get("code") == "":
 		clip := func(text string) string { return text[:min(len(text), 300)] }
-		s.d.Log.Info("provider refused single sign-on", "err", clip(query.Get("error")), "description", clip(query.Get("error_description")))
+		s.h.Log.Info("provider refused single sign-on", "err", clip(query.Get("error")), "description", clip(query.Get("error_description")))
 		return apitypes.Errorf(apitypes.Denied, "sso.canceled", "The sign-in was canceled or refused at the sign-in provider.")
 	}
 	return nil
@@ -168,7 +168,7 @@ func (s *Service) forwardToHome(w http.ResponseWriter, r *http.Request, g grant,
 func (s *Service) finishAtHome(w http.ResponseWriter, r *http.Request) {
 	form, err := portal.ReadForm(w, r)
 	candidate, _ := mesh.ParseNodeID(form.Get("candidate"))
-	if err != nil || !s.isCandidate(candidate) {
+	if err != nil || !s.h.Offices.IsCandidate(candidate) {
 		s.fail(w, r, errExpired(), "")
 		return
 	}
@@ -184,7 +184,7 @@ func (s *Service) finishAtHome(w http.ResponseWriter, r *http.Request) {
 func (s *Service) finish(w http.ResponseWriter, r *http.Request, g grant, next string) {
 	if _, ok := s.state.User(g.User); !ok || g.Epoch != s.load().epoch {
 		ctx, cancel := context.WithTimeout(r.Context(), catchUpTimeout)
-		_ = s.d.Company.WaitUntilCaughtUp(ctx) // without a master, the state that this office has decides
+		_ = s.h.Company.WaitUntilCaughtUp(ctx) // without a master, the state that this office has decides
 		cancel()
 	}
 	u, ok := s.state.User(g.User)

@@ -89,7 +89,7 @@ func (s *Service) connect(ctx context.Context, front mesh.NodeID, flow provider.
 		// Other users get the same result, so one who gives up must not make it a failure.
 		client, err := provider.Discover(context.WithoutCancel(ctx), c.Config, s.d.Network)
 		if s.discovery = (discovery{c.Config, time.Now(), client}); err != nil {
-			s.d.Log.Warn("cannot reach single sign-on provider", "err", err)
+			s.h.Log.Warn("cannot reach single sign-on provider", "err", err)
 		}
 	}
 	if s.discovery.client == nil {
@@ -126,7 +126,7 @@ func (s *Service) redeem(ctx context.Context, front mesh.NodeID, q redemption) (
 		u, err = s.findUser(ctx, c, client, account)
 	}
 	if err != nil {
-		s.d.Log.Warn("single sign-on refused", "peer", s.state.OfficeName(front), "subject", account.Subject, "err", err)
+		s.h.Log.Warn("single sign-on refused", "peer", s.state.OfficeName(front), "subject", account.Subject, "err", err)
 		return grant{}, explainRefusal(c, err)
 	}
 	g := grant{User: u.ID, Epoch: c.epoch}

@@ -17,6 +17,10 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting/settingtest"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/security/sso/provider"
@@ -59,8 +63,11 @@ type company struct {
 	noMaster bool
 }
 
-// office implements the interfaces that a Service and its Portal need.
+// office implements the interfaces that a Service and its Portal need. Unlike an office of package parttest, it has a
+// domain state of its own, so that a branch-only office cannot open the client secret.
 type office struct {
+	part.Company
+	part.Offices
 	*company
 	id          mesh.NodeID
 	state       *domain.Machine
@@ -164,25 +171,28 @@ func (c *company) addOffice(id mesh.NodeID) *office {
 		RenderLogin: func(w http.ResponseWriter, _ *http.Request, code int, text, _, _ string) {
 			http.Error(w, "form: "+text, code)
 		}})
-	o.service = New(Deps{Company: o, Offices: o, Portal: p, PortalUser: portalUser, EditCredentials: o.edit, Transport: o.transport,
-		CheckStarted: started, HTTPSPort: 443, Network: provider.Environment{Dial: c.provider.Dial, Now: time.Now},
-		Random: rand.Reader, Log: log})
+	o.service = New(part.Host{Company: o, Offices: o, Lifecycle: new(lifecycle.State), Log: log,
+		Env: &environment.Environment{Random: rand.Reader}}, Deps{Portal: p, PortalUser: portalUser, EditCredentials: o.edit, HTTPSPort: 443,
+		Network: provider.Environment{Dial: c.provider.Dial, Now: time.Now}})
 	show := func(w http.ResponseWriter, _ *http.Request, who portal.User) {
 		fmt.Fprintf(w, "%s by %s+%s at %s", who.Address, who.Proof.Method, who.Proof.Factor, officeNames[id])
 	}
-	part := o.service.Part()
-	part.PublicHandlers["/webmail"] = p.RequireSessionWithFallback(show, show)
-	for pattern, h := range part.PublicHandlers {
+	served := o.service.Part()
+	served.PublicHandlers["/webmail"] = p.RequireSessionWithFallback(show, show)
+	for pattern, h := range served.PublicHandlers {
 		o.pages.Handle(pattern, h)
 		o.mesh.Handle(pattern, h)
 	}
-	for pattern, h := range part.OfficeHandlers {
-		o.mesh.Handle(pattern, h)
+	for _, call := range served.Calls {
+		o.mesh.Handle(call.Pattern, call.Handler)
 	}
 	return o
 }
 
 func (o *office) State() *domain.Machine                       { return o.state }
+func (o *office) Name() string                                 { return officeNames[o.id] }
+func (o *office) IsReachable(id mesh.NodeID) bool              { return o.IsOnline(id) }
+func (o *office) IsCandidate(id mesh.NodeID) bool              { return id == hq || id == praha }
 func (o *office) Self() mesh.NodeID                            { return o.id }
 func (o *office) IsOnline(id mesh.NodeID) bool                 { return !o.isCut[id] }
 func (o *office) WaitUntilCaughtUp(context.Context) error      { return nil }
@@ -197,10 +207,14 @@ func (o *office) Verify(by mesh.NodeID, who portal.User, data, signature []byte)
 	return (by <= praha || by == who.Home || by == o.id) && bytes.Equal(signature, o.offices[by].Sign(data))
 }
 
-func (o *office) Propose(_ context.Context, b domain.Body) (domain.Result, error) {
-	o.apply(b)
-	return domain.Result{}, nil
+func (o *office) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+	return settingtest.Update(ctx, func(_ context.Context, b domain.Body) (domain.Result, error) {
+		o.apply(b)
+		return domain.Result{}, nil
+	}, build)
 }
+
+func (o *office) Transport(to mesh.NodeID, _ string) http.RoundTripper { return o.transport(to) }
 
 func (o *office) edit(_ context.Context, account credentials.Account, change credentials.Change) error {
 	if o.noMaster {

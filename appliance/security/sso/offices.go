@@ -1,17 +1,12 @@
 package sso
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
-	"net/http"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/peer"
 	"posthouse/mesh"
 )
 
@@ -29,8 +24,8 @@ const (
 	callTimeout = 45 * time.Second
 )
 
-// officeFunc handles a request from the office peer. An *apitypes.Error is shown to the user.
-type officeFunc[Q, R any] func(ctx context.Context, peer mesh.NodeID, q Q) (R, error)
+// officeFunc handles a request from an office. An *apitypes.Error is shown to the user.
+type officeFunc[Q, R any] func(ctx context.Context, from mesh.NodeID, q Q) (R, error)
 
 // response is the JSON body of a candidate's reply.
 type response[R any] struct {
@@ -39,22 +34,19 @@ type response[R any] struct {
 	Kind   apitypes.ErrorKind `json:"kind,omitempty"`
 }
 
-func serve[Q, R any](f officeFunc[Q, R]) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var q Q
-		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxMessageBytes)).Decode(&q); err != nil {
-			http.Error(w, "invalid single sign-on request", http.StatusBadRequest)
-			return
-		}
-		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
-		defer cancel()
-		result, err := f(ctx, api.PeerFromContext(ctx), q)
-		reply := response[R]{Result: result}
+// callAt declares the request at path. Any office may be a front office or a home, so each handler checks the caller's part.
+func callAt[Q, R any](path string) peer.Call[Q, response[R]] {
+	return peer.Call[Q, response[R]]{Path: path, From: peer.AnyOffice, MaxBytes: maxMessageBytes, Timeout: callTimeout}
+}
+
+func handle[Q, R any](s *Service, path string, f officeFunc[Q, R]) peer.Endpoint {
+	return callAt[Q, R](path).Handle(s.h.Offices, func(ctx context.Context, from peer.Caller, q Q) (response[R], error) {
+		result, err := f(ctx, from.Office, q)
 		if err != nil {
 			e := userError(err)
-			reply = response[R]{Error: e, Kind: e.Kind}
+			return response[R]{Error: e, Kind: e.Kind}, nil
 		}
-		json.NewEncoder(w).Encode(reply) // if this fails, the other office reports that no candidate responded
+		return response[R]{Result: result}, nil
 	})
 }
 
@@ -70,34 +62,15 @@ func userError(err error) *apitypes.Error {
 func call[Q, R any](ctx context.Context, s *Service, office mesh.NodeID, path string, f officeFunc[Q, R], q Q) (result R, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if office == s.d.Offices.Self() {
+	if office == s.h.Offices.Self() {
 		return f(ctx, office, q)
 	}
-	body, err := json.Marshal(q)
-	if err != nil {
-		return result, fmt.Errorf("encode %s: %w", path, err)
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+office.String()+path, bytes.NewReader(body))
-	if err != nil {
-		return result, fmt.Errorf("send %s: %w", path, err)
-	}
-	raw, err := s.d.Transport(office).RoundTrip(r)
-	if err != nil {
-		return result, fmt.Errorf("send %s: %w", path, err)
-	}
-	defer raw.Body.Close()
-	if raw.StatusCode != http.StatusOK {
-		return result, fmt.Errorf("send %s: %s", path, raw.Status)
-	}
-	var reply response[R]
-	if err := json.NewDecoder(io.LimitReader(raw.Body, maxMessageBytes)).Decode(&reply); err != nil {
-		return result, fmt.Errorf("read reply to %s: %w", path, err)
-	}
+	reply, err := callAt[Q, R](path).Do(ctx, s.h.Offices, office, q)
 	if reply.Error != nil {
 		reply.Error.Kind = reply.Kind
 		return result, reply.Error
 	}
-	return reply.Result, nil
+	return reply.Result, err
 }
 
 // callCandidate performs a request at the first candidate that can reach the provider, starting with this
@@ -105,9 +78,9 @@ func call[Q, R any](ctx context.Context, s *Service, office mesh.NodeID, path st
 func callCandidate[Q, R any](ctx context.Context, s *Service, path string, f officeFunc[Q, R], q Q) (R, mesh.NodeID, error) {
 	var candidates []mesh.NodeID
 	for _, x := range s.state.Members() {
-		if x.Candidate() && x.ID == s.d.Offices.Self() {
+		if x.Candidate() && x.ID == s.h.Offices.Self() {
 			candidates = append([]mesh.NodeID{x.ID}, candidates...)
-		} else if x.Candidate() && s.d.Offices.IsOnline(x.ID) {
+		} else if x.Candidate() && s.h.Offices.IsOnline(x.ID) {
 			candidates = append(candidates, x.ID)
 		}
 	}
@@ -121,19 +94,13 @@ func callCandidate[Q, R any](ctx context.Context, s *Service, path string, f off
 		case codeProviderDown:
 			failure = e
 		case codeNoCandidate:
-			s.d.Log.Warn("candidate cannot handle single sign-on", "peer", s.state.OfficeName(office), "err", err)
+			s.h.Log.Warn("candidate cannot handle single sign-on", "peer", s.state.OfficeName(office), "err", err)
 		default:
 			return result, office, e
 		}
 	}
 	var none R
 	return none, 0, failure
-}
-
-// isCandidate reports whether an office is trusted about all users.
-func (s *Service) isCandidate(office mesh.NodeID) bool {
-	x, ok := s.state.Node(office)
-	return ok && x.Member() && x.Candidate()
 }
 
 // Codes of the errors after which the next candidate is tried.

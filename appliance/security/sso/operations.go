@@ -39,7 +39,7 @@ func (s *Service) show(context.Context) (apitypes.SingleSignOn, error) {
 
 // loadForAdministrator returns the complete settings, or an error that says where to administer them.
 func (s *Service) loadForAdministrator() (settings, error) {
-	if err := s.d.Company.CheckCanAdminister(); err != nil {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return settings{}, err
 	}
 	return s.loadWithSecrets()
@@ -47,7 +47,7 @@ func (s *Service) loadForAdministrator() (settings, error) {
 
 func (s *Service) check(ctx context.Context, c settings) []apitypes.SingleSignOnCheck {
 	redirectURI := ""
-	if names := s.hostNames(s.d.Offices.Self()); len(names) > 0 {
+	if names := s.hostNames(s.h.Offices.Self()); len(names) > 0 {
 		redirectURI = s.origin(names[0]) + callbackPath
 	}
 	return provider.Check(ctx, c.Config, s.d.Network, redirectURI)
@@ -127,16 +127,12 @@ func (s *Service) set(ctx context.Context, change apitypes.SingleSignOnChange) (
 		return apitypes.SingleSignOn{}, &apitypes.Error{Kind: apitypes.Conflict, Code: code, Text: strings.Join(failures, " "),
 			NextStep: "The settings were not saved."}
 	}
-	if now, err := s.loadWithSecrets(); err != nil || now != before { // saving could revive the sessions of an ended epoch
-		return apitypes.SingleSignOn{}, apitypes.Errorf(apitypes.Conflict, "sso.changed",
-			"The single sign-on settings were changed during the test. Try again.")
-	}
 	if c.epoch == "" {
 		if c.epoch, err = s.randomText(8); err != nil {
 			return apitypes.SingleSignOn{}, err
 		}
 	}
-	if err := s.save(ctx, c); err != nil {
+	if err := s.save(ctx, c, &before); err != nil {
 		return apitypes.SingleSignOn{}, err
 	}
 	result, err := s.show(ctx)
@@ -146,7 +142,7 @@ func (s *Service) set(ctx context.Context, change apitypes.SingleSignOnChange) (
 
 func (s *Service) confirmTurnOff(context.Context, api.None) (apitypes.Confirmation, error) {
 	c := s.load()
-	if err := s.d.Company.CheckCanAdminister(); err != nil || !c.isOn() {
+	if err := s.h.Company.CheckCanAdminister(); err != nil || !c.isOn() {
 		return apitypes.Confirmation{}, err
 	}
 	return apitypes.Confirmation{Text: "Users who signed in through the provider will be signed out.",
@@ -156,9 +152,9 @@ func (s *Service) confirmTurnOff(context.Context, api.None) (apitypes.Confirmati
 }
 
 func (s *Service) turnOff(ctx context.Context, _ api.None) (apitypes.SingleSignOn, error) {
-	err := s.d.Company.CheckCanAdminister()
+	err := s.h.Company.CheckCanAdminister()
 	if err == nil && s.load().isOn() {
-		err = s.save(ctx, settings{})
+		err = s.save(ctx, settings{}, nil)
 	}
 	if err != nil {
 		return apitypes.SingleSignOn{}, err
@@ -168,7 +164,7 @@ func (s *Service) turnOff(ctx context.Context, _ api.None) (apitypes.SingleSignO
 
 // selectLinked returns the linked users that a request means.
 func (s *Service) selectLinked(q apitypes.SingleSignOnUnlink) ([]*domain.User, error) {
-	if err := s.d.Company.CheckCanAdminister(); err != nil {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return nil, err
 	}
 	u, ok := s.state.Login(q.Address)

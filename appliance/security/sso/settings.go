@@ -70,12 +70,23 @@ func (s *Service) loadWithSecrets() (settings, error) {
 	}
 }
 
-// save stores the settings in one command. The zero value removes them.
-func (s *Service) save(ctx context.Context, c settings) error {
-	old, err := s.loadWithSecrets()
-	if err != nil {
-		return err
-	}
+// save stores the settings in one command. The zero value removes them. Unless ifStored is nil, it fails if the stored
+// settings differ from ifStored, because saving could then revive the sessions of an ended epoch.
+func (s *Service) save(ctx context.Context, c settings, ifStored *settings) error {
+	_, err := s.h.Company.Update(ctx, func() (domain.Body, error) {
+		old, err := s.loadWithSecrets()
+		if ifStored != nil && (err != nil || old != *ifStored) {
+			return nil, apitypes.Errorf(apitypes.Conflict, "sso.changed", "The single sign-on settings were changed during the test. Try again.")
+		} else if err != nil {
+			return nil, err
+		}
+		return s.command(old, c)
+	})
+	return err
+}
+
+// command returns the command that replaces the settings old with c.
+func (s *Service) command(old, c settings) (_ domain.Body, err error) {
 	yes := map[bool]string{true: "yes"}
 	command := &domain.SetSettings{Secrets: map[string]*domain.Sealed{}, Values: map[string]string{
 		issuerKey: c.Issuer, clientKey: c.ClientID, signin.ProviderLabelKey: c.label, signin.ProviderEpochKey: c.epoch,
@@ -87,18 +98,17 @@ func (s *Service) save(ctx context.Context, c settings) error {
 			command.Secrets[key] = nil
 		default:
 			if command.Secrets[key], err = s.state.SealSecret(key, []byte(text[1])); err != nil {
-				return err
+				return nil, err
 			}
 		}
 	}
-	_, err = s.d.Company.Propose(ctx, command)
-	return err
+	return command, nil
 }
 
 // randomText returns the given number of random bytes in hexadecimal.
 func (s *Service) randomText(bytes int) (string, error) {
 	b := make([]byte, bytes)
-	if _, err := io.ReadFull(s.d.Random, b); err != nil {
+	if _, err := io.ReadFull(s.h.Env.Random, b); err != nil {
 		return "", fmt.Errorf("read random bytes: %w", err)
 	}
 	return hex.EncodeToString(b), nil

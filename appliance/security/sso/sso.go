@@ -8,8 +8,6 @@ package sso
 
 import (
 	"context"
-	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"slices"
@@ -20,6 +18,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/sso/provider"
@@ -28,32 +27,8 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// Company reads and changes the company's replicated configuration.
-type Company interface {
-	// State returns the company's replicated configuration (users, groups, domains, offices).
-	State() *domain.Machine
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only
-	// offices that can become the master may do so.
-	CheckCanAdminister() error
-	// Propose submits a configuration change on behalf of the caller in the context, and returns
-	// once this office has applied it.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-	// WaitUntilCaughtUp blocks until State includes every change committed before the call.
-	WaitUntilCaughtUp(context.Context) error
-}
-
-// Offices identifies this office and reports which offices are online.
-type Offices interface {
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// IsOnline reports whether an office is up and running, as far as this node knows.
-	IsOnline(mesh.NodeID) bool
-}
-
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Company Company
-	Offices Offices
 	// Portal shows the sign-in form and starts users' browser sessions.
 	Portal *portal.Portal
 	// PortalUser converts a stored user to the type that the Portal uses.
@@ -61,23 +36,16 @@ type Deps struct {
 	// EditCredentials changes an account's credentials. The master office applies the change. Errors
 	// can be shown to the user.
 	EditCredentials func(context.Context, credentials.Account, credentials.Change) error
-	// Transport returns an HTTP transport for requests to the handlers that another office
-	// registers in part.Part.OfficeHandlers.
-	Transport func(mesh.NodeID) http.RoundTripper
-	// CheckStarted returns a user-facing error until the node can start sessions.
-	CheckStarted func() error
 	// HTTPSPort is the port on which this office serves web pages. The redirect URIs assume that
 	// all offices use the same port.
 	HTTPSPort int
 	// Network supplies the dialer and the clock for requests to the provider.
 	Network provider.Environment
-	// Random is the source of cryptographically secure random bytes.
-	Random io.Reader
-	Log    *slog.Logger
 }
 
 // Service implements single sign-on at one office. It is safe for concurrent use.
 type Service struct {
+	h     part.Host
 	d     Deps
 	state *domain.Machine
 	// exchanges has an element for each code that is being redeemed.
@@ -95,9 +63,9 @@ type Service struct {
 }
 
 // New returns the Service that handles single sign-on at this office.
-func New(d Deps) *Service {
-	return &Service{d: d, state: d.Company.State(), exchanges: make(chan struct{}, maxExchanges), discoveryLock: make(chan struct{}, 1),
-		grants: map[string]storedGrant{}}
+func New(h part.Host, d Deps) *Service {
+	return &Service{h: h, d: d, state: h.Company.State(), exchanges: make(chan struct{}, maxExchanges),
+		discoveryLock: make(chan struct{}, 1), grants: map[string]storedGrant{}}
 }
 
 // Part returns what single sign-on registers with the node: its pages, its handlers for other
@@ -114,10 +82,8 @@ func (s *Service) Part() part.Part {
 		PublicHandlers: map[string]http.Handler{
 			"GET " + startPath: http.HandlerFunc(s.start), "GET " + callbackPath: http.HandlerFunc(s.callback),
 		},
-		OfficeHandlers: map[string]http.Handler{
-			"POST " + beginPath: serve(s.begin), "POST " + redeemPath: serve(s.redeem), "POST " + claimPath: serve(s.claim),
-			"POST " + finishPath: http.HandlerFunc(s.finishAtHome),
-		},
+		Calls: []peer.Endpoint{handle(s, beginPath, s.begin), handle(s, redeemPath, s.redeem), handle(s, claimPath, s.claim),
+			peer.Guard(s.h.Offices, "POST "+finishPath, peer.AnyOffice, http.HandlerFunc(s.finishAtHome))},
 		Conditions: s.conditions,
 	}
 }

@@ -1,11 +1,9 @@
 package sso
 
 import (
-	"context"
 	"crypto/ed25519"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -16,8 +14,6 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/monitor/alerts"
-	"posthouse/appliance/security/credentials"
-	"posthouse/appliance/security/credentials/editor"
 	"posthouse/appliance/security/sso/provider"
 	"posthouse/appliance/security/sso/ssotest"
 	"posthouse/mesh"
@@ -238,31 +234,6 @@ func TestBranchOnlyOfficeCannotSignInOtherUsers(t *testing.T) {
 		if hasSession {
 			t.Errorf("%s started a session", name)
 		}
-	}
-}
-
-type editorCompany struct {
-	editor.Company
-	state *domain.Machine
-}
-
-func (c editorCompany) State() *domain.Machine           { return c.state }
-func (c editorCompany) ActorName(context.Context) string { return "" }
-
-// Otherwise it could lead another user's sign-in into a mailbox that it hosts.
-func TestBranchOnlyOfficeCannotLinkItsOwnUsers(t *testing.T) {
-	c := withSingleSignOn(t)
-	newEditor := func(o *office) *editor.Editor {
-		return editor.New(editor.Deps{Company: editorCompany{state: o.state}, Self: o.Self, Transport: o.transport,
-			Master: func(context.Context) (mesh.NodeID, error) { return hq, nil }})
-	}
-	for pattern, h := range newEditor(c.offices[hq]).Part().OfficeHandlers {
-		c.offices[hq].mesh.Handle(pattern, h)
-	}
-	err := newEditor(c.offices[brno]).Edit(t.Context(), credentials.Account{ID: janID},
-		credentials.Change{PinIdentity: &credentials.Identity{Issuer: issuer, Subject: "eva-1"}})
-	if e, ok := errors.AsType[*apitypes.Error](err); !ok || e.Code != "credentials.office" {
-		t.Errorf("got %v, want credentials.office", err)
 	}
 }
 

@@ -26,7 +26,7 @@ const enrollmentWindow = 7 * 24 * time.Hour
 // let a thief enroll either, so the first enrollment then needs a second reason to trust the client.
 func (f *Flow) mayEnroll(r *http.Request, s Subject) bool {
 	from, stored := portal.ClientAddr(r), s.Factors(f.state)
-	isRecent := func(t time.Time) bool { return f.d.Now().Before(t.Add(enrollmentWindow)) }
+	isRecent := func(t time.Time) bool { return f.d.Host.Now().Before(t.Add(enrollmentWindow)) }
 	return f.d.Gate.Requirement(s.Account, from) != signin.MustEnroll || f.d.Gate.Rules.IsOfficeNetwork(from) ||
 		s.Proof.Method == signin.SingleSignOn || isRecent(s.Created) || isRecent(time.Unix(max(stored.ResetAt, stored.WelcomedAt), 0))
 }
@@ -197,7 +197,7 @@ func (f *Flow) apply(w http.ResponseWriter, r *http.Request, s Subject, change c
 	}
 	s.NotBefore = s.Factors(f.state).NotBefore
 	if err := f.d.Realm.StartSession(w, r, s); err != nil { // the change stands, and the next page asks to sign in
-		f.d.Log.Warn("cannot renew session", "user", s.Name, "err", err)
+		f.d.Host.Log.Warn("cannot renew session", "user", s.Name, "err", err)
 	}
 	return nil
 }

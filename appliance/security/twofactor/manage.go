@@ -118,7 +118,7 @@ type confirmation struct {
 
 // change asks to confirm an action, with the password unless the sign-in is recent, and then performs it.
 func (f *Flow) change(w http.ResponseWriter, r *http.Request, s Subject) {
-	c := confirmation{Action: r.FormValue("action"), NeedsPassword: f.d.Now().Sub(s.SignedInAt) > recentSignIn,
+	c := confirmation{Action: r.FormValue("action"), NeedsPassword: f.d.Host.Now().Sub(s.SignedInAt) > recentSignIn,
 		IsSingleSignOn: s.Proof.Method == signin.SingleSignOn}
 	change, err := f.plan(s, &c, r.FormValue("id"))
 	if err != nil {

@@ -1,13 +1,12 @@
 package twofactor
 
 import (
-	"crypto/rand"
-	"errors"
 	"net/http/httptest"
 	"net/netip"
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/webapp/portal"
@@ -28,39 +27,21 @@ func (privateNetworks) IsOfficeNetwork(a netip.Addr) bool { return a.IsPrivate()
 
 // company has a Flow at each office, with one shared state.
 type company struct {
-	t     *testing.T
-	state *domain.Machine
-	index uint64
+	t *testing.T
+	*parttest.Company
 	now   time.Time
 	flows map[mesh.NodeID]*Flow
 	eva   Subject
 }
 
 func newCompany(t *testing.T) *company {
-	c := &company{t: t, state: domain.NewMachine(), now: time.Unix(1_800_000_000, 0), flows: map[mesh.NodeID]*Flow{},
-		eva: Subject{Account: credentials.Account{ID: identity.NewID()}, PasswordVersion: 1, User: portal.User{Home: praha}}}
-	now := func() time.Time { return c.now }
-	for i, name := range []string{"hq", "praha", "brno"} {
-		id := mesh.NodeID(i + 1)
-		key, err := identity.Generate(rand.Reader)
-		c.must(err)
-		c.flows[id] = &Flow{state: c.state, d: Deps{Self: func() mesh.NodeID { return id }, Sign: key.Sign, Now: now,
-			Gate: &signin.Gate{State: c.state, Now: now, Rules: privateNetworks{}}}}
-		node := domain.AdmitNode{ID: id, Name: name, Key: key.Hash(), Seal: key.SealKey(), Voter: id == hq, Level: domain.Level}
-		if id != hq {
-			c.apply(&node)
-			continue
-		}
-		ring := identity.Keyring{Key: key, Node: id}
-		c.state.SetKeyring(ring)
-		candidates, err := domain.NewCandidateKey(ring, key.SealKey())
-		c.must(err)
-		admin := domain.Admin{ID: identity.NewID(), Name: "admin"}
-		admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("verifier"), candidates)
-		c.must(err)
-		c.apply(&domain.Found{Lineage: mesh.ID{1}, Admin: admin, Key: *candidates, Node: node,
-			Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
-			User:   domain.User{ID: c.eva.ID, Mailbox: mesh.MailboxID{1}, Address: "eva@company.test", Home: hq}})
+	first := parttest.NewOffice(t)
+	c := &company{t: t, Company: first.Company, now: time.Unix(1_800_000_000, 0), flows: map[mesh.NodeID]*Flow{},
+		eva: Subject{Account: credentials.Account{ID: first.AddUser("eva").ID}, PasswordVersion: 1, User: portal.User{Home: praha}}}
+	for _, o := range []*parttest.Office{first, c.AddOffice("praha", false), c.AddOffice("brno", false)} {
+		o.Env.Now = func() time.Time { return c.now }
+		c.flows[o.ID] = &Flow{state: c.State, d: Deps{Host: o.Host(), Sign: o.Key.Sign,
+			Gate: &signin.Gate{State: c.State, Now: o.Env.Now, Rules: privateNetworks{}}}}
 	}
 	return c
 }
@@ -72,17 +53,8 @@ func (c *company) must(err error) {
 	}
 }
 
-func (c *company) apply(b domain.Body) {
-	c.t.Helper()
-	command, err := c.state.Prepare((&domain.Command{ID: identity.NewID(), Body: b}).Encode(), hq, c.now)
-	c.must(err)
-	c.index++
-	result, err := c.state.ApplyResult(c.index, 1, command)
-	c.must(errors.Join(err, result.Err()))
-}
-
 func (c *company) set(key, value string) {
-	c.apply(&domain.SetSettings{Values: map[string]string{key: value}})
+	c.Apply(&domain.SetSettings{Values: map[string]string{key: value}})
 }
 
 func TestTicketValidity(t *testing.T) {
@@ -123,9 +95,9 @@ func TestMayEnroll(t *testing.T) {
 	const outside, inside = "203.0.113.7:1", "10.0.0.7:1"
 	after := func(change credentials.Change, age time.Duration) func(*company) {
 		return func(c *company) {
-			command, err := change.Command(c.state, c.eva.Account, c.now.Add(-age))
+			command, err := change.Command(c.State, c.eva.Account, c.now.Add(-age))
 			c.must(err)
-			c.apply(command)
+			c.Apply(command)
 		}
 	}
 	for _, test := range []struct {

@@ -132,7 +132,7 @@ func (f *Flow) serveReminder(w http.ResponseWriter, r *http.Request, s Subject) 
 		http.Redirect(w, r, data.Next, http.StatusSeeOther)
 		return
 	}
-	if f.d.Now().Before(policy.Deadline) {
+	if f.d.Host.Now().Before(policy.Deadline) {
 		data.Deadline = f.localTime(r, policy.Deadline)
 	}
 	f.render(w, r, "reminder.html", s, data, nil)
@@ -142,6 +142,6 @@ func (f *Flow) serveReminder(w http.ResponseWriter, r *http.Request, s Subject) 
 func (f *Flow) notify(r *http.Request, s Subject, subject, text string) {
 	text += fmt.Sprintf("\nIP address: %s\n\nIf this was not you, change your password and contact your administrator.", portal.ClientAddr(r))
 	if err := f.d.Realm.Notify(context.WithoutCancel(r.Context()), s, subject, text); err != nil {
-		f.d.Log.Warn("cannot notify user of two-factor event", "user", s.Name, "err", err)
+		f.d.Host.Log.Warn("cannot notify user of two-factor event", "user", s.Name, "err", err)
 	}
 }

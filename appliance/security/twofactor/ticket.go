@@ -73,9 +73,9 @@ type ticket struct {
 }
 
 func (f *Flow) issue(kind ticketKind, s Subject) ticket {
-	t := ticket{kind: kind, statement: statement{Issuer: f.d.Self(), Account: s.ID, IsAdmin: s.IsAdmin, PasswordVersion: s.PasswordVersion,
-		NotBefore: s.NotBefore, Expires: f.d.Now().Add(kind.lifetime()).Unix(), Method: s.Proof.Method,
-		WasEnrolled: s.Factors(f.state).IsEnrolled()}}
+	t := ticket{kind: kind, statement: statement{Issuer: f.d.Host.Offices.Self(), Account: s.ID, IsAdmin: s.IsAdmin,
+		PasswordVersion: s.PasswordVersion, NotBefore: s.NotBefore, Expires: f.d.Host.Now().Add(kind.lifetime()).Unix(),
+		Method: s.Proof.Method, WasEnrolled: s.Factors(f.state).IsEnrolled()}}
 	if t.Method == signin.SingleSignOn {
 		t.Epoch = signin.ProviderEpoch(f.state)
 	}
@@ -104,7 +104,7 @@ func parseTicket(kind ticketKind, text string) ticket {
 // sessions, those are the subject's home, the candidates and this office.
 func (f *Flow) isAuthentic(t ticket, s Subject) bool {
 	issuer, ok := f.state.Node(t.Issuer)
-	return ok && issuer.Member() && (t.Issuer == s.User.Home || t.Issuer == f.d.Self() || issuer.Candidate()) &&
+	return ok && issuer.Member() && (t.Issuer == s.User.Home || t.Issuer == f.d.Host.Offices.Self() || issuer.Candidate()) &&
 		t.Account == s.ID && t.IsAdmin == s.IsAdmin && identity.Signed(issuer.Key, string(t.kind), t.signed, t.signature)
 }
 
@@ -112,7 +112,7 @@ func (f *Flow) isValid(t ticket, s Subject) bool {
 	if t.Method == signin.SingleSignOn && t.Epoch != signin.ProviderEpoch(f.state) {
 		return false
 	}
-	return t.PasswordVersion == s.PasswordVersion && t.NotBefore == s.NotBefore && f.d.Now().Unix() < t.Expires && f.isAuthentic(t, s)
+	return t.PasswordVersion == s.PasswordVersion && t.NotBefore == s.NotBefore && f.d.Host.Now().Unix() < t.Expires && f.isAuthentic(t, s)
 }
 
 // requireTicket calls h at the office that decides the sign-in, for the subject of the form's ticket.
@@ -137,7 +137,7 @@ func (f *Flow) requireTicket(kind ticketKind, h func(http.ResponseWriter, *http.
 			if t.PasswordVersion > s.PasswordVersion || t.NotBefore > s.NotBefore {
 				ctx, cancel := context.WithTimeout(r.Context(), catchUpTimeout)
 				defer cancel()
-				_ = f.d.Company.WaitUntilCaughtUp(ctx) // otherwise the ticket is refused below
+				_ = f.d.Host.Company.WaitUntilCaughtUp(ctx) // otherwise the ticket is refused below
 			}
 			s, ok := f.d.Realm.Lookup(t.Account)
 			if !ok || !f.isValid(t, s) {
@@ -164,7 +164,7 @@ func (f *Flow) requireTicket(kind ticketKind, h func(http.ResponseWriter, *http.
 // answersOwnChallenge reports whether a form has a passkey's response to a page that this office rendered, as after
 // a welcome link. No other office can check it. A branch-only office leaves it to the home, which would refuse its session.
 func (f *Flow) answersOwnChallenge(form url.Values) bool {
-	self, ok := f.state.Node(f.d.Self())
+	self, ok := f.state.Node(f.d.Host.Offices.Self())
 	return ok && self.Candidate() && form.Get("passkey") != "" && form.Get("office") == self.ID.String()
 }
 

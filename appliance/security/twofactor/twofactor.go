@@ -9,13 +9,13 @@ import (
 	"context"
 	"embed"
 	"errors"
-	"log/slog"
 	"net/http"
 	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/factors"
 	"posthouse/appliance/security/signin"
@@ -74,18 +74,6 @@ type Realm interface {
 	Notify(ctx context.Context, s Subject, subject, text string) error
 }
 
-// Company reads the company's replicated configuration.
-type Company interface {
-	// State returns the company's replicated configuration (users, groups, domains, offices).
-	State() *domain.Machine
-	// Name returns the company's name for the heading of a page, or "".
-	Name() string
-	// TimeZone returns the company's time zone.
-	TimeZone() *time.Location
-	// WaitUntilCaughtUp blocks until State includes every change committed before the call.
-	WaitUntilCaughtUp(context.Context) error
-}
-
 // Paths holds the URL paths of a Flow's pages and of the pages that they link to.
 type Paths struct {
 	// Base is the path of the overview page, such as "/me/two-factor". All other pages of the Flow
@@ -100,10 +88,11 @@ type Paths struct {
 
 // Deps holds the dependencies of a Flow.
 type Deps struct {
+	// Host is a field because the admin console receives a Deps and completes it.
+	Host part.Host
 	// Realm supplies the accounts, either users or administrators, and their sessions.
-	Realm   Realm
-	Paths   Paths
-	Company Company
+	Realm Realm
+	Paths Paths
 	// Gate determines whether a sign-in needs a second factor.
 	Gate *signin.Gate
 	// Factors verifies codes and passkeys.
@@ -112,12 +101,8 @@ type Deps struct {
 	Edit func(context.Context, credentials.Account, credentials.Change) error
 	// Usage reports which clients use a user's passwords. It is called only if Paths.AppPasswords is set.
 	Usage func(ctx context.Context, user mesh.ID) apitypes.CredentialUsage
-	// Self returns this node's ID.
-	Self func() mesh.NodeID
 	// Sign signs data with this node's key, for verification by identity.Signed.
 	Sign func(purpose string, data []byte) []byte
-	Now  func() time.Time
-	Log  *slog.Logger
 }
 
 // Flow serves the two-factor authentication pages for one kind of account (see Realm). It is safe
@@ -131,7 +116,7 @@ type Flow struct {
 // New parses the page templates and returns a Flow.
 func New(d Deps) (*Flow, error) {
 	templates, err := layout.New(pages, nil)
-	return &Flow{d: d, state: d.Company.State(), templates: templates}, err
+	return &Flow{d: d, state: d.Host.Company.State(), templates: templates}, err
 }
 
 // Paths below Paths.Base.
@@ -209,7 +194,7 @@ type view struct {
 // render responds with a page, and with err above its form if it is not nil.
 func (f *Flow) render(w http.ResponseWriter, r *http.Request, name string, s Subject, data any, err error) {
 	l, status := i18n.FromRequest(r), http.StatusOK
-	v := view{Paths: f.d.Paths, Company: f.d.Company.Name(), Name: s.Name, Office: f.d.Self(), Data: data}
+	v := view{Paths: f.d.Paths, Company: f.d.Host.Company.Name(), Name: s.Name, Office: f.d.Host.Offices.Self(), Data: data}
 	if err != nil {
 		v.Error, status = f.describe(l, s, err)
 	}
@@ -219,7 +204,7 @@ func (f *Flow) render(w http.ResponseWriter, r *http.Request, name string, s Sub
 		page.User.Company = v.Company
 	}
 	if err := f.templates.Render(w, r, status, name, page); err != nil {
-		f.d.Log.Error("cannot render page", "page", name, "err", err)
+		f.d.Host.Log.Error("cannot render page", "page", name, "err", err)
 		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
 	}
 }
@@ -231,7 +216,7 @@ func (f *Flow) describe(l *i18n.Language, s Subject, err error) (text string, st
 	case errors.Is(err, portal.ErrBadCredentials):
 		return l.T("The current password is incorrect."), http.StatusUnprocessableEntity
 	case !ok:
-		f.d.Log.Warn("cannot process two-factor form", "user", s.Name, "err", err)
+		f.d.Host.Log.Warn("cannot process two-factor form", "user", s.Name, "err", err)
 		return l.T("Something went wrong. Try again in a moment."), http.StatusInternalServerError
 	case e.Kind == apitypes.Unavailable:
 		return l.Translate(e.Text), http.StatusServiceUnavailable
@@ -241,5 +226,5 @@ func (f *Flow) describe(l *i18n.Language, s Subject, err error) (text string, st
 
 // localTime returns t in the browser's time zone.
 func (f *Flow) localTime(r *http.Request, t time.Time) time.Time {
-	return t.In(layout.TimeZone(r, f.d.Company.TimeZone()))
+	return t.In(layout.TimeZone(r, f.d.Host.Company.TimeZone()))
 }

@@ -16,22 +16,21 @@ import (
 
 // Users implements Realm for users with a mailbox, as opposed to administrators.
 type Users struct {
+	// Deps is for the Flow. Mount sets its Realm and Paths.
+	Deps Deps
 	// Portal shows the sign-in form and starts users' browser sessions.
 	Portal *portal.Portal
-	// State is the company's replicated configuration (users, groups, domains, offices).
-	State *domain.Machine
 	// PortalUser converts a stored user to the type that the Portal uses.
 	PortalUser func(*domain.User) portal.User
 	// Authenticate verifies a password; see portal.Deps.Authenticate.
 	Authenticate func(context.Context, signin.Request) (portal.User, error)
-	// SendMail sends a system message, which it translates from English.
-	SendMail func(ctx context.Context, address, subject, text string) error
 }
 
 // Mount adds two-factor authentication to the users' Portal. It creates a Flow, which the Portal
 // then calls after each password check or single sign-on. It returns the Flow's handlers, keyed by
-// http.ServeMux pattern. Mount sets d.Realm and d.Paths itself.
-func (u Users) Mount(d Deps) (map[string]http.Handler, error) {
+// http.ServeMux pattern.
+func (u Users) Mount() (map[string]http.Handler, error) {
+	d := u.Deps
 	d.Realm, d.Paths = u, Paths{Base: "/me/two-factor", Login: portal.LoginPath, Back: "/me#two-factor",
 		AppPasswords: autoconfig.AppPasswordsPath}
 	f, err := New(d)
@@ -59,10 +58,21 @@ func (u Users) Mount(d Deps) (map[string]http.Handler, error) {
 	return handlers, nil
 }
 
+// SignInAfterWelcome continues with a user who has just set a password through a welcome link. The link lets the user
+// enroll from anywhere for a while, but does not replace a second factor that the user already has.
+func (u Users) SignInAfterWelcome(w http.ResponseWriter, r *http.Request, user *domain.User) {
+	if h := u.Deps.Host; signin.PolicyOf(h.Company.State()).Mode != signin.Off && !credentials.FactorsOf(user).IsEnrolled() {
+		if err := u.Deps.Edit(r.Context(), credentials.Account{ID: user.ID}, credentials.Change{RecordWelcome: true}); err != nil {
+			h.Log.Warn("cannot record use of welcome link", "user", user.Address, "err", err)
+		}
+	}
+	u.Portal.ContinueSignIn(w, r, u.PortalUser(user), portal.StartPath)
+}
+
 func (u Users) subject(who portal.User) Subject {
 	s := Subject{Account: credentials.Account{ID: who.ID}, Name: who.Address, PasswordVersion: who.PasswordVersion,
 		NotBefore: who.NotBefore, Proof: who.Proof, SignedInAt: who.SignedInAt, User: who}
-	if record, ok := u.State.User(who.ID); ok {
+	if record, ok := u.Deps.Host.Company.State().User(who.ID); ok {
 		s.Created = record.Created.Std()
 	}
 	return s
@@ -76,7 +86,7 @@ func portalUser(s Subject) portal.User {
 
 // Lookup implements Realm: it returns the user with the given ID, unless the user is disabled.
 func (u Users) Lookup(id mesh.ID) (Subject, bool) {
-	record, ok := u.State.User(id)
+	record, ok := u.Deps.Host.Company.State().User(id)
 	if !ok || record.Disabled {
 		return Subject{}, false
 	}
@@ -116,5 +126,5 @@ func (u Users) CheckPassword(r *http.Request, s Subject, password string) error 
 
 // Notify implements Realm: it emails the user.
 func (u Users) Notify(ctx context.Context, s Subject, subject, text string) error {
-	return u.SendMail(ctx, s.Name, subject, text)
+	return u.Deps.Host.Notify.Send(ctx, s.Name, subject, text)
 }

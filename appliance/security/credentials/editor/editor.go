@@ -1,23 +1,18 @@
-// Package editor applies changes to credentials. An account's credentials share two values in the domain
-// state, which has no conditional update, so every office sends its changes to the master, and the master
-// applies them one at a time. A branch-only office may change only the credentials of its own users.
+// Package editor applies changes to credentials. Every office sends its changes to the master, which checks that a
+// branch-only office changes only its own users. The master's write is conditional. It also applies changes one at a
+// time, so that a change cannot overtake the reset that ends its sign-in, and the audit log describes each one separately.
 package editor
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
-	"log/slog"
-	"net/http"
 	"strings"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/mesh"
@@ -25,8 +20,6 @@ import (
 )
 
 const (
-	path            = "/office/credentials"
-	maxRequestBytes = 16 << 10
 	// timeout covers an election and the commit, and is shorter than a browser's patience.
 	timeout = 20 * time.Second
 	// automaticActor starts the name of an office that acts by itself. The audit log omits such changes: after a
@@ -34,50 +27,32 @@ const (
 	automaticActor = "posthouse on "
 )
 
-// Company reads and changes the company's replicated configuration.
-type Company interface {
-	// State returns the company's replicated configuration (users, groups, domains, offices).
-	State() *domain.Machine
-	// ActorName returns the name under which the caller in ctx appears in the audit log.
-	ActorName(ctx context.Context) string
-	// ProposeAs submits a configuration change, attributed to actor in the audit log, and returns
-	// once this office has applied it.
-	ProposeAs(ctx context.Context, actor string, b domain.Body) (domain.Result, error)
-	// WaitUntilCaughtUp blocks until State includes every change committed before the call.
-	WaitUntilCaughtUp(ctx context.Context) error
-	// RecordAuditAs adds an entry to this office's audit log.
-	RecordAuditAs(ctx context.Context, actor, text string) error
-	Now() time.Time
-}
-
 // Deps holds the dependencies of an Editor.
 type Deps struct {
-	Company Company
-	// Self returns this node's ID.
-	Self func() mesh.NodeID
 	// Master waits until a master office is known and returns its ID. Its error can be shown to the user.
 	Master func(context.Context) (mesh.NodeID, error)
-	// Transport returns an HTTP transport for requests to the handlers that another office
-	// registers in part.Part.OfficeHandlers.
-	Transport func(mesh.NodeID) http.RoundTripper
-	Log       *slog.Logger
 }
 
 // Editor changes the credentials of accounts by sending each change to the master office. It is
 // safe for concurrent use.
 type Editor struct {
+	h    part.Host
 	d    Deps
 	lock chan struct{} // held from reading the state until the change is committed
 }
 
 // New returns the Editor through which this office changes credentials.
-func New(d Deps) *Editor { return &Editor{d: d, lock: make(chan struct{}, 1)} }
+func New(h part.Host, d Deps) *Editor { return &Editor{h: h, d: d, lock: make(chan struct{}, 1)} }
 
 // Part returns the handler to register with the node. The master office receives other offices'
 // credential changes through it.
 func (e *Editor) Part() part.Part {
-	return part.Part{Name: "credentials", OfficeHandlers: map[string]http.Handler{"POST " + path: http.HandlerFunc(e.serve)}}
+	return part.Part{Name: "credentials", Calls: []peer.Endpoint{editCall.Handle(e.h.Offices, e.serve)}}
 }
+
+// editCall is strict, because ignoring part of a newer office's change could leave access open. See authorize for who may call.
+var editCall = peer.Call[request, response]{Path: "/office/credentials", From: peer.AnyOffice, MaxBytes: 16 << 10, Timeout: timeout,
+	IsStrict: true}
 
 // request is the JSON body of a request to the master.
 type request struct {
@@ -99,24 +74,32 @@ type response struct {
 func (e *Editor) Edit(ctx context.Context, account credentials.Account, change credentials.Change) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	q := request{account, change, e.d.Company.ActorName(ctx)}
+	q := request{account, change, e.h.Company.ActorName(ctx)}
 	master, err := e.d.Master(ctx)
 	switch {
 	case err != nil:
 		return err
-	case master == e.d.Self():
+	case master == e.h.Offices.Self():
 		return e.apply(ctx, q, master)
 	}
 	// An older master edits nothing and no credential can be added, so a removal may bypass it.
-	if x, ok := e.d.Company.State().Node(master); ok && x.Level < signin.RequiredLevel {
+	if x, ok := e.h.Company.State().Node(master); ok && x.Level < signin.RequiredLevel {
 		return e.apply(ctx, q, master)
 	}
 	if err := e.send(ctx, master, q); err != nil {
 		return err
 	}
 	// The change is committed. If this office cannot catch up now, it will when the master is back.
-	_ = e.d.Company.WaitUntilCaughtUp(ctx)
+	_ = e.h.Company.WaitUntilCaughtUp(ctx)
 	return nil
+}
+
+// EditOnBehalf is like Edit, but the audit log names this office if ctx has no actor.
+func (e *Editor) EditOnBehalf(ctx context.Context, account credentials.Account, change credentials.Change) error {
+	if e.h.Company.ActorName(ctx) == "" {
+		ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: automaticActor + e.h.Config.Name})
+	}
+	return e.Edit(ctx, account, change)
 }
 
 func errUnavailable() *apitypes.Error {
@@ -125,26 +108,13 @@ func errUnavailable() *apitypes.Error {
 }
 
 func (e *Editor) send(ctx context.Context, master mesh.NodeID, q request) error {
-	body, err := json.Marshal(q)
-	if err != nil {
-		return fmt.Errorf("encode credential change: %w", err)
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+master.String()+path, bytes.NewReader(body))
-	if err != nil {
-		return fmt.Errorf("send credential change: %w", err)
-	}
-	reply, err := e.d.Transport(master).RoundTrip(r)
-	if err != nil {
-		return errUnavailable()
-	}
-	defer reply.Body.Close()
-	if reply.StatusCode == http.StatusNotFound { // the master was rolled back to an older version
-		if err := signin.CheckLevel(e.d.Company.State()); err != nil {
+	result, err := editCall.Do(ctx, e.h.Offices, master, q)
+	if errors.Is(err, peer.ErrOlder) { // the master was rolled back
+		if err := signin.CheckLevel(e.h.Company.State()); err != nil {
 			return err
 		}
 	}
-	var result response
-	if reply.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(reply.Body, maxRequestBytes)).Decode(&result) != nil {
+	if err != nil {
 		return errUnavailable()
 	}
 	if result.Error != nil {
@@ -154,19 +124,10 @@ func (e *Editor) send(ctx context.Context, master mesh.NodeID, q request) error 
 	return nil
 }
 
-func (e *Editor) serve(w http.ResponseWriter, r *http.Request) {
-	var q request
-	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes))
-	decoder.DisallowUnknownFields() // ignoring part of a newer office's change could leave access open
-	if err := decoder.Decode(&q); err != nil {
-		http.Error(w, "invalid credential change", http.StatusBadRequest)
-		return
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), timeout)
-	defer cancel()
-	err := e.authorize(api.PeerFromContext(ctx), &q)
+func (e *Editor) serve(ctx context.Context, from peer.Caller, q request) (response, error) {
+	err := e.authorize(from.Office, &q)
 	if err == nil {
-		err = e.apply(ctx, q, e.d.Self())
+		err = e.apply(ctx, q, e.h.Offices.Self())
 	}
 	var result response
 	if err != nil {
@@ -176,20 +137,20 @@ func (e *Editor) serve(w http.ResponseWriter, r *http.Request) {
 		}
 		result.Kind = result.Error.Kind
 	}
-	json.NewEncoder(w).Encode(result) // if this fails, the other office reports that the master did not respond
+	return result, nil
 }
 
-// authorize returns an error if peer may not ask for the change. It removes an actor that peer cannot vouch for.
-func (e *Editor) authorize(peer mesh.NodeID, q *request) error {
-	state := e.d.Company.State()
-	office, isKnown := state.Node(peer)
+// authorize returns an error if caller may not ask for the change. It removes an actor that caller cannot vouch for.
+func (e *Editor) authorize(caller mesh.NodeID, q *request) error {
+	state := e.h.Company.State()
+	office, isKnown := state.Node(caller)
 	if isKnown && office.Member() && office.Candidate() {
 		return nil
 	}
 	q.Actor = ""
 	// An office that could pin another user's identity would lead that user's single sign-on into its own mailbox.
 	needsCandidate := q.Account.IsAdmin || q.Change.ResetFactors || q.Change.PinIdentity != nil
-	if u, ok := state.User(q.Account.ID); ok && isKnown && office.Member() && u.Home == peer && !needsCandidate {
+	if u, ok := state.User(q.Account.ID); ok && isKnown && office.Member() && u.Home == caller && !needsCandidate {
 		return nil
 	}
 	return &apitypes.Error{Kind: apitypes.Denied, Code: "credentials.office",
@@ -205,33 +166,33 @@ func (e *Editor) apply(ctx context.Context, q request, wantMaster mesh.NodeID) e
 		return errUnavailable()
 	}
 	// A new master may not have applied its predecessor's last change yet.
-	if master, err := e.d.Master(ctx); err != nil || master != wantMaster || e.d.Company.WaitUntilCaughtUp(ctx) != nil {
+	if master, err := e.d.Master(ctx); err != nil || master != wantMaster || e.h.Company.WaitUntilCaughtUp(ctx) != nil {
 		return errUnavailable()
 	}
-	state := e.d.Company.State()
-	if q.Change.AddsAccess() { // taking access away must work even while an office is rolled back
-		if err := signin.CheckLevel(state); err != nil {
-			return err
-		}
-	}
-	command, err := q.Change.Command(state, q.Account, e.d.Company.Now())
-	if err != nil || command == nil {
-		return err
-	}
+	state := e.h.Company.State()
 	name, _ := q.Account.Name(state)
-	if q.Actor == "" {
-		q.Actor = name
-	}
-	before := snapshotOf(state, q.Account)
+	q.Actor = cmp.Or(q.Actor, name)
 	// The proposal outlives a canceled request, so that the next change cannot overtake it.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	ctx, cancel := context.WithTimeout(apitypes.WithActor(context.WithoutCancel(ctx), apitypes.Actor{Name: q.Actor}), timeout)
 	defer cancel()
-	if _, err = e.d.Company.ProposeAs(ctx, q.Actor, command); err != nil || strings.HasPrefix(q.Actor, automaticActor) {
+	var command domain.Body
+	var before snapshot
+	_, err := e.h.Company.Update(ctx, func() (_ domain.Body, err error) {
+		if q.Change.AddsAccess() { // taking access away must work even while an office is rolled back
+			if err := signin.CheckLevel(state); err != nil {
+				return nil, err
+			}
+		}
+		before = snapshotOf(state, q.Account)
+		command, err = q.Change.Command(state, q.Account, e.h.Company.Now())
+		return command, err
+	})
+	if err != nil || command == nil || strings.HasPrefix(q.Actor, automaticActor) {
 		return err
 	}
 	for _, line := range describe(name, q.Change, before, snapshotOf(state, q.Account)) {
-		if err := e.d.Company.RecordAuditAs(ctx, q.Actor, line); err != nil {
-			e.d.Log.Warn("cannot record a credential change in the audit log", "user", name, "err", err)
+		if err := e.h.Company.RecordAuditAs(ctx, q.Actor, line); err != nil {
+			e.h.Log.Warn("cannot record a credential change in the audit log", "user", name, "err", err)
 		}
 	}
 	return nil
