@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"io"
@@ -33,8 +34,8 @@ import (
 	"posthouse/transport/archive"
 )
 
-// released is the data folder of praha as a released version has left it, opened by this one.
-// testdata/released has one for each commit, made by that version itself:
+// released is the data directory of the office praha as a released version wrote it, opened by the current code.
+// testdata/released has one for each release:
 //
 //	office.tar.gz  the folder, without the index
 //	backup.key     opens the backups of the other offices in it
@@ -43,15 +44,15 @@ import (
 //
 //	go test ./simtest/processes -run 'TestUpgrade$/COMMIT/.*updated' -write-release ../../appliance/testdata/released
 type released struct {
-	*offline
+	*stoppedStore
 	dir     string
-	files   []string // in it
+	files   []string // the files in dir
 	node    *keeper
 	key     string
-	now     time.Time                  // the fixture's
-	written map[string]map[string]bool // keys of rows, by their first word: also of those that were removed again
+	now     time.Time                  // when the fixture was written
+	written map[string]map[string]bool // row keys by their first segment, including deleted ones
 	toSend  map[string][]byte          // rows of calsend/
-	jan     mesh.MailboxID             // a person with one of everything
+	jan     mesh.MailboxID             // a user with every kind of data
 
 	arrivals map[mesh.MailboxID]mailboxmove.Arrival
 }
@@ -89,15 +90,15 @@ func openReleased(t *testing.T, fixture string) *released {
 	for _, x := range (&backup.Store{FS: log.Disk{}, Dir: filepath.Join(r.dir, "backups")}).All() {
 		r.now = x.At.Add(time.Minute)
 	}
-	if r.offline, err = openOffline(t.Context(), r.dir); err != nil {
+	if r.stoppedStore, err = Open(t.Context(), r.dir); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if r.close(&err); err != nil {
+		if err := r.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	r.rows.Watch("", func(key string, value []byte) {
+	r.Rows.Watch("", func(key string, value []byte) {
 		word, _, _ := strings.Cut(key, "/")
 		if r.written[word] == nil {
 			r.written[word] = map[string]bool{}
@@ -112,11 +113,11 @@ func openReleased(t *testing.T, fixture string) *released {
 	for _, c := range r.Conditions() {
 		t.Error(c.Text)
 	}
-	if r.arrivals, err = mailboxmove.LoadArrivals(r.rows); err != nil {
+	if r.arrivals, err = mailboxmove.LoadArrivals(r.Rows); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.store.Mailboxes(func(m mesh.MailboxID) bool {
-		box, err := r.store.Mailbox(m)
+	if err := r.Mail.Mailboxes(func(m mesh.MailboxID) bool {
+		box, err := r.Mail.Mailbox(m)
 		if err != nil {
 			t.Error(err)
 		} else if _, err := box.Folder("Přátelé"); err == nil && !r.isReplica(m) {
@@ -129,7 +130,7 @@ func openReleased(t *testing.T, fixture string) *released {
 	return r
 }
 
-// TestWhatAReleasedVersionHasStoredIsRead reads each stored form with the code of today.
+// TestWhatAReleasedVersionHasStoredIsRead reads each stored format with the current code.
 func TestWhatAReleasedVersionHasStoredIsRead(t *testing.T) {
 	list, err := os.ReadFile("../packaging/released")
 	commits := regexp.MustCompile(`(?m)^[0-9a-f]+$`).FindAllString(string(list), -1)
@@ -161,7 +162,7 @@ func TestWhatAReleasedVersionHasStoredIsRead(t *testing.T) {
 }
 
 func (r *released) mail(t *testing.T) {
-	box, err := r.store.Mailbox(r.jan)
+	box, err := r.Mail.Mailbox(r.jan)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,14 +196,14 @@ func (r *released) mail(t *testing.T) {
 
 func (r *released) calendars(t *testing.T) {
 	var sent []calendars.Mail
-	s := calendars.New(calendars.Deps{Rows: r.rows, Now: func() time.Time { return r.now },
+	s := calendars.New(calendars.Deps{Rows: r.Rows, Now: func() time.Time { return r.now },
 		Ours: func(a string) bool { return strings.HasSuffix(a, "@company.test") },
 		Person: func(m mesh.MailboxID) (calendars.Person, bool) {
 			nobody := func(string) bool { return false }
 			return calendars.Person{Mailbox: m, Address: "jan@company.test", Mine: nobody, Zone: time.UTC}, m == r.jan
 		},
 		Send: func(_ context.Context, m calendars.Mail) error { sent = append(sent, m); return nil }})
-	// An invitation was on its way, and has arrived.
+	// Report the invitations that were in transit as delivered.
 	for key := range r.written["calsent"] {
 		var id transport.MessageID
 		if err := id.UnmarshalText([]byte(strings.TrimPrefix(key, "calsent/"))); err != nil {
@@ -210,11 +211,11 @@ func (r *released) calendars(t *testing.T) {
 		}
 		s.Note(id, calendars.Delivered)
 	}
-	// Another one was not sent yet.
+	// Queue the unsent invitations again.
 	if len(r.toSend) == 0 {
 		t.Fatal("no invitation was ever sent")
 	}
-	if err := r.rows.Update(t.Context(), "calsend/", func(tx *rows.Tx) error {
+	if err := r.Rows.Update(t.Context(), "calsend/", func(tx *rows.Tx) error {
 		for key, value := range r.toSend {
 			tx.Put(key, value)
 		}
@@ -227,11 +228,11 @@ func (r *released) calendars(t *testing.T) {
 	go func() { done <- s.Run(ctx) }()
 	for left := true; left; {
 		left = false
-		if err := r.rows.Scan("calsend/", func(string, []byte) bool { left = true; return false }); err != nil {
+		if err := r.Rows.Scan("calsend/", func(string, []byte) bool { left = true; return false }); err != nil {
 			t.Fatal(err)
 		}
 	}
-	end() // which writes what came of invitations
+	end() // Run stores the delivery results when it stops
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
@@ -251,7 +252,7 @@ func (r *released) calendars(t *testing.T) {
 }
 
 func (r *released) rules(t *testing.T) {
-	got, err := rules.New(rules.Deps{Rows: r.rows}).Get(r.jan)
+	got, err := rules.New(rules.Deps{Rows: r.Rows}).Get(r.jan)
 	if want := (rules.Rules{ForwardTo: "friend@example.net", KeepCopy: true}); err != nil || got != want {
 		t.Errorf("%+v %v", got, err)
 	}
@@ -261,8 +262,8 @@ func (r *released) rules(t *testing.T) {
 func (r *released) filterRulesAndDrafts(t *testing.T) {
 	var drafts []string
 	var filters []rules.Rule
-	if err := r.store.Mailboxes(func(m mesh.MailboxID) bool {
-		list, err := rules.New(rules.Deps{Rows: r.rows}).List(m)
+	if err := r.Mail.Mailboxes(func(m mesh.MailboxID) bool {
+		list, err := rules.New(rules.Deps{Rows: r.Rows}).List(m)
 		if err != nil {
 			t.Error(err)
 		}
@@ -284,7 +285,7 @@ func (r *released) filterRulesAndDrafts(t *testing.T) {
 
 func (r *released) subjects(t *testing.T, mailbox mesh.MailboxID, folder string) (subjects []string) {
 	t.Helper()
-	box, err := r.store.Mailbox(mailbox)
+	box, err := r.Mail.Mailbox(mailbox)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -322,12 +323,12 @@ func (r *released) moves(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("nobody has moved here: %+v", r.arrivals)
+	t.Errorf("no mailbox was moved here: %+v", r.arrivals)
 }
 
 func (r *released) history(t *testing.T) {
 	h := tracking.New(func() time.Time { return r.now })
-	h.Open(r.rows)
+	h.Open(r.Rows)
 	found, err := h.Find(tracking.Query{Text: "praha 3", Since: r.now.Add(-time.Hour), DisplayName: func(string) string { return "" }})
 	if err != nil || !slices.ContainsFunc(found, func(m tracking.Message) bool {
 		return m.Steps[0].Subject == "praha 3" && m.Steps[len(m.Steps)-1].Action == "delivered"
@@ -338,7 +339,7 @@ func (r *released) history(t *testing.T) {
 
 func (r *released) publications(t *testing.T) {
 	self := r.node.Get().Node
-	p, err := publish.New(publish.Deps{Self: self, Rows: publicationRows{r.rows}, Kinds: publications,
+	p, err := publish.New(publish.Deps{Self: self, Rows: publicationRows{r.Rows}, Kinds: publications,
 		Now: func() time.Time { return r.now }, Name: mesh.NodeID.String, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -441,7 +442,7 @@ func (r *released) peers(t *testing.T) {
 	}
 }
 
-// listed checks docs/stored.md: it has each file and each kind of row, and names tests that exist.
+// listed checks that docs/stored.md lists each file and each kind of row, and that the paths in it exist.
 func (r *released) listed(t *testing.T) {
 	text, err := os.ReadFile("../docs/stored.md")
 	if err != nil {
@@ -459,7 +460,7 @@ func (r *released) listed(t *testing.T) {
 		}
 		for _, x := range quoted.FindAllStringSubmatch(strings.Join(cells[len(cells)-3:], " "), -1) {
 			if _, err := os.Stat(filepath.Join("..", x[1])); err != nil {
-				t.Errorf("docs/stored.md names what is not there: %s", x[1])
+				t.Errorf("docs/stored.md names a missing path: %s", x[1])
 			}
 		}
 	}
@@ -478,4 +479,20 @@ func (r *released) listed(t *testing.T) {
 			t.Errorf("the fixture has no rows %s/", want)
 		}
 	}
+}
+
+// Transitional.
+type offlineStore struct {
+	*stoppedStore
+	rows *rows.Store
+}
+
+func (o offlineStore) close(err *error) { *err = cmp.Or(*err, o.Close()) }
+
+func openOffline(ctx context.Context, dataDir string) (offlineStore, error) {
+	o, err := Open(ctx, dataDir)
+	if err != nil {
+		return offlineStore{}, err
+	}
+	return offlineStore{o, o.Rows}, nil
 }

@@ -1,9 +1,144 @@
 package appliance
 
 import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"maps"
+	"math"
+	"net"
+	"net/http"
+	"path/filepath"
+	"reflect"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"posthouse/appliance/admin/audit"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/failover"
+	"posthouse/appliance/data/filetransfer"
+	"posthouse/appliance/data/imapimport"
+	"posthouse/appliance/data/mailboxmove"
+	"posthouse/appliance/data/replicator"
+	"posthouse/appliance/data/retention"
+	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/monitor/metrics"
+	"posthouse/appliance/webapp/portal"
+	"posthouse/mailstore"
+	"posthouse/mailstore/access"
 	"posthouse/mailstore/journal"
+	"posthouse/mailstore/log"
+	"posthouse/mailstore/rows"
+	"posthouse/mailstore/words"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+	"posthouse/mesh/publish"
+	"posthouse/transport"
+	"posthouse/transport/link"
+	"posthouse/transport/queue"
+	"posthouse/transport/relay"
 )
+
+// storage holds the engines that keep data in the store. They exist once openStore has returned, except relay and
+// publisher, which also need the link.
+type storage struct {
+	local     *localStore
+	journal   *journal.Journal
+	store     *mailstore.Store
+	mail      *access.Store
+	words     *words.Index
+	rows      *rows.Store
+	audit     *audit.Log
+	queue     *queue.Queue
+	relay     *relay.Relay
+	publisher *publish.Publisher
+	n         *Node // Transitional.
+}
+
+func newStorage(n *Node) storage { return storage{local: newLocalStore(n.host("store")), n: n} }
+
+func openStore(ctx context.Context, n *Node) error {
+	err := n.local.Open(ctx, Hooks{
+		Quota: n.mailboxes.Quota, FullChanged: n.space.Notify, Space: n.space.DiskSpace, Load: n.mailboxes.Moves.Open,
+		WordsLog: n.logger("words"),
+		Home: func(m mesh.MailboxID) (mesh.NodeID, uint64) {
+			home, version, _ := n.deliveryHome(m)
+			return home, version
+		},
+		Renamed: func(ctx context.Context, m mesh.MailboxID, from, to string) {
+			n.userData.OnFolderRenamed(ctx, m, from, to)
+			n.retention.OnFolderRenamed(m)
+		},
+		Register: func() {
+			n.journal, n.store, n.rows, n.words = n.local.Journal, n.local.Mail, n.local.Rows, n.local.Words
+			n.parts.register()
+			n.queue = newQueue(n)
+		},
+	})
+	if err == nil {
+		n.history.Open(n.rows)
+	}
+	return err
+}
+
+func newQueue(n *Node) *queue.Queue {
+	return n.local.NewQueue(queue.Deps{
+		Carrier: n.carriers.QueueCarrier, Route: n.lookup.Next, Resolve: n.lookup.ResolveReport, Full: n.space.DestinationFull,
+		Seen: n.peers.IsDestinationOnline, Lost: n.peers.GatewayLost, Postmaster: n.postmaster, Pin: n.resend.Pin, Logger: n.logger("queue"),
+		GiveBack: func() bool { return (n.sending.Line.IsDown() || n.peers.IsRelieved()) && n.peers.Sender() != "" },
+		Event: MailLog{State: n.state, History: n.history, RecordInvitation: n.userData.RecordDelivery,
+			Log: n.logger("mail")}.Record,
+	})
+}
+
+// mailboxes pairs the hosted mailboxes with the service that moves them, because each needs the other.
+type mailboxes struct {
+	*Mailboxes
+	Moves *mailboxmove.Mover
+}
+
+func newMailboxes(n *Node) *mailboxes {
+	ms := new(mailboxes)
+	ms.Moves = mailboxmove.New(mailboxmove.Deps{
+		Company: n.company(), Offices: offices{n}, Store: store{n}, Machine: machine{n},
+		EnsureMailbox: func(ctx context.Context, m mesh.MailboxID) (bool, error) { return ms.Prepare(ctx, m) },
+		TakeOver: func(ctx context.Context, m mesh.MailboxID, a mailboxmove.Arrival, version uint64, release func()) error {
+			return n.replicas.TakeOver(ctx, m, a, version, release)
+		},
+		NotifyPostmaster: func(ctx context.Context, subject, text string) error { return tell(ctx, n, "", subject, text) },
+		Outbox:           movingOutbox{n},
+		OpenBackup: func(ctx context.Context, disk log.FS, dir string) (*mailboxmove.OpenedBackup, error) {
+			return OpenBackup(ctx, disk, dir, n.env.ViewOptions)
+		},
+		ZoneOf:        func(s *domain.Machine) *time.Location { return part.CompanyReader{Machine: s}.TimeZone() },
+		BulkTransport: func(to mesh.NodeID, person string) http.RoundTripper { return n.userData.BulkTransport(to, person) },
+		BackUpSoon:    n.backups.BackUpSoon, References: n.references.List, ReadFile: n.env.Files.Read,
+		WriteFile:    func(name string, b []byte) error { return n.env.Files.Write(name, b, 0o600) },
+		BackupDialer: n.backups.Dialer,
+		NotifyUser: func(ctx context.Context, id transport.MessageID, u *domain.User, subject, text string) error {
+			l := n.userData.Language(u.Mailbox)
+			return writeOnce(ctx, n, id, l.T("Posthouse at %s", n.cfg.Name), "", u.Address, l.Translate(subject), l.TranslateLines(text))
+		},
+		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {
+			return n.userData.ReattachFolderShares(ctx, user, names)
+		},
+		Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.alerts, Now: n.company().Now, Log: n.logger("move"),
+	})
+	ms.Mailboxes = newHosted(n.host("mailboxes"), Deps{
+		Moves: ms.Moves, HandoverRows: mailboxmove.HandoverRows, StateAge: n.elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
+		Nights: func() map[mesh.MailboxID]int { return n.record.Get().OwnerlessNights },
+		SaveNights: func(nights map[mesh.MailboxID]int) error {
+			return n.record.Update(func(r *record) { r.OwnerlessNights = nights })
+		},
+		RemoveRows: func(ctx context.Context, m mesh.MailboxID) error { return n.parts.removeRows(ctx, n.rows, m) },
+	})
+	return ms
+}
 
 func newBackups(n *Node) *backup.Backups {
 	return backup.New(backup.Deps{
@@ -13,4 +148,147 @@ func newBackups(n *Node) *backup.Backups {
 		Log: n.logger("backup")})
 }
 
-func newStorage(n *Node) storage { return storage{n: n} }
+func newReplicas(n *Node) *replicator.Replicator {
+	return replicator.New(replicator.Deps{State: n.state, Offices: offices{n}, Store: store{n}, Moves: n.mailboxes.Moves,
+		IsRolledBack: func(id mesh.NodeID) bool { return n.rollback.IsRolledBack(id) },
+		OnTakeover: func(ctx context.Context, m mesh.MailboxID, r *takeover.Record) error {
+			return n.parts.tookOver(ctx, m, r)
+		},
+		Now: n.now, Log: n.logger("replicas")})
+}
+
+// newFailover creates the administrator's side of replicas; see package failover.
+func newFailover(n *Node) *failover.Service {
+	return failover.New(failover.Deps{
+		Company: n.company(), Offices: offices{n}, Replicator: n.replicas, CheckStarted: n.life.CheckStarted,
+		Publisher: func() failover.Publisher { return n.publisher },
+		DiskUsage: n.mailboxes.DiskUsage,
+		CanElect: func() bool {
+			e := n.elections.Election()
+			if e == nil {
+				return false
+			}
+			s := e.State()
+			return s.Master != 0 && s.Master != n.id && n.peers.IsReachable(s.Master) || s.Reached >= s.Needs
+		},
+		ConfirmPromotion: n.confirmations.Promote, Promote: n.elections.Promote,
+		HasBackups:       func() bool { return n.backups.PublicKey() != "" },
+		VerifyBackups:    n.backups.Verify,
+		NotifyPostmaster: func(ctx context.Context, subject, text string) error { return tell(ctx, n, "", subject, text) },
+		Log:              n.logger("failover"),
+	})
+}
+
+// replicaChecks gives access to n.failover to the components that are created before it.
+type replicaChecks struct{ n *Node }
+
+// DescribeRevocation implements confirm.Replicas: it returns sentences that explain how revoking
+// office x affects mailbox replicas.
+func (r replicaChecks) DescribeRevocation(ctx context.Context, x *domain.Node) ([]string, error) {
+	return r.n.failover.DescribeRevocation(ctx, x)
+}
+
+// DescribeReplicaLoss implements confirm.Replicas: it returns warnings about losing office x as a place
+// to store mailbox replicas. Each explains what happens to one office's replicas.
+func (r replicaChecks) DescribeReplicaLoss(x *domain.Node) []string {
+	return r.n.failover.DescribeReplicaLoss(x)
+}
+
+// CheckRehome implements confirm.Replicas: it checks a plan to give the users of a revoked office
+// (old) a new home office (to). It fails if a mailbox would start empty although it has a replica
+// elsewhere. Otherwise it returns the number of users who have a replica at the new office.
+func (r replicaChecks) CheckRehome(ctx context.Context, users []*domain.User, old *domain.Node, to mesh.NodeID) (int, error) {
+	return r.n.failover.CheckRehome(ctx, users, old, to)
+}
+
+func newRetention(n *Node) *retention.Service {
+	return retention.New(retention.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
+		WaitUntilReady:   n.company().WaitUntilReady,
+		Open:             n.mailAccess.OpenLocal,
+		IsDiskFull:       func() bool { return n.journal.Full() },
+		HasNightlyImport: func(u *domain.User) bool { return imapimport.HasNightlyImport(n.state, u) },
+		Log:              n.logger("retention")})
+}
+
+// oldServerPart migrates users' mail, calendars and contacts from the company's previous server.
+func oldServerPart(n *Node) (Part, error) {
+	importer, err := imapimport.New(imapimport.Deps{
+		Company: n.company(), Offices: offices{n}, Store: store{n},
+		Checks: imapimport.Checks{Users: n.accounts.Users, Domains: n.domains.List, HasTrustedCertificate: settings{n}.trusted,
+			DNS: func(ctx context.Context) ([]apitypes.DNSRecord, error) {
+				return n.sending.DNS(ctx, apitypes.DNSRequest{Check: true})
+			}},
+		Dial: n.env.DialSearch, LookupSRV: n.env.Resolver.LookupSRV, Roots: n.env.OldServerRoots, ConserveMemory: n.env.ConserveMemory,
+		DialOffice: func(ctx context.Context, office mesh.NodeID, service string) (net.Conn, error) {
+			// An import may stop reading for a long time, like a mail client, and must not hold up deliveries then.
+			return n.link.Dial(ctx, office, service, link.Client)
+		},
+		FreeBytes: func() (int64, error) { return n.journal.View().Free() },
+		Now:       n.now, Log: n.logger("oldserver"),
+	})
+	if err != nil {
+		return Part{}, err
+	}
+	return importer.Part(func(pages map[string]portal.Page) map[string]http.Handler { return behind(n.userData.Portal(), pages) }), nil
+}
+
+// filesPart imports users' data from files and exports it.
+func filesPart(n *Node) (Part, error) {
+	s, err := filetransfer.New(filetransfer.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
+		Disk: n.env.Disk, Directory: filepath.Join(n.cfg.DataDir, "uploads"), Now: n.now, Log: n.logger("files"),
+		ConserveMemory: n.env.ConserveMemory,
+		Settings:       func(u *domain.User) (map[string]any, error) { return exportedSettings(n, u) },
+		FreeBytes: func() int64 {
+			var fs unix.Statfs_t
+			if _, isReal := n.env.Disk.(log.Disk); !isReal || unix.Statfs(n.cfg.DataDir, &fs) != nil {
+				return math.MaxInt64
+			}
+			return int64(fs.Bavail) * int64(fs.Bsize)
+		}})
+	if err != nil {
+		return Part{}, err
+	}
+	return s.Part(func(pages map[string]portal.Page) map[string]http.Handler { return behind(n.userData.Portal(), pages) }), nil
+}
+
+// exportedSettings returns the mail settings that a user has made.
+func exportedSettings(n *Node, u *domain.User) (map[string]any, error) {
+	store := n.userData.Rules()
+	general, generalErr := store.Get(u.Mailbox)
+	rules, rulesErr := store.List(u.Mailbox)
+	senders, sendersErr := store.Senders(u.Mailbox)
+	signature, signatureErr := store.Signature(u.Mailbox)
+	own, ownErr := n.userData.Signatures().Own(portal.User{ID: u.ID, Mailbox: u.Mailbox, Address: u.Address})
+	signatures := map[string]map[string]string{}
+	for address, s := range own {
+		signatures[address] = map[string]string{"text": s.Text, "html": s.HTML}
+	}
+	settings := map[string]any{"rules": rules, "senders": senders, "signature": signature, "signatures": signatures,
+		"forward_to": general.ForwardTo, "automatic_reply": general.Vacation}
+	maps.DeleteFunc(settings, func(_ string, value any) bool { return reflect.ValueOf(value).Len() == 0 })
+	return settings, errors.Join(generalErr, rulesErr, sendersErr, signatureErr, ownErr)
+}
+
+// AwaitTakeover is Mailboxes.AwaitTakeover for the features that are created before it.
+func (s store) AwaitTakeover(ctx context.Context, m mesh.MailboxID) error {
+	return s.n.mailboxes.AwaitTakeover(ctx, m)
+}
+
+// Transitional.
+
+func (sg *storage) openStore(ctx context.Context) error { return openStore(ctx, sg.n) }
+func (sg *storage) housekeep(ctx context.Context) error {
+	return sg.local.Housekeep(ctx, sg.n.mailboxes.CleanUp)
+}
+func (sg *storage) closeStore()               { sg.local.Close() }
+func (sg *storage) showStore()                { sg.local.UpdateAlerts() }
+func (sg *storage) figures() []metrics.Metric { return sg.local.Metrics() }
+func (sg *storage) postmaster() string {
+	return "postmaster@" + cmp.Or(sg.n.company().Name(), sg.n.cfg.Host)
+}
+
+var RebuildStore, CompactStore = Rebuild, Compact
+
+func VerifyStore(ctx context.Context, dataDir string) (VerifyResult, error) {
+	return Verify(ctx, dataDir, func() error { return newKeeper(environment.DiskFiles(), dataDir).Open(rand.Reader) })
+}

@@ -80,14 +80,14 @@ func TestOfflineCommandsKeepRecoverableMail(t *testing.T) {
 	appendAndDelete(t, data, time.Now().AddDate(0, 0, -20), "Subject: expired\r\n\r\n"+strings.Repeat("expire\r\n", expiredBytes/8))
 	appendAndDelete(t, data, time.Now().AddDate(0, 0, -10), recent)
 
-	tidied, err := CompactStore(t.Context(), data)
+	tidied, err := Compact(t.Context(), data)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if tidied.After >= expiredBytes {
 		t.Errorf("mail deleted 20 days ago was not reclaimed: %+v", tidied)
 	}
-	if _, _, err := RebuildStore(t.Context(), data, func(uint64, uint64) {}); err != nil {
+	if _, _, err := Rebuild(t.Context(), data, func(uint64, uint64) {}); err != nil {
 		t.Fatal(err)
 	}
 	withMailbox(t, data, time.Now(), func(_ *journal.Journal, box *mailstore.Mailbox) {
@@ -130,7 +130,7 @@ func TestOfflineCommandsDoNotReuseLogFileNames(t *testing.T) {
 	}
 	inImage := list(image)
 	appendAndDelete(t, data, time.Now(), "Subject: after the image\r\n\r\n")
-	if _, err := CompactStore(t.Context(), image); err != nil {
+	if _, err := Compact(t.Context(), image); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range list(image) {

@@ -1,0 +1,142 @@
+package appliance
+
+import (
+	"context"
+	"time"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
+	"posthouse/appliance/data/arrival"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+// Moves manages the local copies of mailboxes that are moved or replicated. mailboxmove.Mover documents the methods.
+type Moves interface {
+	CompleteArrival(ctx context.Context, m mesh.MailboxID, version uint64) error
+	Release(mesh.MailboxID)
+	IsIncomingCopy(mesh.MailboxID) bool
+	Replicas() map[mesh.MailboxID]arrival.Record
+	DropReplica(ctx context.Context, m mesh.MailboxID, seen arrival.Record) error
+	RemoveStaleCopies(context.Context) error
+}
+
+// Deps holds the dependencies of Mailboxes.
+type Deps struct {
+	Moves Moves
+	// HandoverRows returns the key prefix of a mailbox's handover record, which is deleted with the mailbox.
+	HandoverRows func(mesh.MailboxID) string
+	// StateAge returns the time since this office last knew that its company configuration was current.
+	StateAge func() time.Duration
+	// IsPending reports whether a mailbox awaits an administrator's decision after a conflict, and must be kept.
+	IsPending func(mesh.MailboxID) bool
+	// Nights and SaveNights read and store the number of nights since the deletion of each mailbox's user.
+	Nights     func() map[mesh.MailboxID]int
+	SaveNights func(map[mesh.MailboxID]int) error
+	// RemoveRows deletes the rows that all features store for a mailbox.
+	RemoveRows func(context.Context, mesh.MailboxID) error
+}
+
+// Mailboxes manages this office's mailboxes. It is safe for concurrent use.
+type Mailboxes struct {
+	h       part.Host
+	d       Deps
+	state   *domain.Machine
+	changed task.Signal
+}
+
+// newHosted returns a Mailboxes. It does not use the store yet.
+func newHosted(h part.Host, d Deps) *Mailboxes {
+	return &Mailboxes{h: h, d: d, state: h.Company.State()}
+}
+
+// Part returns the size operations, the quota warning and the loop that creates mailboxes.
+func (ms *Mailboxes) Part() part.Part {
+	return part.Part{
+		Name:        "mailboxes",
+		Ops:         []api.Route{api.MailboxSizes.Handle(ms.localSizes), api.MailboxUsage.Handle(ms.localUsage)},
+		OnArrival:   ms.warn,
+		MailboxRows: func(m mesh.MailboxID) []string { return []string{quotaWarningKey(m), ms.d.HandoverRows(m)} },
+		OnChange: func(c domain.Change) {
+			if c.Parts&(domain.Users|domain.Homes) != 0 {
+				ms.changed.Notify()
+			}
+		},
+		Run: []func(context.Context) error{ms.run},
+	}
+}
+
+// AwaitTakeover returns once a mailbox that a failover has assigned to this office is live. If the
+// mailbox is still a read-only replica, AwaitTakeover performs the takeover itself. It does nothing for
+// a mailbox that is hosted elsewhere or already live. It must not be called from a Part.OnTakeover
+// hook.
+func (ms *Mailboxes) AwaitTakeover(ctx context.Context, m mesh.MailboxID) error {
+	if home, version, ok := ms.state.Home(m); ok && home == ms.h.Offices.Self() {
+		return ms.d.Moves.CompleteArrival(ctx, m, version)
+	}
+	return nil
+}
+
+// Prepare creates the mailbox of a local user if it does not exist. It returns false for a mailbox that is hosted elsewhere.
+func (ms *Mailboxes) Prepare(ctx context.Context, m mesh.MailboxID) (bool, error) {
+	home, version, known := ms.state.Home(m)
+	if known && home == ms.h.Offices.Self() {
+		if err := ms.d.Moves.CompleteArrival(ctx, m, version); err != nil {
+			return false, err
+		}
+	}
+	if ms.h.Store.Mail().Has(m) {
+		return !known || home == ms.h.Offices.Self(), nil
+	}
+	if !known || home != ms.h.Offices.Self() {
+		return false, nil
+	}
+	ms.d.Moves.Release(m) // a mailbox that once moved away from here is still held
+	return true, ms.h.Store.Mail().Create(ctx, m, ms.epochs(version))
+}
+
+// epochs returns an upper bound on the UIDVALIDITY epochs that a new mailbox may have used at earlier homes, which may have
+// been rolled back. A revocation during a rollback may use an epoch that is not counted, hence the factor 4.
+func (ms *Mailboxes) epochs(version uint64) uint32 {
+	epochs := 4 * (version - 1)
+	for _, x := range ms.state.Nodes() {
+		epochs += x.Incarnation
+	}
+	return uint32(epochs)
+}
+
+// createAll creates the mailboxes of all local users, and reports whether any failed.
+func (ms *Mailboxes) createAll(ctx context.Context) (hasFailed bool) {
+	for _, u := range ms.state.Users() {
+		if u.Home != ms.h.Offices.Self() || ms.h.Store.Mail().Has(u.Mailbox) && !ms.d.Moves.IsIncomingCopy(u.Mailbox) {
+			continue
+		}
+		if _, err := ms.Prepare(ctx, u.Mailbox); err != nil {
+			if ctx.Err() != nil {
+				return true
+			}
+			if !hasFailed {
+				ms.h.Log.Warn("cannot create mailbox", "mailbox", u.Mailbox.String(), "err", err)
+			}
+			hasFailed = true
+		}
+	}
+	return hasFailed
+}
+
+// run creates mailboxes as users are assigned to this office. It is not a task, because it starts before the node is ready.
+func (ms *Mailboxes) run(ctx context.Context) error {
+	for {
+		var retry <-chan time.Time
+		if ms.createAll(ctx) {
+			retry = time.After(time.Minute)
+		}
+		select {
+		case <-retry:
+		case <-ms.changed.C():
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}

@@ -1,0 +1,135 @@
+package appliance
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"posthouse/appliance/core/part"
+	"posthouse/mailstore"
+	"posthouse/mailstore/journal"
+	"posthouse/mailstore/kv"
+	"posthouse/mailstore/log"
+	"posthouse/mailstore/rows"
+	"posthouse/mailstore/words"
+	"posthouse/mesh"
+)
+
+// localStore holds a node's storage engines. Open sets the exported fields.
+type localStore struct {
+	Journal *journal.Journal
+	Mail    *mailstore.Store
+	Rows    *rows.Store
+	// Words is the search index. It is nil if it could not be opened, and searches then read the messages.
+	Words *words.Index
+
+	h part.Host
+}
+
+// newLocalStore returns a localStore that is not open yet.
+func newLocalStore(h part.Host) *localStore { return &localStore{h: h} }
+
+// keepDeletedDays is how long users can recover mail that they have deleted.
+const keepDeletedDays = 14
+
+// JournalOptions returns the journal options for a data directory. The running node and the offline commands both start from them.
+func JournalOptions(data string, now time.Time) journal.Options {
+	// A node on an older copy of its disk must not reuse a file name that its backup already has.
+	above := uint64(max(now.Unix(), 0))
+	return journal.Options{Log: log.Options{Dir: filepath.Join(data, "log"), Above: above}, View: kv.Options{Dir: viewDir(data)}}
+}
+
+func viewDir(data string) string { return filepath.Join(data, "view") }
+
+// MailOptions returns the mail store options that the running node and the offline commands share. Every option that
+// affects what is stored or retained belongs here: otherwise an offline compaction discards what the node keeps.
+func MailOptions(now func() time.Time) mailstore.Options {
+	return mailstore.Options{Now: now, KeepDeleted: keepDeletedDays}
+}
+
+// Hooks connect the store to the rest of the node.
+type Hooks struct {
+	// Quota, Home, FullChanged and Renamed are documented in mailstore.Options.
+	Quota       func(mesh.MailboxID) int64
+	Home        func(mesh.MailboxID) (mesh.NodeID, uint64)
+	FullChanged func()
+	Renamed     func(ctx context.Context, m mesh.MailboxID, from, to string)
+	// Space is called when the disk becomes full, and when it has room again.
+	Space func(isFull bool)
+	// Register registers the other users of the log. It is called when the localStore's fields are set, before the log is replayed.
+	Register func()
+	// Load reads the pending mailbox moves once the log has been replayed.
+	Load func(context.Context) error
+	// WordsLog is the logger of the search index.
+	WordsLog *slog.Logger
+}
+
+// Open opens the log and the index, and brings the index up to date. After an error, it may be called again.
+func (s *localStore) Open(ctx context.Context, hooks Hooks) (err error) {
+	h := s.h
+	journalOpts := JournalOptions(h.Config.DataDir, h.Now())
+	journalOpts.View = h.Env.ViewOptions
+	journalOpts.View.Dir = viewDir(h.Config.DataDir)
+	journalOpts.Log.FS, journalOpts.Logger, journalOpts.Space = h.Env.Disk, h.Log, hooks.Space
+	if s.Journal, err = journal.Open(ctx, journalOpts); err != nil {
+		return fmt.Errorf("open the store: %w", err)
+	}
+	mailOpts := MailOptions(h.Now)
+	mailOpts.Self, mailOpts.Quota, mailOpts.Home = h.Offices.Self(), hooks.Quota, hooks.Home
+	mailOpts.FullChanged, mailOpts.Renamed = hooks.FullChanged, hooks.Renamed
+	s.Mail = mailstore.New(s.Journal, mailOpts)
+	defer func() {
+		if err != nil {
+			s.Journal.Close()
+			s.closeWords()
+		}
+	}()
+	s.openWords(ctx, hooks.WordsLog)
+	s.Rows = rows.New(s.Journal, h.Now)
+	hooks.Register()
+	if err := s.Journal.Start(ctx); err != nil {
+		return fmt.Errorf("open the store: %w", err)
+	}
+	s.UpdateAlerts()
+	if err := hooks.Load(ctx); err != nil {
+		return fmt.Errorf("load pending mailbox moves: %w", err)
+	}
+	return nil
+}
+
+// openWords opens the search index. It is in the view's directory because, like the view, it is rebuilt if it is
+// missing and is not backed up.
+func (s *localStore) openWords(ctx context.Context, logger *slog.Logger) {
+	view := s.h.Env.ViewOptions
+	var err error
+	s.Words, err = words.Open(ctx, kv.Options{
+		Dir: filepath.Join(viewDir(s.h.Config.DataDir), "words"), Memory: view.Memory, Statfs: view.Statfs, Logger: logger,
+		Delay: time.Second, OverlayBytes: 8 << 20, MemTable: 8 << 20, // it is smaller than the view, and no request waits for its writes
+		Ballast: -1, // on a full disk, compacting the log needs all of the space
+	})
+	if err != nil {
+		s.Words = nil
+		s.h.Log.Warn("could not open the search index; searches are slow until the next restart", "err", err)
+	}
+}
+
+func (s *localStore) closeWords() {
+	if s.Words == nil {
+		return
+	}
+	if err := s.Words.Close(); err != nil {
+		s.h.Log.Warn("close the search index", "err", err)
+	}
+	s.Words = nil
+}
+
+// Close closes an open localStore, and logs any errors.
+func (s *localStore) Close() {
+	if err := s.Journal.Close(); err != nil {
+		s.h.Log.Error("close the store", "err", err)
+	}
+	s.Mail.Close()
+	s.closeWords()
+}
