@@ -22,6 +22,7 @@ import (
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/mailboxmove"
+	"posthouse/appliance/data/offline"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/webapp/userdata"
 	"posthouse/mailstore/calendars"
@@ -44,7 +45,7 @@ import (
 //
 //	go test ./simtest/processes -run 'TestUpgrade$/COMMIT/.*updated' -write-release ../../appliance/testdata/released
 type released struct {
-	*stoppedStore
+	*offline.Store
 	dir     string
 	files   []string // the files in dir
 	node    *keeper
@@ -90,7 +91,7 @@ func openReleased(t *testing.T, fixture string) *released {
 	for _, x := range (&backup.Store{FS: log.Disk{}, Dir: filepath.Join(r.dir, "backups")}).All() {
 		r.now = x.At.Add(time.Minute)
 	}
-	if r.stoppedStore, err = Open(t.Context(), r.dir); err != nil {
+	if r.Store, err = offline.Open(t.Context(), r.dir); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -483,14 +484,14 @@ func (r *released) listed(t *testing.T) {
 
 // Transitional.
 type offlineStore struct {
-	*stoppedStore
+	*offline.Store
 	rows *rows.Store
 }
 
 func (o offlineStore) close(err *error) { *err = cmp.Or(*err, o.Close()) }
 
 func openOffline(ctx context.Context, dataDir string) (offlineStore, error) {
-	o, err := Open(ctx, dataDir)
+	o, err := offline.Open(ctx, dataDir)
 	if err != nil {
 		return offlineStore{}, err
 	}

@@ -22,8 +22,11 @@ import (
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/failover"
 	"posthouse/appliance/data/filetransfer"
+	"posthouse/appliance/data/hosted"
 	"posthouse/appliance/data/imapimport"
+	"posthouse/appliance/data/localstore"
 	"posthouse/appliance/data/mailboxmove"
+	"posthouse/appliance/data/offline"
 	"posthouse/appliance/data/replicator"
 	"posthouse/appliance/data/retention"
 	"posthouse/appliance/data/takeover"
@@ -47,7 +50,7 @@ import (
 // storage holds the engines that keep data in the store. They exist once openStore has returned, except relay and
 // publisher, which also need the link.
 type storage struct {
-	local     *localStore
+	local     *localstore.Store
 	journal   *journal.Journal
 	store     *mailstore.Store
 	mail      *access.Store
@@ -60,10 +63,10 @@ type storage struct {
 	n         *Node // Transitional.
 }
 
-func newStorage(n *Node) storage { return storage{local: newLocalStore(n.host("store")), n: n} }
+func newStorage(n *Node) storage { return storage{local: localstore.New(n.host("store")), n: n} }
 
 func openStore(ctx context.Context, n *Node) error {
-	err := n.local.Open(ctx, Hooks{
+	err := n.local.Open(ctx, localstore.Hooks{
 		Quota: n.mailboxes.Quota, FullChanged: n.space.Notify, Space: n.space.DiskSpace, Load: n.mailboxes.Moves.Open,
 		WordsLog: n.logger("words"),
 		Home: func(m mesh.MailboxID) (mesh.NodeID, uint64) {
@@ -91,14 +94,14 @@ func newQueue(n *Node) *queue.Queue {
 		Carrier: n.carriers.QueueCarrier, Route: n.lookup.Next, Resolve: n.lookup.ResolveReport, Full: n.space.DestinationFull,
 		Seen: n.peers.IsDestinationOnline, Lost: n.peers.GatewayLost, Postmaster: n.postmaster, Pin: n.resend.Pin, Logger: n.logger("queue"),
 		GiveBack: func() bool { return (n.sending.Line.IsDown() || n.peers.IsRelieved()) && n.peers.Sender() != "" },
-		Event: MailLog{State: n.state, History: n.history, RecordInvitation: n.userData.RecordDelivery,
+		Event: localstore.MailLog{State: n.state, History: n.history, RecordInvitation: n.userData.RecordDelivery,
 			Log: n.logger("mail")}.Record,
 	})
 }
 
 // mailboxes pairs the hosted mailboxes with the service that moves them, because each needs the other.
 type mailboxes struct {
-	*Mailboxes
+	*hosted.Mailboxes
 	Moves *mailboxmove.Mover
 }
 
@@ -113,7 +116,7 @@ func newMailboxes(n *Node) *mailboxes {
 		NotifyPostmaster: func(ctx context.Context, subject, text string) error { return tell(ctx, n, "", subject, text) },
 		Outbox:           movingOutbox{n},
 		OpenBackup: func(ctx context.Context, disk log.FS, dir string) (*mailboxmove.OpenedBackup, error) {
-			return OpenBackup(ctx, disk, dir, n.env.ViewOptions)
+			return offline.OpenBackup(ctx, disk, dir, n.env.ViewOptions)
 		},
 		ZoneOf:        func(s *domain.Machine) *time.Location { return part.CompanyReader{Machine: s}.TimeZone() },
 		BulkTransport: func(to mesh.NodeID, person string) http.RoundTripper { return n.userData.BulkTransport(to, person) },
@@ -129,7 +132,7 @@ func newMailboxes(n *Node) *mailboxes {
 		},
 		Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.alerts, Now: n.company().Now, Log: n.logger("move"),
 	})
-	ms.Mailboxes = newHosted(n.host("mailboxes"), Deps{
+	ms.Mailboxes = hosted.New(n.host("mailboxes"), hosted.Deps{
 		Moves: ms.Moves, HandoverRows: mailboxmove.HandoverRows, StateAge: n.elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
 		Nights: func() map[mesh.MailboxID]int { return n.record.Get().OwnerlessNights },
 		SaveNights: func(nights map[mesh.MailboxID]int) error {
@@ -269,7 +272,7 @@ func exportedSettings(n *Node, u *domain.User) (map[string]any, error) {
 	return settings, errors.Join(generalErr, rulesErr, sendersErr, signatureErr, ownErr)
 }
 
-// AwaitTakeover is Mailboxes.AwaitTakeover for the features that are created before it.
+// AwaitTakeover is hosted.Mailboxes.AwaitTakeover for the features that are created before it.
 func (s store) AwaitTakeover(ctx context.Context, m mesh.MailboxID) error {
 	return s.n.mailboxes.AwaitTakeover(ctx, m)
 }
@@ -287,8 +290,13 @@ func (sg *storage) postmaster() string {
 	return "postmaster@" + cmp.Or(sg.n.company().Name(), sg.n.cfg.Host)
 }
 
-var RebuildStore, CompactStore = Rebuild, Compact
+type (
+	VerifyResult = offline.VerifyResult
+	FileDamage   = offline.FileDamage
+)
+
+var RebuildStore, CompactStore = offline.Rebuild, offline.Compact
 
 func VerifyStore(ctx context.Context, dataDir string) (VerifyResult, error) {
-	return Verify(ctx, dataDir, func() error { return newKeeper(environment.DiskFiles(), dataDir).Open(rand.Reader) })
+	return offline.Verify(ctx, dataDir, func() error { return newKeeper(environment.DiskFiles(), dataDir).Open(rand.Reader) })
 }

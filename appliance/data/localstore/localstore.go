@@ -1,4 +1,7 @@
-package appliance
+// Package localstore opens and closes a node's message log, its index and the stores that are built on them. It also
+// compacts the log and reports the store's health. Features reach the stores through part.Host, and package offline
+// opens them while the node is stopped.
+package localstore
 
 import (
 	"context"
@@ -17,8 +20,8 @@ import (
 	"posthouse/mesh"
 )
 
-// localStore holds a node's storage engines. Open sets the exported fields.
-type localStore struct {
+// Store holds a node's storage engines. Open sets the exported fields.
+type Store struct {
 	Journal *journal.Journal
 	Mail    *mailstore.Store
 	Rows    *rows.Store
@@ -28,8 +31,8 @@ type localStore struct {
 	h part.Host
 }
 
-// newLocalStore returns a localStore that is not open yet.
-func newLocalStore(h part.Host) *localStore { return &localStore{h: h} }
+// New returns a Store that is not open yet.
+func New(h part.Host) *Store { return &Store{h: h} }
 
 // keepDeletedDays is how long users can recover mail that they have deleted.
 const keepDeletedDays = 14
@@ -58,7 +61,7 @@ type Hooks struct {
 	Renamed     func(ctx context.Context, m mesh.MailboxID, from, to string)
 	// Space is called when the disk becomes full, and when it has room again.
 	Space func(isFull bool)
-	// Register registers the other users of the log. It is called when the localStore's fields are set, before the log is replayed.
+	// Register registers the other users of the log. It is called when the Store's fields are set, before the log is replayed.
 	Register func()
 	// Load reads the pending mailbox moves once the log has been replayed.
 	Load func(context.Context) error
@@ -67,7 +70,7 @@ type Hooks struct {
 }
 
 // Open opens the log and the index, and brings the index up to date. After an error, it may be called again.
-func (s *localStore) Open(ctx context.Context, hooks Hooks) (err error) {
+func (s *Store) Open(ctx context.Context, hooks Hooks) (err error) {
 	h := s.h
 	journalOpts := JournalOptions(h.Config.DataDir, h.Now())
 	journalOpts.View = h.Env.ViewOptions
@@ -101,7 +104,7 @@ func (s *localStore) Open(ctx context.Context, hooks Hooks) (err error) {
 
 // openWords opens the search index. It is in the view's directory because, like the view, it is rebuilt if it is
 // missing and is not backed up.
-func (s *localStore) openWords(ctx context.Context, logger *slog.Logger) {
+func (s *Store) openWords(ctx context.Context, logger *slog.Logger) {
 	view := s.h.Env.ViewOptions
 	var err error
 	s.Words, err = words.Open(ctx, kv.Options{
@@ -115,7 +118,7 @@ func (s *localStore) openWords(ctx context.Context, logger *slog.Logger) {
 	}
 }
 
-func (s *localStore) closeWords() {
+func (s *Store) closeWords() {
 	if s.Words == nil {
 		return
 	}
@@ -125,8 +128,8 @@ func (s *localStore) closeWords() {
 	s.Words = nil
 }
 
-// Close closes an open localStore, and logs any errors.
-func (s *localStore) Close() {
+// Close closes an open Store, and logs any errors.
+func (s *Store) Close() {
 	if err := s.Journal.Close(); err != nil {
 		s.h.Log.Error("close the store", "err", err)
 	}

@@ -1,4 +1,4 @@
-package appliance
+package localstore
 
 import (
 	"context"
@@ -27,7 +27,7 @@ const (
 
 // Housekeep writes checkpoints and compacts the log until ctx is done. Once a night, it first verifies the index and
 // calls cleanUp.
-func (s *localStore) Housekeep(ctx context.Context, cleanUp func(context.Context)) error {
+func (s *Store) Housekeep(ctx context.Context, cleanUp func(context.Context)) error {
 	t := time.NewTimer(tidyFirst)
 	defer t.Stop()
 	night := task.NextAt(s.h.Env.Now(), nightHour)

@@ -1,4 +1,4 @@
-package appliance
+package localstore
 
 import (
 	"context"
@@ -13,11 +13,11 @@ import (
 	"posthouse/transport"
 )
 
-// Retry waits retrySpacePoll on a full disk. On a failing disk, it waits retryPoll and doubles that up to retryPollMax.
+// Retry waits spacePoll on a full disk. On a failing disk, it waits failedPoll and doubles that up to failedPollMax.
 const (
-	retrySpacePoll = time.Second
-	retryPoll      = time.Second
-	retryPollMax   = time.Minute
+	spacePoll     = time.Second
+	failedPoll    = time.Second
+	failedPollMax = time.Minute
 )
 
 func isDiskFull(err error) bool {
@@ -27,8 +27,8 @@ func isDiskFull(err error) bool {
 
 // Retry performs a step of the node's startup, and repeats it while the disk is full or failing. Meanwhile, an alert and
 // the node's stage give the reason. The first step that lacks space releases the ballast, because most steps need only a
-// few blocks. The localStore need not be open.
-func (s *localStore) Retry(ctx context.Context, step func() error) error {
+// few blocks. The Store need not be open.
+func (s *Store) Retry(ctx context.Context, step func() error) error {
 	h := s.h
 	stage := h.Lifecycle.Stage()
 	full := alerts.Condition{Name: journal.CondNoSpace, Subject: "start", Severity: alerts.SeverityCritical,
@@ -36,7 +36,7 @@ func (s *localStore) Retry(ctx context.Context, step func() error) error {
 		NextStep: "Free up disk space. Posthouse will then start automatically."}
 	fails := alerts.Condition{Name: alerts.DiskFailing, Subject: "start", Severity: alerts.SeverityCritical,
 		NextStep: "Repair or replace the disk. Posthouse retries automatically at least once a minute."}
-	pause := retryPoll / 2
+	pause := failedPoll / 2
 	for {
 		err := step()
 		var wait time.Duration
@@ -51,14 +51,14 @@ func (s *localStore) Retry(ctx context.Context, step func() error) error {
 			h.Lifecycle.SetStage("the disk is full: " + err.Error())
 			h.Alerts.Set(full)
 			h.Alerts.Clear(fails.Name, fails.Subject)
-			wait = retrySpacePoll
+			wait = spacePoll
 		case errors.Is(err, syscall.EIO), errors.Is(err, syscall.EROFS): // may pass, or be repaired
 			h.Log.Error("disk error; retrying startup", "err", err)
 			h.Lifecycle.SetStage("the disk is failing: " + err.Error())
 			fails.Text = apitypes.FormatSentence("Posthouse cannot start at this office because of a disk error: " + err.Error())
 			h.Alerts.Set(fails)
 			h.Alerts.Clear(full.Name, full.Subject)
-			pause = min(2*pause, retryPollMax)
+			pause = min(2*pause, failedPollMax)
 			wait = pause
 		default:
 			h.Alerts.Clear(full.Name, full.Subject)

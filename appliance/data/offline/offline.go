@@ -1,4 +1,5 @@
-package appliance
+// Package offline verifies, rebuilds and compacts the store of a stopped node, and opens a store that was fetched from a backup.
+package offline
 
 import (
 	"cmp"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/localstore"
 	"posthouse/appliance/data/mailboxmove"
 	"posthouse/appliance/mailflow/archiving"
 	"posthouse/appliance/mailflow/resend"
@@ -24,19 +26,19 @@ import (
 	"posthouse/transport/queue"
 )
 
-// stoppedStore is the store of a stopped node.
-type stoppedStore struct {
+// Store is the store of a stopped node.
+type Store struct {
 	*journal.Journal
 	Mail *mailstore.Store
 	Rows *rows.Store
 }
 
 // Open opens the store in a data directory. The caller calls Start or Rebuild, and finally Close.
-func Open(ctx context.Context, dataDir string) (*stoppedStore, error) {
-	return open(ctx, JournalOptions(dataDir, time.Now()))
+func Open(ctx context.Context, dataDir string) (*Store, error) {
+	return open(ctx, localstore.JournalOptions(dataDir, time.Now()))
 }
 
-func open(ctx context.Context, opts journal.Options) (*stoppedStore, error) {
+func open(ctx context.Context, opts journal.Options) (*Store, error) {
 	logger := slog.New(slog.DiscardHandler)
 	opts.Logger = logger
 	j, err := journal.Open(ctx, opts)
@@ -46,10 +48,10 @@ func open(ctx context.Context, opts journal.Options) (*stoppedStore, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the store: %w", err)
 	}
-	o := &stoppedStore{j, mailstore.New(j, MailOptions(time.Now)), rows.New(j, time.Now)}
+	o := &Store{j, mailstore.New(j, localstore.MailOptions(time.Now)), rows.New(j, time.Now)}
 	archive.New(archive.Deps{Journal: j, Decode: archiving.Decode}) // it determines which records the log must keep
 	resend.RegisterKeeper(j, o.Rows)
-	RegisterQueue(j, queue.Deps{
+	localstore.RegisterQueue(j, queue.Deps{
 		Carrier: func(transport.Destination) transport.Carrier { return nil },
 		Route:   func(*transport.Recipient) (transport.Destination, bool) { return transport.Destination{}, false },
 		Resolve: func(*transport.Envelope, string) []transport.Bundle { return nil },
@@ -61,14 +63,14 @@ func open(ctx context.Context, opts journal.Options) (*stoppedStore, error) {
 }
 
 // Close closes the journal and the mail store.
-func (o *stoppedStore) Close() error {
+func (o *Store) Close() error {
 	defer o.Mail.Close()
 	return o.Journal.Close()
 }
 
 // OpenBackup opens and indexes the store that was fetched from a backup into dir. The index uses the file system of view.
 func OpenBackup(ctx context.Context, disk log.FS, dir string, view kv.Options) (*mailboxmove.OpenedBackup, error) {
-	opts := JournalOptions(dir, time.Now())
+	opts := localstore.JournalOptions(dir, time.Now())
 	opts.Log.FS, opts.View.Memory, opts.View.Statfs = disk, view.Memory, view.Statfs
 	o, err := open(ctx, opts)
 	if err != nil {

@@ -1,4 +1,6 @@
-package appliance
+// Package hosted manages the mailboxes that this office hosts. It creates them, reports their sizes, warns users who
+// are near their quota, and removes the mailboxes of deleted users. Package mailboxmove moves them between offices.
+package hosted
 
 import (
 	"context"
@@ -46,10 +48,8 @@ type Mailboxes struct {
 	changed task.Signal
 }
 
-// newHosted returns a Mailboxes. It does not use the store yet.
-func newHosted(h part.Host, d Deps) *Mailboxes {
-	return &Mailboxes{h: h, d: d, state: h.Company.State()}
-}
+// New returns a Mailboxes. It does not use the store yet.
+func New(h part.Host, d Deps) *Mailboxes { return &Mailboxes{h: h, d: d, state: h.Company.State()} }
 
 // Part returns the size operations, the quota warning and the loop that creates mailboxes.
 func (ms *Mailboxes) Part() part.Part {

@@ -1,4 +1,4 @@
-package appliance
+package localstore
 
 import (
 	"log/slog"
@@ -27,7 +27,7 @@ func RegisterQueue(j *journal.Journal, d queue.Deps) *queue.Queue {
 }
 
 // NewQueue is RegisterQueue for a running node. It also sets the fields of d that the Host provides.
-func (s *localStore) NewQueue(d queue.Deps) *queue.Queue {
+func (s *Store) NewQueue(d queue.Deps) *queue.Queue {
 	h, state := s.h, s.h.Company.State()
 	d.Self, d.Zone, d.Rand, d.Clock = h.Offices.Self(), h.Company.TimeZone, h.Env.Random, queueClock{h.Env.Now, h.Lifecycle.Began}
 	d.Host = func() string { return h.Config.Host }

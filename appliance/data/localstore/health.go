@@ -1,4 +1,4 @@
-package appliance
+package localstore
 
 import (
 	"posthouse/appliance/core/apitypes"
@@ -8,7 +8,7 @@ import (
 )
 
 // Metrics returns the counters of the message log.
-func (s *localStore) Metrics() []metrics.Metric {
+func (s *Store) Metrics() []metrics.Metric {
 	if s.h.Lifecycle.CheckReady() != nil {
 		return nil // the store may not be open yet
 	}
@@ -54,7 +54,7 @@ var advice = map[string]struct {
 }
 
 // UpdateAlerts sets and clears alerts so that they match the journal's conditions.
-func (s *localStore) UpdateAlerts() {
+func (s *Store) UpdateAlerts() {
 	isActive := map[string]bool{}
 	for _, c := range s.Journal.Conditions() {
 		isActive[c.Name] = true
