@@ -3,48 +3,85 @@ package appliance
 import (
 	"context"
 	"fmt"
-	"slices"
 
-	"posthouse/appliance/mailflow/tracking"
+	"posthouse/appliance/core/part"
 	"posthouse/mailstore"
+	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
-// arrive asks the parts, in their order, what becomes of a message for each recipient who lives
-// here. Every way to a mailbox of this node leads through it. An error defers the message.
-func (n *Node) arrive(ctx context.Context, d *mailstore.Delivery) error {
-	sentOn := !d.Envelope.Original.IsZero()
-	if sentOn { // whoever was a recipient too has it once
+// localdeliveryDeps holds what a Store needs from other features.
+type localdeliveryDeps struct {
+	// Parts returns the node's parts, in the order in which their hooks are called.
+	Parts func() []part.Part
+	// PrepareMailbox creates a mailbox if this office hosts it and it does not exist yet.
+	PrepareMailbox func(context.Context, mesh.MailboxID) (bool, error)
+	// Start calls applyHooks and then starts storing the message; see recall.Service.StartDelivery.
+	Start func(ctx context.Context, d *mailstore.Delivery,
+		applyHooks func(context.Context, *mailstore.Delivery) error) (*mailstore.Pending, error)
+	// WaitForMailbox blocks until hooks may run for a mailbox. It must wait for a takeover: a replica is held, but could be
+	// released before the store takes the message, which would then bypass the hooks.
+	WaitForMailbox func(context.Context, mesh.MailboxID) error
+	// OnJunk is called for each recipient whose copy goes to the junk folder.
+	OnJunk func(*part.Arrival)
+	// AfterHooks is called when the hooks have decided for all recipients. An error defers the message.
+	AfterHooks func(context.Context, *mailstore.Delivery) error
+}
+
+// Store implements delivery.Store. It has no state.
+type Store struct {
+	h part.Host
+	d localdeliveryDeps
+}
+
+// localdeliveryNew returns a Store.
+func localdeliveryNew(h part.Host, d localdeliveryDeps) *Store { return &Store{h, d} }
+
+// StartDelivery creates any missing mailboxes, applies the hooks and starts storing the message. An error or a panic
+// defers only this message.
+func (s *Store) StartDelivery(ctx context.Context, d *mailstore.Delivery) (pending *mailstore.Pending, err error) {
+	for i := range d.Rcpts {
+		if _, err := s.d.PrepareMailbox(ctx, d.Rcpts[i].Mailbox); err != nil {
+			return nil, err
+		}
+	}
+	err = panics.Catch(s.h.Log, "local delivery", func() (err error) {
+		pending, err = s.d.Start(ctx, d, s.applyHooks)
+		return err
+	})
+	return pending, err
+}
+
+// applyHooks sets d.Places for each recipient who is hosted at this office.
+func (s *Store) applyHooks(ctx context.Context, d *mailstore.Delivery) error {
+	mail, isForwarded := s.h.Store.Mail(), !d.Envelope.Original.IsZero()
+	if isForwarded { // a user who also received the original gets only one copy
 		d.Envelope.ID = d.Envelope.Original
 	}
 	for i := range d.Rcpts {
 		if d.Places != nil && d.Places[i].Done { // it was recalled
 			continue
 		}
-		a := Arrival{Envelope: &d.Envelope, Recipient: &d.Rcpts[i], Structure: d.Structure, Body: d.Draft}
-		if d.Draft == nil {
-			a.Body = n.journal.Body(d.Source)
-		}
-		if slices.ContainsFunc(n.userData.Rules().ForwardingAddresses(a.Recipient.Mailbox), n.forwardingPolicy().LeadsOutside) {
-			if err := n.catchUp.WaitBeforeForwarding(ctx); err != nil {
-				return err
-			}
-		}
-		// A replica is held, but may be released before the store takes the message, which would then bypass the hooks.
-		if err := (store{n}).AwaitTakeover(ctx, a.Recipient.Mailbox); err != nil {
+		m := d.Rcpts[i].Mailbox
+		if err := s.d.WaitForMailbox(ctx, m); err != nil {
 			return err
 		}
-		if home, _, ok := n.deliveryHome(a.Recipient.Mailbox); !ok || home != n.id || n.store.Held(a.Recipient.Mailbox) {
+		if home, _, ok := DeliveryHome(s.h.Company.State(), m); !ok || home != s.h.Offices.Self() || mail.Held(m) {
 			continue
 		}
-		if sentOn {
-			if has, err := n.store.Delivered(d.Envelope.ID, a.Recipient.Mailbox); err != nil {
+		if isForwarded {
+			if isDelivered, err := mail.Delivered(d.Envelope.ID, m); err != nil {
 				return err
-			} else if has {
+			} else if isDelivered {
 				continue
 			}
 		}
-		for _, p := range n.parts {
-			if p.OnArrival == nil || a.Done || a.IsFinal || a.Use == mailstore.Sent { // what one has written oneself is no new mail
+		a := part.Arrival{Envelope: &d.Envelope, Recipient: &d.Rcpts[i], Structure: d.Structure, Body: d.Draft}
+		if d.Draft == nil {
+			a.Body = s.h.Store.Journal().Body(d.Source)
+		}
+		for _, p := range s.d.Parts() {
+			if p.OnArrival == nil || a.Done || a.IsFinal || a.Use == mailstore.Sent { // a user's own sent copy is not new mail
 				continue
 			}
 			if err := p.OnArrival(ctx, &a); err != nil {
@@ -52,7 +89,7 @@ func (n *Node) arrive(ctx context.Context, d *mailstore.Delivery) error {
 			}
 		}
 		if a.Use == mailstore.Junk && !a.Done {
-			n.history.Add(tracking.JunkStep(&d.Envelope, a.Structure, a.Recipient.Address))
+			s.d.OnJunk(&a)
 		}
 		if !a.Usual() {
 			if d.Places == nil {
@@ -61,5 +98,5 @@ func (n *Node) arrive(ctx context.Context, d *mailstore.Delivery) error {
 			d.Places[i] = a.Place
 		}
 	}
-	return n.resend.RecordConsumed(ctx, d)
+	return s.d.AfterHooks(ctx, d)
 }

@@ -7,13 +7,14 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
-	"posthouse/appliance/cluster/merge"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/mailflow/dnsrecords"
-	"posthouse/appliance/webapp/push"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -21,16 +22,69 @@ import (
 	"posthouse/transport/smtpout"
 )
 
-// ring returns the public halves of all signing keys, the newest last.
-func (s *sending) ring() (ring []dkim.Public) {
-	for key, text := range s.n.state.Settings().Values {
-		name, ok := strings.CutPrefix(key, dkimKey)
+const (
+	keyPrefix = "dkim."
+	// pollInterval is how often the DNS is checked for the records of new keys.
+	pollInterval = 10 * time.Minute
+	// rotationRetry is short because forwarding and notifications wait for their secrets.
+	rotationRetry = 10 * time.Second
+)
+
+// signingDeps holds what Keys needs from other features. A domain has keys of its own if a joining server brought it into
+// the company.
+type signingDeps struct {
+	// DomainKeys returns a domain's own public keys.
+	DomainKeys func(state *domain.Machine, name string) (public dkim.Public, secret string, ok bool)
+	// PrivateDomainKeys returns a domain's own private keys, or nil.
+	PrivateDomainKeys func(state *domain.Machine, name string) (*dkim.Keys, error)
+	// RemoveDomainKeys adds the deletion of a domain's own keys to change.
+	RemoveDomainKeys func(state *domain.Machine, change *domain.SetSettings, id mesh.ID)
+	// AddSecrets adds the missing secrets of other features to change. It is called at the master.
+	AddSecrets func(state *domain.Machine, change *domain.SetSettings) error
+}
+
+// Keys is the company's DKIM key ring. It is safe for concurrent use.
+type Keys struct {
+	h     part.Host
+	d     signingDeps
+	state *domain.Machine
+	wake  task.Signal
+
+	mu      sync.Mutex
+	cached  *dkim.Keys // the private keys that were decrypted last
+	version uint64     // of their secret
+}
+
+// signingNew returns a Keys.
+func signingNew(h part.Host, d signingDeps) *Keys { return &Keys{h: h, d: d, state: h.Company.State()} }
+
+// Part returns the operations on keys, and the task that rotates them.
+func (k *Keys) Part() part.Part {
+	return part.Part{
+		Name:  "signing",
+		Ops:   []api.Route{api.DKIMKeys.Handle(k.list), api.RotateDKIMKeys.Handle(k.rotate)},
+		Tasks: []task.Task{{Name: "DKIM key rotation", AtMaster: true, Wake: &k.wake, Step: k.advance}},
+		OnChange: func(c domain.Change) {
+			if c.Parts&(domain.Values|domain.Nodes) != 0 {
+				k.wake.Notify()
+			}
+		},
+	}
+}
+
+// Recheck makes the master look for the records of new keys now. It does not block, and does nothing at other offices.
+func (k *Keys) Recheck() { k.wake.Notify() }
+
+// ring returns all of the company's public keys, the newest last.
+func (k *Keys) ring() (ring []dkim.Public) {
+	for key, text := range k.state.Settings().Values {
+		name, ok := strings.CutPrefix(key, keyPrefix)
 		if !ok {
 			continue
 		}
 		p, err := dkim.ParsePublic(name, text)
 		if err != nil {
-			s.n.logger("sending").Error("ignoring invalid DKIM key", "err", err)
+			k.h.Log.Error("ignoring invalid DKIM key", "err", err)
 			continue
 		}
 		ring = append(ring, p)
@@ -39,204 +93,216 @@ func (s *sending) ring() (ring []dkim.Public) {
 	return ring
 }
 
-// signing returns the keys in use, nil where there are none.
-func (s *sending) signing() (*dkim.Keys, error) {
-	p, ok := dkim.Signing(s.ring())
+// privateKeys returns the keys in use, or nil if there are none.
+func (k *Keys) privateKeys() (*dkim.Keys, error) {
+	p, ok := dkim.Signing(k.ring())
 	if !ok {
 		return nil, nil
 	}
-	version := s.n.state.Settings().Secrets[dkimKey+p.Name].Version
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.keys != nil && s.keys.Name == p.Name && s.version == version {
-		return s.keys, nil
+	version := k.state.Settings().Secrets[keyPrefix+p.Name].Version
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.cached != nil && k.cached.Name == p.Name && k.version == version {
+		return k.cached, nil
 	}
-	text, err := s.n.state.Secret(dkimKey + p.Name)
+	text, err := k.state.Secret(keyPrefix + p.Name)
 	if err != nil {
 		return nil, err
 	}
-	k, err := dkim.ParseKeys(p.Name, string(text))
+	keys, err := dkim.ParseKeys(p.Name, string(text))
 	if err != nil {
 		return nil, err
 	}
-	s.keys, s.version = k, version
-	return k, nil
+	k.cached, k.version = keys, version
+	return keys, nil
 }
 
-// signer returns an implementation of smtpout.Deps.Sign.
-func (s *sending) signer() func(context.Context, *transport.Envelope, transport.Body) (smtpout.Signature, error) {
-	n := s.n
-	signer := &dkim.Signer{Ours: n.state.IsLocalDomain, Keys: s.signing, DomainKeys: n.mergedDomainKeys(), Now: n.now, IsOwnHost: n.ourHost,
-		SealDomain: func() string { return n.state.LocalDomains()[0].Name },
+// Sign implements smtpout.Deps.Sign.
+func (k *Keys) Sign(ctx context.Context, env *transport.Envelope, body transport.Body) (smtpout.Signature, error) {
+	signer := &dkim.Signer{Ours: k.state.IsLocalDomain, Keys: k.privateKeys, Now: k.h.Now, SealDomain: k.h.Company.Name,
+		DomainKeys: func(name string) (*dkim.Keys, error) { return k.d.PrivateDomainKeys(k.state, name) },
+		IsOwnHost:  func(name string) bool { return IsCompanyHost(k.state, name) },
 		LookupTXT: func(ctx context.Context, name string) ([]string, error) {
-			records, err := n.env.Resolver.LookupTXT(ctx, name)
+			records, err := k.h.Env.Resolver.LookupTXT(ctx, name)
 			if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound {
 				return nil, nil
 			}
 			return records, err
 		}}
-	return func(ctx context.Context, env *transport.Envelope, body transport.Body) (smtpout.Signature, error) {
-		prepared, err := signer.Prepare(ctx, env, body)
-		return prepared.Sign, err
-	}
+	prepared, err := signer.Prepare(ctx, env, body)
+	return prepared.Sign, err
 }
 
-// rotate does api.RotateDKIMKeys.
-func (s *sending) rotate(ctx context.Context, _ api.None) ([]apitypes.DKIMKey, error) {
-	if err := s.n.mayAdminister(); err != nil {
-		return nil, err
+// Records returns the DKIM records that a domain needs. The domain's own keys take precedence over the company's keys
+// with the same selector.
+func (k *Keys) Records(name string) (keys []dnsrecords.DKIMKey) {
+	for _, p := range k.ring() {
+		for _, r := range p.Records {
+			key := dnsrecords.DKIMKey{Selector: r.Selector, Text: r.Text}
+			if !p.Old.IsZero() {
+				key.RemoveAfter = p.Old.Add(dkim.Overlap).Format(time.DateOnly)
+			}
+			keys = append(keys, key)
+		}
 	}
-	if err := s.makeKeys(ctx); err != nil {
-		return nil, err
+	own, _, _ := k.d.DomainKeys(k.state, name)
+	for _, r := range own.Records {
+		keys = slices.DeleteFunc(keys, func(key dnsrecords.DKIMKey) bool { return key.Selector == r.Selector })
+		keys = append(keys, dnsrecords.DKIMKey{Selector: r.Selector, Text: r.Text})
 	}
-	return s.list(ctx)
+	return keys
 }
 
-func (s *sending) makeKeys(ctx context.Context) error {
-	k, err := dkim.NewKeys(s.n.env.Random, dkim.NextName(append(s.ring(), s.n.mergedPublicKeys()...)))
-	if err != nil {
+// Ensure creates the company's first keys, unless it has some.
+func (k *Keys) Ensure(ctx context.Context) error {
+	if len(k.ring()) > 0 {
+		return nil
+	}
+	return k.create(ctx, true)
+}
+
+func (k *Keys) rotate(ctx context.Context, _ api.None) ([]apitypes.DKIMKey, error) {
+	if err := k.create(ctx, false); err != nil {
+		return nil, err
+	}
+	return k.list(ctx)
+}
+
+// create adds keys with the next free name. It never replaces keys that another office has just created, because an
+// administrator may already be publishing those.
+func (k *Keys) create(ctx context.Context, isFirst bool) error {
+	if err := k.h.Company.CheckCanAdminister(); err != nil {
 		return err
 	}
-	private, err := k.Text()
-	if err != nil {
-		return err
-	}
-	p := dkim.Public{Name: k.Name, Made: s.n.now().Truncate(time.Second)}
-	if p.Records, err = k.Records(); err != nil {
-		return err
-	}
-	public, err := p.Text()
-	if err != nil {
-		return err
-	}
-	box, err := s.n.state.SealSecret(dkimKey+k.Name, []byte(private))
-	if err != nil {
-		return err
-	}
-	_, err = s.n.propose(ctx, &domain.SetSettings{Values: map[string]string{dkimKey + k.Name: public},
-		Secrets: map[string]*domain.Sealed{dkimKey + k.Name: box}})
+	var keys *dkim.Keys
+	_, err := k.h.Company.Update(ctx, func() (_ domain.Body, err error) {
+		taken := k.ring()
+		if isFirst && len(taken) > 0 {
+			return nil, nil
+		}
+		for _, d := range k.state.LocalDomains() {
+			if own, _, ok := k.d.DomainKeys(k.state, d.Name); ok {
+				taken = append(taken, own)
+			}
+		}
+		if name := dkim.NextName(taken); keys == nil || keys.Name != name { // generating an RSA key is slow
+			if keys, err = dkim.NewKeys(k.h.Env.Random, name); err != nil {
+				return nil, err
+			}
+		}
+		return k.storeCommand(keys)
+	})
 	return err
 }
 
-// list does api.DKIMKeys.
-func (s *sending) list(context.Context) ([]apitypes.DKIMKey, error) {
+func (k *Keys) storeCommand(keys *dkim.Keys) (domain.Body, error) {
+	private, err := keys.Text()
+	if err != nil {
+		return nil, err
+	}
+	p := dkim.Public{Name: keys.Name, Made: k.h.Now().Truncate(time.Second)}
+	if p.Records, err = keys.Records(); err != nil {
+		return nil, err
+	}
+	public, err := p.Text()
+	if err != nil {
+		return nil, err
+	}
+	name := keyPrefix + keys.Name
+	box, err := k.state.SealSecret(name, []byte(private))
+	return &domain.SetSettings{Values: map[string]string{name: public}, Secrets: map[string]*domain.Sealed{name: box}}, err
+}
+
+func (k *Keys) list(context.Context) ([]apitypes.DKIMKey, error) {
 	out := []apitypes.DKIMKey{}
-	for _, p := range s.ring() {
-		k := apitypes.DKIMKey{Name: p.Name, Created: p.Made, State: "signing"}
+	for _, p := range k.ring() {
+		key := apitypes.DKIMKey{Name: p.Name, Created: p.Made, State: "signing"}
 		switch {
 		case !p.Old.IsZero():
-			k.State, k.Until = "old", p.Old.Add(dkim.Overlap)
+			key.State, key.Until = "old", p.Old.Add(dkim.Overlap)
 		case p.Signs.IsZero():
-			k.State = "waiting"
+			key.State = "waiting"
 		}
-		out = append(out, k)
+		out = append(out, key)
 	}
 	return out, nil
 }
 
-// publishedEvery is how often the DNS is asked for the records of new keys.
-const publishedEvery = 10 * time.Minute
-
-// run keeps the secrets of sending, at the master: it makes the one for forwarded mail,
-// and has keys follow one another.
-func (s *sending) run(ctx context.Context) error {
-	if !s.n.elections.WaitUntilFounded(ctx) {
-		return nil
+// advance is the master's task. It creates missing secrets, puts published keys into use and deletes expired ones.
+func (k *Keys) advance(ctx context.Context) (next time.Duration, err error) {
+	if !k.state.Founded() {
+		return task.UntilWoken, nil
 	}
-	for {
-		changed := s.n.life.Changes.Wait()
-		var again <-chan time.Time
-		if e := s.n.elections.Election(); e != nil && e.State().Master == s.n.id {
-			changed = nil // who leads is asked about again below
-			next, err := s.tend(ctx)
-			if err != nil && ctx.Err() == nil {
-				s.n.logger("sending").Warn("cannot rotate DKIM keys", "err", err)
-				next = 10 * time.Second
-			}
-			if next > 0 {
-				again = time.After(next)
-			}
-		}
-		select {
-		case <-changed:
-		case <-s.look:
-		case <-again:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// tend does what is due, and returns when to look again; 0: when something changes.
-func (s *sending) tend(ctx context.Context) (next time.Duration, err error) {
-	actor := "posthouse on " + s.n.cfg.Name
 	c := &domain.SetSettings{Values: map[string]string{}, Secrets: map[string]*domain.Sealed{}}
-	if _, ok := s.n.state.Settings().Secrets[srsSecret]; !ok {
-		secret := make([]byte, 32)
-		if _, err := io.ReadFull(s.n.env.Random, secret); err != nil {
-			return 0, err
-		}
-		if c.Secrets[srsSecret], err = s.n.state.SealSecret(srsSecret, secret); err != nil {
-			return 0, err
-		}
+	if err := k.addSecrets(c); err != nil {
+		return rotationRetry, err
 	}
-	if err = push.AddVAPIDKey(s.n.state, c); err != nil {
-		return 0, err
-	}
-	ring := s.ring()
-	waiting, waits := dkim.Waiting(ring)
-	changed, gone := dkim.Advance(ring, s.n.now().Truncate(time.Second), waits && s.published(ctx, ring, waiting))
+	ring := k.ring()
+	waiting, isWaiting := dkim.Waiting(ring)
+	changed, expired := dkim.Advance(ring, k.h.Now().Truncate(time.Second), isWaiting && k.isReady(ctx, ring, waiting))
 	for _, p := range changed {
-		if c.Values[dkimKey+p.Name], err = p.Text(); err != nil {
-			return 0, err
+		if c.Values[keyPrefix+p.Name], err = p.Text(); err != nil {
+			return rotationRetry, err
 		}
-		if _, kept := s.n.state.Settings().Secrets[dkimKey+p.Name]; kept && !p.Old.IsZero() {
-			c.Secrets[dkimKey+p.Name] = nil
+		if _, isStored := k.state.Settings().Secrets[keyPrefix+p.Name]; isStored && !p.Old.IsZero() {
+			c.Secrets[keyPrefix+p.Name] = nil
 		}
-		waits = false
+		isWaiting = false
 	}
-	for _, name := range gone {
-		c.Values[dkimKey+name] = ""
+	for _, name := range expired {
+		c.Values[keyPrefix+name] = ""
 	}
-	s.retireMergedDomainKeys(ctx, ring, c)
+	k.retireDomainKeys(ctx, ring, c)
 	if len(c.Values)+len(c.Secrets) > 0 {
-		if _, err := s.n.proposeAs(ctx, actor, c); err != nil {
-			return 0, err
+		if _, err := k.h.Company.Propose(ctx, c); err != nil {
+			return rotationRetry, err
 		}
 	}
 	switch {
-	case waits:
-		return publishedEvery, nil
+	case isWaiting:
+		return pollInterval, nil
 	case len(ring) > 1:
-		return 24 * time.Hour, nil // an old one is to go
+		return 24 * time.Hour, nil // old keys will expire
 	}
-	return 0, nil
+	return task.UntilWoken, nil
 }
 
-// published reports whether the records of new keys stand in the DNS: at every domain
-// where those of the keys in use do, and at one at least.
-func (s *sending) published(ctx context.Context, ring []dkim.Public, fresh dkim.Public) bool {
-	ctx, cancel := context.WithTimeout(ctx, dnsLimit)
+func (k *Keys) addSecrets(c *domain.SetSettings) error {
+	if _, ok := k.state.Settings().Secrets[SRSSecret]; !ok {
+		secret := make([]byte, 32)
+		_, err := io.ReadFull(k.h.Env.Random, secret)
+		if err == nil {
+			c.Secrets[SRSSecret], err = k.state.SealSecret(SRSSecret, secret)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return k.d.AddSecrets(k.state, c)
+}
+
+// isReady reports whether new keys are published for at least one domain, and for every domain that publishes the keys in use.
+func (k *Keys) isReady(ctx context.Context, ring []dkim.Public, fresh dkim.Public) (isReady bool) {
+	ctx, cancel := context.WithTimeout(ctx, dnsrecords.Timeout)
 	defer cancel()
-	now, signs := dkim.Signing(ring)
-	any := false
-	for _, d := range s.n.state.LocalDomains() {
+	current, isSigning := dkim.Signing(ring)
+	for _, d := range k.state.LocalDomains() {
 		for _, name := range d.Names() {
 			switch {
-			case s.isPublished(ctx, fresh, name):
-				any = true
-			case signs && s.isPublished(ctx, now, name):
+			case k.isPublished(ctx, fresh, name):
+				isReady = true
+			case isSigning && k.isPublished(ctx, current, name):
 				return false
 			}
 		}
 	}
-	return any
+	return isReady
 }
 
-// isPublished reports whether the DNS has all records of p at a domain.
-func (s *sending) isPublished(ctx context.Context, p dkim.Public, domain string) bool {
+// isPublished reports whether the DNS has all records of p for a domain.
+func (k *Keys) isPublished(ctx context.Context, p dkim.Public, domain string) bool {
 	for _, r := range p.Records {
-		found, err := s.n.env.Resolver.LookupTXT(ctx, r.Selector+"._domainkey."+mesh.DomainKey(domain))
+		found, err := k.h.Env.Resolver.LookupTXT(ctx, r.Selector+"._domainkey."+mesh.DomainKey(domain))
 		if err != nil || !slices.ContainsFunc(found, func(t string) bool { return dnsrecords.SameDKIMKey(t, r.Text) }) {
 			return false
 		}
@@ -244,46 +310,18 @@ func (s *sending) isPublished(ctx context.Context, p dkim.Public, domain string)
 	return len(p.Records) > 0
 }
 
-// mergedDomainKeys returns an implementation of dkim.Signer.DomainKeys.
-func (n *Node) mergedDomainKeys() func(string) (*dkim.Keys, error) {
-	signers := new(merge.Signers)
-	return func(name string) (*dkim.Keys, error) { return signers.Keys(n.state, name) }
-}
-
-// mergedPublicKeys returns the DKIM keys that joining servers brought with their domains.
-func (n *Node) mergedPublicKeys() (all []dkim.Public) {
-	for _, d := range n.state.LocalDomains() {
-		if public, _, ok := merge.DomainKeys(n.state, d.Name); ok {
-			all = append(all, public)
-		}
-	}
-	return all
-}
-
-// withMergedDomainKeys returns the DKIM records that a domain needs. Keys that it was brought with
-// take precedence over company keys with the same selector.
-func (n *Node) withMergedDomainKeys(name string, companyKeys []dnsrecords.DKIMKey) []dnsrecords.DKIMKey {
-	public, _, _ := merge.DomainKeys(n.state, name)
-	keys := slices.Clone(companyKeys)
-	for _, r := range public.Records {
-		keys = slices.DeleteFunc(keys, func(k dnsrecords.DKIMKey) bool { return k.Selector == r.Selector })
-		keys = append(keys, dnsrecords.DKIMKey{Selector: r.Selector, Text: r.Text})
-	}
-	return keys
-}
-
-// retireMergedDomainKeys adds to change the removal of a domain's own DKIM keys once the company's are published there.
-func (s *sending) retireMergedDomainKeys(ctx context.Context, ring []dkim.Public, change *domain.SetSettings) {
-	ctx, cancel := context.WithTimeout(ctx, dnsLimit)
+// retireDomainKeys adds to change the removal of a domain's own keys once the company's are published there.
+func (k *Keys) retireDomainKeys(ctx context.Context, ring []dkim.Public, change *domain.SetSettings) {
+	ctx, cancel := context.WithTimeout(ctx, dnsrecords.Timeout)
 	defer cancel()
-	signing, _ := dkim.Signing(ring)
-	for _, d := range s.n.state.LocalDomains() {
-		own, _, ok := merge.DomainKeys(s.n.state, d.Name)
+	current, _ := dkim.Signing(ring)
+	for _, d := range k.state.LocalDomains() {
+		own, _, ok := k.d.DomainKeys(k.state, d.Name)
 		isNeeded := func(name string) bool {
-			return !s.isPublished(ctx, signing, name) && (name == d.Name || s.isPublished(ctx, own, name))
+			return !k.isPublished(ctx, current, name) && (name == d.Name || k.isPublished(ctx, own, name))
 		}
 		if ok && !slices.ContainsFunc(d.Names(), isNeeded) {
-			merge.RemoveDomainKeys(s.n.state, change, d.ID)
+			k.d.RemoveDomainKeys(k.state, change, d.ID)
 		}
 	}
 }

@@ -9,65 +9,81 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/resolver"
+	"posthouse/appliance/mailflow/dnsrecords"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh/domain"
+	"posthouse/transport/link"
+	"posthouse/transport/mtasts"
 )
 
-// addressed has one address for every name, or none, and no other records.
-type addressed struct {
+// fixedResolver returns one address, or none, for every name. It has no other records.
+type fixedResolver struct {
 	resolver.Resolver
 	at string
 }
 
-func (a addressed) LookupNetIP(_ context.Context, _, name string) ([]netip.Addr, error) {
+func (a fixedResolver) LookupNetIP(_ context.Context, _, name string) ([]netip.Addr, error) {
 	if a.at == "" {
 		return nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
 	}
 	return []netip.Addr{netip.MustParseAddr(a.at)}, nil
 }
 
-func (addressed) LookupMX(_ context.Context, name string) ([]*net.MX, error) {
+func (fixedResolver) LookupMX(_ context.Context, name string) ([]*net.MX, error) {
 	return nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
 }
 
-func (addressed) LookupTXT(_ context.Context, name string) ([]string, error) {
+func (fixedResolver) LookupTXT(_ context.Context, name string) ([]string, error) {
 	return nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
 }
 
-func (addressed) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
+func (fixedResolver) LookupSRV(_ context.Context, _, _, name string) (string, []*net.SRV, error) {
 	return "", nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
 }
 
-func (addressed) LookupAddr(_ context.Context, name string) ([]string, error) {
+func (fixedResolver) LookupAddr(_ context.Context, name string) ([]string, error) {
 	return nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
 }
 
+// noKeys is an empty key ring.
+type noKeys struct{}
+
+func (noKeys) Ensure(context.Context) error        { return nil }
+func (noKeys) Records(string) []dnsrecords.DKIMKey { return nil }
+func (noKeys) Recheck()                            {}
+
+// newChecker returns an office that responds at none of its addresses and reaches no other host.
+func newChecker(t *testing.T) (*parttest.Office, *Checker) {
+	o := parttest.NewOffice(t)
+	o.Apply(&domain.SetSettings{ClientName: new("mail.company.test")})
+	o.Env.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+	return o, dnscheckNew(o.Host(), dnscheckDeps{Keys: noKeys{}, Policy: func() *mtasts.Policy { return nil },
+		Describe: func(_ *domain.Node, s *dnsrecords.Server) { s.SendsOutbound = true },
+		Peers:    func() []link.PeerInfo { return nil },
+		Responds: func(context.Context, *domain.Node, netip.Addr) bool { return false }})
+}
+
 // Debian's installer writes "127.0.1.1 hq.company.test hq" to /etc/hosts.
-func TestNobodyIsToldToPublishAnAddressThatLeadsNowhere(t *testing.T) {
-	n, _ := running(t, t.TempDir())
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
-		t.Fatal(err)
-	}
-	n.env.Resolver = addressed{at: "127.0.1.1"} // as the machine has it
-	n.env.SourceAddr = func(netip.Addr) (netip.Addr, error) { return netip.MustParseAddr("192.168.1.10"), nil }
+func TestOnlyPublicAddressesAreListed(t *testing.T) {
+	o, c := newChecker(t)
+	o.Env.Resolver = fixedResolver{at: "127.0.1.1"} // the hosts file
+	o.Env.SourceAddr = func(netip.Addr) (netip.Addr, error) { return netip.MustParseAddr("192.168.1.10"), nil }
 	for _, tc := range []struct {
-		dns  string
-		said []string
-		want []string
+		dns      string
+		recorded []string
+		want     []string
 	}{
 		{"203.0.113.1", nil, []string{"203.0.113.1"}},
-		{"", nil, []string{""}}, // not known
+		{"", nil, []string{""}}, // unknown
 		{"192.168.1.10", nil, []string{""}},
 		{"100.64.1.10", nil, []string{""}},
 		{"127.0.1.1", []string{"hq.company.test:44337", "10.0.0.1:44337", "203.0.113.2:50001"}, []string{"203.0.113.2"}},
 	} {
-		n.env.PublicResolver = addressed{at: tc.dns}
-		if _, err := n.propose(t.Context(), &domain.UpdateNode{Node: n.id, Addresses: &tc.said}); err != nil {
-			t.Fatal(err)
-		}
-		records, err := n.sending.DNS(t.Context(), apitypes.DNSRequest{Check: true})
+		o.Env.PublicResolver = fixedResolver{at: tc.dns}
+		o.Apply(&domain.UpdateNode{Node: o.ID, Addresses: &tc.recorded})
+		records, err := c.DNS(t.Context(), apitypes.DNSRequest{Check: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -79,59 +95,52 @@ func TestNobodyIsToldToPublishAnAddressThatLeadsNowhere(t *testing.T) {
 				}
 			}
 			if !slices.Equal(got, tc.want) {
-				t.Errorf("the DNS has %q: %s is to have %q, want %q", tc.dns, name, got, tc.want)
+				t.Errorf("the DNS has %q: %s is listed with %q, want %q", tc.dns, name, got, tc.want)
 			}
 		}
 	}
 }
 
-func TestAnOfficesOwnNetworkIsToldWhereItsServerIs(t *testing.T) {
-	n, _ := running(t, t.TempDir())
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
-		t.Fatal(err)
-	}
-	n.env.SourceAddr = func(netip.Addr) (netip.Addr, error) { return netip.MustParseAddr("192.168.1.10"), nil }
+func TestLocalRecord(t *testing.T) {
+	o, _ := newChecker(t)
+	o.Env.SourceAddr = func(netip.Addr) (netip.Addr, error) { return netip.MustParseAddr("192.168.1.10"), nil }
 	for _, tc := range []struct {
 		name, listen string
 		want         string
 	}{
-		{"the common name", ":993", "mail.company.test 192.168.1.10"},
-		{"it listens at one address", "10.1.0.5:993", "mail.company.test 10.1.0.5"},
-		{"nobody else reaches it", "127.0.0.1:993", ""},
+		{"shared name", ":993", "mail.company.test 192.168.1.10"},
+		{"specific listen address", "10.1.0.5:993", "mail.company.test 10.1.0.5"},
+		{"loopback address", "127.0.0.1:993", ""},
 	} {
-		n.cfg.Listen.IMAPS = tc.listen
-		s, err := settings{n}.Settings(t.Context())
+		o.Config.Listen.IMAPS = tc.listen
 		got := ""
-		if s.LocalDNS != nil {
-			got = s.LocalDNS.Name + " " + s.LocalDNS.Address
+		if r := LocalRecord(o.Host()); r != nil {
+			got = r.Name + " " + r.Address
 		}
-		if err != nil || got != tc.want {
-			t.Errorf("%s: %q, want %q (%v)", tc.name, got, tc.want, err)
+		if got != tc.want {
+			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}
 }
 
-// The DNS knows this office's old address only. On a machine with a public address that is seen.
-func TestAnOfficeThatHasMovedKnowsItsOwnAddress(t *testing.T) {
-	n, _ := running(t, t.TempDir())
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
-		t.Fatal(err)
-	}
-	n.env.PublicResolver = addressed{at: "203.0.113.1"}
-	n.env.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
-	n.env.SourceAddr = func(netip.Addr) (netip.Addr, error) { return netip.MustParseAddr("203.0.113.2"), nil }
+// The DNS still has this office's old address. A machine that has a public address notices that.
+func TestAMovedOfficeListsItsNewAddress(t *testing.T) {
+	o, c := newChecker(t)
+	o.Env.PublicResolver = fixedResolver{at: "203.0.113.1"}
+	o.Env.SourceAddr = func(netip.Addr) (netip.Addr, error) { return netip.MustParseAddr("203.0.113.2"), nil }
 	for listen, want := range map[string]string{":993": "203.0.113.2", "127.0.0.1:993": "203.0.113.1"} {
-		n.cfg.Listen.IMAPS = listen
-		records, err := n.sending.DNS(t.Context(), apitypes.DNSRequest{})
+		o.Config.Listen.IMAPS = listen
+		records, err := c.DNS(t.Context(), apitypes.DNSRequest{})
 		if err != nil || records[0].Name != "hq.company.test" || records[0].Value != want {
 			t.Errorf("at %s: %v %v, want %s", listen, records[0], err, want)
 		}
 	}
 }
 
-func TestWhatIsAStepIsNoAlarm(t *testing.T) {
+func TestAlertsAreNoticesDuringPreparation(t *testing.T) {
 	now := time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC)
-	s := &sending{n: &Node{env: &environment.Environment{Now: func() time.Time { return now }}}}
+	o, s := newChecker(t)
+	o.Env.Now = func() time.Time { return now }
 	mx := func(states ...string) (out []apitypes.DNSRecord) {
 		for _, state := range states {
 			out = append(out, apitypes.DNSRecord{Type: "MX", State: state})
@@ -139,17 +148,17 @@ func TestWhatIsAStepIsNoAlarm(t *testing.T) {
 		return out
 	}
 	for _, c := range []struct {
-		is   string
-		last *dnsCheck
+		name string
+		last *result
 		want alerts.Severity
 	}{
-		{"nobody has looked", nil, alerts.SeverityWarning},
-		{"mail does not come here yet", &dnsCheck{mx(apitypes.RecordMissing, apitypes.RecordWrong), now}, alerts.SeverityNotice},
-		{"it comes to one office", &dnsCheck{mx(apitypes.RecordOK, apitypes.RecordMissing), now}, alerts.SeverityWarning},
-		{"that was long ago", &dnsCheck{mx(apitypes.RecordMissing), now.Add(-preparing)}, alerts.SeverityWarning},
+		{"never checked", nil, alerts.SeverityWarning},
+		{"no MX record points to an office", &result{mx(apitypes.RecordMissing, apitypes.RecordWrong), now}, alerts.SeverityNotice},
+		{"one MX record does", &result{mx(apitypes.RecordOK, apitypes.RecordMissing), now}, alerts.SeverityWarning},
+		{"outdated check", &result{mx(apitypes.RecordMissing), now.Add(-preparationPeriod)}, alerts.SeverityWarning},
 	} {
-		if s.checked.Store(c.last); s.Gravity() != c.want {
-			t.Errorf("%s: %v, want %v", c.is, s.Gravity(), c.want)
+		if s.last.Store(c.last); s.Gravity() != c.want {
+			t.Errorf("%s: %v, want %v", c.name, s.Gravity(), c.want)
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -13,130 +15,137 @@ import (
 	"posthouse/transport/notice"
 )
 
-// space is what this node and its peers tell each other of free space, on disks and in
-// mailboxes: see transport/notice.
-type space struct {
-	n        *Node
-	Notices  *notice.Board
-	noticed  chan struct{} // a token: what this node says of itself may have changed
-	DiskFull atomic.Bool   // as the store said last
+// freespaceDeps holds the callbacks of a Tracker. They must not block.
+type freespaceDeps struct {
+	// OnDiskChange is called when this office's disk becomes full, or has room again.
+	OnDiskChange func(isFull bool)
+	// OnPeerHasRoom is called for each notice from an office whose disk is not full.
+	OnPeerHasRoom func(mesh.NodeID)
 }
 
-func newSpace(n *Node) *space {
-	r := &space{n: n, noticed: make(chan struct{}, 1)}
-	r.Notices = notice.New(notice.Deps{
+// Tracker knows which disks and mailboxes in the company are full. It is safe for concurrent use.
+type Tracker struct {
+	// Notices holds what each office has announced.
+	Notices *notice.Board
+	// DiskFull is what this office's store reported last.
+	DiskFull atomic.Bool
+
+	h       part.Host
+	d       freespaceDeps
+	changed task.Signal
+}
+
+// freespaceNew returns a Tracker.
+func freespaceNew(h part.Host, d freespaceDeps) *Tracker {
+	t := &Tracker{h: h, d: d}
+	t.Notices = notice.New(notice.Deps{Heard: t.onNotice, Name: h.Company.State().NodeName, Logger: h.Log,
 		Dial: func(ctx context.Context, to mesh.NodeID, service string) (net.Conn, error) {
-			return n.link.Dial(ctx, to, service, link.Control)
-		},
-		Heard: r.heardNotice, Name: n.nodeName, Logger: n.logger("notice"),
-	})
-	return r
+			return h.Offices.Dial(ctx, to, service, link.Control)
+		}})
+	return t
 }
 
-// Part tells the other nodes of full disks and mailboxes, and hears them.
-func (r *space) Part() Part {
-	return Part{
+// Part returns the service and the loops that exchange notices.
+func (t *Tracker) Part() part.Part {
+	return part.Part{
 		Name: "notice",
-		Services: []Service{{Name: notice.Service, RegisterEarly: true, Serve: func(ctx context.Context, c *link.Conn) error {
-			return r.Notices.Serve(ctx, c.Peer(), c)
+		Services: []part.Service{{Name: notice.Service, RegisterEarly: true, Serve: func(ctx context.Context, c *link.Conn) error {
+			return t.Notices.Serve(ctx, c.Peer(), c)
 		}}},
-		OnPeerUp: func(id mesh.NodeID) { r.Notices.PeerUp(id) },
+		OnPeerUp: t.Notices.PeerUp,
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Homes|domain.Values|domain.Nodes) != 0 {
-				r.Notify() // quotas, and who lives here
+				t.Notify() // quotas or homes may have changed
 			}
 		},
-		Run: []func(context.Context) error{r.tellNotices, r.Notices.Run},
+		Run: []func(context.Context) error{t.announce, t.Notices.Run},
 	}
 }
 
-// heardNotice has the mail retried that a peer has deferred, unless its disk is full.
-// Mailboxes that are still full keep their schedule.
-func (r *space) heardNotice(peer mesh.NodeID, is notice.Facts) {
-	n := r.n
-	n.life.Changes.Send()
-	if is.Full {
-		n.logger("notice").Info("the disk of another office is full", "peer", n.nodeName(peer))
+// onNotice retries the mail that a peer has deferred, unless its disk is full. Mail for mailboxes that are still full
+// keeps its schedule.
+func (t *Tracker) onNotice(peer mesh.NodeID, facts notice.Facts) {
+	t.h.Lifecycle.Changes.Send()
+	if facts.Full {
+		t.h.Log.Info("the disk of another office is full", "peer", t.h.Company.State().NodeName(peer))
 		return
 	}
-	n.queue.Room(transport.Destination{Scope: transport.ScopeNode, Node: peer})
-	n.queue.Room(transport.Destination{Scope: transport.ScopeGateway})
-	n.relay.PeerUp(peer) // it does not dial a full disk
+	t.h.Store.Queue().Room(transport.Destination{Scope: transport.ScopeNode, Node: peer})
+	t.h.Store.Queue().Room(transport.Destination{Scope: transport.ScopeGateway})
+	t.d.OnPeerHasRoom(peer)
 }
 
-// DiskSpace is told by the store that the disk is full, or has room again.
-func (r *space) DiskSpace(full bool) {
-	r.DiskFull.Store(full)
-	r.Notify()
-	r.n.storage.showStore()
-	if full {
-		r.n.resend.OnDiskFull()
-	} else {
-		r.n.queue.RoomHere()
+// DiskSpace is called by the store when the disk becomes full, or has room again.
+func (t *Tracker) DiskSpace(isFull bool) {
+	t.DiskFull.Store(isFull)
+	t.Notify()
+	t.d.OnDiskChange(isFull)
+	if !isFull {
+		t.h.Store.Queue().RoomHere()
 	}
 }
 
-// Notify lets tellNotices look again. It does not wait.
-func (r *space) Notify() { poke(r.noticed) }
+// Notify reports that this office's full mailboxes may have changed. It does not block.
+func (t *Tracker) Notify() { t.changed.Notify() }
 
-// tellNotices keeps what this node says of itself as it is, until ctx ends.
-func (r *space) tellNotices(ctx context.Context) error {
+// announce keeps this office's notice up to date. It is not a task, because other offices relay mail here before
+// this office is ready.
+func (t *Tracker) announce(ctx context.Context) error {
 	var before []mesh.MailboxID
 	var room uint64
-	for first := true; ; first = false {
-		full, found := r.n.store.Full(), r.n.store.FoundRoom()
-		if found {
+	for isFirst := true; ; isFirst = false {
+		full, hasFoundRoom := t.h.Store.Mail().Full(), t.h.Store.Mail().FoundRoom()
+		if hasFoundRoom {
 			room++
 		}
-		r.Notices.Set(notice.Facts{Full: r.DiskFull.Load(), Mailboxes: full, Room: room})
-		// The store does not know after a start what it had no room for before.
-		if first || found || !slices.Equal(before, full) {
-			r.n.queue.Room(transport.Destination{Scope: transport.ScopeLocal})
+		t.Notices.Set(notice.Facts{Full: t.DiskFull.Load(), Mailboxes: full, Room: room})
+		// After a restart, the store does not know which messages it had no room for.
+		if isFirst || hasFoundRoom || !slices.Equal(before, full) {
+			t.h.Store.Queue().Room(transport.Destination{Scope: transport.ScopeLocal})
 		}
 		before = full
 		select {
-		case <-r.noticed:
+		case <-t.changed.C():
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// MailboxFull reports whether the home of a mailbox, by the domain state, says
-// that it is over its quota. What is not known is not full.
-func (r *space) MailboxFull(home mesh.NodeID, m mesh.MailboxID) bool {
-	n := r.n
-	if home == n.id {
-		return n.store != nil && n.store.IsFull(m)
+// MailboxFull reports whether the given home has announced that a mailbox is over its quota.
+func (t *Tracker) MailboxFull(home mesh.NodeID, m mesh.MailboxID) bool {
+	if home == t.h.Offices.Self() {
+		store := t.h.Store.Mail()
+		return store != nil && store.IsFull(m)
 	}
-	return r.Notices != nil && r.Notices.MailboxFull(home, m)
+	return t.Notices.MailboxFull(home, m)
 }
 
-// DestinationFull is mailboxFull for what waits in the queue.
-func (r *space) DestinationFull(d transport.Destination, m mesh.MailboxID) bool {
+// DestinationFull is MailboxFull for a destination in the queue.
+func (t *Tracker) DestinationFull(d transport.Destination, m mesh.MailboxID) bool {
 	switch d.Scope {
 	case transport.ScopeLocal:
-		return r.MailboxFull(r.n.id, m)
+		return t.MailboxFull(t.h.Offices.Self(), m)
 	case transport.ScopeNode:
-		return r.MailboxFull(d.Node, m)
+		return t.MailboxFull(d.Node, m)
 	}
 	return false
 }
 
-// FullMailboxes are those that are full as their homes say, each with 0.
-func (r *space) FullMailboxes() map[mesh.MailboxID]int {
-	n := r.n
-	full := map[mesh.MailboxID]int{}
-	say := func(home mesh.NodeID, ms []mesh.MailboxID) {
-		for _, m := range ms {
-			if at, _, ok := n.state.Home(m); ok && at == home {
+// FullMailboxes returns the mailboxes that their homes report as full, as the keys of a new map. The values are 0, so
+// that the caller can count queued messages in them.
+func (t *Tracker) FullMailboxes() map[mesh.MailboxID]int {
+	state, full := t.h.Company.State(), map[mesh.MailboxID]int{}
+	add := func(office mesh.NodeID, mailboxes []mesh.MailboxID) {
+		for _, m := range mailboxes {
+			if home, _, ok := state.Home(m); ok && home == office {
 				full[m] = 0
 			}
 		}
 	}
-	say(n.id, r.Notices.Own().Mailboxes)
-	for _, x := range n.state.Members() {
-		say(x.ID, r.Notices.FullMailboxes(x.ID))
+	add(t.h.Offices.Self(), t.Notices.Own().Mailboxes)
+	for _, x := range state.Members() {
+		add(x.ID, t.Notices.FullMailboxes(x.ID))
 	}
 	return full
 }

@@ -2,19 +2,40 @@ package appliance
 
 import (
 	"context"
+	"io"
 	"net/netip"
 	"path/filepath"
+	"slices"
+	"strconv"
 
+	"posthouse/appliance/cluster/maintenance"
+	"posthouse/appliance/cluster/merge"
+	"posthouse/appliance/cluster/reachability"
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/archiving"
 	"posthouse/appliance/mailflow/callout"
+	"posthouse/appliance/mailflow/dnsrecords"
 	"posthouse/appliance/mailflow/filtering"
+	"posthouse/appliance/mailflow/footers"
+	"posthouse/appliance/mailflow/mailinglists"
+	"posthouse/appliance/mailflow/mailinglists/listadmin"
 	"posthouse/appliance/mailflow/queueadmin"
 	"posthouse/appliance/mailflow/tracking"
+	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/webapp/listpages"
+	"posthouse/appliance/webapp/push"
+	"posthouse/mailstore"
+	"posthouse/mailstore/delivery"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/transport"
+	"posthouse/transport/intake"
+	"posthouse/transport/link"
+	"posthouse/transport/queue"
+	"posthouse/transport/route"
+	"posthouse/transport/smtpd"
 )
 
-// historyPart remembers what happened lately, at this office and as all offices know it.
 func historyPart(n *Node) Part {
 	return n.history.Part(historyDeps(n))
 }
@@ -24,7 +45,6 @@ func historyDeps(n *Node) tracking.Deps {
 		ListQueued: n.queueAdmin.ListAll, ListQuarantined: n.queueAdmin.ListQuarantined}
 }
 
-// newFilter has mail from outside, and to there, checked.
 func newFilter(n *Node) *filtering.Filter {
 	return filtering.New(filtering.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
 		RspamdAddr: n.cfg.Rspamd, FileExists: n.env.IsInstalled, Host: n.cfg.Host, Dial: n.env.Dial, IsOwnHost: n.ourHost,
@@ -36,10 +56,7 @@ func newFilter(n *Node) *filtering.Filter {
 			}
 			return n.env.Files.Write(filepath.Join(filepath.Dir(n.cfg.ControlSocket), "filter-state"), []byte(state+"\n"), 0o600)
 		},
-		CountExternal: func(env *transport.Envelope, rcpts []transport.Recipient) int {
-			l := n.lookup
-			return l.outside(l.Routing().Decide(env, rcpts))
-		},
+		CountExternal: n.carriers.router.CountExternal,
 		OnReject: func(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body, why *transport.Fault) {
 			n.history.Add(tracking.RejectedMessageStep(env, rcpts, body, why))
 		},
@@ -68,8 +85,246 @@ func archivePart(n *Node) Part {
 		Log: n.logger("archive")}).Part(n.confirmations.ChangeArchive)
 }
 
+func (n *Node) footers() *footers.Service {
+	return footers.New(n.company(), n.logger("footers"))
+}
+
+// listParts returns the operations on mailing lists, and the pages for moderators and subscribers.
+func listParts(n *Node) (operations, pages Part, err error) {
+	admin := listadmin.New(listadmin.Deps{Lists: n.lists, Company: n.company(), Offices: offices{n}, Log: n.logger("mailinglists")})
+	s, err := listpages.New(listpages.Deps{Lists: n.lists, Moderation: admin, Company: n.company(), Offices: offices{n},
+		CheckStarted: n.life.CheckStarted, Transport: n.userData.Transport, RequireSession: n.userData.Portal().RequireSession,
+		Log: n.logger("mailinglists")})
+	if err != nil {
+		return Part{}, Part{}, err
+	}
+	return admin.Part(), s.Part(), nil
+}
+
+// carriers holds the components that route mail and carry it to mailboxes, other offices and the Internet.
+type carriers struct {
+	n      *Node
+	router *Router
+	mailer *Mailer
+	local  *Store
+	*relayService
+}
+
+func newCarriers(n *Node) carriers {
+	c := carriers{n: n, router: newRouter(n), local: newLocalDelivery(n)}
+	c.mailer = officemailNew(n.host("mail"), c.router)
+	c.relayService = relayingNew(n.host("relay"), relayingDeps{Store: c.local, IsRolledBack: n.rollback.IsRolledBack,
+		IsDiskFull: n.space.Notices.Full, Gateways: func() []mesh.NodeID { return route.Gateways(n.peers.View.Load(), n.peers.Rank) },
+		IsGateway: func() bool {
+			x, ok := n.state.Node(n.id)
+			return ok && n.sending.Gateway(x) && !n.peers.IsRelieved()
+		}})
+	return c
+}
+
+// carrier returns the carrier for a destination.
+func (c carriers) carrier(d transport.Destination) transport.Carrier {
+	switch d.Scope {
+	case transport.ScopeLocal:
+		return delivery.New(delivery.Config{Name: offices{c.n}.Name, Logger: c.n.logger("delivery")}, c.local)
+	case transport.ScopeNode, transport.ScopeGateway:
+		if d.Node == 0 {
+			return gatewayCarrier{c.n}
+		}
+		return c.n.relay
+	case transport.ScopeOutside:
+		return c.n.sending.Carrier(d.Domain)
+	}
+	return nil
+}
+
+// QueueCarrier returns the carrier for the queue, whose mail must not overtake a resend.
+func (c carriers) QueueCarrier(d transport.Destination) transport.Carrier {
+	if d.Scope == transport.ScopeLocal || d.Scope == transport.ScopeNode {
+		return c.n.resend.Ordered(c.carrier(d))
+	}
+	return c.carrier(d)
+}
+
+func newRouter(n *Node) *Router {
+	return routingNew(n.host("routing"), routingDeps{StateAge: n.elections.StateAge,
+		IsUnreadable: func() bool { return n.elections.DataError() != nil },
+		IsRevoked:    n.peers.IsRevoked, IsPendingMailbox: n.reconciler.IsPendingMailbox, IsMailboxFull: n.space.MailboxFull,
+		IsPendingAddress: func(a mesh.Address) bool {
+			return n.reconciler.IsPendingAddress(a) || merge.IsPendingDomain(n.state, a.Domain)
+		},
+		CheckMaintenance: func() error {
+			if maintenance.IsOn(n.state, n.id) {
+				return maintenance.ErrNotAccepting
+			}
+			return nil
+		},
+		Verify: func(ctx context.Context, client netip.Addr, host string, port uint16, address string) error {
+			return n.callout.Verify(ctx, client, host, port, address)
+		},
+		OnReject: func(s *smtpd.Session, from, to string, why *transport.Fault) {
+			n.history.Add(tracking.RejectedRecipientStep(s.ID, from, to, s.Remote.String(), why))
+		}})
+}
+
+func newLocalDelivery(n *Node) *Store {
+	return localdeliveryNew(n.host("delivery"), localdeliveryDeps{Parts: func() []Part { return n.parts },
+		PrepareMailbox: func(ctx context.Context, m mesh.MailboxID) (bool, error) { return n.mailboxes.Prepare(ctx, m) },
+		Start: func(ctx context.Context, d *mailstore.Delivery,
+			hooks func(context.Context, *mailstore.Delivery) error) (*mailstore.Pending, error) {
+			return n.recall.StartDelivery(ctx, d, hooks)
+		},
+		WaitForMailbox: func(ctx context.Context, m mesh.MailboxID) error {
+			if slices.ContainsFunc(n.userData.Rules().ForwardingAddresses(m), n.forwardingPolicy().LeadsOutside) {
+				if err := n.catchUp.WaitBeforeForwarding(ctx); err != nil {
+					return err
+				}
+			}
+			return store{n}.AwaitTakeover(ctx, m)
+		},
+		OnJunk:     func(a *Arrival) { n.history.Add(tracking.JunkStep(a.Envelope, a.Structure, a.Recipient.Address)) },
+		AfterHooks: func(ctx context.Context, d *mailstore.Delivery) error { return n.resend.RecordConsumed(ctx, d) }})
+}
+
+func newSpace(n *Node) *Tracker {
+	return freespaceNew(n.host("notice"), freespaceDeps{
+		OnPeerHasRoom: func(id mesh.NodeID) { n.relay.PeerUp(id) }, // the relay does not dial a full disk
+		OnDiskChange: func(isFull bool) {
+			if n.storage.showStore(); isFull {
+				n.resend.OnDiskFull()
+			}
+		}})
+}
+
+func newDomains(n *Node) *Domains {
+	return maildomainsNew(n.host("domains"), maildomainsDeps{HasFooter: footers.IsSet, FooterRemoval: footers.Removal,
+		CurrentAddress: func(a string) string { return n.accounts.TargetAddress(n.accounts.ResolveTarget(a)) }})
+}
+
+func domainsPart(n *Node) Part {
+	return n.domains.Part(n.confirmations.ChangeDomain, n.confirmations.DeleteDomain)
+}
+
+// sending holds what mail needs to leave the company: the SMTP client, DKIM keys and DNS records.
+type sending struct {
+	*Sender
+	*Checker
+	keys *Keys
+}
+
+func newSending(n *Node) *sending {
+	s := &sending{keys: signingNew(n.host("sending"), signingDeps{DomainKeys: merge.DomainKeys, PrivateDomainKeys: new(merge.Signers).Keys,
+		RemoveDomainKeys: merge.RemoveDomainKeys, AddSecrets: push.AddVAPIDKey})}
+	s.Sender = outboundNew(n.host("smtpout"), outboundDeps{Sign: s.keys.Sign, Forward: n.carriers.mailer.Forward,
+		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.peers.Sender, MaxSeverity: func() alerts.Severity { return s.Gravity() },
+		Edit: func(leg *transport.Leg) (transport.Body, error) {
+			if leg.Envelope.List != "" {
+				return mailinglists.WithoutUnsubscribe(leg.Body)
+			}
+			return n.footers().Edit(leg)
+		},
+		Personal: func(leg *transport.Leg, r *transport.Recipient) []byte {
+			return n.lists.UnsubscribeFields(&leg.Envelope, r)
+		},
+		OnLineChange: func() {
+			n.logger("sending").Info("Internet connectivity changed", "down", s.Line.IsDown())
+			n.peers.PublishTags()
+			poke(n.peers.Changed)
+		}})
+	s.Checker = dnscheckNew(n.host("sending"), dnscheckDeps{Keys: s.keys, Policy: s.Policy, FetchPolicy: s.Policies.Fetch,
+		Peers: func() []link.PeerInfo { return n.link.Peers() },
+		Describe: func(x *domain.Node, d *dnsrecords.Server) {
+			tested, _ := n.reachability.Of(x.ID)
+			d.SendsOutbound, d.ForceMX = s.Gateway(x), n.reachability.KeepsMX(x)
+			d.SMTPPortClosed, d.MeshPortClosed = tested.Mail == reachability.Unreachable, tested.Join == reachability.Unreachable
+		},
+		Responds: func(ctx context.Context, x *domain.Node, a netip.Addr) bool {
+			port, _ := strconv.ParseUint(n.peers.MeshPort(x.ID), 10, 16)
+			return n.reachability.Prober.Responds(ctx, x.ID, x.Host, netip.AddrPortFrom(a, uint16(port)))
+		}})
+	return s
+}
+
+// Part combines the three components' parts.
+func (s *sending) Part() Part {
+	p, keys := s.Sender.Part(), s.keys.Part()
+	p.Ops, p.Tasks, p.OnChange = append(s.Checker.Part().Ops, keys.Ops...), append(p.Tasks, keys.Tasks...), keys.OnChange
+	return p
+}
+
+// Transitional.
+type (
+	space        = Tracker
+	domains      = *Domains
+	endingSource = EndingSource
+	lookup       struct{ n *Node }
+	recipients   struct{ lookup }
+	senders      struct{ lookup }
+	custody      struct {
+		lookup
+		queue *queue.Queue
+		once  bool
+	}
+)
+
+// Transitional.
+const dnsLimit, smarthostUser = dnsrecords.Timeout, SmarthostUserKey
+
+// Transitional.
+var errRevoked, errUnread, documented = ErrRevoked, ErrUnreadable, Unassigned
+
+// Transitional.
 func newLookup(n *Node) lookup { return lookup{n} }
+func (c carriers) BuildRelay() { c.n.relay = c.Open() }
+func (st settings) inside() *apitypes.LocalDNSRecord {
+	return LocalRecord(st.n.host("sending"))
+}
+func (n *Node) address(listen string) (netip.Addr, error) {
+	return LocalAddress(n.env, listen)
+}
+func (n *Node) ourHost(name string) bool                 { return IsCompanyHost(n.state, name) }
+func (n *Node) isOffice(name string) bool                { return IsOfficeHost(n.state, name) }
+func (l lookup) Routing() route.State                    { return l.n.carriers.router.Routing() }
+func (l lookup) Resolve(a mesh.Address) route.Resolution { return l.n.carriers.router.Resolve(a) }
+func (l lookup) ErrHome(id mesh.NodeID, err error) error { return l.n.carriers.router.ErrHome(id, err) }
+func (l lookup) MayWrite(user string, a mesh.Address) bool {
+	return l.n.carriers.router.MayWrite(user, a)
+}
 
-func newCarriers(n *Node) carriers { return carriers{n} }
-
-func newDomains(n *Node) domains { return domains{n} }
+func (l lookup) Next(r *transport.Recipient) (transport.Destination, bool) {
+	return l.n.carriers.router.Next(r)
+}
+func (l lookup) ResolveReport(env *transport.Envelope, to string) []transport.Bundle {
+	return l.n.carriers.router.ResolveReport(env, to)
+}
+func (r recipients) Check(ctx context.Context, s *smtpd.Session, to transport.Recipient) error {
+	return Recipients{Router: r.n.carriers.router}.Check(ctx, s, to)
+}
+func (r senders) Check(ctx context.Context, s *smtpd.Session, from mesh.Address, p smtpd.MailParams) (transport.Origin, error) {
+	return Senders{Router: r.n.carriers.router}.Check(ctx, s, from, p)
+}
+func (c custody) Route(env *transport.Envelope, rcpts []transport.Recipient) (intake.Plan, *transport.Fault) {
+	return Intake{Router: c.n.carriers.router, Queue: c.queue, Once: c.once}.Route(env, rcpts)
+}
+func (n *Node) deliveryHome(m mesh.MailboxID) (mesh.NodeID, uint64, bool) {
+	return DeliveryHome(n.state, m)
+}
+func (n *Node) post(ctx context.Context, env *transport.Envelope, to transport.Recipient, text []byte) error {
+	return n.carriers.mailer.Submit(ctx, env, to, text)
+}
+func (n *Node) sendOn(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error {
+	return n.carriers.mailer.Forward(ctx, env, to, text)
+}
+func tell(ctx context.Context, n *Node, to, subject, text string) error {
+	_, err := letter(ctx, n, to, subject, text)
+	return err
+}
+func letter(ctx context.Context, n *Node, to, subject, text string) (transport.MessageID, error) {
+	return n.carriers.mailer.Notify(ctx, to, subject, text)
+}
+func write(ctx context.Context, n *Node, name, bounces, to, subject, text string) (transport.MessageID, error) {
+	return n.carriers.mailer.Write(ctx, name, bounces, to, subject, text)
+}
+func writeOnce(ctx context.Context, n *Node, id transport.MessageID, name, bounces, to, subject, text string) error {
+	return n.carriers.mailer.WriteOnce(ctx, id, name, bounces, to, subject, text)
+}

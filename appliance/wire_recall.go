@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"slices"
 	"sync"
@@ -21,7 +22,10 @@ import (
 func newRecall(n *Node) *recall.Service {
 	return recall.New(recall.Deps{
 		Company: recallCompany{offices{n}}, Rows: func() *rows.Store { return n.rows }, Mail: func() *mailstore.Store { return n.store },
-		PrepareMailbox: n.mailboxes.Prepare, NewMessage: n.newMail,
+		PrepareMailbox: n.mailboxes.Prepare,
+		NewMessage: func(ctx context.Context, text io.Reader) (*log.Draft, *mime.Structure, error) {
+			return NewDraft(ctx, n.journal, text)
+		},
 		Transport:      func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
 		WaitUntilReady: n.company().WaitUntilReady,
 		Language:       n.userData.Language, Postmaster: n.storage.postmaster,

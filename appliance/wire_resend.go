@@ -44,11 +44,3 @@ func (c resendCompany) Address(m mesh.MailboxID) (string, bool) {
 	u, ok := c.User(m)
 	return u.Address, ok
 }
-
-// QueueCarrier is the carrier for the queue, whose mail must not overtake a resend.
-func (cs carriers) QueueCarrier(d transport.Destination) transport.Carrier {
-	if d.Scope == transport.ScopeLocal || d.Scope == transport.ScopeNode {
-		return cs.n.resend.Ordered(cs.carrier(d))
-	}
-	return cs.carrier(d)
-}

@@ -10,10 +10,14 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh"
 )
+
+// Timeout is how long callers allow for a check of all records.
+const Timeout = 15 * time.Second
 
 // Resolver performs DNS lookups. *net.Resolver implements it.
 type Resolver interface {

@@ -1,0 +1,107 @@
+package appliance
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"posthouse/mesh/domain"
+	"posthouse/transport"
+)
+
+var errDomainJoining = transport.Faultf(451, "4.3.2", "The recipient's server is joining the company")
+
+// Carrier returns the carrier for mail to a domain, or nil if the settings are unusable. For one of the company's own
+// domains, it delivers to the old server.
+func (s *Sender) Carrier(to string) transport.Carrier {
+	path := s.path(to) // first, so that any later change is noticed
+	c := s.client(to)
+	if c == nil {
+		return nil
+	}
+	return carrier{c, s, to, path}
+}
+
+// path returns a text that changes whenever the next server for a domain, or the credentials for it, change.
+func (s *Sender) path(to string) string {
+	x := s.state.Settings()
+	host, port := OldServer(s.state, to, 0)
+	return fmt.Sprintf("%s %d %s %s %d", host, port, x.Smarthost, x.Values[SmarthostUserKey], x.Secrets[smarthostPassword].Version)
+}
+
+type carrier struct {
+	smtp     transport.Carrier
+	s        *Sender
+	to, path string
+}
+
+// Carry implements transport.Carrier. It stops taking messages from src when the path changes, because a call for a
+// busy domain could otherwise use the old smart host for hours.
+func (c carrier) Carry(ctx context.Context, d transport.Destination, src transport.Source) error {
+	until, end := context.WithCancel(ctx)
+	defer end()
+	check := func(domain.Change) {
+		if c.s.path(c.to) != c.path {
+			end()
+		}
+	}
+	defer c.s.state.Watch(check)()
+	check(domain.Change{})
+	return c.smtp.Carry(ctx, d, externalSource{EndingSource{Source: src, Until: until}, c.s})
+}
+
+// externalSource reroutes queued mail whose recipients have become users in the meantime, because they were migrated
+// from the old server or their server has joined the company.
+type externalSource struct {
+	transport.Source
+	s *Sender
+}
+
+// Next implements transport.Source: it returns the next queued message whose recipients are all still external.
+func (src externalSource) Next(ctx context.Context) (*transport.Leg, error) {
+	s, host := src.s, src.s.h.Config.Host
+	for {
+		leg, err := src.Source.Next(ctx)
+		// The domain's MX is about to become an office, which would be mistaken for a mail loop.
+		if err == nil && s.d.IsPendingDomain(s.state, leg.Dest.Domain) {
+			src.Finish(leg, slices.Repeat([]transport.Result{errDomainJoining.Result(host)}, len(leg.Rcpts)))
+			continue
+		}
+		if err != nil || !slices.ContainsFunc(leg.Rcpts, s.isInternal) {
+			return leg, err
+		}
+		out := make([]transport.Result, len(leg.Rcpts))
+		for i, r := range leg.Rcpts {
+			out[i] = transport.Result{Outcome: transport.Deferred, Code: 451, By: host,
+				Text: "other recipients were migrated; delivery to this one will be retried separately"}
+			if !s.isInternal(r) {
+				continue
+			}
+			if err := s.reroute(ctx, leg, r); err != nil {
+				out[i].Text = err.Error()
+			} else {
+				out[i] = transport.Result{Outcome: transport.Relayed, Code: 250, Text: "recipient was migrated", By: host}
+			}
+		}
+		src.Finish(leg, out)
+	}
+}
+
+func (s *Sender) isInternal(r transport.Recipient) bool {
+	kind := s.state.Resolve(r.Path()).Kind
+	if d, ok := s.state.LocalDomain(r.Path().Domain); ok && kind == domain.Unknown {
+		return CatchAll.For(d.ID.String()).Get(s.state) != ""
+	}
+	return kind == domain.Inside
+}
+
+func (s *Sender) reroute(ctx context.Context, leg *transport.Leg, to transport.Recipient) error {
+	text, err := leg.Body.Open()
+	if err != nil {
+		return err
+	}
+	defer text.Close()
+	env := leg.Envelope
+	return s.d.Forward(ctx, &env, to, io.NewSectionReader(text, 0, leg.Body.Size()))
+}

@@ -1,0 +1,125 @@
+package appliance
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"net/http"
+	"time"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+	"posthouse/transport/mtasts"
+)
+
+const (
+	// SmarthostUserKey names the settings value that holds the user name at the smart host.
+	SmarthostUserKey  = "smarthost.user"
+	smarthostPassword = "smarthost.password" // a secret
+
+	// policyMaxAge is how long other servers cache the company's MTA-STS policy.
+	policyMaxAge = 7 * 24 * time.Hour
+)
+
+var (
+	// outboundMode is stored by node ID. It is absent for mesh.OutboundMaster.
+	outboundMode = setting.Key[mesh.Outbound]{Name: "outbound.", Codec: setting.String[mesh.Outbound]()}
+	policyMode   = setting.Key[mtasts.Mode]{Name: "mta-sts", Codec: setting.String[mtasts.Mode]()}
+)
+
+// Outbound returns how the mail of an office's users leaves for the Internet.
+func (s *Sender) Outbound(id mesh.NodeID) mesh.Outbound {
+	return cmp.Or(outboundMode.For(id.String()).Get(s.state), mesh.OutboundMaster)
+}
+
+// Gateway reports whether an office delivers mail to the Internet. Only master candidates have the keys for that.
+func (s *Sender) Gateway(x *domain.Node) bool {
+	return x.Candidate() && s.Outbound(x.ID) != mesh.OutboundNone
+}
+
+// SetOutbound changes how the mail of an office's users leaves for the Internet.
+func (s *Sender) SetOutbound(ctx context.Context, x *domain.Node, o mesh.Outbound) error {
+	switch o {
+	case mesh.OutboundNone:
+	case mesh.OutboundMaster:
+		o = ""
+	case mesh.OutboundDirect:
+		if !x.Candidate() {
+			return apitypes.Errorf(apitypes.Usage, "outbound.plain",
+				"%s is a branch-only office: only master candidates hold the DKIM keys needed to send mail to the Internet.", x.Name)
+		}
+	default:
+		return apitypes.Errorf(apitypes.Usage, "outbound", "The outbound mode must be master, direct or none, not %q.", string(o))
+	}
+	return outboundMode.For(x.ID.String()).Set(ctx, s.h.Company, o)
+}
+
+// Change adds to c the smart host credentials and the MTA-STS mode in r. It replaces c's Values and Secrets.
+func (s *Sender) Change(r apitypes.SettingsChange, c *domain.SetSettings) error {
+	if err := s.changeCredentials(r, c); err != nil || r.MTASTS == nil {
+		return err
+	}
+	m := mtasts.Mode(*r.MTASTS)
+	if m != mtasts.Enforce && m != mtasts.Testing && m != mtasts.None {
+		return apitypes.Errorf(apitypes.Usage, "mta-sts", "The MTA-STS mode must be enforce, testing or none, not %q.", string(m))
+	}
+	if c.Values == nil {
+		c.Values = map[string]string{}
+	}
+	return policyMode.Put(c.Values, m)
+}
+
+func (s *Sender) changeCredentials(r apitypes.SettingsChange, c *domain.SetSettings) error {
+	stored, user, password := s.state.Settings(), r.SmarthostUser, r.SmarthostPassword
+	if user == nil && password == nil && (r.Smarthost == nil || *r.Smarthost == stored.Smarthost) {
+		return nil // the same host keeps its credentials
+	}
+	if user == nil && r.Smarthost == nil { // only the password changes
+		user = new(stored.Values[SmarthostUserKey])
+	}
+	if user == nil || *user == "" {
+		if password != nil {
+			return apitypes.Errorf(apitypes.Usage, "smarthost.user", "A smart host password requires a user name.")
+		}
+		c.Values, c.Secrets = map[string]string{SmarthostUserKey: ""}, map[string]*domain.Sealed{smarthostPassword: nil}
+		return nil
+	}
+	if password == nil || *password == "" {
+		return apitypes.Errorf(apitypes.Usage, "smarthost.password", "A smart host user name requires a password.")
+	}
+	if r.Smarthost == nil && stored.Smarthost == "" {
+		return apitypes.Errorf(apitypes.Usage, "smarthost.none", "No smart host is configured, so its credentials cannot be set.")
+	}
+	box, err := s.state.SealSecret(smarthostPassword, []byte(*password))
+	c.Values, c.Secrets = map[string]string{SmarthostUserKey: *user}, map[string]*domain.Sealed{smarthostPassword: box}
+	return err
+}
+
+// Mode returns the mode of the company's MTA-STS policy.
+func (s *Sender) Mode() mtasts.Mode { return cmp.Or(policyMode.Get(s.state), mtasts.None) }
+
+// Policy returns the company's MTA-STS policy (RFC 8461), or nil if it has never had one.
+func (s *Sender) Policy() *mtasts.Policy {
+	p := &mtasts.Policy{Mode: policyMode.Get(s.state), MaxAge: policyMaxAge}
+	if p.Mode == "" {
+		return nil
+	}
+	for _, x := range s.state.Members() {
+		if x.MX && x.Host != "" {
+			p.MX = append(p.MX, mesh.DomainKey(x.Host))
+		}
+	}
+	return p
+}
+
+func (s *Sender) servePolicy(w http.ResponseWriter, _ *http.Request) {
+	p := s.Policy()
+	if p == nil {
+		http.Error(w, "No MTA-STS policy is configured.", http.StatusNotFound)
+		return
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	io.WriteString(w, p.Text())
+}

@@ -1,0 +1,64 @@
+package appliance
+
+import (
+	"context"
+
+	"posthouse/appliance/users/sharing"
+	"posthouse/mailstore/log"
+	"posthouse/mailstore/mime"
+	"posthouse/transport"
+	"posthouse/transport/intake"
+	"posthouse/transport/queue"
+	"posthouse/transport/route"
+)
+
+// Intake implements intake.Router.
+type Intake struct {
+	Router *Router
+	Queue  *queue.Queue
+	// Once makes the queue ignore a message whose ID it has accepted before.
+	Once bool
+}
+
+// Route decides where to deliver a message for each recipient. If any recipient is no longer acceptable, it defers
+// the whole message.
+func (in Intake) Route(env *transport.Envelope, rcpts []transport.Recipient) (intake.Plan, *transport.Fault) {
+	p := in.Decide(env, sharing.AddSentCopy(in.Router.state, env, rcpts))
+	for _, f := range p.Faults {
+		// The recipient was accepted at RCPT. When the client tries again, RCPT rejects only that recipient.
+		if f != nil && !f.Temporary() {
+			f = &transport.Fault{Code: 451, Enhanced: "4.1.1", Text: "A recipient was just removed or changed, try again", Cause: f}
+		}
+		if f != nil {
+			return nil, f
+		}
+	}
+	return p, nil
+}
+
+// Decide routes a message, and leaves the handling of refused recipients to the caller.
+func (in Intake) Decide(env *transport.Envelope, rcpts []transport.Recipient) *Plan {
+	routes := in.Queue.Routes() // first, so that the queue notices a change during the decision
+	return &Plan{Decision: in.Router.Routing().Decide(env, rcpts), in: in, routes: routes}
+}
+
+// Plan implements intake.Plan.
+type Plan struct {
+	route.Decision
+	in     Intake
+	routes uint64 // queue.Message.Routes
+}
+
+// Take accepts the message into the queue and returns its queue ID. If quarantine is not empty, the message is held
+// until it is released.
+func (p *Plan) Take(ctx context.Context, env *transport.Envelope, draft *log.Draft, s *mime.Structure, quarantine string) (string, error) {
+	m := &queue.Message{Envelope: *env, Body: draft, Structure: s, Routes: p.routes, Quarantine: quarantine, Once: p.in.Once}
+	for _, n := range p.Notices {
+		m.Expanded = append(m.Expanded, queue.Expanded(n))
+	}
+	id, err := p.in.Queue.Accept(ctx, m, p.Bundles)
+	if err != nil {
+		return "", err
+	}
+	return id.String(), nil
+}

@@ -1,0 +1,121 @@
+package appliance
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"posthouse/appliance/users/sharing"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+	"posthouse/transport"
+	"posthouse/transport/smtpd"
+	"posthouse/transport/srs"
+)
+
+var (
+	// ErrUnreadable is the reply while this version cannot read the domain state. It is temporary, so that no user is
+	// asked for another password and no mail is rejected permanently.
+	ErrUnreadable = transport.Faultf(451, "4.3.2", "This office cannot read the company's data at the moment, try again later")
+	// ErrRevoked is the reply to all mail at a revoked office, which might never be able to deliver it.
+	ErrRevoked = transport.Faultf(451, "4.3.2",
+		"This office was removed from the company's mail system, try again later or use another office")
+
+	errNoCompany = transport.Faultf(451, "4.3.2", "This office does not belong to a company yet, try again later")
+)
+
+func (r *Router) checkFounded() error {
+	switch {
+	case r.state.Founded():
+		return nil
+	case r.d.IsUnreadable():
+		return ErrUnreadable
+	}
+	return errNoCompany
+}
+
+// Recipients implements smtpd.Recipients.
+type Recipients struct{ *Router }
+
+// Check accepts or rejects the address in a RCPT TO command, and reports rejections for message tracing.
+func (r Recipients) Check(ctx context.Context, s *smtpd.Session, to transport.Recipient) error {
+	err := r.checkFounded()
+	if err != nil {
+		return err
+	}
+	env := &transport.Envelope{Origin: s.Origin}
+	if s.From != (mesh.Address{}) {
+		env.From = s.From.String()
+	}
+	if s.Login != nil {
+		env.Login = s.Login.Address
+	}
+	if fault := r.Routing().Check(env, to); fault != nil {
+		err = fault
+	} else {
+		err = r.verifyAtOldServer(ctx, s, to.Path())
+	}
+	if err != nil {
+		r.d.OnReject(s, env.From, to.Address, transport.AsFault(err))
+	}
+	return err
+}
+
+// verifyAtOldServer refuses a recipient who is unknown both here and at the company's old server.
+func (r *Router) verifyAtOldServer(ctx context.Context, s *smtpd.Session, a mesh.Address) error {
+	host, port := OldServer(r.state, a.Domain, r.h.Config.SMTPOutPort)
+	if host == "" || srs.Is(a) || r.state.Resolve(a).Kind != domain.Unknown {
+		return nil
+	}
+	var client netip.Addr // zero for the company's users and devices
+	if s.Origin == transport.OriginOutside {
+		client = s.Remote
+	}
+	return r.d.Verify(ctx, client, host, port, a.String())
+}
+
+// Senders implements smtpd.Senders.
+type Senders struct{ *Router }
+
+// Check accepts or rejects the address in a MAIL FROM command, and classifies the client as a signed-in user, an
+// allowed device or an external server.
+func (r Senders) Check(_ context.Context, s *smtpd.Session, from mesh.Address, _ smtpd.MailParams) (transport.Origin, error) {
+	if err := r.checkFounded(); err != nil {
+		return 0, err
+	}
+	if r.d.IsRevoked() {
+		return 0, ErrRevoked
+	}
+	if s.Login != nil {
+		if from != (mesh.Address{}) && !sharing.CanSendFrom(r.state, s.Login.User, from) {
+			return 0, transport.Faultf(553, "5.7.1", "You are not allowed to send as <%s>", from)
+		}
+		return transport.OriginSubmission, nil
+	}
+	isSender := func(a string) bool { return r.state.AddressKey(a) == r.state.AddressKey(from.String()) }
+	for _, device := range r.state.Devices(r.h.Offices.Self()) {
+		if p, err := netip.ParsePrefix(device.CIDR); err == nil && p.Contains(s.Remote) && slices.ContainsFunc(device.Senders, isSender) {
+			return transport.OriginDevice, nil
+		}
+	}
+	if err := r.d.CheckMaintenance(); err != nil {
+		return 0, err
+	}
+	return transport.OriginOutside, nil
+}
+
+// ErrHome returns the reply to a sign-in while the user's home office is unreachable.
+func (r *Router) ErrHome(home mesh.NodeID, cause error) error {
+	name := "another office"
+	if x, ok := r.state.Node(home); ok {
+		name = x.Name
+	}
+	return &transport.Fault{Code: 454, Enhanced: "4.7.0", Text: "Your mailbox is hosted at " + name + ", which is currently unreachable",
+		Cause: cause}
+}
+
+// MayWrite reports whether the signed-in user may send as a.
+func (r *Router) MayWrite(user string, a mesh.Address) bool {
+	u, ok := r.state.Login(user)
+	return ok && sharing.CanSendFrom(r.state, u.ID, a)
+}
