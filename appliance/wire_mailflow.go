@@ -14,12 +14,21 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/archiving"
 	"posthouse/appliance/mailflow/callout"
+	"posthouse/appliance/mailflow/dnscheck"
 	"posthouse/appliance/mailflow/dnsrecords"
 	"posthouse/appliance/mailflow/filtering"
 	"posthouse/appliance/mailflow/footers"
+	"posthouse/appliance/mailflow/freespace"
+	"posthouse/appliance/mailflow/localdelivery"
+	"posthouse/appliance/mailflow/maildomains"
 	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/appliance/mailflow/mailinglists/listadmin"
+	"posthouse/appliance/mailflow/officemail"
+	"posthouse/appliance/mailflow/outbound"
 	"posthouse/appliance/mailflow/queueadmin"
+	"posthouse/appliance/mailflow/relaying"
+	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/mailflow/signing"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/webapp/listpages"
@@ -104,16 +113,16 @@ func listParts(n *Node) (operations, pages Part, err error) {
 // carriers holds the components that route mail and carry it to mailboxes, other offices and the Internet.
 type carriers struct {
 	n      *Node
-	router *Router
-	mailer *Mailer
-	local  *Store
-	*relayService
+	router *routing.Router
+	mailer *officemail.Mailer
+	local  *localdelivery.Store
+	*relaying.Service
 }
 
 func newCarriers(n *Node) carriers {
 	c := carriers{n: n, router: newRouter(n), local: newLocalDelivery(n)}
-	c.mailer = officemailNew(n.host("mail"), c.router)
-	c.relayService = relayingNew(n.host("relay"), relayingDeps{Store: c.local, IsRolledBack: n.rollback.IsRolledBack,
+	c.mailer = officemail.New(n.host("mail"), c.router)
+	c.Service = relaying.New(n.host("relay"), relaying.Deps{Store: c.local, IsRolledBack: n.rollback.IsRolledBack,
 		IsDiskFull: n.space.Notices.Full, Gateways: func() []mesh.NodeID { return route.Gateways(n.peers.View.Load(), n.peers.Rank) },
 		IsGateway: func() bool {
 			x, ok := n.state.Node(n.id)
@@ -146,8 +155,8 @@ func (c carriers) QueueCarrier(d transport.Destination) transport.Carrier {
 	return c.carrier(d)
 }
 
-func newRouter(n *Node) *Router {
-	return routingNew(n.host("routing"), routingDeps{StateAge: n.elections.StateAge,
+func newRouter(n *Node) *routing.Router {
+	return routing.New(n.host("routing"), routing.Deps{StateAge: n.elections.StateAge,
 		IsUnreadable: func() bool { return n.elections.DataError() != nil },
 		IsRevoked:    n.peers.IsRevoked, IsPendingMailbox: n.reconciler.IsPendingMailbox, IsMailboxFull: n.space.MailboxFull,
 		IsPendingAddress: func(a mesh.Address) bool {
@@ -167,8 +176,8 @@ func newRouter(n *Node) *Router {
 		}})
 }
 
-func newLocalDelivery(n *Node) *Store {
-	return localdeliveryNew(n.host("delivery"), localdeliveryDeps{Parts: func() []Part { return n.parts },
+func newLocalDelivery(n *Node) *localdelivery.Store {
+	return localdelivery.New(n.host("delivery"), localdelivery.Deps{Parts: func() []Part { return n.parts },
 		PrepareMailbox: func(ctx context.Context, m mesh.MailboxID) (bool, error) { return n.mailboxes.Prepare(ctx, m) },
 		Start: func(ctx context.Context, d *mailstore.Delivery,
 			hooks func(context.Context, *mailstore.Delivery) error) (*mailstore.Pending, error) {
@@ -186,8 +195,8 @@ func newLocalDelivery(n *Node) *Store {
 		AfterHooks: func(ctx context.Context, d *mailstore.Delivery) error { return n.resend.RecordConsumed(ctx, d) }})
 }
 
-func newSpace(n *Node) *Tracker {
-	return freespaceNew(n.host("notice"), freespaceDeps{
+func newSpace(n *Node) *freespace.Tracker {
+	return freespace.New(n.host("notice"), freespace.Deps{
 		OnPeerHasRoom: func(id mesh.NodeID) { n.relay.PeerUp(id) }, // the relay does not dial a full disk
 		OnDiskChange: func(isFull bool) {
 			if n.storage.showStore(); isFull {
@@ -196,8 +205,8 @@ func newSpace(n *Node) *Tracker {
 		}})
 }
 
-func newDomains(n *Node) *Domains {
-	return maildomainsNew(n.host("domains"), maildomainsDeps{HasFooter: footers.IsSet, FooterRemoval: footers.Removal,
+func newDomains(n *Node) *maildomains.Domains {
+	return maildomains.New(n.host("domains"), maildomains.Deps{HasFooter: footers.IsSet, FooterRemoval: footers.Removal,
 		CurrentAddress: func(a string) string { return n.accounts.TargetAddress(n.accounts.ResolveTarget(a)) }})
 }
 
@@ -207,15 +216,15 @@ func domainsPart(n *Node) Part {
 
 // sending holds what mail needs to leave the company: the SMTP client, DKIM keys and DNS records.
 type sending struct {
-	*Sender
-	*Checker
-	keys *Keys
+	*outbound.Sender
+	*dnscheck.Checker
+	keys *signing.Keys
 }
 
 func newSending(n *Node) *sending {
-	s := &sending{keys: signingNew(n.host("sending"), signingDeps{DomainKeys: merge.DomainKeys, PrivateDomainKeys: new(merge.Signers).Keys,
+	s := &sending{keys: signing.New(n.host("sending"), signing.Deps{DomainKeys: merge.DomainKeys, PrivateDomainKeys: new(merge.Signers).Keys,
 		RemoveDomainKeys: merge.RemoveDomainKeys, AddSecrets: push.AddVAPIDKey})}
-	s.Sender = outboundNew(n.host("smtpout"), outboundDeps{Sign: s.keys.Sign, Forward: n.carriers.mailer.Forward,
+	s.Sender = outbound.New(n.host("smtpout"), outbound.Deps{Sign: s.keys.Sign, Forward: n.carriers.mailer.Forward,
 		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.peers.Sender, MaxSeverity: func() alerts.Severity { return s.Gravity() },
 		Edit: func(leg *transport.Leg) (transport.Body, error) {
 			if leg.Envelope.List != "" {
@@ -231,7 +240,7 @@ func newSending(n *Node) *sending {
 			n.peers.PublishTags()
 			poke(n.peers.Changed)
 		}})
-	s.Checker = dnscheckNew(n.host("sending"), dnscheckDeps{Keys: s.keys, Policy: s.Policy, FetchPolicy: s.Policies.Fetch,
+	s.Checker = dnscheck.New(n.host("sending"), dnscheck.Deps{Keys: s.keys, Policy: s.Policy, FetchPolicy: s.Policies.Fetch,
 		Peers: func() []link.PeerInfo { return n.link.Peers() },
 		Describe: func(x *domain.Node, d *dnsrecords.Server) {
 			tested, _ := n.reachability.Of(x.ID)
@@ -254,9 +263,9 @@ func (s *sending) Part() Part {
 
 // Transitional.
 type (
-	space        = Tracker
-	domains      = *Domains
-	endingSource = EndingSource
+	space        = freespace.Tracker
+	domains      = *maildomains.Domains
+	endingSource = routing.EndingSource
 	lookup       struct{ n *Node }
 	recipients   struct{ lookup }
 	senders      struct{ lookup }
@@ -268,22 +277,22 @@ type (
 )
 
 // Transitional.
-const dnsLimit, smarthostUser = dnsrecords.Timeout, SmarthostUserKey
+const dnsLimit, smarthostUser = dnsrecords.Timeout, outbound.SmarthostUserKey
 
 // Transitional.
-var errRevoked, errUnread, documented = ErrRevoked, ErrUnreadable, Unassigned
+var errRevoked, errUnread, documented = routing.ErrRevoked, routing.ErrUnreadable, dnscheck.Unassigned
 
 // Transitional.
 func newLookup(n *Node) lookup { return lookup{n} }
 func (c carriers) BuildRelay() { c.n.relay = c.Open() }
 func (st settings) inside() *apitypes.LocalDNSRecord {
-	return LocalRecord(st.n.host("sending"))
+	return dnscheck.LocalRecord(st.n.host("sending"))
 }
 func (n *Node) address(listen string) (netip.Addr, error) {
-	return LocalAddress(n.env, listen)
+	return dnscheck.LocalAddress(n.env, listen)
 }
-func (n *Node) ourHost(name string) bool                 { return IsCompanyHost(n.state, name) }
-func (n *Node) isOffice(name string) bool                { return IsOfficeHost(n.state, name) }
+func (n *Node) ourHost(name string) bool                 { return routing.IsCompanyHost(n.state, name) }
+func (n *Node) isOffice(name string) bool                { return routing.IsOfficeHost(n.state, name) }
 func (l lookup) Routing() route.State                    { return l.n.carriers.router.Routing() }
 func (l lookup) Resolve(a mesh.Address) route.Resolution { return l.n.carriers.router.Resolve(a) }
 func (l lookup) ErrHome(id mesh.NodeID, err error) error { return l.n.carriers.router.ErrHome(id, err) }
@@ -298,16 +307,16 @@ func (l lookup) ResolveReport(env *transport.Envelope, to string) []transport.Bu
 	return l.n.carriers.router.ResolveReport(env, to)
 }
 func (r recipients) Check(ctx context.Context, s *smtpd.Session, to transport.Recipient) error {
-	return Recipients{Router: r.n.carriers.router}.Check(ctx, s, to)
+	return routing.Recipients{Router: r.n.carriers.router}.Check(ctx, s, to)
 }
 func (r senders) Check(ctx context.Context, s *smtpd.Session, from mesh.Address, p smtpd.MailParams) (transport.Origin, error) {
-	return Senders{Router: r.n.carriers.router}.Check(ctx, s, from, p)
+	return routing.Senders{Router: r.n.carriers.router}.Check(ctx, s, from, p)
 }
 func (c custody) Route(env *transport.Envelope, rcpts []transport.Recipient) (intake.Plan, *transport.Fault) {
-	return Intake{Router: c.n.carriers.router, Queue: c.queue, Once: c.once}.Route(env, rcpts)
+	return routing.Intake{Router: c.n.carriers.router, Queue: c.queue, Once: c.once}.Route(env, rcpts)
 }
 func (n *Node) deliveryHome(m mesh.MailboxID) (mesh.NodeID, uint64, bool) {
-	return DeliveryHome(n.state, m)
+	return routing.DeliveryHome(n.state, m)
 }
 func (n *Node) post(ctx context.Context, env *transport.Envelope, to transport.Recipient, text []byte) error {
 	return n.carriers.mailer.Submit(ctx, env, to, text)

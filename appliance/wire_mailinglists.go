@@ -6,6 +6,7 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/mailflow/mailinglists"
+	"posthouse/appliance/mailflow/officemail"
 	"posthouse/mailstore"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -13,7 +14,7 @@ import (
 
 func newMailingLists(n *Node) *mailinglists.Service {
 	return mailinglists.New(mailinglists.Deps{
-		Company: n.company(), Store: listStore{store{n}}, Queue: ListQueue{Mailer: n.carriers.mailer}, Self: offices{n}.Self,
+		Company: n.company(), Store: listStore{store{n}}, Queue: officemail.ListQueue{Mailer: n.carriers.mailer}, Self: offices{n}.Self,
 		WaitUntilReady: n.company().WaitUntilReady,
 		BaseURL: func() string { // the shared host name leads to reachable offices, and outlives any one of them
 			return strings.TrimSuffix(n.members.ConsoleURL(&domain.Node{Host: n.state.Settings().ClientName}), "/")

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/recall"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/mailstore"
@@ -24,7 +25,7 @@ func newRecall(n *Node) *recall.Service {
 		Company: recallCompany{offices{n}}, Rows: func() *rows.Store { return n.rows }, Mail: func() *mailstore.Store { return n.store },
 		PrepareMailbox: n.mailboxes.Prepare,
 		NewMessage: func(ctx context.Context, text io.Reader) (*log.Draft, *mime.Structure, error) {
-			return NewDraft(ctx, n.journal, text)
+			return officemail.NewDraft(ctx, n.journal, text)
 		},
 		Transport:      func(to mesh.NodeID) http.RoundTripper { return n.userData.Transport(to, "") },
 		WaitUntilReady: n.company().WaitUntilReady,

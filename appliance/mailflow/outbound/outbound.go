@@ -1,4 +1,7 @@
-package appliance
+// Package outbound sends mail to servers outside the company: directly, through a smart host, or to the company's old
+// server. It configures transport/smtpout from the company's settings, watches the Internet connection, and publishes
+// the company's MTA-STS policy.
+package outbound
 
 import (
 	"context"
@@ -12,6 +15,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/mailflow/connectivity"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/mailflow/sourceip"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
@@ -25,8 +29,8 @@ import (
 
 const collectInterval = 20 * time.Second
 
-// outboundDeps holds what a Sender needs from other features.
-type outboundDeps struct {
+// Deps holds what a Sender needs from other features.
+type Deps struct {
 	// Sign, Edit and Personal change a message as it leaves; see smtpout.Deps.
 	Sign     func(context.Context, *transport.Envelope, transport.Body) (smtpout.Signature, error)
 	Edit     func(*transport.Leg) (transport.Body, error)
@@ -51,13 +55,13 @@ type Sender struct {
 	Policies *mtasts.Finder
 
 	h      part.Host
-	d      outboundDeps
+	d      Deps
 	state  *domain.Machine
 	source *sourceip.Selector
 }
 
-// outboundNew returns a Sender.
-func outboundNew(h part.Host, d outboundDeps) *Sender {
+// New returns a Sender.
+func New(h part.Host, d Deps) *Sender {
 	web := &http.Transport{DialContext: h.Env.DialAbsolute, TLSClientConfig: &tls.Config{Time: h.Now}, DisableKeepAlives: true}
 	return &Sender{h: h, d: d, state: h.Company.State(),
 		Policies: mtasts.New(mtasts.Deps{LookupTXT: h.Env.Resolver.LookupTXT, Transport: web}),
@@ -120,14 +124,14 @@ func (s *Sender) client(to string) *smtpout.Carrier {
 	d := smtpout.Deps{Resolver: env.Resolver, Dial: env.Dial, Logger: s.h.Log, Rand: env.Random, TLS: &tls.Config{Time: s.h.Now},
 		Ready: s.checkStore, Choose: s.source.Choose, Edit: s.d.Edit, Personal: s.d.Personal, Sign: s.d.Sign, Sender: s.envelopeSender,
 		Reached: func(domain string, err error) { s.Line.RecordAttempt(s.h.Now(), smarthost, domain, err) },
-		OwnName: func(host string) bool { return IsOfficeHost(s.state, strings.TrimSuffix(host, ".")) },
+		OwnName: func(host string) bool { return routing.IsOfficeHost(s.state, strings.TrimSuffix(host, ".")) },
 		Policy: func(ctx context.Context, domain string) func(string) bool {
 			if p := s.Policies.Policy(ctx, domain); p != nil && p.Mode == mtasts.Enforce {
 				return p.Names
 			}
 			return nil
 		}}
-	if host, port := OldServer(s.state, to, s.h.Config.SMTPOutPort); host != "" {
+	if host, port := routing.OldServer(s.state, to, s.h.Config.SMTPOutPort); host != "" {
 		cfg.Smarthost = &smtpout.Smarthost{Host: host, Port: port}
 		d.Reached = func(domain string, err error) { s.reportOldServer(domain, host, err) }
 		d.Sender = nil // the company's own server gets the original sender
@@ -191,7 +195,7 @@ func (s *Sender) envelopeSender(env *transport.Envelope, r *transport.Recipient)
 	if err != nil || s.state.IsLocalDomain(a.Domain) {
 		return from
 	}
-	secret, err := s.state.Secret(SRSSecret)
+	secret, err := s.state.Secret(routing.SRSSecret)
 	if len(secret) == 0 || err != nil {
 		s.h.Log.Warn("no SRS secret; forwarding with the original envelope sender", "msg_id", env.ID, "err", err)
 		return from

@@ -1,4 +1,6 @@
-package appliance
+// Package maildomains implements the operations on the company's mail domains: their names, their aliases, and where
+// mail for unknown addresses goes. Package routing applies these settings.
+package maildomains
 
 import (
 	"context"
@@ -8,6 +10,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mesh"
@@ -16,8 +19,8 @@ import (
 	"posthouse/transport"
 )
 
-// maildomainsDeps holds what Domains needs from other features.
-type maildomainsDeps struct {
+// Deps holds what Domains needs from other features.
+type Deps struct {
 	// CurrentAddress returns the primary address of the user or group that has the given address.
 	CurrentAddress func(address string) string
 	// HasFooter reports whether a domain has a footer.
@@ -29,14 +32,12 @@ type maildomainsDeps struct {
 // Domains manages the company's mail domains.
 type Domains struct {
 	h     part.Host
-	d     maildomainsDeps
+	d     Deps
 	state *domain.Machine
 }
 
-// maildomainsNew returns a Domains.
-func maildomainsNew(h part.Host, d maildomainsDeps) *Domains {
-	return &Domains{h: h, d: d, state: h.Company.State()}
-}
+// New returns a Domains.
+func New(h part.Host, d Deps) *Domains { return &Domains{h: h, d: d, state: h.Company.State()} }
 
 // Part returns the operations. The arguments return the confirmations for a change and for a deletion.
 func (ds *Domains) Part(confirmChange func(context.Context, apitypes.DomainChange) (apitypes.Confirmation, error),
@@ -49,9 +50,9 @@ func (ds *Domains) Part(confirmChange func(context.Context, apitypes.DomainChang
 }
 
 func (ds *Domains) describe(x *domain.Domain) apitypes.Domain {
-	out := apitypes.Domain{Name: x.Name, Aliases: x.Aliases, UnknownTo: UnknownTo.For(x.ID.String()).Get(ds.state),
+	out := apitypes.Domain{Name: x.Name, Aliases: x.Aliases, UnknownTo: routing.UnknownTo.For(x.ID.String()).Get(ds.state),
 		HasFooter: ds.d.HasFooter(ds.state, x.ID)}
-	if a := CatchAll.For(x.ID.String()).Get(ds.state); a != "" && !binding.IsPlaceholder(a) {
+	if a := routing.CatchAll.For(x.ID.String()).Get(ds.state); a != "" && !binding.IsPlaceholder(a) {
 		out.CatchAll = ds.d.CurrentAddress(a)
 	}
 	return out
@@ -151,7 +152,7 @@ func (ds *Domains) renameCommand(name, newName string) (domain.Body, error) {
 // settingsFor returns the settings values that r changes. Mail for unknown addresses goes to one place, so a catch-all
 // address replaces the old server, and vice versa.
 func (ds *Domains) settingsFor(x *domain.Domain, r apitypes.DomainChange) (map[string]string, error) {
-	catchAll, unknownTo := CatchAll.For(x.ID.String()).Name, UnknownTo.For(x.ID.String()).Name
+	catchAll, unknownTo := routing.CatchAll.For(x.ID.String()).Name, routing.UnknownTo.For(x.ID.String()).Name
 	values := map[string]string{}
 	hasCatchAll := r.CatchAll != nil && *r.CatchAll != ""
 	if hasCatchAll {
@@ -165,7 +166,7 @@ func (ds *Domains) settingsFor(x *domain.Domain, r apitypes.DomainChange) (map[s
 		switch host, _, err := domain.ParseSmarthost(*r.UnknownTo); {
 		case err != nil:
 			return nil, apitypes.Errorf(apitypes.Usage, "domain.unknown-to", "%q is not a valid host name.", *r.UnknownTo)
-		case IsOfficeHost(ds.state, host):
+		case routing.IsOfficeHost(ds.state, host):
 			return nil, apitypes.Errorf(apitypes.Usage, "domain.unknown-to",
 				"%s is one of the company's offices: enter the old mail server instead.", host)
 		case hasCatchAll:
@@ -208,7 +209,7 @@ func (ds *Domains) delete(ctx context.Context, name string) error {
 		return err
 	}
 	values := ds.d.FooterRemoval(x.ID)
-	values[CatchAll.For(x.ID.String()).Name], values[UnknownTo.For(x.ID.String()).Name] = "", ""
+	values[routing.CatchAll.For(x.ID.String()).Name], values[routing.UnknownTo.For(x.ID.String()).Name] = "", ""
 	_, err = ds.h.Company.Propose(ctx, &domain.SetSettings{Values: values})
 	return err
 }
@@ -219,7 +220,7 @@ func (ds *Domains) onChange(c domain.Change) {
 		return
 	}
 	for _, x := range ds.state.LocalDomains() {
-		if UnknownTo.For(x.ID.String()).Get(ds.state) != "" {
+		if routing.UnknownTo.For(x.ID.String()).Get(ds.state) != "" {
 			continue
 		}
 		for _, name := range x.Names() {

@@ -1,4 +1,4 @@
-package appliance
+package dnscheck
 
 import (
 	"cmp"

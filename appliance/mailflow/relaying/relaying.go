@@ -1,4 +1,6 @@
-package appliance
+// Package relaying connects both ends of transport/relay, which carries mail between offices, to this node: it decides
+// which offices may be dialed and trusted, and hands arriving mail to the mail store or the queue.
+package relaying
 
 import (
 	"context"
@@ -8,6 +10,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/mailstore"
 	"posthouse/mailstore/delivery"
 	"posthouse/mailstore/log"
@@ -18,8 +21,8 @@ import (
 	"posthouse/transport/relay"
 )
 
-// relayingDeps holds what a relayService needs from other features.
-type relayingDeps struct {
+// Deps holds what a Service needs from other features.
+type Deps struct {
 	// Store delivers to the mailboxes at this office.
 	Store delivery.Store
 	// IsRolledBack reports whether an office is running from an older copy of its disk.
@@ -32,24 +35,24 @@ type relayingDeps struct {
 	IsGateway func() bool
 }
 
-// relayService relays mail to and from other offices.
-type relayService struct {
+// Service relays mail to and from other offices.
+type Service struct {
 	h     part.Host
-	d     relayingDeps
+	d     Deps
 	relay *relay.Relay
 }
 
-// relayingNew returns a relayService. Open must be called before its Part runs.
-func relayingNew(h part.Host, d relayingDeps) *relayService { return &relayService{h: h, d: d} }
+// New returns a Service. Open must be called before its Part runs.
+func New(h part.Host, d Deps) *Service { return &Service{h: h, d: d} }
 
 // Part returns the service that takes mail from other offices.
-func (s *relayService) Part() part.Part {
+func (s *Service) Part() part.Part {
 	return part.Part{Name: "relay", Services: []part.Service{{Name: relay.Service, Serve: s.serve, RegisterEarly: true}},
 		OnPeerUp: func(id mesh.NodeID) { s.relay.PeerUp(id) }}
 }
 
 // Open creates and returns the relay. The node's ID must be known, and its store open.
-func (s *relayService) Open() *relay.Relay {
+func (s *Service) Open() *relay.Relay {
 	h, state := s.h, s.h.Company.State()
 	s.relay = relay.New(relay.Deps{Self: h.Offices.Self(), Dial: s.dial, Name: state.NodeName, Gateways: s.d.Gateways,
 		IsGateway: s.d.IsGateway, Member: func(id mesh.NodeID) bool { x, ok := state.Node(id); return ok && x.Member() },
@@ -62,7 +65,7 @@ func (s *relayService) Open() *relay.Relay {
 	return s.relay
 }
 
-func (s *relayService) dial(ctx context.Context, to mesh.NodeID, service string) (net.Conn, error) {
+func (s *Service) dial(ctx context.Context, to mesh.NodeID, service string) (net.Conn, error) {
 	if s.d.IsRolledBack(to) {
 		return nil, errors.New("the office is running from an older copy of its disk; mail is queued until it has resynchronized")
 	}
@@ -76,7 +79,7 @@ func (s *relayService) dial(ctx context.Context, to mesh.NodeID, service string)
 	return &progressConn{Conn: c}, nil
 }
 
-func (s *relayService) serve(ctx context.Context, c *link.Conn) error {
+func (s *Service) serve(ctx context.Context, c *link.Conn) error {
 	// A node that has just joined knows no offices yet. A closed stream is retried at once, whereas deferred mail waits.
 	if _, isKnown := s.h.Company.State().Node(s.h.Offices.Self()); !isKnown || s.d.IsRolledBack(c.Peer()) {
 		return c.Close()
@@ -108,7 +111,7 @@ func (p *progressConn) Read(b []byte) (int, error) {
 }
 
 // home implements relay.Home.
-type home struct{ s *relayService }
+type home struct{ s *Service }
 
 // Start starts storing a message from another office in mailboxes at this office, without waiting for the disk.
 func (h home) Start(ctx context.Context, env transport.Envelope, rcpts []transport.Recipient, body *log.Draft,
@@ -123,7 +126,7 @@ func (h home) Start(ctx context.Context, env transport.Envelope, rcpts []transpo
 	return p, nil
 }
 
-// Where returns a mailbox's DeliveryHome.
+// Where returns a mailbox's routing.DeliveryHome.
 func (h home) Where(m mesh.MailboxID) (mesh.NodeID, uint64, bool) {
-	return DeliveryHome(h.s.h.Company.State(), m)
+	return routing.DeliveryHome(h.s.h.Company.State(), m)
 }

@@ -1,4 +1,6 @@
-package appliance
+// Package dnscheck lists the DNS records that the company's domains need, and checks whether they are published. It
+// gathers the facts about the offices; package dnsrecords derives the records from them.
+package dnscheck
 
 import (
 	"cmp"
@@ -27,16 +29,16 @@ import (
 // preparationPeriod is how long a check that found no MX record for an office counts as current.
 const preparationPeriod = 7 * 24 * time.Hour
 
-// Keys is the company's DKIM key ring; see Keys.
-type keyRing interface {
+// Keys is the company's DKIM key ring; see signing.Keys.
+type Keys interface {
 	Ensure(context.Context) error
 	Records(domain string) []dnsrecords.DKIMKey
 	Recheck()
 }
 
-// dnscheckDeps holds what a Checker needs from other features.
-type dnscheckDeps struct {
-	Keys keyRing
+// Deps holds what a Checker needs from other features.
+type Deps struct {
+	Keys Keys
 	// Policy returns the company's MTA-STS policy, or nil. FetchPolicy downloads the one that a domain publishes.
 	Policy      func() *mtasts.Policy
 	FetchPolicy func(ctx context.Context, domain string) (*mtasts.Policy, error)
@@ -51,7 +53,7 @@ type dnscheckDeps struct {
 // Checker lists and checks DNS records. It is safe for concurrent use.
 type Checker struct {
 	h     part.Host
-	d     dnscheckDeps
+	d     Deps
 	state *domain.Machine
 	last  atomic.Pointer[result]
 }
@@ -62,10 +64,8 @@ type result struct {
 	at      time.Time
 }
 
-// dnscheckNew returns a Checker.
-func dnscheckNew(h part.Host, d dnscheckDeps) *Checker {
-	return &Checker{h: h, d: d, state: h.Company.State()}
-}
+// New returns a Checker.
+func New(h part.Host, d Deps) *Checker { return &Checker{h: h, d: d, state: h.Company.State()} }
 
 // Part returns the operation that lists the records.
 func (c *Checker) Part() part.Part {

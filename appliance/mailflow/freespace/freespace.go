@@ -1,4 +1,6 @@
-package appliance
+// Package freespace tells the other offices when this office's disk or one of its mailboxes is full, and retries
+// queued mail when there is room again, here or there. Package transport/notice implements the protocol.
+package freespace
 
 import (
 	"context"
@@ -15,8 +17,8 @@ import (
 	"posthouse/transport/notice"
 )
 
-// freespaceDeps holds the callbacks of a Tracker. They must not block.
-type freespaceDeps struct {
+// Deps holds the callbacks of a Tracker. They must not block.
+type Deps struct {
 	// OnDiskChange is called when this office's disk becomes full, or has room again.
 	OnDiskChange func(isFull bool)
 	// OnPeerHasRoom is called for each notice from an office whose disk is not full.
@@ -31,12 +33,12 @@ type Tracker struct {
 	DiskFull atomic.Bool
 
 	h       part.Host
-	d       freespaceDeps
+	d       Deps
 	changed task.Signal
 }
 
-// freespaceNew returns a Tracker.
-func freespaceNew(h part.Host, d freespaceDeps) *Tracker {
+// New returns a Tracker.
+func New(h part.Host, d Deps) *Tracker {
 	t := &Tracker{h: h, d: d}
 	t.Notices = notice.New(notice.Deps{Heard: t.onNotice, Name: h.Company.State().NodeName, Logger: h.Log,
 		Dial: func(ctx context.Context, to mesh.NodeID, service string) (net.Conn, error) {

@@ -1,4 +1,6 @@
-package appliance
+// Package officemail queues the mail that does not come from a client: the notices that an office writes itself, and
+// the messages that rules forward. This mail is routed like any other, but is not filtered.
+package officemail
 
 import (
 	"bytes"
@@ -8,6 +10,7 @@ import (
 	"io"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/log"
@@ -21,11 +24,11 @@ import (
 // Mailer queues mail on behalf of this office. It has no state.
 type Mailer struct {
 	h      part.Host
-	router *Router
+	router *routing.Router
 }
 
-// officemailNew returns a Mailer.
-func officemailNew(h part.Host, router *Router) *Mailer { return &Mailer{h, router} }
+// New returns a Mailer.
+func New(h part.Host, router *routing.Router) *Mailer { return &Mailer{h, router} }
 
 // Postmaster returns the sender address of the office's own mail.
 func Postmaster(h part.Host) string { return "postmaster@" + cmp.Or(h.Company.Name(), h.Config.Host) }
@@ -68,11 +71,11 @@ func (m *Mailer) Submit(ctx context.Context, env *transport.Envelope, to transpo
 	return m.submit(ctx, m.intake(false), env, to, text)
 }
 
-func (m *Mailer) intake(once bool) Intake {
-	return Intake{Router: m.router, Queue: m.h.Store.Queue(), Once: once}
+func (m *Mailer) intake(once bool) routing.Intake {
+	return routing.Intake{Router: m.router, Queue: m.h.Store.Queue(), Once: once}
 }
 
-func (m *Mailer) submit(ctx context.Context, in Intake, env *transport.Envelope, to transport.Recipient, text []byte) error {
+func (m *Mailer) submit(ctx context.Context, in routing.Intake, env *transport.Envelope, to transport.Recipient, text []byte) error {
 	draft, structure, err := NewDraft(ctx, m.h.Store.Journal(), bytes.NewReader(text))
 	if err != nil {
 		return err
@@ -106,7 +109,7 @@ func (m *Mailer) Forward(ctx context.Context, env *transport.Envelope, to transp
 	return m.enqueue(ctx, plan, env, text)
 }
 
-func (m *Mailer) enqueue(ctx context.Context, plan *Plan, env *transport.Envelope, text io.Reader) error {
+func (m *Mailer) enqueue(ctx context.Context, plan *routing.Plan, env *transport.Envelope, text io.Reader) error {
 	draft, structure, err := NewDraft(ctx, m.h.Store.Journal(), text)
 	if err != nil {
 		return err

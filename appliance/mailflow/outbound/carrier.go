@@ -1,4 +1,4 @@
-package appliance
+package outbound
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
@@ -26,7 +27,7 @@ func (s *Sender) Carrier(to string) transport.Carrier {
 // path returns a text that changes whenever the next server for a domain, or the credentials for it, change.
 func (s *Sender) path(to string) string {
 	x := s.state.Settings()
-	host, port := OldServer(s.state, to, 0)
+	host, port := routing.OldServer(s.state, to, 0)
 	return fmt.Sprintf("%s %d %s %s %d", host, port, x.Smarthost, x.Values[SmarthostUserKey], x.Secrets[smarthostPassword].Version)
 }
 
@@ -48,7 +49,7 @@ func (c carrier) Carry(ctx context.Context, d transport.Destination, src transpo
 	}
 	defer c.s.state.Watch(check)()
 	check(domain.Change{})
-	return c.smtp.Carry(ctx, d, externalSource{EndingSource{Source: src, Until: until}, c.s})
+	return c.smtp.Carry(ctx, d, externalSource{routing.EndingSource{Source: src, Until: until}, c.s})
 }
 
 // externalSource reroutes queued mail whose recipients have become users in the meantime, because they were migrated
@@ -91,7 +92,7 @@ func (src externalSource) Next(ctx context.Context) (*transport.Leg, error) {
 func (s *Sender) isInternal(r transport.Recipient) bool {
 	kind := s.state.Resolve(r.Path()).Kind
 	if d, ok := s.state.LocalDomain(r.Path().Domain); ok && kind == domain.Unknown {
-		return CatchAll.For(d.ID.String()).Get(s.state) != ""
+		return routing.CatchAll.For(d.ID.String()).Get(s.state) != ""
 	}
 	return kind == domain.Inside
 }

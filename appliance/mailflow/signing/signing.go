@@ -1,4 +1,7 @@
-package appliance
+// Package signing manages the company's DKIM keys (RFC 6376), and signs outgoing mail with them. The public keys are
+// the settings values "dkim.NAME", and the private keys are the secrets of the same names. The master puts new keys into
+// use once they are published in the DNS, and also creates the company's SRS secret.
+package signing
 
 import (
 	"context"
@@ -15,6 +18,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/mailflow/dnsrecords"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -30,9 +34,9 @@ const (
 	rotationRetry = 10 * time.Second
 )
 
-// signingDeps holds what Keys needs from other features. A domain has keys of its own if a joining server brought it into
+// Deps holds what Keys needs from other features. A domain has keys of its own if a joining server brought it into
 // the company.
-type signingDeps struct {
+type Deps struct {
 	// DomainKeys returns a domain's own public keys.
 	DomainKeys func(state *domain.Machine, name string) (public dkim.Public, secret string, ok bool)
 	// PrivateDomainKeys returns a domain's own private keys, or nil.
@@ -46,7 +50,7 @@ type signingDeps struct {
 // Keys is the company's DKIM key ring. It is safe for concurrent use.
 type Keys struct {
 	h     part.Host
-	d     signingDeps
+	d     Deps
 	state *domain.Machine
 	wake  task.Signal
 
@@ -55,8 +59,8 @@ type Keys struct {
 	version uint64     // of their secret
 }
 
-// signingNew returns a Keys.
-func signingNew(h part.Host, d signingDeps) *Keys { return &Keys{h: h, d: d, state: h.Company.State()} }
+// New returns a Keys.
+func New(h part.Host, d Deps) *Keys { return &Keys{h: h, d: d, state: h.Company.State()} }
 
 // Part returns the operations on keys, and the task that rotates them.
 func (k *Keys) Part() part.Part {
@@ -121,7 +125,7 @@ func (k *Keys) privateKeys() (*dkim.Keys, error) {
 func (k *Keys) Sign(ctx context.Context, env *transport.Envelope, body transport.Body) (smtpout.Signature, error) {
 	signer := &dkim.Signer{Ours: k.state.IsLocalDomain, Keys: k.privateKeys, Now: k.h.Now, SealDomain: k.h.Company.Name,
 		DomainKeys: func(name string) (*dkim.Keys, error) { return k.d.PrivateDomainKeys(k.state, name) },
-		IsOwnHost:  func(name string) bool { return IsCompanyHost(k.state, name) },
+		IsOwnHost:  func(name string) bool { return routing.IsCompanyHost(k.state, name) },
 		LookupTXT: func(ctx context.Context, name string) ([]string, error) {
 			records, err := k.h.Env.Resolver.LookupTXT(ctx, name)
 			if e, ok := errors.AsType[*net.DNSError](err); ok && e.IsNotFound {
@@ -268,11 +272,11 @@ func (k *Keys) advance(ctx context.Context) (next time.Duration, err error) {
 }
 
 func (k *Keys) addSecrets(c *domain.SetSettings) error {
-	if _, ok := k.state.Settings().Secrets[SRSSecret]; !ok {
+	if _, ok := k.state.Settings().Secrets[routing.SRSSecret]; !ok {
 		secret := make([]byte, 32)
 		_, err := io.ReadFull(k.h.Env.Random, secret)
 		if err == nil {
-			c.Secrets[SRSSecret], err = k.state.SealSecret(SRSSecret, secret)
+			c.Secrets[routing.SRSSecret], err = k.state.SealSecret(routing.SRSSecret, secret)
 		}
 		if err != nil {
 			return err

@@ -1,4 +1,7 @@
-package appliance
+// Package routing answers the mail engines' questions about addresses, senders and mailboxes from this office's
+// copy of the domain state, and takes routed messages into the queue. It is where the types of mesh/domain meet
+// those of transport/route, transport/smtpd and transport/intake. It does not deliver mail.
+package routing
 
 import (
 	"context"
@@ -16,8 +19,8 @@ import (
 	"posthouse/transport/smtpd"
 )
 
-// routingDeps holds what a Router needs from other features.
-type routingDeps struct {
+// Deps holds what a Router needs from other features.
+type Deps struct {
 	// StateAge returns the time since the master last confirmed this office's copy of the domain state.
 	StateAge func() time.Duration
 	// IsUnreadable reports whether this version cannot read the domain state.
@@ -41,14 +44,12 @@ type routingDeps struct {
 // Router decides where mail goes. It is safe for concurrent use.
 type Router struct {
 	h     part.Host
-	d     routingDeps
+	d     Deps
 	state *domain.Machine
 }
 
-// routingNew returns a Router.
-func routingNew(h part.Host, d routingDeps) *Router {
-	return &Router{h: h, d: d, state: h.Company.State()}
-}
+// New returns a Router.
+func New(h part.Host, d Deps) *Router { return &Router{h: h, d: d, state: h.Company.State()} }
 
 // Resolve implements route.Lookup: it looks up where mail for an address is delivered.
 func (r *Router) Resolve(a mesh.Address) route.Resolution {

@@ -1,4 +1,4 @@
-package appliance
+package dnscheck
 
 import (
 	"context"
@@ -59,7 +59,7 @@ func newChecker(t *testing.T) (*parttest.Office, *Checker) {
 	o := parttest.NewOffice(t)
 	o.Apply(&domain.SetSettings{ClientName: new("mail.company.test")})
 	o.Env.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
-	return o, dnscheckNew(o.Host(), dnscheckDeps{Keys: noKeys{}, Policy: func() *mtasts.Policy { return nil },
+	return o, New(o.Host(), Deps{Keys: noKeys{}, Policy: func() *mtasts.Policy { return nil },
 		Describe: func(_ *domain.Node, s *dnsrecords.Server) { s.SendsOutbound = true },
 		Peers:    func() []link.PeerInfo { return nil },
 		Responds: func(context.Context, *domain.Node, netip.Addr) bool { return false }})

@@ -1,17 +1,21 @@
-package appliance
+// Package localdelivery is the path of every message into a mailbox at this office, whether it comes from the queue or
+// from another office. It creates missing mailboxes, and lets the features' hooks (part.Part.OnArrival) decide what
+// becomes of the message.
+package localdelivery
 
 import (
 	"context"
 	"fmt"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/mailstore"
 	"posthouse/mesh"
 	"posthouse/mesh/panics"
 )
 
-// localdeliveryDeps holds what a Store needs from other features.
-type localdeliveryDeps struct {
+// Deps holds what a Store needs from other features.
+type Deps struct {
 	// Parts returns the node's parts, in the order in which their hooks are called.
 	Parts func() []part.Part
 	// PrepareMailbox creates a mailbox if this office hosts it and it does not exist yet.
@@ -31,11 +35,11 @@ type localdeliveryDeps struct {
 // Store implements delivery.Store. It has no state.
 type Store struct {
 	h part.Host
-	d localdeliveryDeps
+	d Deps
 }
 
-// localdeliveryNew returns a Store.
-func localdeliveryNew(h part.Host, d localdeliveryDeps) *Store { return &Store{h, d} }
+// New returns a Store.
+func New(h part.Host, d Deps) *Store { return &Store{h, d} }
 
 // StartDelivery creates any missing mailboxes, applies the hooks and starts storing the message. An error or a panic
 // defers only this message.
@@ -66,7 +70,7 @@ func (s *Store) applyHooks(ctx context.Context, d *mailstore.Delivery) error {
 		if err := s.d.WaitForMailbox(ctx, m); err != nil {
 			return err
 		}
-		if home, _, ok := DeliveryHome(s.h.Company.State(), m); !ok || home != s.h.Offices.Self() || mail.Held(m) {
+		if home, _, ok := routing.DeliveryHome(s.h.Company.State(), m); !ok || home != s.h.Offices.Self() || mail.Held(m) {
 			continue
 		}
 		if isForwarded {
