@@ -29,6 +29,7 @@ import (
 
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/certs/renewal"
+	"posthouse/appliance/core/i18n/phrase"
 )
 
 // LetsEncryptURL is the URL of the production ACME directory of Let's Encrypt.
@@ -254,40 +255,40 @@ func (c *Manager) event(ctx context.Context, event string, data map[string]any) 
 // Failure explains to an administrator why a certificate could not be obtained.
 type Failure struct {
 	// Text describes the problem.
-	Text string
+	Text *phrase.Message
 	// NextStep tells the administrator what to do about the problem.
 	NextStep string
 }
 
-// reason puts an authority's refusal (RFC 8555 section 6.7) into words.
+// reason explains a CA's refusal (RFC 8555 section 6.7).
 func reason(name string, err error) Failure {
 	const again = " Posthouse will retry automatically."
 	var p acme.Problem
 	if !errors.As(err, &p) {
-		return Failure{fmt.Sprintf("Cannot obtain a public certificate for %s: %v.", name, err),
+		return Failure{phrase.New("Cannot obtain a public certificate for %s: %v.", name, err),
 			"Check that this office can reach the certificate authority, and verify its URL with posthouse settings show." + again}
 	}
 	switch p.Type {
 	case acme.ProblemTypeDNS:
-		return Failure{fmt.Sprintf("Cannot obtain a public certificate for %s: the name does not resolve to an IP address.", name),
+		return Failure{phrase.New("Cannot obtain a public certificate for %s: the name does not resolve to an IP address.", name),
 			"Publish an A or AAAA record for the name." + again}
 	case acme.ProblemTypeConnection:
-		return Failure{fmt.Sprintf("Cannot obtain a public certificate for %s: port 80 at its IP address is not reachable from the Internet.",
+		return Failure{phrase.New("Cannot obtain a public certificate for %s: port 80 at its IP address is not reachable from the Internet.",
 			name),
 			"Open port 80/tcp in the office's firewall and router, or correct the DNS record." + again}
 	case acme.ProblemTypeUnauthorized, acme.ProblemTypeIncorrectResponse:
-		return Failure{fmt.Sprintf("Cannot obtain a public certificate for %s: a different server responds at its IP address.", name),
+		return Failure{phrase.New("Cannot obtain a public certificate for %s: a different server responds at its IP address.", name),
 			"Make sure that the host name points only to Posthouse and that no other server responds on TCP port 80." + again}
 	case acme.ProblemTypeCAA:
-		return Failure{fmt.Sprintf("Cannot obtain a public certificate for %s: a CAA record for the domain does not allow this "+
+		return Failure{phrase.New("Cannot obtain a public certificate for %s: a CAA record for the domain does not allow this "+
 			"certificate authority.", name),
 			"Add the certificate authority to the CAA record." + again}
 	case acme.ProblemTypeRateLimited:
-		return Failure{fmt.Sprintf("Cannot obtain a public certificate for %s yet: the certificate authority's weekly limit for the domain "+
+		return Failure{phrase.New("Cannot obtain a public certificate for %s yet: the certificate authority's weekly limit for the domain "+
 			"has been reached.",
 			name), "No action is needed." + again}
 	}
-	return Failure{fmt.Sprintf("Cannot obtain a public certificate for %s: the certificate authority reports %q.", name, p.Detail),
+	return Failure{phrase.New("Cannot obtain a public certificate for %s: the certificate authority reports %q.", name, p.Detail),
 		"Fix the reported problem." + again}
 }
 

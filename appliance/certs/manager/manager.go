@@ -74,7 +74,7 @@ func New(h part.Host, d Deps) *Manager {
 		OnFailure: func(name string, why acme.Failure) {
 			if !c.Uploaded.IsSufficient(name) {
 				h.Alerts.Set(alerts.Condition{Name: alerts.PublicCertificateFailed, Subject: name, Severity: d.FailureSeverity(),
-					Text: why.Text, NextStep: why.NextStep})
+					NextStep: why.NextStep}.WithText("%v", why.Text))
 			}
 		},
 	})
@@ -236,18 +236,17 @@ func (c *Manager) conditions(now time.Time, add func(alerts.Condition)) {
 	if err != nil || leaf.NotAfter.Sub(now) > renewal.WarningPeriod {
 		return
 	}
-	x := alerts.Condition{Name: alerts.CertificateExpiring, Severity: alerts.SeverityWarning, Since: leaf.NotAfter.Add(-renewal.WarningPeriod),
-		Text:     fmt.Sprintf("The TLS certificate expires on %s.", leaf.NotAfter.In(now.Location()).Format("2 January")),
-		NextStep: "The certificate will be renewed as soon as a master candidate is reachable."}
-	if leaf.NotAfter.Before(now) {
-		x.Severity, x.Text = alerts.SeverityCritical,
-			fmt.Sprintf("The TLS certificate expired on %s: mail clients show a warning or refuse to connect.",
-				leaf.NotAfter.In(now.Location()).Format("2 January 2006"))
+	expiry := leaf.NotAfter.In(now.Location())
+	x := alerts.Warningf(alerts.CertificateExpiring, "", "The TLS certificate expires on %s.", expiry.Format("2 January"))
+	if expiry.Before(now) {
+		x = alerts.Criticalf(alerts.CertificateExpiring, "",
+			"The TLS certificate expired on %s: mail clients show a warning or refuse to connect.", expiry.Format("2 January 2006"))
 	}
+	x.NextStep = "The certificate will be renewed as soon as a master candidate is reachable."
 	if f := c.h.Config.TLS.Certificate; f != "" {
-		x.NextStep = "Renew " + f + "; Posthouse reloads the file automatically."
+		x = x.WithNext("Renew %s; Posthouse reloads the file automatically.", f)
 	}
-	add(x)
+	add(x.WithSince(leaf.NotAfter.Add(-renewal.WarningPeriod)))
 }
 
 // Show selects the certificate for the name that a client requests. A client that requests none either knows only an IP

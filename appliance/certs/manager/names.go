@@ -2,13 +2,13 @@ package manager
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -25,12 +25,11 @@ func (c *Manager) isOutsideCA(name string) bool {
 }
 
 // explainOutsideCA returns why the company CA cannot issue a certificate for name, and the next step.
-func (c *Manager) explainOutsideCA(name string) (reason, nextStep string) {
+func (c *Manager) explainOutsideCA(name string) (reason, nextStep *phrase.Message) {
 	domains := strings.Join(ca.Domains(c.state.Authority()), ", ")
-	return fmt.Sprintf("%s is outside the domains covered by the company's certificate authority. "+
+	return phrase.New("%s is outside the domains covered by the company's certificate authority. "+
 			"The company CA can issue certificates only for names in %s, the mail domain that the company was set up with.", name, domains),
-		"Use a name in that domain, choose a public CA, " +
-			"or upload a certificate for the name to each office that uses it."
+		phrase.New("Use a name in that domain, choose a public CA, or upload a certificate for the name to each office that uses it.")
 }
 
 // CheckSharedName returns an error if r changes the shared host name to a name that the master
@@ -65,7 +64,7 @@ func (c *Manager) CheckName(ctx context.Context, code, name, publicCA string, of
 		return err
 	}
 	reason, nextStep := c.explainOutsideCA(name)
-	return apitypes.Errorf(apitypes.Usage, code, "%s %s", reason, nextStep)
+	return apitypes.Errorf(apitypes.Usage, code, "%v %v", reason, nextStep)
 }
 
 // nameConditions adds an alert for each name for mail clients that this office has no source of
@@ -88,8 +87,8 @@ func (c *Manager) nameConditions(add func(alerts.Condition)) {
 		// missingCertificate reports the office's own host name.
 		if c.isOutsideCA(name) && !strings.EqualFold(name, c.h.Config.Host) && c.Uploaded.Lookup(name) == nil {
 			reason, nextStep := c.explainOutsideCA(name)
-			add(alerts.Condition{Name: alerts.CertificateMissing, Subject: name, Severity: alerts.SeverityWarning,
-				Text: fmt.Sprintf("Mail clients get no valid certificate for %s.", name) + " " + reason, NextStep: nextStep})
+			add(alerts.Warningf(alerts.CertificateMissing, name, "Mail clients get no valid certificate for %s. %v", name, reason).
+				WithNext("%v", nextStep))
 		}
 	}
 }

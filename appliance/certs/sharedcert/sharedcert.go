@@ -30,15 +30,14 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// The secrets of the settings, and the form of what is in them.
+// The names of the secret settings, and the version of their format.
 const (
 	ownSecret    = "certificates.common"
 	publicSecret = "certificates.public"
 	version      = 1
 )
 
-// An office's own certificate has been shown for so long that people's programs may have
-// stored it.
+// remembered is how long an office must have served its own certificate before mail clients may have stored it.
 const remembered = 24 * time.Hour
 
 // Deps holds the dependencies of a Manager.
@@ -68,7 +67,7 @@ type Manager struct {
 	d           Deps
 	own, public kept
 	schedule    renewal.PublicSchedule // used only by RenewPublic
-	failed      struct {               // the last orders, for the goroutine that calls Order
+	failed      struct {               // the recent failed orders; used only by RenewPublic
 		what    string
 		backoff renewal.Backoff
 	}
@@ -79,7 +78,7 @@ func New(d Deps) *Manager {
 	return &Manager{d: d, own: kept{name: ownSecret}, public: kept{name: publicSecret}}
 }
 
-// record is what a secret holds, JSON.
+// record is the JSON content of a secret.
 type record struct {
 	Version int    `json:"version"`
 	Name    string `json:"name"`
@@ -93,7 +92,7 @@ type record struct {
 	PEM string `json:"pem,omitempty"`
 }
 
-// kept is a secret, and what it was when it was opened last.
+// kept names a secret and caches its last decrypted value.
 type kept struct {
 	name string
 	last atomic.Pointer[opened]
@@ -105,8 +104,8 @@ type opened struct {
 	pair   *tls.Certificate // nil without PEM
 }
 
-// open returns what the settings hold now, and nil where there is nothing. An office that is
-// no candidate any more gets what it could open last: the DNS may still lead people to it.
+// open returns the current value, or nil if there is none. A former candidate gets the last value that it could decrypt,
+// because DNS may still point to it.
 func (k *kept) open(state *domain.Machine) (*opened, error) {
 	v, ok := state.Settings().Secrets[k.name]
 	last := k.last.Load()
@@ -135,9 +134,9 @@ func (k *kept) open(state *domain.Machine) (*opened, error) {
 	return x, nil
 }
 
-// show returns what clients see for the common name now, or nil.
+// show returns the certificate to serve for the shared host name, or nil.
 func (c *Manager) show(k *kept) *tls.Certificate {
-	x, _ := k.open(c.d.State) // without it they see this office's own certificate
+	x, _ := k.open(c.d.State) // on failure, clients get this office's own certificate
 	if x == nil || x.pair == nil || !strings.EqualFold(x.Name, c.name()) || c.d.Now().After(x.pair.Leaf.NotAfter) {
 		return nil
 	}
@@ -212,7 +211,7 @@ func (c *Manager) RenewPublic(ctx context.Context) (time.Duration, error) {
 		return 0, nil
 	}
 	x, err := c.public.open(c.d.State)
-	if err != nil && !errors.Is(err, domain.ErrSealed) { // who took over by hand may not have the key
+	if err != nil && !errors.Is(err, domain.ErrSealed) { // a master that was promoted manually may lack the key
 		return 0, err
 	}
 	if c.holds(x, name, authority, c.schedule.Time) > 0 {
@@ -230,7 +229,7 @@ func (c *Manager) RenewPublic(ctx context.Context) (time.Duration, error) {
 		return wait, nil
 	}
 	text, err := c.d.Order(ctx, authority, name)
-	if err != nil { // the one who ordered has told people why
+	if err != nil { // Order has raised an alert
 		return c.failed.backoff.RecordFailure(c.d.Now()), nil
 	}
 	fresh.PEM = string(text)
@@ -250,7 +249,7 @@ func (c *Manager) refreshSchedule(ctx context.Context, x *opened) {
 	c.schedule.PostponeQuery(c.d.Now())
 }
 
-// holds returns for how long nothing has to be done about x; 0: it is due.
+// holds returns the time until x must be renewed, or 0 if that is due.
 func (c *Manager) holds(x *opened, name, authority string, due func(*x509.Certificate) time.Time) time.Duration {
 	if x == nil || x.Name != name || x.Authority != authority || x.KeyVersion != c.d.State.CandidateKey() {
 		return 0
@@ -261,8 +260,8 @@ func (c *Manager) holds(x *opened, name, authority string, due func(*x509.Certif
 	return renewal.Wait(x.pair.Leaf, due(x.pair.Leaf), c.d.Now())
 }
 
-// remembered returns what this office has shown for the name long enough, so that the
-// programs which know it find nothing changed; "" where there is none.
+// remembered returns this office's own certificate if it has been served for name long enough, so that
+// mail clients that have stored it notice no change. Otherwise it returns "".
 func (c *Manager) remembered(name string) string {
 	x, now := c.d.NodeCertificate(), c.d.Now()
 	if x == nil || x.Leaf == nil || x.Leaf.VerifyHostname(name) != nil || len(x.Certificate) != 2 ||
@@ -280,7 +279,7 @@ func (c *Manager) remembered(name string) string {
 	return string(append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...))
 }
 
-// sign makes a key and has the mesh's authority sign its certificate.
+// sign creates a key and a certificate from the company CA.
 func (c *Manager) sign(name string) (string, error) {
 	secret, err := c.d.State.AuthoritySecret()
 	if err != nil {
@@ -298,7 +297,7 @@ func (c *Manager) sign(name string) (string, error) {
 	return string(slices.Concat(chain, key)), err
 }
 
-// share gives a certificate to all candidates.
+// share distributes a certificate to all candidates.
 func (c *Manager) share(ctx context.Context, name string, r record) error {
 	r.Version = version
 	text, err := json.Marshal(r)

@@ -14,7 +14,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// reached are the names at which people reach an office. Offices that can lead share one.
+// reached returns the host names that users connect to at an office. Master candidates share one.
 func (c *Manager) reached(x *domain.Node) (names []string) {
 	all := []string{x.Host, x.ClientName}
 	if x.Candidate() {
@@ -72,7 +72,7 @@ func (c *Manager) IsCoveredAt(ctx context.Context, name string, offices []*domai
 	return isCovered, nil
 }
 
-// at says what a certificate would be at an office.
+// at returns the effect of installing a certificate at an office.
 func (c *Manager) at(x *domain.Node, p *pair) apitypes.OfficeCertificatePlan {
 	out := apitypes.OfficeCertificatePlan{Office: x.Name}
 	own := c.reached(x)
@@ -104,7 +104,7 @@ func (c *Manager) at(x *domain.Node, p *pair) apitypes.OfficeCertificatePlan {
 	return out
 }
 
-// plan does api.CheckCertificate.
+// plan implements api.CheckCertificate.
 func (c *Manager) plan(ctx context.Context, q apitypes.CertificateFiles) (out apitypes.CertificatePlan, err error) {
 	p, err := c.take(q)
 	if err == nil {
@@ -122,7 +122,7 @@ func (c *Manager) plan(ctx context.Context, q apitypes.CertificateFiles) (out ap
 	covered := false
 	for _, x := range c.h.Company.State().Members() {
 		if x.ID != c.h.Offices.Self() && c.h.Company.CheckCanAdminister() != nil {
-			continue // a branch-only office changes itself alone
+			continue // a branch-only office may change only itself
 		}
 		at := c.at(x, p)
 		var shows apitypes.OfficeCertificate
@@ -164,14 +164,14 @@ func away(office string) (text, next string) {
 	return office + " is not responding.", "Try again when that office is back online."
 }
 
-// unreached is the error of a certificate for other names than people use.
+// unreached returns the error for a certificate that covers no host name in use.
 func unreached(p *pair, needed []string) error {
-	return refuse(apitypes.Error{Text: "The certificate is for " + apitypes.FormatCertificateNames(p.facts.Names) +
-		", which does not match the host name of any office.",
-		NextStep: "Posthouse needs a certificate for " + apitypes.FormatList(needed) + "."})
+	return fileError().WithText("The certificate is for %s, which does not match the host name of any office.",
+		apitypes.FormatCertificateNames(p.facts.Names)).
+		WithNext("Posthouse needs a certificate for %s.", apitypes.FormatList(needed))
 }
 
-// asked returns the offices that a request names; none: this one.
+// asked returns the named offices, or this office if names is empty.
 func (c *Manager) asked(names []string) (out []*domain.Node, err error) {
 	if len(names) == 0 {
 		names = []string{c.h.Offices.Name()}
@@ -191,7 +191,7 @@ func (c *Manager) asked(names []string) (out []*domain.Node, err error) {
 	return out, nil
 }
 
-// there has another office do something.
+// there calls the API of another office, and turns a missing response into a user-facing error.
 func (c *Manager) there(ctx context.Context, x *domain.Node, do func(context.Context, *api.Client) error) error {
 	unavailable := func(text, next string) error {
 		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "office.away", Text: text, NextStep: next}
@@ -212,7 +212,7 @@ func (c *Manager) there(ctx context.Context, x *domain.Node, do func(context.Con
 	return err
 }
 
-// set does api.SetCertificate.
+// set implements api.SetCertificate.
 func (c *Manager) set(ctx context.Context, q apitypes.CertificateFiles) (out apitypes.CertificateInstallResult, err error) {
 	p, offices, err := c.wanted(q)
 	if err != nil {
@@ -249,7 +249,7 @@ func (c *Manager) set(ctx context.Context, q apitypes.CertificateFiles) (out api
 	return out, nil
 }
 
-// wanted reads a request, and refuses one that would make nothing better.
+// wanted parses a request, and refuses a certificate that covers no name of one of the offices.
 func (c *Manager) wanted(q apitypes.CertificateFiles) (*pair, []*domain.Node, error) {
 	offices, err := c.asked(q.Offices)
 	if err != nil {
@@ -270,7 +270,7 @@ func (c *Manager) wanted(q apitypes.CertificateFiles) (*pair, []*domain.Node, er
 	return p, offices, nil
 }
 
-// use has clients of this office see a certificate from now on.
+// use stores a certificate and starts serving it.
 func (c *Manager) use(ctx context.Context, p *pair) error {
 	name := c.h.Offices.Name()
 	if file, _ := c.d.ConfiguredCertificate(); file != "" {
@@ -290,7 +290,7 @@ func (c *Manager) use(ctx context.Context, p *pair) error {
 		p.facts.NotAfter.In(c.h.Company.Now().Location()).Format("2 January 2006"))
 }
 
-// beforeSet is the question of api.SetCertificate: the machine of a branch-only office may be stolen.
+// beforeSet returns the confirmation for api.SetCertificate, because a branch-only office may be stolen.
 func (c *Manager) beforeSet(_ context.Context, q apitypes.CertificateFiles) (out apitypes.Confirmation, err error) {
 	p, offices, err := c.wanted(q)
 	if err != nil {
@@ -307,17 +307,15 @@ func (c *Manager) beforeSet(_ context.Context, q apitypes.CertificateFiles) (out
 	}
 	slices.Sort(names)
 	until := p.facts.NotAfter.In(c.h.Company.Now().Location()).Format("2 January 2006")
-	return apitypes.Confirmation{
-		Text: "Anyone who steals the server at " + apitypes.FormatList(at) + " could impersonate " + apitypes.FormatList(slices.Compact(names)) +
-			" until " +
-			until + ".",
-		Lines: []string{"This is a branch-only office, and the certificate also covers host names of other offices. " +
-			"If you do not install this certificate, the office uses an automatic one.",
-			"If the server is ever stolen, ask your certificate authority to revoke the certificate."},
-		ActionLabel: "Install the key at " + apitypes.FormatList(at)}, nil
+	where := apitypes.FormatList(at)
+	return apitypes.Confirmf("Anyone who steals the server at %s could impersonate %s until %s.", where,
+		apitypes.FormatList(slices.Compact(names)), until).WithAction("Install the key at %s", where).
+		WithLine("This is a branch-only office, and the certificate also covers host names of other offices. " +
+			"If you do not install this certificate, the office uses an automatic one.").
+		WithLine("If the server is ever stolen, ask your certificate authority to revoke the certificate."), nil
 }
 
-// remove does api.RemoveCertificate.
+// remove implements api.RemoveCertificate.
 func (c *Manager) remove(ctx context.Context, names []string) error {
 	offices, err := c.asked(names)
 	if err != nil {
@@ -335,7 +333,7 @@ func (c *Manager) remove(ctx context.Context, names []string) error {
 	return err
 }
 
-// forget has clients of this office see the automatic certificates again.
+// forget deletes the uploaded certificate, so that the automatic ones are served again.
 func (c *Manager) forget(ctx context.Context) error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
@@ -350,7 +348,7 @@ func (c *Manager) forget(ctx context.Context) error {
 	return c.h.Company.RecordAudit(ctx, c.h.Offices.Name()+" serves the automatic certificate again")
 }
 
-// beforeRemove is the question of api.RemoveCertificate.
+// beforeRemove returns the confirmation for api.RemoveCertificate.
 func (c *Manager) beforeRemove(_ context.Context, names []string) (apitypes.Confirmation, error) {
 	offices, err := c.asked(names)
 	if err != nil {
@@ -361,9 +359,9 @@ func (c *Manager) beforeRemove(_ context.Context, names []string) (apitypes.Conf
 		at = append(at, x.Name)
 	}
 	where := apitypes.FormatList(at)
-	q := apitypes.Confirmation{Text: "Browsers and mail clients will get the automatic certificate from " + where +
-		". The uploaded private key will be deleted along with the certificate.",
-		ActionLabel: "Remove the certificate from " + where, SuccessMessage: where + " serves the automatic certificate again."}
+	q := apitypes.Confirmf("Browsers and mail clients will get the automatic certificate from %s. "+
+		"The uploaded private key will be deleted along with the certificate.", where).
+		WithAction("Remove the certificate from %s", where).WithSuccess("%s serves the automatic certificate again.", where)
 	if c.d.PublicCA() == "" {
 		q.Lines = []string{"The automatic certificate is issued by the company's own CA: browsers and mail clients show a warning unless " +
 			"they are set up to trust that CA."}

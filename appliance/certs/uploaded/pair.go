@@ -63,17 +63,17 @@ func (p *pair) check(now time.Time) error {
 	day := func(t time.Time) string { return t.In(now.Location()).Format("2 January 2006") }
 	switch {
 	case len(leaf.DNSNames) == 0 || !forServers(leaf):
-		return refuse(apitypes.Error{Text: "This is not a server certificate; it may be a personal email (S/MIME) certificate.",
-			NextStep: "Order a TLS (SSL) server certificate for the host name that your users connect to."})
+		return fileError().WithText("This is not a server certificate; it may be a personal email (S/MIME) certificate.").
+			WithNext("Order a TLS (SSL) server certificate for the host name that your users connect to.")
 	case !now.Before(leaf.NotAfter):
-		return refuse(apitypes.Error{Text: "The certificate for " + names + " expired on " + day(leaf.NotAfter) + ".",
-			NextStep: "Choose the renewed certificate."})
+		return fileError().WithText("The certificate for %s expired on %s.", names, day(leaf.NotAfter)).
+			WithNext("Choose the renewed certificate.")
 	case now.Before(leaf.NotBefore):
-		return refuse(apitypes.Error{Text: "The certificate for " + names + " is not valid before " + day(leaf.NotBefore) + ".",
-			NextStep: "Upload the certificate again on that date, or correct this server's clock."})
+		return fileError().WithText("The certificate for %s is not valid before %s.", names, day(leaf.NotBefore)).
+			WithNext("Upload the certificate again on that date, or correct this server's clock.")
 	case !usual(leaf.PublicKey):
-		return refuse(apitypes.Error{Text: "The certificate for " + names + " uses a key type or size that browsers and mail clients reject.",
-			NextStep: "Have the certificate reissued with a 2048-bit RSA key."})
+		return fileError().WithText("The certificate for %s uses a key type or size that browsers and mail clients reject.", names).
+			WithNext("Have the certificate reissued with a 2048-bit RSA key.")
 	}
 	return nil
 }
@@ -83,20 +83,19 @@ func (f *found) unmatched() error {
 	i := slices.IndexFunc(f.certs, func(c *x509.Certificate) bool { return !c.IsCA || len(c.DNSNames) > 0 })
 	switch {
 	case len(f.certs) == 0:
-		return refuse(apitypes.Error{Text: "A private key was found, but no certificate.",
-			NextStep: "Also choose the file that you received from the certificate authority."})
+		return fileError().WithText("A private key was found, but no certificate.").
+			WithNext("Also choose the file that you received from the certificate authority.")
 	case i < 0:
-		return refuse(apitypes.Error{Text: "Only CA certificates were found: the server certificate is missing.",
-			NextStep: "Also choose the file that is named after your domain or company."})
+		return fileError().WithText("Only CA certificates were found: the server certificate is missing.").
+			WithNext("Also choose the file that is named after your domain or company.")
 	case len(f.keys) == 0:
-		return refuse(apitypes.Error{Text: "The private key for the " + apitypes.FormatCertificateNames(f.certs[i].DNSNames) +
-			" certificate is missing.",
-			NextStep: "Also choose the key file. It was created with the certificate signing request, and its name usually ends in .key; the " +
-				"certificate authority does not have it. If the key is lost, have the certificate reissued."})
+		return fileError().WithText("The private key for the %s certificate is missing.", apitypes.FormatCertificateNames(f.certs[i].DNSNames)).
+			WithNext("Also choose the key file. It was created with the certificate signing request, and its name usually ends in .key; the " +
+				"certificate authority does not have it. If the key is lost, have the certificate reissued.")
 	}
 	names := apitypes.FormatCertificateNames(f.certs[i].DNSNames)
-	return refuse(apitypes.Error{Text: f.keys[0].file + " contains a key that does not match the certificate for " + names + ".",
-		NextStep: "Choose the key that was created with the signing request for this certificate, not the key for an earlier certificate."})
+	return fileError().WithText("%s contains a key that does not match the certificate for %s.", f.keys[0].file, names).
+		WithNext("Choose the key that was created with the signing request for this certificate, not the key for an earlier certificate.")
 }
 
 func belongs(key crypto.Signer, c *x509.Certificate) bool {

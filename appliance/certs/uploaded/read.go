@@ -2,7 +2,6 @@ package uploaded
 
 import (
 	"bytes"
-	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/rsa"
@@ -48,10 +47,9 @@ func read(files []apitypes.CertificateFile, password string) (*found, error) {
 	return f, nil
 }
 
-// refuse makes the error of files that cannot be used as they are.
-func refuse(e apitypes.Error) error {
-	e.Kind, e.Code = apitypes.Usage, cmp.Or(e.Code, "certificate.file")
-	return &e
+// fileError returns the basis of an error for files that cannot be used as they are.
+func fileError() apitypes.Error {
+	return apitypes.Error{Kind: apitypes.Usage, Code: "certificate.file"}
 }
 
 // packed are the first bytes of archives.
@@ -60,13 +58,13 @@ var packed = []string{"PK\x03\x04", "7z\xbc\xaf", "Rar!", "\x1f\x8b"}
 func (f *found) read(name string, content []byte, password string) error {
 	for _, begin := range packed {
 		if bytes.HasPrefix(content, []byte(begin)) {
-			return refuse(apitypes.Error{Text: name + " is a compressed archive.",
-				NextStep: "Extract the archive and choose the files that it contains."})
+			return fileError().WithText("%s is a compressed archive.", name).
+				WithNext("Extract the archive and choose the files that it contains.")
 		}
 	}
 	if bytes.HasPrefix(content, []byte("\xfe\xed\xfe\xed")) {
-		return refuse(apitypes.Error{Text: name + " is a Java keystore.",
-			NextStep: "Export it as PKCS #12 (.p12) with the program that created it, and choose that file."})
+		return fileError().WithText("%s is a Java keystore.", name).
+			WithNext("Export it as PKCS #12 (.p12) with the program that created it, and choose that file.")
 	}
 	had := len(f.certs) + len(f.keys)
 	text, request := plain(content), false
@@ -79,8 +77,8 @@ func (f *found) read(name string, content []byte, password string) error {
 		switch kind := block.Type; {
 		case kind == "CERTIFICATE" || kind == "X509 CERTIFICATE" || kind == "PKCS7" || kind == "CMS":
 			if !f.signed(block.Bytes) {
-				return refuse(apitypes.Error{Text: name + " contains a damaged certificate.",
-					NextStep: "Choose the original, unmodified file from the certificate authority."})
+				return fileError().WithText("%s contains a damaged certificate.", name).
+					WithNext("Choose the original, unmodified file from the certificate authority.")
 			}
 		case strings.HasSuffix(kind, "PRIVATE KEY"):
 			key, err := unlock(name, block, password)
@@ -96,11 +94,11 @@ func (f *found) read(name string, content []byte, password string) error {
 	case len(f.certs)+len(f.keys) > had:
 		return nil
 	case request:
-		return refuse(apitypes.Error{Text: name + " is a certificate signing request.",
-			NextStep: "Choose the certificate that the certificate authority sent back instead."})
+		return fileError().WithText("%s is a certificate signing request.", name).
+			WithNext("Choose the certificate that the certificate authority sent back instead.")
 	case begins:
-		return refuse(apitypes.Error{Text: name + " is truncated.",
-			NextStep: "Include the entire text, from the BEGIN line through the END line."})
+		return fileError().WithText("%s is truncated.", name).
+			WithNext("Include the entire text, from the BEGIN line through the END line.")
 	}
 	return f.binary(name, content, password)
 }
@@ -141,8 +139,8 @@ func (f *found) signed(der []byte) bool {
 
 // binary takes a file that is no text.
 func (f *found) binary(name string, der []byte, password string) error {
-	neither := refuse(apitypes.Error{Text: name + " contains neither a certificate nor a key.",
-		NextStep: "Try again without this file. Certificate files usually end in .crt, .cer, .pem or .pfx, and key files in .key."})
+	neither := fileError().WithText("%s contains neither a certificate nor a key.", name).
+		WithNext("Try again without this file. Certificate files usually end in .crt, .cer, .pem or .pfx, and key files in .key.")
 	if len(der) == 0 || der[0] != 0x30 { // an ASN.1 sequence: all forms below are one
 		return neither
 	}
@@ -166,28 +164,27 @@ func (f *found) binary(name string, der []byte, password string) error {
 		return locked(name, password)
 	}
 	if _, err := x509.ParseCertificateRequest(der); err == nil {
-		return refuse(apitypes.Error{Text: name + " is a certificate signing request.",
-			NextStep: "Choose the certificate that the certificate authority sent back instead."})
+		return fileError().WithText("%s is a certificate signing request.", name).
+			WithNext("Choose the certificate that the certificate authority sent back instead.")
 	}
 	if k, err := unlock(name, &pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: der}, password); err == nil {
 		f.keys = append(f.keys, foundKey{k, name})
 		return nil
 	}
 	if strings.Contains(err.Error(), "private key missing") {
-		return refuse(apitypes.Error{Text: name + " does not contain a private key.",
-			NextStep: "Export the certificate again from where it was created, and include the private key."})
+		return fileError().WithText("%s does not contain a private key.", name).
+			WithNext("Export the certificate again from where it was created, and include the private key.")
 	}
 	return neither
 }
 
 // locked is the error of a file that a password does not open.
 func locked(name, password string) error {
-	e := apitypes.Error{Code: apitypes.CodeCertificatePassword, Text: name + " is password-protected.",
-		NextStep: "Enter the password that was set when the file was created, or the one that came with the file."}
+	e := apitypes.Errorf(apitypes.Usage, apitypes.CodeCertificatePassword, "%s is password-protected.", name)
 	if password != "" {
-		e.Text = name + " is protected by a different password."
+		e = e.WithText("%s is protected by a different password.", name)
 	}
-	return refuse(e)
+	return e.WithNext("Enter the password that was set when the file was created, or the one that came with the file.")
 }
 
 // unlock reads a private key, with a password if it has one.
@@ -205,8 +202,8 @@ func unlock(name string, block *pem.Block, password string) (crypto.Signer, erro
 		}
 	case block.Type == "ENCRYPTED PRIVATE KEY":
 		if der, err = decrypt(der, password); err != nil && strings.Contains(err.Error(), "support") {
-			return nil, refuse(apitypes.Error{Text: name + " uses an unsupported encryption method.",
-				NextStep: "Export the key without a password or as PKCS #12 (.pfx), and choose that file."})
+			return nil, fileError().WithText("%s uses an unsupported encryption method.", name).
+				WithNext("Export the key without a password or as PKCS #12 (.pfx), and choose that file.")
 		} else if err != nil {
 			return nil, locked(name, password)
 		}
@@ -216,8 +213,8 @@ func unlock(name string, block *pem.Block, password string) (crypto.Signer, erro
 	case key == nil && encrypted:
 		return nil, locked(name, password) // one wrong password of 256 seems to be right
 	case key == nil:
-		return nil, refuse(apitypes.Error{Text: name + " contains a damaged private key.",
-			NextStep: "Choose the original, unmodified key file."})
+		return nil, fileError().WithText("%s contains a damaged private key.", name).
+			WithNext("Choose the original, unmodified key file.")
 	}
 	return key, nil
 }

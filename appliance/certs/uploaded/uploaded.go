@@ -87,12 +87,13 @@ func (c *Manager) Load() {
 	c.shown.Store(p)
 }
 
-// take reads files, or returns what this office shows where there are none.
+// take parses the files of a request, or returns the current certificate if there are none.
 func (c *Manager) take(q apitypes.CertificateFiles) (*pair, error) {
 	before := c.shown.Load()
 	if len(q.Files) == 0 {
 		if before == nil {
-			return nil, refuse(apitypes.Error{Text: "No file was provided.", NextStep: "Select the files from your CA and the private key."})
+			return nil, fileError().WithText("No file was provided.").
+				WithNext("Select the files from your CA and the private key.")
 		}
 		return before, nil
 	}
@@ -126,7 +127,7 @@ func (c *Manager) until(name string, left time.Duration) *tls.Certificate {
 	return &p.tls
 }
 
-// here does api.OfficeCertificate.
+// here implements api.OfficeCertificate.
 func (c *Manager) here(context.Context) (apitypes.OfficeCertificate, error) {
 	out := apitypes.OfficeCertificate{Office: c.h.Offices.Name(), Source: apitypes.CertificateAutomatic}
 	if file, shown := c.d.ConfiguredCertificate(); file != "" {
@@ -139,7 +140,7 @@ func (c *Manager) here(context.Context) (apitypes.OfficeCertificate, error) {
 	return out, nil
 }
 
-// all does api.Certificates.
+// all implements api.Certificates.
 func (c *Manager) all(ctx context.Context) (out apitypes.Certificates, err error) {
 	const older = "older"
 	ask := func(ctx context.Context, at *api.Client) (apitypes.OfficeCertificate, error) {
@@ -161,7 +162,7 @@ func (c *Manager) all(ctx context.Context) (out apitypes.Certificates, err error
 	return out, err
 }
 
-// conditions adds that the certificate ends: nobody but the seller can renew it.
+// conditions adds the alert for an expiring certificate, which Posthouse cannot renew by itself.
 func (c *Manager) conditions(now time.Time, add func(alerts.Condition)) {
 	p := c.shown.Load()
 	if file, _ := c.d.ConfiguredCertificate(); p == nil || file != "" {
@@ -172,14 +173,12 @@ func (c *Manager) conditions(now time.Time, add func(alerts.Condition)) {
 	if stage == 0 {
 		return
 	}
-	x := alerts.Condition{Name: alerts.CertificateExpiring, Subject: p.facts.Names[0], Severity: alerts.SeverityWarning, Stage: stage,
-		Since:    ends.Add(-renewal.UploadedWarningPeriod),
-		Text:     "The certificate for " + names + " expires on " + ends.In(now.Location()).Format("2 January") + ".",
-		NextStep: "Renew it with your certificate authority and upload the new certificate: posthouse certificate set FILE."}
+	day, subject := ends.In(now.Location()), p.facts.Names[0]
+	x := alerts.Warningf(alerts.CertificateExpiring, subject, "The certificate for %s expires on %s.", names, day.Format("2 January"))
 	if isExpired {
-		x.Severity = alerts.SeverityCritical
-		x.Text = "The certificate for " + names + " expired on " + ends.In(now.Location()).Format("2 January 2006") +
-			": the automatic certificate is being served instead."
+		x = alerts.Criticalf(alerts.CertificateExpiring, subject,
+			"The certificate for %s expired on %s: the automatic certificate is being served instead.", names, day.Format("2 January 2006"))
 	}
-	add(x)
+	x.Stage, x.Since = stage, ends.Add(-renewal.UploadedWarningPeriod)
+	add(x.WithNext("Renew it with your certificate authority and upload the new certificate: posthouse certificate set FILE."))
 }

@@ -12,7 +12,7 @@ import (
 	"posthouse/appliance/monitor/alerts"
 )
 
-func TestPeopleHear30And14And3DaysBeforeTheEndAndThen(t *testing.T) {
+func TestAlerts30And14And3DaysBeforeExpiryAndAtExpiry(t *testing.T) {
 	ends := time.Date(2027, 3, 31, 12, 0, 0, 0, time.UTC)
 	file := ""
 	c := New(part.Host{}, Deps{ConfiguredCertificate: func() (string, *tls.Certificate) { return file, nil }})
@@ -32,9 +32,9 @@ func TestPeopleHear30And14And3DaysBeforeTheEndAndThen(t *testing.T) {
 		}
 	}
 	if want := []int{30, 14, 3, 0}; !slices.Equal(told, want) {
-		t.Errorf("people hear of it %v days before the end, want %v", told, want)
+		t.Errorf("alerts were sent %v days before expiry, want %v", told, want)
 	}
 	if file = "/etc/company.pem"; see(ends) != nil {
-		t.Error("the end of a certificate that nobody sees is told")
+		t.Error("a certificate that is not served has an alert")
 	}
 }

@@ -2,7 +2,6 @@ package accessrules
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
@@ -21,7 +21,7 @@ func (s *Service) confirmAdd(ctx context.Context, n apitypes.NewAccessRule) (api
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	return s.confirmation(ctx, p, "Add access rule", p.after.describeDenial(p.index)), nil
+	return s.confirmation(ctx, p, "Add access rule", p.after.describeDenial(p.index)...), nil
 }
 
 func (s *Service) confirmChange(ctx context.Context, c apitypes.AccessRuleChange) (apitypes.Confirmation, error) {
@@ -31,11 +31,11 @@ func (s *Service) confirmChange(ctx context.Context, c apitypes.AccessRuleChange
 	}
 	i, _ := p.before.find(c.Rule)
 	old, r := p.before.rules[i], p.after.rules[p.index]
-	var effects []string
+	var effects []*phrase.Message
 	if old.Disabled || old.Allow || !reflect.DeepEqual(old.sides(), r.sides()) {
 		effects = p.after.describeDenial(p.index)
 	}
-	return s.confirmation(ctx, p, "Change access rule", effects), nil
+	return s.confirmation(ctx, p, "Change access rule", effects...), nil
 }
 
 func (s *Service) confirmRemove(ctx context.Context, key string) (apitypes.Confirmation, error) {
@@ -43,12 +43,12 @@ func (s *Service) confirmRemove(ctx context.Context, key string) (apitypes.Confi
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	effect := fmt.Sprintf("Access rule %s will be removed. Sign-ins that matched it will be checked against the rules that follow.",
+	effect := phrase.New("Access rule %s will be removed. Sign-ins that matched it will be checked against the rules that follow.",
 		p.before.label(p.index))
 	if p.before.isDamaged {
-		effect = "All access rules and named networks will be discarded."
+		effect = phrase.New("All access rules and named networks will be discarded.")
 	}
-	return s.confirmation(ctx, p, "Remove access rule", []string{effect}), nil
+	return s.confirmation(ctx, p, "Remove access rule", effect), nil
 }
 
 func (s *Service) confirmSetNetwork(ctx context.Context, n apitypes.NetworkDefinition) (apitypes.Confirmation, error) {
@@ -56,7 +56,7 @@ func (s *Service) confirmSetNetwork(ctx context.Context, n apitypes.NetworkDefin
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	return s.confirmation(ctx, p, "Change network", p.describeNetworkUse()), nil
+	return s.confirmation(ctx, p, "Change network", p.describeNetworkUse()...), nil
 }
 
 func (s *Service) confirmRemoveNetwork(ctx context.Context, name string) (apitypes.Confirmation, error) {
@@ -65,41 +65,45 @@ func (s *Service) confirmRemoveNetwork(ctx context.Context, name string) (apityp
 		return apitypes.Confirmation{}, err
 	}
 	if p.network != apitypes.OfficesNetwork {
-		return s.confirmation(ctx, p, "Remove network", []string{fmt.Sprintf("The network %s will be removed. No rule uses it.", p.network)}), nil
+		return s.confirmation(ctx, p, "Remove network", phrase.New("The network %s will be removed. No rule uses it.", p.network)), nil
 	}
-	return s.confirmation(ctx, p, "Reset network",
-		append([]string{"The “offices” network will be reset to all private and loopback addresses."}, p.describeNetworkUse()...)), nil
+	reset := phrase.New("The “offices” network will be reset to all private and loopback addresses.")
+	return s.confirmation(ctx, p, "Reset network", slices.Insert(p.describeNetworkUse(), 0, reset)...), nil
 }
 
 // confirmation puts a warning about a lockout before the other effects. It is empty if there are none.
-func (s *Service) confirmation(ctx context.Context, p plan, action string, effects []string) apitypes.Confirmation {
-	if warning := s.describeLockout(apitypes.ActorFromContext(ctx), p); warning != "" {
-		effects = slices.Concat([]string{warning}, effects,
-			[]string{"To undo the change, you may need the command line on the server of a master candidate."})
+func (s *Service) confirmation(ctx context.Context, p plan, action string, effects ...*phrase.Message) apitypes.Confirmation {
+	if warning := s.describeLockout(apitypes.ActorFromContext(ctx), p); warning != nil {
+		effects = append(slices.Insert(effects, 0, warning),
+			phrase.New("To undo the change, you may need the command line on the server of a master candidate."))
 	}
 	if len(effects) == 0 {
 		return apitypes.Confirmation{}
 	}
-	return apitypes.Confirmation{Text: effects[0], Lines: effects[1:], ActionLabel: action}
+	c := apitypes.Confirmation{ActionLabel: action}.WithText("%v", effects[0])
+	for _, effect := range effects[1:] {
+		c = c.WithLine("%v", effect)
+	}
+	return c
 }
 
-func (p plan) describeNetworkUse() (lines []string) {
+func (p plan) describeNetworkUse() (lines []*phrase.Message) {
 	old, _ := p.before.network(p.network)
 	if ranges, _ := p.after.network(p.network); slices.Equal(old, ranges) {
 		return nil
 	}
 	if rules := p.after.usersOfNetwork(p.network); len(rules) > 0 {
-		lines = append(lines, fmt.Sprintf("The change affects these access rules: %s.", strings.Join(rules, ", ")))
+		lines = append(lines, phrase.New("The change affects these access rules: %s.", strings.Join(rules, ", ")))
 	}
 	if p.network == apitypes.OfficesNetwork && signin.PolicyOf(p.after.state).Mode == signin.External {
-		lines = append(lines, "Two-factor authentication will be required everywhere outside this network.")
+		lines = append(lines, phrase.New("Two-factor authentication will be required everywhere outside this network."))
 	}
 	return lines
 }
 
 // describeDenial says how many users and administrators the rule with the given index can refuse. It returns nil
 // unless that is an enabled deny rule.
-func (set *ruleSet) describeDenial(index int) (lines []string) {
+func (set *ruleSet) describeDenial(index int) (lines []*phrase.Message) {
 	i := slices.IndexFunc(set.active, func(r activeRule) bool { return r.index == index && !r.allow })
 	if i < 0 {
 		return nil
@@ -121,14 +125,14 @@ func (set *ruleSet) describeDenial(index int) (lines []string) {
 				users = append(users, credentials.Account{ID: u.ID})
 			}
 		}
-		lines = append(lines, fmt.Sprintf("The rule applies to %s out of %d.", apitypes.Pluralize(count(users), "user", "users"), len(users)))
+		lines = append(lines, phrase.New("The rule applies to %s out of %d.", apitypes.Pluralize(count(users), "user", "users"), len(users)))
 	}
 	if r.protocols&adminProtocol != 0 {
 		admins := set.admins()
-		lines = append(lines, fmt.Sprintf("The rule applies to %s out of %d.",
+		lines = append(lines, phrase.New("The rule applies to %s out of %d.",
 			apitypes.Pluralize(count(admins), "administrator", "administrators"), len(admins)))
 	}
-	return append(lines, "Open sessions that the rule denies will end immediately.")
+	return append(lines, phrase.New("Open sessions that the rule denies will end immediately."))
 }
 
 func (set *ruleSet) admins() (all []credentials.Account) {
@@ -140,7 +144,7 @@ func (set *ruleSet) admins() (all []credentials.Account) {
 
 // describeLockout returns a warning if a change would close the admin console to its author, now or at some time of the
 // week. If the author has no console session, it warns if the change would close the console to all administrators.
-func (s *Service) describeLockout(author apitypes.Actor, p plan) string {
+func (s *Service) describeLockout(author apitypes.Actor, p plan) *phrase.Message {
 	now := s.h.Now().In(p.after.zone)
 	admin, ok := p.after.state.Admin(author.Name)
 	hasSession := ok && author.Account != ""
@@ -157,15 +161,15 @@ func (s *Service) describeLockout(author apitypes.Actor, p plan) string {
 	i := slices.IndexFunc(p.sampleTimes(now), func(at time.Time) bool { return !isOpen(p.after, at) && isOpen(p.before, at) })
 	switch {
 	case i < 0:
-		return ""
+		return nil
 	case hasSession && i == 0:
-		return fmt.Sprintf("This change will lock you out of the admin console. Your IP address is %s.", author.From)
+		return phrase.New("This change will lock you out of the admin console. Your IP address is %s.", author.From)
 	case hasSession:
-		return fmt.Sprintf("This change will lock you out of the admin console at certain times. Your IP address is %s.", author.From)
+		return phrase.New("This change will lock you out of the admin console at certain times. Your IP address is %s.", author.From)
 	case i == 0:
-		return "This change will lock all administrators out of the admin console."
+		return phrase.New("This change will lock all administrators out of the admin console.")
 	}
-	return "This change will lock all administrators out of the admin console at certain times."
+	return phrase.New("This change will lock all administrators out of the admin console at certain times.")
 }
 
 func adminProof(hasSecondFactor bool) signin.Proof {

@@ -81,15 +81,13 @@ func (s *Service) conditions(_ time.Time, add func(alerts.Condition)) {
 		}
 	}
 	if len(unreadable) > 0 {
-		add(alerts.Condition{Name: alerts.AccessRulesUnreadable, Severity: alerts.SeverityCritical,
-			Text: fmt.Sprintf("This office cannot read the following access rules, so it refuses sign-ins that they may allow: %s.",
-				strings.Join(unreadable, ", ")),
-			NextStep: "Update this office, or remove the rules."})
+		add(alerts.Criticalf(alerts.AccessRulesUnreadable, "",
+			"This office cannot read the following access rules, so it refuses sign-ins that they may allow: %s.", strings.Join(unreadable, ", ")).
+			WithNext("Update this office, or remove the rules."))
 	}
 	if len(dangling) > 0 {
-		add(alerts.Condition{Name: alerts.AccessRulesDangling, Severity: alerts.SeverityWarning,
-			Text: fmt.Sprintf("These access rules refer to a group, office or mail domain that no longer exists: %s.",
-				strings.Join(dangling, ", ")),
-			NextStep: "Check that these rules still cover the right users, then edit or remove them."})
+		add(alerts.Warningf(alerts.AccessRulesDangling, "",
+			"These access rules refer to a group, office or mail domain that no longer exists: %s.", strings.Join(dangling, ", ")).
+			WithNext("Check that these rules still cover the right users, then edit or remove them."))
 	}
 }

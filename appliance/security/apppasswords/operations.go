@@ -3,7 +3,6 @@ package apppasswords
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -106,9 +105,8 @@ func (s *Service) confirmRevocation(ctx context.Context, q apitypes.AppPasswordR
 	if err != nil || !q.All || len(selected) == 0 {
 		return apitypes.Confirmation{}, err
 	}
-	return apitypes.Confirmation{ActionLabel: "Revoke all app passwords",
-		Text: fmt.Sprintf("Mail and calendar clients that use an app password of %s will be disconnected and need a new one.", u.Address) +
-			fmt.Sprintf(" App passwords to revoke: %d.", len(selected))}, nil
+	return apitypes.Confirmf("Mail and calendar clients that use an app password of %s will be disconnected and need a new one. "+
+		"App passwords to revoke: %d.", u.Address, len(selected)).WithAction("Revoke all app passwords"), nil
 }
 
 // revoke handles api.RevokeAppPassword.

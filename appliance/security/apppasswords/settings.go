@@ -175,7 +175,7 @@ func (s *Service) showFailure(w http.ResponseWriter, r *http.Request, who portal
 		page.Error = l.T("App passwords cannot be created or revoked right now, because the company’s other offices are unreachable.") + " " +
 			l.T("Existing app passwords keep working. Try again in a few minutes, or contact your administrator if it is urgent.")
 	default:
-		page.Error = l.Translate(e.Text)
+		page.Error = l.Render(e.TextPhrase())
 	}
 	s.showList(w, r, code, who, u, page)
 }

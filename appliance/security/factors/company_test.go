@@ -115,8 +115,12 @@ func (o *office) seedFile() string {
 	return string(b)
 }
 
+// edit applies a change at the master, as the editor does.
 func (o *office) edit(ctx context.Context, account credentials.Account, change credentials.Change) error {
-	_, err := o.node.Host().Company.Update(ctx, func() (domain.Body, error) { return change.Command(o.State, account, time.Now()) })
+	if err := o.h.Company.WaitUntilCaughtUp(ctx); err != nil {
+		return err
+	}
+	_, err := o.hq.node.Host().Company.Update(ctx, func() (domain.Body, error) { return change.Command(o.State, account, time.Now()) })
 	return err
 }
 

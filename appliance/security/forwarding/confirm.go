@@ -2,7 +2,6 @@ package forwarding
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -32,7 +31,8 @@ func (s *Service) AddConfirmation(ctx context.Context, c apitypes.Confirmation, 
 		return ban, err
 	}
 	if ban.Text != "" {
-		c.Lines = slices.Concat(c.Lines, []string{ban.Text}, ban.Lines)
+		c = c.WithLine("%v", ban.TextPhrase())
+		c.Lines, c.LineMessages = slices.Concat(c.Lines, ban.Lines), slices.Concat(c.LineMessages, ban.LineMessages)
 	}
 	return c, nil
 }
@@ -46,29 +46,28 @@ func confirmation(list apitypes.ExternalForwarding) apitypes.Confirmation {
 	}
 	switch n := len(slices.Compact(mailboxes)); {
 	case n > 0:
-		c.Text += fmt.Sprintf(" This stops forwarding for %s.", apitypes.Pluralize(n, "mailbox", "mailboxes")) +
-			" The mail stays in the mailbox, and each user who can sign in is notified."
+		c = c.WithText("%v This stops forwarding for %s. The mail stays in the mailbox, and each user who can sign in is notified.",
+			c.TextPhrase(), apitypes.Pluralize(n, "mailbox", "mailboxes"))
 	case len(list.Unreachable) == 0:
 		c.Text += " No mailbox forwards externally."
 	}
 	shown := min(len(list.Forwards), maxConfirmationEntries)
 	for _, f := range list.Forwards[:shown] {
 		if f.Rule == 0 {
-			c.Lines = append(c.Lines, fmt.Sprintf("%s forwards all mail to %s.", f.Mailbox, f.To))
+			c = c.WithLine("%s forwards all mail to %s.", f.Mailbox, f.To)
 		} else {
-			c.Lines = append(c.Lines, fmt.Sprintf("Mail rule %d for %s forwards mail to %s.", f.Rule, f.Mailbox, f.To))
+			c = c.WithLine("Mail rule %d for %s forwards mail to %s.", f.Rule, f.Mailbox, f.To)
 		}
 	}
 	if rest := len(list.Forwards) - shown; rest > 0 {
-		c.Lines = append(c.Lines, fmt.Sprintf("Entries not shown here: %d.", rest), "List them all: posthouse settings forwarding.")
+		c = c.WithLine("Entries not shown here: %d.", rest).WithLine("List them all: posthouse settings forwarding.")
 	}
 	if len(list.Unreachable) > 0 {
-		c.Lines = append(c.Lines, fmt.Sprintf("No response from %s, so mailboxes there are not listed.",
-			strings.Join(list.Unreachable, ", "))+" Those mailboxes keep forwarding mail until the office reconnects.")
+		c = c.WithLine("No response from %s, so mailboxes there are not listed. "+
+			"Those mailboxes keep forwarding mail until the office reconnects.", strings.Join(list.Unreachable, ", "))
 	}
 	if len(list.Exempt) > 0 {
-		c.Lines = append(c.Lines,
-			fmt.Sprintf("Aliases and groups still deliver to their external recipients: %s.", apitypes.FormatList(list.Exempt)))
+		c = c.WithLine("Aliases and groups still deliver to their external recipients: %s.", apitypes.FormatList(list.Exempt))
 	}
 	return c
 }

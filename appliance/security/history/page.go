@@ -102,7 +102,7 @@ func (p page) act(w http.ResponseWriter, r *http.Request, who portal.User, next 
 	case err == nil:
 		http.Redirect(w, r, next, http.StatusSeeOther)
 	case isForUser:
-		p.render(w, r, who, e.Kind.HTTPStatus(), pageBody{Error: l.Translate(e.Text) + " " + l.Translate(e.NextStep)})
+		p.render(w, r, who, e.Kind.HTTPStatus(), pageBody{Error: l.Render(e.TextPhrase()) + " " + l.Render(e.NextPhrase())})
 	default:
 		p.h.Log.Warn("cannot sign out", "user", who.Address, "err", err)
 		p.render(w, r, who, http.StatusServiceUnavailable, pageBody{Error: l.T("Something went wrong. Try again in a moment.")})

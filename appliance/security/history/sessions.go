@@ -78,9 +78,8 @@ func (s *Service) confirmEndSession(ctx context.Context, ref apitypes.SessionRef
 		return apitypes.Confirmation{}, err
 	}
 	session, err := s.findSession(ctx, u, ref.Session)
-	return apitypes.Confirmation{
-		Text:        fmt.Sprintf("%s will be signed out in one browser (%s) and can sign in again.", u.Address, cmp.Or(session.Browser, "?")),
-		ActionLabel: "Sign out browser", SuccessMessage: "The browser was signed out."}, err
+	return apitypes.Confirmf("%s will be signed out in one browser (%s) and can sign in again.", u.Address, cmp.Or(session.Browser, "?")).
+		WithAction("Sign out browser").WithSuccess("The browser was signed out."), err
 }
 
 // endSession implements api.EndSession.
@@ -116,12 +115,11 @@ func (s *Service) confirmSignOut(ctx context.Context, address string) (apitypes.
 	if err = cmp.Or(err, s.checkLevel()); err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	return apitypes.Confirmation{
-		Text: fmt.Sprintf("%s will be signed out in all browsers, and mail clients will be disconnected.", u.Address),
-		Lines: []string{"The browsers will stop receiving notifications and will no longer be trusted.",
-			"The password and app passwords keep working, so mail clients reconnect by themselves.",
-			"If a device was lost, also revoke its app password or reset the password."},
-		ActionLabel: "Sign out everywhere", SuccessMessage: fmt.Sprintf("%s was signed out everywhere.", u.Address)}, nil
+	return apitypes.Confirmf("%s will be signed out in all browsers, and mail clients will be disconnected.", u.Address).
+		WithLine("The browsers will stop receiving notifications and will no longer be trusted.").
+		WithLine("The password and app passwords keep working, so mail clients reconnect by themselves.").
+		WithLine("If a device was lost, also revoke its app password or reset the password.").
+		WithAction("Sign out everywhere").WithSuccess("%s was signed out everywhere.", u.Address), nil
 }
 
 // signOut implements api.SignOutEverywhere.

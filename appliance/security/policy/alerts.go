@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
@@ -26,11 +26,10 @@ func (s *Service) alertDeadline(now time.Time, add func(alerts.Condition)) {
 		return
 	}
 	if c := takeCensus(s.list(apitypes.Actor{Role: apitypes.CompanyAdmin})); len(c.missing) > 0 {
-		missing := " " + apitypes.Pluralize(len(c.missing), "account has not set up two-factor authentication.",
+		missing := apitypes.Pluralize(len(c.missing), "account has not set up two-factor authentication.",
 			"accounts have not set up two-factor authentication.")
-		add(alerts.Condition{Name: alerts.TwoFactorDeadline, Severity: alerts.SeverityNotice, Since: p.Deadline.Add(-noticeLead),
-			Text:     fmt.Sprintf("The grace period for two-factor authentication ends on %v.", s.formatDay(p.Deadline)) + missing,
-			NextStep: "To list them: posthouse user two-factor list --missing"})
+		add(alerts.Noticef(alerts.TwoFactorDeadline, "", "The grace period for two-factor authentication ends on %v. %v", s.formatDay(p.Deadline),
+			missing).WithNext("To list them: posthouse user two-factor list --missing").WithSince(p.Deadline.Add(-noticeLead)))
 	}
 }
 
@@ -59,13 +58,13 @@ func (s *Service) featuresInUse() (names []string) {
 }
 
 // describeOlder names every feature; apitypes.FormatList would shorten the list.
-func describeOlder(office string, features []string) string {
+func describeOlder(office string, features []string) *phrase.Message {
 	last := len(features) - 1
 	list := features[last]
 	if last > 0 {
 		list = strings.Join(features[:last], ", ") + " and " + list
 	}
-	return fmt.Sprintf("%s runs an older version of Posthouse that does not enforce the following: %v.", office, list)
+	return phrase.New("%s runs an older version of Posthouse that does not enforce the following: %v.", office, list)
 }
 
 func (s *Service) alertOlderOffices(add func(alerts.Condition)) {
@@ -74,9 +73,8 @@ func (s *Service) alertOlderOffices(add func(alerts.Condition)) {
 			continue
 		}
 		if names := s.featuresInUse(); len(names) > 0 {
-			add(alerts.Condition{Name: alerts.SecurityNotEnforced, Subject: x.Name, Severity: alerts.SeverityCritical,
-				Text:     describeOlder(x.Name, names),
-				NextStep: fmt.Sprintf("Update Posthouse at the office %s, or revoke its access.", x.Name)})
+			add(alerts.Criticalf(alerts.SecurityNotEnforced, x.Name, "%v", describeOlder(x.Name, names)).
+				WithNext("Update Posthouse at the office %s, or revoke its access.", x.Name))
 		}
 	}
 }
@@ -92,9 +90,7 @@ func (s *Service) CheckOffice(name string, level uint32) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return &apitypes.Error{Kind: apitypes.Conflict, Code: "security.older",
-		Text:     describeOlder(name, names),
-		NextStep: fmt.Sprintf("Update %s first.", name)}
+	return apitypes.Errorf(apitypes.Conflict, "security.older", "%v", describeOlder(name, names)).WithNext("Update %s first.", name)
 }
 
 // CheckJoin returns a refusal if a node may not join at all. admin is the administrator whose password the node

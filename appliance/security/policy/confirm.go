@@ -2,7 +2,6 @@ package policy
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
@@ -64,13 +63,13 @@ func (s *Service) ConfirmChange(ctx context.Context, r apitypes.SettingsChange) 
 	}
 	q.ActionLabel = "Change two-factor authentication"
 	if isMandatory(p.Mode) && len(c.missing) > 0 {
-		q.Lines = s.describeMissing(p, c)
+		q = s.describeMissing(q, p, c)
 	}
 	// Accounts with a factor notice a change only if they did not need it everywhere before.
 	isNewForEnrolled := isStricter && old.Mode != signin.Optional
 	if isNewForEnrolled && len(c.enrolledClients) > 0 {
-		q.Lines = append(q.Lines, fmt.Sprintf("Mail clients will stop working immediately for enrolled users who have no app password: %v.",
-			apitypes.FormatList(c.enrolledClients)))
+		q = q.WithLine("Mail clients will stop working immediately for enrolled users who have no app password: %v.",
+			apitypes.FormatList(c.enrolledClients))
 	}
 	if p.Mode == signin.External {
 		q.Lines = append(q.Lines, "Inside the offices' networks, a password alone is still sufficient.")
@@ -83,26 +82,26 @@ func (s *Service) ConfirmChange(ctx context.Context, r apitypes.SettingsChange) 
 	return q, nil
 }
 
-// describeMissing says what a mandatory policy means for the accounts that have not enrolled.
-func (s *Service) describeMissing(p signin.Policy, c census) []string {
+// describeMissing adds to q what a mandatory policy means for the accounts that have not enrolled.
+func (s *Service) describeMissing(q apitypes.Confirmation, p signin.Policy, c census) apitypes.Confirmation {
 	names, clients := apitypes.FormatList(c.missing), apitypes.FormatList(c.missingClients)
-	lines := []string{fmt.Sprintf("Not enrolled yet (%d of %d): %v.", len(c.missing), len(c.missing)+c.enrolled, names)}
+	q = q.WithLine("Not enrolled yet (%d of %d): %v.", len(c.missing), len(c.missing)+c.enrolled, names)
 	if p.Deadline.IsZero() {
-		lines = append(lines, "There is no grace period: these users must enroll at their next sign-in.")
+		q = q.WithLine("There is no grace period: these users must enroll at their next sign-in.")
 		if clients != "" {
-			lines = append(lines, fmt.Sprintf("Mail clients will stop working immediately for users who have no app password: %v.", clients))
+			q = q.WithLine("Mail clients will stop working immediately for users who have no app password: %v.", clients)
 		}
-		return lines
+		return q
 	}
 	day := s.formatDay(p.Deadline)
-	lines = append(lines, fmt.Sprintf("These users can sign in with a password until %v, and will be asked by email to enroll.", day))
+	q = q.WithLine("These users can sign in with a password until %v, and will be asked by email to enroll.", day)
 	if clients != "" {
-		lines = append(lines, fmt.Sprintf("On %v, mail clients will stop working for users who still have no app password: %v.", day, clients))
+		q = q.WithLine("On %v, mail clients will stop working for users who still have no app password: %v.", day, clients)
 	}
 	if !p.ExternalDeadline.IsZero() {
-		lines = append(lines, "The grace period applies only inside the offices' networks. Outside them, nothing changes.")
+		q = q.WithLine("The grace period applies only inside the offices' networks. Outside them, nothing changes.")
 	}
-	return lines
+	return q
 }
 
 func describeCaller(p signin.Policy, isEnrolled, isNewForEnrolled bool) []string {

@@ -2,7 +2,6 @@ package policy
 
 import (
 	"context"
-	"fmt"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/security/credentials"
@@ -31,9 +30,8 @@ func (s *Service) findAccount(ctx context.Context, r apitypes.TwoFactorReset) (a
 	case !ok:
 		return account, apitypes.Errorf(apitypes.NotFound, "admin.unknown", "Administrator %s does not exist.", r.Administrator)
 	case who.Account == accounts.AdminCredentialID(a):
-		return account, &apitypes.Error{Kind: apitypes.Denied, Code: "two-factor.own",
-			Text:     "You cannot reset your own two-factor authentication.",
-			NextStep: "Ask another administrator, or run this as root at a master candidate: posthouse admin two-factor reset " + a.Name}
+		return account, apitypes.Errorf(apitypes.Denied, "two-factor.own", "You cannot reset your own two-factor authentication.").
+			WithNext("Ask another administrator, or run this as root at a master candidate: posthouse admin two-factor reset %s", a.Name)
 	}
 	return credentials.Account{ID: a.ID, IsAdmin: true}, s.h.Company.CheckCanAdminister()
 }
@@ -56,12 +54,11 @@ func (s *Service) confirmReset(ctx context.Context, r apitypes.TwoFactorReset) (
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	q := apitypes.Confirmation{
-		Text:        fmt.Sprintf("%s will be signed out everywhere and will lose the authenticator app, passkeys and recovery codes.", name),
-		Lines:       []string{"Anyone who knows the password can then set up a new second factor. Make sure that the request is genuine."},
-		ActionLabel: "Reset two-factor authentication", SuccessMessage: fmt.Sprintf("Two-factor authentication was reset for %s.", name)}
+	q := apitypes.Confirmf("%s will be signed out everywhere and will lose the authenticator app, passkeys and recovery codes.", name).
+		WithLine("Anyone who knows the password can then set up a new second factor. Make sure that the request is genuine.").
+		WithAction("Reset two-factor authentication").WithSuccess("Two-factor authentication was reset for %s.", name)
 	if !account.Factors(s.state).IsEnrolled() {
-		q.Text = fmt.Sprintf("%s has no second factor, and will be allowed to set one up from outside the offices for 7 days.", name)
+		q = q.WithText("%s has no second factor, and will be allowed to set one up from outside the offices for 7 days.", name)
 	}
 	if u, ok := s.state.User(account.ID); ok && len(credentials.AppPasswordsOf(u)) > 0 {
 		q.Lines = append(q.Lines, apitypes.Pluralize(len(credentials.AppPasswordsOf(u)), "app password keeps working.",

@@ -48,7 +48,7 @@ func flowOf(r *http.Request, secret string) provider.Flow {
 // fail shows the password form with the reason.
 func (s *Service) fail(w http.ResponseWriter, r *http.Request, err error, next string) {
 	e := userError(err)
-	s.d.Portal.RenderLogin(w, r, e.Kind.HTTPStatus(), i18n.FromRequest(r).Translate(e.Text), "", next)
+	s.d.Portal.RenderLogin(w, r, e.Kind.HTTPStatus(), i18n.FromRequest(r).Render(e.TextPhrase()), "", next)
 }
 
 // checkReady returns an error for the user if this office cannot take part in a sign-in.

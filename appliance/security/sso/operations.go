@@ -2,7 +2,6 @@ package sso
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -186,11 +185,10 @@ func (s *Service) confirmUnlink(_ context.Context, q apitypes.SingleSignOnUnlink
 	if err != nil || len(users) == 0 {
 		return apitypes.Confirmation{}, err
 	}
-	c := apitypes.Confirmation{Text: fmt.Sprintf("%s will be unlinked and signed out everywhere.", users[0].Address),
-		Lines:       []string{"The next account that signs in at the provider with a user's verified address will be linked to that mailbox."},
-		ActionLabel: "Unlink user"}
+	c := apitypes.Confirmf("%s will be unlinked and signed out everywhere.", users[0].Address).WithAction("Unlink user").
+		WithLine("The next account that signs in at the provider with a user's verified address will be linked to that mailbox.")
 	if len(users) > 1 {
-		c.Text, c.ActionLabel = fmt.Sprintf("%d users will be unlinked and signed out everywhere.", len(users)), "Unlink all users"
+		c = c.WithText("%d users will be unlinked and signed out everywhere.", len(users)).WithAction("Unlink all users")
 	}
 	return c, nil
 }

@@ -219,9 +219,9 @@ func (f *Flow) describe(l *i18n.Language, s Subject, err error) (text string, st
 		f.d.Host.Log.Warn("cannot process two-factor form", "user", s.Name, "err", err)
 		return l.T("Something went wrong. Try again in a moment."), http.StatusInternalServerError
 	case e.Kind == apitypes.Unavailable:
-		return l.Translate(e.Text), http.StatusServiceUnavailable
+		return l.Render(e.TextPhrase()), http.StatusServiceUnavailable
 	}
-	return l.Translate(e.Text), http.StatusUnprocessableEntity
+	return l.Render(e.TextPhrase()), http.StatusUnprocessableEntity
 }
 
 // localTime returns t in the browser's time zone.
