@@ -216,11 +216,6 @@ func (r raftNetwork) Accept(ctx context.Context) (net.Conn, mesh.NodeID, error) 
 	}
 }
 
-func (cl *Cluster) IsCandidate(id mesh.NodeID) bool {
-	x, ok := cl.state.Node(id)
-	return ok && x.Candidate()
-}
-
 // EndWith has what is read from and written to conn fail once ctx has ended,
 // until stop is called.
 func EndWith(ctx context.Context, conn net.Conn) (stop func() bool) {

@@ -1,0 +1,178 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"strings"
+	"time"
+
+	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/lifecycle"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+// acceptJoins lets other nodes in while this one is a member.
+func (ms *Members) acceptJoins(ctx context.Context) error {
+	cl := ms.cl
+	if !cl.Elections.WaitUntilFounded(ctx) {
+		return nil
+	}
+	l, err := cl.Link.ListenJoin()
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	d := &join.Server{Key: cl.Key, Name: cl.Config.Name, SoftwareVersion: cl.version, Now: cl.Now,
+		WaitUntilCaughtUp: cl.Elections.WaitUntilCaughtUp,
+		LookupToken: func(public []byte) (mesh.ID, bool) {
+			for _, t := range cl.state.Tokens() {
+				if string(t.Public) == string(public) {
+					return t.ID, true
+				}
+			}
+			return mesh.ID{}, false
+		},
+		AdminVerifier: func(name string) string {
+			if a, ok := cl.state.Admin(name); ok && cl.d.Accounts.Actor(a).Role == apitypes.CompanyAdmin {
+				if v, err := cl.state.AdminVerifier(a); err == nil {
+					return v
+				}
+			}
+			return ""
+		},
+		RedirectHosts: ms.redirectHosts,
+		RecordFailure: func(name string, from netip.Addr) time.Duration {
+			return cl.d.RecordAdminFailure(from, name, time.Now())
+		},
+		DecoySecret: func() []byte {
+			secret, err := cl.state.AuthoritySecret()
+			if err != nil {
+				cl.logger("join").Error("could not read the master candidates' secret", "err", err)
+			}
+			return secret
+		},
+		Admit: func(ctx context.Context, key mesh.KeyHash, q *join.Request, from netip.AddrPort, token mesh.ID, actor string) join.Verdict {
+			v := ms.admit(ctx, key, q, from, token, actor)
+			if x, ok := cl.state.Node(v.Node); ok && q.DisplayName != "" && cl.state.OfficeCalled(x.Name) == x.Name {
+				if err := ms.setDisplayName(ctx, x.Name, q.DisplayName); err != nil {
+					cl.logger("join").Info("could not set the display name requested by a new office", "name", x.Name, "err", err)
+				}
+			}
+			return v
+		},
+		FillResponse: ms.fillResponse,
+		Company:      cl.identifyCompany, Merge: cl.d.Merges.HandleOffer,
+	}
+	g := lifecycle.NewGroup(func(error) {})
+	defer g.Stop()
+	for {
+		c, err := l.Accept(ctx)
+		if err != nil {
+			return nil // the link or this node stops
+		}
+		g.Go("joining", func(ctx context.Context) error {
+			s := &join.Session{Conn: c, SetDeadline: c.SetDeadline, PeerKey: c.Key, Exporter: c.Exporter}
+			if err := d.Serve(ctx, s, c.Addr); err != nil {
+				cl.logger("join").Info("a node did not complete its join", "from", c.Addr.String(), "err", err)
+			}
+			return nil
+		})
+	}
+}
+
+// identifyCompany implements join.Server.Company. The company must be founded.
+func (cl *Cluster) identifyCompany() join.Company {
+	return join.Company{ID: cl.state.Lineages()[0].ID, Domain: cl.state.LocalDomains()[0].Name}
+}
+
+// redirectHosts names the hosts of the candidates; "" when this node is one.
+func (ms *Members) redirectHosts() string {
+	if ms.cl.state.CanOpenAll() {
+		return ""
+	}
+	var hosts []string
+	for _, x := range ms.cl.state.Members() {
+		if x.Candidate() {
+			hosts = append(hosts, x.Host)
+		}
+	}
+	return strings.Join(hosts, " or ")
+}
+
+// enoughCandidates is how many offices may become candidates by themselves: with
+// three, one may fail, and each more is another machine worth stealing.
+const enoughCandidates = 3
+
+// NeedsCandidates says whether the next office is to be a candidate unless somebody
+// has said otherwise.
+func (ms *Members) NeedsCandidates() bool {
+	have := 0
+	for _, x := range ms.cl.state.Members() {
+		if x.Candidate() {
+			have++
+		}
+	}
+	return have < enoughCandidates
+}
+
+// admit proposes what a joining node asks for.
+func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request, from netip.AddrPort, token mesh.ID,
+	actor string) join.Verdict {
+	addrs := q.Addresses
+	if len(addrs) == 0 {
+		addrs = []string{from.String()}
+	}
+	admission := &domain.AdmitNode{ID: q.Node, Name: q.Name, Host: q.Host, Key: key, Addresses: addrs, Voter: !q.BranchOnly,
+		Version: q.SoftwareVersion,
+		Level:   q.CommandLevel, Token: token, Seal: q.SealKey}
+	merging, approver := ms.cl.d.Merges.Admission(key, q, addrs)
+	switch needsApproval, refusal := ms.cl.d.CheckJoin(key, q, actor, from.Addr().Unmap()); {
+	case refusal != nil:
+		return *refusal
+	case merging != nil:
+		admission, actor = merging, approver
+	case !token.IsZero(): // the token says what the node will be
+		actor = "join token of " + ms.cl.Config.Name
+	case actor == "", needsApproval:
+		return ms.requestApproval(ctx, key, q, addrs, from.Addr())
+	default:
+		admission.Voter = !q.BranchOnly && ms.NeedsCandidates()
+	}
+	r, err := ms.cl.ProposeAs(ctx, actor, admission)
+	return verdict(r, err)
+}
+
+func verdict(r domain.Result, err error) join.Verdict {
+	var e *apitypes.Error
+	switch {
+	case err == nil:
+		return join.Verdict{Code: "admitted", Node: r.Node}
+	case errors.As(err, &e) && e.Kind == apitypes.Unavailable:
+		return join.Verdict{Code: "join.no-master", Text: e.Text}
+	}
+	v := join.Verdict{Code: "join.refused", Text: apitypes.FormatSentence(err.Error())}
+	switch r.Code {
+	case domain.TokenUnknown, domain.TokenExpired, domain.TokenUsed, domain.TokenRevoked, domain.TokenName:
+		v.Code = "join.token"
+	case domain.NameTaken:
+		v.Code = "join.name-taken"
+	}
+	return v
+}
+
+// fillResponse tells an admitted node what it needs until it has the domain state.
+func (ms *Members) fillResponse(a *join.Response) {
+	cl := ms.cl
+	for _, x := range cl.state.Members() {
+		a.Peers = append(a.Peers, join.Peer{ID: x.ID, Key: x.Key, Name: x.Name, Addresses: dialAddresses(x), Candidate: x.Candidate()})
+	}
+	for _, count := range cl.d.Accounts.UserCounts() {
+		a.UserCount += count
+	}
+	if ds := cl.state.LocalDomains(); len(ds) > 0 {
+		a.Domain = ds[0].Name
+	}
+}

@@ -1,0 +1,176 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/netip"
+	"strings"
+
+	"posthouse/appliance/cluster/record"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/users/accounts"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+	"posthouse/mesh/identity"
+)
+
+// Init implements api.Init. It creates a new mesh with this node as its first member.
+func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.InitResult, error) {
+	cl := ms.cl
+	if err := cl.Lifecycle.CheckStarted(); err != nil {
+		return apitypes.InitResult{}, err
+	}
+	// One that serves and is no member yet began to found a mesh and failed.
+	if phase := *cl.Peers.Phase.Load(); phase != mesh.Fresh && (phase != mesh.Serving || cl.Record.Get().Member) {
+		return apitypes.InitResult{}, apitypes.Errorf(apitypes.Conflict, "mesh.member",
+			"This office cannot set up a company because it already belongs to one or is joining one (state: %s).", phase)
+	}
+	if r.AdminName == "" {
+		r.AdminName = "admin"
+	}
+	address := r.AdminName + "@" + r.Domain
+	if _, err := mesh.ParseAddress(address); err != nil || !strings.Contains(r.Domain, ".") {
+		return apitypes.InitResult{}, apitypes.Errorf(apitypes.Usage, "mesh.domain",
+			"%q is not a valid email address. Enter a domain such as company.com and a name such as admin.", address)
+	}
+	settings, err := cl.d.FirstSettings(r)
+	if err != nil {
+		return apitypes.InitResult{}, err
+	}
+	shown, err := checkOfficeName(r.DisplayName)
+	if err != nil {
+		return apitypes.InitResult{}, err
+	}
+	verifier, err := cl.d.Accounts.HashPassword(r.AdminPassword, address)
+	if err != nil {
+		return apitypes.InitResult{}, err
+	}
+	var networks []netip.Prefix
+	for _, s := range r.Networks {
+		p, err := netip.ParsePrefix(s)
+		if err != nil {
+			return apitypes.InitResult{}, apitypes.Errorf(apitypes.Usage, "mesh.network",
+				"%q is not a valid network. Use a format such as 10.0.0.0/8.", s)
+		}
+		networks = append(networks, p)
+	}
+	certificate, secret, err := cl.d.Certificates.Found(r.Domain, networks)
+	if err != nil {
+		return apitypes.InitResult{}, err
+	}
+	ring, to, user := cl.Keyring(), cl.Key.SealKey(), identity.NewID()
+	key, err := domain.NewCandidateKey(ring, to)
+	if err != nil {
+		return apitypes.InitResult{}, err
+	}
+	var mailPassword *domain.Sealed
+	if r.MailPassword != "" {
+		v, err := cl.d.Accounts.HashPassword(r.MailPassword, address)
+		if err == nil {
+			mailPassword, err = domain.SealVerifier(ring, user, v, cl.id(), to, key)
+		}
+		if err != nil {
+			return apitypes.InitResult{}, err
+		}
+	}
+	first := domain.Admin{ID: identity.NewID(), Name: r.AdminName}
+	if first.Verifier, err = domain.SealForCandidates(ring, first.ID, verifier, key); err != nil {
+		return apitypes.InitResult{}, err
+	}
+	authority, err := domain.SealAuthority(ring, certificate, secret, key)
+	if err != nil {
+		return apitypes.InitResult{}, err
+	}
+	found := &domain.Found{
+		Lineage: identity.NewID(), // until there is one
+		Node: domain.AdmitNode{
+			ID: cl.id(), Name: cl.Config.Name, Host: cl.Config.Host, Key: cl.Key.Hash(), Addresses: ms.advertisedAddresses(nil),
+			Voter: true, Priority: 100, Version: cl.version, Level: domain.Level, Seal: to,
+		},
+		Domain: domain.Domain{ID: identity.NewID(), Name: r.Domain},
+		Admin:  first,
+		User: domain.User{ID: user, Mailbox: mesh.MailboxID(identity.NewID()), Address: address, Home: cl.id(), Verifier: mailPassword,
+			Attributes: accounts.AdminLinkAttributes(first.ID, 0)},
+		MeshName: r.Domain, Client: cmp.Or(r.ClientName, "mail."+r.Domain), Key: *key, Authority: authority,
+	}
+	if err := ms.checkFounding(found); err != nil {
+		return apitypes.InitResult{}, err
+	}
+	if found.Lineage, err = ms.BootstrapElection(ctx); err != nil {
+		return apitypes.InitResult{}, err
+	}
+	result, err := cl.Propose(ctx, found)
+	if err != nil && result.Code != domain.Founded {
+		return apitypes.InitResult{}, err
+	}
+	if err := cl.Record.Update(func(r2 *record.Record) { r2.Member, r2.Domain = true, cl.state.LocalDomains()[0].Name }); err != nil {
+		return apitypes.InitResult{}, err
+	}
+	if err != nil { // an earlier init was cut off at its very end: what it founded holds
+		return apitypes.InitResult{}, err
+	}
+	settings[domain.OfficeNameKey+strings.ToLower(cl.Config.Name)] = shown
+	s := &domain.SetSettings{Values: settings}
+	if u, ok := cl.state.Login(r.Postmaster); ok {
+		s.Postmaster = &u.ID
+	}
+	if r.TimeZone != "" || r.AdminsFrom != "" || r.Language != "" || shown != "" || s.Postmaster != nil {
+		if _, err := cl.Propose(ctx, s); err != nil {
+			return apitypes.InitResult{}, err
+		}
+	}
+	// The mesh is founded whatever becomes of the certificate: a condition says
+	// what clients will not like, such as a host name outside the domain.
+	if err := cl.d.Certificates.Renew(ctx, noneToAsk); err != nil {
+		cl.Log.Warn("could not issue the certificate for mail clients", "err", err)
+	}
+	cl.Log.Info("mesh created", "domain", r.Domain)
+	return apitypes.InitResult{Node: cl.Config.Name, Host: cl.Config.Host, Domain: r.Domain, Admin: first.Name, User: address,
+		ClientName: cl.state.Settings().ClientName, CA: string(cl.state.Authority())}, nil
+}
+
+// checkFounding says what the master would refuse, before anything is made that a
+// second try would stumble over.
+func (ms *Members) checkFounding(found *domain.Found) error {
+	c, m := domain.Command{ID: identity.NewID(), Body: found}, domain.NewMachine()
+	b, err := m.Prepare(c.Encode(), ms.cl.id(), ms.cl.Now())
+	if err != nil {
+		return refused(err)
+	}
+	r, err := m.ApplyResult(1, 1, b)
+	if err != nil {
+		return err
+	}
+	return refused(r.Err())
+}
+
+// BootstrapElection lets this node take part in the election, alone, and returns the
+// lineage of the new mesh: perhaps one that an earlier init had begun.
+func (ms *Members) BootstrapElection(ctx context.Context) (mesh.ID, error) {
+	cl := ms.cl
+	ms.clearJoinAlerts()
+	cl.Elections.becomeMember()
+	for {
+		changed := cl.Lifecycle.Changes.Wait()
+		if cl.Elections.Election() != nil {
+			break
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return mesh.ID{}, context.Cause(ctx)
+		}
+	}
+	e := cl.Elections.Election()
+	lineage, err := e.Bootstrap(ctx)
+	if begun := e.State().Lineages; err != nil && len(begun) > 0 {
+		return begun[0].ID, nil
+	}
+	return lineage.ID, err
+}
+
+// noneToAsk is for the first node, which signs for itself.
+func noneToAsk(context.Context, []byte) ([]byte, error) {
+	return nil, errors.New("there is no other office yet")
+}

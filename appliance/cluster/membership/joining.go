@@ -1,0 +1,271 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/cluster/record"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/monitor/alerts"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+	"posthouse/mesh/identity"
+)
+
+// Join starts joining this node to a mesh: it saves the join parameters and starts the retry loop.
+// A revoked node first restarts with a new key and keeps its mail. A node that is already a member
+// fetches the current member list instead. Join implements api.Join.
+func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
+	cl := ms.cl
+	if err := cl.Lifecycle.CheckStarted(); err != nil {
+		return err
+	}
+	phase := *cl.Peers.Phase.Load()
+	revoked := cl.Peers.IsRevoked()
+	in := IntentOf(r)
+	if in.Target == "" {
+		return ErrNoJoinTarget
+	}
+	if phase == mesh.Serving && !revoked && cl.Record.Get().Member && !strings.HasPrefix(strings.ToUpper(in.Target), "PH1") {
+		return ms.refreshMembers(ctx, in)
+	}
+	if phase != mesh.Fresh && phase != mesh.Joining && !revoked {
+		return apitypes.Errorf(apitypes.Conflict, "mesh.member", "This office already belongs to a company (state: %s).", phase)
+	}
+	if in.Admin != "" && in.VerificationCode == "" {
+		return ErrNoJoinCode
+	}
+	if strings.HasPrefix(strings.ToUpper(in.Target), "PH1") {
+		if _, err := identity.ParseToken(in.Target); err != nil {
+			return &apitypes.Error{Kind: apitypes.Usage, Code: "join.token", Text: apitypes.FormatSentence(err.Error()),
+				NextStep: "Ask an administrator to create a new token: posthouse token add."}
+		}
+	}
+	kept := in
+	kept.Password = ""
+	if in.Admin != "" {
+		kept = join.Intent{} // without the password it could not go on after a restart
+	}
+	ms.ClearProgress()
+	if err := cl.Record.Update(func(rec *record.Record) {
+		rec.Intent = kept
+		if revoked {
+			rec.Member, rec.Rejoining, rec.Peers = false, true, nil
+		}
+	}); err != nil {
+		return err
+	}
+	if revoked {
+		ms.ReportProgress("this office was revoked; it restarts with a new key and keeps its mail")
+		cl.Peers.SetPhase(mesh.Joining)
+		cl.d.Restart(in)
+		return nil
+	}
+	cl.Peers.SetPhase(mesh.Joining)
+	ms.StartJoin(in)
+	return nil
+}
+
+var (
+	ErrNoJoinTarget = apitypes.Errorf(apitypes.Usage, "join.target", "Enter a join token or a host name such as mail.company.com.")
+	ErrNoJoinCode   = apitypes.Errorf(apitypes.Usage, "join.code",
+		"Enter the code from the other office's status page. The code ensures that you are signing in to that office and not to an impostor.")
+)
+
+// IntentOf returns the join parameters of a request.
+func IntentOf(r apitypes.JoinRequest) join.Intent {
+	target, at := join.ParseCommand(r.Target)
+	return join.Intent{Target: target, JoinAddresses: cmp.Or(r.At, at), Admin: r.Admin, Password: r.Password, VerificationCode: r.Code,
+		BranchOnly: r.BranchOnly, DisplayName: r.DisplayName}
+}
+
+// ClearProgress forgets the steps of an earlier join.
+func (ms *Members) ClearProgress() {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	ms.progress = nil
+}
+
+// ProbeJoinAddress returns the join address and verification code of the node that responds at the
+// given name. It implements api.ProbeJoinAddress.
+func (ms *Members) ProbeJoinAddress(ctx context.Context, at string) (apitypes.JoinEndpoint, error) {
+	if err := ms.cl.Lifecycle.CheckStarted(); err != nil {
+		return apitypes.JoinEndpoint{}, err
+	}
+	addr, code, err := ms.NewJoiner(join.Intent{}).Probe(ctx, at)
+	var f *join.Failure
+	if errors.As(err, &f) {
+		return apitypes.JoinEndpoint{}, &apitypes.Error{Kind: apitypes.Unavailable, Code: f.Code, Text: f.Text, NextStep: f.NextStep}
+	}
+	return apitypes.JoinEndpoint{Address: addr, Code: code}, err
+}
+
+// StartJoin runs the join loop for an intent, instead of an earlier one.
+func (ms *Members) StartJoin(in join.Intent) {
+	ms.clearJoinAlerts()
+	ctx, cancel := context.WithCancel(context.Background())
+	ms.mu.Lock()
+	if ms.joinStop != nil {
+		ms.joinStop()
+	}
+	ended := make(chan struct{})
+	ms.joinStop, ms.joinEnded = cancel, ended
+	ms.progress = nil
+	ms.mu.Unlock()
+	ms.cl.Lifecycle.Running.Go("join", func(g context.Context) error {
+		defer close(ended)
+		stop := context.AfterFunc(g, cancel)
+		defer stop()
+		defer cancel()
+		ms.join(ctx, in)
+		return nil
+	})
+}
+
+// clearJoinAlerts forgets why an earlier try to join failed.
+func (ms *Members) clearJoinAlerts() {
+	for _, c := range ms.cl.Alerts.Conditions() {
+		if c.Subject == "join" {
+			ms.cl.Alerts.Clear(c.Name, c.Subject)
+		}
+	}
+}
+
+func (ms *Members) NewJoiner(in join.Intent) *join.Joiner {
+	cl := ms.cl
+	return &join.Joiner{
+		Key: cl.Key,
+		NewRequest: func() join.Request {
+			return join.Request{Node: cl.id(), Name: cl.Config.Name, Host: cl.Config.Host, Addresses: ms.configuredAddresses(),
+				SoftwareVersion: cl.version,
+				CommandLevel:    domain.Level, SealKey: cl.Key.SealKey(), BranchOnly: in.BranchOnly, DisplayName: in.DisplayName}
+		},
+		Now:       cl.Now,
+		LookupSRV: ms.lookUpSRV, LookupHost: cl.Env.SearchResolver.LookupHost, Dial: ms.dialJoin,
+		OnProgress: func(string) {}, OnFailure: func(*join.Failure) {},
+		SaveAddresses: func(name string, addrs []string) {
+			cl.Record.Update(func(r *record.Record) { r.JoinAddresses = map[string][]string{name: addrs} })
+		},
+		LoadAddresses: func(name string) []string { return cl.Record.Get().JoinAddresses[name] },
+	}
+}
+
+func (ms *Members) join(ctx context.Context, in join.Intent) {
+	cl := ms.cl
+	j := ms.NewJoiner(in)
+	j.OnProgress, j.NeedsMerge = ms.ReportProgress, cl.d.IsArriving()
+	j.OnFailure = func(f *join.Failure) {
+		cl.Alerts.Set(alerts.Condition{Name: f.Code, Subject: "join", Severity: alerts.SeverityCritical,
+			Text:     "This office has not joined yet: " + f.Text,
+			NextStep: f.NextStep})
+		ms.ReportProgress(f.Error())
+		for _, c := range cl.Alerts.Conditions() {
+			if c.Subject == "join" && c.Name != f.Code {
+				cl.Alerts.Clear(c.Name, c.Subject)
+			}
+		}
+	}
+	a, err := j.Run(ctx, in)
+	var f *join.Failure
+	if errors.As(err, &f) {
+		cl.Peers.SetPhase(mesh.Fresh) // a person has to ask for it anew
+	}
+	if err != nil {
+		return
+	}
+	err = cl.Record.Update(func(r *record.Record) {
+		r.Member, r.Node, r.Intent, r.Peers, r.Domain = true, a.Node, join.Intent{}, a.Peers, a.Domain
+	})
+	if err != nil {
+		ms.ReportProgress(apitypes.FormatSentence(err.Error()))
+		return
+	}
+	ms.clearJoinAlerts()
+	if a.Node != cl.id() {
+		// Its key was admitted before, and its record was lost since.
+		cl.Lifecycle.Running.Fail(fmt.Errorf("the mesh has this key registered to node %s; a restart with that node ID is required", a.Node))
+		return
+	}
+	cl.Peers.setPeers(nil)
+	cl.Elections.becomeMember()
+}
+
+// JoinProgress is what is to be said of a join.
+func (ms *Members) JoinProgress() []string {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	return slices.Clone(ms.progress)
+}
+
+// ReportProgress adds a line to what command, log and page show of a join; the same
+// line is not said twice.
+func (ms *Members) ReportProgress(line string) {
+	ms.mu.Lock()
+	seen := slices.Contains(ms.progress, line)
+	if !seen {
+		ms.progress = append(ms.progress, line)
+		if len(ms.progress) > 50 {
+			ms.progress = ms.progress[1:]
+		}
+	}
+	ms.mu.Unlock()
+	if !seen {
+		ms.cl.logger("join").Info(line)
+		ms.cl.Lifecycle.Changes.Send()
+	}
+}
+
+func (ms *Members) lookUpSRV(ctx context.Context, name string) ([]string, error) {
+	_, srvs, err := ms.cl.Env.SearchResolver.LookupSRV(ctx, "posthouse", "udp", name)
+	if err != nil {
+		return nil, err
+	}
+	var out []string
+	for _, s := range srvs {
+		out = append(out, net.JoinHostPort(strings.TrimSuffix(s.Target, "."), fmt.Sprint(s.Port)))
+	}
+	return out, nil
+}
+
+func (ms *Members) dialJoin(ctx context.Context, addr string, expect func(mesh.KeyHash) error) (*join.Session, error) {
+	a, err := netip.ParseAddrPort(addr)
+	if err != nil {
+		return nil, fmt.Errorf("address %q: %w", addr, err)
+	}
+	c, err := ms.cl.Link.DialJoin(ctx, a, expect)
+	if err != nil {
+		return nil, err
+	}
+	return &join.Session{Conn: c, SetDeadline: c.SetDeadline, PeerKey: c.Key, Exporter: c.Exporter}, nil
+}
+
+// CancelJoin ends the attempts to join, and forgets the intent.
+func (ms *Members) CancelJoin() error {
+	cl := ms.cl
+	if err := cl.Lifecycle.CheckStarted(); err != nil {
+		return err
+	}
+	ms.mu.Lock()
+	stop, ended := ms.joinStop, ms.joinEnded
+	ms.mu.Unlock()
+	if stop != nil {
+		stop()
+		<-ended
+	}
+	if cl.Record.Get().Member {
+		return nil // it was admitted in the last moment
+	}
+	ms.clearJoinAlerts()
+	if err := cl.Record.Update(func(r *record.Record) { r.Intent = join.Intent{} }); err != nil {
+		return err
+	}
+	cl.Peers.SetPhase(mesh.Fresh)
+	return nil
+}

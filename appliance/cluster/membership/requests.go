@@ -1,0 +1,142 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/cluster/merge"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/users/passwords"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+	"posthouse/mesh/identity"
+)
+
+// rejectionPause is how long a node that was refused has to wait before its next
+// application.
+const rejectionPause = time.Hour
+
+// requestApproval is the door without a token: an application that an admin decides.
+func (ms *Members) requestApproval(ctx context.Context, key mesh.KeyHash, q *join.Request, addrs []string, from netip.Addr) join.Verdict {
+	cl := ms.cl
+	if x, ok := cl.state.NodeByKey(key); ok {
+		return join.Verdict{Code: "admitted", Node: x.ID}
+	}
+	code := identity.ComparisonCode(key, cl.Key.Hash())
+	waits := join.Verdict{Code: "join.pending", Text: "The office is waiting for an administrator's approval."}
+	for _, p := range cl.state.Applications() { // the newest first
+		if p.Key != key {
+			continue
+		}
+		switch p.StateAt(domain.TimeOf(cl.Now())) {
+		case domain.PendingOpen:
+			if p.Code == code {
+				return waits
+			}
+		case domain.PendingRefused:
+			if cl.Now().Sub(p.Decided.Std()) < rejectionPause {
+				return join.Verdict{Code: "join.refused",
+					Text: "An administrator rejected this office's join request. The office can send a new request after one hour."}
+			}
+		}
+		break
+	}
+	r, err := cl.ProposeAs(ctx, "posthouse on "+cl.Config.Name,
+		&domain.AskAdmission{ID: identity.NewID(), Node: q.Node, Key: key, Name: q.Name,
+			Host: q.Host, Addresses: addrs, Code: code, Seal: q.SealKey, Plain: q.BranchOnly, From: passwords.ClientNetwork(from).String()})
+	if err != nil {
+		return verdict(r, err)
+	}
+	return waits
+}
+
+// PendingNodes implements api.PendingNodes. It lists the join requests that await approval.
+func (ms *Members) PendingNodes(context.Context) ([]apitypes.PendingJoin, error) {
+	out := []apitypes.PendingJoin{}
+	for _, p := range ms.openRequests() {
+		x := apitypes.PendingJoin{ID: p.ID.String(), Name: p.Name, Host: p.Host, From: p.From, Code: p.Code, Since: p.Asked.Std(),
+			State: "pending"}
+		if old, ok := ms.cl.state.NodeByName(p.Name); ok {
+			x.NameConflict = fmt.Sprintf("An office named %s already exists. If the new office replaces it, revoke the existing one first.",
+				old.Name)
+		}
+		out = append(out, x)
+	}
+	return out, nil
+}
+
+// joinRequestConditions is the condition that nodes ask to join.
+func (ms *Members) joinRequestConditions(_ time.Time, add func(alerts.Condition)) {
+	switch ps := ms.openRequests(); {
+	case len(ps) > 3: // strangers can ask as often as they like
+		add(alerts.Condition{Name: alerts.JoinRequested, Severity: alerts.SeverityNotice, Since: ps[len(ps)-1].Asked.Std(),
+			Text: fmt.Sprintf("%d offices have requested to join.", len(ps)), NextStep: "Review the join requests: posthouse node pending."})
+	default:
+		for _, p := range ps {
+			add(alerts.Condition{Name: alerts.JoinRequested, Subject: p.Name, Severity: alerts.SeverityNotice, Since: p.Asked.Std(),
+				Text:     p.Name + " has requested to join.",
+				NextStep: fmt.Sprintf("If the new office shows the code %s, approve the request: posthouse node approve %s.", p.Code, p.ID)})
+		}
+	}
+}
+
+func (ms *Members) openRequests() []*domain.Pending {
+	now := domain.TimeOf(ms.cl.Now())
+	return slices.DeleteFunc(ms.cl.state.Applications(), func(p *domain.Pending) bool {
+		_, in := ms.cl.state.NodeByKey(p.Key) // by another way, such as a token
+		return in || merge.IsMergeRequest(p) || p.StateAt(now) != domain.PendingOpen
+	})
+}
+
+// findRequest finds an open one by the beginning of its id, the node's name or the
+// code.
+func (ms *Members) findRequest(word string) (*domain.Pending, error) {
+	return findByID(word, "join request", "node pending", ms.openRequests(), func(p *domain.Pending) string { return p.ID.String() },
+		func(p *domain.Pending) bool {
+			return strings.EqualFold(p.Name, word) || identity.SameCode(word, p.Code)
+		})
+}
+
+// Approve implements api.ApproveJoin. It approves a pending join request, which adds the requesting
+// node to the mesh.
+func (ms *Members) Approve(ctx context.Context, r apitypes.JoinApproval) error {
+	p, err := ms.findRequest(r.ID)
+	if err != nil {
+		return ms.cl.pointToMerge(ctx, r.ID, err)
+	}
+	if p.Node == 0 || p.Seal.IsZero() {
+		return apitypes.Errorf(apitypes.Conflict, "pending.old", "This join request does not identify its office. Send a new request from %s.",
+			p.Name)
+	}
+	admission := &domain.AdmitNode{ID: p.Node, Name: p.Name, Host: p.Host, Key: p.Key, Addresses: p.Addresses, Voter: r.Candidate ||
+		!p.Plain && ms.NeedsCandidates(), Level: 1, Pending: p.ID, Seal: p.Seal}
+	_, err = ms.cl.Propose(ctx, admission)
+	return err
+}
+
+// Reject implements api.RejectJoin. It rejects a node's pending request to join the mesh.
+func (ms *Members) Reject(ctx context.Context, id string) error {
+	p, err := ms.findRequest(id)
+	if err != nil {
+		return ms.cl.pointToMerge(ctx, id, err)
+	}
+	_, err = ms.cl.Propose(ctx, &domain.RefusePending{ID: p.ID})
+	return err
+}
+
+// pointToMerge replaces the error for an unknown join request if word names a server that brings users.
+func (cl *Cluster) pointToMerge(ctx context.Context, word string, unknown error) error {
+	found, err := cl.d.Merges.Find(ctx, word)
+	if err != nil {
+		return unknown
+	}
+	return &apitypes.Error{Kind: apitypes.Conflict, Code: "pending.merge",
+		Text:     fmt.Sprintf("%s has requested to join the company and bring its existing users.", found.Name),
+		NextStep: fmt.Sprintf("Review the list of users: posthouse merge show %s.", found.Name)}
+}
