@@ -21,7 +21,7 @@ import (
 	"posthouse/mesh/election"
 )
 
-// running starts a node on loopback that stops with the test or by stop.
+// running starts a node on the loopback interface. It stops when the test ends or stop is called.
 func running(t testing.TB, dir string) (n *Node, stop func()) {
 	t.Helper()
 	cfg, _ := config.Parse(`host = "hq.company.test"`)
@@ -52,8 +52,7 @@ func running(t testing.TB, dir string) (n *Node, stop func()) {
 	return n, stop
 }
 
-// An init that failed, or was cut off anywhere, can be typed again.
-func TestAFoundingThatWasCutOffIsRepeated(t *testing.T) {
+func TestInterruptedInitCanBeRepeated(t *testing.T) {
 	dir := t.TempDir()
 	r := apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}
 	n, stop := running(t, dir)
@@ -63,11 +62,11 @@ func TestAFoundingThatWasCutOffIsRepeated(t *testing.T) {
 	if _, err := n.members.Init(t.Context(), bad); !errors.As(err, &e) || e.Kind != apitypes.Usage || *n.peers.Phase.Load() != mesh.Fresh {
 		t.Errorf("%v, the node is %s", err, *n.peers.Phase.Load())
 	}
-	n.cfg.Host = "hq..company.test" // the master refuses it
+	n.cfg.Host = "hq..company.test" // the state machine refuses this host name
 	if _, err := n.members.Init(t.Context(), r); !errors.As(err, &e) || e.Kind != apitypes.Usage || *n.peers.Phase.Load() != mesh.Fresh {
 		t.Errorf("%v, the node is %s", err, *n.peers.Phase.Load())
 	}
-	if _, err := n.members.BootstrapElection(t.Context()); err != nil { // as far as an init came that was killed then
+	if _, err := n.members.BootstrapElection(t.Context()); err != nil { // the state of an Init that was killed at this point
 		t.Fatal(err)
 	}
 	stop()
@@ -86,7 +85,7 @@ func TestAFoundingThatWasCutOffIsRepeated(t *testing.T) {
 	if _, err := n.members.Init(t.Context(), r); !errors.As(err, &e) || e.Code != "mesh.member" {
 		t.Errorf("founded again: %v", err)
 	}
-	// Killed before it had noted that it is a member.
+	// Simulate a kill before the node had recorded that it is a member.
 	if err := n.record.Update(func(r *record) { r.Member = false }); err != nil {
 		t.Fatal(err)
 	}
@@ -101,11 +100,10 @@ func TestAFoundingThatWasCutOffIsRepeated(t *testing.T) {
 	}
 }
 
-// newer is the domain state of a later version, in which settings have a format that this
-// one does not know.
+// newer is the domain state of a later version, whose settings have a format that this version cannot read.
 type newer struct{ *domain.Machine }
 
-const formatAt = 2 // a command is {1: format, …
+const formatAt = 2 // the offset of the format in an encoded command
 
 func (m newer) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]byte, error) {
 	b, err := m.Machine.Prepare(command, from, now)
@@ -126,7 +124,7 @@ func (m newer) Apply(index, term uint64, command []byte) ([]byte, error) {
 	return m.Machine.Apply(index, term, command)
 }
 
-// alone is the network of a node that reaches no other.
+// alone is the network of an isolated node.
 type alone struct{}
 
 func (alone) Dial(context.Context, mesh.NodeID) (net.Conn, error) { return nil, net.ErrClosed }
@@ -138,7 +136,7 @@ func (alone) Accept(ctx context.Context) (net.Conn, mesh.NodeID, error) {
 	return nil, 0, ctx.Err()
 }
 
-func TestANodeThatCannotReadTheCompanysDataSaysSo(t *testing.T) {
+func TestNodeReportsDataOfNewerVersion(t *testing.T) {
 	dir := t.TempDir()
 	n, stop := running(t, dir)
 	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {

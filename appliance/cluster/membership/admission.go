@@ -12,9 +12,10 @@ import (
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
-// acceptJoins lets other nodes in while this one is a member.
+// acceptJoins serves join requests once this node is a member.
 func (ms *Members) acceptJoins(ctx context.Context) error {
 	cl := ms.cl
 	if !cl.Elections.WaitUntilFounded(ctx) {
@@ -25,7 +26,7 @@ func (ms *Members) acceptJoins(ctx context.Context) error {
 		return err
 	}
 	defer l.Close()
-	d := &join.Server{Key: cl.Key, Name: cl.Config.Name, SoftwareVersion: cl.version, Now: cl.Now,
+	server := &join.Server{Key: cl.Key, Name: cl.Config.Name, SoftwareVersion: cl.version, Now: cl.Now,
 		WaitUntilCaughtUp: cl.Elections.WaitUntilCaughtUp,
 		LookupToken: func(public []byte) (mesh.ID, bool) {
 			for _, t := range cl.state.Tokens() {
@@ -71,11 +72,11 @@ func (ms *Members) acceptJoins(ctx context.Context) error {
 	for {
 		c, err := l.Accept(ctx)
 		if err != nil {
-			return nil // the link or this node stops
+			return nil // the link or the node is stopping
 		}
 		g.Go("joining", func(ctx context.Context) error {
 			s := &join.Session{Conn: c, SetDeadline: c.SetDeadline, PeerKey: c.Key, Exporter: c.Exporter}
-			if err := d.Serve(ctx, s, c.Addr); err != nil {
+			if err := panics.Catch(cl.logger("join"), "join request", func() error { return server.Serve(ctx, s, c.Addr) }); err != nil {
 				cl.logger("join").Info("a node did not complete its join", "from", c.Addr.String(), "err", err)
 			}
 			return nil
@@ -88,7 +89,7 @@ func (cl *Cluster) identifyCompany() join.Company {
 	return join.Company{ID: cl.state.Lineages()[0].ID, Domain: cl.state.LocalDomains()[0].Name}
 }
 
-// redirectHosts names the hosts of the candidates; "" when this node is one.
+// redirectHosts returns the candidates' host names, or "" if this node is a candidate.
 func (ms *Members) redirectHosts() string {
 	if ms.cl.state.CanOpenAll() {
 		return ""
@@ -102,12 +103,11 @@ func (ms *Members) redirectHosts() string {
 	return strings.Join(hosts, " or ")
 }
 
-// enoughCandidates is how many offices may become candidates by themselves: with
-// three, one may fail, and each more is another machine worth stealing.
+// enoughCandidates is the number of offices that become candidates by default. Three tolerate one failure, and each
+// additional one is another machine that is worth stealing.
 const enoughCandidates = 3
 
-// NeedsCandidates says whether the next office is to be a candidate unless somebody
-// has said otherwise.
+// NeedsCandidates reports whether the next office becomes a candidate by default.
 func (ms *Members) NeedsCandidates() bool {
 	have := 0
 	for _, x := range ms.cl.state.Members() {
@@ -118,7 +118,7 @@ func (ms *Members) NeedsCandidates() bool {
 	return have < enoughCandidates
 }
 
-// admit proposes what a joining node asks for.
+// admit proposes the admission of a joining node, or a join request if it needs approval.
 func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request, from netip.AddrPort, token mesh.ID,
 	actor string) join.Verdict {
 	addrs := q.Addresses
@@ -134,7 +134,7 @@ func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request,
 		return *refusal
 	case merging != nil:
 		admission, actor = merging, approver
-	case !token.IsZero(): // the token says what the node will be
+	case !token.IsZero(): // the token determines the node's role
 		actor = "join token of " + ms.cl.Config.Name
 	case actor == "", needsApproval:
 		return ms.requestApproval(ctx, key, q, addrs, from.Addr())
@@ -163,7 +163,7 @@ func verdict(r domain.Result, err error) join.Verdict {
 	return v
 }
 
-// fillResponse tells an admitted node what it needs until it has the domain state.
+// fillResponse adds what an admitted node needs until it has the domain state.
 func (ms *Members) fillResponse(a *join.Response) {
 	cl := ms.cl
 	for _, x := range cl.state.Members() {

@@ -10,13 +10,13 @@ import (
 	"posthouse/mesh/domain"
 )
 
+// IsCandidate reports whether a node may become the master.
 func (cl *Cluster) IsCandidate(id mesh.NodeID) bool {
 	x, ok := cl.state.Node(id)
 	return ok && x.Candidate()
 }
 
-// CheckCanAdminister returns nil on a node from which the company can be changed, and
-// else the error that names such nodes.
+// CheckCanAdminister returns an error that names the candidates if this is a branch-only office.
 func (cl *Cluster) CheckCanAdminister() error {
 	x, known := cl.state.Node(cl.id())
 	if !known || !x.Member() || x.Candidate() {
@@ -38,7 +38,7 @@ func (ms *Members) branchOnlyError() error {
 			strings.Join(ms.consoleURLs(), " or "))}
 }
 
-// consoleURLs are the addresses of the pages where administrators log in.
+// consoleURLs returns the URLs of the candidates' admin consoles.
 func (ms *Members) consoleURLs() (urls []string) {
 	for _, x := range ms.cl.state.Members() {
 		if at := ms.ConsoleURL(x); at != "" && x.Candidate() {
@@ -48,7 +48,8 @@ func (ms *Members) consoleURLs() (urls []string) {
 	return urls
 }
 
-// CandidateURL implements ui.Deps.CandidateURL: the master's pages, if there are any.
+// CandidateURL implements ui.Deps.CandidateURL. It returns the console URL of an online candidate, preferably the
+// master, or "".
 func (ms *Members) CandidateURL() (at string) {
 	for _, x := range ms.cl.state.Members() {
 		if p := ms.ConsoleURL(x); x.Candidate() && ms.cl.Peers.IsOnline(x.ID) && (at == "" || x.ID == ms.cl.Peers.View.Load().Master) {
@@ -76,7 +77,7 @@ func (ms *Members) BranchOnlyName(id mesh.NodeID) string {
 	return ""
 }
 
-// ConsoleURL is the address of an office's pages, or "".
+// ConsoleURL returns the URL of an office's admin console, or "" if it has no host name.
 func (ms *Members) ConsoleURL(x *domain.Node) string {
 	cl, port := ms.cl, ""
 	if x.Host == "" {
@@ -87,7 +88,7 @@ func (ms *Members) ConsoleURL(x *domain.Node) string {
 			p = p[i+1:]
 		}
 		if p != "443" {
-			port = ":" + p // offices of one company mostly use the same
+			port = ":" + p // a company's offices usually use the same port
 		}
 	}
 	return "https://" + x.Host + port + "/"

@@ -32,16 +32,16 @@ const (
 	catchUpPoll = 50 * time.Millisecond
 )
 
-// CatchUp holds back sign-ins and web requests after a start, because users may have been disabled,
-// changed their passwords or signed out while this office was off. Incoming mail waits only if it
-// may be forwarded out of the company; see waitBeforeForwarding.
+// CatchUp holds back sign-ins and web requests after a start, because users may have been disabled, changed their
+// passwords or signed out while this office was off. Incoming mail waits only if it may be forwarded out of the
+// company; see WaitBeforeForwarding.
 type CatchUp struct {
 	cl      *Cluster
 	pending atomic.Bool   // set before the stored domain state is loaded
 	done    chan struct{} // closed when run returns
 
 	reconnected atomic.Bool   // a peer has connected since the domain state was last confirmed
-	confirming  chan struct{} // holds a token during waitBeforeForwarding
+	confirming  chan struct{} // holds a token during WaitBeforeForwarding
 	nextConfirm time.Time     // guarded by that token
 }
 
@@ -182,7 +182,7 @@ func (c *CatchUp) Hold(h http.Handler) http.Handler {
 	})
 }
 
-// HoldAll applies hold to each of the handlers, in place.
+// HoldAll applies Hold to each of the handlers, in place.
 func (c *CatchUp) HoldAll(handlers map[string]http.Handler) map[string]http.Handler {
 	for pattern, h := range handlers {
 		handlers[pattern] = c.Hold(h)

@@ -20,24 +20,24 @@ import (
 	"posthouse/mesh/election"
 )
 
-// Elections is this node's part in choosing a master, and what follows from it: whose
-// word counts, and how current the domain state is here.
+// Elections runs this node's part in electing a master. It decides whose leadership this node accepts, and knows how
+// current the local domain state is.
 type Elections struct {
 	cl       *Cluster
 	admitted chan struct{} // closed once this node is a member
-	restored chan struct{} // closed once the state is what it was at the last stop
-	reseal   task.Signal   // a token: secrets may be sealed to the wrong nodes
+	restored chan struct{} // closed once the stored domain state has been loaded
+	reseal   task.Signal   // secrets may be sealed to the wrong nodes
 
 	mu               sync.Mutex // guards what follows
 	election         *election.Election
-	loggedMaster     mesh.NodeID // as last logged
+	loggedMaster     mesh.NodeID
 	loggedTerm       uint64
-	loggedUnreadable bool // logged that the company's data cannot be read
+	loggedUnreadable bool
 	isMember         bool
-	followed         map[mesh.NodeID]bool // plain members that a person has let lead here
+	followed         map[mesh.NodeID]bool // branch-only offices that an administrator has accepted as master
 }
 
-// becomeMember lets the election start; harmless when it has.
+// becomeMember lets the election start. It is idempotent.
 func (el *Elections) becomeMember() {
 	el.mu.Lock()
 	defer el.mu.Unlock()
@@ -47,7 +47,7 @@ func (el *Elections) becomeMember() {
 	}
 }
 
-// run takes part in the election, once the node is a member.
+// run takes part in the election once the node is a member. A panic in it, or in the state machine, is not recovered.
 func (el *Elections) run(ctx context.Context) error {
 	cl := el.cl
 	select {
@@ -75,8 +75,8 @@ func (el *Elections) run(ctx context.Context) error {
 	}
 	stop := e.Watch(func(s election.State) {
 		cl.Peers.RefreshView()
-		cl.Lifecycle.Changes.Send() // of what the view does not show, too
-		cl.Peers.notifyChanged()    // mail may have to go another way
+		cl.Lifecycle.Changes.Send() // also for changes that the view does not show
+		cl.Peers.notifyChanged()    // mail may need another route
 		el.logMaster(s)
 		el.logUnreadable()
 		el.reseal.Notify()
@@ -104,12 +104,12 @@ func (el *Elections) run(ctx context.Context) error {
 		}
 		return nil
 	})
-	// The goodbye comes after the lead was handed over.
+	// The leave message must follow the transfer of the master role.
 	defer cl.Peers.leaveGossip()
 	return e.Run(ctx)
 }
 
-// logMaster writes a line when another node leads, or none.
+// logMaster logs a change or the loss of the master.
 func (el *Elections) logMaster(s election.State) {
 	cl := el.cl
 	el.mu.Lock()
@@ -125,7 +125,7 @@ func (el *Elections) logMaster(s election.State) {
 	}
 }
 
-// logUnreadable writes a line, once, when this office cannot read the company's data.
+// logUnreadable logs once that this office cannot read the company's data.
 func (el *Elections) logUnreadable() {
 	err := el.DataError()
 	el.mu.Lock()
@@ -137,15 +137,15 @@ func (el *Elections) logUnreadable() {
 	}
 }
 
-// Election returns the election, nil before the node is a member.
+// Election returns the election, or nil until the node is a member.
 func (el *Elections) Election() *election.Election {
 	el.mu.Lock()
 	defer el.mu.Unlock()
 	return el.election
 }
 
-// voters are the members. Who cannot send to the Internet leads only where nobody can.
-// An office in maintenance ranks lower still.
+// voters returns the members for the election. An office that cannot send to the Internet becomes the master only if no
+// other can. An office in maintenance ranks lower still.
 func (el *Elections) voters() []election.Member {
 	var out []election.Member
 	v := el.cl.Peers.View.Load()
@@ -162,7 +162,7 @@ func (el *Elections) voters() []election.Member {
 	return out
 }
 
-const priorityPenalty = 1 << 20 // taken from a priority, leaves less than any has
+const priorityPenalty = 1 << 20 // exceeds every configured priority
 
 // commandsSince lists the domain state's journal for the election.
 func (el *Elections) commandsSince(index uint64) []election.Command {
@@ -174,8 +174,8 @@ func (el *Elections) commandsSince(index uint64) []election.Command {
 	return out
 }
 
-// WaitUntilCaughtUp returns when this node's copy of the domain state holds all that the
-// mesh had decided before the call. The error is a sentence.
+// WaitUntilCaughtUp blocks until this node's domain state includes every change that was committed before the call. Its
+// error is a sentence for users.
 func (el *Elections) WaitUntilCaughtUp(ctx context.Context) error {
 	e := el.Election()
 	if e == nil {
@@ -187,8 +187,7 @@ func (el *Elections) WaitUntilCaughtUp(ctx context.Context) error {
 	return nil
 }
 
-// StateAge is how long ago this node's copy of the domain state was last known
-// to be current.
+// StateAge returns the time since the domain state was last known to be current, or an hour if it never was.
 func (el *Elections) StateAge() time.Duration {
 	e := el.Election()
 	if e == nil {
@@ -201,8 +200,8 @@ func (el *Elections) StateAge() time.Duration {
 	return time.Since(at)
 }
 
-// WaitUntilFounded waits until the node has started and belongs to a mesh; false when
-// ctx ends before.
+// WaitUntilFounded blocks until the node is a member and has a company's domain state. It returns false if ctx ends
+// first.
 func (el *Elections) WaitUntilFounded(ctx context.Context) bool {
 	select {
 	case <-el.admitted:
@@ -222,9 +221,8 @@ func (el *Elections) WaitUntilFounded(ctx context.Context) bool {
 	}
 }
 
-// mayLead reports whether what a node says as a leader counts here. That of a
-// plain member does not, whatever it has promoted itself to, until a person says
-// so (Follow). While this node joins, it follows the mesh that has admitted it.
+// mayLead reports whether this node accepts another as master. It does not accept a branch-only office that has
+// promoted itself, until an administrator calls Follow. A joining node accepts any master of the mesh that admitted it.
 func (el *Elections) mayLead(id mesh.NodeID) bool {
 	cl := el.cl
 	if self, known := cl.state.Node(cl.id()); !known || self.Key != cl.Key.Hash() {
@@ -238,8 +236,8 @@ func (el *Elections) mayLead(id mesh.NodeID) bool {
 	return el.followed[id]
 }
 
-// refusedLeader hears of a node that would lead and may not: a plain member that
-// was promoted, or one that became a candidate while this office was away.
+// refusedLeader raises an alert about a master that mayLead refuses: a branch-only office that was promoted, or that
+// became a candidate while this office was unreachable.
 func (el *Elections) refusedLeader(id mesh.NodeID) {
 	cl := el.cl
 	x, ok := cl.state.Node(id)
@@ -257,7 +255,7 @@ func (el *Elections) refusedLeader(id mesh.NodeID) {
 		NextStep: next})
 }
 
-// reportVersion tells the mesh which version runs here, and where, once it can.
+// reportVersion stores this node's version and addresses in the domain state, and retries until it succeeds.
 func (el *Elections) reportVersion(ctx context.Context) error {
 	cl := el.cl
 	actor := "posthouse on " + cl.Config.Name
@@ -283,8 +281,7 @@ func (el *Elections) reportVersion(ctx context.Context) error {
 	}
 }
 
-// onMaster runs f here if this node leads, else asks the master. While the mesh
-// elects one it waits.
+// onMaster calls f if this node is the master, and otherwise sends c to the master. It waits during an election.
 func (el *Elections) onMaster(ctx context.Context, c Call, f func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
@@ -302,10 +299,10 @@ func (el *Elections) onMaster(ctx context.Context, c Call, f func() error) error
 		switch {
 		case err == nil:
 			return nil
-		case err.Error() != election.ErrNotMaster.Error(): // from another node it is text
+		case err.Error() != election.ErrNotMaster.Error(): // another node returns only the text
 			return apitypes.Errorf(apitypes.Unavailable, masterFailed, "The master could not complete the request: %v.", err)
 		}
-		select { // it has just lost the lead
+		select { // that node has just lost the master role
 		case <-changed:
 		case <-ctx.Done():
 			return ErrNoMaster
@@ -313,12 +310,13 @@ func (el *Elections) onMaster(ctx context.Context, c Call, f func() error) error
 	}
 }
 
-const masterFailed = "mesh.master" // Code of an error that the master gave
+const masterFailed = "mesh.master" // the Code of an error that the master returned
 
+// ErrNoMaster reports that no master was reachable in time.
 var ErrNoMaster = &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.no-master", Text: "No master is currently reachable.",
 	NextStep: "Mail is not affected. Try again when a master office is available."}
 
-// noMasterError says why users and settings cannot be changed now.
+// noMasterError explains why users and settings cannot be changed now.
 func (el *Elections) noMasterError(cause *election.NoMaster) *apitypes.Error {
 	e := &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.no-master", Text: "A new master is being elected.",
 		NextStep: "Mail is not affected. You can change users and settings again in a moment."}
@@ -340,8 +338,8 @@ func (el *Elections) noMasterError(cause *election.NoMaster) *apitypes.Error {
 	return e
 }
 
-// DataError returns why this office cannot read the company's data and the way back,
-// nil when it can: a newer version wrote what this one does not know.
+// DataError returns an error with recovery instructions if a newer version has written company data that this one
+// cannot read, and nil otherwise.
 func (el *Elections) DataError() *apitypes.Error {
 	e := el.Election()
 	if e == nil || !errors.Is(e.State().Cause, domain.ErrUnknownCommand) {
@@ -349,7 +347,7 @@ func (el *Elections) DataError() *apitypes.Error {
 	}
 	cl := el.cl
 	install, apt := "the previous version", "./posthouse_VERSION_amd64.deb"
-	// What this office reported last is the version that ran here; if that is this one, others were updated.
+	// This office's last report names the version that ran here. If that is the current one, other offices were updated.
 	members := cl.state.Members()
 	if x, ok := cl.state.Node(cl.id()); ok {
 		members = slices.Insert(members, 0, x)
@@ -364,7 +362,7 @@ func (el *Elections) DataError() *apitypes.Error {
 			"No mail is lost, but until you reinstall, users may be unable to sign in at this office and their mail may be delayed.", install, apt)}
 }
 
-// Frozen is the condition of a node whose copy of the domain state stands still.
+// Frozen returns the alert of a node whose domain state is no longer updated.
 func (el *Elections) Frozen(why string, now time.Time) alerts.Condition {
 	if err := el.DataError(); err != nil {
 		return alerts.Condition{Name: alerts.MeshUnreadable, Severity: alerts.SeverityCritical, Since: now,
@@ -375,8 +373,7 @@ func (el *Elections) Frozen(why string, now time.Time) alerts.Condition {
 		NextStep: "Mail still works for the users that this office already knows about."}
 }
 
-// Master returns who leads. While the mesh elects a master it waits, as a change
-// to the domain state does.
+// Master returns the master's ID. Like a proposal, it waits during an election.
 func (el *Elections) Master(ctx context.Context) (mesh.NodeID, error) {
 	if el.Election() == nil {
 		return 0, errNoMesh
@@ -391,7 +388,7 @@ func (el *Elections) Master(ctx context.Context) (mesh.NodeID, error) {
 	return master, nil
 }
 
-// waitMaster waits until the master is as f wants it; false when that takes too long.
+// waitMaster waits until f accepts the master's ID. It returns false after a timeout.
 func (el *Elections) waitMaster(ctx context.Context, f func(mesh.NodeID) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -408,7 +405,7 @@ func (el *Elections) waitMaster(ctx context.Context, f func(mesh.NodeID) bool) b
 	}
 }
 
-// ReachableCandidate names an office that can be reached and may lead; "" for none.
+// ReachableCandidate returns the name of another reachable candidate, or "".
 func (el *Elections) ReachableCandidate() string {
 	for _, x := range el.cl.state.Members() {
 		if x.ID != el.cl.id() && x.Candidate() && el.cl.Peers.IsReachable(x.ID) {
@@ -418,7 +415,7 @@ func (el *Elections) ReachableCandidate() string {
 	return ""
 }
 
-// UnreachableVoters returns the offices that vote and cannot be reached.
+// UnreachableVoters returns the voters that this node cannot reach.
 func (el *Elections) UnreachableVoters() (out []mesh.Member) {
 	voters := el.Election().State().Voters
 	for _, m := range el.cl.Peers.View.Load().Members {

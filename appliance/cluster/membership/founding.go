@@ -21,7 +21,7 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 	if err := cl.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.InitResult{}, err
 	}
-	// One that serves and is no member yet began to found a mesh and failed.
+	// A node that is serving but is not a member has failed during an earlier Init.
 	if phase := *cl.Peers.Phase.Load(); phase != mesh.Fresh && (phase != mesh.Serving || cl.Record.Get().Member) {
 		return apitypes.InitResult{}, apitypes.Errorf(apitypes.Conflict, "mesh.member",
 			"This office cannot set up a company because it already belongs to one or is joining one (state: %s).", phase)
@@ -83,7 +83,7 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 		return apitypes.InitResult{}, err
 	}
 	found := &domain.Found{
-		Lineage: identity.NewID(), // until there is one
+		Lineage: identity.NewID(), // a placeholder for checkFounding
 		Node: domain.AdmitNode{
 			ID: cl.id(), Name: cl.Config.Name, Host: cl.Config.Host, Key: cl.Key.Hash(), Addresses: ms.advertisedAddresses(nil),
 			Voter: true, Priority: 100, Version: cl.version, Level: domain.Level, Seal: to,
@@ -107,7 +107,7 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 	if err := cl.Record.Update(func(r2 *record.Record) { r2.Member, r2.Domain = true, cl.state.LocalDomains()[0].Name }); err != nil {
 		return apitypes.InitResult{}, err
 	}
-	if err != nil { // an earlier init was cut off at its very end: what it founded holds
+	if err != nil { // an earlier Init was interrupted at its last step, and its mesh remains
 		return apitypes.InitResult{}, err
 	}
 	settings[domain.OfficeNameKey+strings.ToLower(cl.Config.Name)] = shown
@@ -120,8 +120,7 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 			return apitypes.InitResult{}, err
 		}
 	}
-	// The mesh is founded whatever becomes of the certificate: a condition says
-	// what clients will not like, such as a host name outside the domain.
+	// The mesh exists even without a certificate. An alert reports the problem, such as a host name outside the domain.
 	if err := cl.d.Certificates.Renew(ctx, noneToAsk); err != nil {
 		cl.Log.Warn("could not issue the certificate for mail clients", "err", err)
 	}
@@ -130,8 +129,8 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 		ClientName: cl.state.Settings().ClientName, CA: string(cl.state.Authority())}, nil
 }
 
-// checkFounding says what the master would refuse, before anything is made that a
-// second try would stumble over.
+// checkFounding applies the command to an empty state, so that a refusal comes before anything is stored that would
+// obstruct a second attempt.
 func (ms *Members) checkFounding(found *domain.Found) error {
 	c, m := domain.Command{ID: identity.NewID(), Body: found}, domain.NewMachine()
 	b, err := m.Prepare(c.Encode(), ms.cl.id(), ms.cl.Now())
@@ -145,8 +144,8 @@ func (ms *Members) checkFounding(found *domain.Found) error {
 	return refused(r.Err())
 }
 
-// BootstrapElection lets this node take part in the election, alone, and returns the
-// lineage of the new mesh: perhaps one that an earlier init had begun.
+// BootstrapElection is the first step of Init that stores anything. It starts the election with this node as the only
+// voter and returns the new mesh's lineage, which may be left from an interrupted Init.
 func (ms *Members) BootstrapElection(ctx context.Context) (mesh.ID, error) {
 	cl := ms.cl
 	ms.clearJoinAlerts()
@@ -170,7 +169,7 @@ func (ms *Members) BootstrapElection(ctx context.Context) (mesh.ID, error) {
 	return lineage.ID, err
 }
 
-// noneToAsk is for the first node, which signs for itself.
+// noneToAsk replaces the request for a signature at the first node, which signs its own certificate.
 func noneToAsk(context.Context, []byte) ([]byte, error) {
 	return nil, errors.New("there is no other office yet")
 }

@@ -12,15 +12,15 @@ import (
 	"posthouse/transport/link"
 )
 
-// What gossip says is a hint: it changes how members are shown, and what is
-// dialled or tried next. Nothing is decided by it.
+// Gossip provides only hints. It affects how members are shown and which are dialed next, but no decision depends on
+// it.
 
 const (
 	serviceGossip = "gossip/1"
-	// indirectProbeInterval is how often a node that only others reach is asked for a sign
-	// of life through them; below the minute for which link remembers the way.
+	// indirectProbeInterval is how often a node without a direct connection is probed through other nodes. It is shorter
+	// than the minute for which the link remembers an indirect route.
 	indirectProbeInterval = 30 * time.Second
-	// digestOffline is told while the Internet does not answer this node.
+	// digestOffline is set while this node cannot reach the Internet.
 	digestOffline = "offline"
 )
 
@@ -41,8 +41,7 @@ func (g gossipNetwork) Dial(ctx context.Context, to mesh.NodeID) (net.Conn, erro
 // Accept implements gossip.Network: it returns the next gossip stream that another node opens.
 func (g gossipNetwork) Accept(ctx context.Context) (gossip.Stream, error) { return g.l.Accept(ctx) }
 
-// buildGossip prepares this node's part of the gossip; heard is called when
-// there is news.
+// buildGossip creates the gossip instance. heard is called after each event about another node.
 func (ps *Peers) buildGossip(heard func()) (err error) {
 	cl := ps.cl
 	if ps.gossipListener, err = cl.Link.Listen(serviceGossip); err != nil {
@@ -75,7 +74,7 @@ func (ps *Peers) tags() gossip.Tags {
 	return gossip.Tags{Version: cl.version, State: *cl.Peers.Phase.Load(), Boot: cl.Record.Boot, Digests: digests}
 }
 
-// PublishTags spreads what this node says of itself.
+// PublishTags gossips this node's version, state and digests.
 func (ps *Peers) PublishTags() {
 	if ps.gossip == nil {
 		return
@@ -85,7 +84,7 @@ func (ps *Peers) PublishTags() {
 	}
 }
 
-// leaveGossip tells the others that this node goes on purpose, if it does.
+// leaveGossip announces a requested stop to the other nodes.
 func (ps *Peers) leaveGossip() {
 	cl := ps.cl
 	if !ps.Leaving.Load() {
@@ -101,7 +100,7 @@ func (ps *Peers) leaveGossip() {
 	}
 }
 
-// gossipMembers is what gossip says of each node.
+// gossipMembers returns the gossiped state of each node.
 func (ps *Peers) gossipMembers() map[mesh.NodeID]gossip.Member {
 	out := map[mesh.NodeID]gossip.Member{}
 	for _, m := range ps.gossip.Members() {
@@ -110,8 +109,8 @@ func (ps *Peers) gossipMembers() map[mesh.NodeID]gossip.Member {
 	return out
 }
 
-// probeIndirectRoutes asks for a sign of life, through others, of each node whose own line
-// is cut though gossip says that it lives: the answer proves a way, and shows it.
+// probeIndirectRoutes probes each node that is alive according to gossip but has no direct connection. A response
+// proves that an indirect route exists, and the view then shows it.
 func (ps *Peers) probeIndirectRoutes(ctx context.Context, news *task.Signal) error {
 	cl := ps.cl
 	for {

@@ -51,7 +51,7 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	kept := in
 	kept.Password = ""
 	if in.Admin != "" {
-		kept = join.Intent{} // without the password it could not go on after a restart
+		kept = join.Intent{} // the password is not stored, so this join cannot resume after a restart
 	}
 	ms.ClearProgress()
 	if err := cl.Record.Update(func(rec *record.Record) {
@@ -73,6 +73,7 @@ func (ms *Members) Join(ctx context.Context, r apitypes.JoinRequest) error {
 	return nil
 }
 
+// The errors for an incomplete join request.
 var (
 	ErrNoJoinTarget = apitypes.Errorf(apitypes.Usage, "join.target", "Enter a join token or a host name such as mail.company.com.")
 	ErrNoJoinCode   = apitypes.Errorf(apitypes.Usage, "join.code",
@@ -86,7 +87,7 @@ func IntentOf(r apitypes.JoinRequest) join.Intent {
 		BranchOnly: r.BranchOnly, DisplayName: r.DisplayName}
 }
 
-// ClearProgress forgets the steps of an earlier join.
+// ClearProgress discards the steps of an earlier join.
 func (ms *Members) ClearProgress() {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
@@ -107,7 +108,7 @@ func (ms *Members) ProbeJoinAddress(ctx context.Context, at string) (apitypes.Jo
 	return apitypes.JoinEndpoint{Address: addr, Code: code}, err
 }
 
-// StartJoin runs the join loop for an intent, instead of an earlier one.
+// StartJoin starts the join loop for an intent, and cancels any earlier one.
 func (ms *Members) StartJoin(in join.Intent) {
 	ms.clearJoinAlerts()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -129,7 +130,7 @@ func (ms *Members) StartJoin(in join.Intent) {
 	})
 }
 
-// clearJoinAlerts forgets why an earlier try to join failed.
+// clearJoinAlerts clears the alerts about failed attempts to join.
 func (ms *Members) clearJoinAlerts() {
 	for _, c := range ms.cl.Alerts.Conditions() {
 		if c.Subject == "join" {
@@ -138,6 +139,7 @@ func (ms *Members) clearJoinAlerts() {
 	}
 }
 
+// NewJoiner returns a Joiner whose requests describe this node, with the role and the display name of in.
 func (ms *Members) NewJoiner(in join.Intent) *join.Joiner {
 	cl := ms.cl
 	return &join.Joiner{
@@ -175,7 +177,7 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 	a, err := j.Run(ctx, in)
 	var f *join.Failure
 	if errors.As(err, &f) {
-		cl.Peers.SetPhase(mesh.Fresh) // a person has to ask for it anew
+		cl.Peers.SetPhase(mesh.Fresh) // an administrator must start the join again
 	}
 	if err != nil {
 		return
@@ -189,7 +191,7 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 	}
 	ms.clearJoinAlerts()
 	if a.Node != cl.id() {
-		// Its key was admitted before, and its record was lost since.
+		// The key was admitted earlier, and node.json has been lost since then.
 		cl.Lifecycle.Running.Fail(fmt.Errorf("the mesh has this key registered to node %s; a restart with that node ID is required", a.Node))
 		return
 	}
@@ -197,15 +199,15 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 	cl.Elections.becomeMember()
 }
 
-// JoinProgress is what is to be said of a join.
+// JoinProgress returns the latest steps of the current join.
 func (ms *Members) JoinProgress() []string {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	return slices.Clone(ms.progress)
 }
 
-// ReportProgress adds a line to what command, log and page show of a join; the same
-// line is not said twice.
+// ReportProgress adds a step to the join's progress, which the command, the log and the setup page show. It ignores a
+// repeated line.
 func (ms *Members) ReportProgress(line string) {
 	ms.mu.Lock()
 	seen := slices.Contains(ms.progress, line)
@@ -246,7 +248,7 @@ func (ms *Members) dialJoin(ctx context.Context, addr string, expect func(mesh.K
 	return &join.Session{Conn: c, SetDeadline: c.SetDeadline, PeerKey: c.Key, Exporter: c.Exporter}, nil
 }
 
-// CancelJoin ends the attempts to join, and forgets the intent.
+// CancelJoin stops the attempts to join and discards the stored intent.
 func (ms *Members) CancelJoin() error {
 	cl := ms.cl
 	if err := cl.Lifecycle.CheckStarted(); err != nil {
@@ -260,7 +262,7 @@ func (ms *Members) CancelJoin() error {
 		<-ended
 	}
 	if cl.Record.Get().Member {
-		return nil // it was admitted in the last moment
+		return nil // the node was admitted just before the loop stopped
 	}
 	ms.clearJoinAlerts()
 	if err := cl.Record.Update(func(r *record.Record) { r.Intent = join.Intent{} }); err != nil {

@@ -67,5 +67,5 @@ func (cl *Cluster) ResetElection() error {
 	return election.Reset(storage)
 }
 
-// Keyring is this node's key for what the domain state holds sealed.
+// Keyring returns this node's key to the sealed secrets in the domain state.
 func (cl *Cluster) Keyring() identity.Keyring { return identity.Keyring{Key: cl.Key, Node: cl.id()} }

@@ -17,14 +17,13 @@ import (
 	"posthouse/transport/link"
 )
 
-// OpenLink prepares the one UDP socket's endpoint.
+// OpenLink creates Link on the node's only UDP socket.
 //
-// Unknown keys are refused, and nothing is pulled for them from some peer: that
-// peer's word would admit a key. The domain state which admits it is on its way
-// by Raft (through a third node if the line to the master is cut), and link
-// dials a new member the moment it is there. Only when the master itself is not
-// known here a person has to help (behind.go). Lineages are not judged here either:
-// nodes of two lineages have to talk, for the election to find out which follows.
+// The link refuses unknown keys and does not ask a peer about them, because that peer could then admit any key. The
+// change that admits a key arrives by Raft, through a third node if the master is not directly reachable, and the link
+// dials the new member at once. An administrator must help only if the master itself is unknown here; see rejoin.go.
+// The link does not compare lineages either, because nodes of two lineages must communicate for the election to decide
+// which one follows.
 func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
 	cl.Recovery.open()
 	cl.Link, err = link.New(link.Config{}, link.Deps{
@@ -56,10 +55,9 @@ func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
 	return err
 }
 
-// Start starts what makes this node part of a mesh. What needs membership
-// waits for it. It returns when the domain state is what it was at the last
-// stop: nobody may see this node's peers, or ask it for a mailbox, while the
-// state still grows command by command.
+// Start runs the election, gossip and peer tracking in g. At a node that is not a member yet, the election waits until
+// it is. Start returns once the stored domain state is loaded, because neither this node's peers nor its mailboxes may
+// be looked up in a state that is still being replayed.
 func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 	news := new(task.Signal)
 	if err := cl.Peers.buildGossip(func() { cl.Peers.notifyChanged(); news.Notify() }); err != nil {
@@ -91,7 +89,7 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 			cl.d.OnPeerUp(e.Peer)
 			select {
 			case up <- e.Peer:
-			default: // others will say it too
+			default: // other peers will report a rollback too
 			}
 		}
 		cl.Peers.gossip.SetPeerUp(e.Peer, e.Up)

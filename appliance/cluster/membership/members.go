@@ -16,20 +16,20 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// Members is how nodes come into the mesh and leave it, this one among them.
+// Members founds or joins a mesh, and admits, changes and removes the other nodes.
 type Members struct {
 	cl          *Cluster
-	Resumed     join.Intent                 // what the Node before was asked
+	Resumed     join.Intent                 // the join that was in progress before an in-process restart
 	fetched     atomic.Pointer[[]join.Peer] // see toldMembers
-	lastRefusal atomic.Pointer[refusal]     // the last one
+	lastRefusal atomic.Pointer[refusal]
 
 	mu        sync.Mutex // guards what follows
-	progress  []string   // of a join
+	progress  []string   // the steps of the current join
 	joinStop  context.CancelFunc
-	joinEnded chan struct{} // closed when the loop that joinStop ends has ended
+	joinEnded chan struct{} // closed when the join loop has returned
 }
 
-// Part is who belongs to the mesh, and who leads it.
+// Part returns the operations, services and alerts of membership.
 func (ms *Members) Part() part.Part {
 	cl := ms.cl
 	return part.Part{
@@ -54,8 +54,8 @@ func (ms *Members) Part() part.Part {
 	}
 }
 
-// configuredAddresses are where other nodes reach this one, as far as its configuration says. A node
-// that joins tells no more: then the door notes where it saw the node come from.
+// configuredAddresses returns this node's addresses according to its configuration file. A join request contains only
+// these; if there are none, the admitting node records the request's source address.
 func (ms *Members) configuredAddresses() []string {
 	cl := ms.cl
 	if len(cl.Config.Advertise) > 0 {
@@ -67,9 +67,9 @@ func (ms *Members) configuredAddresses() []string {
 	return nil
 }
 
-// advertisedAddresses are what the domain state is to have of this node, given what it has: the
-// host name, which still leads here when the office has another address, and beside it the
-// addresses where others saw this node. What an administrator has configured replaces them.
+// advertisedAddresses returns the addresses that the domain state should hold for this node, given those that it has.
+// They are the host name, which stays valid if the office's address changes, and the addresses at which other nodes
+// have seen it. The advertise setting replaces both.
 func (ms *Members) advertisedAddresses(have []string) []string {
 	cl := ms.cl
 	if len(cl.Config.Advertise) > 0 {
@@ -86,14 +86,14 @@ func (ms *Members) advertisedAddresses(have []string) []string {
 	return addrs
 }
 
-// isName reports whether an address, host:port, has to be looked up.
+// isName reports whether the host in a host:port address is a name that must be resolved.
 func isName(at string) bool {
 	_, err := netip.ParseAddrPort(at)
 	return err != nil
 }
 
-// dialAddresses are the addresses where a node may be: those that it has told, and its host name if
-// they have none. The first release told no name by itself.
+// dialAddresses returns a node's advertised addresses, plus its host name if they include no name. The first release
+// did not advertise the host name.
 func dialAddresses(x *domain.Node) []string {
 	if x.Host == "" || slices.ContainsFunc(x.Addresses, isName) {
 		return x.Addresses
@@ -101,8 +101,7 @@ func dialAddresses(x *domain.Node) []string {
 	return append(slices.Clip(x.Addresses), net.JoinHostPort(x.Host, join.DefaultPort))
 }
 
-// JoinAddress is where other nodes join at this one: the host name, and the port
-// unless it is the usual one.
+// JoinAddress returns the address at which other nodes join at this one. It omits the default port.
 func (ms *Members) JoinAddress() string {
 	cl := ms.cl
 	at := cl.Config.Host

@@ -57,7 +57,7 @@ func (ms *Members) ChangeNode(ctx context.Context, r apitypes.NodeChange) error 
 	return nil
 }
 
-// setDisplayName sets what people call the office of a node, which may still be on its way.
+// setDisplayName sets the name that users see for a node's office. The node need not be a member yet.
 func (ms *Members) setDisplayName(ctx context.Context, node, shown string) error {
 	shown, err := checkOfficeName(shown)
 	if err != nil {
@@ -78,10 +78,10 @@ func checkOfficeName(shown string) (string, error) {
 	return shown, nil
 }
 
-// maxDisplayNameRunes is how many letters people's name of an office can have, so that it fits into tables.
+// maxDisplayNameRunes limits an office's display name, so that it fits into tables.
 const maxDisplayNameRunes = 40
 
-// checkClientName takes a name that leads to x alone, and that its certificate can have.
+// checkClientName accepts a host name that no other office uses and that the certificate of x can include.
 func (ms *Members) checkClientName(ctx context.Context, x *domain.Node, name string) error {
 	state := ms.cl.state
 	if name == "" || strings.EqualFold(name, x.Host) {
@@ -102,8 +102,7 @@ func (ms *Members) checkClientName(ctx context.Context, x *domain.Node, name str
 	return ms.cl.d.CheckClientName(ctx, name, x)
 }
 
-// replace gives the people of nodes that were lost, all of one name, their home
-// at another node.
+// replace moves the users of all revoked nodes named lost to another node.
 func (ms *Members) replace(ctx context.Context, lost string, by *domain.Node) error {
 	cl := ms.cl
 	found := false
@@ -152,7 +151,7 @@ func (ms *Members) RevokeNode(ctx context.Context, name string) error {
 	return nil
 }
 
-// withdraw takes the lead from another node, if it has it, and its vote.
+// withdraw takes the master role from another node, if it has it, and then its vote.
 func (ms *Members) withdraw(ctx context.Context, x *domain.Node) error {
 	el := ms.cl.Elections
 	if e := el.Election(); e != nil && e.State().Master == x.ID {

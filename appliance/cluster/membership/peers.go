@@ -25,42 +25,41 @@ import (
 	"posthouse/transport/route"
 )
 
-// Peers is who belongs to the mesh and can be reached: what link and gossip are told,
-// and what they say.
+// Peers passes the list of members to the link and to gossip, and combines what they report into a mesh.View.
 type Peers struct {
 	cl             *Cluster
 	gossip         *gossip.Gossip
 	gossipListener *link.Listener
-	Changed        chan struct{} // a token: the link has to be told who belongs to the mesh
+	Changed        chan struct{} // a send, which must not block, requests an update of the peers and the view
 
-	Phase   atomic.Pointer[mesh.State] // of this node
-	Leaving atomic.Bool                // the node stops because it was asked to
+	Phase   atomic.Pointer[mesh.State] // this node's state; see SetPhase
+	Leaving atomic.Bool                // the node is stopping on request
 	View    atomic.Pointer[mesh.View]
-	settled atomic.Bool // it has run for settleTime, or has reached a master
-	// viewing is held while a view is made; nothing under it waits.
+	settled atomic.Bool // the node has run for settleTime or has reached a master
+	// viewing is held while a view is built. Nothing blocks under it.
 	viewing sync.Mutex
-	// admitting is held while the link is told who belongs to the mesh: an older list
-	// must not replace a newer one.
+	// admitting is held while the members are passed to the link, so that an older list cannot replace a newer one.
 	admitting sync.Mutex
 }
 
+// SetPhase sets and announces this node's state.
 func (ps *Peers) SetPhase(s mesh.State) {
 	ps.Phase.Store(&s)
 	ps.PublishTags()
 	ps.cl.Lifecycle.Changes.Send()
 }
 
-// run keeps the link's peers as the domain state has them. Nothing waits for
-// DNS: it is down where the line is cut.
+// run keeps the link's peers in line with the domain state. It never waits for DNS, which is down whenever the Internet
+// connection is.
 func (ps *Peers) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	known := map[string][]netip.AddrPort{} // what each peer's name meant when it was last found
+	known := map[string][]netip.AddrPort{} // the last addresses found for each peer's name
 	found := make(chan map[string][]netip.AddrPort, 1)
 	looking := false
-	settled := time.After(settleTime) // until then who leads may be unknown because of the start alone
-	asked := map[string]bool{}        // in the last look-up, of those that are still away
-	var again <-chan time.Time        // when names are looked up again; link dials by itself
+	settled := time.After(settleTime) // until then, a missing master may be due to the start alone
+	asked := map[string]bool{}        // disconnected peers' names that were in the last lookup
+	var again <-chan time.Time        // the next lookup; the link redials by itself
 	last := ""
 	for {
 		names, away := ps.setPeers(known)
@@ -69,8 +68,8 @@ func (ps *Peers) run(ctx context.Context) error {
 			last = key
 			ps.cl.Store.Queue().Reroute()
 		}
-		// A name is asked when its node goes away, and then again and again: the node may have
-		// another address, and the DNS may hear of that later.
+		// A name is resolved when its node disconnects, and then repeatedly, because the node may have a new address that
+		// reaches the DNS only later.
 		maps.DeleteFunc(asked, func(name string, _ bool) bool { return !slices.Contains(away, name) })
 		if !looking && slices.ContainsFunc(away, func(name string) bool { return !asked[name] }) {
 			looking, again = true, nil
@@ -99,15 +98,15 @@ func (ps *Peers) run(ctx context.Context) error {
 const (
 	lookupInterval = 30 * time.Second
 	lookupLimit    = 5 * time.Second
-	maxLookups     = 32 // at once
+	maxLookups     = 32 // concurrent lookups
 	settleTime     = 30 * time.Second
 )
 
-// setPeers hands the admitted nodes to the link, their names as they are known. It
-// returns the names, and which of them belong to nodes that are not connected.
+// setPeers passes the admitted nodes to the link, with their host names resolved by known. It returns all host names,
+// and those of the nodes that are not connected.
 func (ps *Peers) setPeers(known map[string][]netip.AddrPort) (names, away []string) {
 	cl := ps.cl
-	connected := map[mesh.NodeID]bool{cl.id(): true} // this one looks for itself nowhere
+	connected := map[mesh.NodeID]bool{cl.id(): true} // a node does not resolve its own name
 	for _, p := range cl.Link.Peers() {
 		connected[p.ID] = p.Connected
 	}
@@ -133,13 +132,13 @@ func (ps *Peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 		}
 		peers = append(peers, p)
 	}
-	nodes := cl.state.Nodes() // once: it may grow meanwhile
+	nodes := cl.state.Nodes() // read once, because the list may grow
 	among := func(id mesh.NodeID) int {
 		return slices.IndexFunc(nodes, func(x *domain.Node) bool { return x.ID == id })
 	}
 	here := among(cl.id())
 	if here >= 0 && nodes[here].Key != cl.Key.Hash() {
-		here = -1 // it was revoked and has joined again: the copy is older than that
+		here = -1 // this node was revoked and has rejoined, and the state predates that
 	}
 	if here >= 0 && !nodes[here].Member() {
 		ps.setAdmitted(nil)
@@ -147,7 +146,7 @@ func (ps *Peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 		cl.Alerts.Set(cl.d.RevokedCondition)
 		return nil, nil
 	}
-	told := cl.Members.fetchedMembers() // newer than the copy here
+	told := cl.Members.fetchedMembers() // newer than the local domain state
 	for _, p := range told {
 		add(p.ID, p.Key, p.Addresses)
 	}
@@ -156,7 +155,7 @@ func (ps *Peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 			add(x.ID, x.Key, dialAddresses(x))
 		}
 	}
-	if here < 0 { // the copy grows command by command: those that the join told of come in later
+	if here < 0 { // the state is still being replicated, so add the members from the join response
 		for _, p := range rec.Peers {
 			if among(p.ID) < 0 {
 				add(p.ID, p.Key, p.Addresses)
@@ -167,7 +166,7 @@ func (ps *Peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 	return names, away
 }
 
-// setAdmitted tells link and gossip who belongs to the mesh.
+// setAdmitted passes the members to the link and to gossip.
 func (ps *Peers) setAdmitted(peers []link.Peer) {
 	ps.cl.Link.SetPeers(ps.cl.id(), peers)
 	ids := make([]mesh.NodeID, len(peers))
@@ -177,8 +176,7 @@ func (ps *Peers) setAdmitted(peers []link.Peer) {
 	ps.gossip.SetAdmitted(ids)
 }
 
-// lookUp asks for what names, as host:port, mean now, all at once. Those that are
-// not found are left out.
+// lookUp resolves host:port names concurrently. It omits those that are not found.
 func (ps *Peers) lookUp(ctx context.Context, names []string) map[string][]netip.AddrPort {
 	ctx, cancel := context.WithTimeout(ctx, lookupLimit)
 	defer cancel()
@@ -215,7 +213,7 @@ func (ps *Peers) lookUp(ctx context.Context, names []string) map[string][]netip.
 	return out
 }
 
-// routeKey changes when mail may have to go another way.
+// routeKey returns a value that changes whenever mail may need another route.
 func (ps *Peers) routeKey() string {
 	var b bytes.Buffer
 	v := ps.View.Load()
@@ -231,11 +229,11 @@ func (ps *Peers) routeKey() string {
 	return b.String()
 }
 
-// RefreshView publishes how this node sees the mesh, and wakes whoever waits for news if that
-// has changed: reading the status comes by here, and must not wake its own reader.
+// RefreshView rebuilds View. It signals a change only if there is one, because reading the status calls it and must not
+// wake its own reader.
 func (ps *Peers) RefreshView() {
 	cl := ps.cl
-	ps.viewing.Lock() // or an older picture could replace a newer one
+	ps.viewing.Lock() // so that an older view cannot replace a newer one
 	defer ps.viewing.Unlock()
 	v := &mesh.View{Self: cl.id()}
 	var es election.State
@@ -292,7 +290,7 @@ func (ps *Peers) RefreshView() {
 	}
 }
 
-// sameView reports whether two views differ in round trips at most.
+// sameView reports whether two views are equal except for round-trip times.
 func sameView(a, b *mesh.View) bool {
 	return a.Self == b.Self && a.Master == b.Master && a.Authority == b.Authority && a.Starting == b.Starting &&
 		slices.EqualFunc(a.Members, b.Members, func(x, y mesh.Member) bool {
@@ -301,7 +299,7 @@ func sameView(a, b *mesh.View) bool {
 		})
 }
 
-// reportedState is how a node that can be reached describes itself.
+// reportedState returns the state that a reachable node gossips about itself.
 func reportedState(g gossip.Member) mesh.State {
 	if g.Status == gossip.Alive && g.Tags.State == mesh.Draining {
 		return mesh.Draining
@@ -309,6 +307,7 @@ func reportedState(g gossip.Member) mesh.State {
 	return mesh.Serving
 }
 
+// IsReachable reports whether a node is this one, or is connected directly or through another node.
 func (ps *Peers) IsReachable(id mesh.NodeID) bool {
 	for _, p := range ps.cl.Link.Peers() {
 		if p.ID == id {
@@ -318,16 +317,14 @@ func (ps *Peers) IsReachable(id mesh.NodeID) bool {
 	return id == ps.cl.id()
 }
 
-// IsRevoked reports whether this node was revoked: its copy of the domain state
-// says so, or the candidates, which no longer talk to it.
+// IsRevoked reports whether this node was revoked, according to its domain state or to IsRejected.
 func (ps *Peers) IsRevoked() bool { return *ps.Phase.Load() == mesh.Left || ps.IsRejected() }
 
-// IsRejected reports whether no node talks to this one, and a candidate says
-// that it is not admitted. The master belongs to the mesh: an office that joins refuses
-// it until it has the domain state.
+// IsRejected reports whether no node is connected and a candidate refuses this node's key. It is false at the master,
+// because a joining office refuses the master until it has the domain state.
 func (ps *Peers) IsRejected() bool {
 	cl := ps.cl
-	if cl.Lifecycle.CheckReady() != nil || cl.Link.Connected() { // asked for each message
+	if cl.Lifecycle.CheckReady() != nil || cl.Link.Connected() { // the fast path, because this runs for each message
 		return false
 	}
 	if e := cl.Elections.Election(); e != nil && e.State().Master == cl.id() {
@@ -342,14 +339,14 @@ func (ps *Peers) IsRejected() bool {
 	return refused
 }
 
-// IsOnline reports whether a node is this one or can be reached now, as far as is known.
+// IsOnline reports whether a node is this one or is in service according to View.
 func (ps *Peers) IsOnline(id mesh.NodeID) bool {
 	m, ok := ps.View.Load().Member(id)
 	return id == ps.cl.id() || ok && (m.State == mesh.Serving || m.State == mesh.Draining)
 }
 
-// IsDestinationOnline reports whether a node, or for outside mail any gateway, seems to
-// be alive: connected, or reached through a third.
+// IsDestinationOnline reports whether the destination node is in service. For external mail without a node, any other
+// gateway counts.
 func (ps *Peers) IsDestinationOnline(d transport.Destination) bool {
 	for _, m := range ps.View.Load().Members {
 		wanted := m.ID == d.Node || d.Node == 0 && d.Scope == transport.ScopeGateway && m.Gateway && m.ID != ps.cl.id()
@@ -360,12 +357,12 @@ func (ps *Peers) IsDestinationOnline(d transport.Destination) bool {
 	return false
 }
 
-// gatewayLostAfter is how long a gateway may be out of reach before others send
-// what it has taken and not told the end of: it may have sent some of it already.
+// gatewayLostAfter is how long a gateway may be unreachable before others send the mail that it accepted without
+// reporting an outcome. It may have sent some of that mail already.
 const gatewayLostAfter = 4 * time.Hour
 
-// GatewayLost reports whether a gateway was revoked, or has been out of reach for
-// long while another one could be reached.
+// GatewayLost reports whether a gateway was revoked or failed over, or has been unreachable for gatewayLostAfter while
+// another one is reachable.
 func (ps *Peers) GatewayLost(id mesh.NodeID) bool {
 	if x, ok := ps.cl.state.Node(id); ok && !x.Member() {
 		return true
@@ -378,21 +375,21 @@ func (ps *Peers) GatewayLost(id mesh.NodeID) bool {
 				return true
 			}
 			away = !up && since > gatewayLostAfter
-		case m.ID != ps.cl.id() && m.Gateway && up && since > 10*time.Minute: // else this node itself may have been away
+		case m.ID != ps.cl.id() && m.Gateway && up && since > 10*time.Minute: // otherwise this node may have been the disconnected one
 			other = true
 		}
 	}
 	return away && other
 }
 
-// Sender names the office that sends to the Internet while it does not answer this one; "" for none.
+// Sender returns the name of the office that sends external mail while this one cannot reach the Internet, or "".
 func (ps *Peers) Sender() string {
 	v := ps.View.Load()
 	m, _ := v.Member(route.Sender(v))
 	return m.Name
 }
 
-// Rank orders gateways: the highest priority first.
+// Rank returns a sort key that puts the node with the highest priority first.
 func (ps *Peers) Rank(id mesh.NodeID) int {
 	if x, ok := ps.cl.state.Node(id); ok {
 		return -x.Priority
@@ -400,14 +397,14 @@ func (ps *Peers) Rank(id mesh.NodeID) int {
 	return 0
 }
 
-// MeshPort is the UDP port on which a node is reached.
+// MeshPort returns a node's UDP port, or the default port if that is unknown.
 func (ps *Peers) MeshPort(id mesh.NodeID) string {
 	if x, ok := ps.cl.state.Node(id); ok && len(x.Addresses) > 0 {
 		if _, port, err := net.SplitHostPort(x.Addresses[0]); err == nil {
 			return port
 		}
 	}
-	return "44337"
+	return join.DefaultPort
 }
 
 // relieveGateways ends the gateway role of the offices in maintenance, unless no other office can send.

@@ -104,7 +104,7 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 	if err != nil {
 		return apitypes.PromoteResult{}, err
 	}
-	// Who had the only vote by an older copy of its disk follows a promotion alone.
+	// If the only voter was rolled back, it follows this node only after a promotion.
 	if s.Master != 0 && !s.Apart && !(s.Master == cl.id() && cl.Recovery.AnyRolledBack()) {
 		return apitypes.PromoteResult{}, &apitypes.Error{Kind: apitypes.Conflict, Code: "mesh.has-master",
 			Text:     fmt.Sprintf("%s is the master and is reachable, so manual promotion is not needed.", cl.state.NodeName(s.Master)),
@@ -154,8 +154,8 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 	return res, nil
 }
 
-// sealedLosses says what a node that becomes master by hand cannot do without the
-// candidates; nothing where it is one.
+// sealedLosses describes what a promoted branch-only office cannot do without the candidates' secrets. It returns nil
+// at a candidate.
 func (el *Elections) sealedLosses() []string {
 	cl := el.cl
 	if cl.state.CanOpenAll() {
@@ -194,7 +194,7 @@ func (el *Elections) ClearDiscardedChanges(ctx context.Context, _ api.None) erro
 	return nil
 }
 
-// ForgetReapplied takes commands that hold again off the list of those that were discarded.
+// ForgetReapplied removes commands that have been reapplied from the list of discarded changes.
 func (el *Elections) ForgetReapplied(ctx context.Context, commands []mesh.ID) error {
 	e := el.Election()
 	if e == nil || len(commands) == 0 {

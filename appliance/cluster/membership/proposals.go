@@ -55,7 +55,7 @@ func (cl *Cluster) proposeIf(ctx context.Context, actor string, body domain.Body
 	})
 }
 
-// ProposeCommand is proposeAs for a command that has its id already.
+// ProposeCommand submits a command as it is, with its own ID and actor.
 func (cl *Cluster) ProposeCommand(ctx context.Context, c *domain.Command) (domain.Result, error) {
 	e := cl.Elections.Election()
 	if e == nil {
@@ -65,7 +65,7 @@ func (cl *Cluster) ProposeCommand(ctx context.Context, c *domain.Command) (domai
 		return domain.Result{}, err
 	}
 	defer cl.changes.leave()
-	_, promotes := c.Body.(*domain.Promote) // a person has made this node lead
+	_, promotes := c.Body.(*domain.Promote) // an administrator has promoted this node
 	if _, known := cl.state.Node(cl.id()); known && !promotes && cl.state.Allows(c.Body, cl.id()) != nil {
 		return domain.Result{}, cl.Members.branchOnlyError()
 	}

@@ -12,16 +12,17 @@ import (
 	"posthouse/transport/link"
 )
 
-// Digests in gossip: how this node's publication stands.
+// The gossip digests that describe this node's publication.
 const (
 	digestEpoch  = "pub-epoch"
 	digestNumber = "pub"
 )
 
-// NewPublisher reads what this node publishes, and its copies of what others do.
+// NewPublisher loads this node's publications and its copies of the others'. Host.Store must return the result before
+// Start is called.
 func (cl *Cluster) NewPublisher(rows publish.Rows, kinds map[string]publish.Audience) (*publish.Publisher, error) {
 	return publish.New(publish.Deps{
-		// another one when rows may have been lost that others have seen
+		// The epoch changes when rows that other nodes have seen may have been lost.
 		Self: cl.id(), Rows: rows, Kinds: kinds, Epoch: func() uint64 {
 			epoch, err := cl.Store.Rows().Epoch()
 			if err != nil {
@@ -38,7 +39,7 @@ func (cl *Cluster) NewPublisher(rows publish.Rows, kinds map[string]publish.Audi
 	})
 }
 
-// PublishPart keeps copies of what the other nodes publish, and gives them ours.
+// PublishPart returns the service and the loop that exchange publications with the other nodes.
 func (cl *Cluster) PublishPart() part.Part {
 	return part.Part{
 		Name: "publish",
@@ -48,14 +49,14 @@ func (cl *Cluster) PublishPart() part.Part {
 		OnPeerUp: func(mesh.NodeID) { cl.Store.Publisher().Retry() },
 		OnChange: func(c domain.Change) {
 			if c.Parts&domain.Nodes != 0 {
-				cl.Store.Publisher().Retry() // somebody was revoked, or became a candidate
+				cl.Store.Publisher().Retry() // a node may have been revoked or become a candidate
 			}
 		},
 		Run: []func(context.Context) error{func(ctx context.Context) error { return cl.Store.Publisher().Run(ctx) }},
 	}
 }
 
-// observePublication tells the publisher what gossip says of another node.
+// observePublication passes a gossip event about another node to the publisher.
 func (cl *Cluster) observePublication(e gossip.Event) {
 	if e.Status != gossip.Alive {
 		cl.Store.Publisher().Lost(e.Node)

@@ -13,41 +13,38 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// An office that was away may come back to a master that joined meanwhile. Its copy
-// of the domain state does not have that node's key, so it refuses the node, and the
-// changes that would admit the key come from the master alone. A person decides: the
-// condition mesh.behind says what to type, and Join then asks a candidate that this
-// office knows for the list of members.
+// The master may have joined while this office was unreachable. This office then refuses the master's unknown key,
+// although only the master can send the changes that admit that key. The alert from Behind asks an administrator to run
+// posthouse join, which fetches the list of members from a candidate that this office knows.
 
-// refusalLifetime is how long a refused key counts for the condition: a master that is
-// refused tries again at least every minute.
+// refusalLifetime is how long a refused key keeps the alert active. A refused master retries at least once a minute.
 const refusalLifetime = 3 * time.Minute
 
-// refusal is a key that the link refused, since this node did not know it.
+// refusal records that the link refused an unknown key.
 type refusal struct {
 	key mesh.KeyHash
 	at  time.Time
 }
 
-// keyRefused hears from the link that it refused a key which it does not know.
+// keyRefused is called by the link when it refuses an unknown key.
 func (ms *Members) keyRefused(key mesh.KeyHash) {
 	if !ms.knowsKey(key) {
 		ms.lastRefusal.Store(&refusal{key, time.Now()})
 	}
 }
 
-// knowsKey reports whether a key belongs to a member, or did.
+// knowsKey reports whether a key belongs to a current or former member.
 func (ms *Members) knowsKey(key mesh.KeyHash) bool {
 	return slices.ContainsFunc(ms.cl.state.Nodes(), func(x *domain.Node) bool {
 		return x.Key == key || slices.Contains(x.RevokedKeys, key)
 	})
 }
 
-// Behind returns the condition of an office that has no master and refuses a node
-// that may be it; false when there is no such node, or no candidate to ask.
+// Behind returns the alert of an office without a master that refuses a node that may be the master. It returns false
+// if there is no such node, or no candidate to ask.
 func (ms *Members) Behind(asOf time.Time) (alerts.Condition, bool) {
 	if r := ms.lastRefusal.Load(); r == nil || time.Since(r.at) > refusalLifetime || ms.knowsKey(r.key) {
-		return alerts.Condition{}, false // a new office may call before the master's change tells of it
+		return alerts.Condition{}, false // a new office may connect before its admission is replicated here
 	}
 	host, ok := ms.candidateHost()
 	if !ok {
@@ -60,7 +57,7 @@ func (ms *Members) Behind(asOf time.Time) (alerts.Condition, bool) {
 		NextStep: "If offices were added or replaced, run this command at this office: posthouse join " + host}, true
 }
 
-// candidateHost names the host of a candidate that can be reached and is known here.
+// candidateHost returns the host name of a known and connected candidate.
 func (ms *Members) candidateHost() (string, bool) {
 	for _, p := range ms.cl.Link.Peers() {
 		if x, ok := ms.cl.state.Node(p.ID); ok && p.Connected && x.Candidate() {
@@ -70,9 +67,8 @@ func (ms *Members) candidateHost() (string, bool) {
 	return "", false
 }
 
-// refreshMembers does Join at a member: it learns from a candidate who belongs to the
-// mesh now, and returns when this node's copy of the domain state is current. Its
-// id, key and store stay.
+// refreshMembers implements Join at a member. It fetches the current members from a candidate and returns when the
+// domain state is current. The node keeps its ID, key and store.
 func (ms *Members) refreshMembers(ctx context.Context, in join.Intent) error {
 	cl := ms.cl
 	ms.ClearProgress()
@@ -120,11 +116,10 @@ func (ms *Members) refreshMembers(ctx context.Context, in join.Intent) error {
 	}
 }
 
-// refreshLimit is how long a person waits for the master's changes.
+// refreshLimit is how long refreshMembers waits for the master's changes.
 const refreshLimit = 30 * time.Second
 
-// fetchedMembers are the members that a candidate has named, until the domain state
-// here is current.
+// fetchedMembers returns the members that refreshMembers has fetched, until the domain state is current.
 func (ms *Members) fetchedMembers() []join.Peer {
 	if p := ms.fetched.Load(); p != nil {
 		return *p

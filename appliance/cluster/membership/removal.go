@@ -11,7 +11,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// leaveLimit is how long what a node still has may take to leave it.
+// leaveLimit is how long a node may take to hand off its remaining data.
 const leaveLimit = 20 * time.Second
 
 // RemoveNode waits for a node that hosts no mailboxes to hand off its remaining data, and then
@@ -34,7 +34,7 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 			if _, refused := errors.AsType[*apitypes.Error](err); refused {
 				return err
 			}
-			// The line is cut before the answer comes.
+			// The removal closes the connection before the response arrives.
 			for end := time.After(api.OfficeTimeout); err != nil && !cl.Peers.IsRevoked(); {
 				select {
 				case <-time.After(50 * time.Millisecond):
@@ -106,8 +106,7 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 	}
 }
 
-// removalBlocker asks a node, then all others that can be reached, what it still has that
-// would be lost if it left.
+// removalBlocker asks x, and then every other reachable node, which data would be lost if x left.
 func (ms *Members) removalBlocker(ctx context.Context, x *domain.Node) (string, error) {
 	cl := ms.cl
 	c := Call{Method: callLeave, Node: x.ID}

@@ -18,11 +18,10 @@ import (
 	"posthouse/mesh/identity"
 )
 
-// rejectionPause is how long a node that was refused has to wait before its next
-// application.
+// rejectionPause is how long a rejected node must wait before its next join request.
 const rejectionPause = time.Hour
 
-// requestApproval is the door without a token: an application that an admin decides.
+// requestApproval handles a node without credentials by storing a join request for an administrator to decide.
 func (ms *Members) requestApproval(ctx context.Context, key mesh.KeyHash, q *join.Request, addrs []string, from netip.Addr) join.Verdict {
 	cl := ms.cl
 	if x, ok := cl.state.NodeByKey(key); ok {
@@ -30,7 +29,7 @@ func (ms *Members) requestApproval(ctx context.Context, key mesh.KeyHash, q *joi
 	}
 	code := identity.ComparisonCode(key, cl.Key.Hash())
 	waits := join.Verdict{Code: "join.pending", Text: "The office is waiting for an administrator's approval."}
-	for _, p := range cl.state.Applications() { // the newest first
+	for _, p := range cl.state.Applications() { // newest first
 		if p.Key != key {
 			continue
 		}
@@ -71,10 +70,10 @@ func (ms *Members) PendingNodes(context.Context) ([]apitypes.PendingJoin, error)
 	return out, nil
 }
 
-// joinRequestConditions is the condition that nodes ask to join.
+// joinRequestConditions reports the open join requests.
 func (ms *Members) joinRequestConditions(_ time.Time, add func(alerts.Condition)) {
 	switch ps := ms.openRequests(); {
-	case len(ps) > 3: // strangers can ask as often as they like
+	case len(ps) > 3: // anyone can send requests, so limit the notices
 		add(alerts.Condition{Name: alerts.JoinRequested, Severity: alerts.SeverityNotice, Since: ps[len(ps)-1].Asked.Std(),
 			Text: fmt.Sprintf("%d offices have requested to join.", len(ps)), NextStep: "Review the join requests: posthouse node pending."})
 	default:
@@ -89,13 +88,12 @@ func (ms *Members) joinRequestConditions(_ time.Time, add func(alerts.Condition)
 func (ms *Members) openRequests() []*domain.Pending {
 	now := domain.TimeOf(ms.cl.Now())
 	return slices.DeleteFunc(ms.cl.state.Applications(), func(p *domain.Pending) bool {
-		_, in := ms.cl.state.NodeByKey(p.Key) // by another way, such as a token
+		_, in := ms.cl.state.NodeByKey(p.Key) // admitted in another way, such as by a token
 		return in || merge.IsMergeRequest(p) || p.StateAt(now) != domain.PendingOpen
 	})
 }
 
-// findRequest finds an open one by the beginning of its id, the node's name or the
-// code.
+// findRequest returns an open join request, given a prefix of its ID, the node's name or the comparison code.
 func (ms *Members) findRequest(word string) (*domain.Pending, error) {
 	return findByID(word, "join request", "node pending", ms.openRequests(), func(p *domain.Pending) string { return p.ID.String() },
 		func(p *domain.Pending) bool {

@@ -17,10 +17,10 @@ import (
 	"posthouse/mesh/identity"
 )
 
-// What an office puts into its backup, for an empty machine that takes its place, and what that
-// machine does then. The way between is in moves/lostoffice.go.
+// This file stores an office's identity in its backup, and resumes service on the empty machine to which that backup is
+// restored. Package mailboxmove performs the restore.
 
-// EncodeOffice is what the backup has of this office beside its mail; nil while there is no company.
+// EncodeOffice returns the part of a backup that describes this office, or nil if it has no company yet.
 func (r *Recovery) EncodeOffice() ([]byte, error) {
 	cl := r.cl
 	e := cl.Elections.Election()
@@ -85,9 +85,9 @@ func (r *Recovery) CheckNotRunning(ctx context.Context, office *domain.Node) err
 	return nil
 }
 
-// ResumeAfterRestore does what a node owes others that has come back from a backup, before it serves:
-// it gave out UIDs and sent mail after the backup was made, and has forgotten that. Offices
-// that remember it find out more: see rollback.go.
+// ResumeAfterRestore must be called before the node serves. It does nothing unless the node was restored from a backup.
+// Such a node has forgotten the UIDs that it assigned and the mail that it sent after the backup was made. Other
+// offices detect that too; see rollback.go.
 func (r *Recovery) ResumeAfterRestore(ctx context.Context) error {
 	cl := r.cl
 	if !cl.Record.Get().Restored {
@@ -99,7 +99,7 @@ func (r *Recovery) ResumeAfterRestore(ctx context.Context) error {
 	if err := errors.Join(cl.Store.Mail().Renew(ctx), cl.Store.Rows().Renew(ctx)); err != nil {
 		return err
 	}
-	// With others there it follows them; if all are lost, a person lets it lead.
+	// A node with other members follows them. If they are all lost, an administrator promotes it.
 	if len(cl.state.Members()) == 1 {
 		p, err := cl.Elections.Election().Promote(ctx)
 		if err == nil {

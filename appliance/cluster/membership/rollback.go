@@ -17,36 +17,33 @@ import (
 	"posthouse/transport/queue"
 )
 
-// A node that was restored from an older image of its disk has forgotten what
-// it told others: UIDs that it gave out, votes, mail that it sent. It cannot
-// know by itself. Its peers keep how far each node was (package rollback), refuse the
-// mail and the votes of one that is behind that, and tell it when it asks
-// (askPeers). It then renews all UIDVALIDITYs, has Raft sent to it anew, and takes
-// a new incarnation through the master, by which its peers trust it again. One
-// of them may have missed that, and the node may lead by then: what it sends is
-// refused until another member says that it was taken in (History.RunRechecks). Its own
-// word would not do: the only voter of two that was rolled back leads alone, and its
-// log is not the one that counts. It stops as soon as it hears what it is, and a
-// person promotes the other one.
+// A node that was restored from an older disk image has forgotten the UIDs that it assigned, its votes and the mail
+// that it sent, and cannot detect that by itself. Its peers record each node's position (package rollback), refuse the
+// mail and the votes of a node that is behind it, and say so when that node asks (checkWithPeers). The node then renews
+// every UIDVALIDITY, fetches the Raft log again and registers a new incarnation with the master, after which its peers
+// trust it again.
 //
-// No new segment epoch of the log is needed: outside of the node nothing refers
-// to its sequence numbers but what the peers keep here, and they begin anew
-// with the incarnation.
+// A peer may miss the new incarnation, and the node may be the master by then. That peer refuses it until a third
+// member confirms the readmission (History.RunRechecks). The node's own claim is not enough: if the only voter of two
+// nodes is rolled back, it becomes the master alone, but its log is not the valid one. It steps down as soon as it
+// learns of the rollback, and an administrator promotes the other node.
 //
-// Neither kill -9 nor a power cut looks like this: a start is counted on disk
-// before the link is up, and only what is synced counts as the log's end.
+// The message log needs no new segment epoch. Outside the node, only the peers' positions refer to its sequence
+// numbers, and they start over with the incarnation.
+//
+// Neither kill -9 nor a power failure looks like a rollback, because a start is counted on disk before the link is up,
+// and only synced data counts as the end of the log.
 
 const (
-	// checkWait is how long a starting node waits for the first word of a peer
-	// before it opens its doors: three round trips of a slow line. It does not
-	// wait for the mesh: alone it opens them after that.
+	// checkWait is how long a starting node waits for a peer's first response before it opens its listeners. It covers
+	// three round trips on a slow connection. An isolated node starts after that time.
 	checkWait = 500 * time.Millisecond
-	// recheckInterval is how often a peer that is behind is asked again.
+	// recheckInterval is how often a peer with an outdated incarnation is asked again.
 	recheckInterval = 3 * time.Second
 	logDigest       = "log"
 )
 
-// open reads how far the others were.
+// open loads the peers' last known positions.
 func (r *Recovery) open() {
 	cl := r.cl
 	r.History = rollback.New(cl.Record.Get().PeerPositions, rollback.Deps{
@@ -76,29 +73,28 @@ func (r *Recovery) incarnation(id mesh.NodeID) uint64 {
 	return 0
 }
 
-// Recovery knows which peers run on an older copy of their disk, and what to do when
-// they say so of this node.
+// Recovery tracks which peers run on an older copy of their disk, and recovers this node after its own rollback or
+// restore.
 type Recovery struct {
-	*rollback.History // once the link is built
+	*rollback.History // set by OpenLink
 	cl                *Cluster
-	// checked is closed when a peer has said that this node may serve.
+	// checked is closed when a peer has confirmed that this node may serve.
 	checked    chan struct{}
-	setChecked func() // closes it
+	setChecked func() // closes checked
 
 	mu sync.Mutex
-	// isRecovering: this node was found to be rolled back, and is not taken in yet.
+	// isRecovering is true from the detection of this node's rollback until its readmission.
 	isRecovering bool
-	cutSessions  func() // of IMAP, whose mailboxes are others now; nil until the doors are open
+	cutSessions  func() // see SetCut; nil until the listeners are open
 	// acknowledgedDamage is the damage to the election files that an administrator has seen.
 	acknowledgedDamage string
 }
 
-// SetCut names what cuts the IMAP sessions of all people who live here.
+// SetCut sets the function that ends all local users' IMAP sessions after their mailboxes were renewed.
 func (r *Recovery) SetCut(f func()) { r.mu.Lock(); r.cutSessions = f; r.mu.Unlock() }
 
-// checkWithPeers asks each peer that comes up how this node stands with it. A peer that has
-// not heard of this node's incarnation speaks of the one before: it may run on an
-// older copy of its disk itself. It is asked again until it has caught up.
+// checkWithPeers asks each peer that connects whether this node was rolled back. A peer that reports an earlier
+// incarnation may have been rolled back itself, and is asked again until it has caught up.
 func (r *Recovery) checkWithPeers(ctx context.Context, up <-chan mesh.NodeID) error {
 	g := lifecycle.NewGroup(func(error) {})
 	defer g.Stop()
@@ -132,7 +128,7 @@ func (r *Recovery) checkWithPeers(ctx context.Context, up <-chan mesh.NodeID) er
 	}
 }
 
-// queryStatus asks a node how another one stands with it; 0: this one.
+// queryStatus returns what the node id knows about the node about, or about this node if that is 0.
 func (r *Recovery) queryStatus(ctx context.Context, id, about mesh.NodeID) (a rollback.Status, err error) {
 	b, err := r.cl.Ask(ctx, id, Call{Method: callStanding, Node: about})
 	if err != nil {
@@ -141,8 +137,7 @@ func (r *Recovery) queryStatus(ctx context.Context, id, about mesh.NodeID) (a ro
 	return a, callDecoder.Unmarshal(b, &a)
 }
 
-// WaitChecked gives the peers a moment to say that this node was rolled back,
-// before it serves.
+// WaitChecked waits briefly for a peer to report a rollback, before the node serves.
 func (r *Recovery) WaitChecked(ctx context.Context) {
 	if len(r.cl.state.Members()) < 2 {
 		return
@@ -155,7 +150,7 @@ func (r *Recovery) WaitChecked(ctx context.Context) {
 		r.mu.Lock()
 		busy := r.isRecovering
 		r.mu.Unlock()
-		if busy { // a peer has spoken: it takes a sync or two
+		if busy { // a peer has reported a rollback, and the renewal takes a sync or two
 			select {
 			case <-r.checked:
 			case <-ctx.Done():
@@ -167,8 +162,7 @@ func (r *Recovery) WaitChecked(ctx context.Context) {
 
 var errRolledBack = errors.New("this office is running on an older copy of its disk")
 
-// recoverFromRollback brings a rolled-back node into a state in which it may serve, and
-// stays with it until the peer that said so trusts it again.
+// recoverFromRollback makes this rolled-back node safe to serve, and returns when the reporting peer trusts it again.
 func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a rollback.Status) {
 	cl := r.cl
 	r.mu.Lock()
@@ -203,7 +197,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 	if cut != nil {
 		cut()
 	}
-	cl.Peers.PublishTags() // the rows' epoch
+	cl.Peers.PublishTags() // announces the rows' new epoch
 	err = r.refetchState(ctx)
 	if err != nil {
 		log.Warn("could not fetch the domain state again", "err", err)
@@ -212,7 +206,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 	r.setChecked()
 	for ctx.Err() == nil {
 		var err error
-		if fetched { // in a log of its own alone it would prove nothing
+		if fetched { // an entry in this node's outdated log would prove nothing
 			_, err = cl.ProposeAs(ctx, "posthouse on "+cl.Config.Name, &domain.RenewNode{Node: cl.id(), Incarnation: a.Incarnation + 1})
 		}
 		if err == nil {
@@ -279,8 +273,8 @@ func (r *Recovery) AcknowledgeDamage() {
 	}
 }
 
-// refetchState has Raft sent to this node anew. Where it had the only vote, a person
-// has to promote the other office first.
+// refetchState discards the Raft log and fetches it again. If this node was the only voter, an administrator must
+// promote the other office first.
 func (r *Recovery) refetchState(ctx context.Context) error {
 	e := r.cl.Elections.Election()
 	if e == nil {

@@ -16,33 +16,33 @@ import (
 	"posthouse/transport/link"
 )
 
-// The small requests that nodes make of one another beside mail, votes and
-// gossip: one stream, one request, one answer. Each says what a caller may ask.
+// The call service carries small requests between nodes, with one request and one reply per stream. Its methods are
+// listed here.
 const (
 	serviceCall  = "call/1"
-	callCommand  = "command"     // forward a command of the domain state to the master
-	CallSign     = "certificate" // sign a client-facing certificate: candidates do
-	callTransfer = "transfer"    // hand the lead over: the master does
-	callWithdraw = "withdraw"    // take a node's vote before it is revoked: the master does
-	callLeave    = "leave"       // say what a node, perhaps the one that is asked, would lose if it left now: see Part.RemovalBlocker
-	callHello    = "hello"       // a sign of life
-	CallACME     = "acme"        // the answer to a certificate authority's question: see answerAuthority
-	CallLearn    = "learn"       // learn from a message that somebody has called junk, or not: see package filtering
-	CallReach    = "reach"       // try whether the asking node answers from outside: see package reachability
-	callStanding = "standing"    // how the asking node, or the named one, stands with this one: see package rollback
+	callCommand  = "command"     // forward a command to the master
+	CallSign     = "certificate" // have a candidate sign a certificate for mail clients
+	callTransfer = "transfer"    // have the master transfer its role
+	callWithdraw = "withdraw"    // have the master withdraw a node's vote before it is revoked
+	callLeave    = "leave"       // return the Part.RemovalBlocker of Call.Node, or cancel the removal if that is 0
+	callHello    = "hello"       // check that the node responds
+	CallACME     = "acme"        // return the response to an ACME challenge
+	CallLearn    = "learn"       // train the spam filter with a message; see package filtering
+	CallReach    = "reach"       // probe the caller from the Internet; see package reachability
+	callStanding = "standing"    // return the rollback.Status of Call.Node, or of the caller if that is 0
 
-	maxCallBytes = 2 << 20 // bytes of a request or an answer
+	maxCallBytes = 2 << 20 // for a request or a reply
 	callLimit    = 15 * time.Second
 )
 
-// Call is a request.
+// Call is a request to another node. The meaning of Body and Node depends on Method.
 type Call struct {
 	Method string      `cbor:"1,keyasint"`
 	Body   []byte      `cbor:"2,keyasint,omitempty"`
 	Node   mesh.NodeID `cbor:"3,keyasint,omitempty"`
 }
 
-// reply is an answer; Fault is a sentence when it could not be done.
+// reply is the response to a Call. Error is set if the call failed.
 type reply struct {
 	Body  []byte `cbor:"1,keyasint,omitempty"`
 	Error string `cbor:"2,keyasint,omitempty"`
@@ -89,7 +89,7 @@ func readItem(r io.Reader, v any) error {
 	return nil
 }
 
-// Ask makes a request of a node and returns its answer.
+// Ask sends a Call to another node and returns the body of the reply.
 func (cl *Cluster) Ask(ctx context.Context, to mesh.NodeID, c Call) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
@@ -116,7 +116,7 @@ func (cl *Cluster) Ask(ctx context.Context, to mesh.NodeID, c Call) ([]byte, err
 	return r.Body, nil
 }
 
-// answer serves one request of another node.
+// answer serves one Call from another node.
 func (cl *Cluster) answer(ctx context.Context, conn *link.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
@@ -141,7 +141,7 @@ func (cl *Cluster) answer(ctx context.Context, conn *link.Conn) error {
 	if err := conn.CloseWrite(); err != nil {
 		return err
 	}
-	io.Copy(io.Discard, io.LimitReader(conn, 1)) // until the peer has it
+	io.Copy(io.Discard, io.LimitReader(conn, 1)) // wait until the peer has read the reply
 	return nil
 }
 
@@ -162,7 +162,7 @@ func (cl *Cluster) serve(ctx context.Context, peer mesh.NodeID, c *Call) ([]byte
 		return e.HandleForward(peer, c.Body), nil
 	case (c.Method == callTransfer || c.Method == callWithdraw || c.Method == callLeave) && !cl.IsCandidate(peer):
 		return nil, errors.New("a branch-only office cannot transfer the master role or remove an office")
-	case c.Method == callLeave && c.Node == 0: // it stays
+	case c.Method == callLeave && c.Node == 0: // the removal was canceled
 		return nil, cl.Store.Queue().Refuse(ctx, time.Time{})
 	case c.Method == callLeave:
 		if c.Node == cl.id() {
@@ -186,7 +186,7 @@ func (r raftNetwork) Forward(ctx context.Context, to mesh.NodeID, request []byte
 	return r.cl.Ask(ctx, to, Call{Method: callCommand, Body: request})
 }
 
-// raftNetwork implements election.Network.
+// raftNetwork implements election.Network and election.Forwarder.
 type raftNetwork struct {
 	cl *Cluster
 	l  *link.Listener
@@ -208,7 +208,7 @@ func (r raftNetwork) Accept(ctx context.Context) (net.Conn, mesh.NodeID, error) 
 			return nil, 0, err
 		}
 		if r.cl.Recovery.IsRolledBack(c.Peer()) {
-			c.Close() // it has forgotten what it voted, and what it had stored
+			c.Close() // it has forgotten its votes and log entries
 			r.cl.Recovery.RequestRecheck(c.Peer())
 			continue
 		}
@@ -216,8 +216,7 @@ func (r raftNetwork) Accept(ctx context.Context) (net.Conn, mesh.NodeID, error) 
 	}
 }
 
-// EndWith has what is read from and written to conn fail once ctx has ended,
-// until stop is called.
+// EndWith makes reads and writes on conn fail when ctx ends, unless stop has been called.
 func EndWith(ctx context.Context, conn net.Conn) (stop func() bool) {
 	return context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
 }

@@ -9,8 +9,7 @@ import (
 	"posthouse/appliance/cluster/rollback"
 )
 
-// FuzzCalls reads what a peer may send as a call or as the answer to one: it is
-// bounded, and what was understood is the same when it is written and read again.
+// FuzzCalls checks that any call or reply that can be decoded survives a round trip.
 func FuzzCalls(f *testing.F) {
 	for _, v := range []any{
 		Call{Method: CallSign, Body: make([]byte, 32), Node: 7},
@@ -24,13 +23,13 @@ func FuzzCalls(f *testing.F) {
 		f.Add(b.Bytes())
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		again[Call](t, b)
-		again[reply](t, b)
-		again[rollback.Status](t, b)
+		checkRoundTrip[Call](t, b)
+		checkRoundTrip[reply](t, b)
+		checkRoundTrip[rollback.Status](t, b)
 	})
 }
 
-func again[T any](t *testing.T, b []byte) {
+func checkRoundTrip[T any](t *testing.T, b []byte) {
 	var v T
 	if readItem(bytes.NewReader(b), &v) != nil {
 		return

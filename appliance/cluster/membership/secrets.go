@@ -9,7 +9,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// SecretsPart has passwords sealed to the nodes that may read them.
+// SecretsPart returns the task that keeps secrets sealed to exactly the nodes that may read them.
 func (el *Elections) SecretsPart() part.Part {
 	return part.Part{
 		Name: "secrets",

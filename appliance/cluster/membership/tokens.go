@@ -75,11 +75,11 @@ func (ms *Members) CreateToken(ctx context.Context, r apitypes.TokenRequest) (ap
 		Expires: cl.Now().Add(time.Duration(r.Hours) * time.Hour), State: "open"}, nil
 }
 
-// publicLookupLimit is how long the DNS may take to say that it has a name.
+// publicLookupLimit bounds the check whether the public DNS has a host name.
 const publicLookupLimit = 3 * time.Second
 
-// withAddress adds an office's address to its host name where the DNS does not have the name yet:
-// "hq.company.com,203.0.113.7". A new office then knows both.
+// withAddress appends an office's IP address to its host name if the public DNS does not have the name yet, as in
+// "hq.company.com,203.0.113.7".
 func (ms *Members) withAddress(ctx context.Context, at string) string {
 	cl := ms.cl
 	host, port, err := net.SplitHostPort(at)
@@ -96,7 +96,7 @@ func (ms *Members) withAddress(ctx context.Context, at string) string {
 		return at
 	}
 	x := cl.state.Members()[i]
-	if seen := slices.DeleteFunc(slices.Clone(x.Addresses), isName); len(seen) > 0 { // by other offices
+	if seen := slices.DeleteFunc(slices.Clone(x.Addresses), isName); len(seen) > 0 { // the addresses at which other offices saw it
 		return at + "," + strings.TrimSuffix(seen[0], ":"+join.DefaultPort)
 	}
 	address, err := cl.d.LocalAddress(cl.Config.Listen.Mesh)
@@ -109,8 +109,8 @@ func (ms *Members) withAddress(ctx context.Context, at string) string {
 	return at + "," + net.JoinHostPort(address.String(), port)
 }
 
-// findByID finds the one thing that word names: by the whole id or its beginning, or as
-// also says.
+// findByID returns the only item whose ID starts with word, or that the optional function also matches. what is the
+// name of an item in errors, and list is the command that lists them.
 func findByID[T any](word, what, list string, all []T, id func(T) string, also func(T) bool) (found T, err error) {
 	matches := 0
 	for _, x := range all {

@@ -17,7 +17,7 @@ import (
 	"posthouse/mesh/publish"
 )
 
-// publications has the kinds of pieces that nodes publish, and who may have them.
+// Kinds maps each kind of publication to the offices that may read it.
 var Kinds = map[string]publish.Audience{
 	userdata.BusyKind: publish.Members, userdata.ShareKind: publish.Members, status.PublicationKind: publish.Members,
 	reachability.PublicationKind: publish.Members,
@@ -48,13 +48,13 @@ func (r Rows) Scan(prefix string, each func(key string, value []byte) error) (er
 func (r Rows) Update(ctx context.Context, changed map[string][]byte) error {
 	space := keyPrefix
 	for key := range changed {
-		space += key // any of them: a row has one writer, and nothing is read
+		space += key // any key will do as the lock, because a row has one writer and nothing is read
 		break
 	}
 	return r.Store.Update(ctx, space, func(t *rows.Tx) error {
 		for key, value := range changed {
 			if strings.HasSuffix(key, "/"+audit.PublicationName) {
-				t.Removal() // whoever makes room on a full disk is recorded too
+				t.Removal() // the audit log must also record who frees space on a full disk
 			}
 			if value == nil {
 				t.Delete(keyPrefix + key)

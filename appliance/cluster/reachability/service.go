@@ -22,7 +22,7 @@ import (
 	"posthouse/transport/link"
 )
 
-// PublicationKind is the publication's kind and only name: how an office was found from outside.
+// PublicationKind is the kind and the name of the publication that holds an office's Result.
 const PublicationKind = "reach"
 
 // Mesh is what the Service needs from package membership.
@@ -81,6 +81,7 @@ func NewService(h part.Host, m Mesh, isInternetUp func() bool) *Service {
 	return r
 }
 
+// Part returns the loop that has this office probed.
 func (r *Service) Part() part.Part {
 	return part.Part{Name: "reach", Run: []func(context.Context) error{r.run}}
 }
@@ -114,7 +115,7 @@ func (r *Service) run(ctx context.Context) error {
 	return monitor.Run(ctx)
 }
 
-// peers are the offices with a line of their own to this one, the most important first.
+// peers returns the directly connected offices, with the highest priority first.
 func (r *Service) peers() (out []mesh.NodeID) {
 	for _, p := range r.mesh.Link().Peers() {
 		if p.Connected {
@@ -136,7 +137,7 @@ func (r *Service) ask(ctx context.Context, peer mesh.NodeID, q Request) (x Resul
 	return x, err
 }
 
-// HandleProbe tries the office that asks for it.
+// HandleProbe probes the office that requests it. The request and the result are JSON.
 func (r *Service) HandleProbe(ctx context.Context, peer mesh.NodeID, body []byte) ([]byte, error) {
 	var q Request
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -153,7 +154,7 @@ func (r *Service) HandleProbe(ctx context.Context, peer mesh.NodeID, body []byte
 	return json.Marshal(got)
 }
 
-// Of returns how an office was found from outside; false when nobody knows.
+// Of returns an office's last published result, or false if there is none.
 func (r *Service) Of(id mesh.NodeID) (Result, bool) {
 	p, ok := r.h.Store.Publisher().Get(id, PublicationKind)
 	if !ok {
@@ -194,12 +195,12 @@ func (r *Service) IsReachableMX(x *domain.Node) bool {
 	return x.MX && result.Mail != Unreachable
 }
 
-// indirectAfter is how long an office has had no line of its own to this one before that is
-// published: an update or a short cut is over by then.
+// indirectAfter is how long an office must lack a direct connection before that is published. It outlasts an update or
+// a short outage.
 const indirectAfter = 10 * time.Minute
 
-// indirect are the offices that can lead and that this one reaches only through others. Those
-// that were so before this node started need not last again.
+// indirect returns the candidates that this office reaches only through others. Those in last, the list from before
+// this node started, do not have to wait for indirectAfter again.
 func (r *Service) indirect(last []mesh.NodeID) (out []mesh.NodeID) {
 	for _, p := range r.mesh.Link().Peers() {
 		lasts := time.Since(p.Since) >= indirectAfter || !p.Met && slices.Contains(last, p.ID)
@@ -210,8 +211,8 @@ func (r *Service) indirect(last []mesh.NodeID) (out []mesh.NodeID) {
 	return out
 }
 
-// Hub is the condition that the company stands still without one office, and the offices that
-// reach each other only through it; none when that is not so.
+// Hub returns the alert that one office is a single point of failure, and the names of the offices that reach each
+// other only through it. between is nil if there is no such office.
 func (r *Service) Hub(asOf time.Time) (c alerts.Condition, between []string) {
 	var offices []Office
 	for _, x := range r.state.Members() {

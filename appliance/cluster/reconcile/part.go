@@ -26,8 +26,7 @@ func (p *Reconciler) Part(office string) part.Part {
 	}
 }
 
-// conditions name people who cannot come back yet, and the addresses that those who
-// came back could not have again.
+// conditions reports the users who cannot be recreated yet, and the addresses that recreated users have lost.
 func (p *Reconciler) conditions(office string, now time.Time, add func(alerts.Condition)) {
 	if all := p.StrandedAddresses(); len(all) > 0 {
 		add(alerts.Condition{Name: alerts.UsersMissing, Subject: office, Severity: alerts.SeverityWarning, Since: now,

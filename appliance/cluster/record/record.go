@@ -22,8 +22,7 @@ import (
 	"posthouse/mesh"
 )
 
-// record is node.json: the few facts about itself that a node keeps beside its
-// key, before and beside the domain state.
+// Record is the content of node.json.
 type Record struct {
 	Version   int         `json:"version"` // format version, currently 1
 	Node      mesh.NodeID `json:"node"`    // this node's ID, chosen at first start
@@ -41,7 +40,7 @@ type Record struct {
 	LearnedAddresses map[mesh.NodeID]netip.AddrPort `json:"learned,omitempty"`
 	JoinAddresses    map[string][]string            `json:"doors,omitempty"`
 	Domain           string                         `json:"domain,omitempty"`
-	// Host is the fully qualified host name entered during setup; see ApplySavedHost.
+	// Host is the fully qualified host name entered during setup; see appliance.ApplySavedHost.
 	Host string `json:"host,omitempty"`
 	// PeerPositions holds the last known position of each peer; see package rollback.
 	PeerPositions map[mesh.NodeID]rollback.Position `json:"seen,omitempty"`
@@ -52,14 +51,13 @@ type Record struct {
 	Restored bool `json:"returns,omitempty"`
 }
 
-// checksum returns the last line of node.json: the first 8 bytes of the SHA-256 of
-// what stands before it, in hexadecimal.
+// checksum returns the last line of node.json: the first 8 bytes of the SHA-256 of the preceding text, in hexadecimal.
 func checksum(text []byte) string {
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:8]) + "\n"
 }
 
-// keeper reads and writes the record.
+// File reads and writes the Record. After Open and CountStart, it is safe for concurrent use.
 type File struct {
 	files environment.Files
 	name  string
@@ -73,18 +71,18 @@ type File struct {
 	rec Record
 }
 
+// New returns the File in the data directory dir. It does not access the disk.
 func New(files environment.Files, dir string) *File {
 	return &File{files: files, name: filepath.Join(dir, "node.json")}
 }
 
-// Open loads the record, or makes one with a random node id. It writes
-// nothing: boot does.
+// Open loads the record, or creates one with a random node ID. It writes nothing; CountStart does.
 func (f *File) Open(random io.Reader) error {
 	var rec Record
 	b, err := f.files.Read(f.name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		// It is written before the key: a node that has a key had a record.
+		// The record is written before the key, so a node that has a key must have had a record.
 		if _, err := f.files.Read(filepath.Join(filepath.Dir(f.name), "node.key")); err == nil {
 			return fmt.Errorf("%s, which identifies this office, is missing: restore it from a backup", f.name)
 		}
@@ -122,24 +120,24 @@ func (f *File) Open(random io.Reader) error {
 	return nil
 }
 
-// CountStart counts this start, durably.
+// CountStart durably increments the number of starts.
 func (f *File) CountStart() error {
 	f.Boot = f.Get().BootCount + 1
 	return f.Update(func(r *Record) { r.BootCount = f.Boot })
 }
 
-// Get returns the record as it is now; what it refers to does not change.
+// Get returns the current record. Its slices and maps must not be modified.
 func (f *File) Get() Record {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.rec
 }
 
-// Update alters the record and writes it.
+// Update changes the record and writes it. edit must replace maps rather than modify them.
 func (f *File) Update(edit func(*Record)) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.rec.Peers = slices.Clone(f.rec.Peers) // who was given the record before may still read its peers
+	f.rec.Peers = slices.Clone(f.rec.Peers) // earlier callers of Get may still read the old slice
 	edit(&f.rec)
 	f.rec.Peers = slices.Clone(f.rec.Peers) // edit may have assigned a slice that its caller still uses
 	for i := range f.rec.Peers {
@@ -152,7 +150,7 @@ func (f *File) Update(edit func(*Record)) error {
 	return f.files.Write(f.name, b, 0o600)
 }
 
-// encode returns the record as node.json has it.
+// Encode returns the content of node.json, including its checksum.
 func (r *Record) Encode() ([]byte, error) {
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {

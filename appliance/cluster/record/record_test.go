@@ -12,26 +12,26 @@ import (
 	"posthouse/mesh"
 )
 
-func TestARecordThatWasHandedOutDoesNotChange(t *testing.T) {
+func TestUpdateDoesNotModifyEarlierResultsOfGet(t *testing.T) {
 	f := New(environment.DiskFiles(), t.TempDir())
 	peers := []join.Peer{{ID: 7, Key: mesh.KeyHash{1}}}
 	if err := f.Update(func(r *Record) { r.Peers = peers }); err != nil {
 		t.Fatal(err)
 	}
 	had := f.Get()
-	had.Peers[0].KeyHex = "as it was" // stands for what another goroutine reads
+	had.Peers[0].KeyHex = "as it was" // represents data that another goroutine reads
 	if err := f.Update(func(r *Record) { r.BootCount++ }); err != nil {
 		t.Fatal(err)
 	}
 	if had.Peers[0].KeyHex != "as it was" {
-		t.Error("a change wrote into a record that was handed out")
+		t.Error("Update modified an earlier result of Get")
 	}
 	if now := f.Get(); now.BootCount != 1 || now.Peers[0].KeyHex != peers[0].Key.String() {
 		t.Errorf("%+v", now)
 	}
 }
 
-func TestADamagedRecordIsRefused(t *testing.T) {
+func TestDamagedRecordIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	f := New(environment.DiskFiles(), dir)
 	if err := f.Open(rand.Reader); err != nil {
@@ -53,7 +53,7 @@ func TestADamagedRecordIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := New(environment.DiskFiles(), dir).Open(rand.Reader); err == nil {
-			t.Fatalf("with bit %d flipped at the end of %q it is taken", i%8, whole[:i/8+1])
+			t.Fatalf("with bit %d flipped at the end of %q the record is accepted", i%8, whole[:i/8+1])
 		}
 	}
 	if err := os.WriteFile(filepath.Join(dir, "node.key"), nil, 0o600); err != nil {
@@ -63,6 +63,6 @@ func TestADamagedRecordIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := New(environment.DiskFiles(), dir).Open(rand.Reader); err == nil {
-		t.Error("a node with a key but without a record takes another id")
+		t.Error("a node with a key but without a record gets a new ID")
 	}
 }

@@ -53,7 +53,7 @@ func NewService(h part.Host, cluster *membership.Cluster, backups func() *backup
 // IsArriving reports whether this node has left its company, and its users may not exist in the other one yet.
 func (o *Service) IsArriving() bool { return o.Switchover.Plan().Stage == Arriving }
 
-// Part lets a company's only office join another company with its users.
+// Part returns the operations and the loop that let a company's only office join another company with its users.
 func (o *Service) Part() part.Part {
 	return part.Part{
 		Name: "switchover",

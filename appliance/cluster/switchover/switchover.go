@@ -8,8 +8,8 @@
 //  5. Restart, discard the old company and adopt the key that the other company has approved.
 //  6. Join, and have a master candidate create the users.
 //
-// The package does not interpret the manifest or touch the mail, which stays in the store. Package
-// appliance supplies the individual steps.
+// The mail is not touched and stays in the store. Switchover
+// orders the steps, and Service performs them.
 package switchover
 
 import (
