@@ -123,7 +123,7 @@ func newSwitchover(n *Node) (*switchover.Switchover, *switchover.Service) {
 }
 
 func newMergeTarget(n *Node) *merge.Target {
-	return merge.New(merge.Deps{Company: n.company(), Offices: offices{n}, NeedsCandidates: n.cluster().Members.NeedsCandidates,
+	return merge.New(n.host("merge"), merge.Deps{NeedsCandidates: n.cluster().Members.NeedsCandidates,
 		CheckJoin: func(c join.Caller) *join.Verdict {
 			_, refusal := n.checkJoin(c.Key, c.Request, c.Admin, c.From.Addr().Unmap())
 			return refusal
@@ -160,26 +160,15 @@ func newReaching(n *Node) *reachability.Service {
 }
 
 func maintenancePart(n *Node) Part {
-	return maintenance.New(maintenance.Deps{Company: n.company(), Offices: offices{n}, CheckStarted: n.life.CheckStarted,
-		Queue:    func() maintenance.Queue { return n.queue },
-		Replicas: n.replicas.Outgoing,
-		TransferMaster: func(ctx context.Context, to mesh.NodeID) error {
-			return n.cluster().Elections.Election().TransferTo(ctx, to)
-		},
-		IsReachableMX: n.reachability.IsReachableMX,
-		Log:           n.logger("maintenance")}).Part()
-}
-
-// CurrentView is like View, but first refreshes the snapshot with every change that this node has applied.
-func (o offices) CurrentView() *mesh.View {
-	o.n.peers.RefreshView()
-	return o.View()
+	cl := n.cluster()
+	return maintenance.New(n.host("maintenance"), maintenance.Deps{
+		CurrentView: cl.Peers.CurrentView, Replicas: n.replicas.Outgoing, IsReachableMX: n.reachability.IsReachableMX,
+		TransferMaster: func(ctx context.Context, to mesh.NodeID) error { return cl.Elections.Election().TransferTo(ctx, to) },
+	}).Part()
 }
 
 func updatesPart(n *Node) Part {
-	return updates.New(updates.Deps{Company: n.company(), Offices: offices{n}, ReadFile: n.env.Files.Read,
-		WriteFile: func(name string, b []byte) error { return n.env.Files.Write(name, b, 0o600) },
-		Dir:       filepath.Dir(n.cfg.ControlSocket), Version: n.version, Status: n.status.Status, Log: n.logger("updates")}).Part()
+	return updates.New(n.host("updates"), updates.Deps{Version: n.version, Status: n.status.Status}).Part()
 }
 
 // gatewayCarrier passes external mail to a gateway until an office gives up that role for maintenance.

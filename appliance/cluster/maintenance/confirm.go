@@ -14,14 +14,14 @@ import (
 // confirmDrain returns the confirmation for api.DrainNode.
 func (s *Service) confirmDrain(_ context.Context, name string) (apitypes.Confirmation, error) {
 	x, err := s.office(name)
-	state := s.d.Company.State()
+	state := s.h.Company.State()
 	if err != nil || IsOn(state, x.ID) {
 		return apitypes.Confirmation{}, err
 	}
 	if err := checkLevel(state.Members()); err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	v := s.d.Offices.CurrentView()
+	v := s.d.CurrentView()
 	return apitypes.Confirmation{
 		Text: fmt.Sprintf("%s will hand over its work to the other offices and defer new mail from the Internet. The office's alerts are "+
 			"silenced until you end the maintenance. The office's users can keep working until its server is switched off.", x.Name),

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -25,39 +26,31 @@ const (
 	recentLag = 3 * time.Second
 )
 
-// run performs this office's share of every handover. It sleeps while no office is in maintenance.
-func (s *Service) run(ctx context.Context) error {
-	for {
-		var again <-chan time.Time
-		v := s.d.Offices.CurrentView()
-		if self, _ := v.Member(v.Self); !self.Maintenance {
-			s.began.Store(nil)
-		}
-		if slices.ContainsFunc(v.Members, func(m mesh.Member) bool { return m.Maintenance }) {
-			s.step(ctx, v)
-			again = time.After(stepInterval)
-		}
-		select {
-		case <-s.changed:
-		case <-again:
-		case <-ctx.Done():
-			return nil
-		}
+// handOver performs this office's share of every handover. It is idle while no office is in maintenance.
+func (s *Service) handOver(ctx context.Context) (time.Duration, error) {
+	v := s.d.CurrentView()
+	if self, _ := v.Member(v.Self); !self.Maintenance {
+		s.began.Store(nil)
 	}
+	if !slices.ContainsFunc(v.Members, func(m mesh.Member) bool { return m.Maintenance }) {
+		return task.UntilWoken, nil
+	}
+	s.step(ctx, v)
+	return stepInterval, nil
 }
 
 func (s *Service) step(ctx context.Context, v *mesh.View) {
-	if s.d.CheckStarted() != nil {
+	if s.h.Lifecycle.CheckStarted() != nil {
 		return
 	}
 	self, _ := v.Member(v.Self)
 	if self.Maintenance && v.Master == v.Self {
 		s.transferMaster(ctx, v)
 	}
-	q := s.d.Queue()
+	q := s.h.Store.Queue()
 	rows, err := q.List()
 	if err != nil {
-		s.d.Log.Warn("cannot read the queue for a handover", "err", err)
+		s.h.Log.Warn("cannot read the queue for a handover", "err", err)
 		return
 	}
 	isFirst := self.Maintenance && s.began.Load() == nil
@@ -82,7 +75,7 @@ func (s *Service) step(ctx context.Context, v *mesh.View) {
 }
 
 func (s *Service) transferMaster(ctx context.Context, v *mesh.View) {
-	all := successors(v, s.d.Company.State().Members(), v.Self)
+	all := successors(v, s.h.Company.State().Members(), v.Self)
 	for _, m := range all {
 		limited, cancel := context.WithTimeout(ctx, transferTimeout)
 		err := s.d.TransferMaster(limited, m.ID)
@@ -90,7 +83,7 @@ func (s *Service) transferMaster(ctx context.Context, v *mesh.View) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		s.d.Log.Info("could not transfer the master role", "to", m.Name, "err", err)
+		s.h.Log.Info("could not transfer the master role", "to", m.Name, "err", err)
 	}
 }
 
@@ -114,18 +107,18 @@ func successors(v *mesh.View, members []*domain.Node, office mesh.NodeID) []mesh
 
 // officeHandover implements api.OfficeHandover.
 func (s *Service) officeHandover(_ context.Context, name string) (apitypes.OfficeHandover, error) {
-	if err := s.d.CheckStarted(); err != nil {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.OfficeHandover{}, err
 	}
-	x, err := s.d.Company.NodeByName(name)
+	x, err := s.h.Company.NodeByName(name)
 	if err != nil {
 		return apitypes.OfficeHandover{}, err
 	}
-	v, began := s.d.Offices.CurrentView(), s.began.Load()
+	v, began := s.d.CurrentView(), s.began.Load()
 	if m, _ := v.Member(x.ID); !m.Maintenance || x.ID == v.Self && began == nil {
 		return apitypes.OfficeHandover{}, nil
 	}
-	rows, err := s.d.Queue().List()
+	rows, err := s.h.Store.Queue().List()
 	if err != nil {
 		return apitypes.OfficeHandover{}, err
 	}

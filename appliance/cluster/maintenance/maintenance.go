@@ -9,19 +9,17 @@ package maintenance
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/transport"
-	"posthouse/transport/queue"
 )
 
 // requiredLevel is the domain.Level that every office needs before one can be drained. An older
@@ -37,75 +35,30 @@ func IsOn(state *domain.Machine, office mesh.NodeID) bool {
 	return state.Settings().Values[settingKey(office)] != ""
 }
 
-// Company reads and changes the company's replicated configuration.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only
-	// an office that can become the master may do so.
-	CheckCanAdminister() error
-	// NodeByName returns the office with the given name, or an error suitable for display.
-	NodeByName(name string) (*domain.Node, error)
-	// Propose submits a change to the company configuration and blocks until this office has applied
-	// it. The change is attributed to the actor stored in the context.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-	// Now returns the current time in the company's time zone.
-	Now() time.Time
-}
-
-// Offices provides the status of the offices and calls them.
-type Offices interface {
-	// CurrentView returns a snapshot of the offices and the status of each, which reflects every
-	// configuration change applied at this office.
-	CurrentView() *mesh.View
-	// APIClient returns a client for another office's API. Its requests are made on behalf of the
-	// actor stored in the context.
-	APIClient(context.Context, *domain.Node) *api.Client
-}
-
-// Queue provides the mail queue operations that an office needs to hand over its mail before maintenance.
-type Queue interface {
-	// List returns a summary of each destination that has queued mail.
-	List() ([]queue.DestRow, error)
-	// Reroute chooses the next hop of all waiting mail again.
-	Reroute()
-	// Room tells the queue that a destination has room for mail again. Deferred mail for that
-	// destination is then retried immediately.
-	Room(transport.Destination)
-}
-
-// Deps holds the dependencies of a Service. Its functions are called only after the node has started.
+// Deps holds what a Service needs from other features. Its functions are called only after the node has started.
 type Deps struct {
-	// Company reads and changes the company configuration.
-	Company Company
-	// Offices provides the status of the offices and calls their APIs.
-	Offices Offices
-	// CheckStarted returns an error while the node is still starting. Do not call the Queue and
-	// Replicas functions until it returns nil.
-	CheckStarted func() error
-	// Queue returns this office's mail queue.
-	Queue func() Queue
+	// CurrentView is like part.Offices.View, but reflects every configuration change applied at this office.
+	CurrentView func() *mesh.View
 	// Replicas lists the replicas of this office's mailboxes.
 	Replicas func() []replicas.Outgoing
 	// TransferMaster passes the master role from this office to another.
 	TransferMaster func(context.Context, mesh.NodeID) error
 	// IsReachableMX reports whether mail from the Internet is known or assumed to reach an office.
 	IsReachableMX func(*domain.Node) bool
-	Log           *slog.Logger
 }
 
 // Service prepares an office to be switched off for maintenance, by handing its work over to the
 // other offices. It is safe for concurrent use.
 type Service struct {
+	h       part.Host
 	d       Deps
-	changed chan struct{}
+	changed task.Signal
 	// began is when this process learned that its office is in maintenance, or nil if it is not.
 	began atomic.Pointer[time.Time]
 }
 
 // New returns a Service. The Service is inactive until it is added to the node (see Service.Part).
-func New(d Deps) *Service { return &Service{d: d, changed: make(chan struct{}, 1)} }
+func New(h part.Host, d Deps) *Service { return &Service{h: h, d: d} }
 
 // Part returns the API operations, the maintenance notice and the background task that the Service
 // adds to the node.
@@ -117,25 +70,21 @@ func (s *Service) Part() part.Part {
 			api.MaintenanceStatus.Handle(s.status), api.OfficeHandover.Handle(s.officeHandover),
 		},
 		OnChange: func(c domain.Change) {
-			if c.Parts&(domain.Values|domain.Nodes) == 0 {
-				return
-			}
-			select {
-			case s.changed <- struct{}{}:
-			default:
+			if c.Parts&(domain.Values|domain.Nodes) != 0 {
+				s.changed.Notify()
 			}
 		},
 		Conditions: s.conditions,
-		Run:        []func(context.Context) error{s.run},
+		Tasks:      []task.Task{{Name: "maintenance handover", Wake: &s.changed, Step: s.handOver}},
 	}
 }
 
 // office returns the named office, if this office may administer it.
 func (s *Service) office(name string) (*domain.Node, error) {
-	if err := s.d.Company.CheckCanAdminister(); err != nil {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return nil, err
 	}
-	return s.d.Company.NodeByName(name)
+	return s.h.Company.NodeByName(name)
 }
 
 // checkLevel returns an error that names the first office that would not enforce maintenance.
@@ -156,11 +105,11 @@ func (s *Service) drain(ctx context.Context, name string) (apitypes.Maintenance,
 	if err != nil {
 		return apitypes.Maintenance{}, err
 	}
-	if state := s.d.Company.State(); !IsOn(state, x.ID) {
+	if state := s.h.Company.State(); !IsOn(state, x.ID) {
 		if err := checkLevel(state.Members()); err != nil {
 			return apitypes.Maintenance{}, err
 		}
-		if err := s.set(ctx, x, s.d.Company.Now().UTC().Format(time.RFC3339)); err != nil {
+		if err := s.set(ctx, x, s.h.Company.Now().UTC().Format(time.RFC3339)); err != nil {
 			return apitypes.Maintenance{}, err
 		}
 	}
@@ -173,14 +122,14 @@ func (s *Service) resume(ctx context.Context, name string) (apitypes.Maintenance
 	if err != nil {
 		return apitypes.Maintenance{}, err
 	}
-	if !IsOn(s.d.Company.State(), x.ID) {
+	if !IsOn(s.h.Company.State(), x.ID) {
 		return s.status(ctx, name)
 	}
 	if err := s.set(ctx, x, ""); err != nil {
 		return apitypes.Maintenance{}, err
 	}
 	summary := fmt.Sprintf("%s is back in service.", x.Name)
-	if m, _ := s.d.Offices.CurrentView().Member(x.ID); m.State != mesh.Serving {
+	if m, _ := s.d.CurrentView().Member(x.ID); m.State != mesh.Serving {
 		summary = fmt.Sprintf("%s is no longer in maintenance, but it is not running or not reachable. "+
 			"The office's alerts are active again, and it will return to service when it reconnects.", x.Name)
 	}
@@ -188,14 +137,14 @@ func (s *Service) resume(ctx context.Context, name string) (apitypes.Maintenance
 }
 
 func (s *Service) set(ctx context.Context, x *domain.Node, value string) error {
-	_, err := s.d.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{settingKey(x.ID): value}})
+	_, err := s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{settingKey(x.ID): value}})
 	return err
 }
 
 // hasOtherMX reports whether an office other than the given one accepts mail from the Internet now.
 func (s *Service) hasOtherMX(v *mesh.View, office mesh.NodeID) bool {
 	for _, m := range v.Members {
-		if x, ok := s.d.Company.State().Node(m.ID); ok && m.ID != office && isAvailable(m) && s.d.IsReachableMX(x) {
+		if x, ok := s.h.Company.State().Node(m.ID); ok && m.ID != office && isAvailable(m) && s.d.IsReachableMX(x) {
 			return true
 		}
 	}
@@ -211,14 +160,14 @@ const deferralLimit = 12 * time.Hour
 
 // conditions reports each office in maintenance, in place of that office's silenced alerts.
 func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
-	state := s.d.Company.State()
+	state := s.h.Company.State()
 	for _, x := range state.Members() {
 		if IsOn(state, x.ID) {
 			since, err := time.Parse(time.RFC3339, state.Settings().Values[settingKey(x.ID)])
 			if err != nil {
 				since = now
 			}
-			add(notice(x.Name, since, now, x.MX && !s.hasOtherMX(s.d.Offices.CurrentView(), x.ID)))
+			add(notice(x.Name, since, now, x.MX && !s.hasOtherMX(s.d.CurrentView(), x.ID)))
 		}
 	}
 }
@@ -228,7 +177,7 @@ func notice(office string, since, now time.Time, isOnlyMX bool) alerts.Condition
 		Text:     fmt.Sprintf("%s has been in maintenance since %s, and its alerts are silenced.", office, apitypes.FormatTime(since, now)),
 		NextStep: "When the work is finished, run: posthouse node resume " + office + "."}
 	if isOnlyMX {
-		c.Text += " No other office accepts mail from the Internet."
+		c = c.WithText("%v No other office accepts mail from the Internet.", c.TextPhrase())
 		if now.Sub(since) > deferralLimit {
 			c.Severity = alerts.SeverityWarning
 		}

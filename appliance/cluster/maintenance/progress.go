@@ -25,12 +25,12 @@ func (s *Service) status(ctx context.Context, name string) (apitypes.Maintenance
 	if err != nil {
 		return apitypes.Maintenance{}, err
 	}
-	v := s.d.Offices.CurrentView()
+	v := s.d.CurrentView()
 	var answers map[mesh.NodeID]answer
 	if m, _ := v.Member(x.ID); m.Maintenance && m.State == mesh.Serving {
 		answers = s.askOffices(ctx, v, x.Name)
 	}
-	return progress(s.d.Offices.CurrentView(), s.d.Company.State().Members(), x, answers), nil
+	return progress(s.d.CurrentView(), s.h.Company.State().Members(), x, answers), nil
 }
 
 // askOffices collects the share of every reachable office in the handover of the named one.
@@ -41,7 +41,7 @@ func (s *Service) askOffices(ctx context.Context, v *mesh.View, name string) map
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, m := range v.Members {
-		x, ok := s.d.Company.State().Node(m.ID)
+		x, ok := s.h.Company.State().Node(m.ID)
 		if !ok || m.State != mesh.Serving {
 			continue
 		}
@@ -50,7 +50,7 @@ func (s *Service) askOffices(ctx context.Context, v *mesh.View, name string) map
 			if m.ID == v.Self {
 				a.OfficeHandover, a.err = s.officeHandover(ctx, name)
 			} else {
-				a.OfficeHandover, a.err = api.OfficeHandover.Call(ctx, s.d.Offices.APIClient(ctx, x), name)
+				a.OfficeHandover, a.err = api.OfficeHandover.Call(ctx, s.h.Offices.APIClient(ctx, x), name)
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -430,3 +430,9 @@ func (ps *Peers) notifyChanged() {
 	default:
 	}
 }
+
+// CurrentView refreshes and returns View, which then reflects every change that this node has applied.
+func (ps *Peers) CurrentView() *mesh.View {
+	ps.RefreshView()
+	return ps.View.Load()
+}

@@ -22,7 +22,7 @@ func (t *Target) List(context.Context) ([]apitypes.Merge, error) {
 		all = append(all, describe(p))
 	}
 	for _, r := range records(t.state) {
-		if r.Stage != Done || t.d.Company.Now().Sub(r.Since) < noticePeriod {
+		if r.Stage != Done || t.h.Company.Now().Sub(r.Since) < noticePeriod {
 			all = append(all, apitypes.Merge{ID: r.Key[:min(len(r.Key), 2*ownerBytes)], Name: r.Name, Host: r.Host, Stage: string(r.Stage),
 				Since: r.Since, Domains: r.Domains})
 		}
@@ -54,7 +54,7 @@ func (t *Target) Find(ctx context.Context, word string) (apitypes.Merge, error) 
 }
 
 func (t *Target) findPending(ctx context.Context, word string) (*domain.Pending, error) {
-	if err := t.d.Company.CheckCanAdminister(); err != nil {
+	if err := t.h.Company.CheckCanAdminister(); err != nil {
 		return nil, err
 	}
 	found, err := t.Find(ctx, word)
@@ -85,11 +85,11 @@ func atHolder[R any](ctx context.Context, t *Target, word string, here func(*dom
 	}
 	const absent = "merge.absent"
 	for _, x := range t.state.Members() {
-		if isForwarded || !x.Candidate() || x.ID == t.d.Offices.Self() {
+		if isForwarded || !x.Candidate() || x.ID == t.h.Offices.Self() {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, 10*time.Second) // a candidate may be unreachable
-		result, err = there(limited, t.d.Offices.APIClient(limited, x), localOnly+describe(p).ID)
+		result, err = there(limited, t.h.Offices.APIClient(limited, x), localOnly+describe(p).ID)
 		cancel()
 		if err == nil {
 			return result, nil
@@ -105,7 +105,7 @@ func atHolder[R any](ctx context.Context, t *Target, word string, here func(*dom
 
 // codeAtThisOffice returns the code that the server shows while it sends its offers to this office.
 func (t *Target) codeAtThisOffice(offer waitingOffer) string {
-	self, ok := t.state.Node(t.d.Offices.Self())
+	self, ok := t.state.Node(t.h.Offices.Self())
 	if !ok {
 		return ""
 	}
@@ -180,7 +180,7 @@ func (t *Target) confirmApproval(ctx context.Context, r apitypes.MergeApproval) 
 // fails if the server's list of users has conflicts or has changed since the administrator reviewed
 // it.
 func (t *Target) Approve(ctx context.Context, r apitypes.MergeApproval) error {
-	if err := t.d.Company.WaitUntilCaughtUp(ctx); err != nil {
+	if err := t.h.Company.WaitUntilCaughtUp(ctx); err != nil {
 		return err
 	}
 	_, err := atHolder(ctx, t, r.ID, func(p *domain.Pending, offer waitingOffer) (api.None, error) {
@@ -193,7 +193,7 @@ func (t *Target) Approve(ctx context.Context, r apitypes.MergeApproval) error {
 	if err != nil {
 		return err
 	}
-	return t.d.Company.WaitUntilCaughtUp(ctx) // the approval may have been made at another office
+	return t.h.Company.WaitUntilCaughtUp(ctx) // the approval may have been made at another office
 }
 
 func (t *Target) approve(ctx context.Context, p *domain.Pending, offer waitingOffer, r apitypes.MergeApproval) error {
@@ -208,16 +208,16 @@ func (t *Target) approve(ctx context.Context, p *domain.Pending, offer waitingOf
 	}
 	approved := offer.server
 	approved.Stage, approved.IsCandidate = Approved, preview.IsCandidate && !r.BranchOnly
-	approved.By = cmp.Or(t.d.Company.ActorName(ctx), t.systemActor())
+	approved.By = cmp.Or(t.h.Company.ActorName(ctx), t.systemActor())
 	if err := t.store(ctx, approved.By, approved); err != nil {
 		return err
 	}
 	if token, ok := t.state.Token(offer.token); ok && !token.Reusable { // the admission will not use it up
-		if _, err := t.d.Company.ProposeAs(ctx, approved.By, &domain.RevokeToken{ID: token.ID}); err != nil {
+		if _, err := t.h.Company.ProposeAs(ctx, approved.By, &domain.RevokeToken{ID: token.ID}); err != nil {
 			return err
 		}
 	}
-	return t.d.Company.RecordAuditAs(ctx, approved.By, fmt.Sprintf("Approved the list of users from %s", approved.Name))
+	return t.h.Company.RecordAuditAs(ctx, approved.By, fmt.Sprintf("Approved the list of users from %s", approved.Name))
 }
 
 // findRejectable refuses a server that is a member, because it would be left without its users.
@@ -263,5 +263,5 @@ func (t *Target) Reject(ctx context.Context, word string) error {
 	if err != nil {
 		return err
 	}
-	return t.close(ctx, cmp.Or(t.d.Company.ActorName(ctx), t.systemActor()), found.ID)
+	return t.close(ctx, cmp.Or(t.h.Company.ActorName(ctx), t.systemActor()), found.ID)
 }

@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/passwords"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"
@@ -27,8 +28,11 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// testCompany is a company with one office, whose commands are applied at once.
+// testCompany is a company with one office, whose commands are applied at once. It is not a parttest.Office,
+// because a merge needs two companies with different node IDs and domains.
 type testCompany struct {
+	part.Company
+	part.Offices
 	t      testing.TB
 	id     mesh.NodeID
 	name   string
@@ -57,7 +61,7 @@ func newCompany(t testing.TB, id mesh.NodeID, name, firstAddress string) *testCo
 }
 
 func (c *testCompany) restart() {
-	c.target = New(Deps{Company: c, Offices: c, CheckJoin: func(join.Caller) *join.Verdict { return nil },
+	c.target = New(part.Host{Company: c, Offices: c}, Deps{CheckJoin: func(join.Caller) *join.Verdict { return nil },
 		NeedsCandidates: func() bool { return false }})
 }
 

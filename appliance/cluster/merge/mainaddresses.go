@@ -28,7 +28,7 @@ func (t *Target) planMainAddresses(r apitypes.MainAddressRequest) (*addressPlan,
 		return nil, apitypes.Errorf(apitypes.NotFound, "domain.unknown", "%s is not one of the company's mail domains.", r.Domain)
 	}
 	p := &addressPlan{state: t.state, from: from, main: t.state.LocalDomains()[0], asAliases: r.AsAliases,
-		reserved: deletedAddresses(t.state, t.d.Company.Now()), results: []apitypes.MainAddress{}}
+		reserved: deletedAddresses(t.state, t.h.Company.Now()), results: []apitypes.MainAddress{}}
 	if from.ID == p.main.ID {
 		return nil, apitypes.Errorf(apitypes.Usage, "merge.main-domain", "%s is the main domain. Specify a different domain.", r.Domain)
 	}
@@ -164,7 +164,7 @@ func (t *Target) AddMainAddresses(ctx context.Context, r apitypes.MainAddressReq
 				put.Group.Owner, put.Group.Members = current.Owner, current.Members
 			}
 		}
-		if _, err := t.d.Company.Propose(ctx, command); err != nil {
+		if _, err := t.h.Company.Propose(ctx, command); err != nil {
 			return nil, err
 		}
 	}

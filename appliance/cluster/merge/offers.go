@@ -55,7 +55,7 @@ func isMadeBy(p *domain.Pending, key string) bool {
 }
 
 func (t *Target) isOpen(p *domain.Pending) bool {
-	return p.StateAt(domain.TimeOf(t.d.Company.Now())) == domain.PendingOpen
+	return p.StateAt(domain.TimeOf(t.h.Company.Now())) == domain.PendingOpen
 }
 
 // applications returns the merges that wait for approval, the newest first.
@@ -168,7 +168,7 @@ func (t *Target) answer(ctx context.Context, caller join.Caller, message []byte)
 // conflictsFor hides the addresses from a caller that anyone could be, because the list would let it
 // test thousands of addresses at once.
 func (t *Target) conflictsFor(m *Manifest, server record, isAuthorized bool) []string {
-	addresses := addressConflicts(t.state, m, t.d.Company.Now())
+	addresses := addressConflicts(t.state, m, t.h.Company.Now())
 	if len(addresses) > 0 && !isAuthorized {
 		addresses = []string{"Some addresses are in use in both companies. " +
 			"To see these addresses, join with a token or an administrator's password."}
@@ -196,7 +196,7 @@ func (t *Target) applicationOf(key string) (*domain.Pending, error) {
 		case t.isOpen(p):
 			return p, nil
 		case p.State == domain.PendingRefused && !strings.HasPrefix(p.By, systemActorPrefix) &&
-			t.d.Company.Now().Sub(p.Decided.Std()) < retryAfterRejection:
+			t.h.Company.Now().Sub(p.Decided.Std()) < retryAfterRejection:
 			return nil, refusal("An administrator rejected this office's join request. The office can send a new request after one hour.")
 		}
 	}
@@ -209,7 +209,7 @@ func (t *Target) usableToken(caller join.Caller) (*domain.Token, error) {
 		return nil, nil
 	}
 	token, ok := t.state.Token(caller.Token)
-	if !ok || token.Revoked != 0 || !token.Reusable && len(token.UsedBy) > 0 || domain.TimeOf(t.d.Company.Now()) >= token.Expires ||
+	if !ok || token.Revoked != 0 || !token.Reusable && len(token.UsedBy) > 0 || domain.TimeOf(t.h.Company.Now()) >= token.Expires ||
 		token.Name != "" && !strings.EqualFold(token.Name, caller.Request.Name) {
 		return nil, &join.Failure{Code: "join.token", Text: "The join token has expired, was used or revoked, or is for another office."}
 	}
@@ -218,7 +218,7 @@ func (t *Target) usableToken(caller join.Caller) (*domain.Token, error) {
 
 // apply makes sure that an open application matches the offer and has the code of this office.
 func (t *Target) apply(ctx context.Context, caller join.Caller, offer offerMessage, current *domain.Pending, isBranchOnly bool) error {
-	self, ok := t.state.Node(t.d.Offices.Self())
+	self, ok := t.state.Node(t.h.Offices.Self())
 	if !ok {
 		return errors.New("this office is not a member of the company")
 	}
@@ -233,13 +233,13 @@ func (t *Target) apply(ctx context.Context, caller join.Caller, offer offerMessa
 		return refusal("Another join request uses the same key.")
 	}
 	if p := current; p != nil && (p.Key != ask.Key || p.Name != ask.Name || p.Host != ask.Host || p.Plain != ask.Plain) {
-		if _, err := t.d.Company.ProposeAs(ctx, t.systemActor(), &domain.RefusePending{ID: p.ID}); err != nil {
+		if _, err := t.h.Company.ProposeAs(ctx, t.systemActor(), &domain.RefusePending{ID: p.ID}); err != nil {
 			return err
 		}
 	} else if p != nil && p.Code == ask.Code {
 		return nil
 	}
-	_, err := t.d.Company.ProposeAs(ctx, t.systemActor(), ask)
+	_, err := t.h.Company.ProposeAs(ctx, t.systemActor(), ask)
 	return err
 }
 
@@ -247,7 +247,7 @@ func (t *Target) apply(ctx context.Context, caller join.Caller, offer offerMessa
 func (t *Target) close(ctx context.Context, actor, keyPrefix string) (err error) {
 	for _, p := range t.state.Applications() {
 		if isMadeBy(p, keyPrefix) && t.isOpen(p) {
-			_, failed := t.d.Company.ProposeAs(ctx, actor, &domain.RefusePending{ID: p.ID})
+			_, failed := t.h.Company.ProposeAs(ctx, actor, &domain.RefusePending{ID: p.ID})
 			err = cmp.Or(err, failed)
 		}
 	}

@@ -68,7 +68,7 @@ func findRecord(state *domain.Machine, matches func(record) bool) (record, bool)
 
 // store saves a record whose stage begins now, and removes those of merges that are no longer reported.
 func (t *Target) store(ctx context.Context, actor string, r record) error {
-	r.Version, r.Since = 1, t.d.Company.Now().UTC().Truncate(time.Second)
+	r.Version, r.Since = 1, t.h.Company.Now().UTC().Truncate(time.Second)
 	text, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -80,11 +80,11 @@ func (t *Target) store(ctx context.Context, actor string, r record) error {
 		}
 	}
 	values[recordPrefix+r.Node.String()] = string(text)
-	_, err = t.d.Company.ProposeAs(ctx, actor, &domain.SetSettings{Values: values})
+	_, err = t.h.Company.ProposeAs(ctx, actor, &domain.SetSettings{Values: values})
 	return err
 }
 
 func (t *Target) remove(ctx context.Context, actor string, r record) error {
-	_, err := t.d.Company.ProposeAs(ctx, actor, &domain.SetSettings{Values: map[string]string{recordPrefix + r.Node.String(): ""}})
+	_, err := t.h.Company.ProposeAs(ctx, actor, &domain.SetSettings{Values: map[string]string{recordPrefix + r.Node.String(): ""}})
 	return err
 }

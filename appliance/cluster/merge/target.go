@@ -18,46 +18,8 @@ import (
 	"posthouse/transport/link"
 )
 
-// Company reads and changes the company's replicated configuration, and writes to the audit log.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only
-	// an office that can become the master may do so.
-	CheckCanAdminister() error
-	// WaitUntilCaughtUp blocks until State includes every change that was committed before the call.
-	WaitUntilCaughtUp(context.Context) error
-	// Propose submits a change to the company configuration and blocks until this office has applied
-	// it. The change is attributed to the actor stored in the context.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-	// ProposeAs is like Propose, but attributes the change to actor.
-	ProposeAs(ctx context.Context, actor string, b domain.Body) (domain.Result, error)
-	// ActorName returns the name under which the caller in the context appears in the audit log.
-	ActorName(context.Context) string
-	// RecordAuditAs adds text to the audit log on behalf of the given actor.
-	RecordAuditAs(ctx context.Context, actor, text string) error
-	// Now returns the current time in the company's time zone.
-	Now() time.Time
-}
-
-// Offices identifies this office and calls the other offices.
-type Offices interface {
-	// Self returns the ID of this office.
-	Self() mesh.NodeID
-	// Name returns the name of this office.
-	Name() string
-	// APIClient returns a client for another office's API. Its requests are made on behalf of the
-	// actor stored in the context.
-	APIClient(context.Context, *domain.Node) *api.Client
-}
-
 // Deps holds the dependencies of a Target. All fields are required.
 type Deps struct {
-	// Company reads and changes the configuration of the accepting company.
-	Company Company
-	// Offices identifies this office and calls the other offices.
-	Offices Offices
 	// CheckJoin returns a refusal if the company's policies do not let the caller join at all.
 	CheckJoin func(join.Caller) *join.Verdict
 	// NeedsCandidates reports whether the company has too few master candidates (offices that can
@@ -68,6 +30,7 @@ type Deps struct {
 // Target is the accepting company's side of a merge. It handles the requests of standalone servers to
 // join with their users. It is safe for concurrent use.
 type Target struct {
+	h     part.Host
 	d     Deps
 	state *domain.Machine
 	// offerSlot admits one offer at a time, which bounds the memory and time that strangers can use.
@@ -81,8 +44,8 @@ type Target struct {
 
 // New returns a Target for this office. The Target handles API requests once it is added to the node
 // (see Target.Part).
-func New(d Deps) *Target {
-	return &Target{d: d, state: d.Company.State(), offerSlot: make(chan struct{}, 1), workSlot: make(chan struct{}, 1)}
+func New(h part.Host, d Deps) *Target {
+	return &Target{h: h, d: d, state: h.Company.State(), offerSlot: make(chan struct{}, 1), workSlot: make(chan struct{}, 1)}
 }
 
 // Part returns the API operations, the stream service and the alerts that the Target adds to the node.
@@ -112,13 +75,13 @@ func acquire(ctx context.Context, slot chan struct{}) (release func(), err error
 
 // beginWork returns once this office's state is current and no other merge work runs here.
 func (t *Target) beginWork(ctx context.Context) (release func(), err error) {
-	if err := t.d.Company.CheckCanAdminister(); err != nil {
+	if err := t.h.Company.CheckCanAdminister(); err != nil {
 		return nil, err
 	}
 	if release, err = acquire(ctx, t.workSlot); err != nil {
 		return nil, err
 	}
-	if err := t.d.Company.WaitUntilCaughtUp(ctx); err != nil {
+	if err := t.h.Company.WaitUntilCaughtUp(ctx); err != nil {
 		release()
 		return nil, err
 	}
@@ -127,7 +90,7 @@ func (t *Target) beginWork(ctx context.Context) (release func(), err error) {
 
 const systemActorPrefix = "posthouse on "
 
-func (t *Target) systemActor() string { return systemActorPrefix + t.d.Offices.Name() }
+func (t *Target) systemActor() string { return systemActorPrefix + t.h.Offices.Name() }
 
 // Admission returns the configuration command that admits a server at the end of an approved merge.
 // The command is nil unless key belongs to a merge in the Committed stage. actor is the administrator
@@ -197,7 +160,7 @@ func (t *Target) complete(ctx context.Context, peer mesh.NodeID, message []byte)
 		if time.Now().After(deadline) {
 			return errOutOfTime
 		}
-		_, err := t.d.Company.ProposeAs(ctx, r.By, body)
+		_, err := t.h.Company.ProposeAs(ctx, r.By, body)
 		return err
 	})
 	if r.Stage == Committed {
@@ -232,7 +195,7 @@ func (t *Target) finish(ctx context.Context, r record, c *creator) error {
 	lost, sentences := c.lostAddresses()
 	sentences = append(sentences, fmt.Sprintf("%s joined the company with its users", r.Name))
 	for _, text := range sentences {
-		if err := t.d.Company.RecordAuditAs(ctx, r.By, text); err != nil {
+		if err := t.h.Company.RecordAuditAs(ctx, r.By, text); err != nil {
 			return err
 		}
 	}
@@ -254,7 +217,7 @@ func (t *Target) conditions(_ time.Time, add func(alerts.Condition)) {
 			NextStep: fmt.Sprintf("Review the list of users: posthouse merge show %s.", p.Name)})
 	}
 	for _, r := range records(t.state) {
-		age := t.d.Company.Now().Sub(r.Since)
+		age := t.h.Company.Now().Sub(r.Since)
 		switch {
 		case r.Stage == Committed && age > 15*time.Minute:
 			add(alerts.Condition{Name: alerts.MergeStalled, Subject: r.Name, Severity: alerts.SeverityWarning, Since: r.Since,

@@ -20,7 +20,7 @@ func (p *Reconciler) Part(office string) part.Part {
 				p.d.Logger.Error("users created before another office was promoted may have to be created again", "err", err)
 			}
 		},
-		OnChange:   func(domain.Change) { p.NotifyChanged() },
+		OnChange:   func(domain.Change) { p.changed.Notify() },
 		Conditions: func(now time.Time, add func(alerts.Condition)) { p.conditions(office, now, add) },
 		Run:        []func(context.Context) error{p.Run},
 	}

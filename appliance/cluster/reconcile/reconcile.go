@@ -22,6 +22,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -57,8 +58,8 @@ type Deps struct {
 // office then adopts that master's configuration and loses its own recent changes. The Reconciler
 // repeats the lost user creations and deletions. It is safe for concurrent use.
 type Reconciler struct {
-	d    Deps
-	look chan struct{} // a token: the domain state has changed
+	d       Deps
+	changed task.Signal // a token: the domain state has changed
 
 	mu   sync.Mutex // guards kept; held while it is written, so that the file is as new
 	kept file
@@ -103,7 +104,7 @@ const (
 )
 
 // New returns a Reconciler with no pending changes. Call Open before any other method.
-func New(d Deps) *Reconciler { return &Reconciler{d: d, look: make(chan struct{}, 1)} }
+func New(d Deps) *Reconciler { return &Reconciler{d: d} }
 
 // Open loads the user creations and deletions that still had to be repeated when the node last
 // stopped.
@@ -284,20 +285,12 @@ func (p *Reconciler) has(u *domain.User, address string) bool {
 	return slices.ContainsFunc(addresses(u), func(a string) bool { return p.d.State.AddressKey(a) == key })
 }
 
-// NotifyChanged signals that the company configuration has changed. It does not block.
-func (p *Reconciler) NotifyChanged() {
-	select {
-	case p.look <- struct{}{}:
-	default:
-	}
-}
-
 // Run repeats the user creations and deletions that were lost in a manual promotion to master. It
 // runs until ctx is canceled.
 func (p *Reconciler) Run(ctx context.Context) error {
 	said, wait := "", retry
 	for {
-		changed, again := p.look, (<-chan time.Time)(nil)
+		changed, again := p.changed.C(), (<-chan time.Time)(nil)
 		err := p.settle(ctx)
 		if err != nil && ctx.Err() == nil {
 			if err.Error() != said {

@@ -32,7 +32,7 @@ func (s *Switchover) Run(ctx context.Context) error {
 		s.mu.Unlock()
 		if j == nil {
 			select {
-			case <-s.started:
+			case <-s.started.C():
 			case <-ctx.Done():
 			}
 			continue

@@ -23,6 +23,7 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 )
 
@@ -118,7 +119,7 @@ type Deps struct {
 // progress, so that it can resume after a crash. It is safe for concurrent use.
 type Switchover struct {
 	d       Deps
-	started chan struct{} // a token: Start has stored a plan
+	started task.Signal // Start has stored a plan
 
 	mu         sync.Mutex // guards what follows
 	plan       Plan
@@ -136,7 +137,7 @@ type job struct {
 }
 
 // New returns a Switchover. Call Open before any other method except Plan.
-func New(d Deps) *Switchover { return &Switchover{d: d, started: make(chan struct{}, 1)} }
+func New(d Deps) *Switchover { return &Switchover{d: d} }
 
 // Open loads the stored Plan, if there is one. If the stage is Leaving, Open deletes the former
 // company's configuration (see Office.Leave) and advances to Arriving.
@@ -224,10 +225,7 @@ func (s *Switchover) Start(prepare func() (Plan, error)) error {
 	if err := s.store(p); err != nil {
 		return err
 	}
-	select {
-	case s.started <- struct{}{}:
-	default:
-	}
+	s.started.Notify()
 	return nil
 }
 

@@ -79,44 +79,36 @@ func next(all apitypes.Updates, began, moved, now time.Time) (office string, sto
 	return "", stop
 }
 
-// rounds does what the rounds want while this office leads.
-func (u *Manager) rounds(ctx context.Context) error {
+// rollOut advances the current rollout by one step, if this office is the master.
+func (u *Manager) rollOut(ctx context.Context) (time.Duration, error) {
 	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: who, Role: apitypes.CompanyAdmin})
-	var moved, last time.Time // last: the round that moved belongs to
-	for pause := time.Minute; ; {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil
-		}
-		pause = time.Minute
-		now, values := u.d.Company.Now(), u.d.Company.State().Settings().Values
-		at, ok := began(values, now)
-		if !ok || u.d.Offices.Master() != u.d.Offices.Self() {
-			last = time.Time{}
-			continue
-		}
-		if !at.Equal(last) {
-			last, moved = at, now
-		}
-		all, err := u.all(ctx)
-		if err != nil {
-			u.d.Log.Info("could not query the offices' update status", "err", err)
-			continue
-		}
-		office, stop := next(all, at, moved, now)
-		if office != "" {
-			if err := u.begin(ctx, office); err != nil {
-				stop = &apitypes.RolloutFailure{Office: office, Text: err.Error()}
-			}
-			moved = now
-		}
-		if stop != nil {
-			u.stop(ctx, *stop)
-		} else if pending(all) {
-			pause = 5 * time.Second
-		}
+	now := u.h.Company.Now()
+	start, ok := began(u.h.Company.State().Settings().Values, now)
+	if !ok || u.h.Offices.Master() != u.h.Offices.Self() {
+		u.rolloutStart = time.Time{}
+		return time.Minute, nil
 	}
+	if !start.Equal(u.rolloutStart) {
+		u.rolloutStart, u.lastProgress = start, now
+	}
+	all, err := u.all(ctx)
+	if err != nil {
+		u.h.Log.Info("could not query the offices' update status", "err", err)
+		return time.Minute, nil
+	}
+	office, stop := next(all, start, u.lastProgress, now)
+	if office != "" {
+		if err := u.begin(ctx, office); err != nil {
+			stop = &apitypes.RolloutFailure{Office: office, Text: err.Error()}
+		}
+		u.lastProgress = now
+	}
+	if stop != nil {
+		u.stop(ctx, *stop)
+	} else if pending(all) {
+		return 5 * time.Second, nil
+	}
+	return time.Minute, nil
 }
 
 // pending reports whether a round has something to do, or to wait for.
@@ -131,11 +123,11 @@ func pending(all apitypes.Updates) bool {
 
 // stop ends the round, and says why to all offices.
 func (u *Manager) stop(ctx context.Context, s apitypes.RolloutFailure) {
-	s.At = u.d.Company.Now().UTC()
+	s.At = u.h.Company.Now().UTC()
 	s.Text, s.NextStep = s.Text[:min(len(s.Text), 1000)], s.NextStep[:min(len(s.NextStep), 1000)]
 	text, err := json.Marshal(s)
 	if err == nil {
-		_, err = u.d.Company.ProposeAs(ctx, who, &domain.SetSettings{Values: map[string]string{stoppedKey: string(text)}})
+		_, err = u.h.Company.ProposeAs(ctx, who, &domain.SetSettings{Values: map[string]string{stoppedKey: string(text)}})
 	}
-	u.d.Log.Warn("the update of all offices stopped", "office", s.Office, "why", s.Text, "err", err)
+	u.h.Log.Warn("the update of all offices stopped", "office", s.Office, "why", s.Text, "err", err)
 }

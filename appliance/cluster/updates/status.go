@@ -34,7 +34,7 @@ type work struct {
 }
 
 func (u *Manager) work(kind string) (w work, err error) {
-	text, err := u.d.ReadFile(u.d.Dir + "-update/" + kind)
+	text, err := u.h.Env.Files.Read(u.dir + "-update/" + kind)
 	if err != nil {
 		return w, err
 	}
@@ -55,7 +55,7 @@ func (u *Manager) work(kind string) (w work, err error) {
 		}
 	}
 	if w.failed() {
-		output, _ := u.d.ReadFile(u.d.Dir + "-update/" + kind + ".output")
+		output, _ := u.h.Env.Files.Read(u.dir + "-update/" + kind + ".output")
 		w.output = string(output)
 	}
 	return w, nil
@@ -79,7 +79,7 @@ var steps = map[string]string{
 
 // here does api.OfficeUpdate.
 func (u *Manager) here(ctx context.Context) (apitypes.OfficeUpdate, error) {
-	is := apitypes.OfficeUpdate{Office: u.d.Offices.Name(), Version: u.d.Version, State: apitypes.UpdateIdle}
+	is := apitypes.OfficeUpdate{Office: u.h.Offices.Name(), Version: u.d.Version, State: apitypes.UpdateIdle}
 	s, err := u.d.Status(ctx)
 	if err != nil {
 		return is, err
@@ -102,13 +102,13 @@ func (u *Manager) here(ctx context.Context) (apitypes.OfficeUpdate, error) {
 	}
 	if compareVersions(u.d.Version, look.newest) < 0 {
 		is.Newest = look.newest
-		news, _ := u.d.ReadFile(u.d.Dir + "-update/news")
+		news, _ := u.h.Env.Files.Read(u.dir + "-update/news")
 		is.ReleaseNotes = lines(string(news))
 	}
 	u.mu.Lock()
 	wished := u.wished
 	u.mu.Unlock()
-	now := u.d.Company.Now()
+	now := u.h.Company.Now()
 	is.At = install.at
 	waits := wished.Truncate(time.Second).After(install.began)
 	looks := !look.ended() && now.Sub(look.at) < longest // one thing at a time: the wish is heard after it
@@ -213,28 +213,24 @@ func lastLine(s string) string {
 	return apitypes.FormatSentence(s[:min(len(s), 300)])
 }
 
-// note keeps in the log of changes how updates have ended since this process started: the new version
-// does, for the old one, which was stopped meanwhile.
-func (u *Manager) note(ctx context.Context) error {
-	for last := u.started; ; {
-		if w, err := u.work("install"); err == nil && w.ended() && w.at.After(last) {
-			last = w.at
-			text := "Updated from " + w.from + " to " + w.newest
-			if w.failed() {
-				why, _ := judge(w)
-				text = "Update to " + w.newest + " failed: " + why
-			} else if w.from == w.newest {
-				text = "No newer version was available"
-			}
-			u.d.Log.Info("update finished", "step", w.step, "from", w.from, "to", w.newest)
-			if err := u.d.Company.RecordAuditAs(ctx, "", u.d.Offices.Name()+": "+text); err != nil && ctx.Err() == nil {
-				u.d.Log.Warn("could not record the update in the audit log", "err", err)
-			}
-		}
-		select {
-		case <-time.After(30 * time.Second):
-		case <-ctx.Done():
-			return nil
-		}
+// recordResult adds an update that has ended since this process started to the audit log. The new version records a
+// successful update, because the old one was stopped during it.
+func (u *Manager) recordResult(ctx context.Context) error {
+	w, err := u.work("install")
+	if err != nil || !w.ended() || !w.at.After(u.lastRecorded) {
+		return nil // the file is missing until the first update
 	}
+	u.lastRecorded = w.at
+	text := "Updated from " + w.from + " to " + w.newest
+	if w.failed() {
+		why, _ := judge(w)
+		text = "Update to " + w.newest + " failed: " + why
+	} else if w.from == w.newest {
+		text = "No newer version was available"
+	}
+	u.h.Log.Info("update finished", "step", w.step, "from", w.from, "to", w.newest)
+	if err := u.h.Company.RecordAuditAs(ctx, "", u.h.Offices.Name()+": "+text); err != nil && ctx.Err() == nil {
+		u.h.Log.Warn("could not record the update in the audit log", "err", err)
+	}
+	return nil
 }

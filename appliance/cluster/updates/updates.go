@@ -12,7 +12,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +22,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -34,66 +35,24 @@ const (
 	stoppedKey = "updates.stopped" // an apitypes.RolloutFailure as JSON
 )
 
-// Company reads and changes the replicated company configuration (the domain state).
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// Now returns the current time in the company's time zone.
-	Now() time.Time
-	// NodeByName returns the named node, or an error suitable for display.
-	NodeByName(name string) (*domain.Node, error)
-	// CheckCanAdminister returns an error if this office may not administer the company.
-	CheckCanAdminister() error
-	// ActorName returns the name under which the caller is recorded in the audit log.
-	ActorName(context.Context) string
-	// RecordAuditAs adds an entry to the audit log on behalf of the given actor.
-	RecordAuditAs(ctx context.Context, actor, text string) error
-	// ProposeAs submits a change on behalf of the given actor and blocks until it is applied on
-	// this node.
-	ProposeAs(ctx context.Context, actor string, b domain.Body) (domain.Result, error)
-}
-
-// Offices identifies this office and sends requests to the other offices in the mesh.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// Master returns the master's ID, or 0 if there is no master.
-	Master() mesh.NodeID
-	// View returns a snapshot of the offices in the mesh and the status of each, as this node sees
-	// them.
-	View() *mesh.View
-	// APIClient returns a client for another office's API. Its requests are made on behalf of the
-	// actor in the context.
-	APIClient(context.Context, *domain.Node) *api.Client
-}
-
-// Deps holds the dependencies of a Manager.
+// Deps holds what a Manager needs from the node and other features.
 type Deps struct {
-	// Company reads and changes the company configuration.
-	Company Company
-	// Offices identifies this office and calls the other offices.
-	Offices Offices
-	// ReadFile reads an update request or update status file on the local machine.
-	ReadFile func(name string) ([]byte, error)
-	// WriteFile writes a file on the local machine that requests an update from the system's update service.
-	WriteFile func(name string, content []byte) error
-	// Dir is the directory for the files that request an update. The system service that installs
-	// updates writes its status files to Dir + "-update".
-	Dir     string
 	Version string // the running version
-	// Status returns the state of this office and of the other offices in the mesh (see
-	// api.Status).
+	// Status implements api.Status.
 	Status func(context.Context) (apitypes.Status, error)
-	Log    *slog.Logger
 }
 
 // Manager requests updates, reports their status and runs rolling updates. It is safe for
 // concurrent use.
 type Manager struct {
-	d       Deps
-	started time.Time
+	h part.Host
+	d Deps
+	// dir holds the request files. The update service writes its status files to dir + "-update".
+	dir string
+
+	lastRecorded time.Time // the end of the last update in the audit log, or the start of this process
+	// rolloutStart identifies the rollout that this office is running, and lastProgress is when it last started an update.
+	rolloutStart, lastProgress time.Time
 
 	mu     sync.Mutex
 	wished time.Time // when this process wished last for an installation
@@ -101,24 +60,29 @@ type Manager struct {
 
 // New creates the update manager. Its background tasks start once it is added to the node (see
 // Manager.Part).
-func New(d Deps) *Manager { return &Manager{d: d, started: d.Company.Now()} }
+func New(h part.Host, d Deps) *Manager {
+	return &Manager{h: h, d: d, dir: filepath.Dir(h.Config.ControlSocket), lastRecorded: h.Now()}
+}
 
 // Part returns the operations, alerts and background tasks that the Manager adds to the node.
 func (u *Manager) Part() part.Part {
 	return part.Part{Name: "updates", Ops: []api.Route{api.Updates.Handle(u.all), api.OfficeUpdate.Handle(u.here),
 		api.StartUpdate.Handle(api.NoResult(u.begin)), api.CheckForUpdates.Handle(api.NoResult(u.look)), api.ChangeUpdates.Handle(u.change)},
-		Conditions: u.conditions, Run: []func(context.Context) error{u.note, u.rounds}}
+		Conditions: u.conditions, Tasks: []task.Task{
+			{Name: "update audit", Step: task.Every(30*time.Second, u.recordResult)},
+			{Name: "update of all offices", Delay: time.Minute, Step: u.rollOut},
+		}}
 }
 
 // all does api.Updates.
 func (u *Manager) all(ctx context.Context) (out apitypes.Updates, err error) {
-	values := u.d.Company.State().Settings().Values
+	values := u.h.Company.State().Settings().Values
 	if hour, err := strconv.Atoi(values[hourKey]); err == nil {
 		out.Hour = &hour
 	}
 	out.Since, _ = time.Parse(time.RFC3339, values[sinceKey])
 	out.Stopped = stopped(values)
-	out.Unreachable, err = api.CallAll(ctx, u.d.Offices, api.OfficeTimeout,
+	out.Unreachable, err = api.CallAll(ctx, u.h.Offices, api.OfficeTimeout,
 		func(ctx context.Context, c *api.Client) (apitypes.OfficeUpdate, error) {
 			o, err := api.OfficeUpdate.Call(ctx, c)
 			if errors.Is(err, api.ErrUnknownPath) {
@@ -132,7 +96,7 @@ func (u *Manager) all(ctx context.Context) (out apitypes.Updates, err error) {
 	if err != nil {
 		return out, err
 	}
-	view := u.d.Offices.View()
+	view := u.h.Offices.View()
 	order := map[string]int{}
 	newest := ""
 	for i, o := range out.Offices {
@@ -144,7 +108,7 @@ func (u *Manager) all(ctx context.Context) (out apitypes.Updates, err error) {
 		if out.Offices[i].Version == "" {
 			out.Offices[i].Version = m.Version
 		}
-		if x, ok := u.d.Company.State().Node(m.ID); ok && x.Candidate() {
+		if x, ok := u.h.Company.State().Node(m.ID); ok && x.Candidate() {
 			order[o.Office] = 1
 		}
 		if m.ID == view.Master {
@@ -180,26 +144,26 @@ func stopped(values map[string]string) *apitypes.RolloutFailure {
 
 // at runs f at the office with a name, or returns true when that is this one.
 func (u *Manager) at(ctx context.Context, office string, f func(context.Context, *api.Client) error) (here bool, err error) {
-	x, err := u.d.Company.NodeByName(office)
+	x, err := u.h.Company.NodeByName(office)
 	if err != nil {
 		return false, err
 	}
-	if x.ID == u.d.Offices.Self() {
+	if x.ID == u.h.Offices.Self() {
 		return true, nil
 	}
-	if err := u.d.Company.CheckCanAdminister(); err != nil {
+	if err := u.h.Company.CheckCanAdminister(); err != nil {
 		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
-	err = f(ctx, u.d.Offices.APIClient(ctx, x))
+	err = f(ctx, u.h.Offices.APIClient(ctx, x))
 	if errors.Is(err, api.ErrUnknownPath) {
 		return false, &apitypes.Error{Kind: apitypes.Conflict, Code: "update.old",
 			Text:     x.Name + " runs a version that is too old for automatic updates.",
 			NextStep: byHand}
 	}
 	if _, said := errors.AsType[*apitypes.Error](err); err != nil && !said {
-		u.d.Log.Info("an office is not responding", "peer", x.Name, "err", err)
+		u.h.Log.Info("an office is not responding", "peer", x.Name, "err", err)
 		return false, &apitypes.Error{Kind: apitypes.Unavailable, Code: "office.away", Text: x.Name + " is not responding.",
 			NextStep: "Try again when posthouse node list shows the office as serving."}
 	}
@@ -225,15 +189,15 @@ func (u *Manager) begin(ctx context.Context, office string) error {
 		return err
 	}
 	u.mu.Lock()
-	u.wished = u.d.Company.Now()
+	u.wished = u.h.Company.Now()
 	u.mu.Unlock()
-	return u.d.Company.RecordAuditAs(ctx, u.d.Company.ActorName(ctx), "Started the update of "+u.d.Offices.Name())
+	return u.h.Company.RecordAuditAs(ctx, u.h.Company.ActorName(ctx), "Started the update of "+u.h.Offices.Name())
 }
 
 // look does api.CheckForUpdates: at every office that can.
 func (u *Manager) look(ctx context.Context, here bool) error {
 	if !here {
-		u.d.Offices.CallOthers(ctx, api.OfficeTimeout, func(ctx context.Context, _ string, c *api.Client) error {
+		u.h.Offices.CallOthers(ctx, api.OfficeTimeout, func(ctx context.Context, _ string, c *api.Client) error {
 			return api.CheckForUpdates.Do(ctx, c, true)
 		})
 	}
@@ -241,7 +205,7 @@ func (u *Manager) look(ctx context.Context, here bool) error {
 }
 
 func (u *Manager) wish(what string) error {
-	if err := u.d.WriteFile(u.d.Dir+"/update-"+what, nil); err != nil {
+	if err := u.h.Env.Files.Write(u.dir+"/update-"+what, nil, 0o600); err != nil {
 		return fmt.Errorf("write update request: %w", err)
 	}
 	return nil
@@ -249,7 +213,7 @@ func (u *Manager) wish(what string) error {
 
 // change does api.ChangeUpdates.
 func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitypes.Updates, error) {
-	if err := u.d.Company.CheckCanAdminister(); err != nil {
+	if err := u.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Updates{}, err
 	}
 	values := map[string]string{}
@@ -264,7 +228,7 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 		}
 	}
 	if c.Now {
-		values[sinceKey], values[stoppedKey] = u.d.Company.Now().UTC().Format(time.RFC3339), ""
+		values[sinceKey], values[stoppedKey] = u.h.Company.Now().UTC().Format(time.RFC3339), ""
 	}
 	if values[hourKey] != "" || c.Now { // the office that leads sees to it
 		if all, err := u.all(ctx); err != nil {
@@ -275,7 +239,7 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 		}
 	}
 	if len(values) > 0 {
-		if _, err := u.d.Company.ProposeAs(ctx, u.d.Company.ActorName(ctx), &domain.SetSettings{Values: values}); err != nil {
+		if _, err := u.h.Company.ProposeAs(ctx, u.h.Company.ActorName(ctx), &domain.SetSettings{Values: values}); err != nil {
 			return apitypes.Updates{}, err
 		}
 	}
@@ -284,7 +248,7 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 
 // conditions adds that a round of updates has stopped: nobody looked on at night.
 func (u *Manager) conditions(now time.Time, add func(alerts.Condition)) {
-	if s := stopped(u.d.Company.State().Settings().Values); s != nil && now.Sub(s.At) < 7*24*time.Hour {
+	if s := stopped(u.h.Company.State().Settings().Values); s != nil && now.Sub(s.At) < 7*24*time.Hour {
 		add(alerts.Condition{Name: alerts.UpdatesStopped, Subject: s.Office, Severity: alerts.SeverityWarning, Since: s.At,
 			Text: "The update of all offices stopped at the office " + s.Office + ". " + s.Text, NextStep: s.NextStep})
 	}

@@ -2,75 +2,38 @@ package updates
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/monitor/alerts"
-	"posthouse/mesh"
-	"posthouse/mesh/domain"
 )
 
 var night = time.Date(2026, 12, 24, 3, 0, 0, 0, time.UTC)
 
-// office is one with the machine's files, and no others.
+// office runs version 0.1 and has a clock that the test sets.
 type office struct {
-	files  map[string]string
-	state  *domain.Machine
-	now    time.Time
-	status apitypes.Status
-	notes  []string
+	*parttest.Office
+	now time.Time
 }
 
-func (o *office) State() *domain.Machine           { return o.state }
-func (o *office) Now() time.Time                   { return o.now }
-func (o *office) CheckCanAdminister() error        { return nil }
-func (o *office) ActorName(context.Context) string { return "jana" }
-func (o *office) NodeByName(string) (*domain.Node, error) {
-	return &domain.Node{ID: 1, Name: "hq"}, nil
-}
-func (o *office) Name() string                                        { return "hq" }
-func (o *office) Self() mesh.NodeID                                   { return 1 }
-func (o *office) Master() mesh.NodeID                                 { return 1 }
-func (o *office) APIClient(context.Context, *domain.Node) *api.Client { return nil }
-func (o *office) View() *mesh.View {
-	return &mesh.View{Self: 1, Master: 1, Members: []mesh.Member{{ID: 1, Name: "hq"}}}
-}
-func (o *office) RecordAuditAs(_ context.Context, _, text string) error {
-	o.notes = append(o.notes, text)
-	return nil
-}
-func (o *office) ProposeAs(context.Context, string, domain.Body) (domain.Result, error) {
-	return domain.Result{}, errors.New("nobody leads")
-}
-func (o *office) CallHome(context.Context, string, func(context.Context, *api.Client) error) (bool, error) {
-	return true, nil
-}
-func (o *office) CallOthers(context.Context, time.Duration, func(context.Context, string, *api.Client) error) []string {
-	return nil
+func newOffice(t *testing.T, files map[string]string) (*office, *Manager) {
+	o := &office{Office: parttest.NewOffice(t), now: night}
+	o.Config.ControlSocket, o.Env.Now = "/run/posthouse/control", func() time.Time { return o.now }
+	for name, text := range files {
+		o.write(t, name, text)
+	}
+	return o, New(o.Host(), Deps{Version: "0.1",
+		Status: func(context.Context) (apitypes.Status, error) { return apitypes.Status{State: "serving"}, nil }})
 }
 
-// machine returns the updates of an office that runs version 0.1.
-func machine(files map[string]string) (*office, *Manager) {
-	o := &office{files: files, state: domain.NewMachine(), now: night, status: apitypes.Status{State: "serving"}}
-	return o, New(Deps{Company: o, Offices: o, Dir: "/run/posthouse", Version: "0.1", Log: slog.New(slog.DiscardHandler),
-		Status: func(context.Context) (apitypes.Status, error) { return o.status, nil },
-		ReadFile: func(name string) ([]byte, error) {
-			if text, ok := files[name]; ok {
-				return []byte(text), nil
-			}
-			return nil, fs.ErrNotExist
-		},
-		WriteFile: func(name string, b []byte) error {
-			files[name] = string(b)
-			return nil
-		}})
+func (o *office) write(t *testing.T, name, text string) {
+	if err := o.Env.Files.Write(name, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // says is what the machine writes of a step at a time.
@@ -108,7 +71,7 @@ func TestAnOfficeSaysHowItsUpdateGoes(t *testing.T) {
 			apitypes.UpdateFailed, "The previous version is running again"},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			_, u := machine(x.files)
+			_, u := newOffice(t, x.files)
 			is, err := u.here(t.Context())
 			if err != nil || is.State != x.state || !strings.Contains(is.Text, x.text) || x.text == "" && is.Text != "" {
 				t.Errorf("%+v, %v", is, err)
@@ -124,7 +87,7 @@ func TestAnOfficeSaysHowItsUpdateGoes(t *testing.T) {
 }
 
 func TestAWishIsTakenUpOrNot(t *testing.T) {
-	o, u := machine(map[string]string{"/run/posthouse-update/look": says("done", night.Add(-time.Hour))})
+	o, u := newOffice(t, map[string]string{"/run/posthouse-update/look": says("done", night.Add(-time.Hour))})
 	state := func(want string) {
 		t.Helper()
 		if is, err := u.here(t.Context()); err != nil || is.State != want {
@@ -134,17 +97,17 @@ func TestAWishIsTakenUpOrNot(t *testing.T) {
 	if err := u.begin(t.Context(), "hq"); err != nil {
 		t.Fatal(err)
 	}
-	if _, wished := o.files["/run/posthouse/update-install"]; !wished || len(o.notes) != 1 {
-		t.Errorf("%v, %q", o.files, o.notes)
+	if _, err := o.Env.Files.Read("/run/posthouse/update-install"); err != nil || len(o.Audit()) != 1 {
+		t.Errorf("%v, %q", err, o.Audit())
 	}
 	state(apitypes.UpdateRunning)
 	o.now = night.Add(2 * time.Minute)
 	state(apitypes.UpdateFailed) // nobody took it up
-	o.files["/run/posthouse-update/look"] = says("fetching", night.Add(-time.Second))
+	o.write(t, "/run/posthouse-update/look", says("fetching", night.Add(-time.Second)))
 	state(apitypes.UpdateRunning) // the machine is still at what it has begun before
-	o.files["/run/posthouse-update/look"] = says("done", o.now)
+	o.write(t, "/run/posthouse-update/look", says("done", o.now))
 	state(apitypes.UpdateRunning)
-	o.files["/run/posthouse-update/install"] = says("fetching", o.now)
+	o.write(t, "/run/posthouse-update/install", says("fetching", o.now))
 	state(apitypes.UpdateRunning)
 }
 
