@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/passwords"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"
@@ -75,23 +76,37 @@ func (c *testCompany) Self() mesh.NodeID                                   { ret
 func (c *testCompany) Name() string                                        { return c.name }
 func (c *testCompany) APIClient(context.Context, *domain.Node) *api.Client { return nil }
 
-func (c *testCompany) Propose(ctx context.Context, b domain.Body) (domain.Result, error) {
-	return c.ProposeAs(ctx, "admin", b)
+func (c *testCompany) ProposeAs(_ context.Context, actor string, b domain.Body) (domain.Result, error) {
+	return c.propose(domain.Command{Actor: actor, Body: b})
 }
 
-func (c *testCompany) ProposeAs(_ context.Context, actor string, b domain.Body) (domain.Result, error) {
+func (c *testCompany) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+	return setting.Updater{State: c.state, CatchUp: c.WaitUntilCaughtUp,
+		Propose: func(_ context.Context, b domain.Body, ifUnchanged []byte) (domain.Result, error) {
+			return c.propose(domain.Command{Actor: "admin", Body: b, IfUnchanged: ifUnchanged})
+		}}.Update(ctx, build)
+}
+
+func (c *testCompany) propose(command domain.Command) (domain.Result, error) {
 	if c.intercept != nil {
 		if err := c.intercept(); err != nil {
 			return domain.Result{}, err
 		}
 	}
-	return c.apply(actor, b)
+	return c.apply(command)
 }
 
-func (c *testCompany) apply(actor string, b domain.Body) (domain.Result, error) {
-	command := domain.Command{ID: identity.NewID(), Actor: actor, Body: b}
+// race applies b just before the target's next command, as if it came from another office.
+func (c *testCompany) race(b domain.Body) {
+	c.intercept = func() error { c.intercept = nil; c.do(b); return nil }
+}
+
+func (c *testCompany) apply(command domain.Command) (domain.Result, error) {
+	command.ID = identity.NewID()
 	prepared, err := c.state.Prepare(command.Encode(), c.id, c.now)
-	if err != nil {
+	if refusal, ok := errors.AsType[*domain.Refusal](err); ok {
+		return refusal.Result, err
+	} else if err != nil {
 		return domain.Result{}, err
 	}
 	index, _ := c.state.Applied()
@@ -101,7 +116,7 @@ func (c *testCompany) apply(actor string, b domain.Body) (domain.Result, error) 
 
 func (c *testCompany) do(b domain.Body) {
 	c.t.Helper()
-	if _, err := c.apply("admin", b); err != nil {
+	if _, err := c.apply(domain.Command{Actor: "admin", Body: b}); err != nil {
 		c.t.Fatal(err)
 	}
 }

@@ -37,14 +37,13 @@ func (t *Target) planMainAddresses(r apitypes.MainAddressRequest) (*addressPlan,
 			"The users in the domain %s are still being created. Try again later.", r.Domain)
 	}
 	for _, u := range t.state.Users() {
-		if address, aliases, ok := p.extend(u.ID, u.Address, u.Aliases); ok {
-			p.commands = append(p.commands, &domain.UpdateUser{User: u.ID, Address: &address, Aliases: &aliases})
+		if command := p.extendUser(u); command != nil {
+			p.commands = append(p.commands, command)
 		}
 	}
-	for _, stored := range t.state.Groups() {
-		g := *stored
-		if g.Address, g.Aliases, ok = p.extend(g.ID, g.Address, g.Aliases); ok {
-			p.commands = append(p.commands, &domain.PutGroup{Group: g})
+	for _, g := range t.state.Groups() {
+		if command := p.extendGroup(*g); command != nil {
+			p.commands = append(p.commands, command)
 		}
 	}
 	for _, a := range t.state.Aliases() {
@@ -58,6 +57,39 @@ func (t *Target) planMainAddresses(r apitypes.MainAddressRequest) (*addressPlan,
 		}
 	}
 	return p, nil
+}
+
+func (p *addressPlan) extendUser(u *domain.User) domain.Body {
+	if address, aliases, ok := p.extend(u.ID, u.Address, u.Aliases); ok {
+		return &domain.UpdateUser{User: u.ID, Address: &address, Aliases: &aliases}
+	}
+	return nil
+}
+
+func (p *addressPlan) extendGroup(g domain.Group) domain.Body {
+	var ok bool
+	if g.Address, g.Aliases, ok = p.extend(g.ID, g.Address, g.Aliases); ok {
+		return &domain.PutGroup{Group: g}
+	}
+	return nil
+}
+
+// rebuild derives a planned command again from the current record, which an earlier rename or another administrator
+// may have changed. It returns nil if nothing is left to do. The receiver is a copy, so the results stay as planned.
+func (p addressPlan) rebuild(planned domain.Body) domain.Body {
+	switch b := planned.(type) {
+	case *domain.UpdateUser:
+		if u, ok := p.state.User(b.User); ok {
+			return p.extendUser(u)
+		}
+	case *domain.PutGroup:
+		if g, ok := p.state.Group(b.Group.ID); ok {
+			return p.extendGroup(*g)
+		}
+	default:
+		return planned
+	}
+	return nil
 }
 
 func (p *addressPlan) counterpart(address string) (string, bool) {
@@ -130,17 +162,16 @@ func (t *Target) confirmMainAddresses(_ context.Context, r apitypes.MainAddressR
 		return apitypes.Confirmation{}, err
 	}
 	added := len(slices.DeleteFunc(slices.Clone(p.results), func(a apitypes.MainAddress) bool { return a.Conflict != "" }))
-	c := apitypes.Confirmation{ActionLabel: "Add addresses", SuccessMessage: fmt.Sprintf("Added the addresses in %s.", p.main.Name),
-		Text: fmt.Sprintf("New addresses in %s: %d. The addresses and sign-in names in %s keep working.", p.main.Name, added, p.from.Name)}
+	c := apitypes.Confirmf("New addresses in %s: %d. The addresses and sign-in names in %s keep working.", p.main.Name, added, p.from.Name).
+		WithAction("Add addresses").WithSuccess("Added the addresses in %s.", p.main.Name)
 	if !r.AsAliases {
 		c.Lines = append(c.Lines, "The new addresses will become the primary addresses, which are used in webmail and the address book.")
 	}
 	if skipped := len(p.results) - added; skipped > 0 {
-		c.Lines = append(c.Lines, fmt.Sprintf("Addresses that are skipped because of a conflict: %d.", skipped))
+		c = c.WithLine("Addresses that are skipped because of a conflict: %d.", skipped)
 	}
 	if server := t.state.Settings().Values[unknownToPrefix+p.main.ID.String()]; server != "" {
-		c.Lines = append(c.Lines, fmt.Sprintf("Users who still have one of these addresses on the server %s will no longer get their mail.",
-			server))
+		c = c.WithLine("Users who still have one of these addresses on the server %s will no longer get their mail.", server)
 	}
 	return c, nil
 }
@@ -159,12 +190,7 @@ func (t *Target) AddMainAddresses(ctx context.Context, r apitypes.MainAddressReq
 		return nil, err
 	}
 	for _, command := range p.commands {
-		if put, ok := command.(*domain.PutGroup); ok { // an earlier rename may have changed the group's owner
-			if current, ok := t.state.Group(put.Group.ID); ok {
-				put.Group.Owner, put.Group.Members = current.Owner, current.Members
-			}
-		}
-		if _, err := t.h.Company.Propose(ctx, command); err != nil {
+		if _, err := t.h.Company.Update(ctx, func() (domain.Body, error) { return p.rebuild(command), nil }); err != nil {
 			return nil, err
 		}
 	}

@@ -240,7 +240,11 @@ func FuzzManifest(f *testing.F) {
 		notes(hq.state, m, server)
 		anna := hq.user("anna")
 		hq.do(&domain.AdmitNode{ID: 2, Name: "plzen", Key: mesh.KeyHash{2}, Seal: hq.key.SealKey()})
-		if err := newCreator(hq.state, m, server, func(b domain.Body) error { _, err := hq.apply("admin", b); return err }).run(); err != nil {
+		if err := newCreator(hq.state, m, server, func(b domain.Body) error {
+			_,
+				err := hq.apply(domain.Command{Actor: "admin", Body: b})
+			return err
+		}).run(); err != nil {
 			t.Fatal(err)
 		}
 		for _, u := range hq.state.Users() {

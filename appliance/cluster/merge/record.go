@@ -4,16 +4,21 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
 // recordPrefix, followed by the joining node's ID, is the setting that holds a record as JSON.
 const recordPrefix = "merge."
+
+var recordKey = setting.Key[record]{Name: recordPrefix, Codec: setting.JSON[record]()}
 
 // maxRecordNameBytes is the space that a record has for domain names.
 const maxRecordNameBytes = 1500
@@ -66,22 +71,23 @@ func findRecord(state *domain.Machine, matches func(record) bool) (record, bool)
 	return record{}, false
 }
 
-// store saves a record whose stage begins now, and removes those of merges that are no longer reported.
+var errApprovalChanged = errors.New("the approval was changed at another office")
+
+// store saves a record whose stage begins now, and removes those of merges that are no longer reported. It commits only
+// an approval that still exists, so that it cannot undo a concurrent rejection.
 func (t *Target) store(ctx context.Context, actor string, r record) error {
 	r.Version, r.Since = 1, t.h.Company.Now().UTC().Truncate(time.Second)
-	text, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	values := map[string]string{}
-	for _, old := range records(t.state) {
-		if old.Stage == Done && r.Since.Sub(old.Since) > noticePeriod {
-			values[recordPrefix+old.Node.String()] = ""
+	return setting.Edit(apitypes.WithActor(ctx, apitypes.Actor{Name: actor}), t.h.Company, func(changes map[string]string) error {
+		if current := recordKey.For(r.Node.String()).Get(t.state); r.Stage == Committed && current.Digest != r.Digest {
+			return errApprovalChanged
 		}
-	}
-	values[recordPrefix+r.Node.String()] = string(text)
-	_, err = t.h.Company.ProposeAs(ctx, actor, &domain.SetSettings{Values: values})
-	return err
+		for _, old := range records(t.state) {
+			if old.Stage == Done && r.Since.Sub(old.Since) > noticePeriod {
+				changes[recordPrefix+old.Node.String()] = ""
+			}
+		}
+		return recordKey.For(r.Node.String()).Put(changes, r)
+	})
 }
 
 func (t *Target) remove(ctx context.Context, actor string, r record) error {
