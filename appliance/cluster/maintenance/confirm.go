@@ -22,12 +22,11 @@ func (s *Service) confirmDrain(_ context.Context, name string) (apitypes.Confirm
 		return apitypes.Confirmation{}, err
 	}
 	v := s.d.CurrentView()
-	return apitypes.Confirmation{
-		Text: fmt.Sprintf("%s will hand over its work to the other offices and defer new mail from the Internet. The office's alerts are "+
-			"silenced until you end the maintenance. The office's users can keep working until its server is switched off.", x.Name),
-		Lines:       append(warnings(v, state.Members(), x, x.MX && !s.hasOtherMX(v, x.ID)), replicaWarnings(state, x)...),
-		ActionLabel: "Start maintenance",
-	}, nil
+	c := apitypes.Confirmf("%s will hand over its work to the other offices and defer new mail from the Internet. The office's alerts are "+
+		"silenced until you end the maintenance. The office's users can keep working until its server is switched off.", x.Name)
+	c.ActionLabel = "Start maintenance"
+	c.Lines = append(warnings(v, state.Members(), x, x.MX && !s.hasOtherMX(v, x.ID)), replicaWarnings(state, x)...)
+	return c, nil
 }
 
 // replicaWarnings names the offices whose replicas are stored at x.

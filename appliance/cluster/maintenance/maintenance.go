@@ -91,9 +91,9 @@ func (s *Service) office(name string) (*domain.Node, error) {
 func checkLevel(members []*domain.Node) error {
 	for _, x := range members {
 		if x.Level < requiredLevel {
-			return &apitypes.Error{Kind: apitypes.Conflict, Code: "maintenance.older",
-				Text:     fmt.Sprintf("%s runs an older version of Posthouse that does not support maintenance.", x.Name),
-				NextStep: "Update that office first."}
+			return apitypes.Errorf(apitypes.Conflict, "maintenance.older",
+				"%s runs an older version of Posthouse that does not support maintenance.", x.Name).
+				WithNext("Update that office first.")
 		}
 	}
 	return nil
@@ -173,9 +173,9 @@ func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
 }
 
 func notice(office string, since, now time.Time, isOnlyMX bool) alerts.Condition {
-	c := alerts.Condition{Name: alerts.Maintenance, Subject: office, Severity: alerts.SeverityNotice, Since: since,
-		Text:     fmt.Sprintf("%s has been in maintenance since %s, and its alerts are silenced.", office, apitypes.FormatTime(since, now)),
-		NextStep: "When the work is finished, run: posthouse node resume " + office + "."}
+	c := alerts.Noticef(alerts.Maintenance, office, "%s has been in maintenance since %s, and its alerts are silenced.", office,
+		apitypes.FormatTime(since, now)).
+		WithNext("When the work is finished, run: posthouse node resume %s.", office).WithSince(since)
 	if isOnlyMX {
 		c = c.WithText("%v No other office accepts mail from the Internet.", c.TextPhrase())
 		if now.Sub(since) > deferralLimit {

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"fmt"
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
@@ -32,10 +31,10 @@ func (ms *Members) branchOnlyError() error {
 			names = append(names, x.Name)
 		}
 	}
-	return &apitypes.Error{Kind: apitypes.Denied, Code: "node.plain",
-		Text: fmt.Sprintf("%s is a branch-only office: company-wide changes cannot be made here.", ms.cl.Config.Name),
-		NextStep: fmt.Sprintf("Make the change at %s: open %s, or run the same command there.", strings.Join(names, " or "),
-			strings.Join(ms.consoleURLs(), " or "))}
+	return apitypes.Errorf(apitypes.Denied, "node.plain", "%s is a branch-only office: company-wide changes cannot be made here.",
+		ms.cl.Config.Name).
+		WithNext("Make the change at %s: open %s, or run the same command there.", strings.Join(names, " or "),
+			strings.Join(ms.consoleURLs(), " or "))
 }
 
 // consoleURLs returns the URLs of the candidates' admin consoles.

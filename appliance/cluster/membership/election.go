@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
@@ -244,15 +245,14 @@ func (el *Elections) refusedLeader(id mesh.NodeID) {
 	if !ok {
 		return
 	}
-	next := fmt.Sprintf("If an administrator promoted that office, run: posthouse mesh follow %s. "+
+	next := phrase.New("If an administrator promoted that office, run: posthouse mesh follow %s. "+
 		"Otherwise, the office's server may be compromised, so revoke its access: posthouse node revoke %s.", x.Name, x.Name)
 	if c, ok := cl.Members.candidateHost(); ok {
-		next = fmt.Sprintf("If that office became a master candidate while this office was unreachable, run: posthouse join %s. ", c) + next
+		next = phrase.New("If that office became a master candidate while this office was unreachable, run: posthouse join %s. %v", c, next)
 	}
-	cl.Alerts.Set(alerts.Condition{Name: alerts.MasterRejected, Subject: x.Name, Severity: alerts.SeverityWarning,
-		Text: fmt.Sprintf("%s is a branch-only office but claims to be the master. This office does not recognize that claim.",
-			x.Name),
-		NextStep: next})
+	cl.Alerts.Set(alerts.Warningf(alerts.MasterRejected, x.Name,
+		"%s is a branch-only office but claims to be the master. This office does not recognize that claim.", x.Name).
+		WithNext("%v", next))
 }
 
 // reportVersion stores this node's version and addresses in the domain state, and retries until it succeeds.
@@ -329,11 +329,11 @@ func (el *Elections) noMasterError(cause *election.NoMaster) *apitypes.Error {
 		e.Text, e.NextStep = apitypes.FormatSentence(cause.Why), "Mail is not affected. For details, see posthouse status."
 	case cause.Have >= cause.Need:
 	case len(names) == 1:
-		e.Text, e.NextStep = names[0]+" is unreachable.",
-			"Mail is not affected. You can change users and settings when that office is reachable again."
+		e = e.WithText("%s is unreachable.", names[0]).
+			WithNext("Mail is not affected. You can change users and settings when that office is reachable again.")
 	case len(names) > 1:
-		e.Text, e.NextStep = apitypes.FormatList(names)+" are unreachable.",
-			"Mail is not affected. You can change users and settings when enough offices are reachable again."
+		e = e.WithText("%s are unreachable.", apitypes.FormatList(names)).
+			WithNext("Mail is not affected. You can change users and settings when enough offices are reachable again.")
 	}
 	return e
 }
@@ -355,18 +355,17 @@ func (el *Elections) DataError() *apitypes.Error {
 	if i := slices.IndexFunc(members, func(x *domain.Node) bool { return x.Version != "" && x.Version != cl.version }); i >= 0 {
 		install, apt = "version "+members[i].Version, "posthouse="+members[i].Version
 	}
-	return &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.unreadable",
-		Text: fmt.Sprintf("%s cannot read the company's data because it was written by a newer version of Posthouse than the one installed (%s).",
-			cl.Config.Name, cl.version),
-		NextStep: fmt.Sprintf("Reinstall %s or a newer version: apt install --allow-downgrades %s. "+
-			"No mail is lost, but until you reinstall, users may be unable to sign in at this office and their mail may be delayed.", install, apt)}
+	return apitypes.Errorf(apitypes.Unavailable, "mesh.unreadable",
+		"%s cannot read the company's data because it was written by a newer version of Posthouse than the one installed (%s).",
+		cl.Config.Name, cl.version).
+		WithNext("Reinstall %s or a newer version: apt install --allow-downgrades %s. "+
+			"No mail is lost, but until you reinstall, users may be unable to sign in at this office and their mail may be delayed.", install, apt)
 }
 
 // Frozen returns the alert of a node whose domain state is no longer updated.
 func (el *Elections) Frozen(why string, now time.Time) alerts.Condition {
 	if err := el.DataError(); err != nil {
-		return alerts.Condition{Name: alerts.MeshUnreadable, Severity: alerts.SeverityCritical, Since: now,
-			Text: err.Text, NextStep: err.NextStep}
+		return alerts.Criticalf(alerts.MeshUnreadable, "", "%v", err.TextPhrase()).WithNext("%v", err.NextPhrase()).WithSince(now)
 	}
 	return alerts.Condition{Name: alerts.MeshFrozen, Severity: alerts.SeverityCritical, Since: now,
 		Text:     apitypes.FormatSentence("this office's copy of the company's users and settings is no longer being updated: " + why),

@@ -164,9 +164,7 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 	j := ms.NewJoiner(in)
 	j.OnProgress, j.NeedsMerge = ms.ReportProgress, cl.d.IsArriving()
 	j.OnFailure = func(f *join.Failure) {
-		cl.Alerts.Set(alerts.Condition{Name: f.Code, Subject: "join", Severity: alerts.SeverityCritical,
-			Text:     "This office has not joined yet: " + f.Text,
-			NextStep: f.NextStep})
+		cl.Alerts.Set(alerts.Criticalf(f.Code, "join", "This office has not joined yet: %s", f.Text).WithNext("%s", f.NextStep))
 		ms.ReportProgress(f.Error())
 		for _, c := range cl.Alerts.Conditions() {
 			if c.Subject == "join" && c.Name != f.Code {

@@ -29,18 +29,16 @@ func (el *Elections) Transfer(ctx context.Context, name string) error {
 		return apitypes.Errorf(apitypes.Conflict, "mesh.leads", "%s is already the master office.", name)
 	}
 	if !x.Candidate() {
-		return &apitypes.Error{Kind: apitypes.Conflict, Code: "mesh.plain",
-			Text:     x.Name + " is a branch-only office and cannot become the master office.",
-			NextStep: "To make it a master candidate, run: posthouse node set " + x.Name + " --can-lead"}
+		return apitypes.Errorf(apitypes.Conflict, "mesh.plain", "%s is a branch-only office and cannot become the master office.", x.Name).
+			WithNext("To make it a master candidate, run: posthouse node set %s --can-lead", x.Name)
 	}
 	if maintenance.IsOn(el.cl.state, x.ID) {
-		return &apitypes.Error{Kind: apitypes.Conflict, Code: "node.maintenance",
-			Text:     x.Name + " is in maintenance and cannot become the master office.",
-			NextStep: "When the work is finished, run: posthouse node resume " + x.Name + "."}
+		return apitypes.Errorf(apitypes.Conflict, "node.maintenance", "%s is in maintenance and cannot become the master office.", x.Name).
+			WithNext("When the work is finished, run: posthouse node resume %s.", x.Name)
 	}
-	away := &apitypes.Error{Kind: apitypes.Unavailable, Code: "node.away",
-		Text:     x.Name + " cannot become the master office now because it is unreachable or not up to date.",
-		NextStep: "Try again when posthouse node list shows the office as serving."}
+	away := apitypes.Errorf(apitypes.Unavailable, "node.away",
+		"%s cannot become the master office now because it is unreachable or not up to date.", x.Name).
+		WithNext("Try again when posthouse node list shows the office as serving.")
 	if !el.cl.Peers.IsReachable(x.ID) {
 		return away
 	}
@@ -106,9 +104,9 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 	}
 	// If the only voter was rolled back, it follows this node only after a promotion.
 	if s.Master != 0 && !s.Apart && !(s.Master == cl.id() && cl.Recovery.AnyRolledBack()) {
-		return apitypes.PromoteResult{}, &apitypes.Error{Kind: apitypes.Conflict, Code: "mesh.has-master",
-			Text:     fmt.Sprintf("%s is the master and is reachable, so manual promotion is not needed.", cl.state.NodeName(s.Master)),
-			NextStep: "To transfer the master role, run: posthouse mesh transfer."}
+		return apitypes.PromoteResult{}, apitypes.Errorf(apitypes.Conflict, "mesh.has-master",
+			"%s is the master and is reachable, so manual promotion is not needed.", cl.state.NodeName(s.Master)).
+			WithNext("To transfer the master role, run: posthouse mesh transfer.")
 	}
 	known, others := "has them now, with no contact with other offices since it started", "the other offices"
 	if now := cl.Company.Now(); !s.Contact.IsZero() {

@@ -50,11 +50,11 @@ func (ms *Members) Behind(asOf time.Time) (alerts.Condition, bool) {
 	if !ok {
 		return alerts.Condition{}, false
 	}
-	return alerts.Condition{Name: alerts.OfficeListOutdated, Severity: alerts.SeverityWarning, Since: asOf,
-		Text: "This office cannot find a master and is rejecting connections from an unknown office. " +
-			"Offices may have been added or replaced while this office was unreachable. Mail still works, but changes to users and settings " +
-			"are not being received.",
-		NextStep: "If offices were added or replaced, run this command at this office: posthouse join " + host}, true
+	return alerts.Warningf(alerts.OfficeListOutdated, "",
+		"This office cannot find a master and is rejecting connections from an unknown office. "+
+			"Offices may have been added or replaced while this office was unreachable. Mail still works, but changes to users and settings "+
+			"are not being received.").
+		WithNext("If offices were added or replaced, run this command at this office: posthouse join %s", host).WithSince(asOf), true
 }
 
 // candidateHost returns the host name of a known and connected candidate.

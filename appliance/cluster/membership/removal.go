@@ -3,7 +3,6 @@ package membership
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -47,17 +46,17 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 		return apitypes.Errorf(apitypes.Unavailable, "node.alone", "No other master candidate is reachable.")
 	}
 	if !cl.Peers.IsReachable(x.ID) {
-		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "node.away",
-			Text:     x.Name + " is unreachable and may still have queued mail, which must be delivered before you continue.",
-			NextStep: "If the office is permanently lost, revoke its access: posthouse node revoke " + x.Name + "."}
+		return apitypes.Errorf(apitypes.Unavailable, "node.away",
+			"%s is unreachable and may still have queued mail, which must be delivered before you continue.", x.Name).
+			WithNext("If the office is permanently lost, revoke its access: posthouse node revoke %s.", x.Name)
 	}
 	if left, err := api.Quarantine.Call(ctx, cl.Offices.APIClient(ctx, x)); err != nil {
 		return err
 	} else if len(left) > 0 {
-		return &apitypes.Error{Kind: apitypes.Conflict, Code: "node.quarantine",
-			Text: fmt.Sprintf("%s in quarantine at %s would be lost.", apitypes.Pluralize(len(left), "message", "messages"), x.Name),
-			NextStep: fmt.Sprintf("Release any messages that are still needed (posthouse quarantine list), then run: posthouse quarantine delete "+
-				"--all --at %s.", x.Name)}
+		return apitypes.Errorf(apitypes.Conflict, "node.quarantine", "%s in quarantine at %s would be lost.",
+			apitypes.Pluralize(len(left), "message", "messages"), x.Name).
+			WithNext("Release any messages that are still needed (posthouse quarantine list), then run: posthouse quarantine delete "+
+				"--all --at %s.", x.Name)
 	}
 	var who []string
 	for _, u := range cl.state.Users() {
@@ -66,10 +65,9 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 		}
 	}
 	if len(who) > 0 {
-		return &apitypes.Error{Kind: apitypes.Conflict, Code: "node.home",
-			Text: fmt.Sprintf("%s at %s: %s.", apitypes.Pluralize(len(who), "mailbox is still hosted", "mailboxes are still hosted"), x.Name,
-				apitypes.FormatList(who)),
-			NextStep: "Move the mailboxes first: posthouse node leave " + x.Name + " --move-to OFFICE."}
+		return apitypes.Errorf(apitypes.Conflict, "node.home", "%s at %s: %s.",
+			apitypes.Pluralize(len(who), "mailbox is still hosted", "mailboxes are still hosted"), x.Name, apitypes.FormatList(who)).
+			WithNext("Move the mailboxes first: posthouse node leave %s --move-to OFFICE.", x.Name)
 	}
 	if err := cl.d.Moves.CollectDeleted(ctx, x); err != nil {
 		return err
@@ -100,8 +98,8 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 			if _, err := cl.Ask(ctx, x.ID, Call{Method: callLeave}); err != nil {
 				cl.Log.Warn("could not cancel the removal of an office; it rejects mail for one minute", "peer", x.Name, "err", err)
 			}
-			return &apitypes.Error{Kind: apitypes.Unavailable, Code: "node.queue", Text: x.Name + " cannot be removed yet: " + still + ".",
-				NextStep: "Try again when the office has handed off its remaining data; see posthouse queue list."}
+			return apitypes.Errorf(apitypes.Unavailable, "node.queue", "%s cannot be removed yet: %s.", x.Name, still).
+				WithNext("Try again when the office has handed off its remaining data; see posthouse queue list.")
 		}
 	}
 }

@@ -74,13 +74,13 @@ func (ms *Members) PendingNodes(context.Context) ([]apitypes.PendingJoin, error)
 func (ms *Members) joinRequestConditions(_ time.Time, add func(alerts.Condition)) {
 	switch ps := ms.openRequests(); {
 	case len(ps) > 3: // anyone can send requests, so limit the notices
-		add(alerts.Condition{Name: alerts.JoinRequested, Severity: alerts.SeverityNotice, Since: ps[len(ps)-1].Asked.Std(),
-			Text: fmt.Sprintf("%d offices have requested to join.", len(ps)), NextStep: "Review the join requests: posthouse node pending."})
+		add(alerts.Noticef(alerts.JoinRequested, "", "%d offices have requested to join.", len(ps)).
+			WithNext("Review the join requests: posthouse node pending.").WithSince(ps[len(ps)-1].Asked.Std()))
 	default:
 		for _, p := range ps {
-			add(alerts.Condition{Name: alerts.JoinRequested, Subject: p.Name, Severity: alerts.SeverityNotice, Since: p.Asked.Std(),
-				Text:     p.Name + " has requested to join.",
-				NextStep: fmt.Sprintf("If the new office shows the code %s, approve the request: posthouse node approve %s.", p.Code, p.ID)})
+			add(alerts.Noticef(alerts.JoinRequested, p.Name, "%s has requested to join.", p.Name).
+				WithNext("If the new office shows the code %s, approve the request: posthouse node approve %s.", p.Code, p.ID).
+				WithSince(p.Asked.Std()))
 		}
 	}
 }
@@ -134,7 +134,7 @@ func (cl *Cluster) pointToMerge(ctx context.Context, word string, unknown error)
 	if err != nil {
 		return unknown
 	}
-	return &apitypes.Error{Kind: apitypes.Conflict, Code: "pending.merge",
-		Text:     fmt.Sprintf("%s has requested to join the company and bring its existing users.", found.Name),
-		NextStep: fmt.Sprintf("Review the list of users: posthouse merge show %s.", found.Name)}
+	return apitypes.Errorf(apitypes.Conflict, "pending.merge", "%s has requested to join the company and bring its existing users.",
+		found.Name).
+		WithNext("Review the list of users: posthouse merge show %s.", found.Name)
 }

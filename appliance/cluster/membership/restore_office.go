@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -63,10 +62,9 @@ func (r *Recovery) CheckCanRestore(office *domain.Node) error {
 			"An office can be restored only on a server that does not belong to a company (current state: %s).", phase)
 	}
 	if r.cl.Config.HasExplicitHost() && !strings.EqualFold(office.Host, r.cl.Config.Host) {
-		return &apitypes.Error{Kind: apitypes.Conflict, Code: "backup.host",
-			Text: fmt.Sprintf("The office in the backup has the host name %s, but this server's configuration has host = %q.", office.Host,
-				r.cl.Config.Host),
-			NextStep: "Set the old host name in the configuration, restart Posthouse, and run the command again."}
+		return apitypes.Errorf(apitypes.Conflict, "backup.host",
+			"The office in the backup has the host name %s, but this server's configuration has host = %q.", office.Host, r.cl.Config.Host).
+			WithNext("Set the old host name in the configuration, restart Posthouse, and run the command again.")
 	}
 	return nil
 }
@@ -76,10 +74,10 @@ func (r *Recovery) CheckCanRestore(office *domain.Node) error {
 func (r *Recovery) CheckNotRunning(ctx context.Context, office *domain.Node) error {
 	for _, at := range append(slices.Clone(office.Addresses), office.Host) {
 		if _, code, err := r.cl.Members.NewJoiner(join.Intent{}).Probe(ctx, at); err == nil && code == identity.KeyCode(office.Key) {
-			return &apitypes.Error{Kind: apitypes.Conflict, Code: "backup.runs",
-				Text: fmt.Sprintf("The office %s is still running at %s. An office must not run on two servers at once.", office.Name, at),
-				NextStep: "To replace that server, first stop Posthouse on it permanently. To recover a user's missing mail, restore it there with " +
-					"--user instead."}
+			return apitypes.Errorf(apitypes.Conflict, "backup.runs",
+				"The office %s is still running at %s. An office must not run on two servers at once.", office.Name, at).
+				WithNext("To replace that server, first stop Posthouse on it permanently. To recover a user's missing mail, restore it there with " +
+					"--user instead.")
 		}
 	}
 	return nil

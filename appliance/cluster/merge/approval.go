@@ -98,9 +98,8 @@ func atHolder[R any](ctx context.Context, t *Target, word string, here func(*dom
 			return result, err
 		}
 	}
-	return result, &apitypes.Error{Kind: apitypes.Unavailable, Code: absent,
-		Text:     fmt.Sprintf("The list of users from %s is not available at the moment.", p.Name),
-		NextStep: "Make sure that the server is still trying to join, then try again."}
+	return result, apitypes.Errorf(apitypes.Unavailable, absent, "The list of users from %s is not available at the moment.", p.Name).
+		WithNext("Make sure that the server is still trying to join, then try again.")
 }
 
 // codeAtThisOffice returns the code that the server shows while it sends its offers to this office.
@@ -138,13 +137,14 @@ func busyText(other record) string {
 
 func checkApproval(preview apitypes.MergePreview, r apitypes.MergeApproval) error {
 	if len(preview.Conflicts) > 0 {
-		return &apitypes.Error{Kind: apitypes.Conflict, Code: "merge.conflicts", NextStep: preview.Conflicts[0],
-			Text: fmt.Sprintf("Conflicts in the request from %s: %d.", preview.Request.Name, len(preview.Conflicts))}
+		return apitypes.Errorf(apitypes.Conflict, "merge.conflicts", "Conflicts in the request from %s: %d.", preview.Request.Name,
+			len(preview.Conflicts)).
+			WithNext("%s", preview.Conflicts[0])
 	}
 	if r.Digest != preview.Digest {
-		return &apitypes.Error{Kind: apitypes.Conflict, Code: "merge.changed",
-			Text:     fmt.Sprintf("The list of users from %s has changed since you reviewed it.", preview.Request.Name),
-			NextStep: fmt.Sprintf("Review the list of users: posthouse merge show %s.", preview.Request.Name)}
+		return apitypes.Errorf(apitypes.Conflict, "merge.changed", "The list of users from %s has changed since you reviewed it.",
+			preview.Request.Name).
+			WithNext("Review the list of users: posthouse merge show %s.", preview.Request.Name)
 	}
 	return nil
 }
@@ -163,17 +163,16 @@ func (t *Target) confirmApproval(ctx context.Context, r apitypes.MergeApproval) 
 			mailboxes++
 		}
 	}
-	role := fmt.Sprintf("%s will become a branch-only office.", name)
+	c := apitypes.Confirmf("%s will join the company with the users of %s (mailboxes: %d).", name, apitypes.FormatList(domains), mailboxes).
+		WithAction("Approve %s", name).
+		WithSuccess("Approved the list of users from %s. The server will now make a backup and join the company.", name)
 	if preview.IsCandidate && !r.BranchOnly {
-		role = fmt.Sprintf("%s will become a master candidate: "+
+		c = c.WithLine("%s will become a master candidate: "+
 			"it will receive the company's secrets and be able to change all users and settings.", name)
+	} else {
+		c = c.WithLine("%s will become a branch-only office.", name)
 	}
-	return apitypes.Confirmation{
-		Text: fmt.Sprintf("%s will join the company with the users of %s (mailboxes: %d).",
-			name, apitypes.FormatList(domains), mailboxes),
-		Lines:          []string{role, fmt.Sprintf("Continue only if that server shows the code %s.", preview.Request.Code)},
-		ActionLabel:    fmt.Sprintf("Approve %s", name),
-		SuccessMessage: fmt.Sprintf("Approved the list of users from %s. The server will now make a backup and join the company.", name)}, nil
+	return c.WithLine("Continue only if that server shows the code %s.", preview.Request.Code), nil
 }
 
 // Approve implements api.ApproveMerge. It approves a server's request to join with its users. It
@@ -228,8 +227,8 @@ func (t *Target) findRejectable(ctx context.Context, word string) (apitypes.Merg
 	}
 	r, _ := findRecord(t.state, func(r record) bool { return strings.HasPrefix(r.Key, found.ID) })
 	if node, ok := t.state.Node(r.Node); ok && node.Member() {
-		return found, &apitypes.Error{Kind: apitypes.Conflict, Code: "merge.joined", Text: fmt.Sprintf("%s has already joined.", found.Name),
-			NextStep: "Wait until its users are created, or revoke the office first."}
+		return found, apitypes.Errorf(apitypes.Conflict, "merge.joined", "%s has already joined.", found.Name).
+			WithNext("Wait until its users are created, or revoke the office first.")
 	}
 	return found, nil
 }
@@ -240,15 +239,12 @@ func (t *Target) confirmRejection(ctx context.Context, word string) (apitypes.Co
 		return apitypes.Confirmation{}, err
 	}
 	if found.Stage != string(Committed) {
-		return apitypes.Confirmation{Text: fmt.Sprintf("%s remains a separate company. The server can send a new request after one hour.",
-			found.Name),
-			ActionLabel: fmt.Sprintf("Reject %s", found.Name)}, nil
+		return apitypes.Confirmf("%s remains a separate company. The server can send a new request after one hour.", found.Name).
+			WithAction("Reject %s", found.Name), nil
 	}
-	return apitypes.Confirmation{
-		Text: fmt.Sprintf("%s may already have left its former company. "+
-			"In that case, restore the server from the backup that it made before joining.",
-			found.Name),
-		ActionLabel: fmt.Sprintf("Reject %s", found.Name), RequiredInput: found.Name}, nil
+	return apitypes.Confirmation{RequiredInput: found.Name}.WithText("%s may already have left its former company. "+
+		"In that case, restore the server from the backup that it made before joining.", found.Name).
+		WithAction("Reject %s", found.Name), nil
 }
 
 // Reject implements api.RejectMerge. It rejects a server's request to join with its users, or

@@ -212,22 +212,20 @@ const maxNotices = 3
 func (t *Target) conditions(_ time.Time, add func(alerts.Condition)) {
 	pending := t.applications()
 	for _, p := range pending[:min(len(pending), maxNotices)] {
-		add(alerts.Condition{Name: alerts.MergeRequested, Subject: p.Name, Severity: alerts.SeverityNotice, Since: p.Asked.Std(),
-			Text:     fmt.Sprintf("%s has requested to join the company and bring its existing users.", p.Name),
-			NextStep: fmt.Sprintf("Review the list of users: posthouse merge show %s.", p.Name)})
+		add(alerts.Noticef(alerts.MergeRequested, p.Name, "%s has requested to join the company and bring its existing users.", p.Name).
+			WithNext("Review the list of users: posthouse merge show %s.", p.Name).WithSince(p.Asked.Std()))
 	}
 	for _, r := range records(t.state) {
 		age := t.h.Company.Now().Sub(r.Since)
 		switch {
 		case r.Stage == Committed && age > 15*time.Minute:
-			add(alerts.Condition{Name: alerts.MergeStalled, Subject: r.Name, Severity: alerts.SeverityWarning, Since: r.Since,
-				Text:     fmt.Sprintf("%s has not finished joining, so mail for its users is waiting.", r.Name),
-				NextStep: "Make sure that the server is running and can reach an updated master candidate."})
+			add(alerts.Warningf(alerts.MergeStalled, r.Name, "%s has not finished joining, so mail for its users is waiting.", r.Name).
+				WithNext("Make sure that the server is running and can reach an updated master candidate.").WithSince(r.Since))
 		case r.Stage == Done && r.LostCount > 0 && age < noticePeriod:
-			add(alerts.Condition{Name: alerts.MergeAddressTaken, Subject: r.Name, Severity: alerts.SeverityWarning, Since: r.Since,
-				Text: fmt.Sprintf("Addresses assigned to someone else while %s was joining: %d, such as %s. The affected users kept their mailboxes.",
-					r.Name, r.LostCount, apitypes.FormatList(r.Lost)),
-				NextStep: "Notify the users. The audit log lists these users' new addresses."})
+			add(alerts.Warningf(alerts.MergeAddressTaken, r.Name,
+				"Addresses assigned to someone else while %s was joining: %d, such as %s. The affected users kept their mailboxes.", r.Name,
+				r.LostCount, apitypes.FormatList(r.Lost)).
+				WithNext("Notify the users. The audit log lists these users' new addresses.").WithSince(r.Since))
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -227,9 +226,9 @@ func (r *Service) Hub(asOf time.Time) (c alerts.Condition, between []string) {
 		between = append(between, r.state.NodeName(x.ID))
 	}
 	slices.Sort(between)
-	return alerts.Condition{Name: alerts.SingleHub, Severity: alerts.SeverityNotice, Since: asOf,
-		Text:     fmt.Sprintf("%s can reach each other only through %s.", apitypes.FormatList(between), r.state.NodeName(hub)),
-		NextStep: "Open UDP port " + r.mesh.Port(hub) + " at a second office to remove this single point of failure."}, between
+	return alerts.Noticef(alerts.SingleHub, "", "%s can reach each other only through %s.", apitypes.FormatList(between),
+		r.state.NodeName(hub)).
+		WithNext("Open UDP port %s at a second office to remove this single point of failure.", r.mesh.Port(hub)).WithSince(asOf), between
 }
 
 // keepsMX is set for an office whose MX record an administrator has requested. Such an office keeps the record while

@@ -2,7 +2,6 @@ package reconcile
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
@@ -29,23 +28,20 @@ func (p *Reconciler) Part(office string) part.Part {
 // conditions reports the users who cannot be recreated yet, and the addresses that recreated users have lost.
 func (p *Reconciler) conditions(office string, now time.Time, add func(alerts.Condition)) {
 	if all := p.StrandedAddresses(); len(all) > 0 {
-		add(alerts.Condition{Name: alerts.UsersMissing, Subject: office, Severity: alerts.SeverityWarning, Since: now,
-			Text: fmt.Sprintf("Users missing since another office was promoted manually: %s. Their mail is still stored at %s.",
-				apitypes.FormatList(all), office),
-			NextStep: fmt.Sprintf("Start the server at each office that is still shut down. "+
-				"If that does not restore the users, run: posthouse node set %s --can-lead.", office)})
+		add(alerts.Warningf(alerts.UsersMissing, office,
+			"Users missing since another office was promoted manually: %s. Their mail is still stored at %s.", apitypes.FormatList(all), office).
+			WithNext("Start the server at each office that is still shut down. "+
+				"If that does not restore the users, run: posthouse node set %s --can-lead.", office).WithSince(now))
 	}
 	for _, t := range p.Conflicts() {
 		u, ok := p.d.State.UserByMailbox(t.Mailbox)
 		if !ok {
 			continue
 		}
-		add(alerts.Condition{Name: alerts.AddressTaken, Subject: t.Address, Severity: alerts.SeverityWarning, Since: now,
-			Text: fmt.Sprintf("%s was assigned to another user while the offices were disconnected. "+
-				"The user who had this address at the office %s now has the address %s. No mail was lost.",
-				t.Address, p.d.State.NodeName(u.Home), u.Address),
-			NextStep: fmt.Sprintf("Notify the user. To choose a different address, run: posthouse user rename %s NEW. "+
-				"When you are done, run: posthouse mesh forked --done.",
-				u.Address)})
+		add(alerts.Warningf(alerts.AddressTaken, t.Address, "%s was assigned to another user while the offices were disconnected. "+
+			"The user who had this address at the office %s now has the address %s. No mail was lost.", t.Address, p.d.State.NodeName(u.Home),
+			u.Address).
+			WithNext("Notify the user. To choose a different address, run: posthouse user rename %s NEW. "+
+				"When you are done, run: posthouse mesh forked --done.", u.Address).WithSince(now))
 	}
 }

@@ -1,8 +1,6 @@
 package switchover
 
 import (
-	"fmt"
-
 	"posthouse/appliance/core/apitypes"
 )
 
@@ -36,14 +34,14 @@ type Preview struct {
 // Confirmation returns the prompt that explains to the administrator what joining the other company
 // does and what is not carried over.
 func (p Preview) Confirmation() apitypes.Confirmation {
-	c := apitypes.Confirmation{ActionLabel: "Bring the users along",
-		Text: fmt.Sprintf("This server has %s in the domain %s.", apitypes.Pluralize(p.UserCount, "user", "users"), p.Domain)}
+	c := apitypes.Confirmf("This server has %s in the domain %s.", apitypes.Pluralize(p.UserCount, "user", "users"), p.Domain).
+		WithAction("Bring the users along")
 	add := func(applies bool, text string) {
 		if applies {
 			c.Lines = append(c.Lines, text)
 		}
 	}
-	add(true, fmt.Sprintf("The users will become part of %s after an administrator there approves the list of users.", p.Company))
+	c = c.WithLine("The users will become part of %s after an administrator there approves the list of users.", p.Company)
 	add(true, "The users keep their passwords, app passwords, addresses, mail, calendars, contacts, rules and groups. "+
 		"The users' mail, including queued, scheduled and quarantined messages, stays on this server.")
 	c.Lines = append(c.Lines, p.NotCarriedOver...)
@@ -56,7 +54,7 @@ func (p Preview) Confirmation() apitypes.Confirmation {
 	add(p.HasArchiveCopies, "The archives of closed offices can no longer be searched, and the same retention period applies to them. "+
 		"Export what you need first.")
 	add(p.HasBackups, "Keep your backup key: you need it to restore existing backups and the one that is about to be made.")
-	add(true, fmt.Sprintf("A backup of about %s will first be written to %s.", apitypes.FormatSize(p.BackupBytes), p.BackupFolder))
+	c = c.WithLine("A backup of about %s will first be written to %s.", apitypes.FormatSize(p.BackupBytes), p.BackupFolder)
 	add(true, "This server will then restart twice. Meanwhile, users cannot sign in and incoming mail is deferred.")
 	return c
 }

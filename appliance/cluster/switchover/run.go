@@ -113,9 +113,9 @@ func (s *Switchover) attempt(ctx context.Context) (err error) {
 
 // pause reports why the switchover cannot continue yet and waits. It returns false if ctx has ended.
 func (s *Switchover) pause(ctx context.Context, cause error) bool {
-	c := alerts.Condition{Name: alerts.JoinWaiting, Subject: alertSubject, Severity: alerts.SeverityWarning}
 	reason, next := describe(cause)
-	c.Text, c.NextStep = fmt.Sprintf("This office has not finished joining %s: %s", s.Plan().Company, reason), next
+	c := alerts.Warningf(alerts.JoinWaiting, alertSubject, "This office has not finished joining %s: %s", s.Plan().Company, reason).
+		WithNext("%s", next)
 	if f, ok := errors.AsType[*join.Failure](cause); ok && f.Code == "join.pending" {
 		c.Severity = alerts.SeverityNotice
 	}
@@ -168,8 +168,8 @@ func (s *Switchover) abandon(ctx context.Context, j *job, cause error) {
 	}
 	if cause != nil && j.canceled.Err() == nil {
 		reason, next := describe(cause)
-		s.d.Alerts.Set(alerts.Condition{Name: alerts.JoinFailed, Subject: alertSubject, Severity: alerts.SeverityWarning,
-			Text: fmt.Sprintf("This office did not join %s and is unchanged: %s", p.Company, reason), NextStep: next})
+		s.d.Alerts.Set(alerts.Warningf(alerts.JoinFailed, alertSubject, "This office did not join %s and is unchanged: %s", p.Company, reason).
+			WithNext("%s", next))
 	}
 	s.set(Plan{})
 	s.d.Alerts.Clear(alerts.JoinWaiting, alertSubject)
@@ -183,9 +183,9 @@ func (s *Switchover) withdraw(ctx context.Context, p Plan) error {
 		return nil
 	}
 	s.d.Log.Warn("could not withdraw the request to join another company", "company", p.Company, "err", err)
-	return &apitypes.Error{Kind: apitypes.Unavailable, Code: "join.not-withdrawn",
-		Text:     fmt.Sprintf("The request to join was canceled, but %s could not be notified.", p.Company),
-		NextStep: "Ask that company's administrator to reject the request."}
+	return apitypes.Errorf(apitypes.Unavailable, "join.not-withdrawn", "The request to join was canceled, but %s could not be notified.",
+		p.Company).
+		WithNext("Ask that company's administrator to reject the request.")
 }
 
 // Arrive performs the last step of joining another company: it asks that company to create this

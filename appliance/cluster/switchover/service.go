@@ -3,7 +3,6 @@ package switchover
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"path/filepath"
 	"strings"
@@ -132,10 +131,10 @@ func (o *Service) backupFolder(parent string) (string, error) {
 	}
 	free, err := o.h.Store.Journal().FreeBytes()
 	if err == nil && free < size+size/10 {
-		err = &apitypes.Error{Kind: apitypes.Conflict, Code: "join.backup-space",
-			Text: fmt.Sprintf("The backup made before joining needs about %s, but the mail disk has only %s free.",
-				apitypes.FormatSize(size), apitypes.FormatSize(free)),
-			NextStep: "Mount another disk below /mnt and add its directory to the command: posthouse join --backup-to DIR."}
+		err = apitypes.Errorf(apitypes.Conflict, "join.backup-space",
+			"The backup made before joining needs about %s, but the mail disk has only %s free.", apitypes.FormatSize(size),
+			apitypes.FormatSize(free)).
+			WithNext("Mount another disk below /mnt and add its directory to the command: posthouse join --backup-to DIR.")
 	}
 	return filepath.Join(o.h.Config.DataDir, joinBackupDir), err
 }
@@ -143,9 +142,9 @@ func (o *Service) backupFolder(parent string) (string, error) {
 // confirm returns the preview of api.BringUsers.
 func (o *Service) confirm(ctx context.Context, r apitypes.BringUsersRequest) (apitypes.Confirmation, error) {
 	if o.awaitsAdmission() {
-		return apitypes.Confirmation{ActionLabel: "Continue",
-			Text: fmt.Sprintf("This office has left its former company and will try to reach %s at the new address.",
-				o.Switchover.Plan().Company)}, nil
+		return apitypes.Confirmf("This office has left its former company and will try to reach %s at the new address.",
+			o.Switchover.Plan().Company).
+			WithAction("Continue"), nil
 	}
 	p, err := o.plan(ctx, r)
 	if errors.Is(err, errNoOtherCompany) {

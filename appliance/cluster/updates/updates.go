@@ -28,10 +28,10 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// Values of the domain state.
+// The keys of the company settings.
 const (
-	hourKey    = "updates.hour"    // 0 to 23; "": never
-	sinceKey   = "updates.since"   // when somebody had all offices updated, RFC 3339
+	hourKey    = "updates.hour"    // 0 to 23, or "" for no nightly updates
+	sinceKey   = "updates.since"   // when an administrator last started a rollout, in RFC 3339 format
 	stoppedKey = "updates.stopped" // an apitypes.RolloutFailure as JSON
 )
 
@@ -55,7 +55,7 @@ type Manager struct {
 	rolloutStart, lastProgress time.Time
 
 	mu     sync.Mutex
-	wished time.Time // when this process wished last for an installation
+	wished time.Time // when this process last requested an installation
 }
 
 // New creates the update manager. Its background tasks start once it is added to the node (see
@@ -120,7 +120,7 @@ func (u *Manager) all(ctx context.Context) (out apitypes.Updates, err error) {
 			}
 		}
 	}
-	for i := range out.Offices { // what others run or see, this one can have too
+	for i := range out.Offices { // a version that other offices run or see is available to this one too
 		if o := &out.Offices[i]; o.State == apitypes.UpdateManual && o.Newest == "" && compareVersions(o.Version, newest) < 0 {
 			o.Newest = newest
 		}
@@ -137,7 +137,7 @@ func (u *Manager) all(ctx context.Context) (out apitypes.Updates, err error) {
 func stopped(values map[string]string) *apitypes.RolloutFailure {
 	var s apitypes.RolloutFailure
 	if json.Unmarshal([]byte(values[stoppedKey]), &s) != nil {
-		return nil // it is "", or of a later version
+		return nil // absent, or written by a later version
 	}
 	return &s
 }
@@ -158,14 +158,13 @@ func (u *Manager) at(ctx context.Context, office string, f func(context.Context,
 	defer cancel()
 	err = f(ctx, u.h.Offices.APIClient(ctx, x))
 	if errors.Is(err, api.ErrUnknownPath) {
-		return false, &apitypes.Error{Kind: apitypes.Conflict, Code: "update.old",
-			Text:     x.Name + " runs a version that is too old for automatic updates.",
-			NextStep: byHand}
+		return false, apitypes.Errorf(apitypes.Conflict, "update.old", "%s runs a version that is too old for automatic updates.", x.Name).
+			WithNext(byHand)
 	}
 	if _, said := errors.AsType[*apitypes.Error](err); err != nil && !said {
 		u.h.Log.Info("an office is not responding", "peer", x.Name, "err", err)
-		return false, &apitypes.Error{Kind: apitypes.Unavailable, Code: "office.away", Text: x.Name + " is not responding.",
-			NextStep: "Try again when posthouse node list shows the office as serving."}
+		return false, apitypes.Errorf(apitypes.Unavailable, "office.away", "%s is not responding.", x.Name).
+			WithNext("Try again when posthouse node list shows the office as serving.")
 	}
 	return false, err
 }
@@ -201,7 +200,7 @@ func (u *Manager) look(ctx context.Context, here bool) error {
 			return api.CheckForUpdates.Do(ctx, c, true)
 		})
 	}
-	return u.wish("look") // also where nothing is known yet: it may have been connected a moment ago
+	return u.wish("look") // even without a known repository, because one may just have been set up
 }
 
 func (u *Manager) wish(what string) error {
@@ -211,7 +210,7 @@ func (u *Manager) wish(what string) error {
 	return nil
 }
 
-// change does api.ChangeUpdates.
+// change implements api.ChangeUpdates.
 func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitypes.Updates, error) {
 	if err := u.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Updates{}, err
@@ -230,12 +229,13 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 	if c.Now {
 		values[sinceKey], values[stoppedKey] = u.h.Company.Now().UTC().Format(time.RFC3339), ""
 	}
-	if values[hourKey] != "" || c.Now { // the office that leads sees to it
+	if values[hourKey] != "" || c.Now { // the master runs the rollout
 		if all, err := u.all(ctx); err != nil {
 			return all, err
 		} else if leads := all.Offices[len(all.Offices)-1]; leads.Text == tooOld {
-			return all, &apitypes.Error{Kind: apitypes.Conflict, Code: "update.master",
-				Text: leads.Office + " is the master, and its version is too old to coordinate updates.", NextStep: byHand}
+			return all, apitypes.Errorf(apitypes.Conflict, "update.master",
+				"%s is the master, and its version is too old to coordinate updates.", leads.Office).
+				WithNext(byHand)
 		}
 	}
 	if len(values) > 0 {
@@ -246,10 +246,10 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 	return u.all(ctx)
 }
 
-// conditions adds that a round of updates has stopped: nobody looked on at night.
+// conditions reports a stopped rollout, which may have run unattended at night.
 func (u *Manager) conditions(now time.Time, add func(alerts.Condition)) {
 	if s := stopped(u.h.Company.State().Settings().Values); s != nil && now.Sub(s.At) < 7*24*time.Hour {
-		add(alerts.Condition{Name: alerts.UpdatesStopped, Subject: s.Office, Severity: alerts.SeverityWarning, Since: s.At,
-			Text: "The update of all offices stopped at the office " + s.Office + ". " + s.Text, NextStep: s.NextStep})
+		add(alerts.Warningf(alerts.UpdatesStopped, s.Office, "The update of all offices stopped at the office %s. %s", s.Office, s.Text).
+			WithNext("%s", s.NextStep).WithSince(s.At))
 	}
 }
