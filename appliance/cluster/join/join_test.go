@@ -18,7 +18,7 @@ import (
 	"posthouse/mesh/identity"
 )
 
-// world is one door and one joiner with a pipe between them.
+// world is a Server and a Joiner that are connected by a pipe.
 type world struct {
 	door     *Server
 	joiner   *Joiner
@@ -30,8 +30,8 @@ type world struct {
 	asked    []string // token or actor of each admission
 	down     atomic.Bool
 	ahead    time.Duration // how far the joiner's clock is off
-	behind   error         // why the door cannot know whether its copy is current
-	seen     mesh.KeyHash  // what the joiner sees instead of the door's key, if set
+	behind   error         // the error of Server.WaitUntilCaughtUp
+	seen     mesh.KeyHash  // if set, the key that the joiner sees instead of the server's
 	wrong    []string      // admin and address of each wrong password
 }
 
@@ -117,7 +117,7 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-func TestThreeDoorsLeadIn(t *testing.T) {
+func TestJoinByTokenPasswordOrApproval(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		in   func(*world) Intent
@@ -151,7 +151,7 @@ func TestThreeDoorsLeadIn(t *testing.T) {
 	}
 }
 
-func TestEveryFailureHasAName(t *testing.T) {
+func TestFailureCodes(t *testing.T) {
 	for _, tc := range []struct {
 		name, code string
 		set        func(*world) Intent
@@ -241,10 +241,10 @@ func TestEveryFailureHasAName(t *testing.T) {
 	}
 }
 
-func TestTheCodeThatPeopleCompareIsTheNodesOwn(t *testing.T) {
+func TestComparisonCodeIsComputedLocally(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.verdict = Verdict{Code: "join.pending", Text: "Its code is 0000-0000-0000."} // of somebody in between
+		w.verdict = Verdict{Code: "join.pending", Text: "Its code is 0000-0000-0000."} // from a man in the middle
 		_, err := w.joiner.Try(t.Context(), Intent{Target: "company.test"})
 		own := identity.ComparisonCode(w.joiner.Key.Hash(), w.door.Key.Hash())
 		if err == nil || strings.Contains(err.Error(), "0000") || !strings.Contains(err.Error(), own) {
@@ -253,7 +253,7 @@ func TestTheCodeThatPeopleCompareIsTheNodesOwn(t *testing.T) {
 	})
 }
 
-func TestItGoesOnTryingUntilTheMeshIsThere(t *testing.T) {
+func TestJoinRetriesUntilMeshIsReachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.down.Store(true)
@@ -268,7 +268,7 @@ func TestItGoesOnTryingUntilTheMeshIsThere(t *testing.T) {
 	})
 }
 
-func TestATokenThatTheDoorHearsOfLateLeadsIn(t *testing.T) {
+func TestTokenThatIsReplicatedLateIsAccepted(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		current func(w *world, heard *bool) error
@@ -302,8 +302,8 @@ func TestATokenThatTheDoorHearsOfLateLeadsIn(t *testing.T) {
 	}
 }
 
-// A password that was wrong once is wrong the next time: a person has to type it.
-func TestAWrongPasswordIsNotedAndNotTriedAgain(t *testing.T) {
+// A wrong password stays wrong, so an administrator must enter it again.
+func TestWrongPasswordIsRecordedAndNotRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		in := Intent{Target: "company.test", Admin: "admin@company.test", Password: "wrong",
@@ -323,7 +323,7 @@ func TestAWrongPasswordIsNotedAndNotTriedAgain(t *testing.T) {
 	})
 }
 
-func TestTheJoinGoesOnFromAPlainMemberToTheNextAddress(t *testing.T) {
+func TestJoinSkipsBranchOnlyOffice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.joiner.LookupSRV = func(context.Context, string) ([]string, error) {
@@ -346,7 +346,7 @@ func TestTheJoinGoesOnFromAPlainMemberToTheNextAddress(t *testing.T) {
 	})
 }
 
-func TestTheCodeOfADoorIsThatOfItsKey(t *testing.T) {
+func TestProbeReturnsCodeOfServerKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		addr, code, err := w.joiner.Probe(t.Context(), "company.test")
@@ -357,7 +357,7 @@ func TestTheCodeOfADoorIsThatOfItsKey(t *testing.T) {
 		if _, _, err := w.joiner.Probe(t.Context(), "company.test"); err == nil {
 			t.Error("nobody answered with a code")
 		}
-		time.Sleep(time.Minute) // until the door has given up
+		time.Sleep(time.Minute) // until the server has timed out
 	})
 }
 

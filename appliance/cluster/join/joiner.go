@@ -39,8 +39,7 @@ func (f *Failure) Error() string {
 // Unwrap returns the underlying error, which may be nil.
 func (f *Failure) Unwrap() error { return f.Cause }
 
-// failures are the causes that the mesh itself can name, with the next step and
-// whether they are final.
+// failures maps the codes that a Server returns to the next step, and to whether a retry is pointless.
 var failures = map[string]struct {
 	next  string
 	final bool
@@ -127,16 +126,16 @@ type Joiner struct {
 	// LoadAddresses returns the addresses that SaveAddresses stored for a DNS name.
 	LoadAddresses func(name string) []string
 
-	// door is where an application waits: the code that people compare is made with its key.
-	door string
+	// pendingAt is the server that holds this node's join request. The comparison code depends on its key.
+	pendingAt string
 }
 
-// Waiting times between tries, and the limit of one exchange.
+// The pauses between attempts, and the time limit of one exchange.
 const (
-	againSoon     = 2 * time.Second
-	againLater    = 60 * time.Second
-	exchangeLimit = 30 * time.Second
-	maxSkew       = 5 * time.Minute
+	retryPause            = 2 * time.Second
+	permanentFailurePause = 60 * time.Second
+	exchangeLimit         = 30 * time.Second
+	maxSkew               = 5 * time.Minute
 )
 
 // DefaultPort is the default UDP port for mesh traffic and joining.
@@ -160,9 +159,9 @@ func (j *Joiner) Run(ctx context.Context, in Intent) (*Admission, error) {
 		if !errors.As(err, &f) {
 			f = &Failure{Code: "join.unreachable", Text: err.Error() + ".", Cause: err}
 		}
-		wait := againSoon + rand.N(againSoon)
+		wait := retryPause + rand.N(retryPause)
 		if f.Permanent && in.Admin == "" {
-			wait = againLater
+			wait = permanentFailurePause
 			f.NextStep = strings.TrimSpace(fmt.Sprintf("%s Retrying in %.0f s.", f.NextStep, wait.Seconds()))
 		}
 		j.OnFailure(f)
@@ -187,7 +186,7 @@ func (j *Joiner) Try(ctx context.Context, in Intent) (*Admission, error) {
 				return fail
 			}
 		}
-		admission, fail = j.knock(ctx, addr, in, token)
+		admission, fail = j.requestAdmission(ctx, addr, in, token)
 		return fail
 	})
 	return admission, err
@@ -204,14 +203,14 @@ func (j *Joiner) tryEach(ctx context.Context, in Intent, attempt func(addr strin
 		}
 		token, name = &t, in.JoinAddresses
 		if name == "" {
-			_, name, _ = strings.Cut(j.NewRequest().Host, ".") // the token does not say where; the own domain's SRV does
+			_, name, _ = strings.Cut(j.NewRequest().Host, ".") // a token has no address, so use the SRV records of this host's domain
 		}
 	}
 	addrs, nameless := j.resolve(ctx, name)
-	if i := slices.Index(addrs, j.door); i > 0 {
+	if i := slices.Index(addrs, j.pendingAt); i > 0 {
 		addrs[0], addrs[i] = addrs[i], addrs[0]
 	}
-	var first *Failure // or the first that may pass by itself
+	var first *Failure // the first failure, or the first temporary one
 	for _, addr := range addrs {
 		err := attempt(addr, token)
 		if err == nil {
@@ -224,7 +223,7 @@ func (j *Joiner) tryEach(ctx context.Context, in Intent, attempt func(addr strin
 		switch err.Code {
 		case "join.unreachable", "join.no-master", "join.not-here", "join.fingerprint", CodeNoMerge:
 		default:
-			return err // it answered: another door of the same mesh says the same
+			return err // a definite response, which every server of this mesh would give
 		}
 		if first == nil || first.Permanent && !err.Permanent {
 			first = err
@@ -254,15 +253,14 @@ func (j *Joiner) Probe(ctx context.Context, name string) (addr, code string, err
 	return "", "", err
 }
 
-// resolve finds where to knock: at all names and addresses that stand in the text, with commas
-// between them, else at the last good ones. The failure is that of a name without an address; there
-// may be others all the same.
+// resolve returns the addresses of the comma-separated names and addresses in text, or else those that worked last.
+// nameless describes a name without an address, even if other names have one.
 func (j *Joiner) resolve(ctx context.Context, text string) (addrs []string, nameless *Failure) {
 	j.OnProgress("resolving " + text)
 	ctx, cancel := context.WithTimeout(ctx, exchangeLimit)
 	defer cancel()
 	for name := range strings.SplitSeq(text, ",") {
-		found, err := j.hosts(ctx, j.places(ctx, name))
+		found, err := j.lookUpHosts(ctx, j.lookUpServers(ctx, name))
 		if addrs = append(addrs, found...); len(found) == 0 {
 			nameless = withoutAddress(name, err)
 		}
@@ -273,7 +271,7 @@ func (j *Joiner) resolve(ctx context.Context, text string) (addrs []string, name
 	return addrs, nameless
 }
 
-// withoutAddress says what is missing when a name does not lead to an office.
+// withoutAddress returns the failure for a name that does not resolve.
 func withoutAddress(name string, err error) *Failure {
 	f := &Failure{Code: "join.dns", Text: name + " has no DNS address record yet.", Cause: err,
 		NextStep: "Check the spelling, then publish an A record for the name or enter the office's IP address instead."}
@@ -284,8 +282,8 @@ func withoutAddress(name string, err error) *Failure {
 	return f
 }
 
-// places returns, as host:port, where a name says that offices are: by SRV, or the host itself.
-func (j *Joiner) places(ctx context.Context, name string) []string {
+// lookUpServers returns the host:port pairs in the SRV records for name, or else name itself.
+func (j *Joiner) lookUpServers(ctx context.Context, name string) []string {
 	if _, _, err := net.SplitHostPort(name); err == nil {
 		return []string{name}
 	}
@@ -297,8 +295,8 @@ func (j *Joiner) places(ctx context.Context, name string) []string {
 	return []string{net.JoinHostPort(name, DefaultPort)}
 }
 
-// hosts returns the addresses of hosts, and the last error.
-func (j *Joiner) hosts(ctx context.Context, hostports []string) (addrs []string, last error) {
+// lookUpHosts resolves host:port pairs, and also returns the last error.
+func (j *Joiner) lookUpHosts(ctx context.Context, hostports []string) (addrs []string, last error) {
 	for _, hp := range hostports {
 		host, port, err := net.SplitHostPort(hp)
 		if err != nil {
@@ -321,8 +319,8 @@ func (j *Joiner) hosts(ctx context.Context, hostports []string) (addrs []string,
 	return addrs, last
 }
 
-// knock does one exchange with one door.
-func (j *Joiner) knock(ctx context.Context, addr string, in Intent, token *identity.Token) (*Admission, *Failure) {
+// requestAdmission makes one exchange with one server.
+func (j *Joiner) requestAdmission(ctx context.Context, addr string, in Intent, token *identity.Token) (*Admission, *Failure) {
 	j.OnProgress("connecting to " + addr)
 	ctx, cancel := context.WithTimeout(ctx, exchangeLimit)
 	defer cancel()
@@ -348,7 +346,7 @@ func (j *Joiner) knock(ctx context.Context, addr string, in Intent, token *ident
 	}
 	var a Response
 	if err := exchange(s.Conn, q, &a); err != nil {
-		if ctx.Err() != nil { // it speaks our language: its key was asked for in it
+		if ctx.Err() != nil { // the handshake succeeded, so this is a Posthouse server
 			return nil, &Failure{Code: "join.unreachable", Text: addr + " did not respond in time.",
 				NextStep: "Check that the company has a master, or wait for the next attempt.",
 				Cause:    err}
@@ -375,12 +373,12 @@ func (j *Joiner) knock(ctx context.Context, addr string, in Intent, token *ident
 	}
 	if a.Code != "admitted" {
 		if a.Code == "join.pending" {
-			// What the other side says is its code may be somebody's in between.
+			// Compute the code locally, because the one in the response could come from a man in the middle.
 			a.Text = "This office is waiting for an administrator's approval; its code is " + identity.ComparisonCode(own, s.PeerKey) + "."
 			if secret != nil {
 				a.Text = "The company uses two-factor authentication, so a password alone cannot add an office. " + a.Text
 			}
-			j.door = addr
+			j.pendingAt = addr
 		}
 		known := failures[a.Code]
 		return nil, &Failure{Code: a.Code, Text: a.Text, NextStep: strings.Replace(known.next, "NAME", q.Name, 1), Permanent: known.final}
@@ -389,7 +387,7 @@ func (j *Joiner) knock(ctx context.Context, addr string, in Intent, token *ident
 		return nil, impostor(addr)
 	}
 	j.OnProgress(fmt.Sprintf("office %s approved … users in the company: %d", q.Name, a.UserCount))
-	for i := range a.Peers { // it answers here, whatever it knows of its own address
+	for i := range a.Peers { // this address works, even if the server does not know it
 		if p := &a.Peers[i]; p.Key == s.PeerKey && !slices.Contains(p.Addresses, addr) {
 			p.Addresses = append([]string{addr}, p.Addresses...)
 		}
@@ -425,7 +423,7 @@ func (j *Joiner) dialChecked(ctx context.Context, addr string, in Intent, token 
 	})
 }
 
-// dial connects to a door whose key expect accepts.
+// dial connects to a server whose key expect accepts.
 func (j *Joiner) dial(ctx context.Context, addr string, expect func(mesh.KeyHash) error) (*Session, *Failure) {
 	var seen mesh.KeyHash
 	s, err := j.Dial(ctx, addr, func(k mesh.KeyHash) error {
@@ -471,7 +469,7 @@ func mac(secret []byte, who string, exporter []byte, joiner, door mesh.KeyHash) 
 	return h.Sum(nil)
 }
 
-// sentence makes an error's text a sentence.
+// sentence formats an error's text as a sentence.
 func sentence(err error) string {
 	s := err.Error()
 	return strings.ToUpper(s[:1]) + s[1:] + "."

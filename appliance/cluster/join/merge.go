@@ -81,7 +81,7 @@ func (j *Joiner) SendMerge(ctx context.Context, in Intent, message []byte) (Merg
 	var reply MergeReply
 	err := j.tryEach(ctx, in, func(addr string, token *identity.Token) (fail *Failure) {
 		if reply, fail = j.exchangeMerge(ctx, addr, in, token, message); fail == nil {
-			j.door = addr
+			j.pendingAt = addr
 		}
 		return fail
 	})

@@ -8,7 +8,7 @@ import "strings"
 func ParseCommand(text string) (target, joinAddress string) {
 	words := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \t\r\n\u00a0\\'\"`“”„‘’", r) })
 	var rest []string
-	next := &target // what the next word belongs to
+	next := &target // the result that receives the next word
 	for _, w := range words {
 		switch value, given := strings.CutPrefix(w, "--at="); {
 		case given:

@@ -2,7 +2,7 @@ package join
 
 import "testing"
 
-func TestAPastedLineIsTakenAsItComes(t *testing.T) {
+func TestParseCommand(t *testing.T) {
 	for text, want := range map[string][2]string{
 		"posthouse join PH1-ABC --at hq.company.com":           {"PH1-ABC", "hq.company.com"},
 		"  sudo posthouse join 'PH1-ABC' --at=10.1.0.10:44337": {"PH1-ABC", "10.1.0.10:44337"},

@@ -81,7 +81,7 @@ func (d *Server) Serve(ctx context.Context, s *Session, from netip.AddrPort) err
 	if err := writeFrame(s.Conn, a); err != nil {
 		return err
 	}
-	io.Copy(io.Discard, io.LimitReader(s.Conn, 1)) // the joiner hangs up when it has the answer
+	io.Copy(io.Discard, io.LimitReader(s.Conn, 1)) // the joiner closes the stream once it has the response
 	return nil
 }
 
@@ -109,7 +109,7 @@ func (d *Server) decide(ctx context.Context, s *Session, q *Request, from netip.
 			return refuse("join.token", "The office could not prove that it holds the token.")
 		}
 		id, ok := d.LookupToken(q.Token)
-		if !ok { // it may have been made a moment ago, elsewhere
+		if !ok { // the token may just have been created at another office
 			if err := d.WaitUntilCaughtUp(ctx); err != nil {
 				return refuse("join.no-master", "%s", err)
 			}
@@ -142,7 +142,7 @@ func (d *Server) decide(ctx context.Context, s *Session, q *Request, from netip.
 	return a
 }
 
-// challenge lets the joiner prove an admin's password. The error says nothing.
+// challenge has the joiner prove an administrator's password. Its error does not reveal whether the name exists.
 func (d *Server) challenge(ctx context.Context, s *Session, name, verifier string, from netip.Addr) ([]byte, error) {
 	var decoy [16]byte
 	copy(decoy[:], mac(d.DecoySecret(), "decoy "+name, nil, mesh.KeyHash{}, mesh.KeyHash{}))

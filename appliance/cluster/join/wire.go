@@ -5,7 +5,7 @@
 //
 // The protocol runs on the link's join streams, which give access to no other service. The package
 // does not decide who is admitted; package domain, which maintains the replicated company
-// configuration, does. Package appliance supplies name resolution, dialing and the admission
+// configuration, does. Package membership supplies name resolution, dialing and the admission
 // command.
 package join
 
@@ -112,7 +112,7 @@ type Peer struct {
 	Candidate bool `cbor:"5,keyasint,omitempty" json:"candidate,omitempty"`
 }
 
-// proof is the answer to a challenge.
+// proof is the response to a challenge.
 type proof struct {
 	MAC []byte `cbor:"1,keyasint"`
 }
@@ -150,7 +150,7 @@ func writeFrame(w io.Writer, v any) error {
 	return nil
 }
 
-// readFrame reads what writeFrame wrote; everything is bounded.
+// readFrame reads what writeFrame wrote. It limits the size and the nesting.
 func readFrame(r io.Reader, v any) error {
 	var n [4]byte
 	if _, err := io.ReadFull(r, n[:]); err != nil {

@@ -18,9 +18,9 @@ type Office struct {
 	Result Result
 }
 
-// lately is how old a result may be from which something follows for the whole company: the
-// office that it is about may be without contact for a weekend's day.
-const lately = 48 * time.Hour
+// maxResultAge is the age up to which a result supports a company-wide conclusion. An office may be disconnected for a
+// day of the weekend.
+const maxResultAge = 48 * time.Hour
 
 // FindHub finds a hub, an office that is a single point of failure. A hub is the only office
 // reachable from the Internet. The other offices that can become the master reach each other only
@@ -29,7 +29,7 @@ const lately = 48 * time.Hour
 func FindHub(offices []Office, now time.Time) (hub mesh.NodeID, others []Office, ok bool) {
 	for _, x := range offices {
 		switch {
-		case now.Sub(x.Result.ProbedAt) > lately || x.Result.Join == Unknown:
+		case now.Sub(x.Result.ProbedAt) > maxResultAge || x.Result.Join == Unknown:
 			return 0, nil, false
 		case x.Result.Join == Reachable && hub != 0:
 			return 0, nil, false

@@ -7,7 +7,7 @@ import (
 	"posthouse/mesh"
 )
 
-func TestAnOfficeWithoutWhichTheCompanyStandsStill(t *testing.T) {
+func TestFindHub(t *testing.T) {
 	now := time.Date(2026, 12, 24, 9, 0, 0, 0, time.UTC)
 	office := func(id mesh.NodeID, join Status, indirect ...mesh.NodeID) Office {
 		return Office{ID: id, IsCandidate: true, Result: Result{ProbedAt: now.Add(-time.Hour), Join: join, IndirectPeers: indirect}}

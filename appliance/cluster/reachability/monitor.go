@@ -9,13 +9,12 @@ import (
 )
 
 const (
-	// firstLook is when a node that has started asks: by then its peers are connected. The next
-	// looks follow soon, in case they were not.
-	firstLook = time.Minute
-	// lookEvery is how soon a new address is noticed later. One short question asks for it.
-	lookEvery = 10 * time.Minute
-	// maxAsked is how many offices are asked in one look: some are in the same building, or run
-	// an older version.
+	// firstCheck is the delay after the start, by which the peers are usually connected. The next checks follow soon, in
+	// case they were not.
+	firstCheck = time.Minute
+	// checkInterval bounds how long a new address goes unnoticed. Such a check is one short request.
+	checkInterval = 10 * time.Minute
+	// maxAsked is the number of offices that one check may ask. Some are in the same building or run an older version.
 	maxAsked = 5
 )
 
@@ -43,21 +42,21 @@ type Monitor struct {
 // Run periodically asks other offices to probe this one, until ctx is canceled.
 func (k *Monitor) Run(ctx context.Context) error {
 	started := true
-	for wait := firstLook; ; wait = min(2*wait, lookEvery) {
+	for wait := firstCheck; ; wait = min(2*wait, checkInterval) {
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
 			return nil
 		}
-		if k.look(ctx, started) {
+		if k.check(ctx, started) {
 			started = false
 		}
 	}
 }
 
-// look has this office tried if that is due, or if its address has changed; always with
-// anyway. It reports whether another office answered.
-func (k *Monitor) look(ctx context.Context, anyway bool) bool {
+// check has this office probed if that is due, if its address has changed, or if anyway is set. It reports whether
+// another office responded.
+func (k *Monitor) check(ctx context.Context, anyway bool) bool {
 	last, had := k.LastResult()
 	due := anyway || !had || last.due(k.Now())
 	var got Result
@@ -74,7 +73,7 @@ func (k *Monitor) look(ctx context.Context, anyway bool) bool {
 		case err != nil:
 			k.Log.Debug("a peer could not test this office's external reachability", "peer", peer.String(), "err", err)
 		case r.ProbedAt.IsZero():
-			return true // seen where it was
+			return true // the address is unchanged
 		case got.ProbedAt.IsZero():
 			got = r
 		default:

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	lookUpTime = 2 * time.Second
-	// tryTime is how long both ports may take, at once. Some offices that ask at the same time
-	// get their turns within the time that a question between nodes has.
-	tryTime = 4 * time.Second
-	// tryEvery is how often one office may be tried.
-	tryEvery = 5 * time.Minute
+	lookupLimit = 2 * time.Second
+	// probeLimit bounds the concurrent probes of both ports. It lets several waiting offices be probed within the time
+	// limit of a call between nodes.
+	probeLimit = 4 * time.Second
+	// minProbeInterval is the shortest time between two probes of one office.
+	minProbeInterval = 5 * time.Minute
 )
 
 // Deps holds the dependencies of a Prober.
@@ -50,18 +50,18 @@ type Deps struct {
 // which the requesting office is connected, so a request cannot direct a probe at a third party.
 type Prober struct {
 	Deps
-	turn chan struct{} // held while an office is tried; guards what follows
+	turn chan struct{} // held during a probe; guards what follows
 
-	tried   map[mesh.NodeID]time.Time
-	greeted bool // an office has answered at its mail port
+	lastProbed map[mesh.NodeID]time.Time
+	greeted    bool // an SMTP probe has succeeded
 }
 
 // NewProber returns a Prober that is ready to handle probe requests from other offices.
 func NewProber(s Deps) *Prober {
-	return &Prober{Deps: s, turn: make(chan struct{}, 1), tried: map[mesh.NodeID]time.Time{}}
+	return &Prober{Deps: s, turn: make(chan struct{}, 1), lastProbed: map[mesh.NodeID]time.Time{}}
 }
 
-// Errors for the office that asks; it asks another one.
+// These errors make the requesting office ask another one.
 var (
 	errInside    = errors.New("the office is not connected from a public address")
 	errSame      = errors.New("both offices have the same address")
@@ -89,7 +89,7 @@ func (p *Prober) Probe(ctx context.Context, office mesh.NodeID, host string, q R
 	if there, err := p.lookUp(ctx, host); err != nil {
 		return Result{}, err
 	} else if len(there) > 0 && !slices.Contains(there, at) {
-		return Result{}, errElsewhere // mail would go there, and this address says nothing of it
+		return Result{}, errElsewhere // mail would go to another address
 	}
 	select {
 	case p.turn <- struct{}{}:
@@ -97,11 +97,11 @@ func (p *Prober) Probe(ctx context.Context, office mesh.NodeID, host string, q R
 	case <-ctx.Done():
 		return Result{}, context.Cause(ctx)
 	}
-	if last, was := p.tried[office]; was && time.Since(last) < tryEvery {
+	if last, was := p.lastProbed[office]; was && time.Since(last) < minProbeInterval {
 		return Result{}, errAgain
 	}
-	p.tried[office] = time.Now()
-	return p.knock(ctx, office, host, netip.AddrPortFrom(at, q.Port))
+	p.lastProbed[office] = time.Now()
+	return p.probePorts(ctx, office, host, netip.AddrPortFrom(at, q.Port))
 }
 
 // Responds reports whether an office responds on its join port or its SMTP port. at holds one of
@@ -112,19 +112,19 @@ func (p *Prober) Responds(ctx context.Context, office mesh.NodeID, host string, 
 	case p.turn <- struct{}{}:
 		defer func() { <-p.turn }()
 	case <-ctx.Done():
-		return true // nobody knows
+		return true // unknown
 	}
-	r, err := p.knock(ctx, office, host, at)
+	r, err := p.probePorts(ctx, office, host, at)
 	return err != nil || r.Join == Reachable || r.Mail == Reachable
 }
 
-// knock tries both ports at once.
-func (p *Prober) knock(ctx context.Context, office mesh.NodeID, host string, at netip.AddrPort) (Result, error) {
-	limited, cancel := context.WithTimeout(ctx, tryTime)
+// probePorts probes both ports concurrently.
+func (p *Prober) probePorts(ctx context.Context, office mesh.NodeID, host string, at netip.AddrPort) (Result, error) {
+	limited, cancel := context.WithTimeout(ctx, probeLimit)
 	defer cancel()
 	r := Result{ProbedAt: p.Now().UTC().Truncate(time.Second), ProbedBy: p.Name, Address: at.Addr()}
 	greeted := make(chan error, 1)
-	go func() { greeted <- p.greeting(limited, host, at.Addr()) }()
+	go func() { greeted <- p.checkGreeting(limited, host, at.Addr()) }()
 	joins, err := p.ProbeJoin(limited, office, at)
 	closed := <-greeted
 	if err != nil || ctx.Err() != nil {
@@ -138,12 +138,12 @@ func (p *Prober) knock(ctx context.Context, office mesh.NodeID, host string, at 
 	return r, nil
 }
 
-// lookUp returns the public addresses of a host, none when the DNS has none.
+// lookUp returns the public addresses of a host. A name that does not exist is not an error.
 func (p *Prober) lookUp(ctx context.Context, host string) (out []netip.Addr, err error) {
 	if host == "" {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookUpTime)
+	ctx, cancel := context.WithTimeout(ctx, lookupLimit)
 	defer cancel()
 	found, err := p.LookupHost(ctx, host)
 	if none := (*net.DNSError)(nil); errors.As(err, &none) && none.IsNotFound {
@@ -155,9 +155,9 @@ func (p *Prober) lookUp(ctx context.Context, host string) (out []netip.Addr, err
 	return dnsrecords.PublicAddresses(out), err
 }
 
-// greeting waits for the greeting of the office's mail server, and leaves. Another server at
-// that address is an error (RFC 5321 section 4.2: the greeting begins with the host's name).
-func (p *Prober) greeting(ctx context.Context, host string, at netip.Addr) error {
+// checkGreeting reads the greeting of the office's mail server and disconnects. Another server at that address is an
+// error (RFC 5321 section 4.2: the greeting begins with the host's name).
+func (p *Prober) checkGreeting(ctx context.Context, host string, at netip.Addr) error {
 	c, err := p.DialSMTP(ctx, at)
 	if err != nil {
 		return err

@@ -79,16 +79,16 @@ func Decode(b []byte) (r Result, err error) {
 }
 
 const (
-	// againAfter is when an office is tried again that was not found open in all: somebody may
-	// just have changed its router.
-	againAfter = time.Hour
-	nightHour  = 2 // all others are tried again each night, in the company's time zone
+	// retryInterval is the time between probes of an office with a port that is not known to be reachable, because its
+	// router may be reconfigured at any time.
+	retryInterval = time.Hour
+	nightHour     = 2 // the hour, in the company's time zone, at which all other offices are probed
 )
 
-// due reports whether an office is to be tried again though its address is the same.
+// due reports whether an office needs another probe although its address is unchanged.
 func (r Result) due(now time.Time) bool {
 	if r.Join != Reachable || r.Mail != Reachable {
-		return now.Sub(r.ProbedAt) >= againAfter
+		return now.Sub(r.ProbedAt) >= retryInterval
 	}
 	night := time.Date(now.Year(), now.Month(), now.Day(), nightHour, 0, 0, 0, now.Location())
 	if night.After(now) {
@@ -97,7 +97,7 @@ func (r Result) due(now time.Time) bool {
 	return r.ProbedAt.Before(night)
 }
 
-// with fills in what r does not know from an older result, or another office's, of the same address.
+// with fills in the unknown ports of r from an older result, or another office's, for the same address.
 func (r Result) with(x Result) Result {
 	if r.Address != x.Address {
 		return r

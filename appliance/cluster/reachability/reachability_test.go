@@ -18,8 +18,8 @@ import (
 	"posthouse/mesh"
 )
 
-// TestAResultOfVersion1IsRead: what this version stores, later ones still open.
-func TestAResultOfVersion1IsRead(t *testing.T) {
+// Later versions must still read what this version stores.
+func TestDecodeVersion1(t *testing.T) {
 	b, err := os.ReadFile("testdata/v1/result.json")
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ var (
 	other = netip.MustParseAddr("198.51.100.99")
 )
 
-// outside is what a prober meets: the DNS, and one office.
+// outside is the Internet as a Prober sees it: the DNS and one office.
 type outside struct {
 	seen     netip.Addr
 	names    map[string]netip.Addr
@@ -84,7 +84,7 @@ func (o *outside) prober() *Prober {
 	})
 }
 
-func TestAnOfficeIsTriedWhereItIsSeenAndNowhereElse(t *testing.T) {
+func TestOnlyConnectedAddressIsProbed(t *testing.T) {
 	const greeting = "220 plzen.company.com ESMTP Posthouse"
 	for _, c := range []struct {
 		name       string
@@ -124,8 +124,8 @@ func TestAnOfficeIsTriedWhereItIsSeenAndNowhereElse(t *testing.T) {
 	}
 }
 
-// Offices that ask at the same moment, as after a power cut, are tried one after the other.
-func TestOfficesAreTriedInTurn(t *testing.T) {
+// Offices may all ask at once, for example after a power failure.
+func TestOfficesAreProbedOneAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &outside{seen: home, greeting: "220 plzen.company.com ESMTP"}
 		s := o.prober().Deps
@@ -149,14 +149,14 @@ func TestOfficesAreTriedInTurn(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if took := time.Since(began); took != 3*tryTime {
+		if took := time.Since(began); took != 3*probeLimit {
 			t.Errorf("took %v", took)
 		}
 	})
 }
 
-// An office that asks all the time is tried every few minutes at most.
-func TestTriesAreBounded(t *testing.T) {
+// An office that keeps asking is probed at most every few minutes.
+func TestProbesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &outside{seen: home, joins: true}
 		p := o.prober()
@@ -170,8 +170,8 @@ func TestTriesAreBounded(t *testing.T) {
 	})
 }
 
-// An open office is tried each night, a closed one each hour, and each when its address changes.
-func TestWhenAnOfficeIsTriedAgain(t *testing.T) {
+// A reachable office is probed nightly, an unreachable one hourly, and each when its address changes.
+func TestProbeSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // it begins at midnight
 		o := &outside{seen: home, joins: true, greeting: "220 plzen.company.com ESMTP", sends: true}
 		p, kept := o.prober(), Result{}
@@ -203,7 +203,7 @@ func TestWhenAnOfficeIsTriedAgain(t *testing.T) {
 		time.Sleep(27 * time.Hour)
 		o.seen = other // at 3:00
 		time.Sleep(time.Hour)
-		o.joins = false // the next night shows it
+		o.joins = false // detected the next night
 		time.Sleep(24 * time.Hour)
 		cancel()
 		<-ended

@@ -4,7 +4,7 @@
 // their mail, so the office proposes creating them again. It also repeats any deletions of users.
 // No other changes are merged.
 //
-// Package appliance notifies the Reconciler before the old state is discarded, and consults the
+// Package membership notifies the Reconciler before the old state is discarded. Mail delivery consults the
 // Reconciler about addresses and mailboxes that are missing from the replicated company
 // configuration (the domain state).
 package reconcile
@@ -59,13 +59,13 @@ type Deps struct {
 // repeats the lost user creations and deletions. It is safe for concurrent use.
 type Reconciler struct {
 	d       Deps
-	changed task.Signal // a token: the domain state has changed
+	changed task.Signal // the domain state has changed
 
-	mu   sync.Mutex // guards kept; held while it is written, so that the file is as new
-	kept file
+	mu     sync.Mutex // guards stored, and is held during a write so that the file is never older
+	stored file
 }
 
-// file is what is kept on disk, as JSON.
+// file is the JSON document on disk.
 type file struct {
 	Version   int               `json:"version"` // format version, currently 1
 	Pending   []waiting         `json:"people"`
@@ -81,7 +81,7 @@ type AddressConflict struct {
 	Address string `json:"address"`
 }
 
-// waiting is one command that is to be proposed again.
+// waiting is a command that must be proposed again.
 type waiting struct {
 	// Lineage is the ID of the configuration history being discarded. The command is not proposed
 	// while this node still follows that history.
@@ -96,11 +96,11 @@ type waiting struct {
 	c *domain.Command // decoded
 }
 
-// retry is how long People waits after a proposal that found no master. After refusals the
-// wait doubles up to retryMost: each one takes a line of the mesh's journal.
+// retry is the pause after a proposal that found no master. After refusals it doubles up to maxRetry, because each one
+// adds an entry to the journal of the domain state.
 const (
-	retry     = 10 * time.Second
-	retryMost = time.Hour
+	retry    = 10 * time.Second
+	maxRetry = time.Hour
 )
 
 // New returns a Reconciler with no pending changes. Call Open before any other method.
@@ -130,15 +130,15 @@ func (p *Reconciler) Open() error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.kept = f
+	p.stored = f
 	return nil
 }
 
-// change alters what is kept and writes it.
+// change edits the stored document and writes it.
 func (p *Reconciler) change(f func(*file)) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	next := file{Version: 1, Pending: slices.Clone(p.kept.Pending), Conflicts: slices.Clone(p.kept.Conflicts)}
+	next := file{Version: 1, Pending: slices.Clone(p.stored.Pending), Conflicts: slices.Clone(p.stored.Conflicts)}
 	f(&next)
 	b, err := json.Marshal(next)
 	if err == nil {
@@ -147,21 +147,21 @@ func (p *Reconciler) change(f func(*file)) error {
 	if err != nil {
 		return fmt.Errorf("save users to reconcile: %w", err)
 	}
-	p.kept = next
+	p.stored = next
 	return nil
 }
 
 func (p *Reconciler) list() []waiting {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Clone(p.kept.Pending)
+	return slices.Clone(p.stored.Pending)
 }
 
 // Conflicts returns the addresses that users did not get back when their accounts were recreated
 // after a manual promotion to master. They are reported until Dismiss is called.
 func (p *Reconciler) Conflicts() []AddressConflict {
 	p.mu.Lock()
-	all := slices.Clone(p.kept.Conflicts)
+	all := slices.Clone(p.stored.Conflicts)
 	p.mu.Unlock()
 	return slices.DeleteFunc(all, func(t AddressConflict) bool {
 		u, there := p.d.State.UserByMailbox(t.Mailbox)
@@ -175,10 +175,10 @@ func (p *Reconciler) Conflicts() []AddressConflict {
 func (p *Reconciler) Dismiss() error {
 	lost := func(w waiting) bool {
 		b, ok := w.c.Body.(*domain.CreateUser)
-		return ok && !p.member(b.User.Home)
+		return ok && !p.isMember(b.User.Home)
 	}
 	p.mu.Lock()
-	none := len(p.kept.Conflicts) == 0 && !slices.ContainsFunc(p.kept.Pending, lost)
+	none := len(p.stored.Conflicts) == 0 && !slices.ContainsFunc(p.stored.Pending, lost)
 	p.mu.Unlock()
 	if none {
 		return nil
@@ -186,8 +186,8 @@ func (p *Reconciler) Dismiss() error {
 	return p.change(func(f *file) { f.Conflicts, f.Pending = nil, slices.DeleteFunc(f.Pending, lost) })
 }
 
-// member reports whether a node can be somebody's home.
-func (p *Reconciler) member(id mesh.NodeID) bool {
+// isMember reports whether a node can host users.
+func (p *Reconciler) isMember(id mesh.NodeID) bool {
 	n, ok := p.d.State.Node(id)
 	return ok && n.Member()
 }
@@ -218,8 +218,8 @@ func (p *Reconciler) SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error 
 	})
 }
 
-// seal seals a password for a home, as the state has keys now. What this node cannot open
-// stays as it is.
+// seal reseals a user's password for a home office with the current keys. If this node cannot open it, it is returned
+// unchanged.
 func (p *Reconciler) seal(u *domain.User, home mesh.NodeID) *domain.Sealed {
 	v, err := p.d.State.Verifier(u)
 	if err != nil || v == "" {
@@ -232,8 +232,8 @@ func (p *Reconciler) seal(u *domain.User, home mesh.NodeID) *domain.Sealed {
 	return s
 }
 
-// commandID is the id under which a person is made or deleted again, whoever proposes it:
-// the mesh answers a repeated command and does not apply it again.
+// commandID derives the ID of the command that recreates or deletes a user. It is the same at every office, and the
+// mesh applies each ID only once.
 func commandID(user mesh.ID, at ...domain.Time) (id mesh.ID) {
 	sum := sha256.Sum256(fmt.Appendf(nil, "again %s %v", user, at))
 	copy(id[:], sum[:])
@@ -270,14 +270,14 @@ func (p *Reconciler) StrandedAddresses() (out []string) {
 	now, self := p.d.Lineage(), p.d.Self()
 	for _, w := range p.list() {
 		b, ok := w.c.Body.(*domain.CreateUser)
-		if ok && w.Lineage != now && b.User.Home == self && p.member(self) && p.d.State.Allows(b, self) != nil {
+		if ok && w.Lineage != now && b.User.Home == self && p.isMember(self) && p.d.State.Allows(b, self) != nil {
 			out = append(out, b.User.Address)
 		}
 	}
 	return out
 }
 
-// addresses returns all that lead to a user.
+// addresses returns all of a user's addresses.
 func addresses(u *domain.User) []string { return append([]string{u.Address}, u.Aliases...) }
 
 func (p *Reconciler) has(u *domain.User, address string) bool {
@@ -300,7 +300,7 @@ func (p *Reconciler) Run(ctx context.Context) error {
 			changed, again = nil, time.After(wait)
 		}
 		if _, refused := errors.AsType[*domain.Refusal](err); refused {
-			wait = min(2*wait, retryMost)
+			wait = min(2*wait, maxRetry)
 		} else {
 			wait = retry
 		}
@@ -313,7 +313,8 @@ func (p *Reconciler) Run(ctx context.Context) error {
 	}
 }
 
-// settle does what can be done now. Its error is the first one; only refusals let it go on.
+// settle reapplies the commands that can be applied now, and returns the first error. It continues only after a
+// refusal.
 func (p *Reconciler) settle(ctx context.Context) (first error) {
 	now := p.d.Lineage()
 	all := slices.DeleteFunc(p.list(), func(w waiting) bool { return w.Lineage == now })
@@ -326,13 +327,13 @@ func (p *Reconciler) settle(ctx context.Context) (first error) {
 	done := map[mesh.ID]bool{}
 	var taken []AddressConflict
 	for _, w := range all {
-		settled, err := p.one(ctx, &w)
+		settled, err := p.reapply(ctx, &w)
 		if settled && err == nil {
 			err = p.d.OnReapplied(ctx, w.Discarded)
 		}
 		if settled && err == nil {
 			done[w.c.ID] = true
-			taken = append(taken, p.missed(&w)...)
+			taken = append(taken, p.lostAddresses(&w)...)
 		}
 		if first == nil {
 			first = err
@@ -350,8 +351,8 @@ func (p *Reconciler) settle(ctx context.Context) (first error) {
 	}))
 }
 
-// one brings one person's command to its end, or reports that it has to wait.
-func (p *Reconciler) one(ctx context.Context, w *waiting) (settled bool, err error) {
+// reapply completes one user's command, or returns false if that has to wait.
+func (p *Reconciler) reapply(ctx context.Context, w *waiting) (settled bool, err error) {
 	s := p.d.State
 	id, held := nextID(s, w.c.ID)
 	switch b := w.c.Body.(type) {
@@ -361,12 +362,12 @@ func (p *Reconciler) one(ctx context.Context, w *waiting) (settled bool, err err
 			return true, nil
 		}
 		if s.Allows(b, p.d.Self()) != nil {
-			return false, nil // another office will
+			return false, nil // another office must propose it
 		}
 		err := p.d.Propose(ctx, &domain.Command{ID: id, Body: b})
-		if _, refused := errors.AsType[*domain.Refusal](err); refused { // such as for the new postmaster
+		if _, refused := errors.AsType[*domain.Refusal](err); refused { // for example, the user is now the postmaster
 			p.d.Logger.Warn("could not reapply a user deletion after a manual promotion", "user", u.Address, "err", err)
-			w.Discarded = nil // people are told that this change does not hold
+			w.Discarded = nil // the change stays in the list of discarded changes
 			return true, nil
 		}
 		if err != nil {
@@ -377,10 +378,10 @@ func (p *Reconciler) one(ctx context.Context, w *waiting) (settled bool, err err
 		if _, there := s.UserByMailbox(b.User.Mailbox); there || held {
 			return true, nil
 		}
-		if !p.member(b.User.Home) || s.Allows(b, p.d.Self()) != nil {
-			return false, nil // until that office belongs to the mesh again, or another one does it
+		if !p.isMember(b.User.Home) || s.Allows(b, p.d.Self()) != nil {
+			return false, nil // wait until the home office has rejoined, or another office proposes it
 		}
-		u := free(s, b.User)
+		u := withFreeAddresses(s, b.User)
 		if u.Verifier = p.seal(&u, u.Home); u.Verifier != nil && u.Verifier.To != u.Home {
 			u.Verifier = nil
 			p.d.Logger.Warn("cannot unseal the user's password at this office; a new password is required", "user", u.Address)
@@ -393,8 +394,8 @@ func (p *Reconciler) one(ctx context.Context, w *waiting) (settled bool, err err
 	return true, nil
 }
 
-// missed returns the addresses of somebody who was made again that others have now.
-func (p *Reconciler) missed(w *waiting) (out []AddressConflict) {
+// lostAddresses returns a recreated user's former addresses that now belong to others.
+func (p *Reconciler) lostAddresses(w *waiting) (out []AddressConflict) {
 	b, ok := w.c.Body.(*domain.CreateUser)
 	if !ok {
 		return nil
@@ -411,8 +412,8 @@ func (p *Reconciler) missed(w *waiting) (out []AddressConflict) {
 	return out
 }
 
-// nextID returns the id for the next try: the mesh would answer one that it has refused
-// with that refusal. held: it has taken one.
+// nextID returns the command ID for the next attempt, because the mesh repeats its refusal for a known ID. held is true
+// if an earlier attempt was applied.
 func nextID(s *domain.Machine, id mesh.ID) (next mesh.ID, held bool) {
 	for {
 		switch r, known := s.Known(id); {
@@ -425,12 +426,12 @@ func nextID(s *domain.Machine, id mesh.ID) (next mesh.ID, held bool) {
 	}
 }
 
-// free returns the user with addresses that can be had now. Where the main one was taken
-// meanwhile, the office's name is added to it, as in marek.hq@; further ones are dropped.
-func free(s *domain.Machine, u domain.User) domain.User {
+// withFreeAddresses returns the user with addresses that are available. If the primary address was taken, the office's
+// name is added to it, as in marek.hq@. Taken aliases are dropped.
+func withFreeAddresses(s *domain.Machine, u domain.User) domain.User {
 	at := strings.LastIndexByte(u.Address, '@')
 	local, in := u.Address[:at], u.Address[at:]
-	if !s.IsLocalDomain(in[1:]) { // made on the other side too
+	if !s.IsLocalDomain(in[1:]) { // the domain was also created on the discarded side
 		in = "@" + s.LocalDomains()[0].Name
 		u.Address = local + in
 	}

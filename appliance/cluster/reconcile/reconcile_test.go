@@ -37,7 +37,7 @@ type office struct {
 	file    []byte
 	lineage mesh.ID
 	people  *Reconciler
-	gone    []mesh.ID // what Settled was told
+	gone    []mesh.ID // the arguments of OnReapplied
 }
 
 func company(t *testing.T) (a, b *office) {
@@ -77,7 +77,7 @@ func company(t *testing.T) (a, b *office) {
 	return a, b
 }
 
-// restart begins anew with what is on disk.
+// restart creates a new Reconciler from the stored file.
 func (o *office) restart() {
 	o.people = New(Deps{
 		State: o.state, Self: func() mesh.NodeID { return o.id }, Logger: slog.New(slog.DiscardHandler),
@@ -163,7 +163,7 @@ func (o *office) user(address string, home mesh.NodeID, aliases ...string) domai
 	return u
 }
 
-// promoted makes the office the one that has taken over.
+// promoted makes the office the promoted one.
 func (o *office) promoted() { o.lineage = mesh.ID{2} }
 
 func addr(s string) mesh.Address {
@@ -174,7 +174,7 @@ func addr(s string) mesh.Address {
 	return a
 }
 
-func TestWhoWasMadeOnTheOtherSideComesBackAsTheSamePerson(t *testing.T) {
+func TestDiscardedUserIsRecreatedWithSameIdentity(t *testing.T) {
 	a, b := company(t)
 	shared := a.index
 	marek := a.user("marek@company.test", plzen, "m@company.test", "sales@company.test")
@@ -229,7 +229,7 @@ func TestAnAddressThatWasTakenMeanwhileStaysWithItsOwner(t *testing.T) {
 	}
 }
 
-func TestWhoIsThePostmasterNowIsNotDeletedAgain(t *testing.T) {
+func TestCurrentPostmasterIsNotDeletedAgain(t *testing.T) {
 	a, b := company(t)
 	eva := a.user("eva@company.test", hq)
 	b.follow(a)
@@ -244,7 +244,7 @@ func TestWhoIsThePostmasterNowIsNotDeletedAgain(t *testing.T) {
 	}
 }
 
-func TestWhoWasDeletedStaysDeletedUntilSomebodyRestoresThem(t *testing.T) {
+func TestDeletedUserStaysDeletedUntilRestored(t *testing.T) {
 	a, b := company(t)
 	eva := a.user("eva@company.test", hq)
 	b.follow(a)
@@ -275,7 +275,7 @@ func TestWhoWasDeletedStaysDeletedUntilSomebodyRestoresThem(t *testing.T) {
 	}
 }
 
-func TestSeveralOfficesOfOneSideMakeAPersonOnce(t *testing.T) {
+func TestSeveralOfficesRecreateUserOnce(t *testing.T) {
 	a, b := company(t)
 	shared := a.index
 	marek := a.user("marek@company.test", hq)
@@ -289,7 +289,7 @@ func TestSeveralOfficesOfOneSideMakeAPersonOnce(t *testing.T) {
 	if all, _ := c.state.UserCount(hq); all != 2 || len(c.gone) != 1 {
 		t.Errorf("%d people, settled %v", all, c.gone)
 	}
-	// Who is deleted later, and forgotten after a month, does not come back with a third one.
+	// A third office must not recreate a user who was deleted later and purged after a month.
 	d, _ := company(t)
 	old, _ := company(t)
 	old.follow(a)
@@ -297,7 +297,7 @@ func TestSeveralOfficesOfOneSideMakeAPersonOnce(t *testing.T) {
 	a.now = a.now.Add(40 * 24 * time.Hour)
 	a.user("ota@company.test", hq)
 	eva := a.user("eva@company.test", hq)
-	a.do(&domain.DeleteUser{User: eva.ID}) // the next deletion forgets who was deleted long ago
+	a.do(&domain.DeleteUser{User: eva.ID}) // the next deletion purges the users who were deleted long ago
 	if _, ok := a.state.UserByMailbox(marek.Mailbox); ok {
 		t.Fatal("marek is still known")
 	}
@@ -310,7 +310,7 @@ func TestSeveralOfficesOfOneSideMakeAPersonOnce(t *testing.T) {
 	}
 }
 
-func TestAPersonWaitsForTheHomeAndForACandidate(t *testing.T) {
+func TestRecreationWaitsForHomeOfficeAndCandidate(t *testing.T) {
 	a, b := company(t)
 	shared := a.index
 	marek := a.user("marek@company.test", hq)

@@ -2,7 +2,7 @@
 // lost track of the UIDs it assigned, the votes it cast and the mail it sent, and cannot detect
 // this itself. History durably records the position of each peer and compares it with what the peer
 // reports. Recovery, on both the rolled-back node and its peers, is implemented in package
-// appliance.
+// membership.
 package rollback
 
 import (
@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// toldEvery is how often the others are told of a log that has grown.
-	toldEvery = 10 * time.Second
-	// keptEvery is how often it is written down how far the others are.
-	keptEvery = time.Minute
+	// publishInterval is how often the end of a growing log is announced.
+	publishInterval = 10 * time.Second
+	// saveInterval is how often the peers' positions are saved.
+	saveInterval = time.Minute
 )
 
 // Position is the last observed progress of another node: how often it has started and how far its
@@ -81,15 +81,15 @@ type History struct {
 
 	mu       sync.Mutex
 	seen     map[mesh.NodeID]Position
-	suspects map[mesh.NodeID]Position // rolled back: how they stand now
+	suspects map[mesh.NodeID]Position // the current positions of rolled-back nodes
 	dirty    bool
 
-	doubts chan mesh.NodeID // suspects that would send a leader's log
+	rechecks chan mesh.NodeID // suspects that have tried to send Raft traffic
 }
 
 // New returns a History initialized with the saved positions.
 func New(saved map[mesh.NodeID]Position, d Deps) *History {
-	h := &History{d: d, seen: map[mesh.NodeID]Position{}, suspects: map[mesh.NodeID]Position{}, doubts: make(chan mesh.NodeID, 1)}
+	h := &History{d: d, seen: map[mesh.NodeID]Position{}, suspects: map[mesh.NodeID]Position{}, rechecks: make(chan mesh.NodeID, 1)}
 	maps.Copy(h.seen, saved)
 	return h
 }
@@ -105,7 +105,7 @@ func (h *History) ObserveHandshake(id mesh.NodeID, reported Position) error {
 	switch {
 	case !known || old.Incarnation < reported.Incarnation:
 		anew = true
-	case old.BootNonce == reported.BootNonce: // the same life; hellos may overtake one another
+	case old.BootNonce == reported.BootNonce: // the same start; handshakes can arrive out of order
 		reported.LogEnd = max(reported.LogEnd, old.LogEnd)
 	case reported.BootCount <= old.BootCount || reported.LogEnd < old.LogEnd:
 		h.suspects[id] = reported
@@ -123,7 +123,7 @@ func (h *History) ObserveHandshake(id mesh.NodeID, reported Position) error {
 	h.seen[id] = reported
 	h.mu.Unlock()
 	if anew {
-		return h.keep() // before anything is believed of this life
+		return h.save() // before anything from this start is trusted
 	}
 	return nil
 }
@@ -144,13 +144,13 @@ func (h *History) ObserveGossip(id mesh.NodeID, bootCount, logEnd uint64) {
 // IsRolledBack reports whether a node is known to be running on an older copy of its disk.
 func (h *History) IsRolledBack(id mesh.NodeID) bool { return h.suspectAt(id, h.d.Incarnation(id)) }
 
-// suspectAt is Suspect for a node whose incarnation is known to be inc.
+// suspectAt is IsRolledBack for a node whose incarnation is known to be inc.
 func (h *History) suspectAt(id mesh.NodeID, inc uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now, ok := h.suspects[id]
 	if ok && inc > h.seen[id].Incarnation {
-		// It has taken a new incarnation: what it is now is what counts.
+		// The node has a new incarnation, so its current position is valid.
 		now.Incarnation = inc
 		h.seen[id], h.dirty = now, true
 		delete(h.suspects, id)
@@ -179,8 +179,8 @@ func (h *History) Status(id mesh.NodeID) Status {
 // when such a node tries to send Raft traffic. It does not block; RunRechecks makes the check.
 func (h *History) RequestRecheck(id mesh.NodeID) {
 	select {
-	case h.doubts <- id:
-	default: // it comes again
+	case h.rechecks <- id:
+	default: // the node will dial again
 	}
 }
 
@@ -190,7 +190,7 @@ func (h *History) RequestRecheck(id mesh.NodeID) {
 func (h *History) RunRechecks(ctx context.Context) error {
 	for {
 		select {
-		case id := <-h.doubts:
+		case id := <-h.rechecks:
 			for _, m := range h.d.Peers() {
 				if m == id || h.IsRolledBack(m) {
 					continue
@@ -203,7 +203,7 @@ func (h *History) RunRechecks(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		select { // the suspect dials again and again
+		select { // limit the rate, because the suspect keeps dialing
 		case <-time.After(time.Second):
 		case <-ctx.Done():
 			return nil
@@ -211,8 +211,8 @@ func (h *History) RunRechecks(ctx context.Context) error {
 	}
 }
 
-// keep writes down what is known, if it has changed.
-func (h *History) keep() error {
+// save stores the positions if they have changed.
+func (h *History) save() error {
 	h.mu.Lock()
 	if !h.dirty {
 		h.mu.Unlock()
@@ -227,7 +227,7 @@ func (h *History) keep() error {
 // Run periodically tells the peers how much data this node has written, and saves the amounts that the
 // peers have reported. A smaller amount later reveals a rollback. It runs until ctx is canceled.
 func (h *History) Run(ctx context.Context) error {
-	tick := time.NewTicker(toldEvery)
+	tick := time.NewTicker(publishInterval)
 	defer tick.Stop()
 	told, kept := uint64(0), time.Now()
 	for {
@@ -237,13 +237,13 @@ func (h *History) Run(ctx context.Context) error {
 				told = now
 				h.d.PublishLogEnd()
 			}
-			if time.Since(kept) < keptEvery {
+			if time.Since(kept) < saveInterval {
 				continue
 			}
 			kept = time.Now()
 		case <-ctx.Done():
 		}
-		if err := h.keep(); err != nil {
+		if err := h.save(); err != nil {
 			h.d.Logger.Warn("could not save peer positions", "err", err)
 		}
 		if ctx.Err() != nil {

@@ -14,7 +14,7 @@ import (
 
 const peer, third = mesh.NodeID(2), mesh.NodeID(3)
 
-// office is one that has a History, and what it has written down.
+// office is a History with its saved positions.
 type office struct {
 	incarnation uint64 // of peer
 	saved       map[mesh.NodeID]rollback.Position
@@ -22,7 +22,7 @@ type office struct {
 	*rollback.History
 }
 
-// start begins a life of the office, with what the last one has written down.
+// start restarts the office with the saved positions.
 func (o *office) start() {
 	o.History = rollback.New(o.saved, rollback.Deps{
 		Incarnation:   func(mesh.NodeID) uint64 { return o.incarnation },
@@ -34,7 +34,7 @@ func (o *office) start() {
 	})
 }
 
-func TestWhoComesBackWithLessThanWasSeenIsSuspect(t *testing.T) {
+func TestEarlierPositionIsRollback(t *testing.T) {
 	for name, c := range map[string]struct {
 		now  rollback.Position
 		want bool
@@ -51,7 +51,7 @@ func TestWhoComesBackWithLessThanWasSeenIsSuspect(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.ObserveGossip(peer, 5, 100)
-		o.ObserveGossip(peer, 4, 900) // of another life
+		o.ObserveGossip(peer, 4, 900) // from another start
 		if err := o.ObserveHandshake(peer, c.now); err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +64,7 @@ func TestWhoComesBackWithLessThanWasSeenIsSuspect(t *testing.T) {
 	}
 }
 
-func TestItIsRememberedOverAStartAndANewIncarnationIsTrusted(t *testing.T) {
+func TestPositionsSurviveRestartAndNewIncarnationIsTrusted(t *testing.T) {
 	o := &office{}
 	o.start()
 	o.ObserveHandshake(peer, rollback.Position{BootCount: 5, BootNonce: "e", LogEnd: 80})
@@ -83,7 +83,7 @@ func TestItIsRememberedOverAStartAndANewIncarnationIsTrusted(t *testing.T) {
 	}
 }
 
-func TestASuspectThatLeadsIsAskedAbout(t *testing.T) {
+func TestRolledBackMasterIsRechecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &office{said: rollback.Status{RolledBack: true}}
 		o.start()
@@ -98,7 +98,7 @@ func TestASuspectThatLeadsIsAskedAbout(t *testing.T) {
 		}
 		o.said = rollback.Status{Incarnation: 1}
 		o.RequestRecheck(peer)
-		time.Sleep(2 * time.Second) // of the bubble: it is asked about once a second
+		time.Sleep(2 * time.Second) // rechecks are made once a second
 		synctest.Wait()
 		if o.IsRolledBack(peer) {
 			t.Error("another node has taken it in, and it is refused still")

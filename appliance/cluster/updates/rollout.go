@@ -10,21 +10,20 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// In a round all offices are updated, one after the other. The master sees to it and is the last:
-// who leads then finds nothing left to do. Nobody remembers how far a round is: it follows from
-// what the offices say of themselves.
+// A rollout updates all offices, one at a time. The master runs it and is updated last, so the next master has nothing
+// left to do. The progress is not stored; it follows from the status that the offices report.
 
 const (
-	// roundLasts is how long after its hour a round may begin one more office.
-	roundLasts = 4 * time.Hour
-	// recovers is how long an office may take until it is well after its update.
-	recovers = 10 * time.Minute
-	// who is named in the record of changes.
-	who = "update of all offices"
+	// rolloutWindow is how long after its start a rollout may begin to update another office.
+	rolloutWindow = 4 * time.Hour
+	// recoveryLimit is how long an office may take to become healthy after its update.
+	recoveryLimit = 10 * time.Minute
+	// rolloutActor is the name of a rollout in the audit log.
+	rolloutActor = "update of all offices"
 )
 
-// began returns when the present round began; ok is false when there is none.
-func began(values map[string]string, now time.Time) (at time.Time, ok bool) {
+// rolloutStart returns when the current rollout began. ok is false if there is none.
+func rolloutStart(values map[string]string, now time.Time) (at time.Time, ok bool) {
 	if since, err := time.Parse(time.RFC3339, values[sinceKey]); err == nil {
 		at = since
 	}
@@ -37,15 +36,15 @@ func began(values map[string]string, now time.Time) (at time.Time, ok bool) {
 			at = tonight
 		}
 	}
-	if s := stopped(values); s != nil && !s.At.Before(at) {
+	if s := lastFailure(values); s != nil && !s.At.Before(at) {
 		return at, false
 	}
-	return at, !at.After(now) && now.Sub(at) < roundLasts
+	return at, !at.After(now) && now.Sub(at) < rolloutWindow
 }
 
-// next says what a round does now: update an office, or stop; neither: wait, or all is done.
-// moved is when something has changed last, as far as this office knows.
-func next(all apitypes.Updates, began, moved, now time.Time) (office string, stop *apitypes.RolloutFailure) {
+// nextStep returns the office to update now, or the reason to stop the rollout. It returns neither if the rollout must
+// wait or is finished. moved is the time of the last progress that this office knows of.
+func nextStep(all apitypes.Updates, began, moved, now time.Time) (office string, stop *apitypes.RolloutFailure) {
 	left := ""
 	for _, o := range all.Offices {
 		switch {
@@ -60,7 +59,7 @@ func next(all apitypes.Updates, began, moved, now time.Time) (office string, sto
 	if left == "" {
 		return "", nil
 	}
-	// The next one only when all are well, above all the last one.
+	// Continue only while all offices are healthy, especially the one that was just updated.
 	for _, o := range all.Offices {
 		if o.Problem != "" {
 			stop = &apitypes.RolloutFailure{Office: o.Office, Text: o.Problem}
@@ -72,7 +71,7 @@ func next(all apitypes.Updates, began, moved, now time.Time) (office string, sto
 	if stop == nil {
 		return left, nil
 	}
-	if now.Sub(moved) < recovers {
+	if now.Sub(moved) < recoveryLimit {
 		return "", nil
 	}
 	stop.NextStep = "After fixing the problem, update the remaining offices: posthouse update all"
@@ -81,9 +80,9 @@ func next(all apitypes.Updates, began, moved, now time.Time) (office string, sto
 
 // rollOut advances the current rollout by one step, if this office is the master.
 func (u *Manager) rollOut(ctx context.Context) (time.Duration, error) {
-	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: who, Role: apitypes.CompanyAdmin})
+	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: rolloutActor, Role: apitypes.CompanyAdmin})
 	now := u.h.Company.Now()
-	start, ok := began(u.h.Company.State().Settings().Values, now)
+	start, ok := rolloutStart(u.h.Company.State().Settings().Values, now)
 	if !ok || u.h.Offices.Master() != u.h.Offices.Self() {
 		u.rolloutStart = time.Time{}
 		return time.Minute, nil
@@ -91,28 +90,28 @@ func (u *Manager) rollOut(ctx context.Context) (time.Duration, error) {
 	if !start.Equal(u.rolloutStart) {
 		u.rolloutStart, u.lastProgress = start, now
 	}
-	all, err := u.all(ctx)
+	all, err := u.list(ctx)
 	if err != nil {
 		u.h.Log.Info("could not query the offices' update status", "err", err)
 		return time.Minute, nil
 	}
-	office, stop := next(all, start, u.lastProgress, now)
+	office, stop := nextStep(all, start, u.lastProgress, now)
 	if office != "" {
-		if err := u.begin(ctx, office); err != nil {
+		if err := u.start(ctx, office); err != nil {
 			stop = &apitypes.RolloutFailure{Office: office, Text: err.Error()}
 		}
 		u.lastProgress = now
 	}
 	if stop != nil {
 		u.stop(ctx, *stop)
-	} else if pending(all) {
+	} else if isUnfinished(all) {
 		return 5 * time.Second, nil
 	}
 	return time.Minute, nil
 }
 
-// pending reports whether a round has something to do, or to wait for.
-func pending(all apitypes.Updates) bool {
+// isUnfinished reports whether an office is being updated or still needs an update.
+func isUnfinished(all apitypes.Updates) bool {
 	for _, o := range all.Offices {
 		if o.State == apitypes.UpdateRunning || o.Newest != "" && o.State != apitypes.UpdateManual {
 			return true
@@ -121,13 +120,13 @@ func pending(all apitypes.Updates) bool {
 	return false
 }
 
-// stop ends the round, and says why to all offices.
+// stop ends the rollout and stores the reason for all offices to show.
 func (u *Manager) stop(ctx context.Context, s apitypes.RolloutFailure) {
 	s.At = u.h.Company.Now().UTC()
 	s.Text, s.NextStep = s.Text[:min(len(s.Text), 1000)], s.NextStep[:min(len(s.NextStep), 1000)]
 	text, err := json.Marshal(s)
 	if err == nil {
-		_, err = u.h.Company.ProposeAs(ctx, who, &domain.SetSettings{Values: map[string]string{stoppedKey: string(text)}})
+		_, err = u.h.Company.ProposeAs(ctx, rolloutActor, &domain.SetSettings{Values: map[string]string{stoppedKey: string(text)}})
 	}
 	u.h.Log.Warn("the update of all offices stopped", "office", s.Office, "why", s.Text, "err", err)
 }

@@ -32,7 +32,7 @@ func TestTheKeyOfARepositoryIsShownByItsFingerprint(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	with := func(packet string) string { // behind the key that is shown
+	with := func(packet string) string { // appends a packet to the key
 		text, err := armorKey(append(packets[:len(packets):len(packets)], packet...))
 		if err != nil {
 			t.Fatal(err)

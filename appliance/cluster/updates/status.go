@@ -15,25 +15,25 @@ import (
 
 const (
 	tooOld = "The installed version is too old for automatic updates."
-	// byHand is typed where nobody else can install a version.
-	byHand = "To update manually, run as root at that office: apt-get update && apt-get install posthouse"
-	// longest is how long an update may take, with an hour for another program that installs.
-	longest = 70 * time.Minute
-	// heard is how soon the machine takes up a wish.
-	heard = time.Minute
+	// manualUpdate is the next step for an office that cannot update itself.
+	manualUpdate = "To update manually, run as root at that office: apt-get update && apt-get install posthouse"
+	// maxDuration is how long an update may take, including an hour of waiting for another program's package lock.
+	maxDuration = 70 * time.Minute
+	// requestLimit is how soon the update service must act on a request.
+	requestLimit = time.Minute
 )
 
-// work is what posthouse-update.service says of its last work of one kind: "look" or "install".
-// Each line of the file is a word and its value.
-type work struct {
+// run is the status of the last run of posthouse-update.service of one kind, "look" or "install". Each line of its file
+// has a key and a value.
+type run struct {
 	step      string
 	began, at time.Time
-	from      string // the version that was there
-	newest    string // in the repository
-	output    string // of the command that failed
+	from      string // the version that was installed before
+	newest    string // the newest version in the repository
+	output    string // the output of the failed command
 }
 
-func (u *Manager) work(kind string) (w work, err error) {
+func (u *Manager) readRun(kind string) (w run, err error) {
 	text, err := u.h.Env.Files.Read(u.dir + "-update/" + kind)
 	if err != nil {
 		return w, err
@@ -61,83 +61,83 @@ func (u *Manager) work(kind string) (w work, err error) {
 	return w, nil
 }
 
-func (w work) failed() bool { return strings.HasPrefix(w.step, "failed-") }
+func (w run) failed() bool { return strings.HasPrefix(w.step, "failed-") }
 
-// ended reports whether nothing more comes.
-func (w work) ended() bool {
+// ended reports whether the run has finished.
+func (w run) ended() bool {
 	return w.step == "" || w.step == "done" || w.step == "unconnected" || w.failed()
 }
 
-// repository reports whether it could be asked: newest is else the version that runs.
-func (w work) repository() bool { return w.step != "looking" && w.step != "failed-looking" }
+// reachedRepository reports whether the run could query the repository. Otherwise newest is the running version.
+func (w run) reachedRepository() bool { return w.step != "looking" && w.step != "failed-looking" }
 
-// steps are what people read while an update runs.
+// steps describes the steps of a running update to administrators.
 var steps = map[string]string{
 	"looking": "Checking the repository for updates.", "fetching": "Downloading the new version.", "installing": "Installing the new version.",
 	"starting": "Starting the new version.", "returning": "The new version failed to start. Reinstalling the previous version.",
 }
 
-// here does api.OfficeUpdate.
-func (u *Manager) here(ctx context.Context) (apitypes.OfficeUpdate, error) {
+// officeUpdate implements api.OfficeUpdate.
+func (u *Manager) officeUpdate(ctx context.Context) (apitypes.OfficeUpdate, error) {
 	is := apitypes.OfficeUpdate{Office: u.h.Offices.Name(), Version: u.d.Version, State: apitypes.UpdateIdle}
 	s, err := u.d.Status(ctx)
 	if err != nil {
 		return is, err
 	}
-	is.Problem = trouble(s)
-	look, err := u.work("look")
+	is.Problem = rolloutProblem(s)
+	look, err := u.readRun("look")
 	if errors.Is(err, fs.ErrNotExist) {
-		is.State, is.Text, is.NextStep = apitypes.UpdateManual, "This server does not check for updates.", byHand
+		is.State, is.Text, is.NextStep = apitypes.UpdateManual, "This server does not check for updates.", manualUpdate
 		return is, nil
 	}
 	if err != nil {
 		return is, err
 	}
-	install, err := u.work("install")
+	install, err := u.readRun("install")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return is, err
 	}
-	if is.LastChecked = look.at; install.at.After(look.at) && install.repository() {
+	if is.LastChecked = look.at; install.at.After(look.at) && install.reachedRepository() {
 		look.newest, is.LastChecked = install.newest, install.at
 	}
 	if compareVersions(u.d.Version, look.newest) < 0 {
 		is.Newest = look.newest
 		news, _ := u.h.Env.Files.Read(u.dir + "-update/news")
-		is.ReleaseNotes = lines(string(news))
+		is.ReleaseNotes = releaseNotes(string(news))
 	}
 	u.mu.Lock()
-	wished := u.wished
+	wished := u.requested
 	u.mu.Unlock()
 	now := u.h.Company.Now()
 	is.At = install.at
 	waits := wished.Truncate(time.Second).After(install.began)
-	looks := !look.ended() && now.Sub(look.at) < longest // one thing at a time: the wish is heard after it
+	looks := !look.ended() && now.Sub(look.at) < maxDuration // the service handles the request after this check
 	switch {
-	case waits && (looks || now.Sub(wished) < heard || now.Sub(look.at) < heard):
+	case waits && (looks || now.Sub(wished) < requestLimit || now.Sub(look.at) < requestLimit):
 		is.State, is.Text, is.At = apitypes.UpdateRunning, steps["looking"], time.Time{}
 	case waits:
 		is.State, is.At = apitypes.UpdateFailed, wished
 		is.Text, is.NextStep = "The update service did not start.", "Run as root at that office: systemctl restart posthouse-update.path"
-	case !install.ended() && now.Sub(install.at) < longest:
+	case !install.ended() && now.Sub(install.at) < maxDuration:
 		is.State, is.Text, is.At = apitypes.UpdateRunning, steps[install.step], time.Time{}
 	case !install.ended():
 		is.State, is.Text = apitypes.UpdateFailed, "The update stopped without reporting a result."
 		is.NextStep = "Run as root at that office: journalctl -u posthouse-update"
-	case install.failed() && u.d.Version == install.from && (install.repository() || !look.at.After(install.at)):
+	case install.failed() && u.d.Version == install.from && (install.reachedRepository() || !look.at.After(install.at)):
 		is.State = apitypes.UpdateFailed
-		is.Text, is.NextStep = judge(install)
+		is.Text, is.NextStep = explain(install)
 	case look.step == "unconnected":
 		is.State, is.Text = apitypes.UpdateManual, "This office is not connected to the company's package repository."
 		is.NextStep = "Run as root at that office: posthouse update from https://packages.company.com"
 	case look.failed():
-		is.Text, is.NextStep = judge(look)
+		is.Text, is.NextStep = explain(look)
 	}
 	return is, nil
 }
 
-// trouble is why no other office should be updated now, "" for nothing. What is no problem, such as
-// a certificate that is missing for weeks, holds nobody up; mail that waits does.
-func trouble(s apitypes.Status) string {
+// rolloutProblem returns why no other office should be updated now, or "". Delayed mail and critical alerts count.
+// Lesser alerts, such as a certificate that has been missing for weeks, do not.
+func rolloutProblem(s apitypes.Status) string {
 	if s.State != string(mesh.Serving) {
 		return "The office is not accepting mail yet."
 	}
@@ -149,8 +149,8 @@ func trouble(s apitypes.Status) string {
 	return ""
 }
 
-// lines are the news without marks of Markdown.
-func lines(text string) (out []string) {
+// releaseNotes returns the lines of the news file without Markdown formatting.
+func releaseNotes(text string) (out []string) {
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(strings.ReplaceAll(strings.TrimPrefix(line, "- "), "**", ""))
 		if line != "" && !strings.HasPrefix(line, "#") {
@@ -160,7 +160,7 @@ func lines(text string) (out []string) {
 	return out
 }
 
-// reasons are what apt and dpkg say when something is wrong, the surest first.
+// reasons maps error messages of apt and dpkg to explanations, the most reliable match first.
 var reasons = []struct {
 	says       []string
 	text, next string
@@ -187,8 +187,8 @@ var reasons = []struct {
 		"Files are missing from the repository.", "Check the repository's directory on its web server, then try again."},
 }
 
-// judge says what went wrong and what to do next.
-func judge(w work) (text, next string) {
+// explain returns the cause of a failed run and the next step.
+func explain(w run) (text, next string) {
 	switch w.step {
 	case "failed-starting":
 		return "Version " + w.newest + " failed to start. The previous version is running again.",
@@ -216,14 +216,14 @@ func lastLine(s string) string {
 // recordResult adds an update that has ended since this process started to the audit log. The new version records a
 // successful update, because the old one was stopped during it.
 func (u *Manager) recordResult(ctx context.Context) error {
-	w, err := u.work("install")
+	w, err := u.readRun("install")
 	if err != nil || !w.ended() || !w.at.After(u.lastRecorded) {
 		return nil // the file is missing until the first update
 	}
 	u.lastRecorded = w.at
 	text := "Updated from " + w.from + " to " + w.newest
 	if w.failed() {
-		why, _ := judge(w)
+		why, _ := explain(w)
 		text = "Update to " + w.newest + " failed: " + why
 	} else if w.from == w.newest {
 		text = "No newer version was available"

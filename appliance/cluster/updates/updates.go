@@ -54,8 +54,8 @@ type Manager struct {
 	// rolloutStart identifies the rollout that this office is running, and lastProgress is when it last started an update.
 	rolloutStart, lastProgress time.Time
 
-	mu     sync.Mutex
-	wished time.Time // when this process last requested an installation
+	mu        sync.Mutex
+	requested time.Time // when this process last requested an installation
 }
 
 // New creates the update manager. Its background tasks start once it is added to the node (see
@@ -66,30 +66,31 @@ func New(h part.Host, d Deps) *Manager {
 
 // Part returns the operations, alerts and background tasks that the Manager adds to the node.
 func (u *Manager) Part() part.Part {
-	return part.Part{Name: "updates", Ops: []api.Route{api.Updates.Handle(u.all), api.OfficeUpdate.Handle(u.here),
-		api.StartUpdate.Handle(api.NoResult(u.begin)), api.CheckForUpdates.Handle(api.NoResult(u.look)), api.ChangeUpdates.Handle(u.change)},
+	return part.Part{Name: "updates", Ops: []api.Route{api.Updates.Handle(u.list), api.OfficeUpdate.Handle(u.officeUpdate),
+		api.StartUpdate.Handle(api.NoResult(u.start)), api.CheckForUpdates.Handle(api.NoResult(u.checkForUpdates)),
+		api.ChangeUpdates.Handle(u.change)},
 		Conditions: u.conditions, Tasks: []task.Task{
 			{Name: "update audit", Step: task.Every(30*time.Second, u.recordResult)},
 			{Name: "update of all offices", Delay: time.Minute, Step: u.rollOut},
 		}}
 }
 
-// all does api.Updates.
-func (u *Manager) all(ctx context.Context) (out apitypes.Updates, err error) {
+// list implements api.Updates. It returns the offices in rollout order: branch-only offices, candidates, the master.
+func (u *Manager) list(ctx context.Context) (out apitypes.Updates, err error) {
 	values := u.h.Company.State().Settings().Values
 	if hour, err := strconv.Atoi(values[hourKey]); err == nil {
 		out.Hour = &hour
 	}
 	out.Since, _ = time.Parse(time.RFC3339, values[sinceKey])
-	out.Stopped = stopped(values)
+	out.Stopped = lastFailure(values)
 	out.Unreachable, err = api.CallAll(ctx, u.h.Offices, api.OfficeTimeout,
 		func(ctx context.Context, c *api.Client) (apitypes.OfficeUpdate, error) {
 			o, err := api.OfficeUpdate.Call(ctx, c)
 			if errors.Is(err, api.ErrUnknownPath) {
-				return apitypes.OfficeUpdate{State: apitypes.UpdateManual, Text: tooOld, NextStep: byHand}, nil
+				return apitypes.OfficeUpdate{State: apitypes.UpdateManual, Text: tooOld, NextStep: manualUpdate}, nil
 			}
 			return o, err
-		}, u.here, func(office string, o apitypes.OfficeUpdate) {
+		}, u.officeUpdate, func(office string, o apitypes.OfficeUpdate) {
 			o.Office = office
 			out.Offices = append(out.Offices, o)
 		})
@@ -134,7 +135,7 @@ func (u *Manager) all(ctx context.Context) (out apitypes.Updates, err error) {
 	return out, nil
 }
 
-func stopped(values map[string]string) *apitypes.RolloutFailure {
+func lastFailure(values map[string]string) *apitypes.RolloutFailure {
 	var s apitypes.RolloutFailure
 	if json.Unmarshal([]byte(values[stoppedKey]), &s) != nil {
 		return nil // absent, or written by a later version
@@ -142,8 +143,8 @@ func stopped(values map[string]string) *apitypes.RolloutFailure {
 	return &s
 }
 
-// at runs f at the office with a name, or returns true when that is this one.
-func (u *Manager) at(ctx context.Context, office string, f func(context.Context, *api.Client) error) (here bool, err error) {
+// callOffice calls f with a client for the named office, or returns true if that is this office.
+func (u *Manager) callOffice(ctx context.Context, office string, f func(context.Context, *api.Client) error) (here bool, err error) {
 	x, err := u.h.Company.NodeByName(office)
 	if err != nil {
 		return false, err
@@ -159,7 +160,7 @@ func (u *Manager) at(ctx context.Context, office string, f func(context.Context,
 	err = f(ctx, u.h.Offices.APIClient(ctx, x))
 	if errors.Is(err, api.ErrUnknownPath) {
 		return false, apitypes.Errorf(apitypes.Conflict, "update.old", "%s runs a version that is too old for automatic updates.", x.Name).
-			WithNext(byHand)
+			WithNext(manualUpdate)
 	}
 	if _, said := errors.AsType[*apitypes.Error](err); err != nil && !said {
 		u.h.Log.Info("an office is not responding", "peer", x.Name, "err", err)
@@ -169,13 +170,13 @@ func (u *Manager) at(ctx context.Context, office string, f func(context.Context,
 	return false, err
 }
 
-// begin does api.StartUpdate.
-func (u *Manager) begin(ctx context.Context, office string) error {
-	here, err := u.at(ctx, office, func(ctx context.Context, c *api.Client) error { return api.StartUpdate.Do(ctx, c, office) })
+// start implements api.StartUpdate.
+func (u *Manager) start(ctx context.Context, office string) error {
+	here, err := u.callOffice(ctx, office, func(ctx context.Context, c *api.Client) error { return api.StartUpdate.Do(ctx, c, office) })
 	if !here || err != nil {
 		return err
 	}
-	is, err := u.here(ctx)
+	is, err := u.officeUpdate(ctx)
 	switch {
 	case err != nil:
 		return err
@@ -184,26 +185,26 @@ func (u *Manager) begin(ctx context.Context, office string) error {
 	case is.State == apitypes.UpdateRunning:
 		return nil
 	}
-	if err := u.wish("install"); err != nil {
+	if err := u.request("install"); err != nil {
 		return err
 	}
 	u.mu.Lock()
-	u.wished = u.h.Company.Now()
+	u.requested = u.h.Company.Now()
 	u.mu.Unlock()
 	return u.h.Company.RecordAuditAs(ctx, u.h.Company.ActorName(ctx), "Started the update of "+u.h.Offices.Name())
 }
 
-// look does api.CheckForUpdates: at every office that can.
-func (u *Manager) look(ctx context.Context, here bool) error {
+// checkForUpdates implements api.CheckForUpdates. Unless here is set, it also asks the other offices to check.
+func (u *Manager) checkForUpdates(ctx context.Context, here bool) error {
 	if !here {
 		u.h.Offices.CallOthers(ctx, api.OfficeTimeout, func(ctx context.Context, _ string, c *api.Client) error {
 			return api.CheckForUpdates.Do(ctx, c, true)
 		})
 	}
-	return u.wish("look") // even without a known repository, because one may just have been set up
+	return u.request("look") // even without a known repository, because one may just have been set up
 }
 
-func (u *Manager) wish(what string) error {
+func (u *Manager) request(what string) error {
 	if err := u.h.Env.Files.Write(u.dir+"/update-"+what, nil, 0o600); err != nil {
 		return fmt.Errorf("write update request: %w", err)
 	}
@@ -230,12 +231,12 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 		values[sinceKey], values[stoppedKey] = u.h.Company.Now().UTC().Format(time.RFC3339), ""
 	}
 	if values[hourKey] != "" || c.Now { // the master runs the rollout
-		if all, err := u.all(ctx); err != nil {
+		if all, err := u.list(ctx); err != nil {
 			return all, err
 		} else if leads := all.Offices[len(all.Offices)-1]; leads.Text == tooOld {
 			return all, apitypes.Errorf(apitypes.Conflict, "update.master",
 				"%s is the master, and its version is too old to coordinate updates.", leads.Office).
-				WithNext(byHand)
+				WithNext(manualUpdate)
 		}
 	}
 	if len(values) > 0 {
@@ -243,12 +244,12 @@ func (u *Manager) change(ctx context.Context, c apitypes.UpdatesChange) (apitype
 			return apitypes.Updates{}, err
 		}
 	}
-	return u.all(ctx)
+	return u.list(ctx)
 }
 
 // conditions reports a stopped rollout, which may have run unattended at night.
 func (u *Manager) conditions(now time.Time, add func(alerts.Condition)) {
-	if s := stopped(u.h.Company.State().Settings().Values); s != nil && now.Sub(s.At) < 7*24*time.Hour {
+	if s := lastFailure(u.h.Company.State().Settings().Values); s != nil && now.Sub(s.At) < 7*24*time.Hour {
 		add(alerts.Warningf(alerts.UpdatesStopped, s.Office, "The update of all offices stopped at the office %s. %s", s.Office, s.Text).
 			WithNext("%s", s.NextStep).WithSince(s.At))
 	}

@@ -36,12 +36,12 @@ func (o *office) write(t *testing.T, name, text string) {
 	}
 }
 
-// says is what the machine writes of a step at a time.
-func says(step string, at time.Time) string {
+// statusFile returns what the update service writes for a step at the given time.
+func statusFile(step string, at time.Time) string {
 	return fmt.Sprintf("step %s\nbegan %d\nat %d\nfrom 0.1\nnewest 0.2\n", step, at.Add(-time.Minute).Unix(), at.Unix())
 }
 
-func TestAnOfficeSaysHowItsUpdateGoes(t *testing.T) {
+func TestOfficeUpdateStatus(t *testing.T) {
 	const look, install, output = "/run/posthouse-update/look", "/run/posthouse-update/install", "/run/posthouse-update/install.output"
 	before := night.Add(-time.Hour)
 	for _, x := range []struct {
@@ -52,27 +52,28 @@ func TestAnOfficeSaysHowItsUpdateGoes(t *testing.T) {
 		{"no package", nil, apitypes.UpdateManual, "does not check for updates"},
 		{"no repository", map[string]string{look: "step unconnected\n"}, apitypes.UpdateManual,
 			"not connected to the company's package repository"},
-		{"a version is there", map[string]string{look: says("done", before)}, apitypes.UpdateIdle, ""},
-		{"it is installed", map[string]string{look: says("done", before), install: says("installing", night)}, apitypes.UpdateRunning,
+		{"a version is there", map[string]string{look: statusFile("done", before)}, apitypes.UpdateIdle, ""},
+		{"it is installed", map[string]string{look: statusFile("done", before), install: statusFile("installing", night)}, apitypes.UpdateRunning,
 			"Installing"},
-		{"the machine was switched off", map[string]string{look: says("done", before), install: says("installing", night.Add(-2*time.Hour))},
+		{"the machine was switched off", map[string]string{look: statusFile("done", before),
+			install: statusFile("installing", night.Add(-2*time.Hour))},
 			apitypes.UpdateFailed, "stopped without reporting a result"},
-		{"no room", map[string]string{look: says("done", before), install: says("failed-installing", night),
+		{"no room", map[string]string{look: statusFile("done", before), install: statusFile("failed-installing", night),
 			output: "dpkg: error processing archive: cannot copy: No space left on device\nE: Sub-process /usr/bin/dpkg returned an error code (1)"},
 			apitypes.UpdateFailed, "disk is full"},
-		{"the repository was away", map[string]string{look: says("done", before),
-			install: strings.Replace(says("failed-looking", night), "newest 0.2", "newest 0.1", 1), output: "E: Could not resolve 'p'"},
+		{"the repository was away", map[string]string{look: statusFile("done", before),
+			install: strings.Replace(statusFile("failed-looking", night), "newest 0.2", "newest 0.1", 1), output: "E: Could not resolve 'p'"},
 			apitypes.UpdateFailed, "repository is not responding"},
-		{"and is back", map[string]string{look: says("done", night),
-			install: strings.Replace(says("failed-looking", before), "newest 0.2", "newest 0.1", 1)}, apitypes.UpdateIdle, ""},
+		{"and is back", map[string]string{look: statusFile("done", night),
+			install: strings.Replace(statusFile("failed-looking", before), "newest 0.2", "newest 0.1", 1)}, apitypes.UpdateIdle, ""},
 		{"somebody has installed it by hand", map[string]string{look: "step done\nnewest 0.1\n",
-			install: strings.Replace(says("failed-starting", before), "from 0.1", "from 0.0", 1)}, apitypes.UpdateIdle, ""},
-		{"it did not start", map[string]string{look: says("done", before), install: says("failed-starting", night)},
+			install: strings.Replace(statusFile("failed-starting", before), "from 0.1", "from 0.0", 1)}, apitypes.UpdateIdle, ""},
+		{"it did not start", map[string]string{look: statusFile("done", before), install: statusFile("failed-starting", night)},
 			apitypes.UpdateFailed, "The previous version is running again"},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			_, u := newOffice(t, x.files)
-			is, err := u.here(t.Context())
+			is, err := u.officeUpdate(t.Context())
 			if err != nil || is.State != x.state || !strings.Contains(is.Text, x.text) || x.text == "" && is.Text != "" {
 				t.Errorf("%+v, %v", is, err)
 			}
@@ -86,15 +87,15 @@ func TestAnOfficeSaysHowItsUpdateGoes(t *testing.T) {
 	}
 }
 
-func TestAWishIsTakenUpOrNot(t *testing.T) {
-	o, u := newOffice(t, map[string]string{"/run/posthouse-update/look": says("done", night.Add(-time.Hour))})
+func TestStatusFollowsUpdateRequest(t *testing.T) {
+	o, u := newOffice(t, map[string]string{"/run/posthouse-update/look": statusFile("done", night.Add(-time.Hour))})
 	state := func(want string) {
 		t.Helper()
-		if is, err := u.here(t.Context()); err != nil || is.State != want {
+		if is, err := u.officeUpdate(t.Context()); err != nil || is.State != want {
 			t.Errorf("%+v, %v, want %s", is, err, want)
 		}
 	}
-	if err := u.begin(t.Context(), "hq"); err != nil {
+	if err := u.start(t.Context(), "hq"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := o.Env.Files.Read("/run/posthouse/update-install"); err != nil || len(o.Audit()) != 1 {
@@ -102,16 +103,16 @@ func TestAWishIsTakenUpOrNot(t *testing.T) {
 	}
 	state(apitypes.UpdateRunning)
 	o.now = night.Add(2 * time.Minute)
-	state(apitypes.UpdateFailed) // nobody took it up
-	o.write(t, "/run/posthouse-update/look", says("fetching", night.Add(-time.Second)))
-	state(apitypes.UpdateRunning) // the machine is still at what it has begun before
-	o.write(t, "/run/posthouse-update/look", says("done", o.now))
+	state(apitypes.UpdateFailed) // the service ignored the request
+	o.write(t, "/run/posthouse-update/look", statusFile("fetching", night.Add(-time.Second)))
+	state(apitypes.UpdateRunning) // the service is still busy with an earlier check
+	o.write(t, "/run/posthouse-update/look", statusFile("done", o.now))
 	state(apitypes.UpdateRunning)
-	o.write(t, "/run/posthouse-update/install", says("fetching", o.now))
+	o.write(t, "/run/posthouse-update/install", statusFile("fetching", o.now))
 	state(apitypes.UpdateRunning)
 }
 
-func TestWhatAptSaysIsToldInWords(t *testing.T) {
+func TestAptErrorsAreExplained(t *testing.T) {
 	for says, want := range map[string]string{
 		"E: Could not get lock /var/lib/dpkg/lock-frontend. It is held by process 733":                "Another program",
 		"E: You don't have enough free space in /var/cache/apt/archives/.":                            "disk is full",
@@ -122,13 +123,13 @@ func TestWhatAptSaysIsToldInWords(t *testing.T) {
 		"E: dpkg was interrupted, you must manually run 'dpkg --configure -a'":                        "broken or held packages",
 		"something\nE: nobody knows this":                                                             "nobody knows this",
 	} {
-		if text, next := judge(work{step: "failed-installing", output: says}); !strings.Contains(text, want) || next == "" {
+		if text, next := explain(run{step: "failed-installing", output: says}); !strings.Contains(text, want) || next == "" {
 			t.Errorf("%s: %q, %q", says, text, next)
 		}
 	}
 }
 
-func TestARoundGoesOnWhileAllAreWell(t *testing.T) {
+func TestRolloutContinuesWhileOfficesAreHealthy(t *testing.T) {
 	old := func(name string) apitypes.OfficeUpdate {
 		return apitypes.OfficeUpdate{Office: name, Version: "0.1", Newest: "0.2", State: apitypes.UpdateIdle}
 	}
@@ -142,7 +143,7 @@ func TestARoundGoesOnWhileAllAreWell(t *testing.T) {
 		name         string
 		offices      []apitypes.OfficeUpdate
 		silent       []string
-		since        time.Duration // something has changed last
+		since        time.Duration // the time since the last progress
 		next, stopAt string
 	}{
 		{"the first", []apitypes.OfficeUpdate{old("plzen"), old("praha"), old("hq")}, nil, 0, "plzen", ""},
@@ -165,7 +166,7 @@ func TestARoundGoesOnWhileAllAreWell(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			now := night.Add(2 * time.Hour)
-			office, stop := next(apitypes.Updates{Offices: x.offices, Unreachable: x.silent}, night, now.Add(-x.since), now)
+			office, stop := nextStep(apitypes.Updates{Offices: x.offices, Unreachable: x.silent}, night, now.Add(-x.since), now)
 			if stop == nil {
 				stop = &apitypes.RolloutFailure{}
 			}
@@ -176,7 +177,7 @@ func TestARoundGoesOnWhileAllAreWell(t *testing.T) {
 	}
 }
 
-func TestARoundBeginsAtItsHourOrAtOnce(t *testing.T) {
+func TestRolloutStart(t *testing.T) {
 	stoppedAt := func(at time.Time) string {
 		return `{"at":"` + at.Format(time.RFC3339) + `","office":"plzen","text":"No room."}`
 	}
@@ -195,13 +196,13 @@ func TestARoundBeginsAtItsHourOrAtOnce(t *testing.T) {
 		{"it has stopped", map[string]string{hourKey: "3", stoppedKey: stoppedAt(night.Add(time.Minute))}, night.Add(time.Hour), false},
 		{"the night after", map[string]string{hourKey: "3", stoppedKey: stoppedAt(night.Add(time.Minute))}, night.Add(25 * time.Hour), true},
 	} {
-		if at, ok := began(x.values, x.now); ok != x.want {
+		if at, ok := rolloutStart(x.values, x.now); ok != x.want {
 			t.Errorf("%s: %v, %v", x.name, at, ok)
 		}
 	}
 }
 
-func TestWhatHoldsOthersUp(t *testing.T) {
+func TestRolloutProblem(t *testing.T) {
 	for _, x := range []struct {
 		s    apitypes.Status
 		want bool
@@ -212,7 +213,7 @@ func TestWhatHoldsOthersUp(t *testing.T) {
 		{apitypes.Status{State: "serving", Conditions: []alerts.Condition{{Name: "mail.waits", SeverityName: "warning", Text: "3 wait."}}}, true},
 		{apitypes.Status{State: "serving", Conditions: []alerts.Condition{{SeverityName: "problem", Text: "No store."}}}, true},
 	} {
-		if got := trouble(x.s); got != "" != x.want {
+		if got := rolloutProblem(x.s); got != "" != x.want {
 			t.Errorf("%+v: %q", x.s, got)
 		}
 	}

@@ -26,7 +26,7 @@ func compareVersions(a, b string) int {
 	return 0
 }
 
-// order is a sign's place where no number stands: ~, the end or a digit, letters, the rest.
+// order returns the sort key of a non-numeric character: ~ comes first, then the end or a digit, letters, and the rest.
 func order(s string) int {
 	switch {
 	case strings.HasPrefix(s, "~"):
