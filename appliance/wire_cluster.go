@@ -218,9 +218,9 @@ const callSign, callACME, callLearn = membership.CallSign, membership.CallACME, 
 
 // Transitional.
 var (
-	noMaster, errMaintenance = membership.ErrNoMaster, maintenance.ErrNotAccepting
-	newKeeper, endWith       = noderecord.New, membership.EndWith
-	sentence                 = apitypes.FormatSentence
+	noMaster           = membership.ErrNoMaster
+	newKeeper, endWith = noderecord.New, membership.EndWith
+	sentence           = apitypes.FormatSentence
 )
 
 // Transitional.

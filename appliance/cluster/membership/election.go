@@ -77,7 +77,7 @@ func (el *Elections) run(ctx context.Context) error {
 	stop := e.Watch(func(s election.State) {
 		cl.Peers.RefreshView()
 		cl.Lifecycle.Changes.Send() // also for changes that the view does not show
-		cl.Peers.notifyChanged()    // mail may need another route
+		cl.Peers.NotifyChanged()    // mail may need another route
 		el.logMaster(s)
 		el.logUnreadable()
 		el.reseal.Notify()

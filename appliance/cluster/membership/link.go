@@ -60,7 +60,7 @@ func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
 // be looked up in a state that is still being replayed.
 func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 	news := new(task.Signal)
-	if err := cl.Peers.buildGossip(func() { cl.Peers.notifyChanged(); news.Notify() }); err != nil {
+	if err := cl.Peers.buildGossip(func() { cl.Peers.NotifyChanged(); news.Notify() }); err != nil {
 		return err
 	}
 	g.Go("membership", cl.Elections.run)
@@ -76,7 +76,7 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 	}
 	up := make(chan mesh.NodeID, 256)
 	stopState := cl.state.Watch(func(c domain.Change) {
-		cl.Peers.notifyChanged()
+		cl.Peers.NotifyChanged()
 		if e := cl.Elections.Election(); e != nil && c.Parts&domain.Nodes != 0 {
 			e.Kick()
 		}
@@ -93,7 +93,7 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 			}
 		}
 		cl.Peers.gossip.SetPeerUp(e.Peer, e.Up)
-		cl.Peers.notifyChanged()
+		cl.Peers.NotifyChanged()
 		news.Notify()
 	})
 	g.Go("watchers", func(ctx context.Context) error { <-ctx.Done(); stopState(); stopLink(); return nil })

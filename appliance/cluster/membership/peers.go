@@ -30,7 +30,7 @@ type Peers struct {
 	cl             *Cluster
 	gossip         *gossip.Gossip
 	gossipListener *link.Listener
-	Changed        chan struct{} // a send, which must not block, requests an update of the peers and the view
+	Changed        chan struct{} // see NotifyChanged
 
 	Phase   atomic.Pointer[mesh.State] // this node's state; see SetPhase
 	Leaving atomic.Bool                // the node is stopping on request
@@ -424,7 +424,8 @@ func (ps *Peers) IsRelieved() bool {
 	return self.IsRelieved()
 }
 
-func (ps *Peers) notifyChanged() {
+// NotifyChanged requests an update of the peers, the view and the routes. It does not block.
+func (ps *Peers) NotifyChanged() {
 	select {
 	case ps.Changed <- struct{}{}:
 	default:

@@ -86,7 +86,7 @@ func (ms *Members) refreshMembers(ctx context.Context, in join.Intent) error {
 		return err
 	}
 	ms.fetched.Store(&a.Peers)
-	cl.Peers.notifyChanged()
+	cl.Peers.NotifyChanged()
 	current := make(chan struct{})
 	cl.Lifecycle.Running.Go("join", func(ctx context.Context) error {
 		for cl.Elections.WaitUntilCaughtUp(ctx) != nil {
