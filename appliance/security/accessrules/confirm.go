@@ -125,12 +125,13 @@ func (set *ruleSet) describeDenial(index int) (lines []*phrase.Message) {
 				users = append(users, credentials.Account{ID: u.ID})
 			}
 		}
-		lines = append(lines, phrase.New("The rule applies to %s out of %d.", apitypes.Pluralize(count(users), "user", "users"), len(users)))
+		lines = append(lines, phrase.Plural("The rule applies to %d user out of %d.|The rule applies to %d users out of %d.",
+			count(users), len(users)))
 	}
 	if r.protocols&adminProtocol != 0 {
 		admins := set.admins()
-		lines = append(lines, phrase.New("The rule applies to %s out of %d.",
-			apitypes.Pluralize(count(admins), "administrator", "administrators"), len(admins)))
+		lines = append(lines, phrase.Plural("The rule applies to %d administrator out of %d.|The rule applies to %d administrators out of %d.",
+			count(admins), len(admins)))
 	}
 	return append(lines, phrase.New("Open sessions that the rule denies will end immediately."))
 }
