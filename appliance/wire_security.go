@@ -7,6 +7,7 @@ import (
 
 	"posthouse/appliance/certs/manager"
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/monitor/alerts"
@@ -111,10 +112,10 @@ func newCertificates(n *Node) *manager.Manager {
 		MailServers: settings{n}.mailServers, FailureSeverity: func() alerts.Severity { return n.sending.Gravity() },
 		Addresses: func(ctx context.Context, x *domain.Node) []netip.Addr { return n.sending.Addresses(ctx, x) },
 		RequestSignature: func(ctx context.Context, to mesh.NodeID, csr []byte) ([]byte, error) {
-			return n.ask(ctx, to, call{Method: callSign, Body: csr})
+			return n.cluster().Ask(ctx, to, membership.Call{Method: membership.CallSign, Body: csr})
 		},
 		RequestChallenge: func(ctx context.Context, to mesh.NodeID, token []byte) ([]byte, error) {
-			return n.ask(ctx, to, call{Method: callACME, Body: token})
+			return n.cluster().Ask(ctx, to, membership.Call{Method: membership.CallACME, Body: token})
 		}})
 }
 
@@ -122,7 +123,7 @@ func newCertificates(n *Node) *manager.Manager {
 const valueACME = manager.ACMESetting
 
 // Transitional.
-var checkACME, readPair = manager.CheckACME, manager.ReadPair
+var checkACME = manager.CheckACME
 
 // Transitional.
 type certificates = manager.Manager
