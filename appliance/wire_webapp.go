@@ -9,6 +9,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/appliance/webapp/mailaccess"
 	"posthouse/appliance/webapp/manual"
 	"posthouse/appliance/webapp/portal"
@@ -52,7 +53,7 @@ func newUserData(n *Node) (*userdata.Service, error) {
 		NotifyUser: func(ctx context.Context, person, subject, text string) error {
 			return tell(ctx, n, person, subject, text)
 		},
-		Servers:       settings{n}.ownMailServers,
+		Servers:       newAutoconfig(n).OwnServers,
 		IsCompanyHost: n.ourHost, LogoURL: n.logo.URL, Now: n.now, NewLogger: n.logger})
 }
 
@@ -85,6 +86,14 @@ func mailPart(n *Node) Part {
 	return p
 }
 
+// newAutoconfig returns the server settings for mail clients. It must be called after the certificate manager is created.
+func newAutoconfig(n *Node) autoconfig.Service {
+	return autoconfig.New(n.host("autoconfig"), autoconfig.Deps{Certificate: n.certs.Show, IsPubliclyTrusted: n.certs.IsPubliclyTrusted,
+		LDAPServer: settings{n}.ldapServer, IsPOP3On: settings{n}.isPOP3On})
+}
+
+func autoconfigPart(n *Node) Part { return newAutoconfig(n).Part() }
+
 // OpenMailbox opens a mailbox at any office on behalf of a user who has signed in at this one.
 func (n *Node) OpenMailbox(ctx context.Context, userID mesh.ID, mailbox mesh.MailboxID) (access.Mail, error) {
 	return n.mailAccess.Open(ctx, userID, mailbox)
@@ -97,4 +106,13 @@ func (n *Node) Calendars() *calendars.Store { return n.userData.Calendars() }
 type mailAccess = *mailaccess.Service
 
 // Transitional.
-var subscriptionRows = mailaccess.SubscriptionRows
+var subscriptionRows, portOf = mailaccess.SubscriptionRows, autoconfig.PortOf
+
+// Transitional.
+func (st settings) mailServers(a string) (autoconfig.Servers, bool) {
+	return newAutoconfig(st.n).Servers(a)
+}
+func (st settings) ownMailServers(a string) autoconfig.Servers {
+	return newAutoconfig(st.n).OwnServers(a)
+}
+func (st settings) trusted() bool { return newAutoconfig(st.n).HasTrustedCertificate() }

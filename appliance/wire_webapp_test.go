@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-func TestProgramsOfEveryDomainAreLedToTheServerAndItsAuthority(t *testing.T) {
+func TestClientsOfEveryDomainFindTheServerAndItsCA(t *testing.T) {
 	n, _ := running(t, t.TempDir())
 	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
@@ -20,7 +21,7 @@ func TestProgramsOfEveryDomainAreLedToTheServerAndItsAuthority(t *testing.T) {
 		t.Fatal(err)
 	}
 	part := autoconfigPart(n)
-	ask := func(url string) (code int, body string) {
+	get := func(url string) (code int, body string) {
 		r, w := httptest.NewRequest("GET", url, nil), httptest.NewRecorder()
 		pattern := "/" + strings.SplitN(r.URL.Path, "/", 3)[1]
 		if part.PublicHandlers[pattern] == nil {
@@ -36,23 +37,29 @@ func TestProgramsOfEveryDomainAreLedToTheServerAndItsAuthority(t *testing.T) {
 	for _, address := range []string{"anna@company.test", "jana@second.test"} {
 		const want = `{"Protocol":"AutodiscoverV1","Url":"https://mail.company.test/autodiscover/autodiscover.xml"}`
 		url := "https://mail.company.test/autodiscover/autodiscover.json/v1.0/" + address + "?Protocol=Autodiscoverv1&RedirectCount=1"
-		if code, got := ask(url); code != 200 || strings.TrimSpace(got) != want {
-			t.Errorf("Outlook of %s is told %d %s", address, code, got)
+		if code, got := get(url); code != 200 || strings.TrimSpace(got) != want {
+			t.Errorf("Autodiscover for %s returned %d %s", address, code, got)
 		}
 	}
 	w := httptest.NewRecorder()
 	n.certs.PlainHTTP().ServeHTTP(w, httptest.NewRequest("GET", "http://autodiscover.second.test/autodiscover/autodiscover.xml", nil))
 	if to, err := w.Result().Location(); err != nil || to.Scheme != "https" || to.Hostname() != "mail.company.test" {
-		t.Errorf("without a certificate for its name Outlook is led to %d %s, %v", w.Code, to, err)
+		t.Errorf("without a certificate for its name Outlook is redirected to %d %s, %v", w.Code, to, err)
 	}
 
-	x, err := settings{n}.authority(t.Context())
-	if code, got := ask("https://mail.company.test/authority.crt"); err != nil || !x.Needed || code != 200 || got != x.Certificate {
-		t.Errorf("to be trusted: %+v, %v; %d %s", x, err, code, got)
+	x, err := newAutoconfig(n).CA(t.Context())
+	if code, got := get("https://mail.company.test/authority.crt"); err != nil || !x.Needed || code != 200 || got != x.Certificate {
+		t.Errorf("CA certificate: %+v, %v; %d %s", x, err, code, got)
 	}
 	cfg := *n.cfg
-	cfg.TLS.Certificate = "fullchain.pem" // of a public authority, says the admin
-	if s, ok := (settings{&Node{cfg: &cfg, state: n.state, certs: n.certs}}).mailServers(""); !ok || s.CACert != nil {
-		t.Error("people are to trust an authority that has not signed what they see")
+	cfg.TLS.Certificate = "fullchain.pem" // assumed to come from a public CA
+	configured, err := New(&cfg, *n.env, "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	clients := autoconfig.New(n.host("test"), autoconfig.Deps{Certificate: n.certs.Show, IsPubliclyTrusted: configured.certs.IsPubliclyTrusted,
+		LDAPServer: func() (int, string) { return 0, "" }, IsPOP3On: func() bool { return false }})
+	if s, ok := clients.Servers(""); !ok || s.CACert != nil {
+		t.Error("clients are told to trust a CA that has not signed the server's certificate")
 	}
 }

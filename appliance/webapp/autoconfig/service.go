@@ -1,0 +1,131 @@
+package autoconfig
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/security/credentials"
+	"posthouse/appliance/security/signin"
+	"posthouse/mailstore/davd"
+)
+
+// Deps holds what a Service needs from other features.
+type Deps struct {
+	// Certificate returns the certificate that this office serves under a name.
+	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
+	// IsPubliclyTrusted reports whether clients trust the certificate for a host without installing the company CA.
+	IsPubliclyTrusted func(host string) bool
+	// LDAPServer returns the port and the search base of the address book, or zero values while it is off.
+	LDAPServer func() (port int, base string)
+	// IsPOP3On reports whether the company allows POP3.
+	IsPOP3On func() bool
+}
+
+// Service derives the server settings for mail clients from the configuration. It has no state of its own.
+type Service struct {
+	h part.Host
+	d Deps
+}
+
+// New returns the Service of a node.
+func New(h part.Host, d Deps) Service { return Service{h, d} }
+
+// Part serves the settings and the CA certificate.
+func (s Service) Part() part.Part {
+	p := part.Part{Name: "mail programs", PublicHandlers: map[string]http.Handler{}, Ops: []api.Route{api.CACertificate.Handle(s.CA)}}
+	handler := Handler(s.Servers)
+	for _, path := range Paths {
+		p.PublicHandlers[path] = handler
+	}
+	return p
+}
+
+// Servers returns the settings for an address or a domain, or false if the domain is not the company's. "" stands for the
+// first domain. The host is the name for clients of the user's home office, or else the name that all offices share, or
+// else this office's.
+func (s Service) Servers(addressOrDomain string) (Servers, bool) {
+	state, listen := s.h.Company.State(), s.h.Config.Listen
+	name := addressOrDomain[strings.LastIndexByte(addressOrDomain, '@')+1:]
+	if all := state.LocalDomains(); name == "" && len(all) > 0 {
+		name = all[0].Name
+	}
+	if !state.IsLocalDomain(name) {
+		return Servers{}, false
+	}
+	out := Servers{Domain: name, Host: cmp.Or(state.Settings().ClientName, s.h.Config.Host), IMAPPort: PortOf(listen.IMAPS, 993),
+		SubmissionPort: PortOf(listen.Submissions, 465), HTTPSPort: PortOf(listen.HTTPS, 443), DAVPath: davd.Prefix}
+	out.LDAPPort, out.LDAPBase = s.d.LDAPServer()
+	if s.d.IsPOP3On() {
+		out.POP3Port = PortOf(listen.POP3S, 995)
+	}
+	// Anyone can request these settings, so they do not reveal whether one user has enrolled.
+	mode := signin.PolicyOf(state).Mode
+	out.NeedsAppPassword = mode == signin.External || mode == signin.Required
+	if u, ok := state.Login(addressOrDomain); ok && name != addressOrDomain {
+		if home, ok := state.Node(u.Home); ok && home.ClientName != "" {
+			out.Host = home.ClientName
+		}
+	}
+	out.Certificate, _ = s.d.Certificate(&tls.ClientHelloInfo{ServerName: out.Host}) // it never fails
+	if !s.d.IsPubliclyTrusted(out.Host) {
+		out.CACert = state.Authority()
+	}
+	return out, true
+}
+
+// OwnServers is like Servers, for a user who has signed in with the given address.
+func (s Service) OwnServers(address string) Servers {
+	state := s.h.Company.State()
+	out, _ := s.Servers(address) // a user's domain is always the company's
+	if u, ok := state.Login(address); ok && signin.PolicyOf(state).Mode == signin.Optional {
+		out.NeedsAppPassword = credentials.FactorsOf(u).IsEnrolled()
+	}
+	return out
+}
+
+// HasTrustedCertificate reports whether clients trust the server in the settings without installing the company CA.
+func (s Service) HasTrustedCertificate() bool {
+	servers, _ := s.Servers("")
+	return servers.CACert == nil
+}
+
+// CA handles api.CACertificate.
+func (s Service) CA(context.Context) (none apitypes.CertificateAuthority, err error) {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
+		return none, err
+	}
+	text := s.h.Company.State().Authority()
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return none, apitypes.Errorf(apitypes.NotFound, "authority", "This company does not have its own certificate authority.")
+	}
+	c, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return none, fmt.Errorf("parse the CA certificate: %w", err)
+	}
+	sum := sha256.Sum256(block.Bytes)
+	return apitypes.CertificateAuthority{Certificate: string(text), Fingerprint: strings.ReplaceAll(fmt.Sprintf("% X", sum[:]), " ", ":"),
+		Expires: c.NotAfter, Needed: !s.HasTrustedCertificate()}, nil
+}
+
+// PortOf returns the port of a listener's address, or standard if the listener is off.
+func PortOf(address string, standard int) int {
+	if _, port, err := net.SplitHostPort(address); err == nil {
+		if n, err := strconv.Atoi(port); err == nil {
+			return n
+		}
+	}
+	return standard
+}
