@@ -10,10 +10,17 @@ import (
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/autoconfig"
+	"posthouse/appliance/webapp/contacts"
+	"posthouse/appliance/webapp/feeds"
+	"posthouse/appliance/webapp/logo"
 	"posthouse/appliance/webapp/mailaccess"
 	"posthouse/appliance/webapp/manual"
+	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/webapp/snooze"
+	"posthouse/appliance/webapp/unsubscribe"
 	"posthouse/appliance/webapp/userdata"
+	"posthouse/appliance/webapp/webmail"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/mime"
@@ -21,6 +28,7 @@ import (
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/transport"
+	"posthouse/transport/intake"
 )
 
 // newUserData has what people with a mailbox set for themselves, and their pages.
@@ -31,7 +39,7 @@ func newUserData(n *Node) (*userdata.Service, error) {
 		OnAuthenticated: ui.MarkAuthenticated,
 		Gate:            n.security.gate,
 		SubmitMessage:   n.post,
-		ForwardMessage:  n.sendOn, Addresses: n.references.Tracker(), Senders: n.webmail.senders,
+		ForwardMessage:  n.sendOn, Addresses: n.references.Tracker(),
 		OnForwarded: func(env *transport.Envelope, st *mime.Structure, by rules.Person, to string, kept bool) {
 			n.history.Add(tracking.ForwardStep(env, st, by.Address, to, kept))
 		},
@@ -65,7 +73,30 @@ func manualPart(n *Node) Part {
 	return manual.Part(n.logger("web"))
 }
 
-func newWebmail(n *Node) browserMail { return browserMail{n} }
+func webmailPart(n *Node, _ *portal.Portal, snoozed *snooze.Service) (Part, error) {
+	return webmail.NewPart(n.host("webmail"), webmail.Features{Users: n.userData, Sharing: n.sharing, Outbox: n.outbox, Snooze: snoozed,
+		Recall: n.recall, Unsubscribe: unsubscribe.New(n.host("unsubscribe")), RetentionDays: n.retention.Days, TrackStream: n.trackWebStream,
+		SentStatus: func(ctx context.Context, q apitypes.DeliveryReportRequest) (apitypes.DeliveryReport, error) {
+			return n.history.SentStatus(ctx, historyDeps(n), q)
+		}})
+}
+
+func newSnooze(n *Node) *snooze.Service { return snooze.New(n.host("snooze"), n.mailAccess.OpenOwn) }
+
+func newLogo(n *Node) *logo.Service { return logo.New(n.host("logo")) }
+
+func contactsPart(n *Node, door *portal.Portal) (Part, error) {
+	pages, err := contacts.New(contacts.Deps{Started: n.life.CheckStarted, Store: n.Calendars, Company: n.userData.AddressList,
+		Groups: n.userData.ContactGroups(), Now: n.now, Log: n.logger("contacts")})
+	p := Part{Name: "contacts", PublicHandlers: door.RequireSessions(pages.Pages())}
+	p.PublicHandlers["GET /contacts/static/"] = pages.Static()
+	return p, err
+}
+
+func feedsPart(n *Node, door *portal.Portal) (Part, error) {
+	f, err := feeds.New(n.host("feeds"))
+	return f.Part(door), err
+}
 
 func newMailAccess(n *Node) mailAccess {
 	return mailaccess.New(n.host("mail"), mailaccess.Deps{
@@ -94,6 +125,46 @@ func newAutoconfig(n *Node) autoconfig.Service {
 
 func autoconfigPart(n *Node) Part { return newAutoconfig(n).Part() }
 
+func newOutbox(n *Node) *outbox.Outbox {
+	h := n.host("outbox")
+	queue := outbox.NewQueue(h, outbox.QueueDeps{
+		CheckActive: func() error {
+			if n.peers.IsRevoked() {
+				return errRevoked
+			}
+			return nil
+		},
+		Routing:       n.lookup.Routing,
+		CountExternal: func(env *transport.Envelope, to []transport.Recipient) int { return n.filter.CountExternal(env, to) },
+		CheckHourlyLimit: func(login string, count, waiting int) *transport.Fault {
+			return n.filter.CheckHourlyLimit(login, count, waiting)
+		},
+		NewIntake: func() *intake.Intake { return n.listeners.IntakeInto(custody{n.lookup, n.queue, true}) },
+		SendNotice: func(ctx context.Context, id transport.MessageID, name, address, subject, text string) error {
+			return writeOnce(ctx, n, id, name, "", address, subject, text)
+		}})
+	return outbox.New(h, outbox.Deps{Queue: queue, Users: outbox.UsersOf(h, userdata.PortalUser), OpenOwn: n.mailAccess.OpenOwn,
+		Open: n.mailAccess.OpenCombined})
+}
+
+// movingOutbox implements mailboxmove.Outbox. The node creates its outbox after its mover.
+type movingOutbox struct{ n *Node }
+
+func (o movingOutbox) HasScheduled(m mesh.MailboxID) (bool, error) { return o.n.outbox.HasScheduled(m) }
+func (o movingOutbox) Rescan()                                     { o.n.outbox.Rescan() }
+
+func (o movingOutbox) Drain(ctx context.Context, m mesh.MailboxID, to mesh.NodeID, epoch uint64) (resume func(), err error) {
+	return o.n.outbox.Drain(ctx, m, outbox.Destination{Office: to, Epoch: epoch})
+}
+
+func (o movingOutbox) TransferUnsent(ctx context.Context, m mesh.MailboxID, home mesh.NodeID) error {
+	return o.n.outbox.ReturnUnsent(ctx, m, home)
+}
+
+func (movingOutbox) MarkRestored(m mesh.MailboxID, key string, value []byte) ([]byte, error) {
+	return outbox.MarkRestored(m, key, value)
+}
+
 // OpenMailbox opens a mailbox at any office on behalf of a user who has signed in at this one.
 func (n *Node) OpenMailbox(ctx context.Context, userID mesh.ID, mailbox mesh.MailboxID) (access.Mail, error) {
 	return n.mailAccess.Open(ctx, userID, mailbox)
@@ -103,10 +174,18 @@ func (n *Node) OpenMailbox(ctx context.Context, userID mesh.ID, mailbox mesh.Mai
 func (n *Node) Calendars() *calendars.Store { return n.userData.Calendars() }
 
 // Transitional.
-type mailAccess = *mailaccess.Service
+type (
+	mailAccess  = *mailaccess.Service
+	browserMail struct{} // Node.webmail is unused
+)
 
 // Transitional.
-var subscriptionRows, portOf = mailaccess.SubscriptionRows, autoconfig.PortOf
+func newWebmail(*Node) browserMail      { return browserMail{} }
+func withOutbox(_ *Node, p Part) Part   { return p }
+func snoozePart(s *snooze.Service) Part { return s.Part() }
+
+// Transitional.
+var subscriptionRows, portOf, behind = mailaccess.SubscriptionRows, autoconfig.PortOf, (*portal.Portal).RequireSessions
 
 // Transitional.
 func (st settings) mailServers(a string) (autoconfig.Servers, bool) {

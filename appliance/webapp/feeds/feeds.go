@@ -9,71 +9,43 @@ package feeds
 
 import (
 	"context"
-	"log/slog"
 	"net/http"
-	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
-	"posthouse/mailstore/calendars"
-	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// Deps holds what Feeds needs from the node.
-type Deps struct {
-	// CheckStarted returns a user-facing error if Store is not ready yet.
-	CheckStarted func() error
-	// Store returns the calendar store for the users hosted at this office.
-	Store func() *calendars.Store
-	// LocalUsers returns the mailboxes of the users hosted at this office.
-	LocalUsers func() []mesh.MailboxID
-	// Transport fetches user-supplied URLs; see package safehttp.
-	Transport http.RoundTripper
-	// IsOffline reports whether this office is known to have no Internet connection.
-	IsOffline func() bool
-	// OnlineOffices returns the other offices that are reachable and have an Internet connection.
-	OnlineOffices func() []mesh.NodeID
-	// OfficeTransport returns a transport to another office that acts on behalf of a local user.
-	OfficeTransport func(office mesh.NodeID, user mesh.MailboxID) http.RoundTripper
-	// TimeZone returns the company's time zone, which is used if the browser has not reported its
-	// own.
-	TimeZone func() *time.Location
-	Now      func() time.Time
-	Log      *slog.Logger
-}
-
 // Feeds manages calendar subscriptions. It is safe for concurrent use.
 type Feeds struct {
-	d     Deps
-	pages layout.Templates
-	look  chan struct{} // a token: somebody may have come with calendars to read
-	free  chan struct{} // has a token for each file that is being read
+	h         part.Host
+	transport http.RoundTripper // for user-supplied URLs; see package safehttp
+	pages     layout.Templates
+	arrived   task.Signal   // a subscription was added, or users may have moved to this office
+	free      chan struct{} // holds a token for each file that is being read
 }
 
-// atOnce bounds the files that are read at the same time: each may take some times maxFile of memory.
-const atOnce = 3
+// maxReads bounds the files that are read at the same time, because each may take several times maxFile of memory.
+const maxReads = 3
 
-// New creates the manager of calendar subscriptions. It starts no background work; see Refresh.
-func New(d Deps) (*Feeds, error) {
+// New creates the manager of calendar subscriptions. It fails only if a template is invalid.
+func New(h part.Host) (*Feeds, error) {
 	ps, err := layout.New(pages, nil)
-	return &Feeds{d: d, pages: ps, look: make(chan struct{}, 1), free: make(chan struct{}, atOnce)}, err
+	return &Feeds{h: h, transport: h.Env.WebTransport(), pages: ps, free: make(chan struct{}, maxReads)}, err
 }
 
-// Part returns the subscriptions page and the task that refreshes the subscriptions, to register
-// with the node. The requireSession function wraps the pages so that they require sign-in.
-func (f *Feeds) Part(requireSession func(map[string]portal.Page) map[string]http.Handler) part.Part {
+// Part returns the subscriptions page, behind the given portal, and the loop that refreshes the subscriptions.
+func (f *Feeds) Part(signIn *portal.Portal) part.Part {
 	return part.Part{
 		Name:           "feeds",
-		PublicHandlers: requireSession(f.Pages()),
-		OfficeHandlers: map[string]http.Handler{"POST " + readPath: http.HandlerFunc(f.serveOffice)},
+		PublicHandlers: signIn.RequireSessions(f.Pages()),
+		Calls:          []peer.Endpoint{peer.Guard(f.h.Offices, "POST "+readPath, peer.ForUser, http.HandlerFunc(f.serveOffice))},
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Homes) != 0 {
-				select {
-				case f.look <- struct{}{}:
-				default:
-				}
+				f.arrived.Notify()
 			}
 		},
 		Run: []func(context.Context) error{f.Refresh},

@@ -21,13 +21,17 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/safehttp"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 var eva = portal.User{Mailbox: mesh.MailboxID{1}, Address: "eva@x", Name: "Eva Nová"}
@@ -84,19 +88,12 @@ func newOffice(t testing.TB) *office {
 			return calendars.Person{Mailbox: m, Address: "eva@x", Zone: time.UTC, Mine: func(string) bool { return false }}, m == eva.Mailbox
 		}})
 	var err error
-	o.Feeds, err = New(Deps{CheckStarted: func() error { return nil }, Store: func() *calendars.Store { return o.store }, Transport: o,
-		LocalUsers:    func() []mesh.MailboxID { return []mesh.MailboxID{eva.Mailbox} },
-		IsOffline:     func() bool { return o.gone },
-		OnlineOffices: func() []mesh.NodeID { return slices.Sorted(maps.Keys(o.others)) },
-		OfficeTransport: func(to mesh.NodeID, _ mesh.MailboxID) http.RoundTripper {
-			return roundTripper(func(r *http.Request) *http.Response {
-				w := httptest.NewRecorder()
-				o.others[to](w, r.WithContext(apitypes.WithActor(r.Context(), apitypes.Actor{Name: eva.Address})))
-				return w.Result()
-			})
-		},
-		TimeZone: func() *time.Location { return time.UTC }, Now: time.Now,
-		Log: slog.New(slog.NewTextHandler(&o.log, nil))})
+	hq := parttest.NewOffice(t) // its user has Eva's mailbox
+	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	hq.Calendars, hq.Env.HTTPTransport, hq.Env.Logger = o.store, o, slog.New(slog.NewTextHandler(&o.log, nil))
+	h := hq.Host()
+	h.Offices = offices{h.Offices, o}
+	o.Feeds, err = New(h)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,6 +101,34 @@ func newOffice(t testing.TB) *office {
 		o.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { page(w, r, eva) })
 	}
 	return o
+}
+
+// offices connects an office to its others.
+type offices struct {
+	part.Offices
+	o *office
+}
+
+func (f offices) View() *mesh.View {
+	const self = 100
+	v := &mesh.View{Self: self, Members: []mesh.Member{{ID: self, Offline: f.o.gone}}}
+	for _, id := range slices.Sorted(maps.Keys(f.o.others)) {
+		v.Members = append(v.Members, mesh.Member{ID: id, State: mesh.Serving})
+	}
+	return v
+}
+
+func (f offices) Transport(to mesh.NodeID, user string) http.RoundTripper {
+	return roundTripper(func(r *http.Request) *http.Response {
+		w := httptest.NewRecorder()
+		f.o.others[to](w, r.WithContext(api.WithPeer(apitypes.WithActor(r.Context(), apitypes.Actor{Name: user}), f.Self())))
+		return w.Result()
+	})
+}
+
+// serveCall handles the request of another office as the node does.
+func (o *office) serveCall(w http.ResponseWriter, r *http.Request) {
+	o.Part(new(portal.Portal)).Calls[0].Handler.ServeHTTP(w, r)
 }
 
 type roundTripper func(*http.Request) *http.Response
@@ -274,7 +299,7 @@ func TestWhatCannotBeReadIsRefusedAtOnce(t *testing.T) {
 // TestACalendarIsNoMachineOfTheCompany has a name that leads to a private address.
 func TestACalendarIsNoMachineOfTheCompany(t *testing.T) {
 	o := newOffice(t)
-	o.d.Transport = safehttp.NewTransport(inhouse{}, func(context.Context, string, string) (net.Conn, error) {
+	o.transport = safehttp.NewTransport(inhouse{}, func(context.Context, string, string) (net.Conn, error) {
 		t.Error("it connects")
 		return nil, errors.ErrUnsupported
 	}, time.Now)
@@ -336,13 +361,13 @@ func TestAnOfficeWithoutTheInternetAsksAnotherOne(t *testing.T) {
 	text := file("School", 2)
 	good.web["https://school.example"] = serve(&text)
 	o.gone = true
-	o.others = map[mesh.NodeID]http.HandlerFunc{1: http.NotFound, 2: dead.serveOffice}
+	o.others = map[mesh.NodeID]http.HandlerFunc{1: http.NotFound, 2: dead.serveCall}
 	const address = "https://school.example/a.ics"
 	if code, page := o.do("/add", url.Values{"address": {address}}); code != 422 ||
 		!strings.Contains(page, "Your office has no Internet connection") {
 		t.Errorf("%d %s", code, page)
 	}
-	o.others[3] = good.serveOffice
+	o.others[3] = good.serveCall
 	o.says("/add", url.Values{"address": {address}}, "Subscribed to “School”.", "2 events")
 	in := url.Values{"in": {o.feeds()[0].ID}}
 	o.says("/read", in, "is up to date")
@@ -352,7 +377,8 @@ func TestAnOfficeWithoutTheInternetAsksAnotherOne(t *testing.T) {
 	good.web["https://school.example"] = http.NotFound // what the server says, the office is told
 	o.says("/read", in, "school.example has no calendar at this URL.")
 	w := httptest.NewRecorder()
-	good.serveOffice(w, httptest.NewRequest("POST", readPath, strings.NewReader(`{"address":"https://school.example/"}`)))
+	good.serveCall(w, httptest.NewRequestWithContext(api.WithPeer(t.Context(), 2), "POST", readPath,
+		strings.NewReader(`{"address":"https://school.example/"}`)))
 	if w.Code != http.StatusForbidden {
 		t.Errorf("for nobody: %d", w.Code)
 	}

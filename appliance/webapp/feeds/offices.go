@@ -8,17 +8,16 @@ import (
 	"io"
 	"net/http"
 
-	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/webapp/internet"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
 )
 
-// An office may have no way to the Internet but the others, as for mail. Then one of them asks for
-// the calendar, and passes on what it is given.
+// An office without an Internet connection has another office fetch the calendar and forward the response.
 
 const (
-	// readPath is asked by other offices: a wanted, as JSON. The answer is that of the server, with the
-	// header passedOn. When there was none, that has the name of the problem.
+	// readPath takes a wanted as JSON. The response is the server's, with the header passedOn set to fromWeb.
+	// If the server did not respond, that header names the problem.
 	readPath = "/offices/feeds/read"
 	passedOn = "Posthouse-Passed-On"
 	fromWeb  = "web"
@@ -31,36 +30,33 @@ type wanted struct {
 	LastModified string `json:"modified,omitempty"`
 }
 
-// elsewhere asks the other offices for a calendar that this one cannot reach; nil: none of them can.
+// elsewhere asks the other offices for a calendar that this one cannot reach. It returns nil if none of them can.
 func (f *Feeds) elsewhere(ctx context.Context, m mesh.MailboxID, x *calendars.Feed) *http.Response {
 	body, err := json.Marshal(wanted{x.Address, x.ETag, x.Modified})
-	if err != nil {
+	u, isUser := f.h.Company.State().UserByMailbox(m)
+	if err != nil || !isUser {
 		return nil
 	}
-	for _, id := range f.d.OnlineOffices() {
+	for _, id := range internet.OtherOffices(f.h.Offices.View()) {
 		r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+id.String()+readPath, bytes.NewReader(body))
 		if err != nil {
 			return nil
 		}
-		w, err := f.d.OfficeTransport(id, m).RoundTrip(r)
+		w, err := f.h.Offices.Transport(id, u.Address).RoundTrip(r)
 		if err != nil {
 			continue
 		}
 		if w.Header.Get(passedOn) == fromWeb {
 			return w
 		}
-		w.Body.Close() // it does not reach the server either, or is older than this page
+		w.Body.Close() // it does not reach the server either, or runs an older version
 	}
 	return nil
 }
 
-// serveOffice asks for a calendar in place of another office.
+// serveOffice fetches a calendar for another office.
 func (f *Feeds) serveOffice(w http.ResponseWriter, r *http.Request) {
 	var want wanted
-	if apitypes.ActorFromContext(r.Context()).Name == "" {
-		http.Error(w, "This office does not accept requests from your office on behalf of that user.", http.StatusForbidden)
-		return
-	}
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4*maxAddress)).Decode(&want); err != nil {
 		http.Error(w, "The request is malformed.", http.StatusBadRequest)
 		return

@@ -83,8 +83,9 @@ type visit struct {
 func (f *Feeds) serve(page func(*visit) error) portal.Page {
 	return func(w http.ResponseWriter, r *http.Request, who portal.User) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-		v := &visit{ResponseWriter: w, Request: r, who: who, lang: i18n.FromRequest(r), now: f.d.Now().In(layout.TimeZone(r, f.d.TimeZone()))}
-		err := cmp.Or(f.d.CheckStarted(), r.ParseForm())
+		v := &visit{ResponseWriter: w, Request: r, who: who, lang: i18n.FromRequest(r),
+			now: f.h.Now().In(layout.TimeZone(r, f.h.Company.TimeZone()))}
+		err := cmp.Or(f.h.Lifecycle.CheckStarted(), r.ParseForm())
 		if err == nil {
 			err = page(v)
 		}
@@ -96,12 +97,12 @@ func (f *Feeds) serve(page func(*visit) error) portal.Page {
 		case errors.Is(err, calendars.ErrNoCollection):
 			err = f.draw(v, http.StatusNotFound, shown{Error: v.lang.T("This calendar no longer exists.")})
 		default:
-			f.d.Log.Error("calendar subscriptions page failed", "path", r.URL.Path, "user", who.Address, "err", err)
+			f.h.Log.Error("calendar subscriptions page failed", "path", r.URL.Path, "user", who.Address, "err", err)
 			http.Error(w, v.lang.T("Something went wrong. Try again in a moment."), http.StatusInternalServerError)
 			return
 		}
 		if err != nil && r.Context().Err() == nil {
-			f.d.Log.Error("calendar subscriptions page failed", "path", r.URL.Path, "user", who.Address, "err", err)
+			f.h.Log.Error("calendar subscriptions page failed", "path", r.URL.Path, "user", who.Address, "err", err)
 		}
 	}
 }
@@ -116,7 +117,7 @@ func (f *Feeds) show(v *visit) error {
 
 // draw adds the person's calendars to a page.
 func (f *Feeds) draw(v *visit, code int, p shown) error {
-	cs, err := f.d.Store().Collections(v.who.Mailbox)
+	cs, err := f.h.Store.Calendars().Collections(v.who.Mailbox)
 	if err != nil {
 		return err
 	}
@@ -159,7 +160,7 @@ func (f *Feeds) add(v *visit) error {
 	if err != nil {
 		return err
 	}
-	cs, err := f.d.Store().Collections(m)
+	cs, err := f.h.Store.Calendars().Collections(m)
 	if err != nil {
 		return err
 	}
@@ -184,26 +185,18 @@ func (f *Feeds) add(v *visit) error {
 	c := calendars.Collection{ID: "internet-" + identity.NewID().String(), Kind: calendars.Calendar, Components: []string{"VEVENT"},
 		Name: nameOf(file.Calendar, v.PostForm.Get("name"), u), Free: !v.PostForm.Has("busy"), Feed: &x}
 	c.Props = map[string]string{calendar.ColourProperty: cmp.Or(chosen(v.PostForm.Get("colour")), wished(file.Calendar), unused(cs))}
-	if err := f.d.Store().Make(v.Context(), m, c); errors.Is(err, calendars.ErrTooMany) {
+	if err := f.h.Store.Calendars().Make(v.Context(), m, c); errors.Is(err, calendars.ErrTooMany) {
 		return &problem{name: tooMany}
 	} else if err != nil {
 		return err
 	}
-	x.Read = f.d.Now().UTC().Truncate(time.Second)
+	x.Read = f.h.Now().Truncate(time.Second)
 	x.Tried = x.Read
-	if _, err = f.d.Store().Fill(v.Context(), m, c.ID, file, x); err != nil { // there is nothing yet that anybody would miss
-		return errors.Join(full(err), f.d.Store().Drop(context.WithoutCancel(v.Context()), m, c.ID))
+	if _, err = f.h.Store.Calendars().Fill(v.Context(), m, c.ID, file, x); err != nil { // there is nothing yet that anybody would miss
+		return errors.Join(full(err), f.h.Store.Calendars().Drop(context.WithoutCancel(v.Context()), m, c.ID))
 	}
-	f.soon()
+	f.arrived.Notify()
 	return f.draw(v, http.StatusOK, shown{Notice: v.lang.T("Subscribed to “%s”.", c.Name)})
-}
-
-// soon has Refresh look what there is.
-func (f *Feeds) soon() {
-	select {
-	case f.look <- struct{}{}:
-	default:
-	}
 }
 
 // nameOf is what a calendar is called: as its reader says, as its file does, or as its server.
@@ -227,7 +220,7 @@ func short(name string) string {
 
 // feed returns the calendar that a form is about.
 func (f *Feeds) feed(v *visit) (calendars.Collection, error) {
-	c, err := f.d.Store().Collection(v.who.Mailbox, v.PostForm.Get("in"))
+	c, err := f.h.Store.Calendars().Collection(v.who.Mailbox, v.PostForm.Get("in"))
 	if err == nil && c.Feed == nil {
 		err = calendars.ErrNoCollection
 	}
@@ -257,7 +250,7 @@ func (f *Feeds) change(v *visit) error {
 	if err != nil {
 		return err
 	}
-	err = f.d.Store().Change(v.Context(), v.who.Mailbox, c.ID, func(c *calendars.Collection) error {
+	err = f.h.Store.Calendars().Change(v.Context(), v.who.Mailbox, c.ID, func(c *calendars.Collection) error {
 		c.Name = cmp.Or(short(strings.TrimSpace(v.PostForm.Get("name"))), c.Name)
 		c.Free = !v.PostForm.Has("busy")
 		props := map[string]string{}
@@ -283,7 +276,7 @@ func (f *Feeds) remove(v *visit) error {
 		return err
 	}
 	// Who leaves the page meanwhile does not want a half of it.
-	if err := f.d.Store().Drop(context.WithoutCancel(v.Context()), v.who.Mailbox, c.ID); err != nil {
+	if err := f.h.Store.Calendars().Drop(context.WithoutCancel(v.Context()), v.who.Mailbox, c.ID); err != nil {
 		return err
 	}
 	return f.draw(v, http.StatusOK, shown{Notice: v.lang.T("Unsubscribed from “%s”.", c.Name),

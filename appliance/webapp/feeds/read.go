@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/core/charset"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/safehttp"
+	"posthouse/appliance/webapp/internet"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
@@ -140,7 +141,7 @@ func (f *Feeds) get(ctx context.Context, x *calendars.Feed) (*http.Response, err
 	if x.Modified != "" {
 		r.Header.Set("If-Modified-Since", x.Modified)
 	}
-	client := http.Client{Transport: f.d.Transport, CheckRedirect: func(r *http.Request, before []*http.Request) error {
+	client := http.Client{Transport: f.transport, CheckRedirect: func(r *http.Request, before []*http.Request) error {
 		r.Header.Del("Referer") // the address may be a secret
 		if len(before) >= 10 {
 			return errors.New("too many redirects")
@@ -227,14 +228,14 @@ func (f *Feeds) classify(err error, host string) error {
 	switch {
 	case errors.Is(err, safehttp.ErrNoPublicAddress):
 		return &problem{inside, host}
-	case f.d.IsOffline():
+	case internet.IsOffline(f.h.Offices.View()):
 		return &problem{name: offline}
 	case untrusted:
 		return &problem{unsafe, host}
 	case unknown && dns.IsNotFound:
 		return &problem{noHost, host}
 	}
-	f.d.Log.Info("cannot fetch subscribed calendar", "host", host, "err", err)
+	f.h.Log.Info("cannot fetch subscribed calendar", "host", host, "err", err)
 	return &problem{away, host}
 }
 
@@ -244,15 +245,15 @@ func (f *Feeds) read(ctx context.Context, m mesh.MailboxID, id string, x calenda
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
 	}
-	now := f.d.Now().UTC().Truncate(time.Second)
+	now := f.h.Now().Truncate(time.Second)
 	x.Tried = now
 	if err == nil {
 		done := x
 		done.Read, done.Since, done.Problem, done.About = now, time.Time{}, "", ""
 		if file == nil {
-			return 0, f.d.Store().Tried(ctx, m, id, done)
+			return 0, f.h.Store.Calendars().Tried(ctx, m, id, done)
 		}
-		changed, err = f.d.Store().Fill(ctx, m, id, file, done)
+		changed, err = f.h.Store.Calendars().Fill(ctx, m, id, file, done)
 		err = full(err)
 	}
 	p, ok := errors.AsType[*problem](err)
@@ -265,7 +266,7 @@ func (f *Feeds) read(ctx context.Context, m mesh.MailboxID, id string, x calenda
 	if x.Since.IsZero() {
 		x.Since = now
 	}
-	return changed, errors.Join(err, f.d.Store().Tried(ctx, m, id, x))
+	return changed, errors.Join(err, f.h.Store.Calendars().Tried(ctx, m, id, x))
 }
 
 // full turns an error of the store into a *problem if the user can act on it.

@@ -9,14 +9,15 @@ import (
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 const (
-	// every is how often a calendar is read.
+	// every is the interval at which a calendar is fetched.
 	every = 4 * time.Hour
-	// soon is how often one is tried that cannot be read since less than a day.
+	// soon is the retry interval during the first day of failures.
 	soon = 30 * time.Minute
-	// pause is the least time between two looks at what is due.
+	// pause is the minimum time between two checks for due calendars.
 	pause = time.Minute
 )
 
@@ -28,7 +29,7 @@ func (f *Feeds) Refresh(ctx context.Context) error {
 			wake = time.After(max(next, pause))
 		}
 		select {
-		case <-f.look: // many people may come at the same time
+		case <-f.arrived.C(): // many users may arrive at the same time
 			select {
 			case <-time.After(pause):
 			case <-ctx.Done():
@@ -41,16 +42,20 @@ func (f *Feeds) Refresh(ctx context.Context) error {
 	}
 }
 
-// refresh reads what is due, and returns when the next one is; some is false when nobody has any.
+// refresh fetches the due calendars and returns the time until the next one is due. some is false if there are no subscriptions.
 func (f *Feeds) refresh(ctx context.Context) (next time.Duration, some bool) {
 	next = every
 	var reading sync.WaitGroup
 	defer reading.Wait()
-	turn := make(chan struct{}, atOnce-1) // who adds a calendar does not wait for all others
-	for _, m := range f.d.LocalUsers() {
-		cs, err := f.d.Store().Collections(m)
+	turn := make(chan struct{}, maxReads-1) // leaves a slot for a user who adds a calendar
+	for _, u := range f.h.Company.State().Users() {
+		if u.Home != f.h.Offices.Self() {
+			continue
+		}
+		m := u.Mailbox
+		cs, err := f.h.Store.Calendars().Collections(m)
 		if err != nil {
-			f.d.Log.Warn("cannot list calendar subscriptions", "mailbox", m.String(), "err", err)
+			f.h.Log.Warn("cannot list calendar subscriptions", "mailbox", m.String(), "err", err)
 			continue
 		}
 		for _, c := range cs {
@@ -58,7 +63,7 @@ func (f *Feeds) refresh(ctx context.Context) (next time.Duration, some bool) {
 				continue
 			}
 			some = true
-			wait := due(c.Feed, f.d.Now())
+			wait := due(c.Feed, f.h.Now())
 			if wait > 0 {
 				next = min(next, wait)
 				continue
@@ -78,17 +83,20 @@ func (f *Feeds) refresh(ctx context.Context) (next time.Duration, some bool) {
 	return next, some
 }
 
-// again reads a calendar that is due.
+// again fetches a calendar that is due.
 func (f *Feeds) again(ctx context.Context, m mesh.MailboxID, c calendars.Collection) {
-	_, err := f.read(ctx, m, c.ID, *c.Feed)
+	err := panics.Catch(f.h.Log, "calendar subscription", func() error {
+		_, err := f.read(ctx, m, c.ID, *c.Feed)
+		return err
+	})
 	_, told := errors.AsType[*problem](err)
 	if err == nil || told || ctx.Err() != nil || errors.Is(err, rows.ErrHeld) || errors.Is(err, calendars.ErrNoCollection) {
-		return // its owner reads why on the page, or has removed it, or it is on its way to another office
+		return // the page shows the reason, or the calendar was removed or is being moved
 	}
-	f.d.Log.Warn("cannot refresh subscribed calendar", "mailbox", m.String(), "err", err)
+	f.h.Log.Warn("cannot refresh subscribed calendar", "mailbox", m.String(), "err", err)
 }
 
-// due is how long it takes until a calendar is read again. The clock on the wall may have jumped.
+// due returns the time until a calendar is fetched again. The wall clock may have been set back.
 func due(x *calendars.Feed, now time.Time) time.Duration {
 	again := every
 	if !x.Since.IsZero() && now.Sub(x.Since) < 24*time.Hour {

@@ -11,7 +11,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"image/png"
-	"log/slog"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"
@@ -37,44 +37,6 @@ const (
 	lastRetry  = time.Minute
 )
 
-// Company reads and changes the company's replicated configuration.
-type Company interface {
-	// State returns the company's replicated configuration (users, groups, domains, offices).
-	State() *domain.Machine
-	// CheckCanAdminister checks that the company can be administered from this office. It returns a
-	// user-facing error if not, which is the case at an office that cannot become the master.
-	CheckCanAdminister() error
-	// Propose submits a configuration change on behalf of the caller in the context, and returns
-	// once this office has applied it.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-}
-
-// Publisher holds the named data that each office publishes to all the others; see publish.Publisher.
-type Publisher interface {
-	// Get returns the data that an office has published under name, or false if this office has no copy of it.
-	Get(owner mesh.NodeID, name string) (publish.Piece, bool)
-	// Scan calls the function each for every item that an office has published under a name with
-	// the given prefix. It stops at the first error and returns it.
-	Scan(owner mesh.NodeID, prefix string, each func(name string, x publish.Piece) error) error
-	// Set publishes data from this office under name.
-	Set(ctx context.Context, name string, data []byte) error
-	// Remove withdraws the data that this office has published under name.
-	Remove(ctx context.Context, name string) error
-}
-
-// Deps holds the dependencies of a Service.
-type Deps struct {
-	Company Company
-	// Self returns this node's ID.
-	Self func() mesh.NodeID
-	// Publisher returns the service through which offices exchange the logo image. It is not called
-	// until CheckStarted returns nil or the node starts the background task.
-	Publisher func() Publisher
-	// CheckStarted returns a user-facing error until this office's storage is open.
-	CheckStarted func() error
-	Log          *slog.Logger
-}
-
 // stored is a verified logo.
 type stored struct {
 	hash string
@@ -83,17 +45,15 @@ type stored struct {
 
 // Service manages the logo at one office. It is safe for concurrent use.
 type Service struct {
-	d       Deps
-	changed chan struct{}
+	h       part.Host
+	changed task.Signal
 	// busy is held while the publication changes, so that an upload is not withdrawn before its hash is committed.
 	busy    chan struct{}
 	current atomic.Pointer[stored] // nil if there is none
 }
 
 // New returns the Service of a node. It starts no background work.
-func New(d Deps) *Service {
-	return &Service{d: d, changed: make(chan struct{}, 1), busy: make(chan struct{}, 1)}
-}
+func New(h part.Host) *Service { return &Service{h: h, busy: make(chan struct{}, 1)} }
 
 // Part returns the operations, the route and the background task to register with the node.
 func (s *Service) Part() part.Part {
@@ -102,20 +62,13 @@ func (s *Service) Part() part.Part {
 		Ops: []api.Route{api.Logo.Handle(s.Describe), api.SetLogo.Handle(s.Set),
 			api.RemoveLogo.HandleWithConfirmation(s.confirmRemoval, api.NoResult(s.Remove))},
 		PublicHandlers: map[string]http.Handler{"GET " + path: http.HandlerFunc(s.serve)},
-		OnPeerUp:       func(mesh.NodeID) { s.notify() },
+		OnPeerUp:       func(mesh.NodeID) { s.changed.Notify() },
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Values|domain.Nodes) != 0 {
-				s.notify()
+				s.changed.Notify()
 			}
 		},
 		Run: []func(context.Context) error{s.run},
-	}
-}
-
-func (s *Service) notify() {
-	select {
-	case s.changed <- struct{}{}:
-	default:
 	}
 }
 
@@ -144,7 +97,7 @@ func (s *Service) serve(w http.ResponseWriter, r *http.Request) {
 	w.Write(logo.png)
 }
 
-func (s *Service) wantedHash() string { return s.d.Company.State().Settings().Values[settingKey] }
+func (s *Service) wantedHash() string { return s.h.Company.State().Settings().Values[settingKey] }
 
 func pieceName(hash string) string { return PublicationKind + "/" + hash }
 
@@ -156,7 +109,7 @@ func hashOf(image []byte) string {
 // Describe returns the logo's URL path and size, and the offices that do not have it yet. It
 // handles the api.Logo operation.
 func (s *Service) Describe(context.Context) (out apitypes.Logo, err error) {
-	if err := s.d.CheckStarted(); err != nil {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return out, err
 	}
 	hash := s.wantedHash()
@@ -169,7 +122,7 @@ func (s *Service) Describe(context.Context) (out apitypes.Logo, err error) {
 			out.Path, out.Width, out.Height, out.Bytes = s.URL(), size.Width, size.Height, len(logo.png)
 		}
 	}
-	for _, office := range s.d.Company.State().Members() {
+	for _, office := range s.h.Company.State().Members() {
 		if s.publishedBy(office.ID, hash) == nil {
 			out.MissingAt = append(out.MissingAt, office.Name)
 		}
@@ -179,7 +132,7 @@ func (s *Service) Describe(context.Context) (out apitypes.Logo, err error) {
 
 // Set replaces the company logo with an uploaded image. It handles the api.SetLogo operation.
 func (s *Service) Set(ctx context.Context, upload apitypes.LogoUpload) (apitypes.Logo, error) {
-	if err := s.d.Company.CheckCanAdminister(); err != nil {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Logo{}, err
 	}
 	err := s.change(ctx, func() (string, error) {
@@ -187,7 +140,7 @@ func (s *Service) Set(ctx context.Context, upload apitypes.LogoUpload) (apitypes
 		if err != nil {
 			return "", err
 		}
-		return hashOf(image), s.d.Publisher().Set(ctx, pieceName(hashOf(image)), image)
+		return hashOf(image), s.h.Store.Publisher().Set(ctx, pieceName(hashOf(image)), image)
 	})
 	if err != nil {
 		return apitypes.Logo{}, err
@@ -196,7 +149,7 @@ func (s *Service) Set(ctx context.Context, upload apitypes.LogoUpload) (apitypes
 }
 
 func (s *Service) confirmRemoval(context.Context, api.None) (apitypes.Confirmation, error) {
-	if err := s.d.Company.CheckCanAdminister(); err != nil || s.wantedHash() == "" {
+	if err := s.h.Company.CheckCanAdminister(); err != nil || s.wantedHash() == "" {
 		return apitypes.Confirmation{}, err
 	}
 	return apitypes.Confirmation{Text: "The logo will be removed at all offices. To get it back, you need the original file.",
@@ -205,7 +158,7 @@ func (s *Service) confirmRemoval(context.Context, api.None) (apitypes.Confirmati
 
 // Remove removes the company logo at all offices. It handles the api.RemoveLogo operation.
 func (s *Service) Remove(ctx context.Context, _ api.None) error {
-	if err := s.d.Company.CheckCanAdminister(); err != nil || s.wantedHash() == "" {
+	if err := s.h.Company.CheckCanAdminister(); err != nil || s.wantedHash() == "" {
 		return err
 	}
 	return s.change(ctx, func() (string, error) { return "", nil })
@@ -213,7 +166,7 @@ func (s *Service) Remove(ctx context.Context, _ api.None) error {
 
 // change commits the hash that prepare returns, and applies it at this office.
 func (s *Service) change(ctx context.Context, prepare func() (hash string, err error)) error {
-	if err := s.d.CheckStarted(); err != nil {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return err
 	}
 	select {
@@ -221,10 +174,10 @@ func (s *Service) change(ctx context.Context, prepare func() (hash string, err e
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	defer func() { <-s.busy; s.notify() }() // run withdraws an image that was not committed
+	defer func() { <-s.busy; s.changed.Notify() }() // run withdraws an image that was not committed
 	hash, err := prepare()
 	if err == nil {
-		_, err = s.d.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{settingKey: hash}})
+		_, err = s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{settingKey: hash}})
 	}
 	if err == nil {
 		s.load()
@@ -244,14 +197,14 @@ func (s *Service) run(ctx context.Context) error {
 		err := s.republish(ctx)
 		<-s.busy
 		if err != nil && ctx.Err() == nil && delay == firstRetry {
-			s.d.Log.Warn("cannot publish the company logo", "err", err)
+			s.h.Log.Warn("cannot publish the company logo", "err", err)
 		}
 		var retry <-chan time.Time
 		if !isComplete || err != nil {
 			retry = time.After(delay)
 		}
 		select {
-		case <-s.changed:
+		case <-s.changed.C():
 			delay = firstRetry
 		case <-retry:
 			delay = min(2*delay, lastRetry)
@@ -268,7 +221,7 @@ func (s *Service) load() bool {
 		return true
 	}
 	if hash != "" {
-		for _, office := range s.d.Company.State().Members() {
+		for _, office := range s.h.Company.State().Members() {
 			if image := s.publishedBy(office.ID, hash); image != nil {
 				s.current.Store(&stored{hash, image})
 				return true
@@ -281,7 +234,7 @@ func (s *Service) load() bool {
 
 // publishedBy returns an office's copy of the image with the given hash, or nil if it has none or a forged one.
 func (s *Service) publishedBy(office mesh.NodeID, hash string) []byte {
-	if piece, ok := s.d.Publisher().Get(office, pieceName(hash)); ok && hashOf(piece.Data) == hash {
+	if piece, ok := s.h.Store.Publisher().Get(office, pieceName(hash)); ok && hashOf(piece.Data) == hash {
 		return piece.Data
 	}
 	return nil
@@ -289,9 +242,9 @@ func (s *Service) publishedBy(office mesh.NodeID, hash string) []byte {
 
 // republish makes the served image the only logo in this office's publication.
 func (s *Service) republish(ctx context.Context) error {
-	publisher, logo := s.d.Publisher(), s.current.Load()
+	publisher, logo := s.h.Store.Publisher(), s.current.Load()
 	var obsolete []string
-	err := publisher.Scan(s.d.Self(), pieceName(""), func(name string, _ publish.Piece) error {
+	err := publisher.Scan(s.h.Offices.Self(), pieceName(""), func(name string, _ publish.Piece) error {
 		if logo == nil || name != pieceName(logo.hash) {
 			obsolete = append(obsolete, name)
 		}

@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/listing"
@@ -134,6 +135,11 @@ func (s *Service) Open(ctx context.Context, userID mesh.ID, mailbox mesh.Mailbox
 		return open(ctx, u, mailbox)
 	}
 	return access.NewClient(s.state.NodeName(box.Home), path, mailbox, s.h.Offices.Transport(box.Home, u.Address)), nil
+}
+
+// OpenCombined opens a user's mailbox together with the mailboxes and folders that are shared with the user.
+func (s *Service) OpenCombined(ctx context.Context, who portal.User) (access.Mail, error) {
+	return s.d.Sharing().OpenCombined(ctx, who.ID, who.Mailbox)
 }
 
 // handler serves a mailbox to another office. A request has a user only if that office is trusted for the user.

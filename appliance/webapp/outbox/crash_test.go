@@ -11,6 +11,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/appliance/webapp/outbox"
+	"posthouse/appliance/webapp/outbox/outboxtest"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/log/simfs"
@@ -144,7 +145,7 @@ func TestUndoAfterCrashAsksQueue(t *testing.T) {
 func TestCrashDuringRefusal(t *testing.T) {
 	virus := transport.Faultf(550, "5.7.1", "The message contains a virus")
 	crashAtEveryStep(t, func(o *office, arm func()) func() {
-		o.change = func(d *outbox.Deps) { d.Queue = refusingQueue{d.Queue, virus} }
+		o.change = func(d *outboxtest.Options) { d.Queue = refusingQueue{d.Queue, virus} }
 		o.start()
 		o.send("a")
 		arm()

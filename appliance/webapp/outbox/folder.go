@@ -34,7 +34,7 @@ func scheduledCopies(ctx context.Context, mail access.Mail, messageID string) (m
 }
 
 // updateFolder performs writeScheduled or removeScheduled.
-func (o *Outbox) updateFolder(ctx context.Context, e *entry, t task) error {
+func (o *Outbox) updateFolder(ctx context.Context, e *entry, t followUp) error {
 	mail, err := o.d.OpenOwn(ctx, e.id.mailbox)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -33,29 +34,29 @@ type legacyRow struct {
 
 // adoptLegacyRows starts to convert each legacy row into an entry.
 func (o *Outbox) adoptLegacyRows(ctx context.Context, workers *sync.WaitGroup) {
-	err := o.d.Rows().Scan(legacyPrefix, func(key string, value []byte) bool {
+	err := o.h.Store.Rows().Scan(legacyPrefix, func(key string, value []byte) bool {
 		var row legacyRow
 		if err := decodeCBOR(value, &row); err != nil {
-			o.d.Log.Warn("cannot decode outbox entry", "key", key, "err", err)
+			o.h.Log.Warn("cannot decode outbox entry", "key", key, "err", err)
 			return true
 		}
 		workers.Go(func() { o.adoptWithRetries(ctx, key, &row) })
 		return true
 	})
 	if err != nil {
-		o.d.Log.Warn("cannot read the outbox of the previous version", "err", err)
+		o.h.Log.Warn("cannot read the outbox of the previous version", "err", err)
 	}
 }
 
 func (o *Outbox) adoptWithRetries(ctx context.Context, key string, row *legacyRow) {
 	for retry := minRetry; ; retry = min(2*retry, maxRetry) {
 		limited, cancel := context.WithTimeout(ctx, taskTimeout)
-		err := o.adopt(limited, key, row)
+		err := panics.Catch(o.h.Log, "outbox", func() error { return o.adopt(limited, key, row) })
 		cancel()
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		o.d.Log.Warn("cannot process outbox entry; will retry", "mailbox", row.Mailbox.String(), "err", err)
+		o.h.Log.Warn("cannot process outbox entry; will retry", "mailbox", row.Mailbox.String(), "err", err)
 		select {
 		case <-time.After(retry):
 		case <-ctx.Done():
@@ -72,19 +73,19 @@ func (o *Outbox) adopt(ctx context.Context, key string, row *legacyRow) error {
 		return nil
 	}
 	isHopeless := isGone(err) || errors.Is(err, access.ErrForbidden) || errors.Is(err, mailstore.ErrNotHome) ||
-		o.d.Now().Sub(time.UnixMilli(row.DueMs)) > maxDelay
+		o.h.Now().Sub(time.UnixMilli(row.DueMs)) > maxDelay
 	if !isHopeless {
 		return err
 	}
 	// The older version moves the draft to Sent before it deletes the row.
 	if wasSent := row.IsLeaving && isGone(err); !wasSent && who.Address != "" {
-		l := o.d.Language(who)
+		l := o.h.Notify.Language(who.Mailbox)
 		text := l.T("A message that you sent just before this office was updated could not be sent, because its draft is not available.")
 		if err := o.d.Queue.Notify(ctx, newEntryID(row.Mailbox, key).queueID(0), who, l.T("Message not sent"), text+"\n"); err != nil {
 			return err
 		}
 	}
-	return o.d.Rows().Update(ctx, legacyPrefix, func(t *rows.Tx) error { t.Delete(key); return nil })
+	return o.h.Store.Rows().Update(ctx, legacyPrefix, func(t *rows.Tx) error { t.Delete(key); return nil })
 }
 
 func (o *Outbox) convert(ctx context.Context, key string, row *legacyRow) error {
@@ -98,7 +99,7 @@ func (o *Outbox) convert(ctx context.Context, key string, row *legacyRow) error 
 		return err
 	}
 	defer unlock()
-	mail, err := o.d.Open(ctx, who)
+	mail, err := o.open(ctx, who)
 	if err != nil {
 		return err
 	}
@@ -124,7 +125,7 @@ func (o *Outbox) convert(ctx context.Context, key string, row *legacyRow) error 
 		m.From = from[0].Mailbox + "@" + from[0].Host
 	}
 	m.To = recipients(head)
-	e, err := o.newEntry(who, m, time.UnixMilli(min(row.DueMs, o.d.Now().Add(UndoPeriod).UnixMilli())))
+	e, err := o.newEntry(who, m, time.UnixMilli(min(row.DueMs, o.h.Now().Add(UndoPeriod).UnixMilli())))
 	if err != nil {
 		return err
 	}

@@ -82,7 +82,7 @@ func (o *Outbox) admit(t *rows.Tx, who portal.User, e *entry) error {
 
 // limitSize returns a reader that fails with a *Refusal if content exceeds the maximum message size.
 func (o *Outbox) limitSize(content io.Reader) io.Reader {
-	return &sizeLimiter{r: content, maxBytes: o.d.MaxMessageBytes()}
+	return &sizeLimiter{r: content, maxBytes: o.h.Company.MaxMessageBytes()}
 }
 
 type sizeLimiter struct {

@@ -25,7 +25,7 @@ type Destination struct {
 
 // HasScheduled reports whether a mailbox has scheduled messages.
 func (o *Outbox) HasScheduled(m mesh.MailboxID) (bool, error) {
-	entries, err := o.list(o.d.Rows(), m)
+	entries, err := o.list(o.h.Store.Rows(), m)
 	return slices.ContainsFunc(entries, func(e *entry) bool { return e.IsScheduled }), err
 }
 
@@ -49,7 +49,7 @@ func (o *Outbox) Drain(ctx context.Context, m mesh.MailboxID, to Destination) (r
 		if !isHosted {
 			delete(o.timetable, m)
 		}
-		signal(o.retimed)
+		o.retimed.Notify()
 	}
 	// The empty transaction waits for an Add that has already been admitted.
 	if err = o.update(ctx, m, func(*rows.Tx) error { return nil }); err == nil {
@@ -74,7 +74,7 @@ func (o *Outbox) isDraining(m mesh.MailboxID) bool {
 // handOver records in each scheduled entry that it has not left and that the destination may send it.
 func (o *Outbox) handOver(ctx context.Context, m mesh.MailboxID, to Destination) error {
 	who, _ := o.d.User(m)
-	entries, err := o.list(o.d.Rows(), m)
+	entries, err := o.list(o.h.Store.Rows(), m)
 	if err != nil {
 		return err
 	}

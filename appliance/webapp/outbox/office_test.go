@@ -31,7 +31,7 @@ type office struct {
 	t      *testing.T
 	disk   *journaltest.Disk
 	queue  *outboxtest.Queue
-	change func(*outbox.Deps) // may be nil
+	change func(*outboxtest.Options) // may be nil
 	drafts outbox.Drafts
 
 	// Replaced by each start.
@@ -68,7 +68,7 @@ func (o *office) open() {
 	mail, err := access.New(access.Deps{OpenMailbox: boxes.Mailbox, NewDraft: j.NewDraft, WaitForSpace: j.Admit}).Mailbox(anna.Mailbox)
 	o.must(err)
 	o.mail, o.stop = mail, func() {}
-	o.out = outboxtest.New(o.t, o.rows, mail, time.Now, func(d *outbox.Deps) {
+	o.out = outboxtest.New(o.t, o.rows, mail, time.Now, func(d *outboxtest.Options) {
 		if d.Queue = o.queue; o.change != nil {
 			o.change(d)
 		}

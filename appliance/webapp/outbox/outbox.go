@@ -12,12 +12,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"sync"
 	"time"
 
-	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/users/references/binding"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rows"
@@ -157,65 +156,40 @@ type Queue interface {
 	Notify(ctx context.Context, id transport.MessageID, who portal.User, subject, text string) error
 }
 
-// Deps holds the dependencies of an Outbox. All are required.
+// Deps holds what an Outbox needs from other features. All fields are required.
 type Deps struct {
-	// Queue is the mail queue to which messages are submitted when they are due.
+	// Queue is the mail queue to which messages are submitted when they are due; see NewQueue.
 	Queue Queue
-	// Rows returns the key-value store that holds the waiting messages.
-	Rows func() *rows.Store
-	// Self returns this office's ID.
-	Self func() mesh.NodeID
-	// WaitUntilReady blocks until the office may start sending. By then, the office knows whether it
-	// was restored from a backup, and has caught up with the company configuration.
-	WaitUntilReady func(context.Context) error
-	// Mailboxes lists the mailboxes hosted at this office, including those of deleted users.
-	Mailboxes func() []mesh.MailboxID
-	// User returns the owner of a mailbox, if any, and whether the mailbox is hosted at this office.
-	User func(mesh.MailboxID) (portal.User, bool)
-	// Open opens a user's mail, with the shared mailboxes. It also works for a disabled user.
+	// Open opens an enabled user's mail, with the shared mailboxes.
 	Open func(context.Context, portal.User) (access.Mail, error)
 	// OpenOwn opens a mailbox without its owner's shared mailboxes, so it never waits for another office.
 	OpenOwn func(context.Context, mesh.MailboxID) (access.Mail, error)
-	// Account returns the state of a mailbox's owner. It does not block.
-	Account func(mesh.MailboxID) AccountState
-	// Bind returns a record of an address's current owner, so that Follow can find that owner after
-	// a rename. It returns false for an address outside the company's domains; see binding.Bind.
-	Bind func(address string) (binding.Binding, bool)
-	// Follow returns the up-to-date form of an address whose owner or domain may have been renamed.
-	// The argument b is what Bind returned for the address earlier; see binding.Binding.Follow.
-	Follow func(b binding.Binding, address string) string
-	// MarkAnswered records that the user has answered a message.
-	MarkAnswered func(ctx context.Context, who portal.User, mail access.Mail, id access.ID) error
-	// Language returns a user's language, for the notices that the outbox sends.
-	Language func(portal.User) *i18n.Language
-	// MaxMessageBytes returns the size limit for sending.
-	MaxMessageBytes func() int64
-	Now             func() time.Time
-	Log             *slog.Logger
+	// Users describes the mailboxes' owners; see UsersOf.
+	Users
 }
 
 // Outbox holds the waiting messages of all users hosted at this office. It is safe for concurrent use.
 type Outbox struct {
+	h       part.Host
 	d       Deps
 	drafts  Drafts
-	rescan  chan struct{}
-	retimed chan struct{} // wakes runTimetable
+	rescan  task.Signal
+	retimed task.Signal   // wakes runTimetable
 	senders chan struct{} // holds a token for each scheduled message that is being submitted
 
 	mu        sync.Mutex
 	locks     map[entryID]chan struct{} // closed on unlock
-	workers   map[entryID]chan struct{} // wakes the entry's worker
+	workers   map[entryID]*task.Signal  // wakes the entry's worker
 	draining  map[mesh.MailboxID]int
-	timetable map[mesh.MailboxID]map[string]slot   // by entry name; no inner map is empty
-	spawn     func(id entryID, wake chan struct{}) // starts a worker; nil unless Run is running
+	timetable map[mesh.MailboxID]map[string]slot  // by entry name; no inner map is empty
+	spawn     func(id entryID, wake *task.Signal) // starts a worker; nil unless Run is running
 	isStopped bool
 }
 
 // New returns an Outbox. Call Attach before any other method.
-func New(d Deps) *Outbox {
-	return &Outbox{d: d, rescan: make(chan struct{}, 1), locks: map[entryID]chan struct{}{}, workers: map[entryID]chan struct{}{},
-		draining: map[mesh.MailboxID]int{}, timetable: map[mesh.MailboxID]map[string]slot{}, retimed: make(chan struct{}, 1),
-		senders: make(chan struct{}, maxSenders)}
+func New(h part.Host, d Deps) *Outbox {
+	return &Outbox{h: h, d: d, locks: map[entryID]chan struct{}{}, workers: map[entryID]*task.Signal{}, draining: map[mesh.MailboxID]int{},
+		timetable: map[mesh.MailboxID]map[string]slot{}, senders: make(chan struct{}, maxSenders)}
 }
 
 // Attach connects the outbox to the store of drafts.
@@ -253,7 +227,7 @@ func (o *Outbox) add(ctx context.Context, who portal.User, m Message, content io
 			return Status{}, asRefusal(errAlreadySent)
 		}
 		earlier := e
-		if e, err = o.newEntry(who, m, o.d.Now().Add(UndoPeriod)); err != nil {
+		if e, err = o.newEntry(who, m, o.h.Now().Add(UndoPeriod)); err != nil {
 			return Status{}, err
 		}
 		if err := adjust(e); err != nil {
@@ -277,7 +251,7 @@ func (o *Outbox) add(ctx context.Context, who portal.User, m Message, content io
 		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 		defer cancel()
 		if err := o.perform(limited, who, e, removeDraft); err != nil {
-			o.d.Log.Warn("cannot remove draft of waiting message; will retry", "mailbox", who.Mailbox.String(), "err", err)
+			o.h.Log.Warn("cannot remove draft of waiting message; will retry", "mailbox", who.Mailbox.String(), "err", err)
 		}
 	}
 	return e.status(), nil
@@ -335,7 +309,7 @@ func (o *Outbox) Undo(ctx context.Context, who portal.User, draftID string) erro
 		return ErrSent
 	}
 	if err := o.perform(ctx, who, e, removeScheduled); err != nil {
-		o.d.Log.Warn("cannot process outbox entry; will retry", "mailbox", who.Mailbox.String(), "err", err)
+		o.h.Log.Warn("cannot process outbox entry; will retry", "mailbox", who.Mailbox.String(), "err", err)
 	}
 	if err := o.perform(ctx, who, e, restoreDraft); err != nil {
 		return fmt.Errorf("%w: %w", ErrRestorePending, err)

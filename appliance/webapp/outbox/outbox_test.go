@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"posthouse/appliance/webapp/outbox"
+	"posthouse/appliance/webapp/outbox/outboxtest"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
@@ -155,7 +156,7 @@ func TestAddChecksLimits(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			inOffice(t, func(o *office) {
 				o.queue.HourlyLimit = 1000
-				o.change = func(d *outbox.Deps) { d.MaxMessageBytes = func() int64 { return maxBytes } }
+				o.change = func(d *outboxtest.Options) { d.MaxMessageBytes = func() int64 { return maxBytes } }
 				o.open()
 				waiting, m := message("waiting"), message("a")
 				waiting.To, m.To = external(700), test.to
@@ -259,7 +260,7 @@ func (q uncertainQueue) Submit(ctx context.Context, id transport.MessageID, who 
 
 func TestUncertainSubmissionIsNotRepeated(t *testing.T) {
 	inOffice(t, func(o *office) {
-		o.change = func(d *outbox.Deps) { d.Queue = uncertainQueue{d.Queue} }
+		o.change = func(d *outboxtest.Options) { d.Queue = uncertainQueue{d.Queue} }
 		o.start()
 		o.send("a")
 		o.wait(time.Hour)
@@ -317,7 +318,7 @@ func TestUnreachableMailboxDelaysNoMessage(t *testing.T) {
 func TestDraftOutlivesFullMailbox(t *testing.T) {
 	inOffice(t, func(o *office) {
 		var isFull atomic.Bool
-		o.change = func(d *outbox.Deps) {
+		o.change = func(d *outboxtest.Options) {
 			open := d.Open
 			d.Open = func(ctx context.Context, who portal.User) (access.Mail, error) {
 				if isFull.Load() {
@@ -342,7 +343,9 @@ func TestDraftOutlivesFullMailbox(t *testing.T) {
 func TestClockSetBackDoesNotHoldMessage(t *testing.T) {
 	inOffice(t, func(o *office) {
 		var offset atomic.Int64
-		o.change = func(d *outbox.Deps) { d.Now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) } }
+		o.change = func(d *outboxtest.Options) {
+			d.Now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
+		}
 		o.start()
 		o.send("a")
 		o.wait(time.Second)
@@ -392,7 +395,7 @@ func TestOldMessageIsReturnedInsteadOfSent(t *testing.T) {
 	}{
 		{"restored office", func(o *office) { o.open(); o.must(o.rows.Renew(o.t.Context())) }, "may already have been sent"},
 		{"restored at another office", func(o *office) {
-			o.change = func(d *outbox.Deps) { d.Self = func() mesh.NodeID { return 2 } }
+			o.change = func(d *outboxtest.Options) { d.Self = func() mesh.NodeID { return 2 } }
 			o.open()
 		}, "may already have been sent"},
 		{"off for more than a week", func(o *office) { o.wait(8 * 24 * time.Hour); o.open() }, "within 7 days"},

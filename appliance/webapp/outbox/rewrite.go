@@ -62,7 +62,7 @@ func (o *Outbox) outgoing(e *entry) (io.Reader, error) {
 	if !e.wasScheduled() {
 		return o.content(e), nil
 	}
-	return rewriteHeader(o.content(e), time.UnixMilli(e.DateMs).In(o.d.Now().Location()), e.Renamed)
+	return rewriteHeader(o.content(e), time.UnixMilli(e.DateMs).In(o.h.Now().Location()), e.Renamed)
 }
 
 // angleAddress matches an address as package compose writes it (RFC 5322 section 3.4).

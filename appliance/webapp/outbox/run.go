@@ -9,8 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 const (
@@ -29,24 +31,24 @@ const (
 // At shutdown, Run sends the messages that are still in their undo period. The node might restart
 // with an older version, which would ignore them.
 func (o *Outbox) Run(ctx context.Context) error {
-	if o.d.WaitUntilReady(ctx) != nil {
+	if o.h.Company.WaitUntilReady(ctx) != nil {
 		return nil
 	}
 	var workers sync.WaitGroup
 	o.mu.Lock()
-	o.spawn = func(id entryID, wake chan struct{}) { workers.Go(func() { o.work(ctx, id, wake) }) }
+	o.spawn = func(id entryID, wake *task.Signal) { workers.Go(func() { o.work(ctx, id, wake) }) }
 	o.mu.Unlock()
 	o.adoptLegacyRows(ctx, &workers)
 	workers.Go(func() { o.runTimetable(ctx) })
 	for ctx.Err() == nil {
 		for _, m := range o.d.Mailboxes() {
 			if err := o.sweep(ctx, m); err != nil && ctx.Err() == nil && !errors.Is(err, rows.ErrHeld) {
-				o.d.Log.Warn("cannot sweep outbox", "mailbox", m.String(), "err", err)
+				o.h.Log.Warn("cannot sweep outbox", "mailbox", m.String(), "err", err)
 			}
 		}
 		select {
 		case <-time.After(sweepInterval):
-		case <-o.rescan:
+		case <-o.rescan.C():
 		case <-ctx.Done():
 		}
 	}
@@ -70,8 +72,8 @@ func (o *Outbox) flushOnStop(ctx context.Context) {
 	var flushes sync.WaitGroup
 	for m := range mailboxes {
 		flushes.Go(func() {
-			if err := o.Flush(ctx, m); err != nil {
-				o.d.Log.Warn("messages stay in the outbox until the next start", "mailbox", m.String(), "err", err)
+			if err := panics.Catch(o.h.Log, "outbox", func() error { return o.Flush(ctx, m) }); err != nil {
+				o.h.Log.Warn("messages stay in the outbox until the next start", "mailbox", m.String(), "err", err)
 			}
 		})
 	}
@@ -80,23 +82,16 @@ func (o *Outbox) flushOnStop(ctx context.Context) {
 
 // Rescan makes Run look for waiting messages in mailboxes that were moved to this office or
 // restored. It does not block.
-func (o *Outbox) Rescan() { signal(o.rescan) }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (o *Outbox) Rescan() { o.rescan.Notify() }
 
 // sweep starts the workers of a mailbox's unfinished entries, and deletes expired entries and the
 // content that an interrupted Add has left.
 func (o *Outbox) sweep(ctx context.Context, m mesh.MailboxID) error {
-	entries, err := o.list(o.d.Rows(), m)
+	entries, err := o.list(o.h.Store.Rows(), m)
 	if err != nil {
 		return err
 	}
-	isExpired := func(e *entry) bool { return e.isFinished() && o.d.Now().Sub(e.due()) > retention }
+	isExpired := func(e *entry) bool { return e.isFinished() && o.h.Now().Sub(e.due()) > retention }
 	var unfinished []string
 	for _, e := range entries {
 		if e.isFinished() {
@@ -139,10 +134,10 @@ func (o *Outbox) otherContent(m mesh.MailboxID, except []string) (names []string
 		return true
 	}
 	for _, name := range except {
-		err = errors.Join(err, o.d.Rows().Range(prefix, from, prefix+name+"/", collect))
+		err = errors.Join(err, o.h.Store.Rows().Range(prefix, from, prefix+name+"/", collect))
 		from = prefix + name + "0" // "0" follows "/"
 	}
-	err = errors.Join(err, o.d.Rows().Range(prefix, from, "", collect))
+	err = errors.Join(err, o.h.Store.Rows().Range(prefix, from, "", collect))
 	return slices.Compact(names), err
 }
 
@@ -162,25 +157,29 @@ func (o *Outbox) wake(id entryID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if wake, ok := o.workers[id]; ok {
-		signal(wake)
+		wake.Notify()
 	} else if o.spawn != nil {
-		o.workers[id] = make(chan struct{}, 1)
+		o.workers[id] = new(task.Signal)
 		o.spawn(id, o.workers[id])
 	} else if o.isStopped {
-		o.workers[id] = make(chan struct{}, 1) // for flushOnStop
+		o.workers[id] = new(task.Signal) // for flushOnStop
 	}
 }
 
 // work advances an entry until it is finished. If ctx ends first, the entry stays in o.workers.
-func (o *Outbox) work(ctx context.Context, id entryID, wake chan struct{}) {
+func (o *Outbox) work(ctx context.Context, id entryID, wake *task.Signal) {
 	var failingSince time.Time
 	for retry := minRetry; ; {
-		wait, err := o.advance(ctx, id, !failingSince.IsZero() && time.Since(failingSince) >= retryPeriod)
+		var wait time.Duration
+		err := panics.Catch(o.h.Log, "outbox", func() (err error) {
+			wait, err = o.advance(ctx, id, !failingSince.IsZero() && time.Since(failingSince) >= retryPeriod)
+			return err
+		})
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			o.d.Log.Warn("cannot process outbox entry; will retry", "mailbox", id.mailbox.String(), "err", err)
+			o.h.Log.Warn("cannot process outbox entry; will retry", "mailbox", id.mailbox.String(), "err", err)
 			if failingSince.IsZero() {
 				failingSince = time.Now()
 			}
@@ -192,7 +191,7 @@ func (o *Outbox) work(ctx context.Context, id entryID, wake chan struct{}) {
 		}
 		select {
 		case <-time.After(wait):
-		case <-wake:
+		case <-wake.C():
 		case <-ctx.Done():
 			return
 		}
@@ -200,11 +199,11 @@ func (o *Outbox) work(ctx context.Context, id entryID, wake chan struct{}) {
 }
 
 // retire unregisters a worker, unless it was woken after it had last read its entry.
-func (o *Outbox) retire(id entryID, wake chan struct{}) bool {
+func (o *Outbox) retire(id entryID, wake *task.Signal) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	select {
-	case <-wake:
+	case <-wake.C():
 		return false
 	default:
 		delete(o.workers, id)
@@ -241,7 +240,7 @@ func (o *Outbox) advance(ctx context.Context, id entryID, isLastAttempt bool) (w
 		}
 	}
 	if e.State == Waiting {
-		now := o.d.Now()
+		now := o.h.Now()
 		isClockSetBack := now.UnixMilli() < e.AddedMs
 		if wait := e.due().Sub(now); wait > 0 && !isClockSetBack {
 			return wait, nil
@@ -255,7 +254,7 @@ func (o *Outbox) advance(ctx context.Context, id entryID, isLastAttempt bool) (w
 
 // mayHaveArrived reports whether an entry may have come from another office with its mailbox.
 func (o *Outbox) mayHaveArrived(e *entry) bool {
-	return e.Successor != nil || !e.isFinished() && e.Origin.Office != o.d.Self()
+	return e.Successor != nil || !e.isFinished() && e.Origin.Office != o.h.Offices.Self()
 }
 
 // Flush ends the undo period of a mailbox's waiting messages and sends them. It skips scheduled
@@ -263,7 +262,7 @@ func (o *Outbox) mayHaveArrived(e *entry) bool {
 // saving the copy in Sent, are tried briefly and then left to Run.
 func (o *Outbox) Flush(ctx context.Context, m mesh.MailboxID) error {
 	who, isHosted := o.d.User(m)
-	entries, err := o.list(o.d.Rows(), m)
+	entries, err := o.list(o.h.Store.Rows(), m)
 	if err != nil || !isHosted {
 		return err
 	}
@@ -283,7 +282,7 @@ func (o *Outbox) Flush(ctx context.Context, m mesh.MailboxID) error {
 	defer cancel()
 	for _, e := range entries {
 		if err := o.withEntry(limited, e.id, func(e *entry) error { return o.performAll(limited, who, e) }); err != nil {
-			o.d.Log.Warn("cannot process outbox entry; will retry", "mailbox", m.String(), "err", err)
+			o.h.Log.Warn("cannot process outbox entry; will retry", "mailbox", m.String(), "err", err)
 		}
 	}
 	return err

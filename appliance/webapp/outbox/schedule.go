@@ -48,7 +48,7 @@ func (o *Outbox) Schedule(ctx context.Context, who portal.User, m Message, conte
 
 // setTime returns a *Refusal if a message cannot be scheduled for the time.
 func (o *Outbox) setTime(e *entry, at time.Time) error {
-	switch now := o.d.Now(); {
+	switch now := o.h.Now(); {
 	case !at.After(now):
 		return asRefusal(errTimePassed)
 	case at.After(now.AddDate(1, 0, 0)):
@@ -123,7 +123,7 @@ func (o *Outbox) SendScheduledNow(ctx context.Context, who portal.User, draftID 
 		if !e.IsScheduled {
 			return nil
 		}
-		now := o.d.Now()
+		now := o.h.Now()
 		e.IsScheduled, e.Tasks = false, e.Tasks&^writeScheduled|removeScheduled
 		e.AddedMs, e.DueMs = now.UnixMilli(), now.Add(UndoPeriod).UnixMilli()
 		return o.update(ctx, who.Mailbox, func(t *rows.Tx) error {
@@ -166,7 +166,7 @@ func (o *Outbox) changeScheduled(ctx context.Context, who portal.User, draftID s
 	}
 	o.track(e)
 	if err := errors.Join(o.perform(ctx, who, e, writeScheduled), o.perform(ctx, who, e, removeScheduled)); err != nil {
-		o.d.Log.Warn("cannot process outbox entry; will retry", "mailbox", who.Mailbox.String(), "err", err)
+		o.h.Log.Warn("cannot process outbox entry; will retry", "mailbox", who.Mailbox.String(), "err", err)
 	}
 	return e.status(), nil
 }
@@ -202,7 +202,7 @@ func (o *Outbox) advanceScheduled(ctx context.Context, who portal.User, e *entry
 	if err := o.verify(ctx, who, e); err != nil || !e.IsScheduled {
 		return err
 	}
-	if late := o.d.Now().Sub(e.due()); late >= 0 && !o.isDraining(e.id.mailbox) {
+	if late := o.h.Now().Sub(e.due()); late >= 0 && !o.isDraining(e.id.mailbox) {
 		if late > maxLateness {
 			return o.setFailed(ctx, e, errMissedTime)
 		}
@@ -233,6 +233,6 @@ func (o *Outbox) prepare(ctx context.Context, e *entry) (err error) {
 	if e.Origin, err = o.currentOrigin(e); err != nil {
 		return err
 	}
-	e.Successor, e.DateMs, e.Renamed = nil, o.d.Now().UnixMilli(), renamed
+	e.Successor, e.DateMs, e.Renamed = nil, o.h.Now().UnixMilli(), renamed
 	return o.save(ctx, e)
 }

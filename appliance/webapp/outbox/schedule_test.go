@@ -14,6 +14,7 @@ import (
 
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/webapp/outbox"
+	"posthouse/appliance/webapp/outbox/outboxtest"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rows"
@@ -183,7 +184,7 @@ func TestScheduleChecksLimits(t *testing.T) {
 		{"over any hourly limit", time.Hour, func(o *office) { o.queue.HourlyLimit = 1 }, "the limit is 1 per user"},
 		{"mailbox full", time.Hour, func(o *office) {
 			o.crash()
-			o.change = func(d *outbox.Deps) {
+			o.change = func(d *outboxtest.Options) {
 				d.OpenOwn = func(context.Context, mesh.MailboxID) (access.Mail, error) { return fullMail{o.mail}, nil }
 			}
 			o.open()
@@ -217,7 +218,7 @@ func TestScheduleChecksLimits(t *testing.T) {
 func TestWaitingCostsNothingPerMessage(t *testing.T) {
 	inOffice(t, func(o *office) {
 		var opened atomic.Int64
-		o.change = func(d *outbox.Deps) {
+		o.change = func(d *outboxtest.Options) {
 			d.OpenOwn = func(context.Context, mesh.MailboxID) (access.Mail, error) { opened.Add(1); return o.mail, nil }
 		}
 		o.start()
@@ -256,7 +257,9 @@ func TestOverdueMessage(t *testing.T) {
 func TestScheduledMessageFollowsTheClock(t *testing.T) {
 	inOffice(t, func(o *office) {
 		var offset atomic.Int64
-		o.change = func(d *outbox.Deps) { d.Now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) } }
+		o.change = func(d *outboxtest.Options) {
+			d.Now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
+		}
 		o.start()
 		o.schedule("a", time.Hour)
 		offset.Store(int64(-time.Hour))
@@ -289,7 +292,7 @@ func TestDisablingReturnsScheduledMessages(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			inOffice(t, func(o *office) {
 				var state atomic.Int64
-				o.change = func(d *outbox.Deps) {
+				o.change = func(d *outboxtest.Options) {
 					d.Account = func(mesh.MailboxID) outbox.AccountState { return outbox.AccountState(state.Load()) }
 				}
 				set := func(s outbox.AccountState) { state.Store(int64(s)); o.out.CheckAccounts() }
@@ -310,7 +313,7 @@ func TestScheduledMessageFollowsAddresses(t *testing.T) {
 	inOffice(t, func(o *office) {
 		current := map[string]string{anna.Address: "hill@company.test", "eva@company.test": "eva.new@company.test",
 			"gone@company.test": binding.Placeholder("gone@company.test", mesh.ID{7})}
-		o.change = func(d *outbox.Deps) {
+		o.change = func(d *outboxtest.Options) {
 			d.Bind = func(address string) (binding.Binding, bool) { return binding.Binding{}, current[address] != "" }
 			d.Follow = func(_ binding.Binding, address string) string { return current[address] }
 		}
@@ -337,7 +340,7 @@ func TestScheduledMessageFollowsAddresses(t *testing.T) {
 // restartAs starts the same store as another office, as after a move or a restore there.
 func (o *office) restartAs(node mesh.NodeID) {
 	o.crash()
-	o.change = func(d *outbox.Deps) { d.Self = func() mesh.NodeID { return node } }
+	o.change = func(d *outboxtest.Options) { d.Self = func() mesh.NodeID { return node } }
 	o.start()
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
@@ -36,13 +37,13 @@ var (
 	errTooLate = transport.Faultf(554, "5.4.7", "The message could not be sent within 7 days.")
 )
 
-// task is a set of steps that follow a change of an entry's state. Each is idempotent, and none waits
+// followUp is a set of steps that follow a change of an entry's state. Each is idempotent, and none waits
 // for another to succeed. The values are stored.
-type task uint8
+type followUp uint8
 
 // The tasks.
 const (
-	notifyAuthor task = 1 << iota
+	notifyAuthor followUp = 1 << iota
 	saveCopy
 	restoreDraft
 	removeDraft
@@ -83,7 +84,7 @@ func (o *Outbox) submit(ctx context.Context, who portal.User, e *entry, isLastAt
 	if _, isHosted := o.d.User(e.id.mailbox); !isHosted { // failed over while the worker waited for its turn
 		return mailstore.ErrNotHome
 	}
-	if o.d.Now().Sub(e.due()) > maxDelay {
+	if o.h.Now().Sub(e.due()) > maxDelay {
 		return o.setFailed(ctx, e, errTooLate)
 	}
 	if e.wasScheduled() {
@@ -113,18 +114,18 @@ func (o *Outbox) submit(ctx context.Context, who portal.User, e *entry, isLastAt
 }
 
 // endWait gives a waiting entry its final state and its tasks. It does not save the entry.
-func (o *Outbox) endWait(e *entry, state State, tasks task) {
+func (o *Outbox) endWait(e *entry, state State, tasks followUp) {
 	tasks |= e.Tasks & removeScheduled
 	if e.IsScheduled {
 		tasks |= removeScheduled
-		e.IsScheduled, e.DueMs = false, min(e.DueMs, o.d.Now().UnixMilli())
+		e.IsScheduled, e.DueMs = false, min(e.DueMs, o.h.Now().UnixMilli())
 	}
 	e.State, e.Tasks = state, tasks
 }
 
 func (o *Outbox) setSent(ctx context.Context, who portal.User, e *entry) error {
 	o.endWait(e, Sent, e.Tasks&removeDraft)
-	e.SentMs, e.isCopyMissing = o.d.Now().UnixMilli(), true
+	e.SentMs, e.isCopyMissing = o.h.Now().UnixMilli(), true
 	if !o.d.Queue.SavesSentCopy(who, e.sender()) {
 		e.Tasks |= saveCopy
 	}
@@ -138,7 +139,7 @@ func (o *Outbox) setSent(ctx context.Context, who portal.User, e *entry) error {
 }
 
 func (o *Outbox) setFailed(ctx context.Context, e *entry, fault *transport.Fault) error {
-	o.d.Log.Warn("message from outbox was not sent", "mailbox", e.id.mailbox.String(), "msg_id", e.Origin.QueueID.String(), "err", fault)
+	o.h.Log.Warn("message from outbox was not sent", "mailbox", e.id.mailbox.String(), "msg_id", e.Origin.QueueID.String(), "err", fault)
 	o.endWait(e, Failed, notifyAuthor|restoreDraft)
 	e.Reason = fault.Text
 	return o.save(ctx, e)
@@ -149,14 +150,14 @@ func (o *Outbox) performAll(ctx context.Context, who portal.User, e *entry) (err
 	if o.d.Account(e.id.mailbox) == Deleted {
 		return nil // until the user is restored; the address may be another user's by now
 	}
-	for _, t := range []task{removeScheduled, notifyAuthor, saveCopy, restoreDraft, removeDraft, markAnswered, markForwarded} {
+	for _, t := range []followUp{removeScheduled, notifyAuthor, saveCopy, restoreDraft, removeDraft, markAnswered, markForwarded} {
 		err = errors.Join(err, o.perform(ctx, who, e, t))
 	}
 	return err
 }
 
 // perform does one task if the entry still needs it, and records that.
-func (o *Outbox) perform(ctx context.Context, who portal.User, e *entry, t task) error {
+func (o *Outbox) perform(ctx context.Context, who portal.User, e *entry, t followUp) error {
 	if e.Tasks&t == 0 {
 		return nil
 	}
@@ -165,25 +166,25 @@ func (o *Outbox) perform(ctx context.Context, who portal.User, e *entry, t task)
 	if err := o.attempt(limited, who, e, t); err != nil {
 		// The outbox has the only copy of the message until it is in Sent or Drafts.
 		holdsOnlyCopy := (t == saveCopy || t == restoreDraft) && !errors.Is(err, errContentMissing)
-		isHopeless := errors.Is(err, access.ErrForbidden) || o.d.Now().Sub(e.due()) > maxDelay
+		isHopeless := errors.Is(err, access.ErrForbidden) || o.h.Now().Sub(e.due()) > maxDelay
 		if holdsOnlyCopy || !isHopeless || ctx.Err() != nil {
 			return err
 		}
-		o.d.Log.Warn("giving up on outbox task", "mailbox", e.id.mailbox.String(), "msg_id", e.Origin.QueueID.String(), "task", int(t),
+		o.h.Log.Warn("giving up on outbox task", "mailbox", e.id.mailbox.String(), "msg_id", e.Origin.QueueID.String(), "task", int(t),
 			"err", err)
 	}
 	e.Tasks &^= t
 	return o.save(ctx, e)
 }
 
-func (o *Outbox) attempt(ctx context.Context, who portal.User, e *entry, t task) error {
+func (o *Outbox) attempt(ctx context.Context, who portal.User, e *entry, t followUp) error {
 	switch t {
 	case notifyAuthor:
 		return o.notify(ctx, who, e)
 	case writeScheduled, removeScheduled:
 		return o.updateFolder(ctx, e, t)
 	}
-	mail, err := o.d.Open(ctx, who)
+	mail, err := o.open(ctx, who)
 	if err != nil {
 		return err
 	}
@@ -207,7 +208,7 @@ func (o *Outbox) attempt(ctx context.Context, who portal.User, e *entry, t task)
 	}
 	original, err := access.Resolve(ctx, mail, m.Answers)
 	if err == nil {
-		err = o.d.MarkAnswered(ctx, who, mail, original)
+		err = flagAsAnswered(ctx, who, mail, original)
 	}
 	if isGone(err) {
 		return nil
@@ -269,7 +270,7 @@ func contains(ctx context.Context, mail access.Mail, folder mailstore.SpecialUse
 
 // notify tells the author why a message was not sent.
 func (o *Outbox) notify(ctx context.Context, who portal.User, e *entry) error {
-	l := o.d.Language(who)
+	l := o.h.Notify.Language(who.Mailbox)
 	subject, intro := l.T("Message not sent"), l.T("The following message could not be sent and is in your Drafts folder:")
 	if e.MayHaveLeft {
 		subject, intro = l.T("Message may not have been sent"), l.T("The following message is in your Drafts folder:")
@@ -281,4 +282,13 @@ func (o *Outbox) notify(ctx context.Context, who portal.User, e *entry) error {
 	}
 	text := strings.Join([]string{intro, e.Message.Subject, reason}, "\n\n") + "\n"
 	return o.d.Queue.Notify(ctx, transport.ReportID(e.Origin.QueueID, "", "not-sent"), who, subject, text)
+}
+
+// flagAsAnswered flags a message as answered. In a shared mailbox, it also records who answered.
+func flagAsAnswered(ctx context.Context, who portal.User, mail access.Mail, id access.ID) error {
+	flags := []mailstore.Flag{mailstore.Answered}
+	if by := sharing.AnsweredBy.Flag(who.Address); id.SharedNumber != 0 && by != "" {
+		flags = append(flags, by)
+	}
+	return mail.SetFlags(ctx, []access.ID{id}, mailstore.FlagsAdd, flags...)
 }

@@ -55,16 +55,16 @@ func (id entryID) queueID(revision uint64) (queueID transport.MessageID) {
 type entry struct {
 	id entryID
 
-	Message  Message `cbor:"1,keyasint"`
-	State    State   `cbor:"2,keyasint"`
-	Tasks    task    `cbor:"3,keyasint,omitempty"` // what remains to be done, apart from submission
-	AddedMs  int64   `cbor:"4,keyasint"`           // Unix time
-	DueMs    int64   `cbor:"5,keyasint"`           // Unix time
-	Origin   origin  `cbor:"6,keyasint"`
-	Chunks   int     `cbor:"7,keyasint,omitempty"`
-	External int     `cbor:"8,keyasint,omitempty"` // recipients that count against the hourly limit
-	Answers  string  `cbor:"9,keyasint,omitempty"` // Message.Answers as text
-	Reason   string  `cbor:"10,keyasint,omitempty"`
+	Message  Message  `cbor:"1,keyasint"`
+	State    State    `cbor:"2,keyasint"`
+	Tasks    followUp `cbor:"3,keyasint,omitempty"` // what remains to be done, apart from submission
+	AddedMs  int64    `cbor:"4,keyasint"`           // Unix time
+	DueMs    int64    `cbor:"5,keyasint"`           // Unix time
+	Origin   origin   `cbor:"6,keyasint"`
+	Chunks   int      `cbor:"7,keyasint,omitempty"`
+	External int      `cbor:"8,keyasint,omitempty"` // recipients that count against the hourly limit
+	Answers  string   `cbor:"9,keyasint,omitempty"` // Message.Answers as text
+	Reason   string   `cbor:"10,keyasint,omitempty"`
 	// MayHaveLeft is set for a Failed message that came out of a backup or a replica.
 	MayHaveLeft bool  `cbor:"11,keyasint,omitempty"`
 	SentMs      int64 `cbor:"12,keyasint,omitempty"` // Unix time
@@ -106,8 +106,8 @@ type origin struct {
 }
 
 func (o *Outbox) currentOrigin(e *entry) (origin, error) {
-	epoch, err := o.d.Rows().Epoch()
-	return origin{o.d.Self(), epoch, e.id.queueID(e.Message.Revision)}, err
+	epoch, err := o.h.Store.Rows().Epoch()
+	return origin{o.h.Offices.Self(), epoch, e.id.queueID(e.Message.Revision)}, err
 }
 
 // isOwn reports whether this office's queue would know if a waiting entry had left.
@@ -117,7 +117,7 @@ func (o *Outbox) isOwn(e *entry) (bool, error) {
 }
 
 func (o *Outbox) newEntry(who portal.User, m Message, due time.Time) (e *entry, err error) {
-	e = &entry{id: newEntryID(who.Mailbox, m.DraftID), Message: m, State: Waiting, Tasks: removeDraft, AddedMs: o.d.Now().UnixMilli(),
+	e = &entry{id: newEntryID(who.Mailbox, m.DraftID), Message: m, State: Waiting, Tasks: removeDraft, AddedMs: o.h.Now().UnixMilli(),
 		DueMs: due.UnixMilli(), External: o.d.Queue.CountExternal(who, m.From, m.To)}
 	if m.Answers != (access.Ref{}) {
 		e.Answers = m.Answers.String()
@@ -150,7 +150,7 @@ func (e *entry) draftDataKey() string  { return e.contentKey("draft") }
 
 // load returns an entry, or nil if there is none.
 func (o *Outbox) load(id entryID) (*entry, error) {
-	value, err := o.d.Rows().Get(id.key())
+	value, err := o.h.Store.Rows().Get(id.key())
 	if err != nil || value == nil {
 		return nil, err
 	}
@@ -179,7 +179,7 @@ func (o *Outbox) list(r rows.Reader, m mesh.MailboxID) (entries []*entry, err er
 	prefix := entriesPrefix(m)
 	err = r.Scan(prefix, func(key string, value []byte) bool {
 		if e, err := decode(entryID{m, key[len(prefix):]}, value); err != nil {
-			o.d.Log.Warn("cannot decode outbox entry", "mailbox", m.String(), "err", err)
+			o.h.Log.Warn("cannot decode outbox entry", "mailbox", m.String(), "err", err)
 		} else {
 			entries = append(entries, e)
 		}
@@ -189,7 +189,7 @@ func (o *Outbox) list(r rows.Reader, m mesh.MailboxID) (entries []*entry, err er
 }
 
 func (o *Outbox) update(ctx context.Context, m mesh.MailboxID, f func(*rows.Tx) error) error {
-	return o.d.Rows().Update(ctx, part.SettingsRows(m), f)
+	return o.h.Store.Rows().Update(ctx, part.SettingsRows(m), f)
 }
 
 // store writes a new entry with its content, and replaces any earlier one for the draft. The last
@@ -296,7 +296,7 @@ func (o *Outbox) message(e *entry) (_ *Message, err error) {
 			return nil, err
 		}
 	}
-	m.DraftData, err = o.d.Rows().Get(e.draftDataKey())
+	m.DraftData, err = o.h.Store.Rows().Get(e.draftDataKey())
 	return &m, err
 }
 
@@ -311,7 +311,7 @@ type contentReader struct {
 	rest  []byte
 }
 
-func (o *Outbox) content(e *entry) io.Reader { return &contentReader{rows: o.d.Rows(), entry: e} }
+func (o *Outbox) content(e *entry) io.Reader { return &contentReader{rows: o.h.Store.Rows(), entry: e} }
 
 // Read implements io.Reader: it reads the message's stored chunks in order, and fails if one is missing.
 func (r *contentReader) Read(p []byte) (int, error) {

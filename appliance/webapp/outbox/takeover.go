@@ -85,7 +85,7 @@ type unsentReply struct {
 // HasUnsent reports whether a mailbox's outbox has messages that are in neither Drafts nor Sent.
 // TransferUnsent transfers those after a failover.
 func (o *Outbox) HasUnsent(m mesh.MailboxID) (bool, error) {
-	entries, err := o.list(o.d.Rows(), m)
+	entries, err := o.list(o.h.Store.Rows(), m)
 	return slices.ContainsFunc(entries, (*entry).holdsOnlyCopy), err
 }
 
@@ -98,7 +98,7 @@ func (e *entry) holdsOnlyCopy() bool {
 // home argument is a connection to that office, which calls ReceiveUnsent. A nil result means that
 // the messages are on disk there. The call can safely be repeated.
 func (o *Outbox) TransferUnsent(home io.ReadWriter, m mesh.MailboxID) error {
-	entries, err := o.list(o.d.Rows(), m)
+	entries, err := o.list(o.h.Store.Rows(), m)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (o *Outbox) TransferUnsent(home io.ReadWriter, m mesh.MailboxID) error {
 			continue
 		}
 		if err := o.offerUnsent(home, e); errors.Is(err, errContentMissing) {
-			o.d.Log.Warn("cannot return an unsent message to the new home", "mailbox", m.String(), "err", err)
+			o.h.Log.Warn("cannot return an unsent message to the new home", "mailbox", m.String(), "err", err)
 		} else if err != nil {
 			return fmt.Errorf("return unsent message: %w", err)
 		}
@@ -120,7 +120,7 @@ func (o *Outbox) offerUnsent(home io.ReadWriter, e *entry) error {
 	if err != nil {
 		return err
 	}
-	draftData, err := o.d.Rows().Get(e.draftDataKey())
+	draftData, err := o.h.Store.Rows().Get(e.draftDataKey())
 	if err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (o *Outbox) receiveUnsent(ctx context.Context, formerHome io.ReadWriter, pe
 	if len(offer.Subject) > maxUnsentTextBytes { // it appears only in the notice
 		offer.Subject = bytes.ToValidUTF8(offer.Subject[:maxUnsentTextBytes], nil)
 	}
-	now := o.d.Now().UnixMilli()
+	now := o.h.Now().UnixMilli()
 	e := &entry{id: newEntryID(offer.Mailbox, string(offer.DraftID)), AddedMs: now, DueMs: now, IsScheduled: offer.HasCopy,
 		LegacyDraft: offer.LegacyDraft, Message: Message{DraftID: string(offer.DraftID), Revision: offer.Revision,
 			MessageID: string(offer.MessageID), Subject: string(offer.Subject), DraftData: offer.DraftData}}
@@ -235,7 +235,7 @@ func (o *Outbox) receiveUnsent(ctx context.Context, formerHome io.ReadWriter, pe
 }
 
 func (o *Outbox) admitUnsent(offer *unsentOffer) error {
-	entries, err := o.list(o.d.Rows(), offer.Mailbox)
+	entries, err := o.list(o.h.Store.Rows(), offer.Mailbox)
 	entries = slices.DeleteFunc(entries, (*entry).isFinished)
 	freeBytes := int64(maxUnsentBytes)
 	for _, e := range entries {
@@ -252,7 +252,7 @@ func (o *Outbox) takeoverFrom(ctx context.Context, m mesh.MailboxID, peer Peer) 
 	if _, err := o.d.OpenOwn(ctx, m); err != nil {
 		return nil, err
 	}
-	records, err := takeover.List(o.d.Rows(), m)
+	records, err := takeover.List(o.h.Store.Rows(), m)
 	for i := range slices.Backward(records) {
 		if records[i].From == peer.ID {
 			return &records[i], nil

@@ -77,7 +77,7 @@ func TestTakeoverReturnsWaitingMessagesToDrafts(t *testing.T) {
 func TestFormerHomeSendsNothingOnceItKnowsOfTheFailover(t *testing.T) {
 	inOffice(t, func(o *office) {
 		failover := time.Now().Add(time.Minute)
-		o.change = func(d *outbox.Deps) {
+		o.change = func(d *outboxtest.Options) {
 			d.User = func(mesh.MailboxID) (portal.User, bool) { return anna, time.Now().Before(failover) }
 		}
 		o.start()

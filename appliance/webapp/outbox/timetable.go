@@ -53,7 +53,7 @@ func (o *Outbox) setSlot(id entryID, dueMs int64) {
 	}
 	if s := o.timetable[id.mailbox][id.name]; s.dueMs != dueMs {
 		o.timetable[id.mailbox][id.name] = slot{dueMs, s.isHalted}
-		signal(o.retimed)
+		o.retimed.Notify()
 	}
 }
 
@@ -87,7 +87,7 @@ func (o *Outbox) CheckAccounts() {
 			o.timetable[m][name] = slot{s.dueMs, true}
 		}
 		o.mu.Unlock()
-		signal(o.retimed)
+		o.retimed.Notify()
 	}
 }
 
@@ -105,7 +105,7 @@ func (o *Outbox) runTimetable(ctx context.Context) {
 		}
 		select {
 		case <-timer:
-		case <-o.retimed:
+		case <-o.retimed.C():
 		case <-ctx.Done():
 		}
 	}
@@ -113,7 +113,7 @@ func (o *Outbox) runTimetable(ctx context.Context) {
 
 // wakeDue wakes the entries that are due or halted. It returns how long the others can wait.
 func (o *Outbox) wakeDue() (wait time.Duration, isEmpty bool) {
-	now, wait := o.d.Now(), checkInterval
+	now, wait := o.h.Now(), checkInterval
 	var due []entryID
 	o.mu.Lock()
 	for m, slots := range o.timetable {
@@ -151,7 +151,7 @@ func (o *Outbox) checkMailboxes(ctx context.Context, previous map[mesh.MailboxID
 		if state, err := o.checkMailbox(ctx, m, previous[m]); err == nil {
 			states[m] = state
 		} else if ctx.Err() == nil {
-			o.d.Log.Warn("cannot check scheduled messages; will retry", "mailbox", m.String(), "err", err)
+			o.h.Log.Warn("cannot check scheduled messages; will retry", "mailbox", m.String(), "err", err)
 		}
 	}
 	return states
@@ -173,14 +173,14 @@ func (o *Outbox) checkMailbox(ctx context.Context, m mesh.MailboxID, previous ma
 		state.validity, state.modSeq = folders[i].UIDValidity, folders[i].ModSeq
 	}
 	state.isKnown = true
-	if state.epoch, err = o.d.Rows().Epoch(); err != nil || state == previous {
+	if state.epoch, err = o.h.Store.Rows().Epoch(); err != nil || state == previous {
 		return state, err
 	}
 	copies, err := scheduledCopies(ctx, mail, "")
 	if err != nil {
 		return state, err
 	}
-	entries, err := o.list(o.d.Rows(), m)
+	entries, err := o.list(o.h.Store.Rows(), m)
 	for _, e := range entries {
 		if e.IsScheduled && (len(copies[e.Message.MessageID]) == 0 || o.needsWorker(e)) {
 			o.wake(e.id)

@@ -36,8 +36,8 @@ func (s *Service) withMailbox(ctx context.Context, m mesh.MailboxID, f func(*mai
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	b := &mailbox{id: m, rows: s.d.Rows()}
-	if b.mail, err = s.d.Open(ctx, m); err != nil {
+	b := &mailbox{id: m, rows: s.h.Store.Rows()}
+	if b.mail, err = s.open(ctx, m); err != nil {
 		return err
 	}
 	if b.folders, err = b.mail.Folders(ctx); err != nil {

@@ -3,7 +3,6 @@ package snooze
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -11,20 +10,24 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 var anna = mesh.MailboxID{0: 1}
 
 // office runs a Service on a real store with a simulated disk. Virtual time starts at midnight UTC.
 type office struct {
-	t          *testing.T
-	disk       *journaltest.Disk
-	isDisabled atomic.Bool
+	t    *testing.T
+	disk *journaltest.Disk
+	hq   *parttest.Office
 	// failAt makes the Service's changes to the mailbox fail from the given point on. There is a
 	// point before and one after each change. It is 0 for none.
 	failAt, points atomic.Int32
@@ -38,7 +41,8 @@ type office struct {
 
 func inOffice(t *testing.T, f func(*office)) {
 	synctest.Test(t, func(t *testing.T) {
-		o := &office{t: t, disk: journaltest.NewDisk(t)}
+		o := &office{t: t, disk: journaltest.NewDisk(t), hq: parttest.NewOffice(t)}
+		o.hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
 		o.start()
 		f(o)
 	})
@@ -62,28 +66,21 @@ func (o *office) start() {
 	}
 	mail, err := access.New(access.Deps{OpenMailbox: boxes.Mailbox, NewDraft: j.NewDraft, WaitForSpace: j.Admit}).Mailbox(anna)
 	o.must(err)
-	service := New(Deps{
-		Rows: func() *rows.Store { return store }, WaitUntilReady: func(context.Context) error { return nil },
-		Mailboxes: func() []mesh.MailboxID {
-			if o.isDisabled.Load() {
-				return nil
-			}
-			return []mesh.MailboxID{anna}
-		},
-		Open: func(context.Context, mesh.MailboxID) (access.Mail, error) { return failingMail{mail, o}, nil },
-		Zone: func() *time.Location { return time.UTC }, Now: time.Now, Log: slog.New(slog.DiscardHandler),
-	})
+	o.hq.Rows = store
+	service := New(o.hq.Host(), func(context.Context, mesh.MailboxID) (access.Mail, error) { return failingMail{mail, o}, nil })
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := service.Run(ctx); err != nil {
-			o.t.Error(err)
-		}
+		task.Runner{}.Run(ctx, service.Part().Tasks[0])
 	}()
 	o.service, o.rows, o.mail, o.stop = service, store, mail, func() { cancel(); <-done }
 	o.t.Cleanup(o.stop)
 	synctest.Wait()
+}
+
+func (o *office) setDisabled(isDisabled bool) {
+	o.hq.Apply(&domain.UpdateUser{User: o.hq.User("anna").ID, Disabled: &isDisabled})
 }
 
 // restart cuts the power and starts the office again.

@@ -28,31 +28,26 @@ type folderState struct {
 	modSeq   mailstore.ModSeq
 }
 
-// Run moves snoozed messages back to their original folders as they become due, until ctx is done.
-// A failed check is repeated a minute later.
-func (s *Service) Run(ctx context.Context) error {
-	if s.d.WaitUntilReady(ctx) != nil {
-		return nil
+// checkAll checks the mailboxes of this office's enabled users; in others, messages stay snoozed. A failed check is
+// repeated a minute later.
+func (s *Service) checkAll(ctx context.Context) (time.Duration, error) {
+	if err := s.h.Company.WaitUntilReady(ctx); err != nil { // a user may have been disabled while this office was down
+		return 0, err
 	}
-	checked := map[mesh.MailboxID]folderState{}
-	for ctx.Err() == nil {
-		previous := checked
-		checked = map[mesh.MailboxID]folderState{}
-		start := s.d.Now()
-		for _, m := range s.d.Mailboxes() {
-			state, err := s.check(ctx, m, previous[m])
-			if err == nil {
-				checked[m] = state
-			} else if ctx.Err() == nil && !errors.Is(err, rows.ErrHeld) && !errors.Is(err, mailstore.ErrNotHome) {
-				s.d.Log.Warn("cannot return snoozed messages; will retry", "mailbox", m.String(), "err", err)
-			}
+	previous, start := s.checked, s.h.Now()
+	s.checked = map[mesh.MailboxID]folderState{}
+	for _, u := range s.h.Company.State().Users() {
+		if u.Home != s.h.Offices.Self() || u.Disabled {
+			continue
 		}
-		select {
-		case <-time.After(min(checkInterval, start.Truncate(checkInterval).Add(checkInterval).Sub(s.d.Now()))):
-		case <-ctx.Done():
+		state, err := s.check(ctx, u.Mailbox, previous[u.Mailbox])
+		if err == nil {
+			s.checked[u.Mailbox] = state
+		} else if ctx.Err() == nil && !errors.Is(err, rows.ErrHeld) && !errors.Is(err, mailstore.ErrNotHome) {
+			s.h.Log.Warn("cannot return snoozed messages; will retry", "mailbox", u.Mailbox.String(), "err", err)
 		}
 	}
-	return nil
+	return min(checkInterval, start.Truncate(checkInterval).Add(checkInterval).Sub(s.h.Now())), nil
 }
 
 // Check looks for a mailbox's snoozed messages that are due, and moves them back to their original folders. It
@@ -64,13 +59,13 @@ func (s *Service) Check(ctx context.Context, m mesh.MailboxID) error {
 
 // check is like Check, but does not list Folder if it is unchanged since the previous check.
 func (s *Service) check(ctx context.Context, m mesh.MailboxID, previous folderState) (state folderState, err error) {
-	if used, err := s.d.Rows().Get(usedKey(m)); used == nil {
+	if used, err := s.h.Store.Rows().Get(usedKey(m)); used == nil {
 		return state, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	err = s.withMailbox(ctx, m, func(b *mailbox) error {
-		now, f := s.d.Now().In(s.d.Zone()), b.named(Folder)
+		now, f := s.h.Company.Now(), b.named(Folder)
 		if err := b.returnDue(ctx, now); err != nil {
 			return err
 		}

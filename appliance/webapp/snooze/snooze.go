@@ -6,12 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rows"
@@ -30,35 +31,27 @@ const (
 // ErrTooMany means that more than MaxMessages would be snoozed.
 var ErrTooMany = errors.New("too many snoozed messages")
 
-// Deps holds the dependencies of a Service.
-type Deps struct {
-	// Rows returns the key-value store that holds the due times and original folders of snoozed messages.
-	Rows func() *rows.Store
-	// WaitUntilReady blocks until the office knows which mailboxes it hosts and who is disabled.
-	WaitUntilReady func(context.Context) error
-	// Mailboxes lists the mailboxes of the enabled users at this office. Snoozed messages are moved
-	// back only in these mailboxes; in others, they stay in the Snoozed folder.
-	Mailboxes func() []mesh.MailboxID
-	// Open opens a mailbox without its owner's shared mailboxes. It fails unless this office hosts it.
-	Open func(context.Context, mesh.MailboxID) (access.Mail, error)
-	// Zone returns the company's time zone. It is used to choose a due time for messages that have
-	// none, because a mail client or a rule put them into the Snoozed folder.
-	Zone func() *time.Location
-	Now  func() time.Time
-	Log  *slog.Logger
-}
-
 // Service snoozes messages in this office's mailboxes and moves them back when they are due. It is
 // safe for concurrent use.
 type Service struct {
-	d Deps
+	h       part.Host
+	open    func(context.Context, mesh.MailboxID) (access.Mail, error)
+	checked map[mesh.MailboxID]folderState // used only by checkAll
 
 	mu    sync.Mutex
 	locks map[mesh.MailboxID]chan struct{} // each holds a value while its mailbox is being changed
 }
 
-// New returns a Service. Due messages are moved back only while Run is running.
-func New(d Deps) *Service { return &Service{d: d, locks: map[mesh.MailboxID]chan struct{}{}} }
+// New returns a Service. open opens a mailbox without its owner's shared mailboxes, and fails unless this office hosts it.
+func New(h part.Host, open func(context.Context, mesh.MailboxID) (access.Mail, error)) *Service {
+	return &Service{h: h, open: open, locks: map[mesh.MailboxID]chan struct{}{}}
+}
+
+// Part returns the task that moves snoozed messages back when they are due.
+func (s *Service) Part() part.Part {
+	return part.Part{Name: "snooze", Tasks: []task.Task{{Name: "return of snoozed messages", Step: s.checkAll}},
+		MailboxRows: func(m mesh.MailboxID) []string { return []string{RowPrefix(m)} }}
+}
 
 // Status is what is known about a message that was snoozed. The message may have been moved since.
 type Status struct {
@@ -86,7 +79,7 @@ func (s *Service) Statuses(m mesh.MailboxID) (map[access.StableID]Status, error)
 // flagged as deleted. It searches only the mailbox itself, so it never waits for the offices that
 // host shared mailboxes.
 func (s *Service) Locate(ctx context.Context, m mesh.MailboxID, ids []access.StableID) ([]access.Entry, error) {
-	mail, err := s.d.Open(ctx, m)
+	mail, err := s.open(ctx, m)
 	if err != nil {
 		return nil, err
 	}

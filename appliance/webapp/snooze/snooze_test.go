@@ -103,10 +103,10 @@ func TestMessageWithoutATimeReturnsNextMorning(t *testing.T) {
 func TestNothingReturnsWhileUserIsDisabled(t *testing.T) {
 	inOffice(t, func(o *office) {
 		o.snooze(time.Minute, o.put(inbox, "a"))
-		o.isDisabled.Store(true)
+		o.setDisabled(true)
 		o.wait(time.Hour)
 		o.want("Snoozed/a")
-		o.isDisabled.Store(false)
+		o.setDisabled(false)
 		o.wait(time.Minute)
 		o.want("INBOX/a unread returned")
 	})

@@ -35,7 +35,7 @@ type entries map[access.StableID]*entry
 // gets a new time.
 func (s *Service) load(m mesh.MailboxID) (entries, error) {
 	all, prefix := entries{}, entriesPrefix(m)
-	return all, s.d.Rows().Scan(prefix, func(key string, value []byte) bool {
+	return all, s.h.Store.Rows().Scan(prefix, func(key string, value []byte) bool {
 		e := &entry{}
 		if id, err := access.ParseStableID(key[len(prefix):]); err == nil && json.Unmarshal(value, e) == nil {
 			all[id] = e

@@ -15,16 +15,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/safehttp"
+	"posthouse/appliance/webapp/internet"
 	"posthouse/mailstore/mime"
-	"posthouse/mesh"
 	"posthouse/transport/dkim"
 )
 
@@ -57,26 +57,14 @@ func (e *RefusedError) Error() string {
 	return fmt.Sprintf("list server responded with status %d", e.Status)
 }
 
-// Deps holds the dependencies of a Service.
-type Deps struct {
-	// Transport requests untrusted URLs; see package safehttp.
-	Transport http.RoundTripper
-	// LookupTXT returns the TXT records of a name, as net.Resolver does.
-	LookupTXT func(ctx context.Context, name string) ([]string, error)
-	// IsOffline reports whether this office is known to have no Internet connection.
-	IsOffline func() bool
-	// OnlineOffices returns the other offices that are reachable and have an Internet connection.
-	OnlineOffices func() []mesh.NodeID
-	// OfficeTransport returns a transport to another office that acts for the user with the given address.
-	OfficeTransport func(office mesh.NodeID, user string) http.RoundTripper
-	Log             *slog.Logger
+// Service unsubscribes users from mailing lists. It is safe for concurrent use.
+type Service struct {
+	h      part.Host
+	direct directRoute
 }
 
-// Service unsubscribes users from mailing lists. It is safe for concurrent use.
-type Service struct{ d Deps }
-
 // New returns the Service that sends unsubscribe requests for this office's users.
-func New(d Deps) *Service { return &Service{d} }
+func New(h part.Host) *Service { return &Service{h, directRoute{h, h.Env.WebTransport()}} }
 
 // OneClick unsubscribes a user, given by address, from the mailing list that sent a raw message. It
 // verifies the message's DKIM signature and sends the one-click request to the list's server. The
@@ -105,7 +93,7 @@ func (s *Service) OneClick(ctx context.Context, user string, message io.Reader) 
 		case errors.Is(err, ErrNotPublic):
 			return err
 		case err != nil:
-			s.d.Log.Info("cannot send unsubscribe request", "host", target.Hostname(), "err", err)
+			s.h.Log.Info("cannot send unsubscribe request", "host", target.Hostname(), "err", err)
 		case status/100 != 2:
 			return &RefusedError{status}
 		default:
@@ -116,7 +104,7 @@ func (s *Service) OneClick(ctx context.Context, user string, message io.Reader) 
 }
 
 func (s *Service) unreachable() error {
-	if s.d.IsOffline() && len(s.d.OnlineOffices()) == 0 {
+	if internet.IsOffline(s.h.Offices.View()) && len(internet.OtherOffices(s.h.Offices.View())) == 0 {
 		return ErrOffline
 	}
 	return ErrUnreachable
@@ -134,15 +122,15 @@ type route interface {
 // still tries by itself in the end, because a firewall may block only mail.
 func (s *Service) routes(user string) []route {
 	var others []route
-	for _, office := range s.d.OnlineOffices() {
+	for _, office := range internet.OtherOffices(s.h.Offices.View()) {
 		if len(others) < maxOffices {
-			others = append(others, officeRoute{office, s.d.OfficeTransport(office, user)})
+			others = append(others, officeRoute{s.h.Offices, office, user})
 		}
 	}
-	if s.d.IsOffline() {
-		return append(others, directRoute{s.d})
+	if internet.IsOffline(s.h.Offices.View()) {
+		return append(others, s.direct)
 	}
-	return append([]route{directRoute{s.d}}, others...)
+	return append([]route{s.direct}, others...)
 }
 
 // lookupKey asks further routes even if one denies that the name exists, as an internal name server does.
@@ -161,13 +149,16 @@ func lookupKey(ctx context.Context, routes []route, name string) (records []stri
 }
 
 // directRoute is this office's own connection.
-type directRoute struct{ d Deps }
+type directRoute struct {
+	h         part.Host
+	transport http.RoundTripper // for untrusted URLs; see package safehttp
+}
 
 func (r directRoute) lookupTXT(ctx context.Context, name string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	records, err := r.d.LookupTXT(ctx, name)
-	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound && !r.d.IsOffline() {
+	records, err := r.h.Env.Resolver.LookupTXT(ctx, name)
+	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound && !internet.IsOffline(r.h.Offices.View()) {
 		return nil, nil
 	}
 	return records, err
@@ -184,7 +175,7 @@ func (r directRoute) post(ctx context.Context, target *url.URL) (int, error) {
 	}
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	request.Header.Set("User-Agent", "Posthouse")
-	response, err := r.d.Transport.RoundTrip(request)
+	response, err := r.transport.RoundTrip(request)
 	if errors.Is(err, safehttp.ErrNoPublicAddress) {
 		return 0, ErrNotPublic
 	} else if err != nil {

@@ -3,6 +3,7 @@ package unsubscribe_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -15,7 +16,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/safehttp"
 	"posthouse/appliance/webapp/unsubscribe"
 	"posthouse/appliance/webapp/unsubscribe/unsubscribetest"
@@ -28,7 +30,7 @@ const (
 	newsletter = unsubscribetest.Newsletter
 )
 
-func oneClick(t *testing.T, d unsubscribe.Deps, message string) error {
+func oneClick(t *testing.T, d part.Host, message string) error {
 	return unsubscribe.New(d).OneClick(t.Context(), anna, strings.NewReader(message))
 }
 
@@ -38,7 +40,7 @@ func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { retur
 
 func TestRequestHasOnlyWhatTheRFCRequires(t *testing.T) {
 	list := unsubscribetest.New(t)
-	service := unsubscribe.New(list.Deps())
+	service := unsubscribe.New(list.Connect(parttest.NewOffice(t)))
 	delivered := "Received: from mx by hq\r\nAuthentication-Results: hq; dkim=none\r\nX-Spam-Status: No\r\n" + list.Sign(newsletter)
 	for range 2 { // the first response sets a cookie
 		if err := service.OneClick(t.Context(), anna, strings.NewReader(delivered)); err != nil {
@@ -79,18 +81,18 @@ func TestNothingIsSentWithoutASignedOffer(t *testing.T) {
 		"mail port":               signChanged("lists.shop.test", "lists.shop.test:25"),
 		"other offer":             signChanged("One-Click", "Two-Clicks"),
 	} {
-		if err := oneClick(t, list.Deps(), message); !errors.Is(err, unsubscribe.ErrNotVerified) {
+		if err := oneClick(t, list.Connect(parttest.NewOffice(t)), message); !errors.Is(err, unsubscribe.ErrNotVerified) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
 	cut := io.MultiReader(strings.NewReader(list.Sign(signed)), iotest.ErrReader(io.ErrClosedPipe))
-	if err := unsubscribe.New(list.Deps()).OneClick(t.Context(), anna, cut); !errors.Is(err, io.ErrClosedPipe) {
+	if err := unsubscribe.New(list.Connect(parttest.NewOffice(t))).OneClick(t.Context(), anna, cut); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("unreadable message: got %v", err)
 	}
 	if requests := list.Requests(); len(requests) > 0 {
 		t.Errorf("sent %+v", requests)
 	}
-	if err := oneClick(t, list.Deps(), "DKIM-Signature: v=1; broken\r\n"+signed); err != nil {
+	if err := oneClick(t, list.Connect(parttest.NewOffice(t)), "DKIM-Signature: v=1; broken\r\n"+signed); err != nil {
 		t.Errorf("one valid signature must be enough: %v", err)
 	}
 }
@@ -99,7 +101,7 @@ func TestRedirectsAndErrorsAreRefusals(t *testing.T) {
 	for _, status := range []int{http.StatusFound, http.StatusTemporaryRedirect, http.StatusNotFound, http.StatusServiceUnavailable} {
 		list := unsubscribetest.New(t)
 		list.RespondWith(status)
-		err := oneClick(t, list.Deps(), list.Sign(newsletter))
+		err := oneClick(t, list.Connect(parttest.NewOffice(t)), list.Sign(newsletter))
 		if refused, ok := errors.AsType[*unsubscribe.RefusedError](err); !ok || refused.Status != status || len(list.Requests()) != 1 {
 			t.Errorf("%d: got %v after %d requests", status, err, len(list.Requests()))
 		}
@@ -115,9 +117,12 @@ func (loopback) LookupNetIP(context.Context, string, string) ([]netip.Addr, erro
 
 func TestPrivateServerIsNotContacted(t *testing.T) {
 	list := unsubscribetest.New(t)
-	guarded := list.Deps()
-	guarded.Transport = safehttp.NewTransport(loopback{}, list.Dial, time.Now)
-	for name, d := range map[string]unsubscribe.Deps{"directly": guarded, "relayed": branch(list, anna, office(guarded))} {
+	guard := func(o *parttest.Office) part.Host {
+		h := list.Connect(o)
+		h.Env.HTTPTransport = safehttp.NewTransport(loopback{}, list.Dial, time.Now)
+		return h
+	}
+	for name, d := range map[string]part.Host{"directly": guard(parttest.NewOffice(t)), "relayed": branch(t, true, guard)} {
 		if err := oneClick(t, d, list.Sign(newsletter)); !errors.Is(err, unsubscribe.ErrNotPublic) || len(list.Requests()) > 0 {
 			t.Errorf("%s: got %v", name, err)
 		}
@@ -126,17 +131,17 @@ func TestPrivateServerIsNotContacted(t *testing.T) {
 
 func TestSilentServersTimeOut(t *testing.T) {
 	list := unsubscribetest.New(t)
-	web, names, message := list.Deps(), list.Deps(), list.Sign(newsletter)
-	web.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
+	web, names, message := list.Connect(parttest.NewOffice(t)), list.Connect(parttest.NewOffice(t)), list.Sign(newsletter)
+	web.Env.HTTPTransport = roundTripper(func(r *http.Request) (*http.Response, error) {
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	})
-	names.LookupTXT = func(ctx context.Context, _ string) ([]string, error) {
+	names.Env.Resolver = unsubscribetest.Resolver{TXT: func(ctx context.Context, _ string) ([]string, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
-	}
+	}}
 	synctest.Test(t, func(t *testing.T) {
-		for limit, d := range map[time.Duration]unsubscribe.Deps{15 * time.Second: web, 5 * time.Second: names} {
+		for limit, d := range map[time.Duration]part.Host{15 * time.Second: web, 5 * time.Second: names} {
 			start := time.Now()
 			if err := oneClick(t, d, message); !errors.Is(err, unsubscribe.ErrUnreachable) || time.Since(start) != limit {
 				t.Errorf("got %v after %v, want a timeout after %v", err, time.Since(start), limit)
@@ -145,54 +150,53 @@ func TestSilentServersTimeOut(t *testing.T) {
 	})
 }
 
-func office(d unsubscribe.Deps) http.Handler {
-	mux := http.NewServeMux()
-	for pattern, handler := range unsubscribe.New(d).OfficeHandlers() {
-		mux.Handle(pattern, handler)
-	}
-	return mux
+// withoutInternet reports that this office has no Internet connection.
+type withoutInternet struct{ part.Offices }
+
+func (o withoutInternet) View() *mesh.View {
+	v := o.Offices.View()
+	v.Members[o.Self()-1].Offline = true
+	return v
 }
 
-// branch returns the dependencies of an office without Internet access, which the others trust to act for one user.
-func branch(list *unsubscribetest.List, trusted string, others ...http.Handler) unsubscribe.Deps {
-	d := list.Deps()
-	d.IsOffline = func() bool { return true }
-	d.Transport = roundTripper(func(*http.Request) (*http.Response, error) { return nil, errors.New("network is unreachable") })
-	d.LookupTXT = func(context.Context, string) ([]string, error) { return nil, &net.DNSError{IsNotFound: true} }
-	d.OnlineOffices = func() (ids []mesh.NodeID) {
-		for i := range others {
-			ids = append(ids, mesh.NodeID(i))
+// branch returns an office without Internet access. If it is a candidate, the others trust it to act for Anna.
+// Each further argument sets up one other office; nil stands for an older one.
+func branch(t *testing.T, isCandidate bool, others ...func(*parttest.Office) part.Host) part.Host {
+	hq := parttest.NewOffice(t)
+	hq.IsCutOff.Store(len(others) == 0)
+	for i, connect := range others {
+		o := hq
+		if i > 0 {
+			o = hq.AddOffice(fmt.Sprint("other", i), true)
 		}
-		return ids
+		if connect != nil {
+			o.Serve(part.Part{Calls: unsubscribe.New(connect(o)).Calls()})
+		}
 	}
-	d.OfficeTransport = func(id mesh.NodeID, user string) http.RoundTripper {
-		return roundTripper(func(r *http.Request) (*http.Response, error) {
-			if user == trusted {
-				r = r.WithContext(apitypes.WithActor(r.Context(), apitypes.Actor{Name: user}))
-			}
-			w := httptest.NewRecorder()
-			others[id].ServeHTTP(w, r)
-			return w.Result(), nil
-		})
-	}
-	return d
+	h := hq.AddOffice("branch", isCandidate).Host()
+	h.Offices = withoutInternet{h.Offices}
+	h.Env.HTTPTransport = roundTripper(func(*http.Request) (*http.Response, error) { return nil, errors.New("network is unreachable") })
+	h.Env.Resolver = unsubscribetest.Resolver{TXT: func(context.Context, string) ([]string, error) {
+		return nil, &net.DNSError{IsNotFound: true}
+	}}
+	return h
 }
 
 func TestOfficeWithoutInternetAsksAnother(t *testing.T) {
 	list := unsubscribetest.New(t)
-	current, older := office(list.Deps()), http.NotFoundHandler()
-	unnoticed := branch(list, anna, current)
-	unnoticed.IsOffline = func() bool { return false }
+	var current, older func(*parttest.Office) part.Host = list.Connect, nil
+	unnoticed := branch(t, true, current)
+	unnoticed.Offices = unnoticed.Offices.(withoutInternet).Offices
 	for _, tc := range []struct {
 		name string
-		deps unsubscribe.Deps
+		deps part.Host
 		want error
 	}{
-		{"after an older office", branch(list, anna, older, current), nil},
+		{"after an older office", branch(t, true, older, current), nil},
 		{"not yet known to be offline", unnoticed, nil},
-		{"only older offices", branch(list, anna, older), unsubscribe.ErrUnreachable},
-		{"not trusted about the user", branch(list, "", current), unsubscribe.ErrUnreachable},
-		{"alone", branch(list, anna), unsubscribe.ErrOffline},
+		{"only older offices", branch(t, true, older), unsubscribe.ErrUnreachable},
+		{"not trusted about the user", branch(t, false, current), unsubscribe.ErrUnreachable},
+		{"alone", branch(t, true), unsubscribe.ErrOffline},
 	} {
 		before := len(list.Requests())
 		err := oneClick(t, tc.deps, list.Sign(newsletter))
@@ -204,13 +208,11 @@ func TestOfficeWithoutInternetAsksAnother(t *testing.T) {
 
 func TestOfficeRefusesOtherRequests(t *testing.T) {
 	list := unsubscribetest.New(t)
-	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: anna})
+	h := branch(t, true, list.Connect)
 	for _, tc := range [][2]string{{"key", `{"key":"shop.test"}`}, {"post", `{"url":"http://lists.shop.test/"}`}, {"post", `{`}} {
-		w := httptest.NewRecorder()
-		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/offices/unsubscribe/"+tc[0], strings.NewReader(tc[1]))
-		office(list.Deps()).ServeHTTP(w, r)
-		if w.Code != http.StatusBadRequest {
-			t.Errorf("%s: got status %d", tc[1], w.Code)
+		r := httptest.NewRequest(http.MethodPost, "/offices/unsubscribe/"+tc[0], strings.NewReader(tc[1]))
+		if w, err := h.Offices.Transport(1, anna).RoundTrip(r); err != nil || w.StatusCode != http.StatusBadRequest {
+			t.Errorf("%s: got %v, %v", tc[1], w, err)
 		}
 	}
 }
@@ -266,12 +268,12 @@ func FuzzParse(f *testing.F) {
 // Whatever is added to a signed message, no other URL gets a request.
 func FuzzOneClick(f *testing.F) {
 	list := unsubscribetest.New(f)
-	d, signed := list.Deps(), list.Sign(newsletter)
+	d, signed := list.Connect(parttest.NewOffice(f)), list.Sign(newsletter)
 	f.Add("List-Unsubscribe: <https://lists.shop.test/other>\r\n", uint(0))
 	f.Add("List-Unsubscribe\r\n : <https://lists.shop.test/other>\n", uint(0))
 	f.Add("/other", uint(strings.Index(signed, "?id=42")))
 	f.Fuzz(func(t *testing.T, added string, at uint) {
-		d.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
+		d.Env.HTTPTransport = roundTripper(func(r *http.Request) (*http.Response, error) {
 			if r.URL.String() != "https://lists.shop.test/leave?id=42" {
 				t.Errorf("requested %s", r.URL)
 			}

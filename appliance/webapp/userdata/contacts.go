@@ -2,6 +2,7 @@ package userdata
 
 import (
 	"bytes"
+	"net/mail"
 	"strings"
 
 	"posthouse/appliance/users/namesearch"
@@ -11,12 +12,9 @@ import (
 	"posthouse/mesh"
 )
 
-// Contact is an entry in one of a user's own address books.
-type Contact struct{ Name, Address string }
-
 // FindContacts searches a user's own address books by partial name or address, and returns at most
 // limit contacts.
-func (p *Service) FindContacts(m mesh.MailboxID, query string, limit int) (out []Contact, err error) {
+func (p *Service) FindContacts(m mesh.MailboxID, query string, limit int) (out []mail.Address, err error) {
 	words := strings.Fields(access.Fold(query))
 	all, err := p.calendars.Collections(m)
 	for _, c := range all {
@@ -37,7 +35,7 @@ func (p *Service) FindContacts(m mesh.MailboxID, query string, limit int) (out [
 
 // contact returns the addresses of a contact that match the words. It leaves out the address by which a
 // colleague is a member of a contact group, because the company's address list has the current one.
-func contact(data []byte, words []string) (out []Contact) {
+func contact(data []byte, words []string) (out []mail.Address) {
 	data = bytes.ReplaceAll(data, []byte("\r\n "), nil)
 	if !mentions(data, words[0]) {
 		return nil
@@ -53,7 +51,7 @@ func contact(data []byte, words []string) (out []Contact) {
 			continue
 		}
 		if strings.Contains(address, "@") && namesearch.Matches(name+" "+address, strings.Join(words, " ")) {
-			out = append(out, Contact{name, address})
+			out = append(out, mail.Address{Name: name, Address: address})
 		}
 	}
 	return out

@@ -1,6 +1,7 @@
 package userdata
 
 import (
+	"net/mail"
 	"slices"
 	"strings"
 	"testing"
@@ -9,8 +10,9 @@ import (
 func TestContactsAreFoundByNameOrAddress(t *testing.T) {
 	const card = "BEGIN:VCARD\r\nVERSION:3.0\r\nFN:Horák\\, Jan\r\nN:Horák;Jan;;;\r\nitem1.EMAIL;TYPE=WORK:jan@stavby.example\r\n" +
 		"EMAIL:hon\r\n za@home.example\r\nEMAIL:nothing\r\nNOTE:met by way of Petra\r\nEND:VCARD\r\n"
-	jan, home := Contact{"Horák, Jan", "jan@stavby.example"}, Contact{"Horák, Jan", "honza@home.example"}
-	for find, want := range map[string][]Contact{"horak": {jan, home}, "stavby": {jan}, "honza": {home},
+	jan := mail.Address{Name: "Horák, Jan", Address: "jan@stavby.example"}
+	home := mail.Address{Name: "Horák, Jan", Address: "honza@home.example"}
+	for find, want := range map[string][]mail.Address{"horak": {jan, home}, "stavby": {jan}, "honza": {home},
 		"horak jan": {jan, home}, "petra": nil, "xyz": nil} {
 		if got := contact([]byte(card), strings.Fields(find)); !slices.Equal(got, want) {
 			t.Errorf("%s: %v, want %v", find, got, want)

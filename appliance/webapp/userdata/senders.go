@@ -8,6 +8,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/mime"
@@ -119,4 +120,23 @@ func (p *Service) forged(a *part.Arrival, from mime.Address) (bool, error) {
 	return p.state.IsLocalDomain(from.Host) || from.Name != "" && slices.ContainsFunc(p.state.Users(), func(u *domain.User) bool {
 		return access.Fold(accounts.DisplayName(u)) == access.Fold(from.Name)
 	}), nil
+}
+
+// Senders lists the addresses that a user may send from, the primary one first.
+func (p *Service) Senders(who portal.User) []string {
+	u, ok := p.state.User(who.ID)
+	if !ok {
+		return []string{who.Address}
+	}
+	all := slices.Concat([]string{u.Address}, u.Aliases, p.state.AliasesOf(u.ID), u.SendAs)
+	for _, b := range sharing.AccessibleMailboxes(p.state, u.ID) {
+		all = append(all, b.Address)
+	}
+	var out []string
+	for _, x := range all {
+		if a, err := mesh.ParseAddress(x); err == nil && !slices.Contains(out, x) && sharing.CanSendFrom(p.state, u.ID, a) {
+			out = append(out, x)
+		}
+	}
+	return out
 }

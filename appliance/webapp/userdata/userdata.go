@@ -157,8 +157,6 @@ type Deps struct {
 	// OnForwardingBlocked is called for each message that is not forwarded because the company
 	// forbids forwarding to the address.
 	OnForwardingBlocked func(env *transport.Envelope, st *mime.Structure, user rules.Person, to string)
-	// Senders lists the addresses that a user may send from, the primary one first.
-	Senders func(portal.User) []string
 	// OpenMail opens the mailbox of a signed-in user.
 	OpenMail func(context.Context, portal.User) (access.Mail, error)
 	// ListQuarantined returns the user's messages that were quarantined as spam, and the names of
@@ -231,7 +229,7 @@ func New(d Deps) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.signatures, err = signatures.New(signatures.Deps{Rows: d.Store.Rows, Senders: d.Senders, Log: d.NewLogger("signatures"),
+	p.signatures, err = signatures.New(signatures.Deps{Rows: d.Store.Rows, Senders: p.Senders, Log: d.NewLogger("signatures"),
 		Key:     func(address string) string { return signatures.Key(p.state, address) },
 		Default: func(who portal.User) (string, error) { return p.rules.Signature(who.Mailbox) }})
 	if err != nil {

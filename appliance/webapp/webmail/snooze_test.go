@@ -2,7 +2,6 @@ package webmail
 
 import (
 	"context"
-	"log/slog"
 	"net/url"
 	"slices"
 	"strings"
@@ -10,19 +9,22 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/webapp/snooze"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
-// snoozeDeps returns the dependencies of a snooze.Service for Anna's mailbox.
-func snoozeDeps(store *rows.Store, mail access.Mail) snooze.Deps {
-	return snooze.Deps{Rows: func() *rows.Store { return store }, WaitUntilReady: func(context.Context) error { return nil },
-		Mailboxes: func() []mesh.MailboxID { return []mesh.MailboxID{{0: 1}} },
-		Open:      func(context.Context, mesh.MailboxID) (access.Mail, error) { return mail, nil },
-		Zone:      func() *time.Location { return time.UTC }, Now: time.Now, Log: slog.New(slog.DiscardHandler)}
+// newSnooze returns a snooze.Service for Anna's mailbox.
+func newSnooze(t testing.TB, store *rows.Store, mail access.Mail) *snooze.Service {
+	office := parttest.NewOffice(t)
+	office.Rows = store
+	office.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	return snooze.New(office.Host(), func(context.Context, mesh.MailboxID) (access.Mail, error) { return mail, nil })
 }
 
 func TestTimePresets(t *testing.T) {
@@ -107,12 +109,11 @@ func TestReturnedMessageIsListedFirstAndOnce(t *testing.T) {
 	f.storeNumbered(pageSize + 2)
 	old := f.store(inbox, "From: ida@company.test\nSubject: Old offer\n\nHello\n", 90*24*time.Hour, mailstore.Seen)
 
-	deps := snoozeDeps(store, mail)
-	service := snooze.New(deps)
-	if _, err := service.Snooze(t.Context(), deps.Mailboxes()[0], []access.Ref{old}, time.Now().Add(-time.Hour)); err != nil {
+	service, anna := newSnooze(t, store, mail), mesh.MailboxID{0: 1}
+	if _, err := service.Snooze(t.Context(), anna, []access.Ref{old}, time.Now().Add(-time.Hour)); err != nil {
 		t.Fatal(err)
 	}
-	if err := service.Check(t.Context(), deps.Mailboxes()[0]); err != nil {
+	if err := service.Check(t.Context(), anna); err != nil {
 		t.Fatal(err)
 	}
 	page := f.get("/webmail", "en")

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/unsubscribe"
 	"posthouse/appliance/webapp/unsubscribe/unsubscribetest"
@@ -18,7 +19,7 @@ const newsletter = unsubscribetest.Newsletter
 func newListFixture(t *testing.T, options ...func(*Deps)) (mailPageFixture, *unsubscribetest.List) {
 	list := unsubscribetest.New(t)
 	base, mail, _ := newWebmail(t, append(options, func(d *Deps) {
-		d.Unsubscribe = unsubscribe.New(list.Deps())
+		d.Unsubscribe = unsubscribe.New(list.Connect(parttest.NewOffice(t)))
 		d.Senders = func(u portal.User) []string { return []string{u.Address, "info@company.test"} }
 	})...)
 	return mailPageFixture{t: t, url: base, mail: mail}, list

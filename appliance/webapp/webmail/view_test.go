@@ -30,7 +30,6 @@ import (
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/outbox/outboxtest"
 	"posthouse/appliance/webapp/portal"
-	"posthouse/appliance/webapp/snooze"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
@@ -122,7 +121,7 @@ func newWebmailOn(t testing.TB, disk *journaltest.Disk, options ...func(*Deps)) 
 		MaxMessage: func() int64 { return 10 << 20 },
 		Domains:    func() []string { return []string{"company.test"} },
 		Outbox:     outboxtest.New(t, kept, mail, time.Now).Outbox,
-		Snooze:     snooze.New(snoozeDeps(kept, mail)),
+		Snooze:     newSnooze(t, kept, mail),
 	}
 	for _, option := range options {
 		option(&deps)

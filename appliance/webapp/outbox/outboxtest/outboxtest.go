@@ -4,21 +4,21 @@ package outboxtest
 import (
 	"context"
 	"io"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/portal"
-	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
 
@@ -30,29 +30,46 @@ type Outbox struct {
 	Queue *Queue
 }
 
-// New returns an Outbox that accepts messages of up to 10 MiB. Options may change its dependencies.
-func New(_ testing.TB, store *rows.Store, mail access.Mail, now func() time.Time, options ...func(*outbox.Deps)) *Outbox {
-	anna, queue := portal.User{Address: "anna@company.test", Name: "Anna Hill", Mailbox: mesh.MailboxID{0: 1}}, &Queue{}
-	d := outbox.Deps{
-		Queue: queue, Rows: func() *rows.Store { return store }, Self: func() mesh.NodeID { return 1 },
-		WaitUntilReady: func(context.Context) error { return nil },
-		Mailboxes:      func() []mesh.MailboxID { return []mesh.MailboxID{anna.Mailbox} },
-		User:           func(m mesh.MailboxID) (portal.User, bool) { return anna, m == anna.Mailbox },
-		Open:           func(context.Context, portal.User) (access.Mail, error) { return mail, nil },
-		OpenOwn:        func(context.Context, mesh.MailboxID) (access.Mail, error) { return mail, nil },
-		Account:        func(mesh.MailboxID) outbox.AccountState { return outbox.Enabled },
-		Bind:           func(string) (binding.Binding, bool) { return binding.Binding{}, false },
-		Follow:         func(_ binding.Binding, address string) string { return address },
-		MarkAnswered: func(ctx context.Context, _ portal.User, mail access.Mail, id access.ID) error {
-			return mail.SetFlags(ctx, []access.ID{id}, mailstore.FlagsAdd, mailstore.Answered)
-		},
-		Language: func(portal.User) *i18n.Language { return i18n.All[0] }, MaxMessageBytes: func() int64 { return 10 << 20 },
-		Now: now, Log: slog.New(slog.DiscardHandler),
+// Options holds what a test can change.
+type Options struct {
+	outbox.Deps
+	Now             func() time.Time
+	Self            func() mesh.NodeID
+	MaxMessageBytes func() int64
+}
+
+type company struct {
+	part.Company
+	o *Options
+}
+
+func (c company) MaxMessageBytes() int64 { return c.o.MaxMessageBytes() }
+
+type offices struct {
+	part.Offices
+	o *Options
+}
+
+func (f offices) Self() mesh.NodeID { return f.o.Self() }
+
+// New returns an Outbox that accepts messages of up to 10 MiB.
+func New(t testing.TB, store *rows.Store, mail access.Mail, now func() time.Time, changes ...func(*Options)) *Outbox {
+	office, queue := parttest.NewOffice(t), &Queue{}
+	h := office.Host()
+	o := &Options{Now: now, Self: h.Offices.Self, MaxMessageBytes: func() int64 { return 10 << 20 }, Deps: outbox.Deps{
+		Queue:   queue,
+		Open:    func(context.Context, portal.User) (access.Mail, error) { return mail, nil },
+		OpenOwn: func(context.Context, mesh.MailboxID) (access.Mail, error) { return mail, nil },
+		Users: outbox.UsersOf(h, func(u *domain.User) portal.User {
+			return portal.User{Address: u.Address, Name: "Anna Hill", Mailbox: u.Mailbox}
+		}),
+	}}
+	o.Bind = func(string) (binding.Binding, bool) { return binding.Binding{}, false }
+	for _, change := range changes {
+		change(o)
 	}
-	for _, option := range options {
-		option(&d)
-	}
-	return &Outbox{outbox.New(d), queue}
+	office.Rows, h.Env.Now, h.Company, h.Offices = store, o.Now, company{h.Company, o}, offices{h.Offices, o}
+	return &Outbox{outbox.New(h, o.Deps), queue}
 }
 
 // Submission is a message that a Queue has accepted.

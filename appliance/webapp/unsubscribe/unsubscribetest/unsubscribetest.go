@@ -6,7 +6,6 @@ import (
 	"crypto/ed25519"
 	"encoding/base64"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,8 +16,9 @@ import (
 
 	"github.com/emersion/go-msgauth/dkim"
 
-	"posthouse/appliance/webapp/unsubscribe"
-	"posthouse/mesh"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/resolver"
 )
 
 // Newsletter is an unsigned message that offers all ways to unsubscribe.
@@ -91,20 +91,27 @@ func (l *List) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", l.server.Listener.Addr().String())
 }
 
-// Deps returns the unsubscribe.Deps of a single office that can reach only this list's server.
-func (l *List) Deps() unsubscribe.Deps {
+// Resolver answers TXT queries with a function. It supports no other query.
+type Resolver struct {
+	resolver.Resolver
+	TXT func(ctx context.Context, name string) ([]string, error)
+}
+
+// LookupTXT calls r.TXT.
+func (r Resolver) LookupTXT(ctx context.Context, name string) ([]string, error) {
+	return r.TXT(ctx, name)
+}
+
+// Connect lets an office reach this list's web server and name server, and nothing else. It returns the office's Host.
+func (l *List) Connect(o *parttest.Office) part.Host {
 	trust := l.server.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
 	trust.ServerName = l.server.Certificate().DNSNames[0]
-	return unsubscribe.Deps{
-		Transport: &http.Transport{DialContext: l.Dial, TLSClientConfig: trust, DisableKeepAlives: true},
-		LookupTXT: func(_ context.Context, name string) ([]string, error) {
-			if name != "news._domainkey.shop.test" {
-				return nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
-			}
-			return []string{"v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(l.key.Public().(ed25519.PublicKey))}, nil
-		},
-		IsOffline:     func() bool { return false },
-		OnlineOffices: func() []mesh.NodeID { return nil },
-		Log:           slog.New(slog.DiscardHandler),
-	}
+	o.Env.HTTPTransport = &http.Transport{DialContext: l.Dial, TLSClientConfig: trust, DisableKeepAlives: true}
+	o.Env.Resolver = Resolver{TXT: func(_ context.Context, name string) ([]string, error) {
+		if name != "news._domainkey.shop.test" {
+			return nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
+		}
+		return []string{"v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(l.key.Public().(ed25519.PublicKey))}, nil
+	}}
+	return o.Host()
 }
