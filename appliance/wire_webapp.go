@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/autoconfig"
+	"posthouse/appliance/webapp/calendar"
 	"posthouse/appliance/webapp/contacts"
 	"posthouse/appliance/webapp/feeds"
 	"posthouse/appliance/webapp/logo"
@@ -17,6 +18,7 @@ import (
 	"posthouse/appliance/webapp/manual"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/webapp/push"
 	"posthouse/appliance/webapp/snooze"
 	"posthouse/appliance/webapp/unsubscribe"
 	"posthouse/appliance/webapp/userdata"
@@ -84,6 +86,14 @@ func webmailPart(n *Node, _ *portal.Portal, snoozed *snooze.Service) (Part, erro
 func newSnooze(n *Node) *snooze.Service { return snooze.New(n.host("snooze"), n.mailAccess.OpenOwn) }
 
 func newLogo(n *Node) *logo.Service { return logo.New(n.host("logo")) }
+
+// pushPart sends notifications to users' devices. It must follow the parts that decide where a message goes.
+func pushPart(n *Node) (Part, error) {
+	p, err := push.New(n.host("push"), push.Deps{Portal: n.userData.Portal(), MessagePath: webmail.Notified, MeetingPath: calendar.Notified,
+		Calendars: func() push.Calendars { return n.Calendars() },
+		Language:  func(m mesh.MailboxID) (string, error) { return n.userData.Rules().Language(m) }})
+	return p.Part(), err
+}
 
 func contactsPart(n *Node, door *portal.Portal) (Part, error) {
 	pages, err := contacts.New(contacts.Deps{Started: n.life.CheckStarted, Store: n.Calendars, Company: n.userData.AddressList,

@@ -1,26 +1,19 @@
 package listpages
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
 const (
-	// officePath takes a request and returns a response.
-	officePath       = "/offices/mailing-lists"
-	maxRequestBytes  = 8 * maxFormBytes // JSON escapes some characters in six bytes
-	maxResponseBytes = 4 << 20
 	// readTimeout lets a page appear without an office that has just become unreachable. changeTimeout allows
 	// for an approval, which looks up a DNS record and stores the message.
 	readTimeout   = 5 * time.Second
@@ -28,6 +21,11 @@ const (
 	// heldPostsShown is the number of a list's oldest held posts in an overview.
 	heldPostsShown = 25
 )
+
+// homeCall admits any office, because some actions need no user. The limit of a request allows for JSON escaping some
+// characters in six bytes.
+var homeCall = peer.Call[request, response]{Path: "/offices/mailing-lists", From: peer.AnyOffice, MaxBytes: 8 * maxFormBytes,
+	MaxResponseBytes: 4 << 20, Timeout: changeTimeout, FailureStatus: http.StatusInternalServerError}
 
 // action is what a request asks of a list's home.
 type action string
@@ -89,7 +87,11 @@ func (s *Service) call(ctx context.Context, home mesh.NodeID, user string, q req
 	if !s.d.Offices.IsOnline(home) {
 		return response{}, unreachable
 	}
-	out, err := s.send(ctx, home, user, q)
+	call := homeCall.As(user)
+	if q.Action == actionOverview {
+		call.Timeout = readTimeout
+	}
+	out, err := call.Do(ctx, s.d.Offices, home, q)
 	switch {
 	case err != nil:
 		s.d.Log.Info("a mailing list's home office is not responding", "peer", office, "err", err)
@@ -101,50 +103,16 @@ func (s *Service) call(ctx context.Context, home mesh.NodeID, user string, q req
 	return out, nil
 }
 
-func (s *Service) send(ctx context.Context, home mesh.NodeID, user string, q request) (out response, err error) {
-	timeout := changeTimeout
-	if q.Action == actionOverview {
-		timeout = readTimeout
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	body, err := json.Marshal(q)
-	if err != nil {
-		return out, err
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+home.String()+officePath, bytes.NewReader(body))
-	if err != nil {
-		return out, err
-	}
-	answer, err := s.d.Transport(home, user).RoundTrip(r)
-	if err != nil {
-		return out, err
-	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return out, fmt.Errorf("status %d", answer.StatusCode)
-	}
-	err = json.NewDecoder(io.LimitReader(answer.Body, maxResponseBytes)).Decode(&out)
-	return out, err
-}
-
-// serveOffice performs the request of another office. The request has a user only if that office is trusted about the user.
-func (s *Service) serveOffice(w http.ResponseWriter, r *http.Request) {
-	var q request
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(&q); err != nil {
-		http.Error(w, "The request is malformed.", http.StatusBadRequest)
-		return
-	}
-	out, err := s.perform(r.Context(), apitypes.ActorFromContext(r.Context()).Name, q)
+// serveOffice performs the request of another office, and sends a refusal as a response.
+func (s *Service) serveOffice(ctx context.Context, from peer.Caller, q request) (response, error) {
+	out, err := s.perform(ctx, from.User, q)
 	if refusal, ok := errors.AsType[*apitypes.Error](err); ok {
-		out = response{Error: refusal, Kind: refusal.Kind}
+		return response{Error: refusal, Kind: refusal.Kind}, nil
 	} else if err != nil {
 		s.d.Log.Warn("a request for a mailing list failed", "err", err)
-		http.Error(w, "The request failed.", http.StatusInternalServerError)
-		return
+		return out, errors.New("the request failed") // the cause is not for an office that may be untrusted
 	}
-	w.Header().Set("Content-Type", "application/json")
-	json.NewEncoder(w).Encode(out)
+	return out, nil
 }
 
 // perform runs at the list's home.

@@ -13,40 +13,21 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
-	"time"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mesh"
-	"posthouse/mesh/domain"
 )
 
 //go:embed pages
 var pages embed.FS
 
 const maxFormBytes = 32 << 10
-
-// Company reads the company's replicated configuration.
-type Company interface {
-	// State returns the company's replicated configuration (users, groups, domains, offices).
-	State() *domain.Machine
-	// Name returns the company name shown in the header of each page.
-	Name() string
-	// TimeZone returns the company's time zone.
-	TimeZone() *time.Location
-}
-
-// Offices identifies this office and reports which offices are online.
-type Offices interface {
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// IsOnline reports whether an office is up and running, as far as this node knows.
-	IsOnline(mesh.NodeID) bool
-}
 
 // Moderation reads, approves and rejects the posts that wait for a moderator, for the mailing lists
 // hosted at this office. It does not check the caller's permissions.
@@ -68,13 +49,12 @@ type Deps struct {
 	Lists *mailinglists.Service
 	// Moderation approves and rejects the posts that wait for a moderator.
 	Moderation Moderation
-	Company    Company
-	Offices    Offices
+	Company    part.Company
+	Offices    part.Offices
 	// CheckStarted returns an error until this office has loaded the company's configuration and
 	// opened its storage.
 	CheckStarted func() error
-	// Transport returns an HTTP transport to another office. Its requests are made on behalf of the
-	// user with the given address, or of no one if user is "".
+	// Transitional.
 	Transport func(to mesh.NodeID, user string) http.RoundTripper
 	// RequireSession wraps a page so that it is served only to signed-in users.
 	RequireSession func(portal.Page) http.Handler
@@ -119,7 +99,7 @@ func (s *Service) Part() part.Part {
 			"GET " + mailinglists.UnsubscribePath + "{token}":  s.public(s.serveLink(actionCheckUnsubscribe)),
 			"POST " + mailinglists.UnsubscribePath + "{token}": s.public(s.serveLink(actionUnsubscribe)),
 		},
-		OfficeHandlers: map[string]http.Handler{"POST " + officePath: http.HandlerFunc(s.serveOffice)},
+		Calls: []peer.Endpoint{homeCall.Handle(s.d.Offices, s.serveOffice)},
 	}
 }
 

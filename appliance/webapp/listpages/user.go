@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 // formatter lets a template describe held posts in the user's language and time zone.
@@ -102,8 +103,10 @@ func (s *Service) listRows(ctx context.Context, who portal.User) (rows []listRow
 		out := new(response)
 		responses[l.Home] = out
 		wg.Go(func() {
-			var err error
-			if *out, err = s.call(ctx, l.Home, who.Address, request{Action: actionOverview}); err != nil {
+			if err := panics.Catch(s.d.Log, "mailing list page", func() (err error) {
+				*out, err = s.call(ctx, l.Home, who.Address, request{Action: actionOverview})
+				return err
+			}); err != nil {
 				s.d.Log.Debug("mailing lists are missing from a user's page", "user", who.Address, "err", err)
 			}
 		})

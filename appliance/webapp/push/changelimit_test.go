@@ -8,13 +8,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
 // proposals counts the changes to one user and applies them.
 type proposals struct {
-	Company
+	part.Company
 	user  *domain.User
 	count int
 }
@@ -49,7 +50,7 @@ func TestTheRateOfChangesIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := &domain.User{ID: mesh.ID{1}, Attributes: map[string]string{deviceKey + "lost": "{}"}}
 		company := &proposals{user: u}
-		p := &Push{d: Deps{Company: company}}
+		p := &Push{h: part.Host{Company: company}}
 		change := map[string]string{choiceKey: text(t, choiceOf(u))}
 		for _, want := range []int{changeBurst, changeBurst + 1} {
 			var err error

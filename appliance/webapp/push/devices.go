@@ -179,7 +179,8 @@ func checkChange(u *domain.User, change map[string]string) error {
 	return nil
 }
 
-// apply changes a person's attributes, at an office that may.
+// apply changes a user's attributes at a master candidate. Each device has its own attribute, and no value is derived
+// from a stored one, so concurrent changes need no condition.
 func (p *Push) apply(ctx context.Context, who string, u *domain.User, change map[string]string) error {
 	if err := checkChange(u, change); err != nil {
 		return err
@@ -187,6 +188,6 @@ func (p *Push) apply(ctx context.Context, who string, u *domain.User, change map
 	if !onlyRemovesDevices(u, change) && !p.limiter.allow(u.ID) {
 		return errTooManyChanges
 	}
-	_, err := p.d.Company.ProposeAs(ctx, who, &domain.UpdateUser{User: u.ID, Attributes: change})
+	_, err := p.h.Company.ProposeAs(ctx, who, &domain.UpdateUser{User: u.ID, Attributes: change})
 	return err
 }

@@ -95,7 +95,7 @@ func (p *Push) mailCame(u *domain.User, id transport.MessageID, from string, e *
 	if now.Sub(n.at) > together {
 		n = news{}
 	}
-	n.last, n.at, n.subject, n.open = id, now, e.Subject, p.d.MessagePath(e, p.d.Now())
+	n.last, n.at, n.subject, n.open = id, now, e.Subject, p.d.MessagePath(e, p.h.Now())
 	n.count++
 	n.from = append([]string{from}, slices.DeleteFunc(slices.Clone(n.from), func(s string) bool { return s == from })...)
 	n.from = n.from[:min(len(n.from), namesShown)]

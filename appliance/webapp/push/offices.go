@@ -14,28 +14,33 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/peer"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// Paths that offices ask each other, for a person who lives at the one that asks. Older offices
-// answer 404, which these never do.
+// Offices make these requests on behalf of a user whom they host. Only older offices respond with 404.
 const (
-	changePath = "/offices/push/change" // attributes of the person: 204, 429, or 422 with the reason
-	sendPath   = "/offices/push/send"   // a message: see answers
+	// sendPath takes a message. It is not a peer.Call, because the response has a Retry-After field; see also answers.
+	sendPath = "/offices/push/send"
 
-	maxAsked = 16 << 10 // bytes of a request
-	askLimit = sendLimit + 10*time.Second
+	maxRequestBytes = 16 << 10
+	requestTimeout  = sendLimit + 10*time.Second
 )
+
+// changeCall changes the user's attributes.
+var changeCall = peer.Call[map[string]string, peer.None]{Path: "/offices/push/change", From: peer.ForUser, MaxBytes: maxRequestBytes,
+	Timeout: requestTimeout, Errors: map[int]error{http.StatusTooManyRequests: errTooManyChanges},
+	FailureStatus: http.StatusUnprocessableEntity}
 
 // answers are the status codes that stand for a verdict.
 var answers = map[verdict]int{sent: http.StatusNoContent, gone: http.StatusGone, refused: http.StatusUnprocessableEntity,
 	later: http.StatusServiceUnavailable, elsewhere: http.StatusBadGateway}
 
-// leaders returns the offices that can lead and be reached, which have the company's key: this
-// one first, then the master; last those that the Internet does not answer.
-func (p *Push) leaders() (out []mesh.NodeID) {
-	v := p.d.Offices.View()
+// candidates returns the reachable master candidates, which have the company's key: this office
+// first, then the master, and last those without an Internet connection.
+func (p *Push) candidates() (out []mesh.NodeID) {
+	v := p.h.Offices.View()
 	rank := func(m mesh.Member) int {
 		switch {
 		case m.Offline:
@@ -57,13 +62,13 @@ func (p *Push) leaders() (out []mesh.NodeID) {
 	return out
 }
 
-var errNobody = errors.New("no master candidate is reachable")
+var errNoCandidate = errors.New("no master candidate is reachable")
 
 // send has the first office that can do it send a message.
 func (p *Push) send(ctx context.Context, u *domain.User, m message) outcome {
-	got := outcome{verdict: later, err: errNobody}
-	for _, id := range p.leaders() {
-		if id == p.d.Offices.Self() {
+	got := outcome{verdict: later, err: errNoCandidate}
+	for _, id := range p.candidates() {
+		if id == p.h.Offices.Self() {
 			got = p.post(ctx, u, m)
 		} else {
 			got = p.askSend(ctx, id, u, m)
@@ -77,103 +82,71 @@ func (p *Push) send(ctx context.Context, u *domain.User, m message) outcome {
 }
 
 func (p *Push) askSend(ctx context.Context, to mesh.NodeID, u *domain.User, m message) outcome {
-	w, reason, err := p.ask(ctx, to, u, sendPath, m)
+	body, err := json.Marshal(m)
 	if err != nil {
 		return outcome{verdict: elsewhere, err: err}
 	}
-	err = fmt.Errorf("%s: %s", p.state.NodeName(to), reason)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+to.String()+sendPath, bytes.NewReader(body))
+	if err != nil {
+		return outcome{verdict: elsewhere, err: err}
+	}
+	w, err := p.h.Offices.Transport(to, u.Address).RoundTrip(r)
+	if err != nil {
+		return outcome{verdict: elsewhere, err: fmt.Errorf("request to %s: %w", p.state.NodeName(to), err)}
+	}
+	defer w.Body.Close()
+	reason, _ := io.ReadAll(io.LimitReader(w.Body, maxReason)) // the status is enough
 	for v, code := range answers {
 		if w.StatusCode == code {
-			return outcome{v, retryAfter(w.Header), err}
+			return outcome{v, retryAfter(w.Header), fmt.Errorf("%s: %s", p.state.NodeName(to), bytes.TrimSpace(reason))}
 		}
 	}
 	return outcome{verdict: elsewhere, err: fmt.Errorf("%s does not support notifications yet", p.state.NodeName(to))}
 }
 
-// change changes what a person has, at the first office that may do that.
+// change changes a user's attributes at the first master candidate that responds.
 func (p *Push) change(ctx context.Context, u *domain.User, change map[string]string) error {
 	if err := checkChange(u, change); err != nil || isUnchanged(u, change) {
 		return err
 	}
-	failed := errNobody
-	for _, id := range p.leaders() {
-		if id == p.d.Offices.Self() {
+	failed := errNoCandidate
+	for _, id := range p.candidates() {
+		if id == p.h.Offices.Self() {
 			return p.apply(ctx, u.Address, u, change)
 		}
-		w, reason, err := p.ask(ctx, id, u, changePath, change)
-		switch {
-		case err != nil:
-			failed = err
-		case w.StatusCode == http.StatusNoContent:
-			ctx, cancel := context.WithTimeout(ctx, askLimit)
+		_, err := changeCall.As(u.Address).Do(ctx, p.h.Offices, id, change)
+		if err == nil {
+			ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 			defer cancel()
-			return p.d.Company.WaitUntilCaughtUp(ctx) // the page shows it
-		case w.StatusCode == http.StatusTooManyRequests:
-			return errTooManyChanges
-		case w.StatusCode == http.StatusUnprocessableEntity:
-			return fmt.Errorf("%s: %s", p.state.NodeName(id), reason)
-		default:
-			failed = fmt.Errorf("%s does not support notifications yet", p.state.NodeName(id))
+			return p.h.Company.WaitUntilCaughtUp(ctx) // the page shows the change
+		}
+		failed = fmt.Errorf("%s: %w", p.state.NodeName(id), err)
+		if e, ok := errors.AsType[*peer.StatusError](err); ok && e.Status == changeCall.FailureStatus || errors.Is(err, errTooManyChanges) {
+			break
 		}
 	}
 	return failed
 }
 
-// ask sends a request to another office, for a person who lives here.
-func (p *Push) ask(ctx context.Context, to mesh.NodeID, u *domain.User, path string, x any) (w *http.Response, reason string, err error) {
-	b, err := json.Marshal(x)
-	if err != nil {
-		return nil, "", err
-	}
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
-	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+to.String()+path, bytes.NewReader(b))
-	if err != nil {
-		return nil, "", err
-	}
-	if w, err = p.d.OfficeTransport(to, u.Address).RoundTrip(r); err != nil {
-		return nil, "", fmt.Errorf("request to %s: %w", p.state.NodeName(to), err)
-	}
-	defer w.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(w.Body, maxReason))
-	return w, string(bytes.TrimSpace(text)), err
-}
-
-// asked reads the request of another office, and finds whom it is about: an office is believed
-// about its own people.
-func (p *Push) asked(w http.ResponseWriter, r *http.Request, x any) (*domain.User, bool) {
-	u, ok := p.state.Login(apitypes.ActorFromContext(r.Context()).Name)
+func (p *Push) serveChange(ctx context.Context, from peer.Caller, change map[string]string) (peer.None, error) {
+	u, ok := p.state.Login(from.User)
 	if !ok {
-		http.Error(w, "This office does not accept requests from your office on behalf of that user.", http.StatusForbidden)
-		return nil, false
+		return peer.None{}, peer.ErrForbidden
 	}
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAsked)).Decode(x); err != nil {
-		http.Error(w, "The request is malformed.", http.StatusBadRequest)
-		return nil, false
-	}
-	return u, true
-}
-
-func (p *Push) serveChange(w http.ResponseWriter, r *http.Request) {
-	var change map[string]string
-	u, ok := p.asked(w, r, &change)
-	if !ok {
-		return
-	}
-	if err := p.apply(r.Context(), u.Address, u, change); errors.Is(err, errTooManyChanges) {
-		http.Error(w, err.Error(), http.StatusTooManyRequests)
-		return
-	} else if err != nil {
-		http.Error(w, err.Error(), http.StatusUnprocessableEntity)
-		return
-	}
-	w.WriteHeader(http.StatusNoContent)
+	return peer.None{}, p.apply(ctx, u.Address, u, change)
 }
 
 func (p *Push) serveSend(w http.ResponseWriter, r *http.Request) {
-	var m message
-	u, ok := p.asked(w, r, &m)
+	u, ok := p.state.Login(apitypes.ActorFromContext(r.Context()).Name)
 	if !ok {
+		http.Error(w, peer.ErrForbidden.Error(), http.StatusForbidden)
+		return
+	}
+	var m message
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(&m); err != nil {
+		http.Error(w, "The request is malformed.", http.StatusBadRequest)
 		return
 	}
 	got := p.post(r.Context(), u, m)

@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 //go:embed pages
@@ -80,7 +81,7 @@ func (p *Push) draw(w http.ResponseWriter, r *http.Request, who portal.User, cod
 	}
 	b := body{PublicKey: p.publicKey(), Preferences: choiceOf(u), Error: wrong}
 	for _, d := range devicesOf(u) {
-		b.Devices = append(b.Devices, shown{d, d.id(), time.Unix(d.Since, 0).In(p.d.Company.TimeZone()), d.rings(u)})
+		b.Devices = append(b.Devices, shown{d, d.id(), time.Unix(d.Since, 0).In(p.h.Company.TimeZone()), d.rings(u)})
 	}
 	q := r.URL.Query()
 	if text := done[q.Get("done")]; text != "" {
@@ -92,7 +93,7 @@ func (p *Push) draw(w http.ResponseWriter, r *http.Request, who portal.User, cod
 	}
 	page := layout.Page{Title: l.T("Notifications"), Section: "settings", User: who, Body: b}
 	if err := p.pages.Render(w, r, code, "notifications.html", page); err != nil {
-		p.d.Log.Error("cannot render page", "page", "notifications", "err", err)
+		p.h.Log.Error("cannot render page", "page", "notifications", "err", err)
 		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
 	}
 }
@@ -118,7 +119,7 @@ func (p *Push) changed(w http.ResponseWriter, r *http.Request, who portal.User, 
 	case errors.Is(err, errTooManyChanges):
 		p.draw(w, r, who, http.StatusTooManyRequests, l.T("You have changed your notification settings too often. Try again in a few minutes."))
 	case err != nil:
-		p.d.Log.Warn("cannot change notification settings", "user", who.Address, "err", err)
+		p.h.Log.Warn("cannot change notification settings", "user", who.Address, "err", err)
 		p.draw(w, r, who, http.StatusServiceUnavailable, l.T("Something went wrong. Try again in a moment."))
 	default:
 		http.Redirect(w, r, Path+"?done="+url.QueryEscape(said), http.StatusSeeOther)
@@ -128,11 +129,11 @@ func (p *Push) changed(w http.ResponseWriter, r *http.Request, who portal.User, 
 // switchOn takes the subscription of a browser.
 func (p *Push) switchOn(w http.ResponseWriter, r *http.Request, who portal.User) {
 	p.changed(w, r, who, "on", func(u *domain.User) (map[string]string, error) {
-		d := device{Version: version, Name: portal.BrowserName(r.UserAgent()), Since: p.d.Now().Unix(), Language: i18n.FromRequest(r).Code,
+		d := device{Version: version, Name: portal.BrowserName(r.UserAgent()), Since: p.h.Now().Unix(), Language: i18n.FromRequest(r).Code,
 			PasswordVersion: u.CredVersion, NotBefore: who.NotBefore,
 			Endpoint: r.PostForm.Get("endpoint"), Key: r.PostForm.Get("key"), Auth: r.PostForm.Get("auth")}
 		if err := d.check(); err != nil {
-			p.d.Log.Info("push subscription rejected", "user", u.Address, "device", d.Name, "err", err)
+			p.h.Log.Info("push subscription rejected", "user", u.Address, "device", d.Name, "err", err)
 			return nil, err
 		}
 		text, err := json.Marshal(d)
@@ -153,6 +154,10 @@ func (p *Push) choose(w http.ResponseWriter, r *http.Request, who portal.User) {
 	})
 }
 
+func testNote(l *i18n.Language, _ bool) note {
+	return note{Title: l.T("Test notification"), Text: l.T("Notifications about new messages and meetings will look like this."), Open: Path}
+}
+
 // test has all devices of a person ring, and says what became of it.
 func (p *Push) test(w http.ResponseWriter, r *http.Request, who portal.User) {
 	l := i18n.FromRequest(r)
@@ -169,12 +174,13 @@ func (p *Push) test(w http.ResponseWriter, r *http.Request, who portal.User) {
 			continue
 		}
 		asked.Go(func() {
-			got := p.notify(r.Context(), u, d, "test", minLife, func(l *i18n.Language, _ bool) note {
-				return note{Title: l.T("Test notification"), Text: l.T("Notifications about new messages and meetings will look like this."),
-					Open: Path}
+			got := outcome{verdict: later}
+			panics.Catch(p.h.Log, "push notification", func() error {
+				got = p.notify(r.Context(), u, d, "test", minLife, testNote)
+				return nil
 			})
 			if got.verdict != sent {
-				p.d.Log.Info("cannot notify device", "user", u.Address, "device", d.Name, "verdict", string(got.verdict), "err", got.err)
+				p.h.Log.Info("cannot notify device", "user", u.Address, "device", d.Name, "verdict", string(got.verdict), "err", got.err)
 			}
 			mu.Lock()
 			verdicts[got.verdict]++

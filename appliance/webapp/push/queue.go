@@ -9,6 +9,7 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 const (
@@ -77,7 +78,7 @@ func (p *Push) enqueue(r *ring, life time.Duration) {
 	}
 	p.waiting[r.key()] = r
 	p.mu.Unlock()
-	poke(p.look)
+	p.queued.Notify()
 }
 
 // take returns the notifications that are due, and when the next one is.
@@ -113,7 +114,7 @@ func (p *Push) ring(ctx context.Context) error {
 			}
 			sending.Go(func() {
 				defer func() { <-free }()
-				p.try(ctx, r)
+				panics.Catch(p.h.Log, "push notification", func() error { p.try(ctx, r); return nil }) // delivery is best effort
 			})
 		}
 		var wake <-chan time.Time
@@ -121,7 +122,7 @@ func (p *Push) ring(ctx context.Context) error {
 			wake = time.After(time.Until(next))
 		}
 		select {
-		case <-p.look:
+		case <-p.queued.C():
 		case <-wake:
 		case <-ctx.Done():
 			return nil
@@ -132,7 +133,7 @@ func (p *Push) ring(ctx context.Context) error {
 // try sends a notification once, and puts it back if that is to be tried later.
 func (p *Push) try(ctx context.Context, r *ring) {
 	u, ok := p.state.User(r.person)
-	if !ok || u.Home != p.d.Offices.Self() {
+	if !ok || u.Home != p.h.Offices.Self() {
 		return
 	}
 	d := deviceOf(u.Attributes[deviceKey+r.device])
@@ -140,7 +141,7 @@ func (p *Push) try(ctx context.Context, r *ring) {
 		return // it was removed meanwhile
 	}
 	got := p.sendOnce(ctx, u.Mailbox, r, func() outcome { return p.notify(ctx, u, d, r.topic, max(0, time.Until(r.worth)), r.note) })
-	log := p.d.Log.With("user", u.Address, "device", d.Name)
+	log := p.h.Log.With("user", u.Address, "device", d.Name)
 	switch {
 	case got.verdict == sent:
 		log.Debug("device notified")
@@ -167,7 +168,7 @@ func (p *Push) try(ctx context.Context, r *ring) {
 		newer.due, newer.tries = r.due, r.tries
 	}
 	p.mu.Unlock()
-	poke(p.look)
+	p.queued.Notify()
 }
 
 // notify writes a notification for a device and has an office send it.
@@ -175,7 +176,7 @@ func (p *Push) notify(ctx context.Context, u *domain.User, d *device, topic stri
 	say func(*i18n.Language, bool) note) outcome {
 	code, err := p.d.Language(u.Mailbox)
 	if err != nil {
-		p.d.Log.Warn("cannot read user's language", "user", u.Address, "err", err)
+		p.h.Log.Warn("cannot read user's language", "user", u.Address, "err", err)
 	}
 	l := i18n.ByCode(cmp.Or(code, d.Language))
 	if l == nil {

@@ -32,5 +32,5 @@ func (p *Push) removeDevice(ctx context.Context, r part.Reference) error {
 	if !ok {
 		return nil // a deleted user gets no notifications
 	}
-	return p.apply(ctx, p.d.Company.ActorName(ctx), u, map[string]string{deviceKey + r.ID: ""})
+	return p.apply(ctx, p.h.Company.ActorName(ctx), u, map[string]string{deviceKey + r.ID: ""})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/task"
 	"posthouse/freebusy"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
@@ -36,45 +37,32 @@ type plan struct {
 	reminders []calendars.Reminder // by time
 }
 
-// remind queues the reminders that are due. It checks each minute while a local user wants them.
-func (p *Push) remind(ctx context.Context) error {
-	var plans map[mesh.MailboxID]*plan
-	for {
-		now, current := p.d.Now().Round(0), map[mesh.MailboxID]*plan{} // events follow the wall clock
-		for _, u := range p.state.Users() {
-			if ctx.Err() != nil {
-				return nil
-			}
-			if u.Home == p.d.Offices.Self() && !u.Disabled && len(devicesOf(u)) > 0 && choiceOf(u).Meetings {
-				current[u.Mailbox] = cmp.Or(plans[u.Mailbox], &plan{})
-				p.remindUser(u, current[u.Mailbox], now)
-			}
-		}
-		plans = current
-		var nextMinute <-chan time.Time
-		if len(plans) > 0 {
-			nextMinute = time.After(min(time.Minute, now.Truncate(time.Minute).Add(time.Minute).Sub(p.d.Now())))
-		}
-		select {
-		case <-nextMinute:
-		case <-p.people:
-		case <-ctx.Done():
-			return nil
+// remind queues the reminders that are due. It runs each minute while a local user wants them.
+func (p *Push) remind(ctx context.Context) (time.Duration, error) {
+	now, current := p.h.Now().Round(0), map[mesh.MailboxID]*plan{} // events follow the wall clock
+	for _, u := range p.state.Users() {
+		if ctx.Err() == nil && u.Home == p.h.Offices.Self() && !u.Disabled && len(devicesOf(u)) > 0 && choiceOf(u).Meetings {
+			current[u.Mailbox] = cmp.Or(p.plans[u.Mailbox], &plan{})
+			p.remindUser(u, current[u.Mailbox], now)
 		}
 	}
+	if p.plans = current; len(current) == 0 {
+		return task.UntilWoken, nil
+	}
+	return min(time.Minute, now.Truncate(time.Minute).Add(time.Minute).Sub(p.h.Now())), nil
 }
 
 // remindUser queues a user's due reminders. Those that were sent before are dropped later, by sendOnce.
 func (p *Push) remindUser(u *domain.User, pl *plan, now time.Time) {
 	if err := p.updatePlan(u.Mailbox, pl, now); err != nil {
-		p.d.Log.Warn("cannot check for reminders", "user", u.Address, "err", err)
+		p.h.Log.Warn("cannot check for reminders", "user", u.Address, "err", err)
 		return
 	}
 	for _, r := range pl.takeDue(now) {
 		for _, d := range devicesOf(u) {
 			if d.rings(u) && d.Since <= r.At.Add(minLife).Unix() { // a new device gets no old reminders
 				p.enqueue(&ring{person: u.ID, device: d.id(), topic: topicOf(r), remindsAt: r.At,
-					note: func(l *i18n.Language, show bool) note { return p.reminderNote(l, r, show) }}, expiry(r).Sub(p.d.Now()))
+					note: func(l *i18n.Language, show bool) note { return p.reminderNote(l, r, show) }}, expiry(r).Sub(p.h.Now()))
 			}
 		}
 	}
@@ -87,7 +75,7 @@ func (p *Push) updatePlan(m mesh.MailboxID, pl *plan, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	revision += p.d.Company.TimeZone().String()
+	revision += p.h.Company.TimeZone().String()
 	if now.Before(pl.checked) { // the clock was set back
 		*pl = plan{}
 	}
@@ -123,7 +111,7 @@ func (p *Push) updatePlan(m mesh.MailboxID, pl *plan, now time.Time) error {
 	keepEarliest()
 	pl.revision, pl.expires, pl.reminders = revision, period.End, list
 	if isCut {
-		p.d.Log.Warn("too many reminders; some may be late or skipped", "mailbox", m.String(), "limit", maxPlanned)
+		p.h.Log.Warn("too many reminders; some may be late or skipped", "mailbox", m.String(), "limit", maxPlanned)
 		pl.expires = now.Add(max(list[len(list)-1].At.Sub(now), minLife))
 	}
 	return nil
@@ -174,11 +162,11 @@ func (p *Push) reminderNote(l *i18n.Language, r calendars.Reminder, showsTitle b
 		return n
 	}
 	isAboutStart, hasEnded := !r.At.After(r.Start), r.At.After(r.End)
-	t := r.End.In(p.d.Company.TimeZone())
+	t := r.End.In(p.h.Company.TimeZone())
 	if isAboutStart {
 		t = r.Start.In(t.Location())
 	}
-	if t.Sub(p.d.Now()).Abs() >= clockOnly {
+	if t.Sub(p.h.Now()).Abs() >= clockOnly {
 		// The device converts a time to its own zone but not a date, so this text names its zone instead.
 		switch date := l.Date(t, "Monday, 2 January") + t.Format(", 15:04 MST"); {
 		case isAboutStart:

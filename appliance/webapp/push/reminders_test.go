@@ -2,7 +2,6 @@ package push
 
 import (
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/freebusy"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/journal/journaltest"
@@ -22,7 +22,6 @@ import (
 // office has real stores, a clock that the test sets, and one user with one device.
 type office struct {
 	testing.TB
-	Company
 	*calendars.Store
 	push  *Push
 	user  *domain.User
@@ -30,8 +29,6 @@ type office struct {
 	now   time.Time
 	reads int // how often the events were read
 }
-
-func (o *office) TimeZone() *time.Location { return time.UTC }
 
 func (o *office) Reminders(m mesh.MailboxID, w freebusy.Interval, f func(calendars.Reminder)) error {
 	o.reads++
@@ -49,8 +46,10 @@ func newOffice(t testing.TB) *office {
 		return calendars.Person{Mailbox: m, Address: "eva@x", Zone: time.UTC, Mine: func(a string) bool { return a == "eva@x" }}, true
 	}})
 	o.user = &domain.User{Mailbox: mesh.MailboxID{1}, Attributes: map[string]string{deviceKey + "1": `{"version":1}`}}
-	o.push = &Push{waiting: map[string]*ring{}, d: Deps{Company: o, Now: now, Log: slog.New(slog.DiscardHandler),
-		Calendars: func() Calendars { return o }, Rows: func() *rows.Store { return store }, MeetingPath: time.Time.String}}
+	hq := parttest.NewOffice(t)
+	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	hq.Rows, hq.Env.Now = store, now
+	o.push = &Push{waiting: map[string]*ring{}, h: hq.Host(), d: Deps{Calendars: func() Calendars { return o }, MeetingPath: time.Time.String}}
 	return o
 }
 
@@ -155,7 +154,7 @@ func TestPlanIsBounded(t *testing.T) {
 
 func TestSentRowFormat(t *testing.T) {
 	o := newOffice(t)
-	m, store := o.user.Mailbox, o.push.d.Rows()
+	m, store := o.user.Mailbox, o.push.h.Store.Rows()
 	send := func(topic string, answer verdict) verdict {
 		r := &ring{device: "0123456789ab", topic: topic, remindsAt: o.now}
 		return o.push.sendOnce(t.Context(), m, r, func() outcome { return outcome{verdict: answer} }).verdict

@@ -69,7 +69,7 @@ func (p *Push) post(ctx context.Context, u *domain.User, m message) outcome {
 	ctx, cancel := context.WithTimeout(ctx, sendLimit)
 	defer cancel()
 	subscriber := "postmaster@" + p.state.LocalDomains()[0].Name
-	client := &http.Client{Transport: &tokenTransport{next: p.d.Transport, cache: &p.tokens, identity: k.Public + " " + subscriber},
+	client := &http.Client{Transport: &tokenTransport{next: p.transport, cache: &p.tokens, identity: k.Public + " " + subscriber},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	w, err := webpush.SendNotificationWithContext(ctx, text, &webpush.Subscription{Endpoint: d.Endpoint,
 		Keys: webpush.Keys{P256dh: d.Key, Auth: d.Auth}},
@@ -85,8 +85,8 @@ func (p *Push) post(ctx context.Context, u *domain.User, m message) outcome {
 	reason, _ := io.ReadAll(io.LimitReader(w.Body, maxReason))
 	got := judge(w, string(reason))
 	if got.verdict == gone {
-		if err := p.apply(ctx, "posthouse on "+p.d.Offices.Name(), u, map[string]string{deviceKey + m.Device: ""}); err != nil {
-			p.d.Log.Info("cannot remove unsubscribed device", "user", u.Address, "device", d.Name, "err", err)
+		if err := p.apply(ctx, "posthouse on "+p.h.Offices.Name(), u, map[string]string{deviceKey + m.Device: ""}); err != nil {
+			p.h.Log.Info("cannot remove unsubscribed device", "user", u.Address, "device", d.Name, "err", err)
 		}
 	}
 	return got

@@ -41,7 +41,7 @@ func (p *Push) sendOnce(ctx context.Context, m mesh.MailboxID, r *ring, send fun
 	defer p.sending.Delete(key)
 	var last []byte
 	// Unlike Get, Update fails while the mailbox is moving. The reminder could not be recorded then, and the new home sends it.
-	err := p.d.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) (err error) {
+	err := p.h.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) (err error) {
 		last, err = t.Get(key)
 		return err
 	})
@@ -57,9 +57,9 @@ func (p *Push) sendOnce(ctx context.Context, m mesh.MailboxID, r *ring, send fun
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
-	err = p.d.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
+	err = p.h.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
 		t.Put(key, strconv.AppendInt(nil, r.remindsAt.Unix(), 10))
-		pruned, oldest := 0, p.d.Now().Add(-2*maxLife) // twice, in case the clock is set back
+		pruned, oldest := 0, p.h.Now().Add(-2*maxLife) // twice, in case the clock is set back
 		return t.Scan(sentPrefix(m), func(key string, value []byte) bool {
 			if dueTime(value).Before(oldest) {
 				t.Delete(key)
@@ -69,7 +69,7 @@ func (p *Push) sendOnce(ctx context.Context, m mesh.MailboxID, r *ring, send fun
 		})
 	})
 	if err != nil {
-		p.d.Log.Warn("cannot record a sent reminder", "mailbox", m.String(), "err", err)
+		p.h.Log.Warn("cannot record a sent reminder", "mailbox", m.String(), "err", err)
 	}
 	return got
 }
