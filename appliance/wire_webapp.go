@@ -33,11 +33,10 @@ import (
 	"posthouse/transport/intake"
 )
 
-// newUserData has what people with a mailbox set for themselves, and their pages.
+// newUserData returns the users' own settings, calendars and contacts, and their pages.
 func newUserData(n *Node) (*userdata.Service, error) {
-	return userdata.New(userdata.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
-		ConserveMemory: n.env.ConserveMemory,
-		Sign:           n.sign, Authenticate: n.logins.AuthenticateHTTP, FindUser: n.directories.UserByLogin,
+	return userdata.New(n.host("personal"), userdata.Deps{Accounts: n.accounts, AwaitTakeover: store{n}.AwaitTakeover,
+		Sign: n.sign, Authenticate: n.logins.AuthenticateHTTP, FindUser: n.directories.UserByLogin,
 		OnAuthenticated: ui.MarkAuthenticated,
 		Gate:            n.security.gate,
 		SubmitMessage:   n.post,
@@ -60,11 +59,8 @@ func newUserData(n *Node) (*userdata.Service, error) {
 			return n.queueAdmin.ReleaseForUser(ctx, p.Mailbox, p.Address, office, id,
 				func(id mesh.NodeID) http.RoundTripper { return n.userData.Transport(id, p.Address) })
 		},
-		NotifyUser: func(ctx context.Context, person, subject, text string) error {
-			return tell(ctx, n, person, subject, text)
-		},
 		Servers:       newAutoconfig(n).OwnServers,
-		IsCompanyHost: n.ourHost, LogoURL: n.logo.URL, Now: n.now, NewLogger: n.logger})
+		IsCompanyHost: n.ourHost, LogoURL: n.logo.URL, NewLogger: n.logger})
 }
 
 func portalPart(n *Node) Part {

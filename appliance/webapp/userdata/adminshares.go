@@ -15,7 +15,7 @@ func (p *Service) shareFolderAsAdmin(ctx context.Context, r apitypes.FolderShare
 	isGranted := r.Access != apitypes.AccessNone && !p.isFolderShared(ctx, r)
 	folder, err := p.ShareFolder(ctx, r)
 	if err == nil && isGranted {
-		p.Company.NotifyOfAccess(ctx, r.Owner, "One of your folders was shared",
+		p.Accounts.NotifyOfAccess(ctx, r.Owner, "One of your folders was shared",
 			fmt.Sprintf("Your folder “%s” is now shared with %s.", r.Folder, r.With))
 	}
 	return folder, err
@@ -47,6 +47,6 @@ func (p *Service) shareCalendarAsAdmin(ctx context.Context, r apitypes.CalendarS
 	if r.Calendar != "" {
 		sentence = fmt.Sprintf("Your calendar or address book “%s” is now shared with %s.", r.Calendar, r.With)
 	}
-	p.Company.NotifyOfAccess(ctx, r.Owner, "One of your calendars or address books was shared", sentence)
+	p.Accounts.NotifyOfAccess(ctx, r.Owner, "One of your calendars or address books was shared", sentence)
 	return nil
 }

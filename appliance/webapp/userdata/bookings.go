@@ -21,25 +21,17 @@ const (
 )
 
 // releaseAbandonedBookings frees this office's rooms of the future meetings of deleted organizers who
-// can no longer be restored, until ctx ends. No one else could ever cancel those meetings.
+// can no longer be restored. No one else could ever cancel those meetings.
 func (p *Service) releaseAbandonedBookings(ctx context.Context) error {
-	ticker := time.NewTicker(releaseInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return nil
+	for _, u := range p.state.Users() {
+		if _, isRoom := accounts.RoomOf(u); !isRoom || u.Home != p.Offices.Self() {
+			continue
 		}
-		for _, u := range p.state.Users() {
-			if _, isRoom := accounts.RoomOf(u); !isRoom || u.Home != p.Offices.Self() {
-				continue
-			}
-			if err := p.releaseRoom(ctx, u); err != nil && ctx.Err() == nil {
-				p.NewLogger("calendars").Warn("cannot release the bookings of deleted users", "mailbox", u.Address, "err", err)
-			}
+		if err := p.releaseRoom(ctx, u); err != nil && ctx.Err() == nil { // no alert: the master may just be unreachable
+			p.NewLogger("calendars").Warn("cannot release the bookings of deleted users", "mailbox", u.Address, "err", err)
 		}
 	}
+	return nil
 }
 
 func (p *Service) releaseRoom(ctx context.Context, room *domain.User) error {

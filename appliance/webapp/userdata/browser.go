@@ -41,7 +41,7 @@ func (p *Service) taskLists(who portal.User) ([]calendar.Calendar, error) {
 
 // holding returns the calendars that somebody may read and that take a kind of objects.
 func (p *Service) holding(kind string, who portal.User) (out []calendar.Calendar, err error) {
-	if err := p.Store.CheckStarted(); err != nil {
+	if err := p.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	cs, err := p.calendars.Collections(who.Mailbox)
@@ -110,7 +110,7 @@ func (p *Service) show(ctx context.Context, who portal.User, name, address strin
 
 // deletedEvents implements calendar.Deps.ListDeleted.
 func (p *Service) deletedEvents(who portal.User) (out []calendar.Deleted, err error) {
-	if err := p.Store.CheckStarted(); err != nil {
+	if err := p.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	all, err := p.calendars.Deleted(who.Mailbox, calendars.Calendar)

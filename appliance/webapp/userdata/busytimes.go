@@ -12,6 +12,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/freebusy"
@@ -20,7 +21,6 @@ import (
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"
-	"posthouse/transport"
 )
 
 // Kinds of data that this node publishes to the other offices about its users: their free/busy
@@ -113,57 +113,43 @@ func (p *Service) busyChanged(m mesh.MailboxID) {
 	p.mu.Lock()
 	p.changed[m] = true
 	p.mu.Unlock()
-	p.publishAgain()
+	p.republish.Notify()
 }
 
-func (p *Service) publishAgain() {
-	select {
-	case p.look <- struct{}{}:
-	default:
-	}
-}
-
-// publish tells the other nodes when this node's people are busy.
-func (p *Service) publish(ctx context.Context) error {
-	here := map[mesh.MailboxID]bool{}
-	for {
-		p.mu.Lock()
-		changed := p.changed
-		p.changed = map[mesh.MailboxID]bool{}
-		p.mu.Unlock()
-		for _, u := range p.state.Users() {
-			if u.Home != p.Offices.Self() {
-				delete(here, u.Mailbox)
-				if err := p.withdrawPublications(ctx, u.Mailbox); err != nil && ctx.Err() == nil {
-					p.NewLogger("calendars").Warn("cannot withdraw free/busy information", "user", u.Address, "err", err)
-				}
-				continue
+// publish publishes the free/busy information and the shares of this office's users. A failure is retried at the next change.
+func (p *Service) publish(ctx context.Context) (time.Duration, error) {
+	p.mu.Lock()
+	changed := p.changed
+	p.changed = map[mesh.MailboxID]bool{}
+	p.mu.Unlock()
+	for _, u := range p.state.Users() {
+		if u.Home != p.Offices.Self() {
+			delete(p.resumed, u.Mailbox)
+			if err := p.withdrawPublications(ctx, u.Mailbox); err != nil && ctx.Err() == nil {
+				p.NewLogger("calendars").Warn("cannot withdraw free/busy information", "user", u.Address, "err", err)
 			}
-			if !here[u.Mailbox] {
-				err := p.calendars.Resume(u.Mailbox)
-				if err != nil {
-					p.NewLogger("calendars").Warn("cannot apply pending invitation replies", "user", u.Address, "err", err)
-				}
-				here[u.Mailbox] = err == nil
-			}
-			if _, known := p.Store.Publisher().Get(p.Offices.Self(), BusyKind+"/"+u.Mailbox.String()); known && !changed[u.Mailbox] {
-				continue
-			}
-			if err := p.publishPerson(ctx, u); err != nil {
-				if ctx.Err() == nil {
-					p.NewLogger("calendars").Warn("cannot publish free/busy information", "user", u.Address, "err", err)
-				}
-				p.mu.Lock()
-				p.changed[u.Mailbox] = true
-				p.mu.Unlock()
-			}
+			continue
 		}
-		select {
-		case <-p.look:
-		case <-ctx.Done():
-			return nil
+		if !p.resumed[u.Mailbox] {
+			err := p.calendars.Resume(u.Mailbox)
+			if err != nil {
+				p.NewLogger("calendars").Warn("cannot apply pending invitation replies", "user", u.Address, "err", err)
+			}
+			p.resumed[u.Mailbox] = err == nil
+		}
+		if _, known := p.Store.Publisher().Get(p.Offices.Self(), BusyKind+"/"+u.Mailbox.String()); known && !changed[u.Mailbox] {
+			continue
+		}
+		if err := p.publishPerson(ctx, u); err != nil {
+			if ctx.Err() == nil {
+				p.NewLogger("calendars").Warn("cannot publish free/busy information", "user", u.Address, "err", err)
+			}
+			p.mu.Lock()
+			p.changed[u.Mailbox] = true
+			p.mu.Unlock()
 		}
 	}
+	return task.UntilWoken, nil
 }
 
 // withdrawPublications withdraws what this office published for a mailbox that has left. It would be taken for
@@ -253,7 +239,7 @@ func (p *Service) elsewhere(owner mesh.MailboxID) http.Handler {
 		return nil
 	}
 	home := u.Home
-	if !p.reachable(u) {
+	if !p.Offices.IsOnline(u.Home) {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Retry-After", "60")
 			http.Error(w, fmt.Sprintf("The items shared by %s are hosted at %s, which is currently unreachable.", accounts.DisplayName(u),
@@ -270,7 +256,7 @@ func (p *Service) elsewhere(owner mesh.MailboxID) http.Handler {
 func (p *Service) writeIFB(w http.ResponseWriter, r *http.Request) {
 	name, _ := strings.CutSuffix(strings.TrimSuffix(r.PathValue("file"), ".vfb"), ".ifb")
 	u, ok := p.state.Login(name)
-	if !ok || p.Store.CheckStarted() != nil {
+	if !ok || p.Lifecycle.CheckStarted() != nil {
 		http.NotFound(w, r)
 		return
 	}
@@ -281,7 +267,7 @@ func (p *Service) writeIFB(w http.ResponseWriter, r *http.Request) {
 // freeBusy does api.FreeBusy: from this node's own copy, so that it answers whatever
 // line is cut.
 func (p *Service) freeBusy(_ context.Context, r apitypes.FreeBusyRequest) (apitypes.FreeBusy, error) {
-	if err := p.Store.CheckStarted(); err != nil {
+	if err := p.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.FreeBusy{}, err
 	}
 	u, ok := p.whose(r.Address)
@@ -297,13 +283,9 @@ func (p *Service) freeBusy(_ context.Context, r apitypes.FreeBusyRequest) (apity
 			"Free/busy information for %s is not available because %s has not published it yet.", u.Address, p.state.OfficeName(u.Home))
 	}
 	out := apitypes.FreeBusy{Address: u.Address, Busy: []apitypes.BusyPeriod{}, AsOf: b.AsOf.UTC(), Until: b.Until.UTC(),
-		Reachable: p.reachable(u)}
+		Reachable: p.Offices.IsOnline(u.Home)}
 	for _, x := range b.Busy {
 		out.Busy = append(out.Busy, apitypes.BusyPeriod{Start: x.Start, End: x.End, Type: string(x.Type), Title: x.Title})
 	}
 	return out, nil
-}
-
-func (p *Service) reachable(u *domain.User) bool {
-	return u.Home == p.Offices.Self() || p.Offices.IsDestinationOnline(transport.Destination{Scope: transport.ScopeNode, Node: u.Home})
 }

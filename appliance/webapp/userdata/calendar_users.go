@@ -63,7 +63,7 @@ func (p *Service) schedulingSender(env *transport.Envelope) (sender *domain.User
 	// The relay keeps Login only if the sending office is a master candidate or hosts that address. The
 	// ID counts only if such an office may speak for that user too.
 	u, ok := p.state.User(id)
-	if !ok || isKnown && login.Home != u.Home && !p.candidate(login.Home) {
+	if !ok || isKnown && login.Home != u.Home && !p.Offices.IsCandidate(login.Home) {
 		return nil, false
 	}
 	return u, true

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/takeover"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/webapp/calendar"
@@ -51,11 +54,9 @@ func (p *Service) CalendarsPart() part.Part {
 			"GET /plan/plan.css":               p.pages.StyleSheetHandler(),
 			"POST /plan/book":                  guard.Handler(page(p.pages.Book)),
 		},
-		OfficeHandlers: map[string]http.Handler{
-			"POST " + migratedBookingPath: http.HandlerFunc(p.serveMigratedBooking),
-
-			"GET " + meetingTransferPath: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }),
-		},
+		Calls: []peer.Endpoint{migratedBookingCall.Handle(p.Offices, p.serveMigratedBooking),
+			peer.Guard(p.Offices, "GET "+meetingTransferPath, peer.AnyOffice,
+				http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))},
 		MailboxRows:  func(m mesh.MailboxID) []string { return []string{calendars.RowPrefix(m)} },
 		References:   p.calendarReferences(),
 		RegisterData: p.openCalendars,
@@ -65,23 +66,25 @@ func (p *Service) CalendarsPart() part.Part {
 		},
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Homes) != 0 {
-				p.publishAgain()
+				p.republish.Notify()
 			}
 			if c.Parts&(domain.Users|domain.Groups|domain.Homes) != 0 {
-				p.members.changed()
+				p.members.changed.Notify()
 			}
 		},
-		Run: []func(context.Context) error{func(ctx context.Context) error { return p.calendars.Run(ctx) }, p.publish, p.members.run,
-			p.releaseAbandonedBookings, p.files.Run},
+		Run: []func(context.Context) error{func(ctx context.Context) error { return p.calendars.Run(ctx) }, p.files.Run},
+		Tasks: []task.Task{
+			{Name: "free/busy publication", Wake: &p.republish, Step: p.publish},
+			{Name: "calendars of shared mailboxes", Wake: &p.members.changed, Step: task.Every(task.UntilWoken, p.members.update)},
+			{Name: "release of room bookings", Delay: releaseInterval, Step: task.Every(releaseInterval, p.releaseAbandonedBookings)},
+		},
 	}
-	here := map[string]portal.Page{ // of who is on a visit, and whose calendar is out of reach
+	fallbacks := map[string]portal.Page{ // for users whose home office is unreachable
 		"GET " + calendar.Path: func(w http.ResponseWriter, r *http.Request, _ portal.User) {
 			http.Redirect(w, r, "/plan", http.StatusSeeOther)
 		},
 	}
-	for pattern, h := range p.files.AddTo(p.browser.Pages()) {
-		out.PublicHandlers[pattern] = guard.Handler(p.portal.RequireSessionWithFallback(h, here[pattern])) // which lets every GET pass
-	}
+	maps.Copy(out.PublicHandlers, p.portal.RequireSessionsWithFallbacks(p.files.AddTo(p.browser.Pages()), fallbacks))
 	out.PublicHandlers["GET "+calendar.Path+"/static/"] = p.browser.Static()
 	return out
 }
@@ -92,8 +95,8 @@ func (p *Service) openCalendars() {
 		Rows: p.Store.Rows(), Now: p.Now, Log: p.NewLogger("calendars"), Person: p.person, Ours: p.ours, Send: p.send, Changed: p.busyChanged,
 		Waits: p.waits, Words: func(address string) calendars.Words { return p.wordsOf(address) }, Main: p.mainAddress, Members: p.groupMembers,
 		Room: p.roomName, CannotName: p.cannotName, Users: calendarUsers{p}, UpdateAddresses: p.Addresses.Update,
-		OtherRooms: p.otherRooms, AwaitTakeover: p.Store.AwaitTakeover, IsResource: p.isResource, BookMigrated: p.bookMigrated,
-		SharesRestored: func() { p.members.restored.Store(true); p.members.changed() },
+		OtherRooms: p.otherRooms, AwaitTakeover: p.AwaitTakeover, IsResource: p.isResource, BookMigrated: p.bookMigrated,
+		SharesRestored: func() { p.members.restored.Store(true); p.members.changed.Notify() },
 		RemovedSince: func(backup rows.Reader, m mesh.MailboxID) (calendars.Replacements, error) {
 			changes, err := p.Addresses.ChangesSince(backup, m)
 			return changes.Removed, err
@@ -254,7 +257,7 @@ func (p *Service) everybody() (out []davd.Principal) {
 
 func (p *Service) serveDAV(w http.ResponseWriter, r *http.Request, who portal.User) {
 	u, ok := p.state.User(who.ID)
-	if !ok || p.Store.CheckStarted() != nil || p.Store.AwaitTakeover(r.Context(), u.Mailbox) != nil {
+	if !ok || p.Lifecycle.CheckStarted() != nil || p.AwaitTakeover(r.Context(), u.Mailbox) != nil {
 		w.Header().Set("Retry-After", "5")
 		http.Error(w, "This office is starting.", http.StatusServiceUnavailable)
 		return
@@ -364,7 +367,7 @@ func (p *Service) groupMembers(address string) (out []calendars.Member) {
 // cannotName implements calendars.Deps.CannotName: other offices believe a plain member about
 // its own people only.
 func (p *Service) cannotName(address string) string {
-	if u, ok := p.whose(address); ok && (u.Home == p.Offices.Self() || p.candidate(p.Offices.Self())) {
+	if u, ok := p.whose(address); ok && (u.Home == p.Offices.Self() || p.Offices.IsCandidate(p.Offices.Self())) {
 		return ""
 	}
 	return fmt.Sprintf("%s, which hosts this calendar, cannot send invitations on behalf of %s. "+
@@ -383,7 +386,7 @@ func (p *Service) wordsOf(address string) *i18n.Language {
 // waits says to an organiser why a room does not answer now.
 func (p *Service) waits(organiser, address string) string {
 	u, ok := p.whose(address)
-	if !ok || u.Home == p.Offices.Self() || p.Offices.IsDestinationOnline(transport.Destination{Scope: transport.ScopeNode, Node: u.Home}) {
+	if !ok || p.Offices.IsOnline(u.Home) {
 		return ""
 	}
 	if _, room := accounts.RoomOf(u); !room {

@@ -67,7 +67,7 @@ func (p *Service) spoken(name string, f sharing.Folder) apitypes.SharedFolder {
 	addresses := func(ids []mesh.ID) []string {
 		out := []string{}
 		for _, id := range ids {
-			if a := p.Company.TargetAddress(domain.Target{ID: id}); a != "" { // not of who was deleted
+			if a := p.Accounts.TargetAddress(domain.Target{ID: id}); a != "" { // not of who was deleted
 				out = append(out, a)
 			}
 		}
@@ -94,7 +94,7 @@ func (p *Service) ShareFolder(ctx context.Context, r apitypes.FolderShare) (out 
 	p.sharing.Lock()
 	defer p.sharing.Unlock()
 	// All is written anew below: whom an answer that was lost has shut out must not come back with it.
-	if !p.candidate(p.Offices.Self()) && p.Company.WaitUntilCaughtUp(ctx) != nil {
+	if !p.Offices.IsCandidate(p.Offices.Self()) && p.Company.WaitUntilCaughtUp(ctx) != nil {
 		return out, noLeader
 	}
 	owner, err = mailRules{p}.user(owner.Address) // somebody may have changed it since
@@ -159,9 +159,9 @@ func (p *Service) ShareFolder(ctx context.Context, r apitypes.FolderShare) (out 
 	}
 	is := map[string]string{apitypes.AccessRead: "was shared with %s (can view)", apitypes.AccessWrite: "was shared with %s (can edit)",
 		apitypes.AccessNone: "is no longer shared with %s"}[r.Access]
-	text = fmt.Sprintf("The folder “%s” of %s "+is, f.Name, owner.Address, p.Company.TargetAddress(domain.Target{ID: with}))
+	text = fmt.Sprintf("The folder “%s” of %s "+is, f.Name, owner.Address, p.Accounts.TargetAddress(domain.Target{ID: with}))
 	if err := p.Company.RecordAuditAs(ctx, cmp.Or(p.Company.ActorName(ctx), owner.Address), text); err != nil {
-		p.NewLogger("personal").Warn("cannot record folder sharing in the audit log", "user", owner.Address, "err", err)
+		p.Log.Warn("cannot record folder sharing in the audit log", "user", owner.Address, "err", err)
 	}
 	if r.Access != apitypes.AccessNone {
 		out.Outdated = p.outdated(ctx, owner, with)
@@ -188,7 +188,7 @@ func isPerson(u *domain.User) bool {
 
 // insider finds the person or group of the company with whom a folder is shared.
 func (p *Service) insider(owner *domain.User, address string) (mesh.ID, error) {
-	id := p.Company.ResolveTarget(strings.TrimSpace(address)).ID
+	id := p.Accounts.ResolveTarget(strings.TrimSpace(address)).ID
 	u, person := p.state.User(id)
 	switch {
 	case id.IsZero():
@@ -233,14 +233,14 @@ func (p *Service) folder(ctx context.Context, owner *domain.User, name string) (
 
 // noteFolders has the company know what somebody of this office shares.
 func (p *Service) noteFolders(ctx context.Context, u *domain.User, text string) error {
-	if p.candidate(p.Offices.Self()) {
+	if p.Offices.IsCandidate(p.Offices.Self()) {
 		return p.writeFolders(ctx, cmp.Or(p.Company.ActorName(ctx), u.Address), u, text)
 	}
 	v := p.Offices.View()
 	var leaders []mesh.Member // the master first
 	for _, m := range v.Members {
 		switch {
-		case !p.candidate(m.ID) || m.State != mesh.Serving:
+		case !p.Offices.IsCandidate(m.ID) || m.State != mesh.Serving:
 		case m.ID == v.Master:
 			leaders = slices.Insert(leaders, 0, m)
 		default:
@@ -250,7 +250,7 @@ func (p *Service) noteFolders(ctx context.Context, u *domain.User, text string) 
 	for _, m := range leaders {
 		said, err := p.askLeader(ctx, m.ID, u, text)
 		if err != nil {
-			p.NewLogger("personal").Info("office did not record folder sharing", "peer", m.Name, "err", err)
+			p.Log.Info("office did not record folder sharing", "peer", m.Name, "err", err)
 			continue
 		}
 		if said != "" {

@@ -96,7 +96,7 @@ func (p *Service) serveLink(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Retry-After", "600")
 		http.Error(w, "This calendar is temporarily unavailable.", http.StatusServiceUnavailable)
 	}
-	if p.Store.CheckStarted() != nil {
+	if p.Lifecycle.CheckStarted() != nil {
 		busy()
 		return
 	}
@@ -105,7 +105,7 @@ func (p *Service) serveLink(w http.ResponseWriter, r *http.Request) {
 	case !ok || u.Disabled:
 		http.NotFound(w, r)
 		return
-	case !p.reachable(u):
+	case !p.Offices.IsOnline(u.Home):
 		busy()
 		return
 	case u.Home != p.Offices.Self():

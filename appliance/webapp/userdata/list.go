@@ -59,11 +59,11 @@ func (p mailRules) setList(ctx context.Context, who portal.User, list []rules.Ru
 		if !began {
 			continue
 		}
-		if err := p.NotifyUser(ctx, who.Address, "Some of your email is being forwarded to "+to,
+		if err := p.Notify.Send(ctx, who.Address, "Some of your email is being forwarded to "+to,
 			fmt.Sprintf("One of your rules now forwards some of your email to %s.\n\n"+
 				"If you did not expect this, change your password now, delete the rule in Settings, and contact your administrator.\n",
 				to)); err != nil {
-			p.NewLogger("personal").Warn("cannot notify user of forwarding", "user", who.Address, "err", err)
+			p.Log.Warn("cannot notify user of forwarding", "user", who.Address, "err", err)
 		}
 	}
 	return p.rules.SetList(ctx, who.Mailbox, list)

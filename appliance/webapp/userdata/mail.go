@@ -14,6 +14,8 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/passwords"
@@ -35,14 +37,8 @@ type mailRules struct{ *Service }
 // MailPart returns the feature that applies users' mail rules and settings. Register it with the
 // node after CalendarsPart, so that invitations are processed before they are forwarded.
 func (p *Service) MailPart() part.Part {
-	m, guard, changed := mailRules{p}, http.NewCrossOriginProtection(), make(chan struct{}, 1)
-	web := map[string]http.Handler{"GET /me/settings.css": p.settings.StyleSheetHandler()}
-	for pattern, page := range p.settings.Pages() {
-		web[pattern] = p.portal.RequireSession(page)
-		if strings.HasPrefix(pattern, http.MethodPost) {
-			web[pattern] = guard.Handler(web[pattern])
-		}
-	}
+	m, usersChanged, web := mailRules{p}, new(task.Signal), p.portal.RequireSessions(p.settings.Pages())
+	web["GET /me/settings.css"] = p.settings.StyleSheetHandler()
 	return part.Part{
 		Name: "personal",
 		Ops: []api.Route{
@@ -54,20 +50,16 @@ func (p *Service) MailPart() part.Part {
 			api.ShareFolder.Handle(api.RouteToHome(api.ShareFolder, p.Offices,
 				func(r apitypes.FolderShare) string { return r.Owner }, p.shareFolderAsAdmin)),
 		},
-		OfficeHandlers: map[string]http.Handler{"POST " + foldersPath: http.HandlerFunc(p.serveFolders)},
+		Calls:          []peer.Endpoint{peer.Guard(p.Offices, "POST "+foldersPath, peer.ForUser, http.HandlerFunc(p.serveFolders))},
 		PublicHandlers: web,
 		RegisterData:   m.register,
 		MailboxRows:    func(m mesh.MailboxID) []string { return []string{part.SettingsRows(m)} },
 		References:     m.references(),
-		Run: []func(context.Context) error{
-			func(ctx context.Context) error { return m.applyDecisions(ctx, changed) }, p.ruleJobs.Run,
-		},
+		Run:            []func(context.Context) error{p.ruleJobs.Run},
+		Tasks:          []task.Task{{Name: "offboarding settings", Wake: usersChanged, Step: m.applyDecisions}},
 		OnChange: func(c domain.Change) {
 			if c.Parts&domain.Users != 0 {
-				select {
-				case changed <- struct{}{}:
-				default:
-				}
+				usersChanged.Notify()
 			}
 		},
 		OnArrival: func(ctx context.Context, a *part.Arrival) error {
@@ -139,7 +131,7 @@ func (p mailRules) who(address string) string {
 }
 
 func (p mailRules) user(address string) (*domain.User, error) {
-	if err := p.Store.CheckStarted(); err != nil {
+	if err := p.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	if u, ok := p.state.Login(address); ok {
@@ -161,7 +153,7 @@ func (p mailRules) show(ctx context.Context, address string) (apitypes.MailRules
 	}
 	// Offboarding saves the result for an undo, so it must not contain outdated addresses.
 	if err := p.Addresses.Update(ctx, u.Mailbox); err != nil {
-		p.NewLogger("personal").Info("showing mail settings that may contain outdated addresses", "user", u.Address, "err", err)
+		p.Log.Info("showing mail settings that may contain outdated addresses", "user", u.Address, "err", err)
 	}
 	r, err := p.rules.Get(u.Mailbox)
 	if err != nil {
@@ -254,7 +246,7 @@ func (p mailRules) change(ctx context.Context, c apitypes.MailRulesChange) (apit
 			return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.until", "An end date can be set only for an automatic reply.")
 		case wrong != nil:
 			return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.until", "%s is not a valid date in the format 2027-01-15.", r.Until)
-		case r.Until < p.Now().In(p.Company.TimeZone()).Format(time.DateOnly):
+		case r.Until < p.Company.Now().Format(time.DateOnly):
 			return apitypes.MailRules{}, apitypes.Errorf(apitypes.Usage, "rules.until", "%s is in the past.", r.Until)
 		}
 	}
@@ -323,8 +315,8 @@ func (p mailRules) recordForwarding(ctx context.Context, u *domain.User, was, is
 	text := fmt.Sprintf("Your email is now forwarded to %s. This was set up by %s.\n\n"+
 		"If you did not expect this, change your password now, turn off forwarding in Settings, and contact your administrator.\n", where(is),
 		by)
-	if err := p.NotifyUser(ctx, u.Address, "Your email is being forwarded to "+is.ForwardTo, text); err != nil {
-		p.NewLogger("personal").Warn("cannot notify user of forwarding", "user", u.Address, "err", err)
+	if err := p.Notify.Send(ctx, u.Address, "Your email is being forwarded to "+is.ForwardTo, text); err != nil {
+		p.Log.Warn("cannot notify user of forwarding", "user", u.Address, "err", err)
 	}
 	return nil
 }
@@ -362,19 +354,19 @@ func (p mailRules) mine() preferences.Deps {
 			case err != nil:
 				return err
 			}
-			_, err := p.Company.ChangeUser(r.Context(), apitypes.UserChange{Address: who.Address, Password: &password})
+			_, err := p.Accounts.ChangeUser(r.Context(), apitypes.UserChange{Address: who.Address, Password: &password})
 			return err
 		},
-		Now:             func() time.Time { return p.Now().In(p.Company.TimeZone()) },
+		Now:             p.Company.Now,
 		HasMailingLists: func() bool { return slices.ContainsFunc(p.state.Users(), accounts.IsList) },
 		CanImport:       func() bool { return p.state.Settings().Values[apitypes.OldServerKey] != "" },
 		PhoneNumbers: func(who portal.User) preferences.PhoneNumbers {
 			u, _ := p.state.User(who.ID)
 			return preferences.PhoneNumbers{Phone: u.Attributes[accounts.PhoneAttribute], Mobile: u.Attributes[accounts.MobileAttribute],
-				Directory: p.Company.DirectoryName(who.ID)}
+				Directory: p.Accounts.DirectoryName(who.ID)}
 		},
 		SetPhoneNumbers: func(ctx context.Context, who portal.User, phone, mobile string) error {
-			_, err := p.Company.ChangeUser(ctx, apitypes.UserChange{Address: who.Address, Phone: &phone, Mobile: &mobile})
+			_, err := p.Accounts.ChangeUser(ctx, apitypes.UserChange{Address: who.Address, Phone: &phone, Mobile: &mobile})
 			return err
 		},
 		ListDeleted: p.deleted, RestoreDeleted: p.restore,

@@ -19,7 +19,7 @@ import (
 // share does api.ShareCalendar, at the owner's home.
 // isGranted reports whether the colleague has more access than before.
 func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) (isGranted bool, err error) {
-	if err := p.Store.CheckStarted(); err != nil {
+	if err := p.Lifecycle.CheckStarted(); err != nil {
 		return false, err
 	}
 	owner, ok := p.state.Login(r.Owner)
@@ -59,7 +59,7 @@ func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) (isGrante
 // changeShares changes who may use a collection; see calendars.Store.ChangeShares.
 func (p *Service) changeShares(ctx context.Context, owner *domain.User, collection string, edit func(map[string]bool)) error {
 	if owner.Attributes[accounts.OffboardedAttribute] != "" {
-		defer p.members.changed() // the colleague may also have access to the whole mailbox
+		defer p.members.changed.Notify() // the colleague may also have access to the whole mailbox
 	}
 	return p.calendars.ChangeShares(ctx, owner.Mailbox, collection, edit)
 }
@@ -84,7 +84,7 @@ func (p *Service) times(address string, w freebusy.Interval) scheduling.Availabi
 		return scheduling.Availability{}
 	}
 	b := p.busyTimes(u.Mailbox, w)
-	return scheduling.Availability{Busy: b.Busy, Until: b.Until, AsOf: b.AsOf, Unreachable: !p.reachable(u)}
+	return scheduling.Availability{Busy: b.Busy, Until: b.Until, AsOf: b.AsOf, Unreachable: !p.Offices.IsOnline(u.Home)}
 }
 
 // meet writes a meeting into a person's calendar.

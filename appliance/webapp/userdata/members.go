@@ -6,6 +6,7 @@ import (
 	"maps"
 	"sync/atomic"
 
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore/calendars"
@@ -13,37 +14,19 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// members has the people of a shared mailbox see its calendar, tasks and contacts, as if its owner
-// showed them. Who uses it stands in the domain state; the calendars keep what follows from it.
+// members shares the calendar, tasks and contacts of a shared mailbox with its members. The domain state
+// lists the members; the calendar store holds the resulting shares.
 type members struct {
 	*Service
-	look   chan struct{}           // a token
-	shared map[mesh.MailboxID]bool // as update has seen them last; nil: not yet
+	changed task.Signal             // wakes update
+	shared  map[mesh.MailboxID]bool // as of the last update; nil before the first
 	// restored makes the next update look at every mailbox, because a backup may hold former members.
 	restored atomic.Bool
 }
 
-func (s *members) changed() {
-	select {
-	case s.look <- struct{}{}:
-	default:
-	}
-}
-
-func (s *members) run(ctx context.Context) error {
-	for {
-		s.update(ctx)
-		select {
-		case <-s.look:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// update looks at each mailbox of this office that is shared, or was. What a person has shown to
-// colleagues holds again when nobody else uses the mailbox any more.
-func (s *members) update(ctx context.Context) {
+// update checks each local mailbox that is or was shared. The owner's own shares apply again once the
+// mailbox is no longer shared.
+func (s *members) update(ctx context.Context) error {
 	were := s.shared
 	if s.restored.Swap(false) {
 		were = nil
@@ -71,6 +54,7 @@ func (s *members) update(ctx context.Context) {
 			}
 		}
 	}
+	return nil
 }
 
 // shareCollection gives the members of a shared mailbox access to a collection. What an offboarded user had shared

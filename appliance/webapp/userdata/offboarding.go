@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
@@ -17,8 +18,8 @@ func (p mailRules) changeAndRecord(change changeFunc) changeFunc {
 	return func(ctx context.Context, c apitypes.MailRulesChange) (apitypes.MailRules, error) {
 		r, err := change(ctx, c)
 		if err == nil {
-			if err := p.Company.RecordMailSettings(ctx, r); err != nil { // the change itself is in force
-				p.NewLogger("personal").Warn("cannot record an offboarded user's mail settings", "user", r.Address, "err", err)
+			if err := p.Accounts.RecordMailSettings(ctx, r); err != nil { // the change itself is in force
+				p.Log.Warn("cannot record an offboarded user's mail settings", "user", r.Address, "err", err)
 			}
 		}
 		return r, err
@@ -36,7 +37,7 @@ func (p mailRules) applyDecision(ctx context.Context, m mesh.MailboxID) error {
 	if !ok {
 		return nil
 	}
-	if err := p.Store.AwaitTakeover(ctx, m); err != nil {
+	if err := p.AwaitTakeover(ctx, m); err != nil {
 		return err
 	}
 	applied, err := p.rules.AppliedDecision(m)
@@ -51,22 +52,14 @@ func (p mailRules) applyDecision(ctx context.Context, m mesh.MailboxID) error {
 	})
 }
 
-// applyDecisions calls applyDecision for all users whenever changed signals, so that pages show the
-// right settings before the next message arrives.
-func (p mailRules) applyDecisions(ctx context.Context, changed <-chan struct{}) error {
-	for {
-		var retry <-chan time.Time
-		for _, u := range p.state.Users() {
-			if err := p.applyDecision(ctx, u.Mailbox); err != nil && ctx.Err() == nil {
-				p.NewLogger("personal").Warn("cannot apply offboarding settings; retrying", "user", u.Address, "err", err)
-				retry = time.After(time.Minute)
-			}
-		}
-		select {
-		case <-changed:
-		case <-retry:
-		case <-ctx.Done():
-			return nil
+// applyDecisions calls applyDecision for all users, so that pages show the right settings before the next message arrives.
+func (p mailRules) applyDecisions(ctx context.Context) (time.Duration, error) {
+	next := task.UntilWoken
+	for _, u := range p.state.Users() {
+		if err := p.applyDecision(ctx, u.Mailbox); err != nil && ctx.Err() == nil {
+			p.Log.Warn("cannot apply offboarding settings; retrying", "user", u.Address, "err", err)
+			next = time.Minute
 		}
 	}
+	return next, nil
 }

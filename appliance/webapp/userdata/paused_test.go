@@ -89,7 +89,7 @@ func TestDeliveryToClosedAccounts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if r, err := p.state.ApplyResult(2, 1, b); err != nil || r.Err() != nil {
+			if r, err := p.state.ApplyResult(3, 1, b); err != nil || r.Err() != nil {
 				t.Fatal(err, r.Err())
 			}
 			if err := p.rules.Set(t.Context(), mailbox, rules.Rules{ForwardTo: c.forwardTo}); err != nil {
@@ -124,14 +124,14 @@ func TestDeliveryToClosedAccounts(t *testing.T) {
 }
 
 // outdatedHome answers as a node does when the user's home office does not know an operation.
-type outdatedHome struct{ Offices }
+type outdatedHome struct{ part.Offices }
 
 func (outdatedHome) CallHome(context.Context, string, func(context.Context, *api.Client) error) (bool, error) {
 	return false, &apitypes.Error{Kind: apitypes.Unavailable, Code: "home.older"}
 }
 
 func TestOffboardingWarnsOfAnOutdatedHomeOffice(t *testing.T) {
-	p := mailRules{&Service{state: company(t), Deps: Deps{Offices: outdatedHome{}}}}
+	p := mailRules{&Service{state: company(t), Host: part.Host{Offices: outdatedHome{}}}}
 	summary, err := p.ruleSummary(t.Context(), "anna@company.test")
 	left := apitypes.OffboardingResult{Rules: summary}
 	if text := strings.Join(left.Describe(), " "); err != nil || !strings.Contains(text, "hq runs an older version") {

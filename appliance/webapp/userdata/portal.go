@@ -16,7 +16,6 @@ import (
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/transport"
 	"posthouse/transport/link"
 )
 
@@ -51,7 +50,7 @@ func (p *Service) newPortal() *portal.Portal {
 		OnAuthenticated: p.OnAuthenticated,
 		Gate:            p.Gate,
 		ProviderEpoch:   func() string { return signin.ProviderEpoch(p.state) },
-		CompanyName:     func() string { return p.Company.Name() },
+		CompanyName:     p.Company.Name,
 		LogoURL:         p.LogoURL,
 		Language: func(who portal.User) string {
 			code, err := p.rules.Language(who.Mailbox)
@@ -73,11 +72,9 @@ func (p *Service) newPortal() *portal.Portal {
 			}
 			return PortalUser(u), true
 		},
-		Sessions: sessions{p}, CheckStarted: p.Store.CheckStarted, WaitUntilCaughtUp: p.Company.WaitUntilCaughtUp, Now: p.Now,
-		IsUnreachable: func(id mesh.NodeID) bool {
-			return !p.Offices.IsDestinationOnline(transport.Destination{Scope: transport.ScopeNode, Node: id})
-		},
-		Transport: func(to mesh.NodeID) http.RoundTripper { return p.Transport(to, "") },
+		Sessions: sessions{p}, CheckStarted: p.Lifecycle.CheckStarted, WaitUntilCaughtUp: p.Company.WaitUntilCaughtUp, Now: p.Now,
+		IsUnreachable: func(id mesh.NodeID) bool { return !p.Offices.IsOnline(id) },
+		Transport:     func(to mesh.NodeID) http.RoundTripper { return p.Transport(to, "") },
 	})
 }
 
@@ -115,7 +112,7 @@ func (p *Service) PortalPart(paths func() map[string]http.Handler) part.Part {
 		Services: []part.Service{{Name: serviceWeb, Serve: func(ctx context.Context, c *link.Conn) error {
 			return streams.Serve(ctx, c, func(name string) apitypes.Actor {
 				// As for log-ins: a home is believed about its own people, a candidate about all.
-				if u, ok := p.state.Login(name); ok && (u.Home == c.Peer() || p.candidate(c.Peer())) {
+				if u, ok := p.state.Login(name); ok && (u.Home == c.Peer() || p.Offices.IsCandidate(c.Peer())) {
 					return apitypes.Actor{Name: u.Address}
 				}
 				return apitypes.Actor{}
@@ -135,10 +132,4 @@ func (p *Service) PortalPart(paths func() map[string]http.Handler) part.Part {
 			}), p.NewLogger("portal"))
 		}},
 	}
-}
-
-// candidate reports whether a node may lead the company, and is believed about everybody.
-func (p *Service) candidate(id mesh.NodeID) bool {
-	x, ok := p.state.Node(id)
-	return ok && x.Candidate()
 }

@@ -16,7 +16,7 @@ import (
 func (p *Service) ReattachFolderShares(ctx context.Context, user mesh.ID, names map[uint32]string) error {
 	p.sharing.Lock()
 	defer p.sharing.Unlock()
-	if !p.candidate(p.Offices.Self()) && p.Company.WaitUntilCaughtUp(ctx) != nil { // see ShareFolder
+	if !p.Offices.IsCandidate(p.Offices.Self()) && p.Company.WaitUntilCaughtUp(ctx) != nil { // see ShareFolder
 		return noLeader
 	}
 	owner, ok := p.state.User(user)

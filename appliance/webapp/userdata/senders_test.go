@@ -1,7 +1,6 @@
 package userdata
 
 import (
-	"crypto/rand"
 	"io"
 	"log/slog"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
 	"posthouse/mailstore/journal/journaltest"
@@ -22,36 +22,11 @@ import (
 	"posthouse/transport"
 )
 
-// company returns the state of one with Anna Malá.
+// company returns the state of a company with the user Anna Malá.
 func company(t *testing.T) *domain.Machine {
-	t.Helper()
-	keys, err := identity.Generate(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	const hq = mesh.NodeID(1)
-	m, ring := domain.NewMachine(), identity.Keyring{Key: keys, Node: hq}
-	m.SetKeyring(ring)
-	key, err := domain.NewCandidateKey(ring, keys.SealKey())
-	if err != nil {
-		t.Fatal(err)
-	}
-	admin := domain.Admin{ID: identity.NewID(), Name: "anna"}
-	if admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("anna's"), key); err != nil {
-		t.Fatal(err)
-	}
-	c := &domain.Command{ID: identity.NewID(), Body: &domain.Found{Lineage: mesh.ID{1}, Admin: admin, Key: *key,
-		Node:   domain.AdmitNode{ID: hq, Name: "hq", Key: keys.Hash(), Seal: keys.SealKey(), Voter: true, Level: domain.Level},
-		Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
-		User:   domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{1}, Address: "anna@company.test", Name: "Anna Malá", Home: hq}}}
-	b, err := m.Prepare(c.Encode(), hq, time.Unix(1, 0))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r, err := m.ApplyResult(1, 1, b); err != nil || r.Err() != nil {
-		t.Fatal(err, r.Err())
-	}
-	return m
+	hq := parttest.NewOffice(t)
+	hq.Apply(&domain.UpdateUser{User: hq.User("anna").ID, Name: new("Anna Malá")})
+	return hq.State
 }
 
 type letter string
@@ -102,7 +77,7 @@ func TestWhatPeopleThinkOfASenderDecidesWhatIsJunk(t *testing.T) {
 	if got := opinions(); !slices.Equal(got, []rules.Opinion{"", ""}) {
 		t.Errorf("in the own mailbox: %q", got)
 	}
-	if r, err := p.state.ApplyResult(2, 1, b); err != nil || r.Err() != nil {
+	if r, err := p.state.ApplyResult(3, 1, b); err != nil || r.Err() != nil {
 		t.Fatal(err, r.Err())
 	}
 	if got := opinions(); !slices.Equal(got, []rules.Opinion{rules.Allowed, ""}) {

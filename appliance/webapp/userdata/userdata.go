@@ -12,12 +12,10 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
-	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/appliance/webapp/calendar"
@@ -28,7 +26,6 @@ import (
 	"posthouse/appliance/webapp/rulejob"
 	"posthouse/appliance/webapp/scheduling"
 	"posthouse/appliance/webapp/signatures"
-	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/davd"
@@ -37,22 +34,11 @@ import (
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/publish"
 	"posthouse/transport"
-	"posthouse/transport/link"
 )
 
-// Company provides access to the company's users and its replicated configuration.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// Name returns the company name shown on the sign-in page, or "" if it is not known yet.
-	Name() string
-	// TimeZone returns the company's time zone for calendars and pages.
-	TimeZone() *time.Location
-	// Language returns the default language for messages to users who have not chosen a language.
-	Language() *i18n.Language
+// Accounts reads and changes user accounts.
+type Accounts interface {
 	// ChangeUser applies a change to a user's account.
 	ChangeUser(context.Context, apitypes.UserChange) (apitypes.User, error)
 	// RecordMailSettings copies an offboarded user's changed forwarding and automatic reply settings to
@@ -65,48 +51,8 @@ type Company interface {
 	ResolveTarget(address string) domain.Target
 	// TargetAddress returns the address of a user or group, or "" if it was deleted.
 	TargetAddress(domain.Target) string
-	// ProposeAs submits a change to the company configuration and blocks until this node has applied it.
-	// The change is attributed to actor.
-	ProposeAs(ctx context.Context, actor string, b domain.Body) (domain.Result, error)
-	// WaitUntilCaughtUp blocks until this office has applied all changes committed so far.
-	WaitUntilCaughtUp(context.Context) error
-	// ActorName returns the name under which all offices record the caller's actions, or "" if the
-	// context has no caller.
-	ActorName(context.Context) string
 	// NotifyOfAccess tells a user that the calling administrator gave someone access to the user's data.
 	NotifyOfAccess(ctx context.Context, address, subject, sentence string)
-	// RecordAuditAs adds an audit log entry, attributed to actor, for a change that affects only
-	// this office.
-	RecordAuditAs(ctx context.Context, actor, text string) error
-}
-
-// Offices identifies this office and sends requests to the other offices in the mesh.
-type Offices interface {
-	api.Offices
-	// Self returns the ID of this node.
-	Self() mesh.NodeID
-	// View returns a snapshot of the offices in the mesh and the status of each, as this node sees
-	// them.
-	View() *mesh.View
-	// IsDestinationOnline reports whether mail can be sent to a destination now.
-	IsDestinationOnline(transport.Destination) bool
-	// Dial opens a stream to a service on another node.
-	Dial(ctx context.Context, to mesh.NodeID, service string, class link.Class) (*link.Conn, error)
-}
-
-// Store gives access to this office's storage.
-type Store interface {
-	// CheckStarted returns a user-facing error if the other methods are not ready for use yet.
-	CheckStarted() error
-	// Mail returns the store of the mailboxes hosted at this office.
-	Mail() *mailstore.Store
-	// Rows returns the key-value store that holds calendars and rules.
-	Rows() *rows.Store
-	// Publisher returns the service through which each office publishes data to all other offices.
-	Publisher() *publish.Publisher
-	// AwaitTakeover blocks until a mailbox is ready for use after a failover to this office. The mailbox
-	// is ready once the read-only replica stored here has become the live mailbox.
-	AwaitTakeover(context.Context, mesh.MailboxID) error
 }
 
 // AddressTracker updates the email addresses stored in a mailbox's rules and calendars when users are
@@ -125,11 +71,12 @@ type AddressTracker interface {
 	Current(m mesh.MailboxID, address string) string
 }
 
-// Deps holds what Service needs from the node.
+// Deps holds what Service needs from other features.
 type Deps struct {
-	Company Company
-	Offices Offices
-	Store   Store
+	Accounts Accounts
+	// AwaitTakeover blocks until a mailbox is ready for use after a failover to this office. The mailbox
+	// is ready once the read-only replica stored here has become the live mailbox.
+	AwaitTakeover func(context.Context, mesh.MailboxID) error
 	// Addresses keeps stored addresses up to date after renames. It must be notified of every
 	// company address that rules and calendars store.
 	Addresses AddressTracker
@@ -165,8 +112,6 @@ type Deps struct {
 	// ReleaseQuarantined delivers the message with the given ID, which is quarantined at the given office, to
 	// the user. The Settings page calls it.
 	ReleaseQuarantined func(ctx context.Context, user portal.User, office, id string) error
-	// NotifyUser emails a system message from this office to a user.
-	NotifyUser func(ctx context.Context, user, subject, text string) error
 	// Servers returns the server settings for a user's mail clients.
 	Servers func(address string) autoconfig.Servers
 	// IsCompanyHost reports whether a host name belongs to an office or is in one of the company's
@@ -174,15 +119,13 @@ type Deps struct {
 	IsCompanyHost func(name string) bool
 	// LogoURL returns the address of the company logo, or "" if there is none.
 	LogoURL func() string
-	Now     func() time.Time
 	// NewLogger returns a logger for the named component of the node.
 	NewLogger func(name string) *slog.Logger
-	// ConserveMemory, if set, keeps the heap small until release is called.
-	ConserveMemory func() (release func())
 }
 
 // Service manages the data of this office's users. It is safe for concurrent use.
 type Service struct {
+	part.Host
 	Deps
 	state      *domain.Machine
 	pages      *scheduling.Planner
@@ -195,31 +138,33 @@ type Service struct {
 
 	contactGroups *groups.Service
 
-	// These are there once the parts are registered.
+	// These are set once the parts are registered.
 	calendars *calendars.Store
 	rules     *rules.Store
 	dav       *davd.Server
 
-	writing chan struct{} // has a token for each calendar that is written for who has a link
+	writing chan struct{} // holds a token for each calendar that is being rendered for a public link
 	members *members
-	look    chan struct{} // a token: look for whose busy times are to be published
-	sharing sync.Mutex    // held while somebody's shared folders are changed
-	mu      sync.Mutex
-	changed map[mesh.MailboxID]bool // whose are others now
+	sharing sync.Mutex // held while folder shares are changed; see editFolders
+
+	republish task.Signal             // wakes publish
+	resumed   map[mesh.MailboxID]bool // local mailboxes whose pending replies publish has applied
+	mu        sync.Mutex
+	changed   map[mesh.MailboxID]bool // mailboxes whose published free/busy information is outdated
 }
 
 // New creates the service for users' calendars, contacts, mail rules and web sign-in. It starts no
 // background work.
-func New(d Deps) (*Service, error) {
-	p := &Service{Deps: d, state: d.Company.State(), look: make(chan struct{}, 1), writing: make(chan struct{}, writingLinks),
-		changed: map[mesh.MailboxID]bool{}}
-	p.members = &members{Service: p, look: make(chan struct{}, 1)}
+func New(h part.Host, d Deps) (*Service, error) {
+	p := &Service{Host: h, Deps: d, state: h.Company.State(), writing: make(chan struct{}, writingLinks),
+		changed: map[mesh.MailboxID]bool{}, resumed: map[mesh.MailboxID]bool{}}
+	p.members = &members{Service: p}
 	var err error
 	p.pages, err = scheduling.New(scheduling.Deps{
-		CompanyName: d.Company.Name, LogoURL: d.LogoURL, ProviderLabel: func() string { return signin.ProviderLabel(p.state) },
-		TimeZone: d.Company.TimeZone, Now: d.Now, Log: d.NewLogger("planner"), CreateMeeting: p.meet, Invitees: p.invitable,
+		CompanyName: h.Company.Name, LogoURL: d.LogoURL, ProviderLabel: func() string { return signin.ProviderLabel(p.state) },
+		TimeZone: h.Company.TimeZone, Now: h.Now, Log: d.NewLogger("planner"), CreateMeeting: p.meet, Invitees: p.invitable,
 		Availability: p.times,
-		UnreachableHome: func(who portal.User) string { // who is served here, and lives elsewhere
+		UnreachableHome: func(who portal.User) string { // a user of another office is served here only then
 			if who.Home == p.Offices.Self() {
 				return ""
 			}
@@ -229,7 +174,7 @@ func New(d Deps) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.signatures, err = signatures.New(signatures.Deps{Rows: d.Store.Rows, Senders: p.Senders, Log: d.NewLogger("signatures"),
+	p.signatures, err = signatures.New(signatures.Deps{Rows: h.Store.Rows, Senders: p.Senders, Log: d.NewLogger("signatures"),
 		Key:     func(address string) string { return signatures.Key(p.state, address) },
 		Default: func(who portal.User) (string, error) { return p.rules.Signature(who.Mailbox) }})
 	if err != nil {
