@@ -1,9 +1,9 @@
 package userdata
 
 import (
-	"bytes"
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
@@ -22,18 +24,23 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// People share folders of theirs with colleagues. Which ones stands in the domain state, so that the
-// colleagues' offices know where to ask; the home of the mailbox alone writes it, and opens them.
+// The folders that a user shares are listed in the domain state, so that the colleagues' offices know where to ask. The
+// mailbox's home office changes the list and opens the folders. An administrator who removes a reference changes it too.
+
+// foldersCall has a master candidate store the list for a branch-only office. The body is the attribute's new value.
+// The optional parameter ifUnchangedParam holds a domain.Command.IfUnchanged in hexadecimal; older offices ignore it.
+var foldersCall = peer.Call[peer.Raw, peer.None]{Path: "/offices/shared-folders-change", From: peer.ForUser,
+	MaxBytes: sharing.MaxAttributeBytes, Timeout: time.Minute, Errors: map[int]error{http.StatusConflict: errFoldersChanged}}
 
 const (
-	// foldersPath is where an office that can lead writes it for one that cannot: the attribute, of
-	// the person who asks.
-	foldersPath = "/offices/shared-folders-change"
-	// askLimit is for offices that are asked while somebody waits for a page.
-	askLimit = 3 * time.Second
+	ifUnchangedParam = "if-unchanged"
+	// folderProbeTimeout limits requests to other offices while a user waits for a page.
+	folderProbeTimeout = 3 * time.Second
 )
 
-var noLeader = apitypes.Errorf(apitypes.Unavailable, "folder.leader",
+var errFoldersChanged = errors.New("the shared folders were changed by another request")
+
+var errNoCandidate = apitypes.Errorf(apitypes.Unavailable, "folder.leader",
 	"No master candidate is reachable, or all of them run an older version of Posthouse.")
 
 var errPrivateFolder = apitypes.Errorf(apitypes.Usage, "folder.use", "The Drafts, Junk and Trash folders cannot be shared.")
@@ -57,17 +64,17 @@ func (p *Service) SharedFolders(_ context.Context, address string) ([]apitypes.S
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, p.spoken(st.Name, f))
+		all = append(all, p.describeFolder(st.Name, f))
 	}
 	slices.SortFunc(all, func(a, b apitypes.SharedFolder) int { return strings.Compare(a.Folder, b.Folder) })
 	return all, nil
 }
 
-func (p *Service) spoken(name string, f sharing.Folder) apitypes.SharedFolder {
+func (p *Service) describeFolder(name string, f sharing.Folder) apitypes.SharedFolder {
 	addresses := func(ids []mesh.ID) []string {
 		out := []string{}
 		for _, id := range ids {
-			if a := p.Accounts.TargetAddress(domain.Target{ID: id}); a != "" { // not of who was deleted
+			if a := p.Accounts.TargetAddress(domain.Target{ID: id}); a != "" { // omits deleted users and groups
 				out = append(out, a)
 			}
 		}
@@ -83,21 +90,10 @@ func (p *Service) ShareFolder(ctx context.Context, r apitypes.FolderShare) (out 
 		return out, err
 	}
 	if _, box := sharing.MailboxOf(owner); box && r.Access != apitypes.AccessNone {
-		return out, &apitypes.Error{Kind: apitypes.Usage, Code: "folder.owner",
-			Text:     owner.Address + " is a shared mailbox and can only be shared as a whole.",
-			NextStep: "posthouse shared set " + owner.Address + " --add " + r.With}
+		return out, apitypes.Errorf(apitypes.Usage, "folder.owner", "%s is a shared mailbox and can only be shared as a whole.", owner.Address).
+			WithNext("posthouse shared set %s --add %s", owner.Address, r.With)
 	}
 	with, err := p.insider(owner, r.With)
-	if err != nil {
-		return out, err
-	}
-	p.sharing.Lock()
-	defer p.sharing.Unlock()
-	// All is written anew below: whom an answer that was lost has shut out must not come back with it.
-	if !p.Offices.IsCandidate(p.Offices.Self()) && p.Company.WaitUntilCaughtUp(ctx) != nil {
-		return out, noLeader
-	}
-	owner, err = mailRules{p}.user(owner.Address) // somebody may have changed it since
 	if err != nil {
 		return out, err
 	}
@@ -112,16 +108,36 @@ func (p *Service) ShareFolder(ctx context.Context, r apitypes.FolderShare) (out 
 	if _, isDiscarded, _ := grant.Resolve(box); isDiscarded && r.Access != apitypes.AccessNone {
 		return out, errPrivateFolder // the share would give no access
 	}
-	all := slices.DeleteFunc(slices.Clone(sharing.FoldersOf(owner)), func(f sharing.Folder) bool {
-		_, _, err := f.Grant(false).Resolve(box)
-		return errors.Is(err, mailstore.ErrNoFolder)
-	})
-	i := slices.IndexFunc(all, func(f sharing.Folder) bool { return mailstore.SameFolder(f.UIDValidity, grant.Folder) })
-	if i < 0 {
-		i, all = len(all), append(all, sharing.Folder{})
+	if err := p.editFolders(ctx, owner, func(all []sharing.Folder) ([]sharing.Folder, error) {
+		all = slices.DeleteFunc(all, func(f sharing.Folder) bool {
+			_, _, err := f.Grant(false).Resolve(box)
+			return errors.Is(err, mailstore.ErrNoFolder)
+		})
+		i := slices.IndexFunc(all, func(f sharing.Folder) bool { return mailstore.SameFolder(f.UIDValidity, grant.Folder) })
+		if i < 0 {
+			i, all = len(all), append(all, sharing.Folder{})
+		}
+		all[i].UIDValidity, all[i].Name = grant.Folder, grant.Name
+		err := setAccess(&all[i], with, r)
+		out = p.describeFolder(grant.Name, all[i])
+		return all, err
+	}); err != nil {
+		return apitypes.SharedFolder{}, err
 	}
-	f := &all[i]
-	f.UIDValidity, f.Name = grant.Folder, grant.Name
+	is := map[string]string{apitypes.AccessRead: "was shared with %s (can view)", apitypes.AccessWrite: "was shared with %s (can edit)",
+		apitypes.AccessNone: "is no longer shared with %s"}[r.Access]
+	text := fmt.Sprintf("The folder “%s” of %s "+is, grant.Name, owner.Address, p.Accounts.TargetAddress(domain.Target{ID: with}))
+	if err := p.Company.RecordAuditAs(ctx, cmp.Or(p.Company.ActorName(ctx), owner.Address), text); err != nil {
+		p.Log.Warn("cannot record folder sharing in the audit log", "user", owner.Address, "err", err)
+	}
+	if r.Access != apitypes.AccessNone {
+		out.Outdated = p.outdated(ctx, owner, with)
+	}
+	return out, nil
+}
+
+// setAccess gives the user or group with the given ID the access that r requests.
+func setAccess(f *sharing.Folder, with mesh.ID, r apitypes.FolderShare) error {
 	others := func(ids []mesh.ID) []mesh.ID {
 		return slices.DeleteFunc(slices.Clone(ids), func(id mesh.ID) bool { return id == with })
 	}
@@ -134,39 +150,14 @@ func (p *Service) ShareFolder(ctx context.Context, r apitypes.FolderShare) (out 
 		f.Readers = append(f.Readers, with)
 	case apitypes.AccessNone:
 		if len(f.Members)+len(f.Readers) == had {
-			return out, apitypes.Errorf(apitypes.NotFound, "folder.with",
-				"The folder “%s” is not shared with %s, or is shared only through a group.",
-				f.Name,
-				r.With)
+			return apitypes.Errorf(apitypes.NotFound, "folder.with", "The folder “%s” is not shared with %s, or is shared only through a group.",
+				f.Name, r.With)
 		}
 	default:
-		return out, apitypes.Errorf(apitypes.Usage, "folder.access", "The access level must be %s, %s or %s.", apitypes.AccessRead,
-			apitypes.AccessWrite,
-			apitypes.AccessNone)
+		return apitypes.Errorf(apitypes.Usage, "folder.access", "The access level must be %s, %s or %s.", apitypes.AccessRead,
+			apitypes.AccessWrite, apitypes.AccessNone)
 	}
-	text, err := sharing.FormatFolders(all)
-	if err != nil {
-		return out, err
-	}
-	if len(text) > sharing.MaxAttributeBytes {
-		return out, &apitypes.Error{Kind: apitypes.Usage, Code: "folder.full",
-			NextStep: "Share with a group instead, or stop sharing folders that are no longer needed.",
-			Text:     "This mailbox has reached the limit for folder sharing."}
-	}
-	out = p.spoken(f.Name, *f)
-	if err := p.noteFolders(ctx, owner, text); err != nil {
-		return out, err
-	}
-	is := map[string]string{apitypes.AccessRead: "was shared with %s (can view)", apitypes.AccessWrite: "was shared with %s (can edit)",
-		apitypes.AccessNone: "is no longer shared with %s"}[r.Access]
-	text = fmt.Sprintf("The folder “%s” of %s "+is, f.Name, owner.Address, p.Accounts.TargetAddress(domain.Target{ID: with}))
-	if err := p.Company.RecordAuditAs(ctx, cmp.Or(p.Company.ActorName(ctx), owner.Address), text); err != nil {
-		p.Log.Warn("cannot record folder sharing in the audit log", "user", owner.Address, "err", err)
-	}
-	if r.Access != apitypes.AccessNone {
-		out.Outdated = p.outdated(ctx, owner, with)
-	}
-	return out, nil
+	return nil
 }
 
 // Colleagues returns the users with whom the given user can share data, sorted by name.
@@ -186,7 +177,7 @@ func isPerson(u *domain.User) bool {
 	return !room && !box
 }
 
-// insider finds the person or group of the company with whom a folder is shared.
+// insider finds the user or group of the company with whom a folder is shared.
 func (p *Service) insider(owner *domain.User, address string) (mesh.ID, error) {
 	id := p.Accounts.ResolveTarget(strings.TrimSpace(address)).ID
 	u, person := p.state.User(id)
@@ -201,7 +192,7 @@ func (p *Service) insider(owner *domain.User, address string) (mesh.ID, error) {
 	return id, nil
 }
 
-// folder finds a folder by its name. One that only holds others becomes a folder.
+// folder finds a folder by its name. A name that only has subfolders is created as a folder.
 func (p *Service) folder(ctx context.Context, owner *domain.User, name string) (g access.Grant, err error) {
 	box, err := p.Store.Mail().Mailbox(owner.Mailbox)
 	if err != nil {
@@ -231,84 +222,112 @@ func (p *Service) folder(ctx context.Context, owner *domain.User, name string) (
 	return access.Grant{Folder: st.UIDValidity, Name: st.Name}, err
 }
 
-// noteFolders has the company know what somebody of this office shares.
-func (p *Service) noteFolders(ctx context.Context, u *domain.User, text string) error {
-	if p.Offices.IsCandidate(p.Offices.Self()) {
-		return p.writeFolders(ctx, cmp.Or(p.Company.ActorName(ctx), u.Address), u, text)
+// editFolders stores what edit makes of the folders that a local user shares. edit may run several times. If it returns
+// nil, nothing is stored.
+func (p *Service) editFolders(ctx context.Context, owner *domain.User, edit func([]sharing.Folder) ([]sharing.Folder, error)) error {
+	p.sharing.Lock() // an older master or candidate ignores the condition
+	defer p.sharing.Unlock()
+	update := p.Company.Update
+	if !p.Offices.IsCandidate(p.Offices.Self()) {
+		// An earlier change whose response was lost may have revoked access, and must not be undone.
+		if p.Company.WaitUntilCaughtUp(ctx) != nil {
+			return errNoCandidate
+		}
+		update = setting.Updater{State: p.state, CatchUp: p.Company.WaitUntilCaughtUp,
+			Propose: func(ctx context.Context, b domain.Body, ifUnchanged []byte) (domain.Result, error) {
+				return p.proposeFolders(ctx, owner, b.(*domain.UpdateUser).Attributes[sharing.FoldersAttribute], ifUnchanged)
+			}}.Update
+	} else if p.Company.ActorName(ctx) == "" {
+		ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: owner.Address})
 	}
+	_, err := update(ctx, func() (domain.Body, error) {
+		current, ok := p.state.User(owner.ID)
+		if !ok {
+			return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", owner.Address)
+		}
+		all, err := edit(sharing.FoldersOf(current))
+		if all == nil || err != nil {
+			return nil, err
+		}
+		text, err := sharing.FormatFolders(all)
+		if len(text) > sharing.MaxAttributeBytes {
+			return nil, &apitypes.Error{Kind: apitypes.Usage, Code: "folder.full", Text: "This mailbox has reached the limit for folder sharing.",
+				NextStep: "Share with a group instead, or stop sharing folders that are no longer needed."}
+		}
+		return setFolders(owner, text), err
+	})
+	return err
+}
+
+func setFolders(u *domain.User, text string) domain.Body {
+	return &domain.UpdateUser{User: u.ID, Attributes: map[string]string{sharing.FoldersAttribute: text}}
+}
+
+// proposeFolders makes foldersCall at the first master candidate that supports it, starting with the master.
+func (p *Service) proposeFolders(ctx context.Context, u *domain.User, text string, ifUnchanged []byte) (domain.Result, error) {
 	v := p.Offices.View()
-	var leaders []mesh.Member // the master first
+	var candidates []mesh.Member
 	for _, m := range v.Members {
 		switch {
 		case !p.Offices.IsCandidate(m.ID) || m.State != mesh.Serving:
 		case m.ID == v.Master:
-			leaders = slices.Insert(leaders, 0, m)
+			candidates = slices.Insert(candidates, 0, m)
 		default:
-			leaders = append(leaders, m)
+			candidates = append(candidates, m)
 		}
 	}
-	for _, m := range leaders {
-		said, err := p.askLeader(ctx, m.ID, u, text)
-		if err != nil {
-			p.Log.Info("office did not record folder sharing", "peer", m.Name, "err", err)
-			continue
+	call := foldersCall.As(u.Address)
+	call.Path += "?" + ifUnchangedParam + "=" + hex.EncodeToString(ifUnchanged)
+	for _, m := range candidates {
+		_, err := call.Do(ctx, p.Offices, m.ID, peer.Raw(text))
+		switch refusal, _ := errors.AsType[*peer.StatusError](err); {
+		case err == nil:
+			return domain.Result{}, p.Company.WaitUntilCaughtUp(ctx) // the page shows the change
+		case errors.Is(err, errFoldersChanged):
+			return domain.Result{Code: domain.Stale}, err
+		case refusal != nil && refusal.Status == http.StatusUnprocessableEntity:
+			return domain.Result{}, apitypes.Errorf(apitypes.Unavailable, "folder.leader", "%s: %s", m.Name, refusal.Text)
 		}
-		if said != "" {
-			return apitypes.Errorf(apitypes.Unavailable, "folder.leader", "%s: %s", m.Name, said)
-		}
-		return p.Company.WaitUntilCaughtUp(ctx) // the page shows it
+		p.Log.Info("office did not record folder sharing", "peer", m.Name, "err", err)
 	}
-	return noLeader
+	return domain.Result{}, errNoCandidate
 }
 
-// askLeader has another office note it. said is why it does not.
-func (p *Service) askLeader(ctx context.Context, to mesh.NodeID, u *domain.User, text string) (said string, err error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://node"+foldersPath, strings.NewReader(text))
-	if err != nil {
-		return "", err
-	}
-	a, err := p.Transport(to, u.Address).RoundTrip(r)
-	if err != nil {
-		return "", err
-	}
-	defer a.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(a.Body, 1<<10))
-	switch a.StatusCode {
-	case http.StatusNoContent:
-		return "", nil
-	case http.StatusUnprocessableEntity:
-		return string(bytes.TrimSpace(b)), err
-	}
-	return "", errors.New(a.Status)
+// foldersEndpoint handles foldersCall. The Call cannot provide the handler, which needs the URL's parameter.
+func (p *Service) foldersEndpoint() peer.Endpoint {
+	return peer.Guard(p.Offices, "POST "+foldersCall.Path, foldersCall.From, http.HandlerFunc(p.serveFolders))
 }
 
-// serveFolders answers askLeader. An office is believed about its own people.
 func (p *Service) serveFolders(w http.ResponseWriter, r *http.Request) {
 	u, ok := p.state.Login(apitypes.ActorFromContext(r.Context()).Name)
 	if !ok {
-		http.Error(w, "This office does not accept requests from your office on behalf of that user.", http.StatusForbidden)
+		http.Error(w, peer.ErrForbidden.Error(), http.StatusForbidden)
 		return
 	}
-	b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, sharing.MaxAttributeBytes))
-	if _, known := sharing.ParseFolders(string(b)); err != nil || !known {
+	b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, foldersCall.MaxBytes))
+	if _, isKnown := sharing.ParseFolders(string(b)); err != nil || !isKnown {
 		http.Error(w, "This office runs an older version. Update it first.", http.StatusUnprocessableEntity)
 		return
 	}
-	if err := p.writeFolders(r.Context(), u.Address, u, string(b)); err != nil {
+	change, ifUnchanged := setFolders(u, string(b)), r.URL.Query().Get(ifUnchangedParam)
+	switch _, err := p.Company.Update(r.Context(), func() (domain.Body, error) {
+		if ifUnchanged != "" && ifUnchanged != hex.EncodeToString(p.state.Fingerprint(change)) {
+			return nil, errFoldersChanged
+		}
+		return change, nil
+	}); {
+	case errors.Is(err, errFoldersChanged):
+		http.Error(w, err.Error(), http.StatusConflict)
+	case err != nil:
 		http.Error(w, err.Error(), http.StatusUnprocessableEntity)
-		return
+	default:
+		w.WriteHeader(http.StatusNoContent)
 	}
-	w.WriteHeader(http.StatusNoContent)
 }
 
-func (p *Service) writeFolders(ctx context.Context, who string, u *domain.User, text string) error {
-	_, err := p.Company.ProposeAs(ctx, who, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{sharing.FoldersAttribute: text}})
-	return err
-}
-
-// outdated returns the offices of those with whom something is shared that do not know it yet.
+// outdated returns the grantees' offices that do not support shared folders yet.
 func (p *Service) outdated(ctx context.Context, owner *domain.User, with mesh.ID) (names []string) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, folderProbeTimeout)
 	defer cancel()
 	homes := map[mesh.NodeID]bool{p.Offices.Self(): true}
 	var mu sync.Mutex
@@ -319,7 +338,7 @@ func (p *Service) outdated(ctx context.Context, owner *domain.User, with mesh.ID
 		}
 		homes[u.Home] = true
 		wg.Go(func() {
-			if !sharing.SupportsFolders(ctx, p.Transport(u.Home, owner.Address)) {
+			if !sharing.SupportsFolders(ctx, p.Offices.Transport(u.Home, owner.Address)) {
 				mu.Lock()
 				defer mu.Unlock()
 				names = append(names, p.state.OfficeName(u.Home))

@@ -50,7 +50,7 @@ func (p *Service) MailPart() part.Part {
 			api.ShareFolder.Handle(api.RouteToHome(api.ShareFolder, p.Offices,
 				func(r apitypes.FolderShare) string { return r.Owner }, p.shareFolderAsAdmin)),
 		},
-		Calls:          []peer.Endpoint{peer.Guard(p.Offices, "POST "+foldersPath, peer.ForUser, http.HandlerFunc(p.serveFolders))},
+		Calls:          []peer.Endpoint{p.foldersEndpoint()},
 		PublicHandlers: web,
 		RegisterData:   m.register,
 		MailboxRows:    func(m mesh.MailboxID) []string { return []string{part.SettingsRows(m)} },

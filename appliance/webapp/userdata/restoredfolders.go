@@ -3,7 +3,6 @@ package userdata
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore"
@@ -14,10 +13,8 @@ import (
 // folder by UIDVALIDITY, and a folder that the restore recreated has a new one. names maps each old
 // UIDVALIDITY to the folder's name in the backup. Shares whose folder still exists are left alone.
 func (p *Service) ReattachFolderShares(ctx context.Context, user mesh.ID, names map[uint32]string) error {
-	p.sharing.Lock()
-	defer p.sharing.Unlock()
-	if !p.Offices.IsCandidate(p.Offices.Self()) && p.Company.WaitUntilCaughtUp(ctx) != nil { // see ShareFolder
-		return noLeader
+	if !p.Offices.IsCandidate(p.Offices.Self()) && p.Company.WaitUntilCaughtUp(ctx) != nil { // see editFolders
+		return errNoCandidate
 	}
 	owner, ok := p.state.User(user)
 	if !ok {
@@ -27,8 +24,8 @@ func (p *Service) ReattachFolderShares(ctx context.Context, user mesh.ID, names 
 	if err != nil {
 		return err
 	}
-	all, isChanged := slices.Clone(sharing.FoldersOf(owner)), false
-	for i, f := range all {
+	restored := map[uint32]sharing.Folder{} // by old UIDVALIDITY
+	for _, f := range sharing.FoldersOf(owner) {
 		name, ok := names[f.UIDValidity]
 		if _, _, err := f.Grant(false).Resolve(box); !ok || !errors.Is(err, mailstore.ErrNoFolder) {
 			continue
@@ -46,14 +43,17 @@ func (p *Service) ReattachFolderShares(ctx context.Context, user mesh.ID, names 
 		if err != nil {
 			return err
 		}
-		all[i].UIDValidity, all[i].Name, isChanged = status.UIDValidity, name, true
+		restored[f.UIDValidity] = sharing.Folder{UIDValidity: status.UIDValidity, Name: name}
 	}
-	if !isChanged {
+	if len(restored) == 0 {
 		return nil
 	}
-	text, err := sharing.FormatFolders(all)
-	if err != nil {
-		return err
-	}
-	return p.noteFolders(ctx, owner, text)
+	return p.editFolders(ctx, owner, func(all []sharing.Folder) ([]sharing.Folder, error) {
+		for i, f := range all {
+			if now, ok := restored[f.UIDValidity]; ok {
+				all[i].UIDValidity, all[i].Name = now.UIDValidity, now.Name
+			}
+		}
+		return all, nil
+	})
 }
