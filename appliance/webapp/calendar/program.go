@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"posthouse/appliance/core/i18n"
@@ -17,6 +18,7 @@ import (
 	"posthouse/freebusy/ical"
 	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/davd"
+	"posthouse/mesh/panics"
 )
 
 // Limits on a CalDAV request.
@@ -207,4 +209,14 @@ func (a *answer) refused() error {
 		return &refusal{a.code, i18n.Text("You can view this calendar but not edit it.")}
 	}
 	return fmt.Errorf("CalDAV request failed with status %d: %.300s", a.code, a.body.String())
+}
+
+// goRead calls read in a goroutine of wg and stores its results. A panic counts as an error.
+func (s *Pages) goRead(wg *sync.WaitGroup, found *[]object, failed *error, read func() ([]object, error)) {
+	wg.Go(func() {
+		*failed = panics.Catch(s.d.Log, "calendar page", func() (err error) {
+			*found, err = read()
+			return err
+		})
+	})
 }

@@ -24,7 +24,7 @@ func (s *Pages) search(v *visit, p *shown, cs []ticked, text string) {
 	hits, failed := make([][]object, len(cs)), make([]error, len(cs))
 	var wg sync.WaitGroup
 	for i, c := range cs {
-		wg.Go(func() { hits[i], failed[i] = s.program(v).find(v.Context(), c.ID, []byte(everyEvent)) })
+		s.goRead(&wg, &hits[i], &failed[i], func() ([]object, error) { return s.program(v).find(v.Context(), c.ID, []byte(everyEvent)) })
 	}
 	wg.Wait()
 	today := midnight(v.Now, 0)

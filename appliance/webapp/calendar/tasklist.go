@@ -82,8 +82,8 @@ func (s *Pages) readTasks(v *visit, p *shown, lists []ticked, filter string) (ou
 	found, failed := make([][]object, len(lists)), make([]error, len(lists))
 	var wg sync.WaitGroup
 	for i, c := range lists {
-		wg.Go(func() {
-			found[i], failed[i] = s.program(v).find(v.Context(), c.ID, fmt.Appendf(nil, taskQuery, filter))
+		s.goRead(&wg, &found[i], &failed[i], func() ([]object, error) {
+			return s.program(v).find(v.Context(), c.ID, fmt.Appendf(nil, taskQuery, filter))
 		})
 	}
 	wg.Wait()

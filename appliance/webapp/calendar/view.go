@@ -298,7 +298,7 @@ func (s *Pages) entries(v *visit, cs []ticked, within freebusy.Interval) (out []
 			out, notes = append(out, es...), append(notes, note...)
 			continue
 		}
-		wg.Go(func() { found[i], failed[i] = s.program(v).events(v.Context(), c.ID, within) })
+		s.goRead(&wg, &found[i], &failed[i], func() ([]object, error) { return s.program(v).events(v.Context(), c.ID, within) })
 	}
 	wg.Wait()
 	for i, c := range cs {

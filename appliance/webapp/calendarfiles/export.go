@@ -18,6 +18,7 @@ import (
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/davd"
+	"posthouse/mesh/panics"
 )
 
 var (
@@ -113,8 +114,10 @@ func (s *Service) readShared(v *request, id string, write func([]byte) error) er
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		defer pipe.Close()
-		s.d.ServeDAV(&pipedResponse{PipeWriter: pipe, header: http.Header{}}, r, v.user)
+		pipe.CloseWithError(panics.Catch(s.d.Log, "calendar export", func() error {
+			s.d.ServeDAV(&pipedResponse{PipeWriter: pipe, header: http.Header{}}, r, v.user)
+			return nil
+		}))
 	}()
 	defer func() {
 		cancel()

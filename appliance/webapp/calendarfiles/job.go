@@ -12,6 +12,7 @@ import (
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -96,7 +97,7 @@ func (s *Service) start(j *job, next step, total int, work func(context.Context)
 			if s.d.ConserveMemory != nil {
 				defer s.d.ConserveMemory()()
 			}
-			err = work(ctx)
+			err = panics.Catch(s.d.Log, "calendar import", func() error { return work(ctx) })
 			<-s.slots
 		case <-ctx.Done():
 			err = ctx.Err()

@@ -9,6 +9,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 const (
@@ -110,10 +111,13 @@ func (s *Store) scanRows(mailbox mesh.MailboxID, visit func(*Saved)) error {
 func (s *Store) flushQueued(ctx context.Context, f queuedFlush) {
 	limited, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
-	a, err := s.d.Open(limited, f.owner)
-	if err == nil {
-		err = s.flush(limited, a, f.id)
-	}
+	err := panics.Catch(s.d.Log, "draft autosave", func() error {
+		a, err := s.d.Open(limited, f.owner)
+		if err != nil {
+			return err
+		}
+		return s.flush(limited, a, f.id)
+	})
 	if err != nil && ctx.Err() == nil {
 		s.d.Log.Warn("cannot update draft in the Drafts folder; will retry", "mailbox", f.owner.Mailbox, "err", err)
 	}

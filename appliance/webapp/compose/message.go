@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"math"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"posthouse/appliance/webapp/webmail/content"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
+	"posthouse/mesh/panics"
 )
 
 // maxReplaced limits Saved.Replaced.
@@ -170,7 +172,7 @@ func (s *Store) write(ctx context.Context, a *Account, r *Saved, replaces access
 	merger.onUpload = func(u *Upload) { e.maxBytes, lastUpload = s.d.MaxMessageBytes(), u.Name }
 	e.uploads = merger.next
 	var id access.ID
-	err = pipe(e.encode, func(message io.Reader) (err error) {
+	err = pipe(s.d.Log, e.encode, func(message io.Reader) (err error) {
 		id, err = a.saveMessage(ctx, message, replaces)
 		return err
 	})
@@ -233,11 +235,11 @@ func (a *Account) setMessage(ctx context.Context, r *Saved, id access.ID, files 
 }
 
 // pipe runs produce and consume concurrently and waits for both. An error of produce takes precedence.
-func pipe(produce func(io.Writer) error, consume func(io.Reader) error) error {
+func pipe(log *slog.Logger, produce func(io.Writer) error, consume func(io.Reader) error) error {
 	r, w := io.Pipe()
 	produced := make(chan error, 1)
 	go func() {
-		err := produce(w)
+		err := panics.Catch(log, "message encoding", func() error { return produce(w) })
 		w.CloseWithError(err)
 		produced <- err
 	}()

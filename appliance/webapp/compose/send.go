@@ -56,7 +56,7 @@ func (s *Store) Submit(ctx context.Context, a *Account, r *Saved, accept func(Ou
 	if out.Snapshot, err = encodeRow(&snapshot); err != nil {
 		return err
 	}
-	return pipe(e.encode, func(message io.Reader) error {
+	return pipe(s.d.Log, e.encode, func(message io.Reader) error {
 		out.Content = message
 		return accept(out)
 	})

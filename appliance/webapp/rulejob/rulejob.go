@@ -16,6 +16,7 @@ import (
 	"posthouse/mailstore/rows"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 // concurrentBatches limits the load that all jobs together put on an office.
@@ -229,7 +230,8 @@ func (s *Service) start(m mesh.MailboxID, prepare func() (*Job, error)) error {
 	go func() {
 		defer s.release(m)
 		r := &run{s: s, mailbox: m, job: j}
-		if err := r.finishPhase(s.ctx, w.stop); err != nil && s.ctx.Err() == nil {
+		err := panics.Catch(s.d.Log, "mail rule job", func() error { return r.finishPhase(s.ctx, w.stop) })
+		if err != nil && s.ctx.Err() == nil {
 			s.d.Log.Warn("stopped applying a rule to existing messages", "mailbox", m.String(), "err", err)
 		}
 	}()

@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +19,7 @@ import (
 	"posthouse/appliance/webapp/compose"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
+	"posthouse/mesh/panics"
 )
 
 // Folder is the name of the folder that holds a mailbox's templates.
@@ -159,7 +161,11 @@ type Mailbox struct {
 	// Shared is the name of the shared mailbox that holds the templates
 	// (access.MountedMailbox.Name), or "" for the user's own mailbox.
 	Shared string
+	// Log receives panics while templates are read or encoded. If it is nil, the default logger does.
+	Log *slog.Logger
 }
+
+func (b Mailbox) log() *slog.Logger { return cmp.Or(b.Log, slog.Default()) }
 
 func (b Mailbox) folder() string { return strings.TrimPrefix(b.Shared+"/"+Folder, "/") }
 
@@ -176,7 +182,10 @@ func (b Mailbox) List(ctx context.Context) (all []Summary, hasMore bool, err err
 	for i := range page.Messages {
 		slots <- struct{}{}
 		wg.Go(func() {
-			messages[i], errs[i] = b.Mail.Message(ctx, page.Messages[i].ID)
+			errs[i] = panics.Catch(b.log(), "template list", func() (err error) {
+				messages[i], err = b.Mail.Message(ctx, page.Messages[i].ID)
+				return err
+			})
 			<-slots
 		})
 	}
@@ -253,7 +262,7 @@ func (b Mailbox) Save(ctx context.Context, c Change) (Summary, error) {
 			return Summary{}, fmt.Errorf("create templates folder: %w", err)
 		}
 	}
-	id, err := compose.AddToFolder(ctx, b.Mail, b.folder(), &d, c.Date, c.MaxMessageBytes)
+	id, err := compose.AddToFolder(ctx, b.log(), b.Mail, b.folder(), &d, c.Date, c.MaxMessageBytes)
 	if err != nil {
 		return Summary{}, fmt.Errorf("save template: %w", err)
 	}

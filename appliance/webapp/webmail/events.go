@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/webapp/portal"
+	"posthouse/mesh/panics"
 )
 
 // keepAliveInterval is the longest silence on the event stream. Routers drop idle connections, and
@@ -36,21 +37,21 @@ func (s *Webmail) events(v *request) error {
 		defer remove()
 	}
 	changed := make(chan uint64)
-	go func() {
+	go panics.Catch(s.d.Log, "webmail event stream", func() error {
 		defer close(changed)
 		for seen := state; ; {
 			now, err := v.Mail.Wait(ctx, seen)
 			if err != nil {
-				return
+				return err
 			}
 			select {
 			case changed <- now:
 				seen = now
 			case <-ctx.Done():
-				return
+				return nil
 			}
 		}
-	}()
+	})
 	for portal.IsSignedIn(ctx) {
 		if _, err := fmt.Fprintf(v.ResponseWriter, "event: mail\ndata: %d\n\n", state); err != nil {
 			return nil // the page was closed

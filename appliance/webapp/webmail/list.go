@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/webapp/snooze"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
+	"posthouse/mesh/panics"
 )
 
 const (
@@ -145,18 +146,19 @@ func (p location) pageAt(skip int, edge string) *adjacentPage {
 	return &adjacentPage{URL: p.ListURL(), OpenURL: p.openURL(edge)}
 }
 
+// loadRows omits a row whose message causes a panic, so that the rest of the folder stays usable.
 func (s *Webmail) loadRows(v *request, p *readPage, list []thread) []row {
 	rows, slots := make([]row, len(list)), make(chan struct{}, parallelRows)
 	var wg sync.WaitGroup
 	for i, t := range list {
 		slots <- struct{}{}
 		wg.Go(func() {
-			rows[i] = s.loadRow(v, p, t)
+			panics.Catch(s.d.Log, "message list", func() error { rows[i] = s.loadRow(v, p, t); return nil })
 			<-slots
 		})
 	}
 	wg.Wait()
-	return rows
+	return slices.DeleteFunc(rows, func(r row) bool { return r.Ref == "" })
 }
 
 func (s *Webmail) loadRow(v *request, p *readPage, t thread) row {

@@ -78,11 +78,12 @@ type templateResult struct {
 
 // templateMailboxes lists the mailboxes whose templates the user can use.
 func (s *Webmail) templateMailboxes(v *request) []templateMailbox {
-	all := []templateMailbox{{Title: v.Lang.T("My templates"), IsWritable: true, store: templates.Mailbox{Mail: v.Mail}}}
+	all := []templateMailbox{{Title: v.Lang.T("My templates"), IsWritable: true,
+		store: templates.Mailbox{Log: s.d.Log, Mail: v.Mail}}}
 	for _, b := range s.sharedMailboxes(v.User) {
 		if !b.IsPartial {
 			all = append(all, templateMailbox{Number: b.Number, Title: b.Address, IsWritable: len(b.Members) > 0,
-				store: templates.Mailbox{Mail: v.Mail, Shared: b.Name}})
+				store: templates.Mailbox{Log: s.d.Log, Mail: v.Mail, Shared: b.Name}})
 		}
 	}
 	return all
