@@ -291,7 +291,8 @@ type Carrier interface {
 	// it, in any order. It returns when src has no more (nil), when ctx ends,
 	// or when the destination cannot be reached now (the reason). Legs pulled
 	// and not finished by then are pending again, in their old order.
-	// At most one Carry runs per destination at a time.
+	// At most one Carry runs per destination at a time. If Carry panics, or returns an error that wraps
+	// panics.ErrRecovered, the unfinished legs are deferred instead.
 	Carry(ctx context.Context, dest Destination, src Source) error
 }
 

@@ -30,6 +30,7 @@ import (
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -329,7 +330,8 @@ const maxTries = 3
 // message must not hold up all that come after it, which the log would have to keep.
 func (a *Archive) take(ref log.Ref, set Settings) error {
 	x := &Record{At: a.d.Now().Unix(), Kind: Passed, Seq: ref.Seq}
-	ok, err := a.load(x, ref, set)
+	var ok bool
+	err := panics.Catch(a.d.Log, "mail archive", func() (err error) { ok, err = a.load(x, ref, set); return err })
 	if err != nil {
 		err = fmt.Errorf("read message %d: %w", ref.Seq, err)
 		if a.failing != ref.Seq {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"posthouse/mailstore/journal"
@@ -51,6 +52,9 @@ func (o *office) open() {
 		Now: func() time.Time { return o.now() }, Unreadable: func(x *Record) { o.lost = append(o.lost, x.Subject) },
 		Decode: func(r log.Record) (Message, bool, error) {
 			who, subject, _ := strings.Cut(string(r.Meta), " ")
+			if subject == "panic" {
+				panic("bad message")
+			}
 			return Message{ID: transport.MessageID{byte(r.Seq)}, Envelope: transport.Envelope{From: who}, Subject: subject, To: []string{"jan@x"},
 				Here: r.Kind == log.KindAccept, Outside: strings.HasSuffix(who, ".net")}, true, nil
 		}})
@@ -518,4 +522,18 @@ func TestEmptiedCopyIsAFlawUntilItIsFetchedAgain(t *testing.T) {
 	if n, flaws, err := Verify(o.fs, "copy"); n != 1 || len(flaws) > 0 || err != nil {
 		t.Errorf("after the next fetch: %d records, %v, %v", n, flaws, err)
 	}
+}
+
+func TestMessageThatPanicsIsArchivedAsUnreadable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newOffice(t)
+		defer o.disk.Close(t)
+		defer o.end()
+		o.mail(log.KindAccept, "ada@e.net panic", "A: b\r\n\r\nx")
+		o.mail(log.KindAccept, "ada@e.net Two", "A: b\r\n\r\nx")
+		time.Sleep(maxTries * tryAgain)
+		if got := strings.Join(o.all("archive"), "; "); got != "1 unreadable  ; 2 taken ada@e.net Two 9" {
+			t.Error(got)
+		}
+	})
 }

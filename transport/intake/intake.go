@@ -8,10 +8,12 @@ package intake
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +22,7 @@ import (
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -81,6 +84,8 @@ type Deps struct {
 	Random  io.Reader
 	// Now is the wall clock, for Received and Date. Nil: time.Now.
 	Now func() time.Time
+	// Logger receives the panics of History. If nil, slog.Default is used.
+	Logger *slog.Logger
 }
 
 // Intake takes messages. It is safe for concurrent use.
@@ -174,7 +179,8 @@ func (in *Intake) Accept(ctx context.Context, env *transport.Envelope, rcpts []t
 		for _, r := range rcpts {
 			m.Recipients = append(m.Recipients, r.Address)
 		}
-		in.d.History.Passed(m)
+		// The message is stored, so an error would make the client send a duplicate with every retry.
+		panics.Catch(cmp.Or(in.d.Logger, slog.Default()), "message history", func() error { in.d.History.Passed(m); return nil })
 	}
 	return queued, nil
 }

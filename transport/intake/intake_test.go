@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -252,5 +253,19 @@ func TestTheHistoryHearsOnceOfWhatWasAcceptedAndOfNothingElse(t *testing.T) {
 				t.Errorf("on disk %v; %s", p.taken[0], d)
 			}
 		})
+	}
+}
+
+type panickingHistory struct{}
+
+func (panickingHistory) Passed(transport.Passed) { panic("bad entry") }
+
+func TestPanicInHistoryDoesNotRejectAStoredMessage(t *testing.T) {
+	var logged strings.Builder
+	in := newIntake(t, new(taker), nil)
+	in.d.History, in.d.Logger = panickingHistory{}, slog.New(slog.NewTextHandler(&logged, nil))
+	queued, err := in.Accept(t.Context(), &transport.Envelope{Origin: transport.OriginOutside}, nil, strings.NewReader("A: b\r\n\r\nx"))
+	if queued != "q1" || err != nil || !strings.Contains(logged.String(), "bad entry") {
+		t.Errorf("got %q, %v, and logged %q", queued, err, &logged)
 	}
 }

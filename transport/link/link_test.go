@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -459,6 +461,39 @@ func TestWhatMailClientsDoNotTakeHoldsUpNoMail(t *testing.T) {
 		began := time.Now()
 		if _, _, err := a.call(b.id, "echo/1", Bulk, "mail"); err != nil || time.Since(began) > time.Second {
 			t.Errorf("mail: %v after %v", err, time.Since(began))
+		}
+	})
+}
+
+// spliceBreaker is an Identity that panics when a spliced stream arrives.
+type spliceBreaker struct{ Identity }
+
+func (b spliceBreaker) ServerTLS(check func(string, mesh.KeyHash) error, alpns ...string) *tls.Config {
+	if alpns[0] == alpnSplice {
+		panic("bad stream")
+	}
+	return b.Identity.ServerTLS(check, alpns...)
+}
+
+func TestPanicEndsOnlyItsConnectionOrStream(t *testing.T) {
+	run(t, 3, func(t *testing.T, w *world) {
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		var hellos atomic.Int32
+		b.build(Config{}, func(mesh.NodeID, Facts) error {
+			if hellos.Add(1) <= 4 { // one for each direction and peer
+				panic("bad hello")
+			}
+			return nil
+		})
+		b.deps.Identity = spliceBreaker{b.key}
+		b.SetPeers(b.id, w.peers())
+		b.echo(t.Context(), "echo/1")
+		w.startAll()
+		w.connected()
+		_, err := a.DialVia(t.Context(), c.id, b.id, "echo/1", Control)
+		wantErr(t, err, ErrReset)
+		if got, _, err := a.call(b.id, "echo/1", Control, "x"); got != "x" || err != nil {
+			t.Errorf("%q, %v", got, err)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 const (
@@ -226,17 +228,23 @@ func (e *Endpoint) ourHello(class Class, seq uint64) ([]byte, error) {
 // refusal is an error whose text the peer is told.
 type refusal struct{ error }
 
-// meet judges a peer's hello.
-func (e *Endpoint) meet(p *peer, h *hello) error {
-	if h.Node != p.id {
-		return refusal{fmt.Errorf("this key belongs to node %v, not %v", p.id, h.Node)}
-	}
-	if e.deps.Meet != nil {
-		if err := e.deps.Meet(p.id, Facts{BootCount: h.BootCount, LogEnd: h.LogEnd, Lineage: h.Lineage, Boot: [16]byte(h.Nonce)}); err != nil {
-			return refusal{err}
+// receiveHello reads and checks a peer's hello.
+func (e *Endpoint) receiveHello(p *peer, r io.Reader) (h *hello, err error) {
+	err = panics.Catch(e.log, "connection to another office", func() error {
+		if h, err = readHello(r); err != nil {
+			return err
 		}
-	}
-	return nil
+		if h.Node != p.id {
+			return refusal{fmt.Errorf("this key belongs to node %v, not %v", p.id, h.Node)}
+		}
+		if e.deps.Meet != nil {
+			if err := e.deps.Meet(p.id, Facts{BootCount: h.BootCount, LogEnd: h.LogEnd, Lineage: h.Lineage, Boot: [16]byte(h.Nonce)}); err != nil {
+				return refusal{err}
+			}
+		}
+		return nil
+	})
+	return h, err
 }
 
 // peerOf finds whom a connection belongs to, by its key.
@@ -307,11 +315,8 @@ func (e *Endpoint) greetIncoming(ctx context.Context, conn *quic.Conn) (*session
 		return nil, nil, nil, fmt.Errorf("wait for hello: %w", err)
 	}
 	st.SetDeadline(time.Now().Add(e.cfg.HandshakeTimeout))
-	h, err := readHello(st)
+	h, err := e.receiveHello(p, st)
 	if err != nil {
-		return nil, nil, nil, err
-	}
-	if err := e.meet(p, h); err != nil {
 		return nil, nil, nil, err
 	}
 	return e.newSession(p, conn, h.Class, p.id, h.Seq), h, st, nil
@@ -354,11 +359,8 @@ func (e *Endpoint) tryGreet(ctx context.Context, conn *quic.Conn, want *peer, cl
 		return nil, fmt.Errorf("write hello: %w", err)
 	}
 	st.Close()
-	h, err := readHello(st)
+	h, err := e.receiveHello(p, st)
 	if err != nil {
-		return nil, err
-	}
-	if err := e.meet(p, h); err != nil {
 		return nil, err
 	}
 	if h.Class != class {

@@ -14,6 +14,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 // Conn is a stream to a service of another node, or from another node to a service
@@ -341,7 +342,12 @@ func (s *session) acceptStreams() {
 		}
 		s.used(1)
 		c := newConn(s, st)
-		if !s.e.spawn(func(ctx context.Context) { s.incoming(ctx, c) }) {
+		handle := func(ctx context.Context) {
+			if panics.Catch(s.e.log, "stream from another office", func() error { s.incoming(ctx, c); return nil }) != nil {
+				c.Reset()
+			}
+		}
+		if !s.e.spawn(handle) {
 			c.Reset()
 		}
 	}

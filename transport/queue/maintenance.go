@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"posthouse/mailstore/log"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 	"posthouse/transport/dsn"
 )
@@ -117,10 +118,7 @@ func (q *Queue) change(n legID, decide func(now time.Duration, r *row) []change)
 	}
 	var cs []change
 	if err == nil && r != nil {
-		q.mu.Lock()
-		now := q.clock.now()
-		q.mu.Unlock()
-		cs = decide(now, r)
+		err = panics.Catch(q.d.Logger, "queue maintenance", func() error { cs = decide(q.clockStamp().Q, r); return nil })
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -432,7 +430,13 @@ func (q *Queue) report(ctx context.Context, n legID) (bool, error) {
 	entries := []log.Entry{{Kind: log.KindLeg}}
 	var accepts []*acceptMeta
 	for _, a := range order {
-		am, draft, err := q.write(ctx, n, r, meta, a.kind, a.to, rcpts[a])
+		var am *acceptMeta
+		draft := q.j.NewDraft()
+		defer draft.Discard() // does nothing after Append
+		err := panics.Catch(q.d.Logger, "delivery report", func() (err error) {
+			am, err = q.write(ctx, draft, n, r, meta, a.kind, a.to, rcpts[a])
+			return err
+		})
 		if errors.Is(err, errNobody) {
 			q.d.Logger.Warn("report has nobody to go to", "msg_id", r.ID.String(), "kind", string(a.kind))
 			for _, x := range rcpts[a] {
@@ -443,7 +447,6 @@ func (q *Queue) report(ctx context.Context, n legID) (bool, error) {
 			continue
 		}
 		if err != nil {
-			discard(entries)
 			return false, fmt.Errorf("report to <%s>: %w", a.to, err)
 		}
 		if am == nil {
@@ -452,19 +455,15 @@ func (q *Queue) report(ctx context.Context, n legID) (bool, error) {
 		am.Stamp = now
 		b, err := encMode.Marshal(am)
 		if err != nil {
-			draft.Discard()
-			discard(entries)
 			return false, err
 		}
 		entries = append(entries, log.Entry{Kind: log.KindAccept, Meta: b, Body: draft})
 		accepts = append(accepts, am)
 	}
 	if entries[0].Meta, err = encMode.Marshal(&legMeta{V: version, Seq: n.seq, Dest: n.dest, Stamp: now, Changes: cs}); err != nil {
-		discard(entries)
 		return false, err
 	}
 	if err := q.j.Admit(ctx, 64<<10); err != nil {
-		discard(entries)
 		return false, err
 	}
 	told := q.mailLogEvents(n, r, now.Q, cs) // before the record changes r
@@ -494,21 +493,13 @@ func (q *Queue) clockStamp() stamp {
 	return q.clock.stamp()
 }
 
-func discard(es []log.Entry) {
-	for _, e := range es {
-		if e.Body != nil {
-			e.Body.Discard()
-		}
-	}
-}
-
 // errNobody says that an address to which a report should go leads nowhere.
 var errNobody = errors.New("nobody has that address")
 
 // write makes one report; nil when it was made before. errNobody: it has
 // nobody to go to.
-func (q *Queue) write(ctx context.Context, n legID, r *row, about *acceptMeta, kind dsn.Kind, to string, xs []*rcpt) (*acceptMeta,
-	*log.Draft, error) {
+func (q *Queue) write(ctx context.Context, draft *log.Draft, n legID, r *row, about *acceptMeta, kind dsn.Kind, to string,
+	xs []*rcpt) (*acceptMeta, error) {
 	keys := make([]string, len(xs))
 	for i, x := range xs {
 		keys[i] = x.R.Key()
@@ -518,13 +509,13 @@ func (q *Queue) write(ctx context.Context, n legID, r *row, about *acceptMeta, k
 		Origin: transport.OriginLocal, EntryNode: q.d.Self, EntryTime: q.clock.src.Now().UTC(), Body: transport.Body8Bit,
 	}}
 	if s, err := q.seenRow(seenKey(am.Envelope.ID, "")); err != nil {
-		return nil, nil, err
+		return nil, err
 	} else if s != nil {
-		return nil, nil, nil
+		return nil, nil
 	}
 	legs := q.d.Resolve(&am.Envelope, to)
 	if len(legs) == 0 {
-		return nil, nil, errNobody
+		return nil, errNobody
 	}
 	for _, l := range legs {
 		for i := range l.Rcpts {
@@ -552,26 +543,22 @@ func (q *Queue) write(ctx context.Context, n legID, r *row, about *acceptMeta, k
 			rep.Recipients[len(rep.Recipients)-1].Result.Text = q.delayReason(n.dest)
 		}
 	}
-	draft := q.j.NewDraft()
 	if err := dsn.Write(draft, rep); err != nil {
-		draft.Discard()
-		return nil, nil, err
+		return nil, err
 	}
 	if err := draft.Seal(ctx); err != nil {
-		draft.Discard()
-		return nil, nil, err
+		return nil, err
 	}
 	br, err := draft.Open()
-	if err == nil {
-		am.Structure, err = q.d.Parse(br, draft.Size())
-		br.Close()
-	}
 	if err != nil {
-		draft.Discard()
-		return nil, nil, err
+		return nil, err
+	}
+	defer br.Close()
+	if am.Structure, err = q.d.Parse(br, draft.Size()); err != nil {
+		return nil, err
 	}
 	am.Envelope.SMTPUTF8 = rep.NeedsUTF8()
-	return am, draft, nil
+	return am, nil
 }
 
 // delayReason says why a destination waits, for a report of delay.

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"posthouse/transport"
@@ -59,4 +61,62 @@ func TestDeadDomainsHoldNobody(t *testing.T) {
 	mu.Unlock()
 	close(release)
 	w.stop()
+}
+
+func TestPanicInDeliveryDefersOnlyThatMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.start()
+		defer w.crash()
+		w.carry(local, w.mailstore(nil))
+		w.accept(1, anna, transport.OriginSubmission, one(toFar, far("bad@far.example")))
+		w.accept(2, anna, transport.OriginSubmission, one(toFar, far("good@far.example")))
+		var attempts atomic.Int32
+		w.carry(toFar, eachLeg(func(l *transport.Leg) []transport.Result {
+			if l.Envelope.ID == msgID(1) {
+				attempts.Add(1)
+				panic("bad message")
+			}
+			return all(1, sent)
+		}))
+		synctest.Wait()
+		legs, err := w.q.Legs(t.Context(), toFar, 0, 10)
+		if err != nil || len(legs) != 1 || legs[0].Message != msgID(1) || legs[0].Recipients[0].RetryIn < 48*time.Second {
+			t.Fatalf("the queue holds %+v, %v; want only the first message, deferred", legs, err)
+		}
+		time.Sleep(2 * time.Minute)
+		want(t, attempts.Load(), int32(2))
+		time.Sleep(6 * day)
+		want(t, w.boxes(), []string{anna + " report", anna + " report"}) // delayed, then failed
+		want(t, w.left(), "")
+		w.q.mu.Lock()
+		defer w.q.mu.Unlock()
+		want(t, w.q.running, 0)
+	})
+}
+
+func TestPanicInReportLeavesItDueAndBlocksNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		var isBroken atomic.Bool
+		isBroken.Store(true)
+		w.translate = func(reader, text string) string {
+			if reader == anna && isBroken.Load() {
+				panic("bad report")
+			}
+			return text
+		}
+		w.start()
+		defer w.crash()
+		w.carry(local, w.mailstore(nil))
+		w.carry(toFar, eachLeg(func(*transport.Leg) []transport.Result { return all(1, transport.Result{Outcome: transport.Failed}) }))
+		w.accept(1, anna, transport.OriginSubmission, one(toFar, far("x@far.example")))
+		w.accept(2, bob, transport.OriginSubmission, one(toFar, far("x@far.example")))
+		synctest.Wait()
+		want(t, w.boxes(), []string{bob + " report"})
+		isBroken.Store(false)
+		time.Sleep(sweepEvery + time.Second)
+		want(t, w.boxes(), []string{bob + " report", anna + " report"})
+		want(t, w.left(), "")
+	})
 }

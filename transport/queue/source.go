@@ -5,10 +5,12 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"slices"
 	"time"
 
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -154,39 +156,51 @@ func (s *source) Finish(out *transport.Leg, results []transport.Result) {
 			as[i].Route, as[i].Gone = q.routeMoved(d.key, &out.Rcpts[i], &as[i].Result)
 		}
 	}
-	pin := q.pin(out, as)
-	q.mu.Lock()
-	l := d.bySeq[out.Seq]
-	if l == nil || l.inFlight != out {
-		// Ended as a whole meanwhile, by its DELIVER record, or handed back.
-		s.finished++
-		q.mu.Unlock()
-		q.logResults(out, as)
-		return
-	}
-	for i := range as {
-		as[i].N = l.carried[i]
-	}
-	l.inFlight = nil
-	s.finished++
-	now := q.clock.now()
-	cs := q.policy.Step(now, d.key, l.row, event{Kind: evAnswers, Answers: as, Began: l.began}, q.rnd.float)
-	waited := now - l.row.Accepted
-	q.record(legID{d.key, l.seq}, cs, pin...)
-	q.legIdle(legID{d.key, l.seq})
-	d.signal()
-	q.mu.Unlock()
+	waited := s.recordAnswers(out, as, q.pin(out, as))
 	for i := range as {
 		q.d.Event(Event{What: as[i].Result.Outcome.String(), ID: out.Envelope.ID, Queue: ID(out.Seq), Dest: d.key,
 			Recipient: out.Rcpts[i].Address, Result: as[i].Result, Waited: waited, Original: out.Envelope.Original})
 	}
 }
 
-func (q *Queue) logResults(out *transport.Leg, as []answer) {
-	for i := range as {
-		q.d.Event(Event{What: as[i].Result.Outcome.String(), ID: out.Envelope.ID, Queue: ID(out.Seq), Dest: out.Dest,
-			Recipient: out.Rcpts[i].Address, Result: as[i].Result, Waited: q.clock.src.Now().Sub(out.Accepted), Original: out.Envelope.Original})
+// recordAnswers ends the attempt of a leg and returns the time since its acceptance.
+func (s *source) recordAnswers(out *transport.Leg, as []answer, pin []log.Entry) (waited time.Duration) {
+	q, d := s.q, s.d
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	s.finished++
+	l := d.bySeq[out.Seq]
+	if l == nil || l.inFlight != out { // its DELIVER record has ended the leg, or the leg is pending again
+		return q.clock.src.Now().Sub(out.Accepted)
 	}
+	for i := range as {
+		as[i].N = l.carried[i]
+	}
+	now := q.clock.now()
+	cs := q.policy.Step(now, d.key, l.row, event{Kind: evAnswers, Answers: as, Began: l.began}, q.rnd.float)
+	l.inFlight = nil
+	q.record(legID{d.key, l.seq}, cs, pin...)
+	q.legIdle(legID{d.key, l.seq})
+	d.signal()
+	return now - l.row.Accepted
+}
+
+// deferInFlight defers every leg in flight after a panic and reports whether there was one. Which of them caused the
+// panic is unknown, but jitter separates their retries.
+func (s *source) deferInFlight(cause error) bool {
+	var legs []*transport.Leg
+	s.q.mu.Lock()
+	for _, l := range s.d.window {
+		if l.inFlight != nil {
+			legs = append(legs, l.inFlight)
+		}
+	}
+	s.q.mu.Unlock()
+	result := []transport.Result{transport.AsFault(cause).Result(s.q.d.Host())}
+	for _, l := range legs {
+		panics.Catch(s.q.d.Logger, "mail delivery", func() error { s.Finish(l, slices.Repeat(result, len(l.Rcpts))); return nil })
+	}
+	return len(legs) > 0
 }
 
 // routeMoved asks where a recipient goes whose supposed home said "moved". The
@@ -237,7 +251,10 @@ func (q *Queue) carry(ctx context.Context, d *dest) {
 	tried := false
 	if c := q.d.Carrier(d.key); ready && c != nil {
 		tried = true
-		err = c.Carry(ctx, d.key, s)
+		err = panics.Catch(q.d.Logger, "mail delivery", func() error { return c.Carry(ctx, d.key, s) })
+		if errors.Is(err, panics.ErrRecovered) && s.deferInFlight(err) {
+			err = nil // the destination's other legs need not wait
+		}
 	}
 	q.endCarry(ctx, s, tried, err)
 }

@@ -88,18 +88,19 @@ type world struct {
 	q    *Queue
 	stop func()
 
-	mu       sync.Mutex
-	carriers map[transport.Destination]carrier
-	routes   map[string]transport.Destination
-	members  map[mesh.NodeID]bool
-	events   []string
-	policy   Policy
-	full     func(transport.Destination, mesh.MailboxID) bool
-	seen     atomic.Bool
-	offline  atomic.Bool   // nothing can be sent from here
-	routing  time.Duration // how long it takes to find where somebody lives
-	nobody   string        // an address that leads nowhere
-	inbox    []string      // what the fake mailstore has: "mailbox id"
+	mu        sync.Mutex
+	carriers  map[transport.Destination]carrier
+	routes    map[string]transport.Destination
+	members   map[mesh.NodeID]bool
+	events    []string
+	policy    Policy
+	full      func(transport.Destination, mesh.MailboxID) bool
+	translate func(reader, text string) string
+	seen      atomic.Bool
+	offline   atomic.Bool   // nothing can be sent from here
+	routing   time.Duration // how long it takes to find where somebody lives
+	nobody    string        // an address that leads nowhere
+	inbox     []string      // what the fake mailstore has: "mailbox id"
 }
 
 func newWorld(t testing.TB) *world {
@@ -161,9 +162,10 @@ func (w *world) deps() Deps {
 			defer w.mu.Unlock()
 			w.events = append(w.events, fmt.Sprintf("%s %s %s", e.What, e.Recipient, e.Result.Text))
 		},
-		Full:   w.full,
-		Rand:   seeded{rand.NewChaCha8([32]byte{1})},
-		Policy: w.policy,
+		Full:      w.full,
+		Translate: w.translate,
+		Rand:      seeded{rand.NewChaCha8([32]byte{1})},
+		Policy:    w.policy,
 	}
 }
 

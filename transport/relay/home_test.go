@@ -3,6 +3,7 @@ package relay
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -17,6 +18,7 @@ import (
 	"posthouse/mailstore/log/simfs"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 	"posthouse/transport/queue"
 )
@@ -245,4 +247,56 @@ func TestMailToAHomeArrivesOnceWhateverFails(t *testing.T) {
 	if refused < 5 {
 		t.Errorf("the log refused something in %d runs only", refused)
 	}
+}
+
+func TestPanicAtHomeDefersOnlyThatMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var got []byte
+		w, o := homes(t, func(env transport.Envelope, _ transport.Recipient, _ string) transport.Result {
+			if env.ID[0] <= window { // enough to use up every slot
+				panic("bad message")
+			}
+			got = append(got, env.ID[0])
+			return transport.Result{Outcome: transport.Delivered}
+		})
+		defer w.nodes[gw1].kill()
+		defer o.kill()
+		for i := range byte(window + 2) {
+			o.accept(i+1, toHome, user("bob@ours.example"))
+		}
+		time.Sleep(time.Second)
+		legs, err := o.q.Legs(t.Context(), toHome, 0, 2*window)
+		if err != nil || len(legs) != window || legs[0].Recipients[0].Attempts != 1 || !slices.Equal(got, []byte{window + 1, window + 2}) {
+			t.Errorf("delivered %v, %d legs wait, %v", got, len(legs), err)
+		}
+	})
+}
+
+// panickingBody is a body that panics when it is opened.
+type panickingBody struct{ text }
+
+func (panickingBody) Open() (transport.BodyReader, error) { panic("bad message") }
+
+// panickingSource panics when it gets a result.
+type panickingSource struct{ legs }
+
+func (*panickingSource) Finish(*transport.Leg, []transport.Result) { panic("bad result") }
+
+func TestPanicAtOriginEndsTheStreamWithAnError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, o := homes(t, func(transport.Envelope, transport.Recipient, string) transport.Result {
+			return transport.Result{Outcome: transport.Delivered}
+		})
+		defer w.nodes[gw1].kill()
+		defer o.kill()
+		with := func(body transport.Body) legs {
+			return legs{legs: []*transport.Leg{{Rcpts: []transport.Recipient{user("bob@ours.example")}, Body: body}}}
+		}
+		sending := with(panickingBody{})
+		for _, src := range []transport.Source{&sending, &panickingSource{with(text("A: b\r\n"))}} {
+			if err := o.r.Carry(t.Context(), toHome, src); !errors.Is(err, panics.ErrRecovered) {
+				t.Errorf("%T: got %v", src, err)
+			}
+		}
+	})
 }

@@ -23,6 +23,7 @@ import (
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -174,10 +175,10 @@ func (s *stream) run(ctx context.Context, drive func(ctx context.Context) error)
 		s.c.Close()
 	})
 	wg.Go(s.write)
-	wg.Go(s.read)
+	wg.Go(func() { s.fail(panics.Catch(s.r.d.Logger, "relay stream", s.read)) })
 	err := s.send(ctx, []byte(preamble))
 	if err == nil {
-		err = drive(ctx)
+		err = panics.Catch(s.r.d.Logger, "relay stream", func() error { return drive(ctx) })
 	}
 	if err == nil {
 		err = s.waitAnswered(ctx)
@@ -310,7 +311,8 @@ func (s *stream) extendReadDeadline() {
 	}
 }
 
-func (s *stream) read() {
+// read passes responses to their calls and returns the reason why the stream ended.
+func (s *stream) read() error {
 	var buf []byte
 	for {
 		kind, p, err := readFrame(s.c, buf)
@@ -321,8 +323,7 @@ func (s *stream) read() {
 			} else if err != io.EOF {
 				err = fmt.Errorf("read from %s: %w", s.r.d.Name(s.peer), err)
 			}
-			s.fail(err)
-			return
+			return err
 		}
 		buf = p
 		if kind != frameKeepAlive {
@@ -330,19 +331,16 @@ func (s *stream) read() {
 				N uint64 `cbor:"1,keyasint"`
 			}
 			if err := decode(p, &h); err != nil {
-				s.fail(err)
-				return
+				return err
 			}
 			s.mu.Lock()
 			c := s.waiting[h.N]
 			s.mu.Unlock()
 			if c == nil {
-				s.fail(fmt.Errorf("%w: answer to nothing", errProtocol))
-				return
+				return fmt.Errorf("%w: answer to nothing", errProtocol)
 			}
 			if err := c.answer(kind, p); err != nil {
-				s.fail(err)
-				return
+				return err
 			}
 			s.mu.Lock()
 			delete(s.waiting, h.N)

@@ -16,6 +16,7 @@ import (
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -54,7 +55,7 @@ func (r *Relay) Serve(ctx context.Context, peer mesh.NodeID, conn net.Conn) erro
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	written := make(chan struct{})
 	go func() { defer close(written); s.write(ctx) }()
-	err := s.read(ctx)
+	err := panics.Catch(r.d.Logger, "relay stream", func() error { return s.read(ctx) })
 	if s.in != nil && s.in.draft != nil {
 		s.in.draft.Discard()
 	}
@@ -255,52 +256,61 @@ func (s *server) end(ctx context.Context) error {
 			s.lastStarted[m] = started
 		}
 	}
-	return s.work(ctx, func(ctx context.Context) {
-		var rs []transport.Result
-		if in.offer {
-			rs = s.take(ctx, in)
-		} else {
-			rs = s.deliver(ctx, in, before, started)
+	return s.work(ctx, in.N, len(in.Rcpts), func(ctx context.Context) []transport.Result {
+		if in.draft != nil {
+			defer in.draft.Discard() // does nothing once the log has the draft
 		}
-		s.answer(frameResults, &resultsFrame{N: in.N, Results: rs})
+		if in.offer {
+			return s.take(ctx, in)
+		}
+		return s.deliver(ctx, in, before, started)
 	})
 }
 
-// work runs f beside the reader, at most window of them. f gets a context that
-// outlives the stream: what was begun is finished.
-func (s *server) work(ctx context.Context, f func(context.Context)) error {
+// work runs f concurrently with the reader, at most window at a time, and sends its results as the response to
+// request n. If f panics, all rcpts recipients are deferred. f's context outlives the stream, so f always completes.
+func (s *server) work(ctx context.Context, n uint64, rcpts int, f func(context.Context) []transport.Result) error {
 	s.busy.Add(1)
-	s.slots <- struct{}{} // frees itself: nothing that holds a slot waits for the reader
+	s.slots <- struct{}{} // cannot deadlock: no holder of a slot waits for the reader
 	s.wg.Go(func() {
-		f(context.WithoutCancel(ctx))
+		var rs []transport.Result
+		if err := panics.Catch(s.r.d.Logger, "relayed message", func() error { rs = f(context.WithoutCancel(ctx)); return nil }); err != nil {
+			rs = repeatResult(rcpts, transport.AsFault(err).Result(s.r.d.Name(s.r.d.Self)))
+		}
+		s.answer(frameResults, &resultsFrame{N: n, Results: rs})
 		s.busy.Add(-1)
 		<-s.slots
 	})
 	return nil
 }
 
-// deliver brings a message into its mailboxes once those before it have started,
-// and closes started when it has itself: so one sync serves many.
+// start starts a delivery once the deliveries in before have started, then closes started. It does not wait for the
+// disk, so one sync covers many messages.
+func (s *server) start(ctx context.Context, in *incoming, before []chan struct{}, started chan struct{}) (Started, error) {
+	waitTurn := func() {
+		for _, c := range before {
+			<-c
+		}
+	}
+	defer close(started)
+	defer waitTurn() // even after a failure, because later messages wait only for this one
+	st, err := sealAndParse(ctx, in.draft)
+	if err != nil {
+		return nil, err
+	}
+	if waitTurn(); s.ended.Load() {
+		return nil, log.ErrClosed
+	}
+	return s.r.d.Home.Start(ctx, in.Envelope, in.Rcpts, in.draft, st)
+}
+
+// deliver stores a message in its mailboxes and returns one result per recipient.
 func (s *server) deliver(ctx context.Context, in *incoming, before []chan struct{}, started chan struct{}) []transport.Result {
 	self := s.r.d.Name(s.r.d.Self)
 	if in.fault != nil {
 		return repeatResult(len(in.Rcpts), in.fault.Result(self))
 	}
-	st, err := sealAndParse(ctx, in.draft)
-	for _, c := range before {
-		<-c
-	}
-	var d Started
-	if err == nil && s.ended.Load() {
-		err = log.ErrClosed
-	}
-	if err == nil {
-		d, err = s.r.d.Home.Start(ctx, in.Envelope, in.Rcpts, in.draft, st)
-	}
-	if err != nil {
-		in.draft.Discard()
-	}
-	close(started)
+	d, err := s.start(ctx, in, before, started)
 	var rs []transport.Result
 	if err == nil {
 		rs, err = d.Synced(ctx)
@@ -348,7 +358,6 @@ func (s *server) take(ctx context.Context, in *incoming) []transport.Result {
 	if in.fault != nil {
 		err = in.fault
 	} else if st, e := sealAndParse(ctx, in.draft); e != nil {
-		in.draft.Discard()
 		err = e
 	} else if rs, err = s.r.d.Gateway.Take(ctx, s.peer, in.Envelope, in.Rcpts, in.draft, st); err == nil {
 		return rs
@@ -364,12 +373,12 @@ func (s *server) ask(ctx context.Context, p []byte) error {
 	if err := decode(p, &f); err != nil {
 		return err
 	}
-	return s.work(ctx, func(context.Context) {
+	return s.work(ctx, f.N, len(f.Keys), func(context.Context) []transport.Result {
 		rs, err := s.r.d.Gateway.Outcomes(s.peer, f.ID, f.Keys)
 		if err != nil {
 			s.storeEnded(err)
 			rs = repeatResult(len(f.Keys), transport.AsFault(err).Result(s.r.d.Name(s.r.d.Self)))
 		}
-		s.answer(frameResults, &resultsFrame{N: f.N, Results: rs})
+		return rs
 	})
 }

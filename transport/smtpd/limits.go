@@ -2,9 +2,12 @@ package smtpd
 
 import (
 	"context"
+	"log/slog"
 	"net/netip"
 	"sync"
 	"time"
+
+	"posthouse/mesh/panics"
 )
 
 // limits counts what each client address holds.
@@ -144,14 +147,16 @@ type reverse struct {
 }
 
 // startReverse looks a up in the background; the goroutine ends with ctx.
-func startReverse(ctx context.Context, wg *sync.WaitGroup, timeout time.Duration, a netip.Addr,
+func startReverse(ctx context.Context, wg *sync.WaitGroup, log *slog.Logger, timeout time.Duration, a netip.Addr,
 	look func(context.Context, netip.Addr) string) *reverse {
 	r := &reverse{done: make(chan struct{})}
 	wg.Go(func() {
 		defer close(r.done)
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		if name := look(ctx, a); validHelo(name) {
+		var name string
+		panics.Catch(log, "reverse DNS lookup", func() error { name = look(ctx, a); return nil })
+		if validHelo(name) {
 			r.name = name
 		}
 	})

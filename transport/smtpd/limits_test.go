@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
+	"posthouse/mesh"
 	"posthouse/transport"
 )
 
@@ -129,4 +131,38 @@ func (f failingStore) Accept(_ context.Context, _ *transport.Envelope, _ []trans
 func (d deafIntake) Accept(context.Context, *transport.Envelope, []transport.Recipient, io.Reader) (string, error) {
 	time.Sleep(d.sleep)
 	return "q", d.err
+}
+
+type intakeFunc func(body io.Reader) (string, error)
+
+func (f intakeFunc) Accept(_ context.Context, _ *transport.Envelope, _ []transport.Recipient, body io.Reader) (string, error) {
+	return f(body)
+}
+
+func TestPanicEndsOnlyItsMessageOrSession(t *testing.T) {
+	talk(t, PortMX, func(_ *rig, cfg *Config, d *Deps) {
+		cfg.ConnsPerAddr = 1
+		d.Reverse = func(context.Context, netip.Addr) string { panic("bad name") }
+		d.Intake = intakeFunc(func(io.Reader) (string, error) { panic("bad message") })
+		d.Senders = sendersFunc(func(_ context.Context, _ *Session, from mesh.Address, _ MailParams) (transport.Origin, error) {
+			if from.Local == "bad" {
+				panic("bad sender")
+			}
+			return transport.OriginOutside, nil
+		})
+	}, func(t *testing.T, g *rig, c *client) {
+		c.ready()
+		c.do("DATA", "354")
+		c.do("Subject: x\r\n\r\nbody\r\n.", "451 4.3.0")
+		c.do("MAIL FROM:<bad@b.test>", "421 4.3.0")
+		c.want("EOF", "421")
+		next := g.dial() // needs the slot of the first session
+		defer next.close()
+		next.ready()
+		for _, want := range []string{"bad name", "bad message", "bad sender"} {
+			if !strings.Contains(g.logs.String(), want) {
+				t.Errorf("the log lacks the panic %q", want)
+			}
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -195,7 +196,10 @@ func (s *session) take(t *text, body io.Reader) (queued string, err error) {
 	if t.fixesBareLF {
 		body = &crlfReader{from: body}
 	}
-	queued, err = s.srv.deps.Intake.Accept(ctx, s.envelope(), s.rcpts, body)
+	err = panics.Catch(s.srv.deps.Logger, "incoming message", func() error { // the client gets a 451 and can send other messages
+		queued, err = s.srv.deps.Intake.Accept(ctx, s.envelope(), s.rcpts, body)
+		return err
+	})
 	if timer != nil {
 		timer.Stop()
 	}

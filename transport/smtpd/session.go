@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -157,10 +158,10 @@ func (s *session) run() {
 		open = s.answerLogin
 	}
 	s.opening.Store(true)
-	err := open()
+	err := panics.Catch(s.srv.deps.Logger, "SMTP session", open)
 	s.opening.Store(false)
 	if err == nil {
-		err = s.loop()
+		err = panics.Catch(s.srv.deps.Logger, "SMTP session", s.loop)
 	}
 	s.slot.release()
 	s.close(err)
@@ -221,7 +222,7 @@ func (s *session) open() error {
 // lookUpClient starts the look-up of the client's name.
 func (s *session) lookUpClient() {
 	if s.srv.deps.Reverse != nil && s.Remote.IsValid() && !s.Remote.IsLoopback() {
-		s.reverse = startReverse(s.ctx, &s.wg, s.srv.cfg.ReverseTimeout, s.Remote, s.srv.deps.Reverse)
+		s.reverse = startReverse(s.ctx, &s.wg, s.srv.deps.Logger, s.srv.cfg.ReverseTimeout, s.Remote, s.srv.deps.Reverse)
 	}
 }
 
@@ -244,6 +245,8 @@ func (s *session) close(err error) {
 		}
 	case s.resumed && err == io.EOF: // the node in between goes down, unless the client is gone anyway
 		s.w.reply(421, "4.3.2", "Server is shutting down, try again later")
+	case errors.Is(err, panics.ErrRecovered):
+		s.w.reply(421, "4.3.0", "Local error, try again later")
 	case err == errTooOld:
 		s.w.reply(421, "4.3.2", overLimit("Session too long, reconnect", seconds(s.srv.cfg.SessionTime), "seconds"))
 	case errors.As(err, &ne) && ne.Timeout():

@@ -138,7 +138,7 @@ type tlsError struct{ err error }
 func (e tlsError) Error() string { return "TLS: " + e.err.Error() }
 func (e tlsError) Unwrap() error { return e.err }
 
-func (c *Carrier) open(ctx context.Context, h host, useTLS, strict bool) (*conn, error) {
+func (c *Carrier) open(ctx context.Context, h host, useTLS, strict bool) (opened *conn, _ error) {
 	dctx, cancel := context.WithTimeout(ctx, c.cfg.DialTimeout)
 	raw, err := c.deps.Dial(dctx, "tcp", netip.AddrPortFrom(h.addr, h.port).String())
 	cancel()
@@ -157,8 +157,12 @@ func (c *Carrier) open(ctx context.Context, h host, useTLS, strict bool) (*conn,
 		}
 		raw.SetDeadline(at)
 	})
+	defer func() {
+		if opened == nil {
+			cn.close()
+		}
+	}()
 	if err := c.greet(ctx, cn, h, useTLS, strict); err != nil {
-		cn.close()
 		return nil, err
 	}
 	return cn, nil

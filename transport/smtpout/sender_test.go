@@ -2,9 +2,11 @@ package smtpout
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -74,5 +76,33 @@ func TestAPolicyWantsItsHostsAndTheirCertificates(t *testing.T) {
 		if !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s: %s", c.name, got)
 		}
+	}
+}
+
+func TestPanicInOnePartKeepsTheOtherResults(t *testing.T) {
+	h := &fakeHost{ehlo: all}
+	got, err := carry(t, one(h), func(_ *Config, d *Deps) {
+		d.Personal = func(_ *transport.Leg, r *transport.Recipient) []byte { return []byte("X-To: " + r.Address + "\r\n") }
+		d.Sign = func(context.Context, *transport.Envelope, transport.Body) (Signature, error) {
+			return func(personal []byte) ([]byte, error) {
+				if strings.Contains(string(personal), "bad@") {
+					panic("bad signature")
+				}
+				return nil, nil
+			}, nil
+		}
+	}, leg(text, "a@away.test", "bad@away.test", "c@away.test"))
+	const ok = "relayed 250 2.0.0 stored as F1\n"
+	if err != nil || got != ok+"deferred 451 4.3.0 Local error, try again later\n"+ok || len(h.taken()) != 2 {
+		t.Errorf("%v, %d messages sent\n%s", err, len(h.taken()), got)
+	}
+}
+
+func TestPanicBeforeTheTransactionIsReturned(t *testing.T) {
+	got, err := carry(t, one(&fakeHost{}), func(_ *Config, d *Deps) {
+		d.Edit = func(*transport.Leg) (transport.Body, error) { panic("bad footer") }
+	}, leg(text, "a@away.test"))
+	if got != "pending\n" || !errors.Is(err, panics.ErrRecovered) {
+		t.Errorf("%v\n%s", err, got)
 	}
 }

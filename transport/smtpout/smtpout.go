@@ -23,6 +23,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -204,7 +205,7 @@ func (c *Carrier) Carry(ctx context.Context, dest transport.Destination, src tra
 	var wg sync.WaitGroup
 	for range c.cfg.MaxConns {
 		wg.Go(func() {
-			if err := r.work(ctx, pull); err != nil {
+			if err := panics.Catch(c.deps.Logger, "mail delivery", func() error { return r.work(ctx, pull) }); err != nil {
 				stop(err) // the others finish what they have and pull no more
 			}
 		})
@@ -407,10 +408,13 @@ func (r *run) transfer(ctx context.Context, cn *conn, t *transfer, said bool) (*
 			}
 			fresh = true
 		}
-		if t.prepare(ctx, cn); t.done() {
-			break
-		}
-		err := cn.transact(t)
+		// Recovering here keeps the results of the leg's earlier parts, which a retry must not send again.
+		err := panics.Catch(r.c.deps.Logger, "mail delivery", func() error {
+			if t.prepare(ctx, cn); t.done() {
+				return nil
+			}
+			return cn.transact(t)
+		})
 		if err == nil && !cn.closing {
 			fresh = false
 			continue // whoever was beyond the host's recipient limit goes now
@@ -420,6 +424,8 @@ func (r *run) transfer(ctx context.Context, cn *conn, t *transfer, said bool) (*
 		cn = nil
 		switch {
 		case err == nil: // all is said
+		case errors.Is(err, panics.ErrRecovered):
+			t.giveUp(transport.AsFault(err).Result(r.c.cfg.Hostname))
 		case ctx.Err() != nil && !said && !t.any():
 			return nil, context.Cause(ctx)
 		case ctx.Err() == nil && !fresh: // the host had enough of the old connection
