@@ -39,83 +39,82 @@ type Record struct {
 	Number  uint64   `cbor:"1,keyasint"`
 	At      int64    `cbor:"2,keyasint"` // Unix seconds
 	Kind    string   `cbor:"3,keyasint"`
-	Message string   `cbor:"4,keyasint,omitempty"` // id, in hex
+	Message string   `cbor:"4,keyasint,omitempty"` // ID, in hex
 	From    string   `cbor:"5,keyasint,omitempty"`
 	To      []string `cbor:"6,keyasint,omitempty"`
 	Subject string   `cbor:"7,keyasint,omitempty"`
-	Login   string   `cbor:"8,keyasint,omitempty"` // who had logged in
-	Client  string   `cbor:"9,keyasint,omitempty"` // network address that it came from
-	// Hash is SHA-256 of the text below its header, which is the same at every office.
+	Login   string   `cbor:"8,keyasint,omitempty"` // the authenticated user
+	Client  string   `cbor:"9,keyasint,omitempty"` // the client's IP address
+	// Hash is the SHA-256 of the message body without the header, which is the same at every office.
 	Hash []byte `cbor:"10,keyasint,omitempty"`
 	Size int64  `cbor:"11,keyasint,omitempty"`
 	Text []byte `cbor:"12,keyasint,omitempty"` // deflated
 	Seq  uint64 `cbor:"13,keyasint,omitempty"` // of the message log
-	Note string `cbor:"14,keyasint,omitempty"` // with Reading: what was looked for; with Unreadable: why
+	Note string `cbor:"14,keyasint,omitempty"` // for Reading, the search; for Unreadable, the error
 }
 
 // The kinds of records.
 const (
-	Taken   = "taken"   // a message entered the mesh here; with its text
-	Passed  = "passed"  // it came from another office
-	Reading = "reading" // somebody has read in the archive
-	// Unreadable is a message that the message log has, and cannot give back; with what is
-	// known of it.
+	Taken   = "taken"   // a message entered the mesh here; the record has its content
+	Passed  = "passed"  // a message came from another office
+	Reading = "reading" // a user read the archive
+	// Unreadable is a message that could not be read from the message log. The record has its known metadata.
 	Unreadable = "unreadable"
 )
 
-// Message is what the log says of a message.
+// Message is the metadata of a message in the log.
 type Message struct {
 	ID       transport.MessageID
 	Envelope transport.Envelope
 	To       []string
 	Subject  string
-	Outside  bool // it came from outside, or goes there
+	Outside  bool // its sender or a recipient is external
 	Here     bool // it entered the mesh here
 }
 
-// Settings are the company's.
+// Settings holds the company's archive settings.
 type Settings struct {
 	On          bool
-	OutsideOnly bool          // mail between colleagues is left out
-	Keep        time.Duration // 0: for ever
+	OutsideOnly bool          // internal mail is not archived
+	Keep        time.Duration // retention; 0 means forever
 }
 
-// Deps are what an Archive needs.
+// Deps holds the dependencies of an Archive.
 type Deps struct {
 	Journal *journal.Journal
 	FS      log.FS
 	Dir     string
-	// Decode reads a record of the message log; ok is false for one that is no message.
+	// Decode decodes a record of the message log. ok is false if it is not a message.
 	Decode   func(log.Record) (m Message, ok bool, err error)
 	Settings func() Settings
 	Now      func() time.Time
-	// Unreadable is told of each such record; nil: nobody is.
+	// Unreadable is called for each record of that kind. Optional.
 	Unreadable func(*Record)
 	Log        *slog.Logger
 }
 
-// Archive is safe for concurrent use.
+// Archive is a node's mail archive. It is safe for concurrent use.
 type Archive struct {
 	d    Deps
 	poke chan struct{}
-	on   *bool         // of Apply: what the row of onKey says, nil until it is read
-	pack *flate.Writer // of Run: a new one for each message costs more than its text
-	// newest is the last record that Apply has seen: its row can be read a moment later.
+	on   *bool         // used by Apply: the cached onKey row, or nil
+	pack *flate.Writer // used by Run; reused because allocating one costs more than compressing a message
+	// newest is the last record that Apply has seen. Its row becomes readable slightly later.
 	newest atomic.Uint64
-	// Of Run: the message that could not be read, and how often it was tried; when old
-	// records were removed, and how long they were to be kept then.
+	// Used by Run: the message that could not be read and the number of tries, and the time and retention of the last
+	// expiry.
 	failing   uint64
 	tries     int
 	expired   time.Time
 	expiredBy time.Duration
 
 	mu    sync.Mutex // held while a record is written
-	ended bool       // Run has
+	ended bool       // Run has ended
 	file  log.File
 	at    int64 // end of file
 	next  uint64
 	last  [sha256.Size]byte // of the last record
-	seq   uint64            // of the message log, as far as it was read
+	seq   uint64            // last archived record of the message log
 	until time.Time
 	since time.Time // of the file's first record
 }
@@ -124,14 +123,14 @@ const (
 	fileSize  = 64 << 20 // bytes after which a new file begins
 	batch     = 100
 	maxRecord = 1 << 30
-	maxFields = 1 << 20 // of that, for all but the text
+	maxFields = 1 << 20 // part of maxRecord reserved for fields other than Text
 	header    = 8 + 8 + sha256.Size
 )
 
 var magic = []byte("PHARCH1\n")
 
-// Rows of the view: "aO" while the archive is on, "aT" and a sequence number for each
-// record of the log that it has not read, with its Ref.
+// Rows of the view: "aO" exists while the archive is on, and "aT" plus a sequence number holds the Ref of each log
+// record that is not archived yet.
 var (
 	onKey   = []byte("aO")
 	todoKey = []byte("aT")
@@ -140,10 +139,10 @@ var (
 type event struct {
 	Version uint8  `cbor:"1,keyasint"`
 	On      *bool  `cbor:"2,keyasint,omitempty"`
-	Done    uint64 `cbor:"3,keyasint,omitempty"` // the archive has all up to here
+	Done    uint64 `cbor:"3,keyasint,omitempty"` // all records up to this one are archived
 }
 
-// New returns the archive of a node, before its journal is started.
+// New returns a node's archive. It must be called before the journal is started.
 func New(d Deps) *Archive {
 	if d.Log == nil {
 		d.Log = slog.New(slog.DiscardHandler)
@@ -205,7 +204,7 @@ func (a *Archive) Apply(r log.Record, b *kv.Batch, _ bool) error {
 
 func key(seq uint64) []byte { return binary.BigEndian.AppendUint64(slices.Clone(todoKey), seq) }
 
-// Live implements journal.Keeper: the log keeps what the archive has not read.
+// Live implements journal.Keeper. The log retains the records that are not archived yet.
 func (a *Archive) Live(mark func(seq uint64, size int64)) error {
 	return a.d.Journal.View().Scan(todoKey, nil, func(k, _ []byte) bool {
 		mark(binary.BigEndian.Uint64(k[len(todoKey):]), 0)
@@ -223,17 +222,17 @@ func (a *Archive) wake() {
 	}
 }
 
-// tryAgain is the pause after the disk did not take a record.
-const tryAgain = 10 * time.Second
+// retryDelay is the pause after archiving has failed.
+const retryDelay = 10 * time.Second
 
-// Run archives what the log has until ctx ends.
+// Run archives messages from the log until ctx ends.
 func (a *Archive) Run(ctx context.Context) error {
 	defer a.close()
 	for {
-		pause := time.Hour // settings may have changed, and old files go
+		pause := time.Hour // rechecks the settings and expires old files
 		if err := a.follow(ctx); err != nil && ctx.Err() == nil {
 			a.d.Log.Warn("archive", "err", err)
-			pause = tryAgain
+			pause = retryDelay
 		}
 		t := time.NewTimer(pause)
 		select {
@@ -247,10 +246,10 @@ func (a *Archive) Run(ctx context.Context) error {
 	}
 }
 
-// Changed is told that the settings may have changed.
+// Changed notifies the archive that the settings may have changed.
 func (a *Archive) Changed() { a.wake() }
 
-// follow brings the archive up to the log.
+// follow archives all outstanding records of the log.
 func (a *Archive) follow(ctx context.Context) error {
 	set := a.d.Settings()
 	_, on, err := a.d.Journal.View().Get(onKey)
@@ -258,13 +257,13 @@ func (a *Archive) follow(ctx context.Context) error {
 		return err
 	}
 	if on != set.On {
-		if err := a.note(ctx, event{On: &set.On}); err != nil {
+		if err := a.appendEvent(ctx, event{On: &set.On}); err != nil {
 			return err
 		}
 	}
 	if now := a.d.Now(); set.Keep > 0 && (set.Keep != a.expiredBy || now.Sub(a.expired).Abs() >= expireEvery) {
-		// An old file that cannot be read must not keep new mail out.
-		if err := errors.Join(a.turn(set.Keep), Expire(a.d.FS, a.d.Dir, set.Keep, now, false)); err != nil {
+		// An unreadable old file must not prevent archiving new mail.
+		if err := errors.Join(a.rotate(set.Keep), Expire(a.d.FS, a.d.Dir, set.Keep, now, false)); err != nil {
 			a.d.Log.Warn("remove old records of the archive", "err", err)
 		}
 		a.expired, a.expiredBy = now, set.Keep
@@ -304,14 +303,14 @@ func (a *Archive) follow(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := a.note(ctx, event{Done: refs[len(refs)-1].Seq}); err != nil {
+		if err := a.appendEvent(ctx, event{Done: refs[len(refs)-1].Seq}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (a *Archive) note(ctx context.Context, e event) error {
+func (a *Archive) appendEvent(ctx context.Context, e event) error {
 	e.Version = 1
 	b, err := cbor.Marshal(e)
 	if err != nil {
@@ -323,11 +322,11 @@ func (a *Archive) note(ctx context.Context, e event) error {
 	return a.d.Journal.Append(log.Entry{Kind: log.KindArchive, Meta: b}).Applied(context.WithoutCancel(ctx))
 }
 
-// maxTries is how often a message is read, unless its bytes are damaged: then once.
+// maxTries is the number of attempts to read a message. One whose data is damaged is tried only once.
 const maxTries = 3
 
-// take archives one record of the log. What cannot be read is archived as that: one such
-// message must not hold up all that come after it, which the log would have to keep.
+// take archives one record of the log. A message that cannot be read is archived as Unreadable, so that it does not
+// block later ones, which the log would have to retain.
 func (a *Archive) take(ref log.Ref, set Settings) error {
 	x := &Record{At: a.d.Now().Unix(), Kind: Passed, Seq: ref.Seq}
 	var ok bool
@@ -355,8 +354,8 @@ func (a *Archive) take(ref log.Ref, set Settings) error {
 	return nil
 }
 
-// load fills x with a message of the log; ok is false for what is not archived. After an
-// error x has what was read until then.
+// load fills x from a record of the log. ok is false if the record is not to be archived. After an error, x holds what
+// was read so far.
 func (a *Archive) load(x *Record, ref log.Ref, set Settings) (ok bool, err error) {
 	r, err := a.d.Journal.Record(ref)
 	if err != nil {
@@ -402,7 +401,7 @@ func (a *Archive) load(x *Record, ref log.Ref, set Settings) (ok bool, err error
 	return true, nil
 }
 
-// Read notes that somebody has read in the archive.
+// Read records that a user has read the archive.
 func (a *Archive) Read(who, what string) error {
 	if err := a.write(&Record{At: a.d.Now().Unix(), Kind: Reading, Login: who, Note: what}); err != nil {
 		return err
@@ -412,14 +411,14 @@ func (a *Archive) Read(who, what string) error {
 	return a.file.Sync()
 }
 
-// Standing says how far the archive is.
+// Standing is the progress of an archive.
 type Standing struct {
-	Records uint64    // ever written
-	Until   time.Time // of the last one
-	Waiting int       // messages that the log has and the archive not yet
+	Records uint64    // total ever written
+	Until   time.Time // time of the last record
+	Waiting int       // messages in the log that are not archived yet
 }
 
-// Standing returns how far the archive is.
+// Standing returns the archive's progress.
 func (a *Archive) Standing() (s Standing, err error) {
 	a.mu.Lock()
 	if a.d.Settings().On {
@@ -438,8 +437,8 @@ func (a *Archive) Standing() (s Standing, err error) {
 // expireEvery is how often old records are removed.
 const expireEvery = time.Hour
 
-// Expire removes the files in dir whose records are all older than keep. The last one
-// stays, unless the archive has ended: it goes on in there.
+// Expire removes the files in dir whose records are all older than keep. The last file stays unless ended is set,
+// because the archive continues in it.
 func Expire(fs log.FS, dir string, keep time.Duration, now time.Time, ended bool) error {
 	names, err := files(fs, dir)
 	if err != nil {
@@ -460,17 +459,17 @@ func Expire(fs log.FS, dir string, keep time.Duration, now time.Time, ended bool
 	return nil
 }
 
-// youngerThan reports whether the last record of a file is from after t.
+// youngerThan reports whether a file's last record was written after t.
 func youngerThan(fs log.FS, name string, t time.Time) (bool, error) {
 	f, err := fs.OpenFile(name)
 	if err != nil {
 		return false, err
 	}
 	defer f.Close()
-	places, size, err := places(f)
+	places, size, err := offsets(f)
 	for _, at := range slices.Backward(places) {
 		x, _, _, err := readRecord(f, at, size)
-		if err != nil || x != nil { // else it is damaged
+		if err != nil || x != nil { // otherwise the record is damaged
 			return x != nil && time.Unix(x.At, 0).After(t), err
 		}
 	}

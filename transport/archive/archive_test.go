@@ -30,7 +30,7 @@ type office struct {
 	mu   sync.Mutex // guards set while the archive runs
 	set  Settings
 	now  func() time.Time
-	lost []string // what was archived as unreadable
+	lost []string // subjects archived as unreadable
 	end  func()
 }
 
@@ -70,7 +70,7 @@ func (o *office) open() {
 			o.Error(err)
 		}
 	}
-	for { // it is on once the log says so
+	for { // wait until the log has recorded the setting
 		if _, on, _ := o.j.View().Get(onKey); on == o.set.On {
 			return
 		}
@@ -90,7 +90,7 @@ func (o *office) mail(kind log.Kind, meta, text string) {
 	}
 }
 
-// each calls f with the records in dir, in their order, until it returns false.
+// each calls f for the records in dir, in order, until it returns false.
 func each(fs log.FS, dir string, f func(*Record) bool) error {
 	names, err := files(fs, dir)
 	if err != nil {
@@ -130,7 +130,7 @@ func eachOf(fs log.FS, name string, f func(*Record) bool) (more bool, err error)
 	}
 }
 
-// all waits until everything is archived, and writes what there is.
+// all waits until everything is archived and returns a summary of each record.
 func (o *office) all(dir string) (out []string) {
 	o.Helper()
 	for {
@@ -160,7 +160,7 @@ func (o *office) all(dir string) (out []string) {
 	return out
 }
 
-// fetch brings the copy up to the archive.
+// fetch updates the copy and returns the number of bytes received.
 func (o *office) fetch() int64 {
 	o.Helper()
 	n, err := o.tryFetch()
@@ -178,7 +178,7 @@ func (o *office) tryFetch() (int64, error) {
 	})
 }
 
-func TestAFileThatWasOnlyBegunHoldsNothingUp(t *testing.T) {
+func TestEmptyLastFileDoesNotBlockArchiving(t *testing.T) {
 	o := newOffice(t)
 	o.mail(log.KindAccept, "ada@e.net One", "A: b\r\n\r\nx")
 	o.all("archive")
@@ -197,7 +197,7 @@ func TestAFileThatWasOnlyBegunHoldsNothingUp(t *testing.T) {
 	o.end()
 }
 
-func TestEveryMessageIsArchivedOnceAlsoOverACrash(t *testing.T) {
+func TestEveryMessageIsArchivedOnceDespiteCrash(t *testing.T) {
 	o := newOffice(t)
 	o.mail(log.KindAccept, "ada@e.net One", "Subject: One\r\n\r\ntext\r\n")
 	o.mail(log.KindDeliver, "eva@x Two", "Subject: Two\r\n\r\ntext\r\n")
@@ -205,7 +205,7 @@ func TestEveryMessageIsArchivedOnceAlsoOverACrash(t *testing.T) {
 		t.Fatal(got)
 	}
 	o.end()
-	// These are in the log and not in the archive when the power goes.
+	// These messages are logged but not archived when the power fails.
 	for i := range 5 {
 		o.mail(log.KindAccept, fmt.Sprint("ada@e.net ", i), "A: b\r\n\r\nx")
 	}
@@ -230,7 +230,7 @@ func TestEveryMessageIsArchivedOnceAlsoOverACrash(t *testing.T) {
 	o.end()
 }
 
-func TestWhatWasChangedIsNamed(t *testing.T) {
+func TestVerifyReportsModifiedRecord(t *testing.T) {
 	o := newOffice(t)
 	defer o.end()
 	for i := range 4 {
@@ -238,7 +238,7 @@ func TestWhatWasChangedIsNamed(t *testing.T) {
 	}
 	o.all("archive")
 
-	// A copy elsewhere is the same, and is read on from where it ends.
+	// A copy matches the archive and is extended incrementally.
 	first := o.fetch()
 	o.mail(log.KindAccept, "ada@e.net more", "A: b\r\n\r\nx")
 	o.all("archive")
@@ -268,7 +268,7 @@ func TestWhatWasChangedIsNamed(t *testing.T) {
 	}
 }
 
-func TestACopyHasNothingThatAPowerCutTakesBack(t *testing.T) {
+func TestCopyMatchesArchiveAfterPowerFailure(t *testing.T) {
 	o := newOffice(t)
 	o.mail(log.KindAccept, "ada@e.net One", "A: b\r\n\r\nx")
 	o.all("archive")
@@ -292,7 +292,7 @@ func TestACopyHasNothingThatAPowerCutTakesBack(t *testing.T) {
 	}
 	same()
 
-	// Where the copy is, a power cut leaves zeros for what was on its way.
+	// A power failure at the copy leaves zeros in place of unsynced data.
 	f, err := o.fs.OpenFile("copy/000000000001.arc")
 	if err != nil {
 		t.Fatal(err)
@@ -309,13 +309,13 @@ func TestACopyHasNothingThatAPowerCutTakesBack(t *testing.T) {
 	o.end()
 }
 
-func TestACopyIsNotMixedWithAnArchiveThatWasWrittenAnew(t *testing.T) {
+func TestFetchRejectsRewrittenArchive(t *testing.T) {
 	o := newOffice(t)
 	defer o.end()
 	o.mail(log.KindAccept, "ada@e.net One", "A: b\r\n\r\nx")
 	o.all("archive")
 	o.fetch()
-	o.a.mu.Lock() // somebody changes the record, and makes its hash and length right
+	o.a.mu.Lock() // rewrite the record with a valid hash and length
 	o.a.next, o.a.last, o.a.seq, o.a.at = 1, [32]byte{}, 0, header
 	o.a.mu.Unlock()
 	for _, subject := range []string{"Two", "more", "and more"} {
@@ -331,8 +331,8 @@ func TestACopyIsNotMixedWithAnArchiveThatWasWrittenAnew(t *testing.T) {
 	}
 }
 
-// A damaged message neither holds up those after it nor vanishes from the archive.
-func TestAMessageThatCannotBeReadIsArchivedAsThat(t *testing.T) {
+// A damaged message neither blocks later ones nor vanishes from the archive.
+func TestDamagedMessageIsArchivedAsUnreadable(t *testing.T) {
 	o := newOffice(t)
 	o.end()
 	for _, subject := range []string{"One", "Two", "Three"} {
@@ -371,7 +371,7 @@ func TestAMessageThatCannotBeReadIsArchivedAsThat(t *testing.T) {
 	}
 }
 
-func TestRecordsAreRemovedAfterTheirTimeAlsoFromCopies(t *testing.T) {
+func TestRecordsExpireInArchiveAndCopies(t *testing.T) {
 	o := newOffice(t)
 	day := time.Now()
 	o.end() // the running archive reads the clock and the settings
@@ -408,7 +408,7 @@ func TestRecordsAreRemovedAfterTheirTimeAlsoFromCopies(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.fetch()
-	// The archive itself looks once an hour.
+	// The archive itself expires files only once an hour.
 	own, copied := names("archive"), names("copy")
 	if n := strings.Count(copied, " "); !strings.Contains(own, copied) || n < 8 || n > 10 {
 		t.Errorf("the archive is %s, its copy %s", own, copied)
@@ -418,13 +418,13 @@ func TestRecordsAreRemovedAfterTheirTimeAlsoFromCopies(t *testing.T) {
 		t.Error(n, flaws, err)
 	}
 
-	// The office has left: nothing comes any more, and what is there goes too.
+	// After the office has been removed, its last file expires too.
 	if err := Expire(o.fs, "copy", o.set.Keep, day.Add(101*24*time.Hour), true); err != nil || names("copy") != "" {
 		t.Errorf("%v, the copy still has %s", err, names("copy"))
 	}
 }
 
-func TestASearchGoesOnWhereItEnded(t *testing.T) {
+func TestSearchPagination(t *testing.T) {
 	o := newOffice(t)
 	defer o.end()
 	for i := range 10 {
@@ -531,7 +531,7 @@ func TestMessageThatPanicsIsArchivedAsUnreadable(t *testing.T) {
 		defer o.end()
 		o.mail(log.KindAccept, "ada@e.net panic", "A: b\r\n\r\nx")
 		o.mail(log.KindAccept, "ada@e.net Two", "A: b\r\n\r\nx")
-		time.Sleep(maxTries * tryAgain)
+		time.Sleep(maxTries * retryDelay)
 		if got := strings.Join(o.all("archive"), "; "); got != "1 unreadable  ; 2 taken ada@e.net Two 9" {
 			t.Error(got)
 		}

@@ -17,16 +17,15 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// Copies of an archive are files that other nodes read on from where their copy ends.
-// The one that asks sends a line: "list", or a file's name and an offset. A list is
-// answered by a line for each file with its name and size, and an empty line; a file by
-// its bytes from there on. A copy ends with the hash of its last record, which is
-// compared first: it stands for all records before it.
+// Other nodes copy an archive's files incrementally. A request is one line: "list", or a file name and an offset. The
+// response to "list" is a line with the name and size of each file, then an empty line. The response for a file is its
+// bytes from the offset on. A copy ends with the hash of its last record, which is compared first because it covers all
+// earlier records.
 
 // Service is the name under which streams are opened.
 const Service = "archive/1"
 
-// Serve answers one question about the archive's files.
+// Serve handles one request for the archive's files.
 func (a *Archive) Serve(c net.Conn) error {
 	defer c.Close()
 	line, err := bufio.NewReader(io.LimitReader(c, 100)).ReadString('\n')
@@ -72,8 +71,8 @@ func (a *Archive) Serve(c net.Conn) error {
 	return w.Flush()
 }
 
-// synced returns the archive's files, and where the last one ends. A power cut takes
-// nothing of that back, or a copy would have records that the archive has not.
+// synced syncs the archive and returns its files and the size of the last one. Only synced data is served, or after a
+// power failure a copy could have records that the archive has lost.
 func (a *Archive) synced() (names []string, end int64, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -86,13 +85,12 @@ func (a *Archive) synced() (names []string, end int64, err error) {
 	return names, a.at, err
 }
 
-// ErrReplaced says that an archive does not go on from its copy: it was written anew, or
-// its disk is an older one. The copy stays as it is.
+// ErrReplaced means that an archive does not continue its copy, because it was rewritten or restored from an older
+// disk. The copy is left unchanged.
 var ErrReplaced = errors.New("the archive is not a continuation of its copy")
 
-// Fetch brings the copy in dir up to the archive that dial reaches, and returns how many
-// bytes came. Files that the other side has removed stay here until Expire, and what has
-// expired here is not brought again.
+// Fetch updates the copy in dir from the archive that dial reaches, and returns the number of bytes received. Files
+// that the source has removed stay until Expire, and files that have expired here are not fetched again.
 func Fetch(ctx context.Context, fs log.FS, dir string, dial func(context.Context) (net.Conn, error)) (n int64, err error) {
 	if err := fs.MkdirAll(dir); err != nil {
 		return 0, err
@@ -145,12 +143,12 @@ func fetchFile(ctx context.Context, fs log.FS, path string, size int64, dial fun
 	if err != nil || have == size {
 		return 0, err
 	}
-	n, err = readOn(ctx, f, filepath.Base(path), have, size, dial)
+	n, err = extendCopy(ctx, f, filepath.Base(path), have, size, dial)
 	if errors.Is(err, ErrReplaced) {
-		// Unless a power cut here has damaged the end of the copy.
-		if end := sound(f, have); end < have {
+		// The mismatch may instead be damage at the end of the copy, after a local power failure.
+		if end := intactEnd(f, have); end < have {
 			if err = f.Truncate(end); err == nil {
-				n, err = readOn(ctx, f, filepath.Base(path), end, size, dial)
+				n, err = extendCopy(ctx, f, filepath.Base(path), end, size, dial)
 			}
 		}
 	}
@@ -193,8 +191,8 @@ func fetchNewFile(ctx context.Context, fs log.FS, path string, size int64, dial 
 	return n, err
 }
 
-// readOn brings a file from have bytes to size, if the other side has the same before.
-func readOn(ctx context.Context, f log.File, name string, have, size int64, dial func(context.Context) (net.Conn, error)) (n int64,
+// extendCopy extends a file from have to size bytes, if the source starts with the same data.
+func extendCopy(ctx context.Context, f log.File, name string, have, size int64, dial func(context.Context) (net.Conn, error)) (n int64,
 	err error) {
 	if have > size {
 		return 0, ErrReplaced
@@ -220,8 +218,8 @@ func readOn(ctx context.Context, f log.File, name string, have, size int64, dial
 	return n, err
 }
 
-// sound returns where the records of a file end whose hashes are right.
-func sound(f log.File, size int64) (at int64) {
+// intactEnd returns the offset at which a file's records with valid hashes end.
+func intactEnd(f log.File, size int64) (at int64) {
 	_, last, err := readHead(f)
 	if err != nil {
 		return 0

@@ -15,7 +15,7 @@ import (
 	"posthouse/mailstore/log"
 )
 
-// errCut is what the end of a file looks like when a write was not finished.
+// errCut means that a file ends with an incomplete record.
 var errCut = errors.New("the record is incomplete")
 
 func readHead(f log.File) (first uint64, before [sha256.Size]byte, err error) {
@@ -30,8 +30,8 @@ func readHead(f log.File) (first uint64, before [sha256.Size]byte, err error) {
 	return binary.BigEndian.Uint64(b[8:]), before, nil
 }
 
-// readRecord reads the record at an offset, with its hash as it stands there. x is nil
-// when its bytes are no record. io.EOF is the end.
+// readRecord returns the record at an offset and its stored hash. x is nil if the record cannot be decoded. The error
+// is io.EOF at the end of the file.
 func readRecord(f log.File, at, size int64) (x *Record, sum [sha256.Size]byte, end int64, err error) {
 	b, sum, end, err := readBytes(f, at, size)
 	if err != nil {
@@ -57,7 +57,7 @@ func readBytes(f log.File, at, size int64) (b []byte, sum [sha256.Size]byte, end
 	return all[:length], sum, end, nil
 }
 
-// recordEnd returns where the record at an offset ends. io.EOF is the end of the file.
+// recordEnd returns the end of the record at an offset, or io.EOF at the end of the file.
 func recordEnd(f log.File, at, size int64) (end int64, err error) {
 	if at == size {
 		return at, io.EOF
@@ -76,13 +76,13 @@ func recordEnd(f log.File, at, size int64) (end int64, err error) {
 	return end, nil
 }
 
-// Flaw is a record that is not as it was written.
+// Flaw describes a record that is missing or was changed.
 type Flaw struct {
 	Number uint64
 	What   string
 }
 
-// Verify checks the chain of all records in dir, and returns how many there are.
+// Verify checks the hash chain of the records in dir, and returns their number and flaws.
 func Verify(fs log.FS, dir string) (records uint64, flaws []Flaw, err error) {
 	names, err := files(fs, dir)
 	if err != nil {
@@ -146,7 +146,7 @@ func Verify(fs log.FS, dir string) (records uint64, flaws []Flaw, err error) {
 	return records, flaws, nil
 }
 
-// Open returns the text of a record that has one.
+// Open returns the decompressed message of a record that has one.
 func (x *Record) Open() ([]byte, error) {
 	return io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(x.Text)), maxRecord))
 }

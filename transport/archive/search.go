@@ -15,20 +15,19 @@ import (
 	"posthouse/mailstore/mime"
 )
 
-// Query says which messages are looked for.
+// Query selects archived messages.
 type Query struct {
-	Text     string    // words; each has to stand in people, subject, id or text, in any case
-	From, To time.Time // the zero time: without bound; To itself is out
-	// Newest begins at the end, and goes back.
+	Text     string    // words that must all occur in the addresses, subject, ID or body, ignoring case
+	From, To time.Time // To is exclusive; a zero time means no bound
+	// Newest searches backward from the newest message.
 	Newest bool
-	// Seen is the number of the last message that was found before: the search goes on
-	// behind it. 0 begins.
+	// Seen is the number of the last record on the previous page, or 0 for the first page.
 	Seen uint64
-	Most int // so many messages are returned, at most
+	Most int // maximum number of results
 }
 
-// Search returns the messages in dir that q asks for, in the order in which it meets them,
-// without their texts. It skips the records that the index rules out (index.go).
+// Search returns the messages in dir that match q, in search order and without their content. It skips the records that
+// the index rules out (index.go).
 func Search(ctx context.Context, fs log.FS, dir string, q Query) (out []Record, err error) {
 	names, err := files(fs, dir)
 	if err != nil {
@@ -39,18 +38,18 @@ func Search(ctx context.Context, fs log.FS, dir string, q Query) (out []Record, 
 		if q.Newest {
 			i = len(names) - 1 - i
 		}
-		if q.shown(first(names[i])) && (q.Newest || i+1 < len(names) && q.shown(first(names[i+1])-1)) {
-			continue // and so are all that are in it
+		if q.wasSeen(firstNumber(names[i])) && (q.Newest || i+1 < len(names) && q.wasSeen(firstNumber(names[i+1])-1)) {
+			continue // all its records precede this page
 		}
-		if err := search(ctx, fs, filepath.Join(dir, names[i]), first(names[i]), &q, words, &out); err != nil || len(out) >= q.Most {
+		if err := search(ctx, fs, filepath.Join(dir, names[i]), firstNumber(names[i]), &q, words, &out); err != nil || len(out) >= q.Most {
 			return out, err
 		}
 	}
 	return out, nil
 }
 
-// first is the number of a file's first record, which is its name.
-func first(name string) uint64 {
+// firstNumber returns the number of a file's first record, which is the file's name.
+func firstNumber(name string) uint64 {
 	n, _ := strconv.ParseUint(strings.TrimSuffix(name, ".arc"), 10, 64)
 	return n
 }
@@ -66,7 +65,7 @@ func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query
 	for _, e := range entries {
 		places = append(places, e.end)
 	}
-	unindexed, size, err := placesFrom(f, places[len(entries)])
+	unindexed, size, err := offsetsFrom(f, places[len(entries)])
 	if err != nil {
 		return err
 	}
@@ -78,7 +77,7 @@ func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query
 		if len(*out) >= q.Most {
 			return nil
 		}
-		if q.shown(number+uint64(i)) || i < len(entries) && !(q.includes(entries[i].at) && entries[i].filter.mayContain(words)) {
+		if q.wasSeen(number+uint64(i)) || i < len(entries) && !(q.includes(entries[i].at) && entries[i].filter.mayContain(words)) {
 			continue
 		}
 		if err := ctx.Err(); err != nil {
@@ -88,7 +87,7 @@ func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query
 		if err != nil && !errors.Is(err, errCut) { // Verify reports a damaged record
 			return err
 		}
-		if x != nil && x.answers(q, words) {
+		if x != nil && x.matches(q, words) {
 			x.Text = nil
 			*out = append(*out, *x)
 		}
@@ -96,16 +95,16 @@ func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query
 	return nil
 }
 
-// shown reports whether a record was met before.
-func (q *Query) shown(number uint64) bool {
+// wasSeen reports whether a record precedes the requested page.
+func (q *Query) wasSeen(number uint64) bool {
 	return q.Seen > 0 && (number == q.Seen || number < q.Seen != q.Newest)
 }
 
-// places returns where the records of a file begin.
-func places(f log.File) (at []int64, size int64, err error) { return placesFrom(f, header) }
+// offsets returns the start offsets of a file's records.
+func offsets(f log.File) (at []int64, size int64, err error) { return offsetsFrom(f, header) }
 
-// placesFrom is places for the records from offset start on.
-func placesFrom(f log.File, start int64) (at []int64, size int64, err error) {
+// offsetsFrom is like offsets, for the records from start on.
+func offsetsFrom(f log.File, start int64) (at []int64, size int64, err error) {
 	if size, err = f.Size(); err != nil {
 		return nil, 0, err
 	}
@@ -132,7 +131,7 @@ func (x *Record) envelopeText() string {
 	return strings.ToLower(x.From + " " + strings.Join(x.To, " ") + " " + x.Subject + " " + x.Message)
 }
 
-func (x *Record) answers(q *Query, words []string) bool {
+func (x *Record) matches(q *Query, words []string) bool {
 	if x.Kind != Taken || !q.includes(x.At) {
 		return false
 	}
@@ -145,7 +144,7 @@ func (x *Record) answers(q *Query, words []string) bool {
 	return !slices.ContainsFunc(left, func(w string) bool { return !strings.Contains(body, w) })
 }
 
-// words is the readable text of a message, in lower case.
+// words returns the readable text of a message, in lower case.
 func (x *Record) words() string {
 	text, err := x.Open()
 	if err != nil {
@@ -177,7 +176,7 @@ func Find(fs log.FS, dir string, number uint64) (*Record, error) {
 		return nil, err
 	}
 	for _, name := range slices.Backward(names) {
-		if first(name) > number {
+		if firstNumber(name) > number {
 			continue
 		}
 		f, err := fs.OpenFile(filepath.Join(dir, name))
@@ -185,8 +184,8 @@ func Find(fs log.FS, dir string, number uint64) (*Record, error) {
 			return nil, err
 		}
 		defer f.Close()
-		places, size, err := places(f)
-		if i := number - first(name); err != nil || i >= uint64(len(places)) {
+		places, size, err := offsets(f)
+		if i := number - firstNumber(name); err != nil || i >= uint64(len(places)) {
 			return nil, err
 		} else if x, _, _, err := readRecord(f, places[i], size); err != nil || x == nil || x.Number == number {
 			return x, err

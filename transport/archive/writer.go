@@ -13,7 +13,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// write appends a record. One of the log that is there already is left out.
+// write appends a record, unless it is for a log record that is already archived.
 func (a *Archive) write(x *Record) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -39,7 +39,7 @@ func (a *Archive) write(x *Record) error {
 	sum := chained(a.last, b)
 	entry := append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(b)+len(sum)), uint32(len(b))), b...)
 	if _, err := a.file.WriteAt(append(entry, sum[:]...), a.at); err != nil {
-		a.file.Truncate(a.at) // an incomplete record is left out at the next start too
+		a.file.Truncate(a.at) // if this fails, the next start drops the incomplete record
 		return fmt.Errorf("write the archive: %w", err)
 	}
 	if a.at == header {
@@ -58,7 +58,7 @@ func chained(before [sha256.Size]byte, b []byte) (sum [sha256.Size]byte) {
 	return sum
 }
 
-// open finds the end of the archive; a.mu is held.
+// open opens the last file and finds its end. The caller holds a.mu.
 func (a *Archive) open() error {
 	if a.file != nil {
 		return nil
@@ -86,7 +86,7 @@ func (a *Archive) open() error {
 		f.Close()
 		return err
 	}
-	if size < header { // it was being begun when the disk was full, or the node ended
+	if size < header { // a full disk or a crash interrupted its creation
 		f.Close()
 		if err := a.d.FS.Remove(filepath.Join(a.d.Dir, names[len(names)-1])); err != nil {
 			return err
@@ -116,17 +116,17 @@ func (a *Archive) open() error {
 		}
 		a.next, a.last, a.at = a.next+1, sum, end
 	}
-	// A file that was only begun does not say how far the log was read.
+	// A file without messages does not show how much of the log is archived.
 	for _, name := range slices.Backward(names[:len(names)-1]) {
 		if a.seq > 0 {
 			break
 		}
-		if err := a.recall(name); err != nil {
+		if err := a.recoverSeq(name); err != nil {
 			f.Close()
 			return err
 		}
 	}
-	if err := f.Truncate(a.at); err != nil { // a write that was not finished
+	if err := f.Truncate(a.at); err != nil { // removes an incomplete record
 		f.Close()
 		return err
 	}
@@ -134,14 +134,14 @@ func (a *Archive) open() error {
 	return nil
 }
 
-// recall takes from an earlier file how far the log was read; a.mu is held.
-func (a *Archive) recall(name string) error {
+// recoverSeq finds the last archived log record in an earlier file. The caller holds a.mu.
+func (a *Archive) recoverSeq(name string) error {
 	f, err := a.d.FS.OpenFile(filepath.Join(a.d.Dir, name))
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	places, size, err := places(f)
+	places, size, err := offsets(f)
 	for _, at := range slices.Backward(places) {
 		x, _, _, err := readRecord(f, at, size)
 		if err != nil {
@@ -155,9 +155,8 @@ func (a *Archive) recall(name string) error {
 	return err
 }
 
-// turn begins a new file when the present one has a tenth of the time that records are
-// kept: they are removed by whole files.
-func (a *Archive) turn(keep time.Duration) error {
+// rotate starts a new file once the current one spans a tenth of the retention, because records expire by whole files.
+func (a *Archive) rotate(keep time.Duration) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err := a.open(); err != nil || a.at == header || a.d.Now().Sub(a.since) < keep/10 {
@@ -166,7 +165,7 @@ func (a *Archive) turn(keep time.Duration) error {
 	return a.begin()
 }
 
-// begin starts a new file; a.mu is held.
+// begin starts a new file. The caller holds a.mu.
 func (a *Archive) begin() error {
 	if a.file != nil {
 		if err := errors.Join(a.file.Sync(), a.file.Close()); err != nil {
