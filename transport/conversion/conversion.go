@@ -18,11 +18,11 @@ import (
 	"posthouse/transport"
 )
 
-// MaxLine is how long a line may be, in bytes without its CRLF.
+// MaxLine is the maximum line length in bytes, without the CRLF.
 const MaxLine = 998
 
-// Convert returns the message in that form, or b itself where there is nothing to change. The new
-// one reads b whenever it is read, and holds no text but headers in memory. An error is one of reading b.
+// Convert returns the converted message, or b itself if nothing needs to change. The result reads from b on demand and
+// holds only headers in memory. An error means that b could not be read.
 func Convert(b transport.Body, sevenBit bool) (transport.Body, error) {
 	r, err := b.Open()
 	if err != nil {
@@ -48,24 +48,23 @@ func Convert(b transport.Body, sevenBit bool) (transport.Body, error) {
 	return c, nil
 }
 
-// piece is a stretch of the new message: text, or bytes of the old one, as they are or in another
-// transfer encoding.
+// piece is a section of the new message: literal text, or a range of the original that is copied or re-encoded.
 type piece struct {
 	text     []byte
 	from, to int64
-	was, is  string // transfer encodings as mime.Part has them; is "": as they are
+	was, is  string // old and new transfer encoding, as in mime.Part; an empty is means copy
 }
 
-// plan collects the pieces, from front to back.
+// plan collects the pieces in order.
 type plan struct {
 	r        io.ReaderAt
 	size     int64
 	sevenBit bool
 	pieces   []piece
-	at       int64 // the old message is planned up to here
+	at       int64 // the original is covered up to this offset
 }
 
-// replace puts pieces in the place of [from, to).
+// replace substitutes pieces for the range [from, to).
 func (p *plan) replace(from, to int64, by ...piece) {
 	if from > p.at {
 		p.pieces = append(p.pieces, piece{from: p.at, to: from})
@@ -74,7 +73,7 @@ func (p *plan) replace(from, to int64, by ...piece) {
 	p.at = to
 }
 
-// part plans a part and those in it; root says that it begins a message.
+// part plans a part and its children. root is set if the part starts a message.
 func (p *plan) part(x *mime.Part, root bool) error {
 	if x.Type == "multipart" && x.Subtype == "signed" {
 		return nil
@@ -82,10 +81,10 @@ func (p *plan) part(x *mime.Part, root bool) error {
 	encoding := ""
 	if len(x.Children) > 0 {
 		if p.sevenBit && (x.Encoding == "8BIT" || x.Encoding == "BINARY") {
-			encoding = "7BIT" // RFC 2045 section 6.4: what its parts are
+			encoding = "7BIT" // RFC 2045 section 6.4: it must match the converted children
 		}
 	} else if _, known := mime.Decode(x.Encoding, nil); known && x.Type != "multipart" && x.Type != "message" {
-		eight, long, err := traits(io.NewSectionReader(p.r, x.Body, x.End-x.Body))
+		eight, long, err := scanText(io.NewSectionReader(p.r, x.Body, x.End-x.Body))
 		if err != nil {
 			return err
 		}
@@ -104,7 +103,7 @@ func (p *plan) part(x *mime.Part, root bool) error {
 			p.replace(x.Header, x.Body, piece{text: block})
 		}
 	} else {
-		encoding = "" // nowhere to say it
+		encoding = "" // the header is too large to declare a new one
 	}
 	if len(x.Children) == 0 && encoding != "" {
 		p.replace(x.Body, x.End, piece{from: x.Body, to: x.End, was: x.Encoding, is: encoding})
@@ -120,8 +119,8 @@ func (p *plan) part(x *mime.Part, root bool) error {
 	return nil
 }
 
-// traits reports whether a text has bytes above 127, and lines that are too long.
-func traits(r io.Reader) (eight, long bool, err error) {
+// scanText reports whether a text has bytes above 127, and whether it has overlong lines.
+func scanText(r io.Reader) (eight, long bool, err error) {
 	buf, length := make([]byte, 32<<10), 0
 	for {
 		n, err := r.Read(buf)
@@ -143,8 +142,7 @@ func traits(r io.Reader) (eight, long bool, err error) {
 	}
 }
 
-// header returns a header block with another transfer encoding, unless that is "", and without
-// long lines.
+// header returns a header block with long lines folded and, unless encoding is "", with that transfer encoding.
 func header(block []byte, encoding string, root bool) []byte {
 	var out []byte
 	at, version := 0, false
@@ -160,7 +158,7 @@ func header(block []byte, encoding string, root bool) []byte {
 		return append(out, block[at:]...)
 	}
 	if root && !version {
-		out = append(out, "MIME-Version: 1.0\r\n"...) // without it the next line means nothing
+		out = append(out, "MIME-Version: 1.0\r\n"...) // the next field has no effect without it
 	}
 	out = append(out, "Content-Transfer-Encoding: "+string(bytes.ToLower([]byte(encoding)))+"\r\n"...)
 	if at == len(block) { // the body began without an empty line
@@ -169,8 +167,8 @@ func header(block []byte, encoding string, root bool) []byte {
 	return append(out, block[at:]...)
 }
 
-// fold appends a field, with line ends before blanks where a line is too long (RFC 5322 section
-// 2.2.3). A long line without blanks stays.
+// fold appends a field, folding overlong lines before white space (RFC 5322 section 2.2.3). A line without white space
+// is unchanged.
 func fold(out, field []byte) []byte {
 	for line := range bytes.Lines(field) {
 		for len(bytes.TrimRight(line, "\r\n")) > MaxLine {
@@ -210,12 +208,12 @@ func (c *converted) Open() (transport.BodyReader, error) {
 	return &reader{cursor: cursor{c: c, of: r}, old: r}, nil
 }
 
-// cursor reads from front to back.
+// cursor reads a converted message sequentially.
 type cursor struct {
 	c    *converted
 	of   io.ReaderAt
 	now  io.Reader // of the current piece, or nil
-	next int       // piece
+	next int       // index of the next piece
 	pos  int64
 }
 
@@ -244,11 +242,11 @@ func (k *cursor) Read(p []byte) (int, error) {
 type reader struct {
 	cursor
 	old transport.BodyReader
-	at  *cursor // of ReadAt
+	at  *cursor // used by ReadAt
 }
 
-// ReadAt implements io.ReaderAt, for one caller at a time. Reading on is cheap, going back starts
-// from the front.
+// ReadAt implements io.ReaderAt, but is not safe for concurrent use. Reading forward is cheap; seeking backward
+// restarts from the beginning.
 func (r *reader) ReadAt(p []byte, off int64) (int, error) {
 	if r.at == nil || r.at.pos > off {
 		r.at = &cursor{c: r.c, of: r.of}
@@ -284,7 +282,7 @@ func (x *piece) open(of io.ReaderAt) io.Reader {
 	return e
 }
 
-// encoder gives out what a writer makes of a text.
+// encoder adapts an encoding writer to io.Reader.
 type encoder struct {
 	from io.Reader
 	to   io.WriteCloser // into out
@@ -301,7 +299,7 @@ func (e *encoder) Read(p []byte) (int, error) {
 		}
 		var n int
 		n, e.err = e.from.Read(e.buf[:])
-		e.to.Write(e.buf[:n]) // a bytes.Buffer takes all
+		e.to.Write(e.buf[:n]) // writes to a bytes.Buffer cannot fail
 		if e.err == io.EOF {
 			e.to.Close()
 		}

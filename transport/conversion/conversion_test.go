@@ -37,7 +37,7 @@ func read(t testing.TB, b transport.Body) string {
 	return string(text)
 }
 
-// contents returns the type and the decoded content of each part that holds no others.
+// contents returns the type and decoded content of each leaf part.
 func contents(t testing.TB, text string) (out []string) {
 	t.Helper()
 	s, err := mime.Parse(strings.NewReader(text), int64(len(text)))
@@ -61,8 +61,8 @@ func contents(t testing.TB, text string) (out []string) {
 
 var long = strings.Repeat("<td>cena =  1 &nbsp;</td>", 200)
 
-// letter has all that a shop's mail may have.
-var letter = "From: shop@company.com\r\nMIME-Version: 1.0\r\nContent-Type: multipart/mixed; boundary=a\r\n" +
+// newsletter is a message with every kind of part.
+var newsletter = "From: shop@company.com\r\nMIME-Version: 1.0\r\nContent-Type: multipart/mixed; boundary=a\r\n" +
 	"Content-Transfer-Encoding: 8bit\r\n\r\npreamble\r\n" +
 	"--a\r\nContent-Type: multipart/alternative; boundary=b\r\n\r\n" +
 	"--b\r\n\r\nplain \r\n.dot\r\n\r\n" +
@@ -74,7 +74,7 @@ var letter = "From: shop@company.com\r\nMIME-Version: 1.0\r\nContent-Type: multi
 
 func TestEachPartKeepsItsContent(t *testing.T) {
 	for name, text := range map[string]string{
-		"a letter with everything":      letter,
+		"every kind of part":            newsletter,
 		"one long line":                 "Subject: x\r\n\r\n" + long,
 		"one long line and its end":     "Subject: x\r\nContent-Type: text/html\r\n\r\n" + long + "\r\n",
 		"8-bit text":                    "Subject: x\r\n\r\nžluťoučký\r\nkůň \r\n",
@@ -87,7 +87,7 @@ func TestEachPartKeepsItsContent(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := read(t, c)
-			eight, tooLong, _ := traits(strings.NewReader(got))
+			eight, tooLong, _ := scanText(strings.NewReader(got))
 			if tooLong || eight && sevenBit {
 				t.Errorf("%s, 7 bits %t: 8 bits %t, long lines %t in\n%.2000s", name, sevenBit, eight, tooLong, got)
 			}
@@ -109,7 +109,7 @@ func TestEachPartKeepsItsContent(t *testing.T) {
 	}
 }
 
-func TestWhatNeedsNothingStays(t *testing.T) {
+func TestConformingMessageIsUnchanged(t *testing.T) {
 	signed := "Content-Type: multipart/signed; boundary=s\r\n\r\n--s\r\n\r\nžlutý" + long + "\r\n" +
 		"--s\r\nContent-Type: application/pgp-signature\r\n\r\nx\r\n--s--\r\n"
 	for name, c := range map[string]struct {
@@ -136,15 +136,15 @@ func TestLongHeaderLinesAreFolded(t *testing.T) {
 	}
 	got := read(t, c)
 	head, rest, _ := strings.Cut(got, "X-Key:")
-	_, tooLong, _ := traits(strings.NewReader(head))
+	_, tooLong, _ := scanText(strings.NewReader(head))
 	if tooLong || strings.ReplaceAll(head, "\r\n ", " ") != to || !strings.HasSuffix(text, rest) {
 		t.Errorf("%q", got)
 	}
 }
 
-// FuzzConvert: whatever a message has, the new one can be read, and is what its size says.
+// FuzzConvert checks that the result for any input is readable and has the size that it reports.
 func FuzzConvert(f *testing.F) {
-	f.Add([]byte(letter), true)
+	f.Add([]byte(newsletter), true)
 	f.Add([]byte("a: b\r\nž"), true)
 	f.Fuzz(func(t *testing.T, text []byte, sevenBit bool) {
 		c, err := Convert(memory(text), sevenBit)
