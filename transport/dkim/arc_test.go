@@ -30,7 +30,7 @@ func sealer(t *testing.T) *Signer {
 }
 
 func rsaRecord(t *testing.T) string {
-	k, _ := kept()
+	k, _ := testKeys()
 	records, err := k.Records()
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func rsaRecord(t *testing.T) string {
 	return records[0].Text
 }
 
-// forward returns a message as it leaves.
+// forward returns a message as it is sent.
 func forward(t *testing.T, s *Signer, env transport.Envelope, text string) string {
 	t.Helper()
 	top, err := sign(s, &env, memBody(text))
@@ -48,7 +48,7 @@ func forward(t *testing.T, s *Signer, env transport.Envelope, text string) strin
 	return string(top) + text
 }
 
-// statuses returns what the seals of a message say, from the first, followed by the result of validating them.
+// statuses returns the cv= tags of a message's seals, oldest first, followed by the result of validating them.
 func statuses(t *testing.T, text string) string {
 	t.Helper()
 	m, _, err := readMessage(memBody(text))
@@ -138,7 +138,7 @@ func TestASealRepeatsOnlyOurOwnResults(t *testing.T) {
 	}
 }
 
-func TestWithoutDNSAChainIsLeftAsItIs(t *testing.T) {
+func TestChainIsNotSealedWithoutDNS(t *testing.T) {
 	s := sealer(t)
 	once := forward(t, s, fromInternet, post)
 	s.LookupTXT = func(context.Context, string) ([]string, error) { return nil, errors.New("timeout") }
@@ -177,7 +177,7 @@ func TestEachRecipientsFieldsAreSigned(t *testing.T) {
 	}
 }
 
-// TestGeneratedBodiesVerify has go-msgauth judge our canonicalization, also across the reader's buffers.
+// TestGeneratedBodiesVerify checks our canonicalization against go-msgauth, including across buffer boundaries.
 func TestGeneratedBodiesVerify(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	pieces := []string{" ", "\t", "\r\n", "\r\n", "word", "\u00a0", "\v", strings.Repeat("x", 32<<10-1), strings.Repeat(" ", 32<<10-1)}
@@ -236,7 +236,7 @@ func TestPartDkimpyAndWeContinueEachOthersChains(t *testing.T) {
 		}
 		return string(out)
 	}
-	keys, _ := kept()
+	keys, _ := testKeys()
 	key := string(pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(keys.rsa)}))
 	text := forward(t, s, fromInternet, post)
 	text = run("Authentication-Results: mx.example.net; arc=pass\r\n"+text, key)

@@ -27,8 +27,8 @@ func (b memBody) Open() (transport.BodyReader, error) {
 	}{bytes.NewReader([]byte(b)), io.NopCloser(nil)}, nil
 }
 
-// kept are keys that went through their text once, as they do in the domain state.
-var kept = sync.OnceValues(func() (*Keys, error) {
+// testKeys returns keys that have been serialized and parsed, as in the domain state.
+var testKeys = sync.OnceValues(func() (*Keys, error) {
 	k, err := NewKeys(rand.Reader, "ph1")
 	if err != nil {
 		return nil, err
@@ -42,10 +42,10 @@ var kept = sync.OnceValues(func() (*Keys, error) {
 
 func signer(t *testing.T) *Signer {
 	t.Helper()
-	if _, err := kept(); err != nil {
+	if _, err := testKeys(); err != nil {
 		t.Fatal(err)
 	}
-	return &Signer{Ours: func(d string) bool { return d == "company.com" || d == "xn--mller-kva.com" }, Keys: kept, Now: time.Now}
+	return &Signer{Ours: func(d string) bool { return d == "company.com" || d == "xn--mller-kva.com" }, Keys: testKeys, Now: time.Now}
 }
 
 func sign(s *Signer, env *transport.Envelope, body transport.Body) ([]byte, error) {
@@ -56,10 +56,10 @@ func sign(s *Signer, env *transport.Envelope, body transport.Body) ([]byte, erro
 	return p.Sign(nil)
 }
 
-// verify returns the domains whose signatures hold.
+// verify returns the domains of the valid signatures.
 func verify(t *testing.T, text string) (domains []string) {
 	t.Helper()
-	k, _ := kept()
+	k, _ := testKeys()
 	records, err := k.Records()
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestOurMailIsSignedWithBothKeys(t *testing.T) {
 				sent += "\r\n" // as smtpout does
 			}
 			if !strings.Contains(sent, "\r\n\r\n") {
-				sent += "\r\n" // the verifying library wants it, others do not
+				sent += "\r\n" // go-msgauth requires the empty line; other verifiers do not
 			}
 			if got := verify(t, sent); len(got) != 2 {
 				t.Errorf("%d signatures hold:\n%s", len(got), sent)
@@ -122,7 +122,7 @@ func TestOurMailIsSignedWithBothKeys(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotOursIsNotSigned(t *testing.T) {
+func TestForeignMailIsNotSigned(t *testing.T) {
 	const ours = "From: anna@company.com\r\n\r\nhello\r\n"
 	for _, c := range []struct {
 		name   string
@@ -142,10 +142,10 @@ func TestWhatIsNotOursIsNotSigned(t *testing.T) {
 }
 
 func BenchmarkSign(b *testing.B) {
-	if _, err := kept(); err != nil {
+	if _, err := testKeys(); err != nil {
 		b.Fatal(err)
 	}
-	s := &Signer{Ours: func(string) bool { return true }, Keys: kept, Now: time.Now}
+	s := &Signer{Ours: func(string) bool { return true }, Keys: testKeys, Now: time.Now}
 	for _, size := range []int{4 << 10, 4 << 20} {
 		text := memBody("From: anna@company.com\r\nSubject: x\r\n\r\n" + strings.Repeat(strings.Repeat("x", 70)+"\r\n", size/72))
 		b.Run(fmt.Sprintf("%d KiB", size>>10), func(b *testing.B) {
@@ -160,8 +160,8 @@ func BenchmarkSign(b *testing.B) {
 	}
 }
 
-// TestAConvertedMessageIsSignedAsItLeaves: smtpout converts before it asks for signatures.
-func TestAConvertedMessageIsSignedAsItLeaves(t *testing.T) {
+// smtpout converts a message before it requests the signatures.
+func TestConvertedMessageHasValidSignatures(t *testing.T) {
 	text := "From: anna@company.com\r\nTo: x@example.net\r\nMIME-Version: 1.0\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n" +
 		"--b\r\nContent-Type: text/html\r\n\r\n" +
 		strings.Repeat("žluťoučký kůň ", 5000) + "\r\n--b--\r\n"
@@ -191,7 +191,7 @@ func TestADomainWithItsOwnKeys(t *testing.T) {
 		if domain != "company.com" {
 			return nil, nil
 		}
-		return kept()
+		return testKeys()
 	}
 	for from, want := range map[string]int{"anna@company.com": 2, "anna@xn--mller-kva.com": 0} {
 		text := "From: " + from + "\r\n\r\nHello\r\n"

@@ -12,20 +12,19 @@ import (
 	"io"
 )
 
-// Keys are the two private keys that sign at the same time: rsa-2048, which every
-// verifier knows, and ed25519 (RFC 8463).
+// Keys is a pair of private keys that both sign each message: RSA-2048, which every verifier supports, and Ed25519 (RFC
+// 8463).
 type Keys struct {
-	Name    string // begins the selectors: "ph1"
+	Name    string // prefix of the selectors, such as "ph1"
 	rsa     *rsa.PrivateKey
 	ed25519 ed25519.PrivateKey
 }
 
-// rsaBits is what every verifier takes (RFC 8301 section 3.2); the record of a
-// longer key does not fit into an answer by UDP everywhere.
+// rsaBits is a size that every verifier accepts (RFC 8301 section 3.2). The record of a longer key may not fit in a UDP
+// response.
 const rsaBits = 2048
 
-// NewKeys makes keys. name has to be a DNS label that no other keys of the company
-// have.
+// NewKeys generates keys. name must be a DNS label that is unique among the company's keys.
 func NewKeys(random io.Reader, name string) (*Keys, error) {
 	r, err := rsa.GenerateKey(random, rsaBits)
 	if err != nil {
@@ -53,7 +52,7 @@ func (k *Keys) Text() (string, error) {
 	return string(out), nil
 }
 
-// ParseKeys reads what Text wrote.
+// ParseKeys parses the result of Keys.Text.
 func ParseKeys(name, text string) (*Keys, error) {
 	k := &Keys{Name: name}
 	for rest := []byte(text); ; {
@@ -80,7 +79,7 @@ func ParseKeys(name, text string) (*Keys, error) {
 
 func (k *Keys) signers() []crypto.Signer { return []crypto.Signer{k.rsa, k.ed25519} }
 
-// selector names the key of a signer.
+// selector returns the DKIM selector of one of the two keys.
 func (k *Keys) selector(s crypto.Signer) string {
 	if s == crypto.Signer(k.rsa) {
 		return k.Name + "-rsa"
@@ -88,14 +87,13 @@ func (k *Keys) selector(s crypto.Signer) string {
 	return k.Name + "-ed25519"
 }
 
-// Record is the DNS record of a public key: Text stands as TXT under
-// Selector._domainkey.DOMAIN.
+// Record is the DNS record of a public key: a TXT record with Text at Selector._domainkey.DOMAIN.
 type Record struct {
 	Selector string `json:"selector"`
 	Text     string `json:"text"`
 }
 
-// Records are the records of both keys: RFC 6376 section 3.6.1, RFC 8463 section 4.
+// Records returns the DNS records of both keys (RFC 6376 section 3.6.1, RFC 8463 section 4).
 func (k *Keys) Records() ([]Record, error) {
 	public, err := x509.MarshalPKIXPublicKey(&k.rsa.PublicKey)
 	if err != nil {

@@ -10,22 +10,22 @@ import (
 	"time"
 )
 
-// Public is what everybody may know of Keys. The company's keys follow one another:
-// new ones wait until their records stand in the DNS, then they sign and the ones
-// before are old. An old record stays for Overlap: mail signed with it is on its way.
+// Public is the public part of Keys and their rotation state. New keys wait until their records are in DNS; then they
+// start signing and their predecessors retire. A retired key's records stay for Overlap, because mail that it signed is
+// still in transit.
 type Public struct {
 	Name    string    `json:"-"`
 	Made    time.Time `json:"made"`
-	Signs   time.Time `json:"signs,omitzero"` // since when; zero: it waits for its records
-	Old     time.Time `json:"old,omitzero"`   // since when it does not sign any more
+	Signs   time.Time `json:"signs,omitzero"` // when signing began; zero while waiting for DNS
+	Old     time.Time `json:"old,omitzero"`   // when signing ended
 	Records []Record  `json:"records"`
 }
 
-// Overlap is how long the records of old keys are needed: mail servers try for 5
-// days, and some people's programs check again what they fetch.
+// Overlap is how long the records of retired keys are needed. Mail servers retry for 5 days, and some mail clients
+// verify signatures again on download.
 const Overlap = 7 * 24 * time.Hour
 
-// ParsePublic reads what Text wrote.
+// ParsePublic parses the result of Public.Text.
 func ParsePublic(name, text string) (Public, error) {
 	p := Public{Name: name}
 	if err := json.Unmarshal([]byte(text), &p); err != nil {
@@ -34,7 +34,7 @@ func ParsePublic(name, text string) (Public, error) {
 	return p, nil
 }
 
-// Text is everything but the name.
+// Text serializes everything except Name.
 func (p Public) Text() (string, error) {
 	b, err := json.Marshal(p)
 	return string(b), err
@@ -43,7 +43,7 @@ func (p Public) Text() (string, error) {
 const namePrefix = "ph"
 
 func number(name string) int {
-	n, _ := strconv.Atoi(strings.TrimPrefix(name, namePrefix)) // others come first
+	n, _ := strconv.Atoi(strings.TrimPrefix(name, namePrefix)) // other names yield 0 and sort first
 	return n
 }
 
@@ -52,7 +52,7 @@ func Sort(ring []Public) {
 	slices.SortFunc(ring, func(a, b Public) int { return cmp.Or(number(a.Name)-number(b.Name), strings.Compare(a.Name, b.Name)) })
 }
 
-// NextName is the name of the keys to be made after those in ring.
+// NextName returns the name for the keys that follow those in ring.
 func NextName(ring []Public) string {
 	last := 0
 	for _, p := range ring {
@@ -71,7 +71,7 @@ func Signing(ring []Public) (p Public, ok bool) {
 	return p, ok
 }
 
-// Waiting returns the newest keys if they wait for their records.
+// Waiting returns the newest keys, and whether they are still waiting for their DNS records.
 func Waiting(ring []Public) (p Public, ok bool) {
 	if len(ring) == 0 {
 		return p, false
@@ -80,9 +80,8 @@ func Waiting(ring []Public) (p Public, ok bool) {
 	return p, p.Signs.IsZero()
 }
 
-// Advance returns what has to change at now. published says that the records of the
-// keys that wait stand in the DNS. Whoever is in gone is forgotten; of those in changed
-// that are old the private keys are.
+// Advance returns the rotation steps that are due. published means that the waiting keys' records are in DNS. The
+// caller deletes the entries in gone, and the private keys of the retired entries in changed.
 func Advance(ring []Public, now time.Time, published bool) (changed []Public, gone []string) {
 	w, waits := Waiting(ring)
 	for _, p := range ring {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestKeysFollowOneAnotherWithAnOverlap(t *testing.T) {
+func TestKeyRotationOverlaps(t *testing.T) {
 	now := time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
 	var ring []Public
 	add := func() { ring = append(ring, Public{Name: NextName(ring), Made: now}) }
@@ -49,7 +49,7 @@ func TestKeysFollowOneAnotherWithAnOverlap(t *testing.T) {
 	add()
 	advance(false)
 	want("ph1", 2)
-	add() // another one before the first was published
+	add() // a third pair, before the second is published
 	advance(true)
 	want("ph3", 3)
 	now = now.Add(Overlap)
