@@ -21,7 +21,7 @@ import (
 	"posthouse/transport"
 )
 
-// Kind is what is reported: the Action of RFC 3464 section 2.3.3.
+// Kind is the Action of a report (RFC 3464 section 2.3.3).
 type Kind string
 
 // The kinds of reports.
@@ -33,44 +33,44 @@ const (
 	Expanded  Kind = "expanded"
 )
 
-// Bounds of what is returned of the message, in bytes.
+// Limits on the returned content, in bytes.
 const (
-	MaxFull    = 256 << 10 // a larger message comes back as its header alone, but to who had it forwarded
+	MaxFull    = 256 << 10 // only the header of a larger message is returned, except to a user who forwarded it
 	MaxHeaders = 64 << 10
 )
 
-// Recipient is one recipient of which something is reported.
+// Recipient is one recipient that a report describes.
 type Recipient struct {
 	Address string           // final recipient, without brackets
 	ORcpt   string           // "type;xtext" as given, or ""
-	Result  transport.Result // the last one; foreign words are cleaned here
+	Result  transport.Result // the latest result; Write sanitizes its text
 }
 
-// Report is everything that a report says.
+// Report is the content of a delivery report.
 type Report struct {
 	Kind       Kind
-	To         string // who is told, without brackets
+	To         string // addressee, without brackets
 	From       string // our postmaster's address
 	Reporter   string // this node's host name
-	ID         string // of the report, for Message-ID and boundary: letters and digits, not to be guessed
+	ID         string // of the report, for Message-ID and the boundary: unpredictable letters and digits
 	Date       time.Time
 	Sender     string    // envelope sender of the message
 	Subject    string    // of the message, decoded; "" where it has none
 	Arrived    time.Time // when the message was accepted, in the reader's zone; zero: unknown
 	EnvID      string    // xtext as given, or ""
 	Ret        string    // "FULL", "HDRS" or ""
-	Until      time.Time // for Delayed: how long we go on, in the reader's zone
+	Until      time.Time // for Delayed: when retries end, in the reader's zone
 	Recipients []Recipient
 	SMTPUTF8   bool           // the message was sent with it
 	Original   transport.Body // nil: nothing is returned
-	// Translate returns a paragraph of the text in the language of the reader. Nil: it stays English.
+	// Translate translates a paragraph into the reader's language. If nil, the report is in English.
 	Translate func(string) string
-	// English has the English text follow the translated one: nobody knows what a reader outside understands.
+	// English appends the English text to the translation, for external readers whose language is unknown.
 	English bool
 }
 
-// NeedsUTF8 reports whether the report can only travel by SMTPUTF8: one of its
-// addresses is not ASCII (RFC 6533 section 3).
+// NeedsUTF8 reports whether the report requires SMTPUTF8, because the original used it or an address is not ASCII (RFC
+// 6533 section 3).
 func (r *Report) NeedsUTF8() bool {
 	if !ascii(r.To) || !ascii(r.From) {
 		return true
@@ -83,8 +83,8 @@ func (r *Report) NeedsUTF8() bool {
 	return r.SMTPUTF8
 }
 
-// Write writes the report with CRLF line ends, every line of it at most 998
-// bytes but for what is returned of the message. An error is w's or Original's.
+// Write writes the report with CRLF line endings. Lines have at most 998 bytes, except in the returned content. Errors
+// come from w or r.Original.
 func Write(w io.Writer, r *Report) error {
 	english := func(s string) string { return s }
 	p := &printer{w: bufio.NewWriter(w), global: r.NeedsUTF8(), translate: r.Translate}
@@ -96,7 +96,7 @@ func Write(w io.Writer, r *Report) error {
 		return fmt.Errorf("read reported message: %w", err)
 	}
 	boundary := "=_report_" + clean(r.ID, 70, false)
-	for bytes.Contains(body, []byte("--"+boundary)) { // somebody computed the id
+	for bytes.Contains(body, []byte("--"+boundary)) { // the sender may have predicted the ID
 		boundary += "_"
 	}
 	p.line("From: Mail Delivery System <" + address(r.From) + ">")
@@ -119,14 +119,14 @@ func Write(w io.Writer, r *Report) error {
 	p.line("")
 
 	var text bytes.Buffer
-	forPeople := &printer{w: bufio.NewWriter(&text), global: p.global, forwarded: p.forwarded, translate: p.translate}
-	r.text(forPeople)
+	prose := &printer{w: bufio.NewWriter(&text), global: p.global, forwarded: p.forwarded, translate: p.translate}
+	r.text(prose)
 	if both {
-		forPeople.translate = english
-		forPeople.line("\r\nIn English:\r\n")
-		r.text(forPeople)
+		prose.translate = english
+		prose.line("\r\nIn English:\r\n")
+		r.text(prose)
 	}
-	p.err = errors.Join(p.err, forPeople.err, forPeople.w.Flush())
+	p.err = errors.Join(p.err, prose.err, prose.w.Flush())
 	p.line("--" + boundary)
 	switch {
 	case p.global:
@@ -177,9 +177,8 @@ func Write(w io.Writer, r *Report) error {
 
 const dateFormat = "Mon, 02 Jan 2006 15:04:05 -0700"
 
-// original reads what is returned of the message. RFC 3461 section 4.3: RET
-// concerns failures only; other reports return the header. Who had the message forwarded
-// gets all of it: there may be no other copy.
+// original reads the content to return. RET applies only to failures (RFC 3461 section 4.3); other reports return the
+// header. A user whose forwarding failed gets the whole message, because there may be no other copy.
 func (r *Report) original(p *printer) (contentType string, b []byte, eight bool, err error) {
 	if r.Original == nil {
 		return "", nil, false, nil
@@ -189,7 +188,7 @@ func (r *Report) original(p *printer) (contentType string, b []byte, eight bool,
 		return "", nil, false, err
 	}
 	defer br.Close()
-	top := []byte("Delivered-To: " + r.To + "\r\n") // RFC 9228: who has sent it on
+	top := []byte("Delivered-To: " + r.To + "\r\n") // RFC 9228: names the user who forwarded it
 	b = make([]byte, len(top))
 	if _, err = br.ReadAt(b, 0); err != nil && err != io.EOF {
 		return "", nil, false, err
@@ -210,7 +209,7 @@ func (r *Report) original(p *printer) (contentType string, b []byte, eight bool,
 		if i := bytes.Index(b, []byte("\r\n\r\n")); i >= 0 {
 			b = b[:i+2]
 		} else if i := bytes.LastIndex(b, []byte("\r\n")); i >= 0 {
-			b = b[:i+2] // a header longer than we return
+			b = b[:i+2] // the header exceeds MaxHeaders
 		}
 		contentType = "text/rfc822-headers"
 		if p.global {
@@ -220,8 +219,7 @@ func (r *Report) original(p *printer) (contentType string, b []byte, eight bool,
 	return contentType, b, !ascii(b), nil
 }
 
-// status writes the machine's part. RFC 3464 section 2.1: groups of fields with
-// empty lines between them.
+// status writes the machine-readable part: groups of fields separated by empty lines (RFC 3464 section 2.1).
 func (r *Report) status(p *printer) {
 	if id := xtext(r.EnvID, 100); id != "" {
 		p.field("Original-Envelope-Id", id)
@@ -260,7 +258,7 @@ func (r *Report) status(p *printer) {
 	p.line("")
 }
 
-// status returns the code of RFC 3463, of the class that the action demands.
+// status returns the RFC 3463 code, in the class that the action requires.
 func status(k Kind, res *transport.Result) string {
 	class := byte('2')
 	switch k {
@@ -293,7 +291,7 @@ func wellFormed(s string) bool {
 type printer struct {
 	w         *bufio.Writer
 	global    bool
-	forwarded bool // the reader had the message forwarded
+	forwarded bool // the reader forwarded the message
 	translate func(string) string
 	err       error
 }
@@ -324,11 +322,11 @@ func (p *printer) field(name, value string) {
 	p.line(s)
 }
 
-// clean makes foreign words harmless: one line, printable, bounded. Without
-// utf8 everything beyond ASCII becomes "?".
+// clean converts untrusted text to one printable line of limited length. Unless utf is set, non-ASCII characters become
+// "?".
 func clean(s string, most int, utf bool) string {
 	var b strings.Builder
-	space := true // also drops leading ones
+	space := true // also drops leading spaces
 	for _, c := range s {
 		switch {
 		case c == ' ' || c == '\t' || c == '\r' || c == '\n':
@@ -339,7 +337,7 @@ func clean(s string, most int, utf bool) string {
 			continue
 		case c < 0x20 || c == 0x7f || c == utf8.RuneError || c >= 0x80 && !utf,
 			c >= 0x80 && c < 0xa0, c >= 0x200b && c <= 0x200f, c >= 0x2028 && c <= 0x202e, c >= 0x2060 && c <= 0x2069, c == 0xfeff:
-			b.WriteByte('?') // controls, and what turns the direction of text
+			b.WriteByte('?') // control and bidirectional formatting characters
 		default:
 			b.WriteRune(c)
 		}
@@ -356,13 +354,12 @@ func clean(s string, most int, utf bool) string {
 	return strings.TrimRight(out, " ")
 }
 
-// address cleans an address that was parsed long ago; it stays as it was.
+// address sanitizes an address. It was validated on arrival, so it is normally unchanged.
 func address(s string) string { return clean(s, 320, true) }
 
 var errXtext = errors.New("not xtext")
 
-// xtext decodes RFC 3461 section 4 and cleans the result; what is no xtext is
-// cleaned as it stands.
+// xtext decodes xtext (RFC 3461 section 4) and sanitizes the result. Invalid xtext is sanitized without decoding.
 func xtext(s string, most int) string { return xtextClean(s, most, false) }
 
 func xtextClean(s string, most int, utf bool) string {

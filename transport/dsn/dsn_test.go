@@ -123,7 +123,7 @@ func TestReports(t *testing.T) {
 	}
 }
 
-// checkForm reads the report as a stranger would.
+// checkForm parses the report with the standard library and checks its structure.
 func checkForm(t *testing.T, r *Report, b []byte) {
 	t.Helper()
 	for _, line := range strings.Split(string(b), "\r\n") {
@@ -171,7 +171,7 @@ func checkForm(t *testing.T, r *Report, b []byte) {
 	}
 }
 
-func TestAMessageTooLargeComesBackAsItsHeader(t *testing.T) {
+func TestLargeMessageIsReturnedAsHeaderOnly(t *testing.T) {
 	r := base()
 	r.Ret = "FULL"
 	r.Original = body(original + strings.Repeat("x\r\n", MaxFull))
@@ -200,7 +200,7 @@ func TestAMessageTooLargeComesBackAsItsHeader(t *testing.T) {
 	}
 }
 
-func TestForeignWordsCannotAddLinesOrFields(t *testing.T) {
+func TestUntrustedTextCannotInjectLinesOrFields(t *testing.T) {
 	r := base()
 	evil := strings.Repeat("far ", 16) + "x\r\nAction: delivered\r\n\r\n--=_report_0123456789abcdef0123456789abcdef--\r\n\x00\x7f\u0085"
 	r.EnvID, r.Recipients[0].ORcpt = evil, evil+";"+evil

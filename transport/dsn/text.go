@@ -11,7 +11,7 @@ func (r *Report) subject(p *printer) string {
 		if p.forwarded {
 			return "A message could not be forwarded"
 		}
-		if r.ofGroup() {
+		if r.isForOwner() {
 			return "A message to your group was not delivered"
 		}
 		return "Your message was not delivered"
@@ -25,11 +25,10 @@ func (r *Report) subject(p *printer) string {
 	return "Your message was sent to the members of a group"
 }
 
-// ofGroup reports whether the reader looks after a group, and somebody else wrote to it.
-func (r *Report) ofGroup() bool { return r.To != r.Sender }
+// isForOwner reports whether the reader is the owner of a group rather than the sender.
+func (r *Report) isForOwner() bool { return r.To != r.Sender }
 
-// text writes the part for people: what happened in one sentence, why in the
-// other side's words, and what to do next.
+// text writes the human-readable part: what happened, the remote server's reason, and what to do next.
 func (r *Report) text(p *printer) {
 	many := len(r.Recipients) > 1
 	whom := "these recipients"
@@ -50,7 +49,7 @@ func (r *Report) text(p *printer) {
 			p.wrap("Forwarding to " + whom + " failed for the message" + when + from + ". The message is attached.")
 			break
 		}
-		if r.ofGroup() {
+		if r.isForOwner() {
 			p.wrap("The message" + when + from + " to your group could not be delivered to " + whom + ".")
 			break
 		}
@@ -97,7 +96,7 @@ func (r *Report) text(p *printer) {
 		case p.forwarded:
 			p.wrap("What you can do: check the address, and change or turn off forwarding in your settings: https://" + clean(r.Reporter, 255,
 				p.global) + "/me")
-		case r.ofGroup():
+		case r.isForOwner():
 			p.wrap("What you can do: check whether the address still belongs in the group.")
 		default:
 			p.wrap("What you can do: " + advice(status(r.Kind, &x.Result)))
@@ -105,7 +104,7 @@ func (r *Report) text(p *printer) {
 	}
 }
 
-// quoted is the subject of a message behind the word "message", on one line.
+// quoted formats a subject, on one line, to follow the word "message".
 func quoted(subject string) string {
 	s := clean(subject, 80, true)
 	if s == "" {
@@ -124,7 +123,7 @@ func (r *Report) until() string {
 	return " until " + r.Until.Format("2 January 2006")
 }
 
-// advice is the next step, by the subject and detail of the status (RFC 3463).
+// advice returns the next step for the subject and detail of a status code (RFC 3463).
 func advice(status string) string {
 	for _, a := range []struct{ prefix, text string }{
 		{"5.1.8", "contact your administrator: the receiving server does not accept your sender address."},
@@ -161,7 +160,7 @@ func (p *printer) wrap(s string) {
 		}
 		p.line(s[:i])
 		if s = s[i+1:]; strings.HasPrefix(s, "--") {
-			s = " " + s // foreign words must not look like a boundary
+			s = " " + s // untrusted text must not look like a boundary
 		}
 	}
 	p.line(s)
