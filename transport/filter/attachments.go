@@ -30,8 +30,8 @@ func eachPart(body transport.Body, f func(*mime.Part) bool) error {
 	return nil
 }
 
-// hasAttachment reports whether a message has something that ClamAV would look at. One that
-// cannot be read has.
+// hasAttachment reports whether a message has a part that ClamAV would scan. An unreadable message counts as having
+// one.
 func hasAttachment(body transport.Body) (has bool) {
 	err := eachPart(body, func(p *mime.Part) bool {
 		text := p.Type == "text" || p.Type == "multipart" || p.Type == "message"

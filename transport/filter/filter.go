@@ -20,23 +20,20 @@ import (
 	"posthouse/transport"
 )
 
-// Deps is what the filter needs from its surroundings. Functions must be safe for
-// concurrent use.
+// Deps holds the filter's dependencies. Functions must be safe for concurrent use.
 type Deps struct {
 	Settings func() *Settings
 	// Rspamd is the address:port of rspamd's normal worker.
 	Rspamd string
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
-	// Host is this node's host name: results are written in it.
+	// Host is this node's host name, used as the authserv-id of Authentication-Results.
 	Host string
-	// Ours reports whether a name in a foreign Authentication-Results field is a
-	// host or a domain of this company.
+	// Ours reports whether the name in a received Authentication-Results field is one of the company's hosts or domains.
 	Ours func(name string) bool
 	// Leaving returns how many addresses outside the company would get a message, with
 	// groups and aliases expanded.
 	Leaving func(env *transport.Envelope, rcpts []transport.Recipient) int
-	// Answered is told how each question to rspamd ended: nil, ErrScanner, or why
-	// there was no answer.
+	// Answered is called with the outcome of each request to rspamd: nil, ErrScanner, or the reason why it failed.
 	Answered func(error)
 	Logger   *slog.Logger
 }
@@ -49,8 +46,8 @@ type Filter struct {
 	// unpacking has an element for each message whose archives are in memory.
 	unpacking chan struct{}
 
-	found atomic.Bool // Probe's file has been found since the start
-	blind atomic.Bool // and is found no more
+	found atomic.Bool // ClamAV has detected Probe's test file since startup
+	blind atomic.Bool // but no longer detects it
 }
 
 // New returns a filter. It starts nothing.
@@ -92,7 +89,7 @@ func (f *Filter) check(ctx context.Context, env *transport.Envelope, rcpts []tra
 	}
 	who := env.Login
 	if env.Origin == transport.OriginDevice && env.ClientAddr != "" {
-		who = env.From // a device, which does not log in
+		who = env.From // devices do not authenticate
 	}
 	if who != "" {
 		n := f.d.Leaving(env, rcpts)
@@ -109,7 +106,7 @@ func (f *Filter) check(ctx context.Context, env *transport.Envelope, rcpts []tra
 // scan checks a message with rspamd and ClamAV.
 func (f *Filter) scan(ctx context.Context, s *Settings, sender claimedSender, env *transport.Envelope, rcpts []transport.Recipient,
 	body transport.Body) (v transport.Verdict, fault *transport.Fault) {
-	if body.Size() > maxAsked {
+	if body.Size() > maxScanBytes {
 		f.d.Logger.Warn("let in unchecked", "msg_id", env.ID.String(), "err", "too large for rspamd")
 		return v, nil
 	}
@@ -133,7 +130,7 @@ func (f *Filter) scan(ctx context.Context, s *Settings, sender claimedSender, en
 	}
 	v, fault = f.act(s, env, a)
 	if v.Quarantine != "" && errors.Is(err, ErrScanner) {
-		v.Quarantine = unsearched + v.Quarantine
+		v.Quarantine = unscannedPrefix + v.Quarantine
 	}
 	return v, fault
 }
@@ -141,7 +138,7 @@ func (f *Filter) scan(ctx context.Context, s *Settings, sender claimedSender, en
 // query returns rspamd's answer. If the sender is allowed, it drops an action that only the spam score has caused.
 func (f *Filter) query(ctx context.Context, s *Settings, sender claimedSender, env *transport.Envelope, rcpts []transport.Recipient,
 	body transport.Body) (a *answer, isAllowed bool, err error) {
-	q := question{env: env, rcpts: rcpts, body: body, host: f.d.Host, virusesOnly: env.Origin != transport.OriginOutside || s.allows(env),
+	q := request{env: env, rcpts: rcpts, body: body, host: f.d.Host, virusesOnly: env.Origin != transport.OriginOutside || s.allows(env),
 		runAllRules: s.Senders.claimsAllowed(sender), junkScore: s.JunkScore, spamScore: s.SpamScore}
 	if a, err = f.rspamd.ask(ctx, &q); err != nil || a.virus() != "" || !s.Senders.provesAllowed(sender, a) {
 		return a, false, err
@@ -208,7 +205,7 @@ func (f *Filter) applyRules(ctx context.Context, s *Settings, env *transport.Env
 	return sender, hold, fault
 }
 
-// act does what rspamd's answer asks for.
+// act converts rspamd's response to a verdict or a rejection.
 func (f *Filter) act(s *Settings, env *transport.Envelope, a *answer) (v transport.Verdict, fault *transport.Fault) {
 	v.Proven = a.has("R_SPF_ALLOW")
 	if r := a.results(f.d.Host); r != "" {
@@ -221,7 +218,7 @@ func (f *Filter) act(s *Settings, env *transport.Envelope, a *answer) (v transpo
 	case "soft reject":
 		return v, errAgain
 	case "quarantine", "discard":
-		v.Quarantine = a.why()
+		v.Quarantine = a.reason()
 	case "reject":
 		if virus := a.virus(); virus != "" {
 			return v, transport.Faultf(550, "5.7.1", "The message contains a virus: %s", virus)
@@ -233,7 +230,7 @@ func (f *Filter) act(s *Settings, env *transport.Envelope, a *answer) (v transpo
 		if !s.Quarantine || env.Origin != transport.OriginOutside {
 			return v, errSpam
 		}
-		v.Quarantine = a.why()
+		v.Quarantine = a.reason()
 	}
 	if v.Quarantine != "" {
 		v.Header = append(v.Header, a.status())
@@ -241,22 +238,21 @@ func (f *Filter) act(s *Settings, env *transport.Envelope, a *answer) (v transpo
 	return v, nil
 }
 
-// Learn tells rspamd that people call a message spam, or not. Its controller is
-// expected one port above Deps.Rspamd, as rspamd ships.
+// Learn trains rspamd with a message that a user has marked as spam or not spam. rspamd's controller must listen one
+// port above Deps.Rspamd, as it does by default.
 func (f *Filter) Learn(ctx context.Context, spam bool, text []byte) error {
 	return f.rspamd.learn(ctx, spam, text)
 }
 
-// Over returns the people who wanted to write to more recipients outside than they
-// may in the present hour.
+// Over returns the users who have hit the limit on external recipients in their current hour.
 func (f *Filter) Over() []string { return f.sent.over(time.Now()) }
 
-// Judgement is what rspamd thinks of a message, for people.
+// Judgement is rspamd's assessment of a message, for administrators.
 type Judgement struct {
-	Outcome  string // what would become of the message
+	Outcome  string // what would happen to the message
 	Action   string
 	Score    float64
-	Required float64 // score from which it refuses
+	Required float64 // score at which rspamd rejects
 	Symbols  []Symbol
 	Results  string // the Authentication-Results field, or ""
 }

@@ -21,7 +21,7 @@ import (
 	"posthouse/transport"
 )
 
-// rspamd is one that always says the same, and notes what it was asked.
+// rspamd is a fake server that returns a fixed response and records the request.
 type rspamd struct {
 	says  string
 	asked http.Header
@@ -34,7 +34,7 @@ func (r *rspamd) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	io.WriteString(w, r.says)
 }
 
-// world is a filter with what its surroundings heard.
+// world is a filter and the errors that it passed to Deps.Answered.
 type world struct {
 	*Filter
 	heard []error
@@ -66,7 +66,7 @@ func to(addresses ...string) (rcpts []transport.Recipient) {
 	return rcpts
 }
 
-// leaving knows one group, which has two members outside.
+// leaving counts external recipients. It knows one group, with two external members.
 func leaving(_ *transport.Envelope, rcpts []transport.Recipient) (n int) {
 	for _, r := range rcpts {
 		switch {
@@ -94,7 +94,7 @@ const results = `"milter":{"add_headers":{"Authentication-Results":{"value":"som
 
 const resultsLine = "Authentication-Results: hq.company.test;\r\n\tspf=pass smtp.mailfrom=zora@example.net;\r\n\tdkim=none"
 
-func TestWhatRspamdSaysIsDone(t *testing.T) {
+func TestRspamdActionsAreApplied(t *testing.T) {
 	spam := `{"action":"%","score":7.25,"required_score":15,"symbols":{"BAD":{"score":7.5},"GOOD":{"score":-0.25},"NOTED":{"score":0}},` +
 		results + `}`
 	status := "X-Spam-Status: Yes, score=7.2 required=15.0\r\n\ttests=BAD,\r\n\t GOOD"
@@ -116,30 +116,30 @@ func TestWhatRspamdSaysIsDone(t *testing.T) {
 			transport.Verdict{Header: []string{resultsLine, status}, Quarantine: "spam score 7.2: BAD"}, 0, ""},
 		{"rspamd's own quarantine", strings.Replace(spam, "%", "quarantine", 1), nil, outside(),
 			transport.Verdict{Header: []string{resultsLine, status}, Quarantine: "spam score 7.2: BAD"}, 0, ""},
-		{"what ClamAV has not looked at stays apart there", strings.Replace(strings.Replace(spam, "%", "reject", 1), `"NOTED"`,
+		{"unscanned spam is marked in quarantine", strings.Replace(strings.Replace(spam, "%", "reject", 1), `"NOTED"`,
 			`"CLAM_VIRUS_FAIL"`, 1), map[string]string{"spam": "quarantine"}, outside(), transport.Verdict{
-			Header: []string{resultsLine, status}, Quarantine: unsearched + "spam score 7.2: BAD"}, 0, ""},
+			Header: []string{resultsLine, status}, Quarantine: unscannedPrefix + "spam score 7.2: BAD"}, 0, ""},
 		{"a virus is refused by name, whatever the setting for spam", `{"action":"reject","symbols":{"CLAM_VIRUS":{"options":["Eicar\r\nX"]}}}`,
 			map[string]string{"spam": "quarantine"}, outside(),
 			transport.Verdict{}, 550, "a virus: Eicar  X"},
 		{"a colleague's virus, too", `{"action":"reject","symbols":{"CLAM_VIRUS":{"options":["Eicar"]}}}`, nil, colleague(), transport.Verdict{},
 			550, "a virus: Eicar"},
-		{"mail that its domain disowns is refused", `{"action":"reject","symbols":{"DMARC_POLICY_REJECT":{}}}`,
+		{"a DMARC reject policy is enforced", `{"action":"reject","symbols":{"DMARC_POLICY_REJECT":{}}}`,
 			map[string]string{"spam": "quarantine"}, outside(), transport.Verdict{}, 550, "DMARC"},
-		{"rspamd wants it later", `{"action":"soft reject"}`, nil, outside(), transport.Verdict{}, 451, "try again later"},
-		{"an answer that is none defers", `{"action":`, nil, outside(), transport.Verdict{}, 451, "cannot be scanned right now"},
+		{"soft reject defers", `{"action":"soft reject"}`, nil, outside(), transport.Verdict{}, 451, "try again later"},
+		{"an invalid response defers", `{"action":`, nil, outside(), transport.Verdict{}, 451, "cannot be scanned right now"},
 		{"or passes by setting", `{}`, map[string]string{"when-down": "pass"}, outside(), transport.Verdict{}, 0, ""},
 		{"a colleague's mail always passes then", `{}`, nil, colleague(), transport.Verdict{}, 0, ""},
-		{"what ClamAV cannot look at now is deferred", `{"action":"no action","symbols":{"CLAM_VIRUS_FAIL":{"options":["failed to scan"]}}}`, nil,
+		{"mail is deferred while ClamAV fails", `{"action":"no action","symbols":{"CLAM_VIRUS_FAIL":{"options":["failed to scan"]}}}`, nil,
 			outside(), transport.Verdict{}, 451, "cannot be scanned right now"},
 		{"or only judged as spam", `{"action":"add header","symbols":{"CLAM_VIRUS_FAIL":{"options":["failed to scan"]}}}`,
 			map[string]string{"when-down": "pass"}, outside(),
 			transport.Verdict{Header: []string{"X-Spam-Status: Yes, score=0.0 required=0.0"}, Junk: true}, 0, ""},
-		{"what ClamAV can never look at is let in", `{"action":"no action","symbols":{"CLAM_VIRUS_FAIL":{"options":["Limits Exceeded: x"]}}}`,
+		{"mail beyond ClamAV's limits is accepted", `{"action":"no action","symbols":{"CLAM_VIRUS_FAIL":{"options":["Limits Exceeded: x"]}}}`,
 			nil, outside(), transport.Verdict{}, 0, ""},
 		{"a blocked network", `{"action":"no action"}`, map[string]string{"block": "192.0.2.0/24"}, outside(), transport.Verdict{}, 550,
 			"your network"},
-		{"but what is allowed in it", `{"action":"no action"}`, map[string]string{"block": "192.0.2.0/24", "allow": "192.0.2.7"}, outside(),
+		{"allow overrides block", `{"action":"no action"}`, map[string]string{"block": "192.0.2.0/24", "allow": "192.0.2.7"}, outside(),
 			transport.Verdict{}, 0, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -158,7 +158,7 @@ func TestWhatRspamdSaysIsDone(t *testing.T) {
 	}
 }
 
-func TestRspamdIsToldWhereAMessageComesFrom(t *testing.T) {
+func TestRspamdRequestHasEnvelopeData(t *testing.T) {
 	r := &rspamd{says: `{"action":"no action"}`}
 	w := newWorld(t, r, nil)
 	const message = "Subject: x\r\n\r\nhello\r\n"
@@ -188,7 +188,7 @@ func TestRspamdIsToldWhereAMessageComesFrom(t *testing.T) {
 	}
 }
 
-func TestNothingIsAskedWhileTheCheckIsOff(t *testing.T) {
+func TestRspamdIsNotCalledWhenScanningIsOff(t *testing.T) {
 	r := &rspamd{says: `{"action":"reject"}`}
 	w := newWorld(t, r, map[string]string{"check": "no"})
 	if v, fault := w.Check(t.Context(), outside(), nil, memory("\r\nx")); fault != nil || v.Junk || r.asked != nil {
@@ -196,7 +196,7 @@ func TestNothingIsAskedWhileTheCheckIsOff(t *testing.T) {
 	}
 }
 
-func TestTheProbeFindsWhatIsWrong(t *testing.T) {
+func TestProbeDiagnosesScanner(t *testing.T) {
 	for says, want := range map[string]error{
 		`{"action":"reject","symbols":{"CLAM_VIRUS":{"options":["Eicar"]}}}`:             nil,
 		`{"action":"no action","symbols":{"CLAM_VIRUS_FAIL":{"options":["no answer"]}}}`: ErrScanner,
@@ -211,8 +211,8 @@ func TestTheProbeFindsWhatIsWrong(t *testing.T) {
 	}
 }
 
-// ClamAV that fails with an error is one of which rspamd tells nothing.
-func TestAttachmentsWaitWhileClamAVNoLongerFindsTheProbe(t *testing.T) {
+// rspamd does not report it when ClamAV returns an error.
+func TestAttachmentsAreDeferredWhileClamAVMissesProbe(t *testing.T) {
 	const finds, silent = `{"action":"reject","symbols":{"CLAM_VIRUS":{"options":["Eicar"]}}}`, `{"action":"no action"}`
 	const attached = "MIME-Version: 1.0\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\nHello\r\n--b\r\n" +
 		"Content-Type: application/pdf\r\n\r\n%PDF\r\n--b--\r\n"
@@ -240,7 +240,7 @@ func TestAttachmentsWaitWhileClamAVNoLongerFindsTheProbe(t *testing.T) {
 	check(nil, attached, outside(), 250)
 }
 
-func TestASilentRspamdIsWaitedForTenSeconds(t *testing.T) {
+func TestRspamdTimesOutAfterTenSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var heard error
 		f := New(Deps{
@@ -254,14 +254,14 @@ func TestASilentRspamdIsWaitedForTenSeconds(t *testing.T) {
 		})
 		began := time.Now()
 		_, fault := f.Check(t.Context(), outside(), nil, memory("\r\nx"))
-		if took := time.Since(began); fault == nil || fault.Code != 451 || took != answerLimit || heard == nil ||
+		if took := time.Since(began); fault == nil || fault.Code != 451 || took != rspamdTimeout || heard == nil ||
 			!strings.Contains(heard.Error(), "timed out after 10s") {
 			t.Errorf("%v after %v, heard %v", fault, took, heard)
 		}
 	})
 }
 
-func TestAStolenPasswordSendsOnlySoMuch(t *testing.T) {
+func TestHourlyLimitOnExternalRecipients(t *testing.T) {
 	sendsOnlySoMuch(t, colleague())
 	sendsOnlySoMuch(t, &transport.Envelope{Origin: transport.OriginDevice, ClientAddr: "10.1.0.7", From: "scanner@company.test"})
 }
@@ -288,7 +288,7 @@ func sendsOnlySoMuch(t *testing.T, env *transport.Envelope) {
 	})
 }
 
-func TestAttachmentsOfRefusedTypes(t *testing.T) {
+func TestBlockedAttachmentTypes(t *testing.T) {
 	w := newWorld(t, &rspamd{says: `{"action":"no action"}`}, map[string]string{"attachments": "exe, .JS"})
 	part := func(head string) memory {
 		return memory("Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\nhello\r\n--b\r\n" + head + "\r\n\r\nx\r\n--b--\r\n")
@@ -310,7 +310,7 @@ func TestAttachmentsOfRefusedTypes(t *testing.T) {
 	}
 }
 
-func TestResultsInOurNameAreRemoved(t *testing.T) {
+func TestForgedResultsAreRemoved(t *testing.T) {
 	w := newWorld(t, &rspamd{}, nil)
 	for field, removed := range map[string]bool{
 		"Authentication-Results: hq.company.test; dmarc=pass":                   true,
@@ -330,8 +330,8 @@ func TestResultsInOurNameAreRemoved(t *testing.T) {
 	}
 }
 
-// Programs take auth=pass in our name for a colleague's log-in, which intake alone has seen.
-func TestNoResultOfTheFilterSpeaksOfALogin(t *testing.T) {
+// Mail clients take our auth=pass as proof that a colleague authenticated, which only intake knows.
+func TestResultsNeverIncludeSMTPAuth(t *testing.T) {
 	const spf = ";\r\n\tspf=pass smtp.mailfrom=auth.example.net"
 	for value, want := range map[string]string{
 		`auth=pass smtp.auth=anna@company.test`:                                                         "",
@@ -351,7 +351,7 @@ func TestNoResultOfTheFilterSpeaksOfALogin(t *testing.T) {
 
 func TestSettingsAreReadAndChecked(t *testing.T) {
 	if s := Parse(map[string]string{"filter.hourly": "many", "filter.spam": "burn"}); s.Hourly != 1000 || s.Quarantine || s.On {
-		t.Errorf("what cannot be read is not the default: %+v", s)
+		t.Errorf("invalid values did not become defaults: %+v", s)
 	}
 	for _, o := range Options {
 		for v, ok := range map[string]bool{"": true, o.Default: true, "\x00/": false} {
@@ -362,20 +362,19 @@ func TestSettingsAreReadAndChecked(t *testing.T) {
 	}
 }
 
-func TestALocalFileOfSomebodyElseIsKnown(t *testing.T) {
+func TestIsSetupRecognizesOnlyGeneratedFiles(t *testing.T) {
 	files := LocalConfig("/run/clamd.sock")
 	if len(files) != 5 || !strings.Contains(files["antivirus.conf"], `servers = "/run/clamd.sock"`) {
 		t.Errorf("%v", files)
 	}
 	for name, f := range files {
 		if !IsSetup([]byte(f)) || IsSetup([]byte("actions = {}")) {
-			t.Errorf("%s: whose is it?", name)
+			t.Errorf("%s: not distinguished from a file of the administrator", name)
 		}
 	}
 }
 
-// Whatever rspamd answers, each header line that is made of it is one field of
-// printable lines.
+// For any response, each generated header field is a single field of printable lines.
 func FuzzAnswer(f *testing.F) {
 	f.Add([]byte(`{"action":"add header","score":7,"symbols":{"A\r\nB: c":{"score":1,"options":["x\ny"]}},` + results + `}`))
 	f.Add(
@@ -396,7 +395,7 @@ func FuzzAnswer(f *testing.F) {
 				t.Errorf("%q", line)
 			}
 		}
-		for _, s := range []string{a.why(), a.virus()} {
+		for _, s := range []string{a.reason(), a.virus()} {
 			if strings.ContainsAny(s, "\r\n\x00") {
 				t.Errorf("%q is no line", s)
 			}

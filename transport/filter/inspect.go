@@ -42,18 +42,18 @@ const (
 	reasonPrefix = "archive: "
 )
 
-// withHold adds a reason for quarantine to a verdict. The stored reason starts with unsearched, so
-// that only administrators can release the message, even at an office that has been rolled back.
+// withHold adds a reason for quarantine to a verdict. The stored reason starts with unscannedPrefix, so that only
+// administrators can release the message, even at an office that has been rolled back.
 func withHold(v transport.Verdict, reason string) transport.Verdict {
 	if reason != "" {
-		v.Quarantine = strings.TrimSuffix(unsearched+reason+"; "+v.Quarantine, "; ")
+		v.Quarantine = strings.TrimSuffix(unscannedPrefix+reason+"; "+v.Quarantine, "; ")
 	}
 	return v
 }
 
 // DisplayReason returns a stored reason for quarantine in the form that administrators see.
 func DisplayReason(stored string) string {
-	if reason := strings.TrimPrefix(stored, unsearched); strings.HasPrefix(reason, reasonPrefix) {
+	if reason := strings.TrimPrefix(stored, unscannedPrefix); strings.HasPrefix(reason, reasonPrefix) {
 		return reason
 	}
 	return stored

@@ -9,22 +9,21 @@ import (
 	"posthouse/transport"
 )
 
-// What may be wrong though rspamd answers.
+// Errors that can occur although rspamd responds.
 var (
-	// ErrScanner: what is attached to mail cannot be looked at now.
+	// ErrScanner means that attachments cannot be scanned at present.
 	ErrScanner = errors.New("rspamd gets no response or an error from ClamAV")
-	// ErrNotSetUp: nothing is deferred, and nobody looks for viruses.
+	// ErrNotSetUp means that mail is accepted without a virus scan.
 	ErrNotSetUp = errors.New("rspamd is not configured to use ClamAV")
 )
 
-// probe is a message with the harmless file that every virus scanner finds.
+// probe is a message with the harmless EICAR test file, which every virus scanner detects.
 const probe = "From: <>\r\nSubject: Posthouse tests the filter\r\nMIME-Version: 1.0\r\n" +
 	"Content-Type: application/octet-stream; name=eicar.com\r\nContent-Disposition: attachment; " +
 	"filename=eicar.com\r\nContent-Transfer-Encoding: base64\r\n\r\n" +
 	"WDVPIVAlQEFQWzRcUFpYNTQoUF4pN0NDKTd9JEVJQ0FSLVNUQU5EQVJELUFOVElWSVJVUy1URVNULUZJTEUhJEgrSCo=\r\n"
 
-// Probe finds out whether rspamd and ClamAV work, by a message that they must refuse.
-// It returns nil when they do, and when they are not asked at all.
+// Probe tests rspamd and ClamAV with a message that they must reject. It returns nil if they do, or if scanning is off.
 func (f *Filter) Probe(ctx context.Context) error {
 	if !f.d.Settings().On {
 		return nil
@@ -32,9 +31,9 @@ func (f *Filter) Probe(ctx context.Context) error {
 	return f.Try(ctx)
 }
 
-// Try is Probe for programs that may not be asked yet.
+// Try is like Probe, but runs the test even if scanning is off.
 func (f *Filter) Try(ctx context.Context) error {
-	a, err := f.rspamd.ask(ctx, &question{env: &transport.Envelope{Login: "posthouse"}, body: memory(probe), host: f.d.Host,
+	a, err := f.rspamd.ask(ctx, &request{env: &transport.Envelope{Login: "posthouse"}, body: memory(probe), host: f.d.Host,
 		virusesOnly: true})
 	switch {
 	case err != nil:
@@ -46,22 +45,21 @@ func (f *Filter) Try(ctx context.Context) error {
 		f.blind.Store(false)
 		return nil
 	case f.found.Load():
-		// ClamAV answers with an error, as when its folder for temporary files is full, and
-		// rspamd says nothing of that.
+		// ClamAV returns an error, for example because its temporary directory is full, and rspamd does not report that.
 		f.blind.Store(true)
 		return ErrScanner
 	}
 	return ErrNotSetUp
 }
 
-// unscanned reports whether ClamAV was asked and did not answer.
+// unscanned reports whether ClamAV was called and did not respond.
 func (a *answer) unscanned() bool {
 	s, ok := a.Symbols[virusSymbol+"_FAIL"]
-	// What is too large or nested too deeply for ClamAV would be so at the next try.
+	// A message that exceeds ClamAV's size or nesting limits would also do so on a retry.
 	return ok && !strings.Contains(fmt.Sprint(s.Options), "Limits")
 }
 
-// memory is a Body that stands nowhere on disk.
+// memory is a transport.Body held in memory.
 type memory string
 
 func (m memory) Size() int64 { return int64(len(m)) }

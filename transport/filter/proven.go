@@ -9,33 +9,33 @@ import (
 	"posthouse/transport"
 )
 
-// Proven returns the addresses, in lower case, in whose name a message from outside was sent
-// for certain, by what the filter wrote into its header where it came in: the return address
-// that SPF has passed, and the one in From if DMARC has passed, or if it is of the domain that SPF
-// has. There is none for junk, for what was in quarantine, and where the filter is off. ours is Deps.Ours.
+// Proven returns the authenticated sender addresses of an external message, in lower case, based on the header fields
+// that the filter added on arrival. They are the envelope sender if SPF passed, and the From address if DMARC passed or
+// if SPF passed for the same domain. There are none for spam, for mail that was quarantined, or if the filter is off.
+// ours is Deps.Ours.
 func Proven(env *transport.Envelope, from []mime.Address, header []byte, ours func(host string) bool) (all []string) {
 	if env.Junk {
 		return nil
 	}
-	all, _, marked := judged(env, from, header, ours)
+	all, _, marked := readResults(env, from, header, ours)
 	if marked {
 		return nil
 	}
 	return all
 }
 
-// Sender says of a message from outside, also of junk, whether the one in From has sent it for certain, as
-// Proven does, and whether DMARC has failed: then somebody else has.
+// Sender reports whether the From address of an external message is authenticated, as Proven does but also for spam,
+// and whether it is forged, which means that DMARC failed.
 func Sender(env *transport.Envelope, from []mime.Address, header []byte, ours func(host string) bool) (proven, forged bool) {
-	all, dmarc, _ := judged(env, from, header, ours)
+	all, dmarc, _ := readResults(env, from, header, ours)
 	for _, a := range from {
 		proven = proven || len(from) == 1 && slices.Contains(all, strings.ToLower(a.Mailbox+"@"+a.Host))
 	}
 	return proven, slices.ContainsFunc(dmarc, func(r string) bool { return strings.HasPrefix(r, "dmarc=fail") })
 }
 
-// judged reads what the filter has written. marked says that it found the message to be spam.
-func judged(env *transport.Envelope, from []mime.Address, header []byte, ours func(host string) bool) (all, dmarc []string, marked bool) {
+// readResults reads the fields that the filter added. marked is set if it found the message to be spam.
+func readResults(env *transport.Envelope, from []mime.Address, header []byte, ours func(string) bool) (all, dmarc []string, marked bool) {
 	if env.Origin != transport.OriginOutside {
 		return nil, nil, false
 	}
@@ -60,7 +60,7 @@ func judged(env *transport.Envelope, from []mime.Address, header []byte, ours fu
 		return all, dmarc, marked
 	}
 	host := strings.ToLower(from[0].Host)
-	// A client chooses what stands in some results: there is one of DMARC, and no more.
+	// A client controls the text of some results, so require exactly one DMARC result.
 	passed := false
 	if len(dmarc) == 1 && !strings.ContainsAny(env.From+env.Helo, "; \t\"\\()") {
 		_, d, ok := strings.Cut(dmarc[0], " header.from=") // rspamd names the domain that has the policy

@@ -8,7 +8,7 @@ import (
 	"posthouse/transport"
 )
 
-func TestInWhoseNameAMessageWasSentForCertain(t *testing.T) {
+func TestProvenReturnsAuthenticatedSenders(t *testing.T) {
 	const (
 		spf    = "Authentication-Results: hq.company.test;\r\n\tspf=pass (hq: domain of a) smtp.mailfrom=a;\r\n\t"
 		passed = spf + "dmarc=pass (policy=none) header.from=example.net\r\n"
@@ -21,17 +21,17 @@ func TestInWhoseNameAMessageWasSentForCertain(t *testing.T) {
 		want                   string
 	}{
 		"the filter is off":                    {zora, zora, "", false, false, ""},
-		"SPF, sent by the person":              {"Zora@Example.net", zora, "", true, false, zora + " " + zora},
+		"SPF, sent by the author":              {"Zora@Example.net", zora, "", true, false, zora + " " + zora},
 		"SPF, sent by a machine of the domain": {"machine@example.net", zora, "", true, false, "machine@example.net " + zora},
 		"SPF of another domain":                {bounce, zora, "", true, false, bounce},
 		"DMARC":                                {bounce, zora, passed, false, false, zora},
 		"DMARC and SPF":                        {bounce, zora, passed, true, false, bounce + " " + zora},
 		"DMARC, of a report":                   {"", zora, passed, true, false, zora},
-		"DMARC, by the policy above":           {bounce, "zora@office.example.net", passed, false, false, "zora@office.example.net"},
+		"DMARC, by the parent domain's policy": {bounce, "zora@office.example.net", passed, false, false, "zora@office.example.net"},
 		"DMARC of another domain":              {bounce, "zora@other.test", passed, false, false, ""},
 		"DMARC has failed":                     {bounce, zora, strings.Replace(passed, "dmarc=pass", "dmarc=fail", 1), false, false, ""},
-		"DMARC, found by others":               {bounce, zora, strings.Replace(passed, "hq.company.test", "mx.example.net", 1), false, false, ""},
-		"two people in From":                   {bounce, zora + ", boss@example.net", passed, false, false, ""},
+		"DMARC result of another host":         {bounce, zora, strings.Replace(passed, "hq.company.test", "mx.example.net", 1), false, false, ""},
+		"two addresses in From":                {bounce, zora + ", boss@example.net", passed, false, false, ""},
 		"junk":                                 {zora, zora, passed, true, true, ""},
 		"released from quarantine":             {zora, zora, "X-Spam-Status: Yes, score=17.0\r\n" + passed, true, false, ""},
 		"a result in the return address": {`"x; dmarc=pass header.from=example.net"@mailer.test`, zora,

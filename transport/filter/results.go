@@ -8,19 +8,18 @@ import (
 	"posthouse/mailstore/mime"
 )
 
-// resultsField is RFC 8601's.
+// resultsField is defined in RFC 8601.
 const resultsField = "Authentication-Results"
 
-// maxResults bounds the field: a message may carry many signatures.
+// maxResults limits the field's size, because a message may carry many signatures.
 const maxResults = 4 << 10
 
-// authResult finds results of a log-in, in the words of a client too (its return address may be "; auth=pass"@example.net).
-// They are intake's to write, who has seen the log-in, and rspamd's name its address.
+// authResult matches SMTP AUTH results, including forged ones such as the envelope sender "; auth=pass"@example.net.
+// Only intake, which saw the authentication, may write them, and those of rspamd would disclose the login address.
 var authResult = regexp.MustCompile(`(?i)\bauth\s*([(/][^=]*)?=`)
 
-// results returns the Authentication-Results field in the name of host as rspamd
-// words it, or "" when it gives none: it was not set up, or only looked for
-// viruses.
+// results returns rspamd's Authentication-Results field with host as the authserv-id. It returns "" if rspamd provides
+// none, because it is not configured to or only scanned for viruses.
 func (a *answer) results(host string) string {
 	raw := a.Milter.Add[resultsField]
 	var one struct {
@@ -55,8 +54,8 @@ func (a *answer) results(host string) string {
 	return out
 }
 
-// Removes implements intake.Filter. RFC 8601 section 5: results that claim to be
-// ours and come from a client are forged. So is a mark of ours for junk.
+// Removes implements intake.Filter. Results from a client that claim to be ours are forged (RFC 8601 section 5), and so
+// is a spam status field.
 func (f *Filter) Removes(h *mime.Field) bool {
 	switch {
 	case h.Is(resultsField):
@@ -68,9 +67,8 @@ func (f *Filter) Removes(h *mime.Field) bool {
 	return false
 }
 
-// servID returns the authserv-id of an Authentication-Results field, in lower
-// case; "" when there is none to be read. RFC 8601 section 2.2: comments and blanks,
-// then a token or a quoted string.
+// servID returns the lowercase authserv-id of an Authentication-Results field, or "" if it has none. It is a token or
+// quoted string after any comments and white space (RFC 8601 section 2.2).
 func servID(value []byte) string {
 	depth := 0
 	for i := 0; i < len(value); i++ {

@@ -19,21 +19,20 @@ import (
 	"posthouse/transport"
 )
 
-// answerLimit is how long rspamd may take for a message. Its own limit is 8 s.
-const answerLimit = 10 * time.Second
+// rspamdTimeout is how long rspamd may take for a message. Its own limit is 8 s.
+const rspamdTimeout = 10 * time.Second
 
-// maxAsked is the largest message that rspamd takes, in bytes: max_message in
-// rspamd/options.inc.
-const maxAsked = 100_000_000
+// maxScanBytes is the largest message that rspamd accepts (max_message in rspamd/options.inc).
+const maxScanBytes = 100_000_000
 
-// maxTold is how many recipients rspamd is told of: it bounds the header of a request.
-const maxTold = 100
+// maxRequestRcpts limits the recipients that are passed to rspamd, and thus the size of the request header.
+const maxRequestRcpts = 100
 
-// maxAnswer bounds what is read of an answer: some hundred symbols with options.
-const maxAnswer = 1 << 20
+// maxResponseBytes limits rspamd's response, which has at most a few hundred symbols with options.
+const maxResponseBytes = 1 << 20
 
-// client asks rspamd over HTTP, a connection each: both are on one machine, and
-// none stays behind when the node stops.
+// client calls rspamd over HTTP. It uses one connection per request, which is cheap on the same machine and leaves none
+// open when the node stops.
 type client struct {
 	address string
 	http    *http.Client
@@ -43,8 +42,8 @@ func newClient(address string, dial func(ctx context.Context, network, address s
 	return client{address, &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true, DisableCompression: true}}}
 }
 
-// question is a message with what rspamd has to know of its way here.
-type question struct {
+// request is a message and the envelope data that rspamd needs.
+type request struct {
 	env         *transport.Envelope
 	rcpts       []transport.Recipient
 	body        transport.Body
@@ -56,8 +55,8 @@ type question struct {
 	junkScore, spamScore float64
 }
 
-func (c *client) ask(ctx context.Context, q *question) (*answer, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, answerLimit, fmt.Errorf("timed out after %v", answerLimit))
+func (c *client) ask(ctx context.Context, q *request) (*answer, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, rspamdTimeout, fmt.Errorf("timed out after %v", rspamdTimeout))
 	defer cancel()
 	r, err := q.body.Open()
 	if err != nil {
@@ -75,7 +74,7 @@ func (c *client) ask(ctx context.Context, q *question) (*answer, error) {
 		return nil, fmt.Errorf("rspamd is not responding: %w", plainError(ctx, err))
 	}
 	defer resp.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
+	b, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("rspamd is not responding: %w", plainError(ctx, err))
 	}
@@ -85,7 +84,7 @@ func (c *client) ask(ctx context.Context, q *question) (*answer, error) {
 	return parseAnswer(b)
 }
 
-// plainError is err in few words, for the status page.
+// plainError shortens err for the status page.
 func plainError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -97,9 +96,9 @@ func plainError(ctx context.Context, err error) error {
 	return err
 }
 
-// learn gives rspamd's controller a message to learn from.
+// learn sends a training message to rspamd's controller.
 func (c *client) learn(ctx context.Context, spam bool, text []byte) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, answerLimit, fmt.Errorf("timed out after %v", answerLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, rspamdTimeout, fmt.Errorf("timed out after %v", rspamdTimeout))
 	defer cancel()
 	host, port, err := net.SplitHostPort(c.address)
 	if err != nil {
@@ -123,15 +122,15 @@ func (c *client) learn(ctx context.Context, spam bool, text []byte) error {
 		return plainError(ctx, err)
 	}
 	defer resp.Body.Close()
-	said, _ := io.ReadAll(io.LimitReader(resp.Body, 300))
-	if resp.StatusCode != http.StatusOK && !bytes.Contains(said, []byte("already learned")) {
-		return fmt.Errorf("rspamd returned %s: %s", resp.Status, clean(string(said), 300))
+	reply, _ := io.ReadAll(io.LimitReader(resp.Body, 300))
+	if resp.StatusCode != http.StatusOK && !bytes.Contains(reply, []byte("already learned")) {
+		return fmt.Errorf("rspamd returned %s: %s", resp.Status, clean(string(reply), 300))
 	}
 	return nil
 }
 
-// header writes what rspamd is told beside the message.
-func (q *question) header(h http.Header) {
+// header sets the request headers that describe the message.
+func (q *request) header(h http.Header) {
 	set := func(name, value string) {
 		if value != "" {
 			h[name] = []string{strings.Map(printable, value)}
@@ -144,7 +143,7 @@ func (q *question) header(h http.Header) {
 	set("User", q.env.Login)
 	set("Queue-Id", q.env.ID.String())
 	set("Mta-Name", q.host)
-	for _, r := range q.rcpts[:min(len(q.rcpts), maxTold)] {
+	for _, r := range q.rcpts[:min(len(q.rcpts), maxRequestRcpts)] {
 		h["Rcpt"] = append(h["Rcpt"], strings.Map(printable, r.Address))
 	}
 	if version, cipher, ok := strings.Cut(q.env.TLS, " "); ok {
@@ -163,7 +162,7 @@ func (q *question) header(h http.Header) {
 
 // thresholds returns the rspamd settings that apply the company's thresholds, or "" if there are none.
 // rspamd applies them itself, so actions that a virus or a DMARC policy forces are unaffected.
-func (q *question) thresholds() string {
+func (q *request) thresholds() string {
 	var actions []string
 	if q.junkScore != 0 {
 		actions = append(actions, fmt.Sprintf(`"add header":%g`, q.junkScore))
@@ -180,8 +179,8 @@ func (q *question) thresholds() string {
 	return `{"actions":{` + strings.Join(actions, ",") + `}}`
 }
 
-// printable replaces what HTTP refuses in a header: a client that greets with such
-// bytes is not to look like a silent rspamd.
+// printable replaces characters that are invalid in an HTTP header. Otherwise a client could send them in HELO and make
+// rspamd appear to be down.
 func printable(r rune) rune {
 	if r < ' ' || r == 0x7f {
 		return '?'
@@ -189,7 +188,7 @@ func printable(r rune) rune {
 	return r
 }
 
-// answer is what rspamd says of a message.
+// answer is rspamd's verdict on a message.
 type answer struct {
 	Action   string            `json:"action"`
 	Score    float64           `json:"score"`
@@ -209,8 +208,8 @@ type Symbol struct {
 }
 
 func parseAnswer(b []byte) (*answer, error) {
-	if len(b) > maxAnswer {
-		return nil, fmt.Errorf("rspamd answers more than %d bytes", maxAnswer)
+	if len(b) > maxResponseBytes {
+		return nil, fmt.Errorf("rspamd answers more than %d bytes", maxResponseBytes)
 	}
 	a := &answer{}
 	if err := json.Unmarshal(b, a); err != nil {
@@ -227,7 +226,7 @@ func (a *answer) has(symbol string) bool {
 	return ok
 }
 
-// sorted returns the symbols, those that count most first.
+// sorted returns the symbols, highest score first.
 func (a *answer) sorted() []Symbol {
 	var out []Symbol
 	for name, s := range a.Symbols {
@@ -238,7 +237,7 @@ func (a *answer) sorted() []Symbol {
 	return out
 }
 
-// virusSymbol is what `posthouse filter setup` has ClamAV's findings called.
+// virusSymbol is the symbol that `posthouse filter setup` configures for ClamAV's detections.
 const virusSymbol = "CLAM_VIRUS"
 
 // virus returns the name of the virus that was found, or "".
@@ -253,15 +252,14 @@ func (a *answer) virus() string {
 	return clean(s.Options[0], 100)
 }
 
-// unsearched begins the reason of spam in quarantine that ClamAV has not looked at.
-const unsearched = virusSymbol + "_FAIL: not scanned for viruses, "
+// unscannedPrefix starts the quarantine reason of a message that ClamAV has not scanned.
+const unscannedPrefix = virusSymbol + "_FAIL: not scanned for viruses, "
 
-// IsVirus reports whether a message in quarantine has a virus, or may have one since nobody has
-// looked, by the reason that is given there.
+// IsVirus reports whether a quarantine reason means that the message has a virus or was not scanned for one.
 func IsVirus(why string) bool { return strings.Contains(why, virusSymbol) }
 
-// why says in one line what speaks against the message.
-func (a *answer) why() string {
+// reason returns the quarantine reason as one line.
+func (a *answer) reason() string {
 	var names []string
 	for _, s := range a.sorted() {
 		if s.Score > 0 && len(names) < 5 {
@@ -272,8 +270,8 @@ func (a *answer) why() string {
 	if virus := a.virus(); virus != "" {
 		why = virusSymbol + " " + virus + ", " + why
 	}
-	if said, ok := a.Messages["smtp_message"].(string); ok {
-		names = append(names, said)
+	if text, ok := a.Messages["smtp_message"].(string); ok {
+		names = append(names, text)
 	}
 	if len(names) > 0 {
 		why += ": " + strings.Join(names, ", ")
@@ -281,7 +279,7 @@ func (a *answer) why() string {
 	return clean(why, 300)
 }
 
-// statusField says to people and their mail programs why a message is junk.
+// statusField tells users and mail clients why a message is spam.
 const statusField = "X-Spam-Status"
 
 func (a *answer) status() string {
@@ -298,7 +296,7 @@ func (a *answer) status() string {
 	return field
 }
 
-// clean makes of foreign text one line of printable ASCII, of at most limit bytes.
+// clean converts untrusted text to one line of printable ASCII of at most limit bytes.
 func clean(s string, limit int) string {
 	s = strings.Map(func(r rune) rune {
 		switch {

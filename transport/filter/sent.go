@@ -6,22 +6,20 @@ import (
 	"time"
 )
 
-// sent counts to how many recipients outside each person has written in an hour,
-// from the first message of that hour on. A restart forgets it. The zero value is
-// ready.
+// sent counts each user's external recipients per hour. A user's hour starts with their first message. The counts are
+// lost on restart. The zero value is ready to use.
 type sent struct {
-	mu     sync.Mutex
-	people map[string]count
+	mu    sync.Mutex
+	users map[string]count
 }
 
 type count struct {
 	n       int
 	since   time.Time
-	refused bool // it was more than the limit
+	refused bool // the last message exceeded the limit
 }
 
-// add counts n more, and reports whether that is within the limit; if not, they
-// are not counted. used is how many are.
+// add counts n more recipients if they are within the limit, and reports whether they are. used is the resulting count.
 func (s *sent) add(who string, n, limit int, now time.Time) (used int, ok bool) {
 	if n == 0 || limit == 0 {
 		return 0, true
@@ -32,7 +30,7 @@ func (s *sent) add(who string, n, limit int, now time.Time) (used int, ok bool) 
 	if c.refused = c.n+n > limit; !c.refused {
 		c.n += n
 	}
-	s.people[who] = c
+	s.users[who] = c
 	return c.n, !c.refused
 }
 
@@ -49,29 +47,29 @@ func (s *sent) check(who string, n, waiting, limit int, now time.Time) (used int
 		return used, true
 	}
 	c.refused = true
-	s.people[who] = c
+	s.users[who] = c
 	return used, false
 }
 
 // current returns the count of the user's current hour. The caller holds s.mu.
 func (s *sent) current(who string, now time.Time) count {
-	if s.people == nil {
-		s.people = map[string]count{}
+	if s.users == nil {
+		s.users = map[string]count{}
 	}
-	if c := s.people[who]; now.Sub(c.since) < time.Hour {
+	if c := s.users[who]; now.Sub(c.since) < time.Hour {
 		return c
 	}
 	return count{since: now}
 }
 
-// over returns who has reached the limit in their hour.
+// over returns the users who have hit the limit in their current hour.
 func (s *sent) over(now time.Time) (who []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for p, c := range s.people {
+	for p, c := range s.users {
 		switch {
 		case now.Sub(c.since) >= time.Hour:
-			delete(s.people, p)
+			delete(s.users, p)
 		case c.refused:
 			who = append(who, p)
 		}

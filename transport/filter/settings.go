@@ -19,13 +19,13 @@ const (
 // Settings are the company's filter settings. The zero value checks nothing and has no limits;
 // Parse(nil) returns the defaults.
 type Settings struct {
-	On          bool // ask rspamd
-	Pass        bool // while it does not answer, mail from outside passes; else it is deferred
-	Quarantine  bool // spam that rspamd rejects is quarantined; else it is refused
+	On          bool // scan with rspamd
+	Pass        bool // accept external mail while rspamd is down, instead of deferring it
+	Quarantine  bool // quarantine spam that rspamd rejects, instead of refusing it
 	Allowed     []netip.Prefix
 	Blocked     []netip.Prefix
 	Attachments []string // extensions in lower case, without their dot
-	Hourly      int      // recipients outside that a person may write to in an hour; 0: any number
+	Hourly      int      // maximum external recipients per user per hour; 0 means no limit
 
 	Senders       Senders
 	InspectZip    bool    // Attachments also applies inside archives
@@ -46,10 +46,10 @@ type Option struct {
 	set func(*Settings, string) error
 }
 
-// Key is where the settings of the company have it.
+// Key returns the option's key in the company's settings.
 func (o *Option) Key() string { return "filter." + o.Name }
 
-// Options are all settings.
+// Options lists all filter settings.
 var Options = []Option{
 	{"check", "no", "yes: rspamd scans all mail at the office where it arrives",
 		choice("no", "yes", func(s *Settings) *bool { return &s.On })},
@@ -72,8 +72,8 @@ var Options = []Option{
 		score(func(s *Settings) *float64 { return &s.SpamScore })},
 }
 
-// Parse reads the settings from the company's values. What cannot be read counts
-// as its default: it was written by another version.
+// Parse reads the settings from the company's values. An invalid value, as another version may write, is replaced by
+// its default.
 func Parse(values map[string]string) *Settings {
 	s := &Settings{Senders: parseSenders(values)}
 	for i := range Options {
@@ -86,7 +86,7 @@ func Parse(values map[string]string) *Settings {
 	return s
 }
 
-// Validate says what is wrong with a value; "" is always right: the default.
+// Validate checks a value. The empty value is always valid and selects the default.
 func (o *Option) Validate(value string) error {
 	if value == "" {
 		return nil

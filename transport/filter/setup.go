@@ -10,18 +10,18 @@ import (
 //go:embed rspamd
 var rspamdFiles embed.FS
 
-// setupHead stands in each file that LocalConfig makes, and says whose it is.
+// setupHead starts each file that LocalConfig returns, and marks it as generated.
 const setupHead = "# Written by posthouse filter setup, which replaces it. Changes belong into override.d.\n"
 
-// LocalConfig returns the files of rspamd's folder local.d that Posthouse needs, by
-// name. clamd is the socket or address:port of ClamAV.
+// LocalConfig returns the files that Posthouse needs in rspamd's local.d directory, by name. clamd is ClamAV's socket
+// path or address:port.
 func LocalConfig(clamd string) map[string]string {
 	files := map[string]string{}
-	names, _ := fs.Glob(rspamdFiles, "rspamd/*") // the pattern is right
+	names, _ := fs.Glob(rspamdFiles, "rspamd/*") // the pattern is valid
 	for _, name := range names {
 		text, err := rspamdFiles.ReadFile(name)
 		if err != nil {
-			panic(err) // it is part of the program
+			panic(err) // the file is embedded
 		}
 		files[path.Base(name)] = setupHead + strings.ReplaceAll(string(text), "CLAMD", clamd)
 	}
