@@ -26,60 +26,55 @@ import (
 	"posthouse/transport"
 )
 
-// MaxReceived is the most hand-overs that a message may have behind it: more is
-// a loop (RFC 5321 section 6.3).
+// MaxReceived is the maximum number of Received fields. More indicate a loop (RFC 5321 section 6.3).
 const MaxReceived = 100
 
-// MaxReturns is how often a message may come in at the company's own offices: forwarding and lists
-// outside may bring one back a few times, two servers that each think the other has an address without end.
+// MaxReturns limits how often a message may enter the company's offices. External forwarding and lists may return it a
+// few times, but two servers that each pass unknown addresses to the other would do so forever.
 const MaxReturns = 5
 
-// Router says where a message would go. A fault refuses the whole message.
+// Router routes a message. A fault rejects the whole message.
 type Router interface {
 	Route(env *transport.Envelope, rcpts []transport.Recipient) (Plan, *transport.Fault)
 }
 
-// Plan is a decided way.
+// Plan is the routing decision for a message.
 type Plan interface {
-	// Take puts the message into custody and returns its queue id once it is
-	// on disk. draft is sealed and belongs to Take from the call on. quarantine
-	// is transport.Verdict's.
+	// Take stores the message and returns its queue ID once it is on disk. It takes ownership of draft, which is sealed.
+	// quarantine is transport.Verdict.Quarantine.
 	Take(ctx context.Context, env *transport.Envelope, draft *log.Draft, s *mime.Structure, quarantine string) (queued string, err error)
 }
 
-// Filter looks at messages before they are taken.
+// Filter checks messages before they are accepted.
 type Filter interface {
-	// Removes reports whether a header field that the client gave is left out.
+	// Removes reports whether a header field from the client must be removed.
 	Removes(f *mime.Field) bool
-	// Check returns what becomes of the message, or the fault that refuses it.
+	// Check returns the verdict on the message, or the fault that rejects it.
 	Check(ctx context.Context, env *transport.Envelope, rcpts []transport.Recipient, body transport.Body) (transport.Verdict, *transport.Fault)
 }
 
-// History hears of what was accepted.
+// History is notified of accepted messages.
 type History interface {
-	// Passed is called once for each accepted message, when it is in custody on
-	// disk and nobody was told so yet: never for a refused one, and not where
-	// custody is uncertain. It must return at once and can neither refuse nor
-	// change anything. After a crash just before the call, the message is in the log
-	// and was not told of.
+	// Passed is called once for each accepted message, after it is on disk and before the client is told. It is not
+	// called if the message is rejected or its storage is uncertain, and a crash just before the call skips it. It must
+	// not block, and can neither reject nor change the message.
 	Passed(m transport.Passed)
 }
 
-// Deps are what Intake needs.
+// Deps holds the dependencies of an Intake.
 type Deps struct {
 	Node mesh.NodeID
 	Host func() string // this node's host name
 	// Ours reports whether a host is one of the company's offices. Nil: only Host is.
 	Ours     func(host string) bool
 	NewDraft func() *log.Draft
-	// Admit waits until the store takes more, or fails (transport.ErrNoSpace).
+	// Admit waits until the store accepts more data, or fails with transport.ErrNoSpace.
 	Admit  func(ctx context.Context, size int64) error
 	Router Router
-	Filter Filter // nil: everything passes
-	// History may be nil: nothing is told of.
+	Filter Filter // optional
+	// History is optional.
 	History History
-	// MaySend reports whether the user who logged in under that address may
-	// write as a.
+	// MaySend reports whether the user authenticated as login may send as a.
 	MaySend func(login string, a mesh.Address) bool
 	Random  io.Reader
 	// Now is the wall clock, for Received and Date. Nil: time.Now.
@@ -88,11 +83,11 @@ type Deps struct {
 	Logger *slog.Logger
 }
 
-// Intake takes messages. It is safe for concurrent use.
+// Intake accepts messages. It is safe for concurrent use.
 type Intake struct {
 	d       Deps
 	buffers sync.Pool     // of *[copySize]byte
-	large   chan struct{} // holds one: who walks a large text
+	large   chan struct{} // held while a large message is parsed
 }
 
 // New returns an Intake.
@@ -106,10 +101,9 @@ func New(d Deps) *Intake {
 	return &Intake{d: d, large: make(chan struct{}, 1)}
 }
 
-// Accept reads body to its clean end and takes the message into custody; the
-// queue id is returned once it is on disk. Any error means that nothing was
-// promised; it is a *transport.Fault or wraps one where the client may know why.
-// A zero env.ID is replaced by a random one.
+// Accept reads body to io.EOF, stores the message and returns its queue ID once it is on disk. After an error the
+// message is not guaranteed to be stored. The error wraps a *transport.Fault if the client may see the reason. A zero
+// env.ID is replaced by a random one.
 func (in *Intake) Accept(ctx context.Context, env *transport.Envelope, rcpts []transport.Recipient, body io.Reader) (queued string,
 	err error) {
 	if err := in.d.Admit(ctx, 0); err != nil {
@@ -126,22 +120,22 @@ func (in *Intake) Accept(ctx context.Context, env *transport.Envelope, rcpts []t
 	if err != nil {
 		return "", err
 	}
-	if f := in.loops(head); f != nil {
+	if f := in.checkLoop(head); f != nil {
 		drain(rest)
 		return "", f
 	}
 	if env.Origin == transport.OriginSubmission || env.Origin == transport.OriginDevice {
-		if head, err = in.mend(env, head); err != nil {
+		if head, err = in.fixUp(env, head); err != nil {
 			drain(rest)
 			return "", err
 		}
 	}
 	if in.d.Filter != nil {
-		head = without(head, in.d.Filter.Removes)
+		head = removeFields(head, in.d.Filter.Removes)
 	}
 	draft := in.d.NewDraft()
-	defer func() { draft.Discard() }() // also the one that takes its place below
-	if err := in.write(draft, in.proof(env)+in.trace(env, rcpts), head, rest); err != nil {
+	defer func() { draft.Discard() }() // a closure, because draft may be replaced below
+	if err := in.write(draft, in.authResults(env)+in.trace(env, rcpts), head, rest); err != nil {
 		return "", err
 	}
 	if err := draft.Seal(ctx); err != nil {
@@ -166,7 +160,7 @@ func (in *Intake) Accept(ctx context.Context, env *transport.Envelope, rcpts []t
 	if fault != nil {
 		return "", fault
 	}
-	s, err := in.walk(ctx, draft)
+	s, err := in.parse(ctx, draft)
 	if err != nil {
 		return "", fmt.Errorf("read message back: %w", err)
 	}
@@ -185,12 +179,12 @@ func (in *Intake) Accept(ctx context.Context, env *transport.Envelope, rcpts []t
 	return queued, nil
 }
 
-// largeText is the size from which texts are walked one at a time: a walk never
-// waits for anything, so many at once would keep small mail from its turn.
-const largeText = 1 << 20
+// largeMessageBytes is the size from which messages are parsed one at a time. Parsing is CPU-bound, so many large
+// messages at once would delay small ones.
+const largeMessageBytes = 1 << 20
 
-func (in *Intake) walk(ctx context.Context, draft *log.Draft) (*mime.Structure, error) {
-	if draft.Size() >= largeText {
+func (in *Intake) parse(ctx context.Context, draft *log.Draft) (*mime.Structure, error) {
+	if draft.Size() >= largeMessageBytes {
 		select {
 		case in.large <- struct{}{}:
 			defer func() { <-in.large }()
@@ -209,12 +203,11 @@ func (in *Intake) walk(ctx context.Context, draft *log.Draft) (*mime.Structure, 
 	return s, err
 }
 
-// copySize is how much of a text is moved at once: less than smtpd's own buffer
-// gives nothing, more is only memory.
+// copySize is the size of the copy buffer. It matches smtpd's read buffer, so a larger one would only cost memory.
 const copySize = 32 << 10
 
-// write puts the text together. One buffer serves many texts: most are smaller
-// than the buffer that io.Copy would make for each.
+// write assembles the message in draft. It pools buffers, because most messages are smaller than the buffer that
+// io.Copy would allocate.
 func (in *Intake) write(draft *log.Draft, trace string, head []byte, rest io.Reader) error {
 	if _, err := io.WriteString(draft, trace); err != nil {
 		return err
@@ -243,7 +236,7 @@ func (in *Intake) write(draft *log.Draft, trace string, head []byte, rest io.Rea
 	}
 }
 
-// prepend puts header lines on top of a sealed draft.
+// prepend returns a sealed copy of a draft with header lines prepended.
 func (in *Intake) prepend(ctx context.Context, old *log.Draft, lines []string) (*log.Draft, error) {
 	r, err := old.Open()
 	if err != nil {
@@ -263,11 +256,11 @@ func (in *Intake) prepend(ctx context.Context, old *log.Draft, lines []string) (
 	return d, nil
 }
 
-// errHeader refuses a header that nobody could work with.
+// errHeader rejects a header that is too large to process.
 var errHeader = transport.Faultf(552, "5.3.4", "The message header is larger than %d bytes", mime.MaxHeaderSize)
 
-// readHeader returns the header block with its empty line, and the rest. A
-// message without an empty line is all header.
+// readHeader returns the header, including its empty line, and a reader for the rest. A message without an empty line
+// is all header.
 func readHeader(body io.Reader) (head []byte, rest io.Reader, err error) {
 	buf := make([]byte, 0, 4096)
 	seen := 0
@@ -278,11 +271,11 @@ func readHeader(body io.Reader) (head []byte, rest io.Reader, err error) {
 		n, err := body.Read(buf[len(buf):cap(buf)])
 		buf = buf[:len(buf)+n]
 		if bytes.HasPrefix(buf, []byte("\r\n")) {
-			return buf[:2], io.MultiReader(bytes.NewReader(buf[2:]), after{body, err}), nil
+			return buf[:2], io.MultiReader(bytes.NewReader(buf[2:]), remainder{body, err}), nil
 		}
 		if i := bytes.Index(buf[max(0, seen-3):], []byte("\r\n\r\n")); i >= 0 {
 			end := max(0, seen-3) + i + 4
-			return buf[:end], io.MultiReader(bytes.NewReader(buf[end:]), after{body, err}), nil
+			return buf[:end], io.MultiReader(bytes.NewReader(buf[end:]), remainder{body, err}), nil
 		}
 		seen = len(buf)
 		if err == io.EOF {
@@ -298,25 +291,24 @@ func readHeader(body io.Reader) (head []byte, rest io.Reader, err error) {
 	}
 }
 
-// after reads r, unless the read before ended with err already.
-type after struct {
+// remainder reads from r, unless an earlier read has already returned err.
+type remainder struct {
 	r   io.Reader
 	err error
 }
 
-func (a after) Read(p []byte) (int, error) {
+func (a remainder) Read(p []byte) (int, error) {
 	if a.err != nil {
 		return 0, a.err
 	}
 	return a.r.Read(p)
 }
 
-// drain reads the rest of a refused message, so that the session stays in step.
-// smtpd bounds how much and how long.
+// drain discards the rest of a rejected message, so that the session stays in sync. smtpd limits the size and time.
 func drain(r io.Reader) { io.Copy(io.Discard, r) }
 
-// loops refuses a message that goes in a circle, by the lines that each system has put on top of it.
-func (in *Intake) loops(head []byte) *transport.Fault {
+// checkLoop rejects a message whose Received fields show a routing loop.
+func (in *Intake) checkLoop(head []byte) *transport.Fault {
 	all, here := 0, 0
 	for f := range mime.Fields(head) {
 		if !f.Is("Received") {
@@ -337,8 +329,8 @@ func (in *Intake) loops(head []byte) *transport.Fault {
 	return nil
 }
 
-// without returns a header block without the fields that removes names.
-func without(head []byte, removes func(*mime.Field) bool) []byte {
+// removeFields returns the header without the fields that removes selects.
+func removeFields(head []byte, removes func(*mime.Field) bool) []byte {
 	var out []byte
 	last := 0
 	for f := range mime.Fields(head) {
@@ -353,9 +345,8 @@ func without(head []byte, removes func(*mime.Field) bool) []byte {
 	return append(out, head[last:]...)
 }
 
-// mend checks and completes a submitted message's header;
-// RFC 6409 sections 6.1 and 8.
-func (in *Intake) mend(env *transport.Envelope, head []byte) ([]byte, error) {
+// fixUp checks and completes the header of a submitted message (RFC 6409 sections 6.1 and 8).
+func (in *Intake) fixUp(env *transport.Envelope, head []byte) ([]byte, error) {
 	var hasDate, hasID bool
 	froms := 0
 	out := make([]byte, 0, len(head)+128)
@@ -370,7 +361,7 @@ func (in *Intake) mend(env *transport.Envelope, head []byte) ([]byte, error) {
 			if f.Is("From") {
 				froms++
 			}
-			if err := in.mayWrite(env, f.Value); err != nil {
+			if err := in.checkAuthors(env, f.Value); err != nil {
 				return nil, err
 			}
 		case f.Is("Bcc"):
@@ -392,8 +383,8 @@ func (in *Intake) mend(env *transport.Envelope, head []byte) ([]byte, error) {
 	return append(top, out...), nil
 }
 
-// mayWrite checks the addresses of a From or Sender field.
-func (in *Intake) mayWrite(env *transport.Envelope, value []byte) error {
+// checkAuthors checks that the client may use the addresses in a From or Sender field.
+func (in *Intake) checkAuthors(env *transport.Envelope, value []byte) error {
 	list, cut := mime.ParseAddresses(value, mime.MaxAddresses)
 	if cut {
 		return transport.Faultf(550, "5.6.0", "The From field has too many addresses")
@@ -404,7 +395,7 @@ func (in *Intake) mayWrite(env *transport.Envelope, value []byte) error {
 		}
 		addr, err := mesh.ParseAddress(a.Mailbox + "@" + a.Host)
 		if err != nil || env.Origin == transport.OriginSubmission && !in.d.MaySend(env.Login, addr) ||
-			// not of a program on this machine
+			// A local program, which has no ClientAddr, may use any address.
 			env.Origin == transport.OriginDevice && env.ClientAddr != "" && !strings.EqualFold(addr.String(), env.From) {
 			return transport.Faultf(553, "5.7.1", "You are not allowed to send as the address in the From or Sender field")
 		}
@@ -414,18 +405,17 @@ func (in *Intake) mayWrite(env *transport.Envelope, value []byte) error {
 
 const dateLayout = "Mon, 02 Jan 2006 15:04:05 -0700" // RFC 5322 section 3.3
 
-// proof tells mail programs that a colleague has written the message: who logged in may write as
-// the address in From, as mend has seen. It stands above our Received line, where no client writes,
-// and Filter removes a field in our name that a client gives. It names nobody (RFC 8601 section 2.7.4
-// would have smtp.auth): the log-in may be another address than From.
-func (in *Intake) proof(env *transport.Envelope) string {
+// authResults returns the field that tells mail clients that a colleague wrote the message; fixUp has checked that the
+// user may send as From. The field precedes our Received field, where no client can write, and Filter removes forged
+// copies. It omits smtp.auth (RFC 8601 section 2.7.4), because the login may differ from the From address.
+func (in *Intake) authResults(env *transport.Envelope) string {
 	if env.Origin != transport.OriginSubmission || env.Login == "" {
 		return ""
 	}
 	return "Authentication-Results: " + in.d.Host() + "; auth=pass\r\n"
 }
 
-// trace is the Received line of this hop: RFC 5321 section 4.4, RFC 3848.
+// trace returns this hop's Received field (RFC 5321 section 4.4, RFC 3848).
 func (in *Intake) trace(env *transport.Envelope, rcpts []transport.Recipient) string {
 	var b strings.Builder
 	helo := env.Helo
@@ -445,14 +435,14 @@ func (in *Intake) trace(env *transport.Envelope, rcpts []transport.Recipient) st
 		}
 	}
 	fmt.Fprintf(&b, "\r\n\tby %s with %s id %s", in.d.Host(), protocol(env), hex.EncodeToString(env.ID[:8]))
-	if len(rcpts) == 1 && rcpts[0].Path().IsASCII() { // more would tell one recipient of the others
+	if len(rcpts) == 1 && rcpts[0].Path().IsASCII() { // listing more would disclose the recipients to each other
 		fmt.Fprintf(&b, "\r\n\tfor <%s>", rcpts[0].Address)
 	}
 	fmt.Fprintf(&b, ";\r\n\t%s\r\n", env.EntryTime.Format(dateLayout))
 	return b.String()
 }
 
-// protocol is the "with" keyword: RFC 3848, RFC 6531 section 4.3.
+// protocol returns the "with" keyword (RFC 3848, RFC 6531 section 4.3).
 func protocol(env *transport.Envelope) string {
 	p := "ESMTP"
 	if env.SMTPUTF8 {

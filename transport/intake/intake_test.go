@@ -20,7 +20,7 @@ import (
 	"posthouse/transport"
 )
 
-// taker keeps what is taken.
+// taker is a Router and Plan that records the accepted message.
 type taker struct {
 	fault *transport.Fault
 	err   error // of Take
@@ -31,7 +31,7 @@ type taker struct {
 	quarantine string
 }
 
-// check is a Filter that removes every field X-Foreign.
+// check is a Filter that removes all X-Foreign fields.
 type check func() (transport.Verdict, *transport.Fault)
 
 func (check) Removes(f *mime.Field) bool { return f.Is("X-Foreign") }
@@ -77,7 +77,7 @@ func accept(t *testing.T, k *taker, origin transport.Origin, body io.Reader) err
 	return err
 }
 
-func TestSubmissionIsMendedAndOutsideMailIsNot(t *testing.T) {
+func TestOnlySubmittedMailIsFixedUp(t *testing.T) {
 	const text = "From: Anna <anna@company.test>\r\nBcc: secret@example.net\r\nSubject: x\r\n\r\nhello\r\n"
 	var k taker
 	if err := accept(t, &k, transport.OriginSubmission, iotest.OneByteReader(strings.NewReader(text))); err != nil {
@@ -101,7 +101,7 @@ func TestSubmissionIsMendedAndOutsideMailIsNot(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotTakenIsNotPromised(t *testing.T) {
+func TestInvalidOrTruncatedMessageIsRejected(t *testing.T) {
 	cut := errors.New("connection lost")
 	for _, tc := range []struct {
 		name, text string
@@ -112,13 +112,13 @@ func TestWhatIsNotTakenIsNotPromised(t *testing.T) {
 		{"somebody else's From", "From: boss@company.test\r\n\r\nx", transport.OriginSubmission, io.EOF, "553 5.7.1"},
 		{"somebody else's Sender", "From: anna@company.test\r\nSender: boss@company.test\r\n\r\nx", transport.OriginSubmission, io.EOF,
 			"553 5.7.1"},
-		{"one's own and somebody else's From", "From: anna@company.test\r\nFrom: anna@company.test\r\n\r\nx", transport.OriginSubmission, io.EOF,
+		{"two From fields", "From: anna@company.test\r\nFrom: anna@company.test\r\n\r\nx", transport.OriginSubmission, io.EOF,
 			"550 5.6.0"},
 		{"a loop", strings.Repeat("Received: x\r\n", 101) + "\r\nx", transport.OriginOutside, io.EOF, "554 5.4.6"},
 		{"a header without end", strings.Repeat("X: "+strings.Repeat("y", 997)+"\r\n", 300), transport.OriginOutside, io.EOF, "552 5.3.4"},
-		{"a text that was cut in the header", "Subject: x\r\n", transport.OriginOutside, cut, "connection lost"},
-		{"a text that was cut in the body", "Subject: x\r\n\r\nhel", transport.OriginOutside, cut, "connection lost"},
-		{"a text that was cut after an empty header", "\r\nhel", transport.OriginOutside, cut, "connection lost"},
+		{"truncated in the header", "Subject: x\r\n", transport.OriginOutside, cut, "connection lost"},
+		{"truncated in the body", "Subject: x\r\n\r\nhel", transport.OriginOutside, cut, "connection lost"},
+		{"truncated after an empty header", "\r\nhel", transport.OriginOutside, cut, "connection lost"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var k taker
@@ -134,11 +134,10 @@ func TestWhatIsNotTakenIsNotPromised(t *testing.T) {
 	}
 }
 
-// A large text is a file of its own until the message is taken, and a second one when the
-// filter adds to the header.
-func TestNothingOfALargeMessageThatIsNotTakenStaysOnDisk(t *testing.T) {
+// A large message is spooled to a file until it is accepted, and to a second one if the filter adds header fields.
+func TestRejectedLargeMessageLeavesNoFiles(t *testing.T) {
 	gone := transport.Faultf(550, "5.1.1", "gone")
-	for name, k := range map[string]taker{"no way": {fault: gone}, "no custody": {err: gone}} {
+	for name, k := range map[string]taker{"routing fails": {fault: gone}, "storing fails": {err: gone}} {
 		disk := journaltest.NewDisk(t)
 		in := newIntakeOn(t, disk, &k, check(func() (transport.Verdict, *transport.Fault) {
 			return transport.Verdict{Header: []string{"X-Spam-Status: Yes"}}, nil
@@ -165,7 +164,7 @@ func TestNothingOfALargeMessageThatIsNotTakenStaysOnDisk(t *testing.T) {
 	}
 }
 
-func TestOddShapesOfHeadersAreKeptWhole(t *testing.T) {
+func TestUnusualHeadersArePreserved(t *testing.T) {
 	for _, text := range []string{"", "\r\n", "\r\nbody", "no header at all\r\n", "Subject: only\r\n", "Subject: a\r\n\r\n",
 		"X: " + strings.Repeat("y", 9000) + "\r\n\r\nz"} {
 		var k taker
@@ -199,7 +198,7 @@ func TestAFilterMayRefuseOrAddLines(t *testing.T) {
 	}
 }
 
-// passed is a History that notes what it is told, and what was taken by then.
+// passed is a History that records its calls, and whether the message was already stored at each.
 type passed struct {
 	k     *taker
 	told  []transport.Passed
@@ -210,7 +209,7 @@ func (p *passed) Passed(m transport.Passed) {
 	p.told, p.taken = append(p.told, m), append(p.taken, p.k.text != nil)
 }
 
-func TestTheHistoryHearsOnceOfWhatWasAcceptedAndOfNothingElse(t *testing.T) {
+func TestHistoryIsNotifiedOncePerAcceptedMessage(t *testing.T) {
 	var addrs []transport.Recipient
 	for _, a := range []string{"Boris@company.test", "all+x@company.test"} {
 		addrs = append(addrs, transport.Recipient{Address: a})
@@ -224,14 +223,14 @@ func TestTheHistoryHearsOnceOfWhatWasAcceptedAndOfNothingElse(t *testing.T) {
 		told   int
 	}{
 		{"accepted", taker{}, nil, strings.NewReader("Subject: x\r\n\r\nhello\r\n"), 1},
-		{"accepted with lines of the filter's", taker{}, check(func() (transport.Verdict, *transport.Fault) {
+		{"accepted with fields from the filter", taker{}, check(func() (transport.Verdict, *transport.Fault) {
 			return transport.Verdict{Header: []string{"X-Checked: yes"}}, nil
 		}), strings.NewReader("Subject: x\r\n\r\nhello\r\n"), 1},
 		{"refused by the filter", taker{}, check(func() (transport.Verdict, *transport.Fault) { return transport.Verdict{}, refused }),
 			strings.NewReader("\r\nx"), 0},
 		{"refused by the route", taker{fault: refused}, nil, strings.NewReader("\r\nx"), 0},
-		{"not kept", taker{err: transport.ErrNoSpace}, nil, strings.NewReader("\r\nx"), 0},
-		{"perhaps kept", taker{err: transport.ErrUncertain}, nil, strings.NewReader("\r\nx"), 0},
+		{"not stored", taker{err: transport.ErrNoSpace}, nil, strings.NewReader("\r\nx"), 0},
+		{"possibly stored", taker{err: transport.ErrUncertain}, nil, strings.NewReader("\r\nx"), 0},
 		{"cut off", taker{}, nil, io.MultiReader(strings.NewReader("\r\nx"), iotest.ErrReader(io.ErrUnexpectedEOF)), 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
