@@ -11,10 +11,9 @@ import (
 	"posthouse/mesh"
 )
 
-// Answers reports whether a peer answers at an address to somebody whom it has not called
-// from there: nil if it does. conn is a fresh socket, which the caller closes: through this
-// endpoint's own one a peer is reached also behind a router that lets in answers alone.
-// Nothing is exchanged but the handshake.
+// Answers returns nil if a peer accepts unsolicited connections at an address. It performs only the handshake. conn
+// must be a fresh socket, which the caller closes, because the endpoint's own socket also reaches a peer whose router
+// admits only replies.
 func (e *Endpoint) Answers(ctx context.Context, conn net.PacketConn, id mesh.NodeID, at netip.AddrPort) error {
 	e.mu.Lock()
 	p := e.peers[id]
@@ -26,7 +25,7 @@ func (e *Endpoint) Answers(ctx context.Context, conn net.PacketConn, id mesh.Nod
 	defer tr.Close()
 	c, err := tr.Dial(ctx, net.UDPAddrFromAddrPort(at), e.deps.Identity.ClientTLS(alpnMesh, func(key mesh.KeyHash) error {
 		if key != p.key {
-			return errElsewhere
+			return errWrongNode
 		}
 		return nil
 	}), e.quicConfig())

@@ -14,31 +14,29 @@ import (
 )
 
 const (
-	// datagramsWaiting is how many wait to be sent to a peer; the oldest gives way.
-	datagramsWaiting = 16
-	// datagramBacklog is how many wait to be taken by the receiver; the newest is lost.
+	// sendBacklog is the number of outgoing datagrams queued per peer. When it is full, the oldest is dropped.
+	sendBacklog = 16
+	// datagramBacklog is the number of received datagrams that are queued. When it is full, the newest is dropped.
 	datagramBacklog = 256
-	// MaxDatagram is the largest datagram in bytes. Above about 1,200 it costs a stream.
+	// MaxDatagram is the maximum datagram size in bytes. Datagrams above about 1,200 bytes use a stream each.
 	MaxDatagram = 64 << 10
-	// maxUniStreams is how many large ones a peer may have under way.
+	// maxUniStreams is the number of large datagrams that a peer may have in transit.
 	maxUniStreams = 16
-	// largeDatagram bounds the time of one that goes by a stream.
-	largeDatagram = 2 * time.Second
+	// largeDatagramTimeout limits the time to send a datagram over a stream.
+	largeDatagramTimeout = 2 * time.Second
 )
 
-// Datagram is a message that came once or was lost. The receiver owns Data.
+// Datagram is a message that is delivered at most once. The receiver owns Data.
 type Datagram struct {
 	From mesh.NodeID
 	Data []byte
 }
 
-// Datagrams is where they arrive. When nobody takes them 256 wait; the next are lost.
-// It is never closed.
+// Datagrams returns the channel of received datagrams, which is never closed. It buffers 256; further ones are dropped.
 func (e *Endpoint) Datagrams() <-chan Datagram { return e.datagrams }
 
-// SendDatagram sends b, or loses it: it never blocks and tells nothing about the
-// outcome. Without a connection to the peer it is lost, and a connection is started.
-// b may be used again at once. The error is ErrNotAdmitted, or about the size.
+// SendDatagram sends a copy of b on a best-effort basis and never blocks. If the peer is not connected, it drops b and
+// starts dialing. It fails only if b is too large, or with ErrNotAdmitted.
 func (e *Endpoint) SendDatagram(to mesh.NodeID, b []byte) error {
 	if len(b) > MaxDatagram {
 		return fmt.Errorf("datagram of %d bytes: at most %d", len(b), MaxDatagram)
@@ -57,13 +55,13 @@ func (e *Endpoint) SendDatagram(to mesh.NodeID, b []byte) error {
 	return nil
 }
 
-// datagramQueue stands before quic-go's own, whose SendDatagram blocks while 32 wait,
-// for seconds when a line is cut in mid-transfer.
+// datagramQueue sits in front of quic-go's queue, whose SendDatagram blocks while 32 datagrams are waiting. That can
+// last seconds if the path fails during a transfer.
 type datagramQueue struct {
 	signal chan struct{}
 
 	mu   sync.Mutex
-	ring [datagramsWaiting][]byte
+	ring [sendBacklog][]byte
 	from int
 	n    int
 }
@@ -75,7 +73,7 @@ func newDatagramQueue() *datagramQueue {
 // put never blocks. Endpoint.mu may be held.
 func (q *datagramQueue) put(b []byte) {
 	q.mu.Lock()
-	if q.n == len(q.ring) { // the oldest gives way
+	if q.n == len(q.ring) { // drop the oldest
 		q.from = (q.from + 1) % len(q.ring)
 		q.n--
 	}
@@ -123,13 +121,13 @@ func (q *datagramQueue) run(conn *quic.Conn) {
 	}
 }
 
-// sendLarge sends one by a stream of its own, or loses it.
+// sendLarge sends a datagram over its own stream, on a best-effort basis.
 func sendLarge(conn *quic.Conn, b []byte) {
 	st, err := conn.OpenUniStream()
 	if err != nil {
 		return
 	}
-	st.SetWriteDeadline(time.Now().Add(largeDatagram))
+	st.SetWriteDeadline(time.Now().Add(largeDatagramTimeout))
 	if _, err := st.Write(b); err != nil {
 		st.CancelWrite(streamClosed)
 		return
@@ -139,12 +137,12 @@ func sendLarge(conn *quic.Conn, b []byte) {
 
 func (s *session) receiveDatagrams() {
 	for {
-		// The context is the connection's: it ends with it.
+		// The context ends with the connection.
 		b, err := s.conn.ReceiveDatagram(s.conn.Context())
 		if err != nil {
 			return
 		}
-		s.e.arrived(s, b)
+		s.e.queueDatagram(s, b)
 	}
 }
 
@@ -161,19 +159,19 @@ func (s *session) receiveLargeDatagrams() {
 				st.CancelRead(streamProtocol)
 				return
 			}
-			s.e.arrived(s, b)
+			s.e.queueDatagram(s, b)
 		})
 	}
 }
 
-func (e *Endpoint) arrived(s *session, b []byte) {
+func (e *Endpoint) queueDatagram(s *session, b []byte) {
 	select {
 	case e.datagrams <- Datagram{From: s.peer.id, Data: b}:
 	default: // to the sender it is a lost packet
 	}
 }
 
-// ReceiveDatagram waits for the next of Datagrams.
+// ReceiveDatagram returns the next value of Datagrams.
 func (e *Endpoint) ReceiveDatagram(ctx context.Context) (from mesh.NodeID, b []byte, err error) {
 	select {
 	case d := <-e.datagrams:

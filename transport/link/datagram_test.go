@@ -62,7 +62,7 @@ func TestADatagramToAnUnconnectedPeerStartsAConnection(t *testing.T) {
 	})
 }
 
-func TestTheDatagramQueueNeverBlocksWhenTheLineIsCutInMidTransfer(t *testing.T) {
+func TestSendDatagramDoesNotBlockOnFailedPath(t *testing.T) {
 	run(t, 3, func(t *testing.T, w *world) {
 		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
 		l := b.listen("sink/1")
@@ -77,7 +77,7 @@ func TestTheDatagramQueueNeverBlocksWhenTheLineIsCutInMidTransfer(t *testing.T) 
 		}()
 		w.startAll()
 		w.connected()
-		for _, class := range []Class{Bulk, Control} { // Control: so that its own window is full
+		for _, class := range []Class{Bulk, Control} { // Control fills the window of the datagrams' own connection
 			s, err := a.Dial(t.Context(), b.id, "sink/1", class)
 			if err != nil {
 				t.Fatal(err)
@@ -116,12 +116,12 @@ func TestTheDatagramQueueNeverBlocksWhenTheLineIsCutInMidTransfer(t *testing.T) 
 	})
 }
 
-func TestOfTooManyDatagramsTheOldestAreLost(t *testing.T) {
+func TestFullDatagramQueueDropsOldest(t *testing.T) {
 	q := newDatagramQueue()
 	for i := range 40 {
 		q.put([]byte{byte(i)})
 	}
-	for i := 40 - datagramsWaiting; i < 40; i++ {
+	for i := 40 - sendBacklog; i < 40; i++ {
 		if b, ok := q.take(); !ok || b[0] != byte(i) {
 			t.Fatalf("got %v, want %d", b, i)
 		}

@@ -17,25 +17,25 @@ import (
 )
 
 const (
-	// An unreachable peer is dialled every dialSoon ± dialSpread for dialSoonFor, then
-	// every dialLate. From start to start: an attempt may outlast the next.
+	// An unreachable peer is dialed every dialSoon ± dialSpread for dialSoonFor, then every dialLate. Intervals are
+	// measured between starts, so attempts may overlap.
 	dialSoon    = 3 * time.Second
 	dialSpread  = time.Second
 	dialSoonFor = time.Hour
 	dialLate    = 30 * time.Second
-	// dialRound bounds the attempts that start together: a handshake and a hello
-	// take three round trips, some of 800 ms, and packets are lost.
+	// dialRound is the timeout of a round of attempts. The handshake and hello take three round trips of up to 800 ms,
+	// and packets may be lost.
 	dialRound = 8 * time.Second
-	// dialRounds is how many may overlap.
+	// dialRounds is the number of rounds that may overlap.
 	dialRounds = 4
-	// dialStagger is between the attempts of a round, one for each address.
+	// dialStagger is the delay between the attempts of a round, one per address.
 	dialStagger = 250 * time.Millisecond
-	// hintGap and datagramGap bound how often an event starts a round.
+	// hintGap and datagramGap are the minimum intervals between rounds that events trigger.
 	hintGap     = 500 * time.Millisecond
 	datagramGap = dialSoon
 )
 
-// dialDelay is the wait from the start of one round to the next.
+// dialDelay returns the time from the start of one round to the next.
 func dialDelay(down time.Duration) time.Duration {
 	if down < dialSoonFor {
 		return jitter(dialSoon, dialSpread)
@@ -43,7 +43,7 @@ func dialDelay(down time.Duration) time.Duration {
 	return jitter(dialLate, dialSpread)
 }
 
-// startPeer needs e.mu. Before Run it does nothing; Run calls it again.
+// startPeer starts the dial loop of p. Before Run it does nothing; Run calls it again. The caller holds e.mu.
 func (e *Endpoint) startPeer(p *peer) {
 	if e.ctx == nil || e.ctx.Err() != nil {
 		return
@@ -60,7 +60,7 @@ func (e *Endpoint) startPeer(p *peer) {
 func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 	var rounds sync.WaitGroup
 	defer rounds.Wait()
-	free := make(chan int, dialRounds) // which of giveUp may be set anew
+	free := make(chan int, dialRounds) // unused indexes of giveUp
 	var giveUp [dialRounds]context.CancelFunc
 	for i := range giveUp {
 		free <- i
@@ -81,13 +81,12 @@ func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 		e.mu.Unlock()
 		switch {
 		case up:
-			// What is still dialling is not needed: the other side's connection is up.
-			// An attempt past its handshake goes on (see round).
+			// The peer is connected, so cancel the remaining attempts. Those past their handshake continue (see round).
 			for _, f := range giveUp {
 				f()
 			}
 			timer.Stop()
-			due = true // when it goes down, dial at once
+			due = true // dial immediately when it goes down
 		case now:
 			due = false
 			timer.Reset(dialDelay(down))
@@ -100,7 +99,7 @@ func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 					cancel()
 					free <- slot
 					if err == nil {
-						err = errElsewhere // unless p is up now
+						err = errWrongNode // unless p is up now
 					}
 					e.mu.Lock()
 					if !p.up {
@@ -123,10 +122,9 @@ func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 	}
 }
 
-// round tries all addresses, and is content with the first that answers as anybody
-// who is admitted: nodes may have swapped their addresses. attempts ends it only
-// before a handshake is complete: if both sides dropped the connection that they
-// dialled because they saw the other's, none would be left.
+// round dials all addresses and succeeds on the first that responds as any admitted node, because nodes may have
+// swapped addresses. attempts cancels only unfinished handshakes: if each side dropped its own connection on seeing the
+// other's, none would remain.
 func (e *Endpoint) round(ctx, attempts context.Context, p *peer, addrs []netip.AddrPort) error {
 	if len(addrs) == 0 {
 		return errors.New("no address is known")
@@ -165,10 +163,10 @@ func (e *Endpoint) round(ctx, attempts context.Context, p *peer, addrs []netip.A
 	return last
 }
 
-// errElsewhere: the node that was looked for is not at its address.
-var errElsewhere = errors.New("a different node responded at this address")
+// errWrongNode means that the expected node is not at its address.
+var errWrongNode = errors.New("a different node responded at this address")
 
-// connect dials one address, looking for want. attempt bounds the handshake, ctx the hello.
+// connect dials one address, expecting want. attempt limits the handshake, and ctx the hello.
 func (e *Endpoint) connect(ctx, attempt context.Context, want *peer, addr netip.AddrPort, class Class) (*session, error) {
 	tlsc := e.deps.Identity.ClientTLS(alpnMesh, func(key mesh.KeyHash) error {
 		e.mu.Lock()
@@ -185,7 +183,7 @@ func (e *Endpoint) connect(ctx, attempt context.Context, want *peer, addr netip.
 	return e.greet(ctx, conn, want, class)
 }
 
-// session returns the connection to p that serves class, making one if need be.
+// session returns the connection to p for class, dialing one if necessary.
 func (e *Endpoint) session(ctx context.Context, p *peer, class Class) (*session, error) {
 	control, err := e.control(ctx, p)
 	if err != nil {
@@ -194,7 +192,7 @@ func (e *Endpoint) session(ctx context.Context, p *peer, class Class) (*session,
 	if class == Control {
 		return control, nil
 	}
-	// Whoever gets the token dials; the others wait and find its connection.
+	// One caller dials; the others wait and then use its connection.
 	select {
 	case p.bulkDial <- struct{}{}:
 		defer func() { <-p.bulkDial }()
@@ -207,20 +205,19 @@ func (e *Endpoint) session(ctx context.Context, p *peer, class Class) (*session,
 	if s != nil && !s.isExpiring() && !s.predatesOutage(control) {
 		return s, nil
 	}
-	return e.dialBeside(ctx, control, class)
+	return e.dialClass(ctx, control, class)
 }
 
-// dialBeside makes a connection for class beside a control connection, at the address where
-// that is now. If it takes long, the peer is asked to dial us: its router may let nobody in
-// who was not called, or have given it another address that the control connection does not
-// know yet. An older node does not know the question and refuses it.
-func (e *Endpoint) dialBeside(ctx context.Context, control *session, class Class) (*session, error) {
+// dialClass dials a connection for class at the current address of a control connection. If that is slow, it asks the
+// peer to call back: the peer's router may block unsolicited packets, or may have assigned an address that the control
+// connection has not seen yet. Older nodes reject that request.
+func (e *Endpoint) dialClass(ctx context.Context, control *session, class Class) (*session, error) {
 	p := control.peer
 	e.mu.Lock()
 	e.learn(p, control)
 	e.mu.Unlock()
-	// Where the control connection lives a handshake and a hello take three round
-	// trips of a known length; longer, and it is dead, though nothing has said so.
+	// The handshake and hello take three round trips of known duration. If they take much longer, the path has failed
+	// although the control connection has not timed out yet.
 	limit := max(directWait, 6*control.conn.ConnectionStats().SmoothedRTT)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	var asking sync.WaitGroup
@@ -239,7 +236,7 @@ func (e *Endpoint) dialBeside(ctx context.Context, control *session, class Class
 	})
 	s, err := e.connect(ctx, ctx, p, control.addr(), class)
 	if err == nil && s.peer != p {
-		err = errElsewhere
+		err = errWrongNode
 	}
 	if err == nil {
 		return s, nil
@@ -253,14 +250,14 @@ func (e *Endpoint) dialBeside(ctx context.Context, control *session, class Class
 	return s, nil
 }
 
-// callBack asks the peer to dial us for class, and returns when it has done so.
+// callBack asks the peer to dial this node for class, and returns once it has connected.
 func (s *session) callBack(ctx context.Context, class Class) error {
-	return s.ask(ctx, header{kind: kindCallBack, class: class})
+	return s.request(ctx, header{kind: kindCallBack, class: class})
 }
 
-// ask sends the peer a question whose answer is the end of the stream, or a refusal.
-func (s *session) ask(ctx context.Context, question header) error {
-	c, err := s.openStream(ctx, question)
+// request sends a header and waits for the peer to end the stream (success) or reset it.
+func (s *session) request(ctx context.Context, h header) error {
+	c, err := s.openStream(ctx, h)
 	if err != nil {
 		return err
 	}
@@ -273,7 +270,7 @@ func (s *session) ask(ctx context.Context, question header) error {
 	return nil
 }
 
-// answerCallBack answers kindCallBack: by the end of the stream when the connection is there.
+// answerCallBack handles kindCallBack. It ends the stream once the connection is established.
 func (e *Endpoint) answerCallBack(ctx context.Context, c *Conn, class Class) {
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
 	defer cancel()
@@ -284,12 +281,11 @@ func (e *Endpoint) answerCallBack(ctx context.Context, c *Conn, class Class) {
 	c.Close()
 }
 
-// directWait bounds how long a stream waits for a first attempt before a way through
-// others is looked for.
+// directWait limits how long a stream waits for a first direct attempt before it looks for a path through another node.
 const directWait = 2 * time.Second
 
-// control returns p's control connection. If p was not tried yet since it went down
-// (or since the start), it waits a little for that; else it fails at once.
+// control returns the control connection to p. If there is none, it waits up to directWait for the first attempt since
+// startup or since p went down. If that attempt has already failed, it fails immediately.
 func (e *Endpoint) control(ctx context.Context, p *peer) (*session, error) {
 	ctx, cancel := context.WithTimeout(ctx, directWait)
 	defer cancel()
@@ -323,7 +319,7 @@ func (e *Endpoint) control(ctx context.Context, p *peer) (*session, error) {
 	return nil, ErrUnreachable
 }
 
-// wireError gives what quic-go reports the meaning that our callers know.
+// wireError translates quic-go's errors to those of this package.
 func wireError(err error) error {
 	var (
 		app    *quic.ApplicationError
@@ -354,8 +350,8 @@ func wireError(err error) error {
 		}
 		return fmt.Errorf("%w: %w", ErrUnreachable, err)
 	case errors.As(err, &broken):
-		// RFC 9001 section 4.8: 0x100 + the TLS alert. 42 is bad_certificate, which is
-		// how the other side's check says no.
+		// The code is 0x100 plus the TLS alert (RFC 9001 section 4.8). Alert 42, bad_certificate, means that the peer
+		// rejected our key.
 		if broken.ErrorCode == 0x100+42 {
 			return fmt.Errorf("%w: %w", ErrNotAdmitted, err)
 		}

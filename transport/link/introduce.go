@@ -10,38 +10,37 @@ import (
 	"posthouse/mesh"
 )
 
-// Two nodes behind routers that let in only answers meet when both dial the outer address of
-// the other at about the same time: each router then takes the other's packets for answers. A
-// router may choose any outer port, which only a node that is connected to its office sees.
-// So a node that cannot connect to a peer asks a neighbour that is connected to it to tell both.
+// Two nodes behind routers that admit only replies can connect by dialing each other's public address at about the same
+// time (hole punching). A router may choose any public port, which only connected nodes can see. A node that cannot
+// reach a peer therefore asks a neighbor of both to send each the other's address.
 
 const (
-	// introduceAgain is the wait after the first introduction; it doubles with each further
-	// one, introduceDoublings times (to 11 minutes): some routers show each destination
-	// another port, and then no introduction helps.
+	// introduceAgain is the delay after the first introduction. It doubles with each further one, introduceDoublings
+	// times (to 11 minutes), because introductions cannot help with a router that uses a different port for each
+	// destination.
 	introduceAgain     = 5 * time.Second
 	introduceDoublings = 7
-	// seenFor is how long an address is dialled after a neighbour has named it.
+	// seenFor is how long an address is dialed after a neighbor has reported it.
 	seenFor = 10 * time.Second
 )
 
-// sharedByProviders are addresses between a provider's routers and its customers' (RFC 6598).
-var sharedByProviders = netip.MustParsePrefix("100.64.0.0/10")
+// carrierNAT is the shared address space of carrier-grade NAT (RFC 6598).
+var carrierNAT = netip.MustParsePrefix("100.64.0.0/10")
 
-// public reports whether an address means the same to every node, so that it may be told to
-// others and dialled because others say so.
-func public(at netip.AddrPort) bool {
+// isPublic reports whether an address means the same to every node, so that it may be passed to others and dialed on
+// their advice.
+func isPublic(at netip.AddrPort) bool {
 	a := at.Addr()
-	return at.Port() != 0 && a.Zone() == "" && !a.Is4In6() && a.IsGlobalUnicast() && !a.IsPrivate() && !sharedByProviders.Contains(a)
+	return at.Port() != 0 && a.Zone() == "" && !a.Is4In6() && a.IsGlobalUnicast() && !a.IsPrivate() && !carrierNAT.Contains(a)
 }
 
-// seekIntroduction asks a neighbour to introduce this node and p to each other, if p is down
-// and the last introduction is long enough ago.
+// seekIntroduction asks a neighbor to introduce this node and p, if p is down and the back-off has elapsed.
 func (e *Endpoint) seekIntroduction(ctx context.Context, p *peer) {
 	e.mu.Lock()
-	due := !p.up && !p.removed && (p.asked == 0 || time.Since(p.askedAt) >= introduceAgain<<min(p.asked-1, introduceDoublings))
+	due := !p.up && !p.removed &&
+		(p.introductions == 0 || time.Since(p.introducedAt) >= introduceAgain<<min(p.introductions-1, introduceDoublings))
 	if due {
-		p.asked, p.askedAt = p.asked+1, time.Now()
+		p.introductions, p.introducedAt = p.introductions+1, time.Now()
 	}
 	e.mu.Unlock()
 	if !due {
@@ -53,14 +52,14 @@ func (e *Endpoint) seekIntroduction(ctx context.Context, p *peer) {
 		e.mu.Lock()
 		s := m.current(Control)
 		e.mu.Unlock()
-		if s != nil && s.ask(ctx, header{kind: kindIntroduce, class: Control, node: p.id}) == nil {
+		if s != nil && s.request(ctx, header{kind: kindIntroduce, class: Control, node: p.id}) == nil {
 			return
 		}
 	}
 }
 
-// introduce answers kindIntroduce: it tells the peer that asks and another one where this node
-// sees the other, if it is connected to both at public addresses.
+// introduce handles kindIntroduce. If this node is connected to both the requester and node id at public addresses, it
+// sends each of them the other's address.
 func (e *Endpoint) introduce(ctx context.Context, c *Conn, id mesh.NodeID) {
 	e.mu.Lock()
 	var other *session
@@ -68,7 +67,7 @@ func (e *Endpoint) introduce(ctx context.Context, c *Conn, id mesh.NodeID) {
 		other = p.current(Control)
 	}
 	e.mu.Unlock()
-	if other == nil || !public(other.addr()) || !public(c.s.addr()) {
+	if other == nil || !isPublic(other.addr()) || !isPublic(c.s.addr()) {
 		c.reset(streamNoRoute)
 		return
 	}
@@ -77,9 +76,9 @@ func (e *Endpoint) introduce(ctx context.Context, c *Conn, id mesh.NodeID) {
 	var both sync.WaitGroup
 	tell := func(to, about *session) {
 		both.Go(func() {
-			told, err := to.openStream(ctx, header{kind: kindSeenAt, class: Control, node: about.peer.id, name: about.addr().String()})
+			stream, err := to.openStream(ctx, header{kind: kindSeenAt, class: Control, node: about.peer.id, name: about.addr().String()})
 			if err == nil {
-				told.Close()
+				stream.Close()
 			}
 		})
 	}
@@ -89,13 +88,13 @@ func (e *Endpoint) introduce(ctx context.Context, c *Conn, id mesh.NodeID) {
 	c.Close()
 }
 
-// seenAt takes kindSeenAt: a neighbour has told the other node the same about this one, so both
-// dial now. It counts as an introduction that this node has asked for.
+// seenAt handles kindSeenAt by dialing the reported address, while the other node does the same. For the back-off, it
+// counts as an introduction that this node requested.
 func (e *Endpoint) seenAt(c *Conn, h header) {
 	defer c.Close()
 	at, err := netip.ParseAddrPort(h.name)
 	if err != nil {
-		return // readHeader has looked
+		return // already validated by readHeader
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -104,14 +103,14 @@ func (e *Endpoint) seenAt(c *Conn, h header) {
 		return
 	}
 	now := time.Now()
-	if now.Sub(p.askedAt) >= introduceAgain {
-		p.asked, p.askedAt = p.asked+1, now
+	if now.Sub(p.introducedAt) >= introduceAgain {
+		p.introductions, p.introducedAt = p.introductions+1, now
 	}
 	p.seen, p.seenAt = at, now
 	p.kick(0)
 }
 
-// toDial is candidates, after the address where a neighbour has just seen the peer.
+// toDial returns the candidates, preceded by the address that a neighbor has just reported, if any.
 func (p *peer) toDial() []netip.AddrPort {
 	all := p.candidates()
 	if time.Since(p.seenAt) >= seenFor {

@@ -16,14 +16,13 @@ func TestPublicAddresses(t *testing.T) {
 		"169.254.1.1:44337": false, "0.0.0.0:44337": false, "224.0.0.1:44337": false, "255.255.255.255:44337": false,
 		"[::1]:44337": false, "[fe80::1]:44337": false, "[fd00::1]:44337": false, "[2001:db8::1%eth0]:44337": false, "[::ffff:10.0.0.1]:1": false,
 	} {
-		if got := public(netip.MustParseAddrPort(at)); got != want {
+		if got := isPublic(netip.MustParseAddrPort(at)); got != want {
 			t.Errorf("%s: %v", at, got)
 		}
 	}
 }
 
-// Two nodes cannot reach each other. The third, connected to both, tells them public addresses
-// alone, and ever more rarely.
+// Two nodes cannot reach each other. A third, connected to both, reports only public addresses, at growing intervals.
 func TestIntroductions(t *testing.T) {
 	for network, public := range map[string]bool{"192.0.2.0": true, "10.0.0.0": false} {
 		t.Run(network, func(t *testing.T) {
@@ -45,7 +44,7 @@ func TestIntroductions(t *testing.T) {
 					n.Endpoint.mu.Lock()
 					defer n.Endpoint.mu.Unlock()
 					p := n.peers[about]
-					return p.seen, p.asked
+					return p.seen, p.introductions
 				}
 				time.Sleep(time.Minute)
 				atA, early := told(a, b.id)
@@ -59,8 +58,8 @@ func TestIntroductions(t *testing.T) {
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				for _, id := range []mesh.NodeID{absent.id, a.id, 99} { // not connected, who asks, not a member
-					wantErr(t, a.sessions(hub.id)[0].ask(ctx, header{kind: kindIntroduce, class: Control, node: id}), ErrUnreachable)
+				for _, id := range []mesh.NodeID{absent.id, a.id, 99} { // not connected, the requester itself, not a member
+					wantErr(t, a.sessions(hub.id)[0].request(ctx, header{kind: kindIntroduce, class: Control, node: id}), ErrUnreachable)
 				}
 			})
 		})

@@ -15,31 +15,30 @@ import (
 )
 
 const (
-	joinVersion   = 1
-	joinsFromOne  = 2               // at a time from one address
-	joinEvery     = time.Second / 4 // on average, a new join may begin
-	joinBurst     = 16              // so many may come together
-	joinGrace     = 2 * time.Second // for the joiner to read the last answer
-	exporterLabel = "EXPORTER-posthouse-join"
+	joinVersion     = 1
+	maxJoinsPerAddr = 2               // concurrent
+	joinEvery       = time.Second / 4 // average interval between new joins
+	joinBurst       = 16              // joins that may begin at once
+	joinGrace       = 2 * time.Second // time for the joiner to read the last response
+	exporterLabel   = "EXPORTER-posthouse-join"
 )
 
-// JoinConn is the one stream of a join, before either side is admitted by the other.
-// Nothing else can be reached over its connection. It ends after Config.JoinLifetime.
-// The joiner speaks first.
+// JoinConn is the single stream of a join, used before either side has admitted the other. Its connection gives access
+// to nothing else and ends after Config.JoinLifetime. The joiner sends first.
 type JoinConn struct {
 	*quic.Stream
 	conn     *quic.Conn
-	Key      mesh.KeyHash // of the other side, which has proven to hold it
+	Key      mesh.KeyHash // the remote key, authenticated by the handshake
 	Addr     netip.AddrPort
-	Exporter []byte // RFC 8446 section 7.5: 32 bytes, equal at both ends, and of this session alone
-	dialled  bool
+	Exporter []byte // 32 bytes, equal at both ends and unique to this session (RFC 8446 section 7.5)
+	isDialer bool
 	lifetime time.Duration
 	closed   chan struct{}
 	once     sync.Once
 }
 
-// Close ends the join. What was written is still sent: the admitting side's connection
-// stays until the joiner has closed, at most two seconds.
+// Close ends the join. Written data is still sent: the admitting side keeps the connection open until the joiner closes
+// it, for at most two seconds.
 func (j *JoinConn) Close() error {
 	j.once.Do(func() {
 		j.Stream.Close()
@@ -49,8 +48,8 @@ func (j *JoinConn) Close() error {
 	return nil
 }
 
-// attend ends the connection in its time.
-func (j *JoinConn) attend(ctx context.Context) {
+// supervise closes the connection when the join ends or exceeds its lifetime.
+func (j *JoinConn) supervise(ctx context.Context) {
 	defer j.conn.CloseWithError(codeBye, "")
 	defer j.Close()
 	lifetime := time.NewTimer(j.lifetime)
@@ -64,7 +63,7 @@ func (j *JoinConn) attend(ctx context.Context) {
 		return
 	case <-j.closed:
 	}
-	if j.dialled {
+	if j.isDialer {
 		return
 	}
 	lifetime.Reset(joinGrace)
@@ -75,8 +74,7 @@ func (j *JoinConn) attend(ctx context.Context) {
 	}
 }
 
-// joinGate bounds joins: at a time, from one address, and by rate. The clock is the
-// monotonic one.
+// joinGate limits joins: in total, per address, and by rate on the monotonic clock.
 type joinGate struct {
 	mu     sync.Mutex
 	open   int
@@ -94,7 +92,7 @@ func (g *joinGate) enter(now time.Time, from netip.Addr, limit int) bool {
 		g.credit = min(joinBurst, g.credit+float64(now.Sub(g.last))/float64(joinEvery))
 	}
 	g.last = now
-	if g.credit < 1 || g.open >= limit || g.from[from] >= joinsFromOne {
+	if g.credit < 1 || g.open >= limit || g.from[from] >= maxJoinsPerAddr {
 		return false
 	}
 	g.credit--
@@ -112,15 +110,14 @@ func (g *joinGate) leave(from netip.Addr) {
 	}
 }
 
-// JoinListener takes nodes that want to join. While there is none, joins are refused
-// in the handshake.
+// JoinListener accepts join requests. Without one, they are rejected during the handshake.
 type JoinListener struct {
 	e    *Endpoint
 	done chan struct{}
 	once sync.Once
 }
 
-// ListenJoin lets nodes ask to be admitted; one listener at a time.
+// ListenJoin starts accepting join requests. Only one listener may be open at a time.
 func (e *Endpoint) ListenJoin() (*JoinListener, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -131,7 +128,7 @@ func (e *Endpoint) ListenJoin() (*JoinListener, error) {
 	return &JoinListener{e: e, done: make(chan struct{})}, nil
 }
 
-// Accept waits for the next. It returns ErrClosed or the context's error.
+// Accept waits for the next join. Its error is ErrClosed or that of the context.
 func (l *JoinListener) Accept(ctx context.Context) (*JoinConn, error) {
 	l.e.mu.Lock()
 	running := l.e.ctx
@@ -143,7 +140,7 @@ func (l *JoinListener) Accept(ctx context.Context) (*JoinConn, error) {
 	for {
 		select {
 		case j := <-l.e.joins:
-			if j.conn.Context().Err() == nil { // else it gave up while it waited
+			if j.conn.Context().Err() == nil { // skip joiners that gave up while queued
 				return j, nil
 			}
 		case <-l.done:
@@ -156,7 +153,7 @@ func (l *JoinListener) Accept(ctx context.Context) (*JoinConn, error) {
 	}
 }
 
-// Close ends the offer. Joins that were accepted go on.
+// Close stops accepting joins. Those already accepted continue.
 func (l *JoinListener) Close() error {
 	l.once.Do(func() {
 		l.e.mu.Lock()
@@ -167,7 +164,7 @@ func (l *JoinListener) Close() error {
 	return nil
 }
 
-func (e *Endpoint) newJoin(conn *quic.Conn, st *quic.Stream, dialled bool) (*JoinConn, error) {
+func (e *Endpoint) newJoin(conn *quic.Conn, st *quic.Stream, dialed bool) (*JoinConn, error) {
 	cs := conn.ConnectionState().TLS
 	key, err := e.deps.Identity.Peer(cs)
 	if err != nil {
@@ -179,9 +176,9 @@ func (e *Endpoint) newJoin(conn *quic.Conn, st *quic.Stream, dialled bool) (*Joi
 	}
 	j := &JoinConn{
 		Stream: st, conn: conn, Key: key, Addr: addrOf(conn), Exporter: exporter,
-		dialled: dialled, lifetime: e.cfg.JoinLifetime, closed: make(chan struct{}),
+		isDialer: dialed, lifetime: e.cfg.JoinLifetime, closed: make(chan struct{}),
 	}
-	if !e.spawn(j.attend) {
+	if !e.spawn(j.supervise) {
 		return nil, ErrClosed
 	}
 	return j, nil
@@ -209,7 +206,7 @@ func (e *Endpoint) acceptJoin(ctx context.Context, conn *quic.Conn) {
 		conn.CloseWithError(codeProtocol, "no proper join")
 		return
 	}
-	// There is room for as many as the gate lets in.
+	// The channel has room for as many joins as the gate admits.
 	select {
 	case e.joins <- j:
 		<-j.closed
@@ -240,9 +237,8 @@ func (e *Endpoint) firstJoinBytes(ctx context.Context, conn *quic.Conn) (*JoinCo
 	return e.newJoin(conn, st, false)
 }
 
-// DialJoin connects to a node that may admit this one. expect judges its key in the
-// handshake; for one that is not expected, the error is expect's. Run must be in
-// progress; peers are not needed.
+// DialJoin connects to a node that may admit this one. expect checks that node's key during the handshake, and its
+// error is returned. Run must be in progress, but no peers need to be set.
 func (e *Endpoint) DialJoin(ctx context.Context, addr netip.AddrPort, expect func(mesh.KeyHash) error) (*JoinConn, error) {
 	e.mu.Lock()
 	tr, running := e.tr, e.ctx != nil && e.ctx.Err() == nil
@@ -261,8 +257,8 @@ func (e *Endpoint) DialJoin(ctx context.Context, addr netip.AddrPort, expect fun
 		_, err = st.Write([]byte{joinVersion})
 	}
 	if err == nil {
-		// In TLS 1.3 our handshake ends before the other side has judged us: only its
-		// answer says that we are let in.
+		// In TLS 1.3, our handshake completes before the server has checked our key. Only its response shows that it
+		// accepted us.
 		var version [1]byte
 		st.SetReadDeadline(time.Now().Add(e.cfg.HandshakeTimeout))
 		if _, err = io.ReadFull(st, version[:]); err == nil && version[0] != joinVersion {

@@ -16,7 +16,7 @@ func TestANewNodeJoinsOnTheSameSocket(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
 		a.SetPeers(a.id, w.peers(b.id))
-		b.SetPeers(0, nil) // nobody yet
+		b.SetPeers(0, nil) // not a member yet
 		w.startAll()
 		s := seed(9)
 		token, err := identity.NewToken(&s, []mesh.KeyHash{a.key.Hash()})
@@ -74,7 +74,7 @@ func TestANewNodeJoinsOnTheSameSocket(t *testing.T) {
 	})
 }
 
-func TestAJoinerDialsOnlyWhomItExpects(t *testing.T) {
+func TestJoinerRejectsUnexpectedKey(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
 		l, err := a.ListenJoin()
@@ -93,7 +93,7 @@ func TestAJoinerDialsOnlyWhomItExpects(t *testing.T) {
 	})
 }
 
-func TestAJoinReachesNothingElseAndEnds(t *testing.T) {
+func TestJoinConnectionIsIsolatedAndExpires(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
 		a.SetPeers(a.id, w.peers(b.id))
@@ -114,7 +114,7 @@ func TestAJoinReachesNothingElseAndEnds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// A second stream, made to look like one for a service, is read by nobody.
+		// A second stream with a service header is never read.
 		st, err := j.conn.OpenStream()
 		if err != nil {
 			t.Fatal(err)
@@ -140,7 +140,7 @@ func TestJoinsAreBounded(t *testing.T) {
 	var g joinGate
 	addr := func(i byte) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, i}) }
 	for i := range 4 {
-		if got := g.enter(now, addr(1), 8); got != (i < joinsFromOne) {
+		if got := g.enter(now, addr(1), 8); got != (i < maxJoinsPerAddr) {
 			t.Errorf("join %d from one address: %v", i, got)
 		}
 	}
@@ -168,7 +168,7 @@ func TestJoinsAreBounded(t *testing.T) {
 	}
 }
 
-func TestGarbageOnThePortHarmsNobody(t *testing.T) {
+func TestGarbagePacketsAreHarmless(t *testing.T) {
 	run(t, 3, func(t *testing.T, w *world) {
 		a, b, stranger := w.nodes[0], w.nodes[1], w.nodes[2]
 		a.SetPeers(a.id, w.peers(stranger.id))
@@ -188,7 +188,7 @@ func TestGarbageOnThePortHarmsNobody(t *testing.T) {
 		if got, _, err := b.call(a.id, "echo/1", Control, "x"); got != "x" || err != nil {
 			t.Errorf("%q, %v", got, err)
 		}
-		if n := a.half.Load(); n != 0 {
+		if n := a.halfOpen.Load(); n != 0 {
 			t.Errorf("%d half-open connections are left", n)
 		}
 	})

@@ -31,60 +31,58 @@ import (
 	"posthouse/mesh"
 )
 
-// Errors that callers decide by. All may come wrapped, with the reason behind them.
+// Errors that callers can test with errors.Is.
 var (
-	// ErrUnreachable: no connection, and no third node that has one.
+	// ErrUnreachable means that there is no connection, either direct or through a third node.
 	ErrUnreachable = errors.New("node is unreachable")
-	// ErrNotAdmitted: the node is not among the peers, or it says that we are not.
+	// ErrNotAdmitted means that the node is not among the peers, or that it does not admit this node.
 	ErrNotAdmitted = errors.New("node is not an approved member")
-	// ErrNoService: the node does not offer that service (yet, or in its version).
+	// ErrNoService means that the node does not offer the service, either not yet or not in its version.
 	ErrNoService = errors.New("node does not offer this service")
-	// ErrBusy: the node has a full queue for that service, or too many streams.
+	// ErrBusy means that the node's backlog for the service is full, or that it has too many streams.
 	ErrBusy = errors.New("node is busy")
-	// ErrReset: the other side gave the stream up before its end.
+	// ErrReset means that the peer aborted the stream.
 	ErrReset = errors.New("stream was reset by the peer")
-	// ErrClosed: this endpoint is not running, or this listener or stream was closed here.
+	// ErrClosed means that the endpoint is not running, or that the listener or stream was closed locally.
 	ErrClosed = errors.New("link is closed")
 )
 
-// Class says which of a pair's connections carries a stream.
+// Class selects which of the connections between two nodes carries a stream.
 type Class uint8
 
 const (
 	Control Class = 1 // gossip, votes, commands, headers: small and urgent
 	Bulk    Class = 2 // bodies, moves, copies: paced, so that it delays nothing else
-	// Client is for the sessions of mail clients, paced like Bulk. Streams share the
-	// connection's window: a client that takes nothing must not hold up mail.
+	// Client is for mail client sessions and is paced like Bulk. It has its own connection because streams share a
+	// flow-control window, and a client that stops reading must not block mail.
 	Client Class = 3
 )
 
 func (c Class) valid() bool { return c >= Control && c <= Client }
 
-// Config is what may be tuned; the zero value of each field means its default.
+// Config holds the tunable settings. Zero fields mean the defaults.
 type Config struct {
 	// IdleTimeout is how long a peer may be silent before its connection counts as
 	// lost. Default 12 s, at least three times KeepAlive.
 	IdleTimeout time.Duration
 	// KeepAlive is the period of keep-alives. Default 4 s.
 	KeepAlive time.Duration
-	// HandshakeTimeout bounds a silent handshake, the hello and a stream's header.
-	// Default 5 s.
+	// HandshakeTimeout limits an idle handshake, the hello and a stream's header. Default 5 s.
 	HandshakeTimeout time.Duration
-	// Streams is how many streams a peer may have open on one connection; its next
-	// one waits at its side. Default 2,048: people's sessions last for hours.
+	// Streams is the number of streams that a peer may have open on one connection; further ones wait at the peer.
+	// Default 2,048, because user sessions last for hours.
 	Streams int
-	// Backlog is how many streams of one service wait for Accept; the next is
-	// refused with ErrBusy. Default 256, as many as one peer may have.
+	// Backlog is the number of streams of one service that may wait for Accept; further ones are refused with ErrBusy.
+	// Default 256.
 	Backlog int
-	// Splices is how many streams this node carries for others at a time, a quarter
-	// of it for any one peer. Default 4,096.
+	// Splices is the number of streams that this node forwards for others at a time. One peer may use a quarter of them.
+	// Default 4,096.
 	Splices int
-	// Joins is how many nodes may be in the act of joining, two of them from one
-	// address. Default 8.
+	// Joins is the number of concurrent joins, at most two of them from one address. Default 8.
 	Joins int
-	// JoinLifetime ends a join's connection. Default 60 s.
+	// JoinLifetime is the maximum duration of a join's connection. Default 60 s.
 	JoinLifetime time.Duration
-	// QueueDelay is how much delay bulk may add to a path. Default 150 ms.
+	// QueueDelay is the queuing delay that bulk traffic may add to a path. Default 150 ms.
 	QueueDelay time.Duration
 }
 
@@ -117,107 +115,105 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// Identity is this node's key, as mesh/identity makes it.
+// Identity is this node's key. Package mesh/identity implements it.
 type Identity interface {
 	Hash() mesh.KeyHash
 	StatelessResetKey() [32]byte
-	// ServerTLS and ClientTLS ask check in every handshake and in no other way.
+	// ServerTLS and ClientTLS return configurations that authorize peers only by calling check, in every handshake.
 	ServerTLS(check func(alpn string, peer mesh.KeyHash) error, alpns ...string) *tls.Config
 	ClientTLS(alpn string, check func(peer mesh.KeyHash) error) *tls.Config
 	Peer(tls.ConnectionState) (mesh.KeyHash, error)
 }
 
-// Facts is what a node tells each peer about itself when they meet.
+// Facts is what a node reports about itself in the hello of each connection.
 type Facts struct {
-	BootCount uint64 // starts of this node, kept by it
-	LogEnd    uint64 // end of its message log when asked
+	BootCount uint64 // number of times the node has started
+	LogEnd    uint64 // current end of its message log
 	Lineage   []byte // opaque: lineage and generation; at most 64 bytes
-	// Boot is random and new at each start. It is filled in by link, and only
-	// in what Meet is given.
+	// Boot is a random value that changes at each start. It is set only in the argument of Meet.
 	Boot [16]byte
 }
 
-// Deps is what an Endpoint stands on. Funcs that are nil are not called.
+// Deps holds the dependencies of an Endpoint. Functions may be nil.
 //
-// Callbacks come from one goroutine, one at a time and in order, except Meet, which
-// comes from many. None may block for long or call Run's end.
+// Callbacks run sequentially and in order on one goroutine, except Meet, which runs concurrently. None may block for
+// long or wait for Run to end.
 type Deps struct {
-	Conn     net.PacketConn // the socket; used by Run alone until it returns, closed by the caller
+	Conn     net.PacketConn // the socket; Run uses it exclusively, and the caller closes it afterward
 	Identity Identity
 	Random   io.Reader // crypto/rand.Reader; read by New only
 	Log      *slog.Logger
 
-	// Facts is asked at each meeting.
+	// Facts is called for each hello.
 	Facts func() Facts
-	// Meet judges a peer by its facts; its error, told to the peer in its words,
-	// refuses the connection (a rolled-back node, another lineage).
+	// Meet checks a peer's facts. An error, such as for a rolled-back node or another lineage, refuses the connection,
+	// and its text is sent to the peer.
 	Meet func(peer mesh.NodeID, its Facts) error
-	// Unknown tells that a key which is not admitted here wants in (or answered at a
-	// peer's address). It is refused. Once SetPeers names it, its next attempt succeeds.
+	// Unknown reports a key that is not admitted and that connected, or responded at a peer's address. The connection is
+	// refused; once SetPeers lists the key, its next attempt succeeds.
 	Unknown func(mesh.KeyHash)
-	// Learned tells where a peer was met, when that changed: to be kept, and given
-	// back as Peer.Learned at the next start.
+	// Learned reports a new address of a peer. The caller stores it and passes it as Peer.Learned after a restart.
 	Learned func(mesh.NodeID, netip.AddrPort)
 }
 
-// Peer is a node that may be talked to.
+// Peer is an admitted node.
 type Peer struct {
 	ID      mesh.NodeID
 	Key     mesh.KeyHash
 	Addrs   []netip.AddrPort // from the domain state
-	Learned []netip.AddrPort // where it was met before; tried too
+	Learned []netip.AddrPort // addresses of earlier connections, which are also dialed
 }
 
-// Event tells that a peer can (Up) or can no longer be talked to directly.
+// Event reports that a direct connection to a peer came up or went down.
 type Event struct {
 	Peer mesh.NodeID
 	Up   bool
 }
 
-// PeerInfo is how one peer stands now.
+// PeerInfo is the current status of a peer.
 type PeerInfo struct {
 	ID        mesh.NodeID
-	Connected bool           // by a connection of its own
-	Since     time.Time      // of Connected's present value
-	Met       bool           // it has been connected since this node began to run
-	Addr      netip.AddrPort // where it is, or was last met
+	Connected bool           // directly
+	Since     time.Time      // when Connected last changed
+	Met       bool           // it has been connected since this node started
+	Addr      netip.AddrPort // current or last known address
 	RTT       time.Duration  // smoothed; 0 when not connected
 	MinRTT    time.Duration
-	Via       mesh.NodeID // not connected, but this connected node carried a stream there in the last minute, and none has failed since
-	Err       string      // not connected: why, as of the last attempt
-	Refused   bool        // not connected: it says that we are not admitted
+	Via       mesh.NodeID // if not connected: a connected node that forwarded a stream to it in the last minute, with no failure since
+	Err       string      // if not connected: the error of the last attempt
+	Refused   bool        // if not connected: the peer does not admit this node
 }
 
-// Endpoint is a node's end of all its links. Its methods are safe for concurrent
-// use; all may be called before Run, but nothing is connected until then.
+// Endpoint is a node's end of all its links. Its methods are safe for concurrent use and may be called before Run, but
+// no connections exist until then.
 type Endpoint struct {
 	cfg   Config
 	deps  Deps
 	log   *slog.Logger
 	nonce [16]byte // of this boot
 
-	seq  atomic.Uint64 // numbers the connections that we dial
-	half atomic.Int64  // incoming connections before their handshake's end
+	seq      atomic.Uint64 // numbers the outgoing connections
+	halfOpen atomic.Int64  // incoming handshakes in progress
 
 	datagrams chan Datagram
 	joins     chan *JoinConn
 	joinGate  joinGate
 	notify    notifier
 
-	// mu guards all below and the fields of peers and sessions that say so. It is a
-	// leaf but for notifier.mu, and never held during I/O.
-	mu       sync.Mutex
-	self     mesh.NodeID
-	peers    map[mesh.NodeID]*peer
-	byKey    map[mesh.KeyHash]*peer
-	services map[string]*Listener
-	splices  map[mesh.NodeID]int // carried for others, by who asked
-	carried  int                 // sum of splices
-	routes   map[mesh.NodeID]routeAnswer
-	joining  bool            // a JoinListener is open
-	ctx      context.Context // of Run; nil before
-	wg       *sync.WaitGroup // of Run: add under mu, and only while ctx lives
-	tr       *quic.Transport
+	// mu guards the fields below and the marked fields of peers and sessions. Only notifier.mu may be acquired under it,
+	// and it is never held during I/O.
+	mu           sync.Mutex
+	self         mesh.NodeID
+	peers        map[mesh.NodeID]*peer
+	byKey        map[mesh.KeyHash]*peer
+	services     map[string]*Listener
+	splices      map[mesh.NodeID]int // forwarded streams, by requester
+	totalSplices int                 // sum of splices
+	routes       map[mesh.NodeID]routeAnswer
+	joining      bool            // a JoinListener is open
+	ctx          context.Context // of Run; nil before
+	wg           *sync.WaitGroup // of Run; add to it only under mu and before ctx ends
+	tr           *quic.Transport
 }
 
 // New checks cfg and prepares an Endpoint. It starts nothing.
@@ -245,8 +241,8 @@ func New(cfg Config, deps Deps) (*Endpoint, error) {
 	return e, nil
 }
 
-// quicConfig is the one for both directions and all protocols: the listener cannot
-// know yet what a connection is for.
+// quicConfig returns the configuration for both directions and all protocols, because the listener cannot know a
+// connection's purpose in advance.
 func (e *Endpoint) quicConfig() *quic.Config {
 	return &quic.Config{
 		HandshakeIdleTimeout:  e.cfg.HandshakeTimeout,
@@ -255,22 +251,21 @@ func (e *Endpoint) quicConfig() *quic.Config {
 		MaxIncomingStreams:    int64(e.cfg.Streams),
 		MaxIncomingUniStreams: maxUniStreams,
 		EnableDatagrams:       true,
-		// Packets have the size that every path for QUIC carries (RFC 9000 section 14)
-		// and stay so: a path that loses longer ones would look alive and carry no mail.
+		// Packets stay at the size that every QUIC path supports (RFC 9000 section 14). A path that drops larger ones would
+		// appear alive but carry no mail.
 		InitialPacketSize:       1200,
 		DisablePathMTUDiscovery: true,
-		// A peer can make us hold at most this much a connection; there are few peers. The
-		// connection's window is there from the start: it grows only by what is read, and
-		// some streams may be read by nobody for a while. A stream's begins with 512 KiB and
-		// grows while it is read fast.
+		// These windows limit the memory that a peer can use per connection; there are few peers. The connection window
+		// starts at its maximum, because it grows only as data is read and some streams may stay unread for a while. A
+		// stream's window starts at 512 KiB and grows while it is read quickly.
 		MaxStreamReceiveWindow:         4 << 20,
 		InitialConnectionReceiveWindow: 64 << 20,
 		MaxConnectionReceiveWindow:     64 << 20,
 	}
 }
 
-// Incoming handshakes: from validateAbove on, addresses must be proven first
-// (RFC 9000 section 8.1.2); from refuseAbove on, new ones are refused.
+// Limits on incoming handshakes in progress. Above validateAbove, source addresses are validated first (RFC 9000
+// section 8.1.2). Above refuseAbove, new handshakes are refused.
 const (
 	validateAbove = 64
 	refuseAbove   = 512
@@ -278,9 +273,8 @@ const (
 
 type halfOpenKey struct{}
 
-// Run serves until ctx ends, then closes every connection and returns nil; an error
-// means that the socket could not be used. Nothing of it is left when it returns. It
-// may be called once.
+// Run serves until ctx ends, then closes every connection, waits for its goroutines and returns nil. An error means
+// that the socket could not be used. Run may be called only once.
 func (e *Endpoint) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -288,15 +282,15 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	tr := &quic.Transport{
 		Conn:              withReceiveOffload(e.deps.Conn),
 		StatelessResetKey: &reset,
-		// Eight bytes: stateless resets and strangers' packets collide with no connection.
+		// Eight bytes keep stateless resets and stray packets from matching a connection by chance.
 		ConnectionIDLength:  8,
-		VerifySourceAddress: func(net.Addr) bool { return e.half.Load() > validateAbove },
+		VerifySourceAddress: func(net.Addr) bool { return e.halfOpen.Load() > validateAbove },
 		ConnContext: func(ctx context.Context, _ *quic.ClientInfo) (context.Context, error) {
-			if e.half.Add(1) > refuseAbove {
-				e.half.Add(-1)
+			if e.halfOpen.Add(1) > refuseAbove {
+				e.halfOpen.Add(-1)
 				return nil, ErrBusy
 			}
-			done := sync.OnceFunc(func() { e.half.Add(-1) })
+			done := sync.OnceFunc(func() { e.halfOpen.Add(-1) })
 			context.AfterFunc(ctx, done)
 			return context.WithValue(ctx, halfOpenKey{}, done), nil
 		},
@@ -325,7 +319,7 @@ func (e *Endpoint) Run(ctx context.Context) error {
 
 	<-ctx.Done()
 
-	// From here nobody adds to wg: ctx is looked at under mu.
+	// Nothing is added to wg after this, because spawn checks ctx under mu.
 	e.mu.Lock()
 	var open []*session
 	var spliced []*Conn
@@ -349,7 +343,7 @@ func (e *Endpoint) Run(ctx context.Context) error {
 	return err
 }
 
-// spawn runs f as part of Run, or not at all if Run is not in progress.
+// spawn runs f in a goroutine that Run waits for. It returns false without calling f if Run is not in progress.
 func (e *Endpoint) spawn(f func(context.Context)) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -365,7 +359,7 @@ func (e *Endpoint) spawnLocked(f func(context.Context)) bool {
 	return true
 }
 
-// check is asked in every incoming handshake.
+// check authorizes the key of an incoming handshake.
 func (e *Endpoint) check(alpn string, key mesh.KeyHash) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -378,7 +372,7 @@ func (e *Endpoint) check(alpn string, key mesh.KeyHash) error {
 	return e.checkKey(key)
 }
 
-// checkKey needs e.mu.
+// checkKey returns an error unless the key belongs to a peer. The caller holds e.mu.
 func (e *Endpoint) checkKey(key mesh.KeyHash) error {
 	if e.byKey[key] == nil {
 		e.notify.unknown(key)
@@ -396,7 +390,7 @@ func (e *Endpoint) acceptLoop(ctx context.Context, ln *quic.Listener) {
 		if done, ok := conn.Context().Value(halfOpenKey{}).(func()); ok {
 			done()
 		}
-		// The accept queue is short (32): nothing may be done in this loop.
+		// The accept queue holds only 32 connections, so this loop must not block.
 		if conn.ConnectionState().TLS.NegotiatedProtocol == alpnJoin {
 			e.spawn(func(ctx context.Context) { e.acceptJoin(ctx, conn) })
 		} else {
@@ -405,10 +399,9 @@ func (e *Endpoint) acceptLoop(ctx context.Context, ln *quic.Listener) {
 	}
 }
 
-// SetPeers says who this node is and who may be talked to, all of them; the entry of
-// this node itself is ignored. Who is no longer among them, or has another key, is
-// cut off before SetPeers returns: connections are closed and streams through third
-// nodes are reset. New ones are dialled at once.
+// SetPeers sets this node's ID and the complete list of admitted peers; an entry for this node is ignored. Peers that
+// were removed or whose key changed are disconnected before SetPeers returns, including their streams through third
+// nodes. New peers are dialed immediately.
 func (e *Endpoint) SetPeers(self mesh.NodeID, peers []Peer) {
 	e.mu.Lock()
 	e.self = self
@@ -462,8 +455,7 @@ func (e *Endpoint) SetPeers(self mesh.NodeID, peers []Peer) {
 	}
 }
 
-// closeAll closes connections at the same time and waits for the packets that say
-// so to be sent.
+// closeAll closes connections concurrently and waits until their CONNECTION_CLOSE packets have been sent.
 func closeAll(open []*session, code quic.ApplicationErrorCode, why string) {
 	var wg sync.WaitGroup
 	for _, s := range open {
@@ -472,8 +464,7 @@ func closeAll(open []*session, code quic.ApplicationErrorCode, why string) {
 	wg.Wait()
 }
 
-// Hint says that a node is believed to be alive: if it is not connected it is
-// dialled at once.
+// Hint reports that a node is probably alive. If it is not connected, it is dialed immediately.
 func (e *Endpoint) Hint(node mesh.NodeID) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -482,9 +473,8 @@ func (e *Endpoint) Hint(node mesh.NodeID) {
 	}
 }
 
-// Watch calls f for each peer that is up now and then whenever one goes up or down,
-// until stop is called. A peer that goes down and up between two calls is told as up
-// again. f is a callback like those of Deps.
+// Watch calls f for each peer that is up, and then whenever one goes up or down, until stop is called. A peer that goes
+// down and up between two calls is reported as up again. The rules for the callbacks of Deps apply to f.
 func (e *Endpoint) Watch(f func(Event)) (stop func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -522,7 +512,7 @@ func (e *Endpoint) IsIsolated() bool {
 	return true
 }
 
-// Peers tells how each peer stands, in no order.
+// Peers returns the status of each peer, in no particular order.
 func (e *Endpoint) Peers() []PeerInfo {
 	e.mu.Lock()
 	infos := make([]PeerInfo, 0, len(e.peers))
@@ -536,7 +526,7 @@ func (e *Endpoint) Peers() []PeerInfo {
 			if p.err != nil {
 				info.Err, info.Refused = p.err.Error(), errors.Is(p.err, ErrNotAdmitted)
 			}
-			// A way through a node that is gone itself is none.
+			// A path through a node that is down does not count.
 			if by := e.peers[p.via]; by != nil && by.up && time.Since(p.viaAt) < time.Minute {
 				info.Via = p.via
 			}
@@ -553,8 +543,7 @@ func (e *Endpoint) Peers() []PeerInfo {
 	return infos
 }
 
-// jitter returns d ± spread. It spreads load and decides nothing, so it needs no
-// source of its own.
+// jitter returns d ± spread. It only spreads load, so it needs no injected source of randomness.
 func jitter(d, spread time.Duration) time.Duration {
 	return d - spread + rand.N(2*spread+1)
 }

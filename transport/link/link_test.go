@@ -60,7 +60,7 @@ func TestSimultaneousDialsLeaveOneConnection(t *testing.T) {
 		for _, n := range []*node{a, b} {
 			s := n.sessions(3 - n.id)
 			if len(s) != 1 || s[0].dialer != a.id {
-				t.Errorf("node %d: %d connections, want the one dialled by the smaller", n.id, len(s))
+				t.Errorf("node %d: %d connections, want the one dialed by the smaller", n.id, len(s))
 			}
 			if events, _, _ := n.seen(); len(events) != 1 {
 				t.Errorf("node %d saw %v", n.id, events)
@@ -69,7 +69,7 @@ func TestSimultaneousDialsLeaveOneConnection(t *testing.T) {
 	})
 }
 
-func TestACutIsNoticedAndAHealIsUsed(t *testing.T) {
+func TestPartitionIsDetectedAndHeals(t *testing.T) {
 	for _, cut := range []time.Duration{20 * time.Second, 20 * time.Minute} {
 		run(t, 2, func(t *testing.T, w *world) {
 			a, b := w.nodes[0], w.nodes[1]
@@ -92,7 +92,7 @@ func TestACutIsNoticedAndAHealIsUsed(t *testing.T) {
 	}
 }
 
-func TestIntegrationAfterAnHourAPeerIsDialledLessButAHintHelps(t *testing.T) {
+func TestIntegrationDialingSlowsAfterAnHourUnlessHinted(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
@@ -116,7 +116,7 @@ func TestIntegrationAfterAnHourAPeerIsDialledLessButAHintHelps(t *testing.T) {
 	})
 }
 
-func TestRevocationClosesAtOnceAndRefuses(t *testing.T) {
+func TestRevocationDisconnectsAndRefusesPeer(t *testing.T) {
 	run(t, 3, func(t *testing.T, w *world) {
 		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
 		l := b.listen("hold/1")
@@ -158,7 +158,7 @@ func TestRevocationClosesAtOnceAndRefuses(t *testing.T) {
 	})
 }
 
-func TestARebootReplacesTheOldConnectionAtOnce(t *testing.T) {
+func TestRebootReplacesOldConnectionImmediately(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
 		a.echo(t.Context(), "echo/1")
@@ -183,7 +183,7 @@ func TestARebootReplacesTheOldConnectionAtOnce(t *testing.T) {
 	})
 }
 
-func TestNodesThatSwapTheirAddressesAreStillThemselves(t *testing.T) {
+func TestNodesKeepIdentityAfterSwappingAddresses(t *testing.T) {
 	run(t, 3, func(t *testing.T, w *world) {
 		w.startAll()
 		w.connected()
@@ -219,7 +219,7 @@ func TestNodesThatSwapTheirAddressesAreStillThemselves(t *testing.T) {
 	})
 }
 
-func TestAWrongAddressInTheDomainStateDisturbsNobody(t *testing.T) {
+func TestWrongAddressDoesNotDisturbOtherPeers(t *testing.T) {
 	run(t, 3, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
 		peers := w.peers()
@@ -243,7 +243,7 @@ func TestAWrongAddressInTheDomainStateDisturbsNobody(t *testing.T) {
 	})
 }
 
-func TestAPeerMayBeRefusedByItsFacts(t *testing.T) {
+func TestMeetCanRefusePeer(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
 		b.build(Config{}, func(peer mesh.NodeID, its Facts) error {
@@ -258,7 +258,7 @@ func TestAPeerMayBeRefusedByItsFacts(t *testing.T) {
 		if b.up(a.id) {
 			t.Error("connected")
 		}
-		// At each try a hears the refusal a round trip after it has connected.
+		// On each attempt, a sees the refusal one round trip after connecting.
 		w.until("a is refused", time.Second, func() bool { return !a.up(b.id) })
 		if p := a.Peers(); !strings.Contains(p[0].Err, "went back in time") {
 			t.Errorf("a is not told why: %+v", p)
@@ -288,7 +288,7 @@ func TestFortyPeersConnectAtOnce(t *testing.T) {
 	})
 }
 
-func TestASlowServiceDelaysNoOther(t *testing.T) {
+func TestSlowServiceDoesNotDelayOthers(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
 		b.build(Config{Backlog: 64}, nil)
@@ -349,7 +349,7 @@ func TestStreamsAboveTheLimitWait(t *testing.T) {
 	})
 }
 
-func TestClosingDuringAWriteCutsItOff(t *testing.T) {
+func TestCloseAbortsWriteInProgress(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
 		l := b.listen("sink/1")
@@ -429,7 +429,7 @@ func TestNothingWorksWithoutRun(t *testing.T) {
 	})
 }
 
-func TestSettingsThatMakeNoSenseAreRefused(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	for name, cfg := range map[string]Config{
 		"idle timeout below three keep-alives": {IdleTimeout: 5 * time.Second},
 		"negative":                             {Streams: -1},
@@ -440,9 +440,8 @@ func TestSettingsThatMakeNoSenseAreRefused(t *testing.T) {
 	}
 }
 
-// TestWhatMailClientsDoNotTakeHoldsUpNoMail: streams that nobody reads fill the window
-// of their connection.
-func TestWhatMailClientsDoNotTakeHoldsUpNoMail(t *testing.T) {
+// Unread streams fill the flow-control window of their connection.
+func TestUnreadClientStreamsDoNotBlockMail(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
 		b.listen("hold/1")

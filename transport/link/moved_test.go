@@ -11,9 +11,8 @@ import (
 	"github.com/quic-go/quic-go/testutils/simnet"
 )
 
-// A router gives its office another port, and mail to the office goes there, whichever of the
-// two nodes had dialled the control connection.
-func TestABulkConnectionIsDialledWhereThePeerIsNow(t *testing.T) {
+// When a router assigns its office a new port, mail goes to that port, whichever node dialed the control connection.
+func TestBulkConnectionDialsCurrentPeerAddress(t *testing.T) {
 	for _, behind := range []int{0, 1} {
 		t.Run(fmt.Sprint("node ", behind+1, " is behind the router"), func(t *testing.T) {
 			run(t, 2, func(t *testing.T, w *world) {
@@ -24,12 +23,12 @@ func TestABulkConnectionIsDialledWhereThePeerIsNow(t *testing.T) {
 				outer := func() netip.AddrPort {
 					return netip.AddrPortFrom(netip.MustParseAddr("192.0.2.1"), uint16(port.Load()))
 				}
-				w.way = func(p *simnet.Packet) bool {
+				w.router = func(p *simnet.Packet) bool {
 					if addrPort(p.From) == office.addr {
 						p.From = udp(outer())
 						return true
 					}
-					passes := addrPort(p.To) == outer() // others know no inner address, and an old port is closed
+					passes := addrPort(p.To) == outer() // the private address is unknown to others, and old ports are closed
 					p.To = udp(office.addr)
 					return passes
 				}
@@ -37,7 +36,7 @@ func TestABulkConnectionIsDialledWhereThePeerIsNow(t *testing.T) {
 				w.connected()
 				for range 3 {
 					if _, via, err := other.call(office.id, "echo/1", Bulk, "x"); err != nil || via != 0 {
-						t.Fatalf("at port %d: by way of %v, %v", port.Load(), via, err)
+						t.Fatalf("at port %d: via %v, %v", port.Load(), via, err)
 					}
 					port.Add(1)
 					time.Sleep(bulkIdle + time.Second)
@@ -51,17 +50,17 @@ func TestABulkConnectionIsDialledWhereThePeerIsNow(t *testing.T) {
 	}
 }
 
-// A firewall lets connections out and none in: the office is asked to dial.
-func TestAPeerThatNobodyCanDialCallsBack(t *testing.T) {
+// A firewall allows only outgoing connections, so the office is asked to dial.
+func TestFirewalledPeerCallsBack(t *testing.T) {
 	run(t, 2, func(t *testing.T, w *world) {
 		office, other := w.nodes[0], w.nodes[1]
 		office.echo(t.Context(), "echo/1")
 		called := map[string]bool{} // connection IDs that the office has chosen for itself
-		w.way = func(p *simnet.Packet) bool {
+		w.router = func(p *simnet.Packet) bool {
 			if p.Data[0]&0x80 == 0 {
 				return true // inside a connection
 			}
-			// RFC 9000 section 17.2: after the version come the receiver's ID and the sender's.
+			// RFC 9000 section 17.2: the destination and source connection IDs follow the version.
 			to, rest := p.Data[6:6+p.Data[5]], p.Data[6+p.Data[5]:]
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -75,7 +74,7 @@ func TestAPeerThatNobodyCanDialCallsBack(t *testing.T) {
 		w.connected()
 		start := time.Now()
 		if _, via, err := other.call(office.id, "echo/1", Bulk, "x"); err != nil || via != 0 {
-			t.Fatalf("by way of %v, %v", via, err)
+			t.Fatalf("via %v, %v", via, err)
 		}
 		if took, want := time.Since(start), directWait/2+12*latency; took > want {
 			t.Errorf("it took %v, more than %v", took, want)

@@ -8,26 +8,26 @@ import (
 	"posthouse/mesh"
 )
 
-// maxUnknown is how many strange keys wait to be told; more are forgotten (they
-// come again, or do not matter).
+// maxUnknown limits the unknown keys that wait to be reported. Further ones are dropped; a node that matters will
+// retry.
 const maxUnknown = 16
 
-// notifier makes the callbacks, from one goroutine. What waits is bounded by the
-// number of peers: of two events about one peer only the later is told.
+// notifier runs the callbacks on one goroutine. Its queue is bounded by the number of peers, because a later event
+// about a peer replaces an earlier one.
 type notifier struct {
 	signal chan struct{}
 
-	mu       sync.Mutex
-	order    []mesh.NodeID // peers with a waiting event, oldest first
-	events   map[mesh.NodeID]Event
-	strange  []mesh.KeyHash
-	learned  map[mesh.NodeID]netip.AddrPort
-	watchers []*watcher
+	mu          sync.Mutex
+	order       []mesh.NodeID // peers with a waiting event, oldest first
+	events      map[mesh.NodeID]Event
+	unknownKeys []mesh.KeyHash
+	learned     map[mesh.NodeID]netip.AddrPort
+	watchers    []*watcher
 }
 
 type watcher struct {
 	f     func(Event)
-	first []Event // told before others; guarded by notifier.mu
+	first []Event // delivered before any others; guarded by notifier.mu
 	gone  bool
 }
 
@@ -54,13 +54,13 @@ func (n *notifier) event(ev Event) {
 func (n *notifier) unknown(key mesh.KeyHash) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, k := range n.strange {
+	for _, k := range n.unknownKeys {
 		if k == key {
 			return
 		}
 	}
-	if len(n.strange) < maxUnknown {
-		n.strange = append(n.strange, key)
+	if len(n.unknownKeys) < maxUnknown {
+		n.unknownKeys = append(n.unknownKeys, key)
 		n.wake()
 	}
 }
@@ -129,12 +129,12 @@ func (n *notifier) run(ctx context.Context, deps Deps) {
 				calls = append(calls, func() { deps.Learned(id, addr) })
 			}
 		}
-		for _, key := range n.strange {
+		for _, key := range n.unknownKeys {
 			if deps.Unknown != nil {
 				calls = append(calls, func() { deps.Unknown(key) })
 			}
 		}
-		n.order, n.events, n.learned, n.strange = nil, nil, nil, nil
+		n.order, n.events, n.learned, n.unknownKeys = nil, nil, nil, nil
 		n.mu.Unlock()
 		for _, call := range calls {
 			call()

@@ -7,40 +7,37 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// pacer keeps bulk from filling the buffers on a path: congestion control by itself
-// fills them (SmoothedRTT far above MinRTT), and then votes and pings wait behind
-// mail. It slows writers down before QUIC sees the bytes.
+// pacer keeps bulk traffic from filling the buffers on a path. Congestion control alone fills them (SmoothedRTT far
+// above MinRTT), and votes and pings then wait behind mail. The pacer delays writers before QUIC sees their data.
 //
-// All bulk streams of a connection share one. They take turns by position: the bytes
-// that wait are numbered in the order in which their writers came, and the line
-// advances over them with the allowed rate, which may change while they wait.
+// All bulk streams of a connection share one pacer and are served in order of arrival. Each waiting byte gets a
+// position, and the release position advances at the allowed rate, which may change during the wait.
 type pacer struct {
 	stats func() quic.ConnectionStats
 
-	mu    sync.Mutex
-	speed speed
-	first float64   // the rate that it began with
-	line  float64   // how many bytes may have been sent by now
-	taken float64   // how many have a number
-	now   time.Time // of line
-	last  time.Time // of the last look at the path
-	sent  uint64    // BytesSent then
-	lost  uint64    // BytesLost then
-	wait  time.Duration
+	mu       sync.Mutex
+	speed    speed
+	first    float64   // initial rate
+	released float64   // bytes that may have been sent by now
+	taken    float64   // bytes that have been assigned a position
+	now      time.Time // when released was last updated
+	last     time.Time // when the path was last measured
+	sent     uint64    // BytesSent at that time
+	lost     uint64    // BytesLost at that time
+	wait     time.Duration
 }
 
-// newPacer starts at half of what the last connection to the peer had learnt; 0: nothing.
-func newPacer(limit time.Duration, conn *quic.Conn, learnt float64) *pacer {
+// newPacer starts at half the rate learned on the peer's previous connection, or at rateStart if that is 0.
+func newPacer(limit time.Duration, conn *quic.Conn, learned float64) *pacer {
 	rate := float64(rateStart)
-	if learnt > 0 {
-		rate = max(learnt/2, rateFloor)
+	if learned > 0 {
+		rate = max(learned/2, rateFloor)
 	}
 	return &pacer{stats: conn.ConnectionStats, speed: speed{limit: limit, rate: rate, growing: true}, first: rate}
 }
 
-// learnt is what the path carries, as far as it was seen; 0: nothing was, since too
-// little was sent to judge the rate that it began with.
-func (p *pacer) learnt() float64 {
+// learnedRate returns the measured capacity of the path, or 0 if too little was sent to test the initial rate.
+func (p *pacer) learnedRate() float64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.speed.growing && p.speed.rate <= p.first {
@@ -50,21 +47,21 @@ func (p *pacer) learnt() float64 {
 }
 
 const (
-	rateStart = 8 << 10 // bytes/s, on a path of which nothing is known
-	rateFloor = 4 << 10
-	rateMax   = 1 << 30 // above, nobody waits
-	paceTick  = 2 * time.Millisecond
-	paceLong  = 250 * time.Millisecond // longest nap of one that waits
-	quantum   = 50 * time.Millisecond  // of line time in one chunk
-	packet    = 1280                   // bytes of a full one
-	burst     = 8 << 10                // what is sent at once on a path of which nothing is known: a second of 64 kbit/s
+	rateStart    = 8 << 10 // bytes/s on an unknown path
+	rateFloor    = 4 << 10
+	rateMax      = 1 << 30 // no pacing above this
+	paceTick     = 2 * time.Millisecond
+	maxPaceSleep = 250 * time.Millisecond // longest sleep of a waiting writer
+	quantum      = 50 * time.Millisecond  // transmission time of one chunk
+	packet       = 1280                   // bytes in a full packet
+	burst        = 8 << 10                // bytes sent at once on an unknown path: one second at 64 kbit/s
 )
 
-// speed is the decider: pure, so that it is tested step by step.
+// speed is the rate controller. It does no I/O, so it can be tested step by step.
 type speed struct {
-	limit   time.Duration // of the delay that we may cause
+	limit   time.Duration // maximum added delay
 	rate    float64       // bytes/s allowed
-	growing bool          // doubles until the path has shown its limit once
+	growing bool          // the rate doubles until the first congestion
 	regain  float64       // bytes/s up to which the rate doubles again after a cut
 	wasCut  bool          // the rate has not grown since the last cut
 }
@@ -73,11 +70,10 @@ type speed struct {
 // this, and after any cut the rate quickly returns to this fraction of what it was.
 const cutFactor = 4
 
-// step takes in what happened since the last step: for how long, how many bytes were
-// sent and lost, and the delay on the path now.
+// step adjusts the rate, given the time and the bytes sent and lost since the last step, and the current queuing delay.
 //
-// The delay of the smallest packets is what it is compared with; what a full one
-// takes by itself, on a narrow line more than the limit, is no queue.
+// The delay is measured against that of the smallest packets, so the transmission time of a full packet is subtracted.
+// On a slow link, that time alone exceeds the limit.
 func (s *speed) step(dt, delay time.Duration, sent, lost uint64) {
 	delay -= time.Duration(packet / s.rate * float64(time.Second))
 	measured := float64(sent-min(lost, sent)) / dt.Seconds()
@@ -93,9 +89,9 @@ func (s *speed) step(dt, delay time.Duration, sent, lost uint64) {
 			// can show more lost than sent although the path carries nearly everything.
 			least = max(least, s.rate/cutFactor)
 		}
-		// What got through is what the line carries; a fifth below it the queue drains.
+		// The measured throughput is the path's capacity. At 80% of it, the queue drains.
 		s.rate = max(least, 0.8*min(s.rate, measured))
-	case delay < s.limit/2 && measured > s.rate/2: // only a rate that is used can be judged
+	case delay < s.limit/2 && measured > s.rate/2: // only a rate that is in use can be evaluated
 		s.wasCut = false
 		if s.growing || 2*s.rate <= s.regain {
 			s.rate *= 2
@@ -106,33 +102,33 @@ func (s *speed) step(dt, delay time.Duration, sent, lost uint64) {
 	}
 }
 
-// advance needs p.mu.
+// advance updates the rate and the release position. The caller holds p.mu.
 func (p *pacer) advance(now time.Time) {
 	if dt := now.Sub(p.last); dt >= max(p.wait, paceTick) {
 		st := p.stats()
 		if !p.last.IsZero() {
 			p.speed.step(dt, st.SmoothedRTT-st.MinRTT, st.BytesSent-p.sent, st.BytesLost-p.lost)
 		}
-		// What is sent at a new rate takes a round trip to be sent and one to be heard of.
+		// A new rate takes one round trip to take effect and another to be observed.
 		p.last, p.sent, p.lost, p.wait = now, st.BytesSent, st.BytesLost, min(st.SmoothedRTT, time.Second)
 		if p.speed.growing {
 			p.wait *= 2
 		}
 	}
-	p.line += p.speed.rate * now.Sub(p.now).Seconds()
+	p.released += p.speed.rate * now.Sub(p.now).Seconds()
 	p.now = now
-	// What was not used is saved up a little, so that a short burst after a pause does
-	// not wait: on a path whose limit is known only what that sends in a quantum.
+	// Some unused allowance is saved, so that a short burst after a pause does not wait. On a path of known capacity,
+	// only one quantum is saved.
 	saved := p.speed.rate * quantum.Seconds()
 	if p.speed.growing {
 		saved = max(saved, min(chunk, max(burst, p.speed.rate/4)))
 	}
-	if p.line > p.taken+saved || p.speed.rate >= rateMax {
-		p.line = p.taken + saved
+	if p.released > p.taken+saved || p.speed.rate >= rateMax {
+		p.released = p.taken + saved
 	}
 }
 
-// take numbers the next of n bytes and returns how many, and the number of the first.
+// take assigns positions to a chunk of up to n bytes, and returns its length and first position.
 func (p *pacer) take(now time.Time, n int) (int, float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -146,23 +142,23 @@ func (p *pacer) take(now time.Time, n int) (int, float64) {
 	return n, first
 }
 
-// due returns how long to wait for the byte with that number; 0 is now. It is asked
-// again after at most that time, because the rate may have risen.
+// due returns how long to sleep for the byte at a position, or 0 to send it now. The caller then asks again, because
+// the rate may have risen.
 func (p *pacer) due(now time.Time, number float64) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.advance(now)
-	wait := time.Duration((number - p.line) / p.speed.rate * float64(time.Second))
+	wait := time.Duration((number - p.released) / p.speed.rate * float64(time.Second))
 	switch {
-	case wait < time.Millisecond: // below what timers can do; the debt stays in line
+	case wait < time.Millisecond: // below timer resolution; later writes make up for it
 		return 0
 	case wait > 4*time.Millisecond:
-		return min(wait/2, paceLong)
+		return min(wait/2, maxPaceSleep)
 	}
 	return wait
 }
 
-// write writes all of b in chunks, each in its time.
+// write writes all of b in paced chunks.
 func (p *pacer) write(st *quic.Stream, b []byte) (written int, err error) {
 	for {
 		n, number := p.take(time.Now(), len(b))
@@ -170,7 +166,7 @@ func (p *pacer) write(st *quic.Stream, b []byte) (written int, err error) {
 			nap := time.NewTimer(wait)
 			select {
 			case <-nap.C:
-			case <-st.Context().Done(): // Write knows why
+			case <-st.Context().Done(): // Write returns the reason
 				nap.Stop()
 				m, err := st.Write(b[:n])
 				return written + m, err

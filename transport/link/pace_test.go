@@ -13,36 +13,36 @@ import (
 func TestSpeedFollowsThePath(t *testing.T) {
 	const limit = 150 * time.Millisecond
 	s := speed{limit: limit, rate: rateStart, growing: true}
-	for range 6 { // the path has room: doubles
+	for range 6 { // no congestion: the rate doubles
 		s.step(50*time.Millisecond, 0, uint64(s.rate/20), 0)
 	}
 	if s.rate != rateStart*64 {
 		t.Errorf("after six free steps %v", s.rate)
 	}
 	before := s.rate
-	s.step(50*time.Millisecond, 0, 100, 0) // hardly used: says nothing
+	s.step(50*time.Millisecond, 0, 100, 0) // barely used: no information
 	if s.rate != before {
 		t.Errorf("an unused rate grew to %v", s.rate)
 	}
 	const line = 1 << 18
-	s.step(time.Second, limit+10*time.Millisecond, line, 0) // full at 256 KiB/s
+	s.step(time.Second, limit+10*time.Millisecond, line, 0) // congested at 256 KiB/s
 	if s.rate != 0.8*line || s.growing {
 		t.Errorf("after a full queue %v", s.rate)
 	}
-	s.step(time.Second, limit*3/4, line, 0) // in between: stays
+	s.step(time.Second, limit*3/4, line, 0) // moderate delay: unchanged
 	if s.rate != 0.8*line {
 		t.Errorf("in between %v", s.rate)
 	}
-	s.step(time.Second, 0, line, 0) // free again: carefully
+	s.step(time.Second, 0, line, 0) // no congestion again: slow growth
 	if got := s.rate / (0.8 * line); got < 1.05 || got > 1.15 {
 		t.Errorf("grew by %v", got)
 	}
 	before = s.rate
-	s.step(time.Second, 0, line, line/8) // an eighth is lost, as on a line by radio
+	s.step(time.Second, 0, line, line/8) // an eighth is lost, as on a radio link
 	if s.rate <= before {
 		t.Errorf("sank to %v for a little loss", s.rate)
 	}
-	s.step(time.Second, 0, line, line/2) // a buffer that is full at once
+	s.step(time.Second, 0, line, line/2) // a shallow buffer overflows
 	if s.rate != 0.8*line/2 {
 		t.Errorf("after much was lost %v", s.rate)
 	}
@@ -52,7 +52,7 @@ func TestSpeedFollowsThePath(t *testing.T) {
 	if s.rate != rateFloor {
 		t.Errorf("sank to %v", s.rate)
 	}
-	for range 20 { // 64 kbit/s: a full packet takes 160 ms, and that is no queue
+	for range 20 { // 64 kbit/s: a full packet takes 160 ms, which is not queuing delay
 		s.step(time.Second, 160*time.Millisecond, uint64(s.rate), 0)
 	}
 	if s.rate < 8<<10 || s.rate > 16<<10 {
@@ -60,28 +60,27 @@ func TestSpeedFollowsThePath(t *testing.T) {
 	}
 }
 
-// A connection that was hardly used has learnt nothing: else each of them would
-// halve what the peer's next begins with.
-func TestWhatWasHardlyUsedHasLearntNothing(t *testing.T) {
+// Otherwise each barely used connection would halve the initial rate of the next.
+func TestBarelyUsedConnectionLearnsNoRate(t *testing.T) {
 	p := pacer{speed: speed{limit: time.Second, rate: 1 << 20, growing: true}, first: 1 << 20}
-	if got := p.learnt(); got != 0 {
+	if got := p.learnedRate(); got != 0 {
 		t.Errorf("before anything was sent %v", got)
 	}
 	p.speed.step(time.Second, 0, 100, 0)
-	if got := p.learnt(); got != 0 {
+	if got := p.learnedRate(); got != 0 {
 		t.Errorf("after a little %v", got)
 	}
 	p.speed.step(time.Second, 0, 1<<20, 0)
-	if got := p.learnt(); got != 2<<20 {
+	if got := p.learnedRate(); got != 2<<20 {
 		t.Errorf("after a free step %v", got)
 	}
 	p.speed.step(time.Second, 2*time.Second, 1<<19, 0)
-	if got := p.learnt(); got != 0.8*(1<<19) {
+	if got := p.learnedRate(); got != 0.8*(1<<19) {
 		t.Errorf("at the limit %v", got)
 	}
 }
 
-// narrow is a line of so many bytes a second with room for any number of packets.
+// narrow returns a link of the given bytes per second with an unlimited buffer.
 func narrow(rate float64, latency time.Duration) simnet.NodeBiDiLinkSettings {
 	var mu sync.Mutex
 	var free time.Time
@@ -97,15 +96,15 @@ func narrow(rate float64, latency time.Duration) simnet.NodeBiDiLinkSettings {
 	}}
 }
 
-// Lines with room for any number of packets: bulk uses most of them, and does not
-// fill them. A second connection starts with what the first has learnt.
-func TestBulkLeavesTheLineUsableForOthers(t *testing.T) {
+// On links with unlimited buffers, bulk traffic uses most of the capacity without filling the buffer. A second
+// connection starts from the rate that the first has learned.
+func TestBulkLeavesLinkUsableForOtherTraffic(t *testing.T) {
 	for _, tc := range []struct {
-		rate  float64 // bytes a second
+		rate  float64 // bytes/s
 		size  int
-		share float64       // of the line that bulk has at least,
-		later float64       // on a second connection,
-		worst time.Duration // and a small answer beside it takes at most
+		share float64       // minimum share of the link that bulk traffic uses
+		later float64       // the same for a second connection
+		worst time.Duration // maximum duration of a concurrent small request
 	}{
 		{500_000, 10 << 20, 0.8, 0.88, 400 * time.Millisecond},
 		{64_000, 1 << 20, 0.65, 0.8, time.Second},
@@ -167,7 +166,7 @@ func bulkBeside(t *testing.T, rate float64, size int, share, later float64, most
 				time.Sleep(time.Second)
 			}
 		})
-		time.Sleep(2 * bulkIdle) // its connection ends
+		time.Sleep(2 * bulkIdle) // the bulk connection closes
 		again := send(size/10, func() {})
 		used := func(size int, took time.Duration) float64 { return float64(size) / rate / took.Seconds() }
 		t.Logf("%.0f %% of the line, a tenth of that later %.0f %%; worst answer %v", 100*used(size, took), 100*used(size/10, again), worst)

@@ -18,55 +18,51 @@ import (
 )
 
 const (
-	// settle: two connections that come up within it were dialled at the same time,
-	// and the smaller node's is kept. A later one means that the other side has
-	// lost the first (nobody dials a peer to whom he is connected), so it is used.
+	// Two connections that come up within settle were dialed simultaneously, and the one dialed by the smaller node ID is
+	// used. A later one replaces the first, which the peer must have lost, because a connected peer is never dialed.
 	settle = 10 * time.Second
-	// linger is how long a connection that is not used any more is kept, so that
-	// both sides have moved to the other; then it ends with its last stream.
+	// linger is how long a replaced connection stays open without streams, so that both sides can switch to the new one.
 	linger = 15 * time.Second
-	// bulkIdle closes a connection for bulk or mail clients that has no streams.
+	// bulkIdle is how long a Bulk or Client connection stays open without streams.
 	bulkIdle = time.Minute
 	// idleMargin is how long before bulkIdle a connection stops getting new streams. The peer may
 	// already be closing it, which would reset a stream that is on its way.
 	idleMargin = 5 * time.Second
-	// maxSessions bounds what one peer may hold open in one class; beyond, the
-	// least preferred is closed.
+	// maxSessions limits a peer's connections per class. Beyond it, the least preferred is closed.
 	maxSessions = 4
-	// maxLearned is how many addresses are kept beside the configured ones.
+	// maxLearned is the number of addresses stored in addition to the configured ones.
 	maxLearned = 3
 )
 
-// peer is a node that may be talked to. Its fields but id, key, wake, bulkDial are
-// guarded by Endpoint.mu.
+// peer is an admitted node. Endpoint.mu guards all fields except id, key, wake and bulkDial.
 type peer struct {
 	id  mesh.NodeID
 	key mesh.KeyHash
 
-	wake     chan struct{} // of its dial loop; one token
-	bulkDial chan struct{} // one token: who holds it may dial bulk
+	wake     chan struct{} // wakes the dial loop
+	bulkDial chan struct{} // held while dialing a Bulk or Client connection
 
-	addrs    []netip.AddrPort
-	learned  []netip.AddrPort // last met first
-	removed  bool
-	stop     context.CancelFunc
-	kicked   bool          // dial now
-	lastDial time.Time     // start of the last round of attempts
-	tried    chan struct{} // closed when a round has failed, or the peer is up; new when it goes down
-	up       bool
-	met      bool // it was up at some time
-	since    time.Time
-	nonce    [16]byte
-	sessions [4][]*session // by class; the first is the one in use
-	err      error         // of the last round
-	via      mesh.NodeID   // last node that carried a stream
-	viaAt    time.Time
-	spliced  map[*Conn]struct{} // streams with it through others
-	seen     netip.AddrPort     // where a neighbour sees it
-	seenAt   time.Time          // when that was said
-	asked    int                // introductions since it went down, or since another peer came up
-	askedAt  time.Time          // of the last one
-	rate     float64            // bytes/s that its last bulk connection carried, 0: not known
+	addrs         []netip.AddrPort
+	learned       []netip.AddrPort // most recent first
+	removed       bool
+	stop          context.CancelFunc
+	kicked        bool          // dial now
+	lastDial      time.Time     // start of the last round of attempts
+	tried         chan struct{} // closed when a round has failed or the peer is up; replaced when it goes down
+	up            bool
+	met           bool // it has been up at least once
+	since         time.Time
+	nonce         [16]byte
+	sessions      [4][]*session // by class; the first is the one in use
+	err           error         // of the last round
+	via           mesh.NodeID   // last node that forwarded a stream to it
+	viaAt         time.Time
+	spliced       map[*Conn]struct{} // streams to it through other nodes
+	seen          netip.AddrPort     // address that a neighbor reported
+	seenAt        time.Time          // time of that report
+	introductions int                // since it went down, or since another peer came up
+	introducedAt  time.Time          // of the last one
+	rate          float64            // bytes/s of its last bulk connection; 0 if unknown
 }
 
 func newPeer(n Peer) *peer {
@@ -79,7 +75,7 @@ func newPeer(n Peer) *peer {
 	return p
 }
 
-// setAddrs reports whether there is one that was not known.
+// setAddrs updates the addresses and reports whether any of them is new.
 func (p *peer) setAddrs(addrs, learned []netip.AddrPort) bool {
 	before := p.candidates()
 	p.addrs = slices.Clone(addrs)
@@ -96,8 +92,8 @@ func (p *peer) setAddrs(addrs, learned []netip.AddrPort) bool {
 	return false
 }
 
-// candidates are the addresses to dial: where it was met last, then the configured
-// ones, then older ones.
+// candidates returns the addresses to dial: the most recently learned one, the configured ones, then older learned
+// ones.
 func (p *peer) candidates() []netip.AddrPort {
 	var all []netip.AddrPort
 	add := func(addrs ...netip.AddrPort) {
@@ -136,7 +132,7 @@ func (p *peer) all() []*session {
 	return slices.Concat(p.sessions[Control], p.sessions[Bulk], p.sessions[Client])
 }
 
-// poke lets the dial loop look again.
+// poke wakes the dial loop.
 func (p *peer) poke() {
 	select {
 	case p.wake <- struct{}{}:
@@ -160,7 +156,7 @@ func (p *peer) markTried() {
 	}
 }
 
-// session is one connection after the hello. Fields above the line never change.
+// session is a connection that has completed the hello. The fields above the separator are immutable.
 type session struct {
 	e      *Endpoint
 	peer   *peer
@@ -174,17 +170,16 @@ type session struct {
 	// --
 	streams  atomic.Int64
 	lastUsed atomic.Int64  // when a stream last began or ended, as a time.Duration after since
-	poke     chan struct{} // look whether it may end
-	retired  bool          // another is used; guarded by Endpoint.mu
+	poke     chan struct{} // makes supervise check whether to close the connection
+	retired  bool          // replaced by another connection; guarded by Endpoint.mu
 }
 
-// addr is where the peer is now. Its router may give it another address or port while the
-// connection lives: then QUIC goes there (RFC 9000 section 9.3), if the peer has dialled it.
+// addr returns the peer's current address. If the peer dialed the connection and its router assigns another address or
+// port, QUIC follows (RFC 9000 section 9.3).
 func (s *session) addr() netip.AddrPort { return addrOf(s.conn) }
 
-// better says which of two connections that came up at the same time is used. Both
-// sides decide alike.
-func better(a, b *session) bool {
+// isPreferred reports whether a is used rather than b if both came up simultaneously. Both sides reach the same result.
+func isPreferred(a, b *session) bool {
 	if a.dialer != b.dialer {
 		return a.dialer < b.dialer
 	}
@@ -213,7 +208,7 @@ func (s *session) used(delta int64) {
 	}
 }
 
-// ourHello says who we are on a connection of that class.
+// ourHello returns this node's encoded hello for a connection of the class.
 func (e *Endpoint) ourHello(class Class, seq uint64) ([]byte, error) {
 	e.mu.Lock()
 	h := hello{Version: helloVersion, Node: e.self, Class: class, Nonce: e.nonce[:], Seq: seq}
@@ -225,7 +220,7 @@ func (e *Endpoint) ourHello(class Class, seq uint64) ([]byte, error) {
 	return h.encode()
 }
 
-// refusal is an error whose text the peer is told.
+// refusal is an error whose text is sent to the peer.
 type refusal struct{ error }
 
 // receiveHello reads and checks a peer's hello.
@@ -247,7 +242,7 @@ func (e *Endpoint) receiveHello(p *peer, r io.Reader) (h *hello, err error) {
 	return h, err
 }
 
-// peerOf finds whom a connection belongs to, by its key.
+// peerOf returns the peer that owns a connection's key.
 func (e *Endpoint) peerOf(conn *quic.Conn) (*peer, error) {
 	key, err := e.deps.Identity.Peer(conn.ConnectionState().TLS)
 	if err != nil {
@@ -262,8 +257,8 @@ func (e *Endpoint) peerOf(conn *quic.Conn) (*peer, error) {
 	return p, nil
 }
 
-// hang up with the code that fits err.
-func hangUp(conn *quic.Conn, err error) {
+// closeWithReason closes a connection with the code that corresponds to err.
+func closeWithReason(conn *quic.Conn, err error) {
 	var r refusal
 	switch {
 	case errors.As(err, &r):
@@ -271,7 +266,7 @@ func hangUp(conn *quic.Conn, err error) {
 		conn.CloseWithError(codeRefused, text[:min(len(text), 200)])
 	case errors.Is(err, ErrNotAdmitted):
 		conn.CloseWithError(codeRevoked, "not admitted")
-	case errors.Is(err, errElsewhere):
+	case errors.Is(err, errWrongNode):
 		conn.CloseWithError(codeDuplicate, "not whom we look for")
 	case errors.Is(err, ErrClosed):
 		conn.CloseWithError(codeBye, "")
@@ -280,7 +275,7 @@ func hangUp(conn *quic.Conn, err error) {
 	}
 }
 
-// acceptMesh takes an incoming connection through the hello.
+// acceptMesh exchanges hellos on an incoming connection and establishes it.
 func (e *Endpoint) acceptMesh(ctx context.Context, conn *quic.Conn) {
 	s, h, st, err := e.greetIncoming(ctx, conn)
 	if err == nil {
@@ -294,12 +289,12 @@ func (e *Endpoint) acceptMesh(ctx context.Context, conn *quic.Conn) {
 		})
 	}
 	if err != nil {
-		level := slog.LevelDebug // it went away, or was never ours
+		level := slog.LevelDebug // the client disconnected or is not a node
 		if errors.As(err, new(refusal)) || errors.Is(err, ErrNotAdmitted) {
 			level = slog.LevelInfo
 		}
 		e.log.Log(ctx, level, "connection refused", "addr", conn.RemoteAddr().String(), "err", err)
-		hangUp(conn, err)
+		closeWithReason(conn, err)
 	}
 }
 
@@ -322,13 +317,13 @@ func (e *Endpoint) greetIncoming(ctx context.Context, conn *quic.Conn) (*session
 	return e.newSession(p, conn, h.Class, p.id, h.Seq), h, st, nil
 }
 
-// greet takes a connection that we have dialled through the hello.
+// greet exchanges hellos on an outgoing connection and establishes it.
 func (e *Endpoint) greet(ctx context.Context, conn *quic.Conn, want *peer, class Class) (*session, error) {
 	s, err := e.tryGreet(ctx, conn, want, class)
 	if err != nil {
-		hangUp(conn, err)
+		closeWithReason(conn, err)
 	}
-	return s, wireError(err) // in TLS 1.3 the other side's check says no only now
+	return s, wireError(err) // in TLS 1.3, the peer's rejection of our key arrives only now
 }
 
 func (e *Endpoint) tryGreet(ctx context.Context, conn *quic.Conn, want *peer, class Class) (*session, error) {
@@ -341,7 +336,7 @@ func (e *Endpoint) tryGreet(ctx context.Context, conn *quic.Conn, want *peer, cl
 	useless := p != want && (p.up || class != Control)
 	e.mu.Unlock()
 	if useless {
-		return nil, errElsewhere
+		return nil, errWrongNode
 	}
 	seq := e.seq.Add(1)
 	ours, err := e.ourHello(class, seq)
@@ -383,12 +378,11 @@ func (e *Endpoint) newSession(p *peer, conn *quic.Conn, class Class, dialer mesh
 	return s
 }
 
-// establish makes s one of its peer's connections and starts to serve it. answer, if
-// any, is sent in between: after it the peer may open streams.
+// establish adds s to its peer's connections and starts serving it. It first calls answer, if not nil, to send our
+// hello, after which the peer may open streams.
 func (e *Endpoint) establish(s *session, h *hello, answer func() error) error {
 	if answer != nil {
-		// A peer that has our hello uses the connection at once; what it then opens
-		// waits inside until it is served.
+		// The peer uses the connection as soon as it has our hello. Its streams wait in QUIC until they are accepted.
 		if err := answer(); err != nil {
 			return fmt.Errorf("answer hello: %w", err)
 		}
@@ -402,15 +396,14 @@ func (e *Endpoint) establish(s *session, h *hello, answer func() error) error {
 	}
 	var old []*session
 	if nonce != p.nonce {
-		// The peer has started anew: what it had before is dead, though nothing says
-		// so yet.
+		// The peer has restarted, so its earlier connections are dead although they have not timed out yet.
 		old = p.all()
 		p.sessions = [4][]*session{}
 		p.nonce = nonce
 	}
 	list := p.sessions[s.class]
 	at := 0
-	for at < len(list) && s.since.Sub(list[at].since) < settle && better(list[at], s) {
+	for at < len(list) && s.since.Sub(list[at].since) < settle && isPreferred(list[at], s) {
 		at++
 	}
 	list = slices.Insert(list, at, s)
@@ -431,7 +424,7 @@ func (e *Endpoint) establish(s *session, h *hello, answer func() error) error {
 	if started && s.class == Control {
 		e.markUp(p, s, len(old) > 0)
 	} else if started && len(p.sessions[Control]) == 0 && p.up {
-		e.markDown(p, errors.New("the peer restarted")) // and its control is still to come
+		e.markDown(p, errors.New("the peer restarted")) // its new control connection is not up yet
 	}
 	e.mu.Unlock()
 	closeAll(old, codeReplaced, "you have started anew")
@@ -442,23 +435,23 @@ func (e *Endpoint) establish(s *session, h *hello, answer func() error) error {
 	return nil
 }
 
-// markUp needs e.mu.
-func (e *Endpoint) markUp(p *peer, s *session, anew bool) {
+// markUp records that p has a control connection. The caller holds e.mu.
+func (e *Endpoint) markUp(p *peer, s *session, hasRestarted bool) {
 	p.err, p.via = nil, 0
 	e.learn(p, s)
 	p.markTried()
-	if !p.up || anew {
+	if !p.up || hasRestarted {
 		p.up, p.met, p.since = true, true, time.Now()
 		e.notify.event(Event{Peer: p.id, Up: true})
-		e.log.Info("peer up", "peer", p.id.String(), "addr", s.addr().String(), "anew", anew)
+		e.log.Info("peer up", "peer", p.id.String(), "addr", s.addr().String(), "anew", hasRestarted)
 		for _, x := range e.peers {
-			x.asked = 0 // this one may be connected to those that are missing here
+			x.introductions = 0 // the new peer may be able to introduce unreachable ones
 		}
 	}
 	p.poke()
 }
 
-// learn notes where a control connection has its peer now. It needs e.mu.
+// learn records the peer's current address on a control connection. The caller holds e.mu.
 func (e *Endpoint) learn(p *peer, s *session) {
 	at := s.addr()
 	if !at.IsValid() || slices.Contains(p.learned[:min(1, len(p.learned))], at) {
@@ -475,7 +468,7 @@ func (e *Endpoint) forget(s *session) {
 	p := s.peer
 	rate := 0.0
 	if s.pace != nil {
-		rate = s.pace.learnt()
+		rate = s.pace.learnedRate()
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -498,18 +491,18 @@ func (e *Endpoint) forget(s *session) {
 	}
 }
 
-// markDown needs e.mu.
+// markDown records that p has no control connection. The caller holds e.mu.
 func (e *Endpoint) markDown(p *peer, why error) {
-	p.up, p.since, p.err, p.asked = false, time.Now(), wireError(why), 0
+	p.up, p.since, p.err, p.introductions = false, time.Now(), wireError(why), 0
 	if !errors.As(why, new(*quic.IdleTimeoutError)) {
-		p.tried = make(chan struct{}) // it said goodbye, or has started anew: a new attempt may well succeed
+		p.tried = make(chan struct{}) // it closed the connection or restarted, so a new attempt is likely to succeed
 	}
 	e.notify.event(Event{Peer: p.id})
 	e.log.Info("peer down", "peer", p.id.String(), "err", p.err)
 	p.poke()
 }
 
-// serve runs until the connection has ended and everything that it feeds has too.
+// serve starts the connection's goroutines and returns when the connection has ended.
 func (s *session) serve(ctx context.Context) {
 	e := s.e
 	e.spawn(func(context.Context) { s.acceptStreams() })
@@ -518,12 +511,12 @@ func (s *session) serve(ctx context.Context) {
 		e.spawn(func(context.Context) { s.receiveDatagrams() })
 		e.spawn(func(context.Context) { s.receiveLargeDatagrams() })
 	}
-	s.attend(ctx)
+	s.supervise(ctx)
 	e.forget(s)
 }
 
-// attend ends the connection when it is of no more use, or returns when it has ended.
-func (s *session) attend(ctx context.Context) {
+// supervise closes the connection when it is no longer needed, and returns when it has ended.
+func (s *session) supervise(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	timer.Stop()
 	defer timer.Stop()
@@ -535,13 +528,13 @@ func (s *session) attend(ctx context.Context) {
 			s.conn.CloseWithError(codeBye, "shutting down")
 			return
 		case <-s.poke:
-			if _, wait, may := s.mayEnd(); may {
+			if _, wait, may := s.canClose(); may {
 				timer.Reset(wait)
 			} else {
 				timer.Stop()
 			}
 		case <-timer.C:
-			if code, _, may := s.mayEnd(); may {
+			if code, _, may := s.canClose(); may {
 				s.conn.CloseWithError(code, "not needed")
 				return
 			}
@@ -549,9 +542,8 @@ func (s *session) attend(ctx context.Context) {
 	}
 }
 
-// mayEnd reports whether nothing uses the connection now, and how long that must
-// last before it ends.
-func (s *session) mayEnd() (code quic.ApplicationErrorCode, wait time.Duration, may bool) {
+// canClose reports whether the connection is unused, and for how long it must stay so before it is closed.
+func (s *session) canClose() (code quic.ApplicationErrorCode, wait time.Duration, may bool) {
 	s.e.mu.Lock()
 	retired := s.retired
 	s.e.mu.Unlock()

@@ -17,38 +17,37 @@ import (
 )
 
 const (
-	// routeFresh is how long a neighbour's list of peers is believed.
+	// routeFresh is how long a neighbor's list of peers is cached.
 	routeFresh = 10 * time.Second
-	// routeNone is the same when nobody's list has the node that is looked for: it may
-	// just have come.
+	// routeNone replaces routeFresh if no list contains the target, which may have just connected.
 	routeNone = time.Second
-	// routeWait bounds asking for one.
+	// routeWait is the timeout of a request for that list.
 	routeWait = 2 * time.Second
-	// routeAsk is how many neighbours are asked, the nearest first; routeTry is how
-	// many of those that have the target are tried.
+	// routeAsk is the number of neighbors that are queried, nearest first. routeTry is the number of those connected to
+	// the target that are tried.
 	routeAsk = 16
 	routeTry = 3
 )
 
-// routeAnswer is whom a neighbour is connected to.
+// routeAnswer lists the peers that a neighbor is connected to.
 type routeAnswer struct {
 	at    time.Time
 	peers []mesh.NodeID
 }
 
-// dialThrough opens a stream to p through a neighbour that is connected to it.
+// dialThrough opens a stream to p through a neighbor that is connected to it.
 func (e *Endpoint) dialThrough(ctx context.Context, p *peer, service string, class Class) (*Conn, error) {
 	err := fmt.Errorf("%w: no connected node can relay to it", ErrUnreachable)
 	for _, m := range e.routesTo(ctx, p.id) {
 		var c *Conn
-		if c, err = e.through(ctx, m, p, service, class); err == nil {
+		if c, err = e.spliceThrough(ctx, m, p, service, class); err == nil {
 			return c, nil
 		}
 		e.mu.Lock()
-		delete(e.routes, m.id) // ask again
+		delete(e.routes, m.id) // query it again next time
 		e.mu.Unlock()
 		if ctx.Err() != nil {
-			return nil, err // that says nothing of the way
+			return nil, err // cancellation does not show that the path is broken
 		}
 	}
 	e.mu.Lock()
@@ -57,8 +56,8 @@ func (e *Endpoint) dialThrough(ctx context.Context, p *peer, service string, cla
 	return nil, err
 }
 
-// DialVia is Dial through the given node and no other, even if there is a direct
-// connection. The node in between sees how much is sent and when, not what.
+// DialVia is like Dial, but always goes through the given node, even if there is a direct connection. That node sees
+// the volume and timing of the traffic, but not its content.
 func (e *Endpoint) DialVia(ctx context.Context, via, node mesh.NodeID, service string, class Class) (*Conn, error) {
 	p, err := e.target(node, service, class)
 	if err != nil {
@@ -68,39 +67,39 @@ func (e *Endpoint) DialVia(ctx context.Context, via, node mesh.NodeID, service s
 	if err != nil {
 		return nil, err
 	}
-	c, err := e.through(ctx, m, p, service, class)
+	c, err := e.spliceThrough(ctx, m, p, service, class)
 	if err != nil {
 		return nil, fmt.Errorf("dial %s at %v: %w", service, node, err)
 	}
 	return c, nil
 }
 
-// routesTo lists the neighbours that say that they are connected to node, nearest first.
+// routesTo returns the neighbors that report a connection to node, nearest first.
 func (e *Endpoint) routesTo(ctx context.Context, node mesh.NodeID) []*peer {
-	type neighbour struct {
+	type neighbor struct {
 		p   *peer
 		s   *session
 		rtt time.Duration
 	}
-	var near []neighbour
+	var near []neighbor
 	e.mu.Lock()
 	for _, p := range e.peers {
 		if s := p.current(Control); s != nil && p.id != node {
-			near = append(near, neighbour{p: p, s: s})
+			near = append(near, neighbor{p: p, s: s})
 		}
 	}
 	e.mu.Unlock()
 	for i := range near {
 		near[i].rtt = near[i].s.conn.ConnectionStats().SmoothedRTT
 	}
-	slices.SortFunc(near, func(a, b neighbour) int { return cmp.Or(cmp.Compare(a.rtt, b.rtt), cmp.Compare(a.p.id, b.p.id)) })
+	slices.SortFunc(near, func(a, b neighbor) int { return cmp.Or(cmp.Compare(a.rtt, b.rtt), cmp.Compare(a.p.id, b.p.id)) })
 	near = near[:min(len(near), routeAsk)]
 
 	has := make([]bool, len(near))
-	for _, believed := range []time.Duration{routeFresh, routeNone} {
+	for _, maxAge := range []time.Duration{routeFresh, routeNone} {
 		var wg sync.WaitGroup
 		for i, n := range near {
-			wg.Go(func() { has[i] = slices.Contains(e.peersOf(ctx, n.p, n.s, believed), node) })
+			wg.Go(func() { has[i] = slices.Contains(e.peersOf(ctx, n.p, n.s, maxAge), node) })
 		}
 		wg.Wait()
 		if slices.Contains(has, true) {
@@ -116,13 +115,12 @@ func (e *Endpoint) routesTo(ctx context.Context, node mesh.NodeID) []*peer {
 	return routes
 }
 
-// peersOf asks a neighbour whom it is connected to, or remembers its last answer if that is
-// younger than believed.
-func (e *Endpoint) peersOf(ctx context.Context, p *peer, s *session, believed time.Duration) []mesh.NodeID {
+// peersOf returns the peers that a neighbor is connected to. It uses a cached list that is younger than maxAge.
+func (e *Endpoint) peersOf(ctx context.Context, p *peer, s *session, maxAge time.Duration) []mesh.NodeID {
 	e.mu.Lock()
 	known, ok := e.routes[p.id]
 	e.mu.Unlock()
-	if ok && time.Since(known.at) < believed {
+	if ok && time.Since(known.at) < maxAge {
 		return known.peers
 	}
 	ctx, cancel := context.WithTimeout(ctx, routeWait)
@@ -148,7 +146,7 @@ func (e *Endpoint) peersOf(ctx context.Context, p *peer, s *session, believed ti
 	return ids
 }
 
-// answerPeers answers kindPeers.
+// answerPeers handles kindPeers.
 func (e *Endpoint) answerPeers(c *Conn) {
 	defer c.Close()
 	e.mu.Lock()
@@ -163,8 +161,8 @@ func (e *Endpoint) answerPeers(c *Conn) {
 	c.Write(encodePeerList(ids))
 }
 
-// through opens a stream at m, asks it to carry it to p, and speaks TLS with p in it.
-func (e *Endpoint) through(ctx context.Context, m, p *peer, service string, class Class) (*Conn, error) {
+// spliceThrough opens a stream that m forwards to p, and runs TLS with p inside it.
+func (e *Endpoint) spliceThrough(ctx context.Context, m, p *peer, service string, class Class) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
 	defer cancel()
 	s, err := e.session(ctx, m, class)
@@ -184,8 +182,7 @@ func (e *Endpoint) through(ctx context.Context, m, p *peer, service string, clas
 	t := tls.Client(under, config)
 	err = t.HandshakeContext(ctx)
 	if err == nil {
-		// The handshake's context closes what is below when it ends, so the header
-		// goes under the same limit.
+		// The handshake's context no longer applies, so the header needs a deadline of its own.
 		under.SetWriteDeadline(time.Now().Add(e.cfg.HandshakeTimeout))
 		_, err = t.Write(header{kind: kindService, class: class, name: service}.encode())
 		under.SetWriteDeadline(time.Time{})
@@ -198,7 +195,7 @@ func (e *Endpoint) through(ctx context.Context, m, p *peer, service string, clas
 		return nil, fmt.Errorf("through %v: %w", m.id, streamError(err))
 	}
 	c := &Conn{s: s, tls: t, under: under, peer: p}
-	if !e.enter(c) {
+	if !e.trackSplice(c) {
 		return nil, fmt.Errorf("through %v: %w", m.id, ErrNotAdmitted)
 	}
 	e.mu.Lock()
@@ -207,9 +204,9 @@ func (e *Endpoint) through(ctx context.Context, m, p *peer, service string, clas
 	return c, nil
 }
 
-// enter notes a spliced stream with its peer, so that revoking the peer ends it; if
-// that has happened already, the stream is reset.
-func (e *Endpoint) enter(c *Conn) bool {
+// trackSplice registers a spliced stream with its peer, so that revoking the peer ends it. If the peer is already
+// revoked, it resets the stream and returns false.
+func (e *Endpoint) trackSplice(c *Conn) bool {
 	e.mu.Lock()
 	ok := !c.peer.removed && e.ctx.Err() == nil
 	if ok {
@@ -222,14 +219,14 @@ func (e *Endpoint) enter(c *Conn) bool {
 	return ok
 }
 
-func (c *Conn) leave() {
+func (c *Conn) untrackSplice() {
 	e := c.s.e
 	e.mu.Lock()
 	delete(c.peer.spliced, c)
 	e.mu.Unlock()
 }
 
-// acceptSpliced is the far end: who is at the other, only TLS inside tells.
+// acceptSpliced accepts a forwarded stream. Only the inner TLS handshake authenticates its sender.
 func (e *Endpoint) acceptSpliced(ctx context.Context, under *Conn, h header) {
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
 	defer cancel()
@@ -252,7 +249,7 @@ func (e *Endpoint) acceptSpliced(ctx context.Context, under *Conn, h header) {
 		return
 	}
 	c := &Conn{s: under.s, tls: t, under: under, peer: p}
-	if !e.enter(c) {
+	if !e.trackSplice(c) {
 		return
 	}
 	c.SetReadDeadline(time.Now().Add(e.cfg.HandshakeTimeout))
@@ -265,16 +262,16 @@ func (e *Endpoint) acceptSpliced(ctx context.Context, under *Conn, h header) {
 	e.deliver(c, inner.name)
 }
 
-// carry is the node in between: it copies until both halves have ended. Depth is
-// one because a spliced stream arrives as another kind and is never carried on.
-func (e *Endpoint) carry(ctx context.Context, from *Conn, h header) {
+// forwardStream handles kindVia by copying data until both directions have ended. Paths have at most one intermediate
+// node, because the stream arrives at the target as kindSpliced, which is never forwarded.
+func (e *Endpoint) forwardStream(ctx context.Context, from *Conn, h header) {
 	asker := from.peer.id
 	e.mu.Lock()
 	p := e.peers[h.node]
 	connected := p != nil && h.node != asker && p.current(Control) != nil
-	room := e.carried < e.cfg.Splices && e.splices[asker] < max(1, e.cfg.Splices/4)
+	room := e.totalSplices < e.cfg.Splices && e.splices[asker] < max(1, e.cfg.Splices/4)
 	if connected && room {
-		e.carried++
+		e.totalSplices++
 		e.splices[asker]++
 	}
 	e.mu.Unlock()
@@ -289,7 +286,7 @@ func (e *Endpoint) carry(ctx context.Context, from *Conn, h header) {
 	defer func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		e.carried--
+		e.totalSplices--
 		if e.splices[asker]--; e.splices[asker] == 0 {
 			delete(e.splices, asker)
 		}
@@ -313,8 +310,7 @@ func (e *Endpoint) carry(ctx context.Context, from *Conn, h header) {
 	to.Close()
 }
 
-// pump copies one direction, hands its end on as it was, and stops the other side
-// when it cannot.
+// pump copies one direction and propagates its end or reset. If a write fails, it cancels the read side.
 func pump(to, from *Conn) {
 	buf := make([]byte, chunk)
 	for {

@@ -19,11 +19,11 @@ import (
 	"posthouse/mesh"
 )
 
-func TestACutPairTalksThroughAThirdWhoReadsNothing(t *testing.T) {
+func TestPartitionedPairUsesEncryptedSplice(t *testing.T) {
 	run(t, 4, func(t *testing.T, w *world) {
 		a, b, c, d := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
 		c.echo(t.Context(), "echo/1")
-		// d is connected to nobody but a, and is no way to c.
+		// d is connected only to a, so it has no path to c.
 		w.setCut(func(from, to netip.AddrPort) bool {
 			return from == a.addr && to == c.addr || from == c.addr && to == a.addr ||
 				from == d.addr && to != a.addr || to == d.addr && from != a.addr
@@ -59,11 +59,11 @@ func TestACutPairTalksThroughAThirdWhoReadsNothing(t *testing.T) {
 		}
 		_, _, err := a.call(c.id, "other/1", Control, "x")
 		wantErr(t, err, ErrNoService)
-		// b carries nothing any more.
+		// b no longer forwards any stream.
 		w.until("b has let go", time.Second, func() bool {
 			b.Endpoint.mu.Lock()
 			defer b.Endpoint.mu.Unlock()
-			return b.carried == 0 && len(b.splices) == 0
+			return b.totalSplices == 0 && len(b.splices) == 0
 		})
 		for _, n := range []*node{a, c} {
 			n.Endpoint.mu.Lock()
@@ -74,7 +74,7 @@ func TestACutPairTalksThroughAThirdWhoReadsNothing(t *testing.T) {
 			}
 			n.Endpoint.mu.Unlock()
 		}
-		// The way through b ends with b.
+		// The path through b ends when b is removed.
 		a.SetPeers(a.id, w.peers(b.id))
 		for _, p := range a.Peers() {
 			if p.ID == c.id && p.Via != 0 {
@@ -84,7 +84,7 @@ func TestACutPairTalksThroughAThirdWhoReadsNothing(t *testing.T) {
 	})
 }
 
-func TestTheFarEndOfASpliceTakesNothingButTLS(t *testing.T) {
+func TestSpliceTargetRequiresTLS(t *testing.T) {
 	run(t, 3, func(t *testing.T, w *world) {
 		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
 		c.echo(t.Context(), "echo/1")
@@ -104,17 +104,17 @@ func TestTheFarEndOfASpliceTakesNothingButTLS(t *testing.T) {
 	})
 }
 
-func TestSplicedStreamsNameTheirRealPeerAndDieWithIt(t *testing.T) {
+func TestSplicedStreamsIdentifyPeerAndEndWithIt(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
-		revoke func(a, b, c *node) // how the pair a, c is torn apart
+		revoke func(a, b, c *node) // disconnects a from c
 	}{
-		{"the target is revoked at the node in between", func(a, b, c *node) { b.SetPeers(b.id, b.w.peers(c.id)) }},
-		{"the target is revoked at the dialler", func(a, b, c *node) { a.SetPeers(a.id, a.w.peers(c.id)) }},
-		{"the dialler is revoked at the target", func(a, b, c *node) { c.SetPeers(c.id, c.w.peers(a.id)) }},
-		{"the dialler is revoked at the node in between", func(a, b, c *node) { b.SetPeers(b.id, b.w.peers(a.id)) }},
-		{"the node in between stops", func(a, b, c *node) { b.stop() }},
-		{"the dialler stops", func(a, b, c *node) { a.stop() }},
+		{"the target is revoked at the forwarding node", func(a, b, c *node) { b.SetPeers(b.id, b.w.peers(c.id)) }},
+		{"the target is revoked at the dialer", func(a, b, c *node) { a.SetPeers(a.id, a.w.peers(c.id)) }},
+		{"the dialer is revoked at the target", func(a, b, c *node) { c.SetPeers(c.id, c.w.peers(a.id)) }},
+		{"the dialer is revoked at the forwarding node", func(a, b, c *node) { b.SetPeers(b.id, b.w.peers(a.id)) }},
+		{"the forwarding node stops", func(a, b, c *node) { b.stop() }},
+		{"the dialer stops", func(a, b, c *node) { a.stop() }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			run(t, 3, func(t *testing.T, w *world) {
@@ -134,7 +134,7 @@ func TestSplicedStreamsNameTheirRealPeerAndDieWithIt(t *testing.T) {
 				if theirs.Peer() != a.id || theirs.Via() != b.id || ours.Peer() != c.id || ours.RemoteAddr().String() != Addr(c.id).String() {
 					t.Errorf("peer %v via %v", theirs.Peer(), theirs.Via())
 				}
-				// What b handles is what goes through under: TLS 1.3 with c's key.
+				// b sees only the underlying stream, which carries TLS 1.3 with c's key.
 				inner := ours.tls.ConnectionState()
 				if key, err := a.key.Peer(inner); inner.Version != tls.VersionTLS13 || key != c.key.Hash() || err != nil {
 					t.Errorf("inside is %x with %v, %v", inner.Version, key, err)
@@ -156,8 +156,7 @@ func TestSplicedStreamsNameTheirRealPeerAndDieWithIt(t *testing.T) {
 	}
 }
 
-// In a bubble who waits for another's Close waits for ever: virtual time stands
-// still meanwhile.
+// In a synctest bubble, waiting on a mutex for another Close would hang, because virtual time stops meanwhile.
 func TestClosingASplicedStreamAgainDoesNotWaitForTheFirst(t *testing.T) {
 	run(t, 3, func(t *testing.T, w *world) {
 		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
@@ -173,8 +172,7 @@ func TestClosingASplicedStreamAgainDoesNotWaitForTheFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer far.Close()
-		// Nobody reads: the window fills, then the last packet before it, until
-		// there is no room for TLS's goodbye either.
+		// With no reader, fill the window and then the last packet, until even TLS's close_notify does not fit.
 		for _, size := range []int{64 << 20, 1} {
 			s.SetWriteDeadline(time.Now().Add(time.Minute))
 			for err = nil; err == nil; {
@@ -206,7 +204,7 @@ func TestAThirdNodeThatLostTheTargetIsNotUsed(t *testing.T) {
 		w.startAll()
 		w.connected()
 		c.stop()
-		// Its goodbye may be lost with its socket.
+		// Its CONNECTION_CLOSE may be lost with its socket.
 		w.until("the others know", 20*time.Second, func() bool { return !a.up(c.id) && !b.up(c.id) })
 		start := time.Now()
 		_, _, err := a.call(c.id, "echo/1", Control, "x")
@@ -219,9 +217,8 @@ func TestAThirdNodeThatLostTheTargetIsNotUsed(t *testing.T) {
 	})
 }
 
-// A branch that has just joined is reached through the head office at once, though others
-// have asked for it before.
-func TestANodeThatHasJustComeIsReachedThroughAThird(t *testing.T) {
+// A branch that has just joined is reachable through the head office immediately, despite an earlier failed lookup.
+func TestNewNodeIsReachableThroughThirdNode(t *testing.T) {
 	run(t, 3, func(t *testing.T, w *world) {
 		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
 		c.echo(t.Context(), "echo/1")
@@ -235,13 +232,13 @@ func TestANodeThatHasJustComeIsReachedThroughAThird(t *testing.T) {
 		w.until("the third has it", 5*time.Second, func() bool { return b.up(c.id) })
 		time.Sleep(time.Second)
 		if _, via, err := a.call(c.id, "echo/1", Control, "x"); err != nil || via != b.id {
-			t.Errorf("by way of %v, %v", via, err)
+			t.Errorf("via %v, %v", via, err)
 		}
 	})
 }
 
-// The way through a third node that there was before is not shown for a node that is dead.
-func TestAWayThroughAThirdEndsWithTheNode(t *testing.T) {
+// An earlier path through a third node is not reported for a node that is down.
+func TestViaIsClearedWhenTargetGoesDown(t *testing.T) {
 	for _, healed := range []bool{false, true} {
 		run(t, 3, func(t *testing.T, w *world) {
 			a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
@@ -254,7 +251,7 @@ func TestAWayThroughAThirdEndsWithTheNode(t *testing.T) {
 			w.startAll()
 			w.until("connected", 3*time.Second, func() bool { return a.up(b.id) && b.up(c.id) })
 			if _, _, err := a.call(c.id, "echo/1", Control, "x"); err != nil || via() != b.id {
-				t.Fatalf("by way of %v, %v", via(), err)
+				t.Fatalf("via %v, %v", via(), err)
 			}
 			if healed {
 				w.setCut(nil)
@@ -267,13 +264,13 @@ func TestAWayThroughAThirdEndsWithTheNode(t *testing.T) {
 				wantErr(t, err, ErrUnreachable)
 			}
 			if x := via(); x != 0 {
-				t.Errorf("healed %v: it is said to be reached by way of %v", healed, x)
+				t.Errorf("healed %v: it is said to be reached via %v", healed, x)
 			}
 		})
 	}
 }
 
-func TestWhoIsNotAdmittedAtTheTargetGetsNoSplice(t *testing.T) {
+func TestSpliceRequiresAdmissionAtTarget(t *testing.T) {
 	run(t, 3, func(t *testing.T, w *world) {
 		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
 		c.echo(t.Context(), "echo/1")
@@ -285,7 +282,7 @@ func TestWhoIsNotAdmittedAtTheTargetGetsNoSplice(t *testing.T) {
 	})
 }
 
-func TestANodeCarriesABoundedNumberOfStreams(t *testing.T) {
+func TestForwardedStreamsAreLimited(t *testing.T) {
 	run(t, 3, func(t *testing.T, w *world) {
 		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
 		b.cfg.Splices = 64

@@ -17,35 +17,34 @@ import (
 	"posthouse/mesh/panics"
 )
 
-// Conn is a stream to a service of another node, or from another node to a service
-// of ours. It is a net.Conn whose addresses are made up (Addr). Reads and writes
-// return io.EOF, timeouts as net.Conn does, and else errors that wrap those of this
-// package. One Read, one Write and any of the other methods may run at a time.
+// Conn is a stream between a service and a client on two nodes. It is a net.Conn with synthetic addresses (see Addr).
+// Reads and writes return io.EOF and timeouts as net.Conn does; other errors wrap those of this package. One Read, one
+// Write and any of the other methods may run concurrently.
 type Conn struct {
-	s     *session // the neighbour's: the peer's own, or that of the node in between
+	s     *session // to the peer, or to the forwarding node
 	st    *quic.Stream
-	tls   *tls.Conn // spliced: TLS with the peer over under; else nil
+	tls   *tls.Conn // for a spliced stream, TLS with the peer over under; otherwise nil
 	under *Conn
 	peer  *peer
 
-	wmu  sync.Mutex  // held by Write, for Close to notice; never waited for by Close
-	gone atomic.Bool // closed or reset
+	wmu    sync.Mutex  // held by Write so that Close can detect it; Close never waits for it
+	closed atomic.Bool // also set by Reset
 }
 
 var _ net.Conn = (*Conn)(nil)
 
-// chunk is how much bulk goes between two looks at the path.
+// chunk is the maximum number of bytes in one paced write.
 const chunk = 32 << 10
 
-// newConn counts the stream as used; the caller has opened or accepted it.
+// newConn wraps a stream that the caller has counted with session.used.
 func newConn(s *session, st *quic.Stream) *Conn {
 	return &Conn{s: s, st: st, peer: s.peer}
 }
 
-// Peer is who is at the other end, proven by its key.
+// Peer returns the remote node, as authenticated by its key.
 func (c *Conn) Peer() mesh.NodeID { return c.peer.id }
 
-// Via is the node that carries the stream, 0 for none.
+// Via returns the node that forwards the stream, or 0 if it is direct.
 func (c *Conn) Via() mesh.NodeID {
 	if c.tls == nil {
 		return 0
@@ -53,14 +52,14 @@ func (c *Conn) Via() mesh.NodeID {
 	return c.s.peer.id
 }
 
-// LocalAddr stands for this node.
+// LocalAddr returns the synthetic address of this node.
 func (c *Conn) LocalAddr() net.Addr {
 	c.s.e.mu.Lock()
 	defer c.s.e.mu.Unlock()
 	return Addr(c.s.e.self)
 }
 
-// RemoteAddr stands for Peer.
+// RemoteAddr returns the synthetic address of Peer.
 func (c *Conn) RemoteAddr() net.Addr { return Addr(c.peer.id) }
 
 // Read implements io.Reader.
@@ -75,8 +74,8 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return n, streamError(err)
 }
 
-// Write implements io.Writer. What it has taken is sent even if Close follows, for
-// as long as the connection lives; only an answer says that it arrived.
+// Write implements io.Writer. Written data is sent even after Close, as long as the connection lasts, but only a
+// response proves that it arrived.
 func (c *Conn) Write(p []byte) (int, error) {
 	if c.tls != nil {
 		n, err := c.tls.Write(p)
@@ -92,7 +91,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return n, streamError(err)
 }
 
-// CloseWrite ends our half: the peer reads io.EOF after what was written.
+// CloseWrite closes the sending side. The peer reads io.EOF after the written data.
 func (c *Conn) CloseWrite() error {
 	if c.tls != nil {
 		return errors.Join(streamError(c.tls.CloseWrite()), c.under.CloseWrite())
@@ -100,16 +99,15 @@ func (c *Conn) CloseWrite() error {
 	return streamError(c.st.Close())
 }
 
-// Close gives the stream up: what was written is still sent, what the peer still
-// sends is refused. A Write under way is cut off, and the peer reads ErrReset.
-// Closing it again does nothing, and returns at once also while the first Close
-// is under way: that of a spliced stream may wait some seconds to say goodbye.
+// Close closes the stream: written data is still sent, and further data from the peer is refused. A Write in progress
+// is aborted, and the peer then reads ErrReset. Closing a spliced stream may take a few seconds. Further calls do
+// nothing and return immediately, even during the first.
 func (c *Conn) Close() error {
-	if c.gone.Swap(true) {
+	if c.closed.Swap(true) {
 		return nil
 	}
 	if c.tls != nil {
-		c.leave()
+		c.untrackSplice()
 		return streamError(c.tls.Close()) // closes under
 	}
 	if c.wmu.TryLock() {
@@ -123,16 +121,15 @@ func (c *Conn) Close() error {
 	return nil
 }
 
-// Reset gives the stream up at once: what was not sent yet is not sent, and the peer
-// reads ErrReset.
+// Reset aborts the stream. Unsent data is discarded, and the peer reads ErrReset.
 func (c *Conn) Reset() { c.reset(streamClosed) }
 
 func (c *Conn) reset(code quic.StreamErrorCode) {
-	if c.gone.Swap(true) {
+	if c.closed.Swap(true) {
 		return
 	}
 	if c.tls != nil {
-		c.leave()
+		c.untrackSplice()
 		c.under.reset(code)
 		return
 	}
@@ -154,8 +151,8 @@ func (c *Conn) SetReadDeadline(t time.Time) error {
 	return c.st.SetReadDeadline(t)
 }
 
-// SetWriteDeadline implements net.Conn. The wait of a paced write counts only
-// at its end. Spliced: after a timeout no more can be written.
+// SetWriteDeadline implements net.Conn. A paced write checks the deadline only after its pacing delay. A spliced stream
+// cannot be written after a timeout.
 func (c *Conn) SetWriteDeadline(t time.Time) error {
 	if c.under != nil {
 		return c.under.SetWriteDeadline(t)
@@ -163,8 +160,7 @@ func (c *Conn) SetWriteDeadline(t time.Time) error {
 	return c.st.SetWriteDeadline(t)
 }
 
-// streamError gives errors of reading and writing their meaning. io.EOF and timeouts
-// stay as they are.
+// streamError translates read and write errors to those of this package. io.EOF and timeouts are unchanged.
 func streamError(err error) error {
 	if err == nil || err == io.EOF {
 		return err
@@ -172,7 +168,7 @@ func streamError(err error) error {
 	var alert tls.AlertError
 	switch {
 	case errors.As(err, &alert):
-		if alert == 42 { // bad_certificate: how the far end's check says no
+		if alert == 42 { // bad_certificate: the peer rejected our key
 			return fmt.Errorf("%w: %w", ErrNotAdmitted, err)
 		}
 		return fmt.Errorf("%w: %w", ErrReset, err)
@@ -185,7 +181,7 @@ func streamError(err error) error {
 	return err
 }
 
-// Listener takes the streams to one service.
+// Listener accepts the streams for one service.
 type Listener struct {
 	e     *Endpoint
 	name  string
@@ -194,9 +190,9 @@ type Listener struct {
 	once  sync.Once
 }
 
-// Listen offers a service: its name and version, such as "relay/1", of a-z, 0-9, '-',
-// '.', '/'. Streams wait for Accept in a queue of Config.Backlog; while it is full
-// further ones are refused with ErrBusy. A service that is slow delays no other.
+// Listen registers a service by its name and version, such as "relay/1", which may contain a-z, 0-9, '-', '.' and '/'.
+// Up to Config.Backlog streams wait for Accept, and further ones are refused with ErrBusy. A slow service does not
+// delay others.
 func (e *Endpoint) Listen(service string) (*Listener, error) {
 	if err := checkName(service); err != nil {
 		return nil, fmt.Errorf("listen: %w", err)
@@ -229,7 +225,7 @@ func (l *Listener) Accept(ctx context.Context) (*Conn, error) {
 	}
 }
 
-// Close ends the offer and refuses what waits.
+// Close unregisters the service and refuses the waiting streams.
 func (l *Listener) Close() error {
 	l.e.mu.Lock()
 	if l.e.services[l.name] == l {
@@ -268,10 +264,9 @@ func (e *Endpoint) deliver(c *Conn, service string) {
 	c.reset(code)
 }
 
-// Dial opens a stream to a service of node: by its own connection, else through a
-// third node (then Via says which). It does not wait for an answer: that the node
-// lacks the service (ErrNoService) or is busy (ErrBusy) is what the first Read or a
-// later Write returns. Its own errors wrap ErrUnreachable, ErrNotAdmitted or ErrClosed.
+// Dial opens a stream to a service of node, directly or else through a third node (see Conn.Via). It does not wait for
+// a response, so ErrNoService and ErrBusy are returned by the first Read or a later Write. Its own errors wrap
+// ErrUnreachable, ErrNotAdmitted or ErrClosed.
 func (e *Endpoint) Dial(ctx context.Context, node mesh.NodeID, service string, class Class) (*Conn, error) {
 	p, err := e.target(node, service, class)
 	if err != nil {
@@ -311,8 +306,7 @@ func (e *Endpoint) target(node mesh.NodeID, service string, class Class) (*peer,
 	return p, nil
 }
 
-// openStream opens a stream and sends its header. While the peer allows no more
-// streams (Config.Streams) it waits.
+// openStream opens a stream and sends its header. It waits while the peer's limit (Config.Streams) is reached.
 func (s *session) openStream(ctx context.Context, h header) (*Conn, error) {
 	s.used(1)
 	st, err := s.conn.OpenStreamSync(ctx)
@@ -324,7 +318,7 @@ func (s *session) openStream(ctx context.Context, h header) (*Conn, error) {
 		return nil, wireError(err)
 	}
 	c := newConn(s, st)
-	// A header is small: it is taken at once and goes with what is written next.
+	// The header is small, so this does not block, and it is sent together with the next write.
 	if _, err := st.Write(h.encode()); err != nil {
 		c.Reset()
 		return nil, wireError(err)
@@ -332,8 +326,7 @@ func (s *session) openStream(ctx context.Context, h header) (*Conn, error) {
 	return c, nil
 }
 
-// acceptStreams takes what the peer opens until the connection ends. QUIC bounds how
-// many there are.
+// acceptStreams accepts the peer's streams until the connection ends. QUIC limits their number.
 func (s *session) acceptStreams() {
 	for {
 		st, err := s.conn.AcceptStream(s.conn.Context())
@@ -353,7 +346,7 @@ func (s *session) acceptStreams() {
 	}
 }
 
-// incoming reads a stream's header and hands the stream on.
+// incoming reads a stream's header and dispatches the stream.
 func (s *session) incoming(ctx context.Context, c *Conn) {
 	e := s.e
 	c.st.SetReadDeadline(time.Now().Add(e.cfg.HandshakeTimeout))
@@ -368,7 +361,7 @@ func (s *session) incoming(ctx context.Context, c *Conn) {
 	case kindService:
 		e.deliver(c, h.name)
 	case kindVia:
-		e.carry(ctx, c, h)
+		e.forwardStream(ctx, c, h)
 	case kindSpliced:
 		e.acceptSpliced(ctx, c, h)
 	case kindPeers:

@@ -13,7 +13,7 @@ import (
 	"posthouse/mesh"
 )
 
-// pair is two nodes on real sockets on loopback, connected.
+// pair returns two connected nodes on real loopback sockets.
 func pair(tb testing.TB) (a, b *Endpoint) {
 	tb.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -60,7 +60,7 @@ func pair(tb testing.TB) (a, b *Endpoint) {
 	return ends[0], ends[1]
 }
 
-// answer offers a service that reads a stream to its end and answers one byte.
+// answer registers a service that reads a stream to its end and responds with one byte.
 func answer(tb testing.TB, e *Endpoint, name string) {
 	l, err := e.Listen(name)
 	if err != nil {
@@ -89,7 +89,7 @@ func answer(tb testing.TB, e *Endpoint, name string) {
 	}()
 }
 
-// send makes one stream with body and waits for the answer.
+// send writes body the given number of times on one stream and waits for the response.
 func send(e *Endpoint, to mesh.NodeID, name string, class Class, body []byte, times int) error {
 	c, err := e.Dial(context.Background(), to, name, class)
 	if err != nil {
@@ -129,7 +129,7 @@ func TestOverRealSockets(t *testing.T) {
 	}
 }
 
-// BenchmarkStreams4KiB opens a stream for each 4 KiB and waits for its answer, 64 at a time.
+// BenchmarkStreams4KiB opens a stream for each 4 KiB and waits for its response, 64 at a time.
 func BenchmarkStreams4KiB(b *testing.B) {
 	for name, class := range map[string]Class{"control": Control, "bulk": Bulk} {
 		b.Run(name, func(b *testing.B) {
@@ -152,7 +152,7 @@ func BenchmarkStreams4KiB(b *testing.B) {
 	}
 }
 
-// BenchmarkBulk sends 64 MiB by one stream.
+// BenchmarkBulk sends 64 MiB on one stream.
 func BenchmarkBulk(b *testing.B) {
 	x, y := pair(b)
 	answer(b, y, "answer/1")

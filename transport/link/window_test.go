@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// far has two nodes 100 ms of round trip apart, on lines of 1 Gbit/s.
+// far runs f with two nodes on 1 Gbit/s links with a round-trip time of 100 ms.
 func far(t *testing.T, f func(t *testing.T, a, b *node, l *Listener)) {
 	run(t, 2, func(t *testing.T, w *world) {
 		for i, n := range w.nodes {
@@ -25,11 +25,11 @@ func far(t *testing.T, f func(t *testing.T, a, b *node, l *Listener)) {
 	})
 }
 
-func TestIntegrationALargeMessageUsesALongFastLine(t *testing.T) {
+func TestIntegrationLargeMessageFillsLongFastLink(t *testing.T) {
 	far(t, func(t *testing.T, a, b *node, l *Listener) {
 		const size = 50 << 20
 		var took, worst time.Duration
-		for range 2 { // the second one knows the line
+		for range 2 { // the second run starts from the learned rate
 			start := time.Now()
 			c, err := a.Dial(t.Context(), b.id, "sink/1", Bulk)
 			if err != nil {
@@ -69,8 +69,8 @@ func TestIntegrationALargeMessageUsesALongFastLine(t *testing.T) {
 	})
 }
 
-// Mail programs that take nothing share the connection of those that do.
-func TestSessionsThatTakeNothingHoldUpNoOther(t *testing.T) {
+// Mail clients that stop reading share a connection with those that do read.
+func TestStalledClientSessionsDoNotBlockOthers(t *testing.T) {
 	far(t, func(t *testing.T, a, b *node, l *Listener) {
 		text := make([]byte, 1<<20)
 		for range 64 {

@@ -25,16 +25,16 @@ const (
 const (
 	codeBye       quic.ApplicationErrorCode = 0 // shutting down, or no longer used
 	codeRevoked   quic.ApplicationErrorCode = 1 // the peer is not admitted any more
-	codeReplaced  quic.ApplicationErrorCode = 2 // the peer has started anew
-	codeDuplicate quic.ApplicationErrorCode = 3 // a better connection of the pair is there
-	codeRefused   quic.ApplicationErrorCode = 4 // by the hello; the reason says why
-	codeProtocol  quic.ApplicationErrorCode = 5 // what came makes no sense
+	codeReplaced  quic.ApplicationErrorCode = 2 // the peer has restarted
+	codeDuplicate quic.ApplicationErrorCode = 3 // another connection of the pair is preferred
+	codeRefused   quic.ApplicationErrorCode = 4 // the hello was rejected; the reason text explains why
+	codeProtocol  quic.ApplicationErrorCode = 5 // invalid input
 	codeTooMany   quic.ApplicationErrorCode = 6 // joins, or connections of one peer
 )
 
 // Codes with which streams are reset.
 const (
-	streamClosed    quic.StreamErrorCode = 0 // by the service's own end
+	streamClosed    quic.StreamErrorCode = 0 // closed or reset by the service
 	streamNoService quic.StreamErrorCode = 1
 	streamBusy      quic.StreamErrorCode = 2
 	streamNoRoute   quic.StreamErrorCode = 3 // via: not connected to the target
@@ -48,21 +48,20 @@ const (
 	maxLineage   = 64
 )
 
-// hello is the first message on a connection, on its first stream, from the dialler
-// and then from the other side: two bytes of length, then CBOR. Unknown fields are
-// ignored, so that later versions may add some.
+// hello is the first message on a connection's first stream, sent by the dialer and then by the acceptor: a two-byte
+// length, then CBOR. Unknown fields are ignored, so that later versions can add some.
 type hello struct {
 	Version   uint64      `cbor:"1,keyasint"`
 	Node      mesh.NodeID `cbor:"2,keyasint"`
 	Class     Class       `cbor:"3,keyasint"`
 	Nonce     []byte      `cbor:"4,keyasint"` // 16 random bytes of this boot
-	Seq       uint64      `cbor:"5,keyasint"` // dialler: grows with each connection it dials in this boot
+	Seq       uint64      `cbor:"5,keyasint"` // from the dialer: increases with each connection since it started
 	BootCount uint64      `cbor:"6,keyasint"`
 	LogEnd    uint64      `cbor:"7,keyasint"`
 	Lineage   []byte      `cbor:"8,keyasint"`
 }
 
-// helloDecoding bounds what foreign bytes may make us build.
+// helloDecoding limits the resources that untrusted input can consume.
 var helloDecoding = func() cbor.DecMode {
 	m, err := cbor.DecOptions{
 		MaxNestedLevels: 4, MaxArrayElements: 16, MaxMapPairs: 32,
@@ -70,7 +69,7 @@ var helloDecoding = func() cbor.DecMode {
 		BinaryUnmarshaler: cbor.BinaryUnmarshalerNone, TextUnmarshaler: cbor.TextUnmarshalerNone,
 	}.DecMode()
 	if err != nil {
-		panic(err) // constants above
+		panic(err) // the options are constants
 	}
 	return m
 }()
@@ -118,18 +117,18 @@ func readHello(r io.Reader) (*hello, error) {
 	return &h, nil
 }
 
-// kind says what a stream is for.
+// kind is the purpose of a stream.
 type kind uint8
 
 const (
-	kindService kind = 1 // name says which
-	kindVia     kind = 2 // carry this stream to node; what follows is for it
-	kindSpliced kind = 3 // from node through the sender; TLS follows, and in it a header
-	kindPeers   kind = 4 // list the nodes that you are connected to
-	// kindCallBack: dial me for class, which is not Control. Nodes of the first release refuse it.
+	kindService kind = 1 // for the service in name
+	kindVia     kind = 2 // forward the rest of this stream to node
+	kindSpliced kind = 3 // forwarded from node; TLS follows, with another header inside
+	kindPeers   kind = 4 // request for the receiver's connected peers
+	// kindCallBack asks the receiver to dial the sender for class, which is not Control. The first release refuses it.
 	kindCallBack kind = 5
-	// kindIntroduce: tell node and me where you see the other. kindSeenAt does that: node is seen
-	// at name, dial it now. Nodes of the first release refuse both.
+	// kindIntroduce asks the receiver to send kindSeenAt to both the sender and node. kindSeenAt asks the receiver to
+	// dial node now at the address in name. The first release refuses both.
 	kindIntroduce kind = 6
 	kindSeenAt    kind = 7
 )
@@ -188,7 +187,7 @@ func readHeader(r io.Reader) (h header, err error) {
 		ok = h.node == 0 && n == 0 && h.class != Control
 	case kindSeenAt:
 		at, err := netip.ParseAddrPort(h.name)
-		ok = h.node != 0 && err == nil && public(at)
+		ok = h.node != 0 && err == nil && isPublic(at)
 	}
 	if !ok {
 		return h, fmt.Errorf("read stream header: kind %d makes no sense", h.kind)
@@ -196,7 +195,7 @@ func readHeader(r io.Reader) (h header, err error) {
 	return h, nil
 }
 
-// checkName allows what is printable everywhere: a name and a version, "relay/1".
+// checkName validates a service name such as "relay/1". It allows only characters that are safe to print.
 func checkName(name string) error {
 	if len(name) == 0 || len(name) > maxName {
 		return fmt.Errorf("service name of %d bytes, want 1 to %d", len(name), maxName)
@@ -209,7 +208,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// maxPeerList bounds the answer to kindPeers: two bytes of count, then eight each.
+// maxPeerList limits the response to kindPeers, which is a two-byte count followed by eight bytes per node.
 const maxPeerList = 1024
 
 func encodePeerList(ids []mesh.NodeID) []byte {
@@ -241,11 +240,11 @@ func readPeerList(r io.Reader) ([]mesh.NodeID, error) {
 	return ids, nil
 }
 
-// port stands in addresses that are made up; nothing listens there.
+// port is the port of synthetic addresses. Nothing listens on it.
 const port = 44337
 
-// Addr is the address that stands for a node wherever a library wants one: a
-// constant unique local IPv6 address (RFC 4193) that ends in the node's id.
+// Addr returns a node's synthetic address, for libraries that need one: a constant unique local IPv6 address (RFC 4193)
+// that ends in the node's ID.
 func Addr(node mesh.NodeID) net.Addr {
 	ip := make(net.IP, net.IPv6len)
 	copy(ip, addrPrefix[:])

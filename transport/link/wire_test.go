@@ -80,14 +80,14 @@ func TestHellosOfLaterVersionsAreRead(t *testing.T) {
 	}
 }
 
-func TestHellosThatMakeNoSenseAreRefused(t *testing.T) {
+func TestInvalidHellosAreRejected(t *testing.T) {
 	for name, spoil := range map[string]func(*hello){
-		"version 0":      func(h *hello) { h.Version = 0 },
-		"no node":        func(h *hello) { h.Node = 0 },
-		"unknown class":  func(h *hello) { h.Class = 4 },
-		"short nonce":    func(h *hello) { h.Nonce = h.Nonce[:15] },
-		"long lineage":   func(h *hello) { h.Lineage = make([]byte, 65) },
-		"larger than is": func(h *hello) { h.Lineage = make([]byte, 900) },
+		"version 0":     func(h *hello) { h.Version = 0 },
+		"no node":       func(h *hello) { h.Node = 0 },
+		"unknown class": func(h *hello) { h.Class = 4 },
+		"short nonce":   func(h *hello) { h.Nonce = h.Nonce[:15] },
+		"long lineage":  func(h *hello) { h.Lineage = make([]byte, 65) },
+		"huge lineage":  func(h *hello) { h.Lineage = make([]byte, 900) },
 	} {
 		h := testHello()
 		spoil(h)
@@ -112,7 +112,7 @@ func TestServiceNames(t *testing.T) {
 	}
 }
 
-func TestAddressesStandForNodes(t *testing.T) {
+func TestSyntheticNodeAddresses(t *testing.T) {
 	a := Addr(0x0102030405060708)
 	if a.String() != "[fd70:6f73:7468:0:102:304:506:708]:44337" {
 		t.Error(a)

@@ -26,10 +26,10 @@ type world struct {
 	t     *testing.T
 	nodes []*node
 
-	mu  sync.Mutex
-	cut func(from, to netip.AddrPort) bool
-	tap func(simnet.Packet)
-	way func(*simnet.Packet) (passes bool) // a router's; may give the packet other addresses
+	mu     sync.Mutex
+	cut    func(from, to netip.AddrPort) bool
+	tap    func(simnet.Packet)
+	router func(*simnet.Packet) (passes bool) // acts as a router, and may rewrite the packet's addresses
 	simnet.PerfectRouter
 }
 
@@ -38,7 +38,7 @@ const latency = 10 * time.Millisecond
 
 func (w *world) SendPacket(p simnet.Packet) error {
 	w.mu.Lock()
-	cut, tap, way := w.cut, w.tap, w.way
+	cut, tap, way := w.cut, w.tap, w.router
 	w.mu.Unlock()
 	if way != nil && !way(&p) {
 		return nil
@@ -49,7 +49,7 @@ func (w *world) SendPacket(p simnet.Packet) error {
 	if cut != nil && cut(addrPort(p.From), addrPort(p.To)) {
 		return nil
 	}
-	w.PerfectRouter.SendPacket(p) // nobody there: lost, as on a real network
+	w.PerfectRouter.SendPacket(p) // without a receiver the packet is lost, as on a real network
 	return nil
 }
 
@@ -64,14 +64,14 @@ type node struct {
 	id     mesh.NodeID
 	key    *identity.Key
 	addr   netip.AddrPort
-	net    *simnet.Simnet // its line
+	net    *simnet.Simnet // its link
 	sock   *simnet.SimConn
 	facts  Facts
 	cancel context.CancelFunc
 	done   chan struct{}
 
 	mu      sync.Mutex
-	events  []string // "up 2", "down 2", with the virtual time before
+	events  []string // such as "up 2" and "down 2"
 	unknown []mesh.KeyHash
 	learned []netip.AddrPort
 	started time.Time
@@ -104,8 +104,8 @@ func addrOfNode(id mesh.NodeID) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(id >> 8), byte(id)}), 44337)
 }
 
-// run makes a bubble with n nodes, numbered from 1, that know each other but are not
-// started, and checks at the end that nothing is left over.
+// run calls f in a synctest bubble with n stopped nodes, numbered from 1, that know each other. The bubble detects
+// leaked goroutines.
 func run(t *testing.T, n int, f func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t}
@@ -219,10 +219,10 @@ func (n *node) stop() {
 	}
 }
 
-// reboot kills a node without a word and starts it anew at addr.
+// reboot kills a node without notifying its peers and restarts it at addr.
 func (w *world) reboot(i int, addr netip.AddrPort, boot uint64) *node {
 	old := w.nodes[i]
-	w.setCut(func(from, to netip.AddrPort) bool { return from == old.addr }) // its goodbye is not heard
+	w.setCut(func(from, to netip.AddrPort) bool { return from == old.addr }) // drops its CONNECTION_CLOSE
 	old.stop()
 	w.setCut(nil)
 	n := w.make(old.id, addr, boot)
@@ -245,7 +245,7 @@ func (w *world) setCut(f func(from, to netip.AddrPort) bool) {
 	w.cut = f
 }
 
-// cutBetween loses everything between a and b.
+// cutBetween drops all packets between a and b.
 func (w *world) cutBetween(a, b *node) {
 	w.setCut(func(from, to netip.AddrPort) bool {
 		return from == a.addr && to == b.addr || from == b.addr && to == a.addr
@@ -276,7 +276,7 @@ func (w *world) until(what string, limit time.Duration, cond func() bool) time.D
 	return time.Since(start)
 }
 
-// connected waits until every node that runs is connected to every other.
+// connected waits until all running nodes are connected to each other.
 func (w *world) connected() time.Duration {
 	return w.until("all connected", 10*time.Second, func() bool {
 		for _, a := range w.nodes {
@@ -290,7 +290,7 @@ func (w *world) connected() time.Duration {
 	})
 }
 
-// seen is a copy of what n was told by callbacks.
+// seen returns a copy of what n's callbacks have reported.
 func (n *node) seen() (events []string, unknown []mesh.KeyHash, learned []netip.AddrPort) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -312,7 +312,7 @@ func (n *node) listen(name string) *Listener {
 	return l
 }
 
-// echo offers a service that returns what it gets.
+// echo registers a service that sends its input back.
 func (n *node) echo(ctx context.Context, name string) {
 	l := n.listen(name)
 	go func() {
@@ -330,7 +330,7 @@ func (n *node) echo(ctx context.Context, name string) {
 	}()
 }
 
-// call sends msg to an echo and returns the answer.
+// call sends msg to an echo service and returns the response.
 func (n *node) call(to mesh.NodeID, name string, class Class, msg string) (string, mesh.NodeID, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
