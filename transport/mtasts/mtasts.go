@@ -16,63 +16,63 @@ import (
 	"time"
 )
 
-// Deps are what a Finder is given.
+// Deps holds the dependencies of a Finder.
 type Deps struct {
 	LookupTXT func(ctx context.Context, name string) ([]string, error)
-	// Transport makes HTTPS requests; it checks certificates.
+	// Transport makes HTTPS requests and must verify certificates.
 	Transport http.RoundTripper
 }
 
-// Finder finds policies. It is safe for concurrent use.
+// Finder looks up and caches policies. It is safe for concurrent use.
 type Finder struct {
 	d    Deps
 	http *http.Client
 
 	mu    sync.Mutex // guards known
-	known map[string]*known
+	cache map[string]*cacheEntry
 }
 
-// known is what was found of a domain.
-type known struct {
+// cacheEntry is the result of the last lookup of a domain.
+type cacheEntry struct {
 	id      string
-	policy  *Policy   // nil: none was ever found
-	until   time.Time // then the policy is worth nothing
+	policy  *Policy   // nil if none was ever found
+	until   time.Time // when the policy expires
 	checked time.Time
 }
 
 const (
-	// checkEvery is how long no policy is asked for again: RFC 8461 section 3.3 wants
-	// five minutes between two failures.
+	// checkEvery is the minimum interval between lookups of a domain. RFC 8461 section 3.3 suggests five minutes after a
+	// failure.
 	checkEvery = 5 * time.Minute
 	fetchTime  = 20 * time.Second
-	maxKnown   = 10_000 // domains
+	maxCached  = 10_000 // domains
 )
 
-// New makes a Finder. It starts nothing.
+// New returns a Finder. It starts no goroutines.
 func New(d Deps) *Finder {
-	return &Finder{d: d, known: map[string]*known{}, http: &http.Client{Transport: d.Transport, Timeout: fetchTime,
+	return &Finder{d: d, cache: map[string]*cacheEntry{}, http: &http.Client{Transport: d.Transport, Timeout: fetchTime,
 		// RFC 8461 section 3.3: redirects are not followed.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
 }
 
-// Policy returns the policy in force of a domain, as mesh.DomainKey has it, or nil. A
-// policy that cannot be asked for now holds as long as it said.
+// Policy returns the current policy of a domain, given in the form of mesh.DomainKey, or nil. If a refresh fails, the
+// cached policy applies until it expires.
 func (f *Finder) Policy(ctx context.Context, domain string) *Policy {
 	now := time.Now()
 	f.mu.Lock()
-	k := f.known[domain]
+	k := f.cache[domain]
 	f.mu.Unlock()
 	if k == nil || now.Sub(k.checked) >= checkEvery {
-		k = f.look(ctx, domain, k)
+		k = f.refresh(ctx, domain, k)
 		k.checked = now
 		f.mu.Lock()
-		if len(f.known) >= maxKnown {
-			for d := range f.known { // any: it is found again
-				delete(f.known, d)
+		if len(f.cache) >= maxCached {
+			for d := range f.cache { // evict an arbitrary entry, which can be fetched again
+				delete(f.cache, d)
 				break
 			}
 		}
-		f.known[domain] = k
+		f.cache[domain] = k
 		f.mu.Unlock()
 	}
 	if k.policy == nil || !now.Before(k.until) {
@@ -81,9 +81,9 @@ func (f *Finder) Policy(ctx context.Context, domain string) *Policy {
 	return k.policy
 }
 
-// look returns what is known of a domain after asking again.
-func (f *Finder) look(ctx context.Context, domain string, old *known) *known {
-	k := &known{}
+// refresh looks up a domain again and returns its new cache entry.
+func (f *Finder) refresh(ctx context.Context, domain string, old *cacheEntry) *cacheEntry {
+	k := &cacheEntry{}
 	if old != nil {
 		*k = *old
 	}
@@ -93,12 +93,12 @@ func (f *Finder) look(ctx context.Context, domain string, old *known) *known {
 	}
 	p, err := f.Fetch(ctx, domain)
 	if err != nil {
-		return k // the next look asks again
+		return k // the next refresh retries
 	}
-	return &known{id: id, policy: p, until: time.Now().Add(p.MaxAge)}
+	return &cacheEntry{id: id, policy: p, until: time.Now().Add(p.MaxAge)}
 }
 
-// id is that of the policy that the DNS names, "" for none: RFC 8461 section 3.1.
+// id returns the policy ID that the domain publishes in DNS, or "" (RFC 8461 section 3.1).
 func (f *Finder) id(ctx context.Context, domain string) (id string) {
 	found, err := f.d.LookupTXT(ctx, "_mta-sts."+domain)
 	if err != nil {
@@ -122,7 +122,7 @@ func (f *Finder) id(ctx context.Context, domain string) (id string) {
 	return id
 }
 
-// Path is where a host called mta-sts.DOMAIN has the policy.
+// Path is the URL path of the policy on the host mta-sts.DOMAIN.
 const Path = "/.well-known/mta-sts.txt"
 
 // Fetch reads the policy of a domain by HTTPS.

@@ -54,7 +54,7 @@ func (s *site) RoundTrip(r *http.Request) (*http.Response, error) {
 		Request: r}, s.err
 }
 
-func TestAPolicyHoldsWhileNobodyAnswers(t *testing.T) {
+func TestCachedPolicyAppliesWhileRefreshFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{txt: []string{"v=STSv1; id=1;"}, text: text, kind: "text/plain; charset=utf-8"}
 		f := New(Deps{LookupTXT: func(context.Context, string) ([]string, error) { return s.txt, nil }, Transport: s})

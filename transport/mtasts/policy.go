@@ -12,20 +12,20 @@ import (
 	"posthouse/mesh"
 )
 
-// Mode says what a policy asks for.
+// Mode is the enforcement level of a policy.
 type Mode string
 
 // The modes: RFC 8461 section 5.
 const (
 	Enforce Mode = "enforce" // no mail to hosts that fail the policy
 	Testing Mode = "testing" // as without a policy
-	None    Mode = "none"    // there was one, and is none any more
+	None    Mode = "none"    // the policy has been withdrawn
 )
 
-// Policy is what a domain says of its mail exchangers.
+// Policy is a domain's MTA-STS policy.
 type Policy struct {
 	Mode   Mode
-	MX     []string // host names, or "*.example.net" for one label more
+	MX     []string // host names; in "*.example.net", * matches one label
 	MaxAge time.Duration
 }
 
@@ -37,8 +37,7 @@ const (
 	maxAge = 31557600 * time.Second
 )
 
-// Parse reads a policy: RFC 8461 section 3.2. Fields that it does not know are
-// left out.
+// Parse parses a policy (RFC 8461 section 3.2). It ignores unknown fields.
 func Parse(text string) (*Policy, error) {
 	p, seen := &Policy{}, map[string]bool{}
 	for line := range strings.Lines(text) {
@@ -82,7 +81,7 @@ func Parse(text string) (*Policy, error) {
 	return p, nil
 }
 
-// Text writes the policy.
+// Text returns the policy in its published format.
 func (p *Policy) Text() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "version: STSv1\r\nmode: %s\r\n", p.Mode)
@@ -93,13 +92,13 @@ func (p *Policy) Text() string {
 	return b.String()
 }
 
-// ID names the policy in the DNS (RFC 8461 section 3.1): another text has another one.
+// ID returns the policy's ID for DNS (RFC 8461 section 3.1), which changes whenever its text does.
 func (p *Policy) ID() string {
 	sum := sha256.Sum256([]byte(p.Text()))
 	return hex.EncodeToString(sum[:10])
 }
 
-// Names reports whether the policy names a host: RFC 8461 section 4.1.
+// Names reports whether a host matches the policy (RFC 8461 section 4.1).
 func (p *Policy) Names(host string) bool {
 	host = mesh.DomainKey(host)
 	for _, mx := range p.MX {
