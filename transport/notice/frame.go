@@ -13,18 +13,16 @@ import (
 	"posthouse/mesh"
 )
 
-// A stream carries frames, each the whole of what the sender has to say: the
-// length of what follows (4 bytes, big endian), then CBOR.
+// Each frame of a stream holds the sender's complete state: its length (4 bytes, big endian), then CBOR.
 const (
 	version  = 1
 	maxFrame = 64 + MaxMailboxes*len(mesh.MailboxID{}) // bytes after the length
 )
 
-// MaxMailboxes bounds the mailboxes that are named as full; of the others nothing
-// is known, and mail for them is taken.
+// MaxMailboxes limits the number of mailboxes reported as full. Peers keep accepting mail for any others.
 const MaxMailboxes = 4096
 
-// errFrame is wrapped by every refusal of a peer's bytes.
+// errFrame is wrapped by every error for an invalid frame.
 var errFrame = errors.New("not a notice")
 
 // frame is Facts on the wire. A later version adds keys that this one ignores.
@@ -56,7 +54,7 @@ func encode(f Facts) ([]byte, error) {
 	return append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(p)), uint32(len(p))), p...), nil
 }
 
-// read reads the next frame. io.EOF is the stream's end between two frames.
+// read reads the next frame. It returns io.EOF if the stream ends between frames.
 func read(r io.Reader) (f Facts, err error) {
 	var n [4]byte
 	if _, err := io.ReadFull(r, n[:]); err != nil {
@@ -89,11 +87,11 @@ func decode(p []byte) (f Facts, err error) {
 	for b := range slices.Chunk(x.IDs, size) {
 		f.Mailboxes = append(f.Mailboxes, mesh.MailboxID(b))
 	}
-	return f.tidy(), nil
+	return f.normalized(), nil
 }
 
-// tidy puts the mailboxes in order, each once, and drops what is over the bound.
-func (f Facts) tidy() Facts {
+// normalized returns f with its mailboxes sorted, deduplicated and limited to MaxMailboxes.
+func (f Facts) normalized() Facts {
 	f.Mailboxes = slices.Clone(f.Mailboxes)
 	slices.SortFunc(f.Mailboxes, compare)
 	f.Mailboxes = slices.Compact(f.Mailboxes)
@@ -107,7 +105,7 @@ func (f Facts) equal(g Facts) bool {
 	return f.Full == g.Full && f.Room == g.Room && slices.Equal(f.Mailboxes, g.Mailboxes)
 }
 
-// has reports whether f names a mailbox as full.
+// has reports whether f lists a mailbox as full.
 func (f Facts) has(m mesh.MailboxID) bool {
 	_, ok := slices.BinarySearchFunc(f.Mailboxes, m, compare)
 	return ok

@@ -32,59 +32,56 @@ import (
 // Service is the name under which streams are opened.
 const Service = "notice/1"
 
-// Facts are what a node says of itself.
+// Facts is the capacity that a node reports about itself.
 type Facts struct {
-	// Full: its disk takes nothing new now.
+	// Full is set while its disk accepts no new messages.
 	Full bool
-	// Mailboxes are those of its own that are over their quota, at most
-	// MaxMailboxes.
+	// Mailboxes lists up to MaxMailboxes of its mailboxes that are over quota.
 	Mailboxes []mesh.MailboxID
-	// Room grows when a mailbox that was not over its quota has room for a message that
-	// was too large before: what the peers have for this node is worth a try.
+	// Room increases when a mailbox that was not over quota gains space for a message that did not fit, so that peers
+	// retry their mail for this node.
 	Room uint64
 }
 
-// Times of a stream.
+// Timing of a stream.
 const (
-	// pause is the least between two frames, on both sides: who speaks faster is
-	// read slower.
+	// pause is the minimum interval between frames. Both sides enforce it, so a faster sender is throttled.
 	pause = time.Second
-	// retry is how long after a stream broke the next is opened, while the peer
-	// may be reached; after several that did not live, only news of the peer helps.
+	// retry is the delay before a broken stream is reopened. After retries short-lived streams in a row, only PeerUp
+	// opens another.
 	retry   = 5 * time.Second
 	retries = 3
-	// open bounds the opening of a stream, write the sending of a frame.
+	// Timeouts for opening a stream and sending a frame.
 	open  = 10 * time.Second
 	write = 10 * time.Second
 )
 
-// Deps is what a Board needs from its surroundings.
+// Deps holds the dependencies of a Board.
 type Deps struct {
 	// Dial opens a stream to a node. ctx bounds the opening only.
 	Dial func(ctx context.Context, node mesh.NodeID, service string) (net.Conn, error)
-	// Heard is called with each message of a peer, in their order. It must not
-	// block. Nil: nobody is told.
+	// Heard is called for each frame from a peer, in order. It must not block. Optional.
 	Heard  func(peer mesh.NodeID, is Facts)
-	Name   func(mesh.NodeID) string // for people
+	Name   func(mesh.NodeID) string // display name
 	Logger *slog.Logger
 }
 
-// Board is a node's notices: its own and its peers'. Safe for concurrent use.
+// Board holds the notices of this node and its peers. It is safe for concurrent use.
 type Board struct {
 	d    Deps
-	news chan struct{} // a token: Run looks at wanted
+	news chan struct{} // wakes Run to process wanted
 
-	mu     sync.Mutex
-	own    Facts
-	change chan struct{}                 // closed when own changes
-	wanted []mesh.NodeID                 // peers that need a talker
-	talks  map[mesh.NodeID]chan struct{} // of each talker: a token, its peer came up
-	heard  map[mesh.NodeID]*heard        // what a peer says, as long as its stream lives
+	mu      sync.Mutex
+	own     Facts
+	change  chan struct{}                 // closed when own changes
+	wanted  []mesh.NodeID                 // peers that need a sending goroutine
+	senders map[mesh.NodeID]chan struct{} // signaled when the peer comes up
+	heard   map[mesh.NodeID]*heard        // each peer's state, while its stream lasts
 }
 
 type heard struct{ facts Facts }
 
-// New returns a Board; Run it to speak, Serve streams to hear.
+// New returns a Board. Run sends its notices, and Serve receives those of peers.
 func New(d Deps) *Board {
 	if d.Logger == nil {
 		d.Logger = slog.New(slog.DiscardHandler)
@@ -93,12 +90,12 @@ func New(d Deps) *Board {
 		d.Heard = func(mesh.NodeID, Facts) {}
 	}
 	return &Board{d: d, news: make(chan struct{}, 1), change: make(chan struct{}),
-		talks: map[mesh.NodeID]chan struct{}{}, heard: map[mesh.NodeID]*heard{}}
+		senders: map[mesh.NodeID]chan struct{}{}, heard: map[mesh.NodeID]*heard{}}
 }
 
-// Set replaces what this node says of itself. It does not wait.
+// Set replaces the facts that this node reports. It does not block.
 func (b *Board) Set(f Facts) {
-	f = f.tidy()
+	f = f.normalized()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.own.equal(f) {
@@ -109,7 +106,7 @@ func (b *Board) Set(f Facts) {
 	b.change = make(chan struct{})
 }
 
-// Full reports whether a peer says that its disk is full.
+// Full reports whether a peer has announced that its disk is full.
 func (b *Board) Full(peer mesh.NodeID) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -117,7 +114,7 @@ func (b *Board) Full(peer mesh.NodeID) bool {
 	return h != nil && h.facts.Full
 }
 
-// MailboxFull reports whether a mailbox's home says that it is over its quota.
+// MailboxFull reports whether a mailbox's home has announced that it is over quota.
 func (b *Board) MailboxFull(home mesh.NodeID, m mesh.MailboxID) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -125,15 +122,14 @@ func (b *Board) MailboxFull(home mesh.NodeID, m mesh.MailboxID) bool {
 	return h != nil && h.facts.has(m)
 }
 
-// Own returns what this node says of itself.
+// Own returns the facts that this node reports.
 func (b *Board) Own() Facts {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.own
 }
 
-// FullMailboxes returns the mailboxes of which a peer says that they are over their
-// quota, among its own.
+// FullMailboxes returns the mailboxes that a peer has announced as over quota.
 func (b *Board) FullMailboxes(peer mesh.NodeID) []mesh.MailboxID {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -143,14 +139,14 @@ func (b *Board) FullMailboxes(peer mesh.NodeID) []mesh.MailboxID {
 	return nil
 }
 
-// PeerUp tells that a node can be reached now. It does not wait. That it cannot
-// be reached any more is what its streams say.
+// PeerUp notifies the board that a node is reachable. It does not block. There is no PeerDown, because the end of a
+// stream implies it.
 func (b *Board) PeerUp(peer mesh.NodeID) {
 	b.mu.Lock()
-	up := b.talks[peer]
+	up := b.senders[peer]
 	if up == nil {
 		up = make(chan struct{}, 1)
-		b.talks[peer] = up
+		b.senders[peer] = up
 		b.wanted = append(b.wanted, peer)
 	}
 	b.mu.Unlock()
@@ -165,15 +161,15 @@ func poke(c chan struct{}) {
 	}
 }
 
-// Run speaks to the peers until ctx ends, and leaves nothing running.
+// Run sends notices to the peers until ctx ends, then waits for its goroutines.
 func (b *Board) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
 		b.mu.Lock()
 		for _, peer := range b.wanted {
-			up := b.talks[peer]
-			wg.Go(func() { b.talk(ctx, peer, up) })
+			up := b.senders[peer]
+			wg.Go(func() { b.keepStream(ctx, peer, up) })
 		}
 		b.wanted = nil
 		b.mu.Unlock()
@@ -185,9 +181,9 @@ func (b *Board) Run(ctx context.Context) error {
 	}
 }
 
-// talk keeps a stream to one peer open whenever it can be reached: one goroutine
-// for each peer that ever could.
-func (b *Board) talk(ctx context.Context, peer mesh.NodeID, up <-chan struct{}) {
+// keepStream keeps a stream to a peer open whenever it is reachable. One goroutine runs it for each peer that has ever
+// been up.
+func (b *Board) keepStream(ctx context.Context, peer mesh.NodeID, up <-chan struct{}) {
 	left := 0
 	for {
 		var again <-chan time.Time
@@ -203,19 +199,19 @@ func (b *Board) talk(ctx context.Context, peer mesh.NodeID, up <-chan struct{}) 
 			left--
 		}
 		began := time.Now()
-		err := b.tell(ctx, peer)
+		err := b.sendFacts(ctx, peer)
 		if ctx.Err() != nil {
 			return
 		}
-		if time.Since(began) > retry { // not one that refuses the service, say of an older version
+		if time.Since(began) > retry { // the peer did not refuse the service, as an older version would
 			left = retries
 		}
 		b.d.Logger.Debug("notices end", "peer", b.d.Name(peer), "err", err)
 	}
 }
 
-// tell opens a stream and sends this node's facts until the stream ends.
-func (b *Board) tell(ctx context.Context, peer mesh.NodeID) error {
+// sendFacts opens a stream and sends this node's facts until the stream ends.
+func (b *Board) sendFacts(ctx context.Context, peer mesh.NodeID) error {
 	dctx, cancel := context.WithTimeout(ctx, open)
 	c, err := b.d.Dial(dctx, peer, Service)
 	cancel()
@@ -227,7 +223,7 @@ func (b *Board) tell(ctx context.Context, peer mesh.NodeID) error {
 	defer wg.Wait()
 	defer c.Close()
 	defer end(nil)
-	wg.Go(func() { // nothing is ever said to us: a read ends with the stream
+	wg.Go(func() { // the peer never sends, so this read detects the end of the stream
 		_, err := io.Copy(io.Discard, io.LimitReader(c, 1))
 		end(cmp.Or(err, io.EOF))
 	})
@@ -245,7 +241,7 @@ func (b *Board) tell(ctx context.Context, peer mesh.NodeID) error {
 		if _, err := c.Write(p); err != nil {
 			return fmt.Errorf("send notices to %s: %w", b.d.Name(peer), err)
 		}
-		if err := rest(ctx); err != nil {
+		if err := throttle(ctx); err != nil {
 			return err
 		}
 		select {
@@ -256,8 +252,8 @@ func (b *Board) tell(ctx context.Context, peer mesh.NodeID) error {
 	}
 }
 
-// rest keeps the least distance between two frames.
-func rest(ctx context.Context) error {
+// throttle waits for the minimum interval between frames.
+func throttle(ctx context.Context) error {
 	t := time.NewTimer(pause)
 	defer t.Stop()
 	select {
@@ -268,8 +264,8 @@ func rest(ctx context.Context) error {
 	}
 }
 
-// Serve hears what a peer says of itself until the stream or ctx ends, and closes
-// conn. Of two streams of one peer the later counts.
+// Serve receives a peer's notices until the stream or ctx ends, then closes conn. A peer's newer stream replaces an
+// older one.
 func (b *Board) Serve(ctx context.Context, peer mesh.NodeID, conn net.Conn) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -298,14 +294,14 @@ func (b *Board) Serve(ctx context.Context, peer mesh.NodeID, conn net.Conn) erro
 		me.facts = is
 		b.mu.Unlock()
 		b.d.Heard(peer, is)
-		if rest(ctx) != nil {
+		if throttle(ctx) != nil {
 			b.forget(peer, me)
 			return nil
 		}
 	}
 }
 
-// forget drops what a stream said, unless a later one has taken over.
+// forget drops the state received on a stream, unless a newer stream has replaced it.
 func (b *Board) forget(peer mesh.NodeID, me *heard) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

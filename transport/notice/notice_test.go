@@ -17,7 +17,7 @@ import (
 	"posthouse/mesh"
 )
 
-// office is one node of a test: a Board and what it heard.
+// office is a test node: a Board and the notices that it received.
 type office struct {
 	*Board
 	id mesh.NodeID
@@ -26,10 +26,10 @@ type office struct {
 	heard []string
 	conns []net.Conn // streams that it opened
 	dials int
-	down  bool // nobody is reached
+	down  bool // all dials fail
 }
 
-// between ties two offices together; the calls of Serve end with the bubble.
+// between starts offices that can dial each other. They stop when the test ends.
 func between(t *testing.T, ids ...mesh.NodeID) map[mesh.NodeID]*office {
 	all := map[mesh.NodeID]*office{}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -62,8 +62,8 @@ func between(t *testing.T, ids ...mesh.NodeID) map[mesh.NodeID]*office {
 	return all
 }
 
-// said returns what was heard since the last call.
-func (o *office) said() []string {
+// received returns the notices received since the last call.
+func (o *office) received() []string {
 	synctest.Wait()
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -72,7 +72,7 @@ func (o *office) said() []string {
 	return h
 }
 
-// cut ends all streams that o opened; with down nothing is reached from then on.
+// cut ends all streams that o opened. If down is set, later dials fail.
 func (o *office) cut(down bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -84,12 +84,12 @@ func (o *office) cut(down bool) {
 
 func box(n byte) mesh.MailboxID { return mesh.MailboxID{n} }
 
-func TestFactsAreToldWholeAtFirstAndThenAsTheyChange(t *testing.T) {
+func TestFactsAreSentInitiallyAndOnChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := between(t, 1, 2)
 		w[1].Set(Facts{Mailboxes: []mesh.MailboxID{box(9), box(3), box(9)}})
 		w[1].PeerUp(2)
-		if d := cmp.Diff([]string{"1: false 2"}, w[2].said()); d != "" {
+		if d := cmp.Diff([]string{"1: false 2"}, w[2].received()); d != "" {
 			t.Error(d)
 		}
 		if !w[2].MailboxFull(1, box(3)) || !w[2].MailboxFull(1, box(9)) || w[2].MailboxFull(1, box(4)) || w[2].Full(1) {
@@ -98,7 +98,7 @@ func TestFactsAreToldWholeAtFirstAndThenAsTheyChange(t *testing.T) {
 		time.Sleep(time.Minute)
 		w[1].Set(Facts{Mailboxes: []mesh.MailboxID{box(3), box(9)}}) // nothing new
 		w[1].Set(Facts{Full: true, Mailboxes: []mesh.MailboxID{box(9)}})
-		if d := cmp.Diff([]string{"1: true 1"}, w[2].said()); d != "" {
+		if d := cmp.Diff([]string{"1: true 1"}, w[2].received()); d != "" {
 			t.Error(d)
 		}
 		if !w[2].Full(1) || w[2].MailboxFull(1, box(3)) {
@@ -109,13 +109,13 @@ func TestFactsAreToldWholeAtFirstAndThenAsTheyChange(t *testing.T) {
 		w[1].Set(Facts{Room: 2})
 		time.Sleep(time.Minute)
 		w[1].Set(Facts{Room: 3})
-		if d := cmp.Diff([]string{"1: false 0", "1: false 0"}, w[2].said()); d != "" {
+		if d := cmp.Diff([]string{"1: false 0", "1: false 0"}, w[2].received()); d != "" {
 			t.Error(d)
 		}
 	})
 }
 
-func TestAHomeIsBelievedAboutItsOwnOnly(t *testing.T) {
+func TestPeerIsTrustedOnlyAboutItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := between(t, 1, 2, 3)
 		w[1].Set(Facts{Full: true, Mailboxes: []mesh.MailboxID{box(7)}})
@@ -128,19 +128,19 @@ func TestAHomeIsBelievedAboutItsOwnOnly(t *testing.T) {
 	})
 }
 
-func TestWhatAPeerSaidIsForgottenWithItsStream(t *testing.T) {
+func TestFactsAreDroppedWhenStreamEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := between(t, 1, 2)
 		w[1].Set(Facts{Full: true})
 		w[1].PeerUp(2)
-		w[2].said()
+		w[2].received()
 		w[1].cut(true)
 		time.Sleep(pause)
 		synctest.Wait()
 		if w[2].Full(1) {
 			t.Error("the stream is gone and its facts stay")
 		}
-		// Three attempts, and then none until there is news of the peer.
+		// After three attempts, there is none until PeerUp.
 		w[1].mu.Lock()
 		w[1].dials = 0
 		w[1].mu.Unlock()
@@ -153,7 +153,7 @@ func TestWhatAPeerSaidIsForgottenWithItsStream(t *testing.T) {
 		w[1].mu.Unlock()
 		w[1].Set(Facts{})
 		w[1].PeerUp(2)
-		if d := cmp.Diff([]string{"1: false 0"}, w[2].said()); d != "" {
+		if d := cmp.Diff([]string{"1: false 0"}, w[2].received()); d != "" {
 			t.Error(d)
 		}
 	})
@@ -164,7 +164,7 @@ func TestABrokenStreamIsOpenedAgain(t *testing.T) {
 		w := between(t, 1, 2)
 		w[1].Set(Facts{Full: true})
 		w[1].PeerUp(2)
-		w[2].said()
+		w[2].received()
 		for range 10 {
 			w[1].cut(false)
 			time.Sleep(2*retry + 2*pause)
@@ -176,7 +176,7 @@ func TestABrokenStreamIsOpenedAgain(t *testing.T) {
 	})
 }
 
-func TestAPeerThatRefusesTheServiceIsLeftAlone(t *testing.T) {
+func TestPeerWithoutServiceGetsLimitedRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dials := 0
 		b := New(Deps{Name: func(mesh.NodeID) string { return "old" }, Dial: func(context.Context, mesh.NodeID, string) (net.Conn, error) {
@@ -218,7 +218,7 @@ func TestALaterStreamTakesOver(t *testing.T) {
 		if b.Full(5) {
 			t.Error("the earlier stream's word stands")
 		}
-		before.Close() // and its end takes nothing away
+		before.Close() // closing it must not discard the newer state
 		tell(after, Facts{Full: true})
 		time.Sleep(2 * pause)
 		if synctest.Wait(); !b.Full(5) {
@@ -232,32 +232,32 @@ func TestALaterStreamTakesOver(t *testing.T) {
 	})
 }
 
-func TestChangesAreToldOnceASecondAtMost(t *testing.T) {
+func TestChangesAreSentAtMostOncePerSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := between(t, 1, 2)
 		w[1].PeerUp(2)
-		w[2].said()
+		w[2].received()
 		for i := range 1000 {
 			w[1].Set(Facts{Full: i%2 == 0})
 			time.Sleep(10 * time.Millisecond)
 		}
-		if n := len(w[2].said()); n > 11 {
+		if n := len(w[2].received()); n > 11 {
 			t.Errorf("%d notices in ten seconds", n)
 		}
 		time.Sleep(2 * pause)
-		w[2].said()
+		w[2].received()
 		if w[2].Full(1) {
 			t.Error("the last word did not arrive")
 		}
 	})
 }
 
-func TestMoreThanTheBoundIsCutAndMoreThanThatRefused(t *testing.T) {
+func TestMailboxListIsTruncatedAndOversizedFrameRejected(t *testing.T) {
 	var f Facts
 	for i := range MaxMailboxes + 10 {
 		f.Mailboxes = append(f.Mailboxes, mesh.MailboxID{byte(i >> 8), byte(i)})
 	}
-	p, err := encode(f.tidy())
+	p, err := encode(f.normalized())
 	if err != nil {
 		t.Fatal(err)
 	}
