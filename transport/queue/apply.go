@@ -10,13 +10,13 @@ import (
 	"posthouse/transport"
 )
 
-// edit is the change of the view that one record makes.
+// edit collects the changes that one record makes to the view.
 type edit struct {
 	q    *Queue
 	b    *kv.Batch
 	seq  uint64 // of the record
 	rows map[legID]*edited
-	seen map[string]*seenRow // rows this record wrote; nil: removed
+	seen map[string]*seenRow // rows that this record wrote; nil if deleted
 }
 
 type edited struct {
@@ -74,9 +74,8 @@ func (q *Queue) takeUnapplied(rec log.Record) (*acceptMeta, error) {
 	return m, decMode.Unmarshal(rec.Meta, m)
 }
 
-// lock takes q.mu with what the view has counted: every call from outside that
-// asks for legs begins with it, since Run may not have begun yet. On an error
-// the lock is held all the same.
+// lock acquires q.mu and loads the counts from the view. Exported methods that read legs use it, because Run may not
+// have started yet. The lock is held even after an error.
 func (q *Queue) lock() error {
 	q.mu.Lock()
 	if err := q.load(); err != nil {
@@ -85,8 +84,7 @@ func (q *Queue) lock() error {
 	return nil
 }
 
-// load counts what the view has, once, before the first record or by Run.
-// Under q.mu.
+// load reads the clock and the counts from the view, on its first call only. The caller holds q.mu.
 func (q *Queue) load() error {
 	if q.loaded {
 		return nil
@@ -98,7 +96,7 @@ func (q *Queue) load() error {
 		if err := decMode.Unmarshal(v, &s); err != nil {
 			return err
 		}
-		q.clock.saw(s)
+		q.clock.observe(s)
 		q.savedClock = s.Q
 	}
 	var bad error
@@ -127,7 +125,7 @@ func (q *Queue) load() error {
 	return err
 }
 
-// indexReports keeps which legs have a report due. Under q.mu.
+// indexReports records whether a leg has a report due. The caller holds q.mu.
 func (q *Queue) indexReports(n legID, o reportSet) {
 	if o != 0 {
 		q.reportsDue[n] = struct{}{}
@@ -136,7 +134,7 @@ func (q *Queue) indexReports(n legID, o reportSet) {
 	}
 }
 
-// row returns a leg to change; nil when there is none.
+// row returns a modifiable copy of a leg's row, or nil if there is none.
 func (e *edit) row(n legID) (*row, error) {
 	if x, ok := e.rows[n]; ok {
 		return x.row, nil
@@ -179,7 +177,7 @@ func (e *edit) accept(rec log.Record, m *acceptMeta) error {
 		r := fresh()
 		for _, rc := range l.Rcpts {
 			x := rcpt{N: n, R: rc, State: Waiting, Delayed: rc.Delayed}
-			if rec.Compacted { // without the view, what became of it is not known: a person decides
+			if rec.Compacted { // its outcome was lost with the view, so an administrator decides
 				x.State = Held
 			}
 			if m.Quarantine != "" {
@@ -252,24 +250,24 @@ func (e *edit) put(seq uint64, key, value []byte) {
 	}
 }
 
-// leg applies a LEG record: each change to its recipient, wherever that leads.
+// leg applies the changes of a LEG record, moving rerouted recipients to their new legs.
 func (e *edit) leg(m *legMeta) error {
 	e.clock(m.Stamp)
 	name := legID{m.Dest, m.Seq}
 	r, err := e.row(name)
 	if err != nil || r == nil {
-		return err // the leg ended before: nothing is left to say
+		return err // the leg has already ended
 	}
 	for _, c := range m.Changes {
 		i := slices.IndexFunc(r.Rcpts, func(x rcpt) bool { return x.N == c.N })
 		if i < 0 {
-			continue // it was routed elsewhere, or ended
+			continue // already rerouted or ended
 		}
 		x := &r.Rcpts[i]
 		was := x.State
 		c.apply(x)
 		if r.OfferedBy != 0 {
-			if err := e.keepSeen(r, x); err != nil {
+			if err := e.updateSeen(r, x); err != nil {
 				return err
 			}
 		}
@@ -285,7 +283,7 @@ func (e *edit) leg(m *legMeta) error {
 	return nil
 }
 
-// move puts a recipient into the leg of the same message to another destination.
+// move adds a recipient to the same message's leg for another destination.
 func (e *edit) move(from *row, x rcpt, seq uint64, to transport.Destination) error {
 	name := legID{to, seq}
 	r, err := e.row(name)
@@ -302,7 +300,7 @@ func (e *edit) move(from *row, x rcpt, seq uint64, to transport.Destination) err
 	return nil
 }
 
-// deliver ends the recipients of a local leg that got their copy.
+// deliver ends the recipients of a local leg whose mailboxes received the message.
 func (e *edit) deliver(d *Delivered) error {
 	r, err := e.row(legID{transport.Destination{Scope: transport.ScopeLocal}, d.LegSeq})
 	if err != nil || r == nil || r.ID != d.ID {
@@ -320,8 +318,8 @@ func (e *edit) deliver(d *Delivered) error {
 	return nil
 }
 
-// commit writes the rows of the edit and brings memory in step with them.
-// The leg named by done is not busy any more.
+// commit writes the edited rows and updates the in-memory state. done, if not nil, is the leg whose LEG record this is;
+// it has one pending record fewer.
 func (e *edit) commit(live bool, meta *acceptMeta, done *legID) {
 	q := e.q
 	q.mu.Lock()
@@ -344,7 +342,7 @@ func (e *edit) commit(live bool, meta *acceptMeta, done *legID) {
 		d := q.dests[n.dest]
 		if d == nil {
 			d = q.newDest(n.dest)
-			d.scanned = live // nothing else is there to be looked at
+			d.scanned = live // a new destination has no other rows to scan
 			q.dests[n.dest] = d
 		}
 		now := x.row.counts()
@@ -360,7 +358,7 @@ func (e *edit) commit(live bool, meta *acceptMeta, done *legID) {
 			q.lastRows[n] = nil
 		} else {
 			if err := e.putRow(n.dest, n.seq, x.row); err != nil {
-				q.d.Logger.Error("queue row", "err", err) // cannot happen: our own types
+				q.d.Logger.Error("queue row", "err", err) // cannot happen for these types
 			}
 			d.counts.plus(now, 1)
 			d.rows++
@@ -372,9 +370,9 @@ func (e *edit) commit(live bool, meta *acceptMeta, done *legID) {
 		if o != 0 {
 			q.poke(q.maintenance)
 		}
-		q.inMemory(d, n.seq, x, gone, live, meta)
+		q.updateWindow(d, n.seq, x, gone, live, meta)
 		if live && meta != nil && meta.Routes != q.routes && now.Waiting > 0 {
-			q.rerouteSoonLocked(n) // homes changed while it was on its way here
+			q.rerouteSoonLocked(n) // routes changed between routing and now
 		}
 		if x.had && gone || !x.had && e.seq != n.seq {
 			e.relink(n, gone)
@@ -382,8 +380,7 @@ func (e *edit) commit(live bool, meta *acceptMeta, done *legID) {
 	}
 }
 
-// names returns the legs that the record touches, in the order of their
-// destinations.
+// names returns the legs that the record changes, ordered by destination.
 func (e *edit) names() []legID {
 	names := make([]legID, 0, len(e.rows))
 	for n := range e.rows {
@@ -395,12 +392,12 @@ func (e *edit) names() []legID {
 	return names
 }
 
-// relink keeps the message's list of its legs.
+// relink updates the list of destinations in the message's row.
 func (e *edit) relink(n legID, gone bool) {
 	v, ok, err := e.q.j.View().Get(msgKey(n.seq))
 	var m msgRow
 	if err != nil || !ok || decMode.Unmarshal(v, &m) != nil {
-		return // it only serves to find things sooner
+		return // the list is only an index
 	}
 	m.Dests = slices.DeleteFunc(m.Dests, func(d transport.Destination) bool {
 		if x, ok := e.rows[legID{d, n.seq}]; ok {
@@ -416,12 +413,12 @@ func (e *edit) relink(n legID, gone bool) {
 	_ = e.putMsg(n.seq, &m)
 }
 
-// inMemory brings the window of d in step with a changed row. Under q.mu.
-func (q *Queue) inMemory(d *dest, seq uint64, x *edited, gone, live bool, meta *acceptMeta) {
+// updateWindow updates the window of d after a row has changed. The caller holds q.mu.
+func (q *Queue) updateWindow(d *dest, seq uint64, x *edited, gone, live bool, meta *acceptMeta) {
 	if !live {
 		return
 	}
-	if d.filling { // what the scan found of this row may be old
+	if d.filling { // the scan may have read an older version of this row
 		d.changed[seq] = struct{}{}
 	}
 	now := q.clock.now()

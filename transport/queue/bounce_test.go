@@ -14,7 +14,7 @@ import (
 	"posthouse/transport"
 )
 
-// bouncer answers that the mailbox is at another node until a message has made its number of hops.
+// bouncer reports a mailbox as moved to another node until a message has made its number of hops.
 type bouncer struct {
 	mu   sync.Mutex
 	hops map[transport.MessageID]int

@@ -2,46 +2,45 @@ package queue
 
 import "time"
 
-// maxGap is how much of the time between the last record and a start counts: a
-// clock that was set ten years ahead must not end what waits.
+// maxGap limits how much downtime counts as queue time, so that a clock set ten years ahead does not expire waiting
+// messages.
 const maxGap = day
 
-// Clock is what the queue knows of time.
+// Clock is the queue's source of time.
 type Clock interface {
-	// Elapsed is the time since whenever; it never jumps.
+	// Elapsed returns the monotonic time since an arbitrary point.
 	Elapsed() time.Duration
-	// Now is the wall clock, which people set.
+	// Now returns the wall-clock time, which may jump.
 	Now() time.Time
 }
 
-// systemClock is the Clock of the machine.
+// systemClock is the default Clock.
 type systemClock struct{ start time.Time }
 
 func (m systemClock) Elapsed() time.Duration { return time.Since(m.start) }
 func (m systemClock) Now() time.Time         { return time.Now() }
 
-// clock gives queue time: it runs with this process's monotonic clock, and over
-// a time when the node was off it adds what the wall clock says, between 0 and
-// maxGap. So ages are never longer than they were, whatever is done to the
-// clock.
+// clock provides queue time. It follows the monotonic clock while the node runs, and adds the wall-clock downtime,
+// limited to between 0 and maxGap, at startup. Changing the wall clock thus cannot age a message by more than maxGap
+// per restart.
 type clock struct {
-	src   Clock
-	last  stamp
-	base  time.Duration
-	runs  bool
-	start time.Duration // Elapsed when it began to run
+	src     Clock
+	last    stamp
+	base    time.Duration
+	started bool
+	start   time.Duration // Elapsed at the first call of now
 }
 
-// saw notes the stamp of a record that was applied or is being written.
-func (c *clock) saw(s stamp) {
+// observe notes the stamp of a record that was applied or is being written.
+func (c *clock) observe(s stamp) {
 	if s.Q > c.last.Q || s.Q == c.last.Q && s.W > c.last.W {
 		c.last = s
 	}
 }
 
 func (c *clock) now() time.Duration {
-	if !c.runs {
-		c.runs, c.start = true, c.src.Elapsed()
+	if !c.started {
+		c.started, c.start = true, c.src.Elapsed()
 		c.base = c.last.Q
 		if c.last.W != 0 {
 			c.base += min(max(c.src.Now().Sub(time.Unix(c.last.W, 0)), 0), maxGap)

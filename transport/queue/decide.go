@@ -6,16 +6,16 @@ import (
 	"posthouse/transport"
 )
 
-// State is where one recipient of a leg stands on this node.
+// State is the state of one recipient of a leg on this node.
 type State uint8
 
-// The states. The numbers stand on disk: never reuse one.
+// The states. Their numbers are stored on disk: never reuse one.
 const (
-	Waiting       State = iota + 1 // to be tried, at its due time
-	Held                           // a person holds it
-	Undeliverable                  // waits for a person's decision
-	Done                           // nothing further happens here
-	Quarantined                    // the filter keeps it from its recipients until a person releases it
+	Waiting       State = iota + 1 // will be tried when due
+	Held                           // on hold by an administrator
+	Undeliverable                  // waits for an administrator's decision
+	Done                           // final on this node
+	Quarantined                    // held by the filter until released
 )
 
 var stateNames = [...]string{"", "waiting", "held", "undeliverable", "done", "quarantined"}
@@ -41,16 +41,16 @@ const (
 	reportExpanded
 )
 
-// Policy holds the times and bounds of the queue. Zero fields mean the defaults.
+// Policy holds the queue's time limits and retry schedules. Zero fields mean the defaults.
 type Policy struct {
 	OutsideLife        time.Duration   // default 5 days, from acceptance
 	MeshLife           time.Duration   // default 30 days
-	UndeliverableAfter time.Duration   // default 90 days: kept for a person, never sent (dedupe keys last 100)
+	UndeliverableAfter time.Duration   // default 90 days, then held for an administrator; deduplication keys last 100
 	DelayAfter         time.Duration   // default 4 h
 	OutsideRetry       []time.Duration // after the n-th attempt; the last one repeats
 	MeshRetry          []time.Duration // after a deferral by a home or a gateway
-	AskRetry           []time.Duration // a gateway that has it, how it ended
-	MovedWait          time.Duration   // default 10 s, after MovedMax answers
+	AskRetry           []time.Duration // between requests to a gateway for the outcome
+	MovedWait          time.Duration   // default 10 s, after MovedMax Moved results
 	MovedMax           int             // default 3
 }
 
@@ -77,7 +77,7 @@ func (p Policy) withDefaults() Policy {
 	if p.MeshRetry == nil {
 		p.MeshRetry = []time.Duration{30 * time.Second, 2 * time.Minute, 5 * time.Minute, 15 * time.Minute, 30 * time.Minute, time.Hour}
 	}
-	if p.AskRetry == nil { // most mail is outside within a second
+	if p.AskRetry == nil { // most external mail is sent within a second
 		p.AskRetry = []time.Duration{2 * time.Second, 5 * time.Second, 15 * time.Second, 30 * time.Second,
 			time.Minute, 2 * time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour}
 	}
@@ -86,49 +86,48 @@ func (p Policy) withDefaults() Policy {
 
 // rcpt is one recipient of a row.
 type rcpt struct {
-	N          int                 `cbor:"1,keyasint"` // its number in the message, for ever
+	N          int                 `cbor:"1,keyasint"` // position in the message; never changes
 	R          transport.Recipient `cbor:"2,keyasint"`
 	State      State               `cbor:"3,keyasint"`
 	DueReports reportSet           `cbor:"4,keyasint,omitempty"`
 	Due        time.Duration       `cbor:"5,keyasint,omitempty"` // queue time
 	Attempts   int                 `cbor:"6,keyasint,omitempty"`
 	Moved      int                 `cbor:"7,keyasint,omitempty"`
-	Delayed    bool                `cbor:"8,keyasint,omitempty"` // the 4 h mark was passed
+	Delayed    bool                `cbor:"8,keyasint,omitempty"` // Policy.DelayAfter has passed
 	Last       transport.Result    `cbor:"9,keyasint"`
-	Tried      time.Duration       `cbor:"10,keyasint,omitempty"` // answered, but not for good: queue time at which that attempt began
-	Released   time.Duration       `cbor:"11,keyasint,omitempty"` // when a person let it go: its time counts from then
+	Tried      time.Duration       `cbor:"10,keyasint,omitempty"` // queue time at which the last attempt began, if it got a non-final reply
+	Released   time.Duration       `cbor:"11,keyasint,omitempty"` // when it was released manually, which resets its age
 }
 
-// since is from when on the time of a recipient counts.
+// since returns the queue time from which a recipient's age is measured.
 func (l *row) since(r *rcpt) time.Duration { return max(l.Accepted, r.Released) }
 
 func (r *rcpt) ended() bool { return r.State == Done && r.DueReports == 0 }
 
-// change is what a LEG record says of one recipient. Values are absolute, so
-// that applying it twice is harmless.
+// change is the entry of a LEG record for one recipient. Values are absolute, so applying it is idempotent.
 type change struct {
 	N            int                    `cbor:"1,keyasint"`
-	State        State                  `cbor:"2,keyasint,omitempty"` // 0: as it was
+	State        State                  `cbor:"2,keyasint,omitempty"` // 0: unchanged
 	AddReports   reportSet              `cbor:"3,keyasint,omitempty"`
 	ClearReports reportSet              `cbor:"4,keyasint,omitempty"`
 	Due          time.Duration          `cbor:"5,keyasint,omitempty"` // with Waiting
-	Attempts     int                    `cbor:"6,keyasint,omitempty"` // 0: as it was
+	Attempts     int                    `cbor:"6,keyasint,omitempty"` // 0: unchanged
 	Moved        int                    `cbor:"7,keyasint,omitempty"` // with Waiting
 	Delayed      bool                   `cbor:"8,keyasint,omitempty"`
 	Last         *transport.Result      `cbor:"9,keyasint,omitempty"`
 	To           *transport.Destination `cbor:"10,keyasint,omitempty"` // rerouted
 	Tried        time.Duration          `cbor:"11,keyasint,omitempty"` // with Waiting
-	Released     time.Duration          `cbor:"12,keyasint,omitempty"` // 0: as it was
+	Released     time.Duration          `cbor:"12,keyasint,omitempty"` // 0: unchanged
 }
 
-// apply puts the change into r. What ended stays ended, whatever comes late; but
-// a failure that nobody could be told of waits for a person.
+// apply applies the change to r. A recipient that is Done stays Done whatever arrives later, except that it becomes
+// Undeliverable if its failure report has no addressee.
 func (c *change) apply(r *rcpt) {
-	untold := c.State == Undeliverable && r.DueReports&c.ClearReports&reportFailed != 0
-	if r.State == Done && c.State != 0 && c.State != Done && !untold {
+	isUnreported := c.State == Undeliverable && r.DueReports&c.ClearReports&reportFailed != 0
+	if r.State == Done && c.State != 0 && c.State != Done && !isUnreported {
 		return
 	}
-	if r.State != Done || c.State == 0 || untold {
+	if r.State != Done || c.State == 0 || isUnreported {
 		if c.State != 0 {
 			r.State = c.State
 		}
@@ -148,7 +147,7 @@ func (c *change) apply(r *rcpt) {
 	r.DueReports &^= c.ClearReports
 }
 
-// eventKind says what happened to a leg.
+// eventKind is the type of an event.
 type eventKind uint8
 
 const (
@@ -157,33 +156,32 @@ const (
 	evRoutes                       // homes or gateways changed
 )
 
-// answer is what was heard of one recipient.
+// answer is the input of an event for one recipient.
 type answer struct {
 	N      int
 	Result transport.Result
-	// Route is where it would go now (for Moved and evRoutes); zero: not known.
-	Route transport.Destination
-	Gone  bool // the current domain state has no such mailbox
-	Back  bool // whoever offered it is to have it sent by another gateway
+	// Route is the recipient's current destination (for Moved and evRoutes), or zero if unknown.
+	Route    transport.Destination
+	Gone     bool // the current domain state has no such mailbox
+	GiveBack bool // the origin must send it through another gateway
 }
 
 // event is one input of Step.
 type event struct {
 	Kind    eventKind
 	Answers []answer
-	// Began is when the attempt that was answered began.
+	// Began is when the attempt began.
 	Began time.Duration
-	// Unanswered: the last attempt got no answer, so the other side may have it.
+	// Unanswered is set if the last attempt got no response, so the destination may have the message.
 	Unanswered bool
-	// Reason is why the destination could not be tried, when nothing was heard
-	// of the recipient itself.
+	// Reason is why the destination is unreachable. It is used if the recipient has no result of its own.
 	Reason string
-	// Member: the destination's node stands in the domain state.
+	// Member is set if the destination's node is in the domain state.
 	Member bool
 }
 
-// Step decides what a leg's event changes. It is pure: the same inputs, with
-// the same numbers from jitter (each in [0,1)), give the same changes.
+// Step returns the changes that an event makes to a leg. It is pure: the result depends only on its inputs and on the
+// values of jitter, each in [0,1).
 func (p *Policy) Step(now time.Duration, dest transport.Destination, l *row, ev event, jitter func() float64) []change {
 	var cs []change
 	byN := func(n int) *rcpt {
@@ -207,7 +205,7 @@ func (p *Policy) Step(now time.Duration, dest transport.Destination, l *row, ev 
 			if r == nil || r.State != Waiting {
 				continue
 			}
-			if a.Back {
+			if a.GiveBack {
 				last := transport.Result{Outcome: transport.Moved, Text: "this office cannot reach the Internet now"}
 				cs = append(cs, change{N: r.N, State: Done, Last: &last})
 				continue
@@ -251,7 +249,7 @@ func (p *Policy) answered(now time.Duration, dest transport.Destination, l *row,
 			c.To, c.Attempts = &to, 1
 		}
 		c.Due = now + withJitter(p.AskRetry[min(c.Attempts, len(p.AskRetry))-1], jitter())
-	default: // Deferred, and whatever a carrier may invent
+	default: // Deferred, or an unknown outcome
 		if now-l.since(r) >= p.lifetime(dest) && !takenByGateway(dest) {
 			c.Last = p.expired(dest, &res, "")
 			p.fail(l, r, &c)
@@ -264,7 +262,7 @@ func (p *Policy) answered(now time.Duration, dest transport.Destination, l *row,
 		wait := retry[min(r.Attempts, len(retry)-1)]
 		c.State = Waiting
 		c.Due = now + withJitter(wait, jitter())
-		if res.Code != 0 { // of what got no answer news of room say nothing
+		if res.Code != 0 { // Room applies only to recipients that got a reply
 			c.Tried = began
 		}
 	}
@@ -273,7 +271,7 @@ func (p *Policy) answered(now time.Duration, dest transport.Destination, l *row,
 
 func (p *Policy) moved(now time.Duration, dest transport.Destination, l *row, r *rcpt, a answer, began time.Duration, c *change) {
 	if a.Gone {
-		// One more look-up was made, and the current state has nobody.
+		// A fresh lookup in the current state found no such mailbox.
 		c.Last = &transport.Result{Outcome: transport.Failed, Code: 550, Enhanced: "5.1.1",
 			Text: "This user no longer exists", By: a.Result.By}
 		p.fail(l, r, c)
@@ -281,7 +279,7 @@ func (p *Policy) moved(now time.Duration, dest transport.Destination, l *row, r 
 	}
 	c.State, c.Tried = Waiting, began
 	if c.Moved = r.Moved + 1; c.Moved >= p.MovedMax {
-		// The maps are stale somewhere: wait for them, never bounce for it.
+		// Some node has stale routing data. Wait for it to catch up; never bounce for this reason.
 		c.Moved, c.Due = 0, now+p.MovedWait
 	} else if a.Route.Scope == 0 || a.Route == dest {
 		c.Due = now + time.Duration(c.Moved)*time.Second
@@ -320,7 +318,7 @@ func (p *Policy) tick(now time.Duration, dest transport.Destination, l *row, r *
 	return c, false
 }
 
-// expired is the final result of who was not delivered in time: it is our word, and no reply.
+// expired returns the final result of a recipient that was not delivered in time. It is not a remote reply, so it has no code.
 func (p *Policy) expired(dest transport.Destination, last *transport.Result, reason string) *transport.Result {
 	return &transport.Result{Outcome: transport.Failed, Enhanced: "5.4.7",
 		Text: "not delivered within " + days(p.lifetime(dest)) + "; last reply: " + lastReplyOr(last, reason), By: last.By}
@@ -352,12 +350,10 @@ func (p *Policy) nextTick(dest transport.Destination, l *row) time.Duration {
 	return next
 }
 
-// fail ends a recipient. The report goes to the owner of the list, else the
-// sender unless it is null (RFC 5321 section 6.1), does not want it (RFC 3461
-// section 4.1), or came from outside unproven: a report to a forged sender
-// would be back-scatter, so such mail waits for a person. So does a report
-// that cannot be delivered: it makes none, and its news must not vanish. What
-// this gateway sends for another node is reported there.
+// fail ends a recipient with a failure. The report goes to the list's owner, or else to the sender, unless the sender
+// is null (RFC 5321 section 6.1) or declined reports (RFC 3461 section 4.1). Mail from an unverified external sender
+// becomes Undeliverable instead, because a report could be backscatter. So does a failed report, which gets no report
+// of its own but must not vanish. For mail that this gateway sends for another node, the origin generates the report.
 func (p *Policy) fail(l *row, r *rcpt, c *change) {
 	c.State = Done
 	switch {
@@ -366,7 +362,7 @@ func (p *Policy) fail(l *row, r *rcpt, c *change) {
 		c.State, c.AddReports = Undeliverable, 0
 	case r.R.Bounces != "":
 		c.AddReports |= reportFailed
-	case l.From == "" && r.R.Mailbox.IsZero(): // a report on its way back to who wrote from outside
+	case l.From == "" && r.R.Mailbox.IsZero(): // a report being forwarded to an external sender
 	case l.unproven():
 		c.State, c.AddReports = Undeliverable, 0
 	case l.From == "":
@@ -402,18 +398,18 @@ func (p *Policy) lifetime(d transport.Destination) time.Duration {
 	return p.OutsideLife
 }
 
-// inMesh reports whether the destination is a home of the mesh.
+// inMesh reports whether the destination is a home node.
 func inMesh(d transport.Destination) bool {
 	return d.Scope == transport.ScopeLocal || d.Scope == transport.ScopeNode
 }
 
-// takenByGateway reports whether the destination is a gateway that has the message:
-// it gives up by time, not its origin.
+// takenByGateway reports whether the destination is a gateway that has accepted the message. The gateway, not the
+// origin, then expires it.
 func takenByGateway(d transport.Destination) bool {
 	return d.Scope == transport.ScopeGateway && d.Node != 0
 }
 
-// withJitter makes of d something between 80 and 120 % of it.
+// withJitter scales d to between 80% and 120%, for f in [0,1).
 func withJitter(d time.Duration, f float64) time.Duration {
 	return (d*4/5 + time.Duration(f*float64(d)*0.4)).Truncate(time.Millisecond)
 }

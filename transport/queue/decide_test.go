@@ -13,12 +13,12 @@ import (
 	"posthouse/transport"
 )
 
-// life plays random events on one leg for months and checks, at each step,
-// what the rules promise. It returns a hash of everything that was decided.
-func life(t interface{ Fatalf(string, ...any) }, seed uint64) uint64 {
+// simulate applies months of random events to one leg and checks the invariants at each step. It returns a hash of all
+// decisions.
+func simulate(t interface{ Fatalf(string, ...any) }, seed uint64) uint64 {
 	p := Policy{}.withDefaults()
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	jitter := rand.New(rand.NewPCG(seed, 2)) // its own, so that a new event does not shift it
+	jitter := rand.New(rand.NewPCG(seed, 2)) // separate, so that adding an event does not shift its sequence
 	dests := []transport.Destination{toFar, toPlzen, local, gateway, {Scope: transport.ScopeGateway, Node: plzen}}
 	dest := dests[rnd.IntN(len(dests))]
 	l := &row{ID: msgID(1), From: []string{anna, "", "x@far.example"}[rnd.IntN(3)], Accepted: time.Duration(rnd.Int64N(int64(day)))}
@@ -42,7 +42,7 @@ func life(t interface{ Fatalf(string, ...any) }, seed uint64) uint64 {
 		l.Rcpts = append(l.Rcpts, x)
 	}
 	h := fnv.New64a()
-	reported := map[int]reportSet{} // what each recipient was ever reported
+	reported := map[int]reportSet{} // reports generated so far, per recipient
 	ended := map[int]bool{}
 	now := l.Accepted
 	for step := 0; step < 3000 && now < l.Accepted+120*day; step++ {
@@ -150,7 +150,7 @@ func life(t interface{ Fatalf(string, ...any) }, seed uint64) uint64 {
 				ended[c.N] = true
 			}
 			if c.To != nil {
-				dest = *c.To // the whole leg, in this model
+				dest = *c.To // this model moves the whole leg
 			}
 		}
 		if next := p.nextTick(dest, l); ev.Kind == evTick && len(cs) > 0 && next != 0 && before.Rcpts[0].State == Waiting &&
@@ -161,23 +161,23 @@ func life(t interface{ Fatalf(string, ...any) }, seed uint64) uint64 {
 	return h.Sum64()
 }
 
-func TestDecisionsKeepTheRulesAndRepeatBitForBit(t *testing.T) {
+func TestStepKeepsInvariantsAndIsDeterministic(t *testing.T) {
 	sum := fnv.New64a()
 	for seed := range uint64(200) {
-		a := life(t, seed)
-		if seed%10 == 0 && life(t, seed) != a {
+		a := simulate(t, seed)
+		if seed%10 == 0 && simulate(t, seed) != a {
 			t.Fatalf("seed %d: two runs differ", seed)
 		}
 		sum.Write(binary.BigEndian.AppendUint64(nil, a))
 	}
 	t.Logf("trace hash %016x of 200 legs over up to 120 days each", sum.Sum64())
-	rapid.Check(t, func(t *rapid.T) { life(t, rapid.Uint64().Draw(t, "seed")) })
+	rapid.Check(t, func(t *rapid.T) { simulate(t, rapid.Uint64().Draw(t, "seed")) })
 }
 
-func TestClockNeverRunsAheadOfWhatPassed(t *testing.T) {
+func TestClockLimitsDowntime(t *testing.T) {
 	tests := []struct {
 		name string
-		gap  time.Duration // what the wall clock says between the last record and the start
+		gap  time.Duration // wall-clock time between the last record and the start
 		want time.Duration
 	}{
 		{"a short restart counts in full", time.Minute, time.Minute},
@@ -188,7 +188,7 @@ func TestClockNeverRunsAheadOfWhatPassed(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			c := clock{src: systemClock{time.Now()}}
-			c.saw(stamp{Q: time.Hour, W: time.Now().Add(-tt.gap).Unix()})
+			c.observe(stamp{Q: time.Hour, W: time.Now().Add(-tt.gap).Unix()})
 			if got := c.now() - time.Hour; got < tt.want-time.Second || got > tt.want+2*time.Second {
 				t.Errorf("counted %v, want %v", got, tt.want)
 			}
@@ -196,7 +196,7 @@ func TestClockNeverRunsAheadOfWhatPassed(t *testing.T) {
 	}
 }
 
-func TestWhatIsGivenUpOnAnAnswerIsFinalForItsOrigin(t *testing.T) {
+func TestExpiryAtGatewayIsFinalWithoutReport(t *testing.T) {
 	p := Policy{}.withDefaults()
 	l := &row{ID: msgID(1), From: anna, Origin: transport.OriginSubmission, OfferedBy: plzen,
 		Rcpts: []rcpt{{State: Waiting, R: transport.Recipient{Address: "x@far.example"}}}}
@@ -210,7 +210,7 @@ func TestWhatIsGivenUpOnAnAnswerIsFinalForItsOrigin(t *testing.T) {
 	}
 }
 
-func TestAReportThatCannotGoBackOutsideIsDropped(t *testing.T) {
+func TestFailedReportToExternalAddressIsDropped(t *testing.T) {
 	p := Policy{}.withDefaults()
 	l := &row{ID: msgID(1), Origin: transport.OriginOutside}
 	for _, x := range []struct {

@@ -11,7 +11,7 @@ import (
 	"posthouse/transport"
 )
 
-// Bounds of what is held in memory; the rest is read from the view in order.
+// Memory limits. Legs beyond them are read from the view, in order, when needed.
 const (
 	maxWindow  = 1024  // legs of one destination
 	maxWindows = 20000 // legs of all destinations
@@ -23,9 +23,9 @@ const (
 // so a crash repeats at most this many transactions.
 const maxBounceAddresses = 50
 
-// Counts are recipients by state.
+// Counts holds the number of recipients in each state.
 type Counts struct {
-	Messages      int `json:"messages"` // that have a recipient Waiting
+	Messages      int `json:"messages"` // messages with a Waiting recipient
 	Waiting       int `json:"waiting"`
 	Held          int `json:"held,omitempty"`
 	Undeliverable int `json:"undeliverable,omitempty"`
@@ -42,7 +42,7 @@ func (c *Counts) add(s State, n int) {
 	}
 }
 
-// countMessage sets Messages of the counts of a single leg.
+// countMessage sets Messages for the counts of a single leg.
 func (c *Counts) countMessage() {
 	if c.Messages = 0; c.Waiting > 0 {
 		c.Messages = 1
@@ -64,12 +64,12 @@ type dest struct {
 	rows   int   // leg rows
 	bytes  int64 // of the bodies
 
-	// The window: legs with something due, by Seq, found by a pass over the rows.
+	// The window holds the legs with a due recipient, ordered by seq. A pass over the rows fills it.
 	window  []*leg
 	bySeq   map[uint64]*leg
-	cursor  uint64        // rows up to here were looked at in this pass
+	cursor  uint64        // the current pass has read the rows up to this seq
 	scanned bool          // the pass has seen every row
-	due     time.Duration // earliest due time of what the pass skipped
+	due     time.Duration // earliest due time of the recipients that the pass skipped
 	rescan  bool          // another pass is needed
 
 	filling bool
@@ -77,35 +77,35 @@ type dest struct {
 	changed map[uint64]struct{} // rows that changed while filling
 
 	listed, running bool
-	retrying        bool          // it runs as one that failed last time
-	woken           bool          // news of the destination came during a carry
+	retrying        bool          // the running carry counts in Queue.retrying
+	woken           bool          // Wake was called during the carry
 	timer           time.Duration // earliest pending timer, 0 for none
-	failures        int           // in a row
+	failures        int           // consecutive
 	notBefore       time.Duration
-	room            time.Duration // whatever was deferred by then may be tried again: see Queue.Room
+	room            time.Duration // recipients deferred before this time are due; see Queue.Room
 	lastErr         string        // why the last carry ended
 	lastErrAt       time.Time
-	wake            chan struct{} // closed when something is new
+	wake            chan struct{} // closed on every change
 }
 
 // leg is a leg in a window.
 type leg struct {
-	seq      uint64
-	row      *row
-	meta     *acceptMeta    // nil: to be read
-	inFlight *transport.Leg // in flight
-	carried  []int          // the numbers of inFlight.Rcpts, until their results are applied
-	began    time.Duration  // since when it is in flight
+	seq          uint64
+	row          *row
+	meta         *acceptMeta    // nil until read from the log
+	inFlight     *transport.Leg // the current attempt, or nil
+	carried      []int          // rcpt.N of inFlight.Rcpts, until their results are applied
+	attemptStart time.Duration  // start of the attempt
 }
 
 func (q *Queue) newDest(key transport.Destination) *dest {
 	return &dest{key: key, full: q.d.Full, bySeq: map[uint64]*leg{}, due: never, wake: make(chan struct{})}
 }
 
-// idle reports whether nothing at all is left here.
+// idle reports whether the destination has neither legs nor a running carry.
 func (d *dest) idle() bool { return d.rows == 0 && !d.running }
 
-// signal wakes who waits in Next.
+// signal wakes the goroutines that wait for a change, such as those in Next.
 func (d *dest) signal() {
 	close(d.wake)
 	d.wake = make(chan struct{})
@@ -128,8 +128,8 @@ func (q *Queue) rewind(d *dest) {
 	d.window = keep
 }
 
-// dueOf is when a waiting recipient is due: by the schedule, or at once when the
-// destination has told of room, or of what it has learnt, since that attempt.
+// dueOf returns when a waiting recipient is due: at its scheduled time, or immediately if Queue.Room was called after
+// its last attempt began.
 func (d *dest) dueOf(rc *rcpt) time.Duration {
 	if rc.Tried > 0 && rc.Tried < d.room && (d.full == nil || !d.full(d.key, rc.R.Mailbox)) {
 		return 0
@@ -137,7 +137,7 @@ func (d *dest) dueOf(rc *rcpt) time.Duration {
 	return rc.Due
 }
 
-// noteDue remembers when the next recipient of a leg is due that is not due yet.
+// noteDue lowers d.due to the earliest future due time among a leg's recipients.
 func (d *dest) noteDue(r *row, now time.Duration) {
 	for i := range r.Rcpts {
 		if rc := &r.Rcpts[i]; rc.State == Waiting {
@@ -176,8 +176,8 @@ func (d *dest) batch(r *row, now time.Duration) []int {
 	return ns[:taken]
 }
 
-// next returns when there is a reason to carry. What waits for a record to be
-// applied is none: commit looks again.
+// next returns when the destination's next carry is due. Legs that wait for a record to be applied do not count,
+// because commit rechecks the destination.
 func (q *Queue) next(d *dest, now time.Duration) time.Duration {
 	at := d.due
 	if q.needsScan(d) || q.hasReady(d, now) {
@@ -189,7 +189,7 @@ func (q *Queue) next(d *dest, now time.Duration) time.Duration {
 // needsScan reports whether the view may have due legs that the window lacks and has room for.
 func (q *Queue) needsScan(d *dest) bool { return (d.rescan || !d.scanned) && !q.full(d) }
 
-// insert puts a leg into the window at its place.
+// insert adds a leg to the window, in seq order.
 func (q *Queue) insert(d *dest, l *leg) {
 	i, _ := slices.BinarySearchFunc(d.window, l.seq, func(l *leg, s uint64) int {
 		switch {
@@ -217,8 +217,8 @@ func (q *Queue) full(d *dest) bool {
 	return len(d.window) >= maxWindow || q.windowLegs >= maxWindows && len(d.window) > 0
 }
 
-// fill reads rows into the window until something is ready, the window is full
-// or the pass has seen all. One goroutine at a time does it for a destination.
+// fill reads rows into the window until a leg is ready, the window is full or the pass is complete. Only one goroutine
+// at a time fills a destination.
 func (q *Queue) fill(ctx context.Context, d *dest) error {
 	for {
 		q.mu.Lock()
@@ -245,7 +245,7 @@ func (q *Queue) fill(ctx context.Context, d *dest) error {
 		}
 		d.filling, d.added, d.changed = true, 0, map[uint64]struct{}{}
 		from := d.cursor
-		// What the last record did may not be visible in the view yet.
+		// The effects of the last record may not be visible in the view yet.
 		over := map[uint64]*row{}
 		for n, r := range q.lastRows {
 			if n.dest == d.key {
@@ -300,7 +300,7 @@ func (q *Queue) fill(ctx context.Context, d *dest) error {
 	}
 }
 
-// scan reads rows after from; a leg without row has nobody waiting.
+// scan reads the rows after seq from. A leg without waiting recipients is returned with a nil row.
 func (q *Queue) scan(key transport.Destination, from uint64) (found []*leg, end bool, err error) {
 	type raw struct {
 		seq uint64
@@ -333,7 +333,7 @@ func (q *Queue) scan(key transport.Destination, from uint64) (found []*leg, end 
 		l := &leg{seq: w.seq}
 		if w.v != nil {
 			if l.row, err = q.readRow(key, w.seq, w.v); err != nil {
-				// The row changed under us: the change is noted in d.changed.
+				// The row changed concurrently, which d.changed records.
 				l.row = nil
 			}
 		}
@@ -351,7 +351,7 @@ func (q *Queue) hasReady(d *dest, now time.Duration) bool {
 	return false
 }
 
-// prune lets go of what stands in the window and has nothing ready.
+// prune removes the legs without a ready recipient from the window.
 func (q *Queue) prune(d *dest, now time.Duration) {
 	for _, l := range slices.Clone(d.window) {
 		if l.inFlight == nil && q.busy[legID{d.key, l.seq}] == 0 && len(d.ready(l.row, now)) == 0 {
@@ -361,9 +361,8 @@ func (q *Queue) prune(d *dest, now time.Duration) {
 	}
 }
 
-// pick takes the first leg of the window that has something ready. One that the
-// maintenance is changing is not passed: that takes a moment, unless the disk is
-// full.
+// pick marks the first ready leg of the window as in flight and returns it. To keep the order, it does not skip a leg
+// that maintenance is changing, which takes only a moment, unless the disk is full.
 func (q *Queue) pick(d *dest, now time.Duration) *leg {
 	for i := 0; i < len(d.window); i++ {
 		l := d.window[i]
@@ -380,7 +379,7 @@ func (q *Queue) pick(d *dest, now time.Duration) *leg {
 			i--
 			continue
 		}
-		l.carried, l.began = ns, max(now, 1)
+		l.carried, l.attemptStart = ns, max(now, 1)
 		l.inFlight = &transport.Leg{}
 		return l
 	}

@@ -22,14 +22,14 @@ func (w *world) filtered(n int, legs ...transport.Bundle) ID {
 	return id
 }
 
-func TestNobodyGetsAFilteredMessageBeforeItIsReleased(t *testing.T) {
+func TestQuarantinedMessageWaitsForRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
 		w.carry(local, w.mailstore(nil))
 		released := w.filtered(1, one(local, user(bob)), one(toPlzen, user(carl)))
 		deleted := w.filtered(2, one(local, user(bob)))
-		for range 2 { // a power cut changes nothing
+		for range 2 { // a power failure changes nothing
 			time.Sleep(29 * day)
 			synctest.Wait()
 			want(t, w.boxes(), []string{})
@@ -76,13 +76,13 @@ func TestNobodyGetsAFilteredMessageBeforeItIsReleased(t *testing.T) {
 	})
 }
 
-func TestOneOfSeveralHasAFilteredMessageReleased(t *testing.T) {
+func TestReleaseToReleasesOneRecipient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
 		w.carry(local, w.mailstore(nil))
 		id := w.filtered(1, one(local, user(bob), user(carl)))
-		time.Sleep(time.Second) // people see it when it has been put aside
+		time.Sleep(time.Second) // it is visible once its record is applied
 		synctest.Wait()
 		for _, who := range []string{carl, bob} {
 			if n, err := w.q.ReleaseTo(t.Context(), who, user(who).Mailbox, id); n != 1 || err != nil {
@@ -102,7 +102,7 @@ func TestOneOfSeveralHasAFilteredMessageReleased(t *testing.T) {
 	})
 }
 
-func TestASenderOutsideWhoIsProvenHearsOfAFailure(t *testing.T) {
+func TestVerifiedExternalSenderGetsFailureReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()

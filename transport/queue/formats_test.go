@@ -17,7 +17,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite testdata; never for a version that was shipped")
 
-// What version 1 wrote must open for ever.
+// Data written by version 1 must always remain readable.
 func TestFormatsOfVersion1Open(t *testing.T) {
 	res := transport.Result{Outcome: transport.Deferred, Code: 452, Enhanced: "4.2.2", Text: "full", By: "plzen"}
 	at := stamp{Q: 5 * time.Minute, W: 1795000000}
@@ -83,12 +83,12 @@ func TestALegWithThousandsOfRecipientsFitsTheView(t *testing.T) {
 		rs = append(rs, r)
 	}
 	id := w.accept(1, anna, transport.OriginSubmission, one(local, rs...))
-	// What comes after it in the log is applied after it.
+	// Records are applied in order, so this waits for the ACCEPT.
 	if err := w.j.Append(log.Entry{Kind: log.KindSeen}).Applied(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	w.crash()
-	w.start() // and comes back from it
+	w.start() // reloads the leg from the view
 	done := make(chan struct{})
 	w.carry(local, carrier(func(ctx context.Context, d transport.Destination, src transport.Source) error {
 		l, err := src.Next(ctx)

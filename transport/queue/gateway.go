@@ -10,7 +10,7 @@ import (
 	"posthouse/transport"
 )
 
-// Outside mail goes from the node that accepted it, its origin, by a gateway:
+// External mail goes from the node that accepted it, its origin, through a gateway:
 //
 //	origin                                     gateway
 //	waits for "gateway"      ── message ──>    Take: ACCEPT, synced; tries it
@@ -18,13 +18,11 @@ import (
 //	asks again at its time   ── ask ──────>    Outcomes: taken, until it has ended
 //	ends, makes the reports  <── result ──
 //
-// A repeat is harmless: the gateway knows a message by its id, its recipient and
-// its origin. The origin keeps the text until the end, and offers it again when
-// the gateway is lost, or does not know it.
+// Repeats are harmless, because the gateway deduplicates by message ID, recipient and origin. The origin keeps the
+// message until the final outcome, and offers it again if the gateway is lost or does not know it.
 
-// Take accepts, at a gateway, an outside message that another node offers, and
-// returns one result a recipient once it is on disk: Taken, or how it ended if it
-// was taken before. The draft is used up or discarded.
+// Take accepts an external message that another node offers to this gateway. Once it is synced, Take returns one result
+// per recipient: Taken, or the outcome if the recipient was offered before. It consumes or discards body.
 func (q *Queue) Take(ctx context.Context, by mesh.NodeID, env transport.Envelope, rcpts []transport.Recipient, body *log.Draft,
 	structure *mime.Structure) ([]transport.Result, error) {
 	keys := make([]string, len(rcpts))
@@ -67,9 +65,8 @@ func (q *Queue) Take(ctx context.Context, by mesh.NodeID, env transport.Envelope
 	return results, nil
 }
 
-// Outcomes says, at a gateway, how the recipients of a message stand that a node
-// had it send: how they ended, Taken with the last reply of the other side while
-// they are tried, Moved when they are not known.
+// Outcomes returns the status of recipients that a node offered to this gateway: the final result, Taken with the last
+// remote reply while delivery is in progress, or Moved if the recipient is unknown.
 func (q *Queue) Outcomes(by mesh.NodeID, id transport.MessageID, keys []string) ([]transport.Result, error) {
 	out := make([]transport.Result, len(keys))
 	for i, k := range keys {

@@ -14,9 +14,9 @@ var (
 	refused = transport.Result{Outcome: transport.Failed, Code: 550, Enhanced: "5.1.1", Text: "no such user", By: "mx"}
 )
 
-// A gateway sends what is offered to it again, for the answer was lost, once, and
-// tells only who offered it how it ended. It makes no report.
-func TestAGatewaySendsWhatIsOfferedAgainOnce(t *testing.T) {
+// If a response is lost and a message is offered again, the gateway sends it only once. It reports the outcome only to
+// the origin, and generates no delivery report.
+func TestGatewayDeduplicatesRepeatedOffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -77,9 +77,9 @@ func TestAGatewaySendsWhatIsOfferedAgainOnce(t *testing.T) {
 	})
 }
 
-// The origin asks the gateway that has a message until it has ended, and tells the
-// sender of a failure. Nobody else sends it, unless that gateway is lost.
-func TestAnOriginAsksUntilTheEndAndOffersAgainWhatALostGatewayHad(t *testing.T) {
+// The origin polls the gateway that has a message until the outcome is final, and reports a failure to the sender. No
+// other gateway sends the message unless that one is lost.
+func TestOriginPollsGatewayAndReoffersIfItIsLost(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
@@ -89,7 +89,7 @@ func TestAnOriginAsksUntilTheEndAndOffersAgainWhatALostGatewayHad(t *testing.T) 
 			offers, asked := 0, 0
 			w.carry(gateway, eachLeg(func(l *transport.Leg) []transport.Result {
 				if offers++; offers == 2 {
-					return all(1, refused) // by another one
+					return all(1, refused) // at another gateway
 				}
 				return all(1, transport.Result{Outcome: transport.Taken, Home: plzen})
 			}))
@@ -127,9 +127,8 @@ func TestAnOriginAsksUntilTheEndAndOffersAgainWhatALostGatewayHad(t *testing.T) 
 	}
 }
 
-// A gateway that cannot reach the Internet gives back what it has not sent: whoever offered it
-// hears that, and may offer it again later.
-func TestAGatewayThatCannotSendGivesBackWhatItTook(t *testing.T) {
+// A gateway that cannot reach the Internet returns its unsent messages. The origin gets Moved and may offer them again.
+func TestOfflineGatewayReturnsUnsentMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()

@@ -9,8 +9,7 @@ import (
 
 var _ journal.Keeper = (*Queue)(nil)
 
-// Live implements journal.Keeper: a message with a leg that has not ended, or
-// has a report due, needs its ACCEPT record.
+// Live implements journal.Keeper. A message needs its ACCEPT record while it has an unfinished leg or a due report.
 func (q *Queue) Live(mark func(seq uint64, size int64)) error {
 	var bad error
 	err := q.j.View().Scan([]byte(preLeg), nil, func(k, v []byte) bool {

@@ -65,8 +65,8 @@ func TestEachLegIsHandedOutOnceUnderLoad(t *testing.T) {
 	}
 }
 
-// A queue for a destination that is down stays on disk: memory holds a window.
-func TestALongQueueWaitsOutsideOfMemory(t *testing.T) {
+// The queue of an unreachable destination stays on disk. Memory holds only a window.
+func TestLongQueueStaysOnDisk(t *testing.T) {
 	w := newWorld(t)
 	w.start()
 	const n = 6000

@@ -15,7 +15,7 @@ import (
 	"posthouse/transport/dsn"
 )
 
-// maintain does what needs no carrier: reports, ages, rerouting.
+// maintain does the work that needs no carrier: reports, expiry and rerouting.
 func (q *Queue) maintain(ctx context.Context) {
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()
@@ -31,32 +31,30 @@ func (q *Queue) maintain(ctx context.Context) {
 	}
 }
 
-// runMaintenance reroutes if somebody asked for it, and makes the reports that
-// are due.
+// runMaintenance performs the requested rerouting and generates the reports that are due.
 func (q *Queue) runMaintenance(ctx context.Context) {
 	q.mu.Lock()
-	anew := q.rerouteDue
+	isAllDue := q.rerouteDue
 	q.rerouteDue = false
 	var free []legID
-	for _, n := range inOrder(q.toReroute) {
+	for _, n := range sortedLegs(q.toReroute) {
 		if !q.isBusy(n) {
 			delete(q.toReroute, n)
 			free = append(free, n)
 		}
 	}
 	q.mu.Unlock()
-	if anew {
+	if isAllDue {
 		q.rerouteAll(ctx)
 	}
 	for _, n := range free {
 		q.rerouteLeg(n)
 	}
-	q.reports(ctx)
+	q.sendReports(ctx)
 }
 
-// Reroute tells that homes, gateways or this node's own part changed: every
-// waiting recipient is rerouted, and gateways are looked for at once. It
-// returns at once.
+// Reroute notifies the queue that homes, gateways or this node's role have changed. All waiting recipients are rerouted
+// in the background, and mail that waits for a gateway is retried immediately.
 func (q *Queue) Reroute() {
 	q.mu.Lock()
 	q.routes++
@@ -66,16 +64,16 @@ func (q *Queue) Reroute() {
 	q.Wake(transport.Destination{Scope: transport.ScopeGateway})
 }
 
-// Routes counts the calls of Reroute. Who asks before he decides where a message
-// goes (Message.Routes) has it rerouted if homes changed before it was here.
+// Routes returns a counter that Reroute increments. A caller reads it before routing a message and passes it as
+// Message.Routes, so that the message is rerouted if routes changed in between.
 func (q *Queue) Routes() uint64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.routes
 }
 
-// inOrder returns the legs of a map, oldest first.
-func inOrder[T any](m map[legID]T) []legID {
+// sortedLegs returns the keys of m, oldest leg first.
+func sortedLegs[T any](m map[legID]T) []legID {
 	ns := make([]legID, 0, len(m))
 	for n := range m {
 		ns = append(ns, n)
@@ -86,11 +84,11 @@ func inOrder[T any](m map[legID]T) []legID {
 	return ns
 }
 
-// errBusy says that a leg is being tried, or changed, at this moment.
+// errBusy means that a leg is in flight or being changed.
 var errBusy = errors.New("a delivery attempt is in progress, try again in a minute")
 
-// change decides on a leg that nobody is trying, and records it. decide gets a
-// row that it must not change. It reports whether anything was recorded.
+// change calls decide with the row of a leg, which decide must not modify, and records the returned changes. It reports
+// whether there were any, and returns errBusy if the leg is busy.
 func (q *Queue) change(n legID, decide func(now time.Duration, r *row) []change) (bool, error) {
 	if err := q.lock(); err != nil {
 		q.mu.Unlock()
@@ -110,7 +108,7 @@ func (q *Queue) change(n legID, decide func(now time.Duration, r *row) []change)
 	if l != nil {
 		r, known = l.row, true
 	}
-	q.busy[n]++ // nobody else touches it meanwhile
+	q.busy[n]++ // reserves the leg while the lock is released
 	q.mu.Unlock()
 	var err error
 	if !known {
@@ -134,8 +132,7 @@ func (q *Queue) change(n legID, decide func(now time.Duration, r *row) []change)
 	return len(cs) > 0, err
 }
 
-// isBusy reports whether a leg is being tried, or a record about it is under
-// way. Under q.mu.
+// isBusy reports whether a leg is in flight or has a pending record. The caller holds q.mu.
 func (q *Queue) isBusy(n legID) bool {
 	if q.busy[n] > 0 {
 		return true
@@ -144,17 +141,16 @@ func (q *Queue) isBusy(n legID) bool {
 	return d != nil && d.bySeq[n.seq] != nil && d.bySeq[n.seq].inFlight != nil
 }
 
-// legIdle tells maintain of a leg that may not be busy any more, if it waits for
-// it. Under q.mu.
+// legIdle wakes maintain if it is waiting to reroute a leg that may no longer be busy. The caller holds q.mu.
 func (q *Queue) legIdle(n legID) {
 	if _, ok := q.toReroute[n]; ok {
 		q.poke(q.maintenance)
 	}
 }
 
-// each calls f with the rows of a destination that want says yes to, in pages,
-// without holding anything.
-func (q *Queue) each(ctx context.Context, key transport.Destination, want func(head) bool, f func(n legID)) error {
+// forEachLeg calls f for each leg of a destination whose head satisfies want. It reads in pages and holds no lock
+// during f.
+func (q *Queue) forEachLeg(ctx context.Context, key transport.Destination, want func(head) bool, f func(n legID)) error {
 	from := uint64(0)
 	for ctx.Err() == nil {
 		var seqs []uint64
@@ -204,7 +200,7 @@ func (q *Queue) destinations() []transport.Destination {
 	return ds
 }
 
-// sweep looks at ages: notices of delay, and giving up.
+// sweep checks the ages of all legs, to trigger delay reports and expiry.
 func (q *Queue) sweep(ctx context.Context) {
 	for _, key := range q.destinations() {
 		q.mu.Lock()
@@ -218,22 +214,22 @@ func (q *Queue) sweep(ctx context.Context) {
 			ev.Member = q.d.Member(key.Node)
 		}
 		if takenByGateway(key) && q.d.Lost(key.Node) {
-			if err := q.each(ctx, key, func(h head) bool { return h.counts.Waiting > 0 }, q.rerouteLeg); err != nil && ctx.Err() == nil {
+			if err := q.forEachLeg(ctx, key, func(h head) bool { return h.counts.Waiting > 0 }, q.rerouteLeg); err != nil && ctx.Err() == nil {
 				q.d.Logger.Error("reroute", "dest", key.String(), "err", err)
 			}
 		}
-		err := q.each(ctx, key, func(h head) bool { return h.tick != 0 && h.tick <= now }, func(n legID) {
-			var told []Event
+		err := q.forEachLeg(ctx, key, func(h head) bool { return h.tick != 0 && h.tick <= now }, func(n legID) {
+			var events []Event
 			_, err := q.change(n, func(now time.Duration, r *row) []change {
 				cs := q.policy.Step(now, key, r, ev, q.rnd.float)
-				told = q.mailLogEvents(n, r, now, cs)
+				events = q.mailLogEvents(n, r, now, cs)
 				return cs
 			})
 			if err != nil && !errors.Is(err, errBusy) {
 				q.d.Logger.Error("queue sweep", "dest", key.String(), "err", err)
 				return
 			}
-			for _, e := range told {
+			for _, e := range events {
 				q.d.Event(e)
 			}
 		})
@@ -243,7 +239,7 @@ func (q *Queue) sweep(ctx context.Context) {
 	}
 }
 
-// mailLogEvents are the mail log's words for changes that no carrier reported.
+// mailLogEvents returns the mail log entries for changes that did not come from a carrier.
 func (q *Queue) mailLogEvents(n legID, r *row, now time.Duration, cs []change) (es []Event) {
 	for i := range cs {
 		c := &cs[i]
@@ -272,24 +268,23 @@ func (q *Queue) mailLogEvents(n legID, r *row, now time.Duration, cs []change) (
 	return es
 }
 
-// rerouteAll asks for every waiting recipient where it goes now.
+// rerouteAll reroutes every waiting recipient.
 func (q *Queue) rerouteAll(ctx context.Context) {
 	for _, key := range q.destinations() {
 		if key.Scope == 0 {
 			continue
 		}
-		err := q.each(ctx, key, func(h head) bool { return h.counts.Waiting > 0 }, q.rerouteLeg)
+		err := q.forEachLeg(ctx, key, func(h head) bool { return h.counts.Waiting > 0 }, q.rerouteLeg)
 		if err != nil && ctx.Err() == nil {
 			q.d.Logger.Error("reroute", "dest", key.String(), "err", err)
 		}
 	}
 }
 
-// rerouteLeg asks for the waiting recipients of one leg where they go now. One
-// that is busy is asked for as soon as it is not: what it waits for may be a
-// home that answers no more, or a full disk. What this node sends for another one
-// stays, gateway or not, unless it cannot (Deps.GiveBack): then that one hears "moved", and
-// offers it to others. What a gateway has stays there until that is lost.
+// rerouteLeg reroutes the waiting recipients of one leg. A busy leg is rerouted as soon as it is idle, because it may
+// be waiting for an unresponsive home or a full disk. A message offered by another node stays here even if this node is
+// no longer a gateway, unless Deps.GiveBack is true: the origin then gets Moved and offers it elsewhere. A message that
+// a gateway has accepted stays there until that gateway is lost.
 func (q *Queue) rerouteLeg(n legID) {
 	if takenByGateway(n.dest) && !q.d.Lost(n.dest.Node) {
 		return
@@ -300,11 +295,10 @@ func (q *Queue) rerouteLeg(n legID) {
 		for i := range r.Rcpts {
 			x := &r.Rcpts[i]
 			if x.State == Waiting && back {
-				ev.Answers = append(ev.Answers, answer{N: x.N, Back: true})
+				ev.Answers = append(ev.Answers, answer{N: x.N, GiveBack: true})
 			} else if x.State == Waiting && r.OfferedBy == 0 {
 				to, gone := q.d.Route(&x.R)
-				// Of who is gone the home says so, not we (see Policy.moved), unless it
-				// was revoked.
+				// Only the home may declare a mailbox gone (see Policy.moved), unless that node was revoked.
 				if !gone || n.dest.Scope == transport.ScopeNode && !q.d.Member(n.dest.Node) {
 					ev.Answers = append(ev.Answers, answer{N: x.N, Route: to, Gone: gone})
 				}
@@ -320,26 +314,24 @@ func (q *Queue) rerouteLeg(n legID) {
 	}
 }
 
-// rerouteSoon has maintain ask where the recipients of one leg go, as soon as it
-// is not busy.
+// rerouteSoon makes maintain reroute a leg as soon as it is not busy.
 func (q *Queue) rerouteSoon(n legID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.rerouteSoonLocked(n)
 }
 
-// rerouteSoonLocked is rerouteSoon under q.mu.
+// rerouteSoonLocked is rerouteSoon for a caller that holds q.mu.
 func (q *Queue) rerouteSoonLocked(n legID) {
 	q.toReroute[n] = struct{}{}
 	q.poke(q.maintenance)
 }
 
-// reports makes the reports that are due. One that cannot be made now stays due
-// and is met again by the next turn.
-func (q *Queue) reports(ctx context.Context) {
+// sendReports generates the reports that are due. A report that fails stays due for the next maintenance run.
+func (q *Queue) sendReports(ctx context.Context) {
 	for ctx.Err() == nil {
 		q.mu.Lock()
-		todo := inOrder(q.reportsDue)
+		todo := sortedLegs(q.reportsDue)
 		q.mu.Unlock()
 		if len(todo) == 0 {
 			return
@@ -371,9 +363,8 @@ var reportKinds = []struct {
 	{reportRelayed, dsn.Relayed}, {reportExpanded, dsn.Expanded},
 }
 
-// report makes one leg's reports: for each kind and addressee one message, in
-// one group with the record that it is no longer due. So a crash leaves both
-// or none, and the computed id guards the rest.
+// report generates a leg's due reports, one message per kind and addressee. They are appended in one group with the
+// record that clears them, so a crash leaves both or neither, and computed IDs prevent other duplicates.
 func (q *Queue) report(ctx context.Context, n legID) (bool, error) {
 	q.mu.Lock()
 	r, known := q.lastRows[n]
@@ -401,7 +392,7 @@ func (q *Queue) report(ctx context.Context, n legID) (bool, error) {
 	var order []about
 	rcpts := map[about][]*rcpt{}
 	var cs []change
-	at := map[int]int{} // recipient to change
+	at := map[int]int{} // rcpt.N to index in cs
 	for i := range r.Rcpts {
 		x := &r.Rcpts[i]
 		if x.DueReports == 0 {
@@ -434,10 +425,10 @@ func (q *Queue) report(ctx context.Context, n legID) (bool, error) {
 		draft := q.j.NewDraft()
 		defer draft.Discard() // does nothing after Append
 		err := panics.Catch(q.d.Logger, "delivery report", func() (err error) {
-			am, err = q.write(ctx, draft, n, r, meta, a.kind, a.to, rcpts[a])
+			am, err = q.writeReport(ctx, draft, n, r, meta, a.kind, a.to, rcpts[a])
 			return err
 		})
-		if errors.Is(err, errNobody) {
+		if errors.Is(err, errNoAddressee) {
 			q.d.Logger.Warn("report has nobody to go to", "msg_id", r.ID.String(), "kind", string(a.kind))
 			for _, x := range rcpts[a] {
 				if a.kind == dsn.Failed {
@@ -450,7 +441,7 @@ func (q *Queue) report(ctx context.Context, n legID) (bool, error) {
 			return false, fmt.Errorf("report to <%s>: %w", a.to, err)
 		}
 		if am == nil {
-			continue // it is made already
+			continue // already generated
 		}
 		am.Stamp = now
 		b, err := encMode.Marshal(am)
@@ -466,21 +457,21 @@ func (q *Queue) report(ctx context.Context, n legID) (bool, error) {
 	if err := q.j.Admit(ctx, 64<<10); err != nil {
 		return false, err
 	}
-	told := q.mailLogEvents(n, r, now.Q, cs) // before the record changes r
+	events := q.mailLogEvents(n, r, now.Q, cs) // before the record changes r
 	q.mu.Lock()
 	q.busy[n]++
 	t := q.j.Append(entries...)
-	q.accepts = t
+	q.lastAccept = t
 	for i, am := range accepts {
-		am.Routes = q.routes // maintain itself reroutes, once this is applied
+		am.Routes = q.routes // rerouting runs on this goroutine, so only after this is applied
 		q.unapplied[t.First()+1+uint64(i)] = am
 	}
-	q.trackRecord(pendingRecord{n: n, t: t, accepts: numbers(t, len(accepts))})
+	q.trackRecord(pendingRecord{n: n, t: t, accepts: acceptSeqs(t, len(accepts))})
 	q.mu.Unlock()
-	for _, e := range told {
+	for _, e := range events {
 		q.d.Event(e)
 	}
-	// Applied before the next look at what is due.
+	// Otherwise the next run would find the reports still due.
 	if err := t.Applied(ctx); err != nil {
 		return false, err
 	}
@@ -493,12 +484,11 @@ func (q *Queue) clockStamp() stamp {
 	return q.clock.stamp()
 }
 
-// errNobody says that an address to which a report should go leads nowhere.
-var errNobody = errors.New("nobody has that address")
+// errNoAddressee means that a report's address does not resolve.
+var errNoAddressee = errors.New("nobody has that address")
 
-// write makes one report; nil when it was made before. errNobody: it has
-// nobody to go to.
-func (q *Queue) write(ctx context.Context, draft *log.Draft, n legID, r *row, about *acceptMeta, kind dsn.Kind, to string,
+// writeReport writes one report to draft and returns its meta, or nil if the report was generated before.
+func (q *Queue) writeReport(ctx context.Context, draft *log.Draft, n legID, r *row, about *acceptMeta, kind dsn.Kind, to string,
 	xs []*rcpt) (*acceptMeta, error) {
 	keys := make([]string, len(xs))
 	for i, x := range xs {
@@ -515,7 +505,7 @@ func (q *Queue) write(ctx context.Context, draft *log.Draft, n legID, r *row, ab
 	}
 	legs := q.d.Resolve(&am.Envelope, to)
 	if len(legs) == 0 {
-		return nil, errNobody
+		return nil, errNoAddressee
 	}
 	for _, l := range legs {
 		for i := range l.Rcpts {
@@ -561,7 +551,7 @@ func (q *Queue) write(ctx context.Context, draft *log.Draft, n legID, r *row, ab
 	return am, nil
 }
 
-// delayReason says why a destination waits, for a report of delay.
+// delayReason returns why a destination is delayed, for a delay report.
 func (q *Queue) delayReason(key transport.Destination) string {
 	q.mu.Lock()
 	defer q.mu.Unlock()

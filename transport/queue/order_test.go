@@ -11,9 +11,8 @@ import (
 	"posthouse/transport"
 )
 
-// rounds has plzen's carrier take all that may be under way at once, again and
-// again, and answer it by its place in the round. It returns the rounds, each the
-// messages' numbers, to be read when nothing runs.
+// rounds installs a carrier for plzen that repeatedly pulls all available legs and answers each by its index in the
+// round. The result lists the message numbers of each round; read it only while the queue is idle.
 func rounds(w *world, answer func(i int, l *transport.Leg) transport.Result) *[]string {
 	tries := new([]string)
 	w.carry(toPlzen, func(ctx context.Context, _ transport.Destination, src transport.Source) error {
@@ -42,7 +41,7 @@ func rounds(w *world, answer func(i int, l *transport.Leg) transport.Result) *[]
 	return tries
 }
 
-func TestADeferralHoldsNobody(t *testing.T) {
+func TestDeferralDoesNotBlockOtherMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -67,8 +66,8 @@ func TestADeferralHoldsNobody(t *testing.T) {
 	})
 }
 
-// What found a full disk goes together, and in order, once there is room.
-func TestWhatFoundAFullDiskGoesTogetherInOrder(t *testing.T) {
+// Messages deferred by a full disk are retried together, in order, once there is space.
+func TestMailDeferredByFullDiskIsRetriedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -94,7 +93,7 @@ func TestWhatFoundAFullDiskGoesTogetherInOrder(t *testing.T) {
 	})
 }
 
-func TestMailIsNotPassedWhileItIsRoutedAnew(t *testing.T) {
+func TestReroutingPreservesOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.routing = time.Second
@@ -103,7 +102,7 @@ func TestMailIsNotPassedWhileItIsRoutedAnew(t *testing.T) {
 			w.accept(i+1, anna, transport.OriginSubmission, one(toPlzen, user(bob)))
 		}
 		w.q.Reroute()
-		synctest.Wait() // the clerk looks where the first one goes
+		synctest.Wait() // maintenance is rerouting the first message
 		var got []string
 		w.carry(toPlzen, eachLeg(func(l *transport.Leg) []transport.Result {
 			got = append(got, fmt.Sprint(l.Envelope.ID[7]))

@@ -11,31 +11,29 @@ import (
 	"posthouse/transport"
 )
 
-// pendingRecord is an appended record on which a leg waits (busy). A full disk may
-// refuse it: then nothing is ever applied.
+// pendingRecord is an appended record that keeps a leg busy until it is applied. If a full disk rejects it, it is never
+// applied.
 type pendingRecord struct {
 	n legID
 	t *journal.Ticket
-	// retry is the group of a LEG record that must not get lost, as it holds what
-	// the other side answered; nil: the leg is as if nothing had been tried.
+	// retry is the group of a LEG record that must be appended again after a rejection, because it holds the results of
+	// an attempt. If nil, the record is undone instead.
 	retry   []log.Entry
-	accepts []uint64 // of accepts in the same group
+	accepts []uint64 // sequence numbers of the ACCEPT records in the group
 }
 
-// recordRetry is how soon a record that a full disk refused is tried again.
+// recordRetry is the delay before a record that a full disk rejected is appended again.
 const recordRetry = time.Second
 
 var errEnded = errors.New("the queue has ended")
 
-// trackRecord looks after a record until it is on disk. Under q.mu, which was held
-// since before Append.
+// trackRecord watches a record until it is synced. The caller has held q.mu since before Append.
 func (q *Queue) trackRecord(u pendingRecord) {
 	q.pendingRecords = append(q.pendingRecords, u)
 	q.poke(q.recordAdded)
 }
 
-// watchRecords waits for the pending records, in the log's order, and repeats or
-// forgets what a full disk refused.
+// watchRecords waits for the pending records in log order, and retries or undoes those that a full disk rejected.
 func (q *Queue) watchRecords(ctx context.Context) {
 	defer func() {
 		q.mu.Lock()
@@ -75,8 +73,7 @@ func (q *Queue) watchRecords(ctx context.Context) {
 	}
 }
 
-// recordDone looks at what became of a record. It reports whether it is the first
-// one to be repeated.
+// recordDone handles the result of a record's sync. It reports whether the record is the first one to await a retry.
 func (q *Queue) recordDone(u pendingRecord, err error) bool {
 	switch {
 	case !errors.Is(err, transport.ErrNoSpace):
@@ -91,7 +88,7 @@ func (q *Queue) recordDone(u pendingRecord, err error) bool {
 	return false
 }
 
-// retryRecords writes again what a full disk refused.
+// retryRecords appends the records that a full disk rejected again.
 func (q *Queue) retryRecords() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -102,7 +99,7 @@ func (q *Queue) retryRecords() {
 	q.refusedRecords = nil
 }
 
-// undoRecord brings a leg back to where it was before its record was refused.
+// undoRecord restores the in-memory state from before a rejected record was appended.
 func (q *Queue) undoRecord(u pendingRecord) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -126,8 +123,7 @@ func (q *Queue) undoRecord(u pendingRecord) {
 	}
 }
 
-// waitFor waits for the next change of a destination, whose wake was read under
-// q.mu.
+// waitFor waits for the next change of a destination. wake is its dest.wake, read under q.mu.
 func (q *Queue) waitFor(ctx context.Context, wake <-chan struct{}) error {
 	q.mu.Lock()
 	ended := q.ended
@@ -138,15 +134,15 @@ func (q *Queue) waitFor(ctx context.Context, wake <-chan struct{}) error {
 	select {
 	case <-wake:
 		return nil
-	case <-q.j.Done(): // nothing is applied any more
+	case <-q.j.Done(): // no further record will be applied
 		return errors.Join(errEnded, q.j.Err())
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// numbers are the sequence numbers of n accepts that follow a ticket's first.
-func numbers(t *journal.Ticket, n int) []uint64 {
+// acceptSeqs returns the sequence numbers of the n records that follow a ticket's first.
+func acceptSeqs(t *journal.Ticket, n int) []uint64 {
 	out := make([]uint64, 0, n)
 	for i := range n {
 		out = append(out, t.First()+1+uint64(i))

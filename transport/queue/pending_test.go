@@ -11,9 +11,9 @@ import (
 	"posthouse/transport"
 )
 
-// While the disk is full the answers of other nodes cannot be recorded. The
-// queue keeps them, and goes on when there is room.
-func TestAnAnswerThatAFullDiskRefusedIsRecordedLater(t *testing.T) {
+// Results from other nodes cannot be recorded while the disk is full. The queue keeps them and continues when there is
+// space.
+func TestResultRejectedByFullDiskIsRecordedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		var full atomic.Bool
@@ -40,9 +40,9 @@ func TestAnAnswerThatAFullDiskRefusedIsRecordedLater(t *testing.T) {
 	})
 }
 
-// A leg whose record is on its way to a slow disk starts no carry: a carry that
-// finds nothing to do would be started again at once, for ever.
-func TestALegWhoseRecordIsOnItsWayStartsNoCarry(t *testing.T) {
+// A leg whose record awaits a slow disk must not start a carry, which would find nothing to do and restart in a busy
+// loop.
+func TestLegWithPendingRecordStartsNoCarry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()

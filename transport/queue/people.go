@@ -14,21 +14,20 @@ import (
 
 func beUint64(b []byte) uint64 { return binary.BigEndian.Uint64(b) }
 
-// DestRow is one destination as people see it.
+// DestRow describes a destination for administrators.
 type DestRow struct {
 	Destination string                `json:"destination"`
 	Key         transport.Destination `json:"-"`
 	Counts
 	Bytes   int64         `json:"bytes"`
-	Oldest  time.Duration `json:"oldest_ns"`            // age of the oldest message that Counts.Messages counts; if none, of the oldest at all
-	Error   string        `json:"last_error,omitempty"` // in the other side's own words
+	Oldest  time.Duration `json:"oldest_ns"`            // age of the oldest message in Counts.Messages, or of any message if that is 0
+	Error   string        `json:"last_error,omitempty"` // as the remote side reported it
 	ErrorAt time.Time     `json:"last_error_at,omitzero"`
-	Active  bool          `json:"active"` // being carried at this moment
+	Active  bool          `json:"active"` // a carry is running
 	RetryIn time.Duration `json:"retry_in_ns,omitempty"`
 }
 
-// List returns every destination with something in it, the ones with the most
-// recipients waiting first.
+// List returns the destinations that have legs, those with the most waiting recipients first.
 func (q *Queue) List() ([]DestRow, error) {
 	var out []DestRow
 	if err := q.lock(); err != nil {
@@ -48,7 +47,7 @@ func (q *Queue) List() ([]DestRow, error) {
 		var first uint64
 		if err := q.j.View().Scan(destKey(out[i].Key), nil, func(k, v []byte) bool {
 			if h, _, err := decodeHead(v); err == nil && h.counts.Messages == 0 && out[i].Messages > 0 {
-				return true // an older one that is held
+				return true // skip older legs that are on hold
 			}
 			_, first, _ = parseLegKey(k)
 			return false
@@ -89,20 +88,19 @@ func lastReply(r *transport.Result) string {
 	return s
 }
 
-// RcptRow is one recipient as people see it.
+// RcptRow describes a recipient for administrators.
 type RcptRow struct {
 	Address  string        `json:"address"`
 	State    State         `json:"state"`
 	Attempts int           `json:"attempts,omitempty"`
 	RetryIn  time.Duration `json:"retry_in_ns,omitempty"`
 	Error    string        `json:"last_error,omitempty"`
-	// Mailbox is zero for a recipient outside. NoRoom: its home found no room for
-	// this message in the last attempt.
+	// Mailbox is zero for an external recipient. NoRoom is set if the last attempt found the mailbox full.
 	Mailbox mesh.MailboxID `json:"-"`
 	NoRoom  bool           `json:"no_room,omitempty"`
 }
 
-// LegRow is one leg as people see it.
+// LegRow describes a leg for administrators.
 type LegRow struct {
 	Queue       ID                  `json:"queue"`
 	Destination string              `json:"destination"`
@@ -111,11 +109,11 @@ type LegRow struct {
 	Size        int64               `json:"size"`
 	Accepted    time.Time           `json:"accepted"` // by this node's clock
 	Age         time.Duration       `json:"age_ns"`
-	OfferedBy   mesh.NodeID         `json:"offered_by,omitempty"` // the node that has this gateway send it
+	OfferedBy   mesh.NodeID         `json:"offered_by,omitempty"` // the origin, if this gateway sends for another node
 	Recipients  []RcptRow           `json:"recipients"`
 }
 
-// Quarantined reports whether the filter keeps the leg from its recipients.
+// Quarantined reports whether any recipient of the leg is in quarantine.
 func (l *LegRow) Quarantined() bool {
 	return slices.ContainsFunc(l.Recipients, func(r RcptRow) bool { return r.State == Quarantined })
 }
@@ -141,8 +139,7 @@ func (q *Queue) legRow(n legID, r *row) LegRow {
 	return l
 }
 
-// Legs lists a destination's legs in order, after the given queue id, at most
-// limit.
+// Legs returns up to limit legs of a destination, in order, starting after the given queue ID.
 func (q *Queue) Legs(ctx context.Context, dest transport.Destination, after ID, limit int) ([]LegRow, error) {
 	var seqs []uint64
 	if err := q.j.View().Scan(destKey(dest), legKey(dest, uint64(after)+1), func(k, _ []byte) bool {
@@ -166,8 +163,7 @@ func (q *Queue) Legs(ctx context.Context, dest transport.Destination, after ID, 
 	return out, ctx.Err()
 }
 
-// Waiting returns the messages of a destination that wait, or are held, in order. Those
-// in quarantine are not among them.
+// Waiting returns a destination's waiting, held and undeliverable messages, in order. It omits quarantined ones.
 func (q *Queue) Waiting(dest transport.Destination) (ids []ID, err error) {
 	var bad error
 	err = q.j.View().Scan(destKey(dest), nil, func(k, v []byte) bool {
@@ -181,7 +177,7 @@ func (q *Queue) Waiting(dest transport.Destination) (ids []ID, err error) {
 	return ids, errors.Join(err, bad)
 }
 
-// Leg returns one leg; nil when it has ended.
+// Leg returns one leg, or nil if it has ended.
 func (q *Queue) Leg(dest transport.Destination, id ID) (*LegRow, error) {
 	n := legID{dest, uint64(id)}
 	r, err := q.peek(n)
@@ -192,8 +188,7 @@ func (q *Queue) Leg(dest transport.Destination, id ID) (*LegRow, error) {
 	return &l, nil
 }
 
-// Show returns all legs of a message that are still here; none: it is unknown,
-// or all of it has ended.
+// Show returns the remaining legs of a message. There are none if it is unknown or has ended.
 func (q *Queue) Show(id ID) ([]LegRow, error) {
 	var out []LegRow
 	err := q.legsOf(id, func(n legID) error {
@@ -223,8 +218,8 @@ func (q *Queue) legsOf(id ID, f func(legID) error) error {
 	return nil
 }
 
-// Hold keeps the waiting recipients of messages from being tried until Unhold. It
-// returns the number of recipients, as the other changes here do.
+// Hold suspends delivery to the waiting recipients of messages until Unhold. Like the other methods that change
+// messages, it returns the number of recipients changed.
 func (q *Queue) Hold(ctx context.Context, ids ...ID) (int, error) {
 	return q.changeMessages(ctx, ids, Event{}, func(now time.Duration, x *rcpt) *change {
 		if x.State != Waiting {
@@ -234,18 +229,17 @@ func (q *Queue) Hold(ctx context.Context, ids ...ID) (int, error) {
 	})
 }
 
-// Unhold lets held recipients, and undeliverable ones, go on.
+// Unhold resumes delivery to held and undeliverable recipients.
 func (q *Queue) Unhold(ctx context.Context, ids ...ID) (int, error) {
 	return q.release(ctx, ids, Event{}, func(x *rcpt) bool { return x.State == Held || x.State == Undeliverable })
 }
 
-// Release lets messages go to their recipients that the filter has kept from them. by is
-// whose decision that is.
+// Release releases messages from quarantine. by names the user who decided this.
 func (q *Queue) Release(ctx context.Context, by string, ids ...ID) (int, error) {
 	return q.release(ctx, ids, released(by), func(x *rcpt) bool { return x.State == Quarantined })
 }
 
-// ReleaseTo does that for one mailbox alone.
+// ReleaseTo is like Release, but only for one mailbox.
 func (q *Queue) ReleaseTo(ctx context.Context, by string, to mesh.MailboxID, ids ...ID) (int, error) {
 	return q.release(ctx, ids, released(by), func(x *rcpt) bool { return x.State == Quarantined && x.R.Mailbox == to })
 }
@@ -265,7 +259,7 @@ func (q *Queue) release(ctx context.Context, ids []ID, e Event, from func(*rcpt)
 	return n, err
 }
 
-// Retry tries the waiting recipients of messages now.
+// Retry makes the waiting recipients of messages due immediately.
 func (q *Queue) Retry(ctx context.Context, ids ...ID) (int, error) {
 	dests := map[transport.Destination]bool{}
 	for _, id := range ids {
@@ -285,8 +279,7 @@ func (q *Queue) Retry(ctx context.Context, ids ...ID) (int, error) {
 	return n, err
 }
 
-// Text returns the text of a message that is still here; nil: it is unknown, or
-// all of it has ended.
+// Text returns the content of a queued message, or nil if it is unknown or has ended.
 func (q *Queue) Text(id ID) (transport.Body, error) {
 	v, ok, err := q.j.View().Get(msgKey(uint64(id)))
 	if err != nil || !ok {
@@ -299,31 +292,31 @@ func (q *Queue) Text(id ID) (transport.Body, error) {
 	return q.j.Body(m.Ref), nil
 }
 
-// Delete ends messages here without a report. by is whose decision that is.
+// Delete removes messages from the queue without a report. by names the user who decided this.
 func (q *Queue) Delete(ctx context.Context, by string, ids ...ID) (int, error) {
 	e := Event{What: "deleted", Result: transport.Result{By: by}}
 	return q.changeMessages(ctx, ids, e, func(now time.Duration, x *rcpt) *change {
 		if x.State == Done {
 			return nil
 		}
-		// Who had this gateway send it is to make no report either: it is not Failed.
+		// The outcome is not Failed, so that the origin of an offered message sends no report either.
 		return &change{N: x.N, State: Done, Last: &transport.Result{Outcome: transport.Relayed, Text: "deleted by an administrator", DSN: true}}
 	})
 }
 
-// changedAtOnce is how many messages change before the records about them are waited
-// for: they share the syncs of the log.
-const changedAtOnce = 1000
+// changeBatch is the number of messages that are changed before waiting for their records, so that they share log
+// syncs.
+const changeBatch = 1000
 
-// changeMessages changes the recipients of messages as f says, and returns how many. e is
-// told of each, with What set.
+// changeMessages applies f to each recipient of the messages and returns the number changed. If e.What is set, it logs
+// e for each of them.
 func (q *Queue) changeMessages(ctx context.Context, ids []ID, e Event, f func(time.Duration, *rcpt) *change) (n int, err error) {
-	for part := range slices.Chunk(ids, changedAtOnce) {
-		if err := q.j.AdmitRemoval(ctx, int64(len(part))*256); err != nil { // on a full disk too: some of this makes room
+	for part := range slices.Chunk(ids, changeBatch) {
+		if err := q.j.AdmitRemoval(ctx, int64(len(part))*256); err != nil { // allowed on a full disk, as it may free space
 			return n, err
 		}
 		var changed []legID
-		var told []Event
+		var events []Event
 		for _, id := range part {
 			err = q.legsOf(id, func(name legID) error {
 				var es []Event
@@ -340,7 +333,7 @@ func (q *Queue) changeMessages(ctx context.Context, ids []ID, e Event, f func(ti
 					return cs
 				})
 				if done {
-					changed, told = append(changed, name), append(told, es...)
+					changed, events = append(changed, name), append(events, es...)
 				}
 				return err
 			})
@@ -351,8 +344,8 @@ func (q *Queue) changeMessages(ctx context.Context, ids []ID, e Event, f func(ti
 		for _, name := range changed {
 			err = errors.Join(err, q.waitApplied(ctx, name))
 		}
-		n += len(told)
-		for _, e := range told {
+		n += len(events)
+		for _, e := range events {
 			if e.What != "" && err == nil {
 				q.d.Event(e)
 			}
@@ -364,7 +357,7 @@ func (q *Queue) changeMessages(ctx context.Context, ids []ID, e Event, f func(ti
 	return n, nil
 }
 
-// changeIdle is change that waits until nobody tries the leg.
+// changeIdle is like change, but waits while the leg is busy.
 func (q *Queue) changeIdle(ctx context.Context, n legID, decide func(time.Duration, *row) []change) (bool, error) {
 	for {
 		err := q.lock()
@@ -401,7 +394,7 @@ func (q *Queue) waitApplied(ctx context.Context, n legID) error {
 	}
 }
 
-// peek reads a leg as it stands now.
+// peek returns the current row of a leg, or nil.
 func (q *Queue) peek(n legID) (*row, error) {
 	q.mu.Lock()
 	r, known := q.lastRows[n]

@@ -29,57 +29,53 @@ import (
 	"posthouse/transport"
 )
 
-// Delivered is what the queue has to know of a KindDeliver record.
+// Delivered holds the fields of a KindDeliver record that the queue needs.
 type Delivered struct {
 	ID        transport.MessageID
-	LegSeq    uint64 // 0: no leg of this node
+	LegSeq    uint64 // 0 if the message was not in this node's queue
 	Mailboxes []mesh.MailboxID
 }
 
-// Deps is what the queue needs from its surroundings. Functions must be safe
-// for concurrent use and must not call back into the queue.
+// Deps holds the queue's dependencies. Functions must be safe for concurrent use and must not call back into the queue.
 type Deps struct {
 	Self mesh.NodeID
-	// Carrier returns who carries to that destination; nil: nobody now.
+	// Carrier returns the carrier for a destination, or nil if there is none at present.
 	Carrier func(transport.Destination) transport.Carrier
-	// Route says where a waiting recipient goes by the current domain state and
-	// view. The zero Destination: not known (leave it). gone: the state is
-	// current and has no such mailbox.
+	// Route returns a waiting recipient's destination by the current domain state and view. A zero Destination means
+	// unknown, and the recipient stays where it is. gone means that the state is current and has no such mailbox.
 	Route func(r *transport.Recipient) (dest transport.Destination, gone bool)
-	// Resolve routes a report to an address. No legs: nobody to tell.
+	// Resolve routes a report to an address. It returns no bundles if the address does not exist.
 	Resolve func(env *transport.Envelope, address string) []transport.Bundle
-	// Domain returns the destination of an outside address at a gateway.
+	// Domain returns the destination of an external address at a gateway.
 	Domain func(address string) transport.Destination
-	// Full reports whether the destination's node says that a mailbox of its own
-	// is full: news of room do not concern it. Nil: nothing is known of any.
+	// Full reports whether the destination's node has announced that one of its mailboxes is full. Room does not affect
+	// such a mailbox. Optional.
 	Full func(transport.Destination, mesh.MailboxID) bool
-	// Seen reports whether the node of a destination in the mesh (of a gateway:
-	// any) seems to be alive now: then it is tried again within seconds. Nil:
-	// none does.
+	// Seen reports whether a destination's node, or any gateway for a gateway destination, appears alive. Such a
+	// destination is retried within seconds. Optional.
 	Seen func(transport.Destination) bool
-	// Member reports whether a node stands in the domain state.
+	// Member reports whether a node is in the domain state.
 	Member func(mesh.NodeID) bool
-	// Lost reports whether others are to send what a gateway has taken and not
-	// told the end of: it was revoked, or nobody has reached it for long. Nil: none is.
+	// Lost reports whether a gateway was revoked or has long been unreachable, so that other gateways must send the
+	// messages that it accepted without reporting an outcome. Optional.
 	Lost func(gateway mesh.NodeID) bool
-	// GiveBack reports whether others are to send what this gateway has taken and not
-	// sent, since it cannot. Reroute makes it so. Nil: never.
+	// GiveBack reports whether this gateway cannot send, so that Reroute returns the unsent messages of other nodes to
+	// their origins. Optional.
 	GiveBack func() bool
-	// Decode reads the meta of a KindDeliver record (mailstore.DecodeDelivered).
+	// Decode decodes the meta of a KindDeliver record (mailstore.DecodeDelivered).
 	Decode func(meta []byte) (Delivered, error)
-	// Host is this node's host name, for reports; Postmaster the address that
-	// reports come from.
+	// Host returns this node's host name, and Postmaster the sender address, for reports.
 	Host       func() string
 	Postmaster func() string
-	// Zone is that of the times that reports tell people; nil: the machine's.
+	// Zone returns the time zone used in the text of reports. The default is the local zone.
 	Zone func() *time.Location
-	// Translate puts a paragraph of a report into the language of its reader; nil: it stays English.
+	// Translate translates a paragraph of a report into the reader's language. If nil, reports are in English.
 	Translate func(reader, text string) string
-	// Foreign reports whether a reader is outside the company, and so reads English below; nil: nobody is.
+	// Foreign reports whether a reader is external, and so also gets the English text. Optional.
 	Foreign func(reader string) bool
-	// Parse walks a report that was made; nil: mime.Parse.
+	// Parse parses a generated report. The default is mime.Parse.
 	Parse func(r io.ReaderAt, size int64) (*mime.Structure, error)
-	// Event is called for each line of the mail log; nil: none. It must not block.
+	// Event is called for each line of the mail log and must not block. Optional.
 	Event func(Event)
 	// Pin returns the records, without bodies, that keep a message after another node has delivered it
 	// to the given mailboxes. They are written in one group with the leg's results, and applied first.
@@ -87,14 +83,14 @@ type Deps struct {
 	Pin func(leg *transport.Leg, accepted log.Ref, delivered []mesh.MailboxID, now time.Duration) []log.Entry
 
 	Rand   io.Reader // crypto/rand.Reader
-	Clock  Clock     // nil: the machine's
+	Clock  Clock     // nil: the system clock
 	Logger *slog.Logger
 	Policy Policy
 }
 
 // Event is a line of the mail log.
 type Event struct {
-	What      string // an Outcome's name, "undeliverable", or what a person did: "released", "deleted"
+	What      string // an Outcome's name, "undeliverable", or a manual action: "released", "deleted"
 	ID        transport.MessageID
 	Queue     ID
 	Dest      transport.Destination
@@ -105,24 +101,23 @@ type Event struct {
 	Original transport.MessageID
 }
 
-// ID is a message's number in this node's queue, as people see it.
+// ID is a message's number in this node's queue, as shown to administrators.
 type ID uint64
 
-// String prints the id as people type it.
+// String returns the ID in decimal.
 func (i ID) String() string { return fmt.Sprintf("%d", uint64(i)) }
 
-// Message is a message to be taken into custody.
+// Message is a message to be accepted.
 type Message struct {
 	Envelope  transport.Envelope
 	Body      *log.Draft // sealed
 	Structure *mime.Structure
 	Expanded  []Expanded
-	// Routes is what Queue.Routes said before the legs were decided; 0: nothing
-	// can have changed since.
+	// Routes is the value of Queue.Routes before the message was routed, or 0 if routes cannot have changed since.
 	Routes uint64
-	// Quarantine is transport.Verdict.Quarantine: nobody gets the message before Release.
+	// Quarantine is transport.Verdict.Quarantine. If it is set, the message is not delivered until Release.
 	Quarantine string
-	// Once: the id is computed, and a message that was taken under it before is not taken again.
+	// Once is set if the ID is computed. A message that was already accepted under that ID is not accepted again.
 	Once bool
 }
 
@@ -133,44 +128,44 @@ type Expanded struct {
 	List bool
 }
 
-// Queue is a node's queue. Safe for concurrent use.
+// Queue is a node's mail queue. It is safe for concurrent use.
 type Queue struct {
 	j      *journal.Journal
 	d      Deps
 	policy Policy
 
-	kick        chan struct{} // Run looks at q.toCheck
-	maintenance chan struct{} // maintain looks at q.reportsDue
+	kick        chan struct{} // wakes Run to process toCheck
+	maintenance chan struct{} // wakes maintain
 	rnd         *lockedRand   // jitter
 
 	mu           sync.Mutex
 	loaded       bool
 	clock        clock
-	savedClock   time.Duration // queue time in the clock's row
+	savedClock   time.Duration // queue time last stored in the view
 	dests        map[transport.Destination]*dest
-	toCheck      []*dest                // to be looked at by Run
+	toCheck      []*dest                // destinations for Run to examine
 	timers       timers                 // of dests
-	running      int                    // carries under way to the outside
-	retrying     int                    // of them to domains that failed last time
+	running      int                    // running carries to external domains
+	retrying     int                    // those of running whose domain failed last time
 	unapplied    map[uint64]*acceptMeta // appended, not yet applied
-	lastRows     map[legID]*row         // rows of the record applied last; nil: gone
+	lastRows     map[legID]*row         // rows of the last applied record; nil if deleted
 	busy         map[legID]int          // LEG records appended, not yet applied
 	reportsDue   map[legID]struct{}     // legs with a report due
-	routes       uint64                 // changes of homes so far: see Reroute
-	rerouteDue   bool                   // maintain has to reroute everything
-	toReroute    map[legID]struct{}     // legs that maintain has to reroute as soon as they are not busy
+	routes       uint64                 // number of route changes; see Reroute
+	rerouteDue   bool                   // maintain must reroute all legs
+	toReroute    map[legID]struct{}     // legs to reroute as soon as they are not busy
 	windowLegs   int                    // legs in the windows of all destinations
-	expiredUntil int64                  // day up to which old ids were forgotten
+	expiredUntil int64                  // day up to which expired IDs have been deleted
 
-	pendingRecords []pendingRecord // in the log's order
-	refusedRecords []pendingRecord // refused by a full disk, to be written again
-	ended          bool            // Run has: nobody looks after records any more
-	refuses        time.Time       // nothing is taken from others before: see Refuse
-	accepts        *journal.Ticket // of the last accept
+	pendingRecords []pendingRecord // in log order
+	refusedRecords []pendingRecord // rejected by a full disk, to be appended again
+	ended          bool            // Run has ended, so records are no longer tracked
+	refuseUntil    time.Time       // see Refuse
+	lastAccept     *journal.Ticket // ticket of the last ACCEPT record
 	recordAdded    chan struct{}
 }
 
-// legID names a leg on this node.
+// legID identifies a leg on this node.
 type legID struct {
 	dest transport.Destination
 	seq  uint64
@@ -207,30 +202,28 @@ func New(j *journal.Journal, d Deps) *Queue {
 	return q
 }
 
-// errLeaving is the answer while the queue refuses.
+// errLeaving is returned while Refuse is in effect.
 var errLeaving = transport.Faultf(451, "4.3.2", "This office is being removed from service, try again later or use another office")
 
-// Refuse has the queue take no message of others until then, so that it can run empty
-// for good. It returns when every read sees what was taken before. A time that is past
-// ends it.
+// Refuse rejects new messages until the given time, so that the queue can drain; reports are still generated. It
+// returns once all messages accepted earlier are visible to reads. A time in the past ends the refusal.
 func (q *Queue) Refuse(ctx context.Context, until time.Time) error {
 	q.mu.Lock()
-	q.refuses = until
-	last := q.accepts
+	q.refuseUntil = until
+	last := q.lastAccept
 	q.mu.Unlock()
 	if last == nil {
 		return nil
 	}
-	if err := last.Applied(ctx); !errors.Is(err, transport.ErrNoSpace) { // that one was refused
+	if err := last.Applied(ctx); !errors.Is(err, transport.ErrNoSpace) { // a rejected record leaves nothing to see
 		return err
 	}
 	return nil
 }
 
-// Accept takes a message into custody: one record, and it returns when that is
-// on disk. From then on a 250 may be given. An error says that nothing was
-// promised; with transport.ErrUncertain the message may nevertheless be there.
-// A zero Envelope.ID gets a random one. A message without recipients is refused.
+// Accept stores a message in one record and returns once that is synced, after which a 250 may be sent. After an error
+// the message is not guaranteed to be stored, but with transport.ErrUncertain it may be. A zero Envelope.ID is replaced
+// by a random one. A message without recipients is rejected.
 func (q *Queue) Accept(ctx context.Context, m *Message, legs []transport.Bundle) (ID, error) {
 	t, err := q.accept(ctx, m, legs, acceptMeta{Once: m.Once})
 	if err != nil {
@@ -250,7 +243,7 @@ func (q *Queue) Accept(ctx context.Context, m *Message, legs []transport.Bundle)
 // transport.ErrUncertain: after false, that message will not be sent.
 func (q *Queue) HasAccepted(ctx context.Context, id transport.MessageID) (bool, error) {
 	q.mu.Lock()
-	last := q.accepts
+	last := q.lastAccept
 	q.mu.Unlock()
 	if last != nil {
 		if err := last.Applied(ctx); err != nil && !errors.Is(err, transport.ErrNoSpace) { // a refused record is settled too
@@ -261,8 +254,8 @@ func (q *Queue) HasAccepted(ctx context.Context, id transport.MessageID) (bool, 
 	return seen != nil, err
 }
 
-// errNoRecipients refuses a message that would vanish: whoever decided its legs
-// has made a mistake, or the last recipient was removed a moment ago.
+// errNoRecipients rejects a message that would otherwise vanish: routing has a bug, or the last recipient was just
+// removed.
 var errNoRecipients = errors.New("message without recipients")
 
 func (q *Queue) accept(ctx context.Context, m *Message, legs []transport.Bundle, meta acceptMeta) (*journal.Ticket, error) {
@@ -286,7 +279,7 @@ func (q *Queue) accept(ctx context.Context, m *Message, legs []transport.Bundle,
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if time.Now().Before(q.refuses) {
+	if time.Now().Before(q.refuseUntil) {
 		return nil, errLeaving
 	}
 	meta.Stamp = q.clock.stamp()
@@ -298,22 +291,21 @@ func (q *Queue) accept(ctx context.Context, m *Message, legs []transport.Bundle,
 		return nil, fmt.Errorf("accept message: %w", err)
 	}
 	t := q.j.Append(log.Entry{Kind: log.KindAccept, Meta: b, Body: m.Body})
-	q.unapplied[t.First()], q.accepts = &meta, t
+	q.unapplied[t.First()], q.lastAccept = &meta, t
 	q.trackRecord(pendingRecord{t: t, accepts: []uint64{t.First()}})
 	return t, nil
 }
 
-// Bounds of how much happens at once.
+// Concurrency and pacing limits.
 const (
-	maxOutside = 100                   // carries to outside domains
-	maxRetries = maxOutside / 2        // of them to domains that failed last time: dead ones hold nobody
-	burst      = 16                    // carries started together,
-	pace       = 20 * time.Millisecond // and then so many each time
-	sweepEvery = 5 * time.Minute       // between looks at ages
+	maxOutside = 100                   // concurrent carries to external domains
+	maxRetries = maxOutside / 2        // of those, to domains that failed last time, so that dead ones cannot block the rest
+	burst      = 16                    // carries started at once
+	pace       = 20 * time.Millisecond // between bursts
+	sweepEvery = 5 * time.Minute       // between checks of message ages
 )
 
-// Run carries until ctx ends, then waits for everything that it started.
-// The journal must be started.
+// Run delivers messages until ctx ends, then waits for its goroutines. The journal must be started.
 func (q *Queue) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -344,7 +336,7 @@ func (q *Queue) Run(ctx context.Context) error {
 	}
 }
 
-// begin looks at every destination, in their order.
+// begin schedules a scan of every destination, in key order.
 func (q *Queue) begin() error {
 	defer q.mu.Unlock()
 	if err := q.lock(); err != nil {
@@ -358,15 +350,15 @@ func (q *Queue) begin() error {
 	return nil
 }
 
-// sortedDestinations returns all destinations, in the order of their keys. Under q.mu.
+// sortedDestinations returns all destinations in key order. The caller holds q.mu.
 func (q *Queue) sortedDestinations() []*dest {
 	ds := slices.Collect(maps.Values(q.dests))
 	slices.SortFunc(ds, func(a, b *dest) int { return slices.Compare(destKey(a.key), destKey(b.key)) })
 	return ds
 }
 
-// dueDestinations looks at the destinations that changed or whose time has come, and says
-// which to start and when to look again (negative: at the next kick).
+// dueDestinations examines the destinations that changed or whose timer fired. It returns those to start and the time
+// until the next check, which is negative if no timer is pending.
 func (q *Queue) dueDestinations() (starts []*dest, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -411,7 +403,7 @@ func (q *Queue) dueDestinations() (starts []*dest, wait time.Duration) {
 		d.running = true
 		starts = append(starts, d)
 	}
-	q.toCheck = append(q.toCheck, later...) // looked at when the pace allows, or a carry ends
+	q.toCheck = append(q.toCheck, later...) // examined after the next burst, or when a carry ends
 	if wait = q.untilTimer(now); len(starts) == burst && (wait < 0 || wait > pace) {
 		wait = pace
 	}
@@ -425,7 +417,7 @@ func (q *Queue) untilTimer(now time.Duration) time.Duration {
 	return max(q.timers[0].at-now, 0)
 }
 
-// recheck puts d on Run's list. Under q.mu.
+// recheck schedules d for examination by Run. The caller holds q.mu.
 func (q *Queue) recheck(d *dest) {
 	if !d.listed {
 		d.listed = true
@@ -441,7 +433,7 @@ func (q *Queue) poke(c chan struct{}) {
 	}
 }
 
-// timer is when to look at a destination again.
+// timer is the queue time at which a destination is examined again.
 type timer struct {
 	at time.Duration
 	d  *dest
@@ -455,7 +447,7 @@ func (t timers) Swap(i, j int)      { t[i], t[j] = t[j], t[i] }
 func (t *timers) Push(x any)        { *t = append(*t, x.(timer)) }
 func (t *timers) Pop() any          { o := *t; x := o[len(o)-1]; *t = o[:len(o)-1]; return x }
 
-// Wake tries a destination at once, whatever its schedule said.
+// Wake retries a destination immediately, ignoring its back-off.
 func (q *Queue) Wake(dst transport.Destination) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -470,18 +462,17 @@ func (q *Queue) wakeLocked(dst transport.Destination) {
 	}
 }
 
-// PeerUp tells that a node can be reached now: what waits for it leaves at once,
-// and it is asked how the mail ended that it has taken as a gateway.
+// PeerUp notifies the queue that a node is reachable. Messages for it are sent immediately, and it is asked for the
+// outcomes of the messages that it accepted as a gateway.
 func (q *Queue) PeerUp(n mesh.NodeID) {
 	q.Wake(transport.Destination{Scope: transport.ScopeNode, Node: n})
 	q.Wake(transport.Destination{Scope: transport.ScopeGateway})
 	q.Room(transport.Destination{Scope: transport.ScopeGateway, Node: n})
 }
 
-// Room tells that a destination which deferred mail for want of space has some
-// again, or that one which knew nothing of a mailbox has heard of it: what it has
-// deferred or called moved so far is due now, in order, but for mailboxes that
-// Deps.Full knows. Harmless when it is not true: it costs an attempt.
+// Room notifies the queue that a destination has free space again or has learned of a mailbox. Recipients that it
+// deferred or reported as moved become due, in order, except for mailboxes that Deps.Full reports. A spurious call only
+// costs an attempt.
 func (q *Queue) Room(dst transport.Destination) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -492,8 +483,8 @@ func (q *Queue) Room(dst transport.Destination) {
 	q.wakeLocked(dst)
 }
 
-// RoomHere tells that this node's own disk has room again: every destination is
-// looked at, since what a carrier is answered can be recorded.
+// RoomHere notifies the queue that this node's disk has free space again. All destinations are retried, because results
+// can be recorded again.
 func (q *Queue) RoomHere() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -506,7 +497,7 @@ func (q *Queue) RoomHere() {
 	}
 }
 
-// lockedRand gives jitter.
+// lockedRand is a source of jitter that is safe for concurrent use.
 type lockedRand struct {
 	mu sync.Mutex
 	r  io.Reader
@@ -518,7 +509,7 @@ func (l *lockedRand) float() float64 {
 	defer l.mu.Unlock()
 	var b [8]byte
 	if _, err := io.ReadFull(l.r, b[:]); err != nil {
-		return 0.5 // jitter only
+		return 0.5 // harmless, as this is only jitter
 	}
 	return float64(binary.BigEndian.Uint64(b[:])>>11) / (1 << 53)
 }

@@ -33,7 +33,7 @@ func want(t *testing.T, got, want any) {
 	}
 }
 
-func TestALocalMessageEndsByItsDeliverRecord(t *testing.T) {
+func TestDeliverRecordEndsLocalLeg(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -53,7 +53,7 @@ func TestALocalMessageEndsByItsDeliverRecord(t *testing.T) {
 	})
 }
 
-func TestAMessageWithAComputedIDLeavesOnce(t *testing.T) {
+func TestMessageWithComputedIDIsSentOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -78,7 +78,7 @@ func TestAMessageWithAComputedIDLeavesOnce(t *testing.T) {
 	})
 }
 
-func TestWhatWaitsForANodeLeavesAtPeerUpInOrder(t *testing.T) {
+func TestPeerUpSendsWaitingMailInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -122,8 +122,8 @@ func TestWhatWaitsForANodeLeavesAtPeerUpInOrder(t *testing.T) {
 	})
 }
 
-// A line may pass the small packets that show a node alive, and lose the large ones
-// with mail in them. When it is whole again nobody tells.
+// A path may pass the small packets that show a node to be alive, but drop the large ones that carry mail. No event
+// announces its recovery.
 func TestANodeThatIsSeenAliveIsTriedEveryFewSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -162,7 +162,7 @@ func TestANodeThatIsSeenAliveIsTriedEveryFewSeconds(t *testing.T) {
 	})
 }
 
-func TestTheOldestThatWaitsIsNotOneThatIsHeld(t *testing.T) {
+func TestOldestAgeIgnoresHeldMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -178,7 +178,7 @@ func TestTheOldestThatWaitsIsNotOneThatIsHeld(t *testing.T) {
 		w.accept(2, anna, transport.OriginSubmission, one(toPlzen, user(bob), user(carl)))
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		for range 2 { // the second time as read from the disk
+		for range 2 { // the second time, from disk
 			rows, err := w.q.List()
 			if err != nil || len(rows) != 1 {
 				t.Fatal(rows, err)
@@ -191,7 +191,7 @@ func TestTheOldestThatWaitsIsNotOneThatIsHeld(t *testing.T) {
 	})
 }
 
-func TestAFailureOutsideIsReportedOnceToTheSender(t *testing.T) {
+func TestExternalFailureIsReportedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -216,7 +216,7 @@ func TestAFailureOutsideIsReportedOnceToTheSender(t *testing.T) {
 	})
 }
 
-func TestMailFromOutsideThatFailsInsideWaitsForAPerson(t *testing.T) {
+func TestFailedMailFromUnverifiedSenderIsHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -246,16 +246,16 @@ func TestMailFromOutsideThatFailsInsideWaitsForAPerson(t *testing.T) {
 	})
 }
 
-func TestAReportThatCannotBeDeliveredWaitsForAPerson(t *testing.T) {
+func TestUndeliverableReportIsHeld(t *testing.T) {
 	refused := transport.Result{Outcome: transport.Failed, Code: 550, Enhanced: "5.2.1", Text: "disabled"}
 	for _, tc := range []struct {
 		name string
 		life time.Duration
-		said *transport.Result // of anna's mailbox
+		said *transport.Result // result for anna's mailbox
 		text string
 	}{
-		{"refused for good", 0, &refused, "550 disabled"},
-		{"given up after its lifetime", 3 * day, &transport.Result{Outcome: transport.Deferred, Code: 452, Enhanced: "4.2.2", Text: "full"},
+		{"rejected permanently", 0, &refused, "550 disabled"},
+		{"expired", 3 * day, &transport.Result{Outcome: transport.Deferred, Code: 452, Enhanced: "4.2.2", Text: "full"},
 			"not delivered within 3 days; last reply: full"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -303,12 +303,12 @@ func TestAReportThatCannotBeDeliveredWaitsForAPerson(t *testing.T) {
 	}
 }
 
-func TestAFailureThatNobodyCanBeToldOfWaitsForAPerson(t *testing.T) {
+func TestFailureWithoutAddresseeIsHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
 		w.mu.Lock()
-		w.nobody = anna // whose account was removed meanwhile
+		w.nobody = anna // her account has been removed
 		w.mu.Unlock()
 		gone := true
 		w.carry(toFar, eachLeg(func(l *transport.Leg) []transport.Result {
@@ -370,7 +370,7 @@ func TestDelayNoticeAtFourHoursAndFailureAfterFiveDays(t *testing.T) {
 	})
 }
 
-func TestAMemberThatNeverAnswersIsNeverAFailure(t *testing.T) {
+func TestMailForUnresponsiveMemberNeverBounces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.policy = Policy{MeshLife: 3 * day, UndeliverableAfter: 9 * day}
@@ -402,14 +402,14 @@ func TestSuccessReportsSurviveTheCrashAfterTheDelivery(t *testing.T) {
 		r.Notify = transport.NotifySuccess
 		w.accept(1, anna, transport.OriginSubmission, one(local, r))
 		synctest.Wait()
-		w.stop() // nobody makes reports now
+		w.stop() // no reports are generated now
 		w.carry(local, w.mailstore(nil))
 		src := &source{q: w.q, d: w.q.dests[local]}
 		l, err := src.Next(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		// the same steps as the carrier, up to the crash
+		// Perform the carrier's steps up to the crash.
 		w.mailstore(nil)(t.Context(), local, &fixed{l: l})
 		w.disk.Crash(t)
 		w.start()
@@ -420,7 +420,7 @@ func TestSuccessReportsSurviveTheCrashAfterTheDelivery(t *testing.T) {
 	})
 }
 
-// fixed is a Source of one leg whose results nobody hears.
+// fixed is a Source of one leg that discards its results.
 type fixed struct{ l *transport.Leg }
 
 func (f *fixed) Next(ctx) (*transport.Leg, error) {
@@ -432,16 +432,16 @@ func (f *fixed) Next(ctx) (*transport.Leg, error) {
 }
 func (f *fixed) Finish(*transport.Leg, []transport.Result) {}
 
-func TestPeopleChangeAllThatWaitsHoweverMuch(t *testing.T) {
+func TestBulkChangesApplyToAllMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
-		const many = 2*changedAtOnce + 10
+		const many = 2*changeBatch + 10
 		for i := range many {
 			w.accept(i, anna, transport.OriginSubmission, one(toPlzen, user(bob)))
 		}
 		w.filtered(many, one(toPlzen, user(carl)))
-		synctest.Wait() // all of it is applied
+		synctest.Wait() // all records are applied
 		ids, err := w.q.Waiting(toPlzen)
 		want(t, []any{len(ids), err}, []any{many, nil})
 		for _, change := range []func(context.Context, ...ID) (int, error){w.q.Hold, w.q.Unhold, w.q.Retry} {
@@ -458,7 +458,7 @@ func TestPeopleChangeAllThatWaitsHoweverMuch(t *testing.T) {
 	})
 }
 
-func TestPeopleHoldReleaseAndDelete(t *testing.T) {
+func TestHoldUnholdAndDelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -481,7 +481,7 @@ func TestPeopleHoldReleaseAndDelete(t *testing.T) {
 	})
 }
 
-func TestWhatIsReleasedLateHasItsWholeTime(t *testing.T) {
+func TestUnholdResetsMessageAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -503,7 +503,7 @@ func TestWhatIsReleasedLateHasItsWholeTime(t *testing.T) {
 	})
 }
 
-func TestAnOfficeThatLeavesTakesNoMoreMail(t *testing.T) {
+func TestRefuseRejectsNewMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()

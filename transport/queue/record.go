@@ -17,10 +17,10 @@ import (
 	"posthouse/transport"
 )
 
-// version stands first in every record and row of this package.
+// version is the first field of every record and row of this package.
 const version = 1
 
-// stamp is when a record was written: queue time, and this node's clock.
+// stamp is the time at which a record was written, in queue time and by this node's wall clock.
 type stamp struct {
 	Q time.Duration `cbor:"1,keyasint"`
 	W int64         `cbor:"2,keyasint"` // Unix seconds
@@ -33,14 +33,14 @@ type acceptMeta struct {
 	Legs      []acceptLeg        `cbor:"3,keyasint"`
 	Structure *mime.Structure    `cbor:"4,keyasint"`
 	Stamp     stamp              `cbor:"5,keyasint"`
-	// Once: the id may come again (a report, a message that another node offered);
-	// the recipients that are known under it already are left out when applied.
+	// Once is set if the ID may recur (a report, or a message that another node offered). Recipients already known under
+	// it are omitted when the record is applied.
 	Once       bool           `cbor:"6,keyasint,omitempty"`
-	OfferedBy  mesh.NodeID    `cbor:"7,keyasint,omitempty"` // the node that has this gateway send it
+	OfferedBy  mesh.NodeID    `cbor:"7,keyasint,omitempty"` // the origin, if this gateway sends for another node
 	Expands    []expandedRcpt `cbor:"8,keyasint,omitempty"`
 	Quarantine string         `cbor:"9,keyasint,omitempty"` // transport.Verdict.Quarantine
 
-	Routes uint64 `cbor:"-"` // Queue.Routes when the legs were decided
+	Routes uint64 `cbor:"-"` // Queue.Routes when the message was routed
 }
 
 type acceptLeg struct {
@@ -71,9 +71,9 @@ type row struct {
 	Origin   transport.Origin    `cbor:"4,keyasint"`
 	Size     int64               `cbor:"5,keyasint"`
 	Accepted time.Duration       `cbor:"6,keyasint"` // queue time
-	Wall     int64               `cbor:"7,keyasint"` // the same by this node's clock
-	// OfferedBy is the node that has this gateway send it, makes the reports and
-	// keeps the text; 0: a message of this node.
+	Wall     int64               `cbor:"7,keyasint"` // the same in Unix seconds
+	// OfferedBy is the origin for which this gateway sends the message, or 0. The origin keeps the message and generates
+	// the reports.
 	OfferedBy mesh.NodeID `cbor:"8,keyasint,omitempty"`
 	Rcpts     []rcpt      `cbor:"9,keyasint"`            // by N
 	Proven    bool        `cbor:"10,keyasint,omitempty"` // transport.Verdict.Proven
@@ -83,7 +83,7 @@ type row struct {
 	more int // continuation rows in the view
 }
 
-// clone returns a copy that shares nothing that changes.
+// clone returns a copy that shares no mutable data.
 func (r *row) clone() *row {
 	c := *r
 	c.Rcpts = append([]rcpt(nil), r.Rcpts...)
@@ -119,7 +119,7 @@ func (r *row) ended() bool {
 
 const never = time.Duration(math.MaxInt64)
 
-// A leg row starts with what scans look at, before its CBOR:
+// head is the start of a leg row, which scans read without decoding the CBOR that follows:
 //
 //	version, due reports, continuation rows (1 byte each), next tick, size (8 bytes each, big
 //	endian), three counts as uvarints: waiting, held, undeliverable.
@@ -148,8 +148,7 @@ func (q *Queue) encodeRow(dest transport.Destination, r *row) ([]byte, error) {
 	return append(b, body...), nil
 }
 
-// chunk is the most that one value of the view holds of a row; the rest of a
-// leg with thousands of recipients follows in rows of its own.
+// chunk is the maximum size of one value of a row. A leg with thousands of recipients continues in further rows.
 const chunk = kv.MaxValue - 1<<10
 
 func (e *edit) putRow(dest transport.Destination, seq uint64, r *row) error {
@@ -177,8 +176,7 @@ func (q *Queue) deleteRow(b *kv.Batch, dest transport.Destination, seq uint64, r
 	}
 }
 
-// readRow decodes the value of a leg row, with what follows it; not inside a
-// Scan.
+// readRow decodes the value of a leg row and its continuation rows. It must not be called during a Scan.
 func (q *Queue) readRow(dest transport.Destination, seq uint64, v []byte) (*row, error) {
 	if len(v) < 3 {
 		return nil, errRow
@@ -208,7 +206,7 @@ func (q *Queue) readRow(dest transport.Destination, seq uint64, v []byte) (*row,
 	return r, nil
 }
 
-// getRow reads a leg row; nil when there is none.
+// getRow reads a leg row. It returns nil if there is none.
 func (q *Queue) getRow(dest transport.Destination, seq uint64) (*row, error) {
 	v, ok, err := q.j.View().Get(legKey(dest, seq))
 	if err != nil || !ok {
@@ -225,7 +223,7 @@ func codec() (cbor.EncMode, cbor.DecMode) {
 	if err != nil {
 		panic(err)
 	}
-	// A MIME part nests two levels, its array and that of its children.
+	// Each MIME part adds two levels: its own array and that of its children.
 	dec, err := cbor.DecOptions{MaxNestedLevels: 4*mime.MaxDepth + 32}.DecMode()
 	if err != nil {
 		panic(err)
@@ -252,13 +250,13 @@ func decodeHead(b []byte) (h head, rest []byte, err error) {
 	return h, b, nil
 }
 
-// Keys of the view. All start with "q/"; numbers are big endian.
+// Keys of the view. All start with "q/", and numbers are big endian.
 //
 //	q/l DEST 00 SEQ    a leg (DEST: scope, node, domain)
-//	q/k DEST 00 SEQ I  what follows in a leg with very many recipients
+//	q/k DEST 00 SEQ I  the continuation of a leg with thousands of recipients
 //	q/m SEQ            a message: the destinations where it has legs
-//	q/s ID HASH        an id known here: a report, or a recipient that another node has this gateway send to
-//	q/x DAY KEY        when to forget a q/s row
+//	q/s ID HASH        a known ID: a message accepted with Once, or a recipient offered to this gateway
+//	q/x DAY KEY        the expiry of a q/s row
 //	q/c                the queue's clock
 const (
 	preLeg    = "q/l"
@@ -307,14 +305,14 @@ type msgRow struct {
 	Dests []transport.Destination `cbor:"3,keyasint"`
 }
 
-// seenRow is what is remembered of an id for 100 days.
+// seenRow is the deduplication state of an ID, stored for seenFor.
 type seenRow struct {
 	V     uint8            `cbor:"1,keyasint"`
 	State State            `cbor:"2,keyasint"`
 	Last  transport.Result `cbor:"3,keyasint"`
 }
 
-// seenFor is how long ids are remembered: longer than any leg is carried.
+// seenFor is how long IDs are stored, which is longer than any leg is retried.
 const seenFor = 100 * day
 
 func lastReplyOr(r *transport.Result, reason string) string {
@@ -329,17 +327,17 @@ func lastReplyOr(r *transport.Result, reason string) string {
 
 func days(d time.Duration) string { return fmt.Sprintf("%d days", int(d/day)) }
 
-// Accepted is what a record of KindAccept says of a message.
+// Accepted describes the message in a KindAccept record.
 type Accepted struct {
 	Envelope transport.Envelope
-	To       []string // addresses, after aliases and groups
+	To       []string // addresses, after expanding aliases and groups
 	Subject  string
-	Outside  bool // a recipient is outside
-	// OfferedBy is the node that has this one send it; 0 for a message that came in here.
+	Outside  bool // a recipient is external
+	// OfferedBy is the origin for which this gateway sends the message, or 0 if the message entered here.
 	OfferedBy mesh.NodeID
 }
 
-// DecodeAccepted reads the meta of a KindAccept record, for an archive.
+// DecodeAccepted decodes the meta of a KindAccept record, for the archive.
 func DecodeAccepted(meta []byte) (a Accepted, err error) {
 	var m acceptMeta
 	if err := decMode.Unmarshal(meta, &m); err != nil {

@@ -13,8 +13,8 @@ import (
 	"posthouse/transport"
 )
 
-// Hosts that do not answer take minutes each. Others get their mail meanwhile.
-func TestDeadDomainsHoldNobody(t *testing.T) {
+// Unresponsive hosts take minutes each. Other domains get their mail meanwhile.
+func TestDeadDomainsDoNotBlockOthers(t *testing.T) {
 	w := newWorld(t)
 	w.policy.OutsideRetry = []time.Duration{time.Millisecond}
 	w.start()

@@ -12,13 +12,13 @@ import (
 	"posthouse/transport"
 )
 
-// offers are the ids that a home was offered, in order.
+// offers records the IDs of the messages sent to a home, in order.
 type offers struct {
 	mu  sync.Mutex
 	ids []string
 }
 
-// take returns those since the last call.
+// take returns the IDs recorded since the last call.
 func (o *offers) take() string {
 	synctest.Wait()
 	o.mu.Lock()
@@ -28,7 +28,7 @@ func (o *offers) take() string {
 	return fmt.Sprint(ids)
 }
 
-// crowded is a home that is full until it has room.
+// crowded installs a home that defers all mail while full returns true.
 func crowded(w *world, full func() bool) *offers {
 	tried := new(offers)
 	w.carry(toPlzen, eachLeg(func(l *transport.Leg) []transport.Result {
@@ -43,7 +43,7 @@ func crowded(w *world, full func() bool) *offers {
 	return tried
 }
 
-func TestNewsOfRoomBringsAtOnceInOrderWhatWasDeferred(t *testing.T) {
+func TestRoomRetriesDeferredMailInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -64,9 +64,8 @@ func TestNewsOfRoomBringsAtOnceInOrderWhatWasDeferred(t *testing.T) {
 	})
 }
 
-// A home that has not heard of a user yet says "moved". When it has, what waits for
-// the end of that poll, ten seconds, goes at once.
-func TestNewsOfWhoLivesThereBringsWhatWasCalledMoved(t *testing.T) {
+// A home that does not know a user yet returns Moved. Once it does, Room bypasses the ten-second wait.
+func TestRoomRetriesMovedMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -79,10 +78,10 @@ func TestNewsOfWhoLivesThereBringsWhatWasCalledMoved(t *testing.T) {
 			}
 			return all(len(l.Rcpts), transport.Result{Outcome: transport.Delivered, Code: 250})
 		}))
-		w.lives(bob, toPlzen)
+		w.setHome(bob, toPlzen)
 		w.accept(1, anna, transport.OriginSubmission, one(toPlzen, user(bob)))
 		time.Sleep(10 * time.Second)
-		want(t, tries.Load(), int32(3)) // at once, after 1 s and 2 s; the next comes after ten seconds
+		want(t, tries.Load(), int32(3)) // immediately, after 1 s and after 2 s more; the next is ten seconds later
 		known.Store(true)
 		w.q.Room(toPlzen)
 		time.Sleep(time.Millisecond)
@@ -91,7 +90,7 @@ func TestNewsOfWhoLivesThereBringsWhatWasCalledMoved(t *testing.T) {
 	})
 }
 
-func TestFalseNewsOfRoomCostOneAttempt(t *testing.T) {
+func TestSpuriousRoomCostsOneAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -101,13 +100,13 @@ func TestFalseNewsOfRoomCostOneAttempt(t *testing.T) {
 		w.q.Room(toPlzen)
 		time.Sleep(20 * time.Second)
 		want(t, tried.take(), "[1 1]")
-		time.Sleep(3 * time.Minute) // the schedule goes on, now with its second pause
+		time.Sleep(3 * time.Minute) // the schedule continues with its second interval
 		want(t, tried.take(), "[1]")
 		w.crash()
 	})
 }
 
-func TestNewsThatComeBeforeTheDeferralCountForIt(t *testing.T) {
+func TestRoomDuringAttemptAppliesToItsDeferral(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -115,7 +114,7 @@ func TestNewsThatComeBeforeTheDeferralCountForIt(t *testing.T) {
 		w.carry(toPlzen, eachLeg(func(l *transport.Leg) []transport.Result {
 			if tries.Add(1) == 1 {
 				time.Sleep(time.Second)
-				w.q.Room(toPlzen) // and the answer of before is still on its way
+				w.q.Room(toPlzen) // the earlier response is still in transit
 				time.Sleep(time.Second)
 				return all(len(l.Rcpts), transport.ErrNoSpace.Result("plzen"))
 			}
@@ -128,7 +127,7 @@ func TestNewsThatComeBeforeTheDeferralCountForIt(t *testing.T) {
 	})
 }
 
-func TestNewsOfRoomDoNotConcernAMailboxThatIsStillFull(t *testing.T) {
+func TestRoomSkipsMailboxThatIsStillFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		var full atomic.Bool

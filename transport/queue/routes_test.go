@@ -10,7 +10,7 @@ import (
 	"posthouse/transport"
 )
 
-func TestMovedIsRoutedAnewAndNeverBounced(t *testing.T) {
+func TestMovedIsReroutedAndNeverBounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -21,12 +21,12 @@ func TestMovedIsRoutedAnewAndNeverBounced(t *testing.T) {
 			return all(len(l.Rcpts), transport.Result{Outcome: transport.Moved, Home: plzen, Version: 1})
 		}
 		w.carry(toPlzen, eachLeg(moved))
-		w.lives(bob, toPlzen)
+		w.setHome(bob, toPlzen)
 		w.accept(1, anna, transport.OriginSubmission, one(toPlzen, user(bob)))
 		time.Sleep(20 * time.Second)
 		synctest.Wait()
 		want(t, times, []time.Duration{0, time.Second, 3 * time.Second, 13 * time.Second, 14 * time.Second, 16 * time.Second})
-		w.lives(bob, toBrno)
+		w.setHome(bob, toBrno)
 		got := 0
 		w.carry(toBrno, eachLeg(func(l *transport.Leg) []transport.Result {
 			got++
@@ -40,9 +40,8 @@ func TestMovedIsRoutedAnewAndNeverBounced(t *testing.T) {
 	})
 }
 
-// Its home was put out of the mesh while it was being tried there: nobody will
-// answer that it has moved.
-func TestWhatWasBeingTriedWhenItsHomeChangedGoesToTheNewOne(t *testing.T) {
+// The home is revoked during the attempt, so it will never return Moved.
+func TestLegInFlightFollowsHomeChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -50,10 +49,10 @@ func TestWhatWasBeingTriedWhenItsHomeChangedGoesToTheNewOne(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			return nil
 		}))
-		w.lives(bob, toPlzen)
+		w.setHome(bob, toPlzen)
 		w.accept(1, anna, transport.OriginSubmission, one(toPlzen, user(bob)))
 		time.Sleep(time.Second)
-		w.lives(bob, toBrno)
+		w.setHome(bob, toBrno)
 		got := time.Duration(0)
 		start := time.Now()
 		w.carry(toBrno, eachLeg(func(l *transport.Leg) []transport.Result {
@@ -69,9 +68,8 @@ func TestWhatWasBeingTriedWhenItsHomeChangedGoesToTheNewOne(t *testing.T) {
 	})
 }
 
-// Its legs were decided before homes changed, and it was on disk after: a sync
-// may take seconds.
-func TestWhatWasBeingAcceptedWhenItsHomeChangedGoesToTheNewOne(t *testing.T) {
+// The message is routed before the home changes and synced afterward. A sync may take seconds.
+func TestMessageBeingAcceptedFollowsHomeChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
@@ -86,7 +84,7 @@ func TestWhatWasBeingAcceptedWhenItsHomeChangedGoesToTheNewOne(t *testing.T) {
 		body := w.draft("Subject: 1\r\n\r\nbody\r\n")
 		first := &Message{Envelope: transport.Envelope{ID: msgID(1), From: anna, Origin: transport.OriginSubmission, EntryTime: time.Now()},
 			Body: body, Structure: structure(t, body), Routes: w.q.Routes()}
-		w.lives(bob, toBrno)
+		w.setHome(bob, toBrno)
 		w.q.Reroute()
 		synctest.Wait()
 		if _, err := w.q.Accept(context.Background(), first, []transport.Bundle{one(toPlzen, user(bob))}); err != nil {
@@ -102,18 +100,18 @@ func TestWhatWasBeingAcceptedWhenItsHomeChangedGoesToTheNewOne(t *testing.T) {
 	})
 }
 
-func TestWhatAPersonHeldWhileItsHomeChangedGoesToTheNewOne(t *testing.T) {
+func TestHeldMessageFollowsHomeChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
-		w.lives(bob, toPlzen)
+		w.setHome(bob, toPlzen)
 		w.carry(toPlzen, eachLeg(func(*transport.Leg) []transport.Result { return nil }))
 		id := w.accept(1, anna, transport.OriginSubmission, one(toPlzen, user(bob)))
 		time.Sleep(time.Minute)
 		if _, err := w.q.Hold(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		w.lives(bob, toBrno)
+		w.setHome(bob, toBrno)
 		w.q.Reroute()
 		w.carry(toBrno, eachLeg(func(l *transport.Leg) []transport.Result {
 			return all(len(l.Rcpts), transport.Result{Outcome: transport.Delivered})
@@ -129,20 +127,20 @@ func TestWhatAPersonHeldWhileItsHomeChangedGoesToTheNewOne(t *testing.T) {
 	})
 }
 
-// Its home was put out of the mesh, and cannot say that nobody lives there.
-func TestMailForSomebodyDeletedWhoseHomeWasPutOutIsReported(t *testing.T) {
+// The home is revoked, so it cannot confirm that the mailbox is gone.
+func TestMailForDeletedUserAtRevokedHomeBounces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.start()
 		w.carry(local, w.mailstore(nil))
 		w.carry(toPlzen, eachLeg(func(*transport.Leg) []transport.Result { return nil }))
-		w.lives(bob, toPlzen)
+		w.setHome(bob, toPlzen)
 		w.accept(1, anna, transport.OriginSubmission, one(toPlzen, user(bob)))
 		time.Sleep(time.Minute)
-		w.lives(bob, transport.Destination{}) // gone
+		w.setHome(bob, transport.Destination{}) // gone
 		w.q.Reroute()
 		time.Sleep(time.Minute)
-		want(t, len(w.boxes()), 0) // plzen may know better
+		want(t, len(w.boxes()), 0) // plzen may still have the mailbox
 		w.mu.Lock()
 		delete(w.members, plzen)
 		w.mu.Unlock()
@@ -159,7 +157,7 @@ func TestAMailboxThatIsGoneIsReportedOnce(t *testing.T) {
 		w := newWorld(t)
 		w.start()
 		w.carry(local, w.mailstore(nil))
-		w.lives(bob, transport.Destination{}) // gone
+		w.setHome(bob, transport.Destination{}) // gone
 		w.carry(toPlzen, eachLeg(func(l *transport.Leg) []transport.Result {
 			return all(len(l.Rcpts), transport.Result{Outcome: transport.Moved})
 		}))

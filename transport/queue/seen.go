@@ -9,11 +9,11 @@ import (
 	"posthouse/transport"
 )
 
-// clock notes the time of a record, forgets old ids, and keeps the time.
+// clock advances the queue's clock to a record's stamp, saves it at most once a second, and deletes expired IDs.
 func (e *edit) clock(s stamp) {
 	q := e.q
 	q.mu.Lock()
-	q.clock.saw(s)
+	q.clock.observe(s)
 	save := s.Q >= q.savedClock+1e9
 	if save {
 		q.savedClock = s.Q
@@ -88,15 +88,14 @@ func (e *edit) expire(k []byte, at stamp) {
 	e.b.Put(append(x, k...), nil)
 }
 
-// keepSeen follows the state of a recipient that another node offered in what is
-// remembered of its id.
-func (e *edit) keepSeen(r *row, x *rcpt) error {
+// updateSeen copies the state of a recipient that another node offered to its seenRow.
+func (e *edit) updateSeen(r *row, x *rcpt) error {
 	k := offeredKey(r.OfferedBy, r.ID, x.R.Key())
 	s, err := e.lookup(k)
 	if err != nil || s == nil {
 		return err
 	}
-	if x.State == Done && x.Last.Outcome == transport.Moved { // given back: it may be offered again
+	if x.State == Done && x.Last.Outcome == transport.Moved { // returned to the origin, which may offer it again
 		e.seen[string(k)] = nil
 		e.b.Delete(k)
 		return nil

@@ -14,17 +14,17 @@ import (
 	"posthouse/transport"
 )
 
-// Stored is the Body of a leg: it stands in the log.
+// Stored is the Body of a leg, which is stored in the log.
 type Stored struct {
 	transport.Body
 	ref       log.Ref
 	structure *mime.Structure
 }
 
-// Ref returns where the message stands in the log (mailstore.Delivery.Source).
+// Ref returns the message's position in the log (mailstore.Delivery.Source).
 func (s *Stored) Ref() log.Ref { return s.ref }
 
-// Structure returns the walk over the message, not to be changed.
+// Structure returns the message's MIME structure, which must not be modified.
 func (s *Stored) Structure() *mime.Structure { return s.structure }
 
 func (q *Queue) readMeta(ref log.Ref) (*acceptMeta, error) {
@@ -43,11 +43,11 @@ func (q *Queue) readMeta(ref log.Ref) (*acceptMeta, error) {
 type source struct {
 	q        *Queue
 	d        *dest
-	finished int // legs finished; under q.mu
+	finished int // legs finished; guarded by q.mu
 	ended    bool
 }
 
-// idleLimit is how long a carry waits for more when nothing is due.
+// idleLimit is how long a carry waits for another leg when none is due.
 func idleLimit(s transport.Scope) time.Duration {
 	switch s {
 	case transport.ScopeLocal:
@@ -85,9 +85,8 @@ func (s *source) Next(ctx context.Context) (*transport.Leg, error) {
 	}
 }
 
-// take returns the next leg that is ready now. When there is none it returns the
-// channel that closes with the next news of the destination, and how long it
-// is at most until something falls due.
+// take returns the next ready leg. If there is none, it returns a channel that is closed when the destination changes,
+// and the maximum time to wait before trying again.
 func (s *source) take(ctx context.Context) (out *transport.Leg, wake <-chan struct{}, until time.Duration, err error) {
 	q, d := s.q, s.d
 	if err := q.fill(ctx, d); err != nil {
@@ -102,7 +101,7 @@ func (s *source) take(ctx context.Context) (out *transport.Leg, wake <-chan stru
 	l := q.pick(d, now)
 	if l == nil {
 		defer q.mu.Unlock()
-		if q.needsScan(d) && !q.hasReady(d, now) { // the rows changed after fill, and that signal has passed
+		if q.needsScan(d) && !q.hasReady(d, now) { // the rows changed after fill, and that signal was missed
 			return nil, d.wake, 0, nil
 		}
 		return nil, d.wake, min(d.due-now, idleLimit(d.key.Scope)), nil
@@ -177,7 +176,7 @@ func (s *source) recordAnswers(out *transport.Leg, as []answer, pin []log.Entry)
 		as[i].N = l.carried[i]
 	}
 	now := q.clock.now()
-	cs := q.policy.Step(now, d.key, l.row, event{Kind: evAnswers, Answers: as, Began: l.began}, q.rnd.float)
+	cs := q.policy.Step(now, d.key, l.row, event{Kind: evAnswers, Answers: as, Began: l.attemptStart}, q.rnd.float)
 	l.inFlight = nil
 	q.record(legID{d.key, l.seq}, cs, pin...)
 	q.legIdle(legID{d.key, l.seq})
@@ -203,9 +202,8 @@ func (s *source) deferInFlight(cause error) bool {
 	return len(legs) > 0
 }
 
-// routeMoved asks where a recipient goes whose supposed home said "moved". The
-// other node's word counts only where our own maps have nothing better, and
-// only towards a member.
+// routeMoved returns the destination of a recipient that was reported as moved. The other node's hint is used only if
+// the local routing has no other destination, and only if the hint names a member.
 func (q *Queue) routeMoved(at transport.Destination, r *transport.Recipient, res *transport.Result) (transport.Destination, bool) {
 	to, gone := q.d.Route(r)
 	if gone || to.Scope != 0 && to != at {
@@ -224,20 +222,20 @@ func (q *Queue) routeMoved(at transport.Destination, r *transport.Recipient, res
 	}
 }
 
-// record appends a LEG record, in one group after the given records. Under q.mu; what it changes
-// counts when it is applied.
+// record appends a LEG record, in one group after the given records. The changes take effect when it is applied. The
+// caller holds q.mu.
 func (q *Queue) record(n legID, cs []change, before ...log.Entry) {
 	if len(cs) == 0 {
 		return
 	}
 	b, err := encMode.Marshal(&legMeta{V: version, Seq: n.seq, Dest: n.dest, Stamp: q.clock.stamp(), Changes: cs})
 	if err != nil {
-		q.d.Logger.Error("leg record", "err", err) // cannot happen: our own types
+		q.d.Logger.Error("leg record", "err", err) // cannot happen for these types
 		return
 	}
 	write := q.j.AppendBehind
 	if n.dest.Scope == transport.ScopeOutside {
-		write = q.j.Append // until it is on disk, a power cut sends the message again
+		write = q.j.Append // sync promptly: until then, a power failure causes a duplicate
 	}
 	q.busy[n]++
 	group := append(before, log.Entry{Kind: log.KindLeg, Meta: b})
@@ -259,7 +257,7 @@ func (q *Queue) carry(ctx context.Context, d *dest) {
 	q.endCarry(ctx, s, tried, err)
 }
 
-// prepareCarry looks for legs to carry, and reports whether there are any.
+// prepareCarry fills the window and reports whether a leg is ready.
 func (q *Queue) prepareCarry(ctx context.Context, d *dest) (ready bool, err error) {
 	err = q.fill(ctx, d)
 	q.mu.Lock()
@@ -271,8 +269,8 @@ func (q *Queue) prepareCarry(ctx context.Context, d *dest) (ready bool, err erro
 	return ready, err
 }
 
-// endCarry ends a carry, which was tried or not: what it left is pending again,
-// and an error puts the next one off.
+// endCarry makes a carry's unfinished legs pending again and, after an error, delays the next carry. tried reports
+// whether the carrier was called.
 func (q *Queue) endCarry(ctx context.Context, s *source, tried bool, err error) {
 	seen := q.d.Seen != nil && q.d.Seen(s.d.key)
 	q.mu.Lock()
@@ -318,32 +316,30 @@ func (q *Queue) endCarry(ctx context.Context, s *source, tried bool, err error) 
 			d.notBefore, d.failures = 0, 0
 		}
 		why := err.Error()
-		if f := (*transport.Fault)(nil); errors.As(err, &f) { // without its cause: senders read it in reports
+		if f := (*transport.Fault)(nil); errors.As(err, &f) { // omit the cause, because senders see this text in reports
 			why = transport.Faultf(f.Code, f.Enhanced, "%s", f.Text).Error()
 		}
 		level := slog.LevelInfo
 		if why == d.lastErr && d.failures > len(nodeRetry) && d.failures%12 != 0 {
-			level = slog.LevelDebug // who is seen is tried twelve times a minute
+			level = slog.LevelDebug // a node that appears alive is retried twelve times a minute
 		}
 		d.lastErr, d.lastErrAt = why, q.clock.src.Now().UTC()
 		q.d.Logger.Log(ctx, level, "destination waits", "dest", d.key.String(), "attempt", d.failures, "err", err)
 		d.rescan = true
-		q.rewind(d) // lets go of what was in memory
+		q.rewind(d) // frees the window
 	} else if err == nil {
 		d.failures, d.notBefore, d.lastErr = 0, 0, ""
 	}
 	d.woken = false
-	d.signal() // what was out may be waited for
+	d.signal() // others may be waiting for the legs that were in flight
 	q.recheck(d)
 }
 
-// seenRetry is how many steps of nodeRetry are taken for a node that is seen alive,
-// the last of them again and again: it answers, and yet mail does not get there,
-// say on a line that loses large packets only. When that ends there is no news of
-// the peer, and an attempt costs little: one that began before the end gives up
-// after 5 s (relay), the next comes 4 to 6 s later, so mail flows within 15 s.
+// seenRetry is the number of nodeRetry steps used for a node that appears alive; the last one repeats. Such a node
+// responds although mail does not reach it, for example on a path that drops only large packets. No event announces the
+// recovery, and attempts are cheap: one that began earlier times out after 5 s (relay) and the next follows 4 to 6 s
+// later, so mail flows within 15 s.
 const seenRetry = 3
 
-// nodeRetry is how soon a node is tried again without any news of it: peer-up
-// does not wait for it.
+// nodeRetry is the back-off for an unreachable node. PeerUp bypasses it.
 var nodeRetry = []time.Duration{time.Second, 2 * time.Second, 5 * time.Second, 15 * time.Second, 30 * time.Second, time.Minute}

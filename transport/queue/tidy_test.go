@@ -25,7 +25,7 @@ func (w *world) tidy() {
 	}
 }
 
-func TestATidiedLogSendsNothingAgainAndLosesNothingThatWaits(t *testing.T) {
+func TestCompactionNeitherResendsNorLosesMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.disk.Options.Log.SegmentSize = 4 << 10
@@ -36,7 +36,7 @@ func TestATidiedLogSendsNothingAgainAndLosesNothingThatWaits(t *testing.T) {
 			outside++
 			return all(len(l.Rcpts), transport.Result{Outcome: transport.Delivered, Code: 250})
 		}))
-		for i := range 60 { // most of it ends, some waits for plzen
+		for i := range 60 { // most messages are delivered, and some wait for plzen
 			switch {
 			case i%10 == 0:
 				w.accept(i, anna, transport.OriginSubmission, one(local, user(bob)), one(toPlzen, user(carl)))
@@ -100,8 +100,8 @@ func TestATidiedLogSendsNothingAgainAndLosesNothingThatWaits(t *testing.T) {
 	})
 }
 
-// No view and no checkpoint: nobody knows what was sent, so nothing is.
-func TestWithoutCheckpointsWhatWaitedIsHeld(t *testing.T) {
+// Without a view or checkpoint it is unknown what was sent, so nothing is sent.
+func TestCompactedMailIsHeldWithoutCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.disk.Options.Log.SegmentSize = 1 << 10
@@ -143,7 +143,7 @@ func TestWithoutCheckpointsWhatWaitedIsHeld(t *testing.T) {
 		w.q.PeerUp(plzen)
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		want(t, []int{sent, len(w.boxes())}, []int{1, boxes}) // only what came after
+		want(t, []int{sent, len(w.boxes())}, []int{1, boxes}) // only the message accepted after compaction
 		held := 0
 		rows, err := w.q.List()
 		if err != nil {

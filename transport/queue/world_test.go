@@ -44,15 +44,14 @@ type deliverMeta struct {
 	Mailboxes []mesh.MailboxID
 }
 
-// carrier is a transport.Carrier made of a function for each leg.
+// carrier adapts a function to transport.Carrier.
 type carrier func(ctx context.Context, dest transport.Destination, src transport.Source) error
 
 func (c carrier) Carry(ctx context.Context, d transport.Destination, s transport.Source) error {
 	return c(ctx, d, s)
 }
 
-// eachLeg makes a carrier that answers legs one at a time; a nil answer drops
-// the connection.
+// eachLeg returns a carrier that answers legs one at a time. A nil answer drops the connection.
 func eachLeg(f func(l *transport.Leg) []transport.Result) carrier {
 	return func(ctx context.Context, _ transport.Destination, src transport.Source) error {
 		for {
@@ -80,7 +79,7 @@ func all(n int, r transport.Result) []transport.Result {
 	return rs
 }
 
-// world is one node's queue on a disk that survives.
+// world is one node's queue on a simulated disk that survives restarts.
 type world struct {
 	t    testing.TB
 	disk *journaltest.Disk
@@ -97,10 +96,10 @@ type world struct {
 	full      func(transport.Destination, mesh.MailboxID) bool
 	translate func(reader, text string) string
 	seen      atomic.Bool
-	offline   atomic.Bool   // nothing can be sent from here
-	routing   time.Duration // how long it takes to find where somebody lives
-	nobody    string        // an address that leads nowhere
-	inbox     []string      // what the fake mailstore has: "mailbox id"
+	offline   atomic.Bool   // the gateway cannot reach the Internet
+	routing   time.Duration // duration of Deps.Route
+	nobody    string        // an address that does not resolve
+	inbox     []string      // contents of the fake mail store: "mailbox id"
 }
 
 func newWorld(t testing.TB) *world {
@@ -169,7 +168,7 @@ func (w *world) deps() Deps {
 	}
 }
 
-// start opens the disk and runs the queue; end it by close, crash or the test.
+// start opens the disk and runs the queue until stop or crash.
 func (w *world) start() {
 	w.t.Helper()
 	w.j = w.disk.Open(w.t)
@@ -202,9 +201,8 @@ func (w *world) carry(d transport.Destination, c carrier) {
 	w.q.Wake(d)
 }
 
-// lives has the directory say where a user is at home; the zero destination:
-// nowhere.
-func (w *world) lives(a string, at transport.Destination) {
+// setHome sets a user's home. The zero destination means that the user does not exist.
+func (w *world) setHome(a string, at transport.Destination) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.routes[a] = at
@@ -287,7 +285,7 @@ func (w *world) mailstore(answer func(l *transport.Leg, r *transport.Recipient) 
 	})
 }
 
-// boxes returns what the mailboxes hold, without ids.
+// boxes returns the contents of the mailboxes, without IDs.
 func (w *world) boxes() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -298,7 +296,7 @@ func (w *world) boxes() []string {
 	return out
 }
 
-// empty reports whether nothing at all is left, in memory and on disk.
+// left describes what remains in the queue, in memory or on disk. It returns "" if the queue is empty.
 func (w *world) left() string {
 	var b strings.Builder
 	w.j.View().Scan([]byte("q/"), nil, func(k, v []byte) bool {
