@@ -16,8 +16,8 @@ import (
 	"posthouse/transport"
 )
 
-// benchHome is a mailstore on the real disk. waits: a message starts only when
-// the one before it is on disk.
+// benchHome is a mail store on the real disk. If waits is set, each delivery starts only after the previous one is
+// synced.
 type benchHome struct {
 	j     *journal.Journal
 	s     *mailstore.Store

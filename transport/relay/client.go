@@ -12,7 +12,7 @@ import (
 	"posthouse/transport"
 )
 
-// ErrNoGateway says that no gateway can be reached: outside mail waits.
+// ErrNoGateway means that no gateway is reachable, so external mail waits.
 var ErrNoGateway = errors.New("no gateway is reachable")
 
 // Carry implements transport.Carrier for ScopeNode and ScopeGateway.
@@ -41,23 +41,22 @@ func (r *Relay) Carry(ctx context.Context, dest transport.Destination, src trans
 // demoteFor is longer than the link takes to notice that a node has died.
 const demoteFor = 15 * time.Second
 
-// demote lets the other gateways go before one that has failed us, until it is
-// heard of again: the next attempt comes before the link knows that it is dead.
+// demote moves a failed gateway behind the others for demoteFor, or until PeerUp. The next attempt may come before link
+// has detected that the node is down.
 func (r *Relay) demote(g mesh.NodeID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.demoted[g] = time.Now().Add(demoteFor)
 }
 
-// PeerUp tells that a node can be reached now.
+// PeerUp notifies the relay that a node is reachable.
 func (r *Relay) PeerUp(n mesh.NodeID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.demoted, n)
 }
 
-// gateways returns whom to offer outside mail to: the best first, those that
-// failed a moment ago last.
+// gateways returns the gateways to offer external mail to, best first and demoted ones last.
 func (r *Relay) gateways() []mesh.NodeID {
 	gs := slices.Clone(r.d.Gateways())
 	r.mu.Lock()
@@ -84,8 +83,7 @@ func (r *Relay) carry(ctx context.Context, node mesh.NodeID, kind byte, src tran
 	return s.carry(ctx, kind, src)
 }
 
-// carry sends each leg of src in a frame of that kind until there are no more, and
-// ends the stream.
+// carry sends each leg of src in a frame of the given kind, then ends the stream.
 func (s *stream) carry(ctx context.Context, kind byte, src transport.Source) error {
 	err := s.run(ctx, func(ctx context.Context) error {
 		for {
@@ -109,7 +107,7 @@ func (s *stream) carry(ctx context.Context, kind byte, src transport.Source) err
 			}
 		}
 	})
-	for _, c := range s.waiting { // nobody else uses the stream any more
+	for _, c := range s.waiting { // needs no lock: the stream's goroutines have ended
 		if c.noAnswer != nil {
 			c.noAnswer()
 		}
@@ -117,7 +115,7 @@ func (s *stream) carry(ctx context.Context, kind byte, src transport.Source) err
 	return err
 }
 
-// message sends one leg, or asks how it ended. The answer ends it at src.
+// message sends one leg, or requests its outcome. The response is passed to src.Finish.
 func (s *stream) message(ctx context.Context, leg *transport.Leg, kind byte, src transport.Source) error {
 	answer := func(k byte, p []byte) error {
 		var a resultsFrame
@@ -155,8 +153,7 @@ func (s *stream) message(ctx context.Context, leg *transport.Leg, kind byte, src
 	}
 	body, err := leg.Body.Open()
 	if err != nil {
-		// Damage here must not stop what comes after it: it is tried again, and
-		// the log's own condition names the file.
+		// A damaged message must not block later ones. It is deferred, and the log's own alert names the file.
 		src.Finish(leg, repeatResult(len(leg.Rcpts), transport.AsFault(fmt.Errorf("open message: %w", err)).Result(s.r.d.Name(s.r.d.Self))))
 		return nil
 	}
@@ -168,7 +165,7 @@ func (s *stream) message(ctx context.Context, leg *transport.Leg, kind byte, src
 		return err
 	}
 	for left := f.Size; left > 0; {
-		if len(b) > maxData { // small messages go out in one piece
+		if len(b) > maxData { // small messages are sent in one write
 			if err := s.send(ctx, b); err != nil {
 				return err
 			}
@@ -185,9 +182,8 @@ func (s *stream) message(ctx context.Context, leg *transport.Leg, kind byte, src
 		left -= int64(n)
 	}
 	if kind == frameOffer {
-		// The gateway may have it and send it. If it does not answer, the message
-		// waits a while before it goes by another one: by then this one has mostly
-		// been heard of again.
+		// Without a response, the gateway may still have the message and send it. Defer it before trying another gateway;
+		// by then this one has usually recovered.
 		s.onNoAnswer(f.N, func() {
 			src.Finish(leg, repeatResult(len(leg.Rcpts),
 				transport.Result{Outcome: transport.Deferred, Text: s.r.d.Name(s.peer) + " has not confirmed receipt of the message"}))

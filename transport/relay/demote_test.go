@@ -9,10 +9,9 @@ import (
 	"posthouse/mesh"
 )
 
-// The link takes its time to see that a gateway was killed. Outside mail does
-// not wait for that: after one silence it goes by the next gateway. What the dead
-// one may have taken waits for half a minute.
-func TestOutsideMailLeavesByAnotherGatewayAfterOneSilence(t *testing.T) {
+// link takes a while to detect a dead gateway. External mail does not wait for that: after one timeout it uses the next
+// gateway. Messages that the dead one may have accepted wait for half a minute.
+func TestExternalMailUsesNextGatewayAfterOneTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, origin, gw1, gw2)
 		w.gateways = []mesh.NodeID{gw1, gw2}
@@ -45,7 +44,7 @@ func TestOutsideMailLeavesByAnotherGatewayAfterOneSilence(t *testing.T) {
 		w.mu.Lock()
 		w.gateways = []mesh.NodeID{gw2, gw1} // the link has noticed
 		w.mu.Unlock()
-		time.Sleep(40 * time.Second) // the dead one may have had these
+		time.Sleep(40 * time.Second) // the dead gateway may have accepted these
 		if !got(1) || !got(2) {
 			t.Errorf("after %v %v were sent", time.Since(began), w.tried())
 		}

@@ -13,23 +13,22 @@ import (
 	"posthouse/transport"
 )
 
-// A stream starts with the four bytes "PHR" and the version. Each frame after
-// that is its kind (1 byte), the length of its payload (4 bytes, big endian)
-// and the payload: CBOR, but for frameData, which is bytes of the message.
+// preamble starts a stream: "PHR" and the version. Each frame after it consists of its kind (1 byte), the payload
+// length (4 bytes, big endian) and the payload, which is message data for frameData and CBOR otherwise.
 const preamble = "PHR\x01"
 
 // The kinds of frames. Never reuse a number.
 const (
-	frameLeg       = 1  // client: a message for mailboxes there, its bytes follow
-	frameOffer     = 2  // client: an outside message for a gateway; likewise
-	frameData      = 3  // client: bytes of the message last announced
-	frameAsk       = 4  // client: how has an outside message ended that was taken there
-	frameClose     = 5  // client: nothing more comes, finish and close
-	frameResults   = 16 // server: answer to frameLeg, frameOffer and frameAsk
-	frameKeepAlive = 17 // server: still at it
+	frameLeg       = 1  // client: a message for the server's mailboxes; its data follows
+	frameOffer     = 2  // client: an external message for a gateway; its data follows
+	frameData      = 3  // client: data of the last announced message
+	frameAsk       = 4  // client: request for the outcome of an offered message
+	frameClose     = 5  // client: no more requests; finish and close
+	frameResults   = 16 // server: response to frameLeg, frameOffer or frameAsk
+	frameKeepAlive = 17 // server: still working
 )
 
-// Bounds of what is read from a peer.
+// Limits on input from a peer.
 const (
 	maxFrame = 4 << 20                 // bytes of a CBOR payload: 10,000 recipients
 	maxData  = 64 << 10                // bytes of a frameData
@@ -42,7 +41,7 @@ const MaxMessageBytes = 128 << 20
 
 // legFrame is the payload of frameLeg and frameOffer.
 type legFrame struct {
-	N        uint64                `cbor:"1,keyasint"` // counts frames that want an answer
+	N        uint64                `cbor:"1,keyasint"` // request number
 	Envelope transport.Envelope    `cbor:"2,keyasint"`
 	Rcpts    []transport.Recipient `cbor:"3,keyasint"`
 	Size     int64                 `cbor:"4,keyasint"`
@@ -59,7 +58,7 @@ type resultsFrame struct {
 	Results []transport.Result `cbor:"2,keyasint"`
 }
 
-// errProtocol is wrapped by what a peer of ours would never send.
+// errProtocol is wrapped by errors for input that a correct peer never sends.
 var errProtocol = errors.New("relay protocol")
 
 var encMode, decMode = codec()
@@ -95,8 +94,7 @@ func appendHead(b []byte, kind byte, n int) []byte {
 	return binary.BigEndian.AppendUint32(append(b, kind), uint32(n))
 }
 
-// readFrame reads one frame into buf, which grows as bytes arrive and is never
-// sized by a peer's word alone.
+// readFrame reads one frame into buf, which grows as data arrives and is never sized by the announced length alone.
 func readFrame(r io.Reader, buf []byte) (kind byte, payload []byte, err error) {
 	var h [5]byte
 	if _, err := io.ReadFull(r, h[:]); err != nil {
@@ -136,11 +134,10 @@ func decode(p []byte, v any) error {
 	return nil
 }
 
-// maxHops is how often a message may pass from node to node.
+// maxHops limits the number of transfers of a message between nodes.
 const maxHops = 25
 
-// check says what is wrong with an announced message from peer: it believes a
-// peer only about what that peer may know.
+// check validates a message that peer has announced. It trusts the peer only about what that peer can know.
 func (f *legFrame) check(peer mesh.NodeID, offer bool, member func(mesh.NodeID) bool) *transport.Fault {
 	e := &f.Envelope
 	bad := func(why string) *transport.Fault {
@@ -178,8 +175,8 @@ func (f *legFrame) check(peer mesh.NodeID, offer bool, member func(mesh.NodeID) 
 			return bad("invalid recipient address")
 		}
 	}
-	// Last, and for now only: an office that joined a moment ago stands in the
-	// sender's copy of the domain state before it stands in ours.
+	// This comes last because it is temporary: a newly joined office may be in the sender's copy of the domain state
+	// before it is in ours.
 	if !member(e.EntryNode) {
 		return &transport.Fault{Code: 451, Enhanced: "4.3.2", Text: "the office that first accepted the message is not yet known to this office"}
 	}

@@ -8,9 +8,8 @@ import (
 	"posthouse/transport"
 )
 
-// A node that starts, or that hears of a new office a moment after the sender
-// did, must not bounce that office's mail.
-func TestMailOfAnOfficeThatIsNotKnownYetIsAskedForAgain(t *testing.T) {
+// A node that is starting, or that learns of a new office just after the sender, must not bounce that office's mail.
+func TestMailFromUnknownOfficeIsDeferred(t *testing.T) {
 	f := &legFrame{Envelope: transport.Envelope{Origin: transport.OriginSubmission, EntryNode: 7, From: "a@company.test"},
 		Rcpts: []transport.Recipient{{Address: "b@company.test", Mailbox: mesh.MailboxID{1}}}}
 	if _, err := rand.Read(f.Envelope.ID[:]); err != nil {

@@ -25,7 +25,7 @@ import (
 
 var toHome = transport.Destination{Scope: transport.ScopeNode, Node: gw1}
 
-func TestMessagesToOneMailboxShareTheWaitAndStartInOrder(t *testing.T) {
+func TestMessagesToOneMailboxShareSyncAndStartInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got []byte
 		w, o := homes(t, func(env transport.Envelope, _ transport.Recipient, _ string) transport.Result {
@@ -54,7 +54,7 @@ func TestMessagesToOneMailboxShareTheWaitAndStartInOrder(t *testing.T) {
 	})
 }
 
-// legs is a Source of legs that nobody defers.
+// legs is a Source of fixed legs that records which are finished.
 type legs struct {
 	legs []*transport.Leg
 	done []uint64
@@ -71,18 +71,17 @@ func (l *legs) Next(context.Context) (*transport.Leg, error) {
 
 func (l *legs) Finish(x *transport.Leg, _ []transport.Result) { l.done = append(l.done, x.Seq) }
 
-// homeRun sends mail of three people to two mailboxes of one home, whose power
-// fails or whose disk is full at a moment of the seed's choice, and checks that
-// each message arrives once, and in order unless the full disk refused some.
+// homeRun sends mail from three users to two mailboxes at one home, with a power failure or a full disk chosen by the
+// seed. It checks that each message arrives once, and in order unless the full disk rejected some.
 func homeRun(t *testing.T, seed uint64) (refused bool) {
-	dice := rand.New(rand.NewPCG(seed, 1))
+	random := rand.New(rand.NewPCG(seed, 1))
 	const each = 12
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, origin, gw1)
 		h := w.nodes[gw1]
-		h.store = new(mailstore.Store) // made by start
-		h.disk.Mode, h.disk.Seed = simfs.Mode(dice.IntN(4)), seed
-		h.disk.FS.SyncTime = time.Duration(dice.IntN(30)) * time.Millisecond
+		h.store = new(mailstore.Store) // replaced by start
+		h.disk.Mode, h.disk.Seed = simfs.Mode(random.IntN(4)), seed
+		h.disk.FS.SyncTime = time.Duration(random.IntN(30)) * time.Millisecond
 		for _, n := range []mesh.NodeID{origin, gw1} {
 			w.nodes[n].start()
 		}
@@ -92,17 +91,17 @@ func homeRun(t *testing.T, seed uint64) (refused bool) {
 				t.Fatal(err)
 			}
 		}
-		fault, at := dice.IntN(3), dice.IntN(60)
-		if fault == 2 { // so much fits, with what the log has reserved: then no more
-			h.disk.FS.SetFree(int64(dice.IntN(3000)))
-			size := 1 + dice.IntN(40) // of the messages, in KiB
+		fault, at := random.IntN(3), random.IntN(60)
+		if fault == 2 { // only this much fits beyond the log's reserve
+			h.disk.FS.SetFree(int64(random.IntN(3000)))
+			size := 1 + random.IntN(40) // of the messages, in KiB
 			w.pad = size << 10
 		}
 		sent := map[string][]string{} // by sender and mailbox, in order
 		for i := range byte(3 * each) {
 			from := fmt.Sprintf("s%d@ours.example", i%3)
-			to := []transport.Recipient{user(boxes[dice.IntN(2)])}
-			if dice.IntN(4) == 0 {
+			to := []transport.Recipient{user(boxes[random.IntN(2)])}
+			if random.IntN(4) == 0 {
 				to = []transport.Recipient{user(boxes[0]), user(boxes[1])}
 			}
 			w.nodes[origin].acceptFrom(i, from, toHome, to...)
@@ -114,15 +113,15 @@ func homeRun(t *testing.T, seed uint64) (refused bool) {
 				switch fault {
 				case 0:
 					w.nodes[gw1].kill()
-					time.Sleep(time.Duration(dice.IntN(5)) * time.Second)
+					time.Sleep(time.Duration(random.IntN(5)) * time.Second)
 					h.start()
 				case 1:
 					w.nodes[origin].kill()
-					time.Sleep(time.Duration(dice.IntN(5)) * time.Second)
+					time.Sleep(time.Duration(random.IntN(5)) * time.Second)
 					w.nodes[origin].start()
 				}
 			}
-			time.Sleep(time.Duration(dice.IntN(20)) * time.Millisecond)
+			time.Sleep(time.Duration(random.IntN(20)) * time.Millisecond)
 		}
 		time.Sleep(5 * time.Second)
 		refused = h.j.Stats().NoSpace > 0
@@ -151,15 +150,15 @@ func homeRun(t *testing.T, seed uint64) (refused bool) {
 	return refused
 }
 
-// letter is a message that stands in a mailbox.
-type letter struct {
+// storedMessage is a message in a mailbox.
+type storedMessage struct {
 	uid  mailstore.UID
-	from string // the sender of its envelope
+	from string // envelope sender
 	id   string
 }
 
-// inbox returns what stands in the INBOX of an address, in order of the UIDs.
-func inbox(t *testing.T, s *mailstore.Store, address string) (out []letter) {
+// inbox returns the messages in an address's INBOX, in UID order.
+func inbox(t *testing.T, s *mailstore.Store, address string) (out []storedMessage) {
 	t.Helper()
 	mb, err := s.Mailbox(user(address).Mailbox)
 	if err != nil {
@@ -187,7 +186,7 @@ func inbox(t *testing.T, s *mailstore.Store, address string) (out []letter) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := letter{uid: i.UID}
+		l := storedMessage{uid: i.UID}
 		_, rest, _ := strings.Cut(string(text), "Return-Path: <")
 		l.from, rest, _ = strings.Cut(rest, ">")
 		_, rest, _ = strings.Cut(rest, "Subject: ")
@@ -197,7 +196,7 @@ func inbox(t *testing.T, s *mailstore.Store, address string) (out []letter) {
 	return out
 }
 
-// acceptFrom is accept with a sender, and with text of the world's choice.
+// acceptFrom is like accept, with a sender and a body of world.pad bytes.
 func (n *node) acceptFrom(id byte, from string, dest transport.Destination, rcpts ...transport.Recipient) {
 	n.w.t.Helper()
 	if err := n.tryAccept(id, from, dest, rcpts...); err != nil {
@@ -205,7 +204,7 @@ func (n *node) acceptFrom(id byte, from string, dest transport.Destination, rcpt
 	}
 }
 
-// tryAccept is acceptFrom at a node whose disk may fail.
+// tryAccept is like acceptFrom, but returns the errors of a failing disk.
 func (n *node) tryAccept(id byte, from string, dest transport.Destination, rcpts ...transport.Recipient) error {
 	d := n.j.NewDraft()
 	fmt.Fprintf(d, "Subject: %d\r\n\r\n", id)
@@ -217,11 +216,11 @@ func (n *node) tryAccept(id byte, from string, dest transport.Destination, rcpts
 	_, err := n.q.Accept(context.Background(), &queue.Message{
 		Envelope: transport.Envelope{ID: transport.MessageID{id, 1}, From: from, Origin: transport.OriginSubmission, EntryNode: n.id,
 			EntryTime: time.Now()},
-		Body: d, Structure: walk(n.w.t, d)}, []transport.Bundle{{Dest: dest, Rcpts: rcpts}})
+		Body: d, Structure: parse(n.w.t, d)}, []transport.Bundle{{Dest: dest, Rcpts: rcpts}})
 	return err
 }
 
-func walk(t testing.TB, d *log.Draft) *mime.Structure {
+func parse(t testing.TB, d *log.Draft) *mime.Structure {
 	br, err := d.Open()
 	if err != nil {
 		t.Fatal(err)

@@ -12,16 +12,15 @@ import (
 	"posthouse/transport"
 )
 
-// orderRun sends mail of all sizes from three people to two mailboxes over a line
-// that is as fast, or as slow, as the seed says, while the mailboxes are full, or
-// away, now and then: each message comes once, and those that were taken at the
-// first attempt come in their sender's order.
+// orderRun sends mail of all sizes from three users to two mailboxes, over a link whose speed the seed chooses, while
+// the mailboxes are intermittently full or moved. Each message must arrive once, and those delivered at the first
+// attempt must keep their sender's order.
 func orderRun(t *testing.T, seed uint64) (deferred int) {
-	dice := rand.New(rand.NewPCG(seed, 2))
+	random := rand.New(rand.NewPCG(seed, 2))
 	synctest.Test(t, func(t *testing.T) {
 		boxes := []string{"bob@ours.example", "cyril@ours.example"}
 		shut := map[string]transport.Outcome{}
-		got, later := map[string][]string{}, map[string]bool{} // later: it was deferred, or moved
+		got, later := map[string][]string{}, map[string]bool{} // later: deferred or moved at least once
 		w, o := homes(t, func(env transport.Envelope, r transport.Recipient, _ string) transport.Result {
 			k, id := env.From+" "+r.Address, fmt.Sprint(env.ID[0])
 			if x := shut[r.Address]; x != 0 {
@@ -32,43 +31,43 @@ func orderRun(t *testing.T, seed uint64) (deferred int) {
 			got[k] = append(got[k], id)
 			return transport.Result{Outcome: transport.Delivered}
 		})
-		w.rate = 1 << (11 + dice.IntN(8)) // 16 kbit/s to 2 Mbit/s
-		w.nodes[gw1].syncTime = time.Duration(dice.IntN(300)) * time.Millisecond
+		w.rate = 1 << (11 + random.IntN(8)) // 16 kbit/s to 2 Mbit/s
+		w.nodes[gw1].syncTime = time.Duration(random.IntN(300)) * time.Millisecond
 		turn := func() {
 			w.mu.Lock()
-			box := boxes[dice.IntN(2)]
+			box := boxes[random.IntN(2)]
 			if shut[box] == 0 {
-				shut[box] = []transport.Outcome{transport.Deferred, transport.Moved}[dice.IntN(2)]
+				shut[box] = []transport.Outcome{transport.Deferred, transport.Moved}[random.IntN(2)]
 			} else {
 				delete(shut, box)
 			}
 			w.mu.Unlock()
-			if dice.IntN(2) == 0 {
-				o.q.Room(toHome) // news that it may go
+			if random.IntN(2) == 0 {
+				o.q.Room(toHome) // triggers a retry
 			}
 		}
 		sent := map[string][]string{}
 		for i := range byte(40) {
 			from := fmt.Sprintf("s%d@ours.example", i%3)
-			to := []transport.Recipient{user(boxes[dice.IntN(2)])}
-			if dice.IntN(4) == 0 {
+			to := []transport.Recipient{user(boxes[random.IntN(2)])}
+			if random.IntN(4) == 0 {
 				to = []transport.Recipient{user(boxes[0]), user(boxes[1])}
 			}
-			w.pad = 16 << dice.IntN(13)
+			w.pad = 16 << random.IntN(13)
 			o.acceptFrom(i, from, toHome, to...)
 			for _, r := range to {
 				k := from + " " + r.Address
 				sent[k] = append(sent[k], fmt.Sprint(i))
 			}
-			if dice.IntN(2) == 0 {
-				time.Sleep(time.Duration(dice.IntN(2000)) * time.Millisecond)
+			if random.IntN(2) == 0 {
+				time.Sleep(time.Duration(random.IntN(2000)) * time.Millisecond)
 			}
-			if dice.IntN(4) == 0 {
+			if random.IntN(4) == 0 {
 				turn()
 			}
 		}
 		for range 20 {
-			time.Sleep(time.Duration(dice.IntN(20_000)) * time.Millisecond)
+			time.Sleep(time.Duration(random.IntN(20_000)) * time.Millisecond)
 			turn()
 		}
 		w.mu.Lock()
@@ -78,10 +77,10 @@ func orderRun(t *testing.T, seed uint64) (deferred int) {
 		time.Sleep(3 * time.Hour)
 		synctest.Wait()
 		for k, want := range sent {
-			atOnce := func(ids []string) []string {
+			undeferred := func(ids []string) []string {
 				return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return later[k+" "+id] })
 			}
-			if !slices.Equal(atOnce(got[k]), atOnce(want)) || !sameSet(got[k], want) {
+			if !slices.Equal(undeferred(got[k]), undeferred(want)) || !sameSet(got[k], want) {
 				t.Errorf("seed %d, %d bytes a second: %s got %v, sent were %v", seed, w.rate, k, strings.Join(got[k], " "), strings.Join(want, " "))
 			}
 		}
@@ -95,12 +94,12 @@ func orderRun(t *testing.T, seed uint64) (deferred int) {
 	return deferred
 }
 
-// sameSet reports whether both have the same ids, each as often.
+// sameSet reports whether a and b are equal as multisets.
 func sameSet(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-func TestIntegrationMailOverASlowLineToMailboxesThatFillAndEmptyComesOnce(t *testing.T) {
+func TestIntegrationMailArrivesOnceDespiteSlowLinkAndFullMailboxes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

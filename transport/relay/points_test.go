@@ -14,29 +14,28 @@ import (
 	"posthouse/transport"
 )
 
-// place is a crash point of the way between two nodes, with real streams, queues,
-// mailboxes and logs: the power of a node goes at a disk operation.
-type place struct {
+// crashPoint is a power failure of one node at one disk operation.
+type crashPoint struct {
 	victim mesh.NodeID
 	op     int
 	mode   simfs.Mode
 	view   string
 }
 
-func (p place) String() string {
+func (p crashPoint) String() string {
 	return fmt.Sprintf("node %d, operation %d, %s, view %s", p.victim, p.op, p.mode, p.view)
 }
 
 var viewsLeft = []string{"as committed", "older", "gone"}
 
-// wayAt sends mail to a home and outside by the gateway that the home is, with
-// a crash at a place, and reports whether there was such a place.
-func wayAt(t *testing.T, p place) (met bool) {
+// crashRun sends mail to a home, and external mail through the same node as a gateway, with real streams, queues,
+// mailboxes and logs. It crashes a node at p and reports whether p was reached.
+func crashRun(t *testing.T, p crashPoint) (met bool) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, origin, gw1)
 		w.gateways = []mesh.NodeID{gw1}
 		o, h, v := w.nodes[origin], w.nodes[gw1], w.nodes[p.victim]
-		h.store = new(mailstore.Store) // made by start
+		h.store = new(mailstore.Store) // replaced by start
 		var at atomic.Int64
 		v.disk.View.KeepHistory()
 		v.disk.Mode, v.disk.Seed = p.mode, uint64(p.op)
@@ -68,7 +67,7 @@ func wayAt(t *testing.T, p place) (met bool) {
 			v.start()
 			met = true
 		}
-		// What was shown to readers and told to clients.
+		// What readers have seen and what clients were told.
 		shown := map[string]string{} // "mailbox UID" -> message
 		read := func() map[string]int {
 			counts := map[string]int{}
@@ -134,7 +133,7 @@ func wayAt(t *testing.T, p place) (met bool) {
 					least = 1
 				}
 				if outside && met && p.victim == gw1 {
-					most++ // it went out, and that could not be noted
+					most++ // it may have been sent without the result being recorded
 				}
 				if n < least || n > max(most, least) {
 					t.Errorf("message %d, answered %v, came to %s %d times", i, answered[i], to, n)
@@ -154,13 +153,13 @@ func wayAt(t *testing.T, p place) (met bool) {
 	return met
 }
 
-// A node's power may go at any moment of what it does on its disk.
+// A node may lose power at any disk operation.
 func TestIntegrationEveryDiskOperationOfEitherEndIsACrashPoint(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
-	// What comes at the same time is written together, and a busy machine has more of that: so
-	// the last operations are met at some tries only, and there are fewer than one a message.
+	// Concurrent records are batched, more so on a busy machine. The last operations are thus reached only in some runs,
+	// and there may be fewer than one per message.
 	const least = 6 // a write and a sync for each of the three pairs
 	points := 0
 	for _, victim := range []mesh.NodeID{origin, gw1} {
@@ -169,7 +168,7 @@ func TestIntegrationEveryDiskOperationOfEitherEndIsACrashPoint(t *testing.T) {
 			met = false
 			for mode := simfs.LoseAll; mode <= simfs.Torn && !t.Failed(); mode++ {
 				for _, view := range viewsLeft {
-					if wayAt(t, place{victim, op, mode, view}) {
+					if crashRun(t, crashPoint{victim, op, mode, view}) {
 						met = true
 					}
 					points++

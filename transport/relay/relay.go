@@ -30,76 +30,74 @@ import (
 // Service is the name under which streams are opened.
 const Service = "relay"
 
-// Times and bounds of a stream.
+// Timeouts and limits of a stream.
 const (
-	stallTimeout   = 5 * time.Second  // without any: failed, and link takes another path
-	piece          = 8 << 10          // bytes of one write: that many are progress, so a line of 13 kbit/s is alive
-	keepAliveEvery = 2 * time.Second  // between signs of life while something comes in or is logged
-	idleStream     = 10 * time.Minute // the server's patience with a silent client; link sees a dead one sooner
-	window         = 64               // messages unanswered
-	windowSize     = 8 << 20          // bytes unanswered from which no further message starts
+	stallTimeout   = 5 * time.Second  // without progress; the stream then fails, and link may use another path
+	piece          = 8 << 10          // bytes per write; each counts as progress, so a 13 kbit/s link stays alive
+	keepAliveEvery = 2 * time.Second  // while data arrives or a message is being stored
+	idleStream     = 10 * time.Minute // the server's idle timeout; link detects a dead client sooner
+	window         = 64               // maximum unanswered messages
+	windowSize     = 8 << 20          // unanswered bytes at which no further message starts
 )
 
-// Home takes messages for the mailboxes of this node.
+// Home stores messages in this node's mailboxes.
 type Home interface {
-	// Start fixes a message's place in the order of its mailboxes without waiting
-	// for the disk, as mailstore.Store.StartDelivery does. Calls for one mailbox
-	// come one at a time. With an error body is still the caller's.
+	// Start fixes a message's position in its mailboxes without waiting for the disk, like mailstore.Store.StartDelivery.
+	// Calls for one mailbox are sequential. After an error, the caller still owns body.
 	Start(ctx context.Context, env transport.Envelope, rcpts []transport.Recipient, body *log.Draft, s *mime.Structure) (Started, error)
-	// Where returns the home of a mailbox, for answers that it moved.
+	// Where returns the home of a mailbox, for Moved results.
 	Where(m mesh.MailboxID) (home mesh.NodeID, version uint64, ok bool)
 }
 
-// Started is a delivery whose place is fixed; *mailstore.Pending is one.
+// Started is a delivery whose position is fixed. *mailstore.Pending implements it.
 type Started interface {
-	// Synced returns one result a recipient once they are on disk. It is always
-	// called.
+	// Synced returns one result per recipient once the delivery is on disk. The relay always calls it.
 	Synced(ctx context.Context) ([]transport.Result, error)
 }
 
-// Gateway sends outside mail of other nodes; *queue.Queue is one.
+// Gateway sends external mail for other nodes. *queue.Queue implements it.
 type Gateway interface {
-	// Take returns one result a recipient: transport.Taken, or how it ended if it
-	// was taken before. The body is used up or discarded.
+	// Take returns one result per recipient: transport.Taken, or the outcome if the recipient was offered before. It
+	// consumes or discards body.
 	Take(ctx context.Context, by mesh.NodeID, env transport.Envelope, rcpts []transport.Recipient, body *log.Draft,
 		s *mime.Structure) ([]transport.Result, error)
-	// Outcomes says how recipients stand that by had it send.
+	// Outcomes returns the status of recipients that node by has offered.
 	Outcomes(by mesh.NodeID, id transport.MessageID, keys []string) ([]transport.Result, error)
 }
 
-// Deps is what relay needs from its surroundings.
+// Deps holds the relay's dependencies.
 type Deps struct {
 	Self mesh.NodeID
 	// Dial opens a stream to a node. ctx bounds the opening only.
 	Dial func(ctx context.Context, node mesh.NodeID, service string) (net.Conn, error)
-	// Name returns a node's name for people.
+	// Name returns a node's display name.
 	Name   func(mesh.NodeID) string
 	Member func(mesh.NodeID) bool
-	// Gateways returns the gateways to offer outside legs to, best first.
+	// Gateways returns the gateways to offer external mail to, best first.
 	Gateways func() []mesh.NodeID
-	// IsGateway reports whether this node takes outside legs now.
+	// IsGateway reports whether this node currently accepts external mail from other nodes.
 	IsGateway func() bool
-	// LoggedIn reports whether a node is believed when it says that the user with that
-	// address has logged in; nil: it is. A message of others comes as nobody's.
+	// LoggedIn reports whether a peer is trusted to assert that this user authenticated. If not, Envelope.Login is
+	// cleared. If nil, every peer is trusted.
 	LoggedIn func(peer mesh.NodeID, address string) bool
 	Home     Home
 	Gateway  Gateway
 	NewDraft func() *log.Draft
-	// Trace returns the header fields that this hop puts before a message from
-	// that peer: complete lines, CRLF. Nil: one Received field.
+	// Trace returns the header fields, with CRLF, that this hop prepends to a message from peer. The default is one
+	// Received field.
 	Trace func(peer mesh.NodeID, env *transport.Envelope) []byte
-	// Now is the wall clock, for that field. Nil: time.Now.
+	// Now is the clock for that field. The default is time.Now.
 	Now    func() time.Time
 	Logger *slog.Logger
 }
 
-// Relay is both ends of the relay on one node. Safe for concurrent use.
+// Relay is a node's relay client and server. It is safe for concurrent use.
 type Relay struct {
 	d       Deps
 	buffers sync.Pool // of *[bufferSize]byte
 
 	mu sync.Mutex
-	// Gateways that failed us, until when the others go first.
+	// demoted holds the time until which each failed gateway is tried last.
 	demoted map[mesh.NodeID]time.Time
 }
 
@@ -118,7 +116,7 @@ func New(d Deps) *Relay {
 	return r
 }
 
-// trace is the Received field of RFC 5321 section 4.4, one a hop.
+// trace returns this hop's Received field (RFC 5321 section 4.4).
 func (r *Relay) trace(peer mesh.NodeID, env *transport.Envelope) []byte {
 	return fmt.Appendf(nil, "Received: from %s by %s with QUIC\r\n\tid %s; %s\r\n",
 		r.d.Name(peer), r.d.Name(r.d.Self), env.ID, r.d.Now().UTC().Format("Mon, 02 Jan 2006 15:04:05 -0700"))
@@ -131,21 +129,21 @@ type stream struct {
 	c    net.Conn
 	out  chan []byte   // to the writer
 	dead chan struct{} // closed when the stream has failed or ended
-	idle chan struct{} // a token for each change of what is unanswered
+	idle chan struct{} // signaled after each response
 
 	mu      sync.Mutex
 	err     error
 	closing bool // nothing more is sent
 	next    uint64
 	waiting map[uint64]*call
-	size    int64 // bytes of the bodies unanswered
+	size    int64 // total bytes of the unanswered messages
 }
 
-// call is a frame that waits for its answer.
+// call is a request that awaits its response.
 type call struct {
 	size     int64
 	answer   func(kind byte, p []byte) error
-	noAnswer func() // called when the stream ends without an answer; nil: nothing is to be done
+	noAnswer func() // optional; called if the stream ends without a response
 }
 
 func (r *Relay) open(ctx context.Context, node mesh.NodeID) (*stream, error) {
@@ -159,8 +157,8 @@ func (r *Relay) open(ctx context.Context, node mesh.NodeID) (*stream, error) {
 		waiting: map[uint64]*call{}}, nil
 }
 
-// run reads and writes until the stream ends. It owns all goroutines of it;
-// drive is the one that sends.
+// run starts the stream's reader and writer, calls drive to send the requests, and returns once the stream and all its
+// goroutines have ended.
 func (s *stream) run(ctx context.Context, drive func(ctx context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -190,7 +188,7 @@ func (s *stream) run(ctx context.Context, drive func(ctx context.Context) error)
 		err = s.send(ctx, appendHead(nil, frameClose, 0))
 		if err == nil {
 			close(s.out)
-			<-s.dead // the server closes after its last answer
+			<-s.dead // the server closes after its last response
 			if err = s.reason(); err == io.EOF {
 				err = nil
 			}
@@ -244,7 +242,7 @@ func (s *stream) write() {
 		case <-s.dead:
 			return
 		}
-		var moved time.Time // a line that is fast needs no deadline for each piece
+		var moved time.Time // when the deadline was last set; on a fast path, not for every piece
 		for rest := b; len(rest) > 0; {
 			now := time.Now()
 			if now.Sub(moved) > stallTimeout/20 {
@@ -298,8 +296,7 @@ func (w *writeSpeed) pieceSize(now time.Time) int {
 	return piece
 }
 
-// extendReadDeadline moves the time by which something must be heard: never while nothing
-// is awaited.
+// extendReadDeadline renews the read deadline, or clears it if no response is expected.
 func (s *stream) extendReadDeadline() {
 	s.mu.Lock()
 	wait := len(s.waiting) > 0 || s.closing
@@ -355,8 +352,8 @@ func (s *stream) read() error {
 	}
 }
 
-// call registers a frame that wants an answer and returns its number. answer
-// runs on the reader: it must not wait for the network.
+// call registers a request and returns its number. answer runs on the reader's goroutine and must not wait for the
+// network.
 func (s *stream) call(size int64, answer func(kind byte, p []byte) error) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -366,7 +363,7 @@ func (s *stream) call(size int64, answer func(kind byte, p []byte) error) uint64
 	return s.next
 }
 
-// onNoAnswer says what is to be done if no answer comes to a call.
+// onNoAnswer sets the function to call if request n gets no response.
 func (s *stream) onNoAnswer(n uint64, f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -53,8 +53,8 @@ func (w *world) quiet() (bad []string) {
 	return bad
 }
 
-// outsideRun plays the life of three outside messages of one origin, with a
-// crash of the victim at a point, and reports whether that point was met.
+// outsideRun sends three external messages from one origin, crashes the victim at a crash point, and reports whether
+// that point was reached.
 func outsideRun(t *testing.T, victim mesh.NodeID, crashAt int, down time.Duration) (met bool) {
 	met = true
 	synctest.Test(t, func(t *testing.T) {
@@ -73,7 +73,7 @@ func outsideRun(t *testing.T, victim mesh.NodeID, crashAt int, down time.Duratio
 			time.Sleep(down)
 			w.nodes[victim].start()
 		case <-time.After(time.Minute):
-			met = false // the life of the messages has fewer points
+			met = false // the run has fewer crash points
 		}
 		time.Sleep(3 * time.Hour)
 		synctest.Wait()
@@ -81,7 +81,7 @@ func outsideRun(t *testing.T, victim mesh.NodeID, crashAt int, down time.Duratio
 		for i := range 3 {
 			for _, a := range []string{"x@a.example", "y@b.example"} {
 				k := fmt.Sprintf("%d %s", i, a)
-				// A gateway that was away when its answer was awaited may have taken it.
+				// A gateway that went down before responding may have accepted the message.
 				if n := w.sent[k]; n != 1 && (n != 2 || victim != gw1 || down < time.Minute) {
 					t.Errorf("crash of %d at %d, down %v: %s was sent %d times", victim, crashAt, down, k, n)
 				}
@@ -101,7 +101,7 @@ func outsideRun(t *testing.T, victim mesh.NodeID, crashAt int, down time.Duratio
 	return met
 }
 
-func TestOutsideMailIsSentOnceWhateverCrashesUnlessItsGatewayStaysAway(t *testing.T) {
+func TestExternalMailIsSentOnceUnlessGatewayStaysDown(t *testing.T) {
 	for _, victim := range []mesh.NodeID{origin, gw1} {
 		k := 0
 		for ; ; k++ {
@@ -119,16 +119,15 @@ func TestOutsideMailIsSentOnceWhateverCrashesUnlessItsGatewayStaysAway(t *testin
 	}
 }
 
-// A gateway dies with a message that it has taken and not sent. Others send it only
-// when nobody waits for that gateway any more.
-func TestWhatALostGatewayHadGoesByAnother(t *testing.T) {
+// A gateway dies with an accepted but unsent message. Another gateway sends it only once the first counts as lost.
+func TestMailAtLostGatewayIsSentByAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, origin, gw1, gw2)
 		w.gateways = []mesh.NodeID{gw1, gw2}
 		for _, n := range []mesh.NodeID{origin, gw1, gw2} {
 			w.nodes[n].start()
 		}
-		w.shut = true // nobody outside takes anything
+		w.shut = true // external hosts defer all mail
 		w.nodes[origin].accept(1, toGateway, far("x@a.example"))
 		time.Sleep(10 * time.Second)
 		w.nodes[gw1].kill()
@@ -156,7 +155,7 @@ func TestWhatALostGatewayHadGoesByAnother(t *testing.T) {
 	})
 }
 
-// homes starts an origin and one home whose mailboxes answer by f.
+// homes starts an origin and one home whose delivery results come from f.
 func homes(t *testing.T, f func(env transport.Envelope, r transport.Recipient, text string) transport.Result) (*world, *node) {
 	w := newWorld(t, origin, gw1)
 	w.nodes[gw1].home = func(env transport.Envelope, rcpts []transport.Recipient, body *log.Draft) ([]transport.Result, error) {
@@ -210,7 +209,7 @@ func TestMessagesToAHomeArriveInOrderWithATrace(t *testing.T) {
 	})
 }
 
-func TestADeferralOnAStreamHoldsNobody(t *testing.T) {
+func TestDeferralDoesNotBlockStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got []string
 		full := true
@@ -292,9 +291,8 @@ func (x text) Open() (transport.BodyReader, error) {
 	}{strings.NewReader(string(x)), io.NopCloser(nil)}, nil
 }
 
-// A large message takes minutes on a narrow line, or on a wide one that many share:
-// as long as bytes go out, or come in, nobody gives up.
-func TestALargeMessageGetsThroughANarrowLineAtOnce(t *testing.T) {
+// A large message takes minutes on a slow or shared link. Neither side times out while data is moving.
+func TestLargeMessageCrossesSlowLinkInOneAttempt(t *testing.T) {
 	const size, rate = 400 << 10, 4 << 10
 	for _, deep := range []bool{false, true} {
 		t.Run(fmt.Sprintf("deep buffer %v", deep), func(t *testing.T) {
@@ -345,7 +343,7 @@ func TestASilentPeerFailsAfterFiveSecondsAndASlowOneDoesNot(t *testing.T) {
 		if d := time.Since(at); d != time.Minute {
 			t.Error(d)
 		}
-		a, b := newPipe() // nobody reads or writes at the other end
+		a, b := newPipe() // the other end neither reads nor writes
 		o.r.d.Dial = func(ctx, mesh.NodeID, string) (conn, error) { return a, nil }
 		at = time.Now()
 		src = leg()
@@ -359,7 +357,7 @@ func TestASilentPeerFailsAfterFiveSecondsAndASlowOneDoesNot(t *testing.T) {
 	})
 }
 
-func TestWhatAPeerCannotKnowIsRefused(t *testing.T) {
+func TestInvalidLegFramesAreRejected(t *testing.T) {
 	ok := func() legFrame {
 		return legFrame{Envelope: transport.Envelope{ID: transport.MessageID{1}, From: "a@b.example", EntryNode: origin,
 			Origin: transport.OriginSubmission},

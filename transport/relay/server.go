@@ -22,18 +22,18 @@ import (
 
 // server is one stream that a peer opened.
 type server struct {
-	ended     atomic.Bool // the log has: nothing is answered any more
+	ended     atomic.Bool // the log is closed, so no further responses are sent
 	r         *Relay
 	peer      mesh.NodeID
 	c         net.Conn
-	slots     chan struct{} // messages being logged
+	slots     chan struct{} // one per request in progress
 	out       chan []byte   // frames
 	cancel    context.CancelCauseFunc
 	busy      atomic.Int64
-	receiving atomic.Bool // bytes came since the last frame went out
+	receiving atomic.Bool // data has arrived since the last frame was sent
 	wg        sync.WaitGroup
 
-	// Of the reader alone.
+	// Used only by the reader.
 	in          *incoming
 	lastStarted map[mesh.MailboxID]chan struct{} // closed when the last message for that mailbox has started
 }
@@ -42,12 +42,12 @@ type server struct {
 type incoming struct {
 	legFrame
 	offer bool
-	fault *transport.Fault // refused: its bytes are only skipped
+	fault *transport.Fault // if set, the message is rejected and its data is skipped
 	draft *log.Draft
 	got   int64
 }
 
-// Serve answers a stream that peer opened until it ends. It closes conn.
+// Serve handles a stream that peer opened until it ends, then closes conn.
 func (r *Relay) Serve(ctx context.Context, peer mesh.NodeID, conn net.Conn) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	s := &server{r: r, peer: peer, c: conn, slots: make(chan struct{}, window), out: make(chan []byte, 8), cancel: cancel,
@@ -60,8 +60,7 @@ func (r *Relay) Serve(ctx context.Context, peer mesh.NodeID, conn net.Conn) erro
 		s.in.draft.Discard()
 	}
 	if err != nil {
-		// Answers still under way are not worth waiting for: the client asks
-		// again. What was begun is finished, so that nothing is left half done.
+		// Pending responses are dropped, because the client retries. Deliveries in progress still complete.
 		cancel(err)
 	}
 	s.wg.Wait()
@@ -96,7 +95,7 @@ func (s *server) write(ctx context.Context) {
 			b = appendHead(nil, frameKeepAlive, 0)
 		}
 		if failed {
-			continue // drains, so that nobody waits for us
+			continue // keep draining, so that no sender blocks
 		}
 		s.c.SetWriteDeadline(time.Now().Add(2 * stallTimeout))
 		if _, err := s.c.Write(b); err != nil {
@@ -106,10 +105,9 @@ func (s *server) write(ctx context.Context) {
 	}
 }
 
-// storeEnded ends the stream without another answer when err says that this node's
-// log has failed or is closed: it knows nothing about the messages, and must
-// not tell the sender to wait with them. The next path, or this node's next
-// life, answers.
+// storeEnded ends the stream without further responses if err means that the log has failed or is closed. The state of
+// the messages is then unknown, and deferring them would delay them needlessly: the sender retries over another path or
+// after this node restarts.
 func (s *server) storeEnded(err error) bool {
 	if !errors.Is(err, log.ErrClosed) {
 		return false
@@ -119,7 +117,7 @@ func (s *server) storeEnded(err error) bool {
 	return true
 }
 
-// answer queues a frame; the writer drains whatever happens.
+// answer queues a response frame. It cannot block forever, because the writer always drains the queue.
 func (s *server) answer(kind byte, v any) {
 	if s.ended.Load() {
 		return
@@ -165,7 +163,7 @@ func (s *server) read(ctx context.Context) error {
 			err = s.ask(ctx, p)
 		case frameClose:
 			return nil
-		default: // of a later version, and not meant to be understood
+		default: // ignore optional frames of later versions
 		}
 		if err == nil && s.in != nil && s.in.got == s.in.Size {
 			err = s.end(ctx)
@@ -176,8 +174,7 @@ func (s *server) read(ctx context.Context) error {
 	}
 }
 
-// receiver reads a server's stream, and notes that something comes: on a narrow
-// line a frame is minutes on its way.
+// receiver reads a server's stream and records that data is arriving. On a slow link, one frame can take minutes.
 type receiver server
 
 func (a *receiver) Read(p []byte) (int, error) {
@@ -214,7 +211,7 @@ func (s *server) begin(offer bool, p []byte) error {
 	return nil
 }
 
-// refuse skips what comes of the message now: this node cannot take it.
+// refuse rejects the current message with err. The rest of its data is skipped.
 func (s *server) refuse(err error) {
 	s.in.fault = transport.AsFault(err)
 	if s.in.draft != nil {
@@ -239,12 +236,11 @@ func (s *server) data(p []byte) error {
 	return nil
 }
 
-// end takes the message whose last byte has come.
+// end processes the current message after its last byte has arrived.
 func (s *server) end(ctx context.Context) error {
 	in := s.in
 	s.in = nil
-	// The order of a mailbox is the order of the stream: each message starts when
-	// those before it in its mailboxes have started.
+	// Mailboxes receive messages in stream order: each delivery starts after the earlier ones to its mailboxes.
 	var before []chan struct{}
 	started := make(chan struct{})
 	if !in.offer && in.fault == nil {
@@ -334,7 +330,7 @@ func (s *server) deliver(ctx context.Context, in *incoming, before []chan struct
 	return rs
 }
 
-// sealAndParse ends a draft and walks it: structure from a peer is not believed.
+// sealAndParse seals a draft and parses it locally, because a MIME structure from a peer could not be trusted.
 func sealAndParse(ctx context.Context, d *log.Draft) (*mime.Structure, error) {
 	if err := d.Seal(ctx); err != nil {
 		return nil, fmt.Errorf("store message: %w", err)
@@ -351,7 +347,7 @@ func sealAndParse(ctx context.Context, d *log.Draft) (*mime.Structure, error) {
 	return st, nil
 }
 
-// take has this gateway send an outside message.
+// take queues an external message at this gateway.
 func (s *server) take(ctx context.Context, in *incoming) []transport.Result {
 	var rs []transport.Result
 	err := error(nil)
@@ -364,7 +360,7 @@ func (s *server) take(ctx context.Context, in *incoming) []transport.Result {
 	}
 	s.storeEnded(err)
 	r := transport.AsFault(err).Result(s.r.d.Name(s.r.d.Self))
-	r.Outcome = transport.Deferred // nothing ends by not being taken
+	r.Outcome = transport.Deferred // a gateway's refusal is never a permanent failure
 	return repeatResult(len(in.Rcpts), r)
 }
 

@@ -37,8 +37,8 @@ func (h *half) signal() { close(h.change); h.change = make(chan struct{}) }
 
 type pipe struct {
 	r, w     *half
-	rate     int // bytes a second that Write takes; 0: no limit
-	arrives  int // and that Read gives, with a deep buffer between
+	rate     int // bytes/s that Write accepts; 0 means no limit
+	arrives  int // bytes/s that Read returns, with a deep buffer in between
 	mu       sync.Mutex
 	rd, wd   time.Time
 	closed   bool
@@ -103,7 +103,7 @@ func (p *pipe) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// Write takes bytes as fast as the line carries them.
+// Write accepts bytes at the link's rate.
 func (p *pipe) Write(b []byte) (n int, err error) {
 	for p.rate > 0 && n < len(b) {
 		part := b[n:min(n+512, len(b))]
@@ -181,17 +181,17 @@ type world struct {
 	nodes map[mesh.NodeID]*node
 
 	mu       sync.Mutex
-	lost     mesh.NodeID // a gateway that nobody waits for any more
+	lost     mesh.NodeID // a gateway that counts as lost
 	gateways []mesh.NodeID
-	sent     map[string]int // "message recipient" tried outside
+	sent     map[string]int // external deliveries by "message recipient"
 	points   int
 	crashAt  int
 	victim   mesh.NodeID
-	crash    chan struct{} // closed at the point
+	crash    chan struct{} // closed at the crash point
 	trace    []string
-	pad      int  // bytes of the messages of acceptFrom
-	shut     bool // nobody outside takes mail
-	rate     int  // of lines, in bytes a second from who dials; 0: no limit
+	pad      int  // body size for acceptFrom, in bytes
+	shut     bool // external hosts defer all mail
+	rate     int  // bytes/s from the dialer; 0 means no limit
 	arrives  int  // the same, behind a deep buffer
 }
 
@@ -206,7 +206,7 @@ type node struct {
 	up    bool
 	conns map[*pipe]bool
 	stop  func()
-	// store is a real home; nil: home answers, each answer after syncTime.
+	// store is a real mail store. If it is nil, home supplies the results, each after syncTime.
 	store    *mailstore.Store
 	syncTime time.Duration
 	home     func(env transport.Envelope, rcpts []transport.Recipient, body *log.Draft) ([]transport.Result, error)
@@ -226,7 +226,7 @@ func toDomain(a string) transport.Destination {
 	return transport.Destination{Scope: transport.ScopeOutside, Domain: a[strings.LastIndexByte(a, '@')+1:]}
 }
 
-// tried returns what was tried outside so far.
+// tried returns the external deliveries so far.
 func (w *world) tried() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -325,7 +325,7 @@ func (n *node) start() {
 
 func (n *node) peerUp(o mesh.NodeID) { n.q.PeerUp(o); n.r.PeerUp(o) }
 
-// kill ends a node as a power cut does, as far as others can see.
+// kill stops a node in a way that its peers see as a power failure.
 func (n *node) kill() {
 	n.note("killed")
 	n.w.mu.Lock()
@@ -340,7 +340,7 @@ func (n *node) kill() {
 	}
 	close(n.dead)
 	n.stop()
-	time.Sleep(time.Second) // servers of its streams end
+	time.Sleep(time.Second) // lets the servers of its streams end
 	n.disk.Crash(n.w.t)
 }
 
