@@ -15,92 +15,87 @@ import (
 	"posthouse/transport"
 )
 
-// Kind says what a Lookup knows of an address.
+// Kind classifies the address of a Resolution.
 type Kind uint8
 
 // The kinds of a Resolution.
 const (
-	Unknown Kind = iota // a domain of ours, but nobody there
-	Outside             // not a domain of ours
-	Found               // somebody of ours, as Targets say
+	Unknown Kind = iota // a local domain, but no such address
+	Outside             // an external domain
+	Found               // a local address, which resolves to Targets
 )
 
-// Resolution is what a Lookup knows of an address: the people behind it,
-// with aliases and groups expanded (visited set, depth 10, 10,000 members).
+// Resolution is the result of looking up an address, with aliases and groups expanded (each visited once, to a depth of
+// 10 and at most 10,000 members).
 type Resolution struct {
 	Kind    Kind
 	Targets []Target // for Found; empty for a group without members
-	// Expanded is set when the address is a group, even of one member: NOTIFY
-	// and ORCPT are then handled by RFC 3461 section 5.2.7.
+	// Expanded is set if the address is a group, even with one member. NOTIFY and ORCPT then follow RFC 3461 section
+	// 5.2.7.
 	Expanded bool
-	// Owner is who hears of failures instead of the envelope sender: an address
-	// without brackets, or "".
+	// Owner, if set, is the address, without brackets, that gets failure reports instead of the envelope sender.
 	Owner string
-	// Closed refuses senders who are not of this mesh (550 5.7.1).
+	// Closed rejects external senders (550 5.7.1).
 	Closed bool
-	// ReportsOnly refuses everybody but the null sender.
+	// ReportsOnly rejects every sender except the null sender.
 	ReportsOnly bool
-	// Elsewhere says that other nodes know the address, and this one cannot.
+	// Elsewhere is set if only other nodes can resolve the address.
 	Elsewhere bool
-	// Returning says that somebody with the address is about to be made again.
+	// Returning is set if a user with the address is about to be created again.
 	Returning bool
-	// TooMany says that the expansion met its bounds: nobody gets a copy.
+	// TooMany is set if the expansion exceeded its limits. No member gets a copy.
 	TooMany bool
 }
 
 // Target is one final recipient of a Resolution: Mailbox, Address and Detail.
 type Target struct {
 	transport.Recipient
-	Home mesh.NodeID // where Mailbox lives
-	Full bool        // the home says that the mailbox is over its quota
+	Home mesh.NodeID // home node of Mailbox
+	Full bool        // the home has announced that the mailbox is over quota
 }
 
-// Lookup answers from this node's copy of the domain state.
+// Lookup resolves addresses and mailboxes from this node's copy of the domain state.
 type Lookup interface {
 	Resolve(a mesh.Address) Resolution
-	// Home returns where a mailbox lives now; false when there is none.
+	// Home returns a mailbox's current home. ok is false if there is no such mailbox.
 	Home(m mesh.MailboxID) (home mesh.NodeID, version uint64, ok bool)
 }
 
-// State says what a decision stands on.
+// State holds the inputs of a routing decision.
 type State struct {
 	View   *mesh.View
 	Lookup Lookup
-	// Age is how long ago the domain state was last known to be current: since
-	// the master was heard.
+	// Age is the time since the last contact with the master, when the domain state was known to be current.
 	Age time.Duration
 }
 
-// CurrentFor is how long after the master was heard a missing recipient may be
-// refused for good on port 25.
+// CurrentFor is the maximum Age at which an unknown recipient is rejected permanently on port 25.
 const CurrentFor = 60 * time.Second
 
-// Notice is a report that is due at acceptance, by RFC 3461 section 5.2.7: the
-// address was expanded, or handed to a list.
+// Notice is a report that is due at acceptance, because the address was expanded or is a list (RFC 3461 section 5.2.7).
 type Notice struct {
 	Rcpt transport.Recipient
-	// List: the address has an owner, so for RFC 3461 section 5.2.7.3 it is a
-	// mailing list: "delivered". Otherwise "expanded".
+	// List is set if the address has an owner. It is then a mailing list (RFC 3461 section 5.2.7.3), and the action is
+	// "delivered" instead of "expanded".
 	List bool
 }
 
-// Decision is what becomes of a message.
+// Decision is the routing of a message.
 type Decision struct {
 	Bundles []transport.Bundle
-	Faults  []*transport.Fault // one for each given recipient, nil where it is fine
+	Faults  []*transport.Fault // one per given recipient; nil if it is accepted
 	Notices []Notice
 }
 
-// Check says why a recipient cannot be accepted; nil when it can.
+// Check returns the fault that rejects a recipient, or nil.
 func (s State) Check(env *transport.Envelope, r transport.Recipient) *transport.Fault {
 	_, f := s.resolve(env, r.Path())
 	return f
 }
 
-// Decide splits the message among destinations. One copy goes to each mailbox
-// and to each outside address, however often it is named; the first naming
-// wins. Recipients with a fault get nothing. Bundles come in the order in which
-// their destinations are first met.
+// Decide splits a message by destination. Each mailbox and external address gets one copy, with the parameters of its
+// first occurrence. Recipients with a fault get none. Bundles are ordered by the first occurrence of their
+// destinations.
 func (s State) Decide(env *transport.Envelope, rcpts []transport.Recipient) Decision {
 	d := Decision{Faults: make([]*transport.Fault, len(rcpts))}
 	seen := map[string]bool{}
@@ -135,9 +130,9 @@ func (s State) Decide(env *transport.Envelope, rcpts []transport.Recipient) Deci
 			if t.Mailbox.IsZero() {
 				a, err := mesh.ParseAddress(t.Address)
 				if err != nil {
-					continue // the directory refuses such members; never a reason to stop the others
+					continue // the directory rejects such members; one must never block the others
 				}
-				key = a.Local + "@" + a.DomainKey() // outside, the case of a local part may matter
+				key = a.Local + "@" + a.DomainKey() // an external local part may be case-sensitive
 			}
 			if seen[key] {
 				continue
@@ -161,8 +156,7 @@ func (s State) Decide(env *transport.Envelope, rcpts []transport.Recipient) Deci
 	return d
 }
 
-// Next says where a recipient that waits goes now; false when nobody here
-// knows the mailbox any more.
+// Next returns the current destination of a waiting recipient, or false if its mailbox is no longer known.
 func (s State) Next(r *transport.Recipient) (transport.Destination, bool) {
 	if r.Mailbox.IsZero() {
 		return s.outside(r.Address), true
@@ -174,7 +168,7 @@ func (s State) Next(r *transport.Recipient) (transport.Destination, bool) {
 	return s.home(home), true
 }
 
-// ToDomain returns the destination of an outside address at a gateway.
+// ToDomain returns the destination of an external address at a gateway.
 func ToDomain(address string) transport.Destination {
 	d := transport.Destination{Scope: transport.ScopeOutside}
 	if a, err := mesh.ParseAddress(address); err == nil {
@@ -190,10 +184,10 @@ func (s State) home(n mesh.NodeID) transport.Destination {
 	return transport.Destination{Scope: transport.ScopeNode, Node: n}
 }
 
-// outside sends from here where this node may, and no other one leads: who leads
-// sends for all. A node that is starting waits: before its stop, the one that led may
-// have taken the message. While the Internet answers this node and not the one that leads,
-// or the other way round, the one that is answered sends.
+// outside returns the destination of an external address. The master sends for all nodes, so a gateway sends its own
+// mail only if no other node is a serving master or if it is set to send directly. A starting node waits, because the
+// master may have accepted the message before the restart. If only one of this node and the master can reach the
+// Internet, that one sends.
 func (s State) outside(address string) transport.Destination {
 	self, _ := s.View.Member(s.View.Self)
 	master, _ := s.View.Member(s.View.Master)
@@ -204,8 +198,7 @@ func (s State) outside(address string) transport.Destination {
 	return transport.Destination{Scope: transport.ScopeGateway}
 }
 
-// Sender returns another gateway that can be reached and that the Internet answers, the master
-// first; 0 for none.
+// Sender returns another serving gateway that can reach the Internet, preferring the master, or 0 if there is none.
 func Sender(v *mesh.View) (id mesh.NodeID) {
 	for _, m := range v.Members {
 		if m.ID != v.Self && m.Gateway && m.State == mesh.Serving && !m.Offline && (id == 0 || m.ID == v.Master) {
@@ -215,11 +208,9 @@ func Sender(v *mesh.View) (id mesh.NodeID) {
 	return id
 }
 
-// Gateways returns the gateways that a leg to the outside may be offered to, best
-// first: the master if it is one, then the other serving ones, then those that the
-// Internet does not answer, then those that are not known to serve; each group in the
-// order of rank, which gives a node's priority (smaller is better; nil: all alike), then
-// of name. This node itself is never among them. A node that is starting knows none yet.
+// Gateways returns the other gateways to offer external mail to, best first: the master, other serving gateways, those
+// without Internet access, then those not known to be serving. Each group is ordered by rank (lower is better; nil
+// ranks all equally), then by name. The result is empty while this node is starting.
 func Gateways(v *mesh.View, rank func(mesh.NodeID) int) []mesh.NodeID {
 	if v.Starting {
 		return nil
@@ -254,14 +245,14 @@ func Gateways(v *mesh.View, rank func(mesh.NodeID) int) []mesh.NodeID {
 	return ids
 }
 
-// inside reports whether the message comes from somebody of this mesh.
-func inside(o transport.Origin) bool { return o != transport.OriginOutside && o != 0 }
+// isInternal reports whether a message comes from within the company.
+func isInternal(o transport.Origin) bool { return o != transport.OriginOutside && o != 0 }
 
 func (s State) resolve(env *transport.Envelope, a mesh.Address) (Resolution, *transport.Fault) {
 	res := s.Lookup.Resolve(a)
 	switch {
 	case res.Kind == Outside:
-		if !inside(env.Origin) {
+		if !isInternal(env.Origin) {
 			return res, transport.Faultf(550, "5.7.1", "Relaying denied: sign in to send to other domains")
 		}
 		if self, _ := s.View.Member(s.View.Self); self.Outbound == mesh.OutboundNone && env.Origin != transport.OriginLocal {
@@ -271,31 +262,30 @@ func (s State) resolve(env *transport.Envelope, a mesh.Address) (Resolution, *tr
 		return res, transport.Faultf(451, "4.3.0", "This address is handled by another of our mail servers, try that server")
 	case res.Returning:
 		return res, transport.Faultf(450, "4.1.1", "User not yet known to this server, try again later")
-	// An address of ours that leads to nobody, such as a group without members, is
-	// refused like one that does not exist: mail for it would vanish.
+	// A local address without targets, such as an empty group, is rejected as unknown, because its mail would vanish.
 	case res.Kind == Unknown, res.Kind == Found && len(res.Targets) == 0 && !res.TooMany:
 		return res, s.unknown(env)
-	case res.Closed && !inside(env.Origin):
+	case res.Closed && !isInternal(env.Origin):
 		return res, transport.Faultf(550, "5.7.1", "This group accepts mail only from internal senders")
 	case res.ReportsOnly && env.From != "":
 		return res, transport.Faultf(550, "5.7.1", "This address accepts only delivery reports")
 	case res.TooMany:
 		return res, transport.Faultf(550, "5.4.6",
 			"This address expands to too many recipients or loops back to itself: its administrator must fix it")
-	// Not a report: it is made for mail that was accepted, and waits as that does.
+	// Reports are exempt: they concern accepted mail, so they wait in the queue as it does.
 	case env.Origin != transport.OriginLocal && !res.Expanded && len(res.Targets) == 1 && res.Targets[0].Full:
 		return res, transport.Faultf(452, "4.2.2", "Mailbox full, try again later")
 	}
 	return res, nil
 }
 
-// unknown refuses for good only what this node can know: its copy of the domain
-// state may be older than the user.
+// unknown returns the fault for an unknown user. If the local domain state may be older than the user, external senders
+// get a temporary fault.
 func (s State) unknown(env *transport.Envelope) *transport.Fault {
 	switch {
 	case s.Age <= CurrentFor:
 		return transport.Faultf(550, "5.1.1", "No such user here")
-	case inside(env.Origin):
+	case isInternal(env.Origin):
 		return transport.Faultf(550, "5.1.1", "No such user in this office's user list, which is %s old", age(s.Age))
 	}
 	return transport.Faultf(450, "4.1.1", "User not yet known to this server, try again later")

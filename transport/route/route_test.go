@@ -123,30 +123,30 @@ func TestDecide(t *testing.T) {
 		rcpts  string // address[,NOTIFY...]
 		want   string
 	}{
-		{name: "homes here, there and outside at a gateway", self: praha, origin: transport.OriginSubmission,
+		{name: "local, remote and external recipients at a gateway", self: praha, origin: transport.OriginSubmission,
 			rcpts: "anna@ours.example bob@OURS.example x@Far.example y@far.EXAMPLE z@other.example cyril@ours.example",
 			want: "local: anna@ours.example\nnode:0000000000000002: bob@ours.example cyril@ours.example\nfar.example: x@Far.example " +
 				"y@far.EXAMPLE\nother.example: z@other.example\n"},
-		{name: "elsewhere the outside goes to a gateway in one leg", self: notGateway, origin: transport.OriginSubmission,
+		{name: "other nodes send external mail to a gateway in one leg", self: notGateway, origin: transport.OriginSubmission,
 			rcpts: "x@far.example z@other.example", want: "gateway: x@far.example z@other.example\n"},
 		{name: "one copy for each mailbox however it is named", self: praha, origin: transport.OriginOutside,
 			rcpts: "alias@ours.example anna@ours.example Anna@ours.example", want: "local: anna@ours.example\n"},
-		{name: "outside local parts differ by case, domains do not", self: praha, origin: transport.OriginSubmission,
+		{name: "external local parts are case-sensitive, domains are not", self: praha, origin: transport.OriginSubmission,
 			rcpts: "A@far.example a@far.example A@FAR.example", want: "far.example: A@far.example a@far.example\n"},
-		{name: "nobody writes outside from an office that sends nothing", self: silent, origin: transport.OriginSubmission,
+		{name: "an office without outbound mail rejects external recipients", self: silent, origin: transport.OriginSubmission,
 			rcpts: "x@far.example list@ours.example",
 			want: "node:0000000000000002: bob@ours.example(bounces anna@ours.example)\ngateway: Guest@Far.Example(bounces " +
 				"anna@ours.example)\n550 5.7.1 This office does not send mail to other domains\n"},
-		{name: "a report goes back to a sender outside", self: praha, origin: transport.OriginOutside,
+		{name: "a report returns to an external sender", self: praha, origin: transport.OriginOutside,
 			rcpts: "back@ours.example other@ours.example",
 			want:  "far.example: Guest@Far.Example\n451 4.3.0 This address is handled by another of our mail servers, try that server\n"},
-		{name: "nobody relays through port 25", self: praha, origin: transport.OriginOutside,
+		{name: "port 25 does not relay", self: praha, origin: transport.OriginOutside,
 			rcpts: "x@far.example", want: "550 5.7.1 Relaying denied: sign in to send to other domains\n"},
-		{name: "an alias may lead outside for anybody", self: praha, origin: transport.OriginOutside,
+		{name: "an alias may forward any mail externally", self: praha, origin: transport.OriginOutside,
 			rcpts: "list@ours.example",
 			want: "node:0000000000000002: bob@ours.example(bounces anna@ours.example)\n" +
 				"far.example: Guest@Far.Example(bounces anna@ours.example)\n"},
-		{name: "a list takes over from the sender, success is due at once", self: praha, origin: transport.OriginSubmission,
+		{name: "a list replaces the sender, and success is reported immediately", self: praha, origin: transport.OriginSubmission,
 			rcpts: "list@ours.example,success,failure",
 			want: "node:0000000000000002: bob@ours.example(bounces anna@ours.example)\nfar.example: Guest@Far.Example(bounces " +
 				"anna@ours.example)\nlist list@ours.example\n"},
@@ -158,25 +158,25 @@ func TestDecide(t *testing.T) {
 		{name: "success alone through a group becomes never, not the default", self: plzen, origin: transport.OriginSubmission,
 			rcpts: "one@ours.example,success cyril@ours.example,success",
 			want:  "local: bob@ours.example(never)(for rfc822;x) cyril@ours.example(success)(for rfc822;x)\nexpanded one@ours.example\n"},
-		{name: "a group without members is nobody", self: praha, origin: transport.OriginOutside,
+		{name: "an empty group is unknown", self: praha, origin: transport.OriginOutside,
 			rcpts: "nobody@ours.example anna@ours.example", want: "local: anna@ours.example\n550 5.1.1 No such user here\n"},
-		{name: "it may have members by now when the copy may be old", self: praha, origin: transport.OriginOutside, age: 61 * time.Second,
+		{name: "an empty group is deferred if the state may be stale", self: praha, origin: transport.OriginOutside, age: 61 * time.Second,
 			rcpts: "nobody@ours.example", want: "450 4.1.1 User not yet known to this server, try again later\n"},
-		{name: "a report to it is refused too, so that the queue keeps what it is about", self: praha, origin: transport.OriginLocal,
+		{name: "a report to an empty group is rejected, so the queue holds the original", self: praha, origin: transport.OriginLocal,
 			rcpts: "nobody@ours.example", want: "550 5.1.1 No such user here\n"},
 		{name: "a closed group refuses outside senders", self: praha, origin: transport.OriginOutside,
 			rcpts: "all@ours.example", want: "550 5.7.1 This group accepts mail only from internal senders\n"},
-		{name: "a full mailbox says so", self: praha, origin: transport.OriginOutside,
+		{name: "a full mailbox defers", self: praha, origin: transport.OriginOutside,
 			rcpts: "full@ours.example anna@ours.example", want: "local: anna@ours.example\n452 4.2.2 Mailbox full, try again later\n"},
-		{name: "expansion out of bounds delivers to nobody", self: praha, origin: transport.OriginSubmission,
+		{name: "an expansion beyond the limits is rejected", self: praha, origin: transport.OriginSubmission,
 			rcpts: "loop@ours.example",
 			want:  "550 5.4.6 This address expands to too many recipients or loops back to itself: its administrator must fix it\n"},
 		{name: "unknown while current", self: praha, origin: transport.OriginOutside, age: 60 * time.Second,
 			rcpts: "who@ours.example anna@ours.example", want: "local: anna@ours.example\n550 5.1.1 No such user here\n"},
-		{name: "unknown while the copy may be old", self: praha, origin: transport.OriginOutside, age: 61 * time.Second,
+		{name: "unknown while the state may be stale", self: praha, origin: transport.OriginOutside, age: 61 * time.Second,
 			rcpts: "who@ours.example anna@ours.example",
 			want:  "local: anna@ours.example\n450 4.1.1 User not yet known to this server, try again later\n"},
-		{name: "unknown to a user names the age", self: praha, origin: transport.OriginSubmission, age: 3 * time.Hour,
+		{name: "users are told the age of the state", self: praha, origin: transport.OriginSubmission, age: 3 * time.Hour,
 			rcpts: "who@ours.example", want: "550 5.1.1 No such user in this office's user list, which is 3 h old\n"},
 	}
 	for _, tt := range tests {
@@ -208,7 +208,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-func TestAForwardedSendersAddressTakesReportsAlone(t *testing.T) {
+func TestRewrittenSenderAddressAcceptsOnlyReports(t *testing.T) {
 	back := transport.Recipient{Address: "back@ours.example"}
 	for from, want := range map[string]string{"": "<nil>", "spammer@far.example": "550 5.7.1 This address accepts only delivery reports"} {
 		got := world(praha).Check(&transport.Envelope{Origin: transport.OriginOutside, From: from}, back)
@@ -243,15 +243,15 @@ func TestNextFollowsHomesAndGateways(t *testing.T) {
 	check(out, "far.example", true)
 	master.Gateway, s.View.Master = true, 0
 	check(out, "far.example", true)
-	s.View.Starting = true // whoever led before the stop may have the message
+	s.View.Starting = true // the previous master may have the message
 	check(out, "gateway", true)
 }
 
-// Who is answered by the Internet sends for who is not; while nobody is, each tries by itself.
-func TestWhoReachesTheInternetSends(t *testing.T) {
+// A gateway with Internet access sends for those without. If none has access, each tries by itself.
+func TestGatewayWithInternetAccessSends(t *testing.T) {
 	out := transport.Recipient{Address: "x@far.example"}
 	for _, tt := range []struct {
-		self, master, brno bool // without the Internet
+		self, master, brno bool // offline
 		want               string
 		sender             mesh.NodeID
 	}{
@@ -291,11 +291,11 @@ func TestGatewaysMasterFirstThenRankThenName(t *testing.T) {
 	if diff := cmp.Diff([]mesh.NodeID{4, 3, 2, 1}, Gateways(v, rank)); diff != "" {
 		t.Error(diff)
 	}
-	v.Master = 5 // a master that is no gateway
+	v.Master = 5 // a master that is not a gateway
 	if diff := cmp.Diff([]mesh.NodeID{2, 3, 4, 1}, Gateways(v, nil)); diff != "" {
 		t.Error(diff)
 	}
-	v.Members[1].Offline = true // the Internet does not answer it
+	v.Members[1].Offline = true // it cannot reach the Internet
 	if diff := cmp.Diff([]mesh.NodeID{3, 4, 2, 1}, Gateways(v, nil)); diff != "" {
 		t.Error(diff)
 	}
