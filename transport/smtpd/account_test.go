@@ -9,8 +9,7 @@ import (
 	"posthouse/mesh"
 )
 
-// TestAChangedAccountEndsItsSessions: at once where no message is under way, else
-// with the next command; a message whose text is being sent is answered first.
+// An idle session ends immediately, and others at their next command. A message in transfer gets its reply first.
 func TestAChangedAccountEndsItsSessions(t *testing.T) {
 	joe := mesh.ID([]byte("joe             "))
 	const login = "AUTH PLAIN AGpvZQBzZWNyZXQ="
@@ -55,8 +54,8 @@ func TestAChangedAccountEndsItsSessions(t *testing.T) {
 				c.do("EHLO x", "250")
 				say(tc.before)
 				synctest.Wait()
-				g.srv.EndUser(mesh.ID{1}) // somebody else
-				g.srv.EndUser(mesh.ID{})  // nobody
+				g.srv.EndUser(mesh.ID{1}) // another user
+				g.srv.EndUser(mesh.ID{})  // the zero ID
 				g.srv.EndUser(joe)
 				say(tc.after)
 				c.want("EOF", "421")
@@ -68,8 +67,8 @@ func TestAChangedAccountEndsItsSessions(t *testing.T) {
 	}
 }
 
-// TestALoginDuringAChangeOfTheAccountEnds: EndUser came before the server knew whose session it is.
-func TestALoginDuringAChangeOfTheAccountEnds(t *testing.T) {
+// EndUser ran before the server knew the session's user.
+func TestLoginDuringAccountChangeEndsSession(t *testing.T) {
 	changed := func(g *rig, _ *Config, d *Deps) {
 		d.Authenticator = authenticatorFunc(func(ctx context.Context, user, password string, from netip.Addr) (Login, error) {
 			who, err := g.Authenticate(ctx, user, password, from)

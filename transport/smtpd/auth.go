@@ -10,8 +10,7 @@ import (
 	"posthouse/transport"
 )
 
-// auth obeys RFC 4954 with PLAIN (RFC 4616) and LOGIN (widely used, never
-// standardised).
+// auth implements AUTH (RFC 4954) with PLAIN (RFC 4616) and the widely used but nonstandard LOGIN.
 func (s *session) auth(arg []byte) {
 	switch {
 	case s.Port == PortMX || s.srv.deps.Authenticator == nil:
@@ -20,7 +19,7 @@ func (s *session) auth(arg []byte) {
 	case s.TLS == "": // RFC 4954 section 4, RFC 3207 section 4
 		s.misuse(530, "5.7.0", "Send STARTTLS first")
 		return
-	case s.Login != nil: // RFC 4954 section 4: once
+	case s.Login != nil: // RFC 4954 section 4: only once per session
 		s.misuse(503, "5.5.1", "Already authenticated")
 		return
 	case !s.ESMTP:
@@ -79,8 +78,8 @@ func (s *session) authLogin(initial string, has bool) {
 	s.login(string(user), string(pass))
 }
 
-// response returns a client's response, the initial one if there is one, else
-// after a challenge that is base64 already.
+// response returns the client's decoded initial response if there is one, or else its response to challenge, which is
+// already base64.
 func (s *session) response(initial string, has bool, challenge string) ([]byte, bool) {
 	in := []byte(initial)
 	if !has {
@@ -104,7 +103,7 @@ func (s *session) response(initial string, has bool, challenge string) ([]byte, 
 			s.ending = err
 			return nil, false
 		}
-		if string(in) == "*" { // RFC 4954 section 4: cancelled
+		if string(in) == "*" { // RFC 4954 section 4: canceled
 			s.misuse(501, "5.7.0", "Authentication canceled")
 			return nil, false
 		}
@@ -120,9 +119,8 @@ func (s *session) response(initial string, has bool, challenge string) ([]byte, 
 	return out[:n], true
 }
 
-// login checks a password. Wrong ones are answered late, the longer the more
-// there were; the right one never waits. The delay runs from the question, so
-// that the time of the answer tells nothing about the work behind it.
+// login checks a password. The reply to a wrong one is delayed, longer with each failure; a correct one is never
+// delayed. The delay is measured from the request, so the timing reveals nothing about the check.
 func (s *session) login(user, pass string) {
 	began := time.Now()
 	var err error
@@ -143,7 +141,7 @@ func (s *session) login(user, pass string) {
 		}
 		s.Login = &who
 		s.srv.loggedIn(s, who)
-		s.junk, s.bad = 0, 0
+		s.idleCommands, s.bad = 0, 0
 		log.Info("login", "session", s.ID, "client", s.Remote.String(), "login", clean(who.Address))
 		s.w.reply(235, "2.7.0", "Welcome")
 		return
@@ -160,7 +158,7 @@ func (s *session) login(user, pass string) {
 	}
 	select {
 	case <-time.After(time.Until(began.Add(s.srv.deps.Failures.Failed(s.Remote, user, began)))):
-	case <-s.srv.down: // nobody's stop waits for who guesses
+	case <-s.srv.down: // do not delay a shutdown
 		s.ending = errShutdown
 		return
 	case <-s.ctx.Done():

@@ -26,8 +26,7 @@ func (d *discardIntake) Accept(_ context.Context, _ *transport.Envelope, _ []tra
 	}
 }
 
-// memConn plays one client's bytes for ever and swallows the answers: what is
-// measured is the session alone, without a network.
+// memConn repeats one client's input and discards the replies, so that only the session is measured.
 type memConn struct {
 	net.Conn
 	each string
@@ -78,12 +77,11 @@ func (c *memConn) SetDeadline(t time.Time) error      { return nil }
 func (c *memConn) SetReadDeadline(t time.Time) error  { return nil }
 func (c *memConn) SetWriteDeadline(t time.Time) error { return nil }
 
-// BenchmarkText4KiB is the session's own cost of a message: goal 0.05 ms.
+// BenchmarkText4KiB measures the session's own cost per message. The goal is 0.05 ms.
 func BenchmarkText4KiB(b *testing.B) { benchmarkText(b, 4<<10) }
 func BenchmarkText5MiB(b *testing.B) { benchmarkText(b, 5<<20) }
 
-// BenchmarkTCP4KiB is the same over a loopback socket with one client that
-// pipelines as clients do; the client's cost is in it.
+// BenchmarkTCP4KiB measures the same over a loopback socket with one pipelining client, whose cost is included.
 func BenchmarkTCP4KiB(b *testing.B) {
 	text := strings.Repeat(strings.Repeat("x", 74)+"\r\n", 54) + ".\r\n"
 	g := newRig(b, PortMX, func(g *rig, _ *Config, d *Deps) {
@@ -123,8 +121,7 @@ func BenchmarkTCP4KiB(b *testing.B) {
 	}
 }
 
-// TestIdleMemory: an idle plain connection costs at most 32 KiB, the test's own
-// end of the pipe included.
+// An idle plaintext connection uses at most 32 KiB, including the test's end of the pipe.
 func TestIdleMemory(t *testing.T) {
 	const n = 500
 	g := newRig(t, PortMX, func(_ *rig, c *Config, d *Deps) {

@@ -8,7 +8,7 @@ import (
 	"posthouse/transport"
 )
 
-// verb is a command that we know.
+// verb is an SMTP command.
 type verb uint8
 
 const (
@@ -29,7 +29,7 @@ const (
 	verbRefused // known and deliberately not implemented
 )
 
-// lookup finds the verb; RFC 5321 section 2.4: in any case.
+// lookup returns the verb of a word, ignoring case (RFC 5321 section 2.4).
 func lookup(word []byte) verb {
 	if len(word) > 8 {
 		return verbUnknown
@@ -74,9 +74,8 @@ func lookup(word []byte) verb {
 	return verbUnknown
 }
 
-// parseLine splits a command line, without its CRLF, into verb and argument.
-// The argument keeps no leading or trailing blanks (RFC 5321 section 4.1.1:
-// tolerate trailing white space). It points into line.
+// parseLine splits a command line, without its CRLF, into verb and argument. The argument is a subslice of line without
+// surrounding spaces (RFC 5321 section 4.1.1 tolerates trailing white space).
 func parseLine(line []byte) (verb, []byte) {
 	end := len(line)
 	for end > 0 && (line[end-1] == ' ' || line[end-1] == '\t') {
@@ -94,7 +93,7 @@ func parseLine(line []byte) (verb, []byte) {
 	return v, line[i:]
 }
 
-// Faults of the parser. They are told to the client as they stand.
+// Parser faults, which are sent to the client unchanged.
 var (
 	faultSenderSyntax = &transport.Fault{Code: 501, Enhanced: "5.1.7", Text: "Bad sender address syntax, use MAIL FROM:<user@example.com>"}
 	faultRcptSyntax   = &transport.Fault{Code: 501, Enhanced: "5.1.3", Text: "Bad recipient address syntax, use RCPT TO:<user@example.com>"}
@@ -110,9 +109,8 @@ var (
 		mesh.MaxLocalLen)
 )
 
-// cutPrefixFold cuts "FROM:" or "TO:" in any case, and blanks after it. RFC
-// 5321 section 3.3 forbids these blanks; many scanners and scripts send them,
-// and they are harmless.
+// cutPrefixFold removes "FROM:" or "TO:", ignoring case, and any spaces after it. RFC 5321 section 3.3 forbids these
+// spaces, but many scanners and scripts send them and they are harmless.
 func cutPrefixFold(arg []byte, prefix string) ([]byte, bool) {
 	if len(arg) < len(prefix) || !strings.EqualFold(string(arg[:len(prefix)]), prefix) {
 		return nil, false
@@ -124,10 +122,9 @@ func cutPrefixFold(arg []byte, prefix string) ([]byte, bool) {
 	return arg, true
 }
 
-// cutPath cuts "<…>" off s, minding quoted strings, and returns the inside and
-// what follows. Nothing but a blank may follow. RFC 5321 section 4.1.2 demands
-// the brackets; printers and scripts leave them out, and then the address ends
-// at the first blank.
+// cutPath splits "<…>" off s, honoring quoted strings, and returns its content and the rest, which must be empty or
+// start with a space. RFC 5321 section 4.1.2 requires the brackets, but printers and scripts omit them; the address
+// then ends at the first space.
 func cutPath(s []byte) (inside, rest []byte, ok bool) {
 	if len(s) == 0 {
 		return nil, nil, false
@@ -161,9 +158,8 @@ func cutPath(s []byte) (inside, rest []byte, ok bool) {
 	return nil, nil, false
 }
 
-// stripRoute drops a source route. RFC 5321 section 4.1.1.3 and appendix C:
-// ignore it, deliver to what follows. What follows is then judged like any
-// other address, so that a route never opens a relay.
+// stripRoute removes a source route (RFC 5321 section 4.1.1.3 and appendix C). The remaining address is checked like
+// any other, so a route never enables relaying.
 func stripRoute(path string) (string, bool) {
 	if path == "" || path[0] != '@' {
 		return path, true
@@ -248,8 +244,8 @@ func parsePath(path string, syntax, bare *transport.Fault) (mesh.Address, *trans
 	return a, syntax
 }
 
-// eachParam calls fn for every " KEYWORD[=value]" of RFC 5321 section 4.1.2,
-// keyword in upper case. utf8 allows UTF-8 in values (RFC 6531 section 3.3).
+// eachParam calls fn for every " KEYWORD[=value]" (RFC 5321 section 4.1.2), with the keyword in upper case. Values may
+// contain UTF-8 (RFC 6531 section 3.3).
 func eachParam(params []byte, fn func(key, value string, has bool) *transport.Fault) *transport.Fault {
 	var seen [16]string
 	n := 0
@@ -274,7 +270,7 @@ func eachParam(params []byte, fn func(key, value string, has bool) *transport.Fa
 			}
 		}
 		if n == len(seen) {
-			return faultParamUnknown // more than there are parameters
+			return faultParamUnknown // more parameters than we support
 		}
 		seen[n] = key
 		n++
@@ -305,7 +301,7 @@ func validValue(s string) bool {
 	return s != ""
 }
 
-// parseMailParams reads the parameters of MAIL. limit is the largest message.
+// parseMailParams parses the parameters of MAIL. limit is the maximum message size in bytes.
 func parseMailParams(params []byte, limit int64, auth bool) (p MailParams, f *transport.Fault) {
 	f = eachParam(params, func(key, value string, has bool) *transport.Fault {
 		switch key {
@@ -342,7 +338,7 @@ func parseMailParams(params []byte, limit int64, auth bool) (p MailParams, f *tr
 				return faultParamValue
 			}
 			p.EnvID = value
-		case "AUTH": // RFC 4954 section 5: accepted where AUTH is, never believed
+		case "AUTH": // RFC 4954 section 5: accepted if AUTH is offered, but never trusted
 			if !auth {
 				return faultParamUnknown
 			}
@@ -357,7 +353,7 @@ func parseMailParams(params []byte, limit int64, auth bool) (p MailParams, f *tr
 	return p, f
 }
 
-// parseSize reads digits of any number; more than an int64 holds is -1.
+// parseSize parses any number of digits. It returns -1 if the value overflows an int64.
 func parseSize(s string) (int64, bool) {
 	if s == "" {
 		return 0, false
@@ -414,9 +410,8 @@ func parseRcptParams(params []byte, utf8 bool, r *transport.Recipient) *transpor
 	})
 }
 
-// validXtext checks RFC 3461 section 4 xtext. A decoded character must be
-// printable: what is decoded ends in reports. RFC 6533 section 3 allows UTF-8
-// and \x{…} (which is ASCII) where SMTPUTF8 was agreed.
+// validXtext validates xtext (RFC 3461 section 4). Decoded characters must be printable, because they appear in
+// reports. With SMTPUTF8, RFC 6533 section 3 also allows UTF-8 and the ASCII form \x{…}.
 func validXtext(s string, utf8 bool) bool {
 	for i := 0; i < len(s); i++ {
 		c := s[i]
@@ -442,7 +437,7 @@ func validXtext(s string, utf8 bool) bool {
 	return s != ""
 }
 
-// RFC 3461 section 4: hexchar is upper case only.
+// upperHex returns the value of a hexadecimal digit, or -1. RFC 3461 section 4 allows only upper case.
 func upperHex(c byte) int {
 	switch {
 	case c >= '0' && c <= '9':

@@ -10,8 +10,8 @@ import (
 	"github.com/emersion/go-smtp"
 )
 
-// TestForeignClients: two clients written by others.
-func TestForeignClients(t *testing.T) {
+// The server works with two third-party clients.
+func TestThirdPartyClients(t *testing.T) {
 	const text = "From: joe@here.test\r\nSubject: x\r\n\r\n.dot\r\n..\r\nend\r\n"
 	t.Run("go-smtp", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {

@@ -15,12 +15,12 @@ import (
 //	# comment          port mx|submission|submissions (default mx)
 //	C: line            sent with CRLF; \xNN, \r, \n, \\ as in Go
 //	C> bytes           sent without CRLF
-//	S: line            what the server says; a trailing * matches any rest,
+//	S: line            the expected reply; a trailing * matches any rest,
 //	                   S: EOF means that it closed
-//	S* text            any further lines of this reply are skipped up to one that begins so
+//	S* text            any further lines of this reply are skipped up to one with this prefix
 //	TLS                the client's handshake
 //	REPEAT n text      sent n times, with CRLF
-//	ACCEPTED n         so many messages were taken so far
+//	ACCEPTED n         number of messages accepted so far
 //	BODY "..."         text of the last message
 //	RCPT a b           its recipients
 //	ENV text           its sender, origin, ret, envid, body, utf8, tls?, login

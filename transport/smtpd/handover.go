@@ -9,34 +9,33 @@ import (
 	"time"
 )
 
-// Client is a connection whose client has logged in, on its way from the node that
-// the client connected to (Login.Elsewhere) to the user's home (Server.Resume).
+// Client is an authenticated connection that is being passed from the node that the client connected to
+// (Login.Elsewhere) to the user's home node (Server.Resume).
 type Client struct {
-	net.Conn                 // within TLS
-	Sent     []byte          // what the client sent behind the log-in, to be read before the rest
+	net.Conn                 // inside TLS
+	Sent     []byte          // data pipelined after AUTH, to be read first
 	Remote   netip.Addr      // of the client
 	Helo     string          // Session.Helo
 	TLS      string          // Session.TLS
-	Stop     <-chan struct{} // closed when the first node goes down
+	Stop     <-chan struct{} // closed when the first node shuts down
 }
 
-// handOver gives the connection away before the log-in is answered.
+// handOver passes the connection on before AUTH is answered.
 func (s *session) handOver(to func(Client)) {
 	s.w.flush()
 	s.raw.SetReadDeadline(time.Time{})
-	if s.ctx.Err() != nil { // that may have undone a cut
+	if s.ctx.Err() != nil { // clearing the deadline may have undone an abort
 		s.raw.SetDeadline(time.Unix(1, 0))
 	}
 	sent := bytes.Clone(s.w.buf[s.w.r:s.w.w])
 	s.w.r = s.w.w
 	to(Client{Conn: s.w.conn, Sent: sent, Remote: s.Remote, Helo: s.Helo, TLS: s.TLS, Stop: s.srv.down})
-	s.w.werr, s.ending = errQuit, errQuit // nothing more is said here
+	s.w.werr, s.ending = errQuit, errQuit // this node sends nothing more
 }
 
-// Resume serves a client that logged in at another node, which passes the bytes on
-// and has proven the password to the caller. The first thing that it says is the
-// answer to the log-in. Remote, Helo and TLS are believed for logs and Received
-// alone. It returns when the session has ended.
+// Resume serves a client that authenticated at another node, which proxies the connection and has proven the password
+// to the caller. Its first reply is the one to AUTH. Remote, Helo and TLS are trusted only for logs and the Received
+// field. It returns when the session has ended.
 func (s *Server) Resume(ctx context.Context, c Client, who Login) {
 	ss := s.newSession(ctx, c.Conn, PortSubmission)
 	defer s.forget(ss)
@@ -54,7 +53,7 @@ func (s *Server) Resume(ctx context.Context, c Client, who Login) {
 	ss.run()
 }
 
-// answerLogin stands for open in a session that begins behind the log-in.
+// answerLogin replaces open in a resumed session.
 func (s *session) answerLogin() error {
 	var why string
 	var ok bool

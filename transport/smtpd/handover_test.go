@@ -12,7 +12,7 @@ import (
 	"posthouse/simtest/bufpipe"
 )
 
-// passed hands every log-in of its rig over to the server home.
+// passed is an Authenticator that hands every authenticated session over to the server home.
 type passed struct {
 	*rig
 	home *Server
@@ -43,9 +43,8 @@ func (p *passed) Authenticate(ctx context.Context, user, password string, from n
 	}}, nil
 }
 
-// TestAMessageIsTakenAtTheSendersHome: whatever the client sent behind its log-in
-// without waiting is executed there, once and in order.
-func TestAMessageIsTakenAtTheSendersHome(t *testing.T) {
+// Commands that the client pipelined after AUTH run at the home, once and in order.
+func TestSessionIsResumedAtSendersHome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		home := newRig(t, PortSubmission, nil)
 		defer home.close()
@@ -91,9 +90,8 @@ func TestAMessageIsTakenAtTheSendersHome(t *testing.T) {
 	})
 }
 
-// TestAHomeBelievesNothingOddOfAClient: what another node says of a client ends in
-// a header.
-func TestAHomeBelievesNothingOddOfAClient(t *testing.T) {
+// The client details that another node reports end up in a header field.
+func TestResumeSanitizesClientDetails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, PortSubmission, nil)
 		defer g.close()

@@ -5,14 +5,11 @@ import (
 	"strings"
 )
 
-// validHelo checks the argument of HELO and EHLO. RFC 5321 section 4.1.1.1
-// wants a domain or an address literal; we also take the underscores and bare
-// addresses that real clients send (section 4.1.4: a name that does not fit is
-// no reason to refuse mail), but nothing that could be mistaken for anything
-// else in a header or a log.
+// validHelo validates the argument of HELO and EHLO. RFC 5321 section 4.1.1.1 requires a domain or an address literal.
+// We also accept the underscores and bare addresses that real clients send (section 4.1.4: a mismatched name is no
+// reason to reject mail), but nothing that is ambiguous in a header or a log.
 //
-// Many mail programs send whatever their machine is called, so a name that does
-// not pass is only held against those who do not log in; see mailFrom.
+// Many mail clients send an arbitrary machine name, so only unauthenticated clients need a valid one; see mailFrom.
 func validHelo(s string) bool {
 	if s == "" || len(s) > 255 {
 		return false
@@ -30,8 +27,8 @@ func validHelo(s string) bool {
 	return s[0] != '.' && !strings.Contains(s, "..")
 }
 
-// validLiteral checks an address literal with its brackets, RFC 5321 section
-// 4.1.3. General literals of other standards are not known to exist.
+// validLiteral validates an address literal with its brackets (RFC 5321 section 4.1.3). It rejects general address
+// literals, which are not known to be in use.
 func validLiteral(s string) bool {
 	if len(s) < 3 || s[len(s)-1] != ']' {
 		return false

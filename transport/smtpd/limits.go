@@ -10,22 +10,22 @@ import (
 	"posthouse/mesh/panics"
 )
 
-// limits counts what each client address holds.
+// limits counts connections, in total and per client address.
 type limits struct {
 	cfg *Config
 
 	mu      sync.Mutex
 	total   int
-	guests  map[*slot]struct{} // who may have to give way
+	guests  map[*slot]struct{} // connections that may be evicted
 	mx      map[netip.Addr]int
-	pending map[netip.Addr]int // submission, not yet logged in
+	pending map[netip.Addr]int // submission ports, not yet authenticated
 }
 
 func newLimits(cfg *Config) *limits {
 	return &limits{cfg: cfg, guests: map[*slot]struct{}{}, mx: map[netip.Addr]int{}, pending: map[netip.Addr]int{}}
 }
 
-// network is what counts as one client: an IPv4 address, an IPv6 /64.
+// network returns the key by which clients are counted: an IPv4 address or an IPv6 /64.
 func network(a netip.Addr) netip.Addr {
 	if a.Is6() {
 		p, _ := a.Prefix(64)
@@ -46,13 +46,13 @@ func (l *limits) trusted(a netip.Addr) bool {
 	return false
 }
 
-// guest is a connection that gives way to a new one, while it waits, when there are too many.
+// guest is an unauthenticated connection, which may be evicted while idle if the server is full.
 type guest interface {
-	waits() bool // for the client, outside a transaction
-	cut(cause error)
+	isIdle() bool // waiting for the client, outside a transaction
+	abort(cause error)
 }
 
-// slot is one connection's share; release it once.
+// slot is one connection's share of the limits. It must be released.
 type slot struct {
 	l       *limits
 	who     guest
@@ -62,9 +62,8 @@ type slot struct {
 	counted bool
 }
 
-// enter takes a slot; ok is false when there is none, and why says so. When all are taken,
-// the connection gives way that is the oldest of those on which nobody is logged in and
-// nothing is under way: silent ones keep nobody out.
+// enter acquires a slot. If there is none, ok is false and why is the reply text. When the server is full, the oldest
+// idle unauthenticated connection is evicted, so that silent clients cannot lock others out.
 func (l *limits) enter(who guest, a netip.Addr, port Port, trusted bool) (s *slot, why string, ok bool) {
 	s = &slot{l: l, who: who, since: time.Now(), addr: network(a)}
 	l.mu.Lock()
@@ -72,7 +71,7 @@ func (l *limits) enter(who guest, a netip.Addr, port Port, trusted bool) (s *slo
 	defer func() {
 		l.mu.Unlock()
 		if out != nil {
-			out.who.cut(errCrowded)
+			out.who.abort(errCrowded)
 		}
 	}()
 	if !trusted {
@@ -88,7 +87,7 @@ func (l *limits) enter(who guest, a netip.Addr, port Port, trusted bool) (s *slo
 	}
 	if l.total >= l.cfg.MaxConns {
 		for x := range l.guests {
-			if x.who.waits() && (out == nil || x.since.Before(out.since)) {
+			if x.who.isIdle() && (out == nil || x.since.Before(out.since)) {
 				out = x
 			}
 		}
@@ -107,7 +106,7 @@ func (l *limits) enter(who guest, a netip.Addr, port Port, trusted bool) (s *slo
 	return s, "", true
 }
 
-// loggedIn frees the share of those who are not yet logged in.
+// loggedIn exempts the connection from the per-address limit and from eviction.
 func (s *slot) loggedIn() {
 	s.l.mu.Lock()
 	defer s.l.mu.Unlock()
@@ -140,13 +139,13 @@ func (s *slot) leaveTable() {
 	s.table = nil
 }
 
-// reverse is a reverse look-up under way. A nil one has no name.
+// reverse is a reverse DNS lookup in progress. A nil one yields no name.
 type reverse struct {
 	done chan struct{}
 	name string
 }
 
-// startReverse looks a up in the background; the goroutine ends with ctx.
+// startReverse looks up the name of a in a goroutine that ends with ctx.
 func startReverse(ctx context.Context, wg *sync.WaitGroup, log *slog.Logger, timeout time.Duration, a netip.Addr,
 	look func(context.Context, netip.Addr) string) *reverse {
 	r := &reverse{done: make(chan struct{})}

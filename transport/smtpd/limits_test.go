@@ -24,7 +24,7 @@ func TestAThousandRecipients(t *testing.T) {
 		for i := range 1000 {
 			c.do(fmt.Sprintf("RCPT TO:<j%d@here.test>", i), "250 2.1.5")
 		}
-		for range 20 { // no misuse: the rest goes in another message
+		for range 20 { // these are not bad commands: the rest go in another message
 			c.do("RCPT TO:<joe@here.test>", "452 4.5.3")
 		}
 		c.do("DATA", "354")
@@ -61,8 +61,7 @@ func TestAccessMayRefuseTheConnection(t *testing.T) {
 	}
 }
 
-// TestIntakeThatMisbehaves: whatever Intake does, a text that was not read to
-// its clean end is never acknowledged, and the session stays in step.
+// Whatever Intake does, a message that was not read to its end is never acknowledged, and the session stays in sync.
 func TestIntakeThatMisbehaves(t *testing.T) {
 	text := strings.Repeat("0123456789\r\n", 10000)
 	for _, c := range []struct {
@@ -71,10 +70,10 @@ func TestIntakeThatMisbehaves(t *testing.T) {
 		sleep time.Duration
 		want  string
 	}{
-		{"says yes without reading", nil, 0, "451 4.3.0"},
+		{"accepts without reading", nil, 0, "451 4.3.0"},
 		{"refuses without reading", transport.ErrNoSpace, 0, "452 4.3.1"},
-		{"refuses after a long thought", transport.ErrNoSpace, 8 * time.Minute, "452 4.3.1"},
-		{"does not know", fmt.Errorf("accept message: %w", transport.ErrUncertain), 0, "EOF"},
+		{"refuses after a long delay", transport.ErrNoSpace, 8 * time.Minute, "452 4.3.1"},
+		{"is uncertain", fmt.Errorf("accept message: %w", transport.ErrUncertain), 0, "EOF"},
 	} {
 		for _, how := range []string{"DATA", "BDAT"} {
 			t.Run(c.name+" "+how, func(t *testing.T) {
@@ -103,9 +102,8 @@ type deafIntake struct {
 	sleep time.Duration
 }
 
-// A store that fails takes the node with it: sessions are cut in the moment in
-// which an intake says that it does not know.
-func TestNothingIsSaidWhereNobodyKnowsWhileTheServerEnds(t *testing.T) {
+// A failing store stops the node, so sessions are aborted just as Intake returns ErrUncertain.
+func TestUncertainResultGetsNoReplyDuringShutdown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var g *rig
 		g = newRig(t, PortMX, func(_ *rig, _ *Config, d *Deps) { d.Intake = failingStore{func() { g.stop() }} })
@@ -119,7 +117,7 @@ func TestNothingIsSaidWhereNobodyKnowsWhileTheServerEnds(t *testing.T) {
 	})
 }
 
-// failingStore ends the server, and does not know.
+// failingStore stops the server and returns ErrUncertain.
 type failingStore struct{ stop func() }
 
 func (f failingStore) Accept(_ context.Context, _ *transport.Envelope, _ []transport.Recipient, text io.Reader) (string, error) {

@@ -12,8 +12,7 @@ import (
 	"posthouse/transport"
 )
 
-// authOffered reports whether AUTH is in the EHLO answer: never on 25, never
-// without TLS (RFC 4954 section 4, RFC 8314).
+// authOffered reports whether EHLO advertises AUTH: never on port 25 or without TLS (RFC 4954 section 4, RFC 8314).
 func (s *session) authOffered() bool {
 	return s.Port != PortMX && s.TLS != "" && s.srv.deps.Authenticator != nil
 }
@@ -28,7 +27,7 @@ func (s *session) mailFrom(arg []byte) {
 		s.misuse(503, "5.5.1", "A mail transaction is already in progress; finish it or send RSET")
 		return
 	}
-	s.tried = true // until it is accepted
+	s.wasRejected = true // until it is accepted
 	from, rest, f := parseReverse(arg)
 	if f != nil {
 		s.syntax(f)
@@ -59,24 +58,24 @@ func (s *session) mailFrom(arg []byte) {
 	if err != nil {
 		s.refuse("sender refused", from.String(), err)
 		s.reset()
-		s.tried = true
+		s.wasRejected = true
 		return
 	}
-	s.mail, s.tried, s.limit = true, false, limit
+	s.mail, s.wasRejected, s.limit = true, false, limit
 	s.From, s.Origin = from, origin
 	s.w.reply(250, "2.1.0", "Sender ok")
 }
 
-// syntax answers a fault of the parser.
+// syntax replies with a parser fault.
 func (s *session) syntax(f *transport.Fault) {
-	if f.Code == codeTooLarge { // no misuse: the client asked, we answered
+	if f.Code == codeTooLarge { // a valid SIZE parameter does not count as a bad command
 		s.w.reply(f.Code, f.Enhanced, f.Text)
 		return
 	}
 	s.misuse(f.Code, f.Enhanced, f.Text)
 }
 
-// refuse tells a decider's refusal and logs it.
+// refuse logs a rejection by a dependency and sends it to the client.
 func (s *session) refuse(what, who string, err error) {
 	f := transport.AsFault(err)
 	attrs := []any{"session", s.ID, "client", s.Remote.String(), "address", clean(who), "err", clean(f.Error())}
@@ -94,7 +93,7 @@ func (s *session) rcptTo(arg []byte) {
 		s.outOfOrder(503, "Send MAIL FROM first")
 		return
 	}
-	if s.spoilt {
+	if s.chunkFailed {
 		s.misuse(503, "5.5.1", "The transaction has already failed; send RSET")
 		return
 	}
@@ -112,12 +111,12 @@ func (s *session) rcptTo(arg []byte) {
 		f = faultUTF8
 	}
 	if f != nil {
-		s.tried = true
+		s.wasRejected = true
 		s.syntax(f)
 		return
 	}
 	if err := s.srv.deps.Recipients.Check(s.ctx, &s.Session, r); err != nil {
-		s.tried = true
+		s.wasRejected = true
 		s.refuse("recipient refused", a.String(), err)
 		if s.refused++; s.refused >= s.srv.cfg.MaxRefusedRcpts && !s.Trusted && s.ending == nil {
 			s.abuse(overLimit("Too many rejected recipients", s.srv.cfg.MaxRefusedRcpts, "in a row"))
@@ -129,14 +128,14 @@ func (s *session) rcptTo(arg []byte) {
 	s.w.reply(250, "2.1.5", "Recipient ok")
 }
 
-// ready reports whether a text may follow; if not, it has said why.
+// ready reports whether message data may follow. If not, it has sent the error reply.
 func (s *session) ready() bool {
 	switch {
 	case !s.mail:
 		s.outOfOrder(503, "Send MAIL FROM first")
 	case len(s.rcpts) > 0:
 		return true
-	case s.tried: // RFC 5321 section 3.3
+	case s.wasRejected: // RFC 5321 section 3.3
 		s.outOfOrder(554, "No valid recipients")
 	default:
 		s.misuse(503, "5.5.1", "Send RCPT TO first")
@@ -144,21 +143,20 @@ func (s *session) ready() bool {
 	return false
 }
 
-// outOfOrder answers a command that lacks what should have gone before. A
-// client that pipelines (RFC 2920 section 3.1) cannot know that MAIL or RCPT
-// was refused: that is no misuse, up to a point.
+// outOfOrder replies to a command whose prerequisite is missing. A pipelining client (RFC 2920 section 3.1) cannot know
+// that MAIL or RCPT was rejected, so in that case the command counts against a higher limit.
 func (s *session) outOfOrder(code int, text string) {
-	if !s.tried {
+	if !s.wasRejected {
 		s.misuse(code, "5.5.1", text)
 		return
 	}
 	s.w.reply(code, "5.5.1", text)
-	if s.early++; s.early > 2*s.srv.cfg.MaxRecipients {
+	if s.outOfSequence++; s.outOfSequence > 2*s.srv.cfg.MaxRecipients {
 		s.abuse(overLimit("Too many errors", 2*s.srv.cfg.MaxRecipients, "commands out of sequence"))
 	}
 }
 
-// envelope is what Intake gets.
+// envelope returns the envelope that is passed to Intake.
 func (s *session) envelope() *transport.Envelope {
 	env := &transport.Envelope{
 		Ret: s.params.Ret, EnvID: s.params.EnvID, Body: s.params.Body, SMTPUTF8: s.params.SMTPUTF8,
@@ -176,11 +174,11 @@ func (s *session) envelope() *transport.Envelope {
 	return env
 }
 
-// fixesBareLF reports whether bare LFs are made line ends: scripts and scanners of the company's own
-// write them. A server outside that does may have been made to, to hide a second message.
+// fixesBareLF reports whether bare LFs are converted to CRLF. The company's own scripts and scanners send them. From an
+// external server, they may be an attempt to smuggle a second message.
 func (s *session) fixesBareLF() bool { return s.Login != nil || s.Origin == transport.OriginDevice }
 
-// take hands a text to Intake. Time for the answer runs from the last byte.
+// take passes message data to Intake. Config.AcceptTimeout starts at the last byte.
 func (s *session) take(t *text, body io.Reader) (queued string, err error) {
 	ctx, cancel := context.WithCancelCause(s.ctx)
 	defer cancel(nil)
@@ -216,9 +214,9 @@ func (s *session) take(t *text, body io.Reader) (queued string, err error) {
 	return queued, err
 }
 
-// unanswerable ends the session without an answer when nobody knows whether the
-// message was stored: a refusal could be a lie, an acceptance too.
-func (s *session) unanswerable(err error) bool {
+// endIfUncertain ends the session without a reply if it is unknown whether the message was stored, because either reply
+// could be wrong.
+func (s *session) endIfUncertain(err error) bool {
 	if !errors.Is(err, transport.ErrUncertain) {
 		return false
 	}
@@ -227,16 +225,16 @@ func (s *session) unanswerable(err error) bool {
 	return true
 }
 
-// verdict answers a text and closes the transaction.
+// verdict replies to the message data and ends the transaction.
 func (s *session) verdict(t *text, queued string, err error) {
-	if s.unanswerable(err) {
+	if s.endIfUncertain(err) {
 		return
 	}
 	if err != nil {
 		s.refuse("message refused", s.From.String(), err)
 	} else {
 		s.accepted++
-		s.junk, s.bad, s.refused, s.early = 0, 0, 0, 0
+		s.idleCommands, s.bad, s.refused, s.outOfSequence = 0, 0, 0, 0
 		s.srv.deps.Logger.Info("message accepted", "session", s.ID, "msg_id", queued, "client", s.Remote.String(),
 			"from", clean(s.From.String()), "rcpts", len(s.rcpts), "size", t.size, "tls", s.TLS != "")
 		s.w.reply(250, "2.0.0", "Queued as "+publicText(queued, false))
@@ -244,13 +242,13 @@ func (s *session) verdict(t *text, queued string, err error) {
 	s.reset()
 }
 
-// data takes a text by DATA: RFC 5321 section 4.1.1.4.
+// data implements DATA (RFC 5321 section 4.1.1.4).
 func (s *session) data(arg []byte) {
 	if len(arg) > 0 {
 		s.misuse(501, "5.5.4", "DATA takes no parameter")
 		return
 	}
-	if s.spoilt {
+	if s.chunkFailed {
 		s.misuse(503, "5.5.1", "The transaction has already failed; send RSET")
 		return
 	}
@@ -260,37 +258,37 @@ func (s *session) data(arg []byte) {
 	s.w.reply(354, "", "Start mail input; end with <CRLF>.<CRLF>")
 	d := dotText{text: text{w: &s.w, limit: s.limit, fixesBareLF: s.fixesBareLF()}}
 	queued, err := s.take(&d.text, &d)
-	end := d.finish(max(s.limit, maxRefused)) // what nobody read, up to the true end
+	end := d.finish(max(s.limit, maxRefused)) // skip whatever Intake did not read
 	s.inText = nil
 	switch {
 	case end == errTail:
 		s.refuse("message refused", s.From.String(), err)
 		s.ending = errAbuse
 		return
-	case end != nil: // nobody is there any more
+	case end != nil: // the connection has failed
 		s.ending = end
 		return
 	}
-	doubtful := d.doubtful()
+	isAmbiguous := d.isEndAmbiguous()
 	s.verdict(&d.text, queued, err)
-	if doubtful && s.ending == nil {
+	if isAmbiguous && s.ending == nil {
 		s.ending = errAbuse
 	}
 }
 
-// bdat takes a text by BDAT: RFC 3030 section 2. Intake reads the whole row of
-// chunks; between two of them chunkText comes back here for the next command.
+// bdat implements BDAT (RFC 3030 section 2). Intake reads the whole sequence of chunks; between them, chunkText calls
+// nextChunk to process commands.
 func (s *session) bdat(arg []byte) {
 	size, last, ok := parseBDAT(arg)
-	if !ok { // how much follows is anybody's guess
+	if !ok { // the size of the data that follows is unknown
 		s.w.reply(501, "5.5.4", "Use BDAT size [LAST]; closing connection")
 		s.ending = errAbuse
 		return
 	}
-	if s.spoilt || !s.mail || len(s.rcpts) == 0 {
-		// RFC 3030 section 2: the chunk is sent in any case; keep in step.
+	if s.chunkFailed || !s.mail || len(s.rcpts) == 0 {
+		// RFC 3030 section 2: the client sends the chunk regardless, so skip it to stay in sync.
 		if s.skipChunk(size) {
-			if s.spoilt {
+			if s.chunkFailed {
 				s.misuse(503, "5.5.1", "The transaction has already failed; send RSET")
 			} else {
 				s.ready()
@@ -303,7 +301,7 @@ func (s *session) bdat(arg []byte) {
 	c.begin(size, last)
 	queued, err := s.take(&c.text, &c)
 	s.inText = nil
-	if c.err != nil && c.err != io.EOF { // abandoned, or the line is gone
+	if c.err != nil && c.err != io.EOF { // aborted by the client, or the connection has failed
 		if cut := c.err.(cutError).err; cut != errAborted {
 			s.ending = cut
 		}
@@ -313,30 +311,29 @@ func (s *session) bdat(arg []byte) {
 		if !s.skipChunk(c.left) {
 			return
 		}
-		// The client may have more chunks on their way: each gets its answer.
+		// The client may have pipelined more chunks, and each needs a reply.
 		wasLast := c.last
-		if s.unanswerable(err) {
+		if s.endIfUncertain(err) {
 			return
 		}
-		s.verdictSpoilt(wasLast, err)
+		s.refuseChunk(wasLast, err)
 		return
 	}
 	s.verdict(&c.text, queued, nil)
 }
 
-// verdictSpoilt refuses a chunk. RFC 3030 section 2: after a failed chunk the
-// rest fails too, until RSET; after a failed last one nothing is left.
-func (s *session) verdictSpoilt(last bool, err error) {
+// refuseChunk rejects a chunk. Later chunks then fail until RSET (RFC 3030 section 2). A rejected last chunk ends the
+// transaction.
+func (s *session) refuseChunk(last bool, err error) {
 	s.refuse("message refused", s.From.String(), err)
 	if last {
 		s.reset()
 		return
 	}
-	s.spoilt = true
+	s.chunkFailed = true
 }
 
-// skipChunk reads a refused chunk away; if it is too long for that it has
-// answered and ended the session.
+// skipChunk discards a rejected chunk. If that fails or the chunk is too long, it ends the session and returns false.
 func (s *session) skipChunk(n int64) bool {
 	s.cmdDeadline = time.Now().Add(s.srv.cfg.CommandTimeout)
 	switch err := skip(&s.w, n); err {
@@ -352,13 +349,13 @@ func (s *session) skipChunk(n int64) bool {
 	return false
 }
 
-// nextChunk answers a chunk that is complete and takes commands up to the next
-// BDAT. A command that gives the message up is kept for the loop.
+// nextChunk acknowledges a complete chunk and processes commands up to the next BDAT. A command that aborts the message
+// is saved for the main loop.
 func (s *session) nextChunk(c *chunkText) (int64, bool, error) {
 	s.w.reply(250, "2.0.0", "Chunk accepted")
 	s.inText = nil
 	waited := s.w.waited
-	defer func() { s.inText, s.w.waited = &c.text, waited }() // waiting for commands is not slowness
+	defer func() { s.inText, s.w.waited = &c.text, waited }() // waiting for commands does not count against the data rate
 	for range 4096 {
 		v, arg, err := s.readCommand(false)
 		if err != nil {
@@ -372,7 +369,7 @@ func (s *session) nextChunk(c *chunkText) (int64, bool, error) {
 				return 0, false, errAbuse
 			}
 			if size == 0 && !last && !s.idleCommand() {
-				return 0, false, errAbuse // empty chunks without end
+				return 0, false, errAbuse // too many empty chunks
 			}
 			s.w.grow(largeBuf)
 			return size, last, nil
@@ -380,7 +377,7 @@ func (s *session) nextChunk(c *chunkText) (int64, bool, error) {
 			s.pending, s.pendingArg = v, append([]byte(nil), arg...)
 			return 0, false, errAborted
 		default:
-			s.aside(v, arg)
+			s.dispatchStateless(v, arg)
 		}
 		if s.ending != nil {
 			return 0, false, s.ending

@@ -13,21 +13,20 @@ import (
 	"posthouse/transport"
 )
 
-// model is the reference state machine of a session on port 25 or 587: what
-// code each command must get.
+// model is the reference state machine of a session on port 25 or 587. It predicts the reply code of each command.
 type model struct {
-	port                Port
-	greeted, esmtp, tls bool
-	login               bool
-	mail, tried, spoilt bool
-	chunking            bool // a BDAT row is open
-	rcpts               int
-	accepted            int
-	closed              bool
+	port                     Port
+	greeted, esmtp, tls      bool
+	login                    bool
+	mail, tried, chunkFailed bool
+	chunking                 bool // a BDAT sequence is in progress
+	rcpts                    int
+	accepted                 int
+	closed                   bool
 }
 
 func (m *model) reset() {
-	m.mail, m.tried, m.spoilt, m.chunking, m.rcpts = false, false, false, false, 0
+	m.mail, m.tried, m.chunkFailed, m.chunking, m.rcpts = false, false, false, false, 0
 }
 
 // step returns the codes that the command gets, in order.
@@ -87,7 +86,7 @@ func (m *model) step(cmd string) (codes []string) {
 		return one("250")
 	case verb == "RCPT":
 		switch {
-		case !m.mail || m.spoilt:
+		case !m.mail || m.chunkFailed:
 			return one("503")
 		case arg == "TO:<who@here.test>":
 			m.tried = true
@@ -97,7 +96,7 @@ func (m *model) step(cmd string) (codes []string) {
 		return one("250")
 	case verb == "DATA":
 		switch {
-		case m.spoilt || !m.mail || m.rcpts == 0 && !m.tried:
+		case m.chunkFailed || !m.mail || m.rcpts == 0 && !m.tried:
 			return one("503")
 		case m.rcpts == 0:
 			return one("554")
@@ -112,7 +111,7 @@ func (m *model) step(cmd string) (codes []string) {
 		last := strings.HasSuffix(arg, "LAST")
 		bare := strings.HasPrefix(arg, "bare") && !m.login
 		switch {
-		case m.spoilt || !m.mail || m.rcpts == 0 && !m.tried:
+		case m.chunkFailed || !m.mail || m.rcpts == 0 && !m.tried:
 			return one("503")
 		case m.rcpts == 0:
 			return one("554")
@@ -120,7 +119,7 @@ func (m *model) step(cmd string) (codes []string) {
 			m.reset()
 			return one("550")
 		case bare:
-			m.chunking, m.spoilt = false, true
+			m.chunking, m.chunkFailed = false, true
 			return one("550")
 		case last:
 			m.reset()
@@ -133,7 +132,7 @@ func (m *model) step(cmd string) (codes []string) {
 	panic(cmd)
 }
 
-// wire turns a model's command into what the client sends, text apart.
+// wireForm returns the line that the client sends for a model's command, and the message data that follows a 354.
 func wireForm(cmd string) (line, text string) {
 	switch cmd {
 	case "DATA":
@@ -188,7 +187,7 @@ func TestRandomSequencesAgainstTheModel(t *testing.T) {
 					trail = append(trail, cmd)
 					want := m.step(cmd)
 					line, text := wireForm(cmd)
-					// The chunk of a refused BDAT follows it in any case.
+					// The chunk follows a BDAT command even if that is rejected.
 					c.send(line)
 					for i, w := range want {
 						if i == 1 {
@@ -216,9 +215,8 @@ func TestRandomSequencesAgainstTheModel(t *testing.T) {
 	}
 }
 
-// TestCutAnywhere closes the connection at every byte of a session with two
-// messages, one by DATA and one by BDAT: a message is taken only when its last
-// byte was sent.
+// TestCutAnywhere closes the connection at every byte of a session with one DATA and one BDAT message. A message is
+// accepted only if its last byte was sent.
 func TestCutAnywhere(t *testing.T) {
 	const head = "EHLO x\r\nMAIL FROM:<a@b.test>\r\nRCPT TO:<joe@here.test>\r\nDATA\r\n"
 	first := head + "a: b\r\n\r\nc\r\n.\r\n"
@@ -246,8 +244,7 @@ func TestCutAnywhere(t *testing.T) {
 	}
 }
 
-// TestRelayMatrix: only who logged in, a device let in by rule, or mail for our
-// own domain gets past RCPT.
+// RCPT succeeds only for authenticated users, devices allowed by a rule, and addresses in our own domain.
 func TestRelayMatrix(t *testing.T) {
 	local := []string{"<joe@here.test>", "<JOE@HERE.TEST>", "<\"joe\"@here.test>", "<joe+tag@here.test>", "<postmaster>",
 		"<@away.test:joe@here.test>"}
@@ -306,7 +303,7 @@ func TestRelayMatrix(t *testing.T) {
 	}
 }
 
-// FuzzCommand: any line either fails or means what it prints as.
+// FuzzCommand checks that any line is either rejected or parsed into values that are safe to print and parse again.
 func FuzzCommand(f *testing.F) {
 	for _, s := range []string{
 		"MAIL FROM:<a@b> SIZE=1 BODY=8BITMIME", "RCPT TO:<@a,@b:\"x y\"@c> NOTIFY=NEVER ORCPT=rfc822;a+2Bb", "EHLO [IPv6:::1]", "BDAT 12 LAST",
@@ -362,8 +359,8 @@ func FuzzCommand(f *testing.F) {
 	})
 }
 
-// FuzzSession feeds a whole session: no panic, no goroutine left behind, and
-// what is taken was ended properly and has only CRLF line ends.
+// FuzzSession feeds a whole session. It must not panic or leak goroutines, and each accepted message must have been
+// ended properly and have only CRLF line endings.
 func FuzzSession(f *testing.F) {
 	f.Add([]byte("EHLO x\r\nMAIL FROM:<a@b.test>\r\nRCPT TO:<joe@here.test>\r\nDATA\r\na: b\r\n.\r\nQUIT\r\n"), uint8(0))
 	f.Add([]byte("EHLO x\r\nMAIL FROM:<a@b.test>\r\nRCPT TO:<joe@here.test>\r\nBDAT 3\r\na\r\nBDAT 2 LAST\r\n\r\nSTARTTLS\r\n"), uint8(3))
@@ -408,8 +405,8 @@ func FuzzSession(f *testing.F) {
 	})
 }
 
-// TestDrainWhileBusy drains in the midst of many sessions: every message that
-// was answered 250 was taken, and nothing is left.
+// TestDrainWhileBusy drains during many sessions. Every message that got a 250 must have been stored, and no session
+// remains.
 func TestDrainWhileBusy(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := modelRig(t, PortMX)

@@ -19,9 +19,8 @@ func enhancedFor(code int, enhanced string) string {
 	return "4.0.0"
 }
 
-// publicText makes one printable line of bounded length: RFC 5321 section
-// 4.2's textstring, with UTF-8 only where SMTPUTF8 was agreed (RFC 6531
-// section 3.5).
+// publicText returns s as one printable line of limited length: a textstring (RFC 5321 section 4.2), with UTF-8 only if
+// SMTPUTF8 was negotiated (RFC 6531 section 3.5).
 func publicText(s string, utf8ok bool) string {
 	ok := s != "" && len(s) <= maxReplyText
 	for i := 0; ok && i < len(s); i++ {
@@ -50,8 +49,8 @@ func publicText(s string, utf8ok bool) string {
 	return b.String()
 }
 
-// clean makes foreign bytes safe to log with any handler: control characters,
-// escapes, bidirectional overrides and broken UTF-8 become escapes.
+// clean makes untrusted text safe for any log handler by escaping control characters, bidirectional overrides and
+// invalid UTF-8.
 func clean(s string) string {
 	for i := 0; i < len(s); i++ {
 		if s[i] < 32 || s[i] > 126 {
@@ -71,7 +70,7 @@ func cleanSlow(s string) string {
 		switch {
 		case r == utf8.RuneError && n == 1:
 			b.WriteString(`\x` + strconv.FormatUint(uint64(s[i])|0x100, 16)[1:])
-		case !unicode.IsPrint(r): // also the bidirectional and zero-width ones
+		case !unicode.IsPrint(r): // includes bidirectional and zero-width characters
 			q := strconv.QuoteRuneToASCII(r)
 			b.WriteString(q[1 : len(q)-1])
 		default:

@@ -25,8 +25,8 @@ import (
 	"posthouse/transport"
 )
 
-// rig is a server with deciders that know the domain here.test with joe and
-// jane (passwords "secret"), in a bubble or not.
+// rig is a server whose dependencies know the domain here.test and its users joe and jane (password "secret"). It works
+// inside or outside a synctest bubble.
 type rig struct {
 	t    testing.TB
 	srv  *Server
@@ -37,7 +37,7 @@ type rig struct {
 
 	mu       sync.Mutex
 	messages []message
-	partial  int // texts that ended without a clean end
+	partial  int // messages that were truncated
 	maxSize  int64
 	hold     chan struct{} // Intake waits for it when not nil
 	fail     error
@@ -176,7 +176,7 @@ func newRig(t testing.TB, port Port, change func(*rig, *Config, *Deps)) *rig {
 	return g
 }
 
-// failures has each wrong password of a pair wait a second longer.
+// failures delays each wrong password for an address and user by one more second.
 type failures struct{ of sync.Map }
 
 func (f *failures) Failed(from netip.Addr, user string, _ time.Time) time.Duration {
@@ -184,7 +184,7 @@ func (f *failures) Failed(from netip.Addr, user string, _ time.Time) time.Durati
 	return time.Duration(n.(*atomic.Int64).Add(1)) * time.Second
 }
 
-// close ends everything and waits.
+// close stops the server and waits for it.
 func (g *rig) close() {
 	g.stop()
 	<-g.done
@@ -192,7 +192,7 @@ func (g *rig) close() {
 
 func addr(s string) net.Addr { return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(s)) }
 
-// client speaks to a rig.
+// client is an SMTP client of a rig.
 type client struct {
 	t    testing.TB
 	raw  *bufpipe.Conn
@@ -241,7 +241,7 @@ func (c *client) reply() string {
 	}
 }
 
-// do sends a command and wants a reply that begins so.
+// do sends a command and expects a reply that starts with want.
 func (c *client) do(line, want string) string {
 	c.t.Helper()
 	c.send(line + "\r\n")
@@ -268,14 +268,14 @@ func (c *client) startTLS() {
 
 func (c *client) close() { c.conn.Close() }
 
-// greet reads the greeting and says EHLO.
+// greet reads the greeting and sends EHLO.
 func (c *client) greet(ehlo string) {
 	c.t.Helper()
 	c.want("220", "connect")
 	c.do("EHLO "+ehlo, "250")
 }
 
-// ready brings a session to where DATA may follow.
+// ready advances a session to the point where DATA may follow.
 func (c *client) ready() {
 	c.t.Helper()
 	c.want("220 mx.here.test ", "connect")

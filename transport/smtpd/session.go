@@ -17,43 +17,42 @@ import (
 	"posthouse/transport"
 )
 
-// session is one connection. One goroutine owns it; conn's deadlines, idle,
-// revoked and cancel are touched from outside.
+// session is one connection, owned by one goroutine. Others use only its atomic fields, cancel and raw.
 type session struct {
 	Session
 	srv    *Server
 	w      wire
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	wg     sync.WaitGroup // the reverse look-up
+	wg     sync.WaitGroup // for the reverse lookup
 	slot   *slot
 
 	raw     net.Conn // as accepted
 	untrack func()   // from Login.Track or Deps.TrackIncoming, or nil
 
 	opening atomic.Bool // before the first command
-	idle    atomic.Bool // waits for a command, no transaction
-	revoked atomic.Bool // the user's account was changed: no further command
+	idle    atomic.Bool // waiting for a command, outside a transaction
+	revoked atomic.Bool // the user's account has changed, so no further command runs
 
 	start       time.Time
 	cmdDeadline time.Time
-	inText      *text // a text is being read: its limits hold
+	inText      *text // set while message data is read, so that the data timeouts apply
 
-	resumed bool // behind a log-in at another node, which passes the bytes on
-	greeted bool // HELO or EHLO was said
-	mail    bool // a transaction is open
-	params  MailParams
-	rcpts   []transport.Recipient
-	tried   bool // the last MAIL, or a RCPT of it, was refused
-	spoilt  bool // a BDAT failed: only RSET and its like help
-	limit   int64
+	resumed     bool // authenticated at another node, which proxies the connection
+	greeted     bool // HELO or EHLO was received
+	mail        bool // a transaction is open
+	params      MailParams
+	rcpts       []transport.Recipient
+	wasRejected bool // the last MAIL, or one of its RCPTs, was rejected
+	chunkFailed bool // a BDAT failed, so the transaction must be reset
+	limit       int64
 
-	pending    verb // a command that ended a row of BDAT, to be run next
+	pending    verb // a command that aborted a BDAT sequence and runs next
 	pendingArg []byte
 
-	bad, junk, refused, early, authFails int
-	accepted                             int
-	ending                               error // why the loop ends
+	bad, idleCommands, refused, outOfSequence, authFails int
+	accepted                                             int
+	ending                                               error // why the loop ends
 }
 
 // Reasons for a session's end.
@@ -92,36 +91,34 @@ func remoteAddr(conn net.Conn) netip.Addr {
 	return netip.Addr{}
 }
 
-// wakeIdle ends the wait of a session that has nothing under way. Called after
-// draining or revoked was set: a session that is not seen idle here sees the
-// flag before it waits again.
+// wakeIdle interrupts the read of an idle session. It is called after draining or revoked is set; a session that is not
+// idle yet sees that flag before its next wait.
 func (s *session) wakeIdle() {
 	if s.idle.Load() {
 		s.raw.SetReadDeadline(time.Unix(1, 0))
 	}
 }
 
-// waits implements guest.
-func (s *session) waits() bool { return s.idle.Load() || s.opening.Load() }
+// isIdle implements guest.
+func (s *session) isIdle() bool { return s.idle.Load() || s.opening.Load() }
 
-// cut ends the session now, whatever it does.
-func (s *session) cut(cause error) {
+// abort ends the session immediately, in any state.
+func (s *session) abort(cause error) {
 	s.cancel(cause)
 	s.raw.SetDeadline(time.Unix(1, 0))
 	s.raw.Close()
 }
 
-func (s *session) disconnect() { s.cut(errClosed) }
+func (s *session) disconnect() { s.abort(errClosed) }
 
-// deadline is when the next read must end.
+// deadline returns the deadline for the next read.
 func (s *session) deadline() time.Time {
 	if s.inText == nil {
 		return s.cmdDeadline
 	}
 	cfg := &s.srv.cfg
-	// RFC 5321 section 4.5.3.2.5 asks for patience between blocks; the rate
-	// over the whole text bounds what patience costs. Only waiting for the
-	// client counts, not waiting for Intake.
+	// RFC 5321 section 4.5.3.2.5 requires a long timeout between blocks; the minimum average rate limits its abuse. Only
+	// time spent waiting for the client counts, not time spent in Intake.
 	slow := cfg.DataTimeout + time.Duration(s.inText.size/cfg.DataMinRate)*time.Second
 	return time.Now().Add(min(cfg.DataTimeout, slow-s.w.waited, cfg.DataTime-s.w.waited))
 }
@@ -139,7 +136,7 @@ func (s *session) beforeRead() error {
 	return s.ctx.Err()
 }
 
-// run is the whole session.
+// run serves the session until it ends.
 func (s *session) run() {
 	stop := context.AfterFunc(s.ctx, func() {
 		s.raw.SetDeadline(time.Unix(1, 0))
@@ -148,7 +145,7 @@ func (s *session) run() {
 		stop()
 		s.raw.Close()
 		s.cancel(nil)
-		s.wg.Wait() // the look-up ends with the session
+		s.wg.Wait() // the lookup ends with the session
 	}()
 	s.w.buf = s.w.pool.getSmall()
 	defer func() { s.w.pool.put(s.w.buf); s.w.buf = nil }()
@@ -167,7 +164,7 @@ func (s *session) run() {
 	s.close(err)
 }
 
-// open greets.
+// open admits the connection and queues the greeting.
 func (s *session) open() error {
 	var why string
 	var ok bool
@@ -219,20 +216,20 @@ func (s *session) open() error {
 	return nil
 }
 
-// lookUpClient starts the look-up of the client's name.
+// lookUpClient starts the reverse lookup of the client's name.
 func (s *session) lookUpClient() {
 	if s.srv.deps.Reverse != nil && s.Remote.IsValid() && !s.Remote.IsLoopback() {
 		s.reverse = startReverse(s.ctx, &s.wg, s.srv.deps.Logger, s.srv.cfg.ReverseTimeout, s.Remote, s.srv.deps.Reverse)
 	}
 }
 
-// close says goodbye where that makes sense and logs the session.
+// close sends a final reply where appropriate and logs the session.
 func (s *session) close(err error) {
 	log := s.srv.deps.Logger
 	var ne net.Error
 	switch {
 	case errors.Is(err, transport.ErrUncertain):
-		// Whatever came now would be read as the message's answer.
+		// The client would take any reply as the result of its message.
 	case s.srv.draining.Load() && (err == errShutdown || errors.As(err, &ne) && ne.Timeout()):
 		err = errShutdown
 		s.w.reply(421, "4.3.2", "Server is shutting down, try again later")
@@ -243,7 +240,7 @@ func (s *session) close(err error) {
 		if err = context.Cause(s.ctx); err != errCrowded && err != errClosed { // those end only this connection, without a reply
 			s.w.reply(421, "4.3.2", "Server is shutting down, try again later")
 		}
-	case s.resumed && err == io.EOF: // the node in between goes down, unless the client is gone anyway
+	case s.resumed && err == io.EOF: // the proxying node is shutting down, or the client has already left
 		s.w.reply(421, "4.3.2", "Server is shutting down, try again later")
 	case errors.Is(err, panics.ErrRecovered):
 		s.w.reply(421, "4.3.0", "Local error, try again later")
@@ -253,12 +250,12 @@ func (s *session) close(err error) {
 		s.w.reply(421, "4.4.2", s.srv.cfg.timeoutText()) // RFC 5321 section 3.8
 	}
 	if s.w.werr == nil && len(s.w.out) > 0 {
-		// What the client still sends would make the kernel drop our last words
-		// with a reset: stop writing, then listen for a moment.
+		// Unread data from the client would cause a TCP reset that discards the final reply, so close the sending side and
+		// keep reading briefly.
 		s.w.wtime = min(s.w.wtime, 5*time.Second)
 		s.w.flush()
 		if t, ok := s.w.conn.(*tls.Conn); ok && s.w.werr == nil {
-			t.CloseWrite() // close_notify: nothing was cut off
+			t.CloseWrite() // close_notify shows that nothing was truncated
 		}
 		if err != errQuit && s.w.werr == nil {
 			s.linger()
@@ -283,8 +280,8 @@ func (s *session) attrs(err error) []any {
 	return a
 }
 
-// A client that sends a large chunk in the same breath as refused RCPTs learns
-// why only if it is listened to for a while.
+// A client that pipelines a large chunk after rejected RCPTs sees the replies only if the server keeps reading for a
+// while.
 const (
 	lingerTime = 5 * time.Second
 	maxLinger  = 32 << 20 // bytes
@@ -307,7 +304,7 @@ func (s *session) linger() {
 	}
 }
 
-// loop takes commands until the session ends.
+// loop processes commands until the session ends.
 func (s *session) loop() error {
 	for s.ending == nil {
 		if s.pending != verbUnknown {
@@ -325,8 +322,8 @@ func (s *session) loop() error {
 	return s.ending
 }
 
-// readCommand reads a command; the faults of a line are answered here. idle
-// says that no transaction would suffer if the session ended now.
+// readCommand reads a command and replies to malformed lines itself. idle means that ending the session now would not
+// interrupt a transaction.
 func (s *session) readCommand(idle bool) (verb, []byte, error) {
 	for {
 		s.w.shrink()
@@ -376,7 +373,7 @@ func (s *session) readCommand(idle bool) (verb, []byte, error) {
 	}
 }
 
-// misuse answers a wrong command and counts it.
+// misuse rejects an invalid command and counts it against Config.MaxBadCommands.
 func (s *session) misuse(code int, enhanced, text string) {
 	s.w.reply(code, enhanced, text)
 	if s.bad++; s.bad >= s.srv.cfg.MaxBadCommands {
@@ -384,9 +381,9 @@ func (s *session) misuse(code int, enhanced, text string) {
 	}
 }
 
-// idleCommand counts a command that brings no mail nearer.
+// idleCommand counts a command that makes no progress toward a message, and reports whether it is within the limit.
 func (s *session) idleCommand() bool {
-	if s.junk++; s.junk > s.srv.cfg.MaxIdleCommands {
+	if s.idleCommands++; s.idleCommands > s.srv.cfg.MaxIdleCommands {
 		s.abuse(overLimit("Too many commands without a message", s.srv.cfg.MaxIdleCommands, "in a row"))
 		return false
 	}
@@ -398,7 +395,7 @@ func (s *session) abuse(text string) {
 	s.ending = errAbuse
 }
 
-// fault tells the client what a decider said. The client never sees the cause.
+// fault sends a fault to the client, without its cause.
 func (s *session) fault(f *transport.Fault) {
 	code := f.Code
 	if code < 400 || code > 599 {
@@ -410,9 +407,9 @@ func (s *session) fault(f *transport.Fault) {
 	}
 }
 
-// reset forgets the transaction.
+// reset discards the transaction.
 func (s *session) reset() {
-	s.mail, s.tried, s.spoilt = false, false, false
+	s.mail, s.wasRejected, s.chunkFailed = false, false, false
 	s.params = MailParams{}
 	s.From, s.Origin = mesh.Address{}, 0
 	if cap(s.rcpts) > 16 {
@@ -422,7 +419,7 @@ func (s *session) reset() {
 	s.rcpts = s.rcpts[:0]
 }
 
-// dispatch runs one command. What it wants to say is queued in w.
+// dispatch runs one command and queues its reply in w.
 func (s *session) dispatch(v verb, arg []byte) {
 	switch v {
 	case verbHELO, verbEHLO:
@@ -456,13 +453,12 @@ func (s *session) dispatch(v verb, arg []byte) {
 			s.w.reply(250, "2.0.0", "Forgotten")
 		}
 	default:
-		s.aside(v, arg)
+		s.dispatchStateless(v, arg)
 	}
 }
 
-// aside runs the commands that change nothing; they may stand between two
-// chunks of BDAT.
-func (s *session) aside(v verb, arg []byte) {
+// dispatchStateless runs the commands that change no state, which may appear between BDAT chunks.
+func (s *session) dispatchStateless(v verb, arg []byte) {
 	switch v {
 	case verbNOOP: // RFC 5321 section 4.1.1.9: a parameter is ignored
 		if s.idleCommand() {
@@ -472,7 +468,7 @@ func (s *session) aside(v verb, arg []byte) {
 		if len(arg) == 0 {
 			s.misuse(501, "5.5.4", "VRFY requires a name")
 		} else if s.idleCommand() {
-			// RFC 5321 section 7.3: say nothing about who exists.
+			// RFC 5321 section 7.3: do not reveal which users exist.
 			s.w.reply(252, "2.5.0", "Cannot verify user, but will accept the message and attempt delivery")
 		}
 	case verbHELP:
@@ -488,7 +484,7 @@ func (s *session) aside(v verb, arg []byte) {
 	}
 }
 
-// helo answers HELO and EHLO with any name. RFC 5321 section 4.1.4: they reset.
+// helo accepts HELO or EHLO with any name, and resets the transaction (RFC 5321 section 4.1.4).
 func (s *session) helo(esmtp bool, arg []byte) {
 	if !s.idleCommand() {
 		return
@@ -526,7 +522,7 @@ func (s *session) tlsConfig() *tls.Config {
 	return s.srv.deps.TLS()
 }
 
-// startTLS obeys RFC 3207. Nothing that was said in the clear survives it.
+// startTLS implements STARTTLS (RFC 3207). No state from the plaintext phase survives it.
 func (s *session) startTLS(arg []byte) {
 	switch {
 	case s.TLS != "":
@@ -547,8 +543,8 @@ func (s *session) startTLS(arg []byte) {
 		s.w.reply(454, "4.7.0", "TLS not available now, try again later")
 		return
 	}
-	// RFC 3207 section 6 and CVE-2021-38371: what came in the same breath was
-	// put there by somebody in the middle, or by a client that is broken.
+	// RFC 3207 section 6 and CVE-2021-38371: data pipelined after STARTTLS comes from a man in the middle or a broken
+	// client.
 	if s.w.buffered() > 0 {
 		s.w.reply(501, "5.5.4", "Unexpected data after STARTTLS; closing connection")
 		s.ending = errAbuse
@@ -566,7 +562,7 @@ func (s *session) startTLS(arg []byte) {
 	// RFC 3207 section 4.2: as if the connection had just begun.
 	s.reset()
 	s.greeted, s.ESMTP, s.Helo = false, false, ""
-	s.bad, s.junk = 0, 0
+	s.bad, s.idleCommands = 0, 0
 }
 
 func (s *session) handshake(cfg *tls.Config) error {
@@ -576,11 +572,11 @@ func (s *session) handshake(cfg *tls.Config) error {
 	if err := s.raw.SetDeadline(time.Now().Add(s.srv.cfg.HandshakeTimeout)); err != nil {
 		return err
 	}
-	if err := s.ctx.Err(); err != nil { // the deadline may have undone a cut
+	if err := s.ctx.Err(); err != nil { // setting the deadline may have undone an abort
 		return err
 	}
 	if err := t.HandshakeContext(ctx); err != nil {
-		s.w.werr = err // nobody could read an answer
+		s.w.werr = err // the client could not read a reply
 		return err
 	}
 	st := t.ConnectionState()

@@ -31,14 +31,14 @@ import (
 	"posthouse/transport"
 )
 
-// Port says what a listener is for.
+// Port is the purpose of a listener.
 type Port uint8
 
 // The kinds of port.
 const (
-	PortMX          Port = iota + 1 // 25: mail from the world, never a log-in
-	PortSubmission                  // 587: our people, after STARTTLS (RFC 6409)
-	PortSubmissions                 // 465: our people, TLS from the first byte (RFC 8314)
+	PortMX          Port = iota + 1 // 25: mail from the Internet, without authentication
+	PortSubmission                  // 587: users, after STARTTLS (RFC 6409)
+	PortSubmissions                 // 465: users, with implicit TLS (RFC 8314)
 )
 
 var portNames = [...]string{"", "mx", "submission", "submissions"}
@@ -50,7 +50,7 @@ func (p Port) String() string {
 	return "port?"
 }
 
-// Login is who logged in.
+// Login describes an authenticated user.
 type Login struct {
 	User    mesh.ID
 	Address string // primary address, for the Received line and the envelope
@@ -60,34 +60,30 @@ type Login struct {
 	// Track, if set, is called once the session is authenticated, with a function that ends it at once. The
 	// function that it returns is called when the session has ended.
 	Track func(disconnect func()) (remove func())
-	// Elsewhere, if set, takes the connection over, because the user's home is
-	// another node. It is called once, returns when the client is gone, and closes the
-	// connection.
+	// Elsewhere is set if the user's home is another node, and takes over the connection. It is called once, returns when
+	// the client has left, and closes the connection.
 	Elsewhere func(Client)
 }
 
-// Session is what the deciders may know of a session. They only read it, and
-// only until they return.
+// Session is the state of a session that dependencies see. They must neither modify nor retain it.
 type Session struct {
-	ID      string     // names the session in the logs
-	Port    Port       // which door
+	ID      string // identifies the session in logs
+	Port    Port
 	Remote  netip.Addr // unmapped, without zone
 	Trusted bool       // loopback or in Config.Trusted
-	Helo    string     // as the client gave it; "" for one that is no host name or address
+	Helo    string     // as the client gave it, or "" if that is not a host name or address
 	ESMTP   bool       // EHLO rather than HELO
 	TLS     string     // "TLS1.3 TLS_AES_128_GCM_SHA256", or "" for plain text
-	Login   *Login     // nil before a log-in
-	// Origin and From are set once MAIL was accepted; a zero From is the null
-	// sender.
+	Login   *Login     // nil before authentication
+	// Origin and From are set once MAIL is accepted. A zero From is the null sender.
 	Origin transport.Origin
 	From   mesh.Address
 
 	reverse *reverse
 }
 
-// ClientName returns the verified reverse name of the client, "" if it has
-// none. It waits for the look-up that the connection started, at most for
-// Config.ReverseTimeout.
+// ClientName returns the client's verified reverse name, or "". It waits up to Config.ReverseTimeout for the lookup
+// that began with the connection.
 func (s *Session) ClientName(ctx context.Context) string { return s.reverse.wait(ctx) }
 
 // MailParams are the parameters of MAIL FROM.
@@ -99,23 +95,20 @@ type MailParams struct {
 	SMTPUTF8 bool
 }
 
-// Recipients decides on RCPT TO. An error is a *transport.Fault, told to the
-// client, or anything else, told as 451.
+// Recipients checks RCPT TO. A *transport.Fault is sent to the client; any other error becomes a 451.
 type Recipients interface {
 	Check(ctx context.Context, s *Session, r transport.Recipient) error
 }
 
-// Senders decides on MAIL FROM. It answers by which door the message comes:
-// OriginSubmission for a user who logged in and may use that address,
-// OriginDevice for a machine let in by rule, OriginOutside otherwise. On the
-// submission ports OriginOutside becomes 530 (log in first).
+// Senders checks MAIL FROM and returns the message's origin: OriginSubmission for an authenticated user who may use the
+// address, OriginDevice for a device allowed by a rule, and OriginOutside otherwise. On the submission ports,
+// OriginOutside becomes a 530 (authentication required).
 type Senders interface {
 	Check(ctx context.Context, s *Session, from mesh.Address, p MailParams) (transport.Origin, error)
 }
 
-// Authenticator checks a password. A *transport.Fault with code 535 means
-// wrong user or password; every other error means that nobody can tell now
-// (454). It must take equal time for unknown users.
+// Authenticator checks a password. A *transport.Fault with code 535 means a wrong user name or password; other errors
+// mean that the check is unavailable (454). Unknown users must take as long as known ones.
 type Authenticator interface {
 	Authenticate(ctx context.Context, user, password string, remote netip.Addr) (Login, error)
 }
@@ -127,40 +120,37 @@ type Failures interface {
 	Failed(from netip.Addr, user string, now time.Time) time.Duration
 }
 
-// Intake takes a message. env has no ID, EntryNode or EntryTime yet. Accept
-// reads body until io.EOF; any other error of body means that the message was
-// cut, refused or too large: Accept then keeps nothing and returns an error.
-// It returns nil only when the message is safe on disk, with the name that the
-// client is told. ctx ends Config.AcceptTimeout after the last byte.
+// Intake stores a message. env has no ID, EntryNode or EntryTime yet. Accept reads body to io.EOF; any other read error
+// means that the message was truncated, rejected or too large, and Accept must then store nothing and return an error.
+// It succeeds only once the message is on disk, and returns the queue ID that is sent to the client. ctx ends
+// Config.AcceptTimeout after the last byte.
 type Intake interface {
 	Accept(ctx context.Context, env *transport.Envelope, rcpts []transport.Recipient, body io.Reader) (queued string, err error)
 }
 
-// Access may refuse a connection before the greeting (client access rules, DNS
-// lists). An error is a fault, told as the greeting (RFC 5321 section 3.1).
+// Access may refuse a connection (client access rules, DNS blocklists). Its error is sent instead of the greeting (RFC
+// 5321 section 3.1).
 type Access interface {
 	Connect(ctx context.Context, s *Session) error
 }
 
-// Deps are what a Server is given.
+// Deps holds the dependencies of a Server.
 type Deps struct {
 	Recipients    Recipients
 	Senders       Senders
 	Authenticator Authenticator // nil: AUTH is never offered
 	Failures      Failures      // required with an Authenticator
 	Intake        Intake
-	Access        Access // nil: everybody may connect
-	// TLS returns the configuration in force; nil, or a nil result: no TLS now.
+	Access        Access // nil: every client may connect
+	// TLS returns the current configuration. If it or its result is nil, TLS is not offered.
 	TLS func() *tls.Config
-	// MaxSize returns the largest message in bytes, as the domain state has it.
+	// MaxSize returns the maximum message size in bytes, from the domain state.
 	MaxSize func() int64
-	// Reverse returns the verified name of an address (PTR whose A/AAAA leads
-	// back), or "". It obeys ctx. nil: no names.
+	// Reverse returns the forward-confirmed reverse name of an address, or "". It must honor ctx. Optional.
 	Reverse func(ctx context.Context, a netip.Addr) string
-	// Hostname returns the name in force when a rename may change it; nil:
-	// Config.Hostname.
+	// Hostname returns the current host name, which a rename may change. The default is Config.Hostname.
 	Hostname func() string
-	// Trusts adds to Config.Trusted what the domain state says; nil: nothing.
+	// Trusts reports whether the domain state trusts an address, in addition to Config.Trusted. Optional.
 	Trusts func(a netip.Addr) bool
 	// TrackIncoming, if set, is like Login.Track for each connection to PortMX that is within the limits.
 	TrackIncoming func(client netip.Addr, disconnect func()) (remove func())
@@ -169,38 +159,38 @@ type Deps struct {
 	Rand   io.Reader // crypto/rand.Reader
 }
 
-// Config has the limits. The zero value of each field means its default.
+// Config holds the limits. Zero fields mean the defaults, which the comments state.
 type Config struct {
-	Hostname string         // first word of greeting and EHLO answer; required
+	Hostname string         // first word of the greeting and the EHLO reply; required
 	Trusted  []netip.Prefix // no connection limits; loopback is always trusted
 
-	ConnsPerAddr    int // port 25, an address (an IPv6 /64); 50
-	PendingPerAddr  int // submission, not yet logged in, an address; 20
+	ConnsPerAddr    int // on port 25, per address or IPv6 /64; 50
+	PendingPerAddr  int // unauthenticated submission connections per address; 20
 	MaxConns        int // all ports together; 10,000
-	MaxRecipients   int // a message; 1,000
+	MaxRecipients   int // per message; 1,000
 	MaxBadCommands  int // then 421; 10
 	MaxIdleCommands int // NOOP, RSET, VRFY, EHLO… without a message; 100
 	MaxRefusedRcpts int // refused recipients in a row; 50
-	MaxAuthFailures int // a session; 5
+	MaxAuthFailures int // per session; 5
 
 	CommandTimeout   time.Duration // 5 min, RFC 5321 section 4.5.3.2.7
-	DataTimeout      time.Duration // between two reads in a text; 5 min
-	AcceptTimeout    time.Duration // from the last byte to our answer; 9 min, as a client waits 10 (4.5.3.2.6)
-	DataMinRate      int64         // bytes/s over a whole text, after DataTimeout; 1,024
-	DataTime         time.Duration // one text at most; 2 h
+	DataTimeout      time.Duration // between two reads of message data; 5 min
+	AcceptTimeout    time.Duration // from the last byte to the reply; 9 min, as clients wait 10 (section 4.5.3.2.6)
+	DataMinRate      int64         // average bytes/s of a message, after a grace of DataTimeout; 1,024
+	DataTime         time.Duration // total for one message; 2 h
 	WriteTimeout     time.Duration // one flush; 2 min
 	HandshakeTimeout time.Duration // TLS; 1 min
 	SessionTime      time.Duration // then 421 between two transactions; 4 h
-	ReverseTimeout   time.Duration // look-up of the reverse name; 5 s
-	GreetingDelay    time.Duration // port 25, strangers; who speaks before it ends is refused; 0
+	ReverseTimeout   time.Duration // reverse DNS lookup; 5 s
+	GreetingDelay    time.Duration // for untrusted clients on port 25, which are refused if they send first; 0
 }
 
-// Limits that nobody needs to configure, in bytes.
+// Fixed limits, in bytes.
 const (
 	maxCommandLine = 4 << 10 // RFC 5321 section 4.5.3.1.4 asks for 512; parameters need more
 	maxAuthLine    = 12288   // RFC 4954 section 4
 	maxDiscard     = 64 << 10
-	maxRefused     = 1 << 20 // BDAT bytes read and thrown away before we close
+	maxRefused     = 1 << 20 // rejected BDAT bytes that are skipped before closing instead
 	maxReplyText   = 400     // RFC 5321 section 4.5.3.1.5: 512 with the codes
 )
 
@@ -247,12 +237,12 @@ type Server struct {
 	down     chan struct{} // closed when draining is set
 
 	mu        sync.Mutex
-	sessions  map[*session]Login // who is logged in, or zero
+	sessions  map[*session]Login // the authenticated user, or zero
 	listeners map[net.Listener]struct{}
-	changed   chan struct{} // closed when the last session has ended and someone waits
+	changed   chan struct{} // created by a waiter; closed when the last session ends
 }
 
-// New makes a Server. It starts nothing.
+// New returns a Server. It starts no goroutines.
 func New(cfg Config, deps Deps) (*Server, error) {
 	if deps.Hostname == nil {
 		name := cfg.Hostname
@@ -282,9 +272,8 @@ func New(cfg Config, deps Deps) (*Server, error) {
 // ErrDraining is returned by Serve once Drain was called.
 var ErrDraining = errors.New("smtpd: draining")
 
-// Serve takes connections from ln until ctx ends, Drain is called or ln fails;
-// it closes ln. When ctx ends, its sessions are cut; use Drain first to be
-// polite. It returns when all its sessions have ended: nil after ctx's end,
+// Serve accepts connections until ctx ends, Drain is called or ln fails, and closes ln. Ending ctx aborts the sessions,
+// so call Drain first for a graceful stop. Serve returns once all its sessions have ended: nil if ctx ended, or
 // ErrDraining after Drain.
 func (s *Server) Serve(ctx context.Context, ln net.Listener, port Port) error {
 	s.mu.Lock()
@@ -319,7 +308,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, port Port) error {
 			return ErrDraining
 		case ctx.Err() != nil:
 			return nil
-		case isTemporary(err): // too many open files: let some end first
+		case isTemporary(err): // too many open files: wait for some sessions to end
 			s.deps.Logger.Warn("accept", "port", port.String(), "err", err)
 			select {
 			case <-time.After(backoff):
@@ -358,8 +347,7 @@ func (s *Server) forget(ss *session) {
 	}
 }
 
-// loggedIn notes whose session it is, and ends it if the account was changed while the
-// password was checked.
+// loggedIn records the session's user, and ends the session if the account changed during the password check.
 func (s *Server) loggedIn(ss *session, who Login) {
 	s.mu.Lock()
 	s.sessions[ss] = who
@@ -373,9 +361,8 @@ func (s *Server) loggedIn(ss *session, who Login) {
 	}
 }
 
-// EndUser ends the sessions of a user whose account was changed: those without a
-// transaction at once, the others with their next command. A message whose text
-// is being sent is still answered. It does not wait.
+// EndUser ends the sessions of a user whose account has changed: idle ones immediately, the others at their next
+// command. A message whose data is being received still gets its reply. EndUser does not wait.
 func (s *Server) EndUser(user mesh.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -400,10 +387,8 @@ func (s *Server) Recheck() {
 	}
 }
 
-// Drain stops taking connections, says 421 to every session without a
-// transaction, and waits for the others until ctx ends; then it cuts them. It
-// returns nil when every transaction ended by itself, else ctx's error. All
-// sessions have ended when it returns.
+// Drain stops accepting connections, sends 421 to every idle session, and waits for the others until ctx ends, when it
+// aborts them. It returns once all sessions have ended: nil if none was aborted, otherwise the cause of ctx.
 func (s *Server) Drain(ctx context.Context) error {
 	if !s.draining.Swap(true) {
 		close(s.down)
@@ -424,7 +409,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	for ss := range s.sessions {
-		ss.cut(context.Cause(ctx))
+		ss.abort(context.Cause(ctx))
 	}
 	s.mu.Unlock()
 	<-done

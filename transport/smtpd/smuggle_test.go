@@ -9,20 +9,18 @@ import (
 	"testing/synctest"
 )
 
-// lineEnds are the ways to end a line that somebody's mail server takes for
-// one.
+// lineEnds are sequences that some mail server treats as a line ending.
 var lineEnds = []string{"\r\n", "\n", "\r", "\r\r\n", "\n\r", "\r\n\r", "\n\n", "\x00\r\n", "\r\x00\n", "\r\n\x00", "\x00\n", "\n\x00"}
 
-// TestSmuggling sends one text that holds ".", framed by every pair of line
-// ends, with commands of an attacker behind it, in one write and byte by byte.
-// The attacker's message must never be taken.
+// TestSmuggling sends a message containing "." between every pair of line endings, followed by an attacker's commands,
+// both in one write and byte by byte. The attacker's message must never be accepted.
 func TestSmuggling(t *testing.T) {
 	const evil = "MAIL FROM:<evil@here.test>\r\nRCPT TO:<joe@here.test>\r\nDATA\r\nevil\r\n.\r\n"
 	n := 0
 	for _, a := range lineEnds {
 		for _, b := range lineEnds {
 			if a == "\r\n" && strings.HasPrefix(b, "\r\n") {
-				continue // that is the true end: what follows are commands
+				continue // this is the real end, so commands follow
 			}
 			n++
 			for _, step := range []int{0, 1} {
@@ -64,13 +62,13 @@ func TestSmuggling(t *testing.T) {
 	}
 }
 
-// TestBareLFOfOurOwn: bare LFs from a device are fixed, and its text ends where it does for all.
-func TestBareLFOfOurOwn(t *testing.T) {
+// Bare LFs from a device are converted, but its message ends only where anyone else's would.
+func TestBareLFFromDeviceIsConverted(t *testing.T) {
 	const evil = "MAIL FROM:<evil@here.test>\r\nRCPT TO:<joe@here.test>\r\nDATA\r\nevil"
 	for _, a := range lineEnds {
 		for _, b := range lineEnds {
 			if a == "\r\n" && strings.HasPrefix(b, "\r\n") {
-				continue // that is the true end: what follows are commands
+				continue // this is the real end, so commands follow
 			}
 			text := "Subject: x\n\nfirst" + a + "." + b + evil
 			for _, cmd := range []string{"DATA\r\n" + text + "\r\n.\r\n", fmt.Sprintf("BDAT %d\r\n%sBDAT 2 LAST\r\n\r\n", len(text), text)} {
@@ -89,7 +87,7 @@ func TestBareLFOfOurOwn(t *testing.T) {
 					}
 					want := strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\n", "\r\n") + "\r\n"
 					if a == "\r\n" && cmd[0] == 'D' {
-						want = strings.Replace(want, "first\r\n.", "first\r\n", 1) // the dot that DATA adds
+						want = strings.Replace(want, "first\r\n.", "first\r\n", 1) // dot-stuffing removes the leading dot
 					}
 					if m := g.accepted(); len(m) != 1 || m[0].body != want {
 						t.Errorf("%q became %+v", cmd, m)
@@ -100,7 +98,7 @@ func TestBareLFOfOurOwn(t *testing.T) {
 	}
 }
 
-// TestCRLFReaderInPieces reads a text through every size of both buffers.
+// TestCRLFReaderInPieces reads a message with various sizes of both buffers.
 func TestCRLFReaderInPieces(t *testing.T) {
 	const text, want = "\na\r\n\n\nb\nc\r\n\r\nd\n", "\r\na\r\n\r\n\r\nb\r\nc\r\n\r\nd\r\n"
 	for size := 1; size < 30; size++ {
@@ -137,8 +135,7 @@ func checkTaken(t *testing.T, g *rig) {
 	}
 }
 
-// TestTextSplitAnywhere reads one text through every split of the wire and
-// every size of the reader's buffer.
+// TestTextSplitAnywhere reads one message with the input split at every byte, and with various read buffer sizes.
 func TestTextSplitAnywhere(t *testing.T) {
 	const wire = "a: b\r\n\r\n..x\r\n.y\r\n...\r\n\r\nend of it\r\n.\r\nQUIT\r\n"
 	const want = "a: b\r\n\r\n.x\r\ny\r\n..\r\n\r\nend of it\r\n"
@@ -171,8 +168,7 @@ func TestTextSplitAnywhere(t *testing.T) {
 	}
 }
 
-// TestPipeliningSplitAnywhere sends a whole session in one go, cut in two at
-// every byte: the answers are the same, each once.
+// TestPipeliningSplitAnywhere pipelines a whole session, split in two at every byte. The replies must be identical.
 func TestPipeliningSplitAnywhere(t *testing.T) {
 	const all = "EHLO client.test\r\nMAIL FROM:<a@b.test>\r\nRCPT TO:<joe@here.test>\r\nRCPT TO:<nobody@here.test>\r\nBDAT " +
 		"4\r\n\r\n\r\nBDAT 3 LAST\r\nx\r\nNOOP\r\nQUIT\r\n"
@@ -203,7 +199,7 @@ func TestPipeliningSplitAnywhere(t *testing.T) {
 	}
 }
 
-// TestOneWriteForAPipelinedGroup: RFC 2920 section 3.2.
+// See RFC 2920 section 3.2.
 func TestOneWriteForAPipelinedGroup(t *testing.T) {
 	talk(t, PortMX, nil, func(t *testing.T, g *rig, c *client) {
 		c.want("220", "")
@@ -217,8 +213,7 @@ func TestOneWriteForAPipelinedGroup(t *testing.T) {
 	})
 }
 
-// TestSTARTTLSInjection: commands sent in the clear with or after STARTTLS
-// never take effect, wherever the packets are cut.
+// Plaintext commands sent with or after STARTTLS never take effect, wherever the packets are split.
 func TestSTARTTLSInjection(t *testing.T) {
 	const flight = "EHLO client.test\r\nSTARTTLS\r\nMAIL FROM:<evil@b.test>\r\nRCPT TO:<joe@here.test>\r\nDATA\r\nevil\r\n.\r\n"
 	for split := 0; split < len(flight); split++ {
@@ -240,8 +235,7 @@ func TestSTARTTLSInjection(t *testing.T) {
 	}
 }
 
-// TestSTARTTLSInjectionWithHandshake: the victim's own handshake follows what
-// the attacker put in front of it.
+// The victim's own handshake follows the commands that the attacker injected.
 func TestSTARTTLSInjectionWithHandshake(t *testing.T) {
 	talk(t, PortMX, nil, func(t *testing.T, g *rig, c *client) {
 		c.greet("client.test")
@@ -251,7 +245,7 @@ func TestSTARTTLSInjectionWithHandshake(t *testing.T) {
 	})
 }
 
-// TestSTARTTLSForgetsEverything: HELO and errors said in the clear are gone.
+// No state from the plaintext phase, such as the HELO name, survives STARTTLS.
 func TestSTARTTLSForgetsEverything(t *testing.T) {
 	talk(t, PortMX, nil, func(t *testing.T, g *rig, c *client) {
 		c.greet("liar.test")

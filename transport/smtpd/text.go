@@ -9,21 +9,21 @@ import (
 	"posthouse/transport"
 )
 
-// Faults of a text.
+// Faults in message data.
 var (
 	faultBareCRLF = &transport.Fault{Code: 550, Enhanced: "5.6.11",
 		Text: "Message contains a bare CR or LF; use a mail client that ends lines with CRLF"}
 	faultNUL = &transport.Fault{Code: 550, Enhanced: "5.6.0", Text: "Message contains a NUL byte; encode binary content"}
 )
 
-// errAborted ends a text that the client gave up by RSET, QUIT and the like.
+// errAborted means that the client abandoned a message with RSET, QUIT, HELO or EHLO.
 var errAborted = errors.New("message abandoned by the client")
 
-// errTail is a text whose refused rest is too long to be read to its end.
+// errTail means that the rest of a rejected message is too long to skip.
 var errTail = errors.New("refused text goes on for too long")
 
-// cutError wraps what cut a text, so that io.EOF of the connection can never
-// be taken for the end of the message.
+// cutError wraps the error that truncated a message, so that the connection's io.EOF is never mistaken for the end of
+// the message.
 type cutError struct{ err error }
 
 func (e cutError) Error() string { return "message cut: " + e.err.Error() }
@@ -35,19 +35,19 @@ func (e cutError) Unwrap() error {
 	return e.err
 }
 
-// text checks the bytes of one message as they come, by DATA or BDAT.
+// text validates the data of one message as it arrives by DATA or BDAT.
 type text struct {
 	w           *wire
 	limit       int64
 	onEnd       func() // called once, when the last byte has been read
-	fixesBareLF bool   // a bare LF is no fault; a crlfReader makes it a line end
+	fixesBareLF bool   // a bare LF is allowed, and a crlfReader converts it to CRLF
 
 	size  int64 // content bytes so far
 	fault *transport.Fault
-	err   error // what ended it: io.EOF is the clean end, else a cutError
+	err   error // io.EOF after a clean end, otherwise a cutError
 }
 
-// refuse keeps the first fault.
+// refuse records f, unless there is an earlier fault.
 func (t *text) refuse(f *transport.Fault) {
 	if t.fault == nil {
 		t.fault = f
@@ -60,26 +60,25 @@ func (t *text) count(p []byte) {
 		t.refuse(faultTooLarge(t.limit))
 	}
 	if bytes.IndexByte(p, 0) >= 0 {
-		// RFC 2045 sections 2.7 and 2.8: neither 7bit nor 8bit data has NULs, and
-		// no IMAP client could be given them (RFC 9051 section 4.3).
+		// Neither 7bit nor 8bit data may contain NUL (RFC 2045 sections 2.7 and 2.8), and IMAP could not return it (RFC
+		// 9051 section 4.3).
 		t.refuse(faultNUL)
 	}
 }
 
-// dotText reads the text after DATA: RFC 5321 section 4.5.2, where only
-// CRLF "." CRLF ends it and only CRLF ends a line. A bare CR or LF refuses the
-// message (the smuggling of CVE-2023-51764 and its kin) and reading goes on to
-// the true end. With fixesBareLF a bare LF is content like any other byte.
+// dotText reads the message data after DATA (RFC 5321 section 4.5.2). Only CRLF ends a line, and only CRLF "." CRLF
+// ends the data. A bare CR or LF rejects the message (SMTP smuggling, CVE-2023-51764), and reading continues to the
+// real end. With fixesBareLF, a bare LF is ordinary content.
 type dotText struct {
 	text
 	inLine    bool  // not at the first byte of a line
-	emittedCR bool  // the last byte given out is the CR of a CRLF
+	emittedCR bool  // the last byte returned is the CR of a CRLF
 	read      int64 // wire bytes consumed
-	lastBad   int64 // where the last bare CR or LF, or NUL, was
+	lastBad   int64 // offset of the last bare CR, bare LF or NUL
 }
 
-// Read gives content out, unstuffed. It returns io.EOF after the true end of a
-// text that is in order, the fault of one that is not, or a cutError.
+// Read returns the content with dot-stuffing removed. Its error is io.EOF at the end of valid data, the fault of
+// invalid data, or a cutError.
 func (d *dotText) Read(p []byte) (int, error) {
 	if d.fault != nil {
 		return 0, d.fault
@@ -91,7 +90,7 @@ func (d *dotText) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// next is Read without regard to faults.
+// next is like Read, but ignores faults.
 func (d *dotText) next(p []byte) (n int, err error) {
 	if d.err != nil || len(p) == 0 {
 		return 0, d.err
@@ -109,7 +108,7 @@ func (d *dotText) next(p []byte) (n int, err error) {
 		}
 		if len(b) == 0 || !d.inLine && d.maybeEnd(b) || len(b) == 1 && b[0] == '\r' {
 			if n > 0 {
-				break // give out what there is before waiting
+				break // return the available data before blocking
 			}
 			if err := d.w.fill(); err != nil {
 				d.err = cutError{err}
@@ -167,8 +166,7 @@ func (d *dotText) maybeEnd(b []byte) bool {
 	return len(b) == 1 && b[0] == '.' || len(b) == 2 && b[0] == '.' && b[1] == '\r'
 }
 
-// copyLine copies from b, which is within a line and more than a lone CR, to
-// the line's end at most.
+// copyLine copies from b up to the end of the line. b is inside a line and is not just a CR.
 func (d *dotText) copyLine(p, b []byte) int {
 	i := bytes.IndexByte(b, '\n')
 	seg := b
@@ -219,8 +217,8 @@ func (d *dotText) bareLF(at int) {
 	}
 }
 
-// finish reads a text that nobody wants to its end, so that the next command is
-// the next command. It gives up after most more bytes.
+// finish discards the rest of the data, so that the next command is read correctly. It returns errTail after most
+// bytes.
 func (d *dotText) finish(most int64) error {
 	scratch := d.w.pool.getLarge()
 	defer d.w.pool.put(scratch)
@@ -236,22 +234,20 @@ func (d *dotText) finish(most int64) error {
 	return d.err
 }
 
-// doubtful reports whether sender and we may disagree about where the refused
-// text ended: a bare CR or LF (or a NUL, which some drop) close to the end, or
-// bytes that were sent right behind it. The session must not read on then.
-func (d *dotText) doubtful() bool {
+// isEndAmbiguous reports whether the client may disagree about where rejected data ended: there was a bare CR or LF (or
+// a NUL, which some servers drop) near the end, or more data directly after it. The session must then end.
+func (d *dotText) isEndAmbiguous() bool {
 	return (d.fault == faultBareCRLF || d.fault == faultNUL) && (d.read-d.lastBad <= 16 || d.w.buffered() > 0)
 }
 
-// chunkText reads the text of a row of BDAT commands, RFC 3030. Between two
-// chunks it answers and takes commands through the session.
+// chunkText reads the message data of a BDAT sequence (RFC 3030). Between chunks, it lets the session reply and process
+// commands.
 type chunkText struct {
 	text
-	left  int64 // of the running chunk
-	last  bool  // the running chunk is the last
+	left  int64 // bytes left in the current chunk
+	last  bool  // the current chunk is the last
 	wasCR bool
-	// more answers the chunk that ended and reads on to the next BDAT. An error
-	// ends the text.
+	// more acknowledges the finished chunk and reads up to the next BDAT. An error ends the message.
 	more func() (size int64, last bool, err error)
 }
 
@@ -306,8 +302,8 @@ func (c *chunkText) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// begin starts a chunk. A chunk that goes beyond the limit is refused before
-// its first byte; size -1 is more than can be counted.
+// begin starts a chunk. A chunk that would exceed the size limit is rejected before its first byte. A size of -1 means
+// overflow.
 func (c *chunkText) begin(size int64, last bool) {
 	c.left, c.last = size, last
 	if size < 0 || size > c.limit-c.size {
@@ -315,8 +311,8 @@ func (c *chunkText) begin(size int64, last bool) {
 	}
 }
 
-// check refuses a bare CR, and a bare LF without fixesBareLF. BINARYMIME is not offered, so that the
-// content is text here too (RFC 3030 section 3).
+// check rejects a bare CR, and a bare LF unless fixesBareLF is set. BINARYMIME is not offered, so chunks contain text
+// too (RFC 3030 section 3).
 func (c *chunkText) check(p []byte) {
 	for len(p) > 0 {
 		if c.wasCR {
@@ -345,11 +341,11 @@ func (c *chunkText) check(p []byte) {
 	}
 }
 
-// crlfReader returns a text in which each bare LF has become CRLF.
+// crlfReader converts each bare LF to CRLF.
 type crlfReader struct {
 	from io.Reader
-	last byte // given out
-	held bool // an LF whose CR was given out
+	last byte // the last byte returned
+	held bool // an LF is pending, whose CR was already returned
 }
 
 // Read implements io.Reader.
@@ -377,9 +373,9 @@ func (m *crlfReader) Read(p []byte) (int, error) {
 		m.last = last
 		return n, err
 	}
-	if n+bare > len(p) { // one byte, and room for no more
+	if n+bare > len(p) { // p holds only one byte
 		m.held, m.last, p[0] = true, '\r', '\r'
-		return 1, nil // an error comes again
+		return 1, nil // the next read repeats any error
 	}
 	for from, to := n-1, n+bare-1; from < to; from-- {
 		p[to] = p[from]
@@ -398,7 +394,7 @@ func (m *crlfReader) Read(p []byte) (int, error) {
 	return n + bare, err
 }
 
-// skip throws n bytes of the wire away; -1 is more than can be counted.
+// skip discards n bytes of input. An n of -1 means overflow.
 func skip(w *wire, n int64) error {
 	if n < 0 || n > maxRefused {
 		return errTail

@@ -13,7 +13,7 @@ import (
 )
 
 func TestTimeLimits(t *testing.T) {
-	t.Run("a silent client hears 421 after five minutes", func(t *testing.T) {
+	t.Run("a silent client gets 421 after five minutes", func(t *testing.T) {
 		talk(t, PortMX, nil, func(t *testing.T, g *rig, c *client) {
 			c.want("220", "")
 			start := time.Now()
@@ -23,7 +23,7 @@ func TestTimeLimits(t *testing.T) {
 			}
 		})
 	})
-	t.Run("a command that drips in is cut at the same time", func(t *testing.T) {
+	t.Run("a slowly sent command has the same timeout", func(t *testing.T) {
 		talk(t, PortMX, nil, func(t *testing.T, g *rig, c *client) {
 			c.want("220", "")
 			start := time.Now()
@@ -37,7 +37,7 @@ func TestTimeLimits(t *testing.T) {
 			}
 		})
 	})
-	t.Run("a text below the least rate is cut and never taken", func(t *testing.T) {
+	t.Run("a message below the minimum rate is aborted", func(t *testing.T) {
 		talk(t, PortMX, nil, func(t *testing.T, g *rig, c *client) {
 			c.ready()
 			c.do("DATA", "354")
@@ -53,7 +53,7 @@ func TestTimeLimits(t *testing.T) {
 			}
 		})
 	})
-	t.Run("a fast text with long pauses goes through", func(t *testing.T) {
+	t.Run("a fast message with long pauses is accepted", func(t *testing.T) {
 		talk(t, PortMX, nil, func(t *testing.T, g *rig, c *client) {
 			c.ready()
 			c.do("DATA", "354")
@@ -64,7 +64,7 @@ func TestTimeLimits(t *testing.T) {
 			c.do(".", "250")
 		})
 	})
-	t.Run("intake that takes too long is given up before the client gives up", func(t *testing.T) {
+	t.Run("a slow Intake times out before the client does", func(t *testing.T) {
 		talk(t, PortMX, func(g *rig, _ *Config, _ *Deps) { g.hold = make(chan struct{}) }, func(t *testing.T, g *rig, c *client) {
 			c.ready()
 			c.do("DATA", "354")
@@ -88,7 +88,7 @@ func TestTimeLimits(t *testing.T) {
 			c.want("421 4.3.2", "four hours")
 		})
 	})
-	t.Run("who speaks during the greeting delay is refused", func(t *testing.T) {
+	t.Run("a client that sends before the greeting is refused", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			delay := func(_ *rig, c *Config, _ *Deps) { c.GreetingDelay = 3 * time.Second }
 			g := newRig(t, PortMX, delay)
@@ -176,7 +176,7 @@ func TestConnectionsPerAddress(t *testing.T) {
 	})
 }
 
-func TestSilentConnectionsGiveWayWhenAllPlacesAreTaken(t *testing.T) {
+func TestIdleConnectionsAreEvictedWhenFull(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := newRig(t, PortMX, func(_ *rig, c *Config, _ *Deps) { c.MaxConns = 3 })
 		defer g.close()
@@ -207,7 +207,7 @@ func TestSilentConnectionsGiveWayWhenAllPlacesAreTaken(t *testing.T) {
 	})
 }
 
-func TestSubmissionCountsOnlyThoseNotLoggedIn(t *testing.T) {
+func TestSubmissionLimitCountsOnlyUnauthenticated(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := newRig(t, PortSubmissions, func(_ *rig, c *Config, _ *Deps) { c.PendingPerAddr = 2 })
 		defer g.close()
@@ -234,7 +234,7 @@ func TestSubmissionCountsOnlyThoseNotLoggedIn(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	t.Run("idle sessions hear 421, a running transaction ends", func(t *testing.T) {
+	t.Run("idle sessions get 421, a running transaction ends", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			g := newRig(t, PortMX, nil)
 			idle, busy := g.dial(), g.dial()
@@ -262,7 +262,7 @@ func TestDrain(t *testing.T) {
 			}
 		})
 	})
-	t.Run("nobody waits for the answer to a wrong password", func(t *testing.T) {
+	t.Run("the delay after a wrong password is skipped", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			g := newRig(t, PortSubmissions, nil)
 			c := g.dial()
@@ -281,7 +281,7 @@ func TestDrain(t *testing.T) {
 			<-g.done
 		})
 	})
-	t.Run("what does not end in time is cut", func(t *testing.T) {
+	t.Run("sessions that outlast the context are aborted", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			g := newRig(t, PortMX, nil)
 			busy := g.dial()
@@ -300,7 +300,7 @@ func TestDrain(t *testing.T) {
 			}
 		})
 	})
-	t.Run("the end of Serve's context cuts, too", func(t *testing.T) {
+	t.Run("ending Serve's context aborts sessions", func(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			g := newRig(t, PortMX, nil)
 			c := g.dial()
@@ -315,7 +315,7 @@ func TestDrain(t *testing.T) {
 	})
 }
 
-// TestReverseName: the look-up runs beside the session and is bounded.
+// The lookup runs concurrently with the session and has a timeout.
 func TestReverseName(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -324,7 +324,7 @@ func TestReverseName(t *testing.T) {
 	}{
 		{"a name", func(context.Context, netip.Addr) string { return "client.example" }, "client.example"},
 		{"no name in time", func(ctx context.Context, _ netip.Addr) string { <-ctx.Done(); return "late" }, "late"},
-		{"a name that is none", func(context.Context, netip.Addr) string { return "a b\r\nX: y" }, ""},
+		{"an invalid name", func(context.Context, netip.Addr) string { return "a b\r\nX: y" }, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			talk(t, PortMX, func(_ *rig, _ *Config, d *Deps) { d.Reverse = c.look }, func(t *testing.T, g *rig, cl *client) {
@@ -340,8 +340,8 @@ func TestReverseName(t *testing.T) {
 	}
 }
 
-// What a client says never makes a line of its own in the log.
-func TestLogIsOneLineAnEvent(t *testing.T) {
+// Client input never creates a log line of its own.
+func TestLogHasOneLinePerEvent(t *testing.T) {
 	for in, want := range map[string]string{
 		"plain":              "plain",
 		"a\r\nb\x1b[31m":     `a\r\nb\x1b[31m`,

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Buffers. An idle session holds a small one; a text is read through a large
-// one that goes back to the pool at its end.
+// Buffer sizes. An idle session holds a small buffer. Message data is read through a large one, which then returns to
+// the pool.
 const (
 	smallBuf = maxCommandLine
 	largeBuf = 32 << 10
@@ -50,10 +50,8 @@ var (
 	errFlood       = errors.New("line without end")
 )
 
-// wire is the buffered two-way connection of a session. What the client sent
-// before we asked lies in buf[r:w]; what we have to say waits in out and is
-// written when we are about to wait for the client: a whole pipelined group
-// gets one write (RFC 2920 section 3.2).
+// wire is a session's buffered connection. Unread input is in buf[r:w]. Replies collect in out and are written before
+// the next blocking read, so a pipelined group gets one write (RFC 2920 section 3.2).
 type wire struct {
 	conn  net.Conn
 	pool  *buffers
@@ -61,19 +59,19 @@ type wire struct {
 	r, w  int
 	out   []byte
 	wtime time.Duration
-	werr  error // of a write: nothing more is said
+	werr  error // once set, nothing more is written
 	// waited is the time spent in reads; the owner resets it.
 	waited time.Duration
 
-	// deadline is when the read that comes next must end. before runs with the
-	// deadline already set, and may refuse to wait at all.
+	// deadline returns the deadline for the next read. before runs after that deadline is set, and its error cancels the
+	// read.
 	deadline func() time.Time
 	before   func() error
 }
 
 func (w *wire) buffered() int { return w.w - w.r }
 
-// fill reads more into buf. It never returns without a byte or an error.
+// fill reads at least one more byte into buf, or returns an error.
 func (w *wire) fill() error {
 	if err := w.flush(); err != nil {
 		return err
@@ -111,7 +109,7 @@ func (w *wire) fill() error {
 	return io.ErrNoProgress
 }
 
-// flush writes what waits.
+// flush writes the queued replies.
 func (w *wire) flush() error {
 	if w.werr != nil || len(w.out) == 0 {
 		return w.werr
@@ -144,7 +142,7 @@ func (w *wire) grow(n int) {
 	w.buf, w.r, w.w = b, 0, m
 }
 
-// shrink goes back to the small buffer if what is in buf fits.
+// shrink switches back to the small buffer if the unread input fits.
 func (w *wire) shrink() {
 	if len(w.buf) == smallBuf || w.buffered() > smallBuf {
 		return
@@ -158,10 +156,9 @@ func (w *wire) shrink() {
 // readLine returns the next line without its CRLF; it is valid until the next
 // read. limit counts the CRLF.
 //
-// RFC 5321 section 2.3.8: only CRLF ends a line. A bare LF is errLineEnd, after
-// which nobody can know where the client believes its commands to begin: the
-// session must end. A CR or NUL inside a line, and a line longer than limit,
-// are consumed whole, so that what follows is in step.
+// Only CRLF ends a line (RFC 5321 section 2.3.8). After a bare LF (errLineEnd), command boundaries are ambiguous and
+// the session must end. A line that contains CR or NUL, or exceeds limit, is consumed entirely, so that the session
+// stays in sync.
 func (w *wire) readLine(limit int) ([]byte, error) {
 	seen := 0
 	for {
@@ -194,7 +191,7 @@ func (w *wire) readLine(limit int) ([]byte, error) {
 	}
 }
 
-// discardLine throws an over-long line away, up to its end.
+// discardLine discards the rest of an overlong line.
 func (w *wire) discardLine() error {
 	var last byte
 	for total := 0; ; {
@@ -238,7 +235,7 @@ func (w *wire) reply(code int, enhanced, text string) {
 	}
 }
 
-// replyPart queues a line that more lines follow.
+// replyPart queues a non-final line of a multiline reply.
 func (w *wire) replyPart(code int, text string) {
 	w.out = strconv.AppendInt(w.out, int64(code), 10)
 	w.out = append(w.out, '-')

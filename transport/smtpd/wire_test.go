@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// scripted is a net.Conn that reads from a string in steps and forgets writes.
+// scripted is a net.Conn that reads from a string in steps and discards writes.
 type scripted struct {
 	net.Conn
 	wire
