@@ -15,7 +15,7 @@ import (
 	"posthouse/transport"
 )
 
-// foreign is a go-smtp backend that keeps what it gets.
+// foreign is a go-smtp backend that records the messages it receives.
 type foreign struct {
 	mu    sync.Mutex
 	texts []string
@@ -40,8 +40,8 @@ func (f *foreign) Data(r io.Reader) error {
 	return err
 }
 
-// TestForeignServer: a server written by others, with TLS.
-func TestForeignServer(t *testing.T) {
+// The client works with a third-party server, over TLS.
+func TestThirdPartyServer(t *testing.T) {
 	f := &foreign{}
 	srv := smtp.NewServer(f)
 	srv.Domain, srv.TLSConfig, srv.EnableDSN, srv.EnableSMTPUTF8 = "mx.away.test", serverTLS(), true, true

@@ -17,29 +17,29 @@ import (
 	"posthouse/transport"
 )
 
-// conn is a connection to a host that has said yes to EHLO.
+// conn is a connection to a host that has accepted EHLO or HELO.
 type conn struct {
 	run     *run
 	cfg     *Config
 	c       net.Conn
 	rd      reader
 	host    string
-	stop    func() bool // ends the watch over ctx
+	stop    func() bool // stops watching ctx
 	ctx     context.Context
 	dotSent *atomic.Bool // the host may have the whole message
 
 	ext      map[string]string // EHLO keywords in upper case, with their parameters
 	secure   bool
-	verified bool // the certificate is good for host
-	closing  bool // the host said 421: nothing more goes here
+	verified bool // the certificate is valid for host
+	closing  bool // no further transactions, as after a 421
 }
 
-// errInjected: bytes in the clear behind the answer to STARTTLS. Somebody in
-// the middle wants us to take them for the first answers under TLS.
+// errInjected means that plaintext followed the reply to STARTTLS. A man in the middle may want it to be read as the
+// first replies under TLS.
 var errInjected = errors.New("unexpected bytes before TLS")
 
-// connect opens a connection to the first host that takes one. A temporary
-// fault means that none did; a permanent one that none will.
+// connect connects to the first host that accepts. A temporary fault means that none did, and a permanent one that none
+// ever will.
 func (r *run) connect(ctx context.Context, requireTLS bool) (*conn, error) {
 	hosts, err := r.route(ctx)
 	if err != nil {
@@ -63,7 +63,7 @@ func (r *run) connect(ctx context.Context, requireTLS bool) (*conn, error) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		f := lost(err)
+		f := connectionFault(err)
 		reached = reached || !errors.As(err, new(noConnection))
 		permanent = permanent && !f.Temporary()
 		if last == nil || !f.Temporary() || transport.AsFault(last).Temporary() {
@@ -84,13 +84,13 @@ func (r *run) connect(ctx context.Context, requireTLS bool) (*conn, error) {
 		return nil, last
 	}
 	f := transport.AsFault(last)
-	if !f.Temporary() { // some other host may take it later
+	if !f.Temporary() { // another host may accept it later
 		f = &transport.Fault{Code: 451, Enhanced: "4.4.1", Text: f.Text, Cause: f.Cause}
 	}
 	return nil, f
 }
 
-// route looks the hosts up once in a Carry.
+// route looks up the hosts once per Carry.
 func (r *run) route(ctx context.Context) ([]host, error) {
 	select {
 	case r.gate <- struct{}{}:
@@ -118,9 +118,8 @@ func (r *run) route(ctx context.Context) ([]host, error) {
 	return hosts, err
 }
 
-// dial connects, says EHLO and starts TLS where it is offered. Opportunistic
-// TLS that fails is left out in a second try (RFC 7435); where TLS is asked
-// for, never.
+// dial connects, sends EHLO and starts TLS if it is offered. If opportunistic TLS fails, dial reconnects without it
+// (RFC 7435). It never does so if TLS is required.
 func (c *Carrier) dial(ctx context.Context, h host, requireTLS bool) (*conn, error) {
 	strict := requireTLS || h.strict || c.cfg.Smarthost != nil && c.cfg.Smarthost.User != ""
 	cn, err := c.open(ctx, h, true, strict)
@@ -149,8 +148,7 @@ func (c *Carrier) open(ctx context.Context, h host, useTLS, strict bool) (opened
 	cn := &conn{cfg: &c.cfg, c: raw, host: h.label(), ctx: ctx, dotSent: &dotSent}
 	cn.rd = reader{conn: raw}
 	cn.stop = context.AfterFunc(ctx, func() {
-		// After the final dot the host may have the message already: wait a
-		// moment for its word rather than send it twice.
+		// After the final dot, the host may already have the message. Wait briefly for its reply to avoid a duplicate.
 		at := time.Unix(1, 0)
 		if dotSent.Load() {
 			at = time.Now().Add(dotGrace)
@@ -168,7 +166,7 @@ func (c *Carrier) open(ctx context.Context, h host, useTLS, strict bool) (opened
 	return cn, nil
 }
 
-// greet does all that goes before the first MAIL.
+// greet performs everything that precedes the first MAIL.
 func (c *Carrier) greet(ctx context.Context, cn *conn, h host, useTLS, strict bool) error {
 	s := c.cfg.Smarthost
 	if s != nil && s.ImplicitTLS {
@@ -203,7 +201,7 @@ func (c *Carrier) greet(ctx context.Context, cn *conn, h host, useTLS, strict bo
 	return nil
 }
 
-// ehlo introduces us and learns the extensions; HELO where EHLO is not known.
+// ehlo sends EHLO and records the extensions. It falls back to HELO.
 func (cn *conn) ehlo() error {
 	cn.ext = map[string]string{}
 	rp, err := cn.do(cn.cfg.CommandTimeout, "EHLO "+cn.cfg.Hostname)
@@ -224,7 +222,7 @@ func (cn *conn) ehlo() error {
 	}
 	for _, l := range rp.lines[1:] {
 		word, rest, _ := strings.Cut(l, " ")
-		if w, r, ok := strings.Cut(word, "="); ok && strings.EqualFold(w, "AUTH") { // an old dialect
+		if w, r, ok := strings.Cut(word, "="); ok && strings.EqualFold(w, "AUTH") { // the obsolete AUTH= syntax
 			word, rest = w, r+" "+rest
 		}
 		cn.ext[strings.ToUpper(word)] = rest
@@ -234,7 +232,7 @@ func (cn *conn) ehlo() error {
 
 func (cn *conn) has(ext string) bool { _, ok := cn.ext[ext]; return ok }
 
-// startTLS obeys RFC 3207. A refusal leaves the connection in the clear.
+// startTLS implements STARTTLS (RFC 3207). If the host refuses and strict is false, the connection stays in plaintext.
 func (cn *conn) startTLS(ctx context.Context, base *tls.Config, h host, strict bool) error {
 	rp, err := cn.do(cn.cfg.CommandTimeout, "STARTTLS")
 	if err != nil {
@@ -256,11 +254,10 @@ func (cn *conn) startTLS(ctx context.Context, base *tls.Config, h host, strict b
 	if err := cn.handshake(ctx, base, h, strict); err != nil {
 		return err
 	}
-	return cn.ehlo() // RFC 3207 section 4.2: all that was said before is void
+	return cn.ehlo() // RFC 3207 section 4.2: discard everything learned before TLS
 }
 
-// handshake starts TLS. Unless strict, the certificate is looked at but not
-// insisted upon: nobody promised one.
+// handshake starts TLS. The certificate is always checked, but an invalid one is an error only if strict is set.
 func (cn *conn) handshake(ctx context.Context, base *tls.Config, h host, strict bool) error {
 	cfg := base.Clone()
 	if cfg.MinVersion < tls.VersionTLS12 {
@@ -270,7 +267,7 @@ func (cn *conn) handshake(ctx context.Context, base *tls.Config, h host, strict 
 	if h.name == "" {
 		cfg.ServerName = h.addr.String()
 	}
-	cfg.InsecureSkipVerify = true // decided below
+	cfg.InsecureSkipVerify = true // verified below
 	verified := false
 	cfg.VerifyConnection = func(st tls.ConnectionState) error {
 		err := verify(st, base, cfg.ServerName)
@@ -318,7 +315,7 @@ func verify(st tls.ConnectionState, base *tls.Config, name string) error {
 	return err
 }
 
-// auth logs in at a smarthost; a refusal concerns the destination, not a leg.
+// auth authenticates at a smart host. A rejection concerns the destination, not a leg.
 func (cn *conn) auth(user, password string) error {
 	mechs := " " + strings.ToUpper(cn.ext["AUTH"]) + " "
 	b64 := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
@@ -340,13 +337,13 @@ func (cn *conn) auth(user, password string) error {
 		return err
 	}
 	if rp.code != 235 {
-		_, text := rp.words()
+		_, text := rp.text()
 		return &transport.Fault{Code: 451, Enhanced: "4.7.8", Text: "The smart host rejected the sign-in: " + text}
 	}
 	return nil
 }
 
-// do sends one command and reads its answer.
+// do sends one command and reads its reply.
 func (cn *conn) do(timeout time.Duration, line string) (reply, error) {
 	if err := cn.write(timeout, []byte(line+"\r\n")); err != nil {
 		return reply{}, err
@@ -362,10 +359,10 @@ func (cn *conn) write(timeout time.Duration, b []byte) error {
 	return err
 }
 
-// dotGrace is how long the answer to a text is waited for after ctx's end.
+// dotGrace is how long the reply to the final dot is awaited after ctx ends.
 const dotGrace = 10 * time.Second
 
-// arm sets a deadline without undoing what the end of ctx did.
+// arm sets a deadline without undoing the cancellation of ctx.
 func (cn *conn) arm(set func(time.Time) error, timeout time.Duration) error {
 	if err := set(time.Now().Add(timeout)); err != nil {
 		return err
@@ -393,7 +390,7 @@ func (cn *conn) read(timeout time.Duration) (reply, error) {
 	return rp, nil
 }
 
-// quit says goodbye; the answer is not worth more than a moment.
+// quit sends QUIT, waits briefly for the reply and closes the connection.
 func (cn *conn) quit() {
 	if !cn.closing {
 		cn.do(5*time.Second, "QUIT")
@@ -413,7 +410,7 @@ func (cn *conn) close() {
 	}
 }
 
-// size returns what SIZE named: RFC 1870 section 4; 0 is "no limit known".
+// size returns the host's SIZE limit (RFC 1870 section 4), or 0 if it is unknown.
 func (cn *conn) size() int64 {
 	n, err := strconv.ParseInt(strings.TrimSpace(cn.ext["SIZE"]), 10, 64)
 	if err != nil || n < 0 {

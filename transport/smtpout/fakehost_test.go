@@ -10,10 +10,9 @@ import (
 	"sync"
 )
 
-// fakeHost is a scripted SMTP server. answers maps the beginning of a command
-// ("", the greeting; "." the text) to its answer; the longest match wins.
-// "close" closes, "hang" says nothing more. {n} in a key counts: "MAIL{2}" is
-// the second MAIL of the connection.
+// fakeHost is a scripted SMTP server. answers maps a command prefix ("" for the greeting, "." for the message data) to
+// its reply; the longest match wins. The reply "close" closes the connection, and "hang" stops responding. A key may
+// end in {n}: "MAIL{2}" is the connection's second MAIL.
 type fakeHost struct {
 	ehlo        []string
 	answers     map[string]string
@@ -23,7 +22,7 @@ type fakeHost struct {
 
 	mu    sync.Mutex
 	said  []string // commands
-	texts []string // raw, as on the wire, with the end
+	texts []string // as on the wire, including the final dot
 	conns int
 	now   int
 }

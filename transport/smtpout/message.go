@@ -8,7 +8,7 @@ import (
 	"posthouse/transport/conversion"
 )
 
-// message is the text of a leg. All parts of the leg share it, so it is edited, converted and hashed only once.
+// message is the content of a leg. All parts of the leg share it, so it is edited, converted and hashed only once.
 type message struct {
 	deps     *Deps
 	env      *transport.Envelope
@@ -17,7 +17,7 @@ type message struct {
 	variants map[form]*variant
 }
 
-// form is how a text leaves.
+// form is the encoding in which a message is sent.
 type form int
 
 const (
@@ -35,7 +35,7 @@ type variant struct {
 
 var unreadable = transport.Result{Outcome: transport.Deferred, Code: 451, Enhanced: "4.3.0", Text: "The stored message cannot be read"}
 
-// newMessage edits and scans a leg's text. If the text cannot be sent, it returns the result for all recipients.
+// newMessage edits and scans a leg's content. If it cannot be sent, newMessage returns the result for all recipients.
 func newMessage(deps *Deps, leg *transport.Leg) (*message, *transport.Result) {
 	body, err := deps.Edit(leg)
 	if err != nil {
@@ -55,12 +55,12 @@ func newMessage(deps *Deps, leg *transport.Leg) (*message, *transport.Result) {
 	return &message{deps: deps, env: &leg.Envelope, body: body, content: content, variants: map[form]*variant{}}, nil
 }
 
-// formFor returns the form that a host takes.
+// formFor returns the form that a host accepts.
 func (m *message) formFor(cn *conn) form {
 	switch o := m.env.Origin; {
 	case m.content.eightBit && !cn.has("8BITMIME"):
 		return sevenBit
-	case m.content.longLine && o != transport.OriginOutside && o != 0: // another's signature would break, and it came this far as it is
+	case m.content.longLine && o != transport.OriginOutside && o != 0: // converting external mail would break its signature
 		return shortLines
 	}
 	return unchanged

@@ -11,12 +11,11 @@ import (
 	"posthouse/transport"
 )
 
-// Limits of what a host may say. RFC 5321 section 4.5.3.1.5 has 512 bytes a
-// line; real hosts say more, and no host has a right to our memory.
+// Limits on a host's replies. RFC 5321 section 4.5.3.1.5 allows 512 bytes per line, but real hosts send more.
 const (
 	maxReplyLine  = 4 << 10
 	maxReplyLines = 128
-	maxWords      = 512 // bytes of a host's own words that we keep
+	maxReplyText  = 512 // bytes of reply text that are stored
 )
 
 var (
@@ -24,13 +23,13 @@ var (
 	errReplyTooLong = errors.New("reply too long")
 )
 
-// reply is what a host said.
+// reply is an SMTP reply.
 type reply struct {
 	code  int
 	lines []string // without code and separator
 }
 
-// reader reads replies. Deadlines are the connection's.
+// reader reads replies. The caller sets deadlines on the connection.
 type reader struct {
 	conn net.Conn
 	buf  [maxReplyLine]byte
@@ -39,8 +38,7 @@ type reader struct {
 
 func (rd *reader) buffered() int { return rd.w - rd.r }
 
-// line returns the next line without its end. A bare LF ends a line, too: we
-// only listen, and have nothing to lose by it.
+// line returns the next line without its ending. It also accepts a bare LF, which is harmless in a reply.
 func (rd *reader) line() (string, error) {
 	for {
 		if i := bytes.IndexByte(rd.buf[rd.r:rd.w], '\n'); i >= 0 {
@@ -67,7 +65,7 @@ func (rd *reader) line() (string, error) {
 	}
 }
 
-// read reads one reply: RFC 5321 section 4.2.1, all its lines with one code.
+// read reads one reply, whose lines must all have the same code (RFC 5321 section 4.2.1).
 func (rd *reader) read() (reply, error) {
 	var rp reply
 	for range maxReplyLines {
@@ -103,24 +101,23 @@ func (rd *reader) read() (reply, error) {
 
 func (rp reply) ok() bool { return rp.code/100 == 2 }
 
-// answerTo is the cause of a fault that is a host's own reply: what we had asked.
+// answerTo is the cause of a fault that is a host's reply. It names the command.
 type answerTo string
 
 func (a answerTo) Error() string { return "in reply to " + string(a) }
 
-// fault is a refusal as an error; err says what we had asked.
+// fault converts a negative reply to a fault. asked names the command.
 func (rp reply) fault(asked string) *transport.Fault {
-	enhanced, text := rp.words()
+	enhanced, text := rp.text()
 	code := rp.code
-	if code < 400 { // an answer that has no place here
+	if code < 400 { // an unexpected positive reply
 		code, enhanced = 451, "4.5.0"
 	}
 	return &transport.Fault{Code: code, Enhanced: enhanced, Text: text, Cause: answerTo(asked)}
 }
 
-// words returns the enhanced code, if there is a fitting one, and the host's
-// own words as one printable line.
-func (rp reply) words() (enhanced, text string) {
+// text returns the enhanced code, if it matches the reply code, and the reply text as one printable line.
+func (rp reply) text() (enhanced, text string) {
 	var b strings.Builder
 	for i, l := range rp.lines {
 		e, rest := cutEnhanced(l)
@@ -130,7 +127,7 @@ func (rp reply) words() (enhanced, text string) {
 			}
 			l = rest
 		}
-		if l = printable(l); l == "" || b.Len()+len(l)+1 > maxWords {
+		if l = printable(l); l == "" || b.Len()+len(l)+1 > maxReplyText {
 			continue
 		}
 		if b.Len() > 0 {
@@ -141,7 +138,7 @@ func (rp reply) words() (enhanced, text string) {
 	return enhanced, b.String()
 }
 
-// cutEnhanced cuts an RFC 3463 code off a line.
+// cutEnhanced splits an RFC 3463 code off the start of a line.
 func cutEnhanced(l string) (enhanced, rest string) {
 	word, rest, _ := strings.Cut(l, " ")
 	parts := strings.Split(word, ".")
@@ -156,8 +153,7 @@ func cutEnhanced(l string) (enhanced, rest string) {
 	return word, rest
 }
 
-// printable drops what could harm a terminal, a log or a report, and what is
-// too long.
+// printable removes characters that could harm a terminal, a log or a report, and truncates to maxReplyText.
 func printable(s string) string {
 	s = strings.Map(func(r rune) rune {
 		switch {
@@ -168,8 +164,8 @@ func printable(s string) string {
 		}
 		return r
 	}, strings.ToValidUTF8(s, "?"))
-	if len(s) > maxWords {
-		s = strings.ToValidUTF8(s[:maxWords], "")
+	if len(s) > maxReplyText {
+		s = strings.ToValidUTF8(s[:maxReplyText], "")
 	}
 	return strings.TrimSpace(s)
 }

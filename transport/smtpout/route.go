@@ -16,12 +16,12 @@ import (
 	"posthouse/transport"
 )
 
-// host is one place to try.
+// host is one address to try.
 type host struct {
-	name string // as MX has it, without the final dot; "" for an address literal
+	name string // from the MX record, without the final dot; "" for an address literal
 	addr netip.Addr
 	port uint16
-	// strict: the domain wants verified TLS (Deps.Policy).
+	// strict is set if the domain requires verified TLS (Deps.Policy).
 	strict bool
 }
 
@@ -33,18 +33,19 @@ func (h host) label() string {
 	return h.name
 }
 
-// maxMX bounds how many exchangers of a domain are looked at.
+// maxMX limits the number of a domain's mail exchangers that are considered.
 const maxMX = 16
 
-// route finds the hosts of a domain in the order to try them: RFC 5321 section
-// 5.1. A permanent fault says that there are none and will be none.
+// route returns a domain's hosts in the order in which to try them (RFC 5321 section 5.1). A permanent fault means that
+// the domain cannot receive mail.
 func (c *Carrier) route(outer context.Context, domain string) ([]host, error) {
 	ctx, cancel := context.WithTimeout(outer, c.cfg.LookupTimeout)
 	defer cancel()
 	if s := c.cfg.Smarthost; s != nil {
 		hs, err := c.addresses(ctx, s.Host, s.Port)
 		if err != nil {
-			return nil, &transport.Fault{Code: 451, Enhanced: "4.4.4", Text: "The host name " + s.Host + " cannot be resolved", Cause: asked(err)}
+			return nil, &transport.Fault{Code: 451, Enhanced: "4.4.4", Text: "The host name " + s.Host + " cannot be resolved",
+				Cause: markNoDNS(err)}
 		}
 		return hs, nil
 	}
@@ -87,7 +88,7 @@ func (c *Carrier) route(outer context.Context, domain string) ([]host, error) {
 	case outer.Err() != nil:
 		return nil, context.Cause(outer)
 	case len(hosts) > 0:
-		return c.obey(ctx, domain, hosts)
+		return c.applyPolicy(ctx, domain, hosts)
 	case why == errOwn:
 		return nil, loops(domain)
 	case implicit && notFound(why):
@@ -97,10 +98,10 @@ func (c *Carrier) route(outer context.Context, domain string) ([]host, error) {
 		return nil, &transport.Fault{Code: 451, Enhanced: "4.4.4", Text: "No mail server for " + domain + " has an IP address", Cause: why}
 	}
 	return nil, &transport.Fault{Code: 451, Enhanced: "4.4.3", Text: "The DNS lookup of the mail servers for " + domain + " failed",
-		Cause: asked(why)}
+		Cause: markNoDNS(why)}
 }
 
-// choose leaves out the hosts to which Deps.Choose sends no mail.
+// choose keeps only the hosts that Deps.Choose selects.
 func (c *Carrier) choose(ctx context.Context, hosts []host) []host {
 	addrs := make([]netip.Addr, len(hosts))
 	for i, h := range hosts {
@@ -110,8 +111,8 @@ func (c *Carrier) choose(ctx context.Context, hosts []host) []host {
 	return slices.DeleteFunc(hosts, func(h host) bool { return !slices.Contains(to, h.addr) })
 }
 
-// obey leaves out the hosts that the domain's policy does not name: RFC 8461 section 4.1.
-func (c *Carrier) obey(ctx context.Context, domain string, hosts []host) ([]host, error) {
+// applyPolicy keeps only the hosts that the domain's MTA-STS policy lists (RFC 8461 section 4.1).
+func (c *Carrier) applyPolicy(ctx context.Context, domain string, hosts []host) ([]host, error) {
 	names := c.deps.Policy(ctx, mesh.DomainKey(domain))
 	if names == nil {
 		return hosts, nil
@@ -133,7 +134,7 @@ func loops(domain string) error {
 	return transport.Faultf(554, "5.4.6", "Mail for %s would loop: its preferred MX record points back to this mail system", domain)
 }
 
-// exchangers returns the names to try, best first, random among equals.
+// exchangers returns the MX names by preference, in random order among equals.
 func (c *Carrier) exchangers(ctx context.Context, domain string) (names []string, implicit bool, err error) {
 	mxs, err := c.deps.Resolver.LookupMX(ctx, domain)
 	switch {
@@ -141,7 +142,7 @@ func (c *Carrier) exchangers(ctx context.Context, domain string) (names []string
 		return []string{domain}, true, nil // RFC 5321 section 5.1: implicit MX
 	case err != nil && len(mxs) == 0:
 		return nil, false, &transport.Fault{Code: 451, Enhanced: "4.4.3", Text: "The DNS lookup of the mail servers for " + domain + " failed",
-			Cause: asked(err)}
+			Cause: markNoDNS(err)}
 	}
 	// RFC 7505: a single "." means that the domain takes no mail.
 	if len(mxs) == 1 && strings.TrimSuffix(mxs[0].Host, ".") == "" {
@@ -155,7 +156,7 @@ func (c *Carrier) exchangers(ctx context.Context, domain string) (names []string
 	rnd.Shuffle(len(mxs), func(i, j int) { mxs[i], mxs[j] = mxs[j], mxs[i] })
 	slices.SortStableFunc(mxs, func(a, b *net.MX) int { return int(a.Pref) - int(b.Pref) })
 	if c.deps.OwnName != nil {
-		// RFC 5321 section 5.1: from us on, equal and worse ones are dropped.
+		// RFC 5321 section 5.1: drop our own record and all with equal or lower preference.
 		for _, mx := range mxs {
 			if c.deps.OwnName(mesh.DomainKey(mx.Host)) {
 				mxs = slices.DeleteFunc(mxs, func(m *net.MX) bool { return m.Pref >= mx.Pref })
@@ -179,7 +180,7 @@ func (c *Carrier) exchangers(ctx context.Context, domain string) (names []string
 
 var errOwn = errors.New("the address is our own")
 
-// addresses looks one host up, in the resolver's order (RFC 6724).
+// addresses resolves one host, keeping the resolver's order (RFC 6724).
 func (c *Carrier) addresses(ctx context.Context, name string, port uint16) ([]host, error) {
 	addrs := []netip.Addr{}
 	if a, err := netip.ParseAddr(name); err == nil {
@@ -210,19 +211,17 @@ func (c *Carrier) addresses(ctx context.Context, name string, port uint16) ([]ho
 
 func usable(a netip.Addr) bool { return a.IsValid() && !a.IsUnspecified() && !a.IsMulticast() }
 
-// lookUpFailed reports whether a name could not be looked up, which says nothing
-// of the name.
+// lookUpFailed reports whether err is a DNS failure, as opposed to an answer that the name does not exist.
 func lookUpFailed(err error) bool {
 	var de *net.DNSError
 	return transport.AsFault(err).Temporary() && !notFound(err) && (errors.As(err, &de) || errors.Is(err, context.DeadlineExceeded))
 }
 
-// asked marks the error of a look-up that no DNS server answered. A server that
-// says that it cannot find out ("server misbehaving") has answered.
-func asked(err error) error {
+// markNoDNS wraps err in ErrNoDNS if no DNS server responded. A SERVFAIL ("server misbehaving") counts as a response.
+func markNoDNS(err error) error {
 	var de *net.DNSError
 	silent := errors.Is(err, context.DeadlineExceeded)
-	if errors.As(err, &de) { // package net keeps the text of a socket's error only
+	if errors.As(err, &de) { // package net keeps only the text of a socket error
 		silent = silent || de.IsTimeout ||
 			slices.ContainsFunc([]string{"dial ", "read ", "write "}, func(s string) bool { return strings.HasPrefix(de.Err, s) })
 	}

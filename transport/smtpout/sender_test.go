@@ -10,7 +10,7 @@ import (
 	"posthouse/transport"
 )
 
-func TestEachRecipientGetsTheMessageUnderItsSender(t *testing.T) {
+func TestEachRecipientGetsItsEnvelopeSender(t *testing.T) {
 	h := &fakeHost{ehlo: all, answers: ans("MAIL FROM:<owner@", "550 5.7.1 not you")}
 	l := leg(text, "a@away.test", "b@away.test", "c@away.test")
 	l.Rcpts[1].Bounces = "owner@here.test"
@@ -31,7 +31,7 @@ func TestEachRecipientGetsTheMessageUnderItsSender(t *testing.T) {
 	}
 }
 
-func TestSignaturesStandOnTopAndCountInSIZE(t *testing.T) {
+func TestSignaturesArePrependedAndCountedInSIZE(t *testing.T) {
 	h := &fakeHost{ehlo: []string{"SIZE 30"}}
 	sign := func(_ *Config, d *Deps) {
 		d.Sign = func(context.Context, *transport.Envelope, transport.Body) (Signature, error) {
@@ -47,16 +47,15 @@ func TestSignaturesStandOnTopAndCountInSIZE(t *testing.T) {
 	}
 }
 
-// TestAPolicyWantsItsHostsAndTheirCertificates has one exchanger with a certificate for
-// mx.away.test.
-func TestAPolicyWantsItsHostsAndTheirCertificates(t *testing.T) {
+// The domain has one exchanger, with a certificate for mx.away.test.
+func TestPolicyRequiresListedHostAndValidCertificate(t *testing.T) {
 	tls := append([]string{"STARTTLS"}, all...)
 	for _, c := range []struct {
-		name, host string // what the policy names
+		name, host string // host is the one that the policy lists
 		h          *fakeHost
 		want       string
 	}{
-		{"as it says", "mx.away.test", &fakeHost{ehlo: tls}, "relayed 250 2.0.0 stored as F1\n"},
+		{"listed host", "mx.away.test", &fakeHost{ehlo: tls}, "relayed 250 2.0.0 stored as F1\n"},
 		{"another host", "mx2.away.test", &fakeHost{ehlo: tls},
 			"451 4.7.0 The mail servers for away.test do not match its MTA-STS policy"},
 		{"no TLS", "mx.away.test", &fakeHost{ehlo: all}, "451 4.7.10 mx.away.test: TLS is required, but the remote server does not offer it"},

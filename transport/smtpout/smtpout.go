@@ -27,68 +27,63 @@ import (
 	"posthouse/transport"
 )
 
-// Resolver finds mail exchangers and addresses; *net.Resolver is one. A name
-// that does not exist is a *net.DNSError with IsNotFound.
+// Resolver looks up mail exchangers and addresses; *net.Resolver implements it. For a name that does not exist, it
+// returns a *net.DNSError with IsNotFound.
 type Resolver interface {
 	LookupMX(ctx context.Context, domain string) ([]*net.MX, error)
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// Smarthost is a host that takes all mail for the outside.
+// Smarthost is a server that relays all external mail.
 type Smarthost struct {
 	Host        string // name or address
 	Port        uint16 // 587; 465 with ImplicitTLS
 	ImplicitTLS bool
-	// User and Password log in, over verified TLS only. Without User, TLS is
-	// opportunistic as it is for everybody.
+	// User and Password are sent only over verified TLS. Without User, TLS is opportunistic, as for any other host.
 	User, Password string
 }
 
-// Config has the limits. The zero value of each field means its default.
+// Config holds the limits. Zero fields mean the defaults, which the comments state.
 type Config struct {
-	Hostname  string     // what we call ourselves in EHLO; required
+	Hostname  string     // our name in EHLO; required
 	Port      uint16     // of mail exchangers; 25
-	Smarthost *Smarthost // nil: by MX
-	MaxConns  int        // at once to one destination; 3
+	Smarthost *Smarthost // nil: use MX records
+	MaxConns  int        // concurrent connections per destination; 3
 	MaxHosts  int        // addresses tried for one connection; 8
 
-	// RFC 5321 section 4.5.3.2, each with the figure that it names.
+	// Timeouts. The defaults follow RFC 5321 section 4.5.3.2 where it gives one.
 	DialTimeout     time.Duration // 30 s
 	GreetingTimeout time.Duration // 5 min
 	CommandTimeout  time.Duration // EHLO, MAIL, RCPT, AUTH: 5 min
 	DataTimeout     time.Duration // DATA until 354: 2 min
-	BlockTimeout    time.Duration // one write of the text: 3 min
-	TextTime        time.Duration // a whole text: 2 h
-	DotTimeout      time.Duration // the answer to the text: 10 min
+	BlockTimeout    time.Duration // one write of message data: 3 min
+	TextTime        time.Duration // all data of a message: 2 h
+	DotTimeout      time.Duration // the reply to the final dot: 10 min
 	TLSTimeout      time.Duration // handshake: 1 min
 	LookupTimeout   time.Duration // all names of a destination: 1 min
 	IdleTimeout     time.Duration // an open connection without a leg: 10 s
 }
 
-// Deps are what a Carrier is given.
+// Deps holds the dependencies of a Carrier.
 type Deps struct {
 	Resolver Resolver
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
-	// TLS is the base of every client configuration (roots, clock); nil: the
-	// system's. Its ServerName and verification are set here.
+	// TLS is the base client configuration (roots, clock), or nil for the system's. The carrier sets ServerName and the
+	// verification.
 	TLS *tls.Config
-	// OwnName and OwnAddr know this mesh's own mail exchangers: RFC 5321
-	// section 5.1, mail must not loop. nil: nobody is us.
+	// OwnName and OwnAddr recognize the company's own mail exchangers, to prevent loops (RFC 5321 section 5.1). Optional.
 	OwnName func(host string) bool
 	OwnAddr func(a netip.Addr) bool
-	// Choose returns those of a domain's addresses to which mail may go, at least one: some
-	// hosts refuse what comes from an address of ours without a reverse name. Nil: all.
+	// Choose selects at least one of a domain's addresses to send to, because some hosts reject mail from a source
+	// address without a reverse name. The default selects all.
 	Choose func(ctx context.Context, to []netip.Addr) []netip.Addr
-	// Ready is asked before each transaction; an error, that of a full disk, says
-	// that a host's answer could not be recorded: nothing is sent, and Carry ends
-	// with it. Nil: always ready.
+	// Ready is called before each transaction. An error, such as a full disk, means that the result could not be
+	// recorded, so nothing is sent and Carry returns the error. Optional.
 	Ready func() error
-	// Policy returns which hosts the policy of a domain names (MTA-STS), nil where none
-	// is in force. Mail goes to these alone, over TLS with a verified certificate. Nil:
-	// no domain has one.
+	// Policy returns a matcher for the hosts in a domain's MTA-STS policy, or nil if none is enforced. Mail then goes
+	// only to matching hosts, over verified TLS. Optional.
 	Policy func(ctx context.Context, domain string) (names func(host string) bool)
-	// Sender returns the envelope sender under which a message goes to a recipient.
-	// Nil: that of the message.
+	// Sender returns the envelope sender to use for a recipient. The default is that of the message.
 	Sender func(env *transport.Envelope, rcpt *transport.Recipient) string
 	// Edit returns the message that is sent instead of the stored one, or nil to send that. It is called once per
 	// attempt, before conversion and signing. An error defers the leg. Optional.
@@ -99,10 +94,8 @@ type Deps struct {
 	// Sign prepares the signatures of a message in the form in which it is sent. An error is logged, and
 	// the message is sent with whatever the Signature, which may be nil, still adds. Optional.
 	Sign func(ctx context.Context, env *transport.Envelope, body transport.Body) (Signature, error)
-	// Reached is told after each attempt to connect to a domain's hosts: nil when
-	// one of them answered, also with a refusal; else why none was reached, with
-	// ErrNoDNS in its chain when no DNS server answered. It must not block. Nil:
-	// nobody is told.
+	// Reached is called after each attempt to connect to a domain. err is nil if a host responded, even with a rejection,
+	// and wraps ErrNoDNS if no DNS server responded. It must not block. Optional.
 	Reached func(domain string, err error)
 	Logger  *slog.Logger
 	Rand    io.Reader // crypto/rand.Reader
@@ -111,7 +104,7 @@ type Deps struct {
 // Signature returns the fields that sign one message together with a recipient's personal fields.
 type Signature func(personal []byte) ([]byte, error)
 
-// ErrNoDNS says that no DNS server answered.
+// ErrNoDNS means that no DNS server responded.
 var ErrNoDNS = errors.New("no DNS server is responding")
 
 // noConnection marks the error of a host that was not reached at all.
@@ -119,8 +112,7 @@ type noConnection struct{ error }
 
 func (e noConnection) Unwrap() error { return e.error }
 
-// Carrier carries legs outside. It implements transport.Carrier and is safe
-// for use by several goroutines.
+// Carrier delivers legs to external hosts. It implements transport.Carrier and is safe for concurrent use.
 type Carrier struct {
 	cfg  Config
 	deps Deps
@@ -128,7 +120,7 @@ type Carrier struct {
 
 var _ transport.Carrier = (*Carrier)(nil)
 
-// New makes a Carrier. It starts nothing and needs no closing.
+// New returns a Carrier. It starts no goroutines and need not be closed.
 func New(cfg Config, deps Deps) (*Carrier, error) {
 	if cfg.Hostname == "" {
 		return nil, errors.New("smtpout: Config.Hostname is empty")
@@ -195,9 +187,8 @@ func def[T ~int | ~int64 | ~uint16](v *T, d T) {
 	}
 }
 
-// Carry implements transport.Carrier. What concerns the whole destination and
-// may pass (no host answers, DNS is away, the smarthost refuses our log-in)
-// ends it with a *transport.Fault; everything else is a result of a leg.
+// Carry implements transport.Carrier. A temporary failure of the whole destination (no host responds, DNS is down, the
+// smart host rejects our credentials) ends it with a *transport.Fault. Other failures are results of legs.
 func (c *Carrier) Carry(ctx context.Context, dest transport.Destination, src transport.Source) error {
 	r := &run{c: c, dest: dest, src: src, gate: make(chan struct{}, 1)}
 	pull, stop := context.WithCancelCause(ctx)
@@ -206,7 +197,7 @@ func (c *Carrier) Carry(ctx context.Context, dest transport.Destination, src tra
 	for range c.cfg.MaxConns {
 		wg.Go(func() {
 			if err := panics.Catch(c.deps.Logger, "mail delivery", func() error { return r.work(ctx, pull) }); err != nil {
-				stop(err) // the others finish what they have and pull no more
+				stop(err) // the other workers finish their legs and pull no more
 			}
 		})
 	}
@@ -220,8 +211,7 @@ func (c *Carrier) Carry(ctx context.Context, dest transport.Destination, src tra
 	return nil
 }
 
-// Reach talks to a host of a domain as far as EHLO: whether mail could leave. Deps.Reached
-// hears the answer.
+// Reach tests whether mail for a domain could be sent, by connecting as far as EHLO. The result goes to Deps.Reached.
 func (c *Carrier) Reach(ctx context.Context, domain string) {
 	r := &run{c: c, dest: transport.Destination{Scope: transport.ScopeOutside, Domain: domain}, gate: make(chan struct{}, 1)}
 	if cn, err := r.connect(ctx, false); err == nil {
@@ -229,23 +219,23 @@ func (c *Carrier) Reach(ctx context.Context, domain string) {
 	}
 }
 
-// run is one Carry.
+// run is the state of one Carry.
 type run struct {
 	c    *Carrier
 	dest transport.Destination
 	src  transport.Source
 
 	mu    sync.Mutex
-	open  int              // connections that work
-	back  []*transport.Leg // of workers that got no connection beside the open ones
-	why   error            // why they got none
-	gate  chan struct{}    // one looks the hosts up
+	open  int              // open connections
+	back  []*transport.Leg // legs of workers that could not open an additional connection
+	why   error            // why they could not
+	gate  chan struct{}    // held during the host lookup
 	hosts []host           // once looked up
-	fatal *transport.Fault // nobody will ever take mail for the destination
+	fatal *transport.Fault // permanent failure of the whole destination
 }
 
-// work pulls legs and sends them, one connection at a time. ctx ends
-// everything, pull only the pulling.
+// work pulls and sends legs over one connection at a time. Ending ctx aborts everything; ending pull only stops
+// pulling.
 func (r *run) work(ctx, pull context.Context) error {
 	var cn *conn
 	defer func() {
@@ -276,7 +266,7 @@ func (r *run) work(ctx, pull context.Context) error {
 
 var errIdle = errors.New("no leg for a while")
 
-// next waits for a leg; with an open connection not for long.
+// next waits for a leg. With an open connection, it returns errIdle after Config.IdleTimeout.
 func (r *run) next(ctx context.Context, open bool) (*transport.Leg, error) {
 	if !open {
 		return r.src.Next(ctx)
@@ -299,8 +289,8 @@ func (r *run) next(ctx context.Context, open bool) (*transport.Leg, error) {
 	return nil, err
 }
 
-// giveBack leaves a leg to a worker whose connection works: many hosts take
-// only so many connections from one address, which is no failure.
+// giveBack passes a leg to a worker with an open connection, if there is one. Many hosts limit the connections per
+// client address, which is not a failure.
 func (r *run) giveBack(leg *transport.Leg, why error) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -326,8 +316,8 @@ func (r *run) takeBack() *transport.Leg {
 // same result. A mailing list's leg has dozens of parts, which must not each wait for a timeout.
 const maxHostFailures = 3
 
-// send brings one leg to an end, over cn if it is not nil, and returns the
-// connection to go on with. An error leaves the leg pending.
+// send delivers one leg, reusing cn if it is not nil, and returns the connection for the next leg. After an error, the
+// leg is still pending.
 func (r *run) send(ctx context.Context, cn *conn, leg *transport.Leg) (*conn, error) {
 	results := make([]transport.Result, len(leg.Rcpts))
 	m, refused := newMessage(&r.c.deps, leg)
@@ -335,7 +325,7 @@ func (r *run) send(ctx context.Context, cn *conn, leg *transport.Leg) (*conn, er
 	for n, p := range r.c.parts(leg) {
 		t := &transfer{leg: p.leg, message: m, personal: p.personal, results: make([]transport.Result, len(p.at))}
 		if refused != nil {
-			t.rest(*refused)
+			t.setPending(*refused)
 		}
 		var err error
 		if cn, err = r.transfer(ctx, cn, t, n > 0); err != nil {
@@ -358,7 +348,7 @@ func (r *run) send(ctx context.Context, cn *conn, leg *transport.Leg) (*conn, er
 type part struct {
 	leg      *transport.Leg
 	personal []byte
-	at       []int // places of its recipients in the whole leg
+	at       []int // indexes of its recipients in the whole leg
 }
 
 func (c *Carrier) parts(leg *transport.Leg) (parts []part) {
@@ -380,18 +370,18 @@ func (c *Carrier) parts(leg *transport.Leg) (parts []part) {
 	return parts
 }
 
-// transfer brings t to an end. An error leaves it as it was; where something of the
-// leg was said before, it is a result instead.
-func (r *run) transfer(ctx context.Context, cn *conn, t *transfer, said bool) (*conn, error) {
-	fresh := false // cn was opened for this try
+// transfer gives every recipient of t a result, or returns an error and leaves t unchanged. Once any recipient of the
+// leg has a result, here or in an earlier part (hasResults), failures become results instead of errors.
+func (r *run) transfer(ctx context.Context, cn *conn, t *transfer, hasResults bool) (*conn, error) {
+	fresh := false // cn was opened for this transaction
 	for !t.done() {
-		// What a host has taken and nobody can note is sent again after a crash.
+		// A message whose result cannot be recorded would be sent again after a crash.
 		if err := r.c.deps.Ready(); err != nil {
 			if cn != nil {
 				cn.quit()
 				cn = nil
 			}
-			if !said && !t.any() {
+			if !hasResults && !t.hasResult() {
 				return nil, err
 			}
 			t.giveUp(r.refusal(err))
@@ -400,7 +390,7 @@ func (r *run) transfer(ctx context.Context, cn *conn, t *transfer, said bool) (*
 		if cn == nil {
 			var err error
 			if cn, err = r.connect(ctx, t.leg.Envelope.RequireTLS); err != nil {
-				if !said && !t.any() && (ctx.Err() != nil || transport.AsFault(err).Temporary()) {
+				if !hasResults && !t.hasResult() && (ctx.Err() != nil || transport.AsFault(err).Temporary()) {
 					return nil, err
 				}
 				t.giveUp(r.refusal(err))
@@ -417,28 +407,27 @@ func (r *run) transfer(ctx context.Context, cn *conn, t *transfer, said bool) (*
 		})
 		if err == nil && !cn.closing {
 			fresh = false
-			continue // whoever was beyond the host's recipient limit goes now
+			continue // send to the recipients that exceeded the host's limit
 		}
 		by := cn.host
 		cn.close()
 		cn = nil
 		switch {
-		case err == nil: // all is said
+		case err == nil: // the transaction is complete
 		case errors.Is(err, panics.ErrRecovered):
 			t.giveUp(transport.AsFault(err).Result(r.c.cfg.Hostname))
-		case ctx.Err() != nil && !said && !t.any():
+		case ctx.Err() != nil && !hasResults && !t.hasResult():
 			return nil, context.Cause(ctx)
-		case ctx.Err() == nil && !fresh: // the host had enough of the old connection
+		case ctx.Err() == nil && !fresh: // the host closed a reused connection: retry on a new one
 		default:
-			f := lost(err)
+			f := connectionFault(err)
 			t.giveUp(transport.Result{Outcome: transport.Deferred, Enhanced: f.Enhanced, Text: f.Text, By: by})
 		}
 	}
 	return cn, nil
 }
 
-// refusal is the result of recipients for whom there is no connection. Without a reply
-// of a host it has no reply code.
+// refusal returns the result for recipients that got no connection. It has a reply code only if a host replied.
 func (r *run) refusal(err error) transport.Result {
 	res := transport.AsFault(err).Result(r.dest.String())
 	if !errors.As(err, new(answerTo)) {
@@ -447,8 +436,8 @@ func (r *run) refusal(err error) transport.Result {
 	return res
 }
 
-// lost is what is told of a connection that broke.
-func lost(err error) *transport.Fault {
+// connectionFault returns the fault that describes a broken connection.
+func connectionFault(err error) *transport.Fault {
 	var f *transport.Fault
 	if errors.As(err, &f) {
 		return f

@@ -29,8 +29,7 @@ func ans(kv ...string) map[string]string {
 	return m
 }
 
-// TestOneLeg names what a host can do, and what is told of it. "S" stands for
-// a result of success.
+// TestOneLeg checks the result for each way in which a host can behave. S is the result of a success.
 func TestOneLeg(t *testing.T) {
 	const S = "relayed 250 2.0.0 stored as F1\n"
 	long := strings.Repeat("x", 5000)
@@ -40,7 +39,7 @@ func TestOneLeg(t *testing.T) {
 		leg     *transport.Leg
 		want    string
 		wantErr string
-		took    int // texts taken
+		took    int // messages that the host received
 		within  time.Duration
 	}{
 		{name: "a plain host", host: &fakeHost{}, want: S, took: 1},
@@ -53,8 +52,8 @@ func TestOneLeg(t *testing.T) {
 		{name: "greeting 421", host: &fakeHost{answers: ans("", "421 4.7.0 busy")}, wantErr: "421 4.7.0 mx.away.test: busy"},
 		{name: "no greeting", host: &fakeHost{answers: ans("", "hang")}, wantErr: "did not respond in time", within: 5 * time.Minute},
 		{name: "closed at once", host: &fakeHost{answers: ans("", "close")}, wantErr: "Connection lost"},
-		{name: "nobody there", host: &fakeHost{unreachable: true}, wantErr: "No connection", within: 30 * time.Second},
-		{name: "MAIL refused for now", host: &fakeHost{answers: ans("MAIL", "451 4.7.1 greylisted")}, want: "deferred 451 4.7.1 greylisted\n"},
+		{name: "unreachable", host: &fakeHost{unreachable: true}, wantErr: "No connection", within: 30 * time.Second},
+		{name: "MAIL deferred", host: &fakeHost{answers: ans("MAIL", "451 4.7.1 greylisted")}, want: "deferred 451 4.7.1 greylisted\n"},
 		{name: "MAIL refused, pipelined", host: &fakeHost{ehlo: all, answers: ans("MAIL", "550 5.7.1 no", "RCPT", "503 5.5.1 no MAIL")},
 			want: "failed 550 5.7.1 no\n"},
 		{name: "MAIL hangs", host: &fakeHost{answers: ans("MAIL", "hang")}, want: "deferred 0 4.4.2 The remote server did not respond in time\n",
@@ -62,12 +61,12 @@ func TestOneLeg(t *testing.T) {
 		{name: "MAIL closes", host: &fakeHost{answers: ans("MAIL", "close")}, want: "deferred 0 4.4.2 Connection lost during transfer\n"},
 		{name: "RCPT refused without an enhanced code", host: &fakeHost{answers: ans("RCPT", "550 no such user")},
 			want: "failed 550  no such user\n"},
-		{name: "RCPT refused without a word", host: &fakeHost{answers: ans("RCPT", "550")},
+		{name: "RCPT refused without text", host: &fakeHost{answers: ans("RCPT", "550")},
 			want: "failed 550  rejected without a reason (RCPT TO)\n"},
 		{name: "two recipients, one refused", host: &fakeHost{ehlo: all, answers: ans("RCPT TO:<b@", "550 5.1.1 who?")},
 			leg: leg(text, "a@away.test", "b@away.test"), want: S + "failed 550 5.1.1 who?\n", took: 1},
 		{name: "RCPT 421", host: &fakeHost{answers: ans("RCPT", "421 4.3.2 down")}, want: "deferred 421 4.3.2 down\n"},
-		{name: "the enhanced code of another class is a word", host: &fakeHost{answers: ans("RCPT", "550 4.1.1 odd")},
+		{name: "an enhanced code of another class is plain text", host: &fakeHost{answers: ans("RCPT", "550 4.1.1 odd")},
 			want: "failed 550  4.1.1 odd\n"},
 		{name: "DATA refused", host: &fakeHost{answers: ans("DATA", "452 4.3.1 full")}, want: "deferred 452 4.3.1 full\n"},
 		{name: "DATA answered 250", host: &fakeHost{answers: ans("DATA", "250 ok")}, want: "deferred 451 4.5.0 ok\n"},
@@ -129,7 +128,7 @@ func TestOneLeg(t *testing.T) {
 	}
 }
 
-func TestWhatIsSaid(t *testing.T) {
+func TestCommandsUseOnlyOfferedExtensions(t *testing.T) {
 	l := leg("Subject: ž\r\n\r\nx\r\n", "a@away.test", "ž@away.test")
 	l.Envelope = transport.Envelope{From: "", Ret: "HDRS", EnvID: "e+2B1", SMTPUTF8: true}
 	l.Rcpts[0].Notify = transport.NotifySuccess | transport.NotifyFailure
@@ -170,8 +169,8 @@ func TestWhatIsSaid(t *testing.T) {
 	}
 }
 
-// Gmail refuses for good what comes from an IPv6 address without a reverse name.
-func TestHostsAreLeftOutThatWouldRefuseOurAddress(t *testing.T) {
+// Gmail permanently rejects mail from an IPv6 address without a reverse name.
+func TestHostsThatWouldRejectOurAddressAreSkipped(t *testing.T) {
 	w := &world{mx: map[string][]*net.MX{"d": {{Host: "a.", Pref: 10}, {Host: "b.", Pref: 20}}},
 		addrs: map[string][]string{"a": {"2001:db8::1"}, "b": {"2001:db8::2", "192.0.2.2"}}}
 	for _, c := range []struct {
@@ -211,7 +210,7 @@ func TestRoute(t *testing.T) {
 		name  string
 		w     *world
 		dom   string
-		want  string // names in order, or the error's beginning
+		want  string // names in order, or a prefix of the error
 		perms int
 	}{
 		{name: "by preference", w: &world{mx: map[string][]*net.MX{"d": mx("c.", 30, "a.", 10, "b.", 20)},
@@ -224,18 +223,18 @@ func TestRoute(t *testing.T) {
 			w: &world{mx: map[string][]*net.MX{"d": mx(".", 0, "a.", 10)}, addrs: map[string][]string{"a": {"192.0.2.1"}}}, dom: "d",
 			want: "a 192.0.2.1"},
 		{name: "exchangers without address", w: &world{mx: map[string][]*net.MX{"d": mx("a.", 0)}}, dom: "d", want: "451 4.4.4"},
-		{name: "DNS is away", w: &world{mxErr: map[string]error{"d": errors.New("servfail")}}, dom: "d", want: "451 4.4.3"},
+		{name: "DNS fails", w: &world{mxErr: map[string]error{"d": errors.New("servfail")}}, dom: "d", want: "451 4.4.3"},
 		{name: "DNS of an exchanger hangs", w: &world{mx: map[string][]*net.MX{"d": mx("a.", 0)}, addrs: map[string][]string{"a": {"hang"}}},
 			dom: "d", want: "451 4.4.3"},
-		{name: "we are the second: equal and worse are cut",
+		{name: "we are second, so equal and lower preferences are dropped",
 			w: &world{mx: map[string][]*net.MX{"d": mx("b.", 20, "Us.Here.", 20, "a.", 10, "c.", 30)},
 				addrs: map[string][]string{"a": {"192.0.2.1"}, "b": {"192.0.2.2"}, "c": {"192.0.2.3"}}}, dom: "d", want: "a 192.0.2.1"},
 		{name: "we are the best", w: &world{mx: map[string][]*net.MX{"d": mx("us.here.", 5, "a.", 10)}}, dom: "d", want: "554 5.4.6"},
 		{name: "our address under another name", w: &world{addrs: map[string][]string{"d": {"192.0.2.99"}}}, dom: "d", want: "554 5.4.6"},
 		{name: "literal", w: &world{}, dom: "[192.0.2.7]", want: " 192.0.2.7"},
 		{name: "IPv6 literal", w: &world{}, dom: "[IPv6:2001:db8::7]", want: " 2001:db8::7"},
-		{name: "silly literal", w: &world{}, dom: "[0.0.0.0]", want: "550 5.1.2"},
-		{name: "an address to everybody", w: &world{addrs: map[string][]string{"d": {"224.0.0.1"}}}, dom: "d", want: "550 5.1.2"},
+		{name: "unspecified literal", w: &world{}, dom: "[0.0.0.0]", want: "550 5.1.2"},
+		{name: "a multicast address", w: &world{addrs: map[string][]string{"d": {"224.0.0.1"}}}, dom: "d", want: "550 5.1.2"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -274,7 +273,7 @@ func TestRoute(t *testing.T) {
 	})
 }
 
-// TestNextHost: whoever does not take the connection is passed over.
+// A host that does not accept the connection is skipped.
 func TestNextHost(t *testing.T) {
 	for name, bad := range map[string]*fakeHost{
 		"unreachable":     {unreachable: true},
@@ -302,7 +301,7 @@ func TestNextHost(t *testing.T) {
 	}
 }
 
-func TestWhetherAnyHostWasReachedIsTold(t *testing.T) {
+func TestReachedReportsConnectivity(t *testing.T) {
 	fails := func(e net.DNSError) *world {
 		return &world{mxErr: map[string]error{"away.test": &e}}
 	}
@@ -341,7 +340,7 @@ func TestWhetherAnyHostWasReachedIsTold(t *testing.T) {
 			if got != tc.want {
 				t.Errorf("told %q, want %q", got, tc.want)
 			}
-			// Nobody has replied, so there is no reply code.
+			// No host has replied, so there is no reply code.
 			if tc.want == "" && said != "failed 0 5.1.2 The domain away.test does not exist or does not accept mail\n" {
 				t.Error(said)
 			}
@@ -362,7 +361,7 @@ func TestTLS(t *testing.T) {
 		conns  int
 	}{
 		{name: "used when offered", host: &fakeHost{ehlo: tls}, want: "relayed", conns: 1},
-		{name: "a certificate for another name is taken, since nobody promised one", host: &fakeHost{ehlo: tls}, mxName: "other.test",
+		{name: "opportunistic TLS accepts a certificate for another name", host: &fakeHost{ehlo: tls}, mxName: "other.test",
 			want: "relayed", conns: 1},
 		{name: "a failed handshake is repeated in the clear", host: &fakeHost{ehlo: tls, badTLS: true}, want: "relayed", conns: 2},
 		{name: "a refusal goes on in the clear", host: &fakeHost{ehlo: tls, answers: ans("STARTTLS", "454 no")}, want: "relayed", conns: 1},
@@ -372,7 +371,7 @@ func TestTLS(t *testing.T) {
 		{name: "required and not offered", host: &fakeHost{}, leg: requireTLS, want: "451 4.7.10", conns: 1},
 		{name: "required and broken", host: &fakeHost{ehlo: tls, badTLS: true}, leg: requireTLS, want: "451 4.7.5", conns: 1},
 		{name: "required and another name", host: &fakeHost{ehlo: tls}, leg: requireTLS, mxName: "other.test", want: "451 4.7.5", conns: 1},
-		{name: "required and not promised further", host: &fakeHost{ehlo: tls[:1]}, leg: requireTLS, want: "failed 550 5.7.30", conns: 1},
+		{name: "required, but REQUIRETLS is not offered", host: &fakeHost{ehlo: tls[:1]}, leg: requireTLS, want: "failed 550 5.7.30", conns: 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -410,7 +409,7 @@ func TestSmarthost(t *testing.T) {
 		{"LOGIN", &fakeHost{ehlo: []string{"STARTTLS", "AUTH LOGIN"}, answers: ans("AUTH LOGIN", "334 VXNlcm5hbWU6", "am9l", "334 UGFzc3dvcmQ6",
 			"c2VjcmV0", "235 ok")}, "relayed"},
 		{"never without TLS", &fakeHost{ehlo: []string{"AUTH PLAIN"}}, "451 4.7.10"},
-		{"refused log-in waits, it bounces nothing", &fakeHost{ehlo: []string{"STARTTLS", "AUTH PLAIN"}, answers: ans("AUTH", "535 5.7.8 wrong")},
+		{"rejected credentials never bounce", &fakeHost{ehlo: []string{"STARTTLS", "AUTH PLAIN"}, answers: ans("AUTH", "535 5.7.8 wrong")},
 			"451 4.7.8"},
 		{"no mechanism", &fakeHost{ehlo: []string{"STARTTLS", "AUTH GSSAPI"}}, "451 4.7.0"},
 	} {
@@ -449,7 +448,7 @@ func TestManyLegs(t *testing.T) {
 			}
 		})
 	})
-	t.Run("a host that takes one connection takes all over it", func(t *testing.T) {
+	t.Run("a host that allows one connection gets all legs on it", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := &fakeHost{ehlo: all, limitConns: 1}
 			w := one(h)
@@ -473,7 +472,7 @@ func TestManyLegs(t *testing.T) {
 			}
 		})
 	})
-	t.Run("beyond the host's recipient limit goes in further transactions", func(t *testing.T) {
+	t.Run("recipients over the host's limit use further transactions", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := &fakeHost{ehlo: all, answers: ans("RCPT{3}", "452 4.5.3 too many", "RCPT{4}", "452 4.5.3 too many")}
 			got, err := carry(t, one(h), nil, leg(text, "a@away.test", "b@away.test", "c@away.test", "d@away.test"))
@@ -495,7 +494,7 @@ func TestManyLegs(t *testing.T) {
 			}
 		})
 	})
-	t.Run("an idle connection is given up", func(t *testing.T) {
+	t.Run("an idle connection is closed", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := &fakeHost{}
 			w := one(h)
@@ -523,7 +522,7 @@ func TestManyLegs(t *testing.T) {
 	})
 }
 
-func TestNothingIsSentWhileTheAnswerCouldNotBeRecorded(t *testing.T) {
+func TestNothingIsSentWhileResultsCannotBeRecorded(t *testing.T) {
 	for _, conns := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			h := &fakeHost{ehlo: all}
@@ -548,7 +547,7 @@ func TestNothingIsSentWhileTheAnswerCouldNotBeRecorded(t *testing.T) {
 			}
 		})
 	}
-	synctest.Test(t, func(t *testing.T) { // full from the start: nobody is even called
+	synctest.Test(t, func(t *testing.T) { // full from the start: no connection is opened
 		h := &fakeHost{ehlo: all}
 		got, err := carry(t, one(h), func(_ *Config, d *Deps) { d.Ready = func() error { return transport.ErrNoSpace } },
 			leg(text, "a@away.test"))
@@ -558,8 +557,7 @@ func TestNothingIsSentWhileTheAnswerCouldNotBeRecorded(t *testing.T) {
 	})
 }
 
-// TestStopping: the end of ctx leaves legs pending, but for one whose text may
-// have arrived: its answer is waited for a moment.
+// Ending ctx leaves legs pending, except one whose message may have arrived. Its reply is awaited briefly.
 func TestStopping(t *testing.T) {
 	for _, c := range []struct {
 		name, cmd string
@@ -595,8 +593,8 @@ func TestStopping(t *testing.T) {
 	}
 }
 
-// TestWire: what leaves is the text with its dots doubled and nothing else;
-// hosts that take LF, or CR, for a line end see one message, too.
+// The message is sent dot-stuffed and otherwise unchanged. Hosts that treat a bare LF or CR as a line ending also see
+// one message.
 func TestWire(t *testing.T) {
 	for in, want := range map[string]string{
 		"":                      ".\r\n",
@@ -643,8 +641,7 @@ func TestWire(t *testing.T) {
 	}
 }
 
-// FuzzReply: no bytes of a host make the reader panic or keep more than its
-// bounds.
+// FuzzReply checks that no input makes the reader panic or exceed its limits.
 func FuzzReply(f *testing.F) {
 	f.Add([]byte("250 ok\r\n"))
 	f.Add([]byte("250-a\r\n250 2.1.0 b\r\n"))
@@ -657,8 +654,8 @@ func FuzzReply(f *testing.F) {
 			if err != nil {
 				return
 			}
-			enhanced, words := rp.words()
-			if len(rp.lines) > maxReplyLines || len(words) > maxWords || strings.ContainsAny(words, "\r\n\x1b\x00") || len(enhanced) > 9 {
+			enhanced, words := rp.text()
+			if len(rp.lines) > maxReplyLines || len(words) > maxReplyText || strings.ContainsAny(words, "\r\n\x1b\x00") || len(enhanced) > 9 {
 				t.Fatalf("%q %q", enhanced, words)
 			}
 		}
@@ -675,8 +672,8 @@ func (stringConn) SetDeadline(t time.Time) error      { return nil }
 func (stringConn) SetReadDeadline(t time.Time) error  { return nil }
 func (stringConn) SetWriteDeadline(t time.Time) error { return nil }
 
-// TestATextLeavesInTheFormThatTheHostTakes, and is signed in that.
-func TestATextLeavesInTheFormThatTheHostTakes(t *testing.T) {
+// The signature covers the form that is sent.
+func TestMessageIsConvertedForHost(t *testing.T) {
 	const head = "MIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\n"
 	eight, long := head+"\r\nkůň\r\n", head+"\r\n"+strings.Repeat("a", 998)+"b\r\n"
 	const quoted = head + "Content-Transfer-Encoding: quoted-printable\r\n\r\n"

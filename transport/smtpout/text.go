@@ -9,19 +9,18 @@ import (
 	"posthouse/transport/conversion"
 )
 
-// content is what a scan of the text found.
+// content is the result of scanning a message.
 type content struct {
 	eightBit   bool // any byte above 127
-	headerUTF8 bool // one of them in the header
+	headerUTF8 bool // such a byte in the header
 	longLine   bool // beyond what RFC 5322 section 2.1.1 allows
 }
 
-// errBareCRLF: a stored text with a CR or LF that is no line end. Nothing of
-// the kind is ever accepted; sending it would let a careless host see two
-// messages in it (RFC 5321 section 2.3.8).
+// errBareCRLF means that a stored message has a bare CR or LF. Such messages are never accepted, and a lenient host
+// could read one as two messages (RFC 5321 section 2.3.8).
 var errBareCRLF = errors.New("stored message has a bare CR or LF")
 
-// scan reads a text once, to know what it needs and that it may leave.
+// scan reads a message once, to find the extensions that it needs and to check that it is safe to send.
 func scan(b transport.Body) (c content, err error) {
 	rd, err := b.Open()
 	if err != nil {
@@ -82,10 +81,9 @@ func scan(b transport.Body) (c content, err error) {
 	}
 }
 
-// writeText sends top, whole header lines, a text and its end: RFC 5321 section
-// 4.5.2. Nothing but the doubled dots differs from what is stored; a last line without its end gets
-// one, since there is no other way to say the dot.
-// It says lastWrite before it writes the end.
+// writeText sends top, which holds complete header lines, then the dot-stuffed message and the final dot (RFC 5321
+// section 4.5.2). It adds a CRLF if the last line has none, because the dot needs one. It calls lastWrite just before
+// the write that contains the final dot.
 func writeText(write func([]byte) error, top []byte, b transport.Body, lastWrite func()) error {
 	rd, err := b.Open()
 	if err != nil {
@@ -94,7 +92,7 @@ func writeText(write func([]byte) error, top []byte, b transport.Body, lastWrite
 	defer rd.Close()
 	in := make([]byte, 32<<10)
 	out := append(make([]byte, 0, len(top)+len(in)+len(in)/2), top...)
-	last := [2]byte{'\r', '\n'} // the text begins at the beginning of a line
+	last := [2]byte{'\r', '\n'} // the message starts at the beginning of a line
 	put := func() error {
 		err := write(out)
 		out = out[:0]
@@ -138,7 +136,7 @@ func writeText(write func([]byte) error, top []byte, b transport.Body, lastWrite
 	return put()
 }
 
-// readError is a text of ours that cannot be read: not the host's fault.
+// readError is a failure to read the stored message, which is not the host's fault.
 type readError struct{ err error }
 
 func (e readError) Error() string { return "read stored message: " + e.err.Error() }

@@ -13,22 +13,22 @@ import (
 	"posthouse/transport"
 )
 
-// rcptGroup is how many RCPT go out before their answers are read: more could
-// make both sides wait for the other to read.
+// rcptGroup is the number of RCPT commands that are pipelined before reading their replies. With more, both sides could
+// block on writing.
 const rcptGroup = 50
 
-// transfer is one part of a leg on its way over one or more transactions.
+// transfer is the delivery of one part of a leg, in one or more transactions.
 type transfer struct {
 	leg      *transport.Leg
 	message  *message
 	personal []byte             // see Deps.Personal
-	*variant                    // that the current host takes
-	top      []byte             // header lines that go before the text
+	*variant                    // for the current host
+	top      []byte             // header lines to prepend
 	results  []transport.Result // Outcome 0: pending
 	gaveUp   *transport.Result  // see giveUp
 }
 
-// prepare chooses the variant that a host takes and signs it. A text that cannot be read defers the transfer.
+// prepare chooses and signs the variant that a host accepts. An unreadable message defers the transfer.
 func (t *transfer) prepare(ctx context.Context, cn *conn) {
 	v, err := t.message.variantFor(ctx, cn)
 	if err != nil {
@@ -40,7 +40,7 @@ func (t *transfer) prepare(ctx context.Context, cn *conn) {
 
 // giveUp gives the pending recipients a result that they did not cause.
 func (t *transfer) giveUp(r transport.Result) {
-	t.rest(r)
+	t.setPending(r)
 	t.gaveUp = &r
 }
 
@@ -64,8 +64,8 @@ func (t *transfer) done() bool {
 	return true
 }
 
-// any reports whether some recipient has one.
-func (t *transfer) any() bool {
+// hasResult reports whether any recipient has a result.
+func (t *transfer) hasResult() bool {
 	for i := range t.results {
 		if t.results[i].Outcome != 0 {
 			return true
@@ -74,8 +74,8 @@ func (t *transfer) any() bool {
 	return false
 }
 
-// rest gives every pending recipient the same result.
-func (t *transfer) rest(r transport.Result) {
+// setPending gives every pending recipient the same result.
+func (t *transfer) setPending(r transport.Result) {
 	for i := range t.results {
 		if t.results[i].Outcome == 0 {
 			t.results[i] = r
@@ -83,7 +83,7 @@ func (t *transfer) rest(r transport.Result) {
 	}
 }
 
-// result makes a result of a host's answer.
+// result converts a host's negative reply to a result.
 func (cn *conn) result(rp reply, asked string) transport.Result {
 	f := rp.fault(asked)
 	r := f.Result(cn.host)
@@ -93,18 +93,17 @@ func (cn *conn) result(rp reply, asked string) transport.Result {
 	return r
 }
 
-// transact sends t's pending recipients in one transaction. When it returns
-// nil each of them has a result, or is left for another transaction because
-// the host takes only so many at once. An error means that the connection is
-// unusable and pending recipients may be tried again.
+// transact sends to t's pending recipients in one transaction. If it returns nil, each has a result or exceeded the
+// host's recipient limit and needs another transaction. An error means that the connection is unusable and that pending
+// recipients may be retried.
 func (cn *conn) transact(t *transfer) error {
 	mail, fail := cn.mailCommand(t)
 	if fail != nil {
-		t.rest(*fail)
+		t.setPending(*fail)
 		return nil
 	}
-	// Who goes along in this transaction, and how.
-	var who []int
+	// Collect the recipients of this transaction and their commands.
+	var pending []int
 	var cmds []string
 	for i := range t.results {
 		if t.results[i].Outcome != 0 {
@@ -115,9 +114,9 @@ func (cn *conn) transact(t *transfer) error {
 			t.results[i] = *fail
 			continue
 		}
-		who, cmds = append(who, i), append(cmds, cmd)
+		pending, cmds = append(pending, i), append(cmds, cmd)
 	}
-	if len(who) == 0 {
+	if len(pending) == 0 {
 		return nil
 	}
 	group := 1
@@ -126,11 +125,11 @@ func (cn *conn) transact(t *transfer) error {
 	}
 
 	out := []byte(mail)
-	mailSaid := false
-	var ok, late []int // taken; beyond the host's limit
-	for len(who) > 0 {
-		n := min(group, len(who))
-		if group > 1 || mailSaid {
+	sentMail := false
+	var ok, late []int // accepted; over the host's limit
+	for len(pending) > 0 {
+		n := min(group, len(pending))
+		if group > 1 || sentMail {
 			for _, c := range cmds[:n] {
 				out = append(out, c...)
 			}
@@ -142,8 +141,8 @@ func (cn *conn) transact(t *transfer) error {
 		}
 		out = out[:0]
 		var refused *transport.Result
-		if !mailSaid {
-			mailSaid = true
+		if !sentMail {
+			sentMail = true
 			rp, err := cn.read(cn.cfg.CommandTimeout)
 			if err != nil {
 				return err
@@ -156,13 +155,13 @@ func (cn *conn) transact(t *transfer) error {
 		for k := range n {
 			rp, err := cn.read(cn.cfg.CommandTimeout)
 			if err != nil {
-				if refused != nil { // its word on MAIL stands
-					t.rest(*refused)
+				if refused != nil { // the rejection of MAIL still applies
+					t.setPending(*refused)
 				}
 				return err
 			}
-			switch i := who[k]; {
-			case refused != nil: // 503, of course
+			switch i := pending[k]; {
+			case refused != nil: // the reply is a 503
 			case rp.ok(): // 250, 251: RFC 5321 section 3.4
 				ok = append(ok, i)
 			case beyondLimit(rp):
@@ -174,12 +173,12 @@ func (cn *conn) transact(t *transfer) error {
 			}
 		}
 		if refused != nil {
-			t.rest(*refused)
+			t.setPending(*refused)
 			return cn.reset()
 		}
-		who, cmds = who[n:], cmds[n:]
-		if cn.closing { // 421 among the answers
-			t.rest(transport.Result{Outcome: transport.Deferred, Code: 421, Enhanced: "4.3.2", Text: "The remote server closed the session",
+		pending, cmds = pending[n:], cmds[n:]
+		if cn.closing { // one of the replies was a 421
+			t.setPending(transport.Result{Outcome: transport.Deferred, Code: 421, Enhanced: "4.3.2", Text: "The remote server closed the session",
 				By: cn.host})
 			return nil
 		}
@@ -190,7 +189,7 @@ func (cn *conn) transact(t *transfer) error {
 	return cn.data(t, ok, late)
 }
 
-// data sends the text for the recipients in ok.
+// data sends the message to the recipients in ok.
 func (cn *conn) data(t *transfer, ok, late []int) error {
 	rp, err := cn.do(cn.cfg.DataTimeout, "DATA")
 	if err != nil {
@@ -201,7 +200,7 @@ func (cn *conn) data(t *transfer, ok, late []int) error {
 		for _, i := range ok {
 			t.results[i] = r
 		}
-		if rp.ok() { // it believes to have a message
+		if rp.ok() { // the host wrongly believes that it has a message
 			cn.closing = true
 			return nil
 		}
@@ -209,13 +208,13 @@ func (cn *conn) data(t *transfer, ok, late []int) error {
 	}
 	start := time.Now()
 	write := func(b []byte) error {
-		left := cn.cfg.TextTime - time.Since(start) // a host that reads by drips
+		left := cn.cfg.TextTime - time.Since(start) // limits a host that reads very slowly
 		return cn.write(min(cn.cfg.BlockTimeout, left), b)
 	}
 	if err := writeText(write, t.top, t.body, func() { cn.dotSent.Store(true) }); err != nil && !cn.dotSent.Load() {
 		var re readError
-		if errors.As(err, &re) { // no dot was sent: closing throws it away
-			t.rest(unreadable)
+		if errors.As(err, &re) { // no final dot was sent, so closing discards the message
+			t.setPending(unreadable)
 			cn.closing = true
 			return nil
 		}
@@ -226,14 +225,13 @@ func (cn *conn) data(t *transfer, ok, late []int) error {
 	var r transport.Result
 	switch {
 	case err != nil:
-		// RFC 1047: it may have the message or not. Nobody may say "failed"
-		// and nobody may forget it: it is tried again.
+		// The host may or may not have the message (RFC 1047). It must be neither bounced nor dropped, so it is retried.
 		r = transport.Result{Outcome: transport.Deferred, Enhanced: "4.4.2",
 			Text: "No response after the message was sent; it may have been delivered",
 			By:   cn.host}
 		cn.closing = true
 	case rp.ok():
-		enhanced, text := rp.words()
+		enhanced, text := rp.text()
 		r = transport.Result{Outcome: transport.Relayed, Code: rp.code, Enhanced: enhanced, Text: text, By: cn.host, DSN: cn.has("DSN")}
 	default:
 		r = cn.result(rp, "the message")
@@ -249,25 +247,25 @@ func (cn *conn) data(t *transfer, ok, late []int) error {
 	return nil
 }
 
-// reset ends a transaction without a text.
+// reset aborts a transaction before its data.
 func (cn *conn) reset() error {
 	if cn.closing {
 		return nil
 	}
 	if rp, err := cn.do(cn.cfg.CommandTimeout, "RSET"); err != nil || !rp.ok() {
-		cn.closing = true // its results are known: only the connection is of no use
+		cn.closing = true // the results stand; only the connection is unusable
 	}
 	return nil
 }
 
-// beyondLimit recognises "too many recipients": RFC 5321 section 4.5.3.1.10,
-// 452, from old hosts 552.
+// beyondLimit reports whether a reply means "too many recipients": 452, or 552 from old hosts (RFC 5321 section
+// 4.5.3.1.10).
 func beyondLimit(rp reply) bool {
-	enhanced, _ := rp.words()
+	enhanced, _ := rp.text()
 	return (rp.code == 452 || rp.code == 552) && (enhanced == "4.5.3" || enhanced == "5.5.3" || enhanced == "" && rp.code == 452)
 }
 
-// mailCommand builds MAIL, or says why this host cannot take the message.
+// mailCommand returns the MAIL command, or the failure if this host cannot accept the message.
 func (cn *conn) mailCommand(t *transfer) (string, *transport.Result) {
 	env := &t.leg.Envelope
 	fail := func(code int, enhanced, text string) (string, *transport.Result) {
@@ -279,7 +277,7 @@ func (cn *conn) mailCommand(t *transfer) (string, *transport.Result) {
 		return fail(552, "5.3.4", "The message is "+strconv.FormatInt(size, 10)+" bytes, but the remote server accepts at most "+
 			strconv.FormatInt(limit, 10))
 	}
-	if t.content.eightBit && !cn.has("8BITMIME") { // what conversion leaves
+	if t.content.eightBit && !cn.has("8BITMIME") { // 8-bit text that conversion cannot change
 		return fail(554, "5.6.3", "The message has 8-bit text in its header or in a signed part, which the remote server does not support")
 	}
 	from := ""
@@ -294,8 +292,7 @@ func (cn *conn) mailCommand(t *transfer) (string, *transport.Result) {
 		}
 		utf8 = utf8 || !a.IsASCII()
 	}
-	// RFC 6531 section 3.2. What is needed is decided by the content: many
-	// clients ask for SMTPUTF8 always.
+	// RFC 6531 section 3.2. The content decides whether SMTPUTF8 is needed, because many clients always request it.
 	if utf8 && env.SMTPUTF8 && t.content.headerUTF8 && !cn.has("SMTPUTF8") {
 		return fail(554, "5.6.7", "The message has UTF-8 in its header, which the remote server does not support")
 	}
@@ -331,7 +328,7 @@ func (cn *conn) mailCommand(t *transfer) (string, *transport.Result) {
 	return b.String(), nil
 }
 
-// rcptCommand builds RCPT, or says why this host cannot take the recipient.
+// rcptCommand returns the RCPT command, or the failure if this host cannot accept the recipient.
 func (cn *conn) rcptCommand(r *transport.Recipient) (string, *transport.Result) {
 	fail := func(code int, enhanced, text string) (string, *transport.Result) {
 		r := (&transport.Fault{Code: code, Enhanced: enhanced, Text: text}).Result(cn.host)
@@ -361,8 +358,8 @@ func (cn *conn) rcptCommand(r *transport.Recipient) (string, *transport.Result) 
 
 var errNeedsUTF8 = errors.New("address needs SMTPUTF8")
 
-// path writes an address for this host: a UTF-8 domain has an ASCII form that
-// means the same, a UTF-8 local part has none.
+// path formats an address for this host. Without SMTPUTF8, a UTF-8 domain is converted to ASCII, and a UTF-8 local part
+// is an error.
 func (cn *conn) path(a mesh.Address) (string, error) {
 	if a.IsASCII() || cn.has("SMTPUTF8") {
 		return a.String(), nil
@@ -402,7 +399,7 @@ func ascii(s string) bool {
 	return true
 }
 
-// plainArg reports whether s can be a parameter's value and nothing else.
+// plainArg reports whether s is safe to send as a parameter value.
 func plainArg(s string) bool {
 	for i := 0; i < len(s); i++ {
 		if s[i] <= ' ' || s[i] == '=' || s[i] == 127 {

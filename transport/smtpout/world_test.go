@@ -97,7 +97,7 @@ var certs = sync.OnceValues(func() (*tls.Config, *x509.CertPool) { return testce
 
 func serverTLS() *tls.Config { c, _ := certs(); return c }
 
-// one is a world with one exchanger for away.test.
+// one returns a world with one exchanger for away.test.
 func one(h *fakeHost) *world {
 	return &world{
 		mx:    map[string][]*net.MX{"away.test": {{Host: "mx.away.test.", Pref: 10}}},
@@ -116,7 +116,7 @@ func (b memBody) Open() (transport.BodyReader, error) {
 	}{bytes.NewReader([]byte(b)), io.NopCloser(nil)}, nil
 }
 
-// source hands out legs and keeps their results.
+// source supplies legs and records their results.
 type source struct {
 	mu      sync.Mutex
 	legs    []*transport.Leg
