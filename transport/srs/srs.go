@@ -20,21 +20,18 @@ import (
 
 const (
 	prefix = "SRS0="
-	// hashLen characters are 30 bits: a guess costs a stranger a RCPT, which smtpd
-	// limits.
+	// hashLen characters hold 30 bits. Each guess costs an attacker a RCPT command, which smtpd limits.
 	hashLen = 6
-	// Lifetime is how long a bounce finds its way back: mail servers try for 5 days,
-	// some for longer.
+	// Lifetime is how long an address accepts bounces. Mail servers retry for 5 days, and some for longer.
 	Lifetime = 21 * 24 * time.Hour
 
 	digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
-	// days is what two digits can say, in days: it is over long before they repeat.
+	// days is the period of the two-digit timestamp, which is far longer than Lifetime.
 	days = 32 * 32
 )
 
-// Forward returns the address in domain under which mail from sender leaves. It is
-// "", the null sender, where sender does not fit into one: mostly that of a
-// newsletter, which names its reader in it.
+// Forward returns the rewritten sender address in domain. It returns "", the null sender, if the result would be
+// invalid. That mostly affects newsletters, whose sender addresses encode the recipient.
 func Forward(secret []byte, now time.Time, sender mesh.Address, domain string) string {
 	day := int(now.Unix()/86400) % days
 	stamp := string([]byte{digits[day/32], digits[day%32]})
@@ -46,13 +43,12 @@ func Forward(secret []byte, now time.Time, sender mesh.Address, domain string) s
 	return a.String()
 }
 
-// Is reports whether an address looks like one of Forward's.
+// Is reports whether an address has the form that Forward returns.
 func Is(a mesh.Address) bool {
 	return len(a.Local) > len(prefix) && strings.EqualFold(a.Local[:len(prefix)], prefix)
 }
 
-// Back returns the original sender; false if the address is not of this secret, or
-// too old.
+// Back returns the original sender, or false if the address was not made with this secret or has expired.
 func Back(secret []byte, now time.Time, a mesh.Address) (mesh.Address, bool) {
 	if !Is(a) {
 		return mesh.Address{}, false
@@ -61,7 +57,7 @@ func Back(secret []byte, now time.Time, a mesh.Address) (mesh.Address, bool) {
 	if !hmac.Equal([]byte(strings.ToUpper(sum)), []byte(hash(secret, rest))) {
 		return mesh.Address{}, false
 	}
-	stamp, address, _ := strings.Cut(rest, "=") // as Forward made it, from here on
+	stamp, address, _ := strings.Cut(rest, "=") // the hash proves that Forward produced this
 	domain, local, ok := strings.Cut(address, "=")
 	if !ok || len(stamp) != 2 {
 		return mesh.Address{}, false
@@ -76,7 +72,7 @@ func Back(secret []byte, now time.Time, a mesh.Address) (mesh.Address, bool) {
 	return sender, err == nil
 }
 
-// hash takes no notice of case: some systems on the way change it.
+// hash ignores case, because some mail systems change it.
 func hash(secret []byte, s string) string {
 	h := hmac.New(sha256.New, secret)
 	h.Write([]byte(strings.ToLower(s)))

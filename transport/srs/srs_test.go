@@ -22,8 +22,8 @@ func address(t testing.TB, s string) mesh.Address {
 	return a
 }
 
-func TestABounceFindsItsWayBack(t *testing.T) {
-	for _, now := range []time.Time{now, time.Unix(1024*86400*20+3600, 0)} { // the days begin anew
+func TestBackReversesForward(t *testing.T) {
+	for _, now := range []time.Time{now, time.Unix(1024*86400*20+3600, 0)} { // the timestamp wraps around
 		bounces(t, now)
 	}
 }
@@ -49,7 +49,7 @@ func bounces(t *testing.T, now time.Time) {
 	}
 }
 
-func TestNobodyElseMakesOne(t *testing.T) {
+func TestForgedAddressesAreRejected(t *testing.T) {
 	f := Forward(secret, now, address(t, "joe@example.net"), "company.com")
 	for _, as := range []string{strings.Replace(f, "joe", "jim", 1), strings.Replace(f, "example.net", "example.org", 1), "SRS0=@company.com",
 		"SRS0===@company.com", "SRS0=ABCDEF=GH=example.net=joe@company.com", "joe@company.com"} {
@@ -59,7 +59,7 @@ func TestNobodyElseMakesOne(t *testing.T) {
 	}
 }
 
-func TestASenderThatDoesNotFitIsTheNullOne(t *testing.T) {
+func TestSenderThatDoesNotFitBecomesNull(t *testing.T) {
 	for _, sender := range []string{"bounce+8f2a-anna=company.com@mail.newsletters.example.net", `"joe q"@example.net`} {
 		if f := Forward(secret, now, address(t, sender), "company.com"); f != "" {
 			t.Errorf("%s became %s", sender, f)
@@ -67,7 +67,7 @@ func TestASenderThatDoesNotFitIsTheNullOne(t *testing.T) {
 	}
 }
 
-// FuzzBack takes what anybody writes into RCPT.
+// FuzzBack passes arbitrary RCPT addresses to Back.
 func FuzzBack(f *testing.F) {
 	f.Add(Forward(secret, now, address(f, "joe@example.net"), "company.com"))
 	f.Add("SRS0=a=b=c=d@company.com")
