@@ -1,12 +1,12 @@
 package transport
 
-// Passed is a message that this node has accepted, as its history hears of it.
+// Passed describes an accepted message for the message history.
 type Passed struct {
-	Envelope   Envelope // as it is kept
-	Recipients []string // addresses as the client gave them, in its order
+	Envelope   Envelope // as stored
+	Recipients []string // as the client gave them, in order
 	Subject    string
-	MessageID  string // of its header, without brackets; "" when it has none
-	Size       int64  // bytes of the text as it is kept, with this node's own lines
-	// Queue is the message's number in the queue: the log has the text under it.
+	MessageID  string // from the header, without brackets; "" if there is none
+	Size       int64  // in bytes, as stored, including the header fields that this node added
+	// Queue is the message's queue ID, which is the sequence number of its record in the log.
 	Queue string
 }

@@ -18,15 +18,14 @@ import (
 	"posthouse/mesh"
 )
 
-// MessageID names a message for ever: 128 random bits given at its first 250.
-// It is not the Message-ID of the header. Reports have an id that is computed
-// (see ReportID), so that a crash never doubles them.
+// MessageID identifies a message permanently: 128 random bits assigned when it is first accepted. It is unrelated to
+// the Message-ID header field. Reports have computed IDs (see ReportID), so a crash never duplicates them.
 type MessageID [16]byte
 
 // String returns 32 lower-case hexadecimal digits.
 func (m MessageID) String() string { return hex.EncodeToString(m[:]) }
 
-// IsZero reports whether m is "none".
+// IsZero reports whether m is unset.
 func (m MessageID) IsZero() bool { return m == MessageID{} }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -35,24 +34,24 @@ func (m MessageID) MarshalText() ([]byte, error) { return []byte(m.String()), ni
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (m *MessageID) UnmarshalText(b []byte) error { return (*mesh.ID)(m).UnmarshalText(b) }
 
-// ReportID is the id of the report of that kind ("failed", "delayed", …) about
-// one recipient of a message: the same whenever it is made.
+// ReportID returns the deterministic ID of a report of the given kind ("failed", "delayed", …) about one recipient of a
+// message.
 func ReportID(about MessageID, recipient, kind string) (id MessageID) {
 	h := sha256.Sum256(fmt.Appendf(nil, "report\x00%s\x00%s\x00%s", about, recipient, kind))
 	copy(id[:], h[:])
 	return id
 }
 
-// Origin says by which door a message came in.
+// Origin is the way in which a message entered the system.
 type Origin uint8
 
 // The origins.
 const (
-	OriginOutside    Origin = iota + 1 // port 25, nobody logged in
-	OriginSubmission                   // a user who logged in
-	OriginDevice                       // a scanner or printer let in by rule
+	OriginOutside    Origin = iota + 1 // port 25, not authenticated
+	OriginSubmission                   // an authenticated user
+	OriginDevice                       // a scanner or printer allowed by a rule
 	OriginNode                         // relayed by another node
-	OriginLocal                        // made here: reports, notices
+	OriginLocal                        // generated here: reports and notices
 )
 
 var originNames = [...]string{"", "outside", "submission", "device", "node", "local"}
@@ -74,9 +73,8 @@ const (
 	BodyBinary BodyType = "BINARYMIME"
 )
 
-// Envelope is what is known of a message beside its recipients and its bytes.
-// It is written once, at the first 250, and travels unchanged but for Hops.
-// The numbers are its CBOR keys: never reuse one.
+// Envelope holds a message's metadata other than its recipients. It is written when the message is first accepted, and
+// only Hops changes afterward. Never reuse a CBOR key.
 type Envelope struct {
 	ID   MessageID `cbor:"1,keyasint"`
 	From string    `cbor:"2,keyasint"` // reverse-path without brackets; "" is the null sender
@@ -84,7 +82,7 @@ type Envelope struct {
 	Ret        string   `cbor:"3,keyasint,omitempty"` // RFC 3461 section 4.3: "", "FULL" or "HDRS"
 	EnvID      string   `cbor:"4,keyasint,omitempty"` // RFC 3461 section 4.4: xtext as given
 	Body       BodyType `cbor:"5,keyasint,omitempty"`
-	SMTPUTF8   bool     `cbor:"6,keyasint,omitempty"` // RFC 6531: the client asked for it
+	SMTPUTF8   bool     `cbor:"6,keyasint,omitempty"` // RFC 6531: requested by the client
 	RequireTLS bool     `cbor:"7,keyasint,omitempty"` // RFC 8689
 
 	Origin     Origin      `cbor:"8,keyasint"`
@@ -92,17 +90,16 @@ type Envelope struct {
 	Helo       string      `cbor:"10,keyasint,omitempty"` // as the client gave it
 	ClientName string      `cbor:"11,keyasint,omitempty"` // verified reverse name
 	TLS        string      `cbor:"12,keyasint,omitempty"` // "TLS1.3 TLS_AES_128_GCM_SHA256"; "" for plain text
-	Login      string      `cbor:"13,keyasint,omitempty"` // address of the user who logged in
+	Login      string      `cbor:"13,keyasint,omitempty"` // address of the authenticated user
 	EntryNode  mesh.NodeID `cbor:"14,keyasint"`
 	EntryTime  time.Time   `cbor:"15,keyasint"` // UTC
-	Hops       int         `cbor:"16,keyasint"` // hand-overs from node to node so far
+	Hops       int         `cbor:"16,keyasint"` // transfers between nodes so far
 
-	// What the filter said where the message entered: see Verdict.
+	// The filter's verdict at the entry node; see Verdict.
 	Junk   bool `cbor:"17,keyasint,omitempty"`
 	Proven bool `cbor:"18,keyasint,omitempty"`
 
-	// Original is the message that somebody has had sent on as this one; zero for any other. A mailbox
-	// takes one of the two.
+	// Original is the message that this one is a forwarded copy of, or zero. A mailbox stores only one of the two.
 	Original MessageID `cbor:"19,keyasint,omitzero"`
 	// List is the address of the mailing list that sends this message to its members, or "".
 	List string `cbor:"20,keyasint,omitempty"`
@@ -120,29 +117,27 @@ const (
 	NotifyDelay
 )
 
-// Recipient is one recipient of a message. From RCPT TO until the message is
-// routed it is as the client gave it, with Address, Notify and ORcpt alone; then
-// there is one for each mailbox and each address outside that it leads to.
+// Recipient is one recipient of a message. Before routing, only Address, Notify and ORcpt are set, as the client gave
+// them. After routing, there is one Recipient for each mailbox and external address that they resolve to.
 type Recipient struct {
-	// Mailbox is set for a recipient of the mesh and zero for one outside.
+	// Mailbox is zero for an external recipient.
 	Mailbox mesh.MailboxID `cbor:"1,keyasint"`
-	// Address is the forward-path without brackets, which mesh.ParseAddress takes;
-	// or the bare "Postmaster" of RFC 5321 section 4.1.1.3.
+	// Address is the forward-path without brackets, valid for mesh.ParseAddress, or the bare "Postmaster" of RFC 5321
+	// section 4.1.1.3.
 	Address string `cbor:"2,keyasint"`
 	Notify  Notify `cbor:"3,keyasint,omitempty"`
 	// ORcpt is "type;xtext" as given (RFC 3461 section 4.2), or "".
 	ORcpt string `cbor:"4,keyasint,omitempty"`
-	// Bounces is who hears of a failure instead of Envelope.From: the owner of
-	// the group that this recipient was reached through, or "".
+	// Bounces, if set, receives failure reports instead of Envelope.From. It is the owner of the group through which this
+	// recipient was reached.
 	Bounces string `cbor:"5,keyasint,omitempty"`
-	// Detail is the sub-address ("+tag") that was cut, or "".
+	// Detail is the subaddress ("+tag") that was removed, or "".
 	Detail string `cbor:"6,keyasint,omitempty"`
-	// Delayed says that the sender was told of the delay already, by a node that
-	// had this recipient before: it is told once.
+	// Delayed is set if a node that held this recipient earlier has sent the delay report, which is sent only once.
 	Delayed bool `cbor:"7,keyasint,omitempty"`
 }
 
-// Path returns Address in its parts.
+// Path splits Address into its local part and domain.
 func (r *Recipient) Path() mesh.Address {
 	at := strings.LastIndexByte(r.Address, '@')
 	if at < 0 {
@@ -151,8 +146,7 @@ func (r *Recipient) Path() mesh.Address {
 	return mesh.Address{Local: r.Address[:at], Domain: r.Address[at+1:]}
 }
 
-// Key identifies the recipient within its message for deduplication: the
-// mailbox for one of the mesh, the address key for one outside.
+// Key identifies the recipient within its message for deduplication: the mailbox ID, or the address if it is external.
 func (r *Recipient) Key() string {
 	if !r.Mailbox.IsZero() {
 		return r.Mailbox.String()
@@ -160,49 +154,49 @@ func (r *Recipient) Key() string {
 	return r.Address
 }
 
-// Body is the immutable content of a message as stored: header and body with
-// CRLF line ends. It may be read by several at once.
+// Body is the immutable stored content of a message: header and body, with CRLF line endings. It is safe for concurrent
+// use.
 type Body interface {
 	Size() int64 // bytes
-	// Open returns a reader from the first byte. Reading verifies: damage is an
-	// error, never wrong bytes. The caller closes it.
+	// Open returns a reader at the first byte, which the caller closes. Reads are verified: corruption causes an error,
+	// never wrong data.
 	Open() (BodyReader, error)
 }
 
-// BodyReader reads a Body from anywhere in it.
+// BodyReader reads a Body sequentially or at any offset.
 type BodyReader interface {
 	io.Reader
 	io.ReaderAt
 	io.Closer
 }
 
-// Message is a message under way.
+// Message is a message in transit.
 type Message struct {
 	Envelope   Envelope
 	Recipients []Recipient
 	Body       Body
 }
 
-// Scope says in which direction a destination lies.
+// Scope is the kind of a destination.
 type Scope uint8
 
 // The scopes.
 const (
 	ScopeLocal   Scope = iota + 1 // mailboxes of this node
 	ScopeNode                     // the home node of the recipients
-	ScopeGateway                  // outside, by whichever gateway is best when it leaves; with a node: that one has it
-	ScopeOutside                  // outside, from here: this node is a gateway
+	ScopeGateway                  // external, through the best gateway; with Node set, that gateway has accepted the message
+	ScopeOutside                  // external, sent by this node as a gateway
 )
 
-// Destination is the next stop of a leg, and the key of its queue.
+// Destination is the next hop of a leg, and the key of its queue.
 type Destination struct {
 	Scope  Scope       `cbor:"1,keyasint"`
-	Node   mesh.NodeID `cbor:"2,keyasint,omitempty"` // for ScopeNode, and for what a gateway has taken
+	Node   mesh.NodeID `cbor:"2,keyasint,omitempty"` // for ScopeNode, and for ScopeGateway once accepted
 	Domain string      `cbor:"3,keyasint,omitempty"` // for ScopeOutside: domain key
 }
 
-// String prints the destination as operators see it: "local",
-// "node:0123456789abcdef", "gateway", "gateway:0123456789abcdef", "example.net".
+// String returns the destination as operators see it: "local", "node:0123456789abcdef", "gateway",
+// "gateway:0123456789abcdef" or "example.net".
 func (d Destination) String() string {
 	switch d.Scope {
 	case ScopeLocal:
@@ -220,37 +214,36 @@ func (d Destination) String() string {
 	return "nowhere"
 }
 
-// Bundle is the recipients of a message that have the same destination, in the order of the message.
+// Bundle holds the recipients of a message that share a destination, in their original order.
 type Bundle struct {
 	Dest  Destination
 	Rcpts []Recipient
 }
 
-// Leg is one message on its way to one destination, with the recipients that
-// still wait there. Whoever gets a Leg reads it only.
+// Leg is one message on its way to one destination, with its pending recipients. Carriers must not modify it.
 type Leg struct {
-	// Seq orders the legs of a destination: the log sequence of the message's
-	// acceptance. (Seq, Dest) names the leg on this node.
+	// Seq is the log sequence number of the message's acceptance, and orders the legs of a destination. Seq and Dest
+	// together identify the leg on this node.
 	Seq      uint64
 	Dest     Destination
 	Envelope Envelope
-	Rcpts    []Recipient // pending ones, in the order of the message
+	Rcpts    []Recipient // pending recipients, in their original order
 	Body     Body
-	Attempts int       // ended attempts so far
-	Accepted time.Time // when this node took it, by its own clock
+	Attempts int       // completed attempts so far
+	Accepted time.Time // when this node accepted it, by its own clock
 }
 
-// Outcome is what became of one recipient in one attempt.
+// Outcome classifies the result of one attempt for one recipient.
 type Outcome uint8
 
 // The outcomes. Delivered, Relayed and Failed are final.
 const (
-	Delivered Outcome = iota + 1 // it is in the mailbox, on disk
-	Relayed                      // the next system has taken custody
-	Deferred                     // try again
-	Failed                       // it will never get there
-	Moved                        // that node is not home, or has never had it; route anew
-	Taken                        // a gateway has it, and says how it ended when it is asked again
+	Delivered Outcome = iota + 1 // stored in the mailbox and synced
+	Relayed                      // accepted by the next system
+	Deferred                     // temporary failure
+	Failed                       // permanent failure
+	Moved                        // the node is not the home, or does not know the message; reroute
+	Taken                        // accepted by a gateway, which reports the final outcome on request
 )
 
 var outcomeNames = [...]string{"", "delivered", "relayed", "deferred", "failed", "moved", "taken"}
@@ -265,43 +258,38 @@ func (o Outcome) String() string {
 // Final reports whether no further attempt follows.
 func (o Outcome) Final() bool { return o == Delivered || o == Relayed || o == Failed }
 
-// Result is what became of one recipient in one attempt.
+// Result is the result of one attempt for one recipient.
 type Result struct {
 	Outcome Outcome `cbor:"1,keyasint"`
 	Code    int     `cbor:"2,keyasint,omitempty"` // SMTP reply code; 0 when there was no reply
 	// Enhanced is an RFC 3463 code such as "4.2.2", or "".
 	Enhanced string `cbor:"3,keyasint,omitempty"`
-	// Text is the other side's own words, or ours; one line, printable.
+	// Text is the remote server's reply or our own explanation, as one printable line.
 	Text string `cbor:"4,keyasint,omitempty"`
-	// By names who said so: a host, or a node's name.
+	// By is the host or node that reported the result.
 	By string `cbor:"5,keyasint,omitempty"`
-	// Home and Version are set with Moved: where the answering node believes
-	// the mailbox to live, and that belief's version. With Taken Home is the gateway.
+	// With Moved, Home is the mailbox's home according to the responding node, and Version is the version of that
+	// information. With Taken, Home is the gateway.
 	Home    mesh.NodeID `cbor:"6,keyasint,omitempty"`
 	Version uint64      `cbor:"7,keyasint,omitempty"`
-	// DSN says that the next system took over the duty to report (RFC 3461
-	// section 5.2.2); only with Relayed.
+	// DSN is set, only with Relayed, if the next system has taken over sending reports (RFC 3461 section 5.2.2).
 	DSN bool `cbor:"8,keyasint,omitempty"`
 }
 
-// Carrier takes the legs of one destination one stop further. Delivery, relay
-// and smtpout are carriers.
+// Carrier moves the legs of one destination to their next hop. Packages delivery, relay and smtpout implement it.
 type Carrier interface {
-	// Carry pulls legs from src, in order, and reports each leg's results to
-	// it, in any order. It returns when src has no more (nil), when ctx ends,
-	// or when the destination cannot be reached now (the reason). Legs pulled
-	// and not finished by then are pending again, in their old order.
+	// Carry pulls legs from src in order and reports their results to it in any order. It returns nil when src has no
+	// more, or the reason if ctx ends or the destination is unreachable. Unfinished legs then become pending again, in
+	// their original order.
 	// At most one Carry runs per destination at a time. If Carry panics, or returns an error that wraps
 	// panics.ErrRecovered, the unfinished legs are deferred instead.
 	Carry(ctx context.Context, dest Destination, src Source) error
 }
 
-// Source hands the legs of one destination to a Carrier. It is safe for use by
-// several goroutines.
+// Source supplies the legs of one destination to a Carrier. It is safe for concurrent use.
 type Source interface {
-	// Next returns the next leg due, waiting for one while ctx lasts and the
-	// queue has a reason to keep the destination open. io.EOF means that
-	// nothing is due: finish what you have and return.
+	// Next returns the next due leg. It waits until ctx ends or the destination has been idle for too long. io.EOF means
+	// that no leg is due: the carrier finishes its legs and returns.
 	Next(ctx context.Context) (*Leg, error)
 	// Finish reports one Result for each of leg.Rcpts, in their order.
 	Finish(leg *Leg, results []Result)

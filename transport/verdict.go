@@ -1,16 +1,13 @@
 package transport
 
-// Verdict is what the filter says of a message that it lets in. The zero value
-// delivers it as it is.
+// Verdict is the filter's decision on a message that it accepts. The zero value delivers the message unchanged.
 type Verdict struct {
-	// Header lines to put on top of the message, each "Name: value" without its
-	// last line end.
+	// Header holds fields to prepend to the message, each "Name: value" without the final CRLF.
 	Header []string
-	// Junk: the home puts it into the folder Junk.
+	// Junk makes the home node deliver the message to the Junk folder.
 	Junk bool
-	// Proven: the envelope's sender is who it says, so that reports may go there.
+	// Proven is set if the envelope sender is authenticated, so that reports may be sent to it.
 	Proven bool
-	// Quarantine says why the message is kept here until an administrator
-	// releases it, or "".
+	// Quarantine, if set, is the reason why the message is held until an administrator releases it.
 	Quarantine string
 }
