@@ -26,10 +26,22 @@ func (cl *Cluster) proposer(ctx context.Context) string {
 
 // Update implements part.Company.
 func (cl *Cluster) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
-	return setting.Updater{State: cl.state, CatchUp: cl.Elections.WaitUntilCaughtUp,
+	return setting.Updater{State: cl.state, CatchUp: cl.catchUpForChange,
 		Propose: func(ctx context.Context, body domain.Body, ifUnchanged []byte) (domain.Result, error) {
 			return cl.proposeIf(ctx, cl.proposer(ctx), body, ifUnchanged)
 		}}.Update(ctx, build)
+}
+
+// catchUpForChange waits until this node has the master's state. Without a master, it fails as a proposal does.
+func (cl *Cluster) catchUpForChange(ctx context.Context) error {
+	e := cl.Elections.Election()
+	if e == nil {
+		return errNoMesh
+	}
+	if err := e.Current(ctx); err != nil {
+		return cl.masterError(ctx, err)
+	}
+	return nil
 }
 
 var errNoMesh = &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.fresh", Text: "This office does not belong to a company yet.",
@@ -47,9 +59,6 @@ func (cl *Cluster) proposeIf(ctx context.Context, actor string, body domain.Body
 		c := &domain.Command{ID: identity.NewID(), Actor: actor, Body: b}
 		if b == body {
 			c.IfUnchanged = ifUnchanged
-		}
-		if err := cl.state.CheckReserve(c); err != nil { // an older master does not check it
-			return domain.Result{}, refused(err)
 		}
 		return cl.ProposeCommand(ctx, c)
 	})
@@ -69,29 +78,36 @@ func (cl *Cluster) ProposeCommand(ctx context.Context, c *domain.Command) (domai
 	if _, known := cl.state.Node(cl.id()); known && !promotes && cl.state.Allows(c.Body, cl.id()) != nil {
 		return domain.Result{}, cl.Members.branchOnlyError()
 	}
-	b, err := e.Propose(ctx, c.Encode())
-	if err != nil {
-		var r *domain.Refusal
-		switch {
-		case errors.As(err, &r):
-			return r.Result, refused(err)
-		case ctx.Err() != nil:
-			return domain.Result{}, context.Cause(ctx)
-		}
-		var none *election.NoMaster
-		if !errors.As(err, &none) {
-			return domain.Result{}, &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.refused", Text: apitypes.FormatSentence(err.Error())}
-		}
-		if err := cl.Elections.DataError(); err != nil {
-			return domain.Result{}, err
-		}
-		return domain.Result{}, cl.Elections.noMasterError(none)
+	var b []byte
+	err := cl.state.CheckReserve(c) // an older master does not check it
+	if err == nil {
+		b, err = e.Propose(ctx, c.Encode())
+	}
+	if r, ok := errors.AsType[*domain.Refusal](err); ok {
+		return r.Result, refused(err)
+	} else if err != nil {
+		return domain.Result{}, cl.masterError(ctx, err)
 	}
 	r, err := domain.DecodeResult(b)
 	if err != nil {
 		return r, err
 	}
 	return r, refused(r.Err())
+}
+
+// masterError converts the failure of a request to the master into an API error.
+func (cl *Cluster) masterError(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	var none *election.NoMaster
+	if !errors.As(err, &none) {
+		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.refused", Text: apitypes.FormatSentence(err.Error())}
+	}
+	if err := cl.Elections.DataError(); err != nil {
+		return err
+	}
+	return cl.Elections.noMasterError(none)
 }
 
 // refused converts a rejection by the domain state into an API error. The original text is
