@@ -34,6 +34,8 @@ type Deps struct {
 	// Propose submits a change to the replicated company configuration and returns once it has been
 	// applied on this node.
 	Propose func(context.Context, domain.Body) (domain.Result, error)
+	// Update is Propose for a change that build derives from the current state. See setting.Updater.Update.
+	Update func(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error)
 	// ActorName returns the name under which the caller's changes are recorded. The caller is taken
 	// from the context.
 	ActorName func(context.Context) string

@@ -287,13 +287,21 @@ func (acc *Accounts) takeOver(ctx context.Context, now holder, u domain.User) (e
 		}
 	}
 	for _, a := range acc.d.State.Aliases() {
-		if i := slices.Index(a.Targets, group); i >= 0 {
+		if !slices.Contains(a.Targets, group) {
+			continue
+		}
+		_, err := acc.d.Update(ctx, func() (domain.Body, error) {
+			a, ok := acc.d.State.Alias(a.ID)
+			if !ok || !slices.Contains(a.Targets, group) {
+				return nil, nil
+			}
 			x := *a
 			x.Targets = slices.Clone(a.Targets)
-			x.Targets[i] = me
-			if _, err := acc.d.Propose(ctx, &domain.PutAlias{Alias: x}); err != nil {
-				return err
-			}
+			x.Targets[slices.Index(x.Targets, group)] = me
+			return &domain.PutAlias{Alias: x}, nil
+		})
+		if err != nil {
+			return err
 		}
 	}
 	_, err = acc.d.Propose(ctx, &domain.DeleteGroup{ID: now.group.ID})
@@ -303,31 +311,41 @@ func (acc *Accounts) takeOver(ctx context.Context, now holder, u domain.User) (e
 // ChangeSharedMailbox changes the name or members of a shared mailbox. It handles the
 // api.ChangeSharedMailbox operation.
 func (acc *Accounts) ChangeSharedMailbox(ctx context.Context, r apitypes.SharedMailboxChange) (apitypes.SharedMailbox, error) {
+	var change *domain.UpdateUser
+	_, err := acc.d.Update(ctx, func() (_ domain.Body, err error) {
+		change, err = acc.sharedChange(&r)
+		return change, err
+	})
+	if err != nil {
+		return apitypes.SharedMailbox{}, err
+	}
+	return acc.oneShared(change.User)
+}
+
+// sharedChange returns the command that applies r to the mailbox as it is now.
+func (acc *Accounts) sharedChange(r *apitypes.SharedMailboxChange) (*domain.UpdateUser, error) {
 	u, ok := acc.d.State.Login(r.Address)
 	var m sharing.Mailbox
 	if ok && IsList(u) {
-		return apitypes.SharedMailbox{}, RefuseList(u)
+		return nil, RefuseList(u)
 	}
 	if ok {
 		m, ok = sharing.MailboxOf(u)
 	}
 	if !ok {
-		return apitypes.SharedMailbox{}, &apitypes.Error{Kind: apitypes.NotFound, Code: "shared.unknown",
+		return nil, &apitypes.Error{Kind: apitypes.NotFound, Code: "shared.unknown",
 			Text: fmt.Sprintf("Shared mailbox %s does not exist.", r.Address), NextStep: "To create it: posthouse shared add " + r.Address}
 	}
 	if r.Home != nil && *r.Home != acc.d.State.NodeName(u.Home) {
-		return apitypes.SharedMailbox{}, &apitypes.Error{Kind: apitypes.Usage, Code: "shared.move",
+		return nil, &apitypes.Error{Kind: apitypes.Usage, Code: "shared.move",
 			Text:     fmt.Sprintf("%s is hosted at %s. To change its home office, move the mailbox.", u.Address, acc.d.State.NodeName(u.Home)),
 			NextStep: fmt.Sprintf("posthouse move %s --to %s", u.Address, *r.Home)}
 	}
-	m, err := acc.withChange(m, &r)
+	m, err := acc.withChange(m, r)
 	if err != nil {
-		return apitypes.SharedMailbox{}, err
+		return nil, err
 	}
-	if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Name: r.Name, Attributes: m.Attributes()}); err != nil {
-		return apitypes.SharedMailbox{}, err
-	}
-	return acc.oneShared(u.ID)
+	return &domain.UpdateUser{User: u.ID, Name: r.Name, Attributes: m.Attributes()}, nil
 }
 
 // creatingShared is the question when somebody has the address already.
