@@ -15,6 +15,7 @@ import (
 	"posthouse/freebusy/schedule"
 	"posthouse/mesh"
 	"posthouse/transport"
+	"posthouse/transport/plainmail"
 )
 
 // QuietField is the header field of messages that update a colleague's calendar without a notification. It is honored
@@ -109,7 +110,7 @@ func (x *change) mail(to, key string, text []byte) {
 // signed prepends the header fields that name the sender. auto marks the message as automatic.
 func (x *change) signed(text []byte, auto bool) []byte {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "From: %s\r\nDate: %s\r\nMIME-Version: 1.0\r\n", person(x.p.Name, x.p.Address),
+	fmt.Fprintf(&b, "From: %s\r\nDate: %s\r\nMIME-Version: 1.0\r\n", plainmail.NameAddr(x.p.Name, x.p.Address),
 		x.now.Format("Mon, 02 Jan 2006 15:04:05 -0700"))
 	if x.p.Room != nil || auto {
 		b.WriteString("Auto-Submitted: auto-replied\r\n") // RFC 3834
@@ -122,13 +123,6 @@ func (x *change) signed(text []byte, auto bool) []byte {
 func addressed(id transport.MessageID, from, to string, text []byte) []byte {
 	return append(fmt.Appendf(nil, "To: <%s>\r\nMessage-ID: <%x@%s>\r\n", to, id[len(mark):len(mark)+12],
 		from[strings.LastIndexByte(from, '@')+1:]), text...)
-}
-
-func person(name, address string) string {
-	if name == "" {
-		return "<" + address + ">"
-	}
-	return mime.QEncoding.Encode("utf-8", name) + " <" + address + ">"
 }
 
 // invitation renders a scheduling message as mail (RFC 6047), with a text part and a calendar part.

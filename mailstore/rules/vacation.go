@@ -4,15 +4,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/hex"
-	"fmt"
-	stdmime "mime"
-	"mime/quotedprintable"
 	"strings"
 
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/transport"
+	"posthouse/transport/plainmail"
 )
 
 // Away holds the vacation settings that are not in Rules, where older versions would drop them. Those versions send the
@@ -99,33 +97,17 @@ func (s *Store) answer(ctx context.Context, t *rows.Tx, m mesh.MailboxID, p Pers
 		return err
 	}
 	id := derivedID("vacation", env.ID, m)
-	var b bytes.Buffer
-	from := "<" + p.Address + ">"
-	if p.Name != "" {
-		from = stdmime.QEncoding.Encode("utf-8", p.Name) + " " + from
-		if !strings.HasPrefix(from, "=?") {
-			from = fmt.Sprintf("%q <%s>", p.Name, p.Address)
-		}
-	}
-	subject := strings.Join(strings.Fields(st.Envelope.Subject), " ")
-	if r := []rune(subject); len(r) > 200 {
-		subject = string(r[:200]) + "…"
-	}
-	fmt.Fprintf(&b, "From: %s\r\nTo: <%s>\r\nSubject: %s\r\nDate: %s\r\nMessage-ID: <%s@%s>\r\n", from, env.From,
-		stdmime.QEncoding.Encode("utf-8", strings.TrimSpace(s.d.Reply(m, subject))), now.Format("Mon, 02 Jan 2006 15:04:05 -0700"),
-		hex.EncodeToString(id[:]), p.Address[strings.LastIndexByte(p.Address, '@')+1:])
+	reply := plainmail.Message{FromName: p.Name, From: p.Address, To: env.From, Subject: s.d.Reply(m, st.Envelope.Subject), Date: now,
+		ID: hex.EncodeToString(id[:]) + p.Address[strings.LastIndexByte(p.Address, '@'):], AutoSubmitted: "auto-replied (vacation)",
+		Text: strings.TrimSpace(text) + "\n"}
 	if about := st.Envelope.MessageID; about != "" && len(about) < 500 && !strings.ContainsAny(about, "\r\n<> ") {
-		fmt.Fprintf(&b, "In-Reply-To: <%s>\r\nReferences: <%[1]s>\r\n", about)
+		reply.Fields = []plainmail.Field{{Name: "In-Reply-To", Value: "<" + about + ">"}, {Name: "References", Value: "<" + about + ">"}}
 	}
-	b.WriteString("Auto-Submitted: auto-replied (vacation)\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; " +
-		"charset=utf-8\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\n")
-	w := quotedprintable.NewWriter(&b)
-	w.Write([]byte(strings.TrimSpace(strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\n", "\r\n")) + "\r\n"))
-	w.Close()
 	// The null sender prevents replies to the reply. It counts as the user's own submission.
 	e := &transport.Envelope{ID: id, Origin: transport.OriginSubmission, Login: p.Address, EntryTime: now, Body: transport.Body7Bit,
 		SMTPUTF8: env.SMTPUTF8}
-	if err := s.d.Send(ctx, e, transport.Recipient{Address: env.From, Notify: transport.NotifyNever}, &b); err != nil {
+	to := transport.Recipient{Address: env.From, Notify: transport.NotifyNever}
+	if err := s.d.Send(ctx, e, to, bytes.NewReader(reply.Bytes())); err != nil {
 		return err
 	}
 	t.Put(key, stamp(now))
