@@ -3,6 +3,7 @@ package appliance
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"net"
 	"path/filepath"
 	"time"
@@ -226,7 +227,7 @@ var (
 // Transitional.
 func newPeers(n *Node) *peers {
 	if n.record == nil { // the bare node of a relay test
-		h := part.Host{Company: company{CompanyReader: part.CompanyReader{Machine: n.state}}}
+		h := part.Host{Company: company{CompanyReader: part.CompanyReader{Machine: n.state}}, Lifecycle: &n.life, Log: slog.Default()}
 		return membership.New(h, &keeper{NodeID: n.id}, "").Peers
 	}
 	n.changes = newCluster(n)

@@ -10,7 +10,6 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
-	"sync"
 	"time"
 
 	"posthouse/appliance/cluster/join"
@@ -54,8 +53,7 @@ func New(h part.Host, rec *record.File, version string) *Cluster {
 	cl.Peers.View.Store(&mesh.View{})
 	cl.Elections = &Elections{cl: cl, admitted: make(chan struct{}), restored: make(chan struct{})}
 	cl.Members = &Members{cl: cl}
-	cl.Recovery = &Recovery{cl: cl, checked: make(chan struct{})}
-	cl.Recovery.setChecked = sync.OnceFunc(func() { close(cl.Recovery.checked) })
+	cl.Recovery = newRecovery(cl)
 	cl.CatchUp = &CatchUp{cl: cl, done: make(chan struct{}), confirming: make(chan struct{}, 1)}
 	return cl
 }

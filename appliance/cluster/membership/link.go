@@ -25,7 +25,7 @@ import (
 // The link does not compare lineages either, because nodes of two lineages must communicate for the election to decide
 // which one follows.
 func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
-	cl.Recovery.open()
+	cl.Recovery.Load(cl.Record.Get().PeerPositions)
 	cl.Link, err = link.New(link.Config{}, link.Deps{
 		Conn: socket, Identity: cl.Key, Random: cl.Env.Random, Log: cl.logger("link"),
 		Facts: func() link.Facts {

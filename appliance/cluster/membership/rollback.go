@@ -43,10 +43,10 @@ const (
 	logDigest       = "log"
 )
 
-// open loads the peers' last known positions.
-func (r *Recovery) open() {
-	cl := r.cl
-	r.History = rollback.New(cl.Record.Get().PeerPositions, rollback.Deps{
+func newRecovery(cl *Cluster) *Recovery {
+	r := &Recovery{cl: cl, checked: make(chan struct{})}
+	r.setChecked = sync.OnceFunc(func() { close(r.checked) })
+	r.History = rollback.New(rollback.Deps{
 		Incarnation: r.incarnation,
 		SavePositions: func(seen map[mesh.NodeID]rollback.Position) error {
 			return cl.Record.Update(func(r *record.Record) { r.PeerPositions = seen })
@@ -59,11 +59,13 @@ func (r *Recovery) open() {
 			}
 			return ids
 		},
-		QueryStatus: r.queryStatus, LogEnd: cl.Store.Journal().Applied, PublishLogEnd: cl.Peers.PublishTags,
-		OnRollback: cl.Lifecycle.Changes.Send,
-		NodeName:   cl.state.NodeName,
-		Logger:     cl.logger("mesh"),
+		QueryStatus: r.queryStatus, LogEnd: func() uint64 { return cl.Store.Journal().Applied() },
+		PublishLogEnd: cl.Peers.PublishTags,
+		OnRollback:    cl.Lifecycle.Changes.Send,
+		NodeName:      cl.state.NodeName,
+		Logger:        cl.logger("mesh"),
 	})
+	return r
 }
 
 func (r *Recovery) incarnation(id mesh.NodeID) uint64 {
@@ -76,8 +78,8 @@ func (r *Recovery) incarnation(id mesh.NodeID) uint64 {
 // Recovery tracks which peers run on an older copy of their disk, and recovers this node after its own rollback or
 // restore.
 type Recovery struct {
-	*rollback.History // set by OpenLink
-	cl                *Cluster
+	*rollback.History
+	cl *Cluster
 	// checked is closed when a peer has confirmed that this node may serve.
 	checked    chan struct{}
 	setChecked func() // closes checked

@@ -87,11 +87,16 @@ type History struct {
 	rechecks chan mesh.NodeID // suspects that have tried to send Raft traffic
 }
 
-// New returns a History initialized with the saved positions.
-func New(saved map[mesh.NodeID]Position, d Deps) *History {
-	h := &History{d: d, seen: map[mesh.NodeID]Position{}, suspects: map[mesh.NodeID]Position{}, rechecks: make(chan mesh.NodeID, 1)}
+// New returns a History without any positions.
+func New(d Deps) *History {
+	return &History{d: d, seen: map[mesh.NodeID]Position{}, suspects: map[mesh.NodeID]Position{}, rechecks: make(chan mesh.NodeID, 1)}
+}
+
+// Load adds the saved positions. It must be called before the first peer connects.
+func (h *History) Load(saved map[mesh.NodeID]Position) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	maps.Copy(h.seen, saved)
-	return h
 }
 
 // ObserveHandshake checks a connecting node for a rollback and records the progress that it reports.

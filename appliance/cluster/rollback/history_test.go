@@ -24,7 +24,7 @@ type office struct {
 
 // start restarts the office with the saved positions.
 func (o *office) start() {
-	o.History = rollback.New(o.saved, rollback.Deps{
+	o.History = rollback.New(rollback.Deps{
 		Incarnation:   func(mesh.NodeID) uint64 { return o.incarnation },
 		SavePositions: func(s map[mesh.NodeID]rollback.Position) error { o.saved = maps.Clone(s); return nil },
 		Peers:         func() []mesh.NodeID { return []mesh.NodeID{peer, third} },
@@ -32,6 +32,7 @@ func (o *office) start() {
 		LogEnd:        func() uint64 { return 1 }, PublishLogEnd: func() {}, OnRollback: func() {},
 		NodeName: func(id mesh.NodeID) string { return id.String() }, Logger: slog.New(slog.DiscardHandler),
 	})
+	o.Load(o.saved)
 }
 
 func TestEarlierPositionIsRollback(t *testing.T) {
