@@ -4,14 +4,16 @@ import (
 	"context"
 	"io"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"posthouse/appliance/cluster/maintenance"
+	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/cluster/merge"
 	"posthouse/appliance/cluster/reachability"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/mailflow/archiving"
 	"posthouse/appliance/mailflow/callout"
 	"posthouse/appliance/mailflow/dnscheck"
@@ -26,7 +28,9 @@ import (
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/outbound"
 	"posthouse/appliance/mailflow/queueadmin"
+	"posthouse/appliance/mailflow/recall"
 	"posthouse/appliance/mailflow/relaying"
+	"posthouse/appliance/mailflow/resend"
 	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/mailflow/signing"
 	"posthouse/appliance/mailflow/tracking"
@@ -35,6 +39,7 @@ import (
 	"posthouse/appliance/webapp/push"
 	"posthouse/mailstore"
 	"posthouse/mailstore/delivery"
+	"posthouse/mailstore/mime"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -45,38 +50,29 @@ import (
 	"posthouse/transport/smtpd"
 )
 
-func historyPart(n *Node) Part {
-	return n.history.Part(historyDeps(n))
-}
+func newHistory(n *Node) *tracking.History { return tracking.New(n.now) }
+
+func historyPart(n *Node) Part { return n.history.Part(historyDeps(n)) }
 
 func historyDeps(n *Node) tracking.Deps {
-	return tracking.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
-		ListQueued: n.queueAdmin.ListAll, ListQuarantined: n.queueAdmin.ListQuarantined}
+	return tracking.Deps{Host: n.host("history"), Records: n.company(), ListQueued: n.queueAdmin.ListAll,
+		ListQuarantined: n.queueAdmin.ListQuarantined}
 }
 
 func newFilter(n *Node) *filtering.Filter {
-	return filtering.New(filtering.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
-		RspamdAddr: n.cfg.Rspamd, FileExists: n.env.IsInstalled, Host: n.cfg.Host, Dial: n.env.Dial, IsOwnHost: n.ourHost,
-		Alerts: n.alerts,
-		Log:    n.logger("filter"),
-		ReportState: func(state string) error {
-			if n.env.IsInstalled == nil || !n.env.IsInstalled("/usr/lib/posthouse/control-clamav") {
-				return nil // not installed from the package
-			}
-			return n.env.Files.Write(filepath.Join(filepath.Dir(n.cfg.ControlSocket), "filter-state"), []byte(state+"\n"), 0o600)
-		},
-		CountExternal: n.carriers.router.CountExternal,
+	return filtering.New(n.host("filter"), filtering.Deps{CountExternal: n.carriers.router.CountExternal,
 		OnReject: func(env *transport.Envelope, rcpts []transport.Recipient, body transport.Body, why *transport.Fault) {
 			n.history.Add(tracking.RejectedMessageStep(env, rcpts, body, why))
 		},
 		TrainRemote: func(ctx context.Context, office mesh.NodeID, body []byte) error {
-			_, err := n.ask(ctx, office, call{Method: callLearn, Body: body})
+			_, err := n.cluster().Ask(ctx, office, membership.Call{Method: membership.CallLearn, Body: body})
 			return err
 		}})
 }
 
 func newQueueAdmin(n *Node) *queueadmin.Manager {
-	return queueadmin.New(n.company(), offices{n}, store{n}, n.now, n.logger("filter"))
+	return queueadmin.New(n.host("filter"), queueadmin.Deps{Users: n.accounts, Space: n.space,
+		IsDestinationOnline: n.peers.IsDestinationOnline})
 }
 
 func newCallout(n *Node) *callout.Callout {
@@ -86,21 +82,41 @@ func newCallout(n *Node) *callout.Callout {
 		}}
 }
 
-func newHistory(n *Node) *tracking.History { return tracking.New(n.now) }
-
 func archivePart(n *Node) Part {
-	return archiving.New(archiving.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
-		Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.alerts, Now: n.now,
-		Log: n.logger("archive")}).Part(n.confirmations.ChangeArchive)
+	return archiving.New(n.host("archive")).Part(n.confirmations.ChangeArchive)
 }
 
-func (n *Node) footers() *footers.Service {
-	return footers.New(n.company(), n.logger("footers"))
+func (n *Node) footers() *footers.Service { return footers.New(n.host("footers")) }
+
+func newRecall(n *Node) *recall.Service {
+	return recall.New(n.host("recall"), recall.Deps{PrepareMailbox: n.mailboxes.Prepare,
+		OnRecalled: func(id transport.MessageID, m *mime.Envelope, to string) {
+			n.history.Add(tracking.RecallStep(id, m, to))
+		}})
+}
+
+// Recall returns the service that recalls messages. It is usable only while the node is running.
+func (n *Node) Recall() *recall.Service { return n.recall }
+
+func newResend(n *Node) *resend.Service {
+	return resend.New(n.host("resend"), resend.Deps{Home: n.carriers.router.Home, Carrier: n.carriers.carrier,
+		PrepareMailbox: n.mailboxes.Prepare, BeforeResend: n.recall.WithdrawAgain,
+		HasReplicas: func() bool { return replicas.IsEnabled(n.state) },
+		IsCurrent:   func() bool { return n.elections.StateAge() <= route.CurrentFor },
+		Delivered:   func(id transport.MessageID, m mesh.MailboxID) (bool, error) { return n.store.Delivered(id, m) }})
+}
+
+func newMailingLists(n *Node) *mailinglists.Service {
+	return mailinglists.New(n.host("mailinglists"), mailinglists.Deps{Users: n.accounts, PrepareMailbox: n.mailboxes.Prepare,
+		Queue: officemail.ListQueue{Mailer: n.carriers.mailer},
+		BaseURL: func() string { // the shared host name leads to reachable offices, and outlives any one of them
+			return strings.TrimSuffix(n.members.ConsoleURL(&domain.Node{Host: n.state.Settings().ClientName}), "/")
+		}})
 }
 
 // listParts returns the operations on mailing lists, and the pages for moderators and subscribers.
 func listParts(n *Node) (operations, pages Part, err error) {
-	admin := listadmin.New(listadmin.Deps{Lists: n.lists, Company: n.company(), Offices: offices{n}, Log: n.logger("mailinglists")})
+	admin := listadmin.New(n.host("mailinglists"), listadmin.Deps{Lists: n.lists, Users: n.accounts})
 	s, err := listpages.New(listpages.Deps{Lists: n.lists, Moderation: admin, Company: n.company(), Offices: offices{n},
 		CheckStarted: n.life.CheckStarted, Transport: n.userData.Transport, RequireSession: n.userData.Portal().RequireSession,
 		Log: n.logger("mailinglists")})
@@ -123,7 +139,7 @@ func newCarriers(n *Node) carriers {
 	c := carriers{n: n, router: newRouter(n), local: newLocalDelivery(n)}
 	c.mailer = officemail.New(n.host("mail"), c.router)
 	c.Service = relaying.New(n.host("relay"), relaying.Deps{Store: c.local, IsRolledBack: n.rollback.IsRolledBack,
-		IsDiskFull: n.space.Notices.Full, Gateways: func() []mesh.NodeID { return route.Gateways(n.peers.View.Load(), n.peers.Rank) },
+		IsDiskFull: n.space.IsDiskFull, Gateways: func() []mesh.NodeID { return route.Gateways(n.peers.View.Load(), n.peers.Rank) },
 		IsGateway: func() bool {
 			x, ok := n.state.Node(n.id)
 			return ok && n.sending.Gateway(x) && !n.peers.IsRelieved()
@@ -224,13 +240,14 @@ type sending struct {
 func newSending(n *Node) *sending {
 	s := &sending{keys: signing.New(n.host("sending"), signing.Deps{DomainKeys: merge.DomainKeys, PrivateDomainKeys: new(merge.Signers).Keys,
 		RemoveDomainKeys: merge.RemoveDomainKeys, AddSecrets: push.AddVAPIDKey})}
+	footer := n.footers()
 	s.Sender = outbound.New(n.host("smtpout"), outbound.Deps{Sign: s.keys.Sign, Forward: n.carriers.mailer.Forward,
 		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.peers.Sender, MaxSeverity: func() alerts.Severity { return s.Gravity() },
 		Edit: func(leg *transport.Leg) (transport.Body, error) {
 			if leg.Envelope.List != "" {
 				return mailinglists.WithoutUnsubscribe(leg.Body)
 			}
-			return n.footers().Edit(leg)
+			return footer.Edit(leg)
 		},
 		Personal: func(leg *transport.Leg, r *transport.Recipient) []byte {
 			return n.lists.UnsubscribeFields(&leg.Envelope, r)
@@ -267,9 +284,13 @@ type (
 	domains      = *maildomains.Domains
 	endingSource = routing.EndingSource
 	lookup       struct{ n *Node }
-	recipients   struct{ lookup }
-	senders      struct{ lookup }
-	custody      struct {
+	recallRouter struct {
+		intake.Router
+		n *Node
+	}
+	recipients struct{ lookup }
+	senders    struct{ lookup }
+	custody    struct {
 		lookup
 		queue *queue.Queue
 		once  bool
@@ -311,6 +332,9 @@ func (r recipients) Check(ctx context.Context, s *smtpd.Session, to transport.Re
 }
 func (r senders) Check(ctx context.Context, s *smtpd.Session, from mesh.Address, p smtpd.MailParams) (transport.Origin, error) {
 	return routing.Senders{Router: r.n.carriers.router}.Check(ctx, s, from, p)
+}
+func (r recallRouter) Route(env *transport.Envelope, rcpts []transport.Recipient) (intake.Plan, *transport.Fault) {
+	return r.n.recall.WrapRouter(r.Router, r.n.carriers.router).Route(env, rcpts)
 }
 func (c custody) Route(env *transport.Envelope, rcpts []transport.Recipient) (intake.Plan, *transport.Fault) {
 	return routing.Intake{Router: c.n.carriers.router, Queue: c.queue, Once: c.once}.Route(env, rcpts)

@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -17,10 +15,11 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"
-	"posthouse/mailstore/journal"
 	"posthouse/mailstore/log"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -30,72 +29,25 @@ import (
 	"posthouse/transport/queue"
 )
 
-// Settings of the archive in the domain state.
-const (
-	archiveOn      = "archive.on"
-	archiveDays    = "archive.days"
-	archiveOutside = "archive.outside"
+// The archive's settings.
+var (
+	archiveOn      = setting.Key[bool]{Name: "archive.on", Codec: setting.Flag("yes")}
+	archiveDays    = setting.Key[int]{Name: "archive.days", Codec: setting.Int()}
+	archiveOutside = setting.Key[bool]{Name: "archive.outside", Codec: setting.Flag("yes")}
 )
-
-// Company reads and changes the replicated company configuration.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// NodeByName looks up an office by the name that a user entered.
-	NodeByName(name string) (*domain.Node, error)
-	// Propose submits a change to the mesh and returns once this node has applied it.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-}
-
-// Offices identifies this office and sends requests to the other offices in the mesh.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// IsReachable reports whether there is currently a connection to the office.
-	IsReachable(mesh.NodeID) bool
-	// APIClient returns a client for another office's API. Its requests are made on behalf of the
-	// caller identified by the context.
-	APIClient(context.Context, *domain.Node) *api.Client
-	// Dial opens a stream to a service at another office.
-	Dial(ctx context.Context, to mesh.NodeID, service string, class link.Class) (*link.Conn, error)
-}
-
-// Store provides access to this office's storage.
-type Store interface {
-	// CheckStarted returns a user-facing error if the other methods are not ready for use yet.
-	CheckStarted() error
-	// Journal returns the journal, which writes this office's message log and updates the index
-	// built from it.
-	Journal() *journal.Journal
-}
-
-// Deps holds the dependencies of Archives.
-type Deps struct {
-	Company Company
-	Offices Offices
-	Store   Store
-	// Disk is the file system on which the archives are stored.
-	Disk    log.FS
-	DataDir string // the node's data directory
-	// Alerts receives alerts about the archives.
-	Alerts *alerts.Registry
-	Now    func() time.Time
-	Log    *slog.Logger
-}
 
 // Archives manages this node's archive and its copies of other offices' archives.
 type Archives struct {
-	Deps
+	part.Host
 	state   *domain.Machine
 	own     *archive.Archive // once the part is registered
 	copying sync.Mutex       // held while a copy is brought up to date
 	lost    int              // of own: messages that were archived as unreadable since the start
+	expired time.Time        // when copy last removed expired records
 }
 
 // New creates the manager of this node's mail archives. It does not access the disk.
-func New(d Deps) *Archives { return &Archives{Deps: d, state: d.Company.State()} }
+func New(h part.Host) *Archives { return &Archives{Host: h, state: h.Company.State()} }
 
 // Part returns the API operations, services and background tasks that the node registers for the
 // archive. The confirmReduction function builds the confirmation prompt for a change that causes less
@@ -116,7 +68,7 @@ func (a *Archives) Part(confirmReduction func(context.Context, apitypes.ArchiveC
 			return a.own.Serve(c)
 		}}},
 		RegisterData: func() {
-			a.own = archive.New(archive.Deps{Journal: a.Store.Journal(), FS: a.Disk, Dir: a.dir(), Decode: Decode,
+			a.own = archive.New(archive.Deps{Journal: a.Store.Journal(), FS: a.Env.Disk, Dir: a.dir(), Decode: Decode,
 				Settings: a.settings, Now: a.Now, Unreadable: a.unreadable, Log: a.Log})
 		},
 		OnChange: func(c domain.Change) {
@@ -125,23 +77,21 @@ func (a *Archives) Part(confirmReduction func(context.Context, apitypes.ArchiveC
 			}
 		},
 		RemovalBlocker: a.leaving,
-		Run:            []func(context.Context) error{func(ctx context.Context) error { return a.own.Run(ctx) }, a.copy, a.index},
+		Run:            []func(context.Context) error{func(ctx context.Context) error { return a.own.Run(ctx) }},
+		Tasks: []task.Task{{Name: "archive copies", Step: task.Every(copyEvery, a.copy)},
+			{Name: "archive index", Delay: indexEvery, Step: task.Every(indexEvery, a.newIndexer())}},
 	}
 }
 
-func (a *Archives) dir() string { return filepath.Join(a.DataDir, "archive") }
+func (a *Archives) dir() string { return filepath.Join(a.Config.DataDir, "archive") }
 
 func (a *Archives) copyDir(of mesh.NodeID) string {
-	return filepath.Join(a.DataDir, "archive-copies", of.String())
+	return filepath.Join(a.Config.DataDir, "archive-copies", of.String())
 }
 
 func (a *Archives) settings() archive.Settings {
-	v := a.state.Settings().Values
-	days, err := strconv.Atoi(v[archiveDays])
-	if err != nil {
-		days = 0
-	}
-	return archive.Settings{On: v[archiveOn] != "", OutsideOnly: v[archiveOutside] != "", Keep: time.Duration(days) * 24 * time.Hour}
+	return archive.Settings{On: archiveOn.Get(a.state), OutsideOnly: archiveOutside.Get(a.state),
+		Keep: time.Duration(archiveDays.Get(a.state)) * 24 * time.Hour}
 }
 
 // Decode converts a message log record into an archive message; ok is false if the record should not be
@@ -164,10 +114,10 @@ func Decode(r log.Record) (m archive.Message, ok bool, err error) {
 // unreadable is told of each message that is in the archive without its text.
 func (a *Archives) unreadable(x *archive.Record) {
 	a.lost++
-	a.Alerts.Set(alerts.Condition{Name: alerts.ArchiveUnreadable, Severity: alerts.SeverityWarning,
-		Text: fmt.Sprintf("The archive is missing the content of %s because of a disk read error at the office %s.",
-			apitypes.Pluralize(a.lost, "message", "messages"), a.Offices.Name()),
-		NextStep: "Check the disk. To trace the last affected message, run: posthouse trace " + x.Message + "."})
+	a.Alerts.Set(alerts.Warningf(alerts.ArchiveUnreadable, "",
+		"The archive is missing the content of %s because of a disk read error at the office %s.",
+		apitypes.Pluralize(a.lost, "message", "messages"), a.Offices.Name()).
+		WithNext("Check the disk. To trace the last affected message, run: posthouse trace %s.", x.Message))
 }
 
 // copies is how many candidates keep a copy of each archive.
@@ -192,37 +142,32 @@ func (a *Archives) keepers(of mesh.NodeID) []*domain.Node {
 	return cs[:min(len(cs), copies)]
 }
 
-// copyEvery is how often the others' archives are read on.
+// copyEvery is how often the copies of other offices' archives are updated.
 const copyEvery = time.Minute
 
-// copy keeps copies of the others' archives, as long as the records are to be kept.
+// copy updates the copies of other offices' archives, and removes expired records from them.
 func (a *Archives) copy(ctx context.Context) error {
-	var expired time.Time
-	for {
-		if a.settings().On {
-			for _, x := range a.state.Members() {
-				if x.ID == a.Offices.Self() || !a.keeps(x.ID) || !a.Offices.IsReachable(x.ID) {
-					continue
-				}
-				a.copying.Lock()
-				a.fetch(ctx, x)
-				a.copying.Unlock()
-			}
+	for _, x := range a.state.Members() {
+		if a.settings().On && x.ID != a.Offices.Self() && a.keeps(x.ID) && a.Offices.IsReachable(x.ID) {
+			a.whileCopying(func() { a.fetch(ctx, x) })
 		}
-		if keep := a.settings().Keep; keep > 0 && time.Since(expired) >= expireEvery {
-			a.copying.Lock()
+	}
+	if keep := a.settings().Keep; keep > 0 && time.Since(a.expired) >= expireEvery {
+		a.whileCopying(func() {
 			if err := a.expire(keep); err != nil {
 				a.Log.Warn("failed to remove expired records from archive copies", "err", err)
 			}
-			a.copying.Unlock()
-			expired = time.Now()
-		}
-		select {
-		case <-time.After(copyEvery):
-		case <-ctx.Done():
-			return nil
-		}
+		})
+		a.expired = time.Now()
 	}
+	return nil
+}
+
+// whileCopying calls f with a.copying held. It also unlocks after a panic, because the task is then repeated.
+func (a *Archives) whileCopying(f func()) {
+	a.copying.Lock()
+	defer a.copying.Unlock()
+	f()
 }
 
 // expireEvery is how often old records are removed from copies.
@@ -231,7 +176,7 @@ const expireEvery = time.Hour
 // expire removes old records from all copies that are here, also of offices that are gone;
 // a.copying is held.
 func (a *Archives) expire(keep time.Duration) error {
-	all, err := a.Disk.ReadDir(filepath.Join(a.DataDir, "archive-copies"))
+	all, err := a.Env.Disk.ReadDir(filepath.Join(a.Config.DataDir, "archive-copies"))
 	if err != nil {
 		return nil // there are none
 	}
@@ -241,7 +186,7 @@ func (a *Archives) expire(keep time.Duration) error {
 			continue // somebody has moved it away
 		}
 		x, ok := a.state.Node(of)
-		if err := archive.Expire(a.Disk, a.copyDir(of), keep, a.Now(), !ok || !x.Member() || !a.keeps(of)); err != nil {
+		if err := archive.Expire(a.Env.Disk, a.copyDir(of), keep, a.Now(), !ok || !x.Member() || !a.keeps(of)); err != nil {
 			return err
 		}
 	}
@@ -252,17 +197,14 @@ func (a *Archives) expire(keep time.Duration) error {
 func (a *Archives) fetch(ctx context.Context, x *domain.Node) error {
 	limit, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
-	_, err := archive.Fetch(limit, a.Disk, a.copyDir(x.ID), func(ctx context.Context) (net.Conn, error) {
+	_, err := archive.Fetch(limit, a.Env.Disk, a.copyDir(x.ID), func(ctx context.Context) (net.Conn, error) {
 		return a.Offices.Dial(ctx, x.ID, archive.Service, link.Bulk)
 	})
 	if errors.Is(err, archive.ErrReplaced) {
-		a.Alerts.Set(alerts.Condition{Name: alerts.ArchiveReplaced, Subject: x.Name, Severity: alerts.SeverityWarning,
-			Text: fmt.Sprintf("The archive for %s no longer matches its copy at the office %s. "+
-				"Either the archive was modified, or the office is running on an older copy of its disk.", x.Name,
-				a.Offices.Name()),
-			NextStep: fmt.Sprintf("To see the differences, run: posthouse archive verify. To keep the existing copy and start a new one, "+
-				"run this command at the office %s: mv %s{,.old}",
-				a.Offices.Name(), a.copyDir(x.ID))})
+		a.Alerts.Set(alerts.Warningf(alerts.ArchiveReplaced, x.Name, "The archive for %s no longer matches its copy at the office %s. "+
+			"Either the archive was modified, or the office is running on an older copy of its disk.", x.Name, a.Offices.Name()).
+			WithNext("To see the differences, run: posthouse archive verify. To keep the existing copy and start a new one, "+
+				"run this command at the office %s: mv %s{,.old}", a.Offices.Name(), a.copyDir(x.ID)))
 	} else if err == nil {
 		a.Alerts.Clear(alerts.ArchiveReplaced, x.Name)
 	}
@@ -298,7 +240,7 @@ func (a *Archives) leaving(ctx context.Context, node mesh.NodeID) (string, error
 }
 
 func (a *Archives) here(context.Context) (apitypes.OfficeArchive, error) {
-	if err := a.Store.CheckStarted(); err != nil {
+	if err := a.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.OfficeArchive{}, err
 	}
 	s, err := a.own.Standing()
@@ -325,15 +267,12 @@ func (a *Archives) status(ctx context.Context) (apitypes.Archive, error) {
 }
 
 func (a *Archives) change(ctx context.Context, r apitypes.ArchiveChange) (apitypes.Archive, error) {
-	v := map[string]string{archiveOn: "", archiveDays: "", archiveOutside: ""}
-	if r.On {
-		v[archiveOn] = "yes"
-		if r.Days > 0 {
-			v[archiveDays] = strconv.Itoa(r.Days)
-		}
-		if r.ExternalOnly {
-			v[archiveOutside] = "yes"
-		}
+	if !r.On {
+		r = apitypes.ArchiveChange{}
+	}
+	v := map[string]string{}
+	if err := errors.Join(archiveOn.Put(v, r.On), archiveDays.Put(v, max(r.Days, 0)), archiveOutside.Put(v, r.ExternalOnly)); err != nil {
+		return apitypes.Archive{}, err
 	}
 	if _, err := a.Company.Propose(ctx, &domain.SetSettings{Values: v}); err != nil {
 		return apitypes.Archive{}, err
@@ -342,11 +281,11 @@ func (a *Archives) change(ctx context.Context, r apitypes.ArchiveChange) (apityp
 }
 
 func (a *Archives) verifyHere(context.Context) ([]apitypes.VerifiedArchive, error) {
-	if err := a.Store.CheckStarted(); err != nil {
+	if err := a.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	check := func(dir, of string, copied bool) (apitypes.VerifiedArchive, error) {
-		n, flaws, err := archive.Verify(a.Disk, dir)
+		n, flaws, err := archive.Verify(a.Env.Disk, dir)
 		v := apitypes.VerifiedArchive{Office: of, StoredAt: a.Offices.Name(), Copy: copied, Records: n}
 		for _, f := range flaws {
 			v.Problems = append(v.Problems, fmt.Sprintf("record %d: %s", f.Number, f.What))

@@ -29,7 +29,7 @@ const readLimit = 10 * time.Minute
 func (a *Archives) find(ctx context.Context, dir string, of mesh.NodeID, q apitypes.OfficeArchiveSearch) (out []apitypes.ArchivedMessage,
 	err error) {
 	query := archive.Query{Text: q.Text, From: q.From, To: q.To, Newest: q.NewestFirst, Seen: q.Seen[of.String()], Most: q.Limit}
-	found, err := archive.Search(ctx, a.Disk, dir, query)
+	found, err := archive.Search(ctx, a.Env.Disk, dir, query)
 	out = make([]apitypes.ArchivedMessage, len(found))
 	for i, x := range found {
 		out[i] = apitypes.ArchivedMessage{Office: a.state.NodeName(of), Number: x.Number, At: time.Unix(x.At, 0).UTC(), ID: x.Message,
@@ -46,7 +46,7 @@ func (a *Archives) searchHere(ctx context.Context, r apitypes.ArchiveSearch) ([]
 
 // lookHere searches this office's archive, or its copies of others'.
 func (a *Archives) lookHere(ctx context.Context, q apitypes.OfficeArchiveSearch) ([]apitypes.ArchivedMessage, error) {
-	if err := a.Store.CheckStarted(); err != nil {
+	if err := a.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	q.Limit = min(q.Limit, maxArchived+1)
@@ -158,10 +158,9 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apityp
 		}
 	}
 	if older != "" && r.Limit > 0 { // who asks without pages gets what there is, as ever
-		return out, &apitypes.Error{Kind: apitypes.Unavailable, Code: "office.old",
-			Text: fmt.Sprintf("The search at the office %s matches more than %d messages, and the version of Posthouse there cannot show more.",
-				older, maxArchived),
-			NextStep: "Update Posthouse at " + older + ", or search a shorter date range."}
+		return out, apitypes.Errorf(apitypes.Unavailable, "office.old",
+			"The search at the office %s matches more than %d messages, and the version of Posthouse there cannot show more.", older, maxArchived).
+			WithNext("Update Posthouse at %s, or search a shorter date range.", older)
 	}
 	page, next := found.Page(seen, r.NewestFirst, most, each)
 	if out.Messages = page; next != nil {
@@ -171,7 +170,7 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apityp
 }
 
 func (a *Archives) text(ctx context.Context, r apitypes.ArchivedRef) (apitypes.ArchivedContent, error) {
-	if err := a.Store.CheckStarted(); err != nil {
+	if err := a.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.ArchivedContent{}, err
 	}
 	dir, at := a.dir(), r.Office
@@ -194,7 +193,7 @@ func (a *Archives) text(ctx context.Context, r apitypes.ArchivedRef) (apitypes.A
 		return apitypes.ArchivedContent{}, err
 	}
 	var out apitypes.ArchivedContent
-	x, err := archive.Find(a.Disk, dir, r.Number)
+	x, err := archive.Find(a.Env.Disk, dir, r.Number)
 	if err == nil && (x == nil || len(x.Text) == 0) {
 		err = apitypes.Errorf(apitypes.NotFound, "archive.unknown", "The archive for %s does not contain message %d.", r.Office, r.Number)
 	}

@@ -6,13 +6,13 @@ package connectivity
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/transport/smtpout"
 )
@@ -93,20 +93,20 @@ func (l *Monitor) Condition(now time.Time, relayOffice string) (c alerts.Conditi
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c = alerts.Condition{Name: alerts.InternetUnreachable, Severity: alerts.SeverityWarning, Since: l.since}
-	since, so := apitypes.FormatTime(l.since, now), "outgoing mail is queued"
+	since, so := apitypes.FormatTime(l.since, now), phrase.New("outgoing mail is queued")
 	if l.down && relayOffice != "" {
-		so = relayOffice + " is sending this office's outgoing mail"
+		so = phrase.New("%s is sending this office's outgoing mail", relayOffice)
 	}
 	switch {
 	case l.noDNS:
-		c.Text = fmt.Sprintf("No DNS server has responded since %s: %s.", since, so)
-		c.NextStep = "Check the Internet connection and this machine's DNS servers."
+		c = c.WithText("No DNS server has responded since %s: %s.", since, so).
+			WithNext("Check the Internet connection and this machine's DNS servers.")
 	case l.smarthost != "":
-		c.Text = fmt.Sprintf("The smart host %s has been unreachable since %s: %s.", l.smarthost, since, so)
-		c.NextStep = "Check the Internet connection and the smart host name: posthouse settings show."
+		c = c.WithText("The smart host %s has been unreachable since %s: %s.", l.smarthost, since, so).
+			WithNext("Check the Internet connection and the smart host name: posthouse settings show.")
 	case l.down, len(l.failed) >= manyDomains:
-		c.Text = fmt.Sprintf("No external mail server has been reachable since %s: %s.", since, so)
-		c.NextStep = "Check the Internet connection and make sure that outgoing TCP port 25 is not blocked."
+		c = c.WithText("No external mail server has been reachable since %s: %s.", since, so).
+			WithNext("Check the Internet connection and make sure that outgoing TCP port 25 is not blocked.")
 	default:
 		return c, false
 	}

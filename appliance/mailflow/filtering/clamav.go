@@ -2,6 +2,7 @@ package filtering
 
 import (
 	"errors"
+	"path/filepath"
 	"time"
 
 	"posthouse/transport/filter"
@@ -20,8 +21,8 @@ const (
 // reportState reports whether the filter is on, unless that has been reported already. A failed
 // report is repeated at the next call.
 func (f *Filter) reportState() {
-	if f.ReportState == nil {
-		return
+	if f.Env.IsInstalled == nil || !f.Env.IsInstalled("/usr/lib/posthouse/control-clamav") {
+		return // not installed from the package
 	}
 	state := "off"
 	if f.IsEnabled() {
@@ -31,7 +32,7 @@ func (f *Filter) reportState() {
 		return
 	}
 	f.noteClamAVStart()
-	if err := f.ReportState(state); err != nil {
+	if err := f.Env.Files.Write(filepath.Join(filepath.Dir(f.Config.ControlSocket), "filter-state"), []byte(state+"\n"), 0o600); err != nil {
 		f.Log.Warn("could not ask the system to start or stop ClamAV", "err", err)
 		return
 	}
@@ -39,11 +40,13 @@ func (f *Filter) reportState() {
 }
 
 // isClamAVOff reports whether the package keeps ClamAV stopped.
-func (f *Filter) isClamAVOff() bool { return f.FileExists != nil && f.FileExists(clamAVOffFile) }
+func (f *Filter) isClamAVOff() bool {
+	return f.Env.IsInstalled != nil && f.Env.IsInstalled(clamAVOffFile)
+}
 
 // noteClamAVStart begins ClamAV's start time if the filter has just been turned on.
 func (f *Filter) noteClamAVStart() {
-	isStarting := f.IsEnabled() && f.isClamAVOff() && f.FileExists("/usr/sbin/clamd")
+	isStarting := f.IsEnabled() && f.isClamAVOff() && f.Env.IsInstalled("/usr/sbin/clamd")
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {

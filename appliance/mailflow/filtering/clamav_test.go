@@ -2,7 +2,7 @@ package filtering
 
 import (
 	"errors"
-	"log/slog"
+	"io/fs"
 	"slices"
 	"strings"
 	"testing"
@@ -10,22 +10,35 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/environment"
 	"posthouse/transport/filter"
 )
 
 // newPackagedFilter returns a Filter on a machine where the package keeps ClamAV stopped.
-func newPackagedFilter(report func(string) error) *Filter {
-	return New(Deps{Company: emptyCompany{}, RspamdAddr: "127.0.0.1:11333", Alerts: alerts.New(func() {}),
-		Log: slog.New(slog.DiscardHandler), FileExists: func(string) bool { return true }, ReportState: report})
+func newPackagedFilter(t *testing.T) *Filter {
+	return newFilter(t, "127.0.0.1:11333", func(string) bool { return true })
 }
 
-func (f *Filter) setEnabled(on bool) { f.set.Store(&settings{Settings: &filter.Settings{On: on}}) }
+func (f *Filter) setEnabled(on bool) {
+	index, _ := f.state.Applied()
+	f.set.Store(&settings{&filter.Settings{On: on}, index})
+}
+
+// reports passes the content of each written file to a function.
+type reports struct {
+	environment.Files
+	report func(string) error
+}
+
+func (r reports) Write(_ string, b []byte, _ fs.FileMode) error {
+	return r.report(strings.TrimSuffix(string(b), "\n"))
+}
 
 func TestEachChangeOfTheFilterIsReportedOnce(t *testing.T) {
 	var got []string
 	var failure error
-	f := newPackagedFilter(func(state string) error { got = append(got, state); return failure })
+	f := newPackagedFilter(t)
+	f.Env.Files = reports{report: func(state string) error { got = append(got, state); return failure }}
 	for _, step := range []struct {
 		on  bool
 		err error
@@ -40,7 +53,7 @@ func TestEachChangeOfTheFilterIsReportedOnce(t *testing.T) {
 }
 
 func TestStoppedClamAVIsNotAProblemWhileTheFilterIsOff(t *testing.T) {
-	f := newPackagedFilter(nil)
+	f := newPackagedFilter(t)
 	if got := f.explain(filter.ErrScanner); got.State != apitypes.ScannersWorking || !strings.Contains(got.Text, "ClamAV starts when") {
 		t.Errorf("filter off: %+v", got)
 	}
@@ -52,7 +65,7 @@ func TestStoppedClamAVIsNotAProblemWhileTheFilterIsOff(t *testing.T) {
 
 func TestClamAVHasTimeToStartBeforeTheAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newPackagedFilter(func(string) error { return nil })
+		f := newPackagedFilter(t)
 		for range 2 {
 			f.setEnabled(true)
 			f.found(filter.ErrScanner)

@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"net"
 	"slices"
@@ -20,9 +19,10 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore"
-	"posthouse/mailstore/journal"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -33,60 +33,8 @@ import (
 // has begun to fail.
 const probeEvery = time.Minute
 
-// Company reads and changes the replicated company configuration.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// Propose submits a change to the mesh and returns once this node has applied it.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-	// WaitUntilCaughtUp returns once this node has applied every committed change.
-	WaitUntilCaughtUp(context.Context) error
-	// RecordAudit adds an audit log entry for an action that the caller performed at this office.
-	RecordAudit(ctx context.Context, text string) error
-}
-
-// Offices identifies this office and sends requests to the other offices in the mesh.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// IsOnline reports whether an office is in service, as far as this node knows.
-	IsOnline(mesh.NodeID) bool
-	// Master returns the master office's ID, or 0 if there is no master.
-	Master() mesh.NodeID
-	// CallMaster invokes call with an API client for the master office. If this office is the master, it
-	// skips call and returns isLocal as true, so that the caller does the work itself.
-	CallMaster(ctx context.Context, call func(context.Context, *api.Client) error) (isLocal bool, err error)
-}
-
-// Store provides access to this office's storage.
-type Store interface {
-	// CheckStarted returns a user-facing error if the other methods are not ready for use yet.
-	CheckStarted() error
-	// Journal returns the journal, which writes this office's message log and updates the index
-	// built from it.
-	Journal() *journal.Journal
-}
-
-// Deps holds the dependencies of a Filter.
+// Deps holds what a Filter needs from other features.
 type Deps struct {
-	Company    Company
-	Offices    Offices
-	Store      Store
-	RspamdAddr string // address:port of rspamd's normal worker
-	// FileExists reports whether a file on this machine matches the glob pattern. If it is nil, all
-	// files are assumed to exist.
-	FileExists func(pattern string) bool
-	// ReportState reports the filter's state, "on" or "off", to the system service that starts and stops
-	// ClamAV. ClamAV runs only while the filter is on. ReportState may be nil.
-	ReportState func(state string) error
-	// Host is this office's host name.
-	Host string
-	Dial func(ctx context.Context, network, address string) (net.Conn, error) // connects to rspamd
-	// IsOwnHost reports whether name is an office's host name or is in one of the company's
-	// domains.
-	IsOwnHost func(name string) bool
 	// CountExternal returns the number of external addresses that would receive a message.
 	CountExternal func(env *transport.Envelope, rcpts []transport.Recipient) int
 	// OnReject is called for each message that the filter rejects.
@@ -94,24 +42,23 @@ type Deps struct {
 	// TrainRemote asks another office to train its spam filter with a message. That office passes body to
 	// Filter.HandleTraining, which describes the format.
 	TrainRemote func(ctx context.Context, office mesh.NodeID, body []byte) error
-	// Alerts receives alerts about rspamd and ClamAV.
-	Alerts *alerts.Registry
-	Log    *slog.Logger
 }
 
 // Filter checks mail where it enters the mesh, using rspamd and ClamAV on this machine, and trains
 // rspamd with the messages that users mark as junk.
 type Filter struct {
 	*filter.Filter
+	part.Host
 	Deps
 	state   *domain.Machine
-	changed chan struct{} // a token: the settings are others now
-	editing chan struct{} // holds a token while the sender lists are being changed
+	changed task.Signal // the settings have changed
 	lessons chan lesson
 	set     atomic.Pointer[settings]
 	scanned atomic.Bool // ClamAV has answered since this office started: it has its lists, wherever they are
 
-	reportedState string // last successful ReportState; used only by watch
+	// These are used only by watch.
+	reportedState string   // the last state that was reported successfully
+	overLimit     []string // the senders who have an alert
 
 	mu        sync.Mutex
 	err       error // why rspamd or ClamAV does not work
@@ -119,16 +66,13 @@ type Filter struct {
 	clamAVDue time.Time // when ClamAV should be ready after the filter was turned on, or zero
 }
 
-// New creates a spam and virus filter that uses the rspamd at d.RspamdAddr. It starts no
+// New creates a spam and virus filter that uses the rspamd in h.Config. It starts no
 // goroutines.
-func New(d Deps) *Filter {
-	f := &Filter{Deps: d, state: d.Company.State(), changed: make(chan struct{}, 1), editing: make(chan struct{}, 1),
-		lessons: make(chan lesson, maxLessons)}
-	f.Filter = filter.New(filter.Deps{
-		Settings: f.settings,
-		Rspamd:   d.RspamdAddr, Dial: d.Dial, Host: d.Host, Ours: d.IsOwnHost, Leaving: d.CountExternal,
-		Answered: f.answered, Logger: d.Log,
-	})
+func New(h part.Host, d Deps) *Filter {
+	f := &Filter{Host: h, Deps: d, state: h.Company.State(), lessons: make(chan lesson, maxLessons)}
+	f.Filter = filter.New(filter.Deps{Settings: f.settings, Rspamd: h.Config.Rspamd, Dial: h.Env.Dial, Host: h.Config.Host,
+		Ours: func(name string) bool { return routing.IsCompanyHost(f.state, name) }, Leaving: d.CountExternal,
+		Answered: f.answered, Logger: h.Log})
 	return f
 }
 
@@ -140,10 +84,7 @@ func (f *Filter) Part() part.Part {
 			api.TestFilter.Handle(f.test), api.Senders.Handle(f.listSenders), api.ChangeSenders.Handle(f.changeSenders)},
 		OnChange: func(c domain.Change) {
 			if c.Parts&domain.Values != 0 {
-				select {
-				case f.changed <- struct{}{}:
-				default:
-				}
+				f.changed.Notify()
 			}
 		},
 		OnArrival: func(_ context.Context, a *part.Arrival) error {
@@ -152,7 +93,8 @@ func (f *Filter) Part() part.Part {
 			}
 			return nil
 		},
-		Run: []func(context.Context) error{f.watch, f.teach},
+		Tasks: []task.Task{{Name: "filter check", Wake: &f.changed, Step: task.Every(probeEvery, f.watch)}},
+		Run:   []func(context.Context) error{f.teach},
 	}
 }
 
@@ -217,50 +159,40 @@ func (f *Filter) found(err error) {
 		f.Alerts.Clear(c.Name, "")
 		return
 	case errors.Is(err, filter.ErrNotSetUp):
-		c.Text = "Mail received at this office is not scanned for viruses: " + is.Text + "."
+		c = c.WithText("Mail received at this office is not scanned for viruses: %s.", is.Text)
 	case f.settings().Pass:
-		c.Text = "This office is accepting mail without filtering it: " + is.Text + "."
+		c = c.WithText("This office is accepting mail without filtering it: %s.", is.Text)
 	default:
-		c.Severity, c.Text = alerts.SeverityCritical, "This office is temporarily not accepting mail from the Internet: "+is.Text+"."
+		c = c.WithText("This office is temporarily not accepting mail from the Internet: %s.", is.Text)
+		c.Severity = alerts.SeverityCritical
 		c.NextStep += " To accept mail unfiltered, run: posthouse filter set --when-down pass."
 	}
 	f.Alerts.Set(c)
 }
 
-// watch tries whether rspamd and ClamAV work, also while no mail comes in, and
-// names people who have written to too many.
+// watch tests rspamd and ClamAV, even while no mail arrives, and reports the senders who have exceeded their hourly limit.
 func (f *Filter) watch(ctx context.Context) error {
-	said := map[string]bool{}
-	for {
-		f.reportState()
-		if err := f.Probe(ctx); ctx.Err() == nil {
-			f.found(err)
+	f.reportState()
+	if err := f.Probe(ctx); ctx.Err() == nil {
+		f.found(err)
+	}
+	over := f.Over()
+	for _, who := range over {
+		c := alerts.Warningf(alerts.SenderLimitExceeded, who, "%s exceeded the hourly limit for external recipients.", who).
+			WithNext("If the user did not send this mail, the password was stolen and must be reset: posthouse user passwd %s. "+
+				"To raise the limit, run: posthouse filter set --hourly.", who)
+		if _, isUser := f.state.Login(who); !isUser {
+			c = c.WithNext("The sender is a device that does not sign in. To list devices, run: posthouse device list.")
 		}
-		over := f.Over()
-		for _, who := range over {
-			said[who] = true
-			next := "If the user did not send this mail, the password was stolen and must be reset: posthouse user passwd " + who +
-				". To raise the limit, run: posthouse filter set --hourly."
-			if _, person := f.state.Login(who); !person {
-				next = "The sender is a device that does not sign in. To list devices, run: posthouse device list."
-			}
-			f.Alerts.Set(alerts.Condition{Name: alerts.SenderLimitExceeded, Subject: who, Severity: alerts.SeverityWarning,
-				Text:     fmt.Sprintf("%s exceeded the hourly limit for external recipients.", who),
-				NextStep: next})
-		}
-		for who := range said {
-			if !slices.Contains(over, who) {
-				delete(said, who)
-				f.Alerts.Clear(alerts.SenderLimitExceeded, who)
-			}
-		}
-		select {
-		case <-f.changed:
-		case <-time.After(probeEvery):
-		case <-ctx.Done():
-			return nil
+		f.Alerts.Set(c)
+	}
+	for _, who := range f.overLimit {
+		if !slices.Contains(over, who) {
+			f.Alerts.Clear(alerts.SenderLimitExceeded, who)
 		}
 	}
+	f.overLimit = over
+	return nil
 }
 
 // IsEnabled reports whether mail filtering is turned on.
@@ -269,7 +201,7 @@ func (f *Filter) IsEnabled() bool { return f.settings().On }
 // status does api.Filter.
 func (f *Filter) status(context.Context) (apitypes.Filter, error) {
 	values := f.state.Settings().Values
-	out := apitypes.Filter{Rspamd: f.RspamdAddr, State: "off"}
+	out := apitypes.Filter{Rspamd: f.Config.Rspamd, State: "off"}
 	for i := range filter.Options {
 		o := &filter.Options[i]
 		v, set := values[o.Key()]
@@ -323,7 +255,7 @@ func (f *Filter) change(ctx context.Context, change apitypes.FilterChange) (apit
 			return apitypes.Filter{}, err
 		}
 	}
-	if err := f.propose(ctx, values); err != nil {
+	if err := explainLimit(f.Company.Propose(ctx, &domain.SetSettings{Values: values})); err != nil {
 		return apitypes.Filter{}, err
 	}
 	f.found(f.Probe(ctx))
@@ -366,7 +298,7 @@ func (f *Filter) mayHold(ctx context.Context, after *filter.Settings) error {
 
 // test does api.TestFilter.
 func (f *Filter) test(ctx context.Context, t apitypes.FilterTest) (apitypes.FilterVerdict, error) {
-	if err := f.Store.CheckStarted(); err != nil {
+	if err := f.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.FilterVerdict{}, err
 	}
 	d := f.Store.Journal().NewDraft()

@@ -98,8 +98,8 @@ const (
 
 // explain puts the result of a try into words for people.
 func (f *Filter) explain(err error) apitypes.ScannerStatus {
-	there := func(pattern string) bool { return f.FileExists == nil || f.FileExists(pattern) }
-	at, _ := netip.ParseAddrPort(f.RspamdAddr)
+	there := func(pattern string) bool { return f.Env.IsInstalled == nil || f.Env.IsInstalled(pattern) }
+	at, _ := netip.ParseAddrPort(f.Config.Rspamd)
 	switch {
 	case err == nil:
 		return apitypes.ScannerStatus{State: apitypes.ScannersWorking, Text: "rspamd and ClamAV are running"}

@@ -3,7 +3,6 @@ package filtering
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"net"
 	"path"
 	"strings"
@@ -11,8 +10,7 @@ import (
 	"testing"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
-	"posthouse/mesh/domain"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/transport/filter"
 )
 
@@ -39,14 +37,14 @@ func TestAnAdministratorReadsWhatIsWrongWithTheFilter(t *testing.T) {
 		{"127.0.0.1:11333", all, filter.ErrNotSetUp, apitypes.ScannersSpamOnly, "not configured to use ClamAV",
 			"As root: posthouse filter setup"},
 	} {
-		f := &Filter{Deps: Deps{RspamdAddr: c.rspamd, FileExists: func(pattern string) bool {
+		f := newFilter(t, c.rspamd, func(pattern string) bool {
 			for file := range strings.FieldsSeq(c.files) {
 				if ok, _ := path.Match(pattern, file); ok {
 					return true
 				}
 			}
 			return false
-		}}}
+		})
 		got := f.explain(c.err)
 		if got.State != c.state || !strings.Contains(got.Text, c.text) || !strings.Contains(got.NextStep, c.next) ||
 			(got.NextStep == "") != (c.next == "") {
@@ -56,8 +54,8 @@ func TestAnAdministratorReadsWhatIsWrongWithTheFilter(t *testing.T) {
 }
 
 func TestClamAVThatHasAnsweredHasItsLists(t *testing.T) {
-	f := &Filter{Deps: Deps{RspamdAddr: "127.0.0.1:11333",
-		FileExists: func(pattern string) bool { return !strings.Contains(pattern, "main") && pattern != clamAVOffFile }}}
+	f := newFilter(t, "127.0.0.1:11333",
+		func(pattern string) bool { return !strings.Contains(pattern, "main") && pattern != clamAVOffFile })
 	for answered, text := range map[bool]string{false: "ClamAV is downloading virus definitions", true: "ClamAV is not responding"} {
 		f.scanned.Store(answered)
 		if got := f.explain(filter.ErrScanner).Text; got != text {
@@ -66,23 +64,24 @@ func TestClamAVThatHasAnsweredHasItsLists(t *testing.T) {
 	}
 }
 
-// emptyCompany is a Company with default settings.
-type emptyCompany struct{ Company }
-
-func (emptyCompany) State() *domain.Machine { return domain.NewMachine() }
+// newFilter returns a Filter with default settings, on a machine that refuses all connections.
+func newFilter(t *testing.T, rspamd string, isInstalled func(string) bool) *Filter {
+	o := parttest.NewOffice(t)
+	o.Config.Rspamd, o.Env.IsInstalled = rspamd, isInstalled
+	o.Env.Dial = func(_ context.Context, network, _ string) (net.Conn, error) {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
+	}
+	return New(o.Host(), Deps{})
+}
 
 func TestRefusedConnectionAlertOmitsDialError(t *testing.T) {
-	board := alerts.New(func() {})
-	f := New(Deps{Company: emptyCompany{}, RspamdAddr: "127.0.0.1:11333", Alerts: board, Log: slog.New(slog.DiscardHandler),
-		Dial: func(_ context.Context, network, _ string) (net.Conn, error) {
-			return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
-		}})
+	f := newFilter(t, "127.0.0.1:11333", nil)
 	err := f.Try(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "dial tcp") {
 		t.Fatalf("Try returned %v, want a dial error", err)
 	}
 	f.found(err)
-	if got := board.Conditions(); len(got) != 1 || !strings.HasSuffix(got[0].Text, ": rspamd is not responding.") ||
+	if got := f.Alerts.Conditions(); len(got) != 1 || !strings.HasSuffix(got[0].Text, ": rspamd is not responding.") ||
 		strings.Contains(got[0].Text+got[0].NextStep, "dial tcp") {
 		t.Errorf("alerts: %+v", got)
 	}

@@ -43,8 +43,8 @@ func (f *Filter) listSenders(context.Context) (apitypes.SenderLists, error) {
 	return lists, nil
 }
 
-// changeSenders implements api.ChangeSenders. The domain state has no conditional write, so the
-// master applies all changes one at a time. Otherwise concurrent changes would overwrite each other.
+// changeSenders implements api.ChangeSenders. It leaves the change to the master, because an older
+// master would ignore the condition of a write from here, but does apply its own changes one at a time.
 func (f *Filter) changeSenders(ctx context.Context, change apitypes.SenderChange) (result apitypes.SenderChangeResult, err error) {
 	wanted, err := parseSenderChange(change)
 	if err != nil {
@@ -64,46 +64,39 @@ func (f *Filter) changeSenders(ctx context.Context, change apitypes.SenderChange
 		}
 		return result, err
 	}
-	select {
-	case f.editing <- struct{}{}:
-		defer func() { <-f.editing }()
-	case <-ctx.Done():
-		return result, errNoMaster
-	}
-	// A new master may not have applied its predecessor's last change yet.
-	if f.Company.WaitUntilCaughtUp(ctx) != nil || isMaster && f.Offices.Master() != f.Offices.Self() {
-		return result, errNoMaster
-	}
 	return f.storeSenders(ctx, wanted)
 }
 
 var errNoMaster = apitypes.Errorf(apitypes.Unavailable, "senders.unavailable",
 	"The master office did not confirm the change to the sender lists. Try again later.")
 
-// storeSenders applies a change to the current lists. The caller holds f.editing.
-func (f *Filter) storeSenders(ctx context.Context, wanted filter.Senders) (apitypes.SenderChangeResult, error) {
-	senders := filter.Parse(f.state.Settings().Values).Senders
-	result := applySenderChange(senders, wanted)
-	if len(result.Allowed)+len(result.Blocked) > 0 {
-		if err := f.checkLevel(); err != nil {
-			return result, err
+// storeSenders applies a change to the current lists.
+func (f *Filter) storeSenders(ctx context.Context, wanted filter.Senders) (result apitypes.SenderChangeResult, err error) {
+	err = explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
+		senders := filter.Parse(f.state.Settings().Values).Senders
+		result = applySenderChange(senders, wanted)
+		if len(result.Allowed)+len(result.Blocked) > 0 {
+			if err := f.checkLevel(); err != nil {
+				return nil, err
+			}
+		} else if len(result.Removed) == 0 {
+			return nil, nil
 		}
-	} else if len(result.Removed) == 0 {
-		return result, nil
+		values, err := senders.Encode()
+		if err != nil {
+			return nil, apitypes.Errorf(apitypes.Conflict, "senders.full", "The sender lists are limited to %d KiB in total, "+
+				"or about 2,000 entries. Remove entries, or replace individual addresses with their domain.", filter.MaxSenderBytes>>10)
+		}
+		return &domain.SetSettings{Values: values}, nil
+	}))
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = errNoMaster
 	}
-	values, err := senders.Encode()
 	if err != nil {
-		return result, apitypes.Errorf(apitypes.Conflict, "senders.full",
-			"The sender lists are limited to %d KiB in total, or about 2,000 entries. "+
-				"Remove entries, or replace individual addresses with their domain.",
-			filter.MaxSenderBytes>>10)
-	}
-	// The proposal outlives a canceled request, so that the next change cannot overtake it.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), editTimeout)
-	defer cancel()
-	if err := f.propose(ctx, values); err != nil {
 		return result, err
 	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), editTimeout) // the change has been made
+	defer cancel()
 	changes := apitypes.SenderChangeResult{Allowed: result.Allowed, Blocked: result.Blocked, Removed: result.Removed}
 	for _, line := range changes.Describe() {
 		if err := f.Company.RecordAudit(ctx, strings.TrimSuffix(line, ".")); err != nil { // the log still shows who changed the lists
@@ -113,9 +106,8 @@ func (f *Filter) storeSenders(ctx context.Context, wanted filter.Senders) (apity
 	return result, nil
 }
 
-// propose changes company values.
-func (f *Filter) propose(ctx context.Context, values map[string]string) error {
-	result, err := f.Company.Propose(ctx, &domain.SetSettings{Values: values})
+// explainLimit returns the error of a change of the settings, with advice if they are full.
+func explainLimit(result domain.Result, err error) error {
 	if result.Code == domain.Limit {
 		return apitypes.Errorf(apitypes.Conflict, "filter.full",
 			"There is not enough space in the company's settings for this change. Remove senders or other settings that you no longer need.")

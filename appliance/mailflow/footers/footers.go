@@ -4,9 +4,7 @@ package footers
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 
@@ -23,27 +21,15 @@ import (
 // requiredLevel is the domain.Level from which a gateway adds footers.
 const requiredLevel = 4
 
-// Company reads and changes the company configuration, which is replicated to all offices.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// Propose submits a configuration change to the mesh and returns once this node has applied it.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-}
-
 // Service manages the footer of each mail domain and adds it to outgoing mail. It has no state of its
 // own and is safe for concurrent use.
 type Service struct {
-	company Company
-	state   *domain.Machine
-	log     *slog.Logger
+	h     part.Host
+	state *domain.Machine
 }
 
 // New returns a Service that stores footers in the company's settings.
-func New(company Company, log *slog.Logger) *Service {
-	return &Service{company: company, state: company.State(), log: log}
-}
+func New(h part.Host) *Service { return &Service{h: h, state: h.Company.State()} }
 
 // Part returns the operations to register with the node.
 func (s *Service) Part() part.Part {
@@ -66,14 +52,13 @@ func (s *Service) Edit(leg *transport.Leg) (transport.Body, error) {
 	if !ok {
 		return nil, nil
 	}
-	template, _ := load(s.state.Settings().Values, d.ID)
-	f := render(template, s.detailsOf(mesh.Address{Local: from.Mailbox, Domain: from.Host}, from.Name))
+	f := render(keyOf(d.ID).Get(s.state), s.detailsOf(mesh.Address{Local: from.Mailbox, Domain: from.Host}, from.Name))
 	if f.Text == "" {
 		return nil, nil
 	}
 	body, exemption, err := footer.Add(leg.Body, f)
 	if exemption == footer.Malformed {
-		s.log.Warn("sending a malformed message without its footer", "msg_id", leg.Envelope.ID)
+		s.h.Log.Warn("sending a malformed message without its footer", "msg_id", leg.Envelope.ID)
 	}
 	if err != nil || exemption != "" {
 		return nil, err

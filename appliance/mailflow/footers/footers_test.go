@@ -1,22 +1,18 @@
 package footers
 
 import (
-	"context"
-	"crypto/rand"
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/identity"
 	"posthouse/transport"
 )
 
@@ -28,45 +24,19 @@ const (
 // testCompany has one office, the domain company.test with the alias firma.test, and the user Anna.
 type testCompany struct {
 	*Service
-	t       *testing.T
-	machine *domain.Machine
-	index   uint64
-	annaID  mesh.ID
+	*parttest.Office
+	t      *testing.T
+	annaID mesh.ID
 }
 
 func newCompany(t *testing.T, level uint32) *testCompany {
-	keys, err := identity.Generate(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, ring := &testCompany{t: t, machine: domain.NewMachine(), annaID: identity.NewID()}, identity.Keyring{Key: keys, Node: hq}
-	c.machine.SetKeyring(ring)
-	key, err := domain.NewCandidateKey(ring, keys.SealKey())
-	c.must(err)
-	admin := domain.Admin{ID: identity.NewID(), Name: "admin"}
-	admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("verifier"), key)
-	c.must(err)
-	c.apply(&domain.Found{Lineage: mesh.ID{1}, Admin: admin, Key: *key,
-		Node:   domain.AdmitNode{ID: hq, Name: "hq", Key: keys.Hash(), Seal: keys.SealKey(), Voter: true, Level: level},
-		Domain: domain.Domain{ID: mesh.ID{2}, Name: "company.test"},
-		User: domain.User{ID: c.annaID, Mailbox: mesh.MailboxID{1}, Address: anna, Name: "Anna", Home: hq,
-			Attributes: map[string]string{accounts.JobTitleAttribute: "Head\r\n of sales", accounts.PhoneAttribute: "123"}}})
-	c.apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{2}, Name: "company.test", Aliases: []string{"firma.test"}}})
-	c.Service = New(c, slog.New(slog.DiscardHandler))
+	o := parttest.NewOffice(t)
+	c := &testCompany{Service: New(o.Host()), Office: o, t: t, annaID: o.User("anna").ID}
+	c.Apply(&domain.ReportVersion{Node: hq, Version: "test", Level: level})
+	c.Apply(&domain.UpdateUser{User: c.annaID, Name: new("Anna"),
+		Attributes: map[string]string{accounts.JobTitleAttribute: "Head\r\n of sales", accounts.PhoneAttribute: "123"}})
+	c.Apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{2}, Name: "company.test", Aliases: []string{"firma.test"}}})
 	return c
-}
-
-func (c *testCompany) State() *domain.Machine { return c.machine }
-
-func (c *testCompany) Propose(_ context.Context, body domain.Body) (domain.Result, error) {
-	b, err := c.machine.Prepare((&domain.Command{ID: identity.NewID(), Body: body}).Encode(), hq, time.Unix(1, 0))
-	if err != nil {
-		return domain.Result{}, err
-	}
-	c.index++
-	r, err := c.machine.ApplyResult(c.index, 1, b)
-	c.must(err)
-	return r, r.Err()
 }
 
 func (c *testCompany) must(err error) {
@@ -74,12 +44,6 @@ func (c *testCompany) must(err error) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-}
-
-func (c *testCompany) apply(body domain.Body) {
-	c.t.Helper()
-	_, err := c.Propose(c.t.Context(), body)
-	c.must(err)
 }
 
 func (c *testCompany) set(name, text string) error {
@@ -147,12 +111,12 @@ func TestOnlyExternalMailOfUsersAndDevicesGetsAFooter(t *testing.T) {
 
 func TestFooterDescribesTheFromAddress(t *testing.T) {
 	c := newCompany(t, requiredLevel)
-	c.apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{3}, Name: "other.test"}})
-	c.apply(&domain.CreateUser{User: domain.User{ID: mesh.ID{4}, Mailbox: mesh.MailboxID{2}, Address: "info@company.test", Name: "Help desk",
+	c.Apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{3}, Name: "other.test"}})
+	c.Apply(&domain.CreateUser{User: domain.User{ID: mesh.ID{4}, Mailbox: mesh.MailboxID{2}, Address: "info@company.test", Name: "Help desk",
 		Home: hq}})
 	members := []domain.Target{{ID: c.annaID}}
-	c.apply(&domain.PutAlias{Alias: domain.Alias{ID: mesh.ID{5}, Address: "press@company.test", Targets: members}})
-	c.apply(&domain.PutGroup{Group: domain.Group{ID: mesh.ID{6}, Address: "sales@company.test", Name: "Sales", Members: members}})
+	c.Apply(&domain.PutAlias{Alias: domain.Alias{ID: mesh.ID{5}, Address: "press@company.test", Targets: members}})
+	c.Apply(&domain.PutGroup{Group: domain.Group{ID: mesh.ID{6}, Address: "sales@company.test", Name: "Sales", Members: members}})
 	c.must(c.set("firma.test", "{name} | {title} | {phone} | {email}"))
 	for from, want := range map[string]string{
 		"A. <anna@company.test>":      "Anna | Head of sales | 123 | anna@company.test",
@@ -176,9 +140,9 @@ func TestOlderOfficeBlocksOnlySetting(t *testing.T) {
 	if err := c.set("company.test", "Ltd"); errorCode(err) != "footer.older" || !strings.Contains(err.Error(), "Update hq") {
 		t.Errorf("got %v", err)
 	}
-	c.apply(&domain.SetSettings{Values: store(mesh.ID{2}, apitypes.FooterTemplate{Text: "Ltd"})})
-	if c.must(c.Remove(t.Context(), "company.test")); len(c.machine.Settings().Values) != 0 {
-		t.Errorf("left after the removal: %q", c.machine.Settings().Values)
+	c.must(keyOf(mesh.ID{2}).Set(t.Context(), c.h.Company, apitypes.FooterTemplate{Text: "Ltd"}))
+	if c.must(c.Remove(t.Context(), "company.test")); len(c.State.Settings().Values) != 0 {
+		t.Errorf("left after the removal: %q", c.State.Settings().Values)
 	}
 }
 
@@ -189,10 +153,11 @@ func TestStoredFormat(t *testing.T) {
 		"domain.footer." + id:        "[1 281fd847\n[a]\n" + strings.Repeat("ř", 2039) + "]",
 		"domain.footer-part.2." + id: "[ř\x00<b>]", "domain.footer-part.3." + id: "", "domain.footer-part.4." + id: "",
 	}
-	if got := store(mesh.ID{2}, template); !maps.Equal(got, want) {
+	got := map[string]string{}
+	if err := keyOf(mesh.ID{2}).Put(got, template); err != nil || !maps.Equal(got, want) {
 		t.Errorf("stored as %.30q", got)
 	}
-	if got, ok := load(want, mesh.ID{2}); !ok || got != template {
+	if got, err := keyOf(mesh.ID{2}).Read(want); err != nil || got != template {
 		t.Errorf("loaded as %.30q", got)
 	}
 }
@@ -201,7 +166,7 @@ func TestLimits(t *testing.T) {
 	c, longest := newCompany(t, requiredLevel), strings.Repeat("🙂", maxTemplateBytes/4)
 	for i := range maxValues / valuesPerFooter {
 		name := fmt.Sprintf("d%d.test", i)
-		c.apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{9, byte(i)}, Name: name}})
+		c.Apply(&domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{9, byte(i)}, Name: name}})
 		c.must(c.set(name, longest))
 	}
 	if got, err := c.Preview(t.Context(), apitypes.FooterQuery{Domain: "d0.test"}); err != nil || got.Text != longest {
@@ -210,10 +175,10 @@ func TestLimits(t *testing.T) {
 	if err := c.set("company.test", "Ltd"); errorCode(err) != "footer.full" {
 		t.Errorf("beyond the limit: %v", err)
 	}
-	c.apply(&domain.DeleteDomain{ID: mesh.ID{9, 0}}) // as an older office does, without the footer
+	c.Apply(&domain.DeleteDomain{ID: mesh.ID{9, 0}}) // as an older office does, without the footer
 	c.must(c.set("company.test", "Ltd"))
 	c.must(c.set("d1.test", "Short"))
-	if got, want := countValues(c.machine.Settings().Values), maxValues-2*valuesPerFooter+2; got != want {
+	if got, want := countValues(c.State.Settings().Values), maxValues-2*valuesPerFooter+2; got != want {
 		t.Errorf("footers occupy %d values, want %d", got, want)
 	}
 }
@@ -221,10 +186,11 @@ func TestLimits(t *testing.T) {
 func TestAuditLogNamesTheDomainButNotTheText(t *testing.T) {
 	c, long := newCompany(t, requiredLevel), strings.Repeat("a", 9000)
 	var last domain.Change
-	defer c.machine.Watch(func(change domain.Change) { last = change })()
+	defer c.State.Watch(func(change domain.Change) { last = change })()
 	expect := func(want string) {
 		t.Helper()
-		entries, _ := c.machine.CommandsSince(c.index - 1)
+		index, _ := c.State.Applied()
+		entries, _ := c.State.CommandsSince(index - 1)
 		lines, details := apitypes.Event{Text: "C" + entries[0].Text[1:], Details: last.Details}.Describe()
 		if !slices.Equal(lines, []string{want}) || len(details) > 0 {
 			t.Errorf("got %q and %q, want %q", lines, details, want)

@@ -1,8 +1,8 @@
 package footers
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -20,8 +20,8 @@ func (s *Service) Preview(_ context.Context, q apitypes.FooterQuery) (apitypes.F
 	if err != nil {
 		return apitypes.Footer{}, err
 	}
-	out := apitypes.Footer{Domain: d.Name}
-	out.Template, out.IsSet = load(s.state.Settings().Values, d.ID)
+	out := apitypes.Footer{Domain: d.Name, Template: keyOf(d.ID).Get(s.state)}
+	out.IsSet = out.Template != apitypes.FooterTemplate{}
 	if q.Draft != nil {
 		if out.Template, err = validate(*q.Draft); err != nil {
 			return apitypes.Footer{}, err
@@ -77,18 +77,17 @@ func (s *Service) Set(ctx context.Context, c apitypes.FooterChange) (apitypes.Fo
 	if err := officelevel.Require(s.state.Members(), requiredLevel, "footer.older"); err != nil {
 		return apitypes.Footer{}, err
 	}
-	values := s.state.Settings().Values
-	changes := store(d.ID, template)
+	values, changes := s.state.Settings().Values, map[string]string{}
 	for key := range values { // an older office deletes a domain without its footer
-		isOwned := func(d *domain.Domain) bool { return slices.Contains(keysOf(d.ID), key) }
-		if strings.HasPrefix(key, keyPrefix) && !slices.ContainsFunc(s.state.LocalDomains(), isOwned) {
+		isOwner := func(d *domain.Domain) bool { return strings.HasSuffix(key, "."+d.ID.String()) }
+		if strings.HasPrefix(key, keyPrefix) && !slices.ContainsFunc(s.state.LocalDomains(), isOwner) {
 			changes[key] = ""
 		}
 	}
-	if err := checkSpace(values, changes); err != nil {
+	if err := cmp.Or(keyOf(d.ID).Put(changes, template), checkSpace(values, changes)); err != nil {
 		return apitypes.Footer{}, err
 	}
-	if _, err := s.company.Propose(ctx, &domain.SetSettings{Values: changes}); err != nil {
+	if _, err := s.h.Company.Propose(ctx, &domain.SetSettings{Values: changes}); err != nil {
 		return apitypes.Footer{}, err
 	}
 	return s.Preview(ctx, apitypes.FooterQuery{Domain: d.Name})
@@ -98,7 +97,7 @@ func (s *Service) Set(ctx context.Context, c apitypes.FooterChange) (apitypes.Fo
 func (s *Service) Remove(ctx context.Context, name string) error {
 	d, err := s.findDomain(name)
 	if err == nil {
-		_, err = s.company.Propose(ctx, &domain.SetSettings{Values: Removal(d.ID)})
+		err = keyOf(d.ID).Set(ctx, s.h.Company, apitypes.FooterTemplate{})
 	}
 	return err
 }
@@ -108,8 +107,8 @@ func (s *Service) confirmRemoval(_ context.Context, name string) (apitypes.Confi
 	if err != nil || !IsSet(s.state, d.ID) {
 		return apitypes.Confirmation{}, err
 	}
-	return apitypes.Confirmation{Text: fmt.Sprintf("Mail from %s will no longer get a footer. The footer's text will be deleted.", d.Name),
-		ActionLabel: "Remove the footer", SuccessMessage: fmt.Sprintf("Mail from %s has no footer.", d.Name)}, nil
+	return apitypes.Confirmf("Mail from %s will no longer get a footer. The footer's text will be deleted.", d.Name).
+		WithAction("Remove the footer").WithSuccess("Mail from %s has no footer.", d.Name), nil
 }
 
 func (s *Service) findDomain(name string) (*domain.Domain, error) {

@@ -5,9 +5,9 @@ import (
 	"hash/crc32"
 	"maps"
 	"strings"
-	"unicode/utf8"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -20,64 +20,48 @@ const (
 	formatVersion = "1"
 
 	maxTemplateBytes = 16000 // of the text and the HTML together; fits into valuesPerFooter values
-	maxPieceBytes    = 4<<10 - len("[]")
 	valuesPerFooter  = 4
 	maxValues        = 48 // the share of all footers in domain.MaxValues
 )
 
-// keysOf returns the keys of a domain's footer. They end in the domain's ID, which survives a rename.
-func keysOf(id mesh.ID) []string {
-	keys := []string{keyPrefix + "." + id.String()}
-	for i := 2; i <= valuesPerFooter; i++ {
-		keys = append(keys, fmt.Sprintf("%s-part.%d.%s", keyPrefix, i, id))
+// keyOf returns the key of a domain's footer. Its values end in the domain's ID, which survives a rename. A footer that
+// this version cannot read is the zero template.
+func keyOf(id mesh.ID) setting.Key[apitypes.FooterTemplate] {
+	return setting.Key[apitypes.FooterTemplate]{Name: keyPrefix + "." + id.String(), Codec: setting.Format(decode, encode),
+		Pieces: func(first string) []string {
+			keys := []string{first}
+			for i := 2; i <= valuesPerFooter; i++ {
+				keys = append(keys, fmt.Sprintf("%s-part.%d.%s", keyPrefix, i, id))
+			}
+			return keys
+		}}
+}
+
+func encode(t apitypes.FooterTemplate) string {
+	if t == (apitypes.FooterTemplate{}) {
+		return ""
 	}
-	return keys
+	text := t.Text + "\x00" + t.HTML
+	return fmt.Sprintf("%s %08x\n%s", formatVersion, crc32.ChecksumIEEE([]byte(text)), text)
+}
+
+func decode(stored string) (t apitypes.FooterTemplate) {
+	if header, rest, _ := strings.Cut(stored, "\n"); strings.HasPrefix(header, formatVersion+" ") {
+		t.Text, t.HTML, _ = strings.Cut(rest, "\x00")
+	}
+	return t
 }
 
 // IsSet reports whether the mail domain with the given ID has a footer.
 func IsSet(state *domain.Machine, id mesh.ID) bool {
-	return state.Settings().Values[keysOf(id)[0]] != ""
+	return state.Settings().Values[keyOf(id).Name] != ""
 }
 
-// Removal returns the settings changes that delete the footer of the mail domain with the given ID.
-// Submit them in a domain.SetSettings command.
+// Removal returns the values of a domain.SetSettings command that deletes the footer of the mail domain with the given ID.
 func Removal(id mesh.ID) map[string]string {
 	changes := map[string]string{}
-	for _, key := range keysOf(id) {
-		changes[key] = ""
-	}
+	_ = keyOf(id).Put(changes, apitypes.FooterTemplate{}) // an empty value always fits
 	return changes
-}
-
-// store returns the domain.SetSettings values that replace a domain's footer with a valid template.
-func store(id mesh.ID, t apitypes.FooterTemplate) map[string]string {
-	rest := t.Text + "\x00" + t.HTML
-	rest = fmt.Sprintf("%s %08x\n%s", formatVersion, crc32.ChecksumIEEE([]byte(rest)), rest)
-	changes := Removal(id)
-	for _, key := range keysOf(id) {
-		end := min(len(rest), maxPieceBytes)
-		for end < len(rest) && !utf8.RuneStart(rest[end]) { // the domain state holds only valid UTF-8
-			end--
-		}
-		if end > 0 {
-			changes[key], rest = "["+rest[:end]+"]", rest[end:]
-		}
-	}
-	return changes
-}
-
-// load returns a domain's footer, or false if it has none that this version can read.
-func load(values map[string]string, id mesh.ID) (t apitypes.FooterTemplate, ok bool) {
-	var stored strings.Builder
-	for _, key := range keysOf(id) {
-		stored.WriteString(strings.TrimSuffix(strings.TrimPrefix(values[key], "["), "]"))
-	}
-	header, rest, _ := strings.Cut(stored.String(), "\n")
-	if !strings.HasPrefix(header, formatVersion+" ") {
-		return t, false
-	}
-	t.Text, t.HTML, ok = strings.Cut(rest, "\x00")
-	return t, ok
 }
 
 // countValues returns the number of values that footers occupy.

@@ -114,6 +114,9 @@ func (t *Tracker) announce(ctx context.Context) error {
 	}
 }
 
+// IsDiskFull reports whether another office has announced that its disk is full.
+func (t *Tracker) IsDiskFull(office mesh.NodeID) bool { return t.Notices.Full(office) }
+
 // MailboxFull reports whether the given home has announced that a mailbox is over its quota.
 func (t *Tracker) MailboxFull(home mesh.NodeID, m mesh.MailboxID) bool {
 	if home == t.h.Offices.Self() {

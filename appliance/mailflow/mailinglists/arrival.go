@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/mailstore"
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rows"
@@ -95,7 +96,7 @@ func (s *Service) arrive(ctx context.Context, a *part.Arrival) error {
 			return err
 		}
 		if row == nil {
-			row = &postRow{Time: s.d.Company.Now().Unix()}
+			row = &postRow{Time: s.h.Company.Now().Unix()}
 			if row.Folder, err = s.handle(ctx, t, l, m, strings.ToLower(a.Recipient.Detail)); err != nil {
 				return err
 			}
@@ -132,7 +133,7 @@ func (s *Service) handle(ctx context.Context, t *rows.Tx, l List, m *message, ta
 	case tag == unsubscribeTag && m.isFromUnsubscribeButton():
 		return s.handleUnsubscribe(ctx, t, l, m)
 	case m.isAutomaticReply() || m.hasLooped(l):
-		s.d.Log.Info("an automatic reply or a loop is not sent to a mailing list", "mailbox", l.Address, "msg_id", m.env.ID)
+		s.h.Log.Info("an automatic reply or a loop is not sent to a mailing list", "mailbox", l.Address, "msg_id", m.env.ID)
 		return NotSentFolder, nil
 	case tag == unsubscribeTag:
 		return s.handleUnsubscribe(ctx, t, l, m)
@@ -175,12 +176,12 @@ func (s *Service) authenticate(m *message) {
 	m.from = author.Mailbox + "@" + author.Host
 	switch {
 	case m.env.Origin == transport.OriginOutside:
-		m.isProven, m.isForged = filter.Sender(m.env, m.structure.Envelope.From, m.header, s.d.IsCompanyHost)
+		m.isProven, m.isForged = filter.Sender(m.env, m.structure.Envelope.From, m.header, s.isCompanyHost)
 	case m.env.Login != "": // the office that accepted the message has checked From against the sign-in
 		m.isProven = true
 	case m.env.Origin != transport.OriginSubmission: // a device or a program; a branch-only office could invent it
 		office, ok := s.state.Node(m.env.EntryNode)
-		m.isProven = ok && (office.ID == s.d.Self() || office.Candidate())
+		m.isProven = ok && (office.ID == s.h.Offices.Self() || office.Candidate())
 	}
 	// Members would believe a colleague's address that nothing has verified. Another list of the company has checked that already.
 	if !m.isProven && m.env.List == "" && s.state.IsLocalDomain(author.Host) {
@@ -347,3 +348,5 @@ func (s *Service) handleUnsubscribe(ctx context.Context, t *rows.Tx, l List, m *
 	}
 	return NotSentFolder, nil
 }
+
+func (s *Service) isCompanyHost(name string) bool { return routing.IsCompanyHost(s.state, name) }

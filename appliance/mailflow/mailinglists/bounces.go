@@ -106,8 +106,8 @@ func (s *Service) handleBounce(t *rows.Tx, l List, m *message, secret string) (f
 	if r.action != "failed" {
 		return "", nil
 	}
-	if row.recordFailure(r, s.d.Company.Now()) {
-		s.d.Log.Info("a member of a mailing list is suspended after bounces", "mailbox", l.Address, "to", row.Address)
+	if row.recordFailure(r, s.h.Company.Now()) {
+		s.h.Log.Info("a member of a mailing list is suspended after bounces", "mailbox", l.Address, "to", row.Address)
 	}
 	return "", put(t, l.key(memberRows, key), row)
 }

@@ -3,7 +3,6 @@ package mailinglists
 import (
 	"context"
 	"slices"
-	"time"
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/rows"
@@ -13,21 +12,17 @@ import (
 // postMemory is how long a postRow is kept. It outlasts the 30 days for which another office may repeat a delivery.
 const postMemory = 32 * day
 
-// run cleans up the lists hosted here after each start and then daily.
-func (s *Service) run(ctx context.Context) error {
-	for s.d.WaitUntilReady(ctx) == nil {
-		for _, l := range s.Lists() {
-			if l.Home != s.d.Self() {
-				continue
-			}
-			if err := s.cleanUp(ctx, l); err != nil && ctx.Err() == nil {
-				s.d.Log.Warn("cannot clean up a mailing list", "mailbox", l.Address, "err", err)
-			}
+// cleanUpAll cleans up the lists that are hosted here. A list that fails, such as one that is moving, waits for the next day.
+func (s *Service) cleanUpAll(ctx context.Context) error {
+	if err := s.h.Company.WaitUntilReady(ctx); err != nil {
+		return err
+	}
+	for _, l := range s.Lists() {
+		if l.Home != s.h.Offices.Self() {
+			continue
 		}
-		select {
-		case <-time.After(day):
-		case <-ctx.Done():
-			return nil
+		if err := s.cleanUp(ctx, l); err != nil && ctx.Err() == nil {
+			s.h.Log.Warn("cannot clean up a mailing list", "mailbox", l.Address, "err", err)
 		}
 	}
 	return nil
@@ -36,7 +31,7 @@ func (s *Service) run(ctx context.Context) error {
 // cleanUp removes the rows that have expired, and those of users and groups that can no longer be restored.
 func (s *Service) cleanUp(ctx context.Context, l List) error {
 	return s.update(ctx, l, func(t *rows.Tx, mailbox *mailstore.Mailbox) error {
-		now, deleted := s.d.Company.Now().Unix(), s.state.DeletedUsers(0)
+		now, deleted := s.h.Company.Now().Unix(), s.state.DeletedUsers(0)
 		isGone := func(row *memberRow) bool {
 			_, exists := s.member(row)
 			return !exists && !slices.ContainsFunc(deleted, func(u *domain.User) bool { return u.ID == row.ID })

@@ -77,7 +77,7 @@ func (s *Service) recipients(t *rows.Tx, l List) ([]transport.Recipient, error) 
 		}
 		if fault := s.d.Queue.Check(m.Address); fault != nil {
 			if text := oneLine(fault.Error()); row.LastError != text {
-				s.d.Log.Warn("a member of a mailing list cannot receive mail", "mailbox", l.Address, "to", m.Address, "err", fault)
+				s.h.Log.Warn("a member of a mailing list cannot receive mail", "mailbox", l.Address, "to", m.Address, "err", fault)
 				row.LastError = text
 				return put(t, key, row)
 			}

@@ -56,9 +56,9 @@ func (s *Service) enforcesDMARC(ctx context.Context, host string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, dmarcTimeout)
 	defer cancel()
-	policy, err := lookupPolicy(ctx, s.d.LookupTXT, host)
+	policy, err := lookupPolicy(ctx, s.h.Env.Resolver.LookupTXT, host)
 	if err != nil {
-		s.d.Log.Warn("cannot look up a DMARC policy; the post is sent from the list's address", "domain", host, "err", err)
+		s.h.Log.Warn("cannot look up a DMARC policy; the post is sent from the list's address", "domain", host, "err", err)
 	}
 	isEnforced := err != nil || policy == "quarantine" || policy == "reject"
 	s.dmarc.put(host, isEnforced)

@@ -91,10 +91,10 @@ func (s *Service) hold(ctx context.Context, t *rows.Tx, l List, m *message, reas
 		return "", err
 	}
 	if waiting >= MaxHeld || reason == ReasonJunk && waiting >= maxHeldJunk {
-		s.d.Log.Warn("too many posts are held; a new one is filed as not sent", "mailbox", l.Address, "msg_id", m.env.ID)
+		s.h.Log.Warn("too many posts are held; a new one is filed as not sent", "mailbox", l.Address, "msg_id", m.env.ID)
 		return NotSentFolder, s.notifyOverflow(ctx, t, l, m)
 	}
-	row := heldRow{Envelope: *m.env, Time: s.d.Company.Now().Unix(), Reason: reason, From: m.from, IsAuthorVerified: m.isProven,
+	row := heldRow{Envelope: *m.env, Time: s.h.Company.Now().Unix(), Reason: reason, From: m.from, IsAuthorVerified: m.isProven,
 		Subject: oneLine(m.structure.Envelope.Subject), Size: m.body.Size(), Header: fingerprintOf(m.header, len(m.header))}
 	if m.from != "" {
 		row.FromName = oneLine(m.structure.Envelope.From[0].Name)
@@ -135,7 +135,7 @@ func (s *Service) HeldMessage(ctx context.Context, l List, id transport.MessageI
 	if err != nil {
 		return nil, err
 	}
-	row, err := heldRowOf(s.d.Store.Rows(), l, id)
+	row, err := heldRowOf(s.h.Store.Rows(), l, id)
 	if err != nil {
 		return nil, err
 	}
@@ -280,5 +280,5 @@ func (s *Service) release(ctx context.Context, t *rows.Tx, l List, mailbox *mail
 	}
 	id := row.Envelope.ID.String()
 	t.Delete(l.key(heldRows, id))
-	return put(t, l.key(postRows, id), &postRow{Time: s.d.Company.Now().Unix(), Folder: to})
+	return put(t, l.key(postRows, id), &postRow{Time: s.h.Company.Now().Unix(), Folder: to})
 }

@@ -7,16 +7,15 @@
 package mailinglists
 
 import (
+	"cmp"
 	"context"
 	"io"
-	"log/slog"
-	"time"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -30,18 +29,8 @@ const (
 	ModerationPath  = "/me/lists"           // where moderators approve and reject held posts
 )
 
-// Company reads and changes the company configuration, which is replicated to all offices.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// Propose submits a configuration change to the mesh and returns once this node has applied it.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-	// NodeByName returns the office with the given name, or an error suitable for display.
-	NodeByName(name string) (*domain.Node, error)
-	// CheckOfficeAccess returns an error if the caller's rights are limited to an office other than
-	// the given one.
-	CheckOfficeAccess(ctx context.Context, office mesh.NodeID) error
+// Users checks and resolves the names of users and groups.
+type Users interface {
 	// CheckNewMailbox returns an error if the caller may not create a mailbox with this address at
 	// the given home office.
 	CheckNewMailbox(ctx context.Context, address string, home mesh.NodeID) error
@@ -53,17 +42,6 @@ type Company interface {
 	// ResolveTarget converts an address to a domain.Target. The Target holds an ID if the address belongs
 	// to one of the company's users or groups, and the address itself otherwise.
 	ResolveTarget(address string) domain.Target
-	// Now returns the current time in the company's time zone.
-	Now() time.Time
-}
-
-// Store gives access to this office's storage.
-type Store interface {
-	// Rows returns the key-value store that holds the lists' members and other records.
-	Rows() *rows.Store
-	// Mailbox opens a mailbox that is hosted at this office, after completing any pending creation or
-	// failover.
-	Mailbox(context.Context, mesh.MailboxID) (*mailstore.Mailbox, error)
 }
 
 // Queue submits a list's posts and notices for delivery.
@@ -78,46 +56,52 @@ type Queue interface {
 	HasAccepted(context.Context, transport.MessageID) (bool, error)
 }
 
-// Deps holds what a Service needs from its node.
+// Deps holds what a Service needs from other features.
 type Deps struct {
-	Company Company
-	Store   Store
-	Queue   Queue
-	Self    func() mesh.NodeID // returns this node's ID
-	// WaitUntilReady blocks until the store is open and this node's copy of the company configuration
-	// is current.
-	WaitUntilReady func(context.Context) error
+	Users Users
+	Queue Queue
+	// PrepareMailbox completes any pending creation or failover of a mailbox. It returns false if this office does not host it.
+	PrepareMailbox func(context.Context, mesh.MailboxID) (bool, error)
 	// BaseURL returns the URL, without a final slash, of the company's web pages.
 	BaseURL func() string
-	// Language returns the language for mail to an address.
-	Language func(address string) *i18n.Language
-	// Postmaster returns the postmaster's address. If a list has no moderator, notices for its moderators are sent
-	// there.
-	Postmaster func() string
-	// IsCompanyHost reports whether host is an office's host name or is in one of the company's domains.
-	IsCompanyHost func(host string) bool
-	// LookupTXT returns the TXT records for name. It is used to look up DMARC policies.
-	LookupTXT func(ctx context.Context, name string) ([]string, error)
-	// Random is the source of the secrets in confirmation and unsubscribe links.
-	Random io.Reader
-	Log    *slog.Logger
 }
 
 // Service runs the mailing lists of one office. It is safe for concurrent use.
 type Service struct {
+	h     part.Host
 	d     Deps
 	state *domain.Machine
 	dmarc dmarcCache
 }
 
 // New returns a Service. It handles mail once Service.Part is registered with the node.
-func New(d Deps) *Service { return &Service{d: d, state: d.Company.State()} }
+func New(h part.Host, d Deps) *Service { return &Service{h: h, d: d, state: h.Company.State()} }
 
 // Part returns the delivery hook and the daily cleanup task. The node must register them after the
 // spam filter's hook, which marks junk.
 func (s *Service) Part() part.Part {
-	return part.Part{Name: "mailinglists", OnArrival: s.arrive, Run: []func(context.Context) error{s.run},
+	return part.Part{Name: "mailinglists", OnArrival: s.arrive,
+		Tasks:       []task.Task{{Name: "mailing list cleanup", Step: task.Every(day, s.cleanUpAll)}},
 		MailboxRows: func(m mesh.MailboxID) []string { return []string{RowPrefix(m)} }}
+}
+
+// openMailbox opens a mailbox that is hosted at this office, and returns ErrNotHome for any other.
+func (s *Service) openMailbox(ctx context.Context, m mesh.MailboxID) (*mailstore.Mailbox, error) {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
+		return nil, err
+	}
+	if isHome, err := s.d.PrepareMailbox(ctx, m); err != nil || !isHome {
+		return nil, cmp.Or(err, ErrNotHome)
+	}
+	return s.h.Store.Mail().Mailbox(m)
+}
+
+// language returns the language for mail to an address.
+func (s *Service) language(address string) *i18n.Language {
+	if u, ok := s.state.Login(address); ok {
+		return s.h.Notify.Language(u.Mailbox)
+	}
+	return s.h.Company.Language()
 }
 
 // Errors that callers tell apart with errors.Is.

@@ -112,7 +112,7 @@ func (s *Service) membership(r rows.Reader, l List, address string) (found Membe
 		found, ok = s.member(row)
 		return found, ok, nil
 	}
-	id, key := s.d.Company.ResolveTarget(address).ID, s.state.AddressKey(address)
+	id, key := s.d.Users.ResolveTarget(address).ID, s.state.AddressKey(address)
 	isAddress := func(x domain.Recipient) bool {
 		return !id.IsZero() && x.User == id || key != "" && s.state.AddressKey(x.Address) == key
 	}
@@ -141,7 +141,7 @@ func memberKey(t domain.Target) string {
 
 // findMember returns the row of the member with the given address and its memberKey, or a nil row.
 func (s *Service) findMember(r rows.Reader, l List, address string) (key string, row *memberRow, err error) {
-	target := s.d.Company.ResolveTarget(address)
+	target := s.d.Users.ResolveTarget(address)
 	// A colleague may have been subscribed while the address was still external.
 	for _, key := range []string{memberKey(target), memberKey(domain.Target{Address: address})} {
 		if row, err := get[memberRow](r, l.key(memberRows, key)); err != nil || row != nil {
@@ -169,7 +169,7 @@ func (s *Service) checkAddress(l List, address string) error {
 	if s.isOwnAddress(l, address) {
 		return apitypes.Errorf(apitypes.Usage, "list.member", "A mailing list cannot be a member of itself.")
 	}
-	if s.d.Company.ResolveTarget(address).ID.IsZero() && s.d.Queue.Check(address) != nil {
+	if s.d.Users.ResolveTarget(address).ID.IsZero() && s.d.Queue.Check(address) != nil {
 		return apitypes.Errorf(apitypes.NotFound, "list.member", "No one in the company has the address %s.", address)
 	}
 	return nil
@@ -189,7 +189,7 @@ func (s *Service) isOwnAddress(l List, address string) bool {
 // names holds email addresses or the names of users and groups. Either all are added or none is.
 // Existing members are left unchanged.
 func (s *Service) AddMembers(ctx context.Context, l List, names []string) (added int, err error) {
-	addresses, err := s.d.Company.ResolveNames(names)
+	addresses, err := s.d.Users.ResolveNames(names)
 	if err != nil {
 		return 0, err
 	}
@@ -219,8 +219,8 @@ func (s *Service) add(t *rows.Tx, l List, addresses []string) (added int, err er
 		if added++; count+added > MaxMembers {
 			return 0, apitypes.Errorf(apitypes.Conflict, "list.full", "A mailing list can have at most %d members.", MaxMembers)
 		}
-		target := s.d.Company.ResolveTarget(address)
-		row := memberRow{ID: target.ID, Address: target.Address, Since: s.d.Company.Now().Unix()}
+		target := s.d.Users.ResolveTarget(address)
+		row := memberRow{ID: target.ID, Address: target.Address, Since: s.h.Company.Now().Unix()}
 		if target.ID.IsZero() {
 			if row.Secret, err = s.newSecret(); err != nil {
 				return 0, err
@@ -252,13 +252,13 @@ func (s *Service) ResumeMembers(ctx context.Context, l List, names []string) err
 }
 
 func (s *Service) changeMembers(ctx context.Context, l List, names []string, change func(*rows.Tx, string, *memberRow) error) error {
-	addresses, err := s.d.Company.ResolveNames(names)
+	addresses, err := s.d.Users.ResolveNames(names)
 	if err != nil {
 		return err
 	}
 	return s.update(ctx, l, func(t *rows.Tx, _ *mailstore.Mailbox) error {
 		for _, address := range addresses {
-			key, row, err := s.findMember(s.d.Store.Rows(), l, address) // not t: a member may be named twice
+			key, row, err := s.findMember(s.h.Store.Rows(), l, address) // not t: a member may be named twice
 			if err != nil {
 				return err
 			}
@@ -294,7 +294,7 @@ const (
 
 func (s *Service) newSecret() (string, error) {
 	var random [secretChars * 5 / 8]byte
-	if _, err := io.ReadFull(s.d.Random, random[:]); err != nil {
+	if _, err := io.ReadFull(s.h.Env.Random, random[:]); err != nil {
 		return "", fmt.Errorf("generate a secret: %w", err)
 	}
 	return strings.ToLower(base32.StdEncoding.EncodeToString(random[:])), nil

@@ -147,7 +147,8 @@ func TestUnsubscribing(t *testing.T) {
 
 func TestMembersOfAGroupMayPost(t *testing.T) {
 	o := newOffice(t, PolicyMembers)
-	o.apply(&domain.PutGroup{Group: domain.Group{ID: mesh.ID{9}, Address: "team@company.test", Members: []domain.Target{{Address: stranger}}}})
+	o.host.Apply(&domain.PutGroup{Group: domain.Group{ID: mesh.ID{9}, Address: "team@company.test",
+		Members: []domain.Target{{Address: stranger}}}})
 	_, err := o.AddMembers(t.Context(), o.list, []string{"team@company.test"})
 	if o.must(err); o.deliver(o.fromOutside(stranger, "")) != archiveFolder {
 		t.Errorf("held: %+v", o.held())

@@ -2,25 +2,19 @@ package mailinglists
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"io"
-	"log/slog"
 	"net"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/resolver"
 	"posthouse/mailstore"
-	"posthouse/mailstore/journal"
-	"posthouse/mailstore/kv"
-	"posthouse/mailstore/log"
-	"posthouse/mailstore/log/simfs"
 	"posthouse/mailstore/mime"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -48,14 +42,10 @@ type sent struct {
 // office has a real domain state and store, a queue that records, and the list news with the members reader and colleague.
 type office struct {
 	*Service
-	t       *testing.T
-	machine *domain.Machine
-	index   uint64
-	journal *journal.Journal
-	rows    *rows.Store
-	mail    *mailstore.Store
-	now     time.Time
-	list    List
+	t    *testing.T
+	host *parttest.Office
+	now  time.Time
+	list List
 
 	queued   []sent
 	accepted map[transport.MessageID]bool
@@ -64,44 +54,27 @@ type office struct {
 }
 
 func newOffice(t *testing.T, policy Policy) *office {
-	o := &office{t: t, machine: domain.NewMachine(), now: time.Date(2027, 1, 15, 12, 0, 0, 0, time.UTC),
+	o := &office{t: t, host: parttest.NewOffice(t), now: time.Date(2027, 1, 15, 12, 0, 0, 0, time.UTC),
 		accepted: map[transport.MessageID]bool{}}
-	keys, err := identity.Generate(rand.Reader)
-	o.must(err)
-	ring := identity.Keyring{Key: keys, Node: hq}
-	o.machine.SetKeyring(ring)
-	key, err := domain.NewCandidateKey(ring, keys.SealKey())
-	o.must(err)
-	admin := domain.Admin{ID: identity.NewID(), Name: "admin"}
-	admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("verifier"), key)
-	o.must(err)
-	o.apply(&domain.Found{Lineage: mesh.ID{1}, Admin: admin, Key: *key,
-		Node:   domain.AdmitNode{ID: hq, Name: "hq", Key: keys.Hash(), Seal: keys.SealKey(), Voter: true, Level: RequiredLevel},
-		Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
-		User:   domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{1}, Address: moderator, Home: hq}})
-	o.apply(&domain.CreateUser{User: domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{2}, Address: colleague, Home: hq}})
-
-	options := journal.Options{Log: log.Options{Dir: "/log", FS: simfs.New()}, View: kv.Options{Memory: true}}
-	o.journal, err = journal.Open(t.Context(), options)
-	o.must(err)
-	o.rows, o.mail = rows.New(o.journal, o.Now), mailstore.New(o.journal, mailstore.Options{Now: o.Now})
-	o.must(o.journal.Start(t.Context()))
-	t.Cleanup(func() { o.mail.Close(); o.journal.Close() })
-
-	o.Service = New(Deps{Company: o, Store: o, Queue: o, Self: func() mesh.NodeID { return hq },
-		BaseURL: func() string { return "https://mail.company.test" }, Language: func(string) *i18n.Language { return i18n.ByCode("en") },
-		Postmaster: func() string { return colleague }, IsCompanyHost: func(host string) bool { return host == "hq.company.test" },
-		LookupTXT: lookupTXT, Random: rand.Reader, Log: slog.New(slog.DiscardHandler)})
+	now := func() time.Time { return o.now }
+	o.host.Env.Now, o.host.MailOptions.Now, o.host.Env.Resolver = now, now, dmarcRecords{}
+	o.host.Apply(&domain.CreateUser{User: domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{2}, Address: colleague, Home: hq}})
+	o.host.Open()
+	o.Service = New(o.host.Host(), Deps{Users: o, Queue: o, BaseURL: func() string { return "https://mail.company.test" },
+		PrepareMailbox: func(context.Context, mesh.MailboxID) (bool, error) { return true, nil }})
+	var err error
 	o.list, err = o.Create(t.Context(), news, "", Settings{Name: new("News"), Policy: &policy, Subscription: new(SubscriptionAnyone),
 		Moderators: &[]string{moderator}})
 	o.must(err)
-	o.must(o.mail.Create(t.Context(), o.list.Mailbox, 0))
+	o.must(o.host.Mail.Create(t.Context(), o.list.Mailbox, 0))
 	_, err = o.AddMembers(t.Context(), o.list, []string{reader, colleague})
 	o.must(err)
 	return o
 }
 
-func lookupTXT(_ context.Context, name string) ([]string, error) {
+type dmarcRecords struct{ resolver.Resolver }
+
+func (dmarcRecords) LookupTXT(_ context.Context, name string) ([]string, error) {
 	records := map[string][]string{
 		"_dmarc.strict.com":        {"unrelated", "v=DMARC1; p=reject"},
 		"_dmarc.open.strict.com":   {"v=DMARC1; p=none"},
@@ -121,29 +94,8 @@ func (o *office) must(err error) {
 	}
 }
 
-func (o *office) apply(body domain.Body) {
-	o.t.Helper()
-	_, err := o.Propose(o.t.Context(), body)
-	o.must(err)
-}
-
-func (o *office) Propose(_ context.Context, body domain.Body) (domain.Result, error) {
-	b, err := o.machine.Prepare((&domain.Command{ID: identity.NewID(), Body: body}).Encode(), hq, o.now)
-	if err != nil {
-		return domain.Result{}, err
-	}
-	o.index++
-	r, err := o.machine.ApplyResult(o.index, 1, b)
-	return r, errors.Join(err, r.Err())
-}
-
-func (o *office) State() *domain.Machine                                     { return o.machine }
-func (o *office) NodeByName(string) (*domain.Node, error)                    { return o.machine.Members()[0], nil }
-func (o *office) CheckOfficeAccess(context.Context, mesh.NodeID) error       { return nil }
 func (o *office) CheckNewMailbox(context.Context, string, mesh.NodeID) error { return nil }
 func (o *office) ResolveNames(names []string) ([]string, error)              { return names, nil }
-func (o *office) Now() time.Time                                             { return o.now }
-func (o *office) Rows() *rows.Store                                          { return o.rows }
 func (o *office) Check(string) *transport.Fault                              { return nil }
 
 func (o *office) ResolveColleagues(names []string) (ids []mesh.ID, _ error) {
@@ -154,17 +106,13 @@ func (o *office) ResolveColleagues(names []string) (ids []mesh.ID, _ error) {
 }
 
 func (o *office) ResolveTarget(address string) domain.Target {
-	if u, ok := o.machine.Login(address); ok {
+	if u, ok := o.state.Login(address); ok {
 		return domain.Target{ID: u.ID}
 	}
-	if g, ok := o.machine.GroupAt(address); ok {
+	if g, ok := o.state.GroupAt(address); ok {
 		return domain.Target{ID: g.ID}
 	}
 	return domain.Target{Address: address}
-}
-
-func (o *office) Mailbox(_ context.Context, m mesh.MailboxID) (*mailstore.Mailbox, error) {
-	return o.mail.Mailbox(m)
 }
 
 func (o *office) HasAccepted(_ context.Context, id transport.MessageID) (bool, error) {
@@ -227,7 +175,7 @@ func (m *incoming) forwarded(header string) *incoming {
 
 // try delivers m as a node does, and returns its folder, or "" if it leaves no copy.
 func (o *office) try(m *incoming) (string, error) {
-	ctx, draft := o.t.Context(), o.journal.NewDraft()
+	ctx, draft := o.t.Context(), o.host.Journal.NewDraft()
 	defer draft.Discard()
 	_, err := io.WriteString(draft, m.text)
 	o.must(errors.Join(err, draft.Seal(ctx)))
@@ -241,7 +189,7 @@ func (o *office) try(m *incoming) (string, error) {
 	if err := o.arrive(ctx, &a); err != nil || a.Done {
 		return "", err
 	}
-	_, err = o.mail.Deliver(ctx, &mailstore.Delivery{Envelope: m.env, Rcpts: []transport.Recipient{*a.Recipient},
+	_, err = o.host.Mail.Deliver(ctx, &mailstore.Delivery{Envelope: m.env, Rcpts: []transport.Recipient{*a.Recipient},
 		Places: []mailstore.Place{a.Place}, Draft: draft, Structure: structure, Trace: []byte("Received: by a relay\r\n")})
 	return a.Folders[0], err
 }
@@ -255,7 +203,7 @@ func (o *office) deliver(m *incoming) (folder string) {
 
 func (o *office) count(folder string) int {
 	o.t.Helper()
-	mailbox, err := o.mail.Mailbox(o.list.Mailbox)
+	mailbox, err := o.host.Mail.Mailbox(o.list.Mailbox)
 	o.must(err)
 	f, err := mailbox.EnsureFolder(o.t.Context(), folder, "")
 	o.must(err)

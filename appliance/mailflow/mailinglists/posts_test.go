@@ -179,7 +179,7 @@ func TestPostsFromBeforeAFailoverAreHeld(t *testing.T) {
 	o := newOffice(t, PolicyAnyone)
 	earlier := o.fromOutside(reader, "")
 	o.now = o.now.Add(time.Minute)
-	o.must(o.rows.Update(t.Context(), part.SettingsRows(o.list.Mailbox), func(tx *rows.Tx) error {
+	o.must(o.host.Rows.Update(t.Context(), part.SettingsRows(o.list.Mailbox), func(tx *rows.Tx) error {
 		return takeover.Put(tx, o.list.Mailbox, &takeover.Record{Version: 2, At: o.now.Unix()})
 	}))
 	o.now = o.now.Add(time.Minute)

@@ -122,12 +122,12 @@ func (s *Service) open(ctx context.Context, l List) (*mailstore.Mailbox, error) 
 	if !s.isHome(l) {
 		return nil, ErrNotHome
 	}
-	return s.d.Store.Mailbox(ctx, l.Mailbox)
+	return s.openMailbox(ctx, l.Mailbox)
 }
 
 func (s *Service) isHome(l List) bool {
 	home, _, ok := s.state.Home(l.Mailbox)
-	return ok && home == s.d.Self()
+	return ok && home == s.h.Offices.Self()
 }
 
 // read returns the rows, provided that this office has those of l.
@@ -135,7 +135,7 @@ func (s *Service) read(ctx context.Context, l List) (rows.Reader, error) {
 	if _, err := s.open(ctx, l); err != nil {
 		return nil, err
 	}
-	return s.d.Store.Rows(), nil
+	return s.h.Store.Rows(), nil
 }
 
 // update runs f as a transaction on the rows of l. A mailbox move waits for it.
@@ -144,7 +144,7 @@ func (s *Service) update(ctx context.Context, l List, f func(*rows.Tx, *mailstor
 	if err != nil {
 		return err
 	}
-	err = s.d.Store.Rows().Update(ctx, part.SettingsRows(l.Mailbox), func(t *rows.Tx) error {
+	err = s.h.Store.Rows().Update(ctx, part.SettingsRows(l.Mailbox), func(t *rows.Tx) error {
 		if !s.isHome(l) {
 			return ErrNotHome
 		}
@@ -163,7 +163,7 @@ func (l List) limitKey(name string) string {
 
 // allow counts an event and reports whether it is among the first limit with this name in the current period.
 func (s *Service) allow(t *rows.Tx, l List, name string, limit int, period time.Duration) (bool, error) {
-	key, now := l.limitKey(name), s.d.Company.Now()
+	key, now := l.limitKey(name), s.h.Company.Now()
 	row, err := get[limitRow](t, key)
 	if err != nil {
 		return false, err
@@ -181,5 +181,5 @@ func (s *Service) allow(t *rows.Tx, l List, name string, limit int, period time.
 
 // isOlder reports whether a stored time is more than age ago.
 func (s *Service) isOlder(unix int64, age time.Duration) bool {
-	return s.d.Company.Now().Sub(time.Unix(unix, 0)) > age
+	return s.h.Company.Now().Sub(time.Unix(unix, 0)) > age
 }

@@ -3,7 +3,6 @@ package mailinglists
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -137,9 +136,9 @@ type Settings struct {
 // Create creates a mailing list hosted at the named office. If office is "", it uses the office that
 // the caller administers, or else this one.
 func (s *Service) Create(ctx context.Context, address, office string, settings Settings) (List, error) {
-	u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: address, Home: s.d.Self()}
+	u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: address, Home: s.h.Offices.Self()}
 	if office != "" {
-		home, err := s.d.Company.NodeByName(office)
+		home, err := s.h.Company.NodeByName(office)
 		if err != nil {
 			return List{}, err
 		}
@@ -152,7 +151,7 @@ func (s *Service) Create(ctx context.Context, address, office string, settings S
 		return List{}, err
 	}
 	older := officelevel.Require(s.state.Members(), RequiredLevel, "list.older")
-	if err := cmp.Or(s.d.Company.CheckNewMailbox(ctx, address, u.Home), older); err != nil {
+	if err := cmp.Or(s.d.Users.CheckNewMailbox(ctx, address, u.Home), older); err != nil {
 		return List{}, err
 	}
 	l := List{ListID: strings.ToLower(a.Local + "." + a.Domain), Policy: PolicyMembers, Subscription: SubscriptionClosed}
@@ -163,7 +162,7 @@ func (s *Service) Create(ctx context.Context, address, office string, settings S
 	if settings.Name != nil {
 		u.Name = *settings.Name
 	}
-	if _, err := s.d.Company.Propose(ctx, &domain.CreateUser{User: u}); err != nil {
+	if _, err := s.h.Company.Propose(ctx, &domain.CreateUser{User: u}); err != nil {
 		return List{}, err
 	}
 	return s.Find(address)
@@ -172,18 +171,17 @@ func (s *Service) Create(ctx context.Context, address, office string, settings S
 // Change changes the settings of the list with the given address. To rename, move, delete or restore
 // a list, use the operations for users.
 func (s *Service) Change(ctx context.Context, address string, settings Settings) (List, error) {
-	l, err := s.Find(address)
-	if err != nil {
-		return List{}, err
-	}
-	if err := s.d.Company.CheckOfficeAccess(ctx, l.Home); err != nil {
-		return List{}, err
-	}
-	attributes, err := s.attributes(l, settings)
-	if err != nil {
-		return List{}, err
-	}
-	if _, err := s.d.Company.Propose(ctx, &domain.UpdateUser{User: l.ID, Name: settings.Name, Attributes: attributes}); err != nil {
+	if _, err := s.h.Company.Update(ctx, func() (domain.Body, error) {
+		l, err := s.Find(address)
+		if err != nil {
+			return nil, err
+		}
+		if err := s.h.Company.CheckOfficeAccess(ctx, l.Home); err != nil {
+			return nil, err
+		}
+		attributes, err := s.attributes(l, settings)
+		return &domain.UpdateUser{User: l.ID, Name: settings.Name, Attributes: attributes}, err
+	}); err != nil {
 		return List{}, err
 	}
 	return s.Find(address)
@@ -210,13 +208,12 @@ func (s *Service) attributes(l List, settings Settings) (_ map[string]string, er
 		}
 	}
 	if settings.Moderators != nil {
-		if l.Moderators, err = s.d.Company.ResolveColleagues(*settings.Moderators); err != nil {
+		if l.Moderators, err = s.d.Users.ResolveColleagues(*settings.Moderators); err != nil {
 			return nil, err
 		}
 		if len(l.Moderators) > sharing.MaxMembers {
-			return nil, &apitypes.Error{Kind: apitypes.Usage, Code: "list.moderators",
-				Text:     fmt.Sprintf("A mailing list can have at most %d moderators.", sharing.MaxMembers),
-				NextStep: "Use a group instead: posthouse group add"}
+			return nil, apitypes.Errorf(apitypes.Usage, "list.moderators", "A mailing list can have at most %d moderators.", sharing.MaxMembers).
+				WithNext("Use a group instead: posthouse group add")
 		}
 	}
 	attributes := sharing.Mailbox{Readers: l.Moderators}.Attributes()

@@ -62,7 +62,7 @@ func (s *Service) MaySubscribe(l List, address string) bool {
 // within a day succeeds without sending another message.
 func (s *Service) Subscribe(ctx context.Context, l List, address string) error {
 	var id transport.MessageID
-	if _, err := io.ReadFull(s.d.Random, id[:]); err != nil {
+	if _, err := io.ReadFull(s.h.Env.Random, id[:]); err != nil {
 		return err
 	}
 	address = strings.TrimSpace(address)
@@ -109,7 +109,7 @@ func (s *Service) request(ctx context.Context, t *rows.Tx, l List, about transpo
 	if err != nil {
 		return err
 	}
-	row := requestRow{Address: address, Time: s.d.Company.Now().Unix(), ID: s.d.Company.ResolveTarget(address).ID}
+	row := requestRow{Address: address, Time: s.h.Company.Now().Unix(), ID: s.d.Users.ResolveTarget(address).ID}
 	if err := put(t, l.key(requestRows, secret), &row); err != nil {
 		return err
 	}

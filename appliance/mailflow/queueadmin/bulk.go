@@ -13,7 +13,9 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/mailstore/access"
+	"posthouse/mesh/panics"
 	"posthouse/transport/queue"
 )
 
@@ -29,7 +31,7 @@ const (
 // search implements api.SearchQuarantine. It filters the offices' complete lists, which older offices serve too.
 func (qs quarantine) search(ctx context.Context, s apitypes.QuarantineSearch) (apitypes.CompanyQuarantine, error) {
 	if s.Office != "" {
-		x, err := qs.company.NodeByName(s.Office)
+		x, err := qs.h.Company.NodeByName(s.Office)
 		if err != nil {
 			return apitypes.CompanyQuarantine{}, err
 		}
@@ -78,8 +80,8 @@ func (qs quarantine) groupByOffice(s apitypes.QuarantineSelection) (map[string][
 	}
 	groups, seen := map[string][]string{}, map[apitypes.QuarantineRef]bool{}
 	for _, ref := range s.Messages {
-		ref.Office = cmp.Or(ref.Office, qs.offices.Name())
-		if x, err := qs.company.NodeByName(ref.Office); err == nil {
+		ref.Office = cmp.Or(ref.Office, qs.h.Offices.Name())
+		if x, err := qs.h.Company.NodeByName(ref.Office); err == nil {
 			ref.Office = x.Name
 		}
 		if !seen[ref] {
@@ -116,13 +118,23 @@ func (b bulkAction) run(ctx context.Context, s apitypes.QuarantineSelection) (ap
 	for office, ids := range groups {
 		failedThere := failed[office]
 		permitted := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return failedThere[id] != "" })
-		switch {
-		case len(permitted) == 0:
-		case office == b.offices.Name():
-			wg.Go(func() { maps.Copy(failedThere, b.runHere(ctx, permitted)) })
-		default:
-			wg.Go(func() { maps.Copy(failedThere, b.runAt(ctx, office, permitted)) })
+		if len(permitted) == 0 {
+			continue
 		}
+		wg.Go(func() {
+			if err := panics.Catch(b.h.Log, "quarantine action", func() error {
+				if office == b.h.Offices.Name() {
+					maps.Copy(failedThere, b.runHere(ctx, permitted))
+				} else {
+					maps.Copy(failedThere, b.runAt(ctx, office, permitted))
+				}
+				return nil
+			}); err != nil {
+				for _, id := range permitted {
+					failedThere[id] = explain(office, err)
+				}
+			}
+		})
 	}
 	wg.Wait()
 	for _, office := range slices.Sorted(maps.Keys(groups)) {
@@ -157,7 +169,7 @@ func (qs quarantine) checkAccess(ctx context.Context, groups map[string][]string
 		denied[office] = failAll(ids, reason)
 	}
 	for _, m := range visible.Entries {
-		if _, managesAll := qs.company.ManagesUsers(ctx, m.Recipients...); managesAll {
+		if _, managesAll := qs.d.Users.ManagesUsers(ctx, m.Recipients...); managesAll {
 			delete(denied[m.Office], m.ID)
 		} else if denied[m.Office][m.ID] != "" {
 			denied[m.Office][m.ID] = "The message has recipients whose accounts you do not manage."
@@ -180,7 +192,7 @@ func explain(office string, err error) string {
 
 // heldIDs returns the queue ID of each message in this office's quarantine, by its text.
 func (qs quarantine) heldIDs(ctx context.Context) (map[string]queue.ID, error) {
-	if err := qs.store.CheckStarted(); err != nil {
+	if err := qs.h.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	ids := map[string]queue.ID{}
@@ -190,7 +202,7 @@ func (qs quarantine) heldIDs(ctx context.Context) (map[string]queue.ID, error) {
 func (b bulkAction) runHere(ctx context.Context, ids []string) failures {
 	held, err := b.heldIDs(ctx)
 	if err != nil {
-		return failAll(ids, explain(b.offices.Name(), err))
+		return failAll(ids, explain(b.h.Offices.Name(), err))
 	}
 	failed := failures{}
 	var found []queue.ID
@@ -204,10 +216,10 @@ func (b bulkAction) runHere(ctx context.Context, ids []string) failures {
 	if b.op == api.DeleteSelection {
 		refused, err := b.refusals(ctx, found...)
 		if err != nil {
-			return failAll(ids, explain(b.offices.Name(), err))
+			return failAll(ids, explain(b.h.Offices.Name(), err))
 		}
 		for id, refusal := range refused {
-			failed[id.String()] = explain(b.offices.Name(), refusal)
+			failed[id.String()] = explain(b.h.Offices.Name(), refusal)
 		}
 		found = slices.DeleteFunc(found, func(id queue.ID) bool { return refused[id] != nil })
 	}
@@ -215,14 +227,14 @@ func (b bulkAction) runHere(ctx context.Context, ids []string) failures {
 		return failed
 	}
 	if err = b.note(ctx, b.logged, found...); err == nil {
-		_, err = b.apply(b.store.Queue(), ctx, apitypes.ActorFromContext(ctx).Name, found...)
+		_, err = b.apply(b.h.Store.Queue(), ctx, apitypes.ActorFromContext(ctx).Name, found...)
 	}
 	if err != nil {
-		b.log.Warn("failed to release or delete quarantined messages", "err", err)
+		b.h.Log.Warn("failed to release or delete quarantined messages", "err", err)
 		remaining, listErr := b.heldIDs(ctx) // the queue may have changed some of them
 		for _, id := range found {
 			if _, isHeld := remaining[id.String()]; isHeld || listErr != nil {
-				failed[id.String()] = explain(b.offices.Name(), err)
+				failed[id.String()] = explain(b.h.Offices.Name(), err)
 			}
 		}
 	}
@@ -230,14 +242,14 @@ func (b bulkAction) runHere(ctx context.Context, ids []string) failures {
 }
 
 func (b bulkAction) runAt(ctx context.Context, office string, ids []string) failures {
-	x, err := b.company.NodeByName(office)
-	if err = cmp.Or(err, b.company.CheckCanAdminister()); err != nil {
+	x, err := b.h.Company.NodeByName(office)
+	if err = cmp.Or(err, b.h.Company.CheckCanAdminister()); err != nil {
 		return failAll(ids, explain(office, err))
 	}
-	if !b.offices.IsOnline(x.ID) {
+	if !b.h.Offices.IsOnline(x.ID) {
 		return failAll(ids, notResponding(office))
 	}
-	return b.request(ctx, b.offices.APIClient(ctx, x), office, ids)
+	return b.request(ctx, b.h.Offices.APIClient(ctx, x), office, ids)
 }
 
 // request has another office act on its own messages. It ignores whatever the office reports about other messages.
@@ -316,17 +328,17 @@ func (qs quarantine) describe(ctx context.Context, s apitypes.QuarantineSelectio
 func (qs quarantine) confirmRelease(ctx context.Context, s apitypes.QuarantineSelection) (apitypes.Confirmation, error) {
 	count, risky, lines, err := qs.describe(ctx, s)
 	what := apitypes.Pluralize(count, "message", "messages")
-	text := fmt.Sprintf("This will deliver %s to all recipients and cannot be undone.", what)
+	q := apitypes.Confirmation{Lines: lines}.WithText("This will deliver %s to all recipients and cannot be undone.", what)
 	if risky > 0 {
-		text += " " + fmt.Sprintf("Messages that may contain a virus: %d.", risky)
+		q = q.WithText("%v %v", q.TextPhrase(), phrase.New("Messages that may contain a virus: %d.", risky))
 	}
-	return apitypes.Confirmation{Text: text, Lines: lines, ActionLabel: "Release " + what}, err
+	return q.WithAction("Release %s", what), err
 }
 
 // confirmDelete returns the confirmation for api.DeleteSelection.
 func (qs quarantine) confirmDelete(ctx context.Context, s apitypes.QuarantineSelection) (apitypes.Confirmation, error) {
 	count, _, lines, err := qs.describe(ctx, s)
 	what := apitypes.Pluralize(count, "message", "messages")
-	return apitypes.Confirmation{Text: fmt.Sprintf("This permanently deletes %s without notifying senders or recipients.", what),
-		Lines: lines, ActionLabel: "Delete " + what}, err
+	return apitypes.Confirmation{Lines: lines}.WithText("This permanently deletes %s without notifying senders or recipients.", what).
+		WithAction("Delete %s", what), err
 }

@@ -20,32 +20,32 @@ func (m *Manager) ListAll(ctx context.Context) (apitypes.CompanyQueue, error) {
 func (m *Manager) Find(ctx context.Context, selector apitypes.QueueSelector) (all apitypes.CompanyQueue, err error) {
 	here := func(ctx context.Context) (apitypes.CompanyQueue, error) { return m.here(ctx, selector) }
 	switch {
-	case strings.EqualFold(selector.Office, m.offices.Name()):
+	case strings.EqualFold(selector.Office, m.h.Offices.Name()):
 		all, err = here(ctx)
 	case selector.Office != "":
-		if err := m.company.CheckCanAdminister(); err != nil {
+		if err := m.h.Company.CheckCanAdminister(); err != nil {
 			return all, err
 		}
-		x, err := m.company.NodeByName(selector.Office)
+		x, err := m.h.Company.NodeByName(selector.Office)
 		if err != nil {
 			return all, err
 		}
 		ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 		defer cancel()
-		if all, err = officeQueue(ctx, m.offices.APIClient(ctx, x), selector); err != nil {
+		if all, err = officeQueue(ctx, m.h.Offices.APIClient(ctx, x), selector); err != nil {
 			return all, err
 		}
 		for i := range all.Entries {
 			all.Entries[i].Office = x.Name
 		}
-	case m.company.CheckCanAdminister() != nil:
+	case m.h.Company.CheckCanAdminister() != nil:
 		all, err = here(ctx)
 		all.LocalOnly = true
 		return all, err
 	default:
 		all.Entries = []apitypes.QueueEntry{}
 		var silent []string
-		silent, err = api.CallAll(ctx, m.offices, api.OfficeTimeout, func(ctx context.Context, c *api.Client) (apitypes.CompanyQueue, error) {
+		silent, err = api.CallAll(ctx, m.h.Offices, api.OfficeTimeout, func(ctx context.Context, c *api.Client) (apitypes.CompanyQueue, error) {
 			return officeQueue(ctx, c, selector)
 		}, here, func(office string, some apitypes.CompanyQueue) {
 			for i := range some.Entries {
@@ -56,7 +56,7 @@ func (m *Manager) Find(ctx context.Context, selector apitypes.QueueSelector) (al
 		all.Unreachable = silent
 	}
 	all.Entries = slices.DeleteFunc(all.Entries, func(e apitypes.QueueEntry) bool {
-		some, _ := m.company.ManagesUsers(ctx, append(addresses(e.Recipients), e.From)...)
+		some, _ := m.d.Users.ManagesUsers(ctx, append(addresses(e.Recipients), e.From)...)
 		return !some
 	})
 	slices.SortStableFunc(all.Entries, func(a, b apitypes.QueueEntry) int { return a.Accepted.Compare(b.Accepted) })
@@ -95,10 +95,10 @@ func mayChange(ctx context.Context, m *Manager, a apitypes.QueueSelector) error 
 		return nil
 	}
 	if a.All {
-		return m.company.CheckOfficeAccess(ctx, 0)
+		return m.h.Company.CheckOfficeAccess(ctx, 0)
 	}
 	everybody := apitypes.WithActor(ctx, apitypes.Actor{Name: who.Name, Role: apitypes.CompanyAdmin})
-	waiting, err := m.Find(everybody, apitypes.QueueSelector{Office: cmp.Or(a.Office, m.offices.Name()), ID: a.ID})
+	waiting, err := m.Find(everybody, apitypes.QueueSelector{Office: cmp.Or(a.Office, m.h.Offices.Name()), ID: a.ID})
 	if err != nil {
 		return err
 	}
@@ -108,9 +108,9 @@ func mayChange(ctx context.Context, m *Manager, a apitypes.QueueSelector) error 
 	}
 	found, may := false, true
 	look := func(at, id string, to []string, from ...string) {
-		if id == a.ID && strings.EqualFold(at, cmp.Or(a.Office, m.offices.Name())) {
-			_, all := m.company.ManagesUsers(ctx, to...)
-			sent, _ := m.company.ManagesUsers(ctx, from...)
+		if id == a.ID && strings.EqualFold(at, cmp.Or(a.Office, m.h.Offices.Name())) {
+			_, all := m.d.Users.ManagesUsers(ctx, to...)
+			sent, _ := m.d.Users.ManagesUsers(ctx, from...)
 			found, may = true, may && (all || sent)
 		}
 	}
@@ -121,7 +121,7 @@ func mayChange(ctx context.Context, m *Manager, a apitypes.QueueSelector) error 
 		look(e.Office, e.ID, e.Recipients)
 	}
 	if !found || !may {
-		return m.company.CheckOfficeAccess(ctx, 0)
+		return m.h.Company.CheckOfficeAccess(ctx, 0)
 	}
 	return nil
 }
@@ -132,18 +132,18 @@ func elsewhere[R any](ctx context.Context, m *Manager, op api.Op[apitypes.QueueS
 	if err := mayChange(ctx, m, a); err != nil {
 		return r, true, err
 	}
-	if a.Office == "" || strings.EqualFold(a.Office, m.offices.Name()) {
+	if a.Office == "" || strings.EqualFold(a.Office, m.h.Offices.Name()) {
 		return r, false, nil
 	}
-	if err := m.company.CheckCanAdminister(); err != nil {
+	if err := m.h.Company.CheckCanAdminister(); err != nil {
 		return r, true, err
 	}
-	x, err := m.company.NodeByName(a.Office)
+	x, err := m.h.Company.NodeByName(a.Office)
 	if err != nil {
 		return r, true, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
-	r, err = op.Call(ctx, m.offices.APIClient(ctx, x), a)
+	r, err = op.Call(ctx, m.h.Offices.APIClient(ctx, x), a)
 	return r, true, err
 }

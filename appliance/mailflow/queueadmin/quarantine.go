@@ -12,6 +12,8 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
 	"posthouse/transport/filter"
@@ -40,9 +42,9 @@ func (m *Manager) QuarantinePart(confirmDelete func(context.Context, apitypes.Qu
 			api.Quarantine.Handle(qs.list), api.CompanyQuarantine.Handle(qs.all), api.ShowQuarantined.Handle(qs.show),
 			api.ReleaseQuarantined.Handle(qs.release), api.DeleteQuarantined.HandleWithConfirmation(confirmDelete, qs.delete),
 		),
-		OfficeHandlers: map[string]http.Handler{ownPath: http.HandlerFunc(m.answerOwn)},
+		Calls:          []peer.Endpoint{peer.Guard(m.h.Offices, ownPath, peer.ForUser, http.HandlerFunc(m.answerOwn))},
 		RemovalBlocker: qs.leaving,
-		Run:            []func(context.Context) error{qs.expire},
+		Tasks:          []task.Task{{Name: "quarantine cleanup", Step: task.Every(time.Hour, qs.expire)}},
 	}
 }
 
@@ -52,7 +54,7 @@ func (m *Manager) ListQuarantined(ctx context.Context) (apitypes.CompanyQuaranti
 }
 
 func (qs quarantine) leaving(ctx context.Context, node mesh.NodeID) (what string, err error) {
-	if node == qs.offices.Self() {
+	if node == qs.h.Offices.Self() {
 		err = qs.each(ctx, func(queue.LegRow) { what = "messages in quarantine" })
 	}
 	return what, err
@@ -60,13 +62,13 @@ func (qs quarantine) leaving(ctx context.Context, node mesh.NodeID) (what string
 
 // each calls f with each quarantined leg.
 func (qs quarantine) each(ctx context.Context, f func(queue.LegRow)) error {
-	rows, err := qs.store.Queue().List()
+	rows, err := qs.h.Store.Queue().List()
 	if err != nil {
 		return err
 	}
 	for _, d := range rows {
 		for after := queue.ID(0); ; {
-			legs, err := qs.store.Queue().Legs(ctx, d.Key, after, 1000)
+			legs, err := qs.h.Store.Queue().Legs(ctx, d.Key, after, 1000)
 			if err != nil {
 				return err
 			}
@@ -91,7 +93,7 @@ func (qs quarantine) list(ctx context.Context) ([]apitypes.QuarantinedMessage, e
 
 // listed lists the messages here for those recipients whom f wants.
 func (qs quarantine) listed(ctx context.Context, f func(*queue.RcptRow) bool) ([]apitypes.QuarantinedMessage, error) {
-	if err := qs.store.CheckStarted(); err != nil {
+	if err := qs.h.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	out := []apitypes.QuarantinedMessage{}
@@ -105,7 +107,7 @@ func (qs quarantine) listed(ctx context.Context, f func(*queue.RcptRow) bool) ([
 		if !isListed {
 			i, positions[l.Queue] = len(out), len(out)
 			reason := l.Recipients[0].Error
-			out = append(out, apitypes.QuarantinedMessage{Office: qs.offices.Name(), ID: l.Queue.String(), MessageID: l.Message.String(),
+			out = append(out, apitypes.QuarantinedMessage{Office: qs.h.Offices.Name(), ID: l.Queue.String(), MessageID: l.Message.String(),
 				From: l.From, Size: l.Size, Accepted: l.Accepted, Reason: filter.DisplayReason(reason), MayBeHarmful: filter.IsVirus(reason)})
 			out[i].Subject, out[i].Author = qs.readHeader(l.Queue)
 		}
@@ -119,7 +121,7 @@ func (qs quarantine) listed(ctx context.Context, f func(*queue.RcptRow) bool) ([
 
 // readHeader returns a message's subject and the first address in From. They are empty if the message cannot be read.
 func (qs quarantine) readHeader(id queue.ID) (subject, author string) {
-	body, err := qs.store.Queue().Text(id)
+	body, err := qs.h.Store.Queue().Text(id)
 	if err != nil || body == nil {
 		return "", ""
 	}
@@ -137,7 +139,7 @@ func (qs quarantine) readHeader(id queue.ID) (subject, author string) {
 
 // text returns the first bytes of a message.
 func (qs quarantine) text(id queue.ID, limit int64) ([]byte, error) {
-	b, err := qs.store.Queue().Text(id)
+	b, err := qs.h.Store.Queue().Text(id)
 	if err != nil || b == nil {
 		return nil, errors.Join(err, errGone)
 	}
@@ -153,13 +155,13 @@ var errGone = apitypes.Errorf(apitypes.NotFound, "quarantine.unknown", "The mess
 
 // all does api.CompanyQuarantine.
 func (qs quarantine) all(ctx context.Context) (q apitypes.CompanyQuarantine, err error) {
-	if qs.company.CheckCanAdminister() != nil {
+	if qs.h.Company.CheckCanAdminister() != nil {
 		q.LocalOnly = true
 		q.Entries, err = qs.list(ctx)
 		return q, err
 	}
 	q.Entries = []apitypes.QuarantinedMessage{}
-	q.Unreachable, err = api.CallAll(ctx, qs.offices, api.OfficeTimeout, api.Quarantine.Call, qs.list,
+	q.Unreachable, err = api.CallAll(ctx, qs.h.Offices, api.OfficeTimeout, api.Quarantine.Call, qs.list,
 		func(office string, messages []apitypes.QuarantinedMessage) {
 			for _, m := range messages {
 				m.Office = office                                           // an office cannot list messages in another's name
@@ -168,7 +170,7 @@ func (qs quarantine) all(ctx context.Context) (q apitypes.CompanyQuarantine, err
 			}
 		})
 	q.Entries = slices.DeleteFunc(q.Entries, func(e apitypes.QuarantinedMessage) bool {
-		some, _ := qs.company.ManagesUsers(ctx, e.Recipients...)
+		some, _ := qs.d.Users.ManagesUsers(ctx, e.Recipients...)
 		return !some
 	})
 	slices.SortStableFunc(q.Entries, func(a, b apitypes.QuarantinedMessage) int { return a.Accepted.Compare(b.Accepted) })
@@ -177,7 +179,7 @@ func (qs quarantine) all(ctx context.Context) (q apitypes.CompanyQuarantine, err
 
 // find returns the number of a message that is in quarantine here.
 func (qs quarantine) find(ctx context.Context, id string) (found queue.ID, err error) {
-	if err := qs.store.CheckStarted(); err != nil {
+	if err := qs.h.Lifecycle.CheckStarted(); err != nil {
 		return 0, err
 	}
 	err = qs.each(ctx, func(l queue.LegRow) {
@@ -205,12 +207,12 @@ func (qs quarantine) show(ctx context.Context, a apitypes.QueueSelector) ([]byte
 
 // release does api.ReleaseQuarantined.
 func (qs quarantine) release(ctx context.Context, a apitypes.QueueSelector) (int, error) {
-	return qs.end(ctx, api.ReleaseQuarantined, a, "released from quarantine", qs.store.Queue().Release)
+	return qs.end(ctx, api.ReleaseQuarantined, a, "released from quarantine", qs.h.Store.Queue().Release)
 }
 
 // delete does api.DeleteQuarantined.
 func (qs quarantine) delete(ctx context.Context, a apitypes.QueueSelector) (int, error) {
-	return qs.end(ctx, api.DeleteQuarantined, a, "deleted from quarantine", qs.store.Queue().Delete)
+	return qs.end(ctx, api.DeleteQuarantined, a, "deleted from quarantine", qs.h.Store.Queue().Delete)
 }
 
 func (qs quarantine) end(ctx context.Context, op api.Op[apitypes.QueueSelector, int], a apitypes.QueueSelector, done string,
@@ -233,25 +235,14 @@ func (qs quarantine) end(ctx context.Context, op api.Op[apitypes.QueueSelector, 
 	return end(ctx, apitypes.ActorFromContext(ctx).Name, id)
 }
 
-// expire deletes what nobody has released.
+// expire deletes the messages that no one has released in time.
 func (qs quarantine) expire(ctx context.Context) error {
-	for {
-		var old []queue.ID
-		err := qs.each(ctx, func(l queue.LegRow) {
-			if l.Age >= quarantineLife && !slices.Contains(old, l.Queue) {
-				old = append(old, l.Queue)
-			}
-		})
-		if _, e := qs.store.Queue().Delete(ctx, "posthouse, after 30 days", old...); e != nil {
-			err = e
+	var old []queue.ID
+	err := qs.each(ctx, func(l queue.LegRow) {
+		if l.Age >= quarantineLife && !slices.Contains(old, l.Queue) {
+			old = append(old, l.Queue)
 		}
-		if err != nil && ctx.Err() == nil {
-			qs.log.Warn("failed to delete expired messages from quarantine", "err", err)
-		}
-		select {
-		case <-time.After(time.Hour):
-		case <-ctx.Done():
-			return nil
-		}
-	}
+	})
+	_, deleteErr := qs.h.Store.Queue().Delete(ctx, "posthouse, after 30 days", old...)
+	return errors.Join(err, deleteErr)
 }

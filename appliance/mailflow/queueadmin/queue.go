@@ -26,7 +26,7 @@ func (m *Manager) QueuePart(confirmDelete func(context.Context, apitypes.QueueSe
 			api.QueueRetry.Handle(m.Retry), api.QueueHold.Handle(m.Hold), api.QueueRelease.Handle(m.Release),
 			api.QueueDelete.HandleWithConfirmation(m.mentionSkipped(confirmDelete), m.Delete),
 		},
-		OnPeerUp:       func(id mesh.NodeID) { m.store.Queue().PeerUp(id) },
+		OnPeerUp:       func(id mesh.NodeID) { m.h.Store.Queue().PeerUp(id) },
 		RemovalBlocker: m.leaving,
 	}
 }
@@ -44,7 +44,7 @@ const mostListed = 10_000
 // here lists what an action names at this office.
 func (m *Manager) here(ctx context.Context, a apitypes.QueueSelector) (apitypes.CompanyQueue, error) {
 	out := apitypes.CompanyQueue{Entries: []apitypes.QueueEntry{}}
-	if err := m.store.CheckStarted(); err != nil {
+	if err := m.h.Lifecycle.CheckStarted(); err != nil {
 		return out, err
 	}
 	waits, err := m.named(a)
@@ -57,11 +57,11 @@ func (m *Manager) here(ctx context.Context, a apitypes.QueueSelector) (apitypes.
 		k := min(len(w.ids), max(1, left/(len(waits)-i)), left)
 		shares[w.dest.Key], left = k, left-k
 	}
-	full := m.store.FullMailboxes()
+	full := m.d.Space.FullMailboxes()
 	for _, w := range waits {
 		share := shares[w.dest.Key]
 		for _, id := range w.ids[:share] {
-			l, err := m.store.Queue().Leg(w.dest.Key, id)
+			l, err := m.h.Store.Queue().Leg(w.dest.Key, id)
 			if err != nil || ctx.Err() != nil {
 				return out, errors.Join(err, context.Cause(ctx))
 			}
@@ -69,12 +69,12 @@ func (m *Manager) here(ctx context.Context, a apitypes.QueueSelector) (apitypes.
 				continue // it has just ended
 			}
 			e := m.queueEntry(w.dest, *l)
-			e.Office = m.offices.Name()
+			e.Office = m.h.Offices.Name()
 			e.Reason, e.RetryCondition = m.reason(w.dest, *l, full)
 			out.Entries = append(out.Entries, e)
 		}
 		if more := len(w.ids) - share; more > 0 {
-			out.More = append(out.More, apitypes.QueueOverflow{Office: m.offices.Name(), Destination: m.destName(w.dest.Key), Messages: more})
+			out.More = append(out.More, apitypes.QueueOverflow{Office: m.h.Offices.Name(), Destination: m.destName(w.dest.Key), Messages: more})
 		}
 	}
 	return out, nil
@@ -84,18 +84,18 @@ func (m *Manager) here(ctx context.Context, a apitypes.QueueSelector) (apitypes.
 // minute. The others ask at once how the mail has ended that it sent for them: they would
 // send it again.
 func (m *Manager) leaving(ctx context.Context, node mesh.NodeID) (string, error) {
-	if node != m.offices.Self() {
+	if node != m.h.Offices.Self() {
 		d := transport.Destination{Scope: transport.ScopeGateway, Node: node}
-		m.store.Queue().Room(d)
-		legs, err := m.store.Queue().Legs(ctx, d, 0, 1000)
+		m.h.Store.Queue().Room(d)
+		legs, err := m.h.Store.Queue().Legs(ctx, d, 0, 1000)
 		if err != nil || !slices.ContainsFunc(legs, func(l queue.LegRow) bool {
 			return slices.ContainsFunc(l.Recipients, func(r queue.RcptRow) bool { return r.State == queue.Waiting })
 		}) {
 			return "", err
 		}
-		return "mail to send on behalf of " + m.offices.Name(), nil
+		return "mail to send on behalf of " + m.h.Offices.Name(), nil
 	}
-	if err := m.store.Queue().Refuse(ctx, time.Now().Add(time.Minute)); err != nil {
+	if err := m.h.Store.Queue().Refuse(ctx, time.Now().Add(time.Minute)); err != nil {
 		return "", err
 	}
 	es, err := m.ListLocal(ctx)
@@ -115,7 +115,7 @@ type waitsFor struct {
 
 // named returns all that an action names here, however much that is.
 func (m *Manager) named(a apitypes.QueueSelector) (out []waitsFor, err error) {
-	rows, err := m.store.Queue().List()
+	rows, err := m.h.Store.Queue().List()
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (m *Manager) named(a apitypes.QueueSelector) (out []waitsFor, err error) {
 		if a.ID == "" && !a.All && a.Destination != m.destName(d.Key) {
 			continue
 		}
-		ids, err := m.store.Queue().Waiting(d.Key)
+		ids, err := m.h.Store.Queue().Waiting(d.Key)
 		if err != nil {
 			return nil, err
 		}
@@ -139,7 +139,7 @@ func (m *Manager) named(a apitypes.QueueSelector) (out []waitsFor, err error) {
 
 func (m *Manager) destName(d transport.Destination) string {
 	if d.Node != 0 {
-		return m.company.State().NodeName(d.Node)
+		return m.h.Company.State().NodeName(d.Node)
 	}
 	return d.String()
 }
@@ -157,7 +157,7 @@ func (m *Manager) queueEntry(d queue.DestRow, l queue.LegRow) apitypes.QueueEntr
 			e.Held = "undeliverable"
 		case queue.Waiting:
 			if wait := max(r.RetryIn, d.RetryIn); d.Key.Scope == transport.ScopeOutside && wait > 0 {
-				t := m.now().Add(wait)
+				t := m.h.Now().Add(wait)
 				e.NextAttempt = &t
 			}
 		}
@@ -167,7 +167,7 @@ func (m *Manager) queueEntry(d queue.DestRow, l queue.LegRow) apitypes.QueueEntr
 
 // change does f with all messages that an action names.
 func (m *Manager) change(ctx context.Context, a apitypes.QueueSelector, f func(context.Context, ...queue.ID) (int, error)) (int, error) {
-	if err := m.store.CheckStarted(); err != nil {
+	if err := m.h.Lifecycle.CheckStarted(); err != nil {
 		return 0, err
 	}
 	waits, err := m.named(a)
@@ -191,7 +191,7 @@ func (m *Manager) Retry(ctx context.Context, a apitypes.QueueSelector) (int, err
 	if k, done, err := elsewhere(ctx, m, api.QueueRetry, a); done {
 		return k, err
 	}
-	return m.change(ctx, a, m.store.Queue().Retry)
+	return m.change(ctx, a, m.h.Store.Queue().Retry)
 }
 
 // Hold suspends delivery of the selected messages until Release, and returns the number of recipients
@@ -200,7 +200,7 @@ func (m *Manager) Hold(ctx context.Context, a apitypes.QueueSelector) (int, erro
 	if k, done, err := elsewhere(ctx, m, api.QueueHold, a); done {
 		return k, err
 	}
-	return m.change(ctx, a, m.withinRank(m.store.Queue().Hold))
+	return m.change(ctx, a, m.withinRank(m.h.Store.Queue().Hold))
 }
 
 // Release resumes delivery of the selected messages that are on hold, and returns the number of
@@ -209,7 +209,7 @@ func (m *Manager) Release(ctx context.Context, a apitypes.QueueSelector) (int, e
 	if k, done, err := elsewhere(ctx, m, api.QueueRelease, a); done {
 		return k, err
 	}
-	return m.change(ctx, a, m.store.Queue().Unhold)
+	return m.change(ctx, a, m.h.Store.Queue().Unhold)
 }
 
 // Delete deletes the selected messages, records that in the audit log, and returns the number of
@@ -225,7 +225,7 @@ func (m *Manager) Delete(ctx context.Context, a apitypes.QueueSelector) (int, er
 		if err := m.note(ctx, "deleted from the queue", ids...); err != nil {
 			return 0, err
 		}
-		return m.store.Queue().Delete(ctx, apitypes.ActorFromContext(ctx).Name, ids...)
+		return m.h.Store.Queue().Delete(ctx, apitypes.ActorFromContext(ctx).Name, ids...)
 	}))
 }
 
@@ -233,7 +233,7 @@ func (m *Manager) Delete(ctx context.Context, a apitypes.QueueSelector) (int, er
 func (m *Manager) note(ctx context.Context, done string, ids ...queue.ID) error {
 	what := apitypes.Pluralize(len(ids), "message", "messages")
 	if len(ids) == 1 {
-		legs, err := m.store.Queue().Show(ids[0])
+		legs, err := m.h.Store.Queue().Show(ids[0])
 		if err != nil {
 			return err
 		}
@@ -245,7 +245,7 @@ func (m *Manager) note(ctx context.Context, done string, ids ...queue.ID) error 
 			what = fmt.Sprintf("Message from %s to %s", cmp.Or(l.From, "nobody"), apitypes.FormatList(to))
 		}
 	}
-	return m.company.RecordAudit(ctx, fmt.Sprintf("%s %s at %s", what, done, m.offices.Name()))
+	return m.h.Company.RecordAudit(ctx, fmt.Sprintf("%s %s at %s", what, done, m.h.Offices.Name()))
 }
 
 // HoldOutbound puts a hold on all Internet-bound mail in this office's queue.
@@ -260,7 +260,7 @@ func (m *Manager) HoldOutbound(ctx context.Context) error {
 			ids = append(ids, w.ids...)
 		}
 	}
-	_, err = m.store.Queue().Hold(ctx, ids...)
+	_, err = m.h.Store.Queue().Hold(ctx, ids...)
 	return err
 }
 
@@ -300,23 +300,23 @@ func (m *Manager) reason(d queue.DestRow, l queue.LegRow, full map[mesh.MailboxI
 	}
 	switch d.Key.Scope {
 	case transport.ScopeNode:
-		name := m.company.State().NodeName(d.Key.Node)
-		x, ok := m.company.State().Node(d.Key.Node)
+		name := m.h.Company.State().NodeName(d.Key.Node)
+		x, ok := m.h.Company.State().Node(d.Key.Node)
 		switch {
 		case !ok || !x.Member():
 			return "waiting for " + name + ", which has been revoked", "when its users have a new home office"
-		case !m.offices.IsOnline(d.Key.Node):
+		case !m.h.Offices.IsOnline(d.Key.Node):
 			return "waiting for " + name + ", which is unreachable", "when " + name + " is online"
-		case m.store.IsDiskFull(d.Key.Node):
+		case m.d.Space.IsDiskFull(d.Key.Node):
 			return "the disk at " + name + " is full", "when disk space is available"
 		}
 	case transport.ScopeGateway:
-		switch name := m.company.State().NodeName(d.Key.Node); {
-		case d.Key.Node != 0 && !m.offices.IsOnline(d.Key.Node):
+		switch name := m.h.Company.State().NodeName(d.Key.Node); {
+		case d.Key.Node != 0 && !m.h.Offices.IsOnline(d.Key.Node):
 			return "being sent through " + name + ", which is unreachable", "when " + name + " is online"
 		case d.Key.Node != 0:
 			return orSaid("being sent through " + name), "soon"
-		case said == "" && !m.offices.IsDestinationOnline(d.Key):
+		case said == "" && !m.d.IsDestinationOnline(d.Key):
 			return "no office with Internet access is reachable", "when an office with Internet access is online"
 		}
 	}

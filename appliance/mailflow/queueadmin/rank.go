@@ -10,9 +10,9 @@ import (
 
 // refusals returns the reason for each of this office's messages that the caller's rank does not allow to hold or delete.
 func (m *Manager) refusals(ctx context.Context, ids ...queue.ID) (map[queue.ID]error, error) {
-	check, refused := m.company.MailRankCheck(ctx), map[queue.ID]error{}
+	check, refused := m.d.Users.MailRankCheck(ctx), map[queue.ID]error{}
 	for _, id := range ids {
-		legs, err := m.store.Queue().Show(id) // an action affects every leg, whichever one was selected
+		legs, err := m.h.Store.Queue().Show(id) // an action affects every leg, whichever one was selected
 		if err != nil {
 			return nil, err
 		}
@@ -59,10 +59,10 @@ func (m *Manager) mentionSkipped(confirm queueConfirmer) queueConfirmer {
 			return q, err
 		}
 		if s.Office == "" {
-			s.Office = m.offices.Name()
+			s.Office = m.h.Offices.Name()
 		}
 		found, err := m.Find(ctx, s)
-		check := m.company.MailRankCheck(ctx)
+		check := m.d.Users.MailRankCheck(ctx)
 		for _, e := range found.Entries {
 			pending := slices.DeleteFunc(e.Recipients, func(r apitypes.QueueRecipient) bool { return r.State == queue.Done.String() })
 			if refusal := check(e.From, addresses(pending), false); refusal != nil {

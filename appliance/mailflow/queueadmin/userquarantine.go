@@ -42,14 +42,14 @@ func (m *Manager) ListUserQuarantine(ctx context.Context, box mesh.MailboxID,
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, x := range m.company.State().Members() {
-		if x.ID == m.offices.Self() {
+	for _, x := range m.h.Company.State().Members() {
+		if x.ID == m.h.Offices.Self() {
 			continue
 		}
 		wg.Go(func() {
 			var some []apitypes.QuarantinedMessage
 			err := fmt.Errorf("%s is unreachable", x.Name)
-			if m.offices.IsOnline(x.ID) {
+			if m.h.Offices.IsOnline(x.ID) {
 				err = askOwn(ctx, http.MethodGet, "", userTransport(x.ID), &some)
 			}
 			mu.Lock()
@@ -70,11 +70,11 @@ func (m *Manager) ListUserQuarantine(ctx context.Context, box mesh.MailboxID,
 // identifies the user in the audit log. office names the office that holds the message, and id is the
 // message's ID there.
 func (m *Manager) ReleaseForUser(ctx context.Context, box mesh.MailboxID, address, office, id string, userTransport UserTransport) error {
-	x, err := m.company.NodeByName(office)
+	x, err := m.h.Company.NodeByName(office)
 	if err != nil {
 		return err
 	}
-	if x.ID == m.offices.Self() {
+	if x.ID == m.h.Offices.Self() {
 		return m.releaseOwn(ctx, box, address, id)
 	}
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
@@ -105,7 +105,7 @@ func askOwn(ctx context.Context, method, id string, by http.RoundTripper, to any
 
 // answerOwn answers another office.
 func (m *Manager) answerOwn(w http.ResponseWriter, r *http.Request) {
-	u, ok := m.company.State().Login(apitypes.ActorFromContext(r.Context()).Name)
+	u, ok := m.h.Company.State().Login(apitypes.ActorFromContext(r.Context()).Name)
 	if !ok {
 		http.Error(w, "This office is not authorized to act for that user.", http.StatusForbidden)
 		return
@@ -124,7 +124,7 @@ func (m *Manager) answerOwn(w http.ResponseWriter, r *http.Request) {
 	case err == errGone:
 		http.Error(w, errGone.Text, http.StatusNotFound)
 	case err != nil:
-		m.log.Warn("failed to handle quarantine request for user", "user", u.Address, "err", err)
+		m.h.Log.Warn("failed to handle quarantine request for user", "user", u.Address, "err", err)
 		http.Error(w, "The request failed.", http.StatusInternalServerError)
 	default:
 		w.Write(b.Bytes())
@@ -169,7 +169,7 @@ func (m *Manager) own(ctx context.Context, box mesh.MailboxID) ([]apitypes.Quara
 
 // sharedMailboxes returns the shared mailboxes in which the user with the given mailbox can edit.
 func (m *Manager) sharedMailboxes(box mesh.MailboxID) (shared []*domain.User) {
-	state := m.company.State()
+	state := m.h.Company.State()
 	user, ok := state.UserByMailbox(box)
 	if !ok {
 		return nil
@@ -217,6 +217,6 @@ func (m *Manager) releaseOwn(ctx context.Context, box mesh.MailboxID, address, i
 	if err := m.note(apitypes.WithActor(ctx, apitypes.Actor{Name: address}), "released from quarantine for "+recipient, found); err != nil {
 		return err
 	}
-	_, err = m.store.Queue().ReleaseTo(ctx, address, box, found)
+	_, err = m.h.Store.Queue().ReleaseTo(ctx, address, box, found)
 	return err
 }

@@ -1,30 +1,22 @@
 package recall
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"io"
-	"log/slog"
-	"maps"
-	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/core/api"
-	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/mailflow/officemail"
 	"posthouse/mailstore"
-	"posthouse/mailstore/journal"
-	"posthouse/mailstore/journal/journaltest"
-	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
 
@@ -49,39 +41,30 @@ const (
 
 // company runs three offices on real stores with simulated disks. Anna is at brno, Boris at plzen and Clara at hq.
 type company struct {
+	*parttest.Company
 	t       *testing.T
 	offices map[mesh.NodeID]*office
 	lastID  byte
-
-	mu                  sync.Mutex
-	homes               map[mesh.MailboxID]mesh.NodeID
-	cut, older, removed mesh.NodeID
-	isOff               bool
-	quota               int64
+	quota   atomic.Int64
 }
 
 type office struct {
-	*company
-	id   mesh.NodeID
-	disk *journaltest.Disk
-	skew time.Duration // of the clock
-
-	// Replaced by each start.
-	service *Service
-	journal *journal.Journal
-	mail    *mailstore.Store
-	rows    *rows.Store
-	stop    func()
+	*parttest.Office
+	c       *company
+	service *Service // replaced by each start
 }
 
 func inCompany(t *testing.T, f func(*company)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &company{t: t, offices: map[mesh.NodeID]*office{}, homes: map[mesh.MailboxID]mesh.NodeID{anna: brno, boris: plzen, clara: hq}}
-		for _, id := range []mesh.NodeID{hq, brno, plzen} {
-			c.offices[id] = &office{company: c, id: id, disk: journaltest.NewDisk(t), skew: time.Duration(id) * 5 * time.Hour}
+		first := parttest.NewOffice(t)
+		c := &company{Company: first.Company, t: t, offices: map[mesh.NodeID]*office{}}
+		all := []*parttest.Office{first, c.AddOffice("brno", false), c.AddOffice("plzen", false)}
+		c.Apply(&domain.SetHome{User: c.User("anna").ID, Home: brno})
+		for m, home := range map[mesh.MailboxID]mesh.NodeID{boris: plzen, clara: hq} {
+			c.Apply(&domain.CreateUser{User: domain.User{ID: mesh.ID(m), Mailbox: m, Address: names[m] + "@" + parttest.Domain, Home: home}})
 		}
-		for _, o := range c.offices {
-			o.start()
+		for _, o := range all {
+			c.start(o)
 		}
 		f(c)
 	})
@@ -94,103 +77,46 @@ func (c *company) must(err error) {
 	}
 }
 
-// change changes the company's configuration or connections.
-func (c *company) change(f func()) { c.mu.Lock(); defer c.mu.Unlock(); f() }
-
-func read[T any](c *company, field *T) T { c.mu.Lock(); defer c.mu.Unlock(); return *field }
-
-func (o *office) IsRecallEnabled() bool            { return !read(o.company, &o.isOff) }
-func (o *office) Self() mesh.NodeID                { return o.id }
-func (o *office) IsCandidate(id mesh.NodeID) bool  { return id == hq }
-func (o *office) OfficeName(id mesh.NodeID) string { return []string{"", "hq", "brno", "plzen"}[id] }
-
-func (o *office) IsReachable(id mesh.NodeID) bool {
-	cut := read(o.company, &o.cut)
-	return id == o.id || cut != id && cut != o.id
-}
-
-func (o *office) Offices() []mesh.NodeID {
-	return slices.DeleteFunc([]mesh.NodeID{hq, brno, plzen}, func(id mesh.NodeID) bool { return id == read(o.company, &o.removed) })
-}
-
-func (c *company) User(m mesh.MailboxID) (User, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return User{Address: names[m] + "@x", Home: c.homes[m]}, c.homes[m] != 0
-}
-
-func (c *company) home(m mesh.MailboxID) *office { u, _ := c.User(m); return c.offices[u.Home] }
-
-func (o *office) HostedMailboxes() []mesh.MailboxID {
-	return slices.DeleteFunc(slices.Collect(maps.Keys(names)), func(m mesh.MailboxID) bool { return o.home(m) != o })
-}
-
-// line carries one office's requests to another.
-type line struct{ from, to *office }
-
-func (l line) RoundTrip(r *http.Request) (*http.Response, error) {
-	mux, w := http.NewServeMux(), httptest.NewRecorder()
-	if read(l.to.company, &l.to.older) != l.to.id {
-		for pattern, h := range read(l.to.company, &l.to.service).Part().OfficeHandlers {
-			mux.Handle(pattern, h)
-		}
+// cut makes one office unreachable, or none if id is 0.
+func (c *company) cut(id mesh.NodeID) {
+	for _, o := range c.offices {
+		o.IsCutOff.Store(o.ID == id)
 	}
-	mux.ServeHTTP(w, r.WithContext(api.WithPeer(r.Context(), l.from.id)))
-	return w.Result(), nil
 }
 
-func newMessage(ctx context.Context, j *journal.Journal, r io.Reader) (*log.Draft, *mime.Structure, error) {
-	var text strings.Builder
-	draft := j.NewDraft()
-	if _, err := io.Copy(io.MultiWriter(draft, &text), r); err != nil {
-		return nil, nil, err
-	}
-	structure, err := mime.Parse(strings.NewReader(text.String()), int64(text.Len()))
-	return draft, structure, cmp.Or(err, draft.Seal(ctx))
+func (c *company) setRecall(value string) {
+	c.Apply(&domain.SetSettings{Values: map[string]string{SettingKey: value}})
 }
 
-func (o *office) start() {
-	now := func() time.Time { return time.Now().Add(o.skew) }
-	j := o.disk.Open(o.t)
-	mail := mailstore.New(j, mailstore.Options{Now: now, KeepDeleted: 14,
-		Quota: func(mesh.MailboxID) int64 { return read(o.company, &o.quota) }})
-	store := rows.New(j, now)
-	o.must(j.Start(o.t.Context()))
-	o.t.Cleanup(mail.Close)
+func (c *company) home(m mesh.MailboxID) *office {
+	home, _, _ := c.State.Home(m)
+	return c.offices[home]
+}
+
+// start starts an office, whose clock differs from the others'.
+func (c *company) start(host *parttest.Office) {
+	o := &office{Office: host, c: c}
+	o.ClockOffset.Store(int64(time.Duration(o.ID) * 5 * time.Hour))
+	o.MailOptions.KeepDeleted, o.MailOptions.Quota = 14, func(mesh.MailboxID) int64 { return c.quota.Load() }
+	o.service = New(o.Host(), Deps{OnRecalled: func(transport.MessageID, *mime.Envelope, string) {},
+		PrepareMailbox: func(_ context.Context, m mesh.MailboxID) (bool, error) {
+			home, _, _ := c.State.Home(m)
+			return home == o.ID, nil
+		}})
+	c.offices[o.ID] = o
+	o.Start(o.service.Part())
 	for m := range names {
-		o.must(mail.Create(o.t.Context(), m, 0))
+		c.must(o.Mail.Create(c.t.Context(), m, 0))
 	}
-	service := New(Deps{
-		Company: o, Rows: func() *rows.Store { return store }, Mail: func() *mailstore.Store { return mail },
-		PrepareMailbox: func(_ context.Context, m mesh.MailboxID) (bool, error) { return o.home(m) == o, nil },
-		NewMessage: func(ctx context.Context, r io.Reader) (*log.Draft, *mime.Structure, error) {
-			return newMessage(ctx, j, r)
-		},
-		Transport:      func(to mesh.NodeID) http.RoundTripper { return line{o, o.offices[to]} },
-		WaitUntilReady: func(context.Context) error { return nil },
-		Language:       func(mesh.MailboxID) *i18n.Language { return i18n.ByCode("en") },
-		Postmaster:     func() string { return "postmaster@x" }, OnRecalled: func(transport.MessageID, *mime.Envelope, string) {},
-		Zone: func() *time.Location { return time.UTC }, Now: now, Log: slog.New(slog.DiscardHandler),
-	})
-	o.change(func() { o.service = service })
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		if err := service.run(ctx); err != nil {
-			o.t.Error(err)
-		}
-	})
-	o.journal, o.mail, o.rows, o.stop = j, mail, store, func() { cancel(); wg.Wait() }
-	o.t.Cleanup(o.stop)
 	synctest.Wait()
 }
 
 // restart cuts the power and starts the office again.
 func (o *office) restart() {
 	synctest.Wait()
-	o.disk.Crash(o.t)
-	o.stop()
-	o.start()
+	o.Disk.Crash(o.c.t)
+	o.Stop()
+	o.c.start(o.Office)
 }
 
 func wait(d time.Duration) {
@@ -209,7 +135,7 @@ func (c *company) accept(origin mesh.NodeID, to ...mesh.MailboxID) transport.Env
 // startDelivery delivers a text to the place that the recipient's rules choose.
 func (c *company) startDelivery(env transport.Envelope, to mesh.MailboxID, text string, place mailstore.Place) error {
 	o, ctx := c.home(to), c.t.Context()
-	draft, structure, err := newMessage(ctx, o.journal, strings.NewReader(text))
+	draft, structure, err := officemail.NewDraft(ctx, o.Journal, strings.NewReader(text))
 	if err != nil {
 		return err
 	}
@@ -241,7 +167,7 @@ func (c *company) send(origin mesh.NodeID, to ...mesh.MailboxID) transport.Envel
 }
 
 func (c *company) mailbox(m mesh.MailboxID) *mailstore.Mailbox {
-	box, err := c.home(m).mail.Mailbox(m)
+	box, err := c.home(m).Mail.Mailbox(m)
 	c.must(err)
 	return box
 }
@@ -284,7 +210,7 @@ func (c *company) wantMail(m mesh.MailboxID, want ...string) {
 func summary(r Result) string {
 	words := slices.Clone(r.WaitingFor)
 	for _, x := range r.Recipients {
-		words = append(words, fmt.Sprintf("%s=%s", strings.TrimSuffix(x.Address, "@x"), x.State))
+		words = append(words, fmt.Sprintf("%s=%s", strings.TrimSuffix(x.Address, "@"+parttest.Domain), x.State))
 	}
 	return strings.Join(words, " ")
 }
@@ -312,10 +238,9 @@ func (c *company) wantStatus(want string) Result {
 // moveRows moves a mailbox without its messages, as far as this package can tell.
 func (c *company) moveRows(m mesh.MailboxID, to mesh.NodeID) {
 	from := c.home(m)
-	c.must(c.offices[to].rows.Update(c.t.Context(), "test", func(t *rows.Tx) error {
-		return from.rows.Scan(rowPrefix(m), func(key string, value []byte) bool { t.Put(key, slices.Clone(value)); return true })
+	c.must(c.offices[to].Rows.Update(c.t.Context(), "test", func(t *rows.Tx) error {
+		return from.Rows.Scan(rowPrefix(m), func(key string, value []byte) bool { t.Put(key, slices.Clone(value)); return true })
 	}))
-	c.change(func() { c.homes[m] = to })
-	c.offices[to].service.retrySoon()
+	c.Apply(&domain.SetHome{User: c.User(names[m]).ID, Home: to})
 	synctest.Wait()
 }

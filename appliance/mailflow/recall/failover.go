@@ -23,8 +23,8 @@ func (s *Service) WithdrawAgain(ctx context.Context, affected map[transport.Mess
 		}
 		return isChanged
 	}
-	for _, sender := range s.d.Company.HostedMailboxes() {
-		all, err := loadAll[recall](s.d.Rows(), recallsPrefix(sender))
+	for _, sender := range s.hostedMailboxes() {
+		all, err := loadAll[recall](s.h.Store.Rows(), recallsPrefix(sender))
 		if err != nil {
 			return err
 		}
@@ -40,7 +40,7 @@ func (s *Service) WithdrawAgain(ctx context.Context, affected map[transport.Mess
 					return err
 				}
 			}
-			s.retrySoon()
+			s.wake.Notify()
 		}
 	}
 	return nil

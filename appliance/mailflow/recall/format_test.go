@@ -2,11 +2,16 @@ package recall
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"reflect"
 	"strings"
 	"testing"
 
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/mesh"
 	"posthouse/transport"
 )
@@ -39,7 +44,7 @@ func TestRowsKeepTheirFormat(t *testing.T) {
 		c.recall("boris=recalled x@y=external")
 		got := map[string]string{}
 		for _, o := range c.offices {
-			c.must(o.rows.Scan("", func(key string, value []byte) bool { got[key] = string(value); return true }))
+			c.must(o.Rows.Scan("", func(key string, value []byte) bool { got[key] = string(value); return true }))
 		}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("got  %v\nwant %v", got, want)
@@ -72,16 +77,28 @@ func TestEncodingsKeepTheirMeaning(t *testing.T) {
 	}
 }
 
+// post passes a withdrawal request to s, and returns the status.
+func post(ctx context.Context, s *Service, body []byte) int {
+	w := httptest.NewRecorder()
+	s.endpoint(withdrawPath).Handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", withdrawPath, bytes.NewReader(body)))
+	return w.Code
+}
+
 func FuzzRequest(f *testing.F) {
 	for _, seed := range []string{withdrawRequest, findRequest, "null", `{"age":-1}`, `{"age":9223372036854775807}`, `{"mailboxes":[null]}`,
 		strings.Replace(withdrawRequest, "[", "["+strings.Repeat(`"`+annaHex+`",`, maxMailboxes), 1),
 		strings.Repeat("[", 2*maxRequestBytes)} {
 		f.Add([]byte(seed))
 	}
+	o := parttest.NewOffice(f)
+	s := New(o.Host(), Deps{PrepareMailbox: func(context.Context, mesh.MailboxID) (bool, error) { return false, nil }})
 	f.Fuzz(func(t *testing.T, body []byte) {
-		q, err := parseRequest(bytes.NewReader(body))
-		if err != nil {
+		if post(api.WithPeer(t.Context(), hq), s, body) == http.StatusBadRequest {
 			return
+		}
+		var q, again *request
+		if err := json.Unmarshal(body, &q); err != nil || len(body) > maxRequestBytes {
+			t.Fatalf("accepted %d bytes: %v", len(body), err)
 		}
 		if len(q.Mailboxes) > maxMailboxes || q.age() < 0 || q.age() > maxAge || len(q.Mailboxes) > 0 && q.Origin == 0 {
 			t.Fatalf("accepted %+v", q)
@@ -90,8 +107,7 @@ func FuzzRequest(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := parseRequest(bytes.NewReader(encoded))
-		if err != nil {
+		if err := json.Unmarshal(encoded, &again); err != nil || again.check() != nil {
 			t.Fatal(err)
 		}
 		if reencoded, err := json.Marshal(again); err != nil || !bytes.Equal(reencoded, encoded) {

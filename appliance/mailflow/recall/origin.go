@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/core/peer"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/transport"
@@ -24,23 +25,23 @@ type Sent struct {
 
 // RecordSent stores a message's sender and recipients. A message can be recalled only if it was recorded.
 func (s *Service) RecordSent(ctx context.Context, m Sent) error {
-	now := s.d.Now()
+	now := s.h.Now()
 	row := sentDayPrefix(now) + messageKey(m.Sender, m.MessageID).String() + "/" + m.ID.String()
-	return s.d.Rows().Update(ctx, row, func(t *rows.Tx) error {
+	return s.h.Store.Rows().Update(ctx, row, func(t *rows.Tx) error {
 		return put(t, row, sentRecord{m.Sender,
-			submission{identity: identity{m.ID, s.d.Company.Self()}, SentAt: now.Unix(), Mailboxes: m.Mailboxes, External: m.External}})
+			submission{identity: identity{m.ID, s.h.Offices.Self()}, SentAt: now.Unix(), Mailboxes: m.Mailboxes, External: m.External}})
 	})
 }
 
 // loadSent returns this office's records of a sender's message to an office that may act for the
 // sender: as for sign-ins, the sender's home or a master candidate.
-func (s *Service) loadSent(peer mesh.NodeID, q *request) (found []*submission, err error) {
-	if u, ok := s.d.Company.User(q.Sender); !ok || u.Home != peer && !s.d.Company.IsCandidate(peer) {
-		return nil, errForbidden
+func (s *Service) loadSent(from mesh.NodeID, q *request) (found []*submission, err error) {
+	if u, ok := s.user(q.Sender); !ok || u.Home != from && !s.h.Offices.IsCandidate(from) {
+		return nil, peer.ErrForbidden
 	}
-	now := s.d.Now()
+	now := s.h.Now()
 	for t := now.Add(-sentRetention); !t.After(now.Add(day)); t = t.Add(day) { // the clock may have been set back
-		all, err := loadAll[sentRecord](s.d.Rows(), sentDayPrefix(t)+q.Key.String()+"/")
+		all, err := loadAll[sentRecord](s.h.Store.Rows(), sentDayPrefix(t)+q.Key.String()+"/")
 		if err != nil {
 			return nil, err
 		}
@@ -54,27 +55,27 @@ func (s *Service) loadSent(peer mesh.NodeID, q *request) (found []*submission, e
 }
 
 // serveFind returns the submissions that were at most Window old when their sender asked.
-func (s *Service) serveFind(_ context.Context, peer mesh.NodeID, q *request) (*response, error) {
-	found, err := s.loadSent(peer, q)
-	now := s.d.Now()
+func (s *Service) serveFind(_ context.Context, from mesh.NodeID, q *request) (*response, error) {
+	found, err := s.loadSent(from, q)
+	now := s.h.Now()
 	earliest := now.Add(-q.age() - Window).Unix()
 	recent := slices.DeleteFunc(slices.Clone(found), func(x *submission) bool { return x.SentAt < earliest })
 	return &response{Now: now.Unix(), Submissions: recent, IsTooLate: len(recent) < len(found)}, err
 }
 
 // serveRelay withdraws a message on behalf of a sender whose home the recipients' homes do not trust with it.
-func (s *Service) serveRelay(ctx context.Context, peer mesh.NodeID, q *request) (*response, error) {
-	found, err := s.loadSent(peer, q)
+func (s *Service) serveRelay(ctx context.Context, from mesh.NodeID, q *request) (*response, error) {
+	found, err := s.loadSent(from, q)
 	if err != nil {
 		return nil, err
 	}
 	i := slices.IndexFunc(found, func(x *submission) bool { return x.ID == q.ID })
 	if i < 0 || slices.ContainsFunc(q.Mailboxes, func(m mesh.MailboxID) bool { return !slices.Contains(found[i].Mailboxes, m) }) {
-		return nil, errForbidden
+		return nil, peer.ErrForbidden
 	}
 	return &response{States: s.askHomes(ctx, found[i], q.Mailboxes, nil)}, nil
 }
 
 func (s *Service) secondsSince(unix int64) int64 {
-	return min(max(0, s.d.Now().Unix()-unix), int64(maxAge/time.Second))
+	return min(max(0, s.h.Now().Unix()-unix), int64(maxAge/time.Second))
 }

@@ -1,18 +1,14 @@
 package recall
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"slices"
 	"time"
 
-	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/peer"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -31,12 +27,7 @@ const (
 	maxAge = sentRetention
 )
 
-var (
-	errForbidden = errors.New("the office may not make this request")
-	errOlder     = errors.New("the office runs a version without recall")
-	errRemoved   = errors.New("the office is no longer a member")
-	errOffline   = errors.New("the office is unreachable")
-)
+var errRemoved = errors.New("the office is no longer a member")
 
 // request is the body of all three requests.
 type request struct {
@@ -63,102 +54,65 @@ type response struct {
 	States states `json:"states,omitempty"`
 }
 
-// decode reads one JSON value of at most limit bytes.
-func decode(r io.Reader, limit int64, v any) error {
-	text, err := io.ReadAll(io.LimitReader(r, limit+1))
-	if err != nil {
-		return err
+// check returns an error that wraps peer.ErrInvalid if q is out of bounds.
+func (q *request) check() error {
+	switch {
+	case len(q.Mailboxes) > maxMailboxes:
+		return fmt.Errorf("%w: it may name at most %d mailboxes", peer.ErrInvalid, maxMailboxes)
+	case q.AgeSeconds < 0 || q.AgeSeconds > int64(maxAge/time.Second):
+		return fmt.Errorf("%w: the age must be between 0 and %v", peer.ErrInvalid, maxAge)
+	case len(q.Mailboxes) > 0 && (q.ID.IsZero() || q.Origin == 0):
+		return fmt.Errorf("%w: it names no message", peer.ErrInvalid)
 	}
-	if int64(len(text)) > limit {
-		return fmt.Errorf("the body exceeds %d bytes", limit)
-	}
-	return json.Unmarshal(text, v)
+	return nil
 }
 
-func parseRequest(body io.Reader) (*request, error) {
-	q := &request{}
-	switch err := decode(body, maxRequestBytes, q); {
-	case err != nil:
-		return nil, err
-	case len(q.Mailboxes) > maxMailboxes:
-		return nil, fmt.Errorf("a request may name at most %d mailboxes", maxMailboxes)
-	case q.AgeSeconds < 0 || q.AgeSeconds > int64(maxAge/time.Second):
-		return nil, fmt.Errorf("the age must be between 0 and %v", maxAge)
-	case len(q.Mailboxes) > 0 && (q.ID.IsZero() || q.Origin == 0):
-		return nil, errors.New("the request names no message")
-	}
-	return q, nil
+// callAt declares one of the three requests. Any office may call, because permission depends on the sender or origin in the request.
+func callAt(path string) peer.Call[*request, *response] {
+	return peer.Call[*request, *response]{Path: path, From: peer.AnyOffice, MaxBytes: maxRequestBytes, MaxResponseBytes: maxResponseBytes,
+		Timeout: retryTimeout}
 }
 
 // serve answers a request from an office, which may be this one.
-func (s *Service) serve(ctx context.Context, peer mesh.NodeID, path string, q *request) (*response, error) {
-	switch {
-	case peer == 0:
-		return nil, errForbidden
-	case path == findPath:
-		return s.serveFind(ctx, peer, q)
-	case path == relayPath:
-		return s.serveRelay(ctx, peer, q)
+func (s *Service) serve(ctx context.Context, from mesh.NodeID, path string, q *request) (*response, error) {
+	switch path {
+	case findPath:
+		return s.serveFind(ctx, from, q)
+	case relayPath:
+		return s.serveRelay(ctx, from, q)
 	}
-	return s.serveWithdraw(ctx, peer, q)
+	return s.serveWithdraw(ctx, from, q)
 }
 
-func (s *Service) handlers() map[string]http.Handler {
-	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), retryTimeout)
-		defer cancel()
-		q, err := parseRequest(r.Body)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
+func (s *Service) endpoint(path string) peer.Endpoint {
+	return callAt(path).Handle(s.h.Offices, func(ctx context.Context, from peer.Caller, q *request) (*response, error) {
+		if err := q.check(); err != nil {
+			return nil, err
 		}
-		var result *response
-		if err = s.d.WaitUntilReady(ctx); err == nil {
-			result, err = s.serve(ctx, api.PeerFromContext(ctx), r.URL.Path, q)
+		if err := s.h.Company.WaitUntilReady(ctx); err != nil {
+			return nil, err
 		}
-		switch {
-		case errors.Is(err, errForbidden):
-			s.d.Log.Warn("refused a recall request", "peer", s.d.Company.OfficeName(api.PeerFromContext(ctx)), "path", r.URL.Path)
-			http.Error(w, err.Error(), http.StatusForbidden)
-		case err != nil:
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		default:
-			json.NewEncoder(w).Encode(result) // if the response is lost, the request is repeated
+		r, err := s.serve(ctx, from.Office, path, q)
+		if errors.Is(err, peer.ErrForbidden) {
+			s.h.Log.Warn("refused a recall request", "peer", s.h.Company.State().OfficeName(from.Office), "path", path)
 		}
+		return r, err
 	})
-	return map[string]http.Handler{"POST " + findPath: handler, "POST " + relayPath: handler, "POST " + withdrawPath: handler}
 }
 
-// call makes a request of an office, which may be this one. Except for errOlder and errRemoved, an
+// call makes a request of an office, which may be this one. Except for peer.ErrOlder and errRemoved, an
 // error is temporary; even a refusal may come from an office that has not yet learned of a move.
-func (s *Service) call(ctx context.Context, office mesh.NodeID, path string, q *request) (*response, error) {
-	switch {
-	case office == s.d.Company.Self():
-		return s.serve(ctx, office, path, q)
-	case !slices.Contains(s.d.Company.Offices(), office):
-		return nil, errRemoved
-	case !s.d.Company.IsReachable(office):
-		return nil, errOffline
-	}
-	body, err := json.Marshal(q)
-	if err != nil {
-		return nil, err
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://office"+path, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	reply, err := s.d.Transport(office).RoundTrip(r)
-	if err != nil {
-		return nil, err
-	}
-	defer reply.Body.Close()
-	switch reply.StatusCode {
-	case http.StatusOK:
-		result := &response{}
-		return result, decode(reply.Body, maxResponseBytes, result)
-	case http.StatusNotFound:
-		return nil, errOlder
-	}
-	return nil, fmt.Errorf("request %s: status %d", path, reply.StatusCode)
+func (s *Service) call(ctx context.Context, office mesh.NodeID, path string, q *request) (r *response, err error) {
+	err = panics.Catch(s.h.Log, "message recall", func() (err error) { // callers run in goroutines of their own
+		switch x, ok := s.h.Company.State().Node(office); {
+		case office == s.h.Offices.Self():
+			r, err = s.serve(ctx, office, path, q)
+		case !ok || !x.Member():
+			err = errRemoved
+		default:
+			r, err = callAt(path).Do(ctx, s.h.Offices, office, q)
+		}
+		return err
+	})
+	return r, err
 }

@@ -6,19 +6,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
-	"log/slog"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
-	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
-	"posthouse/mailstore"
-	"posthouse/mailstore/log"
+	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore/mime"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -101,93 +96,67 @@ func (r Result) IsPending() bool {
 	return len(r.WaitingFor) > 0 || slices.ContainsFunc(r.Recipients, func(x Recipient) bool { return x.State == Pending })
 }
 
-// User is the owner of a mailbox.
-type User struct {
-	Address, Name string      // email address and display name
-	Home          mesh.NodeID // the office that hosts the mailbox
-}
-
-// Company provides information from this office's copy of the company configuration.
-type Company interface {
-	// IsRecallEnabled reports whether the company allows users to recall messages.
-	IsRecallEnabled() bool
-	// User returns the owner of a mailbox, unless the user is unknown or deleted.
-	User(mesh.MailboxID) (User, bool)
-	// HostedMailboxes lists the mailboxes that this office hosts.
-	HostedMailboxes() []mesh.MailboxID
-	// Self returns this office's ID.
-	Self() mesh.NodeID
-	// Offices lists the members of the mesh, including this office.
-	Offices() []mesh.NodeID
-	// OfficeName returns an office's display name.
-	OfficeName(mesh.NodeID) string
-	// IsCandidate reports whether an office can become the master. Such an office may recall messages
-	// that other offices accepted.
-	IsCandidate(mesh.NodeID) bool
-	// IsReachable reports whether this node currently has a connection to an office.
-	IsReachable(mesh.NodeID) bool
-}
-
-// Deps holds the dependencies of a Service.
+// Deps holds what a Service needs from other features.
 type Deps struct {
-	Company Company
-	// Rows returns the key-value store that holds the records of sent and recalled messages.
-	Rows func() *rows.Store
-	// Mail returns the store of the mailboxes hosted at this office.
-	Mail func() *mailstore.Store
 	// PrepareMailbox makes a mailbox ready for use at this office, creating it if necessary. It returns
 	// false if this office does not host the mailbox.
 	PrepareMailbox func(context.Context, mesh.MailboxID) (bool, error)
-	// NewMessage prepares a message for delivery. It copies the message to a finished (sealed) log.Draft,
-	// and returns that draft and the message's MIME structure.
-	NewMessage func(context.Context, io.Reader) (*log.Draft, *mime.Structure, error)
-	// Transport returns an HTTP transport for requests to another office; see part.Part.OfficeHandlers.
-	Transport func(mesh.NodeID) http.RoundTripper
-	// WaitUntilReady blocks until the office has caught up with the company configuration.
-	WaitUntilReady func(context.Context) error
-	// Language returns the language of a mailbox's owner.
-	Language func(mesh.MailboxID) *i18n.Language
-	// Postmaster returns the sender address of recall notices.
-	Postmaster func() string
 	// OnRecalled is called after a message has been recalled from one recipient. original holds the
 	// recalled message's header fields, and recipient is the user's address. It must not block.
 	OnRecalled func(id transport.MessageID, original *mime.Envelope, recipient string)
-	Zone       func() *time.Location // returns the time zone for the dates in recall notices
-	Now        func() time.Time
-	Log        *slog.Logger
 }
 
 // Service recalls sent messages from their recipients' mailboxes. It handles all three roles that an
 // office can have in a recall: hosting the sender, having accepted the message, and hosting a
 // recipient. It is safe for concurrent use.
 type Service struct {
+	h     part.Host
 	d     Deps
 	locks locks
-	wake  chan struct{}
+	wake  task.Signal
+	swept time.Time // when retryAndSweep last deleted expired rows
 }
 
 // New returns a Service. Pending recalls are retried only while the node runs the task in Service.Part.
-func New(d Deps) *Service {
-	return &Service{d: d, locks: locks{held: map[lockKey]chan struct{}{}}, wake: make(chan struct{}, 1)}
+func New(h part.Host, d Deps) *Service {
+	return &Service{h: h, d: d, locks: locks{held: map[lockKey]chan struct{}{}}}
 }
 
 // Part returns the handlers for other offices, the hooks and the background task that the node
 // registers for recalls.
 func (s *Service) Part() part.Part {
 	return part.Part{
-		Name: "recall", OfficeHandlers: s.handlers(), Run: []func(context.Context) error{s.run},
+		Name: "recall", Calls: []peer.Endpoint{s.endpoint(findPath), s.endpoint(relayPath), s.endpoint(withdrawPath)},
+		Tasks:       []task.Task{{Name: "message recall", Wake: &s.wake, Step: s.retryAndSweep}},
 		MailboxRows: func(m mesh.MailboxID) []string { return []string{rowPrefix(m)} },
-		OnPeerUp:    func(mesh.NodeID) { s.retrySoon() },
+		OnPeerUp:    func(mesh.NodeID) { s.wake.Notify() },
 		OnChange: func(c domain.Change) {
 			if c.Parts&domain.Homes != 0 {
-				s.retrySoon()
+				s.wake.Notify()
 			}
 		},
 	}
 }
 
 // IsEnabled reports whether the company allows recalls.
-func (s *Service) IsEnabled() bool { return s.d.Company.IsRecallEnabled() }
+func (s *Service) IsEnabled() bool {
+	return s.h.Company.State().Settings().Values[SettingKey] != SettingOff
+}
+
+// user returns the owner of a mailbox, unless the user is unknown or deleted.
+func (s *Service) user(m mesh.MailboxID) (*domain.User, bool) {
+	u, ok := s.h.Company.State().UserByMailbox(m)
+	return u, ok && u.Deleted == 0
+}
+
+func (s *Service) hostedMailboxes() (hosted []mesh.MailboxID) {
+	for _, u := range s.h.Company.State().Users() {
+		if u.Home == s.h.Offices.Self() {
+			hosted = append(hosted, u.Mailbox)
+		}
+	}
+	return hosted
+}
 
 // Recall withdraws a sent message from its recipients. sender is the mailbox of the user who sent it,
 // and messageID is its Message-ID. Recall must be called at that user's home office, and waits a few
@@ -202,9 +171,9 @@ func (s *Service) Recall(ctx context.Context, sender mesh.MailboxID, messageID s
 	if err != nil {
 		return Result{}, err
 	}
-	defer s.retrySoon()
+	defer s.wake.Notify()
 	if err := s.withdrawPending(ctx, sender, key, r, pageTimeout); err != nil {
-		s.d.Log.Info("cannot store the result of a recall; will retry", "mailbox", sender.String(), "err", err)
+		s.h.Log.Info("cannot store the result of a recall; will retry", "mailbox", sender.String(), "err", err)
 	}
 	result, _, err := s.Status(sender, messageID)
 	return result, err
@@ -219,7 +188,7 @@ func (s *Service) Status(sender mesh.MailboxID, messageID string) (result Result
 	}
 	result = Result{RequestedAt: time.Unix(r.RequestedAt, 0), Err: r.Failure.err()}
 	for _, office := range r.Unanswered {
-		result.WaitingFor = append(result.WaitingFor, s.d.Company.OfficeName(office))
+		result.WaitingFor = append(result.WaitingFor, s.h.Company.State().OfficeName(office))
 	}
 	users := map[mesh.MailboxID]Recipient{}
 	for _, x := range r.Submissions {
@@ -243,13 +212,13 @@ func (s *Service) Status(sender mesh.MailboxID, messageID string) (result Result
 }
 
 func (s *Service) describe(x *submission, m mesh.MailboxID) Recipient {
-	u, ok := s.d.Company.User(m)
+	u, ok := s.user(m)
 	if !ok {
 		return Recipient{State: x.state(m)}
 	}
 	office := u.Home
-	if x.state(m) == Pending && !s.mayWithdraw(s.d.Company.Self(), x.Origin) && !s.d.Company.IsReachable(x.Origin) {
+	if x.state(m) == Pending && !s.mayWithdraw(s.h.Offices.Self(), x.Origin) && !s.h.Offices.IsReachable(x.Origin) {
 		office = x.Origin
 	}
-	return Recipient{Address: u.Address, Name: u.Name, State: x.state(m), Office: s.d.Company.OfficeName(office)}
+	return Recipient{Address: u.Address, Name: u.Name, State: x.state(m), Office: s.h.Company.State().OfficeName(office)}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -11,9 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/peer"
 	"posthouse/mailstore"
 	"posthouse/mailstore/log/simfs"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
 
@@ -36,7 +39,7 @@ func TestRecallFindsTheMessageWhereverItWasFiled(t *testing.T) {
 		"forwarded only":   {place: mailstore.Place{Done: true}, state: NoCopy},
 		"answered": {place: mailstore.Place{Flags: []mailstore.Flag{mailstore.Answered}}, state: AlreadyRead,
 			want: []string{"INBOX/" + original}},
-		"mailbox full": {then: func(c *company) { c.change(func() { c.quota = 1 }) }, state: Recalled, want: []string{"INBOX/" + notice}},
+		"mailbox full": {then: func(c *company) { c.quota.Store(1) }, state: Recalled, want: []string{"INBOX/" + notice}},
 		"moved by copy and expunge": {state: Recalled, want: []string{"Archive/" + notice}, then: func(c *company) {
 			_, err := c.folder(boris, "INBOX").Copy(c.t.Context(), first, "Archive")
 			c.must(err)
@@ -70,7 +73,7 @@ func TestRecallFindsTheMessageWhereverItWasFiled(t *testing.T) {
 // withdraw sends Boris's home a request from an office, which names an origin.
 func (c *company) withdraw(from, origin mesh.NodeID, env transport.Envelope) (State, error) {
 	q := &request{ID: env.ID, Origin: origin, Mailboxes: []mesh.MailboxID{boris}}
-	r, err := c.offices[from].service.call(c.t.Context(), c.home(boris).id, withdrawPath, q)
+	r, err := c.offices[from].service.call(c.t.Context(), c.home(boris).ID, withdrawPath, q)
 	if err != nil {
 		return "", err
 	}
@@ -114,7 +117,7 @@ func TestReadingAndRecallingNeverBothSucceed(t *testing.T) {
 	for delay := time.Millisecond; delay < 4*syncTime; delay += syncTime {
 		inCompany(t, func(c *company) {
 			env := c.send(brno, boris)
-			c.offices[plzen].disk.FS.SetSyncTime(syncTime)
+			c.offices[plzen].Disk.FS.SetSyncTime(syncTime)
 			inbox, wasRead := c.folder(boris, "INBOX"), false
 			var wg sync.WaitGroup
 			wg.Go(func() {
@@ -138,7 +141,7 @@ func TestReadingAndRecallingNeverBothSucceed(t *testing.T) {
 func TestRecallMeetsADeliveryInProgress(t *testing.T) {
 	inCompany(t, func(c *company) {
 		env := c.accept(brno, boris)
-		c.offices[plzen].disk.FS.SetSyncTime(time.Second)
+		c.offices[plzen].Disk.FS.SetSyncTime(time.Second)
 		delivered := make(chan error)
 		go func() {
 			delivered <- c.startDelivery(env, boris, content, mailstore.Place{Folders: []string{"Archive", "Junk"}})
@@ -180,8 +183,8 @@ func TestOnlyTheOriginOrACandidateMayWithdraw(t *testing.T) {
 		if _, err := c.withdraw(brno, hq, env); err == nil {
 			t.Error("a branch-only office may withdraw a message that another office accepted")
 		}
-		if _, err := c.offices[plzen].service.serve(c.t.Context(), 0, withdrawPath, &request{}); !errors.Is(err, errForbidden) {
-			t.Errorf("a request without a peer: %v", err)
+		if status := post(t.Context(), c.offices[plzen].service, []byte("{}")); status != http.StatusForbidden {
+			t.Errorf("a request without a peer: status %d", status)
 		}
 		for _, x := range []transport.Envelope{env, inTransit} { // brno claims to be the origin
 			_, err := c.withdraw(brno, brno, x)
@@ -201,7 +204,7 @@ func TestOnlyTheOriginOrACandidateMayWithdraw(t *testing.T) {
 			"relay to another mailbox": {brno, relayPath, request{Sender: anna, Key: key, ID: env.ID,
 				Mailboxes: []mesh.MailboxID{clara}}},
 		} {
-			if _, err := c.offices[hq].service.serve(c.t.Context(), x.from, x.path, &x.q); !errors.Is(err, errForbidden) {
+			if _, err := c.offices[hq].service.serve(c.t.Context(), x.from, x.path, &x.q); !errors.Is(err, peer.ErrForbidden) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -225,18 +228,18 @@ func TestRefusals(t *testing.T) {
 		}
 		env := c.send(brno, boris)
 		refuses("other@client", ErrNotFound)
-		c.must(c.offices[brno].mail.Hold(anna))
+		c.must(c.offices[brno].Mail.Hold(anna))
 		refuses(messageID, ErrBusy)
-		c.offices[brno].mail.Release(anna)
-		c.change(func() { c.isOff = true })
+		c.offices[brno].Mail.Release(anna)
+		c.setRecall(SettingOff)
 		refuses(messageID, ErrDisabled)
 		if got, err := c.withdraw(brno, brno, env); got != Disabled {
 			t.Errorf("with recall off, the recipient's home answers %q, %v", got, err)
 		}
-		c.change(func() { c.isOff = false })
+		c.setRecall("")
 		wait(Window + time.Second)
 		refuses(messageID, ErrTooLate)
-		c.change(func() { c.cut = hq })
+		c.cut(hq)
 		for i := range MaxPending {
 			_, err := c.offices[brno].service.Recall(c.t.Context(), anna, fmt.Sprint(i))
 			c.must(err)
@@ -250,7 +253,7 @@ func TestPendingRecallSurvivesRestartsAndMovesAndCatchesTheQueuedMessage(t *test
 	inCompany(t, func(c *company) {
 		env := c.accept(brno, boris, clara)
 		c.deliver(env, clara)
-		c.change(func() { c.cut = plzen })
+		c.cut(plzen)
 		wait(Window)
 		if r := c.recall("boris=pending clara=recalled"); !r.IsPending() || r.Recipients[0].Office != "plzen" {
 			t.Errorf("got %+v", r)
@@ -261,12 +264,12 @@ func TestPendingRecallSurvivesRestartsAndMovesAndCatchesTheQueuedMessage(t *test
 		if r := c.wantStatus("boris=pending clara=recalled"); r.Recipients[0].Office != "brno" {
 			t.Errorf("got %+v", r)
 		}
-		c.change(func() { c.cut = 0 })
+		c.cut(0)
 		wait(retryInterval)
 		c.wantStatus("boris=recalled clara=recalled")
 		c.moveRows(boris, hq)
 		c.offices[hq].restart()
-		c.change(func() { c.quota = 1 })
+		c.quota.Store(1)
 		c.deliver(env, boris, boris)
 		c.wantMail(boris, "INBOX/"+notice)
 	})
@@ -276,11 +279,11 @@ func TestHourCountsUntilTheRequestWhenTheOriginIsUnreachable(t *testing.T) {
 	for delay, want := range map[time.Duration]error{Window - time.Minute: nil, Window + time.Minute: ErrTooLate} {
 		inCompany(t, func(c *company) {
 			c.send(hq, boris)
-			c.change(func() { c.cut = hq })
+			c.cut(hq)
 			wait(delay)
 			c.recall("hq")
 			wait(5 * time.Hour)
-			c.change(func() { c.cut = 0 })
+			c.cut(0)
 			wait(retryInterval)
 			if r := c.wantStatus(map[error]string{nil: "boris=recalled"}[want]); !errors.Is(r.Err, want) || r.IsPending() {
 				t.Errorf("after %v: %+v", delay, r)
@@ -290,21 +293,24 @@ func TestHourCountsUntilTheRequestWhenTheOriginIsUnreachable(t *testing.T) {
 }
 
 func TestRecallEndsWhenAnOfficeCannotHelp(t *testing.T) {
+	const praha = plzen + 1
 	for name, x := range map[string]struct {
+		origin mesh.NodeID
 		change func(*company)
 		want   string
 	}{
-		"older office":   {func(c *company) { c.cut, c.older = 0, plzen }, "boris=older"},
-		"origin removed": {func(c *company) { c.cut, c.removed = 0, hq }, "boris=failed"},
-		"turned off":     {func(c *company) { c.cut, c.isOff = 0, true }, "boris=disabled"},
-		"user deleted":   {func(c *company) { delete(c.homes, boris) }, "=no-copy"},
+		"older office":   {hq, func(c *company) { c.offices[plzen].Serve(); c.cut(0) }, "boris=older"},
+		"origin removed": {praha, func(c *company) { c.Apply(&domain.RevokeNode{Node: praha}); c.cut(0) }, "boris=failed"},
+		"turned off":     {hq, func(c *company) { c.setRecall(SettingOff); c.cut(0) }, "boris=disabled"},
+		"user deleted":   {hq, func(c *company) { c.Apply(&domain.DeleteUser{User: c.User("boris").ID}) }, "=no-copy"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCompany(t, func(c *company) {
-				c.send(hq, boris)
-				c.change(func() { c.cut = plzen })
+				c.start(c.AddOffice("praha", false))
+				c.send(x.origin, boris)
+				c.cut(plzen)
 				c.recall("boris=pending")
-				c.change(func() { x.change(c) })
+				x.change(c)
 				wait(retryInterval)
 				c.wantStatus(x.want)
 			})
@@ -315,13 +321,13 @@ func TestRecallEndsWhenAnOfficeCannotHelp(t *testing.T) {
 func TestRecallGivesUpAndItsRowsExpire(t *testing.T) {
 	inCompany(t, func(c *company) {
 		c.send(brno, boris, clara)
-		c.change(func() { c.cut = plzen })
+		c.cut(plzen)
 		c.recall("boris=pending clara=recalled")
 		wait(retryPeriod + retryInterval)
 		c.wantStatus("boris=failed clara=recalled")
 		wait(answerRetention)
 		for _, o := range c.offices {
-			c.must(o.rows.Scan("", func(key string, _ []byte) bool { t.Errorf("the row %s remains", key); return true }))
+			c.must(o.Rows.Scan("", func(key string, _ []byte) bool { t.Errorf("the row %s remains", key); return true }))
 		}
 	})
 }
@@ -368,24 +374,24 @@ func crashesAt(t *testing.T, victim mesh.NodeID, isInTransit bool, point int) (h
 			c.deliver(env, boris)
 		}
 		synctest.Wait()
-		fs := o.disk.FS
+		fs := o.Disk.FS
 		last := fs.Ops() + point
 		fs.Hook = func(op simfs.Op) simfs.Fault { return simfs.Fault{Crash: op.N == last} }
-		o.disk.Mode, o.disk.Seed = simfs.Random, uint64(point)
+		o.Disk.Mode, o.Disk.Seed = simfs.Random, uint64(point)
 		_, recallErr := c.offices[brno].service.Recall(c.t.Context(), anna, messageID)
 		deliveryErr := c.startDelivery(env, boris, content, mailstore.Place{})
 		synctest.Wait()
 		if hasCrashed = fs.Ops() >= last; !hasCrashed {
 			c.must(errors.Join(recallErr, deliveryErr))
 		}
-		c.change(func() { c.cut = plzen })
+		c.cut(plzen)
 		o.restart()
 		got := c.contents(boris)
 		if !slices.Equal(got, []string{"INBOX/" + original}) && !slices.Equal(got, []string{"INBOX/" + notice}) &&
 			(len(got) > 0 || !isInTransit || deliveryErr == nil) {
 			t.Errorf("after a crash of office %d at operation %d, Boris has %q", victim, point, got)
 		}
-		c.change(func() { c.cut = 0 })
+		c.cut(0)
 		c.deliver(env, boris)
 		if recallErr != nil {
 			c.recall("boris=recalled")

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/peer"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 )
@@ -30,13 +31,18 @@ func (s *Service) begin(ctx context.Context, sender mesh.MailboxID, key mesh.ID)
 	if !s.IsEnabled() {
 		return nil, ErrDisabled
 	}
-	self := s.d.Company.Self()
-	r := &recall{RequestedAt: s.d.Now().Unix(), Unanswered: []mesh.NodeID{self}}
+	self := s.h.Offices.Self()
+	r := &recall{RequestedAt: s.h.Now().Unix(), Unanswered: []mesh.NodeID{self}}
 	if s.search(ctx, sender, key, r, pageTimeout); len(r.Unanswered) > 0 {
 		return nil, ErrBusy
 	}
 	if r.Failure == notFound {
-		r.Failure, r.Unanswered = "", slices.DeleteFunc(s.d.Company.Offices(), func(office mesh.NodeID) bool { return office == self })
+		r.Failure = ""
+		for _, x := range s.h.Company.State().Members() {
+			if x.ID != self {
+				r.Unanswered = append(r.Unanswered, x.ID)
+			}
+		}
 		s.search(ctx, sender, key, r, pageTimeout)
 	}
 	if r.Failure != "" {
@@ -70,7 +76,7 @@ func (s *Service) search(ctx context.Context, sender mesh.MailboxID, key mesh.ID
 	isTooLate := false
 	for i, office := range offices {
 		if errs[i] != nil {
-			if !errors.Is(errs[i], errOlder) && !errors.Is(errs[i], errRemoved) {
+			if !errors.Is(errs[i], peer.ErrOlder) && !errors.Is(errs[i], errRemoved) {
 				r.Unanswered = append(r.Unanswered, office)
 			}
 			continue
@@ -79,7 +85,7 @@ func (s *Service) search(ctx context.Context, sender mesh.MailboxID, key mesh.ID
 		for _, x := range responses[i].Submissions {
 			if x != nil {
 				// An office speaks only for the messages that it accepted, and its clock may differ.
-				x.Origin, x.SentAt, x.States = office, x.SentAt+s.d.Now().Unix()-responses[i].Now, nil
+				x.Origin, x.SentAt, x.States = office, x.SentAt+s.h.Now().Unix()-responses[i].Now, nil
 				r.Submissions = append(r.Submissions, x)
 			}
 		}
@@ -104,7 +110,7 @@ func (s *Service) withdrawPending(ctx context.Context, sender mesh.MailboxID, ke
 	for _, x := range r.Submissions {
 		wg.Go(func() {
 			var relay *request
-			if !s.mayWithdraw(s.d.Company.Self(), x.Origin) {
+			if !s.mayWithdraw(s.h.Offices.Self(), x.Origin) {
 				relay = &request{Sender: sender, Key: key}
 			}
 			if final := s.askHomes(limited, x, x.pending(), relay); len(final) > 0 {
@@ -132,7 +138,7 @@ func (s *Service) withdrawPending(ctx context.Context, sender mesh.MailboxID, ke
 func (s *Service) askHomes(ctx context.Context, x *submission, mailboxes []mesh.MailboxID, relay *request) states {
 	final, byHome := states{}, map[mesh.NodeID][]mesh.MailboxID{}
 	for _, m := range mailboxes {
-		if u, ok := s.d.Company.User(m); ok {
+		if u, ok := s.user(m); ok {
 			byHome[u.Home] = append(byHome[u.Home], m)
 		} else {
 			final[m] = NoCopy
@@ -171,60 +177,45 @@ func (s *Service) askHome(ctx context.Context, home mesh.NodeID, x *submission, 
 		switch {
 		case err == nil:
 			return r.States[m]
-		case relay != nil && (errors.Is(err, errOlder) || errors.Is(err, errRemoved)):
+		case relay != nil && (errors.Is(err, peer.ErrOlder) || errors.Is(err, errRemoved)):
 			return Failed
-		case errors.Is(err, errOlder):
+		case errors.Is(err, peer.ErrOlder):
 			return OlderOffice
 		}
 		return Pending
 	}
 }
 
-func (s *Service) retrySoon() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
+// retryAndSweep retries pending recalls, and deletes expired rows once a day.
+func (s *Service) retryAndSweep(ctx context.Context) (next time.Duration, _ error) {
+	if err := s.h.Company.WaitUntilReady(ctx); err != nil {
+		return 0, err
 	}
-}
-
-// run retries pending recalls and deletes expired rows, until ctx is done.
-func (s *Service) run(ctx context.Context) error {
-	if s.d.WaitUntilReady(ctx) != nil {
-		return nil
-	}
-	var swept time.Time
-	for ctx.Err() == nil {
-		interval := idleInterval
-		for _, m := range s.d.Company.HostedMailboxes() {
-			if s.retryAll(ctx, m) {
-				interval = retryInterval
-			}
-		}
-		if time.Since(swept) >= day {
-			if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
-				s.d.Log.Info("cannot delete expired recall records; will retry", "err", err)
-			}
-			swept = time.Now()
-		}
-		select {
-		case <-time.After(interval):
-		case <-s.wake:
-		case <-ctx.Done():
+	next = idleInterval
+	for _, m := range s.hostedMailboxes() {
+		if s.retryAll(ctx, m) {
+			next = retryInterval
 		}
 	}
-	return nil
+	if time.Since(s.swept) >= day {
+		if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
+			s.h.Log.Info("cannot delete expired recall records; will retry", "err", err)
+		}
+		s.swept = time.Now()
+	}
+	return next, nil
 }
 
 // retryAll makes one attempt at each pending recall of a mailbox, and reports whether there may be any.
 func (s *Service) retryAll(ctx context.Context, sender mesh.MailboxID) (hadPending bool) {
-	all, err := loadAll[recall](s.d.Rows(), recallsPrefix(sender))
+	all, err := loadAll[recall](s.h.Store.Rows(), recallsPrefix(sender))
 	for name, r := range all {
 		if key, invalid := mesh.ParseID(name); invalid == nil && r.isPending() {
 			hadPending, err = true, errors.Join(err, s.retry(ctx, sender, key, r))
 		}
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrBusy) {
-		s.d.Log.Warn("cannot continue a recall; will retry", "mailbox", sender.String(), "err", err)
+		s.h.Log.Warn("cannot continue a recall; will retry", "mailbox", sender.String(), "err", err)
 	}
 	return hadPending || err != nil
 }
@@ -238,7 +229,7 @@ func (s *Service) retry(ctx context.Context, sender mesh.MailboxID, key mesh.ID,
 		}
 	}
 	err := s.withdrawPending(ctx, sender, key, r, retryTimeout)
-	if err != nil || ctx.Err() != nil || s.d.Now().Sub(time.Unix(r.RequestedAt, 0)) < retryPeriod {
+	if err != nil || ctx.Err() != nil || s.h.Now().Sub(time.Unix(r.RequestedAt, 0)) < retryPeriod {
 		return err
 	}
 	return s.changeRecall(ctx, sender, key, (*recall).giveUp)

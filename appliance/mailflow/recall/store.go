@@ -143,8 +143,8 @@ func put(t *rows.Tx, key string, v any) error {
 
 // update changes the rows of a mailbox. It returns ErrBusy if the mailbox is moving or has moved.
 func (s *Service) update(ctx context.Context, m mesh.MailboxID, change func(*rows.Tx) error) error {
-	err := s.d.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
-		if !s.d.Mail().IsWritable(m) {
+	err := s.h.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
+		if !s.h.Store.Mail().IsWritable(m) {
 			return ErrBusy
 		}
 		return change(t)
@@ -156,7 +156,7 @@ func (s *Service) update(ctx context.Context, m mesh.MailboxID, change func(*row
 }
 
 func (s *Service) loadRecall(sender mesh.MailboxID, key mesh.ID) (*recall, error) {
-	return load[recall](s.d.Rows(), recallsPrefix(sender)+key.String())
+	return load[recall](s.h.Store.Rows(), recallsPrefix(sender)+key.String())
 }
 
 // changeRecall applies a change to the stored recall, which concurrent attempts may have advanced.
@@ -174,7 +174,7 @@ func (s *Service) changeRecall(ctx context.Context, sender mesh.MailboxID, key m
 
 // loadAnswer returns the stored state of a message in a mailbox, or Pending.
 func (s *Service) loadAnswer(m mesh.MailboxID, message identity) (State, error) {
-	a, err := load[answer](s.d.Rows(), answersPrefix(m)+message.String())
+	a, err := load[answer](s.h.Store.Rows(), answersPrefix(m)+message.String())
 	if a == nil {
 		return Pending, err
 	}
@@ -187,28 +187,28 @@ func (s *Service) storeAnswer(ctx context.Context, m mesh.MailboxID, message ide
 		retention = answerRetention
 	}
 	return s.update(ctx, m, func(t *rows.Tx) error {
-		return put(t, answersPrefix(m)+message.String(), answer{state, s.d.Now().Add(retention).Unix()})
+		return put(t, answersPrefix(m)+message.String(), answer{state, s.h.Now().Add(retention).Unix()})
 	})
 }
 
 // sweep deletes the rows that have expired.
 func (s *Service) sweep(ctx context.Context) error {
-	now := s.d.Now()
+	now := s.h.Now()
 	var expired []string
-	err := s.d.Rows().Range(sentPrefix, "", sentDayPrefix(now.Add(-sentRetention)), func(key string, _ []byte) bool {
+	err := s.h.Store.Rows().Range(sentPrefix, "", sentDayPrefix(now.Add(-sentRetention)), func(key string, _ []byte) bool {
 		expired = append(expired, key)
 		return true
 	})
 	err = errors.Join(err, s.deleteRows(ctx, sentPrefix, expired))
-	for _, m := range s.d.Company.HostedMailboxes() {
+	for _, m := range s.hostedMailboxes() {
 		expired = nil
-		recalls, recallsErr := loadAll[recall](s.d.Rows(), recallsPrefix(m))
+		recalls, recallsErr := loadAll[recall](s.h.Store.Rows(), recallsPrefix(m))
 		for name, r := range recalls {
 			if now.Sub(time.Unix(r.RequestedAt, 0)) > resultRetention {
 				expired = append(expired, recallsPrefix(m)+name)
 			}
 		}
-		answers, answersErr := loadAll[answer](s.d.Rows(), answersPrefix(m))
+		answers, answersErr := loadAll[answer](s.h.Store.Rows(), answersPrefix(m))
 		for name, a := range answers {
 			if a.Expires < now.Unix() {
 				expired = append(expired, answersPrefix(m)+name)
@@ -222,7 +222,7 @@ func (s *Service) sweep(ctx context.Context) error {
 func (s *Service) deleteRows(ctx context.Context, space string, keys []string) error {
 	const rowsPerUpdate = 2000 // keeps each log record small
 	for batch := range slices.Chunk(keys, rowsPerUpdate) {
-		if err := s.d.Rows().Update(ctx, space, func(t *rows.Tx) error {
+		if err := s.h.Store.Rows().Update(ctx, space, func(t *rows.Tx) error {
 			for _, key := range batch {
 				t.Delete(key)
 			}

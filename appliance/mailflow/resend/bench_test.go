@@ -11,7 +11,6 @@ import (
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/log"
-	"posthouse/mesh"
 	"posthouse/transport"
 )
 
@@ -19,9 +18,8 @@ import (
 // in turn, and reports the medians of the on/off ratios. It has no SMTP and no network, so a node's ratios are lower.
 func BenchmarkPin(b *testing.B) {
 	const rounds, messages = 101, 100
-	w, dir := &world{t: b, offices: map[mesh.NodeID]*office{}}, b.TempDir()
-	w.add(plzen)
-	o := w.add(hq)
+	w, dir := newWorld(b), b.TempDir()
+	o := w.hq
 	j, err := journal.Open(context.Background(),
 		journal.Options{Log: log.Options{Dir: filepath.Join(dir, "log")}, View: kv.Options{Dir: filepath.Join(dir, "view")}})
 	w.must(err)
@@ -42,7 +40,7 @@ func BenchmarkPin(b *testing.B) {
 			o.accept(transport.Envelope{}, "benchmark", eva)
 		}
 		accepted := counters()[0]
-		for queued, _ := o.q.List(); len(queued) > 0; queued, _ = o.q.List() {
+		for queued, _ := o.Queue.List(); len(queued) > 0; queued, _ = o.Queue.List() {
 			time.Sleep(time.Millisecond)
 		}
 		w.must(j.View().Flush(context.Background()))

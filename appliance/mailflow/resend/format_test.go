@@ -17,6 +17,8 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/rows"
@@ -30,7 +32,7 @@ func TestStoredRowsKeepTheirFormat(t *testing.T) {
 		value, err := hex.DecodeString("a5" + "018401020304" + "0205" + "035006000000000000000000000000000000" + "0407" +
 			"0581825065000000000000000000000000000000" + "01")
 		w.must(err)
-		w.must(w.hq.rows.Update(context.Background(), key, func(t *rows.Tx) error {
+		w.must(w.hq.Rows.Update(context.Background(), key, func(t *rows.Tx) error {
 			t.Put(key, value)
 			t.Put("rules/65000000000000000000000000000000/resend/06000000000000000000000000000000", []byte{0, 0, 0, 0, 0x38, 0x6d, 0x43, 0x80})
 			return nil
@@ -76,31 +78,35 @@ func FuzzProtocol(f *testing.F) {
 	f.Add([]byte(`{"has":[true,false]}`))
 	f.Add([]byte(`{"mailboxes":[` + strings.Repeat(id+",", maxMailboxes) + id + `]}`))
 	f.Add([]byte(`null`))
+	h := parttest.NewOffice(f).Host()
+	h.Lifecycle.SetStage("starting")
+	stopped, cancel := context.WithCancel(api.WithPeer(f.Context(), plzen)) // so that a valid request is not served
+	cancel()
 	f.Fuzz(func(t *testing.T, body []byte) {
-		s := New(Deps{Company: responder{}, WaitUntilReady: func(context.Context) error { return context.Canceled },
-			Transport: func(mesh.NodeID) http.RoundTripper { return responder{body: body} }})
+		s := New(h, Deps{})
+		s.h.Offices = responder{h.Offices, body}
 		reply := httptest.NewRecorder()
-		s.endpoint().Handler.ServeHTTP(reply, httptest.NewRequestWithContext(api.WithPeer(t.Context(), anyOffice), "POST", check.Path,
+		s.endpoint().Handler.ServeHTTP(reply, httptest.NewRequestWithContext(stopped, "POST", check.Path,
 			bytes.NewReader(body)))
 		var q request
 		isValid := json.Unmarshal(body, &q) == nil && len(q.Mailboxes) <= maxMailboxes && len(q.Deliveries) <= maxDeliveries
 		if !isValid && reply.Code != http.StatusBadRequest {
 			t.Errorf("status %d for a malformed or oversized request", reply.Code)
 		}
-		if r, err := s.call(t.Context(), anyOffice, &request{Deliveries: make([]delivery, 1)}); err == nil && len(r.Has) != 1 {
+		if r, err := s.call(t.Context(), plzen, &request{Deliveries: make([]delivery, 1)}); err == nil && len(r.Has) != 1 {
 			t.Errorf("accepted %d results for one delivery", len(r.Has))
 		}
 	})
 }
 
-// responder is a company whose other offices respond to every request with body.
+// responder makes all other offices respond to every request with body.
 type responder struct {
-	Company
+	part.Offices
 	body []byte
 }
 
-func (responder) Self() mesh.NodeID            { return 1 }
-func (responder) IsReachable(mesh.NodeID) bool { return true }
+func (r responder) Transport(mesh.NodeID, string) http.RoundTripper { return r }
+func (responder) IsReachable(mesh.NodeID) bool                      { return true }
 
 func (r responder) RoundTrip(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(r.body))}, nil

@@ -35,12 +35,12 @@ func (s *Service) RecordConsumed(ctx context.Context, d *mailstore.Delivery) err
 		return nil
 	}
 	for i := range d.Places {
-		if !d.Places[i].Done || !s.d.Company.HasReplicas() {
+		if !d.Places[i].Done || !s.d.HasReplicas() {
 			continue
 		}
 		m := d.Rcpts[i].Mailbox
-		if err := s.d.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
-			t.Put(receiptPrefix(m)+d.Envelope.ID.String(), binary.BigEndian.AppendUint64(nil, uint64(s.d.Now().Unix())))
+		if err := s.h.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
+			t.Put(receiptPrefix(m)+d.Envelope.ID.String(), binary.BigEndian.AppendUint64(nil, uint64(s.h.Now().Unix())))
 			return nil
 		}); err != nil {
 			return fmt.Errorf("record the delivery of %s: %w", d.Envelope.ID, err)
@@ -50,10 +50,14 @@ func (s *Service) RecordConsumed(ctx context.Context, d *mailstore.Delivery) err
 }
 
 func (s *Service) sweepReceipts(ctx context.Context) error {
-	for _, m := range s.d.Company.HostedMailboxes() {
+	for _, u := range s.h.Company.State().Users() {
+		m := u.Mailbox
+		if home, _, _ := s.d.Home(m); home != s.h.Offices.Self() {
+			continue
+		}
 		var expired []string
-		if err := s.d.Rows().Scan(receiptPrefix(m), func(key string, value []byte) bool {
-			if len(value) != 8 || s.d.Now().Sub(time.Unix(int64(binary.BigEndian.Uint64(value)), 0)).Abs() > receiptRetention {
+		if err := s.h.Store.Rows().Scan(receiptPrefix(m), func(key string, value []byte) bool {
+			if len(value) != 8 || s.h.Now().Sub(time.Unix(int64(binary.BigEndian.Uint64(value)), 0)).Abs() > receiptRetention {
 				expired = append(expired, key)
 			}
 			return true
@@ -61,7 +65,7 @@ func (s *Service) sweepReceipts(ctx context.Context) error {
 			return err
 		}
 		for batch := range slices.Chunk(expired, pageRows) {
-			if err := s.d.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
+			if err := s.h.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
 				for _, key := range batch {
 					t.Delete(key)
 				}
@@ -84,7 +88,7 @@ func (s *Service) serve(ctx context.Context, _ peer.Caller, q *request) (*respon
 		case ctx.Err() != nil:
 			return nil, err
 		case !errors.Is(err, mailstore.ErrNotHome): // the other mailboxes need not wait for this one
-			s.d.Log.Warn("a mailbox is not ready for resent mail", "mailbox", m.String(), "err", err)
+			s.h.Log.Warn("a mailbox is not ready for resent mail", "mailbox", m.String(), "err", err)
 		}
 	}
 	for i, d := range q.Deliveries {
@@ -105,14 +109,14 @@ func (s *Service) describe(ctx context.Context, m mesh.MailboxID) (hosted, error
 	if err != nil {
 		return hosted{}, err
 	}
-	records, err := takeover.List(s.d.Rows(), m)
-	return hosted{version, ages(records, version, s.d.Now())}, err
+	records, err := takeover.List(s.h.Store.Rows(), m)
+	return hosted{version, ages(records, version, s.h.Now())}, err
 }
 
 // prepare completes any takeover of a mailbox, and returns its home version or mailstore.ErrNotHome.
 func (s *Service) prepare(ctx context.Context, m mesh.MailboxID) (uint64, error) {
-	office, version, ok := s.d.Company.Home(m)
-	if !ok || office != s.d.Company.Self() {
+	office, version, ok := s.d.Home(m)
+	if !ok || office != s.h.Offices.Self() {
 		return 0, mailstore.ErrNotHome
 	}
 	isHosted, err := s.d.PrepareMailbox(ctx, m)
@@ -126,7 +130,7 @@ func (s *Service) has(d delivery) (bool, error) {
 	if has, err := s.d.Delivered(d.ID, d.Mailbox); has || err != nil {
 		return has, err
 	}
-	receipt, err := s.d.Rows().Get(receiptPrefix(d.Mailbox) + d.ID.String())
+	receipt, err := s.h.Store.Rows().Get(receiptPrefix(d.Mailbox) + d.ID.String())
 	return receipt != nil, err
 }
 

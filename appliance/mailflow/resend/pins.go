@@ -47,7 +47,7 @@ type target struct {
 // record, delivered lists the mailboxes to which another office has delivered it, and now is the time
 // on the queue's clock. Pin implements queue.Deps.Pin.
 func (s *Service) Pin(leg *transport.Leg, accepted log.Ref, delivered []mesh.MailboxID, now time.Duration) []log.Entry {
-	if !s.d.Company.HasReplicas() {
+	if !s.d.HasReplicas() {
 		return nil
 	}
 	p := pin{Accepted: accepted, Bytes: leg.Body.Size(), ID: leg.Envelope.ID, At: now}
@@ -55,7 +55,7 @@ func (s *Service) Pin(leg *transport.Leg, accepted log.Ref, delivered []mesh.Mai
 		p.ID = leg.Envelope.Original
 	}
 	for _, m := range delivered {
-		office, version, _ := s.d.Company.Home(m)
+		office, version, _ := s.d.Home(m)
 		if office != leg.Dest.Node { // the home changed while the message was in flight
 			version = 0
 		}
@@ -69,7 +69,7 @@ func (s *Service) Pin(leg *transport.Leg, accepted log.Ref, delivered []mesh.Mai
 		entry, err = rows.PutEntry(key, value)
 	}
 	if err != nil {
-		s.d.Log.Warn("cannot keep a relayed message for a failover", "msg_id", leg.Envelope.ID.String(), "err", err)
+		s.h.Log.Warn("cannot keep a relayed message for a failover", "msg_id", leg.Envelope.ID.String(), "err", err)
 		return nil
 	}
 	return []log.Entry{entry}
@@ -98,7 +98,7 @@ func eachPage(store *rows.Store, f func([]*pin) error) error {
 
 // save stores changed pins, and deletes those without targets. It works on a full disk.
 func (s *Service) save(ctx context.Context, pins []*pin) error {
-	return s.d.Rows().Update(ctx, pinPrefix, func(t *rows.Tx) error {
+	return s.h.Store.Rows().Update(ctx, pinPrefix, func(t *rows.Tx) error {
 		t.Removal()
 		for _, p := range pins {
 			if len(p.Targets) == 0 {
@@ -117,11 +117,11 @@ func (s *Service) save(ctx context.Context, pins []*pin) error {
 
 // sweep releases the messages that have been kept long enough, and deletes expired receipts.
 func (s *Service) sweep(ctx context.Context) error {
-	now, err := s.d.Queue().Now()
+	now, err := s.h.Store.Queue().Now()
 	if err != nil {
 		return err
 	}
-	view, hasReplicas := s.d.Journal().View(), s.d.Company.HasReplicas()
+	view, hasReplicas := s.h.Store.Journal().View(), s.d.HasReplicas()
 	isFull, limit := view.Full(), retention
 	_, isScarce := view.Scarce()
 	switch {
@@ -133,11 +133,11 @@ func (s *Service) sweep(ctx context.Context) error {
 		limit = scarceRetention
 	}
 	mayBeOnlyCopy := func(t target) bool {
-		office, version, ok := s.d.Company.Home(t.Mailbox)
+		office, version, ok := s.d.Home(t.Mailbox)
 		if !ok {
 			return false
 		}
-		mayFailOver := hasReplicas && (!s.d.Company.IsReachable(office) || !s.d.Company.IsCurrent())
+		mayFailOver := hasReplicas && (!s.h.Offices.IsReachable(office) || !s.d.IsCurrent())
 		return t.Version < version || mayFailOver && !isFull
 	}
 	unpinned := s.pinned()
@@ -146,7 +146,7 @@ func (s *Service) sweep(ctx context.Context) error {
 			return err
 		}
 	}
-	err = eachPage(s.d.Rows(), func(page []*pin) error {
+	err = eachPage(s.h.Store.Rows(), func(page []*pin) error {
 		var expired []*pin
 		for _, p := range page {
 			age, isNeeded := now-p.At, slices.ContainsFunc(p.Targets, mayBeOnlyCopy)
@@ -157,7 +157,7 @@ func (s *Service) sweep(ctx context.Context) error {
 				continue
 			}
 			if isNeeded {
-				s.d.Log.Warn("released a relayed message that its home has not confirmed for 30 days", "msg_id", p.ID.String())
+				s.h.Log.Warn("released a relayed message that its home has not confirmed for 30 days", "msg_id", p.ID.String())
 			}
 			p.Targets, expired = nil, append(expired, p)
 		}

@@ -2,7 +2,6 @@ package resend
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -37,7 +36,7 @@ type progress struct {
 type versions map[mesh.MailboxID]uint64
 
 func (s *Service) loadProgress() error {
-	return eachPage(s.d.Rows(), func(page []*pin) error {
+	return eachPage(s.h.Store.Rows(), func(page []*pin) error {
 		for _, p := range page {
 			s.note(p)
 		}
@@ -66,7 +65,7 @@ func (s *Service) onPinWritten(_ string, value []byte) {
 	}
 	s.note(&p)
 	if slices.ContainsFunc(p.Targets, func(t target) bool {
-		_, version, _ := s.d.Company.Home(t.Mailbox)
+		_, version, _ := s.d.Home(t.Mailbox)
 		return t.Version < version
 	}) {
 		s.wake.Notify()
@@ -79,7 +78,7 @@ func (s *Service) unsettled() map[mesh.NodeID]versions {
 	defer s.mu.Unlock()
 	byHome := map[mesh.NodeID]versions{}
 	for m, x := range s.mailboxes {
-		if office, version, ok := s.d.Company.Home(m); ok && x.oldest < version {
+		if office, version, ok := s.d.Home(m); ok && x.oldest < version {
 			if byHome[office] == nil {
 				byHome[office] = versions{}
 			}
@@ -150,14 +149,14 @@ func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
 		if x.deferredSince.IsZero() || time.Since(x.deferredSince) < alertAfter {
 			continue
 		}
-		if address, ok := s.d.Company.Address(m); ok {
-			addresses, longest = append(addresses, address), max(longest, time.Since(x.deferredSince))
+		if u, ok := s.h.Company.State().UserByMailbox(m); ok && u.Deleted == 0 {
+			addresses, longest = append(addresses, u.Address), max(longest, time.Since(x.deferredSince))
 		}
 	}
 	if slices.Sort(addresses); len(addresses) > 0 {
-		add(alerts.Condition{Name: alerts.ResendDelayed, Severity: alerts.SeverityWarning, Since: now.Add(-longest),
-			Text:     fmt.Sprintf("Mail that was missing after a failover cannot be delivered to %s.", apitypes.FormatList(addresses)),
-			NextStep: "Check whether the mailbox or its office's disk is full. Delivery is retried for 30 days."})
+		add(alerts.Warningf(alerts.ResendDelayed, "", "Mail that was missing after a failover cannot be delivered to %s.",
+			apitypes.FormatList(addresses)).WithSince(now.Add(-longest)).
+			WithNext("Check whether the mailbox or its office's disk is full. Delivery is retried for 30 days."))
 	}
 }
 
@@ -226,7 +225,7 @@ func (s *Service) awaitedHome(leg *transport.Leg) (mesh.NodeID, <-chan struct{})
 	for i := range leg.Rcpts {
 		m := leg.Rcpts[i].Mailbox
 		if x := s.mailboxes[m]; x != nil {
-			if office, version, ok := s.d.Company.Home(m); ok && x.oldest < version && x.released < version {
+			if office, version, ok := s.d.Home(m); ok && x.oldest < version && x.released < version {
 				return office, s.changed
 			}
 		}

@@ -3,7 +3,6 @@ package resend
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"time"
 
 	"posthouse/appliance/core/peer"
@@ -51,21 +50,12 @@ type takeoverAge struct {
 	RoundAgeSeconds int64 `json:"age"`
 }
 
-// offices implements peer.Offices for check, which involves neither candidates nor users.
-type offices struct {
-	Company
-	transport func(mesh.NodeID) http.RoundTripper
-}
-
-func (offices) IsCandidate(mesh.NodeID) bool                           { return false }
-func (o offices) Transport(to mesh.NodeID, _ string) http.RoundTripper { return o.transport(to) }
-
 func (s *Service) endpoint() peer.Endpoint {
-	return check.Handle(offices{s.d.Company, s.d.Transport}, func(ctx context.Context, from peer.Caller, q *request) (*response, error) {
+	return check.Handle(s.h.Offices, func(ctx context.Context, from peer.Caller, q *request) (*response, error) {
 		if len(q.Mailboxes) > maxMailboxes || len(q.Deliveries) > maxDeliveries {
 			return nil, fmt.Errorf("%w: it may name at most %d mailboxes and %d deliveries", peer.ErrInvalid, maxMailboxes, maxDeliveries)
 		}
-		if err := s.d.WaitUntilReady(ctx); err != nil {
+		if err := s.h.Company.WaitUntilReady(ctx); err != nil {
 			return nil, err
 		}
 		return s.serve(ctx, from, q)
@@ -74,7 +64,7 @@ func (s *Service) endpoint() peer.Endpoint {
 
 // call makes a request of an office, which may be this one.
 func (s *Service) call(ctx context.Context, office mesh.NodeID, q *request) (*response, error) {
-	r, err := check.Local(s.serve).Do(ctx, offices{s.d.Company, s.d.Transport}, office, q)
+	r, err := check.Local(s.serve).Do(ctx, s.h.Offices, office, q)
 	if err == nil && len(r.Has) != len(q.Deliveries) {
 		return nil, fmt.Errorf("%d results for %d deliveries", len(r.Has), len(q.Deliveries))
 	}

@@ -8,16 +8,12 @@ package resend
 
 import (
 	"context"
-	"log/slog"
-	"net/http"
 	"sync"
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
-	"posthouse/mailstore/journal"
-	"posthouse/mailstore/log"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -42,45 +38,14 @@ const (
 	sweepInterval = time.Hour
 )
 
-// Company provides information from this office's copy of the company configuration.
-type Company interface {
-	// Self returns this office's ID.
-	Self() mesh.NodeID
-	// HasReplicas reports whether the company has turned on mailbox replication between offices.
-	HasReplicas() bool
-	// Home returns the office that hosts a mailbox. version (domain.User.HomeVersion) increases each time
-	// the mailbox gets a different home office. ok is false if the user does not exist or was deleted.
-	Home(mesh.MailboxID) (office mesh.NodeID, version uint64, ok bool)
-	// Address returns the address of a mailbox's owner, unless the user is unknown or deleted.
-	Address(mesh.MailboxID) (string, bool)
-	// HostedMailboxes lists the mailboxes that this office hosts.
-	HostedMailboxes() []mesh.MailboxID
-	// IsReachable reports whether this node currently has a connection to an office.
-	IsReachable(mesh.NodeID) bool
-	// IsCurrent reports whether the master office has recently confirmed that this office's copy of
-	// the configuration is up to date.
-	IsCurrent() bool
-}
-
-// Queue is the part of queue.Queue that the Service uses.
-type Queue interface {
-	// Now returns the time on the queue's own clock, which ignores changes of the wall clock; see
-	// queue.Queue.Now.
-	Now() (time.Duration, error)
-	// Reread returns the message in the given log record, with all of its recipients, ready for delivery.
-	Reread(accepted log.Ref) (*transport.Leg, error)
-}
-
-// Deps holds the dependencies of a Service.
+// Deps holds what a Service needs from other features.
 type Deps struct {
-	Company Company
-	// Journal returns the journal, which writes this office's message log and updates the index built
-	// from it.
-	Journal func() *journal.Journal
-	// Rows returns the key-value store that holds the records of the messages kept for resending.
-	Rows func() *rows.Store
-	// Queue returns this office's mail queue.
-	Queue func() Queue
+	// HasReplicas reports whether the company has turned on mailbox replication between offices.
+	HasReplicas func() bool
+	// Home returns the office that accepts mail for a mailbox, and the version of that assignment; see routing.DeliveryHome.
+	Home func(mesh.MailboxID) (office mesh.NodeID, version uint64, ok bool)
+	// IsCurrent reports whether the master has recently confirmed that this office's configuration is up to date.
+	IsCurrent func() bool
 	// Carrier returns the transport.Carrier that delivers to this office's mailboxes or to another
 	// office. It must not be wrapped by Service.Ordered.
 	Carrier func(transport.Destination) transport.Carrier
@@ -89,21 +54,16 @@ type Deps struct {
 	PrepareMailbox func(context.Context, mesh.MailboxID) (bool, error)
 	// Delivered reports whether a message is or was in a mailbox at this office.
 	Delivered func(transport.MessageID, mesh.MailboxID) (bool, error)
-	// Transport returns an HTTP transport for requests to another office; see part.Part.OfficeHandlers.
-	Transport func(mesh.NodeID) http.RoundTripper
-	// WaitUntilReady blocks until the office has started.
-	WaitUntilReady func(context.Context) error
 	// BeforeResend is called after a failover, before any mail is resent. The map lists, for each message,
 	// the mailboxes that may have lost it. If BeforeResend fails, so does this attempt to resend.
 	BeforeResend func(context.Context, map[transport.MessageID][]mesh.MailboxID) error
-	Now          func() time.Time
-	Log          *slog.Logger
 }
 
 // Service resends mail that had not yet reached a mailbox's replica when the mailbox was failed over.
 // It implements both sides: the office that relayed the mail and sends it again, and the mailbox's new
 // home office. It is safe for concurrent use.
 type Service struct {
+	h        part.Host
 	d        Deps
 	started  time.Time
 	wake     task.Signal
@@ -117,8 +77,8 @@ type Service struct {
 
 // New returns a Service. It resends messages, and discards expired ones, only while the node runs the
 // task in Service.Part.
-func New(d Deps) *Service {
-	s := &Service{d: d, started: time.Now(), mailboxes: map[mesh.MailboxID]*progress{}, changed: make(chan struct{})}
+func New(h part.Host, d Deps) *Service {
+	s := &Service{h: h, d: d, started: time.Now(), mailboxes: map[mesh.MailboxID]*progress{}, changed: make(chan struct{})}
 	s.load = sync.OnceValue(s.loadProgress)
 	return s
 }
@@ -126,14 +86,13 @@ func New(d Deps) *Service {
 // Part returns what the node must register for resending: hooks, a background task, and handlers for
 // requests from other offices.
 func (s *Service) Part() part.Part {
-	check := s.endpoint()
 	return part.Part{
-		Name: "resend", OfficeHandlers: map[string]http.Handler{check.Pattern: check.Handler},
+		Name: "resend", Calls: []peer.Endpoint{s.endpoint()},
 		Run: []func(context.Context) error{s.run}, RemovalBlocker: s.removalBlocker,
 		Conditions: s.conditions,
 		RegisterData: func() {
-			RegisterKeeper(s.d.Journal(), s.d.Rows())
-			s.d.Rows().Watch(pinPrefix, s.onPinWritten)
+			RegisterKeeper(s.h.Store.Journal(), s.h.Store.Rows())
+			s.h.Store.Rows().Watch(pinPrefix, s.onPinWritten)
 		},
 		OnPeerUp: func(mesh.NodeID) { s.wake.Notify() },
 		OnChange: func(c domain.Change) {
@@ -151,7 +110,7 @@ func (s *Service) OnDiskFull() { s.diskFull.Notify() }
 // run resends and releases messages until ctx is done. One goroutine does both, so a message is never
 // released while it is being resent.
 func (s *Service) run(ctx context.Context) error {
-	if s.d.WaitUntilReady(ctx) != nil {
+	if s.h.Company.WaitUntilReady(ctx) != nil {
 		return nil
 	}
 	if err := s.load(); err != nil {
@@ -174,9 +133,9 @@ func (s *Service) run(ctx context.Context) error {
 			sweep.Reset(0)
 		case <-sweep.C:
 			if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
-				s.d.Log.Warn("cannot release relayed messages; will retry", "err", err)
+				s.h.Log.Warn("cannot release relayed messages; will retry", "err", err)
 			}
-			if sweep.Reset(sweepInterval); s.d.Journal().View().Full() {
+			if sweep.Reset(sweepInterval); s.h.Store.Journal().View().Full() {
 				sweep.Reset(time.Minute)
 			}
 		case <-ctx.Done():
@@ -187,7 +146,7 @@ func (s *Service) run(ctx context.Context) error {
 
 // removalBlocker keeps this office in the mesh while a new home may need its messages.
 func (s *Service) removalBlocker(_ context.Context, office mesh.NodeID) (string, error) {
-	if office != s.d.Company.Self() {
+	if office != s.h.Offices.Self() {
 		return "", nil
 	}
 	if err := s.load(); err != nil || len(s.unsettled()) == 0 {

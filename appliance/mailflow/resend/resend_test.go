@@ -28,7 +28,7 @@ func TestOnlyMissingMailIsResentToTheFailedOverMailbox(t *testing.T) {
 				w.send("first", jan, eva)
 				w.send("second", eva)
 				wait(5 * time.Hour)
-				w.offices[to].skew.Store(int64(-400 * 24 * time.Hour))
+				w.offices[to].ClockOffset.Store(int64(-400 * 24 * time.Hour))
 				w.failOver(eva, placement{to, 2}, r)
 				wait(time.Hour)
 				w.expect(to, "eva first", "eva second")
@@ -74,8 +74,8 @@ func TestARelayThatMissedTheFailoverResendsLater(t *testing.T) {
 		w.send("to the old home", eva)
 		w.hq.compact()
 		w.hq.crash()
-		w.hq.disk.DropView(t)
-		w.hq.skew.Store(int64(365 * 24 * time.Hour))
+		w.hq.Disk.DropView(t)
+		w.hq.ClockOffset.Store(int64(365 * 24 * time.Hour))
 		w.hq.homes[eva] = atBrno
 		w.hq.start()
 		wait(time.Second)
@@ -123,7 +123,7 @@ func TestQueuedMailDoesNotOvertakeTheResend(t *testing.T) {
 			want = append(want, fmt.Sprint("eva ", i))
 		}
 		wait(time.Second)
-		w.offices[plzen].isCut.Store(true)
+		w.offices[plzen].IsCutOff.Store(true)
 		w.send("cancellation", eva)
 		w.hq.learn(eva, atBrno)
 		wait(3 * time.Second) // brno has not caught up
@@ -175,11 +175,13 @@ func TestRetention(t *testing.T) {
 		kept, released time.Duration
 	}{
 		{"usual", func(*world) {}, retention - time.Minute, retention + sweepInterval},
-		{"clock set ahead", func(w *world) { w.hq.skew.Store(int64(9000 * time.Hour)) }, retention - time.Minute, retention + sweepInterval},
-		{"clock set back", func(w *world) { w.hq.skew.Store(int64(-9000 * time.Hour)) }, retention - time.Minute, retention + sweepInterval},
+		{"clock set ahead", func(w *world) { w.hq.ClockOffset.Store(int64(9000 * time.Hour)) },
+			retention - time.Minute, retention + sweepInterval},
+		{"clock set back", func(w *world) { w.hq.ClockOffset.Store(int64(-9000 * time.Hour)) },
+			retention - time.Minute, retention + sweepInterval},
 		{"user deleted", func(w *world) { w.hq.learn(eva, atBrno); w.hq.mu.Lock(); delete(w.hq.homes, eva); w.hq.mu.Unlock() },
 			retention - time.Minute, retention + sweepInterval},
-		{"home unreachable", func(w *world) { w.offices[plzen].isCut.Store(true) }, 7 * 24 * time.Hour, maxRetention + sweepInterval},
+		{"home unreachable", func(w *world) { w.offices[plzen].IsCutOff.Store(true) }, 7 * 24 * time.Hour, maxRetention + sweepInterval},
 		{"disk space low", func(w *world) { w.hq.free.Store(1 << 30) }, margin, scarceRetention + sweepInterval},
 		{"disk full", func(w *world) { w.hq.free.Store(250 << 20); wait(5 * time.Second); w.hq.s.OnDiskFull() },
 			fullRetention - time.Minute, fullRetention + time.Minute},
@@ -195,7 +197,7 @@ func TestRetention(t *testing.T) {
 				wait(c.released - c.kept)
 				w.expectPins(0)
 				w.hq.compact()
-				if _, err := w.hq.q.Reread(accepted); !errors.Is(err, log.ErrGone) {
+				if _, err := w.hq.Queue.Reread(accepted); !errors.Is(err, log.ErrGone) {
 					t.Errorf("reading the message after compaction: %v, want it gone", err)
 				}
 				if left := w.hq.s.pinned(); len(left) > 0 {
@@ -213,7 +215,7 @@ func TestAMessageIsQueuedOrPinnedAfterAnyCrash(t *testing.T) {
 			r := w.round(plzen)
 			w.hq.accept(transport.Envelope{}, "accepted", eva)
 			wait(delay)
-			w.offices[plzen].isCut.Store(true)
+			w.offices[plzen].IsCutOff.Store(true)
 			w.hq.crash()
 			w.hq.start()
 			seen[len(w.pins()) > 0] = true

@@ -27,7 +27,7 @@ func (s *Service) settleAll(ctx context.Context) bool {
 			s.release(byHome[office])
 		}
 		if err != nil && ctx.Err() == nil && !errors.Is(err, peer.ErrOffline) {
-			s.d.Log.Info("cannot resend mail to a new home; will retry", "peer", office.String(), "err", err)
+			s.h.Log.Info("cannot resend mail to a new home; will retry", "peer", office.String(), "err", err)
 		}
 	}
 	return len(s.unsettled()) == 0
@@ -48,7 +48,7 @@ type attempt struct {
 func (s *Service) settle(ctx context.Context, office mesh.NodeID, mailboxes versions) (err error) {
 	a := &attempt{Service: s, office: office, versions: versions{}, takeovers: map[mesh.MailboxID][]takeoverAge{},
 		uptime: time.Since(s.started), deferred: map[mesh.MailboxID]bool{}}
-	if a.asked, err = s.d.Queue().Now(); err != nil {
+	if a.asked, err = s.h.Store.Queue().Now(); err != nil {
 		return err
 	}
 	for batch := range slices.Chunk(slices.Collect(maps.Keys(mailboxes)), maxMailboxes) {
@@ -68,7 +68,7 @@ func (s *Service) settle(ctx context.Context, office mesh.NodeID, mailboxes vers
 	if err := s.beginAttempt(ctx, a.versions); err != nil {
 		return err
 	}
-	if err := eachPage(s.d.Rows(), func(page []*pin) error { return a.settlePage(ctx, page) }); err != nil {
+	if err := eachPage(s.h.Store.Rows(), func(page []*pin) error { return a.settlePage(ctx, page) }); err != nil {
 		return err
 	}
 	s.endAttempt(a.versions, a.deferred)
@@ -114,7 +114,7 @@ func (a *attempt) settlePage(ctx context.Context, page []*pin) error {
 		if err != nil {
 			return err
 		}
-		now, err := a.d.Queue().Now()
+		now, err := a.h.Store.Queue().Now()
 		if err != nil {
 			return err
 		}
@@ -149,12 +149,12 @@ func (a *attempt) resend(ctx context.Context, offers []offer) (isFinal []bool, e
 		return r.Has, nil
 	}
 	dest := transport.Destination{Scope: transport.ScopeNode, Node: a.office}
-	if a.office == a.d.Company.Self() {
+	if a.office == a.h.Offices.Self() {
 		dest = transport.Destination{Scope: transport.ScopeLocal}
 	}
 	err = a.d.Carrier(dest).Carry(ctx, dest, src)
 	if src.resent > 0 {
-		a.d.Log.Info("resent mail after a failover", "peer", a.office.String(), "deliveries", src.resent)
+		a.h.Log.Info("resent mail after a failover", "peer", a.office.String(), "deliveries", src.resent)
 	}
 	return src.isFinal, err
 }
@@ -182,7 +182,7 @@ func (s *source) Next(context.Context) (*transport.Leg, error) {
 		leg, err := s.read(p)
 		if errors.Is(err, log.ErrGone) || errors.Is(err, log.ErrDamaged) || errors.Is(err, fs.ErrNotExist) {
 			// An older release ignores pins when it compacts the log.
-			s.d.Log.Warn("cannot resend a message that is no longer stored", "msg_id", p.ID.String(), "err", err)
+			s.h.Log.Warn("cannot resend a message that is no longer stored", "msg_id", p.ID.String(), "err", err)
 			s.mu.Lock()
 			for _, i := range lacking {
 				s.isFinal[i] = true
@@ -224,7 +224,7 @@ func (s *source) nextMessage() (p *pin, lacking map[mesh.MailboxID]int) {
 
 // read returns a pinned message. It verifies the body, because damage would end the stream at every attempt.
 func (s *source) read(p *pin) (*transport.Leg, error) {
-	leg, err := s.d.Queue().Reread(p.Accepted)
+	leg, err := s.h.Store.Queue().Reread(p.Accepted)
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +247,7 @@ func (s *source) Finish(leg *transport.Leg, results []transport.Result) {
 		case transport.Delivered:
 			s.resent++
 		case transport.Failed:
-			s.d.Log.Warn("the new home refused a resent message", "msg_id", leg.Envelope.ID.String(), "rcpt", leg.Rcpts[k].Address,
+			s.h.Log.Warn("the new home refused a resent message", "msg_id", leg.Envelope.ID.String(), "rcpt", leg.Rcpts[k].Address,
 				"text", results[k].Text)
 		}
 	}

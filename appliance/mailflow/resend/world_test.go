@@ -6,10 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
-	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -18,14 +15,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/journal"
-	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/transport"
 	"posthouse/transport/queue"
 )
@@ -37,7 +34,10 @@ const (
 	brno
 )
 
-var eva, jan = mesh.MailboxID{'e'}, mesh.MailboxID{'j'}
+var (
+	eva, jan = mesh.MailboxID{'e'}, mesh.MailboxID{'j'}
+	names    = map[mesh.MailboxID]string{eva: "eva", jan: "jan"}
+)
 
 type placement struct {
 	office  mesh.NodeID
@@ -50,22 +50,17 @@ type world struct {
 	hq      *office
 }
 
-// office has a real journal, queue and Service. Its mailboxes are lists of subjects.
+// office has a real journal, queue and Service. Its mailboxes are lists of subjects. Each office has its own
+// view of the homes, so that it can learn of a failover late.
 type office struct {
+	*parttest.Office
 	w        *world
-	id       mesh.NodeID
-	disk     *journaltest.Disk
-	j        *journal.Journal
-	rows     *rows.Store
-	q        *queue.Queue
 	s        *Service
 	stop     func()
 	isOlder  atomic.Bool // it runs a release without this package
 	isOff    atomic.Bool // replicas are off
-	isCut    atomic.Bool
 	isFull   atomic.Bool // its mailboxes defer mail
 	free     atomic.Int64
-	skew     atomic.Int64 // of its wall clock
 	slowness atomic.Int64 // of each reply to a delivery
 	// failing is a mailbox whose takeover fails.
 	failing atomic.Pointer[mesh.MailboxID]
@@ -82,12 +77,10 @@ const diskBytes = 100 << 30
 
 func run(t *testing.T, f func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, offices: map[mesh.NodeID]*office{}}
-		for _, id := range []mesh.NodeID{hq, plzen, brno} {
-			o := w.add(id)
-			o.disk = journaltest.NewDisk(t)
-			o.disk.Options.Log.SegmentSize = 4 << 10
-			o.disk.Options.View.Statfs = func(string) (kv.FS, error) { return kv.FS{Total: diskBytes, Free: o.free.Load()}, nil }
+		w := newWorld(t)
+		for _, o := range w.offices {
+			o.Disk.Options.Log.SegmentSize = 4 << 10
+			o.Disk.Options.View.Statfs = func(string) (kv.FS, error) { return kv.FS{Total: diskBytes, Free: o.free.Load()}, nil }
 			o.free.Store(diskBytes)
 		}
 		for _, o := range w.offices {
@@ -98,11 +91,17 @@ func run(t *testing.T, f func(t *testing.T, w *world)) {
 	})
 }
 
-func (w *world) add(id mesh.NodeID) *office {
-	o := &office{w: w, id: id, homes: map[mesh.MailboxID]placement{eva: {plzen, 1}, jan: {plzen, 1}}, ids: map[delivery]bool{}}
-	w.offices[id] = o
+func newWorld(t testing.TB) *world {
+	w, first := &world{t: t, offices: map[mesh.NodeID]*office{}}, parttest.NewOffice(t)
+	for _, o := range []*parttest.Office{first, first.AddOffice("plzen", false), first.AddOffice("brno", false)} {
+		w.offices[o.ID] = &office{Office: o, w: w,
+			homes: map[mesh.MailboxID]placement{eva: {plzen, 1}, jan: {plzen, 1}}, ids: map[delivery]bool{}}
+	}
+	for m, name := range names {
+		first.Apply(&domain.CreateUser{User: domain.User{ID: mesh.ID(m), Mailbox: m, Address: name + "@" + parttest.Domain, Home: plzen}})
+	}
 	w.hq = w.offices[hq]
-	return o
+	return w
 }
 
 func (w *world) must(err error) {
@@ -117,12 +116,12 @@ func wait(d time.Duration) {
 	synctest.Wait()
 }
 
-func (o *office) start() { o.startOn(o.disk.Open(o.w.t)) }
+func (o *office) start() { o.startOn(o.Disk.Open(o.w.t)) }
 
 func (o *office) startOn(j *journal.Journal) {
-	o.j, o.rows = j, rows.New(j, o.Now)
-	o.s = New(Deps{Company: o, Journal: func() *journal.Journal { return o.j }, Rows: func() *rows.Store { return o.rows },
-		Queue: func() Queue { return o.q }, Carrier: func(transport.Destination) transport.Carrier { return o },
+	o.Journal, o.Rows = j, rows.New(j, o.Env.Now)
+	o.s = New(o.Host(), Deps{Home: o.Home, HasReplicas: func() bool { return !o.isOff.Load() }, IsCurrent: func() bool { return true },
+		Carrier: func(transport.Destination) transport.Carrier { return o },
 		PrepareMailbox: func(_ context.Context, m mesh.MailboxID) (bool, error) {
 			if failing := o.failing.Load(); failing != nil && *failing == m {
 				return false, errors.New("the takeover failed")
@@ -135,11 +134,8 @@ func (o *office) startOn(j *journal.Journal) {
 			o.offered++
 			return o.ids[delivery{id, m}], nil
 		},
-		Transport:      func(to mesh.NodeID) http.RoundTripper { return o.w.offices[to] },
-		WaitUntilReady: func(context.Context) error { return nil },
-		BeforeResend:   func(context.Context, map[transport.MessageID][]mesh.MailboxID) error { return nil },
-		Now:            o.Now, Log: slog.New(slog.DiscardHandler)})
-	deps := queue.Deps{Self: o.id, Carrier: func(transport.Destination) transport.Carrier { return o }, Route: o.route,
+		BeforeResend: func(context.Context, map[transport.MessageID][]mesh.MailboxID) error { return nil }})
+	deps := queue.Deps{Self: o.ID, Carrier: func(transport.Destination) transport.Carrier { return o }, Route: o.route,
 		Member: func(mesh.NodeID) bool { return true }, Rand: rand.Reader, Clock: clock{o, time.Now()},
 		Event: func(e queue.Event) {
 			o.mu.Lock()
@@ -147,17 +143,18 @@ func (o *office) startOn(j *journal.Journal) {
 			o.events = append(o.events, e.What)
 		}}
 	var tasks []func(context.Context) error
-	if !o.isOlder.Load() {
+	if o.Serve(); !o.isOlder.Load() {
 		p := o.s.Part()
 		p.RegisterData()
+		o.Serve(p)
 		tasks, deps.Pin = p.Run, o.s.Pin
 		deps.Carrier = func(transport.Destination) transport.Carrier { return o.s.Ordered(o) }
 	}
-	o.q = queue.New(j, deps)
+	o.Queue = queue.New(j, deps)
 	ctx, cancel := context.WithCancel(context.Background())
 	o.w.must(j.Start(ctx))
 	var wg sync.WaitGroup
-	for _, task := range append(tasks, o.q.Run) {
+	for _, task := range append(tasks, o.Queue.Run) {
 		wg.Go(func() { task(ctx) })
 	}
 	o.stop = func() { cancel(); wg.Wait() }
@@ -165,7 +162,7 @@ func (o *office) startOn(j *journal.Journal) {
 
 func (o *office) crash() {
 	o.stop()
-	o.disk.Crash(o.w.t)
+	o.Disk.Crash(o.w.t)
 }
 
 type clock struct {
@@ -175,16 +172,7 @@ type clock struct {
 
 func (c clock) Elapsed() time.Duration { return time.Since(c.started) }
 
-func (o *office) Now() time.Time                    { return time.Now().Add(time.Duration(o.skew.Load())) }
-func (o *office) Self() mesh.NodeID                 { return o.id }
-func (o *office) HasReplicas() bool                 { return !o.isOff.Load() }
-func (o *office) IsCurrent() bool                   { return true }
-func (o *office) IsReachable(id mesh.NodeID) bool   { return !o.w.offices[id].isCut.Load() }
-func (o *office) HostedMailboxes() []mesh.MailboxID { return []mesh.MailboxID{eva, jan} }
-
-func (o *office) Address(m mesh.MailboxID) (string, bool) {
-	return map[mesh.MailboxID]string{eva: "eva", jan: "jan"}[m], true
-}
+func (o *office) Now() time.Time { return o.Env.Now() }
 
 func (o *office) Home(m mesh.MailboxID) (mesh.NodeID, uint64, bool) {
 	o.mu.Lock()
@@ -195,23 +183,10 @@ func (o *office) Home(m mesh.MailboxID) (mesh.NodeID, uint64, bool) {
 
 func (o *office) route(r *transport.Recipient) (transport.Destination, bool) {
 	home, _, _ := o.Home(r.Mailbox)
-	if home == o.id {
+	if home == o.ID {
 		return transport.Destination{Scope: transport.ScopeLocal}, false
 	}
 	return transport.Destination{Scope: transport.ScopeNode, Node: home}, false
-}
-
-// anyOffice stands for the caller, whose identity makes no difference to the response.
-const anyOffice mesh.NodeID = 99
-
-func (o *office) RoundTrip(r *http.Request) (*http.Response, error) {
-	reply := httptest.NewRecorder()
-	if o.isOlder.Load() {
-		http.NotFound(reply, r)
-	} else {
-		o.s.endpoint().Handler.ServeHTTP(reply, r.WithContext(api.WithPeer(r.Context(), anyOffice)))
-	}
-	return reply.Result(), nil
 }
 
 // Carry delivers from this office to the mailboxes at the destination.
@@ -220,7 +195,7 @@ func (o *office) Carry(ctx context.Context, dest transport.Destination, src tran
 	if dest.Scope == transport.ScopeNode {
 		to = o.w.offices[dest.Node]
 	}
-	for !to.isCut.Load() {
+	for !to.IsCutOff.Load() {
 		leg, err := src.Next(ctx)
 		if err == io.EOF {
 			return nil
@@ -228,7 +203,7 @@ func (o *office) Carry(ctx context.Context, dest transport.Destination, src tran
 		if err != nil {
 			return err
 		}
-		if to.isCut.Load() {
+		if to.IsCutOff.Load() {
 			break
 		}
 		results, err := to.deliver(leg)
@@ -254,7 +229,7 @@ func (o *office) deliver(leg *transport.Leg) (results []transport.Result, err er
 	for _, r := range leg.Rcpts {
 		result := transport.Result{Outcome: transport.Delivered, Code: 250}
 		switch {
-		case o.homes[r.Mailbox].office != o.id:
+		case o.homes[r.Mailbox].office != o.ID:
 			result = transport.Result{Outcome: transport.Moved, Code: 451}
 		case o.isFull.Load():
 			result = transport.Result{Outcome: transport.Deferred, Code: 452}
@@ -268,7 +243,7 @@ func (o *office) deliver(leg *transport.Leg) (results []transport.Result, err er
 
 // accept queues a message of about 4 KiB at this office.
 func (o *office) accept(env transport.Envelope, subject string, to ...mesh.MailboxID) transport.MessageID {
-	ctx, body := context.Background(), o.j.NewDraft()
+	ctx, body := context.Background(), o.Journal.NewDraft()
 	fmt.Fprintf(body, "Subject: %s\r\n\r\n%s", subject, strings.Repeat("text\r\n", 700))
 	o.w.must(body.Seal(ctx))
 	r, err := body.Open()
@@ -277,12 +252,12 @@ func (o *office) accept(env transport.Envelope, subject string, to ...mesh.Mailb
 	o.w.must(errors.Join(err, r.Close()))
 	var leg transport.Bundle
 	for _, m := range to {
-		address, _ := o.Address(m)
+		address := names[m]
 		leg.Rcpts = append(leg.Rcpts, transport.Recipient{Mailbox: m, Address: address})
 	}
 	leg.Dest, _ = o.route(&leg.Rcpts[0])
 	message := &queue.Message{Envelope: env, Body: body, Structure: structure}
-	_, err = o.q.Accept(ctx, message, []transport.Bundle{leg})
+	_, err = o.Queue.Accept(ctx, message, []transport.Bundle{leg})
 	o.w.must(err)
 	return message.Envelope.ID
 }
@@ -309,7 +284,7 @@ func (w *world) round(from mesh.NodeID) replica {
 // takeOver makes an office the home of a mailbox. Only that office knows so far.
 func (w *world) takeOver(m mesh.MailboxID, to placement, r replica) {
 	o := w.offices[to.office]
-	w.must(o.rows.Update(context.Background(), "takeover", func(t *rows.Tx) error {
+	w.must(o.Rows.Update(context.Background(), "takeover", func(t *rows.Tx) error {
 		return takeover.Put(t, m, &takeover.Record{Version: to.version, At: o.Now().Unix(), AsOf: o.Now().Add(-time.Since(r.at)).Unix()})
 	}))
 	o.mu.Lock()
@@ -322,7 +297,7 @@ func (o *office) learn(m mesh.MailboxID, p placement) {
 	o.mu.Lock()
 	o.homes[m] = p
 	o.mu.Unlock()
-	o.q.Reroute()
+	o.Queue.Reroute()
 	o.s.wake.Notify()
 }
 
@@ -343,7 +318,7 @@ func (w *world) expect(at mesh.NodeID, want ...string) {
 }
 
 func (w *world) pins() (all []*pin) {
-	w.must(eachPage(w.hq.rows, func(page []*pin) error { all = append(all, page...); return nil }))
+	w.must(eachPage(w.hq.Rows, func(page []*pin) error { all = append(all, page...); return nil }))
 	return all
 }
 
@@ -356,7 +331,7 @@ func (w *world) expectPins(want int) {
 
 func (o *office) compact() {
 	for range 2 {
-		_, err := o.j.Tidy(context.Background(), journal.TidyOptions{Force: true})
+		_, err := o.Journal.Tidy(context.Background(), journal.TidyOptions{Force: true})
 		o.w.must(err)
 	}
 }

@@ -10,13 +10,13 @@ package sourceip
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/mailflow/dnsrecords"
 	"posthouse/appliance/monitor/alerts"
 )
@@ -183,15 +183,14 @@ func (f *Selector) Condition(now time.Time) (c alerts.Condition, ok bool) {
 	v4, v6 := f.v4, f.v6
 	f.mu.Unlock()
 	c = alerts.Condition{Name: alerts.ReverseDNSMissing, Severity: alerts.SeverityNotice, Since: now}
-	set := func(a netip.Addr) string {
-		return fmt.Sprintf("ask your Internet provider to set the reverse DNS (PTR) record for %s to %s, and make sure that this name "+
-			"resolves to the same address.",
-			a, f.Host)
+	set := func(a netip.Addr) *phrase.Message {
+		return phrase.New("ask your Internet provider to set the reverse DNS (PTR) record for %s to %s, and make sure that this name "+
+			"resolves to the same address.", a, f.Host)
 	}
 	left := func(by, not string, s source) {
-		c.Text = fmt.Sprintf("Outgoing mail is sent over %s only, because %s has no matching reverse DNS record and large providers reject "+
+		c = c.WithText("Outgoing mail is sent over %s only, because %s has no matching reverse DNS record and large providers reject "+
 			"mail from such addresses.", by, s.addr)
-		c.NextStep = fmt.Sprintf("To also send over %s, %s", not, set(s.addr))
+		c = c.WithNext("To also send over %s, %v", not, set(s.addr))
 	}
 	switch {
 	case v6.name == missing && v4.name == good:
@@ -200,9 +199,8 @@ func (f *Selector) Condition(now time.Time) (c alerts.Condition, ok bool) {
 		left("IPv6", "IPv4", v4)
 	case v6.name == missing:
 		c.Severity = alerts.SeverityWarning
-		c.Text = fmt.Sprintf("Outgoing mail is sent from %s, which has no matching reverse DNS record. Large providers reject such mail.",
-			v6.addr)
-		c.NextStep = "To fix this, " + set(v6.addr)
+		c = c.WithText("Outgoing mail is sent from %s, which has no matching reverse DNS record. Large providers reject such mail.",
+			v6.addr).WithNext("To fix this, %v", set(v6.addr))
 	default:
 		return c, false
 	}

@@ -95,7 +95,7 @@ func (h *History) DeliveryStatus(d Deps, id transport.MessageID, to []domain.Rec
 // sentHere does api.OfficeSentStatus.
 func (tr tracing) sentHere(ctx context.Context, q apitypes.DeliveryReportRequest) (apitypes.DeliveryReport, error) {
 	out := apitypes.DeliveryReport{Messages: []apitypes.MessageDelivery{}}
-	if err := tr.Store.CheckStarted(); err != nil {
+	if err := tr.Lifecycle.CheckStarted(); err != nil {
 		return out, err
 	}
 	by := func(login string) bool {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore/rows"
 )
 
@@ -62,13 +63,13 @@ type History struct {
 	rows   *rows.Store // nil until Open
 	steps  []Step      // not written yet
 	hours  map[int64]map[string]int
-	poke   chan struct{}
+	wake   task.Signal
 	states states
 }
 
 // New returns an empty History.
 func New(now func() time.Time) *History {
-	return &History{now: now, hours: map[int64]map[string]int{}, poke: make(chan struct{}, 1)}
+	return &History{now: now, hours: map[int64]map[string]int{}}
 }
 
 // Open sets the store in which the history is saved.
@@ -123,15 +124,7 @@ func (h *History) Add(s Step) {
 		h.steps = slices.Delete(h.steps, 0, len(h.steps)-maxUnsaved)
 	}
 	if len(h.steps) == 1 || len(h.steps) == flushAt {
-		h.wake()
-	}
-}
-
-// wake makes Run write soon.
-func (h *History) wake() {
-	select {
-	case h.poke <- struct{}{}:
-	default:
+		h.wake.Notify()
 	}
 }
 
@@ -153,7 +146,7 @@ func (h *History) Run(ctx context.Context) error {
 	_ = h.recall() // what cannot be read is not in the figures
 	for {
 		select {
-		case <-h.poke:
+		case <-h.wake.C():
 		case <-ctx.Done():
 			return h.flush(context.WithoutCancel(ctx))
 		}
@@ -163,7 +156,7 @@ func (h *History) Run(ctx context.Context) error {
 		if !many {
 			select {
 			case <-time.After(flushAfter):
-			case <-h.poke:
+			case <-h.wake.C():
 			case <-ctx.Done():
 			}
 		}
@@ -206,7 +199,7 @@ func (h *History) flush(ctx context.Context) error {
 	h.mu.Lock()
 	h.steps = slices.Clone(h.steps[min(len(steps), len(h.steps)):])
 	if len(h.steps) > 0 { // came meanwhile
-		h.wake()
+		h.wake.Notify()
 	}
 	h.mu.Unlock()
 	return nil

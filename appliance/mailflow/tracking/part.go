@@ -12,25 +12,19 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
-	"posthouse/transport/queue"
 )
 
-// Company provides the replicated company configuration, permission checks and the audit log.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
+// Records provides user counts, permission checks and the audit log.
+type Records interface {
 	// UserCounts returns the number of users hosted at each office.
 	UserCounts() map[mesh.NodeID]int
 	// ManagesUsers reports whether the caller administers at least one of the given users (some)
 	// and whether the caller administers every one of them (all).
 	ManagesUsers(ctx context.Context, users ...string) (some, all bool)
-	// CheckCanAdminister returns an error if this office is branch-only: it cannot become the master and
-	// is not allowed to query other offices.
-	CheckCanAdminister() error
 	// AuditEvents returns the audit events for changes made locally at each office, limited to
 	// those that the caller may see.
 	AuditEvents(ctx context.Context) []apitypes.Event
@@ -38,29 +32,10 @@ type Company interface {
 	ChangeDetails(domain.Entry) []string
 }
 
-// Offices identifies this office and sends requests to the other offices in the mesh.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// View returns a snapshot of the offices in the mesh and the status of each, as this node sees
-	// them.
-	View() *mesh.View
-}
-
-// Store provides access to this office's mail.
-type Store interface {
-	// CheckStarted returns an error until the store is open and the node accepts mail.
-	CheckStarted() error
-	// Queue returns this office's mail queue.
-	Queue() *queue.Queue
-}
-
 // Deps holds the dependencies of the tracking operations.
 type Deps struct {
-	Company Company
-	Offices Offices
-	Store   Store
+	part.Host
+	Records Records
 	// ListQueued returns the queued messages at all offices. It is needed because no step records
 	// that a message is waiting in a queue.
 	ListQueued func(context.Context) (apitypes.CompanyQueue, error)
@@ -82,7 +57,8 @@ func (h *History) Part(d Deps) part.Part {
 		Name: "history",
 		Ops: []api.Route{api.Overview.Handle(tr.overview), api.Trace.Handle(tr.trace), api.OfficeTrace.Handle(tr.here),
 			api.OfficeSentStatus.Handle(tr.sentHere)},
-		Run: []func(context.Context) error{h.Run, tr.sample},
+		Tasks: []task.Task{{Name: "office history", Step: tr.sample}},
+		Run:   []func(context.Context) error{h.Run},
 	}
 }
 
@@ -100,43 +76,35 @@ func (h *History) Passed(m transport.Passed) {
 	h.Add(s)
 }
 
-// sample notes once a minute how things are.
-func (tr tracing) sample(ctx context.Context) error {
-	for {
-		v, pause := tr.Offices.View(), time.Minute
-		if len(v.Members) == 0 { // a node that belongs to no mesh yet
-			pause = 5 * time.Second
-		}
-		s := Sample{Online: map[string]bool{}}
-		var rtts []time.Duration
-		for _, m := range v.Members {
-			up := m.State == mesh.Serving || m.State == mesh.Draining
-			s.Online[m.Name] = up
-			if up && m.ID != tr.Offices.Self() && m.RTT > 0 {
-				rtts = append(rtts, m.RTT)
-			}
-		}
-		if v.Master != 0 {
-			s.Master = tr.Company.State().NodeName(v.Master)
-		}
-		if len(rtts) > 0 {
-			slices.Sort(rtts)
-			s.RTTMillis = float64(rtts[len(rtts)/2].Microseconds()) / 1000
-		}
-		if list, err := tr.Store.Queue().List(); err == nil {
-			for _, d := range list {
-				s.QueuedRecipients += d.Waiting
-			}
-		}
-		if len(v.Members) > 0 {
-			tr.h.AddSample(s)
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil
+// sample records the state of the offices and the queue, once a minute.
+func (tr tracing) sample(context.Context) (time.Duration, error) {
+	v := tr.Offices.View()
+	if len(v.Members) == 0 { // the node belongs to no company yet
+		return 5 * time.Second, nil
+	}
+	s := Sample{Online: map[string]bool{}}
+	var rtts []time.Duration
+	for _, m := range v.Members {
+		up := m.State == mesh.Serving || m.State == mesh.Draining
+		s.Online[m.Name] = up
+		if up && m.ID != tr.Offices.Self() && m.RTT > 0 {
+			rtts = append(rtts, m.RTT)
 		}
 	}
+	if v.Master != 0 {
+		s.Master = tr.Company.State().NodeName(v.Master)
+	}
+	if len(rtts) > 0 {
+		slices.Sort(rtts)
+		s.RTTMillis = float64(rtts[len(rtts)/2].Microseconds()) / 1000
+	}
+	if list, err := tr.Store.Queue().List(); err == nil {
+		for _, d := range list {
+			s.QueuedRecipients += d.Waiting
+		}
+	}
+	tr.h.AddSample(s)
+	return time.Minute, nil
 }
 
 // shownEvents is how many events an overview has.
@@ -150,14 +118,14 @@ func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 	o := apitypes.Overview{Delivered: tr.h.HourlyCounts("delivered", 24), Refused: tr.h.HourlyCounts("refused", 24),
 		Events: []apitypes.Event{}, Offices: []apitypes.OfficeAvailability{}}
 	o.PeakQueueLength, o.RTTMillis = tr.h.LastDay()
-	people := tr.Company.UserCounts()
+	people := tr.Records.UserCounts()
 	for _, x := range tr.Company.State().Members() {
 		o.Offices = append(o.Offices, apitypes.OfficeAvailability{Name: x.Name, Users: people[x.ID], Online: tr.h.Availability(x.Name)})
 	}
 	for _, e := range tr.h.Events() {
 		o.Events = append(o.Events, apitypes.Event{At: e.At, Text: e.Text, By: e.By})
 	}
-	o.Events = append(o.Events, tr.Company.AuditEvents(ctx)...)
+	o.Events = append(o.Events, tr.Records.AuditEvents(ctx)...)
 	index, _ := tr.Company.State().Applied()
 	changes, _ := tr.Company.State().CommandsSince(index - min(index, 10*shownEvents))
 	if apitypes.ActorFromContext(ctx).Role == apitypes.OfficeAdmin {
@@ -171,7 +139,7 @@ func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 			continue
 		}
 		text := strings.TrimSuffix(DescribeChange(e.Text, tr.Company.State().NodeName(e.Via)), " by "+e.Actor) // who stands beside it
-		x := apitypes.Event{At: e.At.Std(), Text: sentenceCase(text), By: e.Actor, Details: tr.Company.ChangeDetails(e)}
+		x := apitypes.Event{At: e.At.Std(), Text: sentenceCase(text), By: e.Actor, Details: tr.Records.ChangeDetails(e)}
 		if k := len(o.Events) - 1; k >= 0 && o.Events[k].By == x.By && strings.HasPrefix(x.By, "directory ") { // hundreds at once
 			many++
 			x.Text, x.Details = fmt.Sprintf("%d changes to users and groups", many), nil
@@ -196,7 +164,7 @@ func sentenceCase(s string) string {
 const maxTraceDays = 30
 
 func (tr tracing) here(_ context.Context, r apitypes.TraceRequest) ([]apitypes.TracedMessage, error) {
-	if err := tr.Store.CheckStarted(); err != nil {
+	if err := tr.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	if strings.TrimSpace(r.Text) == "" {
@@ -304,7 +272,7 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 		for _, s := range m.Steps {
 			people = append(people, s.To...)
 		}
-		some, _ := tr.Company.ManagesUsers(ctx, people...)
+		some, _ := tr.Records.ManagesUsers(ctx, people...)
 		return !some
 	})
 	for i := range t.Messages {

@@ -77,7 +77,7 @@ func TestWhatHappensWhileItWritesIsWrittenNext(t *testing.T) {
 	h := New(time.Now)
 	h.Open(open(t, journaltest.NewDisk(t)))
 	h.Add(Step{MessageID: "a1", Action: "accepted"})
-	<-h.poke
+	<-h.wake.C()
 	h.now = func() time.Time {
 		h.now = time.Now
 		h.Add(Step{MessageID: "b2", Action: "accepted"})
@@ -86,8 +86,8 @@ func TestWhatHappensWhileItWritesIsWrittenNext(t *testing.T) {
 	if err := h.flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if len(h.steps) != 1 || len(h.poke) != 1 {
-		t.Error(len(h.steps), "steps left, woken", len(h.poke))
+	if len(h.steps) != 1 || len(h.wake.C()) != 1 {
+		t.Error(len(h.steps), "steps left, woken", len(h.wake.C()))
 	}
 }
 

@@ -4,8 +4,6 @@ package listadmin
 
 import (
 	"context"
-	"fmt"
-	"log/slog"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -14,35 +12,29 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// Company reads and changes the company configuration, which is replicated to all offices.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
+// Users manages the records of users, which include mailing lists.
+type Users interface {
 	// TargetAddress returns the address of a user or group, or "" if it was deleted.
 	TargetAddress(domain.Target) string
 	// DeleteUser deletes a user or mailing list, which can then be restored for a limited time.
 	DeleteUser(ctx context.Context, address string) error
-	// RecordAudit adds an audit log entry for an action of the caller identified by ctx.
-	RecordAudit(ctx context.Context, text string) error
 }
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Lists   *mailinglists.Service // manages the lists, their members and their posts
-	Company Company
-	Offices api.Offices // forwards requests to the office that hosts a list
-	Log     *slog.Logger
+	Lists *mailinglists.Service // manages the lists, their members and their posts
+	Users Users
 }
 
 // Service implements the API operations on mailing lists. It is safe for concurrent use.
 type Service struct {
+	h     part.Host
 	d     Deps
 	lists *mailinglists.Service
 }
 
 // New returns a Service that administers the mailing lists in d.Lists.
-func New(d Deps) *Service { return &Service{d: d, lists: d.Lists} }
+func New(h part.Host, d Deps) *Service { return &Service{h: h, d: d, lists: d.Lists} }
 
 // Part returns the operations to register with the node.
 func (s *Service) Part() part.Part {
@@ -76,7 +68,7 @@ func (s *Service) Part() part.Part {
 // atHome returns a handler that runs op at the home of the list that listOf names, where it calls local.
 func atHome[Q, R any](s *Service, op api.Op[Q, R], listOf func(Q) string,
 	local func(context.Context, mailinglists.List, Q) (R, error)) func(context.Context, Q) (R, error) {
-	return api.RouteToHome(op, s.d.Offices, listOf, func(ctx context.Context, q Q) (result R, err error) {
+	return api.RouteToHome(op, s.h.Offices, listOf, func(ctx context.Context, q Q) (result R, err error) {
 		l, err := s.lists.Find(listOf(q))
 		if err != nil {
 			return result, err
@@ -88,16 +80,16 @@ func atHome[Q, R any](s *Service, op api.Op[Q, R], listOf func(Q) string,
 // logAuditFailure reports a missing audit entry. The change has been made, so the operation still succeeds.
 func (s *Service) logAuditFailure(err error) {
 	if err != nil {
-		s.d.Log.Warn("cannot record a change to a mailing list in the audit log", "err", err)
+		s.h.Log.Warn("cannot record a change to a mailing list in the audit log", "err", err)
 	}
 }
 
 // describe returns the settings of l, without counts.
 func (s *Service) describe(l mailinglists.List) apitypes.MailingList {
-	out := apitypes.MailingList{Address: l.Address, Name: l.Name, Home: s.d.Company.State().NodeName(l.Home), Policy: string(l.Policy),
+	out := apitypes.MailingList{Address: l.Address, Name: l.Name, Home: s.h.Company.State().NodeName(l.Home), Policy: string(l.Policy),
 		Subscription: string(l.Subscription), SubjectPrefix: l.SubjectPrefix, Moderators: []string{}}
 	for _, id := range l.Moderators {
-		if address := s.d.Company.TargetAddress(domain.Target{ID: id}); address != "" {
+		if address := s.d.Users.TargetAddress(domain.Target{ID: id}); address != "" {
 			out.Moderators = append(out.Moderators, address)
 		}
 	}
@@ -112,7 +104,7 @@ func (s *Service) countAtHome(ctx context.Context, address string) (map[string]a
 	if address == "" {
 		return s.countLocal(ctx, "")
 	}
-	return api.RouteToHome(api.OfficeListCounts, s.d.Offices, func(address string) string { return address }, s.countLocal)(ctx, address)
+	return api.RouteToHome(api.OfficeListCounts, s.h.Offices, func(address string) string { return address }, s.countLocal)(ctx, address)
 }
 
 // countLocal returns the counts of the list with the given address, or with "" of all lists, by ID. It leaves out
@@ -120,11 +112,11 @@ func (s *Service) countAtHome(ctx context.Context, address string) (map[string]a
 func (s *Service) countLocal(ctx context.Context, address string) (map[string]apitypes.ListCounts, error) {
 	all := map[string]apitypes.ListCounts{}
 	for _, l := range s.lists.Lists() {
-		if address != "" && l.Address != address || s.d.Company.State().NodeName(l.Home) != s.d.Offices.Name() {
+		if address != "" && l.Address != address || s.h.Company.State().NodeName(l.Home) != s.h.Offices.Name() {
 			continue
 		}
 		if counts, err := s.count(ctx, l); err != nil {
-			s.d.Log.Info("cannot count the members of a mailing list", "mailbox", l.Address, "err", err)
+			s.h.Log.Info("cannot count the members of a mailing list", "mailbox", l.Address, "err", err)
 		} else {
 			all[l.ID.String()] = counts
 		}
@@ -158,7 +150,7 @@ func (s *Service) all(ctx context.Context) ([]apitypes.MailingList, error) {
 	if len(lists) == 0 {
 		return out, nil
 	}
-	_, err := api.CallAll(ctx, s.d.Offices, api.OfficeTimeout,
+	_, err := api.CallAll(ctx, s.h.Offices, api.OfficeTimeout,
 		func(ctx context.Context, c *api.Client) (map[string]apitypes.ListCounts, error) {
 			return api.OfficeListCounts.Call(ctx, c, "")
 		},
@@ -213,10 +205,9 @@ func (s *Service) findToChange(c apitypes.MailingListChange) (mailinglists.List,
 	if err != nil {
 		return l, err
 	}
-	if home := s.d.Company.State().NodeName(l.Home); c.Home != nil && *c.Home != home {
-		return l, &apitypes.Error{Kind: apitypes.Usage, Code: "list.move",
-			Text:     fmt.Sprintf("%s is hosted at %s. To change its home office, move the mailbox.", l.Address, home),
-			NextStep: fmt.Sprintf("posthouse move %s --to %s", l.Address, *c.Home)}
+	if home := s.h.Company.State().NodeName(l.Home); c.Home != nil && *c.Home != home {
+		return l, apitypes.Errorf(apitypes.Usage, "list.move", "%s is hosted at %s. To change its home office, move the mailbox.",
+			l.Address, home).WithNext("posthouse move %s --to %s", l.Address, *c.Home)
 	}
 	return l, nil
 }
@@ -237,8 +228,8 @@ func (s *Service) confirmChange(_ context.Context, c apitypes.MailingListChange)
 	if err != nil || c.Policy == nil || *c.Policy != string(mailinglists.PolicyAnyone) || l.Policy == mailinglists.PolicyAnyone {
 		return apitypes.Confirmation{}, err
 	}
-	return apitypes.Confirmation{ActionLabel: "Let anyone post",
-		Text: fmt.Sprintf("Anyone on the Internet will be able to send mail to all members of %s without approval.", l.Address)}, nil
+	return apitypes.Confirmf("Anyone on the Internet will be able to send mail to all members of %s without approval.", l.Address).
+		WithAction("Let anyone post"), nil
 }
 
 func (s *Service) delete(ctx context.Context, address string) (apitypes.MailingList, error) {
@@ -246,7 +237,7 @@ func (s *Service) delete(ctx context.Context, address string) (apitypes.MailingL
 	if err != nil {
 		return apitypes.MailingList{}, err
 	}
-	return s.describe(l), s.d.Company.DeleteUser(ctx, l.Address)
+	return s.describe(l), s.d.Users.DeleteUser(ctx, l.Address)
 }
 
 func (s *Service) confirmDeletion(ctx context.Context, address string) (apitypes.Confirmation, error) {
@@ -254,12 +245,10 @@ func (s *Service) confirmDeletion(ctx context.Context, address string) (apitypes
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	q := apitypes.Confirmation{ActionLabel: "Delete the mailing list", SuccessMessage: fmt.Sprintf("Deleted the mailing list %s.", l.Address),
-		Text: fmt.Sprintf("%s will no longer accept posts. You can restore it with its members and archive for 30 days.", l.Address)}
-	if l.Counts != nil {
-		q.Lines = []string{fmt.Sprintf("Members: %d. Held posts: %d.", l.Counts.Members, l.Counts.Held)}
-	} else {
-		q.Lines = []string{fmt.Sprintf("%s is not responding, so the number of members is unknown.", l.Home)}
+	q := apitypes.Confirmf("%s will no longer accept posts. You can restore it with its members and archive for 30 days.", l.Address).
+		WithAction("Delete the mailing list").WithSuccess("Deleted the mailing list %s.", l.Address)
+	if l.Counts == nil {
+		return q.WithLine("%s is not responding, so the number of members is unknown.", l.Home), nil
 	}
-	return q, nil
+	return q.WithLine("Members: %d. Held posts: %d.", l.Counts.Members, l.Counts.Held), nil
 }

@@ -72,7 +72,7 @@ func (s *Service) addMembers(ctx context.Context, l mailinglists.List, q apitype
 		return apitypes.ListMemberResult{}, err
 	}
 	if added > 0 {
-		s.logAuditFailure(s.d.Company.RecordAudit(ctx, fmt.Sprintf("Added to the mailing list %s: %s", l.Address, abbreviate(addresses))))
+		s.logAuditFailure(s.h.Company.RecordAudit(ctx, fmt.Sprintf("Added to the mailing list %s: %s", l.Address, abbreviate(addresses))))
 	}
 	return apitypes.ListMemberResult{Changed: added, Existing: len(addresses) - added}, nil
 }
@@ -85,7 +85,7 @@ func (s *Service) removeMembers(ctx context.Context, l mailinglists.List, q apit
 	if err != nil {
 		return apitypes.ListMemberResult{}, err
 	}
-	s.logAuditFailure(s.d.Company.RecordAudit(ctx, fmt.Sprintf("Removed from the mailing list %s: %s", l.Address, abbreviate(addresses))))
+	s.logAuditFailure(s.h.Company.RecordAudit(ctx, fmt.Sprintf("Removed from the mailing list %s: %s", l.Address, abbreviate(addresses))))
 	return apitypes.ListMemberResult{Changed: len(addresses)}, nil
 }
 
@@ -98,8 +98,8 @@ func (s *Service) confirmRemoval(_ context.Context, q apitypes.ListAddresses) (a
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	return apitypes.Confirmation{Text: fmt.Sprintf("These members will no longer receive the posts of %s:", l.Address),
-		Lines: []string{abbreviate(addresses)}, ActionLabel: "Remove from the list"}, nil
+	return apitypes.Confirmf("These members will no longer receive the posts of %s:", l.Address).WithLine("%s", abbreviate(addresses)).
+		WithAction("Remove from the list"), nil
 }
 
 func (s *Service) resumeMembers(ctx context.Context, l mailinglists.List, q apitypes.ListAddresses) (apitypes.ListMemberResult, error) {
@@ -110,7 +110,7 @@ func (s *Service) resumeMembers(ctx context.Context, l mailinglists.List, q apit
 	if err != nil {
 		return apitypes.ListMemberResult{}, err
 	}
-	s.logAuditFailure(s.d.Company.RecordAudit(ctx,
+	s.logAuditFailure(s.h.Company.RecordAudit(ctx,
 		fmt.Sprintf("Resumed delivery of the mailing list %s: %s", l.Address, abbreviate(addresses))))
 	return apitypes.ListMemberResult{Changed: len(addresses)}, nil
 }

@@ -143,7 +143,7 @@ func authorOf(post apitypes.HeldPost) string { return cmp.Or(post.From, "<>") }
 func (s *Service) approveAsAdmin(ctx context.Context, l mailinglists.List, ref apitypes.HeldPostRef) (apitypes.HeldPost, error) {
 	post, err := s.Approve(ctx, l, ref.ID)
 	if err == nil {
-		s.logAuditFailure(s.d.Company.RecordAudit(ctx, fmt.Sprintf("Approved a post from %s to the mailing list %s", authorOf(post), l.Address)))
+		s.logAuditFailure(s.h.Company.RecordAudit(ctx, fmt.Sprintf("Approved a post from %s to the mailing list %s", authorOf(post), l.Address)))
 	}
 	return post, err
 }
@@ -151,7 +151,7 @@ func (s *Service) approveAsAdmin(ctx context.Context, l mailinglists.List, ref a
 func (s *Service) rejectAsAdmin(ctx context.Context, l mailinglists.List, q apitypes.PostRejection) (apitypes.HeldPost, error) {
 	post, err := s.Reject(ctx, l, q.ID, q.Reason)
 	if err == nil {
-		s.logAuditFailure(s.d.Company.RecordAudit(ctx, fmt.Sprintf("Rejected a post from %s to the mailing list %s", authorOf(post), l.Address)))
+		s.logAuditFailure(s.h.Company.RecordAudit(ctx, fmt.Sprintf("Rejected a post from %s to the mailing list %s", authorOf(post), l.Address)))
 	}
 	return post, err
 }
@@ -161,9 +161,9 @@ func (s *Service) confirmApproval(ctx context.Context, ref apitypes.HeldPostRef)
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	q := apitypes.Confirmation{ActionLabel: "Send the post", SuccessMessage: "The post is being sent to the members.",
-		Text:  fmt.Sprintf("The post from %s will be sent to the members of %s. This cannot be undone.", authorOf(post.HeldPost), ref.List),
-		Lines: []string{fmt.Sprintf("Members who will receive the post: %d.", post.Recipients)}}
+	q := apitypes.Confirmf("The post from %s will be sent to the members of %s. This cannot be undone.", authorOf(post.HeldPost), ref.List).
+		WithAction("Send the post").WithSuccess("The post is being sent to the members.").
+		WithLine("Members who will receive the post: %d.", post.Recipients)
 	if post.MayBeSent {
 		q.Lines = append(q.Lines, "The members may already have this post.")
 	}
@@ -175,6 +175,6 @@ func (s *Service) confirmRejection(ctx context.Context, q apitypes.PostRejection
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	return apitypes.Confirmation{ActionLabel: "Reject the post", SuccessMessage: "The post was rejected.",
-		Text: fmt.Sprintf("The post from %s will not be sent to the members of %s.", authorOf(post.HeldPost), q.List)}, nil
+	return apitypes.Confirmf("The post from %s will not be sent to the members of %s.", authorOf(post.HeldPost), q.List).
+		WithAction("Reject the post").WithSuccess("The post was rejected."), nil
 }
