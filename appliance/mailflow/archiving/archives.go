@@ -40,9 +40,9 @@ var (
 type Archives struct {
 	part.Host
 	state   *domain.Machine
-	own     *archive.Archive // once the part is registered
+	own     *archive.Archive // set by RegisterData
 	copying sync.Mutex       // held while a copy is brought up to date
-	lost    int              // of own: messages that were archived as unreadable since the start
+	lost    int              // the number of messages that were archived as unreadable since the start
 	expired time.Time        // when copy last removed expired records
 }
 
@@ -111,7 +111,7 @@ func Decode(r log.Record) (m archive.Message, ok bool, err error) {
 		Outside: x.Outside || from == transport.OriginOutside, Here: x.OfferedBy == 0}, true, err
 }
 
-// unreadable is told of each message that is in the archive without its text.
+// unreadable is called for each message that was archived without its content.
 func (a *Archives) unreadable(x *archive.Record) {
 	a.lost++
 	a.Alerts.Set(alerts.Warningf(alerts.ArchiveUnreadable, "",
@@ -128,7 +128,7 @@ func (a *Archives) keeps(of mesh.NodeID) bool {
 	return slices.ContainsFunc(a.keepers(of), func(x *domain.Node) bool { return x.ID == a.Offices.Self() })
 }
 
-// keepers are the candidates of the highest priority.
+// keepers returns the offices that store a copy of an archive: the other master candidates with the highest priority.
 func (a *Archives) keepers(of mesh.NodeID) []*domain.Node {
 	var cs []*domain.Node
 	for _, x := range a.state.Members() {
@@ -173,8 +173,7 @@ func (a *Archives) whileCopying(f func()) {
 // expireEvery is how often old records are removed from copies.
 const expireEvery = time.Hour
 
-// expire removes old records from all copies that are here, also of offices that are gone;
-// a.copying is held.
+// expire removes old records from all copies at this office, including those of former offices. a.copying must be held.
 func (a *Archives) expire(keep time.Duration) error {
 	all, err := a.Env.Disk.ReadDir(filepath.Join(a.Config.DataDir, "archive-copies"))
 	if err != nil {
@@ -183,7 +182,7 @@ func (a *Archives) expire(keep time.Duration) error {
 	for _, f := range all {
 		of, err := mesh.ParseNodeID(f.Name)
 		if err != nil {
-			continue // somebody has moved it away
+			continue // an administrator has set it aside
 		}
 		x, ok := a.state.Node(of)
 		if err := archive.Expire(a.Env.Disk, a.copyDir(of), keep, a.Now(), !ok || !x.Member() || !a.keeps(of)); err != nil {
@@ -214,7 +213,7 @@ func (a *Archives) fetch(ctx context.Context, x *domain.Node) error {
 	return err
 }
 
-// leaving has the archive of an office that leaves complete in its copies.
+// leaving implements part.Part.RemovalBlocker: an office may leave only when the copies of its archive are complete.
 func (a *Archives) leaving(ctx context.Context, node mesh.NodeID) (string, error) {
 	if !a.settings().On {
 		return "", nil
@@ -298,7 +297,7 @@ func (a *Archives) verifyHere(context.Context) ([]apitypes.VerifiedArchive, erro
 		if err == nil && x.ID != a.Offices.Self() && (a.keeps(x.ID) || !x.Member()) {
 			var v apitypes.VerifiedArchive
 			if v, err = check(a.copyDir(x.ID), x.Name, true); v.Records == 0 && !x.Member() {
-				continue // it had none, or others have the copy
+				continue // it had no archive, or other offices have the copy
 			}
 			if slices.ContainsFunc(a.Alerts.Conditions(), func(c alerts.Condition) bool {
 				return c.Name == alerts.ArchiveReplaced &&

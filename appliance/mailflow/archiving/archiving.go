@@ -66,19 +66,19 @@ func (f Results) Page(after Cursor, newestFirst bool, limit, perArchive int) (pa
 	}
 	next, page = Cursor{}, []apitypes.ArchivedMessage{}
 	maps.Copy(next, after)
-	more := map[string]bool{} // archives that have more than this page may show of them
+	more := map[string]bool{} // the archives with more matches than this page may show
 	ids := slices.Sorted(maps.Keys(f))
 	for _, id := range ids {
 		ms := f[id]
 		slices.SortFunc(ms, func(a, b apitypes.ArchivedMessage) int { return sign * cmp.Compare(a.Number, b.Number) })
 		ms = slices.CompactFunc(ms, func(a, b apitypes.ArchivedMessage) bool { return a.Number == b.Number })
-		ms = slices.DeleteFunc(ms, func(m apitypes.ArchivedMessage) bool { // an older version does not know of pages
+		ms = slices.DeleteFunc(ms, func(m apitypes.ArchivedMessage) bool { // an older version ignores the cursor
 			return after[id] > 0 && sign*cmp.Compare(m.Number, after[id]) <= 0
 		})
 		more[id], f[id] = len(ms) > perArchive, ms[:min(len(ms), perArchive)]
 	}
 	for len(page) != limit {
-		// Within an archive numbers decide, also where a clock was set back.
+		// Within an archive, the record number decides the order, even if the clock was set back.
 		first := ""
 		for _, id := range ids {
 			if len(f[id]) > 0 && (first == "" || sign*f[id][0].At.Compare(f[first][0].At) < 0) {

@@ -10,7 +10,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// offices have 10 messages each but the third, which has 2; hours apart, and two at once.
+// offices returns archives of 10 messages each, except the third, which has 2. Their times are hours apart, and some coincide.
 func offices() map[string][]apitypes.ArchivedMessage {
 	out := map[string][]apitypes.ArchivedMessage{}
 	for i := range 22 {
@@ -24,7 +24,7 @@ func offices() map[string][]apitypes.ArchivedMessage {
 	return out
 }
 
-// search is what an archive answers.
+// search returns an archive's response.
 func search(ms []apitypes.ArchivedMessage, seen uint64, newest bool, most int) []apitypes.ArchivedMessage {
 	ms = slices.Clone(ms)
 	if newest {
@@ -79,8 +79,8 @@ func TestEachMessageIsOnOnePageInTheOrderOfTime(t *testing.T) {
 	}
 }
 
-// Who asks without a page gets so many of each office, as before there were pages.
-func TestWithoutABoundForThePageEachArchiveHasItsOwn(t *testing.T) {
+// A request without paging gets a fixed number of messages from each office, as in older versions.
+func TestWithoutPagingEachArchiveHasItsOwnLimit(t *testing.T) {
 	f := Results{}
 	for id, ms := range offices() {
 		f.Add(id, search(ms, 0, false, 5+1)...)
@@ -91,7 +91,7 @@ func TestWithoutABoundForThePageEachArchiveHasItsOwn(t *testing.T) {
 	}
 }
 
-func TestAPlaceThatNobodyGaveIsRefused(t *testing.T) {
+func TestAnInvalidCursorIsRefused(t *testing.T) {
 	for _, s := range []string{"a", "a=-1", "a=x", "%zz"} {
 		if _, err := ParseCursor(s); err == nil || !strings.Contains(err.Error(), "cursor") {
 			t.Errorf("%q: %v", s, err)

@@ -22,10 +22,10 @@ const caughtUp = 2 * time.Second
 // maxArchived bounds what a search returns, of one archive and on one page.
 const maxArchived = 1000
 
-// readLimit is how long an office may take to read its archive: all of it, if need be.
+// readLimit is how long an office may take to read its entire archive.
 const readLimit = 10 * time.Minute
 
-// find looks through an archive, or a copy of one.
+// find searches an archive or a copy.
 func (a *Archives) find(ctx context.Context, dir string, of mesh.NodeID, q apitypes.OfficeArchiveSearch) (out []apitypes.ArchivedMessage,
 	err error) {
 	query := archive.Query{Text: q.Text, From: q.From, To: q.To, Newest: q.NewestFirst, Seen: q.Seen[of.String()], Most: q.Limit}
@@ -38,7 +38,7 @@ func (a *Archives) find(ctx context.Context, dir string, of mesh.NodeID, q apity
 	return out, err
 }
 
-// searchHere answers other offices of before there were pages, and who asks one office.
+// searchHere serves older offices, which have no paging, and callers that search one office.
 func (a *Archives) searchHere(ctx context.Context, r apitypes.ArchiveSearch) ([]apitypes.ArchivedMessage, error) {
 	r.Limit = maxArchived
 	return a.lookHere(ctx, apitypes.OfficeArchiveSearch{ArchiveSearch: r})
@@ -53,7 +53,7 @@ func (a *Archives) lookHere(ctx context.Context, q apitypes.OfficeArchiveSearch)
 	if len(q.Copies) > 0 {
 		return a.searchCopies(ctx, q)
 	}
-	// What was accepted a moment ago belongs to the answer.
+	// The results should include mail that was accepted a moment ago.
 	for end := time.Now().Add(caughtUp); time.Now().Before(end); {
 		if s, err := a.own.Standing(); err != nil || s.Waiting == 0 {
 			break
@@ -64,7 +64,7 @@ func (a *Archives) lookHere(ctx context.Context, q apitypes.OfficeArchiveSearch)
 			return nil, ctx.Err()
 		}
 	}
-	// Every reading stands in the archive too.
+	// Every access is recorded in the archive too.
 	if err := a.own.Read(apitypes.ActorFromContext(ctx).Name, "search "+q.Text); err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (a *Archives) searchCopies(ctx context.Context, q apitypes.OfficeArchiveSea
 	return out, nil
 }
 
-// search does api.SearchArchive: it asks every office for its part of the page.
+// search implements api.SearchArchive: it asks every office for its part of the page.
 func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apitypes.ArchiveSearchResult, error) {
 	out := apitypes.ArchiveSearchResult{Messages: []apitypes.ArchivedMessage{}}
 	if strings.TrimSpace(r.Text) == "" && r.From.IsZero() && r.To.IsZero() {
@@ -110,7 +110,7 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apityp
 	look := func() ([]string, error) {
 		type part struct {
 			ms  []apitypes.ArchivedMessage
-			cut bool // an older version has more than it can show
+			cut bool // an older version has more matches than it can return
 		}
 		return api.CallAll(ctx, a.Offices, readLimit, func(ctx context.Context, c *api.Client) (p part, err error) {
 			if p.ms, err = api.SearchOfficeArchivePage.Call(ctx, c, q); errors.Is(err, api.ErrUnknownPath) {
@@ -140,12 +140,12 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apityp
 	if err != nil {
 		return out, err
 	}
-	for _, x := range a.state.Nodes() { // copies answer for offices that are away, or gone for good
+	for _, x := range a.state.Nodes() { // copies stand in for unreachable and former offices
 		away := func(x *domain.Node) bool { return slices.Contains(silent, x.Name) }
 		if !x.Member() || away(x) {
 			q.Copies = append(q.Copies, x.ID.String())
 		}
-		if !x.Member() { // else the office may come back with more than its copies have
+		if !x.Member() { // a member may come back with more than its copies have
 			found.Add(x.ID.String())
 		}
 		if x.Member() && away(x) && !slices.ContainsFunc(a.keepers(x.ID), func(k *domain.Node) bool { return !away(k) }) {
@@ -157,7 +157,7 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apityp
 			return out, err
 		}
 	}
-	if older != "" && r.Limit > 0 { // who asks without pages gets what there is, as ever
+	if older != "" && r.Limit > 0 { // a request without paging gets the truncated result
 		return out, apitypes.Errorf(apitypes.Unavailable, "office.old",
 			"The search at the office %s matches more than %d messages, and the version of Posthouse there cannot show more.", older, maxArchived).
 			WithNext("Update Posthouse at %s, or search a shorter date range.", older)

@@ -21,11 +21,11 @@ import (
 	"posthouse/transport"
 )
 
-// askLimit is how long a client waits at RCPT for the other server's word.
+// askLimit is how long a client waits at RCPT for the other server's reply.
 const askLimit = 5 * time.Second
 
-// asking is the status of the answer to a server that asks about an address while it is asked about
-// the same one (RFC 3463 section 3.5: a routing loop): neither side has it.
+// asking is the status (RFC 3463 section 3.5, routing loop) sent to a server that verifies an address here while this office
+// is verifying the same address there. It means that neither side has the address.
 const asking = "4.4.6"
 
 // Callout verifies recipients with another mail server. It is safe for concurrent use.
@@ -37,7 +37,7 @@ type Callout struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	mu    sync.Mutex
-	asked map[string]int // questions under way, by address
+	asked map[string]int // verifications in progress, by address
 }
 
 // Verify asks the mail server at host and port whether it accepts a recipient address that is unknown
@@ -69,13 +69,13 @@ func (c *Callout) Verify(ctx context.Context, from netip.Addr, host string, port
 		return nil
 	case no.Code >= 500 || strings.HasPrefix(no.Msg, asking):
 		return transport.Faultf(550, "5.1.1", "No such user here, and %s replied: %d %s", host, no.Code, no.Msg)
-	case from.IsValid() && c.is(ctx, host, from): // it may only be asking, for somebody whom it lets wait
+	case from.IsValid() && c.is(ctx, host, from): // the server may itself be verifying the address for a waiting client
 		return transport.Faultf(450, "4.1.1", "No such user here, and %s replied: %d %s", host, no.Code, no.Msg)
 	}
 	return nil
 }
 
-// begin notes a question, and reports whether there is one about the address already.
+// begin records a verification, and reports whether another one for the address is in progress.
 func (c *Callout) begin(address string) (again bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,7 +94,7 @@ func (c *Callout) end(address string) {
 	}
 }
 
-// is reports whether a host has that address.
+// is reports whether host resolves to the address at.
 func (c *Callout) is(ctx context.Context, host string, at netip.Addr) bool {
 	as, err := c.LookupHost(ctx, host)
 	return err == nil && slices.ContainsFunc(as, func(x netip.Addr) bool { return x.Unmap() == at.Unmap() })

@@ -43,13 +43,13 @@ func lookup(at string) func(context.Context, string) ([]netip.Addr, error) {
 	return func(context.Context, string) ([]netip.Addr, error) { return []netip.Addr{netip.MustParseAddr(at)}, nil }
 }
 
-func TestAnAddressIsAskedAbout(t *testing.T) {
+func TestVerify(t *testing.T) {
 	outside, other := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 	for _, x := range []struct {
 		name   string
 		from   netip.Addr
 		answer error
-		want   int // code; 0: taken
+		want   int // the reply code, or 0 if the address is accepted
 	}{
 		{"known", outside, nil, 0},
 		{"unknown", outside, transport.Faultf(550, "5.1.1", "who?"), 550},
@@ -71,7 +71,7 @@ func TestAnAddressIsAskedAbout(t *testing.T) {
 }
 
 // Two companies that pass unknown addresses on to each other.
-func TestTwoThatAskEachOtherFindThatNobodyHasTheAddress(t *testing.T) {
+func TestMutualVerificationRejectsTheAddress(t *testing.T) {
 	a, b := &Callout{Host: "a", LookupHost: lookup("192.0.2.2")}, &Callout{Host: "b", LookupHost: lookup("192.0.2.1")}
 	questions := 0
 	ask := func(c *Callout, host string) func(netip.Addr) error {

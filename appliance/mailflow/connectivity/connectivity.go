@@ -18,16 +18,14 @@ import (
 )
 
 const (
-	// manyDomains is how many different domains in a row have to be out of reach:
-	// one or two may be their own fault.
+	// manyDomains is how many different domains in a row must be unreachable. One or two may have problems of their own.
 	manyDomains = 3
-	// keptGood is how many domains are remembered that were reached last. They are asked
-	// first: of those that failed, each may be dead for everybody.
+	// keptGood is how many recently reached domains are remembered for probing. A domain that failed may be down for everyone.
 	keptGood = 3
-	// askEvery is the pause between two rounds of asking; each may take askTime.
+	// askEvery is the pause between two rounds of probes, each of which may take askTime.
 	askEvery = 20 * time.Second
 	askTime  = 30 * time.Second
-	// downAfter is how many rounds in a row nobody answers before others are to send.
+	// downAfter is how many rounds in a row must fail before other offices send this office's mail.
 	downAfter = 2
 )
 
@@ -40,7 +38,7 @@ type Monitor struct {
 	failed    map[string]struct{} // domains that were not reached since, at most manyDomains
 	good      []string            // domains that were reached last, the newest first
 	noDNS     bool                // no DNS server answered
-	smarthost string              // that was not reached
+	smarthost string              // the smart host that was unreachable, or ""
 	successes uint64              // number of attempts that reached a server
 	down      bool
 }
@@ -142,8 +140,7 @@ func (l *Monitor) Watch(ctx context.Context, probe func(ctx context.Context, dom
 	}
 }
 
-// ask returns the domains whose servers are to be tried: none while all is well. Then news is
-// closed at the next failure.
+// ask returns the domains to probe. If there has been no failure, it returns none, and a channel that the next failure closes.
 func (l *Monitor) ask() (domains []string, news <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

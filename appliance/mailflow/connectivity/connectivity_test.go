@@ -16,9 +16,8 @@ import (
 
 var errDead = errors.New("no connection")
 
-// One dead host is no warning; nothing at all within reach is one, until the first
-// host answers.
-func TestTheOutsideIsOutOfReachAfterThreeDomainsInARow(t *testing.T) {
+// One dead host raises no alert. If no host is reachable, there is an alert until one responds.
+func TestThreeUnreachableDomainsRaiseAnAlert(t *testing.T) {
 	at := time.Date(2026, 12, 17, 14, 20, 0, 0, time.Local)
 	noDNS := fmt.Errorf("look up: %w", smtpout.ErrNoDNS)
 	type attempt struct {
@@ -60,9 +59,8 @@ func TestTheOutsideIsOutOfReachAfterThreeDomainsInARow(t *testing.T) {
 	}
 }
 
-// TestOthersSendWhileNobodyAnswers: a dead domain alone is no reason, since one that took mail
-// before still answers.
-func TestOthersSendWhileNobodyAnswers(t *testing.T) {
+// One dead domain does not count as an outage, because a domain that accepted mail earlier still responds.
+func TestTheLineIsDownWhileNoServerResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Monitor
 		var mu sync.Mutex

@@ -33,23 +33,22 @@ type Resolver interface {
 	LookupAddr(ctx context.Context, addr string) ([]string, error)
 }
 
-// check looks for one record. It returns what stands there, and what to do if that is
-// not good enough.
+// check verifies one record. look returns what is published, and what to do if that is insufficient.
 type check interface {
 	look(ctx context.Context, r Resolver, name string) (found []string, do string, err error)
 }
 
-// adviser is a check that may have advice about a record that is right.
+// adviser is a check that may have advice about a correct record.
 type adviser interface {
 	advise(ctx context.Context, r Resolver, name string, found []string) string
 }
 
-// joiner is a check of a record that also has what others need: that stays when it is changed.
+// joiner is a check of a record that other services share. join returns a corrected value that preserves their entries.
 type joiner interface {
 	join(ctx context.Context, r Resolver, name string, found []string) (value string)
 }
 
-// atOnce bounds the questions that are asked at the same time.
+// atOnce bounds the number of concurrent checks.
 const atOnce = 16
 
 // Check looks up each record and fills in its State, Found and Advice fields. The context limits
@@ -79,7 +78,7 @@ func Check(ctx context.Context, r Resolver, records []Record) {
 				}
 			default:
 				x.State = apitypes.RecordOK
-				if _, has := x.check.(joiner); has && len(found) == 1 { // what is there is right, in its own words
+				if _, has := x.check.(joiner); has && len(found) == 1 { // show the published wording
 					x.Value = quoted(found[0])
 				}
 				if a, has := x.check.(adviser); has {
@@ -91,13 +90,13 @@ func Check(ctx context.Context, r Resolver, records []Record) {
 	wg.Wait()
 }
 
-// address wants the name to lead to an address; to this one if it is known.
+// address requires the name to resolve, to want if that is known.
 type address struct {
 	want netip.Addr
 	f    *Config
-	// whole: of all records of a name this one says which addresses have to go.
+	// whole marks the one record of a name that reports the addresses to remove.
 	whole bool
-	// alias: the name leads where the common one does, and what is wrong there is said there.
+	// alias marks a name that points to the shared host name, whose own check reports the addresses that both have.
 	alias bool
 }
 
@@ -118,13 +117,12 @@ func (c address) look(ctx context.Context, r Resolver, name string) (found []str
 	return found, strings.Join(steps, " "), err
 }
 
-// inside reports whether the answer is that of this office's own DNS to its own people. What
-// others see is not to be found out here.
+// inside reports whether the answer came from this office's split DNS, so that the public record cannot be checked here.
 func (c address) inside(found []string) bool {
 	return len(found) == 1 && c.f.LANAddress.IsValid() && found[0] == c.f.LANAddress.String()
 }
 
-// own returns the addresses that have to be removed under this name, if they have to go.
+// own returns the found addresses for whose removal this record is responsible.
 func (c address) own(ctx context.Context, r Resolver, found []string) (out []netip.Addr) {
 	if !c.whole || c.inside(found) {
 		return nil
@@ -157,13 +155,13 @@ func (c address) advise(ctx context.Context, r Resolver, name string, found []st
 	return strings.Join(steps, " ")
 }
 
-// exchanger wants an MX record of a host, and none of strangers or of offices that do not answer.
+// exchanger requires an MX record for host, and none for foreign servers or unreachable offices.
 type exchanger struct {
 	host      string
 	all, open []Server
 }
 
-// closed reports whether a server has no record only because it does not answer.
+// closed reports whether a server's record is omitted only because its SMTP port is unreachable.
 func (c exchanger) closed(s Server) bool {
 	return s.SMTPPortClosed && !slices.ContainsFunc(c.open, func(o Server) bool { return o.Host == s.Host })
 }
@@ -208,7 +206,7 @@ func texts(ctx context.Context, r Resolver, name, version string) (found []strin
 	return found, err
 }
 
-// text wants a TXT record as it is.
+// text requires a TXT record with an exact value.
 type text struct{ want string }
 
 func (c text) look(ctx context.Context, r Resolver, name string) (found []string, do string, err error) {
@@ -219,7 +217,7 @@ func (c text) look(ctx context.Context, r Resolver, name string) (found []string
 	return found, do, err
 }
 
-// key wants the public key of a selector.
+// key requires the public key of a DKIM selector.
 type key struct{ text string }
 
 func (c key) look(ctx context.Context, r Resolver, name string) (found []string, do string, err error) {
@@ -243,7 +241,7 @@ func SameDKIMKey(a, b string) bool {
 	return p(a) != "" && p(a) == p(b)
 }
 
-// dmarc wants a policy.
+// dmarc requires a DMARC policy.
 type dmarc struct{}
 
 func (dmarc) look(ctx context.Context, r Resolver, name string) (found []string, do string, err error) {
@@ -261,7 +259,7 @@ func (dmarc) advise(_ context.Context, _ Resolver, _ string, found []string) str
 	return ""
 }
 
-// policy wants others to see the policy as it is, and our exchangers to live up to it.
+// policy requires that other servers see the current MTA-STS policy, and that the MX hosts satisfy it.
 type policy struct{ f Config }
 
 func (c policy) look(ctx context.Context, r Resolver, name string) (found []string, do string, err error) {
@@ -292,7 +290,7 @@ func (c policy) look(ctx context.Context, r Resolver, name string) (found []stri
 	return found, "", nil
 }
 
-// reports wants others to report how they get on with the policy, to whomever.
+// reports requires a TLS reporting record, with any destination.
 type reports struct{}
 
 func (reports) look(ctx context.Context, r Resolver, name string) (found []string, do string, err error) {
@@ -300,7 +298,7 @@ func (reports) look(ctx context.Context, r Resolver, name string) (found []strin
 	return found, "", err
 }
 
-// srv wants a service at a host and port.
+// srv requires an SRV record for a host and port.
 type srv struct {
 	name, domain string
 	port         int
@@ -327,7 +325,7 @@ func (c srv) look(ctx context.Context, r Resolver, _ string) (found []string, do
 	return found, do, err
 }
 
-// pointer wants an address to have a host's name.
+// pointer requires a PTR record from an address to a host name.
 type pointer struct {
 	addr netip.Addr
 	host string

@@ -35,8 +35,8 @@ type Server struct {
 	SMTPPortClosed, MeshPortClosed, ForceMX bool
 }
 
-// answering returns the servers to which others may be led, and a note for those that are left
-// out. Where none is left it returns all: one of them may answer after all.
+// answering returns the reachable servers, and a note about those that are left out. If none is reachable, it returns all,
+// because one of them may respond after all.
 func answering(all []Server, port string, closed func(Server) bool) (open []Server, note string) {
 	var out []string
 	for _, s := range all {
@@ -97,8 +97,7 @@ type Config struct {
 	VerifyCertificate func(ctx context.Context, host string) error
 }
 
-// shared are the addresses that providers give to routers behind a router of their own
-// (RFC 6598).
+// shared is the address range of carrier-grade NAT (RFC 6598).
 var shared = netip.MustParsePrefix("100.64.0.0/10")
 
 // PublicAddresses returns the addresses that are routable on the Internet. It omits addresses such
@@ -152,7 +151,7 @@ func Records(f Config) (out []Record) {
 		}
 	}
 	if host(f.SharedHost) {
-		// The router that passes port 25 on passes on the ports of mail programs too.
+		// A router that forwards port 25 is assumed to forward the mail clients' ports too.
 		branch := func(s Server) bool { return s.BranchOnly }
 		open, note := answering(slices.DeleteFunc(slices.Clone(f.Servers), branch), "TCP port 25",
 			func(s Server) bool { return s.SMTPPortClosed })
@@ -210,7 +209,7 @@ func Records(f Config) (out []Record) {
 			add(name+"."+domain, "CNAME", f.SharedHost+".", "lets mail clients configure themselves automatically",
 				address{f: &f, whole: true, alias: true})
 		}
-		// Outlook asks for it last: then it reads the settings under a name that the certificate has.
+		// Outlook tries this last, and then reads the settings from a name that the certificate covers.
 		service("_autodiscover._tcp", f.HTTPSPort, f.SharedHost, "lets Outlook configure itself automatically")
 	}
 	doors := slices.DeleteFunc(exchangers, func(s Server) bool { return !under(s.Host) })
@@ -229,8 +228,8 @@ func Records(f Config) (out []Record) {
 	return out
 }
 
-// when says when a record is needed. Who publishes one of apitypes.DNSNow takes nothing away from
-// the mail server of today: programs that ask for autodiscover or SRV records still want that one.
+// when returns the stage at which a record is needed. A record for apitypes.DNSNow must not take traffic from the current mail
+// server, which clients that use autodiscover or SRV records still need.
 func when(name, kind string) string {
 	first, _, _ := strings.Cut(name, ".")
 	switch {
@@ -242,7 +241,7 @@ func when(name, kind string) string {
 	return apitypes.DNSNow
 }
 
-// quoted is a TXT value: strings of at most 255 bytes (RFC 1035 section 3.3).
+// quoted formats a TXT value as strings of at most 255 bytes (RFC 1035 section 3.3).
 func quoted(s string) string {
 	var parts []string
 	for len(s) > 255 {
@@ -251,8 +250,7 @@ func quoted(s string) string {
 	return strings.Join(append(parts, `"`+s+`"`), " ")
 }
 
-// reverse is the name under which an address has its own name (RFC 1035 section
-// 3.5, RFC 3596 section 2.5).
+// reverse returns the name of an address's PTR record (RFC 1035 section 3.5, RFC 3596 section 2.5).
 func reverse(a netip.Addr) string {
 	var b strings.Builder
 	if a.Is4() {

@@ -17,7 +17,7 @@ import (
 	"posthouse/transport/mtasts"
 )
 
-// names is a DNS of what stands in it.
+// names is a fake DNS.
 type names struct {
 	txt, ip, ptr map[string][]string
 	mx           []string
@@ -73,7 +73,7 @@ func facts() Config {
 		}}
 }
 
-// right is a DNS in which everything stands.
+// right returns a DNS in which all records are correct.
 func right() *names {
 	return &names{
 		txt: map[string][]string{
@@ -98,8 +98,8 @@ func right() *names {
 var brno = []FormerLocation{{Office: "brno", HasLeft: true, Host: "brno.company.com",
 	Addresses: []netip.Addr{netip.MustParseAddr("10.77.4.1")}}}
 
-// What works, but could be better, is advice: it is no reason to call a record wrong.
-func TestWhatStandsUnderTheCommonNameForNothingIsAdvice(t *testing.T) {
+// A record that works but could be better gets advice, and is not reported as wrong.
+func TestNeedlessAddressesOfTheSharedNameGetAdvice(t *testing.T) {
 	n, f := right(), facts()
 	for i := range f.Servers {
 		f.Servers[i].Name, _, _ = strings.Cut(f.Servers[i].Host, ".")
@@ -126,7 +126,7 @@ func TestWhatStandsUnderTheCommonNameForNothingIsAdvice(t *testing.T) {
 	}
 }
 
-func TestWhereAnOfficeIs(t *testing.T) {
+func TestLocationAddresses(t *testing.T) {
 	const old, now, second, private = "203.0.113.1", "198.51.100.2", "2001:db8::1", "10.0.0.1"
 	for _, c := range []struct {
 		name              string
@@ -163,7 +163,7 @@ func TestWhereAnOfficeIs(t *testing.T) {
 	}
 }
 
-// TestACheckSaysWhatToDo changes one thing of a DNS in which everything is right.
+// Each case changes one record of a correct DNS.
 func TestACheckSaysWhatToDo(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -263,7 +263,7 @@ func TestACheckSaysWhatToDo(t *testing.T) {
 	}
 }
 
-// sts makes a DNS right for MTA-STS.
+// sts adds the correct MTA-STS records to a DNS.
 func sts(n *names, f *Config) {
 	f.MTASTSPolicy = &mtasts.Policy{Mode: mtasts.Enforce, MX: []string{"hq.company.com", "plzen.company.com"}, MaxAge: time.Hour}
 	seen := *f.MTASTSPolicy
@@ -296,7 +296,7 @@ func TestLinesOfAZoneFile(t *testing.T) {
 	}
 }
 
-// Others are led to offices that answer, and a person reads why one is missing.
+// The records list only reachable offices, and a note explains why one is missing.
 func TestOfficesThatDoNotAnswerFromOutsideAreLeftOut(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -345,7 +345,7 @@ func TestOfficesThatDoNotAnswerFromOutsideAreLeftOut(t *testing.T) {
 	}
 }
 
-func TestOneSPFRecordForAllWhoSend(t *testing.T) {
+func TestOneSPFRecordCoversAllSenders(t *testing.T) {
 	many := func(n int) (out []string) {
 		for i := range n {
 			out = append(out, "include:"+strconv.Itoa(i)+".example.net")
@@ -414,8 +414,8 @@ func TestOneSPFRecordForAllWhoSend(t *testing.T) {
 	}
 }
 
-// Who publishes the first group loses no mail: it leads nothing away from the server of today.
-func TestWhatIsPublishedWhen(t *testing.T) {
+// Publishing the first group of records must not take mail away from the current server.
+func TestPublicationStages(t *testing.T) {
 	f := facts()
 	sts(right(), &f)
 	var all []apitypes.DNSRecord

@@ -54,7 +54,7 @@ func (f FormerLocation) why() string {
 	return f.Office + " now has a different address"
 }
 
-// at returns the former office of an address at which no office is now.
+// at returns the former location that had an address, unless an office uses that address now.
 func (f Config) at(a netip.Addr) (was FormerLocation, known bool) {
 	if slices.ContainsFunc(f.Servers, func(s Server) bool { return slices.Contains(s.AllAddresses, a) }) {
 		return FormerLocation{}, false
@@ -66,8 +66,8 @@ func (f Config) at(a netip.Addr) (was FormerLocation, known bool) {
 	return f.FormerLocations[i], true
 }
 
-// misplaced says of an address of the common name why it should not be there, though mail
-// programs may get on with it: "" for nothing.
+// misplaced returns the reason why the shared host name should not have an address, even though clients may cope with it, or
+// "".
 func (f Config) misplaced(a netip.Addr) string {
 	here := func(s Server) bool { return slices.Contains(s.AllAddresses, a) }
 	if slices.ContainsFunc(f.Servers, func(s Server) bool { return !s.BranchOnly && here(s) }) {
@@ -77,7 +77,7 @@ func (f Config) misplaced(a netip.Addr) string {
 		return f.Servers[i].Name + " is a branch-only office"
 	}
 	if slices.ContainsFunc(f.Servers, func(s Server) bool { return len(s.AllAddresses) == 0 }) {
-		return "" // it may be that one's
+		return "" // it may belong to an office whose addresses are unknown
 	}
 	return "no office is known to use this address"
 }

@@ -14,11 +14,10 @@ import (
 	"blitiri.com.ar/go/spf"
 )
 
-// maxLookups is how often others ask the DNS for one SPF record; one that needs more counts as
-// broken (RFC 7208 section 4.6.4).
+// maxLookups is the limit of DNS lookups for one SPF record. A record that needs more is invalid (RFC 7208 section 4.6.4).
 const maxLookups = 10
 
-// sender wants SPF to let each server send that does.
+// sender requires SPF to authorize every server that sends mail.
 type sender struct{ f Config }
 
 func (c sender) look(ctx context.Context, r Resolver, name string) (found []string, do string, err error) {
@@ -33,7 +32,7 @@ func (c sender) look(ctx context.Context, r Resolver, name string) (found []stri
 		return found, fmt.Sprintf("Remove an include: term that you no longer need. SPF allows %d DNS lookups, and this record needs %s.",
 			maxLookups, need(n)), nil
 	}
-	if c.f.Smarthost != "" { // whose addresses are not known here
+	if c.f.Smarthost != "" { // its addresses are unknown here
 		return found, "", err
 	}
 	missing, err := c.missing(ctx, r, name, found)
@@ -59,8 +58,8 @@ func (c sender) look(ctx context.Context, r Resolver, name string) (found []stri
 
 var errUnreadable = errors.New("invalid SPF record")
 
-// missing are the servers that the published records do not let send yet. One whose public address
-// is not known has to be named there.
+// missing returns the servers that the published records do not authorize yet. A server whose public address is unknown must
+// be listed by name.
 func (c sender) missing(ctx context.Context, r Resolver, name string, found []string) (out []Server, err error) {
 	for _, s := range c.f.Servers {
 		if !s.SendsOutbound {
@@ -93,7 +92,7 @@ func (c sender) missing(ctx context.Context, r Resolver, name string, found []st
 	return out, nil
 }
 
-// join returns one record that lets everybody send whom the published ones let, and our servers.
+// join returns one record that authorizes the offices and everything that the published records do.
 func (c sender) join(ctx context.Context, r Resolver, name string, found []string) string {
 	room := maxLookups
 	for _, x := range found {
@@ -101,12 +100,12 @@ func (c sender) join(ctx context.Context, r Resolver, name string, found []strin
 	}
 	missing, err := c.missing(ctx, r, name, found)
 	if err != nil || len(found) > 1 {
-		missing = c.f.Servers // with two records none can be asked
+		missing = c.f.Servers // two records cannot be evaluated
 	}
 	return quoted(join(found, senders(missing, room)))
 }
 
-// join puts terms before the end of published records, which it makes one.
+// join merges the published records, and inserts terms before their final term.
 func join(found, terms []string) string {
 	var all []string
 	end := ""
@@ -128,8 +127,7 @@ func join(found, terms []string) string {
 	return strings.Join(slices.Concat([]string{"v=spf1"}, all, []string{cmp.Or(end, "~all")}), " ")
 }
 
-// senders are the terms that let servers send: by name while there is room for so many look-ups,
-// else by address.
+// senders returns the terms that authorize servers: by name if that takes at most room lookups, and otherwise by address.
 func senders(servers []Server, room int) (terms []string) {
 	servers = slices.DeleteFunc(slices.Clone(servers), func(s Server) bool { return !s.SendsOutbound })
 	for _, s := range servers {
@@ -158,10 +156,10 @@ func term(t string) (kind, domain string) {
 	return t, ""
 }
 
-// mostLookups is where counting ends.
+// mostLookups is where the count of lookups stops.
 const mostLookups = 3 * maxLookups
 
-// lookups counts how often others have to ask the DNS for a record, up to mostLookups.
+// lookups counts the DNS lookups that evaluating a record takes, up to mostLookups.
 func lookups(ctx context.Context, r Resolver, record string) (n int) {
 	records := []string{record}
 	for len(records) > 0 && n < mostLookups {
@@ -181,7 +179,7 @@ func lookups(ctx context.Context, r Resolver, record string) (n int) {
 	return min(n, mostLookups)
 }
 
-// need is a number of look-ups as people read it.
+// need formats a number of lookups for display.
 func need(n int) string {
 	if n == mostLookups {
 		return "more than " + strconv.Itoa(mostLookups-1)

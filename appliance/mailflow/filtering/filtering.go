@@ -29,8 +29,7 @@ import (
 	"posthouse/transport/filter"
 )
 
-// probeEvery is how often rspamd and ClamAV are tried: as long a virus may pass when ClamAV
-// has begun to fail.
+// probeEvery is how often rspamd and ClamAV are tested, and therefore how long a virus may pass after ClamAV has failed.
 const probeEvery = time.Minute
 
 // Deps holds what a Filter needs from other features.
@@ -54,7 +53,7 @@ type Filter struct {
 	changed task.Signal // the settings have changed
 	lessons chan lesson
 	set     atomic.Pointer[settings]
-	scanned atomic.Bool // ClamAV has answered since this office started: it has its lists, wherever they are
+	scanned atomic.Bool // ClamAV has responded since this office started, so it has its signatures
 
 	// These are used only by watch.
 	reportedState string   // the last state that was reported successfully
@@ -110,7 +109,7 @@ func (f *Filter) Check(
 	return v, fault
 }
 
-// settings are asked for with each message: they are read anew after a change.
+// settings is called for each message. It parses the settings again only after a change.
 func (f *Filter) settings() *filter.Settings {
 	index, _ := f.state.Applied()
 	if s := f.set.Load(); s != nil && s.index == index {
@@ -126,8 +125,8 @@ type settings struct {
 	index uint64 // of the domain state
 }
 
-// answered is told how each question to rspamd ended. That it answers says
-// nothing of ClamAV, which is asked about attachments only: see watch.
+// answered is called with the outcome of each request to rspamd. A success says nothing about ClamAV, which scans only
+// attachments; see watch.
 func (f *Filter) answered(err error) {
 	f.mu.Lock()
 	was := f.err
@@ -137,12 +136,12 @@ func (f *Filter) answered(err error) {
 	}
 }
 
-// found puts the state of rspamd and ClamAV on the board.
+// found records the state of rspamd and ClamAV, and sets or clears the alert.
 func (f *Filter) found(err error) {
 	f.mu.Lock()
 	f.err = err
 	f.mu.Unlock()
-	if err == nil && f.IsEnabled() { // else nobody has asked
+	if err == nil && f.IsEnabled() { // otherwise nothing was tested
 		f.scanned.Store(true)
 	}
 	if f.isClamAVStarting(err) {
@@ -198,7 +197,7 @@ func (f *Filter) watch(ctx context.Context) error {
 // IsEnabled reports whether mail filtering is turned on.
 func (f *Filter) IsEnabled() bool { return f.settings().On }
 
-// status does api.Filter.
+// status implements api.Filter.
 func (f *Filter) status(context.Context) (apitypes.Filter, error) {
 	values := f.state.Settings().Values
 	out := apitypes.Filter{Rspamd: f.Config.Rspamd, State: "off"}
@@ -220,7 +219,7 @@ func (f *Filter) status(context.Context) (apitypes.Filter, error) {
 	return out, nil
 }
 
-// change does api.ChangeFilter.
+// change implements api.ChangeFilter.
 func (f *Filter) change(ctx context.Context, change apitypes.FilterChange) (apitypes.Filter, error) {
 	stored, values := f.state.Settings().Values, map[string]string{}
 	for name, v := range change.Settings {
@@ -262,21 +261,20 @@ func (f *Filter) change(ctx context.Context, change apitypes.FilterChange) (apit
 	return f.status(ctx)
 }
 
-// mayHold returns an error when mail from outside would begin to wait at its senders, since
-// rspamd does not answer where it enters.
+// mayHold returns an error if the change would start to defer incoming mail, because rspamd is unavailable at an MX office.
 func (f *Filter) mayHold(ctx context.Context, after *filter.Settings) error {
 	holds := func(s *filter.Settings) bool { return s.On && !s.Pass }
 	if holds(f.settings()) || !holds(after) {
 		return nil
 	}
-	away := map[apitypes.ScannerStatus][]string{} // offices by what is wrong
+	away := map[apitypes.ScannerStatus][]string{} // offices by problem
 	_, err := f.everywhere(ctx, func(o apitypes.OfficeFilter) {
 		if x, ok := f.state.NodeByName(o.Office); ok && x.MX && o.State == apitypes.ScannersUnavailable {
 			away[o.ScannerStatus] = append(away[o.ScannerStatus], o.Office)
 		}
 	})
 	if err != nil || len(away) == 0 {
-		return err // an office that cannot be reached says itself what is wrong there
+		return err // an unreachable office raises its own alert
 	}
 	var what, next []string
 	for p, offices := range away {
@@ -296,7 +294,7 @@ func (f *Filter) mayHold(ctx context.Context, after *filter.Settings) error {
 			"pass. To let mail be delayed instead, use --force."}
 }
 
-// test does api.TestFilter.
+// test implements api.TestFilter.
 func (f *Filter) test(ctx context.Context, t apitypes.FilterTest) (apitypes.FilterVerdict, error) {
 	if err := f.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.FilterVerdict{}, err

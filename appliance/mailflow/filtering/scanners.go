@@ -13,30 +13,29 @@ import (
 	"posthouse/transport/filter"
 )
 
-// How rspamd and ClamAV are at each office, for an administrator who wants to switch the check
-// on, or wonders about it.
+// This file reports the state of rspamd and ClamAV at each office to administrators.
 
 const (
-	// tryLimit is how long a page waits for them. ClamAV that is loading takes connections, and is silent.
+	// tryLimit is how long a page waits for a test. While ClamAV loads, it accepts connections but does not respond.
 	tryLimit = 3 * time.Second
-	// tryAgain is how long a result is believed.
+	// tryAgain is how long a result is cached.
 	tryAgain = 5 * time.Second
 )
 
-// tried is the last result.
+// tried is the result of the last test.
 type tried struct {
 	at       time.Time
 	programs *apitypes.ScannerStatus
 }
 
-// here does api.Filter.
+// here implements api.Filter.
 func (f *Filter) here(ctx context.Context) (apitypes.Filter, error) {
 	out, err := f.status(ctx)
 	out.Scanners = f.programs(ctx)
 	return out, err
 }
 
-// company does api.CompanyFilter.
+// company implements api.CompanyFilter.
 func (f *Filter) company(ctx context.Context) (out apitypes.CompanyFilter, err error) {
 	if out.Filter, err = f.here(ctx); err != nil {
 		return out, err
@@ -46,14 +45,14 @@ func (f *Filter) company(ctx context.Context) (out apitypes.CompanyFilter, err e
 	return out, err
 }
 
-// everywhere calls ask for every other office and here for this one, and returns the names of the
-// offices that did not respond. A branch-only office queries only itself.
+// everywhere calls add with the state at each office, and returns the names of the offices that did not respond. A branch-only
+// office queries only itself.
 func (f *Filter) everywhere(ctx context.Context, add func(apitypes.OfficeFilter)) (silent []string, err error) {
 	there := func(ctx context.Context, c *api.Client) (*apitypes.ScannerStatus, error) {
 		if x, err := api.Filter.Call(ctx, c); err != nil || x.Scanners != nil {
 			return x.Scanners, err
 		}
-		// An office of before says only whether rspamd answers.
+		// An older office reveals only whether rspamd responds.
 		_, err := api.TestFilter.Call(ctx, c, apitypes.FilterTest{Text: []byte("Subject: Posthouse tests the filter\r\n\r\n")})
 		if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == "filter.down" {
 			return &apitypes.ScannerStatus{State: apitypes.ScannersUnavailable, Text: unanswered, NextStep: asRoot + "systemctl start rspamd"}, nil
@@ -67,7 +66,7 @@ func (f *Filter) everywhere(ctx context.Context, add func(apitypes.OfficeFilter)
 		})
 }
 
-// programs says how rspamd and ClamAV are on this machine.
+// programs returns the state of rspamd and ClamAV on this machine.
 func (f *Filter) programs(ctx context.Context) *apitypes.ScannerStatus {
 	f.mu.Lock()
 	last := f.tried
@@ -90,13 +89,13 @@ func (f *Filter) programs(ctx context.Context) *apitypes.ScannerStatus {
 	return &p
 }
 
-// asRoot stands before what is to be typed: not every machine has sudo.
+// asRoot precedes a command, because not every machine has sudo.
 const (
 	asRoot     = "As root: "
 	unanswered = "rspamd is not responding"
 )
 
-// explain puts the result of a try into words for people.
+// explain describes the result of a test for administrators.
 func (f *Filter) explain(err error) apitypes.ScannerStatus {
 	there := func(pattern string) bool { return f.Env.IsInstalled == nil || f.Env.IsInstalled(pattern) }
 	at, _ := netip.ParseAddrPort(f.Config.Rspamd)

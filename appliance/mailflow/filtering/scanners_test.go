@@ -14,7 +14,7 @@ import (
 	"posthouse/transport/filter"
 )
 
-func TestAnAdministratorReadsWhatIsWrongWithTheFilter(t *testing.T) {
+func TestScannerProblemsAreExplained(t *testing.T) {
 	silent := errors.New("rspamd is not responding: connection refused")
 	all := "/usr/bin/rspamd /usr/sbin/clamd /var/lib/clamav/main.cvd"
 	for _, c := range []struct {
@@ -53,7 +53,7 @@ func TestAnAdministratorReadsWhatIsWrongWithTheFilter(t *testing.T) {
 	}
 }
 
-func TestClamAVThatHasAnsweredHasItsLists(t *testing.T) {
+func TestClamAVThatHasRespondedHasItsSignatures(t *testing.T) {
 	f := newFilter(t, "127.0.0.1:11333",
 		func(pattern string) bool { return !strings.Contains(pattern, "main") && pattern != clamAVOffFile })
 	for answered, text := range map[bool]string{false: "ClamAV is downloading virus definitions", true: "ClamAV is not responding"} {

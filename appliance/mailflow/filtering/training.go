@@ -9,13 +9,13 @@ import (
 	"posthouse/transport"
 )
 
-// What people move into their folder Junk, or out of it, teaches rspamd at every
-// candidate that can be reached: mail from outside may enter at each of them.
+// Messages that users move into or out of Junk train rspamd at every reachable master candidate, because external mail may
+// enter at any of them.
 
 const (
-	// maxLesson bounds what of a message is learnt from: its words stand in front.
+	// maxLesson bounds the part of a message that is used for training. The text comes before the attachments.
 	maxLesson = 64 << 10
-	// maxLessons is how many messages wait to be learnt from; the others are left out.
+	// maxLessons bounds the training queue. Further messages are skipped.
 	maxLessons = 256
 )
 
@@ -33,7 +33,7 @@ func (f *Filter) QueueTraining(spam bool, text transport.Body) {
 	}
 }
 
-// teach passes on what people have judged, until ctx ends.
+// teach sends the queued messages to rspamd until ctx is done.
 func (f *Filter) teach(ctx context.Context) error {
 	for {
 		var l lesson
@@ -79,7 +79,7 @@ func (l *lesson) body() ([]byte, error) {
 	return append([]byte{kind}, text...), errors.Join(err, r.Close())
 }
 
-// learn has rspamd at this node learn from a message.
+// learn trains this office's rspamd with a message.
 func (f *Filter) learn(ctx context.Context, body []byte) error {
 	if len(body) < 2 || len(body) > maxLesson+1 {
 		return errors.New("invalid training message")

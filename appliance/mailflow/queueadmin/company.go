@@ -63,7 +63,7 @@ func (m *Manager) Find(ctx context.Context, selector apitypes.QueueSelector) (al
 	return all, err
 }
 
-// officeQueue asks another office what an action names there.
+// officeQueue lists the selected messages at another office.
 func officeQueue(ctx context.Context, c *api.Client, a apitypes.QueueSelector) (apitypes.CompanyQueue, error) {
 	found, err := api.OfficeQueue.Call(ctx, c, a)
 	if !errors.Is(err, api.ErrUnknownPath) {
@@ -87,8 +87,7 @@ func addresses(rcpts []apitypes.QueueRecipient) (out []string) {
 	return out
 }
 
-// mayChange lets an administrator of one office do something with a message that
-// somebody there has sent, or that nobody elsewhere is to get.
+// mayChange limits an office administrator to messages whose sender, or all of whose recipients, are hosted at that office.
 func mayChange(ctx context.Context, m *Manager, a apitypes.QueueSelector) error {
 	who := apitypes.ActorFromContext(ctx)
 	if who.Role != apitypes.OfficeAdmin {
@@ -117,7 +116,7 @@ func mayChange(ctx context.Context, m *Manager, a apitypes.QueueSelector) error 
 	for _, e := range waiting.Entries {
 		look(e.Office, e.ID, addresses(e.Recipients), e.From)
 	}
-	for _, e := range quarantined.Entries { // whose sender may be forged
+	for _, e := range quarantined.Entries { // the sender may be forged
 		look(e.Office, e.ID, e.Recipients)
 	}
 	if !found || !may {
@@ -126,7 +125,8 @@ func mayChange(ctx context.Context, m *Manager, a apitypes.QueueSelector) error 
 	return nil
 }
 
-// elsewhere does an action on the queue of another office, if it names one.
+// elsewhere checks the caller's access, and performs op at another office if the selector names one. done is false if the
+// caller must perform it here.
 func elsewhere[R any](ctx context.Context, m *Manager, op api.Op[apitypes.QueueSelector, R], a apitypes.QueueSelector) (r R, done bool,
 	err error) {
 	if err := mayChange(ctx, m, a); err != nil {

@@ -27,8 +27,7 @@ const (
 	maxShown = 256 << 10
 )
 
-// quarantine is the messages of the queue that nobody gets before an administrator
-// releases them.
+// quarantine manages the queued messages that are not delivered until someone releases them.
 type quarantine struct{ *Manager }
 
 // QuarantinePart returns the API operations and the expiry task that the node registers for the
@@ -86,12 +85,12 @@ func (qs quarantine) each(ctx context.Context, f func(queue.LegRow)) error {
 	return nil
 }
 
-// list does api.Quarantine.
+// list implements api.Quarantine.
 func (qs quarantine) list(ctx context.Context) ([]apitypes.QuarantinedMessage, error) {
 	return qs.listed(ctx, func(*queue.RcptRow) bool { return true })
 }
 
-// listed lists the messages here for those recipients whom f wants.
+// listed lists this office's quarantined messages, with only the recipients that f selects.
 func (qs quarantine) listed(ctx context.Context, f func(*queue.RcptRow) bool) ([]apitypes.QuarantinedMessage, error) {
 	if err := qs.h.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
@@ -153,7 +152,7 @@ func (qs quarantine) text(id queue.ID, limit int64) ([]byte, error) {
 
 var errGone = apitypes.Errorf(apitypes.NotFound, "quarantine.unknown", "The message is not in quarantine.")
 
-// all does api.CompanyQuarantine.
+// all implements api.CompanyQuarantine.
 func (qs quarantine) all(ctx context.Context) (q apitypes.CompanyQuarantine, err error) {
 	if qs.h.Company.CheckCanAdminister() != nil {
 		q.LocalOnly = true
@@ -177,7 +176,7 @@ func (qs quarantine) all(ctx context.Context) (q apitypes.CompanyQuarantine, err
 	return q, err
 }
 
-// find returns the number of a message that is in quarantine here.
+// find returns the queue ID of a message in this office's quarantine.
 func (qs quarantine) find(ctx context.Context, id string) (found queue.ID, err error) {
 	if err := qs.h.Lifecycle.CheckStarted(); err != nil {
 		return 0, err
@@ -193,7 +192,7 @@ func (qs quarantine) find(ctx context.Context, id string) (found queue.ID, err e
 	return found, err
 }
 
-// show does api.ShowQuarantined.
+// show implements api.ShowQuarantined.
 func (qs quarantine) show(ctx context.Context, a apitypes.QueueSelector) ([]byte, error) {
 	if text, done, err := elsewhere(ctx, qs.Manager, api.ShowQuarantined, a); done {
 		return text, err
@@ -205,12 +204,12 @@ func (qs quarantine) show(ctx context.Context, a apitypes.QueueSelector) ([]byte
 	return qs.text(id, maxShown)
 }
 
-// release does api.ReleaseQuarantined.
+// release implements api.ReleaseQuarantined.
 func (qs quarantine) release(ctx context.Context, a apitypes.QueueSelector) (int, error) {
 	return qs.end(ctx, api.ReleaseQuarantined, a, "released from quarantine", qs.h.Store.Queue().Release)
 }
 
-// delete does api.DeleteQuarantined.
+// delete implements api.DeleteQuarantined.
 func (qs quarantine) delete(ctx context.Context, a apitypes.QueueSelector) (int, error) {
 	return qs.end(ctx, api.DeleteQuarantined, a, "deleted from quarantine", qs.h.Store.Queue().Delete)
 }

@@ -37,11 +37,11 @@ func (m *Manager) ListLocal(ctx context.Context) ([]apitypes.QueueEntry, error) 
 	return l.Entries, err
 }
 
-// mostListed bounds a list of one office. Destinations share it equally, and what one does
-// not need goes to the others: thousands of messages for one hide nothing of another.
+// mostListed bounds the list of one office. Destinations share it equally, and an unused share goes to the others, so that
+// thousands of messages for one destination do not hide those for another.
 const mostListed = 10_000
 
-// here lists what an action names at this office.
+// here lists the selected messages at this office.
 func (m *Manager) here(ctx context.Context, a apitypes.QueueSelector) (apitypes.CompanyQueue, error) {
 	out := apitypes.CompanyQueue{Entries: []apitypes.QueueEntry{}}
 	if err := m.h.Lifecycle.CheckStarted(); err != nil {
@@ -66,7 +66,7 @@ func (m *Manager) here(ctx context.Context, a apitypes.QueueSelector) (apitypes.
 				return out, errors.Join(err, context.Cause(ctx))
 			}
 			if l == nil {
-				continue // it has just ended
+				continue // it has just left the queue
 			}
 			e := m.queueEntry(w.dest, *l)
 			e.Office = m.h.Offices.Name()
@@ -80,9 +80,8 @@ func (m *Manager) here(ctx context.Context, a apitypes.QueueSelector) (apitypes.
 	return out, nil
 }
 
-// leaving is the queue's part of an office's leave: that one takes no more mail for a
-// minute. The others ask at once how the mail has ended that it sent for them: they would
-// send it again.
+// leaving implements part.Part.RemovalBlocker. The office that leaves refuses new mail for a minute. The other offices
+// immediately ask for the outcome of the mail that it sent for them, because they would otherwise send it again.
 func (m *Manager) leaving(ctx context.Context, node mesh.NodeID) (string, error) {
 	if node != m.h.Offices.Self() {
 		d := transport.Destination{Scope: transport.ScopeGateway, Node: node}
@@ -107,13 +106,13 @@ func (m *Manager) leaving(ctx context.Context, node mesh.NodeID) (string, error)
 		nil
 }
 
-// waitsFor is what waits here for one destination, the oldest first.
+// waitsFor holds the messages that are queued here for one destination, the oldest first.
 type waitsFor struct {
 	dest queue.DestRow
 	ids  []queue.ID
 }
 
-// named returns all that an action names here, however much that is.
+// named returns all selected messages at this office, without a limit.
 func (m *Manager) named(a apitypes.QueueSelector) (out []waitsFor, err error) {
 	rows, err := m.h.Store.Queue().List()
 	if err != nil {
@@ -165,7 +164,7 @@ func (m *Manager) queueEntry(d queue.DestRow, l queue.LegRow) apitypes.QueueEntr
 	return e
 }
 
-// change does f with all messages that an action names.
+// change applies f to all selected messages.
 func (m *Manager) change(ctx context.Context, a apitypes.QueueSelector, f func(context.Context, ...queue.ID) (int, error)) (int, error) {
 	if err := m.h.Lifecycle.CheckStarted(); err != nil {
 		return 0, err
@@ -181,7 +180,7 @@ func (m *Manager) change(ctx context.Context, a apitypes.QueueSelector, f func(c
 	if len(ids) == 0 && a.ID != "" {
 		return 0, apitypes.Errorf(apitypes.NotFound, "queue.unknown", "Message %s is not in this office's queue.", a.ID)
 	}
-	slices.Sort(ids) // one may wait for several destinations
+	slices.Sort(ids) // a message may have several destinations
 	return f(ctx, slices.Compact(ids)...)
 }
 
@@ -229,7 +228,7 @@ func (m *Manager) Delete(ctx context.Context, a apitypes.QueueSelector) (int, er
 	}))
 }
 
-// note records in the record of changes what an administrator does with messages here.
+// note records an action on this office's messages in the audit log.
 func (m *Manager) note(ctx context.Context, done string, ids ...queue.ID) error {
 	what := apitypes.Pluralize(len(ids), "message", "messages")
 	if len(ids) == 1 {
@@ -264,11 +263,11 @@ func (m *Manager) HoldOutbound(ctx context.Context) error {
 	return err
 }
 
-// behindAfter is how long a message may wait before it is said to wait behind others.
+// behindAfter is the age from which a message is described as queued behind others.
 const behindAfter = 5 * time.Second
 
-// reason says why a message waits and what lets it go on. full are the mailboxes
-// that are known to be full; those that messages before this one found full are added.
+// reason returns why a message is queued, and when delivery will continue. full holds the mailboxes that are known to be full;
+// reason adds those that refused this message for lack of space.
 func (m *Manager) reason(d queue.DestRow, l queue.LegRow, full map[mesh.MailboxID]int) (reason, when string) {
 	said, state := "", queue.State(0)
 	var whose []string // full mailboxes

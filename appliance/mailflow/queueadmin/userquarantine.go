@@ -24,7 +24,7 @@ import (
 // edit, wherever it entered, and release it to one mailbox at a time. The office that holds a message
 // checks the membership. Viruses are for administrators.
 
-// ownPath is where an office answers others, for the person whom they name: GET lists, and POST with an id delivers.
+// ownPath serves other offices on behalf of a user: GET lists the user's messages, and POST with an id releases one.
 const ownPath = "/offices/quarantine"
 
 // UserTransport returns a transport that sends requests to another office on behalf of the user.
@@ -54,7 +54,7 @@ func (m *Manager) ListUserQuarantine(ctx context.Context, box mesh.MailboxID,
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if all = append(all, some...); err != nil { // also of an older office, which does not know the path
+			if all = append(all, some...); err != nil { // including an older office, which does not know the path
 				unreachable = append(unreachable, x.Name)
 			}
 		})
@@ -103,7 +103,7 @@ func askOwn(ctx context.Context, method, id string, by http.RoundTripper, to any
 	return json.NewDecoder(http.MaxBytesReader(nil, resp.Body, 4<<20)).Decode(to)
 }
 
-// answerOwn answers another office.
+// answerOwn serves ownPath.
 func (m *Manager) answerOwn(w http.ResponseWriter, r *http.Request) {
 	u, ok := m.h.Company.State().Login(apitypes.ActorFromContext(r.Context()).Name)
 	if !ok {

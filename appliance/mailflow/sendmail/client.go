@@ -23,7 +23,7 @@ type Options struct {
 	FullName            string   // sender's display name, used if the message has no From field
 }
 
-// patience is how long Send tries: the node may start again after an update.
+// patience is how long Send retries, because the node may be restarting after an update.
 const patience = 30 * time.Second
 
 // Send submits a message to the node listening on socket. It retries for up to 30 seconds while the

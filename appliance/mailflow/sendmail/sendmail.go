@@ -96,7 +96,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	io.WriteString(w, queued)
 }
 
-// errNoMesh is the refusal that does not pass by itself.
+// errNoMesh is the refusal that retrying does not resolve.
 var errNoMesh error = transport.Faultf(451, "4.3.2", "This office has not joined a company yet")
 
 func (s *Server) take(r *http.Request) (string, error) {
@@ -141,7 +141,7 @@ func (s *Server) take(r *http.Request) (string, error) {
 		return "", transport.Faultf(550, "5.1.3", "The message has no recipients")
 	}
 	own, err := s.address(domain, user)
-	if err != nil { // a user of a strange name
+	if err != nil { // the user name is not a valid local part
 		own = mesh.Address{Local: "postmaster", Domain: domain}
 	}
 	from := own
@@ -167,8 +167,7 @@ func (s *Server) take(r *http.Request) (string, error) {
 	return queued, err
 }
 
-// address reads an address as programs write it: with a domain, or the name of a
-// user of this machine.
+// address parses an address as programs write it: with a domain, or as the name of a user of this machine.
 func (s *Server) address(domain, text string) (mesh.Address, error) {
 	text = strings.TrimSpace(text)
 	at := strings.LastIndexByte(text, '@')
@@ -213,8 +212,8 @@ func named(value []byte) (names []string, err error) {
 	return names, nil
 }
 
-// signed returns the header with a From that people can answer to: its own if that
-// has an address, else the author.
+// signed returns the header with a From field that recipients can reply to: the existing one if it has an address, and
+// otherwise author.
 func signed(head []byte, author mail.Address) []byte {
 	out := make([]byte, 0, len(head)+128)
 	last := 0

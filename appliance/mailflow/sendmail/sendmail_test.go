@@ -18,12 +18,12 @@ import (
 	"posthouse/transport"
 )
 
-// taken is what a node was given.
+// taken is a message that the node received.
 type taken struct {
 	from, to, text string
 }
 
-// serve runs a Server of hq.company.test, where anna lives, and returns its socket.
+// serve runs a Server for hq.company.test, which hosts anna, and returns its socket.
 func serve(t *testing.T, got *taken) string {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "mail.sock")

@@ -11,13 +11,13 @@ import (
 	"posthouse/transport"
 )
 
-// text reads what a program wrote, with CRLF for each of its line ends, and one at
-// its end. A NUL, which no mail may have, and more than max bytes are faults.
+// text reads a program's output with CRLF line endings, including a final one. It fails at a NUL, which mail must not contain,
+// and after max bytes.
 type text struct {
 	r    *bufio.Reader
 	left int64
-	lf   bool // the second half of a line end is due
-	open bool // the line that is read has no end yet
+	lf   bool // the LF of a CRLF is pending
+	open bool // the current line has not ended yet
 	err  error
 }
 
@@ -68,8 +68,8 @@ func (t *text) Read(p []byte) (n int, _ error) {
 	return n, nil
 }
 
-// split cuts a text behind its header, which gets its empty line if it has none. A
-// text that does not begin with fields has an empty header.
+// split separates the header, and adds its final empty line if that is missing. A text that does not begin with a field has an
+// empty header.
 func split(t io.Reader) (head []byte, rest io.Reader, err error) {
 	r := bufio.NewReaderSize(t, 64<<10)
 	for len(head) <= mime.MaxHeaderSize {
@@ -103,8 +103,7 @@ func endsWithRecipients(head []byte) (found bool) {
 	return found
 }
 
-// isField reports whether a line is a header field (RFC 5322 section 2.2), or goes
-// on with one.
+// isField reports whether a line starts or continues a header field (RFC 5322 section 2.2).
 func isField(line []byte, after bool) bool {
 	if after && (line[0] == ' ' || line[0] == '\t') {
 		return true

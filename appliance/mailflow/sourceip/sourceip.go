@@ -22,12 +22,11 @@ import (
 )
 
 const (
-	// remembered is how long an answer of the DNS counts, silentFor how long nobody asks again
-	// after none came. What was known before counts on then.
+	// remembered is how long a DNS result is cached. After a failed lookup, the previous result applies for silentFor.
 	remembered = time.Hour
 	silentFor  = 5 * time.Minute
 	askTime    = 5 * time.Second
-	maxNames   = 3 // of one address that are looked up
+	maxNames   = 3 // the number of an address's PTR names that are looked up
 )
 
 // Resolver performs DNS lookups as seen from the Internet. Errors are of type *net.DNSError.
@@ -49,26 +48,26 @@ type Deps struct {
 // Selector chooses between IPv4 and IPv6. It is safe for concurrent use.
 type Selector struct {
 	Deps
-	turn chan struct{} // held while the DNS is asked
+	turn chan struct{} // held during DNS lookups
 
 	mu     sync.Mutex
 	v4, v6 source
 }
 
-// source is from where mail leaves by IPv4 or IPv6.
+// source is this office's source address for IPv4 or IPv6.
 type source struct {
 	local netip.Addr // of this machine
-	addr  netip.Addr // as others see it; zero: not known
+	addr  netip.Addr // as other servers see it; zero if unknown
 	name  name
-	until time.Time // when the DNS is asked again
+	until time.Time // when the result expires
 }
 
-// name is what is known of an address's reverse name.
+// name is the state of an address's reverse DNS.
 type name int
 
 const (
 	unknown name = iota
-	missing      // there is none that leads back to the address
+	missing      // no PTR name resolves back to the address
 	good
 )
 
@@ -112,17 +111,17 @@ func (f *Selector) Choose(ctx context.Context, to []netip.Addr) []netip.Addr {
 	return to
 }
 
-// look finds out from where mail leaves for an address, unless s, as it was, still holds.
+// look returns the source for a destination, or s if it is still valid.
 func (f *Selector) look(ctx context.Context, s source, to netip.Addr) source {
 	local, err := f.LocalAddr(to)
-	if err != nil { // there is no way to it
+	if err != nil { // there is no route
 		return source{}
 	}
 	if local = local.Unmap(); local == s.local && time.Now().Before(s.until) {
 		return s
 	}
 	now := source{local: local, addr: local, until: time.Now().Add(silentFor)}
-	if len(dnsrecords.PublicAddresses([]netip.Addr{local})) == 0 { // behind a router, whose address the host name leads to
+	if len(dnsrecords.PublicAddresses([]netip.Addr{local})) == 0 { // behind NAT: the host name resolves to the router's address
 		now.addr = netip.Addr{}
 		found, err := f.Resolver.LookupNetIP(ctx, "ip", f.Host)
 		if err != nil && !notFound(err) {
@@ -144,7 +143,7 @@ func (f *Selector) look(ctx context.Context, s source, to netip.Addr) source {
 	return now
 }
 
-// kept is what counts while the DNS does not answer: what was known of the same address.
+// kept returns now with the previous result for the same local address. It applies while the DNS does not respond.
 func (s source) kept(now source) source {
 	if s.local == now.local {
 		now.addr, now.name = s.addr, s.name
@@ -152,7 +151,7 @@ func (s source) kept(now source) source {
 	return now
 }
 
-// nameOf asks for the names of an address, and whether one of them leads back to it.
+// nameOf checks whether an address has forward-confirmed reverse DNS.
 func (f *Selector) nameOf(ctx context.Context, a netip.Addr) (name, error) {
 	names, err := f.Resolver.LookupAddr(ctx, a.String())
 	if err != nil && !notFound(err) {

@@ -15,11 +15,11 @@ import (
 	"posthouse/appliance/monitor/alerts"
 )
 
-// names is a DNS: an address's names, and a name's addresses.
+// names is a fake DNS with PTR and address records.
 type names struct {
 	of    map[string][]string
 	down  bool
-	asked atomic.Int32 // for names of addresses
+	asked atomic.Int32 // the number of PTR lookups
 }
 
 func (n *names) look(name string) ([]string, error) {
@@ -127,7 +127,7 @@ func TestTheDNSIsAskedOnceAnHour(t *testing.T) {
 			}
 		}
 		dns.down = true
-		choose(2, 2) // nobody knows: nothing changes
+		choose(2, 2) // without an answer, nothing changes
 		choose(2, 2)
 		dns.down = false
 		time.Sleep(silentFor)

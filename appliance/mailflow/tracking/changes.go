@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// said are changes of offices as the domain state words them, and as people say them.
+// said maps the domain state's descriptions of changes to the wording for display.
 var said = []struct {
 	text   *regexp.Regexp
 	spoken string // OFFICE is where the change was made

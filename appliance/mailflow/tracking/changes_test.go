@@ -2,7 +2,7 @@ package tracking
 
 import "testing"
 
-func TestChangesAreSaidAsPeopleDo(t *testing.T) {
+func TestDescribeChange(t *testing.T) {
 	for _, c := range []struct {
 		text, want string
 	}{

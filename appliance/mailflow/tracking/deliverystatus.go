@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// sentLimit is how long other offices are waited for: a page waits meanwhile.
+	// sentLimit is how long a page waits for other offices.
 	sentLimit = time.Second
-	// sentAround is how far the time of a copy may be from that of the message: clocks differ, and
-	// what cannot leave at once is tried for an hour.
+	// sentAround is how far the time of a sent copy may be from that of the message: clocks differ, and a message that cannot be
+	// submitted at once is retried for an hour.
 	sentAround = time.Hour
-	// underWay is how long nothing may be known of a message before the queue is asked who holds it.
+	// underWay is how long a message may have no outcome before the queue is checked for a hold.
 	underWay = time.Minute
 )
 
@@ -67,7 +67,7 @@ func (h *History) SentStatus(ctx context.Context, d Deps, q apitypes.DeliveryRep
 	for some := range answers {
 		all.Messages = append(all.Messages, some.Messages...)
 		if len(missing()) == 0 {
-			cancel() // who has not answered yet has none of them
+			cancel() // the remaining offices have none of the messages
 		}
 	}
 	if len(missing()) > 0 {
@@ -92,7 +92,7 @@ func (h *History) DeliveryStatus(d Deps, id transport.MessageID, to []domain.Rec
 	return out, err
 }
 
-// sentHere does api.OfficeSentStatus.
+// sentHere implements api.OfficeSentStatus.
 func (tr tracing) sentHere(ctx context.Context, q apitypes.DeliveryReportRequest) (apitypes.DeliveryReport, error) {
 	out := apitypes.DeliveryReport{Messages: []apitypes.MessageDelivery{}}
 	if err := tr.Lifecycle.CheckStarted(); err != nil {
@@ -128,11 +128,11 @@ func (tr tracing) sentHere(ctx context.Context, q apitypes.DeliveryReportRequest
 	return out, nil
 }
 
-// sent returns the steps of a message that somebody has sent here, as far as it was settled.
+// sent returns the steps of a message that a user submitted here. It stops reading once settled returns true.
 func (h *History) sent(
 	ctx context.Context, by func(login string) bool, m apitypes.SentMessage, settled func([]Step) bool,
 ) (steps []Step, err error) {
-	ours := map[string]bool{} // a program may hand over a message once for each recipient
+	ours := map[string]bool{} // a client may submit a message once for each recipient
 	look := func(s *Step) {
 		if s.Action == accepted && s.Detail == "<"+m.ID+">" && by(s.By) {
 			ours[s.MessageID] = true
@@ -149,7 +149,7 @@ func (h *History) sent(
 		if len(steps) == 0 && from.After(m.At.Add(2*sentAround)) {
 			return nil, nil
 		}
-		to := "" // as in each
+		to := "" // open-ended, as in History.each
 		if end := from.Add(time.Hour); !end.After(now) {
 			to = chunkKey(end)
 		}
@@ -175,7 +175,7 @@ func (h *History) sent(
 	return steps, nil
 }
 
-// fates says how it stands with each recipient that a sender has given.
+// fates returns the delivery status for each recipient address that the sender gave.
 func (tr tracing) fates(steps []Step) []apitypes.RecipientDelivery {
 	return fates(steps, tr.Offices.View(), func(address string) (people []domain.Recipient, group bool) {
 		a, err := mesh.ParseAddress(address)
@@ -187,7 +187,7 @@ func (tr tracing) fates(steps []Step) []apitypes.RecipientDelivery {
 	})
 }
 
-// fates does it by whom an address leads to now.
+// fates derives the statuses from the recipients that resolve currently returns for each address.
 func fates(steps []Step, v *mesh.View, resolve func(address string) (people []domain.Recipient,
 	group bool)) (out []apitypes.RecipientDelivery) {
 	last := map[string]apitypes.RecipientDelivery{}
@@ -210,7 +210,7 @@ func fates(steps []Step, v *mesh.View, resolve func(address string) (people []do
 	}
 	for _, address := range given {
 		people, group := resolve(address)
-		if len(people) == 0 { // outside, or gone since
+		if len(people) == 0 { // external, or deleted since
 			people = []domain.Recipient{{Address: address}}
 		}
 		first := len(out)
@@ -218,7 +218,7 @@ func fates(steps []Step, v *mesh.View, resolve func(address string) (people []do
 			f := waits(last[strings.ToLower(p.Address)], p, v)
 			f.Address = address
 			if f.State == apitypes.DeliveryDelivered || group || p.Mailbox.IsZero() && !strings.EqualFold(p.Address, address) {
-				f.Reply = "" // it may name who is behind the address
+				f.Reply = "" // it may reveal the members behind the address
 			}
 			i := slices.IndexFunc(out[first:], func(x apitypes.RecipientDelivery) bool { x.Members = 0; return x == f })
 			if i < 0 {
@@ -227,15 +227,15 @@ func fates(steps []Step, v *mesh.View, resolve func(address string) (people []do
 			}
 			out[first+i].Members++
 		}
-		if len(out) == first+1 { // all of them
+		if len(out) == first+1 { // all members have the same status
 			out[first].Members = 0
 		}
 	}
 	return out
 }
 
-// became says what a step means for a recipient. What is not here changes nothing for the sender: where
-// somebody's rules have put a message is that person's business.
+// became maps a step to the recipient's status. Other steps do not concern the sender: what a recipient's rules did with a
+// message is private.
 var became = map[string]apitypes.DeliveryState{
 	delivered: apitypes.DeliveryDelivered, "relayed": apitypes.DeliveryDelivered, "expanded": apitypes.DeliveryDelivered,
 	"failed": apitypes.DeliveryFailed, "deleted": apitypes.DeliveryFailed,
@@ -243,7 +243,7 @@ var became = map[string]apitypes.DeliveryState{
 	"released": apitypes.DeliveryInProgress, "moved": apitypes.DeliveryInProgress, "taken": apitypes.DeliveryInProgress,
 }
 
-// waits adds to what the history says of a recipient which line it waits for.
+// waits adds to a recipient's status the office or Internet connection that the message is waiting for.
 func waits(f apitypes.RecipientDelivery, to domain.Recipient, v *mesh.View) apitypes.RecipientDelivery {
 	if f.State == "" {
 		f.State = apitypes.DeliveryInProgress
@@ -264,8 +264,8 @@ func waits(f apitypes.RecipientDelivery, to domain.Recipient, v *mesh.View) apit
 	return f
 }
 
-// held reports whether a message is in quarantine here, or an administrator holds it. Such ones are
-// older than others that wait, and stand first.
+// held reports whether a message is quarantined or on hold here. Such messages are older than the other queued ones, so they
+// are listed first.
 func (tr tracing) held(ctx context.Context, steps []Step) bool {
 	const most = 1000
 	dests, err := tr.Store.Queue().List()

@@ -54,7 +54,7 @@ func TestASentMessageIsFoundByItsIDAmongThoseOfTheSameLogIn(t *testing.T) {
 	}
 }
 
-func TestWhatBecameOfAMessageForEachRecipient(t *testing.T) {
+func TestDeliveryStatusOfEachRecipient(t *testing.T) {
 	since := time.Date(2026, 12, 24, 14, 2, 0, 0, time.UTC)
 	view := &mesh.View{Self: 1, Members: []mesh.Member{{ID: 1, Name: "hq", State: mesh.Serving, Gateway: true},
 		{ID: 2, Name: "praha", State: mesh.Unreachable, Since: since}}}

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// plain returns text as people type it when they look for something: small letters without accents.
+// plain returns s in lowercase and without accents, as users type it in a search.
 func plain(s string) string {
 	if ascii(s) {
 		return strings.ToLower(s)
@@ -58,8 +58,8 @@ func SuggestAddress(address string, known []string) (best string) {
 	return best
 }
 
-// distance returns how many letters have to be changed, added, left out or swapped with the next
-// one to make b of a; more than most: any number above it.
+// distance returns the number of substitutions, insertions, deletions and adjacent swaps that turn a into b. If that exceeds
+// most, it may return any larger number than most.
 func distance(a, b string, most int) int {
 	if len(a)-len(b) > most || len(b)-len(a) > most {
 		return most + 1

@@ -47,8 +47,8 @@ const (
 	maxUnsaved = 50_000 // steps: when the disk is full, older ones are dropped
 	maxFound   = 100    // messages
 	maxChunk   = 64 << 20
-	// maxRefused is how many refused recipients of an hour are kept. Those beyond are counted: there
-	// are machines that try every name.
+	// maxRefused is how many rejected recipients are stored per hour. Further ones are only counted, because some clients try
+	// every name.
 	maxRefused = 2000
 )
 
@@ -79,7 +79,7 @@ func (h *History) Open(r *rows.Store) {
 	h.rows = r
 }
 
-// recall counts what the last day had before this start.
+// recall restores the hourly counts of the last day after a start.
 func (h *History) recall() error {
 	return h.rows.Range(chunkPrefix, chunkKey(h.now().Add(-24*time.Hour)), "", func(_ string, b []byte) bool {
 		if steps, err := unpack(b); err == nil {
@@ -143,7 +143,7 @@ func (h *History) HourlyCounts(action string, n int) []int {
 // Run saves the message history in the background: it writes the steps that Add has buffered to the
 // store. When ctx is canceled, it writes the remaining steps and returns.
 func (h *History) Run(ctx context.Context) error {
-	_ = h.recall() // what cannot be read is not in the figures
+	_ = h.recall() // unreadable steps are left out of the counts
 	for {
 		select {
 		case <-h.wake.C():
@@ -160,7 +160,7 @@ func (h *History) Run(ctx context.Context) error {
 			case <-ctx.Done():
 			}
 		}
-		// What cannot be written now goes with what follows.
+		// After a failure, the steps are written with the next batch.
 		_ = h.flush(context.WithoutCancel(ctx))
 	}
 }
@@ -198,7 +198,7 @@ func (h *History) flush(ctx context.Context) error {
 	}
 	h.mu.Lock()
 	h.steps = slices.Clone(h.steps[min(len(steps), len(h.steps)):])
-	if len(h.steps) > 0 { // came meanwhile
+	if len(h.steps) > 0 { // added during the write
 		h.wake.Notify()
 	}
 	h.mu.Unlock()
@@ -287,7 +287,7 @@ func (h *History) Find(q Query) ([]Message, error) {
 	for _, id := range ids {
 		found[id] = &Message{ID: id}
 	}
-	// Its other steps, such as the delivery, may name nobody who was looked for.
+	// A message's other steps, such as the delivery, may not match the query.
 	err := h.each(q.Since.Add(-7*24*time.Hour), func(s *Step) {
 		if m := found[s.MessageID]; m != nil {
 			m.Steps = append(m.Steps, *s)
@@ -300,16 +300,16 @@ func (h *History) Find(q Query) ([]Message, error) {
 	return out, err
 }
 
-// each calls f with the steps since a time, in their order.
+// each calls f with the steps since the given time, in order.
 func (h *History) each(since time.Time, f func(*Step)) error {
 	h.mu.Lock()
 	r, unsaved := h.rows, slices.Clone(h.steps)
 	h.mu.Unlock()
 	if r != nil {
 		var bad error
-		const day = 24 * time.Hour // at once in memory
+		const day = 24 * time.Hour // bounds the memory
 		for from, now := since, h.now(); !from.After(now); from = from.Add(day) {
-			to := "" // what was written while the clock was ahead counts too
+			to := "" // includes chunks that were written while the clock was ahead
 			if end := from.Add(day); !end.After(now) {
 				to = chunkKey(end)
 			}

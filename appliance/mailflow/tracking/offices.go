@@ -28,9 +28,9 @@ type Sample struct {
 	RTTMillis        float64 // median round-trip time to the other offices
 }
 
-// states is what the samples of the last hour and day have said.
+// states summarizes the samples of the last hour and day.
 type states struct {
-	offices map[string][]bool // by minute, the present one last
+	offices map[string][]bool // by minute, the current one last
 	waiting []int             // by quarter of an hour
 	rtt     []float64
 	minute  int
@@ -38,7 +38,7 @@ type states struct {
 	events  []Event
 }
 
-// quarters is a day.
+// quarters is the number of quarter hours in a day.
 const quarters = 96
 
 // AddSample records the measurements from which LastDay and Availability are computed. It must be

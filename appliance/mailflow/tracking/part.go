@@ -43,7 +43,7 @@ type Deps struct {
 	ListQuarantined func(context.Context) (apitypes.CompanyQuarantine, error)
 }
 
-// tracing answers from the history, for the pages and for "where is my message?".
+// tracing implements the overview and message tracing.
 type tracing struct {
 	Deps
 	h *History
@@ -62,7 +62,7 @@ func (h *History) Part(d Deps) part.Part {
 	}
 }
 
-// maxMessageID is the length up to which a Message-ID is kept: a sender may make it as long as a header.
+// maxMessageID bounds a stored Message-ID, which a sender may make as long as a header.
 const maxMessageID = 250
 
 // Passed records an "accepted" step in a message's history. Package intake calls it when a message has
@@ -110,10 +110,10 @@ func (tr tracing) sample(context.Context) (time.Duration, error) {
 // shownEvents is how many events an overview has.
 const shownEvents = 200
 
-// quiet are the commands that nodes give by themselves, and that nobody asks about.
+// quiet are the routine commands that nodes issue themselves. The overview omits them.
 var quiet = []domain.Kind{domain.KindReportVersion, domain.KindReseal, domain.KindRenewNode}
 
-// overview does api.Overview.
+// overview implements api.Overview.
 func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 	o := apitypes.Overview{Delivered: tr.h.HourlyCounts("delivered", 24), Refused: tr.h.HourlyCounts("refused", 24),
 		Events: []apitypes.Event{}, Offices: []apitypes.OfficeAvailability{}}
@@ -129,7 +129,7 @@ func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 	index, _ := tr.Company.State().Applied()
 	changes, _ := tr.Company.State().CommandsSince(index - min(index, 10*shownEvents))
 	if apitypes.ActorFromContext(ctx).Role == apitypes.OfficeAdmin {
-		changes = nil // they name people of all offices
+		changes = nil // they name users of all offices
 	}
 	many := 1
 	for _, e := range changes {
@@ -138,7 +138,7 @@ func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 			strings.HasPrefix(e.Actor, "posthouse on ") && e.Kind != domain.KindSetHome {
 			continue
 		}
-		text := strings.TrimSuffix(DescribeChange(e.Text, tr.Company.State().NodeName(e.Via)), " by "+e.Actor) // who stands beside it
+		text := strings.TrimSuffix(DescribeChange(e.Text, tr.Company.State().NodeName(e.Via)), " by "+e.Actor) // the actor is shown separately
 		x := apitypes.Event{At: e.At.Std(), Text: sentenceCase(text), By: e.Actor, Details: tr.Records.ChangeDetails(e)}
 		if k := len(o.Events) - 1; k >= 0 && o.Events[k].By == x.By && strings.HasPrefix(x.By, "directory ") { // hundreds at once
 			many++
@@ -191,7 +191,7 @@ func (tr tracing) here(_ context.Context, r apitypes.TraceRequest) ([]apitypes.T
 	return out, err
 }
 
-// meant adds to each address that nobody has whom the sender may have meant.
+// meant adds a suggested correction to each rejection of an unknown address.
 func (tr tracing) meant(ms []apitypes.TracedMessage) {
 	var known []string
 	for _, m := range ms {
@@ -209,7 +209,7 @@ func (tr tracing) meant(ms []apitypes.TracedMessage) {
 	}
 }
 
-// addresses returns all that somebody has.
+// addresses returns all addresses of users, groups and aliases.
 func (tr tracing) addresses() (out []string) {
 	for _, u := range tr.Company.State().Users() {
 		out = append(append(out, u.Address), u.Aliases...)
@@ -223,7 +223,7 @@ func (tr tracing) addresses() (out []string) {
 	return out
 }
 
-// trace does api.Trace: what each office knows of a message is put together.
+// trace implements api.Trace: it merges the steps that each office has recorded for a message.
 func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.Trace, error) {
 	t := apitypes.Trace{Messages: []apitypes.TracedMessage{}}
 	here := func(ctx context.Context) ([]apitypes.TracedMessage, error) { return tr.here(ctx, r) }
@@ -246,7 +246,7 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 		func(ctx context.Context, c *api.Client) ([]apitypes.TracedMessage, error) {
 			return api.OfficeTrace.Call(ctx, c, r)
 		}, here, add)
-	if len(t.Messages) > 0 && err == nil { // what waits is no step yet, and the one that people ask about
+	if len(t.Messages) > 0 && err == nil { // no step records that a message is queued
 		var q apitypes.CompanyQueue
 		q, err = tr.ListQueued(ctx)
 		for _, e := range q.Entries {

@@ -94,7 +94,7 @@ func RejectedMessageStep(env *transport.Envelope, rcpts []transport.Recipient, b
 	return s
 }
 
-// subject returns that of a message, by which people look for it, or "".
+// subject returns a message's subject, or "" if it cannot be read.
 func subject(body transport.Body) string {
 	r, err := body.Open()
 	if err != nil {
@@ -117,8 +117,8 @@ func RejectedRecipientStep(session, from, to, client string, f *transport.Fault)
 		Detail: fmt.Sprintf("%d %s %s", f.Code, f.Enhanced, f.Text)}
 }
 
-// atHome is the step of a message at the home of one who gets it. Another office may have taken it
-// in: so that this one, too, finds it, the step says whose message it is.
+// atHome returns a step at a recipient's home office. It includes the sender and subject, so that a search here finds a
+// message that another office accepted.
 func atHome(what string, env *transport.Envelope, st *mime.Structure, somebody string) Step {
 	return Step{MessageID: env.ID.String(), Action: what, From: env.From, Subject: st.Envelope.Subject, To: []string{somebody}}
 }

@@ -14,7 +14,7 @@ func step(what, to, by, said string) apitypes.TraceStep {
 	return apitypes.TraceStep{Action: what, To: []string{to}, By: by, Detail: said}
 }
 
-func TestPeopleAreToldWhereAMessageIsInTruth(t *testing.T) {
+func TestSimplifySteps(t *testing.T) {
 	for name, x := range map[string]struct{ steps, want []apitypes.TraceStep }{
 		"junk": {[]apitypes.TraceStep{step(ActionJunk, "eva", "", ""), step(delivered, "eva", "plzen", ""), step(delivered, "jan", "hq", "")},
 			[]apitypes.TraceStep{step(junked, "eva", "plzen", ""), step(delivered, "jan", "hq", "")}},
@@ -31,7 +31,7 @@ func TestPeopleAreToldWhereAMessageIsInTruth(t *testing.T) {
 	}
 }
 
-func TestWordsAreFoundAsPeopleTypeThem(t *testing.T) {
+func TestSearchIgnoresCaseAndAccents(t *testing.T) {
 	h := New(time.Now)
 	h.Add(Step{MessageID: "a1", At: 1, Action: "accepted", From: "joe@example.net", Subject: "Nabídka: Żółty łoś",
 		To: []string{"anna.b@company.test"}})
@@ -45,7 +45,7 @@ func TestWordsAreFoundAsPeopleTypeThem(t *testing.T) {
 	}
 }
 
-func TestWhoseAddressWasMeant(t *testing.T) {
+func TestSuggestAddress(t *testing.T) {
 	known := []string{"jana.mala@company.test", "jan.maly@company.test", "petr@company.test", "petra@company.test", "it@company.test"}
 	for typed, want := range map[string]string{"jana.malla@company.test": "jana.mala@company.test",
 		"jana.malá@company.test": "jana.mala@company.test", "pert@company.test": "petr@company.test",
@@ -56,7 +56,7 @@ func TestWhoseAddressWasMeant(t *testing.T) {
 	}
 }
 
-func TestRefusedRecipientsOfOneSessionStandTogether(t *testing.T) {
+func TestRejectionsOfOneSessionAreGrouped(t *testing.T) {
 	unknown := transport.Faultf(550, "5.1.1", "No such user here")
 	a, b := RejectedRecipientStep("s1", "joe@example.net", "a@x", "192.0.2.1", unknown),
 		RejectedRecipientStep("s1", "joe@example.net", "b@x", "192.0.2.1", unknown)

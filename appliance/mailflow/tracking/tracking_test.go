@@ -22,7 +22,7 @@ func open(t *testing.T, d *journaltest.Disk) *rows.Store {
 	return r
 }
 
-func TestAMessageIsFoundByWhoeverKnowsSomethingOfIt(t *testing.T) {
+func TestFindMatchesAnyDetailOfAMessage(t *testing.T) {
 	d := journaltest.NewDisk(t)
 	h := New(time.Now)
 	h.Open(open(t, d))
@@ -73,7 +73,7 @@ func TestAMessageIsFoundByWhoeverKnowsSomethingOfIt(t *testing.T) {
 	}
 }
 
-func TestWhatHappensWhileItWritesIsWrittenNext(t *testing.T) {
+func TestStepsAddedDuringAFlushAreWrittenNext(t *testing.T) {
 	h := New(time.Now)
 	h.Open(open(t, journaltest.NewDisk(t)))
 	h.Add(Step{MessageID: "a1", Action: "accepted"})
