@@ -61,7 +61,8 @@ func inCompany(t *testing.T, f func(*company)) {
 		all := []*parttest.Office{first, c.AddOffice("brno", false), c.AddOffice("plzen", false)}
 		c.Apply(&domain.SetHome{User: c.User("anna").ID, Home: brno})
 		for m, home := range map[mesh.MailboxID]mesh.NodeID{boris: plzen, clara: hq} {
-			c.Apply(&domain.CreateUser{User: domain.User{ID: mesh.ID(m), Mailbox: m, Address: names[m] + "@" + parttest.Domain, Home: home}})
+			c.Apply(&domain.CreateUser{User: domain.User{ID: mesh.ID{9, m[0]}, Mailbox: m, Address: names[m] + "@" + parttest.Domain,
+				Home: home}})
 		}
 		for _, o := range all {
 			c.start(o)
