@@ -138,8 +138,9 @@ type carriers struct {
 func newCarriers(n *Node) carriers {
 	c := carriers{n: n, router: newRouter(n), local: newLocalDelivery(n)}
 	c.mailer = officemail.New(n.host("mail"), c.router)
-	c.Service = relaying.New(n.host("relay"), relaying.Deps{Store: c.local, IsRolledBack: n.rollback.IsRolledBack,
-		IsDiskFull: n.space.IsDiskFull, Gateways: func() []mesh.NodeID { return route.Gateways(n.peers.View.Load(), n.peers.Rank) },
+	c.Service = relaying.New(n.host("relay"), relaying.Deps{Store: c.local, IsDiskFull: n.space.IsDiskFull,
+		IsRolledBack: func(id mesh.NodeID) bool { return n.rollback.IsRolledBack(id) }, // the history is opened during startup
+		Gateways:     func() []mesh.NodeID { return route.Gateways(n.peers.View.Load(), n.peers.Rank) },
 		IsGateway: func() bool {
 			x, ok := n.state.Node(n.id)
 			return ok && n.sending.Gateway(x) && !n.peers.IsRelieved()
@@ -298,7 +299,7 @@ type (
 )
 
 // Transitional.
-const dnsLimit, smarthostUser = dnsrecords.Timeout, outbound.SmarthostUserKey
+const smarthostUser = outbound.SmarthostUserKey
 
 // Transitional.
 var errRevoked, errUnread, documented = routing.ErrRevoked, routing.ErrUnreadable, dnscheck.Unassigned
