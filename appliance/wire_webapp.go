@@ -67,9 +67,7 @@ func portalPart(n *Node) Part {
 	return n.userData.PortalPart(func() map[string]http.Handler { return n.catchUp.HoldAll(n.parts.forOffices()) })
 }
 
-func manualPart(n *Node) Part {
-	return manual.Part(n.logger("web"))
-}
+func manualPart(n *Node) Part { return manual.Part(n.logger("web")) }
 
 func webmailPart(n *Node, _ *portal.Portal, snoozed *snooze.Service) (Part, error) {
 	return webmail.NewPart(n.host("webmail"), webmail.Features{Users: n.userData, Sharing: n.sharing, Outbox: n.outbox, Snooze: snoozed,
@@ -91,17 +89,14 @@ func pushPart(n *Node) (Part, error) {
 	return p.Part(), err
 }
 
-func contactsPart(n *Node, door *portal.Portal) (Part, error) {
-	pages, err := contacts.New(contacts.Deps{Started: n.life.CheckStarted, Store: n.Calendars, Company: n.userData.AddressList,
-		Groups: n.userData.ContactGroups(), Now: n.now, Log: n.logger("contacts")})
-	p := Part{Name: "contacts", PublicHandlers: door.RequireSessions(pages.Pages())}
-	p.PublicHandlers["GET /contacts/static/"] = pages.Static()
-	return p, err
+func contactsPart(n *Node, signIn *portal.Portal) (Part, error) {
+	pages, err := contacts.New(n.host("contacts"), contacts.Deps{Company: n.userData.AddressList, Groups: n.userData.ContactGroups()})
+	return pages.Part(signIn), err
 }
 
-func feedsPart(n *Node, door *portal.Portal) (Part, error) {
+func feedsPart(n *Node, signIn *portal.Portal) (Part, error) {
 	f, err := feeds.New(n.host("feeds"))
-	return f.Part(door), err
+	return f.Part(signIn), err
 }
 
 func newMailAccess(n *Node) mailAccess {
@@ -116,6 +111,7 @@ func newMailAccess(n *Node) mailAccess {
 		}})
 }
 
+// Transitional. It is n.mailAccess.Part() once the users of n.mail call n.mailAccess.Local().
 func mailPart(n *Node) Part {
 	p := n.mailAccess.Part()
 	register := p.RegisterData

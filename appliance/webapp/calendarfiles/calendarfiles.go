@@ -9,16 +9,15 @@ import (
 	"context"
 	"embed"
 	"errors"
-	"log/slog"
 	"net/http"
 	"sync"
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/webapp/calendar"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
-	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
 )
 
@@ -31,27 +30,18 @@ const (
 	pageURL     = calendar.Path + "?" + actionParam
 )
 
-// Deps holds the dependencies of a Service.
+// Deps holds what a Service needs from other features.
 type Deps struct {
-	// CheckStarted returns an error if Store is not ready yet.
-	CheckStarted func() error
-	// Store returns the calendar store for the users hosted at this office.
-	Store func() *calendars.Store
 	// Calendars and TaskLists return the calendars and the task lists that a user may read; see calendar.Deps.
 	Calendars, TaskLists func(portal.User) ([]calendar.Calendar, error)
 	// ServeDAV serves a CalDAV request on behalf of a user. It decides what the user sees of a colleague's calendar.
 	ServeDAV portal.Page
-	// TimeZone returns the company's time zone, which is used if the browser has not reported its own.
-	TimeZone func() *time.Location
-	Now      func() time.Time
-	Log      *slog.Logger
-	// ConserveMemory, if set, keeps the heap small until release is called.
-	ConserveMemory func() (release func())
 }
 
 // Service serves the page for importing and exporting iCalendar files, and runs the imports in the
 // background. It is safe for concurrent use.
 type Service struct {
+	h     part.Host
 	d     Deps
 	pages layout.Templates
 	slots chan struct{} // holds a value for each job that is working
@@ -66,9 +56,9 @@ type Service struct {
 }
 
 // New parses the page templates and returns a Service. The caller must call Run.
-func New(d Deps) (*Service, error) {
+func New(h part.Host, d Deps) (*Service, error) {
 	templates, err := layout.New(pages, nil)
-	s := &Service{d: d, pages: templates, slots: make(chan struct{}, concurrentJobs), jobs: map[mesh.MailboxID]*job{}}
+	s := &Service{h: h, d: d, pages: templates, slots: make(chan struct{}, concurrentJobs), jobs: map[mesh.MailboxID]*job{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, err
 }
@@ -126,8 +116,8 @@ func refuse(status int, text string, args ...any) error { return &userError{stat
 var errOutdated = refuse(http.StatusConflict, i18n.Text("This import has expired. Choose the file again; nothing will be imported twice."))
 
 func (s *Service) serve(handle func(*request) error, w http.ResponseWriter, r *http.Request, user portal.User) {
-	v := &request{ResponseWriter: w, Request: r, user: user, lang: i18n.FromRequest(r), zone: layout.TimeZone(r, s.d.TimeZone())}
-	err := s.d.CheckStarted()
+	v := &request{ResponseWriter: w, Request: r, user: user, lang: i18n.FromRequest(r), zone: layout.TimeZone(r, s.h.Company.TimeZone())}
+	err := s.h.Lifecycle.CheckStarted()
 	if err == nil {
 		err = handle(v)
 	}
@@ -135,7 +125,7 @@ func (s *Service) serve(handle func(*request) error, w http.ResponseWriter, r *h
 		err = s.render(v, e.status, v.lang.T(e.text, e.args...))
 	}
 	if err != nil && r.Context().Err() == nil {
-		s.d.Log.Error("calendar import and export page failed", "user", user.Address, "err", err)
+		s.h.Log.Error("calendar import and export page failed", "user", user.Address, "err", err)
 		http.Error(w, v.lang.T("Something went wrong. Try again in a moment."), http.StatusInternalServerError)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"html"
 	"io"
-	"log/slog"
 	"mime/multipart"
 	"net/http"
 	"net/http/httptest"
@@ -21,6 +20,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/webapp/calendar"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/freebusy/ical"
@@ -29,6 +30,7 @@ import (
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 var (
@@ -97,9 +99,10 @@ func newFixture(t testing.TB) *fixture {
 		}
 	}
 	var err error
-	f.service, err = New(Deps{CheckStarted: func() error { return nil }, Store: func() *calendars.Store { return f.store },
-		Calendars: readable("VEVENT"), TaskLists: readable("VTODO"), TimeZone: func() *time.Location { return time.UTC }, Now: clock,
-		Log: slog.New(slog.DiscardHandler),
+	hq := parttest.NewOffice(t)
+	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	hq.Calendars, hq.Env.Now = f.store, clock
+	f.service, err = New(hq.Host(), Deps{Calendars: readable("VEVENT"), TaskLists: readable("VTODO"),
 		ServeDAV: func(w http.ResponseWriter, r *http.Request, u portal.User) {
 			p, _ := byMailbox(u.Mailbox)
 			dav.ServeHTTP(w, r.WithContext(davd.As(r.Context(), p)))

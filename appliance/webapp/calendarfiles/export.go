@@ -42,11 +42,11 @@ func (s *Service) export(v *request, id string) error {
 	}
 	out := &download{w: v.ResponseWriter, fileName: strings.Map(safeInFileName, name) + ".ics"}
 	buffer := bufio.NewWriterSize(out, 64<<10)
-	file := ical.NewFileWriter(buffer, name, s.d.Now())
+	file := ical.NewFileWriter(buffer, name, s.h.Now())
 	err = read(v, id, func(data []byte) error {
 		o, err := ical.Parse(data)
 		if err != nil { // no app can show it either
-			s.d.Log.Warn("skipping an unreadable event", "mailbox", v.user.Mailbox.String(), "err", err)
+			s.h.Log.Warn("skipping an unreadable event", "mailbox", v.user.Mailbox.String(), "err", err)
 			return nil
 		}
 		return file.Write(o)
@@ -55,7 +55,7 @@ func (s *Service) export(v *request, id string) error {
 		err = errors.Join(file.Close(), buffer.Flush())
 	}
 	if err != nil && out.hasStarted {
-		s.d.Log.Info("calendar export was interrupted", "user", v.user.Address, "err", err)
+		s.h.Log.Info("calendar export was interrupted", "user", v.user.Address, "err", err)
 		panic(http.ErrAbortHandler) // the browser must not take a part for the whole
 	}
 	return err
@@ -89,7 +89,7 @@ func (d *download) Write(b []byte) (int, error) {
 
 func (s *Service) readOwn(v *request, id string, write func([]byte) error) error {
 	var writeErr error
-	err := s.d.Store().Objects(v.user.Mailbox, id, func(o *calendars.Object) bool {
+	err := s.h.Store.Calendars().Objects(v.user.Mailbox, id, func(o *calendars.Object) bool {
 		writeErr = write(o.Data)
 		return writeErr == nil
 	})
@@ -114,7 +114,7 @@ func (s *Service) readShared(v *request, id string, write func([]byte) error) er
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		pipe.CloseWithError(panics.Catch(s.d.Log, "calendar export", func() error {
+		pipe.CloseWithError(panics.Catch(s.h.Log, "calendar export", func() error {
 			s.d.ServeDAV(&pipedResponse{PipeWriter: pipe, header: http.Header{}}, r, v.user)
 			return nil
 		}))

@@ -62,7 +62,7 @@ type status struct {
 func (s status) Changes() int { return s.Events + s.Tasks + s.Updated }
 
 func (s *Service) newJob(m mesh.MailboxID, sources []source, memory *reservation) *job {
-	return &job{status: status{ID: rand.Text()}, mailbox: m, sources: sources, importer: s.d.Store().NewImport(m), memory: memory}
+	return &job{status: status{ID: rand.Text()}, mailbox: m, sources: sources, importer: s.h.Store.Calendars().NewImport(m), memory: memory}
 }
 
 // discard stops a job and forgets it. It requires s.mu.
@@ -94,10 +94,10 @@ func (s *Service) start(j *job, next step, total int, work func(context.Context)
 		var err error
 		select {
 		case s.slots <- struct{}{}:
-			if s.d.ConserveMemory != nil {
-				defer s.d.ConserveMemory()()
+			if s.h.Env.ConserveMemory != nil {
+				defer s.h.Env.ConserveMemory()()
 			}
-			err = panics.Catch(s.d.Log, "calendar import", func() error { return work(ctx) })
+			err = panics.Catch(s.h.Log, "calendar import", func() error { return work(ctx) })
 			<-s.slots
 		case <-ctx.Done():
 			err = ctx.Err()
@@ -132,7 +132,7 @@ func (s *Service) explain(m mesh.MailboxID, err error) string {
 	case errors.Is(err, rows.ErrHeld), errors.Is(err, calendars.ErrNoCollection):
 		return i18n.Text("Your mailbox is being moved to another office. Try again in a moment.")
 	}
-	s.d.Log.Error("calendar import failed", "mailbox", m.String(), "err", err)
+	s.h.Log.Error("calendar import failed", "mailbox", m.String(), "err", err)
 	return i18n.Text("Something went wrong. Try again in a moment.")
 }
 

@@ -126,8 +126,8 @@ func (s *Service) render(v *request, code int, message string) error {
 }
 
 func (s *Service) post(v *request) error {
-	if s.d.ConserveMemory != nil {
-		defer s.d.ConserveMemory()()
+	if s.h.Env.ConserveMemory != nil {
+		defer s.h.Env.ConserveMemory()()
 	}
 	act := s.changeJob
 	if v.URL.Query().Get(actionParam) == "upload" {
@@ -248,7 +248,7 @@ func (s *Service) readTargets(v *request, j *job) (targets []calendars.ImportTar
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.d.Store().Collections(v.user.Mailbox)
+	all, err := s.h.Store.Calendars().Collections(v.user.Mailbox)
 	if err != nil {
 		return nil, err
 	}

@@ -11,12 +11,12 @@ import (
 	"embed"
 	"errors"
 	"html/template"
-	"log/slog"
 	"net/http"
 	"net/url"
 	"time"
 
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/webapp/contacts/card"
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/layout"
@@ -46,21 +46,17 @@ const (
 	Room         Kind = "room"  // or equipment
 )
 
-// Deps holds the dependencies of Contacts.
+// Deps holds what Contacts needs from other features.
 type Deps struct {
-	// Started returns an error until Store can be used.
-	Started func() error
-	// Store holds the address books of this office's users, and Groups the groups in them.
-	Store  func() *calendars.Store
+	// Groups holds the groups in the users' address books.
 	Groups *groups.Service
-	// Company is the company's address list.
+	// Company returns the company's address list.
 	Company func() []davd.Principal
-	Now     func() time.Time
-	Log     *slog.Logger
 }
 
 // Contacts serves the pages.
 type Contacts struct {
+	h     part.Host
 	d     Deps
 	pages layout.Templates
 	own   entryCache
@@ -69,10 +65,17 @@ type Contacts struct {
 }
 
 // New returns the pages.
-func New(d Deps) (*Contacts, error) {
+func New(h part.Host, d Deps) (*Contacts, error) {
 	ps, err := layout.New(pages, template.FuncMap{"dial": dial, "write": writeTo, "months": months, "same": same,
 		"uniqueID": rand.Text, "file": layout.AssetURLFunc(static, "static", staticPath)})
-	return &Contacts{d: d, pages: ps}, err
+	return &Contacts{h: h, d: d, pages: ps}, err
+}
+
+// Part returns the pages, behind the given portal.
+func (s *Contacts) Part(signIn *portal.Portal) part.Part {
+	handlers := signIn.RequireSessions(s.Pages())
+	handlers["GET "+staticPath] = s.Static()
+	return part.Part{Name: "contacts", PublicHandlers: handlers}
 }
 
 // dial returns the link that calls a number (RFC 3966).
@@ -137,7 +140,7 @@ func (v *visit) refuse(code int, text i18n.Text, args ...any) error {
 func (s *Contacts) serve(page func(*visit) error) func(http.ResponseWriter, *http.Request, portal.User) {
 	return func(w http.ResponseWriter, r *http.Request, who portal.User) {
 		v := &visit{w, r, who, i18n.FromRequest(r)}
-		err := s.d.Started()
+		err := s.h.Lifecycle.CheckStarted()
 		if err != nil {
 			err = v.refuse(http.StatusServiceUnavailable, i18n.Text("The server at your office is starting. Try again in a moment."))
 		} else {
@@ -171,7 +174,7 @@ func (s *Contacts) explain(v *visit, err error) (message string, code int) {
 	case errors.Is(err, transport.ErrNoSpace):
 		return v.Lang.T("The server at your office is out of disk space. No changes were saved."), http.StatusInsufficientStorage
 	}
-	s.d.Log.Error("contacts", "path", v.URL.Path, "user", v.Who.Address, "err", err)
+	s.h.Log.Error("contacts", "path", v.URL.Path, "user", v.Who.Address, "err", err)
 	return v.Lang.T("Something went wrong. Try again in a moment."), http.StatusInternalServerError
 }
 

@@ -3,7 +3,6 @@ package contacts
 import (
 	"bytes"
 	"fmt"
-	"log/slog"
 	"mime/multipart"
 	"net/http"
 	"net/http/httptest"
@@ -14,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/calendars"
@@ -54,9 +54,11 @@ func newOffice(t testing.TB) *office {
 	o.phone = davd.New(davd.Deps{Store: store, Now: clock, All: func() []davd.Principal { return o.all },
 		Find: func(a string) (davd.Principal, bool) { return anna, a == anna.Address },
 		By:   func(m mesh.MailboxID) (davd.Principal, bool) { return anna, m == anna.Mailbox }})
-	s, err := New(Deps{Started: func() error { return nil }, Store: func() *calendars.Store { return store },
+	hq := parttest.NewOffice(t)
+	hq.Calendars, hq.Env.Now = store, clock
+	s, err := New(hq.Host(), Deps{
 		Groups:  groups.New(groups.Deps{Store: func() *calendars.Store { return store }, Owner: o.owner, Follow: o.follow, Now: clock}),
-		Company: func() []davd.Principal { return o.all }, Now: clock, Log: slog.New(slog.DiscardHandler)})
+		Company: func() []davd.Principal { return o.all }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ type deletedRow struct {
 }
 
 func (s *Contacts) deletedContacts(v *visit) error {
-	all, err := s.d.Store().Deleted(v.Who.Mailbox, calendars.Contacts)
+	all, err := s.h.Store.Calendars().Deleted(v.Who.Mailbox, calendars.Contacts)
 	if err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (s *Contacts) deletedContacts(v *visit) error {
 			continue
 		}
 		c := it.Contact()
-		r := deletedRow{Ref: x.Collection + "/" + x.Object.Name, Name: c.Name, DeletedAt: v.Lang.ShortDate(x.At, s.d.Now())}
+		r := deletedRow{Ref: x.Collection + "/" + x.Object.Name, Name: c.Name, DeletedAt: v.Lang.ShortDate(x.At, s.h.Now())}
 		if r.Detail = it.PreferredAddress(); it.IsGroup() {
 			r.Detail = v.Lang.T("Contact group")
 		}
@@ -42,7 +42,7 @@ func (s *Contacts) deletedContacts(v *visit) error {
 func (s *Contacts) restore(v *visit) error {
 	v.Body = http.MaxBytesReader(v.ResponseWriter, v.Body, maxForm)
 	m := v.Who.Mailbox
-	all, err := s.d.Store().Deleted(m, calendars.Contacts)
+	all, err := s.h.Store.Calendars().Deleted(m, calendars.Contacts)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (s *Contacts) restore(v *visit) error {
 		return v.refuse(http.StatusGone, i18n.Text("This item is no longer in the list of deleted items. It may already have been restored."))
 	}
 	book, o := all[i].Collection, &all[i].Object
-	if _, err := s.d.Store().Collection(m, book); errors.Is(err, calendars.ErrNoCollection) {
+	if _, err := s.h.Store.Calendars().Collection(m, book); errors.Is(err, calendars.ErrNoCollection) {
 		book = calendars.DefaultContacts
 	}
 	it, err := card.Read(o.Data)

@@ -45,12 +45,12 @@ func (c *shownContact) formatBirthday(l *i18n.Language) string {
 // stored reads the contact with a reference BOOK/NAME.
 func (s *Contacts) stored(m mesh.MailboxID, ref string) (book string, o *calendars.Object, x card.Card, err error) {
 	book, name, _ := strings.Cut(ref, "/")
-	c, err := s.d.Store().Collection(m, book)
+	c, err := s.h.Store.Calendars().Collection(m, book)
 	if err == nil && c.Kind != calendars.Contacts {
 		err = calendars.ErrNoCollection
 	}
 	if err == nil {
-		o, err = s.d.Store().Object(m, book, name)
+		o, err = s.h.Store.Calendars().Object(m, book, name)
 	}
 	if err == nil {
 		x, err = card.Read(o.Data)
@@ -248,7 +248,7 @@ func (s *Contacts) save(v *visit) error {
 		book = books[0].ID
 		old = &calendars.Object{Name: x.UID() + ".vcf", UID: x.UID()}
 	}
-	x.Change(p.Contact, s.d.Now())
+	x.Change(p.Contact, s.h.Now())
 	x.SetPostalAddresses(p.Postal)
 	to := &calendars.Object{Name: old.Name, UID: old.UID, Data: x.Bytes()}
 	if len(to.Data) > ical.MaxSize {
@@ -281,7 +281,7 @@ func tag(o *calendars.Object) string {
 
 // write stores a contact if the stored version has the tag was. An object without Data is deleted.
 func (s *Contacts) write(ctx context.Context, m mesh.MailboxID, book string, o *calendars.Object, was string) error {
-	_, err := s.d.Store().Write(ctx, calendars.Write{Mailbox: m, Collection: book, Name: o.Name, UID: o.UID, Data: o.Data,
+	_, err := s.h.Store.Calendars().Write(ctx, calendars.Write{Mailbox: m, Collection: book, Name: o.Name, UID: o.UID, Data: o.Data,
 		Check: func(now *calendars.Object) error {
 			if tag(now) != was {
 				return errChanged

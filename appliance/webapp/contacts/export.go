@@ -15,7 +15,7 @@ func (s *Contacts) each(m mesh.MailboxID, f func(*calendars.Object)) error {
 	books, err := s.books(m)
 	for _, b := range books {
 		if err == nil {
-			err = s.d.Store().Objects(m, b.ID, func(o *calendars.Object) bool { f(o); return true })
+			err = s.h.Store.Calendars().Objects(m, b.ID, func(o *calendars.Object) bool { f(o); return true })
 		}
 	}
 	return err

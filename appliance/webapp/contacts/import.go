@@ -158,7 +158,7 @@ func (s *Contacts) showPreview(v *visit, u upload, o card.Options) error {
 	refuse := func(message string) error {
 		return s.drawImport(v, http.StatusUnprocessableEntity, s.files.get(u.Token, u.mailbox), message)
 	}
-	f, err := card.Open(u.data, o, s.d.Now())
+	f, err := card.Open(u.data, o, s.h.Now())
 	if err != nil {
 		return refuse(explainFile(v.Lang, err))
 	}
@@ -240,7 +240,7 @@ func (s *Contacts) add(v *visit) error {
 	if v.PostForm.Has("update") || o.Encoding != p.options.Encoding || o.Sheet != p.options.Sheet {
 		return s.showPreview(v, *u, o)
 	}
-	f, err := card.Open(u.data, o, s.d.Now())
+	f, err := card.Open(u.data, o, s.h.Now())
 	if err != nil {
 		return err
 	}
@@ -306,7 +306,7 @@ func (s *Contacts) importFile(v *visit, f *card.File, matches []match) error {
 	}
 	var added []*calendars.Object
 	err = storeInBatches(f, matches, isTaken, func(batch []*calendars.Object) error {
-		stored, err := s.d.Store().AddContacts(v.Context(), m, book, batch)
+		stored, err := s.h.Store.Calendars().AddContacts(v.Context(), m, book, batch)
 		for _, o := range stored {
 			o.Data = nil // Undo needs only Rev, to detect later changes
 		}
@@ -315,13 +315,13 @@ func (s *Contacts) importFile(v *visit, f *card.File, matches []match) error {
 	})
 	d := &done{mailbox: m, Text: i18n.Text("%d contact imported.|%d contacts imported."), N: len(added), lead: "/contacts",
 		size: 200 * len(added), back: func(ctx context.Context) error {
-			_, err := s.d.Store().RemoveContacts(ctx, m, book, added)
+			_, err := s.h.Store.Calendars().RemoveContacts(ctx, m, book, added)
 			return err
 		}}
 	if err != nil && len(added) == 0 {
 		return err
 	} else if err != nil {
-		s.d.Log.Warn("cannot import contacts", "user", v.Who.Address, "err", err)
+		s.h.Log.Warn("cannot import contacts", "user", v.Who.Address, "err", err)
 		d.Text = i18n.Text("%d contact imported. The remaining contacts could not be imported.|%d contacts imported. " +
 			"The remaining contacts could not be imported.")
 	}

@@ -126,7 +126,7 @@ func (r *entryCache) put(id bookID, b book) {
 
 // books returns the user's address books. New contacts go into the first.
 func (s *Contacts) books(m mesh.MailboxID) ([]calendars.Collection, error) {
-	cs, err := s.d.Store().Collections(m)
+	cs, err := s.h.Store.Calendars().Collections(m)
 	return slices.DeleteFunc(cs, func(c calendars.Collection) bool { return c.Kind != calendars.Contacts }), err
 }
 
@@ -140,7 +140,7 @@ func (s *Contacts) contacts(m mesh.MailboxID) (out []entry, err error) {
 		id := bookID{m, c.ID}
 		some, ok := s.own.get(id, c.Rev)
 		if !ok {
-			if err := s.d.Store().Objects(m, c.ID, func(o *calendars.Object) bool {
+			if err := s.h.Store.Calendars().Objects(m, c.ID, func(o *calendars.Object) bool {
 				some = append(some, contactEntry(c.ID, o))
 				return true
 			}); err != nil {

@@ -2,7 +2,6 @@ package webmail
 
 import (
 	"crypto/tls"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -11,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/webapp/browsertest"
 	"posthouse/appliance/webapp/contacts"
 	"posthouse/appliance/webapp/contacts/groups"
@@ -45,8 +45,9 @@ func newContactsTest(t *testing.T) *composeTest {
 		}
 	}
 	company := []davd.Principal{{Name: "David Novotný", Address: "david@company.test", Type: "INDIVIDUAL", Office: "Praha"}}
-	pages, err := contacts.New(contacts.Deps{Started: func() error { return nil }, Store: getStore, Groups: service,
-		Company: func() []davd.Principal { return company }, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+	hq := parttest.NewOffice(t)
+	hq.Calendars = store
+	pages, err := contacts.New(hq.Host(), contacts.Deps{Groups: service, Company: func() []davd.Principal { return company }})
 	if err != nil {
 		t.Fatal(err)
 	}
