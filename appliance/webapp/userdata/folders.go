@@ -245,7 +245,7 @@ func (p *Service) editFolders(ctx context.Context, owner *domain.User, edit func
 		if !ok {
 			return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", owner.Address)
 		}
-		all, err := edit(sharing.FoldersOf(current))
+		all, err := edit(slices.Clone(sharing.FoldersOf(current)))
 		if all == nil || err != nil {
 			return nil, err
 		}
