@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -155,7 +156,7 @@ type withoutInternet struct{ part.Offices }
 
 func (o withoutInternet) View() *mesh.View {
 	v := o.Offices.View()
-	v.Members[o.Self()-1].Offline = true
+	v.Members[slices.IndexFunc(v.Members, func(m mesh.Member) bool { return m.ID == v.Self })].Offline = true
 	return v
 }
 
