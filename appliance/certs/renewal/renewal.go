@@ -3,7 +3,7 @@
 //
 // It does no I/O and reads no clock. Its callers carry out the decisions:
 //
-//   - package appliance renews an office's own certificate from the mesh's CA (certs_manager.go);
+//   - package manager renews an office's own certificate from the mesh's CA;
 //   - package sharedcert renews the certificates for the shared host name;
 //   - package acme renews an office's public certificates through certmagic, which is configured
 //     with PublicRemainingFraction but has its own retry schedule;
