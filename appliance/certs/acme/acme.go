@@ -2,7 +2,7 @@
 // ACME (RFC 8555), such as Let's Encrypt. Each node has its own account and keys. A certificate for
 // several nodes is requested with Order and stored by the caller that distributes it.
 //
-// The package opens no listener: package appliance serves the CA's HTTP-01 challenges on port 80 by
+// The package opens no listener: package manager serves the CA's HTTP-01 challenges on port 80 by
 // calling ChallengeResponse.
 package acme
 
