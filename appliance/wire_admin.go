@@ -1,41 +1,262 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
-	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
 
+	"posthouse/appliance/admin/audit"
 	"posthouse/appliance/admin/checklist"
+	"posthouse/appliance/admin/companysettings"
 	"posthouse/appliance/admin/confirm"
+	"posthouse/appliance/admin/setup"
+	"posthouse/appliance/admin/ui"
+	"posthouse/appliance/admin/webserver"
+	"posthouse/appliance/certs/manager"
+	noderecord "posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/core/setting"
+	"posthouse/appliance/mailflow/dnscheck"
+	"posthouse/appliance/mailflow/outbound"
+	"posthouse/appliance/mailflow/recall"
+	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/monitor/connections"
+	"posthouse/appliance/monitor/diskspace"
+	"posthouse/appliance/monitor/logs"
+	"posthouse/appliance/monitor/metrics"
+	"posthouse/appliance/monitor/status"
+	"posthouse/appliance/security/forwarding"
+	"posthouse/appliance/security/policy"
+	"posthouse/appliance/security/signin"
+	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
+	"posthouse/transport"
 )
 
+// newSettings lists the features' contributions to the company settings.
+func newSettings(n *Node) *companysettings.Service {
+	type (
+		view    = *apitypes.Settings
+		request = apitypes.SettingsChange
+		command = *domain.SetSettings
+	)
+	st, stored := settings{n}, func(key string) string { return n.state.Settings().Values[key] }
+	return companysettings.New(n.host("settings"), []companysettings.Contribution{{
+		Read:   func(s view) { s.SmarthostUser, s.MTASTS = stored(outbound.SmarthostUserKey), string(n.sending.Mode()) },
+		Change: func(_ context.Context, r request, c command) error { return n.sending.Change(r, c) }, // first: it replaces c.Values
+	}, companysettings.Postmaster(n.state, n.accounts), {
+		Read: func(s view) { s.ACME = stored(manager.ACMESetting) },
+		Change: func(ctx context.Context, r request, c command) error {
+			if r.ACME != nil {
+				c.Values[manager.ACMESetting] = *r.ACME
+			}
+			return cmp.Or(manager.CheckACME(c.Values[manager.ACMESetting]), n.certs.CheckSharedName(ctx, r))
+		},
+	}, {
+		Read: func(s view) { s.Recall = stored(recall.SettingKey) != recall.SettingOff },
+		Change: func(_ context.Context, r request, c command) error {
+			if r.Recall == nil {
+				return nil
+			}
+			return setting.Key[bool]{Name: recall.SettingKey, Codec: setting.Flag(recall.SettingOff)}.Put(c.Values, !*r.Recall)
+		},
+	}, {
+		Read: func(s view) { s.LDAPAddressBook = st.isLDAPOn() },
+		Change: func(_ context.Context, r request, c command) error {
+			return st.addLDAPSetting(r.LDAPAddressBook, c.Values)
+		},
+	}, {
+		Read:   func(s view) { s.POP3 = st.isPOP3On() },
+		Change: func(_ context.Context, r request, c command) error { return st.addPOP3Setting(r.POP3, c.Values) },
+	}, {
+		Read: func(s view) {
+			p := signin.PolicyOf(n.state)
+			s.TwoFactor, s.TwoFactorDeadline = string(p.Mode), p.Deadline
+		},
+		Change: func(ctx context.Context, r request, c command) error {
+			return policy.AddSettings(ctx, n.state, r, n.company().Now(), c.Values)
+		},
+		Confirm: func(ctx context.Context, r request, _ apitypes.Confirmation) (apitypes.Confirmation, error) {
+			return n.security.policy.ConfirmChange(ctx, r) // first: it starts the confirmation
+		},
+	}, {
+		Read: func(s view) { s.ExternalForwarding = n.forwardingPolicy().Setting() },
+		Change: func(ctx context.Context, r request, c command) (err error) {
+			if r.ExternalForwarding != nil {
+				c.Values[forwarding.SettingKey], err = n.forwardingPolicy().StoredValue(ctx, *r.ExternalForwarding)
+			}
+			return err
+		},
+		Confirm: func(ctx context.Context, r request, c apitypes.Confirmation) (apitypes.Confirmation, error) {
+			if r.ExternalForwarding == nil {
+				return c, nil
+			}
+			return n.security.forwarding.AddConfirmation(ctx, c, *r.ExternalForwarding)
+		},
+	}, {Read: func(s view) {
+		m, _ := st.mailServers("")
+		s.LocalDNS, s.MailServers = dnscheck.LocalRecord(n.host("sending")), apitypes.MailServers{Host: m.Host, IMAPPort: m.IMAPPort,
+			SubmissionPort: m.SubmissionPort, POP3Port: m.POP3Port, LDAPPort: m.LDAPPort, LDAPBase: m.LDAPBase}
+	}}}...)
+}
+
+func (n *Node) newConsole() (*ui.Server, error) {
+	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.AuthenticateAdmin,
+		ResumeSession: n.resumeAdmin, LookupAdmin: n.lookupAdmin, AdminNotBefore: n.adminNotBefore, Gate: n.security.gate,
+		TwoFactor: new(twoFactorDeps(n)), NotifyAdmin: n.security.policy.NotifyAccount, CheckAdminSignIn: n.company().CheckCanAdminister,
+		Now: n.now, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeCalled, CandidateURL: n.members.CandidateURL,
+		BranchURL: n.members.BranchURL, BranchOnlyName: n.members.BranchOnlyName, SignedInUser: n.logins.SignedInUser,
+		IsMailbox: n.logins.IsMailbox, AdminHasMailbox: n.logins.AdminHasMailbox, IsAdministrator: n.logins.IsAdministrator,
+		CompanyName: n.company().Name, IsAllowedAddr: n.ofOffice, PublicRoutes: n.parts.web(), CheckReady: n.life.CheckReady,
+		ProviderLabel: func() string { return signin.ProviderLabel(n.state) }, TimeZone: n.company().TimeZone,
+		Language: n.company().ChosenLanguage, LogoURL: n.logo.URL, Version: n.version, Log: n.logger("web"),
+		Metrics: metrics.New(n.status.Status, func() []metrics.Metric {
+			return slices.Concat(n.storage.local.Metrics(), n.failover.Metrics(), n.disk.Metrics())
+		})})
+}
+
+// servePages opens the control socket and the HTTPS port.
+func (n *Node) servePages(g *lifecycle.Group) error {
+	console, err := n.newConsole()
+	if err != nil {
+		return err
+	}
+	return webserver.Start(n.host("web"), g, webserver.Deps{Console: console, Certificates: n.certs,
+		Wrap: func(h http.Handler) http.Handler { return n.setup.RedirectToSetup(n.catchUp.Hold(h)) }})
+}
+
+// ApplySavedHost returns cfg with the host name that was entered during initial setup. It returns
+// cfg unchanged if the configuration file sets a host name or none was saved.
+func ApplySavedHost(cfg *config.Config, env environment.Environment) *config.Config {
+	f := noderecord.New(env.Files, cfg.DataDir)
+	if cfg.HasExplicitHost() || f.Open(env.Random) != nil || f.Get().Host == "" {
+		return cfg // Run reports a damaged record
+	}
+	return cfg.WithHost(f.Get().Host)
+}
+
+func newFirstSetup(n *Node) (*setup.Wizard, error) {
+	return setup.New(n.host("setup"), setup.Deps{Node: n.members, Status: n.status.Status, CancelJoin: n.members.CancelJoin,
+		DNSRecords: n.sending.FirstRecords, HTTPSPort: autoconfig.PortOf(n.cfg.Listen.HTTPS, 443),
+		IsMember:   func() bool { return n.record.Get().Member },
+		SaveHost:   func(host string) error { return n.record.Update(func(r *noderecord.Record) { r.Host = host }) },
+		Restart:    func(a *setup.Access) { n.life.Running.Fail(&RestartError{access: a}) },
+		SourceAddr: func() (netip.Addr, error) { return n.env.SourceAddr(dnscheck.Unassigned[0]) }})
+}
+
 func newConfirmations(n *Node) *confirm.Builder {
-	return confirm.New(confirm.Deps{State: n.state, NodeName: n.cfg.Name, NodeByName: n.company().NodeByName, IsOnline: n.peers.IsOnline,
-		CheckCanAdminister: n.mayAdminister, ListReferences: n.listReferences,
-		MailboxSizes:   func(ctx context.Context) map[string]int64 { return n.mailboxes.Sizes(ctx) },
-		Administrators: n.accounts.Administrators,
-		LookupMX:       func(ctx context.Context, name string) ([]*net.MX, error) { return n.env.Resolver.LookupMX(ctx, name) },
-		ArchiveStatus:  func(ctx context.Context) (apitypes.Archive, error) { return api.Archive.Call(ctx, n.API()) },
-		BackupStatus:   func(ctx context.Context) (apitypes.Backup, error) { return api.Backup.Call(ctx, n.API()) },
-		FindQueued:     n.queueAdmin.Find, ListQuarantined: n.queueAdmin.ListQuarantined,
-		Outbound:            func(id mesh.NodeID) mesh.Outbound { return n.sending.Outbound(id) },
-		Replicas:            replicaChecks{n},
-		DescribeAccessRules: n.security.rules.DescribeOfficeRemoval,
-		PromoteToMaster:     n.elections.Promote, UnreachableVoters: n.elections.UnreachableVoters, Now: n.company().Now,
-	})
+	return confirm.New(n.host("confirm"), confirm.Deps{ListReferences: n.listReferences, Administrators: n.accounts.Administrators,
+		FindQueued: n.queueAdmin.Find, ListQuarantined: n.queueAdmin.ListQuarantined, Replicas: replicaChecks{n},
+		DescribeAccessRules: n.security.rules.DescribeOfficeRemoval, PromoteToMaster: n.elections.Promote,
+		UnreachableVoters: n.elections.UnreachableVoters,
+		MailboxSizes:      func(ctx context.Context) map[string]int64 { return n.mailboxes.Sizes(ctx) },
+		ArchiveStatus:     func(ctx context.Context) (apitypes.Archive, error) { return api.Archive.Call(ctx, n.API()) },
+		BackupStatus:      func(ctx context.Context) (apitypes.Backup, error) { return api.Backup.Call(ctx, n.API()) },
+		Outbound:          func(id mesh.NodeID) mesh.Outbound { return n.sending.Outbound(id) }})
 }
 
 func checklistPart(n *Node) Part {
-	return checklist.New(checklist.Deps{Company: n.company(), HasFilter: n.filter.IsEnabled, BackupKey: n.backups.PublicKey,
-		PendingInvitations: n.accounts.InvitedCount, HasTrustedCertificate: settings{n}.trusted, Now: n.now, Log: n.logger("firststeps"),
+	return checklist.New(n.host("firststeps"), checklist.Deps{UserCounts: n.accounts.UserCounts, HasFilter: n.filter.IsEnabled,
+		BackupKey: n.backups.PublicKey, PendingInvitations: n.accounts.InvitedCount, HasTrustedCertificate: settings{n}.trusted,
 		CachedDNS: n.sending.CachedDNS, CheckDNS: func(ctx context.Context) error {
 			_, err := n.sending.DNS(ctx, apitypes.DNSRequest{Check: true})
 			return err
 		}}).Part()
 }
 
-func settingsPart(n *Node) Part {
-	return settings{n}.part()
+func newStatus(n *Node) *status.Monitor {
+	return status.New(n.host("status"), status.Deps{MeshPort: n.peers.MeshPort, Reachability: n.reachability.Summary,
+		UserCounts: n.accounts.UserCounts, FullMailboxes: n.space.FullMailboxes, CollectOutboundAlerts: n.sending.Conditions,
+		RefreshMesh:        n.refreshMesh,
+		IsDiskFull:         func(id mesh.NodeID) bool { return n.space.Notices.Full(id) },
+		KeyHash:            func() mesh.KeyHash { return n.key.Hash() },
+		RefreshStoreAlerts: func() { n.storage.local.UpdateAlerts() },
+		SetupPage:          func() (url, code string) { return n.setup.Page() },
+		DescribeNode: func() apitypes.Status {
+			return apitypes.Status{State: string(*n.peers.Phase.Load()), Version: n.version, JoinProgress: n.members.JoinProgress(),
+				JoiningCompany: n.switchover.Plan().Company, Domain: n.record.Get().Domain}
+		},
+		Acknowledge: func(c alerts.Condition) error {
+			switch c.Name {
+			case alerts.OfficeRestored:
+				return n.mailboxes.Moves.AcknowledgeRestore(c.Subject)
+			case alerts.MeshDamaged:
+				n.rollback.AcknowledgeDamage()
+			}
+			return nil
+		},
+		CollectAlerts: func(now time.Time, add func(alerts.Condition)) {
+			for _, p := range n.parts {
+				if p.Conditions != nil {
+					p.Conditions(now, add)
+				}
+			}
+		},
+		NotifyPostmaster: func(ctx context.Context, subject, text string) (transport.MessageID, error) {
+			return letter(ctx, n, "", subject, text)
+		},
+		DeliveryStatus: func(id transport.MessageID, to []domain.Recipient) ([]apitypes.RecipientDelivery, error) {
+			return n.history.DeliveryStatus(historyDeps(n), id, to)
+		}})
+}
+
+// refreshMesh implements status.Deps.RefreshMesh.
+func (n *Node) refreshMesh(now time.Time) status.MeshSnapshot {
+	n.peers.RefreshView()
+	m := status.MeshSnapshot{Links: n.link.Peers(), IsRejected: n.peers.IsRejected(), ReachableCandidate: n.elections.ReachableCandidate(),
+		IsUnreadable: n.elections.DataError() != nil}
+	m.HubCondition, m.Spokes = n.reachability.Hub(now)
+	m.OutdatedCondition, _ = n.members.Behind(now)
+	if e := n.elections.Election(); e != nil {
+		es := e.State()
+		es.Damaged = n.rollback.ReportableDamage(es.Damaged)
+		if m.Election = &es; es.Stopped != "" {
+			m.FrozenCondition = n.elections.Frozen(es.Stopped, now)
+		}
+	}
+	return m
+}
+
+func newDiskMonitor(n *Node) *diskspace.Monitor {
+	return diskspace.New(n.host("diskspace"), func() (total, free int64, err error) { return n.journal.View().Capacity() })
+}
+
+func auditPart(n *Node) Part { n.audit = audit.New(n.host("audit")); return n.audit.Part() }
+func logsPart(n *Node) Part  { return logs.Service{Host: n.host("logs"), Buffer: n.recentLog}.Part() }
+func connectionsPart(n *Node) Part {
+	return connections.New(n.host("connections"), &n.connections).Part()
+}
+
+// Transitional.
+type firstSetup = setup.Wizard
+
+// Transitional.
+var checkZone, checkLanguage = companysettings.CheckTimeZone, companysettings.CheckLanguage
+
+// Transitional.
+func settingsPart(n *Node) Part    { return newSettings(n).Part() }
+func setupPart(n *Node) Part       { return n.setup.Part() }
+func acknowledgePart(n *Node) Part { return n.status.AcknowledgePart() }
+func (c company) AuditEvents(ctx context.Context) []apitypes.Event {
+	return c.n.audit.VisibleEvents(ctx)
+}
+func (st settings) ChangeSettings(ctx context.Context, r apitypes.SettingsChange) (apitypes.Settings, error) {
+	return newSettings(st.n).Change(ctx, r)
+}
+func (n *Node) sessionTracker(p signin.Protocol, user mesh.ID, client netip.Addr, via mesh.NodeID) func(func()) func() {
+	return n.connections.Tracker(connections.Connection{Protocol: string(p), User: user, Client: client, Via: via})
+}
+func (n *Node) trackIncoming(client netip.Addr, disconnect func()) (remove func()) {
+	return n.connections.Add(connections.Connection{Protocol: connections.IncomingSMTP, Client: client}, disconnect)
+}
+func (n *Node) trackWebStream(user mesh.ID, client netip.Addr, disconnect func()) (remove func()) {
+	return n.sessionTracker(signin.Web, user, client, 0)(disconnect)
 }

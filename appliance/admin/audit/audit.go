@@ -7,7 +7,6 @@ package audit
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,9 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -43,7 +45,7 @@ type events struct {
 	Events  []Event `cbor:"2,keyasint"`
 }
 
-// Bounds of what is kept.
+// Storage limits.
 const (
 	maxEvents  = 500
 	maxText    = 400    // bytes of an event
@@ -62,69 +64,70 @@ const changesKey = "audit/changes/"
 
 func changeKey(index uint64) string { return fmt.Sprintf("%s%016x", changesKey, index) }
 
-// Deps holds the dependencies of a Log.
-type Deps struct {
-	// Rows is the key-value store of this office, which holds the old and new values of each
-	// change.
-	Rows *rows.Store
-	Now  func() time.Time
-	// ReadPublication returns the data that an office has published under PublicationName, or nil.
-	ReadPublication func(office mesh.NodeID) []byte
-	// PublishEvents shares this office's audit events with the other offices. data replaces the
-	// events that were shared before. It returns once data is on disk.
-	PublishEvents func(ctx context.Context, data []byte) error
-	// Self is the ID of this node.
-	Self mesh.NodeID
-	Log  *slog.Logger
-}
-
 // Log is the audit log of one office. It stores the office's own events, and the old and new values
 // of each change to the company configuration. It is safe for concurrent use.
 type Log struct {
-	d Deps
+	h part.Host
 
-	noting sync.Mutex // held while the office's events are replaced
+	recording sync.Mutex // held while the office's events are replaced
 
 	mu      sync.Mutex
 	pending []domain.Change
-	wake    chan struct{}
+	wake    task.Signal
 }
 
-// New returns the audit log of one office. Change details are stored only while Run is running.
-func New(d Deps) *Log { return &Log{d: d, wake: make(chan struct{}, 1)} }
+// New returns the audit log of one office.
+func New(h part.Host) *Log { return &Log{h: h} }
+
+// Part returns the task that stores the details of changes to the company configuration.
+func (l *Log) Part() part.Part {
+	return part.Part{Name: "audit", OnChange: l.enqueue, Tasks: []task.Task{{Name: "audit log", Wake: &l.wake, Step: l.storePending}}}
+}
 
 // Record stores an event for this office and returns once the event is on disk. The text is
 // truncated to 400 bytes, and only the latest 500 events are kept.
 func (l *Log) Record(ctx context.Context, actor, text string) error {
-	l.noting.Lock()
-	defer l.noting.Unlock()
+	l.recording.Lock()
+	defer l.recording.Unlock()
 	// A partial character would make the whole list undecodable.
 	text = strings.ToValidUTF8(text[:min(len(text), maxText)], "")
-	es := append(l.Events(l.d.Self), Event{Time: l.d.Now().Unix(), Text: text, Actor: actor})
+	es := append(l.Events(l.h.Offices.Self()), Event{Time: l.h.Now().Unix(), Text: text, Actor: actor})
 	data, err := cbor.Marshal(events{Version: 1, Events: es[max(0, len(es)-maxEvents):]})
 	if err != nil {
 		return err
 	}
-	return l.d.PublishEvents(ctx, data)
+	return l.h.Store.Publisher().Set(ctx, PublicationName, data)
+}
+
+// VisibleEvents returns the events of every office that the caller in ctx may manage.
+func (l *Log) VisibleEvents(ctx context.Context) (out []apitypes.Event) {
+	for _, x := range l.h.Company.State().Members() {
+		if apitypes.ActorFromContext(ctx).CanManageOffice(x.ID) {
+			for _, e := range l.Events(x.ID) {
+				out = append(out, apitypes.Event{At: time.Unix(e.Time, 0).UTC(), Text: e.Text, By: e.Actor})
+			}
+		}
+	}
+	return out
 }
 
 // Events returns the events of an office, oldest first.
 func (l *Log) Events(office mesh.NodeID) []Event {
-	data := l.d.ReadPublication(office)
-	if data == nil {
+	published, _ := l.h.Store.Publisher().Get(office, PublicationName)
+	if published.Data == nil {
 		return nil
 	}
 	var es events
-	if err := cbor.Unmarshal(data, &es); err != nil {
-		l.d.Log.Warn("cannot decode an office's audit events", "peer", office, "err", err)
+	if err := cbor.Unmarshal(published.Data, &es); err != nil {
+		l.h.Log.Warn("cannot decode an office's audit events", "peer", office, "err", err)
 		return nil
 	}
 	return es.Events
 }
 
-// EnqueueChange queues the details of a change to the company configuration, which Run then stores.
+// enqueue queues the details of a change to the company configuration for storePending.
 // It never blocks: if the queue is full, the details are dropped.
-func (l *Log) EnqueueChange(c domain.Change) {
+func (l *Log) enqueue(c domain.Change) {
 	if len(c.Details) == 0 {
 		return
 	}
@@ -133,34 +136,24 @@ func (l *Log) EnqueueChange(c domain.Change) {
 		l.pending = append(l.pending, c)
 	}
 	l.mu.Unlock()
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	l.wake.Notify()
 }
 
-// Run stores the details of queued changes until ctx is done.
-func (l *Log) Run(ctx context.Context) error {
-	for {
-		select {
-		case <-l.wake:
-		case <-ctx.Done():
-			return nil
-		}
-		l.mu.Lock()
-		cs := l.pending
-		l.pending = nil
-		l.mu.Unlock()
-		for part := range slices.Chunk(cs, 500) {
-			if err := l.keep(ctx, part); err != nil && ctx.Err() == nil {
-				l.d.Log.Warn("cannot store change details in the audit log", "changes", len(part), "err", err)
-			}
+func (l *Log) storePending(ctx context.Context) (time.Duration, error) {
+	l.mu.Lock()
+	pending := l.pending
+	l.pending = nil
+	l.mu.Unlock()
+	for batch := range slices.Chunk(pending, 500) {
+		if err := l.store(ctx, batch); err != nil && ctx.Err() == nil {
+			l.h.Log.Warn("cannot store change details in the audit log", "changes", len(batch), "err", err)
 		}
 	}
+	return task.UntilWoken, nil
 }
 
-func (l *Log) keep(ctx context.Context, cs []domain.Change) error {
-	return l.d.Rows.Update(ctx, changesKey, func(t *rows.Tx) error {
+func (l *Log) store(ctx context.Context, cs []domain.Change) error {
+	return l.h.Store.Rows().Update(ctx, changesKey, func(t *rows.Tx) error {
 		for _, c := range cs {
 			key := changeKey(c.Index)
 			b, err := cbor.Marshal(changed{Version: 1, Command: c.Command, Details: redact(c.Details)})
@@ -169,7 +162,7 @@ func (l *Log) keep(ctx context.Context, cs []domain.Change) error {
 			}
 			if old, err := t.Get(key); err != nil {
 				return err
-			} else if string(old) != string(b) { // a start applies the last changes again
+			} else if string(old) != string(b) { // a restart applies the last changes again
 				t.Put(key, b)
 			}
 		}
@@ -190,12 +183,12 @@ func (l *Log) keep(ctx context.Context, cs []domain.Change) error {
 // Details returns the old and new values of the company configuration change e, or nil if this node
 // has no record of them.
 func (l *Log) Details(e domain.Entry) []string {
-	b, err := l.d.Rows.Get(changeKey(e.Index))
+	b, err := l.h.Store.Rows().Get(changeKey(e.Index))
 	if b == nil || err != nil {
 		return nil
 	}
 	var c changed
-	if err := cbor.Unmarshal(b, &c); err != nil || c.Command != e.ID { // another one, before a node took over by hand
+	if err := cbor.Unmarshal(b, &c); err != nil || c.Command != e.ID { // a manual promotion replaced the command at this index
 		return nil
 	}
 	return redact(c.Details) // older versions stored them unredacted

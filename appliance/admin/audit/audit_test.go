@@ -2,7 +2,6 @@ package audit
 
 import (
 	"context"
-	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,24 +9,30 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"posthouse/mailstore/journal/journaltest"
-	"posthouse/mailstore/rows"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/publish"
 )
 
+// noRows leaves the publications in the publisher's memory.
+type noRows struct{}
+
+func (noRows) Get(string) ([]byte, error)                      { return nil, nil }
+func (noRows) Scan(string, func(string, []byte) error) error   { return nil }
+func (noRows) Update(context.Context, map[string][]byte) error { return nil }
+
 func newLog(t *testing.T) *Log {
-	j := journaltest.NewDisk(t).Open(t)
-	store := rows.New(j, time.Now)
-	if err := j.Start(t.Context()); err != nil {
+	hq := parttest.NewOffice(t)
+	l := New(hq.Host())
+	hq.Start(l.Part())
+	var err error
+	hq.Publisher, err = publish.New(publish.Deps{Self: hq.ID, Rows: noRows{}, Now: time.Now,
+		Kinds: map[string]publish.Audience{PublicationKind: publish.Candidates}, Name: mesh.NodeID.String, Logger: hq.Env.Logger})
+	if err != nil {
 		t.Fatal(err)
 	}
-	var piece []byte
-	return New(Deps{
-		Rows: store, Now: time.Now, Self: 1, Log: slog.New(slog.DiscardHandler),
-		ReadPublication: func(mesh.NodeID) []byte { return piece },
-		PublishEvents:   func(_ context.Context, data []byte) error { piece = data; return nil },
-	})
+	return l
 }
 
 func TestTheNewestEventsOfAnOfficeStay(t *testing.T) {
@@ -49,11 +54,8 @@ func TestTheNewestEventsOfAnOfficeStay(t *testing.T) {
 func TestDetailsBelongToOneCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLog(t)
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go l.Run(ctx)
-		l.EnqueueChange(domain.Change{Index: 7, Command: mesh.ID{1}, Details: []string{"quota: none → 5.0 GB"}})
-		l.EnqueueChange(domain.Change{Index: 8, Command: mesh.ID{2}}) // it has none
+		l.enqueue(domain.Change{Index: 7, Command: mesh.ID{1}, Details: []string{"quota: none → 5.0 GB"}})
+		l.enqueue(domain.Change{Index: 8, Command: mesh.ID{2}}) // it has none
 		synctest.Wait()
 		if d := cmp.Diff([]string{"quota: none → 5.0 GB"}, l.Details(domain.Entry{Index: 7, ID: mesh.ID{1}})); d != "" {
 			t.Error(d)

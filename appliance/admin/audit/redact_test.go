@@ -22,13 +22,13 @@ func TestPasswordSetupLinksAreRedacted(t *testing.T) {
 		link + " → none":     nil,
 	} {
 		l, details := newLog(t), []string{key + ": " + values}
-		if err := l.keep(t.Context(), []domain.Change{{Index: 1, Details: details}}); err != nil {
+		if err := l.store(t.Context(), []domain.Change{{Index: 1, Details: details}}); err != nil {
 			t.Fatal(err)
 		}
-		if row, err := l.d.Rows.Get(changeKey(1)); err != nil || strings.Contains(string(row), "ac43") {
+		if row, err := l.h.Store.Rows().Get(changeKey(1)); err != nil || strings.Contains(string(row), "ac43") {
 			t.Errorf("stored %q, %v", row, err)
 		}
-		if err := l.d.Rows.Update(t.Context(), changesKey, func(tx *rows.Tx) error { // as an older version stored it
+		if err := l.h.Store.Rows().Update(t.Context(), changesKey, func(tx *rows.Tx) error { // as an older version stored it
 			row, err := cbor.Marshal(changed{Version: 1, Details: details})
 			tx.Put(changeKey(2), row)
 			return err

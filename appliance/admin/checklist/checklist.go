@@ -8,7 +8,6 @@ package checklist
 import (
 	"context"
 	"encoding/json"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -34,24 +34,10 @@ const (
 	officesKey = "firststeps.offices"
 )
 
-// Company reads and changes the replicated company configuration (the domain state).
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// UserCounts returns the number of users hosted at each office.
-	UserCounts() map[mesh.NodeID]int
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only
-	// an office that can become the master may do so.
-	CheckCanAdminister() error
-	// Propose submits a change to the replicated company configuration and returns the result.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-}
-
 // Deps holds the dependencies of a Checklist.
 type Deps struct {
-	// Company reads and changes the company configuration.
-	Company Company
+	// UserCounts returns the number of users hosted at each office.
+	UserCounts func() map[mesh.NodeID]int
 	// HasFilter reports whether mail is checked for spam and viruses. HasTrustedCertificate reports
 	// whether clients trust the server without installing the company's own CA.
 	HasFilter, HasTrustedCertificate func() bool
@@ -65,53 +51,46 @@ type Deps struct {
 	CachedDNS func() ([]apitypes.DNSRecord, time.Time)
 	// CheckDNS looks up the company's DNS records again, which updates the result of CachedDNS.
 	CheckDNS func(context.Context) error
-	Now      func() time.Time
-	Log      *slog.Logger
 }
 
 // Checklist tracks the setup steps of a new company. It is safe for concurrent use.
 type Checklist struct {
-	d    Deps
-	look chan struct{} // a token: somebody wants to know how the DNS is
+	h        part.Host
+	d        Deps
+	checkDNS task.Signal
 
 	mu    sync.Mutex
-	tried time.Time // to look
+	tried time.Time // when a DNS check was last requested
 }
 
 // New returns the "Getting started" checklist for this node. It starts no goroutines.
-func New(d Deps) *Checklist { return &Checklist{d: d, look: make(chan struct{}, 1)} }
+func New(h part.Host, d Deps) *Checklist { return &Checklist{h: h, d: d} }
 
 // Part returns the checklist's operations and its background DNS check, for the node to serve and
 // run.
 func (s *Checklist) Part() part.Part {
 	return part.Part{Name: "firststeps", Ops: []api.Route{api.Checklist.Handle(s.list),
 		api.ChangeChecklistStep.Handle(api.NoResult(s.putAside))},
-		Run: []func(context.Context) error{s.run}}
+		Tasks: []task.Task{{Name: "checklist DNS check", Delay: task.UntilWoken, Wake: &s.checkDNS, Step: s.refreshDNS}}}
 }
 
-// run looks into the DNS when somebody has asked for the steps: that takes too long for a page.
-func (s *Checklist) run(ctx context.Context) error {
-	for {
-		select {
-		case <-s.look:
-		case <-ctx.Done():
-			return nil
-		}
-		if err := s.d.CheckDNS(ctx); err != nil {
-			s.d.Log.Info("cannot check the company's DNS records", "err", err)
-		}
+// refreshDNS runs after a request for the steps, because the check takes too long for a page.
+func (s *Checklist) refreshDNS(ctx context.Context) (time.Duration, error) {
+	if err := s.d.CheckDNS(ctx); err != nil {
+		s.h.Log.Info("cannot check the company's DNS records", "err", err)
 	}
+	return task.UntilWoken, nil
 }
 
 // list does api.Checklist.
 func (s *Checklist) list(context.Context) ([]apitypes.ChecklistStep, error) {
-	state := s.d.Company.State()
+	state := s.h.Company.State()
 	steps := []apitypes.ChecklistStep{}
 	if !s.young(state) {
 		return steps, nil
 	}
 	people := 0
-	for _, n := range s.d.Company.UserCounts() {
+	for _, n := range s.d.UserCounts() {
 		people += n
 	}
 	add := func(name string, done bool) {
@@ -175,7 +154,7 @@ func further(state *domain.Machine) apitypes.ChecklistStep {
 
 // young reports whether the company was founded lately. Offices that have left count too.
 func (s *Checklist) young(state *domain.Machine) bool {
-	return state.Founded() && !slices.ContainsFunc(state.Nodes(), func(n *domain.Node) bool { return s.d.Now().Sub(n.Admitted.Std()) > young })
+	return state.Founded() && !slices.ContainsFunc(state.Nodes(), func(n *domain.Node) bool { return s.h.Now().Sub(n.Admitted.Std()) > young })
 }
 
 // seen returns the DNS records as they were found last, and has them looked for again when that is long ago.
@@ -183,12 +162,9 @@ func (s *Checklist) seen() ([]apitypes.DNSRecord, time.Time) {
 	records, at := s.d.CachedDNS()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now := s.d.Now(); now.Sub(at) > fresh && now.Sub(s.tried) > fresh {
+	if now := s.h.Now(); now.Sub(at) > fresh && now.Sub(s.tried) > fresh {
 		s.tried = now
-		select {
-		case s.look <- struct{}{}:
-		default:
-		}
+		s.checkDNS.Notify()
 	}
 	return records, at
 }
@@ -222,15 +198,15 @@ func (s *Checklist) putAside(ctx context.Context, c apitypes.StepChange) error {
 	if !slices.Contains(apitypes.ChecklistStepNames, c.Name) {
 		return apitypes.Errorf(apitypes.NotFound, "step.unknown", "The setup step %q does not exist.", c.Name)
 	}
-	if err := s.d.Company.CheckCanAdminister(); err != nil {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return err
 	}
-	if state := s.d.Company.State(); c.Offices != nil {
+	if state := s.h.Company.State(); c.Offices != nil {
 		named := strings.Join(c.Offices, "\n")
 		if !s.young(state) || len(named) > maxNamed || state.Settings().Values[officesKey] == named {
 			return nil
 		}
-		_, err := s.d.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{officesKey: named}})
+		_, err := s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{officesKey: named}})
 		return err
 	}
 	value := "yes"
@@ -240,6 +216,6 @@ func (s *Checklist) putAside(ctx context.Context, c apitypes.StepChange) error {
 	case c.Name == apitypes.StepBackupKey:
 		value = s.d.BackupKey()
 	}
-	_, err := s.d.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{asideKey + c.Name: value}})
+	_, err := s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{asideKey + c.Name: value}})
 	return err
 }

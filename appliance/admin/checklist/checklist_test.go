@@ -2,82 +2,33 @@ package checklist
 
 import (
 	"context"
-	"crypto/rand"
-	"errors"
-	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/identity"
 )
-
-// company is a new one with a single office, which leads itself.
-type company struct {
-	state  *domain.Machine
-	people int
-	index  uint64
-}
-
-func (c *company) State() *domain.Machine          { return c.state }
-func (c *company) UserCounts() map[mesh.NodeID]int { return map[mesh.NodeID]int{1: c.people} }
-func (c *company) CheckCanAdminister() error       { return nil }
-
-func (c *company) Propose(_ context.Context, b domain.Body) (domain.Result, error) {
-	command, err := c.state.Prepare((&domain.Command{ID: identity.NewID(), Body: b}).Encode(), 1, time.Now())
-	if err != nil {
-		return domain.Result{}, err
-	}
-	c.index++
-	r, err := c.state.ApplyResult(c.index, 1, command)
-	return r, errors.Join(err, r.Err())
-}
-
-func founded(t *testing.T) *company {
-	c := &company{state: domain.NewMachine(), people: 1}
-	k, err := identity.Generate(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ring := identity.Keyring{Key: k, Node: 1}
-	c.state.SetKeyring(ring)
-	key, err := domain.NewCandidateKey(ring, k.SealKey())
-	if err != nil {
-		t.Fatal(err)
-	}
-	boss := domain.Admin{ID: identity.NewID(), Name: "jana"}
-	if boss.Verifier, err = domain.SealForCandidates(ring, boss.ID, []byte("jana's"), key); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Propose(t.Context(), &domain.Found{Lineage: mesh.ID{1}, Admin: boss, Key: *key,
-		Node:   domain.AdmitNode{ID: 1, Name: "hq", Key: k.Hash(), Seal: k.SealKey(), Voter: true, Level: domain.Level},
-		Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
-		User:   domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{1}, Address: "anna@company.test", Home: 1},
-	}); err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
 
 func TestStepsTickThemselvesOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := founded(t)
+		c := parttest.NewOffice(t)
 		type check struct {
 			records []apitypes.DNSRecord
 			at      time.Time
 		}
 		var found atomic.Pointer[check]
-		on, looks, key, invited := false, 0, "", 0
+		on, looks, key, invited, users := false, 0, "", 0, 1
 		dns := []apitypes.DNSRecord{{Phase: apitypes.DNSNow, State: apitypes.RecordOK}, {Phase: apitypes.DNSNow, State: apitypes.RecordMissing},
 			{Phase: apitypes.DNSCutover, State: apitypes.RecordUnknown}, {Phase: apitypes.DNSOptional, State: apitypes.RecordMissing}}
 		is := func() bool { return on }
-		s := New(Deps{Company: c, HasFilter: is, HasTrustedCertificate: is, BackupKey: func() string { return key },
+		s := New(c.Host(), Deps{HasFilter: is, HasTrustedCertificate: is, BackupKey: func() string { return key },
 			PendingInvitations: func() int { return invited },
-			Now:                time.Now, Log: slog.New(slog.DiscardHandler),
+			UserCounts:         func() map[mesh.NodeID]int { return map[mesh.NodeID]int{1: users} },
 			CachedDNS: func() ([]apitypes.DNSRecord, time.Time) {
 				if last := found.Load(); last != nil {
 					return last.records, last.at
@@ -92,7 +43,7 @@ func TestStepsTickThemselvesOff(t *testing.T) {
 			}})
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go s.run(ctx)
+		go task.Runner{}.Run(ctx, s.Part().Tasks[0])
 		want := func(when, states string) {
 			t.Helper()
 			began := time.Now()
@@ -114,7 +65,7 @@ func TestStepsTickThemselvesOff(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		on, key, c.people = true, "age1first", 2
+		on, key, users = true, "age1first", 2
 		want("some are done", "office:aside people:done filter:done backup:done key:open certificate:done dns:open oldmail:open change:unknown ")
 		for _, c := range []apitypes.StepChange{{Name: apitypes.StepOffice, Reopen: true}, {Name: apitypes.StepBackupKey}} {
 			if err := s.putAside(ctx, c); err != nil {
@@ -130,15 +81,11 @@ func TestStepsTickThemselvesOff(t *testing.T) {
 		time.Sleep(time.Minute)
 		want("all is published", "office:open people:done filter:done backup:done key:done certificate:done dns:done oldmail:open change:done ")
 		invited = 3
-		if _, err := c.Propose(ctx, &domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: "{}"}}); err != nil {
-			t.Fatal(err)
-		}
+		c.Apply(&domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: "{}"}})
 		want("mail comes here", "office:open people:done filter:done backup:done key:done certificate:done dns:done oldmail:done change:done "+
 			"letters:open rest:open ")
 		for _, cutover := range []struct{ value, step string }{{`{"state":"done"}`, "done"}, {`{"state":"incomplete"}`, "open"}} {
-			if _, err := c.Propose(ctx, &domain.SetSettings{Values: map[string]string{apitypes.CutoverKey: cutover.value}}); err != nil {
-				t.Fatal(err)
-			}
+			c.Apply(&domain.SetSettings{Values: map[string]string{apitypes.CutoverKey: cutover.value}})
 			want("cutover "+cutover.value, "office:open people:done filter:done backup:done key:done certificate:done dns:done oldmail:done "+
 				"change:done letters:open rest:"+cutover.step+" ")
 		}
@@ -148,9 +95,7 @@ func TestStepsTickThemselvesOff(t *testing.T) {
 		invited = 0
 		want("everybody has a password, and the old server nothing more", "office:open people:done filter:done backup:done key:done "+
 			"certificate:done dns:done oldmail:done change:done rest:done ")
-		if _, err := c.Propose(ctx, &domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: ""}}); err != nil {
-			t.Fatal(err)
-		}
+		c.Apply(&domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: ""}})
 		key = "age1second"
 		want("the key was lost", "office:open people:done filter:done backup:done key:open certificate:done dns:done oldmail:open change:done ")
 		if err := s.putAside(ctx, apitypes.StepChange{Name: "lunch"}); err == nil {
@@ -162,9 +107,9 @@ func TestStepsTickThemselvesOff(t *testing.T) {
 }
 
 func TestOfficesAreConnectedUntilAllThatPeopleWorkAtAreThere(t *testing.T) {
-	c := founded(t)
-	s := New(Deps{Company: c, Now: time.Now})
-	step := func() apitypes.ChecklistStep { return further(c.state) }
+	c := parttest.NewOffice(t)
+	s := New(c.Host(), Deps{})
+	step := func() apitypes.ChecklistStep { return further(c.State) }
 	note := func(x apitypes.StepChange) {
 		t.Helper()
 		x.Name = apitypes.StepOffice
@@ -172,32 +117,19 @@ func TestOfficesAreConnectedUntilAllThatPeopleWorkAtAreThere(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	join := func(name string) {
-		t.Helper()
-		k, err := identity.Generate(rand.Reader)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Propose(t.Context(), &domain.AdmitNode{ID: mesh.NodeID(c.index), Name: name, Key: k.Hash(), Seal: k.SealKey(),
-			Level: domain.Level}); err != nil {
-			t.Fatal(err)
-		}
-	}
 	if x := step(); x.State != apitypes.StepOpen || x.HasAddedOffice {
 		t.Errorf("one office: %+v", x)
 	}
 	note(apitypes.StepChange{Offices: []string{"hq", "Plzeň", "Brno"}})
-	join("plzen")
+	c.AddOffice("plzen", false)
 	if x := step(); x.State != apitypes.StepOpen || !x.HasAddedOffice || len(x.Offices) != 1 || x.Offices[0] != "Brno" {
 		t.Errorf("the list names one more: %+v", x)
 	}
-	join("brno")
+	c.AddOffice("brno", false)
 	if x := step(); x.State != apitypes.StepDone {
 		t.Errorf("all of the list are there: %+v", x)
 	}
-	if _, err := c.Propose(t.Context(), &domain.SetSettings{Values: map[string]string{officesKey: ""}}); err != nil {
-		t.Fatal(err)
-	}
+	c.Apply(&domain.SetSettings{Values: map[string]string{officesKey: ""}})
 	if x := step(); x.State != apitypes.StepOpen || !x.HasAddedOffice || x.Offices != nil {
 		t.Errorf("nobody has said how many there are: %+v", x)
 	}

@@ -5,10 +5,9 @@ package confirm
 
 import (
 	"context"
-	"net"
-	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -29,20 +28,9 @@ type Replicas interface {
 
 // Deps holds the dependencies of a Builder.
 type Deps struct {
-	// State is the state machine that holds the company's replicated configuration (users, groups,
-	// domains, offices).
-	State    *domain.Machine
-	NodeName string // name of this node
-	// NodeByName returns the office with the given name.
-	NodeByName func(name string) (*domain.Node, error)
-	// IsOnline reports whether a node is currently reachable.
-	IsOnline func(mesh.NodeID) bool
 	// Outbound returns the route for external mail from an office's users: through the master,
 	// directly, or none.
 	Outbound func(mesh.NodeID) mesh.Outbound
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only
-	// an office that can become the master may do so.
-	CheckCanAdminister func() error
 	// Administrators lists the administrator accounts (see api.Administrators).
 	Administrators func(context.Context) ([]apitypes.Administrator, error)
 	// MailboxSizes returns the size in bytes of each mailbox, by mailbox ID. Mailboxes at
@@ -50,8 +38,6 @@ type Deps struct {
 	MailboxSizes func(context.Context) map[string]int64
 	// ListReferences returns the settings at all offices that point at a user, address or domain.
 	ListReferences func(context.Context, apitypes.ReferenceQuery) (apitypes.ReferenceList, error)
-	// LookupMX returns the MX records of a domain.
-	LookupMX func(ctx context.Context, domain string) ([]*net.MX, error)
 	// ArchiveStatus returns the archive settings and the status of every office's archive (see
 	// api.Archive).
 	ArchiveStatus func(context.Context) (apitypes.Archive, error)
@@ -72,13 +58,15 @@ type Deps struct {
 	// UnreachableVoters returns the offices that vote in master elections but are currently
 	// unreachable.
 	UnreachableVoters func() []mesh.Member
-	Now               func() time.Time // returns the current time in the company's time zone
 }
 
 // Builder builds confirmations, which describe the effect of a destructive request before it is
 // performed. Each method handles the operation of the same name in package api and returns the zero
 // value if the request needs no confirmation. A Builder is safe for concurrent use.
-type Builder struct{ d Deps }
+type Builder struct {
+	h part.Host
+	d Deps
+}
 
-// New returns a Builder that reads the current state of the company through d.
-func New(d Deps) *Builder { return &Builder{d} }
+// New returns a Builder that reads the current state of the company.
+func New(h part.Host, d Deps) *Builder { return &Builder{h, d} }

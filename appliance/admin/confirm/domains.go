@@ -21,27 +21,27 @@ const dnsLimit = 3 * time.Second
 func (qs *Builder) addresses(d *domain.Domain) (out []string) {
 	add := func(a string) {
 		_, name, _ := strings.Cut(a, "@")
-		if x, ok := qs.d.State.LocalDomain(name); ok && x.ID == d.ID {
+		if x, ok := qs.h.Company.State().LocalDomain(name); ok && x.ID == d.ID {
 			out = append(out, a)
 		}
 	}
-	for _, u := range qs.d.State.Users() {
+	for _, u := range qs.h.Company.State().Users() {
 		add(u.Address)
 	}
-	for _, g := range qs.d.State.Groups() {
+	for _, g := range qs.h.Company.State().Groups() {
 		add(g.Address)
 	}
-	for _, a := range qs.d.State.Aliases() {
+	for _, a := range qs.h.Company.State().Aliases() {
 		add(a.Address)
 	}
 	return out
 }
 
 func (qs *Builder) domain(name string) (*domain.Domain, error) {
-	if err := qs.d.CheckCanAdminister(); err != nil {
+	if err := qs.h.Company.CheckCanAdminister(); err != nil {
 		return nil, err
 	}
-	if d, ok := qs.d.State.LocalDomain(name); ok {
+	if d, ok := qs.h.Company.State().LocalDomain(name); ok {
 		return d, nil
 	}
 	return nil, apitypes.Errorf(apitypes.NotFound, "domain.unknown", "%s is not one of the company's mail domains.", name)
@@ -85,12 +85,12 @@ func (qs *Builder) ChangeDomain(ctx context.Context, r apitypes.DomainChange) (a
 func (qs *Builder) published(ctx context.Context, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, dnsLimit)
 	defer cancel()
-	found, err := qs.d.LookupMX(ctx, name)
+	found, err := qs.h.Env.Resolver.LookupMX(ctx, name)
 	if missing, ok := errors.AsType[*net.DNSError](err); err != nil && !(ok && missing.IsNotFound) {
 		return "The DNS server is not responding, so the MX records for " + name + " could not be checked."
 	}
 	for _, mx := range found {
-		for _, x := range qs.d.State.Members() {
+		for _, x := range qs.h.Company.State().Members() {
 			if mesh.DomainKey(mx.Host) == mesh.DomainKey(x.Host) {
 				return "The MX record for " + name + " points to " + x.Name + "."
 			}
@@ -117,8 +117,8 @@ func (qs *Builder) DeleteDomain(ctx context.Context, name string) (apitypes.Conf
 		q.Lines = append(q.Lines, fmt.Sprintf("The domain is an alias for %s.", apitypes.Pluralize(len(all), "address in "+d.Name,
 			"addresses in "+d.Name)))
 	}
-	servers := []string{qs.d.State.Settings().ClientName}
-	for _, x := range qs.d.State.Members() {
+	servers := []string{qs.h.Company.State().Settings().ClientName}
+	for _, x := range qs.h.Company.State().Members() {
 		servers = append(servers, x.Host)
 	}
 	var under []string

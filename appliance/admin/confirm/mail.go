@@ -14,7 +14,7 @@ import (
 // ChangeArchive returns the confirmation for api.ChangeArchive. Confirmation is required if less
 // mail would be archived or the retention period would be shortened.
 func (qs *Builder) ChangeArchive(ctx context.Context, r apitypes.ArchiveChange) (apitypes.Confirmation, error) {
-	if err := qs.d.CheckCanAdminister(); err != nil {
+	if err := qs.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Confirmation{}, err
 	}
 	now, err := qs.d.ArchiveStatus(ctx)
@@ -45,7 +45,7 @@ func (qs *Builder) ChangeArchive(ctx context.Context, r apitypes.ArchiveChange) 
 // ChangeBackup returns the confirmation for api.ChangeBackup. Confirmation is required to turn off
 // backups or replace the backup key.
 func (qs *Builder) ChangeBackup(ctx context.Context, r apitypes.BackupChange) (apitypes.Confirmation, error) {
-	if err := qs.d.CheckCanAdminister(); err != nil {
+	if err := qs.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Confirmation{}, err
 	}
 	now, err := qs.d.BackupStatus(ctx)
@@ -68,7 +68,7 @@ func (qs *Builder) backupChange(now apitypes.Backup, r apitypes.BackupChange) ap
 		text := "Without backups, an office's mail will be lost if its machine fails or is destroyed."
 		if !last.IsZero() {
 			text = fmt.Sprintf("If an office's machine fails or is destroyed, all mail received since its last backup will be lost. "+
-				"Existing backups will be kept; the oldest is from %s.", last.In(qs.d.Now().Location()).Format("2 January"))
+				"Existing backups will be kept; the oldest is from %s.", last.In(qs.h.Company.Now().Location()).Format("2 January"))
 		}
 		return apitypes.Confirmation{Text: text, ActionLabel: "Turn off backups",
 			SuccessMessage: "Backups are turned off. Existing backups have been kept."}
@@ -82,7 +82,7 @@ func (qs *Builder) backupChange(now apitypes.Backup, r apitypes.BackupChange) ap
 
 // QueueDelete returns the confirmation shown before queued messages are deleted (api.QueueDelete).
 func (qs *Builder) QueueDelete(ctx context.Context, a apitypes.QueueSelector) (apitypes.Confirmation, error) {
-	at := cmp.Or(a.Office, qs.d.NodeName)
+	at := cmp.Or(a.Office, qs.h.Offices.Name())
 	a.Office = at
 	waiting, err := qs.d.FindQueued(ctx, a)
 	if err != nil {
@@ -110,7 +110,7 @@ func (qs *Builder) QueueDelete(ctx context.Context, a apitypes.QueueSelector) (a
 		return apitypes.Confirmation{
 			Text: fmt.Sprintf("The message from %s to %s will be permanently deleted without notifying the sender or recipients. "+
 				"It has been queued at the office %s since %s.",
-				from, apitypes.FormatList(people), at, apitypes.FormatTime(oldest, qs.d.Now())),
+				from, apitypes.FormatList(people), at, apitypes.FormatTime(oldest, qs.h.Company.Now())),
 			ActionLabel: "Delete message", SuccessMessage: "The message was deleted.",
 		}, nil
 	}
@@ -123,7 +123,7 @@ func (qs *Builder) QueueDelete(ctx context.Context, a apitypes.QueueSelector) (a
 	return apitypes.Confirmation{
 		Text: fmt.Sprintf("%s queued at the office %s %s will be permanently deleted (the oldest is from %s). "+
 			"Senders and recipients will not be notified.",
-			what, at, whom, apitypes.FormatTime(oldest, qs.d.Now())),
+			what, at, whom, apitypes.FormatTime(oldest, qs.h.Company.Now())),
 		ActionLabel: "Delete " + what, SuccessMessage: what + " deleted.",
 	}, nil
 }
@@ -136,7 +136,7 @@ func (qs *Builder) DeleteQuarantined(ctx context.Context, a apitypes.QueueSelect
 		return apitypes.Confirmation{}, err
 	}
 	for _, e := range kept.Entries {
-		if e.ID == a.ID && strings.EqualFold(e.Office, cmp.Or(a.Office, qs.d.NodeName)) {
+		if e.ID == a.ID && strings.EqualFold(e.Office, cmp.Or(a.Office, qs.h.Offices.Name())) {
 			return apitypes.Confirmation{
 				Text: fmt.Sprintf("“%s” from %s to %s will be permanently deleted without notifying the sender or recipients.",
 					cmp.Or(e.Subject, "(no subject)"), cmp.Or(e.From, "(no sender)"), apitypes.FormatList(e.Recipients)),

@@ -1,6 +1,7 @@
 package confirm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,7 +16,7 @@ import (
 // living says who has a mailbox at a node: "15 people and 1 room".
 func (qs *Builder) living(node mesh.NodeID) string {
 	people, rooms := 0, 0
-	for _, u := range qs.d.State.Users() {
+	for _, u := range qs.h.Company.State().Users() {
 		if u.Home != node {
 			continue
 		}
@@ -34,11 +35,11 @@ func (qs *Builder) living(node mesh.NodeID) string {
 
 // standing says how large an office is, and whether it is there.
 func (qs *Builder) standing(ctx context.Context, x *domain.Node) string {
-	if !qs.d.IsOnline(x.ID) {
+	if !qs.h.Offices.IsOnline(x.ID) {
 		return fmt.Sprintf("%s has %s and is unreachable.", x.Name, qs.living(x.ID))
 	}
 	mail, sizes := int64(0), qs.d.MailboxSizes(ctx)
-	for _, u := range qs.d.State.Users() {
+	for _, u := range qs.h.Company.State().Users() {
 		if u.Home == x.ID {
 			mail += sizes[u.Mailbox.String()]
 		}
@@ -50,10 +51,10 @@ func (qs *Builder) standing(ctx context.Context, x *domain.Node) string {
 }
 
 func (qs *Builder) office(name string) (*domain.Node, error) {
-	if err := qs.d.CheckCanAdminister(); err != nil {
+	if err := qs.h.Company.CheckCanAdminister(); err != nil {
 		return nil, err
 	}
-	return qs.d.NodeByName(name)
+	return qs.h.Company.NodeByName(name)
 }
 
 // RevokeNode returns the confirmation shown before an office's access is revoked (api.RevokeNode).
@@ -68,7 +69,7 @@ func (qs *Builder) RevokeNode(ctx context.Context, name string) (apitypes.Confir
 		ActionLabel: "Revoke " + x.Name, RequiredInput: x.Name,
 		SuccessMessage: "Access for " + x.Name + " was revoked. Mail for its users is queued until the office rejoins or is replaced.",
 	}
-	if qs.d.IsOnline(x.ID) {
+	if qs.h.Offices.IsOnline(x.ID) {
 		q.Lines = append(q.Lines, "Revoke an office's access only if its machine is stolen or broken. "+
 			"To retire an office, decommission it instead, which moves its users and their mail first.")
 	}
@@ -94,7 +95,7 @@ func (qs *Builder) RemoveNode(ctx context.Context, name string) (apitypes.Confir
 		q.Text = "No active users are hosted at " + x.Name +
 			". The office will be permanently decommissioned, and its machine can then be shut down."
 	}
-	if _, home := qs.d.State.UserCount(x.ID); home > 0 {
+	if _, home := qs.h.Company.State().UserCount(x.ID); home > 0 {
 		q.Text = qs.standing(ctx, x) + " The mailboxes will first be moved to another office while users keep working. " +
 			"This office will then be permanently decommissioned, and its machine can be shut down."
 	}
@@ -108,13 +109,13 @@ func (qs *Builder) RemoveNode(ctx context.Context, name string) (apitypes.Confir
 
 // lastMX reports whether mail from outside comes in at x only.
 func (qs *Builder) lastMX(x *domain.Node) bool {
-	return x.MX && !slices.ContainsFunc(qs.d.State.Members(), func(o *domain.Node) bool { return o.ID != x.ID && o.MX })
+	return x.MX && !slices.ContainsFunc(qs.h.Company.State().Members(), func(o *domain.Node) bool { return o.ID != x.ID && o.MX })
 }
 
 // noMX says what it means when lastMX ends.
 func (qs *Builder) noMX(x *domain.Node) string {
 	return fmt.Sprintf("%s is the only office that accepts mail from the Internet. Without it, external senders cannot reach %s.", x.Name,
-		qs.company())
+		cmp.Or(qs.h.Company.Name(), "the company"))
 }
 
 // ChangeNode returns the confirmation for api.ChangeNode. Confirmation is required if the company
@@ -147,7 +148,7 @@ func (qs *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q api
 	}
 	if r.Outbound != nil && mesh.Outbound(*r.Outbound) == mesh.OutboundNone && qs.d.Outbound(x.ID) != mesh.OutboundNone {
 		text := fmt.Sprintf("Users at the office %s will no longer be able to send external mail. This affects %s.", x.Name, qs.living(x.ID))
-		if !slices.ContainsFunc(qs.d.State.Members(), func(o *domain.Node) bool {
+		if !slices.ContainsFunc(qs.h.Company.State().Members(), func(o *domain.Node) bool {
 			return o.ID != x.ID && o.Candidate() && qs.d.Outbound(o.ID) != mesh.OutboundNone
 		}) {
 			text = fmt.Sprintf("%s is the only office that sends mail to the Internet. Without it, no user in the company can send external mail.",
@@ -155,8 +156,9 @@ func (qs *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q api
 		}
 		add(text, "Stop sending external mail", x.Name+" no longer sends external mail.")
 	}
-	for _, old := range qs.d.State.Nodes() {
-		if _, home := qs.d.State.UserCount(old.ID); r.Replaces != "" && !old.Member() && home > 0 && strings.EqualFold(old.Name, r.Replaces) {
+	for _, old := range qs.h.Company.State().Nodes() {
+		_, home := qs.h.Company.State().UserCount(old.ID)
+		if r.Replaces != "" && !old.Member() && home > 0 && strings.EqualFold(old.Name, r.Replaces) {
 			text, err := qs.describeReplacement(ctx, old, x)
 			if err != nil {
 				return q, err
@@ -170,7 +172,7 @@ func (qs *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q api
 
 // describeReplacement says which mailboxes the users of a revoked office get at the office that replaces it.
 func (qs *Builder) describeReplacement(ctx context.Context, old, by *domain.Node) (string, error) {
-	users := slices.DeleteFunc(qs.d.State.Users(), func(u *domain.User) bool { return u.Home != old.ID })
+	users := slices.DeleteFunc(qs.h.Company.State().Users(), func(u *domain.User) bool { return u.Home != old.ID })
 	replicated, err := qs.d.Replicas.CheckRehome(ctx, users, old, by.ID)
 	if err != nil {
 		return "", err
@@ -188,12 +190,4 @@ func (qs *Builder) describeReplacement(ctx context.Context, old, by *domain.Node
 		sentences = append(sentences, text)
 	}
 	return strings.Join(sentences, " "), nil
-}
-
-// company is the name of the first domain.
-func (qs *Builder) company() string {
-	if all := qs.d.State.LocalDomains(); len(all) > 0 {
-		return all[0].Name
-	}
-	return "the company"
 }

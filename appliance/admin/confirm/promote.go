@@ -19,7 +19,7 @@ func (qs *Builder) Promote(ctx context.Context, r apitypes.PromoteRequest) (apit
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	self, away, now := qs.d.NodeName, qs.d.UnreachableVoters(), qs.d.Now()
+	self, away, now := qs.h.Offices.Name(), qs.d.UnreachableVoters(), qs.h.Company.Now()
 	q := apitypes.Confirmation{Text: "The other offices will accept " + self + " as the master office.", Lines: would.PossibleLosses,
 		ActionLabel: "Promote " + self + " to master", SuccessMessage: self + " is now the master office."}
 	if len(away) == 0 {

@@ -8,13 +8,19 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 // promoting asks praha's question while offices are away.
 func promoting(t *testing.T, now time.Time, away []mesh.Member, lose ...string) apitypes.Confirmation {
 	t.Helper()
-	qs := New(Deps{NodeName: "praha", UnreachableVoters: func() []mesh.Member { return away }, Now: func() time.Time { return now },
+	praha := parttest.NewOffice(t).AddOffice("praha", true)
+	praha.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	praha.Env.Now = func() time.Time { return now }
+	qs := New(praha.Host(), Deps{UnreachableVoters: func() []mesh.Member { return away },
 		PromoteToMaster: func(_ context.Context, r apitypes.PromoteRequest) (apitypes.PromoteResult, error) {
 			if r.Confirm {
 				t.Error("the question does it")

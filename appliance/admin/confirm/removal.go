@@ -19,7 +19,7 @@ func (qs *Builder) removalEffects(ctx context.Context, x *domain.Node) (lines []
 		lines = append(lines, text)
 	}
 	lines = append(lines, qs.groupEffects(x)...)
-	for _, device := range qs.d.State.Devices(x.ID) {
+	for _, device := range qs.h.Company.State().Devices(x.ID) {
 		if device.Node == x.ID {
 			text := fmt.Sprintf("The device “%s” may send mail only through %s. Add the device again to use it with another office.",
 				device.Name, x.Name)
@@ -44,12 +44,12 @@ func (qs *Builder) removalEffects(ctx context.Context, x *domain.Node) (lines []
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(lines, backupEffects(backup, x.Name, len(qs.d.State.Members())-1), archiveEffects(archive, x.Name)), nil
+	return slices.Concat(lines, backupEffects(backup, x.Name, len(qs.h.Company.State().Members())-1), archiveEffects(archive, x.Name)), nil
 }
 
 // deletedUsers returns the addresses of an office's deleted users who can still be restored.
 func (qs *Builder) deletedUsers(x *domain.Node) (addresses []string) {
-	for _, u := range qs.d.State.DeletedUsers(domain.TimeOf(qs.d.Now())) {
+	for _, u := range qs.h.Company.State().DeletedUsers(domain.TimeOf(qs.h.Company.Now())) {
 		if u.Home == x.ID {
 			addresses = append(addresses, u.Address)
 		}
@@ -59,7 +59,7 @@ func (qs *Builder) deletedUsers(x *domain.Node) (addresses []string) {
 
 // groupEffects describes the groups that automatically contain all users at an office.
 func (qs *Builder) groupEffects(x *domain.Node) (lines []string) {
-	for _, g := range accounts.OfficeGroups(qs.d.State, x.ID) {
+	for _, g := range accounts.OfficeGroups(qs.h.Company.State(), x.ID) {
 		text := fmt.Sprintf("The group %s includes all users at the office %s. It will keep its current members and switch to manual membership.",
 			g.Address, x.Name)
 		lines = append(lines, text)

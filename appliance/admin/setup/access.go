@@ -29,9 +29,9 @@ type Access struct {
 	sessions map[string]bool
 }
 
-// NewAccess returns an Access with a new random setup code, which a browser must submit to use the
+// newAccess returns an Access with a new random setup code, which a browser must submit to use the
 // wizard.
-func NewAccess(random io.Reader) (*Access, error) {
+func newAccess(random io.Reader) (*Access, error) {
 	var k mesh.KeyHash
 	if _, err := io.ReadFull(random, k[:]); err != nil {
 		return nil, fmt.Errorf("generate setup code: %w", err)
@@ -49,7 +49,7 @@ func (a *Access) Inherit(old *Access) {
 	a.Code, a.sessions = old.Code, old.sessions
 }
 
-// enter lets a browser in that sends the code.
+// enter starts a session for a browser that has submitted the correct code.
 func (a *Access) enter(w http.ResponseWriter, typed string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

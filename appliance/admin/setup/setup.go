@@ -14,8 +14,8 @@ import (
 	"errors"
 	"fmt"
 	"html/template"
-	"log/slog"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -23,6 +23,7 @@ import (
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/webapp/layout"
 )
@@ -35,8 +36,6 @@ const Path = "/setup"
 
 // Node is the set of node operations that the wizard calls.
 type Node interface {
-	// Status returns the state of this node, including the progress of a join (see api.Status).
-	Status(context.Context) (apitypes.Status, error)
 	// Init creates a new mesh with this node as its first office (see api.Init).
 	Init(context.Context, apitypes.InitRequest) (apitypes.InitResult, error)
 	// ProbeJoinAddress returns the address and verification code of the node that responds at a
@@ -52,36 +51,36 @@ type Node interface {
 type Deps struct {
 	// Node performs the setup operations that the wizard requests.
 	Node Node
-	// Access restricts the wizard to browsers that have submitted the setup code.
-	Access *Access
+	// Status returns the state of this node, including the progress of a join (see api.Status).
+	Status func(context.Context) (apitypes.Status, error)
 	// IsMember reports whether the node has been set up, that is, whether it has created or joined
 	// a mesh (the network of a company's offices).
 	IsMember func() bool
-	// CheckReady returns an error until the node has started, and nil afterward.
-	CheckReady func() error
-	// Host is this machine's fully qualified host name.
-	Host string
-	// SetHost changes the host name and restarts the node. It is nil if the configuration file sets
-	// the host name.
-	SetHost func(host string) error
+	// SaveHost stores the host name for the next start.
+	SaveHost func(host string) error
+	// Restart restarts the node. The next Wizard must inherit the Access.
+	Restart func(*Access)
+	// SourceAddr returns the address of this machine on its default route.
+	SourceAddr func() (netip.Addr, error)
+	HTTPSPort  int
 	// CancelJoin stops the attempts to join a mesh.
 	CancelJoin func() error
 	// DNSRecords returns the DNS records that the company must publish.
 	DNSRecords func(context.Context) ([]apitypes.DNSRecord, error)
-	// DisplayName returns the display name of the office with the given node name. If it is nil,
-	// node names are shown.
-	DisplayName func(name string) string
-	Log         *slog.Logger
 }
 
 // Wizard serves the setup pages. Create one with New.
 type Wizard struct {
+	// Access restricts the wizard to browsers that have submitted the setup code.
+	Access *Access
+
+	h     part.Host
 	d     Deps
 	t     layout.Templates
 	found atomic.Pointer[founded]
 }
 
-// founded is what the last page says about a new mesh.
+// founded describes a new mesh for the last page.
 type founded struct {
 	apitypes.InitResult
 	MailboxPassword string // password of the first mailbox
@@ -89,18 +88,22 @@ type founded struct {
 	at              time.Time
 }
 
-// lastPage is how long the last page can be read again: it shows a token.
+// lastPage limits how long the last page can be reloaded, because it shows a token.
 const lastPage = time.Hour
 
 // New parses the page templates and returns a Wizard.
-func New(d Deps) (*Wizard, error) {
+func New(h part.Host, d Deps) (*Wizard, error) {
+	access, err := newAccess(h.Env.Random)
+	if err != nil {
+		return nil, err
+	}
 	t, err := layout.NewTemplates(func(l *i18n.Language) (*template.Template, error) {
-		return template.New("").Funcs(l.WithOfficeNames(d.DisplayName).Funcs()).ParseFS(pages, "pages/*.html")
+		return template.New("").Funcs(l.WithOfficeNames(h.Company.State().OfficeCalled).Funcs()).ParseFS(pages, "pages/*.html")
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &Wizard{d: d, t: t}, nil
+	return &Wizard{Access: access, h: h, d: d, t: t}, nil
 }
 
 // RedirectToSetup wraps h so that requests for / and /login are redirected to the wizard while the
@@ -161,7 +164,7 @@ func (s *Wizard) Handler() http.Handler {
 func (s *Wizard) known(f http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case s.d.Access.has(r):
+		case s.Access.has(r):
 			f(w, r)
 		case s.d.IsMember():
 			http.Redirect(w, r, "/", http.StatusSeeOther)
@@ -178,8 +181,8 @@ func (s *Wizard) inside(f http.HandlerFunc) http.HandlerFunc {
 			http.Redirect(w, r, Path+"/done", http.StatusSeeOther)
 			return
 		}
-		if r.Method == http.MethodGet && s.d.CheckReady() != nil {
-			s.render(w, r, http.StatusOK, "wait", &page{Title: i18n.Text("Posthouse is starting"), Host: s.d.Host, RefreshURL: r.URL.Path,
+		if r.Method == http.MethodGet && s.h.Lifecycle.CheckReady() != nil {
+			s.render(w, r, http.StatusOK, "wait", &page{Title: i18n.Text("Posthouse is starting"), Host: s.h.Config.Host, RefreshURL: r.URL.Path,
 				RefreshSeconds: 2})
 			return
 		}
@@ -188,8 +191,8 @@ func (s *Wizard) inside(f http.HandlerFunc) http.HandlerFunc {
 }
 
 func (s *Wizard) code(w http.ResponseWriter, r *http.Request) {
-	if !s.d.IsMember() && !s.d.Access.enter(w, r.PostFormValue("code")) {
-		s.d.Log.Warn("incorrect setup code", "from", r.RemoteAddr)
+	if !s.d.IsMember() && !s.Access.enter(w, r.PostFormValue("code")) {
+		s.h.Log.Warn("incorrect setup code", "from", r.RemoteAddr)
 		s.render(w, r, http.StatusUnauthorized, "code",
 			&page{Title: i18n.Text("Set up this office"), Error: said(i18n.Text("Incorrect setup code."))})
 		return
@@ -198,12 +201,12 @@ func (s *Wizard) code(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Wizard) start(w http.ResponseWriter, r *http.Request) {
-	if st, err := s.d.Node.Status(r.Context()); err == nil && st.State == "joining" {
+	if st, err := s.d.Status(r.Context()); err == nil && st.State == "joining" {
 		http.Redirect(w, r, Path+"/progress", http.StatusSeeOther)
 		return
 	}
-	host := s.d.Host
-	if s.d.SetHost != nil && !strings.Contains(host, ".") {
+	host := s.h.Config.Host
+	if !s.h.Config.HasExplicitHost() && !strings.Contains(host, ".") {
 		host = "" // what the machine calls itself is no use to others
 	}
 	s.render(w, r, http.StatusOK, "start", &page{Title: i18n.Text("Set up this office"), Host: host})
@@ -217,7 +220,7 @@ func (s *Wizard) host(w http.ResponseWriter, r *http.Request) {
 		next = Path + "/join"
 	}
 	host := strings.ToLower(strings.Trim(r.PostFormValue("host"), " ."))
-	if s.d.SetHost == nil || strings.EqualFold(host, s.d.Host) && strings.Contains(host, ".") {
+	if s.h.Config.HasExplicitHost() || strings.EqualFold(host, s.h.Config.Host) && strings.Contains(host, ".") {
 		http.Redirect(w, r, next, http.StatusSeeOther)
 		return
 	}
@@ -227,7 +230,7 @@ func (s *Wizard) host(w http.ResponseWriter, r *http.Request) {
 				Error: said(i18n.Text("Enter this server's fully qualified host name, such as hq.company.com."))})
 		return
 	}
-	if err := s.d.SetHost(host); err != nil {
+	if err := s.setHost(host); err != nil {
 		s.render(w, r, http.StatusBadRequest, "start", &page{Title: i18n.Text("Set up this office"), Host: host, Error: err})
 		return
 	}
@@ -240,9 +243,9 @@ func (s *Wizard) foundForm(w http.ResponseWriter, r *http.Request, err error) {
 		if zone := layout.TimeZone(r, nil); zone != nil { // that of the browser
 			f["zone"] = zone.String()
 		}
-		_, f["domain"], _ = strings.Cut(s.d.Host, ".")
+		_, f["domain"], _ = strings.Cut(s.h.Config.Host, ".")
 	}
-	s.render(w, r, status(err), "found", &page{Title: i18n.Text("First office"), Host: s.d.Host, Form: f, Error: err,
+	s.render(w, r, status(err), "found", &page{Title: i18n.Text("First office"), Host: s.h.Config.Host, Form: f, Error: err,
 		Body: originOf(r)})
 }
 
@@ -273,7 +276,7 @@ func (s *Wizard) create(w http.ResponseWriter, r *http.Request) {
 	t, err := s.d.Node.CreateToken(apitypes.WithActor(r.Context(), apitypes.Actor{Name: got.Admin, Role: apitypes.CompanyAdmin}),
 		apitypes.TokenRequest{})
 	if err != nil {
-		s.d.Log.Warn("cannot create a join token for the next office", "err", err)
+		s.h.Log.Warn("cannot create a join token for the next office", "err", err)
 	} else {
 		x.JoinCommand = fmt.Sprintf("posthouse join %s --at %s", t.Secret, t.At)
 	}
@@ -282,7 +285,7 @@ func (s *Wizard) create(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Wizard) joinForm(w http.ResponseWriter, r *http.Request, err error) {
-	s.render(w, r, status(err), "join", &page{Title: i18n.Text("Join existing offices"), Host: s.d.Host, Form: form(r, "at", "shown"),
+	s.render(w, r, status(err), "join", &page{Title: i18n.Text("Join existing offices"), Host: s.h.Config.Host, Form: form(r, "at", "shown"),
 		Error: err})
 }
 
@@ -309,7 +312,7 @@ func (s *Wizard) doors(w http.ResponseWriter, r *http.Request, wrong error) {
 		return
 	}
 	s.render(w, r, status(wrong), "doors",
-		&page{Title: i18n.FromRequest(r).T("Join %s", f["at"]), Host: s.d.Host, Form: f, Error: wrong, Body: d})
+		&page{Title: i18n.FromRequest(r).T("Join %s", f["at"]), Host: s.h.Config.Host, Form: f, Error: wrong, Body: d})
 }
 
 func isToken(s string) bool { return strings.HasPrefix(strings.ToUpper(s), "PH1-") }
@@ -345,7 +348,7 @@ func (s *Wizard) enter(w http.ResponseWriter, r *http.Request, q apitypes.JoinRe
 // again begins anew, with another way or another name.
 func (s *Wizard) again(w http.ResponseWriter, r *http.Request) {
 	if err := s.d.CancelJoin(); err != nil {
-		s.render(w, r, status(err), "start", &page{Title: i18n.Text("Set up this office"), Host: s.d.Host, Error: err})
+		s.render(w, r, status(err), "start", &page{Title: i18n.Text("Set up this office"), Host: s.h.Config.Host, Error: err})
 		return
 	}
 	http.Redirect(w, r, Path, http.StatusSeeOther)
@@ -353,7 +356,7 @@ func (s *Wizard) again(w http.ResponseWriter, r *http.Request) {
 
 // progress shows the steps of a join until it is in.
 func (s *Wizard) progress(w http.ResponseWriter, r *http.Request) {
-	st, err := s.d.Node.Status(r.Context())
+	st, err := s.d.Status(r.Context())
 	if err != nil {
 		s.render(w, r, status(err), "wait", &page{Title: i18n.Text("Joining"), Error: err, RefreshURL: Path + "/progress", RefreshSeconds: 3})
 		return
@@ -377,7 +380,7 @@ func (s *Wizard) progress(w http.ResponseWriter, r *http.Request) {
 			b.Steps = append(b.Steps, l)
 		}
 	}
-	p := &page{Title: i18n.Text("Joining"), Host: s.d.Host, Body: b, RefreshURL: Path + "/progress", RefreshSeconds: 2}
+	p := &page{Title: i18n.Text("Joining"), Host: s.h.Config.Host, Body: b, RefreshURL: Path + "/progress", RefreshSeconds: 2}
 	if st.State == "fresh" { // it has ended, and a person has to do something
 		p.RefreshURL = ""
 	}
@@ -390,22 +393,22 @@ func (s *Wizard) done(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, Path, http.StatusSeeOther)
 		return
 	}
-	st, err := s.d.Node.Status(r.Context())
+	st, err := s.d.Status(r.Context())
 	if err != nil {
 		s.render(w, r, status(err), "wait", &page{Title: i18n.Text("Setup"), Error: err, RefreshURL: Path + "/done", RefreshSeconds: 3})
 		return
 	}
 	x := s.found.Load()
 	if x != nil && time.Since(x.at) > lastPage {
-		s.d.Access.end()
+		s.Access.end()
 		http.Redirect(w, r, "/", http.StatusSeeOther)
 		return
 	}
 	records, err := s.d.DNSRecords(r.Context())
 	if err != nil {
-		s.d.Log.Warn("cannot list DNS records for the final setup page", "err", err)
+		s.h.Log.Warn("cannot list DNS records for the final setup page", "err", err)
 	}
-	s.render(w, r, http.StatusOK, "done", &page{Title: i18n.Text("This office is ready"), Host: s.d.Host, Body: struct {
+	s.render(w, r, http.StatusOK, "done", &page{Title: i18n.Text("This office is ready"), Host: s.h.Config.Host, Body: struct {
 		Status  apitypes.Status
 		NewMesh *founded
 		DNS     []apitypes.DNSGroup
@@ -432,17 +435,17 @@ func status(err error) int {
 }
 
 func (s *Wizard) render(w http.ResponseWriter, r *http.Request, code int, name string, p *page) {
-	p.IsHostFixed = s.d.SetHost == nil
+	p.IsHostFixed = s.h.Config.HasExplicitHost()
 	if r.Method == http.MethodGet {
 		p.Languages = i18n.All
 	}
 	var e *apitypes.Error
 	if p.Error != nil && !errors.As(p.Error, &e) && code >= http.StatusInternalServerError {
-		s.d.Log.Error("setup failed", "err", p.Error)
+		s.h.Log.Error("setup failed", "err", p.Error)
 	}
 	var b bytes.Buffer
 	if err := s.t.Execute(&b, i18n.FromRequest(r), name+".html", p); err != nil {
-		s.d.Log.Error("render page", "page", name, "err", err)
+		s.h.Log.Error("render page", "page", name, "err", err)
 		http.Error(w, "The page could not be displayed.", http.StatusInternalServerError)
 		return
 	}

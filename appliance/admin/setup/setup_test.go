@@ -2,9 +2,7 @@ package setup
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
-	"log/slog"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
@@ -15,6 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/part/parttest"
 )
 
 // node is a node that does what it is asked, and notes it.
@@ -64,15 +64,12 @@ type browser struct {
 func open(t *testing.T) *browser {
 	t.Helper()
 	n := &node{}
-	a, err := NewAccess(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := New(Deps{Node: n, Access: a, IsMember: func() bool { return n.member }, CheckReady: func() error { return nil },
-		Host: "hq.company.test", CancelJoin: func() error { return nil },
+	h := parttest.NewOffice(t).Host()
+	h.Config, _ = config.Parse(`host = "hq.company.test"`)
+	s, err := New(h, Deps{Node: n, Status: n.Status, IsMember: func() bool { return n.member }, CancelJoin: func() error { return nil },
 		DNSRecords: func(context.Context) ([]apitypes.DNSRecord, error) {
 			return []apitypes.DNSRecord{{Name: "company.test", Type: "MX"}}, nil
-		}, Log: slog.New(slog.DiscardHandler)})
+		}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +77,7 @@ func open(t *testing.T) *browser {
 	mux.Handle(Path, s.Handler())
 	mux.Handle(Path+"/", s.Handler())
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("the node's pages")) })
-	b := &browser{t: t, node: n, code: a.Code}
+	b := &browser{t: t, node: n, code: s.Access.Code}
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if b.from != "" {
 			r.RemoteAddr = b.from

@@ -165,7 +165,7 @@ func (s *Server) changeOwnPassword(ctx context.Context, r *http.Request) (done, 
 		x.actor = a
 		s.sessions[c.Value] = x
 		s.mu.Unlock()
-		s.change()
+		s.changed.Notify()
 	}
 	return done{Back: next,
 		Message: i18n.FromContext(ctx).T("Your administrator password was changed. Your mailbox has a separate password.")}, nil

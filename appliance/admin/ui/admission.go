@@ -187,7 +187,7 @@ func (s *Server) startSession(w http.ResponseWriter, r *http.Request, subject tw
 	}
 	s.sessions[id] = x
 	s.mu.Unlock()
-	s.change()
+	s.changed.Notify()
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Value: id, Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode,
 		MaxAge: int(sessionLife.Seconds())})
 	return nil

@@ -195,6 +195,6 @@ func (s *Server) end(w http.ResponseWriter, cookie string) {
 	delete(s.sessions, cookie)
 	delete(s.saved, hashed(cookie))
 	s.mu.Unlock()
-	s.change()
+	s.changed.Notify()
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Path: "/", Secure: true, HttpOnly: true, MaxAge: -1})
 }

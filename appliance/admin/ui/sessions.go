@@ -12,8 +12,8 @@ import (
 	"posthouse/appliance/security/signin"
 )
 
-// Sessions outlive a restart of the node, or each update would log out the status page on
-// the wall of an office. The file has hashes of the cookies only: it opens nothing.
+// Sessions survive a restart of the node, or each update would sign out a status page on a wall display. The file
+// contains only hashes of the cookies, so it grants no access.
 
 // sessionsVersion is the format of Sessions.
 const sessionsVersion = 1
@@ -42,14 +42,7 @@ func hashed(cookie string) string {
 }
 
 // Changed returns a channel that signals when the result of MarshalSessions has changed.
-func (s *Server) Changed() <-chan struct{} { return s.changed }
-
-func (s *Server) change() {
-	select {
-	case s.changed <- struct{}{}:
-	default: // it is known already
-	}
-}
+func (s *Server) Changed() <-chan struct{} { return s.changed.C() }
 
 // MarshalSessions encodes the sessions, for RestoreSessions to load after a restart.
 func (s *Server) MarshalSessions() ([]byte, error) {

@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/security/twofactor"
@@ -147,7 +148,7 @@ type Server struct {
 	mu       sync.Mutex
 	sessions map[string]*session
 	saved    map[string]*savedSession // of the last start, until their browsers come
-	changed  chan struct{}            // see Changed
+	changed  task.Signal              // see Changed
 	drafts   map[string]draft         // lists of people that somebody looks at
 
 	passwordSteps map[mesh.ID]passwordStep // the latest of each administrator
@@ -194,7 +195,6 @@ func New(d Deps) (*Server, error) {
 	calls := api.Handler(d.API, d.WatchStatus)
 	s := &Server{d: d, calls: calls, node: api.NewInProcessClient(calls), pages: t, login: login, letters: sheets,
 		sessions: map[string]*session{},
-		changed:  make(chan struct{}, 1),
 		imported: map[string]string{}, drafts: map[string]draft{}, passwordSteps: map[mesh.ID]passwordStep{}}
 	if d.TwoFactor != nil {
 		deps := *d.TwoFactor
@@ -381,7 +381,7 @@ func (s *Server) sessionOf(r *http.Request) (session, bool) {
 	}
 	if was := x.until; x.used(r) {
 		if x.extend(now); x.until.Sub(was) > time.Minute {
-			s.change()
+			s.changed.Notify()
 		}
 	}
 	MarkAuthenticated(r)

@@ -328,6 +328,10 @@ const (
 	SSOClientRejected = "sso.client"
 )
 
+// SettingsNearlyFull reports that the company settings are approaching the maximum number of values. Package
+// admin/companysettings raises it.
+const SettingsNearlyFull = "settings.nearly-full"
+
 // Faults in background work. Package core/task raises these alerts.
 const (
 	// TaskFailing reports that a background task has failed repeatedly for some time.

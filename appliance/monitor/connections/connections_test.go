@@ -10,20 +10,13 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/mesh/domain"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 )
-
-type emptyCompany struct {
-	Company
-	state *domain.Machine
-}
-
-func (c emptyCompany) State() *domain.Machine { return c.state }
-func (emptyCompany) Now() time.Time           { return time.Now() }
 
 // fakeOffices is hq with an older office, an unreachable one, and praha, which reports the given connections.
 type fakeOffices struct {
-	api.Offices
+	part.Offices
 	praha []apitypes.Connection
 }
 
@@ -44,12 +37,13 @@ func (o fakeOffices) CallOthers(ctx context.Context, _ time.Duration, call func(
 }
 
 func TestListNamesMissingOfficesAndDistrustsOthers(t *testing.T) {
-	s := New(new(Registry), emptyCompany{state: domain.NewMachine()}, fakeOffices{praha: []apitypes.Connection{
+	h := parttest.NewOffice(t).Host()
+	h.Offices = fakeOffices{praha: []apitypes.Connection{
 		{ID: "praha:a-1", Protocol: "smtp", Office: "hq", User: "\x1b[2J", From: "fe80::1%\x1b", Via: "<b>"},
 		{ID: "hq:a-2", Protocol: "smtp"},
 		{ID: "praha:a-3", Protocol: "\x1b[2J"},
-	}})
-	list, err := s.List(t.Context(), apitypes.ConnectionFilter{})
+	}}
+	list, err := New(h, new(Registry)).List(t.Context(), apitypes.ConnectionFilter{})
 	want := []apitypes.Connection{{ID: "praha:a-1", Protocol: "smtp", Office: "praha"}}
 	if err != nil || !slices.Equal(list.Connections, want) || list.Total != 1 ||
 		!slices.Equal(list.Unreachable, []string{"brno"}) || !slices.Equal(list.Outdated, []string{"old"}) {
@@ -63,7 +57,7 @@ func TestListIsBounded(t *testing.T) {
 		r.Add(Connection{Protocol: IncomingSMTP, Client: netip.MustParseAddr("203.0.113.7")}, nil)
 	}
 	r.Add(Connection{Protocol: IncomingSMTP}, nil)()
-	list, err := New(&r, emptyCompany{state: domain.NewMachine()}, fakeOffices{}).List(t.Context(), apitypes.ConnectionFilter{})
+	list, err := New(parttest.NewOffice(t).Host(), &r).List(t.Context(), apitypes.ConnectionFilter{})
 	if err != nil || len(list.Connections) != maxListed || list.Total != maxListed+5 {
 		t.Errorf("got %d of %d connections, %v", len(list.Connections), list.Total, err)
 	}

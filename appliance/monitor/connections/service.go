@@ -14,44 +14,24 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
-	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
 // maxListed is the number of connections that one office lists.
 const maxListed = 2000
 
-// Company provides the users and offices, permission checks and the audit log.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// NodeByName returns the office with the given name, or an error suitable for display.
-	NodeByName(name string) (*domain.Node, error)
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only
-	// an office that can become the master may do so.
-	CheckCanAdminister() error
-	// CheckOfficeAccess returns an error if the caller in ctx may not administer the office home, because
-	// the caller's rights are limited to a different office.
-	CheckOfficeAccess(ctx context.Context, home mesh.NodeID) error
-	// RecordAudit adds text to the audit log on behalf of the caller in ctx.
-	RecordAudit(ctx context.Context, text string) error
-	// Now returns the current time in the company's time zone.
-	Now() time.Time
-}
-
 // Service lists and closes the connections of all offices.
 type Service struct {
 	registry *Registry
-	company  Company
+	company  part.Company
 	offices  api.Offices
 	// run is part of every connection ID, so that an ID from before a restart matches no new connection.
 	run string
 }
 
 // New returns the Service for an office's registry.
-func New(registry *Registry, company Company, offices api.Offices) *Service {
-	return &Service{registry, company, offices, strconv.FormatInt(time.Now().UnixMilli(), 36)}
+func New(h part.Host, registry *Registry) *Service {
+	return &Service{registry, h.Company, h.Offices, strconv.FormatInt(time.Now().UnixMilli(), 36)}
 }
 
 // Part returns the API operations for listing and closing connections, for the node to serve.

@@ -7,9 +7,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
-	"log/slog"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/monitor/metrics"
 )
@@ -31,26 +31,8 @@ const (
 	urgentDays = 3
 )
 
-// Deps holds the dependencies of a Monitor.
-type Deps struct {
-	// Offices identifies this office and calls the other offices.
-	Offices api.Offices
-	// Measure returns the size of the disk and the space left for new mail. The Monitor does not call it
-	// until storage is ready: either CheckStarted has returned nil, or the background task is running.
-	Measure func() (totalBytes, freeBytes int64, err error)
-	// CheckStarted returns an error until the node's storage is ready.
-	CheckStarted func() error
-	// Load reads the file that holds the daily samples of disk usage.
-	Load func() ([]byte, error)
-	// Save replaces the file that holds the daily samples of disk usage.
-	Save func([]byte) error
-	// Alerts receives the warning that the disk will soon be full.
-	Alerts *alerts.Registry
-	// Now returns the wall-clock time. It is used only to determine when the first sample after a
-	// restart is due.
-	Now func() time.Time
-	Log *slog.Logger
-}
+// Measure returns the size of the disk and the space left for new mail. It is called only after the node has started.
+type Measure func() (totalBytes, freeBytes int64, err error)
 
 // history is the stored format.
 type history struct {
@@ -62,15 +44,19 @@ type history struct {
 // Monitor measures one office's disk usage and forecasts when the disk will be full. It is safe for
 // concurrent use.
 type Monitor struct {
-	d       Deps
-	recheck chan struct{}
+	h       part.Host
+	measure Measure
+	file    string // holds the history
+	recheck task.Signal
 
 	mu        sync.Mutex
 	usedBytes []int64 // replaced, never changed in place
 }
 
 // New returns a Monitor. It starts no background work.
-func New(d Deps) *Monitor { return &Monitor{d: d, recheck: make(chan struct{}, 1)} }
+func New(h part.Host, measure Measure) *Monitor {
+	return &Monitor{h: h, measure: measure, file: filepath.Join(h.Config.DataDir, "disk-usage.json")}
+}
 
 // Part returns the disk space API operations and the background sampling task, for the node to serve and run.
 func (m *Monitor) Part() part.Part {
@@ -80,7 +66,7 @@ func (m *Monitor) Part() part.Part {
 
 // List implements api.DiskSpace. It returns the free space and the forecast for the disk of every office.
 func (m *Monitor) List(ctx context.Context) (out apitypes.DiskSpace, err error) {
-	out.MissingOffices, err = api.Collect(ctx, m.d.Offices, "", api.OfficeDiskSpace.Call, m.describeLocal,
+	out.MissingOffices, err = api.Collect(ctx, m.h.Offices, "", api.OfficeDiskSpace.Call, m.describeLocal,
 		func(office string, d apitypes.Disk) {
 			if !slices.Contains([]apitypes.DiskTrend{apitypes.DiskSteady, apitypes.DiskGrowing, apitypes.DiskFull}, d.Trend) {
 				d.Trend = apitypes.DiskMeasuring // the office may be stolen
@@ -94,32 +80,29 @@ func (m *Monitor) List(ctx context.Context) (out apitypes.DiskSpace, err error) 
 
 // describeLocal implements api.OfficeDiskSpace. It also updates the warning, which the administrator expects to agree.
 func (m *Monitor) describeLocal(context.Context) (apitypes.Disk, error) {
-	if err := m.d.CheckStarted(); err != nil {
+	if err := m.h.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.Disk{}, err
 	}
-	select {
-	case m.recheck <- struct{}{}:
-	default:
-	}
+	m.recheck.Notify()
 	return m.describe()
 }
 
 func (m *Monitor) describe() (apitypes.Disk, error) {
-	total, free, err := m.d.Measure()
+	total, free, err := m.measure()
 	if err != nil {
 		return apitypes.Disk{}, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	d := forecast(total, free, m.usedBytes)
-	d.Office = m.d.Offices.Name()
+	d.Office = m.h.Offices.Name()
 	return d, nil
 }
 
 // Metrics returns gauges for the free space and daily growth of this office's disk, or nil if the
 // disk cannot be measured.
 func (m *Monitor) Metrics() []metrics.Metric {
-	if m.d.CheckStarted() != nil {
+	if m.h.Lifecycle.CheckStarted() != nil {
 		return nil
 	}
 	d, err := m.describe()
@@ -139,9 +122,9 @@ func (m *Monitor) run(ctx context.Context) error {
 	h := m.load()
 	due := time.Now()
 	if len(h.UsedBytes) > 0 {
-		age := m.d.Now().Sub(h.SampledAt)
+		age := m.h.Now().Sub(h.SampledAt)
 		if age < 0 { // without a new date, frequent restarts would postpone the sample until the clock caught up
-			age, h.SampledAt = 0, m.d.Now()
+			age, h.SampledAt = 0, m.h.Now()
 			m.save(h)
 		}
 		due = due.Add(sampleInterval - min(age, sampleInterval))
@@ -156,7 +139,7 @@ func (m *Monitor) run(ctx context.Context) error {
 		isWarning = m.updateAlert(isWarning)
 		select {
 		case <-time.After(min(time.Until(due), checkInterval)):
-		case <-m.recheck:
+		case <-m.recheck.C():
 		case <-ctx.Done():
 			return nil
 		}
@@ -164,20 +147,20 @@ func (m *Monitor) run(ctx context.Context) error {
 }
 
 func (m *Monitor) addSample(h history) history {
-	total, free, err := m.d.Measure()
+	total, free, err := m.measure()
 	if err != nil {
-		m.d.Log.Warn("cannot measure the disk", "err", err)
+		m.h.Log.Warn("cannot measure the disk", "err", err)
 		return h
 	}
 	kept := h.UsedBytes[max(len(h.UsedBytes)-maxDays, 0):]
-	h = history{Version: 1, SampledAt: m.d.Now().UTC().Truncate(time.Second), UsedBytes: slices.Concat(kept, []int64{total - free})}
+	h = history{Version: 1, SampledAt: m.h.Now().Truncate(time.Second), UsedBytes: slices.Concat(kept, []int64{total - free})}
 	m.save(h)
 	return h
 }
 
 // load returns the stored samples. It starts over if they are damaged.
 func (m *Monitor) load() (h history) {
-	content, err := m.d.Load()
+	content, err := m.h.Env.Files.Read(m.file)
 	if err == nil {
 		err = json.Unmarshal(content, &h)
 	}
@@ -188,7 +171,7 @@ func (m *Monitor) load() (h history) {
 		return h
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		m.d.Log.Warn("cannot read the disk usage samples; the forecast starts over", "err", err)
+		m.h.Log.Warn("cannot read the disk usage samples; the forecast starts over", "err", err)
 	}
 	return history{}
 }
@@ -196,10 +179,10 @@ func (m *Monitor) load() (h history) {
 func (m *Monitor) save(h history) {
 	content, err := json.Marshal(h)
 	if err == nil {
-		err = m.d.Save(content)
+		err = m.h.Env.Files.Write(m.file, content, 0o600)
 	}
 	if err != nil {
-		m.d.Log.Warn("cannot save the disk usage samples", "err", err)
+		m.h.Log.Warn("cannot save the disk usage samples", "err", err)
 	}
 }
 
@@ -210,18 +193,17 @@ func (m *Monitor) updateAlert(wasSet bool) bool {
 		return wasSet
 	}
 	if d.Trend != apitypes.DiskGrowing || d.DaysUntilFull > clearDays || !wasSet && !d.IsNearlyFull() {
-		m.d.Alerts.Clear(alerts.DiskFilling, "")
+		m.h.Alerts.Clear(alerts.DiskFilling, "")
 		return false
 	}
-	c := alerts.Condition{Name: alerts.DiskFilling, Severity: alerts.SeverityWarning,
-		Text:     fmt.Sprintf("At the current growth rate, the disk will be full in %d days.", d.DaysUntilFull),
-		NextStep: "Add disk space or ask users to delete old mail. Otherwise, new mail will be rejected when the disk is full."}
+	c := alerts.Warningf(alerts.DiskFilling, "", "At the current growth rate, the disk will be full in %d days.", d.DaysUntilFull).
+		WithNext("Add disk space or ask users to delete old mail. Otherwise, new mail will be rejected when the disk is full.")
 	if d.DaysUntilFull == 1 {
 		c.Text = "At the current growth rate, the disk will be full within a day."
 	}
 	if d.DaysUntilFull <= urgentDays {
 		c.Stage = 1
 	}
-	m.d.Alerts.Set(c)
+	m.h.Alerts.Set(c)
 	return true
 }

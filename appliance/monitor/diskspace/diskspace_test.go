@@ -2,17 +2,15 @@ package diskspace
 
 import (
 	"context"
-	"io/fs"
-	"log/slog"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/core/part/parttest"
 )
 
 func TestForecast(t *testing.T) {
@@ -44,39 +42,25 @@ func TestForecast(t *testing.T) {
 	}
 }
 
-type oneOffice struct{ api.Offices }
-
-func (oneOffice) Name() string { return "hq" }
-
 // machine has a disk that fills by 24 bytes a day.
 type machine struct {
-	t           *testing.T
-	began       time.Time
-	size, shift atomic.Int64 // of the disk, and of the wall clock
-	file        []byte
-	alerts      *alerts.Registry
+	t     *testing.T
+	began time.Time
+	size  atomic.Int64 // of the disk
+	*parttest.Office
 }
 
 func newMachine(t *testing.T, size int64) *machine {
-	m := &machine{t: t, began: time.Now(), alerts: alerts.New(nil)}
+	m := &machine{t: t, began: time.Now(), Office: parttest.NewOffice(t)}
 	m.size.Store(size)
 	return m
 }
 
 // run starts a Monitor, calls during, stops it and returns its forecast.
 func (m *machine) run(during func()) apitypes.Disk {
-	monitor := New(Deps{Offices: oneOffice{}, Alerts: m.alerts, Log: slog.New(slog.DiscardHandler),
-		Now: func() time.Time { return time.Now().Add(time.Duration(m.shift.Load())) },
-		Measure: func() (int64, int64, error) {
-			return m.size.Load(), m.size.Load() - int64(time.Since(m.began).Hours()), nil
-		},
-		Save: func(content []byte) error { m.file = content; return nil },
-		Load: func() ([]byte, error) {
-			if m.file == nil {
-				return nil, fs.ErrNotExist
-			}
-			return m.file, nil
-		}})
+	monitor := New(m.Host(), func() (int64, int64, error) {
+		return m.size.Load(), m.size.Load() - int64(time.Since(m.began).Hours()), nil
+	})
 	ctx, cancel := context.WithCancel(m.t.Context())
 	go monitor.run(ctx)
 	during()
@@ -96,7 +80,7 @@ func TestSamplesSurviveRestartsAndClockJumps(t *testing.T) {
 		m := newMachine(t, 100_000)
 		var d apitypes.Disk
 		for i := range 40 { // ten days
-			m.shift.Add(map[int]int64{10: year, 20: -2 * year}[i])
+			m.ClockOffset.Add(map[int]int64{10: year, 20: -2 * year}[i])
 			d = m.run(func() { time.Sleep(6 * time.Hour) })
 		}
 		if d.MeasuredDays < 9 || d.MeasuredDays > 11 || d.GrowthBytesPerDay != 24 {
@@ -105,7 +89,7 @@ func TestSamplesSurviveRestartsAndClockJumps(t *testing.T) {
 		d = m.run(func() {
 			for range 40 {
 				time.Sleep(24 * time.Hour)
-				m.shift.Add(year)
+				m.ClockOffset.Add(year)
 			}
 		})
 		if d.MeasuredDays != maxDays || d.GrowthBytesPerDay != 24 {
@@ -121,7 +105,7 @@ func TestWarningTwoWeeksAhead(t *testing.T) {
 			time.Sleep(after)
 			synctest.Wait()
 			got := ""
-			for _, c := range m.alerts.Conditions() {
+			for _, c := range m.Alerts.Conditions() {
 				got += c.Text
 			}
 			if got != want {
@@ -142,13 +126,15 @@ func TestWarningTwoWeeksAhead(t *testing.T) {
 func TestStoredFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, 1000)
-		m.file = []byte(`{"version":1,"sampled_at":"1999-12-31T12:00:00Z","used_bytes":[0,10,20,30,40,50]}`)
+		file := filepath.Join(m.Config.DataDir, "disk-usage.json")
+		m.Env.Files.Write(file, []byte(`{"version":1,"sampled_at":"1999-12-31T12:00:00Z","used_bytes":[0,10,20,30,40,50]}`), 0o600)
 		if d := m.run(func() {}); d.MeasuredDays != 5 || d.DaysUntilFull != 100 {
 			t.Errorf("got %+v", d)
 		}
-		m.file = []byte(`{"version":1,"used`)
-		if m.run(func() {}); string(m.file) != `{"version":1,"sampled_at":"2000-01-01T00:00:00Z","used_bytes":[0]}` {
-			t.Errorf("a damaged file was replaced with %s", m.file)
+		m.Env.Files.Write(file, []byte(`{"version":1,"used`), 0o600)
+		m.run(func() {})
+		if got, _ := m.Env.Files.Read(file); string(got) != `{"version":1,"sampled_at":"2000-01-01T00:00:00Z","used_bytes":[0]}` {
+			t.Errorf("a damaged file was replaced with %s", got)
 		}
 	})
 }

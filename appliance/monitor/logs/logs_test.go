@@ -13,11 +13,12 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 )
 
 var start = time.Date(2027, 1, 4, 8, 0, 0, 0, time.UTC)
 
-type oneOffice struct{ api.Offices }
+type oneOffice struct{ part.Offices }
 
 func (oneOffice) Name() string { return "hq" }
 
@@ -29,7 +30,7 @@ func (oneOffice) CallOthers(context.Context, time.Duration, func(context.Context
 func newLog() (*slog.Logger, Service) {
 	now := start.Add(-time.Second)
 	b := NewBuffer(func() time.Time { now = now.Add(time.Second); return now })
-	return slog.New(b.Handler(slog.NewTextHandler(io.Discard, nil))), Service{Buffer: b, Offices: oneOffice{}}
+	return slog.New(b.Handler(slog.NewTextHandler(io.Discard, nil))), Service{Buffer: b, Host: part.Host{Offices: oneOffice{}}}
 }
 
 func search(t *testing.T, s Service, q apitypes.LogSearch) apitypes.Log {

@@ -11,29 +11,16 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
-	"posthouse/mesh/domain"
 )
 
 // maxParts bounds the component names that are accepted from one office.
 const maxParts = 200
 
-// Company looks up offices by name and checks whether this office may query the others.
-type Company interface {
-	// NodeByName returns the office with the given name, or an error suitable for display.
-	NodeByName(name string) (*domain.Node, error)
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only
-	// an office that can become the master may do so.
-	CheckCanAdminister() error
-}
-
 // Service searches the logs of all offices.
 type Service struct {
+	part.Host
 	// Buffer holds this office's recent log entries.
 	Buffer *Buffer
-	// Company finds the office to search by its name, and checks that this office may query others.
-	Company Company
-	// Offices identifies this office and calls the other offices.
-	Offices api.Offices
 }
 
 // Part returns the API operations for searching logs, for the node to serve.

@@ -7,63 +7,54 @@ import (
 	"time"
 
 	"posthouse/appliance/core/i18n"
-	"posthouse/appliance/monitor/alertmail"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 )
 
-const alertEvery = 30 * time.Second
+const alertInterval = 30 * time.Second
 
-// alert writes to the postmaster when something stays wrong.
-func (o *Monitor) alert(ctx context.Context) error {
-	var w alertmail.Tracker
-	for {
-		select {
-		case <-time.After(alertEvery):
-		case <-ctx.Done():
-			return nil
+// emailAlerts notifies the postmaster of alerts that have persisted or ended.
+func (o *Monitor) emailAlerts(ctx context.Context) error {
+	s, err := o.Status(ctx)
+	if err != nil || len(s.Members) == 0 {
+		return nil
+	}
+	offices := o.others()
+	own := slices.DeleteFunc(s.Conditions, func(c alerts.Condition) bool { return !o.isSender(c, offices) })
+	words := i18n.CLIEnglish.WithOfficeNames(o.h.Company.State().OfficeCalled)
+	for _, a := range o.emailed.Update(own, o.h.Company.Now()) {
+		if v := o.h.Offices.View(); a.IsResolved && (isInMaintenance(v) || concernsMaintenance(v, a.Condition)) {
+			continue // it may be only silenced
 		}
-		s, err := o.Status(ctx)
-		if err != nil || len(s.Members) == 0 {
-			continue
-		}
-		offices := o.others()
-		cs := slices.DeleteFunc(s.Conditions, func(c alerts.Condition) bool { return !o.writesAbout(c, offices) })
-		words := i18n.CLIEnglish.WithOfficeNames(o.company.State().OfficeCalled)
-		for _, a := range w.Update(cs, o.company.Now()) {
-			if v := o.offices.View(); a.IsResolved && (isInMaintenance(v) || concernsMaintenance(v, a.Condition)) {
-				continue // it may be only silenced
-			}
-			a.Text, a.NextStep = words.Translate(a.Text), words.Translate(a.NextStep)
-			subject, text := a.Format("https://"+o.d.Host+"/", o.company.Now())
-			if _, err := o.d.NotifyPostmaster(ctx, subject, text); err != nil && ctx.Err() == nil {
-				o.d.Log.Warn("cannot send alert email", "what", a.Text, "err", err)
-			}
+		a.Text, a.NextStep = words.Render(a.TextPhrase()), words.Render(a.NextPhrase())
+		subject, text := a.Format("https://"+o.h.Config.Host+"/", o.h.Company.Now())
+		if _, err := o.d.NotifyPostmaster(ctx, subject, text); err != nil && ctx.Err() == nil {
+			o.h.Log.Warn("cannot send alert email", "what", a.Text, "err", err)
 		}
 	}
+	return nil
 }
 
-// writesAbout reports whether this node is the one that writes about a condition: about itself
-// each does, and about what several have found, such as a directory that does not answer, the
-// first. Of other offices and the whole mesh the master writes, or without one the
-// first of those that can talk to each other.
-func (o *Monitor) writesAbout(c alerts.Condition, offices []OfficeReport) bool {
+// isSender reports whether this office emails an alert. Each office sends its own alerts. An alert that several
+// offices detect, such as an unresponsive directory, is sent by the first to detect it. Alerts about other offices
+// and the whole company are sent by the master or, without one, by the connected office with the lowest ID.
+func (o *Monitor) isSender(c alerts.Condition, offices []OfficeReport) bool {
 	if c.Office != "" {
-		return false // that office writes
+		return false // that office sends it
 	}
-	v := o.offices.View()
+	v := o.h.Offices.View()
 	if isInMaintenance(v) && v.Master != v.Self {
 		return false
 	}
-	_, office := o.company.State().NodeByName(c.Subject)
-	if !office && !strings.HasPrefix(c.Name, "mesh.") && c.Name != alerts.OutgoingMailDelayed {
-		return !IsReportedElsewhere(c, o.offices.Name(), offices)
+	_, office := o.h.Company.State().NodeByName(c.Subject)
+	if !office && !strings.HasPrefix(c.Name, "mesh.") && c.Name != alerts.OutgoingMailDelayed && c.Name != alerts.SettingsNearlyFull {
+		return !IsReportedElsewhere(c, o.h.Offices.Name(), offices)
 	}
 	if v.Master != 0 {
-		return v.Master == o.offices.Self()
+		return v.Master == o.h.Offices.Self()
 	}
 	for _, m := range v.Members {
-		if m.ID < o.offices.Self() && !m.Maintenance && (m.State == mesh.Serving || m.State == mesh.Draining) {
+		if m.ID < o.h.Offices.Self() && !m.Maintenance && (m.State == mesh.Serving || m.State == mesh.Draining) {
 			return false
 		}
 	}

@@ -47,12 +47,12 @@ func RemoteConditions(local []alerts.Condition, offices []OfficeReport, now time
 				continue
 			}
 			if o.IsStale(now) {
-				c.Text = o.Name + ", as of " + apitypes.FormatTime(o.AsOf, now) + ": " + c.Text
+				c = c.WithText("%s, as of %v: %v", o.Name, apitypes.FormatTime(o.AsOf, now), c.TextPhrase())
 			} else {
-				c.Text = o.Name + ": " + c.Text
+				c = c.WithText("%s: %v", o.Name, c.TextPhrase())
 			}
 			if c.NextStep != "" {
-				c.NextStep = "At " + o.Name + ": " + c.NextStep
+				c = c.WithNext("At %s: %v", o.Name, c.NextPhrase())
 			}
 			out = append(out, c)
 		}
@@ -80,59 +80,52 @@ const (
 	// PublicationKind identifies an office's Report among the data that offices publish to each other. It
 	// serves as both the publication's kind and its name.
 	PublicationKind = "report"
-	reportEvery     = 10 * time.Second
+	reportInterval  = 10 * time.Second
 )
 
-// publish keeps this office's report as it is, while the office belongs to a mesh.
+// publish updates this office's report while the company has other offices.
 func (o *Monitor) publish(ctx context.Context) error {
-	var decide Reporter
-	for {
-		select {
-		case <-time.After(reportEvery):
-		case <-ctx.Done():
-			return nil
-		}
-		if len(o.company.State().Members()) < 2 {
-			continue
-		}
-		s, is, err := o.look(ctx)
-		if err != nil || s.State != string(mesh.Serving) || len(s.Members) == 0 { // it is no member, or starts
-			continue
-		}
-		news, ok := decide.Next(o.company.Now(), is)
-		if !ok {
-			continue
-		}
-		data, err := news.Encode()
-		if err == nil {
-			err = o.store.Publisher().Set(ctx, PublicationKind, data)
-		}
-		if err != nil && ctx.Err() == nil { // a full disk: the others know of that by transport/notice
-			decide.MarkFailed()
-			o.d.Log.Warn("cannot publish this office's status report", "err", err)
-		}
+	if len(o.h.Company.State().Members()) < 2 {
+		return nil
 	}
+	s, current, err := o.collect(ctx)
+	if err != nil || s.State != string(mesh.Serving) || len(s.Members) == 0 {
+		return nil
+	}
+	report, isDue := o.reporter.Next(o.h.Company.Now(), current)
+	if !isDue {
+		return nil
+	}
+	data, err := report.Encode()
+	if err == nil {
+		err = o.h.Store.Publisher().Set(ctx, PublicationKind, data)
+	}
+	if err != nil && ctx.Err() == nil { // the other offices learn of a full disk through transport/notice
+		o.reporter.MarkFailed()
+		o.h.Log.Warn("cannot publish this office's status report", "err", err)
+	}
+	return nil
 }
 
-// others returns what the other offices report; those that run an older version report nothing.
+// others returns the reports of the other offices. Older versions publish none.
 func (o *Monitor) others() (out []OfficeReport) {
-	for _, x := range o.company.State().Members() {
-		if x.ID == o.offices.Self() {
+	for _, x := range o.h.Company.State().Members() {
+		if x.ID == o.h.Offices.Self() {
 			continue
 		}
-		p, ok := o.store.Publisher().Get(x.ID, PublicationKind)
+		p, ok := o.h.Store.Publisher().Get(x.ID, PublicationKind)
 		if !ok {
 			continue
 		}
 		is, err := Decode(p.Data)
 		if err != nil {
-			o.d.Log.Warn("cannot read an office's status report", "peer", x.Name, "err", err)
+			o.h.Log.Warn("cannot read an office's status report", "peer", x.Name, "err", err)
 			continue
 		}
-		if m, _ := o.offices.View().Member(x.ID); m.Maintenance {
+		if m, _ := o.h.Offices.View().Member(x.ID); m.Maintenance {
 			is.Conditions = nil
 		}
-		out = append(out, OfficeReport{Name: x.Name, Report: is, AsOf: o.store.Publisher().AsOf(x.ID)})
+		out = append(out, OfficeReport{Name: x.Name, Report: is, AsOf: o.h.Store.Publisher().AsOf(x.ID)})
 	}
 	return out
 }

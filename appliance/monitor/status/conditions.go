@@ -28,12 +28,12 @@ func (o *Monitor) conditions(s *apitypes.Status, m *MeshSnapshot, w *waits) (out
 		if page, code := o.d.SetupPage(); page != "" { // only who administers this machine sees the status yet
 			next += fmt.Sprintf(" Or open %s in a browser and enter the code %s.", page, code)
 		}
-		add(alerts.Condition{Name: alerts.NotSetUp, Severity: alerts.SeverityCritical, Since: o.d.StartTime.UTC(),
+		add(alerts.Condition{Name: alerts.NotSetUp, Severity: alerts.SeverityCritical, Since: o.h.Lifecycle.Began.UTC(),
 			Text: "This office does not belong to a company yet, so it does not accept mail.", NextStep: next})
 		return out
 	case mesh.Joining: // the join's own condition says why it takes long
 		if page, code := o.d.SetupPage(); page != "" {
-			add(alerts.Condition{Name: alerts.Joining, Severity: alerts.SeverityNotice, Since: o.d.StartTime.UTC(),
+			add(alerts.Condition{Name: alerts.Joining, Severity: alerts.SeverityNotice, Since: o.h.Lifecycle.Began.UTC(),
 				Text:     "This office is joining the company.",
 				NextStep: fmt.Sprintf("To follow the progress or choose another method, open %s in a browser and enter the code %s.", page, code)})
 		}
@@ -45,14 +45,14 @@ func (o *Monitor) conditions(s *apitypes.Status, m *MeshSnapshot, w *waits) (out
 		add(c)
 		return out // that they cannot be reached follows from it
 	}
-	if !o.company.State().Founded() && !m.IsUnreadable {
+	if !o.h.Company.State().Founded() && !m.IsUnreadable {
 		add(alerts.Condition{Name: alerts.DownloadingSettings, Severity: alerts.SeverityCritical, Since: s.AsOf,
 			Text:     "This office has joined and is downloading the company's users and settings; it will accept mail shortly.",
 			NextStep: "No action is needed."})
 	}
 	o.lineConditions(s, m, w, add)
-	for _, x := range o.company.State().Members() {
-		if o.store.IsDiskFull(x.ID) {
+	for _, x := range o.h.Company.State().Members() {
+		if o.d.IsDiskFull(x.ID) {
 			add(alerts.Condition{Name: alerts.DiskFull, Subject: x.Name, Severity: alerts.SeverityCritical, Since: s.AsOf,
 				Text:     fmt.Sprintf("The disk at the office %s is full: mail for its users is queued.", x.Name),
 				NextStep: "Free up disk space at that office; queued mail will then be delivered automatically."})
@@ -69,9 +69,9 @@ func (o *Monitor) conditions(s *apitypes.Status, m *MeshSnapshot, w *waits) (out
 
 // lineConditions are the other offices that cannot be reached, or only through others.
 func (o *Monitor) lineConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, add func(alerts.Condition)) {
-	self, name := o.offices.Self(), o.offices.Name()
+	self, name := o.h.Offices.Self(), o.h.Offices.Name()
 	people := func(home mesh.NodeID) string {
-		return apitypes.Pluralize(o.company.UserCounts()[home], "user", "users")
+		return apitypes.Pluralize(o.d.UserCounts()[home], "user", "users")
 	}
 	alone, expected := true, 0
 	for _, x := range s.Members {
@@ -84,7 +84,7 @@ func (o *Monitor) lineConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, 
 	if alone {
 		c := alerts.Condition{Name: alerts.OfficeIsolated, Severity: alerts.SeverityWarning,
 			NextStep: "Mail for the other offices is queued here. Check this office's Internet connection and UDP port " +
-				o.offices.MeshPort(self) + "."}
+				o.d.MeshPort(self) + "."}
 		for _, x := range s.Members {
 			if x.Path != "self" && x.Since.After(c.Since) {
 				c.Since = x.Since
@@ -110,7 +110,7 @@ func (o *Monitor) lineConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, 
 		}
 		since := apitypes.FormatTime(x.Since, s.AsOf)
 		switch {
-		case x.State == string(mesh.Unreachable) && !alone && replicas.IsLost(o.company.State(), id):
+		case x.State == string(mesh.Unreachable) && !alone && replicas.IsLost(o.h.Company.State(), id):
 			add(alerts.Condition{Name: alerts.OfficeUnreachable, Subject: x.Name, Severity: alerts.SeverityWarning, Since: x.Since,
 				Text: fmt.Sprintf("No connection to %s since %s.%s", x.Name, since, waits),
 				NextStep: "That office's users failed over to another office. Start its server again and move the users back, " +
@@ -120,7 +120,7 @@ func (o *Monitor) lineConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, 
 				Text: fmt.Sprintf("No connection to %s since %s.%s", x.Name, since, waits),
 				NextStep: fmt.Sprintf("Mail between that office's %s and the other offices is queued. "+
 					"Check the office's power, Internet connection and UDP port %s.",
-					people(id), o.offices.MeshPort(id))})
+					people(id), o.d.MeshPort(id))})
 		case x.State == string(mesh.Left):
 			add(alerts.Condition{Name: alerts.OfficeShutDown, Subject: x.Name, Severity: alerts.SeverityWarning, Since: x.Since,
 				Text:     fmt.Sprintf("%s was shut down at %s.%s", x.Name, since, waits),
@@ -159,7 +159,7 @@ func (o *Monitor) masterConditions(s *apitypes.Status, m *MeshSnapshot, add func
 		add(alerts.Condition{Name: alerts.NoMaster, Severity: alerts.SeverityWarning, Since: s.AsOf, Text: text, NextStep: next})
 	}
 	if es.Damaged != "" {
-		add(alerts.Condition{Name: alerts.MeshDamaged, Severity: alerts.SeverityWarning, Since: o.d.StartTime.UTC(),
+		add(alerts.Condition{Name: alerts.MeshDamaged, Severity: alerts.SeverityWarning, Since: o.h.Lifecycle.Began.UTC(),
 			Text: apitypes.FormatSentence("this office's copy of the users and settings was damaged and is being downloaded again from " +
 				"the master: " + es.Damaged),
 			NextStep: "Check the disk; to locate the damage, stop Posthouse and run: posthouse store verify."})
@@ -221,17 +221,17 @@ func waitsForMaster(other string) (text, next string) {
 // noMaster says which nodes are missing, what people can and cannot do meanwhile, and the
 // next step.
 func (o *Monitor) noMaster(m *MeshSnapshot) (text, next string) {
-	es, self := m.Election, o.offices.Self()
+	es, self := m.Election, o.h.Offices.Self()
 	if es.Waits {
 		return waitsForMaster(m.ReachableCandidate)
 	}
 	var away []string
 	for _, id := range es.Voters {
 		if id != self && !m.reached(id) {
-			away = append(away, o.company.State().NodeName(id))
+			away = append(away, o.h.Company.State().NodeName(id))
 		}
 	}
-	long := time.Since(es.Contact) > promoteAfter && time.Since(o.d.StartTime) > promoteAfter
+	long := time.Since(es.Contact) > promoteAfter && time.Since(o.h.Lifecycle.Began) > promoteAfter
 	if (es.Reached >= es.Needs || len(away) == 0) && long && !slices.Contains(es.Voters, self) {
 		return "There is no master office, although the voting offices are reachable. Mail is not affected, " +
 				"but users and settings cannot be changed.",
@@ -240,7 +240,7 @@ func (o *Monitor) noMaster(m *MeshSnapshot) (text, next string) {
 	if es.Reached >= es.Needs || len(away) == 0 {
 		return "A new master is being elected. Mail is not affected. You can change users and settings again in a moment.", "No action is needed."
 	}
-	others := slices.ContainsFunc(o.company.State().Members(), func(x *domain.Node) bool { return x.ID != self && m.reached(x.ID) })
+	others := slices.ContainsFunc(o.h.Company.State().Members(), func(x *domain.Node) bool { return x.ID != self && m.reached(x.ID) })
 	switch {
 	case !others: // they may be working normally, and this office's line be cut
 		next = "Check this office's Internet connection first, then the power and the connection at " + apitypes.FormatList(away) + "."

@@ -40,6 +40,7 @@ var seenByAll = map[string]bool{
 	alerts.OfficeListOutdated:   true,
 	alerts.SecurityNotEnforced:  true,
 	alerts.MergeRequested:       true,
+	alerts.SettingsNearlyFull:   true,
 	alerts.MergeStalled:         true,
 	alerts.MergeAddressTaken:    true,
 }

@@ -5,9 +5,9 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -15,47 +15,17 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
+	"posthouse/appliance/monitor/alertmail"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/election"
-	"posthouse/mesh/publish"
+	"posthouse/mesh/identity"
 	"posthouse/transport"
 	"posthouse/transport/link"
-	"posthouse/transport/queue"
 )
-
-// Company provides the company's offices and users.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// UserCounts returns the number of users hosted at each office.
-	UserCounts() map[mesh.NodeID]int
-	// Now returns the current time in the company's time zone.
-	Now() time.Time
-}
-
-// Offices provides this office's identity, its connections to the other offices, and whether each
-// office is reachable.
-type Offices interface {
-	// Self returns the ID of this office.
-	Self() mesh.NodeID
-	Name() string // returns the name of this office
-	// IsOnline reports whether an office is online.
-	IsOnline(mesh.NodeID) bool
-	// RefreshMesh updates and returns the state of this office's connections to the other offices
-	// and of the master election.
-	RefreshMesh(now time.Time) MeshSnapshot
-	// View returns the latest snapshot of the offices in the mesh and the status of each.
-	View() *mesh.View
-	// MeshPort returns the UDP port of an office.
-	MeshPort(mesh.NodeID) string
-	// Reachability returns how reachable an office is from the Internet, or nil if it has not been
-	// tested.
-	Reachability(mesh.NodeID) *apitypes.Reachability
-}
 
 // MeshSnapshot describes this office's relationship to the other offices at one moment.
 type MeshSnapshot struct {
@@ -87,31 +57,28 @@ type MeshSnapshot struct {
 	Spokes []string
 }
 
-// Store provides this office's mail queue and the data that offices publish.
-type Store interface {
-	// Queue returns the mail queue.
-	Queue() *queue.Queue
-	// Publisher returns the publisher through which offices exchange reports.
-	Publisher() *publish.Publisher
+// Deps holds the dependencies of a Monitor.
+type Deps struct {
+	// DescribeNode returns the node's State, Version, JoinProgress and JoiningCompany, and the Domain that it is joining.
+	DescribeNode func() apitypes.Status
+	// KeyHash returns the hash of the node's key. It and RefreshStoreAlerts are called only while the node is ready.
+	KeyHash            func() mesh.KeyHash
+	RefreshStoreAlerts func()
+	// RefreshMesh updates and returns the state of this office's connections and of the master election.
+	RefreshMesh func(now time.Time) MeshSnapshot
+	// MeshPort returns the UDP port of an office.
+	MeshPort func(mesh.NodeID) string
+	// Reachability returns how reachable an office is from the Internet, or nil if it has not been tested.
+	Reachability func(mesh.NodeID) *apitypes.Reachability
+	// UserCounts returns the number of users hosted at each office.
+	UserCounts func() map[mesh.NodeID]int
 	// IsDiskFull reports whether an office has announced that its disk is full.
-	IsDiskFull(mesh.NodeID) bool
+	IsDiskFull func(mesh.NodeID) bool
 	// FullMailboxes returns the mailboxes that their home offices report as full, as the keys of a new
 	// map. The values start at 0, so that the caller can count each mailbox's waiting messages in it.
-	FullMailboxes() map[mesh.MailboxID]int
-}
-
-// Deps holds the dependencies of a Monitor other than Company, Offices and Store.
-type Deps struct {
-	// Host is this node's fully qualified host name.
-	Host      string
-	StartTime time.Time // when the node started
-	// NodeStatus returns the node's own status, to which the Monitor adds the rest. It must fill in Health
-	// only while the node is not yet accepting mail; after that, the Monitor computes Health.
-	NodeStatus func() apitypes.Status
-	// Alerts holds the node's active alerts.
-	Alerts *alerts.Registry
-	// NextChange returns a channel that is closed when the node's status next changes.
-	NextChange func() <-chan struct{}
+	FullMailboxes func() map[mesh.MailboxID]int
+	// Acknowledge ends an acknowledged alert that a feature computes on demand. It ignores other alerts.
+	Acknowledge func(alerts.Condition) error
 	// SetupPage returns the URL of a new node's setup page and the code that grants access to it.
 	// pageURL is "" if there is no setup page.
 	SetupPage func() (pageURL, code string)
@@ -124,45 +91,49 @@ type Deps struct {
 	NotifyPostmaster func(ctx context.Context, subject, text string) (transport.MessageID, error)
 	// DeliveryStatus returns the delivery status of a message for each recipient.
 	DeliveryStatus func(transport.MessageID, []domain.Recipient) ([]apitypes.RecipientDelivery, error)
-	Log            *slog.Logger
 }
 
 // Monitor computes the status of this office and the company. It is safe for concurrent use.
 type Monitor struct {
-	company Company
-	offices Offices
-	store   Store
-	d       Deps
+	h part.Host
+	d Deps
+
+	// Each of these belongs to one task.
+	reporter Reporter
+	emailed  alertmail.Tracker
 }
 
-// New creates the status monitor. Publishing reports and emailing alerts start when the node runs
-// the result of Part.
-func New(c Company, o Offices, s Store, d Deps) *Monitor {
-	return &Monitor{company: c, offices: o, store: s, d: d}
-}
+// New returns the status monitor.
+func New(h part.Host, d Deps) *Monitor { return &Monitor{h: h, d: d} }
 
-// Part returns the API operations and background tasks that the Monitor adds to the node.
+// Part returns the operations, and the tasks that publish reports and email alerts.
 func (o *Monitor) Part() part.Part {
-	return part.Part{Name: "status", Ops: []api.Route{api.Status.Handle(o.Status), api.SendTestAlert.Handle(o.tryAlarm)},
-		Run: []func(context.Context) error{o.publish, o.alert}}
+	return part.Part{Name: "status", Ops: []api.Route{api.Status.Handle(o.Status), api.SendTestAlert.Handle(o.sendTestAlert)},
+		Tasks: []task.Task{{Name: "status report", Delay: reportInterval, Step: task.Every(reportInterval, o.publish)},
+			{Name: "alert email", Delay: alertInterval, Step: task.Every(alertInterval, o.emailAlerts)}}}
 }
 
 // Status returns the status of this office, the list of offices in the mesh and the active alerts.
 func (o *Monitor) Status(ctx context.Context) (apitypes.Status, error) {
-	s, _, err := o.look(ctx)
+	s, _, err := o.collect(ctx)
 	return s, err
 }
 
-// look finds out how this node and the company are, and what this office reports of
-// itself to the others: nothing while it starts.
-func (o *Monitor) look(ctx context.Context) (s apitypes.Status, is Report, err error) {
-	s = o.d.NodeStatus()
-	if s.Health.Summary != "" {
-		s.Conditions, s.Members = o.d.Alerts.Conditions(), []apitypes.Member{}
+// collect returns the status, and the report for the other offices, which is empty until the node is ready.
+func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, err error) {
+	s = o.d.DescribeNode()
+	s.Node, s.Host, s.Domain = o.h.Config.Name, o.h.Config.Host, cmp.Or(o.h.Company.Name(), s.Domain)
+	s.AsOf, s.UptimeSeconds = o.h.Company.Now(), int64(time.Since(o.h.Lifecycle.Began).Seconds())
+	if err := o.h.Lifecycle.CheckReady(); err != nil {
+		s.Health = apitypes.Health{Level: alerts.SeverityCritical.String(), Summary: apitypes.FormatSentence(err.Error())}
+		s.Conditions, s.Members = o.h.Alerts.Conditions(), []apitypes.Member{}
 		return s, is, nil
 	}
-	state, m := o.company.State(), o.offices.RefreshMesh(s.AsOf)
-	v := o.offices.View()
+	o.d.RefreshStoreAlerts()
+	disk := o.h.Store.Journal().Disk()
+	s.Code, s.StoreBytes, s.StoreLiveBytes = identity.KeyCode(o.d.KeyHash()), disk.Bytes, disk.Live
+	state, m := o.h.Company.State(), o.d.RefreshMesh(s.AsOf)
+	v := o.h.Offices.View()
 	s.Term, s.Generation = v.Authority.Term, v.Authority.Generation
 	if v.Master != 0 {
 		s.Master = state.NodeName(v.Master)
@@ -170,7 +141,7 @@ func (o *Monitor) look(ctx context.Context) (s apitypes.Status, is Report, err e
 	s.AppliedIndex, _ = state.Applied()
 	h := state.Hash()
 	s.StateHash = hex.EncodeToString(h[:8])
-	rows, err := o.store.Queue().List()
+	rows, err := o.h.Store.Queue().List()
 	if err != nil {
 		return s, is, err
 	}
@@ -199,7 +170,7 @@ func (o *Monitor) look(ctx context.Context) (s apitypes.Status, is Report, err e
 		q := w.nodes[m.ID]
 		x := apitypes.Member{Name: m.Name, ID: m.ID.String(), Host: m.Host, State: string(m.State), Role: string(m.Role),
 			Outbound: string(m.Outbound), Version: m.Version, RTTMillis: float64(m.RTT.Microseconds()) / 1000, Path: "none",
-			QueuedRecipients: q.Waiting, Since: m.Since, Reachability: o.offices.Reachability(m.ID), IsInMaintenance: m.Maintenance}
+			QueuedRecipients: q.Waiting, Since: m.Since, Reachability: o.d.Reachability(m.ID), IsInMaintenance: m.Maintenance}
 		if q.Messages > 0 {
 			x.OldestSeconds = int64(q.Oldest.Seconds())
 		}
@@ -212,11 +183,11 @@ func (o *Monitor) look(ctx context.Context) (s apitypes.Status, is Report, err e
 		if d, ok := state.Node(m.ID); ok {
 			x.Priority, x.Candidate, x.MX, x.ClientName = d.Priority, d.Candidate(), d.MX, d.ClientName
 		}
-		if port := o.offices.MeshPort(m.ID); port != join.DefaultPort {
+		if port := o.d.MeshPort(m.ID); port != join.DefaultPort {
 			x.MeshPort = port
 		}
 		switch p := paths[m.ID]; {
-		case m.ID == o.offices.Self():
+		case m.ID == o.h.Offices.Self():
 			x.Path = "self"
 		case p.Connected:
 			x.Path = "direct"
@@ -229,7 +200,7 @@ func (o *Monitor) look(ctx context.Context) (s apitypes.Status, is Report, err e
 	offices := o.others()
 	outside := w.addReports(offices, s.AsOf)
 	s.OutboundMessages = outside.Messages + w.toGateway.messages
-	is.Conditions = silence(v, append(o.d.Alerts.Conditions(), o.conditions(&s, &m, &w)...))
+	is.Conditions = silence(v, append(o.h.Alerts.Conditions(), o.conditions(&s, &m, &w)...))
 	s.Conditions = append(slices.Clip(is.Conditions), RemoteConditions(is.Conditions, offices, s.AsOf)...)
 	slices.SortStableFunc(s.Conditions, func(a, b alerts.Condition) int { return int(b.Severity) - int(a.Severity) })
 	worst, text := alerts.Summarize(s.Conditions)
@@ -245,7 +216,7 @@ func (o *Monitor) look(ctx context.Context) (s apitypes.Status, is Report, err e
 // is done. Because round-trip times and ages change constantly, it also calls f every two seconds.
 func (o *Monitor) Watch(ctx context.Context, f func(apitypes.Status) bool) error {
 	for {
-		changed := o.d.NextChange()
+		changed := o.h.Lifecycle.Changes.Wait()
 		s, err := o.Status(ctx)
 		if err != nil {
 			return err
@@ -254,7 +225,7 @@ func (o *Monitor) Watch(ctx context.Context, f func(apitypes.Status) bool) error
 			return nil
 		}
 		select {
-		case <-changed: // let what belongs together come together
+		case <-changed: // merge a burst of changes
 			select {
 			case <-time.After(50 * time.Millisecond):
 			case <-ctx.Done():

@@ -53,7 +53,7 @@ func (l late) String() string {
 
 // sorted sorts the rows of the queue.
 func (o *Monitor) sorted(ctx context.Context, rows []queue.DestRow) (w waits, err error) {
-	w = waits{nodes: map[mesh.NodeID]queue.DestRow{}, late: map[mesh.NodeID]late{}, full: o.store.FullMailboxes()}
+	w = waits{nodes: map[mesh.NodeID]queue.DestRow{}, late: map[mesh.NodeID]late{}, full: o.d.FullMailboxes()}
 	for _, r := range rows {
 		home := r.Key.Node
 		switch r.Key.Scope {
@@ -66,10 +66,10 @@ func (o *Monitor) sorted(ctx context.Context, rows []queue.DestRow) (w waits, er
 			w.outside.add(r)
 			continue
 		case transport.ScopeLocal:
-			home = o.offices.Self()
+			home = o.h.Offices.Self()
 		}
 		w.nodes[home] = r
-		if r.Messages == 0 || r.Oldest <= lateAfter || !o.offices.IsOnline(home) {
+		if r.Messages == 0 || r.Oldest <= lateAfter || !o.h.Offices.IsOnline(home) {
 			continue
 		}
 		l, err := o.lateFor(ctx, r, w.full)
@@ -86,7 +86,7 @@ func (o *Monitor) sorted(ctx context.Context, rows []queue.DestRow) (w waits, er
 // lateFor finds what waits too long for an office, though that can be reached.
 // What waits for full mailboxes is counted in full.
 func (o *Monitor) lateFor(ctx context.Context, r queue.DestRow, full map[mesh.MailboxID]int) (l late, err error) {
-	legs, err := o.store.Queue().Legs(ctx, r.Key, 0, lateLooked)
+	legs, err := o.h.Store.Queue().Legs(ctx, r.Key, 0, lateLooked)
 	var lacks mesh.MailboxID // the last one without room
 	for _, x := range legs {
 		other := false // it waits for something else than room
@@ -116,13 +116,13 @@ func (o *Monitor) lateFor(ctx context.Context, r queue.DestRow, full map[mesh.Ma
 
 // waitConditions are what waits too long.
 func (o *Monitor) waitConditions(w *waits, now time.Time, add func(alerts.Condition)) {
-	for _, m := range o.offices.View().Members {
+	for _, m := range o.h.Offices.View().Members {
 		l, ok := w.late[m.ID]
-		if !ok || o.store.IsDiskFull(m.ID) { // a full disk has its own condition
+		if !ok || o.d.IsDiskFull(m.ID) { // a full disk has its own condition
 			continue
 		}
 		whom := m.Name
-		if m.ID == o.offices.Self() {
+		if m.ID == o.h.Offices.Self() {
 			whom = "local mailboxes"
 		}
 		c := alerts.Condition{Name: alerts.MailDelayed, Subject: m.Name, Severity: alerts.SeverityWarning, Since: now.Add(-l.oldest),
@@ -134,7 +134,7 @@ func (o *Monitor) waitConditions(w *waits, now time.Time, add func(alerts.Condit
 	}
 	if l := w.toGateway; l.messages > 0 && l.oldest > lateAfter {
 		var gateways []string
-		for _, m := range o.offices.View().Members {
+		for _, m := range o.h.Offices.View().Members {
 			if m.Gateway {
 				gateways = append(gateways, m.Name)
 			}
@@ -158,7 +158,7 @@ func (o *Monitor) fullCondition(full map[mesh.MailboxID]int, now time.Time) (c a
 	var whose []string
 	messages := 0
 	for m, k := range full {
-		if u, ok := o.company.State().UserByMailbox(m); ok {
+		if u, ok := o.h.Company.State().UserByMailbox(m); ok {
 			whose = append(whose, u.Address)
 			messages += k
 		}
@@ -229,7 +229,7 @@ func outsideText(w Backlog, here int, offices []OfficeReport, now time.Time) str
 // peopleWithoutHome are the conditions of offices that were revoked while people
 // had their mailboxes there, or mail waits for them.
 func (o *Monitor) peopleWithoutHome(w *waits, now time.Time, add func(alerts.Condition)) {
-	state := o.company.State()
+	state := o.h.Company.State()
 	for _, x := range state.Nodes() {
 		if x.Member() {
 			continue

@@ -7,13 +7,13 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// Who reads the status must not be woken by that to read it again.
-func TestReadingTheStatusIsNoNews(t *testing.T) {
+// Reading the status must not signal a change, or a watcher would never rest.
+func TestReadingTheStatusSignalsNoChange(t *testing.T) {
 	n, _ := running(t, t.TempDir())
 	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
-	for range 100 { // there may be other news at first
+	for range 100 { // other changes may follow the initialization
 		news := n.life.Changes.Wait()
 		if _, err := n.status.Status(t.Context()); err != nil {
 			t.Fatal(err)
@@ -25,5 +25,5 @@ func TestReadingTheStatusIsNoNews(t *testing.T) {
 			return
 		}
 	}
-	t.Error("there is always news")
+	t.Error("every read signals a change")
 }

@@ -1,0 +1,168 @@
+// Package companysettings implements the operations that read and change the company-wide settings, and warns when
+// the settings are nearly full. It owns the general settings. Each other feature adds its own as a Contribution.
+package companysettings
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/users/accounts"
+	"posthouse/freebusy"
+	"posthouse/mesh/domain"
+	"posthouse/transport/relay"
+)
+
+// AdminNetworksKey names the setting that holds the apitypes.AdminNetworks.
+const AdminNetworksKey = "admins-from"
+
+// Contribution is one feature's share of the settings. Read is required.
+type Contribution struct {
+	// Read fills in the feature's fields.
+	Read func(*apitypes.Settings)
+	// Change validates the feature's fields of r, and adds those that are set to c, whose Values are not nil. It may be
+	// called several times for one request, so it must have no other effects.
+	Change func(ctx context.Context, r apitypes.SettingsChange, c *domain.SetSettings) error
+	// Confirm adds the effects of r to the confirmation of the earlier contributions.
+	Confirm func(ctx context.Context, r apitypes.SettingsChange, c apitypes.Confirmation) (apitypes.Confirmation, error)
+}
+
+// Service serves the settings. It is safe for concurrent use.
+type Service struct {
+	company       part.Company
+	contributions []Contribution
+}
+
+// New returns a Service that consults the contributions in order.
+func New(h part.Host, contributions ...Contribution) *Service {
+	return &Service{h.Company, contributions}
+}
+
+// Part returns the operations and the alert.
+func (s *Service) Part() part.Part {
+	return part.Part{Name: "settings", Conditions: s.conditions,
+		Ops: []api.Route{api.Settings.Handle(s.Settings), api.ChangeSettings.HandleWithConfirmation(s.confirm, s.Change)}}
+}
+
+// Settings implements api.Settings.
+func (s *Service) Settings(context.Context) (apitypes.Settings, error) {
+	stored := s.company.State().Settings()
+	out := apitypes.Settings{MaxMessageBytes: s.company.MaxMessageBytes(), Quota: stored.Quota, Smarthost: stored.Smarthost,
+		ClientName: stored.ClientName, TimeZone: stored.Values[part.TimeZoneSetting], Language: stored.Values[part.LanguageSetting],
+		AdminsFrom: stored.Values[AdminNetworksKey]}
+	for _, x := range s.contributions {
+		x.Read(&out)
+	}
+	return out, nil
+}
+
+func (s *Service) confirm(ctx context.Context, r apitypes.SettingsChange) (c apitypes.Confirmation, err error) {
+	for _, x := range s.contributions {
+		if x.Confirm != nil && err == nil {
+			c, err = x.Confirm(ctx, r, c)
+		}
+	}
+	return c, err
+}
+
+// Change implements api.ChangeSettings. It changes all settings in r, or none.
+func (s *Service) Change(ctx context.Context, r apitypes.SettingsChange) (apitypes.Settings, error) {
+	_, err := s.command(ctx, r) // reports invalid input without waiting for the master
+	if err == nil {
+		_, err = s.company.Update(ctx, func() (domain.Body, error) { return s.command(ctx, r) })
+	}
+	if err != nil {
+		return apitypes.Settings{}, err
+	}
+	return s.Settings(ctx)
+}
+
+func (s *Service) command(ctx context.Context, r apitypes.SettingsChange) (domain.Body, error) {
+	c := &domain.SetSettings{MaxMessage: r.MaxMessageBytes, Quota: r.Quota, Smarthost: r.Smarthost, ClientName: r.ClientName,
+		Values: map[string]string{}}
+	err := cmp.Or(checkMessageLimit(r.MaxMessageBytes, s.company.MaxMessageBytes()), accounts.ValidateQuota(r.Quota))
+	for _, x := range s.contributions {
+		if x.Change != nil && err == nil {
+			err = x.Change(ctx, r, c)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if r.TimeZone != nil {
+		c.Values[part.TimeZoneSetting] = *r.TimeZone
+	}
+	if r.Language != nil {
+		c.Values[part.LanguageSetting] = *r.Language
+	}
+	if r.AdminsFrom != nil {
+		networks, err := apitypes.ParseAdminNetworks(*r.AdminsFrom)
+		if err != nil {
+			return nil, err
+		}
+		c.Values[AdminNetworksKey] = networks.String()
+	}
+	return c, cmp.Or(CheckTimeZone(c.Values[part.TimeZoneSetting]), CheckLanguage(c.Values[part.LanguageSetting]))
+}
+
+// Postmaster returns the contribution for the recipient of mail to postmaster@.
+func Postmaster(state *domain.Machine, users *accounts.Accounts) Contribution {
+	return Contribution{
+		Read: func(s *apitypes.Settings) {
+			s.Postmaster = users.TargetAddress(domain.Target{ID: state.Settings().Postmaster})
+		},
+		Change: func(_ context.Context, r apitypes.SettingsChange, c *domain.SetSettings) error {
+			if r.Postmaster == nil {
+				return nil
+			}
+			if c.Postmaster = new(users.ResolveTarget(*r.Postmaster).ID); c.Postmaster.IsZero() {
+				return apitypes.Errorf(apitypes.NotFound, "user.unknown", "There is no user or group %s.", *r.Postmaster)
+			}
+			return nil
+		}}
+}
+
+func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
+	if count := s.company.State().ValueCount(); count >= domain.AlertValues {
+		add(alerts.Warningf(alerts.SettingsNearlyFull, "", "The company settings contain %d values. No more can be added beyond %d.",
+			count, domain.MaxOrdinaryValues).
+			WithNext("Remove catch-all addresses, footers and mail domains that are no longer needed.").WithSince(now))
+	}
+}
+
+// CheckLanguage returns a user-facing error unless code is "" or the code of a supported language.
+func CheckLanguage(code string) error {
+	if code != "" && i18n.ByCode(code) == nil {
+		return apitypes.Errorf(apitypes.Usage, "settings.language", "The language %q is not supported. Use en, cs or de.", code)
+	}
+	return nil
+}
+
+// CheckTimeZone returns a user-facing error unless name is "" or an IANA time zone.
+func CheckTimeZone(name string) error {
+	if _, ok := freebusy.Zone(name); !ok && name != "" {
+		return apitypes.Errorf(apitypes.Usage, "settings.zone", "Unknown time zone %q. Use a name such as Europe/Prague.", name)
+	}
+	return nil
+}
+
+// minMessageLimitBytes is the lowest maximum message size that the domain state accepts.
+const minMessageLimitBytes = 64 << 10
+
+// checkMessageLimit rejects a maximum message size that the relay between offices could not carry.
+// Earlier versions accepted up to 2 GiB. Such a value stays in effect and may be submitted again,
+// also rounded to MiB, because older consoles and scripts submit it with every other setting.
+func checkMessageLimit(requested *int64, current int64) error {
+	if requested == nil || *requested >= minMessageLimitBytes && *requested <= relay.MaxMessageBytes {
+		return nil
+	}
+	if current > relay.MaxMessageBytes && *requested > current-1<<20 && *requested < current+1<<20 {
+		return nil
+	}
+	return apitypes.Errorf(apitypes.Usage, "domain.invalid", "The maximum message size must be between 64 KiB and 128 MiB.")
+}
