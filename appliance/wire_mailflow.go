@@ -256,7 +256,7 @@ func newSending(n *Node) *sending {
 		OnLineChange: func() {
 			n.logger("sending").Info("Internet connectivity changed", "down", s.Line.IsDown())
 			n.peers.PublishTags()
-			poke(n.peers.Changed)
+			n.peers.NotifyChanged()
 		}})
 	s.Checker = dnscheck.New(n.host("sending"), dnscheck.Deps{Keys: s.keys, Policy: s.Policy, FetchPolicy: s.Policies.Fetch,
 		Peers: func() []link.PeerInfo { return n.link.Peers() },
