@@ -99,6 +99,7 @@ type Accounts struct {
 	changed chan struct{} // something that keep looks at
 	unread  unreadMailboxes
 	details detailsCache
+	thefts  theftProgress
 }
 
 // New returns the implementation of the account operations for a node. Its background tasks run

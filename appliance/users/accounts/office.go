@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
@@ -111,6 +112,24 @@ func keptOffice(state *domain.Machine, u *domain.User) mesh.NodeID {
 		}
 	}
 	return 0
+}
+
+// deletedOfficesExpiry returns, for each setting that KeepDeletedOffices wrote, the time from which none of its users
+// can be restored. The time is zero if none of them is a deleted user anymore.
+func deletedOfficesExpiry(state *domain.Machine) map[string]time.Time {
+	expiry := map[string]time.Time{}
+	for key, value := range state.Settings().Values {
+		if !strings.HasPrefix(key, deletedOfficesKey) {
+			continue
+		}
+		expiry[key] = time.Time{}
+		for _, u := range state.DeletedUsers(0) {
+			if at := (u.Deleted + domain.DeletedLife).Std(); at.After(expiry[key]) && strings.Contains(value, deletionTag(u)+"=") {
+				expiry[key] = at
+			}
+		}
+	}
+	return expiry
 }
 
 // keptOfficeFor returns keptOffice of the user whom body is about to restore, or 0.

@@ -1,9 +1,11 @@
 package accounts
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"testing"
+	"time"
 
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -59,6 +61,17 @@ func TestDeletedUsersKeepTheirOfficeThroughFailovers(t *testing.T) {
 			t.Errorf("%s is hosted at %s and belongs to %s, want %s", u.Address, u.Home, OfficeOf(u), want)
 		}
 	}
+	wantDue := func(when string, want int) (todo []func(context.Context) error) {
+		t.Helper()
+		if todo, _ = acc.due(); len(todo) != want {
+			t.Fatalf("%s, %d settings are due for removal, want %d", when, len(todo), want)
+		}
+		return todo
+	}
+	wantDue("while the users can be restored", 0)
+	acc.d.Now = func() time.Time { return (domain.TimeOf(time.Now()) + domain.DeletedLife).Std().Add(time.Minute) }
+	wantDue("after the users have expired", 2)
+	acc.d.Now = time.Now
 	wantRestoredAt(users[0], hq) // moved before the deletion
 	for _, id := range users[1:] {
 		wantRestoredAt(id, plzen)
@@ -70,5 +83,12 @@ func TestDeletedUsersKeepTheirOfficeThroughFailovers(t *testing.T) {
 	later.Deleted = 1
 	if got := keptOffice(state, &later); got != 0 {
 		t.Errorf("another deletion has the office %s", got)
+	}
+
+	for _, remove := range wantDue("after all users were restored", 2) {
+		must(nil, remove(t.Context()))
+	}
+	if left := deletedOfficesExpiry(state); len(left) > 0 {
+		t.Errorf("settings remain: %v", left)
 	}
 }

@@ -129,7 +129,8 @@ func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) 
 		propose(c)
 	}
 	for _, x := range acc.d.State.Nodes() {
-		if t := acc.theftOf(x); t.IsPending {
+		_, isUnrecorded := acc.thefts.unrecorded.Load(x.ID)
+		if t := acc.theftOf(x); t.IsPending || isUnrecorded && !x.Member() {
 			todo = append(todo, func(ctx context.Context) error { return acc.closeTheft(ctx, x, t) })
 		}
 	}
@@ -139,6 +140,12 @@ func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) 
 		} else if next.IsZero() || at.Before(next) {
 			next = at
 		}
+	}
+	for key, at := range deletedOfficesExpiry(acc.d.State) {
+		on(at, func(ctx context.Context) error {
+			_, err := acc.d.Propose(ctx, &domain.SetSettings{Values: map[string]string{key: ""}})
+			return err
+		})
 	}
 	for _, u := range people {
 		if at, do := acc.departure(u); do != nil {

@@ -18,9 +18,9 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// When the machine of an office is stolen, the thief can work on the password hashes that it held.
-// theftValue and the office's node id name, in the settings' values, what is known of it: JSON of theft.
-// knownAttribute is, of each person, User.CredVersion of the last password whose hash was stolen.
+// Whoever steals an office's machine can try to crack the password hashes on it. theftValue, followed by the office's
+// node ID, is the settings key of the theft as JSON. knownAttribute holds the User.CredVersion of a user's last
+// password whose hash was stolen.
 const (
 	theftValue     = "stolen."
 	knownAttribute = "password.stolen"
@@ -39,7 +39,16 @@ type theft struct {
 	Admins map[string]uint64 `json:"admins,omitempty"`
 }
 
-// lost finds an office by its name, also one that is revoked already, and what is known of its theft.
+// theftProgress holds what the settings do not record about thefts. Both maps have mesh.NodeID keys.
+type theftProgress struct {
+	// unrecorded has each theft for which the settings had no room. It is stored as soon as there is room.
+	unrecorded sync.Map
+	// reset has the theft.Since (in Unix seconds) of each theft whose credentials this office has reset. Without it, every retry
+	// of a later step would sign all users out again.
+	reset sync.Map
+}
+
+// lost returns the named office, which may be revoked already, and its theft if one was reported.
 func (acc *Accounts) lost(name string) (x *domain.Node, of theft, err error) {
 	if x, err = acc.d.NodeByName(name); err != nil {
 		for _, n := range acc.d.State.Nodes() {
@@ -55,6 +64,9 @@ func (acc *Accounts) lost(name string) (x *domain.Node, of theft, err error) {
 }
 
 func (acc *Accounts) theftOf(x *domain.Node) (t theft) {
+	if unrecorded, ok := acc.thefts.unrecorded.Load(x.ID); ok && !x.Member() {
+		return unrecorded.(theft)
+	}
 	err := json.Unmarshal([]byte(acc.d.State.Settings().Values[theftValue+x.ID.String()]), &t)
 	if err != nil || t.Version != 1 || x.Member() { // it has joined again with a new key
 		return theft{}
@@ -62,9 +74,9 @@ func (acc *Accounts) theftOf(x *domain.Node) (t theft) {
 	return t
 }
 
-// hadHashOf reports whether an office had the hash of somebody's password.
-func hadHashOf(x *domain.Node, lead bool, u *domain.User) bool {
-	return isPerson(u) && (lead || u.Home == x.ID || slices.Contains(u.Before, x.ID))
+// hadHashOf reports whether an office had the hash of a user's password.
+func hadHashOf(x *domain.Node, wasCandidate bool, u *domain.User) bool {
+	return isPerson(u) && (wasCandidate || u.Home == x.ID || slices.Contains(u.Before, x.ID))
 }
 
 // TheftReport reports what is exposed if the named office's machine is stolen, and which steps
@@ -148,16 +160,38 @@ func (acc *Accounts) ReportStolen(ctx context.Context, name string) (apitypes.Th
 			t.Admins[a.ID.String()] = a.CredVersion
 		}
 	}
-	if err := acc.noteTheft(ctx, x, &t); err != nil { // it counts as soon as the office is no member
+	err = acc.noteTheft(ctx, x, &t) // it takes effect as soon as the office is no longer a member
+	isUnrecorded := errors.Is(err, errSettingsFull)
+	if err != nil && !isUnrecorded {
 		return now, err
 	}
+	lacksKeys := t.WasCandidate && acc.d.State.ValueCount() >= domain.MaxValues // new DKIM keys need a value too
 	if err := api.RevokeNode.Do(ctx, acc.d.APIClient(), x.Name); err != nil {
 		return now, errors.Join(err, acc.noteTheft(context.WithoutCancel(ctx), x, nil))
+	}
+	if isUnrecorded || lacksKeys {
+		return now, settingsFullError(x.Name, isUnrecorded, lacksKeys)
 	}
 	return acc.TheftReport(ctx, x.Name)
 }
 
-// noteTheft writes down what is known of a theft; nil: there was none.
+var errSettingsFull = errors.New("the settings have no room to record the theft")
+
+// settingsFullError tells the administrator which steps after a revocation have to wait for room in the settings.
+func settingsFullError(office string, isUnrecorded, lacksKeys bool) error {
+	e := apitypes.Errorf(apitypes.Unavailable, "stolen.full", "Access for %s has been revoked, but the settings are full.", office).
+		WithNext("Remove two settings that are no longer needed, such as catch-all addresses or footers, before you restart this office. "+
+			"Posthouse then completes the remaining steps. To list the affected users: posthouse node stolen %s", office)
+	if isUnrecorded {
+		e = e.WithText("%v The theft could not be recorded.", e.TextPhrase())
+	}
+	if lacksKeys {
+		e = e.WithText("%v The DKIM keys could not be replaced.", e.TextPhrase())
+	}
+	return e
+}
+
+// noteTheft stores a theft, or removes it if t is nil. If the error is errSettingsFull, only this office knows of the theft.
 func (acc *Accounts) noteTheft(ctx context.Context, x *domain.Node, t *theft) error {
 	value := ""
 	if t != nil {
@@ -166,19 +200,33 @@ func (acc *Accounts) noteTheft(ctx context.Context, x *domain.Node, t *theft) er
 			return err
 		}
 		value = string(b)
+	} else {
+		acc.thefts.unrecorded.Delete(x.ID)
 	}
-	_, err := acc.d.Propose(ctx, &domain.SetSettings{Values: map[string]string{theftValue + x.ID.String(): value}})
+	result, err := acc.d.Propose(ctx, &domain.SetSettings{Values: map[string]string{theftValue + x.ID.String(): value}})
+	if _, isUnrecorded := acc.thefts.unrecorded.Load(x.ID); err == nil {
+		acc.thefts.unrecorded.Delete(x.ID)
+	} else if t != nil && (isUnrecorded || result.Code == domain.Limit) {
+		acc.thefts.unrecorded.Store(x.ID, *t)
+	}
+	if result.Code == domain.Limit {
+		return errSettingsFull
+	}
 	return err
 }
 
-// closeTheft notes whose passwords have to change, replaces the keys that the office had, and removes the
-// app passwords and second factors that it could read or add.
-func (acc *Accounts) closeTheft(ctx context.Context, x *domain.Node, t theft) error {
-	err := acc.removeExposedCredentials(ctx, x, t.WasCandidate)
-	if err == nil {
-		err = acc.markStolen(ctx, x, t.WasCandidate)
+// closeTheft removes the app passwords and second factors that the office could read or add, marks the users who
+// need a new password, replaces the keys that the office had, and records that this is done.
+func (acc *Accounts) closeTheft(ctx context.Context, x *domain.Node, t theft) (err error) {
+	if since, _ := acc.thefts.reset.Load(x.ID); since != t.Since.Unix() {
+		if err = acc.removeExposedCredentials(ctx, x, t.WasCandidate); err == nil {
+			err = acc.markStolen(ctx, x, t.WasCandidate)
+		}
+		if err == nil {
+			acc.thefts.reset.Store(x.ID, t.Since.Unix())
+		}
 	}
-	if err == nil && t.WasCandidate {
+	if err == nil && t.IsPending && t.WasCandidate {
 		err = api.RotateDKIMKeys.Do(apitypes.WithActor(ctx, apitypes.Actor{Role: apitypes.CompanyAdmin}), acc.d.APIClient(), api.None{})
 	}
 	if err != nil {
@@ -188,14 +236,14 @@ func (acc *Accounts) closeTheft(ctx context.Context, x *domain.Node, t theft) er
 	return acc.noteTheft(ctx, x, &t)
 }
 
-// markStolen notes of each person that the hash of the present password was stolen.
-func (acc *Accounts) markStolen(ctx context.Context, x *domain.Node, lead bool) error {
+// markStolen records for each affected user that the hash of the current password was stolen.
+func (acc *Accounts) markStolen(ctx context.Context, x *domain.Node, wasCandidate bool) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var failed error
 	turns := make(chan struct{}, marksAtOnce)
 	for _, u := range acc.d.State.Users() {
-		if !hadHashOf(x, lead, u) || u.Verifier == nil {
+		if !hadHashOf(x, wasCandidate, u) || u.Verifier == nil {
 			continue
 		}
 		turns <- struct{}{}
@@ -214,7 +262,7 @@ func (acc *Accounts) markStolen(ctx context.Context, x *domain.Node, lead bool) 
 	return failed
 }
 
-// stolen adds a notice for each stolen office after which somebody still has the old password.
+// stolen adds a notice for each stolen office that had the hash of a password that is still in use.
 func (acc *Accounts) stolen(_ time.Time, add func(alerts.Condition)) {
 	for key := range acc.d.State.Settings().Values {
 		of, ok := strings.CutPrefix(key, theftValue)

@@ -3,10 +3,13 @@ package accounts
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -104,4 +107,59 @@ func TestWhatFollowsFromATheftIsDoneAlsoAfterAFailure(t *testing.T) {
 	}
 	do(&domain.SetPassword{User: eva.ID})
 	open(0)
+}
+
+func TestTheftIsHandledWithFullSettings(t *testing.T) {
+	hq := parttest.NewOffice(t)
+	plzen := hq.AddOffice("plzen", true)
+	c := hq.Host().Company
+	filler := map[string]string{}
+	for i := range domain.MaxValues - hq.State.ValueCount() {
+		filler[fmt.Sprint("maintenance.", i)] = "x" // a reserved prefix
+	}
+	hq.Apply(&domain.SetSettings{Values: filler})
+	resets, rotations := 0, 0
+	client := api.NewInProcessClient(api.Handler([]api.Route{
+		api.RevokeNode.Handle(api.NoResult(func(context.Context, string) error { hq.Apply(&domain.RevokeNode{Node: plzen.ID}); return nil })),
+		api.RotateDKIMKeys.Handle(func(ctx context.Context, _ api.None) ([]apitypes.DKIMKey, error) {
+			_, err := c.Propose(ctx, &domain.SetSettings{Values: map[string]string{fmt.Sprint("dkim.", rotations): "key"}})
+			if err == nil {
+				rotations++
+			}
+			return nil, err
+		})}, nil))
+	acc := New(Deps{State: hq.State, Now: c.Now, Propose: c.Propose, NodeByName: c.NodeByName, CheckCanAdminister: c.CheckCanAdminister,
+		SourceOf: func(mesh.ID) Source { return Source{} }, APIClient: func() *api.Client { return client },
+		EditCredentials: func(context.Context, credentials.Account, credentials.Change) error { return nil },
+		ReplaceCodeKey:  func(context.Context) error { resets++; return nil }})
+
+	_, err := acc.ReportStolen(apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin}), "plzen")
+	const want = "Access for plzen has been revoked, but the settings are full. The theft could not be recorded. " +
+		"The DKIM keys could not be replaced."
+	if e, ok := errors.AsType[*apitypes.Error](err); !ok || e.Text != want {
+		t.Errorf("got %v, want %q", err, want)
+	}
+	if x, _ := hq.State.Node(plzen.ID); x.Member() {
+		t.Fatal("the office is still a member")
+	}
+	for free, wantRotations := range []int{0, 1, 1} {
+		if report, err := acc.TheftReport(t.Context(), "plzen"); err != nil || report.Since.IsZero() || len(report.Administrators) != 1 {
+			t.Errorf("with %d values removed, the report is %+v, %v", free, report, err)
+		}
+		for range 2 {
+			todo, _ := acc.due()
+			for _, do := range todo {
+				if err := do(t.Context()); (err == nil) != (free == 2) {
+					t.Errorf("with %d values removed: %v", free, err)
+				}
+			}
+		}
+		if resets != 1 || rotations != wantRotations {
+			t.Errorf("with %d values removed: %d resets and %d key rotations", free, resets, rotations)
+		}
+		hq.Apply(&domain.SetSettings{Values: map[string]string{fmt.Sprint("maintenance.", free): ""}})
+	}
+	if todo, _ := acc.due(); len(todo) > 0 || hq.State.Settings().Values[theftValue+plzen.ID.String()] == "" {
+		t.Errorf("the theft was not recorded; %d steps are due", len(todo))
+	}
 }
