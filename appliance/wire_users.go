@@ -3,15 +3,35 @@ package appliance
 import (
 	"context"
 	"net/http"
+	"net/netip"
 
+	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/lifecycle"
+	"posthouse/appliance/mailflow/listeners"
+	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/assignments"
+	"posthouse/appliance/users/ldapd"
 	"posthouse/appliance/users/ldapsync"
+	"posthouse/appliance/users/login"
+	"posthouse/appliance/users/onboarding"
+	"posthouse/appliance/users/references"
 	"posthouse/appliance/users/sharing"
+	"posthouse/appliance/webapp/autoconfig"
+	"posthouse/appliance/webapp/mailaccess"
+	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/webapp/userdata"
 	"posthouse/mailstore/access"
+	"posthouse/mailstore/imapd"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/transport"
+	"posthouse/transport/intake"
+	"posthouse/transport/link"
+	"posthouse/transport/smtpd"
 )
 
 func newAccounts(n *Node) *accounts.Accounts {
@@ -26,7 +46,7 @@ func newAccounts(n *Node) *accounts.Accounts {
 			return n.mailboxes.Usage(ctx, u)
 		},
 		CheckRehome:        replicaChecks{n}.CheckRehome,
-		CheckCanAdminister: n.mayAdminister, AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.opens, Propose: n.propose,
+		CheckCanAdminister: n.mayAdminister, AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.IsMailboxPassword, Propose: n.propose,
 		NodeByName: n.company().NodeByName, IsForwardingBlocked: n.forwardingPolicy().Blocks,
 		ActorName: n.company().ActorName, Random: n.env.Random, Log: n.logger("accounts"), Master: offices{n}.Master, Now: n.company().Now,
 		Language: n.company().Language, ListReferences: n.listReferences, NewVerifier: n.env.NewVerifier, Update: n.company().Update,
@@ -35,7 +55,7 @@ func newAccounts(n *Node) *accounts.Accounts {
 }
 
 func newDirectories(n *Node) *ldapsync.Directories {
-	return ldapsync.New(ldapsync.Deps{Company: n.company(), Offices: offices{n}, PasswordChecker: n.logins.check,
+	return ldapsync.New(ldapsync.Deps{Company: n.company(), Offices: offices{n}, PasswordChecker: n.logins.Checker,
 		Rows: func() *rows.Store { return n.rows }, Dial: n.env.Dial, Random: n.env.Random, HealthRegistry: n.alerts, Now: n.now,
 		NewLogger: n.logger})
 }
@@ -48,4 +68,148 @@ func newSharing(n *Node) *sharing.Mailboxes {
 		NewTransport: func(to mesh.NodeID, person string) http.RoundTripper { return n.userData.Transport(to, person) }})
 }
 
-func newListeners(n *Node) doors { return doors{n} }
+func assignmentsPart(n *Node) Part {
+	return assignments.New(assignments.Deps{State: n.state, Mail: store{n}.Mail, Note: n.references.Tracker().Note,
+		Invalidate: n.references.Invalidate, RecordAudit: n.company().RecordAudit, Log: n.logger("assignments")}).Part()
+}
+
+// sign signs for this office what identity.Signed checks.
+func (n *Node) sign(about string, data []byte) []byte { return n.key.Sign(about, data) }
+
+// onboardingPart makes the people of a list, and lets them choose their passwords.
+func onboardingPart(n *Node) (Part, error) {
+	x, err := onboarding.New(onboarding.Deps{Company: n.company(), Offices: offices{n}, Store: store{n}, Now: n.now,
+		Log: n.logger("newcomers"), Sign: n.sign, Servers: settings{n}.mailServers,
+		SendMail: func(ctx context.Context, id transport.MessageID, to, subject, text string) error {
+			return writeOnce(ctx, n, id, n.company().Name(), n.storage.postmaster(), to, subject, text)
+		},
+		SignIn: func(w http.ResponseWriter, r *http.Request, u *domain.User) { signInAfterWelcome(n, w, r, u) },
+		ProxyTo: func(office mesh.NodeID) http.Handler {
+			return n.userData.Portal().ProxyTo(office, func(*http.Request) http.RoundTripper { return n.userData.Transport(office, "") })
+		}})
+	return x.Part(), err
+}
+
+func newReferences(n *Node) *references.Service {
+	return references.New(references.Deps{State: n.state, Company: n.company(), Offices: offices{n},
+		Parts: func() []Part { return n.parts }, Rows: func() *rows.Store { return n.rows }, CheckStarted: n.life.CheckStarted,
+		IsForwardingBlocked: n.forwardingPolicy().Blocks, Log: n.logger("references")})
+}
+
+// listReferences is for the packages that are created before n.references.
+func (n *Node) listReferences(ctx context.Context, q apitypes.ReferenceQuery) (apitypes.ReferenceList, error) {
+	return n.references.List(ctx, q)
+}
+
+func newLogins(n *Node) (*logins, error) {
+	s, err := login.New(n.host("login"), login.Deps{Accounts: func() login.Accounts { return n.accounts },
+		Directories: func() login.Directories { return n.directories }, Gate: func() *signin.Gate { return n.security.gate },
+		PortalUser: userdata.PortalUser, SessionUser: func(r *http.Request) (portal.User, bool) { return n.userData.Portal().SessionUser(r) },
+		WaitForCatchUp: n.catchUp.Wait, HomeError: n.carriers.router.ErrHome, Peers: func() []link.PeerInfo { return n.link.Peers() },
+		IsServing: func(id mesh.NodeID) bool {
+			return n.peers.IsDestinationOnline(transport.Destination{Scope: transport.ScopeNode, Node: id})
+		},
+		CheckReadable: func() error {
+			if n.elections.DataError() != nil {
+				return routing.ErrUnreadable
+			}
+			return nil
+		}})
+	return &logins{s}, err
+}
+
+// lookupAdmin implements ui.Deps.LookupAdmin.
+func (n *Node) lookupAdmin(id mesh.ID) (ui.Admin, bool) {
+	a, actor, ok := n.logins.LookupAdmin(id)
+	if a == nil {
+		return ui.Admin{}, false
+	}
+	return ui.Admin{Actor: actor, PasswordVersion: a.CredVersion, NotBefore: n.logins.AdminNotBefore(id), Created: a.Created.Std()}, ok
+}
+
+func mailListeners(n *Node) *listeners.Service {
+	return listeners.New(n.host("listener"), listeners.Deps{Logins: n.logins.Service, Gate: n.security.gate, TLS: n.certs.TLSConfig,
+		PrepareMailbox: n.mailboxes.Prepare, HomeError: n.carriers.router.ErrHome, Track: n.sessionTracker, Logger: n.logger})
+}
+
+func pop3Part(n *Node) Part {
+	return mailListeners(n).POP3Part(func(m mesh.MailboxID) (*access.Mailbox, error) { return n.mail.Mailbox(m) })
+}
+
+func ldapAddressBookPart(n *Node) Part { return mailListeners(n).LDAPPart(n.userData.AddressList) }
+
+// ldapServer returns the port and the search base for clients, or zero values while the address book is off.
+func (st settings) ldapServer() (port int, base string) {
+	if !listeners.LDAP.Get(st.n.state) {
+		return 0, ""
+	}
+	return autoconfig.PortOf(st.n.cfg.Listen.LDAPS, 636), ldapd.BaseDN
+}
+
+// newIntake returns the pipeline that checks a received message and passes it to router.
+func newIntake(n *Node, router intake.Router) *intake.Intake {
+	return intake.New(intake.Deps{Now: n.now, Node: n.id, Host: func() string { return n.cfg.Host }, NewDraft: n.journal.NewDraft,
+		Admit: n.journal.Admit, Router: recallRouter{n.userData.WrapRouter(router), n}, MaySend: n.carriers.router.MayWrite,
+		Random: n.env.Random, History: n.history, Filter: n.filter, Logger: n.logger("intake"),
+		Ours: func(host string) bool { return routing.IsOfficeHost(n.state, host) }})
+}
+
+// openListeners is the last step of startup. See listeners.Service.Open.
+func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
+	router := n.carriers.router
+	in := newIntake(n, routing.Intake{Router: router, Queue: n.queue})
+	return mailListeners(n).Open(g, listeners.Mail{
+		SMTP: smtpd.Deps{Recipients: routing.Recipients{Router: router}, Senders: routing.Senders{Router: router}, Intake: in,
+			TrackIncoming: n.trackIncoming},
+		IMAP: imapd.Deps{Mailbox: n.mail.Mailbox, Shared: n.sharing.IMAPMailboxes,
+			Sharing: sharing.ACL{State: n.state, Resolve: n.accounts.ResolveTarget, CanReceive: userdata.IsColleague,
+				SharedFolders: n.userData.SharedFolders, ShareFolder: n.userData.ShareFolder},
+			Subscriptions: sharing.Subscriptions{State: n.state, Self: n.id, Rows: n.rows, Location: mailaccess.SubscriptionRows}},
+		Router: router,
+		CheckAccepting: func() error {
+			if n.peers.IsRevoked() {
+				return routing.ErrRevoked
+			}
+			return nil
+		},
+		Accept: in.Accept,
+		OnIMAP: func(server *imapd.Server, endAll func()) {
+			n.sharing.SetIMAPServer(server)
+			n.rollback.SetCut(endAll)
+		},
+		ServeStreams: func(ctx context.Context, service string, serve func(context.Context, *link.Conn) error) error {
+			l, err := n.link.Listen(service)
+			if err != nil {
+				return err
+			}
+			return n.serveStreams(ctx, l, service, serve)
+		}})
+}
+
+// Transitional.
+type (
+	logins struct{ *login.Service }
+	doors  struct{ n *Node }
+)
+
+// Transitional.
+const valueOrigins = login.AdminNetworksSetting
+
+// Transitional.
+func newListeners(n *Node) doors                              { return doors{n} }
+func (ds doors) Open(g *lifecycle.Group) (func(), error)      { return openListeners(ds.n, g) }
+func (ds doors) IntakeInto(c intake.Router) *intake.Intake    { return newIntake(ds.n, c) }
+func (n *Node) resumeAdmin(id string) (apitypes.Actor, error) { return n.logins.ResumeAdmin(id) }
+func (n *Node) adminNotBefore(id mesh.ID) int64               { return n.logins.AdminNotBefore(id) }
+func (n *Node) ofOffice(a netip.Addr) bool                    { return n.logins.IsAllowedAddr(a) }
+func (st settings) isLDAPOn() bool                            { return listeners.LDAP.Get(st.n.state) }
+func (st settings) isPOP3On() bool                            { return listeners.POP3.Get(st.n.state) }
+func (st settings) addLDAPSetting(isOn *bool, values map[string]string) error {
+	return listeners.PutSwitch(st.n.state, listeners.LDAP, isOn, values)
+}
+func (st settings) addPOP3Setting(isOn *bool, values map[string]string) error {
+	return listeners.PutSwitch(st.n.state, listeners.POP3, isOn, values)
+}
+func (l *logins) imapLogin(ctx context.Context, name, password string, from netip.Addr) (login.Result, error) {
+	return l.LogIn(ctx, signin.Request{Name: name, Password: password, Protocol: signin.IMAP, From: from})
+}

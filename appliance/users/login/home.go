@@ -1,4 +1,4 @@
-package appliance
+package login
 
 import (
 	"cmp"
@@ -7,12 +7,12 @@ import (
 	"net/netip"
 	"time"
 
-	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/authproxy"
 	"posthouse/appliance/users/passwords"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/transport"
 	"posthouse/transport/link"
 )
@@ -20,21 +20,21 @@ import (
 // Services of a home: the log-in of one of its people at another node, and the
 // session behind it.
 const (
-	serviceIMAP       = "imap/1"
-	servicePOP3       = "pop3/1"
-	serviceSubmission = "submission/1"
+	ServiceIMAP       = "imap/1"
+	ServicePOP3       = "pop3/1"
+	ServiceSubmission = "submission/1"
 )
 
 // serviceOf returns the service at which a home checks a sign-in. For a protocol without a service of its own,
-// serviceSubmission gives only the verdict.
+// ServiceSubmission gives only the verdict.
 func serviceOf(p signin.Protocol) string {
 	switch p {
 	case signin.IMAP:
-		return serviceIMAP
+		return ServiceIMAP
 	case signin.POP3:
-		return servicePOP3
+		return ServicePOP3
 	}
-	return serviceSubmission
+	return ServiceSubmission
 }
 
 const (
@@ -44,15 +44,14 @@ const (
 )
 
 // askHome has a user's home check a password. It returns the stream on which the session continues, and
-// the ID of the app password if it was one. Its errors are errLogin, errHome's and a passwords.Restriction.
+// the ID of the app password if it was one. Its errors are ErrIncorrect, Deps.HomeError's and a passwords.Restriction.
 // isKnown reports that this office has already found the password correct.
-func (lg *logins) askHome(ctx context.Context, home mesh.NodeID, q passwords.Request, isKnown bool) (authproxy.Stream, string, error) {
-	n := lg.n
+func (lg *Service) askHome(ctx context.Context, home mesh.NodeID, q passwords.Request, isKnown bool) (authproxy.Stream, string, error) {
 	service, limit := serviceOf(signin.Protocol(q.Protocol)), passwords.ResponseTimeout
 	if isKnown {
 		limit = knownLimit
-		if service == serviceSubmission && !n.peers.IsDestinationOnline(transport.Destination{Scope: transport.ScopeNode, Node: home}) {
-			return nil, "", n.lookup.ErrHome(home, nil) // this office can serve the client at once
+		if service == ServiceSubmission && !lg.d.IsServing(home) {
+			return nil, "", lg.d.HomeError(home, nil) // this office can serve the client at once
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -63,31 +62,31 @@ func (lg *logins) askHome(ctx context.Context, home mesh.NodeID, q passwords.Req
 		case s != nil:
 			return s, reply.AppPasswordID, nil
 		case reply.Verdict == passwords.Incorrect:
-			return nil, "", cmp.Or(err, error(errLogin))
-		case service == servicePOP3 && errors.Is(err, link.ErrNoService) && lg.lacksPOP3(home):
+			return nil, "", cmp.Or(err, error(ErrIncorrect))
+		case service == ServicePOP3 && errors.Is(err, link.ErrNoService) && lg.lacksPOP3(home):
 			return nil, "", transport.Faultf(454, "4.7.0",
-				"Your mailbox is hosted at %s, which runs an older version without POP3", n.nodeName(home))
+				"Your mailbox is hosted at %s, which runs an older version without POP3", lg.state.NodeName(home))
 		case reply.Verdict != passwords.Busy:
-			return nil, "", n.lookup.ErrHome(home, err)
+			return nil, "", lg.d.HomeError(home, err)
 		}
 		select {
 		case <-time.After(busyPause):
 		case <-ctx.Done():
-			return nil, "", n.lookup.ErrHome(home, errors.New("the office is busy with other sign-ins"))
+			return nil, "", lg.d.HomeError(home, errors.New("the office is busy with other sign-ins"))
 		}
 	}
 }
 
 // lacksPOP3 tells an office that was rolled back from one that is starting, which offers no services either.
-func (lg *logins) lacksPOP3(office mesh.NodeID) bool {
-	x, ok := lg.n.state.Node(office)
+func (lg *Service) lacksPOP3(office mesh.NodeID) bool {
+	x, ok := lg.state.Node(office)
 	return ok && x.Level < signin.POP3AndLDAPLevel
 }
 
 // askOnce returns a stream only with the verdict passwords.Correct.
-func (lg *logins) askOnce(ctx context.Context, home mesh.NodeID, service string, q passwords.Request) (*link.Conn,
+func (lg *Service) askOnce(ctx context.Context, home mesh.NodeID, service string, q passwords.Request) (*link.Conn,
 	passwords.Response, error) {
-	s, err := lg.n.link.Dial(ctx, home, service, link.Client)
+	s, err := lg.h.Offices.Dial(ctx, home, service, link.Client)
 	if err != nil {
 		return nil, passwords.Response{}, err
 	}
@@ -103,40 +102,25 @@ func (lg *logins) askOnce(ctx context.Context, home mesh.NodeID, service string,
 	return s, reply, nil
 }
 
-// servePassedOn serves this node's people who log in at others.
-func (ds doors) servePassedOn(g *lifecycle.Group, service string, session func(ctx context.Context, s *link.Conn, who passedOn) error) {
-	n := ds.n
-	g.Go(service, func(ctx context.Context) error {
-		l, err := n.link.Listen(service)
-		if err != nil {
-			return err
-		}
-		return n.serveStreams(ctx, l, service, func(ctx context.Context, s *link.Conn) error {
-			who, err := n.logins.receive(ctx, s, service)
-			if err == nil {
-				err = session(ctx, s, who)
-			}
-			if err != nil {
-				s.Close()
-			}
-			return err
-		})
-	})
+// endWith interrupts all I/O on a stream when ctx is done.
+func endWith(ctx context.Context, s *link.Conn) (stop func() bool) {
+	return context.AfterFunc(ctx, func() { s.SetDeadline(time.Unix(1, 0)) })
 }
 
-// passedOn is one of our people at another node's door.
-type passedOn struct {
+// Proxied is the session of a local user who has signed in at another office.
+type Proxied struct {
 	authproxy.Client
-	user    mesh.ID
-	mailbox mesh.MailboxID
-	address string
-	still   func() bool // see logins.still
-	from    netip.Addr
+	// User is the user's record at the time of the sign-in.
+	User *domain.User
+	// From is the client's address, as the other office reports it.
+	From netip.Addr
+	// IsStillAllowed reports whether the session may continue.
+	IsStillAllowed func() bool
 }
 
 // homePolicy implements passwords.Policy for one stream from another office.
 type homePolicy struct {
-	n    *Node
+	lg   *Service
 	peer mesh.NodeID
 	// protocol is the one that the stream's service carries.
 	protocol signin.Protocol
@@ -154,8 +138,8 @@ func (p *homePolicy) attempt(q passwords.Request, appPasswordID string) signin.A
 // q, or "" if there is no match. It always returns "" for a request from an office that runs an older version.
 // That office would treat the app password as the main password and allow web sign-in.
 func (p *homePolicy) MatchAppPassword(q passwords.Request) string {
-	u, ok := p.n.state.User(q.User)
-	if !ok || u.Home != p.n.id || u.Disabled || q.Protocol == "" {
+	u, ok := p.lg.state.User(q.User)
+	if !ok || u.Home != p.lg.h.Offices.Self() || u.Disabled || q.Protocol == "" {
 		return ""
 	}
 	return credentials.MatchAppPassword(u, q.Password)
@@ -165,20 +149,19 @@ func (p *homePolicy) MatchAppPassword(q passwords.Request) string {
 // whose password is correct, and returns an error if they refuse the sign-in.
 func (p *homePolicy) Admit(q passwords.Request, appPasswordID string) error {
 	p.admitted = p.attempt(q, appPasswordID)
-	return p.n.security.gate.Admit(p.admitted)
+	return p.lg.d.Gate().Admit(p.admitted)
 }
 
-// receive checks the sign-in at the start of a stream. The other office is trusted only about the client's address.
-func (lg *logins) receive(ctx context.Context, s *link.Conn, service string) (who passedOn, err error) {
-	n := lg.n
-	if err := n.catchUp.Wait(ctx); err != nil {
+// Receive checks the sign-in at the start of a stream. The other office is trusted only about the client's address.
+func (lg *Service) Receive(ctx context.Context, s *link.Conn, service string) (who Proxied, err error) {
+	if err := lg.d.WaitForCatchUp(ctx); err != nil {
 		return who, err
 	}
-	policy := &homePolicy{n: n, peer: s.Peer(), protocol: signin.Submission}
+	policy := &homePolicy{lg: lg, peer: s.Peer(), protocol: signin.Submission}
 	switch service {
-	case serviceIMAP:
+	case ServiceIMAP:
 		policy.protocol = signin.IMAP
-	case servicePOP3:
+	case ServicePOP3:
 		policy.protocol = signin.POP3
 	}
 	limited, cancel := context.WithTimeout(ctx, passwords.ResponseTimeout)
@@ -188,30 +171,30 @@ func (lg *logins) receive(ctx context.Context, s *link.Conn, service string) (wh
 	if !stop() && err == nil {
 		err = context.Cause(limited)
 	}
-	who.from, _ = netip.AddrFromSlice(q.ClientIP)
+	who.From, _ = netip.AddrFromSlice(q.ClientIP)
 	if err != nil {
 		return who, err
 	}
-	u, known := n.state.User(q.User)
+	u, known := lg.state.User(q.User)
 	if v == passwords.Incorrect && known {
-		n.logger("login").Warn("wrong password at another node", "peer", n.nodeName(s.Peer()), "from", who.from.String(), "user", u.Address)
+		lg.h.Log.Warn("wrong password at another node", "peer", lg.state.NodeName(s.Peer()), "from", who.From.String(), "user", u.Address)
 		lg.recordWrongPassword(policy.attempt(q, ""), q.Password)
 	}
 	// A check for a page or for DAV gets a verdict, but never this service's session.
 	if v != passwords.Correct || !known || policy.admitted.Protocol != policy.protocol {
-		return who, errLogin
+		return who, ErrIncorrect
 	}
 	if policy.admitted.Method == signin.Password && u.CredVersion != q.CredentialVersion {
-		return who, errLogin
+		return who, ErrIncorrect
 	}
-	who.still = lg.still(u, policy.admitted)
+	who.IsStillAllowed = lg.still(u, policy.admitted)
 	if who.Client, err = authproxy.ReadClient(s); err != nil {
 		return who, err
 	}
 	// Sessions end when the account changes, but the servers do not know this one yet.
-	if u, known = n.state.User(q.User); !known || u.Home != n.id || !who.still() {
-		return who, errLogin
+	if u, known = lg.state.User(q.User); !known || u.Home != lg.h.Offices.Self() || !who.IsStillAllowed() {
+		return who, ErrIncorrect
 	}
-	who.user, who.mailbox, who.address = u.ID, u.Mailbox, u.Address
+	who.User = u
 	return who, nil
 }

@@ -1,0 +1,42 @@
+package listeners
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"strings"
+
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
+	"posthouse/appliance/security/signin"
+	"posthouse/appliance/users/ldapd"
+	"posthouse/appliance/users/login"
+	"posthouse/mailstore/davd"
+	"posthouse/mesh"
+)
+
+// LDAP is the company's setting that turns the LDAP address book on.
+var LDAP = setting.Key[bool]{Name: ldapd.SettingKey, Codec: setting.Flag(ldapd.SettingOn)}
+
+// LDAPPart serves the company address list over LDAP while the setting is on.
+func (ds *Service) LDAPPart(addressList func() []davd.Principal) part.Part {
+	server := ldapd.New(ldapd.Deps{LogIn: ds.ldapLogin, AddressList: addressList, Revision: ds.state.Applied, TLS: ds.d.TLS(),
+		Log: ds.d.Logger("ldapd")})
+	return part.Part{Name: "LDAP address book", Run: []func(context.Context) error{
+		ds.optionalListener("LDAP", "listen.ldaps", ds.h.Config.Listen.LDAPS, LDAP, server.Serve).Run,
+		// A session does not depend on the user's home, so it continues after a move.
+		func(ctx context.Context) error { return ds.endSessions(ctx, func(mesh.ID) {}, server.Recheck) },
+	}}
+}
+
+// ldapLogin implements ldapd.Deps.LogIn.
+func (ds *Service) ldapLogin(ctx context.Context, name, password string, from netip.Addr) (ldapd.Account, error) {
+	l, err := ds.d.Logins.LogInThrottled(ctx, signin.Request{Name: name, Password: password, Protocol: signin.LDAP, From: from})
+	if errors.Is(err, login.ErrIncorrect) {
+		return ldapd.Account{}, ldapd.ErrBadCredentials
+	} else if err != nil {
+		return ldapd.Account{}, err
+	}
+	return ldapd.Account{User: l.User.ID, Address: strings.ToLower(l.User.Address), IsStillAllowed: l.IsStillAllowed,
+		Track: ds.d.Track(signin.LDAP, l.User.ID, from, 0)}, nil
+}
