@@ -19,24 +19,24 @@ import (
 var LDAP = setting.Key[bool]{Name: ldapd.SettingKey, Codec: setting.Flag(ldapd.SettingOn)}
 
 // LDAPPart serves the company address list over LDAP while the setting is on.
-func (ds *Service) LDAPPart(addressList func() []davd.Principal) part.Part {
-	server := ldapd.New(ldapd.Deps{LogIn: ds.ldapLogin, AddressList: addressList, Revision: ds.state.Applied, TLS: ds.d.TLS(),
-		Log: ds.d.Logger("ldapd")})
+func (s *Service) LDAPPart(addressList func() []davd.Principal) part.Part {
+	server := ldapd.New(ldapd.Deps{LogIn: s.ldapLogin, AddressList: addressList, Revision: s.state.Applied, TLS: s.d.TLS(),
+		Log: s.d.Logger("ldapd")})
 	return part.Part{Name: "LDAP address book", Run: []func(context.Context) error{
-		ds.optionalListener("LDAP", "listen.ldaps", ds.h.Config.Listen.LDAPS, LDAP, server.Serve).Run,
+		s.optionalListener("LDAP", "listen.ldaps", s.h.Config.Listen.LDAPS, LDAP, server.Serve).Run,
 		// A session does not depend on the user's home, so it continues after a move.
-		func(ctx context.Context) error { return ds.endSessions(ctx, func(mesh.ID) {}, server.Recheck) },
+		func(ctx context.Context) error { return s.endSessions(ctx, func(mesh.ID) {}, server.Recheck) },
 	}}
 }
 
 // ldapLogin implements ldapd.Deps.LogIn.
-func (ds *Service) ldapLogin(ctx context.Context, name, password string, from netip.Addr) (ldapd.Account, error) {
-	l, err := ds.d.Logins.LogInThrottled(ctx, signin.Request{Name: name, Password: password, Protocol: signin.LDAP, From: from})
+func (s *Service) ldapLogin(ctx context.Context, name, password string, from netip.Addr) (ldapd.Account, error) {
+	l, err := s.d.Logins.LogInThrottled(ctx, signin.Request{Name: name, Password: password, Protocol: signin.LDAP, From: from})
 	if errors.Is(err, login.ErrIncorrect) {
 		return ldapd.Account{}, ldapd.ErrBadCredentials
 	} else if err != nil {
 		return ldapd.Account{}, err
 	}
 	return ldapd.Account{User: l.User.ID, Address: strings.ToLower(l.User.Address), IsStillAllowed: l.IsStillAllowed,
-		Track: ds.d.Track(signin.LDAP, l.User.ID, from, 0)}, nil
+		Track: s.d.Track(signin.LDAP, l.User.ID, from, 0)}, nil
 }

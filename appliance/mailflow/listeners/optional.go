@@ -25,13 +25,13 @@ func PutSwitch(state *domain.Machine, key setting.Key[bool], isOn *bool, values 
 }
 
 // optionalListener returns a listener that is open while a setting is on. See listener.Optional for the other arguments.
-func (ds *Service) optionalListener(protocol, configKey, address string, key setting.Key[bool],
+func (s *Service) optionalListener(protocol, configKey, address string, key setting.Key[bool],
 	serve func(context.Context, net.Listener) error) listener.Optional {
 	return listener.Optional{Protocol: protocol, ConfigKey: configKey, Address: address, Serve: serve,
-		IsOn:   func() bool { return key.Get(ds.state) },
-		Listen: ds.h.Env.Listen, Alerts: ds.h.Alerts, Log: ds.d.Logger("listener"),
+		IsOn:   func() bool { return key.Get(s.state) },
+		Listen: s.h.Env.Listen, Alerts: s.h.Alerts, Log: s.d.Logger("listener"),
 		Watch: func(changed func()) func() {
-			return ds.state.Watch(func(c domain.Change) {
+			return s.state.Watch(func(c domain.Change) {
 				if c.Parts&domain.Values != 0 {
 					changed()
 				}

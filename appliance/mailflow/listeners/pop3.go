@@ -25,15 +25,15 @@ var POP3 = setting.Key[bool]{Name: "pop3", Codec: setting.Flag("on")}
 
 // POP3Part serves POP3 at this office's port, and to the local users who connect to other offices. mailbox is
 // pop3d.Deps.Mailbox.
-func (ds *Service) POP3Part(mailbox func(mesh.MailboxID) (*access.Mailbox, error)) part.Part {
+func (s *Service) POP3Part(mailbox func(mesh.MailboxID) (*access.Mailbox, error)) part.Part {
 	server := sync.OnceValue(func() *pop3d.Server { // the store is not open yet
-		return pop3d.New(pop3d.Deps{Login: ds.pop3Login, Failures: &ds.d.Logins.Failures, Mailbox: mailbox, Rows: ds.h.Store.Rows(),
-			Location: pop3Rows, TLS: ds.d.TLS(), Log: ds.d.Logger("pop3d")})
+		return pop3d.New(pop3d.Deps{Login: s.pop3Login, Failures: &s.d.Logins.Failures, Mailbox: mailbox, Rows: s.h.Store.Rows(),
+			Location: pop3Rows, TLS: s.d.TLS(), Log: s.d.Logger("pop3d")})
 	})
 	return part.Part{
 		Name: "pop3",
 		Services: []part.Service{{Name: login.ServicePOP3, Serve: func(ctx context.Context, stream *link.Conn) error {
-			return ds.serveForwarded(ctx, server, stream)
+			return s.serveProxiedPOP3(ctx, server, stream)
 		}}},
 		MailboxRows: func(m mesh.MailboxID) []string {
 			_, prefix := pop3Rows(m)
@@ -41,10 +41,10 @@ func (ds *Service) POP3Part(mailbox func(mesh.MailboxID) (*access.Mailbox, error
 		},
 		Run: []func(context.Context) error{
 			func(ctx context.Context) error {
-				return ds.optionalListener("POP3", "listen.pop3s", ds.h.Config.Listen.POP3S, POP3, server().Serve).Run(ctx)
+				return s.optionalListener("POP3", "listen.pop3s", s.h.Config.Listen.POP3S, POP3, server().Serve).Run(ctx)
 			},
 			// Account.IsValid covers every reason to end a session.
-			func(ctx context.Context) error { return ds.endSessions(ctx, func(mesh.ID) {}, server().Recheck) },
+			func(ctx context.Context) error { return s.endSessions(ctx, func(mesh.ID) {}, server().Recheck) },
 		},
 	}
 }
@@ -54,8 +54,8 @@ func pop3Rows(m mesh.MailboxID) (space, prefix string) {
 }
 
 // pop3Login implements pop3d.Deps.Login.
-func (ds *Service) pop3Login(ctx context.Context, name, password string, from netip.Addr) (pop3d.Account, error) {
-	l, err := ds.d.Logins.LogIn(ctx, signin.Request{Name: name, Password: password, Protocol: signin.POP3, From: from})
+func (s *Service) pop3Login(ctx context.Context, name, password string, from netip.Addr) (pop3d.Account, error) {
+	l, err := s.d.Logins.LogIn(ctx, signin.Request{Name: name, Password: password, Protocol: signin.POP3, From: from})
 	switch restriction, isRestricted := errors.AsType[passwords.Restriction](err); {
 	case isRestricted:
 		return pop3d.Account{}, &pop3d.RefusedError{Text: restriction.Message()}
@@ -69,30 +69,30 @@ func (ds *Service) pop3Login(ctx context.Context, name, password string, from ne
 			authproxy.Proxy(client, buffered, authproxy.Client{}, l.Home, ctx.Done())
 		}}, nil
 	}
-	isHere, err := ds.d.PrepareMailbox(ctx, l.User.Mailbox)
+	isHere, err := s.d.PrepareMailbox(ctx, l.User.Mailbox)
 	if err == nil && !isHere {
-		err = ds.d.HomeError(l.User.Home, nil)
+		err = s.d.HomeError(l.User.Home, nil)
 	}
-	return ds.pop3Account(l.User, l.IsStillAllowed, from, 0), err
+	return s.pop3Account(l.User, l.IsStillAllowed, from, 0), err
 }
 
-// serveForwarded checks a sign-in that another office forwards, and serves its session.
-func (ds *Service) serveForwarded(ctx context.Context, server func() *pop3d.Server, stream *link.Conn) error {
+// serveProxiedPOP3 checks a sign-in that another office proxies, and serves its session.
+func (s *Service) serveProxiedPOP3(ctx context.Context, server func() *pop3d.Server, stream *link.Conn) error {
 	defer stream.Close()
-	who, err := ds.d.Logins.Receive(ctx, stream, login.ServicePOP3)
+	who, err := s.d.Logins.Receive(ctx, stream, login.ServicePOP3)
 	if err != nil {
 		return err
 	}
-	if _, err := ds.d.PrepareMailbox(ctx, who.User.Mailbox); err != nil {
+	if _, err := s.d.PrepareMailbox(ctx, who.User.Mailbox); err != nil {
 		return err
 	}
-	server().Resume(ctx, stream, who.From, ds.pop3Account(who.User, who.IsStillAllowed, who.From, stream.Peer()))
+	server().Resume(ctx, stream, who.From, s.pop3Account(who.User, who.IsStillAllowed, who.From, stream.Peer()))
 	return nil
 }
 
-func (ds *Service) pop3Account(u *domain.User, isStillAllowed func() bool, from netip.Addr, via mesh.NodeID) pop3d.Account {
-	return pop3d.Account{User: u.ID.String(), Mailbox: u.Mailbox, Track: ds.d.Track(signin.POP3, u.ID, from, via), IsValid: func() bool {
-		home, _, _ := ds.state.Home(u.Mailbox)
-		return home == ds.h.Offices.Self() && POP3.Get(ds.state) && isStillAllowed()
+func (s *Service) pop3Account(u *domain.User, isStillAllowed func() bool, from netip.Addr, via mesh.NodeID) pop3d.Account {
+	return pop3d.Account{User: u.ID.String(), Mailbox: u.Mailbox, Track: s.d.Track(signin.POP3, u.ID, from, via), IsValid: func() bool {
+		home, _, _ := s.state.Home(u.Mailbox)
+		return home == s.h.Offices.Self() && POP3.Get(s.state) && isStillAllowed()
 	}}
 }

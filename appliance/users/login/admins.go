@@ -17,38 +17,37 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// Administrators are accounts of their own. Their passwords are sealed to the
-// candidates, so a plain member, whose machine may be stolen, neither holds nor
-// sees one: its commands and pages say where to go instead.
+// Administrators have separate accounts. Their passwords are sealed to the master candidates, so a branch-only office,
+// whose machine may be stolen, neither stores nor sees one. Its commands and pages refer to a candidate instead.
 
 // AuthenticateAdmin checks an administrator's password and records a wrong one. It opens nothing: the admin console
 // starts a session only if the gate admits it.
-func (lg *Service) AuthenticateAdmin(ctx context.Context, name, password string, from netip.Addr) (apitypes.Actor, error) {
-	if err := lg.h.Company.CheckCanAdminister(); err != nil {
+func (s *Service) AuthenticateAdmin(ctx context.Context, name, password string, from netip.Addr) (apitypes.Actor, error) {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Actor{}, err
 	}
 	began := time.Now()
-	a, known := lg.state.Admin(name)
+	a, known := s.state.Admin(name)
 	var c passwords.Credential
 	verifier := ""
 	if known {
 		c = passwords.Credential{User: a.ID, Version: a.CredVersion, Fingerprint: a.Verifier.Candidates}
 		var err error
-		if verifier, err = lg.state.AdminVerifier(a); err != nil {
+		if verifier, err = s.state.AdminVerifier(a); err != nil {
 			return apitypes.Actor{}, err
 		}
 	}
-	end, err := lg.turns.Wait(ctx, from, name)
+	end, err := s.turns.Wait(ctx, from, name)
 	if err != nil {
 		return apitypes.Actor{}, err
 	}
-	right, err := lg.Checker.Check(ctx, c, verifier, password)
-	if err == nil && !right {
+	isCorrect, err := s.Checker.Check(ctx, c, verifier, password)
+	if err == nil && !isCorrect {
 		if known && from.IsValid() {
-			lg.d.Gate().Record(signin.Attempt{Account: credentials.Account{ID: a.ID, IsAdmin: true}, Protocol: signin.Admin,
+			s.d.Gate().Record(signin.Attempt{Account: credentials.Account{ID: a.ID, IsAdmin: true}, Protocol: signin.Admin,
 				Proof: passwordProof(""), From: from}, signin.ErrWrongPassword)
 		}
-		delayFailure(ctx, &lg.AdminFailures, from, name, began, end)
+		delayFailure(ctx, &s.AdminFailures, from, name, began, end)
 		return apitypes.Actor{}, &apitypes.Error{Kind: apitypes.Denied, Code: "login", Text: "The user name or password is incorrect.",
 			NextStep: "Administrators have a separate user name and password; a mailbox password does not work in the admin console."}
 	}
@@ -56,78 +55,78 @@ func (lg *Service) AuthenticateAdmin(ctx context.Context, name, password string,
 	if err != nil {
 		return apitypes.Actor{}, err
 	}
-	lg.AdminFailures.Succeeded(from, name)
-	who := lg.d.Accounts().SessionActor(a)
+	s.AdminFailures.Succeeded(from, name)
+	who := s.d.Accounts().SessionActor(a)
 	if !who.Valid() {
 		return apitypes.Actor{}, apitypes.Errorf(apitypes.Denied, "login.closed",
 			"This administrator account is disabled because its mailbox is disabled.")
 	}
-	if u := lg.d.Accounts().LinkedUser(a.ID); u != nil {
-		if same, err := lg.IsMailboxPassword(ctx, u, password); err == nil && same && !lg.oneForBoth(a, u) {
+	if u := s.d.Accounts().LinkedUser(a.ID); u != nil {
+		if same, err := s.IsMailboxPassword(ctx, u, password); err == nil && same && !s.mayReusePassword(a, u) {
 			who.PasswordChangeReason = apitypes.PasswordReused
 		}
 	}
 	return who, nil
 }
 
-// oneForBoth reports whether a password may open mailbox and administration: that of who has founded the
-// company, until it has an office whose machine may be stolen.
-func (lg *Service) oneForBoth(a *domain.Admin, u *domain.User) bool {
+// mayReusePassword reports whether one password may open both a mailbox and the admin console. Only the founder's first
+// password may, until the company has a branch-only office, whose machine may be stolen.
+func (s *Service) mayReusePassword(a *domain.Admin, u *domain.User) bool {
 	return a.CredVersion == 1 && u.CredVersion == 1 &&
-		!slices.ContainsFunc(lg.state.Members(), func(x *domain.Node) bool { return !x.Candidate() })
+		!slices.ContainsFunc(s.state.Members(), func(x *domain.Node) bool { return !x.Candidate() })
 }
 
 // IsMailboxPassword reports whether password matches the verifier that Posthouse stores for a user.
-func (lg *Service) IsMailboxPassword(ctx context.Context, u *domain.User, password string) (bool, error) {
-	verifier, err := lg.state.Verifier(u)
+func (s *Service) IsMailboxPassword(ctx context.Context, u *domain.User, password string) (bool, error) {
+	verifier, err := s.state.Verifier(u)
 	if err != nil || verifier == "" {
 		return false, err
 	}
-	return lg.Checker.Check(ctx, credential(u), verifier, password)
+	return s.Checker.Check(ctx, credential(u), verifier, password)
 }
 
-// IsMailbox implements ui.Deps.OpenMailbox.
-func (lg *Service) IsMailbox(name string) bool {
-	u, ok := lg.d.Directories().UserByLogin(name)
-	return ok && !u.Disabled && (u.Verifier != nil || lg.d.Directories().Manages(u)) // the founder's may have no password
+// IsMailbox reports whether name is that of a user who can sign in.
+func (s *Service) IsMailbox(name string) bool {
+	u, ok := s.d.Directories().UserByLogin(name)
+	return ok && !u.Disabled && (u.Verifier != nil || s.d.Directories().Manages(u)) // the founder's may have no password
 }
 
-// AdminHasMailbox implements ui.Deps.AdminHasMailbox.
-func (lg *Service) AdminHasMailbox(name string) bool {
-	a, ok := lg.state.Admin(name)
+// AdminHasMailbox reports whether the named administrator is linked to a user who can sign in.
+func (s *Service) AdminHasMailbox(name string) bool {
+	a, ok := s.state.Admin(name)
 	if !ok {
 		return false
 	}
-	u := lg.d.Accounts().LinkedUser(a.ID)
-	return u != nil && lg.IsMailbox(u.Address)
+	u := s.d.Accounts().LinkedUser(a.ID)
+	return u != nil && s.IsMailbox(u.Address)
 }
 
-// IsAdministrator implements ui.Deps.IsAdministrator. The mailbox is here: no other office is to see what
-// may be the administrator's password.
-func (lg *Service) IsAdministrator(name string) bool {
-	_, ok := lg.state.Admin(name)
-	u, person := lg.d.Directories().UserByLogin(name)
-	return ok && person && u.Home == lg.h.Offices.Self()
+// IsAdministrator reports whether name is that of both an administrator and a local user. The user must be local,
+// because no other office may see what could be the administrator's password.
+func (s *Service) IsAdministrator(name string) bool {
+	_, ok := s.state.Admin(name)
+	u, isUser := s.d.Directories().UserByLogin(name)
+	return ok && isUser && u.Home == s.h.Offices.Self()
 }
 
 // ResumeAdmin returns the administrator whose saved session has the given accounts.AdminCredentialID.
-func (lg *Service) ResumeAdmin(account string) (apitypes.Actor, error) {
-	if err := lg.h.Company.CheckCanAdminister(); err != nil {
+func (s *Service) ResumeAdmin(account string) (apitypes.Actor, error) {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Actor{}, err
 	}
-	for _, a := range lg.state.Admins() {
+	for _, a := range s.state.Admins() {
 		if accounts.AdminCredentialID(a) == account {
-			return lg.d.Accounts().SessionActor(a), nil
+			return s.d.Accounts().SessionActor(a), nil
 		}
 	}
 	return apitypes.Actor{}, apitypes.Errorf(apitypes.Denied, "login", "Sign in again.")
 }
 
 // LookupAdmin returns an administrator and the actor for a new session. It returns false if the account may not sign in here.
-func (lg *Service) LookupAdmin(id mesh.ID) (*domain.Admin, apitypes.Actor, bool) {
-	for _, a := range lg.state.Admins() {
-		if a.ID == id && lg.h.Company.CheckCanAdminister() == nil {
-			who := lg.d.Accounts().SessionActor(a)
+func (s *Service) LookupAdmin(id mesh.ID) (*domain.Admin, apitypes.Actor, bool) {
+	for _, a := range s.state.Admins() {
+		if a.ID == id && s.h.Company.CheckCanAdminister() == nil {
+			who := s.d.Accounts().SessionActor(a)
 			return a, who, who.Valid()
 		}
 	}
@@ -135,14 +134,14 @@ func (lg *Service) LookupAdmin(id mesh.ID) (*domain.Admin, apitypes.Actor, bool)
 }
 
 // AdminNotBefore returns the credentials.Factors.NotBefore of an administrator.
-func (lg *Service) AdminNotBefore(id mesh.ID) int64 {
-	return credentials.Account{ID: id, IsAdmin: true}.Factors(lg.state).NotBefore
+func (s *Service) AdminNotBefore(id mesh.ID) int64 {
+	return credentials.Account{ID: id, IsAdmin: true}.Factors(s.state).NotBefore
 }
 
-// SignedInUser implements ui.Deps.SignedInUser.
-func (lg *Service) SignedInUser(r *http.Request) (portal.User, string) {
-	p, ok := lg.d.SessionUser(r)
-	if a, is := lg.d.Accounts().LinkedAdmin(p.ID); ok && is {
+// SignedInUser returns the user of a request's portal session, and the name of the linked administrator or "".
+func (s *Service) SignedInUser(r *http.Request) (portal.User, string) {
+	p, ok := s.d.SessionUser(r)
+	if a, is := s.d.Accounts().LinkedAdmin(p.ID); ok && is {
 		return p, a.Name
 	}
 	return p, ""
@@ -153,14 +152,14 @@ const AdminNetworksSetting = "admins-from"
 
 // IsAllowedAddr reports whether an address is in the administrators' networks, or is one from which another office
 // connects. That office's users come from the same address.
-func (lg *Service) IsAllowedAddr(a netip.Addr) bool {
-	if o, err := apitypes.ParseAdminNetworks(lg.state.Settings().Values[AdminNetworksSetting]); err == nil && o.Allows(a) {
+func (s *Service) IsAllowedAddr(a netip.Addr) bool {
+	if o, err := apitypes.ParseAdminNetworks(s.state.Settings().Values[AdminNetworksSetting]); err == nil && o.Allows(a) {
 		return true
 	}
-	if lg.h.Lifecycle.CheckReady() != nil {
+	if s.h.Lifecycle.CheckReady() != nil {
 		return false
 	}
-	for _, p := range lg.d.Peers() {
+	for _, p := range s.d.Peers() {
 		if p.Addr.Addr().Unmap() == a {
 			return true
 		}

@@ -17,8 +17,7 @@ import (
 	"posthouse/transport/link"
 )
 
-// Services of a home: the log-in of one of its people at another node, and the
-// session behind it.
+// The services at which a home checks a sign-in that another office received, and then serves the session.
 const (
 	ServiceIMAP       = "imap/1"
 	ServicePOP3       = "pop3/1"
@@ -38,73 +37,73 @@ func serviceOf(p signin.Protocol) string {
 }
 
 const (
-	// knownLimit is for a home to agree with a password that is known to be right.
-	knownLimit = 8 * time.Second
-	busyPause  = 500 * time.Millisecond
+	// confirmTimeout limits the wait for a home to confirm a password that this office has found correct.
+	confirmTimeout = 8 * time.Second
+	busyPause      = 500 * time.Millisecond
 )
 
-// askHome has a user's home check a password. It returns the stream on which the session continues, and
+// checkAtHome has a user's home check a password. It returns the stream on which the session continues, and
 // the ID of the app password if it was one. Its errors are ErrIncorrect, Deps.HomeError's and a passwords.Restriction.
 // isKnown reports that this office has already found the password correct.
-func (lg *Service) askHome(ctx context.Context, home mesh.NodeID, q passwords.Request, isKnown bool) (authproxy.Stream, string, error) {
+func (s *Service) checkAtHome(ctx context.Context, home mesh.NodeID, q passwords.Request, isKnown bool) (authproxy.Stream, string, error) {
 	service, limit := serviceOf(signin.Protocol(q.Protocol)), passwords.ResponseTimeout
 	if isKnown {
-		limit = knownLimit
-		if service == ServiceSubmission && !lg.d.IsServing(home) {
-			return nil, "", lg.d.HomeError(home, nil) // this office can serve the client at once
+		limit = confirmTimeout
+		if service == ServiceSubmission && !s.d.IsServing(home) {
+			return nil, "", s.d.HomeError(home, nil) // this office can serve the client at once
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		s, reply, err := lg.askOnce(ctx, home, service, q)
+		stream, reply, err := s.requestCheck(ctx, home, service, q)
 		switch {
-		case s != nil:
-			return s, reply.AppPasswordID, nil
+		case stream != nil:
+			return stream, reply.AppPasswordID, nil
 		case reply.Verdict == passwords.Incorrect:
 			return nil, "", cmp.Or(err, error(ErrIncorrect))
-		case service == ServicePOP3 && errors.Is(err, link.ErrNoService) && lg.lacksPOP3(home):
+		case service == ServicePOP3 && errors.Is(err, link.ErrNoService) && s.lacksPOP3(home):
 			return nil, "", transport.Faultf(454, "4.7.0",
-				"Your mailbox is hosted at %s, which runs an older version without POP3", lg.state.NodeName(home))
+				"Your mailbox is hosted at %s, which runs an older version without POP3", s.state.NodeName(home))
 		case reply.Verdict != passwords.Busy:
-			return nil, "", lg.d.HomeError(home, err)
+			return nil, "", s.d.HomeError(home, err)
 		}
 		select {
 		case <-time.After(busyPause):
 		case <-ctx.Done():
-			return nil, "", lg.d.HomeError(home, errors.New("the office is busy with other sign-ins"))
+			return nil, "", s.d.HomeError(home, errors.New("the office is busy with other sign-ins"))
 		}
 	}
 }
 
-// lacksPOP3 tells an office that was rolled back from one that is starting, which offers no services either.
-func (lg *Service) lacksPOP3(office mesh.NodeID) bool {
-	x, ok := lg.state.Node(office)
+// lacksPOP3 distinguishes an office that was rolled back from one that is starting, which offers no services either.
+func (s *Service) lacksPOP3(office mesh.NodeID) bool {
+	x, ok := s.state.Node(office)
 	return ok && x.Level < signin.POP3AndLDAPLevel
 }
 
-// askOnce returns a stream only with the verdict passwords.Correct.
-func (lg *Service) askOnce(ctx context.Context, home mesh.NodeID, service string, q passwords.Request) (*link.Conn,
+// requestCheck returns a stream only with the verdict passwords.Correct.
+func (s *Service) requestCheck(ctx context.Context, home mesh.NodeID, service string, q passwords.Request) (*link.Conn,
 	passwords.Response, error) {
-	s, err := lg.h.Offices.Dial(ctx, home, service, link.Client)
+	stream, err := s.h.Offices.Dial(ctx, home, service, link.Client)
 	if err != nil {
 		return nil, passwords.Response{}, err
 	}
-	stop := endWith(ctx, s)
-	reply, err := passwords.CheckRemote(s, q)
+	stop := endWith(ctx, stream)
+	reply, err := passwords.CheckRemote(stream, q)
 	if !stop() && err == nil {
 		err = context.Cause(ctx)
 	}
 	if err != nil || reply.Verdict != passwords.Correct {
-		s.Close()
+		stream.Close()
 		return nil, reply, err
 	}
-	return s, reply, nil
+	return stream, reply, nil
 }
 
 // endWith interrupts all I/O on a stream when ctx is done.
-func endWith(ctx context.Context, s *link.Conn) (stop func() bool) {
-	return context.AfterFunc(ctx, func() { s.SetDeadline(time.Unix(1, 0)) })
+func endWith(ctx context.Context, stream *link.Conn) (stop func() bool) {
+	return context.AfterFunc(ctx, func() { stream.SetDeadline(time.Unix(1, 0)) })
 }
 
 // Proxied is the session of a local user who has signed in at another office.
@@ -120,7 +119,7 @@ type Proxied struct {
 
 // homePolicy implements passwords.Policy for one stream from another office.
 type homePolicy struct {
-	lg   *Service
+	s    *Service
 	peer mesh.NodeID
 	// protocol is the one that the stream's service carries.
 	protocol signin.Protocol
@@ -138,8 +137,8 @@ func (p *homePolicy) attempt(q passwords.Request, appPasswordID string) signin.A
 // q, or "" if there is no match. It always returns "" for a request from an office that runs an older version.
 // That office would treat the app password as the main password and allow web sign-in.
 func (p *homePolicy) MatchAppPassword(q passwords.Request) string {
-	u, ok := p.lg.state.User(q.User)
-	if !ok || u.Home != p.lg.h.Offices.Self() || u.Disabled || q.Protocol == "" {
+	u, ok := p.s.state.User(q.User)
+	if !ok || u.Home != p.s.h.Offices.Self() || u.Disabled || q.Protocol == "" {
 		return ""
 	}
 	return credentials.MatchAppPassword(u, q.Password)
@@ -149,15 +148,16 @@ func (p *homePolicy) MatchAppPassword(q passwords.Request) string {
 // whose password is correct, and returns an error if they refuse the sign-in.
 func (p *homePolicy) Admit(q passwords.Request, appPasswordID string) error {
 	p.admitted = p.attempt(q, appPasswordID)
-	return p.lg.d.Gate().Admit(p.admitted)
+	return p.s.d.Gate().Admit(p.admitted)
 }
 
-// Receive checks the sign-in at the start of a stream. The other office is trusted only about the client's address.
-func (lg *Service) Receive(ctx context.Context, s *link.Conn, service string) (who Proxied, err error) {
-	if err := lg.d.WaitForCatchUp(ctx); err != nil {
+// Receive checks the sign-in at the start of a stream to one of the services. The other office is trusted only about
+// the client's address.
+func (s *Service) Receive(ctx context.Context, stream *link.Conn, service string) (who Proxied, err error) {
+	if err := s.d.WaitForCatchUp(ctx); err != nil {
 		return who, err
 	}
-	policy := &homePolicy{lg: lg, peer: s.Peer(), protocol: signin.Submission}
+	policy := &homePolicy{s: s, peer: stream.Peer(), protocol: signin.Submission}
 	switch service {
 	case ServiceIMAP:
 		policy.protocol = signin.IMAP
@@ -166,8 +166,8 @@ func (lg *Service) Receive(ctx context.Context, s *link.Conn, service string) (w
 	}
 	limited, cancel := context.WithTimeout(ctx, passwords.ResponseTimeout)
 	defer cancel()
-	stop := endWith(limited, s)
-	q, v, err := lg.server.Serve(limited, s, s.Peer(), policy)
+	stop := endWith(limited, stream)
+	q, v, err := s.server.Serve(limited, stream, stream.Peer(), policy)
 	if !stop() && err == nil {
 		err = context.Cause(limited)
 	}
@@ -175,10 +175,10 @@ func (lg *Service) Receive(ctx context.Context, s *link.Conn, service string) (w
 	if err != nil {
 		return who, err
 	}
-	u, known := lg.state.User(q.User)
+	u, known := s.state.User(q.User)
 	if v == passwords.Incorrect && known {
-		lg.h.Log.Warn("wrong password at another node", "peer", lg.state.NodeName(s.Peer()), "from", who.From.String(), "user", u.Address)
-		lg.recordWrongPassword(policy.attempt(q, ""), q.Password)
+		s.h.Log.Warn("wrong password at another node", "peer", s.state.NodeName(stream.Peer()), "from", who.From.String(), "user", u.Address)
+		s.recordWrongPassword(policy.attempt(q, ""), q.Password)
 	}
 	// A check for a page or for DAV gets a verdict, but never this service's session.
 	if v != passwords.Correct || !known || policy.admitted.Protocol != policy.protocol {
@@ -187,12 +187,12 @@ func (lg *Service) Receive(ctx context.Context, s *link.Conn, service string) (w
 	if policy.admitted.Method == signin.Password && u.CredVersion != q.CredentialVersion {
 		return who, ErrIncorrect
 	}
-	who.IsStillAllowed = lg.still(u, policy.admitted)
-	if who.Client, err = authproxy.ReadClient(s); err != nil {
+	who.IsStillAllowed = s.sessionCheck(u, policy.admitted)
+	if who.Client, err = authproxy.ReadClient(stream); err != nil {
 		return who, err
 	}
 	// Sessions end when the account changes, but the servers do not know this one yet.
-	if u, known = lg.state.User(q.User); !known || u.Home != lg.h.Offices.Self() || !who.IsStillAllowed() {
+	if u, known = s.state.User(q.User); !known || u.Home != s.h.Offices.Self() || !who.IsStillAllowed() {
 		return who, ErrIncorrect
 	}
 	who.User = u

@@ -91,20 +91,20 @@ func New(h part.Host, d Deps) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	lg := &Service{h: h, d: d, state: h.Company.State(), Checker: check}
-	lg.server = passwords.NewServer(check, lg.verifierHere)
-	lg.Failures.OnFailure = func(from netip.Addr, user string, times int) {
-		lg.h.Log.Warn("wrong password", "from", from.String(), "user", user, "times", times)
+	s := &Service{h: h, d: d, state: h.Company.State(), Checker: check}
+	s.server = passwords.NewServer(check, s.localVerifier)
+	s.Failures.OnFailure = func(from netip.Addr, user string, times int) {
+		s.h.Log.Warn("wrong password", "from", from.String(), "user", user, "times", times)
 	}
-	lg.AdminFailures.OnFailure = lg.Failures.OnFailure
-	lg.server.CheckDirectory = func(ctx context.Context, user mesh.ID, password string) (bool, error) {
-		u, ok := lg.state.User(user)
+	s.AdminFailures.OnFailure = s.Failures.OnFailure
+	s.server.CheckDirectory = func(ctx context.Context, user mesh.ID, password string) (bool, error) {
+		u, ok := s.state.User(user)
 		if !ok {
 			return false, nil
 		}
-		return lg.checkDirectory(ctx, u, password)
+		return s.checkDirectory(ctx, u, password)
 	}
-	return lg, nil
+	return s, nil
 }
 
 // credential identifies a user's current main password. Its fingerprint is the verifier as sealed for
@@ -127,34 +127,34 @@ func passwordProof(appPasswordID string) signin.Proof {
 
 // checkDirectory asks a user's directory. It never passes on an app password, because a phone that retries
 // a revoked one would lock the account there.
-func (lg *Service) checkDirectory(ctx context.Context, u *domain.User, password string) (bool, error) {
+func (s *Service) checkDirectory(ctx context.Context, u *domain.User, password string) (bool, error) {
 	if credentials.LooksLikeAppPassword(password) {
 		return false, nil
 	}
-	return lg.d.Directories().CheckPassword(ctx, u, credential(u), password)
+	return s.d.Directories().CheckPassword(ctx, u, credential(u), password)
 }
 
 // verify checks a main password at this office. The error is ErrIncorrect for a wrong one, and
 // domain.ErrSealed if only the home can tell.
-func (lg *Service) verify(ctx context.Context, u *domain.User, password string) (err error) {
+func (s *Service) verify(ctx context.Context, u *domain.User, password string) (err error) {
 	isCorrect := false
 	switch {
-	case !lg.d.Directories().Manages(u) && u.Verifier == nil:
-		_, err = lg.Checker.Check(ctx, passwords.Credential{}, "", password) // takes as long as any other check
-	case lg.Checker.IsCached(credential(u), password):
+	case !s.d.Directories().Manages(u) && u.Verifier == nil:
+		_, err = s.Checker.Check(ctx, passwords.Credential{}, "", password) // takes as long as any other check
+	case s.Checker.IsCached(credential(u), password):
 		return nil
-	case lg.d.Directories().Manages(u):
-		if isCorrect, err = lg.checkDirectory(ctx, u, password); errors.Is(err, passwords.ErrDirectoryUnavailable) {
-			if err = error(errDirectoryDown); u.Home != lg.h.Offices.Self() {
+	case s.d.Directories().Manages(u):
+		if isCorrect, err = s.checkDirectory(ctx, u, password); errors.Is(err, passwords.ErrDirectoryUnavailable) {
+			if err = error(errDirectoryDown); u.Home != s.h.Offices.Self() {
 				err = domain.ErrSealed
 			}
 		}
 	default:
-		verifier, sealed := lg.state.Verifier(u)
+		verifier, sealed := s.state.Verifier(u)
 		if sealed != nil {
 			return sealed
 		}
-		isCorrect, err = lg.Checker.Check(ctx, credential(u), verifier, password)
+		isCorrect, err = s.Checker.Check(ctx, credential(u), verifier, password)
 	}
 	if err == nil && !isCorrect {
 		return ErrIncorrect
@@ -178,64 +178,64 @@ type Result struct {
 // LogIn checks a user's main password or app password and applies the gate. Every protocol signs in through
 // it. The error is ErrIncorrect for a wrong password, after the same time whether or not the user exists;
 // Deps.HomeError's if no office can tell; or a passwords.Restriction. The office that decides records the attempt.
-func (lg *Service) LogIn(ctx context.Context, r signin.Request) (Result, error) {
-	l, err := lg.authenticate(ctx, r)
+func (s *Service) LogIn(ctx context.Context, r signin.Request) (Result, error) {
+	l, err := s.authenticate(ctx, r)
 	if err != nil {
 		return Result{}, err
 	}
 	if l.attempt.Method == signin.Password { // a phone's sign-ins must not clear the delay for guessing the main password
-		lg.Failures.Succeeded(r.From, r.Name)
+		s.Failures.Succeeded(r.From, r.Name)
 	}
-	l.IsStillAllowed = lg.still(l.User, l.attempt)
+	l.IsStillAllowed = s.sessionCheck(l.User, l.attempt)
 	return l, nil
 }
 
 // authenticate is LogIn without its effect on the delay after wrong passwords.
-func (lg *Service) authenticate(ctx context.Context, r signin.Request) (Result, error) {
-	gate := lg.d.Gate()
-	if err := lg.d.WaitForCatchUp(ctx); err != nil {
+func (s *Service) authenticate(ctx context.Context, r signin.Request) (Result, error) {
+	gate := s.d.Gate()
+	if err := s.d.WaitForCatchUp(ctx); err != nil {
 		return Result{}, err
 	}
-	u, ok := lg.d.Directories().UserByLogin(r.Name)
+	u, ok := s.d.Directories().UserByLogin(r.Name)
 	if !ok {
-		if err := lg.d.CheckReadable(); err != nil {
+		if err := s.d.CheckReadable(); err != nil {
 			return Result{}, err
 		}
 	}
 	if !ok || u.Disabled {
-		_, err := lg.Checker.Check(ctx, passwords.Credential{}, "", r.Password) // takes as long as any other check
+		_, err := s.Checker.Check(ctx, passwords.Credential{}, "", r.Password) // takes as long as any other check
 		return Result{}, cmp.Or(err, error(ErrIncorrect))
 	}
 	l := Result{User: u, attempt: signin.Attempt{Account: credentials.Account{ID: u.ID}, Protocol: r.Protocol, From: r.From,
 		Proof: passwordProof(credentials.MatchAppPassword(u, r.Password)), Via: api.PeerFromContext(ctx)}}
 	var err error
 	if l.attempt.Method == signin.Password {
-		err = lg.verify(ctx, u, r.Password)
+		err = s.verify(ctx, u, r.Password)
 	}
 	isKnown := err == nil
 	switch _, isRestricted := errors.AsType[passwords.Restriction](err); {
 	case errors.Is(err, ErrIncorrect):
-		lg.recordWrongPassword(l.attempt, r.Password)
+		s.recordWrongPassword(l.attempt, r.Password)
 		return Result{}, err
 	case isRestricted:
 		gate.Record(l.attempt, err)
 		return Result{}, err
 	case err != nil && !errors.Is(err, domain.ErrSealed):
 		return Result{}, err
-	case u.Home == lg.h.Offices.Self() && !isKnown: // it was moved here by an office that could not reseal its verifier
-		return Result{}, lg.d.HomeError(u.Home, err)
-	case u.Home == lg.h.Offices.Self(), isKnown && gate.Permit(l.attempt) != nil:
+	case u.Home == s.h.Offices.Self() && !isKnown: // it was moved here by an office that could not reseal its verifier
+		return Result{}, s.d.HomeError(u.Home, err)
+	case u.Home == s.h.Offices.Self(), isKnown && gate.Permit(l.attempt) != nil:
 		return l, gate.Admit(l.attempt)
 	}
-	return lg.logInAtHome(ctx, l, r.Password, isKnown)
+	return s.logInAtHome(ctx, l, r.Password, isKnown)
 }
 
 // logInAtHome continues authenticate for a user of another office. isKnown reports that the password is correct.
-func (lg *Service) logInAtHome(ctx context.Context, l Result, password string, isKnown bool) (Result, error) {
-	gate, c := lg.d.Gate(), credential(l.User)
+func (s *Service) logInAtHome(ctx context.Context, l Result, password string, isKnown bool) (Result, error) {
+	gate, c := s.d.Gate(), credential(l.User)
 	q := passwords.NewRequest(c, password, l.attempt.From)
 	q.Protocol = string(l.attempt.Protocol)
-	home, appPasswordID, err := lg.askHome(ctx, l.User.Home, q, isKnown)
+	home, appPasswordID, err := s.checkAtHome(ctx, l.User.Home, q, isKnown)
 	if _, isRestricted := errors.AsType[passwords.Restriction](err); err != nil {
 		if !isKnown || isRestricted || errors.Is(err, ErrIncorrect) || serviceOf(l.attempt.Protocol) != ServiceSubmission {
 			return Result{}, err
@@ -247,7 +247,7 @@ func (lg *Service) logInAtHome(ctx context.Context, l Result, password string, i
 		return l, nil
 	}
 	if !credentials.LooksLikeAppPassword(password) {
-		lg.Checker.Remember(c, password)
+		s.Checker.Remember(c, password)
 	}
 	if gate.Permit(l.attempt) != nil { // the home runs an older version, or is behind
 		home.Close()
@@ -258,20 +258,20 @@ func (lg *Service) logInAtHome(ctx context.Context, l Result, password string, i
 }
 
 // recordWrongPassword adds a failure to the sign-in history, where a lost phone must not look like a typing error.
-func (lg *Service) recordWrongPassword(attempt signin.Attempt, password string) {
+func (s *Service) recordWrongPassword(attempt signin.Attempt, password string) {
 	if credentials.LooksLikeAppPassword(password) {
 		attempt.Proof = signin.Proof{Method: signin.AppPassword}
 	}
-	lg.d.Gate().Record(attempt, signin.ErrWrongPassword)
+	s.d.Gate().Record(attempt, signin.ErrWrongPassword)
 }
 
-// still returns a function that reports whether a session may continue. u is the user at its start.
-func (lg *Service) still(u *domain.User, attempt signin.Attempt) func() bool {
+// sessionCheck returns a function that reports whether a session may continue. u is the user at its start.
+func (s *Service) sessionCheck(u *domain.User, attempt signin.Attempt) func() bool {
 	notBefore := credentials.FactorsOf(u).NotBefore
 	return func() bool {
-		now, ok := lg.state.User(u.ID)
+		now, ok := s.state.User(u.ID)
 		return ok && !now.Disabled && now.CredVersion == u.CredVersion && credentials.FactorsOf(now).NotBefore == notBefore &&
-			lg.d.Gate().Permit(attempt) == nil
+			s.d.Gate().Permit(attempt) == nil
 	}
 }
 
@@ -286,40 +286,40 @@ func delayFailure(ctx context.Context, failures *passwords.FailureTracker, from 
 }
 
 // AuthenticateHTTP implements portal.Deps.Authenticate.
-func (lg *Service) AuthenticateHTTP(ctx context.Context, r signin.Request) (portal.User, error) {
-	l, err := lg.LogInThrottled(ctx, r)
+func (s *Service) AuthenticateHTTP(ctx context.Context, r signin.Request) (portal.User, error) {
+	l, err := s.LogInThrottled(ctx, r)
 	if errors.Is(err, ErrIncorrect) {
 		return portal.User{}, portal.ErrBadCredentials
 	} else if err != nil {
 		return portal.User{}, err
 	}
-	who := lg.d.PortalUser(l.User)
+	who := s.d.PortalUser(l.User)
 	who.Proof = l.attempt.Proof
 	return who, nil
 }
 
 // LogInThrottled is like LogIn for protocols that need only the verdict from the user's home. It limits a
 // client's concurrent attempts, and delays the error for a wrong password.
-func (lg *Service) LogInThrottled(ctx context.Context, r signin.Request) (Result, error) {
-	if err := lg.h.Lifecycle.CheckStarted(); err != nil {
+func (s *Service) LogInThrottled(ctx context.Context, r signin.Request) (Result, error) {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return Result{}, err
 	}
 	began, end := time.Now(), func() {}
 	// DAV clients send their password with each request, so one that is known to be correct does not wait.
-	u, ok := lg.state.Login(r.Name)
-	if !ok || !lg.Checker.IsCached(credential(u), r.Password) && credentials.MatchAppPassword(u, r.Password) == "" {
+	u, ok := s.state.Login(r.Name)
+	if !ok || !s.Checker.IsCached(credential(u), r.Password) && credentials.MatchAppPassword(u, r.Password) == "" {
 		var err error
-		if end, err = lg.turns.Wait(ctx, r.From, r.Name); err != nil {
+		if end, err = s.turns.Wait(ctx, r.From, r.Name); err != nil {
 			return Result{}, err
 		}
 	}
-	l, err := lg.LogIn(ctx, r)
+	l, err := s.LogIn(ctx, r)
 	if l.Home != nil {
 		l.Home.Close()
 		l.Home = nil
 	}
 	if errors.Is(err, ErrIncorrect) {
-		delayFailure(ctx, &lg.Failures, r.From, r.Name, began, end)
+		delayFailure(ctx, &s.Failures, r.From, r.Name, began, end)
 		return Result{}, err
 	}
 	end()
@@ -329,19 +329,19 @@ func (lg *Service) LogInThrottled(ctx context.Context, r signin.Request) (Result
 	return l, nil
 }
 
-// verifierHere is what this node knows of a user's password for the questions of
-// others: only the home answers, and only if it can open the verifier.
-func (lg *Service) verifierHere(user mesh.ID) (passwords.Credential, string, bool) {
-	u, ok := lg.state.User(user)
-	if !ok || u.Home != lg.h.Offices.Self() || u.Disabled {
+// localVerifier returns what a check for another office needs. Only the user's home answers, and only if it can open
+// the verifier.
+func (s *Service) localVerifier(user mesh.ID) (passwords.Credential, string, bool) {
+	u, ok := s.state.User(user)
+	if !ok || u.Home != s.h.Offices.Self() || u.Disabled {
 		return passwords.Credential{}, "", false
 	}
-	if lg.d.Directories().Manages(u) {
+	if s.d.Directories().Manages(u) {
 		return credential(u), "", true
 	}
 	if u.Verifier == nil {
 		return passwords.Credential{}, "", false
 	}
-	v, err := lg.state.Verifier(u)
+	v, err := s.state.Verifier(u)
 	return credential(u), v, err == nil
 }
