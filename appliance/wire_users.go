@@ -47,7 +47,7 @@ func newAccounts(n *Node) *accounts.Accounts {
 		},
 		CheckRehome:        replicaChecks{n}.CheckRehome,
 		CheckCanAdminister: n.mayAdminister, AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.IsMailboxPassword,
-		Propose: n.propose,
+		Propose:    n.propose,
 		NodeByName: n.company().NodeByName, IsForwardingBlocked: n.forwardingPolicy().Blocks,
 		ActorName: n.company().ActorName, Random: n.env.Random, Log: n.logger("accounts"), Master: offices{n}.Master, Now: n.company().Now,
 		Language: n.company().Language, ListReferences: n.listReferences, NewVerifier: n.env.NewVerifier, Update: n.company().Update,

@@ -22,6 +22,7 @@ import (
 	"posthouse/appliance/users/passwords"
 	"posthouse/mailstore/davd"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 // The company setting for the LDAP address book.
@@ -116,7 +117,10 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		case err == nil:
 			c := newSession(serving, s, conn)
 			if s.add(c) {
-				sessions.Go(func() { c.run(serving); s.remove(c) })
+				sessions.Go(func() {
+					defer s.remove(c)
+					panics.Catch(s.d.Log, "LDAP session", func() error { c.run(serving); return nil })
+				})
 			} else {
 				s.d.Log.Warn("too many connections", "addr", c.from)
 				c.end(nil)

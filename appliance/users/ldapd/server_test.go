@@ -84,6 +84,8 @@ func (f *fixture) setList(list []davd.Principal) {
 
 func (f *fixture) logIn(_ context.Context, name, given string, _ netip.Addr) (Account, error) {
 	switch {
+	case given == "panic":
+		panic("a bug")
 	case given == "main":
 		return Account{}, passwords.AppPasswordRequired
 	case given == "outside":
@@ -431,4 +433,20 @@ func TestFullServerKeepsRoomForUsers(t *testing.T) {
 			t.Errorf("%s: added is %v, and %d of %d sessions are signed in", name, isAdded, signedIn, len(s.sessions))
 		}
 	}
+}
+
+func TestPanicEndsOnlyItsSession(t *testing.T) {
+	withServer(t, func(t *testing.T, f *fixture) {
+		other := f.signIn()
+		if err := f.signIn().Bind(jana, "panic"); err == nil {
+			t.Error("the bind succeeded")
+		}
+		synctest.Wait()
+		if n := f.tracked.Load(); n != 1 {
+			t.Errorf("%d sessions are open, want 1", n)
+		}
+		if err := other.Bind(jana, password); err != nil {
+			t.Errorf("the other session: %v", err)
+		}
+	})
 }

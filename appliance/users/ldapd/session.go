@@ -14,6 +14,7 @@ import (
 	ber "github.com/go-asn1-ber/asn1-ber"
 
 	"posthouse/appliance/users/passwords"
+	"posthouse/mesh/panics"
 )
 
 // Limits of one session.
@@ -94,6 +95,7 @@ func (c *session) run(serverCtx context.Context) {
 	defer goroutines.Wait()
 	answered := make(chan struct{})
 	defer close(answered)
+	defer c.end(nil)       // after a panic, the goroutines would otherwise never return
 	goroutines.Go(func() { // also interrupts a write to a client that does not read
 		<-c.ctx.Done()
 		select {
@@ -117,7 +119,7 @@ func (c *session) run(serverCtx context.Context) {
 	defer c.setAccount(nil)
 
 	pending := make(chan operation, maxPending)
-	goroutines.Go(func() { c.end(c.read(pending)) })
+	goroutines.Go(func() { c.end(panics.Catch(c.server.d.Log, "LDAP session", func() error { return c.read(pending) })) })
 	for c.ctx.Err() == nil {
 		select {
 		case op := <-pending:
