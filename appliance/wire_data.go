@@ -4,21 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
-	"maps"
-	"math"
-	"net"
 	"net/http"
-	"path/filepath"
-	"reflect"
-	"time"
-
-	"golang.org/x/sys/unix"
 
 	"posthouse/appliance/admin/audit"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/environment"
-	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/failover"
 	"posthouse/appliance/data/filetransfer"
@@ -37,12 +27,12 @@ import (
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/rows"
+	"posthouse/mailstore/rules"
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"
 	"posthouse/transport"
-	"posthouse/transport/link"
 	"posthouse/transport/queue"
 	"posthouse/transport/relay"
 )
@@ -107,21 +97,18 @@ type mailboxes struct {
 
 func newMailboxes(n *Node) *mailboxes {
 	ms := new(mailboxes)
-	ms.Moves = mailboxmove.New(mailboxmove.Deps{
-		Company: n.company(), Offices: offices{n}, Store: store{n}, Machine: machine{n},
+	ms.Moves = mailboxmove.New(n.host("move"), mailboxmove.Deps{
+		Machine: machine{n}, Rules: func() *rules.Store { return n.userData.Rules() },
 		EnsureMailbox: func(ctx context.Context, m mesh.MailboxID) (bool, error) { return ms.Prepare(ctx, m) },
 		TakeOver: func(ctx context.Context, m mesh.MailboxID, a mailboxmove.Arrival, version uint64, release func()) error {
 			return n.replicas.TakeOver(ctx, m, a, version, release)
 		},
-		NotifyPostmaster: func(ctx context.Context, subject, text string) error { return tell(ctx, n, "", subject, text) },
-		Outbox:           movingOutbox{n},
+		Outbox: movingOutbox{n},
 		OpenBackup: func(ctx context.Context, disk log.FS, dir string) (*mailboxmove.OpenedBackup, error) {
 			return offline.OpenBackup(ctx, disk, dir, n.env.ViewOptions)
 		},
-		ZoneOf:        func(s *domain.Machine) *time.Location { return part.CompanyReader{Machine: s}.TimeZone() },
 		BulkTransport: func(to mesh.NodeID, person string) http.RoundTripper { return n.userData.BulkTransport(to, person) },
-		BackUpSoon:    n.backups.BackUpSoon, References: n.references.List, ReadFile: n.env.Files.Read,
-		WriteFile:    func(name string, b []byte) error { return n.env.Files.Write(name, b, 0o600) },
+		BackUpSoon:    n.backups.BackUpSoon, References: n.references.List,
 		BackupDialer: n.backups.Dialer,
 		NotifyUser: func(ctx context.Context, id transport.MessageID, u *domain.User, subject, text string) error {
 			l := n.userData.Language(u.Mailbox)
@@ -130,7 +117,6 @@ func newMailboxes(n *Node) *mailboxes {
 		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {
 			return n.userData.ReattachFolderShares(ctx, user, names)
 		},
-		Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.alerts, Now: n.company().Now, Log: n.logger("move"),
 	})
 	ms.Mailboxes = hosted.New(n.host("mailboxes"), hosted.Deps{
 		Moves: ms.Moves, HandoverRows: mailboxmove.HandoverRows, StateAge: n.elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
@@ -144,27 +130,22 @@ func newMailboxes(n *Node) *mailboxes {
 }
 
 func newBackups(n *Node) *backup.Backups {
-	return backup.New(backup.Deps{
-		Company: n.company(), Offices: offices{n}, CheckReady: n.life.CheckReady, Journal: func() *journal.Journal { return n.journal },
-		EncodeOffice: machine{n}.EncodeOffice, OnChange: n.life.Changes.Send, Disk: n.env.Disk, DataDir: n.cfg.DataDir, Alerts: n.alerts,
-		Now: n.company().Now,
-		Log: n.logger("backup")})
+	return backup.New(n.host("backup"), backup.Deps{EncodeOffice: machine{n}.EncodeOffice})
 }
 
 func newReplicas(n *Node) *replicator.Replicator {
-	return replicator.New(replicator.Deps{State: n.state, Offices: offices{n}, Store: store{n}, Moves: n.mailboxes.Moves,
+	return replicator.New(n.host("replicas"), replicator.Deps{Moves: n.mailboxes.Moves,
 		IsRolledBack: func(id mesh.NodeID) bool { return n.rollback.IsRolledBack(id) },
 		OnTakeover: func(ctx context.Context, m mesh.MailboxID, r *takeover.Record) error {
 			return n.parts.tookOver(ctx, m, r)
 		},
-		Now: n.now, Log: n.logger("replicas")})
+	})
 }
 
 // newFailover creates the administrator's side of replicas; see package failover.
 func newFailover(n *Node) *failover.Service {
-	return failover.New(failover.Deps{
-		Company: n.company(), Offices: offices{n}, Replicator: n.replicas, CheckStarted: n.life.CheckStarted,
-		Publisher: func() failover.Publisher { return n.publisher },
+	return failover.New(n.host("failover"), failover.Deps{
+		Replicator: n.replicas, Publisher: func() failover.Publisher { return n.publisher },
 		DiskUsage: n.mailboxes.DiskUsage,
 		CanElect: func() bool {
 			e := n.elections.Election()
@@ -175,10 +156,8 @@ func newFailover(n *Node) *failover.Service {
 			return s.Master != 0 && s.Master != n.id && n.peers.IsReachable(s.Master) || s.Reached >= s.Needs
 		},
 		ConfirmPromotion: n.confirmations.Promote, Promote: n.elections.Promote,
-		HasBackups:       func() bool { return n.backups.PublicKey() != "" },
-		VerifyBackups:    n.backups.Verify,
-		NotifyPostmaster: func(ctx context.Context, subject, text string) error { return tell(ctx, n, "", subject, text) },
-		Log:              n.logger("failover"),
+		HasBackups:    func() bool { return n.backups.PublicKey() != "" },
+		VerifyBackups: n.backups.Verify,
 	})
 }
 
@@ -205,30 +184,20 @@ func (r replicaChecks) CheckRehome(ctx context.Context, users []*domain.User, ol
 }
 
 func newRetention(n *Node) *retention.Service {
-	return retention.New(retention.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
-		WaitUntilReady:   n.company().WaitUntilReady,
+	return retention.New(n.host("retention"), retention.Deps{
 		Open:             n.mailAccess.OpenLocal,
 		IsDiskFull:       func() bool { return n.journal.Full() },
 		HasNightlyImport: func(u *domain.User) bool { return imapimport.HasNightlyImport(n.state, u) },
-		Log:              n.logger("retention")})
+	})
 }
 
 // oldServerPart migrates users' mail, calendars and contacts from the company's previous server.
 func oldServerPart(n *Node) (Part, error) {
-	importer, err := imapimport.New(imapimport.Deps{
-		Company: n.company(), Offices: offices{n}, Store: store{n},
-		Checks: imapimport.Checks{Users: n.accounts.Users, Domains: n.domains.List, HasTrustedCertificate: settings{n}.trusted,
+	importer, err := imapimport.New(n.host("oldserver"),
+		imapimport.Checks{Users: n.accounts.Users, Domains: n.domains.List, HasTrustedCertificate: settings{n}.trusted,
 			DNS: func(ctx context.Context) ([]apitypes.DNSRecord, error) {
 				return n.sending.DNS(ctx, apitypes.DNSRequest{Check: true})
-			}},
-		Dial: n.env.DialSearch, LookupSRV: n.env.Resolver.LookupSRV, Roots: n.env.OldServerRoots, ConserveMemory: n.env.ConserveMemory,
-		DialOffice: func(ctx context.Context, office mesh.NodeID, service string) (net.Conn, error) {
-			// An import may stop reading for a long time, like a mail client, and must not hold up deliveries then.
-			return n.link.Dial(ctx, office, service, link.Client)
-		},
-		FreeBytes: func() (int64, error) { return n.journal.View().Free() },
-		Now:       n.now, Log: n.logger("oldserver"),
-	})
+			}})
 	if err != nil {
 		return Part{}, err
 	}
@@ -237,39 +206,13 @@ func oldServerPart(n *Node) (Part, error) {
 
 // filesPart imports users' data from files and exports it.
 func filesPart(n *Node) (Part, error) {
-	s, err := filetransfer.New(filetransfer.Deps{Company: n.company(), Offices: offices{n}, Store: store{n},
-		Disk: n.env.Disk, Directory: filepath.Join(n.cfg.DataDir, "uploads"), Now: n.now, Log: n.logger("files"),
-		ConserveMemory: n.env.ConserveMemory,
-		Settings:       func(u *domain.User) (map[string]any, error) { return exportedSettings(n, u) },
-		FreeBytes: func() int64 {
-			var fs unix.Statfs_t
-			if _, isReal := n.env.Disk.(log.Disk); !isReal || unix.Statfs(n.cfg.DataDir, &fs) != nil {
-				return math.MaxInt64
-			}
-			return int64(fs.Bavail) * int64(fs.Bsize)
-		}})
+	s, err := filetransfer.New(n.host("files"), filetransfer.Deps{Settings: func(u *domain.User) (map[string]any, error) {
+		return filetransfer.MailSettings(n.userData.Rules(), n.userData.Signatures(), u)
+	}})
 	if err != nil {
 		return Part{}, err
 	}
 	return s.Part(func(pages map[string]portal.Page) map[string]http.Handler { return behind(n.userData.Portal(), pages) }), nil
-}
-
-// exportedSettings returns the mail settings that a user has made.
-func exportedSettings(n *Node, u *domain.User) (map[string]any, error) {
-	store := n.userData.Rules()
-	general, generalErr := store.Get(u.Mailbox)
-	rules, rulesErr := store.List(u.Mailbox)
-	senders, sendersErr := store.Senders(u.Mailbox)
-	signature, signatureErr := store.Signature(u.Mailbox)
-	own, ownErr := n.userData.Signatures().Own(portal.User{ID: u.ID, Mailbox: u.Mailbox, Address: u.Address})
-	signatures := map[string]map[string]string{}
-	for address, s := range own {
-		signatures[address] = map[string]string{"text": s.Text, "html": s.HTML}
-	}
-	settings := map[string]any{"rules": rules, "senders": senders, "signature": signature, "signatures": signatures,
-		"forward_to": general.ForwardTo, "automatic_reply": general.Vacation}
-	maps.DeleteFunc(settings, func(_ string, value any) bool { return reflect.ValueOf(value).Len() == 0 })
-	return settings, errors.Join(generalErr, rulesErr, sendersErr, signatureErr, ownErr)
 }
 
 // AwaitTakeover is hosted.Mailboxes.AwaitTakeover for the features that are created before it.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,8 +18,6 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/monitor/alerts"
-	"posthouse/mailstore/journal"
-	"posthouse/mailstore/log"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport/link"
@@ -41,48 +38,16 @@ func placeOf(settings map[string]string) string {
 	return cmp.Or(settings[settingTo], settings[settingToOld])
 }
 
-// Company gives access to the replicated company configuration that all offices share.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// Propose submits a change to the mesh and returns once it has been applied on this node.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-}
-
-// Offices identifies this office and sends requests to the other offices in the mesh.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// Dial opens a stream to a service on another node.
-	Dial(ctx context.Context, to mesh.NodeID, service string, class link.Class) (*link.Conn, error)
-}
-
 // Deps holds the dependencies of Backups.
 type Deps struct {
-	Company Company
-	Offices Offices
-	// CheckReady returns nil if the node is ready to accept mail, and an error while it is starting.
-	// Journal may be called only once it returns nil.
-	CheckReady func() error
-	// Journal returns the message journal to back up.
-	Journal func() *journal.Journal
 	// EncodeOffice returns this node's identity and company configuration as an encoded Office, or
 	// nil if the node does not belong to a company yet.
 	EncodeOffice func() ([]byte, error)
-	// OnChange is called when the status shown in the admin console changes.
-	OnChange func()
-	Disk     log.FS // holds the message log and the backups that this office stores
-	DataDir  string // the node's data directory
-	// Alerts receives alerts about backups.
-	Alerts *alerts.Registry
-	Now    func() time.Time
-	Log    *slog.Logger
 }
 
 // Backups runs this office's nightly backup and stores the backups of other offices.
 type Backups struct {
+	part.Host
 	Deps
 	state *domain.Machine
 	kept  *Store
@@ -97,13 +62,14 @@ type Backups struct {
 }
 
 // New creates the backup service. Nightly backups start when the node runs the tasks in Backups.Part.
-func New(d Deps) *Backups {
-	state := d.Company.State()
-	b := &Backups{Deps: d, state: state, now: make(chan struct{}, 1), stored: map[string]storedState{}}
+func New(h part.Host, d Deps) *Backups {
+	state := h.Company.State()
+	b := &Backups{Host: h, Deps: d, state: state, now: make(chan struct{}, 1), stored: map[string]storedState{}}
 	b.kept = &Store{
-		FS: d.Disk, Dir: filepath.Join(d.DataDir, "backups"), ExtraDir: func() string { return state.Settings().Values[settingFolder] },
-		Retention: b.retention, Now: d.Now, busy: make(chan struct{}, 1), onChange: b.refresh,
-		lacksSpace: func() bool { return b.Journal().Full() }, // mail goes first
+		FS: h.Env.Disk, Dir: filepath.Join(h.Config.DataDir, "backups"),
+		ExtraDir:  func() string { return state.Settings().Values[settingFolder] },
+		Retention: b.retention, Now: h.Company.Now, busy: make(chan struct{}, 1), onChange: b.refresh,
+		lacksSpace: func() bool { return b.Store.Journal().Full() }, // mail goes first
 	}
 	return b
 }
@@ -139,7 +105,7 @@ func (b *Backups) Part(confirm func(context.Context, apitypes.BackupChange) (api
 func (b *Backups) target() (name string, dial Dial, ok bool) {
 	if folder := placeOf(b.state.Settings().Values); filepath.IsAbs(folder) {
 		return folder, func(context.Context) (net.Conn, error) {
-			if err := checkFolder(folder, b.DataDir); err != nil {
+			if err := checkFolder(folder, b.Config.DataDir); err != nil {
 				return nil, err
 			}
 			store := *b.kept
@@ -229,7 +195,7 @@ func (b *Backups) run(ctx context.Context) error {
 		wait = 0
 		to, dial, ok := b.target()
 		key := b.state.Settings().Values[settingKey]
-		if !ok || key == "" || b.CheckReady() != nil {
+		if !ok || key == "" || b.Lifecycle.CheckReady() != nil {
 			b.Alerts.Clear(alerts.BackupOverdue, "")
 			if asked {
 				b.set(func(is *apitypes.OfficeBackup) {
@@ -262,7 +228,7 @@ func (b *Backups) run(ctx context.Context) error {
 				}
 			}
 		}
-		if isExtra := b.isExtraDue(); isExtra || asked || paused || b.due(last, b.Now()) {
+		if isExtra := b.isExtraDue(); isExtra || asked || paused || b.due(last, b.Company.Now()) {
 			err := b.push(ctx, to, dial, key)
 			paused = errors.Is(err, ErrPaused)
 			if err != nil && ctx.Err() == nil {
@@ -287,18 +253,18 @@ func (b *Backups) set(f func(*apitypes.OfficeBackup)) {
 	b.mu.Lock()
 	f(&b.is)
 	b.mu.Unlock()
-	b.OnChange()
+	b.Lifecycle.Changes.Send()
 }
 
 func (b *Backups) push(ctx context.Context, to string, dial Dial, key string) error {
 	b.set(func(is *apitypes.OfficeBackup) { is.Running = true })
-	x := Summary{Office: b.Offices.Name(), At: b.Now()}
+	x := Summary{Office: b.Offices.Name(), At: b.Company.Now()}
 	began := time.Now()
 	office, err := b.EncodeOffice()
 	if err == nil {
-		err = b.Journal().Copy(ctx, func(names []string) error {
+		err = b.Store.Journal().Copy(ctx, func(names []string) error {
 			sent, err := Push(ctx, Source{
-				FS: b.Disk, Dir: filepath.Join(b.DataDir, "log"), FileNames: names, Office: office,
+				FS: b.Env.Disk, Dir: filepath.Join(b.Config.DataDir, "log"), FileNames: names, Office: office,
 				Node: b.Offices.Self(), PublicKey: key, Deadline: began.Add(hold),
 			}, x, dial)
 			if err == nil {
@@ -329,13 +295,13 @@ func (b *Backups) judge() {
 	b.mu.Lock()
 	is := b.is
 	b.mu.Unlock()
-	if is.Error == "" || b.Now().Sub(is.At) < old {
+	if is.Error == "" || b.Company.Now().Sub(is.At) < old {
 		b.Alerts.Clear(alerts.BackupOverdue, "")
 		return
 	}
 	text := "This office has no backup yet."
 	if !is.At.IsZero() {
-		text = fmt.Sprintf("This office was last backed up on %s.", is.At.In(b.Now().Location()).Format("2 January"))
+		text = fmt.Sprintf("This office was last backed up on %s.", is.At.In(b.Company.Now().Location()).Format("2 January"))
 	}
 	b.Alerts.Set(alerts.Condition{Name: alerts.BackupOverdue, Severity: alerts.SeverityWarning, Text: text + " Last attempt: " + is.Error,
 		NextStep: "The backup is retried automatically; posthouse backup status shows all offices."})
@@ -346,7 +312,7 @@ func (b *Backups) here(ctx context.Context) (apitypes.OfficeBackup, error) {
 	out, isLoaded := b.is, b.isLoaded
 	b.mu.Unlock()
 	to, dial, on := b.target()
-	if on && !isLoaded && out.At.IsZero() && b.CheckReady() == nil { // in the first minute after a start
+	if on && !isLoaded && out.At.IsZero() && b.Lifecycle.CheckReady() == nil { // in the first minute after a start
 		ctx, cancel := context.WithTimeout(ctx, time.Second) // a page is waiting
 		defer cancel()
 		if x, err := List(ctx, b.Offices.Self(), dial); err == nil {
@@ -363,7 +329,7 @@ func (b *Backups) here(ctx context.Context) (apitypes.OfficeBackup, error) {
 		out.NextDestination = to
 	}
 	if on && !out.At.IsZero() {
-		out.Due = next(out.At.In(b.Now().Location()))
+		out.Due = next(out.At.In(b.Company.Now().Location()))
 	}
 	for id, x := range b.kept.All() {
 		if m, ok := b.state.Node(id); ok && m.Member() {
@@ -380,7 +346,7 @@ func (b *Backups) here(ctx context.Context) (apitypes.OfficeBackup, error) {
 		})
 	}
 	if out.At.IsZero() {
-		sizes, err := fileSizes(b.Disk, filepath.Join(b.DataDir, "log"))
+		sizes, err := fileSizes(b.Env.Disk, filepath.Join(b.Config.DataDir, "log"))
 		if err != nil {
 			return out, err
 		}
@@ -430,7 +396,7 @@ func (b *Backups) status(ctx context.Context) (apitypes.Backup, error) {
 func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apitypes.Backup, err error) {
 	v, secret := map[string]string{settingTo: ""}, ""
 	if filepath.IsAbs(r.To) {
-		if err := checkFolder(r.To, b.DataDir); err != nil {
+		if err := checkFolder(r.To, b.Config.DataDir); err != nil {
 			return out, &apitypes.Error{Kind: apitypes.Usage, Code: "backup.folder", Text: apitypes.FormatSentence(err.Error()),
 				NextStep: "At each office, mount a disk or network share at that path and make it writable by the posthouse user."}
 		}

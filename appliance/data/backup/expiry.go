@@ -75,7 +75,7 @@ func (b *Backups) expire(ctx context.Context) error {
 			if from.IsZero() {
 				continue
 			}
-			if isDeleted, err := b.kept.age(id, b.Now(), from, retentionDays(b.state, id)); err != nil {
+			if isDeleted, err := b.kept.age(id, b.Company.Now(), from, retentionDays(b.state, id)); err != nil {
 				b.Log.Warn("could not expire the backup of a former office", "office", x.Office, "err", err)
 			} else if isDeleted {
 				b.Log.Info("deleted the expired backup of a former office", "office", x.Office)

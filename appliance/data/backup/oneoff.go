@@ -11,7 +11,7 @@ import (
 // Folder returns the local directory that the nightly backups are written to. It returns "" if backups
 // are off, if they go to an office instead, or if the directory's disk is not mounted.
 func (b *Backups) Folder() string {
-	if folder := placeOf(b.state.Settings().Values); filepath.IsAbs(folder) && checkFolder(folder, b.DataDir) == nil {
+	if folder := placeOf(b.state.Settings().Values); filepath.IsAbs(folder) && checkFolder(folder, b.Config.DataDir) == nil {
 		return folder
 	}
 	return ""
@@ -25,13 +25,14 @@ func (b *Backups) BackUpTo(ctx context.Context, folder, publicKey string) error 
 	if err != nil {
 		return err
 	}
-	store := &Store{FS: b.Disk, Dir: folder}
+	store := &Store{FS: b.Env.Disk, Dir: folder}
 	dial := func(context.Context) (net.Conn, error) { return store.Connect(b.Offices.Self()), nil }
-	return b.Journal().Copy(ctx, func(names []string) error {
+	return b.Store.Journal().Copy(ctx, func(names []string) error {
 		source := Source{
-			FS: b.Disk, Dir: filepath.Join(b.DataDir, "log"), FileNames: names, Office: office, Node: b.Offices.Self(), PublicKey: publicKey,
+			FS: b.Env.Disk, Dir: filepath.Join(b.Config.DataDir, "log"), FileNames: names, Office: office, Node: b.Offices.Self(),
+			PublicKey: publicKey,
 		}
-		_, err := Push(ctx, source, Summary{Office: b.Offices.Name(), At: b.Now()}, dial)
+		_, err := Push(ctx, source, Summary{Office: b.Offices.Name(), At: b.Company.Now()}, dial)
 		return err
 	})
 }
@@ -39,19 +40,19 @@ func (b *Backups) BackUpTo(ctx context.Context, folder, publicKey string) error 
 // RemoveFrom deletes the files that BackUpTo has written to a directory.
 func (b *Backups) RemoveFrom(folder string) error {
 	dir := filepath.Join(folder, b.Offices.Self().String())
-	files, err := b.Disk.ReadDir(dir)
+	files, err := b.Env.Disk.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, f := range files {
-		err = errors.Join(err, b.Disk.Remove(filepath.Join(dir, f.Name)))
+		err = errors.Join(err, b.Env.Disk.Remove(filepath.Join(dir, f.Name)))
 	}
 	return err
 }
 
 // SizeBytes returns the size of the message log, which is about the size of a first backup.
 func (b *Backups) SizeBytes() (total int64, err error) {
-	sizes, err := fileSizes(b.Disk, filepath.Join(b.DataDir, "log"))
+	sizes, err := fileSizes(b.Env.Disk, filepath.Join(b.Config.DataDir, "log"))
 	for _, size := range sizes {
 		total += size
 	}

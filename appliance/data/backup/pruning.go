@@ -53,7 +53,7 @@ func checkRetention(r, current Retention, members []*domain.Node) error {
 // which several offices may mount, it leaves out those of the other members.
 func (b *Backups) ownDirs() (dirs []string) {
 	for i, root := range b.kept.dirs() {
-		files, err := b.Disk.ReadDir(root)
+		files, err := b.Env.Disk.ReadDir(root)
 		if err != nil {
 			continue // no backup yet, or the disk is not mounted, which the next backup reports
 		}
@@ -192,7 +192,7 @@ func (b *Backups) refresh(dir string) {
 		}
 	}
 	d.Office = cmp.Or(d.Office, dir)
-	b.Alerts.Set(damageCondition(d, dir, b.Now().Location()))
+	b.Alerts.Set(damageCondition(d, dir, b.Company.Now().Location()))
 }
 
 func damageCondition(d apitypes.DamagedBackup, subject string, zone *time.Location) alerts.Condition {

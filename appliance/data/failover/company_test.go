@@ -2,10 +2,8 @@ package failover
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -13,8 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
@@ -26,25 +25,24 @@ import (
 // company is a set of offices that share one domain state and call each other in process. The first
 // is the master. Their replicators report what the test sets.
 type company struct {
+	shared  *parttest.Company
 	t       *testing.T
 	ctx     context.Context
 	state   *domain.Machine
 	offices []*office
 
 	mu          sync.Mutex
-	index       uint64
 	refuse      func(domain.Body) error
 	hasNoQuorum bool
-	audit, mail []string
 }
 
 type office struct {
 	*company
 	*Service
-	node *domain.Node
+	node   *domain.Node
+	double *parttest.Office
 
 	// Guarded by company.mu.
-	isOff                bool
 	mailBytes, freeBytes int64
 	outgoing             []replicas.Outgoing
 	stored               []replicas.Stored
@@ -57,20 +55,13 @@ type office struct {
 // withCompany runs f in virtual time. An office whose name starts with "shop" is branch-only.
 func withCompany(t *testing.T, names string, f func(c *company)) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(apitypes.WithActor(t.Context(), apitypes.Actor{Name: "jana", Role: apitypes.CompanyAdmin}))
-		c := &company{t: t, ctx: ctx, state: domain.NewMachine()}
+		ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "jana", Role: apitypes.CompanyAdmin})
+		c := &company{t: t, ctx: ctx}
 		for name := range strings.FieldsSeq(names) {
 			c.admit(name)
 		}
-		var wg sync.WaitGroup
-		defer wg.Wait()
-		defer cancel()
 		for _, o := range c.offices {
-			p := o.Part()
-			defer c.state.Watch(p.OnChange)()
-			for _, run := range p.Run {
-				wg.Go(func() { run(ctx) })
-			}
+			o.double.Start(o.Part())
 		}
 		f(c)
 	})
@@ -84,28 +75,18 @@ func (c *company) must(err error) {
 }
 
 func (c *company) admit(name string) {
-	k, err := identity.Generate(rand.Reader)
-	c.must(err)
-	x := domain.AdmitNode{ID: mesh.NodeID(len(c.offices) + 1), Name: name, Host: name + ".company.test", Key: k.Hash(), Seal: k.SealKey(),
-		Voter: !strings.HasPrefix(name, "shop"), Level: domain.Level}
-	if x.ID > 1 {
-		c.propose(&x)
-	} else {
-		ring := identity.Keyring{Key: k, Node: 1}
-		c.state.SetKeyring(ring)
-		key, err := domain.NewCandidateKey(ring, k.SealKey())
-		c.must(err)
-		admin := domain.Admin{ID: identity.NewID(), Name: "jana"}
-		admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("hash"), key)
-		c.must(err)
-		c.propose(&domain.Found{Lineage: mesh.ID{1}, Admin: admin, Key: *key, Node: x,
-			Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
-			User:   domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{1}, Address: "jana@company.test", Home: 1}})
-	}
 	o := &office{company: c, freeBytes: 1 << 40}
-	o.node, _ = c.state.Node(x.ID)
-	o.Service = New(Deps{Company: c, Offices: o, Replicator: o, CheckStarted: func() error { return nil },
-		Publisher: func() Publisher { return o }, Log: slog.New(slog.DiscardHandler), HasBackups: func() bool { return false },
+	if c.shared == nil {
+		o.double = parttest.NewOffice(c.t)
+		c.shared, c.state = o.double.Company, o.double.State
+		c.shared.Apply(&domain.UpdateUser{User: c.shared.User("anna").ID, Address: new("jana@company.test")})
+	} else {
+		o.double = c.shared.AddOffice(name, !strings.HasPrefix(name, "shop"))
+	}
+	o.node, _ = c.state.Node(o.double.ID)
+	h := o.double.Host()
+	h.Company, h.Offices = refusingCompany{h.Company, c}, electingOffices{h.Offices, o}
+	o.Service = New(h, Deps{Replicator: o, Publisher: func() Publisher { return o }, HasBackups: func() bool { return false },
 		DiskUsage: func(context.Context) (mail, free int64, err error) {
 			c.with(func() { mail, free = o.mailBytes, o.freeBytes })
 			return mail, free, nil
@@ -121,10 +102,6 @@ func (c *company) admit(name string) {
 		VerifyBackups: func(context.Context, func(int, int)) (v apitypes.BackupVerification, err error) {
 			c.with(func() { v = o.backups })
 			return v, nil
-		},
-		NotifyPostmaster: func(_ context.Context, subject, text string) error {
-			c.with(func() { c.mail = append(c.mail, subject+"\n"+text) })
-			return nil
 		}})
 	c.offices = append(c.offices, o)
 }
@@ -139,12 +116,11 @@ func (c *company) at(name string) *office {
 	return c.offices[slices.IndexFunc(c.offices, func(o *office) bool { return o.node.Name == name })]
 }
 
-func (c *company) setOff(name string, isOff bool) { c.with(func() { c.at(name).isOff = isOff }) }
+func (c *company) setOff(name string, isOff bool) { c.at(name).double.IsCutOff.Store(isOff) }
 
 func (c *company) propose(b domain.Body) {
 	c.t.Helper()
-	_, err := c.Propose(c.ctx, b)
-	c.must(err)
+	c.shared.Apply(b)
 }
 
 // addUser creates a user, or a room if the name starts with "room".
@@ -233,69 +209,37 @@ func (c *company) status(name string) apitypes.ReplicaStatus {
 	return list.Offices[slices.IndexFunc(list.Offices, func(s apitypes.ReplicaStatus) bool { return s.Office == name })]
 }
 
-func (c *company) State() *domain.Machine                  { return c.state }
-func (c *company) CheckCanAdminister() error               { return nil }
-func (c *company) WaitUntilCaughtUp(context.Context) error { return nil }
-func (c *company) Now() time.Time                          { return time.Now().UTC() }
-
-func (c *company) NodeByName(name string) (*domain.Node, error) {
-	if x, ok := c.state.NodeByName(name); ok {
-		return x, nil
-	}
-	return nil, apitypes.Errorf(apitypes.NotFound, "node.unknown", "There is no office named %q.", name)
+// refusingCompany fails the proposals that company.refuse rejects. Its time zone is UTC.
+type refusingCompany struct {
+	part.Company
+	c *company
 }
 
-func (c *company) RecordAudit(_ context.Context, text string) error {
-	c.with(func() { c.audit = append(c.audit, text) })
-	return nil
-}
+func (refusingCompany) Now() time.Time { return time.Now().UTC() }
 
-func (c *company) Propose(_ context.Context, b domain.Body) (domain.Result, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.refuse != nil && c.refuse(b) != nil {
-		return domain.Result{}, c.refuse(b)
-	}
-	command, err := c.state.Prepare((&domain.Command{ID: identity.NewID(), Body: b}).Encode(), 1, time.Now())
+func (r refusingCompany) Propose(ctx context.Context, b domain.Body) (_ domain.Result, err error) {
+	r.c.with(func() {
+		if r.c.refuse != nil {
+			err = r.c.refuse(b)
+		}
+	})
 	if err != nil {
 		return domain.Result{}, err
 	}
-	c.index++
-	r, err := c.state.ApplyResult(c.index, 1, command)
-	return r, errors.Join(err, r.Err())
+	return r.Company.Propose(ctx, b)
 }
 
-func (o *office) Name() string      { return o.node.Name }
-func (o *office) Self() mesh.NodeID { return o.node.ID }
-func (o *office) View() *mesh.View  { return &mesh.View{} }
+// electingOffices has no master while the company has no quorum.
+type electingOffices struct {
+	part.Offices
+	o *office
+}
 
-func (o *office) Master() (id mesh.NodeID) {
-	if o.CanElect() {
-		return 1
+func (e electingOffices) Master() mesh.NodeID {
+	if !e.o.CanElect() {
+		return 0
 	}
-	return 0
-}
-
-func (o *office) IsReachable(id mesh.NodeID) (is bool) {
-	o.with(func() { is = id != 0 && !o.offices[id-1].isOff })
-	return is
-}
-
-func (o *office) APIClient(_ context.Context, x *domain.Node) *api.Client {
-	return api.NewInProcessClient(api.Handler(o.offices[x.ID-1].Part().Ops, nil))
-}
-
-func (o *office) CallHome(context.Context, string, func(context.Context, *api.Client) error) (bool, error) {
-	return true, nil
-}
-
-func (o *office) CallOthers(ctx context.Context, _ time.Duration, call func(context.Context, string, *api.Client) error) (silent []string) {
-	for _, x := range o.state.Members() {
-		if x.ID != o.node.ID && (!o.IsReachable(x.ID) || call(ctx, x.Name, o.APIClient(ctx, x)) != nil) {
-			silent = append(silent, x.Name)
-		}
-	}
-	return silent
+	return e.Offices.Master()
 }
 
 func (o *office) Outgoing() (all []replicas.Outgoing) {

@@ -19,7 +19,7 @@ const maxLag = time.Hour
 
 func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
 	state := s.Company.State()
-	if !replicas.IsEnabled(state) || s.CheckStarted() != nil {
+	if !replicas.IsEnabled(state) || s.Lifecycle.CheckStarted() != nil {
 		return
 	}
 	report := func(c alerts.Condition) {
@@ -132,7 +132,7 @@ func offerFailover(x *domain.Node, at string) alerts.Condition {
 
 // Metrics returns the monitoring metrics for this office's replicas, or nil while the office is starting.
 func (s *Service) Metrics() []metrics.Metric {
-	if s.CheckStarted() != nil {
+	if s.Lifecycle.CheckStarted() != nil {
 		return nil
 	}
 	var lag, age time.Duration

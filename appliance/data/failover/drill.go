@@ -41,7 +41,7 @@ func (s *Service) startDrills(ctx context.Context, _ api.None) (start apitypes.D
 
 // startDrill implements api.VerifyOfficeReplicas. It does nothing if a drill is running.
 func (s *Service) startDrill(context.Context, api.None) (api.None, error) {
-	if err := s.CheckStarted(); err != nil {
+	if err := s.Lifecycle.CheckStarted(); err != nil {
 		return api.None{}, err
 	}
 	s.requestDrill()
@@ -64,7 +64,7 @@ func (s *Service) runDrills(ctx context.Context) error {
 	for {
 		select {
 		case <-hourly.C:
-			if s.CheckStarted() == nil && s.isDrillDue() {
+			if s.Lifecycle.CheckStarted() == nil && s.isDrillDue() {
 				s.requestDrill()
 			}
 		case <-s.drillWanted:
@@ -195,5 +195,5 @@ func (s *Service) mailReport(ctx context.Context, d *apitypes.Drill) error {
 	if len(d.Problems) > 0 {
 		subject = fmt.Sprintf("The replica drill at the office %s found problems", self.Name)
 	}
-	return s.NotifyPostmaster(ctx, subject, s.statusOf(self, v).Summary+"\n\n"+strings.Join(d.Describe(), "\n")+"\n")
+	return s.Notify.Send(ctx, "", subject, s.statusOf(self, v).Summary+"\n\n"+strings.Join(d.Describe(), "\n")+"\n")
 }

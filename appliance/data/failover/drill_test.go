@@ -23,14 +23,16 @@ func TestIntegrationDrillRunsMonthlyAndIsReported(t *testing.T) {
 		c.with(func() { shop.verification = replicas.Verification{Mailboxes: 1, Messages: 7, Repaired: 2} })
 		reports := func() (mail []string) {
 			synctest.Wait()
-			c.with(func() {
-				mail = slices.DeleteFunc(slices.Clone(c.mail), func(m string) bool { return !strings.Contains(m, "drill at the office shop") })
-			})
+			for _, m := range c.shared.Sent() {
+				if strings.Contains(m.Subject, "drill at the office shop") {
+					mail = append(mail, m.Subject+"\n"+m.Text)
+				}
+			}
 			return mail
 		}
 		for i, wait := range []time.Duration{29 * 24 * time.Hour, 2 * 24 * time.Hour} {
 			if time.Sleep(wait); len(reports()) != i+1 {
-				c.t.Fatalf("on %s, the reports are %q", c.Now(), reports())
+				c.t.Fatalf("on %s, the reports are %q", time.Now(), reports())
 			}
 		}
 		c.expectText(reports()[1], "The replica drill at the office shop passed", "Compared 1 mailbox with 7 messages.", "Repaired 2 differences",

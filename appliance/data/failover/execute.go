@@ -135,7 +135,7 @@ func (s *Service) prepare(ctx context.Context, moves []move) []error {
 
 // prepareHere implements api.PrepareOfficeReplicas.
 func (s *Service) prepareHere(ctx context.Context, refs []apitypes.ReplicaRef) ([]string, error) {
-	if err := s.CheckStarted(); err != nil {
+	if err := s.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	reasons := make([]string, len(refs))

@@ -5,9 +5,7 @@ package failover
 
 import (
 	"context"
-	"log/slog"
 	"sync"
-	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -17,42 +15,6 @@ import (
 	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"
 )
-
-// Company reads and changes the company configuration, which is replicated to all offices.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// NodeByName returns the office with the given name, or an error suitable for display.
-	NodeByName(name string) (*domain.Node, error)
-	// CheckCanAdminister returns nil if this office may change the company's configuration. It returns an
-	// error at a branch-only office, which is one that cannot become the master.
-	CheckCanAdminister() error
-	// WaitUntilCaughtUp blocks until State includes every change that the mesh committed before the call.
-	WaitUntilCaughtUp(context.Context) error
-	// Propose submits a configuration change to the mesh and returns once this node has applied it.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-	// RecordAudit adds an audit log entry for an action of the caller identified by ctx.
-	RecordAudit(ctx context.Context, text string) error
-	// Now returns the time in the company's time zone.
-	Now() time.Time
-}
-
-// Offices identifies this office and sends requests to the other offices in the mesh.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// Master returns the master office's ID, or 0 if there is no master.
-	Master() mesh.NodeID
-	// IsReachable reports whether this node currently has a connection to an office.
-	IsReachable(mesh.NodeID) bool
-	// View returns a snapshot of the offices in the mesh and the status of each, as this node sees them.
-	View() *mesh.View
-	// APIClient returns a client for another office's API. Its requests are made on behalf of the
-	// caller identified by the context.
-	APIClient(context.Context, *domain.Node) *api.Client
-}
 
 // Replicator sends replicas of this office's mailboxes to another office and stores those of other
 // offices. *replicator.Replicator implements it.
@@ -71,25 +33,17 @@ type Replicator interface {
 	Discard(context.Context, mesh.MailboxID) error
 }
 
-// Publisher shares small pieces of data with the other offices; see publish.Publisher.
+// Publisher is the part of publish.Publisher through which offices share their reports about replicas.
 type Publisher interface {
-	// Get returns the local copy of the data that an office (owner) has published under name, or false
-	// if there is no local copy.
 	Get(owner mesh.NodeID, name string) (publish.Piece, bool)
-	// Set publishes data from this office under name, and returns once it is on the local disk.
 	Set(ctx context.Context, name string, data []byte) error
 }
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Company    Company
-	Offices    Offices
+	// Replicator, Publisher and DiskUsage may be used only once the node has started.
 	Replicator Replicator
-	// CheckStarted returns a user-facing error if the node has not started yet. Replicator, Publisher
-	// and DiskUsage may be used once it returns nil.
-	CheckStarted func() error
-	// Publisher returns the service through which offices share their reports about replicas.
-	Publisher func() Publisher
+	Publisher  func() Publisher
 	// DiskUsage returns the size of the mailboxes hosted here and the free disk space.
 	DiskUsage func(context.Context) (mailBytes, freeBytes int64, err error)
 	// CanElect reports whether this office can reach enough voting offices to elect a master. It is
@@ -104,13 +58,11 @@ type Deps struct {
 	HasBackups func() bool
 	// VerifyBackups checks the backup files that this office stores against their checksums.
 	VerifyBackups func(ctx context.Context, progress func(done, total int)) (apitypes.BackupVerification, error)
-	// NotifyPostmaster sends an email to the company's postmaster.
-	NotifyPostmaster func(ctx context.Context, subject, text string) error
-	Log              *slog.Logger
 }
 
 // Service implements the operations on replicas. It is safe for concurrent use.
 type Service struct {
+	part.Host
 	Deps
 	changed     chan struct{} // a token: the placement may be out of date
 	drillWanted chan struct{} // a token: an administrator has started a drill
@@ -122,8 +74,8 @@ type Service struct {
 }
 
 // New returns a Service. It starts no goroutines.
-func New(d Deps) *Service {
-	return &Service{Deps: d, changed: make(chan struct{}, 1), drillWanted: make(chan struct{}, 1), publishing: make(chan struct{}, 1)}
+func New(h part.Host, d Deps) *Service {
+	return &Service{Host: h, Deps: d, changed: make(chan struct{}, 1), drillWanted: make(chan struct{}, 1), publishing: make(chan struct{}, 1)}
 }
 
 // Part returns the API operations, alerts and background tasks that the node registers for failover.

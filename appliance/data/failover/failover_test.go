@@ -50,7 +50,7 @@ func TestFailoverUsesTheMostCurrentCompleteReplica(t *testing.T) {
 		c.expectHome(eva, "plzen")
 		c.expectHome(room, "plzen")
 		c.expectText(f.NextSteps[0], "local DNS server at the office plzen, point mail.company.test to the address of hq (hq.company.test)")
-		c.expectText(c.audit, "Failed over 2 mailboxes from plzen to hq and praha")
+		c.expectText(c.shared.Audit(), "Failed over 2 mailboxes from plzen to hq and praha")
 
 		c.setOff("plzen", false)
 		time.Sleep(2 * placementInterval)

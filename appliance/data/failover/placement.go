@@ -120,7 +120,7 @@ func (s *Service) runPlacement(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if s.CheckStarted() != nil {
+		if s.Lifecycle.CheckStarted() != nil {
 			continue
 		}
 		s.logPlacementError(ctx, s.reportRoom(ctx))

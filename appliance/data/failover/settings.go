@@ -7,6 +7,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/replicas"
 	storereplica "posthouse/mailstore/replica"
 	"posthouse/mesh"
@@ -220,7 +221,7 @@ func (s *Service) reset(ctx context.Context, office string) (total int, err erro
 
 // discardHere implements api.DiscardOfficeReplicas. It skips replicas that are no longer diverged.
 func (s *Service) discardHere(ctx context.Context, refs []apitypes.ReplicaRef) (n int, err error) {
-	if err := s.CheckStarted(); err != nil {
+	if err := s.Lifecycle.CheckStarted(); err != nil {
 		return 0, err
 	}
 	isDiverged := map[mesh.MailboxID]bool{}
@@ -240,7 +241,8 @@ func (s *Service) discardHere(ctx context.Context, refs []apitypes.ReplicaRef) (
 }
 
 // callAt performs an operation at an office, using local if that is this office.
-func callAt[Q, R any](ctx context.Context, offices Offices, at *domain.Node, op api.Op[Q, R], local func(context.Context, Q) (R, error),
+func callAt[Q, R any](ctx context.Context, offices part.Offices, at *domain.Node, op api.Op[Q, R],
+	local func(context.Context, Q) (R, error),
 	q Q) (R, error) {
 	if at.ID == offices.Self() {
 		return local(ctx, q)

@@ -29,7 +29,7 @@ type replica struct {
 
 // describeOffice implements api.OfficeReplicas.
 func (s *Service) describeOffice(ctx context.Context) (o apitypes.OfficeReplicas, err error) {
-	if err := s.CheckStarted(); err != nil {
+	if err := s.Lifecycle.CheckStarted(); err != nil {
 		return o, err
 	}
 	for _, r := range s.Replicator.Outgoing() {

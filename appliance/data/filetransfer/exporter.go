@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"reflect"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -15,9 +17,12 @@ import (
 	"posthouse/appliance/data/filetransfer/archive"
 	"posthouse/appliance/data/filetransfer/mailfile"
 	"posthouse/appliance/webapp/calendar"
+	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/webapp/signatures"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"
+	"posthouse/mailstore/rules"
 	"posthouse/mesh/domain"
 )
 
@@ -63,7 +68,7 @@ func (s *Service) newExporter(u *domain.User, format string) (*exporter, error) 
 	}
 	s.exports[u.Mailbox]++
 	return &exporter{s: s, user: u, box: box, isMbox: format == apitypes.ExportMbox, reader: mailstore.MessageReader{SkipsStructure: true},
-		manifest: archive.Manifest{Version: archive.ManifestVersion, User: u.Address, Created: s.d.Now().UTC().Truncate(time.Second)}}, nil
+		manifest: archive.Manifest{Version: archive.ManifestVersion, User: u.Address, Created: s.h.Now().UTC().Truncate(time.Second)}}, nil
 }
 
 func (e *exporter) run(ctx context.Context, out api.ExportWriter) error {
@@ -229,7 +234,7 @@ func (e *exporter) openMessage(folder *mailstore.Folder, uid mailstore.UID) (io.
 
 // writeCollections writes calendars and address books. For a subscription, it adds only the address to settings.
 func (e *exporter) writeCollections(ctx context.Context, settings map[string]any) error {
-	all, err := e.s.d.Store.Calendars().Collections(e.user.Mailbox)
+	all, err := e.s.h.Store.Calendars().Collections(e.user.Mailbox)
 	if err != nil {
 		return err
 	}
@@ -268,7 +273,7 @@ func (e *exporter) writeCollection(ctx context.Context, c calendars.Collection) 
 		return err
 	}
 	var writeErr error
-	err := e.s.d.Store.Calendars().Objects(e.user.Mailbox, c.ID, func(o *calendars.Object) bool {
+	err := e.s.h.Store.Calendars().Objects(e.user.Mailbox, c.ID, func(o *calendars.Object) bool {
 		if described.IsAddressBook {
 			data.Write(bytes.TrimRight(o.Data, "\r\n"))
 			data.WriteString("\r\n")
@@ -288,4 +293,21 @@ func (e *exporter) writeCollection(ctx context.Context, c calendars.Collection) 
 	}
 	e.manifest.Collections = append(e.manifest.Collections, described)
 	return err
+}
+
+// MailSettings returns the mail settings that a user has made.
+func MailSettings(store *rules.Store, signed *signatures.Service, u *domain.User) (map[string]any, error) {
+	general, generalErr := store.Get(u.Mailbox)
+	filters, rulesErr := store.List(u.Mailbox)
+	senders, sendersErr := store.Senders(u.Mailbox)
+	signature, signatureErr := store.Signature(u.Mailbox)
+	own, ownErr := signed.Own(portal.User{ID: u.ID, Mailbox: u.Mailbox, Address: u.Address})
+	byAddress := map[string]map[string]string{}
+	for address, s := range own {
+		byAddress[address] = map[string]string{"text": s.Text, "html": s.HTML}
+	}
+	settings := map[string]any{"rules": filters, "senders": senders, "signature": signature, "signatures": byAddress,
+		"forward_to": general.ForwardTo, "automatic_reply": general.Vacation}
+	maps.DeleteFunc(settings, func(_ string, value any) bool { return reflect.ValueOf(value).Len() == 0 })
+	return settings, errors.Join(generalErr, rulesErr, sendersErr, signatureErr, ownErr)
 }

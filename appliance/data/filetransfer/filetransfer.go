@@ -9,8 +9,8 @@ package filetransfer
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"net/http"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -20,77 +20,22 @@ import (
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
-	"posthouse/mailstore/calendars"
-	"posthouse/mailstore/journal"
-	"posthouse/mailstore/log"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// Company gives access to the company's configuration and to the caller's permissions.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// MaxMessageBytes returns the company's maximum message size.
-	MaxMessageBytes() int64
-	// CheckCanAdminister returns nil if this office may change the company's configuration. It returns an
-	// error at a branch-only office, which is one that cannot become the master.
-	CheckCanAdminister() error
-	// CheckOfficeAccess returns an error if the caller may not manage the given office (home), because
-	// the caller administers only a different one.
-	CheckOfficeAccess(ctx context.Context, home mesh.NodeID) error
-	// RecordAudit adds an audit log entry for an action of the caller identified by ctx.
-	RecordAudit(ctx context.Context, text string) error
-}
-
-// Offices identifies this office and reaches the others.
-type Offices interface {
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// IsReachable reports whether this node currently has a connection to an office.
-	IsReachable(mesh.NodeID) bool
-	// APIClient returns a client for another office's API. Its requests are made on behalf of the
-	// caller identified by the context.
-	APIClient(context.Context, *domain.Node) *api.Client
-}
-
-// Store gives access to this office's storage.
-type Store interface {
-	// CheckStarted returns a user-facing error if the storage is not ready yet. The other methods may
-	// be called once it returns nil.
-	CheckStarted() error
-	// Journal returns the journal, which writes this office's message log and updates the index built
-	// from it.
-	Journal() *journal.Journal
-	// Mail returns the store of the mailboxes hosted at this office.
-	Mail() *mailstore.Store
-	// Calendars returns the store of local users' calendars and address books.
-	Calendars() *calendars.Store
-}
-
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Company Company
-	Offices Offices
-	Store   Store
-	// Disk is the file system that holds Directory.
-	Disk log.FS
-	// Directory holds uploaded files until they are imported. It must not be used for anything else.
-	Directory string
-	// FreeBytes returns the free space on Disk.
-	FreeBytes func() int64
-	// Settings returns a user's rules, signatures and similar settings by name, as values for JSON.
+	// Settings returns a user's rules, signatures and similar settings by name, as values for JSON. See MailSettings.
 	Settings func(*domain.User) (map[string]any, error)
-	Now      func() time.Time
-	Log      *slog.Logger
-	// ConserveMemory, if set, keeps the heap small until release is called.
-	ConserveMemory func() (release func())
 }
 
 // Service runs the imports and exports of this office's users. It is safe for concurrent use.
 type Service struct {
+	h           part.Host
 	d           Deps
+	uploadDir   string // holds uploaded files until they are imported, and nothing else
+	freeBytes   func() int64
 	pages       layout.Templates
 	importSlots chan struct{}
 	ready       chan struct{} // closed when the uploads of the previous run are gone
@@ -106,9 +51,10 @@ type Service struct {
 }
 
 // New returns a Service. Imports and exports work only while the node runs the task in Service.Part.
-func New(d Deps) (*Service, error) {
+func New(h part.Host, d Deps) (*Service, error) {
 	templates, err := layout.New(pages, nil)
-	s := &Service{d: d, pages: templates, importSlots: make(chan struct{}, concurrentImports), ready: make(chan struct{}),
+	s := &Service{h: h, d: d, uploadDir: filepath.Join(h.Config.DataDir, "uploads"), freeBytes: func() int64 { return freeBytes(h) },
+		pages: templates, importSlots: make(chan struct{}, concurrentImports), ready: make(chan struct{}),
 		imports: map[mesh.MailboxID]*importJob{}, sessions: map[string]*exportSession{}, exports: map[mesh.MailboxID]int{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, err
@@ -153,11 +99,11 @@ func (s *Service) run(ctx context.Context) error {
 }
 
 func (s *Service) auditImport(ctx context.Context, u *domain.User) error {
-	return s.d.Company.RecordAudit(ctx, "Started an import from a file for "+u.Address)
+	return s.h.Company.RecordAudit(ctx, "Started an import from a file for "+u.Address)
 }
 
 func (s *Service) auditExport(ctx context.Context, u *domain.User) error {
-	return s.d.Company.RecordAudit(ctx, "Started an export of all mail, calendars and contacts of "+u.Address)
+	return s.h.Company.RecordAudit(ctx, "Started an export of all mail, calendars and contacts of "+u.Address)
 }
 
 // homeTimeout lets a chunk cross a line of 100 kbit/s.
@@ -179,7 +125,7 @@ func atHome[Q, R any](s *Service, op api.Op[Q, R], addressOf func(Q) string, aud
 		}
 		ctx, cancel := context.WithTimeout(ctx, homeTimeout)
 		defer cancel()
-		r, err = op.Call(ctx, s.d.Offices.APIClient(ctx, home), q)
+		r, err = op.Call(ctx, s.h.Offices.APIClient(ctx, home), q)
 		if errors.Is(err, api.ErrUnknownPath) {
 			err = apitypes.Errorf(apitypes.Unavailable, "home.older",
 				"The mailbox for %s is hosted at %s, which runs an older version of Posthouse. Update %s first.", u.Address, home.Name, home.Name)
@@ -192,23 +138,23 @@ func atHome[Q, R any](s *Service, op api.Op[Q, R], addressOf func(Q) string, aud
 
 // authorize finds a user whose data the caller may access. home is nil if it is this office.
 func (s *Service) authorize(ctx context.Context, address string) (u *domain.User, home *domain.Node, err error) {
-	if err := s.d.Store.CheckStarted(); err != nil {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return nil, nil, err
 	}
-	u, ok := s.d.Company.State().Login(address)
+	u, ok := s.h.Company.State().Login(address)
 	if !ok {
 		return nil, nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)
-	} else if err := s.d.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
+	} else if err := s.h.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
 		return nil, nil, err
-	} else if u.Home == s.d.Offices.Self() {
+	} else if u.Home == s.h.Offices.Self() {
 		return u, nil, nil
 	}
-	home, ok = s.d.Company.State().Node(u.Home)
+	home, ok = s.h.Company.State().Node(u.Home)
 	if !ok || api.PeerFromContext(ctx) != 0 { // the two offices disagree about the home
 		return nil, nil, errMoving
-	} else if err := s.d.Company.CheckCanAdminister(); err != nil {
+	} else if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return nil, nil, err
-	} else if !s.d.Offices.IsReachable(home.ID) {
+	} else if !s.h.Offices.IsReachable(home.ID) {
 		return nil, nil, errHomeUnreachable(u, home)
 	}
 	return u, home, nil
@@ -221,8 +167,8 @@ func errHomeUnreachable(u *domain.User, home *domain.Node) error {
 
 // openMailbox returns errMoving unless the user's live mailbox is at this office.
 func (s *Service) openMailbox(u *domain.User) (*mailstore.Mailbox, error) {
-	box, err := s.d.Store.Mail().Mailbox(u.Mailbox)
-	if err != nil || !s.d.Store.Mail().IsWritable(u.Mailbox) {
+	box, err := s.h.Store.Mail().Mailbox(u.Mailbox)
+	if err != nil || !s.h.Store.Mail().IsWritable(u.Mailbox) {
 		return nil, errMoving
 	}
 	return box, nil
@@ -235,6 +181,6 @@ func (s *Service) explain(u *domain.User, err error) *apitypes.Error {
 	} else if s.ctx.Err() != nil {
 		return errRestarted
 	}
-	s.d.Log.Error("file import or export failed", "mailbox", u.Mailbox.String(), "err", err)
+	s.h.Log.Error("file import or export failed", "mailbox", u.Mailbox.String(), "err", err)
 	return errInternal
 }

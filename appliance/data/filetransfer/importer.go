@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/filetransfer/archive"
 	"posthouse/mailstore"
 )
@@ -14,7 +15,7 @@ const maxListedItems = 1000
 
 // importer adds the contents of one upload to a user's account. It writes to the stores directly, so no rule runs and nothing is sent.
 type importer struct {
-	store             Store
+	store             part.Store
 	box               *mailstore.Mailbox
 	address           string
 	topFolder         string // see apitypes.FileImportRequest.Folder

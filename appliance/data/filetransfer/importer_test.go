@@ -16,30 +16,23 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/filetransfer/archive"
 	"posthouse/mailstore"
 	"posthouse/mailstore/calendars"
-	"posthouse/mailstore/journal"
-	"posthouse/mailstore/journal/journaltest"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// account is a Store with one user.
+// account is an office with one user.
 type account struct {
 	*testing.T
-	journal   *journal.Journal
-	mail      *mailstore.Store
+	h         part.Host
 	calendars *calendars.Store
 	box       *mailstore.Mailbox
 	quota     int64
 }
-
-func (a *account) CheckStarted() error         { return nil }
-func (a *account) Journal() *journal.Journal   { return a.journal }
-func (a *account) Mail() *mailstore.Store      { return a.mail }
-func (a *account) Calendars() *calendars.Store { return a.calendars }
 
 func (a *account) check(err error) {
 	if a.Helper(); err != nil {
@@ -48,17 +41,19 @@ func (a *account) check(err error) {
 }
 
 func newAccount(t *testing.T) *account {
-	a := &account{T: t, journal: journaltest.NewDisk(t).Open(t)}
-	a.mail = mailstore.New(a.journal, mailstore.Options{Quota: func(mesh.MailboxID) int64 { return a.quota }})
-	a.calendars = calendars.New(calendars.Deps{Rows: rows.New(a.journal, time.Now), Now: time.Now, Ours: func(string) bool { return false },
-		Person: func(m mesh.MailboxID) (calendars.Person, bool) {
-			return calendars.Person{Mailbox: m, Address: "eva@company.test", Zone: time.UTC, Mine: func(string) bool { return false }}, true
-		}})
-	a.check(a.journal.Start(t.Context()))
-	t.Cleanup(a.mail.Close)
-	a.check(a.mail.Create(t.Context(), mesh.MailboxID{1}, 0))
+	hq := parttest.NewOffice(t)
+	a := &account{T: t, h: hq.Host()}
+	hq.MailOptions.Quota = func(mesh.MailboxID) int64 { return a.quota }
+	hq.Open(part.Part{RegisterData: func() {
+		a.calendars = calendars.New(calendars.Deps{Rows: hq.Rows, Now: time.Now, Ours: func(string) bool { return false },
+			Person: func(m mesh.MailboxID) (calendars.Person, bool) {
+				return calendars.Person{Mailbox: m, Address: "eva@company.test", Zone: time.UTC, Mine: func(string) bool { return false }}, true
+			}})
+	}})
+	hq.Calendars = a.calendars
+	a.check(hq.Mail.Create(t.Context(), mesh.MailboxID{1}, 0))
 	var err error
-	a.box, err = a.mail.Mailbox(mesh.MailboxID{1})
+	a.box, err = hq.Mail.Mailbox(mesh.MailboxID{1})
 	a.check(err)
 	return a
 }
@@ -66,7 +61,7 @@ func newAccount(t *testing.T) *account {
 func (a *account) importData(data []byte, folder string) (state apitypes.FileImport, err error) {
 	files, err := archive.Open(bytes.NewReader(data), int64(len(data)), "upload")
 	a.check(err)
-	im := &importer{store: a, box: a.box, topFolder: folder, maxMessageBytes: 3 << 20, now: time.Now(),
+	im := &importer{store: a.h.Store, box: a.box, topFolder: folder, maxMessageBytes: 3 << 20, now: time.Now(),
 		update: func(change func(*apitypes.FileImport)) { change(&state) }}
 	return state, im.run(a.Context(), files)
 }
@@ -114,7 +109,7 @@ func (a *account) contents() (all []string) {
 func (a *account) add(name string, received int64, text string, flags ...mailstore.Flag) {
 	folder, err := a.box.EnsureFolder(a.Context(), name, "")
 	a.check(err)
-	draft := a.journal.NewDraft()
+	draft := a.h.Store.Journal().NewDraft()
 	draft.WriteString(text)
 	a.check(draft.Seal(a.Context()))
 	structure, err := parseDraft(draft)
@@ -125,7 +120,7 @@ func (a *account) add(name string, received int64, text string, flags ...mailsto
 }
 
 func (a *account) export(format string) []byte {
-	s, err := New(Deps{Store: a, Now: time.Now, Settings: func(*domain.User) (map[string]any, error) { return map[string]any{}, nil }})
+	s, err := New(a.h, Deps{Settings: func(*domain.User) (map[string]any, error) { return map[string]any{}, nil }})
 	a.check(err)
 	e, err := s.newExporter(&domain.User{Mailbox: a.box.ID()}, format)
 	a.check(err)
@@ -259,7 +254,7 @@ func TestImportReportsWhatItLeavesOut(t *testing.T) {
 
 func TestUploadsMustFit(t *testing.T) {
 	a := newAccount(t)
-	s := &Service{d: Deps{FreeBytes: func() int64 { return 10 << 30 }}}
+	s := &Service{freeBytes: func() int64 { return 10 << 30 }}
 	for _, test := range []struct {
 		quota, size int64
 		want        error
@@ -275,7 +270,7 @@ func TestStoppedImportEnds(t *testing.T) {
 	data := zipOf("Inbox", mboxOf(slices.Repeat([]string{"Subject: " + strings.Repeat("x", 200)}, 3*batchMessages)...))
 	files, _ := archive.Open(bytes.NewReader(data), int64(len(data)), "")
 	a, state := newAccount(t), apitypes.FileImport{}
-	im := &importer{store: a, box: a.box, maxMessageBytes: 1 << 20, update: func(change func(*apitypes.FileImport)) {
+	im := &importer{store: a.h.Store, box: a.box, maxMessageBytes: 1 << 20, update: func(change func(*apitypes.FileImport)) {
 		if change(&state); state.Messages > 0 {
 			cancel()
 		}

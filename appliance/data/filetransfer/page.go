@@ -32,8 +32,8 @@ type pageData struct {
 func (s *Service) userPages() map[string]portal.Page {
 	serve := func(handle func(http.ResponseWriter, *http.Request, *domain.User) error) portal.Page {
 		return func(w http.ResponseWriter, r *http.Request, who portal.User) {
-			u, ok := s.d.Company.State().User(who.ID)
-			err := s.d.Store.CheckStarted()
+			u, ok := s.h.Company.State().User(who.ID)
+			err := s.h.Lifecycle.CheckStarted()
 			if err == nil && !ok {
 				err = errMoving
 			}
@@ -68,7 +68,7 @@ func (s *Service) render(w http.ResponseWriter, r *http.Request, who portal.User
 	}
 	page := layout.Page{Title: l.T("Import and export"), Section: "settings", User: who, Body: data}
 	if err := s.pages.Render(w, r, status, "files.html", page); err != nil {
-		s.d.Log.Error("render page", "page", "files", "err", err)
+		s.h.Log.Error("render page", "page", "files", "err", err)
 		http.Error(w, l.T("Something went wrong. Try again in a moment."), http.StatusInternalServerError)
 	}
 }
@@ -100,9 +100,9 @@ func (s *Service) download(w http.ResponseWriter, r *http.Request, u *domain.Use
 	}
 	ctx, stop := portal.WhileSignedIn(r.Context())
 	defer stop()
-	err = browser.Download(w, u.Address, s.d.Now(), func(zip *archive.ZipWriter) error {
+	err = browser.Download(w, u.Address, s.h.Now(), func(zip *archive.ZipWriter) error {
 		return e.run(ctx, &sessionWriter{ExportWriter: zip, ctx: ctx})
-	}, func(err error) { s.d.Log.Info("export was interrupted", "mailbox", u.Mailbox.String(), "err", err) })
+	}, func(err error) { s.h.Log.Info("export was interrupted", "mailbox", u.Mailbox.String(), "err", err) })
 	if err != nil {
 		return s.explain(u, err)
 	}

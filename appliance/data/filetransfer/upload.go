@@ -4,12 +4,16 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/filetransfer/archive"
 	"posthouse/mailstore"
 	"posthouse/mailstore/log"
@@ -40,7 +44,7 @@ type chunkRequest struct {
 
 // removeOldUploads deletes the files of imports that a restart interrupted, and marks those as failed. A file's name is the mailbox.
 func (s *Service) removeOldUploads() {
-	files, _ := s.d.Disk.ReadDir(s.d.Directory) // it is created for the first upload
+	files, _ := s.h.Env.Disk.ReadDir(s.uploadDir) // it is created for the first upload
 	for _, f := range files {
 		var m mesh.MailboxID
 		if m.UnmarshalText([]byte(f.Name)) == nil {
@@ -48,8 +52,8 @@ func (s *Service) removeOldUploads() {
 			s.imports[m] = &importJob{state: apitypes.FileImport{State: apitypes.FileImportFailed, Error: errRestarted.Text}}
 			s.mu.Unlock()
 		}
-		if err := s.d.Disk.Remove(filepath.Join(s.d.Directory, f.Name)); err != nil {
-			s.d.Log.Warn("cannot remove an old upload", "err", err)
+		if err := s.h.Env.Disk.Remove(filepath.Join(s.uploadDir, f.Name)); err != nil {
+			s.h.Log.Warn("cannot remove an old upload", "err", err)
 		}
 	}
 }
@@ -69,7 +73,7 @@ func (s *Service) checkSize(box *mailstore.Mailbox, size, pending int64) error {
 	const calendarBytes = 256 << 20 // calendars and contacts do not count toward the quota
 	if quota := box.Quota(); quota > 0 && (size-calendarBytes)/2 > quota {
 		return errTooLarge
-	} else if s.d.FreeBytes()-pending < size {
+	} else if s.freeBytes()-pending < size {
 		return errNoSpace
 	}
 	return nil
@@ -133,21 +137,21 @@ func (s *Service) update(j *importJob, change func(*apitypes.FileImport)) {
 }
 
 func (s *Service) runImport(ctx context.Context, j *importJob, u *domain.User, box *mailstore.Mailbox, r apitypes.FileImportRequest) error {
-	name := filepath.Join(s.d.Directory, u.Mailbox.String())
-	if err := s.d.Disk.MkdirAll(s.d.Directory); err != nil {
+	name := filepath.Join(s.uploadDir, u.Mailbox.String())
+	if err := s.h.Env.Disk.MkdirAll(s.uploadDir); err != nil {
 		return err
 	}
-	file, err := s.d.Disk.Create(name)
+	file, err := s.h.Env.Disk.Create(name)
 	if err != nil {
 		return err
 	}
 	defer func() {
 		err := errors.Join(file.Truncate(0), file.Close())
 		if s.ctx.Err() == nil { // otherwise the empty file tells the next run about the interruption
-			err = errors.Join(err, s.d.Disk.Remove(name))
+			err = errors.Join(err, s.h.Env.Disk.Remove(name))
 		}
 		if err != nil {
-			s.d.Log.Warn("cannot remove an upload", "mailbox", u.Mailbox.String(), "err", err)
+			s.h.Log.Warn("cannot remove an upload", "mailbox", u.Mailbox.String(), "err", err)
 		}
 	}()
 	size, err := s.receive(ctx, j, box, file)
@@ -160,15 +164,15 @@ func (s *Service) runImport(ctx context.Context, j *importJob, u *domain.User, b
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if s.d.ConserveMemory != nil {
-		defer s.d.ConserveMemory()()
+	if s.h.Env.ConserveMemory != nil {
+		defer s.h.Env.ConserveMemory()()
 	}
 	files, err := archive.Open(file, size, r.Name)
 	if err != nil {
 		return err
 	}
-	im := &importer{store: s.d.Store, box: box, address: u.Address, topFolder: r.Folder, maxMessageBytes: s.d.Company.MaxMessageBytes(),
-		isByAdministrator: j.isByAdministrator, now: s.d.Now(), update: func(change func(*apitypes.FileImport)) { s.update(j, change) }}
+	im := &importer{store: s.h.Store, box: box, address: u.Address, topFolder: r.Folder, maxMessageBytes: s.h.Company.MaxMessageBytes(),
+		isByAdministrator: j.isByAdministrator, now: s.h.Now(), update: func(change func(*apitypes.FileImport)) { s.update(j, change) }}
 	return im.run(ctx, files)
 }
 
@@ -182,7 +186,7 @@ func (s *Service) receive(ctx context.Context, j *importJob, box *mailstore.Mail
 			return err
 		} else if err := s.checkSize(box, size+added, added); err != nil {
 			return err
-		} else if err := s.d.Store.Journal().Admit(ctx, added); err != nil {
+		} else if err := s.h.Store.Journal().Admit(ctx, added); err != nil {
 			return err
 		}
 		_, err := file.WriteAt(c.Data, size)
@@ -253,4 +257,13 @@ func shorten(text string) string {
 		text = "…" + text[len(text)-maxBytes:]
 	}
 	return strings.Clone(strings.ToValidUTF8(text, ""))
+}
+
+// freeBytes returns the free space in the data directory. It is unlimited if it cannot be measured, as on a simulated disk.
+func freeBytes(h part.Host) int64 {
+	var fs unix.Statfs_t
+	if _, isReal := h.Env.Disk.(log.Disk); !isReal || unix.Statfs(h.Config.DataDir, &fs) != nil {
+		return math.MaxInt64
+	}
+	return int64(fs.Bavail) * int64(fs.Bsize)
 }

@@ -82,7 +82,7 @@ func (o *Importer) endNightlyImports(ctx context.Context, s settings, users []*d
 
 // stopHere implements api.StopOfficeImports. What was imported stays.
 func (o *Importer) stopHere(ctx context.Context, addresses []string) (int, error) {
-	if err := o.d.Store.CheckStarted(); err != nil {
+	if err := o.d.Lifecycle.CheckStarted(); err != nil {
 		return 0, err
 	}
 	if len(addresses) == 0 {

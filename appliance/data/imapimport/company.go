@@ -285,7 +285,7 @@ func (o *Importer) startFailure(home mesh.NodeID, err error) string {
 }
 
 // callOffice calls an operation at another office.
-func callOffice[Q, R any](ctx context.Context, d *Deps, office mesh.NodeID, op api.Op[Q, R], q Q) (r R, err error) {
+func callOffice[Q, R any](ctx context.Context, d *dependencies, office mesh.NodeID, op api.Op[Q, R], q Q) (r R, err error) {
 	n, ok := d.Company.State().Node(office)
 	if !ok {
 		return r, api.ErrNoResponse

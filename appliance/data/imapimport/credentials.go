@@ -41,7 +41,7 @@ var (
 )
 
 // readSecrets opens the secrets that belong to s. At a branch-only office, it fails with domain.ErrSealed.
-func (d *Deps) readSecrets(s settings) (out secrets, err error) {
+func (d *dependencies) readSecrets(s settings) (out secrets, err error) {
 	state := d.Company.State()
 	if !isCandidate(state, d.Offices.Self()) {
 		return out, domain.ErrSealed
@@ -77,7 +77,7 @@ func includesDAV(s apitypes.OldServer, r apitypes.ImportRequest) bool {
 }
 
 // enteredAccount returns the account that a request opens with the password that it carries.
-func (d *Deps) enteredAccount(s apitypes.OldServer, r apitypes.ImportRequest) account {
+func (d *dependencies) enteredAccount(s apitypes.OldServer, r apitypes.ImportRequest) account {
 	a := account{mail: mailSource(r)}
 	if includesDAV(s, r) {
 		a.openDAV = d.davOpener(s, r.Login, r.MasterAccount, r.Password)
@@ -89,15 +89,15 @@ func mailSource(r apitypes.ImportRequest) fetch.Source {
 	return fetch.Source{URL: r.From, Fingerprint: r.Fingerprint, Login: r.Login, Master: r.MasterAccount, Password: r.Password}
 }
 
-func (d *Deps) davOpener(s apitypes.OldServer, login, master, password string) func(func(time.Time)) (davclient.Account, error) {
+func (d *dependencies) davOpener(s apitypes.OldServer, login, master, password string) func(func(time.Time)) (davclient.Account, error) {
 	return func(waiting func(time.Time)) (davclient.Account, error) {
-		return davclient.Open(davclient.Deps{Dial: d.Dial, Now: d.Now, Roots: d.Roots, Waiting: waiting},
+		return davclient.Open(davclient.Deps{Dial: d.dial, Now: d.Now, Roots: d.Env.OldServerRoots, Waiting: waiting},
 			davclient.Source{URL: s.DAVURL, Fingerprint: s.DAVFingerprint, Login: login, Master: master, Password: password}), nil
 	}
 }
 
-func (d *Deps) newOAuthClient(c oauth.Credential) (*oauth.Client, error) {
-	return oauth.New(oauth.Deps{Dial: d.Dial, Now: d.Now, Roots: d.Roots}, c)
+func (d *dependencies) newOAuthClient(c oauth.Credential) (*oauth.Client, error) {
+	return oauth.New(oauth.Deps{Dial: d.dial, Now: d.Now, Roots: d.Env.OldServerRoots}, c)
 }
 
 // tokenSource returns a user's mailbox at the provider that issued the client's credential. It refuses any other server.
@@ -111,7 +111,7 @@ func tokenSource(client *oauth.Client, url, login string) (fetch.Source, error) 
 
 // vault opens accounts with the stored credentials. It is safe for concurrent use.
 type vault struct {
-	d Deps
+	d dependencies
 
 	mu          sync.Mutex
 	client      *oauth.Client // caches access tokens

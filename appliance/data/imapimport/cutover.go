@@ -90,7 +90,7 @@ func (o *Importer) startCutover(ctx context.Context, r apitypes.CutoverRequest) 
 		return o.endCutover(ctx, c)
 	}
 	c := storedCutover{Migration: s.id, Office: o.d.Offices.Self().String(),
-		Cutover: apitypes.Cutover{State: apitypes.CutoverRunning, Started: o.d.Now().UTC(), IsForced: r.Force}}
+		Cutover: apitypes.Cutover{State: apitypes.CutoverRunning, Started: o.d.Now(), IsForced: r.Force}}
 	_, err := o.d.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{cutoverKey: encode(c)}})
 	return c.Cutover, err
 }
@@ -106,7 +106,7 @@ func (o *Importer) endCutover(ctx context.Context, c apitypes.Cutover) (apitypes
 		return s.cutover.Cutover, nil // it was canceled, restarted or forced meanwhile
 	}
 	command, id := &domain.SetSettings{Values: map[string]string{}}, s.id
-	c.State, c.Ended = apitypes.CutoverIncomplete, o.d.Now().UTC()
+	c.State, c.Ended = apitypes.CutoverIncomplete, o.d.Now()
 	if c.IsForced || c.IncompleteUsers == 0 {
 		c.State, id = apitypes.CutoverDone, identity.NewID().String()
 		s.MasterAccount, s.Provider, s.Application = "", "", ""

@@ -20,7 +20,7 @@ import (
 
 func (c *company) wantCutover(when, state string, incompleteUsers int) {
 	c.t.Helper()
-	all, secrets := read(c, api.Imports), len(c.state.Settings().Secrets)
+	all, secrets := read(c, api.Imports), len(c.State.Settings().Secrets)
 	if isDone := state == apitypes.CutoverDone; all.Cutover.State != state || all.Cutover.IncompleteUsers != incompleteUsers ||
 		isDone != (secrets == 0) || isDone == all.Server.OpensAllMailboxes() {
 		c.t.Errorf("%s: %d secrets and %+v, want %s with %d incomplete users", when, secrets, all, state, incompleteUsers)

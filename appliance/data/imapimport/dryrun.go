@@ -27,7 +27,7 @@ const (
 // dryRuns examines accounts on the old server. It needs no local mailbox, so the candidate that is asked examines all users itself.
 // The result is only in memory.
 type dryRuns struct {
-	d       Deps
+	d       dependencies
 	vault   *vault
 	pending chan *dryRun
 
@@ -81,10 +81,10 @@ func (o *Importer) startDryRun(ctx context.Context, r apitypes.StartImportsReque
 
 // space implements api.OfficeImportSpace.
 func (r *runner) space(context.Context) (out apitypes.ImportSpace, err error) {
-	if err := r.d.Store.CheckStarted(); err != nil {
+	if err := r.d.Lifecycle.CheckStarted(); err != nil {
 		return out, err
 	}
-	if out.FreeBytes, err = r.d.FreeBytes(); err != nil {
+	if out.FreeBytes, err = r.d.freeBytes(); err != nil {
 		return out, err
 	}
 	out.Mailboxes = map[string]apitypes.ImportMailboxSpace{}

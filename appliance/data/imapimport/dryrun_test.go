@@ -16,7 +16,7 @@ func TestDryRunReportsObstaclesAndChangesNothing(t *testing.T) {
 		c.old.AddEvent(anna, "Planning")
 		c.propose(&domain.UpdateUser{User: c.user(boris).ID, Quota: new(int64(1500))})
 		call(c, api.ChangeOldServer, withMaster)
-		changes := c.index
+		changes, _ := c.State.Applied()
 		c.old.Throttle(boris, time.Minute)
 		call(c, api.StartImportDryRun, apitypes.StartImportsRequest{Logins: []apitypes.OldServerLogin{{User: anna}, {User: boris},
 			{User: "new@company.test", Login: "nobody"}}})
@@ -34,7 +34,7 @@ func TestDryRunReportsObstaclesAndChangesNothing(t *testing.T) {
 			t.Errorf("offices: %+v", r.Offices)
 		}
 		c.wantInbox("after a dry run", anna, 0)
-		if c.index != changes || len(read(c, api.Imports).Users) > 0 {
+		if index, _ := c.State.Applied(); index != changes || len(read(c, api.Imports).Users) > 0 {
 			t.Error("the dry run has changed something")
 		}
 		c.wantBranchWithoutSecret()

@@ -3,7 +3,6 @@ package imapimport
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"log/slog"
 	"net"
@@ -20,6 +19,8 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/resolver"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/imapimport/oldservertest"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/webapp/portal"
@@ -42,7 +43,6 @@ const (
 type company struct {
 	*office
 	old        *oldservertest.Server
-	calendars  *calendars.Store
 	hq, branch *node
 	background sync.WaitGroup
 
@@ -58,6 +58,7 @@ type company struct {
 type node struct {
 	*company
 	id       mesh.NodeID
+	host     part.Host
 	importer *Importer
 	part     part.Part
 	stop     func()
@@ -67,15 +68,14 @@ type node struct {
 func inCompany(t *testing.T, f func(t *testing.T, c *company)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &company{office: newOffice(t), old: oldservertest.New()}
-		c.calendars = calendars.New(calendars.Deps{Rows: c.rows, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+		c.Calendars = calendars.New(calendars.Deps{Rows: c.Rows, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 			Ours: func(string) bool { return false },
 			Person: func(m mesh.MailboxID) (calendars.Person, bool) {
 				return calendars.Person{Mailbox: m, Address: anna, Zone: time.UTC, Mine: func(string) bool { return false }}, true
 			}})
-		key, err := identity.Generate(rand.Reader)
-		c.must(err)
-		c.hq, c.branch = &node{company: c, id: hqID}, &node{company: c, id: branchID}
-		c.propose(&domain.AdmitNode{ID: branchID, Name: "branch", Key: key.Hash(), Seal: key.SealKey(), Level: domain.Level})
+		c.Env.OldServerRoots, c.Env.Resolver = c.old.Roots, srvResolver{c: c}
+		c.hq, c.branch = &node{company: c, id: hqID, host: c.Host()}, &node{company: c, id: branchID, host: c.AddOffice("branch", false).Host()}
+		c.branch.host.Store, c.branch.host.Env = c.hq.host.Store, c.Env
 		c.addUser(boris, branchID)
 		c.old.AddMessages(anna, "first", 2)
 		c.old.AddMessages(boris, "first", 3)
@@ -94,48 +94,42 @@ func (c *company) locked(f func()) {
 	f()
 }
 
-func (c *company) Calendars() *calendars.Store { return c.calendars }
+// srvResolver answers SRV queries with company.srvTarget.
+type srvResolver struct {
+	resolver.Resolver
+	c *company
+}
 
-func (c *company) Propose(ctx context.Context, b domain.Body) (domain.Result, error) {
-	r, err := c.office.Propose(ctx, b)
-	c.locked(func() {
-		for _, n := range []*node{c.hq, c.branch} {
-			if n.importer != nil {
-				n.importer.onChange(domain.Change{})
-			}
-		}
-	})
-	return r, err
+func (r srvResolver) LookupSRV(context.Context, string, string, string) (_ string, records []*net.SRV, _ error) {
+	if r.c.srvTarget != "" {
+		records = []*net.SRV{{Target: r.c.srvTarget, Port: 443}}
+	}
+	return "", records, nil
 }
 
 func (c *company) propose(b domain.Body) {
 	c.t.Helper()
-	_, err := c.Propose(c.t.Context(), b)
-	c.must(err)
+	c.Apply(b)
 	synctest.Wait()
 }
 
 func (c *company) addUser(address string, home mesh.NodeID) {
 	u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: address, Home: home}
-	c.must(c.mail.Create(c.t.Context(), u.Mailbox, 0))
+	c.must(c.Mail.Create(c.t.Context(), u.Mailbox, 0))
 	c.propose(&domain.CreateUser{User: u})
 }
 
 func (c *company) user(address string) *domain.User {
-	u, _ := c.state.Login(address)
+	u, _ := c.State.Login(address)
 	return u
 }
 
 // boot starts the office's part.
 func (n *node) boot() {
-	importer, err := New(Deps{Company: n, Offices: n, Store: n, Now: time.Now, Log: slog.New(slog.DiscardHandler), Roots: n.old.Roots,
-		Dial: n.dialServer, DialOffice: n.dialOffice, FreeBytes: func() (int64, error) { return 1000, nil },
-		LookupSRV: func(context.Context, string, string, string) (_ string, records []*net.SRV, _ error) {
-			if n.srvTarget != "" {
-				records = []*net.SRV{{Target: n.srvTarget, Port: 443}}
-			}
-			return "", records, nil
-		}})
+	h := n.host
+	h.Offices = tappedOffices{h.Offices, n}
+	importer, err := newImporter(dependencies{Host: h, dial: n.dialServer, dialOffice: n.dialOffice,
+		freeBytes: func() (int64, error) { return 1000, nil }})
 	n.must(err)
 	n.locked(func() { n.importer = importer })
 	n.part = importer.Part(func(map[string]portal.Page) map[string]http.Handler { return nil })
@@ -144,13 +138,17 @@ func (n *node) boot() {
 	for _, run := range n.part.Run {
 		tasks.Go(func() { run(ctx) })
 	}
-	n.stop = func() { cancel(); tasks.Wait() }
+	for _, t := range n.part.Tasks {
+		tasks.Go(func() { task.Runner{}.Run(ctx, t) })
+	}
+	unwatch := n.State.Watch(n.part.OnChange)
+	n.stop = func() { unwatch(); cancel(); tasks.Wait() }
 	synctest.Wait()
 }
 
 func (n *node) dialServer(_ context.Context, _, address string) (net.Conn, error) {
 	var isDown bool
-	n.locked(func() { n.dialed, isDown = append(n.dialed, n.Name()+" "+address), n.isDown })
+	n.locked(func() { n.dialed, isDown = append(n.dialed, n.name()+" "+address), n.isDown })
 	if isDown || !strings.HasPrefix(address, oldservertest.Host+":") {
 		return nil, errors.New("connection refused")
 	}
@@ -195,24 +193,31 @@ func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-func (n *node) client() *api.Client { return api.NewClient(n.Name(), n) }
-func (n *node) Self() mesh.NodeID   { return n.id }
-func (n *node) Name() string        { return n.state.NodeName(n.id) }
+func (n *node) client() *api.Client { return api.NewClient(n.name(), n) }
+func (n *node) name() string        { return n.State.NodeName(n.id) }
 
-func (n *node) APIClient(context.Context, *domain.Node) *api.Client { return n.branch.client() }
+// tappedOffices sends the calls of an office through node.RoundTrip.
+type tappedOffices struct {
+	part.Offices
+	n *node
+}
 
-func (n *node) CallOthers(ctx context.Context, _ time.Duration, call func(context.Context, string, *api.Client) error) []string {
-	if n.id == hqID && call(ctx, "branch", n.branch.client()) != nil {
+func (o tappedOffices) APIClient(context.Context, *domain.Node) *api.Client {
+	return o.n.branch.client()
+}
+
+func (o tappedOffices) CallOthers(ctx context.Context, _ time.Duration, call func(context.Context, string, *api.Client) error) []string {
+	if o.n.id == hqID && call(ctx, "branch", o.n.branch.client()) != nil {
 		return []string{"branch"}
 	}
 	return nil
 }
 
-func (n *node) CallHome(ctx context.Context, address string, call func(context.Context, *api.Client) error) (bool, error) {
-	if u := n.user(address); u == nil || u.Home == n.id {
+func (o tappedOffices) CallHome(ctx context.Context, address string, call func(context.Context, *api.Client) error) (bool, error) {
+	if u := o.n.user(address); u == nil || u.Home == o.n.id {
 		return true, nil
 	}
-	return false, call(ctx, n.branch.client())
+	return false, call(ctx, o.n.branch.client())
 }
 
 // alerts returns the names of the office's alerts.
@@ -262,7 +267,7 @@ func (c *company) status(address string) apitypes.ImportState {
 // wantInbox checks the number of messages in a user's inbox.
 func (c *company) wantInbox(when, address string, want int) {
 	c.t.Helper()
-	box, err := c.mail.Mailbox(c.user(address).Mailbox)
+	box, err := c.Mail.Mailbox(c.user(address).Mailbox)
 	c.must(err)
 	inbox, err := box.Folder("INBOX")
 	c.must(err)

@@ -11,8 +11,6 @@ package imapimport
 
 import (
 	"context"
-	"crypto/x509"
-	"log/slog"
 	"net"
 	"net/http"
 	"sync"
@@ -23,64 +21,11 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
-	"posthouse/mailstore"
-	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/fetch"
-	"posthouse/mailstore/journal"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport/link"
 )
-
-// Company gives access to the replicated company configuration and reports whether this office may
-// change it.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// CheckCanAdminister returns nil if this office may change the company's configuration. It returns an
-	// error at a branch-only office, which is one that cannot become the master.
-	CheckCanAdminister() error
-	MaxMessageBytes() int64 // maximum message size
-	// Propose submits a change to the mesh and returns once it has been applied on this node.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-	// WaitUntilCaughtUp blocks until State includes every change that was committed before the call.
-	WaitUntilCaughtUp(context.Context) error
-	// TimeZone returns the zone in which the nightly runs are scheduled.
-	TimeZone() *time.Location
-	// RecordAudit adds an audit log entry for the caller in the context.
-	RecordAudit(ctx context.Context, text string) error
-}
-
-// Offices identifies this office and sends requests to the other offices in the mesh.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// APIClient returns a client for another office's API.
-	APIClient(context.Context, *domain.Node) *api.Client
-	// Master returns the master's ID, or 0 if there is none.
-	Master() mesh.NodeID
-	// IsReachable reports whether this office is connected to another.
-	IsReachable(mesh.NodeID) bool
-}
-
-// Store gives access to this office's storage.
-type Store interface {
-	// CheckStarted returns a user-facing error if the storage is not ready yet. The other methods
-	// may be called once it returns nil.
-	CheckStarted() error
-	// Journal returns the journal, which writes this office's message log and updates the index
-	// built from it.
-	Journal() *journal.Journal
-	// Mail returns the store of the mailboxes hosted at this office.
-	Mail() *mailstore.Store
-	// Rows returns the key-value store for data other than mail, such as calendars and rules.
-	Rows() *rows.Store
-	// Calendars returns the store of local users' calendars and address books.
-	Calendars() *calendars.Store
-}
 
 // Checks supplies the information for the checklist that precedes the switch from the old mail server.
 type Checks struct {
@@ -94,30 +39,20 @@ type Checks struct {
 	HasTrustedCertificate func() bool
 }
 
-// Deps holds the dependencies of an Importer.
-type Deps struct {
-	Company Company
-	Offices Offices
-	Store   Store
-	Checks  Checks
-	// Dial connects to a mail server that an administrator has specified.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// DialOffice opens a stream for bulk data to a service of another office.
-	DialOffice func(ctx context.Context, office mesh.NodeID, service string) (net.Conn, error)
-	// LookupSRV is like net.Resolver.LookupSRV. It is used to find the old calendar and contacts server.
-	LookupSRV func(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
-	Roots     *x509.CertPool // trusted CAs; nil means the system's
-	// ConserveMemory, if set, keeps the heap small until release is called.
-	ConserveMemory func() (release func())
-	// FreeBytes returns the disk space that is available for mail.
-	FreeBytes func() (int64, error)
-	Now       func() time.Time
-	Log       *slog.Logger
+// dependencies is what the parts of an Importer share. Tests replace the functions.
+type dependencies struct {
+	part.Host
+	Checks Checks
+	// dial connects to a server that an administrator has specified.
+	dial       func(ctx context.Context, network, address string) (net.Conn, error)
+	dialOffice func(ctx context.Context, office mesh.NodeID, service string) (net.Conn, error)
+	// freeBytes returns the disk space that is available for mail.
+	freeBytes func() (int64, error)
 }
 
 // Importer migrates users from the old server. It is safe for concurrent use.
 type Importer struct {
-	d       Deps
+	d       dependencies
 	vault   *vault
 	runner  *runner
 	relay   *relay
@@ -132,7 +67,16 @@ type Importer struct {
 }
 
 // New creates the importer. No import starts until the node runs the tasks in Importer.Part.
-func New(d Deps) (*Importer, error) {
+func New(h part.Host, checks Checks) (*Importer, error) {
+	return newImporter(dependencies{Host: h, Checks: checks, dial: h.Env.DialSearch,
+		freeBytes: func() (int64, error) { return h.Store.Journal().View().Free() },
+		dialOffice: func(ctx context.Context, office mesh.NodeID, service string) (net.Conn, error) {
+			// An import may stop reading for a long time, like a mail client, and must not hold up deliveries then.
+			return h.Offices.Dial(ctx, office, service, link.Client)
+		}})
+}
+
+func newImporter(d dependencies) (*Importer, error) {
 	templates, err := layout.New(pages, nil)
 	v := &vault{d: d}
 	return &Importer{d: d, vault: v, runner: newRunner(d, v), relay: newRelay(d, v), pages: templates,
@@ -200,7 +144,7 @@ func (o *Importer) watch(ctx context.Context) error {
 }
 
 // catchUp waits briefly for the latest changes of the domain state. Without a master, the office goes by what it knows.
-func (d *Deps) catchUp(ctx context.Context) {
+func (d *dependencies) catchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout/2)
 	defer cancel()
 	if err := d.Company.WaitUntilCaughtUp(ctx); err != nil {
@@ -209,8 +153,9 @@ func (d *Deps) catchUp(ctx context.Context) {
 }
 
 // fetcher returns a Fetcher that writes at this office.
-func (d *Deps) fetcher() *fetch.Fetcher {
+func (d *dependencies) fetcher() *fetch.Fetcher {
 	j := d.Store.Journal()
-	return fetch.New(fetch.Deps{Dial: d.Dial, Now: d.Now, Roots: d.Roots, Rows: d.Store.Rows(), NewDraft: j.NewDraft, Admit: j.Admit,
-		MaxMessage: d.Company.MaxMessageBytes})
+	return fetch.New(fetch.Deps{Dial: d.dial, Now: d.Now, Roots: d.Env.OldServerRoots, Rows: d.Store.Rows(), NewDraft: j.NewDraft,
+		Admit:      j.Admit,
+		MaxMessage: d.Company.MaxMessageBytes, Log: d.Log})
 }

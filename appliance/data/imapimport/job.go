@@ -243,8 +243,8 @@ func (r *runner) importMail(ctx context.Context, j *job, src fetch.Source, out *
 			s.FolderDone, s.FolderTotal = p.Done, p.Of
 		})
 	}
-	if r.d.ConserveMemory != nil {
-		defer r.d.ConserveMemory()()
+	if r.d.Env.ConserveMemory != nil {
+		defer r.d.Env.ConserveMemory()()
 	}
 	var result fetch.Result
 	if j.isNightly() {

@@ -30,7 +30,7 @@ func TestPeopleReachTheNamedServerAlone(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- s.runner.run(ctx) }()
-		u, _ := o.state.Login("anna@company.test")
+		u, _ := o.State.Login("anna@company.test")
 		anna := portal.User{ID: u.ID, Mailbox: mesh.MailboxID{1}, Address: u.Address}
 		bring := func() (int, string) {
 			w, r := httptest.NewRecorder(), httptest.NewRequest("POST", apitypes.MailImportPath+"/copy",
@@ -44,7 +44,7 @@ func TestPeopleReachTheNamedServerAlone(t *testing.T) {
 			t.Errorf("nobody has named a server: %d, asked %q\n%s", code, asked, page)
 		}
 		value, _ := json.Marshal(apitypes.OldServer{From: "imaps://old.company.test"})
-		_, err := o.Propose(ctx, &domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: string(value)}})
+		_, err := o.Host().Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: string(value)}})
 		o.must(err)
 		for range maxAttempts {
 			if code, page := bring(); code != http.StatusSeeOther {

@@ -37,7 +37,7 @@ const recordVersion = 1
 func space(m mesh.MailboxID) string { return "fetch/" + m.String() + "/" }
 
 // readRecord returns a mailbox's record. Its Version is 0 if there is none that this version can read.
-func (d *Deps) readRecord(m mesh.MailboxID) (r record, err error) {
+func (d *dependencies) readRecord(m mesh.MailboxID) (r record, err error) {
 	b, err := d.Store.Rows().Get(space(m) + "last")
 	if err != nil || json.Unmarshal(b, &r) != nil || r.Version != recordVersion {
 		return record{}, err
@@ -45,7 +45,7 @@ func (d *Deps) readRecord(m mesh.MailboxID) (r record, err error) {
 	return r, nil
 }
 
-func (d *Deps) writeRecord(ctx context.Context, m mesh.MailboxID, r record) error {
+func (d *dependencies) writeRecord(ctx context.Context, m mesh.MailboxID, r record) error {
 	r.Version = recordVersion
 	return d.Store.Rows().Update(ctx, space(m), func(t *rows.Tx) error { t.Put(space(m)+"last", []byte(encode(r))); return nil })
 }
@@ -98,7 +98,7 @@ func (r *runner) status(_ context.Context, q apitypes.ImportRequest) (apitypes.I
 
 // states implements api.OfficeImports.
 func (r *runner) states(context.Context) ([]apitypes.ImportState, error) {
-	if err := r.d.Store.CheckStarted(); err != nil {
+	if err := r.d.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	out := []apitypes.ImportState{}

@@ -102,7 +102,7 @@ type session struct {
 
 // relay is the candidate's side. It is safe for concurrent use.
 type relay struct {
-	d     Deps
+	d     dependencies
 	vault *vault
 	dav   *api.StreamServer
 
@@ -111,7 +111,7 @@ type relay struct {
 	sessions map[string]*session
 }
 
-func newRelay(d Deps, v *vault) *relay {
+func newRelay(d dependencies, v *vault) *relay {
 	return &relay{d: d, vault: v, dav: api.NewStreamServer(), grants: map[string]*grant{}, sessions: map[string]*session{}}
 }
 

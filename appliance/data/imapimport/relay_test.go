@@ -148,7 +148,7 @@ func TestBranchOnlyOfficeCannotChangeWhatSelectsTheAccount(t *testing.T) {
 		id := c.user(boris).ID
 		for _, change := range []*domain.UpdateUser{{User: id, Address: new("boss@company.test")},
 			{User: id, Attributes: map[string]string{loginAttribute: oldURL + " " + anna}}} {
-			_, err := c.state.Prepare((&domain.Command{ID: mesh.ID{9}, Body: change}).Encode(), branchID, time.Now())
+			_, err := c.State.Prepare((&domain.Command{ID: mesh.ID{9}, Body: change}).Encode(), branchID, time.Now())
 			if refusal, ok := errors.AsType[*domain.Refusal](err); !ok || refusal.Result.Code != domain.Forbidden {
 				t.Errorf("the branch proposes %+v: %v", change, err)
 			}

@@ -68,7 +68,7 @@ func (r *runner) askCandidate(ctx context.Context, candidate mesh.NodeID, q rela
 	unreachable := func(err error) error {
 		return fmt.Errorf("the office %s, which signs in to the old server, %w or needs an update: %v", name, fetch.ErrAway, err)
 	}
-	c, err := r.d.DialOffice(ctx, candidate, relayService)
+	c, err := r.d.dialOffice(ctx, candidate, relayService)
 	if err != nil {
 		return nil, unreachable(err)
 	}

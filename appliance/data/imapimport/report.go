@@ -38,7 +38,7 @@ type section struct {
 func reportRows(m mesh.MailboxID) string { return part.SettingsRows(m) + "oldserver/" }
 
 // readReport returns a mailbox's report, which is empty unless it is about the given account.
-func (d *Deps) readReport(m mesh.MailboxID, from, login string) (r storedReport, err error) {
+func (d *dependencies) readReport(m mesh.MailboxID, from, login string) (r storedReport, err error) {
 	b, err := d.Store.Rows().Get(reportRows(m) + "report")
 	if err != nil || json.Unmarshal(b, &r) != nil || r.From != from || r.Login != login {
 		return storedReport{From: from, Login: login}, err
@@ -47,7 +47,7 @@ func (d *Deps) readReport(m mesh.MailboxID, from, login string) (r storedReport,
 }
 
 // updateReport saves what a run has counted, and returns the number of items that are left out.
-func (d *Deps) updateReport(ctx context.Context, j *job, out *outcome) (leftOut int, err error) {
+func (d *dependencies) updateReport(ctx context.Context, j *job, out *outcome) (leftOut int, err error) {
 	r, err := d.readReport(j.mailbox, j.request.From, j.request.Login)
 	if err != nil {
 		return 0, err

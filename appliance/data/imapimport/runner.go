@@ -28,7 +28,7 @@ const (
 // runner runs the imports of this office's users, in the order in which they were started. A password that was entered for a run is
 // only in memory, until the run ends.
 type runner struct {
-	d         Deps
+	d         dependencies
 	vault     *vault
 	wake      chan struct{} // the queue, a job or the domain state has changed
 	candidate atomic.Uint32 // selects the candidate to ask first; see dialRelay
@@ -42,7 +42,7 @@ type runner struct {
 	planned chan struct{}           // closed and replaced whenever plans is
 }
 
-func newRunner(d Deps, v *vault) *runner {
+func newRunner(d dependencies, v *vault) *runner {
 	return &runner{d: d, vault: v, wake: make(chan struct{}, 1), jobs: map[mesh.MailboxID]*job{}, stale: map[mesh.MailboxID]bool{},
 		planned: make(chan struct{})}
 }
@@ -96,7 +96,7 @@ func (r *runner) dequeue() (out []*job) {
 }
 
 func (r *runner) localUser(address string) (*domain.User, error) {
-	if err := r.d.Store.CheckStarted(); err != nil {
+	if err := r.d.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
 	return r.d.findUser(address)

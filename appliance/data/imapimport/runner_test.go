@@ -2,84 +2,37 @@ package imapimport
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
-	"log/slog"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/mailstore"
-	"posthouse/mailstore/calendars"
-	"posthouse/mailstore/journal"
-	"posthouse/mailstore/journal/journaltest"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/identity"
 )
 
 // office is the only office of a company in which anna has a mailbox.
 type office struct {
-	api.Offices
-	t     *testing.T
-	state *domain.Machine
-	mu    sync.Mutex // serializes proposals
-	index uint64
-	j     *journal.Journal
-	mail  *mailstore.Store
-	rows  *rows.Store
-	dial  func(address string) (net.Conn, error) // to old servers
-}
-
-func (o *office) State() *domain.Machine                              { return o.state }
-func (o *office) CheckCanAdminister() error                           { return nil }
-func (o *office) MaxMessageBytes() int64                              { return 50 << 20 }
-func (o *office) Self() mesh.NodeID                                   { return 1 }
-func (o *office) APIClient(context.Context, *domain.Node) *api.Client { return nil }
-func (o *office) CheckStarted() error                                 { return nil }
-func (o *office) Journal() *journal.Journal                           { return o.j }
-func (o *office) Mail() *mailstore.Store                              { return o.mail }
-func (o *office) Rows() *rows.Store                                   { return o.rows }
-
-func (o *office) WaitUntilCaughtUp(context.Context) error   { return nil }
-func (o *office) TimeZone() *time.Location                  { return time.UTC }
-func (o *office) RecordAudit(context.Context, string) error { return nil }
-func (o *office) Master() mesh.NodeID                       { return 1 }
-func (o *office) IsReachable(mesh.NodeID) bool              { return true }
-func (o *office) Calendars() *calendars.Store               { return nil }
-
-func (o *office) Propose(_ context.Context, b domain.Body) (domain.Result, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	command, err := o.state.Prepare((&domain.Command{ID: identity.NewID(), Body: b}).Encode(), 1, time.Now())
-	if err != nil {
-		return domain.Result{}, err
-	}
-	o.index++
-	r, err := o.state.ApplyResult(o.index, 1, command)
-	return r, errors.Join(err, r.Err())
-}
-
-func (o *office) CallOthers(context.Context, time.Duration, func(context.Context, string, *api.Client) error) []string {
-	return nil
+	*parttest.Office
+	t    *testing.T
+	dial func(address string) (net.Conn, error) // to old servers
 }
 
 // name stores an old server as older versions do. Its master user has the password "secret".
 func (o *office) name(s apitypes.OldServer) {
 	o.t.Helper()
 	value, _ := json.Marshal(s)
-	box, err := o.state.SealSecret(passwordKey, []byte("secret"))
+	box, err := o.State.SealSecret(passwordKey, []byte("secret"))
 	o.must(err)
-	_, err = o.Propose(o.t.Context(), &domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: string(value)},
+	o.Apply(&domain.SetSettings{Values: map[string]string{apitypes.OldServerKey: string(value)},
 		Secrets: map[string]*domain.Sealed{passwordKey: box}})
-	o.must(err)
 }
 
 func (o *office) must(err error) {
@@ -90,34 +43,18 @@ func (o *office) must(err error) {
 }
 
 func newOffice(t *testing.T) *office {
-	o := &office{t: t, state: domain.NewMachine(), j: journaltest.NewDisk(t).Open(t),
+	o := &office{Office: parttest.NewOffice(t), t: t,
 		dial: func(string) (net.Conn, error) { return nil, errors.New("connection refused") }}
-	o.mail, o.rows = mailstore.New(o.j, mailstore.Options{}), rows.New(o.j, time.Now)
-	o.must(o.j.Start(t.Context()))
-	t.Cleanup(o.mail.Close)
-	o.must(o.mail.Create(t.Context(), mesh.MailboxID{1}, 0))
-
-	k, err := identity.Generate(rand.Reader)
-	o.must(err)
-	ring := identity.Keyring{Key: k, Node: 1}
-	o.state.SetKeyring(ring)
-	key, err := domain.NewCandidateKey(ring, k.SealKey())
-	o.must(err)
-	boss := domain.Admin{ID: identity.NewID(), Name: "jana"}
-	boss.Verifier, err = domain.SealForCandidates(ring, boss.ID, []byte("jana's"), key)
-	o.must(err)
-	_, err = o.Propose(t.Context(), &domain.Found{Lineage: mesh.ID{1}, Admin: boss, Key: *key,
-		Node:   domain.AdmitNode{ID: 1, Name: "hq", Key: k.Hash(), Seal: k.SealKey(), Voter: true, Level: domain.Level},
-		Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
-		User:   domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{1}, Address: "anna@company.test", Home: 1}})
-	o.must(err)
+	o.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
+	o.Open()
+	o.must(o.Mail.Create(t.Context(), mesh.MailboxID{1}, 0))
 	return o
 }
 
 // start returns the importer of a restarted office.
 func (o *office) start() *Importer {
-	s, err := New(Deps{Company: o, Offices: o, Store: o, Now: time.Now, Log: slog.New(slog.DiscardHandler),
-		Dial: func(_ context.Context, _, address string) (net.Conn, error) { return o.dial(address) }})
+	s, err := newImporter(dependencies{Host: o.Host(),
+		dial: func(_ context.Context, _, address string) (net.Conn, error) { return o.dial(address) }})
 	o.must(err)
 	return s
 }
@@ -156,7 +93,7 @@ func TestImportReportsInterruptionByRestart(t *testing.T) {
 		if x := o.anna(after); x.Running || x.Reason != apitypes.ImportInterrupted || x.Error == "" || x.From != fromOld.From {
 			t.Errorf("after a restart: %+v", x)
 		}
-		row, err := o.rows.Get(space(mesh.MailboxID{1}) + "last")
+		row, err := o.Rows.Get(space(mesh.MailboxID{1}) + "last")
 		if o.must(err); strings.Contains(string(row), "secret") {
 			t.Errorf("the password was written down: %s", row)
 		}
@@ -247,7 +184,7 @@ func TestImportCanBeStopped(t *testing.T) {
 
 func TestReleasedFormatsAreRead(t *testing.T) {
 	o := newOffice(t)
-	o.must(o.rows.Update(t.Context(), space(mesh.MailboxID{1}), func(tx *rows.Tx) error {
+	o.must(o.Rows.Update(t.Context(), space(mesh.MailboxID{1}), func(tx *rows.Tx) error {
 		tx.Put(space(mesh.MailboxID{1})+"last", []byte(`{"version":1,"running":false,"left":["folder A: too large"],"user":"anna@company.test",`+
 			`"messages":7,"there":3,"at":"2026-12-24T10:00:00Z"}`))
 		return nil
@@ -255,7 +192,7 @@ func TestReleasedFormatsAreRead(t *testing.T) {
 	if x := o.anna(o.start()); x.Messages != 7 || x.Existing != 3 || len(x.Skipped) != 1 || x.At.IsZero() {
 		t.Errorf("%+v", x)
 	}
-	_, err := o.Propose(t.Context(), &domain.SetSettings{Values: map[string]string{
+	_, err := o.Host().Company.Propose(t.Context(), &domain.SetSettings{Values: map[string]string{
 		"oldserver": `{"from":"imap://old.company.test","fingerprint":"ab","master":"boss","short":true}`}})
 	o.must(err)
 	want := apitypes.OldServer{From: "imap://old.company.test", Fingerprint: "ab", MasterAccount: "boss", UsesLocalPart: true}
@@ -307,7 +244,7 @@ func TestLoginOnOldServerIsSaved(t *testing.T) {
 	if got := login(everybody); got != "novakova" {
 		t.Errorf("the next time: %s", got)
 	}
-	u, _ := o.state.Login("anna")
+	u, _ := o.State.Login("anna")
 	if got := u.Attributes["oldserver.login"]; got != "imaps://old.company.test novakova" {
 		t.Errorf("stored as %q", got)
 	}

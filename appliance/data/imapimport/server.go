@@ -28,7 +28,7 @@ const (
 
 // serverTest is a server that is tested before it is saved. The test corrects and completes its settings.
 type serverTest struct {
-	d *Deps
+	d *dependencies
 	apitypes.OldServer
 	password    string
 	application *oauth.Credential
@@ -296,7 +296,7 @@ func (t *serverTest) davCandidates(ctx context.Context) (out []apitypes.OldServe
 	}
 	ctx, cancel := context.WithTimeout(ctx, davTestTimeout)
 	defer cancel()
-	for _, address := range davclient.Candidates(ctx, t.d.LookupSRV, t.d.mainDomain(), imapHost) {
+	for _, address := range davclient.Candidates(ctx, t.d.Env.Resolver.LookupSRV, t.d.mainDomain(), imapHost) {
 		// The domain's records may already point to Posthouse.
 		if host := hostOf(address); !t.d.isOwnHost(host) && (t.stored == nil || host == imapHost) {
 			s.DAVURL, s.DAVFingerprint = address, ""
@@ -395,7 +395,7 @@ func hostOf(address string) string {
 }
 
 // mainDomain returns the mail domain that most users have their address in.
-func (d *Deps) mainDomain() (main string) {
+func (d *dependencies) mainDomain() (main string) {
 	counts := map[string]int{}
 	for _, u := range usersAt(d.Company.State(), 0) {
 		name := u.Address[strings.LastIndexByte(u.Address, '@')+1:]
@@ -407,7 +407,7 @@ func (d *Deps) mainDomain() (main string) {
 }
 
 // isOwnHost reports whether a host name denotes this machine or one of the company's offices.
-func (d *Deps) isOwnHost(host string) bool {
+func (d *dependencies) isOwnHost(host string) bool {
 	state := d.Company.State()
 	address, _ := netip.ParseAddr(host)
 	return address.IsLoopback() || host == "localhost" || strings.EqualFold(host, state.Settings().ClientName) ||

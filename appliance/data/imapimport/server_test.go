@@ -44,13 +44,13 @@ func TestCalendarServerIsDiscoveredNamedOrOff(t *testing.T) {
 		err := api.ChangeOldServer.Do(t.Context(), c.hq.client(), change(func(r *apitypes.OldServerChange) { r.DAVURL = "https://typo.example" }))
 		wantCode(t, "unreachable URL", err, "oldserver.dav")
 		call(c, api.ChangeOldServer, change(func(r *apitypes.OldServerChange) { r.IsDAVOff = true }))
-		if s := read(c, api.Imports).Server; s.DAVURL != "" || !s.IsDAVOff || len(c.state.Settings().Secrets) != 1 {
+		if s := read(c, api.Imports).Server; s.DAVURL != "" || !s.IsDAVOff || len(c.State.Settings().Secrets) != 1 {
 			t.Errorf("off: %+v", s)
 		}
 
 		// The certificate that the administrator has pinned for IMAP is trusted for calendars on the same host.
 		c.hq.stop()
-		c.old.Roots = x509.NewCertPool()
+		c.Env.OldServerRoots = x509.NewCertPool()
 		c.hq.boot()
 		call(c, api.ChangeOldServer, change(func(r *apitypes.OldServerChange) { r.Fingerprint = c.old.Fingerprint }))
 		if s := read(c, api.Imports).Server; s.DAVURL != davURL || s.DAVFingerprint != c.old.Fingerprint {
@@ -128,7 +128,7 @@ func TestAmbiguousUserNameMustBeSpecified(t *testing.T) {
 func TestOlderOfficeMayRewriteTheServer(t *testing.T) {
 	inCompany(t, func(t *testing.T, c *company) {
 		c.startNightly()
-		if got := c.state.Settings().Values["oldserver"]; got != `{"from":"imaps://old.example","master":"root"}` {
+		if got := c.State.Settings().Values["oldserver"]; got != `{"from":"imaps://old.example","master":"root"}` {
 			t.Errorf("older offices read %s", got)
 		}
 		c.propose(&domain.SetSettings{Values: map[string]string{"oldserver": `{"from":"imaps://old.example","master":"root","short":true}`}})
@@ -137,7 +137,7 @@ func TestOlderOfficeMayRewriteTheServer(t *testing.T) {
 		}
 		c.propose(&domain.SetSettings{Values: map[string]string{"oldserver": `{"from":"imaps://other.example","master":"root"}`}})
 		wait(2 * day)
-		_, hasCredential := c.state.Settings().Secrets[credentialKey]
+		_, hasCredential := c.State.Settings().Secrets[credentialKey]
 		if all := read(c, api.Imports); all.Server.DAVURL != "" || all.Users[0].IsNightly || hasCredential || c.hasDialed("other.example") {
 			t.Errorf("another server: %+v", all)
 		}
@@ -161,7 +161,7 @@ func TestMigrationFormatsAreRead(t *testing.T) {
 	inCompany(t, func(t *testing.T, c *company) {
 		c.hq.stop()
 		u, at := c.user(anna), time.Date(1999, 12, 31, 23, 0, 0, 0, time.UTC)
-		credential, err := c.state.SealSecret("oldserver.credential",
+		credential, err := c.State.SealSecret("oldserver.credential",
 			[]byte(`{"application":{},"master":"root","password":"p","dav_url":"https://dav.example","dav_fingerprint":"ab"}`))
 		c.must(err)
 		c.propose(&domain.SetSettings{Secrets: map[string]*domain.Sealed{"oldserver.credential": credential}, Values: map[string]string{
@@ -171,7 +171,7 @@ func TestMigrationFormatsAreRead(t *testing.T) {
 			"oldserver.cutover":   `{"state":"incomplete","started":"1999-12-31T23:00:00Z","incomplete_users":1,"migration":"m1","office":"x"}`}})
 		c.propose(&domain.UpdateUser{User: u.ID, Attributes: map[string]string{"oldserver.import": "m1 on before@company.test"}})
 		put := func(space, key, value string) {
-			c.must(c.rows.Update(t.Context(), space, func(tx *rows.Tx) error { tx.Put(space+key, []byte(value)); return nil }))
+			c.must(c.Rows.Update(t.Context(), space, func(tx *rows.Tx) error { tx.Put(space+key, []byte(value)); return nil }))
 		}
 		put("fetch/"+u.Mailbox.String()+"/", "last", `{"version":1,"from":"imaps://old.example","login":"before@company.test",`+
 			`"nightly_run":true,"history":{"migration":"m1","started":"1999-12-31T23:00:00Z","ended":"1999-12-31T23:00:00Z",`+

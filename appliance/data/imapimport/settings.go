@@ -114,10 +114,10 @@ func encode(v any) string {
 	return string(b)
 }
 
-func (d *Deps) settings() settings { return readSettings(d.Company.State()) }
+func (d *dependencies) settings() settings { return readSettings(d.Company.State()) }
 
 // server returns the old server that an administrator has configured.
-func (d *Deps) server() apitypes.OldServer { return d.settings().OldServer }
+func (d *dependencies) server() apitypes.OldServer { return d.settings().OldServer }
 
 // source returns the mailbox of an address on the old server, without a password.
 func source(s apitypes.OldServer, address string) fetch.Source {
@@ -205,7 +205,7 @@ func isCandidate(state *domain.Machine, office mesh.NodeID) bool {
 	return ok && n.Candidate()
 }
 
-func (d *Deps) findUser(address string) (*domain.User, error) {
+func (d *dependencies) findUser(address string) (*domain.User, error) {
 	u, ok := d.Company.State().Login(address)
 	if !ok {
 		return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)

@@ -38,7 +38,7 @@ type moveJob struct {
 }
 
 func (v *Mover) start(_ context.Context, r apitypes.MoveRequest) (apitypes.Move, error) {
-	if err := v.Store.CheckStarted(); err != nil {
+	if err := v.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.Move{}, err
 	}
 	u, ok := v.Company.State().Login(r.User)
@@ -63,7 +63,7 @@ func (v *Mover) start(_ context.Context, r apitypes.MoveRequest) (apitypes.Move,
 	if j := v.jobs[u.Mailbox]; j != nil && !j.is.IsFinished() {
 		return apitypes.Move{}, apitypes.Errorf(apitypes.Conflict, "move.running", "%s is already being moved to %s.", u.Address, j.is.To)
 	}
-	is := apitypes.Move{User: u.Address, From: v.Offices.Name(), To: to.Name, State: apitypes.MoveQueued, StartedAt: v.Now()}
+	is := apitypes.Move{User: u.Address, From: v.Offices.Name(), To: to.Name, State: apitypes.MoveQueued, StartedAt: v.Company.Now()}
 	j := &moveJob{user: u.ID, box: u.Mailbox, to: to, is: is}
 	j.stopped, j.cancel = context.WithCancel(context.Background())
 	select {
@@ -245,7 +245,7 @@ func (v *Mover) report(ctx context.Context) {
 	if len(ended) == 1 {
 		subject = fmt.Sprintf("Move of %s to %s: %s", ended[0].User, ended[0].To, ended[0].State)
 	}
-	if err := v.NotifyPostmaster(ctx, subject, text); err != nil && ctx.Err() == nil {
+	if err := v.Notify.Send(ctx, "", subject, text); err != nil && ctx.Err() == nil {
 		v.Log.Warn("could not send the move report to the postmaster", "err", err)
 	}
 }

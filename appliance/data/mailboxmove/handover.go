@@ -46,7 +46,8 @@ type handoverStatus struct {
 
 // deletedAt returns the deleted users of an office who can still be restored.
 func (v *Mover) deletedAt(office mesh.NodeID) []*domain.User {
-	return slices.DeleteFunc(v.Company.State().DeletedUsers(domain.TimeOf(v.Now())), func(u *domain.User) bool { return u.Home != office })
+	return slices.DeleteFunc(v.Company.State().DeletedUsers(domain.TimeOf(v.Company.Now())),
+		func(u *domain.User) bool { return u.Home != office })
 }
 
 // CollectDeleted asks an office that is about to be removed to copy the mailboxes of its deleted
@@ -106,8 +107,8 @@ func (v *Mover) AdoptDeleted(ctx context.Context) {
 func (v *Mover) DeletedBlocker(remover mesh.NodeID) string {
 	// Old mail (oldmail.go) is merged only after its user is restored, because a deleted user's mailbox
 	// cannot be changed.
-	for _, u := range v.Company.State().DeletedUsers(domain.TimeOf(v.Now())) {
-		if u.Home != v.Offices.Self() && v.Store.CheckStarted() == nil && v.Store.Mail().Has(u.Mailbox) && !v.IsIncomingCopy(u.Mailbox) {
+	for _, u := range v.Company.State().DeletedUsers(domain.TimeOf(v.Company.Now())) {
+		if u.Home != v.Offices.Self() && v.Lifecycle.CheckStarted() == nil && v.Store.Mail().Has(u.Mailbox) && !v.IsIncomingCopy(u.Mailbox) {
 			return "old mail of the deleted user " + u.Address + " (restore the user to transfer it)"
 		}
 	}
@@ -234,7 +235,7 @@ func (v *Mover) HasMailbox(ctx context.Context, u *domain.User) (bool, error) {
 
 // hasLocalMailbox is HasMailbox at the home office. Unlike EnsureMailbox, it creates no mailbox.
 func (v *Mover) hasLocalMailbox(ctx context.Context, u *domain.User) (bool, error) {
-	if err := v.Store.CheckStarted(); err != nil {
+	if err := v.Lifecycle.CheckStarted(); err != nil {
 		return false, err
 	}
 	if u.Home != v.Offices.Self() {

@@ -7,7 +7,6 @@ package mailboxmove
 
 import (
 	"context"
-	"log/slog"
 	"net"
 	"net/http"
 	"sync"
@@ -17,69 +16,14 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
-	"posthouse/appliance/monitor/alerts"
-	"posthouse/mailstore"
-	"posthouse/mailstore/calendars"
-	"posthouse/mailstore/journal"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/move"
 	"posthouse/mailstore/replica"
-	"posthouse/mailstore/rows"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
-	"posthouse/transport/link"
 )
-
-// Company gives access to the replicated company configuration that all offices share.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// NodeByName finds an office by a name that a user entered.
-	NodeByName(name string) (*domain.Node, error)
-	// Propose submits a change to the mesh and returns once it has been applied on this node.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-	// WaitUntilCaughtUp blocks until State includes every change that the mesh committed before the call.
-	WaitUntilCaughtUp(context.Context) error
-	// CheckCanAdminister returns nil if this office may change the company's configuration. It returns an
-	// error at a branch-only office, which is one that cannot become the master.
-	CheckCanAdminister() error
-	// MaxMessageBytes returns the company's maximum message size.
-	MaxMessageBytes() int64
-}
-
-// Offices identifies this office and sends requests to the other offices in the mesh.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// IsOnline reports whether an office is up and running, as far as this node knows.
-	IsOnline(mesh.NodeID) bool
-	// IsReachable reports whether this node currently has a connection to an office.
-	IsReachable(mesh.NodeID) bool
-	// Dial opens a stream to a service on another node.
-	Dial(ctx context.Context, to mesh.NodeID, service string, class link.Class) (*link.Conn, error)
-}
-
-// Store gives access to this office's storage.
-type Store interface {
-	// CheckStarted returns a user-facing error if the storage is not ready yet. The other methods
-	// may be called once it returns nil.
-	CheckStarted() error
-	// Journal returns the journal, which writes this office's message log and updates the index
-	// built from it.
-	Journal() *journal.Journal
-	// Mail returns the store of the mailboxes hosted at this office.
-	Mail() *mailstore.Store
-	// Rows returns the key-value store for data other than mail, such as calendars and rules.
-	Rows() *rows.Store
-	// Calendars returns the store of calendars and address books.
-	Calendars() *calendars.Store
-	// Rules returns the store of mail rules.
-	Rules() *rules.Store
-}
 
 // Outbox holds the messages that users have sent or scheduled in the webmail. Only the office that
 // accepted a message knows whether it has been sent.
@@ -105,10 +49,9 @@ type Outbox interface {
 
 // Deps holds the dependencies of a Mover.
 type Deps struct {
-	Company Company
-	Offices Offices
-	Store   Store
-	Outbox  Outbox
+	// Rules returns the store of mail rules.
+	Rules  func() *rules.Store
+	Outbox Outbox
 	// EnsureMailbox creates the mailbox of a user hosted at this office if it does not exist yet.
 	// It returns false for a mailbox that is hosted elsewhere.
 	EnsureMailbox func(context.Context, mesh.MailboxID) (bool, error)
@@ -116,8 +59,6 @@ type Deps struct {
 	// failover. version is the user's domain.User.HomeVersion after the failover. TakeOver calls
 	// release to make the mailbox writable once that is safe.
 	TakeOver func(ctx context.Context, m mesh.MailboxID, a Arrival, version uint64, release func()) error
-	// NotifyPostmaster sends a message to the postmaster.
-	NotifyPostmaster func(ctx context.Context, subject, text string) error
 	// NotifyUser sends a translated message to a user, unless this office has sent one with that ID before.
 	NotifyUser func(ctx context.Context, id transport.MessageID, u *domain.User, subject, text string) error
 	// BulkTransport returns an HTTP transport for large transfers to another office on behalf of a
@@ -127,9 +68,6 @@ type Deps struct {
 	BackupDialer func(storageNode mesh.NodeID) backup.Dial
 	// OpenBackup opens the backup that was downloaded into dir on disk.
 	OpenBackup func(ctx context.Context, disk log.FS, dir string) (*OpenedBackup, error)
-	// ZoneOf returns the time zone that is set in a company configuration, such as one read from a
-	// backup.
-	ZoneOf func(*domain.Machine) *time.Location
 	// ReattachFolderShares repairs a local user's folder shares after a restore has recreated the
 	// folders with new UIDVALIDITY values. names maps each old UIDVALIDITY to the folder's name in the
 	// backup.
@@ -139,23 +77,19 @@ type Deps struct {
 	// References lists the settings that point at a user, address or office, such as forwarding and
 	// shares; see api.References.
 	References func(context.Context, apitypes.ReferenceQuery) (apitypes.ReferenceList, error)
-	// ReadFile reads a small file in the data directory.
-	ReadFile func(name string) ([]byte, error)
-	// WriteFile atomically replaces a small file in the data directory.
-	WriteFile func(name string, content []byte) error
 	// Machine provides the operations on this host that are needed to restore a lost office onto it.
 	Machine Machine
-	Disk    log.FS // the file system that holds DataDir
-	DataDir string // the node's data directory
-	// Alerts receives alerts about moves and restores.
-	Alerts *alerts.Registry
-	Now    func() time.Time
-	Log    *slog.Logger
+}
+
+// dependencies is what the parts of a Mover share.
+type dependencies struct {
+	part.Host
+	Deps
 }
 
 // Mover moves and restores mailboxes. It is safe for concurrent use.
 type Mover struct {
-	Deps
+	dependencies
 	restorer *restorer
 
 	handovers chan *handover // to runHandovers; at most one is unfinished
@@ -178,8 +112,9 @@ type Mover struct {
 
 // New creates the service that moves and restores mailboxes. Call Open before any mailbox is
 // served.
-func New(d Deps) *Mover {
-	return &Mover{Deps: d, restorer: newRestorer(d), coming: newIOLock(), merging: newIOLock(),
+func New(h part.Host, deps Deps) *Mover {
+	d := dependencies{h, deps}
+	return &Mover{dependencies: d, restorer: newRestorer(d), coming: newIOLock(), merging: newIOLock(),
 		begin: make(chan *moveJob, 1000), look: make(chan struct{}, 1), handovers: make(chan *handover, 1),
 		jobs: map[mesh.MailboxID]*moveJob{}, came: map[mesh.MailboxID]Arrival{}, takes: map[mesh.MailboxID]*reception{}}
 }

@@ -112,7 +112,7 @@ func (v *Mover) isOld(m mesh.MailboxID) (*domain.User, bool) {
 
 func (v *Mover) returnOne(ctx context.Context, m mesh.MailboxID, u *domain.User) (err error) {
 	j := &moveJob{is: apitypes.Move{User: u.Address, From: v.Offices.Name(), To: v.Company.State().NodeName(u.Home),
-		State: apitypes.MoveCopying, StartedAt: v.Now(), IsOldMail: true}}
+		State: apitypes.MoveCopying, StartedAt: v.Company.Now(), IsOldMail: true}}
 	v.mu.Lock()
 	v.jobs[m] = j
 	v.mu.Unlock()

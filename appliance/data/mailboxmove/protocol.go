@@ -107,7 +107,7 @@ func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 	if err := c.Read(&q); err != nil {
 		return err
 	}
-	if err := v.Store.CheckStarted(); err != nil {
+	if err := v.Lifecycle.CheckStarted(); err != nil {
 		return errors.Join(err, c.Write(&moveReply{Error: "the office is starting"}))
 	}
 	u, ok := v.Company.State().UserByMailbox(q.Mailbox)

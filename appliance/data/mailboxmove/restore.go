@@ -24,7 +24,7 @@ import (
 
 // restorer brings an office or its mail back from a backup.
 type restorer struct {
-	Deps
+	dependencies
 	job     *job[apitypes.RestoreState]
 	records *recordStore
 	taking  sync.Mutex // held while mail out of a backup comes in
@@ -40,8 +40,8 @@ type OpenedBackup struct {
 	Close func() error
 }
 
-func newRestorer(d Deps) *restorer {
-	return &restorer{Deps: d, records: &recordStore{d: &d},
+func newRestorer(d dependencies) *restorer {
+	return &restorer{dependencies: d, records: &recordStore{d: d.Host},
 		job: newJob(func(s *apitypes.RestoreState) *apitypes.Progress { return &s.Progress })}
 }
 
@@ -62,7 +62,7 @@ func errRestoreRunning() error {
 // folderDialer connects to the backups in a folder on this machine.
 func (rs *restorer) folderDialer(folder string) backup.Dial {
 	return func(context.Context) (net.Conn, error) {
-		return (&backup.Store{FS: rs.Disk, Dir: folder}).Connect(rs.Offices.Self()), nil
+		return (&backup.Store{FS: rs.Env.Disk, Dir: folder}).Connect(rs.Offices.Self()), nil
 	}
 }
 
@@ -99,7 +99,7 @@ func (rs *restorer) begin(ctx context.Context, r apitypes.RestoreRequest) (out a
 			return out, err
 		}
 	} else if r.To != "" || r.User != "" && r.Office+r.From == "" { // these need a search for the mailbox
-		r.AsOf = rs.Now().Format(time.DateOnly)
+		r.AsOf = rs.Company.Now().Format(time.DateOnly)
 	}
 	branch, recipient := false, cmp.Or(r.To, r.User)
 	here, err := rs.Offices.CallHome(ctx, recipient, func(ctx context.Context, c *api.Client) (err error) {
@@ -157,7 +157,7 @@ type keptBackup struct {
 
 // restore begins to bring an office or its mail back, and says what it has found.
 func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
-	if err := rs.Store.CheckStarted(); err != nil {
+	if err := rs.Lifecycle.CheckStarted(); err != nil {
 		return out, err
 	}
 	// What comes with the key is not refused, since it is here by then: an older office sends it to the
@@ -176,7 +176,7 @@ func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 	src := keptBackup{key: r.Key}
 	if r.From != "" {
 		src.dial = rs.folderDialer(r.From)
-		src.of, src.kept, err = backup.Find(rs.Disk, r.From, r.Office)
+		src.of, src.kept, err = backup.Find(rs.Env.Disk, r.From, r.Office)
 	}
 	if r.User != "" && r.AsOf != "" {
 		e, _ := errors.AsType[*apitypes.Error](err)
@@ -203,7 +203,7 @@ func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 		}
 		only, r.User = u.Mailbox, u.Address
 	}
-	if src.kept.At = src.kept.At.In(rs.Now().Location()); r.AsOf != "" {
+	if src.kept.At = src.kept.At.In(rs.Company.Now().Location()); r.AsOf != "" {
 		src, err = rs.officeAsOf(ctx, r, src)
 	} else {
 		err = src.kept.CheckKey(r.Key)

@@ -1,11 +1,12 @@
 package mailboxmove
 
 import (
-	"log/slog"
 	"slices"
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/backup"
 	"posthouse/mailstore/replica"
 	"posthouse/mesh"
@@ -50,7 +51,7 @@ func TestAReplicaInABackupIsNotTheCurrentMailbox(t *testing.T) {
 }
 
 type fixedOffice struct {
-	Offices
+	part.Offices
 	id mesh.NodeID
 }
 
@@ -61,10 +62,13 @@ func TestRestoreRecordsSurviveARestart(t *testing.T) {
 	file := []byte(`{"version":1,"restores":[{"owner":"0000000000000007","node":"0000000000000007","office":"plzen",` +
 		`"backup_time":"2027-01-01T19:50:00Z","restored_at":"2027-01-02T08:00:00Z","lost_at":"2027-01-02T08:00:00Z","mailboxes":{},` +
 		`"missing":["` + karel.String() + `"]}]}`)
+	h := parttest.NewOffice(t).Host()
+	if err := h.Env.Files.Write((&recordStore{d: h}).path(), file, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	start := func(id mesh.NodeID) *recordStore {
-		return &recordStore{d: &Deps{Offices: fixedOffice{id: id}, Log: slog.New(slog.DiscardHandler),
-			ReadFile:  func(string) ([]byte, error) { return file, nil },
-			WriteFile: func(_ string, b []byte) error { file = b; return nil }}}
+		h.Offices = fixedOffice{id: id}
+		return &recordStore{d: h}
 	}
 	if got := start(8).list(); len(got) > 0 {
 		t.Errorf("a machine that did not become the office has records: %v", got)

@@ -103,7 +103,7 @@ func (rs *restorer) serve(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "This office accepts restored mail only for its own users, and only from a master candidate.", http.StatusForbidden)
 		return
 	}
-	if err := rs.Store.CheckStarted(); err != nil {
+	if err := rs.Lifecycle.CheckStarted(); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}

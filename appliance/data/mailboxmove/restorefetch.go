@@ -81,12 +81,12 @@ func prepareResume(disk log.FS, dir string, src keptBackup) error {
 // fetch downloads the message log of a backup into the directory "log" in dir. It resumes an earlier
 // download of the same backup.
 func (rs *restorer) fetch(ctx context.Context, dir string, src keptBackup) error {
-	if err := prepareResume(rs.Disk, dir, src); err != nil {
+	if err := prepareResume(rs.Env.Disk, dir, src); err != nil {
 		return err
 	}
 	dir = filepath.Join(dir, "log")
 	need := src.kept.SizeBytes
-	there, err := rs.Disk.ReadDir(dir)
+	there, err := rs.Env.Disk.ReadDir(dir)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (rs *restorer) fetch(ctx context.Context, dir string, src keptBackup) error
 				apitypes.FormatSize(free)),
 			NextStep: needsRoom}))
 	}
-	return backup.Fetch(ctx, rs.Disk, dir, src.of, src.key, src.dial, rs.reportFetched)
+	return backup.Fetch(ctx, rs.Env.Disk, dir, src.of, src.key, src.dial, rs.reportFetched)
 }
 
 // checkRoom returns an error before a download of unknown size could keep the office from accepting mail.
@@ -116,22 +116,22 @@ func (rs *restorer) checkRoom() error {
 
 // withBackup downloads a whole backup, opens it next to the node's own store, calls f, and deletes the copy.
 func (rs *restorer) withBackup(ctx context.Context, src keptBackup, f func(*OpenedBackup) error) error {
-	return rs.withCopy(ctx, src, f, func(dir string, src keptBackup) (log.FS, error) { return rs.Disk, rs.fetch(ctx, dir, src) })
+	return rs.withCopy(ctx, src, f, func(dir string, src keptBackup) (log.FS, error) { return rs.Env.Disk, rs.fetch(ctx, dir, src) })
 }
 
 // withPartialBackup is withBackup for a caller that reads few of the messages. Only those are downloaded.
 func (rs *restorer) withPartialBackup(ctx context.Context, src keptBackup, f func(*OpenedBackup) error) error {
 	return rs.withCopy(ctx, src, f, func(dir string, src keptBackup) (log.FS, error) {
-		return backup.FetchPartial(ctx, backup.PartialOptions{FS: rs.Disk, Dir: filepath.Join(dir, "log"), Node: src.of, Secret: src.key,
+		return backup.FetchPartial(ctx, backup.PartialOptions{FS: rs.Env.Disk, Dir: filepath.Join(dir, "log"), Node: src.of, Secret: src.key,
 			Dial: src.dial, CheckRoom: rs.checkRoom, Progress: rs.reportFetched})
 	})
 }
 
 func (rs *restorer) withCopy(ctx context.Context, src keptBackup, f func(*OpenedBackup) error,
 	fetch func(dir string, src keptBackup) (log.FS, error)) (err error) {
-	dir := backup.StagingDir(rs.DataDir, src.of)
+	dir := backup.StagingDir(rs.Config.DataDir, src.of)
 	remove := func() error {
-		return errors.Join(removeFiles(rs.Disk, dir), removeFiles(rs.Disk, filepath.Join(dir, "log")), os.RemoveAll(dir))
+		return errors.Join(removeFiles(rs.Env.Disk, dir), removeFiles(rs.Env.Disk, filepath.Join(dir, "log")), os.RemoveAll(dir))
 	}
 	if err := remove(); err != nil { // left by an interrupted restore
 		return err

@@ -28,7 +28,7 @@ func (rs *restorer) chooseMachine(ctx context.Context, r apitypes.RestoreRequest
 	list := rs.listPoints(ctx, machines, r.From, r.From == "")
 	points := list.points
 	if r.AsOf != "" {
-		points, _ = list.onOrBefore(r.AsOf, rs.Now().Location())
+		points, _ = list.onOrBefore(r.AsOf, rs.Company.Now().Location())
 	}
 	if len(points) == 0 {
 		return r.Office, nil // the restore reports this
@@ -75,7 +75,7 @@ func (rs *restorer) machinesFor(r apitypes.RestoreRequest) (machines []mesh.Node
 		}
 	}
 	if r.Office == "" && r.User == "" && r.From != "" {
-		if _, only, err := backup.Find(rs.Disk, r.From, ""); err == nil { // otherwise the restore reports the error
+		if _, only, err := backup.Find(rs.Env.Disk, r.From, ""); err == nil { // otherwise the restore reports the error
 			r.Office = only.Office
 		}
 	}
@@ -107,7 +107,7 @@ func (rs *restorer) markRestored(ctx context.Context, lost mesh.NodeID) {
 	if _, isPending := backup.RestoreOf(rs.Company.State(), lost); !isPending {
 		return
 	}
-	if _, err := rs.Company.Propose(ctx, backup.MarkRestored(lost, rs.Now())); err != nil {
+	if _, err := rs.Company.Propose(ctx, backup.MarkRestored(lost, rs.Company.Now())); err != nil {
 		rs.Log.Warn("could not record the restore of a replaced machine", "node_id", lost.String(), "err", err)
 	}
 }

@@ -5,15 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"log/slog"
 	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/backup"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -23,33 +22,22 @@ import (
 // The machines that were named plzen, in order. The last one is a member.
 const firstPlzen, secondPlzen, thirdPlzen mesh.NodeID = 2, 3, 4
 
-// onlyOffice is hq, and gets no reports from other offices.
-type onlyOffice struct{ fixedOffice }
-
-func (onlyOffice) Name() string                    { return "hq" }
-func (onlyOffice) IsReachable(id mesh.NodeID) bool { return true }
-
-func (onlyOffice) CallOthers(context.Context, time.Duration, func(context.Context, string, *api.Client) error) []string {
-	return nil
-}
-
 // replacedTwice returns the restorer of a company in which plzen, the home of eva, was lost and replaced twice. Each machine
 // has made a backup, and neither lost one has been restored.
 func replacedTwice(t *testing.T) *restorer {
-	c := newLocalCompany(t, domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{1}, Address: "david@company.test", Home: 1})
-	c.must(t, &domain.SetSettings{Values: map[string]string{
+	c := parttest.NewOffice(t)
+	c.Apply(&domain.SetSettings{Values: map[string]string{
 		"backup.restored." + firstPlzen.String(): "pending", "backup.restored." + secondPlzen.String(): "pending"}})
 	backupTimes := map[string]time.Time{}
 	for id := firstPlzen; id <= thirdPlzen; id++ {
 		if id > firstPlzen {
-			c.must(t, &domain.RevokeNode{Node: id - 1})
+			c.Apply(&domain.RevokeNode{Node: id - 1})
 		}
-		k := newKey(t)
-		c.must(t, &domain.AdmitNode{ID: id, Name: "plzen", Key: k.Hash(), Seal: k.SealKey(), Level: domain.Level})
+		c.AddOffice("plzen", false)
 		if id > firstPlzen {
-			c.must(t, &domain.ReplaceNode{Old: id - 1, New: id})
+			c.Apply(&domain.ReplaceNode{Old: id - 1, New: id})
 		} else {
-			c.must(t, &domain.CreateUser{User: domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{2}, Address: "eva@company.test",
+			c.Apply(&domain.CreateUser{User: domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{2}, Address: "eva@company.test",
 				Home: id}})
 		}
 		backupTimes["list "+id.String()+"\n"] = time.Now()
@@ -64,9 +52,7 @@ func replacedTwice(t *testing.T) *restorer {
 		}()
 		return here, nil
 	}
-	return newRestorer(Deps{Company: c, Offices: onlyOffice{fixedOffice{id: 1}}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
-		BackupDialer: func(mesh.NodeID) backup.Dial { return dial }, BackUpSoon: func() {},
-		ReadFile: func(string) ([]byte, error) { return []byte("{}"), nil }, WriteFile: func(string, []byte) error { return nil }})
+	return New(c.Host(), Deps{BackupDialer: func(mesh.NodeID) backup.Dial { return dial }, BackUpSoon: func() {}}).restorer
 }
 
 func TestSeveralReplacedMachinesNeedAnID(t *testing.T) {
@@ -107,13 +93,13 @@ func TestMissingMailboxesAreSelectedByMachineID(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for office, want := range map[string]string{"plzen": "david eva", firstPlzen.String(): "david", secondPlzen.String(): "eva",
+	for office, want := range map[string]string{"plzen": "anna eva", firstPlzen.String(): "anna", secondPlzen.String(): "eva",
 		thirdPlzen.String(): "", "00000000000000ff": ""} {
 		synctest.Test(t, func(t *testing.T) {
 			rs := replacedTwice(t)
-			backupTimes := map[string]time.Time{"david": time.Unix(1, 0), "eva": time.Unix(2, 0)}
+			backupTimes := map[string]time.Time{"anna": time.Unix(1, 0), "eva": time.Unix(2, 0)}
 			if err := errors.Join(
-				rs.records.put(restoreRecord{Owner: 1, Node: firstPlzen, BackupTime: backupTimes["david"], Missing: []mesh.MailboxID{{1}}}),
+				rs.records.put(restoreRecord{Owner: 1, Node: firstPlzen, BackupTime: backupTimes["anna"], Missing: []mesh.MailboxID{{1}}}),
 				rs.records.put(restoreRecord{Owner: 1, Node: secondPlzen, BackupTime: backupTimes["eva"], Missing: []mesh.MailboxID{{2}}}),
 			); err != nil {
 				t.Fatal(err)

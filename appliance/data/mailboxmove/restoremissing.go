@@ -39,7 +39,7 @@ func hostedAt(state *domain.Machine, office mesh.NodeID) map[mesh.MailboxID]uint
 func (rs *restorer) findMissing(ctx context.Context) error {
 	for slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool { return r.IsPending }) {
 		limited, cancel := context.WithTimeout(ctx, 5*time.Second)
-		err := rs.Store.CheckStarted()
+		err := rs.Lifecycle.CheckStarted()
 		if err == nil {
 			err = rs.Company.WaitUntilCaughtUp(limited)
 		}
@@ -119,8 +119,8 @@ func cameAfterBackup(u *domain.User, lost *domain.Node, then *domain.Machine) bo
 // newRecord starts the record of restoring an office's mail into existing mailboxes. If the office was
 // replaced, the record names the mailboxes that its backup lacks.
 func (rs *restorer) newRecord(ctx context.Context, src keptBackup) (restoreRecord, error) {
-	r := restoreRecord{Owner: rs.Offices.Self(), Node: src.of, Office: src.kept.Office, BackupTime: src.kept.At, RestoredAt: rs.Now(),
-		LostAt: rs.Now(), Mailboxes: map[mesh.MailboxID]uint64{}}
+	r := restoreRecord{Owner: rs.Offices.Self(), Node: src.of, Office: src.kept.Office, BackupTime: src.kept.At, RestoredAt: rs.Company.Now(),
+		LostAt: rs.Company.Now(), Mailboxes: map[mesh.MailboxID]uint64{}}
 	for _, earlier := range rs.records.list() {
 		if earlier.Node == src.of { // the restore is being repeated
 			r, r.Mailboxes = earlier, map[mesh.MailboxID]uint64{}
@@ -238,7 +238,7 @@ func (rs *restorer) restoreMissing(ctx context.Context, r apitypes.RestoreReques
 		}
 	}
 	before := report.LostAt
-	if end, err := endOfDay(r.AsOf, rs.Now().Location()); err == nil && end.Before(before) {
+	if end, err := endOfDay(r.AsOf, rs.Company.Now().Location()); err == nil && end.Before(before) {
 		before = end
 	}
 	sources, problems := rs.previousBackups(ctx, r, users, before)

@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -167,7 +168,7 @@ func (rs *restorer) nodesNamed(name string) (ids []mesh.NodeID) {
 
 // officeAsOf returns the point that a request's date selects for an office whose latest backup is given.
 func (rs *restorer) officeAsOf(ctx context.Context, r apitypes.RestoreRequest, latest keptBackup) (keptBackup, error) {
-	offices, zone := []mesh.NodeID{latest.of}, rs.Now().Location()
+	offices, zone := []mesh.NodeID{latest.of}, rs.Company.Now().Location()
 	x, isOurs := rs.Company.State().Node(latest.of)
 	if isOurs && !strings.EqualFold(r.Office, x.ID.String()) {
 		offices = rs.nodesNamed(x.Name) // a replacement machine has another ID
@@ -182,7 +183,7 @@ func (rs *restorer) officeAsOf(ctx context.Context, r apitypes.RestoreRequest, l
 		if err != nil {
 			return keptBackup{}, err
 		}
-		zone = rs.ZoneOf(company)
+		zone = part.CompanyReader{Machine: company}.TimeZone()
 	}
 	points, err := list.onOrBefore(r.AsOf, zone)
 	if err != nil {
@@ -195,7 +196,7 @@ func (rs *restorer) officeAsOf(ctx context.Context, r apitypes.RestoreRequest, l
 
 // mailboxAsOf returns the mailbox that a request's user had on its date, and the point that holds it.
 func (rs *restorer) mailboxAsOf(ctx context.Context, r apitypes.RestoreRequest) (m mesh.MailboxID, src keptBackup, err error) {
-	zone := rs.Now().Location()
+	zone := rs.Company.Now().Location()
 	end, err := endOfDay(r.AsOf, zone)
 	if err != nil {
 		return m, src, err

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 )
 
@@ -51,19 +52,19 @@ type recordsContent struct {
 
 // recordStore holds the restore records. Readers never wait for a write.
 type recordStore struct {
-	d       *Deps
+	d       part.Host
 	load    sync.Once
 	writing sync.Mutex
 	current atomic.Pointer[[]restoreRecord]
 }
 
-func (s *recordStore) path() string { return filepath.Join(s.d.DataDir, recordsFile) }
+func (s *recordStore) path() string { return filepath.Join(s.d.Config.DataDir, recordsFile) }
 
 // list returns this node's records. Their maps and slices must not be changed.
 func (s *recordStore) list() []restoreRecord {
 	s.load.Do(func() {
 		var c recordsContent
-		b, err := s.d.ReadFile(s.path())
+		b, err := s.d.Env.Files.Read(s.path())
 		if err == nil {
 			err = json.Unmarshal(b, &c)
 		}
@@ -86,7 +87,7 @@ func (s *recordStore) update(f func([]restoreRecord) []restoreRecord) error {
 	}
 	b, err := json.Marshal(recordsContent{Version: 1, Records: records})
 	if err == nil {
-		err = s.d.WriteFile(s.path(), b)
+		err = s.d.Env.Files.Write(s.path(), b, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", recordsFile, err)

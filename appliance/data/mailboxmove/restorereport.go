@@ -25,7 +25,7 @@ const readmissionLimit = 7 * 24 * time.Hour
 // image.
 func (v *Mover) IsRestoredOffice() bool {
 	return slices.ContainsFunc(v.restorer.records.list(), func(r restoreRecord) bool {
-		return r.AwaitsReadmission && v.Now().Sub(r.RestoredAt) < readmissionLimit
+		return r.AwaitsReadmission && v.Company.Now().Sub(r.RestoredAt) < readmissionLimit
 	})
 }
 
@@ -147,7 +147,7 @@ func (rs *restorer) conditions(_ time.Time, add func(alerts.Condition)) {
 	for _, r := range rs.records.list() {
 		report := rs.report(r)
 		c := alerts.Condition{Name: alerts.OfficeRestored, Subject: report.Office, Severity: alerts.SeverityNotice, Since: r.RestoredAt.UTC(),
-			Text: report.Describe(rs.Now()), NextStep: "Review the restored forwarding, shares and public links: posthouse backup report."}
+			Text: report.Describe(rs.Company.Now()), NextStep: "Review the restored forwarding, shares and public links: posthouse backup report."}
 		if len(report.Missing) > 0 {
 			var addresses []string
 			for _, m := range report.Missing {

@@ -22,7 +22,7 @@ func (rs *restorer) restoreRows(ctx context.Context, m mesh.MailboxID, old rows.
 		err = rs.Store.Calendars().RestoreSettings(ctx, m, old, from)
 	}
 	settings := &recordingReader{Reader: old, read: map[string]bool{}}
-	if bad := rs.Store.Rules().Restore(ctx, m, settings, from); bad != nil {
+	if bad := rs.Rules().Restore(ctx, m, settings, from); bad != nil {
 		return entries, errors.Join(err, bad)
 	}
 	defer rs.Outbox.Rescan()

@@ -47,7 +47,7 @@ func (r *Replicator) runCleanup(ctx context.Context) error {
 		var wake <-chan time.Time
 		if stored := r.Moves.Replicas(); r.removeUnneeded(ctx, stored) {
 			wake = time.After(cleanupInterval)
-		} else if len(stored) > 0 || replicas.IsEnabled(r.State) {
+		} else if len(stored) > 0 || replicas.IsEnabled(r.Company.State()) {
 			wake = time.After(time.Until(nextSave))
 		}
 		select {
@@ -82,18 +82,19 @@ func (r *Replicator) removeUnneeded(ctx context.Context, stored map[mesh.Mailbox
 // isNeeded decides whether to keep a replica. One whose home is unreachable is always kept, because it
 // may be the only copy.
 func (r *Replicator) isNeeded(ctx context.Context, m mesh.MailboxID, a arrival.Record) (isNeeded, isPlacedHere bool) {
-	u, isKnown := r.State.UserByMailbox(m)
-	self, ok := r.State.Node(r.Offices.Self())
+	u, isKnown := r.Company.State().UserByMailbox(m)
+	self, ok := r.Company.State().Node(r.Offices.Self())
 	switch {
 	case !isKnown: // the nightly maintenance removes the mail of deleted users
 		return r.Store.Mail().Has(m), true
-	case !ok || !self.Member() || u.Home == self.ID || replicas.IsEnabled(r.State) && replicas.PlacementOf(r.State, u.Home).Office == self.ID:
+	case !ok || !self.Member() || u.Home == self.ID || replicas.IsEnabled(r.Company.State()) &&
+		replicas.PlacementOf(r.Company.State(), u.Home).Office == self.ID:
 		return true, true
 	case !a.Ready:
 		return false, false
 	case !r.Offices.IsReachable(u.Home):
 		return true, false
-	case !replicas.IsEnabled(r.State) || !self.Candidate():
+	case !replicas.IsEnabled(r.Company.State()) || !self.Candidate():
 		return false, false
 	case a.Replica.IsDiverged:
 		return true, true
@@ -137,7 +138,7 @@ func (r *Replicator) serveQuery(ctx context.Context, c *link.Conn) error {
 	s := newStream(ctx, c)
 	defer s.Close()
 	var q query
-	if err := errors.Join(move.Read(s, &q), r.Store.CheckStarted()); err != nil {
+	if err := errors.Join(move.Read(s, &q), r.Lifecycle.CheckStarted()); err != nil {
 		return err
 	}
 	var answer queryAnswer

@@ -25,7 +25,7 @@ type holder struct {
 func (r *Replicator) serveRounds(ctx context.Context, c *link.Conn) error {
 	s := newStream(ctx, c)
 	defer s.Close()
-	if err := r.Store.CheckStarted(); err != nil {
+	if err := r.Lifecycle.CheckStarted(); err != nil {
 		return err
 	}
 	conn, h := replica.NewConn(s), &holder{r: r, home: c.Peer(), interrupt: s.interrupt}
@@ -62,7 +62,7 @@ func (r *Replicator) countStream(home mesh.NodeID, n int) bool {
 
 // checkHome returns an error unless this office should store the home's replicas now.
 func (h *holder) checkHome() error {
-	switch state := h.r.State; {
+	switch state := h.r.Company.State(); {
 	case !replicas.IsEnabled(state) || replicas.PlacementOf(state, h.home).Office != h.r.Offices.Self():
 		return errors.New("the offices do not yet agree on where replicas are stored")
 	case h.r.IsRolledBack(h.home):
@@ -95,7 +95,7 @@ func (h *holder) Save(ctx context.Context, checkpoints []replica.Saved) error {
 	records := make(map[mesh.MailboxID]arrival.Record, len(checkpoints))
 	for _, x := range checkpoints {
 		a := arrival.Record{Version: x.Version + 1, Ready: x.Checkpoint.IsComplete, Replica: &x.Checkpoint, From: h.home}
-		if u, ok := h.r.State.UserByMailbox(x.Mailbox); ok {
+		if u, ok := h.r.Company.State().UserByMailbox(x.Mailbox); ok {
 			a.Deleted = u.Deleted
 		}
 		records[x.Mailbox] = a
@@ -125,7 +125,8 @@ func (h *holder) Confirm(behind []mesh.MailboxID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for m, a := range stored {
-		if u, ok := r.State.UserByMailbox(m); ok && u.Home == h.home && a.Version == u.HomeVersion+1 && a.Ready && !a.Replica.IsDiverged {
+		if u, ok := r.Company.State().UserByMailbox(m); ok && u.Home == h.home && a.Version == u.HomeVersion+1 && a.Ready &&
+			!a.Replica.IsDiverged {
 			r.confirmed[m], r.confirmedAt[m] = now, time.Now()
 		}
 	}
@@ -144,7 +145,7 @@ func (r *Replicator) asOf(m mesh.MailboxID, a arrival.Record) int64 {
 
 // Stored describes the replicas at this office, in no particular order.
 func (r *Replicator) Stored() (all []replicas.Stored) {
-	if r.Store.CheckStarted() != nil {
+	if r.Lifecycle.CheckStarted() != nil {
 		return nil
 	}
 	for m, a := range r.Moves.Replicas() {

@@ -13,9 +13,9 @@ func (r *Replicator) removalBlocker(_ context.Context, node mesh.NodeID) (string
 		return "", nil
 	}
 	for m, a := range r.Moves.Replicas() {
-		u, ok := r.State.UserByMailbox(m)
+		u, ok := r.Company.State().UserByMailbox(m)
 		if ok && a.Ready && u.Deleted == 0 && u.Home != node && !r.Offices.IsReachable(u.Home) {
-			return fmt.Sprintf("the replicas of %s, which is down (fail it over first)", r.State.NodeName(u.Home)), nil
+			return fmt.Sprintf("the replicas of %s, which is down (fail it over first)", r.Company.State().NodeName(u.Home)), nil
 		}
 	}
 	return "", nil

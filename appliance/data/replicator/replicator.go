@@ -8,7 +8,6 @@ package replicator
 
 import (
 	"context"
-	"log/slog"
 	"net"
 	"sync"
 	"time"
@@ -16,33 +15,11 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/arrival"
 	"posthouse/appliance/data/takeover"
-	"posthouse/mailstore"
 	"posthouse/mailstore/replica"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport/link"
 )
-
-// Offices identifies this office and connects to the others.
-type Offices interface {
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// IsReachable reports whether this node currently has a connection to an office.
-	IsReachable(mesh.NodeID) bool
-	// Dial opens a stream to a service on another node.
-	Dial(ctx context.Context, to mesh.NodeID, service string, class link.Class) (*link.Conn, error)
-}
-
-// Store gives access to this office's storage.
-type Store interface {
-	// CheckStarted returns an error if the storage is not ready yet.
-	CheckStarted() error
-	// Mail returns the store of mailboxes and replicas.
-	Mail() *mailstore.Store
-	// Rows returns the key-value store for data other than mail, such as calendars and rules.
-	Rows() *rows.Store
-}
 
 // Copies manages this office's copies of mailboxes that other offices host. mailboxmove.Mover documents
 // each method in detail.
@@ -72,9 +49,6 @@ type Copies interface {
 
 // Deps holds the dependencies of a Replicator.
 type Deps struct {
-	State   *domain.Machine // the company's replicated configuration
-	Offices Offices
-	Store   Store
 	// Moves is the service that moves mailboxes. The Replicator uses it because it manages all mailbox
 	// copies at this office, including replicas.
 	Moves Copies
@@ -84,14 +58,18 @@ type Deps struct {
 	// OnTakeover is called when a replica at this office becomes the live mailbox. It runs each
 	// feature's part.Part.OnTakeover hook.
 	OnTakeover func(context.Context, mesh.MailboxID, *takeover.Record) error
-	Now        func() time.Time
-	Log        *slog.Logger
+}
+
+// dependencies is what the parts of a Replicator share.
+type dependencies struct {
+	part.Host
+	Deps
 }
 
 // Replicator sends replicas of this office's mailboxes to another office and stores those of other
 // offices. It is safe for concurrent use.
 type Replicator struct {
-	Deps
+	dependencies
 	sender *sender
 	review chan struct{} // makes runCleanup look at the stored replicas
 
@@ -104,10 +82,11 @@ type Replicator struct {
 }
 
 // New returns a Replicator. Replication starts when the node runs the tasks in Replicator.Part.
-func New(d Deps) *Replicator {
-	r := &Replicator{Deps: d, review: make(chan struct{}, 1), confirmed: map[mesh.MailboxID]int64{}, streams: map[mesh.NodeID]int{},
+func New(h part.Host, d Deps) *Replicator {
+	r := &Replicator{dependencies: dependencies{h, d}, review: make(chan struct{}, 1), confirmed: map[mesh.MailboxID]int64{},
+		streams:     map[mesh.NodeID]int{},
 		confirmedAt: map[mesh.MailboxID]time.Time{}, started: time.Now()}
-	r.sender = newSender(&r.Deps)
+	r.sender = newSender(&r.dependencies)
 	return r
 }
 
@@ -192,7 +171,7 @@ func (s *stream) Close() error {
 }
 
 // dial opens a stream that ends with ctx.
-func (d *Deps) dial(ctx context.Context, to mesh.NodeID, service string, class link.Class) (*stream, error) {
+func (d *dependencies) dial(ctx context.Context, to mesh.NodeID, service string, class link.Class) (*stream, error) {
 	limited, cancel := context.WithTimeout(ctx, 30*time.Second) // the callers try again
 	defer cancel()
 	c, err := d.Offices.Dial(limited, to, service, class)

@@ -17,7 +17,7 @@ import (
 
 // sender tracks the mailboxes hosted here. The lanes in lanes.go send their rounds.
 type sender struct {
-	*Deps
+	*dependencies
 	reconfigure  chan struct{} // makes runTracker read the domain state
 	small, large chan struct{} // wake the lanes
 
@@ -56,8 +56,8 @@ type source struct {
 	sent, total int64 // bytes of the running transfer
 }
 
-func newSender(d *Deps) *sender {
-	s := &sender{Deps: d, reconfigure: make(chan struct{}, 1), small: make(chan struct{}, 1), large: make(chan struct{}, 1)}
+func newSender(d *dependencies) *sender {
+	s := &sender{dependencies: d, reconfigure: make(chan struct{}, 1), small: make(chan struct{}, 1), large: make(chan struct{}, 1)}
 	s.target.Store(&target{})
 	return s
 }
@@ -94,9 +94,9 @@ func (s *sender) watchStore() {
 
 // hosted returns the home version of each mailbox hosted here, including those of deleted users, who
 // can be restored.
-func (d *Deps) hosted() map[mesh.MailboxID]uint64 {
+func (d *dependencies) hosted() map[mesh.MailboxID]uint64 {
 	versions := map[mesh.MailboxID]uint64{}
-	for _, u := range slices.Concat(d.State.Users(), d.State.DeletedUsers(0)) {
+	for _, u := range slices.Concat(d.Company.State().Users(), d.Company.State().DeletedUsers(0)) {
 		if u.Home == d.Offices.Self() && (u.Deleted == 0 || d.Store.Mail().Has(u.Mailbox)) {
 			versions[u.Mailbox] = u.HomeVersion
 		}
@@ -108,8 +108,8 @@ func (d *Deps) hosted() map[mesh.MailboxID]uint64 {
 func (s *sender) runTracker(ctx context.Context) error {
 	for {
 		old, office := s.target.Load(), mesh.NodeID(0)
-		if self, ok := s.State.Node(s.Offices.Self()); ok && self.Member() && replicas.IsEnabled(s.State) {
-			office = replicas.PlacementOf(s.State, self.ID).Office
+		if self, ok := s.Company.State().Node(s.Offices.Self()); ok && self.Member() && replicas.IsEnabled(s.Company.State()) {
+			office = replicas.PlacementOf(s.Company.State(), self.ID).Office
 		}
 		if office != 0 || old.office != 0 {
 			s.target.Store(s.retarget(ctx, old, office))
@@ -226,7 +226,7 @@ const (
 
 // Outgoing describes the replicas of the mailboxes hosted at this office, in no particular order.
 func (r *Replicator) Outgoing() (all []replicas.Outgoing) {
-	if r.Store.CheckStarted() != nil {
+	if r.Lifecycle.CheckStarted() != nil {
 		return nil
 	}
 	s, t := r.sender, r.sender.target.Load()

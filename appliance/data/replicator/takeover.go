@@ -32,7 +32,8 @@ func (r *Replicator) TakeOver(ctx context.Context, m mesh.MailboxID, a arrival.R
 	if err := r.OnTakeover(ctx, m, record); err != nil {
 		return err
 	}
-	r.Log.Info("a replica has become the live mailbox", "mailbox", m.String(), "from", r.State.NodeName(record.From), "gap", record.Gap())
+	r.Log.Info("a replica has become the live mailbox", "mailbox", m.String(), "from", r.Company.State().NodeName(record.From), "gap",
+		record.Gap())
 	return nil
 }
 

@@ -64,7 +64,7 @@ func (s *sender) verify(l *lane, t *target, src *source, v *replicas.Verificatio
 	isCurrent, hasCheckedMessages := false, false
 	for failures := 0; ; {
 		if !s.Offices.IsReachable(t.office) {
-			return fmt.Errorf("%s is unreachable", s.State.NodeName(t.office))
+			return fmt.Errorf("%s is unreachable", s.Company.State().NodeName(t.office))
 		}
 		if err := s.waitAndAcquire(t.ctx, src); err != nil {
 			return err

@@ -56,12 +56,12 @@ func (s *Service) resolve(rs rules, names apitypes.RetentionScope) (scope, error
 
 // plan checks a request and the caller's right to make it, and works out the new rule.
 func (s *Service) plan(ctx context.Context, c apitypes.RetentionChange) (e edit, err error) {
-	e.rules = readRules(s.d.Company.State())
+	e.rules = readRules(s.h.Company.State())
 	if e.scope, err = s.resolve(e.rules, c.RetentionScope); err != nil {
 		return e, err
 	}
 	if e.scope.user != nil {
-		err = s.d.Company.CheckOfficeAccess(ctx, e.scope.user.Home)
+		err = s.h.Company.CheckOfficeAccess(ctx, e.scope.user.Home)
 	} else if apitypes.ActorFromContext(ctx).Role == apitypes.OfficeAdmin {
 		err = apitypes.Errorf(apitypes.Denied, "denied", "An office administrator can manage only the retention rules of that office's users.")
 	}
@@ -85,7 +85,7 @@ func (s *Service) plan(ctx context.Context, c apitypes.RetentionChange) (e edit,
 		}
 		if e.before.term(kind(k)).days == 0 && e.after.term(kind(k)).days > 0 {
 			const limit = 1e10 // keeps the stored text short, whatever the clock shows
-			own.start = max(own.start+1, s.d.Company.Now().Unix()) % limit
+			own.start = max(own.start+1, s.h.Company.Now().Unix()) % limit
 		}
 	}
 	return e, nil
@@ -93,7 +93,7 @@ func (s *Service) plan(ctx context.Context, c apitypes.RetentionChange) (e edit,
 
 // prepare plans a change and returns the command that makes it.
 func (s *Service) prepare(ctx context.Context, c apitypes.RetentionChange) (edit, domain.Body, error) {
-	if err := s.d.Company.CheckCanAdminister(); err != nil {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return edit{}, nil, err
 	}
 	if c.Trash == "" && c.Junk == "" {
@@ -129,7 +129,7 @@ func (s *Service) change(ctx context.Context, c apitypes.RetentionChange) (r api
 	}
 	ctx, cancel := context.WithTimeout(api.WithConfirmer(ctx, nil), editTimeout)
 	defer cancel()
-	isLocal, err := s.d.Offices.CallMaster(ctx, func(ctx context.Context, master *api.Client) (err error) {
+	isLocal, err := s.h.Offices.CallMaster(ctx, func(ctx context.Context, master *api.Client) (err error) {
 		r, err = api.ChangeRetention.Call(ctx, master, c)
 		return err
 	})
@@ -137,7 +137,7 @@ func (s *Service) change(ctx context.Context, c apitypes.RetentionChange) (r api
 		r, err = s.commit(ctx, c)
 	}
 	if _, isForUser := errors.AsType[*apitypes.Error](err); err != nil && !isForUser {
-		s.d.Log.Info("the master did not confirm a change of a retention rule", "err", err)
+		s.h.Log.Info("the master did not confirm a change of a retention rule", "err", err)
 		err = apitypes.Errorf(apitypes.Unavailable, "retention.unavailable",
 			"The master did not confirm the change. Check the retention rules and try again.")
 	}
@@ -151,7 +151,7 @@ func (s *Service) commit(ctx context.Context, c apitypes.RetentionChange) (r api
 	case <-ctx.Done():
 		return r, context.Cause(ctx)
 	}
-	if err := s.d.Company.WaitUntilCaughtUp(ctx); err != nil {
+	if err := s.h.Company.WaitUntilCaughtUp(ctx); err != nil {
 		return r, err
 	}
 	e, command, err := s.prepare(ctx, c)
@@ -161,15 +161,15 @@ func (s *Service) commit(ctx context.Context, c apitypes.RetentionChange) (r api
 	if r = s.describe(e.scope, e.after); e.after == e.before {
 		return r, nil
 	}
-	if _, err := s.d.Company.Propose(ctx, command); err != nil {
+	if _, err := s.h.Company.Propose(ctx, command); err != nil {
 		return r, err
 	}
 	text := "Changed the company's retention rule."
 	if name := r.Domain + r.User; name != "" {
 		text = "Changed the retention rule for " + name + "."
 	}
-	if err := s.d.Company.RecordAudit(ctx, text+" "+r.Describe()); err != nil {
-		s.d.Log.Warn("cannot record a change of a retention rule in the audit log", "err", err)
+	if err := s.h.Company.RecordAudit(ctx, text+" "+r.Describe()); err != nil {
+		s.h.Log.Warn("cannot record a change of a retention rule in the audit log", "err", err)
 	}
 	return r, nil
 }
@@ -192,10 +192,10 @@ func (s *Service) describe(sc scope, c chain) apitypes.RetentionRule {
 
 // list implements api.Retention. An office administrator sees the users and the run of one office.
 func (s *Service) list(ctx context.Context) (out apitypes.Retention, err error) {
-	if err := s.d.Company.CheckCanAdminister(); err != nil {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return out, err
 	}
-	rs, actor := readRules(s.d.Company.State()), apitypes.ActorFromContext(ctx)
+	rs, actor := readRules(s.h.Company.State()), apitypes.ActorFromContext(ctx)
 	scopes := []scope{{}}
 	for _, d := range rs.state.LocalDomains() {
 		scopes = append(scopes, scope{level: domainLevel, domain: d})
@@ -217,7 +217,7 @@ func (s *Service) list(ctx context.Context) (out apitypes.Retention, err error) 
 		return actor.Role == apitypes.OfficeAdmin && office != rs.state.NodeName(actor.Office)
 	}
 	out.Runs = []apitypes.RetentionRun{}
-	out.Unreachable, err = api.CallAll(ctx, s.d.Offices, api.OfficeTimeout, api.OfficeRetentionRun.Call, s.lastRun,
+	out.Unreachable, err = api.CallAll(ctx, s.h.Offices, api.OfficeTimeout, api.OfficeRetentionRun.Call, s.lastRun,
 		func(office string, r apitypes.RetentionRun) {
 			if r.Office = office; !r.At.IsZero() && !isHidden(office) {
 				out.Runs = append(out.Runs, r)

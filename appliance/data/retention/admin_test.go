@@ -14,7 +14,7 @@ import (
 
 func (o *office) expectDays(trashDays, junkDays int) {
 	o.t.Helper()
-	u, _ := o.state.User(annaID)
+	u, _ := o.State.User(annaID)
 	if gotTrash, gotJunk := o.service.Days(u); gotTrash != trashDays || gotJunk != junkDays {
 		o.t.Errorf("the periods are %d and %d days, want %d and %d", gotTrash, gotJunk, trashDays, junkDays)
 	}
@@ -107,7 +107,7 @@ func TestOlderOfficePreventsOnlyStricterRules(t *testing.T) {
 
 func TestDomainRulesFitInOneValue(t *testing.T) {
 	inOffice(t, func(o *office) {
-		o.clockOffset.Store(int64(50 * 365 * day)) // the starts have ten digits
+		o.ClockOffset.Store(int64(50 * 365 * day)) // the starts have ten digits
 		scopeOf := func(i int) apitypes.RetentionScope {
 			return apitypes.RetentionScope{Domain: fmt.Sprintf("d%d.test", i)}
 		}
@@ -150,7 +150,7 @@ func TestConfirmationPredictsTheDeletions(t *testing.T) {
 		o.set(onlyAnna, "keep", "")
 		expect(request(wholeCompany, "4d", ""), "No existing message is affected.")
 		expect(request(onlyAnna, "inherit", "inherit"), "3 messages (1 KB) in 1 mailbox. Deletion starts on 5 February 2000.\n")
-		o.unreachable = []string{"plzen"}
+		o.AddOffice("plzen", true).IsCutOff.Store(true)
 		expect(request(wholeCompany, "4d", ""), "No response from plzen.")
 	})
 }

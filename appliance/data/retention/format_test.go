@@ -15,15 +15,15 @@ func TestStoredFormats(t *testing.T) {
 		o.set(onlyAnna, "", "keep")
 		o.wait(day)
 		row := func(key string) string {
-			value, err := o.rows.Get(key)
+			value, err := o.Rows.Get(key)
 			o.must(err)
 			return string(value)
 		}
-		values := o.state.Settings().Values
+		values := o.State.Settings().Values
 		for _, c := range [][2]string{
 			{values["retention"], "30d 946728000 - 0"},
 			{values["retention.domains"], "02000000000000000000000000000000 - 0 7d 946728000"},
-			{o.state.Attribute(annaMailbox, "retention"), "- 0 keep 0"},
+			{o.State.Attribute(annaMailbox, "retention"), "- 0 keep 0"},
 			{row("rules/01000000000000000000000000000000/retention/ledger"), `{"version":1,"clock":57600,"wall":946785600,"folders":` +
 				`[{"uidvalidity":5,"kind":0,"starts":[946728000,0,0],"marks":[{"clock":0,"uidnext":2}]}]}`},
 			{row("rules/01000000000000000000000000000000/retention/domain"), "02000000000000000000000000000000"},

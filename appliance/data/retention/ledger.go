@@ -182,12 +182,12 @@ func (s *Service) uptime() int64 { return int64(time.Since(s.started) / time.Sec
 // loadLedger returns a mailbox's ledger, advanced to now, and the uptime at that moment. A ledger that is
 // missing or unreadable starts again. So does one from another domain, whose period may have been longer.
 func (s *Service) loadLedger(m mesh.MailboxID, p policy) (l ledger, uptime int64, err error) {
-	value, err := s.d.Store.Rows().Get(ledgerKey(m))
-	savedDomain, domainErr := s.d.Store.Rows().Get(domainKey(m))
+	value, err := s.h.Store.Rows().Get(ledgerKey(m))
+	savedDomain, domainErr := s.h.Store.Rows().Get(domainKey(m))
 	if err = cmp.Or(err, domainErr); err != nil {
 		return l, 0, fmt.Errorf("read the retention ledger: %w", err)
 	}
-	wall, uptime := s.d.Company.Now().Unix(), s.uptime()
+	wall, uptime := s.h.Company.Now().Unix(), s.uptime()
 	if json.Unmarshal(value, &l) != nil || l.Version != ledgerVersion || string(savedDomain) != p.domain.String() {
 		return ledger{Version: ledgerVersion, Wall: wall, domain: p.domain}, uptime, nil
 	}
@@ -207,7 +207,7 @@ func (s *Service) loadLedger(m mesh.MailboxID, p policy) (l ledger, uptime int64
 func (s *Service) saveLedger(ctx context.Context, m mesh.MailboxID, l ledger, uptime int64) error {
 	value, err := json.Marshal(l)
 	if err == nil {
-		err = s.d.Store.Rows().Update(ctx, part.SettingsRows(m), func(tx *rows.Tx) error {
+		err = s.h.Store.Rows().Update(ctx, part.SettingsRows(m), func(tx *rows.Tx) error {
 			tx.Put(ledgerKey(m), value)
 			tx.Put(domainKey(m), []byte(l.domain.String()))
 			return nil
@@ -223,9 +223,9 @@ func (s *Service) saveLedger(ctx context.Context, m mesh.MailboxID, l ledger, up
 }
 
 func (s *Service) deleteLedger(ctx context.Context, m mesh.MailboxID) error {
-	value, err := s.d.Store.Rows().Get(ledgerKey(m))
+	value, err := s.h.Store.Rows().Get(ledgerKey(m))
 	if err == nil && value != nil {
-		err = s.d.Store.Rows().Update(ctx, part.SettingsRows(m), func(tx *rows.Tx) error {
+		err = s.h.Store.Rows().Update(ctx, part.SettingsRows(m), func(tx *rows.Tx) error {
 			tx.Delete(ledgerKey(m))
 			tx.Delete(domainKey(m))
 			return nil

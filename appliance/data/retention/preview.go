@@ -64,7 +64,7 @@ func pluralMessages(n int) string { return apitypes.Pluralize(n, "message", "mes
 
 // preview implements api.PreviewRetention.
 func (s *Service) preview(ctx context.Context, c apitypes.RetentionChange) (p apitypes.RetentionPreview, err error) {
-	if err := s.d.Company.CheckCanAdminister(); err != nil {
+	if err := s.h.Company.CheckCanAdminister(); err != nil {
 		return p, err
 	}
 	e, err := s.plan(ctx, c)
@@ -75,7 +75,7 @@ func (s *Service) preview(ctx context.Context, c apitypes.RetentionChange) (p ap
 	isOutside := func(office string) bool {
 		return e.scope.user != nil && office != e.rules.state.NodeName(e.scope.user.Home)
 	}
-	p.Unreachable, err = api.CallAll(ctx, s.d.Offices, previewTimeout,
+	p.Unreachable, err = api.CallAll(ctx, s.h.Offices, previewTimeout,
 		func(ctx context.Context, office *api.Client) (apitypes.RetentionEstimate, error) {
 			return api.OfficeRetentionEstimate.Call(ctx, office, c)
 		},
@@ -95,14 +95,14 @@ func (s *Service) preview(ctx context.Context, c apitypes.RetentionChange) (p ap
 
 // estimate implements api.OfficeRetentionEstimate.
 func (s *Service) estimate(ctx context.Context, c apitypes.RetentionChange) (o apitypes.RetentionEstimate, err error) {
-	if err := s.d.Store.CheckStarted(); err != nil {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return o, err
 	}
 	e, err := s.plan(ctx, c)
 	if err != nil {
 		return o, err
 	}
-	o.Office = s.d.Offices.Name()
+	o.Office = s.h.Offices.Name()
 	for _, u := range s.localUsers() {
 		sc := e.rules.userScope(u)
 		if !e.scope.contains(sc) {
@@ -137,7 +137,7 @@ func (s *Service) estimateMailbox(ctx context.Context, u *domain.User, p policy,
 	if err != nil {
 		return err
 	}
-	covered, now, before := coveredFolders(folders, p), s.d.Company.Now(), o.Messages
+	covered, now, before := coveredFolders(folders, p), s.h.Company.Now(), o.Messages
 	l.record(covered)
 	for i, f := range covered {
 		if f.Messages == 0 {

@@ -6,7 +6,6 @@ package retention
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"sync"
 	"time"
 
@@ -14,59 +13,12 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/access"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// Company reads and changes the company configuration, which is replicated to all offices.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// WaitUntilCaughtUp returns nil once the master has confirmed that State is current.
-	WaitUntilCaughtUp(context.Context) error
-	// Propose submits a configuration change to the mesh and returns once this node has applied it.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-	// CheckCanAdminister returns nil if this office may change the company's configuration. It returns an
-	// error at a branch-only office, which is one that cannot become the master.
-	CheckCanAdminister() error
-	// CheckOfficeAccess returns an error if the caller may not manage the given office (home), because
-	// the caller administers only a different one.
-	CheckOfficeAccess(ctx context.Context, home mesh.NodeID) error
-	// RecordAudit adds an audit log entry for an action of the caller identified by ctx.
-	RecordAudit(ctx context.Context, text string) error
-	// Now returns the wall clock's time in the company's time zone.
-	Now() time.Time
-}
-
-// Offices identifies this office and sends requests to the other offices in the mesh.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// CallMaster invokes call with an API client for the master office. If this office is the master,
-	// it skips call and sets isLocal, so that the caller does the work itself.
-	CallMaster(ctx context.Context, call func(context.Context, *api.Client) error) (isLocal bool, err error)
-}
-
-// Store gives access to this office's storage.
-type Store interface {
-	// CheckStarted returns an error if the storage is not ready yet. Rows may be called once it returns
-	// nil.
-	CheckStarted() error
-	// Rows returns the key-value store for data other than mail, such as calendars and rules.
-	Rows() *rows.Store
-}
-
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Company Company
-	Offices Offices
-	Store   Store
-	// WaitUntilReady blocks until the node has started serving. It returns an error only if the
-	// context ends.
-	WaitUntilReady func(context.Context) error
 	// Open opens a mailbox hosted at this office, after completing any pending move or failover.
 	Open func(context.Context, mesh.MailboxID) (*access.Mailbox, error)
 	// IsDiskFull reports whether the disk is so full that deleted messages would be erased at once
@@ -75,11 +27,11 @@ type Deps struct {
 	// HasNightlyImport reports whether a user's mail is still imported from the old mail server every
 	// night.
 	HasNightlyImport func(*domain.User) bool
-	Log              *slog.Logger
 }
 
 // Service administers the retention rules and applies them. It is safe for concurrent use.
 type Service struct {
+	h       part.Host
 	d       Deps
 	started time.Time     // the origin of uptime
 	changed chan struct{} // wakes run
@@ -93,8 +45,8 @@ type Service struct {
 }
 
 // New returns a Service. It starts no background work.
-func New(d Deps) *Service {
-	return &Service{d: d, started: time.Now(), changed: make(chan struct{}, 1), editing: make(chan struct{}, 1),
+func New(h part.Host, d Deps) *Service {
+	return &Service{h: h, d: d, started: time.Now(), changed: make(chan struct{}, 1), editing: make(chan struct{}, 1),
 		saved: map[mesh.MailboxID]saving{}, tracked: map[mesh.MailboxID]policy{}}
 }
 
@@ -136,7 +88,7 @@ func (s *Service) OnFolderRenamed(m mesh.MailboxID) {
 // Days returns the number of days after which messages in a user's Trash and Junk are deleted. A
 // result of 0 means that they are kept.
 func (s *Service) Days(u *domain.User) (trashDays, junkDays int) {
-	p := s.policyOf(readRules(s.d.Company.State()), u)
+	p := s.policyOf(readRules(s.h.Company.State()), u)
 	return p.terms[trash].days, p.terms[junk].days
 }
 
@@ -149,8 +101,8 @@ func (s *Service) wake() {
 
 // localUsers returns the users whom the domain state assigns to this office. The store also has replicas.
 func (s *Service) localUsers() (users []*domain.User) {
-	for _, u := range s.d.Company.State().Users() {
-		if u.Home == s.d.Offices.Self() && u.Deleted == 0 {
+	for _, u := range s.h.Company.State().Users() {
+		if u.Home == s.h.Offices.Self() && u.Deleted == 0 {
 			users = append(users, u)
 		}
 	}

@@ -52,10 +52,10 @@ func nextRun(now time.Time) time.Time {
 
 // run follows changes of the rules and makes the nightly runs.
 func (s *Service) run(ctx context.Context) error {
-	if s.d.WaitUntilReady(ctx) != nil {
+	if s.h.Company.WaitUntilReady(ctx) != nil {
 		return nil
 	}
-	now := s.d.Company.Now()
+	now := s.h.Company.Now()
 	night, startup := time.After(nextRun(now).Sub(now)), time.After(startupDelay)
 	for {
 		var retry <-chan time.Time
@@ -73,7 +73,7 @@ func (s *Service) run(ctx context.Context) error {
 			}
 		case <-night:
 			s.runOnce(ctx)
-			now := s.d.Company.Now()
+			now := s.h.Company.Now()
 			night = time.After(nextRun(now.Add(time.Hour)).Sub(now)) // the timer may be slightly ahead of the wall clock
 		}
 	}
@@ -81,7 +81,7 @@ func (s *Service) run(ctx context.Context) error {
 
 func (s *Service) hasMissedRun(ctx context.Context) bool {
 	last, err := s.lastRun(ctx)
-	now := s.d.Company.Now()
+	now := s.h.Company.Now()
 	return err == nil && last.At.Before(nextRun(now).AddDate(0, 0, -1))
 }
 
@@ -89,7 +89,7 @@ func (s *Service) hasMissedRun(ctx context.Context) bool {
 // succeeded. It deletes no mail.
 func (s *Service) followRules(ctx context.Context) (ok bool) {
 	ok = true
-	rs, users := readRules(s.d.Company.State()), s.localUsers()
+	rs, users := readRules(s.h.Company.State()), s.localUsers()
 	s.forgetAbsent(users)
 	for _, u := range users {
 		p := s.policyOf(rs, u)
@@ -101,7 +101,7 @@ func (s *Service) followRules(ctx context.Context) (ok bool) {
 			continue
 		}
 		if err := s.follow(ctx, u, p); err != nil {
-			s.d.Log.Debug("cannot update a retention ledger; retrying", "mailbox", u.Mailbox, "err", err) // the nightly run reports it
+			s.h.Log.Debug("cannot update a retention ledger; retrying", "mailbox", u.Mailbox, "err", err) // the nightly run reports it
 			s.mu.Lock()
 			delete(s.tracked, u.Mailbox)
 			s.mu.Unlock()
@@ -149,7 +149,7 @@ type sweep struct {
 // runOnce records the new messages of all local mailboxes, deletes the expired ones and stores the result.
 func (s *Service) runOnce(ctx context.Context) {
 	w, hasWork := &sweep{Service: s}, false
-	rs := readRules(s.d.Company.State())
+	rs := readRules(s.h.Company.State())
 	for _, u := range s.localUsers() {
 		p := s.policyOf(rs, u)
 		if !p.isOn() {
@@ -160,7 +160,7 @@ func (s *Service) runOnce(ctx context.Context) {
 		err := w.sweepMailbox(ctx, u, p)
 		if deleted := w.result.Messages - before; deleted > 0 {
 			w.result.Mailboxes++
-			s.d.Log.Info("deleted expired messages from Trash and Junk", "user", u.Address, "messages", deleted)
+			s.h.Log.Info("deleted expired messages from Trash and Junk", "user", u.Address, "messages", deleted)
 		}
 		if ctx.Err() != nil {
 			return
@@ -168,15 +168,15 @@ func (s *Service) runOnce(ctx context.Context) {
 		if err != nil {
 			w.result.SkippedMailboxes++
 			w.result.Problem = cmp.Or(w.result.Problem, problemOf(err))
-			s.d.Log.Warn("retention left a mailbox for the next run", "user", u.Address, "err", err)
+			s.h.Log.Warn("retention left a mailbox for the next run", "user", u.Address, "err", err)
 		}
 	}
 	if !hasWork {
 		return
 	}
-	w.result.At = s.d.Company.Now().UTC().Truncate(time.Second)
+	w.result.At = s.h.Company.Now().UTC().Truncate(time.Second)
 	if err := s.saveRun(ctx, w.result); err != nil && ctx.Err() == nil {
-		s.d.Log.Warn("cannot save the result of the retention run", "err", err)
+		s.h.Log.Warn("cannot save the result of the retention run", "err", err)
 	}
 }
 
@@ -273,7 +273,7 @@ func (w *sweep) deleteBatch(ctx context.Context, u *domain.User, mail *access.Ma
 	}
 	ctx, cancel := context.WithTimeout(ctx, batchTimeout)
 	defer cancel()
-	state := w.d.Company.State()
+	state := w.h.Company.State()
 	current, ok := state.User(u.ID)
 	folders, err := mail.Folders(ctx)
 	if err != nil || !ok || current.Deleted != 0 {
@@ -301,7 +301,7 @@ func (w *sweep) confirmRules(ctx context.Context) error {
 	if w.confirmErr != nil || time.Now().Before(w.confirmedUntil) {
 		return w.confirmErr
 	}
-	if err := w.d.Company.WaitUntilCaughtUp(ctx); err != nil {
+	if err := w.h.Company.WaitUntilCaughtUp(ctx); err != nil {
 		w.confirmErr = fmt.Errorf("%w: %w", errNoMaster, err)
 	}
 	w.confirmedUntil = time.Now().Add(confirmedFor)
@@ -313,7 +313,7 @@ func (s *Service) saveRun(ctx context.Context, r apitypes.RetentionRun) error {
 	if err != nil {
 		return err
 	}
-	return s.d.Store.Rows().Update(ctx, lastRunKey, func(tx *rows.Tx) error {
+	return s.h.Store.Rows().Update(ctx, lastRunKey, func(tx *rows.Tx) error {
 		tx.Put(lastRunKey, value)
 		return nil
 	})
@@ -321,16 +321,16 @@ func (s *Service) saveRun(ctx context.Context, r apitypes.RetentionRun) error {
 
 // lastRun implements api.OfficeRetentionRun.
 func (s *Service) lastRun(context.Context) (r apitypes.RetentionRun, err error) {
-	if err := s.d.Store.CheckStarted(); err != nil {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return r, err
 	}
-	value, err := s.d.Store.Rows().Get(lastRunKey)
+	value, err := s.h.Store.Rows().Get(lastRunKey)
 	if err != nil {
 		return r, fmt.Errorf("read the last retention run: %w", err)
 	}
 	if json.Unmarshal(value, &r) != nil { // there was none
 		r = apitypes.RetentionRun{}
 	}
-	r.Office = s.d.Offices.Name()
+	r.Office = s.h.Offices.Name()
 	return r, nil
 }

@@ -29,7 +29,7 @@ func TestNothingHappensWithoutARule(t *testing.T) {
 		o.add("Trash")
 		o.wait(40 * day)
 		o.expect("Trash", 1)
-		o.must(o.rows.Scan("r", func(key string, _ []byte) bool { t.Errorf("there is a row %s", key); return true }))
+		o.must(o.Rows.Scan("r", func(key string, _ []byte) bool { t.Errorf("there is a row %s", key); return true }))
 	})
 }
 
@@ -87,14 +87,14 @@ func TestAgesStartAgain(t *testing.T) {
 		"disabled": func(o *office) { disable(o, true); o.wait(20 * day); disable(o, false) },
 		"nightly import": func(o *office) {
 			o.isImporting.Store(true)
-			o.service.wake()
+			o.service.changed.Notify()
 			o.wait(20 * day)
 			o.isImporting.Store(false)
 		},
 		"takeover":        func(o *office) { o.must(o.service.Part().OnTakeover(o.t.Context(), annaMailbox, nil)) },
-		"new UIDVALIDITY": func(o *office) { o.must(o.boxes.Renew(o.t.Context())) },
+		"new UIDVALIDITY": func(o *office) { o.must(o.Mail.Renew(o.t.Context())) },
 		"unreadable ledger": func(o *office) {
-			o.must(o.rows.Update(o.t.Context(), "test", func(tx *rows.Tx) error {
+			o.must(o.Rows.Update(o.t.Context(), "test", func(tx *rows.Tx) error {
 				tx.Put(ledgerKey(annaMailbox), []byte(`{"version":2}`))
 				return nil
 			}))
@@ -183,14 +183,14 @@ func TestSubfoldersFollowTheSpecialUse(t *testing.T) {
 func TestWallClockAgesNothing(t *testing.T) {
 	const years = 5 * 365 * day
 	for name, event := range map[string]func(*office){
-		"ahead":                 func(o *office) { o.clockOffset.Store(int64(years)) },
-		"back":                  func(o *office) { o.clockOffset.Store(int64(-years)) },
-		"ahead after a restart": func(o *office) { o.switchOff(func() { o.clockOffset.Store(int64(years)) }) },
-		"back after a restart":  func(o *office) { o.switchOff(func() { o.clockOffset.Store(int64(-years)) }) },
+		"ahead":                 func(o *office) { o.ClockOffset.Store(int64(years)) },
+		"back":                  func(o *office) { o.ClockOffset.Store(int64(-years)) },
+		"ahead after a restart": func(o *office) { o.switchOff(func() { o.ClockOffset.Store(int64(years)) }) },
+		"back after a restart":  func(o *office) { o.switchOff(func() { o.ClockOffset.Store(int64(-years)) }) },
 		"off for a year":        func(o *office) { o.switchOff(func() { time.Sleep(365 * day) }) },
 		"flapping": func(o *office) {
 			for i := range 40 {
-				o.switchOff(func() { o.clockOffset.Store(int64(years) * int64(i%2)) })
+				o.switchOff(func() { o.ClockOffset.Store(int64(years) * int64(i%2)) })
 				o.wait(startupDelay)
 			}
 		},
@@ -246,13 +246,13 @@ func TestDeletionWaits(t *testing.T) {
 		{apitypes.RetentionNoMaster, func(o *office, isOn bool) { o.isCutOff.Store(isOn) }},
 		{apitypes.RetentionDiskFull, func(o *office, isOn bool) { o.isDiskFull.Store(isOn) }},
 		{apitypes.RetentionMoving, func(o *office, isOn bool) {
-			if o.rows.Release(part.SettingsRows(annaMailbox)); isOn {
-				o.must(o.rows.Hold(o.t.Context(), part.SettingsRows(annaMailbox)))
+			if o.Rows.Release(part.SettingsRows(annaMailbox)); isOn {
+				o.must(o.Rows.Hold(o.t.Context(), part.SettingsRows(annaMailbox)))
 			}
 		}},
 		{apitypes.RetentionMoving, func(o *office, isOn bool) {
-			if o.boxes.Release(annaMailbox); isOn {
-				o.must(o.boxes.Hold(annaMailbox))
+			if o.Mail.Release(annaMailbox); isOn {
+				o.must(o.Mail.Hold(annaMailbox))
 			}
 		}},
 	} {
@@ -274,10 +274,10 @@ func TestLargeFolderIsInterruptedBetweenBatches(t *testing.T) {
 		remaining int // after a restart and another night
 	}{
 		"the rule is turned off": {func(o *office) {
-			o.Propose(o.t.Context(), &domain.SetSettings{Values: map[string]string{ruleKey: ""}})
+			o.Apply(&domain.SetSettings{Values: map[string]string{ruleKey: ""}})
 		}, 2048 - batchSize},
 		"the folder is rescued": {func(o *office) { o.mail.RenameFolder(o.t.Context(), "Trash/Old", "Old") }, 2048 - batchSize},
-		"the power fails":       {func(o *office) { o.disk.Crash(o.t) }, 0},
+		"the power fails":       {func(o *office) { o.Disk.Crash(o.t) }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inOffice(t, func(o *office) {
@@ -297,7 +297,7 @@ func TestLargeFolderIsInterruptedBetweenBatches(t *testing.T) {
 				}))
 				o.wait(day)
 				if name == "the power fails" {
-					o.stop()
+					o.Stop()
 					o.start()
 				} else {
 					o.switchOff(func() {})
