@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -52,9 +53,9 @@ type Backups struct {
 	state *domain.Machine
 	kept  *Store
 
-	mu  sync.Mutex
-	now chan struct{} // a token: do not wait for the night
-	is  apitypes.OfficeBackup
+	mu        sync.Mutex
+	requested task.Signal // starts a backup without waiting for the night
+	is        apitypes.OfficeBackup
 	// isLoaded is set once run has made its first pass, which reads the time of the last backup.
 	isLoaded bool
 	extra    extraSchedule
@@ -64,11 +65,11 @@ type Backups struct {
 // New creates the backup service. Nightly backups start when the node runs the tasks in Backups.Part.
 func New(h part.Host, d Deps) *Backups {
 	state := h.Company.State()
-	b := &Backups{Host: h, Deps: d, state: state, now: make(chan struct{}, 1), stored: map[string]storedState{}}
+	b := &Backups{Host: h, Deps: d, state: state, stored: map[string]storedState{}}
 	b.kept = &Store{
 		FS: h.Env.Disk, Dir: filepath.Join(h.Config.DataDir, "backups"),
 		ExtraDir:  func() string { return state.Settings().Values[settingFolder] },
-		Retention: b.retention, Now: h.Company.Now, busy: make(chan struct{}, 1), onChange: b.refresh,
+		Retention: b.retention, Now: h.Company.Now, busy: make(chan struct{}, 1), onChange: b.refresh, log: h.Log,
 		lacksSpace: func() bool { return b.Store.Journal().Full() }, // mail goes first
 	}
 	return b
@@ -96,7 +97,12 @@ func (b *Backups) Part(confirm func(context.Context, apitypes.BackupChange) (api
 		},
 		Services:   []part.Service{{Name: Service, Serve: func(_ context.Context, c *link.Conn) error { return b.kept.Serve(c.Peer(), c) }}},
 		Conditions: b.conditions,
-		Run:        []func(context.Context) error{b.run, b.expire, b.maintain},
+		Run:        []func(context.Context) error{b.run},
+		// These count days, so they run several times a day, even at a node that restarts daily.
+		Tasks: []task.Task{
+			{Name: "backup expiry", Delay: time.Hour, Step: task.Every(6*time.Hour, b.expire)},
+			{Name: "restore point pruning", Step: task.Every(6*time.Hour, b.maintain)},
+		},
 	}
 }
 
@@ -186,7 +192,7 @@ func (b *Backups) run(ctx context.Context) error {
 	for was, wasKey, known := "", "", false; ; {
 		asked := false
 		select {
-		case <-b.now:
+		case <-b.requested.C():
 			asked = true
 		case <-time.After(max(wait, time.Minute)):
 		case <-ctx.Done():
@@ -392,22 +398,36 @@ func (b *Backups) status(ctx context.Context) (apitypes.Backup, error) {
 	return out, err
 }
 
-// change does api.ChangeBackup.
+// change implements api.ChangeBackup. The write is conditional, so that a concurrent change cannot replace a key that was just shown.
 func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apitypes.Backup, err error) {
-	v, secret := map[string]string{settingTo: ""}, ""
+	var secret string
+	if _, err := b.Company.Update(ctx, func() (_ domain.Body, err error) {
+		v := map[string]string{settingTo: ""}
+		secret, err = b.planChange(r, v)
+		return &domain.SetSettings{Values: v}, err
+	}); err != nil {
+		return out, err
+	}
+	out, err = b.status(ctx)
+	out.Key = secret
+	return out, err
+}
+
+// planChange adds the settings that r changes to v, and returns the secret half of a new key, if there is one.
+func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secret string, err error) {
 	if filepath.IsAbs(r.To) {
 		if err := checkFolder(r.To, b.Config.DataDir); err != nil {
-			return out, &apitypes.Error{Kind: apitypes.Usage, Code: "backup.folder", Text: apitypes.FormatSentence(err.Error()),
+			return "", &apitypes.Error{Kind: apitypes.Usage, Code: "backup.folder", Text: apitypes.FormatSentence(err.Error()),
 				NextStep: "At each office, mount a disk or network share at that path and make it writable by the posthouse user."}
 		}
 		v[settingTo], v[settingFolder] = filepath.Clean(r.To), filepath.Clean(r.To)
 	} else if r.To != "" {
 		x, ok := b.state.NodeByName(r.To)
 		if !ok || !x.Member() {
-			return out, apitypes.Errorf(apitypes.NotFound, "node.unknown", "There is no office named %s.", r.To)
+			return "", apitypes.Errorf(apitypes.NotFound, "node.unknown", "There is no office named %s.", r.To)
 		}
 		if len(b.state.Members()) < 2 {
-			return out, &apitypes.Error{Kind: apitypes.Conflict, Code: "backup.alone",
+			return "", &apitypes.Error{Kind: apitypes.Conflict, Code: "backup.alone",
 				Text:     "There is no other office to store a backup yet.",
 				NextStep: "Add a second office first: posthouse token add."}
 		}
@@ -415,7 +435,7 @@ func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apit
 	}
 	if r.Keep != nil {
 		if err := checkRetention(*r.Keep, b.retention(), b.state.Members()); err != nil {
-			return out, err
+			return "", err
 		}
 		if *r.Keep != b.retention() {
 			v[settingKeep] = r.Keep.String()
@@ -423,16 +443,11 @@ func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apit
 	}
 	if r.To != "" && (r.NewKey || b.state.Settings().Values[settingKey] == "") {
 		if secret, v[settingKey], err = NewKey(); err != nil {
-			return out, err
+			return "", err
 		}
 	}
 	v[settingToOld] = v[settingTo]
-	if _, err := b.Company.Propose(ctx, &domain.SetSettings{Values: v}); err != nil {
-		return out, err
-	}
-	out, err = b.status(ctx)
-	out.Key = secret
-	return out, err
+	return secret, nil
 }
 
 // begin does api.BackUpNow.
@@ -442,10 +457,7 @@ func (b *Backups) begin(ctx context.Context, r apitypes.BackupRequest) error {
 			NextStep: "Specify the office that stores backups: posthouse backup on praha."}
 	}
 	b.set(func(is *apitypes.OfficeBackup) { is.Running, is.Error = true, "" }) // who asked can tell how this one ends
-	select {
-	case b.now <- struct{}{}:
-	default:
-	}
+	b.requested.Notify()
 	if r.AllOffices { // who does not answer is named by the status
 		b.Offices.CallOthers(ctx, api.OfficeTimeout, func(ctx context.Context, _ string, c *api.Client) error {
 			return api.BackUpNow.Do(ctx, c, apitypes.BackupRequest{})

@@ -61,27 +61,20 @@ func (b *Backups) earliestExpiry(id mesh.NodeID, made time.Time) time.Time {
 	return since.AddDate(0, 0, days).UTC()
 }
 
-// expire deletes the backups of former offices when their time is over. It checks several times a
-// day so that it counts every day, even if the node restarts daily.
-func (b *Backups) expire(ctx context.Context) error {
-	for wait := time.Hour; ; wait = 6 * time.Hour {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-			return nil
+// expire deletes the backups of former offices when their time is over.
+func (b *Backups) expire(context.Context) error {
+	for id, x := range b.kept.All() {
+		from := b.earliestExpiry(id, x.At)
+		if from.IsZero() {
+			continue
 		}
-		for id, x := range b.kept.All() {
-			from := b.earliestExpiry(id, x.At)
-			if from.IsZero() {
-				continue
-			}
-			if isDeleted, err := b.kept.age(id, b.Company.Now(), from, retentionDays(b.state, id)); err != nil {
-				b.Log.Warn("could not expire the backup of a former office", "office", x.Office, "err", err)
-			} else if isDeleted {
-				b.Log.Info("deleted the expired backup of a former office", "office", x.Office)
-			}
+		if isDeleted, err := b.kept.age(id, b.Company.Now(), from, retentionDays(b.state, id)); err != nil {
+			b.Log.Warn("could not expire the backup of a former office", "office", x.Office, "err", err)
+		} else if isDeleted {
+			b.Log.Info("deleted the expired backup of a former office", "office", x.Office)
 		}
 	}
+	return nil
 }
 
 // age counts today for a node's backup, and deletes the backup once it has counted the given number

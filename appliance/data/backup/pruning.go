@@ -68,20 +68,14 @@ func (b *Backups) ownDirs() (dirs []string) {
 }
 
 // maintain applies a lowered retention to histories that receive no more backups, and finishes
-// interrupted pruning. It runs several times a day so that it counts every day.
-func (b *Backups) maintain(ctx context.Context) error {
-	for {
-		for _, dir := range b.ownDirs() {
-			if err := b.kept.prune(dir); err != nil {
-				b.Log.Warn("could not prune restore points", "dir", dir, "err", err)
-			}
-		}
-		select {
-		case <-time.After(6 * time.Hour):
-		case <-ctx.Done():
-			return nil
+// interrupted pruning.
+func (b *Backups) maintain(context.Context) error {
+	for _, dir := range b.ownDirs() {
+		if err := b.kept.prune(dir); err != nil {
+			b.Log.Warn("could not prune restore points", "dir", dir, "err", err)
 		}
 	}
+	return nil
 }
 
 // prune deletes the restore points that the policy no longer keeps.

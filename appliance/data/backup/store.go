@@ -2,10 +2,12 @@ package backup
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
+	"log/slog"
 	"net"
 	"path/filepath"
 	"strconv"
@@ -15,6 +17,7 @@ import (
 
 	"posthouse/mailstore/log"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 // Store holds the backups of other nodes in a directory. Any office in the mesh may fetch them,
@@ -37,6 +40,7 @@ type Store struct {
 	onChange func(dir string)
 	// lacksSpace, if not nil, reports whether new files must be refused.
 	lacksSpace func() bool
+	log        *slog.Logger // may be nil
 }
 
 func (s *Store) lock() (unlock func()) {
@@ -86,7 +90,7 @@ func check(name string) error {
 // Connect returns an in-process connection to the store, as if peer had opened it.
 func (s *Store) Connect(peer mesh.NodeID) net.Conn {
 	here, there := net.Pipe()
-	go s.Serve(peer, there)
+	go panics.Catch(cmp.Or(s.log, slog.Default()), "backup request", func() error { return s.Serve(peer, there) })
 	return here
 }
 

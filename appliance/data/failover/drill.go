@@ -53,7 +53,7 @@ func (s *Service) requestDrill() {
 	defer s.mu.Unlock()
 	if s.progress == nil {
 		s.progress = &apitypes.DrillProgress{Step: "replicas"}
-		wake(s.drillWanted)
+		s.drillWanted.Notify()
 	}
 }
 
@@ -67,7 +67,7 @@ func (s *Service) runDrills(ctx context.Context) error {
 			if s.Lifecycle.CheckStarted() == nil && s.isDrillDue() {
 				s.requestDrill()
 			}
-		case <-s.drillWanted:
+		case <-s.drillWanted.C():
 			if err := s.drill(ctx); err != nil && ctx.Err() == nil {
 				s.Log.Warn("could not report the result of a drill", "err", err)
 			}

@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -64,8 +65,8 @@ type Deps struct {
 type Service struct {
 	part.Host
 	Deps
-	changed     chan struct{} // a token: the placement may be out of date
-	drillWanted chan struct{} // a token: an administrator has started a drill
+	changed     task.Signal // the placement may be out of date
+	drillWanted task.Signal // an administrator has started a drill
 
 	publishing chan struct{} // holds a token while this office's report is changed and stored
 
@@ -75,7 +76,7 @@ type Service struct {
 
 // New returns a Service. It starts no goroutines.
 func New(h part.Host, d Deps) *Service {
-	return &Service{Host: h, Deps: d, changed: make(chan struct{}, 1), drillWanted: make(chan struct{}, 1), publishing: make(chan struct{}, 1)}
+	return &Service{Host: h, Deps: d, publishing: make(chan struct{}, 1)}
 }
 
 // Part returns the API operations, alerts and background tasks that the node registers for failover.
@@ -95,21 +96,14 @@ func (s *Service) Part() part.Part {
 			api.PrepareOfficeReplicas.Handle(s.prepareHere),
 			api.DiscardOfficeReplicas.Handle(s.discardHere),
 		},
-		OnPeerUp: func(mesh.NodeID) { wake(s.changed) },
+		OnPeerUp: func(mesh.NodeID) { s.changed.Notify() },
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Nodes|domain.Values) != 0 {
-				wake(s.changed)
+				s.changed.Notify()
 			}
 		},
 		Conditions: s.conditions,
 		Run:        []func(context.Context) error{s.runPlacement, s.runDrills},
-	}
-}
-
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/data/replicas"
 	storereplica "posthouse/mailstore/replica"
 	"posthouse/mesh"
@@ -114,7 +115,7 @@ func (s *Service) runPlacement(ctx context.Context) error {
 			pause = min(pause, left)
 		}
 		select {
-		case <-s.changed:
+		case <-s.changed.C():
 			nextSurvey, wait = time.Time{}, minRetryInterval
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -127,7 +128,7 @@ func (s *Service) runPlacement(ctx context.Context) error {
 		if s.Offices.Master() != s.Offices.Self() {
 			continue
 		}
-		s.logPlacementError(ctx, s.removeObsolete(ctx))
+		s.logPlacementError(ctx, s.updateSettings(ctx, s.obsoleteSettings))
 		if len(s.displaced()) == 0 {
 			nextSurvey, wait = time.Time{}, minRetryInterval
 		} else if !time.Now().Before(nextSurvey) {
@@ -181,17 +182,27 @@ func (s *Service) placeDisplaced(ctx context.Context) error {
 	if err != nil || !replicas.IsEnabled(s.Company.State()) {
 		return err
 	}
-	sites, displaced := s.sites(v), s.displaced()
-	// An office that some home reports as full takes nothing more, so replicas cannot go back and forth.
-	for i, x := range sites {
-		if slices.ContainsFunc(sites, func(home site) bool { return home.place.Office == x.id && s.reportOf(home.id).NoRoomAt == x.id }) {
-			sites[i].canStore = false
+	return s.updateSettings(ctx, func() map[string]string {
+		sites := s.sites(v)
+		// An office that some home reports as full takes nothing more, so replicas cannot go back and forth.
+		for i, x := range sites {
+			if slices.ContainsFunc(sites, func(home site) bool { return home.place.Office == x.id && s.reportOf(home.id).NoRoomAt == x.id }) {
+				sites[i].canStore = false
+			}
 		}
+		if displaced := s.displaced(); len(displaced) > 0 {
+			return assign(sites, displaced)
+		}
+		return nil
+	})
+}
+
+// updateSettings stores the values that derive returns, without overwriting a choice that an administrator makes meanwhile.
+func (s *Service) updateSettings(ctx context.Context, derive func() map[string]string) error {
+	if len(derive()) == 0 {
+		return nil // the usual case, which needs no contact with other offices
 	}
-	if values := assign(sites, displaced); len(values) > 0 {
-		_, err = s.Company.Propose(ctx, &domain.SetSettings{Values: values})
-	}
-	return err
+	return setting.Edit(ctx, s.Company, func(changes map[string]string) error { maps.Copy(changes, derive()); return nil })
 }
 
 // placementKeys returns the keys of all placements and failover marks that are set.
@@ -207,9 +218,9 @@ func placementKeys(state *domain.Machine) (keys []string) {
 	return keys
 }
 
-// removeObsolete removes the placements that no longer apply, and the failover marks of offices that have
-// returned or were removed.
-func (s *Service) removeObsolete(ctx context.Context) error {
+// obsoleteSettings returns the changes that remove the placements that no longer apply, and the failover marks of
+// offices that have returned or were removed.
+func (s *Service) obsoleteSettings() map[string]string {
 	state, obsolete := s.Company.State(), map[string]string{}
 	for _, key := range placementKeys(state) {
 		obsolete[key] = ""
@@ -222,9 +233,5 @@ func (s *Service) removeObsolete(ctx context.Context) error {
 		}
 		maps.DeleteFunc(obsolete, func(key, _ string) bool { return needed[key] })
 	}
-	if len(obsolete) > 0 {
-		_, err := s.Company.Propose(ctx, &domain.SetSettings{Values: obsolete})
-		return err
-	}
-	return nil
+	return obsolete
 }

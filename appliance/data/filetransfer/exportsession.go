@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 // exportSession passes an export to an API client in chunks. It prepares one chunk ahead, and ends if the client stops asking.
@@ -45,7 +46,7 @@ func (s *Service) startExport(_ context.Context, u *domain.User, r apitypes.Expo
 	s.sessions[at.ID] = x
 	s.wg.Go(func() {
 		defer stop()
-		err := e.run(ctx, x)
+		err := panics.Catch(s.h.Log, "export", func() error { return e.run(ctx, x) })
 		if err == nil {
 			err = x.send(true)
 		}

@@ -19,6 +19,7 @@ import (
 	"posthouse/mailstore/log"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 const (
@@ -119,7 +120,7 @@ func (s *Service) startImport(ctx context.Context, u *domain.User, r apitypes.Fi
 		defer close(j.done)
 		defer stop(nil)
 		state, failure := apitypes.FileImportDone, ""
-		if err := s.runImport(ctx, j, u, box, r); err != nil {
+		if err := panics.Catch(s.h.Log, "file import", func() error { return s.runImport(ctx, j, u, box, r) }); err != nil {
 			if ctx.Err() != nil {
 				err = context.Cause(ctx)
 			}

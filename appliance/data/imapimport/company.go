@@ -12,6 +12,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -194,9 +195,12 @@ func (o *Importer) enroll(ctx context.Context, s settings, users []*domain.User,
 		errs := make([]error, len(batch))
 		var proposals sync.WaitGroup
 		for i, u := range batch {
-			if value := s.enrollmentValue(u, isOn); value != u.Attributes[enrollmentAttribute] {
+			if s.enrollmentValue(u, isOn) != u.Attributes[enrollmentAttribute] {
 				proposals.Go(func() {
-					_, errs[i] = o.d.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{enrollmentAttribute: value}})
+					errs[i] = setting.EditUser(ctx, o.d.Company, u.ID, func(u *domain.User, changes map[string]string) error {
+						changes[enrollmentAttribute] = s.enrollmentValue(u, isOn)
+						return nil
+					})
 				})
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -101,6 +102,16 @@ func (o *Importer) endCutover(ctx context.Context, c apitypes.Cutover) (apitypes
 	if err := o.d.Company.WaitUntilCaughtUp(ctx); err != nil {
 		return c, err
 	}
+	var result apitypes.Cutover
+	_, err := o.d.Company.Update(ctx, func() (command domain.Body, _ error) {
+		result, command = o.planEnd(c)
+		return command, nil
+	})
+	return result, err
+}
+
+// planEnd returns the result of the cutover c and the command that stores it, if one is needed.
+func (o *Importer) planEnd(c apitypes.Cutover) (apitypes.Cutover, domain.Body) {
 	s := o.d.settings()
 	if !s.cutover.Started.Equal(c.Started) || s.cutover.State == apitypes.CutoverDone {
 		return s.cutover.Cutover, nil // it was canceled, restarted or forced meanwhile
@@ -114,25 +125,16 @@ func (o *Importer) endCutover(ctx context.Context, c apitypes.Cutover) (apitypes
 		command.Values[pausedKey] = ""
 	}
 	command.Values[cutoverKey] = encode(storedCutover{Cutover: c, Migration: id, Office: o.d.Offices.Self().String()})
-	_, err := o.d.Company.Propose(ctx, command)
-	return c, err
+	return c, command
 }
 
-// runCutovers conducts the cutovers that this office has started, until ctx ends.
-func (o *Importer) runCutovers(ctx context.Context) error {
-	for {
-		var retry <-chan time.Time
-		if err := o.conductCutover(ctx); err != nil && ctx.Err() == nil {
-			o.d.Log.Warn("could not save the result of the cutover", "err", err)
-			retry = time.After(retryPause)
-		}
-		select {
-		case <-o.cutoverChanged:
-		case <-retry:
-		case <-ctx.Done():
-			return nil
-		}
+// runCutover is the task that calls conductCutover. Its errors mean that there is no master, which raises no alert.
+func (o *Importer) runCutover(ctx context.Context) (time.Duration, error) {
+	if err := o.conductCutover(ctx); err != nil && ctx.Err() == nil {
+		o.d.Log.Warn("could not save the result of the cutover", "err", err)
+		return retryPause, nil
 	}
+	return task.UntilWoken, nil
 }
 
 // conductCutover waits for the final runs of a cutover that this office has started, if there is one, and stores the result.

@@ -15,6 +15,7 @@ import (
 	"posthouse/mailstore/davfetch"
 	"posthouse/mailstore/fetch"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 const (
@@ -153,10 +154,12 @@ func (dr *dryRuns) examine(ctx context.Context, x *dryRun, i int) {
 	found := apitypes.ImportDryRunUser{User: u.user.Address, Login: u.login}
 	err := ctx.Err()
 	if err == nil {
-		err = dr.survey(ctx, x.settings, u, &found, func(step string) {
-			dr.mu.Lock()
-			defer dr.mu.Unlock()
-			x.result.Users[i].Step = step
+		err = panics.Catch(dr.d.Log, "import dry run", func() error {
+			return dr.survey(ctx, x.settings, u, &found, func(step string) {
+				dr.mu.Lock()
+				defer dr.mu.Unlock()
+				x.result.Users[i].Step = step
+			})
 		})
 	}
 	switch {

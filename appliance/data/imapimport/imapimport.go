@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/fetch"
@@ -58,8 +59,8 @@ type Importer struct {
 	relay   *relay
 	dryRuns *dryRuns
 	pages   layout.Templates
-	// changed and cutoverChanged signal a change of the domain state to watch and runCutovers.
-	changed, cutoverChanged chan struct{}
+	// changed and cutoverChanged signal a change of the domain state to watch and runCutover.
+	changed, cutoverChanged task.Signal
 
 	mu    sync.Mutex
 	tries map[mesh.MailboxID]int // imports that each user has started since the time below
@@ -80,8 +81,7 @@ func newImporter(d dependencies) (*Importer, error) {
 	templates, err := layout.New(pages, nil)
 	v := &vault{d: d}
 	return &Importer{d: d, vault: v, runner: newRunner(d, v), relay: newRelay(d, v), pages: templates,
-		dryRuns: &dryRuns{d: d, vault: v, pending: make(chan *dryRun, 1)},
-		changed: make(chan struct{}, 1), cutoverChanged: make(chan struct{}, 1)}, err
+		dryRuns: &dryRuns{d: d, vault: v, pending: make(chan *dryRun, 1)}}, err
 }
 
 func requestUser(r apitypes.ImportRequest) string { return r.User }
@@ -115,32 +115,30 @@ func (o *Importer) Part(requireSignIn func(map[string]portal.Page) map[string]ht
 			Serve: func(ctx context.Context, c *link.Conn) error { return o.relay.serve(ctx, c.Peer(), c) }}},
 		OnChange:   o.onChange,
 		Conditions: r.conditions,
-		Run:        []func(context.Context) error{r.run, o.relay.run, o.dryRuns.run, o.runCutovers, o.watch},
+		Run:        []func(context.Context) error{r.run, o.relay.run, o.dryRuns.run},
+		Tasks: []task.Task{
+			{Name: "import cutover", Wake: &o.cutoverChanged, Step: o.runCutover},
+			{Name: "import access check", Wake: &o.changed, Step: o.watch},
+		},
 	}
 }
 
 func (o *Importer) onChange(domain.Change) {
-	signal(o.runner.wake)
-	signal(o.changed)
-	signal(o.cutoverChanged)
+	o.runner.wake.Notify()
+	o.changed.Notify()
+	o.cutoverChanged.Notify()
 }
 
-// watch withdraws the access to the old server that a change of the domain state has ended, until ctx ends.
-func (o *Importer) watch(ctx context.Context) error {
-	for {
-		o.relay.endUnauthorized()
-		if o.d.settings().Provider == "" {
-			o.vault.forget()
-		}
-		if err := o.dropOrphanedCredential(ctx); err != nil && ctx.Err() == nil {
-			o.d.Log.Warn("could not delete an unused credential for the old server", "err", err)
-		}
-		select {
-		case <-o.changed:
-		case <-ctx.Done():
-			return nil
-		}
+// watch withdraws the access to the old server that a change of the domain state has ended.
+func (o *Importer) watch(ctx context.Context) (time.Duration, error) {
+	o.relay.endUnauthorized()
+	if o.d.settings().Provider == "" {
+		o.vault.forget()
 	}
+	if err := o.dropOrphanedCredential(ctx); err != nil && ctx.Err() == nil {
+		o.d.Log.Warn("could not delete an unused credential for the old server", "err", err)
+	}
+	return task.UntilWoken, nil
 }
 
 // catchUp waits briefly for the latest changes of the domain state. Without a master, the office goes by what it knows.

@@ -16,6 +16,7 @@ import (
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 const (
@@ -193,10 +194,10 @@ func (r *runner) attempt(ctx context.Context, j *job, out *outcome) (isRelayed b
 	r.update(func() { j.state.IsWaiting, j.state.Step = false, "connecting to "+j.request.From })
 	a, isRelayed, err := r.account(j)
 	if out.davErr, out.mailErr = nil, err; err == nil {
-		out.mailErr = r.importMail(ctx, j, a.mail, out)
+		out.mailErr = panics.Catch(r.d.Log, "mail import", func() error { return r.importMail(ctx, j, a.mail, out) })
 	}
 	if a.openDAV != nil && wentThrough(out.mailErr) {
-		out.davErr = r.importDAV(ctx, j, a, out)
+		out.davErr = panics.Catch(r.d.Log, "calendar import", func() error { return r.importDAV(ctx, j, a, out) })
 	}
 	return isRelayed
 }
@@ -216,7 +217,7 @@ func (r *runner) setWaiting(j *job, until time.Time, reason string) {
 		}
 	})
 	if isParked {
-		signal(r.wake)
+		r.wake.Notify()
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore/fetch"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -30,7 +31,7 @@ const (
 type runner struct {
 	d         dependencies
 	vault     *vault
-	wake      chan struct{} // the queue, a job or the domain state has changed
+	wake      task.Signal   // the queue, a job or the domain state has changed
 	candidate atomic.Uint32 // selects the candidate to ask first; see dialRelay
 
 	mu      sync.Mutex
@@ -43,15 +44,8 @@ type runner struct {
 }
 
 func newRunner(d dependencies, v *vault) *runner {
-	return &runner{d: d, vault: v, wake: make(chan struct{}, 1), jobs: map[mesh.MailboxID]*job{}, stale: map[mesh.MailboxID]bool{},
+	return &runner{d: d, vault: v, jobs: map[mesh.MailboxID]*job{}, stale: map[mesh.MailboxID]bool{},
 		planned: make(chan struct{})}
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // run schedules and runs imports until ctx ends.
@@ -71,7 +65,7 @@ func (r *runner) run(ctx context.Context) error {
 			running.Go(func() { r.execute(ctx, j) })
 		}
 		select {
-		case <-r.wake:
+		case <-r.wake.C():
 		case <-due:
 		case <-ctx.Done():
 		}
@@ -207,7 +201,7 @@ func (r *runner) enqueue(ctx context.Context, j *job) error {
 		return err
 	}
 	r.update(func() { r.queue = append(r.queue, j) })
-	signal(r.wake)
+	r.wake.Notify()
 	return nil
 }
 
@@ -227,7 +221,7 @@ func (r *runner) remove(j *job) {
 		r.stale[j.mailbox] = true
 	})
 	close(j.ended)
-	signal(r.wake)
+	r.wake.Notify()
 }
 
 // resumeSingleRuns restarts the single runs that the last shutdown interrupted, if they used the stored master password.

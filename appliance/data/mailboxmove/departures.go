@@ -14,6 +14,7 @@ import (
 	"posthouse/mailstore/move"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 // A mailbox moves to another office: it is copied while people use it, held for the
@@ -144,10 +145,10 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 	moved, err := false, error(nil)
 	for wait := time.Second; ; wait = min(2*wait, moveRetry) {
 		v.set(j, func(m *apitypes.Move) { m.State = apitypes.MoveCopying })
-		moved, err = v.try(ctx, copying, j)
+		err = panics.Catch(v.Log, "mailbox move", func() (err error) { moved, err = v.try(ctx, copying, j); return err })
 		var final *move.Refusal
 		var person *apitypes.Error
-		if moved || copying.Err() != nil || errors.As(err, &final) || errors.As(err, &person) {
+		if moved || copying.Err() != nil || errors.As(err, &final) || errors.As(err, &person) || errors.Is(err, panics.ErrRecovered) {
 			break
 		}
 		v.Log.Warn("mailbox copy failed, retrying", "user", j.is.User, "to", j.is.To, "err", err)
@@ -414,7 +415,7 @@ func (v *Mover) settle(ctx context.Context, m mesh.MailboxID, d departure, known
 				v.Log.Error("the new home office does not have the copy; keeping the old mailbox here",
 					"user", u.Address, "home", v.Company.State().NodeName(u.Home))
 				v.Store.Mail().Release(m)
-				defer v.lookAgain() // it is an old mailbox now
+				defer v.look.Notify() // it is an old mailbox now
 				return false, v.put(ctx, leavingRows+m.String(), nil)
 			}
 		case u != nil:

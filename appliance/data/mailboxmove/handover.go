@@ -12,6 +12,7 @@ import (
 	"posthouse/mailstore/move"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 // The mailbox of a deleted user cannot be moved, because domain.SetHome refuses deleted users. An
@@ -159,7 +160,7 @@ func (v *Mover) runHandovers(ctx context.Context) error {
 	for {
 		select {
 		case h := <-v.handovers:
-			err := v.copyAllDeleted(ctx, h)
+			err := panics.Catch(v.Log, "mailbox handover", func() error { return v.copyAllDeleted(ctx, h) })
 			v.mu.Lock()
 			if h.finished = time.Now(); err != nil {
 				h.status.Error = err.Error()

@@ -3,23 +3,26 @@ package mailboxmove
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh/panics"
 )
 
 // job is long work that one request begins and others watch: one at a time. S is its
 // state, as people see it.
 type job[S any] struct {
 	progress func(*S) *apitypes.Progress // where S holds it
+	log      *slog.Logger
 	begun    chan func(context.Context) error
 
 	mu    sync.Mutex
 	state S
 }
 
-func newJob[S any](progress func(*S) *apitypes.Progress) *job[S] {
-	return &job[S]{progress: progress, begun: make(chan func(context.Context) error, 1)}
+func newJob[S any](log *slog.Logger, progress func(*S) *apitypes.Progress) *job[S] {
+	return &job[S]{log: log, progress: progress, begun: make(chan func(context.Context) error, 1)}
 }
 
 // begin lets run do f, which reports by step. It returns false while another one runs.
@@ -46,7 +49,7 @@ func (j *job[S]) run(ctx context.Context) error {
 	for {
 		select {
 		case f := <-j.begun:
-			err := f(ctx)
+			err := panics.Catch(j.log, "restore", func() error { return f(ctx) })
 			j.step(func(s *S) {
 				p := j.progress(s)
 				if p.Running, p.Step = false, ""; err != nil {

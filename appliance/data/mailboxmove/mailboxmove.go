@@ -15,6 +15,8 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/move"
@@ -95,7 +97,7 @@ type Mover struct {
 	handovers chan *handover // to runHandovers; at most one is unfinished
 
 	begin chan *moveJob
-	look  chan struct{} // for old mailboxes: a token
+	look  task.Signal // makes returnOld look for old mailboxes
 
 	coming  ioLock // held while a copy becomes the mailbox, or is removed
 	merging ioLock // held while old mail comes in
@@ -115,7 +117,7 @@ type Mover struct {
 func New(h part.Host, deps Deps) *Mover {
 	d := dependencies{h, deps}
 	return &Mover{dependencies: d, restorer: newRestorer(d), coming: newIOLock(), merging: newIOLock(),
-		begin: make(chan *moveJob, 1000), look: make(chan struct{}, 1), handovers: make(chan *handover, 1),
+		begin: make(chan *moveJob, 1000), handovers: make(chan *handover, 1),
 		jobs: map[mesh.MailboxID]*moveJob{}, came: map[mesh.MailboxID]Arrival{}, takes: map[mesh.MailboxID]*reception{}}
 }
 
@@ -129,18 +131,18 @@ func (v *Mover) Part() part.Part {
 			api.CancelMove.Handle(api.RouteToHome(api.CancelMove, v.Offices, func(user string) string { return user }, api.NoResult(v.stop))),
 			api.Moves.Handle(v.everywhere), api.OfficeMoves.Handle(v.here),
 		}, v.restorer.ops()...),
-		Services:       []part.Service{{Name: service, Serve: v.serve}},
-		OfficeHandlers: map[string]http.Handler{"GET " + restoredPath: http.HandlerFunc(v.restorer.serve)},
-		OnPeerUp:       func(mesh.NodeID) { v.lookAgain() },
+		Services: []part.Service{{Name: service, Serve: v.serve}},
+		Calls:    []peer.Endpoint{peer.Guard(v.Offices, "GET "+restoredPath, peer.ForUser, http.HandlerFunc(v.restorer.serve))},
+		OnPeerUp: func(mesh.NodeID) { v.look.Notify() },
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Homes|domain.Nodes) != 0 {
-				v.lookAgain()
+				v.look.Notify()
 			}
 		},
 		Conditions:     v.restorer.conditions,
 		RemovalBlocker: v.leaving,
-		Run: []func(context.Context) error{v.run, v.settleAll, v.returnOld, v.runHandovers, v.restorer.job.run,
-			v.restorer.findMissing},
+		Run:            []func(context.Context) error{v.run, v.settleAll, v.returnOld, v.runHandovers, v.restorer.job.run},
+		Tasks:          []task.Task{{Name: "check of restored mailboxes", Step: v.restorer.findMissing}},
 	}
 }
 

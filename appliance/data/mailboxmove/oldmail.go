@@ -46,19 +46,11 @@ func (v *Mover) returnOld(ctx context.Context) error {
 		}
 		select {
 		case <-again:
-		case <-v.look:
+		case <-v.look.C():
 			wait = oldRetry
 		case <-ctx.Done():
 			return nil
 		}
-	}
-}
-
-// lookAgain has returnOld look again, and does not wait for it.
-func (v *Mover) lookAgain() {
-	select {
-	case v.look <- struct{}{}:
-	default:
 	}
 }
 

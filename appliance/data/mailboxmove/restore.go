@@ -42,7 +42,7 @@ type OpenedBackup struct {
 
 func newRestorer(d dependencies) *restorer {
 	return &restorer{dependencies: d, records: &recordStore{d: d.Host},
-		job: newJob(func(s *apitypes.RestoreState) *apitypes.Progress { return &s.Progress })}
+		job: newJob(d.Log, func(s *apitypes.RestoreState) *apitypes.Progress { return &s.Progress })}
 }
 
 func (rs *restorer) ops() []api.Route {

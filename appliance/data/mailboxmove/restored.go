@@ -22,6 +22,7 @@ import (
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 // The key of the backups opens the mail of all offices, so a branch-only office never gets it. An
@@ -166,7 +167,8 @@ func (rs *restorer) to(ctx context.Context, u *domain.User, f func(*move.Conn) e
 		defer endWith(ctx, here)()
 		taking.Go(func() {
 			defer there.Close()
-			if err := rs.take(ctx, there, u); err != nil && ctx.Err() == nil {
+			err := panics.Catch(rs.Log, "restore", func() error { return rs.take(ctx, there, u) })
+			if err != nil && ctx.Err() == nil {
 				rs.Log.Warn("could not add restored mail", "user", u.Address, "err", err)
 			}
 		})

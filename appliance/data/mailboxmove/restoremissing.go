@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mesh"
@@ -36,27 +37,16 @@ func hostedAt(state *domain.Machine, office mesh.NodeID) map[mesh.MailboxID]uint
 
 // findMissing runs at an office that was restored onto an empty machine. Only the current company
 // configuration says who was hosted here when the office was lost, so it waits for the master.
-func (rs *restorer) findMissing(ctx context.Context) error {
-	for slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool { return r.IsPending }) {
-		limited, cancel := context.WithTimeout(ctx, 5*time.Second)
-		err := rs.Lifecycle.CheckStarted()
-		if err == nil {
-			err = rs.Company.WaitUntilCaughtUp(limited)
-		}
-		cancel()
-		if err == nil {
-			if err = rs.recordMissing(); err == nil {
-				return nil
-			}
-			rs.Log.Warn("cannot record which mailboxes the backup lacks; retrying", "err", err)
-		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			return nil
-		}
+func (rs *restorer) findMissing(ctx context.Context) (time.Duration, error) {
+	if !slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool { return r.IsPending }) {
+		return task.UntilWoken, nil
 	}
-	return nil
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	if rs.Company.WaitUntilCaughtUp(ctx) != nil {
+		return time.Second, nil
+	}
+	return time.Second, rs.recordMissing()
 }
 
 func (rs *restorer) recordMissing() error {

@@ -52,7 +52,7 @@ func (r *Replicator) runCleanup(ctx context.Context) error {
 		}
 		select {
 		case <-wake:
-		case <-r.review:
+		case <-r.review.C():
 			sleep(ctx, time.Second) // changes come in bursts
 		case <-ctx.Done():
 		}

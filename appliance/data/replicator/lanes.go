@@ -78,14 +78,14 @@ func (s *sender) runSmall(ctx context.Context) error {
 		if t.office == 0 {
 			l.close()
 			select {
-			case <-s.small:
+			case <-s.small.C():
 				continue
 			case <-ctx.Done():
 				return nil
 			}
 		}
 		hasMore, err := s.sendSmall(l, t)
-		signal(s.large)
+		s.large.Notify()
 		if now := time.Now(); !now.Before(nextHeartbeat) {
 			if nextHeartbeat = now.Add(heartbeatInterval); err == nil && len(t.sources) > 0 && s.Offices.IsReachable(t.office) {
 				err = l.use(t, func(c *replica.Conn) error { return c.SendHeartbeat(s.behind(t)) })
@@ -100,7 +100,7 @@ func (s *sender) runSmall(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-s.small:
+		case <-s.small.C():
 		case <-time.After(min(time.Until(nextHeartbeat), s.untilRetry(t))):
 		case <-ctx.Done():
 			return nil
@@ -156,7 +156,7 @@ func (s *sender) runLarge(ctx context.Context) error {
 		}
 		l.close()
 		select {
-		case <-s.large:
+		case <-s.large.C():
 		case <-ctx.Done():
 		}
 	}
@@ -179,7 +179,7 @@ func (s *sender) sendLarge(l *lane, t *target, src *source) {
 	r.Progress = func(sent int64) { s.mu.Lock(); src.sent = min(before+sent, src.total); s.mu.Unlock() }
 	if l.send(t, []*source{src}, []*replica.Round{r}); r.Err != nil || !r.IsPartial() {
 		s.setLarge(src, false) // after an error, the small lane decides when to try again
-		signal(s.small)
+		s.small.Notify()
 	} else {
 		r.Progress(r.Bytes())
 	}

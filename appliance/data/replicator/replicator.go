@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/arrival"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/replica"
@@ -71,7 +72,7 @@ type dependencies struct {
 type Replicator struct {
 	dependencies
 	sender *sender
-	review chan struct{} // makes runCleanup look at the stored replicas
+	review task.Signal // makes runCleanup look at the stored replicas
 
 	mu        sync.Mutex
 	confirmed map[mesh.MailboxID]int64 // when a heartbeat last confirmed each stored replica, in Unix seconds
@@ -83,7 +84,7 @@ type Replicator struct {
 
 // New returns a Replicator. Replication starts when the node runs the tasks in Replicator.Part.
 func New(h part.Host, d Deps) *Replicator {
-	r := &Replicator{dependencies: dependencies{h, d}, review: make(chan struct{}, 1), confirmed: map[mesh.MailboxID]int64{},
+	r := &Replicator{dependencies: dependencies{h, d}, confirmed: map[mesh.MailboxID]int64{},
 		streams:     map[mesh.NodeID]int{},
 		confirmedAt: map[mesh.MailboxID]time.Time{}, started: time.Now()}
 	r.sender = newSender(&r.dependencies)
@@ -101,21 +102,13 @@ func (r *Replicator) Part() part.Part {
 		RemovalBlocker: r.removalBlocker,
 		OnPeerUp: func(id mesh.NodeID) {
 			s.peerUp(id)
-			signal(r.review)
+			r.review.Notify()
 		},
 		OnChange: func(domain.Change) {
-			signal(s.reconfigure)
-			signal(r.review)
+			s.reconfigure.Notify()
+			r.review.Notify()
 		},
 		Run: []func(context.Context) error{s.runTracker, s.runSmall, s.runLarge, r.runCleanup},
-	}
-}
-
-// signal wakes the goroutine that reads c, without waiting for it.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

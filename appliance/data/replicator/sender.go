@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mailstore"
 	"posthouse/mailstore/replica"
@@ -18,8 +19,8 @@ import (
 // sender tracks the mailboxes hosted here. The lanes in lanes.go send their rounds.
 type sender struct {
 	*dependencies
-	reconfigure  chan struct{} // makes runTracker read the domain state
-	small, large chan struct{} // wake the lanes
+	reconfigure  task.Signal // makes runTracker read the domain state
+	small, large task.Signal // wake the lanes
 
 	// target is read for every change in the store, so it is replaced as a whole and needs no lock.
 	target atomic.Pointer[target]
@@ -57,7 +58,7 @@ type source struct {
 }
 
 func newSender(d *dependencies) *sender {
-	s := &sender{dependencies: d, reconfigure: make(chan struct{}, 1), small: make(chan struct{}, 1), large: make(chan struct{}, 1)}
+	s := &sender{dependencies: d}
 	s.target.Store(&target{})
 	return s
 }
@@ -68,12 +69,12 @@ func (s *sender) watchStore() {
 		sources := s.target.Load().sources
 		if src := sources[m]; src != nil {
 			src.AddEvent(e)
-			signal(s.small)
+			s.small.Notify()
 		} else if m.IsZero() {
 			for _, src := range sources {
 				src.Invalidate()
 			}
-			signal(s.small)
+			s.small.Notify()
 		}
 	})
 	for _, prefix := range s.Moves.Stores().RowPrefixes(mesh.MailboxID{}) {
@@ -86,7 +87,7 @@ func (s *sender) watchStore() {
 			var m mesh.MailboxID
 			if id, _, ok := strings.Cut(key[len(kind)+1:], "/"); ok && m.UnmarshalText([]byte(id)) == nil && sources[m] != nil {
 				sources[m].AddRow(key, value)
-				signal(s.small)
+				s.small.Notify()
 			}
 		})
 	}
@@ -113,10 +114,10 @@ func (s *sender) runTracker(ctx context.Context) error {
 		}
 		if office != 0 || old.office != 0 {
 			s.target.Store(s.retarget(ctx, old, office))
-			signal(s.small)
+			s.small.Notify()
 		}
 		select {
-		case <-s.reconfigure:
+		case <-s.reconfigure.C():
 		case <-ctx.Done():
 			return nil
 		}
@@ -153,8 +154,8 @@ func (s *sender) peerUp(id mesh.NodeID) {
 			src.retryAt = time.Time{}
 		}
 		s.mu.Unlock()
-		signal(s.small)
-		signal(s.large)
+		s.small.Notify()
+		s.large.Notify()
 	}
 }
 

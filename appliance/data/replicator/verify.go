@@ -36,7 +36,7 @@ func (r *Replicator) Verify(ctx context.Context, progress func(done, total int))
 	defer context.AfterFunc(ctx, own.cancel)()
 	l := &lane{s: s}
 	defer l.close()
-	defer signal(s.small) // the lanes skip a source that is in use
+	defer s.small.Notify() // the lanes skip a source that is in use
 	mailboxes := slices.SortedFunc(maps.Keys(t.sources), func(a, b mesh.MailboxID) int { return slices.Compare(a[:], b[:]) })
 	for i, m := range mailboxes {
 		if progress != nil {

@@ -122,7 +122,8 @@ func (s *Service) prepare(ctx context.Context, c apitypes.RetentionChange) (edit
 	return e, &domain.SetSettings{Values: map[string]string{ruleKey: r.String()}}, nil
 }
 
-// change implements api.ChangeRetention. The master makes all changes, one at a time, so that none overwrites another.
+// change implements api.ChangeRetention. It runs at the master, because an older master ignores the condition of a
+// write, but makes the changes that it receives one at a time.
 func (s *Service) change(ctx context.Context, c apitypes.RetentionChange) (r apitypes.RetentionRule, err error) {
 	if _, _, err := s.prepare(ctx, c); err != nil { // only this office knows the caller's role
 		return r, err
@@ -145,24 +146,17 @@ func (s *Service) change(ctx context.Context, c apitypes.RetentionChange) (r api
 }
 
 func (s *Service) commit(ctx context.Context, c apitypes.RetentionChange) (r apitypes.RetentionRule, err error) {
-	select {
-	case s.editing <- struct{}{}:
-		defer func() { <-s.editing }()
-	case <-ctx.Done():
-		return r, context.Cause(ctx)
-	}
-	if err := s.h.Company.WaitUntilCaughtUp(ctx); err != nil {
-		return r, err
-	}
-	e, command, err := s.prepare(ctx, c)
-	if err != nil {
+	var e edit
+	if _, err := s.h.Company.Update(ctx, func() (command domain.Body, err error) {
+		if e, command, err = s.prepare(ctx, c); err != nil || e.after == e.before {
+			return nil, err
+		}
+		return command, nil
+	}); err != nil {
 		return r, err
 	}
 	if r = s.describe(e.scope, e.after); e.after == e.before {
 		return r, nil
-	}
-	if _, err := s.h.Company.Propose(ctx, command); err != nil {
-		return r, err
 	}
 	text := "Changed the company's retention rule."
 	if name := r.Domain + r.User; name != "" {

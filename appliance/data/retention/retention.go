@@ -11,6 +11,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
@@ -33,9 +34,8 @@ type Deps struct {
 type Service struct {
 	h       part.Host
 	d       Deps
-	started time.Time     // the origin of uptime
-	changed chan struct{} // wakes run
-	editing chan struct{} // holds a token while a rule is changed
+	started time.Time   // the origin of uptime
+	changed task.Signal // wakes run
 
 	mu sync.Mutex
 	// saved has the ledgers that this process has saved, so that their age is known without the wall clock.
@@ -46,8 +46,7 @@ type Service struct {
 
 // New returns a Service. It starts no background work.
 func New(h part.Host, d Deps) *Service {
-	return &Service{h: h, d: d, started: time.Now(), changed: make(chan struct{}, 1), editing: make(chan struct{}, 1),
-		saved: map[mesh.MailboxID]saving{}, tracked: map[mesh.MailboxID]policy{}}
+	return &Service{h: h, d: d, started: time.Now(), saved: map[mesh.MailboxID]saving{}, tracked: map[mesh.MailboxID]policy{}}
 }
 
 // RowPrefix returns the key prefix of a mailbox's retention records, which track how long its messages
@@ -68,7 +67,7 @@ func (s *Service) Part() part.Part {
 		OnTakeover: func(ctx context.Context, m mesh.MailboxID, _ *takeover.Record) error { return s.deleteLedger(ctx, m) },
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Values|domain.Users|domain.Domains) != 0 {
-				s.wake()
+				s.changed.Notify()
 			}
 		},
 		Run: []func(context.Context) error{s.run},
@@ -82,7 +81,7 @@ func (s *Service) OnFolderRenamed(m mesh.MailboxID) {
 	s.mu.Lock()
 	delete(s.tracked, m)
 	s.mu.Unlock()
-	s.wake()
+	s.changed.Notify()
 }
 
 // Days returns the number of days after which messages in a user's Trash and Junk are deleted. A
@@ -90,13 +89,6 @@ func (s *Service) OnFolderRenamed(m mesh.MailboxID) {
 func (s *Service) Days(u *domain.User) (trashDays, junkDays int) {
 	p := s.policyOf(readRules(s.h.Company.State()), u)
 	return p.terms[trash].days, p.terms[junk].days
-}
-
-func (s *Service) wake() {
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
 }
 
 // localUsers returns the users whom the domain state assigns to this office. The store also has replicas.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/rows"
@@ -42,13 +43,7 @@ var (
 )
 
 // nextRun returns the time of the first nightly run after now.
-func nextRun(now time.Time) time.Time {
-	at := time.Date(now.Year(), now.Month(), now.Day(), runHour, 0, 0, 0, now.Location())
-	if !at.After(now) {
-		at = at.AddDate(0, 0, 1)
-	}
-	return at
-}
+func nextRun(now time.Time) time.Time { return task.NextAt(now, runHour) }
 
 // run follows changes of the rules and makes the nightly runs.
 func (s *Service) run(ctx context.Context) error {
@@ -65,7 +60,7 @@ func (s *Service) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-s.changed:
+		case <-s.changed.C():
 		case <-retry:
 		case <-startup:
 			if s.hasMissedRun(ctx) {
