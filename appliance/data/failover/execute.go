@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -41,7 +42,7 @@ func (s *Service) failOver(ctx context.Context, r apitypes.FailoverRequest) (f a
 		p = s.newPlan(p.home, v) // the state may have been out of date
 		if p.isDown && p.home.Member() && !replicas.IsLost(s.Company.State(), p.home.ID) {
 			// The mark comes first, because the changes of home make the queues look for other routes.
-			if _, err := s.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{replicas.LostKey(p.home.ID): "yes"}}); err != nil {
+			if err := s.markLost(ctx, p.home, &f); err != nil {
 				return f, err
 			}
 		}
@@ -50,13 +51,44 @@ func (s *Service) failOver(ctx context.Context, r apitypes.FailoverRequest) (f a
 		s.awaitTargets(ctx, &f)
 	}
 	if !p.home.Member() {
-		if err := s.rehomeDeleted(ctx, p.home, v); err != nil {
+		if err := s.rehomeDeleted(ctx, p.home, v); errors.As(err, new(settingsFullError)) {
+			text := "The settings are full, so the mailboxes of deleted users were not failed over. " +
+				"Remove settings that are no longer needed, and repeat the failover."
+			f.NextSteps = append(f.NextSteps, text)
+		} else if err != nil {
 			return f, err
 		}
 	}
 	f.Staying, f.Rooms = addresses(p.staying), addresses(p.rooms)
-	f.Summary, f.NextSteps = s.summarizeFailover(&f), s.nextSteps(p, &f)
+	f.Summary, f.NextSteps = s.summarizeFailover(&f), append(s.nextSteps(p, &f), f.NextSteps...)
 	return f, nil
+}
+
+// settingsFullError wraps the refusal of a new value because the settings have no room for it.
+type settingsFullError struct{ error }
+
+func (e settingsFullError) Unwrap() error { return e.error }
+
+// proposeNote proposes a command that adds values to the settings. An older version can have used up their reserve.
+func (s *Service) proposeNote(ctx context.Context, b domain.Body) (domain.Result, error) {
+	result, err := s.Company.Propose(ctx, b)
+	if err != nil && result.Code == domain.Limit {
+		err = settingsFullError{err}
+	}
+	return result, err
+}
+
+// markLost records that an office was failed over. If there is no room, the failover can safely continue: the mark only
+// hastens what revoking the office does too.
+func (s *Service) markLost(ctx context.Context, x *domain.Node, f *apitypes.Failover) error {
+	_, err := s.proposeNote(ctx, &domain.SetSettings{Values: map[string]string{replicas.LostKey(x.ID): "yes"}})
+	if !errors.As(err, new(settingsFullError)) {
+		return err
+	}
+	text := fmt.Sprintf("The settings are full, so %s could not be marked as lost. Until it returns or its access is revoked, "+
+		"the replicas that it stored are not re-created, and outgoing mail that it had accepted is delayed by several hours.", x.Name)
+	f.NextSteps = append(f.NextSteps, text)
+	return nil
 }
 
 // ensureMaster promotes this office if no master can be elected, and waits until its state is current.
@@ -81,14 +113,19 @@ func (s *Service) ensureMaster(ctx context.Context, r apitypes.FailoverRequest) 
 func (s *Service) moveAll(ctx context.Context, moves []move, f *apitypes.Failover) {
 	for len(moves) > 0 {
 		errs := s.prepare(ctx, moves)
-		isPrepared := make([]bool, len(moves))
+		isPrepared, hasLostDevice := make([]bool, len(moves)), make([]bool, len(moves))
 		forEach(len(moves), func(i int) {
 			if isPrepared[i] = errs[i] == nil; isPrepared[i] {
-				errs[i] = s.setHome(ctx, moves[i].user, moves[i].replicas[0].office.ID)
+				hasLostDevice[i], errs[i] = s.setHome(ctx, moves[i].user, moves[i].replicas[0].office.ID)
 			}
 		})
 		var again []move
 		for i, m := range moves {
+			if hasLostDevice[i] {
+				s.Log.Warn("removed a notification device to make room in a user's attributes", "user", m.user.Address)
+				text := fmt.Sprintf("To make room in the account %s, notifications were turned off on one of the user's devices.", m.user.Address)
+				f.NextSteps = append(f.NextSteps, text)
+			}
 			switch r := m.replicas[0]; {
 			case errs[i] == nil:
 				f.Moved = append(f.Moved, apitypes.FailoverMove{Address: m.user.Address, To: r.office.Name})
@@ -149,16 +186,35 @@ func (s *Service) prepareHere(ctx context.Context, refs []apitypes.ReplicaRef) (
 
 // setHome makes an office the home of a mailbox, unless its home has changed since u was read. It
 // first notes the user's own office, so that the user never gets the groups and access rules of the new home.
-func (s *Service) setHome(ctx context.Context, u *domain.User, to mesh.NodeID) error {
-	state := s.Company.State()
+// If the user's attributes are full, the note replaces a notification device, as in an offboarding.
+func (s *Service) setHome(ctx context.Context, u *domain.User, to mesh.NodeID) (hasLostDevice bool, err error) {
+	if device := surplusDevice(u); device != "" {
+		if _, err := s.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{device: ""}}); err != nil {
+			return false, err
+		}
+		hasLostDevice = true
+	}
 	if err := accounts.KeepOffice(ctx, u, s.Company.Propose); err != nil {
-		return err
+		return hasLostDevice, err
 	}
-	_, err := s.Company.Propose(ctx, &domain.SetHome{User: u.ID, Home: to, IfVersion: u.HomeVersion})
-	if home, version, _ := state.Home(u.Mailbox); home == to && version == u.HomeVersion+1 {
-		return nil // possibly by another administrator's failover
+	_, err = s.Company.Propose(ctx, &domain.SetHome{User: u.ID, Home: to, IfVersion: u.HomeVersion})
+	if home, version, _ := s.Company.State().Home(u.Mailbox); home == to && version == u.HomeVersion+1 {
+		return hasLostDevice, nil // possibly by another administrator's failover
 	}
-	return err
+	return hasLostDevice, err
+}
+
+// surplusDevice returns the attribute of the notification device (see package push) that must make room for
+// accounts.FailoverAttribute, or "". All other attributes together stay within the limit.
+func surplusDevice(u *domain.User) string {
+	if len(u.Attributes) >= domain.MaxAttributes && u.Attributes[accounts.FailoverAttribute] == "" {
+		for _, key := range slices.Sorted(maps.Keys(u.Attributes)) {
+			if strings.HasPrefix(key, "push.device.") {
+				return key
+			}
+		}
+	}
+	return ""
 }
 
 // awaitTargets waits briefly until the offices that took over know it, so that users can sign in there as

@@ -126,7 +126,7 @@ func (s *Service) rehomeDeleted(ctx context.Context, old *domain.Node, v *survey
 	if _, hosted := s.Company.State().UserCount(old.ID); hosted > 0 || target == 0 {
 		return nil
 	}
-	if err := accounts.KeepDeletedOffices(ctx, s.Company.State(), old.ID, s.Company.Propose); err != nil {
+	if err := accounts.KeepDeletedOffices(ctx, s.Company.State(), old.ID, s.proposeNote); err != nil {
 		return err
 	}
 	_, err := s.Company.Propose(ctx, &domain.ReplaceNode{Old: old.ID, New: target})
