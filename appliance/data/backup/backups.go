@@ -309,8 +309,8 @@ func (b *Backups) judge() {
 	if !is.At.IsZero() {
 		text = fmt.Sprintf("This office was last backed up on %s.", is.At.In(b.Company.Now().Location()).Format("2 January"))
 	}
-	b.Alerts.Set(alerts.Condition{Name: alerts.BackupOverdue, Severity: alerts.SeverityWarning, Text: text + " Last attempt: " + is.Error,
-		NextStep: "The backup is retried automatically; posthouse backup status shows all offices."})
+	b.Alerts.Set(alerts.Warningf(alerts.BackupOverdue, "", "%s Last attempt: %s", text, is.Error).
+		WithNext("The backup is retried automatically; posthouse backup status shows all offices."))
 }
 
 func (b *Backups) here(ctx context.Context) (apitypes.OfficeBackup, error) {

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -34,11 +33,11 @@ func Find(disk log.FS, folder, office string) (nodeID mesh.NodeID, x Summary, er
 	case len(names) == 0:
 		e.Text, e.NextStep = folder+" contains no complete backup.", "Specify the folder that was passed to posthouse backup on."
 	case nodeID == 0:
-		e.Text = fmt.Sprintf("%s contains no backup of %s, only of %s.", folder, office, apitypes.FormatList(names))
+		e = e.WithText("%s contains no backup of %s, only of %s.", folder, office, apitypes.FormatList(names))
 	case office == "" && len(names) > 1:
 		e.Kind, e.Code = apitypes.Usage, "backup.which"
-		e.Text = fmt.Sprintf("%s contains backups of %s.", folder, apitypes.FormatList(names))
-		e.NextStep = fmt.Sprintf("Specify the office: posthouse restore %s --from %s", names[0], folder)
+		e = e.WithText("%s contains backups of %s.", folder, apitypes.FormatList(names))
+		e = e.WithNext("Specify the office: posthouse restore %s --from %s", names[0], folder)
 	default:
 		return nodeID, x, nil
 	}
@@ -56,10 +55,10 @@ func readable(folder string) error {
 	}
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return &apitypes.Error{Kind: apitypes.Denied, Code: "backup.folder", Text: "Posthouse does not have permission to read " + folder + ".",
-			NextStep: "Change its owner to the user that Posthouse runs as: chown -R posthouse " + folder}
+		return apitypes.Errorf(apitypes.Denied, "backup.folder", "Posthouse does not have permission to read %s.", folder).
+			WithNext("Change its owner to the user that Posthouse runs as: chown -R posthouse %s", folder)
 	case err != nil:
-		return &apitypes.Error{Kind: apitypes.NotFound, Code: "backup.folder", Text: "The folder cannot be read: " + err.Error() + "."}
+		return apitypes.Errorf(apitypes.NotFound, "backup.folder", "The folder cannot be read: %s.", err.Error())
 	}
 	return nil
 }

@@ -42,8 +42,8 @@ func checkRetention(r, current Retention, members []*domain.Node) error {
 	}
 	for _, x := range members {
 		if x.Level < requiredLevel {
-			return &apitypes.Error{Kind: apitypes.Conflict, Code: "backup.version",
-				Text: fmt.Sprintf("%s runs a version that cannot keep restore points.", x.Name), NextStep: "Update that office first."}
+			return apitypes.Errorf(apitypes.Conflict, "backup.version", "%s runs a version that cannot keep restore points.", x.Name).
+				WithNext("Update that office first.")
 		}
 	}
 	return nil
@@ -150,8 +150,7 @@ func (b *Backups) confirmPruning(_ context.Context, r apitypes.BackupPruning) (a
 	if count == 0 {
 		return apitypes.Confirmation{}, nil
 	}
-	return apitypes.Confirmation{ActionLabel: "Delete restore points",
-		Text: fmt.Sprintf("Restore points to be deleted permanently at this office: %d.", count)}, nil
+	return apitypes.Confirmf("Restore points to be deleted permanently at this office: %d.", count).WithAction("Delete restore points"), nil
 }
 
 // checkLocal refuses a request that does not come from this machine's command line, so that no other
@@ -199,12 +198,12 @@ func damageCondition(d apitypes.DamagedBackup, subject string, zone *time.Locati
 	}
 	switch {
 	case len(dates) > 0:
-		c.Text = fmt.Sprintf("The backup of the office %s has missing or damaged files in the restore points dated %s.", d.Office,
+		c = c.WithText("The backup of the office %s has missing or damaged files in the restore points dated %s.", d.Office,
 			apitypes.FormatList(slices.Compact(dates)))
 	case d.AffectsLatest:
-		c.Text = fmt.Sprintf("The latest backup of the office %s has missing or damaged files.", d.Office)
+		c = c.WithText("The latest backup of the office %s has missing or damaged files.", d.Office)
 	default:
-		c.Text = fmt.Sprintf("A restore point for the office %s is unusable because its file list is damaged.", d.Office)
+		c = c.WithText("A restore point for the office %s is unusable because its file list is damaged.", d.Office)
 	}
 	return c
 }
@@ -212,7 +211,7 @@ func damageCondition(d apitypes.DamagedBackup, subject string, zone *time.Locati
 // conditions warns while this office's backups go to an office that deletes restore points.
 func (b *Backups) conditions(_ time.Time, add func(alerts.Condition)) {
 	if x, ok := b.keeper(); ok && x.Level < requiredLevel && !b.retention().IsOff() {
-		add(alerts.Condition{Name: alerts.RestorePointsUnsupported, Severity: alerts.SeverityWarning,
-			Text: fmt.Sprintf("%s runs a version that cannot keep restore points.", x.Name), NextStep: "Update Posthouse at that office."})
+		add(alerts.Warningf(alerts.RestorePointsUnsupported, "", "%s runs a version that cannot keep restore points.", x.Name).
+			WithNext("Update Posthouse at that office."))
 	}
 }

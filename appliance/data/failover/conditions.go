@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -28,10 +27,10 @@ func (s *Service) conditions(now time.Time, add func(alerts.Condition)) {
 	}
 	s.ownConditions(report)
 	for _, name := range outdated(state) {
-		report(alerts.Condition{Name: alerts.ReplicationUnsupported, Subject: name, Severity: alerts.SeverityWarning,
-			Text: fmt.Sprintf("%s runs a version of Posthouse without replication, so its mailboxes are not replicated "+
-				"and any replicas it stores are not updated.", name),
-			NextStep: fmt.Sprintf("To use replicas, update Posthouse at the office %s.", name)})
+		report(alerts.Warningf(alerts.ReplicationUnsupported, name,
+			"%s runs a version of Posthouse without replication, so its mailboxes are not replicated "+
+				"and any replicas it stores are not updated.", name).
+			WithNext("To use replicas, update Posthouse at the office %s.", name))
 	}
 	if s.Company.CheckCanAdminister() == nil {
 		s.failoverConditions(report)
@@ -43,9 +42,8 @@ func (s *Service) ownConditions(add func(alerts.Condition)) {
 	state, self, name := s.Company.State(), s.Offices.Self(), s.Offices.Name()
 	// Damaged backups have their own alert.
 	if d := s.reportOf(self).Drill; d != nil && len(d.Problems) > max(d.DamagedBackups, 0) {
-		add(alerts.Condition{Name: alerts.ReplicaDrillFailed, Severity: alerts.SeverityWarning,
-			Text:     "The last replica drill found problems. " + d.Problems[0],
-			NextStep: "Fix the cause, then repeat the drill: posthouse replica verify."})
+		add(alerts.Warningf(alerts.ReplicaDrillFailed, "", "The last replica drill found problems. %s", d.Problems[0]).
+			WithNext("Fix the cause, then repeat the drill: posthouse replica verify."))
 	}
 	if _, hosted := state.UserCount(self); hosted == 0 {
 		return
@@ -53,16 +51,16 @@ func (s *Service) ownConditions(add func(alerts.Condition)) {
 	place := replicas.PlacementOf(state, self).Office
 	switch {
 	case !hasOtherCandidate(state, self):
-		add(alerts.Condition{Name: alerts.ReplicaUnplaced, Severity: alerts.SeverityNotice,
-			Text:     fmt.Sprintf("The users at the office %s have no replica, because there is no other master candidate.", name),
-			NextStep: "Add an office as a master candidate, or rely on backups."})
+		add(alerts.Noticef(alerts.ReplicaUnplaced, "",
+			"The users at the office %s have no replica, because there is no other master candidate.", name).
+			WithNext("Add an office as a master candidate, or rely on backups."))
 		return
 	case place == 0 || replicas.IsLost(state, place):
-		add(alerts.Condition{Name: alerts.ReplicaUnplaced, Severity: alerts.SeverityWarning,
-			Text: fmt.Sprintf("The mailboxes at the office %s are not replicated, "+
+		add(alerts.Warningf(alerts.ReplicaUnplaced, "",
+			"The mailboxes at the office %s are not replicated, "+
 				"because no other master candidate with enough disk space is available.",
-				name),
-			NextStep: "Check the other master candidates and their free disk space. Replication resumes automatically."})
+			name).
+			WithNext("Check the other master candidates and their free disk space. Replication resumes automatically."))
 		return
 	}
 	var diverged []string
@@ -81,21 +79,19 @@ func (s *Service) ownConditions(add func(alerts.Condition)) {
 	at := state.NodeName(place)
 	if len(diverged) > 0 {
 		slices.Sort(diverged)
-		add(alerts.Condition{Name: alerts.ReplicaDiverged, Severity: alerts.SeverityWarning,
-			Text: fmt.Sprintf("Replication has stopped for %s: the replicas at the office %s may contain mail that is missing from the "+
+		add(alerts.Warningf(alerts.ReplicaDiverged, "",
+			"Replication has stopped for %s: the replicas at the office %s may contain mail that is missing from the "+
 				"mailboxes, as can happen after a restore.",
-				apitypes.FormatList(diverged), at),
-			NextStep: fmt.Sprintf("To keep that mail, run: posthouse node failover %s. To delete it, run: posthouse replica reset %s.", name, name)})
+			apitypes.FormatList(diverged), at).
+			WithNext("To keep that mail, run: posthouse node failover %s. To delete it, run: posthouse replica reset %s.", name, name))
 	}
 	if hasNoRoom {
-		add(alerts.Condition{Name: alerts.ReplicaNoSpace, Severity: alerts.SeverityWarning,
-			Text:     fmt.Sprintf("The replicas of %s are not updated, because %s lacks disk space.", name, at),
-			NextStep: fmt.Sprintf("Free up disk space at %s, or choose another office: posthouse replica set %s --at OFFICE.", at, name)})
+		add(alerts.Warningf(alerts.ReplicaNoSpace, "", "The replicas of %s are not updated, because %s lacks disk space.", name, at).
+			WithNext("Free up disk space at %s, or choose another office: posthouse replica set %s --at OFFICE.", at, name))
 	}
 	if m, _ := s.Offices.View().Member(place); lag > maxLag && !m.Maintenance {
-		add(alerts.Condition{Name: alerts.ReplicaLagging, Severity: alerts.SeverityWarning,
-			Text:     fmt.Sprintf("The replicas of %s at the office %s are %s behind.", name, at, formatLag(lag)),
-			NextStep: "Check the connection between the two offices. For details, see posthouse replica list."})
+		add(alerts.Warningf(alerts.ReplicaLagging, "", "The replicas of %s at the office %s are %s behind.", name, at, formatLag(lag)).
+			WithNext("Check the connection between the two offices. For details, see posthouse replica list."))
 	}
 }
 
@@ -115,9 +111,9 @@ func (s *Service) failoverConditions(add func(alerts.Condition)) {
 		place := replicas.PlacementOf(state, x.ID).Office
 		switch {
 		case !s.isDown(x) && away[x.ID] > 0:
-			add(alerts.Condition{Name: alerts.OfficeReturned, Subject: x.Name, Severity: alerts.SeverityNotice,
-				Text:     fmt.Sprintf("%s is running again. Still hosted at other offices since the failover: %s.", x.Name, countMailboxes(away[x.ID])),
-				NextStep: fmt.Sprintf("To move a user back, run: posthouse move USER --to %s.", x.Name)})
+			add(alerts.Noticef(alerts.OfficeReturned, x.Name,
+				"%s is running again. Still hosted at other offices since the failover: %s.", x.Name, countMailboxes(away[x.ID])).
+				WithNext("To move a user back, run: posthouse move USER --to %s.", x.Name))
 		case waiting[x.ID] > 0 && place != 0 && !replicas.IsLost(state, x.ID) && s.isDown(x) && s.Offices.IsReachable(place):
 			add(offerFailover(x, state.NodeName(place)))
 		}
@@ -125,9 +121,8 @@ func (s *Service) failoverConditions(add func(alerts.Condition)) {
 }
 
 func offerFailover(x *domain.Node, at string) alerts.Condition {
-	return alerts.Condition{Name: alerts.FailoverAvailable, Subject: x.Name, Severity: alerts.SeverityNotice,
-		Text:     fmt.Sprintf("%s is down. The office's replicas are stored at %s.", x.Name, at),
-		NextStep: fmt.Sprintf("If the office's server is down, not just disconnected, run: posthouse node failover %s.", x.Name)}
+	return alerts.Noticef(alerts.FailoverAvailable, x.Name, "%s is down. The office's replicas are stored at %s.", x.Name, at).
+		WithNext("If the office's server is down, not just disconnected, run: posthouse node failover %s.", x.Name)
 }
 
 // Metrics returns the monitoring metrics for this office's replicas, or nil while the office is starting.

@@ -155,9 +155,9 @@ func (s *Service) planRehome(ctx context.Context, users []*domain.User, old *dom
 		return nil, nil, err
 	}
 	if place := replicas.PlacementOf(state, old.ID).Office; place != 0 && v.offices[place] == nil {
-		return nil, nil, &apitypes.Error{Kind: apitypes.Unavailable, Code: "failover.no-replica",
-			Text:     fmt.Sprintf("The replicas of %s are stored at %s, which is not responding.", old.Name, state.NodeName(place)),
-			NextStep: "Try again when that office is back, or revoke its access if it is lost too."}
+		return nil, nil, apitypes.Errorf(apitypes.Unavailable, "failover.no-replica",
+			"The replicas of %s are stored at %s, which is not responding.", old.Name, state.NodeName(place)).
+			WithNext("Try again when that office is back, or revoke its access if it is lost too.")
 	}
 	var moves []move
 	var elsewhere []*domain.User
@@ -171,10 +171,10 @@ func (s *Service) planRehome(ctx context.Context, users []*domain.User, old *dom
 		}
 	}
 	if len(elsewhere) > 0 {
-		return nil, nil, &apitypes.Error{Kind: apitypes.Conflict, Code: "failover.first",
-			Text: fmt.Sprintf("These mailboxes have a replica at the office %s, but would start empty at the office %s: %s.",
-				v.complete(elsewhere[0])[0].office.Name, state.NodeName(to), apitypes.FormatList(addresses(elsewhere))),
-			NextStep: fmt.Sprintf("Fail over first, then move the mailboxes: posthouse node failover %s.", old.Name)}
+		return nil, nil, apitypes.Errorf(apitypes.Conflict, "failover.first",
+			"These mailboxes have a replica at the office %s, but would start empty at the office %s: %s.",
+			v.complete(elsewhere[0])[0].office.Name, state.NodeName(to), apitypes.FormatList(addresses(elsewhere))).
+			WithNext("Fail over first, then move the mailboxes: posthouse node failover %s.", old.Name)
 	}
 	return moves, v, nil
 }

@@ -121,17 +121,16 @@ func (s *Service) makePlan(ctx context.Context, name string) (*plan, *survey, er
 	switch place := replicas.PlacementOf(state, home.ID).Office; {
 	case p.hasWork():
 	case !p.isDown:
-		return nil, nil, &apitypes.Error{Kind: apitypes.Conflict, Code: "failover.reachable",
-			Text:     fmt.Sprintf("%s is reachable, so it needs no failover.", home.Name),
-			NextStep: "If it has only just failed, try again in a few seconds. To move users from a running office, use posthouse move."}
+		return nil, nil, apitypes.Errorf(apitypes.Conflict, "failover.reachable", "%s is reachable, so it needs no failover.", home.Name).
+			WithNext("If it has only just failed, try again in a few seconds. To move users from a running office, use posthouse move.")
 	case len(p.staying) > 0 && place != 0 && v.offices[place] == nil:
-		return nil, nil, &apitypes.Error{Kind: apitypes.Unavailable, Code: "failover.no-replica",
-			Text:     fmt.Sprintf("The replicas of %s are stored at %s, which is not responding.", home.Name, state.NodeName(place)),
-			NextStep: "Try again when posthouse node list shows the office as serving."}
+		return nil, nil, apitypes.Errorf(apitypes.Unavailable, "failover.no-replica",
+			"The replicas of %s are stored at %s, which is not responding.", home.Name, state.NodeName(place)).
+			WithNext("Try again when posthouse node list shows the office as serving.")
 	case len(p.staying) > 0 && len(failedOverFrom(state, home.ID)) == 0:
-		return nil, nil, &apitypes.Error{Kind: apitypes.Conflict, Code: "failover.no-replica",
-			Text:     fmt.Sprintf("No reachable office has a complete replica of a mailbox from %s.", home.Name),
-			NextStep: "If the office is permanently lost, restore it from its backup."}
+		return nil, nil, apitypes.Errorf(apitypes.Conflict, "failover.no-replica",
+			"No reachable office has a complete replica of a mailbox from %s.", home.Name).
+			WithNext("If the office is permanently lost, restore it from its backup.")
 	}
 	return p, v, nil
 }
@@ -158,7 +157,7 @@ func (s *Service) confirmFailover(ctx context.Context, r apitypes.FailoverReques
 	}
 	name := p.home.Name
 	lines := s.describe(p)
-	q = apitypes.Confirmation{Text: lines[0], Lines: lines[1:], ActionLabel: fmt.Sprintf("Fail over %s", name), RequiredInput: name}
+	q = apitypes.Confirmation{Text: lines[0], Lines: lines[1:], RequiredInput: name}.WithAction("Fail over %s", name)
 	if needed, err := s.awaitPromotion(ctx, r); err != nil || !needed {
 		return q, err
 	}
@@ -166,8 +165,7 @@ func (s *Service) confirmFailover(ctx context.Context, r apitypes.FailoverReques
 	if err != nil {
 		return q, err
 	}
-	text := fmt.Sprintf("There is no master, so %s will also be promoted to master.", s.Offices.Name())
-	q.Lines = append(q.Lines, text, promotion.Text)
+	q = q.WithLine("There is no master, so %s will also be promoted to master.", s.Offices.Name()).WithLine("%v", promotion.TextPhrase())
 	for _, line := range promotion.Lines {
 		if !strings.Contains(q.Text, line) {
 			q.Lines = append(q.Lines, line)

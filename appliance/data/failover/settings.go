@@ -43,8 +43,8 @@ func (s *Service) confirmChange(_ context.Context, r apitypes.ReplicasChange) (q
 		ActionLabel: "Turn off replicas", SuccessMessage: "Replicas are off."}
 	for _, x := range homes(state) {
 		if _, hosted := state.UserCount(x.ID); hosted > 0 && s.isDown(x) {
-			text := fmt.Sprintf("%s is down, and the replicas may be the only current copy of its mail.", x.Name)
-			q.Lines, q.RequiredInput = append(q.Lines, text), x.Name
+			q = q.WithLine("%s is down, and the replicas may be the only current copy of its mail.", x.Name)
+			q.RequiredInput = x.Name
 		}
 	}
 	return q, nil
@@ -62,9 +62,9 @@ func (s *Service) change(ctx context.Context, r apitypes.ReplicasChange) (list a
 	values := map[string]string{replicas.EnabledKey: ""}
 	if r.On {
 		if names := outdated(state); len(names) > 0 {
-			return list, &apitypes.Error{Kind: apitypes.Conflict, Code: "replica.outdated",
-				Text:     "Replicas require every office to run a current version of Posthouse.",
-				NextStep: fmt.Sprintf("Update %s first.", apitypes.FormatList(names))}
+			return list, apitypes.Errorf(apitypes.Conflict, "replica.outdated",
+				"Replicas require every office to run a current version of Posthouse.").
+				WithNext("Update %s first.", apitypes.FormatList(names))
 		}
 		v, err := s.survey(ctx)
 		if err != nil {
@@ -141,9 +141,8 @@ func (s *Service) checkPlace(ctx context.Context, home, at *domain.Node) error {
 }
 
 func notResponding(office string) error {
-	return &apitypes.Error{Kind: apitypes.Unavailable, Code: "node.away",
-		Text:     fmt.Sprintf("%s is not responding or runs an older version of Posthouse.", office),
-		NextStep: "Try again when posthouse node list shows the office as serving."}
+	return apitypes.Errorf(apitypes.Unavailable, "node.away", "%s is not responding or runs an older version of Posthouse.", office).
+		WithNext("Try again when posthouse node list shows the office as serving.")
 }
 
 // logAuditError logs a failure to record an action that has already taken effect.
@@ -192,12 +191,11 @@ func (s *Service) confirmReset(ctx context.Context, office string) (apitypes.Con
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	text := fmt.Sprintf("To keep that mail, fail over instead: posthouse node failover %s.", office)
-	return apitypes.Confirmation{
-		Text: fmt.Sprintf("The diverged replicas of %s will be deleted and copied again from %s. "+
-			"Mail that exists only in these replicas will be lost permanently.", apitypes.FormatList(who), office),
-		Lines: []string{text}, ActionLabel: "Delete replicas", RequiredInput: office,
-		SuccessMessage: "The diverged replicas were deleted and are being copied again."}, nil
+	return apitypes.Confirmation{ActionLabel: "Delete replicas", RequiredInput: office,
+		SuccessMessage: "The diverged replicas were deleted and are being copied again."}.
+		WithText("The diverged replicas of %s will be deleted and copied again from %s. "+
+			"Mail that exists only in these replicas will be lost permanently.", apitypes.FormatList(who), office).
+		WithLine("To keep that mail, fail over instead: posthouse node failover %s.", office), nil
 }
 
 // reset implements api.ResetReplicas.

@@ -61,7 +61,7 @@ func (s *Service) render(w http.ResponseWriter, r *http.Request, who portal.User
 	data := pageData{Import: s.importState(who.Mailbox)}
 	if known, ok := errors.AsType[*apitypes.Error](failure); ok {
 		if status = known.Kind.HTTPStatus(); known.Text != data.Import.Error {
-			data.Error = l.Translate(known.Text)
+			data.Error = l.Render(known.TextPhrase())
 		}
 	} else if failure != nil || r.URL.Query().Has(portal.NotSavedParam) {
 		data.Error = l.T("The action was not completed. Try again.")

@@ -3,7 +3,6 @@ package imapimport
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -63,15 +62,15 @@ func (o *Importer) confirmCutover(ctx context.Context, r apitypes.CutoverRequest
 		c = apitypes.Confirmation{ActionLabel: "Force the cutover",
 			Text: "The nightly imports will end and the credentials for the old server will be deleted, even if some data has not been imported."}
 	}
-	c.Lines = []string{fmt.Sprintf("Users with a nightly import: %d.", nightly)}
+	c = c.WithLine("Users with a nightly import: %d.", nightly)
 	if n := len(usersAt(state, 0)) - nightly; n > 0 {
-		c.Lines = append(c.Lines, fmt.Sprintf("Users who will get no final import because they have no nightly import: %d.", n))
+		c = c.WithLine("Users who will get no final import because they have no nightly import: %d.", n)
 	}
 	c.Lines = append(c.Lines, "Mail that reaches the old server afterward is not imported.")
 	items, err := o.checklist(ctx)
 	for _, item := range items {
 		if item.State == apitypes.StepOpen {
-			c.Lines = append(c.Lines, fmt.Sprintf("Not done yet: %v", item.Text))
+			c = c.WithLine("Not done yet: %v", item.Text)
 		}
 	}
 	return c, err

@@ -28,14 +28,12 @@ func (o *Importer) confirmDeletions(ctx context.Context, r apitypes.ImportDeleti
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	count := fmt.Sprintf("Items deleted on the old server for %s: %d.", state.User, state.PendingDeletions)
+	c := apitypes.Confirmf("Items deleted on the old server for %s: %d.", state.User, state.PendingDeletions)
 	if !r.Apply {
-		return apitypes.Confirmation{Text: count, ActionLabel: "Keep the items",
-			Lines: []string{"The items are kept, and later imports will not ask about them again."}}, nil
+		return c.WithAction("Keep the items").WithLine("The items are kept, and later imports will not ask about them again."), nil
 	}
-	return apitypes.Confirmation{Text: count, ActionLabel: "Delete the items", Lines: []string{
-		fmt.Sprintf("Messages are moved to the folder “%s”.", fetch.DeletedFolder),
-		"Events, tasks and contacts can be restored for 30 days."}}, nil
+	return c.WithAction("Delete the items").WithLine("Messages are moved to the folder “%s”.", fetch.DeletedFolder).
+		WithLine("Events, tasks and contacts can be restored for 30 days."), nil
 }
 
 // decideDeletions implements api.DecideImportDeletions at the user's home. The decision holds for one run, so that it cannot

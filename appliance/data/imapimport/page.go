@@ -165,7 +165,7 @@ func (o *Importer) startOwnImport(w http.ResponseWriter, r *http.Request, who po
 	}
 	text := l.T("Something went wrong. Try again in a moment.")
 	if e, ok := errors.AsType[*apitypes.Error](err); ok {
-		text = l.Translate(e.Text)
+		text = l.Render(e.TextPhrase())
 	} else {
 		o.d.Log.Warn("could not start mail import", "user", who.Address, "err", err)
 	}

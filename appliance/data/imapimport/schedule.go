@@ -141,14 +141,14 @@ func (r *runner) conditions(_ time.Time, add func(alerts.Condition)) {
 		}
 	}
 	if len(incomplete) > 0 {
-		add(alerts.Condition{Name: alerts.ImportIncomplete, Severity: alerts.SeverityWarning,
-			Text:     fmt.Sprintf("The nightly import from the old server is incomplete for %s.", abbreviate(incomplete)),
-			NextStep: "The import status shows the reason. Stop the import for any user who has no account on the old server."})
+		add(alerts.Warningf(alerts.ImportIncomplete, "",
+			"The nightly import from the old server is incomplete for %s.", abbreviate(incomplete)).
+			WithNext("The import status shows the reason. Stop the import for any user who has no account on the old server."))
 	}
 	if len(undecided) > 0 {
-		add(alerts.Condition{Name: alerts.ImportDeletionsPending, Severity: alerts.SeverityWarning,
-			Text:     fmt.Sprintf("More than a tenth of the imported data was deleted on the old server for %s.", abbreviate(undecided)),
-			NextStep: "Decide on the import page whether to delete it here too. Until then, it is kept."})
+		add(alerts.Warningf(alerts.ImportDeletionsPending, "",
+			"More than a tenth of the imported data was deleted on the old server for %s.", abbreviate(undecided)).
+			WithNext("Decide on the import page whether to delete it here too. Until then, it is kept."))
 	}
 }
 

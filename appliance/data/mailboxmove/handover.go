@@ -63,9 +63,9 @@ func (v *Mover) CollectDeleted(ctx context.Context, office *domain.Node) error {
 		r, err := v.ask(ctx, office.ID, moveQuestion{Kind: askHandOver, Mailbox: users[0].Mailbox})
 		if err == nil && r.Handover == nil {
 			v.Log.Warn("office refused to hand over the mailboxes of deleted users", "peer", office.Name, "err", r.Error)
-			return &apitypes.Error{Kind: apitypes.Conflict, Code: "node.deleted-unsupported",
-				Text:     fmt.Sprintf("%s cannot transfer the mailboxes of deleted users, so they would be lost.", office.Name),
-				NextStep: "Update Posthouse at that office, or restore the users first."}
+			return apitypes.Errorf(apitypes.Conflict, "node.deleted-unsupported",
+				"%s cannot transfer the mailboxes of deleted users, so they would be lost.", office.Name).
+				WithNext("Update Posthouse at that office, or restore the users first.")
 		}
 		if err == nil && r.Handover.Error != "" {
 			err = errors.New(r.Handover.Error)
@@ -77,10 +77,10 @@ func (v *Mover) CollectDeleted(ctx context.Context, office *domain.Node) error {
 		case r.Handover.Pending == 0:
 			return nil
 		case time.Now().After(deadline):
-			return &apitypes.Error{Kind: apitypes.Unavailable, Code: api.CodeCopyingDeleted,
-				Text: fmt.Sprintf("The mailboxes of deleted users are still being copied from %s (%d remaining).", office.Name,
-					r.Handover.Pending),
-				NextStep: "Try again in a few minutes."}
+			return apitypes.Errorf(apitypes.Unavailable, api.CodeCopyingDeleted,
+				"The mailboxes of deleted users are still being copied from %s (%d remaining).", office.Name,
+				r.Handover.Pending).
+				WithNext("Try again in a few minutes.")
 		}
 		select {
 		case <-time.After(200 * time.Millisecond):

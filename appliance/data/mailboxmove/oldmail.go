@@ -36,10 +36,10 @@ func (v *Mover) returnOld(ctx context.Context) error {
 		} else if ctx.Err() == nil {
 			v.Log.Warn("could not transfer old mail yet", "mailboxes", left, "err", err)
 			if wait > oldRetry { // not the first time
-				v.Alerts.Set(alerts.Condition{Name: alerts.MoveIncomplete, Severity: alerts.SeverityWarning,
-					Text: fmt.Sprintf("Old mail has not been transferred yet for %s who moved while this office was offline: %s",
-						apitypes.Pluralize(left, "user", "users"), apitypes.FormatSentence(err.Error())),
-					NextStep: "Posthouse will retry automatically. If the destination mailbox is full: posthouse user set ADDRESS --quota 10G."})
+				v.Alerts.Set(alerts.Warningf(alerts.MoveIncomplete, "",
+					"Old mail has not been transferred yet for %s who moved while this office was offline: %s",
+					apitypes.Pluralize(left, "user", "users"), apitypes.FormatSentence(err.Error())).
+					WithNext("Posthouse will retry automatically. If the destination mailbox is full: posthouse user set ADDRESS --quota 10G."))
 			}
 			again = time.After(wait)
 			wait = min(2*wait, oldRetryMax)

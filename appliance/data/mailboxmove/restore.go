@@ -81,9 +81,9 @@ func (rs *restorer) confirm(_ context.Context, r apitypes.RestoreRequest) (apity
 	if _, err := endOfDay(r.AsOf, time.UTC); err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	return apitypes.Confirmation{ActionLabel: "Restore for all users",
-		Text: fmt.Sprintf("The users in the backup will have their mail restored as of %s, in the original folders. "+
-			"This includes all messages that they have deleted on purpose since then, and it cannot be undone.", r.AsOf)}, nil
+	return apitypes.Confirmf("The users in the backup will have their mail restored as of %s, in the original folders. "+
+		"This includes all messages that they have deleted on purpose since then, and it cannot be undone.", r.AsOf).
+		WithAction("Restore for all users"), nil
 }
 
 // begin does api.Restore where the person lives, or here for who lives at a branch-only office.
@@ -164,8 +164,9 @@ func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 	// home of a person, and scripts of before give it here.
 	if e, ok := errors.AsType[*apitypes.Error](rs.Company.CheckCanAdminister()); ok && r.Key == "" &&
 		apitypes.ActorFromContext(ctx).Name == apitypes.LocalActor {
-		return out, &apitypes.Error{Kind: e.Kind, Code: apitypes.CodeBackupKeyAtBranch, NextStep: e.NextStep,
-			Text: fmt.Sprintf("%s is a branch-only office and never receives the backup key.", rs.Offices.Name())}
+		return out, apitypes.Errorf(e.Kind, apitypes.CodeBackupKeyAtBranch,
+			"%s is a branch-only office and never receives the backup key.", rs.Offices.Name()).
+			WithNext("%v", e.NextPhrase())
 	}
 	if r.Missing {
 		return rs.beginMissing(ctx, r)
@@ -348,10 +349,9 @@ func (rs *restorer) find(ctx context.Context, office string) (from, of mesh.Node
 	if from == 0 {
 		e := apitypes.Errorf(apitypes.NotFound, "backup.none", "No reachable office has a backup of %s.", office)
 		if len(silent) > 0 {
-			e.Text += " No response from " + apitypes.FormatList(silent) + "."
+			e = e.WithText("%v No response from %s.", e.TextPhrase(), apitypes.FormatList(silent))
 		}
-		e.NextStep = "If the backup is in a folder on this machine: posthouse restore " + office + " --from FOLDER"
-		return 0, 0, kept, e
+		return 0, 0, kept, e.WithNext("If the backup is in a folder on this machine: posthouse restore %s --from FOLDER", office)
 	}
 	return from, of, kept, nil
 }

@@ -94,10 +94,10 @@ func (rs *restorer) fetch(ctx context.Context, dir string, src keptBackup) error
 		need -= f.Size
 	}
 	if free, err := rs.Store.Journal().View().Free(); err != nil || need+need/8 > free { // an eighth for the index
-		return cmp.Or(err, error(&apitypes.Error{Kind: apitypes.Unavailable, Code: "backup.room",
-			Text: fmt.Sprintf("There is not enough disk space for the backup: %s needed, %s free.", apitypes.FormatSize(need+need/8),
-				apitypes.FormatSize(free)),
-			NextStep: needsRoom}))
+		return cmp.Or(err, error(apitypes.Errorf(apitypes.Unavailable, "backup.room",
+			"There is not enough disk space for the backup: %s needed, %s free.", apitypes.FormatSize(need+need/8),
+			apitypes.FormatSize(free)).
+			WithNext(needsRoom)))
 	}
 	return backup.Fetch(ctx, rs.Env.Disk, dir, src.of, src.key, src.dial, rs.reportFetched)
 }
@@ -107,9 +107,10 @@ func (rs *restorer) checkRoom() error {
 	const marginBytes = 64 << 20 // one log segment
 	free, err := rs.Store.Journal().View().Free()
 	if err == nil && free < marginBytes {
-		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "backup.room", NextStep: needsRoom,
-			Text: fmt.Sprintf("There is not enough disk space for the backup: %s needed, %s free.", apitypes.FormatSize(marginBytes),
-				apitypes.FormatSize(free))}
+		return apitypes.Errorf(apitypes.Unavailable, "backup.room",
+			"There is not enough disk space for the backup: %s needed, %s free.", apitypes.FormatSize(marginBytes),
+			apitypes.FormatSize(free)).
+			WithNext(needsRoom)
 	}
 	return err
 }

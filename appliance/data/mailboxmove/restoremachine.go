@@ -3,7 +3,6 @@ package mailboxmove
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -53,13 +52,13 @@ func (rs *restorer) chooseMachine(ctx context.Context, r apitypes.RestoreRequest
 	case len(pending) == 1:
 		return pending[0], nil
 	case len(pending) > 1:
-		return "", &apitypes.Error{Kind: apitypes.Usage, Code: "backup.which",
-			Text:     fmt.Sprintf("Several replaced machines have a backup: %s.", apitypes.FormatList(pending)),
-			NextStep: "Specify a machine ID instead of the office name."}
+		return "", apitypes.Errorf(apitypes.Usage, "backup.which",
+			"Several replaced machines have a backup: %s.", apitypes.FormatList(pending)).
+			WithNext("Specify a machine ID instead of the office name.")
 	case len(absent) > 0 && (r.User == "" || len(list.unreachable) > 0): // if that backup is gone, users still need their newer mail
-		return "", list.withUnreachable(&apitypes.Error{Kind: apitypes.NotFound, Code: "backup.none",
-			Text:     fmt.Sprintf("No backup of the replaced machine %s was found.", absent[0]),
-			NextStep: fmt.Sprintf("Specify its backup folder, or select the newer backup by its machine ID, %s.", newest.of)})
+		return "", list.withUnreachable(apitypes.Errorf(apitypes.NotFound, "backup.none",
+			"No backup of the replaced machine %s was found.", absent[0]).
+			WithNext("Specify its backup folder, or select the newer backup by its machine ID, %s.", newest.of))
 	}
 	return r.Office, nil
 }

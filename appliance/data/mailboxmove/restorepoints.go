@@ -144,14 +144,14 @@ func (l pointList) onOrBefore(day string, zone *time.Location) ([]restorePoint, 
 		days = append(days, p.at.In(zone).Format(time.DateOnly))
 	}
 	if len(days) > 0 {
-		e.Text += " " + fmt.Sprintf("Restore points exist for these days: %s.", strings.Join(slices.Compact(days), ", "))
+		e = e.WithText("%v Restore points exist for these days: %s.", e.TextPhrase(), strings.Join(slices.Compact(days), ", "))
 	}
 	return nil, l.withUnreachable(e)
 }
 
 func (l pointList) withUnreachable(e *apitypes.Error) error {
 	if len(l.unreachable) > 0 {
-		e.Text += " No response from " + apitypes.FormatList(l.unreachable) + "."
+		e = e.WithText("%v No response from %s.", e.TextPhrase(), apitypes.FormatList(l.unreachable))
 	}
 	return e
 }

@@ -3,7 +3,6 @@ package mailboxmove
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -154,11 +153,11 @@ func (rs *restorer) conditions(_ time.Time, add func(alerts.Condition)) {
 				addresses = append(addresses, m.User)
 			}
 			c.Severity = alerts.SeverityWarning
-			c.Text += " " + fmt.Sprintf("These mailboxes have not been restored: %s.", apitypes.FormatList(addresses))
+			c = c.WithText("%v These mailboxes have not been restored: %s.", c.TextPhrase(), apitypes.FormatList(addresses))
 			c.NextStep = "For the reasons and the next step, run: posthouse backup report."
 		}
 		if deleted := rs.deletedAddresses(r.Missing); len(deleted) > 0 {
-			c.Text += " " + fmt.Sprintf("The backup does not contain the mail of these deleted users: %s.", apitypes.FormatList(deleted))
+			c = c.WithText("%v The backup does not contain the mail of these deleted users: %s.", c.TextPhrase(), apitypes.FormatList(deleted))
 		}
 		add(c)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/mailstore"
 	"posthouse/mesh/domain"
 )
@@ -30,29 +31,28 @@ func (s *Service) confirm(ctx context.Context, c apitypes.RetentionChange) (apit
 }
 
 func confirmation(p apitypes.RetentionPreview) apitypes.Confirmation {
-	whose := "This rule applies to every mailbox unless the mailbox or its domain has its own rule."
+	whose := phrase.New("This rule applies to every mailbox unless the mailbox or its domain has its own rule.")
 	if p.Rule.Domain != "" {
-		whose = fmt.Sprintf("This rule applies to every mailbox in %s that has no rule of its own.", p.Rule.Domain)
+		whose = phrase.New("This rule applies to every mailbox in %s that has no rule of its own.", p.Rule.Domain)
 	} else if p.Rule.User != "" {
-		whose = fmt.Sprintf("This rule applies to %s.", p.Rule.User)
+		whose = phrase.New("This rule applies to %s.", p.Rule.User)
 	}
-	c := apitypes.Confirmation{Text: p.Rule.Describe() + " " + whose, ActionLabel: "Delete messages automatically",
-		SuccessMessage: p.Rule.Describe()}
+	c := apitypes.Confirmf("%s %v", p.Rule.Describe(), whose).WithAction("Delete messages automatically").WithSuccess("%s", p.Rule.Describe())
 	for _, o := range p.Offices {
 		if o.Messages == 0 {
 			continue
 		}
-		line := fmt.Sprintf("At the office %s, this affects %s (%s) in %s. Deletion starts on %s.", o.Office, pluralMessages(o.Messages),
+		line := phrase.New("At the office %s, this affects %s (%s) in %s. Deletion starts on %s.", o.Office, pluralMessages(o.Messages),
 			apitypes.FormatSize(o.Bytes), apitypes.Pluralize(o.Mailboxes, "mailbox", "mailboxes"), apitypes.FormatDate(o.FirstDay))
 		if o.DueMessages > 0 {
-			line += fmt.Sprintf(" The next nightly cleanup will delete %s.", pluralMessages(o.DueMessages))
+			line = phrase.New("%v The next nightly cleanup will delete %s.", line, pluralMessages(o.DueMessages))
 		}
-		c.Lines = append(c.Lines, line)
+		c = c.WithLine("%v", line)
 	}
 	if len(p.Unreachable) > 0 {
-		c.Lines = append(c.Lines, fmt.Sprintf("No response from %s. "+
+		c = c.WithLine("No response from %s. "+
 			"Messages stored there are not included in the count, but the rule applies to them too.",
-			strings.Join(p.Unreachable, ", ")))
+			strings.Join(p.Unreachable, ", "))
 	} else if len(c.Lines) == 0 {
 		c.Lines = append(c.Lines, "No existing message is affected.")
 	}
