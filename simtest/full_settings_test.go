@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
@@ -43,8 +45,9 @@ func TestEmergencyOperationsWorkWithFullSettings(t *testing.T) {
 		}
 
 		a.must(api.ReportStolen.Do(Ctx(), a.at, "praha"))
-		if slices.ContainsFunc(w.Office("hq").State().Members(), func(x *domain.Node) bool { return x.Name == "praha" }) {
-			t.Error("the stolen office is still a member")
-		}
+		isMember := func(m apitypes.Member) bool { return m.Name == "praha" && m.State != string(mesh.Left) }
+		w.Until("the stolen office is no longer a member", time.Minute, func() bool {
+			return !slices.ContainsFunc(w.Office("hq").Status().Members, isMember)
+		})
 	})
 }
