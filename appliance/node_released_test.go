@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	noderecord "posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/mailboxmove"
@@ -48,7 +49,7 @@ type released struct {
 	*offline.Store
 	dir     string
 	files   []string // the files in dir
-	node    *keeper
+	node    *noderecord.File
 	key     string
 	now     time.Time                  // when the fixture was written
 	written map[string]map[string]bool // row keys by their first segment, including deleted ones
@@ -81,10 +82,10 @@ func openReleased(t *testing.T, fixture string) *released {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if v, err := VerifyStore(t.Context(), r.dir); err != nil || len(v.Damage) > 0 || v.Records < 100 {
+	if v, err := offline.Verify(t.Context(), r.dir); err != nil || len(v.Damage) > 0 || v.Records < 100 {
 		t.Errorf("%+v %v", v, err)
 	}
-	r.node = newKeeper(environment.DiskFiles(), r.dir)
+	r.node = noderecord.New(environment.DiskFiles(), r.dir)
 	if err := r.node.Open(rand.Reader); err != nil {
 		t.Fatal(err)
 	}

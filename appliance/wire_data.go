@@ -1,14 +1,12 @@
 package appliance
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
 	"net/http"
 
 	"posthouse/appliance/admin/audit"
+	noderecord "posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/environment"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/failover"
 	"posthouse/appliance/data/filetransfer"
@@ -20,6 +18,7 @@ import (
 	"posthouse/appliance/data/replicator"
 	"posthouse/appliance/data/retention"
 	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/monitor/metrics"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
@@ -82,8 +81,9 @@ func openStore(ctx context.Context, n *Node) error {
 func newQueue(n *Node) *queue.Queue {
 	return n.local.NewQueue(queue.Deps{
 		Carrier: n.carriers.QueueCarrier, Route: n.lookup.Next, Resolve: n.lookup.ResolveReport, Full: n.space.DestinationFull,
-		Seen: n.peers.IsDestinationOnline, Lost: n.peers.GatewayLost, Postmaster: n.postmaster, Pin: n.resend.Pin, Logger: n.logger("queue"),
-		GiveBack: func() bool { return (n.sending.Line.IsDown() || n.peers.IsRelieved()) && n.peers.Sender() != "" },
+		Seen: n.peers.IsDestinationOnline, Lost: n.peers.GatewayLost, Pin: n.resend.Pin, Logger: n.logger("queue"),
+		Postmaster: func() string { return officemail.Postmaster(n.host("mail")) },
+		GiveBack:   func() bool { return (n.sending.Line.IsDown() || n.peers.IsRelieved()) && n.peers.Sender() != "" },
 		Event: localstore.MailLog{State: n.state, History: n.history, RecordInvitation: n.userData.RecordDelivery,
 			Log: n.logger("mail")}.Record,
 	})
@@ -107,7 +107,7 @@ func newMailboxes(n *Node) *mailboxes {
 		OpenBackup: func(ctx context.Context, disk log.FS, dir string) (*mailboxmove.OpenedBackup, error) {
 			return offline.OpenBackup(ctx, disk, dir, n.env.ViewOptions)
 		},
-		BulkTransport: func(to mesh.NodeID, person string) http.RoundTripper { return n.userData.BulkTransport(to, person) },
+		BulkTransport: func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.BulkTransport(to, user) },
 		BackUpSoon:    n.backups.BackUpSoon, References: n.references.List,
 		BackupDialer: n.backups.Dialer,
 		NotifyUser: func(ctx context.Context, id transport.MessageID, u *domain.User, subject, text string) error {
@@ -122,7 +122,7 @@ func newMailboxes(n *Node) *mailboxes {
 		Moves: ms.Moves, HandoverRows: mailboxmove.HandoverRows, StateAge: n.elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
 		Nights: func() map[mesh.MailboxID]int { return n.record.Get().OwnerlessNights },
 		SaveNights: func(nights map[mesh.MailboxID]int) error {
-			return n.record.Update(func(r *record) { r.OwnerlessNights = nights })
+			return n.record.Update(func(r *noderecord.Record) { r.OwnerlessNights = nights })
 		},
 		RemoveRows: func(ctx context.Context, m mesh.MailboxID) error { return n.parts.removeRows(ctx, n.rows, m) },
 	})
@@ -142,7 +142,6 @@ func newReplicas(n *Node) *replicator.Replicator {
 	})
 }
 
-// newFailover creates the administrator's side of replicas; see package failover.
 func newFailover(n *Node) *failover.Service {
 	return failover.New(n.host("failover"), failover.Deps{
 		Replicator: n.replicas, Publisher: func() failover.Publisher { return n.publisher },
@@ -161,24 +160,17 @@ func newFailover(n *Node) *failover.Service {
 	})
 }
 
-// replicaChecks gives access to n.failover to the components that are created before it.
+// replicaChecks gives access to n.failover, which documents the methods, to the components that are created before it.
 type replicaChecks struct{ n *Node }
 
-// DescribeRevocation implements confirm.Replicas: it returns sentences that explain how revoking
-// office x affects mailbox replicas.
 func (r replicaChecks) DescribeRevocation(ctx context.Context, x *domain.Node) ([]string, error) {
 	return r.n.failover.DescribeRevocation(ctx, x)
 }
 
-// DescribeReplicaLoss implements confirm.Replicas: it returns warnings about losing office x as a place
-// to store mailbox replicas. Each explains what happens to one office's replicas.
 func (r replicaChecks) DescribeReplicaLoss(x *domain.Node) []string {
 	return r.n.failover.DescribeReplicaLoss(x)
 }
 
-// CheckRehome implements confirm.Replicas: it checks a plan to give the users of a revoked office
-// (old) a new home office (to). It fails if a mailbox would start empty although it has a replica
-// elsewhere. Otherwise it returns the number of users who have a replica at the new office.
 func (r replicaChecks) CheckRehome(ctx context.Context, users []*domain.User, old *domain.Node, to mesh.NodeID) (int, error) {
 	return r.n.failover.CheckRehome(ctx, users, old, to)
 }
@@ -229,17 +221,11 @@ func (sg *storage) housekeep(ctx context.Context) error {
 func (sg *storage) closeStore()               { sg.local.Close() }
 func (sg *storage) showStore()                { sg.local.UpdateAlerts() }
 func (sg *storage) figures() []metrics.Metric { return sg.local.Metrics() }
-func (sg *storage) postmaster() string {
-	return "postmaster@" + cmp.Or(sg.n.company().Name(), sg.n.cfg.Host)
-}
+func (sg *storage) postmaster() string        { return officemail.Postmaster(sg.n.host("mail")) }
 
 type (
 	VerifyResult = offline.VerifyResult
 	FileDamage   = offline.FileDamage
 )
 
-var RebuildStore, CompactStore = offline.Rebuild, offline.Compact
-
-func VerifyStore(ctx context.Context, dataDir string) (VerifyResult, error) {
-	return offline.Verify(ctx, dataDir, func() error { return newKeeper(environment.DiskFiles(), dataDir).Open(rand.Reader) })
-}
+var VerifyStore, RebuildStore, CompactStore = offline.Verify, offline.Rebuild, offline.Compact

@@ -2,6 +2,7 @@ package offline
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"syscall"
 
 	"posthouse/appliance/certs/manager"
+	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/environment"
 	"posthouse/mailstore/log"
@@ -45,8 +47,8 @@ func (f FileDamage) String() string {
 
 // Verify checks a stopped node's files for damage: the message log, the election storage, the
 // node's private key, node.json and the TLS certificate. It skips the index, which is checked at every
-// start and can be rebuilt from the log. checkRecord reads node.json.
-func Verify(ctx context.Context, dataDir string, checkRecord func() error) (VerifyResult, error) {
+// start and can be rebuilt from the log.
+func Verify(ctx context.Context, dataDir string) (VerifyResult, error) {
 	v := VerifyResult{Damage: []FileDamage{}}
 	dir := filepath.Join(dataDir, "log")
 	lock, err := log.Disk{}.Lock(dir)
@@ -87,7 +89,7 @@ func Verify(ctx context.Context, dataDir string, checkRecord func() error) (Veri
 	if second != nil {
 		v.Damage = append(v.Damage, FileDamage{"node.key.copy", 0, second.Error()})
 	}
-	if err := checkRecord(); err != nil {
+	if err := record.New(environment.DiskFiles(), dataDir).Open(rand.Reader); err != nil {
 		v.Damage = append(v.Damage, FileDamage{"node.json", 0, err.Error()})
 	}
 	if _, err := manager.ReadPair(environment.DiskFiles(), filepath.Join(dataDir, "tls.pem")); err != nil && !errors.Is(err, fs.ErrNotExist) {
