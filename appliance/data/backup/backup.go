@@ -111,13 +111,13 @@ func (x *Summary) HasOfficeState() bool {
 	return slices.ContainsFunc(x.Files, func(f string) bool { return strings.HasPrefix(f, officePrefix) })
 }
 
-// keyed names the copy of a file for a public key: for a new one all is copied anew.
+// keyed returns the name of a file's copy for a public key, so that a new key causes everything to be copied again.
 func keyed(name, public string) string { return name + "." + public[len(public)-markLength:] + ending }
 
 const markLength = 8
 
-// unkeyed undoes keyed. The first release (85a8aa5) put no mark of the key into the names:
-// whether a key opens such a file is known when it is read.
+// unkeyed undoes keyed. The first release (85a8aa5) did not mark names with the key, so only reading such a file shows
+// whether a key opens it.
 func unkeyed(file string) (name, mark string) {
 	name = strings.TrimSuffix(file, ending)
 	if i := len(name) - markLength - 1; i > 0 && name[i] == '.' {

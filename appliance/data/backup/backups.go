@@ -26,15 +26,15 @@ import (
 
 // Settings of the backups in the domain state.
 const (
-	settingTo     = "backup.place"  // the id of the node that keeps them, or a folder at each office
-	settingToOld  = "backup.to"     // the same for versions of 22 December 2026 and before; written as well
-	settingFolder = "backup.folder" // the last such folder: what is in it can still be restored
-	settingKey    = "backup.key"    // the public half
+	settingTo     = "backup.place"  // the ID of the node that stores the backups, or a folder at each office
+	settingToOld  = "backup.to"     // the same for versions up to 22 December 2026; also written
+	settingFolder = "backup.folder" // the last such folder, whose backups can still be restored
+	settingKey    = "backup.key"    // the public key
 	settingKeep   = "backup.keep"   // the retention of restore points, such as 7,4,12
 )
 
-// placeOf returns who keeps the backups, "" when there are none. Where an older office
-// has changed it, the newer place counts: backups rather go on than stop.
+// placeOf returns where backups are stored, or "" if they are off. If an older office has changed the old setting, the new
+// one still counts: it is safer for backups to continue than to stop.
 func placeOf(settings map[string]string) string {
 	return cmp.Or(settings[settingTo], settings[settingToOld])
 }
@@ -70,7 +70,7 @@ func New(h part.Host, d Deps) *Backups {
 		FS: h.Env.Disk, Dir: filepath.Join(h.Config.DataDir, "backups"),
 		ExtraDir:  func() string { return state.Settings().Values[settingFolder] },
 		Retention: b.retention, Now: h.Company.Now, busy: make(chan struct{}, 1), onChange: b.refresh, log: h.Log,
-		lacksSpace: func() bool { return b.Store.Journal().Full() }, // mail goes first
+		lacksSpace: func() bool { return b.Store.Journal().Full() }, // mail takes priority
 	}
 	return b
 }
@@ -106,8 +106,7 @@ func (b *Backups) Part(confirm func(context.Context, apitypes.BackupChange) (api
 	}
 }
 
-// target is where this office's backup goes, for people, and the way there; ok is false
-// while there is none.
+// target returns the display name of this office's backup destination and a way to connect to it, or false if there is none.
 func (b *Backups) target() (name string, dial Dial, ok bool) {
 	if folder := placeOf(b.state.Settings().Values); filepath.IsAbs(folder) {
 		return folder, func(context.Context) (net.Conn, error) {
@@ -126,8 +125,8 @@ func (b *Backups) target() (name string, dial Dial, ok bool) {
 	return x.Name, b.Dialer(x.ID), true
 }
 
-// checkFolder returns an error unless a folder is on a disk of its own: a backup beside the
-// mail is none, and an unmounted disk would have the system's filled.
+// checkFolder returns an error unless a folder is on a separate disk. A backup on the mail's disk protects nothing, and
+// writing to an unmounted disk would fill the system's.
 func checkFolder(folder, data string) error {
 	var at [3]syscall.Stat_t
 	for i, path := range []string{folder, data, "/"} {
@@ -141,7 +140,7 @@ func checkFolder(folder, data string) error {
 	return nil
 }
 
-// keeper returns the node that keeps this office's backup.
+// keeper returns the node that stores this office's backup.
 func (b *Backups) keeper() (*domain.Node, bool) {
 	to, err := mesh.ParseNodeID(placeOf(b.state.Settings().Values))
 	if err != nil {
@@ -150,7 +149,7 @@ func (b *Backups) keeper() (*domain.Node, bool) {
 	if x, ok := b.state.Node(to); ok && x.Member() && x.ID != b.Offices.Self() {
 		return x, true
 	}
-	// The keeper's own backup is at the first of the others.
+	// The storing office's own backup goes to the other office with the highest priority.
 	var best *domain.Node
 	for _, x := range b.state.Members() {
 		if x.ID != b.Offices.Self() && (best == nil || x.Priority > best.Priority || x.Priority == best.Priority && x.ID < best.ID) {
@@ -161,23 +160,22 @@ func (b *Backups) keeper() (*domain.Node, bool) {
 }
 
 const (
-	night = 6              // the hour at which it ends; it begins at midnight
-	apart = 6 * time.Hour  // so that each night has one, and the first follows a backup by day
-	late  = 28 * time.Hour // then also by day
-	old   = 50 * time.Hour // then people are told
+	night = 6              // the hour at which the backup window ends; it begins at midnight
+	apart = 6 * time.Hour  // minimum interval: each night gets one backup, even after one by day
+	late  = 28 * time.Hour // at this age, a backup also runs by day
+	old   = 50 * time.Hour // at this age, an alert is raised
 	retry = 15 * time.Minute
-	// hold is how long a backup keeps the log from being compacted. The rest follows
-	// after retry, which is longer than housekeeping pauses.
+	// hold is how long a backup may block compaction. It continues after retry, which is longer than the housekeeping interval.
 	hold = 2 * time.Hour
 )
 
-// due reports whether it is time: at night, or by day when the night was missed.
+// due reports whether a backup should start: at night, or by day if the night was missed.
 func (b *Backups) due(at, now time.Time) bool {
 	age := now.Sub(at)
 	return age > late || age > apart && now.Hour() < night
 }
 
-// next returns when a backup is due after one at a time, which is in the company's zone.
+// next returns when the backup after the one at the given time is due. at must be in the company's time zone.
 func next(at time.Time) time.Time {
 	t := at.Add(apart)
 	if t.Hour() < night {
@@ -212,7 +210,7 @@ func (b *Backups) run(ctx context.Context) error {
 		}
 		if asked = asked || wasKey != "" && key != wasKey; to != was || key != wasKey {
 			b.set(func(is *apitypes.OfficeBackup) {
-				if is.Running, is.Error = false, ""; key != wasKey { // only the old key opens what is there
+				if is.Running, is.Error = false, ""; key != wasKey { // only the old key opens the existing backup
 					is.At = time.Time{}
 				}
 			})
@@ -296,7 +294,7 @@ func (b *Backups) push(ctx context.Context, to string, dial Dial, key string) er
 	return err
 }
 
-// judge tells people when the last good backup is old.
+// judge raises an alert if the last successful backup is too old.
 func (b *Backups) judge() {
 	b.mu.Lock()
 	is := b.is
@@ -327,7 +325,7 @@ func (b *Backups) here(ctx context.Context) (apitypes.OfficeBackup, error) {
 	}
 	out.Office = b.Offices.Name()
 	if _, there := b.state.NodeByName(out.To); !there && !filepath.IsAbs(out.To) {
-		out.At = time.Time{} // it has gone with the office that kept it
+		out.At = time.Time{} // it was lost with the office that stored it
 	}
 	if out.At.IsZero() {
 		out.To = to
@@ -373,7 +371,7 @@ func (b *Backups) PublicKey() string {
 	return v[settingKey]
 }
 
-// status does api.Backup.
+// status implements api.Backup.
 func (b *Backups) status(ctx context.Context) (apitypes.Backup, error) {
 	v := b.state.Settings().Values
 	out := apitypes.Backup{On: b.PublicKey() != "", Offices: []apitypes.OfficeBackup{}, Keep: b.retention()}
@@ -450,15 +448,15 @@ func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secr
 	return secret, nil
 }
 
-// begin does api.BackUpNow.
+// begin implements api.BackUpNow.
 func (b *Backups) begin(ctx context.Context, r apitypes.BackupRequest) error {
 	if placeOf(b.state.Settings().Values) == "" {
 		return &apitypes.Error{Kind: apitypes.Conflict, Code: "backup.off", Text: "Backups are off.",
 			NextStep: "Specify the office that stores backups: posthouse backup on praha."}
 	}
-	b.set(func(is *apitypes.OfficeBackup) { is.Running, is.Error = true, "" }) // who asked can tell how this one ends
+	b.set(func(is *apitypes.OfficeBackup) { is.Running, is.Error = true, "" }) // so that the caller sees this run's result
 	b.requested.Notify()
-	if r.AllOffices { // who does not answer is named by the status
+	if r.AllOffices { // the status lists the offices that do not respond
 		b.Offices.CallOthers(ctx, api.OfficeTimeout, func(ctx context.Context, _ string, c *api.Client) error {
 			return api.BackUpNow.Do(ctx, c, apitypes.BackupRequest{})
 		})

@@ -41,7 +41,7 @@ func Fetch(ctx context.Context, fs log.FS, dir string, nodeID mesh.NodeID, secre
 	if err != nil {
 		return err
 	}
-	for _, f := range there { // of another backup, or not whole
+	for _, f := range there { // from another backup, or incomplete
 		if !slices.ContainsFunc(x.Files, func(file string) bool { name, _ := unkeyed(file); return name == f.Name }) {
 			if err := fs.Remove(filepath.Join(dir, f.Name)); err != nil {
 				return err
@@ -81,7 +81,7 @@ func FetchOffice(ctx context.Context, nodeID mesh.NodeID, secret string, dial Di
 	return o, err
 }
 
-// list is List of a whole backup with names that are sound.
+// list is like List, but requires a complete backup with valid file names.
 func list(ctx context.Context, of mesh.NodeID, dial Dial) (Summary, error) {
 	x, err := List(ctx, of, dial)
 	if err == nil && len(x.Files) == 0 {

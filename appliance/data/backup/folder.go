@@ -44,8 +44,7 @@ func Find(disk log.FS, folder, office string) (nodeID mesh.NodeID, x Summary, er
 	return 0, x, e
 }
 
-// readable returns an error unless this process can read a folder with backups. On a disk
-// from another machine they may belong to somebody else here.
+// readable returns an error unless this process can read a backup folder. Files on a disk from another machine may have another owner.
 func readable(folder string) error {
 	entries, err := os.ReadDir(folder)
 	for _, e := range entries {

@@ -29,8 +29,7 @@ type Office struct {
 	State    []byte             `cbor:"5,keyasint"` // snapshot of the replicated company configuration
 }
 
-// officePrefix begins the name of the file. Versions before it came put the file beside those
-// of the log when they restore, where it does no harm.
+// officePrefix begins the file's name. Versions that predate the file restore it into the log's directory, where it is harmless.
 const officePrefix = "office-"
 
 func officeName(content []byte) string {
@@ -66,8 +65,7 @@ func readOffice(r io.Reader, maxBytes int64) (*Office, error) {
 	return &o, nil
 }
 
-// The folders under a node's data folder in which an office is put together that starts
-// again from its backup. The second name says that all of it is there.
+// The directories, within the data directory, in which a restored office is assembled. The second name means that it is complete.
 const (
 	staging = "restoring"
 	staged  = "restored"
@@ -116,19 +114,19 @@ func (o *Office) Stage(dataDir string, nodeID mesh.NodeID) error {
 func Install(dataDir string) error {
 	from := filepath.Join(dataDir, staged)
 	if _, err := os.Stat(from); errors.Is(err, os.ErrNotExist) {
-		if _, err := os.Stat(filepath.Join(dataDir, "election")); err == nil { // it has a company: no restore goes on here
+		if _, err := os.Stat(filepath.Join(dataDir, "election")); err == nil { // the node belongs to a company, so no restore is in progress
 			return os.RemoveAll(filepath.Join(dataDir, staging))
 		}
 		return nil
 	}
-	for _, name := range []string{"view", "node.key.copy"} { // the node makes them anew
+	for _, name := range []string{"view", "node.key.copy"} { // the node re-creates them
 		if err := os.RemoveAll(filepath.Join(dataDir, name)); err != nil {
 			return err
 		}
 	}
 	for _, name := range []string{"log", "election", "node.key", "node.json"} {
 		if _, err := os.Stat(filepath.Join(from, name)); errors.Is(err, os.ErrNotExist) {
-			continue // moved before it was cut off
+			continue // moved before an interruption
 		}
 		if err := os.RemoveAll(filepath.Join(dataDir, name)); err != nil {
 			return err

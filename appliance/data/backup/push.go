@@ -59,7 +59,7 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 	if there.IsFull {
 		return 0, ErrFull
 	}
-	if there.Received == nil { // an older keeper
+	if there.Received == nil { // the storing office runs an older version
 		there.Received = there.Files
 	}
 	isStored := setOf(there.Received)

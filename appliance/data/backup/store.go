@@ -65,7 +65,7 @@ func (s *Store) snapshot(dir string) (*history, error) {
 	return s.load(dir)
 }
 
-// dirs are the folders with backups; new ones come into the first.
+// dirs returns the directories that hold backups. New backups go into the first.
 func (s *Store) dirs() []string {
 	if s.ExtraDir == nil || s.ExtraDir() == "" {
 		return []string{s.Dir}
@@ -310,7 +310,7 @@ func writeNew(to log.FS, path string, from io.Reader) error {
 	return err
 }
 
-// last finds the newest whole backup of a node; the zero Summary for none.
+// last returns a node's newest complete backup, or the zero Summary if there is none.
 func (s *Store) last(of mesh.NodeID) (dir string, x Summary) {
 	for _, d := range s.dirs() {
 		d = filepath.Join(d, of.String())
@@ -362,7 +362,7 @@ func (s *Store) All() map[mesh.NodeID]Summary {
 	for _, dir := range s.dirs() {
 		files, err := s.FS.ReadDir(dir)
 		if err != nil {
-			continue // nobody has put one there
+			continue // it holds no backup
 		}
 		for _, f := range files {
 			if id, err := mesh.ParseNodeID(f.Name); err == nil {

@@ -10,7 +10,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// drop removes all that is here of a mailbox.
+// drop removes all local data of a mailbox.
 func (v *Mover) drop(ctx context.Context, m mesh.MailboxID) error {
 	if err := v.Store.Mail().Remove(ctx, m); err != nil {
 		return err
@@ -25,7 +25,7 @@ func (v *Mover) drop(ctx context.Context, m mesh.MailboxID) error {
 
 func (v *Mover) serves(ctx context.Context, u *domain.User, version uint64) *moveReply {
 	if u.HomeVersion < version {
-		return &moveReply{} // not heard of yet
+		return &moveReply{} // not known here yet
 	}
 	if _, err := v.EnsureMailbox(ctx, u.Mailbox); err != nil {
 		return &moveReply{Error: err.Error()}
@@ -44,7 +44,7 @@ func (v *Mover) take(ctx context.Context, peer mesh.NodeID, c *move.Conn, interr
 	if errors.Is(err, errEarlierMailbox) {
 		return c.Write(&moveReply{Error: err.Error()})
 	} else if err != nil {
-		return err // it tries again
+		return err // the caller retries
 	}
 	defer end()
 	a, deps := Arrival{Version: q.Version + 1}, v.deps()
@@ -121,8 +121,7 @@ type reception struct {
 	ended     chan struct{}
 }
 
-// receive notes that mail for a mailbox comes from another node, until end is called. It
-// returns an error while other mail does.
+// receive marks a mailbox as receiving mail from another node until end is called. It fails if it already is.
 func (v *Mover) receive(m mesh.MailboxID) (end func(), err error) {
 	return v.receiveUntil(m, func() {})
 }
@@ -176,7 +175,7 @@ func (v *Mover) CompleteArrival(ctx context.Context, m mesh.MailboxID, version u
 	case !ok || a.Served:
 		return nil
 	case a.Ready && a.Version == version && (a.Replica == nil || a.IsFinal):
-		v.Release(m) // held since it has left, if it was here before
+		v.Release(m) // a mailbox that once moved away from here is still held
 		v.BackUpSoon()
 		return v.arrival(ctx, m, Arrival{Version: version, Ready: true, Served: true, Deleted: a.Deleted})
 	case a.Replica != nil:

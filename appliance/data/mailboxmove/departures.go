@@ -17,16 +17,16 @@ import (
 	"posthouse/mesh/panics"
 )
 
-// A mailbox moves to another office: it is copied while people use it, held for the
-// last changes, and then the domain state is told of the new home. Whom the domain
-// state names has the mailbox, at every instant. See appliance/DESIGN.md, Moving a mailbox.
+// A move copies a mailbox while it is in use, holds it for the last changes, and then proposes the new home. At every
+// instant, the mailbox belongs to the office that the domain state names. See "Moving a mailbox" in
+// appliance/data/DESIGN.md.
 
 const (
 	movesAtOnce = 2
-	moveRounds  = 8                // before the mailbox is held, at most
-	moveShort   = time.Second      // a round that took less is followed by the last one
-	moveLast    = 30 * time.Second // for the last one; then it is released and tried again
-	moveRetry   = 30 * time.Second // at most, between two tries
+	moveRounds  = 8                // maximum number of rounds before the mailbox is held
+	moveShort   = time.Second      // a shorter round is followed by the last one
+	moveLast    = 30 * time.Second // limits the last round; the mailbox is then released for another attempt
+	moveRetry   = 30 * time.Second // maximum delay between attempts
 )
 
 type moveJob struct {
@@ -106,7 +106,7 @@ func (v *Mover) here(context.Context) ([]apitypes.Move, error) {
 	return out, nil
 }
 
-// everywhere does api.Moves.
+// everywhere implements api.Moves.
 func (v *Mover) everywhere(ctx context.Context) ([]apitypes.Move, error) {
 	out := []apitypes.Move{}
 	add := func(_ string, ms []apitypes.Move) { out = append(out, ms...) }
@@ -117,7 +117,7 @@ func (v *Mover) everywhere(ctx context.Context) ([]apitypes.Move, error) {
 
 func (v *Mover) set(j *moveJob, f func(*apitypes.Move)) { v.mu.Lock(); f(&j.is); v.mu.Unlock() }
 
-// run moves the mailboxes that are asked for.
+// run performs the requested moves.
 func (v *Mover) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -185,7 +185,7 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 	v.report(ctx)
 	limited, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
-	for !moved && limited.Err() == nil { // what is left there is removed at night
+	for !moved && limited.Err() == nil { // the nightly cleanup removes any leftovers there
 		if r, err := v.ask(limited, j.to.ID, moveQuestion{Kind: askDrop, Mailbox: j.box}); err == nil && r.Error == "" {
 			break
 		}
@@ -196,7 +196,7 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 	}
 }
 
-// leaving says what of the people who lived here has not left yet.
+// leaving implements part.Part.RemovalBlocker for mailboxes that have not finished moving away.
 func (v *Mover) leaving(_ context.Context, node mesh.NodeID) (string, error) {
 	if node != v.Offices.Self() {
 		return "", nil
@@ -218,7 +218,7 @@ func (v *Mover) leaving(_ context.Context, node mesh.NodeID) (string, error) {
 	return "the old mail of " + apitypes.Pluralize(len(old), "user", "users"), nil
 }
 
-// report writes to the postmaster how moves have ended, once none is left here.
+// report mails the results of the moves to the postmaster, once no move is left at this office.
 func (v *Mover) report(ctx context.Context) {
 	v.mu.Lock()
 	for _, j := range v.jobs {
@@ -251,8 +251,7 @@ func (v *Mover) report(ctx context.Context) {
 	}
 }
 
-// try copies the mailbox over one connection and gives it away. copying ends when it is
-// to be cancelled.
+// try copies the mailbox over one connection and switches its home. copying is done when the move is canceled.
 func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err error) {
 	u, ok := v.Company.State().User(j.user)
 	if !ok || u.Home != v.Offices.Self() || u.Deleted != 0 {
@@ -277,7 +276,7 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 		return false, err
 	}
 	v.mu.Lock()
-	before := j.is // what other rounds have copied
+	before := j.is // the totals of earlier rounds
 	v.mu.Unlock()
 	tell := func(messages int, bytes, of int64) {
 		v.set(j, func(m *apitypes.Move) {
@@ -296,7 +295,7 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 			break
 		}
 	}
-	// Without a master nobody could say who has the mailbox.
+	// Without a master, the home cannot be switched.
 	if err := v.current(copying); err != nil {
 		return false, err
 	}
@@ -344,7 +343,7 @@ func offerCopy(s net.Conn, u *domain.User) (*move.Conn, *moveReply, error) {
 	return c, &a, nil
 }
 
-// switchHome holds the mailbox, sends what has changed last, and gives it away.
+// switchHome holds the mailbox, sends the last changes, and proposes the new home.
 func (v *Mover) switchHome(
 	ctx context.Context, j *moveJob, u *domain.User, c *move.Conn, s net.Conn, tell move.Progress,
 ) (moved bool, err error) {
@@ -354,14 +353,14 @@ func (v *Mover) switchHome(
 	defer endWith(limited, s)()
 	d := departure{To: j.to.ID, Version: u.HomeVersion}
 	if err = v.hold(limited, j.box); err == nil {
-		if err = v.note(limited, j.box, &d); err == nil { // what was begun before the hold is in the log now
+		if err = v.note(limited, j.box, &d); err == nil { // writes that began before the hold are in the log now
 			var omitted int
 			omitted, err = move.Send(limited, v.deps(), c, j.box, true, tell)
 			v.set(j, func(m *apitypes.Move) { m.OmittedDeleted = omitted })
 		}
 	}
 	if err == nil {
-		// From here on only the domain state knows whose the mailbox is.
+		// From here on, only the domain state determines the mailbox's home.
 		d.Proposed = true
 		if err = v.note(limited, j.box, &d); err == nil {
 			if err = v.point(limited, &domain.SetHome{User: u.ID, Home: j.to.ID, IfVersion: u.HomeVersion}); err != nil {
@@ -376,7 +375,7 @@ func (v *Mover) switchHome(
 	return moved, errors.Join(err, bad)
 }
 
-// settleAll ends the moves that were cut short by the end of the process before.
+// settleAll finishes the moves that a restart interrupted.
 func (v *Mover) settleAll(ctx context.Context) error {
 	out, err := v.departures()
 	if err != nil {
@@ -390,10 +389,9 @@ func (v *Mover) settleAll(ctx context.Context) error {
 	return nil
 }
 
-// settle returns when the domain state has said whether a mailbox has left, and when,
-// if so, the new home serves it and it is removed here. Until the domain state says
-// otherwise it asks for the mailbox to stay: that takes the right to it from the copy.
-// known is called when somebody serves it again.
+// settle blocks until the domain state shows whether a mailbox has left and, if so, until the new home serves it and the
+// local copy is removed. While that is undecided, it proposes that the mailbox stay, which invalidates the copy. known is
+// called when an office serves the mailbox again.
 func (v *Mover) settle(ctx context.Context, m mesh.MailboxID, d departure, known func()) (moved bool, err error) {
 	for wait := 10 * time.Millisecond; ; wait = min(2*wait, moveRetry) {
 		u, gone := v.whose(ctx, m)
@@ -432,8 +430,8 @@ func (v *Mover) settle(ctx context.Context, m mesh.MailboxID, d departure, known
 	}
 }
 
-// whose returns the user with a mailbox, nil when none is known here; gone says that the
-// whole mesh has none: this node's copy of the domain state may be older than the move.
+// whose returns a mailbox's user, or nil if none is known here. gone reports that the current domain state has none either;
+// this node's copy may be older than the move.
 func (v *Mover) whose(ctx context.Context, m mesh.MailboxID) (u *domain.User, gone bool) {
 	look := func() bool {
 		x, ok := v.Company.State().UserByMailbox(m)
@@ -446,9 +444,9 @@ func (v *Mover) whose(ctx context.Context, m mesh.MailboxID) (u *domain.User, go
 	return u, gone
 }
 
-// remove takes away what has moved. Its calendars stay held until it comes back.
+// remove deletes a mailbox that has moved away. Its calendars stay held until it returns.
 func (v *Mover) remove(ctx context.Context, m mesh.MailboxID) error {
-	v.Store.Mail().Release(m) // it lives elsewhere: nobody can change it
+	v.Store.Mail().Release(m) // it is hosted elsewhere, so it cannot be changed
 	if err := v.drop(ctx, m); err != nil {
 		return err
 	}

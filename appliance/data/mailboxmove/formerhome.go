@@ -20,7 +20,7 @@ import (
 	"posthouse/transport"
 )
 
-// This file has the new home's side of a former home's return after a failover. See appliance/DESIGN.md,
+// This file has the new home's side of a former home's return after a failover. See appliance/data/DESIGN.md,
 // "The former home returns".
 
 // HandoverRows returns the key prefix of a mailbox's handover records. When a former home office

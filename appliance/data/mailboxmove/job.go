@@ -10,10 +10,9 @@ import (
 	"posthouse/mesh/panics"
 )
 
-// job is long work that one request begins and others watch: one at a time. S is its
-// state, as people see it.
+// job runs long operations one at a time. One request begins an operation, and others poll its state, of type S.
 type job[S any] struct {
-	progress func(*S) *apitypes.Progress // where S holds it
+	progress func(*S) *apitypes.Progress // returns the progress field of S
 	log      *slog.Logger
 	begun    chan func(context.Context) error
 
@@ -25,7 +24,7 @@ func newJob[S any](log *slog.Logger, progress func(*S) *apitypes.Progress) *job[
 	return &job[S]{log: log, progress: progress, begun: make(chan func(context.Context) error, 1)}
 }
 
-// begin lets run do f, which reports by step. It returns false while another one runs.
+// begin passes f to run. f reports its progress with step. begin returns false while another operation is running.
 func (j *job[S]) begin(step string, f func(context.Context) error) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -40,11 +39,10 @@ func (j *job[S]) begin(step string, f func(context.Context) error) bool {
 
 func (j *job[S]) step(f func(*S)) { j.mu.Lock(); f(&j.state); j.mu.Unlock() }
 
-// get returns the state of the job that runs, or of the last one. Its slices are not
-// to be changed.
+// get returns the state of the current or the last operation. Its slices must not be modified.
 func (j *job[S]) get() S { j.mu.Lock(); defer j.mu.Unlock(); return j.state }
 
-// run does what is begun, until ctx ends.
+// run performs the operations until ctx is done.
 func (j *job[S]) run(ctx context.Context) error {
 	for {
 		select {

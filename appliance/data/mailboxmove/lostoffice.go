@@ -12,8 +12,8 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// An office whose machine is lost starts again from its backup on an empty one: with its own
-// key, the domain state and all mail. It is then a node that runs on an older copy of its disk.
+// An office whose machine is lost is restored from its backup onto an empty one, with its key, the domain state and all
+// mail. It then behaves like a node that runs on an older copy of its disk.
 
 // Machine is the host that this node runs on, with the operations needed to restore a lost office
 // onto it.
@@ -37,10 +37,10 @@ type lostOffice struct {
 	self    *domain.Node
 	company *domain.Machine
 	domain  string
-	people  int // who lived there
+	people  int // number of users that it hosted
 }
 
-// openLost reads from a backup what it has beside the mail.
+// openLost reads the data other than mail from a backup.
 func openLost(ctx context.Context, src keptBackup) (*lostOffice, error) {
 	o, err := backup.FetchOffice(ctx, src.of, src.key, src.dial)
 	if err != nil {
@@ -71,7 +71,7 @@ func openLost(ctx context.Context, src keptBackup) (*lostOffice, error) {
 	return l, nil
 }
 
-// become makes this node the office of a backup. It may be repeated when it was cut off.
+// become turns this node into the office in a backup. It can be repeated after an interruption.
 func (rs *restorer) become(ctx context.Context, src keptBackup, o *lostOffice) error {
 	if err := rs.Machine.CheckNotRunning(ctx, o.self); err != nil {
 		return err

@@ -100,14 +100,14 @@ type Mover struct {
 	look  task.Signal // makes returnOld look for old mailboxes
 
 	coming  ioLock // held while a copy becomes the mailbox, or is removed
-	merging ioLock // held while old mail comes in
+	merging ioLock // held while an old mailbox is received
 
 	mu    sync.Mutex
-	jobs  map[mesh.MailboxID]*moveJob // the last of each mailbox
+	jobs  map[mesh.MailboxID]*moveJob // the latest move of each mailbox
 	came  map[mesh.MailboxID]Arrival
-	takes map[mesh.MailboxID]*reception // that are being received now
-	ended []apitypes.Move               // of which the postmaster has not been told
-	tells int                           // reports that are being written
+	takes map[mesh.MailboxID]*reception // transfers that are being received
+	ended []apitypes.Move               // not yet reported to the postmaster
+	tells int                           // number of reports that are being sent
 
 	lastHandover *handover
 }
@@ -163,8 +163,7 @@ func RowPrefixes(m mesh.MailboxID) []string {
 	return []string{"cal/" + m.String() + "/", "rules/" + m.String() + "/", "fetch/" + m.String() + "/"}
 }
 
-// endWith has what is read from and written to conn fail once ctx has ended,
-// until stop is called.
+// endWith makes reads and writes on conn fail once ctx is done, unless stop was called.
 func endWith(ctx context.Context, conn net.Conn) (stop func() bool) {
 	return context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
 }

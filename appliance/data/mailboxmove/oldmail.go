@@ -22,11 +22,11 @@ import (
 // "From praha".
 
 const (
-	oldRetry    = 5 * time.Second // after a failure, twice as long each time
+	oldRetry    = 5 * time.Second // delay after a failure; it doubles each time
 	oldRetryMax = time.Hour
 )
 
-// returnOld brings old mailboxes to where their people live now.
+// returnOld sends old mailboxes to their users' current homes.
 func (v *Mover) returnOld(ctx context.Context) error {
 	for wait := oldRetry; ; {
 		again := make(<-chan time.Time)
@@ -54,13 +54,13 @@ func (v *Mover) returnOld(ctx context.Context) error {
 	}
 }
 
-// returnAll returns how many old mailboxes are left, and why the first of them is.
+// returnAll returns the number of old mailboxes that could not be sent, and the first error.
 func (v *Mover) returnAll(ctx context.Context) (left int, first error) {
 	old, err := v.old()
 	if err != nil || len(old) == 0 {
 		return 0, err
 	}
-	if err := v.current(ctx); err != nil { // they may live here again
+	if err := v.current(ctx); err != nil { // the users may be hosted here again
 		return len(old), err
 	}
 	for _, m := range old {
@@ -88,8 +88,7 @@ func (v *Mover) old() (old []mesh.MailboxID, err error) {
 	return old, err
 }
 
-// isOld reports whether a mailbox here is neither that of somebody who lives here nor
-// on its way, and whose it is.
+// isOld returns a local mailbox's user, and whether the mailbox is neither hosted here nor being moved.
 func (v *Mover) isOld(m mesh.MailboxID) (*domain.User, bool) {
 	u, ok := v.Company.State().UserByMailbox(m)
 	if !ok || u.Deleted != 0 || u.Home == v.Offices.Self() || v.IsIncomingCopy(m) {

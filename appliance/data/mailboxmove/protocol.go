@@ -17,13 +17,13 @@ import (
 
 const service = "move/1"
 
-// What one node asks another about a mailbox.
+// The kinds of requests about a mailbox.
 const (
-	askCopy   = "copy"   // take a copy, in rounds on the same stream
+	askCopy   = "copy"   // receive a copy, in rounds on the same stream
 	askServes = "serves" // has the copy become the mailbox?
 	askDrop   = "drop"   // the copy is not needed
-	askPoint  = "point"  // tell the master of its new home
-	askMerge  = "merge"  // take the mail of the mailbox that the person had before
+	askPoint  = "point"  // propose the mailbox's new home
+	askMerge  = "merge"  // receive the mail of the user's former mailbox
 	// Older versions reject the following requests.
 	askHas      = "has"      // is the mailbox stored at its home office?
 	askHandOver = "handover" // send the mailboxes of all deleted users to the requesting node
@@ -58,7 +58,7 @@ type moveReply struct {
 	Takeover *takeover.Record `cbor:"8,keyasint,omitempty"`
 }
 
-// point has the master told of a home, by a candidate if this node is none.
+// point proposes a change of home, through a master candidate if this node is not one.
 func (v *Mover) point(ctx context.Context, b *domain.SetHome) error {
 	if v.Company.State().Allows(b, v.Offices.Self()) == nil {
 		return v.setHome(ctx, b)
@@ -97,7 +97,7 @@ func (v *Mover) ask(ctx context.Context, to mesh.NodeID, q moveQuestion) (r move
 	return r, errors.Join(c.Write(&q), c.Read(&r))
 }
 
-// serve answers another node about a mailbox.
+// serve handles another node's request about a mailbox.
 func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 	defer s.Close()
 	p := &progressConn{Conn: s}
@@ -124,7 +124,7 @@ func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 			return errors.Join(err, c.Write(&moveReply{Error: err.Error()}))
 		}
 		return c.Write(&moveReply{})
-	case askPoint: // a home is believed about its own people
+	case askPoint: // a home is trusted about its own users
 		if u.Home != s.Peer() {
 			return c.Write(&moveReply{Error: "the requesting node is not the user's home office"})
 		}

@@ -12,7 +12,7 @@ import (
 	"posthouse/mesh"
 )
 
-// departure is kept while it is not known here whether a mailbox has left.
+// departure is stored while this office does not know whether a mailbox has left.
 type departure struct {
 	To       mesh.NodeID `cbor:"1,keyasint"`
 	Version  uint64      `cbor:"2,keyasint"` // version of the home office assignment that placed the mailbox on this node
@@ -55,7 +55,7 @@ func (v *Mover) departures() (map[mesh.MailboxID]departure, error) {
 	return kept[departure](v.Store.Rows(), leavingRows)
 }
 
-// kept reads the records whose keys are prefix and a mailbox.
+// kept reads the records whose keys consist of prefix and a mailbox ID.
 func kept[R any](r *rows.Store, prefix string) (map[mesh.MailboxID]R, error) {
 	out := map[mesh.MailboxID]R{}
 	var bad error
@@ -85,7 +85,7 @@ func (v *Mover) note(ctx context.Context, m mesh.MailboxID, d *departure) error 
 	return v.put(ctx, leavingRows+m.String(), d)
 }
 
-// hold lets nobody change a mailbox, nor what belongs to it, until release.
+// hold makes a mailbox and its rows read-only until Release.
 func (v *Mover) hold(ctx context.Context, m mesh.MailboxID) error {
 	err := v.Store.Mail().Hold(m)
 	for _, p := range RowPrefixes(m) {

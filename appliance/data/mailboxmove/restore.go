@@ -22,12 +22,12 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// restorer brings an office or its mail back from a backup.
+// restorer restores an office or its mail from a backup.
 type restorer struct {
 	dependencies
 	job     *job[apitypes.RestoreState]
 	records *recordStore
-	taking  sync.Mutex // held while mail out of a backup comes in
+	taking  sync.Mutex // held while restored mail is received
 }
 
 // OpenedBackup gives read access to the data in a downloaded backup.
@@ -66,7 +66,7 @@ func (rs *restorer) folderDialer(folder string) backup.Dial {
 	}
 }
 
-// branchOnly reports whether an office is one that never gets the key of the backups.
+// branchOnly reports whether an office must never receive the backup key.
 func (rs *restorer) branchOnly(id mesh.NodeID) bool {
 	x, ok := rs.Company.State().Node(id)
 	return ok && x.Member() && !x.Candidate()
@@ -86,7 +86,7 @@ func (rs *restorer) confirm(_ context.Context, r apitypes.RestoreRequest) (apity
 		WithAction("Restore for all users"), nil
 }
 
-// begin does api.Restore where the person lives, or here for who lives at a branch-only office.
+// begin implements api.Restore. It runs at the user's home, or here if that is a branch-only office.
 func (rs *restorer) begin(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
 	if r.Missing && (r.User != "" || r.Office == "") {
 		return out, apitypes.Errorf(apitypes.Usage, "restore.missing", "To restore missing mailboxes, specify an office and no user.")
@@ -155,13 +155,13 @@ type keptBackup struct {
 	isDamaged bool
 }
 
-// restore begins to bring an office or its mail back, and says what it has found.
+// restore starts restoring an office or its mail, and describes the backup that it found.
 func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
 	if err := rs.Lifecycle.CheckStarted(); err != nil {
 		return out, err
 	}
-	// What comes with the key is not refused, since it is here by then: an older office sends it to the
-	// home of a person, and scripts of before give it here.
+	// A request with the key is not refused, because the key has already arrived: an older office sends it to the user's home,
+	// and existing scripts pass it here.
 	if e, ok := errors.AsType[*apitypes.Error](rs.Company.CheckCanAdminister()); ok && r.Key == "" &&
 		apitypes.ActorFromContext(ctx).Name == apitypes.LocalActor {
 		return out, apitypes.Errorf(e.Kind, apitypes.CodeBackupKeyAtBranch,
@@ -216,7 +216,7 @@ func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 	found := src.describe()
 	var then *domain.Machine
 	work := func(ctx context.Context) error { return rs.bring(ctx, r, src, only, then) }
-	if _, ours := rs.Company.State().Node(src.of); !ours { // it is of another company, or this node has none yet
+	if _, ours := rs.Company.State().Node(src.of); !ours { // the backup is another company's, or this node has no company yet
 		lost, err := openLost(ctx, src)
 		if err != nil {
 			return out, err
@@ -325,7 +325,7 @@ func (rs *restorer) restoreUserAsOf(ctx context.Context, r apitypes.RestoreReque
 	})
 }
 
-// find asks who keeps the last backup of an office, which may be gone.
+// find locates the latest backup of an office, which may no longer be a member.
 func (rs *restorer) find(ctx context.Context, office string) (from, of mesh.NodeID, kept backup.Summary, err error) {
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
@@ -396,8 +396,8 @@ func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, sr
 	if err != nil {
 		return err
 	}
-	elsewhere := map[string]int{}     // people, by home
-	silent := map[mesh.NodeID]error{} // homes that take nothing
+	elsewhere := map[string]int{}     // number of users by home
+	silent := map[mesh.NodeID]error{} // homes that accept no restored mail
 	isComplete, skipped := r.User+r.Folder+r.Message == "", len(rs.job.get().Skipped)
 	for _, id := range boxes {
 		if a := arrivals[id]; a.Replica != nil && !a.IsFinal { // the live mailbox is in the backup of its home
@@ -434,7 +434,7 @@ func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, sr
 			return err
 		}
 		if e, ok := errors.AsType[*apitypes.Error](err); ok && strings.HasPrefix(e.Code, "office.") {
-			silent[u.Home] = err // nobody there gets any mail
+			silent[u.Home] = err // skip that office's other users
 		}
 		rs.job.step(func(s *apitypes.RestoreState) { s.Skipped = append(s.Skipped, u.Address+": "+err.Error()) })
 	}
@@ -444,9 +444,9 @@ func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, sr
 	return rs.missed(r, src, elsewhere)
 }
 
-// owner returns who has a mailbox of a backup now, nil for nobody.
+// owner returns the current user of a mailbox in a backup, or nil.
 func (rs *restorer) owner(id mesh.MailboxID, then *domain.Machine) *domain.User {
-	if then == nil { // an address may be somebody else's by now
+	if then == nil { // the address may belong to another user by now
 		u, _ := rs.Company.State().UserByMailbox(id)
 		return u
 	}
@@ -464,8 +464,8 @@ func (rs *restorer) owner(id mesh.MailboxID, then *domain.Machine) *domain.User 
 	return u
 }
 
-// missed returns an error when a restoring brought nothing back for a reason that people
-// can do something about, and notes whose mail has to be restored at another office.
+// missed returns an error if nothing was restored for a reason that the administrator can fix. It also records whose mail
+// must be restored at another office.
 func (rs *restorer) missed(r apitypes.RestoreRequest, src keptBackup, elsewhere map[string]int) error {
 	homes := slices.Sorted(maps.Keys(elsewhere))
 	s := rs.job.get()

@@ -25,18 +25,16 @@ import (
 	"posthouse/mesh/panics"
 )
 
-// The key of the backups opens the mail of all offices, so a branch-only office never gets it. An
-// office that can lead opens the backup and sends each person's mail to such an office. What is
-// restored at the office itself takes the same way, within the process.
+// The backup key opens the mail of all offices, so a branch-only office never receives it. A master candidate opens the
+// backup and sends each user's mail to such an office. A local restore uses the same protocol in process.
 
 const (
-	// restoredPath is where an office takes mail out of a backup, for the person who is named: the
-	// connection becomes a restoredQuestion, what move.GivePart sends, and a restoredReply.
+	// restoredPath is where an office receives restored mail for the user on whose behalf the caller acts. The upgraded
+	// connection carries a restoredQuestion, the output of move.GivePart and a restoredReply.
 	restoredPath     = "/offices/restored-mail"
 	restoredProtocol = "posthouse-restored-mail"
 
-	// awayLimit is how long the mail waits for an office that cannot be reached: a backup takes long
-	// to open again.
+	// awayLimit is how long a restore waits for an unreachable office, because opening the backup again is slow.
 	awayLimit = 15 * time.Minute
 )
 
@@ -95,10 +93,9 @@ type restoredReply struct {
 	Error   string `cbor:"2,keyasint,omitempty"` // why some entries could not be restored
 }
 
-// serve answers another office at restoredPath.
+// serve handles restoredPath.
 func (rs *restorer) serve(w http.ResponseWriter, r *http.Request) {
-	// An office is believed about its own people, and one that can lead about all: only such a one
-	// can name somebody who lives here.
+	// An office is trusted for its own users and a master candidate for all, so only a candidate can name a user who is hosted here.
 	u, ok := rs.Company.State().Login(apitypes.ActorFromContext(r.Context()).Name)
 	if !ok || u.Home != rs.Offices.Self() {
 		http.Error(w, "This office accepts restored mail only for its own users, and only from a master candidate.", http.StatusForbidden)
@@ -118,7 +115,7 @@ func (rs *restorer) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// take adds what comes out of a backup to the mailbox of somebody who lives here.
+// take adds restored mail to a local user's mailbox.
 func (rs *restorer) take(ctx context.Context, conn io.ReadWriter, u *domain.User) error {
 	c := move.NewConn(conn)
 	var q restoredQuestion
@@ -149,7 +146,7 @@ func (rs *restorer) take(ctx context.Context, conn io.ReadWriter, u *domain.User
 		if err != nil {
 			a.Error = err.Error()
 		}
-		return nil // the mail is there
+		return nil // the mail was restored
 	})
 	if err != nil {
 		return err
@@ -157,7 +154,7 @@ func (rs *restorer) take(ctx context.Context, conn io.ReadWriter, u *domain.User
 	return c.Write(&a)
 }
 
-// to calls f with a connection to the home of a person, which takes what comes out of a backup.
+// to calls f with a connection on which the user's home receives restored mail.
 func (rs *restorer) to(ctx context.Context, u *domain.User, f func(*move.Conn) error) error {
 	if u.Home == rs.Offices.Self() {
 		here, there := net.Pipe()
@@ -213,8 +210,8 @@ func away(office string) error {
 	return apitypes.Errorf(apitypes.Unavailable, "office.away", "%s is not responding.", office)
 }
 
-// mailbox adds the messages of a mailbox in a backup that are in no folder of a person's now, and
-// what belongs to it beside mail. source is passed on in restoredQuestion.
+// mailbox restores the messages of a mailbox in a backup that are in none of the user's folders, and the mailbox's other
+// data. source is passed on in restoredQuestion.
 func (rs *restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.MailboxID, u *domain.User, r apitypes.RestoreRequest,
 	source *backupSource) error {
 	was, err := old.Mail.Mailbox(from)
@@ -284,8 +281,8 @@ func (rs *restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 	}
 }
 
-// chosen returns what a request asks for of a mailbox in a backup. One person's mail goes into a
-// folder "Restored", everybody's to where it was.
+// chosen returns the part of a mailbox in a backup that a request selects. A single user's mail goes into the folder
+// "Restored", and the mail of all users into its original folders.
 func chosen(was *mailstore.Mailbox, r apitypes.RestoreRequest) (p move.Part, err error) {
 	var names []string
 	for _, x := range was.Folders() {
@@ -311,7 +308,7 @@ func chosen(was *mailstore.Mailbox, r apitypes.RestoreRequest) (p move.Part, err
 	}, nil
 }
 
-// within reports whether a folder is another one or below it.
+// within reports whether name is folder or one of its subfolders.
 func within(name, folder string) bool {
 	return strings.EqualFold(name, folder) ||
 		len(name) > len(folder) && name[len(folder)] == '/' && strings.EqualFold(name[:len(folder)], folder)

@@ -11,17 +11,15 @@ import (
 )
 
 const (
-	// silence is how long the other end of a copy may neither say nor take anything: meanwhile it reads a
-	// large mailbox, writes many calendars, or waits for the old mail of somebody else.
+	// silence is how long the other end may neither send nor receive, while it reads a large mailbox, writes many calendars or
+	// waits for another user's old mail.
 	silence = 10 * time.Minute
-	// dialLimit bounds the way to another office, and currentLimit the wait for what the master has:
-	// whoever needs them tries again.
+	// dialLimit bounds connecting to another office, and currentLimit catching up with the master. Their callers retry.
 	dialLimit    = 30 * time.Second
 	currentLimit = time.Minute
 )
 
-// progressConn is a stream on which each read and each write has its own deadline, until SetDeadline
-// gives it one for all.
+// progressConn is a stream on which each read and write has its own deadline, until SetDeadline sets a common one.
 type progressConn struct {
 	net.Conn
 	mu    sync.Mutex
@@ -58,7 +56,7 @@ func (p *progressConn) Write(b []byte) (int, error) {
 	return p.Conn.Write(b)
 }
 
-// dial opens a stream for a copy.
+// dial opens a stream for copying a mailbox.
 func (v *Mover) dial(ctx context.Context, to mesh.NodeID) (*progressConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialLimit)
 	defer cancel()
