@@ -19,7 +19,6 @@ import (
 	"posthouse/appliance/data/retention"
 	"posthouse/appliance/data/takeover"
 	"posthouse/appliance/mailflow/officemail"
-	"posthouse/appliance/monitor/metrics"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
@@ -218,10 +217,9 @@ func (sg *storage) openStore(ctx context.Context) error { return openStore(ctx, 
 func (sg *storage) housekeep(ctx context.Context) error {
 	return sg.local.Housekeep(ctx, sg.n.mailboxes.CleanUp)
 }
-func (sg *storage) closeStore()               { sg.local.Close() }
-func (sg *storage) showStore()                { sg.local.UpdateAlerts() }
-func (sg *storage) figures() []metrics.Metric { return sg.local.Metrics() }
-func (sg *storage) postmaster() string        { return officemail.Postmaster(sg.n.host("mail")) }
+func (sg *storage) closeStore()        { sg.local.Close() }
+func (sg *storage) showStore()         { sg.local.UpdateAlerts() }
+func (sg *storage) postmaster() string { return officemail.Postmaster(sg.n.host("mail")) }
 
 type (
 	VerifyResult = offline.VerifyResult
