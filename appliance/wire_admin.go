@@ -117,7 +117,8 @@ func (n *Node) newConsole() (*ui.Server, error) {
 		IsMailbox: n.logins.IsMailbox, AdminHasMailbox: n.logins.AdminHasMailbox, IsAdministrator: n.logins.IsAdministrator,
 		CompanyName: n.company().Name, IsAllowedAddr: n.ofOffice, PublicRoutes: n.parts.web(), CheckReady: n.life.CheckReady,
 		ProviderLabel: func() string { return signin.ProviderLabel(n.state) }, TimeZone: n.company().TimeZone,
-		Language: n.company().ChosenLanguage, LogoURL: n.logo.URL, Version: n.version, Log: n.logger("web"),
+		WaitUntilCaughtUp: n.company().WaitUntilCaughtUp, Language: n.company().ChosenLanguage,
+		LogoURL: n.logo.URL, Version: n.version, Log: n.logger("web"),
 		Metrics: metrics.New(n.status.Status, func() []metrics.Metric {
 			return slices.Concat(n.storage.local.Metrics(), n.failover.Metrics(), n.disk.Metrics())
 		})})

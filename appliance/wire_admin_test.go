@@ -1,10 +1,24 @@
 package appliance
 
 import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/webapp/browsertest"
 )
 
 // Reading the status must not signal a change, or a watcher would never rest.
@@ -26,4 +40,178 @@ func TestReadingTheStatusSignalsNoChange(t *testing.T) {
 		}
 	}
 	t.Error("every read signals a change")
+}
+
+// consoleTest is an office with a signed-in administrator and the shared mailbox sales, whose members are anna and hugo.
+type consoleTest struct {
+	t      *testing.T
+	ctx    context.Context
+	node   *api.Client
+	server *httptest.Server
+}
+
+const salesAddress = "sales@company.test"
+
+func newConsoleTest(t *testing.T) *consoleTest {
+	n, _ := running(t, t.TempDir())
+	c := &consoleTest{t: t, node: n.API(),
+		ctx: apitypes.WithActor(t.Context(), apitypes.Actor{Name: apitypes.LocalActor, Role: apitypes.CompanyAdmin})}
+	c.check(api.Init.Do(c.ctx, c.node, apitypes.InitRequest{Domain: "company.test", AdminName: "admin", AdminPassword: "correct horse"}))
+	for _, name := range []string{"anna", "hugo", "ida", "petr"} {
+		c.check(api.CreateUser.Do(c.ctx, c.node, apitypes.UserChange{Address: name + "@company.test"}))
+	}
+	c.check(api.CreateSharedMailbox.Do(c.ctx, c.node,
+		apitypes.SharedMailboxChange{Address: salesAddress, Name: new("Sales"), Add: []string{"anna", "hugo"}}))
+	console, err := n.newConsole()
+	c.check(err)
+	c.server = httptest.NewTLSServer(console.PublicHandler())
+	t.Cleanup(c.server.Close)
+	c.server.Client().Jar, _ = cookiejar.New(nil)
+	c.post("/login", url.Values{"name": {"admin"}, "password": {"correct horse"}}, http.StatusOK)
+	return c
+}
+
+func (c *consoleTest) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *consoleTest) read(response *http.Response, err error) (status int, page string) {
+	c.check(err)
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	c.check(err)
+	return response.StatusCode, string(body)
+}
+
+func (c *consoleTest) post(path string, form url.Values, want int) string {
+	c.t.Helper()
+	status, page := c.read(c.server.Client().PostForm(c.server.URL+path, form))
+	if status != want {
+		c.t.Errorf("%s: status %d, want %d: %s", path, status, want, regexp.MustCompile(`role="alert".*`).FindString(page))
+	}
+	return page
+}
+
+var editFormPattern = regexp.MustCompile(`action="([^"]*)"[^>]*><input type="hidden" name="shown_values" value="([^"]*)"`)
+
+// formsOf returns the visible fields of a page's edit forms, by action.
+func (c *consoleTest) formsOf(page string) map[string]url.Values {
+	forms := map[string]url.Values{}
+	for _, m := range editFormPattern.FindAllStringSubmatch(page, -1) {
+		var shown struct{ Values url.Values }
+		encoded, err := base64.RawURLEncoding.DecodeString(m[2])
+		c.check(errors.Join(err, json.Unmarshal(encoded, &shown)))
+		shown.Values.Set("shown_values", m[2])
+		forms[m[1]] = shown.Values
+	}
+	return forms
+}
+
+func (c *consoleTest) open(path string) map[string]url.Values {
+	_, page := c.read(c.server.Client().Get(c.server.URL + path))
+	return c.formsOf(page)
+}
+
+func (c *consoleTest) changeSales(name string, add, remove []string) {
+	change := apitypes.SharedMailboxChange{Address: salesAddress, Add: add, Remove: remove}
+	if name != "" {
+		change.Name = &name
+	}
+	c.check(api.ChangeSharedMailbox.Do(c.ctx, c.node, change))
+}
+
+func (c *consoleTest) expectSales(want string) {
+	c.t.Helper()
+	all, err := api.SharedMailboxes.Call(c.ctx, c.node)
+	c.check(err)
+	members := strings.Join(slices.Sorted(slices.Values(all[0].Members)), " ")
+	if got := all[0].Name + ": " + strings.ReplaceAll(members, "@company.test", ""); got != want {
+		c.t.Errorf("the mailbox is %q, want %q", got, want)
+	}
+}
+
+func TestOpenFormKeepsLaterChangesToASharedMailbox(t *testing.T) {
+	c := newConsoleTest(t)
+	const action = "/act/shared-set"
+	form := c.open("/people/shared")[action]
+	c.changeSales("", []string{"ida"}, []string{"hugo"})
+	form.Set("title", "Sales team")
+	c.post(action, form, http.StatusOK)
+	c.expectSales("Sales team: anna ida")
+
+	form.Set("members", "hugo@company.test\r\npetr@company.test") // removes anna and adds petr
+	c.post(action, form, http.StatusOK)
+	c.expectSales("Sales team: ida petr")
+
+	form.Set("title", "Shop")
+	page := c.post(action, form, http.StatusConflict)
+	c.expectSales("Sales team: ida petr")
+	if !strings.Contains(page, "changed “Name” to “Sales team”") || !strings.Contains(page, `name="title" value="Shop"`) {
+		t.Errorf("the page does not name the field or has lost the input:\n%s", page)
+	}
+	again := c.formsOf(page)[action]
+	again.Set("title", "Shop")
+	c.post(action, again, http.StatusOK)
+	c.expectSales("Shop: ida petr")
+
+	c.check(api.DeleteUser.Do(c.ctx, c.node, salesAddress))
+	c.post(action, again, http.StatusConflict)
+}
+
+func TestOpenFormKeepsLaterChangesToTheSettings(t *testing.T) {
+	c := newConsoleTest(t)
+	form := c.open("/domain")["/act/settings"]
+	c.check(api.ChangeSettings.Do(c.ctx, c.node, apitypes.SettingsChange{Recall: new(false), MaxMessageBytes: new(int64(50_000_000))}))
+	form.Set("largest", "5000")
+	c.post("/act/settings", form, http.StatusOK)
+	if s, err := api.Settings.Call(c.ctx, c.node); err != nil || s.Recall || s.Quota != 5000<<20 || s.MaxMessageBytes != 50_000_000 {
+		t.Errorf("got %+v, %v", s, err)
+	}
+}
+
+func TestUnchangedFormsCanBeSaved(t *testing.T) {
+	c := newConsoleTest(t)
+	c.check(errors.Join(api.CreateRoom.Do(c.ctx, c.node, apitypes.RoomChange{Address: "room@company.test"}),
+		api.PutGroup.Do(c.ctx, c.node, apitypes.GroupChange{Group: apitypes.Group{Address: "a+b@company.test", Members: []string{"anna"}}}),
+		api.CreateAlias.Do(c.ctx, c.node, apitypes.Alias{Address: "first.last@company.test", Target: "anna@company.test"}),
+		api.CreateMailingList.Do(c.ctx, c.node, apitypes.MailingListChange{Address: "news@company.test", Moderators: &[]string{"anna"}}),
+		api.PutDevice.Do(c.ctx, c.node, apitypes.Device{Name: "scanner", Network: "10.0.0.7", Sender: "anna@company.test"}),
+		api.SetNamedNetwork.Do(c.ctx, c.node, apitypes.NetworkDefinition{Name: "vpn", Addresses: []string{"10.8.0.0/24"}})))
+	for _, path := range []string{"/domain", "/mail", "/rooms", "/devices", "/people", "/people/shared", "/people/groups", "/people/retention",
+		"/people/edit?address=anna@company.test", "/people/lists/edit?list=news@company.test", "/system", "/system/office?name=hq",
+		"/security", "/security/access"} {
+		forms := c.open(path)
+		if len(forms) == 0 {
+			t.Errorf("%s has no edit form", path)
+		}
+		for action, form := range forms {
+			if action != "/act/user-leave" {
+				c.post(action, form, http.StatusOK)
+			}
+		}
+	}
+	c.expectSales("Sales: anna hugo")
+}
+
+func TestPartOpenFormReportsAConflict(t *testing.T) {
+	c, b := newConsoleTest(t), browsertest.Start(t)
+	b.AllowErrors("409")
+	b.Open(c.server.URL + "/login")
+	b.Fill("[name=name]", "admin")
+	b.Fill("[name=password]", "correct horse\n")
+	b.WaitVisible("#state")
+	b.Open(c.server.URL + "/people/shared")
+	const form = "[action='/act/shared-set'] "
+	b.Click("details.needs summary")
+	b.Fill(form+"[name=title]", "Shop")
+	c.changeSales("Sales team", []string{"ida"}, []string{"hugo"})
+	b.Click(form + "button.main")
+	b.WaitText(form+"[role=alert]", "changed “Name” to “Sales team”")
+	c.expectSales("Sales team: anna ida")
+	b.Click(form + "button.main")
+	b.WaitText(".said", "Saved.")
+	c.expectSales("Shop: anna ida")
 }

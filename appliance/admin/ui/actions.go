@@ -17,8 +17,8 @@ import (
 	"posthouse/mailstore/access"
 )
 
-// done is what a page says after a button was pressed: nothing, and the page before is
-// shown again; or something that people have to see, such as a password.
+// done is the result of an action. Without Text, the browser returns to Back. Text gets a page of its own, for
+// something that the user must see, such as a password.
 type done struct {
 	Back    string // path of the page to return to
 	Text    string
@@ -30,8 +30,7 @@ type done struct {
 	LetterUser string
 }
 
-// act does what a button says, and shows the page again: from pages, with the reason, when
-// it was not done.
+// act returns the handler for a form. If f fails, pages renders the form's page again with the error.
 func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		who := s.actor(r)
@@ -42,7 +41,7 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 		if first(w, r, who, "/?"+undoneField+"=yes") {
 			return
 		}
-		limit := int64(1 << 20)
+		limit := int64(2 << 20)
 		if strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/") { // with a file
 			limit = maxUpload
 		}
@@ -53,12 +52,18 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 		}
 		q := &inquiry{form: r.PostForm, answer: r.PostForm[confirmField], person: pressed(r), called: s.d.DisplayName,
 			successor: strings.TrimSpace(r.PostFormValue(successorField)), server: s}
-		d, err := f(q.confirming(apitypes.WithActor(r.Context(), who)), r)
+		var d done
+		r, back, err := s.mergeEdit(r, pages) // q.form stays as submitted, so that it is merged again after a confirmation
+		if d.Back = back; err == nil {
+			d, err = f(q.confirming(apitypes.WithActor(r.Context(), who)), r)
+		}
 		p, shown := errors.AsType[*page](err)
 		asked, asks := errors.AsType[*question](err)
 		switch {
 		case asks:
-			asked.Back = typedAgain(cmp.Or(d.Back, "/"))
+			if asked.Back = typedAgain(cmp.Or(d.Back, "/")); asked.form != nil {
+				q.form = asked.form
+			}
 			s.render(w, r, http.StatusOK, "question",
 				map[string]any{"Title": asked.ActionLabel + "?", "Question": asked, "Action": r.URL.Path, "Form": q.form, "Successor": q.successor})
 		case shown:
@@ -69,10 +74,8 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 				e.NextStep = q.withHandovers(e.NextStep)
 				err = &e
 			}
-			again := r.Clone(context.WithValue(r.Context(), undoneKey{}, err))
-			again.Method, again.Form, again.PostForm = http.MethodGet, nil, nil
-			again.URL, _ = r.URL.Parse(cmp.Or(d.Back, "/")) // one of ours
-			pages.ServeHTTP(w, again)
+			page, _ := r.URL.Parse(cmp.Or(d.Back, "/")) // a path of the console
+			pages.ServeHTTP(w, asPageRequest(context.WithValue(r.Context(), undoneKey{}, err), r, page))
 		case d.Text == "":
 			if q.person && !d.Quiet {
 				d.Back = s.say(r, d.Back, q.withHandovers(cmp.Or(d.Message, q.done, answer(r.URL.Path))))
@@ -211,6 +214,7 @@ func (s *Server) acts() map[string]action {
 			return done{Back: "/rooms"}, err
 		},
 		"room-set": func(ctx context.Context, r *http.Request) (done, error) {
+			dropUnchanged(r)
 			c, err := roomOf(r)
 			if err == nil {
 				err = api.ChangeRoom.Do(ctx, s.node, c)
@@ -344,6 +348,7 @@ func megabytes(r *http.Request, field string) (*int64, error) {
 }
 
 func (s *Server) changeSettings(ctx context.Context, r *http.Request) (done, error) {
+	dropUnchanged(r)
 	var c apitypes.SettingsChange
 	for field, to := range map[string]**string{"smarthost": &c.Smarthost, "client_name": &c.ClientName, "postmaster": &c.Postmaster,
 		"acme": &c.ACME, "time_zone": &c.TimeZone, "language": &c.Language,

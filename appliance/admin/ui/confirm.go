@@ -52,6 +52,7 @@ type question struct {
 	apitypes.Confirmation
 	Problem string // why the answer was rejected
 	Back    string
+	form    url.Values // replaces the submitted form, if the action has added to it
 }
 
 // Error returns the confirmation text. It makes a confirmation an error value, so that a form handler

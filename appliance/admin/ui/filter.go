@@ -52,6 +52,7 @@ func (s *Server) checkMail(ctx context.Context, r *http.Request) (done, error) {
 
 // changeFilter saves the card's form.
 func (s *Server) changeFilter(ctx context.Context, r *http.Request) (done, error) {
+	dropUnchanged(r)
 	set := map[string]string{}
 	for _, name := range []string{"spam", "when-down", "allow", "block", "attachments", "hourly", "inspect-zip",
 		"encrypted-archives", "junk-score", "spam-score"} {

@@ -56,7 +56,7 @@ func (s *Server) previewFooter(ctx context.Context, x *frame, q apitypes.FooterQ
 func (s *Server) setFooter(ctx context.Context, r *http.Request) (done, error) {
 	name, draft := r.PostFormValue("name"), apitypes.FooterTemplate{Text: r.PostFormValue("text"), HTML: r.PostFormValue("html")}
 	d := done{Back: footerURL(name), Message: i18n.Text("Saved. External mail now gets this footer.")}
-	if r.PostFormValue("preview") == "" {
+	if r.PostFormValue(previewField) == "" {
 		return d, api.SetFooter.Do(ctx, s.node, apitypes.FooterChange{Domain: name, Template: draft})
 	}
 	x := frame{Actor: apitypes.ActorFromContext(ctx)}

@@ -160,6 +160,7 @@ func (s *Server) addMailingList(ctx context.Context, r *http.Request) (done, err
 }
 
 func (s *Server) changeMailingList(ctx context.Context, r *http.Request) (done, error) {
+	dropUnchanged(r)
 	list := r.PostFormValue("list")
 	return done{Back: mailingListURL(list)}, api.ChangeMailingList.Do(ctx, s.node, mailingListChange(list, r))
 }

@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	leaveForm = regexp.MustCompile(`(?s)<form method="post" action="/act/user-leave">.*?</form>`)
+	leaveForm = regexp.MustCompile(`(?s)method="post" action="/act/user-leave">.*?</form>`)
 	input     = regexp.MustCompile(`<input [^>]*>`)
 	attribute = regexp.MustCompile(`(name|type|value)="([^"]*)"`)
 	textarea  = regexp.MustCompile(`(?s)<textarea name="([^"]*)"[^>]*>\n?(.*?)</textarea>`)

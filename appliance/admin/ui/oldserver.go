@@ -122,7 +122,7 @@ func askToTrust(l *i18n.Language, r *http.Request, host, field, fingerprint stri
 		return errUntrustedServer(host)
 	}
 	r.PostForm.Set(field, fingerprint)
-	return &question{Confirmation: apitypes.Confirmation{ActionLabel: l.T("Trust this certificate"),
+	return &question{form: r.PostForm, Confirmation: apitypes.Confirmation{ActionLabel: l.T("Trust this certificate"),
 		Text:  l.T("The certificate for %s is not signed by a trusted certificate authority. Is this your server?", host),
 		Lines: []string{l.T("Fingerprint: %s", fingerprint)}}}
 }

@@ -171,7 +171,11 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, code int, name s
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(code)
-	w.Write(b.Bytes())
+	var unsaved *edit
+	if r.Context().Value(undoneKey{}) != nil || r.PostForm.Has(previewField) {
+		unsaved, _ = r.Context().Value(editKey{}).(*edit)
+	}
+	w.Write(addShownValues(b.Bytes(), unsaved))
 }
 
 const mostRows = 200 // of a table

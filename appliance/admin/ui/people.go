@@ -40,6 +40,7 @@ func (s *Server) addPerson(ctx context.Context, r *http.Request) (done, error) {
 }
 
 func (s *Server) changePerson(ctx context.Context, r *http.Request) (done, error) {
+	dropUnchanged(r)
 	c := apitypes.UserChange{Address: r.PostFormValue("address"), Name: given(r, "title")}
 	d := done{Back: person(c.Address)}
 	switch r.PostFormValue("do") {
@@ -61,8 +62,7 @@ func (s *Server) changePerson(ctx context.Context, r *http.Request) (done, error
 		off := r.PostFormValue("do") == "disable"
 		c.Name, c.Disabled = nil, &off
 	default:
-		hidden, titles := r.PostFormValue("hidden") != "", r.PostFormValue("titles") != ""
-		c.Hidden, c.ShowsEventTitles = &hidden, &titles
+		c.Hidden, c.ShowsEventTitles = checkbox(r, "hidden"), checkbox(r, "titles")
 		if as := names(r.PostFormValue("send_as")); r.PostForm.Has("send_as") {
 			c.SendAs = &as
 		}

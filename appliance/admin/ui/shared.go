@@ -14,15 +14,16 @@ func (s *Server) sharedPage(ctx context.Context, x *frame, _ *http.Request) (err
 	return err
 }
 
-// changeShared makes a shared mailbox, or changes one.
+// changeShared creates or changes a shared mailbox.
 func (s *Server) changeShared(do api.Op[apitypes.SharedMailboxChange, apitypes.SharedMailbox]) action {
 	return func(ctx context.Context, r *http.Request) (done, error) {
+		dropUnchanged(r)
 		c := apitypes.SharedMailboxChange{Address: s.address(ctx, r, "address"), Name: given(r, "title"), Home: given(r, "home")}
-		everybody := r.PostFormValue("everybody") != ""
-		c.ReadableByAll = &everybody
+		c.ReadableByAll = checkbox(r, "everybody")
 		for field, to := range map[string]**[]string{"members": &c.Members, "readers": &c.Readers} {
 			people := names(r.PostFormValue(field))
-			if len(people) > 0 || do == api.ChangeSharedMailbox { // who got the mail before uses a new one
+			// Without a list, a new mailbox takes over the recipients of the group or alias that it replaces.
+			if len(people) > 0 || do == api.ChangeSharedMailbox && isChanged(r, field) {
 				*to = &people
 			}
 		}

@@ -116,6 +116,8 @@ type Deps struct {
 	IsAllowedAddr func(netip.Addr) bool
 	// PublicRoutes maps http.ServeMux patterns to the handlers that are open to the whole Internet.
 	PublicRoutes map[string]http.Handler
+	// WaitUntilCaughtUp, if not nil, blocks until this office has applied every committed change.
+	WaitUntilCaughtUp func(context.Context) error
 	// CheckReady returns nil if the node accepts mail.
 	CheckReady func() error
 	// TimeZone returns the time zone for displayed times. If TimeZone is nil, the machine's time

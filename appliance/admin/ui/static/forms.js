@@ -21,10 +21,11 @@
     history.replaceState(null, "", asked);
   }
   const page = location.pathname.startsWith("/act/") && last ? last.page : location.pathname + location.search;
-  const form = again && last && [...document.forms].find((f) => f.action === last.action && f.elements.length === last.values.length
-    && [...f.elements].every((x, i) => x.type !== "hidden" || x.name === "seen" || x.value === last.values[i]));
+  const filled = document.querySelector("form[data-typed]"); // by the server
+  const form = filled || again && last && [...document.forms].find((f) => f.action === last.action && f.elements.length === last.values.length
+    && [...f.elements].every((x, i) => x.type !== "hidden" || x.name === "seen" || x.name === "shown_values" || x.value === last.values[i]));
   if (form) {
-    [...form.elements].forEach((x, i) => { if (x.type !== "file") x[x.type === "checkbox" ? "checked" : "value"] = last.values[i]; });
+    [...form.elements].forEach((x, i) => { if (!filled && x.type !== "file") x[x.type === "checkbox" ? "checked" : "value"] = last.values[i]; });
     form.dataset.typed = ""; // live.js leaves it
     for (let d = form.closest("details"); d; d = d.parentElement.closest("details")) d.open = true;
     if (why && form.querySelector("label")) form.prepend(why); // not beside a lone button

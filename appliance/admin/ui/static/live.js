@@ -27,7 +27,7 @@
   };
 
   // What a panel's forms would act on, or its title: rows come and go above an open one.
-  const holds = (panel) => [...panel.querySelectorAll("form, [type=hidden]")].map((x) => x.getAttribute("action") ?? x.value).join("\n") || panel.querySelector("summary").textContent;
+  const holds = (panel) => [...panel.querySelectorAll("form, [type=hidden]:not([name=shown_values])")].map((x) => x.getAttribute("action") ?? x.value).join("\n") || panel.querySelector("summary").textContent;
 
   const refresh = async () => {
     if (busy) { again = true; return; }

@@ -1,0 +1,79 @@
+package ui
+
+import (
+	"errors"
+	"io"
+	"net/url"
+	"reflect"
+	"strings"
+	"testing"
+
+	"posthouse/appliance/core/apitypes"
+)
+
+func TestMergeEdit(t *testing.T) {
+	const shown = "name=Sales&open=yes&mode=a&list=anna%0D%0Ahugo&secret="
+	form := func(attributes, name, open, mode, list string) string {
+		return `<form data-edit-url="/x" ` + attributes + `><input type="hidden" name="id" value="7">` +
+			`<label>Name <input name="name" value="` + name + `"></label><input type="checkbox" name="open" value="yes" ` + open + `>` +
+			`<label>Mode <select name="mode"><option value="a">First</option><option value="b" ` + mode + `>Second</option></select></label>` +
+			`<textarea name="list" data-list>` + list + `</textarea><input type="password" name="secret"></form>`
+	}
+	for _, c := range []struct{ name, current, changes, want, conflict string }{
+		{"only others changed", form("", "Shop", "", "selected", "ida"), "", "name=Shop&mode=b&list=ida", ""},
+		{"different fields", form("", "Sales", "", "", "anna\nhugo"), "name=Shop", "name=Shop&mode=a&list=anna%0Ahugo", ""},
+		{"the same change", form("", "Shop", "", "", ""), "name=Shop", "name=Shop&mode=a&list=", ""},
+		{"both changed the list", form("", "Sales", "", "", "anna\nida"), "list=hugo,petr,ida", "name=Sales&mode=a&list=ida%0Apetr", ""},
+		{"the same field", form("", "Store", "checked", "", ""), "name=Shop", "name=Shop&open=yes&mode=a&list=", "“Name” to “Store”"},
+		{"coupled fields", form("data-coupled", "Sales", "checked", "selected", "anna\nhugo"), "secret=x",
+			"name=Sales&open=yes&mode=b&list=anna%0Ahugo&secret=x", "“Mode” to “Second”"},
+	} {
+		before, _ := url.ParseQuery(shown)
+		submitted, _ := url.ParseQuery(shown + "&id=6&button=save")
+		changes, _ := url.ParseQuery(c.changes)
+		for name := range changes {
+			submitted[name] = changes[name]
+		}
+		e := edit{merged: url.Values{}, changed: map[string]bool{}}
+		for e.current = range editForms([]byte(c.current)) {
+		}
+		want, _ := url.ParseQuery(c.want + "&id=7&button=save")
+		want.Set("secret", want.Get("secret"))
+		conflict, isConflict := errors.AsType[*apitypes.Error](e.merge(before, submitted))
+		if !reflect.DeepEqual(e.merged, want) || isConflict != (c.conflict != "") || isConflict && !strings.Contains(conflict.Text, c.conflict) {
+			t.Errorf("%s: got %v, %v; want %v, %q", c.name, e.merged, conflict, want, c.conflict)
+		}
+	}
+}
+
+// A form that its URL does not show exactly once could never be saved, or would be merged with another one.
+func TestEditFormsAreFoundAtTheirURLs(t *testing.T) {
+	s, ops := newServer(t)
+	ops.devices = []apitypes.Device{{Name: evil}, {Name: "50% #2"}}
+	h := s.PublicHandler()
+	cookie := login(t, h)
+	load := func(path string) []byte {
+		path, _, _ = strings.Cut(path, "#")
+		page, _ := io.ReadAll(browser(h, "GET", path, "", cookie).Body)
+		return page
+	}
+	for _, path := range []string{"/devices", "/mail", "/people", "/people/edit?address=" + url.QueryEscape(evil), "/people/directories",
+		"/people/groups", "/system/office?name=" + url.QueryEscape(evil), "/rooms", "/domain", "/system", retentionPath} {
+		forms := 0
+		for f := range editForms(load(path)) {
+			forms++
+			matches := 0
+			for other := range editForms(load(f.url)) {
+				if other.action == f.action && other.url == f.url {
+					matches++
+				}
+			}
+			if _, err := url.Parse(f.url); err != nil || matches != 1 {
+				t.Errorf("%s: %s shows the form %s %d times, %v", path, f.url, f.action, matches, err)
+			}
+		}
+		if forms == 0 {
+			t.Errorf("%s has no edit form", path)
+		}
+	}
+}
