@@ -27,7 +27,7 @@ func newLog(t *testing.T) *Log {
 	l := New(hq.Host())
 	hq.Start(l.Part())
 	var err error
-	hq.Publisher, err = publish.New(publish.Deps{Self: hq.ID, Rows: noRows{}, Now: time.Now,
+	hq.Publisher, err = publish.New(publish.Deps{Self: hq.ID, Rows: noRows{}, Now: time.Now, Changed: func() {},
 		Kinds: map[string]publish.Audience{PublicationKind: publish.Candidates}, Name: mesh.NodeID.String, Logger: hq.Env.Logger})
 	if err != nil {
 		t.Fatal(err)
