@@ -9,39 +9,40 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/users/references/effects"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// dnsLimit bounds a look into the DNS, for which a person waits.
+// dnsLimit is short, because a user is waiting for the lookup.
 const dnsLimit = 3 * time.Second
 
 // addresses returns the addresses of people, groups and aliases in a domain.
-func (qs *Builder) addresses(d *domain.Domain) (out []string) {
+func (b *Builder) addresses(d *domain.Domain) (out []string) {
 	add := func(a string) {
 		_, name, _ := strings.Cut(a, "@")
-		if x, ok := qs.h.Company.State().LocalDomain(name); ok && x.ID == d.ID {
+		if x, ok := b.h.Company.State().LocalDomain(name); ok && x.ID == d.ID {
 			out = append(out, a)
 		}
 	}
-	for _, u := range qs.h.Company.State().Users() {
+	for _, u := range b.h.Company.State().Users() {
 		add(u.Address)
 	}
-	for _, g := range qs.h.Company.State().Groups() {
+	for _, g := range b.h.Company.State().Groups() {
 		add(g.Address)
 	}
-	for _, a := range qs.h.Company.State().Aliases() {
+	for _, a := range b.h.Company.State().Aliases() {
 		add(a.Address)
 	}
 	return out
 }
 
-func (qs *Builder) domain(name string) (*domain.Domain, error) {
-	if err := qs.h.Company.CheckCanAdminister(); err != nil {
+func (b *Builder) domain(name string) (*domain.Domain, error) {
+	if err := b.h.Company.CheckCanAdminister(); err != nil {
 		return nil, err
 	}
-	if d, ok := qs.h.Company.State().LocalDomain(name); ok {
+	if d, ok := b.h.Company.State().LocalDomain(name); ok {
 		return d, nil
 	}
 	return nil, apitypes.Errorf(apitypes.NotFound, "domain.unknown", "%s is not one of the company's mail domains.", name)
@@ -49,8 +50,8 @@ func (qs *Builder) domain(name string) (*domain.Domain, error) {
 
 // ChangeDomain returns the confirmation for api.ChangeDomain. Confirmation is required for a
 // rename, which changes every address in the domain.
-func (qs *Builder) ChangeDomain(ctx context.Context, r apitypes.DomainChange) (apitypes.Confirmation, error) {
-	d, err := qs.domain(r.Name)
+func (b *Builder) ChangeDomain(ctx context.Context, r apitypes.DomainChange) (apitypes.Confirmation, error) {
+	d, err := b.domain(r.Name)
 	if err != nil || r.NewName == nil || mesh.DomainKey(*r.NewName) == mesh.DomainKey(d.Name) {
 		return apitypes.Confirmation{}, err
 	}
@@ -60,13 +61,12 @@ func (qs *Builder) ChangeDomain(ctx context.Context, r apitypes.DomainChange) (a
 			"%q is not a valid mail domain. Enter the full name, such as company.com.",
 			to)
 	}
-	all := qs.addresses(d)
-	q := apitypes.Confirmation{Text: fmt.Sprintf("%s in %s will get the new domain name %s. The old addresses will continue to work.",
-		apitypes.Pluralize(len(all), "address", "addresses"), d.Name, to),
-		ActionLabel: "Rename " + d.Name + " to " + to, RequiredInput: to,
-		SuccessMessage: fmt.Sprintf("All addresses now end in %s. Addresses in %s continue to work.", to, d.Name)}
-	if len(all) == 1 {
-		q.Text = fmt.Sprintf("1 address in %s will get the new domain name %s. The old address will continue to work.", d.Name, to)
+	all := b.addresses(d)
+	q := apitypes.Confirmf("%s in %s will get the new domain name %s. The old addresses will continue to work.",
+		apitypes.Pluralize(len(all), "address", "addresses"), d.Name, to).WithAction("Rename %s to %s", d.Name, to).
+		WithSuccess("All addresses now end in %s. Addresses in %s continue to work.", to, d.Name)
+	if q.RequiredInput = to; len(all) == 1 {
+		q = q.WithText("1 address in %s will get the new domain name %s. The old address will continue to work.", d.Name, to)
 	}
 	var then []string
 	for _, a := range all[:min(len(all), 3)] {
@@ -74,51 +74,53 @@ func (qs *Builder) ChangeDomain(ctx context.Context, r apitypes.DomainChange) (a
 		then = append(then, name+"@"+to)
 	}
 	if len(then) > 0 {
-		q.Lines = append(q.Lines, "The new addresses will include "+strings.Join(then, ", ")+".")
+		q = q.WithLine("The new addresses will include %s.", strings.Join(then, ", "))
 	}
-	list, err := qs.d.ListReferences(ctx, apitypes.ReferenceQuery{Domain: d.Name})
-	q.Lines = append(append(q.Lines, qs.published(ctx, to)), effects.DescribeRename(list)...)
+	list, err := b.d.ListReferences(ctx, apitypes.ReferenceQuery{Domain: d.Name})
+	q = q.WithLine("%v", b.describeMX(ctx, to))
+	q.Lines = append(q.Lines, effects.DescribeRename(list)...)
 	return q, err
 }
 
-// published says whether the DNS leads mail for a domain to one of our offices.
-func (qs *Builder) published(ctx context.Context, name string) string {
+// describeMX reports whether the MX records of a domain point to one of the offices.
+func (b *Builder) describeMX(ctx context.Context, name string) *phrase.Message {
 	ctx, cancel := context.WithTimeout(ctx, dnsLimit)
 	defer cancel()
-	found, err := qs.h.Env.Resolver.LookupMX(ctx, name)
+	found, err := b.h.Env.Resolver.LookupMX(ctx, name)
 	if missing, ok := errors.AsType[*net.DNSError](err); err != nil && !(ok && missing.IsNotFound) {
-		return "The DNS server is not responding, so the MX records for " + name + " could not be checked."
+		return phrase.New("The DNS server is not responding, so the MX records for %s could not be checked.", name)
 	}
 	for _, mx := range found {
-		for _, x := range qs.h.Company.State().Members() {
+		for _, x := range b.h.Company.State().Members() {
 			if mesh.DomainKey(mx.Host) == mesh.DomainKey(x.Host) {
-				return "The MX record for " + name + " points to " + x.Name + "."
+				return phrase.New("The MX record for %s points to %s.", name, x.Name)
 			}
 		}
 	}
 	if len(found) > 0 {
-		return fmt.Sprintf("The MX record for %s points to %s, which is not one of your offices. "+
+		return phrase.New("The MX record for %s points to %s, which is not one of your offices. "+
 			"Replies to new messages would be delivered to that server.", name,
 			strings.TrimSuffix(found[0].Host, "."))
 	}
-	return "No MX record was found for " + name + ", so replies to new messages would not arrive. Publish the domain's DNS records first."
+	return phrase.New("No MX record was found for %s, so replies to new messages would not arrive. Publish the domain's DNS records first.",
+		name)
 }
 
 // DeleteDomain returns the confirmation shown before a mail domain is deleted (api.DeleteDomain).
-func (qs *Builder) DeleteDomain(ctx context.Context, name string) (apitypes.Confirmation, error) {
-	d, err := qs.domain(name)
+func (b *Builder) DeleteDomain(ctx context.Context, name string) (apitypes.Confirmation, error) {
+	d, err := b.domain(name)
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	q := apitypes.Confirmation{Text: fmt.Sprintf("Mail to addresses in %s will be rejected. "+
-		"Users will no longer be able to sign in with these addresses, including in mail clients that are already set up.", name),
-		ActionLabel: "Delete " + name, SuccessMessage: name + " was removed from the company's domains."}
-	if all := qs.addresses(d); mesh.DomainKey(d.Name) != mesh.DomainKey(name) && len(all) > 0 {
+	q := apitypes.Confirmf("Mail to addresses in %s will be rejected. "+
+		"Users will no longer be able to sign in with these addresses, including in mail clients that are already set up.", name).
+		WithAction("Delete %s", name).WithSuccess("%s was removed from the company's domains.", name)
+	if all := b.addresses(d); mesh.DomainKey(d.Name) != mesh.DomainKey(name) && len(all) > 0 {
 		q.Lines = append(q.Lines, fmt.Sprintf("The domain is an alias for %s.", apitypes.Pluralize(len(all), "address in "+d.Name,
 			"addresses in "+d.Name)))
 	}
-	servers := []string{qs.h.Company.State().Settings().ClientName}
-	for _, x := range qs.h.Company.State().Members() {
+	servers := []string{b.h.Company.State().Settings().ClientName}
+	for _, x := range b.h.Company.State().Members() {
 		servers = append(servers, x.Host)
 	}
 	var under []string
@@ -128,9 +130,8 @@ func (qs *Builder) DeleteDomain(ctx context.Context, name string) (apitypes.Conf
 		}
 	}
 	if len(under) > 0 {
-		q.Lines = append(q.Lines, fmt.Sprintf("These servers will keep their host names in the domain: %s. "+
-			"Keep the domain registered, and do not remove the DNS records for these servers.",
-			strings.Join(under, ", ")))
+		q = q.WithLine("These servers will keep their host names in the domain: %s. "+
+			"Keep the domain registered, and do not remove the DNS records for these servers.", strings.Join(under, ", "))
 	}
 	isAlias, names := mesh.DomainKey(d.Name) != mesh.DomainKey(name), []string{name}
 	if !isAlias {
@@ -138,7 +139,7 @@ func (qs *Builder) DeleteDomain(ctx context.Context, name string) (apitypes.Conf
 	}
 	var all apitypes.ReferenceList
 	for _, name := range names {
-		list, err := qs.d.ListReferences(ctx, apitypes.ReferenceQuery{Domain: name})
+		list, err := b.d.ListReferences(ctx, apitypes.ReferenceQuery{Domain: name})
 		if err != nil {
 			return q, err
 		}

@@ -13,11 +13,11 @@ import (
 
 // ChangeArchive returns the confirmation for api.ChangeArchive. Confirmation is required if less
 // mail would be archived or the retention period would be shortened.
-func (qs *Builder) ChangeArchive(ctx context.Context, r apitypes.ArchiveChange) (apitypes.Confirmation, error) {
-	if err := qs.h.Company.CheckCanAdminister(); err != nil {
+func (b *Builder) ChangeArchive(ctx context.Context, r apitypes.ArchiveChange) (apitypes.Confirmation, error) {
+	if err := b.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	now, err := qs.d.ArchiveStatus(ctx)
+	now, err := b.d.ArchiveStatus(ctx)
 	if err != nil || !now.On {
 		return apitypes.Confirmation{}, err
 	}
@@ -44,18 +44,18 @@ func (qs *Builder) ChangeArchive(ctx context.Context, r apitypes.ArchiveChange) 
 
 // ChangeBackup returns the confirmation for api.ChangeBackup. Confirmation is required to turn off
 // backups or replace the backup key.
-func (qs *Builder) ChangeBackup(ctx context.Context, r apitypes.BackupChange) (apitypes.Confirmation, error) {
-	if err := qs.h.Company.CheckCanAdminister(); err != nil {
+func (b *Builder) ChangeBackup(ctx context.Context, r apitypes.BackupChange) (apitypes.Confirmation, error) {
+	if err := b.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	now, err := qs.d.BackupStatus(ctx)
+	now, err := b.d.BackupStatus(ctx)
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	return withRestorePoints(qs.backupChange(now, r), now, r), nil
+	return withRestorePoints(b.backupChange(now, r), now, r), nil
 }
 
-func (qs *Builder) backupChange(now apitypes.Backup, r apitypes.BackupChange) apitypes.Confirmation {
+func (b *Builder) backupChange(now apitypes.Backup, r apitypes.BackupChange) apitypes.Confirmation {
 	switch {
 	case !now.On:
 	case r.To == "":
@@ -68,7 +68,7 @@ func (qs *Builder) backupChange(now apitypes.Backup, r apitypes.BackupChange) ap
 		text := "Without backups, an office's mail will be lost if its machine fails or is destroyed."
 		if !last.IsZero() {
 			text = fmt.Sprintf("If an office's machine fails or is destroyed, all mail received since its last backup will be lost. "+
-				"Existing backups will be kept; the oldest is from %s.", last.In(qs.h.Company.Now().Location()).Format("2 January"))
+				"Existing backups will be kept; the oldest is from %s.", last.In(b.h.Company.Now().Location()).Format("2 January"))
 		}
 		return apitypes.Confirmation{Text: text, ActionLabel: "Turn off backups",
 			SuccessMessage: "Backups are turned off. Existing backups have been kept."}
@@ -81,10 +81,10 @@ func (qs *Builder) backupChange(now apitypes.Backup, r apitypes.BackupChange) ap
 }
 
 // QueueDelete returns the confirmation shown before queued messages are deleted (api.QueueDelete).
-func (qs *Builder) QueueDelete(ctx context.Context, a apitypes.QueueSelector) (apitypes.Confirmation, error) {
-	at := cmp.Or(a.Office, qs.h.Offices.Name())
+func (b *Builder) QueueDelete(ctx context.Context, a apitypes.QueueSelector) (apitypes.Confirmation, error) {
+	at := cmp.Or(a.Office, b.h.Offices.Name())
 	a.Office = at
-	waiting, err := qs.d.FindQueued(ctx, a)
+	waiting, err := b.d.FindQueued(ctx, a)
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
@@ -105,14 +105,11 @@ func (qs *Builder) QueueDelete(ctx context.Context, a apitypes.QueueSelector) (a
 	}
 	switch len(ids) {
 	case 0:
-		return apitypes.Confirmation{}, nil // the operation says so
+		return apitypes.Confirmation{}, nil // the operation reports the error
 	case 1:
-		return apitypes.Confirmation{
-			Text: fmt.Sprintf("The message from %s to %s will be permanently deleted without notifying the sender or recipients. "+
-				"It has been queued at the office %s since %s.",
-				from, apitypes.FormatList(people), at, apitypes.FormatTime(oldest, qs.h.Company.Now())),
-			ActionLabel: "Delete message", SuccessMessage: "The message was deleted.",
-		}, nil
+		return apitypes.Confirmf("The message from %s to %s will be permanently deleted without notifying the sender or recipients. "+
+			"It has been queued at the office %s since %s.", from, apitypes.FormatList(people), at, apitypes.FormatTime(oldest, b.h.Company.Now())).
+			WithAction("Delete message").WithSuccess("The message was deleted."), nil
 	}
 	more := waiting.Unlisted()
 	what := apitypes.Pluralize(len(ids)+more, "message", "messages")
@@ -123,26 +120,24 @@ func (qs *Builder) QueueDelete(ctx context.Context, a apitypes.QueueSelector) (a
 	return apitypes.Confirmation{
 		Text: fmt.Sprintf("%s queued at the office %s %s will be permanently deleted (the oldest is from %s). "+
 			"Senders and recipients will not be notified.",
-			what, at, whom, apitypes.FormatTime(oldest, qs.h.Company.Now())),
+			what, at, whom, apitypes.FormatTime(oldest, b.h.Company.Now())),
 		ActionLabel: "Delete " + what, SuccessMessage: what + " deleted.",
 	}, nil
 }
 
 // DeleteQuarantined returns the confirmation shown before a quarantined message is deleted
 // (api.DeleteQuarantined).
-func (qs *Builder) DeleteQuarantined(ctx context.Context, a apitypes.QueueSelector) (apitypes.Confirmation, error) {
-	kept, err := qs.d.ListQuarantined(ctx)
+func (b *Builder) DeleteQuarantined(ctx context.Context, a apitypes.QueueSelector) (apitypes.Confirmation, error) {
+	kept, err := b.d.ListQuarantined(ctx)
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
 	for _, e := range kept.Entries {
-		if e.ID == a.ID && strings.EqualFold(e.Office, cmp.Or(a.Office, qs.h.Offices.Name())) {
-			return apitypes.Confirmation{
-				Text: fmt.Sprintf("“%s” from %s to %s will be permanently deleted without notifying the sender or recipients.",
-					cmp.Or(e.Subject, "(no subject)"), cmp.Or(e.From, "(no sender)"), apitypes.FormatList(e.Recipients)),
-				ActionLabel: "Delete message", SuccessMessage: "The message was deleted.",
-			}, nil
+		if e.ID == a.ID && strings.EqualFold(e.Office, cmp.Or(a.Office, b.h.Offices.Name())) {
+			return apitypes.Confirmf("“%s” from %s to %s will be permanently deleted without notifying the sender or recipients.",
+				cmp.Or(e.Subject, "(no subject)"), cmp.Or(e.From, "(no sender)"), apitypes.FormatList(e.Recipients)).
+				WithAction("Delete message").WithSuccess("The message was deleted."), nil
 		}
 	}
-	return apitypes.Confirmation{}, nil // the operation says so
+	return apitypes.Confirmation{}, nil // the operation reports the error
 }

@@ -8,15 +8,16 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// living says who has a mailbox at a node: "15 people and 1 room".
-func (qs *Builder) living(node mesh.NodeID) string {
+// describeHosted counts the mailboxes at an office, as in "15 users and 1 room".
+func (b *Builder) describeHosted(node mesh.NodeID) string {
 	people, rooms := 0, 0
-	for _, u := range qs.h.Company.State().Users() {
+	for _, u := range b.h.Company.State().Users() {
 		if u.Home != node {
 			continue
 		}
@@ -33,152 +34,150 @@ func (qs *Builder) living(node mesh.NodeID) string {
 	return text
 }
 
-// standing says how large an office is, and whether it is there.
-func (qs *Builder) standing(ctx context.Context, x *domain.Node) string {
-	if !qs.h.Offices.IsOnline(x.ID) {
-		return fmt.Sprintf("%s has %s and is unreachable.", x.Name, qs.living(x.ID))
+// describeOffice states the size of an office and whether it is online.
+func (b *Builder) describeOffice(ctx context.Context, x *domain.Node) *phrase.Message {
+	if !b.h.Offices.IsOnline(x.ID) {
+		return phrase.New("%s has %s and is unreachable.", x.Name, b.describeHosted(x.ID))
 	}
-	mail, sizes := int64(0), qs.d.MailboxSizes(ctx)
-	for _, u := range qs.h.Company.State().Users() {
+	mail, sizes := int64(0), b.d.MailboxSizes(ctx)
+	for _, u := range b.h.Company.State().Users() {
 		if u.Home == x.ID {
 			mail += sizes[u.Mailbox.String()]
 		}
 	}
 	if mail == 0 {
-		return fmt.Sprintf("%s has %s and is online.", x.Name, qs.living(x.ID))
+		return phrase.New("%s has %s and is online.", x.Name, b.describeHosted(x.ID))
 	}
-	return fmt.Sprintf("%s has %s with %s of mail and is online.", x.Name, qs.living(x.ID), apitypes.FormatSize(mail))
+	return phrase.New("%s has %s with %s of mail and is online.", x.Name, b.describeHosted(x.ID), apitypes.FormatSize(mail))
 }
 
-func (qs *Builder) office(name string) (*domain.Node, error) {
-	if err := qs.h.Company.CheckCanAdminister(); err != nil {
+func (b *Builder) office(name string) (*domain.Node, error) {
+	if err := b.h.Company.CheckCanAdminister(); err != nil {
 		return nil, err
 	}
-	return qs.h.Company.NodeByName(name)
+	return b.h.Company.NodeByName(name)
 }
 
 // RevokeNode returns the confirmation shown before an office's access is revoked (api.RevokeNode).
-func (qs *Builder) RevokeNode(ctx context.Context, name string) (apitypes.Confirmation, error) {
-	x, err := qs.office(name)
+func (b *Builder) RevokeNode(ctx context.Context, name string) (apitypes.Confirmation, error) {
+	x, err := b.office(name)
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	q := apitypes.Confirmation{
-		Text: qs.standing(ctx, x) + " Once its access is revoked, the office will accept no new mail, and its users will be unable " +
-			"to send or receive messages. The other offices will queue mail for these users until the office rejoins or is replaced.",
-		ActionLabel: "Revoke " + x.Name, RequiredInput: x.Name,
-		SuccessMessage: "Access for " + x.Name + " was revoked. Mail for its users is queued until the office rejoins or is replaced.",
-	}
-	if qs.h.Offices.IsOnline(x.ID) {
+	q := apitypes.Confirmf("%v Once its access is revoked, the office will accept no new mail, and its users will be unable "+
+		"to send or receive messages. The other offices will queue mail for these users until the office rejoins or is replaced.",
+		b.describeOffice(ctx, x)).WithAction("Revoke %s", x.Name).
+		WithSuccess("Access for %s was revoked. Mail for its users is queued until the office rejoins or is replaced.", x.Name)
+	q.RequiredInput = x.Name
+	if b.h.Offices.IsOnline(x.ID) {
 		q.Lines = append(q.Lines, "Revoke an office's access only if its machine is stolen or broken. "+
 			"To retire an office, decommission it instead, which moves its users and their mail first.")
 	}
-	if qs.lastMX(x) {
-		q.Lines = append(q.Lines, qs.noMX(x))
+	if b.isLastMX(x) {
+		q = q.WithLine("%v", b.describeLastMX(x))
 	}
-	effects, err := qs.d.Replicas.DescribeRevocation(ctx, x)
-	q.Lines = slices.Concat(q.Lines, effects, qs.d.DescribeAccessRules(x.ID))
+	effects, err := b.d.Replicas.DescribeRevocation(ctx, x)
+	q.Lines = slices.Concat(q.Lines, effects, b.d.DescribeAccessRules(x.ID))
 	return q, err
 }
 
 // RemoveNode returns the confirmation shown before an office is decommissioned (api.RemoveNode).
-func (qs *Builder) RemoveNode(ctx context.Context, name string) (apitypes.Confirmation, error) {
-	x, err := qs.office(name)
+func (b *Builder) RemoveNode(ctx context.Context, name string) (apitypes.Confirmation, error) {
+	x, err := b.office(name)
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	q := apitypes.Confirmation{Text: "No mailboxes are hosted at " + x.Name +
-		". The office will be permanently decommissioned, and its machine can then be shut down.",
-		ActionLabel:    "Close " + x.Name,
-		SuccessMessage: x.Name + " was decommissioned, and its machine can be shut down. Remove the office's DNS records."}
-	if len(qs.deletedUsers(x)) > 0 {
-		q.Text = "No active users are hosted at " + x.Name +
-			". The office will be permanently decommissioned, and its machine can then be shut down."
+	result := phrase.New("The office will be permanently decommissioned, and its machine can then be shut down.")
+	q := apitypes.Confirmf("No mailboxes are hosted at %s. %v", x.Name, result).WithAction("Close %s", x.Name).
+		WithSuccess("%s was decommissioned, and its machine can be shut down. Remove the office's DNS records.", x.Name)
+	if len(b.deletedUsers(x)) > 0 {
+		q = q.WithText("No active users are hosted at %s. %v", x.Name, result)
 	}
-	if _, home := qs.h.Company.State().UserCount(x.ID); home > 0 {
-		q.Text = qs.standing(ctx, x) + " The mailboxes will first be moved to another office while users keep working. " +
-			"This office will then be permanently decommissioned, and its machine can be shut down."
+	if _, home := b.h.Company.State().UserCount(x.ID); home > 0 {
+		q = q.WithText("%v The mailboxes will first be moved to another office while users keep working. "+
+			"This office will then be permanently decommissioned, and its machine can be shut down.", b.describeOffice(ctx, x))
 	}
-	if qs.lastMX(x) {
-		q.Lines = append(q.Lines, qs.noMX(x))
+	if b.isLastMX(x) {
+		q = q.WithLine("%v", b.describeLastMX(x))
 	}
-	effects, err := qs.removalEffects(ctx, x)
-	q.Lines = slices.Concat(q.Lines, effects, qs.d.Replicas.DescribeReplicaLoss(x), qs.d.DescribeAccessRules(x.ID))
+	effects, err := b.removalEffects(ctx, x)
+	q.Lines = slices.Concat(q.Lines, effects, b.d.Replicas.DescribeReplicaLoss(x), b.d.DescribeAccessRules(x.ID))
 	return q, err
 }
 
-// lastMX reports whether mail from outside comes in at x only.
-func (qs *Builder) lastMX(x *domain.Node) bool {
-	return x.MX && !slices.ContainsFunc(qs.h.Company.State().Members(), func(o *domain.Node) bool { return o.ID != x.ID && o.MX })
+// isLastMX reports whether x is the only office that accepts mail from the Internet.
+func (b *Builder) isLastMX(x *domain.Node) bool {
+	return x.MX && !slices.ContainsFunc(b.h.Company.State().Members(), func(o *domain.Node) bool { return o.ID != x.ID && o.MX })
 }
 
-// noMX says what it means when lastMX ends.
-func (qs *Builder) noMX(x *domain.Node) string {
-	return fmt.Sprintf("%s is the only office that accepts mail from the Internet. Without it, external senders cannot reach %s.", x.Name,
-		cmp.Or(qs.h.Company.Name(), "the company"))
+// describeLastMX describes the effect of losing that office.
+func (b *Builder) describeLastMX(x *domain.Node) *phrase.Message {
+	return phrase.New("%s is the only office that accepts mail from the Internet. Without it, external senders cannot reach %s.", x.Name,
+		cmp.Or(b.h.Company.Name(), "the company"))
 }
 
 // ChangeNode returns the confirmation for api.ChangeNode. Confirmation is required if the company
 // would stop receiving mail from the Internet, if users could no longer send external mail, if the
 // office could no longer store its replicas, or if users' mailboxes would be replaced.
-func (qs *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q apitypes.Confirmation, err error) {
-	x, err := qs.office(r.Name)
+func (b *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q apitypes.Confirmation, err error) {
+	x, err := b.office(r.Name)
 	if err != nil {
 		return q, err
 	}
-	add := func(text, do, done string) {
+	change, saved := phrase.New("Change %s", x.Name), phrase.New("The settings for %s were saved.", x.Name)
+	add := func(text, action, success *phrase.Message) {
 		if q.Text == "" {
-			q.Text, q.ActionLabel, q.SuccessMessage = text, do, done
-			return
+			q = apitypes.Confirmf("%v", text).WithAction("%v", action).WithSuccess("%v", success)
+		} else {
+			q = q.WithLine("%v", text).WithAction("%v", change).WithSuccess("%v", saved)
 		}
-		q.Lines = append(q.Lines, text)
-		q.ActionLabel, q.SuccessMessage = "Change "+x.Name, "The settings for "+x.Name+" were saved."
 	}
 	mx := r.MX
 	if mx == nil {
 		mx = r.Candidate // each candidate has an MX record
 	}
-	if mx != nil && !*mx && qs.lastMX(x) {
-		add(qs.noMX(x), "Stop accepting external mail", "No office accepts mail from the Internet.")
+	if mx != nil && !*mx && b.isLastMX(x) {
+		add(b.describeLastMX(x), phrase.New("Stop accepting external mail"), phrase.New("No office accepts mail from the Internet."))
 	}
 	if r.Candidate != nil && !*r.Candidate {
-		for _, text := range qs.d.Replicas.DescribeReplicaLoss(x) {
-			add(text, "Change "+x.Name, "The settings for "+x.Name+" were saved.")
+		for _, text := range b.d.Replicas.DescribeReplicaLoss(x) {
+			add(phrase.For(text), change, saved)
 		}
 	}
-	if r.Outbound != nil && mesh.Outbound(*r.Outbound) == mesh.OutboundNone && qs.d.Outbound(x.ID) != mesh.OutboundNone {
-		text := fmt.Sprintf("Users at the office %s will no longer be able to send external mail. This affects %s.", x.Name, qs.living(x.ID))
-		if !slices.ContainsFunc(qs.h.Company.State().Members(), func(o *domain.Node) bool {
-			return o.ID != x.ID && o.Candidate() && qs.d.Outbound(o.ID) != mesh.OutboundNone
+	if r.Outbound != nil && mesh.Outbound(*r.Outbound) == mesh.OutboundNone && b.d.Outbound(x.ID) != mesh.OutboundNone {
+		text := phrase.New("Users at the office %s will no longer be able to send external mail. This affects %s.", x.Name, b.describeHosted(x.ID))
+		if !slices.ContainsFunc(b.h.Company.State().Members(), func(o *domain.Node) bool {
+			return o.ID != x.ID && o.Candidate() && b.d.Outbound(o.ID) != mesh.OutboundNone
 		}) {
-			text = fmt.Sprintf("%s is the only office that sends mail to the Internet. Without it, no user in the company can send external mail.",
+			text = phrase.New("%s is the only office that sends mail to the Internet. Without it, no user in the company can send external mail.",
 				x.Name)
 		}
-		add(text, "Stop sending external mail", x.Name+" no longer sends external mail.")
+		add(text, phrase.New("Stop sending external mail"), phrase.New("%s no longer sends external mail.", x.Name))
 	}
-	for _, old := range qs.h.Company.State().Nodes() {
-		_, home := qs.h.Company.State().UserCount(old.ID)
+	for _, old := range b.h.Company.State().Nodes() {
+		_, home := b.h.Company.State().UserCount(old.ID)
 		if r.Replaces != "" && !old.Member() && home > 0 && strings.EqualFold(old.Name, r.Replaces) {
-			text, err := qs.describeReplacement(ctx, old, x)
+			text, err := b.describeReplacement(ctx, old, x)
 			if err != nil {
 				return q, err
 			}
-			add(text, fmt.Sprintf("Use %s to replace %s", x.Name, old.Name), fmt.Sprintf("Users from %s are now hosted at %s.", old.Name, x.Name))
-			q.Lines = slices.Concat(q.Lines, qs.groupEffects(old), qs.d.DescribeAccessRules(old.ID))
+			add(phrase.For(text), phrase.New("Use %s to replace %s", x.Name, old.Name),
+				phrase.New("Users from %s are now hosted at %s.", old.Name, x.Name))
+			q.Lines = slices.Concat(q.Lines, b.groupEffects(old), b.d.DescribeAccessRules(old.ID))
 		}
 	}
 	return q, nil
 }
 
 // describeReplacement says which mailboxes the users of a revoked office get at the office that replaces it.
-func (qs *Builder) describeReplacement(ctx context.Context, old, by *domain.Node) (string, error) {
-	users := slices.DeleteFunc(qs.h.Company.State().Users(), func(u *domain.User) bool { return u.Home != old.ID })
-	replicated, err := qs.d.Replicas.CheckRehome(ctx, users, old, by.ID)
+func (b *Builder) describeReplacement(ctx context.Context, old, by *domain.Node) (string, error) {
+	users := slices.DeleteFunc(b.h.Company.State().Users(), func(u *domain.User) bool { return u.Home != old.ID })
+	replicated, err := b.d.Replicas.CheckRehome(ctx, users, old, by.ID)
 	if err != nil {
 		return "", err
 	}
 	var sentences []string
-	empty := qs.living(old.ID)
+	empty := b.describeHosted(old.ID)
 	if replicated > 0 {
 		text := fmt.Sprintf("%s from %s will be recovered from replicas at the office %s.",
 			apitypes.Pluralize(replicated, "mailbox", "mailboxes"), old.Name, by.Name)

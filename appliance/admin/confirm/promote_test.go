@@ -20,17 +20,17 @@ func promoting(t *testing.T, now time.Time, away []mesh.Member, lose ...string) 
 	praha := parttest.NewOffice(t).AddOffice("praha", true)
 	praha.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
 	praha.Env.Now = func() time.Time { return now }
-	qs := New(praha.Host(), Deps{UnreachableVoters: func() []mesh.Member { return away },
+	b := New(praha.Host(), Deps{UnreachableVoters: func() []mesh.Member { return away },
 		PromoteToMaster: func(_ context.Context, r apitypes.PromoteRequest) (apitypes.PromoteResult, error) {
 			if r.Confirm {
 				t.Error("the question does it")
 			}
 			return apitypes.PromoteResult{PossibleLosses: lose}, nil
 		}})
-	if q, err := qs.Promote(t.Context(), apitypes.PromoteRequest{}); err != nil || q.Text != "" {
+	if q, err := b.Promote(t.Context(), apitypes.PromoteRequest{}); err != nil || q.Text != "" {
 		t.Errorf("a request that does nothing asks %+v, %v", q, err)
 	}
-	q, err := qs.Promote(t.Context(), apitypes.PromoteRequest{Confirm: true})
+	q, err := b.Promote(t.Context(), apitypes.PromoteRequest{Confirm: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,21 +12,21 @@ import (
 
 // removalEffects describes what happens to everything that refers to an office when it is
 // decommissioned, apart from its active users.
-func (qs *Builder) removalEffects(ctx context.Context, x *domain.Node) (lines []string, err error) {
-	if deleted := qs.deletedUsers(x); len(deleted) > 0 {
+func (b *Builder) removalEffects(ctx context.Context, x *domain.Node) (lines []string, err error) {
+	if deleted := b.deletedUsers(x); len(deleted) > 0 {
 		text := fmt.Sprintf("%s will be moved to a master candidate and can still be restored: %s.",
 			apitypes.Pluralize(len(deleted), "mailbox of a deleted user", "mailboxes of deleted users"), apitypes.FormatList(deleted))
 		lines = append(lines, text)
 	}
-	lines = append(lines, qs.groupEffects(x)...)
-	for _, device := range qs.h.Company.State().Devices(x.ID) {
+	lines = append(lines, b.groupEffects(x)...)
+	for _, device := range b.h.Company.State().Devices(x.ID) {
 		if device.Node == x.ID {
 			text := fmt.Sprintf("The device “%s” may send mail only through %s. Add the device again to use it with another office.",
 				device.Name, x.Name)
 			lines = append(lines, text)
 		}
 	}
-	admins, err := qs.d.Administrators(ctx)
+	admins, err := b.d.Administrators(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -36,20 +36,20 @@ func (qs *Builder) removalEffects(ctx context.Context, x *domain.Node) (lines []
 			lines = append(lines, text)
 		}
 	}
-	backup, err := qs.d.BackupStatus(ctx)
+	backup, err := b.d.BackupStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
-	archive, err := qs.d.ArchiveStatus(ctx)
+	archive, err := b.d.ArchiveStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(lines, backupEffects(backup, x.Name, len(qs.h.Company.State().Members())-1), archiveEffects(archive, x.Name)), nil
+	return slices.Concat(lines, backupEffects(backup, x.Name, len(b.h.Company.State().Members())-1), archiveEffects(archive, x.Name)), nil
 }
 
 // deletedUsers returns the addresses of an office's deleted users who can still be restored.
-func (qs *Builder) deletedUsers(x *domain.Node) (addresses []string) {
-	for _, u := range qs.h.Company.State().DeletedUsers(domain.TimeOf(qs.h.Company.Now())) {
+func (b *Builder) deletedUsers(x *domain.Node) (addresses []string) {
+	for _, u := range b.h.Company.State().DeletedUsers(domain.TimeOf(b.h.Company.Now())) {
 		if u.Home == x.ID {
 			addresses = append(addresses, u.Address)
 		}
@@ -58,8 +58,8 @@ func (qs *Builder) deletedUsers(x *domain.Node) (addresses []string) {
 }
 
 // groupEffects describes the groups that automatically contain all users at an office.
-func (qs *Builder) groupEffects(x *domain.Node) (lines []string) {
-	for _, g := range accounts.OfficeGroups(qs.h.Company.State(), x.ID) {
+func (b *Builder) groupEffects(x *domain.Node) (lines []string) {
+	for _, g := range accounts.OfficeGroups(b.h.Company.State(), x.ID) {
 		text := fmt.Sprintf("The group %s includes all users at the office %s. It will keep its current members and switch to manual membership.",
 			g.Address, x.Name)
 		lines = append(lines, text)

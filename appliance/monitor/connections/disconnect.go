@@ -59,11 +59,11 @@ func (s *Service) confirm(ctx context.Context, q apitypes.DisconnectRequest) (ap
 		"Clients reconnect automatically. To block a client, revoke its app password, reset the password or add an access rule."}}
 	switch first := found.Connections[0]; {
 	case q.ID == "":
-		c.Text = fmt.Sprintf("All connections of %s will be closed (currently %d).", x.user, found.Total)
+		c = c.WithText("All connections of %s will be closed (currently %d).", x.user, found.Total)
 	case first.User != "":
-		c.Text = fmt.Sprintf("The connection of %s from %s will be closed.", first.User, first.From)
+		c = c.WithText("The connection of %s from %s will be closed.", first.User, first.From)
 	default:
-		c.Text = fmt.Sprintf("The connection from %s will be closed.", first.From)
+		c = c.WithText("The connection from %s will be closed.", first.From)
 		c.Lines = []string{"The other server will send any unfinished message again later."}
 	}
 	return c, nil

@@ -14,8 +14,7 @@ import (
 	"posthouse/transport/link"
 )
 
-// conditions are what is wrong in the mesh at this moment, as this node
-// sees it.
+// conditions returns the alerts that this node computes on demand.
 func (o *Monitor) conditions(s *apitypes.Status, m *MeshSnapshot, w *waits) (out []alerts.Condition) {
 	add := func(c alerts.Condition) {
 		c.SeverityName = c.Severity.String()
@@ -23,19 +22,18 @@ func (o *Monitor) conditions(s *apitypes.Status, m *MeshSnapshot, w *waits) (out
 	}
 	switch mesh.State(s.State) {
 	case mesh.Fresh:
-		next := "To set up a new company, run: posthouse init. If another office already runs Posthouse, run: posthouse join. " +
-			"To restore a lost office, run: posthouse restore --from."
-		if page, code := o.d.SetupPage(); page != "" { // only who administers this machine sees the status yet
-			next += fmt.Sprintf(" Or open %s in a browser and enter the code %s.", page, code)
+		c := alerts.Criticalf(alerts.NotSetUp, "", "This office does not belong to a company yet, so it does not accept mail.").
+			WithNext("To set up a new company, run: posthouse init. If another office already runs Posthouse, run: posthouse join. " +
+				"To restore a lost office, run: posthouse restore --from.")
+		if page, code := o.d.SetupPage(); page != "" { // so far, only this machine's administrators can see the status
+			c = c.WithNext("%v Or open %s in a browser and enter the code %s.", c.NextPhrase(), page, code)
 		}
-		add(alerts.Condition{Name: alerts.NotSetUp, Severity: alerts.SeverityCritical, Since: o.h.Lifecycle.Began.UTC(),
-			Text: "This office does not belong to a company yet, so it does not accept mail.", NextStep: next})
+		add(c.WithSince(o.h.Lifecycle.Began.UTC()))
 		return out
-	case mesh.Joining: // the join's own condition says why it takes long
+	case mesh.Joining: // the join has its own alert for a delay
 		if page, code := o.d.SetupPage(); page != "" {
-			add(alerts.Condition{Name: alerts.Joining, Severity: alerts.SeverityNotice, Since: o.h.Lifecycle.Began.UTC(),
-				Text:     "This office is joining the company.",
-				NextStep: fmt.Sprintf("To follow the progress or choose another method, open %s in a browser and enter the code %s.", page, code)})
+			add(alerts.Noticef(alerts.Joining, "", "This office is joining the company.").WithSince(o.h.Lifecycle.Began.UTC()).
+				WithNext("To follow the progress or choose another method, open %s in a browser and enter the code %s.", page, code))
 		}
 		return out
 	}
@@ -43,19 +41,18 @@ func (o *Monitor) conditions(s *apitypes.Status, m *MeshSnapshot, w *waits) (out
 		c := RevokedCondition
 		c.Since = s.AsOf
 		add(c)
-		return out // that they cannot be reached follows from it
+		return out // it explains why the other offices are unreachable
 	}
 	if !o.h.Company.State().Founded() && !m.IsUnreadable {
 		add(alerts.Condition{Name: alerts.DownloadingSettings, Severity: alerts.SeverityCritical, Since: s.AsOf,
 			Text:     "This office has joined and is downloading the company's users and settings; it will accept mail shortly.",
 			NextStep: "No action is needed."})
 	}
-	o.lineConditions(s, m, w, add)
+	o.linkConditions(s, m, w, add)
 	for _, x := range o.h.Company.State().Members() {
 		if o.d.IsDiskFull(x.ID) {
-			add(alerts.Condition{Name: alerts.DiskFull, Subject: x.Name, Severity: alerts.SeverityCritical, Since: s.AsOf,
-				Text:     fmt.Sprintf("The disk at the office %s is full: mail for its users is queued.", x.Name),
-				NextStep: "Free up disk space at that office; queued mail will then be delivered automatically."})
+			add(alerts.Criticalf(alerts.DiskFull, x.Name, "The disk at the office %s is full: mail for its users is queued.", x.Name).
+				WithNext("Free up disk space at that office; queued mail will then be delivered automatically.").WithSince(s.AsOf))
 		}
 	}
 	o.waitConditions(w, s.AsOf, add)
@@ -67,8 +64,8 @@ func (o *Monitor) conditions(s *apitypes.Status, m *MeshSnapshot, w *waits) (out
 	return out
 }
 
-// lineConditions are the other offices that cannot be reached, or only through others.
-func (o *Monitor) lineConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, add func(alerts.Condition)) {
+// linkConditions reports the offices that are unreachable, or reachable only through others.
+func (o *Monitor) linkConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, add func(alerts.Condition)) {
 	self, name := o.h.Offices.Self(), o.h.Offices.Name()
 	people := func(home mesh.NodeID) string {
 		return apitypes.Pluralize(o.d.UserCounts()[home], "user", "users")
@@ -82,21 +79,19 @@ func (o *Monitor) lineConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, 
 	}
 	alone = alone && expected > 1
 	if alone {
-		c := alerts.Condition{Name: alerts.OfficeIsolated, Severity: alerts.SeverityWarning,
-			NextStep: "Mail for the other offices is queued here. Check this office's Internet connection and UDP port " +
-				o.d.MeshPort(self) + "."}
+		var since time.Time
 		for _, x := range s.Members {
-			if x.Path != "self" && x.Since.After(c.Since) {
-				c.Since = x.Since
+			if x.Path != "self" && x.Since.After(since) {
+				since = x.Since
 			}
 		}
-		c.Text = fmt.Sprintf("%s has been isolated from all other offices since %s. Local mail still works for its %s.",
-			name, apitypes.FormatTime(c.Since, s.AsOf), people(self))
-		add(c)
+		add(alerts.Warningf(alerts.OfficeIsolated, "", "%s has been isolated from all other offices since %s. Local mail still works for its %s.",
+			name, apitypes.FormatTime(since, s.AsOf), people(self)).WithSince(since).
+			WithNext("Mail for the other offices is queued here. Check this office's Internet connection and UDP port %s.", o.d.MeshPort(self)))
 	}
 	cut := map[mesh.NodeID]bool{}
 	for _, p := range m.Links {
-		cut[p.ID] = p.Met && !p.Connected && time.Since(p.Since) < lineLately
+		cut[p.ID] = p.Met && !p.Connected && time.Since(p.Since) < recentLinkLoss
 	}
 	var indirect []apitypes.Member
 	if m.Spokes != nil {
@@ -104,42 +99,40 @@ func (o *Monitor) lineConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, 
 	}
 	for _, x := range s.Members {
 		id, _ := mesh.ParseNodeID(x.ID)
-		waits := ""
-		if k := w.nodes[id].Messages; k > 0 {
-			waits = " " + apitypes.Pluralize(k, "message is", "messages are") + " queued for that office."
+		addOutage := func(c alerts.Condition) {
+			if k := w.nodes[id].Messages; k > 0 {
+				c = c.WithText("%v %s queued for that office.", c.TextPhrase(), apitypes.Pluralize(k, "message is", "messages are"))
+			}
+			add(c.WithSince(x.Since))
 		}
 		since := apitypes.FormatTime(x.Since, s.AsOf)
 		switch {
-		case x.State == string(mesh.Unreachable) && !alone && replicas.IsLost(o.h.Company.State(), id):
-			add(alerts.Condition{Name: alerts.OfficeUnreachable, Subject: x.Name, Severity: alerts.SeverityWarning, Since: x.Since,
-				Text: fmt.Sprintf("No connection to %s since %s.%s", x.Name, since, waits),
-				NextStep: "That office's users failed over to another office. Start its server again and move the users back, " +
-					"or revoke its access if it will not return."})
 		case x.State == string(mesh.Unreachable) && !alone:
-			add(alerts.Condition{Name: alerts.OfficeUnreachable, Subject: x.Name, Severity: alerts.SeverityWarning, Since: x.Since,
-				Text: fmt.Sprintf("No connection to %s since %s.%s", x.Name, since, waits),
-				NextStep: fmt.Sprintf("Mail between that office's %s and the other offices is queued. "+
-					"Check the office's power, Internet connection and UDP port %s.",
-					people(id), o.d.MeshPort(id))})
+			c := alerts.Warningf(alerts.OfficeUnreachable, x.Name, "No connection to %s since %s.", x.Name, since).
+				WithNext("Mail between that office's %s and the other offices is queued. "+
+					"Check the office's power, Internet connection and UDP port %s.", people(id), o.d.MeshPort(id))
+			if replicas.IsLost(o.h.Company.State(), id) {
+				c = c.WithNext("That office's users failed over to another office. Start its server again and move the users back, " +
+					"or revoke its access if it will not return.")
+			}
+			addOutage(c)
 		case x.State == string(mesh.Left):
-			add(alerts.Condition{Name: alerts.OfficeShutDown, Subject: x.Name, Severity: alerts.SeverityWarning, Since: x.Since,
-				Text:     fmt.Sprintf("%s was shut down at %s.%s", x.Name, since, waits),
-				NextStep: "Start that office's server again; queued mail will then be delivered automatically."})
-		case strings.HasPrefix(x.Path, "via ") && slices.Contains(m.Spokes, x.Name) && slices.Contains(m.Spokes, name): // Hub says it
+			addOutage(alerts.Warningf(alerts.OfficeShutDown, x.Name, "%s was shut down at %s.", x.Name, since).
+				WithNext("Start that office's server again; queued mail will then be delivered automatically."))
+		case strings.HasPrefix(x.Path, "via ") && slices.Contains(m.Spokes, x.Name) && slices.Contains(m.Spokes, name): // see HubCondition
 		case strings.HasPrefix(x.Path, "via ") && cut[id]:
-			add(alerts.Condition{Name: alerts.DirectConnectionLost, Subject: x.Name, Severity: alerts.SeverityNotice, Since: x.Since,
-				Text:     fmt.Sprintf("The direct connection to %s is down; mail is routed %s.", x.Name, x.Path),
-				NextStep: "Check the network connection between the two offices."})
+			add(alerts.Noticef(alerts.DirectConnectionLost, x.Name, "The direct connection to %s is down; mail is routed %s.", x.Name, x.Path).
+				WithNext("Check the network connection between the two offices.").WithSince(x.Since))
 		case strings.HasPrefix(x.Path, "via "):
 			indirect = append(indirect, x)
 		}
 	}
 	if len(indirect) > 0 {
-		add(indirectLines(indirect))
+		add(indirectLinks(indirect))
 	}
 }
 
-// masterConditions say why the company cannot be changed, and what was lost when an office took over.
+// masterConditions reports why the company cannot be changed, and the changes that a promotion discarded.
 func (o *Monitor) masterConditions(s *apitypes.Status, m *MeshSnapshot, add func(alerts.Condition)) {
 	es := m.Election
 	switch {
@@ -171,12 +164,12 @@ func (o *Monitor) masterConditions(s *apitypes.Status, m *MeshSnapshot, add func
 	}
 }
 
-// lineLately is how long a line that is gone counts as cut. One that was not there for longer
-// is nothing to mend: two offices behind routers often reach each other only through a third.
-const lineLately = 24 * time.Hour
+// recentLinkLoss is how long a lost direct connection is reported as a fault. After that it counts as normal,
+// because two offices behind routers can often reach each other only through a third.
+const recentLinkLoss = 24 * time.Hour
 
-// indirectLines is the one condition of all offices without a direct line to this one.
-func indirectLines(to []apitypes.Member) alerts.Condition {
+// indirectLinks returns one alert for all offices without a direct connection to this one.
+func indirectLinks(to []apitypes.Member) alerts.Condition {
 	c := alerts.Condition{Name: alerts.NoDirectConnection, Severity: alerts.SeverityNotice, Since: to[0].Since,
 		NextStep: "No action is needed."}
 	var names []string
@@ -190,9 +183,8 @@ func indirectLines(to []apitypes.Member) alerts.Condition {
 			c.Since = m.Since
 		}
 	}
-	c.Text = fmt.Sprintf("There is no direct connection to %s, which is normal for offices behind NAT routers. Mail is routed %s.",
+	return c.WithText("There is no direct connection to %s, which is normal for offices behind NAT routers. Mail is routed %s.",
 		apitypes.FormatList(names), way)
-	return c
 }
 
 // RevokedCondition is the alert shown at an office that has been removed from the mesh.

@@ -176,8 +176,19 @@ func TestOfficesWithoutADirectLineAreNamedTogether(t *testing.T) {
 	} {
 		want := "There is no direct connection to " + tc.names + ", which is normal for offices behind NAT routers. Mail is routed " +
 			tc.way + "."
-		if c := indirectLines(tc.to); c.Text != want || c.Severity != alerts.SeverityNotice {
+		if c := indirectLinks(tc.to); c.Text != want || c.Severity != alerts.SeverityNotice {
 			t.Errorf("%v: %q, want %q", c.Severity, c.Text, want)
+		}
+	}
+}
+
+func TestRemoteAlertsKeepTheirArguments(t *testing.T) {
+	c := alerts.Warningf("directory.away", "", "No answer from %s.", "J. Smith").WithNext("Call %s.", "J. Smith")
+	for _, asOf := range []time.Time{now, now.Add(-time.Hour)} {
+		got := RemoteConditions(nil, []OfficeReport{{Name: "plzen", AsOf: asOf, Report: Report{Conditions: []alerts.Condition{c}}}}, now)[0]
+		text, next := got.TextPhrase().Args, got.NextPhrase().Args
+		if diff := cmp.Diff(c.TextPhrase(), text[len(text)-1].Message) + cmp.Diff(c.NextPhrase(), next[len(next)-1].Message); diff != "" {
+			t.Error(diff)
 		}
 	}
 }

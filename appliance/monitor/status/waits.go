@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
@@ -167,15 +168,15 @@ func (o *Monitor) fullCondition(full map[mesh.MailboxID]int, now time.Time) (c a
 		return c, false
 	}
 	slices.Sort(whose)
-	text := fmt.Sprintf("The mailbox for %s is full.", apitypes.FormatList(whose))
+	c = alerts.Warningf(alerts.MailboxFull, "", "The mailbox for %s is full.", apitypes.FormatList(whose))
 	if len(whose) > 1 {
-		text = fmt.Sprintf("%d mailboxes are full: %s.", len(whose), apitypes.FormatList(whose))
+		c = c.WithText("%d mailboxes are full: %s.", len(whose), apitypes.FormatList(whose))
 	}
 	if messages > 0 {
-		text += " " + apitypes.Pluralize(messages, "message is queued until space is available.", "messages are queued until space is available.")
+		c = c.WithText("%v %v", c.TextPhrase(),
+			phrase.Plural("%d message is queued until space is available.|%d messages are queued until space is available.", messages))
 	}
-	return alerts.Condition{Name: alerts.MailboxFull, Severity: alerts.SeverityWarning, Since: now, Text: text,
-		NextStep: "Ask the user to delete messages, or increase the quota: posthouse user set ADDRESS --quota 10G."}, true
+	return c.WithNext("Ask the user to delete messages, or increase the quota: posthouse user set ADDRESS --quota 10G.").WithSince(now), true
 }
 
 // report is what others hear of it.
@@ -248,8 +249,8 @@ func (o *Monitor) peopleWithoutHome(w *waits, now time.Time, add func(alerts.Con
 		if len(people)+len(rooms) == 0 && r.Messages == 0 {
 			continue
 		}
-		c := alerts.Condition{Name: alerts.HomeRevoked, Subject: x.Name, Severity: alerts.SeverityCritical, Since: now.Add(-r.Oldest),
-			NextStep: "Let " + x.Name + " rejoin, or assign its mailboxes to another office: posthouse node set NEW --replaces " + x.Name + "."}
+		c := alerts.Condition{Name: alerts.HomeRevoked, Subject: x.Name, Severity: alerts.SeverityCritical, Since: now.Add(-r.Oldest)}.
+			WithNext("Let %s rejoin, or assign its mailboxes to another office: posthouse node set NEW --replaces %s.", x.Name, x.Name)
 		var says []string
 		if k := len(people); k > 0 {
 			says = append(says, fmt.Sprintf("%s no mailbox because their home office %s was revoked: %s.",
