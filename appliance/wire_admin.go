@@ -24,6 +24,7 @@ import (
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/mailflow/dnscheck"
+	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/outbound"
 	"posthouse/appliance/mailflow/recall"
 	"posthouse/appliance/monitor/alerts"
@@ -48,7 +49,7 @@ func newSettings(n *Node) *companysettings.Service {
 		request = apitypes.SettingsChange
 		command = *domain.SetSettings
 	)
-	st, stored := settings{n}, func(key string) string { return n.state.Settings().Values[key] }
+	stored := func(key string) string { return n.state.Settings().Values[key] }
 	return companysettings.New(n.host("settings"), []companysettings.Contribution{{
 		Read:   func(s view) { s.SmarthostUser, s.MTASTS = stored(outbound.SmarthostUserKey), string(n.sending.Mode()) },
 		Change: func(_ context.Context, r request, c command) error { return n.sending.Change(r, c) }, // first: it replaces c.Values
@@ -69,13 +70,15 @@ func newSettings(n *Node) *companysettings.Service {
 			return setting.Key[bool]{Name: recall.SettingKey, Codec: setting.Flag(recall.SettingOff)}.Put(c.Values, !*r.Recall)
 		},
 	}, {
-		Read: func(s view) { s.LDAPAddressBook = st.isLDAPOn() },
+		Read: func(s view) { s.LDAPAddressBook = listeners.LDAP.Get(n.state) },
 		Change: func(_ context.Context, r request, c command) error {
-			return st.addLDAPSetting(r.LDAPAddressBook, c.Values)
+			return listeners.PutSwitch(n.state, listeners.LDAP, r.LDAPAddressBook, c.Values)
 		},
 	}, {
-		Read:   func(s view) { s.POP3 = st.isPOP3On() },
-		Change: func(_ context.Context, r request, c command) error { return st.addPOP3Setting(r.POP3, c.Values) },
+		Read: func(s view) { s.POP3 = listeners.POP3.Get(n.state) },
+		Change: func(_ context.Context, r request, c command) error {
+			return listeners.PutSwitch(n.state, listeners.POP3, r.POP3, c.Values)
+		},
 	}, {
 		Read: func(s view) {
 			p := signin.PolicyOf(n.state)
@@ -102,7 +105,7 @@ func newSettings(n *Node) *companysettings.Service {
 			return n.security.forwarding.AddConfirmation(ctx, c, *r.ExternalForwarding)
 		},
 	}, {Read: func(s view) {
-		m, _ := st.mailServers("")
+		m, _ := settings{n}.mailServers("")
 		s.LocalDNS, s.MailServers = dnscheck.LocalRecord(n.host("sending")), apitypes.MailServers{Host: m.Host, IMAPPort: m.IMAPPort,
 			SubmissionPort: m.SubmissionPort, POP3Port: m.POP3Port, LDAPPort: m.LDAPPort, LDAPBase: m.LDAPBase}
 	}}}...)
@@ -110,12 +113,12 @@ func newSettings(n *Node) *companysettings.Service {
 
 func (n *Node) newConsole() (*ui.Server, error) {
 	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.AuthenticateAdmin,
-		ResumeSession: n.resumeAdmin, LookupAdmin: n.lookupAdmin, AdminNotBefore: n.adminNotBefore, Gate: n.security.gate,
+		ResumeSession: n.logins.ResumeAdmin, LookupAdmin: n.lookupAdmin, AdminNotBefore: n.logins.AdminNotBefore, Gate: n.security.gate,
 		TwoFactor: new(twoFactorDeps(n)), NotifyAdmin: n.security.policy.NotifyAccount, CheckAdminSignIn: n.company().CheckCanAdminister,
 		Now: n.now, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeCalled, CandidateURL: n.members.CandidateURL,
 		BranchURL: n.members.BranchURL, BranchOnlyName: n.members.BranchOnlyName, SignedInUser: n.logins.SignedInUser,
 		IsMailbox: n.logins.IsMailbox, AdminHasMailbox: n.logins.AdminHasMailbox, IsAdministrator: n.logins.IsAdministrator,
-		CompanyName: n.company().Name, IsAllowedAddr: n.ofOffice, PublicRoutes: n.parts.web(), CheckReady: n.life.CheckReady,
+		CompanyName: n.company().Name, IsAllowedAddr: n.logins.IsAllowedAddr, PublicRoutes: n.parts.web(), CheckReady: n.life.CheckReady,
 		ProviderLabel: func() string { return signin.ProviderLabel(n.state) }, TimeZone: n.company().TimeZone,
 		WaitUntilCaughtUp: n.company().WaitUntilCaughtUp, Language: n.company().ChosenLanguage,
 		LogoURL: n.logo.URL, Version: n.version, Log: n.logger("web"),
@@ -174,26 +177,16 @@ func checklistPart(n *Node) Part {
 }
 
 func newStatus(n *Node) *status.Monitor {
-	return status.New(n.host("status"), status.Deps{MeshPort: n.peers.MeshPort, Reachability: n.reachability.Summary,
+	return status.New(n.host("status"), status.Deps{Cluster: n.cluster(), Reachability: n.reachability,
 		UserCounts: n.accounts.UserCounts, FullMailboxes: n.space.FullMailboxes, CollectOutboundAlerts: n.sending.Conditions,
-		RefreshMesh:        n.refreshMesh,
 		IsDiskFull:         func(id mesh.NodeID) bool { return n.space.Notices.Full(id) },
 		KeyHash:            func() mesh.KeyHash { return n.key.Hash() },
 		RefreshStoreAlerts: func() { n.storage.local.UpdateAlerts() },
 		SetupPage:          func() (url, code string) { return n.setup.Page() },
 		DescribeNode: func() apitypes.Status {
-			return apitypes.Status{State: string(*n.peers.Phase.Load()), Version: n.version, JoinProgress: n.members.JoinProgress(),
-				JoiningCompany: n.switchover.Plan().Company, Domain: n.record.Get().Domain}
+			return apitypes.Status{Version: n.version, JoiningCompany: n.switchover.Plan().Company, Domain: n.record.Get().Domain}
 		},
-		Acknowledge: func(c alerts.Condition) error {
-			switch c.Name {
-			case alerts.OfficeRestored:
-				return n.mailboxes.Moves.AcknowledgeRestore(c.Subject)
-			case alerts.MeshDamaged:
-				n.rollback.AcknowledgeDamage()
-			}
-			return nil
-		},
+		AcknowledgeRestore: func(subject string) error { return n.mailboxes.Moves.AcknowledgeRestore(subject) },
 		CollectAlerts: func(now time.Time, add func(alerts.Condition)) {
 			for _, p := range n.parts {
 				if p.Conditions != nil {
@@ -207,23 +200,6 @@ func newStatus(n *Node) *status.Monitor {
 		DeliveryStatus: func(id transport.MessageID, to []domain.Recipient) ([]apitypes.RecipientDelivery, error) {
 			return n.history.DeliveryStatus(historyDeps(n), id, to)
 		}})
-}
-
-// refreshMesh implements status.Deps.RefreshMesh.
-func (n *Node) refreshMesh(now time.Time) status.MeshSnapshot {
-	n.peers.RefreshView()
-	m := status.MeshSnapshot{Links: n.link.Peers(), IsRejected: n.peers.IsRejected(), ReachableCandidate: n.elections.ReachableCandidate(),
-		IsUnreadable: n.elections.DataError() != nil}
-	m.HubCondition, m.Spokes = n.reachability.Hub(now)
-	m.OutdatedCondition, _ = n.members.Behind(now)
-	if e := n.elections.Election(); e != nil {
-		es := e.State()
-		es.Damaged = n.rollback.ReportableDamage(es.Damaged)
-		if m.Election = &es; es.Stopped != "" {
-			m.FrozenCondition = n.elections.Frozen(es.Stopped, now)
-		}
-	}
-	return m
 }
 
 func newDiskMonitor(n *Node) *diskspace.Monitor {

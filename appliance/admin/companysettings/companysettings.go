@@ -13,13 +13,11 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/accounts"
+	"posthouse/appliance/users/login"
 	"posthouse/freebusy"
 	"posthouse/mesh/domain"
 	"posthouse/transport/relay"
 )
-
-// AdminNetworksKey names the setting that holds the apitypes.AdminNetworks.
-const AdminNetworksKey = "admins-from"
 
 // Contribution is one feature's share of the settings. Read is required.
 type Contribution struct {
@@ -54,7 +52,7 @@ func (s *Service) Settings(context.Context) (apitypes.Settings, error) {
 	stored := s.company.State().Settings()
 	out := apitypes.Settings{MaxMessageBytes: s.company.MaxMessageBytes(), Quota: stored.Quota, Smarthost: stored.Smarthost,
 		ClientName: stored.ClientName, TimeZone: stored.Values[part.TimeZoneSetting], Language: stored.Values[part.LanguageSetting],
-		AdminsFrom: stored.Values[AdminNetworksKey]}
+		AdminsFrom: stored.Values[login.AdminNetworksSetting]}
 	for _, x := range s.contributions {
 		x.Read(&out)
 	}
@@ -105,7 +103,7 @@ func (s *Service) command(ctx context.Context, r apitypes.SettingsChange) (domai
 		if err != nil {
 			return nil, err
 		}
-		c.Values[AdminNetworksKey] = networks.String()
+		c.Values[login.AdminNetworksSetting] = networks.String()
 	}
 	return c, cmp.Or(CheckTimeZone(c.Values[part.TimeZoneSetting]), CheckLanguage(c.Values[part.LanguageSetting]))
 }

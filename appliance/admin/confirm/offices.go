@@ -145,7 +145,8 @@ func (b *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q apit
 		}
 	}
 	if r.Outbound != nil && mesh.Outbound(*r.Outbound) == mesh.OutboundNone && b.d.Outbound(x.ID) != mesh.OutboundNone {
-		text := phrase.New("Users at the office %s will no longer be able to send external mail. This affects %s.", x.Name, b.describeHosted(x.ID))
+		text := phrase.New("Users at the office %s will no longer be able to send external mail. This affects %s.", x.Name,
+			b.describeHosted(x.ID))
 		if !slices.ContainsFunc(b.h.Company.State().Members(), func(o *domain.Node) bool {
 			return o.ID != x.ID && o.Candidate() && b.d.Outbound(o.ID) != mesh.OutboundNone
 		}) {

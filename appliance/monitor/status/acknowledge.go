@@ -8,6 +8,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/monitor/alerts"
 )
 
 // AcknowledgePart lets administrators end the alerts that report a past event.
@@ -47,10 +48,16 @@ func (o *Monitor) acknowledge(ctx context.Context, r apitypes.AlertAcknowledgmen
 		if c.Office != "" || !c.CanAcknowledge() || r.Name != "" && r.Name != c.Name || r.Subject != "" && r.Subject != c.Subject {
 			continue
 		}
-		if err := o.d.Acknowledge(c); err != nil {
-			return count, err
+		switch c.Name {
+		case alerts.OfficeRestored:
+			if err := o.d.AcknowledgeRestore(c.Subject); err != nil {
+				return count, err
+			}
+		case alerts.MeshDamaged:
+			o.d.Cluster.Recovery.AcknowledgeDamage()
+		default:
+			o.h.Alerts.Clear(c.Name, c.Subject)
 		}
-		o.h.Alerts.Clear(c.Name, c.Subject)
 		count++
 		if err := o.h.Company.RecordAudit(ctx, fmt.Sprintf("Acknowledged the alert: %s", c.Text)); err != nil {
 			return count, err

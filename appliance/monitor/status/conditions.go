@@ -15,7 +15,7 @@ import (
 )
 
 // conditions returns the alerts that this node computes on demand.
-func (o *Monitor) conditions(s *apitypes.Status, m *MeshSnapshot, w *waits) (out []alerts.Condition) {
+func (o *Monitor) conditions(s *apitypes.Status, m *meshSnapshot, w *waits) (out []alerts.Condition) {
 	add := func(c alerts.Condition) {
 		c.SeverityName = c.Severity.String()
 		out = append(out, c)
@@ -65,7 +65,7 @@ func (o *Monitor) conditions(s *apitypes.Status, m *MeshSnapshot, w *waits) (out
 }
 
 // linkConditions reports the offices that are unreachable, or reachable only through others.
-func (o *Monitor) linkConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, add func(alerts.Condition)) {
+func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, w *waits, add func(alerts.Condition)) {
 	self, name := o.h.Offices.Self(), o.h.Offices.Name()
 	people := func(home mesh.NodeID) string {
 		return apitypes.Pluralize(o.d.UserCounts()[home], "user", "users")
@@ -87,7 +87,8 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, 
 		}
 		add(alerts.Warningf(alerts.OfficeIsolated, "", "%s has been isolated from all other offices since %s. Local mail still works for its %s.",
 			name, apitypes.FormatTime(since, s.AsOf), people(self)).WithSince(since).
-			WithNext("Mail for the other offices is queued here. Check this office's Internet connection and UDP port %s.", o.d.MeshPort(self)))
+			WithNext("Mail for the other offices is queued here. Check this office's Internet connection and UDP port %s.",
+				o.d.Cluster.Peers.MeshPort(self)))
 	}
 	cut := map[mesh.NodeID]bool{}
 	for _, p := range m.Links {
@@ -110,7 +111,7 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, 
 		case x.State == string(mesh.Unreachable) && !alone:
 			c := alerts.Warningf(alerts.OfficeUnreachable, x.Name, "No connection to %s since %s.", x.Name, since).
 				WithNext("Mail between that office's %s and the other offices is queued. "+
-					"Check the office's power, Internet connection and UDP port %s.", people(id), o.d.MeshPort(id))
+					"Check the office's power, Internet connection and UDP port %s.", people(id), o.d.Cluster.Peers.MeshPort(id))
 			if replicas.IsLost(o.h.Company.State(), id) {
 				c = c.WithNext("That office's users failed over to another office. Start its server again and move the users back, " +
 					"or revoke its access if it will not return.")
@@ -133,7 +134,7 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *MeshSnapshot, w *waits, 
 }
 
 // masterConditions reports why the company cannot be changed, and the changes that a promotion discarded.
-func (o *Monitor) masterConditions(s *apitypes.Status, m *MeshSnapshot, add func(alerts.Condition)) {
+func (o *Monitor) masterConditions(s *apitypes.Status, m *meshSnapshot, add func(alerts.Condition)) {
 	es := m.Election
 	switch {
 	case es.Stopped != "":
@@ -212,7 +213,7 @@ func waitsForMaster(other string) (text, next string) {
 
 // noMaster says which nodes are missing, what people can and cannot do meanwhile, and the
 // next step.
-func (o *Monitor) noMaster(m *MeshSnapshot) (text, next string) {
+func (o *Monitor) noMaster(m *meshSnapshot) (text, next string) {
 	es, self := m.Election, o.h.Offices.Self()
 	if es.Waits {
 		return waitsForMaster(m.ReachableCandidate)
@@ -262,7 +263,7 @@ func (o *Monitor) noMaster(m *MeshSnapshot) (text, next string) {
 }
 
 // reached reports whether another office can be reached, directly or through a third.
-func (m *MeshSnapshot) reached(id mesh.NodeID) bool {
+func (m *meshSnapshot) reached(id mesh.NodeID) bool {
 	return slices.ContainsFunc(m.Links, func(p link.PeerInfo) bool { return p.ID == id && (p.Connected || p.Via != 0) })
 }
 

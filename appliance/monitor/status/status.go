@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
@@ -27,8 +28,8 @@ import (
 	"posthouse/transport/link"
 )
 
-// MeshSnapshot describes this office's relationship to the other offices at one moment.
-type MeshSnapshot struct {
+// meshSnapshot describes this office's relationship to the other offices at one moment.
+type meshSnapshot struct {
 	// Links describes this office's connections to the other offices.
 	Links []link.PeerInfo
 	// IsRejected is true if the mesh appears to have excluded this office. That means that no office is
@@ -57,19 +58,23 @@ type MeshSnapshot struct {
 	Spokes []string
 }
 
+// Reachability reports how the offices can be reached.
+type Reachability interface {
+	// Summary returns how reachable an office is from the Internet, or nil if it has not been tested.
+	Summary(mesh.NodeID) *apitypes.Reachability
+	// Hub returns the HubCondition and the Spokes of a meshSnapshot.
+	Hub(now time.Time) (alerts.Condition, []string)
+}
+
 // Deps holds the dependencies of a Monitor.
 type Deps struct {
-	// DescribeNode returns the node's State, Version, JoinProgress and JoiningCompany, and the Domain that it is joining.
+	Cluster      *membership.Cluster
+	Reachability Reachability
+	// DescribeNode returns the node's Version and JoiningCompany, and the Domain that it is joining.
 	DescribeNode func() apitypes.Status
 	// KeyHash returns the hash of the node's key. It and RefreshStoreAlerts are called only while the node is ready.
 	KeyHash            func() mesh.KeyHash
 	RefreshStoreAlerts func()
-	// RefreshMesh updates and returns the state of this office's connections and of the master election.
-	RefreshMesh func(now time.Time) MeshSnapshot
-	// MeshPort returns the UDP port of an office.
-	MeshPort func(mesh.NodeID) string
-	// Reachability returns how reachable an office is from the Internet, or nil if it has not been tested.
-	Reachability func(mesh.NodeID) *apitypes.Reachability
 	// UserCounts returns the number of users hosted at each office.
 	UserCounts func() map[mesh.NodeID]int
 	// IsDiskFull reports whether an office has announced that its disk is full.
@@ -77,8 +82,8 @@ type Deps struct {
 	// FullMailboxes returns the mailboxes that their home offices report as full, as the keys of a new
 	// map. The values start at 0, so that the caller can count each mailbox's waiting messages in it.
 	FullMailboxes func() map[mesh.MailboxID]int
-	// Acknowledge ends an acknowledged alert that a feature computes on demand. It ignores other alerts.
-	Acknowledge func(alerts.Condition) error
+	// AcknowledgeRestore ends the alerts.OfficeRestored alert with the given subject.
+	AcknowledgeRestore func(subject string) error
 	// SetupPage returns the URL of a new node's setup page and the code that grants access to it.
 	// pageURL is "" if there is no setup page.
 	SetupPage func() (pageURL, code string)
@@ -122,6 +127,7 @@ func (o *Monitor) Status(ctx context.Context) (apitypes.Status, error) {
 // collect returns the status, and the report for the other offices, which is empty until the node is ready.
 func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, err error) {
 	s = o.d.DescribeNode()
+	s.State, s.JoinProgress = string(*o.d.Cluster.Peers.Phase.Load()), o.d.Cluster.Members.JoinProgress()
 	s.Node, s.Host, s.Domain = o.h.Config.Name, o.h.Config.Host, cmp.Or(o.h.Company.Name(), s.Domain)
 	s.AsOf, s.UptimeSeconds = o.h.Company.Now(), int64(time.Since(o.h.Lifecycle.Began).Seconds())
 	if err := o.h.Lifecycle.CheckReady(); err != nil {
@@ -132,7 +138,7 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 	o.d.RefreshStoreAlerts()
 	disk := o.h.Store.Journal().Disk()
 	s.Code, s.StoreBytes, s.StoreLiveBytes = identity.KeyCode(o.d.KeyHash()), disk.Bytes, disk.Live
-	state, m := o.h.Company.State(), o.d.RefreshMesh(s.AsOf)
+	state, m := o.h.Company.State(), o.refreshMesh(s.AsOf)
 	v := o.h.Offices.View()
 	s.Term, s.Generation = v.Authority.Term, v.Authority.Generation
 	if v.Master != 0 {
@@ -170,7 +176,7 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 		q := w.nodes[m.ID]
 		x := apitypes.Member{Name: m.Name, ID: m.ID.String(), Host: m.Host, State: string(m.State), Role: string(m.Role),
 			Outbound: string(m.Outbound), Version: m.Version, RTTMillis: float64(m.RTT.Microseconds()) / 1000, Path: "none",
-			QueuedRecipients: q.Waiting, Since: m.Since, Reachability: o.d.Reachability(m.ID), IsInMaintenance: m.Maintenance}
+			QueuedRecipients: q.Waiting, Since: m.Since, Reachability: o.d.Reachability.Summary(m.ID), IsInMaintenance: m.Maintenance}
 		if q.Messages > 0 {
 			x.OldestSeconds = int64(q.Oldest.Seconds())
 		}
@@ -183,7 +189,7 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 		if d, ok := state.Node(m.ID); ok {
 			x.Priority, x.Candidate, x.MX, x.ClientName = d.Priority, d.Candidate(), d.MX, d.ClientName
 		}
-		if port := o.d.MeshPort(m.ID); port != join.DefaultPort {
+		if port := o.d.Cluster.Peers.MeshPort(m.ID); port != join.DefaultPort {
 			x.MeshPort = port
 		}
 		switch p := paths[m.ID]; {
@@ -210,6 +216,24 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 		s.Health.Level = worst.String()
 	}
 	return s, is, nil
+}
+
+// refreshMesh updates and returns the state of this office's connections and of the master election.
+func (o *Monitor) refreshMesh(now time.Time) meshSnapshot {
+	c := o.d.Cluster
+	c.Peers.RefreshView()
+	m := meshSnapshot{Links: c.Link.Peers(), IsRejected: c.Peers.IsRejected(), ReachableCandidate: c.Elections.ReachableCandidate(),
+		IsUnreadable: c.Elections.DataError() != nil}
+	m.HubCondition, m.Spokes = o.d.Reachability.Hub(now)
+	m.OutdatedCondition, _ = c.Members.Behind(now)
+	if e := c.Elections.Election(); e != nil {
+		es := e.State()
+		es.Damaged = c.Recovery.ReportableDamage(es.Damaged)
+		if m.Election = &es; es.Stopped != "" {
+			m.FrozenCondition = c.Elections.Frozen(es.Stopped, now)
+		}
+	}
+	return m
 }
 
 // Watch calls f with the current status, and again after every change, until f returns false or ctx
