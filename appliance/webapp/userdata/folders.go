@@ -225,8 +225,12 @@ func (p *Service) folder(ctx context.Context, owner *domain.User, name string) (
 // editFolders stores what edit makes of the folders that a local user shares. edit may run several times. If it returns
 // nil, nothing is stored.
 func (p *Service) editFolders(ctx context.Context, owner *domain.User, edit func([]sharing.Folder) ([]sharing.Folder, error)) error {
-	p.sharing.Lock() // an older master or candidate ignores the condition
-	defer p.sharing.Unlock()
+	select {
+	case p.sharing <- struct{}{}: // one at a time, because an older master or candidate ignores the condition
+		defer func() { <-p.sharing }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 	update := p.Company.Update
 	if !p.Offices.IsCandidate(p.Offices.Self()) {
 		// An earlier change whose response was lost may have revoked access, and must not be undone.

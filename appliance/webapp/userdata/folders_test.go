@@ -34,7 +34,7 @@ func TestFolderShareKeepsAConcurrentChange(t *testing.T) {
 		store(revoked, kept)
 		revoke := sync.OnceFunc(func() { store(kept) })
 
-		p := &Service{Host: home.Host(), state: hq.State}
+		p := &Service{Host: home.Host(), state: hq.State, sharing: make(chan struct{}, 1)}
 		p.Offices = interruptedOffices{p.Offices, revoke}
 		err := p.editFolders(t.Context(), owner, func(all []sharing.Folder) ([]sharing.Folder, error) {
 			if isCandidate {

@@ -145,7 +145,7 @@ type Service struct {
 
 	writing chan struct{} // holds a token for each calendar that is being rendered for a public link
 	members *members
-	sharing sync.Mutex // held while folder shares are changed; see editFolders
+	sharing chan struct{} // holds a token while folder shares are changed; see editFolders
 
 	republish task.Signal             // wakes publish
 	resumed   map[mesh.MailboxID]bool // local mailboxes whose pending replies publish has applied
@@ -157,7 +157,7 @@ type Service struct {
 // background work.
 func New(h part.Host, d Deps) (*Service, error) {
 	p := &Service{Host: h, Deps: d, state: h.Company.State(), writing: make(chan struct{}, writingLinks),
-		changed: map[mesh.MailboxID]bool{}, resumed: map[mesh.MailboxID]bool{}}
+		changed: map[mesh.MailboxID]bool{}, resumed: map[mesh.MailboxID]bool{}, sharing: make(chan struct{}, 1)}
 	p.members = &members{Service: p}
 	var err error
 	p.pages, err = scheduling.New(scheduling.Deps{
