@@ -49,7 +49,7 @@ func newAccounts(n *Node) *accounts.Accounts {
 		CheckCanAdminister: n.mayAdminister, AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.IsMailboxPassword,
 		Propose:    n.propose,
 		NodeByName: n.company().NodeByName, IsForwardingBlocked: n.forwardingPolicy().Blocks,
-		ActorName: n.company().ActorName, Random: n.env.Random, Log: n.logger("accounts"), Master: offices{n}.Master, Now: n.company().Now,
+		RecordAudit: n.company().RecordAudit, ActorName: n.company().ActorName, Random: n.env.Random, Log: n.logger("accounts"), Master: offices{n}.Master, Now: n.company().Now,
 		Language: n.company().Language, ListReferences: n.listReferences, NewVerifier: n.env.NewVerifier, Update: n.company().Update,
 		NotifyUser:      func(ctx context.Context, user, subject, text string) error { return tell(ctx, n, user, subject, text) },
 		EditCredentials: n.editCredentials, ReplaceCodeKey: func(ctx context.Context) error { return n.security.factors.ReplaceKey(ctx) }})

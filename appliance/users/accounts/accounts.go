@@ -36,6 +36,8 @@ type Deps struct {
 	Propose func(context.Context, domain.Body) (domain.Result, error)
 	// Update is Propose for a change that build derives from the current state. See setting.Updater.Update.
 	Update func(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error)
+	// RecordAudit adds an audit log entry for an action of the caller.
+	RecordAudit func(ctx context.Context, text string) error
 	// ActorName returns the name under which the caller's changes are recorded. The caller is taken
 	// from the context.
 	ActorName func(context.Context) string

@@ -2,19 +2,18 @@ package accounts
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// beginningValue and an office's node id name, in the settings' values, what new people of that office
-// get: JSON of beginning.
-const beginningValue = "newcomers."
+// defaultsKey, followed by an office's node ID, holds the defaults for new users at that office.
+var defaultsKey = setting.Key[beginning]{Name: "newcomers.", Codec: setting.JSON[beginning]()}
 
 // maxBeginningGroups keeps the value below its 4 KiB.
 const maxBeginningGroups = 50
@@ -25,11 +24,11 @@ type beginning struct {
 	Groups  []mesh.ID `json:"groups,omitempty"`
 }
 
-func (acc *Accounts) beginning(home mesh.NodeID) (b beginning) {
-	if json.Unmarshal([]byte(acc.d.State.Settings().Values[beginningValue+home.String()]), &b) != nil || b.Version != 1 {
-		return beginning{}
+func (acc *Accounts) beginning(home mesh.NodeID) beginning {
+	if b := defaultsKey.For(home.String()).Get(acc.d.State); b.Version == 1 {
+		return b
 	}
-	return b
+	return beginning{}
 }
 
 // OfficeDefaults returns the defaults for new users at an office: the mailbox quota in bytes (0 for
@@ -88,16 +87,12 @@ func (acc *Accounts) ChangeNewUserDefaults(ctx context.Context, r apitypes.UserD
 	if err != nil {
 		return apitypes.UserDefaults{}, err
 	}
-	b := acc.beginning(x.ID)
-	if b.Version = 1; r.Quota != nil {
-		b.Quota = *r.Quota
-	}
+	var groups []mesh.ID
 	if r.Groups != nil {
 		named, err := acc.whom(*r.Groups)
 		if err != nil {
 			return apitypes.UserDefaults{}, err
 		}
-		b.Groups = nil
 		for _, address := range named {
 			g := acc.groupByAddress(address)
 			if g == nil {
@@ -106,24 +101,30 @@ func (acc *Accounts) ChangeNewUserDefaults(ctx context.Context, r apitypes.UserD
 			if err := acc.byHand(g); err != nil {
 				return apitypes.UserDefaults{}, err
 			}
-			if !slices.Contains(b.Groups, g.ID) {
-				b.Groups = append(b.Groups, g.ID)
+			if !slices.Contains(groups, g.ID) {
+				groups = append(groups, g.ID)
 			}
 		}
-		if len(b.Groups) > maxBeginningGroups {
+		if len(groups) > maxBeginningGroups {
 			return apitypes.UserDefaults{}, apitypes.Errorf(apitypes.Usage, "newcomers.groups", "You can specify at most %d groups.",
 				maxBeginningGroups)
 		}
 	}
-	text := ""
-	if b.Quota > 0 || len(b.Groups) > 0 {
-		j, err := json.Marshal(b)
-		if err != nil {
-			return apitypes.UserDefaults{}, err
+	_, err = acc.d.Update(ctx, func() (domain.Body, error) {
+		b := acc.beginning(x.ID)
+		if b.Version = 1; r.Quota != nil {
+			b.Quota = *r.Quota
 		}
-		text = string(j)
-	}
-	if _, err := acc.d.Propose(ctx, &domain.SetSettings{Values: map[string]string{beginningValue + x.ID.String(): text}}); err != nil {
+		if r.Groups != nil {
+			b.Groups = groups
+		}
+		if b.Quota <= 0 && len(b.Groups) == 0 {
+			b = beginning{} // removes the key
+		}
+		c := &domain.SetSettings{Values: map[string]string{}}
+		return c, defaultsKey.For(x.ID.String()).Put(c.Values, b)
+	})
+	if err != nil {
 		return apitypes.UserDefaults{}, err
 	}
 	return acc.apiNewPeople(x), nil

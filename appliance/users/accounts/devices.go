@@ -39,6 +39,15 @@ func (acc *Accounts) device(name string) *domain.Device {
 	return nil
 }
 
+func (acc *Accounts) deviceByID(id mesh.ID) (*domain.Device, bool) {
+	for _, d := range acc.d.State.AllDevices() {
+		if d.ID == id {
+			return d, true
+		}
+	}
+	return nil, false
+}
+
 // PutDevice creates or replaces a device. It handles the api.PutDevice operation.
 func (acc *Accounts) PutDevice(ctx context.Context, d apitypes.Device) (apitypes.Device, error) {
 	if d.Name = strings.TrimSpace(d.Name); d.Name == "" {
@@ -50,13 +59,16 @@ func (acc *Accounts) PutDevice(ctx context.Context, d apitypes.Device) (apitypes
 	if p, err := netip.ParsePrefix(d.Network); err == nil {
 		d.Network = p.Masked().String()
 	}
-	device := domain.Device{ID: identity.NewID(), Name: d.Name, CIDR: d.Network, Senders: []string{acc.parkSender(d.Sender)}}
-	old := acc.device(d.Name)
-	if old != nil {
-		device.ID, device.Node = old.ID, old.Node
-	}
-	_, err := acc.d.Propose(ctx, &domain.PutDevice{Device: device})
-	if err == nil && (old == nil || !slices.Equal(old.Senders, device.Senders)) {
+	senders := []string{acc.parkSender(d.Sender)}
+	var old *domain.Device
+	_, err := acc.d.Update(ctx, func() (domain.Body, error) {
+		device := domain.Device{ID: identity.NewID(), Name: d.Name, CIDR: d.Network, Senders: senders}
+		if old = acc.device(d.Name); old != nil {
+			device.ID, device.Node = old.ID, old.Node
+		}
+		return &domain.PutDevice{Device: device}, nil
+	})
+	if err == nil && (old == nil || !slices.Equal(old.Senders, senders)) {
 		acc.notifyOfSender(ctx, d.Sender, d.Name)
 	}
 	return d, err

@@ -27,6 +27,9 @@ const CatchAllKey = "domain.catch-all."
 // keep pointing at the same user or group. All address changes must use this method. It also ends the
 // sessions of a user whom the command disables, enables or restores.
 func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body, propose proposeFunc) (domain.Result, error) {
+	if ctx.Value(correctionKey{}) != nil {
+		return propose(ctx, body)
+	}
 	propose = acc.withSessionsEnded(propose)
 	state := acc.d.State
 	claimed, changesAddresses := acc.addressEffects(body)
@@ -44,18 +47,17 @@ func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body, pro
 	}
 	office := acc.keptOfficeFor(body)
 	var result domain.Result
-	var err error
-	for _, c := range slices.Concat(acc.revokeOrphanedSendAs(claimed), acc.parkAddresses(body), acc.recordOwnedGroups(body),
-		acc.recordOffice(body), []domain.Body{body}) {
-		if result, err = propose(ctx, c); err != nil {
-			break
+	err := acc.correct(ctx, append(acc.revokeOrphanedSendAs(claimed), acc.parkAddresses(body)...))
+	for _, c := range slices.Concat(acc.recordOwnedGroups(body), acc.recordOffice(body), []domain.Body{body}) {
+		if err == nil {
+			result, err = propose(ctx, c)
 		}
 	}
 	if !changesAddresses {
 		return result, err
 	}
-	var failed error
-	for _, fix := range acc.rewriteAddresses(func(address string, onlyIfRemoved bool) string {
+	ctx = context.WithoutCancel(ctx)
+	failed := acc.correct(ctx, acc.rewriteAddresses(func(address string, onlyIfRemoved bool) string {
 		b, ok := bound[address]
 		if binding.IsPlaceholder(address) {
 			b, ok = binding.Bind(state, address)
@@ -64,12 +66,10 @@ func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body, pro
 			return to
 		}
 		return address
-	}) {
-		_, err := propose(context.WithoutCancel(ctx), fix)
-		failed = cmp.Or(failed, err)
-	}
-	for _, fix := range append(acc.restoreOwnedGroups(body), acc.restoreOffice(body, office)...) {
-		_, err := propose(context.WithoutCancel(ctx), fix)
+	}))
+	failed = cmp.Or(failed, acc.correct(ctx, acc.restoreOwnedGroups(body)))
+	for _, fix := range acc.restoreOffice(body, office) {
+		_, err := propose(ctx, fix)
 		failed = cmp.Or(failed, err)
 	}
 	if err == nil && failed != nil {
@@ -78,10 +78,39 @@ func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body, pro
 	return result, err
 }
 
-// parkAddresses returns the command, if any, that replaces the addresses stored with a user who is
+// A correction returns the command that corrects one record as it is now, or nil if it needs none.
+type correction func() domain.Body
+
+// correctionKey marks the context of a correction, which ProposeAndFollow does not follow in turn.
+type correctionKey struct{}
+
+// correct applies corrections without overwriting concurrent changes. It tries all of them and returns the first error.
+func (acc *Accounts) correct(ctx context.Context, fixes []correction) (failed error) {
+	for _, fix := range fixes {
+		_, err := acc.d.Update(context.WithValue(ctx, correctionKey{}, true), func() (domain.Body, error) { return fix(), nil })
+		failed = cmp.Or(failed, err)
+	}
+	return failed
+}
+
+// ifNeeded returns the correction that applies fix to a record, unless fix returns nil for it now. The correction
+// reads the record again with find.
+func ifNeeded[R any](record *R, id mesh.ID, find func(mesh.ID) (*R, bool), fix func(*R) domain.Body) []correction {
+	if fix(record) == nil {
+		return nil
+	}
+	return []correction{func() domain.Body {
+		if current, ok := find(id); ok {
+			return fix(current)
+		}
+		return nil
+	}}
+}
+
+// parkAddresses returns the correction, if any, that replaces the addresses stored with a user who is
 // about to be deleted by placeholders. A deleted user's record cannot be changed, so its addresses
 // could otherwise have new owners by the time the user is restored.
-func (acc *Accounts) parkAddresses(body domain.Body) []domain.Body {
+func (acc *Accounts) parkAddresses(body domain.Body) []correction {
 	c, ok := body.(*domain.DeleteUser)
 	if !ok {
 		return nil
@@ -90,7 +119,7 @@ func (acc *Accounts) parkAddresses(body domain.Body) []domain.Body {
 	if !ok {
 		return nil
 	}
-	return rewriteUser(u, func(address string, _ bool) string {
+	return acc.rewriteUser(u, func(address string, _ bool) string {
 		if b, _ := binding.Bind(acc.d.State, address); !b.Owner.IsZero() && !binding.IsPlaceholder(address) {
 			return binding.Placeholder(address, b.Owner)
 		}
@@ -134,18 +163,21 @@ func (acc *Accounts) addressEffects(body domain.Body) (claimed []string, changes
 	return nil, false
 }
 
-// revokeOrphanedSendAs returns the commands that revoke the right to send as addresses that no one
+// revokeOrphanedSendAs returns the corrections that revoke the right to send as addresses that no one
 // has now and that are about to be claimed. Such rights are left by older versions, and by an office
 // that failed between a change and its corrections.
-func (acc *Accounts) revokeOrphanedSendAs(claimed []string) (fixes []domain.Body) {
+func (acc *Accounts) revokeOrphanedSendAs(claimed []string) (fixes []correction) {
 	isOrphaned := func(right string) bool {
 		owner, _ := acc.d.State.AddressOwner(right)
 		return owner.IsZero() && slices.ContainsFunc(claimed, func(a string) bool { return acc.same(a, right) })
 	}
 	for _, u := range acc.d.State.UsersWithSendAs() {
-		if rest := slices.DeleteFunc(slices.Clone(u.SendAs), isOrphaned); len(rest) < len(u.SendAs) {
-			fixes = append(fixes, &domain.UpdateUser{User: u.ID, SendAs: &rest})
-		}
+		fixes = append(fixes, ifNeeded(u, u.ID, acc.d.State.User, func(u *domain.User) domain.Body {
+			if rest := slices.DeleteFunc(slices.Clone(u.SendAs), isOrphaned); len(rest) < len(u.SendAs) {
+				return &domain.UpdateUser{User: u.ID, SendAs: &rest}
+			}
+			return nil
+		})...)
 	}
 	return fixes
 }
@@ -155,62 +187,74 @@ func (acc *Accounts) revokeOrphanedSendAs(claimed []string) (fixes []domain.Body
 type rewriter func(address string, onlyIfRemoved bool) string
 
 // rewriteAddresses passes every address that the configuration stores as text to f, and returns the
-// commands that store the results.
-func (acc *Accounts) rewriteAddresses(f rewriter) (fixes []domain.Body) {
+// corrections that store the results.
+func (acc *Accounts) rewriteAddresses(f rewriter) (fixes []correction) {
 	state := acc.d.State
 	for _, u := range state.Users() {
-		fixes = append(fixes, rewriteUser(u, f)...)
+		fixes = append(fixes, acc.rewriteUser(u, f)...)
 	}
-	for _, old := range state.Groups() {
-		g := *old
-		g.Owner, g.Members = f(g.Owner, false), acc.rewriteTargets(g.Members, f)
-		if g.Owner != old.Owner || !slices.Equal(g.Members, old.Members) {
+	for _, g := range state.Groups() {
+		fixes = append(fixes, ifNeeded(g, g.ID, state.Group, func(old *domain.Group) domain.Body {
+			g := *old
+			g.Owner, g.Members = f(g.Owner, false), acc.rewriteTargets(g.Members, f)
+			if g.Owner == old.Owner && slices.Equal(g.Members, old.Members) {
+				return nil
+			}
 			if binding.IsPlaceholder(g.Owner) { // bounces must go somewhere: to the sender again
 				g.Owner = ""
 			}
 			g.Members = slices.DeleteFunc(g.Members, acc.leadsNowhere)
-			fixes = append(fixes, &domain.PutGroup{Group: g})
-		}
+			return &domain.PutGroup{Group: g}
+		})...)
 	}
-	for _, old := range state.Aliases() {
-		a := *old
-		if a.Targets = acc.rewriteTargets(a.Targets, f); slices.Equal(a.Targets, old.Targets) {
-			continue
-		}
-		if a.Targets = slices.DeleteFunc(a.Targets, acc.leadsNowhere); len(a.Targets) == 0 {
-			fixes = append(fixes, &domain.DeleteAlias{ID: a.ID})
-		} else {
-			fixes = append(fixes, &domain.PutAlias{Alias: a})
-		}
+	for _, a := range state.Aliases() {
+		fixes = append(fixes, ifNeeded(a, a.ID, state.Alias, func(old *domain.Alias) domain.Body {
+			a := *old
+			if a.Targets = acc.rewriteTargets(a.Targets, f); slices.Equal(a.Targets, old.Targets) {
+				return nil
+			}
+			if a.Targets = slices.DeleteFunc(a.Targets, acc.leadsNowhere); len(a.Targets) == 0 {
+				return &domain.DeleteAlias{ID: a.ID}
+			}
+			return &domain.PutAlias{Alias: a}
+		})...)
 	}
-	for _, old := range state.AllDevices() {
-		d := *old // the device itself goes on sending from the old address until someone changes it
-		d.Senders = rewriteList(d.Senders, true, func(sender string, onlyIfRemoved bool) string {
-			return acc.parkSender(f(unparkSender(sender), onlyIfRemoved))
-		})
-		if !slices.Equal(d.Senders, old.Senders) {
-			fixes = append(fixes, &domain.PutDevice{Device: d})
-		}
+	for _, d := range state.AllDevices() {
+		fixes = append(fixes, ifNeeded(d, d.ID, acc.deviceByID, func(old *domain.Device) domain.Body {
+			d := *old // the device itself goes on sending from the old address until someone changes it
+			d.Senders = rewriteList(d.Senders, true, func(sender string, onlyIfRemoved bool) string {
+				return acc.parkSender(f(unparkSender(sender), onlyIfRemoved))
+			})
+			if slices.Equal(d.Senders, old.Senders) {
+				return nil
+			}
+			return &domain.PutDevice{Device: d}
+		})...)
 	}
 	for _, d := range state.LocalDomains() {
-		key := CatchAllKey + d.ID.String()
-		if was := state.Settings().Values[key]; f(was, false) != was {
-			fixes = append(fixes, &domain.SetSettings{Values: map[string]string{key: f(was, false)}})
-		}
+		fixes = append(fixes, ifNeeded(d, d.ID, state.Domain, func(d *domain.Domain) domain.Body {
+			key := CatchAllKey + d.ID.String()
+			if was := state.Settings().Values[key]; f(was, false) != was {
+				return &domain.SetSettings{Values: map[string]string{key: f(was, false)}}
+			}
+			return nil
+		})...)
 	}
 	return fixes
 }
 
 // rewriteUser is rewriteAddresses for the record of one user.
-func rewriteUser(u *domain.User, f rewriter) []domain.Body {
-	c := &domain.UpdateUser{User: u.ID, Attributes: rewriteAttributes(u, f)}
-	if sendAs := rewriteList(u.SendAs, false, f); !slices.Equal(sendAs, u.SendAs) {
-		c.SendAs = &sendAs
-	}
-	if c.SendAs == nil && len(c.Attributes) == 0 {
-		return nil
-	}
-	return []domain.Body{c}
+func (acc *Accounts) rewriteUser(u *domain.User, f rewriter) []correction {
+	return ifNeeded(u, u.ID, acc.d.State.User, func(u *domain.User) domain.Body {
+		c := &domain.UpdateUser{User: u.ID, Attributes: rewriteAttributes(u, f)}
+		if sendAs := rewriteList(u.SendAs, false, f); !slices.Equal(sendAs, u.SendAs) {
+			c.SendAs = &sendAs
+		}
+		if c.SendAs == nil && len(c.Attributes) == 0 {
+			return nil
+		}
+		return c
+	})
 }
 
 func rewriteList(addresses []string, onlyIfRemoved bool, f rewriter) (out []string) {

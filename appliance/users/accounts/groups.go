@@ -67,68 +67,31 @@ func (acc *Accounts) Groups(context.Context) ([]apitypes.Group, error) {
 
 // PutGroup creates or replaces a group. It handles the api.PutGroup operation.
 func (acc *Accounts) PutGroup(ctx context.Context, r apitypes.GroupChange) (apitypes.Group, error) {
-	g := domain.Group{ID: identity.NewID(), Address: r.Address, Name: r.Name, Owner: r.Owner, Outside: r.AllowsExternal}
 	var err error
 	if r.Members, err = acc.whom(r.Members); err == nil {
-		g.Owner, err = acc.ResolveName(r.Owner)
+		r.Owner, err = acc.ResolveName(r.Owner)
 	}
 	if err != nil {
 		return apitypes.Group{}, err
 	}
-	old := acc.groupByAddress(r.Address)
-	if old != nil {
-		if r.New {
-			return apitypes.Group{}, &apitypes.Error{Kind: apitypes.Conflict, Code: "group.exists", Text: fmt.Sprintf("Group %s already exists.",
-				old.Address),
-				NextStep: "To change it: posthouse group set " + old.Address + "."}
-		}
-		g.ID, g.Aliases = old.ID, old.Aliases
-		if r.BaseMembers != nil {
-			now := acc.apiGroup(old).Members
-			r.Members = slices.DeleteFunc(r.Members, func(m string) bool { return slices.Contains(r.BaseMembers, m) && !slices.Contains(now, m) })
-			for _, m := range now {
-				if !slices.Contains(r.BaseMembers, m) && !slices.Contains(r.Members, m) {
-					r.Members = append(r.Members, m)
-				}
-			}
-		}
+	var was filling
+	if old := acc.groupByAddress(r.Address); old != nil {
+		was = acc.filling(old.ID)
 	}
-	was := acc.filling(g.ID)
-	fill, err := acc.newFilling(was, r.NewDynamicScope)
+	g, fill, err := acc.changedGroup(r, was)
+	if err == nil && !fill.on {
+		err = acc.setFilling(ctx, g.ID, fill) // first, or the scheduler would restore the automatic members
+	}
+	if err == nil {
+		_, err = acc.d.Update(ctx, func() (_ domain.Body, err error) {
+			g, fill, err = acc.changedGroup(r, was)
+			return &domain.PutGroup{Group: g}, err
+		})
+	}
+	if err == nil {
+		err = acc.setFilling(ctx, g.ID, fill)
+	}
 	if err != nil {
-		return apitypes.Group{}, err
-	}
-	switch {
-	case fill.on:
-		if old != nil && fill == was && len(r.Members) > 0 && !sameMembers(r.Members, acc.apiGroup(old).Members) {
-			return apitypes.Group{}, acc.fillsItself(old, fill)
-		}
-		g.Members = fill.members(acc.d.State.Users())
-	case old != nil && was.on && len(r.Members) == 0:
-		g.Members = old.Members // by hand from now on, beginning with who is there
-	default:
-		for _, m := range r.Members {
-			g.Members = append(g.Members, acc.ResolveTarget(m))
-		}
-	}
-	if old != nil {
-		if err := acc.mayPut(old, &g); err != nil {
-			return apitypes.Group{}, err
-		}
-		if fill != was {
-			err = acc.mayChangeGroup(old)
-		}
-		if err == nil && !fill.on {
-			err = acc.setFilling(ctx, g.ID, fill) // first, or the group would fill itself again
-		}
-		if err != nil {
-			return apitypes.Group{}, err
-		}
-	}
-	if _, err := acc.d.Propose(ctx, &domain.PutGroup{Group: g}); err != nil {
-		return apitypes.Group{}, err
-	}
-	if err := acc.setFilling(ctx, g.ID, fill); err != nil {
 		return apitypes.Group{}, err
 	}
 	got, ok := acc.d.State.Group(g.ID)
@@ -136,6 +99,52 @@ func (acc *Accounts) PutGroup(ctx context.Context, r apitypes.GroupChange) (apit
 		return apitypes.Group{}, apitypes.Errorf(apitypes.Conflict, "group.gone", "%s was just removed by another administrator.", r.Address)
 	}
 	return acc.apiGroup(got), nil
+}
+
+// changedGroup applies r to the group as it is now. was is the group's automatic membership before the change.
+func (acc *Accounts) changedGroup(r apitypes.GroupChange, was filling) (g domain.Group, fill filling, err error) {
+	g = domain.Group{ID: identity.NewID(), Address: r.Address, Name: r.Name, Owner: r.Owner, Outside: r.AllowsExternal}
+	old := acc.groupByAddress(r.Address)
+	if old != nil {
+		if r.New {
+			return g, fill, apitypes.Errorf(apitypes.Conflict, "group.exists", "Group %s already exists.", old.Address).
+				WithNext("To change it: posthouse group set %s.", old.Address)
+		}
+		g.ID, g.Aliases = old.ID, old.Aliases
+		if r.BaseMembers != nil {
+			now := acc.apiGroup(old).Members
+			r.Members = slices.DeleteFunc(slices.Clone(r.Members), func(m string) bool {
+				return slices.Contains(r.BaseMembers, m) && !slices.Contains(now, m)
+			})
+			for _, m := range now {
+				if !slices.Contains(r.BaseMembers, m) && !slices.Contains(r.Members, m) {
+					r.Members = append(r.Members, m)
+				}
+			}
+		}
+	}
+	if fill, err = acc.newFilling(was, r.NewDynamicScope); err != nil {
+		return g, fill, err
+	}
+	switch {
+	case fill.on:
+		if old != nil && fill == was && len(r.Members) > 0 && !sameMembers(r.Members, acc.apiGroup(old).Members) {
+			return g, fill, acc.fillsItself(old, fill)
+		}
+		g.Members = fill.members(acc.d.State.Users())
+	case old != nil && was.on && len(r.Members) == 0:
+		g.Members = old.Members // manual membership starts with the current members
+	default:
+		for _, m := range r.Members {
+			g.Members = append(g.Members, acc.ResolveTarget(m))
+		}
+	}
+	if old != nil {
+		if err = acc.mayPut(old, &g); err == nil && fill != was {
+			err = acc.mayChangeGroup(old)
+		}
+	}
+	return g, fill, err
 }
 
 // ChangeMembers adds and removes group members. It handles the api.ChangeMembers operation.
@@ -281,19 +290,22 @@ func (acc *Accounts) further(address string) (*domain.User, bool) {
 
 // DeleteAlias deletes the alias with the given address. It handles the api.DeleteAlias operation.
 func (acc *Accounts) DeleteAlias(ctx context.Context, address string) error {
-	if u, ok := acc.further(address); ok {
-		rest := slices.DeleteFunc(slices.Clone(u.Aliases), func(a string) bool { return acc.same(a, address) })
-		if !slices.ContainsFunc(acc.d.SourceOf(u.ID).FormerAliases, func(a string) bool { return acc.same(a, address) }) {
+	_, err := acc.d.Update(ctx, func() (domain.Body, error) {
+		u, isPersonal := acc.further(address)
+		if !isPersonal {
+			x, err := acc.alias(address)
+			if err != nil {
+				return nil, err
+			}
+			return &domain.DeleteAlias{ID: x.ID}, nil
+		}
+		isAddress := func(a string) bool { return acc.same(a, address) }
+		if !slices.ContainsFunc(acc.d.SourceOf(u.ID).FormerAliases, isAddress) {
 			if err := acc.mayChange(u, &apitypes.UserChange{NewAddress: &address}); err != nil {
-				return err
+				return nil, err
 			}
 		}
-		_, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Aliases: &rest})
-		return err
-	}
-	x, err := acc.alias(address)
-	if err == nil {
-		_, err = acc.d.Propose(ctx, &domain.DeleteAlias{ID: x.ID})
-	}
+		return &domain.UpdateUser{User: u.ID, Aliases: new(slices.DeleteFunc(slices.Clone(u.Aliases), isAddress))}, nil
+	})
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -57,7 +58,13 @@ func company(b testing.TB, aliases int) *Accounts {
 		do(body)
 		return domain.Result{}, nil
 	}
-	return New(Deps{State: state, Now: time.Now, SourceOf: func(mesh.ID) Source { return Source{} }, Propose: propose,
+	var acc *Accounts
+	acc = New(Deps{Update: func(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+		return setting.Updater{State: state, CatchUp: func(context.Context) error { return nil },
+			Propose: func(ctx context.Context, b domain.Body, _ []byte) (domain.Result, error) {
+				return acc.d.Propose(ctx, b)
+			}}.Update(ctx, build)
+	}, State: state, Now: time.Now, SourceOf: func(mesh.ID) Source { return Source{} }, Propose: propose,
 		Self: func() mesh.NodeID { return hq }, Master: func() mesh.NodeID { return hq }, CheckCanAdminister: func() error { return nil },
 		Log: slog.New(slog.DiscardHandler),
 		EditCredentials: func(_ context.Context, account credentials.Account, c credentials.Change) error {
@@ -67,6 +74,7 @@ func company(b testing.TB, aliases int) *Accounts {
 			}
 			return err
 		}})
+	return acc
 }
 
 func BenchmarkAliasesOf1000People(b *testing.B) {

@@ -36,8 +36,8 @@ func (acc *Accounts) recordOwnedGroups(body domain.Body) []domain.Body {
 	return []domain.Body{&domain.UpdateUser{User: c.User, Attributes: map[string]string{ownedGroupsAttribute: strings.Join(ids, " ")}}}
 }
 
-// restoreOwnedGroups returns the commands that give a restored user back the groups that have no new owner.
-func (acc *Accounts) restoreOwnedGroups(body domain.Body) (fixes []domain.Body) {
+// restoreOwnedGroups returns the corrections that give a restored user back the groups that have no new owner.
+func (acc *Accounts) restoreOwnedGroups(body domain.Body) (fixes []correction) {
 	c, ok := body.(*domain.RestoreUser)
 	if !ok {
 		return nil
@@ -48,11 +48,18 @@ func (acc *Accounts) restoreOwnedGroups(body domain.Body) (fixes []domain.Body) 
 	}
 	for field := range strings.FieldsSeq(u.Attributes[ownedGroupsAttribute]) {
 		id, _ := mesh.ParseID(field) // a damaged ID matches no group
-		if old, ok := acc.d.State.Group(id); ok && old.Owner == "" {
-			g := *old
-			g.Owner = u.Address
-			fixes = append(fixes, &domain.PutGroup{Group: g})
+		if g, ok := acc.d.State.Group(id); ok {
+			fixes = append(fixes, ifNeeded(g, id, acc.d.State.Group, func(old *domain.Group) domain.Body {
+				if old.Owner != "" {
+					return nil
+				}
+				g := *old
+				g.Owner = u.Address
+				return &domain.PutGroup{Group: g}
+			})...)
 		}
 	}
-	return append(fixes, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{ownedGroupsAttribute: ""}})
+	return append(fixes, func() domain.Body {
+		return &domain.UpdateUser{User: u.ID, Attributes: map[string]string{ownedGroupsAttribute: ""}}
+	})
 }

@@ -174,10 +174,7 @@ func (acc *Accounts) changeReference(ctx context.Context, r part.Reference, to *
 			return err
 		}
 	}
-	body, err := acc.referenceCommand(r, to)
-	if err == nil {
-		_, err = acc.d.Propose(ctx, body)
-	}
+	_, err := acc.d.Update(ctx, func() (domain.Body, error) { return acc.referenceCommand(r, to) })
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/users/references/binding"
@@ -312,15 +313,42 @@ func (acc *Accounts) takeOver(ctx context.Context, now holder, u domain.User) (e
 // api.ChangeSharedMailbox operation.
 func (acc *Accounts) ChangeSharedMailbox(ctx context.Context, r apitypes.SharedMailboxChange) (apitypes.SharedMailbox, error) {
 	var change *domain.UpdateUser
+	var before, after sharing.Mailbox
 	_, err := acc.d.Update(ctx, func() (_ domain.Body, err error) {
-		change, err = acc.sharedChange(&r)
+		if change, err = acc.sharedChange(&r); err == nil {
+			if u, ok := acc.d.State.User(change.User); ok {
+				before, _ = sharing.MailboxOf(u)
+			}
+			after, _ = sharing.MailboxOf(&domain.User{Attributes: change.Attributes})
+		}
 		return change, err
 	})
 	if err != nil {
 		return apitypes.SharedMailbox{}, err
 	}
+	acc.auditAccess(ctx, acc.TargetAddress(domain.Target{ID: change.User}), before, after)
 	return acc.oneShared(change.User)
 }
+
+// auditAccess names the users and groups whose access to a shared mailbox has changed, because the audit entry of the
+// command itself has only their IDs. A failure is only logged, because the change has been made.
+func (acc *Accounts) auditAccess(ctx context.Context, mailbox string, before, after sharing.Mailbox) {
+	record := func(format string, list, without []mesh.ID) {
+		changed := acc.addresses(slices.DeleteFunc(slices.Clone(list), func(id mesh.ID) bool { return slices.Contains(without, id) }))
+		for names := range slices.Chunk(changed, namesPerAuditEntry) {
+			if err := acc.d.RecordAudit(context.WithoutCancel(ctx), fmt.Sprintf(format, strings.Join(names, ", "), mailbox)); err != nil {
+				acc.d.Log.Warn("cannot record a change of a shared mailbox in the audit log", "mailbox", mailbox, "err", err)
+			}
+		}
+	}
+	record("Removed %s from the members of %s", before.Members, after.Members)
+	record("Removed %s from the read-only members of %s", before.Readers, after.Readers)
+	record("Added %s to the members of %s", after.Members, before.Members)
+	record("Added %s to the read-only members of %s", after.Readers, before.Readers)
+}
+
+// namesPerAuditEntry keeps an entry short enough for the audit log, which truncates long ones.
+const namesPerAuditEntry = 5
 
 // sharedChange returns the command that applies r to the mailbox as it is now.
 func (acc *Accounts) sharedChange(r *apitypes.SharedMailboxChange) (*domain.UpdateUser, error) {

@@ -279,29 +279,30 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 	if r.Disabled != nil && !*r.Disabled {
 		attributes[DeleteDateAttribute] = "" // the day of who had left
 	}
-	addedSenders := acc.addedSenders(&r)
 	if r.SendAs != nil {
 		named, err := acc.whom(*r.SendAs)
 		if err != nil {
 			return apitypes.User{}, err
 		}
 		r.SendAs = &named
-		for _, address := range addedSenders {
-			if a, err := mesh.ParseAddress(address); err != nil || acc.d.State.Resolve(a).Kind != domain.Inside {
-				return apitypes.User{}, apitypes.Errorf(apitypes.NotFound, "user.send-as", "No one in the company has the address %s.", address)
-			}
-			if err := acc.mayTake(ctx, address); err != nil {
-				return apitypes.User{}, err
-			}
-		}
 	}
+	var addedSenders []string
 	if r.Name != nil || r.Disabled != nil || r.Quota != nil || r.SendAs != nil || r.NewAddress != nil || len(attributes) > 0 {
-		c := &domain.UpdateUser{User: u.ID, Name: r.Name, Disabled: r.Disabled, Quota: r.Quota, SendAs: r.SendAs, Attributes: attributes}
-		if r.NewAddress != nil {
-			aliases := acc.renamed(u, *r.NewAddress)
-			c.Address, c.Aliases = r.NewAddress, &aliases
-		}
-		if _, err := acc.d.Propose(ctx, c); err != nil {
+		_, err := acc.d.Update(ctx, func() (domain.Body, error) {
+			c := &domain.UpdateUser{User: u.ID, Name: r.Name, Disabled: r.Disabled, Quota: r.Quota, SendAs: r.SendAs, Attributes: attributes}
+			current, ok := acc.d.State.User(u.ID)
+			if !ok {
+				current = u // the master will refuse the change
+			}
+			if r.NewAddress != nil {
+				c.Address, c.Aliases = r.NewAddress, new(acc.renamed(current, *r.NewAddress))
+			}
+			if r.SendAs != nil {
+				addedSenders = slices.DeleteFunc(slices.Clone(*r.SendAs), func(a string) bool { return slices.Contains(current.SendAs, a) })
+			}
+			return c, acc.checkSenders(ctx, addedSenders)
+		})
+		if err != nil {
 			return apitypes.User{}, err
 		}
 	}
@@ -312,6 +313,19 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 		return apitypes.User{}, err
 	}
 	return acc.apiUser(u), nil
+}
+
+// checkSenders returns an error unless the caller may let a user send as each of the addresses.
+func (acc *Accounts) checkSenders(ctx context.Context, addresses []string) error {
+	for _, address := range addresses {
+		if a, err := mesh.ParseAddress(address); err != nil || acc.d.State.Resolve(a).Kind != domain.Inside {
+			return apitypes.Errorf(apitypes.NotFound, "user.send-as", "No one in the company has the address %s.", address)
+		}
+		if err := acc.mayTake(ctx, address); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // minQuota is the smallest limit of a mailbox, in bytes. Who asks for less has left out

@@ -75,6 +75,13 @@ func newOffice(t testing.TB) *office {
 		t.Fatal(err)
 	}
 	o.Accounts = accounts.New(accounts.Deps{State: o.state, Self: func() mesh.NodeID { return hq }, Propose: o.propose,
+		Update: func(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+			b, err := build()
+			if err != nil {
+				return domain.Result{}, err
+			}
+			return o.propose(ctx, b)
+		},
 		EditCredentials:    func(context.Context, credentials.Account, credentials.Change) error { return nil },
 		SourceOf:           func(mesh.ID) accounts.Source { return accounts.Source{} },
 		IsOverQuota:        func(mesh.NodeID, mesh.MailboxID) bool { return false },
