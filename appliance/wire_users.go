@@ -25,7 +25,6 @@ import (
 	"posthouse/appliance/webapp/userdata"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/imapd"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -35,52 +34,44 @@ import (
 )
 
 func newAccounts(n *Node) *accounts.Accounts {
-	return accounts.New(accounts.Deps{State: n.state, Self: func() mesh.NodeID { return n.id }, APIClient: n.API,
+	return accounts.NewWithHost(n.host("accounts"), accounts.Deps{APIClient: n.API,
 		HasMailbox: func(ctx context.Context, u *domain.User) (bool, error) { return n.mailboxes.Moves.HasMailbox(ctx, u) },
 		SourceOf:   func(id mesh.ID) accounts.Source { return n.directories.SourceOf(id) },
 		IsOverQuota: func(home mesh.NodeID, m mesh.MailboxID) bool {
 			return n.life.CheckReady() == nil && n.space.MailboxFull(home, m)
 		},
-		IsOnline: n.peers.IsOnline, MailboxSizes: func(ctx context.Context) map[string]int64 { return n.mailboxes.Sizes(ctx) },
+		MailboxSizes: func(ctx context.Context) map[string]int64 { return n.mailboxes.Sizes(ctx) },
 		MailboxUsage: func(ctx context.Context, u *domain.User) (apitypes.MailboxUsage, bool) {
 			return n.mailboxes.Usage(ctx, u)
 		},
-		CheckRehome:        replicaChecks{n}.CheckRehome,
-		CheckCanAdminister: n.mayAdminister, AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.IsMailboxPassword,
-		Propose:    n.propose,
-		NodeByName: n.company().NodeByName, IsForwardingBlocked: n.forwardingPolicy().Blocks,
-		RecordAudit: n.company().RecordAudit, ActorName: n.company().ActorName, Random: n.env.Random, Log: n.logger("accounts"), Master: offices{n}.Master, Now: n.company().Now,
-		Language: n.company().Language, ListReferences: n.listReferences, NewVerifier: n.env.NewVerifier, Update: n.company().Update,
-		NotifyUser:      func(ctx context.Context, user, subject, text string) error { return tell(ctx, n, user, subject, text) },
+		CheckRehome:       replicaChecks{n}.CheckRehome,
+		AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.IsMailboxPassword,
+		IsForwardingBlocked: n.forwardingPolicy().Blocks, ListReferences: n.listReferences,
 		EditCredentials: n.editCredentials, ReplaceCodeKey: func(ctx context.Context) error { return n.security.factors.ReplaceKey(ctx) }})
 }
 
 func newDirectories(n *Node) *ldapsync.Directories {
-	return ldapsync.New(ldapsync.Deps{Company: n.company(), Offices: offices{n}, PasswordChecker: n.logins.Checker,
-		Rows: func() *rows.Store { return n.rows }, Dial: n.env.Dial, Random: n.env.Random, HealthRegistry: n.alerts, Now: n.now,
-		NewLogger: n.logger})
+	return ldapsync.New(n.host("directories"),
+		ldapsync.Deps{Accounts: n.accounts, PasswordChecker: n.logins.Checker, LoginLog: n.logger("login")})
 }
 
 func newSharing(n *Node) *sharing.Mailboxes {
-	return sharing.New(sharing.Deps{State: n.state, Self: func() mesh.NodeID { return n.id }, OpenMail: n.OpenMailbox,
-		Transfers: access.NewTransfers(access.TransferDeps{Rows: func() *rows.Store { return n.rows }, Open: n.OpenMailbox, Now: n.now,
-			Log: n.logger("shared")}),
-		Log:          n.logger("shared"),
-		NewTransport: func(to mesh.NodeID, person string) http.RoundTripper { return n.userData.Transport(to, person) }})
+	h := n.host("shared")
+	return sharing.New(h, sharing.Deps{OpenMail: n.OpenMailbox,
+		Transfers: access.NewTransfers(access.TransferDeps{Rows: h.Store.Rows, Open: n.OpenMailbox, Now: h.Now, Log: h.Log})})
 }
 
 func assignmentsPart(n *Node) Part {
-	return assignments.New(assignments.Deps{State: n.state, Mail: store{n}.Mail, Note: n.references.Tracker().Note,
-		Invalidate: n.references.Invalidate, RecordAudit: n.company().RecordAudit, Log: n.logger("assignments")}).Part()
+	return assignments.New(n.host("assignments"),
+		assignments.Deps{Note: n.references.Tracker().Note, Invalidate: n.references.Invalidate}).Part()
 }
 
-// sign signs for this office what identity.Signed checks.
+// sign signs data with this office's key; identity.Signed verifies the result.
 func (n *Node) sign(about string, data []byte) []byte { return n.key.Sign(about, data) }
 
-// onboardingPart makes the people of a list, and lets them choose their passwords.
+// onboardingPart imports lists of users, and lets new users choose their passwords.
 func onboardingPart(n *Node) (Part, error) {
-	x, err := onboarding.New(onboarding.Deps{Company: n.company(), Offices: offices{n}, Store: store{n}, Now: n.now,
-		Log: n.logger("newcomers"), Sign: n.sign, Servers: settings{n}.mailServers,
+	x, err := onboarding.New(n.host("newcomers"), onboarding.Deps{Accounts: n.accounts, Sign: n.sign, Servers: settings{n}.mailServers,
 		SendMail: func(ctx context.Context, id transport.MessageID, to, subject, text string) error {
 			return writeOnce(ctx, n, id, n.company().Name(), n.storage.postmaster(), to, subject, text)
 		},
@@ -92,9 +83,8 @@ func onboardingPart(n *Node) (Part, error) {
 }
 
 func newReferences(n *Node) *references.Service {
-	return references.New(references.Deps{State: n.state, Company: n.company(), Offices: offices{n},
-		Parts: func() []Part { return n.parts }, Rows: func() *rows.Store { return n.rows }, CheckStarted: n.life.CheckStarted,
-		IsForwardingBlocked: n.forwardingPolicy().Blocks, Log: n.logger("references")})
+	return references.New(n.host("references"),
+		references.Deps{Accounts: n.accounts, Parts: func() []Part { return n.parts }, IsForwardingBlocked: n.forwardingPolicy().Blocks})
 }
 
 // listReferences is for the packages that are created before n.references.

@@ -7,46 +7,27 @@ package accounts
 
 import (
 	"context"
-	"io"
-	"log/slog"
 	"net/netip"
 	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// Deps holds the dependencies that the node provides to Accounts.
+// Deps holds what Accounts needs from other features.
 type Deps struct {
-	// State is the state machine that holds the company's replicated configuration (users, groups,
-	// domains, offices).
-	State *domain.Machine
-	// Self returns this node's ID. This node is the default home office of new users.
-	Self func() mesh.NodeID
 	// APIClient returns a client for all of the node's operations.
 	APIClient func() *api.Client
-	// Propose submits a change to the replicated company configuration and returns once it has been
-	// applied on this node.
-	Propose func(context.Context, domain.Body) (domain.Result, error)
-	// Update is Propose for a change that build derives from the current state. See setting.Updater.Update.
-	Update func(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error)
-	// RecordAudit adds an audit log entry for an action of the caller.
-	RecordAudit func(ctx context.Context, text string) error
-	// ActorName returns the name under which the caller's changes are recorded. The caller is taken
-	// from the context.
-	ActorName func(context.Context) string
 	// CheckRehome checks whether the users of a revoked office (old) can be given a new home office
 	// (to). It returns how many of them have a mailbox replica at the new office. It fails if a user
 	// would get an empty mailbox there although another office has a replica.
 	CheckRehome func(ctx context.Context, users []*domain.User, old *domain.Node, to mesh.NodeID) (replicated int, err error)
-	// NodeByName looks up an office by name.
-	NodeByName func(name string) (*domain.Node, error)
 	// SourceOf returns the LDAP directory, if any, that a user or group comes from.
 	SourceOf func(mesh.ID) Source
 	// IsOverQuota reports whether a mailbox exceeds its quota.
@@ -54,17 +35,12 @@ type Deps struct {
 	// HasMailbox reports whether a user's home office stores the user's mailbox. It returns an error
 	// if that office cannot be asked.
 	HasMailbox func(context.Context, *domain.User) (bool, error)
-	// IsOnline reports whether a node is currently reachable.
-	IsOnline func(mesh.NodeID) bool
 	// MailboxSizes returns the size in bytes of every mailbox in the company, keyed by mailbox ID.
 	// Mailboxes whose home office does not respond are omitted.
 	MailboxSizes func(context.Context) map[string]int64
 	// MailboxUsage returns the size of one user's mailbox, or false if its home office does not
 	// respond.
 	MailboxUsage func(context.Context, *domain.User) (apitypes.MailboxUsage, bool)
-	// CheckCanAdminister returns an error if this node may not administer the company because it
-	// cannot become the master. Administrator passwords must not be entered on such a node.
-	CheckCanAdminister func() error
 	// AuthenticateAdmin checks an administrator's password.
 	AuthenticateAdmin func(ctx context.Context, name, password string, from netip.Addr) (apitypes.Actor, error)
 	// IsMailboxPassword reports whether password is the user's mailbox password.
@@ -79,40 +55,35 @@ type Deps struct {
 	ReplaceCodeKey func(context.Context) error
 	// IsForwardingBlocked reports whether the company forbids forwarding to an address.
 	IsForwardingBlocked func(address string) bool
-	// NotifyUser emails a system message, given in English, to a user. If it is nil, no messages are sent.
-	NotifyUser func(ctx context.Context, user, subject, text string) error
-	// Master returns the ID of the master office, or 0 if none is known.
-	Master func() mesh.NodeID
-	// Now returns the current time in the company's time zone.
-	Now func() time.Time
-	// Language returns the company's language, which is used for automatic replies.
-	Language func() *i18n.Language
-	// Random is the source of cryptographically secure random bytes.
-	Random io.Reader
-	Log    *slog.Logger
-	// NewVerifier hashes a new password. If it is nil, passwords.NewVerifier is used.
-	NewVerifier func(password string, random io.Reader) (string, error)
+
+	// Transitional.
+	State              *domain.Machine
+	CheckCanAdminister func() error
 }
 
 // Accounts creates, changes and deletes users, groups, aliases, rooms, shared mailboxes, devices
 // and administrators. It is safe for concurrent use.
 type Accounts struct {
-	d       Deps
-	changed chan struct{} // something that keep looks at
-	unread  unreadMailboxes
-	details detailsCache
-	thefts  theftProgress
+	h         part.Host
+	d         Deps
+	state     *domain.Machine
+	scheduler scheduler
+	unread    unreadMailboxes
+	details   detailsCache
+	thefts    theftProgress
 }
 
-// New returns the implementation of the account operations for a node. Its background tasks run
+// NewWithHost returns the implementation of the account operations for a node. Its background tasks run
 // once Part is registered with the node.
-func New(d Deps) *Accounts { return &Accounts{d: d, changed: make(chan struct{}, 1)} }
+func NewWithHost(h part.Host, d Deps) *Accounts {
+	return &Accounts{h: h, d: d, state: h.Company.State()}
+}
 
 // Part returns the operations, health conditions and scheduled tasks to register with the node.
 func (acc *Accounts) Part() part.Part {
-	return part.Part{Name: "accounts", Ops: acc.ops(), OnChange: acc.hear, References: acc.references(),
+	return part.Part{Name: "accounts", Ops: acc.ops(), OnChange: acc.onChange, References: acc.references(),
 		Conditions: func(now time.Time, add func(alerts.Condition)) { acc.stolen(now, add); acc.alertUnread(now, add) },
-		Run:        []func(context.Context) error{acc.keep}}
+		Tasks:      []task.Task{{Name: "scheduled account changes", Wake: &acc.scheduler.changed, Step: acc.runDue}}}
 }
 
 func (acc *Accounts) ops() []api.Route {

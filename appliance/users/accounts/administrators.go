@@ -16,15 +16,15 @@ import (
 // Administrators lists all administrator accounts. It handles the api.Administrators operation.
 func (acc *Accounts) Administrators(context.Context) ([]apitypes.Administrator, error) {
 	out, people := []apitypes.Administrator{}, map[mesh.ID]*domain.User{}
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if id, _ := LinkedAdminID(u); !id.IsZero() {
 			people[id] = u
 		}
 	}
-	for _, a := range acc.d.State.Admins() {
+	for _, a := range acc.state.Admins() {
 		x := apitypes.Administrator{Name: a.Name, Created: a.Created.Std(), Role: acc.Actor(a).Role}
 		if x.Role == apitypes.OfficeAdmin {
-			x.Office = acc.d.State.NodeName(acc.Actor(a).Office)
+			x.Office = acc.state.NodeName(acc.Actor(a).Office)
 		}
 		if u := people[a.ID]; u != nil {
 			x.User, x.UserName = u.Address, u.Name
@@ -42,7 +42,7 @@ func roleKey(a mesh.ID) string { return "admin.role." + a.String() }
 // Actor returns the identity with which an administrator calls the API: the name, role and office.
 // For an identity that becomes invalid when the account changes, use SessionActor.
 func (acc *Accounts) Actor(a *domain.Admin) apitypes.Actor {
-	role, office, _ := strings.Cut(acc.d.State.Settings().Values[roleKey(a.ID)], " ")
+	role, office, _ := strings.Cut(acc.state.Settings().Values[roleKey(a.ID)], " ")
 	x := apitypes.Actor{Name: a.Name, Role: cmp.Or(apitypes.Role(role), apitypes.CompanyAdmin)}
 	if x.Role == apitypes.OfficeAdmin {
 		x.Office, _ = mesh.ParseNodeID(office) // 0 is nobody's home
@@ -53,10 +53,7 @@ func (acc *Accounts) Actor(a *domain.Admin) apitypes.Actor {
 // CheckOfficeAccess returns an error if the caller is an office administrator for an office other
 // than the given one.
 func (acc *Accounts) CheckOfficeAccess(ctx context.Context, home mesh.NodeID) error {
-	if a := apitypes.ActorFromContext(ctx); !a.CanManageOffice(home) {
-		return apitypes.Errorf(apitypes.Denied, "denied.office", "You can manage only users at the office %s.", acc.d.State.NodeName(a.Office))
-	}
-	return nil
+	return acc.h.Company.CheckOfficeAccess(ctx, home)
 }
 
 // ManagesUsers reports whether the caller may manage at least one of the users with the given
@@ -68,7 +65,7 @@ func (acc *Accounts) ManagesUsers(ctx context.Context, addresses ...string) (som
 	}
 	all = true
 	for _, a := range addresses {
-		u, ok := acc.d.State.Login(a)
+		u, ok := acc.state.Login(a)
 		ok = ok && who.CanManageOffice(u.Home)
 		some, all = some || ok, all && ok
 	}
@@ -79,7 +76,7 @@ func (acc *Accounts) ManagesUsers(ctx context.Context, addresses ...string) (som
 func (acc *Accounts) role(r apitypes.AdministratorChange) (string, error) {
 	switch {
 	case r.Office != "" && (r.Role == "" || r.Role == apitypes.OfficeAdmin):
-		x, err := acc.d.NodeByName(r.Office)
+		x, err := acc.h.Company.NodeByName(r.Office)
 		if err != nil {
 			return "", err
 		}
@@ -100,7 +97,7 @@ func (acc *Accounts) role(r apitypes.AdministratorChange) (string, error) {
 func (acc *Accounts) sealedAdmin(a *domain.Admin, password string) error {
 	v, err := acc.HashPassword(password, a.Name)
 	if err == nil {
-		a.Verifier, err = acc.d.State.SealAdmin(a.ID, v)
+		a.Verifier, err = acc.state.SealAdmin(a.ID, v)
 	}
 	return err
 }
@@ -108,14 +105,14 @@ func (acc *Accounts) sealedAdmin(a *domain.Admin, password string) error {
 // CreateAdministrator creates an administrator account. It handles the api.CreateAdministrator
 // operation.
 func (acc *Accounts) CreateAdministrator(ctx context.Context, r apitypes.AdministratorChange) error {
-	if err := acc.d.CheckCanAdminister(); err != nil {
+	if err := acc.h.Company.CheckCanAdminister(); err != nil {
 		return err
 	}
 	person, err := acc.toAdminister(&r, mesh.ID{})
 	if err != nil {
 		return err
 	}
-	if old, taken := acc.d.State.Admin(r.Name); taken {
+	if old, taken := acc.state.Admin(r.Name); taken {
 		return apitypes.Errorf(apitypes.Conflict, "admin.exists", "An administrator named %s already exists.", old.Name)
 	}
 	role, err := acc.role(r)
@@ -143,15 +140,15 @@ func (acc *Accounts) CreateAdministrator(ctx context.Context, r apitypes.Adminis
 
 func (acc *Accounts) setRole(ctx context.Context, a mesh.ID, role string) error {
 	key := roleKey(a)
-	if acc.d.State.Settings().Values[key] == role {
+	if acc.state.Settings().Values[key] == role {
 		return nil
 	}
-	_, err := acc.d.Propose(ctx, &domain.SetSettings{Values: map[string]string{key: role}})
+	_, err := acc.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{key: role}})
 	return err
 }
 
 func (acc *Accounts) administrator(name string) (*domain.Admin, error) {
-	if a, ok := acc.d.State.Admin(name); ok {
+	if a, ok := acc.state.Admin(name); ok {
 		return a, nil
 	}
 	return nil, apitypes.Errorf(apitypes.NotFound, "admin.unknown", "Administrator %s does not exist.", name)
@@ -160,7 +157,7 @@ func (acc *Accounts) administrator(name string) (*domain.Admin, error) {
 // ChangeAdministrator changes an administrator's password, role, office or linked user. It handles
 // the api.ChangeAdministrator operation.
 func (acc *Accounts) ChangeAdministrator(ctx context.Context, r apitypes.AdministratorChange) error {
-	if err := acc.d.CheckCanAdminister(); err != nil {
+	if err := acc.h.Company.CheckCanAdminister(); err != nil {
 		return err
 	}
 	old, err := acc.administrator(r.Name)
@@ -206,7 +203,7 @@ func (acc *Accounts) setPassword(ctx context.Context, old *domain.Admin, passwor
 // notLast returns an error for the last administrator of the mesh.
 func (acc *Accounts) notLast(a *domain.Admin) error {
 	if acc.Actor(a).Role != apitypes.CompanyAdmin ||
-		slices.ContainsFunc(acc.d.State.Admins(), func(b *domain.Admin) bool {
+		slices.ContainsFunc(acc.state.Admins(), func(b *domain.Admin) bool {
 			return b.ID != a.ID &&
 				acc.Actor(b).Role == apitypes.CompanyAdmin
 		}) {
@@ -218,7 +215,7 @@ func (acc *Accounts) notLast(a *domain.Admin) error {
 // DeleteAdministrator deletes the named administrator account. It handles the
 // api.DeleteAdministrator operation.
 func (acc *Accounts) DeleteAdministrator(ctx context.Context, name string) error {
-	if err := acc.d.CheckCanAdminister(); err != nil {
+	if err := acc.h.Company.CheckCanAdminister(); err != nil {
 		return err
 	}
 	a, err := acc.administrator(name)
@@ -231,11 +228,11 @@ func (acc *Accounts) DeleteAdministrator(ctx context.Context, name string) error
 	if err := acc.changePerson(ctx, a, nil); err != nil {
 		return err
 	}
-	if _, err := acc.d.Propose(ctx, &domain.DeleteAdmin{ID: a.ID}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.DeleteAdmin{ID: a.ID}); err != nil {
 		return err
 	}
-	if key := credentials.AdminFactorsPrefix + a.ID.String(); acc.d.State.Settings().Values[key] != "" {
-		if _, err := acc.d.Propose(ctx, &domain.SetSettings{Values: map[string]string{key: ""}}); err != nil {
+	if key := credentials.AdminFactorsPrefix + a.ID.String(); acc.state.Settings().Values[key] != "" {
+		if _, err := acc.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{key: ""}}); err != nil {
 			return err
 		}
 	}

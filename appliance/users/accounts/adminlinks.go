@@ -48,7 +48,7 @@ func AdminLinkAttributes(account mesh.ID, tempPasswordVersion uint64) map[string
 
 // LinkedUser returns the user linked to an administrator account, or nil.
 func (acc *Accounts) LinkedUser(account mesh.ID) *domain.User {
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if id, _ := LinkedAdminID(u); id == account {
 			return u
 		}
@@ -58,12 +58,12 @@ func (acc *Accounts) LinkedUser(account mesh.ID) *domain.User {
 
 // LinkedAdmin returns the administrator account linked to a user.
 func (acc *Accounts) LinkedAdmin(userID mesh.ID) (*domain.Admin, bool) {
-	u, ok := acc.d.State.User(userID)
+	u, ok := acc.state.User(userID)
 	if !ok {
 		return nil, false
 	}
 	id, _ := LinkedAdminID(u)
-	for _, a := range acc.d.State.Admins() {
+	for _, a := range acc.state.Admins() {
 		if a.ID == id {
 			return a, true
 		}
@@ -81,7 +81,7 @@ func (acc *Accounts) toAdminister(r *apitypes.AdministratorChange, account mesh.
 	if err != nil {
 		return nil, err
 	}
-	u, ok := acc.d.State.Login(named[0])
+	u, ok := acc.state.Login(named[0])
 	switch {
 	case !ok || !isPerson(u):
 		return nil, apitypes.Errorf(apitypes.NotFound, "admin.person", "%s is not a user in this company.", named[0])
@@ -96,7 +96,7 @@ func (acc *Accounts) toAdminister(r *apitypes.AdministratorChange, account mesh.
 		name, _, _ := strings.Cut(u.Address, "@")
 		r.Name = name
 		for i := 2; ; i++ {
-			if _, taken := acc.d.State.Admin(r.Name); !taken {
+			if _, taken := acc.state.Admin(r.Name); !taken {
 				break
 			}
 			r.Name = fmt.Sprintf("%s-%d", name, i)
@@ -109,13 +109,13 @@ func (acc *Accounts) toAdminister(r *apitypes.AdministratorChange, account mesh.
 func (acc *Accounts) link(ctx context.Context, u *domain.User, account mesh.ID, first bool) error {
 	version := uint64(0)
 	if first {
-		for _, a := range acc.d.State.Admins() {
+		for _, a := range acc.state.Admins() {
 			if a.ID == account {
 				version = a.CredVersion
 			}
 		}
 	}
-	_, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: AdminLinkAttributes(account, version)})
+	_, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: AdminLinkAttributes(account, version)})
 	return err
 }
 
@@ -127,7 +127,7 @@ func (acc *Accounts) changePerson(ctx context.Context, a *domain.Admin, to *doma
 	}
 	if was != nil {
 		none := map[string]string{AdministratorAttribute: ""}
-		if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: was.ID, Attributes: none}); err != nil {
+		if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: was.ID, Attributes: none}); err != nil {
 			return err
 		}
 	}
@@ -155,7 +155,7 @@ func (acc *Accounts) SessionActor(a *domain.Admin) apitypes.Actor {
 		}
 	}
 	actor.Valid = func() bool {
-		now, ok := acc.d.State.Admin(a.Name)
+		now, ok := acc.state.Admin(a.Name)
 		if !ok || AdminCredentialID(now) != actor.Account {
 			return false
 		}
@@ -168,7 +168,7 @@ func (acc *Accounts) SessionActor(a *domain.Admin) apitypes.Actor {
 // works reports whether the person with an account may log in. The last administrator of the
 // company always does: nobody else could let the person in again.
 func (acc *Accounts) works(a *domain.Admin, person mesh.ID) bool {
-	u, ok := acc.d.State.User(person)
+	u, ok := acc.state.User(person)
 	return person.IsZero() || ok && !u.Disabled || acc.notLast(a) != nil
 }
 
@@ -178,7 +178,7 @@ func (acc *Accounts) remove(ctx context.Context, u *domain.User) error {
 		return err
 	}
 	a, ok := acc.LinkedAdmin(u.ID)
-	if _, err := acc.d.Propose(ctx, &domain.DeleteUser{User: u.ID}); err != nil || !ok || acc.notLast(a) != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.DeleteUser{User: u.ID}); err != nil || !ok || acc.notLast(a) != nil {
 		return err
 	}
 	if err := acc.DeleteAdministrator(ctx, a.Name); err != nil {
@@ -191,7 +191,7 @@ func (acc *Accounts) remove(ctx context.Context, u *domain.User) error {
 // api.ChangeOwnPassword operation.
 func (acc *Accounts) ChangeOwnPassword(ctx context.Context, r apitypes.OwnPasswordChange) error {
 	who := apitypes.ActorFromContext(ctx)
-	a, ok := acc.d.State.Admin(who.Name)
+	a, ok := acc.state.Admin(who.Name)
 	if !ok || who.Account == "" {
 		return &apitypes.Error{Kind: apitypes.Usage, Code: "admin.own",
 			Text:     "You must be signed in as an administrator to change your own password.",

@@ -2,53 +2,21 @@ package accounts
 
 import (
 	"context"
-	"crypto/rand"
-	"errors"
 	"net/netip"
 	"testing"
-	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
 )
 
-// founded is a company with the administrator jana and the mailbox anna@company.test.
+// founded is a company with the administrator admin and the mailbox anna@company.test.
 func founded(t *testing.T) *Accounts {
-	state, index := domain.NewMachine(), uint64(0)
-	k, err := identity.Generate(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ring := identity.Keyring{Key: k, Node: 1}
-	state.SetKeyring(ring)
-	key, err := domain.NewCandidateKey(ring, k.SealKey())
-	if err != nil {
-		t.Fatal(err)
-	}
-	propose := func(_ context.Context, b domain.Body) (domain.Result, error) {
-		command, err := state.Prepare((&domain.Command{ID: identity.NewID(), Body: b}).Encode(), 1, time.Now())
-		if err != nil {
-			return domain.Result{}, err
-		}
-		index++
-		r, err := state.ApplyResult(index, 1, command)
-		return r, errors.Join(err, r.Err())
-	}
-	boss := domain.Admin{ID: identity.NewID(), Name: "jana"}
-	if boss.Verifier, err = domain.SealForCandidates(ring, boss.ID, []byte("jana's"), key); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := propose(t.Context(), &domain.Found{Lineage: mesh.ID{1}, Admin: boss, Key: *key,
-		Node:   domain.AdmitNode{ID: 1, Name: "hq", Key: k.Hash(), Seal: k.SealKey(), Voter: true, Level: domain.Level},
-		Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
-		User:   domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{1}, Address: "anna@company.test", Name: "Anna Hájková", Home: 1},
-	}); err != nil {
-		t.Fatal(err)
-	}
-	return New(Deps{State: state, Propose: propose, CheckCanAdminister: func() error { return nil }, Random: rand.Reader, Now: time.Now,
-		SourceOf: func(mesh.ID) Source { return Source{} },
+	hq := parttest.NewOffice(t)
+	hq.Apply(&domain.UpdateUser{User: hq.User("anna").ID, Name: new("Anna Hájková")})
+	return NewWithHost(hq.Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{} },
 		AuthenticateAdmin: func(_ context.Context, _, password string, _ netip.Addr) (apitypes.Actor, error) {
 			if password != "made for anna" {
 				return apitypes.Actor{}, apitypes.Errorf(apitypes.Denied, "login", "Wrong.")
@@ -62,12 +30,12 @@ func founded(t *testing.T) *Accounts {
 
 func TestAPersonIsAnAdministratorAsLongAsSheWorksHere(t *testing.T) {
 	acc, who := founded(t), "anna hajkova"
-	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "jana", Role: apitypes.CompanyAdmin})
+	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "admin", Role: apitypes.CompanyAdmin})
 	if err := acc.CreateAdministrator(ctx, apitypes.AdministratorChange{User: &who, Password: "made for anna",
 		MustChangePassword: true}); err != nil {
 		t.Fatal(err)
 	}
-	u, _ := acc.d.State.Login("anna@company.test")
+	u, _ := acc.state.Login("anna@company.test")
 	a, ok := acc.LinkedAdmin(u.ID)
 	if !ok || a.Name != "anna" || acc.LinkedUser(a.ID).ID != u.ID {
 		t.Fatalf("anna has the account %+v", a)
@@ -77,7 +45,7 @@ func TestAPersonIsAnAdministratorAsLongAsSheWorksHere(t *testing.T) {
 	}
 	anna := acc.SessionActor(a)
 	if anna.PasswordChangeReason != apitypes.PasswordAssigned || !anna.Valid() {
-		t.Errorf("a password that jana has made: %+v", anna)
+		t.Errorf("a password that the administrator has made: %+v", anna)
 	}
 
 	// She chooses one of her own.
@@ -100,7 +68,7 @@ func TestAPersonIsAnAdministratorAsLongAsSheWorksHere(t *testing.T) {
 	yes, no := true, false
 	set := func(disabled *bool) {
 		t.Helper()
-		if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: disabled}); err != nil {
+		if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: disabled}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -113,28 +81,28 @@ func TestAPersonIsAnAdministratorAsLongAsSheWorksHere(t *testing.T) {
 		t.Errorf("the postmaster is deleted, or no administrator any more: %v", err)
 	}
 	post := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{2}, Address: "post@company.test", Home: 1}
-	if _, err := acc.d.Propose(ctx, &domain.CreateUser{User: post}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.CreateUser{User: post}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := acc.d.Propose(ctx, &domain.SetSettings{Postmaster: &post.ID}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.SetSettings{Postmaster: &post.ID}); err != nil {
 		t.Fatal(err)
 	}
 	if err := acc.DeleteUser(ctx, u.Address); err != nil {
 		t.Fatal(err)
 	}
-	if _, still := acc.d.State.Admin("anna"); still || now.Valid() {
+	if _, still := acc.state.Admin("anna"); still || now.Valid() {
 		t.Error("who was deleted is an administrator still")
 	}
 }
 
 func TestTheLastAdministratorIsNeverLockedOut(t *testing.T) {
 	acc, who, yes := founded(t), "anna@company.test", true
-	if err := acc.ChangeAdministrator(t.Context(), apitypes.AdministratorChange{Name: "jana", User: &who}); err != nil {
+	if err := acc.ChangeAdministrator(t.Context(), apitypes.AdministratorChange{Name: "admin", User: &who}); err != nil {
 		t.Fatal(err)
 	}
-	u, _ := acc.d.State.Login(who)
+	u, _ := acc.state.Login(who)
 	a, _ := acc.LinkedAdmin(u.ID)
-	if _, err := acc.d.Propose(t.Context(), &domain.UpdateUser{User: u.ID, Disabled: &yes}); err != nil {
+	if _, err := acc.h.Company.Propose(t.Context(), &domain.UpdateUser{User: u.ID, Disabled: &yes}); err != nil {
 		t.Fatal(err)
 	}
 	if a == nil || !acc.SessionActor(a).Valid() {
@@ -144,8 +112,8 @@ func TestTheLastAdministratorIsNeverLockedOut(t *testing.T) {
 
 func TestWhoMayDoLessClosesNobodyWhoMayDoMore(t *testing.T) {
 	acc, who := founded(t), "anna@company.test"
-	u, _ := acc.d.State.Login(who)
-	if err := acc.ChangeAdministrator(t.Context(), apitypes.AdministratorChange{Name: "jana", User: &who}); err != nil {
+	u, _ := acc.state.Login(who)
+	if err := acc.ChangeAdministrator(t.Context(), apitypes.AdministratorChange{Name: "admin", User: &who}); err != nil {
 		t.Fatal(err)
 	}
 	a, _ := acc.LinkedAdmin(u.ID)

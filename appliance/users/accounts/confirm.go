@@ -26,7 +26,7 @@ func (acc *Accounts) deletingUser(ctx context.Context, address string) (apitypes
 		"The mailbox is kept for 30 days.",
 		u.Address), Lines: acc.refersTo(u),
 		ActionLabel: "Delete " + u.Address, SuccessMessage: u.Address + " was deleted. You can restore the user and the mailbox until " +
-			acc.d.Now().AddDate(0, 0, 30).Format("2 January") + "."}
+			acc.h.Company.Now().AddDate(0, 0, 30).Format("2 January") + "."}
 	if n := len(credentials.AppPasswordsOf(u)); n > 0 {
 		q.Lines = append(q.Lines, describeRevocation(n))
 	}
@@ -96,7 +96,7 @@ func (acc *Accounts) refersTo(u *domain.User) (lines []string) {
 	} else if ok {
 		lines = append(lines, fmt.Sprintf("The administrator account %s will be kept because it is the only company administrator.", a.Name))
 	}
-	for _, g := range acc.d.State.Groups() {
+	for _, g := range acc.state.Groups() {
 		if !slices.Contains(g.Members, domain.Target{ID: u.ID}) {
 			continue
 		}
@@ -106,7 +106,7 @@ func (acc *Accounts) refersTo(u *domain.User) (lines []string) {
 		}
 		lines = append(lines, fmt.Sprintf("The user will be removed from group %s; %s.", g.Address, left))
 	}
-	for _, a := range append(acc.d.State.AliasesOf(u.ID), u.Aliases...) {
+	for _, a := range append(acc.state.AliasesOf(u.ID), u.Aliases...) {
 		lines = append(lines, fmt.Sprintf("Alias %s will have no recipient, and mail to it will be rejected.", a))
 	}
 	return lines
@@ -122,12 +122,12 @@ func (acc *Accounts) settingHome(ctx context.Context, r apitypes.UserChange) (ap
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	home, err := acc.d.NodeByName(*r.Home)
+	home, err := acc.h.Company.NodeByName(*r.Home)
 	if err == nil && acc.joinsHost(u, home.ID) {
 		return apitypes.Confirmation{Text: fmt.Sprintf("%s will get the automatic groups and access rules of the office %s.", u.Address,
 			home.Name), ActionLabel: "Change the office", SuccessMessage: u.Address + " now has a mailbox at " + home.Name + "."}, nil
 	}
-	if was, ok := acc.d.State.Node(u.Home); err != nil || home.ID == u.Home || ok && was.Member() { // the last is refused
+	if was, ok := acc.state.Node(u.Home); err != nil || home.ID == u.Home || ok && was.Member() { // the last is refused
 		return apitypes.Confirmation{}, err
 	}
 	if uses, err := acc.usesReplica(ctx, u, home.ID); err != nil || uses {
@@ -135,7 +135,7 @@ func (acc *Accounts) settingHome(ctx context.Context, r apitypes.UserChange) (ap
 			ActionLabel: "Use the replica", SuccessMessage: u.Address + " now has a mailbox at " + home.Name + "."}, err
 	}
 	return apitypes.Confirmation{Text: fmt.Sprintf("%s will get a new, empty mailbox at the office %s. The old mail can be restored from a "+
-		"backup, or will be recovered if the office %s rejoins.", u.Address, home.Name, acc.d.State.NodeName(u.Home)),
+		"backup, or will be recovered if the office %s rejoins.", u.Address, home.Name, acc.state.NodeName(u.Home)),
 		ActionLabel: "Create empty mailbox", SuccessMessage: u.Address + " now has a mailbox at " + home.Name + "."}, nil
 }
 
@@ -170,7 +170,7 @@ func (acc *Accounts) deletingAlias(ctx context.Context, address string) (apitype
 		if err != nil {
 			return apitypes.Confirmation{}, err
 		}
-		ownerStays = len(a.Targets) == 1 && binding.PrimaryAddress(acc.d.State, a.Targets[0].ID) != ""
+		ownerStays = len(a.Targets) == 1 && binding.PrimaryAddress(acc.state, a.Targets[0].ID) != ""
 	}
 	q := apitypes.Confirmation{Text: fmt.Sprintf("Mail to %s will be rejected. This cannot be undone.", address),
 		ActionLabel:    "Delete " + address,
@@ -189,7 +189,7 @@ func (acc *Accounts) deletingDevice(_ context.Context, name string) (apitypes.Co
 }
 
 func (acc *Accounts) deletingAdministrator(_ context.Context, name string) (apitypes.Confirmation, error) {
-	if err := acc.d.CheckCanAdminister(); err != nil {
+	if err := acc.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Confirmation{}, err
 	}
 	a, err := acc.administrator(name)
@@ -200,6 +200,6 @@ func (acc *Accounts) deletingAdministrator(_ context.Context, name string) (apit
 		return apitypes.Confirmation{}, err
 	}
 	return apitypes.Confirmation{Text: fmt.Sprintf("%s will be signed out immediately and will no longer be able to sign in. %s.", a.Name,
-		apitypes.Pluralize(len(acc.d.State.Admins())-1, "administrator remains", "administrators remain")),
+		apitypes.Pluralize(len(acc.state.Admins())-1, "administrator remains", "administrators remain")),
 		ActionLabel: "Delete administrator " + a.Name, SuccessMessage: a.Name + " is no longer an administrator."}, nil
 }

@@ -12,16 +12,16 @@ import (
 // AddressConflict returns the reason why a new user cannot have the address, or "" if it is
 // available.
 func (acc *Accounts) AddressConflict(ctx context.Context, address string) string {
-	if u, ok := acc.d.State.Login(address); ok {
+	if u, ok := acc.state.Login(address); ok {
 		if u.Name == "" {
 			return address + " is already used by another user"
 		}
 		return address + " already belongs to " + u.Name
 	}
-	if g, ok := acc.d.State.GroupAt(address); ok {
+	if g, ok := acc.state.GroupAt(address); ok {
 		return fmt.Sprintf("%s is the address of the group %s", address, g.Name)
 	}
-	if !acc.d.State.Free(address) {
+	if !acc.state.Free(address) {
 		return address + " is already an alias"
 	}
 	if err := acc.mayTake(ctx, address); err != nil {
@@ -32,7 +32,7 @@ func (acc *Accounts) AddressConflict(ctx context.Context, address string) string
 	}
 	if was, ok := acc.deletedUser(address); ok {
 		return fmt.Sprintf("%s was deleted %s ago and can be restored on the Users page", was.Address,
-			apitypes.FormatDuration(acc.d.Now().Sub(was.Deleted.Std())))
+			apitypes.FormatDuration(acc.h.Company.Now().Sub(was.Deleted.Std())))
 	}
 	return ""
 }
@@ -40,7 +40,7 @@ func (acc *Accounts) AddressConflict(ctx context.Context, address string) string
 // AddUser creates a user whose IDs the caller has already assigned, so that a retry never creates a
 // duplicate. If password is empty, the user cannot sign in yet.
 func (acc *Accounts) AddUser(ctx context.Context, u domain.User, password string) error {
-	if _, done := acc.d.State.User(u.ID); done {
+	if _, done := acc.state.User(u.ID); done {
 		return nil
 	}
 	if err := acc.CheckOfficeAccess(ctx, u.Home); err != nil {
@@ -57,7 +57,7 @@ func (acc *Accounts) AddUser(ctx context.Context, u domain.User, password string
 		}
 	}
 	err := acc.create(ctx, u, v)
-	if _, done := acc.d.State.User(u.ID); done { // an answer was lost on its way
+	if _, done := acc.state.User(u.ID); done { // an answer was lost on its way
 		return nil
 	}
 	return err

@@ -64,7 +64,7 @@ func (acc *Accounts) CheckCanResetCredentials(ctx context.Context, u *domain.Use
 		return &apitypes.Error{Kind: apitypes.Denied, Code: "two-factor.own", Text: "You cannot reset your own two-factor authentication.",
 			NextStep: "Ask another administrator, or run this as root at a master candidate: posthouse user two-factor reset " + u.Address}
 	}
-	if err := acc.d.CheckCanAdminister(); err != nil {
+	if err := acc.h.Company.CheckCanAdminister(); err != nil {
 		return err
 	}
 	return acc.CheckOfficeAccess(ctx, u.Home)
@@ -87,7 +87,7 @@ func (acc *Accounts) ResetForSetupLink(ctx context.Context, u *domain.User) erro
 	if lines, err := acc.DescribePasswordReset(ctx, u); err != nil || lines == nil {
 		return err
 	}
-	if _, err := acc.d.Propose(ctx, &domain.SetPassword{User: u.ID}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.SetPassword{User: u.ID}); err != nil {
 		return err
 	}
 	return acc.finishPasswordReset(ctx, u.ID)
@@ -95,7 +95,7 @@ func (acc *Accounts) ResetForSetupLink(ctx context.Context, u *domain.User) erro
 
 // finishPasswordReset removes the credentials of a user whose password has just been replaced.
 func (acc *Accounts) finishPasswordReset(ctx context.Context, id mesh.ID) error {
-	u, ok := acc.d.State.User(id)
+	u, ok := acc.state.User(id)
 	if !ok {
 		return nil
 	}
@@ -103,7 +103,7 @@ func (acc *Accounts) finishPasswordReset(ctx context.Context, id mesh.ID) error 
 	change := credentials.Change{RevokeAllAppPasswords: true, RemoveAllFactors: true, ResetFactors: hasCredentials(u)}
 	err := acc.d.EditCredentials(context.WithoutCancel(ctx), credentials.Account{ID: id}, change)
 	if err != nil && change.ResetFactors {
-		acc.d.Log.Warn("cannot remove credentials after a password reset", "user", u.Address, "err", err)
+		acc.h.Log.Warn("cannot remove credentials after a password reset", "user", u.Address, "err", err)
 		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "credentials.remain",
 			Text:     "The old password no longer works, but the app passwords and second factors could not be removed.",
 			NextStep: "Revoke the app passwords and reset two-factor authentication when the master office responds again."}
@@ -122,8 +122,8 @@ func (acc *Accounts) revokeAppPasswords(ctx context.Context, u *domain.User) err
 // prepareDeletion ends what restoring a user must not revive; a deleted user's record cannot be changed.
 // Second factors stay, because the password does too.
 func (acc *Accounts) prepareDeletion(ctx context.Context, u *domain.User) error {
-	isPostmaster := acc.d.State.Settings().Postmaster == u.ID ||
-		slices.ContainsFunc(acc.d.State.LocalDomains(), func(d *domain.Domain) bool { return d.Postmaster == u.ID })
+	isPostmaster := acc.state.Settings().Postmaster == u.ID ||
+		slices.ContainsFunc(acc.state.LocalDomains(), func(d *domain.Domain) bool { return d.Postmaster == u.ID })
 	if isPostmaster || !mayLeave(u) { // the deletion will be refused, or nobody signs in
 		return nil
 	}
@@ -138,14 +138,14 @@ func isExposed(x *domain.Node, wasCandidate bool, u *domain.User) bool {
 
 // exposedAccounts returns the accounts whose credentials must be removed after the theft of an office.
 func (acc *Accounts) exposedAccounts(x *domain.Node, wasCandidate bool) (exposed []credentials.Account) {
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if isExposed(x, wasCandidate, u) {
 			exposed = append(exposed, credentials.Account{ID: u.ID})
 		}
 	}
-	for _, a := range acc.d.State.Admins() {
+	for _, a := range acc.state.Admins() {
 		account := credentials.Account{ID: a.ID, IsAdmin: true}
-		if f := account.Factors(acc.d.State); wasCandidate && (f.IsEnrolled() || f.Identity != nil) {
+		if f := account.Factors(acc.state); wasCandidate && (f.IsEnrolled() || f.Identity != nil) {
 			exposed = append(exposed, account)
 		}
 	}
@@ -161,11 +161,11 @@ func (acc *Accounts) removeExposedCredentials(ctx context.Context, x *domain.Nod
 		}
 	}
 	// Where a factor is mandatory, a reset would let the thief enroll from anywhere with the cracked password.
-	mode := signin.PolicyOf(acc.d.State).Mode
+	mode := signin.PolicyOf(acc.state).Mode
 	isMandatory := mode == signin.External || mode == signin.Required
 	for _, account := range acc.exposedAccounts(x, wasCandidate) {
 		err := acc.d.EditCredentials(ctx, account, credentials.Change{RevokeAllAppPasswords: true, RemoveAllFactors: true, UnpinIdentity: true,
-			SignOutEverywhere: true, ResetFactors: !isMandatory || account.Factors(acc.d.State).IsUnreadable})
+			SignOutEverywhere: true, ResetFactors: !isMandatory || account.Factors(acc.state).IsUnreadable})
 		if e, ok := errors.AsType[*apitypes.Error](err); err != nil && (!ok || e.Kind != apitypes.NotFound) {
 			return err
 		}
@@ -180,18 +180,18 @@ func (acc *Accounts) removeExposedCredentials(ctx context.Context, x *domain.Nod
 // or welcome link would allow that, and the stolen office could record a welcome link for each of its users.
 func (acc *Accounts) endEnrollmentWindows(ctx context.Context, x *domain.Node, wasCandidate bool) error {
 	var exposed []credentials.Account
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if hadHashOf(x, wasCandidate, u) {
 			exposed = append(exposed, credentials.Account{ID: u.ID})
 		}
 	}
 	if wasCandidate {
-		for _, a := range acc.d.State.Admins() {
+		for _, a := range acc.state.Admins() {
 			exposed = append(exposed, credentials.Account{ID: a.ID, IsAdmin: true})
 		}
 	}
 	for _, account := range exposed {
-		if f := account.Factors(acc.d.State); f.ResetAt == 0 && f.WelcomedAt == 0 {
+		if f := account.Factors(acc.state); f.ResetAt == 0 && f.WelcomedAt == 0 {
 			continue
 		}
 		if err := acc.d.EditCredentials(ctx, account, credentials.Change{EndEnrollmentWindow: true}); err != nil {
@@ -209,10 +209,10 @@ func (acc *Accounts) leftoverCredentials(users []*domain.User) (commands []domai
 			commands = append(commands, &domain.UpdateUser{User: u.ID, Attributes: noCredentials()})
 		}
 	}
-	for key := range acc.d.State.Settings().Values {
+	for key := range acc.state.Settings().Values {
 		if text, ok := strings.CutPrefix(key, credentials.AdminFactorsPrefix); ok {
 			id, err := mesh.ParseID(text)
-			if _, exists := (credentials.Account{ID: id, IsAdmin: true}).Name(acc.d.State); err == nil && !exists {
+			if _, exists := (credentials.Account{ID: id, IsAdmin: true}).Name(acc.state); err == nil && !exists {
 				commands = append(commands, &domain.SetSettings{Values: map[string]string{key: ""}})
 			}
 		}
@@ -250,7 +250,7 @@ func makeRoom(u *domain.User, changes map[string]string) (removed int, fits bool
 // disableWithoutHandover closes the account of a user who has no room for the attributes of an offboarding.
 func (acc *Accounts) disableWithoutHandover(ctx context.Context, u *domain.User) error {
 	yes := true
-	if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &yes, Attributes: noCredentials()}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &yes, Attributes: noCredentials()}); err != nil {
 		return err
 	}
 	return &apitypes.Error{Kind: apitypes.Conflict, Code: "leaving.no-room",

@@ -13,7 +13,6 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/passwords"
@@ -34,21 +33,20 @@ const evaAddress = "eva@company.test"
 
 func newProtectedUser(t *testing.T) protectedUser {
 	acc, eva, _ := withBranch(t)
-	apply := acc.d.Propose
+	apply := companyOf(acc).propose
 	do := func(body domain.Body) { apply(t.Context(), body) } // a refusal fails the test
-	acc.d.Propose = func(ctx context.Context, body domain.Body) (domain.Result, error) {
+	companyOf(acc).propose = func(ctx context.Context, body domain.Body) (domain.Result, error) {
 		return acc.ProposeAndFollow(ctx, body, apply)
 	}
-	acc.d.NewVerifier, acc.d.Random = passwords.NewWeakVerifier, rand.Reader
-	acc.d.IsOnline, acc.d.IsOverQuota = func(mesh.NodeID) bool { return false }, func(mesh.NodeID, mesh.MailboxID) bool { return false }
-	acc.d.ActorName, acc.d.Language = func(context.Context) string { return "root" }, func() *i18n.Language { return i18n.All[0] }
+	acc.h.Env.NewVerifier = passwords.NewWeakVerifier
+	acc.d.IsOverQuota = func(mesh.NodeID, mesh.MailboxID) bool { return false }
 	acc.d.HasMailbox = func(context.Context, *domain.User) (bool, error) { return true, nil }
 	acc.d.APIClient = func() *api.Client { return api.NewInProcessClient(api.Handler(nil, nil)) }
 	acc.d.ListReferences = func(context.Context, apitypes.ReferenceQuery) (apitypes.ReferenceList, error) {
 		return apitypes.ReferenceList{}, nil
 	}
 	p := protectedUser{t, acc, eva.ID, do, apitypes.WithActor(t.Context(), apitypes.Actor{Name: "root", Role: apitypes.CompanyAdmin})}
-	verifier, err := acc.d.State.SealVerifier(eva.ID, []byte("hash"), 2)
+	verifier, err := acc.state.SealVerifier(eva.ID, []byte("hash"), 2)
 	p.check(err)
 	do(&domain.SetPassword{User: eva.ID, Verifier: verifier})
 	p.protect(credentials.Account{ID: eva.ID})
@@ -75,7 +73,7 @@ func (p protectedUser) protect(account credentials.Account) {
 }
 
 func (p protectedUser) user() *domain.User {
-	u, _ := p.acc.d.State.User(p.id)
+	u, _ := p.acc.state.User(p.id)
 	return u
 }
 
@@ -133,7 +131,7 @@ func TestWhichChangesRemoveCredentials(t *testing.T) {
 			if p.check(err); !hasCredentials(p.user()) {
 				t.Error("the credentials are gone before the last day has ended")
 			}
-			p.acc.d.Now = func() time.Time { return time.Now().AddDate(0, 0, 2) }
+			companyOf(p.acc).now = func() time.Time { return time.Now().AddDate(0, 0, 2) }
 			p.runDue()
 		}},
 		"a deletion that is undone": {keepsFactor: true, do: func(p protectedUser) {
@@ -226,10 +224,10 @@ func TestLeftoverCredentialsAreRemoved(t *testing.T) {
 	p.do(lateEdit)
 	deleted := credentials.AdminFactorsPrefix + mesh.ID{7}.String()
 	p.do(&domain.SetSettings{Values: map[string]string{deleted: "x"}})
-	karla := credentials.Account{ID: p.acc.d.State.Admins()[0].ID, IsAdmin: true}
+	karla := credentials.Account{ID: p.acc.state.Admins()[0].ID, IsAdmin: true}
 	p.protect(karla)
-	if p.runDue(); hasCredentials(p.user()) || p.acc.d.State.Settings().Values[deleted] != "" || !karla.Factors(p.acc.d.State).IsEnrolled() {
-		t.Errorf("attributes %v, settings %v", p.user().Attributes, p.acc.d.State.Settings().Values)
+	if p.runDue(); hasCredentials(p.user()) || p.acc.state.Settings().Values[deleted] != "" || !karla.Factors(p.acc.state).IsEnrolled() {
+		t.Errorf("attributes %v, settings %v", p.user().Attributes, p.acc.state.Settings().Values)
 	}
 	p.do(lateEdit)
 	_, err = p.acc.UndoOffboarding(p.ctx, evaAddress)
@@ -243,7 +241,7 @@ func TestTheftRemovesExposedCredentials(t *testing.T) {
 		p := newProtectedUser(t)
 		p.fill(pushDevicePrefix)
 		p.do(&domain.SetSettings{Values: map[string]string{signin.ModeKey: string(signin.Required)}})
-		state, isKeyReplaced := p.acc.d.State, false
+		state, isKeyReplaced := p.acc.state, false
 		p.acc.d.ReplaceCodeKey = func(context.Context) error { isKeyReplaced = true; return nil }
 		rotate := api.RotateDKIMKeys.Handle(func(context.Context, api.None) ([]apitypes.DKIMKey, error) { return nil, nil })
 		p.acc.d.APIClient = func() *api.Client { return api.NewInProcessClient(api.Handler([]api.Route{rotate}, nil)) }

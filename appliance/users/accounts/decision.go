@@ -67,8 +67,8 @@ func (d MailDecision) encode() string {
 // the user's MailDecision. Call it after an administrator has changed those settings. It does
 // nothing for other users, or at an office that cannot become the master.
 func (acc *Accounts) RecordMailSettings(ctx context.Context, r apitypes.MailRules) error {
-	u, ok := acc.d.State.Login(r.Address)
-	if !ok || !gone(u) || acc.d.CheckCanAdminister() != nil {
+	u, ok := acc.state.Login(r.Address)
+	if !ok || !gone(u) || acc.h.Company.CheckCanAdminister() != nil {
 		return nil
 	}
 	if _, isPending := PendingHandover(u); isPending { // the office that hands the mail over records it
@@ -79,6 +79,7 @@ func (acc *Accounts) RecordMailSettings(ctx context.Context, r apitypes.MailRule
 		(d.AutoReply == nil || *d.AutoReply == r.AutoReply) {
 		return nil
 	}
-	_, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{decisionAttribute: acc.newDecision(r, false)}})
+	_, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID,
+		Attributes: map[string]string{decisionAttribute: acc.newDecision(r, false)}})
 	return err
 }

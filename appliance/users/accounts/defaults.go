@@ -25,7 +25,7 @@ type beginning struct {
 }
 
 func (acc *Accounts) beginning(home mesh.NodeID) beginning {
-	if b := defaultsKey.For(home.String()).Get(acc.d.State); b.Version == 1 {
+	if b := defaultsKey.For(home.String()).Get(acc.state); b.Version == 1 {
 		return b
 	}
 	return beginning{}
@@ -36,7 +36,7 @@ func (acc *Accounts) beginning(home mesh.NodeID) beginning {
 func (acc *Accounts) OfficeDefaults(home mesh.NodeID) (quota int64, groups []string) {
 	b := acc.beginning(home)
 	for _, id := range b.Groups {
-		if g, ok := acc.d.State.Group(id); ok && acc.byHand(g) == nil {
+		if g, ok := acc.state.Group(id); ok && acc.byHand(g) == nil {
 			groups = append(groups, g.Address)
 		}
 	}
@@ -71,7 +71,7 @@ func (acc *Accounts) apiNewPeople(x *domain.Node) apitypes.UserDefaults {
 // the api.UserDefaults operation.
 func (acc *Accounts) NewUserDefaults(context.Context) ([]apitypes.UserDefaults, error) {
 	out := []apitypes.UserDefaults{}
-	for _, x := range acc.d.State.Members() {
+	for _, x := range acc.state.Members() {
 		out = append(out, acc.apiNewPeople(x))
 	}
 	return out, nil
@@ -80,7 +80,7 @@ func (acc *Accounts) NewUserDefaults(context.Context) ([]apitypes.UserDefaults, 
 // ChangeNewUserDefaults changes an office's default mailbox quota and groups for new users. It
 // handles the api.ChangeUserDefaults operation.
 func (acc *Accounts) ChangeNewUserDefaults(ctx context.Context, r apitypes.UserDefaultsChange) (apitypes.UserDefaults, error) {
-	x, err := acc.d.NodeByName(r.Office)
+	x, err := acc.h.Company.NodeByName(r.Office)
 	if err == nil {
 		err = ValidateQuota(r.Quota)
 	}
@@ -110,7 +110,7 @@ func (acc *Accounts) ChangeNewUserDefaults(ctx context.Context, r apitypes.UserD
 				maxBeginningGroups)
 		}
 	}
-	_, err = acc.d.Update(ctx, func() (domain.Body, error) {
+	_, err = acc.h.Company.Update(ctx, func() (domain.Body, error) {
 		b := acc.beginning(x.ID)
 		if b.Version = 1; r.Quota != nil {
 			b.Quota = *r.Quota

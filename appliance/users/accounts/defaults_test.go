@@ -15,8 +15,8 @@ func TestNewPeopleBeginWithWhatTheirOfficeSays(t *testing.T) {
 	own := domain.Group{ID: identity.NewID(), Address: "everybody@company.test"}
 	first := `{"version":1,"quota":5368709120,"groups":["` + g.ID.String() + `","` + own.ID.String() + `"]}`
 	for _, b := range []domain.Body{&domain.PutGroup{Group: g}, &domain.PutGroup{Group: own}, &domain.SetSettings{Values: map[string]string{
-		defaultsKey.Name + mesh.NodeID(1).String(): first, fillsValue + own.ID.String(): fillsAll}}} {
-		if _, err := acc.d.Propose(t.Context(), b); err != nil {
+		"newcomers." + mesh.NodeID(1).String(): first, fillsValue + own.ID.String(): fillsAll}}} {
+		if _, err := acc.h.Company.Propose(t.Context(), b); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -25,9 +25,9 @@ func (acc *Accounts) aliasesAndEditableGroups() (map[mesh.ID][]string, []*domain
 	c := &acc.details
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if index, _ := acc.d.State.Applied(); c.aliases == nil || c.index != index {
+	if index, _ := acc.state.Applied(); c.aliases == nil || c.index != index {
 		c.index, c.aliases = index, acc.aliases()
-		c.groups = slices.DeleteFunc(acc.d.State.Groups(), func(g *domain.Group) bool {
+		c.groups = slices.DeleteFunc(acc.state.Groups(), func(g *domain.Group) bool {
 			return acc.filling(g.ID).on || acc.mayChangeGroup(g) != nil
 		})
 	}
@@ -41,7 +41,7 @@ func (acc *Accounts) UserDetails(ctx context.Context, address string) (apitypes.
 		return apitypes.UserDetails{}, err
 	}
 	aliases, groups := acc.aliasesAndEditableGroups()
-	d := apitypes.UserDetails{User: acc.apiUserWith(u, aliases), EffectiveQuota: cmp.Or(u.Quota, acc.d.State.Settings().Quota)}
+	d := apitypes.UserDetails{User: acc.apiUserWith(u, aliases), EffectiveQuota: cmp.Or(u.Quota, acc.state.Settings().Quota)}
 	if usage, ok := acc.d.MailboxUsage(ctx, u); ok {
 		d.UsedBytes, d.MessageCount = &usage.Bytes, usage.Messages
 	}

@@ -19,7 +19,7 @@ import (
 // It handles the api.Devices operation.
 func (acc *Accounts) Devices(context.Context) ([]apitypes.Device, error) {
 	out := []apitypes.Device{}
-	for _, r := range acc.d.State.AllDevices() {
+	for _, r := range acc.state.AllDevices() {
 		senders := make([]string, len(r.Senders))
 		for i, stored := range r.Senders {
 			senders[i] = unparkSender(stored)
@@ -31,7 +31,7 @@ func (acc *Accounts) Devices(context.Context) ([]apitypes.Device, error) {
 }
 
 func (acc *Accounts) device(name string) *domain.Device {
-	for _, r := range acc.d.State.AllDevices() {
+	for _, r := range acc.state.AllDevices() {
 		if strings.EqualFold(r.Name, name) {
 			return r
 		}
@@ -40,7 +40,7 @@ func (acc *Accounts) device(name string) *domain.Device {
 }
 
 func (acc *Accounts) deviceByID(id mesh.ID) (*domain.Device, bool) {
-	for _, d := range acc.d.State.AllDevices() {
+	for _, d := range acc.state.AllDevices() {
 		if d.ID == id {
 			return d, true
 		}
@@ -61,7 +61,7 @@ func (acc *Accounts) PutDevice(ctx context.Context, d apitypes.Device) (apitypes
 	}
 	senders := []string{acc.parkSender(d.Sender)}
 	var old *domain.Device
-	_, err := acc.d.Update(ctx, func() (domain.Body, error) {
+	_, err := acc.h.Company.Update(ctx, func() (domain.Body, error) {
 		device := domain.Device{ID: identity.NewID(), Name: d.Name, CIDR: d.Network, Senders: senders}
 		if old = acc.device(d.Name); old != nil {
 			device.ID, device.Node = old.ID, old.Node
@@ -80,7 +80,7 @@ func (acc *Accounts) DeleteDevice(ctx context.Context, name string) error {
 	if r == nil {
 		return apitypes.Errorf(apitypes.NotFound, "device.unknown", "Device %s does not exist.", name)
 	}
-	_, err := acc.d.Propose(ctx, &domain.DeleteDevice{ID: r.ID})
+	_, err := acc.h.Company.Propose(ctx, &domain.DeleteDevice{ID: r.ID})
 	return err
 }
 
@@ -90,11 +90,11 @@ const parkedSenderInfix = ".deleted-"
 
 // parkSender returns the form in which a device stores a sender that may be a placeholder.
 func (acc *Accounts) parkSender(sender string) string {
-	domains := acc.d.State.LocalDomains()
+	domains := acc.state.LocalDomains()
 	if !binding.IsPlaceholder(sender) || len(domains) == 0 {
 		return sender
 	}
-	b, _ := binding.Bind(acc.d.State, sender)
+	b, _ := binding.Bind(acc.state, sender)
 	suffix := parkedSenderInfix + b.Owner.String()
 	const maxLocalBytes = 64 // RFC 5321 section 4.5.3.1.1
 	name := sender[:strings.IndexFunc(sender, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })]

@@ -15,7 +15,7 @@ func TestADeviceLimitedToOneOfficeIsListedAndCanBeDeleted(t *testing.T) {
 	if all, err := acc.Devices(t.Context()); err != nil || len(all) != 1 {
 		t.Errorf("devices %+v, error %v", all, err)
 	}
-	if err := acc.DeleteDevice(t.Context(), "copier"); err != nil || len(acc.d.State.Devices(2)) > 0 {
+	if err := acc.DeleteDevice(t.Context(), "copier"); err != nil || len(acc.state.Devices(2)) > 0 {
 		t.Errorf("the device was not deleted: %v", err)
 	}
 }

@@ -3,12 +3,13 @@ package accounts
 import (
 	"testing"
 
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
 func TestTheDirectoryDecidesWhoIsInItsGroup(t *testing.T) {
-	acc := New(Deps{SourceOf: func(mesh.ID) Source { return Source{Name: "company"} }})
+	acc := NewWithHost(parttest.NewOffice(t).Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{Name: "company"} }})
 	anna, partner := domain.Target{ID: mesh.ID{1}}, domain.Target{Address: "partner@example.net"}
 	group := func(members ...domain.Target) *domain.Group {
 		return &domain.Group{Address: "sales@company.test", Members: members}

@@ -45,7 +45,7 @@ func fillingOf(value string) filling {
 }
 
 func (acc *Accounts) filling(group mesh.ID) filling {
-	return fillingOf(acc.d.State.Settings().Values[fillsValue+group.String()])
+	return fillingOf(acc.state.Settings().Values[fillsValue+group.String()])
 }
 
 // has reports whether somebody belongs to the group: every person who may log in.
@@ -125,7 +125,7 @@ func (acc *Accounts) everybody(f filling) string {
 	case f.office == 0:
 		return apitypes.AllUsers
 	}
-	return acc.d.State.NodeName(f.office)
+	return acc.state.NodeName(f.office)
 }
 
 // newFilling reads what everybody writes; nil leaves it as it was.
@@ -138,7 +138,7 @@ func (acc *Accounts) newFilling(was filling, with *string) (filling, error) {
 	case *with == apitypes.AllUsers:
 		return filling{on: true}, nil
 	}
-	x, err := acc.d.NodeByName(*with)
+	x, err := acc.h.Company.NodeByName(*with)
 	if err != nil {
 		return was, err
 	}
@@ -150,7 +150,7 @@ func (acc *Accounts) setFilling(ctx context.Context, group mesh.ID, f filling) e
 	if acc.filling(group) == f {
 		return nil
 	}
-	_, err := acc.d.Propose(ctx, &domain.SetSettings{Values: map[string]string{fillsValue + group.String(): f.value()}})
+	_, err := acc.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{fillsValue + group.String(): f.value()}})
 	return err
 }
 
@@ -158,7 +158,7 @@ func (acc *Accounts) setFilling(ctx context.Context, group mesh.ID, f filling) e
 func (acc *Accounts) fillsItself(g *domain.Group, f filling) error {
 	who := "all users in the company"
 	if f.office != 0 {
-		who = "all users at " + acc.d.State.NodeName(f.office)
+		who = "all users at " + acc.state.NodeName(f.office)
 	}
 	return &apitypes.Error{Kind: apitypes.Conflict, Code: "group.fills", Text: fmt.Sprintf("Membership of %s is automatic and includes %s.",
 		g.Address, who),

@@ -31,9 +31,9 @@ func (acc *Accounts) ProposeAndFollow(ctx context.Context, body domain.Body, pro
 		return propose(ctx, body)
 	}
 	propose = acc.withSessionsEnded(propose)
-	state := acc.d.State
+	state := acc.state
 	claimed, changesAddresses := acc.addressEffects(body)
-	if len(claimed) == 0 && !changesAddresses || acc.d.CheckCanAdminister() != nil {
+	if len(claimed) == 0 && !changesAddresses || acc.h.Company.CheckCanAdminister() != nil {
 		return propose(ctx, body)
 	}
 	bound := map[string]binding.Binding{}
@@ -87,7 +87,7 @@ type correctionKey struct{}
 // correct applies corrections without overwriting concurrent changes. It tries all of them and returns the first error.
 func (acc *Accounts) correct(ctx context.Context, fixes []correction) (failed error) {
 	for _, fix := range fixes {
-		_, err := acc.d.Update(context.WithValue(ctx, correctionKey{}, true), func() (domain.Body, error) { return fix(), nil })
+		_, err := acc.h.Company.Update(context.WithValue(ctx, correctionKey{}, true), func() (domain.Body, error) { return fix(), nil })
 		failed = cmp.Or(failed, err)
 	}
 	return failed
@@ -115,12 +115,12 @@ func (acc *Accounts) parkAddresses(body domain.Body) []correction {
 	if !ok {
 		return nil
 	}
-	u, ok := acc.d.State.User(c.User)
+	u, ok := acc.state.User(c.User)
 	if !ok {
 		return nil
 	}
 	return acc.rewriteUser(u, func(address string, _ bool) string {
-		if b, _ := binding.Bind(acc.d.State, address); !b.Owner.IsZero() && !binding.IsPlaceholder(address) {
+		if b, _ := binding.Bind(acc.state, address); !b.Owner.IsZero() && !binding.IsPlaceholder(address) {
 			return binding.Placeholder(address, b.Owner)
 		}
 		return address
@@ -130,8 +130,8 @@ func (acc *Accounts) parkAddresses(body domain.Body) []correction {
 // unparked returns the address that a placeholder stands for if its owner exists, or else its argument.
 // A user who was just restored has placeholders until ProposeAndFollow has replaced them.
 func (acc *Accounts) unparked(address string) string {
-	if b, ok := binding.Bind(acc.d.State, address); ok && binding.IsPlaceholder(address) {
-		address, _ = b.Follow(acc.d.State, address)
+	if b, ok := binding.Bind(acc.state, address); ok && binding.IsPlaceholder(address) {
+		address, _ = b.Follow(acc.state, address)
 	}
 	return address
 }
@@ -151,11 +151,11 @@ func (acc *Accounts) addressEffects(body domain.Body) (claimed []string, changes
 		}
 		return claimed, b.Address != nil || b.Aliases != nil
 	case *domain.PutGroup:
-		old, ok := acc.d.State.Group(b.Group.ID)
+		old, ok := acc.state.Group(b.Group.ID)
 		return append([]string{b.Group.Address}, b.Group.Aliases...),
 			ok && (old.Address != b.Group.Address || !slices.Equal(old.Aliases, b.Group.Aliases))
 	case *domain.PutAlias:
-		old, ok := acc.d.State.Alias(b.Alias.ID)
+		old, ok := acc.state.Alias(b.Alias.ID)
 		return []string{b.Alias.Address}, ok && old.Address != b.Alias.Address
 	case *domain.DeleteUser, *domain.RestoreUser, *domain.DeleteGroup, *domain.DeleteAlias, *domain.PutDomain, *domain.DeleteDomain:
 		return nil, true
@@ -168,11 +168,11 @@ func (acc *Accounts) addressEffects(body domain.Body) (claimed []string, changes
 // that failed between a change and its corrections.
 func (acc *Accounts) revokeOrphanedSendAs(claimed []string) (fixes []correction) {
 	isOrphaned := func(right string) bool {
-		owner, _ := acc.d.State.AddressOwner(right)
+		owner, _ := acc.state.AddressOwner(right)
 		return owner.IsZero() && slices.ContainsFunc(claimed, func(a string) bool { return acc.same(a, right) })
 	}
-	for _, u := range acc.d.State.UsersWithSendAs() {
-		fixes = append(fixes, ifNeeded(u, u.ID, acc.d.State.User, func(u *domain.User) domain.Body {
+	for _, u := range acc.state.UsersWithSendAs() {
+		fixes = append(fixes, ifNeeded(u, u.ID, acc.state.User, func(u *domain.User) domain.Body {
 			if rest := slices.DeleteFunc(slices.Clone(u.SendAs), isOrphaned); len(rest) < len(u.SendAs) {
 				return &domain.UpdateUser{User: u.ID, SendAs: &rest}
 			}
@@ -189,7 +189,7 @@ type rewriter func(address string, onlyIfRemoved bool) string
 // rewriteAddresses passes every address that the configuration stores as text to f, and returns the
 // corrections that store the results.
 func (acc *Accounts) rewriteAddresses(f rewriter) (fixes []correction) {
-	state := acc.d.State
+	state := acc.state
 	for _, u := range state.Users() {
 		fixes = append(fixes, acc.rewriteUser(u, f)...)
 	}
@@ -245,7 +245,7 @@ func (acc *Accounts) rewriteAddresses(f rewriter) (fixes []correction) {
 
 // rewriteUser is rewriteAddresses for the record of one user.
 func (acc *Accounts) rewriteUser(u *domain.User, f rewriter) []correction {
-	return ifNeeded(u, u.ID, acc.d.State.User, func(u *domain.User) domain.Body {
+	return ifNeeded(u, u.ID, acc.state.User, func(u *domain.User) domain.Body {
 		c := &domain.UpdateUser{User: u.ID, Attributes: rewriteAttributes(u, f)}
 		if sendAs := rewriteList(u.SendAs, false, f); !slices.Equal(sendAs, u.SendAs) {
 			c.SendAs = &sendAs
@@ -281,7 +281,7 @@ func (acc *Accounts) rewriteTargets(targets []domain.Target, f rewriter) (out []
 // commands refuse a company address of that kind, and a placeholder would count as external.
 func (acc *Accounts) leadsNowhere(t domain.Target) bool {
 	a, err := mesh.ParseAddress(t.Address)
-	return err == nil && (binding.IsPlaceholder(t.Address) || acc.d.State.Resolve(a).Kind == domain.Unknown)
+	return err == nil && (binding.IsPlaceholder(t.Address) || acc.state.Resolve(a).Kind == domain.Unknown)
 }
 
 // rewriteAttributes returns those attributes of a user in which f changes an address.

@@ -17,11 +17,11 @@ import (
 // function that proposes without it, as an older office does.
 func following(t *testing.T) (acc *Accounts, older func(domain.Body)) {
 	acc = company(t, 1)
-	propose := acc.d.Propose
-	acc.d.Propose = func(ctx context.Context, b domain.Body) (domain.Result, error) {
+	propose := companyOf(acc).propose
+	companyOf(acc).propose = func(ctx context.Context, b domain.Body) (domain.Result, error) {
 		return acc.ProposeAndFollow(ctx, b, propose)
 	}
-	acc.d.IsOnline = func(mesh.NodeID) bool { return true }
+	officesOf(acc).isOnline = true
 	acc.d.IsOverQuota = func(mesh.NodeID, mesh.MailboxID) bool { return false }
 	acc.d.HasMailbox = func(context.Context, *domain.User) (bool, error) { return true, nil }
 	return acc, func(b domain.Body) { propose(t.Context(), b) }
@@ -37,12 +37,12 @@ func TestSendAsFollowsTheUserAndNotTheAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	holder, _ := acc.d.State.Login(olga)
+	holder, _ := acc.state.Login(olga)
 	expect := func(when string, want ...string) {
 		t.Helper()
 		for _, address := range []string{mala, velka} {
 			a, _ := mesh.ParseAddress(address)
-			if got := acc.d.State.MaySend(holder.ID, a); got != slices.Contains(want, address) {
+			if got := acc.state.MaySend(holder.ID, a); got != slices.Contains(want, address) {
 				t.Errorf("%s: may send as %s: %v", when, address, got)
 			}
 		}
@@ -56,13 +56,13 @@ func TestSendAsFollowsTheUserAndNotTheAddress(t *testing.T) {
 	create(mala)
 	expect("the old address has a new owner", velka)
 
-	eva, _ := acc.d.State.Login(velka)
+	eva, _ := acc.state.Login(velka)
 	must(nil, acc.DeleteUser(ctx, velka))
 	create(velka)
 	expect("a deleted user's address has a new owner")
 	rename(velka, "newcomer@company.test")
 	must(nil, acc.DeleteAlias(ctx, velka))
-	must(acc.d.Propose(ctx, &domain.RestoreUser{User: eva.ID}))
+	must(acc.h.Company.Propose(ctx, &domain.RestoreUser{User: eva.ID}))
 	expect("the user was restored", velka)
 
 	must(nil, acc.DeleteUser(ctx, olga))
@@ -71,12 +71,12 @@ func TestSendAsFollowsTheUserAndNotTheAddress(t *testing.T) {
 	create(velka)
 	must(acc.RestoreUser(ctx, olga))
 	expect("the holder was deleted during the change")
-	if u, _ := acc.d.State.User(holder.ID); !slices.Equal(u.SendAs, []string{"third@company.test"}) {
+	if u, _ := acc.state.User(holder.ID); !slices.Equal(u.SendAs, []string{"third@company.test"}) {
 		t.Errorf("the restored holder may send as %q", u.SendAs)
 	}
 
 	must(acc.ChangeUser(ctx, apitypes.UserChange{Address: olga, SendAs: &[]string{velka}}))
-	gone, _ := acc.d.State.Login(velka)
+	gone, _ := acc.state.Login(velka)
 	older(&domain.DeleteUser{User: gone.ID})
 	create(velka)
 	expect("an older office deleted the user")
@@ -84,7 +84,7 @@ func TestSendAsFollowsTheUserAndNotTheAddress(t *testing.T) {
 
 func TestSettingsFollowARenamedDomain(t *testing.T) {
 	acc, older := following(t)
-	state := acc.d.State
+	state := acc.state
 	d := *state.LocalDomains()[0]
 	leaver, _ := state.Login("person1@company.test")
 	group := domain.Group{ID: identity.NewID(), Address: "team@company.test", Owner: "person2@company.test",
@@ -110,7 +110,7 @@ func TestSettingsFollowARenamedDomain(t *testing.T) {
 	}
 	d.Name = "nova.test"
 	for _, want := range [][]string{{"scanner@company.test"}, nil} { // the rename, then the removal of the old name
-		if _, err := acc.d.Propose(t.Context(), &domain.PutDomain{Domain: d}); err != nil {
+		if _, err := acc.h.Company.Propose(t.Context(), &domain.PutDomain{Domain: d}); err != nil {
 			t.Fatal(err)
 		}
 		if got := stale(); !slices.Equal(got, want) {
@@ -152,13 +152,13 @@ func TestRestoredUserOwnsGroupsAgain(t *testing.T) {
 	if err := acc.DeleteUser(t.Context(), eva); err != nil {
 		t.Fatal(err)
 	}
-	if g, _ := acc.d.State.Group(id); g.Owner != "" {
+	if g, _ := acc.state.Group(id); g.Owner != "" {
 		t.Errorf("after the deletion, the owner is %q", g.Owner)
 	}
 	if _, err := acc.RestoreUser(t.Context(), eva); err != nil {
 		t.Fatal(err)
 	}
-	if g, _ := acc.d.State.Group(id); g.Owner != eva {
+	if g, _ := acc.state.Group(id); g.Owner != eva {
 		t.Errorf("after the restore, the owner is %q", g.Owner)
 	}
 }

@@ -16,7 +16,7 @@ import (
 // ResolveTarget converts an address to a domain.Target, for use as a group member or as the target of an alias.
 // For one of the company's users or groups, the result holds the ID. Otherwise it holds the address itself.
 func (acc *Accounts) ResolveTarget(address string) domain.Target {
-	if u, ok := acc.d.State.Login(address); ok {
+	if u, ok := acc.state.Login(address); ok {
 		return domain.Target{ID: u.ID}
 	}
 	if g := acc.groupByAddress(address); g != nil {
@@ -26,7 +26,7 @@ func (acc *Accounts) ResolveTarget(address string) domain.Target {
 }
 
 func (acc *Accounts) groupByAddress(address string) *domain.Group {
-	if g, ok := acc.d.State.GroupAt(address); ok && acc.same(g.Address, address) { // not a further one
+	if g, ok := acc.state.GroupAt(address); ok && acc.same(g.Address, address) { // not a further one
 		return g
 	}
 	return nil
@@ -35,10 +35,10 @@ func (acc *Accounts) groupByAddress(address string) *domain.Group {
 // TargetAddress returns the address of a target, or "" if the target has been deleted. It is the
 // inverse of ResolveTarget.
 func (acc *Accounts) TargetAddress(t domain.Target) string {
-	if u, ok := acc.d.State.User(t.ID); ok {
+	if u, ok := acc.state.User(t.ID); ok {
 		return u.Address
 	}
-	if g, ok := acc.d.State.Group(t.ID); ok {
+	if g, ok := acc.state.Group(t.ID); ok {
 		return g.Address
 	}
 	return t.Address
@@ -57,7 +57,7 @@ func (acc *Accounts) apiGroup(g *domain.Group) apitypes.Group {
 
 // Groups lists all groups. It handles the api.Groups operation.
 func (acc *Accounts) Groups(context.Context) ([]apitypes.Group, error) {
-	gs := acc.d.State.Groups()
+	gs := acc.state.Groups()
 	out := make([]apitypes.Group, len(gs))
 	for i, g := range gs {
 		out[i] = acc.apiGroup(g)
@@ -83,7 +83,7 @@ func (acc *Accounts) PutGroup(ctx context.Context, r apitypes.GroupChange) (apit
 		err = acc.setFilling(ctx, g.ID, fill) // first, or the scheduler would restore the automatic members
 	}
 	if err == nil {
-		_, err = acc.d.Update(ctx, func() (_ domain.Body, err error) {
+		_, err = acc.h.Company.Update(ctx, func() (_ domain.Body, err error) {
 			g, fill, err = acc.changedGroup(r, was)
 			return &domain.PutGroup{Group: g}, err
 		})
@@ -94,7 +94,7 @@ func (acc *Accounts) PutGroup(ctx context.Context, r apitypes.GroupChange) (apit
 	if err != nil {
 		return apitypes.Group{}, err
 	}
-	got, ok := acc.d.State.Group(g.ID)
+	got, ok := acc.state.Group(g.ID)
 	if !ok {
 		return apitypes.Group{}, apitypes.Errorf(apitypes.Conflict, "group.gone", "%s was just removed by another administrator.", r.Address)
 	}
@@ -131,7 +131,7 @@ func (acc *Accounts) changedGroup(r apitypes.GroupChange, was filling) (g domain
 		if old != nil && fill == was && len(r.Members) > 0 && !sameMembers(r.Members, acc.apiGroup(old).Members) {
 			return g, fill, acc.fillsItself(old, fill)
 		}
-		g.Members = fill.members(acc.d.State.Users())
+		g.Members = fill.members(acc.state.Users())
 	case old != nil && was.on && len(r.Members) == 0:
 		g.Members = old.Members // manual membership starts with the current members
 	default:
@@ -178,10 +178,10 @@ func (acc *Accounts) ChangeMembers(ctx context.Context, r apitypes.MembersChange
 		}
 		c.Remove = append(c.Remove, t)
 	}
-	if _, err := acc.d.Propose(ctx, c); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, c); err != nil {
 		return apitypes.Group{}, err
 	}
-	if g, ok := acc.d.State.Group(g.ID); ok {
+	if g, ok := acc.state.Group(g.ID); ok {
 		return acc.apiGroup(g), nil
 	}
 	return apitypes.Group{}, apitypes.Errorf(apitypes.Conflict, "group.gone", "%s was just removed by another administrator.", r.Group)
@@ -196,23 +196,23 @@ func (acc *Accounts) DeleteGroup(ctx context.Context, address string) error {
 	if err := acc.mayChangeGroup(g); err != nil {
 		return err
 	}
-	_, err := acc.d.Propose(ctx, &domain.DeleteGroup{ID: g.ID})
+	_, err := acc.h.Company.Propose(ctx, &domain.DeleteGroup{ID: g.ID})
 	return err
 }
 
 // Aliases lists all aliases. It handles the api.Aliases operation.
 func (acc *Accounts) Aliases(context.Context) ([]apitypes.Alias, error) {
 	out, gone := []apitypes.Alias{}, map[mesh.ID]string{}
-	for _, u := range acc.d.State.DeletedUsers(domain.TimeOf(acc.d.Now())) {
+	for _, u := range acc.state.DeletedUsers(domain.TimeOf(acc.h.Company.Now())) {
 		gone[u.ID] = u.Address + " (deleted)"
 	}
-	for _, a := range acc.d.State.Aliases() {
+	for _, a := range acc.state.Aliases() {
 		for _, t := range a.Targets {
 			target := cmp.Or(gone[t.ID], acc.TargetAddress(t))
 			out = append(out, apitypes.Alias{Address: a.Address, Target: target})
 		}
 	}
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		further := u.Aliases // such as the address before a new name
 		if s := acc.d.SourceOf(u.ID); s.Name != "" {
 			further = s.FormerAliases // the others are the directory's
@@ -227,7 +227,7 @@ func (acc *Accounts) Aliases(context.Context) ([]apitypes.Alias, error) {
 // aliases returns the addresses whose mail goes to each user, beside the user's own.
 func (acc *Accounts) aliases() map[mesh.ID][]string {
 	out := map[mesh.ID][]string{}
-	for _, a := range acc.d.State.Aliases() {
+	for _, a := range acc.state.Aliases() {
 		for _, t := range a.Targets {
 			if !t.ID.IsZero() {
 				out[t.ID] = append(out[t.ID], a.Address)
@@ -263,12 +263,12 @@ func (acc *Accounts) putAlias(ctx context.Context, id mesh.ID, address, target s
 		return apitypes.Alias{}, err
 	}
 	t := acc.ResolveTarget(target)
-	_, err = acc.d.Propose(ctx, &domain.PutAlias{Alias: domain.Alias{ID: id, Address: address, Targets: []domain.Target{t}}})
+	_, err = acc.h.Company.Propose(ctx, &domain.PutAlias{Alias: domain.Alias{ID: id, Address: address, Targets: []domain.Target{t}}})
 	return apitypes.Alias{Address: address, Target: acc.TargetAddress(t)}, err
 }
 
 func (acc *Accounts) alias(address string) (*domain.Alias, error) {
-	for _, x := range acc.d.State.Aliases() {
+	for _, x := range acc.state.Aliases() {
 		if acc.same(x.Address, address) {
 			return x, nil
 		}
@@ -284,13 +284,13 @@ func (acc *Accounts) alias(address string) (*domain.Alias, error) {
 // further finds the user who has an address beside the main one, such as that before a new
 // name.
 func (acc *Accounts) further(address string) (*domain.User, bool) {
-	u, ok := acc.d.State.Login(address)
+	u, ok := acc.state.Login(address)
 	return u, ok && slices.ContainsFunc(u.Aliases, func(a string) bool { return acc.same(a, address) })
 }
 
 // DeleteAlias deletes the alias with the given address. It handles the api.DeleteAlias operation.
 func (acc *Accounts) DeleteAlias(ctx context.Context, address string) error {
-	_, err := acc.d.Update(ctx, func() (domain.Body, error) {
+	_, err := acc.h.Company.Update(ctx, func() (domain.Body, error) {
 		u, isPersonal := acc.further(address)
 		if !isPersonal {
 			x, err := acc.alias(address)

@@ -2,12 +2,12 @@ package accounts
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
-	"log/slog"
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
 	"posthouse/mesh"
@@ -17,36 +17,21 @@ import (
 
 // company has 1,000 people, and as many aliases as are asked for.
 func company(b testing.TB, aliases int) *Accounts {
-	const hq = mesh.NodeID(1)
-	key, err := identity.Generate(rand.Reader)
-	if err != nil {
-		b.Fatal(err)
-	}
-	ring, state, index := identity.Keyring{Key: key, Node: hq}, domain.NewMachine(), uint64(0)
-	state.SetKeyring(ring)
+	hq := parttest.NewOffice(b)
+	state := hq.State
 	do := func(body domain.Body) {
-		index++
-		c := domain.Command{ID: identity.NewID(), Actor: "karla", Via: hq, At: domain.TimeOf(time.Now()), Body: body}
-		if r, err := state.ApplyResult(index, 1, c.Encode()); err != nil || r.Code != domain.OK {
+		index, _ := state.Applied()
+		c := domain.Command{ID: identity.NewID(), Actor: "karla", Via: hq.ID, At: domain.TimeOf(time.Now()), Body: body}
+		if r, err := state.ApplyResult(index+1, 1, c.Encode()); err != nil || r.Code != domain.OK {
 			b.Fatalf("%+v %v", r, err)
 		}
 	}
-	candidates, err := domain.NewCandidateKey(ring, key.SealKey())
-	if err != nil {
-		b.Fatal(err)
-	}
-	karla := domain.Admin{ID: identity.NewID(), Name: "karla"}
-	if karla.Verifier, err = domain.SealForCandidates(ring, karla.ID, []byte("hers"), candidates); err != nil {
-		b.Fatal(err)
-	}
 	person := func(i int) domain.User {
 		return domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()),
-			Address: fmt.Sprintf("person%d@company.test", i), Home: hq}
+			Address: fmt.Sprintf("person%d@company.test", i), Home: hq.ID}
 	}
-	first := person(0)
-	do(&domain.Found{Lineage: mesh.ID{1}, Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"}, User: first, Admin: karla,
-		Key:  *candidates,
-		Node: domain.AdmitNode{ID: hq, Name: "hq", Key: key.Hash(), Seal: key.SealKey(), Voter: true, Level: domain.Level}})
+	first := hq.User("anna")
+	do(&domain.UpdateUser{User: first.ID, Address: new(person(0).Address)})
 	for i := 1; i < 1000; i++ {
 		do(&domain.CreateUser{User: person(i)})
 	}
@@ -58,15 +43,10 @@ func company(b testing.TB, aliases int) *Accounts {
 		do(body)
 		return domain.Result{}, nil
 	}
-	var acc *Accounts
-	acc = New(Deps{Update: func(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
-		return setting.Updater{State: state, CatchUp: func(context.Context) error { return nil },
-			Propose: func(ctx context.Context, b domain.Body, _ []byte) (domain.Result, error) {
-				return acc.d.Propose(ctx, b)
-			}}.Update(ctx, build)
-	}, State: state, Now: time.Now, SourceOf: func(mesh.ID) Source { return Source{} }, Propose: propose,
-		Self: func() mesh.NodeID { return hq }, Master: func() mesh.NodeID { return hq }, CheckCanAdminister: func() error { return nil },
-		Log: slog.New(slog.DiscardHandler),
+	h := hq.Host()
+	h.Company = &testCompany{Company: h.Company, propose: propose, now: time.Now}
+	h.Offices = &testOffices{Offices: h.Offices, master: hq.ID}
+	return NewWithHost(h, Deps{SourceOf: func(mesh.ID) Source { return Source{} },
 		EditCredentials: func(_ context.Context, account credentials.Account, c credentials.Change) error {
 			command, err := c.Command(state, account, time.Now())
 			if command != nil {
@@ -74,7 +54,41 @@ func company(b testing.TB, aliases int) *Accounts {
 			}
 			return err
 		}})
-	return acc
+}
+
+// testCompany lets a test intercept proposals and set the clock.
+type testCompany struct {
+	part.Company
+	propose proposeFunc
+	now     func() time.Time
+}
+
+func (c *testCompany) Now() time.Time { return c.now() }
+
+func (c *testCompany) Propose(ctx context.Context, b domain.Body) (domain.Result, error) {
+	return c.propose(ctx, b)
+}
+
+func (c *testCompany) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+	return setting.Updater{State: c.State(), CatchUp: c.WaitUntilCaughtUp,
+		Propose: func(ctx context.Context, b domain.Body, _ []byte) (domain.Result, error) { return c.propose(ctx, b) }}.Update(ctx, build)
+}
+
+type testOffices struct {
+	part.Offices
+	master   mesh.NodeID
+	isOnline bool
+}
+
+func (o *testOffices) Master() mesh.NodeID       { return o.master }
+func (o *testOffices) IsOnline(mesh.NodeID) bool { return o.isOnline }
+
+func companyOf(acc *Accounts) *testCompany { return acc.h.Company.(*testCompany) }
+func officesOf(acc *Accounts) *testOffices { return acc.h.Offices.(*testOffices) }
+
+// accountsAt returns accounts whose clock stands at now.
+func accountsAt(now time.Time) *Accounts {
+	return &Accounts{h: part.Host{Company: &testCompany{now: func() time.Time { return now }}}}
 }
 
 func BenchmarkAliasesOf1000People(b *testing.B) {

@@ -66,7 +66,7 @@ func notChosen() map[string]string {
 
 // choice returns the attributes that keep what was chosen.
 func (acc *Accounts) choice(r *apitypes.Offboarding, members []mesh.ID, by string) (map[string]string, error) {
-	c := chosen{Version: 1, At: acc.d.Now().UTC().Truncate(time.Second), By: by, MailTo: r.ForwardTo, ForwardOnly: r.ForwardOnly,
+	c := chosen{Version: 1, At: acc.h.Company.Now().UTC().Truncate(time.Second), By: by, MailTo: r.ForwardTo, ForwardOnly: r.ForwardOnly,
 		Members:  members,
 		DeleteOn: r.DeleteOn}
 	out := notChosen()
@@ -101,11 +101,11 @@ func (acc *Accounts) chosenStill(u *domain.User) *apitypes.Offboarding {
 		c.Members = box.Members
 	}
 	r.Members = acc.addresses(slices.DeleteFunc(c.Members, func(id mesh.ID) bool {
-		x, ok := acc.d.State.User(id)
+		x, ok := acc.state.User(id)
 		return id == u.ID || ok && !isPerson(x)
 	}))
 	a, err := mesh.ParseAddress(c.MailTo)
-	if err != nil || binding.IsPlaceholder(c.MailTo) || acc.d.State.Resolve(a).Kind == domain.Unknown ||
+	if err != nil || binding.IsPlaceholder(c.MailTo) || acc.state.Resolve(a).Kind == domain.Unknown ||
 		acc.ResolveTarget(c.MailTo).ID == u.ID {
 		r.ForwardTo = ""
 	}
@@ -120,13 +120,13 @@ func (acc *Accounts) departure(u *domain.User) (at time.Time, do func(context.Co
 	case planned:
 		return end, func(ctx context.Context) error { return acc.leaveOnDay(ctx, u, end) }
 	case ok && gone(u) && u.Attributes[lastDayAttribute] == "":
-		if at = c.At.Add(tellAfter); !acc.d.IsOnline(u.Home) && !at.After(acc.d.Now()) {
-			at = acc.d.Now().Add(tellAfter)
+		if at = c.At.Add(tellAfter); !acc.h.Offices.IsOnline(u.Home) && !at.After(acc.h.Company.Now()) {
+			at = acc.h.Company.Now().Add(tellAfter)
 		}
 		return at, func(ctx context.Context) error { return acc.tellHome(ctx, u) }
 	case ok || u.Attributes[lastDayAttribute] != "": // an older version has closed the account, or opened it again
 		return at, func(ctx context.Context) error {
-			_, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: notChosen()})
+			_, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: notChosen()})
 			return err
 		}
 	}
@@ -152,7 +152,7 @@ func (acc *Accounts) leaveOnDay(ctx context.Context, u *domain.User, end time.Ti
 	if err := acc.closeAccount(ctx, u, members, r, &l); err != nil {
 		return err
 	}
-	acc.d.Log.Info("closed account after the user's last day", "user", u.Address)
+	acc.h.Log.Info("closed account after the user's last day", "user", u.Address)
 	return nil
 }
 
@@ -173,7 +173,8 @@ func (acc *Accounts) tellHome(ctx context.Context, u *domain.User) error {
 		if err != nil {
 			return err
 		}
-		if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{OffboardedAttribute: text}}); err != nil {
+		c := &domain.UpdateUser{User: u.ID, Attributes: map[string]string{OffboardedAttribute: text}}
+		if _, err := acc.h.Company.Propose(ctx, c); err != nil {
 			return err
 		}
 	}
@@ -182,8 +183,8 @@ func (acc *Accounts) tellHome(ctx context.Context, u *domain.User) error {
 
 // ownRules asks somebody's office what the mailbox does with new mail.
 func (acc *Accounts) ownRules(ctx context.Context, u *domain.User) (*apitypes.MailRules, error) {
-	if !acc.d.IsOnline(u.Home) {
-		return nil, apitypes.Errorf(apitypes.Unavailable, "leaving.home", "%s is not responding.", acc.d.State.NodeName(u.Home))
+	if !acc.h.Offices.IsOnline(u.Home) {
+		return nil, apitypes.Errorf(apitypes.Unavailable, "leaving.home", "%s is not responding.", acc.state.NodeName(u.Home))
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepIn-time.Second) // before another office does the same
 	defer cancel()
@@ -200,30 +201,30 @@ func (acc *Accounts) tell(ctx context.Context, u *domain.User, l *apitypes.Offbo
 	if err == nil {
 		attributes := notChosen()
 		attributes[decisionAttribute] = acc.newDecision(applied, false)
-		_, err = acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: attributes})
+		_, err = acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: attributes})
 	}
 	return err
 }
 
 // plan keeps what is to be done after somebody's last day.
 func (acc *Accounts) plan(ctx context.Context, u *domain.User, members []mesh.ID, r *apitypes.Offboarding) (warning string, err error) {
-	attributes, err := acc.choice(r, members, acc.d.ActorName(ctx))
+	attributes, err := acc.choice(r, members, acc.h.Company.ActorName(ctx))
 	if err != nil {
 		return "", err
 	}
 	if removedDevices, _ := makeRoom(u, attributes); removedDevices > 0 {
 		warning = devicesRemoved
 	}
-	_, err = acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: attributes})
+	_, err = acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: attributes})
 	return warning, err
 }
 
 // stay takes back that somebody leaves on a later day.
 func (acc *Accounts) stay(ctx context.Context, u *domain.User) (apitypes.User, error) {
-	if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: notChosen()}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: notChosen()}); err != nil {
 		return apitypes.User{}, err
 	}
-	u, ok := acc.d.State.User(u.ID)
+	u, ok := acc.state.User(u.ID)
 	if !ok {
 		return apitypes.User{}, errors.New("the user was just deleted by another administrator")
 	}

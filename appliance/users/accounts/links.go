@@ -30,7 +30,7 @@ const SetupLinkAttribute = "password.link"
 // InvitedCount returns the number of enabled users who were given a password setup link and have no
 // password yet.
 func (acc *Accounts) InvitedCount() (n int) {
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if u.Verifier == nil && u.Attributes[SetupLinkAttribute] != "" && !u.Disabled {
 			n++
 		}
@@ -96,7 +96,7 @@ func (acc *Accounts) SetPasswordByLink(ctx context.Context, u *domain.User, pass
 	}
 	revocation := credentials.Change{RevokeAllAppPasswords: true}
 	if err := acc.d.EditCredentials(context.WithoutCancel(ctx), credentials.Account{ID: u.ID}, revocation); err != nil {
-		acc.d.Log.Warn("cannot revoke app passwords after a setup link was used", "user", u.Address, "err", err) // the link is spent
+		acc.h.Log.Warn("cannot revoke app passwords after a setup link was used", "user", u.Address, "err", err) // the link is spent
 	}
 	return nil
 }
@@ -136,8 +136,8 @@ func SetupCode(sign SignFunc, u *domain.User, now time.Time) string {
 // UserBySetupCode returns the user whose valid password setup link has the given code.
 func (acc *Accounts) UserBySetupCode(code string) (*domain.User, bool) {
 	typed := hashCode(code)
-	for _, u := range acc.d.State.Users() {
-		if _, hash := link(u, acc.d.Now()); hash == typed {
+	for _, u := range acc.state.Users() {
+		if _, hash := link(u, acc.h.Company.Now()); hash == typed {
 			return u, true
 		}
 	}

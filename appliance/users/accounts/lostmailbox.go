@@ -11,7 +11,7 @@ import (
 // mailboxWarning returns "" if restoring a deleted user also restores the mailbox. Otherwise it
 // returns sentences that describe the problem and how to recover the mail.
 func (acc *Accounts) mailboxWarning(ctx context.Context, u *domain.User) string {
-	state := acc.d.State
+	state := acc.state
 	home := state.NodeName(u.Home)
 	backupOf := u.Home // the office whose backup is most likely to have the mail
 	for _, id := range slices.Backward(append(slices.Clone(u.Before), u.Home)) {

@@ -30,7 +30,7 @@ func (acc *Accounts) whom(names []string) ([]string, error) {
 			out[i] = bare(out[i])
 			continue
 		}
-		if u, ok := acc.d.State.Login(out[i]); ok { // of the oldest domain that has one
+		if u, ok := acc.state.Login(out[i]); ok { // of the oldest domain that has one
 			out[i] = u.Address
 			continue
 		}
@@ -71,16 +71,16 @@ func bare(address string) string {
 }
 
 func (acc *Accounts) named() (all []named) {
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if _, room := RoomOf(u); !room {
-			about := acc.d.State.OfficeName(u.Home)
+			about := acc.state.OfficeName(u.Home)
 			if title := u.Attributes[JobTitleAttribute]; title != "" {
 				about = title + ", " + about
 			}
 			all = append(all, named{u.Name, u.Address, about})
 		}
 	}
-	for _, g := range acc.d.State.Groups() {
+	for _, g := range acc.state.Groups() {
 		all = append(all, named{g.Name, g.Address, ""})
 	}
 	return all

@@ -9,13 +9,14 @@ import (
 // The subject and the sentence are in English. A failure is only logged, because the change has been made.
 func (acc *Accounts) NotifyOfAccess(ctx context.Context, address, subject, sentence string) {
 	u, ok := acc.ownerOf(address)
-	if !ok || u.Disabled || !isPerson(u) || acc.d.NotifyUser == nil {
+	if !ok || u.Disabled || !isPerson(u) {
 		return
 	}
-	text := fmt.Sprintf("This was set up by %s.\n\nIf you did not expect this, contact your administrator at once.\n", acc.d.ActorName(ctx))
+	text := fmt.Sprintf("This was set up by %s.\n\nIf you did not expect this, contact your administrator at once.\n",
+		acc.h.Company.ActorName(ctx))
 	// Closing the connection must not suppress the message.
-	if err := acc.d.NotifyUser(context.WithoutCancel(ctx), u.Address, subject, sentence+"\n"+text); err != nil {
-		acc.d.Log.Warn("cannot notify user of new access", "user", u.Address, "err", err)
+	if err := acc.h.Notify.Send(context.WithoutCancel(ctx), u.Address, subject, sentence+"\n"+text); err != nil {
+		acc.h.Log.Warn("cannot notify user of new access", "user", u.Address, "err", err)
 	}
 }
 

@@ -50,7 +50,7 @@ const mostLeft = 40
 // groupsToLeave are those that people fill here by hand, and that have other members: their mail would
 // come twice to whoever gets the person's. Where there is nobody else, the person stays.
 func (acc *Accounts) groupsToLeave(u *domain.User) (out []*domain.Group) {
-	for _, g := range acc.d.State.Groups() {
+	for _, g := range acc.state.Groups() {
 		if slices.Contains(g.Members, domain.Target{ID: u.ID}) && len(g.Members) > 1 && acc.byHand(g) == nil && len(out) < mostLeft {
 			out = append(out, g)
 		}
@@ -61,10 +61,10 @@ func (acc *Accounts) groupsToLeave(u *domain.User) (out []*domain.Group) {
 // backInGroups puts somebody who returns into the groups of before, as far as they are there.
 func (acc *Accounts) backInGroups(ctx context.Context, u *domain.User, was []mesh.ID) error {
 	for _, id := range was {
-		if g, ok := acc.d.State.Group(id); !ok || acc.byHand(g) != nil {
+		if g, ok := acc.state.Group(id); !ok || acc.byHand(g) != nil {
 			continue
 		}
-		if _, err := acc.d.Propose(ctx, &domain.ChangeMembers{Group: id, Add: []domain.Target{{ID: u.ID}}}); err != nil {
+		if _, err := acc.h.Company.Propose(ctx, &domain.ChangeMembers{Group: id, Add: []domain.Target{{ID: u.ID}}}); err != nil {
 			return err
 		}
 	}
@@ -97,7 +97,7 @@ func mayLeave(u *domain.User) bool {
 
 // checkDays refuses days that are over, or in the wrong order.
 func (acc *Accounts) checkDays(r *apitypes.Offboarding) error {
-	now := acc.d.Now()
+	now := acc.h.Company.Now()
 	for _, x := range []struct {
 		day   string
 		after int // days after its beginning, until when it counts
@@ -146,7 +146,7 @@ func (acc *Accounts) leaving(ctx context.Context, r *apitypes.Offboarding) (u *d
 		if err != nil {
 			return nil, nil, l, apitypes.Errorf(apitypes.Usage, "leaving.mail", "%s is not a valid email address.", r.ForwardTo)
 		}
-		if acc.d.State.Resolve(a).Kind == domain.Unknown {
+		if acc.state.Resolve(a).Kind == domain.Unknown {
 			return nil, nil, l, apitypes.Errorf(apitypes.NotFound, "leaving.mail", "There is no recipient with the address %s.", r.ForwardTo)
 		}
 		l.ForwardTo = acc.TargetAddress(acc.ResolveTarget(r.ForwardTo))
@@ -159,7 +159,7 @@ func (acc *Accounts) leaving(ctx context.Context, r *apitypes.Offboarding) (u *d
 	if r.AutoReply != nil {
 		l.AutoReply = strings.TrimSpace(*r.AutoReply)
 	} else {
-		l.AutoReply = acc.d.Language().OffboardingReply(DisplayName(u), cmp.Or(l.ForwardTo, strings.Join(l.Members, ", ")))
+		l.AutoReply = acc.h.Company.Language().OffboardingReply(DisplayName(u), cmp.Or(l.ForwardTo, strings.Join(l.Members, ", ")))
 	}
 	if len(l.AutoReply) > maxAnswer {
 		return nil, nil, l, apitypes.Errorf(apitypes.Usage, "leaving.answer", "The automatic reply cannot be longer than %d bytes.", maxAnswer)
@@ -175,11 +175,11 @@ func (acc *Accounts) allGet(mailTo string, members []mesh.ID, leaver *domain.Use
 		return false
 	}
 	get := map[mesh.ID]bool{leaver.ID: true}
-	for _, r := range acc.d.State.Resolve(a).Recipients {
+	for _, r := range acc.state.Resolve(a).Recipients {
 		get[r.User] = true
 	}
 	for _, id := range members {
-		if slices.ContainsFunc(sharing.ExpandUsers(acc.d.State, id), func(u *domain.User) bool { return !get[u.ID] }) {
+		if slices.ContainsFunc(sharing.ExpandUsers(acc.state, id), func(u *domain.User) bool { return !get[u.ID] }) {
 			return false
 		}
 	}
@@ -245,7 +245,7 @@ func (acc *Accounts) OffboardUser(ctx context.Context, r apitypes.Offboarding) (
 	if r.LastDay != "" {
 		l.Warning, err = acc.plan(ctx, u, members, &r)
 	} else {
-		l.Since = acc.d.Now().UTC().Truncate(time.Second)
+		l.Since = acc.h.Company.Now().UTC().Truncate(time.Second)
 		err = acc.closeAccount(ctx, u, members, &r, &l)
 	}
 	if err == nil { // last, so that a slow home office does not delay the lockout
@@ -277,7 +277,7 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, members [
 	if err != nil {
 		return err
 	}
-	attributes, err := acc.choice(r, nil, acc.d.ActorName(ctx)) // the mailbox has its members
+	attributes, err := acc.choice(r, nil, acc.h.Company.ActorName(ctx)) // the mailbox has its members
 	if err != nil {
 		return err
 	}
@@ -293,11 +293,11 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, members [
 		return acc.disableWithoutHandover(ctx, u)
 	}
 	yes := true
-	if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &yes, Attributes: attributes}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &yes, Attributes: attributes}); err != nil {
 		return err
 	}
 	for _, g := range groups {
-		if _, err := acc.d.Propose(ctx, &domain.ChangeMembers{Group: g.ID, Remove: []domain.Target{{ID: u.ID}}}); err != nil {
+		if _, err := acc.h.Company.Propose(ctx, &domain.ChangeMembers{Group: g.ID, Remove: []domain.Target{{ID: u.ID}}}); err != nil {
 			return err
 		}
 	}
@@ -306,10 +306,10 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, members [
 	}
 	switch {
 	case away != nil:
-		acc.d.Log.Warn("home office has not yet received the offboarded user's mail settings", "user", u.Address, "err", away)
+		acc.h.Log.Warn("home office has not yet received the offboarded user's mail settings", "user", u.Address, "err", away)
 		l.Warning = fmt.Sprintf("Sign-in is disabled. Office %s is not responding and will apply the settings for new mail as soon as it "+
 			"is reachable.",
-			acc.d.State.NodeName(u.Home))
+			acc.state.NodeName(u.Home))
 	case !whole:
 		l.Warning = "The user's previous automatic reply is too long to be restored if the user returns."
 	case removedDevices > 0:
@@ -378,7 +378,7 @@ func (acc *Accounts) UndoOffboarding(ctx context.Context, address string) (apity
 			acc.warnOfSessions(u, acc.advancePasswordVersion(ctx, u.ID))
 		}
 	}
-	if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &was.Disabled, Attributes: attributes}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &was.Disabled, Attributes: attributes}); err != nil {
 		return apitypes.User{}, err
 	}
 	if err := acc.backInGroups(ctx, u, was.Groups); err != nil {
@@ -397,7 +397,7 @@ func (acc *Accounts) rulesBefore(u *domain.User, was *apitypes.MailRules) apityp
 	if was.ForwardTo != "" {
 		c.KeepCopy = &was.KeepCopy
 	}
-	if was.Until != "" && was.Until < acc.d.Now().Format(time.DateOnly) {
+	if was.Until != "" && was.Until < acc.h.Company.Now().Format(time.DateOnly) {
 		none := ""
 		c.AutoReply = &none
 		return c
@@ -415,7 +415,7 @@ func (acc *Accounts) rulesBefore(u *domain.User, was *apitypes.MailRules) apityp
 
 // day is the beginning of a day such as 2027-01-31 in the company's time zone.
 func (acc *Accounts) day(day string) (time.Time, error) {
-	return time.ParseInLocation(time.DateOnly, day, acc.d.Now().Location())
+	return time.ParseInLocation(time.DateOnly, day, acc.h.Company.Now().Location())
 }
 
 // deletedOn returns when somebody who has left is to be deleted; false when nobody has said so, or
@@ -431,7 +431,7 @@ func (acc *Accounts) deletedOn(u *domain.User) (time.Time, bool) {
 // deleteOnDay deletes somebody whose day has come. The day goes first, so that who is restored stays.
 func (acc *Accounts) deleteOnDay(ctx context.Context, u *domain.User) error {
 	day := func(v string) error {
-		_, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{DeleteDateAttribute: v}})
+		_, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{DeleteDateAttribute: v}})
 		return err
 	}
 	if err := day(""); err != nil {
@@ -441,6 +441,6 @@ func (acc *Accounts) deleteOnDay(ctx context.Context, u *domain.User) error {
 	if err != nil {
 		return errors.Join(err, day(u.Attributes[DeleteDateAttribute]))
 	}
-	acc.d.Log.Info("deleted account on its scheduled date", "user", u.Address)
+	acc.h.Log.Info("deleted account on its scheduled date", "user", u.Address)
 	return nil
 }

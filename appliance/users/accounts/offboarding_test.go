@@ -33,7 +33,7 @@ func TestWhatSomebodyWasBeforeLeavingIsReadLater(t *testing.T) {
 }
 
 func TestAVacationReplyThatHasEndedStaysAway(t *testing.T) {
-	acc := New(Deps{Now: func() time.Time { return time.Date(2027, 1, 10, 0, 0, 0, 0, time.UTC) }})
+	acc := accountsAt(time.Date(2027, 1, 10, 0, 0, 0, 0, time.UTC))
 	for until, want := range map[string]string{"": "away", "2027-01-09": "", "2027-01-10": "away"} {
 		c := acc.rulesBefore(&domain.User{Address: "eva@company.test"}, &apitypes.MailRules{AutoReply: "away", Until: until})
 		if *c.AutoReply != want || want != "" && until != "" && *c.Until != until {
@@ -44,7 +44,7 @@ func TestAVacationReplyThatHasEndedStaysAway(t *testing.T) {
 
 func TestOnlyWhoHasLeftIsDeletedOnADay(t *testing.T) {
 	prague := time.FixedZone("", 3600)
-	acc := New(Deps{Now: func() time.Time { return time.Date(2027, 1, 10, 0, 0, 0, 0, prague) }})
+	acc := accountsAt(time.Date(2027, 1, 10, 0, 0, 0, 0, prague))
 	const left = `{"version":1,"since":"2026-12-24T10:00:00Z"}`
 	u := &domain.User{Disabled: true, Attributes: map[string]string{OffboardedAttribute: left, DeleteDateAttribute: "2027-01-31"}}
 	if day, ok := acc.deletedOn(u); !ok || !day.Equal(time.Date(2027, 1, 30, 23, 0, 0, 0, time.UTC)) {
@@ -62,8 +62,8 @@ func TestOnlyWhoHasLeftIsDeletedOnADay(t *testing.T) {
 
 func TestWhatWasChosenForTheLastDayIsReadLater(t *testing.T) {
 	acc := company(t, 0)
-	acc.d.IsOnline = func(mesh.NodeID) bool { return true }
-	anna, _ := acc.d.State.Login("person1@company.test")
+	officesOf(acc).isOnline = true
+	anna, _ := acc.state.Login("person1@company.test")
 	u := &domain.User{Address: "karel@company.test", Attributes: map[string]string{lastDayAttribute: "2027-01-31", answerAttribute: "Bye",
 		chosenAttribute: `{"version":1,"at":"2026-12-24T10:00:00Z","by":"karla","mail_to":"person1@company.test","members":["` +
 			anna.ID.String() + `","09000000000000000000000000000000"]}`}} // one was deleted
@@ -99,10 +99,10 @@ func TestPeopleAreCounted(t *testing.T) {
 
 func TestWhoUsesTheMailboxOfSomebodyWhoHasLeftIsKnown(t *testing.T) {
 	acc := company(t, 0)
-	anna, _ := acc.d.State.Login("person1@company.test")
+	anna, _ := acc.state.Login("person1@company.test")
 	u := &domain.User{Disabled: true, Attributes: sharing.Mailbox{Members: []mesh.ID{anna.ID, {9}}}.Attributes()} // one was deleted
 	u.Attributes[OffboardedAttribute] = `{"version":1,"since":"2026-12-24T10:00:00Z"}`
-	acc.d.IsOnline, acc.d.IsOverQuota = func(mesh.NodeID) bool { return true }, func(mesh.NodeID, mesh.MailboxID) bool { return false }
+	officesOf(acc).isOnline, acc.d.IsOverQuota = true, func(mesh.NodeID, mesh.MailboxID) bool { return false }
 	if got := acc.apiUser(u).SharedWith; !slices.Equal(got, []string{anna.Address}) {
 		t.Errorf("open to %q", got)
 	}

@@ -60,8 +60,8 @@ func noteOffice(u *domain.User, value string) []domain.Body {
 // recordOffice is KeepOffice for a user whom body deletes. A deleted user's mailbox can still follow its
 // replica, but the attributes can no longer be changed.
 func (acc *Accounts) recordOffice(body domain.Body) []domain.Body {
-	if c, ok := body.(*domain.DeleteUser); ok && replicas.IsEnabled(acc.d.State) {
-		if u, ok := acc.d.State.User(c.User); ok && len(u.Attributes) < domain.MaxAttributes-1 { // recordOwnedGroups needs one too
+	if c, ok := body.(*domain.DeleteUser); ok && replicas.IsEnabled(acc.state) {
+		if u, ok := acc.state.User(c.User); ok && len(u.Attributes) < domain.MaxAttributes-1 { // recordOwnedGroups needs one too
 			return noteOffice(u, FailoverValue(OfficeOf(u), u.HomeVersion+1))
 		}
 	}
@@ -135,8 +135,8 @@ func deletedOfficesExpiry(state *domain.Machine) map[string]time.Time {
 // keptOfficeFor returns keptOffice of the user whom body is about to restore, or 0.
 func (acc *Accounts) keptOfficeFor(body domain.Body) mesh.NodeID {
 	if c, ok := body.(*domain.RestoreUser); ok {
-		if u, ok := acc.d.State.UserOrDeleted(c.User); ok {
-			return keptOffice(acc.d.State, u)
+		if u, ok := acc.state.UserOrDeleted(c.User); ok {
+			return keptOffice(acc.state, u)
 		}
 	}
 	return 0
@@ -152,7 +152,7 @@ func (acc *Accounts) restoreOffice(body domain.Body, kept mesh.NodeID) []domain.
 	case *domain.RestoreUser:
 		id = c.User
 	}
-	u, ok := acc.d.State.User(id)
+	u, ok := acc.state.User(id)
 	if !ok {
 		return nil
 	}
@@ -164,7 +164,7 @@ func (acc *Accounts) restoreOffice(body domain.Body, kept mesh.NodeID) []domain.
 
 // joinsHost reports whether setting a user's home to an office ends a failover from a removed office.
 func (acc *Accounts) joinsHost(u *domain.User, to mesh.NodeID) bool {
-	return to == u.Home && isRemoved(acc.d.State, OfficeOf(u))
+	return to == u.Home && isRemoved(acc.state, OfficeOf(u))
 }
 
 // rehome assigns a user of a removed office to the office to. The mailbox starts empty unless it, or its
@@ -173,7 +173,7 @@ func (acc *Accounts) rehome(ctx context.Context, u *domain.User, to mesh.NodeID)
 	if acc.joinsHost(u, to) {
 		err := acc.CheckOfficeAccess(ctx, OfficeOf(u))
 		if err == nil {
-			_, err = acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{FailoverAttribute: ""}})
+			_, err = acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{FailoverAttribute: ""}})
 		}
 		return err
 	}
@@ -182,12 +182,12 @@ func (acc *Accounts) rehome(ctx context.Context, u *domain.User, to mesh.NodeID)
 	}
 	isFailover, err := acc.usesReplica(ctx, u, to)
 	if err == nil && isFailover {
-		err = KeepOffice(ctx, u, acc.d.Propose)
+		err = KeepOffice(ctx, u, acc.h.Company.Propose)
 	} else if err == nil {
-		err = backup.AwaitRestore(ctx, acc.d.State, u.Home, acc.d.Propose)
+		err = backup.AwaitRestore(ctx, acc.state, u.Home, acc.h.Company.Propose)
 	}
 	if err == nil {
-		_, err = acc.d.Propose(ctx, &domain.SetHome{User: u.ID, Home: to, IfVersion: u.HomeVersion})
+		_, err = acc.h.Company.Propose(ctx, &domain.SetHome{User: u.ID, Home: to, IfVersion: u.HomeVersion})
 	}
 	return err
 }
@@ -195,7 +195,7 @@ func (acc *Accounts) rehome(ctx context.Context, u *domain.User, to mesh.NodeID)
 // usesReplica reports whether a user of a revoked office would continue from a replica at the office to.
 // It returns an error if the replica is at another office.
 func (acc *Accounts) usesReplica(ctx context.Context, u *domain.User, to mesh.NodeID) (bool, error) {
-	old, ok := acc.d.State.Node(u.Home)
+	old, ok := acc.state.Node(u.Home)
 	if !ok {
 		return false, nil
 	}

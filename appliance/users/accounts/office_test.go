@@ -28,7 +28,7 @@ func TestFailedOverUsersBelongToTheirOfficeUntilMoved(t *testing.T) {
 func TestDeletedUsersKeepTheirOfficeThroughFailovers(t *testing.T) {
 	const hq, plzen, praha mesh.NodeID = 1, 2, 3
 	acc, older := following(t)
-	state := acc.d.State
+	state := acc.state
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
@@ -51,12 +51,12 @@ func TestDeletedUsersKeepTheirOfficeThroughFailovers(t *testing.T) {
 		older(&domain.DeleteUser{User: u.ID})
 	}
 	for _, c := range []*domain.ReplaceNode{{Old: plzen, New: praha}, {Old: praha, New: hq}} {
-		must(nil, KeepDeletedOffices(t.Context(), state, c.Old, acc.d.Propose))
+		must(nil, KeepDeletedOffices(t.Context(), state, c.Old, companyOf(acc).propose))
 		older(c)
 	}
 	wantRestoredAt := func(id mesh.ID, want mesh.NodeID) {
 		t.Helper()
-		must(acc.d.Propose(t.Context(), &domain.RestoreUser{User: id}))
+		must(acc.h.Company.Propose(t.Context(), &domain.RestoreUser{User: id}))
 		if u, _ := state.User(id); u.Home != hq || OfficeOf(u) != want {
 			t.Errorf("%s is hosted at %s and belongs to %s, want %s", u.Address, u.Home, OfficeOf(u), want)
 		}
@@ -69,9 +69,9 @@ func TestDeletedUsersKeepTheirOfficeThroughFailovers(t *testing.T) {
 		return todo
 	}
 	wantDue("while the users can be restored", 0)
-	acc.d.Now = func() time.Time { return (domain.TimeOf(time.Now()) + domain.DeletedLife).Std().Add(time.Minute) }
+	companyOf(acc).now = func() time.Time { return (domain.TimeOf(time.Now()) + domain.DeletedLife).Std().Add(time.Minute) }
 	wantDue("after the users have expired", 2)
-	acc.d.Now = time.Now
+	companyOf(acc).now = time.Now
 	wantRestoredAt(users[0], hq) // moved before the deletion
 	for _, id := range users[1:] {
 		wantRestoredAt(id, plzen)

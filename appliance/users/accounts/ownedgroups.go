@@ -21,13 +21,13 @@ func (acc *Accounts) recordOwnedGroups(body domain.Body) []domain.Body {
 		return nil
 	}
 	var ids []string
-	for _, g := range acc.d.State.Groups() {
-		switch owner, _ := acc.d.State.AddressOwner(g.Owner); {
+	for _, g := range acc.state.Groups() {
+		switch owner, _ := acc.state.AddressOwner(g.Owner); {
 		case owner != c.User:
 		case len(ids) < maxOwnedGroups:
 			ids = append(ids, g.ID.String())
 		default:
-			acc.d.Log.Warn("restoring this user will not restore the group's owner", "user", g.Owner, "group", g.Address)
+			acc.h.Log.Warn("restoring this user will not restore the group's owner", "user", g.Owner, "group", g.Address)
 		}
 	}
 	if len(ids) == 0 {
@@ -42,14 +42,14 @@ func (acc *Accounts) restoreOwnedGroups(body domain.Body) (fixes []correction) {
 	if !ok {
 		return nil
 	}
-	u, ok := acc.d.State.User(c.User)
+	u, ok := acc.state.User(c.User)
 	if !ok || u.Attributes[ownedGroupsAttribute] == "" {
 		return nil
 	}
 	for field := range strings.FieldsSeq(u.Attributes[ownedGroupsAttribute]) {
 		id, _ := mesh.ParseID(field) // a damaged ID matches no group
-		if g, ok := acc.d.State.Group(id); ok {
-			fixes = append(fixes, ifNeeded(g, id, acc.d.State.Group, func(old *domain.Group) domain.Body {
+		if g, ok := acc.state.Group(id); ok {
+			fixes = append(fixes, ifNeeded(g, id, acc.state.Group, func(old *domain.Group) domain.Body {
 				if old.Owner != "" {
 					return nil
 				}

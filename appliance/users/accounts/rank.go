@@ -117,7 +117,7 @@ func (acc *Accounts) subjects(o api.Operation, request any) []string {
 
 // addedSenders returns the send-as addresses that a change would add.
 func (acc *Accounts) addedSenders(r *apitypes.UserChange) []string {
-	u, ok := acc.d.State.Login(r.Address)
+	u, ok := acc.state.Login(r.Address)
 	if !ok || r.SendAs == nil {
 		return nil
 	}
@@ -127,12 +127,12 @@ func (acc *Accounts) addedSenders(r *apitypes.UserChange) []string {
 
 // adminAddressesIn returns the administrators' addresses in the domain that has the given name or alias.
 func (acc *Accounts) adminAddressesIn(name string) (addresses []string) {
-	d, ok := acc.d.State.LocalDomain(name)
+	d, ok := acc.state.LocalDomain(name)
 	if !ok {
 		return nil
 	}
 	aliases := acc.aliases()
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if id, _ := LinkedAdminID(u); !id.IsZero() {
 			addresses = slices.Concat(addresses, []string{u.Address}, u.Aliases, aliases[u.ID])
 		}
@@ -144,12 +144,12 @@ func (acc *Accounts) adminAddressesIn(name string) (addresses []string) {
 }
 
 func (acc *Accounts) domainOf(address string) (*domain.Domain, bool) {
-	return acc.d.State.LocalDomain(address[strings.LastIndexByte(address, '@')+1:])
+	return acc.state.LocalDomain(address[strings.LastIndexByte(address, '@')+1:])
 }
 
 // checkHandoverRank also covers the users whose settings a handover would redirect.
 func (acc *Accounts) checkHandoverRank(ctx context.Context, h *apitypes.Handover) error {
-	from, ok := acc.d.State.Login(h.From)
+	from, ok := acc.state.Login(h.From)
 	if !ok {
 		return nil
 	}
@@ -169,7 +169,7 @@ func (acc *Accounts) checkQuarantineRank(ctx context.Context, s *apitypes.QueueS
 	if err != nil {
 		return err
 	}
-	office := cmp.Or(s.Office, acc.d.State.NodeName(acc.d.Self()))
+	office := cmp.Or(s.Office, acc.state.NodeName(acc.h.Offices.Self()))
 	for _, m := range all.Entries {
 		if m.ID != s.ID || !strings.EqualFold(m.Office, office) {
 			continue
@@ -189,7 +189,7 @@ func (acc *Accounts) checkQuarantineRank(ctx context.Context, s *apitypes.QueueS
 // office names the administrator but not the role, which is therefore looked up.
 func (acc *Accounts) MailRankCheck(ctx context.Context) func(from string, recipients []string, isQuarantined bool) error {
 	if caller := apitypes.ActorFromContext(ctx); caller.Role == apitypes.CompanyAdmin && caller.Name != apitypes.LocalActor {
-		if a, ok := acc.d.State.Admin(caller.Name); ok {
+		if a, ok := acc.state.Admin(caller.Name); ok {
 			ctx = apitypes.WithActor(ctx, acc.Actor(a))
 		}
 	}
@@ -227,7 +227,7 @@ func (acc *Accounts) checkRankOf(ctx context.Context, addresses ...string) error
 			continue
 		}
 		id, _ := LinkedAdminID(u)
-		if slices.ContainsFunc(acc.d.State.Admins(), func(a *domain.Admin) bool { return a.ID == id && outranks(acc.Actor(a).Role, caller) }) {
+		if slices.ContainsFunc(acc.state.Admins(), func(a *domain.Admin) bool { return a.ID == id && outranks(acc.Actor(a).Role, caller) }) {
 			return cmp.Or(acc.CheckOfficeAccess(ctx, u.Home), error(&apitypes.Error{Kind: apitypes.Denied, Code: "denied.administrator",
 				Text:     DisplayName(u) + " has an administrator role for the whole company.",
 				NextStep: "Ask a company administrator to make this change."}))
@@ -244,7 +244,7 @@ func outranks(role, caller apitypes.Role) bool {
 // ownerOf returns the user, possibly deleted, to whom a sign-in name or an address belongs. That includes an address with a
 // "+tag", a placeholder, and an alias that leads to no one else. A group's address belongs to none of its members.
 func (acc *Accounts) ownerOf(address string) (*domain.User, bool) {
-	state := acc.d.State
+	state := acc.state
 	address = acc.unparked(bare(strings.TrimSpace(address)))
 	if u, ok := state.Login(address); ok {
 		return u, true

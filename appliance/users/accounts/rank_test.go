@@ -81,7 +81,7 @@ func TestEveryOperationIsRankedOrExempt(t *testing.T) {
 func newRankedUser(t *testing.T) protectedUser {
 	p := newProtectedUser(t)
 	p.do(&domain.UpdateUser{User: p.id, Name: new("Eva Malá"), Aliases: &[]string{"former@company.test"},
-		Attributes: AdminLinkAttributes(p.acc.d.State.Admins()[0].ID, 0)})
+		Attributes: AdminLinkAttributes(p.acc.state.Admins()[0].ID, 0)})
 	quarantine := api.CompanyQuarantine.Handle(func(context.Context) (q apitypes.CompanyQuarantine, _ error) {
 		for _, to := range []string{evaAddress, "person1@company.test"} {
 			q.Entries = append(q.Entries, apitypes.QuarantinedMessage{Office: "hq", ID: to, Recipients: []string{to}})
@@ -161,7 +161,7 @@ func TestRankCoversEveryNameOfAUser(t *testing.T) {
 // A deleted domain alias could be added again as a separate domain, whose catch-all would get her mail.
 func TestRankCoversDomainAliases(t *testing.T) {
 	p := newRankedUser(t)
-	d := *p.acc.d.State.LocalDomains()[0]
+	d := *p.acc.state.LocalDomains()[0]
 	d.Aliases = []string{"old.test"}
 	p.do(&domain.PutDomain{Domain: d})
 	p.do(&domain.PutDomain{Domain: domain.Domain{ID: identity.NewID(), Name: "shop.test", Aliases: []string{"store.test"}}})

@@ -44,7 +44,7 @@ func toTarget(kind apitypes.ReferenceKind, holder mesh.ID, t domain.Target) part
 }
 
 func (acc *Accounts) listReferences() (all []part.Reference) {
-	state := acc.d.State
+	state := acc.state
 	for _, u := range state.Users() {
 		all = append(all, acc.userReferences(u)...)
 	}
@@ -97,7 +97,7 @@ func (acc *Accounts) listReferences() (all []part.Reference) {
 
 // receivesMail reports whether a member still exists.
 func (acc *Accounts) receivesMail(t domain.Target) bool {
-	return t.Address != "" || binding.PrimaryAddress(acc.d.State, t.ID) != ""
+	return t.Address != "" || binding.PrimaryAddress(acc.state, t.ID) != ""
 }
 
 func (acc *Accounts) userReferences(u *domain.User) (all []part.Reference) {
@@ -140,7 +140,7 @@ func folderShareID(f sharing.Folder, with mesh.ID) string {
 func (acc *Accounts) activeUsers(ids []mesh.ID) map[mesh.ID]bool {
 	active := map[mesh.ID]bool{}
 	for _, id := range ids {
-		for _, u := range sharing.ExpandUsers(acc.d.State, id) {
+		for _, u := range sharing.ExpandUsers(acc.state, id) {
 			if acc.CanTakeOver(u) {
 				active[u.ID] = true
 			}
@@ -174,7 +174,7 @@ func (acc *Accounts) changeReference(ctx context.Context, r part.Reference, to *
 			return err
 		}
 	}
-	_, err := acc.d.Update(ctx, func() (domain.Body, error) { return acc.referenceCommand(r, to) })
+	_, err := acc.h.Company.Update(ctx, func() (domain.Body, error) { return acc.referenceCommand(r, to) })
 	return err
 }
 
@@ -189,7 +189,7 @@ func replaced[T comparable](list []T, old, to T) []T {
 }
 
 func (acc *Accounts) referenceCommand(r part.Reference, to *domain.User) (domain.Body, error) {
-	state := acc.d.State
+	state := acc.state
 	var next domain.Target
 	var address string
 	if to != nil {

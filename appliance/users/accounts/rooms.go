@@ -71,14 +71,14 @@ func RoomOf(u *domain.User) (r Room, ok bool) {
 }
 
 func (acc *Accounts) apiRoom(u *domain.User, r Room) apitypes.Room {
-	return apitypes.Room{Address: u.Address, Name: u.Name, Home: acc.d.State.NodeName(u.Home), Capacity: r.Capacity,
+	return apitypes.Room{Address: u.Address, Name: u.Name, Home: acc.state.NodeName(u.Home), Capacity: r.Capacity,
 		BookingWindowDays: int(r.Horizon / (24 * time.Hour)), Group: r.Group, IsEquipment: r.Type == "RESOURCE"}
 }
 
 // Rooms lists all rooms and equipment. It handles the api.Rooms operation.
 func (acc *Accounts) Rooms(context.Context) ([]apitypes.Room, error) {
 	out := []apitypes.Room{}
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if r, ok := RoomOf(u); ok {
 			out = append(out, acc.apiRoom(u, r))
 		}
@@ -87,7 +87,7 @@ func (acc *Accounts) Rooms(context.Context) ([]apitypes.Room, error) {
 }
 
 func (acc *Accounts) room(address string) (*domain.User, Room, error) {
-	if u, ok := acc.d.State.Login(address); ok {
+	if u, ok := acc.state.Login(address); ok {
 		if r, ok := RoomOf(u); ok {
 			return u, r, nil
 		}
@@ -127,12 +127,13 @@ func (acc *Accounts) CreateRoom(ctx context.Context, r apitypes.RoomChange) (api
 	if a[roomType] = "ROOM"; r.IsEquipment {
 		a[roomType] = "RESOURCE"
 	}
-	u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: r.Address, Home: acc.d.Self(), Attributes: a}
+	u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: r.Address, Home: acc.h.Offices.Self(),
+		Attributes: a}
 	if r.Name != nil {
 		u.Name = *r.Name
 	}
 	if r.Home != nil {
-		home, err := acc.d.NodeByName(*r.Home)
+		home, err := acc.h.Company.NodeByName(*r.Home)
 		if err != nil {
 			return apitypes.Room{}, err
 		}
@@ -143,7 +144,7 @@ func (acc *Accounts) CreateRoom(ctx context.Context, r apitypes.RoomChange) (api
 			delete(a, k)
 		}
 	}
-	if _, err := acc.d.Propose(ctx, &domain.CreateUser{User: u}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.CreateUser{User: u}); err != nil {
 		return apitypes.Room{}, err
 	}
 	return acc.oneRoom(r.Address)
@@ -167,13 +168,13 @@ func (acc *Accounts) ChangeRoom(ctx context.Context, r apitypes.RoomChange) (api
 	if r.Home != nil {
 		return apitypes.Room{}, apitypes.Errorf(apitypes.Usage, "room.move",
 			"Rooms cannot be moved to another office yet. %s remains at %s.",
-			u.Address, acc.d.State.NodeName(u.Home))
+			u.Address, acc.state.NodeName(u.Home))
 	}
 	a, err := acc.roomAttributes(r)
 	if err != nil {
 		return apitypes.Room{}, err
 	}
-	if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Name: r.Name, Attributes: a}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Name: r.Name, Attributes: a}); err != nil {
 		return apitypes.Room{}, err
 	}
 	return acc.oneRoom(r.Address)
@@ -186,7 +187,7 @@ func (acc *Accounts) DeleteRoom(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	if _, err = acc.d.Propose(ctx, &domain.DeleteUser{User: u.ID}); err != nil {
+	if _, err = acc.h.Company.Propose(ctx, &domain.DeleteUser{User: u.ID}); err != nil {
 		return fmt.Errorf("delete room %s: %w", address, err)
 	}
 	return nil

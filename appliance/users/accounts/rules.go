@@ -48,13 +48,13 @@ func IsOffboardingAddress(u *domain.User, address string) bool {
 // ruleSummary requests a summary of the user's rules from the home office. An unreachable office must not prevent
 // closing an account, so a failure is reported in the summary.
 func (acc *Accounts) ruleSummary(ctx context.Context, u *domain.User) apitypes.RuleSummary {
-	unknown := apitypes.RuleSummary{Office: acc.d.State.NodeName(u.Home), Unreachable: true}
-	if !acc.d.IsOnline(u.Home) {
+	unknown := apitypes.RuleSummary{Office: acc.state.NodeName(u.Home), Unreachable: true}
+	if !acc.h.Offices.IsOnline(u.Home) {
 		return unknown
 	}
 	summary, err := api.RuleSummary.Call(ctx, acc.d.APIClient(), u.Address)
 	if err != nil {
-		acc.d.Log.Info("cannot list a user's rules", "user", u.Address, "err", err)
+		acc.h.Log.Info("cannot list a user's rules", "user", u.Address, "err", err)
 		return unknown
 	}
 	return summary

@@ -2,10 +2,12 @@ package accounts
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -15,22 +17,20 @@ import (
 func kept(t *testing.T, master mesh.NodeID, f func(acc *Accounts, do func(domain.Body))) {
 	synctest.Test(t, func(t *testing.T) {
 		acc := company(t, 0)
-		acc.d.Master = func() mesh.NodeID { return master }
-		defer acc.d.State.Watch(acc.hear)()
+		officesOf(acc).master = master
+		defer acc.state.Watch(acc.onChange)()
 		ctx, stop := context.WithCancel(t.Context())
-		ended := make(chan error)
-		go func() { ended <- acc.keep(ctx) }()
+		var running sync.WaitGroup
+		running.Go(func() { task.Runner{}.Run(ctx, acc.Part().Tasks[0]) })
 		f(acc, func(b domain.Body) {
 			t.Helper()
-			if _, err := acc.d.Propose(ctx, b); err != nil {
+			if _, err := acc.h.Company.Propose(ctx, b); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait()
 		})
 		stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
+		running.Wait()
 	})
 }
 
@@ -40,7 +40,7 @@ func TestAGroupIsFilledAtOnceAndWhereAnOldVersionLeadsSoonAfter(t *testing.T) {
 			g := domain.Group{ID: identity.NewID(), Address: "everybody@company.test"}
 			do(&domain.PutGroup{Group: g})
 			do(&domain.SetSettings{Values: map[string]string{fillsValue + g.ID.String(): fillsAll}})
-			size := func() int { g, _ := acc.d.State.Group(g.ID); return len(g.Members) }
+			size := func() int { g, _ := acc.state.Group(g.ID); return len(g.Members) }
 			if late > 0 {
 				time.Sleep(late - time.Second)
 				synctest.Wait()
@@ -56,7 +56,7 @@ func TestAGroupIsFilledAtOnceAndWhereAnOldVersionLeadsSoonAfter(t *testing.T) {
 			do(&domain.DeleteGroup{ID: g.ID})
 			time.Sleep(late + restAfter)
 			synctest.Wait()
-			if left := acc.d.State.Settings().Values; len(left) > 0 {
+			if left := acc.state.Settings().Values; len(left) > 0 {
 				t.Errorf("of a group that is gone stays %v", left)
 			}
 		})
@@ -65,11 +65,11 @@ func TestAGroupIsFilledAtOnceAndWhereAnOldVersionLeadsSoonAfter(t *testing.T) {
 
 func TestWhoHasLeftIsDeletedOnTheDayAndNotTwice(t *testing.T) {
 	kept(t, 1, func(acc *Accounts, do func(domain.Body)) {
-		u, _ := acc.d.State.Login("person7@company.test")
+		u, _ := acc.state.Login("person7@company.test")
 		yes := true
 		do(&domain.UpdateUser{User: u.ID, Disabled: &yes, Attributes: map[string]string{
 			OffboardedAttribute: `{"version":1,"since":"2000-01-01T00:00:00Z"}`, DeleteDateAttribute: "2000-01-04"}})
-		there := func() bool { synctest.Wait(); _, ok := acc.d.State.User(u.ID); return ok }
+		there := func() bool { synctest.Wait(); _, ok := acc.state.User(u.ID); return ok }
 		time.Sleep(time.Until(time.Date(2000, 1, 3, 23, 59, 0, 0, time.Local)))
 		if !there() {
 			t.Error("deleted before the day")

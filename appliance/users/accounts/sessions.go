@@ -21,7 +21,7 @@ func (acc *Accounts) withSessionsEnded(propose proposeFunc) proposeFunc {
 		case *domain.RestoreUser: // a deleted user's record cannot be changed beforehand
 			endAfter = c.User
 		case *domain.UpdateUser:
-			u, ok := acc.d.State.User(c.User)
+			u, ok := acc.state.User(c.User)
 			if !ok || c.Disabled == nil || *c.Disabled == u.Disabled {
 				break
 			}
@@ -32,7 +32,7 @@ func (acc *Accounts) withSessionsEnded(propose proposeFunc) proposeFunc {
 			}
 		}
 		result, err := propose(ctx, body)
-		if u, ok := acc.d.State.User(endAfter); ok && err == nil && mayLeave(u) {
+		if u, ok := acc.state.User(endAfter); ok && err == nil && mayLeave(u) {
 			acc.warnOfSessions(u, acc.endSessions(context.WithoutCancel(ctx), u))
 		}
 		return result, err
@@ -42,7 +42,7 @@ func (acc *Accounts) withSessionsEnded(propose proposeFunc) proposeFunc {
 // endSessions permanently ends the sessions of a user, and those of the administrator account that is locked with the user.
 func (acc *Accounts) endSessions(ctx context.Context, u *domain.User) error {
 	signOut := func(account credentials.Account) error {
-		office := apitypes.Actor{Name: "posthouse on " + acc.d.State.NodeName(acc.d.Self())} // not listed in the audit log
+		office := apitypes.Actor{Name: "posthouse on " + acc.state.NodeName(acc.h.Offices.Self())} // not listed in the audit log
 		return acc.d.EditCredentials(apitypes.WithActor(ctx, office), account, credentials.Change{SignOutEverywhere: true})
 	}
 	// A new password version would void a welcome link. It fails while the stored password waits to be sealed again.
@@ -61,15 +61,15 @@ func (acc *Accounts) endSessions(ctx context.Context, u *domain.User) error {
 // advancePasswordVersion stores a user's password again, which ends all sessions and setup links because they record the
 // password's version. That needs no attribute, and older offices honor it.
 func (acc *Accounts) advancePasswordVersion(ctx context.Context, id mesh.ID) error {
-	u, ok := acc.d.State.User(id)
+	u, ok := acc.state.User(id)
 	if !ok {
 		return nil
 	}
 	ctx = apitypes.WithActor(ctx, apitypes.Actor{}) // the audit log must not report a new password
-	_, err := acc.d.Propose(ctx, &domain.SetPassword{User: id, Verifier: u.Verifier, IfVersion: u.CredVersion})
+	_, err := acc.h.Company.Propose(ctx, &domain.SetPassword{User: id, Verifier: u.Verifier, IfVersion: u.CredVersion})
 	if stolen, none := strconv.ParseUint(u.Attributes[knownAttribute], 10, 64); err == nil && none == nil && u.CredVersion <= stolen {
 		stillStolen := map[string]string{knownAttribute: strconv.FormatUint(u.CredVersion+1, 10)}
-		_, err = acc.d.Propose(ctx, &domain.UpdateUser{User: id, Attributes: stillStolen})
+		_, err = acc.h.Company.Propose(ctx, &domain.UpdateUser{User: id, Attributes: stillStolen})
 	}
 	return err
 }
@@ -77,6 +77,6 @@ func (acc *Accounts) advancePasswordVersion(ctx context.Context, id mesh.ID) err
 // warnOfSessions logs a failure to end sessions, if there was one. Such a failure must not keep an account open.
 func (acc *Accounts) warnOfSessions(u *domain.User, err error) {
 	if err != nil {
-		acc.d.Log.Warn("cannot end the sessions of a closed account permanently", "user", u.Address, "err", err)
+		acc.h.Log.Warn("cannot end the sessions of a closed account permanently", "user", u.Address, "err", err)
 	}
 }

@@ -18,7 +18,7 @@ func sessionStamp(u *domain.User) credentials.SignIn {
 // propose submits a command as any part of this office does. In contrast, do stands for an older office.
 func (p protectedUser) propose(body domain.Body) {
 	p.t.Helper()
-	_, err := p.acc.d.Propose(p.ctx, body)
+	_, err := p.acc.h.Company.Propose(p.ctx, body)
 	p.check(err)
 }
 
@@ -30,7 +30,7 @@ func TestEnablingRevivesNoSessions(t *testing.T) {
 	p := newProtectedUser(t)
 	p.check(p.acc.CreateAdministrator(p.ctx, apitypes.AdministratorChange{User: new(evaAddress), Password: "unrelated tulip ladder"}))
 	a, _ := p.acc.LinkedAdmin(p.id)
-	adminStamp := func() int64 { return credentials.Account{ID: a.ID, IsAdmin: true}.Factors(p.acc.d.State).NotBefore }
+	adminStamp := func() int64 { return credentials.Account{ID: a.ID, IsAdmin: true}.Factors(p.acc.state).NotBefore }
 	for name, c := range map[string]struct{ disable, enable func(domain.Body) }{
 		"both here":                   {p.propose, p.propose},
 		"disabled by an older office": {p.do, p.propose},
@@ -58,9 +58,9 @@ func TestEnablingRevivesNoSessions(t *testing.T) {
 
 func TestEnablingKeepsTheWelcomeLink(t *testing.T) {
 	p := newProtectedUser(t)
-	u, _ := p.acc.d.State.Login("person1@company.test")
+	u, _ := p.acc.state.Login("person1@company.test")
 	p.id = u.ID
-	sign, now := func(string, []byte) []byte { return nil }, p.acc.d.Now()
+	sign, now := func(string, []byte) []byte { return nil }, p.acc.h.Company.Now()
 	p.do(&domain.UpdateUser{User: u.ID, Attributes: map[string]string{SetupLinkAttribute: NewSetupLink(sign, u, now)}})
 	p.propose(p.setDisabled(true))
 	p.propose(p.setDisabled(false))
@@ -71,9 +71,9 @@ func TestEnablingKeepsTheWelcomeLink(t *testing.T) {
 
 func TestEnablingFailsIfSessionsCannotBeEnded(t *testing.T) {
 	p := newProtectedUser(t)
-	propose, errNoMaster := p.acc.d.Propose, errors.New("no master")
+	propose, errNoMaster := companyOf(p.acc).propose, errors.New("no master")
 	p.acc.d.EditCredentials = func(context.Context, credentials.Account, credentials.Change) error { return errNoMaster }
-	p.acc.d.Propose = func(ctx context.Context, body domain.Body) (domain.Result, error) {
+	companyOf(p.acc).propose = func(ctx context.Context, body domain.Body) (domain.Result, error) {
 		if _, ok := body.(*domain.SetPassword); ok {
 			return domain.Result{}, errNoMaster
 		}

@@ -18,7 +18,7 @@ import (
 // SharedMailboxes lists all shared mailboxes. It handles the api.SharedMailboxes operation.
 func (acc *Accounts) SharedMailboxes(context.Context) ([]apitypes.SharedMailbox, error) {
 	out := []apitypes.SharedMailbox{}
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if m, ok := sharing.MailboxOf(u); ok && !IsList(u) {
 			out = append(out, acc.apiShared(u, m))
 		}
@@ -27,7 +27,7 @@ func (acc *Accounts) SharedMailboxes(context.Context) ([]apitypes.SharedMailbox,
 }
 
 func (acc *Accounts) apiShared(u *domain.User, m sharing.Mailbox) apitypes.SharedMailbox {
-	return apitypes.SharedMailbox{Address: u.Address, Name: u.Name, Home: acc.d.State.NodeName(u.Home), Members: acc.addresses(m.Members),
+	return apitypes.SharedMailbox{Address: u.Address, Name: u.Name, Home: acc.state.NodeName(u.Home), Members: acc.addresses(m.Members),
 		Readers: acc.addresses(m.Readers), ReadableByAll: m.EveryoneCanRead}
 }
 
@@ -52,7 +52,7 @@ func (acc *Accounts) insiders(addresses []string) (ids []mesh.ID, err error) {
 		if t.ID.IsZero() {
 			return nil, apitypes.Errorf(apitypes.NotFound, "shared.member", "No one in the company has the address %s.", address)
 		}
-		if u, ok := acc.d.State.User(t.ID); ok && !isPerson(u) {
+		if u, ok := acc.state.User(t.ID); ok && !isPerson(u) {
 			return nil, apitypes.Errorf(apitypes.Usage, "shared.member", "%s is not a user or group.", address)
 		}
 		if !slices.Contains(ids, t.ID) {
@@ -134,12 +134,12 @@ func (acc *Accounts) CreateSharedMailbox(ctx context.Context, r apitypes.SharedM
 		attributes := m.Attributes() // it is nobody's who has left any more, and stays
 		attributes[OffboardedAttribute], attributes[DeleteDateAttribute] = "", ""
 		c := &domain.UpdateUser{User: now.person.ID, Name: r.Name, Disabled: &yes, Attributes: attributes}
-		if _, err := acc.d.Propose(ctx, c); err != nil {
+		if _, err := acc.h.Company.Propose(ctx, c); err != nil {
 			return apitypes.SharedMailbox{}, err
 		}
 		return acc.oneShared(now.person.ID)
 	}
-	u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: r.Address, Home: acc.d.Self(),
+	u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: r.Address, Home: acc.h.Offices.Self(),
 		Attributes: map[string]string{}}
 	for k, v := range m.Attributes() {
 		if v != "" {
@@ -150,7 +150,7 @@ func (acc *Accounts) CreateSharedMailbox(ctx context.Context, r apitypes.SharedM
 		u.Name = *r.Name
 	}
 	if r.Home != nil {
-		home, err := acc.d.NodeByName(*r.Home)
+		home, err := acc.h.Company.NodeByName(*r.Home)
 		if err != nil {
 			return apitypes.SharedMailbox{}, err
 		}
@@ -162,7 +162,7 @@ func (acc *Accounts) CreateSharedMailbox(ctx context.Context, r apitypes.SharedM
 	case now.alias != nil:
 		u.ID = binding.ConvertedID(now.alias.ID)
 	default:
-		if _, err := acc.d.Propose(ctx, &domain.CreateUser{User: u}); err != nil {
+		if _, err := acc.h.Company.Propose(ctx, &domain.CreateUser{User: u}); err != nil {
 			return apitypes.SharedMailbox{}, err
 		}
 		return acc.oneShared(u.ID)
@@ -174,7 +174,7 @@ func (acc *Accounts) CreateSharedMailbox(ctx context.Context, r apitypes.SharedM
 }
 
 func (acc *Accounts) oneShared(id mesh.ID) (apitypes.SharedMailbox, error) {
-	u, ok := acc.d.State.User(id)
+	u, ok := acc.state.User(id)
 	if !ok {
 		return apitypes.SharedMailbox{}, apitypes.Errorf(apitypes.Conflict, "shared.gone",
 			"The mailbox was just deleted by another administrator.")
@@ -194,7 +194,7 @@ type holder struct {
 }
 
 func (acc *Accounts) holder(ctx context.Context, address string) (h holder, err error) {
-	if u, ok := acc.d.State.Login(address); ok {
+	if u, ok := acc.state.Login(address); ok {
 		_, room := RoomOf(u)
 		_, is := sharing.MailboxOf(u)
 		switch {
@@ -218,7 +218,7 @@ func (acc *Accounts) holder(ctx context.Context, address string) (h holder, err 
 			return h, err
 		}
 		is := func(d *domain.Domain) bool { return d.Postmaster == h.group.ID }
-		if acc.d.State.Settings().Postmaster == h.group.ID || slices.ContainsFunc(acc.d.State.LocalDomains(), is) {
+		if acc.state.Settings().Postmaster == h.group.ID || slices.ContainsFunc(acc.state.LocalDomains(), is) {
 			return h, apitypes.Errorf(apitypes.Conflict, "shared.postmaster", "%s is the postmaster. Assign a different postmaster first.",
 				h.group.Address)
 		}
@@ -228,7 +228,7 @@ func (acc *Accounts) holder(ctx context.Context, address string) (h holder, err 
 	}
 	for _, t := range targets {
 		a := acc.TargetAddress(t)
-		if u, ok := acc.d.State.User(t.ID); ok && !isPerson(u) {
+		if u, ok := acc.state.User(t.ID); ok && !isPerson(u) {
 			continue
 		}
 		if _, err := acc.insiders([]string{a}); err == nil {
@@ -247,7 +247,7 @@ const ConvertingAddressKey = "shared.turning"
 // takeOver has a new user take the address of a group or an alias.
 func (acc *Accounts) takeOver(ctx context.Context, now holder, u domain.User) (err error) {
 	say := func(address string) error {
-		_, err := acc.d.Propose(context.WithoutCancel(ctx), &domain.SetSettings{Values: map[string]string{ConvertingAddressKey: address}})
+		_, err := acc.h.Company.Propose(context.WithoutCancel(ctx), &domain.SetSettings{Values: map[string]string{ConvertingAddressKey: address}})
 		return err
 	}
 	if err := say(u.Address); err != nil {
@@ -259,40 +259,40 @@ func (acc *Accounts) takeOver(ctx context.Context, now holder, u domain.User) (e
 		if now.group != nil {
 			g := *now.group
 			g.Address = to
-			_, err := acc.d.Propose(context.WithoutCancel(ctx), &domain.PutGroup{Group: g})
+			_, err := acc.h.Company.Propose(context.WithoutCancel(ctx), &domain.PutGroup{Group: g})
 			return err
 		}
 		a := *now.alias
 		a.Address = to
-		_, err := acc.d.Propose(context.WithoutCancel(ctx), &domain.PutAlias{Alias: a})
+		_, err := acc.h.Company.Propose(context.WithoutCancel(ctx), &domain.PutAlias{Alias: a})
 		return err
 	}
 	was := u.Address
 	if err := move(aside); err != nil {
 		return err
 	}
-	if _, err := acc.d.Propose(ctx, &domain.CreateUser{User: u}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.CreateUser{User: u}); err != nil {
 		return cmp.Or(err, move(was))
 	}
 	if now.alias != nil {
-		_, err := acc.d.Propose(ctx, &domain.DeleteAlias{ID: now.alias.ID})
+		_, err := acc.h.Company.Propose(ctx, &domain.DeleteAlias{ID: now.alias.ID})
 		return err
 	}
 	me := domain.Target{ID: u.ID}
 	group := domain.Target{ID: now.group.ID}
-	for _, g := range acc.d.State.Groups() {
+	for _, g := range acc.state.Groups() {
 		if slices.Contains(g.Members, group) {
-			if _, err := acc.d.Propose(ctx, &domain.ChangeMembers{Group: g.ID, Add: []domain.Target{me}}); err != nil {
+			if _, err := acc.h.Company.Propose(ctx, &domain.ChangeMembers{Group: g.ID, Add: []domain.Target{me}}); err != nil {
 				return err
 			}
 		}
 	}
-	for _, a := range acc.d.State.Aliases() {
+	for _, a := range acc.state.Aliases() {
 		if !slices.Contains(a.Targets, group) {
 			continue
 		}
-		_, err := acc.d.Update(ctx, func() (domain.Body, error) {
-			a, ok := acc.d.State.Alias(a.ID)
+		_, err := acc.h.Company.Update(ctx, func() (domain.Body, error) {
+			a, ok := acc.state.Alias(a.ID)
 			if !ok || !slices.Contains(a.Targets, group) {
 				return nil, nil
 			}
@@ -305,7 +305,7 @@ func (acc *Accounts) takeOver(ctx context.Context, now holder, u domain.User) (e
 			return err
 		}
 	}
-	_, err = acc.d.Propose(ctx, &domain.DeleteGroup{ID: now.group.ID})
+	_, err = acc.h.Company.Propose(ctx, &domain.DeleteGroup{ID: now.group.ID})
 	return err
 }
 
@@ -314,9 +314,9 @@ func (acc *Accounts) takeOver(ctx context.Context, now holder, u domain.User) (e
 func (acc *Accounts) ChangeSharedMailbox(ctx context.Context, r apitypes.SharedMailboxChange) (apitypes.SharedMailbox, error) {
 	var change *domain.UpdateUser
 	var before, after sharing.Mailbox
-	_, err := acc.d.Update(ctx, func() (_ domain.Body, err error) {
+	_, err := acc.h.Company.Update(ctx, func() (_ domain.Body, err error) {
 		if change, err = acc.sharedChange(&r); err == nil {
-			if u, ok := acc.d.State.User(change.User); ok {
+			if u, ok := acc.state.User(change.User); ok {
 				before, _ = sharing.MailboxOf(u)
 			}
 			after, _ = sharing.MailboxOf(&domain.User{Attributes: change.Attributes})
@@ -336,8 +336,8 @@ func (acc *Accounts) auditAccess(ctx context.Context, mailbox string, before, af
 	record := func(format string, list, without []mesh.ID) {
 		changed := acc.addresses(slices.DeleteFunc(slices.Clone(list), func(id mesh.ID) bool { return slices.Contains(without, id) }))
 		for names := range slices.Chunk(changed, namesPerAuditEntry) {
-			if err := acc.d.RecordAudit(context.WithoutCancel(ctx), fmt.Sprintf(format, strings.Join(names, ", "), mailbox)); err != nil {
-				acc.d.Log.Warn("cannot record a change of a shared mailbox in the audit log", "mailbox", mailbox, "err", err)
+			if err := acc.h.Company.RecordAudit(context.WithoutCancel(ctx), fmt.Sprintf(format, strings.Join(names, ", "), mailbox)); err != nil {
+				acc.h.Log.Warn("cannot record a change of a shared mailbox in the audit log", "mailbox", mailbox, "err", err)
 			}
 		}
 	}
@@ -352,7 +352,7 @@ const namesPerAuditEntry = 5
 
 // sharedChange returns the command that applies r to the mailbox as it is now.
 func (acc *Accounts) sharedChange(r *apitypes.SharedMailboxChange) (*domain.UpdateUser, error) {
-	u, ok := acc.d.State.Login(r.Address)
+	u, ok := acc.state.Login(r.Address)
 	var m sharing.Mailbox
 	if ok && IsList(u) {
 		return nil, RefuseList(u)
@@ -364,9 +364,9 @@ func (acc *Accounts) sharedChange(r *apitypes.SharedMailboxChange) (*domain.Upda
 		return nil, &apitypes.Error{Kind: apitypes.NotFound, Code: "shared.unknown",
 			Text: fmt.Sprintf("Shared mailbox %s does not exist.", r.Address), NextStep: "To create it: posthouse shared add " + r.Address}
 	}
-	if r.Home != nil && *r.Home != acc.d.State.NodeName(u.Home) {
+	if r.Home != nil && *r.Home != acc.state.NodeName(u.Home) {
 		return nil, &apitypes.Error{Kind: apitypes.Usage, Code: "shared.move",
-			Text:     fmt.Sprintf("%s is hosted at %s. To change its home office, move the mailbox.", u.Address, acc.d.State.NodeName(u.Home)),
+			Text:     fmt.Sprintf("%s is hosted at %s. To change its home office, move the mailbox.", u.Address, acc.state.NodeName(u.Home)),
 			NextStep: fmt.Sprintf("posthouse move %s --to %s", u.Address, *r.Home)}
 	}
 	m, err := acc.withChange(m, r)

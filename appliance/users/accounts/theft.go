@@ -16,6 +16,7 @@ import (
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 // Whoever steals an office's machine can try to crack the password hashes on it. theftValue, followed by the office's
@@ -50,8 +51,8 @@ type theftProgress struct {
 
 // lost returns the named office, which may be revoked already, and its theft if one was reported.
 func (acc *Accounts) lost(name string) (x *domain.Node, of theft, err error) {
-	if x, err = acc.d.NodeByName(name); err != nil {
-		for _, n := range acc.d.State.Nodes() {
+	if x, err = acc.h.Company.NodeByName(name); err != nil {
+		for _, n := range acc.state.Nodes() {
 			if strings.EqualFold(n.Name, name) && !n.Member() && (x == nil || n.Removed > x.Removed) {
 				x, err = n, nil
 			}
@@ -67,7 +68,7 @@ func (acc *Accounts) theftOf(x *domain.Node) (t theft) {
 	if unrecorded, ok := acc.thefts.unrecorded.Load(x.ID); ok && !x.Member() {
 		return unrecorded.(theft)
 	}
-	err := json.Unmarshal([]byte(acc.d.State.Settings().Values[theftValue+x.ID.String()]), &t)
+	err := json.Unmarshal([]byte(acc.state.Settings().Values[theftValue+x.ID.String()]), &t)
 	if err != nil || t.Version != 1 || x.Member() { // it has joined again with a new key
 		return theft{}
 	}
@@ -87,7 +88,7 @@ func (acc *Accounts) TheftReport(_ context.Context, name string) (apitypes.Theft
 		return apitypes.TheftReport{}, err
 	}
 	out := apitypes.TheftReport{Office: x.Name, Since: t.Since, WasCandidate: t.WasCandidate || x.Candidate(), Users: []string{}}
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if u.Home == x.ID {
 			out.Mailboxes++
 		}
@@ -107,12 +108,12 @@ func (acc *Accounts) TheftReport(_ context.Context, name string) (apitypes.Theft
 		out.CredentialResets = len(acc.exposedAccounts(x, out.WasCandidate))
 	}
 	if out.WasCandidate {
-		for _, a := range acc.d.State.Admins() {
+		for _, a := range acc.state.Admins() {
 			if known, had := t.Admins[a.ID.String()]; t.Since.IsZero() || had && a.CredVersion <= known {
 				out.Administrators = append(out.Administrators, a.Name)
 			}
 		}
-		if s := acc.d.State.Settings(); s.Values["smarthost.user"] != "" {
+		if s := acc.state.Settings(); s.Values["smarthost.user"] != "" {
 			out.Smarthost = s.Smarthost
 		}
 	}
@@ -153,10 +154,10 @@ func (acc *Accounts) ReportStolen(ctx context.Context, name string) (apitypes.Th
 	if !x.Member() {
 		return now, apitypes.Errorf(apitypes.Conflict, "stolen.gone", "Office %s has already been removed.", x.Name)
 	}
-	t := theft{Version: 1, Since: acc.d.Now().UTC().Truncate(time.Second), WasCandidate: now.WasCandidate, IsPending: true,
+	t := theft{Version: 1, Since: acc.h.Company.Now().UTC().Truncate(time.Second), WasCandidate: now.WasCandidate, IsPending: true,
 		Admins: map[string]uint64{}}
 	if t.WasCandidate {
-		for _, a := range acc.d.State.Admins() {
+		for _, a := range acc.state.Admins() {
 			t.Admins[a.ID.String()] = a.CredVersion
 		}
 	}
@@ -165,7 +166,7 @@ func (acc *Accounts) ReportStolen(ctx context.Context, name string) (apitypes.Th
 	if err != nil && !isUnrecorded {
 		return now, err
 	}
-	lacksKeys := t.WasCandidate && acc.d.State.ValueCount() >= domain.MaxValues // new DKIM keys need a value too
+	lacksKeys := t.WasCandidate && acc.state.ValueCount() >= domain.MaxValues // new DKIM keys need a value too
 	if err := api.RevokeNode.Do(ctx, acc.d.APIClient(), x.Name); err != nil {
 		return now, errors.Join(err, acc.noteTheft(context.WithoutCancel(ctx), x, nil))
 	}
@@ -203,7 +204,7 @@ func (acc *Accounts) noteTheft(ctx context.Context, x *domain.Node, t *theft) er
 	} else {
 		acc.thefts.unrecorded.Delete(x.ID)
 	}
-	result, err := acc.d.Propose(ctx, &domain.SetSettings{Values: map[string]string{theftValue + x.ID.String(): value}})
+	result, err := acc.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{theftValue + x.ID.String(): value}})
 	if _, isUnrecorded := acc.thefts.unrecorded.Load(x.ID); err == nil {
 		acc.thefts.unrecorded.Delete(x.ID)
 	} else if t != nil && (isUnrecorded || result.Code == domain.Limit) {
@@ -242,7 +243,7 @@ func (acc *Accounts) markStolen(ctx context.Context, x *domain.Node, wasCandidat
 	var mu sync.Mutex
 	var failed error
 	turns := make(chan struct{}, marksAtOnce)
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if !hadHashOf(x, wasCandidate, u) || u.Verifier == nil {
 			continue
 		}
@@ -251,7 +252,11 @@ func (acc *Accounts) markStolen(ctx context.Context, x *domain.Node, wasCandidat
 			defer func() { <-turns }()
 			mark := map[string]string{knownAttribute: strconv.FormatUint(u.CredVersion, 10)}
 			makeRoom(u, mark)
-			if _, err := acc.d.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: mark}); err != nil {
+			err := panics.Catch(acc.h.Log, "theft follow-up", func() error {
+				_, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: mark})
+				return err
+			})
+			if err != nil {
 				mu.Lock()
 				failed = err
 				mu.Unlock()
@@ -264,10 +269,10 @@ func (acc *Accounts) markStolen(ctx context.Context, x *domain.Node, wasCandidat
 
 // stolen adds a notice for each stolen office that had the hash of a password that is still in use.
 func (acc *Accounts) stolen(_ time.Time, add func(alerts.Condition)) {
-	for key := range acc.d.State.Settings().Values {
+	for key := range acc.state.Settings().Values {
 		of, ok := strings.CutPrefix(key, theftValue)
 		id, err := mesh.ParseNodeID(of)
-		x, known := acc.d.State.Node(id)
+		x, known := acc.state.Node(id)
 		if !ok || err != nil || !known || acc.theftOf(x).Since.IsZero() {
 			continue
 		}

@@ -21,19 +21,12 @@ func withBranch(t *testing.T) (acc *Accounts, eva domain.User, do func(domain.Bo
 	acc = company(t, 0)
 	do = func(b domain.Body) {
 		t.Helper()
-		if _, err := acc.d.Propose(t.Context(), b); err != nil {
+		if _, err := acc.h.Company.Propose(t.Context(), b); err != nil {
 			t.Fatal(err)
 		}
 	}
-	acc.d.NodeByName = func(name string) (*domain.Node, error) {
-		x, ok := acc.d.State.NodeByName(name)
-		if !ok {
-			return nil, errors.New("there is no such office")
-		}
-		return x, nil
-	}
 	secret := func(u domain.User) *domain.Sealed {
-		v, err := acc.d.State.SealVerifier(u.ID, []byte("hash"), u.Home)
+		v, err := acc.state.SealVerifier(u.ID, []byte("hash"), u.Home)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,8 +60,8 @@ func TestWhoHasTheOldPasswordAfterATheftIsKnown(t *testing.T) {
 
 func TestWhatFollowsFromATheftIsDoneAlsoAfterAFailure(t *testing.T) {
 	acc, eva, do := withBranch(t)
-	propose, leads := acc.d.Propose, true
-	acc.d.Propose = func(ctx context.Context, b domain.Body) (domain.Result, error) {
+	propose, leads := companyOf(acc).propose, true
+	companyOf(acc).propose = func(ctx context.Context, b domain.Body) (domain.Result, error) {
 		if !leads {
 			return domain.Result{}, errors.New("nobody leads")
 		}
@@ -128,8 +121,7 @@ func TestTheftIsHandledWithFullSettings(t *testing.T) {
 			}
 			return nil, err
 		})}, nil))
-	acc := New(Deps{State: hq.State, Now: c.Now, Propose: c.Propose, NodeByName: c.NodeByName, CheckCanAdminister: c.CheckCanAdminister,
-		SourceOf: func(mesh.ID) Source { return Source{} }, APIClient: func() *api.Client { return client },
+	acc := NewWithHost(hq.Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{} }, APIClient: func() *api.Client { return client },
 		EditCredentials: func(context.Context, credentials.Account, credentials.Change) error { return nil },
 		ReplaceCodeKey:  func(context.Context) error { resets++; return nil }})
 

@@ -11,7 +11,7 @@ import (
 func TestTheftCoversAUserWhoHasMovedAway(t *testing.T) {
 	p := newProtectedUser(t)
 	p.do(&domain.SetHome{User: p.id, Home: 1})
-	plzen, _ := p.acc.d.State.Node(2)
+	plzen, _ := p.acc.state.Node(2)
 	p.check(p.acc.removeExposedCredentials(p.ctx, plzen, false))
 	if hasCredentials(p.user()) {
 		t.Error("the user keeps credentials that her former office knew")
@@ -20,7 +20,7 @@ func TestTheftCoversAUserWhoHasMovedAway(t *testing.T) {
 
 func TestTheftEndsEnrollmentFromAnywhere(t *testing.T) {
 	p := newProtectedUser(t)
-	state := p.acc.d.State
+	state := p.acc.state
 	p.do(&domain.SetSettings{Values: map[string]string{signin.ModeKey: string(signin.Required)}})
 	other, _ := state.Login("person1@company.test")
 	exposed, elsewhere := credentials.Account{ID: p.id}, credentials.Account{ID: other.ID}

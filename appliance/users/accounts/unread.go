@@ -24,9 +24,9 @@ type unreadMailboxes struct {
 func (acc *Accounts) alertUnread(_ time.Time, add func(alerts.Condition)) {
 	c := &acc.unread
 	c.mu.Lock()
-	if index, _ := acc.d.State.Applied(); c.index != index {
+	if index, _ := acc.state.Applied(); c.index != index {
 		c.index, c.addresses = index, nil
-		for _, u := range acc.d.State.Users() {
+		for _, u := range acc.state.Users() {
 			if readers, isAssigned := acc.readers(u); isAssigned && !acc.isRead(readers, map[mesh.ID]bool{u.ID: true}) {
 				c.addresses = append(c.addresses, u.Address)
 			}
@@ -50,8 +50,8 @@ func (acc *Accounts) readers(u *domain.User) (ids []mesh.ID, isAssigned bool) {
 	}
 	ids = slices.Concat(box.Members, box.Readers)
 	if d, ok := DecisionFor(u); ok && d.ForwardTo != "" && !d.HasReturned {
-		b, isInternal := binding.Bind(acc.d.State, d.ForwardTo)
-		if _, isAlias := acc.d.State.Alias(b.Owner); !isInternal || isAlias || b.Owner.IsZero() {
+		b, isInternal := binding.Bind(acc.state, d.ForwardTo)
+		if _, isAlias := acc.state.Alias(b.Owner); !isInternal || isAlias || b.Owner.IsZero() {
 			return nil, false
 		}
 		ids = append(ids, b.Owner)
@@ -63,7 +63,7 @@ func (acc *Accounts) readers(u *domain.User) (ids []mesh.ID, isAssigned bool) {
 // directly or through further successors. A disabled account counts, because that is often temporary.
 func (acc *Accounts) isRead(ids []mesh.ID, seen map[mesh.ID]bool) bool {
 	for _, id := range ids {
-		for _, u := range sharing.ExpandUsers(acc.d.State, id) {
+		for _, u := range sharing.ExpandUsers(acc.state, id) {
 			if seen[u.ID] {
 				continue
 			}

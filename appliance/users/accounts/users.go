@@ -19,13 +19,13 @@ import (
 
 // same reports whether two addresses lead to the same place, under whatever names of a domain.
 func (acc *Accounts) same(a, b string) bool {
-	return a != "" && acc.d.State.AddressKey(a) == acc.d.State.AddressKey(b)
+	return a != "" && acc.state.AddressKey(a) == acc.state.AddressKey(b)
 }
 
 // user finds a user by any address, for a change by who asks. Rooms have operations of
 // their own.
 func (acc *Accounts) user(ctx context.Context, address string) (*domain.User, error) {
-	if u, ok := acc.d.State.Login(address); ok {
+	if u, ok := acc.state.Login(address); ok {
 		if _, room := RoomOf(u); !room {
 			return u, acc.CheckOfficeAccess(ctx, u.Home)
 		}
@@ -42,7 +42,7 @@ func (acc *Accounts) mayTake(ctx context.Context, address string) error {
 	if err != nil {
 		return nil // the proposal is refused
 	}
-	for _, x := range acc.d.State.Resolve(a).Recipients {
+	for _, x := range acc.state.Resolve(a).Recipients {
 		if err := acc.CheckOfficeAccess(ctx, x.Home); err != nil {
 			return err
 		}
@@ -65,15 +65,15 @@ func (acc *Accounts) apiUserWith(u *domain.User, aliases map[mesh.ID][]string) a
 		openTo = acc.addresses(box.Members)
 	}
 	server := ""
-	if home, ok := acc.d.State.Node(u.Home); ok {
+	if home, ok := acc.state.Node(u.Home); ok {
 		server = home.ClientName
 	}
-	return apitypes.User{Address: u.Address, Name: u.Name, Home: acc.d.State.NodeName(u.Home), Server: server,
-		Aliases: slices.Concat(u.Aliases, aliases[u.ID]), Unreachable: !acc.d.IsOnline(u.Home), Disabled: u.Disabled, Directory: from,
+	return apitypes.User{Address: u.Address, Name: u.Name, Home: acc.state.NodeName(u.Home), Server: server,
+		Aliases: slices.Concat(u.Aliases, aliases[u.ID]), Unreachable: !acc.h.Offices.IsOnline(u.Home), Disabled: u.Disabled, Directory: from,
 		Shared: isShared, NoPassword: from == "" && u.Verifier == nil && !isShared, ID: u.ID.String(), Mailbox: u.Mailbox.String(),
 		MailboxFull: acc.d.IsOverQuota(u.Home, u.Mailbox), Hidden: u.Attributes[HiddenAttribute] != "",
 		ShowsEventTitles: u.Attributes[ShowEventTitlesAttribute] != "",
-		InvitedUntil:     SetupLinkExpiry(u, acc.d.Now()), Quota: u.Quota, SendAs: u.SendAs, OffboardedAt: was.Since,
+		InvitedUntil:     SetupLinkExpiry(u, acc.h.Company.Now()), Quota: u.Quota, SendAs: u.SendAs, OffboardedAt: was.Since,
 		PendingOffboarding: acc.chosenStill(u),
 		DeleteOn:           map[bool]string{true: u.Attributes[DeleteDateAttribute]}[u.Disabled], SharedWith: openTo,
 		Title: u.Attributes[JobTitleAttribute], Phone: u.Attributes[PhoneAttribute], Mobile: u.Attributes[MobileAttribute],
@@ -84,7 +84,7 @@ func (acc *Accounts) apiUserWith(u *domain.User, aliases map[mesh.ID][]string) a
 func (acc *Accounts) Users(ctx context.Context) ([]apitypes.User, error) {
 	out := []apitypes.User{}
 	aliases, sizes := acc.aliases(), acc.d.MailboxSizes(ctx)
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if _, room := RoomOf(u); !room && !IsList(u) && apitypes.ActorFromContext(ctx).CanManageOffice(u.Home) {
 			x := acc.apiUserWith(u, aliases)
 			if used, ok := sizes[x.Mailbox]; ok {
@@ -100,7 +100,7 @@ func (acc *Accounts) Users(ctx context.Context) ([]apitypes.User, error) {
 // and offboarded users.
 func (acc *Accounts) UserCounts() map[mesh.NodeID]int {
 	out := map[mesh.NodeID]int{}
-	for _, u := range acc.d.State.Users() {
+	for _, u := range acc.state.Users() {
 		if works(u) {
 			out[u.Home]++
 		}
@@ -113,12 +113,12 @@ func works(u *domain.User) bool { return isPerson(u) && u.Attributes[OffboardedA
 
 // CreateUser creates a user and a mailbox. It handles the api.CreateUser operation.
 func (acc *Accounts) CreateUser(ctx context.Context, r apitypes.UserChange) (apitypes.User, error) {
-	u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: r.Address, Home: acc.d.Self()}
+	u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: r.Address, Home: acc.h.Offices.Self()}
 	if r.Name != nil {
 		u.Name = *r.Name
 	}
 	if r.Home != nil {
-		home, err := acc.d.NodeByName(*r.Home)
+		home, err := acc.h.Company.NodeByName(*r.Home)
 		if err != nil {
 			return apitypes.User{}, err
 		}
@@ -130,7 +130,7 @@ func (acc *Accounts) CreateUser(ctx context.Context, r apitypes.UserChange) (api
 		return apitypes.User{}, err
 	}
 	if was, ok := acc.deletedUser(r.Address); ok && !r.New {
-		age := apitypes.FormatDuration(acc.d.Now().Sub(was.Deleted.Std()))
+		age := apitypes.FormatDuration(acc.h.Company.Now().Sub(was.Deleted.Std()))
 		text := fmt.Sprintf("%s was deleted %s ago and can still be restored, including the mailbox, group memberships and aliases.",
 			was.Address, age)
 		if acc.mailboxWarning(ctx, was) != "" {
@@ -166,11 +166,11 @@ func (acc *Accounts) HashPassword(password string, userInfo ...string) ([]byte, 
 	if err := ValidatePassword(password, userInfo...); err != nil {
 		return nil, err
 	}
-	newVerifier := acc.d.NewVerifier
+	newVerifier := acc.h.Env.NewVerifier
 	if newVerifier == nil {
 		newVerifier = passwords.NewVerifier
 	}
-	v, err := newVerifier(password, acc.d.Random)
+	v, err := newVerifier(password, acc.h.Env.Random)
 	if errors.Is(err, passwords.ErrInvalid) {
 		return nil, apitypes.Errorf(apitypes.Usage, "user.password", "The password cannot be longer than 1024 bytes or contain a null byte.")
 	}
@@ -192,10 +192,10 @@ func ValidatePassword(password string, userInfo ...string) error {
 
 // sealed seals a new verifier; nil stays nil.
 func (acc *Accounts) sealed(user mesh.ID, verifier []byte, home mesh.NodeID) (*domain.Sealed, error) {
-	if verifier == nil || !acc.d.State.Founded() { // without a mesh the proposal is refused
+	if verifier == nil || !acc.state.Founded() { // without a mesh the proposal is refused
 		return nil, nil
 	}
-	return acc.d.State.SealVerifier(user, verifier, home)
+	return acc.state.SealVerifier(user, verifier, home)
 }
 
 // ChangeUser updates a user. Omitted fields keep their values. It handles the api.ChangeUser
@@ -226,17 +226,17 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 		}
 	}
 	if r.Home != nil {
-		home, err := acc.d.NodeByName(*r.Home)
+		home, err := acc.h.Company.NodeByName(*r.Home)
 		if err == nil {
 			err = acc.CheckOfficeAccess(ctx, home.ID)
 		}
 		if err != nil {
 			return apitypes.User{}, err
 		}
-		if was, ok := acc.d.State.Node(u.Home); home.ID != u.Home && ok && was.Member() {
+		if was, ok := acc.state.Node(u.Home); home.ID != u.Home && ok && was.Member() {
 			return apitypes.User{}, &apitypes.Error{Kind: apitypes.Usage, Code: "user.move",
 				Text: fmt.Sprintf("The mailbox for %s is hosted at %s. To change the home office, move the mailbox.", u.Address,
-					acc.d.State.NodeName(u.Home)),
+					acc.state.NodeName(u.Home)),
 				NextStep: fmt.Sprintf("posthouse move %s --to %s", u.Address, home.Name)}
 		}
 		if err := acc.rehome(ctx, u, home.ID); err != nil {
@@ -249,7 +249,7 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 			return apitypes.User{}, err
 		}
 		if err := acc.proposeSealed(ctx, func() (domain.Body, error) {
-			x, ok := acc.d.State.User(u.ID)
+			x, ok := acc.state.User(u.ID)
 			if !ok {
 				x = u // the master will refuse it
 			}
@@ -288,9 +288,9 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 	}
 	var addedSenders []string
 	if r.Name != nil || r.Disabled != nil || r.Quota != nil || r.SendAs != nil || r.NewAddress != nil || len(attributes) > 0 {
-		_, err := acc.d.Update(ctx, func() (domain.Body, error) {
+		_, err := acc.h.Company.Update(ctx, func() (domain.Body, error) {
 			c := &domain.UpdateUser{User: u.ID, Name: r.Name, Disabled: r.Disabled, Quota: r.Quota, SendAs: r.SendAs, Attributes: attributes}
-			current, ok := acc.d.State.User(u.ID)
+			current, ok := acc.state.User(u.ID)
 			if !ok {
 				current = u // the master will refuse the change
 			}
@@ -318,7 +318,7 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 // checkSenders returns an error unless the caller may let a user send as each of the addresses.
 func (acc *Accounts) checkSenders(ctx context.Context, addresses []string) error {
 	for _, address := range addresses {
-		if a, err := mesh.ParseAddress(address); err != nil || acc.d.State.Resolve(a).Kind != domain.Inside {
+		if a, err := mesh.ParseAddress(address); err != nil || acc.state.Resolve(a).Kind != domain.Inside {
 			return apitypes.Errorf(apitypes.NotFound, "user.send-as", "No one in the company has the address %s.", address)
 		}
 		if err := acc.mayTake(ctx, address); err != nil {
@@ -363,7 +363,7 @@ func (acc *Accounts) DeleteUser(ctx context.Context, address string) error {
 // operation.
 func (acc *Accounts) DeletedUsers(ctx context.Context) ([]apitypes.User, error) {
 	out := []apitypes.User{}
-	for _, u := range acc.d.State.DeletedUsers(domain.TimeOf(acc.d.Now())) {
+	for _, u := range acc.state.DeletedUsers(domain.TimeOf(acc.h.Company.Now())) {
 		if !apitypes.ActorFromContext(ctx).CanManageOffice(u.Home) {
 			continue
 		}
@@ -376,7 +376,7 @@ func (acc *Accounts) DeletedUsers(ctx context.Context) ([]apitypes.User, error) 
 
 // deletedUser finds who had an address last and can be restored.
 func (acc *Accounts) deletedUser(address string) (*domain.User, bool) {
-	for _, u := range acc.d.State.DeletedUsers(domain.TimeOf(acc.d.Now())) { // of one address the last one deleted comes first
+	for _, u := range acc.state.DeletedUsers(domain.TimeOf(acc.h.Company.Now())) { // of one address the last one deleted comes first
 		if acc.same(u.Address, address) {
 			return u, true
 		}
@@ -395,10 +395,10 @@ func (acc *Accounts) RestoreUser(ctx context.Context, address string) (apitypes.
 		return apitypes.User{}, err
 	}
 	warning := acc.mailboxWarning(ctx, u) // first, because a restored user without a mailbox gets an empty one
-	if _, err := acc.d.Propose(ctx, &domain.RestoreUser{User: u.ID}); err != nil {
+	if _, err := acc.h.Company.Propose(ctx, &domain.RestoreUser{User: u.ID}); err != nil {
 		return apitypes.User{}, err
 	}
-	got, ok := acc.d.State.User(u.ID)
+	got, ok := acc.state.User(u.ID)
 	if !ok {
 		return apitypes.User{}, apitypes.Errorf(apitypes.Conflict, "user.gone", "%s was just deleted by another administrator.", u.Address)
 	}
@@ -419,7 +419,7 @@ func (acc *Accounts) proposeSealed(ctx context.Context, make func() (domain.Body
 		if err != nil {
 			return err
 		}
-		r, err := acc.d.Propose(ctx, body)
+		r, err := acc.h.Company.Propose(ctx, body)
 		if r.Code != domain.Resealed || try == 3 {
 			return err
 		}

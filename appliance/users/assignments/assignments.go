@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -25,26 +24,19 @@ import (
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	// State is this node's copy of the replicated company configuration.
-	State *domain.Machine
-	// Mail returns this office's mail store. It is not called until the store is open, which is when
-	// the node runs part.Part.RegisterData.
-	Mail func() *mailstore.Store
 	// Note records the current owner of each address that is being stored in a mailbox. This lets
 	// the stored address be updated if its owner is renamed; see references.Tracker.Note.
 	Note func(mesh.MailboxID, []string)
 	// Invalidate discards the cached list of a mailbox's references to users, such as its message
 	// assignments. It must not block.
 	Invalidate func(mesh.MailboxID)
-	// RecordAudit adds an audit log entry for an action of the caller.
-	RecordAudit func(ctx context.Context, text string) error
-	Log         *slog.Logger
 }
 
 // Service updates message assignments in shared mailboxes when a user is renamed or deleted. An
 // assignment is an IMAP keyword that contains the user's address; other such keywords are updated
 // too. It is safe for concurrent use.
 type Service struct {
+	h part.Host
 	d Deps
 
 	mu      sync.Mutex
@@ -52,14 +44,16 @@ type Service struct {
 }
 
 // New returns the Service for the mailboxes of this office.
-func New(d Deps) *Service { return &Service{d: d, watches: map[mesh.MailboxID]func(){}} }
+func New(h part.Host, d Deps) *Service {
+	return &Service{h: h, d: d, watches: map[mesh.MailboxID]func(){}}
+}
 
 // Part returns the hooks to register with the node.
 func (s *Service) Part() part.Part {
 	return part.Part{
 		Name: "assignments",
 		RegisterData: func() {
-			s.d.Mail().OnKeywords(func(m mesh.MailboxID, keywords []string) { s.d.Note(m, addressesIn(keywords)) })
+			s.h.Store.Mail().OnKeywords(func(m mesh.MailboxID, keywords []string) { s.d.Note(m, addressesIn(keywords)) })
 		},
 		References: &part.References{Kinds: []apitypes.ReferenceKind{apitypes.RefAssignment}, InMailbox: s.list, Remove: s.unassign,
 			Addresses: s.addresses, Rewrite: s.rewrite},
@@ -88,7 +82,7 @@ func addressesIn(keywords []string) (addresses []string) {
 // eachKeyword calls f for each keyword with an address that a folder of the mailbox has ever used. It
 // loads no messages.
 func (s *Service) eachKeyword(m mesh.MailboxID, f func(folder *mailstore.Folder, mark sharing.Mark, address string) error) error {
-	mailbox, err := s.d.Mail().Mailbox(m)
+	mailbox, err := s.h.Store.Mail().Mailbox(m)
 	if errors.Is(err, mailstore.ErrNoMailbox) {
 		return nil
 	} else if err != nil {
@@ -153,7 +147,7 @@ func (s *Service) rewrite(ctx context.Context, m mesh.MailboxID, changes part.Ad
 		if err != nil || len(messages) == 0 {
 			return err
 		}
-		if s.d.Mail().Held(m) {
+		if s.h.Store.Mail().Held(m) {
 			return rows.ErrHeld // SetFlags would wait for the move and hold up all other mailboxes
 		}
 		err = mailstore.ErrTooMany
@@ -161,7 +155,7 @@ func (s *Service) rewrite(ctx context.Context, m mesh.MailboxID, changes part.Ad
 			err = setFlag(ctx, folder, messages, mailstore.FlagsAdd, keyword)
 		}
 		if errors.Is(err, mailstore.ErrTooMany) {
-			s.d.Log.Warn("a folder cannot take the keyword for a changed address", "mailbox", m, "messages", len(messages),
+			s.h.Log.Warn("a folder cannot take the keyword for a changed address", "mailbox", m, "messages", len(messages),
 				"removed", isRemoved)
 			if !isRemoved {
 				return nil // the old keyword is right for as long as the old address works
@@ -205,7 +199,7 @@ func (s *Service) list(holder *domain.User) (refs []part.Reference, err error) {
 // watch invalidates the cached result of list whenever the mailbox changes. It replaces an earlier
 // watch, because the mailbox may have moved away and back since then.
 func (s *Service) watch(m mesh.MailboxID) {
-	mailbox, err := s.d.Mail().Mailbox(m)
+	mailbox, err := s.h.Store.Mail().Mailbox(m)
 	if err != nil {
 		s.d.Invalidate(m) // the mailbox has not been created yet, so the next query must look again
 		return
@@ -221,7 +215,7 @@ func (s *Service) watch(m mesh.MailboxID) {
 
 // unassign takes a user's open messages away from the user. Finished ones still show who handled them.
 func (s *Service) unassign(ctx context.Context, r part.Reference) error {
-	holder, ok := s.d.State.User(r.HolderID)
+	holder, ok := s.h.Company.State().User(r.HolderID)
 	if !ok {
 		return mailstore.ErrNoMailbox
 	}
@@ -238,5 +232,5 @@ func (s *Service) unassign(ctx context.Context, r part.Reference) error {
 	}); err != nil {
 		return err
 	}
-	return s.d.RecordAudit(ctx, fmt.Sprintf("Messages in %s are no longer assigned to %s", holder.Address, r.Target))
+	return s.h.Company.RecordAudit(ctx, fmt.Sprintf("Messages in %s are no longer assigned to %s", holder.Address, r.Target))
 }

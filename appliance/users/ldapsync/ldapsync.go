@@ -12,10 +12,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"log/slog"
 	"maps"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +23,7 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/passwords"
@@ -33,6 +32,7 @@ import (
 	"posthouse/mesh/directory"
 	"posthouse/mesh/directory/ldapdir"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 // What is remembered of a directory stands in the settings: "directory.NAME", the same
@@ -65,65 +65,27 @@ type source struct {
 	Offices map[string]string `json:"offices,omitempty"`
 }
 
-// Company reads and changes the replicated company configuration.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// NodeByName looks up an office by the name that a user entered.
-	NodeByName(name string) (*domain.Node, error)
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only
-	// offices that can become the master may do so.
-	CheckCanAdminister() error
-	// Propose submits a change to the replicated company configuration and returns once it has been
-	// applied on this node.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-	// ProposeAs is like Propose but attributes the change to actor instead of the caller.
-	ProposeAs(ctx context.Context, actor string, b domain.Body) (domain.Result, error)
+// Accounts provides the defaults for new users. Package accounts implements it.
+type Accounts interface {
 	// OfficeDefaults returns the quota in bytes and the group addresses for new users at an office.
 	OfficeDefaults(home mesh.NodeID) (quota int64, groups []string)
 	// JoinDefaultGroups adds a new user to the default groups of the user's home office.
 	JoinDefaultGroups(context.Context, *domain.User) error
 }
 
-// Offices identifies this office and the master office, and calls API operations at other offices.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
-	// APIClient returns an API client for another office.
-	APIClient(context.Context, *domain.Node) *api.Client
-	// Master returns the ID of the master office, or 0 if none is known.
-	Master() mesh.NodeID
-	// CallMaster runs call with an API client for the master office and returns once the resulting
-	// changes have reached this office. If this office is the master, CallMaster returns true
-	// without running call.
-	CallMaster(ctx context.Context, call func(context.Context, *api.Client) error) (isMaster bool, err error)
-}
-
-// Deps holds the dependencies that the node provides to Directories.
+// Deps holds what Directories needs from other features.
 type Deps struct {
-	Company Company
-	Offices Offices
-	// Rows returns this office's key-value store. It may be called only after the store has been
-	// opened.
-	Rows func() *rows.Store
+	Accounts Accounts
 	// PasswordChecker caches the passwords that a directory has recently accepted.
 	PasswordChecker *passwords.Checker
-	// Dial connects to a directory server.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Random is the source of cryptographically secure random bytes.
-	Random io.Reader
-	// HealthRegistry receives alerts about the directories.
-	HealthRegistry *alerts.Registry
-	Now            func() time.Time
-	// NewLogger returns the logger for the named component of the node.
-	NewLogger func(name string) *slog.Logger
+	// LoginLog receives the sign-ins that a directory denies.
+	LoginLog *slog.Logger
 }
 
 // Directories manages the company's LDAP directories on one node. It is safe for concurrent use.
 type Directories struct {
-	Deps
+	h       part.Host
+	deps    Deps
 	state   *domain.Machine
 	client  ldapdir.Client
 	outside *passwords.DirectoryChecker
@@ -136,11 +98,11 @@ type Directories struct {
 }
 
 // New returns the manager of the company's LDAP directories for this node. It starts no goroutines.
-func New(d Deps) *Directories {
-	return &Directories{Deps: d, state: d.Company.State(), client: ldapdir.Client{Dial: d.Dial}, last: map[string]apitypes.Directory{},
-		replicas: map[string]*directory.Replicas{},
-		outside: passwords.NewDirectoryChecker(d.PasswordChecker, func() passwords.VerifierStore { return keptRows{d.Rows()} },
-			func(p string) (string, error) { return passwords.NewVerifier(p, d.Random) }, d.Now)}
+func New(h part.Host, d Deps) *Directories {
+	return &Directories{h: h, deps: d, state: h.Company.State(), client: ldapdir.Client{Dial: h.Env.Dial},
+		last: map[string]apitypes.Directory{}, replicas: map[string]*directory.Replicas{},
+		outside: passwords.NewDirectoryChecker(d.PasswordChecker, func() passwords.VerifierStore { return keptRows{h.Store.Rows()} },
+			func(p string) (string, error) { return passwords.NewVerifier(p, h.Env.Random) }, h.Now)}
 }
 
 // Part returns the operations and the periodic sync to register with the node.
@@ -154,14 +116,14 @@ func (d *Directories) Part() part.Part {
 				api.NoResult(d.delete)),
 			api.DirectoryServers.Handle(d.servers), api.TestDirectory.Handle(d.test),
 		},
-		Run: []func(context.Context) error{d.run},
+		Tasks: []task.Task{{Name: "directory sync", Step: task.Every(compareEvery, d.syncAll)}},
 	}
 }
 
 // atMaster runs an operation at the master, and returns when this node has what it did.
 func atMaster[Q, R any](d *Directories, op api.Op[Q, R], here func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
 	return func(ctx context.Context, q Q) (r R, err error) {
-		isHere, err := d.Offices.CallMaster(ctx, func(ctx context.Context, c *api.Client) (err error) {
+		isHere, err := d.h.Offices.CallMaster(ctx, func(ctx context.Context, c *api.Client) (err error) {
 			r, err = op.Call(ctx, c, q)
 			return err
 		})
@@ -206,7 +168,7 @@ func (d *Directories) source(name string) (source, error) {
 
 // server is where this office asks a directory.
 func (d *Directories) server(s *source) ldapdir.Server {
-	return ldapdir.Server{URL: cmp.Or(s.Offices[d.Offices.Self().String()], s.URL),
+	return ldapdir.Server{URL: cmp.Or(s.Offices[d.h.Offices.Self().String()], s.URL),
 		Authority: []byte(d.state.Settings().Values[setting+s.name+".ca"])}
 }
 
@@ -269,7 +231,7 @@ func former(u *domain.User) []string {
 func (d *Directories) before(u *domain.User) string {
 	since, dn, _ := strings.Cut(u.Attributes[beforeAttribute], " ")
 	seconds, err := strconv.ParseInt(since, 10, 64)
-	if err != nil || d.Now().Sub(time.Unix(seconds, 0)) > renamedFor {
+	if err != nil || d.h.Now().Sub(time.Unix(seconds, 0)) > renamedFor {
 		return ""
 	}
 	has := func(x *domain.User) bool { return x.ID != u.ID && strings.EqualFold(x.Attributes[dnAttribute], dn) }
@@ -290,16 +252,16 @@ func (d *Directories) CheckPassword(ctx context.Context, u *domain.User, cred pa
 	}
 	_, entry, _ := strings.Cut(u.Attributes[entryAttribute], "/")
 	who := ldapdir.Account{ID: entry, DN: u.Attributes[dnAttribute], Former: d.before(u)}
-	account := passwords.Account{Name: who.DN, RecentlyRenamed: who.Former != "", IsHome: u.Home == d.Offices.Self()}
+	account := passwords.Account{Name: who.DN, RecentlyRenamed: who.Former != "", IsHome: u.Home == d.h.Offices.Self()}
 	return d.outside.Check(ctx, cred, account, password, func(ctx context.Context) (passwords.BindResult, error) {
 		a, err := d.client.Ask(ctx, d.server(&s), who, password)
 		d.report(s.name, err)
 		if restriction, ok := restrictions[a]; ok {
-			d.NewLogger("login").Info("directory restricts sign-in", "user", u.Address, "directory", s.name, "err", restriction)
+			d.deps.LoginLog.Info("directory restricts sign-in", "user", u.Address, "directory", s.name, "err", restriction)
 			return passwords.BindDenied, restriction
 		}
 		if a == ldapdir.Refused {
-			d.NewLogger("login").Warn("directory denies sign-in regardless of the password", "user", u.Address, "directory", s.name)
+			d.deps.LoginLog.Warn("directory denies sign-in regardless of the password", "user", u.Address, "directory", s.name)
 		}
 		return map[ldapdir.Answer]passwords.BindResult{ldapdir.Right: passwords.BindOK, ldapdir.Wrong: passwords.BindWrongPassword,
 			ldapdir.Refused: passwords.BindDenied}[a], err
@@ -323,11 +285,11 @@ func (d *Directories) report(name string, err error) {
 		return
 	}
 	if err == nil {
-		d.HealthRegistry.Clear(alerts.DirectoryUnavailable, name)
+		d.h.Alerts.Clear(alerts.DirectoryUnavailable, name)
 		return
 	}
 	f := faultOf(err)
-	d.HealthRegistry.Set(alerts.Condition{Name: alerts.DirectoryUnavailable, Subject: name, Severity: alerts.SeverityWarning,
+	d.h.Alerts.Set(alerts.Condition{Name: alerts.DirectoryUnavailable, Subject: name, Severity: alerts.SeverityWarning,
 		Text:     "Users from directory " + name + " are signing in with the passwords last cached at this office: " + lower(f.Text),
 		NextStep: f.NextStep})
 }
@@ -348,34 +310,26 @@ func faultOf(err error) *apitypes.Error {
 	return &apitypes.Error{Kind: kind, Code: "directory." + f.Code, Text: f.Text, NextStep: f.Next}
 }
 
-// run compares at the master, and elsewhere looks whether the office's servers answer.
-func (d *Directories) run(ctx context.Context) error {
-	t := time.NewTicker(compareEvery)
-	defer t.Stop()
-	for {
-		for _, s := range d.sources() {
-			if d.Offices.Master() != d.Offices.Self() {
-				d.report(s.name, d.client.Reach(ctx, d.server(&s)))
-				continue
-			}
-			r, err := d.sync(ctx, apitypes.DirectorySync{Name: s.name})
-			if err != nil && ctx.Err() == nil {
-				d.NewLogger("directories").Warn("directory sync failed", "directory", s.name, "err", err)
-			}
-			if len(r.Changes) > 0 {
-				d.NewLogger("directories").Info("synced changes from directory", "directory", s.name, "changes", len(r.Changes), "failed",
-					len(r.Failed))
-			}
+// syncAll syncs every directory at the master. At other offices, it checks whether their directory servers respond. It
+// only logs failures, because directories have their own alerts.
+func (d *Directories) syncAll(ctx context.Context) error {
+	for _, s := range d.sources() {
+		if d.h.Offices.Master() != d.h.Offices.Self() {
+			d.report(s.name, d.client.Reach(ctx, d.server(&s)))
+			continue
 		}
-		if err := d.outside.Expire(ctx); err != nil && ctx.Err() == nil {
-			d.NewLogger("directories").Warn("cannot remove expired cached passwords", "err", err)
+		r, err := d.sync(ctx, apitypes.DirectorySync{Name: s.name})
+		if err != nil && ctx.Err() == nil {
+			d.h.Log.Warn("directory sync failed", "directory", s.name, "err", err)
 		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return nil
+		if len(r.Changes) > 0 {
+			d.h.Log.Info("synced changes from directory", "directory", s.name, "changes", len(r.Changes), "failed", len(r.Failed))
 		}
 	}
+	if err := d.outside.Expire(ctx); err != nil && ctx.Err() == nil {
+		d.h.Log.Warn("cannot remove expired cached passwords", "err", err)
+	}
+	return nil
 }
 
 // servers does api.DirectoryServers.
@@ -388,12 +342,14 @@ func (d *Directories) servers(ctx context.Context) ([]apitypes.DirectoryServer, 
 		faults := make([]error, len(all))
 		var wg sync.WaitGroup
 		for i, one := range all {
-			wg.Go(func() { faults[i] = d.client.Reach(ctx, one) })
+			wg.Go(func() {
+				faults[i] = panics.Catch(d.h.Log, "directory check", func() error { return d.client.Reach(ctx, one) })
+			})
 		}
 		wg.Wait()
 		var away error
 		for i, one := range all {
-			x := apitypes.DirectoryServer{Directory: s.name, Office: d.Offices.Name(), URL: one.URL}
+			x := apitypes.DirectoryServer{Directory: s.name, Office: d.h.Offices.Name(), URL: one.URL}
 			if faults[i] != nil {
 				x.Problem, away = faultOf(faults[i]).Text, cmp.Or(away, faults[i])
 			}
@@ -421,12 +377,12 @@ func (d *Directories) test(ctx context.Context, name string) ([]apitypes.Directo
 			}
 		}
 	}
-	if d.Company.CheckCanAdminister() != nil {
+	if d.h.Company.CheckCanAdminister() != nil {
 		xs, err := d.servers(ctx)
 		add("", xs)
 		return out, err
 	}
-	silent, err := api.CallAll(ctx, d.Offices, api.OfficeTimeout, api.DirectoryServers.Call, d.servers, add)
+	silent, err := api.CallAll(ctx, d.h.Offices, api.OfficeTimeout, api.DirectoryServers.Call, d.servers, add)
 	for _, office := range silent {
 		out = append(out, apitypes.DirectoryServer{Directory: s.name, Office: office, Problem: "The office is not responding."})
 	}

@@ -18,11 +18,11 @@ import (
 
 // list does api.Directories. The master compares, so it knows how that went.
 func (d *Directories) list(ctx context.Context) ([]apitypes.Directory, error) {
-	if d.Company.CheckCanAdminister() == nil {
-		if master, ok := d.state.Node(d.Offices.Master()); ok && master.ID != d.Offices.Self() {
+	if d.h.Company.CheckCanAdminister() == nil {
+		if master, ok := d.state.Node(d.h.Offices.Master()); ok && master.ID != d.h.Offices.Self() {
 			ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 			defer cancel()
-			if out, err := api.Directories.Call(ctx, d.Offices.APIClient(ctx, master)); err == nil {
+			if out, err := api.Directories.Call(ctx, d.h.Offices.APIClient(ctx, master)); err == nil {
 				return out, nil
 			}
 		}
@@ -84,7 +84,7 @@ func (d *Directories) changed(s source, r *apitypes.DirectoryChange) (source, er
 		if r.Office == "" {
 			s.URL = url
 		} else {
-			x, err := d.Company.NodeByName(r.Office)
+			x, err := d.h.Company.NodeByName(r.Office)
 			if err != nil {
 				return s, err
 			}
@@ -123,7 +123,7 @@ func (d *Directories) changed(s source, r *apitypes.DirectoryChange) (source, er
 			if err != nil {
 				return s, &apitypes.Error{Kind: apitypes.Usage, Code: "directory.home", Text: apitypes.FormatSentence(err.Error())}
 			}
-			x, err := d.Company.NodeByName(rule.Office)
+			x, err := d.h.Company.NodeByName(rule.Office)
 			if err != nil {
 				return s, err
 			}
@@ -138,11 +138,11 @@ func (d *Directories) changed(s source, r *apitypes.DirectoryChange) (source, er
 	return s, nil
 }
 
-// save writes a directory into the settings.
-func (d *Directories) save(ctx context.Context, s *source, r *apitypes.DirectoryChange) error {
+// saveCommand returns the command that stores a directory, with the CA certificate and password from r.
+func (d *Directories) saveCommand(s *source, r *apitypes.DirectoryChange) (domain.Body, error) {
 	b, err := json.Marshal(s)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	c := &domain.SetSettings{Values: map[string]string{setting + s.name: string(b)}}
 	if r.CA != nil {
@@ -151,12 +151,11 @@ func (d *Directories) save(ctx context.Context, s *source, r *apitypes.Directory
 	if r.Password != nil {
 		box, err := d.state.SealSecret(setting+s.name, []byte(*r.Password))
 		if err != nil {
-			return err
+			return nil, err
 		}
 		c.Secrets = map[string]*domain.Sealed{setting + s.name: box}
 	}
-	_, err = d.Company.Propose(ctx, c)
-	return err
+	return c, nil
 }
 
 // create does api.CreateDirectory, at the master: a directory that cannot be read is not
@@ -176,13 +175,18 @@ func (d *Directories) create(ctx context.Context, r apitypes.DirectoryChange) (a
 				Text:     fmt.Sprintf("%q is not a valid directory name. Use only letters, digits and hyphens.", s.name),
 				NextStep: "Specify a name with --name."}
 	}
-	if _, err := d.source(s.name); err == nil {
-		return apitypes.DirectoryReport{},
-			&apitypes.Error{Kind: apitypes.Conflict, Code: "directory.exists", Text: "Directory " + s.name + " already exists.",
-				NextStep: "To change it: posthouse directory set. To add another directory, use a different --name."}
+	checkIsNew := func() error {
+		if _, err := d.source(s.name); err == nil {
+			return apitypes.Errorf(apitypes.Conflict, "directory.exists", "Directory %s already exists.", s.name).
+				WithNext("To change it: posthouse directory set. To add another directory, use a different --name.")
+		}
+		return nil
+	}
+	if err := checkIsNew(); err != nil {
+		return apitypes.DirectoryReport{}, err
 	}
 	if !slices.ContainsFunc(s.Homes, func(r directory.HomeRule) bool { return r.By == "" }) {
-		s.Homes = append(s.Homes, directory.HomeRule{Office: d.Offices.Self().String()})
+		s.Homes = append(s.Homes, directory.HomeRule{Office: d.h.Offices.Self().String()})
 	}
 	server := ldapdir.Server{URL: s.URL}
 	if r.CA != nil {
@@ -196,7 +200,13 @@ func (d *Directories) create(ctx context.Context, r apitypes.DirectoryChange) (a
 	if err != nil || r.DryRun {
 		return out, err
 	}
-	if err := d.save(ctx, &s, &r); err != nil {
+	_, err = d.h.Company.Update(ctx, func() (domain.Body, error) {
+		if err := checkIsNew(); err != nil {
+			return nil, err
+		}
+		return d.saveCommand(&s, &r)
+	})
+	if err != nil {
 		return out, err
 	}
 	return d.compare(ctx, &s, server, password, apitypes.DirectorySync{LinkExisting: r.LinkExisting})
@@ -204,13 +214,16 @@ func (d *Directories) create(ctx context.Context, r apitypes.DirectoryChange) (a
 
 // change does api.ChangeDirectory.
 func (d *Directories) change(ctx context.Context, r apitypes.DirectoryChange) (apitypes.Directory, error) {
-	s, err := d.source(r.Name)
-	if err == nil {
-		s, err = d.changed(s, &r)
-	}
-	if err == nil {
-		err = d.save(ctx, &s, &r)
-	}
+	var s source
+	_, err := d.h.Company.Update(ctx, func() (_ domain.Body, err error) {
+		if s, err = d.source(r.Name); err == nil {
+			s, err = d.changed(s, &r)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return d.saveCommand(&s, &r)
+	})
 	if err != nil {
 		return apitypes.Directory{}, err
 	}
@@ -229,7 +242,7 @@ func (d *Directories) people(name string) (out []*domain.User) {
 
 // deleting is the question of api.DeleteDirectory.
 func (d *Directories) deleting(_ context.Context, name string) (apitypes.Confirmation, error) {
-	if err := d.Company.CheckCanAdminister(); err != nil {
+	if err := d.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Confirmation{}, err
 	}
 	s, err := d.source(name)
@@ -257,15 +270,15 @@ func (d *Directories) delete(ctx context.Context, name string) error {
 			continue
 		}
 		// It was made here and linked: the old password would count again, beside the directory's.
-		if _, err := d.Company.Propose(ctx, &domain.SetPassword{User: u.ID}); err != nil {
+		if _, err := d.h.Company.Propose(ctx, &domain.SetPassword{User: u.ID}); err != nil {
 			return err
 		}
 	}
 	key := setting + s.name
-	_, err = d.Company.Propose(ctx,
+	_, err = d.h.Company.Propose(ctx,
 		&domain.SetSettings{Values: map[string]string{key: "", key + ".ca": ""}, Secrets: map[string]*domain.Sealed{key: nil}})
 	for _, c := range []string{alerts.DirectoryUnavailable, alerts.DirectorySyncFailed, alerts.DirectoryRemovalsPending} {
-		d.HealthRegistry.Clear(c, s.name)
+		d.h.Alerts.Clear(c, s.name)
 	}
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	"posthouse/mesh/directory/ldapdir"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
+	"posthouse/mesh/panics"
 )
 
 // atOnce is how many changes from a directory are under way together.
@@ -55,7 +56,7 @@ func (d *Directories) compare(ctx context.Context, s *source, server ldapdir.Ser
 			Next: "Check the Base DN, the bind account and the filter."}
 	}
 	domains := d.domains()
-	found, mapped := directory.Map(entries, func(name string) string { return domains[mesh.DomainKey(name)] }, d.Now())
+	found, mapped := directory.Map(entries, func(name string) string { return domains[mesh.DomainKey(name)] }, d.h.Now())
 	if err == nil && mapped != nil {
 		err = &ldapdir.Fault{Code: ldapdir.Rights,
 			Text: "The bind account does not have permission to read unique identifiers (objectGUID or entryUUID)."}
@@ -81,9 +82,10 @@ func (d *Directories) compare(ctx context.Context, s *source, server ldapdir.Ser
 	for _, g := range found.Groups {
 		replicas.Had(got.From, groupID(s.name, g.ID).String())
 	}
-	plan := directory.Compare(found, d.here(s), directory.Options{
+	here := d.here(s)
+	plan := directory.Compare(found, here, directory.Options{
 		Partial: err != nil, Remove: r.Remove, Link: r.LinkExisting, NewID: identity.NewID,
-		Gone:    func(id string) bool { return replicas.Gone(got.From, id, d.Now()) },
+		Gone:    func(id string) bool { return replicas.Gone(got.From, id, d.h.Now()) },
 		GroupID: func(entry string) mesh.ID { return groupID(s.name, entry) },
 	})
 	out.Waiting, out.Disabled = plan.Waiting, plan.Disabled
@@ -104,12 +106,12 @@ func (d *Directories) compare(ctx context.Context, s *source, server ldapdir.Ser
 		return out, nil
 	}
 	if plan.Stopped {
-		d.HealthRegistry.Set(alerts.Condition{Name: alerts.DirectoryRemovalsPending, Subject: s.name, Severity: alerts.SeverityWarning,
+		d.h.Alerts.Set(alerts.Condition{Name: alerts.DirectoryRemovalsPending, Subject: s.name, Severity: alerts.SeverityWarning,
 			Text: out.StopReason(), NextStep: "If these removals are intended, confirm them with: posthouse directory sync " + s.name})
 	} else {
-		d.HealthRegistry.Clear(alerts.DirectoryRemovalsPending, s.name)
+		d.h.Alerts.Clear(alerts.DirectoryRemovalsPending, s.name)
 	}
-	out.Failed = append(out.Failed, d.apply(ctx, s, &plan)...)
+	out.Failed = append(out.Failed, d.apply(ctx, s, &plan, here.People)...)
 	return out, context.Cause(ctx)
 }
 
@@ -120,7 +122,7 @@ func (d *Directories) remember(r *apitypes.DirectoryReport, err error) {
 	x := d.last[r.Name]
 	if x.Problem = ""; err != nil {
 		x.Problem = faultOf(err).Text + " " + faultOf(err).NextStep
-	} else if x.LastSync = d.Now(); r.Stopped {
+	} else if x.LastSync = d.h.Now(); r.Stopped {
 		x.Problem = r.StopReason()
 	}
 	d.last[r.Name] = x
@@ -130,12 +132,12 @@ func (d *Directories) remember(r *apitypes.DirectoryReport, err error) {
 func (d *Directories) reportRead(name string, err error) {
 	var f *ldapdir.Fault
 	if err == nil || errors.As(err, &f) && (f.Code == ldapdir.Unreachable || f.Code == ldapdir.Timeout || f.Code == ldapdir.Certificate) {
-		d.HealthRegistry.Clear(alerts.DirectorySyncFailed, name)
+		d.h.Alerts.Clear(alerts.DirectorySyncFailed, name)
 		d.report(name, err)
 		return
 	}
 	x := faultOf(err)
-	d.HealthRegistry.Set(alerts.Condition{Name: alerts.DirectorySyncFailed, Subject: name, Severity: alerts.SeverityWarning,
+	d.h.Alerts.Set(alerts.Condition{Name: alerts.DirectorySyncFailed, Subject: name, Severity: alerts.SeverityWarning,
 		Text: "Directory " + name + " is not syncing: " + lower(x.Text), NextStep: x.NextStep})
 }
 
@@ -180,7 +182,7 @@ func (d *Directories) here(s *source) directory.Here {
 			h.Owners[h.Key(a)] = directory.Owner{ID: id, Text: text}
 		}
 	}
-	for _, u := range slices.Concat(state.Users(), state.DeletedUsers(domain.TimeOf(d.Now()))) {
+	for _, u := range slices.Concat(state.Users(), state.DeletedUsers(domain.TimeOf(d.h.Now()))) {
 		if u.Deleted == 0 {
 			own(u.ID, "user "+accounts.DisplayName(u), append([]string{u.Address}, u.Aliases...)...)
 		}
@@ -214,8 +216,12 @@ func (d *Directories) here(s *source) directory.Here {
 	return h
 }
 
-// apply makes the changes of a plan and returns what was refused.
-func (d *Directories) apply(ctx context.Context, s *source, plan *directory.Plan) (failed []string) {
+// apply makes the changes of a plan and returns those that failed. compared has the users as the plan saw them.
+func (d *Directories) apply(ctx context.Context, s *source, plan *directory.Plan, compared []directory.Mailbox) (failed []string) {
+	before := map[mesh.ID]*directory.Mailbox{}
+	for i := range compared {
+		before[compared[i].ID] = &compared[i]
+	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	turns := make(chan struct{}, atOnce)
@@ -226,7 +232,7 @@ func (d *Directories) apply(ctx context.Context, s *source, plan *directory.Plan
 			if ctx.Err() != nil {
 				return
 			}
-			if err := f(); err != nil {
+			if err := panics.Catch(d.h.Log, "directory sync", f); err != nil {
 				mu.Lock()
 				failed = append(failed, text+": "+err.Error())
 				mu.Unlock()
@@ -236,7 +242,7 @@ func (d *Directories) apply(ctx context.Context, s *source, plan *directory.Plan
 	for _, fresh := range []bool{false, true} { // who is here first may free an address
 		for i := range plan.People {
 			if x := &plan.People[i]; x.New == fresh {
-				do(x.Text, func() error { return d.changePerson(ctx, s, x) })
+				do(x.Text, func() error { return d.changePerson(ctx, s, x, before[x.To.ID]) })
 			}
 		}
 		wg.Wait()
@@ -251,11 +257,18 @@ func (d *Directories) apply(ctx context.Context, s *source, plan *directory.Plan
 }
 
 func (d *Directories) propose(ctx context.Context, s *source, body domain.Body) error {
-	_, err := d.Company.ProposeAs(ctx, "directory "+s.name, body)
+	return d.update(ctx, s, func() domain.Body { return body })
+}
+
+// update is propose for a command that build derives from the state. See part.Company.Update.
+func (d *Directories) update(ctx context.Context, s *source, build func() domain.Body) error {
+	ctx = apitypes.WithActor(ctx, apitypes.Actor{Name: "directory " + s.name})
+	_, err := d.h.Company.Update(ctx, func() (domain.Body, error) { return build(), nil })
 	return err
 }
 
-func (d *Directories) changePerson(ctx context.Context, s *source, x *directory.PersonChange) error {
+// changePerson applies a planned change. before is the user as the plan saw them, or nil for a new one.
+func (d *Directories) changePerson(ctx context.Context, s *source, x *directory.PersonChange, before *directory.Mailbox) error {
 	to := &x.To
 	attributes := map[string]string{entryAttribute: s.name + "/" + to.Entry, dnAttribute: to.DN,
 		loginAttribute: to.Login, offAttribute: to.Off, formerAttribute: strings.Join(to.Former, " "),
@@ -271,13 +284,13 @@ func (d *Directories) changePerson(ctx context.Context, s *source, x *directory.
 				delete(attributes, k)
 			}
 		}
-		quota, _ := d.Company.OfficeDefaults(home)
+		quota, _ := d.deps.Accounts.OfficeDefaults(home)
 		u := domain.User{ID: to.ID, Mailbox: mesh.MailboxID(identity.NewID()), Address: to.Address, Aliases: to.Aliases, Name: to.Name,
 			Home: home, Quota: quota, Attributes: attributes}
 		if err := d.propose(ctx, s, &domain.CreateUser{User: u}); err != nil {
 			return err
 		}
-		return d.Company.JoinDefaultGroups(ctx, &u)
+		return d.deps.Accounts.JoinDefaultGroups(ctx, &u)
 	}
 	if x.Restore {
 		if err := d.propose(ctx, s, &domain.RestoreUser{User: to.ID}); err != nil {
@@ -285,10 +298,26 @@ func (d *Directories) changePerson(ctx context.Context, s *source, x *directory.
 		}
 	}
 	if u, ok := d.state.User(to.ID); ok && u.Attributes[entryAttribute] == attributes[entryAttribute] && u.Attributes[dnAttribute] != to.DN {
-		attributes[beforeAttribute] = fmt.Sprintf("%d %s", d.Now().Unix(), u.Attributes[dnAttribute])
+		attributes[beforeAttribute] = fmt.Sprintf("%d %s", d.h.Now().Unix(), u.Attributes[dnAttribute])
 	}
-	return d.propose(ctx, s, &domain.UpdateUser{User: to.ID, Address: &to.Address, Aliases: &to.Aliases, Name: &to.Name,
-		Disabled: &to.Disabled, Attributes: attributes})
+	return d.update(ctx, s, func() domain.Body {
+		c := &domain.UpdateUser{User: to.ID, Address: &to.Address, Aliases: &to.Aliases, Name: &to.Name, Disabled: &to.Disabled,
+			Attributes: attributes}
+		if u, ok := d.state.User(to.ID); ok && before != nil && !x.Restore {
+			keepLocalChanges(c, before, u)
+		}
+		return c
+	})
+}
+
+// keepLocalChanges edits c so that it does not undo what an administrator has changed between before and now.
+func keepLocalChanges(c *domain.UpdateUser, before *directory.Mailbox, now *domain.User) {
+	c.Aliases = new(slices.DeleteFunc(slices.Clone(*c.Aliases), func(a string) bool {
+		return slices.Contains(before.Aliases, a) && !slices.Contains(now.Aliases, a)
+	}))
+	if now.Disabled && !before.Disabled {
+		c.Disabled = &now.Disabled
+	}
 }
 
 func (d *Directories) changeGroup(ctx context.Context, s *source, x *directory.GroupChange) error {
@@ -310,11 +339,13 @@ func (d *Directories) changeGroup(ctx context.Context, s *source, x *directory.G
 		}
 		return d.propose(ctx, s, c)
 	}
-	g := domain.Group{ID: x.To.ID, Address: x.To.Address, Aliases: x.To.Aliases, Name: x.To.Name, Members: targets(x.To.Members)}
-	if old, ok := d.state.Group(g.ID); ok {
-		g.Owner, g.Outside = old.Owner, old.Outside
-	}
-	return d.propose(ctx, s, &domain.PutGroup{Group: g})
+	return d.update(ctx, s, func() domain.Body {
+		g := domain.Group{ID: x.To.ID, Address: x.To.Address, Aliases: x.To.Aliases, Name: x.To.Name, Members: targets(x.To.Members)}
+		if old, ok := d.state.Group(g.ID); ok {
+			g.Owner, g.Outside = old.Owner, old.Outside
+		}
+		return &domain.PutGroup{Group: g}
+	})
 }
 
 // UnlinkDuplicate keeps two users from being linked to one directory entry when the deleted user u

@@ -58,7 +58,7 @@ func (n *Service) send(ctx context.Context, r apitypes.InvitationRequest) (sent 
 	kept := n.lists[r.ImportID]
 	n.mu.Unlock()
 	for _, i := range all {
-		subject, text := welcome.Mail(l, n.d.Company.Name(), n.d.Company.TimeZone(), i)
+		subject, text := welcome.Mail(l, n.h.Company.Name(), n.h.Company.TimeZone(), i)
 		// After a power cut nobody knows which letters went: the same link goes to an address once.
 		id := transport.ReportID(transport.MessageID{}, i.PrivateAddress+" "+i.Link, "invitation")
 		if err = n.d.SendMail(ctx, id, i.PrivateAddress, subject, text); err != nil {
@@ -67,15 +67,15 @@ func (n *Service) send(ctx context.Context, r apitypes.InvitationRequest) (sent 
 			break
 		}
 		sent++
-		n.noteSent(kept, i.Address, n.d.Now())
+		n.noteSent(kept, i.Address, n.h.Now())
 	}
 	if saved := n.save(ctx, kept); saved != nil {
-		n.d.Log.Error("cannot record that welcome letters were sent", "list", kept.ID, "err", saved)
+		n.h.Log.Error("cannot record that welcome letters were sent", "list", kept.ID, "err", saved)
 	}
 	if sent > 0 {
-		if noted := n.d.Company.RecordAuditAs(ctx, n.d.Company.ActorName(ctx),
+		if noted := n.h.Company.RecordAuditAs(ctx, n.h.Company.ActorName(ctx),
 			fmt.Sprintf("Sent %s with password setup links", apitypes.Pluralize(sent, "welcome letter", "welcome letters"))); noted != nil {
-			n.d.Log.Error("cannot add sent welcome letters to the audit log", "err", noted)
+			n.h.Log.Error("cannot add sent welcome letters to the audit log", "err", noted)
 		}
 	}
 	return sent, err

@@ -93,7 +93,7 @@ func (l *list) seenBy(who apitypes.Actor) bool {
 
 // add does api.ImportUserList.
 func (n *Service) add(ctx context.Context, r apitypes.UserList) (apitypes.UserImport, error) {
-	if err := n.d.Store.CheckStarted(); err != nil {
+	if err := n.h.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.UserImport{}, err
 	}
 	plan, err := n.read(ctx, r)
@@ -104,7 +104,7 @@ func (n *Service) add(ctx context.Context, r apitypes.UserList) (apitypes.UserIm
 		return apitypes.UserImport{}, apitypes.Errorf(apitypes.Usage, "people.list", "This list contains no new users or changes.")
 	}
 	who := apitypes.ActorFromContext(ctx)
-	l := &list{Version: listVersion, ID: identity.NewID().String(), By: who.Name, Role: who.Role, Office: who.Office, Began: n.d.Now(),
+	l := &list{Version: listVersion, ID: identity.NewID().String(), By: who.Name, Role: who.Role, Office: who.Office, Began: n.h.Now(),
 		NewGroups: map[string]string{}}
 	for _, g := range plan.Groups {
 		if g.Match != "" && !g.Exact {
@@ -123,7 +123,7 @@ func (n *Service) add(ctx context.Context, r apitypes.UserList) (apitypes.UserIm
 		}
 		m := member{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: x.Address, Name: x.Name, Home: home.ID,
 			Aliases: x.Aliases, Groups: x.Groups, PrivateAddress: x.PrivateAddress, Attributes: map[string]string{}}
-		_, begins := n.d.Company.OfficeDefaults(home.ID)
+		_, begins := n.d.Accounts.OfficeDefaults(home.ID)
 		for _, g := range begins {
 			if !slices.Contains(m.Groups, g) {
 				m.Groups = append(m.Groups[:len(m.Groups):len(m.Groups)], g)
@@ -147,7 +147,7 @@ func (n *Service) add(ctx context.Context, r apitypes.UserList) (apitypes.UserIm
 	n.lists[l.ID] = l
 	maps.Copy(n.passwords, passwords)
 	n.mu.Unlock()
-	poke(n.begun)
+	n.begun.Notify()
 	return n.progress(l), nil
 }
 
@@ -184,7 +184,7 @@ func (n *Service) save(ctx context.Context, l *list) error {
 	if err != nil {
 		return fmt.Errorf("encode user import: %w", err)
 	}
-	return n.d.Store.Rows().Update(ctx, space, func(tx *rows.Tx) error { tx.Put(rowPrefix+l.ID, b); return nil })
+	return n.h.Store.Rows().Update(ctx, space, func(tx *rows.Tx) error { tx.Put(rowPrefix+l.ID, b); return nil })
 }
 
 // added does api.UserListImports.
@@ -205,7 +205,7 @@ func (n *Service) added(ctx context.Context) ([]apitypes.UserImport, error) {
 func (n *Service) progress(l *list) apitypes.UserImport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	by := n.d.Company.ActorName(apitypes.WithActor(context.Background(), l.actor()))
+	by := n.h.Company.ActorName(apitypes.WithActor(context.Background(), l.actor()))
 	x := apitypes.UserImport{ID: l.ID, By: by, StartedAt: l.Began, Total: len(l.Users), Changed: len(l.Changes),
 		Failed: slices.Clone(l.Failed)}
 	x.Running, x.Step = l.Ended.IsZero(), l.waits
@@ -229,10 +229,10 @@ func (n *Service) run(ctx context.Context) error {
 			n.complete(ctx, l)
 		}
 		select {
-		case <-n.begun:
+		case <-n.begun.C():
 		case <-expiry.C:
 			if err := n.expire(ctx); err != nil && ctx.Err() == nil {
-				n.d.Log.Warn("cannot delete expired user imports", "err", err)
+				n.h.Log.Warn("cannot delete expired user imports", "err", err)
 			}
 		case <-ctx.Done():
 			return nil
@@ -244,11 +244,11 @@ func (n *Service) run(ctx context.Context) error {
 func (n *Service) load(ctx context.Context) error {
 	var old []string
 	n.mu.Lock()
-	err := n.d.Store.Rows().Scan(rowPrefix, func(key string, value []byte) bool {
+	err := n.h.Store.Rows().Scan(rowPrefix, func(key string, value []byte) bool {
 		l := &list{}
 		if err := json.Unmarshal(value, l); err != nil || l.Version != listVersion {
-			n.d.Log.Warn("cannot read stored user import", "key", key, "err", err)
-		} else if n.d.Now().Sub(l.Began) > listLife {
+			n.h.Log.Warn("cannot read stored user import", "key", key, "err", err)
+		} else if n.h.Now().Sub(l.Began) > listLife {
 			old = append(old, key)
 		} else {
 			n.lists[l.ID] = l
@@ -259,7 +259,7 @@ func (n *Service) load(ctx context.Context) error {
 	if err != nil || len(old) == 0 {
 		return err
 	}
-	return n.d.Store.Rows().Update(ctx, space, func(tx *rows.Tx) error {
+	return n.h.Store.Rows().Update(ctx, space, func(tx *rows.Tx) error {
 		for _, key := range old {
 			tx.Delete(key)
 		}
@@ -275,7 +275,7 @@ func (n *Service) expire(ctx context.Context) error {
 	var expired []string
 	n.mu.Lock()
 	for id, l := range n.lists {
-		if !l.Ended.IsZero() && n.d.Now().Sub(l.Began) > listLife {
+		if !l.Ended.IsZero() && n.h.Now().Sub(l.Began) > listLife {
 			expired = append(expired, id)
 		}
 	}
@@ -283,7 +283,7 @@ func (n *Service) expire(ctx context.Context) error {
 	if len(expired) == 0 {
 		return nil
 	}
-	if err := n.d.Store.Rows().Update(ctx, space, func(tx *rows.Tx) error {
+	if err := n.h.Store.Rows().Update(ctx, space, func(tx *rows.Tx) error {
 		for _, id := range expired {
 			tx.Delete(rowPrefix + id)
 		}
@@ -333,10 +333,10 @@ func (n *Service) complete(ctx context.Context, l *list) {
 	for _, c := range l.Changes {
 		if err := n.until(ctx, l, func(ctx context.Context) error {
 			onlyJoinsGroups := c == apitypes.UserChange{Address: c.Address}
-			if err := n.d.Company.CheckRank(ctx, api.ChangeUser, &c); err != nil && !onlyJoinsGroups {
+			if err := n.d.Accounts.CheckRank(ctx, api.ChangeUser, &c); err != nil && !onlyJoinsGroups {
 				return err
 			}
-			_, err := n.d.Company.ChangeUser(ctx, c)
+			_, err := n.d.Accounts.ChangeUser(ctx, c)
 			return err
 		}); ctx.Err() != nil {
 			return
@@ -356,13 +356,13 @@ func (n *Service) complete(ctx context.Context, l *list) {
 		}
 	}
 	n.mu.Lock()
-	l.Ended, l.Failed, l.waits = n.d.Now(), failed, ""
+	l.Ended, l.Failed, l.waits = n.h.Now(), failed, ""
 	for _, m := range l.Users {
 		delete(n.passwords, m.ID)
 	}
 	n.mu.Unlock()
 	if err := n.save(ctx, l); err != nil { // the next start finds all of them made
-		n.d.Log.Error("cannot save completed user import", "err", err)
+		n.h.Log.Error("cannot save completed user import", "err", err)
 	}
 }
 
@@ -408,17 +408,18 @@ func (n *Service) person(ctx context.Context, m *member) error {
 		if u.Attributes == nil {
 			u.Attributes = map[string]string{}
 		}
-		u.Attributes[accounts.SetupLinkAttribute] = accounts.NewSetupLink(n.d.Sign, &u, n.d.Now())
+		u.Attributes[accounts.SetupLinkAttribute] = accounts.NewSetupLink(n.d.Sign, &u, n.h.Now())
 	}
-	return n.d.Company.AddUser(ctx, u, password)
+	return n.d.Accounts.AddUser(ctx, u, password)
 }
 
 // group adds people to a group; one with a name is made if it is not there.
 func (n *Service) group(ctx context.Context, address, name string, people []string) error {
 	if _, ok := n.state.GroupAt(address); !ok && name != "" {
-		_, err := n.d.Company.PutGroup(ctx, apitypes.GroupChange{New: true, Group: apitypes.Group{Address: address, Name: name, Members: people}})
+		_, err := n.d.Accounts.PutGroup(ctx, apitypes.GroupChange{New: true,
+			Group: apitypes.Group{Address: address, Name: name, Members: people}})
 		return err
 	}
-	_, err := n.d.Company.ChangeMembers(ctx, apitypes.MembersChange{Group: address, Add: people})
+	_, err := n.d.Accounts.ChangeMembers(ctx, apitypes.MembersChange{Group: address, Add: people})
 	return err
 }

@@ -27,7 +27,7 @@ func TestListsExpireWithoutARestart(t *testing.T) {
 			o.now = o.now.Add(listLife - time.Hour)
 			o.mu.Unlock()
 			time.Sleep(expiryInterval + time.Second)
-			row, err := o.kept.Get(rowPrefix + started.ID)
+			row, err := o.hq.Rows.Get(rowPrefix + started.ID)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -53,8 +53,8 @@ func BenchmarkImport(b *testing.B) {
 				o := newOffice(b)
 				for i := range 52 {
 					u := domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID(identity.NewID()), Address: fmt.Sprintf("info%d@company.test", i),
-						Home: hq}
-					if err := o.AddUser(ctx, u, ""); err != nil {
+						Home: o.hq.ID}
+					if err := o.accounts.AddUser(ctx, u, ""); err != nil {
 						b.Fatal(err)
 					}
 				}

@@ -10,7 +10,6 @@ package onboarding
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"sync"
 	"time"
@@ -18,26 +17,19 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/listimport"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/appliance/webapp/layout"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
 )
 
-// Company reads and changes the company's users and groups and checks the caller's permissions.
-type Company interface {
-	// State returns the state machine that holds the company's replicated configuration (users,
-	// groups, domains, offices).
-	State() *domain.Machine
-	// Name returns the company's name.
-	Name() string
-	// TimeZone returns the company's time zone.
-	TimeZone() *time.Location
+// Accounts creates and changes users and groups. Package accounts implements it.
+type Accounts interface {
 	// AddressConflict returns the reason why a new user cannot have the address, or "" if it is
 	// available.
 	AddressConflict(ctx context.Context, address string) string
@@ -64,9 +56,6 @@ type Company interface {
 	ResetForSetupLink(context.Context, *domain.User) error
 	// SetPasswordByLink sets the password that a user has chosen with a setup link.
 	SetPasswordByLink(ctx context.Context, u *domain.User, password string) error
-	// CheckOfficeAccess returns an error if the caller may not manage the users of the given
-	// office.
-	CheckOfficeAccess(ctx context.Context, home mesh.NodeID) error
 	// ChangeUser updates a user. Omitted fields keep their values.
 	ChangeUser(context.Context, apitypes.UserChange) (apitypes.User, error)
 	// Groups lists all groups.
@@ -75,32 +64,11 @@ type Company interface {
 	PutGroup(context.Context, apitypes.GroupChange) (apitypes.Group, error)
 	// ChangeMembers adds and removes group members.
 	ChangeMembers(context.Context, apitypes.MembersChange) (apitypes.Group, error)
-	// Propose submits a change to the replicated company configuration and returns once it has been
-	// applied on this node.
-	Propose(context.Context, domain.Body) (domain.Result, error)
-	// CheckCanAdminister returns a user-facing error if this office may not administer the company. Only
-	// offices that can become the master may do so.
-	CheckCanAdminister() error
-	// ActorName returns the name under which the caller's changes are recorded.
-	ActorName(context.Context) string
-	// RecordAuditAs adds an entry to the audit log and attributes it to actor.
-	RecordAuditAs(ctx context.Context, actor, text string) error
 }
 
-// Store is this office's local storage.
-type Store interface {
-	// CheckStarted returns a user-facing error if the store is not ready yet.
-	CheckStarted() error
-	// Rows returns the key-value store that holds the state of user imports.
-	Rows() *rows.Store
-}
-
-// Deps holds the dependencies that the node provides to Service.
+// Deps holds what a Service needs from other features.
 type Deps struct {
-	Company Company
-	// Offices provides this node's ID.
-	Offices interface{ Self() mesh.NodeID }
-	Store   Store
+	Accounts Accounts
 	// Sign signs data with this office's key. It is used to create the codes in password setup
 	// links.
 	Sign accounts.SignFunc
@@ -113,16 +81,15 @@ type Deps struct {
 	SignIn func(http.ResponseWriter, *http.Request, *domain.User)
 	// ProxyTo returns a handler that forwards requests to another office.
 	ProxyTo func(mesh.NodeID) http.Handler
-	Now     func() time.Time
-	Log     *slog.Logger
 }
 
 // Service runs user imports and serves the password setup pages. It is safe for concurrent use.
 type Service struct {
+	h     part.Host
 	d     Deps
 	state *domain.Machine
 	pages layout.Templates
-	begun chan struct{} // a token: there is a list to make
+	begun task.Signal   // a list is waiting to be imported
 	pause time.Duration // see retryPause
 
 	mu        sync.Mutex
@@ -134,9 +101,9 @@ type Service struct {
 
 // New returns the service that imports user lists and serves the password setup pages. It starts no
 // goroutines.
-func New(d Deps) (*Service, error) {
+func New(h part.Host, d Deps) (*Service, error) {
 	ps, err := layout.New(pages, nil)
-	return &Service{d: d, state: d.Company.State(), pages: ps, begun: make(chan struct{}, 1), pause: retryPause, lists: map[string]*list{},
+	return &Service{h: h, d: d, state: h.Company.State(), pages: ps, pause: retryPause, lists: map[string]*list{},
 		passwords: map[mesh.ID]string{}}, err
 }
 
@@ -154,12 +121,12 @@ func (n *Service) Part() part.Part {
 
 // company is what a list is compared with, as far as who asks may see it.
 func (n *Service) company(ctx context.Context) (*listimport.Company, error) {
-	if err := n.d.Company.CheckCanAdminister(); err != nil {
+	if err := n.h.Company.CheckCanAdminister(); err != nil {
 		return nil, err
 	}
 	who := apitypes.ActorFromContext(ctx)
-	c := &listimport.Company{DefaultOffice: n.state.NodeName(n.d.Offices.Self()), CanEditGroups: api.IsAllowed(who.Role, api.PutGroup),
-		AddressConflict:  func(address string) string { return n.d.Company.AddressConflict(ctx, address) },
+	c := &listimport.Company{DefaultOffice: n.state.NodeName(n.h.Offices.Self()), CanEditGroups: api.IsAllowed(who.Role, api.PutGroup),
+		AddressConflict:  func(address string) string { return n.d.Accounts.AddressConflict(ctx, address) },
 		ValidatePassword: accounts.ValidatePassword}
 	if who.Role == apitypes.OfficeAdmin {
 		c.AllowedOffice = n.state.NodeName(who.Office)
@@ -175,12 +142,12 @@ func (n *Service) company(ctx context.Context) (*listimport.Company, error) {
 		if _, room := accounts.RoomOf(u); !room && who.CanManageOffice(u.Home) {
 			_, several := sharing.MailboxOf(u)
 			c.Users = append(c.Users, apitypes.User{Address: u.Address, Name: u.Name, Aliases: u.Aliases, Home: n.state.NodeName(u.Home),
-				Shared: several, Disabled: u.Disabled, Directory: n.d.Company.DirectoryName(u.ID), Title: u.Attributes[accounts.JobTitleAttribute],
+				Shared: several, Disabled: u.Disabled, Directory: n.d.Accounts.DirectoryName(u.ID), Title: u.Attributes[accounts.JobTitleAttribute],
 				Phone: u.Attributes[accounts.PhoneAttribute], Mobile: u.Attributes[accounts.MobileAttribute]})
 		}
 	}
 	var err error
-	c.Groups, err = n.d.Company.Groups(ctx)
+	c.Groups, err = n.d.Accounts.Groups(ctx)
 	return c, err
 }
 
@@ -204,7 +171,7 @@ func (n *Service) invited(ctx context.Context, r apitypes.InvitationRequest) (us
 		for i := range l.Users {
 			m := &l.Users[i]
 			if u, ok := n.state.User(m.ID); ok && u.Deleted == 0 && u.Attributes[accounts.OffboardedAttribute] == "" &&
-				n.d.Company.CheckRank(ctx, api.Invitations, &apitypes.InvitationRequest{Users: []string{u.Address}}) == nil {
+				n.d.Accounts.CheckRank(ctx, api.Invitations, &apitypes.InvitationRequest{Users: []string{u.Address}}) == nil {
 				us, private[m.ID] = append(us, u), m
 			}
 		}
@@ -217,7 +184,7 @@ func (n *Service) invited(ctx context.Context, r apitypes.InvitationRequest) (us
 		us = append(us, u)
 	}
 	for _, u := range us {
-		if err := n.d.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
+		if err := n.h.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -226,7 +193,7 @@ func (n *Service) invited(ctx context.Context, r apitypes.InvitationRequest) (us
 
 // needsLink reports whether a request to renew links gives u a new one. m is nil unless u comes from an imported list.
 func (n *Service) needsLink(u *domain.User, m *member) bool {
-	return accounts.SetupCode(n.d.Sign, u, n.d.Now()) == "" && (u.Verifier == nil || m == nil)
+	return accounts.SetupCode(n.d.Sign, u, n.h.Now()) == "" && (u.Verifier == nil || m == nil)
 }
 
 // confirmRenewal builds the confirmation for api.Invitations, which needs one only if users lose credentials.
@@ -243,7 +210,7 @@ func (n *Service) confirmRenewal(ctx context.Context, r apitypes.InvitationReque
 		if !n.needsLink(u, private[u.ID]) {
 			continue
 		}
-		lines, err := n.d.Company.DescribePasswordReset(ctx, u)
+		lines, err := n.d.Accounts.DescribePasswordReset(ctx, u)
 		if err != nil {
 			return q, err
 		}
@@ -277,17 +244,17 @@ func (n *Service) invitations(ctx context.Context, r apitypes.InvitationRequest)
 
 // renew gives somebody a new link.
 func (n *Service) renew(ctx context.Context, u *domain.User) (*domain.User, error) {
-	if err := n.d.Company.CheckCanSetPassword(u); err != nil {
+	if err := n.d.Accounts.CheckCanSetPassword(u); err != nil {
 		return nil, err
 	}
-	if err := n.d.Company.ResetForSetupLink(ctx, u); err != nil {
+	if err := n.d.Accounts.ResetForSetupLink(ctx, u); err != nil {
 		return nil, err
 	}
 	if now, ok := n.state.User(u.ID); ok { // the link records the password's version
 		u = now
 	}
-	if _, err := n.d.Company.Propose(ctx, &domain.UpdateUser{User: u.ID,
-		Attributes: map[string]string{accounts.SetupLinkAttribute: accounts.NewSetupLink(n.d.Sign, u, n.d.Now())}}); err != nil {
+	if _, err := n.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID,
+		Attributes: map[string]string{accounts.SetupLinkAttribute: accounts.NewSetupLink(n.d.Sign, u, n.h.Now())}}); err != nil {
 		return nil, err
 	}
 	if now, ok := n.state.User(u.ID); ok {
@@ -298,21 +265,13 @@ func (n *Service) renew(ctx context.Context, u *domain.User) (*domain.User, erro
 
 func (n *Service) invitation(u *domain.User, m *member) apitypes.Invitation {
 	s, _ := n.d.Servers(u.Address)
-	x := apitypes.Invitation{Address: u.Address, Name: u.Name, Office: n.state.NodeName(u.Home), Until: accounts.SetupLinkExpiry(u, n.d.Now()),
+	x := apitypes.Invitation{Address: u.Address, Name: u.Name, Office: n.state.NodeName(u.Home), Until: accounts.SetupLinkExpiry(u, n.h.Now()),
 		HasPassword: u.Verifier != nil, Server: s.Host, NeedsAppPassword: s.NeedsAppPassword, WebmailURL: s.URL("/").String()}
-	if code := accounts.SetupCode(n.d.Sign, u, n.d.Now()); code != "" {
+	if code := accounts.SetupCode(n.d.Sign, u, n.h.Now()); code != "" {
 		x.Link = s.URL(welcomePath + code).String()
 	}
 	if m != nil {
 		x.PrivateAddress, x.Sent = m.PrivateAddress, m.Sent
 	}
 	return x
-}
-
-// poke leaves a token for whoever waits at c.
-func poke(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

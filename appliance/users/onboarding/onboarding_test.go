@@ -2,11 +2,9 @@ package onboarding
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -17,118 +15,88 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/webapp/autoconfig"
-	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/identity"
 	"posthouse/transport"
 )
 
-const hq = mesh.NodeID(1)
-
-// office is one that leads itself. Commands are applied at once, unless fault says otherwise.
+// office is the master of a company. Commands are applied at once, unless fault reports otherwise.
 type office struct {
-	*accounts.Accounts
-	t     testing.TB
-	state *domain.Machine
-	key   *identity.Key
-	disk  *journaltest.Disk
-	kept  *rows.Store
-	x     *Service
+	part.Company
+	hq       *parttest.Office
+	t        testing.TB
+	h        part.Host
+	accounts *accounts.Accounts
+	x        *Service
 
 	mu    sync.Mutex
-	index uint64
 	now   time.Time
-	fault func(domain.Body) (lost, refused bool) // no answer to what was done; no master
+	fault func(domain.Body) (lost, refused bool) // the response is lost; there is no master
 	sent  []string
-	ids   []transport.MessageID // of these
+	ids   []transport.MessageID // of the sent messages
 
-	entered []string // who was logged in
+	entered []string // the users who were signed in
 }
 
 func newOffice(t testing.TB) *office {
 	t.Helper()
-	o := &office{t: t, state: domain.NewMachine(), disk: journaltest.NewDisk(t), now: time.Date(2026, 12, 24, 9, 0, 0, 0, time.UTC)}
-	var err error
-	if o.key, err = identity.Generate(rand.Reader); err != nil {
-		t.Fatal(err)
-	}
-	ring := identity.Keyring{Key: o.key, Node: hq}
-	o.state.SetKeyring(ring)
-	key, err := domain.NewCandidateKey(ring, o.key.SealKey())
-	if err != nil {
-		t.Fatal(err)
-	}
-	boss := domain.Admin{ID: identity.NewID(), Name: "jana"}
-	if boss.Verifier, err = domain.SealForCandidates(ring, boss.ID, []byte("jana's"), key); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := o.propose(t.Context(), &domain.Found{Lineage: mesh.ID{1}, Admin: boss, Key: *key,
-		Node:   domain.AdmitNode{ID: hq, Name: "hq", Key: o.key.Hash(), Seal: o.key.SealKey(), Voter: true, Level: domain.Level},
-		Domain: domain.Domain{ID: identity.NewID(), Name: "company.test"},
-		User:   domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{1}, Address: "anna@company.test", Name: "Anna Malá", Home: hq},
-	}); err != nil {
-		t.Fatal(err)
-	}
-	o.Accounts = accounts.New(accounts.Deps{State: o.state, Self: func() mesh.NodeID { return hq }, Propose: o.propose,
-		Update: func(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
-			b, err := build()
-			if err != nil {
-				return domain.Result{}, err
-			}
-			return o.propose(ctx, b)
-		},
-		EditCredentials:    func(context.Context, credentials.Account, credentials.Change) error { return nil },
-		SourceOf:           func(mesh.ID) accounts.Source { return accounts.Source{} },
-		IsOverQuota:        func(mesh.NodeID, mesh.MailboxID) bool { return false },
-		IsOnline:           func(mesh.NodeID) bool { return true },
-		CheckCanAdminister: func() error { return nil }, Now: o.clock, Random: rand.Reader})
+	o := &office{hq: parttest.NewOffice(t), t: t, now: time.Date(2026, 12, 24, 9, 0, 0, 0, time.UTC)}
+	o.hq.Env.Now = o.clock
+	o.hq.Apply(&domain.UpdateUser{User: o.hq.User("anna").ID, Name: new("Anna Malá")})
+	o.h = o.hq.Host()
+	o.Company, o.h.Company = o.h.Company, o
+	o.accounts = accounts.NewWithHost(o.h, accounts.Deps{
+		EditCredentials: func(context.Context, credentials.Account, credentials.Change) error { return nil },
+		SourceOf:        func(mesh.ID) accounts.Source { return accounts.Source{} },
+		IsOverQuota:     func(mesh.NodeID, mesh.MailboxID) bool { return false }})
 	o.restart()
 	return o
 }
 
-func (o *office) clock() time.Time { o.mu.Lock(); defer o.mu.Unlock(); return o.now }
+func (o *office) clock() time.Time         { o.mu.Lock(); defer o.mu.Unlock(); return o.now }
+func (o *office) Now() time.Time           { return o.clock() }
+func (o *office) Name() string             { return "Company" }
+func (o *office) TimeZone() *time.Location { return time.UTC }
 
-func (o *office) propose(_ context.Context, b domain.Body) (domain.Result, error) {
+func (o *office) Propose(ctx context.Context, b domain.Body) (domain.Result, error) {
+	var lost, refused bool
 	o.mu.Lock()
-	defer o.mu.Unlock()
-	lost := false
 	if o.fault != nil {
-		var refused bool
-		if lost, refused = o.fault(b); refused {
-			return domain.Result{}, apitypes.Errorf(apitypes.Unavailable, "mesh.no-master", "A new master is being elected.")
-		}
+		lost, refused = o.fault(b)
 	}
-	command, err := o.state.Prepare((&domain.Command{ID: identity.NewID(), Body: b}).Encode(), hq, o.now)
-	if err != nil {
-		return domain.Result{}, err
+	o.mu.Unlock()
+	if refused {
+		return domain.Result{}, apitypes.Errorf(apitypes.Unavailable, "mesh.no-master", "A new master is being elected.")
 	}
-	o.index++
-	r, err := o.state.ApplyResult(o.index, 1, command)
+	r, err := o.Company.Propose(ctx, b)
 	if lost {
 		return domain.Result{}, apitypes.Errorf(apitypes.Unavailable, "mesh.refused", "The master does not answer.")
 	}
-	if err == nil && r.Err() != nil {
-		err = apitypes.Errorf(apitypes.Conflict, "domain", "%v", r.Err())
+	if err != nil {
+		err = apitypes.Errorf(apitypes.Conflict, "domain", "%v", err)
 	}
 	return r, err
 }
 
-// restart begins anew with what is on disk.
+func (o *office) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+	return setting.Updater{State: o.State(), CatchUp: o.WaitUntilCaughtUp,
+		Propose: func(ctx context.Context, b domain.Body, _ []byte) (domain.Result, error) { return o.Propose(ctx, b) }}.Update(ctx, build)
+}
+
+// restart creates the service again from what is on disk.
 func (o *office) restart() {
 	o.t.Helper()
-	j := o.disk.Open(o.t)
-	o.kept = rows.New(j, o.clock)
-	if err := j.Start(o.t.Context()); err != nil {
-		o.t.Fatal(err)
-	}
+	o.hq.Open()
 	var err error
-	if o.x, err = New(Deps{Company: o, Store: o, Offices: o, Now: o.clock, Log: slog.New(slog.DiscardHandler),
-		Sign: o.key.Sign, Servers: func(string) (autoconfig.Servers, bool) {
+	if o.x, err = New(o.h, Deps{Accounts: o.accounts,
+		Sign: o.hq.Key.Sign, Servers: func(string) (autoconfig.Servers, bool) {
 			return autoconfig.Servers{Host: "mail.company.test", HTTPSPort: 443}, true
 		},
 		SignIn: func(w http.ResponseWriter, r *http.Request, u *domain.User) {
@@ -144,19 +112,6 @@ func (o *office) restart() {
 		o.t.Fatal(err)
 	}
 	o.x.pause = time.Millisecond
-}
-
-func (o *office) State() *domain.Machine                              { return o.state }
-func (o *office) Self() mesh.NodeID                                   { return hq }
-func (o *office) Name() string                                        { return "Company" }
-func (o *office) TimeZone() *time.Location                            { return time.UTC }
-func (o *office) CheckCanAdminister() error                           { return nil }
-func (o *office) ActorName(context.Context) string                    { return "jana" }
-func (o *office) RecordAuditAs(context.Context, string, string) error { return nil }
-func (o *office) CheckStarted() error                                 { return nil }
-func (o *office) Rows() *rows.Store                                   { return o.kept }
-func (o *office) Propose(ctx context.Context, b domain.Body) (domain.Result, error) {
-	return o.propose(ctx, b)
 }
 
 // run makes lists until done says so.
@@ -185,7 +140,7 @@ func asJana(ctx context.Context) context.Context {
 func over(all []apitypes.UserImport) bool { return !all[0].Running }
 
 func (o *office) people() (out []string) {
-	for _, u := range o.state.Users() {
+	for _, u := range o.hq.State.Users() {
 		out = append(out, u.Address)
 	}
 	slices.Sort(out)
@@ -219,14 +174,14 @@ func TestAListIsMadeOnceAcrossLostAnswersAMissingMasterAndARestart(t *testing.T)
 	if waits.Created >= 9 || !waits.Running {
 		t.Errorf("without a master: %+v", waits)
 	}
-	o.disk.Crash(t)
+	o.hq.Disk.Crash(t)
 	away = false
 	o.restart()
 	done := o.run(over)
 	if done.Created != 9 || len(done.Failed) > 0 || len(o.people()) != 10 {
 		t.Errorf("%+v, %v", done, o.people())
 	}
-	g, ok := o.state.GroupAt("stores@company.test")
+	g, ok := o.hq.State.GroupAt("stores@company.test")
 	if !ok || len(g.Members) != 9 {
 		t.Errorf("the group: %+v", g)
 	}
@@ -317,7 +272,8 @@ func TestALinkGivesOnePasswordOnce(t *testing.T) {
 	}
 	link = invite()
 	password := "given by telephone"
-	if _, err := o.ChangeUser(asJana(t.Context()), apitypes.UserChange{Address: "anna@company.test", Password: &password}); err != nil {
+	change := apitypes.UserChange{Address: "anna@company.test", Password: &password}
+	if _, err := o.accounts.ChangeUser(asJana(t.Context()), change); err != nil {
 		t.Fatal(err)
 	}
 	if code, _ := o.browse("GET", link, nil); code != 404 {
@@ -331,10 +287,10 @@ func TestALinkGivesOnePasswordOnce(t *testing.T) {
 // What is stored was so at first: see docs/stored.md.
 func TestTheFirstFormOfAListIsRead(t *testing.T) {
 	o := newOffice(t)
-	if err := o.kept.Update(t.Context(), space, func(tx *rows.Tx) error {
+	if err := o.hq.Rows.Update(t.Context(), space, func(tx *rows.Tx) error {
 		tx.Put("newcomers/7", []byte(`{"version":1,"id":"7","by":"jana","role":"mesh","began":"2026-12-24T08:00:00Z","people":[`+
 			`{"id":"000102030405060708090a0b0c0d0e0f","mailbox":"101112131415161718191a1b1c1d1e1f","address":"eva@company.test","name":"Eva",`+
-			`"home":"`+hq.String()+`","attributes":{"list.title":"cook"},"groups":["stores@company.test"],"private":"eva@home.example"}],`+
+			`"home":"`+o.hq.ID.String()+`","attributes":{"list.title":"cook"},"groups":["stores@company.test"],"private":"eva@home.example"}],`+
 			`"groups":{"stores@company.test":"Stores"}}`))
 		return nil
 	}); err != nil {
@@ -343,7 +299,7 @@ func TestTheFirstFormOfAListIsRead(t *testing.T) {
 	if done := o.run(over); done.Created != 1 || len(done.Failed) > 0 || done.By != "jana" {
 		t.Errorf("%+v", done)
 	}
-	if u, ok := o.state.Login("eva"); !ok || u.Attributes["list.title"] != "cook" ||
+	if u, ok := o.hq.State.Login("eva"); !ok || u.Attributes["list.title"] != "cook" ||
 		!strings.HasPrefix(u.Attributes[accounts.SetupLinkAttribute], "1 1799312400 0 ") {
 		t.Errorf("%+v", u)
 	}
@@ -357,8 +313,8 @@ func TestAListCompletesWhoIsThere(t *testing.T) {
 		t.Fatalf("%+v, %v", begun, err)
 	}
 	done := o.run(over)
-	u, _ := o.state.Login("anna")
-	g, ok := o.state.GroupAt("stores@company.test")
+	u, _ := o.hq.State.Login("anna")
+	g, ok := o.hq.State.GroupAt("stores@company.test")
 	if len(done.Failed) > 0 || u.Attributes[accounts.JobTitleAttribute] != "director" || u.Attributes[accounts.MobileAttribute] == "" || !ok ||
 		len(g.Members) != 1 || len(o.people()) != 1 {
 		t.Errorf("%+v, %+v, %+v", done, u, g)
@@ -379,9 +335,9 @@ func TestListHidesTheLinkOfAHigherAdministrator(t *testing.T) {
 	if err != nil || len(before) != 2 {
 		t.Fatalf("%+v, %v", before, err)
 	}
-	u, _ := o.state.Login(before[0].Address)
-	link := accounts.AdminLinkAttributes(o.state.Admins()[0].ID, 0)
-	if _, err := o.propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: link}); err != nil {
+	u, _ := o.hq.State.Login(before[0].Address)
+	link := accounts.AdminLinkAttributes(o.hq.State.Admins()[0].ID, 0)
+	if _, err := o.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: link}); err != nil {
 		t.Fatal(err)
 	}
 	if after, err := o.x.invitations(ctx, request); err != nil || len(after) != 1 || after[0].Address == u.Address {

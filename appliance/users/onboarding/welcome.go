@@ -51,22 +51,22 @@ func (n *Service) welcome() map[string]http.Handler {
 }
 
 func (n *Service) draw(w http.ResponseWriter, r *http.Request, code int, x welcomed) {
-	x.Company, x.Languages = n.d.Company.Name(), i18n.All
+	x.Company, x.Languages = n.h.Company.Name(), i18n.All
 	x.CanImportMail = n.state.Settings().Values[apitypes.OldServerKey] != ""
 	if err := n.pages.Render(w, r, code, "welcome.html", x); err != nil {
-		n.d.Log.Error("cannot render page", "page", "welcome", "err", err)
+		n.h.Log.Error("cannot render page", "page", "welcome", "err", err)
 		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
 	}
 }
 
 // linked finds whose link a request has. It has answered itself when it returns nil.
 func (n *Service) linked(w http.ResponseWriter, r *http.Request) *domain.User {
-	if err := n.d.Store.CheckStarted(); err != nil {
+	if err := n.h.Lifecycle.CheckStarted(); err != nil {
 		w.Header().Set("Retry-After", "10")
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return nil
 	}
-	u, ok := n.d.Company.UserBySetupCode(r.PathValue("code"))
+	u, ok := n.d.Accounts.UserBySetupCode(r.PathValue("code"))
 	if !ok {
 		n.draw(w, r, http.StatusNotFound, welcomed{Code: r.PathValue("code"),
 			Error: i18n.FromRequest(r).T("This link is invalid, has expired or has already been used. Ask your administrator for a new one.")})
@@ -86,7 +86,7 @@ func (n *Service) choosePassword(w http.ResponseWriter, r *http.Request) {
 	if u == nil {
 		return
 	}
-	if self := n.d.Offices.Self(); u.Home != self {
+	if self := n.h.Offices.Self(); u.Home != self {
 		if here, ok := n.state.Node(self); ok && !here.Candidate() { // which may change its own people alone
 			n.d.ProxyTo(u.Home).ServeHTTP(w, r)
 			return
@@ -100,8 +100,8 @@ func (n *Service) choosePassword(w http.ResponseWriter, r *http.Request) {
 		err = apitypes.Errorf(apitypes.Usage, "user.password", i18n.Text("The new passwords do not match."))
 	} else {
 		n.choosing.Lock() // a link is used once
-		if _, ok := n.d.Company.UserBySetupCode(x.Code); ok {
-			err = n.d.Company.SetPasswordByLink(r.Context(), u, password)
+		if _, ok := n.d.Accounts.UserBySetupCode(x.Code); ok {
+			err = n.d.Accounts.SetPasswordByLink(r.Context(), u, password)
 		} else {
 			err = apitypes.Errorf(apitypes.Conflict, "link.used", i18n.Text("This link has already been used."))
 		}
@@ -118,7 +118,7 @@ func (n *Service) choosePassword(w http.ResponseWriter, r *http.Request) {
 	}
 	code := http.StatusUnprocessableEntity
 	if e, said := errors.AsType[*apitypes.Error](err); !said {
-		n.d.Log.Warn("cannot set password", "user", u.Address, "err", err)
+		n.h.Log.Warn("cannot set password", "user", u.Address, "err", err)
 		x.Error, code = l.T("Something went wrong. Try again in a moment."), http.StatusInternalServerError
 	} else if x.Error = preferences.TranslateError(l, e.Text); e.Kind == apitypes.Unavailable {
 		code = http.StatusServiceUnavailable

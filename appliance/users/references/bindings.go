@@ -64,7 +64,7 @@ func ChangesSince(state *domain.Machine, r rows.Reader, m mesh.MailboxID) (part.
 // ChangesSince finds the address changes to apply when restoring mailbox m's data from r, such as a backup. It
 // returns the addresses in that data that have been renamed or removed since r was written.
 func (t *Tracker) ChangesSince(r rows.Reader, m mesh.MailboxID) (part.AddressChanges, error) {
-	return ChangesSince(t.d.State, r, m)
+	return ChangesSince(t.h.Company.State(), r, m)
 }
 
 func (bs bindings) changes(state *domain.Machine) part.AddressChanges {

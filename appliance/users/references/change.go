@@ -37,16 +37,16 @@ func (s *Service) withReference(ctx context.Context, key apitypes.ReferenceKey, 
 	}
 	var holder mesh.ID
 	if key.Holder != "" {
-		if holder, _ = s.d.State.AddressOwner(key.Holder); holder.IsZero() {
+		if holder, _ = s.h.Company.State().AddressOwner(key.Holder); holder.IsZero() {
 			return errGone
 		}
 	}
 	var office mesh.NodeID // zero for groups and settings, which an office administrator may not change
-	u, isUser := s.d.State.User(holder)
+	u, isUser := s.h.Company.State().User(holder)
 	if isUser {
 		office = u.Home
 	}
-	if err := s.d.Company.CheckOfficeAccess(ctx, office); err != nil {
+	if err := s.h.Company.CheckOfficeAccess(ctx, office); err != nil {
 		return err
 	}
 	matches := func(r part.Reference) bool { return r.Kind == key.Kind && r.ID == key.ID }
@@ -59,10 +59,10 @@ func (s *Service) withReference(ctx context.Context, key apitypes.ReferenceKey, 
 	if !isUser {
 		return errGone
 	}
-	if isLocal, err := s.d.Offices.CallHome(ctx, u.Address, remote); !isLocal {
+	if isLocal, err := s.h.Offices.CallHome(ctx, u.Address, remote); !isLocal {
 		return err
 	}
-	if err := s.d.CheckStarted(); err != nil {
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return err
 	}
 	for _, list := range []func(*domain.User) ([]part.Reference, error){decl.InMailbox, decl.SearchMailbox} {
@@ -125,15 +125,15 @@ func (s *Service) remove(ctx context.Context, key apitypes.ReferenceKey) error {
 
 // successor finds the user who takes something over.
 func (s *Service) successor(name string) (*domain.User, error) {
-	address, err := s.d.Company.ResolveName(name)
+	address, err := s.d.Accounts.ResolveName(name)
 	if err != nil {
 		return nil, err
 	}
-	u, ok := s.d.State.Login(address)
+	u, ok := s.h.Company.State().Login(address)
 	if !ok {
 		return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", name)
 	}
-	if !s.d.Company.CanTakeOver(u) {
+	if !s.d.Accounts.CanTakeOver(u) {
 		return nil, apitypes.Errorf(apitypes.Usage, "reference.successor", "%s cannot sign in. Choose an active user.", u.Address)
 	}
 	return u, nil
@@ -170,7 +170,7 @@ func (s *Service) handOver(ctx context.Context, h apitypes.Handover) (apitypes.R
 	if err != nil {
 		return done, err
 	}
-	from, ok := s.d.State.Login(h.From)
+	from, ok := s.h.Company.State().Login(h.From)
 	if !ok || from.ID == to.ID {
 		return done, apitypes.Errorf(apitypes.Usage, "reference.successor", "Choose a user other than %s.", h.From)
 	}

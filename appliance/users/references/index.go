@@ -76,7 +76,7 @@ func (x *index) invalidate(m mesh.MailboxID) {
 // companyTable returns the references in the company configuration. s.index.queries must be held.
 func (s *Service) companyTable() *table {
 	x := &s.index
-	if now, _ := s.d.State.Applied(); x.builtAt[0] != now+1 {
+	if now, _ := s.h.Company.State().Applied(); x.builtAt[0] != now+1 {
 		x.company, x.builtAt[0] = newTable(), now+1
 		for _, p := range s.d.Parts() {
 			if r := p.References; r != nil && r.InCompany != nil {
@@ -100,19 +100,19 @@ func (s *Service) mailboxTable() (*table, error) {
 	}
 	x.mu.Unlock()
 	var users []*domain.User
-	now, _ := s.d.State.Applied()
+	now, _ := s.h.Company.State().Applied()
 	if x.builtAt[1] != now+1 {
-		x.mailboxes, users = newTable(), s.d.State.Users()
+		x.mailboxes, users = newTable(), s.h.Company.State().Users()
 	} else {
 		for m := range stale {
-			if u, ok := s.d.State.UserByMailbox(m); ok && u.Deleted == 0 {
+			if u, ok := s.h.Company.State().UserByMailbox(m); ok && u.Deleted == 0 {
 				users = append(users, u)
 			}
 		}
 	}
 	x.builtAt[1] = 0 // after an error, the next query starts over
 	for _, u := range users {
-		if u.Home != s.d.Offices.Self() {
+		if u.Home != s.h.Offices.Self() {
 			continue
 		}
 		refs, err := s.collect(u, func(r *part.References) func(*domain.User) ([]part.Reference, error) { return r.InMailbox })
@@ -144,7 +144,7 @@ func (s *Service) collect(u *domain.User, pick func(*part.References) func(*doma
 
 // resolve fills in the fields that follow from the company configuration.
 func (s *Service) resolve(refs []part.Reference) []part.Reference {
-	state := s.d.State
+	state := s.h.Company.State()
 	for i := range refs {
 		r := &refs[i]
 		r.Holder = binding.PrimaryAddress(state, r.HolderID)

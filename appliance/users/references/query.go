@@ -28,28 +28,28 @@ func (s *Service) parse(ctx context.Context, q apitypes.ReferenceQuery) (selecti
 	}
 	switch {
 	case q.User != "":
-		u, ok := s.d.State.Login(q.User)
+		u, ok := s.h.Company.State().Login(q.User)
 		if !ok {
 			return sel, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", q.User)
 		}
 		sel.user, sel.owner, sel.office = u, u.ID, u.Home
 	case q.Address != "":
-		sel.owner, _ = s.d.State.AddressOwner(q.Address)
+		sel.owner, _ = s.h.Company.State().AddressOwner(q.Address)
 		behind := sel.owner
-		if a, ok := s.d.State.Alias(sel.owner); ok && len(a.Targets) == 1 {
+		if a, ok := s.h.Company.State().Alias(sel.owner); ok && len(a.Targets) == 1 {
 			behind = a.Targets[0].ID
 		}
-		if u, ok := s.d.State.User(behind); ok {
+		if u, ok := s.h.Company.State().User(behind); ok {
 			sel.user, sel.office = u, u.Home
 		}
 	case q.Office != "":
-		x, err := s.d.Company.NodeByName(q.Office)
+		x, err := s.h.Company.NodeByName(q.Office)
 		if err != nil {
 			return sel, err
 		}
 		sel.office = x.ID
 	}
-	return sel, s.d.Company.CheckOfficeAccess(ctx, sel.office)
+	return sel, s.h.Company.CheckOfficeAccess(ctx, sel.office)
 }
 
 // List returns the forwarding, rules, shares and other settings at all offices that match a query.
@@ -62,27 +62,28 @@ func (s *Service) List(ctx context.Context, q apitypes.ReferenceQuery) (apitypes
 	s.index.queries.Lock()
 	out := apitypes.ReferenceList{References: export(s.find(s.companyTable(), sel))}
 	s.index.queries.Unlock()
-	out.Unreachable, err = api.CallAll(ctx, s.d.Offices, api.OfficeTimeout,
+	out.Unreachable, err = api.CallAll(ctx, s.h.Offices, api.OfficeTimeout,
 		func(ctx context.Context, c *api.Client) ([]apitypes.Reference, error) {
 			return api.OfficeReferences.Call(ctx, c, q)
 		},
 		func(ctx context.Context) ([]apitypes.Reference, error) { return s.listLocal(ctx, q) },
 		func(office string, refs []apitypes.Reference) {
 			for _, r := range refs { // an office may speak only for its own users
-				if u, ok := s.d.State.Login(r.Holder); ok && (office == s.d.Offices.Name() || office == s.d.State.NodeName(u.Home)) {
+				if u, ok := s.h.Company.State().Login(r.Holder); ok &&
+					(office == s.h.Offices.Name() || office == s.h.Company.State().NodeName(u.Home)) {
 					out.References = append(out.References, r)
 				}
 			}
 		})
-	if s.d.Company.CheckCanAdminister() != nil {
-		for _, x := range s.d.State.Members() {
-			if x.ID != s.d.Offices.Self() {
+	if s.h.Company.CheckCanAdminister() != nil {
+		for _, x := range s.h.Company.State().Members() {
+			if x.ID != s.h.Offices.Self() {
 				out.Unreachable = append(out.Unreachable, x.Name)
 			}
 		}
 	}
 	if q.Office != "" {
-		out.Unreachable = slices.DeleteFunc(out.Unreachable, func(name string) bool { return name != s.d.State.NodeName(sel.office) })
+		out.Unreachable = slices.DeleteFunc(out.Unreachable, func(name string) bool { return name != s.h.Company.State().NodeName(sel.office) })
 	}
 	for i, r := range out.References {
 		switch r.Kind {
@@ -101,18 +102,18 @@ func (s *Service) List(ctx context.Context, q apitypes.ReferenceQuery) (apitypes
 // api.OfficeReferences.
 func (s *Service) listLocal(ctx context.Context, q apitypes.ReferenceQuery) ([]apitypes.Reference, error) {
 	sel, err := s.parse(ctx, q)
-	if err = cmp.Or(s.d.CheckStarted(), err); err != nil {
+	if err = cmp.Or(s.h.Lifecycle.CheckStarted(), err); err != nil {
 		return nil, err
 	}
 	var search []*domain.User
 	if q.Domain != "" {
-		search = s.d.State.Users()
+		search = s.h.Company.State().Users()
 	} else if sel.user != nil {
 		search = []*domain.User{sel.user}
 	}
 	found := newTable()
 	for _, u := range search {
-		if u.Home != s.d.Offices.Self() {
+		if u.Home != s.h.Offices.Self() {
 			continue
 		}
 		refs, err := s.collect(u, searchMailbox)
@@ -157,14 +158,14 @@ func (s *Service) find(t *table, sel selection) (out []part.Reference) {
 		}
 		return out
 	case sel.Address != "":
-		key := s.d.State.AddressKey(sel.Address)
-		return slices.DeleteFunc(t.pointingAt(sel.owner), func(r part.Reference) bool { return s.d.State.AddressKey(r.Target) != key })
+		key := s.h.Company.State().AddressKey(sel.Address)
+		return slices.DeleteFunc(t.pointingAt(sel.owner), func(r part.Reference) bool { return s.h.Company.State().AddressKey(r.Target) != key })
 	}
 	for _, refs := range t.byHolder {
 		for _, r := range refs {
 			host := r.Target[strings.LastIndexByte(r.Target, '@')+1:]
 			if sel.Domain != "" && mesh.DomainKey(host) == mesh.DomainKey(sel.Domain) ||
-				sel.Office != "" && r.Office == s.d.State.NodeName(sel.office) {
+				sel.Office != "" && r.Office == s.h.Company.State().NodeName(sel.office) {
 				out = append(out, r)
 			}
 		}
@@ -178,10 +179,10 @@ func (s *Service) containers(user mesh.ID) (aliases, groups []mesh.ID) {
 	t := s.companyTable()
 	for todo := []mesh.ID{user}; len(todo) > 0; todo = todo[1:] {
 		for holder := range t.holders[todo[0]] {
-			if a, ok := s.d.State.Alias(holder); ok && len(a.Targets) == 1 && todo[0] == user {
+			if a, ok := s.h.Company.State().Alias(holder); ok && len(a.Targets) == 1 && todo[0] == user {
 				aliases = append(aliases, holder)
 			}
-			g, ok := s.d.State.Group(holder)
+			g, ok := s.h.Company.State().Group(holder)
 			if ok && !slices.Contains(groups, holder) && slices.Contains(g.Members, domain.Target{ID: todo[0]}) {
 				groups, todo = append(groups, holder), append(todo, holder)
 			}

@@ -7,68 +7,45 @@ package references
 
 import (
 	"context"
-	"log/slog"
 	"strings"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
-	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// Company gives access to the company's users and offices.
-type Company interface {
-	// NodeByName finds an office by a name that an administrator entered.
-	NodeByName(name string) (*domain.Node, error)
+// Accounts finds users. Package accounts implements it.
+type Accounts interface {
 	// ResolveName returns the address of the user or group with the given address or unique name.
 	ResolveName(name string) (string, error)
-	// CheckOfficeAccess returns an error if the caller may not manage the users of an office.
-	CheckOfficeAccess(context.Context, mesh.NodeID) error
 	// CanTakeOver reports whether a user can take over a departing colleague's responsibilities.
 	// That requires a person who can sign in.
 	CanTakeOver(*domain.User) bool
-	// CheckCanAdminister returns an error if this office may not administer the company, which includes
-	// querying the other offices. Only offices that can become the master may do so.
-	CheckCanAdminister() error
-}
-
-// Offices identifies this office and calls API operations at the other offices.
-type Offices interface {
-	api.Offices
-	// Self returns this node's ID.
-	Self() mesh.NodeID
 }
 
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	// State is this node's copy of the replicated company configuration.
-	State   *domain.Machine
-	Company Company
-	Offices Offices
+	Accounts Accounts
 	// Parts returns all features that are registered with the node. Each can report and rewrite the
 	// addresses that it stores.
 	Parts func() []part.Part
-	// Rows returns this office's key-value store. It is not called before the store is open.
-	Rows func() *rows.Store
-	// CheckStarted returns an error until this office's storage is open.
-	CheckStarted func() error
 	// IsForwardingBlocked reports whether the company forbids forwarding to an address.
 	IsForwardingBlocked func(address string) bool
-	Log                 *slog.Logger
 }
 
 // Service lists and changes the settings that point at a user, address or office, such as
 // forwarding, rules and shares. It is safe for concurrent use.
 type Service struct {
+	h       part.Host
 	d       Deps
 	tracker *Tracker
 	index   index
 }
 
 // New returns the Service of a node. It starts no background work.
-func New(d Deps) *Service {
-	return &Service{d: d, tracker: &Tracker{d: d, log: d.Log, wake: make(chan struct{}, 1), boxes: map[mesh.MailboxID]*tracked{}}}
+func New(h part.Host, d Deps) *Service {
+	return &Service{h: h, d: d, tracker: &Tracker{h: h, d: d, log: h.Log, boxes: map[mesh.MailboxID]*tracked{}}}
 }
 
 // Tracker returns the Tracker that keeps the addresses stored in this office's mailboxes up to date.
@@ -92,7 +69,7 @@ func (s *Service) Part() part.Part {
 		MailboxRows: func(m mesh.MailboxID) []string { return []string{rowPrefix(m)} },
 		RegisterData: func() {
 			for _, prefix := range []string{"rules/", "cal/"} {
-				s.d.Rows().Watch(prefix, func(key string, _ []byte) {
+				s.h.Store.Rows().Watch(prefix, func(key string, _ []byte) {
 					id, _, _ := strings.Cut(key[len(prefix):], "/")
 					if m, err := mesh.ParseID(id); err == nil {
 						s.index.invalidate(mesh.MailboxID(m))
@@ -103,7 +80,7 @@ func (s *Service) Part() part.Part {
 		OnArrival: func(ctx context.Context, a *part.Arrival) error { return s.tracker.Update(ctx, a.Recipient.Mailbox) },
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Groups|domain.Aliases|domain.Domains) != 0 {
-				s.tracker.poke()
+				s.tracker.wake.Notify()
 			}
 		},
 		Run: []func(context.Context) error{s.tracker.run},

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -25,9 +26,10 @@ const retryAfter = 10 * time.Second
 // Tracker updates the addresses stored in the settings of this office's mailboxes, such as forwarding addresses.
 // After a rename, each one still reaches the same user or group. It is safe for concurrent use.
 type Tracker struct {
+	h    part.Host
 	d    Deps
 	log  *slog.Logger
-	wake chan struct{}
+	wake task.Signal
 
 	mu      sync.Mutex
 	running bool
@@ -60,17 +62,17 @@ func (t *Tracker) Note(m mesh.MailboxID, addresses []string) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if home, _, _ := t.d.State.Home(m); !t.running || home != t.d.Offices.Self() {
+	if home, _, _ := t.h.Company.State().Home(m); !t.running || home != t.h.Offices.Self() {
 		return
 	}
 	for _, address := range addresses {
-		if b, ok := binding.Bind(t.d.State, address); ok {
+		if b, ok := binding.Bind(t.h.Company.State(), address); ok {
 			box := t.box(m)
 			if box.noted == nil {
 				box.noted = bindings{}
 			}
 			box.noted.add(strings.ToLower(address), b)
-			t.poke()
+			t.wake.Notify()
 		}
 	}
 }
@@ -78,9 +80,9 @@ func (t *Tracker) Note(m mesh.MailboxID, addresses []string) {
 // Current returns the up-to-date form of an address that is stored in mailbox m. If the address's
 // owner has been renamed since it was stored, the result is the owner's new address.
 func (t *Tracker) Current(m mesh.MailboxID, address string) string {
-	bs, _ := readBindings(t.d.Rows(), m) // without bindings, the address means what it says
+	bs, _ := readBindings(t.h.Store.Rows(), m) // without bindings, the address means what it says
 	if b, ok := bs[strings.ToLower(address)]; ok {
-		address, _ = b.Follow(t.d.State, address)
+		address, _ = b.Follow(t.h.Company.State(), address)
 	}
 	return address
 }
@@ -88,7 +90,7 @@ func (t *Tracker) Current(m mesh.MailboxID, address string) string {
 // Update brings the addresses stored in a local mailbox's settings up to date after renames and
 // deletions. It returns at once if the company configuration has not changed since the last call.
 func (t *Tracker) Update(ctx context.Context, m mesh.MailboxID) error {
-	index, _ := t.d.State.Applied()
+	index, _ := t.h.Company.State().Applied()
 	t.mu.Lock()
 	current := t.box(m).checked == index+1
 	t.mu.Unlock()
@@ -109,11 +111,11 @@ func (t *Tracker) update(ctx context.Context, m mesh.MailboxID, found []string) 
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	index, _ := t.d.State.Applied()
-	if u, ok := t.d.State.UserByMailbox(m); !ok || u.Deleted != 0 || u.Home != t.d.Offices.Self() {
+	index, _ := t.h.Company.State().Applied()
+	if u, ok := t.h.Company.State().UserByMailbox(m); !ok || u.Deleted != 0 || u.Home != t.h.Offices.Self() {
 		return nil // a deleted user's data is updated if the user is restored
 	}
-	saved, err := readBindings(t.d.Rows(), m)
+	saved, err := readBindings(t.h.Store.Rows(), m)
 	if errors.Is(err, errUnreadable) {
 		t.log.Warn("replacing unreadable address bindings", "mailbox", m)
 	} else if err != nil {
@@ -128,7 +130,7 @@ func (t *Tracker) update(ctx context.Context, m mesh.MailboxID, found []string) 
 		bs.add(address, b)
 	}
 	for _, address := range found {
-		if b, ok := binding.Bind(t.d.State, address); ok {
+		if b, ok := binding.Bind(t.h.Company.State(), address); ok {
 			bs.add(strings.ToLower(address), b)
 		}
 	}
@@ -153,9 +155,9 @@ func (t *Tracker) update(ctx context.Context, m mesh.MailboxID, found []string) 
 // after each round. A crash in between repeats the round.
 func (t *Tracker) follow(ctx context.Context, m mesh.MailboxID, saved, bs bindings) error {
 	for {
-		index, _ := t.d.State.Applied()
-		changes, next := plan(t.d.State, bs)
-		if now, _ := t.d.State.Applied(); now != index {
+		index, _ := t.h.Company.State().Applied()
+		changes, next := plan(t.h.Company.State(), bs)
+		if now, _ := t.h.Company.State().Applied(); now != index {
 			continue // the plan may mix two configurations
 		}
 		isDone := len(changes.Renamed)+len(changes.Removed) == 0
@@ -218,7 +220,7 @@ func plan(state *domain.Machine, bs bindings) (part.AddressChanges, bindings) {
 }
 
 func (t *Tracker) save(ctx context.Context, m mesh.MailboxID, bs bindings) error {
-	return t.d.Rows().Update(ctx, part.SettingsRows(m), func(tx *rows.Tx) error {
+	return t.h.Store.Rows().Update(ctx, part.SettingsRows(m), func(tx *rows.Tx) error {
 		if len(bs) == 0 {
 			tx.Delete(rowKey(m))
 			return nil
@@ -227,13 +229,6 @@ func (t *Tracker) save(ctx context.Context, m mesh.MailboxID, bs bindings) error
 		tx.Put(rowKey(m), b)
 		return err
 	})
-}
-
-func (t *Tracker) poke() {
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
 }
 
 // run updates the local mailboxes whenever addresses change or are stored. It reads all of a
@@ -245,7 +240,7 @@ func (t *Tracker) run(ctx context.Context) error {
 	t.mu.Unlock()
 	var before directory
 	for {
-		now := directoryOf(t.d.State)
+		now := directoryOf(t.h.Company.State())
 		var retry <-chan time.Time
 		if err := t.updateAll(ctx, !now.extends(before)); err != nil && ctx.Err() == nil {
 			if !errors.Is(err, rows.ErrHeld) { // expected during a move or a takeover
@@ -256,7 +251,7 @@ func (t *Tracker) run(ctx context.Context) error {
 			before = now
 		}
 		select {
-		case <-t.wake:
+		case <-t.wake.C():
 		case <-retry:
 		case <-ctx.Done():
 			return nil
@@ -267,8 +262,8 @@ func (t *Tracker) run(ctx context.Context) error {
 // updateAll returns the last error, after trying every mailbox.
 func (t *Tracker) updateAll(ctx context.Context, addressesChanged bool) (last error) {
 	var unscanned []*domain.User
-	for _, u := range t.d.State.Users() {
-		if u.Home != t.d.Offices.Self() || ctx.Err() != nil {
+	for _, u := range t.h.Company.State().Users() {
+		if u.Home != t.h.Offices.Self() || ctx.Err() != nil {
 			continue
 		}
 		t.mu.Lock()
@@ -286,7 +281,7 @@ func (t *Tracker) updateAll(ctx context.Context, addressesChanged bool) (last er
 		}
 	}
 	for _, u := range unscanned {
-		if len(t.wake) > 0 || ctx.Err() != nil {
+		if len(t.wake.C()) > 0 || ctx.Err() != nil {
 			break // a change takes precedence, and the next pass continues here
 		}
 		if err := t.scan(ctx, u); err != nil {

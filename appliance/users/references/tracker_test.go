@@ -2,17 +2,13 @@ package references
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
-	"log/slog"
 	"strings"
 	"testing"
-	"time"
 
-	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/users/references/binding"
-	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rows"
 	"posthouse/mailstore/rules"
@@ -23,15 +19,11 @@ import (
 
 const hq mesh.NodeID = 1
 
-type thisOffice struct{ api.Offices }
-
-func (thisOffice) Self() mesh.NodeID { return hq }
-
 // fixture is one office at which Petr has rules that name his colleagues.
 type fixture struct {
 	*testing.T
 	state   *domain.Machine
-	index   uint64
+	office  *parttest.Office
 	domain  domain.Domain
 	ids     map[string]mesh.ID
 	petr    mesh.MailboxID
@@ -42,27 +34,16 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{T: t, state: domain.NewMachine(), ids: map[string]mesh.ID{}, domain: domain.Domain{ID: identity.NewID(), Name: "firma.test"}}
-	key, _, err := identity.LoadOrCreate(t.TempDir()+"/node.key", rand.Reader)
-	f.must(err)
-	ring := identity.Keyring{Key: key, Node: hq}
-	f.state.SetKeyring(ring)
-	candidates, err := domain.NewCandidateKey(ring, key.SealKey())
-	f.must(err)
-	admin := domain.Admin{ID: identity.NewID(), Name: "admin"}
-	admin.Verifier, err = domain.SealForCandidates(ring, admin.ID, []byte("secret"), candidates)
-	f.must(err)
+	office := parttest.NewOffice(t)
+	f := &fixture{T: t, office: office, state: office.State, ids: map[string]mesh.ID{},
+		domain: domain.Domain{ID: identity.NewID(), Name: "firma.test"}}
 	petr := f.user("petr")
 	f.petr = petr.Mailbox
-	f.do(&domain.Found{Lineage: mesh.ID{1}, Domain: f.domain, User: petr, Admin: admin, Key: *candidates,
-		Node: domain.AdmitNode{ID: hq, Name: "hq", Key: key.Hash(), Seal: key.SealKey(), Voter: true, Level: domain.Level}})
+	f.do(&domain.PutDomain{Domain: f.domain}, &domain.CreateUser{User: petr})
 	f.do(&domain.CreateUser{User: f.user("eva")}, &domain.CreateUser{User: f.user("ota")})
 	f.ids["sales"], f.ids["team"] = identity.NewID(), identity.NewID()
 	f.do(f.alias("eva"), &domain.PutGroup{Group: domain.Group{ID: f.ids["team"], Address: "team@firma.test"}})
 
-	j := journaltest.NewDisk(t).Open(t)
-	f.rows = rows.New(j, time.Now)
-	log := slog.New(slog.DiscardHandler)
 	declared := part.Part{Name: "rules", References: &part.References{
 		Addresses: func(m mesh.MailboxID) ([]string, error) { return f.rules.Addresses(m) },
 		Rewrite: func(ctx context.Context, m mesh.MailboxID, c part.AddressChanges) error {
@@ -72,10 +53,11 @@ func newFixture(t *testing.T) *fixture {
 			}
 			return err
 		}}}
-	f.tracker = New(Deps{State: f.state, Offices: thisOffice{}, Log: log, Rows: func() *rows.Store { return f.rows },
-		Parts: func() []part.Part { return []part.Part{declared} }}).Tracker()
-	f.rules = rules.New(rules.Deps{Rows: f.rows, Log: log, NoteAddresses: f.tracker.Note})
-	f.must(j.Start(t.Context()))
+	office.Open()
+	h := office.Host()
+	f.rows = office.Rows
+	f.tracker = New(h, Deps{Parts: func() []part.Part { return []part.Part{declared} }}).Tracker()
+	f.rules = rules.New(rules.Deps{Rows: f.rows, Log: h.Log, NoteAddresses: f.tracker.Note})
 	f.tracker.running = true
 	return f
 }
@@ -90,11 +72,7 @@ func (f *fixture) must(err error) {
 func (f *fixture) do(bodies ...domain.Body) {
 	f.Helper()
 	for _, body := range bodies {
-		f.index++
-		c := domain.Command{ID: identity.NewID(), Actor: "admin", Via: hq, At: domain.TimeOf(time.Now()), Body: body}
-		if r, err := f.state.ApplyResult(f.index, 1, c.Encode()); err != nil || r.Code != domain.OK {
-			f.Fatalf("%+v %v", r, err)
-		}
+		f.office.Apply(body)
 	}
 }
 

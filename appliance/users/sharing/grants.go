@@ -104,11 +104,11 @@ func mayName(state *domain.Machine, text string, userID mesh.ID) bool {
 // access. Each call reads the current permissions. The mailbox must be hosted at this office.
 func (s *Mailboxes) GrantsFunc(userID mesh.ID, mailbox mesh.MailboxID) func() []access.Grant {
 	return func() []access.Grant {
-		u, ok := s.State.User(userID)
-		owner, there := s.State.UserByMailbox(mailbox)
-		if !ok || !there || owner.Deleted != 0 || owner.Home != s.Self() {
+		u, ok := s.state.User(userID)
+		owner, there := s.state.UserByMailbox(mailbox)
+		if !ok || !there || owner.Deleted != 0 || owner.Home != s.h.Offices.Self() {
 			return nil
 		}
-		return GrantsOf(s.State, u, owner)
+		return GrantsOf(s.state, u, owner)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
@@ -13,6 +12,8 @@ import (
 	"sync/atomic"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/imapd"
 	"posthouse/mesh"
@@ -22,43 +23,32 @@ import (
 
 // Deps holds the dependencies that the node provides to Mailboxes.
 type Deps struct {
-	// State is the state machine that holds the company's replicated configuration (users, groups,
-	// domains, offices).
-	State *domain.Machine
-	// Self returns this node's ID.
-	Self func() mesh.NodeID
 	// OpenMail opens a mailbox at any office for a user who has access to it.
 	OpenMail func(ctx context.Context, userID mesh.ID, mailbox mesh.MailboxID) (access.Mail, error)
-	// NewTransport returns a transport for HTTP requests to another office on behalf of a user.
-	NewTransport func(to mesh.NodeID, user string) http.RoundTripper
 	// Transfers moves messages between mailboxes.
 	Transfers *access.Transfers
-	Log       *slog.Logger
 }
 
 // Mailboxes opens shared mailboxes alongside a user's own. It is safe for concurrent use.
 type Mailboxes struct {
 	Deps
+	h           part.Host
+	state       *domain.Machine
 	folderCache FolderCache
 	imap        atomic.Pointer[imapd.Server] // set while the listeners are running
-	changed     chan struct{}                // a token: permissions may have changed
+	changed     task.Signal                  // permissions may have changed
 }
 
 // New returns the service that gives users access to shared mailboxes and shared folders. Call
 // SetIMAPServer and Run to serve IMAP sessions.
-func New(d Deps) *Mailboxes { return &Mailboxes{Deps: d, changed: make(chan struct{}, 1)} }
+func New(h part.Host, d Deps) *Mailboxes { return &Mailboxes{Deps: d, h: h, state: h.Company.State()} }
 
 // SetIMAPServer sets the server that handles sessions in the shared mailboxes hosted at this
 // office.
 func (s *Mailboxes) SetIMAPServer(server *imapd.Server) { s.imap.Store(server) }
 
 // NotifyChanged signals that permissions may have changed. It does not block.
-func (s *Mailboxes) NotifyChanged() {
-	select {
-	case s.changed <- struct{}{}:
-	default: // a notification is already pending
-	}
-}
+func (s *Mailboxes) NotifyChanged() { s.changed.Notify() }
 
 // IMAPMailboxes returns the shared mailboxes that a user can open over IMAP. The IMAP server lists
 // them next to the user's own folders.
@@ -67,7 +57,7 @@ func (s *Mailboxes) IMAPMailboxes(user string) (all []imapd.Shared) {
 	if err != nil {
 		return nil // a session in a shared mailbox
 	}
-	for _, b := range AccessibleMailboxes(s.State, userID) {
+	for _, b := range AccessibleMailboxes(s.state, userID) {
 		open := func(ctx context.Context) (access.Mail, error) { return s.OpenMail(ctx, userID, b.Mailbox) }
 		all = append(all, imapd.Shared{Name: b.Name, Mail: open, Mailbox: b.Mailbox, Mover: s.mover(userID),
 			IsPartial: b.Permission == NoAccess, ReadOnly: b.Permission == ReadOnly, Folders: s.folders(userID, b, open),
@@ -79,23 +69,23 @@ func (s *Mailboxes) IMAPMailboxes(user string) (all []imapd.Shared) {
 
 // dial opens a user's IMAP session in a mailbox at any office.
 func (s *Mailboxes) dial(ctx context.Context, userID mesh.ID, box AccessibleMailbox) (io.ReadWriteCloser, error) {
-	u, ok := s.State.User(userID)
+	u, ok := s.state.User(userID)
 	if !ok {
 		return nil, access.ErrForbidden
 	}
-	if box.Home != s.Self() {
+	if box.Home != s.h.Offices.Self() {
 		path := MailboxPath
 		if box.Permission == NoAccess {
 			path = FoldersPath
 		}
-		c, err := Dial(ctx, s.NewTransport(box.Home, u.Address), path, box.Mailbox)
+		c, err := Dial(ctx, s.h.Offices.Transport(box.Home, u.Address), path, box.Mailbox)
 		switch {
 		case errors.Is(err, ErrUnsupported):
 			err = transport.Faultf(454, "4.7.0", "%s is hosted at %s, which runs an older version: update that office first", box.Address,
-				s.State.OfficeName(box.Home))
+				s.state.OfficeName(box.Home))
 		case err != nil:
 			err = &transport.Fault{Code: 454, Enhanced: "4.7.0", Cause: err,
-				Text: fmt.Sprintf("%s is hosted at %s, which is not responding", box.Address, s.State.OfficeName(box.Home))}
+				Text: fmt.Sprintf("%s is hosted at %s, which is not responding", box.Address, s.state.OfficeName(box.Home))}
 		}
 		return c, err
 	}
@@ -119,7 +109,7 @@ func (s *Mailboxes) Handlers() map[string]http.Handler {
 	for path, open := range map[string]func(*domain.User, mesh.MailboxID) (func(net.Conn), error){MailboxPath: s.session,
 		FoldersPath: s.grantedSession} {
 		all[path] = Handler(path, func(ctx context.Context, mailbox mesh.MailboxID) (func(net.Conn), error) {
-			u, ok := s.State.Login(apitypes.ActorFromContext(ctx).Name)
+			u, ok := s.state.Login(apitypes.ActorFromContext(ctx).Name)
 			if !ok {
 				return nil, access.ErrForbidden
 			}
@@ -133,12 +123,12 @@ func (s *Mailboxes) Handlers() map[string]http.Handler {
 // user's permission is unchanged.
 func (s *Mailboxes) session(u *domain.User, mailbox mesh.MailboxID) (func(net.Conn), error) {
 	permission := func() Permission {
-		userID, ok := s.State.User(u.ID)
-		box, there := s.State.UserByMailbox(mailbox)
-		if !ok || !there || box.Deleted != 0 || box.Home != s.Self() {
+		userID, ok := s.state.User(u.ID)
+		box, there := s.state.UserByMailbox(mailbox)
+		if !ok || !there || box.Deleted != 0 || box.Home != s.h.Offices.Self() {
 			return NoAccess
 		}
-		return PermissionOf(s.State, userID, box)
+		return PermissionOf(s.state, userID, box)
 	}
 	initial := permission()
 	if initial == NoAccess {
@@ -176,7 +166,7 @@ func (s *Mailboxes) OpenCombined(ctx context.Context, userID mesh.ID, mailbox me
 		return nil, err
 	}
 	var others []access.MountedMailbox
-	for _, b := range AccessibleMailboxes(s.State, userID) {
+	for _, b := range AccessibleMailboxes(s.state, userID) {
 		others = append(others, s.Attachable(userID, b))
 	}
 	return access.Join(own, others), nil
@@ -191,7 +181,7 @@ func (s *Mailboxes) Attachable(userID mesh.ID, b AccessibleMailbox) access.Mount
 }
 
 func (s *Mailboxes) mover(userID mesh.ID) access.Mover {
-	u, ok := s.State.User(userID)
+	u, ok := s.state.User(userID)
 	if !ok {
 		return access.Mover{}
 	}
@@ -209,7 +199,7 @@ func (s *Mailboxes) folders(userID mesh.ID, b AccessibleMailbox, open func(conte
 	return func(ctx context.Context) []access.Folder {
 		all, err := s.folderCache.Folders(ctx, key, open)
 		if err != nil {
-			s.Log.Info("using cached folder list of shared mailbox", "mailbox", b.Address, "err", err)
+			s.h.Log.Info("using cached folder list of shared mailbox", "mailbox", b.Address, "err", err)
 		}
 		return all
 	}
@@ -219,7 +209,7 @@ func (s *Mailboxes) folders(userID mesh.ID, b AccessibleMailbox, open func(conte
 func (s *Mailboxes) Run(ctx context.Context) error {
 	for {
 		select {
-		case <-s.changed:
+		case <-s.changed.C():
 		case <-ctx.Done():
 			return nil
 		}
