@@ -76,8 +76,8 @@ func (acc *Accounts) changingUser(ctx context.Context, r apitypes.UserChange) (a
 		return apitypes.Confirmation{Text: fmt.Sprintf("%s will get a new password and will be signed out everywhere.", DisplayName(u)),
 			Lines: lost, ActionLabel: "Reset password"}, nil
 	case r.Disabled != nil && !*r.Disabled && gone(u):
-		return apitypes.Confirmation{Text: fmt.Sprintf("%s has left the company. Enabling sign-in undoes the offboarding.", DisplayName(u)),
-			ActionLabel: "Undo offboarding"}, nil
+		return apitypes.Confirmf("%s has left the company. Enabling sign-in undoes the offboarding.", DisplayName(u)).
+			WithAction("Undo offboarding"), nil
 	case r.NewAddress == nil || acc.same(u.Address, *r.NewAddress):
 		return q, nil
 	}
@@ -124,19 +124,22 @@ func (acc *Accounts) settingHome(ctx context.Context, r apitypes.UserChange) (ap
 	}
 	home, err := acc.h.Company.NodeByName(*r.Home)
 	if err == nil && acc.joinsHost(u, home.ID) {
-		return apitypes.Confirmation{Text: fmt.Sprintf("%s will get the automatic groups and access rules of the office %s.", u.Address,
-			home.Name), ActionLabel: "Change the office", SuccessMessage: u.Address + " now has a mailbox at " + home.Name + "."}, nil
+		return apitypes.Confirmf("%s will get the automatic groups and access rules of the office %s.", u.Address, home.Name).
+			WithAction("Change the office").
+			WithSuccess("%s now has a mailbox at %s.", u.Address, home.Name), nil
 	}
 	if was, ok := acc.state.Node(u.Home); err != nil || home.ID == u.Home || ok && was.Member() { // the last is refused
 		return apitypes.Confirmation{}, err
 	}
 	if uses, err := acc.usesReplica(ctx, u, home.ID); err != nil || uses {
-		return apitypes.Confirmation{Text: fmt.Sprintf("%s will be recovered from the replica at the office %s.", u.Address, home.Name),
-			ActionLabel: "Use the replica", SuccessMessage: u.Address + " now has a mailbox at " + home.Name + "."}, err
+		return apitypes.Confirmf("%s will be recovered from the replica at the office %s.", u.Address, home.Name).
+			WithAction("Use the replica").
+			WithSuccess("%s now has a mailbox at %s.", u.Address, home.Name), err
 	}
-	return apitypes.Confirmation{Text: fmt.Sprintf("%s will get a new, empty mailbox at the office %s. The old mail can be restored from a "+
-		"backup, or will be recovered if the office %s rejoins.", u.Address, home.Name, acc.state.NodeName(u.Home)),
-		ActionLabel: "Create empty mailbox", SuccessMessage: u.Address + " now has a mailbox at " + home.Name + "."}, nil
+	return apitypes.Confirmf("%s will get a new, empty mailbox at the office %s. The old mail can be restored from a "+
+		"backup, or will be recovered if the office %s rejoins.", u.Address, home.Name, acc.state.NodeName(u.Home)).
+		WithAction("Create empty mailbox").
+		WithSuccess("%s now has a mailbox at %s.", u.Address, home.Name), nil
 }
 
 func (acc *Accounts) deletingRoom(_ context.Context, address string) (apitypes.Confirmation, error) {
@@ -144,9 +147,10 @@ func (acc *Accounts) deletingRoom(_ context.Context, address string) (apitypes.C
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	return apitypes.Confirmation{Text: fmt.Sprintf("%s will no longer be bookable, and invitations to it will be rejected. "+
-		"Existing bookings remain in users' calendars. You can undo this within 30 days.", u.Address),
-		ActionLabel: "Delete " + u.Address, SuccessMessage: u.Address + " was deleted."}, nil
+	return apitypes.Confirmf("%s will no longer be bookable, and invitations to it will be rejected. "+
+		"Existing bookings remain in users' calendars. You can undo this within 30 days.", u.Address).
+		WithAction("Delete %s", u.Address).
+		WithSuccess("%s was deleted.", u.Address), nil
 }
 
 func (acc *Accounts) deletingGroup(ctx context.Context, address string) (apitypes.Confirmation, error) {
@@ -157,9 +161,10 @@ func (acc *Accounts) deletingGroup(ctx context.Context, address string) (apitype
 	if err := acc.mayChangeGroup(g); err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	q := apitypes.Confirmation{Text: fmt.Sprintf("Mail to the group %s (%s) will be rejected. This cannot be undone.", g.Address,
-		apitypes.Pluralize(len(acc.apiGroup(g).Members), "member", "members")),
-		ActionLabel: "Delete " + g.Address, SuccessMessage: g.Address + " was deleted."}
+	q := apitypes.Confirmf("Mail to the group %s (%s) will be rejected. This cannot be undone.", g.Address,
+		apitypes.Pluralize(len(acc.apiGroup(g).Members), "member", "members")).
+		WithAction("Delete %s", g.Address).
+		WithSuccess("%s was deleted.", g.Address)
 	return q, acc.addRemoval(ctx, &q, g.Address, false)
 }
 
@@ -172,9 +177,9 @@ func (acc *Accounts) deletingAlias(ctx context.Context, address string) (apitype
 		}
 		ownerStays = len(a.Targets) == 1 && binding.PrimaryAddress(acc.state, a.Targets[0].ID) != ""
 	}
-	q := apitypes.Confirmation{Text: fmt.Sprintf("Mail to %s will be rejected. This cannot be undone.", address),
-		ActionLabel:    "Delete " + address,
-		SuccessMessage: address + " was deleted."}
+	q := apitypes.Confirmf("Mail to %s will be rejected. This cannot be undone.", address).
+		WithAction("Delete %s", address).
+		WithSuccess("%s was deleted.", address)
 	return q, acc.addRemoval(ctx, &q, address, ownerStays)
 }
 
@@ -183,9 +188,9 @@ func (acc *Accounts) deletingDevice(_ context.Context, name string) (apitypes.Co
 	if r == nil {
 		return apitypes.Confirmation{}, apitypes.Errorf(apitypes.NotFound, "device.unknown", "Device %s does not exist.", name)
 	}
-	return apitypes.Confirmation{Text: fmt.Sprintf("Device %s (%s) will no longer be able to send mail.", r.Name, r.CIDR),
-		ActionLabel:    "Delete " + r.Name,
-		SuccessMessage: r.Name + " was deleted."}, nil
+	return apitypes.Confirmf("Device %s (%s) will no longer be able to send mail.", r.Name, r.CIDR).
+		WithAction("Delete %s", r.Name).
+		WithSuccess("%s was deleted.", r.Name), nil
 }
 
 func (acc *Accounts) deletingAdministrator(_ context.Context, name string) (apitypes.Confirmation, error) {
@@ -199,7 +204,8 @@ func (acc *Accounts) deletingAdministrator(_ context.Context, name string) (apit
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	return apitypes.Confirmation{Text: fmt.Sprintf("%s will be signed out immediately and will no longer be able to sign in. %s.", a.Name,
-		apitypes.Pluralize(len(acc.state.Admins())-1, "administrator remains", "administrators remain")),
-		ActionLabel: "Delete administrator " + a.Name, SuccessMessage: a.Name + " is no longer an administrator."}, nil
+	return apitypes.Confirmf("%s will be signed out immediately and will no longer be able to sign in. %s.", a.Name,
+		apitypes.Pluralize(len(acc.state.Admins())-1, "administrator remains", "administrators remain")).
+		WithAction("Delete administrator %s", a.Name).
+		WithSuccess("%s is no longer an administrator.", a.Name), nil
 }

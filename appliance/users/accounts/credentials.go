@@ -61,8 +61,8 @@ func (acc *Accounts) CheckCanResetCredentials(ctx context.Context, u *domain.Use
 		return RefuseList(u)
 	}
 	if acc.isOwnMailbox(ctx, u) {
-		return &apitypes.Error{Kind: apitypes.Denied, Code: "two-factor.own", Text: "You cannot reset your own two-factor authentication.",
-			NextStep: "Ask another administrator, or run this as root at a master candidate: posthouse user two-factor reset " + u.Address}
+		return apitypes.Errorf(apitypes.Denied, "two-factor.own", "You cannot reset your own two-factor authentication.").
+			WithNext("Ask another administrator, or run this as root at a master candidate: posthouse user two-factor reset %s", u.Address)
 	}
 	if err := acc.h.Company.CheckCanAdminister(); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -23,9 +24,10 @@ type Source struct {
 // created in Posthouse.
 func (acc *Accounts) DirectoryName(u mesh.ID) string { return acc.d.SourceOf(u).Name }
 
-func fromDirectory(what, directory string) error {
-	return &apitypes.Error{Kind: apitypes.Conflict, Code: "directory.owns", Text: what + " in the directory " + directory + ".",
-		NextStep: "Make the change in the directory. It takes effect here within 5 minutes, or immediately if you run posthouse directory sync."}
+// fromDirectory refuses a change that only a directory can make.
+func fromDirectory(reason *phrase.Message) error {
+	return apitypes.Errorf(apitypes.Conflict, "directory.owns", "%v", reason).
+		WithNext("Make the change in the directory. It takes effect here within 5 minutes, or immediately if you run posthouse directory sync.")
 }
 
 // mayChange refuses what the user's directory decides.
@@ -37,11 +39,12 @@ func (acc *Accounts) mayChange(u *domain.User, r *apitypes.UserChange) error {
 	case s.Name == "":
 		return nil
 	case r.Name != nil || r.Password != nil || r.NewAddress != nil:
-		return fromDirectory("The name, address and password of "+u.Address+" are managed", s.Name)
+		return fromDirectory(phrase.New("The name, address and password of %s are managed in the directory %s.", u.Address, s.Name))
 	case r.Title != nil || r.Phone != nil || r.Mobile != nil || r.Location != nil:
-		return fromDirectory("The job title, phone numbers and location of "+u.Address+" are managed", s.Name)
+		return fromDirectory(phrase.New("The job title, phone numbers and location of %s are managed in the directory %s.",
+			u.Address, s.Name))
 	case r.Disabled != nil && !*r.Disabled && s.IsDisabled:
-		return fromDirectory(u.Address+" is disabled", s.Name)
+		return fromDirectory(phrase.New("%s is disabled in the directory %s.", u.Address, s.Name))
 	}
 	return nil
 }
@@ -49,14 +52,14 @@ func (acc *Accounts) mayChange(u *domain.User, r *apitypes.UserChange) error {
 // mayDelete refuses to delete who would be there again after the next comparison.
 func (acc *Accounts) mayDelete(u *domain.User) error {
 	if s := acc.d.SourceOf(u.ID); s.Name != "" && !s.IsRemoved {
-		return fromDirectory(u.Address+" still exists", s.Name)
+		return fromDirectory(phrase.New("%s still exists in the directory %s.", u.Address, s.Name))
 	}
 	return nil
 }
 
 func (acc *Accounts) mayChangeGroup(g *domain.Group) error {
 	if s := acc.d.SourceOf(g.ID); s.Name != "" {
-		return fromDirectory("The members of "+g.Address+" are managed", s.Name)
+		return fromDirectory(phrase.New("The members of %s are managed in the directory %s.", g.Address, s.Name))
 	}
 	return nil
 }

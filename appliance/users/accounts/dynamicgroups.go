@@ -2,7 +2,6 @@ package accounts
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -160,9 +159,8 @@ func (acc *Accounts) fillsItself(g *domain.Group, f filling) error {
 	if f.office != 0 {
 		who = "all users at " + acc.state.NodeName(f.office)
 	}
-	return &apitypes.Error{Kind: apitypes.Conflict, Code: "group.fills", Text: fmt.Sprintf("Membership of %s is automatic and includes %s.",
-		g.Address, who),
-		NextStep: "To manage the members manually: posthouse group set " + g.Address + " --by-hand"}
+	return apitypes.Errorf(apitypes.Conflict, "group.fills", "Membership of %s is automatic and includes %s.", g.Address, who).
+		WithNext("To manage the members manually: posthouse group set %s --by-hand", g.Address)
 }
 
 // sameMembers reports whether two lists of addresses have the same ones.

@@ -3,7 +3,6 @@ package accounts
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -241,9 +240,9 @@ func (acc *Accounts) aliases() map[mesh.ID][]string {
 func (acc *Accounts) CreateAlias(ctx context.Context, r apitypes.Alias) (apitypes.Alias, error) {
 	// "*@company.com" and "@company.com" are how other servers write a catch-all.
 	if name, dom, ok := strings.Cut(r.Address, "@"); ok && (name == "*" || name == "") && dom != "" {
-		return apitypes.Alias{}, &apitypes.Error{Kind: apitypes.Usage, Code: "alias.catch-all",
-			Text:     "An alias must be a single address. To receive mail for all unknown addresses in a domain, set a catch-all address.",
-			NextStep: fmt.Sprintf("posthouse domain set %s --catch-all %s", dom, r.Target)}
+		return apitypes.Alias{}, apitypes.Errorf(apitypes.Usage, "alias.catch-all",
+			"An alias must be a single address. To receive mail for all unknown addresses in a domain, set a catch-all address.").
+			WithNext("posthouse domain set %s --catch-all %s", dom, r.Target)
 	}
 	return acc.putAlias(ctx, identity.NewID(), r.Address, r.Target)
 }
@@ -274,9 +273,9 @@ func (acc *Accounts) alias(address string) (*domain.Alias, error) {
 		}
 	}
 	if u, ok := acc.further(address); ok {
-		return nil, &apitypes.Error{Kind: apitypes.Conflict, Code: "alias.own",
-			Text:     fmt.Sprintf("%s is a personal alias of %s and cannot be reassigned.", address, u.Address),
-			NextStep: "To make the address available to another user: posthouse alias delete " + address}
+		return nil, apitypes.Errorf(apitypes.Conflict, "alias.own", "%s is a personal alias of %s and cannot be reassigned.", address,
+			u.Address).
+			WithNext("To make the address available to another user: posthouse alias delete %s", address)
 	}
 	return nil, apitypes.Errorf(apitypes.NotFound, "alias.unknown", "Alias %s does not exist.", address)
 }

@@ -3,7 +3,6 @@ package accounts
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
@@ -36,9 +35,8 @@ func ParseListAddress(address string) (mesh.Address, error) {
 // RefuseList returns an error saying that u is a mailing list; it never returns nil. Operations that
 // apply only to users or shared mailboxes use it to refuse a list.
 func RefuseList(u *domain.User) error {
-	return &apitypes.Error{Kind: apitypes.Usage, Code: "user.list",
-		Text:     fmt.Sprintf("%s is a mailing list, so this action does not apply to it.", u.Address),
-		NextStep: "To see its settings: posthouse mailing-list show " + u.Address}
+	return apitypes.Errorf(apitypes.Usage, "user.list", "%s is a mailing list, so this action does not apply to it.", u.Address).
+		WithNext("To see its settings: posthouse mailing-list show %s", u.Address)
 }
 
 // ResolveColleagues returns the IDs of the users and groups with the given names or addresses. It

@@ -42,8 +42,8 @@ func (acc *Accounts) whom(names []string) ([]string, error) {
 		case len(found) == 1:
 			out[i] = found[0].address
 		case len(found) == 0:
-			return nil, &apitypes.Error{Kind: apitypes.Usage, Code: "name.unknown", Text: fmt.Sprintf("No user or group is named %s.", out[i]),
-				NextStep: "For an external recipient, enter the full email address."}
+			return nil, apitypes.Errorf(apitypes.Usage, "name.unknown", "No user or group is named %s.", out[i]).
+				WithNext("For an external recipient, enter the full email address.")
 		default:
 			var lines []string
 			for _, x := range found[:min(len(found), maxNamesakes)] {
@@ -52,9 +52,9 @@ func (acc *Accounts) whom(names []string) ([]string, error) {
 			if more := len(found) - maxNamesakes; more > 0 {
 				lines = append(lines, fmt.Sprintf("%d more", more))
 			}
-			return nil, &apitypes.Error{Kind: apitypes.Usage, Code: "name.several",
-				Text:     fmt.Sprintf("More than one user or group matches %s: %s.", out[i], apitypes.FormatList(lines)),
-				NextStep: "Enter the email address instead of the name."}
+			return nil, apitypes.Errorf(apitypes.Usage, "name.several", "More than one user or group matches %s: %s.", out[i],
+				apitypes.FormatList(lines)).
+				WithNext("Enter the email address instead of the name.")
 		}
 	}
 	return out, nil

@@ -208,24 +208,24 @@ func (acc *Accounts) askingToLeave(ctx context.Context, r apitypes.Offboarding) 
 		return apitypes.Confirmation{}, err
 	}
 	l.Rules = acc.ruleSummary(ctx, u)
-	q := apitypes.Confirmation{Text: DisplayName(u) +
-		" will be signed out immediately and will no longer be able to sign in. You can undo all of these changes.", Lines: l.Describe(),
-		ActionLabel: "Close account for " + DisplayName(u), SuccessMessage: DisplayName(u) + " has been offboarded."}
+	name := DisplayName(u)
+	q := apitypes.Confirmf("%s will be signed out immediately and will no longer be able to sign in. You can undo all of these changes.",
+		name).WithAction("Close account for %s", name).WithSuccess("%s has been offboarded.", name)
+	q.Lines = l.Describe()
 	if hasCredentials(u) {
-		q.Text = DisplayName(u) + " will be signed out immediately and will no longer be able to sign in. " +
-			"You can undo these changes, except for the removal of app passwords and second factors."
+		q = q.WithText("%s will be signed out immediately and will no longer be able to sign in. "+
+			"You can undo these changes, except for the removal of app passwords and second factors.", name)
 		q.Lines = append(describeRemoval(u), q.Lines...)
 	}
 	switch {
 	case gone(u):
-		q.Text = DisplayName(u) + " has already left the company. The following will apply from now on:"
-		q.ActionLabel, q.SuccessMessage = "Change mail routing for "+DisplayName(u), "The offboarding settings were changed."
+		q = q.WithText("%s has already left the company. The following will apply from now on:", name).
+			WithAction("Change mail routing for %s", name).WithSuccess("The offboarding settings were changed.")
 	case r.LastDay != "":
-		q.Text = fmt.Sprintf("Nothing changes for %s until the end of %s. Sign-in will then be disabled, and the following will happen "+
-			"automatically:", DisplayName(u),
-			apitypes.FormatDate(r.LastDay))
-		q.ActionLabel = "Schedule offboarding for " + DisplayName(u)
-		q.SuccessMessage = DisplayName(u) + " will leave the company on " + apitypes.FormatDate(r.LastDay) + "."
+		day := apitypes.FormatDate(r.LastDay)
+		q = q.WithText("Nothing changes for %s until the end of %s. Sign-in will then be disabled, and the following will happen "+
+			"automatically:", name, day).
+			WithAction("Schedule offboarding for %s", name).WithSuccess("%s will leave the company on %s.", name, day)
 	}
 	if err = acc.addDeparture(ctx, &q, u, false); r.LastDay != "" {
 		q.HandoverFrom = "" // the user is still in charge until the last day
@@ -347,8 +347,8 @@ func (acc *Accounts) UndoOffboarding(ctx context.Context, address string) (apity
 	}
 	was, left := formerOf(u)
 	if !left {
-		return apitypes.User{}, &apitypes.Error{Kind: apitypes.Conflict, Code: "user.here", Text: u.Address + " has not left the company.",
-			NextStep: "To enable sign-in again: posthouse user enable " + u.Address}
+		return apitypes.User{}, apitypes.Errorf(apitypes.Conflict, "user.here", "%s has not left the company.", u.Address).
+			WithNext("To enable sign-in again: posthouse user enable %s", u.Address)
 	}
 	if err := acc.mayChange(u, &apitypes.UserChange{Disabled: &was.Disabled}); err != nil {
 		return apitypes.User{}, err

@@ -228,9 +228,9 @@ func (acc *Accounts) checkRankOf(ctx context.Context, addresses ...string) error
 		}
 		id, _ := LinkedAdminID(u)
 		if slices.ContainsFunc(acc.state.Admins(), func(a *domain.Admin) bool { return a.ID == id && outranks(acc.Actor(a).Role, caller) }) {
-			return cmp.Or(acc.CheckOfficeAccess(ctx, u.Home), error(&apitypes.Error{Kind: apitypes.Denied, Code: "denied.administrator",
-				Text:     DisplayName(u) + " has an administrator role for the whole company.",
-				NextStep: "Ask a company administrator to make this change."}))
+			return cmp.Or(acc.CheckOfficeAccess(ctx, u.Home), error(apitypes.Errorf(apitypes.Denied, "denied.administrator",
+				"%s has an administrator role for the whole company.", DisplayName(u)).
+				WithNext("Ask a company administrator to make this change.")))
 		}
 	}
 	return nil

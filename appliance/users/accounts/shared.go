@@ -108,9 +108,8 @@ func (acc *Accounts) withChange(m sharing.Mailbox, r *apitypes.SharedMailboxChan
 		m.EveryoneCanRead = *r.ReadableByAll
 	}
 	if max(len(m.Members), len(m.Readers)) > sharing.MaxMembers {
-		return m, &apitypes.Error{Kind: apitypes.Usage, Code: "shared.members", Text: fmt.Sprintf("You can specify at most %d members.",
-			sharing.MaxMembers),
-			NextStep: "Use a group instead: posthouse group add"}
+		return m, apitypes.Errorf(apitypes.Usage, "shared.members", "You can specify at most %d members.", sharing.MaxMembers).
+			WithNext("Use a group instead: posthouse group add")
 	}
 	return m, nil
 }
@@ -201,13 +200,11 @@ func (acc *Accounts) holder(ctx context.Context, address string) (h holder, err 
 		case IsList(u):
 			return h, RefuseList(u)
 		case is:
-			return h, &apitypes.Error{Kind: apitypes.Conflict, Code: "shared.exists",
-				Text:     fmt.Sprintf("%s is already a shared mailbox.", u.Address),
-				NextStep: "To change it: posthouse shared set " + u.Address}
+			return h, apitypes.Errorf(apitypes.Conflict, "shared.exists", "%s is already a shared mailbox.", u.Address).
+				WithNext("To change it: posthouse shared set %s", u.Address)
 		case room || !acc.same(u.Address, address):
-			return h, &apitypes.Error{Kind: apitypes.Conflict, Code: "shared.taken", Text: fmt.Sprintf("The address %s belongs to %s.",
-				address, u.Address),
-				NextStep: "To make the address available: posthouse alias delete " + address}
+			return h, apitypes.Errorf(apitypes.Conflict, "shared.taken", "The address %s belongs to %s.", address, u.Address).
+				WithNext("To make the address available: posthouse alias delete %s", address)
 		}
 		h.person, h.name = u, u.Name
 		return h, acc.CheckOfficeAccess(ctx, u.Home)
@@ -361,13 +358,13 @@ func (acc *Accounts) sharedChange(r *apitypes.SharedMailboxChange) (*domain.Upda
 		m, ok = sharing.MailboxOf(u)
 	}
 	if !ok {
-		return nil, &apitypes.Error{Kind: apitypes.NotFound, Code: "shared.unknown",
-			Text: fmt.Sprintf("Shared mailbox %s does not exist.", r.Address), NextStep: "To create it: posthouse shared add " + r.Address}
+		return nil, apitypes.Errorf(apitypes.NotFound, "shared.unknown", "Shared mailbox %s does not exist.", r.Address).
+			WithNext("To create it: posthouse shared add %s", r.Address)
 	}
 	if r.Home != nil && *r.Home != acc.state.NodeName(u.Home) {
-		return nil, &apitypes.Error{Kind: apitypes.Usage, Code: "shared.move",
-			Text:     fmt.Sprintf("%s is hosted at %s. To change its home office, move the mailbox.", u.Address, acc.state.NodeName(u.Home)),
-			NextStep: fmt.Sprintf("posthouse move %s --to %s", u.Address, *r.Home)}
+		return nil, apitypes.Errorf(apitypes.Usage, "shared.move", "%s is hosted at %s. To change its home office, move the mailbox.",
+			u.Address, acc.state.NodeName(u.Home)).
+			WithNext("posthouse move %s --to %s", u.Address, *r.Home)
 	}
 	m, err := acc.withChange(m, r)
 	if err != nil {
@@ -386,28 +383,28 @@ func (acc *Accounts) creatingShared(ctx context.Context, r apitypes.SharedMailbo
 		return q, err
 	}
 	for _, a := range now.outside {
-		q.Lines = append(q.Lines, fmt.Sprintf("%s will no longer receive mail sent to this address.", a))
+		q = q.WithLine("%s will no longer receive mail sent to this address.", a)
 	}
 	switch {
 	case now.person != nil:
-		q.Text = fmt.Sprintf("%s is the mailbox of %s, who will no longer be able to sign in. "+
+		q = q.WithText("%s is the mailbox of %s, who will no longer be able to sign in. "+
 			"The members will be able to read all existing and new mail.",
 			now.person.Address, DisplayName(now.person))
 		q.Lines = append(q.Lines, acc.ruleSummary(ctx, now.person).DescribePause()...)
-		q.Lines = append(q.Lines, "To restore sign-in later: posthouse user enable "+now.person.Address)
-		q.ActionLabel, q.SuccessMessage = "Share the mailbox of "+DisplayName(now.person), now.person.Address+" is now a shared mailbox."
+		q = q.WithLine("To restore sign-in later: posthouse user enable %s", now.person.Address)
+		q = q.WithAction("Share the mailbox of %s", DisplayName(now.person)).WithSuccess("%s is now a shared mailbox.", now.person.Address)
 	case now.group != nil:
-		q.Text = fmt.Sprintf("%s is a group with %s. Its mail will be delivered to one shared mailbox instead of each member's inbox.",
+		q = q.WithText("%s is a group with %s. Its mail will be delivered to one shared mailbox instead of each member's inbox.",
 			now.group.Address, apitypes.Pluralize(len(now.group.Members), "member", "members"))
 	case now.alias != nil:
-		q.Text = fmt.Sprintf("%s is an alias. Mail to this address will no longer go to %s and will be delivered to a separate mailbox instead.",
+		q = q.WithText("%s is an alias. Mail to this address will no longer go to %s and will be delivered to a separate mailbox instead.",
 			now.alias.Address,
 			apitypes.FormatList(append(slices.Clone(now.members), now.outside...)))
 	default:
 		return apitypes.Confirmation{}, nil
 	}
 	if q.ActionLabel == "" {
-		q.ActionLabel, q.SuccessMessage = "Convert "+r.Address+" to a shared mailbox", r.Address+" is now a shared mailbox."
+		q = q.WithAction("Convert %s to a shared mailbox", r.Address).WithSuccess("%s is now a shared mailbox.", r.Address)
 	}
 	return q, nil
 }

@@ -134,9 +134,8 @@ func (acc *Accounts) sayingStolen(ctx context.Context, name string) (apitypes.Co
 		return q, err
 	}
 	q.Lines = now.Describe()
-	q.ActionLabel, q.SuccessMessage = "Revoke access for the machine at the office "+now.Office,
-		"Access for "+now.Office+" has been revoked. The remaining steps are listed below."
-	return q, nil
+	return q.WithAction("Revoke access for the machine at the office %s", now.Office).
+		WithSuccess("Access for %s has been revoked. The remaining steps are listed below.", now.Office), nil
 }
 
 // ReportStolen records that the named office's machine was stolen and revokes the office's access.
@@ -278,10 +277,9 @@ func (acc *Accounts) stolen(_ time.Time, add func(alerts.Condition)) {
 		}
 		t, err := acc.TheftReport(context.Background(), x.Name)
 		if n := len(t.Users) + len(t.Administrators); err == nil && n > 0 {
-			add(alerts.Condition{Name: alerts.PasswordsExposed, Subject: x.Name, Severity: alerts.SeverityNotice, Since: t.Since,
-				Text: fmt.Sprintf("%s a password that could be cracked by whoever stole the machine at %s.",
-					apitypes.Pluralize(n, "user has", "users have"), x.Name),
-				NextStep: "To list the affected users: posthouse node stolen " + x.Name})
+			add(alerts.Noticef(alerts.PasswordsExposed, x.Name, "%s a password that could be cracked by whoever stole the machine at %s.",
+				apitypes.Pluralize(n, "user has", "users have"), x.Name).
+				WithNext("To list the affected users: posthouse node stolen %s", x.Name).WithSince(t.Since))
 		}
 	}
 }

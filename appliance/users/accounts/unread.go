@@ -35,9 +35,9 @@ func (acc *Accounts) alertUnread(_ time.Time, add func(alerts.Condition)) {
 	addresses := c.addresses
 	c.mu.Unlock()
 	for _, address := range addresses {
-		add(alerts.Condition{Name: alerts.MailboxAbandoned, Subject: address, Severity: alerts.SeverityWarning,
-			Text:     address + " still receives mail, but all users who had access to it have left the company.",
-			NextStep: "Give a colleague access to the mailbox, forward its mail, or delete it."})
+		add(alerts.Warningf(alerts.MailboxAbandoned, address,
+			"%s still receives mail, but all users who had access to it have left the company.", address).
+			WithNext("Give a colleague access to the mailbox, forward its mail, or delete it."))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/users/passwords"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"
@@ -131,14 +132,14 @@ func (acc *Accounts) CreateUser(ctx context.Context, r apitypes.UserChange) (api
 	}
 	if was, ok := acc.deletedUser(r.Address); ok && !r.New {
 		age := apitypes.FormatDuration(acc.h.Company.Now().Sub(was.Deleted.Std()))
-		text := fmt.Sprintf("%s was deleted %s ago and can still be restored, including the mailbox, group memberships and aliases.",
+		text := phrase.New("%s was deleted %s ago and can still be restored, including the mailbox, group memberships and aliases.",
 			was.Address, age)
 		if acc.mailboxWarning(ctx, was) != "" {
-			text = fmt.Sprintf("%s was deleted %s ago and can still be restored, but the mail may need to be restored from a backup.",
+			text = phrase.New("%s was deleted %s ago and can still be restored, but the mail may need to be restored from a backup.",
 				was.Address, age)
 		}
-		return apitypes.User{}, &apitypes.Error{Kind: apitypes.Conflict, Code: "user.deleted", Text: text,
-			NextStep: fmt.Sprintf("To restore the user, run posthouse user restore %s. To create a new user instead, add --new.", was.Address)}
+		return apitypes.User{}, apitypes.Errorf(apitypes.Conflict, "user.deleted", "%v", text).
+			WithNext("To restore the user, run posthouse user restore %s. To create a new user instead, add --new.", was.Address)
 	}
 	var v []byte
 	if r.Password != nil {
@@ -234,10 +235,9 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 			return apitypes.User{}, err
 		}
 		if was, ok := acc.state.Node(u.Home); home.ID != u.Home && ok && was.Member() {
-			return apitypes.User{}, &apitypes.Error{Kind: apitypes.Usage, Code: "user.move",
-				Text: fmt.Sprintf("The mailbox for %s is hosted at %s. To change the home office, move the mailbox.", u.Address,
-					acc.state.NodeName(u.Home)),
-				NextStep: fmt.Sprintf("posthouse move %s --to %s", u.Address, home.Name)}
+			return apitypes.User{}, apitypes.Errorf(apitypes.Usage, "user.move",
+				"The mailbox for %s is hosted at %s. To change the home office, move the mailbox.", u.Address, acc.state.NodeName(u.Home)).
+				WithNext("posthouse move %s --to %s", u.Address, home.Name)
 		}
 		if err := acc.rehome(ctx, u, home.ID); err != nil {
 			return apitypes.User{}, err
@@ -388,8 +388,8 @@ func (acc *Accounts) deletedUser(address string) (*domain.User, bool) {
 func (acc *Accounts) RestoreUser(ctx context.Context, address string) (apitypes.User, error) {
 	u, ok := acc.deletedUser(address)
 	if !ok {
-		return apitypes.User{}, &apitypes.Error{Kind: apitypes.NotFound, Code: "user.unknown",
-			Text: fmt.Sprintf("There is no deleted user %s to restore.", address), NextStep: "See posthouse user list --deleted."}
+		return apitypes.User{}, apitypes.Errorf(apitypes.NotFound, "user.unknown", "There is no deleted user %s to restore.", address).
+			WithNext("See posthouse user list --deleted.")
 	}
 	if err := acc.CheckOfficeAccess(ctx, u.Home); err != nil {
 		return apitypes.User{}, err

@@ -289,9 +289,9 @@ func (d *Directories) report(name string, err error) {
 		return
 	}
 	f := faultOf(err)
-	d.h.Alerts.Set(alerts.Condition{Name: alerts.DirectoryUnavailable, Subject: name, Severity: alerts.SeverityWarning,
-		Text:     "Users from directory " + name + " are signing in with the passwords last cached at this office: " + lower(f.Text),
-		NextStep: f.NextStep})
+	d.h.Alerts.Set(alerts.Warningf(alerts.DirectoryUnavailable, name,
+		"Users from directory %s are signing in with the passwords last cached at this office: %s", name, lower(f.Text)).
+		WithNext("%s", f.NextStep))
 }
 
 // lower begins a sentence in the middle of another one.

@@ -3,7 +3,6 @@ package ldapsync
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -113,7 +112,7 @@ func (d *Directories) changed(s source, r *apitypes.DirectoryChange) (source, er
 	}
 	if r.CA != nil && *r.CA != "" {
 		if err := ldapdir.CheckAuthority([]byte(*r.CA)); err != nil {
-			return s, &apitypes.Error{Kind: apitypes.Usage, Code: "directory.ca", Text: "The CA certificate cannot be read: " + err.Error() + "."}
+			return s, apitypes.Errorf(apitypes.Usage, "directory.ca", "The CA certificate cannot be read: %s.", err.Error())
 		}
 	}
 	if r.HomeRules != nil {
@@ -171,9 +170,8 @@ func (d *Directories) create(ctx context.Context, r apitypes.DirectoryChange) (a
 	if s.name = strings.TrimSpace(s.name); s.name == "" || len(s.name) > 40 || strings.Trim(s.name,
 		"abcdefghijklmnopqrstuvwxyz0123456789-") != "" {
 		return apitypes.DirectoryReport{},
-			&apitypes.Error{Kind: apitypes.Usage, Code: "directory.name",
-				Text:     fmt.Sprintf("%q is not a valid directory name. Use only letters, digits and hyphens.", s.name),
-				NextStep: "Specify a name with --name."}
+			apitypes.Errorf(apitypes.Usage, "directory.name", "%q is not a valid directory name. Use only letters, digits and hyphens.", s.name).
+				WithNext("Specify a name with --name.")
 	}
 	checkIsNew := func() error {
 		if _, err := d.source(s.name); err == nil {
@@ -250,13 +248,11 @@ func (d *Directories) deleting(_ context.Context, name string) (apitypes.Confirm
 		return apitypes.Confirmation{}, err
 	}
 	who := d.people(s.name)
-	return apitypes.Confirmation{
-		Text: fmt.Sprintf("%s from directory %s will be unable to sign in until you set a password for each in Posthouse. "+
-			"Their mailboxes and groups will be kept and can then be edited in Posthouse.", apitypes.Pluralize(len(who), "user", "users"), s.name),
-		ActionLabel: "Delete directory " + s.name,
-		SuccessMessage: fmt.Sprintf("Directory %s was deleted. Each of its users now needs a password, which you can set on the Users page.",
-			s.name),
-	}, nil
+	return apitypes.Confirmf("%s from directory %s will be unable to sign in until you set a password for each in Posthouse. "+
+		"Their mailboxes and groups will be kept and can then be edited in Posthouse.", apitypes.Pluralize(len(who), "user", "users"),
+		s.name).
+		WithAction("Delete directory %s", s.name).
+		WithSuccess("Directory %s was deleted. Each of its users now needs a password, which you can set on the Users page.", s.name), nil
 }
 
 // delete does api.DeleteDirectory: its people stay, without a password.

@@ -106,8 +106,8 @@ func (d *Directories) compare(ctx context.Context, s *source, server ldapdir.Ser
 		return out, nil
 	}
 	if plan.Stopped {
-		d.h.Alerts.Set(alerts.Condition{Name: alerts.DirectoryRemovalsPending, Subject: s.name, Severity: alerts.SeverityWarning,
-			Text: out.StopReason(), NextStep: "If these removals are intended, confirm them with: posthouse directory sync " + s.name})
+		d.h.Alerts.Set(alerts.Warningf(alerts.DirectoryRemovalsPending, s.name, "%s", out.StopReason()).
+			WithNext("If these removals are intended, confirm them with: posthouse directory sync %s", s.name))
 	} else {
 		d.h.Alerts.Clear(alerts.DirectoryRemovalsPending, s.name)
 	}
@@ -137,8 +137,8 @@ func (d *Directories) reportRead(name string, err error) {
 		return
 	}
 	x := faultOf(err)
-	d.h.Alerts.Set(alerts.Condition{Name: alerts.DirectorySyncFailed, Subject: name, Severity: alerts.SeverityWarning,
-		Text: "Directory " + name + " is not syncing: " + lower(x.Text), NextStep: x.NextStep})
+	d.h.Alerts.Set(alerts.Warningf(alerts.DirectorySyncFailed, name, "Directory %s is not syncing: %s", name, lower(x.Text)).
+		WithNext("%s", x.NextStep))
 }
 
 // groupID is the id of a group from a directory. Its beginning tells the directory.

@@ -35,9 +35,10 @@ func (n *Service) askSending(ctx context.Context, r apitypes.InvitationRequest) 
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	q := apitypes.Confirmation{Text: "Anyone who reads a welcome letter can set the password for that mailbox. The letters will be sent to:",
-		ActionLabel: "Send " + apitypes.Pluralize(len(all), "welcome letter", "welcome letters"), SuccessMessage: apitypes.Pluralize(len(all),
-			"welcome letter was", "welcome letters were") + " sent."}
+	q := apitypes.Confirmf("Anyone who reads a welcome letter can set the password for that mailbox. The letters will be sent to:").
+		WithAction("Send %s", apitypes.Pluralize(len(all), "welcome letter", "welcome letters")).
+		WithSuccess("%s sent.", apitypes.Pluralize(len(all),
+			"welcome letter was", "welcome letters were"))
 	for _, i := range all {
 		q.Lines = append(q.Lines, fmt.Sprintf("%s (%s)", i.PrivateAddress, cmp.Or(i.Name, i.Address)))
 	}

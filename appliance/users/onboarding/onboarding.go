@@ -9,7 +9,6 @@ package onboarding
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -219,7 +218,7 @@ func (n *Service) confirmRenewal(ctx context.Context, r apitypes.InvitationReque
 		}
 	}
 	if affected != nil {
-		q.Text = fmt.Sprintf("A new password setup link will immediately remove the password, app passwords "+
+		q = q.WithText("A new password setup link will immediately remove the password, app passwords "+
 			"and second factors of %v, and end all sessions.",
 			apitypes.FormatList(affected))
 		q.ActionLabel = "Reset password"

@@ -3,7 +3,6 @@ package references
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"posthouse/appliance/core/api"
@@ -183,8 +182,8 @@ func (s *Service) handOver(ctx context.Context, h apitypes.Handover) (apitypes.R
 		if errors.Is(err, errGone) {
 			continue
 		} else if e, ok := errors.AsType[*apitypes.Error](err); ok {
-			return done, &apitypes.Error{Kind: e.Kind, Code: e.Code, Text: e.Text,
-				NextStep: fmt.Sprintf("The handover stopped at this entry: %s", r.Describe())}
+			return done, apitypes.Errorf(e.Kind, e.Code, "%v", e.TextPhrase()).
+				WithNext("The handover stopped at this entry: %s", r.Describe())
 		} else if err != nil {
 			return done, err
 		}
