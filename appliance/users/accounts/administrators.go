@@ -34,9 +34,8 @@ func (acc *Accounts) Administrators(context.Context) ([]apitypes.Administrator, 
 	return out, nil
 }
 
-// roleKey is where the settings keep what an administrator may do: a role, and for one
-// office its node's id. Nothing there is a mesh admin. It stands there before the
-// administrator does.
+// roleKey returns the settings key of an administrator's role and, for an office administrator, the office's node ID. An absent
+// key means a company administrator, so the key is written before the account is created.
 func roleKey(a mesh.ID) string { return "admin.role." + a.String() }
 
 // Actor returns the identity with which an administrator calls the API: the name, role and office.

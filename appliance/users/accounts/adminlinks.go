@@ -13,9 +13,9 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// An administrator may be a person with a mailbox. The person logs in with the mailbox's password,
-// and opens the administration with the administrator's: the first alone gives no right. So the
-// link is no secret, and only who may change the company can make one.
+// An administrator may be linked to a user. The user signs in with the mailbox password and opens the admin console with the
+// administrator's password; the first alone grants no rights. So the link is not secret, and only a caller who may change the
+// company can create one.
 
 // AdministratorAttribute is the user attribute that links a user to an administrator account. Its
 // value is "1 ID VERSION", where 1 is the format and ID identifies the account. VERSION is the
@@ -71,8 +71,7 @@ func (acc *Accounts) LinkedAdmin(userID mesh.ID) (*domain.Admin, bool) {
 	return nil, false
 }
 
-// toAdminister finds the person whom a change names, who is to have the account. A new account
-// without a name gets that of the mailbox.
+// toAdminister returns the user whom a change links to the account. A new account without a name gets the mailbox's.
 func (acc *Accounts) toAdminister(r *apitypes.AdministratorChange, account mesh.ID) (*domain.User, error) {
 	if r.User == nil || *r.User == "" {
 		return nil, nil
@@ -105,7 +104,7 @@ func (acc *Accounts) toAdminister(r *apitypes.AdministratorChange, account mesh.
 	return u, nil
 }
 
-// link gives a person an administrator's account. first: its password is to be changed first.
+// link links an administrator account to a user. If first is true, the account's password must be changed first.
 func (acc *Accounts) link(ctx context.Context, u *domain.User, account mesh.ID, first bool) error {
 	version := uint64(0)
 	if first {
@@ -119,7 +118,7 @@ func (acc *Accounts) link(ctx context.Context, u *domain.User, account mesh.ID, 
 	return err
 }
 
-// changePerson gives an administrator's account to another person, or with nil to nobody.
+// changePerson links an administrator account to another user, or to none if that is nil.
 func (acc *Accounts) changePerson(ctx context.Context, a *domain.Admin, to *domain.User) error {
 	was := acc.LinkedUser(a.ID)
 	if was != nil && to != nil && was.ID == to.ID {
@@ -165,14 +164,14 @@ func (acc *Accounts) SessionActor(a *domain.Admin) apitypes.Actor {
 	return actor
 }
 
-// works reports whether the person with an account may log in. The last administrator of the
-// company always does: nobody else could let the person in again.
+// works reports whether the user linked to an account may sign in. The last company administrator always may, because no one
+// else could restore that access.
 func (acc *Accounts) works(a *domain.Admin, person mesh.ID) bool {
 	u, ok := acc.state.User(person)
 	return person.IsZero() || ok && !u.Disabled || acc.notLast(a) != nil
 }
 
-// remove deletes a user, and the administrator's account of that person.
+// remove deletes a user and the linked administrator account.
 func (acc *Accounts) remove(ctx context.Context, u *domain.User) error {
 	if err := acc.prepareDeletion(ctx, u); err != nil {
 		return err

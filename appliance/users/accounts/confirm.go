@@ -89,7 +89,7 @@ func (acc *Accounts) changingUser(ctx context.Context, r apitypes.UserChange) (a
 	return q, err
 }
 
-// refersTo says which groups and aliases lose a user.
+// refersTo describes the groups and aliases that lose a user.
 func (acc *Accounts) refersTo(u *domain.User) (lines []string) {
 	if a, ok := acc.LinkedAdmin(u.ID); ok && acc.notLast(a) == nil {
 		lines = append(lines, fmt.Sprintf("The administrator account %s will also be deleted and will not be restored with the mailbox.", a.Name))
@@ -112,8 +112,7 @@ func (acc *Accounts) refersTo(u *domain.User) (lines []string) {
 	return lines
 }
 
-// settingHome is the question of api.ChangeUser: who lived at an office that is revoked gets an
-// empty mailbox.
+// settingHome builds the confirmation for api.ChangeUser when a user of a revoked office gets a new home.
 func (acc *Accounts) settingHome(ctx context.Context, r apitypes.UserChange) (apitypes.Confirmation, error) {
 	if r.Home == nil {
 		return apitypes.Confirmation{}, nil

@@ -43,7 +43,7 @@ func (acc *Accounts) OfficeDefaults(home mesh.NodeID) (quota int64, groups []str
 	return b.Quota, groups
 }
 
-// byHand returns an error for a group whose members nobody chooses here.
+// byHand returns an error for a group whose members are not managed manually in Posthouse.
 func (acc *Accounts) byHand(g *domain.Group) error {
 	if f := acc.filling(g.ID); f.on {
 		return acc.fillsItself(g, f)
@@ -130,7 +130,7 @@ func (acc *Accounts) ChangeNewUserDefaults(ctx context.Context, r apitypes.UserD
 	return acc.apiNewPeople(x), nil
 }
 
-// maxFound is how many people and groups are offered for what somebody types.
+// maxFound is the number of users and groups that FindUsers suggests.
 const maxFound = 8
 
 // FindUsers suggests users and groups whose name or address starts with text, for autocompletion.

@@ -49,7 +49,7 @@ func (acc *Accounts) mayChange(u *domain.User, r *apitypes.UserChange) error {
 	return nil
 }
 
-// mayDelete refuses to delete who would be there again after the next comparison.
+// mayDelete refuses to delete a user whom the next directory sync would create again.
 func (acc *Accounts) mayDelete(u *domain.User) error {
 	if s := acc.d.SourceOf(u.ID); s.Name != "" && !s.IsRemoved {
 		return fromDirectory(phrase.New("%s still exists in the directory %s.", u.Address, s.Name))
@@ -64,7 +64,7 @@ func (acc *Accounts) mayChangeGroup(g *domain.Group) error {
 	return nil
 }
 
-// mayPut lets a group's owner and openness be changed, whoever decides the rest.
+// mayPut refuses changes to a directory's group, except to its owner and to whether it accepts external mail.
 func (acc *Accounts) mayPut(old, g *domain.Group) error {
 	members := map[domain.Target]bool{} // whole: people outside have an address and no ID
 	for _, t := range old.Members {

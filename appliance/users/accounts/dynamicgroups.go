@@ -10,16 +10,15 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// A group can fill itself, with everybody of the company or of one office. Its members stand in the
-// domain state as those of any group, so that offices of every version deliver to them, and scheduler.go
-// keeps them right. With whom a group fills itself is a value of the settings: fillsValue and the
-// group's id, with fillsAll or the office's node id.
+// A dynamic group contains all users of the company or of one office. Its members are stored in the domain state like those of
+// any group, so that offices of every version deliver to them, and scheduler.go keeps them current. Its scope is a setting: the
+// key is fillsValue and the group's ID, and the value is fillsAll or the office's node ID.
 const (
 	fillsValue = "group.everybody."
 	fillsAll   = "all"
 )
 
-// filling is with whom a group fills itself; the zero value is a group that people fill.
+// filling is the scope of a dynamic group. The zero value is a group with manual membership.
 type filling struct {
 	on     bool
 	office mesh.NodeID // 0: with the whole company
@@ -47,7 +46,7 @@ func (acc *Accounts) filling(group mesh.ID) filling {
 	return fillingOf(acc.state.Settings().Values[fillsValue+group.String()])
 }
 
-// has reports whether somebody belongs to the group: every person who may log in.
+// has reports whether a user belongs in the group, which requires being able to sign in.
 func (f filling) has(u *domain.User) bool {
 	return !u.Disabled && isPerson(u) && (f.office == 0 || OfficeOf(u) == f.office)
 }
@@ -90,8 +89,8 @@ func (f filling) members(people []*domain.User) (out []domain.Target) {
 	return out
 }
 
-// change returns what makes the members of a group right, and nil when they are. Who is deleted
-// stays, and is in the group again when restored.
+// change returns the command that corrects a group's members, or nil if they are correct. A deleted user stays listed, and is a
+// member again when restored.
 func (f filling) change(g *domain.Group, people []*domain.User, inForce func(mesh.ID) bool) *domain.ChangeMembers {
 	c, here := &domain.ChangeMembers{Group: g.ID}, map[mesh.ID]bool{}
 	for _, t := range f.members(people) {
@@ -153,7 +152,7 @@ func (acc *Accounts) setFilling(ctx context.Context, group mesh.ID, f filling) e
 	return err
 }
 
-// fillsItself is the error for who changes the members of such a group by hand.
+// fillsItself returns the error for a manual change to the members of a dynamic group.
 func (acc *Accounts) fillsItself(g *domain.Group, f filling) error {
 	who := "all users in the company"
 	if f.office != 0 {

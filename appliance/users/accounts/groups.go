@@ -223,7 +223,7 @@ func (acc *Accounts) Aliases(context.Context) ([]apitypes.Alias, error) {
 	return out, nil
 }
 
-// aliases returns the addresses whose mail goes to each user, beside the user's own.
+// aliases returns each user's aliases, excluding the personal ones in the user's own record.
 func (acc *Accounts) aliases() map[mesh.ID][]string {
 	out := map[mesh.ID][]string{}
 	for _, a := range acc.state.Aliases() {
@@ -280,8 +280,7 @@ func (acc *Accounts) alias(address string) (*domain.Alias, error) {
 	return nil, apitypes.Errorf(apitypes.NotFound, "alias.unknown", "Alias %s does not exist.", address)
 }
 
-// further finds the user who has an address beside the main one, such as that before a new
-// name.
+// further returns the user who has address as a personal alias, such as the address from before a rename.
 func (acc *Accounts) further(address string) (*domain.User, bool) {
 	u, ok := acc.state.Login(address)
 	return u, ok && slices.ContainsFunc(u.Aliases, func(a string) bool { return acc.same(a, address) })

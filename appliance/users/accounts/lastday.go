@@ -16,18 +16,18 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// What was chosen for somebody who leaves is kept for as long as it is not done: until the end of the last
-// day, and then until the person's office answers, which alone changes what becomes of the mail.
+// The choices for an offboarding are stored until they have been carried out: until the end of the last day, and then until the
+// user's home responds, because only it can change how the mail is handled.
 const (
 	// lastDayAttribute is the last day, as 2027-01-31 in the company's time zone.
 	lastDayAttribute = "leave.on"
-	// chosenAttribute is JSON of chosen, answerAttribute the text for senders that somebody has written.
+	// chosenAttribute holds a chosen as JSON. answerAttribute holds a custom automatic reply.
 	chosenAttribute = "leave.chosen"
 	answerAttribute = "leave.answer"
 )
 
-// tellAfter is how long the office that closes an account has to tell the person's office, before it is done
-// again, and how often it is tried.
+// tellAfter is the time that the office which closes an account has to update the user's home, and the interval between
+// retries.
 const tellAfter = time.Minute
 
 type chosen struct {
@@ -46,20 +46,20 @@ func chosenFor(u *domain.User) (c chosen, ok bool) {
 	return c, err == nil && c.Version == 1
 }
 
-// gone reports whether the account of somebody who has left is closed.
+// gone reports whether a user was offboarded and the account is still closed.
 func gone(u *domain.User) bool {
 	_, left := formerOf(u)
 	return left && u.Disabled
 }
 
-// lastDay returns the end of the last day of somebody who will leave, as long as that has not been done.
+// lastDay returns the end of a user's last day, while the offboarding is still scheduled.
 func (acc *Accounts) lastDay(u *domain.User) (end time.Time, ok bool) {
 	day, err := acc.day(u.Attributes[lastDayAttribute])
 	_, planned := chosenFor(u)
 	return day.AddDate(0, 0, 1), err == nil && planned && !gone(u) && mayLeave(u)
 }
 
-// notChosen are the attributes of somebody for whom nothing remains to be done.
+// notChosen returns the attributes of a user with no pending offboarding steps.
 func notChosen() map[string]string {
 	return map[string]string{lastDayAttribute: "", chosenAttribute: "", answerAttribute: ""}
 }
@@ -80,8 +80,7 @@ func (acc *Accounts) choice(r *apitypes.Offboarding, members []mesh.ID, by strin
 	return out, err
 }
 
-// chosenStill returns what was chosen, as far as it can be done today: a colleague who was named may have left,
-// too.
+// chosenStill returns the choices that can still be carried out; a colleague who was named may have left too.
 func (acc *Accounts) chosenStill(u *domain.User) *apitypes.Offboarding {
 	c, ok := chosenFor(u)
 	if !ok {
@@ -112,7 +111,7 @@ func (acc *Accounts) chosenStill(u *domain.User) *apitypes.Offboarding {
 	return r
 }
 
-// departure returns what is to be done for somebody who leaves, and when; nil: nothing.
+// departure returns the next offboarding step for a user, or nil, and the time at which it is due.
 func (acc *Accounts) departure(u *domain.User) (at time.Time, do func(context.Context) error) {
 	c, ok := chosenFor(u)
 	end, planned := acc.lastDay(u)
@@ -133,13 +132,13 @@ func (acc *Accounts) departure(u *domain.User) (at time.Time, do func(context.Co
 	return at, nil
 }
 
-// planner acts in the name of who has chosen what becomes of somebody.
+// planner acts on behalf of the administrator who planned an offboarding.
 func planner(ctx context.Context, u *domain.User) context.Context {
 	c, _ := chosenFor(u)
 	return apitypes.WithActor(ctx, apitypes.Actor{Name: c.By, Role: apitypes.CompanyAdmin})
 }
 
-// leaveOnDay closes the account of somebody whose last day has ended.
+// leaveOnDay closes the account of a user whose last day has ended.
 func (acc *Accounts) leaveOnDay(ctx context.Context, u *domain.User, end time.Time) error {
 	r := acc.chosenStill(u)
 	r.LastDay = ""
@@ -156,8 +155,7 @@ func (acc *Accounts) leaveOnDay(ctx context.Context, u *domain.User, end time.Ti
 	return nil
 }
 
-// tellHome tells the office of somebody who has left what becomes of the mail. It did not answer when the account
-// was closed.
+// tellHome sends the mail settings of an offboarded user to a home that did not respond when the account was closed.
 func (acc *Accounts) tellHome(ctx context.Context, u *domain.User) error {
 	ctx = planner(ctx, u)
 	_, _, l, err := acc.leaving(ctx, acc.chosenStill(u))
@@ -181,7 +179,7 @@ func (acc *Accounts) tellHome(ctx context.Context, u *domain.User) error {
 	return acc.tell(ctx, u, &l, was.Rules)
 }
 
-// ownRules asks somebody's office what the mailbox does with new mail.
+// ownRules fetches from a user's home how the mailbox handles new mail.
 func (acc *Accounts) ownRules(ctx context.Context, u *domain.User) (*apitypes.MailRules, error) {
 	if !acc.h.Offices.IsOnline(u.Home) {
 		return nil, apitypes.Errorf(apitypes.Unavailable, "leaving.home", "%s is not responding.", acc.state.NodeName(u.Home))
@@ -193,7 +191,7 @@ func (acc *Accounts) ownRules(ctx context.Context, u *domain.User) (*apitypes.Ma
 	return &now, err
 }
 
-// tell gives the new rules to the person's office. Then nothing remains to be done.
+// tell sends the new rules to the user's home, which completes the offboarding.
 func (acc *Accounts) tell(ctx context.Context, u *domain.User, l *apitypes.OffboardingResult, was *apitypes.MailRules) error {
 	limited, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
@@ -206,7 +204,7 @@ func (acc *Accounts) tell(ctx context.Context, u *domain.User, l *apitypes.Offbo
 	return err
 }
 
-// plan keeps what is to be done after somebody's last day.
+// plan stores what is to be done after a user's last day.
 func (acc *Accounts) plan(ctx context.Context, u *domain.User, members []mesh.ID, r *apitypes.Offboarding) (warning string, err error) {
 	attributes, err := acc.choice(r, members, acc.h.Company.ActorName(ctx))
 	if err != nil {
@@ -219,7 +217,7 @@ func (acc *Accounts) plan(ctx context.Context, u *domain.User, members []mesh.ID
 	return warning, err
 }
 
-// stay takes back that somebody leaves on a later day.
+// stay cancels a scheduled offboarding.
 func (acc *Accounts) stay(ctx context.Context, u *domain.User) (apitypes.User, error) {
 	if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: notChosen()}); err != nil {
 		return apitypes.User{}, err

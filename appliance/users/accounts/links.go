@@ -16,13 +16,12 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// A link lets somebody choose a password without having one: once, within SetupLinkLifetime. It ends with
-// the first password that the person gets, from whomever.
+// A setup link lets a user choose a password once, within SetupLinkLifetime. It ends as soon as anyone sets the user's
+// password.
 //
-// All offices know of it by an attribute of the person: "1 UNTIL PASSWORD HASH", with the Unix
-// time of its end, User.CredVersion as it was, and the SHA-256 of the code in hexadecimal. The code
-// follows from that office's key which made it, so that this one, and no other, can print the letter
-// again.
+// All offices know the link from a user attribute, "1 UNTIL PASSWORD HASH": its expiry in Unix seconds, User.CredVersion at its
+// creation, and the SHA-256 of the code in hexadecimal. The code is derived from the key of the office that created it, so only
+// that office can print the letter again.
 
 // SetupLinkAttribute is the user attribute that holds a password setup link.
 const SetupLinkAttribute = "password.link"
@@ -48,14 +47,14 @@ type SignFunc = func(purpose string, data []byte) []byte
 // codes are written without letters that look like digits.
 var codes = base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz").WithPadding(base32.NoPadding)
 
-// linkCode returns the code of the link of a person that ends at a time.
+// linkCode returns the code of a user's link that expires at the given time.
 func linkCode(sign SignFunc, u *domain.User, until int64) string {
 	sum := sha256.Sum256(sign("password link 1", binary.BigEndian.AppendUint64(u.ID[:], uint64(until))))
 	c := codes.EncodeToString(sum[:10])
 	return c[:4] + "-" + c[4:8] + "-" + c[8:12] + "-" + c[12:]
 }
 
-// hashCode returns the hash of a code as somebody has typed it.
+// hashCode returns the hash of a code as a user typed it.
 func hashCode(code string) string {
 	code = strings.NewReplacer("-", "", " ", "", "o", "0", "i", "1", "l", "1").Replace(strings.ToLower(code))
 	sum := sha256.Sum256([]byte(code))
@@ -101,7 +100,7 @@ func (acc *Accounts) SetPasswordByLink(ctx context.Context, u *domain.User, pass
 	return nil
 }
 
-// link reads the attribute of a person; hash is "" when there is no link, or no more.
+// link parses a user's link attribute. hash is "" if there is no valid link.
 func link(u *domain.User, now time.Time) (until int64, hash string) {
 	var version, password uint64
 	if n, _ := fmt.Sscanf(u.Attributes[SetupLinkAttribute], "%d %d %d %s", &version, &until, &password, &hash); n != 4 || version != 1 ||

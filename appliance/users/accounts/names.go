@@ -10,15 +10,14 @@ import (
 	"posthouse/mailstore/access"
 )
 
-// maxNamesakes is how many people an error lists who have the same name.
+// maxNamesakes is the number of matches that an error about an ambiguous name lists.
 const maxNamesakes = 5
 
-// named is a person or a group that administrators can name.
+// named is a user or group that administrators can refer to by name.
 type named struct{ name, address, about string }
 
-// whom returns the addresses of those whom an administrator named: by an address, by the part of one
-// before its @, or by a name that nobody else has. What has an @ stays as it is, so that people
-// outside can be named too.
+// whom resolves what an administrator entered to addresses. An entry is an address, its local part, or a unique name. An entry
+// with an @ is left as it is, so that it can name an external recipient.
 func (acc *Accounts) whom(names []string) ([]string, error) {
 	if names == nil {
 		return nil, nil

@@ -32,7 +32,7 @@ const (
 	maxAnswer = 4 << 10 // bytes
 )
 
-// former is how somebody was before leaving.
+// former is a user's state before the offboarding.
 type former struct {
 	Version  int       `json:"version"` // always 1
 	Since    time.Time `json:"since"`
@@ -44,11 +44,11 @@ type former struct {
 	Groups []mesh.ID `json:"groups,omitempty"`
 }
 
-// mostLeft is how many groups come back with a person: so many fit into the attribute.
+// mostLeft is the number of group memberships that an undo restores. No more fit into the attribute.
 const mostLeft = 40
 
-// groupsToLeave are those that people fill here by hand, and that have other members: their mail would
-// come twice to whoever gets the person's. Where there is nobody else, the person stays.
+// groupsToLeave returns the user's manually managed groups that have other members. Their mail would otherwise reach the
+// successor twice. The user stays in a group that has no other member.
 func (acc *Accounts) groupsToLeave(u *domain.User) (out []*domain.Group) {
 	for _, g := range acc.state.Groups() {
 		if slices.Contains(g.Members, domain.Target{ID: u.ID}) && len(g.Members) > 1 && acc.byHand(g) == nil && len(out) < mostLeft {
@@ -58,7 +58,7 @@ func (acc *Accounts) groupsToLeave(u *domain.User) (out []*domain.Group) {
 	return out
 }
 
-// backInGroups puts somebody who returns into the groups of before, as far as they are there.
+// backInGroups adds a returning user to those former groups that still exist.
 func (acc *Accounts) backInGroups(ctx context.Context, u *domain.User, was []mesh.ID) error {
 	for _, id := range was {
 		if g, ok := acc.state.Group(id); !ok || acc.byHand(g) != nil {
@@ -76,7 +76,7 @@ func formerOf(u *domain.User) (f former, ok bool) {
 	return f, err == nil && f.Version == 1
 }
 
-// text is the attribute. What does not fit is the person's own vacation reply.
+// text returns the attribute's value. It omits the user's own automatic reply if that does not fit.
 func (f former) text() (text string, whole bool, err error) {
 	b, err := json.Marshal(f)
 	if err != nil || len(b) <= maxFormer {
@@ -89,7 +89,7 @@ func (f former) text() (text string, whole bool, err error) {
 	return string(b), false, err
 }
 
-// mayLeave reports whether a mailbox is that of a person, who may have left already.
+// mayLeave reports whether a mailbox belongs to a person, who may have been offboarded already.
 func mayLeave(u *domain.User) bool {
 	_, left := formerOf(u)
 	return left || isPerson(u)
@@ -113,7 +113,7 @@ func (acc *Accounts) checkDays(r *apitypes.Offboarding) error {
 	return nil
 }
 
-// leaving checks what is asked for somebody who leaves, and says what it comes to.
+// leaving validates an offboarding and returns its effects.
 func (acc *Accounts) leaving(ctx context.Context, r *apitypes.Offboarding) (u *domain.User, members []mesh.ID, l apitypes.OffboardingResult,
 	err error) {
 	if u, err = acc.user(ctx, r.Address); err != nil {
@@ -201,7 +201,7 @@ func (acc *Accounts) asked(ctx context.Context, r *apitypes.Offboarding) (u *dom
 	return u, members, l, err
 }
 
-// askingToLeave is the question of api.OffboardUser.
+// askingToLeave builds the confirmation for api.OffboardUser.
 func (acc *Accounts) askingToLeave(ctx context.Context, r apitypes.Offboarding) (apitypes.Confirmation, error) {
 	u, _, l, err := acc.asked(ctx, &r)
 	if err != nil {
@@ -254,8 +254,8 @@ func (acc *Accounts) OffboardUser(ctx context.Context, r apitypes.Offboarding) (
 	return l, err
 }
 
-// closeAccount ends the log-in of somebody who leaves, and hands the mail on. l says what it comes to, and gets
-// what is missing; of who has left already, l.Since is set to that day.
+// closeAccount disables a departing user's sign-in and hands the mail over. It completes l, which describes the effects. For a
+// user who has already left, it sets l.Since to that day.
 func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, members []mesh.ID, r *apitypes.Offboarding,
 	l *apitypes.OffboardingResult) error {
 	was, _ := formerOf(u)
@@ -322,7 +322,7 @@ func (acc *Accounts) setRules(ctx context.Context, c apitypes.MailRulesChange) (
 	return api.ChangeMailRules.Call(ctx, acc.d.APIClient(), c)
 }
 
-// rulesFor returns what the mailbox of somebody who has left does with new mail.
+// rulesFor returns how an offboarded user's mailbox handles new mail.
 func rulesFor(l *apitypes.OffboardingResult, was *apitypes.MailRules) apitypes.MailRulesChange {
 	none, keep := "", !l.ForwardOnly
 	c := apitypes.MailRulesChange{Address: l.Address, ForwardTo: &l.ForwardTo, AutoReply: &l.AutoReply}
@@ -390,8 +390,7 @@ func (acc *Accounts) UndoOffboarding(ctx context.Context, address string) (apity
 	return acc.apiUser(u), nil
 }
 
-// rulesBefore returns the change that brings a person's own rules back. A vacation reply that has
-// ended meanwhile stays away.
+// rulesBefore returns the change that restores a user's own rules, except for an automatic reply that has expired.
 func (acc *Accounts) rulesBefore(u *domain.User, was *apitypes.MailRules) apitypes.MailRulesChange {
 	c := apitypes.MailRulesChange{Address: u.Address, ForwardTo: &was.ForwardTo, AutoReply: &was.AutoReply}
 	if was.ForwardTo != "" {
@@ -418,8 +417,7 @@ func (acc *Accounts) day(day string) (time.Time, error) {
 	return time.ParseInLocation(time.DateOnly, day, acc.h.Company.Now().Location())
 }
 
-// deletedOn returns when somebody who has left is to be deleted; false when nobody has said so, or
-// the person is back.
+// deletedOn returns when an offboarded user is to be deleted, or false if no date is set or the user has returned.
 func (acc *Accounts) deletedOn(u *domain.User) (time.Time, bool) {
 	if _, left := formerOf(u); !left || !u.Disabled || u.Attributes[DeleteDateAttribute] == "" {
 		return time.Time{}, false
@@ -428,7 +426,7 @@ func (acc *Accounts) deletedOn(u *domain.User) (time.Time, bool) {
 	return day, err == nil
 }
 
-// deleteOnDay deletes somebody whose day has come. The day goes first, so that who is restored stays.
+// deleteOnDay deletes a user whose date has come. It clears the date first, so that a restored user is not deleted again.
 func (acc *Accounts) deleteOnDay(ctx context.Context, u *domain.User) error {
 	day := func(v string) error {
 		_, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{DeleteDateAttribute: v}})

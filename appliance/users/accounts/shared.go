@@ -31,7 +31,7 @@ func (acc *Accounts) apiShared(u *domain.User, m sharing.Mailbox) apitypes.Share
 		Readers: acc.addresses(m.Readers), ReadableByAll: m.EveryoneCanRead}
 }
 
-// addresses are those of people and groups, but for who was deleted.
+// addresses returns the addresses of users and groups, omitting deleted ones.
 func (acc *Accounts) addresses(ids []mesh.ID) []string {
 	out := []string{}
 	for _, id := range ids {
@@ -42,7 +42,7 @@ func (acc *Accounts) addresses(ids []mesh.ID) []string {
 	return out
 }
 
-// insiders names people and groups of the company who are to use a mailbox.
+// insiders resolves the company's users and groups who are to get access to a mailbox.
 func (acc *Accounts) insiders(addresses []string) (ids []mesh.ID, err error) {
 	if addresses, err = acc.whom(addresses); err != nil {
 		return nil, err
@@ -373,7 +373,7 @@ func (acc *Accounts) sharedChange(r *apitypes.SharedMailboxChange) (*domain.Upda
 	return &domain.UpdateUser{User: u.ID, Name: r.Name, Attributes: m.Attributes()}, nil
 }
 
-// creatingShared is the question when somebody has the address already.
+// creatingShared builds the confirmation that is needed if the address is in use.
 func (acc *Accounts) creatingShared(ctx context.Context, r apitypes.SharedMailboxChange) (q apitypes.Confirmation, err error) {
 	now, err := acc.holder(ctx, r.Address)
 	if err != nil {

@@ -120,7 +120,7 @@ func (acc *Accounts) TheftReport(_ context.Context, name string) (apitypes.Theft
 	return out, nil
 }
 
-// sayingStolen is the question of api.ReportStolen.
+// sayingStolen builds the confirmation for api.ReportStolen.
 func (acc *Accounts) sayingStolen(ctx context.Context, name string) (apitypes.Confirmation, error) {
 	now, err := acc.TheftReport(ctx, name)
 	if err != nil || !now.Since.IsZero() {

@@ -18,13 +18,12 @@ import (
 	"posthouse/mesh/identity"
 )
 
-// same reports whether two addresses lead to the same place, under whatever names of a domain.
+// same reports whether two addresses are equal, counting a domain's aliases as that domain.
 func (acc *Accounts) same(a, b string) bool {
 	return a != "" && acc.state.AddressKey(a) == acc.state.AddressKey(b)
 }
 
-// user finds a user by any address, for a change by who asks. Rooms have operations of
-// their own.
+// user returns the user with any of the user's addresses, if the caller may change that user. Rooms have their own operations.
 func (acc *Accounts) user(ctx context.Context, address string) (*domain.User, error) {
 	if u, ok := acc.state.Login(address); ok {
 		if _, room := RoomOf(u); !room {
@@ -34,10 +33,9 @@ func (acc *Accounts) user(ctx context.Context, address string) (*domain.User, er
 	return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)
 }
 
-// mayTake returns an error when mail to an address goes to people of another office, and
-// who asks looks after one office only. An address that nobody has can lead to somebody all
-// the same: anna+bank@ to anna@, and postmaster@ to whom the settings name. That of
-// somebody who was deleted stays with the office that can restore them.
+// mayTake returns an error if an office administrator claims an address whose mail goes to users of another office. Even an
+// unassigned address can have recipients: anna+bank@ reaches anna@, and postmaster@ the user whom the settings name. A deleted
+// user's address stays with the office that can restore the user.
 func (acc *Accounts) mayTake(ctx context.Context, address string) error {
 	a, err := mesh.ParseAddress(address)
 	if err != nil {
@@ -109,7 +107,7 @@ func (acc *Accounts) UserCounts() map[mesh.NodeID]int {
 	return out
 }
 
-// works reports whether a mailbox is that of somebody who works here.
+// works reports whether a mailbox belongs to a person who has not been offboarded.
 func works(u *domain.User) bool { return isPerson(u) && u.Attributes[OffboardedAttribute] == "" }
 
 // CreateUser creates a user and a mailbox. It handles the api.CreateUser operation.
@@ -328,8 +326,7 @@ func (acc *Accounts) checkSenders(ctx context.Context, addresses []string) error
 	return nil
 }
 
-// minQuota is the smallest limit of a mailbox, in bytes. Who asks for less has left out
-// the unit, and all mail would wait.
+// minQuota is the smallest quota, in bytes. A smaller one means that the unit was omitted, and would defer all mail.
 const minQuota = 1 << 20
 
 // ValidateQuota rejects a quota, in bytes, that is too small to be usable. Zero means no quota, and

@@ -35,9 +35,8 @@ import (
 	"posthouse/mesh/panics"
 )
 
-// What is remembered of a directory stands in the settings: "directory.NAME", the same
-// with ".ca", and the reader's password among the secrets; of a person from one in the
-// attributes below.
+// A directory is stored in the settings as "directory.NAME", its CA under the same key with ".ca", and the bind password in the
+// secrets. A user from a directory has the attributes below.
 const (
 	setting         = "directory."
 	entryAttribute  = "directory.entry" // NAME/ID
@@ -172,8 +171,7 @@ func (d *Directories) server(s *source) ldapdir.Server {
 		Authority: []byte(d.state.Settings().Values[setting+s.name+".ca"])}
 }
 
-// of names the directory that a person comes from; false for who was made here, or comes
-// from one that was deleted.
+// of returns the name of a user's directory. It returns false if there is none or it was deleted.
 func (d *Directories) of(u *domain.User) (name string, ok bool) {
 	if name, _, ok = strings.Cut(u.Attributes[entryAttribute], "/"); ok {
 		_, ok = d.state.Settings().Values[setting+name]
@@ -221,13 +219,12 @@ func (d *Directories) SourceOf(id mesh.ID) (x accounts.Source) {
 	return x
 }
 
-// former returns the aliases of a person that the directory does not have any more.
+// former returns those aliases of a user that the directory no longer has.
 func former(u *domain.User) []string {
 	return slices.DeleteFunc(strings.Fields(u.Attributes[formerAttribute]), func(a string) bool { return !slices.Contains(u.Aliases, a) })
 }
 
-// before returns the DN that a person had until lately, under which a server that is behind
-// knows the person, unless somebody else has it now.
+// before returns a user's recent previous DN, which a lagging server still uses, unless another user has it now.
 func (d *Directories) before(u *domain.User) string {
 	since, dn, _ := strings.Cut(u.Attributes[beforeAttribute], " ")
 	seconds, err := strconv.ParseInt(since, 10, 64)
@@ -279,7 +276,7 @@ var restrictions = map[ldapdir.Answer]passwords.Restriction{
 	ldapdir.ComputerNotAllowed: passwords.ComputerNotAllowed,
 }
 
-// report has the status say whether a directory answers.
+// report sets or clears the alert about an unreachable directory.
 func (d *Directories) report(name string, err error) {
 	if errors.Is(err, context.Canceled) {
 		return
@@ -297,7 +294,7 @@ func (d *Directories) report(name string, err error) {
 // lower begins a sentence in the middle of another one.
 func lower(s string) string { return strings.ToLower(s[:1]) + s[1:] }
 
-// faultOf says what is wrong with a directory to people.
+// faultOf converts a directory's failure to a user-facing error.
 func faultOf(err error) *apitypes.Error {
 	var f *ldapdir.Fault
 	if !errors.As(err, &f) {
@@ -332,7 +329,7 @@ func (d *Directories) syncAll(ctx context.Context) error {
 	return nil
 }
 
-// servers does api.DirectoryServers.
+// servers handles api.DirectoryServers.
 func (d *Directories) servers(ctx context.Context) ([]apitypes.DirectoryServer, error) {
 	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout-time.Second)
 	defer cancel()
@@ -363,7 +360,7 @@ func (d *Directories) servers(ctx context.Context) ([]apitypes.DirectoryServer, 
 	return out, nil
 }
 
-// test does api.TestDirectory.
+// test handles api.TestDirectory.
 func (d *Directories) test(ctx context.Context, name string) ([]apitypes.DirectoryServer, error) {
 	s, err := d.source(name)
 	if err != nil {

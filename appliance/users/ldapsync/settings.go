@@ -15,7 +15,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// list does api.Directories. The master compares, so it knows how that went.
+// list handles api.Directories. It asks the master, which alone knows the result of the last sync.
 func (d *Directories) list(ctx context.Context) ([]apitypes.Directory, error) {
 	if d.h.Company.CheckCanAdminister() == nil {
 		if master, ok := d.state.Node(d.h.Offices.Master()); ok && master.ID != d.h.Offices.Self() {
@@ -157,8 +157,7 @@ func (d *Directories) saveCommand(s *source, r *apitypes.DirectoryChange) (domai
 	return c, nil
 }
 
-// create does api.CreateDirectory, at the master: a directory that cannot be read is not
-// kept.
+// create handles api.CreateDirectory at the master. It does not store a directory that cannot be read.
 func (d *Directories) create(ctx context.Context, r apitypes.DirectoryChange) (apitypes.DirectoryReport, error) {
 	s, err := d.changed(source{name: strings.ToLower(r.Name)}, &r)
 	if err != nil {
@@ -210,7 +209,7 @@ func (d *Directories) create(ctx context.Context, r apitypes.DirectoryChange) (a
 	return d.compare(ctx, &s, server, password, apitypes.DirectorySync{LinkExisting: r.LinkExisting})
 }
 
-// change does api.ChangeDirectory.
+// change handles api.ChangeDirectory.
 func (d *Directories) change(ctx context.Context, r apitypes.DirectoryChange) (apitypes.Directory, error) {
 	var s source
 	_, err := d.h.Company.Update(ctx, func() (_ domain.Body, err error) {
@@ -228,7 +227,7 @@ func (d *Directories) change(ctx context.Context, r apitypes.DirectoryChange) (a
 	return d.show(&s), nil
 }
 
-// people returns those who come from a directory.
+// people returns the users who come from a directory.
 func (d *Directories) people(name string) (out []*domain.User) {
 	for _, u := range d.state.Users() {
 		if of, ok := d.of(u); ok && of == name {
@@ -238,7 +237,7 @@ func (d *Directories) people(name string) (out []*domain.User) {
 	return out
 }
 
-// deleting is the question of api.DeleteDirectory.
+// deleting builds the confirmation for api.DeleteDirectory.
 func (d *Directories) deleting(_ context.Context, name string) (apitypes.Confirmation, error) {
 	if err := d.h.Company.CheckCanAdminister(); err != nil {
 		return apitypes.Confirmation{}, err
@@ -255,7 +254,7 @@ func (d *Directories) deleting(_ context.Context, name string) (apitypes.Confirm
 		WithSuccess("Directory %s was deleted. Each of its users now needs a password, which you can set on the Users page.", s.name), nil
 }
 
-// delete does api.DeleteDirectory: its people stay, without a password.
+// delete handles api.DeleteDirectory. The directory's users remain, without a password.
 func (d *Directories) delete(ctx context.Context, name string) error {
 	s, err := d.source(name)
 	if err != nil {
@@ -265,7 +264,7 @@ func (d *Directories) delete(ctx context.Context, name string) error {
 		if u.Verifier == nil {
 			continue
 		}
-		// It was made here and linked: the old password would count again, beside the directory's.
+		// The user was created in Posthouse and linked later. The old password must not become valid again.
 		if _, err := d.h.Company.Propose(ctx, &domain.SetPassword{User: u.ID}); err != nil {
 			return err
 		}

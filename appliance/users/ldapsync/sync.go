@@ -24,7 +24,7 @@ import (
 // atOnce is how many changes from a directory are under way together.
 const atOnce = 32
 
-// sync does api.SyncDirectory, at the master.
+// sync handles api.SyncDirectory at the master.
 func (d *Directories) sync(ctx context.Context, r apitypes.DirectorySync) (apitypes.DirectoryReport, error) {
 	s, err := d.source(r.Name)
 	if err != nil {
@@ -37,8 +37,7 @@ func (d *Directories) sync(ctx context.Context, r apitypes.DirectorySync) (apity
 	return d.compare(ctx, &s, d.server(&s), string(password), r)
 }
 
-// compare reads a directory and makes the company agree with it, or says what would
-// change.
+// compare reads a directory and applies the differences to the company, or only reports them in a dry run.
 func (d *Directories) compare(ctx context.Context, s *source, server ldapdir.Server, password string,
 	r apitypes.DirectorySync) (apitypes.DirectoryReport, error) {
 	d.running.Lock()
@@ -115,7 +114,7 @@ func (d *Directories) compare(ctx context.Context, s *source, server ldapdir.Ser
 	return out, context.Cause(ctx)
 }
 
-// remember keeps how a comparison went, for the list.
+// remember stores the result of a sync for api.Directories.
 func (d *Directories) remember(r *apitypes.DirectoryReport, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -128,7 +127,7 @@ func (d *Directories) remember(r *apitypes.DirectoryReport, err error) {
 	d.last[r.Name] = x
 }
 
-// reportRead has the status say whether changes in a directory arrive.
+// reportRead sets or clears the alert about a directory that is not syncing.
 func (d *Directories) reportRead(name string, err error) {
 	var f *ldapdir.Fault
 	if err == nil || errors.As(err, &f) && (f.Code == ldapdir.Unreachable || f.Code == ldapdir.Timeout || f.Code == ldapdir.Certificate) {
@@ -141,7 +140,7 @@ func (d *Directories) reportRead(name string, err error) {
 		WithNext("%s", x.NextStep))
 }
 
-// groupID is the id of a group from a directory. Its beginning tells the directory.
+// groupID returns the ID of a group from a directory. Its first bytes identify the directory.
 func groupID(name, entry string) (id mesh.ID) {
 	from, of := sha256.Sum256([]byte("directory "+name)), sha256.Sum256([]byte(entry))
 	copy(id[:6], from[:])
@@ -165,7 +164,7 @@ func (d *Directories) domains() map[string]string {
 	return out
 }
 
-// here is what the company has, for a comparison with s.
+// here returns the company's users, groups and addresses, for a comparison with s.
 func (d *Directories) here(s *source) directory.Here {
 	state, domains := d.state, d.domains()
 	h := directory.Here{Owners: map[string]directory.Owner{}, Key: func(address string) string {

@@ -29,7 +29,7 @@ func (n *Service) sendable(ctx context.Context, r apitypes.InvitationRequest) (o
 	return out, err
 }
 
-// askSending is the question of api.SendInvitations.
+// askSending builds the confirmation for api.SendInvitations.
 func (n *Service) askSending(ctx context.Context, r apitypes.InvitationRequest) (apitypes.Confirmation, error) {
 	all, err := n.sendable(ctx, r)
 	if err != nil {
@@ -45,7 +45,7 @@ func (n *Service) askSending(ctx context.Context, r apitypes.InvitationRequest) 
 	return q, nil
 }
 
-// send does api.SendInvitations.
+// send handles api.SendInvitations.
 func (n *Service) send(ctx context.Context, r apitypes.InvitationRequest) (sent int, err error) {
 	n.sending.Lock() // who presses the button twice sends each letter once
 	defer n.sending.Unlock()
@@ -60,7 +60,7 @@ func (n *Service) send(ctx context.Context, r apitypes.InvitationRequest) (sent 
 	n.mu.Unlock()
 	for _, i := range all {
 		subject, text := welcome.Mail(l, n.h.Company.Name(), n.h.Company.TimeZone(), i)
-		// After a power cut nobody knows which letters went: the same link goes to an address once.
+		// After a power failure, it is unknown which letters were sent. The ID sends each link to an address only once.
 		id := transport.ReportID(transport.MessageID{}, i.PrivateAddress+" "+i.Link, "invitation")
 		if err = n.d.SendMail(ctx, id, i.PrivateAddress, subject, text); err != nil {
 			err = apitypes.Errorf(apitypes.Unavailable, "letters.send", "Sending stopped after %s because the letter to %s failed: %s",
@@ -92,7 +92,7 @@ func (n *Service) noteSent(l *list, address string, at time.Time) {
 	}
 }
 
-// addressOf returns the address of a person of a list now.
+// addressOf returns the current address of a user from a list.
 func (n *Service) addressOf(m *member) string {
 	if u, ok := n.state.User(m.ID); ok {
 		return u.Address

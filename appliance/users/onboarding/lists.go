@@ -34,7 +34,7 @@ const (
 	expiryInterval = time.Hour
 )
 
-// list is a list whose people are made here, as JSON.
+// list is an import that runs at this office. It is stored as JSON.
 type list struct {
 	Version int           `json:"version"`
 	ID      string        `json:"id"`
@@ -55,7 +55,7 @@ type list struct {
 	waits string // why it cannot go on now
 }
 
-// member is a person of a list.
+// member is one user of a list.
 type member struct {
 	ID             mesh.ID           `json:"id"`
 	Mailbox        mesh.MailboxID    `json:"mailbox"`
@@ -91,7 +91,7 @@ func (l *list) seenBy(who apitypes.Actor) bool {
 	return who.Role != apitypes.OfficeAdmin || l.Role == apitypes.OfficeAdmin && l.Office == who.Office
 }
 
-// add does api.ImportUserList.
+// add handles api.ImportUserList.
 func (n *Service) add(ctx context.Context, r apitypes.UserList) (apitypes.UserImport, error) {
 	if err := n.h.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.UserImport{}, err
@@ -151,7 +151,7 @@ func (n *Service) add(ctx context.Context, r apitypes.UserList) (apitypes.UserIm
 	return n.progress(l), nil
 }
 
-// complement notes what a person who is there gets.
+// complement records the changes for a user who already exists.
 func (l *list) complement(x apitypes.ListedUser) {
 	c, groups := apitypes.UserChange{Address: x.Address}, []string(nil)
 	for _, one := range x.Changes {
@@ -187,7 +187,7 @@ func (n *Service) save(ctx context.Context, l *list) error {
 	return n.h.Store.Rows().Update(ctx, space, func(tx *rows.Tx) error { tx.Put(rowPrefix+l.ID, b); return nil })
 }
 
-// added does api.UserListImports.
+// added handles api.UserListImports.
 func (n *Service) added(ctx context.Context) ([]apitypes.UserImport, error) {
 	n.mu.Lock()
 	all := slices.Collect(maps.Values(n.lists))
@@ -217,7 +217,7 @@ func (n *Service) progress(l *list) apitypes.UserImport {
 	return x
 }
 
-// run makes the people of the lists, those of before the last start first.
+// run imports the lists, beginning with those from before the last start.
 func (n *Service) run(ctx context.Context) error {
 	if err := n.load(ctx); err != nil {
 		return err
@@ -311,7 +311,7 @@ func (n *Service) next() (first *list) {
 	return first
 }
 
-// complete makes the people and groups of a list that are not there yet.
+// complete creates the users and groups of a list that do not exist yet.
 func (n *Service) complete(ctx context.Context, l *list) {
 	ctx = apitypes.WithActor(ctx, l.actor())
 	groups := map[string][]string{}
@@ -413,7 +413,7 @@ func (n *Service) person(ctx context.Context, m *member) error {
 	return n.d.Accounts.AddUser(ctx, u, password)
 }
 
-// group adds people to a group; one with a name is made if it is not there.
+// group adds users to a group. If the group has a name and does not exist, it is created.
 func (n *Service) group(ctx context.Context, address, name string, people []string) error {
 	if _, ok := n.state.GroupAt(address); !ok && name != "" {
 		_, err := n.d.Accounts.PutGroup(ctx, apitypes.GroupChange{New: true,

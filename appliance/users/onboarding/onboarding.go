@@ -118,7 +118,7 @@ func (n *Service) Part() part.Part {
 	}
 }
 
-// company is what a list is compared with, as far as who asks may see it.
+// company returns what a list is compared with, limited to what the caller may see.
 func (n *Service) company(ctx context.Context) (*listimport.Company, error) {
 	if err := n.h.Company.CheckCanAdminister(); err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func (n *Service) company(ctx context.Context) (*listimport.Company, error) {
 	return c, err
 }
 
-// read does api.PreviewUserList.
+// read handles api.PreviewUserList.
 func (n *Service) read(ctx context.Context, r apitypes.UserList) (apitypes.UserImportPlan, error) {
 	c, err := n.company(ctx)
 	if err != nil {
@@ -159,7 +159,7 @@ func (n *Service) read(ctx context.Context, r apitypes.UserList) (apitypes.UserI
 	return listimport.Plan(r, c)
 }
 
-// invited are the people whom a request means, with their private addresses.
+// invited returns the users to whom a request applies, with their private addresses.
 func (n *Service) invited(ctx context.Context, r apitypes.InvitationRequest) (us []*domain.User, private map[mesh.ID]*member, err error) {
 	private = map[mesh.ID]*member{}
 	if r.ImportID != "" {
@@ -226,7 +226,7 @@ func (n *Service) confirmRenewal(ctx context.Context, r apitypes.InvitationReque
 	return q, nil
 }
 
-// invitations does api.Invitations.
+// invitations handles api.Invitations.
 func (n *Service) invitations(ctx context.Context, r apitypes.InvitationRequest) ([]apitypes.Invitation, error) {
 	us, private, err := n.invited(ctx, r)
 	out := []apitypes.Invitation{}
@@ -241,7 +241,7 @@ func (n *Service) invitations(ctx context.Context, r apitypes.InvitationRequest)
 	return out, err
 }
 
-// renew gives somebody a new link.
+// renew gives a user a new setup link.
 func (n *Service) renew(ctx context.Context, u *domain.User) (*domain.User, error) {
 	if err := n.d.Accounts.CheckCanSetPassword(u); err != nil {
 		return nil, err

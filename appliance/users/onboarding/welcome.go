@@ -16,7 +16,7 @@ import (
 //go:embed pages
 var pages embed.FS
 
-// welcomePath is where people choose a password. A link is this and its code.
+// welcomePath is the page on which users choose a password. A link is this path followed by its code.
 const welcomePath = "/welcome/"
 
 // maxForm is the length of the form, in bytes.
@@ -32,11 +32,11 @@ type welcomed struct {
 	Languages     []*i18n.Language
 }
 
-// welcome has the pages, which are for people without a password.
+// welcome returns the pages for users without a password.
 func (n *Service) welcome() map[string]http.Handler {
 	guard := http.NewCrossOriginProtection()
 	return map[string]http.Handler{
-		// A code that somebody has typed.
+		// A code that a user has typed.
 		"GET /welcome": http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if code := strings.TrimSpace(r.URL.Query().Get("code")); code != "" {
 				code = code[strings.LastIndexByte(code, '/')+1:] // or the whole link
