@@ -22,11 +22,11 @@ func (acc *Accounts) deletingUser(ctx context.Context, address string) (apitypes
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	q := apitypes.Confirmation{Text: fmt.Sprintf("Mail to %s will be rejected, and the user will no longer be able to sign in. "+
-		"The mailbox is kept for 30 days.",
-		u.Address), Lines: acc.refersTo(u),
-		ActionLabel: "Delete " + u.Address, SuccessMessage: u.Address + " was deleted. You can restore the user and the mailbox until " +
-			acc.h.Company.Now().AddDate(0, 0, 30).Format("2 January") + "."}
+	q := apitypes.Confirmf("Mail to %s will be rejected, and the user will no longer be able to sign in. The mailbox is kept for 30 days.",
+		u.Address).WithAction("Delete %s", u.Address).
+		WithSuccess("%s was deleted. You can restore the user and the mailbox until %s.", u.Address,
+			acc.h.Company.Now().AddDate(0, 0, 30).Format("2 January"))
+	q.Lines = acc.refersTo(u)
 	if n := len(credentials.AppPasswordsOf(u)); n > 0 {
 		q.Lines = append(q.Lines, describeRevocation(n))
 	}
@@ -73,8 +73,8 @@ func (acc *Accounts) changingUser(ctx context.Context, r apitypes.UserChange) (a
 	case err != nil:
 		return q, err
 	case lost != nil:
-		return apitypes.Confirmation{Text: fmt.Sprintf("%s will get a new password and will be signed out everywhere.", DisplayName(u)),
-			Lines: lost, ActionLabel: "Reset password"}, nil
+		return apitypes.Confirmation{Lines: lost, ActionLabel: "Reset password"}.
+			WithText("%s will get a new password and will be signed out everywhere.", DisplayName(u)), nil
 	case r.Disabled != nil && !*r.Disabled && gone(u):
 		return apitypes.Confirmf("%s has left the company. Enabling sign-in undoes the offboarding.", DisplayName(u)).
 			WithAction("Undo offboarding"), nil
@@ -83,8 +83,8 @@ func (acc *Accounts) changingUser(ctx context.Context, r apitypes.UserChange) (a
 	}
 	list, err := acc.d.ListReferences(ctx, apitypes.ReferenceQuery{Address: u.Address})
 	if lines := effects.DescribeRename(list); lines != nil {
-		q = apitypes.Confirmation{Text: fmt.Sprintf("%s will be renamed to %s. The old address will continue to work.", u.Address, *r.NewAddress),
-			Lines: lines, ActionLabel: "Rename " + u.Address + " to " + *r.NewAddress}
+		q = apitypes.Confirmation{Lines: lines}.WithAction("Rename %s to %s", u.Address, *r.NewAddress).
+			WithText("%s will be renamed to %s. The old address will continue to work.", u.Address, *r.NewAddress)
 	}
 	return q, err
 }
