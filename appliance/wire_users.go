@@ -187,20 +187,10 @@ type (
 const valueOrigins = login.AdminNetworksSetting
 
 // Transitional.
-func newListeners(n *Node) doors                              { return doors{n} }
-func (ds doors) Open(g *lifecycle.Group) (func(), error)      { return openListeners(ds.n, g) }
-func (ds doors) IntakeInto(c intake.Router) *intake.Intake    { return newIntake(ds.n, c) }
-func (n *Node) resumeAdmin(id string) (apitypes.Actor, error) { return n.logins.ResumeAdmin(id) }
-func (n *Node) adminNotBefore(id mesh.ID) int64               { return n.logins.AdminNotBefore(id) }
-func (n *Node) ofOffice(a netip.Addr) bool                    { return n.logins.IsAllowedAddr(a) }
-func (st settings) isLDAPOn() bool                            { return listeners.LDAP.Get(st.n.state) }
-func (st settings) isPOP3On() bool                            { return listeners.POP3.Get(st.n.state) }
-func (st settings) addLDAPSetting(isOn *bool, values map[string]string) error {
-	return listeners.PutSwitch(st.n.state, listeners.LDAP, isOn, values)
-}
-func (st settings) addPOP3Setting(isOn *bool, values map[string]string) error {
-	return listeners.PutSwitch(st.n.state, listeners.POP3, isOn, values)
-}
+func newListeners(n *Node) doors                           { return doors{n} }
+func (ds doors) Open(g *lifecycle.Group) (func(), error)   { return openListeners(ds.n, g) }
+func (ds doors) IntakeInto(c intake.Router) *intake.Intake { return newIntake(ds.n, c) }
+func (st settings) isPOP3On() bool                         { return listeners.POP3.Get(st.n.state) }
 func (l *logins) imapLogin(ctx context.Context, name, password string, from netip.Addr) (login.Result, error) {
 	return l.LogIn(ctx, signin.Request{Name: name, Password: password, Protocol: signin.IMAP, From: from})
 }
