@@ -187,7 +187,7 @@ func withOutbox(_ *Node, p Part) Part   { return p }
 func snoozePart(s *snooze.Service) Part { return s.Part() }
 
 // Transitional.
-var subscriptionRows, portOf, behind = mailaccess.SubscriptionRows, autoconfig.PortOf, (*portal.Portal).RequireSessions
+var portOf, behind = autoconfig.PortOf, (*portal.Portal).RequireSessions
 
 // Transitional.
 func (st settings) mailServers(a string) (autoconfig.Servers, bool) {
