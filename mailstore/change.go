@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"posthouse/mailstore/log"
+	"posthouse/mesh/panics"
 )
 
 // This file has the changes that sessions make. Each call checks the state under the mailbox's lock, reserves what it
@@ -31,6 +32,7 @@ func (mb *Mailbox) commit(ctx context.Context, entries []log.Entry, acts []*reco
 
 // write writes the entries and waits until they are applied. It is called with mb.mu held, and releases it.
 func (mb *Mailbox) write(ctx context.Context, entries []log.Entry, acts []*recordEffect) error {
+	defer panics.Abort()
 	t := mb.s.j.Append(entries...)
 	mb.lastChange = t
 	for i, a := range acts {

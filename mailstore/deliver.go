@@ -13,6 +13,7 @@ import (
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -239,6 +240,7 @@ func (p *Pending) finish(mb *Mailbox, f *Folder, uid UID, flags []Flag, more []*
 // claimAll claims the recipients whose mailbox is here and has not had the message, and returns them ordered by
 // mailbox. It sets the results of the others.
 func (s *Store) claimAll(d *Delivery, p *Pending) (list []pendingCopy, err error) {
+	defer panics.Abort()
 	abandon := func() {
 		for _, t := range list {
 			s.claims.abandon(t.claim)
@@ -327,6 +329,7 @@ func (s *Store) moved(id mesh.MailboxID) transport.Result {
 // reserve assigns each mailbox's UID and appends the records. It holds all mailbox locks at once, taken in ID order, so
 // that UID order matches log order in every mailbox.
 func (s *Store) reserve(d *Delivery, rec *deliverRecord, list []pendingCopy, p *Pending) {
+	defer panics.Abort()
 	for _, t := range list {
 		t.mb.mu.Lock()
 	}

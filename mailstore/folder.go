@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/mailstore/log"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -168,6 +169,7 @@ func (f *Folder) unkeepLoaded() { f.mb.mu.Lock(); f.pending--; f.mb.mu.Unlock() 
 // load reads the messages from the view. mb.mu is held, but is released during the read. Messages that a concurrent
 // Apply adds are taken from addedUnindexed and addedWhileLoading; see also Store.resident.
 func (f *Folder) load() error {
+	defer panics.Abort()
 	mb := f.mb
 	for !f.loaded && !f.removed {
 		if ch := f.loading; ch != nil {

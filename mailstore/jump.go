@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"posthouse/mailstore/log"
+	"posthouse/mesh/panics"
 )
 
 // The former home of a mailbox may go on assigning numbers after its replica's last round. A replica
@@ -42,6 +43,7 @@ func (mb *Mailbox) Extent(p Position) (Position, error) {
 // and all expunges are forgotten, so a client that saw changes which the replica lacks receives all
 // flags and all missing UIDs (RFC 7162 section 3.2.6). It works on a held mailbox, and is idempotent.
 func (mb *Mailbox) JumpAhead(ctx context.Context, extent *Position) error {
+	defer panics.Abort()
 	var folders []*Folder
 	err := mb.reshape(ctx, mb.write, func() ([]log.Entry, []*recordEffect, error) {
 		// The limits keep half of each range for later use; some clients treat UIDs as signed.

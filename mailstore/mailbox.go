@@ -16,6 +16,7 @@ import (
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/log"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 // Mailbox is one user's mail. Safe for concurrent use.
@@ -330,6 +331,7 @@ func (mb *Mailbox) changeFolders(ctx context.Context, plan func() ([]log.Entry, 
 }
 
 func (mb *Mailbox) reshape(ctx context.Context, write writer, plan func() ([]log.Entry, []*recordEffect, error)) error {
+	defer panics.Abort()
 	if err := mb.s.j.AdmitRemoval(ctx, 4096); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/log"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 // Options configure a Store. The zero value is usable.
@@ -244,6 +245,7 @@ func epochRow(e uint32) []byte { return binary.AppendUvarint([]byte{rowVersion},
 // record, when the view has their rows. A mailbox that is loaded from the view is therefore untouched by any record in
 // progress, and Apply waits for a load in progress.
 func (s *Store) resident(id mesh.MailboxID) (*Mailbox, error) {
+	defer panics.Abort()
 	s.mu.Lock()
 	mb := s.boxes[id].Value()
 	mine := mb == nil

@@ -88,9 +88,11 @@ func (c *Carrier) Carry(ctx context.Context, dest transport.Destination, src tra
 			c.finish(src, s.leg, rs)
 		}
 	})
-	err := c.pull(ctx, src, under)
-	close(under)
-	wg.Wait()
+	err := func() error {
+		defer wg.Wait() // also after a panic, from which the queue recovers
+		defer close(under)
+		return c.pull(ctx, src, under)
+	}()
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
 	}

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -266,6 +267,7 @@ func (l *Log) Append(entries ...Entry) *Ticket { return l.append(true, entries) 
 func (l *Log) AppendBehind(entries ...Entry) *Ticket { return l.append(false, entries) }
 
 func (l *Log) append(urgent bool, entries []Entry) *Ticket {
+	defer panics.Abort()
 	b := batch{t: &Ticket{done: make(chan struct{})}, entries: entries, urgent: urgent}
 	err := b.check()
 	l.mu.Lock()

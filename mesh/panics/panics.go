@@ -1,6 +1,6 @@
 // Package panics confines a panic to the connection, message or task that caused it, so that one
-// bad input cannot stop an office. The log and the replicated state machine must not use it,
-// because their state is unknown after a panic.
+// bad input cannot stop an office. The log and the replicated state machine must not recover,
+// because their state is unknown after a panic; see Abort.
 package panics
 
 import (
@@ -33,6 +33,15 @@ func Catch(log *slog.Logger, what string, f func() error) (err error) {
 // so that the logged stack includes the panic.
 func Report(log *slog.Logger, what string, value any) {
 	log.Error(message, "in", what, "panic", fmt.Sprint(value), "stack", string(debug.Stack()))
+}
+
+// Abort, when deferred, turns a panic into a crash that Catch cannot prevent. It is for code that changes shared state
+// under a lock: recovery would leave the lock held or the state half changed, which is worse than a restart.
+func Abort() {
+	if value := recover(); value != nil {
+		go panic(fmt.Sprintf("%v\n\n%s", value, debug.Stack()))
+		select {}
+	}
 }
 
 // Handler reports a panic in next and aborts the response. An http.Server would recover too, but without an alert.

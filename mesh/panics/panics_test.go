@@ -5,6 +5,8 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -47,5 +49,20 @@ func TestHandlerReportsOnlyUnintendedPanics(t *testing.T) {
 			}()
 			h.ServeHTTP(nil, nil)
 		}()
+	}
+}
+
+func TestAbortCannotBeCaught(t *testing.T) {
+	if os.Getenv("PANICS_TEST_CHILD") != "" {
+		panics.Catch(slog.New(slog.DiscardHandler), "delivery", func() error {
+			defer panics.Abort()
+			panic("half changed")
+		})
+		return
+	}
+	child := exec.Command(os.Args[0], "-test.run=^TestAbortCannotBeCaught$")
+	child.Env = append(os.Environ(), "PANICS_TEST_CHILD=1")
+	if out, err := child.CombinedOutput(); err == nil || !strings.Contains(string(out), "panic: half changed") {
+		t.Errorf("the process ended with %v:\n%s", err, out)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -220,6 +221,7 @@ func (q *Queue) full(d *dest) bool {
 // fill reads rows into the window until a leg is ready, the window is full or the pass is complete. Only one goroutine
 // at a time fills a destination.
 func (q *Queue) fill(ctx context.Context, d *dest) error {
+	defer panics.Abort()
 	for {
 		q.mu.Lock()
 		now := q.clock.now()

@@ -88,6 +88,7 @@ func (s *source) Next(ctx context.Context) (*transport.Leg, error) {
 // take returns the next ready leg. If there is none, it returns a channel that is closed when the destination changes,
 // and the maximum time to wait before trying again.
 func (s *source) take(ctx context.Context) (out *transport.Leg, wake <-chan struct{}, until time.Duration, err error) {
+	defer panics.Abort()
 	q, d := s.q, s.d
 	if err := q.fill(ctx, d); err != nil {
 		return nil, nil, 0, err
