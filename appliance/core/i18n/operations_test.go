@@ -17,7 +17,7 @@ import (
 )
 
 // typed are files whose refusals only the command line meets: in them nothing is translated.
-var typed = []string{"node_offline.go", "cluster_restore.go", "folder.go"}
+var typed = []string{"restore_office.go", "folder.go"}
 
 // constant returns a text that is written in the program, "" for another expression.
 func constant(e ast.Expr) string {
@@ -36,7 +36,7 @@ func constant(e ast.Expr) string {
 // unheard are packages whose texts no administrator's page shows as operations' texts: they have pages of
 // their own, or only a command.
 var unheard = []string{"api", "cli", "config", "contacts", "demo", "doctor", "feeds", "i18n", "layout", "welcome", "scheduling",
-	"portal", "preferences", "push", "sendmail", "setup", "testdata", "calendar", "webmail"}
+	"portal", "preferences", "push", "offline", "sendmail", "setup", "testdata", "calendar", "webmail"}
 
 var (
 	// spokenBy are the types whose fields are for people, and answers the variables and fields that hold such texts.
@@ -125,7 +125,7 @@ func answered(t *testing.T, file string, say func(string)) {
 				say(formatted(x.Args[1]))
 			case name == "append" && nameOf(x.Args[0]) == "Notes":
 				say(made(x.Args[1]))
-			case slices.Contains([]string{"Notify", "NotifyPostmaster", "Record", "RecordAudit", "RecordAuditAs"}, name):
+			case slices.Contains([]string{"Notify", "NotifyPostmaster", "Send", "Record", "RecordAudit", "RecordAuditAs"}, name):
 				for _, a := range x.Args {
 					say(made(a))
 				}
