@@ -8,9 +8,8 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Address is a mail address as somebody wrote it: the local part with its
-// quotes if it has them, the domain in whatever case and alphabet. Compare
-// addresses by Key, never by the value itself.
+// Address is an email address as it was written: the local part keeps its quotes, and the domain keeps its case and
+// script. Compare addresses by Key, never by value.
 type Address struct {
 	Local  string // as given, quoted form kept; RFC 5321 section 4.1.2 Local-part
 	Domain string // as given; "" only for the bare <Postmaster> of RFC 5321 section 4.1.1.3
@@ -29,11 +28,9 @@ var (
 	ErrAddressLength = errors.New("address too long")
 )
 
-// ParseAddress reads local@domain, splitting at the last "@" outside of the
-// domain (RFC 5321 section 4.1.2). It accepts dot-string and quoted-string
-// local parts, UTF-8 in both halves (RFC 6531 section 3.3), domain names and
-// address literals. Anything that could be taken for a second parameter, a
-// source route or a control character is refused.
+// ParseAddress parses local@domain, splitting at the last "@" (RFC 5321 section 4.1.2). It accepts dot-string and
+// quoted-string local parts, UTF-8 in both parts (RFC 6531 section 3.3), domain names and address literals. It rejects
+// anything that could be mistaken for a second parameter, a source route or a control character.
 func ParseAddress(s string) (Address, error) {
 	at := strings.LastIndexByte(s, '@')
 	if at < 1 || at == len(s)-1 {
@@ -81,8 +78,8 @@ func validLocal(s string) bool {
 	return validUTF8(s)
 }
 
-// validUTF8 also refuses the C1 control characters and the Unicode line and
-// paragraph separators, which some readers take for line ends.
+// validUTF8 also rejects the C1 control characters and the Unicode line and paragraph separators, which some parsers
+// treat as line breaks.
 func validUTF8(s string) bool {
 	for _, r := range s {
 		if r == '\uFFFD' || r >= 0x80 && r < 0xA0 || r == 0x2028 || r == 0x2029 {
@@ -146,8 +143,8 @@ func (a Address) String() string {
 // DomainKey returns the domain for comparison: a lower-case A-label form.
 func (a Address) DomainKey() string { return DomainKey(a.Domain) }
 
-// DomainKey returns a domain name for comparison: lower case, A-labels, no
-// trailing dot. A name that has no A-label form is only lowered.
+// DomainKey returns a domain name for comparison: lowercase, A-labels, no trailing dot. A name that has no A-label form
+// is only lowercased.
 func DomainKey(d string) string {
 	d = strings.TrimSuffix(d, ".")
 	if !isASCII(d) {
@@ -158,8 +155,8 @@ func DomainKey(d string) string {
 	return strings.ToLower(d)
 }
 
-// Key returns the address for comparison: local part in NFC and lower case,
-// unquoted where the quotes say nothing, and DomainKey.
+// Key returns the address for comparison: the local part in NFC and lowercase, without redundant quotes, followed by
+// DomainKey.
 func (a Address) Key() string { return a.localKey() + "@" + a.DomainKey() }
 
 // BaseKey returns Key without the "+tag" of a sub-address (RFC 5233), and

@@ -8,31 +8,30 @@ import (
 	"posthouse/mesh"
 )
 
-// Mailbox is a person here.
+// Mailbox is a local user account.
 type Mailbox struct {
 	ID mesh.ID
-	// Entry is the person's ID in the directory; "" for one who was made here.
+	// Entry is the user's ID in the directory, or "" for a user created locally.
 	Entry, DN, Login string
 	Name, Address    string
 	Aliases          []string
-	// Former are those of Aliases that the directory does not have any more: addresses
-	// before a new name, the oldest first.
+	// Former lists the Aliases that are no longer in the directory, such as addresses from before a rename, oldest
+	// first.
 	Former   []string
 	Disabled bool
-	// Off says why the directory took the log-in away: Disabled or Gone; "" where it
-	// did not.
+	// Off is the reason why the sync disabled sign-in: OffDisabled, OffGone, or "" if it did not.
 	Off     string
 	Deleted bool // can be restored
 	Details
 }
 
-// Reasons of Mailbox.Off.
+// Values of Mailbox.Off.
 const (
 	OffDisabled = "disabled"
 	OffGone     = "gone"
 )
 
-// List is a group here.
+// List is a local group.
 type List struct {
 	ID            mesh.ID
 	Name, Address string
@@ -40,84 +39,82 @@ type List struct {
 	Members       []Member
 }
 
-// Member is a person here, or an address outside.
+// Member is a group member: a local user or an external address.
 type Member struct {
 	ID      mesh.ID
 	Address string
 }
 
-// Owner is who has an address here.
+// Owner is the local holder of an address.
 type Owner struct {
 	ID   mesh.ID
 	Text string // such as "user Anna Nováková"
 }
 
-// Here is what the company has.
+// Here is the company's local state, which Compare matches against the directory.
 type Here struct {
-	People []Mailbox // those of this directory, those made here, and deleted ones of both
-	Groups []List    // of this directory
+	People []Mailbox // users from this directory and users created locally, including deleted ones
+	Groups []List    // groups from this directory
 	Owners map[string]Owner
-	// Key is the key of an address in Owners.
+	// Key returns the key of an address in Owners.
 	Key func(address string) string
 }
 
-// Options say how far a comparison may go.
+// Options control which changes Compare may plan.
 type Options struct {
-	// Partial is set when the directory was not read to its end: nobody is missed then.
+	// Partial means that the directory was read incompletely, so no user or group counts as missing.
 	Partial bool
-	// Remove disables people who are gone, however many.
+	// Remove disables missing users regardless of their number.
 	Remove bool
-	// Gone reports whether a person or group that the server does not have is gone: see
-	// Replicas. The ID is a person's entry, or GroupID as text. nil: each is.
+	// Gone reports whether a user or group that the server lacks was really deleted; see Replicas. The ID is a user's
+	// entry ID, or GroupID as text. If Gone is nil, every missing entry counts as deleted.
 	Gone func(id string) bool
-	// Link takes people made here, whose address the directory has, for the same persons.
+	// Link links locally created users to the directory entries that have their address.
 	Link    bool
 	NewID   func() mesh.ID
-	GroupID func(entry string) mesh.ID // the same for the same entry
+	GroupID func(entry string) mesh.ID // must be deterministic
 }
 
-// PersonChange makes or changes a mailbox.
+// PersonChange creates or updates a mailbox.
 type PersonChange struct {
 	New     bool
-	Restore bool // it was deleted, and comes back first
+	Restore bool // the mailbox was deleted and must be restored first
 	To      Mailbox
-	Person  *Person // nil for who is gone
+	Person  *Person // nil if the user is no longer in the directory
 	Text    string
 }
 
-// GroupChange makes or changes a group, or deletes it.
+// GroupChange creates, updates or deletes a group.
 type GroupChange struct {
-	New, Put, Delete bool // none of them: only members change
+	New, Put, Delete bool // if none is set, only the members change
 	To               List
 	Add, Remove      []Member
 	Text             string
 }
 
-// Plan is what has to change.
+// Plan lists the changes that bring the local state in line with the directory.
 type Plan struct {
 	People []PersonChange
 	Groups []GroupChange
-	Taken  []string // addresses that somebody else has here, one sentence each
-	// Gone are the people, and GoneGroups the groups, who are not in the directory any
-	// more. Stopped: they are so many that a person has to say so; nothing of them is
-	// in the plan.
+	Taken  []string // one sentence for each address that already has another local owner
+	// Gone and GoneGroups list the users and groups that are no longer in the directory. Stopped means that there are
+	// so many that an administrator must confirm; their removal is then left out of the plan.
 	Gone, GoneGroups []string
 	Stopped          bool
-	// Waiting are people and groups that the server does not have, but another one had
-	// lately: nothing changes for them yet.
+	// Waiting lists the users and groups that this server lacks, possibly because of replication lag. They stay
+	// unchanged for now.
 	Waiting []string
-	// Disabled are addresses that nobody has here, since their accounts are disabled there:
-	// of people who left, or of Exchange's shared mailboxes and rooms, which come first.
+	// Disabled lists the addresses that were not imported because their directory accounts are disabled: first
+	// Exchange's shared mailboxes and rooms, then former employees.
 	Disabled []string
 }
 
-// tooMany reports whether so many may not go without a question: more than 5 %, but
-// for single ones of a few; or all.
+// tooMany reports whether a removal needs confirmation: more than three entries and more than 5%, or all of several.
 func tooMany(gone, all int) bool {
 	return gone > 0 && (gone == all && all > 1 || gone > 3 && gone*20 > all)
 }
 
-// Compare says what has to change here for people and groups to be as in the directory.
+// Compare plans the changes that make the local users and groups match the directory.
 func Compare(found Found, here Here, o Options) Plan {
 	c := comparison{here: here, o: o, present: map[string]bool{}, wanted: map[string]bool{}}
 	c.ids, c.waiting = map[string]mesh.ID{}, map[mesh.ID]bool{}
@@ -152,18 +149,18 @@ type comparison struct {
 	here    Here
 	o       Options
 	plan    Plan
-	present map[string]bool    // entries of the directory
+	present map[string]bool    // IDs of the directory's user entries
 	system  map[string]bool    // Found.SystemIDs
-	wanted  map[string]bool    // keys of the addresses that the directory gives to somebody
-	ids     map[string]mesh.ID // of people here, by entry
-	waiting map[mesh.ID]bool   // people here: see Plan.Waiting
+	wanted  map[string]bool    // keys of the addresses that the directory assigns
+	ids     map[string]mesh.ID // local user IDs by entry ID
+	waiting map[mesh.ID]bool   // local users listed in Plan.Waiting
 }
 
-// gone reports whether somebody who was not found is gone.
+// gone reports whether an entry that was not found counts as deleted.
 func (c *comparison) gone(id string) bool { return c.o.Remove || c.o.Gone == nil || c.o.Gone(id) }
 
 func (c *comparison) people(found []Person) {
-	known, lost := map[string]*Mailbox{}, map[string]*Mailbox{} // by entry; by address
+	known, lost := map[string]*Mailbox{}, map[string]*Mailbox{} // by entry ID; by address
 	for i := range c.here.People {
 		m := &c.here.People[i]
 		switch {
@@ -177,11 +174,11 @@ func (c *comparison) people(found []Person) {
 	}
 	again := map[mesh.ID]bool{}
 	var fresh []*Person
-	for i := range found { // those who are here first: they may free an address
+	for i := range found { // existing users first, because they may free an address
 		p := &found[i]
 		m := known[p.ID]
 		if m == nil {
-			// Made again in the directory, the same person keeps the mailbox.
+			// A user whose entry was deleted and recreated in the directory keeps the mailbox.
 			if x := lost[c.here.Key(p.Address)]; x != nil && !again[x.ID] && (x.Entry == "" || strings.EqualFold(x.Name, p.Name)) {
 				m = x
 				again[m.ID] = true
@@ -197,9 +194,9 @@ func (c *comparison) people(found []Person) {
 	var disabled []string
 	for _, p := range fresh {
 		if _, taken := c.here.Owners[c.here.Key(p.Address)]; p.Disabled && !taken && p.Kind != "" {
-			c.plan.Disabled = append(c.plan.Disabled, spoken(p.Name, p.Address)+", a "+p.Kind)
+			c.plan.Disabled = append(c.plan.Disabled, formatAddress(p.Name, p.Address)+", a "+p.Kind)
 		} else if p.Disabled && !taken {
-			disabled = append(disabled, spoken(p.Name, p.Address))
+			disabled = append(disabled, formatAddress(p.Name, p.Address))
 		}
 		if p.Disabled {
 			continue
@@ -209,7 +206,7 @@ func (c *comparison) people(found []Person) {
 			continue
 		}
 		c.ids[p.ID] = to.ID
-		c.plan.People = append(c.plan.People, PersonChange{New: true, To: to, Person: p, Text: "new user: " + spoken(to.Name, to.Address)})
+		c.plan.People = append(c.plan.People, PersonChange{New: true, To: to, Person: p, Text: "new user: " + formatAddress(to.Name, to.Address)})
 	}
 	c.plan.Disabled = append(c.plan.Disabled, disabled...)
 	if c.o.Partial {
@@ -229,7 +226,7 @@ func (c *comparison) people(found []Person) {
 		}
 		if !c.gone(m.Entry) {
 			c.waiting[m.ID] = true
-			c.plan.Waiting = append(c.plan.Waiting, spoken(m.Name, m.Address))
+			c.plan.Waiting = append(c.plan.Waiting, formatAddress(m.Name, m.Address))
 			continue
 		}
 		c.plan.Gone = append(c.plan.Gone, m.Address)
@@ -242,14 +239,14 @@ func (c *comparison) people(found []Person) {
 func (c *comparison) disableGone(m Mailbox) {
 	m.Disabled, m.Off = true, OffGone
 	c.plan.People = append(c.plan.People, PersonChange{To: m, Text: "no longer in the directory, sign-in disabled: " +
-		spoken(m.Name, m.Address)})
+		formatAddress(m.Name, m.Address)})
 }
 
-// change makes a mailbox what the directory says of its person.
+// change plans the update of a mailbox to match its directory entry.
 func (c *comparison) change(m *Mailbox, p *Person) {
 	to := *m
 	to.Entry, to.DN, to.Login, to.Name, to.Details = p.ID, p.DN, p.Login, p.Name, p.Details
-	if m.Entry == "" { // made here: the addresses stay
+	if m.Entry == "" { // a locally created user keeps the existing addresses
 		to.Former = m.Aliases
 	}
 	if o, taken := c.here.Owners[c.here.Key(p.Address)]; m.Deleted && (p.Disabled || taken) {
@@ -290,17 +287,15 @@ func (c *comparison) change(m *Mailbox, p *Person) {
 	}
 	if len(what) > 0 {
 		c.plan.People = append(c.plan.People,
-			PersonChange{Restore: m.Deleted, To: to, Person: p, Text: spoken(to.Name, to.Address) + " " + strings.Join(what, ", ")})
+			PersonChange{Restore: m.Deleted, To: to, Person: p, Text: formatAddress(to.Name, to.Address) + " " + strings.Join(what, ", ")})
 	}
 }
 
-// maxFormer is how many former addresses a person keeps. They are one attribute of the
-// user, of 4 KiB at most.
+// maxFormer is how many former addresses a user keeps. They are stored in one user attribute of at most 4 KiB.
 const maxFormer = 15
 
-// claim gives a person the addresses that the directory says, as far as nobody else has
-// them here. As after posthouse user rename, the address before becomes an alias, until an
-// administrator deletes it or the directory gives it to somebody else.
+// claim assigns a user the addresses from the directory, except those that have another local owner. As with "posthouse
+// user rename", the previous address becomes an alias until an administrator deletes it or the directory reassigns it.
 func (c *comparison) claim(to *Mailbox, p *Person) {
 	was := to.Address
 	former := slices.DeleteFunc(slices.Clone(to.Former), func(a string) bool { return !slices.Contains(to.Aliases, a) })
@@ -321,7 +316,7 @@ func (c *comparison) claim(to *Mailbox, p *Person) {
 		return true
 	}
 	take := func(address string) {
-		c.here.Owners[c.here.Key(address)] = Owner{to.ID, "user " + spoken(to.Name, address)}
+		c.here.Owners[c.here.Key(address)] = Owner{to.ID, "user " + formatAddress(to.Name, address)}
 	}
 	if to.Address = p.Address; !free(p.Address) {
 		if to.Address = was; was == "" {
@@ -374,8 +369,8 @@ func (c *comparison) groups(found []Group) {
 			to.Members = append(to.Members, Member{Address: address})
 		}
 		if was == nil {
-			c.plan.Groups = append(c.plan.Groups,
-				GroupChange{New: true, Put: true, To: to, Text: fmt.Sprintf("new group: %s, %d members", spoken(to.Name, to.Address), len(to.Members))})
+			c.plan.Groups = append(c.plan.Groups, GroupChange{New: true, Put: true, To: to,
+				Text: fmt.Sprintf("new group: %s, %d members", formatAddress(to.Name, to.Address), len(to.Members))})
 			continue
 		}
 		for _, m := range was.Members {
@@ -389,7 +384,7 @@ func (c *comparison) groups(found []Group) {
 		}
 		x.Put = was.Name != to.Name || was.Address != to.Address || !slices.Equal(was.Aliases, to.Aliases)
 		if x.Put || len(x.Add)+len(x.Remove) > 0 {
-			x.Text = fmt.Sprintf("group %s: %d members added, %d removed", spoken(to.Name, to.Address), len(x.Add), len(x.Remove))
+			x.Text = fmt.Sprintf("group %s: %d members added, %d removed", formatAddress(to.Name, to.Address), len(x.Add), len(x.Remove))
 			c.plan.Groups = append(c.plan.Groups, x)
 		}
 	}
@@ -398,16 +393,16 @@ func (c *comparison) groups(found []Group) {
 	}
 	for _, g := range c.here.Groups {
 		if !seen[g.ID] && !c.gone(g.ID.String()) {
-			c.plan.Waiting = append(c.plan.Waiting, "group "+spoken(g.Name, g.Address))
+			c.plan.Waiting = append(c.plan.Waiting, "group "+formatAddress(g.Name, g.Address))
 		} else if !seen[g.ID] {
 			c.plan.GoneGroups = append(c.plan.GoneGroups, g.Address)
-			c.plan.Groups = append(c.plan.Groups, GroupChange{Delete: true, To: g, Text: "group removed: " + spoken(g.Name, g.Address)})
+			c.plan.Groups = append(c.plan.Groups, GroupChange{Delete: true, To: g, Text: "group removed: " + formatAddress(g.Name, g.Address)})
 		}
 	}
 	c.plan.Stopped = c.plan.Stopped || !c.o.Remove && tooMany(len(c.plan.GoneGroups), len(c.here.Groups))
 }
 
-// without returns what is in a and not in b.
+// without returns the members of a that are not in b.
 func without(a, b []Member) (out []Member) {
 	in := make(map[Member]bool, len(b))
 	for _, m := range b {
@@ -421,7 +416,7 @@ func without(a, b []Member) (out []Member) {
 	return out
 }
 
-func spoken(name, address string) string {
+func formatAddress(name, address string) string {
 	if name == "" {
 		return address
 	}

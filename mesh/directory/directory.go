@@ -17,13 +17,12 @@ import (
 
 // Entry is one entry of a directory.
 type Entry struct {
-	DN string // as the server writes it: its owner logs in with it
-	// Key is the DN in a form that is equal for equal names; so are the values of
-	// member and uniquemember.
+	DN string // as the server returned it; used to bind as this user
+	// Key is the normalized DN. The values of member and uniquemember are normalized in the same way.
 	Key string
-	// Units are the organisational units that it stands in, the innermost first.
+	// Units are the organizational units that contain the entry, innermost first.
 	Units []string
-	// Values has the attributes by their name in lower case.
+	// Values holds the attributes by lowercase name.
 	Values map[string][]string
 }
 
@@ -38,7 +37,7 @@ func (e *Entry) first(names ...string) string {
 	return ""
 }
 
-// Attributes are those that Map reads.
+// Attributes lists the LDAP attributes that Map reads.
 var Attributes = []string{
 	"objectClass", "objectGUID", "entryUUID", "mail", "proxyAddresses", "userPrincipalName", "sAMAccountName", "uid", "displayName", "cn",
 	"userAccountControl", "accountExpires", "shadowExpire", "member", "uniqueMember", "memberUid", "objectSid", "primaryGroupID", "gidNumber",
@@ -46,57 +45,56 @@ var Attributes = []string{
 	"msExchRecipientTypeDetails", "title", "telephoneNumber", "mobile", "physicalDeliveryOfficeName",
 }
 
-// Person is somebody with an address of ours.
+// Person is a directory user with an address in one of the company's domains.
 type Person struct {
-	ID       string // objectGUID or entryUUID: it stays through every renaming
+	ID       string // objectGUID or entryUUID; stable across renames
 	DN       string
 	Login    string // the account name, such as "novakova"
 	Name     string
 	Address  string
 	Aliases  []string
 	Disabled bool
-	// Kind is what Exchange has the entry for, if that is not a person: "shared mailbox",
-	// "room" or "thing". Such accounts are always disabled.
+	// Kind is the Exchange recipient type of an entry that is not a person: "shared mailbox", "room" or "thing"
+	// (equipment). Such accounts are always disabled.
 	Kind string
 	Details
-	Units  []string // the innermost first
-	Groups []string // names of the groups that the person is in, also by another group
+	Units  []string // innermost first
+	Groups []string // names of the user's groups, including those reached through nested groups
 }
 
-// Details are what the company's address list says of a person besides, "" where nobody does.
+// Details are a user's optional fields in the company address book.
 type Details struct {
 	Title, Phone, Mobile string
-	Place                string // in the office, such as a room's number
+	Place                string // location within the office, such as a room number
 }
 
-// Group is a group with an address of ours.
+// Group is a directory group with an address in one of the company's domains.
 type Group struct {
 	ID      string
 	Name    string
 	Address string
 	Aliases []string
-	// Members are ids of people, with those of groups in the group, and Contacts the
-	// addresses of people outside.
+	// Members holds user IDs, including those of nested groups, and Contacts holds external addresses.
 	Members, Contacts []string
 }
 
-// Found is what a directory holds.
+// Found holds the users and groups of a directory.
 type Found struct {
 	People      []Person
 	Groups      []Group
-	Unaddressed []string // people without an address of ours, by name
+	Unaddressed []string // names of the users without a company address
 	// SystemIDs identifies the accounts that Exchange maintains for itself. They are not in People.
 	SystemIDs []string
 }
 
-// ErrIdentity is the error of Map when the entries do not say who they are.
+// ErrIdentity is returned by Map if an entry has no stable ID.
 var ErrIdentity = errors.New("neither objectGUID nor entryUUID can be read")
 
 // accountDisabled is the flag ACCOUNTDISABLE of userAccountControl ([MS-ADTS] 2.2.16).
 const accountDisabled = 2
 
-// Map finds the people and groups among entries. ours returns the name that a domain of
-// this company has now, which its addresses get here, and "" for any other domain.
+// Map extracts the users and groups from entries. For a company domain, ours returns its current name, which replaces
+// it in the resulting addresses; for any other domain, it returns "".
 func Map(entries []Entry, ours func(domain string) string, now time.Time) (Found, error) {
 	var out Found
 	var people, groups []*Entry
@@ -117,8 +115,8 @@ func Map(entries []Entry, ours func(domain string) string, now time.Time) (Found
 			m.groups[e.Key] = e
 			continue
 		}
-		if is(e, "contact") || outsider(e, ours) {
-			m.contacts[e.Key] = contact(e, ours)
+		if hasClass(e, "contact") || isExternalContact(e, ours) {
+			m.contacts[e.Key] = externalAddress(e, ours)
 			continue
 		}
 		people = append(people, e)
@@ -132,10 +130,10 @@ func Map(entries []Entry, ours func(domain string) string, now time.Time) (Found
 			}
 		}
 	}
-	of := map[string][]string{} // groups of a person, by id
+	of := map[string][]string{} // group names by user ID
 	for _, g := range groups {
-		name := label(nameOf(g))
-		all, contacts := m.of(g)
+		name := sanitizeLabel(nameOf(g))
+		all, contacts := m.expand(g)
 		for _, id := range all {
 			of[id] = append(of[id], name)
 		}
@@ -145,10 +143,10 @@ func Map(entries []Entry, ours func(domain string) string, now time.Time) (Found
 		}
 	}
 	for _, e := range people {
-		p := Person{ID: e.Identity(), DN: e.DN, Login: label(e.first("samaccountname", "uid")), Name: label(nameOf(e)),
+		p := Person{ID: e.Identity(), DN: e.DN, Login: sanitizeLabel(e.first("samaccountname", "uid")), Name: sanitizeLabel(nameOf(e)),
 			Disabled: disabled(e, now), Kind: kinds[e.first("msexchrecipienttypedetails")], Units: e.Units, Details: Details{
-				Title: label(e.first("title")), Phone: label(e.first("telephonenumber")), Mobile: label(e.first("mobile")),
-				Place: label(e.first("physicaldeliveryofficename"))}}
+				Title: sanitizeLabel(e.first("title")), Phone: sanitizeLabel(e.first("telephonenumber")), Mobile: sanitizeLabel(e.first("mobile")),
+				Place: sanitizeLabel(e.first("physicaldeliveryofficename"))}}
 		if p.Address, p.Aliases = addresses(e, ours); p.Address == "" {
 			out.Unaddressed = append(out.Unaddressed, p.Name)
 			continue
@@ -161,14 +159,13 @@ func Map(entries []Entry, ours func(domain string) string, now time.Time) (Found
 
 func nameOf(e *Entry) string { return e.first("displayname", "cn", "samaccountname", "uid") }
 
-// kinds are the values of msExchRecipientTypeDetails for mailboxes that are no person's,
-// each also as Exchange has it for a mailbox in Microsoft 365.
+// kinds maps the msExchRecipientTypeDetails values of non-personal mailboxes, on premises and in Microsoft 365, to
+// Person.Kind.
 var kinds = map[string]string{
 	"4": "shared mailbox", "34359738368": "shared mailbox", "16": "room", "8589934592": "room", "32": "thing", "17179869184": "thing",
 }
 
-// Identity returns objectGUID or entryUUID as text, which stay through every renaming; ""
-// where neither can be read.
+// Identity returns objectGUID or entryUUID as text, or "" if neither is readable. Both are stable across renames.
 func (e *Entry) Identity() string {
 	if guid := e.first("objectguid"); len(guid) == 16 {
 		const digits = "0123456789abcdef"
@@ -178,26 +175,26 @@ func (e *Entry) Identity() string {
 		}
 		return string(b)
 	}
-	return label(strings.ToLower(e.first("entryuuid")))
+	return sanitizeLabel(strings.ToLower(e.first("entryuuid")))
 }
 
-func is(e *Entry, classes ...string) bool {
+func hasClass(e *Entry, classes ...string) bool {
 	return slices.ContainsFunc(e.Values["objectclass"], func(c string) bool { return slices.Contains(classes, strings.ToLower(c)) })
 }
 
 func isGroup(e *Entry) bool {
-	return is(e, "group", "groupofnames", "groupofuniquenames", "posixgroup")
+	return hasClass(e, "group", "groupofnames", "groupofuniquenames", "posixgroup")
 }
 
-// outsider reports whether a person has no account in the directory, and an address
-// outside only: a contact of RFC 2798.
-func outsider(e *Entry, ours func(domain string) string) bool {
+// isExternalContact reports whether an entry has no account name and only an external address, as an RFC 2798 contact
+// does.
+func isExternalContact(e *Entry, ours func(domain string) string) bool {
 	address, _ := addresses(e, ours)
-	return address == "" && e.first("samaccountname", "uid") == "" && contact(e, ours) != ""
+	return address == "" && e.first("samaccountname", "uid") == "" && externalAddress(e, ours) != ""
 }
 
-// contact returns the address outside that a contact has.
-func contact(e *Entry, ours func(domain string) string) string {
+// externalAddress returns a contact's address outside the company's domains, or "".
+func externalAddress(e *Entry, ours func(domain string) string) string {
 	for _, s := range slices.Concat(e.Values["targetaddress"], e.Values["mail"]) {
 		if len(s) > 5 && strings.EqualFold(s[:5], "smtp:") {
 			s = s[5:]
@@ -209,9 +206,8 @@ func contact(e *Entry, ours func(domain string) string) string {
 	return ""
 }
 
-// primaryGroup returns the objectSid of a person's primary group in Active Directory,
-// which does not have the person in its member: the person's own, but for the last four
-// bytes ([MS-ADTS] 3.1.1.4.5.11).
+// primaryGroup returns the objectSid of a user's primary group in Active Directory, which omits the user from its
+// member attribute. It is the user's own SID with the last four bytes replaced ([MS-ADTS] 3.1.1.4.5.11).
 func primaryGroup(e *Entry) string {
 	sid := e.first("objectsid")
 	rid, err := strconv.ParseUint(e.first("primarygroupid"), 10, 32)
@@ -221,28 +217,26 @@ func primaryGroup(e *Entry) string {
 	return string(binary.LittleEndian.AppendUint32([]byte(sid[:len(sid)-4]), uint32(rid)))
 }
 
-// posixGroup names the group of an entry's gidNumber, which is the primary one of a
-// posixAccount and its own one of a posixGroup (RFC 2307 section 2.2): memberUid need not
-// have those whose primary group it is.
+// posixGroup returns a key for an entry's gidNumber: the primary group of a posixAccount, or the number of a posixGroup
+// (RFC 2307 section 2.2). A group's memberUid may omit the users whose primary group it is.
 func posixGroup(e *Entry, class string) string {
-	if gid := e.first("gidnumber"); gid != "" && is(e, class) {
+	if gid := e.first("gidnumber"); gid != "" && hasClass(e, class) {
 		return "gid " + gid
 	}
 	return ""
 }
 
-// memberships say who is in a group.
+// memberships holds the indexes needed to expand groups.
 type memberships struct {
 	groups   map[string]*Entry   // by key
-	ids      map[string]string   // of people, by key
-	names    map[string]string   // ids of people, by account name: RFC 2307 has members so
-	primary  map[string][]string // ids of people, by the objectSid or posixGroup of their primary group
-	contacts map[string]string   // addresses outside, by key
+	ids      map[string]string   // user IDs by key
+	names    map[string]string   // user IDs by account name, which RFC 2307 uses for members
+	primary  map[string][]string // user IDs by the objectSid or posixGroup of their primary group
+	contacts map[string]string   // external addresses by key
 }
 
-// of returns the ids of the people in a group and the addresses of its contacts, with
-// those of the groups in it.
-func (m *memberships) of(g *Entry) (people, contacts []string) {
+// expand returns the user IDs and contact addresses in a group, including those of nested groups.
+func (m *memberships) expand(g *Entry) (people, contacts []string) {
 	seen := map[string]bool{g.Key: true}
 	for open := []*Entry{g}; len(open) > 0; {
 		x := open[0]
@@ -270,15 +264,15 @@ func (m *memberships) of(g *Entry) (people, contacts []string) {
 	return slices.Compact(people), slices.Compact(contacts)
 }
 
-// maxAliases bounds the further addresses of one entry.
+// maxAliases limits the aliases of one entry.
 const maxAliases = 100
 
-// addresses returns the entry's address and its further ones, as far as they are ours.
+// addresses returns the entry's primary address and aliases in the company's domains.
 func addresses(e *Entry, ours func(domain string) string) (address string, aliases []string) {
 	all := slices.Clone(e.Values["mail"])
 	var others []string
 	for _, v := range e.Values["proxyaddresses"] {
-		if a, ok := strings.CutPrefix(v, "SMTP:"); ok { // the one that the person writes from
+		if a, ok := strings.CutPrefix(v, "SMTP:"); ok { // uppercase marks the primary address
 			all = append(all, a)
 		} else if a, ok := strings.CutPrefix(v, "smtp:"); ok {
 			others = append(others, a)
@@ -293,7 +287,7 @@ func addresses(e *Entry, ours func(domain string) string) (address string, alias
 		}
 		if name := ours(a.Domain); name == "" {
 			continue
-		} else if mesh.DomainKey(name) != a.DomainKey() { // the company was renamed
+		} else if mesh.DomainKey(name) != a.DomainKey() { // the domain was renamed
 			a.Domain = name
 		}
 		if _, err := mesh.ParseAddress(a.String()); err != nil || seen[a.Key()] {
@@ -321,13 +315,13 @@ func disabled(e *Entry, now time.Time) bool {
 		now.Unix() >= expires/intervalsPerSecond-secondsBefore1970 {
 		return true
 	}
-	// shadow(5): days since 1970, and neither 0 nor -1 is one.
+	// shadow(5): days since 1970; 0 and -1 mean never.
 	days, err := strconv.ParseInt(e.first("shadowexpire"), 10, 32)
 	return err == nil && days > 0 && now.Unix() >= days*24*3600
 }
 
-// label makes foreign text one short line.
-func label(s string) string {
+// sanitizeLabel reduces untrusted text to a single line of at most 200 bytes.
+func sanitizeLabel(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r < 32 || r >= 0x7f && r < 0xa0 || r == 0x2028 || r == 0x2029 || r == utf8.RuneError {
 			return ' '

@@ -14,7 +14,7 @@ import (
 	"posthouse/mesh"
 )
 
-// ours: the company was called old.test.
+// ours treats old.test as the former name of company.test.
 func ours(domain string) string {
 	if d := mesh.DomainKey(domain); d == "company.test" || d == "old.test" {
 		return "company.test"
@@ -33,7 +33,7 @@ func entry(key string, values ...string) Entry {
 	return e
 }
 
-func TestAnEntryOfActiveDirectoryIsAPerson(t *testing.T) {
+func TestMapActiveDirectoryUser(t *testing.T) {
 	e := entry("cn=anna", "objectclass=user", "objectguid=\x00\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\xff",
 		"mail=Anna.Novakova@company.test",
 		"proxyaddresses=smtp:anna@old.test", "proxyaddresses=smtp:anna@company.test", "proxyaddresses=SMTP:anna.novakova@company.test",
@@ -54,7 +54,7 @@ func TestAnEntryOfActiveDirectoryIsAPerson(t *testing.T) {
 	}
 }
 
-func TestWhoIsDisabled(t *testing.T) {
+func TestDisabledAccounts(t *testing.T) {
 	for value, want := range map[string]bool{
 		"useraccountcontrol=512": false, "useraccountcontrol=66050": true, "useraccountcontrol=x": false, "shadowexpire=1": true,
 		"shadowexpire=0": false, "shadowexpire=-1": false,
@@ -69,7 +69,7 @@ func TestWhoIsDisabled(t *testing.T) {
 	}
 }
 
-func TestMembersOfGroupsInGroupsCountOnceAlsoInACircle(t *testing.T) {
+func TestNestedAndCyclicGroupsListMembersOnce(t *testing.T) {
 	f, err := Map([]Entry{
 		entry("anna", "mail=anna@company.test", "uid=anna"), entry("petr", "mail=petr@company.test", "uid=petr"), entry("jana", "uid=jana"),
 		entry("all", "objectclass=group", "cn=all", "mail=all@company.test", "member=sales", "member=anna", "member=nobody"),
@@ -94,7 +94,7 @@ func TestMembersOfGroupsInGroupsCountOnceAlsoInACircle(t *testing.T) {
 	}
 }
 
-func TestAGroupHasThoseWhosePrimaryGroupItIsAndContacts(t *testing.T) {
+func TestGroupIncludesPrimaryMembersAndContacts(t *testing.T) {
 	const domain = "\x01\x05\x00\x00\x00\x00\x00\x05company."
 	f, err := Map([]Entry{
 		entry("anna", "mail=anna@company.test", "samaccountname=anna", "objectsid="+domain+"\x51\x04\x00\x00", "primarygroupid=513"),
@@ -129,7 +129,7 @@ func TestAGroupHasThoseWhosePrimaryGroupItIsAndContacts(t *testing.T) {
 	}
 }
 
-func TestAPosixGroupHasThoseWhosePrimaryGroupItIs(t *testing.T) {
+func TestPosixGroupIncludesPrimaryMembers(t *testing.T) {
 	f, err := Map([]Entry{
 		entry("anna", "objectclass=posixAccount", "mail=anna@company.test", "uid=anna", "gidnumber=100"),
 		entry("petr", "objectclass=posixAccount", "mail=petr@company.test", "uid=petr", "gidnumber=200"),
@@ -145,7 +145,7 @@ func TestAPosixGroupHasThoseWhosePrimaryGroupItIs(t *testing.T) {
 	}
 }
 
-func TestSharedMailboxesAndRoomsOfExchangeAreNamed(t *testing.T) {
+func TestExchangeSharedMailboxesAndRoomsAreReported(t *testing.T) {
 	mailbox := func(name string, more ...string) Entry {
 		e := entry("cn="+name, append(more, "objectclass=user", "cn="+name, "mail="+name+"@company.test", "useraccountcontrol=514")...)
 		e.Values["samaccountname"] = []string{name}
@@ -159,7 +159,7 @@ func TestSharedMailboxesAndRoomsOfExchangeAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := newCompany()
-	c.other["made@company.test"] = Owner{mesh.ID{200}, "user made"} // the room is here already
+	c.other["made@company.test"] = Owner{mesh.ID{200}, "user made"} // the room already exists locally
 	plan := c.compare(t, f, Options{})
 	want := []string{"office <office@company.test>, a shared mailbox", "boardroom <boardroom@company.test>, a room",
 		"projector <projector@company.test>, a thing", "left <left@company.test>"}
@@ -168,13 +168,13 @@ func TestSharedMailboxesAndRoomsOfExchangeAreNamed(t *testing.T) {
 	}
 }
 
-func TestEntriesWithoutAnIdentityAreAnError(t *testing.T) {
+func TestMapRejectsEntryWithoutID(t *testing.T) {
 	if _, err := Map([]Entry{{DN: "cn=anna", Key: "cn=anna"}}, ours, now); !errors.Is(err, ErrIdentity) {
 		t.Error(err)
 	}
 }
 
-func TestNewPeopleGetAMailboxByTheFirstRuleThatFits(t *testing.T) {
+func TestHomeOfUsesFirstMatchingRule(t *testing.T) {
 	var rules []HomeRule
 	for _, s := range []string{"hq", "ou:Production=plzen", "group:a=b=praha"} {
 		r, err := ParseHomeRule(s)
@@ -201,7 +201,7 @@ func TestNewPeopleGetAMailboxByTheFirstRuleThatFits(t *testing.T) {
 	}
 }
 
-// company plays what the domain state does with a plan.
+// company applies plans as the domain state would.
 type company struct {
 	people map[mesh.ID]Mailbox
 	groups map[mesh.ID]List
@@ -274,46 +274,46 @@ func newCompany() *company {
 	return &company{people: map[mesh.ID]Mailbox{}, groups: map[mesh.ID]List{}, other: map[string]Owner{}}
 }
 
-func TestAPersonKeepsTheMailboxThroughEverything(t *testing.T) {
+func TestUserKeepsMailboxAcrossRenameAndRecreation(t *testing.T) {
 	c := newCompany()
 	c.compare(t, Found{People: []Person{person("1", "anna"), person("2", "petr")}}, Options{})
 	anna, petr := c.at("anna@company.test"), c.at("petr@company.test")
 
-	// Renamed, and somebody new gets the old address in the same moment.
+	// The user is renamed, and a new user gets the old address in the same sync.
 	c.compare(t, Found{People: []Person{person("3", "anna"), person("1", "novakova"), person("2", "petr")}}, Options{})
 	if got := c.at("novakova@company.test"); got.ID != anna.ID {
-		t.Errorf("who was renamed has another mailbox: %+v", got)
+		t.Errorf("the renamed user has another mailbox: %+v", got)
 	}
 	if got := c.at("anna@company.test"); got.ID == anna.ID || got.ID.IsZero() {
-		t.Errorf("who is new: %+v", got)
+		t.Errorf("new user: %+v", got)
 	}
 
 	off := person("2", "petr")
 	off.Disabled = true
 	c.compare(t, Found{People: []Person{person("3", "anna"), person("1", "novakova"), off}}, Options{})
 	if got := c.at("petr@company.test"); !got.Disabled || got.Off != OffDisabled {
-		t.Errorf("who is disabled there: %+v", got)
+		t.Errorf("user disabled in the directory: %+v", got)
 	}
 	c.compare(t, Found{People: []Person{person("3", "anna"), person("1", "novakova")}}, Options{})
 	if got := c.at("petr@company.test"); !got.Disabled {
-		t.Errorf("who is gone: %+v", got)
+		t.Errorf("removed user: %+v", got)
 	}
 	c.compare(t, Found{People: []Person{person("3", "anna"), person("1", "novakova"), person("9", "petr")}}, Options{})
 	if got := c.at("petr@company.test"); got.ID != petr.ID || got.Disabled || got.Entry != "9" {
-		t.Errorf("who was made again: %+v", got)
+		t.Errorf("recreated user: %+v", got)
 	}
-	// An administrator deleted the one who was gone.
+	// An administrator deleted the user who had left the directory.
 	c.compare(t, Found{People: []Person{person("3", "anna"), person("1", "novakova")}}, Options{})
 	x := c.people[petr.ID]
 	x.Deleted = true
 	c.people[petr.ID] = x
 	c.compare(t, Found{People: []Person{person("3", "anna"), person("1", "novakova"), person("10", "petr")}}, Options{})
 	if got := c.at("petr@company.test"); got.ID != petr.ID || got.Disabled {
-		t.Errorf("who was deleted here and made again there: %+v", got)
+		t.Errorf("user deleted locally and recreated in the directory: %+v", got)
 	}
 }
 
-// readLDIF reads the entries of a file by the comments that stand before them.
+// readLDIF returns the entries of a file, keyed by the comment before each.
 func readLDIF(t *testing.T, name string) map[string]Entry {
 	t.Helper()
 	text, err := os.ReadFile(name)
@@ -341,7 +341,7 @@ func readLDIF(t *testing.T, name string) map[string]Entry {
 	return out
 }
 
-func TestTheAddressListFollowsTheDirectory(t *testing.T) {
+func TestDetailsFollowDirectory(t *testing.T) {
 	c := newCompany()
 	anna := person("1", "anna")
 	anna.Details = Details{Title: "Buyer", Phone: "1", Mobile: "2", Place: "B 12"}
@@ -354,7 +354,7 @@ func TestTheAddressListFollowsTheDirectory(t *testing.T) {
 	}
 }
 
-func TestAFormerAddressStaysAnAlias(t *testing.T) {
+func TestFormerAddressRemainsAlias(t *testing.T) {
 	eva := readLDIF(t, "testdata/new-address.ldif")
 	c := newCompany()
 	step := func(want Mailbox, more ...Person) {
@@ -364,7 +364,7 @@ func TestAFormerAddressStaysAnAlias(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.People = append(f.People, more...)
-		for range 3 { // it stays through every later comparison
+		for range 3 { // the alias survives later syncs
 			c.compare(t, f, Options{})
 		}
 		got := c.at(want.Address)
@@ -379,16 +379,16 @@ func TestAFormerAddressStaysAnAlias(t *testing.T) {
 	c.compare(t, before, Options{})
 	was := c.at("eva.mala@company.test")
 	if was.ID.IsZero() {
-		t.Fatal("nobody was made")
+		t.Fatal("no user was created")
 	}
 	velka := Mailbox{Name: eva["after"].DN, Address: "eva.velka@company.test", Aliases: []string{"eva.mala@company.test"}}
-	velka.Name = was.Name // the entry has no name but its account's
+	velka.Name = was.Name // the entry has only an account name
 	step(velka)
 	if now := c.at(velka.Address); now.ID != was.ID {
 		t.Errorf("another mailbox: %+v", now)
 	}
 
-	// An administrator deletes it, or somebody new gets the address in the directory.
+	// An administrator deletes the alias, or the directory assigns it to a new user.
 	now := c.people[was.ID]
 	now.Aliases = nil
 	c.people[was.ID] = now
@@ -402,7 +402,7 @@ func TestAFormerAddressStaysAnAlias(t *testing.T) {
 	}
 }
 
-func TestWhoIsNotAtAServerThatIsBehindStays(t *testing.T) {
+func TestUserMissingFromLaggingReplicaIsKept(t *testing.T) {
 	var r Replicas
 	c := newCompany()
 	time := now
@@ -420,24 +420,24 @@ func TestWhoIsNotAtAServerThatIsBehindStays(t *testing.T) {
 	read("a", "anna", "petr", "jana", "eva", "ida")
 	read("a", "anna", "petr", "jana", "eva")
 	if !off("ida") {
-		t.Error("who is gone from the server that had her keeps the log-in")
+		t.Error("a user removed from the server that listed her can still sign in")
 	}
 	for range 2 {
 		if plan := read("b", "anna", "petr", "jana"); len(plan.Waiting) != 1 || len(plan.Gone) != 0 || len(plan.Groups) != 0 || off("eva") {
 			t.Errorf("%+v", plan)
 		}
-		time = time.Add(replicated / 2)
+		time = time.Add(maxReplicationLag / 2)
 	}
 	if plan := read("b", "anna", "petr", "jana"); len(plan.Gone) != 1 || !off("eva") {
 		t.Errorf("six hours later: %+v", plan)
 	}
 	read("a", "anna", "petr", "jana", "eva")
 	if off("eva") {
-		t.Error("she is there after all")
+		t.Error("the user is back in the directory but still disabled")
 	}
 }
 
-func TestSomebodyElseOfTheSameAddressGetsNoMailboxOfOthers(t *testing.T) {
+func TestDifferentUserWithSameAddressDoesNotInheritMailbox(t *testing.T) {
 	c := newCompany()
 	c.compare(t, Found{People: []Person{person("1", "anna"), person("2", "petr")}}, Options{})
 	other := person("3", "anna")
@@ -448,7 +448,7 @@ func TestSomebodyElseOfTheSameAddressGetsNoMailboxOfOthers(t *testing.T) {
 	}
 }
 
-func TestPeopleMadeHereAreLinkedOnlyWhenAsked(t *testing.T) {
+func TestLocalUsersAreLinkedOnlyOnRequest(t *testing.T) {
 	c := newCompany()
 	c.people[mesh.ID{200}] = Mailbox{ID: mesh.ID{200}, Name: "The boss", Address: "anna@company.test"}
 	f := Found{People: []Person{person("1", "anna")}}
@@ -461,7 +461,7 @@ func TestPeopleMadeHereAreLinkedOnlyWhenAsked(t *testing.T) {
 	}
 }
 
-func TestAnAdministratorsDecisionStays(t *testing.T) {
+func TestLocallyDisabledUserStaysDisabled(t *testing.T) {
 	c := newCompany()
 	f := Found{People: []Person{person("1", "anna")}}
 	c.compare(t, f, Options{})
@@ -473,7 +473,7 @@ func TestAnAdministratorsDecisionStays(t *testing.T) {
 	}
 }
 
-func TestManyWhoAreGoneAreAQuestion(t *testing.T) {
+func TestMassRemovalRequiresConfirmation(t *testing.T) {
 	all := func(n int) (f Found) {
 		for i := range n {
 			f.People = append(f.People, person(fmt.Sprint(i), fmt.Sprintf("u%d", i)))

@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// HomeRule says at which office new people get their mailbox.
+// HomeRule selects the office that hosts the mailboxes of new users.
 type HomeRule struct {
-	By    string `json:"by,omitempty"` // "ou", "group", or "" for everybody
+	By    string `json:"by,omitempty"` // "ou", "group", or "" for all users
 	Value string `json:"value,omitempty"`
-	// Office is whatever names one to the caller.
+	// Office identifies an office in a form that the caller chooses.
 	Office string `json:"office"`
 }
 
-// ParseHomeRule reads "plzen", "ou:Production=plzen" or "group:Sales=praha".
+// ParseHomeRule parses "plzen", "ou:Production=plzen" or "group:Sales=praha".
 func ParseHomeRule(s string) (HomeRule, error) {
 	by, rest, named := strings.Cut(s, ":")
 	if !named && s != "" && !strings.Contains(s, "=") {
@@ -38,8 +38,8 @@ func (r HomeRule) String() string {
 	return r.By + ":" + r.Value + "=" + r.Office
 }
 
-// HomeOf returns the office of the first rule that fits a person, or "". Rules for
-// everybody come last, wherever they stand.
+// HomeOf returns the office of the first rule that matches a user, or "". Rules for all users apply last, regardless of
+// their position.
 func HomeOf(rules []HomeRule, p *Person) string {
 	everybody := ""
 	for _, r := range rules {

@@ -2,43 +2,41 @@ package directory
 
 import "time"
 
-// replicated is how long a server may lack what another one has. Between its sites, Active
-// Directory copies every three hours by default, and from one site to the next but one in
-// two steps.
-const replicated = 6 * time.Hour
+// maxReplicationLag is how long a server may lack an entry that another one has. By default, Active Directory
+// replicates between sites every three hours, and a change may need two hops.
+const maxReplicationLag = 6 * time.Hour
 
-// Replicas remember which server of a directory had whom. Servers copy from each other,
-// so one that is behind lacks people whom another one has. The rule: who is missing is gone
-// at once if the same server had them before, else after six hours.
-// The zero value is ready. It is not safe for concurrent use.
+// Replicas tracks which entries each directory server has returned, because a lagging replica lacks entries that others
+// have. A missing entry counts as deleted immediately if the same server returned it before, and otherwise after six
+// hours. The zero value is ready to use. It is not safe for concurrent use.
 type Replicas struct {
-	had    map[string]map[string]bool // by server and ID. An ID never comes back, so none is removed
-	missed map[string]time.Time       // since when each answer lacked an ID
+	seen         map[string]map[string]bool // by server and entry ID; IDs are never reused, so none is removed
+	missingSince map[string]time.Time       // since when every response has lacked an ID
 }
 
-// Had notes that a server has somebody.
+// Had records that server returned the entry with the given ID.
 func (r *Replicas) Had(server, id string) {
-	if r.had == nil {
-		r.had, r.missed = map[string]map[string]bool{}, map[string]time.Time{}
+	if r.seen == nil {
+		r.seen, r.missingSince = map[string]map[string]bool{}, map[string]time.Time{}
 	}
-	if r.had[server] == nil {
-		r.had[server] = map[string]bool{}
+	if r.seen[server] == nil {
+		r.seen[server] = map[string]bool{}
 	}
-	r.had[server][id] = true
-	delete(r.missed, id)
+	r.seen[server][id] = true
+	delete(r.missingSince, id)
 }
 
-// Gone reports whether somebody whom a server does not have is gone from the directory.
+// Gone reports whether an entry that server lacks has been deleted from the directory.
 func (r *Replicas) Gone(server, id string, now time.Time) bool {
-	if r.had[server][id] {
+	if r.seen[server][id] {
 		return true
 	}
-	since, known := r.missed[id]
+	since, known := r.missingSince[id]
 	if !known {
-		if since = now; r.missed == nil {
-			r.had, r.missed = map[string]map[string]bool{}, map[string]time.Time{}
+		if since = now; r.missingSince == nil {
+			r.seen, r.missingSince = map[string]map[string]bool{}, map[string]time.Time{}
 		}
-		r.missed[id] = now
+		r.missingSince[id] = now
 	}
-	return now.Sub(since) >= replicated
+	return now.Sub(since) >= maxReplicationLag
 }

@@ -26,100 +26,97 @@ import (
 	"posthouse/mesh"
 )
 
-// Network is what gossip needs of the link.
+// Network is the part of the link that gossip uses.
 type Network interface {
-	// SendDatagram sends or loses b; it never blocks.
+	// SendDatagram sends b unreliably. It never blocks.
 	SendDatagram(to mesh.NodeID, b []byte) error
-	// ReceiveDatagram waits for the next.
+	// ReceiveDatagram waits for the next datagram.
 	ReceiveDatagram(context.Context) (from mesh.NodeID, b []byte, err error)
-	// Dial and Accept make streams of a service of gossip's own.
+	// Dial and Accept open streams of gossip's own link service.
 	Dial(ctx context.Context, to mesh.NodeID) (net.Conn, error)
 	Accept(context.Context) (Stream, error)
-	// Addr is the constant made-up address of a node: a 16-byte IP that ends in its
-	// id, and a port.
+	// Addr returns a node's constant synthetic address: a 16-byte IP address that ends in its ID, and a port.
 	Addr(mesh.NodeID) net.Addr
 }
 
-// Stream is an accepted stream, whose peer has proven who it is.
+// Stream is an accepted stream from an authenticated peer.
 type Stream interface {
 	net.Conn
 	Peer() mesh.NodeID
 }
 
-// Status is what gossip believes of a node.
+// Status is a node's liveness according to gossip.
 type Status string
 
 const (
 	Alive  Status = "alive"
-	Failed Status = "failed" // does not answer
-	Left   Status = "left"   // has said goodbye
+	Failed Status = "failed" // does not respond
+	Left   Status = "left"   // announced its departure
 )
 
-// Event says that a node's status or tags changed.
+// Event reports a change in a node's status or tags.
 type Event struct {
 	Node   mesh.NodeID
 	Status Status
 	Tags   Tags
 }
 
-// Member is what gossip knows of one node.
+// Member is the last known status and tags of a node.
 type Member = Event
 
-// Config is fixed for a Gossip's life.
+// Config holds the settings that are fixed for the lifetime of a Gossip.
 type Config struct {
 	Self mesh.NodeID
-	// Tags are told from the start on; SetTags changes them.
+	// Tags are the initial tags; SetTags changes them.
 	Tags Tags
 }
 
-// Deps is what a Gossip stands on.
+// Deps holds the dependencies of a Gossip.
 type Deps struct {
 	Network Network
 	Log     *slog.Logger
-	// Events is called from one goroutine, in order; it must return soon. May be nil.
+	// Events, if not nil, is called in order from one goroutine. It must return promptly.
 	Events func(Event)
 }
 
 const (
-	// Measured with five nodes: a dead one is marked within 11.7 to 15.7 s (the WAN
-	// profile needs 38 to 53 s).
+	// Measured with five nodes: a dead node is detected within 11.7 to 15.7 s (the WAN profile needs 38 to 53 s).
 	probeInterval = 2 * time.Second
 	probeTimeout  = time.Second
 	suspicionMult = 4
-	// forever: a failed member is never forgotten by time. With Serf's 24 h, a
-	// partition of 25 h never healed by itself.
+	// forever keeps failed members indefinitely. With Serf's default of 24 h, a partition of 25 h never healed by
+	// itself.
 	forever = 100 * 365 * 24 * time.Hour
-	// tombstone is how long it is remembered that a node left.
+	// tombstone is how long a node that left is remembered.
 	tombstone = 24 * time.Hour
-	// maxPacket is memberlist's; what is larger does not fit a QUIC datagram.
+	// maxPacket limits memberlist's packets, in bytes, so that they fit in a QUIC datagram.
 	maxPacket = 1100
-	// joinRetry is between two attempts to join a peer that is connected but not
-	// alive here (its gossip may not have started yet).
+	// joinRetry is the interval between attempts to join a peer that is connected but not yet seen as alive (its gossip
+	// may not have started).
 	joinRetry = 5 * time.Second
-	// broadcastTimeout bounds waiting for a change to be sent, propagate the wait
-	// after a goodbye, so that probes are still answered while it spreads.
+	// broadcastTimeout limits the wait for a change to be sent. leaveDelay is the wait after a leave message, so that
+	// probes are still answered while it spreads.
 	broadcastTimeout = 3 * time.Second
-	propagate        = time.Second
+	leaveDelay       = time.Second
 	streamTimeout    = 10 * time.Second
 )
 
-// Gossip is this node's part. Its methods are safe for concurrent use and do not
-// block, except Leave.
+// Gossip runs the protocol for this node. Its methods are safe for concurrent use and do not block, except Leave.
 type Gossip struct {
 	cfg  Config
 	deps Deps
 	wake chan struct{}
 
-	mu       sync.Mutex
-	sf       *serf.Serf // nil but during Run
-	tags     Tags
-	retag    bool // tags were changed and not told yet
-	admitted map[mesh.NodeID]bool
-	up       map[mesh.NodeID]bool // connected by link
-	ended    bool
+	mu          sync.Mutex
+	sf          *serf.Serf // non-nil only during Run
+	tags        Tags
+	tagsChanged bool // the tags have changed and have not been broadcast yet
+	admitted    map[mesh.NodeID]bool
+	up          map[mesh.NodeID]bool // peers with a link connection
+	ended       bool
 }
 
-// New prepares a Gossip. It starts nothing.
+// New returns a Gossip, which does nothing until Run is called.
 func New(cfg Config, deps Deps) (*Gossip, error) {
 	if cfg.Self == 0 || deps.Network == nil {
 		return nil, errors.New("gossip: Self and Network are needed")
@@ -134,7 +131,7 @@ func New(cfg Config, deps Deps) (*Gossip, error) {
 		up: map[mesh.NodeID]bool{}}, nil
 }
 
-// config is Serf's.
+// config returns the Serf configuration.
 func (g *Gossip) config(tr *transport, events chan serf.Event) (*serf.Config, error) {
 	tags, err := g.currentTags().encode()
 	if err != nil {
@@ -158,19 +155,19 @@ func (g *Gossip) config(tr *transport, events chan serf.Event) (*serf.Config, er
 	c.EventCh = events
 	c.MemberlistConfig = ml
 	c.ReconnectTimeout, c.TombstoneTimeout = forever, tombstone
-	c.BroadcastTimeout, c.LeavePropagateDelay = broadcastTimeout, propagate
+	c.BroadcastTimeout, c.LeavePropagateDelay = broadcastTimeout, leaveDelay
 	// The loser of a name conflict would shut itself down. Names are NodeIDs, and
 	// link binds each to one key.
 	c.EnableNameConflictResolution = false
-	// Fixed for ever: nodes of different versions must read each other's times.
+	// This must never change: nodes of different versions must decode each other's timestamps.
 	c.MsgpackUseNewTimeFormat = true
 	c.Logger = ml.Logger
 	c.LogOutput = nil
 	return c, nil
 }
 
-// Run gossips until ctx ends. It may be called once. memberlist does not wait for its
-// own last probe, which ends by itself within probeInterval.
+// Run gossips until ctx ends. It may be called once. memberlist does not wait for its last probe, which ends within
+// probeInterval.
 func (g *Gossip) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -199,7 +196,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	wg.Go(tr.accept)
 	drained := make(chan struct{})
 	var telling sync.WaitGroup
-	telling.Go(func() { g.tell(drained, events) })
+	telling.Go(func() { g.forwardEvents(drained, events) })
 	wg.Go(func() { g.work(ctx, sf) })
 	<-ctx.Done()
 
@@ -216,7 +213,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	return nil
 }
 
-// NotifyAlive implements memberlist.AliveDelegate: an error ignores the message.
+// NotifyAlive implements memberlist.AliveDelegate. Returning an error makes memberlist ignore the message.
 func (g *Gossip) NotifyAlive(n *memberlist.Node) error {
 	id, err := mesh.ParseNodeID(n.Name)
 	if err != nil {
@@ -228,15 +225,15 @@ func (g *Gossip) NotifyAlive(n *memberlist.Node) error {
 	if !ok {
 		return fmt.Errorf("node %v is not admitted", id)
 	}
-	// A node has one address, made from its id: another is a lie or a mistake.
+	// A node's only address is derived from its ID, so any other is forged or mistaken.
 	if want, ok := g.deps.Network.Addr(id).(*net.TCPAddr); !ok || !want.IP.Equal(n.Addr) || want.Port != int(n.Port) {
 		return fmt.Errorf("node %v claims address %v", id, n.Addr)
 	}
 	return nil
 }
 
-// SetAdmitted says which nodes belong to the mesh, by the domain state. Others are
-// neither believed in nor told about, and are forgotten when they have failed.
+// SetAdmitted sets the members of the mesh according to the domain state. Other nodes are neither accepted nor
+// reported, and are pruned once they have failed.
 func (g *Gossip) SetAdmitted(nodes []mesh.NodeID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -247,8 +244,8 @@ func (g *Gossip) SetAdmitted(nodes []mesh.NodeID) {
 	g.poke()
 }
 
-// SetPeerUp says whether link has a connection to node: one that is up but not alive
-// here is joined, and joined again until it is.
+// SetPeerUp records whether the link is connected to node. A connected peer is joined repeatedly until it is seen as
+// alive.
 func (g *Gossip) SetPeerUp(node mesh.NodeID, up bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -260,14 +257,14 @@ func (g *Gossip) SetPeerUp(node mesh.NodeID, up bool) {
 	}
 }
 
-// SetTags changes what is told about this node. The error is about their size.
+// SetTags replaces this node's tags. It fails if they are too large.
 func (g *Gossip) SetTags(t Tags) error {
 	if _, err := t.encode(); err != nil {
 		return fmt.Errorf("gossip: %w", err)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.tags, g.retag = t, true
+	g.tags, g.tagsChanged = t, true
 	g.poke()
 	return nil
 }
@@ -291,8 +288,8 @@ func (g *Gossip) serf() *serf.Serf {
 	return g.sf
 }
 
-// Members lists the admitted nodes that were ever heard of, this one included, in no
-// order. Without Run it is empty.
+// Members returns the admitted nodes that gossip has seen, including this one, in no particular order. It returns nil
+// unless Run is active.
 func (g *Gossip) Members() []Member {
 	sf := g.serf()
 	if sf == nil {
@@ -307,8 +304,8 @@ func (g *Gossip) Members() []Member {
 	return all
 }
 
-// RTT estimates the round trip between this node and another from their network
-// coordinates; false until both are known.
+// RTT estimates the round-trip time to node from network coordinates. It returns false until both nodes' coordinates
+// are known.
 func (g *Gossip) RTT(node mesh.NodeID) (time.Duration, bool) {
 	sf := g.serf()
 	if sf == nil {
@@ -325,8 +322,7 @@ func (g *Gossip) RTT(node mesh.NodeID) (time.Duration, bool) {
 	return ours.DistanceTo(theirs), true
 }
 
-// Leave tells the others that this node goes on purpose. It takes some seconds; end
-// Run's context after it.
+// Leave announces an intentional departure, which takes a few seconds. Cancel Run's context afterward.
 func (g *Gossip) Leave() error {
 	sf := g.serf()
 	if sf == nil {
@@ -338,7 +334,7 @@ func (g *Gossip) Leave() error {
 	return nil
 }
 
-// event translates, and drops what is not ours to tell.
+// event converts a Serf member. It returns false for a node that is not admitted or has an unknown status.
 func (g *Gossip) event(m serf.Member) (Event, bool) {
 	id, err := mesh.ParseNodeID(m.Name)
 	if err != nil {
@@ -361,9 +357,9 @@ func (g *Gossip) event(m serf.Member) (Event, bool) {
 	return e, ok
 }
 
-// tell passes Serf's events on. Serf waits for us when its channel is full, so it is
-// drained until Serf has shut down.
-func (g *Gossip) tell(end <-chan struct{}, events <-chan serf.Event) {
+// forwardEvents passes Serf's events to Deps.Events. Serf blocks when the channel is full, so it is drained until Serf
+// has shut down.
+func (g *Gossip) forwardEvents(end <-chan struct{}, events <-chan serf.Event) {
 	for {
 		select {
 		case <-end:
@@ -371,10 +367,10 @@ func (g *Gossip) tell(end <-chan struct{}, events <-chan serf.Event) {
 		case ev := <-events:
 			me, ok := ev.(serf.MemberEvent)
 			if !ok {
-				continue // nobody here sends user events or queries
+				continue // user events and queries are not used
 			}
 			for _, m := range me.Members {
-				// The member's own status is as of the event, but for these two.
+				// Except for these two event types, the member's status already reflects the event.
 				switch me.Type {
 				case serf.EventMemberReap:
 					continue
@@ -386,16 +382,16 @@ func (g *Gossip) tell(end <-chan struct{}, events <-chan serf.Event) {
 				}
 			}
 			if me.Type == serf.EventMemberFailed {
-				g.poke() // it may be one to forget, or to join again
+				g.poke() // the node may need to be pruned or rejoined
 			}
 		}
 	}
 }
 
-// work does what takes time: joining peers, telling tags, forgetting the removed.
+// work performs the blocking operations: joining peers, broadcasting tags and pruning removed nodes.
 func (g *Gossip) work(ctx context.Context, sf *serf.Serf) {
-	// A join of our own tells everybody that we are back: until then those who
-	// only heard through others of our goodbye believe it.
+	// Join at least once to announce that this node is back. Until then, nodes that learned of its departure indirectly
+	// still consider it gone.
 	announced := false
 	retry := time.NewTimer(0)
 	retry.Stop()
@@ -408,8 +404,8 @@ func (g *Gossip) work(ctx context.Context, sf *serf.Serf) {
 		case <-retry.C:
 		}
 		g.mu.Lock()
-		tags, retag := g.tags, g.retag
-		g.retag = false
+		tags, retag := g.tags, g.tagsChanged
+		g.tagsChanged = false
 		want := make(map[mesh.NodeID]bool, len(g.up))
 		for id := range g.up {
 			if g.admitted[id] && id != g.cfg.Self {
@@ -439,7 +435,7 @@ func (g *Gossip) work(ctx context.Context, sf *serf.Serf) {
 				err = sf.SetTags(enc)
 			}
 			if err != nil {
-				g.deps.Log.Warn("tag broadcast delayed", "err", err) // they go with the next push/pull
+				g.deps.Log.Warn("tag broadcast delayed", "err", err) // the next push/pull carries them
 			}
 		}
 		for _, name := range forget {

@@ -26,7 +26,7 @@ type world struct {
 	nodes []*node
 
 	mu  sync.Mutex
-	cut mesh.NodeID // nothing reaches or leaves it
+	cut mesh.NodeID // the node that is isolated, or 0
 }
 
 func (w *world) setCut(id mesh.NodeID) {
@@ -99,7 +99,7 @@ func (w *world) until(what string, limit time.Duration, cond func() bool) time.D
 	return time.Since(start)
 }
 
-// others reports whether all but the given node see it so.
+// others reports whether all other nodes see node id with the wanted status.
 func (w *world) others(id mesh.NodeID, want gossip.Status) bool {
 	for _, n := range w.nodes {
 		if n.id != id && n.status(id) != want {
@@ -118,7 +118,7 @@ func (w *world) allAlive() bool {
 	return true
 }
 
-// --- a network in memory
+// An in-memory network.
 
 type packet struct {
 	from mesh.NodeID
@@ -135,7 +135,7 @@ func (p pipe) RemoteAddr() net.Addr { return link.Addr(p.peer) }
 
 var errCut = errors.New("the line is cut")
 
-// overMemory starts n nodes on a network that loses nothing but what is cut.
+// overMemory starts n nodes on an in-memory network that drops only the isolated node's traffic.
 func overMemory(t *testing.T, n int, f func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t}
@@ -156,7 +156,7 @@ func overMemory(t *testing.T, n int, f func(t *testing.T, w *world)) {
 	})
 }
 
-// play admits all, says that all are connected, and runs the story.
+// play admits all nodes, marks them as connected, and runs the scenario f.
 func (w *world) play(f func(t *testing.T, w *world)) {
 	synctest.Wait()
 	for _, n := range w.nodes {
@@ -229,7 +229,7 @@ func (m *memNet) Accept(ctx context.Context) (gossip.Stream, error) {
 	}
 }
 
-// --- the real link, on a simulated network
+// The real link on a simulated network.
 
 type overLink struct {
 	*link.Endpoint
@@ -325,7 +325,7 @@ func both(t *testing.T, n int, f func(t *testing.T, w *world)) {
 	t.Run("over the link", func(t *testing.T) { overTheLink(t, n, f) })
 }
 
-func TestIntegrationFiveNodesFindEachOtherAndNoticeACutAndAHeal(t *testing.T) {
+func TestIntegrationFiveNodesDetectPartitionAndHeal(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
@@ -359,7 +359,7 @@ func TestIntegrationFiveNodesFindEachOtherAndNoticeACutAndAHeal(t *testing.T) {
 	})
 }
 
-func TestTagsSpreadAndGoodbyesAreToldApart(t *testing.T) {
+func TestTagsSpreadAndLeaveIsReported(t *testing.T) {
 	both(t, 3, func(t *testing.T, w *world) {
 		w.until("all alive", 20*time.Second, w.allAlive)
 		a := w.nodes[0]
@@ -384,7 +384,7 @@ func TestTagsSpreadAndGoodbyesAreToldApart(t *testing.T) {
 	})
 }
 
-func TestWhoIsNotAdmittedIsNotBelievedIn(t *testing.T) {
+func TestUnadmittedNodeIsIgnored(t *testing.T) {
 	both(t, 3, func(t *testing.T, w *world) {
 		a, b := w.nodes[0], w.nodes[1]
 		b.SetAdmitted([]mesh.NodeID{1, 2})
@@ -392,7 +392,7 @@ func TestWhoIsNotAdmittedIsNotBelievedIn(t *testing.T) {
 		if a.status(3) != gossip.Alive || b.status(3) != "" || b.status(1) != gossip.Alive {
 			t.Errorf("a sees %q, b sees %q", a.status(3), b.status(3))
 		}
-		// Removed later: shown no more at once, and forgotten when it has failed.
+		// A node that is removed later is hidden immediately, and pruned once it has failed.
 		a.SetAdmitted([]mesh.NodeID{1, 2})
 		if a.status(3) != "" {
 			t.Error("a removed node is still shown")

@@ -8,24 +8,23 @@ import (
 	"posthouse/mesh"
 )
 
-// Tags is what a node tells about itself: a few short facts, spread within seconds.
+// Tags are a few short values that a node announces about itself. They spread within seconds.
 type Tags struct {
-	Version string     // of the software
+	Version string     // software version
 	State   mesh.State // as the node sees itself
 	Boot    uint64     // boot count
-	// Digests says how far the node is with something that others may want to pull:
-	// a short name and a number that only grows.
+	// Digests maps short names to increasing counters, from which peers learn that there is new data to fetch.
 	Digests map[string]uint64
 }
 
 const (
-	// maxTags bounds the encoded size: Serf's limit is 512 bytes of meta data.
+	// maxTags limits the encoded size in bytes. Serf allows 512 bytes of metadata.
 	maxTags      = 400
 	maxTag       = 64
 	digestPrefix = "d."
 )
 
-// encode gives Serf's form: v, s, b (decimal), and d.<name> (decimal) for digests.
+// encode returns the tags in Serf's form: v, s, b (decimal), and d.<name> (decimal) for digests.
 func (t Tags) encode() (map[string]string, error) {
 	m := map[string]string{"v": t.Version, "s": string(t.State), "b": strconv.FormatUint(t.Boot, 10)}
 	for name, n := range t.Digests {
@@ -44,7 +43,7 @@ func (t Tags) encode() (map[string]string, error) {
 	return m, nil
 }
 
-// decodeTags reads what a peer says; what makes no sense is left out.
+// decodeTags parses a peer's tags and skips invalid ones.
 func decodeTags(m map[string]string) Tags {
 	var t Tags
 	for k, v := range m {

@@ -9,7 +9,7 @@ import (
 	"posthouse/mesh"
 )
 
-func TestTagsAreReadAsTheyWereTold(t *testing.T) {
+func TestTagsRoundTrip(t *testing.T) {
 	want := Tags{Version: "1.2.3", State: mesh.Serving, Boot: 9, Digests: map[string]uint64{"pub": 5, "stats": 1 << 63}}
 	m, err := want.encode()
 	if err != nil {
@@ -20,7 +20,7 @@ func TestTagsAreReadAsTheyWereTold(t *testing.T) {
 	}
 }
 
-func TestForeignTagsThatMakeNoSenseAreLeftOut(t *testing.T) {
+func TestInvalidTagsAreSkipped(t *testing.T) {
 	got := decodeTags(map[string]string{
 		"v": "1", "b": "-1", "d.pub": "many", "d." + strings.Repeat("x", 100): "1", "later": "?", "s": strings.Repeat("y", 100),
 	})

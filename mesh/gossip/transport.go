@@ -12,11 +12,11 @@ import (
 	"posthouse/mesh"
 )
 
-// transport is memberlist's view of the link. Names are NodeIDs; addresses are made
-// up and constant, so nothing here depends on where a node is.
+// transport adapts the link to memberlist. Names are NodeIDs, and addresses are synthetic and constant, so nothing here
+// depends on a node's real address.
 type transport struct {
 	network Network
-	ctx     context.Context // of Run
+	ctx     context.Context // Run's context
 	self    mesh.NodeID
 	packets chan *memberlist.Packet
 	streams chan net.Conn
@@ -33,7 +33,7 @@ func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return a.IP, a.Port, nil
 }
 
-// node finds out who is meant: answers carry an address alone.
+// node returns the node that a refers to. Replies have only an address and no name.
 func (t *transport) node(a memberlist.Address) (mesh.NodeID, error) {
 	if id, err := mesh.ParseNodeID(a.Name); err == nil {
 		return id, nil
@@ -82,11 +82,11 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 	if err != nil {
 		return nil, fmt.Errorf("gossip with %v: %w", id, err)
 	}
-	return t.bound(c), nil
+	return t.closeWithRun(c), nil
 }
 
-// bound makes a stream end with Run, whatever memberlist waits for on it.
-func (t *transport) bound(c net.Conn) net.Conn {
+// closeWithRun closes a stream when Run ends, even if memberlist is blocked on it.
+func (t *transport) closeWithRun(c net.Conn) net.Conn {
 	return &boundConn{Conn: c, stop: context.AfterFunc(t.ctx, func() { c.Close() })}
 }
 
@@ -111,7 +111,7 @@ func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 // StreamCh implements memberlist.Transport.
 func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 
-// Shutdown implements memberlist.Transport: Run ends what it has started.
+// Shutdown implements memberlist.Transport. It does nothing, because Run stops its own goroutines.
 func (t *transport) Shutdown() error { return nil }
 
 func (t *transport) receive() {
@@ -134,11 +134,10 @@ func (t *transport) accept() {
 		if err != nil {
 			return
 		}
-		// memberlist sets its own deadline with the first read; this one is for
-		// streams that it never comes to read.
+		// memberlist sets its own deadline at the first read. This one covers streams that it never reads.
 		s.SetDeadline(time.Now().Add(streamTimeout))
 		select {
-		case t.streams <- t.bound(s):
+		case t.streams <- t.closeWithRun(s):
 		case <-t.ctx.Done():
 			s.Close()
 			return

@@ -6,7 +6,7 @@ import (
 	"posthouse/mesh"
 )
 
-// NewID returns a random id for a user, a group, a command and the like.
+// NewID returns a random ID for a user, group, command or similar object.
 func NewID() (id mesh.ID) {
 	rand.Read(id[:]) // never fails
 	return id

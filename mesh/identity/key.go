@@ -35,8 +35,8 @@ import (
 	"posthouse/mesh"
 )
 
-// Key is a node's private key with everything that follows from it. It is
-// immutable and safe for concurrent use. Printing or logging one shows its hash.
+// Key is a node's private key and the values derived from it. It is immutable and safe for concurrent use. Printing or
+// logging it shows only its hash.
 type Key struct {
 	private ed25519.PrivateKey
 	hash    mesh.KeyHash
@@ -49,7 +49,7 @@ type Key struct {
 // ErrDamaged is wrapped by errors about a key file whose content cannot be used.
 var ErrDamaged = errors.New("the key file is damaged")
 
-// Generate makes a new key from 32 bytes of random.
+// Generate creates a key from 32 bytes read from random.
 func Generate(random io.Reader) (*Key, error) {
 	seed := make([]byte, ed25519.SeedSize)
 	if _, err := io.ReadFull(random, seed); err != nil {
@@ -92,11 +92,11 @@ func fromSeed(seed []byte) (*Key, error) {
 	return k, nil
 }
 
-// Hash is the key's name in the mesh.
+// Hash returns the hash that identifies the key in the mesh.
 func (k *Key) Hash() mesh.KeyHash { return k.hash }
 
-// StatelessResetKey is the secret of RFC 9000 section 10.3.2. It follows from the
-// node key, so it survives restarts without a file of its own.
+// StatelessResetKey returns the secret of RFC 9000 section 10.3.2. It is derived from the node key, so it survives
+// restarts without a file of its own.
 func (k *Key) StatelessResetKey() [32]byte { return k.reset }
 
 // String shows the hash, never the key.
@@ -105,7 +105,7 @@ func (k *Key) String() string { return "node key " + k.hash.String() }
 // LogValue implements slog.LogValuer.
 func (k *Key) LogValue() slog.Value { return slog.StringValue(k.hash.String()) }
 
-// HashPublicKey is the SHA-256 of the key's SubjectPublicKeyInfo (RFC 8410 section 4).
+// HashPublicKey returns the SHA-256 of the key's SubjectPublicKeyInfo (RFC 8410 section 4).
 func HashPublicKey(pub ed25519.PublicKey) (mesh.KeyHash, error) {
 	spki, err := x509.MarshalPKIXPublicKey(pub)
 	if err != nil {
@@ -122,7 +122,7 @@ func HashPublicKey(pub ed25519.PublicKey) (mesh.KeyHash, error) {
 const (
 	fileHeader  = "posthouse node key "
 	fileVersion = "1"
-	fileMax     = 1024 // a larger file is something else
+	fileMax     = 1024 // bytes; a larger file is not a key file
 )
 
 func encode(seed []byte) []byte {
@@ -157,8 +157,8 @@ func decode(data []byte) (*Key, error) {
 	return fromSeed(seed)
 }
 
-// Load reads the key file. The error wraps fs.ErrNotExist when there is none, and
-// ErrDamaged when its content cannot be used; both texts say what to do.
+// Load reads the key file. The error wraps fs.ErrNotExist if the file is missing, and ErrDamaged, with advice for the
+// operator, if its content cannot be used.
 func Load(path string) (*Key, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -171,7 +171,7 @@ func Load(path string) (*Key, error) {
 	}
 	if info.Mode().Perm()&0o077 != 0 {
 		return nil, fmt.Errorf("node key %s: %w (mode %04o): run chmod 600 on the file, and consider whether the key may have been copied",
-			path, errOpen,
+			path, errExposed,
 			info.Mode().Perm())
 	}
 	data, err := io.ReadAll(io.LimitReader(f, fileMax+1))
@@ -189,16 +189,15 @@ func Load(path string) (*Key, error) {
 	return k, nil
 }
 
-// Save writes the key file with mode 0600 such that after a crash at any instant
-// there is either the whole file or none. It never replaces an existing one: the
-// error then wraps fs.ErrExist.
+// Save writes the key file atomically and durably with mode 0600. It never replaces an existing file; the error then
+// wraps fs.ErrExist.
 func (k *Key) Save(path string) error {
 	if _, err := os.Lstat(path); err == nil {
 		return fmt.Errorf("save node key %s: %w", path, fs.ErrExist)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("save node key: %w", err)
 	}
-	half := path + ".new" // left over by a crash: nothing refers to it
+	half := path + ".new" // may be left over from a crash; nothing refers to it
 	if err := os.Remove(half); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("save node key: %w", err)
 	}
@@ -235,15 +234,14 @@ func writeSynced(path string, data []byte) (err error) {
 	return f.Sync()
 }
 
-// copySuffix marks the second copy of the key file: the one file of a node that
-// nothing else could bring back.
+// copySuffix marks the second copy of the key file, which is the only file of a node that cannot be recovered from
+// elsewhere.
 const copySuffix = ".copy"
 
-// errOpen is wrapped when others may read the key file.
-var errOpen = errors.New("the file is readable by other users")
+// errExposed is wrapped by the error for a key file that other users can access.
+var errExposed = errors.New("the file is readable by other users")
 
-// Check reads the key file and its copy and says what is wrong with each; nil
-// for a whole one, and for a copy that was never made.
+// Check reads the key file and its copy and returns the error for each. A missing copy is not an error.
 func Check(path string) (file, second error) {
 	_, file = Load(path)
 	if _, second = Load(path + copySuffix); errors.Is(second, fs.ErrNotExist) {
@@ -252,20 +250,19 @@ func Check(path string) (file, second error) {
 	return file, second
 }
 
-// LoadOrCreate loads the key at path, or makes and saves one if there is none;
-// created tells which. A key is kept twice: a damaged file is made whole from
-// its copy. When neither can be used it is an error, never a reason for a new
-// key: that would silently make this another node.
+// LoadOrCreate loads the key at path, or generates and saves one if there is none; created reports which. The key is
+// stored twice, and a damaged file is repaired from its copy. If neither is usable, it returns an error, because a new
+// key would silently change the node's identity.
 func LoadOrCreate(path string, random io.Reader) (k *Key, created bool, err error) {
 	k, err = Load(path)
-	if errors.Is(err, errOpen) {
+	if errors.Is(err, errExposed) {
 		return nil, false, err
 	}
 	if err != nil {
 		second, err2 := Load(path + copySuffix)
 		switch {
 		case err2 == nil:
-			// A full disk may leave it as it is: the next start tries again.
+			// The repair may fail on a full disk; the next start tries again.
 			_ = second.replace(path)
 			return second, false, nil
 		case !errors.Is(err, fs.ErrNotExist):
@@ -289,7 +286,7 @@ func LoadOrCreate(path string, random io.Reader) (k *Key, created bool, err erro
 	return k, created, nil
 }
 
-// Renew replaces the key at path, and its copy, by a new one.
+// Renew replaces the key at path, and its copy, with a new one.
 func Renew(path string, random io.Reader) error {
 	k, err := Generate(random)
 	if err != nil {
@@ -300,17 +297,17 @@ func Renew(path string, random io.Reader) error {
 
 // Install replaces the key at path, and its copy, with k. It can be repeated after a crash.
 func (k *Key) Install(path string) error {
-	// The copy first: a crash in between leaves two whole files, and the old key
-	// counts until this is repeated.
+	// Write the copy first. A crash in between leaves two valid files, and the old key applies until Install is
+	// repeated.
 	if err := k.replace(path + copySuffix); err != nil {
 		return err
 	}
 	return k.replace(path)
 }
 
-// replace is Save over what is there.
+// replace is like Save but overwrites an existing file.
 func (k *Key) replace(path string) error {
-	half := path + ".old" // for the moment between two names
+	half := path + ".old" // temporary name until the rename
 	if err := os.Remove(half); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("save node key: %w", err)
 	}

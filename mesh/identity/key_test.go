@@ -72,7 +72,7 @@ func TestKeySurvivesARestart(t *testing.T) {
 	}
 }
 
-func TestAKeyIsMadeWholeFromItsCopy(t *testing.T) {
+func TestKeyIsRepairedFromCopy(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		spoil func(path string) error
@@ -104,7 +104,7 @@ func TestAKeyIsMadeWholeFromItsCopy(t *testing.T) {
 	}
 }
 
-func TestTwoDamagedCopiesOfAKeyAreNotANewNode(t *testing.T) {
+func TestTwoDamagedCopiesDoNotCreateNewKey(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.key")
 	for _, name := range []string{path, path + copySuffix} {
 		if err := os.WriteFile(name, []byte("x"), 0o600); err != nil {
@@ -120,7 +120,7 @@ func TestTwoDamagedCopiesOfAKeyAreNotANewNode(t *testing.T) {
 	}
 }
 
-func TestACrashInMidWriteLeavesNoKeyAndTheNextStartMakesOne(t *testing.T) {
+func TestKeyIsCreatedAfterCrashDuringSave(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.key")
 	if err := os.WriteFile(path+".new", []byte("posthouse no"), 0o600); err != nil {
 		t.Fatal(err)
@@ -145,7 +145,7 @@ func TestVersion1KeyFileStillOpens(t *testing.T) {
 	}
 }
 
-func TestUnusableKeyFilesAreNamed(t *testing.T) {
+func TestUnusableKeyFilesAreReported(t *testing.T) {
 	seed := bytes.Repeat([]byte{7}, 32)
 	good := string(encode(seed))
 	for _, tt := range []struct {
@@ -199,9 +199,9 @@ func TestPrintingAKeyOrTokenShowsNoSecret(t *testing.T) {
 	}
 }
 
-// shake runs a handshake over loopback (a net.Pipe has no room for an alert that
-// crosses the other side's flight).
-func shake(t *testing.T, client, server *tls.Config) (cs, ss tls.ConnectionState, clientErr, serverErr error) {
+// handshake runs a TLS handshake over loopback. An unbuffered net.Pipe would block when an alert crosses the other
+// side's flight.
+func handshake(t *testing.T, client, server *tls.Config) (cs, ss tls.ConnectionState, clientErr, serverErr error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -237,7 +237,7 @@ func shake(t *testing.T, client, server *tls.Config) (cs, ss tls.ConnectionState
 	return
 }
 
-// ecdsaCert is a valid certificate, only not of a node's kind.
+// ecdsaCert returns a valid certificate with a key type that nodes do not use.
 func ecdsaCert(t *testing.T) tls.Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -251,7 +251,7 @@ func ecdsaCert(t *testing.T) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-func TestOnlyTheKeyDecidesWhoIsIn(t *testing.T) {
+func TestHandshakeAdmitsByKeyOnly(t *testing.T) {
 	a, b := testKey(t, 1), testKey(t, 2)
 	other := ecdsaCert(t)
 	errNo := errors.New("not admitted")
@@ -299,7 +299,7 @@ func TestOnlyTheKeyDecidesWhoIsIn(t *testing.T) {
 		}), server(a), false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			cs, ss, cerr, serr := shake(t, tt.client, tt.server)
+			cs, ss, cerr, serr := handshake(t, tt.client, tt.server)
 			if ok := cerr == nil && serr == nil; ok != tt.ok {
 				t.Fatalf("client %v, server %v", cerr, serr)
 			}
@@ -316,14 +316,14 @@ func TestOnlyTheKeyDecidesWhoIsIn(t *testing.T) {
 	}
 }
 
-func TestARefusedNodeCannotComeBackByResumption(t *testing.T) {
+func TestSessionsAreNotResumed(t *testing.T) {
 	a, b := testKey(t, 1), testKey(t, 2)
 	checks := 0
 	server := b.ServerTLS(func(string, mesh.KeyHash) error { checks++; return nil }, "mesh")
 	client := a.ClientTLS("mesh", func(mesh.KeyHash) error { return nil })
 	client.ClientSessionCache = tls.NewLRUClientSessionCache(8)
 	for range 2 {
-		cs, _, cerr, serr := shake(t, client, server)
+		cs, _, cerr, serr := handshake(t, client, server)
 		if cerr != nil || serr != nil || cs.DidResume {
 			t.Fatalf("client %v, server %v, resumed %v", cerr, serr, cs.DidResume)
 		}

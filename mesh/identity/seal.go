@@ -10,14 +10,12 @@ import (
 	"posthouse/mesh"
 )
 
-// Secrets of the domain state are sealed with HPKE (RFC 9180) in base mode:
-// DHKEM(X25519, HKDF-SHA256), HKDF-SHA256, ChaCha20Poly1305. A box is the
-// encapsulated key (32 bytes), then the ciphertext (the secret's length and 16).
-// What a box is about goes in as HPKE's info, so that nobody can put the box of
-// one secret in the place of another's.
+// Secrets in the domain state are sealed with HPKE (RFC 9180) in base mode: DHKEM(X25519, HKDF-SHA256), HKDF-SHA256,
+// ChaCha20Poly1305. A box is the encapsulated key (32 bytes) followed by the ciphertext (the secret's length plus 16).
+// The purpose of a box is passed as HPKE's info, so that one secret's box cannot be substituted for another's.
 
 const (
-	// SealOverhead is how many bytes a box has more than what is in it.
+	// SealOverhead is the number of bytes that a box adds to its secret.
 	SealOverhead = 32 + 16
 	sealLabel    = "posthouse sealed 1\x00"
 )
@@ -25,9 +23,8 @@ const (
 func sealKDF() hpke.KDF   { return hpke.HKDFSHA256() }
 func sealAEAD() hpke.AEAD { return hpke.ChaCha20Poly1305() }
 
-// opener derives a node's decryption key from its seed: no second file that
-// could be lost, and no second secret to back up. The public half is admitted
-// with the node.
+// opener derives a node's decryption key from its seed, so there is no second file to lose or back up. The public half
+// is registered when the node is admitted.
 func opener(seed []byte) (hpke.PrivateKey, mesh.SealKey, error) {
 	secret, err := hkdf.Key(sha256.New, seed, nil, "posthouse seal key 1", 32)
 	if err != nil {
@@ -44,8 +41,8 @@ func openerOf(secret []byte) (hpke.PrivateKey, mesh.SealKey, error) {
 	return k, mesh.SealKey(k.PublicKey().Bytes()), nil
 }
 
-// Seal seals a secret to the holder of the private half of to. about names what
-// the secret is; it is not secret, and is needed to open the box.
+// Seal encrypts secret to the public key to. about names the secret's purpose; it is not confidential, and is needed to
+// open the box.
 func Seal(to mesh.SealKey, about string, secret []byte) ([]byte, error) {
 	k, err := hpke.DHKEM(ecdh.X25519()).NewPublicKey(to[:])
 	if err != nil {
@@ -58,10 +55,10 @@ func Seal(to mesh.SealKey, about string, secret []byte) ([]byte, error) {
 	return box, nil
 }
 
-// SealKey is the public key to which secrets for this node are sealed.
+// SealKey returns the public key to which secrets for this node are sealed.
 func (k *Key) SealKey() mesh.SealKey { return k.sealKey }
 
-// Open opens a box that was sealed to this node's SealKey, about the same.
+// Open decrypts a box that was sealed to this node's SealKey with the same about.
 func (k *Key) Open(about string, box []byte) ([]byte, error) { return open(k.opener, about, box) }
 
 func open(k hpke.PrivateKey, about string, box []byte) ([]byte, error) {
@@ -72,7 +69,7 @@ func open(k hpke.PrivateKey, about string, box []byte) ([]byte, error) {
 	return secret, nil
 }
 
-// OpenWith is Key.Open with a private key that NewSealPair made.
+// OpenWith is like Key.Open but uses a private key from NewSealPair.
 func OpenWith(private []byte, about string, box []byte) ([]byte, error) {
 	k, _, err := openerOf(private)
 	if err != nil {
@@ -81,8 +78,7 @@ func OpenWith(private []byte, about string, box []byte) ([]byte, error) {
 	return open(k, about, box)
 }
 
-// NewSealPair makes a key pair that several nodes are to share. The private half
-// is a secret and is kept sealed.
+// NewSealPair generates a key pair for several nodes to share. The private half must be stored sealed.
 func NewSealPair() (private []byte, public mesh.SealKey, err error) {
 	k, err := hpke.DHKEM(ecdh.X25519()).GenerateKey()
 	if err == nil {
@@ -94,27 +90,27 @@ func NewSealPair() (private []byte, public mesh.SealKey, err error) {
 	return private, mesh.SealKey(k.PublicKey().Bytes()), nil
 }
 
-// Keyring is a node's key as the domain state uses it (domain.Keyring).
+// Keyring adapts a node's key to domain.Keyring.
 type Keyring struct {
 	Key  *Key
 	Node mesh.NodeID
 }
 
-// Self is the node whose key it is.
+// Self returns the node that owns the key.
 func (k Keyring) Self() mesh.NodeID { return k.Node }
 
-// Open is Key.Open.
+// Open calls Key.Open.
 func (k Keyring) Open(about string, box []byte) ([]byte, error) { return k.Key.Open(about, box) }
 
-// OpenWith is the function OpenWith.
+// OpenWith calls the package-level OpenWith.
 func (Keyring) OpenWith(private []byte, about string, box []byte) ([]byte, error) {
 	return OpenWith(private, about, box)
 }
 
-// Seal is the function Seal.
+// Seal calls the package-level Seal.
 func (Keyring) Seal(to mesh.SealKey, about string, secret []byte) ([]byte, error) {
 	return Seal(to, about, secret)
 }
 
-// NewSealPair is the function NewSealPair.
+// NewSealPair calls the package-level NewSealPair.
 func (Keyring) NewSealPair() ([]byte, mesh.SealKey, error) { return NewSealPair() }

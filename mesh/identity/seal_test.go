@@ -8,7 +8,7 @@ import (
 	"posthouse/mesh"
 )
 
-func TestABoxOpensForItsNodeAndItsSubjectAlone(t *testing.T) {
+func TestBoxOpensOnlyWithSameKeyAndPurpose(t *testing.T) {
 	a, _ := Generate(rand.Reader)
 	b, _ := Generate(rand.Reader)
 	secret := []byte("$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$a2V5")
@@ -46,7 +46,7 @@ func TestABoxOpensForItsNodeAndItsSubjectAlone(t *testing.T) {
 	}
 }
 
-func TestASealKeyFollowsFromTheNodesKey(t *testing.T) {
+func TestSealKeyIsDerivedFromNodeKey(t *testing.T) {
 	seed := bytes.NewReader(bytes.Repeat([]byte{7}, 64))
 	a, _ := Generate(seed)
 	b, _ := Generate(seed)
@@ -55,7 +55,7 @@ func TestASealKeyFollowsFromTheNodesKey(t *testing.T) {
 	}
 }
 
-func TestASharedPairOpensWhatWasSealedToIt(t *testing.T) {
+func TestSharedKeyPairRoundTrip(t *testing.T) {
 	private, public, err := NewSealPair()
 	if err != nil {
 		t.Fatal(err)

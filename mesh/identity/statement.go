@@ -6,14 +6,14 @@ import (
 	"posthouse/mesh"
 )
 
-// Sign signs data for other nodes. about says what it is, so that it passes for nothing else.
-// The signature begins with the public key, of which the domain state has the hash alone.
+// Sign signs data for other nodes. about names the purpose, so that the signature is not valid for any other. The
+// signature begins with the public key, because the domain state stores only its hash.
 func (k *Key) Sign(about string, data []byte) []byte {
 	public := k.private.Public().(ed25519.PublicKey)
 	return append([]byte(public), ed25519.Sign(k.private, statement(about, data))...)
 }
 
-// Signed reports whether a signature is that of the node with a key.
+// Signed reports whether signature was made by Sign with the key whose hash is by.
 func Signed(by mesh.KeyHash, about string, data, signature []byte) bool {
 	if len(signature) != ed25519.PublicKeySize+ed25519.SignatureSize {
 		return false

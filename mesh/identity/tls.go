@@ -10,11 +10,10 @@ import (
 	"posthouse/mesh"
 )
 
-// errPeer is what is wrong with a certificate before anybody is asked about its key.
+// errPeer rejects a malformed certificate chain before its key is checked.
 var errPeer = errors.New("a node must present exactly one certificate with an Ed25519 key")
 
-// Peer returns the hash of the key that the other side of a finished (or, within a
-// check, nearly finished) handshake has proven to hold.
+// Peer returns the hash of the peer's key. The handshake must be complete, or be in its VerifyConnection callback.
 func (*Key) Peer(cs tls.ConnectionState) (mesh.KeyHash, error) {
 	if len(cs.PeerCertificates) != 1 {
 		return mesh.KeyHash{}, errPeer
@@ -26,28 +25,27 @@ func (*Key) Peer(cs tls.ConnectionState) (mesh.KeyHash, error) {
 	return sha256.Sum256(cert.RawSubjectPublicKeyInfo), nil
 }
 
-// ServerTLS returns settings to accept nodes: TLS 1.3, one of the given ALPNs (in
-// order of preference; at least one), a client certificate, and nothing resumed: a
-// ticket would outlive a revocation. check is asked in the handshake, from any
-// goroutine, with the ALPN agreed on and the peer's key hash; its error refuses the
-// peer. It is the only check; dates and names of certificates mean nothing.
+// ServerTLS returns the configuration for accepting nodes. It requires TLS 1.3, a client certificate and one of alpns
+// (at least one, in order of preference). Resumption is disabled because a ticket would outlive a revocation. check is
+// called during the handshake, from any goroutine, with the negotiated ALPN and the peer's key hash; an error rejects
+// the peer. It is the only check: certificate dates and names are ignored.
 func (k *Key) ServerTLS(check func(alpn string, peer mesh.KeyHash) error, alpns ...string) *tls.Config {
-	c := k.common(check, alpns)
+	c := k.baseTLS(check, alpns)
 	c.ClientAuth = tls.RequireAnyClientCert
 	return c
 }
 
-// ClientTLS returns settings to dial a node by one ALPN; else as ServerTLS.
+// ClientTLS is like ServerTLS but for dialing a node with a single ALPN.
 func (k *Key) ClientTLS(alpn string, check func(peer mesh.KeyHash) error) *tls.Config {
-	c := k.common(func(_ string, peer mesh.KeyHash) error { return check(peer) }, []string{alpn})
-	// The chain and the name are not looked at: VerifyConnection decides by the
-	// key, whose possession TLS itself proves (RFC 8446 section 4.4.3).
+	c := k.baseTLS(func(_ string, peer mesh.KeyHash) error { return check(peer) }, []string{alpn})
+	// The chain and the name are ignored. VerifyConnection checks the key, and TLS proves possession of it (RFC 8446
+	// section 4.4.3).
 	c.InsecureSkipVerify = true
-	c.ServerName = "node.posthouse.invalid" // RFC 6761: no name of the real world is told to onlookers
+	c.ServerName = "node.posthouse.invalid" // RFC 6761; reveals no real host name to eavesdroppers
 	return c
 }
 
-func (k *Key) common(check func(string, mesh.KeyHash) error, alpns []string) *tls.Config {
+func (k *Key) baseTLS(check func(string, mesh.KeyHash) error, alpns []string) *tls.Config {
 	return &tls.Config{
 		Certificates:           []tls.Certificate{k.cert},
 		MinVersion:             tls.VersionTLS13,
@@ -55,8 +53,7 @@ func (k *Key) common(check func(string, mesh.KeyHash) error, alpns []string) *tl
 		SessionTicketsDisabled: true,
 		// VerifyConnection runs in every handshake, unlike VerifyPeerCertificate.
 		VerifyConnection: func(cs tls.ConnectionState) error {
-			// RFC 7301 lets a client offer no ALPN at all; over TCP-like streams
-			// crypto/tls lets that pass.
+			// RFC 7301 lets a client offer no ALPN at all, and crypto/tls allows that outside QUIC.
 			if !known(alpns, cs.NegotiatedProtocol) {
 				return fmt.Errorf("peer speaks %.40q, want one of %q", cs.NegotiatedProtocol, alpns)
 			}

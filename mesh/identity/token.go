@@ -16,26 +16,25 @@ import (
 	"posthouse/mesh"
 )
 
-// Token is a join token: one line that an admin carries from a page of the mesh to a new
-// node. It lets both sides trust each other: the node dials only keys that the
-// token pins, and proves by the token's seed that it was invited. The mesh keeps the
-// seed's public key alone, so that nobody who reads the domain state can join.
+// Token is a join token: one line that an administrator copies from the admin console to a new node. It establishes
+// mutual trust: the node accepts only keys that the token pins, and proves with the token's seed that it was invited.
+// The mesh stores only the seed's public key, so reading the domain state does not allow joining.
 //
-// Version 1 is "PH1-" and, in Crockford's base 32 (no I, L, O, U; read in either
-// case; hyphens and white space anywhere are ignored):
+// Version 1 is "PH1-" followed by these fields in Crockford's base 32 (no I, L, O or U; case, hyphens and white space
+// are ignored):
 //
 //	seed      32 bytes   Ed25519 seed
 //	pins      10 bytes   each: the first bytes of a candidate's key hash; one to three
 //	checksum   4 bytes   first bytes of SHA-256("posthouse join token 1" + all before)
 //
-// Ten bytes: an impostor must find a key for one of at most three given 80-bit
-// values within the token's short life.
+// Ten bytes suffice: an impostor must find a key that matches one of at most three 80-bit values before the token
+// expires.
 type Token struct {
 	Seed [ed25519.SeedSize]byte
 	Pins []Pin // one to MaxPins
 }
 
-// Pin is the beginning of a candidate's key hash.
+// Pin is a prefix of a candidate's key hash.
 type Pin [10]byte
 
 // MaxPins is how many candidates a token may name.
@@ -45,13 +44,13 @@ const (
 	tokenPrefix   = "PH1-"
 	tokenLabel    = "posthouse join token 1"
 	checksumSize  = 4
-	tokenMaxInput = 1024 // characters looked at; a whole token has at most 110
+	tokenMaxInput = 1024 // longest input that is parsed; a valid token has at most 110 characters
 )
 
 var crockford = base32.NewEncoding("0123456789ABCDEFGHJKMNPQRSTVWXYZ").WithPadding(base32.NoPadding)
 
-// NewToken makes a token from random that pins the first MaxPins of the candidates,
-// who are the nodes that may be dialled to join; at least one is needed.
+// NewToken generates a token that pins the first MaxPins candidates, which are the nodes that may be dialed to join. At
+// least one candidate is required.
 func NewToken(random io.Reader, candidates []mesh.KeyHash) (Token, error) {
 	if len(candidates) == 0 {
 		return Token{}, errors.New("create join token: no master candidate is available")
@@ -66,7 +65,7 @@ func NewToken(random io.Reader, candidates []mesh.KeyHash) (Token, error) {
 	return t, nil
 }
 
-// Encode returns the line to hand over. It is a secret.
+// Encode returns the token as text. The result is a secret.
 func (t Token) Encode() string {
 	b := slices.Clone(t.Seed[:])
 	for _, p := range t.Pins {
@@ -91,7 +90,7 @@ func checksum(b []byte) []byte {
 	return h.Sum(nil)[:checksumSize]
 }
 
-// ParseToken reads a token as people paste it. Its error is one sentence for them.
+// ParseToken parses a token as pasted by a user. The error is a sentence for that user.
 func ParseToken(s string) (Token, error) {
 	s = strings.TrimSpace(s)
 	if s == "" {
@@ -108,7 +107,7 @@ func ParseToken(s string) (Token, error) {
 		}
 		return Token{}, errors.New("this is not a join token: it must begin with PH1-")
 	}
-	text, err := letters(rest)
+	text, err := normalizeBase32(rest)
 	if err != nil {
 		return Token{}, fmt.Errorf("the join token %w: copy it again", err)
 	}
@@ -124,7 +123,7 @@ func ParseToken(s string) (Token, error) {
 			for p := range slices.Chunk(pins, len(Pin{})) {
 				t.Pins = append(t.Pins, Pin(p))
 			}
-			// One token has one spelling: bits that the last character has too many must be zero.
+			// Accept only the canonical encoding, in which the unused bits of the last character are zero.
 			if t.Encode() == tokenPrefix+string(text) {
 				return t, nil
 			}
@@ -136,9 +135,9 @@ func ParseToken(s string) (Token, error) {
 	return Token{}, errors.New("the join token is mistyped or incomplete: copy the whole line again")
 }
 
-// letters reads Crockford's base 32 as people type it: upper case, without hyphens and
-// white space, and with the digits that O, I and L were read for.
-func letters(s string) ([]byte, error) {
+// normalizeBase32 normalizes typed Crockford base 32: it converts to uppercase, drops hyphens and white space, and maps
+// O to 0, and I and L to 1.
+func normalizeBase32(s string) ([]byte, error) {
 	text := make([]byte, 0, len(s))
 	for _, r := range strings.ToUpper(s) {
 		switch {
@@ -156,12 +155,12 @@ func letters(s string) ([]byte, error) {
 	return text, nil
 }
 
-// PublicKey is what the domain state keeps of a token: 32 bytes.
+// PublicKey returns the 32 bytes that the domain state stores for a token.
 func (t Token) PublicKey() ed25519.PublicKey {
 	return ed25519.NewKeyFromSeed(t.Seed[:]).Public().(ed25519.PublicKey)
 }
 
-// Expect is the joiner's check of the node that it has dialled.
+// Expect checks, on the joining node, that the token pins the key of the dialed node.
 func (t Token) Expect(peer mesh.KeyHash) error {
 	for _, p := range t.Pins {
 		if subtle.ConstantTimeCompare(p[:], peer[:len(p)]) == 1 {
@@ -172,14 +171,14 @@ func (t Token) Expect(peer mesh.KeyHash) error {
 		"company's offices were replaced")
 }
 
-// Prove signs for the joiner: the holder of the token asks to admit the key joiner
-// within the TLS session that exporter comes from (RFC 8446 section 7.5), and in no other.
+// Prove returns the token holder's signed request to admit the key joiner. It is valid only in the TLS session that
+// exporter comes from (RFC 8446 section 7.5).
 func (t Token) Prove(exporter []byte, joiner mesh.KeyHash) []byte {
 	return ed25519.Sign(ed25519.NewKeyFromSeed(t.Seed[:]), proof(exporter, joiner))
 }
 
-// VerifyProof is the admitting node's side of Prove: public is from the domain
-// state, exporter and joiner from its own end of the session.
+// VerifyProof checks the result of Prove on the admitting node. public comes from the domain state, and exporter and
+// joiner from this end of the TLS session.
 func VerifyProof(public ed25519.PublicKey, exporter []byte, joiner mesh.KeyHash, signature []byte) error {
 	if len(public) != ed25519.PublicKeySize || !ed25519.Verify(public, proof(exporter, joiner), signature) {
 		return errors.New("the join token was rejected: it is incorrect, already used or expired")
@@ -188,7 +187,7 @@ func VerifyProof(public ed25519.PublicKey, exporter []byte, joiner mesh.KeyHash,
 }
 
 func proof(exporter []byte, joiner mesh.KeyHash) []byte {
-	// The exporter's length goes first, so that no two pairs give the same bytes.
+	// The length prefix makes the encoding unambiguous.
 	b := append([]byte("posthouse join 1\x00"), byte(len(exporter)>>8), byte(len(exporter)))
 	b = append(b, exporter...)
 	return append(b, joiner[:]...)
@@ -198,13 +197,11 @@ func proof(exporter []byte, joiner mesh.KeyHash) []byte {
 // hundred thousand hashes.
 const comparisonRounds = 200_000
 
-// ComparisonCode is what two people read to each other when a node joins without a
-// token: both sides show the code of the two key hashes that they see, in either
-// order. Equal codes mean that nobody sits in between.
+// ComparisonCode returns the code that two administrators compare when a node joins without a token. Each side derives
+// it from the two key hashes that it sees, in either order. Equal codes rule out a man in the middle.
 //
-// Who wants to sit in between may try keys on both sides until two codes agree: 2^30
-// tries a side for these 60 bits. Each try is made slow by PBKDF2 (tens of
-// milliseconds), which makes that decades of one processor for one join.
+// An attacker can try keys on both sides until two codes match, which takes 2^30 attempts per side for 60 bits. PBKDF2
+// slows each attempt to tens of milliseconds, so attacking one join takes decades of CPU time.
 func ComparisonCode(a, b mesh.KeyHash) string {
 	if slices.Compare(a[:], b[:]) > 0 {
 		a, b = b, a
@@ -212,23 +209,21 @@ func ComparisonCode(a, b mesh.KeyHash) string {
 	secret := string(a[:]) + string(b[:])
 	raw, err := pbkdf2.Key(sha256.New, secret, []byte("posthouse comparison code 1"), comparisonRounds, 8)
 	if err != nil {
-		panic(err) // only for lengths that are constants here
+		panic(err) // possible only for invalid lengths, and these are constants
 	}
 	return grouped(crockford.EncodeToString(raw)[:12])
 }
 
-// KeyCode is what a person compares before a password is typed for a mesh: the first 80
-// bits of the answering node's key hash, as much as a token pins. The node shows the
-// same on its status page.
+// KeyCode returns the code that an administrator compares with a node's status page before typing a password to join:
+// the first 80 bits of that node's key hash, as many as a token pins.
 func KeyCode(k mesh.KeyHash) string {
 	return grouped(crockford.EncodeToString(k[:len(Pin{})]))
 }
 
-// SameCode reports whether a code that a person typed is the one that was shown. Case,
-// hyphens and white space do not matter.
+// SameCode reports whether a typed code matches the one shown, ignoring case, hyphens and white space.
 func SameCode(typed, shown string) bool {
-	a, err := letters(typed)
-	b, _ := letters(shown)
+	a, err := normalizeBase32(typed)
+	b, _ := normalizeBase32(shown)
 	return err == nil && len(a) > 0 && string(a) == string(b)
 }
 

@@ -31,7 +31,7 @@ func testToken(t testing.TB, candidates int) Token {
 	return tok
 }
 
-func TestTokenIsReadAsItWasWritten(t *testing.T) {
+func TestTokenRoundTrip(t *testing.T) {
 	for n := 1; n <= 5; n++ {
 		tok := testToken(t, n)
 		if want := min(n, MaxPins); len(tok.Pins) != want {
@@ -55,7 +55,7 @@ func TestTokenIsReadAsItWasWritten(t *testing.T) {
 	}
 }
 
-func TestTokenOfVersion1IsStillRead(t *testing.T) {
+func TestVersion1TokenStillParses(t *testing.T) {
 	const v1 = "PH1-000G40R40M30E209185GR38E1W8124GK2GAHC5RR34D1P70X3RFG00820C20A1G7104JGA9A5CP2TBHF60RGW3TQ2R"
 	tok, err := ParseToken(v1)
 	if err == nil && tok.Encode() == testToken(t, 2).Encode() {
@@ -64,7 +64,7 @@ func TestTokenOfVersion1IsStillRead(t *testing.T) {
 	t.Errorf("%v; version 1 of the test token is %s", err, testToken(t, 2).Encode())
 }
 
-func TestTokenMistakesAreOneSentence(t *testing.T) {
+func TestParseTokenErrors(t *testing.T) {
 	good := testToken(t, 2).Encode()
 	swap := func(i int, c string) string { return good[:i] + c + good[i+1:] }
 	for _, tt := range []struct{ name, in, says string }{

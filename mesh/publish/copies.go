@@ -13,43 +13,41 @@ import (
 )
 
 const (
-	// openTime bounds the opening of a stream.
-	openTime = 10 * time.Second
-	// retryFirst and retryMost are between two attempts to fetch from an owner that is
-	// alive. News of it ends the wait.
-	retryFirst = 5 * time.Second
-	retryMost  = 5 * time.Minute
-	// unnoticed is how long an owner may be cut off before gossip says so.
-	unnoticed = 20 * time.Second
-	// stopTime bounds what is written at a stop.
-	stopTime = time.Second
-	// maxCopy bounds the rows of one owner, in bytes: a stolen node must not fill the
-	// disks of the others.
+	// dialTimeout limits opening a stream.
+	dialTimeout = 10 * time.Second
+	// minRetry and maxRetry bound the delay between attempts to fetch from a live owner. A gossip update ends the wait.
+	minRetry = 5 * time.Second
+	maxRetry = 5 * time.Minute
+	// detectionDelay is how long an owner may be unreachable before gossip reports it.
+	detectionDelay = 20 * time.Second
+	// stopTimeout limits the final write at shutdown.
+	stopTimeout = time.Second
+	// maxCopy limits the rows of one owner, in bytes, so that a stolen node cannot fill the other nodes' disks.
 	maxCopy = 256 << 20
-	// deletes is how many rows are deleted in one transaction.
-	deletes = 1000
+	// deleteBatch is the number of rows deleted in one transaction.
+	deleteBatch = 1000
 )
 
-// owner is another node, and how its publication and the copy stand.
+// owner holds the state of another node's publication and of the local copy.
 type owner struct {
 	id   mesh.NodeID
-	news chan struct{} // a token: follow looks again
+	wake chan struct{} // wakes follow
 
 	// Guarded by Publisher.mu.
 	followed      bool
 	alive         bool
-	epoch, number uint64 // as gossip told last
-	copy          state  // written by follow alone
+	epoch, number uint64 // as last announced by gossip
+	copy          state  // written only by follow
 	asOf          time.Time
 }
 
-// owner returns that of a node, made if there is none; mu is held, or nothing runs yet.
+// owner returns the owner for a node, creating it if needed. The caller holds mu, unless nothing is running yet.
 func (p *Publisher) owner(id mesh.NodeID) *owner {
 	o := p.owners[id]
 	if o == nil {
-		o = &owner{id: id, news: make(chan struct{}, 1)}
+		o = &owner{id: id, wake: make(chan struct{}, 1)}
 		p.owners[id] = o
-		poke(p.news)
+		poke(p.wake)
 	}
 	return o
 }
@@ -61,8 +59,7 @@ func poke(c chan struct{}) {
 	}
 }
 
-// Heard tells that a peer is alive, and how its publication stands by its own word. It
-// does not wait.
+// Heard records that a peer is alive and has announced the given epoch and sequence number. It does not block.
 func (p *Publisher) Heard(peer mesh.NodeID, epoch, number uint64) {
 	if peer == p.d.Self {
 		return
@@ -70,41 +67,41 @@ func (p *Publisher) Heard(peer mesh.NodeID, epoch, number uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o := p.owner(peer)
-	p.confirm(o) // it was current until now
+	p.confirm(o) // record whether the copy was current before this announcement
 	o.alive, o.epoch, o.number = true, epoch, number
-	poke(o.news)
+	poke(o.wake)
 }
 
-// Lost tells that a peer is not alive any more. It does not wait.
+// Lost records that a peer is no longer alive. It does not block.
 func (p *Publisher) Lost(peer mesh.NodeID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if o := p.owners[peer]; o != nil && o.alive {
 		if p.confirm(o) {
-			o.asOf = o.asOf.Add(-unnoticed)
+			o.asOf = o.asOf.Add(-detectionDelay)
 		}
 		o.alive = false
-		poke(o.news)
+		poke(o.wake)
 	}
 }
 
-// Retry has copies looked at again at once: a peer can be reached now, or the domain
-// state says something else of some node. It does not wait.
+// Retry triggers an immediate check of all copies. Call it when a peer becomes reachable or a node's record in the
+// domain state changes. It does not block.
 func (p *Publisher) Retry() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, o := range p.owners {
-		poke(o.news)
+		poke(o.wake)
 	}
 }
 
-// behind reports whether the copy lacks something that its owner could tell.
+// behind reports whether the copy needs to be fetched from its owner.
 func (p *Publisher) behind(o *owner) bool {
 	c := &o.copy
 	return c.AsOf == 0 || c.Sweeping || c.Epoch != o.epoch || c.Number < o.number || c.Private != p.d.Candidate(p.d.Self)
 }
 
-// confirm notes that a copy is current now, if it is.
+// confirm reports whether a copy is current and, if so, advances its asOf.
 func (p *Publisher) confirm(o *owner) bool {
 	current := o.alive && !p.behind(o)
 	if current {
@@ -113,7 +110,7 @@ func (p *Publisher) confirm(o *owner) bool {
 	return current
 }
 
-// Run keeps the copies up to date until ctx ends, and leaves nothing running.
+// Run keeps the copies up to date until ctx ends, and waits for its goroutines.
 func (p *Publisher) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -127,7 +124,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 		}
 		p.mu.Unlock()
 		select {
-		case <-p.news:
+		case <-p.wake:
 		case <-ctx.Done():
 			return nil
 		}
@@ -136,7 +133,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 
 // follow is the only writer of one owner's copy.
 func (p *Publisher) follow(ctx context.Context, o *owner) {
-	wait := retryFirst
+	wait := minRetry
 	for {
 		var again <-chan time.Time
 		unfinished, err := p.update(ctx, o)
@@ -146,19 +143,19 @@ func (p *Publisher) follow(ctx context.Context, o *owner) {
 		if unfinished {
 			again = time.After(wait)
 		} else {
-			wait = retryFirst
+			wait = minRetry
 		}
 		select {
-		case <-o.news: // it says nothing of how long the owner will be out of reach
+		case <-o.wake: // a wake-up does not change the backoff, because the owner may still be unreachable
 		case <-again:
-			wait = min(2*wait, retryMost)
+			wait = min(2*wait, maxRetry)
 		case <-ctx.Done():
 			p.mu.Lock()
 			p.confirm(o)
 			p.mu.Unlock()
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTime)
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 			defer cancel()
-			if err := p.keepAge(last, o); err != nil {
+			if err := p.saveAsOf(last, o); err != nil {
 				p.d.Logger.Warn("cannot save the age of a publication copy", "peer", p.d.Name(o.id), "err", err)
 			}
 			return
@@ -166,7 +163,7 @@ func (p *Publisher) follow(ctx context.Context, o *owner) {
 	}
 }
 
-// update does what is to be done for a copy now, and reports whether something is left.
+// update fetches or deletes a copy as needed, and reports whether a retry is needed.
 func (p *Publisher) update(ctx context.Context, o *owner) (unfinished bool, err error) {
 	p.mu.Lock()
 	alive, behind, s := o.alive, p.behind(o), o.copy
@@ -177,11 +174,11 @@ func (p *Publisher) update(ctx context.Context, o *owner) (unfinished bool, err 
 			return false, nil
 		}
 		if err = p.clear(ctx, o, &s, func(*piece) bool { return false }); err == nil {
-			err = p.keep(ctx, o, state{}, map[string][]byte{})
+			err = p.save(ctx, o, state{}, map[string][]byte{})
 		}
 		return err != nil, err
 	case !alive:
-		return false, p.keepAge(ctx, o)
+		return false, p.saveAsOf(ctx, o)
 	case !behind:
 		return false, nil
 	}
@@ -191,10 +188,10 @@ func (p *Publisher) update(ctx context.Context, o *owner) (unfinished bool, err 
 	return o.alive && p.behind(o), err
 }
 
-// fetch asks an owner for what is newer than the copy, and keeps each frame as it comes:
-// an attempt that breaks off is not in vain.
+// fetch requests the changes since the copy's state. It saves each frame on arrival, so an interrupted fetch keeps its
+// progress.
 func (p *Publisher) fetch(ctx context.Context, o *owner, s state) error {
-	dctx, cancel := context.WithTimeout(ctx, openTime)
+	dctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := p.d.Dial(dctx, o.id, Service)
 	if err != nil {
@@ -202,13 +199,13 @@ func (p *Publisher) fetch(ctx context.Context, o *owner, s state) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	conn.SetDeadline(time.Now().Add(askTime))
-	if err := write(conn, &question{V: version, Epoch: s.Epoch, Number: s.Number, Private: s.Private}); err != nil {
+	conn.SetDeadline(time.Now().Add(requestTimeout))
+	if err := write(conn, &request{V: version, Epoch: s.Epoch, Number: s.Number, Private: s.Private}); err != nil {
 		return fmt.Errorf("send request: %w", err)
 	}
 	for more := true; more; {
-		conn.SetDeadline(time.Now().Add(frameTime))
-		a, err := readAnswer(conn)
+		conn.SetDeadline(time.Now().Add(frameTimeout))
+		a, err := readFrame(conn)
 		if err != nil {
 			return fmt.Errorf("read answer: %w", err)
 		}
@@ -224,12 +221,11 @@ func (p *Publisher) fetch(ctx context.Context, o *owner, s state) error {
 		s.Sweeping = false
 	}
 	s.AsOf = p.d.Now().Unix()
-	return p.keep(ctx, o, s, map[string][]byte{})
+	return p.save(ctx, o, s, map[string][]byte{})
 }
 
-// apply keeps a frame. In a full fetch the pieces of before stay until its end, so that
-// there is always something to answer from.
-func (p *Publisher) apply(ctx context.Context, o *owner, s *state, a *answer) error {
+// apply saves a frame. During a full fetch, the old pieces remain until the end so that reads still find data.
+func (p *Publisher) apply(ctx context.Context, o *owner, s *state, a *frame) error {
 	if a.Full {
 		s.Sweep, s.Sweeping = s.Sweep+1, true
 	}
@@ -254,10 +250,10 @@ func (p *Publisher) apply(ctx context.Context, o *owner, s *state, a *answer) er
 	if s.Bytes > maxCopy {
 		return errors.New("the publication exceeds the size limit")
 	}
-	return p.keep(ctx, o, *s, rows)
+	return p.save(ctx, o, *s, rows)
 }
 
-// clear deletes the pieces of a copy that are not to stay.
+// clear deletes the pieces of a copy for which stays returns false.
 func (p *Publisher) clear(ctx context.Context, o *owner, s *state, stays func(*piece) bool) error {
 	sizes := map[string]int{}
 	err := p.d.Rows.Scan(pieceKey(o.id), func(key string, value []byte) error {
@@ -273,21 +269,21 @@ func (p *Publisher) clear(ctx context.Context, o *owner, s *state, stays func(*p
 	if err != nil {
 		return fmt.Errorf("read copy: %w", err)
 	}
-	for some := range slices.Chunk(slices.Sorted(maps.Keys(sizes)), deletes) {
+	for some := range slices.Chunk(slices.Sorted(maps.Keys(sizes)), deleteBatch) {
 		rows := map[string][]byte{}
 		for _, key := range some {
 			rows[key] = nil
 			s.Bytes -= int64(sizes[key])
 		}
-		if err := p.keep(ctx, o, *s, rows); err != nil {
+		if err := p.save(ctx, o, *s, rows); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// keepAge writes down when a copy was last known to be current.
-func (p *Publisher) keepAge(ctx context.Context, o *owner) error {
+// saveAsOf saves the time at which a copy was last known to be current.
+func (p *Publisher) saveAsOf(ctx context.Context, o *owner) error {
 	p.mu.Lock()
 	s, at := o.copy, o.asOf.Unix()
 	p.mu.Unlock()
@@ -295,11 +291,11 @@ func (p *Publisher) keepAge(ctx context.Context, o *owner) error {
 		return nil
 	}
 	s.AsOf = at
-	return p.keep(ctx, o, s, map[string][]byte{})
+	return p.save(ctx, o, s, map[string][]byte{})
 }
 
-// keep writes rows of a copy together with its state; the zero state deletes that.
-func (p *Publisher) keep(ctx context.Context, o *owner, s state, rows map[string][]byte) error {
+// save writes rows of a copy together with its state. The zero state deletes the state row.
+func (p *Publisher) save(ctx context.Context, o *owner, s state, rows map[string][]byte) error {
 	key := stateKey + o.id.String()
 	rows[key] = nil
 	if s != (state{}) {

@@ -12,29 +12,28 @@ import (
 	"posthouse/mesh"
 )
 
-// Rows are CBOR under "state/OWNER" and "piece/OWNER/NAME". A stream has one question
-// and the frames of its answer, each a length (4 bytes, big-endian) and CBOR. A
-// later version adds keys that this one ignores.
+// Rows are stored as CBOR under "state/OWNER" and "piece/OWNER/NAME". A stream carries one request and the frames of
+// its response, each a 4-byte big-endian length followed by CBOR. Later versions may add keys, which this one ignores.
 const (
 	version     = 1
 	stateKey    = "state/"
-	maxQuestion = 64      // bytes
+	maxRequest  = 64      // bytes
 	maxFrame    = 1 << 20 // bytes
 	framePieces = 1000
-	frameData   = 256 << 10 // bytes after which a frame takes no further piece
+	frameData   = 256 << 10 // a frame takes no more pieces once it has this many bytes
 )
 
 func pieceKey(owner mesh.NodeID) string { return "piece/" + owner.String() + "/" }
 
-// piece is one in a row, and on its way.
+// piece is the stored and wire form of a Piece.
 type piece struct {
-	V      uint8  `cbor:"1,keyasint,omitempty"` // in a row
-	Name   string `cbor:"2,keyasint,omitempty"` // on its way: a row has it in its key
+	V      uint8  `cbor:"1,keyasint,omitempty"` // only in a row
+	Name   string `cbor:"2,keyasint,omitempty"` // only on the wire; a row has the name in its key
 	Number uint64 `cbor:"3,keyasint"`
 	At     int64  `cbor:"4,keyasint"` // Unix seconds
 	Data   []byte `cbor:"5,keyasint,omitempty"`
 	Gone   bool   `cbor:"6,keyasint,omitempty"`
-	Sweep  uint64 `cbor:"7,keyasint,omitempty"` // in a copy: the full fetch that it belongs to
+	Sweep  uint64 `cbor:"7,keyasint,omitempty"` // only in a copy: the full fetch that the piece belongs to
 }
 
 func (x *piece) piece() Piece {
@@ -46,17 +45,17 @@ func (x piece) row() []byte {
 	return encode(&x)
 }
 
-// state says how far a copy is. Of the own publication only Number is kept: that of the
-// newest removal that is remembered no more.
+// state is the progress of a copy. For this node's own publication only Number is stored, and it is the number of the
+// newest pruned removal.
 type state struct {
 	V        uint8  `cbor:"1,keyasint"`
 	Epoch    uint64 `cbor:"2,keyasint,omitempty"`
 	Number   uint64 `cbor:"3,keyasint"`
-	Private  bool   `cbor:"4,keyasint,omitempty"` // it has what is for candidates only
+	Private  bool   `cbor:"4,keyasint,omitempty"` // the copy includes the pieces for candidates only
 	Sweep    uint64 `cbor:"5,keyasint,omitempty"` // counts the full fetches
-	Sweeping bool   `cbor:"6,keyasint,omitempty"` // the last one has not ended: there are pieces of before
-	Bytes    int64  `cbor:"7,keyasint,omitempty"` // of the pieces' rows
-	AsOf     int64  `cbor:"8,keyasint,omitempty"` // Unix seconds; 0: never complete
+	Sweeping bool   `cbor:"6,keyasint,omitempty"` // the last full fetch is unfinished, so older pieces remain
+	Bytes    int64  `cbor:"7,keyasint,omitempty"` // total size of the piece rows
+	AsOf     int64  `cbor:"8,keyasint,omitempty"` // Unix seconds; 0 if the copy has never been complete
 }
 
 func (s *state) asOf() time.Time {
@@ -66,26 +65,26 @@ func (s *state) asOf() time.Time {
 	return time.Unix(s.AsOf, 0).UTC()
 }
 
-// question asks for what came after a copy's state.
-type question struct {
+// request asks for the changes since a copy's state.
+type request struct {
 	V       uint8  `cbor:"1,keyasint"`
 	Epoch   uint64 `cbor:"2,keyasint,omitempty"`
 	Number  uint64 `cbor:"3,keyasint,omitempty"`
 	Private bool   `cbor:"4,keyasint,omitempty"`
 }
 
-// answer is a frame. With its pieces the copy is as the publication was at Number.
-type answer struct {
+// frame is one part of a response. Applying its pieces brings the copy up to Number.
+type frame struct {
 	V       uint8   `cbor:"1,keyasint"`
 	Epoch   uint64  `cbor:"2,keyasint,omitempty"`
 	Number  uint64  `cbor:"3,keyasint,omitempty"`
 	Private bool    `cbor:"4,keyasint,omitempty"`
-	Full    bool    `cbor:"5,keyasint,omitempty"` // all pieces follow; others are gone
+	Full    bool    `cbor:"5,keyasint,omitempty"` // all pieces follow; any others were removed
 	More    bool    `cbor:"6,keyasint,omitempty"` // another frame follows
 	Pieces  []piece `cbor:"7,keyasint,omitempty"`
 }
 
-// errFormat is wrapped by every refusal of a peer's bytes.
+// errFormat is wrapped by every error about malformed data from a peer.
 var errFormat = errors.New("not a publication")
 
 var decMode = func() cbor.DecMode {
@@ -136,8 +135,8 @@ func read(r io.Reader, limit uint32, v any) error {
 	return decode(b, v)
 }
 
-// readAnswer reads a frame and checks its bounds.
-func readAnswer(r io.Reader) (a answer, err error) {
+// readFrame reads a frame and checks its limits.
+func readFrame(r io.Reader) (a frame, err error) {
 	if err := read(r, maxFrame, &a); err != nil {
 		return a, err
 	}

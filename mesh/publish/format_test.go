@@ -12,12 +12,12 @@ import (
 
 var update = flag.Bool("update", false, "write the fixtures anew")
 
-func TestTheFirstFormatsAreReadForEver(t *testing.T) {
+func TestVersion1FormatsAreStable(t *testing.T) {
 	const file = "testdata/v1/formats.txt"
 	x := piece{Name: "busy/anna@company.test", Number: 7, At: 1797539558, Data: []byte("9-10"), Sweep: 2}
 	s := state{V: 1, Epoch: 1, Number: 7, Private: true, Sweep: 2, Sweeping: true, Bytes: 99, AsOf: 1797539558}
-	q := question{V: 1, Epoch: 1, Number: 5, Private: true}
-	a := answer{V: 1, Epoch: 1, Number: 7, Private: true, Full: true, More: true,
+	q := request{V: 1, Epoch: 1, Number: 5, Private: true}
+	a := frame{V: 1, Epoch: 1, Number: 7, Private: true, Full: true, More: true,
 		Pieces: []piece{{Name: "busy/adam@company.test", Number: 6, At: 1797539557, Gone: true}}}
 	now := fmt.Sprintf("piece %x\nstate %x\nquestion %x\nanswer %x\n", x.row(), encode(&s), encode(&q), encode(&a))
 	if *update {

@@ -14,17 +14,14 @@ import (
 )
 
 const (
-	// keepRemoved is how many removals are remembered. A copy that is older than the
-	// oldest of them is fetched in full.
+	// keepRemoved is how many removals are remembered. A copy that has missed a pruned removal is fetched in full.
 	keepRemoved = 1000
-	// askTime bounds the question of a stream, frameTime the passing of one frame: half
-	// a megabyte on a line of 64 kbit/s.
-	askTime   = 10 * time.Second
-	frameTime = 2 * time.Minute
+	// requestTimeout limits transferring the request, and frameTimeout one frame: half a megabyte at 64 kbit/s.
+	requestTimeout = 10 * time.Second
+	frameTimeout   = 2 * time.Minute
 )
 
-// Set publishes data under a name and returns when it is on disk here. The same data
-// again is no change.
+// Set publishes data under name and returns once it is on the local disk. Setting the same data again does nothing.
 func (p *Publisher) Set(ctx context.Context, name string, data []byte) error {
 	if p.audience(name) == 0 || len(name) > MaxName || len(data) > MaxData {
 		return fmt.Errorf("publish %.80q: unknown kind, or more than %d bytes", name, MaxData)
@@ -32,12 +29,12 @@ func (p *Publisher) Set(ctx context.Context, name string, data []byte) error {
 	return p.change(ctx, piece{Name: name, Data: data})
 }
 
-// Remove takes a name back, here and in all copies.
+// Remove deletes a piece from the publication and, eventually, from all copies.
 func (p *Publisher) Remove(ctx context.Context, name string) error {
 	return p.change(ctx, piece{Name: name, Gone: true})
 }
 
-// Standing is what gossip tells of this node's publication.
+// Standing returns the epoch and sequence number that gossip announces for this node's publication.
 func (p *Publisher) Standing() (epoch, number uint64) {
 	epoch = p.d.Epoch()
 	p.mu.Lock()
@@ -94,8 +91,7 @@ func (p *Publisher) change(ctx context.Context, x piece) error {
 	return nil
 }
 
-// oldestRemoval returns the removal to forget, if there are too many. It is not that of
-// name, which is about to change.
+// oldestRemoval returns the removal to prune, if there are too many. It skips name, which is about to change.
 func (i *index) oldestRemoval(name string) change {
 	if i.removed >= keepRemoved {
 		for _, c := range i.changes {
@@ -107,16 +103,16 @@ func (i *index) oldestRemoval(name string) change {
 	return change{}
 }
 
-// Serve answers a peer that asks for what is newer than its copy, and closes conn.
+// Serve sends a peer the changes that its copy lacks, and closes conn.
 func (p *Publisher) Serve(ctx context.Context, peer mesh.NodeID, conn net.Conn) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	var q question
-	conn.SetDeadline(time.Now().Add(askTime))
-	if err := read(conn, maxQuestion, &q); err != nil {
+	var q request
+	conn.SetDeadline(time.Now().Add(requestTimeout))
+	if err := read(conn, maxRequest, &q); err != nil {
 		return fmt.Errorf("read request: %w", err)
 	}
-	a := answer{V: version, Epoch: p.d.Epoch(), Private: p.d.Candidate(peer)}
+	a := frame{V: version, Epoch: p.d.Epoch(), Private: p.d.Candidate(peer)}
 	p.mu.Lock()
 	newest, forgotten := p.own.number(), p.own.forgotten
 	p.mu.Unlock()
@@ -128,7 +124,7 @@ func (p *Publisher) Serve(ctx context.Context, peer mesh.NodeID, conn net.Conn) 
 		if err := p.fill(&a, from); err != nil {
 			return err
 		}
-		conn.SetDeadline(time.Now().Add(frameTime))
+		conn.SetDeadline(time.Now().Add(frameTimeout))
 		if err := write(conn, &a); err != nil {
 			return fmt.Errorf("send publication: %w", err)
 		}
@@ -145,8 +141,8 @@ func (p *Publisher) Serve(ctx context.Context, peer mesh.NodeID, conn net.Conn) 
 	}
 }
 
-// fill puts the next changes after a number into a frame.
-func (p *Publisher) fill(a *answer, from uint64) error {
+// fill fills a frame with the changes that follow the sequence number from.
+func (p *Publisher) fill(a *frame, from uint64) error {
 	p.mu.Lock()
 	next := p.own.changes[p.own.after(from):]
 	a.More = len(next) > framePieces
@@ -164,7 +160,7 @@ func (p *Publisher) fill(a *answer, from uint64) error {
 		if p.audience(c.name) != Members && !a.Private {
 			continue
 		}
-		// It may have changed meanwhile: then it comes once more.
+		// If the piece has changed in the meantime, it is sent again later.
 		x, err := p.read(p.d.Self, c.name)
 		if err != nil {
 			return fmt.Errorf("read %s: %w", c.name, err)

@@ -25,61 +25,58 @@ import (
 	"posthouse/mesh"
 )
 
-// Service is the name under which streams are opened.
+// Service is the link service name of publication streams.
 const Service = "publish/1"
 
-// Audience says which nodes may have the pieces of a kind.
+// Audience selects the nodes that may receive the pieces of a kind.
 type Audience uint8
 
-// The audiences. A piece for candidates never leaves them.
+// The audiences. A piece for Candidates is never sent to a plain member.
 const (
 	Members    Audience = 1
 	Candidates Audience = 2
 )
 
-// Bounds of a piece.
+// Size limits of a piece.
 const (
 	MaxName = 255       // bytes
 	MaxData = 256 << 10 // bytes
 )
 
-// Piece is what a node publishes under one name.
+// Piece is the value that a node publishes under one name.
 type Piece struct {
 	Data   []byte
-	Number uint64    // of its last change, among all changes of its owner
-	At     time.Time // of that change, by the owner's clock: UTC, whole seconds
+	Number uint64    // the owner's sequence number of the last change
+	At     time.Time // time of that change by the owner's clock, in UTC and whole seconds
 }
 
-// Rows keeps values durably, each under a key. It is safe for concurrent use.
+// Rows is a durable key-value store. It is safe for concurrent use.
 type Rows interface {
 	// Get returns nil for a key that has no value.
 	Get(key string) ([]byte, error)
-	// Scan calls each for every key that begins with prefix, until that fails. The
-	// value may be used during the call only.
+	// Scan calls each for every key that begins with prefix, and stops at the first error. The value is valid only
+	// during the call.
 	Scan(prefix string, each func(key string, value []byte) error) error
-	// Update changes all of the rows or none, and returns when that is on disk. A nil
-	// value deletes. After an error, also of ctx, nothing has changed or the store has
-	// stopped.
+	// Update changes the rows atomically and returns once they are on disk. A nil value deletes a row. After an error,
+	// including cancellation, either nothing has changed or the store has stopped.
 	Update(ctx context.Context, rows map[string][]byte) error
 }
 
-// Deps is what a Publisher needs from its surroundings. Candidate and Now must not call
-// the Publisher.
+// Deps holds the dependencies of a Publisher. Candidate and Now must not call the Publisher.
 type Deps struct {
 	Self mesh.NodeID
 	Rows Rows
-	// Kinds has every kind of piece that this node publishes. The kind is the name up to
-	// the first slash: "busy" of "busy/anna@company.test". The audience of a kind is
-	// never changed; another one takes another name.
+	// Kinds lists every kind of piece that this node publishes. The kind is the name up to the first slash, such as
+	// "busy" in "busy/anna@company.test". Never change the audience of a kind; add a new kind instead.
 	Kinds map[string]Audience
-	// Epoch is another one whenever the newest rows may have been lost, and their numbers
-	// are given out twice: the node runs on an older copy of its disk.
+	// Epoch must change whenever the newest rows may have been lost and their numbers could be reused, as when the node
+	// runs on an older copy of its disk.
 	Epoch func() uint64
 	// Changed is called when this node has published something. It must not block.
 	Changed func()
 	// Dial opens a stream to a node. ctx bounds the opening only.
 	Dial func(ctx context.Context, node mesh.NodeID, service string) (net.Conn, error)
-	// Candidate and Revoked say how a node stands in the domain state.
+	// Candidate and Revoked report a node's status in the domain state.
 	Candidate func(mesh.NodeID) bool
 	Revoked   func(mesh.NodeID) bool
 	Now       func() time.Time // the wall clock
@@ -91,17 +88,17 @@ type Deps struct {
 // for concurrent use.
 type Publisher struct {
 	d       Deps
-	writing chan struct{} // held by whoever changes the own publication
-	news    chan struct{} // a token: there may be an owner that nobody follows
+	writing chan struct{} // a lock, held while changing this node's publication
+	wake    chan struct{} // wakes Run to start following new owners
 
 	mu     sync.Mutex // never held during I/O
 	own    index
 	owners map[mesh.NodeID]*owner
 }
 
-// New reads what is kept. Run brings the copies up to date.
+// New loads the stored publications. Run brings the copies up to date.
 func New(d Deps) (*Publisher, error) {
-	p := &Publisher{d: d, writing: make(chan struct{}, 1), news: make(chan struct{}, 1), owners: map[mesh.NodeID]*owner{}}
+	p := &Publisher{d: d, writing: make(chan struct{}, 1), wake: make(chan struct{}, 1), owners: map[mesh.NodeID]*owner{}}
 	err := d.Rows.Scan(stateKey, func(key string, value []byte) error {
 		id, err := mesh.ParseNodeID(strings.TrimPrefix(key, stateKey))
 		if err != nil {
@@ -132,8 +129,7 @@ func New(d Deps) (*Publisher, error) {
 	return p, nil
 }
 
-// Get returns a piece as this node knows it; false when it knows none. AsOf says how
-// old that knowledge is.
+// Get returns a piece from the local copy, or false if there is none. AsOf tells how current the copy is.
 func (p *Publisher) Get(owner mesh.NodeID, name string) (Piece, bool) {
 	x, err := p.read(owner, name)
 	if err != nil {
@@ -145,8 +141,8 @@ func (p *Publisher) Get(owner mesh.NodeID, name string) (Piece, bool) {
 	return x.piece(), true
 }
 
-// Scan calls each for every piece of an owner whose name begins with prefix, in the
-// order of the names. It ends with each's first error and returns it.
+// Scan calls each, in name order, for every piece of an owner whose name begins with prefix. It stops at the first
+// error and returns it.
 func (p *Publisher) Scan(owner mesh.NodeID, prefix string, each func(name string, x Piece) error) error {
 	return p.scan(owner, prefix, func(x *piece) error {
 		if x.Gone {
@@ -156,9 +152,8 @@ func (p *Publisher) Scan(owner mesh.NodeID, prefix string, each func(name string
 	})
 }
 
-// AsOf returns when the copy of an owner's publication was last known to be complete
-// and current, by this node's clock: now, as long as the owner is alive and has told of
-// nothing newer. It is zero when there has never been a complete copy.
+// AsOf returns when the copy of an owner's publication was last known to be complete and current, by this node's clock.
+// That is now if the owner is alive and has announced nothing newer, and zero if the copy has never been complete.
 func (p *Publisher) AsOf(id mesh.NodeID) time.Time {
 	if id == p.d.Self {
 		return p.d.Now()
@@ -198,11 +193,11 @@ func (p *Publisher) scan(owner mesh.NodeID, prefix string, each func(*piece) err
 	})
 }
 
-// index has the last change of each name of the own publication, in order.
+// index holds the last change of each name in this node's publication, ordered by sequence number.
 type index struct {
 	changes   []change
-	removed   int    // of changes
-	forgotten uint64 // the newest removal that is remembered no more
+	removed   int    // number of removals in changes
+	forgotten uint64 // sequence number of the newest pruned removal
 }
 
 type change struct {
@@ -220,7 +215,7 @@ func (i *index) sort() {
 	}
 }
 
-// number is that of the newest change, which is never forgotten.
+// number returns the sequence number of the newest change, which is never pruned.
 func (i *index) number() uint64 {
 	if len(i.changes) == 0 {
 		return 0
@@ -228,7 +223,7 @@ func (i *index) number() uint64 {
 	return i.changes[len(i.changes)-1].number
 }
 
-// after returns the place of the first change that has a higher number.
+// after returns the index of the first change with a higher number.
 func (i *index) after(number uint64) int {
 	at, _ := slices.BinarySearchFunc(i.changes, number, func(c change, n uint64) int {
 		if c.number <= n {
@@ -239,7 +234,7 @@ func (i *index) after(number uint64) int {
 	return at
 }
 
-// drop takes out the change with that number.
+// drop removes the change with the given number.
 func (i *index) drop(number uint64) {
 	if at := i.after(number) - 1; at >= 0 && i.changes[at].number == number {
 		if i.changes[at].gone {

@@ -65,7 +65,7 @@ func (m *memory) clone() *memory {
 	return &memory{rows: maps.Clone(m.rows)}
 }
 
-// office is one node of a test. Its gossip takes no time.
+// office is a test node. Its gossip is instantaneous.
 type office struct {
 	*Publisher
 	t    *testing.T
@@ -76,11 +76,11 @@ type office struct {
 
 	mu       sync.Mutex
 	epoch    uint64
-	cut      bool // it reaches nobody, and nobody it
+	cut      bool // isolated from all other nodes
 	plain    bool
 	revoked  bool
-	received int64                                        // bytes of answers since it was last asked for
-	serve    func(context.Context, net.Conn, mesh.NodeID) // instead of Serve: a liar
+	received int64                                        // total bytes of responses received
+	serve    func(context.Context, net.Conn, mesh.NodeID) // replaces Serve, to simulate a faulty or malicious owner
 }
 
 func offices(t *testing.T, n int) []*office {
@@ -164,7 +164,7 @@ func (c *counted) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// gossip tells all that are not cut off how each other's publications stand.
+// gossip exchanges sequence numbers between o and the nodes it can reach, and reports isolated nodes as lost.
 func (o *office) gossip() {
 	for _, a := range o.all {
 		for _, b := range o.all {
@@ -187,7 +187,7 @@ func (o *office) put(name, data string) {
 	}
 }
 
-// has is what o knows of an owner: name=data, by name.
+// has returns o's copy of an owner's publication as name=data, sorted by name.
 func (o *office) has(owner *office) (out []string) {
 	o.t.Helper()
 	synctest.Wait()
@@ -208,13 +208,13 @@ func (o *office) wants(owner *office, want ...string) {
 	}
 }
 
-func story(t *testing.T, n int, f func(t *testing.T, all []*office)) {
+func runScenario(t *testing.T, n int, f func(t *testing.T, all []*office)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { f(t, offices(t, n)) })
 }
 
-func TestAChangeIsOnAllNodes(t *testing.T) {
-	story(t, 3, func(t *testing.T, all []*office) {
+func TestChangeReachesAllNodes(t *testing.T) {
+	runScenario(t, 3, func(t *testing.T, all []*office) {
 		a, b, c := all[0], all[1], all[2]
 		a.put("busy/anna", "9-10")
 		a.put("busy/adam", "never")
@@ -245,8 +245,8 @@ func TestAChangeIsOnAllNodes(t *testing.T) {
 	})
 }
 
-func TestACopyAnswersWithItsAgeWhileItsOwnerIsCutOff(t *testing.T) {
-	story(t, 2, func(t *testing.T, all []*office) {
+func TestCopyIsReadableAndAgesWhileOwnerIsUnreachable(t *testing.T) {
+	runScenario(t, 2, func(t *testing.T, all []*office) {
 		a, b := all[0], all[1]
 		a.put("busy/anna", "9-10")
 		b.wants(a, "busy/anna=9-10")
@@ -265,7 +265,7 @@ func TestACopyAnswersWithItsAgeWhileItsOwnerIsCutOff(t *testing.T) {
 			}
 			b.wants(a, "busy/anna=9-10")
 		}
-		if age := time.Since(b.AsOf(a.id)); age != 2*time.Hour+unnoticed {
+		if age := time.Since(b.AsOf(a.id)); age != 2*time.Hour+detectionDelay {
 			t.Errorf("the copy is %v old", age)
 		}
 		set(a, &a.cut, false)
@@ -277,9 +277,9 @@ func TestACopyAnswersWithItsAgeWhileItsOwnerIsCutOff(t *testing.T) {
 	})
 }
 
-// Gossip knows a new office before there is a way to it, and tells a lot of it.
-func TestNewsOfAnOwnerOutOfReachMakesNoWaitLonger(t *testing.T) {
-	story(t, 2, func(t *testing.T, all []*office) {
+// Gossip may announce a new office many times before there is a route to it.
+func TestAnnouncementsDoNotIncreaseBackoff(t *testing.T) {
+	runScenario(t, 2, func(t *testing.T, all []*office) {
 		a, b := all[0], all[1]
 		set(a, &a.cut, true)
 		for i := range 8 {
@@ -288,13 +288,13 @@ func TestNewsOfAnOwnerOutOfReachMakesNoWaitLonger(t *testing.T) {
 			synctest.Wait()
 		}
 		set(a, &a.cut, false)
-		time.Sleep(retryFirst)
+		time.Sleep(minRetry)
 		b.wants(a, "busy/anna=7")
 	})
 }
 
-func TestANodeThatWasAwayForLongFetchesInFull(t *testing.T) {
-	story(t, 3, func(t *testing.T, all []*office) {
+func TestFullFetchAfterMissingPrunedRemovals(t *testing.T) {
+	runScenario(t, 3, func(t *testing.T, all []*office) {
 		a, b, c := all[0], all[1], all[2]
 		large := strings.Repeat("x", 100_000)
 		for i := range 5 { // several frames
@@ -337,8 +337,8 @@ func TestANodeThatWasAwayForLongFetchesInFull(t *testing.T) {
 	})
 }
 
-func TestANodeOnAnOlderCopyOfItsDiskLeavesNothingBehind(t *testing.T) {
-	story(t, 2, func(t *testing.T, all []*office) {
+func TestOwnerRollbackLeavesNoStalePieces(t *testing.T) {
+	runScenario(t, 2, func(t *testing.T, all []*office) {
 		a, b := all[0], all[1]
 		a.put("busy/anna", "old")
 		old := a.disk.clone()
@@ -348,7 +348,7 @@ func TestANodeOnAnOlderCopyOfItsDiskLeavesNothingBehind(t *testing.T) {
 		a.stop()
 		a.disk = old
 		a.start()
-		for i := range 5 { // further than it ever was
+		for i := range 5 { // beyond its previous highest number
 			a.put("busy/adam", fmt.Sprint(i))
 		}
 		set(a, &a.epoch, 1)
@@ -357,8 +357,8 @@ func TestANodeOnAnOlderCopyOfItsDiskLeavesNothingBehind(t *testing.T) {
 	})
 }
 
-func TestCandidatesAloneHaveWhatIsForThem(t *testing.T) {
-	story(t, 3, func(t *testing.T, all []*office) {
+func TestOnlyCandidatesReceiveCandidatePieces(t *testing.T) {
+	runScenario(t, 3, func(t *testing.T, all []*office) {
 		a, b, c := all[0], all[1], all[2]
 		set(c, &c.plain, true)
 		c.Retry()
@@ -375,8 +375,8 @@ func TestCandidatesAloneHaveWhatIsForThem(t *testing.T) {
 	})
 }
 
-func TestTheCopyOfARevokedNodeGoes(t *testing.T) {
-	story(t, 2, func(t *testing.T, all []*office) {
+func TestCopyOfRevokedNodeIsDeleted(t *testing.T) {
+	runScenario(t, 2, func(t *testing.T, all []*office) {
 		a, b := all[0], all[1]
 		a.put("busy/anna", "9-10")
 		b.wants(a, "busy/anna=9-10")
@@ -392,36 +392,36 @@ func TestTheCopyOfARevokedNodeGoes(t *testing.T) {
 	})
 }
 
-func TestALiarChangesNothingButItsOwnPieces(t *testing.T) {
-	story(t, 3, func(t *testing.T, all []*office) {
+func TestMaliciousOwnerAffectsOnlyItsOwnPieces(t *testing.T) {
+	runScenario(t, 3, func(t *testing.T, all []*office) {
 		a, liar, c := all[0], all[1], all[2]
 		a.put("busy/anna", "true")
 		c.wants(a, "busy/anna=true")
-		frames := make(chan answer, 1)
+		frames := make(chan frame, 1)
 		set(liar, &liar.serve, func(_ context.Context, conn net.Conn, _ mesh.NodeID) {
 			defer conn.Close()
-			var q question
-			read(conn, maxQuestion, &q)
+			var q request
+			read(conn, maxRequest, &q)
 			f := <-frames
 			write(conn, &f)
 		})
 		for i, name := range []string{"busy/anna", "../" + a.id.String() + "/busy/anna", pieceKey(a.id) + "busy/anna"} {
 			n := uint64(i + 1)
-			frames <- answer{V: 1, Number: n, Full: true, Private: true,
+			frames <- frame{V: 1, Number: n, Full: true, Private: true,
 				Pieces: []piece{{Name: name, Number: 1 << 60, Data: []byte("lie")}, {Name: "x", Gone: true}}}
 			c.Heard(liar.id, 0, n)
 			c.wants(liar, name+"=lie")
 			c.wants(a, "busy/anna=true")
 		}
-		frames <- answer{V: 1, Number: 9, Pieces: []piece{{Name: strings.Repeat("x", MaxName+1)}}}
+		frames <- frame{V: 1, Number: 9, Pieces: []piece{{Name: strings.Repeat("x", MaxName+1)}}}
 		c.Heard(liar.id, 0, 9)
 		c.wants(liar, pieceKey(a.id)+"busy/anna=lie")
 		close(frames)
 	})
 }
 
-func TestAnInterruptedFetchGoesOnWhereItWas(t *testing.T) {
-	story(t, 2, func(t *testing.T, all []*office) {
+func TestInterruptedFetchResumes(t *testing.T) {
+	runScenario(t, 2, func(t *testing.T, all []*office) {
 		a, b := all[0], all[1]
 		set(b, &b.cut, true)
 		b.gossip()
@@ -429,14 +429,14 @@ func TestAnInterruptedFetchGoesOnWhereItWas(t *testing.T) {
 			a.put(fmt.Sprintf("busy/%02d", i), strings.Repeat("x", 100_000))
 		}
 		set(a, &a.epoch, 1) // a full fetch
-		// The line breaks after each second frame.
+		// The connection breaks after every second frame.
 		set(a, &a.serve, func(ctx context.Context, conn net.Conn, peer mesh.NodeID) {
 			a.Serve(ctx, peer, &short{Conn: conn, left: 2})
 		})
 		set(b, &b.cut, false)
 		b.gossip()
 		synctest.Wait()
-		if at := b.AsOf(a.id); !at.Before(time.Now().Add(-unnoticed + time.Second)) {
+		if at := b.AsOf(a.id); !at.Before(time.Now().Add(-detectionDelay + time.Second)) {
 			t.Errorf("half a copy is current as of %v", at)
 		}
 		time.Sleep(time.Minute)
@@ -449,7 +449,7 @@ func TestAnInterruptedFetchGoesOnWhereItWas(t *testing.T) {
 	})
 }
 
-// short breaks after some writes.
+// short closes the connection after a number of writes.
 type short struct {
 	net.Conn
 	left int
@@ -464,16 +464,16 @@ func (s *short) Write(p []byte) (int, error) {
 }
 
 func FuzzAnswer(f *testing.F) {
-	frame := func(a answer) []byte {
+	wire := func(a frame) []byte {
 		var b bytes.Buffer
 		write(&b, &a)
 		return b.Bytes()
 	}
-	f.Add(frame(answer{V: 1, Epoch: 2, Number: 3, Full: true, More: true,
+	f.Add(wire(frame{V: 1, Epoch: 2, Number: 3, Full: true, More: true,
 		Pieces: []piece{{Name: "busy/anna", Number: 3, At: 4, Data: []byte("5")}, {Name: "busy/adam", Gone: true}}}))
-	f.Add(frame(answer{}))
+	f.Add(wire(frame{}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		a, err := readAnswer(bytes.NewReader(b))
+		a, err := readFrame(bytes.NewReader(b))
 		if err != nil {
 			return
 		}

@@ -21,44 +21,40 @@ import (
 )
 
 const (
-	// answerLimit bounds a connection with its handshake and bind, and each page of a
-	// search.
-	answerLimit = 15 * time.Second
-	// maxAnswer bounds what is read on one connection, in bytes: 100,000 people take
-	// less than half of it.
-	maxAnswer = 256 << 20
+	// requestTimeout limits connecting, including the handshake and bind, and each page of a search.
+	requestTimeout = 15 * time.Second
+	// maxResponseBytes limits what is read on one connection. 100,000 users need less than half of it.
+	maxResponseBytes = 256 << 20
 )
 
-// Server is where a directory answers.
+// Server describes how to reach a directory.
 type Server struct {
-	// URL is ldaps://HOST[:PORT], or ldap://HOST[:PORT], where TLS begins by StartTLS;
-	// to this machine itself there is none. Of several, with spaces between them, the next
-	// is asked when one cannot be used.
+	// URL is ldaps://HOST[:PORT] or ldap://HOST[:PORT]. The latter uses StartTLS, except over loopback, where it is not
+	// encrypted. Several URLs may be separated by spaces; they are tried in order.
 	URL string
-	// Authority has certificates (PEM) that sign the server's, beside those that the
-	// machine trusts.
+	// Authority holds PEM CA certificates that are trusted in addition to the system roots.
 	Authority []byte
 }
 
-// Reader is the account that reads the directory. The zero one reads without a log-in.
+// Reader is the bind account that reads the directory. The zero value reads anonymously.
 type Reader struct{ Name, Password string }
 
 // Client connects to servers. Dial opens their TCP connections.
 type Client struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	max int64 // 0: maxAnswer
+	max int64 // 0 means maxResponseBytes
 }
 
-// Fault is why a directory could not be used, in one sentence for people.
+// Fault explains, in one sentence for administrators, why a directory could not be used.
 type Fault struct {
-	Code  string // one of those below
+	Code  string // one of the constants below
 	Text  string
 	Next  string
 	Cause error
 }
 
-// Codes of faults.
+// Values of Fault.Code.
 const (
 	Unreachable = "unreachable"
 	Timeout     = "timeout"
@@ -66,15 +62,14 @@ const (
 	Password    = "password"
 	Base        = "base"
 	Rights      = "rights"
-	Limit       = "limit"  // the server gives only so many entries
+	Limit       = "limit"  // the server limits the number of entries
 	Broken      = "broken" // anything else
 )
 
 func (f *Fault) Error() string { return f.Text }
 func (f *Fault) Unwrap() error { return f.Cause }
 
-// ParseURL returns Server.URL for what somebody typed: commas separate too, and a host
-// alone speaks ldaps.
+// ParseURL converts user input to a Server.URL. It also accepts commas as separators, and a bare host means ldaps.
 func ParseURL(typed string) (string, error) {
 	all := strings.FieldsFunc(typed, func(r rune) bool { return r == ' ' || r == ',' })
 	for i, s := range all {
@@ -91,7 +86,7 @@ func ParseURL(typed string) (string, error) {
 	return strings.Join(all, " "), nil
 }
 
-// Each returns the servers of s one by one.
+// Each returns one Server for each URL in s.
 func (s Server) Each() (out []Server) {
 	for _, url := range strings.Fields(s.URL) {
 		out = append(out, Server{url, s.Authority})
@@ -112,22 +107,22 @@ func parse(s string) (host, address string, secure bool, err error) {
 	return u.Hostname(), net.JoinHostPort(u.Hostname(), port), u.Scheme == "ldaps", nil
 }
 
-// conn is a connection that ends with its context.
+// conn is an LDAP connection that is closed when its context ends.
 type conn struct {
 	*ldap.Conn
-	server string      // as people name it
-	remote string      // where it is
-	late   func() bool // reports whether its context has ended it
-	end    func()
+	server    string      // host and port as configured
+	remote    string      // resolved IP address and port
+	isExpired func() bool // reports whether the context has ended
+	end       func()
 }
 
-// bounded ends a connection that sends without an end.
-type bounded struct {
+// limitedConn fails reads once a byte limit is reached.
+type limitedConn struct {
 	net.Conn
 	left int64
 }
 
-func (b *bounded) Read(p []byte) (int, error) {
+func (b *limitedConn) Read(p []byte) (int, error) {
 	if b.left <= 0 {
 		return 0, errors.New("the response is too large")
 	}
@@ -141,8 +136,8 @@ func (c *Client) open(ctx context.Context, s Server) (*conn, error) {
 	var first error
 	all := s.Each()
 	for i, one := range all {
-		limit := answerLimit
-		if end, ok := ctx.Deadline(); ok { // the next ones get their share
+		limit := requestTimeout
+		if end, ok := ctx.Deadline(); ok { // leave a share of the time for the remaining servers
 			limit = min(limit, time.Until(end)/time.Duration(len(all)-i))
 		}
 		x, err := c.connect(ctx, one, limit)
@@ -154,7 +149,7 @@ func (c *Client) open(ctx context.Context, s Server) (*conn, error) {
 	return nil, cmp.Or(first, error(&Fault{Code: Unreachable, Text: "No server is configured for the directory."}))
 }
 
-// connect connects within limit, with TLS.
+// connect connects to one server and negotiates TLS within limit.
 func (c *Client) connect(ctx context.Context, s Server, limit time.Duration) (*conn, error) {
 	host, address, secure, err := parse(s.URL)
 	if err != nil {
@@ -164,10 +159,10 @@ func (c *Client) connect(ctx context.Context, s Server, limit time.Duration) (*c
 	defer cancel()
 	raw, err := c.Dial(limited, "tcp", address)
 	if err != nil {
-		return nil, unreached(address, err)
+		return nil, dialFault(address, err)
 	}
-	var wire net.Conn = &bounded{raw, cmp.Or(c.max, maxAnswer)}
-	config, err := trust(host, s.Authority)
+	var wire net.Conn = &limitedConn{raw, cmp.Or(c.max, maxResponseBytes)}
+	config, err := tlsConfig(host, s.Authority)
 	if err != nil {
 		raw.Close()
 		return nil, err
@@ -176,7 +171,7 @@ func (c *Client) connect(ctx context.Context, s Server, limit time.Duration) (*c
 		t := tls.Client(wire, config)
 		if err := t.HandshakeContext(limited); err != nil {
 			raw.Close()
-			return nil, handshake(address, err)
+			return nil, handshakeFault(address, err)
 		}
 		wire = t
 	}
@@ -188,10 +183,10 @@ func (c *Client) connect(ctx context.Context, s Server, limit time.Duration) (*c
 	if !secure && !loopback(raw.RemoteAddr()) {
 		if err := l.StartTLS(config); err != nil {
 			x.end()
-			return nil, handshake(address, err)
+			return nil, handshakeFault(address, err)
 		}
 	}
-	l.SetTimeout(answerLimit)
+	l.SetTimeout(requestTimeout)
 	return x, nil
 }
 
@@ -200,7 +195,7 @@ func loopback(a net.Addr) bool {
 	return err == nil && p.Addr().Unmap().IsLoopback()
 }
 
-// CheckAuthority reports whether there are certificates in a PEM text.
+// CheckAuthority returns an error if pem contains no certificate.
 func CheckAuthority(pem []byte) error {
 	if !x509.NewCertPool().AppendCertsFromPEM(pem) {
 		return errors.New("no certificate found; a certificate begins with -----BEGIN CERTIFICATE-----")
@@ -208,7 +203,7 @@ func CheckAuthority(pem []byte) error {
 	return nil
 }
 
-func trust(host string, authority []byte) (*tls.Config, error) {
+func tlsConfig(host string, authority []byte) (*tls.Config, error) {
 	pool, err := x509.SystemCertPool()
 	if err != nil {
 		pool = x509.NewCertPool()
@@ -216,8 +211,8 @@ func trust(host string, authority []byte) (*tls.Config, error) {
 	if len(authority) > 0 && !pool.AppendCertsFromPEM(authority) {
 		return nil, &Fault{Code: Certificate, Text: "The CA certificate of the directory is not valid."}
 	}
-	// The standard library's own check, which this replaces, refuses the certificates that
-	// Samba makes for itself: their name stands in the subject alone (RFC 6125 section 6.4.4).
+	// This replaces the standard library's verification, which rejects Samba's self-generated certificates because they
+	// have the host name only in the subject (RFC 6125 section 6.4.4).
 	return &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12, InsecureSkipVerify: true,
 		VerifyConnection: func(s tls.ConnectionState) error {
 			leaf, o := s.PeerCertificates[0], x509.VerifyOptions{Roots: pool, Intermediates: x509.NewCertPool()}
@@ -234,7 +229,7 @@ func trust(host string, authority []byte) (*tls.Config, error) {
 		}}, nil
 }
 
-func unreached(address string, err error) *Fault {
+func dialFault(address string, err error) *Fault {
 	if timeout(err) {
 		return &Fault{Code: Timeout, Text: fmt.Sprintf("The directory server %s is not responding.", address),
 			Next: "Check that the server is running and that no firewall blocks this machine.", Cause: err}
@@ -247,7 +242,7 @@ func unreached(address string, err error) *Fault {
 		Next: "Check that the server is running and that the port is correct (636 for ldaps, 389 for ldap).", Cause: err}
 }
 
-// cause is what an error says without the addresses and the system call before it.
+// cause strips the addresses and the system call name from a network error.
 func cause(err error) error {
 	var call *os.SyscallError
 	var op *net.OpError
@@ -266,11 +261,11 @@ func timeout(err error) bool {
 		strings.Contains(err.Error(), "i/o timeout")
 }
 
-func handshake(address string, err error) *Fault {
-	text := err.Error() // StartTLS keeps no more of the cause
+func handshakeFault(address string, err error) *Fault {
+	text := err.Error() // StartTLS preserves only the text of the cause
 	switch {
 	case timeout(err):
-		return unreached(address, err)
+		return dialFault(address, err)
 	case strings.Contains(text, "unknown authority"), strings.Contains(text, "not standards compliant"):
 		return &Fault{Code: Certificate,
 			Text: fmt.Sprintf("The certificate for the directory server %s was issued by a CA that this machine does not trust.", address),
@@ -287,11 +282,11 @@ func handshake(address string, err error) *Fault {
 
 func sentence(err error) string { return strings.ToUpper(err.Error()[:1]) + err.Error()[1:] + "." }
 
-// fault says what the server's answer means.
+// fault converts an LDAP error to a Fault.
 func (c *conn) fault(err error, base string) *Fault {
 	var l *ldap.Error
 	if !errors.As(err, &l) || l.ResultCode >= ldap.ErrorNetwork {
-		if c.late() || timeout(err) {
+		if c.isExpired() || timeout(err) {
 			return &Fault{Code: Timeout, Text: fmt.Sprintf("The request to the directory server %s timed out.", c.server), Cause: err}
 		}
 		return &Fault{Code: Broken, Text: fmt.Sprintf("The directory server %s closed the connection unexpectedly.", c.server), Cause: err}
@@ -320,7 +315,7 @@ func (c *conn) fault(err error, base string) *Fault {
 		Cause: err}
 }
 
-// Reach reports whether a server answers, with a certificate that is trusted.
+// Reach checks that a server responds and presents a trusted certificate.
 func (c *Client) Reach(ctx context.Context, s Server) error {
 	x, err := c.open(ctx, s)
 	if err != nil {
@@ -330,10 +325,10 @@ func (c *Client) Reach(ctx context.Context, s Server) error {
 	return nil
 }
 
-// Answer is what a server says of a password.
+// Answer is the result of a password check.
 type Answer uint8
 
-// The answers.
+// Values of Answer.
 const (
 	Right Answer = iota + 1
 	Wrong
@@ -358,19 +353,17 @@ var adAnswers = map[string]Answer{
 	"701": AccountExpired, "773": PasswordMustChange, "775": AccountLocked,
 }
 
-// Account is a person's entry.
+// Account identifies a user's directory entry.
 type Account struct {
-	ID string // as directory.Entry has it
+	ID string // as returned by directory.Entry.Identity
 	DN string
-	// Former is the DN before, if that was lately: a server that is behind knows the person
-	// by it alone.
+	// Former is the previous DN after a recent rename. A lagging replica knows the user only by that name.
 	Former string
 }
 
-// Ask logs in as a person with a password, on a connection of its own. An error means
-// that the server did not say.
+// Ask checks a password by binding as the user on a new connection. An error means that the server gave no verdict.
 func (c *Client) Ask(ctx context.Context, s Server, who Account, password string) (Answer, error) {
-	// A log-in without a name or a password succeeds always (RFC 4513 section 5.1.2).
+	// A bind with an empty name or password always succeeds (RFC 4513 section 5.1.2).
 	if strings.TrimSpace(who.DN) == "" || strings.TrimSpace(password) == "" || strings.ContainsRune(password, 0) {
 		return Wrong, nil
 	}
@@ -379,13 +372,14 @@ func (c *Client) Ask(ctx context.Context, s Server, who Account, password string
 		return 0, err
 	}
 	defer x.end()
-	a, err := answer(x, x.Bind(who.DN, password))
-	keys := names{}
-	if err != nil || a != Wrong && a != Refused || strings.TrimSpace(who.Former) == "" || keys.of(who.Former) == keys.of(who.DN) {
-		return a, err // a wrong password for the same name would count twice
+	a, err := bindResult(x, x.Bind(who.DN, password))
+	keys := dnCache{}
+	if err != nil || a != Wrong && a != Refused || strings.TrimSpace(who.Former) == "" ||
+		keys.normalize(who.Former) == keys.normalize(who.DN) {
+		return a, err // binding again with the same name would count a wrong password twice
 	}
-	b, err := answer(x, x.Bind(who.Former, password))
-	if b == Right && x.another(who) {
+	b, err := bindResult(x, x.Bind(who.Former, password))
+	if b == Right && x.isReassigned(who) {
 		return Wrong, nil
 	}
 	if b == AccountLocked || b == Refused && a == Wrong { // the locked account may be another user's
@@ -394,21 +388,21 @@ func (c *Client) Ask(ctx context.Context, s Server, who Account, password string
 	return b, err
 }
 
-// another reports whether the former DN of a person, who is logged in by it, is somebody
-// else's now. A server that does not let people read their own entry does not say.
-func (c *conn) another(who Account) bool {
+// isReassigned reports whether the user's former DN, with which c is bound, now belongs to another user. It returns
+// false if the server does not let users read their own entry.
+func (c *conn) isReassigned(who Account) bool {
 	q := ldap.NewSearchRequest(who.Former, ldap.ScopeBaseObject, ldap.NeverDerefAliases, 0, 0, false, "(objectClass=*)",
 		[]string{"objectGUID", "entryUUID"}, nil)
 	found, err := c.Search(q)
 	if err != nil || len(found.Entries) != 1 {
 		return false
 	}
-	e, err := c.entry(found.Entries[0], names{})
+	e, err := c.entry(found.Entries[0], dnCache{})
 	id := e.Identity()
 	return err == nil && id != "" && id != who.ID
 }
 
-func answer(x *conn, err error) (Answer, error) {
+func bindResult(x *conn, err error) (Answer, error) {
 	var l *ldap.Error
 	switch {
 	case err == nil:

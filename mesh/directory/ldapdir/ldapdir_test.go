@@ -35,7 +35,7 @@ func found(dn string, attribute string, values ...string) string {
 	return tlv(0x64, text(dn), tlv(0x30, tlv(0x30, text(attribute), tlv(0x31, values...))))
 }
 
-// request reads a message and returns its id, as it came, and its operation.
+// request reads a message and returns its encoded ID and its operation.
 func request(r *bufio.Reader) (id, op string, err error) {
 	element := func(r io.ByteReader) (tag byte, n int) {
 		tag, err = r.ReadByte()
@@ -61,7 +61,7 @@ func request(r *bufio.Reader) (id, op string, err error) {
 	return string(body[:2+body[1]]), string(body[2+body[1]:]), nil
 }
 
-// server answers each request on loopback as answer says, in whole messages.
+// server starts a loopback server that calls answer for each request. answer writes complete messages.
 func server(t testing.TB, answer func(w io.Writer, id, op string)) Server {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -91,7 +91,7 @@ func server(t testing.TB, answer func(w io.Writer, id, op string)) Server {
 
 var client = &Client{Dial: new(net.Dialer).DialContext}
 
-func TestAnAnswerWithoutAnEndEnds(t *testing.T) {
+func TestEndlessResponseIsCutOff(t *testing.T) {
 	s := server(t, func(w io.Writer, id, _ string) {
 		many := strings.Repeat(message(id, found("cn=anna", "cn", strings.Repeat("a", 50_000))), 20)
 		for {
@@ -109,7 +109,7 @@ func TestAnAnswerWithoutAnEndEnds(t *testing.T) {
 	}
 }
 
-func TestLongListsComeInPieces(t *testing.T) {
+func TestRangedAttributesAreFetchedInFull(t *testing.T) {
 	s := server(t, func(w io.Writer, id, op string) {
 		e := found("cn=all", "member;range=0-1", "CN=a", "cn = b")
 		if strings.Contains(op, "member;range=2-*") {
@@ -125,7 +125,7 @@ func TestLongListsComeInPieces(t *testing.T) {
 	}
 }
 
-func TestWhatCameBeforeABrokenConnectionIsReturnedWithTheError(t *testing.T) {
+func TestReadReturnsPartialResultWithError(t *testing.T) {
 	s := server(t, func(w io.Writer, id, _ string) {
 		io.WriteString(w, message(id, found("cn=anna", "cn", "anna")))
 		w.(net.Conn).Close()
@@ -135,7 +135,7 @@ func TestWhatCameBeforeABrokenConnectionIsReturnedWithTheError(t *testing.T) {
 	}
 }
 
-func TestWhatAServerSaysOfAPassword(t *testing.T) {
+func TestBindResults(t *testing.T) {
 	const ad = "80090308: LdapErr: DSID-0C090439, comment: AcceptSecurityContext error, data %s, v4563"
 	for _, x := range []struct {
 		code byte
@@ -157,9 +157,9 @@ func TestWhatAServerSaysOfAPassword(t *testing.T) {
 	}
 }
 
-func TestTheFormerNameOfAPersonIsAskedToo(t *testing.T) {
+func TestAskAlsoTriesFormerDN(t *testing.T) {
 	for _, x := range []struct {
-		name, former, is string // is: who has the former name at the server
+		name, former, is string // is: the ID of the entry that has the former DN on the server
 		want             Answer
 		asked            int
 	}{
@@ -191,7 +191,7 @@ func TestTheFormerNameOfAPersonIsAskedToo(t *testing.T) {
 	}
 }
 
-func TestASilentServerIsATimeout(t *testing.T) {
+func TestUnresponsiveServerTimesOut(t *testing.T) {
 	s := server(t, func(io.Writer, string, string) {})
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
@@ -201,7 +201,7 @@ func TestASilentServerIsATimeout(t *testing.T) {
 	}
 }
 
-func TestTheNextServerIsAskedWhenOneDoesNotAnswer(t *testing.T) {
+func TestAskFailsOverToNextServer(t *testing.T) {
 	s := server(t, func(w io.Writer, id, _ string) { io.WriteString(w, message(id, result(0x61, 0, ""))) })
 	c := &Client{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 		if address == "silent:389" {
@@ -217,7 +217,7 @@ func TestTheNextServerIsAskedWhenOneDoesNotAnswer(t *testing.T) {
 	}
 }
 
-func TestAddressesOfServers(t *testing.T) {
+func TestParseURL(t *testing.T) {
 	for s, want := range map[string]string{
 		"ldaps://dc1.company.test": "ldaps://dc1.company.test", "ldap://[::1]:3890": "ldap://[::1]:3890",
 		"dc1.company.test": "ldaps://dc1.company.test", "dc1, ldap://dc2:3890": "ldaps://dc1 ldap://dc2:3890",
@@ -234,7 +234,7 @@ func FuzzAnswer(f *testing.F) {
 		"cn=a+ou=\\2c")
 	f.Add([]byte(message("\x02\x01\x01", result(0x61, 49, ""))), "#04")
 	f.Fuzz(func(t *testing.T, raw []byte, dn string) {
-		names{}.of(dn)
+		dnCache{}.normalize(dn)
 		c := &Client{Dial: func(context.Context, string, string) (net.Conn, error) {
 			here, there := net.Pipe()
 			go io.Copy(io.Discard, there)
@@ -248,7 +248,7 @@ func FuzzAnswer(f *testing.F) {
 	})
 }
 
-// local is a connection to this machine itself.
+// local makes a connection appear to be over loopback.
 type local struct{ net.Conn }
 
 func (local) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 389} }

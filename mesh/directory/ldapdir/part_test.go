@@ -21,7 +21,7 @@ func ours(domain string) string {
 
 var reader = Reader{slapdtest.Reader, slapdtest.ReaderPassword}
 
-func TestPartPeopleOfAnRFC2307Tree(t *testing.T) {
+func TestPartReadRFC2307Tree(t *testing.T) {
 	s := slapdtest.Start(t, slapdtest.RFC2307("Plzen", 1200))
 	c := &Client{Dial: new(net.Dialer).DialContext}
 	server := Server{s.URL, s.CA}
@@ -62,7 +62,7 @@ func TestPartPeopleOfAnRFC2307Tree(t *testing.T) {
 	}
 }
 
-func TestPartPeopleAsActiveDirectoryHasThem(t *testing.T) {
+func TestPartReadActiveDirectoryTree(t *testing.T) {
 	s := slapdtest.Start(t, slapdtest.ActiveDirectory("Praha", 600))
 	c := &Client{Dial: new(net.Dialer).DialContext}
 	got, err := c.Read(t.Context(), Server{s.URL, s.CA}, reader, slapdtest.Base, "")
@@ -81,8 +81,8 @@ func TestPartPeopleAsActiveDirectoryHasThem(t *testing.T) {
 	}
 }
 
-// OpenLDAP as Debian installs it gives 500 entries, and all of them after the advice.
-func TestPartTheLimitOfOpenLDAPAndItsRemedy(t *testing.T) {
+// With Debian's defaults, OpenLDAP returns 500 entries. It returns all of them once the fault's advice is applied.
+func TestPartOpenLDAPSizeLimitAndAdvice(t *testing.T) {
 	s := slapdtest.Start(t, slapdtest.RFC2307("Plzen", 600))
 	c := &Client{Dial: new(net.Dialer).DialContext}
 	s.Limit("")
@@ -99,7 +99,7 @@ func TestPartTheLimitOfOpenLDAPAndItsRemedy(t *testing.T) {
 	}
 }
 
-func TestPartASecondServerThatDoesNotKnowTheNewNameYet(t *testing.T) {
+func TestPartLaggingReplicaKnowsOnlyFormerDN(t *testing.T) {
 	s := slapdtest.Start(t, slapdtest.ActiveDirectory("Sales", 2))
 	c := &Client{Dial: new(net.Dialer).DialContext}
 	dn := func(name string) string { return "CN=" + name + ",OU=Sales," + slapdtest.Base }
@@ -117,7 +117,7 @@ func TestPartASecondServerThatDoesNotKnowTheNewNameYet(t *testing.T) {
 	}
 }
 
-func TestPartOneSentenceForEachFault(t *testing.T) {
+func TestPartFaultCodes(t *testing.T) {
 	s := slapdtest.Start(t, slapdtest.RFC2307("Plzen", 1))
 	c := &Client{Dial: new(net.Dialer).DialContext}
 	for _, x := range []struct {

@@ -12,18 +12,17 @@ import (
 	"posthouse/mesh/directory"
 )
 
-// pageSize is below the 1,000 entries that Active Directory gives at once.
+// pageSize is below Active Directory's limit of 1,000 entries per page.
 const pageSize = 500
 
-// What is read: people of Active Directory and of RFC 2307 and 2798, and groups with
-// the contacts that may be in them.
+// The filters select users (Active Directory, RFC 2307 and RFC 2798), groups, and the contacts that groups may contain.
 const (
 	peopleFilter = "(|(&(objectClass=user)(!(objectClass=computer)))(objectClass=posixAccount)(objectClass=inetOrgPerson))"
 	groupFilter  = "(|(objectClass=contact)(objectClass=group)(objectClass=posixGroup)" +
 		"(objectClass=groupOfNames)(objectClass=groupOfUniqueNames))"
 )
 
-// CheckFilter reports what is wrong with a filter for people (RFC 4515).
+// CheckFilter validates a user filter (RFC 4515).
 func CheckFilter(filter string) error {
 	if filter == "" {
 		return nil
@@ -34,14 +33,14 @@ func CheckFilter(filter string) error {
 	return nil
 }
 
-// Reading is what a server gave.
+// Reading is the result of reading one server.
 type Reading struct {
-	From    string // the server's address: of one name, there may be several
+	From    string // the server's IP address and port; one host name may resolve to several servers
 	Entries []directory.Entry
 }
 
-// Read returns the people and groups below base, but for the reader. filter, if any, restricts the people.
-// After an error, a *Fault, the entries are those that came until then.
+// Read returns the users and groups below base, except the bind account. A non-empty filter restricts the users. On an
+// error, which is a *Fault, it also returns the entries received so far.
 func (c *Client) Read(ctx context.Context, s Server, r Reader, base, filter string) (out Reading, err error) {
 	x, err := c.open(ctx, s)
 	if err != nil {
@@ -61,7 +60,7 @@ func (c *Client) Read(ctx context.Context, s Server, r Reader, base, filter stri
 	if filter != "" {
 		people = "(&" + people + filter + ")"
 	}
-	keys := names{}
+	keys := dnCache{}
 	q := ldap.NewSearchRequest(base, ldap.ScopeWholeSubtree, ldap.NeverDerefAliases, 0, 0, false, "(|"+people+groupFilter+")",
 		directory.Attributes, nil)
 	found, err := x.SearchWithPaging(q, pageSize)
@@ -71,7 +70,7 @@ func (c *Client) Read(ctx context.Context, s Server, r Reader, base, filter stri
 			if err != nil {
 				return out, x.fault(err, base)
 			}
-			if r.Name == "" || !r.is(&y, keys) {
+			if r.Name == "" || !r.matches(&y, keys) {
 				out.Entries = append(out.Entries, y)
 			}
 		}
@@ -80,16 +79,16 @@ func (c *Client) Read(ctx context.Context, s Server, r Reader, base, filter stri
 	case ldap.IsErrorAnyOf(err, ldap.LDAPResultSizeLimitExceeded, ldap.LDAPResultAdminLimitExceeded):
 		return out, &Fault{Code: Limit, Cause: err,
 			Text: fmt.Sprintf("The directory server %s limits the bind account to %d entries.", x.server, len(found.Entries)),
-			Next: "Remove this limit. In OpenLDAP, add to the database configuration: " + r.limits()}
+			Next: "Remove this limit. In OpenLDAP, add to the database configuration: " + r.olcLimits()}
 	case err != nil:
 		return out, x.fault(err, base)
 	}
 	return out, nil
 }
 
-// limits is the line with which OpenLDAP gives the reader all entries. As installed, it
-// gives everybody 500 (slapd-config(5), olcSizeLimit), however many pages they come in.
-func (r Reader) limits() string {
+// olcLimits returns the OpenLDAP setting that lets the bind account read all entries. The default limit is 500
+// (slapd-config(5), olcSizeLimit), regardless of paging.
+func (r Reader) olcLimits() string {
 	who := "anonymous"
 	if r.Name != "" {
 		who = fmt.Sprintf("dn.exact=%q", r.Name)
@@ -97,9 +96,9 @@ func (r Reader) limits() string {
 	return "olcLimits: " + who + " size=unlimited"
 }
 
-// is reports whether an entry is the reader's own: it is no person.
-func (r Reader) is(e *directory.Entry, keys names) bool {
-	if e.Key == keys.of(r.Name) {
+// matches reports whether e is the bind account's own entry, which is not imported as a user.
+func (r Reader) matches(e *directory.Entry, keys dnCache) bool {
+	if e.Key == keys.normalize(r.Name) {
 		return true
 	}
 	account := r.Name[strings.LastIndexByte(r.Name, '\\')+1:]
@@ -107,9 +106,9 @@ func (r Reader) is(e *directory.Entry, keys names) bool {
 	return slices.ContainsFunc(e.Values["userprincipalname"], is) || slices.ContainsFunc(e.Values["samaccountname"], is)
 }
 
-// entry makes an entry of what came, and fetches what is left of long lists.
-func (c *conn) entry(e *ldap.Entry, keys names) (directory.Entry, error) {
-	out := directory.Entry{DN: e.DN, Key: keys.of(e.DN), Values: map[string][]string{}}
+// entry converts a search result, and fetches the remaining values of ranged attributes.
+func (c *conn) entry(e *ldap.Entry, keys dnCache) (directory.Entry, error) {
+	out := directory.Entry{DN: e.DN, Key: keys.normalize(e.DN), Values: map[string][]string{}}
 	if dn, err := ldap.ParseDN(e.DN); err == nil {
 		for _, rdn := range dn.RDNs {
 			for _, a := range rdn.Attributes {
@@ -123,7 +122,7 @@ func (c *conn) entry(e *ldap.Entry, keys names) (directory.Entry, error) {
 		name, rest, _ := strings.Cut(strings.ToLower(a.Name), ";")
 		values := a.Values
 		if strings.HasPrefix(rest, "range=") {
-			more, err := c.rest(e.DN, name, rest, len(values))
+			more, err := c.remainingValues(e.DN, name, rest, len(values))
 			if err != nil {
 				return out, err
 			}
@@ -131,7 +130,7 @@ func (c *conn) entry(e *ldap.Entry, keys names) (directory.Entry, error) {
 		}
 		if name == "member" || name == "uniquemember" {
 			for i, v := range values {
-				values[i] = keys.of(v)
+				values[i] = keys.normalize(v)
 			}
 		}
 		out.Values[name] = append(out.Values[name], values...)
@@ -139,12 +138,12 @@ func (c *conn) entry(e *ldap.Entry, keys names) (directory.Entry, error) {
 	return out, nil
 }
 
-// maxValues bounds a list that comes in ranges.
+// maxValues limits the values of a ranged attribute.
 const maxValues = 1_000_000
 
-// rest fetches the values of a list after the first have, of which Active Directory
-// gives 1,500 at once ([MS-ADTS] 3.1.1.3.1.3.3).
-func (c *conn) rest(dn, name, option string, have int) (out []string, err error) {
+// remainingValues fetches the values of a ranged attribute after the first have. Active Directory returns 1,500 at a
+// time ([MS-ADTS] 3.1.1.3.1.3.3).
+func (c *conn) remainingValues(dn, name, option string, have int) (out []string, err error) {
 	for !strings.HasSuffix(option, "-*") {
 		q := ldap.NewSearchRequest(dn, ldap.ScopeBaseObject, ldap.NeverDerefAliases, 0, 0, false, "(objectClass=*)",
 			[]string{fmt.Sprintf("%s;range=%d-*", name, have+len(out))}, nil)
@@ -167,10 +166,10 @@ func (c *conn) rest(dn, name, option string, have int) (out []string, err error)
 	return out, nil
 }
 
-// names has DNs in a form that is equal for equal names, by how they were written.
-type names map[string]string
+// dnCache maps DNs as written to their normalized form.
+type dnCache map[string]string
 
-func (n names) of(written string) string {
+func (n dnCache) normalize(written string) string {
 	if k, ok := n[written]; ok {
 		return k
 	}

@@ -20,7 +20,7 @@ import (
 	"posthouse/simtest/testcert"
 )
 
-// Base is where the tree begins, and Reader may read it with ReaderPassword.
+// Base is the root of the tree. Reader is the bind account, whose password is ReaderPassword.
 const (
 	Base           = "dc=company,dc=test"
 	Reader         = "cn=reader," + Base
@@ -54,11 +54,10 @@ access to attrs=userPassword by anonymous auth by * none
 access to * by dn.exact="cn=reader,dc=company,dc=test" read by * none
 `
 
-// Unlimited gives the reader all entries. Without it there are 500, as in OpenLDAP as Debian
-// installs it.
+// Unlimited lets the bind account read all entries. Without it the limit is 500, as in Debian's default configuration.
 const Unlimited = `dn.exact="cn=reader,dc=company,dc=test" size=unlimited`
 
-// Slapd is a server.
+// Slapd is a running test server.
 type Slapd struct {
 	tb  testing.TB
 	dir string
@@ -124,7 +123,7 @@ func (s *Slapd) certify() {
 	s.write("key.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
 }
 
-// Run starts a server that was stopped, and returns when it answers.
+// Run starts a stopped server and waits until it accepts connections.
 func (s *Slapd) Run() {
 	s.tb.Helper()
 	var out bytes.Buffer
@@ -146,11 +145,11 @@ func (s *Slapd) Run() {
 	s.tb.Fatalf("slapd does not answer\n%s", out.String())
 }
 
-// Stop ends the server; Run starts it again with what it had.
+// Stop stops the server. Run restarts it with the same data.
 func (s *Slapd) Stop() {
 	if s.cmd != nil {
 		s.cmd.Process.Signal(os.Interrupt)
-		s.cmd.Wait() // its exit code says nothing more
+		s.cmd.Wait() // the exit code is irrelevant
 		s.cmd = nil
 	}
 }
@@ -164,7 +163,7 @@ func (s *Slapd) configure(limits string) {
 	s.write("slapd.conf", []byte(strings.NewReplacer("DIR", s.dir, "LIMITS", limits).Replace(config)))
 }
 
-// Limit starts the server anew with other limits than Unlimited.
+// Limit restarts the server with the given limits instead of Unlimited.
 func (s *Slapd) Limit(limits string) {
 	s.tb.Helper()
 	s.Stop()
@@ -183,18 +182,18 @@ func (s *Slapd) Change(ldif string) {
 	}
 }
 
-// Unit is an organisational unit in LDIF.
+// Unit returns the LDIF of an organizational unit.
 func Unit(name string) string {
 	return fmt.Sprintf("dn: ou=%s,%s\nobjectClass: organizationalUnit\nou: %s\n\n", name, Base, name)
 }
 
-// Password is what person i logs in with.
+// Password returns the password of user i.
 func Password(i int) string { return fmt.Sprintf("secret of %d", i) }
 
-// ActiveDirectory has n people in the unit with the attributes that Active Directory
-// gives them: account aN, addresses first.N@, alias.N@ and aN@company.test, password
-// Password(N). The group sales has all of them, by the group field in it, which has no
-// address: half of them are its members, and of the others it is the primary group.
+// ActiveDirectory returns the LDIF of n users in unit, with Active Directory's attributes: account aN, addresses
+// first.N@, alias.N@ and aN@company.test, and password Password(N). The group sales contains all of them through the
+// nested group field, which has no address. Half of the users are members of field, and the rest have it as their
+// primary group.
 func ActiveDirectory(unit string, n int) string {
 	var b, all strings.Builder
 	b.WriteString(Unit(unit))
@@ -232,8 +231,8 @@ func ActiveDirectory(unit string, n int) string {
 	return b.String()
 }
 
-// RFC2307 has n people u0, u1, … in the unit, with addresses uN@company.test, and the
-// groups staff (all of them, half by memberUid and all by gidNumber) and leaders (the first three, by DN).
+// RFC2307 returns the LDIF of n users u0, u1, … in unit, with addresses uN@company.test, and of the groups staff (all
+// users by gidNumber, half also by memberUid) and leaders (the first three, by DN).
 func RFC2307(unit string, n int) string {
 	var b, uids strings.Builder
 	b.WriteString(Unit(unit))
