@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// rules makes random recurrences of DAILY and coarser, as people's programs write them.
+// rules generates random daily or coarser recurrence rules, like those that calendar apps write.
 func rules(n int) (out []string) {
 	r := rand.New(rand.NewPCG(1, 2))
 	pick := func(l ...string) string { return l[r.IntN(len(l))] }
@@ -56,8 +56,8 @@ func rules(n int) (out []string) {
 	return out
 }
 
-// TestPartRecurrenceIsThatOfDateutil compares 200 rules with python3-dateutil.
-func TestPartRecurrenceIsThatOfDateutil(t *testing.T) {
+// TestPartRecurrenceMatchesDateutil compares 200 rules with python3-dateutil.
+func TestPartRecurrenceMatchesDateutil(t *testing.T) {
 	const python, dates = "/usr/bin/python3", 60
 	if exec.Command(python, "-c", "import dateutil").Run() != nil {
 		t.Skip("needs python3-dateutil; make parts installs it when run as root")
@@ -86,7 +86,7 @@ print(json.dumps([[d.strftime("%%Y%%m%%d") for d in itertools.islice(rrulestr(r,
 	for i, r := range all {
 		var got []string
 		err := Repeat(r, start, time.UTC, func(w time.Time) bool {
-			// The first date counts also where the rule would not give it.
+			// The first date counts even if the rule does not produce it.
 			if d := w.Format("20060102"); len(got) > 0 || len(want[i]) > 0 && d == want[i][0] {
 				got = append(got, d)
 			}

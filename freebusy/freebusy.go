@@ -11,43 +11,42 @@ import (
 	"time"
 )
 
-// Interval is the time from Start to just before End.
+// Interval is the half-open period from Start to End.
 type Interval struct {
 	Start time.Time `json:"start"`
 	End   time.Time `json:"end"`
 }
 
-// Overlaps reports whether two intervals share time. One without length lies
-// within another, never beside another without length.
+// Overlaps reports whether two intervals overlap. An empty interval overlaps only an interval that strictly contains
+// it.
 func (i Interval) Overlaps(o Interval) bool { return i.Start.Before(o.End) && o.Start.Before(i.End) }
 
-// Type says how a time is taken, as FBTYPE (RFC 5545 section 3.2.9).
+// Type is the kind of a busy period, as in FBTYPE (RFC 5545 section 3.2.9).
 type Type string
 
-// The types. Free time is what no Busy names.
+// The busy types. Time that no Busy covers is free.
 const (
 	Taken       Type = "BUSY"
 	Tentative   Type = "BUSY-TENTATIVE"   // not confirmed, or not answered yet
 	Unavailable Type = "BUSY-UNAVAILABLE" // out of office
 )
 
-// Busy is a time at which somebody or a room is not free.
+// Busy is a period in which a user or room is not free.
 type Busy struct {
 	Interval
 	Type Type `json:"type"`
-	// Title is what the event is called, where the owner shows it.
+	// Title is the event's title, if the owner shares it.
 	Title string `json:"title,omitempty"`
 }
 
-// Known is how far ahead busy times are computed when an event is written, and
-// Past how far back. What is later is not known, which is never "free".
+// Known and Past are how far ahead and back busy times are computed when an event is written. Time beyond Known is
+// unknown, and is never reported as free.
 const (
 	Known = 366 * 24 * time.Hour
 	Past  = 31 * 24 * time.Hour
 )
 
-// Merge returns the times of the list sorted, with those of one type that touch
-// each other joined. Titles keep them apart.
+// Merge returns the periods sorted by start, and joins overlapping or adjacent ones that have the same type and title.
 func Merge(list []Busy) []Busy {
 	list = slices.Clone(list)
 	slices.SortFunc(list, func(a, b Busy) int {
@@ -77,7 +76,7 @@ func Merge(list []Busy) []Busy {
 	return out
 }
 
-// Within returns those of the list that touch w, cut to it.
+// Within returns the periods that overlap w, clipped to w.
 func Within(list []Busy, w Interval) (out []Busy) {
 	for _, b := range list {
 		if b.Overlaps(w) {
@@ -93,24 +92,23 @@ func Within(list []Busy, w Interval) (out []Busy) {
 	return out
 }
 
-// Hours are the times at which people meet: from From to To after midnight, on
-// the days of the week that are set, in Zone.
+// Hours are working hours: From to To after midnight in Zone, on the selected weekdays.
 type Hours struct {
 	From, To time.Duration
 	Days     [7]bool // by time.Weekday
 	Zone     *time.Location
 }
 
-// Office returns 8 to 18 o'clock from Monday to Friday.
+// Office returns the default working hours, 08:00 to 18:00 from Monday to Friday.
 func Office(zone *time.Location) Hours {
 	return Hours{8 * time.Hour, 18 * time.Hour, [7]bool{false, true, true, true, true, true, false}, zone}
 }
 
-// step is the grid on which meetings are offered.
+// step is the granularity of suggested meeting times.
 const step = 30 * time.Minute
 
-// Suggest returns the first times of that length in w, within working hours, at
-// which none of the busy lists is taken; at most n, which do not overlap.
+// Suggest returns the first n non-overlapping slots of the given length that lie within w and the working hours, and
+// are free in every busy list. It may return fewer.
 func Suggest(busy [][]Busy, w Interval, length time.Duration, h Hours, n int) (out []Interval) {
 	var all []Interval
 	for _, l := range busy {

@@ -11,7 +11,7 @@ var prague, _ = time.LoadLocation("Europe/Prague")
 
 func at(day, hour, minute int) time.Time { return time.Date(2027, 1, day, hour, minute, 0, 0, prague) }
 
-func TestBusyTimesOfOneTypeAreJoined(t *testing.T) {
+func TestMergeJoinsPeriodsOfSameType(t *testing.T) {
 	got := Merge([]Busy{
 		{Interval{at(11, 12, 0), at(11, 13, 0)}, Taken, ""}, {Interval{at(11, 9, 0), at(11, 11, 0)}, Taken, ""},
 		{Interval{at(11, 10, 0), at(11, 10, 30)}, Taken, ""},
@@ -24,12 +24,12 @@ func TestBusyTimesOfOneTypeAreJoined(t *testing.T) {
 	}
 }
 
-func TestTheFirstTimesThatSuitAll(t *testing.T) {
+func TestSuggestFindsFirstCommonFreeTimes(t *testing.T) {
 	busy := [][]Busy{
 		{{Interval{at(11, 8, 0), at(11, 12, 15)}, Taken, ""}, {Interval{at(12, 0, 0), at(13, 0, 0)}, Taken, ""}},
 		{{Interval{at(11, 14, 0), at(11, 17, 30)}, Tentative, ""}},
 	}
-	// The 11th is a Monday; from Friday on, with a weekend between.
+	// The 11th is a Monday. The search starts on the Friday before and spans a weekend.
 	got := Suggest(busy, Interval{at(8, 16, 40), at(31, 0, 0)}, time.Hour, Office(prague), 5)
 	var out []string
 	for _, i := range got {
@@ -53,7 +53,7 @@ func TestEveryWindowsZoneExists(t *testing.T) {
 	}
 }
 
-func TestPackedTimesAreTheSame(t *testing.T) {
+func TestPackRoundTrip(t *testing.T) {
 	list := Merge([]Busy{
 		{Interval{at(11, 9, 0).UTC(), at(11, 11, 0).UTC()}, Taken, ""}, {Interval{at(12, 12, 30).UTC(), at(12, 14, 0).UTC()}, Tentative, "Plans"},
 		{Interval{at(13, 12, 30).UTC(), at(20, 14, 0).UTC()}, Unavailable, "Plans"},

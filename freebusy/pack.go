@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// Pack writes busy times in few bytes: they are read for many people at once. The list
-// is sorted by Start, as Merge returns it.
+// Pack encodes busy times compactly, because they are read for many users at once. The list must be sorted by Start, as
+// Merge returns it. The format is:
 //
-//	1                                     version
-//	uvarint n, then n times uvarint length and text   titles; the first is ""
-//	for each time: uvarint seconds since the start of the one before, uvarint length in
-//	seconds, uvarint type (0 BUSY, 1 BUSY-TENTATIVE, 2 BUSY-UNAVAILABLE) + 4 × title
+//	version  one byte, 1
+//	titles   uvarint n, then n strings, each with a uvarint length; the first is ""
+//	periods  for each: uvarint seconds since the previous start, uvarint length in seconds,
+//	         uvarint type (0 BUSY, 1 BUSY-TENTATIVE, 2 BUSY-UNAVAILABLE) + 4 × title index
 func Pack(list []Busy) []byte {
 	titles := []string{""}
 	for _, b := range list {
@@ -45,7 +45,7 @@ var types = [3]Type{Taken, Tentative, Unavailable}
 
 var errPacked = errors.New("invalid free/busy data")
 
-// Unpack reads what Pack has written, as far as it touches w.
+// Unpack decodes the result of Pack, and returns the periods that overlap w.
 func Unpack(b []byte, w Interval) (out []Busy, err error) {
 	if len(b) == 0 || b[0] != packVersion {
 		return nil, errPacked

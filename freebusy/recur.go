@@ -22,10 +22,8 @@ const (
 	maxSetPositions = 31
 )
 
-// At returns the instant of a local time, given as if it were UTC: what a clock
-// on the wall of that zone shows. A time that comes twice, when clocks are set
-// back, is the first of the two; one that is skipped counts with the offset from
-// before (RFC 5545 section 3.3.5).
+// At returns the instant of a wall-clock time in zone, which is expressed as UTC. An ambiguous time resolves to the
+// first of the two instants, and a skipped time uses the offset from before the transition (RFC 5545 section 3.3.5).
 func At(wall time.Time, zone *time.Location) time.Time {
 	offset := func(near time.Time) time.Duration {
 		_, s := near.In(zone).Zone()
@@ -42,16 +40,15 @@ func At(wall time.Time, zone *time.Location) time.Time {
 	return t.In(zone)
 }
 
-// Wall is the reverse of At: what a clock in zone shows at t, as if it were UTC.
+// Wall is the inverse of At: it returns the wall-clock time of t in zone, expressed as UTC.
 func Wall(t time.Time, zone *time.Location) time.Time {
 	_, s := t.In(zone).Zone()
 	return t.UTC().Add(time.Duration(s) * time.Second)
 }
 
-// Repeat calls f with the local times, as if they were UTC, at which a rule of
-// RFC 5545 section 3.3.10 has an event that begins at the local time start in
-// zone, until f returns false. start itself is always the first. It returns
-// ErrRule for a rule that is not expanded.
+// Repeat expands a recurrence rule (RFC 5545 section 3.3.10) for an event that begins at start in zone, and calls f
+// with each occurrence until f returns false. Times are wall-clock times, expressed as UTC. start is always the first
+// occurrence. Repeat returns ErrRule for a rule that is not expanded.
 func Repeat(rule string, start time.Time, zone *time.Location, f func(wall time.Time) bool) error {
 	if len(rule) > maxRuleBytes {
 		return ErrRule
@@ -145,7 +142,7 @@ func isOutOfRange(o *rrule.ROption) bool {
 		countsInMonth && slices.ContainsFunc(o.Byweekday, func(day rrule.Weekday) bool { return day.N() > 5 || day.N() < -5 })
 }
 
-// untilWall reads UNTIL as the last local time that counts.
+// untilWall parses UNTIL into the last included wall-clock time.
 func untilWall(s string, zone *time.Location) (time.Time, error) {
 	if t, err := time.Parse("20060102T150405Z", s); err == nil {
 		return Wall(t, zone), nil

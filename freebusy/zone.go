@@ -6,9 +6,8 @@ import (
 	_ "time/tzdata" // an office's machine may have none
 )
 
-// Zone returns the time zone that a program calls by that name: an IANA name,
-// also behind a prefix as GNOME writes it ("/freeassociation.sourceforge.net/Europe/Prague"),
-// or a name of Windows. ok is false for another one.
+// Zone returns the time zone with the given name: an IANA name, optionally with a prefix as GNOME writes it
+// ("/freeassociation.sourceforge.net/Europe/Prague"), or a Windows name. ok is false for any other name.
 func Zone(name string) (zone *time.Location, ok bool) {
 	name = strings.Trim(strings.TrimSpace(name), `/"`)
 	if len(name) > 200 {
@@ -33,8 +32,7 @@ func Zone(name string) (zone *time.Location, ok bool) {
 	return nil, false
 }
 
-// windows has the names that Outlook and Exchange use, by Unicode CLDR's table of
-// Windows zones, territory 001.
+// windows maps the names that Outlook and Exchange use to IANA names, following Unicode CLDR's table for territory 001.
 var windows = map[string]string{
 	"Dateline Standard Time": "Etc/GMT+12", "UTC-11": "Etc/GMT+11", "Aleutian Standard Time": "America/Adak",
 	"Hawaiian Standard Time":  "Pacific/Honolulu",

@@ -90,7 +90,7 @@ func (f *FileWriter) defineZone(o *Component, id string) string {
 func zoneHistory(id string, zone *time.Location, now time.Time) *Component {
 	const yearsAhead = 12 // long enough to tell the fourth Sunday of a month from the last
 	at, horizon := time.Date(firstYear, 1, 1, 0, 0, 0, 0, zone), now.AddDate(yearsAhead, 0, 0)
-	all, last := []*Component{change(at)}, at
+	all, last := []*Component{yearlyObservance(at)}, at
 	for at.Before(horizon) {
 		_, next := at.ZoneBounds()
 		if next.IsZero() {
@@ -99,7 +99,7 @@ func zoneHistory(id string, zone *time.Location, now time.Time) *Component {
 			next = at.Add(24 * time.Hour)
 		}
 		at = next
-		if c := change(at); c.Value("TZOFFSETFROM") != c.Value("TZOFFSETTO") {
+		if c := yearlyObservance(at); c.Value("TZOFFSETFROM") != c.Value("TZOFFSETTO") {
 			all, last = append(all, c), at
 		}
 	}

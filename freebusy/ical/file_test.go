@@ -8,7 +8,7 @@ import (
 
 func lines(l ...string) []byte { return []byte(strings.Join(l, "\r\n") + "\r\n") }
 
-func TestAFileOfTheWebBecomesObjects(t *testing.T) {
+func TestFeedIsSplitIntoObjects(t *testing.T) {
 	f, err := ReadFile(lines("\ufeffBEGIN:VCALENDAR", "VERSION:2.0", "X-WR-CALNAME:School of ", " Brno", "METHOD:PUBLISH",
 		"BEGIN:VTIMEZONE", "TZID:Here", "BEGIN:STANDARD", "DTSTART:19700101T000000", "TZOFFSETFROM:+0100", "TZOFFSETTO:+0100", "END:STANDARD",
 		"END:VTIMEZONE",
@@ -55,7 +55,7 @@ func TestAFileOfTheWebBecomesObjects(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoWholeCalendarIsRefused(t *testing.T) {
+func TestIncompleteCalendarIsRejected(t *testing.T) {
 	for what, text := range map[string][]byte{
 		"nothing": nil, "a page": lines("<!DOCTYPE html>", "<title>BEGIN:VCALENDAR</title>"), "a contact": lines("BEGIN:VCARD", "END:VCARD"),
 		"a part": lines("BEGIN:VCALENDAR", "BEGIN:VEVENT", "DTSTART:20270107T080000Z", "END:VEVENT"),

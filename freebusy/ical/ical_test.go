@@ -38,7 +38,7 @@ END:VEVENT
 END:VCALENDAR
 `
 
-func TestWhatIsNotUnderstoodStaysAsItCame(t *testing.T) {
+func TestUnknownContentIsPreserved(t *testing.T) {
 	c := mustParse(t, meeting)
 	if diff := cmp.Diff(string(crlf(meeting)), string(c.Bytes())); diff != "" {
 		t.Error(diff)
@@ -57,7 +57,7 @@ func TestWhatIsNotUnderstoodStaysAsItCame(t *testing.T) {
 	}
 }
 
-func TestLongLinesAreFoldedBetweenLetters(t *testing.T) {
+func TestLongLinesAreFoldedAtRuneBoundaries(t *testing.T) {
 	c := New("")
 	long := strings.Repeat("řeka a most, ", 40)
 	c.SetText("X-LONG", long)
@@ -97,7 +97,7 @@ func TestBadDataIsRefused(t *testing.T) {
 	}
 }
 
-func TestFilesOfWindowsProgramsAreTaken(t *testing.T) {
+func TestFilesFromWindowsAppsAreAccepted(t *testing.T) {
 	const text = "Učí se žít 🌉 u řeky"
 	whole := "BEGIN:VCALENDAR\r\nBEGIN:VEVENT\r\nUID:1\r\nSUMMARY:" + text + "\r\n , daleko\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n"
 	at := strings.Index(whole, text)
@@ -109,7 +109,7 @@ func TestFilesOfWindowsProgramsAreTaken(t *testing.T) {
 			}
 		}
 	}
-	// A line for each byte, and what needs nothing stays as it is.
+	// Fold after every byte. Data that needs no cleaning stays unchanged.
 	var lines []string
 	for i := range len(text) {
 		lines = append(lines, text[i:i+1])

@@ -33,7 +33,7 @@ type Stamp struct {
 	Date bool // a whole day
 }
 
-// formats of RFC 5545 sections 3.3.4 and 3.3.5
+// The formats of RFC 5545 sections 3.3.4 and 3.3.5.
 const (
 	utcFormat  = "20060102T150405Z"
 	wallFormat = "20060102T150405"

@@ -35,7 +35,7 @@ var prague, _ = time.LoadLocation("Europe/Prague")
 
 var window = freebusy.Interval{Start: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), End: time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)}
 
-// times writes occurrences as people in Prague see them.
+// times formats occurrences in Prague time.
 func times(t *testing.T, c *Component, w freebusy.Interval) (out []string) {
 	t.Helper()
 	l, err := c.Occurrences(w.Start, w.End, prague)
@@ -52,7 +52,7 @@ func event(lines string) string {
 	return "BEGIN:VCALENDAR\nBEGIN:VEVENT\nUID:1\n" + lines + "\nEND:VEVENT\nEND:VCALENDAR\n"
 }
 
-func TestWhenAnEventHappens(t *testing.T) {
+func TestOccurrences(t *testing.T) {
 	for name, x := range map[string]struct {
 		cal  string
 		want []string
@@ -88,7 +88,7 @@ func TestWhenAnEventHappens(t *testing.T) {
 	}
 }
 
-func TestWhatTouchesAWindow(t *testing.T) {
+func TestOccurrencesAtWindowEdges(t *testing.T) {
 	c := mustParse(t, event("DTSTART:20270701T080000Z\nDTEND:20270701T100000Z"))
 	at := func(h int) time.Time { return time.Date(2027, 7, 1, h, 0, 0, 0, time.UTC) }
 	for _, x := range []struct {
@@ -112,7 +112,7 @@ func TestRulesThatAreNotExpanded(t *testing.T) {
 	}
 }
 
-func TestWhatKeepsAPersonBusy(t *testing.T) {
+func TestBusyTimes(t *testing.T) {
 	now := window.Start.AddDate(0, 6, 0)
 	me := func(a string) bool { return a == "jan@company.test" }
 	const at = "DTSTART:20270701T080000Z\nDURATION:PT1H\nORGANIZER:mailto:eva@company.test\n"
@@ -129,7 +129,7 @@ func TestWhatKeepsAPersonBusy(t *testing.T) {
 	}
 }
 
-// zoned is an event on a day at eight o'clock, in a zone that is defined by lines.
+// zoned returns an event at 08:00 on day, in a zone that lines defines.
 func zoned(tzid, param, lines, day string) string {
 	return "BEGIN:VCALENDAR\nBEGIN:VTIMEZONE\nTZID:" + tzid + "\n" + lines + "END:VTIMEZONE\n" +
 		"BEGIN:VEVENT\nUID:1\nDTSTART;TZID=" + param + ":" + day + "T080000\nEND:VEVENT\nEND:VCALENDAR\n"
@@ -139,7 +139,7 @@ func observance(name, start, from, to, more string) string {
 	return "BEGIN:" + name + "\nDTSTART:" + start + "\nTZOFFSETFROM:" + from + "\nTZOFFSETTO:" + to + "\n" + more + "END:" + name + "\n"
 }
 
-func TestAnUnknownZoneIsMadeFromItsOwnRules(t *testing.T) {
+func TestUnknownZoneIsBuiltFromVTIMEZONE(t *testing.T) {
 	east := observance("STANDARD", "16010101T040000", "+0300", "+0200", "RRULE:FREQ=YEARLY;BYDAY=-1SU;BYMONTH=10\n") +
 		observance("DAYLIGHT", "16010101T030000", "+0200", "+0300", "RRULE:FREQ=YEARLY;BYDAY=-1SU;BYMONTH=3\n")
 	south := observance("DAYLIGHT", "20081005T020000", "+1000", "+1100", "RRULE:FREQ=YEARLY;BYMONTH=10;BYDAY=1SU\n") +
@@ -175,8 +175,8 @@ func TestAnUnknownZoneIsMadeFromItsOwnRules(t *testing.T) {
 	}
 }
 
-// The rules of real zones, under names that nobody knows, give the same times as the zones.
-func TestOwnRulesAreThoseOfTheRealZones(t *testing.T) {
+// The rules of real zones, under unknown names, must give the same times as the zone database.
+func TestVTIMEZONERulesMatchZoneDatabase(t *testing.T) {
 	for real, rules := range map[string]string{
 		"Europe/Prague": observance("STANDARD", "16010101T030000", "+0200", "+0100", "RRULE:FREQ=YEARLY;BYDAY=-1SU;BYMONTH=10\n") +
 			observance("DAYLIGHT", "16010101T020000", "+0100", "+0200", "RRULE:FREQ=YEARLY;BYDAY=-1SU;BYMONTH=3\n"),
@@ -204,7 +204,7 @@ func TestOwnRulesAreThoseOfTheRealZones(t *testing.T) {
 	}
 }
 
-// What a calendar says of zones costs little, however much it is.
+// The cost of zone definitions is bounded, however many a calendar has.
 func TestManyZonesAreBounded(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("BEGIN:VCALENDAR\n")
@@ -220,12 +220,12 @@ func TestManyZonesAreBounded(t *testing.T) {
 	if l, err := c.Occurrences(window.Start, window.End, prague); err != nil || len(l) != 1 {
 		t.Error(l, err)
 	}
-	if n := len(c.zones.by); n != maxZones {
+	if n := len(c.zones.byID); n != maxZones {
 		t.Errorf("%d names were looked up", n)
 	}
 }
 
-func TestWhatIsAtAnotherTimeIsSeenWithoutReadingAll(t *testing.T) {
+func TestDistantEventIsDetectedWithoutParsing(t *testing.T) {
 	day := func(d int) time.Time { return time.Date(2027, 1, d, 0, 0, 0, 0, time.UTC) }
 	w := freebusy.Interval{Start: day(11), End: day(18)}
 	event := func(lines string) []byte {
@@ -256,7 +256,7 @@ func TestWhatIsAtAnotherTimeIsSeenWithoutReadingAll(t *testing.T) {
 	}
 }
 
-func TestATaskThatIsDoneNeedNotBeParsed(t *testing.T) {
+func TestCompletedTaskIsDetectedWithoutParsing(t *testing.T) {
 	const begin, end = "BEGIN:VCALENDAR\r\nBEGIN:VTODO\r\n", "END:VTODO\r\n"
 	for text, want := range map[string]bool{
 		begin + "COMPLETED:1\r\n" + end:                                    false,

@@ -8,23 +8,23 @@ import (
 	"posthouse/freebusy"
 )
 
-// compared is how many changes of the clocks are read to see whether they come each year.
-const compared = 8
+// sampledTransitions is how many transitions are examined to decide whether they recur yearly.
+const sampledTransitions = 8
 
-// TimeZone returns the rules of a zone from a time on, for the programs that do not know its name
+// TimeZone returns a VTIMEZONE with the rules of a zone from the given time on, for clients that do not know its name
 // (RFC 5545 section 3.6.5).
 func TimeZone(id string, zone *time.Location, from time.Time) *Component {
 	c := &Component{Name: "VTIMEZONE"}
 	c.SetText("TZID", id)
 	at, _ := from.In(zone).ZoneBounds()
-	if at.IsZero() { // of the zone's first offset, or its only one
+	if at.IsZero() { // from precedes the zone's first transition, or there is none
 		at = time.Date(firstYear, 1, 1, 0, 0, 0, 0, zone)
 	}
 	var all []*Component
-	for ; !at.IsZero() && len(all) < compared; _, at = at.ZoneBounds() {
-		all = append(all, change(at))
+	for ; !at.IsZero() && len(all) < sampledTransitions; _, at = at.ZoneBounds() {
+		all = append(all, yearlyObservance(at))
 	}
-	each := len(all) == compared
+	each := len(all) == sampledTransitions
 	for i := 2; each && i < len(all); i++ {
 		each = all[i].Value("RRULE") == all[i-2].Value("RRULE") && all[i].Value("TZOFFSETTO") == all[i-2].Value("TZOFFSETTO")
 	}
@@ -39,8 +39,9 @@ func TimeZone(id string, zone *time.Location, from time.Time) *Component {
 	return c
 }
 
-// change is one change of the clocks, as if it came on that weekday of each year.
-func change(at time.Time) *Component {
+// yearlyObservance returns a STANDARD or DAYLIGHT component for a transition, assuming that it recurs on the same weekday each
+// year.
+func yearlyObservance(at time.Time) *Component {
 	_, to := at.Zone()
 	_, from := at.Add(-time.Second).Zone()
 	wall := at.UTC().Add(time.Duration(from) * time.Second)
@@ -50,17 +51,17 @@ func change(at time.Time) *Component {
 	}
 	day := nth(wall)
 	o.Set("DTSTART", wall.Format(wallFormat))
-	o.Set("TZOFFSETFROM", written(from))
-	o.Set("TZOFFSETTO", written(to))
+	o.Set("TZOFFSETFROM", formatOffset(from))
+	o.Set("TZOFFSETTO", formatOffset(to))
 	o.Set("RRULE", fmt.Sprintf("FREQ=YEARLY;BYMONTH=%d;BYDAY=%d%s", wall.Month(), day.n, Weekday(day.day)))
 	return o
 }
 
-// Weekday is a day as rules have it, such as MO.
+// Weekday returns the two-letter code of a day in a recurrence rule, such as MO.
 func Weekday(d time.Weekday) string { return strings.ToUpper(d.String()[:2]) }
 
-// written is an offset in seconds as offset reads it.
-func written(seconds int) string {
+// formatOffset formats a UTC offset in seconds. It is the inverse of parseUTCOffset.
+func formatOffset(seconds int) string {
 	sign := '+'
 	if seconds < 0 {
 		sign, seconds = '-', -seconds
@@ -72,7 +73,7 @@ func written(seconds int) string {
 	return out
 }
 
-// Clock is how an event writes its times.
+// Clock is the zone and value type in which an event writes its times.
 type Clock struct {
 	Zone   *time.Location
 	Date   bool // whole days
@@ -80,13 +81,13 @@ type Clock struct {
 	layout string
 }
 
-// Days is the Clock of events that take whole days, in the zone of who reads them.
+// Days returns the Clock of all-day events, which are interpreted in the viewer's zone.
 func Days(home *time.Location) Clock {
 	return Clock{home, true, []Param{{Name: "VALUE", Values: []string{"DATE"}}}, dateFormat}
 }
 
-// ClockOf returns the Clock of an event of c; home is the zone of times that name none. ok is
-// false when nothing says when it begins.
+// ClockOf returns the Clock of an event of c; home is the zone of floating times. ok is false if the event has no valid
+// DTSTART.
 func (c *Component) ClockOf(e *Component, home *time.Location) (k Clock, ok bool) {
 	p := e.Get("DTSTART")
 	s, ok := c.Stamp(p, home)
@@ -101,7 +102,7 @@ func (c *Component) ClockOf(e *Component, home *time.Location) (k Clock, ok bool
 	return Clock{Zone: s.Zone, Params: p.Params, layout: wallFormat}, true
 }
 
-// InZone returns the Clock of events that follow a zone's own time, and has c explain the zone.
+// InZone returns the Clock for local times in a zone, and adds the zone's VTIMEZONE to c if it is missing.
 func (c *Component) InZone(zone *time.Location, from time.Time) Clock {
 	id := zone.String()
 	if zone == time.Local {
@@ -117,11 +118,11 @@ func (c *Component) InZone(zone *time.Location, from time.Time) Clock {
 	return Clock{zone, false, []Param{{Name: "TZID", Values: []string{id}}}, wallFormat}
 }
 
-// Wall is the local time of an instant, as if it were UTC.
+// Wall returns the wall-clock time of an instant, expressed as UTC.
 func (k Clock) Wall(t time.Time) time.Time { return freebusy.Wall(t, k.Zone) }
 
-// At is the reverse of Wall.
+// At is the inverse of Wall.
 func (k Clock) At(wall time.Time) time.Time { return freebusy.At(wall, k.Zone) }
 
-// Write returns a local time, which is given as if it were UTC, as the event has it.
+// Write formats a wall-clock time, expressed as UTC, in the event's value type.
 func (k Clock) Write(wall time.Time) string { return wall.Format(k.layout) }

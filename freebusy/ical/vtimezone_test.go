@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestTimeZonesAreExplainedToOtherPrograms(t *testing.T) {
+func TestGeneratedVTIMEZONE(t *testing.T) {
 	from := time.Date(2027, 1, 4, 9, 0, 0, 0, time.UTC)
 	for name, each := range map[string]bool{"Europe/Prague": true, "America/New_York": true, "Australia/Sydney": true, "Asia/Kolkata": false,
 		"UTC": false, "Africa/Casablanca": false} {

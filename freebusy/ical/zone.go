@@ -11,36 +11,34 @@ import (
 	"posthouse/freebusy"
 )
 
-// Bounds of the time zones that a calendar defines.
+// Limits on the time zones that a calendar defines.
 const (
-	maxZones       = 100 // that a calendar names or defines
-	maxObservances = 200 // STANDARD and DAYLIGHT of a zone
+	maxZones       = 100 // referenced or defined in one calendar
+	maxObservances = 200 // STANDARD and DAYLIGHT components of one zone
 	maxOffset      = 26 * 3600
-	// Rules are followed from firstYear to lastYear: what was in force in lastYear stays.
+	// Rules are expanded from firstYear to lastYear. After that, the last offset stays in force.
 	firstYear = 1970
 	lastYear  = 2100
 )
 
-// zones are the time zones that a calendar names, as far as somebody has asked: a name is
-// looked up once.
+// zones caches the time zones of a calendar by TZID.
 type zones struct {
 	mu   sync.Mutex
-	by   map[string]*time.Location // nil: nobody can explain the name
-	subs int                       // components of the calendar then
+	byID map[string]*time.Location // nil for a name that cannot be resolved
+	subs int                       // number of the calendar's components when the cache was created
 }
 
-// Zone returns the time zone of a TZID of this calendar: by its name, or else by
-// the rules that its VTIMEZONE has. home is for names that nobody can explain.
+// Zone resolves a TZID of this calendar by name, or else from the rules in its VTIMEZONE. It returns home if both fail.
 func (c *Component) Zone(id string, home *time.Location) *time.Location {
 	c.zones.mu.Lock()
 	defer c.zones.mu.Unlock()
-	if c.zones.by == nil || c.zones.subs != len(c.Sub) {
-		c.zones.by, c.zones.subs = map[string]*time.Location{}, len(c.Sub)
+	if c.zones.byID == nil || c.zones.subs != len(c.Sub) {
+		c.zones.byID, c.zones.subs = map[string]*time.Location{}, len(c.Sub)
 	}
-	z, known := c.zones.by[id]
-	if !known && len(c.zones.by) < maxZones {
+	z, known := c.zones.byID[id]
+	if !known && len(c.zones.byID) < maxZones {
 		z = c.findZone(id)
-		c.zones.by[id] = z
+		c.zones.byID[id] = z
 	}
 	if z == nil {
 		return home
@@ -60,22 +58,21 @@ func (c *Component) findZone(id string) *time.Location {
 		if n++; n > maxZones {
 			break
 		}
-		// The value is text, in which commas are escaped; a parameter has them as they are.
+		// Commas are escaped in the TZID property, which is text, but not in the parameter.
 		if name := v.Get("TZID"); name == nil || name.Value != id && name.Text() != id {
 			continue
 		}
 		if z, ok := freebusy.Zone(v.Value("X-LIC-LOCATION")); ok {
 			return z
 		}
-		if z := v.defined(id); z != nil {
+		if z := v.buildZone(id); z != nil {
 			return z
 		}
 	}
 	return nil
 }
 
-// zoneID returns the TZID of a property, or "". Some programs write one with commas without
-// quotes, or escape them.
+// zoneID returns the TZID of a property, or "". Some clients leave commas in it unquoted, or escape them.
 func (p *Property) zoneID() string {
 	for _, x := range p.Params {
 		if x.Name == "TZID" {
@@ -85,16 +82,16 @@ func (p *Property) zoneID() string {
 	return ""
 }
 
-// onset is when clocks are set: to is the offset from then on, in seconds east of UTC.
+// onset is a transition between two offsets, which are in seconds east of UTC.
 type onset struct {
 	at       int64 // Unix seconds
 	from, to int32
 }
 
-// defined makes a time zone from the rules of a VTIMEZONE; nil if it has none.
-func (c *Component) defined(name string) *time.Location {
+// buildZone builds a time zone from the rules of a VTIMEZONE. It returns nil if there are none.
+func (c *Component) buildZone(name string) *time.Location {
 	observances := c.Sub[:min(len(c.Sub), maxObservances)]
-	// Some programs leave out that summer time comes each year.
+	// Some clients omit the rule that repeats daylight saving time each year.
 	again := len(observances) == 2
 	for _, o := range observances {
 		again = again && o.Get("RRULE") == nil && o.Get("RDATE") == nil
@@ -107,13 +104,13 @@ func (c *Component) defined(name string) *time.Location {
 		return nil
 	}
 	slices.SortStableFunc(all, func(a, b onset) int { return int(min(1, max(-1, a.at-b.at))) })
-	// The first offset is that before all onsets, and no onset leads to it.
+	// The first offset applies before all onsets, and no onset refers to it.
 	offsets := []int32{all[0].from}
 	var times, kinds []byte
 	for _, o := range all {
 		i := slices.Index(offsets[1:], o.to) + 1
 		if i == 0 {
-			i = len(offsets) // fits a byte: maxObservances
+			i = len(offsets) // fits in a byte because of maxObservances
 			offsets = append(offsets, o.to)
 		}
 		times = binary.BigEndian.AppendUint64(times, uint64(o.at))
@@ -126,8 +123,8 @@ func (c *Component) defined(name string) *time.Location {
 	return z
 }
 
-// zoneFile writes a time zone as RFC 8536 section 3 has it, version 2, without names of the
-// offsets and with an empty block of version 1.
+// zoneFile encodes a time zone as TZif version 2 (RFC 8536 section 3), without abbreviations and with an empty version
+// 1 block.
 func zoneFile(times, kinds []byte, offsets []int32) []byte {
 	const header = "TZif2" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
 	b := append([]byte(header), make([]byte, 6*4)...)
@@ -142,14 +139,14 @@ func zoneFile(times, kinds []byte, offsets []int32) []byte {
 	return append(b, "\x00\n\n"...)
 }
 
-// onsets returns when a STANDARD or DAYLIGHT begins (RFC 5545 section 3.6.5). again: it does
-// so each year, on the same weekday of the month.
+// onsets returns the times at which a STANDARD or DAYLIGHT component begins (RFC 5545 section 3.6.5). If again is true,
+// it recurs each year on the same weekday of the month.
 func (c *Component) onsets(again bool) (out []onset) {
-	to, ok := offset(c.Value("TZOFFSETTO"))
+	to, ok := parseUTCOffset(c.Value("TZOFFSETTO"))
 	if c.Name != "STANDARD" && c.Name != "DAYLIGHT" || !ok {
 		return nil
 	}
-	from, ok := offset(c.Value("TZOFFSETFROM"))
+	from, ok := parseUTCOffset(c.Value("TZOFFSETFROM"))
 	if !ok {
 		from = to
 	}
@@ -182,8 +179,8 @@ func (c *Component) onsets(again bool) (out []onset) {
 	return out
 }
 
-// offset reads +0100 (RFC 5545 section 3.3.14) as seconds.
-func offset(s string) (seconds int32, ok bool) {
+// parseUTCOffset parses a value such as +0100 (RFC 5545 section 3.3.14) into seconds.
+func parseUTCOffset(s string) (seconds int32, ok bool) {
 	s = strings.ReplaceAll(strings.TrimSpace(s), ":", "")
 	digits := strings.TrimLeft(s, "+-")
 	n, err := strconv.Atoi(digits)
@@ -206,7 +203,7 @@ func offset(s string) (seconds int32, ok bool) {
 type yearly struct {
 	month time.Month
 	week  []weekday
-	days  []int         // of the month; none: any
+	days  []int         // days of the month; empty means any
 	clock time.Duration // since midnight
 	until time.Time     // local time
 	count int
@@ -218,7 +215,7 @@ type weekday struct {
 	day time.Weekday
 }
 
-// nth returns the weekday of a date; the last one of a month is that of each year.
+// nth returns the weekday of a date and its ordinal in the month, which is -1 for the last one.
 func nth(t time.Time) weekday {
 	if t.AddDate(0, 0, 7).Month() != t.Month() {
 		return weekday{-1, t.Weekday()}
@@ -228,7 +225,7 @@ func nth(t time.Time) weekday {
 
 var weekdays = map[string]time.Weekday{"SU": 0, "MO": 1, "TU": 2, "WE": 3, "TH": 4, "FR": 5, "SA": 6}
 
-// newYearly reads a recurrence rule of a time zone; ok is false for one of another kind.
+// newYearly parses a time zone's recurrence rule. ok is false if the rule does not select one month of every year.
 func newYearly(rule string, start time.Time, from time.Duration) (y yearly, ok bool) {
 	y = yearly{month: start.Month(), clock: start.Sub(start.Truncate(24 * time.Hour)), count: lastYear}
 	y.until = time.Date(lastYear, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -278,7 +275,7 @@ func newYearly(rule string, start time.Time, from time.Duration) (y yearly, ok b
 	return y, ok
 }
 
-// in returns the first time in a year that the rule names, as a clock on the wall shows it.
+// in returns the wall-clock time of the rule's first match in a year.
 func (y *yearly) in(year int) (time.Time, bool) {
 	first := time.Date(year, y.month, 1, 0, 0, 0, 0, time.UTC)
 	last := first.AddDate(0, 1, -1).Day()

@@ -7,9 +7,8 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// Answered returns the owner's copy old of somebody else's event with what the owner has
-// answered by mail, in the message m; nil when that says nothing new. The organiser gets
-// the mail itself.
+// Answered returns old, the owner's copy of another organizer's event, with the reply m that the owner has sent by mail
+// applied. It returns nil if nothing changes. The organizer receives the mail itself.
 func (c *Calendar) Answered(old, m *ical.Component) *ical.Component {
 	events := m.Events()
 	if old == nil || len(events) == 0 || len(events) > 500 || c.Organiser(old) ||
@@ -18,11 +17,11 @@ func (c *Calendar) Answered(old, m *ical.Component) *ical.Component {
 	}
 	o, m := old.Clone(), c.aligned(old, m)
 	now, answers, changed := c.dates(o), c.dates(m), false
-	// The series comes last: a date that is made from it begins with the answer from before.
+	// The series comes last, so that an override created from it starts with the previous response.
 	for _, d := range slices.Backward(answers.keys()) {
 		e := answers[d]
 		answer, x := c.invited(e), now[d]
-		single := x == nil && d != "" && c.invited(now[""]) != nil && c.happens(old, d)
+		single := x == nil && d != "" && c.invited(now[""]) != nil && c.hasOccurrence(old, d)
 		if single {
 			s, _ := m.RecurrenceID(e, c.Zone)
 			x = o.Single(now[""], s)
@@ -46,8 +45,8 @@ func (c *Calendar) Answered(old, m *ical.Component) *ical.Component {
 	return o
 }
 
-// OnlyAnswers reports whether o says nothing new beside old, but who has answered what: then
-// whoever has read old may still write what follows from it (RFC 6638 section 3.2.10).
+// OnlyAnswers reports whether o differs from old only in attendees' responses. A client that has read old may then
+// still write its changes (RFC 6638 section 3.2.10).
 func (c *Calendar) OnlyAnswers(old, o *ical.Component) bool {
 	if old == nil || o == nil {
 		return false
@@ -55,7 +54,7 @@ func (c *Calendar) OnlyAnswers(old, o *ical.Component) bool {
 	was, now := c.dates(old), c.dates(o)
 	for d, e := range now {
 		before := was[d]
-		if before == nil { // somebody has answered to one date of the series
+		if before == nil { // an attendee has responded to one date of the series
 			before = was[""]
 		}
 		if before == nil || !c.same(old, was, o, e, d) {
@@ -65,7 +64,7 @@ func (c *Calendar) OnlyAnswers(old, o *ical.Component) bool {
 			before = before.Clone()
 			before.Set("LOCATION", l.Value, l.Params...)
 		}
-		if says(before, true) != says(e, true) {
+		if notableDetails(before, true) != notableDetails(e, true) {
 			return false
 		}
 	}

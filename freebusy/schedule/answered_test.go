@@ -7,7 +7,7 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// mails has somebody answer by mail; the own calendar hears of it.
+// mails sends a user's reply by mail, and applies it to that user's calendar.
 func (w *company) mails(who, sequence, stamp, lines, answer string) (changed bool) {
 	w.t.Helper()
 	m, err := ical.Parse([]byte("BEGIN:VCALENDAR\nMETHOD:REPLY\nBEGIN:VEVENT\nUID:1\nORGANIZER:mailto:eva@x\nSEQUENCE:" + sequence +
@@ -23,7 +23,7 @@ func (w *company) mails(who, sequence, stamp, lines, answer string) (changed boo
 	return o != nil
 }
 
-func TestWhoAnswersByMailHasItInTheOwnCalendar(t *testing.T) {
+func TestReplyByMailUpdatesOwnCalendar(t *testing.T) {
 	w := newCompany(t)
 	const today, tomorrow = "20270104T100000Z", "20270105T100000Z"
 	if w.mails("jan@x", "0", today, "", "ACCEPTED") {
@@ -44,7 +44,7 @@ func TestWhoAnswersByMailHasItInTheOwnCalendar(t *testing.T) {
 		t.Error("a date that there is not is declined")
 	}
 
-	// The calendar program says the same later: the organiser hears nothing new.
+	// The calendar app later saves the same response, which does not notify the organizer again.
 	w.heard("eva@x")
 	own := strings.ReplaceAll(string(w.objects["jan@x"]["1"].Bytes()), "\r\n", "\n")
 	_, own, _ = strings.Cut(own, "BEGIN:VEVENT")

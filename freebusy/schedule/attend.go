@@ -13,7 +13,7 @@ import (
 // A nil o means that the attendee deletes the event, which declines it. A user who is not an attendee has a private
 // copy. Past events cause no reply.
 func (c *Calendar) Attend(old, o *ical.Component) ([]Message, error) {
-	over := c.over(old) && c.over(o)
+	over := c.isPast(old) && c.isPast(o)
 	if o == nil && over {
 		return nil, nil
 	}
@@ -138,7 +138,7 @@ func (c *Calendar) answer(o *ical.Component, answers dates) []Message {
 	for _, d := range answers.keys() {
 		e := forOthers(answers[d])
 		org := answers[d].Get("ORGANIZER")
-		if org == nil || !told(org) || ical.Address(org) == "" || c.Mine(ical.Address(org)) {
+		if org == nil || !isServerScheduled(org) || ical.Address(org) == "" || c.Mine(ical.Address(org)) {
 			continue
 		}
 		to = ical.Address(org)

@@ -8,7 +8,7 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-func TestAProgramMayWriteTheOrganisersRuleInAnotherWay(t *testing.T) {
+func TestAttendeeMayWriteEquivalentRule(t *testing.T) {
 	for rule, taken := range map[string]bool{
 		"FREQ=WEEKLY;INTERVAL=1;COUNT=4":               true,
 		"FREQ=WEEKLY;COUNT=4;WKST=MO":                  true,
@@ -45,7 +45,7 @@ func TestAProgramMayWriteTheOrganisersRuleInAnotherWay(t *testing.T) {
 	}
 }
 
-func TestNobodyIsAskedAgainWhenARuleOnlyLooksDifferent(t *testing.T) {
+func TestEquivalentRuleKeepsResponses(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(series, "guest@else.net")))
 	w.must(w.put("eva@x", "1", event(series+";INTERVAL=1;WKST=MO;BYDAY=MO", "guest@else.net")))
@@ -54,7 +54,7 @@ func TestNobodyIsAskedAgainWhenARuleOnlyLooksDifferent(t *testing.T) {
 	}
 }
 
-func TestNobodyHearsOfWhatIsOver(t *testing.T) {
+func TestPastEventsNotifyNobody(t *testing.T) {
 	const past = "DTSTART:20261207T090000Z\nDTEND:20261207T100000Z"
 	for name, x := range map[string]struct {
 		lines string
@@ -103,8 +103,8 @@ func TestNobodyHearsOfWhatIsOver(t *testing.T) {
 	})
 }
 
-// A guest takes part in a series, but not on some of its dates, and says so in one message.
-func TestASeriesIsAcceptedAndManyOfItsDatesDeclined(t *testing.T) {
+// A guest accepts a series and declines some of its dates in one message.
+func TestSeriesAcceptedWithManyDatesDeclined(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(monday+"\nRRULE:FREQ=WEEKLY;COUNT=20", "guest@else.net")))
 	part := func(lines, answer string) string {
@@ -131,8 +131,8 @@ func TestASeriesIsAcceptedAndManyOfItsDatesDeclined(t *testing.T) {
 	}
 }
 
-// Some programs keep the calendar on the computer, and invite by mail.
-func TestAnAnswerToAMeetingThatIsNotInTheCalendarStaysMail(t *testing.T) {
+// Some apps keep the calendar locally and send invitations by mail.
+func TestReplyToUnknownMeetingRemainsMail(t *testing.T) {
 	m, err := ical.Parse([]byte("BEGIN:VCALENDAR\nMETHOD:REPLY\n" + event(monday, "jan@x PARTSTAT=ACCEPTED") + "END:VCALENDAR\n"))
 	if err != nil {
 		t.Fatal(err)
@@ -141,19 +141,19 @@ func TestAnAnswerToAMeetingThatIsNotInTheCalendarStaysMail(t *testing.T) {
 	if r := c.Receive(nil, m, is("jan@x"), true, false); r.Applied {
 		t.Error("nobody reads it")
 	}
-	c.Seen = "0000000000 20270101T000000Z" // it was there, and is deleted
+	c.Seen = "0000000000 20270101T000000Z" // the meeting existed and was deleted
 	if r := c.Receive(nil, m, is("jan@x"), true, false); !r.Applied {
 		t.Error("an answer to a deleted meeting is mail")
 	}
 }
 
-// Who has said yes to each Monday has not said it to a number of Mondays.
-func TestAnAnswerToASeriesHoldsHoweverLongItGoesOn(t *testing.T) {
+// A guest who accepts a weekly series has not accepted a particular number of weeks.
+func TestResponseSurvivesChangeOfSeriesEnd(t *testing.T) {
 	const weekly = monday + "\nRRULE:FREQ=WEEKLY"
 	for name, x := range map[string]struct{ lines, jan, room string }{
 		"it ends earlier": {weekly + ";COUNT=2", "ACCEPTED 2.0", "ACCEPTED 2.0"},
 		"it ends earlier, as another program writes it": {weekly + ";UNTIL=20270118T090000Z", "ACCEPTED 2.0", "ACCEPTED 2.0"},
-		"it goes on":          {weekly + ";COUNT=6", "ACCEPTED 2.0", "NEEDS-ACTION 1.0"}, // a room has to look whether it is free
+		"it goes on":          {weekly + ";COUNT=6", "ACCEPTED 2.0", "NEEDS-ACTION 1.0"}, // the room must check its availability again
 		"it goes on for long": {weekly + ";COUNT=20", "ACCEPTED 2.0", "NEEDS-ACTION 1.0"},
 		"it is at an hour":    {strings.ReplaceAll(weekly, "T1", "T2") + ";COUNT=4", "NEEDS-ACTION 1.0", "NEEDS-ACTION 1.0"},
 		"it is every 2 weeks": {weekly + ";COUNT=4;INTERVAL=2", "NEEDS-ACTION 1.0", "NEEDS-ACTION 1.0"},

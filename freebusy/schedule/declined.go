@@ -32,7 +32,7 @@ func (c *Calendar) roomlessDates(o *ical.Component, all dates) []string {
 // seriesDate returns a date as the series of o has it, disregarding exceptions, or nil.
 func (c *Calendar) seriesDate(o, series *ical.Component, date string) *ical.Component {
 	at, ok := o.Stamp(&ical.Property{Value: date}, c.Zone)
-	if !ok || !c.happens(ical.New("", append(zones(o), series)...), date) {
+	if !ok || !c.hasOccurrence(ical.New("", append(zones(o), series)...), date) {
 		return nil
 	}
 	return o.Single(series, ical.Stamp{Time: at.Time, Zone: c.Zone})
@@ -73,7 +73,7 @@ func (c *Calendar) followSeries(old, o *ical.Component) {
 // userText returns the values of a property, except for a location that the server wrote.
 func userText(e *ical.Component, name string) (text string) {
 	for _, p := range e.All(name) {
-		if p.Param(placed) == "" {
+		if p.Param(placedParam) == "" {
 			text += strings.TrimSpace(p.Text())
 		}
 	}
@@ -104,7 +104,7 @@ func (c *Calendar) inherit(e, before, series *ical.Component) {
 	}
 }
 
-// tellResource replaces the messages ms that tell has built for an attendee, if that is a room. A room gets all its
+// tellResource replaces the messages ms that messagesTo has built for an attendee, if that is a room. A room gets all its
 // dates with every change, so that the order of arrival does not matter. It also gets every new SEQUENCE,
 // without which the organizer would ignore a later refusal.
 func (c *Calendar) tellResource(to string, old, o *ical.Component, ms []Message, stamp string) []Message {

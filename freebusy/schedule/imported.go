@@ -12,7 +12,7 @@ import (
 func (c *Calendar) IsUpcomingMeeting(o *ical.Component) bool {
 	return slices.ContainsFunc(o.Events(), func(e *ical.Component) bool {
 		return e.Get("ORGANIZER") != nil && e.Get("ATTENDEE") != nil
-	}) && !c.over(o)
+	}) && !c.isPast(o)
 }
 
 // PrepareImport changes an object from a file so that it can be stored without notifying anybody. Participants and their responses
@@ -26,10 +26,10 @@ func (c *Calendar) PrepareImport(o *ical.Component) (hadRooms bool) {
 			address := ical.Address(p)
 			return p.Name == "ATTENDEE" && (c.isBookable(address) || !ical.Person(p) && (c.Ours(address) || c.Ours(organizer)))
 		}
-		if slices.ContainsFunc(e.Props, isRoom) && (hadRooms || !c.over(o)) {
+		if slices.ContainsFunc(e.Props, isRoom) && (hadRooms || !c.isPast(o)) {
 			hadRooms = true
 			e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool {
-				return isRoom(p) || p.Name == "LOCATION" && p.Param(placed) != ""
+				return isRoom(p) || p.Name == "LOCATION" && p.Param(placedParam) != ""
 			})
 		}
 	}

@@ -119,7 +119,7 @@ func (c *Calendar) merge(old, m *ical.Component, l *Ledger) (o *ical.Component, 
 	}
 	for _, date := range said.keys() {
 		e := said[date]
-		e.Del(earlier, "TRANSP") // the organizer may be free at that time, but the room is not
+		e.Del(earlierTimeProperty, "TRANSP") // the organizer may be free at that time, but the room is not
 		if isCancellation || isCanceled(e) || c.invited(e) == nil {
 			leaveOut(o, stored, date, e.Get("RECURRENCE-ID"))
 			delete(said, date)

@@ -131,7 +131,7 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 	if date == "" && len(in.Events()) > 1 {
 		c.addUnbookedDates(in, x.Guests)
 	}
-	past := c.over(in)
+	past := c.isPast(in)
 	if date != "" {
 		past = !x.End.After(c.Now)
 	}
@@ -159,7 +159,7 @@ func (c *Calendar) addUnbookedDates(o *ical.Component, guests []Guest) {
 
 // on returns the component of o for the date of the event e of m, or nil if o has no such occurrence.
 func (c *Calendar) on(o *ical.Component, all dates, m, e *ical.Component, date string) *ical.Component {
-	if all[date] != nil || date == "" || all[""] == nil || !c.happens(o, date) {
+	if all[date] != nil || date == "" || all[""] == nil || !c.hasOccurrence(o, date) {
 		return all[date]
 	}
 	s, _ := m.RecurrenceID(e, c.Zone)

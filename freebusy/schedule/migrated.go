@@ -100,7 +100,7 @@ func (c *Calendar) RoomRequest(o *ical.Component, room string) *ical.Component {
 		start, _ := o.Stamp(e.Get("DTSTART"), c.Zone)
 		switch a := c.attendee(e, room); {
 		case a == nil:
-		case !told(a) || partstat(a) == "DECLINED" && a.Param(replied) == "":
+		case !isServerScheduled(a) || partstat(a) == "DECLINED" && a.Param(replied) == "":
 			e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool { return p == a })
 		case e.Get("RECURRENCE-ID") == nil || start.Time.After(c.Now):
 			a.SetParam("PARTSTAT", "NEEDS-ACTION") // a room does not explain a refusal that the organizer already has

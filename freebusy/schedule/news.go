@@ -10,20 +10,20 @@ import (
 	"posthouse/freebusy/recurrence"
 )
 
-// earlier is the property, used only in messages, that has the event's time before the change.
-const earlier = "X-POSTHOUSE-EARLIER"
+// earlierTimeProperty is the property, used only in messages, that has the event's time before the change.
+const earlierTimeProperty = "X-POSTHOUSE-EARLIER"
 
-// news returns the components to send to an attendee whose view changes from before to now: those that have changed,
+// changedDates returns the components to send to an attendee whose view changes from before to now: those that have changed,
 // or all if the series has.
-func (c *Calendar) news(old *ical.Component, before dates, o *ical.Component, now dates) dates {
+func (c *Calendar) changedDates(old *ical.Component, before dates, o *ical.Component, now dates) dates {
 	changed := dates{}
 	for d, e := range now {
 		w := before[d]
-		if w == nil || says(w, true) != says(e, true) || !c.sameDates(old, w, o, e) {
+		if w == nil || notableDetails(w, true) != notableDetails(e, true) || !c.sameDates(old, w, o, e) {
 			changed[d] = e
 		}
 	}
-	if len(changed) == 0 || changed[""] != nil || c.back(old, o, before, now) ||
+	if len(changed) == 0 || changed[""] != nil || c.hasRestoredDate(old, o, before, now) ||
 		slices.ContainsFunc(before.keys(), func(d string) bool { return now[d] == nil }) {
 		return now
 	}
@@ -34,7 +34,7 @@ func (c *Calendar) news(old *ical.Component, before dates, o *ical.Component, no
 func (c *Calendar) changedUntil(old *ical.Component, before dates, o *ical.Component, now dates) bool {
 	for d, e := range now {
 		w := before[d]
-		if w == nil || !c.differsOnlyInEnd(old, w, o, e) || says(w, false) != says(e, false) || c.newRoom(w, e) != "" {
+		if w == nil || !c.differsOnlyInEnd(old, w, o, e) || notableDetails(w, false) != notableDetails(e, false) || c.newRoom(w, e) != "" {
 			return true
 		}
 	}
@@ -68,12 +68,12 @@ func (c *Calendar) compare(m *Message, old *ical.Component, before dates) {
 	if days {
 		write = func(t time.Time) string { return t.In(c.Zone).Format("20060102") }
 	}
-	e.Set(earlier, write(at.Start)+"/"+write(at.End))
+	e.Set(earlierTimeProperty, write(at.Start)+"/"+write(at.End))
 }
 
 // earlierTime returns the previous time that compare has recorded.
 func (c *Calendar) earlierTime(o, e *ical.Component) (at freebusy.Interval, days, ok bool) {
-	from, to, _ := strings.Cut(e.Value(earlier), "/")
+	from, to, _ := strings.Cut(e.Value(earlierTimeProperty), "/")
 	start, ok1 := o.Stamp(&ical.Property{Value: from}, c.Zone)
 	end, ok2 := o.Stamp(&ical.Property{Value: to}, c.Zone)
 	return freebusy.Interval{Start: start.Time, End: end.Time}, start.Date, ok1 && ok2

@@ -17,7 +17,7 @@ import (
 // changed. A nil o means that the organizer deletes the event. Past events, such as those of an imported calendar,
 // notify nobody, but colleagues' copies are still updated.
 func (c *Calendar) Organise(old, o *ical.Component) []Message {
-	over := c.over(old) && c.over(o)
+	over := c.isPast(old) && c.isPast(o)
 	if over && (old == nil || o == nil) {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (c *Calendar) Organise(old, o *ical.Component) []Message {
 		key := fmt.Sprintf("%q %q %t", c.invitedTo(to, was), c.invitedTo(to, now), c.Ours(to))
 		ms, known := told[key]
 		if !known {
-			ms = c.tell(to, old, o, renumbered, stamp)
+			ms = c.messagesTo(to, old, o, renumbered, stamp)
 			told[key] = ms
 		}
 		for _, m := range c.tellResource(to, old, o, ms, stamp) {
@@ -64,7 +64,7 @@ func (c *Calendar) invitedTo(to string, all dates) []string {
 // prepare sets the values of e that the server controls. If over is true, no response is requested again.
 func (c *Calendar) prepare(old *ical.Component, was dates, o, e *ical.Component, stamp string, over bool) {
 	date := c.date(o, e)
-	holds, more := c.holds(old, was, o, e, date)
+	holds, more := c.keepsResponses(old, was, o, e, date)
 	holds, more = holds || over, more && !over
 	before := was[date]
 	if before == nil {
@@ -90,7 +90,7 @@ func (c *Calendar) prepare(old *ical.Component, was dates, o, e *ical.Component,
 			}
 			continue
 		}
-		if !told(a) {
+		if !isServerScheduled(a) {
 			continue
 		}
 		isBookable := c.isBookable(ical.Address(a))
@@ -131,7 +131,7 @@ func (c *Calendar) attendees(os ...*ical.Component) []string {
 			for _, a := range e.All("ATTENDEE") {
 				if to := ical.Address(a); to != "" && !c.Mine(to) {
 					// The latest SCHEDULE-AGENT counts: an app that takes over also sends the cancellation.
-					all[to] = told(a)
+					all[to] = isServerScheduled(a)
 					if c.Main != nil {
 						if was := of[c.Main(to)]; was != "" && was != to {
 							delete(all, was)
@@ -174,9 +174,9 @@ func (c *Calendar) view(to string, o *ical.Component) dates {
 	return v
 }
 
-// tell returns the messages to one attendee. They depend only on the dates to which the attendee was and is invited,
+// messagesTo returns the messages to one attendee. They depend only on the dates to which the attendee was and is invited,
 // and on whether the attendee is a colleague. renumbered has the dates whose new SEQUENCE every guest must get.
-func (c *Calendar) tell(to string, old, o *ical.Component, renumbered dates, stamp string) (out []Message) {
+func (c *Calendar) messagesTo(to string, old, o *ical.Component, renumbered dates, stamp string) (out []Message) {
 	before, now := c.view(to, old), c.view(to, o)
 	if len(now) == 0 {
 		if len(before) == 0 || cancelled(before) {
@@ -190,14 +190,14 @@ func (c *Calendar) tell(to string, old, o *ical.Component, renumbered dates, sta
 	ours := c.Ours(to)
 	// A guest who misses a new SEQUENCE would send replies that look outdated.
 	isOutdated := c.Renamed || slices.ContainsFunc(now.keys(), func(date string) bool { return renumbered[date] != nil })
-	loud := isOutdated && !ours || c.differs(old, before, o, now, false) || c.back(old, o, before, now)
+	loud := isOutdated && !ours || c.differs(old, before, o, now, false) || c.hasRestoredDate(old, o, before, now)
 	if loud && ours && CarriedOn(old, o) != "" { // the series that continues it sends the notification
 		loud = c.changedUntil(old, before, o, now)
 	}
 	if loud || ours && (isOutdated || c.differs(old, before, o, now, true)) {
 		said := now
 		if loud && !isOutdated {
-			said = c.news(old, before, o, now)
+			said = c.changedDates(old, before, o, now)
 		}
 		var events []*ical.Component
 		for _, d := range said.keys() {
@@ -225,19 +225,19 @@ func (c *Calendar) tell(to string, old, o *ical.Component, renumbered dates, sta
 	return out
 }
 
-// back reports whether a series has regained a date that it excluded.
-func (c *Calendar) back(old, o *ical.Component, before, now dates) bool {
+// hasRestoredDate reports whether a series has regained a date that it excluded.
+func (c *Calendar) hasRestoredDate(old, o *ical.Component, before, now dates) bool {
 	out := c.excluded(o, now[""])
 	for d := range c.excluded(old, before[""]) {
-		if _, still := out[d]; !still && before[d] == nil && c.happens(o, d) {
+		if _, still := out[d]; !still && before[d] == nil && c.hasOccurrence(o, d) {
 			return true
 		}
 	}
 	return false
 }
 
-// happens reports whether the object has an occurrence with a recurrence ID.
-func (c *Calendar) happens(o *ical.Component, date string) bool {
+// hasOccurrence reports whether the object has an occurrence with a recurrence ID.
+func (c *Calendar) hasOccurrence(o *ical.Component, date string) bool {
 	at, ok := o.Stamp(&ical.Property{Value: date}, c.Zone)
 	if !ok {
 		return false
@@ -280,16 +280,16 @@ func cancelled(v dates) bool {
 	return true
 }
 
-// says returns, for comparison, the details of an event that justify a notification: location, status and links for
+// notableDetails returns, for comparison, the details of an event that justify a notification: location, status and links for
 // joining. If all is true, it adds what only colleagues' copies receive: texts, the attendee list and a location that
 // the server wrote.
-func says(e *ical.Component, all bool) string {
+func notableDetails(e *ical.Component, all bool) string {
 	var b strings.Builder
 	for _, n := range []string{"LOCATION", "STATUS", "SUMMARY", "DESCRIPTION", "URL", "CONFERENCE", "ATTACH",
 		"X-MICROSOFT-ONLINEMEETINGCONFLINK"} {
 		text := e.Text(n)
 		switch {
-		case !all && e.Get(n).Param(placed) != "":
+		case !all && e.Get(n).Param(placedParam) != "":
 			b.WriteString("\n") // equal to an empty location
 		case all, n == "LOCATION", n == "STATUS":
 			b.WriteString("\n" + text)

@@ -39,7 +39,7 @@ func (c *Calendar) ReceiveOutside(old, m *ical.Component, from func(address stri
 			case d == "" || now[d] != nil:
 			case newer(e, series): // external mail arrives in any order
 				in.Sub = append(in.Sub, e.Clone())
-			case c.answeredApart(was[""], e) && c.happens(in, d) && c.same(in, now, old, e, d):
+			case c.answeredApart(was[""], e) && c.hasOccurrence(in, d) && c.same(in, now, old, e, d):
 				s, _ := old.RecurrenceID(e, c.Zone)
 				in.Sub = append(in.Sub, in.Single(series, s))
 			}

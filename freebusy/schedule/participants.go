@@ -9,7 +9,7 @@ import (
 )
 
 // IsOver reports whether an object has no occurrence that is still to come. A task is never over.
-func (c *Calendar) IsOver(o *ical.Component) bool { return c.over(o) }
+func (c *Calendar) IsOver(o *ical.Component) bool { return c.isPast(o) }
 
 // isSameUser reports whether two addresses are equal or belong to one user.
 func (c *Calendar) isSameUser(a, b string) bool {
@@ -31,8 +31,8 @@ func ReplaceAddresses(o *ical.Component, replacements map[string]string, nameFor
 	for _, p := range o.Props {
 		switch p.Name {
 		case "LOCATION":
-			if to := replacements[p.Param(placed)]; to != "" {
-				p.SetParam(placed, to)
+			if to := replacements[p.Param(placedParam)]; to != "" {
+				p.SetParam(placedParam, to)
 				isChanged = true
 			}
 		case "ORGANIZER", "ATTENDEE":

@@ -100,7 +100,7 @@ func (c *Calendar) Without(old, m *ical.Component) *ical.Component {
 	for _, e := range m.Events() {
 		id, ok := m.RecurrenceID(e, c.Zone)
 		date := c.date(m, e)
-		if !ok || !c.happens(old, date) {
+		if !ok || !c.hasOccurrence(old, date) {
 			continue
 		}
 		isChanged = true

@@ -7,9 +7,9 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// placed is a parameter that marks a LOCATION as written by the server, and has the room's
+// placedParam is a parameter that marks a LOCATION as written by the server, and has the room's
 // address. It appears only in the organizer's calendar.
-const placed = "X-POSTHOUSE-ROOM"
+const placedParam = "X-POSTHOUSE-ROOM"
 
 // room returns the name of the room that has an address, or "".
 func (c *Calendar) room(address string) string {
@@ -24,11 +24,11 @@ func (c *Calendar) room(address string) string {
 func (c *Calendar) keepPlace(e, before *ical.Component) {
 	now, was := e.Get("LOCATION"), before.Get("LOCATION")
 	text := strings.TrimSpace(now.Text())
-	switch room := now.Param(placed); {
-	case was.Param(placed) != "" && (text == "" || text == was.Text()):
+	switch room := now.Param(placedParam); {
+	case was.Param(placedParam) != "" && (text == "" || text == was.Text()):
 		e.Set("LOCATION", was.Value, was.Params...)
 	case room != "" && text != c.room(room): // a user has changed it
-		now.SetParam(placed, "")
+		now.SetParam(placedParam, "")
 	}
 }
 
@@ -37,14 +37,14 @@ func (c *Calendar) keepPlace(e, before *ical.Component) {
 // yet to answer a change. A location that a user entered is never changed.
 func (c *Calendar) place(e *ical.Component) {
 	l := e.Get("LOCATION")
-	ours := l.Param(placed)
+	ours := l.Param(placedParam)
 	if ours == "" && strings.TrimSpace(l.Text()) != "" {
 		return
 	}
 	accepted := ""
 	for _, a := range e.All("ATTENDEE") {
 		switch address := ical.Address(a); {
-		case !told(a):
+		case !isServerScheduled(a):
 		case address == ours && partstat(a) != "DECLINED":
 			return
 		case accepted == "" && partstat(a) == "ACCEPTED" && c.room(address) != "":
@@ -53,7 +53,7 @@ func (c *Calendar) place(e *ical.Component) {
 	}
 	switch {
 	case accepted != "":
-		e.SetText("LOCATION", c.room(accepted)).SetParam(placed, accepted)
+		e.SetText("LOCATION", c.room(accepted)).SetParam(placedParam, accepted)
 	case ours != "":
 		e.Del("LOCATION")
 	}
@@ -63,7 +63,7 @@ func (c *Calendar) place(e *ical.Component) {
 // answered, so that the update to the guests names it. before may be nil.
 func (c *Calendar) placeReplacement(e, before *ical.Component) {
 	if address := c.newRoom(before, e); address != "" && strings.TrimSpace(e.Text("LOCATION")) == "" {
-		e.SetText("LOCATION", c.room(address)).SetParam(placed, address)
+		e.SetText("LOCATION", c.room(address)).SetParam(placedParam, address)
 	}
 }
 
@@ -73,7 +73,7 @@ func (c *Calendar) newRoom(before, e *ical.Component) string {
 	if before == nil {
 		return ""
 	}
-	if was, now := before.Get("LOCATION").Param(placed), e.Get("LOCATION").Param(placed); was != "" && now != "" {
+	if was, now := before.Get("LOCATION").Param(placedParam), e.Get("LOCATION").Param(placedParam); was != "" && now != "" {
 		if was == now {
 			return ""
 		}
@@ -87,7 +87,7 @@ func (c *Calendar) newRoom(before, e *ical.Component) string {
 		return ""
 	}
 	for _, a := range e.All("ATTENDEE") {
-		if address := ical.Address(a); told(a) && c.room(address) != "" && c.attendee(before, address) == nil {
+		if address := ical.Address(a); isServerScheduled(a) && c.room(address) != "" && c.attendee(before, address) == nil {
 			return address
 		}
 	}

@@ -9,13 +9,13 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// where is the place of each date in a person's calendar.
+// where returns the location of each date in a user's calendar.
 func (w *company) where(who string) string {
 	w.t.Helper()
 	var out []string
 	d := w.calendar(who).dates(w.objects[who]["1"])
 	for _, k := range d.keys() {
-		if who != "eva@x" && d[k].Get("LOCATION").Param(placed) != "" {
+		if who != "eva@x" && d[k].Get("LOCATION").Param(placedParam) != "" {
 			w.t.Errorf("%s can read which room stands there", who)
 		}
 		out = append(out, d[k].Text("LOCATION"))
@@ -23,15 +23,15 @@ func (w *company) where(who string) string {
 	return strings.Join(out, "; ")
 }
 
-func TestTheRoomThatAcceptsIsThePlace(t *testing.T) {
+func TestAcceptingRoomBecomesLocation(t *testing.T) {
 	guests := []string{"jan@x", "guest@else.net"}
 	with := func(lines string, rooms ...string) string {
 		return event(lines, append(slices.Clone(guests), rooms...)...)
 	}
 	for name, x := range map[string]struct {
-		writes []string // by the organiser, one after the other
+		writes []string // saved by the organizer, in order
 		want   string
-		loud   int // how often people hear of it
+		loud   int // number of notifications to the guests
 	}{
 		"an empty place":        {[]string{with(monday, "room@x")}, "Big room", 1},
 		"a place with a blank":  {[]string{with(monday+"\nLOCATION: ", "room@x")}, "Big room", 1},
@@ -78,7 +78,7 @@ func TestTheRoomThatAcceptsIsThePlace(t *testing.T) {
 	}
 }
 
-func TestTheRoomDeclinesAnotherTime(t *testing.T) {
+func TestRoomDeclinesChangedTime(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("ota@x", "2", strings.NewReplacer("eva@x", "ota@x", "UID:1", "UID:2").Replace(event(later, "room@x"))))
 	w.must(w.put("eva@x", "1", event(monday, "jan@x", "room@x")))
@@ -96,8 +96,8 @@ func TestTheRoomDeclinesAnotherTime(t *testing.T) {
 	}
 }
 
-// A meeting of the whole company hears of no answers but of the place.
-func TestTheGuestsOfALargeMeetingHearOfThePlace(t *testing.T) {
+// The guests of a company-wide meeting receive the location but not each other's responses.
+func TestGuestsOfLargeMeetingReceiveLocation(t *testing.T) {
 	w := newCompany(t)
 	people := []string{"room@x"}
 	for i := range MaxSharing + 1 {
@@ -110,13 +110,13 @@ func TestTheGuestsOfALargeMeetingHearOfThePlace(t *testing.T) {
 	w.heard("guest7@x", "REQUEST")
 }
 
-func TestAnOldMeetingGetsNoPlace(t *testing.T) {
+func TestPastMeetingGetsNoLocation(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event("DTSTART:20261207T090000Z\nDTEND:20261207T100000Z", "room@x PARTSTAT=ACCEPTED")))
 	if o := w.objects["eva@x"]["1"]; o.Events()[0].Get("LOCATION") != nil {
 		t.Errorf("%s", o.Bytes())
 	}
-	// Nor does one whose room the program asks itself.
+	// Nor does a meeting whose room the client invites itself.
 	o, err := ical.Parse([]byte("BEGIN:VCALENDAR\n" + event(monday, "room@x SCHEDULE-AGENT=CLIENT;PARTSTAT=ACCEPTED") + "END:VCALENDAR\n"))
 	if err != nil {
 		t.Fatal(err)
@@ -127,8 +127,8 @@ func TestAnOldMeetingGetsNoPlace(t *testing.T) {
 	}
 }
 
-// Who accepts at once has a program that has not seen the room's answer.
-func TestAGuestsOlderCopyDoesNotRemoveThePlace(t *testing.T) {
+// A guest who accepts immediately saves a copy from before the room's reply.
+func TestGuestsOlderCopyKeepsLocation(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(monday, "jan@x", "room@x")))
 	w.must(w.put("jan@x", "1", event(monday, "jan@x PARTSTAT=ACCEPTED", "room@x")))
@@ -138,7 +138,7 @@ func TestAGuestsOlderCopyDoesNotRemoveThePlace(t *testing.T) {
 	}
 }
 
-func TestARoomIsMarkedAsOneWhateverTheProgramSays(t *testing.T) {
+func TestRoomIsMarkedRegardlessOfClientType(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(monday, "jan@x", "room@x")))
 	e := w.objects["eva@x"]["1"].Events()[0]

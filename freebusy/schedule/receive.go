@@ -74,13 +74,13 @@ func (c *Calendar) invitation(old, m *ical.Component, quiet bool) Received {
 	changed := false
 	for _, d := range now.keys() {
 		e, before := now[d], was[d]
-		e.Del(earlier)
+		e.Del(earlierTimeProperty)
 		if before != nil && !newer(e, before) {
 			now[d] = before
 			continue
 		}
 		changed = true
-		holds, _ := c.holds(old, was, m, e, d)
+		holds, _ := c.keepsResponses(old, was, m, e, d)
 		if !holds {
 			quiet = false // the notifying message has not arrived yet
 		}
@@ -184,18 +184,18 @@ func (c *Calendar) cancelled(old, m *ical.Component) Received {
 	switch {
 	case !changed:
 		return Received{Applied: true}
-	case c.regretted(old, o, m):
+	case c.isUndone(old, o, m):
 		return Received{Applied: true, Remove: true, Inbox: true}
 	}
 	return Received{Applied: true, Object: o, Inbox: true}
 }
 
-// regret is how long organizers are offered Undo.
-const regret = 10 * time.Minute
+// undoWindow is how long organizers are offered Undo.
+const undoWindow = 10 * time.Minute
 
-// regretted reports whether the cancellation m leaves nothing worth keeping: the whole event is canceled, and it was
+// isUndone reports whether the cancellation m leaves nothing worth keeping: the whole event is canceled, and it was
 // either withdrawn before the owner responded or the later part of a series that is in the calendar.
-func (c *Calendar) regretted(old, o, m *ical.Component) bool {
+func (c *Calendar) isUndone(old, o, m *ical.Component) bool {
 	if !cancelled(c.dates(o)) {
 		return false
 	}
@@ -206,7 +206,7 @@ func (c *Calendar) regretted(old, o, m *ical.Component) bool {
 		made, ok1 := old.Stamp(e.Get("DTSTAMP"), time.UTC)
 		back, ok2 := m.Stamp(m.Events()[0].Get("DTSTAMP"), time.UTC)
 		me := c.invited(e)
-		if !ok1 || !ok2 || back.Sub(made.Time) > regret || me == nil || partstat(me) != "NEEDS-ACTION" {
+		if !ok1 || !ok2 || back.Sub(made.Time) > undoWindow || me == nil || partstat(me) != "NEEDS-ACTION" {
 			return false
 		}
 	}
@@ -236,7 +236,7 @@ func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Recei
 			if c.attendee(now[""], address) == nil {
 				continue
 			}
-			if !c.happens(old, d) { // the date was canceled meanwhile
+			if !c.hasOccurrence(old, d) { // the date was canceled meanwhile
 				known = true
 				continue
 			}

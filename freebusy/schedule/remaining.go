@@ -22,7 +22,7 @@ func (c *Calendar) renumberRemainingDates(was, now dates) dates {
 	}
 	for _, a := range was[""].All("ATTENDEE") {
 		address := ical.Address(a)
-		if !told(a) || c.Mine(address) || c.attendee(now[""], address) != nil {
+		if !isServerScheduled(a) || c.Mine(address) || c.attendee(now[""], address) != nil {
 			continue
 		}
 		for _, date := range c.invitedTo(address, now) {

@@ -134,7 +134,7 @@ func (c *Calendar) checkNewOverride(old *ical.Component, was dates, o, e *ical.C
 
 // isAbsent reports whether o is known to have no occurrence with a recurrence ID.
 func (c *Calendar) isAbsent(o *ical.Component, date string) bool {
-	if c.happens(o, date) {
+	if c.hasOccurrence(o, date) {
 		return false
 	}
 	_, err := o.Occurrences(time.Time{}, time.Time{}, c.Zone)
@@ -144,7 +144,8 @@ func (c *Calendar) isAbsent(o *ical.Component, date string) bool {
 // repeatsSeries reports whether the override for a date differs from its series at most in responses and alarms.
 func (c *Calendar) repeatsSeries(o *ical.Component, all dates, date string) bool {
 	series := all[""]
-	return date != "" && series != nil && says(all[date], true) == says(series, true) && c.same(o, dates{"": series}, o, all[date], date)
+	return date != "" && series != nil && notableDetails(all[date], true) == notableDetails(series, true) &&
+		c.same(o, dates{"": series}, o, all[date], date)
 }
 
 // keepAnsweredDates restores the overrides that the organizer's app has dropped from o although they held responses to
@@ -153,7 +154,7 @@ func (c *Calendar) keepAnsweredDates(old, o *ical.Component) {
 	was, now := c.dates(old), c.dates(o)
 	for _, date := range was.keys() {
 		isAnsweredApart := func(a *ical.Property) bool {
-			return told(a) && !c.Mine(ical.Address(a)) && partstat(a) != partstat(c.attendee(was[""], ical.Address(a)))
+			return isServerScheduled(a) && !c.Mine(ical.Address(a)) && partstat(a) != partstat(c.attendee(was[""], ical.Address(a)))
 		}
 		if now[date] != nil || now[""] == nil || !c.repeatsSeries(old, was, date) ||
 			!slices.ContainsFunc(was[date].All("ATTENDEE"), isAnsweredApart) {
@@ -174,7 +175,7 @@ func (c *Calendar) keepSequence(old, o *ical.Component, renumbered dates) {
 	}
 	was, now := c.dates(old), c.dates(o)
 	c.supersedeDroppedDates(o, was, now, renumbered)
-	isToldByApp := func(a *ical.Property) bool { return !told(a) && !c.Mine(ical.Address(a)) }
+	isToldByApp := func(a *ical.Property) bool { return !isServerScheduled(a) && !c.Mine(ical.Address(a)) }
 	for date, e := range now {
 		before := was[date]
 		if before == nil && was[""] != nil {
@@ -182,10 +183,10 @@ func (c *Calendar) keepSequence(old, o *ical.Component, renumbered dates) {
 		}
 		switch {
 		case before == nil || sequence(e) == sequence(before) || renumbered[date] != nil:
-		case says(before, false) != says(e, false), c.newRoom(before, e) != "",
+		case notableDetails(before, false) != notableDetails(e, false), c.newRoom(before, e) != "",
 			!c.sameDates(old, before, o, e): // every guest is notified
 		case slices.ContainsFunc(e.All("ATTENDEE"), isToldByApp), // the app sends the new number itself
-			date == "" && c.back(old, o, was, now):
+			date == "" && c.hasRestoredDate(old, o, was, now):
 			renumbered[date] = e
 		default:
 			e.Set("SEQUENCE", strconv.Itoa(sequence(before)))
@@ -210,7 +211,7 @@ func (c *Calendar) supersedeDroppedDates(o *ical.Component, was, now, renumbered
 }
 
 // differs reports whether the components now of o differ from the components before of old in their times, their
-// room or what says returns. An override that repeats its series equals none. Exclusions are left to back and newlyExcluded.
+// room or notableDetails. An override that repeats its series equals none. Exclusions are left to hasRestoredDate and newlyExcluded.
 func (c *Calendar) differs(old *ical.Component, before dates, o *ical.Component, now dates, all bool) bool {
 	for _, date := range slices.Compact(slices.Sorted(slices.Values(append(before.keys(), now.keys()...)))) {
 		w, e := before[date], now[date]
@@ -220,7 +221,7 @@ func (c *Calendar) differs(old *ical.Component, before dates, o *ical.Component,
 		if e == nil && now[""] != nil {
 			e = c.seriesDate(o, now[""], date)
 		}
-		if w == nil || e == nil || says(w, all) != says(e, all) || c.newRoom(w, e) != "" || !c.sameDates(old, w, o, e) {
+		if w == nil || e == nil || notableDetails(w, all) != notableDetails(e, all) || c.newRoom(w, e) != "" || !c.sameDates(old, w, o, e) {
 			return true
 		}
 	}
@@ -234,7 +235,7 @@ func (c *Calendar) newlyExcluded(old *ical.Component, before dates, o *ical.Comp
 	}
 	had, gone := c.excluded(old, before[""]), c.excluded(o, now[""])
 	for date := range gone {
-		if _, wasExcluded := had[date]; wasExcluded || now[date] != nil || !c.happens(old, date) {
+		if _, wasExcluded := had[date]; wasExcluded || now[date] != nil || !c.hasOccurrence(old, date) {
 			delete(gone, date)
 		}
 	}

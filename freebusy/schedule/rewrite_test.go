@@ -156,12 +156,12 @@ func TestReplyCountsInAnyForm(t *testing.T) {
 func TestMessageAboutOneDateFindsItsOccurrence(t *testing.T) {
 	const byDate = "RECURRENCE-ID;VALUE=DATE:20270118\n"
 	w := newCompany(t)
-	w.arrives(letter("REQUEST", 0, series), petra)
-	w.arrives(letter("REQUEST", 1, byDate+secondLater+"\nRRULE:FREQ=WEEKLY;COUNT=4"), petra)
+	w.arrives(externalMessage("REQUEST", 0, series), petra)
+	w.arrives(externalMessage("REQUEST", 1, byDate+secondLater+"\nRRULE:FREQ=WEEKLY;COUNT=4"), petra)
 	if got := w.occurrences("jan@x"); len(got) != 4 || got[1] != "20270118T140000Z/20270118T150000Z" {
 		t.Errorf("after the move: %v", got)
 	}
-	w.arrives(letter("CANCEL", 2, byDate+secondLater), petra)
+	w.arrives(externalMessage("CANCEL", 2, byDate+secondLater), petra)
 	w.check("jan@x", "1", "jan@x", "NEEDS-ACTION, "+second+" CANCELLED")
 
 	w = newCompany(t)

@@ -232,7 +232,7 @@ func (d *decision) period() freebusy.Interval {
 func (d *decision) isWithinHorizon(others []Booking) bool {
 	events := d.object.Events()
 	if len(d.upcoming) == 0 {
-		return len(events) == 0 || events[0].Name != "VEVENT" || events[0].Get("DTSTART") == nil || d.isUnclear || d.over(d.object)
+		return len(events) == 0 || events[0].Name != "VEVENT" || events[0].Get("DTSTART") == nil || d.isUnclear || d.isPast(d.object)
 	}
 	organizerOf := func(o *ical.Component) string { return ical.Address(o.Events()[0].Get("ORGANIZER")) }
 	return !d.upcoming[0].End.After(d.Now.Add(d.room.Horizon)) || slices.ContainsFunc(d.upcoming, d.isHeld) ||
@@ -272,7 +272,7 @@ func (d *decision) decide(asked dates) {
 		switch {
 		case date == "" && (d.isUnclear || d.hasRange), changesLaterDates(e):
 			reason = UnclearSeries
-		case d.refusal != "" && (len(times[e]) > 0 || len(d.upcoming) == 0 && !d.over(d.object)):
+		case d.refusal != "" && (len(times[e]) > 0 || len(d.upcoming) == 0 && !d.isPast(d.object)):
 			reason = d.refusal
 		case len(times[e]) == 0: // a past date keeps its answer
 			isDeclined = wasDeclined

@@ -187,9 +187,9 @@ func (c *Calendar) excluded(o, e *ical.Component) map[string]ical.Stamp {
 	return out
 }
 
-// over reports whether an object, which may be nil, has no future occurrence. Tasks and series whose dates are
+// isPast reports whether an object, which may be nil, has no future occurrence. Tasks and series whose dates are
 // unknown are never over.
-func (c *Calendar) over(o *ical.Component) bool {
+func (c *Calendar) isPast(o *ical.Component) bool {
 	if o == nil {
 		return true
 	}
@@ -281,9 +281,9 @@ func attendee(e *ical.Component, address string) *ical.Property {
 	return nil
 }
 
-// told reports whether the server notifies an attendee or organizer. An app may declare that it does so itself (RFC
+// isServerScheduled reports whether the server notifies an attendee or organizer. An app may declare that it does so itself (RFC
 // 6638 section 7.1).
-func told(p *ical.Property) bool {
+func isServerScheduled(p *ical.Property) bool {
 	switch strings.ToUpper(p.Param("SCHEDULE-AGENT")) {
 	case "CLIENT", "NONE":
 		return false
@@ -303,7 +303,9 @@ func forOthers(e *ical.Component) *ical.Component {
 	e = e.Clone()
 	dropCopiedRule(e)
 	e.Sub = slices.DeleteFunc(e.Sub, func(s *ical.Component) bool { return s.Name == "VALARM" })
-	e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool { return strings.HasPrefix(p.Name, "X-MOZ-") || p.Name == earlier })
+	e.Props = slices.DeleteFunc(e.Props, func(p *ical.Property) bool {
+		return strings.HasPrefix(p.Name, "X-MOZ-") || p.Name == earlierTimeProperty
+	})
 	for _, p := range e.Props {
 		if p.Name == "ATTENDEE" || p.Name == "ORGANIZER" {
 			for _, n := range []string{"SCHEDULE-AGENT", "SCHEDULE-STATUS", "SCHEDULE-FORCE-SEND", replied, commented} {
@@ -328,7 +330,7 @@ func zones(o *ical.Component) (out []*ical.Component) {
 func message(method, to string, o *ical.Component, events ...*ical.Component) Message {
 	for _, e := range events {
 		if l := e.Get("LOCATION"); l != nil {
-			l.SetParam(placed, "")
+			l.SetParam(placedParam, "")
 		}
 	}
 	return Message{To: to, Method: method, Data: ical.New(method, append(zones(o), events...)...)}
@@ -338,7 +340,7 @@ func message(method, to string, o *ical.Component, events ...*ical.Component) Me
 // address, 1.2 delivered, 5.1 undeliverable. It reports whether the status changed.
 func Status(o *ical.Component, address, status string) (changed bool) {
 	for _, e := range o.Events() {
-		if a := attendee(e, address); a != nil && told(a) && strings.HasPrefix(a.Param("SCHEDULE-STATUS"), "1.") &&
+		if a := attendee(e, address); a != nil && isServerScheduled(a) && strings.HasPrefix(a.Param("SCHEDULE-STATUS"), "1.") &&
 			a.Param("SCHEDULE-STATUS") < status {
 			a.SetParam("SCHEDULE-STATUS", status)
 			changed = true

@@ -16,17 +16,17 @@ var prague, _ = time.LoadLocation("Europe/Prague")
 
 var start = time.Date(2027, 1, 4, 9, 0, 0, 0, time.UTC)
 
-// company is some people, each with one calendar, and the messages between them.
+// company simulates users with one calendar each, and the messages between them.
 type company struct {
 	t       *testing.T
 	now     time.Time
-	objects map[string]map[string]*ical.Component // by person and UID
+	objects map[string]map[string]*ical.Component // by user and UID
 	inbox   map[string][]string
 	ledgers map[string]Ledger // by room and UID
 	seen    map[string]string
-	held    []mail // on their way
+	held    []mail // in transit
 	hold    bool
-	outbox  []string // what went to the outside
+	outbox  []string // messages to external addresses
 
 	refusals []*Refusal
 	// mailed counts the messages that each colleague gets as mail, which includes those that a quiet update has overtaken.
@@ -61,7 +61,7 @@ func (w *company) calendar(who string) *Calendar {
 		IsResource: isResource, Now: w.now}
 }
 
-// put is what a calendar program does; "" deletes.
+// put saves an object as a calendar app does; "" deletes it.
 func (w *company) put(who, uid, events string) error {
 	w.t.Helper()
 	c := w.calendar(who)
@@ -104,14 +104,14 @@ func (w *company) store(who, uid string, o *ical.Component) {
 		delete(w.objects[who], uid)
 		return
 	}
-	o, err := ical.Parse(o.Bytes()) // as from a disk
+	o, err := ical.Parse(o.Bytes()) // as if read from disk
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.objects[who][uid] = o
 }
 
-// remember notes how far an object was known that is gone.
+// remember records the version of a deleted object.
 func (w *company) remember(who, uid string, o *ical.Component) {
 	if w.objects[who][uid] == nil {
 		w.seen[who+uid] = max(w.seen[who+uid], Version(o))
@@ -172,7 +172,7 @@ func (w *company) deliver(m mail) {
 	}
 }
 
-// release delivers what was held, in an order.
+// release delivers the held messages in the given order.
 func (w *company) release(order func(i, n int) int) {
 	w.hold = false
 	ms := w.held
@@ -182,7 +182,7 @@ func (w *company) release(order func(i, n int) int) {
 	}
 }
 
-// shows writes what a person's calendar says of an attendee, date by date.
+// shows returns an attendee's response to each date, as a user's calendar records it.
 func (w *company) shows(who, uid, of string) string {
 	o := w.objects[who][uid]
 	if o == nil {
@@ -259,9 +259,7 @@ func (w *company) must(err error) {
 	}
 }
 
-// The rows of what scheduling has to do, one by one.
-
-func TestAnInvitedColleagueHasTheEventAndTheAnswerComesBack(t *testing.T) {
+func TestInvitationReachesColleagueAndReplyReturns(t *testing.T) {
 	w := newCompany(t)
 	w.hold = true
 	w.must(w.put("eva@x", "1", event(monday, "jan@x", "ota@x")))
@@ -278,7 +276,7 @@ func TestAnInvitedColleagueHasTheEventAndTheAnswerComesBack(t *testing.T) {
 	w.check("eva@x", "1", "jan@x", "ACCEPTED 2.0")
 	w.heard("eva@x", "REPLY")
 	w.check("ota@x", "1", "jan@x", "ACCEPTED")
-	w.check("jan@x", "1", "ota@x", "NEEDS-ACTION") // nobody answers for another
+	w.check("jan@x", "1", "ota@x", "NEEDS-ACTION") // no attendee can respond for another
 	w.heard("ota@x")
 	w.heard("jan@x")
 }
@@ -291,7 +289,7 @@ func TestAnAttendeeCannotMoveTheMeeting(t *testing.T) {
 	}
 }
 
-func TestAChangedDateIsAskedAboutAloneAndTheSeriesKeepsItsAnswers(t *testing.T) {
+func TestChangedDateResetsOnlyItsOwnResponses(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(series, "jan@x", "room@x")))
 	w.must(w.put("jan@x", "1", event(series, "jan@x PARTSTAT=ACCEPTED", "room@x")))
@@ -323,7 +321,7 @@ func TestAnAttendeeDeclinesOneDate(t *testing.T) {
 	}
 }
 
-func TestWhatTheOrganiserDeletes(t *testing.T) {
+func TestOrganizerDeletions(t *testing.T) {
 	set := func(t *testing.T) *company {
 		w := newCompany(t)
 		w.must(w.put("eva@x", "1", event(series, "jan@x", "room@x")))
@@ -346,7 +344,7 @@ func TestWhatTheOrganiserDeletes(t *testing.T) {
 		if len(w.objects["room@x"]) != 0 {
 			t.Error(w.taken("1"))
 		}
-		w.must(w.put("jan@x", "1", "")) // no answer to what is cancelled
+		w.must(w.put("jan@x", "1", "")) // a canceled event causes no reply
 		w.heard("eva@x")
 	})
 	t.Run("a date", func(t *testing.T) {
@@ -367,17 +365,17 @@ func TestWhatTheOrganiserDeletes(t *testing.T) {
 	})
 }
 
-func TestAProgramThatTellsItselfIsNotDoubled(t *testing.T) {
+func TestClientSchedulingIsNotDuplicated(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(monday, "jan@x SCHEDULE-AGENT=CLIENT", "ota@x")))
 	w.check("jan@x", "1", "jan@x", "gone")
 	w.check("eva@x", "1", "jan@x", "NEEDS-ACTION")
 	w.heard("ota@x", "REQUEST")
 	w.must(w.put("eva@x", "1", event(monday, "jan@x SCHEDULE-AGENT=CLIENT", "ota@x SCHEDULE-AGENT=CLIENT")))
-	w.heard("ota@x") // and no cancellation of a meeting that takes place
+	w.heard("ota@x") // and no cancellation, because the meeting still takes place
 }
 
-func TestAnAttendeeDeletesAndThatDeclines(t *testing.T) {
+func TestDeletingAnInvitationDeclinesIt(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(monday, "jan@x")))
 	w.must(w.put("jan@x", "1", ""))
@@ -385,21 +383,21 @@ func TestAnAttendeeDeletesAndThatDeclines(t *testing.T) {
 	w.heard("eva@x", "REPLY")
 }
 
-func TestAnswersThatCameMeanwhileStay(t *testing.T) {
+func TestStaleWriteKeepsResponses(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(monday, "jan@x")))
 	w.must(w.put("jan@x", "1", event(monday, "jan@x PARTSTAT=ACCEPTED")))
-	// Eva's program has not seen the answer, and writes another text.
+	// Eva's app has not seen the response, and saves a new description.
 	w.must(w.put("eva@x", "1", event(monday+"\nDESCRIPTION:bring coffee", "jan@x")))
 	w.check("eva@x", "1", "jan@x", "ACCEPTED 2.0")
 	w.check("jan@x", "1", "jan@x", "ACCEPTED")
 	if got := w.objects["jan@x"]["1"].Events()[0].Text("DESCRIPTION"); got != "bring coffee" {
 		t.Error(got)
 	}
-	w.heard("jan@x", "REQUEST") // the first one: a text alone tells nobody
+	w.heard("jan@x", "REQUEST") // only the first one: a changed description notifies nobody
 }
 
-func TestPeopleOutsideHearOfTimePlaceAndLinksOnly(t *testing.T) {
+func TestExternalGuestsAreNotifiedOnlyOfTimeLocationAndLinks(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(monday, "guest@else.net", "jan@x")))
 	w.must(w.put("eva@x", "1", event(monday+"\nDESCRIPTION:bring coffee", "guest@else.net", "jan@x")))
@@ -413,7 +411,7 @@ func TestPeopleOutsideHearOfTimePlaceAndLinksOnly(t *testing.T) {
 	}
 }
 
-func TestAnAnswerToTheOldTimeDoesNotCountForTheNewOne(t *testing.T) {
+func TestReplyToOldTimeIsIgnored(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(monday, "jan@x")))
 	w.hold = true
@@ -424,17 +422,17 @@ func TestAnAnswerToTheOldTimeDoesNotCountForTheNewOne(t *testing.T) {
 	w.check("jan@x", "1", "jan@x", "NEEDS-ACTION")
 }
 
-func TestAnAnswerToADateThatWasCancelledMeanwhileIsNoMail(t *testing.T) {
+func TestReplyToCanceledDateIsAbsorbed(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(series, "jan@x")))
 	w.hold = true
 	w.must(w.put("jan@x", "1", event(series, "jan@x")+date2(secondAt, "jan@x PARTSTAT=DECLINED")))
 	w.must(w.put("eva@x", "1", event(series+secondOut, "jan@x")))
-	w.release(func(i, _ int) int { return i }) // deliver complains
+	w.release(func(i, _ int) int { return i }) // deliver fails the test if the reply remains mail
 	w.check("eva@x", "1", "jan@x", "NEEDS-ACTION 1.0")
 }
 
-func TestWhoeverIsInvitedByAnotherAddressStaysInvited(t *testing.T) {
+func TestAttendeeInvitedByAnotherAddressStaysInvited(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(monday, "info@x")))
 	w.must(w.put("jan@x", "1", event(monday, "info@x PARTSTAT=ACCEPTED")))
@@ -446,7 +444,7 @@ func TestWhoeverIsInvitedByAnotherAddressStaysInvited(t *testing.T) {
 	}
 }
 
-func TestWhatWasCancelledCanComeBack(t *testing.T) {
+func TestCanceledEventCanBeRestored(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(series, "jan@x", "room@x")))
 	w.must(w.put("jan@x", "1", event(series, "jan@x PARTSTAT=DECLINED", "room@x")))
@@ -461,7 +459,7 @@ func TestWhatWasCancelledCanComeBack(t *testing.T) {
 	w.check("jan@x", "1", "jan@x", "NEEDS-ACTION, "+second+" CANCELLED")
 	w.must(w.put("eva@x", "1", event(series, "jan@x", "room@x")))
 	w.check("jan@x", "1", "jan@x", "NEEDS-ACTION")
-	if c, o := w.calendar("room@x"), w.objects["room@x"]["1"]; !c.happens(o, second) {
+	if c, o := w.calendar("room@x"), w.objects["room@x"]["1"]; !c.hasOccurrence(o, second) {
 		t.Errorf("the room is free again: %s", o.Bytes())
 	}
 }
@@ -486,7 +484,7 @@ func TestRepeatedAndOldMessagesChangeNothing(t *testing.T) {
 	w.check("eva@x", "1", "room@x", "ACCEPTED 2.0")
 }
 
-func TestOutsidersChangeNothingButTheirOwnAnswer(t *testing.T) {
+func TestExternalGuestsChangeOnlyTheirOwnResponse(t *testing.T) {
 	w := newCompany(t)
 	w.must(w.put("eva@x", "1", event(monday, "guest@else.net")))
 	c, old := w.calendar("eva@x"), w.objects["eva@x"]["1"]
@@ -525,11 +523,11 @@ func ExampleMessage_Key() {
 	// Output: 1 REQUEST jan@x 32
 }
 
-func TestColleaguesHearOfAnswersTogetherAndNotInALargeMeeting(t *testing.T) {
+func TestResponsesAreSharedInBatchesExceptInLargeMeetings(t *testing.T) {
 	for _, tt := range []struct {
 		name             string
 		guests, answered int
-		outside          bool // one more guest is from outside
+		outside          bool // add an external guest
 		want             int
 	}{
 		{"one of three answers: the other two hear of it", 3, 1, false, 2},

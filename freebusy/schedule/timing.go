@@ -270,9 +270,9 @@ func (c *Calendar) same(old *ical.Component, was dates, o, e *ical.Component, da
 	return !isPeriod && length == c.length(old, series) || length == c.length(old, old.Single(series, ical.Stamp{Time: s.Time, Zone: c.Zone}))
 }
 
-// holds reports whether the responses to a component of old remain valid for e: it takes place as it did, or is a
+// keepsResponses reports whether the responses to a component of old remain valid for e: it takes place as it did, or is a
 // series that was only extended or shortened. more reports whether it has new dates.
-func (c *Calendar) holds(old *ical.Component, was dates, o, e *ical.Component, date string) (yes, more bool) {
+func (c *Calendar) keepsResponses(old *ical.Component, was dates, o, e *ical.Component, date string) (yes, more bool) {
 	w := was[date]
 	if w == nil {
 		yes = c.same(old, was, o, e, date)
