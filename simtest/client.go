@@ -17,22 +17,22 @@ import (
 	"github.com/emersion/go-imap/v2/imapclient"
 )
 
-// client is an SMTP session; each answer is read before the next command.
+// client is an SMTP session without pipelining.
 type client struct {
 	c net.Conn
 	r *bufio.Reader
 }
 
-const clientLimit = 3 * time.Minute // for one answer
+const clientLimit = 3 * time.Minute // for one reply
 
 var clientTLS = &tls.Config{InsecureSkipVerify: true}
 
-// smtp opens a session at an office. With a user it logs in, after STARTTLS.
+// smtp opens an SMTP session at an office. If user is not empty, it authenticates after STARTTLS.
 func (w *World) smtp(office string, port int, user, password string) (*client, error) {
 	return w.smtpFrom(netip.MustParseAddr("192.0.2.1"), office, port, user, password)
 }
 
-// smtpFrom is smtp from some address.
+// smtpFrom is like smtp but connects from the given address.
 func (w *World) smtpFrom(from netip.Addr, office string, port int, user, password string) (*client, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -76,7 +76,7 @@ func (s *client) must(line, want string) error {
 	return err
 }
 
-// say sends a command and reads its whole answer.
+// say sends a command and reads the complete reply.
 func (s *client) say(line string) (code int, said string, err error) {
 	s.c.SetDeadline(time.Now().Add(clientLimit))
 	if line != "" {
@@ -99,9 +99,8 @@ func (s *client) say(line string) (code int, said string, err error) {
 	}
 }
 
-// send hands one message in. It returns an answer for each recipient, that to
-// the text where the recipient was taken; an error means that no final answer
-// was read, and after it the session is of no use.
+// send submits one message. For each recipient it returns the failing reply code, or the success code if the message
+// was accepted. An error means that no final reply was read, and that the session is unusable.
 func (s *client) send(from string, to []string, text string) (answers []int, err error) {
 	answers = make([]int, len(to))
 	refuse := func(code int) []int {
@@ -145,17 +144,17 @@ func (s *client) send(from string, to []string, text string) (answers []int, err
 	return answers, nil
 }
 
-// text is a small message as a client writes it.
+// text returns a small test message.
 func text(from, to, subject string) string { return sizedText(from, to, subject, 0) }
 
-// sizedText is a message with a body of some size, as body has it.
+// sizedText returns a test message with a body of about size bytes; see body.
 func sizedText(from, to, subject string, size int) string {
 	return "From: <" + from + ">\r\nTo: <" + to + ">\r\nDate: Mon, 23 Nov 2026 09:00:00 +0000\r\nMessage-ID: <" + subject +
 		"@client>\r\nSubject: " + subject + "\r\n\r\n" + body(subject, size)
 }
 
-// body is what a message says; with a size it has about so many bytes, of which
-// no two lines are alike: nothing can be lost, doubled or swapped unseen.
+// body returns the body of a test message. If size is not 0, it has about that many bytes and no two equal lines, so
+// that lost, duplicated or reordered lines are detected.
 func body(subject string, size int) string {
 	first := "The body of " + subject + ".\r\n"
 	if size == 0 {
@@ -170,19 +169,19 @@ func body(subject string, size int) string {
 	return string(b)
 }
 
-// Letter is a message as IMAP shows it.
+// Letter is a message as fetched over IMAP.
 type Letter struct {
 	UID     imap.UID
 	Subject string
-	Text    string // of everything but plain test messages: header and body
+	Text    string // header and body; set only if Whole is false
 	Whole   bool   // the body is what the client sent
 }
 
-// Box is an INBOX as IMAP shows it.
+// Box is an INBOX as fetched over IMAP.
 type Box struct {
 	UIDValidity uint32
 	UIDNext     imap.UID
-	Letters     []Letter // by UID
+	Letters     []Letter // sorted by UID
 }
 
 // Login opens an IMAP session of an office's user at the office, over TLS. The
@@ -191,7 +190,7 @@ func (w *World) Login(office, password string) (*imapclient.Client, error) {
 	return w.LogInAs(office, office, password)
 }
 
-// LogInAs is Login for any office's user.
+// LogInAs is like Login for the user of any office.
 func (w *World) LogInAs(office, user, password string) (*imapclient.Client, error) {
 	o := w.Office(office)
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
@@ -212,14 +211,13 @@ func (w *World) LogInAs(office, user, password string) (*imapclient.Client, erro
 	return c, nil
 }
 
-// Open reads the INBOX of an office's user at the user's home. With bodies it
-// fetches what was sent, else subjects alone.
+// Open reads the INBOX of an office's user at the user's home. It fetches subjects, and also bodies if bodies is true.
 func (w *World) Open(office string, bodies bool) (*Box, error) {
 	return w.open(viewKey{office, w.Home(office).Name}, bodies, nil)
 }
 
-// open is Open. Of letters that are known it asks only whether they are there:
-// a mailbox that is looked at every half minute is not read again and again.
+// open implements Open. For known messages it checks only that they exist, so that a mailbox polled every half minute
+// is not fetched again each time.
 func (w *World) open(key viewKey, bodies bool, known map[imap.UID]Letter) (*Box, error) {
 	c, err := w.LogInAs(key.office, key.user, everybodysPassword)
 	if err != nil {
@@ -239,7 +237,7 @@ func (w *World) open(key viewKey, bodies bool, known map[imap.UID]Letter) (*Box,
 	place := map[imap.UID]int{}
 	for _, uid := range found.AllUIDs() {
 		if uid >= box.UIDNext {
-			break // it arrived meanwhile: UIDNEXT is of before
+			break // it arrived after UIDNEXT was read
 		}
 		l, ok := known[uid]
 		if !ok {

@@ -7,23 +7,22 @@ import (
 	"time"
 )
 
-// Clock sets an office's wall clock: from now on it is so much ahead of the right
-// time, or behind it if d is negative, also over power cuts and stops. Timers and
-// what the observer measures go on as they did.
+// Clock sets an office's wall clock d ahead of the true time, or behind it if d is negative. The offset survives power
+// cuts and stops. Timers and the observer's measurements are not affected.
 func (o *Office) Clock(d time.Duration) {
 	o.w.note("%s: the clock offset is set to %v", o.Name, d)
 	o.clock.Store(int64(d))
 }
 
-// now is what an office's wall clock shows, without a monotonic reading: who
-// takes the difference of two such times gets what people did to the clock.
+// now returns the office's wall-clock time without a monotonic reading, so differences between such times include clock
+// changes.
 func (o *Office) now() time.Time { return time.Now().Round(0).Add(time.Duration(o.clock.Load())) }
 
-// maxClockOffset is how far off clocks are at most.
+// maxClockOffset is the largest clock error in a random plan.
 const maxClockOffset = 10 * 365 * 24 * time.Hour
 
-// clocks adds clocks that are set. A jump counts for a day at most in the age of
-// what waits over a stop: four of them end no mail to the outside.
+// clocks adds clock changes. A jump across a stop adds at most a day to the age of queued mail, so four of them cannot
+// make outbound mail expire.
 func (p *Plan) clocks(r *rand.Rand) {
 	if r.IntN(3) != 0 {
 		return

@@ -14,8 +14,8 @@ import (
 	"posthouse/simtest/record"
 )
 
-// read waits at the INBOX of an office's user, as a mail program does, and tells
-// the ledger when how many messages are there. It comes back when the node does.
+// read watches the INBOX of an office's user as a mail client does, and records in the ledger when each message
+// appears. It reconnects when the node is back.
 func (w *World) read(o *Office) {
 	for {
 		if home := w.Home(o.Name); !home.apart.Load() && home.Up() {
@@ -29,10 +29,9 @@ func (w *World) read(o *Office) {
 	}
 }
 
-// idle reads until the session ends or nobody follows any more. Whatever goes
-// wrong ends it; probes and the last look say what must work. It speaks IMAP
-// itself: the client library asks for capabilities in goroutines of its own,
-// which may meet an IDLE and then hold a mutex for as long.
+// idle runs one IMAP IDLE session until it fails or reading is stopped. Errors are ignored, because the probes and the
+// final check verify what must work. It speaks IMAP directly: the client library requests capabilities from its own
+// goroutines, which can block behind an IDLE while holding a mutex.
 func (w *World) idle(user string, o *Office) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -62,7 +61,7 @@ func (w *World) idle(user string, o *Office) {
 	defer close(over)
 	var c net.Conn = raw
 	r := bufio.NewReader(c)
-	// until reads lines, those of the mailbox too, to the one that begins so.
+	// until reads lines up to the one with the given prefix, and records EXISTS responses on the way.
 	until := func(begin string) bool {
 		for {
 			line, err := r.ReadString('\n')
@@ -89,11 +88,11 @@ func (w *World) idle(user string, o *Office) {
 	c = tls.Client(raw, clientTLS)
 	r = bufio.NewReader(c)
 	if say("b LOGIN "+user+"@"+Domain+" "+everybodysPassword, "b OK") && say("c SELECT INBOX", "c OK") && say("d IDLE", "+") {
-		until("") // to the end of the session
+		until("") // read until the session ends
 	}
 }
 
-// shows notes that an office's INBOX has n messages now.
+// shows records that an office's INBOX now has n messages.
 func (l *Ledger) shows(office string, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,7 +104,7 @@ func (l *Ledger) shows(office string, n int) {
 	}
 }
 
-// stopReading lets the readers and the sampler end.
+// stopReading stops the readers and the sampler, and waits for them.
 func (w *World) stopReading() {
 	w.mu.Lock()
 	select {
@@ -117,7 +116,7 @@ func (w *World) stopReading() {
 	w.readers.Wait()
 }
 
-// sample keeps queues, masters and terms over time, some hundred times in all.
+// sample records queue lengths, masters and terms several hundred times during a run.
 func (w *World) sample(length time.Duration) {
 	began := time.Now()
 	pause := min(max(length/600, time.Second), 5*time.Minute).Round(time.Second)

@@ -19,22 +19,22 @@ import (
 	"posthouse/simtest/record"
 )
 
-// image is a copy of all of a stopped office's disk.
+// image is a complete copy of a stopped office's disk.
 type image struct {
 	at    time.Time
 	disk  *simfs.FS
 	votes *election.MemStorage
 	files map[string][]byte
-	seen  map[string]bool // subjects that stood in its INBOX
+	seen  map[string]bool // subjects that were in its INBOX
 }
 
-// lock lets nobody else start the office's node until it is called again.
+// lock prevents others from starting the office's node until unlock is called.
 func (o *Office) lock() (unlock func()) {
 	o.machineLock <- struct{}{}
 	return func() { <-o.machineLock }
 }
 
-// copy makes an image of a machine on which nothing runs.
+// copy takes an image of a stopped machine.
 func (o *Office) copy() (i *image, err error) {
 	o.waitExited()
 	i = &image{at: time.Now(), disk: o.disk().Copy(), files: map[string][]byte{}, seen: map[string]bool{}}
@@ -48,7 +48,7 @@ func (o *Office) copy() (i *image, err error) {
 	return i, err
 }
 
-// put writes an image to a machine on which nothing runs.
+// put restores an image on a stopped machine.
 func (o *Office) put(i *image) error {
 	o.waitExited()
 	votes, err := i.votes.Copy()
@@ -64,8 +64,7 @@ func (o *Office) put(i *image) error {
 	return nil
 }
 
-// wipe gives the machine another disk; the view, which never is part of an
-// image, is made anew from the log.
+// wipe replaces the machine's disk. The view is never part of an image, and is rebuilt from the log.
 func (o *Office) wipe(d *simfs.FS, votes *election.MemStorage) {
 	o.votes, o.view = votes, &kv.Memory{}
 	o.view.KeepHistory()
@@ -92,8 +91,8 @@ func (o *Office) smallFiles(f func(name string) error) error {
 	return nil
 }
 
-// Image stops an office's node, keeps an image of its disk, and starts it again:
-// the cold backup of a careful admin. The newest image counts.
+// Image takes a cold backup: it stops an office's node, saves an image of its disk in place of any earlier one, and
+// restarts it.
 func (w *World) Image(office string) error {
 	o := w.Office(office)
 	unlock := o.lock()
@@ -120,8 +119,8 @@ func (w *World) Image(office string) error {
 	return nil
 }
 
-// Restore takes an office's power, puts the image that was kept in place of its
-// disk, and starts it. What the image does not hold is lost there.
+// Restore cuts an office's power, replaces its disk with the saved image, and starts it. The office loses everything
+// newer.
 func (w *World) Restore(office string) error {
 	o := w.Office(office)
 	unlock := o.lock()
@@ -140,7 +139,7 @@ func (w *World) Restore(office string) error {
 	return nil
 }
 
-// LoseDisk takes an office's power and its disk. What comes next is Replace.
+// LoseDisk cuts an office's power and destroys its disk. Call Replace next.
 func (w *World) LoseDisk(office string) {
 	o := w.Office(office)
 	unlock := o.lock()
@@ -150,14 +149,13 @@ func (w *World) LoseDisk(office string) {
 	w.note("%s loses its disk", office)
 	w.ledger.noteLoss(o, time.Time{}, nil)
 	o.wipe(simfs.New(), election.NewMemStorage())
-	o.kept = nil // of a node that is put out now
+	o.kept = nil // the image belongs to a node that is about to be revoked
 	o.apart.Store(true)
 	o.keepState(record.Off)
 }
 
-// Replace lets an office whose disk is gone join as a new node of the same name,
-// as its admin does: the lost one is revoked, the new one joins with a token,
-// and its people get their home there. It waits for as long as the limit.
+// Replace joins an office that has lost its disk as a new node with the same name, as an administrator would: it
+// revokes the lost node, joins with a token, and reassigns the users. Each step may take up to limit.
 func (w *World) Replace(office string, limit time.Duration) error {
 	o := w.Office(office)
 	var token apitypes.Token
@@ -191,7 +189,7 @@ func (w *World) Replace(office string, limit time.Duration) error {
 		if by.Status().Master == "" {
 			return fmt.Errorf("there is no master")
 		}
-		return nil // a person has put it out already
+		return nil // it has already been revoked
 	}); err != nil {
 		return err
 	}
@@ -216,7 +214,7 @@ func (w *World) Replace(office string, limit time.Duration) error {
 		return fmt.Errorf("join: %w", err)
 	}
 	took, ok := w.within(limit, func() bool {
-		if !o.Up() { // its admin stands before it
+		if !o.Up() { // the administrator restarts it
 			time.Sleep(5 * time.Second)
 			o.Start()
 		}
@@ -227,7 +225,7 @@ func (w *World) Replace(office string, limit time.Duration) error {
 		return fmt.Errorf("%s did not join within %v: %v", office, limit, o.Status().JoinProgress)
 	}
 	w.note("%s joined after %v", office, took.Round(time.Second))
-	moved := false // an answer may be lost though it was done
+	moved := false // a request may succeed although its reply is lost
 	if err := asked("reassign users to "+office, func(ctx context.Context, by *Office, node *api.Client) error {
 		err := api.ChangeNode.Do(ctx, node, apitypes.NodeChange{Name: office, Replaces: office, MX: &o.gateway})
 		if e := (*apitypes.Error)(nil); moved && errors.As(err, &e) && e.Code == "node.nobody" {
@@ -243,12 +241,11 @@ func (w *World) Replace(office string, limit time.Duration) error {
 	return nil
 }
 
-// steady is how long an office's peers must have seen it before its disk is made
-// an older one: they could not tell otherwise, as the appliance's DESIGN.md says.
+// steady is how long an office's peers must have seen it before its disk is rolled back. Otherwise they could not
+// detect the rollback; see appliance/DESIGN.md.
 const steady = 15 * time.Second
 
-// watched waits until an office and all others have run, with good lines between
-// them, for long enough that they know how far it is.
+// watched waits until all offices have run, with fault-free lines to o, for long enough to know o's latest state.
 func (w *World) watched(o *Office, limit time.Duration) bool {
 	var since time.Time
 	_, ok := w.within(limit, func() bool {
@@ -284,7 +281,7 @@ func (x *player) image(o *Office) {
 	}
 }
 
-// patience is how long a person waits until the mesh is as he needs it.
+// patience returns how long an administrator waits for the mesh to reach a required state.
 func (x *player) patience() time.Duration { return x.r.Plan.Length + 10*time.Minute }
 
 func (x *player) restore(o *Office) {
@@ -303,7 +300,7 @@ func (x *player) restore(o *Office) {
 		w.violation(MeshRules, "%v", err)
 		return
 	}
-	if alone != nil { // what it forgot only the other one has
+	if alone != nil { // only the other office has what this one has lost
 		x.mustPromote(alone)
 	}
 	w.checked(MeshRules, 1)
@@ -313,14 +310,14 @@ func (x *player) restore(o *Office) {
 		w.violation(MeshRules, "%s never detected that its disk was rolled back", o.Name)
 	}
 	w.within(time.Minute, func() bool { return o.has("mesh.frozen") || w.whole() })
-	if others := w.belonging(); o.has("mesh.frozen") && len(others) == 2 { // it had the only vote when the image was made
+	if others := w.belonging(); o.has("mesh.frozen") && len(others) == 2 { // it was the only voter when the image was taken
 		other := others[0]
 		if other == o {
 			other = others[1]
 		}
 		x.mustPromote(other)
 	}
-	w.within(2*time.Minute, w.whole) // before anybody does the like to another
+	w.within(2*time.Minute, w.whole) // before another office suffers a similar fault
 }
 
 func (x *player) loseDisk(o *Office, away time.Duration) {
@@ -332,7 +329,7 @@ func (x *player) loseDisk(o *Office, away time.Duration) {
 	x.allowLateMail(o, 2*x.patience())
 	w.LoseDisk(o.Name)
 	time.Sleep(away)
-	if others := w.belonging(); len(others) == 1 { // it may have had the only vote
+	if others := w.belonging(); len(others) == 1 { // the lost office may have been the only voter
 		x.promote(others[0], time.Minute, o.Name)
 	}
 	if err := w.Replace(o.Name, x.patience()); err != nil {
@@ -344,8 +341,7 @@ func (x *player) loseDisk(o *Office, away time.Duration) {
 	x.lateMailAllowed[o.Name] = time.Now().Add(10 * time.Second)
 }
 
-// onlyVoter returns the other office of a mesh of two in which this one has the
-// only vote; nil in all others.
+// onlyVoter returns the other office if the mesh has two and o is the only voter, and nil otherwise.
 func (w *World) onlyVoter(o *Office) *Office {
 	offices := w.belonging()
 	if len(offices) != 2 {
@@ -356,7 +352,7 @@ func (w *World) onlyVoter(o *Office) *Office {
 		other = offices[1]
 	}
 	alone := false
-	w.within(time.Minute, func() bool { // it may be starting
+	w.within(time.Minute, func() bool { // it may still be starting
 		members := other.Status().Members
 		alone = slices.ContainsFunc(members, func(m apitypes.Member) bool { return m.Name == o.Name && m.Role != string(mesh.RoleMember) })
 		return len(members) == 2
@@ -367,7 +363,7 @@ func (w *World) onlyVoter(o *Office) *Office {
 	return other
 }
 
-// has reports whether an office's page shows a condition.
+// has reports whether an office's status includes a condition.
 func (o *Office) has(condition string) bool {
 	for _, c := range o.Status().Conditions {
 		if c.Name == condition {

@@ -21,25 +21,25 @@ var errNotUp = errors.New("the node is not running")
 // everybody is the group of all users.
 const everybody = "all@" + Domain
 
-// Ledger is what the observer knows from the clients' side: every attempt to
-// hand a message in, with the answer that the client read.
+// Ledger is the observer's record of the clients' side: every attempt to submit a message, with the reply that the
+// client read.
 type Ledger struct {
 	w *World
 
 	mu       sync.Mutex
 	attempts []*attempt
 	next     int
-	sizes    map[string]int // of the bodies that are not as long as the world's
-	arrived  int            // found by Check: in mailboxes,
-	lost     int            // and nowhere,
-	burnt    int            // and of the excused, those that are in no mailbox after a failover
-	faults   []trouble      // at gateways: what the outside took then may come to it again
+	sizes    map[string]int // body sizes that differ from the world's default
+	arrived  int            // deliveries that Check found in mailboxes
+	lost     int            // deliveries that Check found nowhere
+	burnt    int            // excused deliveries that are in no mailbox after a failover
+	faults   []trouble      // at gateways: mail that the external server accepted then may be sent again
 	views    map[viewKey]*inboxView
 	uids     map[string]map[imap.UID]sighting // by user: every UID that any office has shown
 	validity map[string]uint32
 	losses   []loss
-	renewed  map[string]bool        // offices whose UIDVALIDITY must be another, and a larger one, when it is read next
-	shown    map[string][]time.Time // by office: when a reader saw that its INBOX had so many messages
+	renewed  map[string]bool        // offices whose UIDVALIDITY must have increased when it is next read
+	shown    map[string][]time.Time // by office: when a reader first saw each message count of its INBOX
 
 	failovers []*failover
 	deletions map[delivery][]deletion
@@ -48,17 +48,17 @@ type Ledger struct {
 // attempt is one message to one recipient, as its client saw it.
 type attempt struct {
 	subject string
-	client  string // one sequence of messages, each sent after the answer to the one before
+	client  string // names a sequence of messages, each sent after the reply to the previous one
 	from    string
 	to      string
 	at      string // office
 	probe   bool
-	answer  int // final; 0: none was read
+	answer  int // final reply code; 0 if none was read
 	when    time.Time
-	after   time.Time // when the answer was read
+	after   time.Time // when the reply was read
 }
 
-// trouble is a time of which a node may have forgotten what it was told.
+// trouble is a period from which a node may have lost the replies that it received.
 type trouble struct {
 	at       netip.Addr
 	from, to time.Time
@@ -76,30 +76,30 @@ type Mail struct {
 	at    string
 	from  string
 	pause time.Duration
-	sizes []int  // of their bodies; of those behind it, and for 0, the world's
-	probe bool   // the observer's own: not counted as people's mail
-	name  string // what its messages are called, once To has begun
+	sizes []int  // body sizes; 0 or a missing entry means the world's default
+	probe bool   // sent by the observer; not counted as users' mail
+	name  string // prefix of the subjects; set by To
 
 	sequence string // names the messages that must stay in order; empty means name
 }
 
-// Send prepares n messages, one after the other: w.Send(200).From("hq").To("plzen").
+// Send prepares n consecutive messages, as in w.Send(200).From("hq").To("plzen").
 func (w *World) Send(n int) *Mail { return &Mail{w: w, n: n, from: "somebody@" + outsideDomain} }
 
-// From says at which office they are handed in, on port 25.
+// From selects the office that receives the messages on port 25.
 func (m *Mail) From(office string) *Mail { m.at = office; return m }
 
-// By lets the office's user send them, by submission.
+// By has the office's user send the messages through the submission port.
 func (m *Mail) By(office string) *Mail { m.at, m.from = office, office+"@"+Domain; return m }
 
-// Every pauses between two messages.
+// Every sets the pause between messages.
 func (m *Mail) Every(d time.Duration) *Mail { m.pause = d; return m }
 
-// Sized says how long their bodies are, one after the other.
+// Sized sets the body size of each message, in order.
 func (m *Mail) Sized(bytes ...int) *Mail { m.sizes = bytes; return m }
 
-// To sends the messages to these, each an office (its user), "all", or an
-// address outside, and returns how many were taken for all of them.
+// To sends the messages and returns how many were accepted for all recipients. A recipient is an office name (for its
+// user), "all", or an external address.
 func (m *Mail) To(to ...string) int {
 	var rcpts []string
 	for _, r := range to {
@@ -136,7 +136,7 @@ func (m *Mail) To(to ...string) int {
 			var err error
 			if s, err = m.w.smtp(m.at, port, user, password); err != nil {
 				time.Sleep(time.Second)
-				continue // a message that this client does not send now, it never sends
+				continue // this message is skipped, not retried
 			}
 			if m.w.hasReplicas && user != "" { // the new session may be passed on to the sender's new home
 				m.sequence = fmt.Sprint(name, "/", i)
@@ -161,7 +161,7 @@ func (m *Mail) To(to ...string) int {
 	return taken
 }
 
-// size is how long the body of a message is.
+// size returns the body size of a message.
 func (l *Ledger) size(subject string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -196,21 +196,21 @@ func (l *Ledger) answered(entries []*attempt, answers []int) (all bool) {
 	return all
 }
 
-// trouble notes that an office's node may have forgotten what it was told then.
+// trouble records a period from which an office's node may have lost the replies that it received.
 func (l *Ledger) trouble(o *Office, from, to time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.faults = append(l.faults, trouble{o.Addr, from, to})
 }
 
-// isTest reports whether a subject is one of our clients' (reports are not).
+// isTest reports whether a subject belongs to a test client's message rather than a delivery report.
 func isTest(subject string) bool {
 	var c, i int
 	n, err := fmt.Sscanf(subject, "c%d-%d", &c, &i)
 	return n == 2 && err == nil
 }
 
-// officeOf is the office whose user has this address; nil outside.
+// officeOf returns the office whose user has the address, or nil.
 func (w *World) officeOf(address string) *Office {
 	for _, o := range w.Offices {
 		if address == o.Name+"@"+Domain {
@@ -220,9 +220,8 @@ func (w *World) officeOf(address string) *Office {
 	return nil
 }
 
-// Check reads everything at quiet and checks that each accepted message had
-// exactly one outcome, each refused one none, and that order was kept where
-// nothing was deferred.
+// Check reads all INBOXes once the mesh is idle. It checks that each accepted message had exactly one outcome and each
+// rejected one none, and that order was preserved where nothing was deferred.
 func (l *Ledger) Check() {
 	w := l.w
 	boxes := map[string]*Box{}
@@ -247,7 +246,7 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Box) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	count, place := map[delivery]int{}, map[delivery]int{}
-	reports := map[delivery]int{} // failures that the sender was told of
+	reports := map[delivery]int{} // failures that were reported to the sender
 	for user, b := range boxes {
 		for i, x := range b.Letters {
 			if isTest(x.Subject) {
@@ -268,7 +267,7 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Box) {
 			}
 		}
 	}
-	expected := map[delivery][2]int{} // least and most copies
+	expected := map[delivery][2]int{} // minimum and maximum number of copies
 	for _, a := range l.attempts {
 		want := [2]int{0, 0}
 		switch {
@@ -301,7 +300,7 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Box) {
 			w.checked(RefusedIsNowhere, 1)
 		}
 		if o := w.officeOf(d.to); o != nil && w.Home(o.Name).apart.Load() {
-			continue // nobody looks into its mailboxes
+			continue // its mailboxes are not read
 		}
 		if !strings.HasSuffix(d.to, "@"+Domain) {
 			l.checkOutside(d, want, reports[d])
@@ -335,7 +334,7 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Box) {
 		}
 	}
 	l.keepDeliveries(count, place)
-	// Order: a client's messages to one recipient, as it had them accepted.
+	// A client's messages to one recipient must arrive in the order in which they were accepted.
 	maps.DeleteFunc(boxes, func(user string, _ *Box) bool { return !w.keepsOrder(w.officeOf(user).Name) })
 	last := map[[2]string]*attempt{}
 	for _, a := range l.attempts {
@@ -363,7 +362,7 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Box) {
 	}
 }
 
-// handedIn says where and when a message was handed in. Called with l.mu held.
+// handedIn describes where and when a message was submitted. The caller holds l.mu.
 func (l *Ledger) handedIn(subject string) string {
 	for _, a := range l.attempts {
 		if a.subject == subject {
@@ -373,8 +372,7 @@ func (l *Ledger) handedIn(subject string) string {
 	return "never submitted"
 }
 
-// keepDeliveries writes down how long each message took that a reader saw come.
-// Called with l.mu held.
+// keepDeliveries records the latency of each message that a reader saw arrive. The caller holds l.mu.
 func (l *Ledger) keepDeliveries(count, place map[delivery]int) {
 	for _, a := range l.attempts {
 		o := l.w.officeOf(a.to)
@@ -386,7 +384,7 @@ func (l *Ledger) keepDeliveries(count, place map[delivery]int) {
 	}
 }
 
-// checkOutside checks one recipient outside; want are the outcomes allowed.
+// checkOutside checks one external recipient. want is the minimum and maximum number of outcomes.
 func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 	w := l.w
 	took := w.Outside.takings(d)
@@ -406,7 +404,7 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 	if len(took) > 0 && want[1] == 0 {
 		w.violation(RefusedIsNowhere, "%s to %s was rejected but sent to the external server (%s)", d.subject, d.to, l.handedIn(d.subject))
 	}
-	// What a lost gateway had not told the end of is sent by another, or again.
+	// A message whose outcome a lost gateway had not reported may be sent again, also by another gateway.
 	if slices.ContainsFunc(took, func(t taking) bool {
 		return slices.ContainsFunc(l.losses, func(x loss) bool { return x.o.Addr == t.from && !t.at.Before(x.image) })
 	}) {
@@ -426,9 +424,8 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 	}
 }
 
-// twoGateways reports whether two gateways brought a message because one of them
-// ended before it had answered for it, or its origin before it had noted the
-// answer. Called with l.mu held.
+// twoGateways reports whether two gateways delivered a message because one of them stopped before it reported the
+// result, or the origin stopped before it recorded the result. The caller holds l.mu.
 func (l *Ledger) twoGateways(subject string, took []taking) bool {
 	if !slices.ContainsFunc(took, func(t taking) bool { return t.from != took[0].from }) {
 		return false
@@ -444,7 +441,7 @@ func (l *Ledger) twoGateways(subject string, took []taking) bool {
 	})
 }
 
-// deliveredBy says who brought a message to the outside, and when.
+// deliveredBy describes which offices delivered a message to the external server, and when.
 func (w *World) deliveredBy(took []taking) string {
 	var by []string
 	for _, t := range took {
@@ -457,7 +454,7 @@ func (w *World) deliveredBy(took []taking) string {
 	return strings.Join(by, ", ")
 }
 
-// Counts counts what was sent and what came of it, up to now.
+// Counts returns the numbers of messages sent so far and of their outcomes.
 func (l *Ledger) Counts() (m record.Mail) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

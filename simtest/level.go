@@ -9,49 +9,46 @@ import (
 	"time"
 )
 
-// level is what nodes have in hand that must come back to what it was before
-// the faults (invariant 8): it is counted outside of them.
+// level is the nodes' resource usage, measured from outside. It must return to its value from before the faults
+// (invariant 8).
 type level struct {
-	offices    []string       // that run and belong to the mesh
-	losses     int            // nodes that began anew
-	goroutines map[string]int // of the whole bubble, by who started them
-	quic       int            // ends of QUIC connections
+	offices    []string       // running members of the mesh
+	losses     int            // number of recorded data losses, after which nodes start afresh
+	goroutines map[string]int // in the whole synctest bubble, by creator
+	quic       int            // QUIC connection endpoints
 	conns      map[string]conns
-	files      map[string]int // of the log that are open
-	kept       map[string]int // files that the disk holds
+	files      map[string]int // open log files
+	kept       map[string]int // files on disk
 }
 
-// conns are an office's open TCP connections.
+// conns counts an office's open TCP connections.
 type conns struct {
 	dialled  int // by its node
-	accepted int // by its node, those of its control socket too
+	accepted int // by its node, including on the control socket
 }
 
 const (
-	// levelTime is until what ended has let go: a bulk connection idles for half a
-	// minute, a QUIC connection drains, memberlist's probes run out.
+	// levelTime is how long finished work may hold resources: a bulk connection idles for half a minute, a QUIC
+	// connection drains, and memberlist's probes time out.
 	levelTime = 2 * time.Minute
-	// levelSlack is how many goroutines an office may have more: a service that
-	// nobody had used before.
+	// levelSlack is how many extra goroutines an office may have, for services that were first used during the run.
 	levelSlack = 4
-	// quicEnds is how many ends of connections a pair may keep: two of each
-	// connection for control, for bulk and for mail clients, and as many more when both
-	// had dialled and a stream, Raft's for one, goes on in the one that is let end.
+	// quicEnds is how many connection endpoints a pair of offices may keep: two each for control, bulk and mail
+	// clients. That doubles if both offices dialed and a stream, such as Raft's, keeps the redundant connection open.
 	quicEnds = 12
-	// quicCosts is how many goroutines an end is, its streams included.
+	// quicCosts is the number of goroutines per endpoint, including its streams.
 	quicCosts = 8
-	// raftStreams is how many idle streams Raft keeps from one node to another
-	// (its pool in mesh/election): one for each exchange that once ran beside
-	// another, as they do when lines are slow. A leader has two more in use.
+	// raftStreams is how many idle streams Raft pools from one node to another (see mesh/election). The pool fills when
+	// exchanges overlap, as on slow lines. A leader has two more in use.
 	raftStreams = 3
 	raftEnd     = "github.com/hashicorp/raft.(*NetworkTransport).handleConn"
-	// carriedCosts is how many goroutines one of those is at a third node that
-	// carries it: it was opened while the line seemed cut.
+	// carriedCosts is the number of goroutines per Raft stream at a third node that relays it, because the stream was
+	// opened while the direct line seemed cut.
 	carriedCosts = 3
 	carriedEnd   = "posthouse/transport/link.(*Endpoint).carry.func2"
 )
 
-// level counts what all nodes have in hand now.
+// level measures the current resource usage of all nodes.
 func (w *World) level() level {
 	l := level{conns: map[string]conns{}, files: map[string]int{}, kept: map[string]int{}}
 	l.goroutines, l.quic = inBubble()
@@ -82,8 +79,8 @@ func (w *World) level() level {
 	return l
 }
 
-// checkLevel checks that the nodes came back to what they had in hand before
-// the faults, once no client of ours is there any more.
+// checkLevel checks, after all test clients have disconnected, that resource usage is back at its level from before the
+// faults.
 func (x *player) checkLevel() {
 	w := x.w
 	time.Sleep(levelTime)
@@ -93,7 +90,7 @@ func (x *player) checkLevel() {
 	w.checked(NothingIsLeft, 3)
 }
 
-// above says in what the level is above the one before.
+// above describes each way in which l exceeds before.
 func (l level) above(before level) (out []string) {
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	for _, n := range l.offices {
@@ -103,13 +100,12 @@ func (l level) above(before level) (out []string) {
 		if a, b := l.conns[n].accepted, before.conns[n].accepted; a > b {
 			say("%s has leaked incoming connections: %d open, %d before the faults", n, a, b)
 		}
-		// The log keeps a segment open to read once somebody has read in it, and
-		// the last one to write.
+		// The log keeps each segment open once it has been read, and the last one open for writing.
 		if a, b := l.files[n], l.kept[n]+1; a > b {
 			say("%s has %d files open, but only %d on disk", n, a, l.kept[n])
 		}
 	}
-	// Who came or went took its goroutines along.
+	// Goroutine counts are comparable only for the same set of offices.
 	if !slices.Equal(l.offices, before.offices) {
 		return out
 	}
@@ -128,7 +124,7 @@ func (l level) above(before level) (out []string) {
 	return out
 }
 
-// grown says of what there is more than before.
+// grown describes the counts that have increased.
 func grown(before, now map[string]int) string {
 	var more []string
 	for _, what := range slices.Sorted(maps.Keys(now)) {

@@ -9,43 +9,43 @@ import (
 	"github.com/quic-go/quic-go/testutils/simnet"
 )
 
-// line is what is wrong with one direction between two addresses.
+// line holds the faults of one direction between two addresses.
 type line struct {
 	cut   bool
 	loss  float64       // 0 to 1
-	extra time.Duration // on top of what the line takes anyway
+	extra time.Duration // added to the normal latency
 
-	twice, late, flipped float64 // shares of the packets that come twice, up to lateBy after others, with a wrong bit
-	mtu                  int     // longer ones are lost, bytes of UDP payload; 0: none is
+	twice, late, flipped float64 // shares of packets that are duplicated, delayed by up to lateBy, or have a flipped bit
+	mtu                  int     // packets with more bytes of UDP payload are dropped; 0 means no limit
 }
 
-// Quality is what a line between two offices is like on a good day. The zero
-// value is World.Latency, and as many bytes as anybody likes.
+// Quality describes the line between two offices in the absence of faults. The zero value means World.Latency and
+// unlimited bandwidth.
 type Quality struct {
 	Latency   time.Duration // one way
-	Jitter    time.Duration // up to so much more for each packet; packets keep their order
-	Bandwidth int64         // bits a second, each way; 0: no limit
-	Loss      float64       // share of the packets that get lost, 0 to 1
+	Jitter    time.Duration // maximum random extra delay per packet; packets stay in order
+	Bandwidth int64         // bits per second, each way; 0 means no limit
+	Loss      float64       // share of packets that are lost, 0 to 1
 }
 
-// quality is one direction of a line with what is in it now.
+// quality is one direction of a line, with its current state.
 type quality struct {
 	Quality
 	pipe
-	last time.Time // when the packet given to it last arrives
+	last time.Time // arrival time of the most recent packet
 	sent int64     // bytes so far, with IP and UDP headers
 }
 
-// pipe is what is narrow about a line: one packet leaves it after the other.
+// pipe is the bottleneck of a line, which transmits one packet at a time.
 type pipe struct {
-	bandwidth int64     // bits a second; 0: no limit
-	free      time.Time // when the last packet given to it has left
+	bandwidth int64     // bits per second; 0 means no limit
+	free      time.Time // when the most recent packet has been transmitted
 }
 
-// full reports whether a packet that comes at some time is lost.
+// full reports whether a packet that arrives at the given time is dropped.
 func (p *pipe) full(at time.Time) bool { return p.bandwidth > 0 && p.free.Sub(at) > lineBuffer }
 
-// pass takes a packet of so many bytes at some time and returns when all of it has left.
+// pass queues a packet at the given time and returns when its transmission ends.
 func (p *pipe) pass(at time.Time, bytes int) time.Time {
 	if p.bandwidth == 0 {
 		return at
@@ -57,22 +57,22 @@ func (p *pipe) pass(at time.Time, bytes int) time.Time {
 	return p.free
 }
 
-// headers are IP's and UDP's on each packet, bytes.
+// headers is the size of the IP and UDP headers, in bytes.
 const headers = 28
 
-// uplink is an office's own line to the world, with what is in it now.
+// uplink is the state of an office's Internet connection.
 type uplink struct {
-	up, down pipe // each of the same bandwidth
+	up, down pipe // with equal bandwidth
 }
 
-// lineBuffer is how long a packet waits at most before a narrow line; what
-// comes then is lost, as in a router whose queue is full.
+// lineBuffer is the longest queueing delay at a bottleneck. Further packets are dropped, as in a router with a full
+// queue.
 const lineBuffer = 300 * time.Millisecond
 
-// lateBy is how much later a packet comes that others overtake.
+// lateBy is the maximum extra delay of a reordered packet.
 const lateBy = 500 * time.Millisecond
 
-// SetLine says what the line between two offices is like, both ways.
+// SetLine sets the quality of the line between two offices, in both directions.
 func (w *World) SetLine(a, b string, q Quality) {
 	x, y := w.Office(a).Addr, w.Office(b).Addr
 	w.mu.Lock()
@@ -82,11 +82,10 @@ func (w *World) SetLine(a, b string, q Quality) {
 	}
 }
 
-// SetUplink gives an office one line to the world, of so many bits a second each
-// way, which all that it sends to other nodes shares, and all that it gets from
-// them. It lies before the lines to the single offices (SetLine), and has their
-// buffer at either end. Simulated TCP takes nothing of it: mail from and to the
-// outside and the people in the office. Say so before the office starts.
+// SetUplink limits an office's Internet connection to bandwidth bits per second each way, shared by its traffic with
+// all other nodes. It is in series with the lines to individual offices (SetLine), and has the same buffer at both
+// ends. Simulated TCP, which carries external mail and local clients, does not use it. Call it before the office
+// starts.
 func (w *World) SetUplink(office string, bandwidth int64) {
 	w.note("%s: the Internet connection is limited to %d kbit/s", office, bandwidth/1000)
 	a := w.Office(office).Addr
@@ -95,8 +94,7 @@ func (w *World) SetUplink(office string, bandwidth int64) {
 	w.uplinks[a] = &uplink{up: pipe{bandwidth: bandwidth}, down: pipe{bandwidth: bandwidth}}
 }
 
-// downlink is the far end of an office's uplink: packets come there as on any
-// line, and wait for their turn to come in.
+// downlink is the provider's end of an office's uplink, where incoming packets queue.
 type downlink struct {
 	w    *World
 	link *uplink
@@ -113,16 +111,16 @@ func (l *downlink) RecvPacket(p simnet.Packet) {
 	}
 }
 
-// delay is how long a packet takes from the far end to the office. simnet asks
-// once for each packet, in the order in which they came there.
+// delay returns how long a packet takes from the provider's end to the office. simnet calls it once per packet, in
+// arrival order.
 func (l *downlink) delay(p simnet.Packet) time.Duration {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
 	return time.Until(l.link.down.pass(time.Now(), len(p.Data)))
 }
 
-// connect connects a UDP port of an office's machine to the network: its socket, a function
-// to call once it may get packets, and one that ends it all.
+// connect attaches a UDP port of an office's machine to the network. It returns the socket, a function that lets
+// packets in, and a function that detaches it.
 func (o *Office) connect(port int) (socket *simnet.SimConn, open, end func()) {
 	w, addr := o.w, &net.UDPAddr{IP: o.Addr.AsSlice(), Port: port}
 	w.mu.Lock()
@@ -146,14 +144,14 @@ func (o *Office) connect(port int) (socket *simnet.SimConn, open, end func()) {
 	return socket, gate.open, func() { far.Close(); near.Close() }
 }
 
-// freePort opens a UDP port of the office's machine that nothing has used before.
+// freePort opens a previously unused UDP port on the office's machine.
 func (o *Office) freePort() net.PacketConn {
 	socket, open, end := o.connect(meshPort + int(o.ports.Add(1)))
 	open()
 	return &port{socket, end}
 }
 
-// port is a socket that takes its line down with it.
+// port is a socket that detaches from the network when it is closed.
 type port struct {
 	*simnet.SimConn
 	end func()
@@ -166,8 +164,8 @@ func (p *port) Close() error {
 	return err
 }
 
-// SendPacket implements simnet.Router: cut lines lose everything, lossy ones a
-// share, narrow ones what does not fit.
+// SendPacket implements simnet.Router. A cut line drops all packets, a lossy one a share, and a narrow one those that
+// overflow its buffer.
 func (w *World) SendPacket(p simnet.Packet) error {
 	from := udpAddr(p.From)
 	if !w.translate(&p) {
@@ -190,19 +188,19 @@ func (w *World) SendPacket(p simnet.Packet) error {
 	if lost {
 		return nil
 	}
-	if twice { // the first of the two is as it was sent
+	if twice { // the first copy is never corrupted
 		w.PerfectRouter.SendPacket(simnet.Packet{To: p.To, From: p.From, Data: slices.Clone(p.Data)})
 	}
 	if flipped && len(p.Data) > 0 {
 		p.Data = slices.Clone(p.Data)
 		p.Data[bit/8] ^= 1 << (bit % 8)
 	}
-	w.PerfectRouter.SendPacket(p) // nobody there: lost, as on a real network
+	w.PerfectRouter.SendPacket(p) // dropped if there is no receiver, as on a real network
 	return nil
 }
 
-// gate is the network as a new endpoint meets it: packets for it pass once it is
-// open, since simnet makes an endpoint known before it can take one.
+// gate is the router of a new endpoint. It delivers packets only after open, because simnet registers an endpoint
+// before it can receive.
 type gate struct {
 	*World
 	addr net.Addr
@@ -214,8 +212,7 @@ func (g *gate) AddNode(addr net.Addr, node simnet.PacketReceiver) { g.addr, g.no
 
 func (g *gate) open() { g.World.AddNode(g.addr, g.node) }
 
-// latency is what a packet's line takes. simnet asks once for each packet, in
-// the order in which they were sent.
+// latency returns a packet's transit time. simnet calls it once per packet, in sending order.
 func (w *World) latency(p simnet.Packet) time.Duration {
 	way := [2]netip.Addr{udpAddr(p.From), udpAddr(p.To)}
 	w.mu.Lock()

@@ -8,31 +8,30 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// loss is what an office's machine lost at one moment, or may have: a disk that
-// is gone, an old image of it, a node that was put out of the mesh. The
-// invariants leave out what such a node held.
+// loss records that an office lost data, or may have, because its disk was destroyed or rolled back or the node was
+// revoked. The invariants exempt what that node held.
 type loss struct {
 	o       *Office
-	image   time.Time // what was there at that time is there again; zero: nothing is
+	image   time.Time // time of the restored image; zero if everything was lost
 	at      time.Time
-	emptied time.Time       // when nothing was seen to wait there last
-	kept    map[string]bool // subjects that stand in its INBOX again
+	emptied time.Time       // when its queues were last seen empty
+	kept    map[string]bool // subjects that are in the restored INBOX
 }
 
-// noteLoss notes a loss. kept are subjects of which its INBOX still has a copy.
+// noteLoss records a loss. kept holds the subjects that the office's INBOX still has.
 func (l *Ledger) noteLoss(o *Office, image time.Time, kept map[string]bool) {
 	l.noteOfficeLost(o, image, kept)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.views, viewKey{o.Name, o.Name}) // other UIDs from now on
+	delete(l.views, viewKey{o.Name, o.Name}) // UIDs are assigned afresh
 	delete(l.uids, o.Name)
 	l.renewed[o.Name] = true
 	delete(l.shown, o.Name)
 }
 
-// noteOfficeLost is loses for an office whose mailboxes nobody reads any more.
+// noteOfficeLost is like noteLoss for an office whose mailboxes are no longer read.
 func (l *Ledger) noteOfficeLost(o *Office, image time.Time, kept map[string]bool) {
-	l.w.defers(o.Name) // what waits for it is routed anew
+	l.w.defers(o.Name) // mail queued for it is rerouted
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.losses = append(l.losses, loss{o: o, image: image, at: time.Now(), emptied: time.Unix(0, o.emptySince.Load()), kept: kept})
@@ -45,8 +44,7 @@ func (l *Ledger) restoredGateway() bool {
 	return slices.ContainsFunc(l.losses, func(x loss) bool { return x.o.gateway && !x.image.IsZero() })
 }
 
-// lostSince reports whether an office lost its disk, or some of it, after a time.
-// Called with l.mu held.
+// lostSince reports whether an office lost all or part of its disk after t. The caller holds l.mu.
 func (l *Ledger) lostSince(o *Office, t time.Time) bool {
 	for _, x := range l.losses {
 		if x.o == o && !t.After(x.at) {
@@ -56,9 +54,8 @@ func (l *Ledger) lostSince(o *Office, t time.Time) bool {
 	return false
 }
 
-// excused reports whether a message that was accepted may have no outcome for a
-// recipient: some node that may have held it, or its copy, lost it. Called with
-// l.mu held.
+// excused reports whether an accepted message may have no outcome for a recipient, because a node that may have held it
+// or the delivered copy lost data. The caller holds l.mu.
 func (l *Ledger) excused(a *attempt, r string) bool {
 	o, outside := l.w.Office(a.at), !strings.HasSuffix(r, "@"+Domain)
 	if o.lost.Load() && a.when.UnixNano() > o.emptySince.Load()-int64(time.Second) {
@@ -68,30 +65,30 @@ func (l *Ledger) excused(a *attempt, r string) bool {
 		if a.when.After(x.at) {
 			continue
 		}
-		held := x.emptied // what came later may have waited there
+		held := x.emptied // later mail may have been queued there
 		if held.Before(x.image) {
 			held = x.image
 		}
 		user, failover := x.o.Name+"@"+Domain, l.lastFailover(r, x.o)
 		switch {
-		case failover == nil && r == user && !x.kept[a.subject]: // the copy
+		case failover == nil && r == user && !x.kept[a.subject]: // the delivered copy was lost
 			return true
-		case failover != nil && x.o == o && a.after.After(failover.asOf): // its own last seconds
+		case failover != nil && x.o == o && a.after.After(failover.asOf): // accepted too recently to be in the replica
 			return true
 		case x.o == o && a.when.After(held.Add(-time.Second)):
 			return true
-		case outside && (x.o == o || x.o.gateway) && !x.image.IsZero(): // held for a person
+		case outside && (x.o == o || x.o.gateway) && !x.image.IsZero(): // held for an administrator's decision
 			return true
-		case outside && x.o.gateway: // in its custody
+		case outside && x.o.gateway: // in the gateway's custody
 			return true
-		case outside && a.from == user: // the report
+		case outside && a.from == user: // the delivery report was lost
 			return true
 		}
 	}
 	return false
 }
 
-// waiting counts the recipients that wait at a node.
+// waiting returns the number of recipients queued at a node.
 func waiting(s apitypes.Status) int {
 	n := s.QueuedExternal + s.QueuedOnHold
 	for _, m := range s.Members {
@@ -100,12 +97,12 @@ func waiting(s apitypes.Status) int {
 	return n
 }
 
-// waits notes how much waits at an office's node now.
+// waits records the current time if the office's queues are empty.
 func (o *Office) waits(s apitypes.Status) {
-	if len(s.Members) == 0 { // it starts still, and does not know
+	if len(s.Members) == 0 { // the node is still starting and does not know its queues
 		return
 	}
-	if waiting(s) == 0 && !o.lost.Load() && !o.apart.Load() { // who was put out shows no others to wait for
+	if waiting(s) == 0 && !o.lost.Load() && !o.apart.Load() { // a revoked node does not list its queues for other offices
 		o.emptySince.Store(time.Now().UnixNano())
 	}
 }

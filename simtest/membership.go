@@ -15,7 +15,7 @@ import (
 	"posthouse/simtest/record"
 )
 
-// Burn takes an office's power and everything that it kept, for ever.
+// Burn permanently destroys an office and all its data.
 func (w *World) Burn(office string) {
 	o := w.Office(office)
 	o.PowerCut(simfs.LoseAll, DropView)
@@ -26,8 +26,8 @@ func (w *World) Burn(office string) {
 	o.burnt.Store(true)
 }
 
-// Revoke puts an office's node out of the mesh, by an admin at another one that
-// can; the node goes on running. It returns who then knew at once.
+// Revoke revokes an office's node at the first other office where that succeeds. The node keeps running. Revoke returns
+// the offices that could learn of it immediately.
 func (w *World) Revoke(office string) (knew []string, err error) {
 	o := w.Office(office)
 	err = fmt.Errorf("no office is available to revoke %s", office)
@@ -36,13 +36,13 @@ func (w *World) Revoke(office string) (knew []string, err error) {
 		if by == o || p == nil {
 			continue
 		}
-		o.lost.Store(true) // it may hear of it before this is answered
+		o.lost.Store(true) // it may learn of the revocation before the reply arrives
 		ctx, cancel := context.WithTimeout(Ctx(), 20*time.Second)
 		err = api.RevokeNode.Do(ctx, p.api, office)
 		cancel()
 		if s := by.Status(); err != nil && s.Master != "" &&
 			!slices.ContainsFunc(s.Members, func(m apitypes.Member) bool { return m.Name == office }) {
-			err = nil // it was carried out, and the answer was too late
+			err = nil // it succeeded, but the reply timed out
 		}
 		if err != nil {
 			o.lost.Store(false)
@@ -60,8 +60,8 @@ func (w *World) Revoke(office string) (knew []string, err error) {
 	return nil, err
 }
 
-// Join lets an office that was apart join with a token, at another office's
-// door, and gives it its user. It waits for as long as the limit.
+// Join joins an office to the mesh with a token, through the office at, and creates its user. Each step may take up to
+// limit.
 func (w *World) Join(office, at string, limit time.Duration) error {
 	o := w.Office(office)
 	o.Start()
@@ -107,8 +107,8 @@ func (w *World) Join(office, at string, limit time.Duration) error {
 	return nil
 }
 
-// catchUp lets an office's admin type the join that a condition names, where the
-// office has no master because it does not know the one that there is.
+// catchUp runs the "posthouse join" command that an office's condition recommends when the office does not recognize
+// the current master.
 func (w *World) catchUp(o *Office) bool {
 	for _, c := range o.Status().Conditions {
 		_, host, says := strings.Cut(c.NextStep, "posthouse join ")
@@ -122,9 +122,8 @@ func (w *World) catchUp(o *Office) bool {
 	return false
 }
 
-// renewToken lets the admin of an office that joins at a door ask for another
-// token when the mesh says that its own is no good: the clock of who leads now may
-// be a day ahead of that of who led when it was made.
+// renewToken retries a join with a new token if the mesh has rejected the old one. The current master's clock may be a
+// day ahead of that of the master that issued it.
 func (w *World) renewToken(o, door *Office) {
 	if !o.has("join.token") {
 		return
@@ -142,8 +141,7 @@ func (w *World) renewToken(o, door *Office) {
 	time.Sleep(5 * time.Second)
 }
 
-// Promote lets an office take the lead without a majority. Those named in forget
-// do not come back.
+// Promote makes an office the master without a majority. The offices in forget never return.
 func (w *World) Promote(office string, forget ...string) error {
 	p := w.Office(office).process()
 	if p == nil {
@@ -162,19 +160,18 @@ func (w *World) Promote(office string, forget ...string) error {
 	return nil
 }
 
-// revokedOffice is a node that was revoked, and how it was shortly after.
+// revokedOffice is a revoked node and its state shortly after the revocation.
 type revokedOffice struct {
 	o    *Office
 	at   time.Time
-	knew []string // the offices that heard of it at once
-	hash string   // of its domain state, once all had time to hear of it
+	knew []string // the offices that could learn of it immediately
+	hash string   // of its domain state, after revocationDelay
 }
 
-// revocationDelay is how long after a revocation a node that can be reached may still
-// talk with the revoked one.
+// revocationDelay is how long after a revocation a reachable node may still communicate with the revoked one.
 const revocationDelay = 10 * time.Second
 
-// shownFor is how long a way through a third is shown after its last use.
+// shownFor is how long the status shows a path through a third office after its last use.
 const shownFor = time.Minute
 
 func (x *player) join(o *Office, at ...string) {
@@ -213,8 +210,7 @@ func (x *player) revoke(o *Office) {
 	x.revoked = append(x.revoked, u)
 }
 
-// promote has an office's admin wait until nobody else leads, for so long, and take
-// the lead then, as the page says.
+// promote waits up to patience until no other office is the master, and then promotes o, as the admin console advises.
 func (x *player) promote(o *Office, patience time.Duration, forget ...string) (done bool) {
 	_, done = x.w.within(patience, func() bool {
 		s := o.Status()
@@ -223,14 +219,14 @@ func (x *player) promote(o *Office, patience time.Duration, forget ...string) (d
 	return done
 }
 
-// mustPromote is promote where nothing else helps.
+// mustPromote is like promote but reports a violation if it fails.
 func (x *player) mustPromote(o *Office, forget ...string) {
 	if !x.promote(o, x.r.Plan.Length+5*time.Minute, forget...) {
 		x.w.violation(MeshRules, "%s could not be promoted", o.Name)
 	}
 }
 
-// checkLineage checks that all follow who was promoted.
+// checkLineage checks that all offices follow the promoted one.
 func (x *player) checkLineage() {
 	want := x.w.promoted.Load()
 	if want == 0 {
@@ -244,8 +240,8 @@ func (x *player) checkLineage() {
 	}
 }
 
-// checkOuts checks that revoked nodes got nothing: nobody lists them, their copy
-// of the domain state stood still, and no mail reached them.
+// checkOuts checks that revoked nodes were cut off: no office lists them, their domain state stopped changing, and no
+// mail reached them.
 func (x *player) checkOuts() {
 	w := x.w
 	for _, u := range x.revoked {
@@ -295,17 +291,17 @@ func (x *player) checkOuts() {
 	}
 }
 
-// detourTime is how long after a line was cut, or an address changed, both ends must show the way around.
+// detourTime is how long after a line cut or an address change both ends must report a path through a third office.
 const detourTime = time.Minute
 
-// detours checks that two offices whose line is cut, and that a third reaches
-// both of, go through it. since is when that became so, kept from look to look.
+// detours checks that two offices with a cut line communicate through a third one that reaches both. since records when
+// each such situation began, and is kept between calls.
 func (x *player) detours(since map[[2]string]time.Time) {
 	w := x.w
 	open := func(a, b *Office) bool {
 		return w.lines[[2]netip.Addr{a.Addr, b.Addr}] == line{} && w.lines[[2]netip.Addr{b.Addr, a.Addr}] == line{}
 	}
-	var offices []*Office // asked before w.mu is taken: an office's own lock comes first
+	var offices []*Office // collected before taking w.mu, because an office's lock comes first
 	for _, o := range w.belonging() {
 		if o.settled() {
 			offices = append(offices, o)
@@ -342,7 +338,7 @@ func (x *player) detours(since map[[2]string]time.Time) {
 	}
 }
 
-// settled reports whether the office's node has run for a while.
+// settled reports whether the office's node has run for longer than detourTime.
 func (o *Office) settled() bool {
 	p := o.process()
 	return p != nil && time.Since(p.began) > detourTime

@@ -5,27 +5,25 @@ import (
 	"time"
 )
 
-// memory is what the observer knows of an office's disk, to tell which answers
-// of the outside the node could not note before it ended: SMTP has no cure for
-// those, they are given again. A gateway stops sending when its disk is full or
-// its log has failed, so only what was under way then is excused.
+// memory is the observer's record of an office's disk faults. It determines which replies of the external server the
+// node could not record before it stopped. SMTP cannot prevent those messages from being sent again. A gateway stops
+// sending when its disk is full or its log has failed, so only transactions in progress then are excused.
 type memory struct {
 	mu      sync.Mutex
-	full    time.Time // since when; zero: never
-	room    time.Time // since when again; before full: it is full
-	failed  time.Time // a write or sync failed last
+	full    time.Time // when the disk became full; zero if never
+	room    time.Time // when space was freed; if earlier than full, the disk is still full
+	failed  time.Time // when a write or sync last failed
 	sync    time.Duration
-	quicker time.Time // until when a slow disk still has a backlog
+	quicker time.Time // until when a formerly slow disk still has a backlog
 }
 
 const (
-	// recordTime is from the outside's answer until its record is on disk, on a
-	// disk in order: the answer travels, and a client's transaction ends.
+	// recordTime is the time from the external server's reply until it is recorded on a healthy disk, including the
+	// reply's transit and the end of the client's transaction.
 	recordTime = 5 * time.Second
-	// transactionTime bounds what was handed to a connection when the disk became
-	// full, or failed.
+	// transactionTime limits the transactions that were in progress when the disk filled up or failed.
 	transactionTime = 10 * time.Second
-	// repeatTime is from new room until what was refused is recorded.
+	// repeatTime is the time from space being freed until the failed records are written.
 	repeatTime = 5 * time.Second
 )
 
@@ -51,8 +49,8 @@ func (m *memory) slowed(d time.Duration) {
 	m.sync, m.quicker = d, time.Time{}
 }
 
-// noteLostMemory notes that the office's node ended, from a moment on until now: which
-// answers of the outside it may have forgotten.
+// noteLostMemory records which replies of the external server a node may have lost, given that it was stopping from the
+// time from until now.
 func (o *Office) noteLostMemory(from time.Time) {
 	m, now, l := &o.memory, time.Now(), o.w.ledger
 	m.mu.Lock()

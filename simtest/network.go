@@ -55,12 +55,12 @@ func (s *served) Close() error {
 	return s.Conn.Close()
 }
 
-// conn is the dialling end of a TCP connection that the world can break.
+// conn is the dialing end of a TCP connection that the world can break.
 type conn struct {
 	*bufpipe.Conn
 	w        *World
 	from, to netip.Addr
-	node     bool // a node's, not a client's
+	node     bool // opened by a node rather than a client
 }
 
 func (c *conn) Close() error {
@@ -70,8 +70,7 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// breakConns breaks the TCP connections that f names, at both ends. f is called
-// with w.mu held.
+// breakConns breaks both ends of the TCP connections that f selects. f is called with w.mu held.
 func (w *World) breakConns(f func(from, to netip.Addr) bool) {
 	w.mu.Lock()
 	var gone []*conn
@@ -108,7 +107,7 @@ func (w *World) listen(address string) (net.Listener, error) {
 	})}, nil
 }
 
-// unlisten takes away an address's ports, as a machine that loses power does.
+// unlisten closes all listeners of a machine, as a power cut does.
 func (w *World) unlisten(a netip.Addr, socket string) {
 	w.mu.Lock()
 	var gone []*bufpipe.Listener
@@ -124,13 +123,13 @@ func (w *World) unlisten(a netip.Addr, socket string) {
 	}
 }
 
-// nodePort is from where nodes dial; clients that sit in an office have others.
+// nodePort is the source port of nodes. Clients in an office use others.
 const nodePort = 40000
 
 var errRefused = errors.New("connection refused")
 
-// dial connects to a port that somebody listens on. A cut line lets nobody
-// through; people sit in their office, so their lines are not cut.
+// dial connects to a listener. On a cut line it blocks until ctx ends. Users are inside their office, so cuts do not
+// affect them.
 func (w *World) dial(ctx context.Context, from netip.AddrPort, address string) (net.Conn, error) {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -161,7 +160,7 @@ func (w *World) dial(ctx context.Context, from netip.AddrPort, address string) (
 	return c, nil
 }
 
-// pushServices are those that the world has at the moment.
+// pushServices forwards requests to the world's current push services.
 type pushServices struct{ w *World }
 
 func (p pushServices) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -174,10 +173,9 @@ func (p pushServices) RoundTrip(r *http.Request) (*http.Response, error) {
 	return services.RoundTrip(r)
 }
 
-// names is the world's DNS as one office sees it: the offices' hosts and the outside's mail
-// exchanger, which an office without the Internet does not find. Each machine has a search
-// list that leads to a wildcard: mail for any domain that is asked for without its final dot
-// goes to the outside.
+// names is the simulated DNS as one office sees it. It has the offices' hosts and the external mail exchanger, which an
+// office without Internet access cannot resolve. Each machine has a search list that leads to a wildcard, so an MX
+// query without a trailing dot always returns the external mail exchanger.
 type names struct {
 	w    *World
 	from netip.Addr

@@ -37,36 +37,35 @@ type Office struct {
 	Addr netip.Addr
 	cfg  *config.Config
 
-	// What is on its machine. Only the driver of the scenario touches these,
-	// and only while no process runs.
-	diskFS atomic.Pointer[simfs.FS] // a power cut puts another in its place
+	// The machine's storage. Only the scenario's driver touches these fields, and only while no process runs.
+	diskFS atomic.Pointer[simfs.FS] // replaced after a power cut
 	view   *kv.Memory
 	votes  *election.MemStorage
-	// votesOnDisk has the election keep its files as real nodes do.
+	// votesOnDisk makes the election use files, as real nodes do.
 	votesOnDisk bool
 	seed        uint64
 	logs        *ring
 
-	failSync   atomic.Int32 // the next sync fails: 1 what it was to write is lost, 2 it is there
-	crashAt    atomic.Int64 // operations until the disk stops; 0: never
-	crash      func()       // what follows then
-	stopped    atomic.Bool  // the disk has stopped by itself
-	syncTime   atomic.Int64 // a time.Duration: what each sync takes
-	expected   atomic.Bool  // the process may end by itself: its disk failed
+	failSync   atomic.Int32 // the next sync fails: 1 loses its data, 2 writes it
+	crashAt    atomic.Int64 // disk operations until a crash; 0 means never
+	crash      func()       // called after that crash
+	stopped    atomic.Bool  // the disk has crashed because of crashAt
+	syncTime   atomic.Int64 // a time.Duration: how long each sync takes
+	expected   atomic.Bool  // the process may exit on its own, as after a disk failure
 	full       atomic.Bool
-	apart      atomic.Bool // not a member: has not joined yet, is burnt or revoked
+	apart      atomic.Bool // not a member: not yet joined, destroyed or revoked
 	burnt      atomic.Bool
-	ports      atomic.Int32 // UDP ports that were opened beside the mesh port
-	lost       atomic.Bool  // burnt or revoked
-	emptySince atomic.Int64 // when nothing was seen to wait here last, Unix nanoseconds
+	ports      atomic.Int32 // number of UDP ports opened besides the mesh port
+	lost       atomic.Bool  // destroyed or revoked
+	emptySince atomic.Int64 // when its queues were last seen empty, in Unix nanoseconds
 	memory     memory
 
-	machineLock chan struct{} // held by whoever starts the node, or works on its disk
+	machineLock chan struct{} // held while starting the node or working on its disk
 	inboxLock   chan struct{} // held while the user's INBOX is read and checked, so that no older state is checked after a newer one
-	kept        *image        // of its disk; nil: none
-	clock       atomic.Int64  // how far its wall clock is off
+	kept        *image        // the saved disk image, or nil
+	clock       atomic.Int64  // offset of its wall clock
 	rolledBack  atomic.Bool   // it was restored from an image
-	gateway     bool          // may send mail to the outside by itself
+	gateway     bool          // may send mail directly to the external server
 
 	userHome        atomic.Pointer[Office]   // hosts the office's user after a failover; nil means this office
 	pendingFailover atomic.Pointer[failover] // of the office's user; nil if none is expected
@@ -75,12 +74,12 @@ type Office struct {
 	isDrained       atomic.Bool              // the office has confirmed its maintenance, and no resume was attempted
 
 	mu      sync.Mutex              // guards run, exiting and again
-	again   *appliance.RestartError // what the next life goes on with; nil: nothing
-	run     *process                // nil: down
-	exiting []*process              // killed, perhaps not gone yet
+	again   *appliance.RestartError // passed to the next process, or nil
+	run     *process                // nil if the node is down
+	exiting []*process              // killed but possibly still running
 }
 
-// process is one life of a node.
+// process is one run of a node.
 type process struct {
 	o      *Office
 	node   *appliance.Node
@@ -89,7 +88,7 @@ type process struct {
 	socket *simnet.SimConn
 	began  time.Time
 	dead   atomic.Bool
-	gone   chan struct{} // closed when nothing of it runs any more
+	gone   chan struct{} // closed when the process has exited completely
 	err    error
 }
 
@@ -102,7 +101,7 @@ func newOffice(w *World, name string, addr netip.Addr, cfg *config.Config) *Offi
 	return o
 }
 
-// setDisk puts a disk in, with the hook through which a scenario breaks it.
+// setDisk installs a disk, with the hook through which a scenario injects faults.
 func (o *Office) setDisk(d *simfs.FS) {
 	d.SyncTime = time.Duration(o.syncTime.Load())
 	d.Hook = func(op simfs.Op) simfs.Fault {
@@ -136,8 +135,7 @@ func (o *Office) process() *process {
 	return o.run
 }
 
-// Start starts an office's node; it returns at once. What is left of the life
-// before is waited for.
+// Start waits for earlier processes to exit and starts the office's node. It does not wait for the node to be ready.
 func (o *Office) Start() {
 	o.w.tb.Helper()
 	unlock := o.lock()
@@ -145,11 +143,11 @@ func (o *Office) Start() {
 	o.start()
 }
 
-// start is Start for who holds the office's hands.
+// start is Start for a caller that holds machineLock.
 func (o *Office) start() {
 	o.waitExited()
 	o.mu.Lock()
-	if o.run != nil || o.burnt.Load() || o.w.closing.Load() { // its power may fail while it is stopped for good
+	if o.run != nil || o.burnt.Load() || o.w.closing.Load() { // a scheduled restart may coincide with the final stop
 		o.mu.Unlock()
 		return
 	}
@@ -224,8 +222,7 @@ func (o *Office) start() {
 	}()
 }
 
-// The disk as statfs(2) shows it: small, and with the floor that a node of real
-// size has in proportion.
+// The disk as statfs(2) reports it: small, with a free-space floor in proportion to that of a real node.
 const (
 	diskSize  = 1 << 30
 	diskFloor = 64 << 10
@@ -244,11 +241,11 @@ func (o *Office) viewOptions() kv.Options {
 
 var errDead = errors.New("the node lost power")
 
-// errSignal ends a node as signal.NotifyContext does: it is no context.Canceled.
+// errSignal is the cancellation cause of a stop. As with signal.NotifyContext, it is not context.Canceled.
 var errSignal = errors.New("terminated signal received")
 
-// ended is what follows when a node ends though nobody asked it to: allowed
-// only after its disk failed, and then its machine still has its page cache.
+// ended handles a node that has exited on its own, which is a violation unless its disk failed or it requested a
+// restart. The machine keeps its page cache.
 func (o *Office) ended(p *process) {
 	o.w.note("%s exited on its own: %v", o.Name, p.err)
 	o.keepState(record.Off)
@@ -276,7 +273,7 @@ func (o *Office) ended(p *process) {
 	})
 }
 
-// waitExited waits until nothing of earlier lives runs.
+// waitExited waits until all earlier processes have exited.
 func (o *Office) waitExited() {
 	for {
 		o.mu.Lock()
@@ -293,8 +290,8 @@ func (o *Office) waitExited() {
 	}
 }
 
-// take ends the office's present life and returns it; nil when it is down. done
-// is to be called when the machine may be used by the next one.
+// take detaches and returns the office's current process, or nil if it is down. Call done when the next process may use
+// the machine.
 func (o *Office) take() (p *process, done func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -308,8 +305,8 @@ func (o *Office) take() (p *process, done func()) {
 	return p, func() { close(grave.gone) }
 }
 
-// A clean stop ends what is under way, writes down where it stands and seals
-// the log: it may take stopTime, and stopSyncs syncs of a slow disk.
+// A clean stop finishes the work in progress, saves its position and seals the log. It may take stopTime plus stopSyncs
+// syncs.
 const (
 	stopTime  = 10 * time.Second
 	stopSyncs = 7
@@ -346,26 +343,25 @@ func (o *Office) Stop() {
 	}
 }
 
-// Kill ends the node as a power cut does; some of what was not synced is lost.
+// Kill cuts the node's power, losing a random part of the unsynced data.
 func (o *Office) Kill() { o.PowerCut(simfs.Random, KeepView) }
 
-// View says what a power cut does to the view.
+// View selects the effect of a power cut on the mailbox view.
 type View int
 
-// What a power cut does to the view.
+// The values of View.
 const (
-	KeepView   View = iota // as far as it was committed
-	DropView               // gone
-	RewindView             // as it was some commits ago
+	KeepView   View = iota // keep everything that was committed
+	DropView               // lose the whole view
+	RewindView             // lose the most recent commits
 )
 
 func (v View) String() string {
 	return [...]string{"mailbox view intact", "mailbox view lost", "mailbox view rolled back"}[v]
 }
 
-// PowerCut ends the node at this instant: its packets stop, its connections
-// break, its disk answers nothing any more. What was not synced is lost by the
-// mode.
+// PowerCut kills the node instantly: its packets stop, its connections break and its disk stops responding. mode
+// selects which unsynced data is lost.
 func (o *Office) PowerCut(mode simfs.Mode, view View) {
 	p, done := o.take()
 	if p == nil {
@@ -382,7 +378,7 @@ func (o *Office) PowerCut(mode simfs.Mode, view View) {
 	o.w.unlisten(o.Addr, o.cfg.ControlSocket)
 	o.w.breakConns(func(from, to netip.Addr) bool { return from == o.Addr || to == o.Addr })
 	p.cancel()
-	<-p.gone // whatever it says: it is dead
+	<-p.gone // the error of a killed process is irrelevant
 	o.w.PerfectRouter.RemoveNode(&net.UDPAddr{IP: o.Addr.AsSlice(), Port: 44337})
 	o.seed++
 	o.crashAt.Store(0)
@@ -399,8 +395,8 @@ func (o *Office) PowerCut(mode simfs.Mode, view View) {
 	}
 }
 
-// CrashAtOp lets the power fail at the disk's n-th operation from now; then
-// follows. A clean stop or another power cut before that calls it off.
+// CrashAtOp schedules a power cut at the nth disk operation from now, after which then is called. A clean stop or
+// another power cut cancels it.
 func (o *Office) CrashAtOp(n int, mode simfs.Mode, view View, then func()) {
 	o.w.note("%s: a power failure is scheduled for disk operation %d from now", o.Name, n)
 	o.crash = func() {
@@ -410,20 +406,19 @@ func (o *Office) CrashAtOp(n int, mode simfs.Mode, view View, then func()) {
 	o.crashAt.Store(int64(n))
 }
 
-// FailSync lets the next sync of the log fail; the node is to end and to be
-// started again.
+// FailSync makes the next sync of the log fail. The node is expected to exit and be restarted.
 func (o *Office) FailSync() {
 	o.w.note("%s: the next disk sync will fail", o.Name)
 	o.failSync.Store(1)
 }
 
-// FailWrittenSync is FailSync of a disk that writes and yet says that it could not.
+// FailWrittenSync is like FailSync, but the disk writes the data before it reports the failure.
 func (o *Office) FailWrittenSync() {
 	o.w.note("%s: the next disk sync will write its data but report a failure", o.Name)
 	o.failSync.Store(2)
 }
 
-// Fill leaves n bytes of the disk; -1 makes room again.
+// Fill leaves n bytes of free disk space; -1 removes the limit.
 func (o *Office) Fill(n int64) {
 	if n < 0 {
 		o.w.note("%s: disk space is available again", o.Name)
@@ -452,14 +447,14 @@ func (o *Office) SlowDisk(d time.Duration) {
 	o.disk().SetSyncTime(d)
 }
 
-// keepState writes down how the office is from now on.
+// keepState records the office's new power state for the report.
 func (o *Office) keepState(p record.Power) {
 	if !o.lost.Load() {
 		o.w.keeper.State(o.Name, p)
 	}
 }
 
-// API is a client of a running node's operations.
+// API returns an API client for the running node.
 func (o *Office) API() *api.Client {
 	o.w.tb.Helper()
 	if p := o.process(); p != nil {
@@ -469,12 +464,12 @@ func (o *Office) API() *api.Client {
 	return nil
 }
 
-// Ctx is a context in which an admin acts.
+// Ctx returns a context that acts as a company administrator.
 func Ctx() context.Context {
 	return apitypes.WithActor(context.Background(), apitypes.Actor{Name: "local", Role: apitypes.CompanyAdmin})
 }
 
-// Status asks a running node; the zero Status when it is down.
+// Status returns the node's status, or the zero Status if it is down.
 func (o *Office) Status() apitypes.Status {
 	p := o.process()
 	if p == nil {
@@ -487,8 +482,8 @@ func (o *Office) Status() apitypes.Status {
 	return s
 }
 
-// files are the node's small files, on the real disk: they are written whole
-// or not at all. A dead process writes none.
+// files gives access to the node's small files, which are written atomically to the real disk. A killed process cannot
+// write them.
 type files struct {
 	environment.Files
 	p *process

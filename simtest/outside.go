@@ -15,10 +15,9 @@ const outsideDomain = "example.net"
 
 var outsideAddr = netip.MustParseAddr("203.0.113.25")
 
-// Outside is the rest of the Internet: one mail exchanger for example.net that
-// does to each recipient what its local part says: keep, refuse (550), later
-// (451 until it has come three times), drop (takes the first one and hangs up
-// instead of answering).
+// Outside simulates the rest of the Internet: one mail exchanger for example.net. A recipient's local part selects the
+// behavior: keep (accept), refuse (550), later (451 until the third attempt), or drop (accept the first attempt but
+// disconnect instead of replying).
 type Outside struct {
 	w *World
 
@@ -32,11 +31,11 @@ type Outside struct {
 // delivery is one message to one recipient.
 type delivery struct{ subject, to string }
 
-// taking is one time that the outside took a delivery.
+// taking is one acceptance of a delivery by the external server.
 type taking struct {
 	at             time.Time
-	from           netip.Addr // of the node that brought it
-	answered       bool       // and the answer was read, as far as the outside can know
+	from           netip.Addr // the sending node
+	answered       bool       // the reply was read, as far as the external server can tell
 	lastLine       string     // of the body
 	unsubscribeURL string     // the first one in List-Unsubscribe
 }
@@ -47,7 +46,7 @@ func newOutside(w *World) *Outside {
 	return o
 }
 
-// Open lets the exchanger listen.
+// Open makes the mail exchanger listen.
 func (o *Outside) Open() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -70,7 +69,7 @@ func (o *Outside) Open() {
 	})
 }
 
-// Shut lets nobody in any more; sessions in hand go on.
+// Shut stops accepting connections. Open sessions continue.
 func (o *Outside) Shut() {
 	o.mu.Lock()
 	l := o.l
@@ -165,7 +164,7 @@ func (o *Outside) serve(c net.Conn) {
 	}
 }
 
-// take decides about a text; "" hangs up.
+// take returns the reply to a message, or "" to disconnect.
 func (o *Outside) take(subject, unsubscribeURL string, text []byte, from netip.Addr, rcpts []string) string {
 	text = bytes.TrimSpace(text)
 	lastLine := string(text[bytes.LastIndexByte(text, '\n')+1:])
@@ -201,7 +200,7 @@ func (o *Outside) unanswered(subject string, rcpts []string) {
 	}
 }
 
-// takings returns what the outside took of one delivery.
+// takings returns the external server's acceptances of one delivery.
 func (o *Outside) takings(d delivery) []taking {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -8,84 +8,83 @@ import (
 	"time"
 )
 
-// Plan is a random scenario: a pure function of its seed and size.
+// Plan is a scenario to run. A random one is a pure function of its seed and size.
 type Plan struct {
 	Seed     uint64
 	Offices  []string
-	Apart    []string // of them those that join later, if at all
-	Gateways []string // beside the founder
-	Lines    []Line   // that are not as good as Latency alone
-	Uplinks  []Uplink // offices whose own line is narrow
-	Routers  []Router // offices that others see at another address
-	Size     int      // of the bodies of mail; 0: small
-	Follow   bool     // let a reader wait at each mailbox, and keep queues and masters over time
-	Replicas bool     // are on, and complete, before the first event
+	Apart    []string // the offices that join later, if at all
+	Gateways []string // besides the first office
+	Lines    []Line   // lines with a quality other than the default Latency
+	Uplinks  []Uplink // offices with limited bandwidth
+	Routers  []Router // offices behind NAT
+	Size     int      // default body size in bytes; 0 means small
+	Follow   bool     // watch each mailbox, and sample queues and masters over time
+	Replicas bool     // turn replicas on and complete them before the first event
 	Latency  time.Duration
-	Length   time.Duration // of the safety phase
-	Kinds    []Kind        // of faults that this seed has turned on
-	Events   []Event       // by time
+	Length   time.Duration // of the fault phase
+	Kinds    []Kind        // the kinds of faults that this seed enables
+	Events   []Event       // sorted by time
 }
 
-// Line is what the line between two offices is like.
+// Line is the quality of the line between two offices.
 type Line struct {
 	A, B string
 	Quality
 }
 
-// Uplink is an office's own line to the world, which all its traffic with other
-// offices shares.
+// Uplink is an office's Internet connection, shared by all its traffic with other offices.
 type Uplink struct {
 	Office    string
-	Bandwidth int64 // bits a second, each way
+	Bandwidth int64 // bits per second, each way
 }
 
-// Router is what lies between an office and all others, see World.Behind.
+// Router is a NAT router in front of an office; see World.Behind.
 type Router struct {
 	Office   string
-	Outer    string // "198.51.100.10:50001"
-	Forwards bool   // lets in whom the office has not called
+	Outer    string // such as "198.51.100.10:50001"
+	Forwards bool   // forwards unsolicited packets to the office
 }
 
-// Kind is what an event does.
+// Kind is the type of an event.
 type Kind string
 
-// The kinds of events. F numbers are those of the project's list of faults.
+// The kinds of events.
 const (
-	EvCut         Kind = "cut"      // F1, F2, F5: lines between A and B; Way is "both" or "one"
-	EvHeal        Kind = "heal"     // of the same lines
-	EvSlow        Kind = "slow"     // F4: Span more on each packet's way
-	EvLossy       Kind = "lossy"    // F3: N per cent of the packets
-	EvKill        Kind = "kill"     // F7, F9: power cut; Way is the disk's mode and what becomes of the view
-	EvCrashAt     Kind = "crash-at" // F7: power cut at the N-th disk operation from now
+	EvCut         Kind = "cut"      // cut the lines between A and B; Way is "both" or "one"
+	EvHeal        Kind = "heal"     // restore the lines between A and B
+	EvSlow        Kind = "slow"     // delay each packet by Span
+	EvLossy       Kind = "lossy"    // drop N percent of the packets
+	EvKill        Kind = "kill"     // power cut; Way holds the simfs.Mode and the View
+	EvCrashAt     Kind = "crash-at" // power cut at the Nth disk operation from now
 	EvStop        Kind = "stop"     // SIGTERM
 	EvStart       Kind = "start"
-	EvFailSync    Kind = "fail-sync"         // F13: the next one, once
-	EvFailWritten Kind = "fail-written-sync" // F13: the next one, once, though it writes
-	EvSlowDisk    Kind = "slow-disk"         // F12: a sync takes Span; 0: none
-	EvFull        Kind = "full"              // F11: N bytes are left; -1: room again
-	EvShut        Kind = "shut"              // the outside's exchanger answers nobody
+	EvFailSync    Kind = "fail-sync"         // the next sync fails
+	EvFailWritten Kind = "fail-written-sync" // the next sync writes its data but fails
+	EvSlowDisk    Kind = "slow-disk"         // each sync takes Span; 0 ends the fault
+	EvFull        Kind = "full"              // N bytes of disk space remain; -1 ends the fault
+	EvShut        Kind = "shut"              // the external mail server refuses connections
 	EvOpen        Kind = "open"
-	EvTransfer    Kind = "transfer" // F17: the lead is handed to A
+	EvTransfer    Kind = "transfer" // the master role is transferred to A
 	EvMail        Kind = "mail"     // N messages at A to B, Span apart; Way "port25" or "submission"
-	EvWrite       Kind = "write"    // a change of the domain state, asked of A
-	EvProbe       Kind = "probe"    // one message at A to A's own user, to be there within a second
-	EvJoin        Kind = "join"     // F19: A, which was apart, joins the mesh with a token, at B or at the founder
-	EvRevoke      Kind = "revoke"   // F19: A is put out of the mesh; it goes on running
-	EvBurn        Kind = "burn"     // F15: A loses power and everything it kept, for ever
-	EvPromote     Kind = "promote"  // F18: A takes the lead without a majority; Way "perhaps": if it has no master soon
+	EvWrite       Kind = "write"    // a change of the domain state, requested at A
+	EvProbe       Kind = "probe"    // one message at A to A's own user, which must arrive within a second
+	EvJoin        Kind = "join"     // A joins the mesh with a token, through B or the first office
+	EvRevoke      Kind = "revoke"   // A is revoked but keeps running
+	EvBurn        Kind = "burn"     // A is permanently destroyed with all its data
+	EvPromote     Kind = "promote"  // A becomes the master without a majority; Way "perhaps": only if it soon has no master
 
-	EvTwice   Kind = "twice"   // F3: N per cent of the packets come twice
-	EvLate    Kind = "late"    // F3: N per cent of the packets are overtaken by others
-	EvFlipped Kind = "flipped" // F3: N per cent of the packets have a wrong bit
-	EvNarrow  Kind = "narrow"  // F2: packets of more than N bytes are lost, smaller ones pass
+	EvTwice   Kind = "twice"   // duplicate N percent of the packets
+	EvLate    Kind = "late"    // reorder N percent of the packets
+	EvFlipped Kind = "flipped" // flip a bit in N percent of the packets
+	EvNarrow  Kind = "narrow"  // drop packets of more than N bytes
 
-	EvRenumber Kind = "renumber" // A's router has the outer address and port Way; the DNS follows
+	EvRenumber Kind = "renumber" // A's router gets the public address and port Way; the DNS follows
 
-	EvClock Kind = "clock" // F16: A's wall clock is set Span off the right time
+	EvClock Kind = "clock" // A's wall clock is set to an offset of Span
 
-	EvImage    Kind = "image"     // A is stopped for a moment, and its disk copied
-	EvRestore  Kind = "restore"   // F15: A is powered off and comes back with that copy
-	EvLoseDisk Kind = "lose-disk" // F15: A's disk is gone; after Span a new node of its name joins and replaces it
+	EvImage    Kind = "image"     // A is stopped briefly and its disk is copied
+	EvRestore  Kind = "restore"   // A is powered off and restarts from that copy
+	EvLoseDisk Kind = "lose-disk" // A's disk is destroyed; after Span a new node with its name replaces it
 
 	EvFailOver Kind = "failover"  // A's users continue on their replicas; Way "perhaps": if that is possible within a minute
 	EvMoveBack Kind = "move-back" // A's user moves back to A
@@ -95,7 +94,7 @@ const (
 	EvDelete   Kind = "delete"    // A's user deletes the N newest messages
 )
 
-// Event is one thing that happens.
+// Event is one step of a Plan. The meaning of its fields depends on Do.
 type Event struct {
 	At   time.Duration
 	Do   Kind
@@ -103,7 +102,7 @@ type Event struct {
 	Way  string
 	Span time.Duration
 	N    int
-	Size []int // EvMail: of the bodies of its messages, 0: small
+	Size []int // EvMail: the body size of each message; 0 means small
 }
 
 func (e Event) String() string {
@@ -126,7 +125,7 @@ func (e Event) String() string {
 	return s
 }
 
-// String prints the plan, one event a line; equal plans print equal bytes.
+// String formats the plan with one event per line. Equal plans give equal text.
 func (p Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: offices %v, gateways %v, latency %v, %v, faults %v\n", p.Seed, p.Offices, p.Gateways, p.Latency,
@@ -148,10 +147,10 @@ func (p Plan) String() string {
 
 var officeNames = []string{"hq", "plzen", "praha", "brno", "ostrava"}
 
-// faultKinds are the groups that a seed turns on or off.
+// faultKinds are the kinds of faults that a seed enables or disables.
 var faultKinds = []Kind{EvCut, EvSlow, EvLossy, EvKill, EvCrashAt, EvStop, EvFailSync, EvSlowDisk, EvFull, EvShut, EvTransfer}
 
-// RandomPlan is the plan of a seed; with 0 nodes, two, three and five in turns.
+// RandomPlan returns the plan for a seed. If nodes is 0, the seed selects two, three or five offices.
 func RandomPlan(seed uint64, nodes int, length time.Duration) Plan {
 	if nodes == 0 {
 		nodes = []int{3, 5, 3, 5, 2}[seed%5]
@@ -169,9 +168,8 @@ func RandomPlan(seed uint64, nodes int, length time.Duration) Plan {
 	return p
 }
 
-// NewPlan derives the scenario of a seed, as far as it goes that seeds were kept
-// of: faults that came later are RandomPlan's. Each concern has a generator of its
-// own, so that a change in one leaves the others' choices alone.
+// NewPlan returns the base plan for a seed. Regression tests depend on its output, so new kinds of faults belong in
+// RandomPlan. Each concern has its own generator, so that a change in one does not affect the others' choices.
 func NewPlan(seed uint64, nodes int, length time.Duration) Plan {
 	gen := func(concern uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, concern)) }
 	world, net, disk, load, syncs := gen(1), gen(2), gen(3), gen(4), gen(5)
@@ -188,7 +186,7 @@ func NewPlan(seed uint64, nodes int, length time.Duration) Plan {
 			p.Kinds = append(p.Kinds, k)
 		}
 	}
-	// Mean time between two faults of a kind, log-uniform: in hours as dense as in half an hour.
+	// The mean time between two faults of a kind is roughly log-uniform. Longer runs have the density of a half-hour run.
 	rate := map[Kind]time.Duration{}
 	for _, k := range faultKinds {
 		rate[k] = time.Duration(float64(min(length, 30*time.Minute)) / []float64{1.5, 2, 3, 4, 6, 8}[world.IntN(6)])
@@ -236,7 +234,7 @@ func NewPlan(seed uint64, nodes int, length time.Duration) Plan {
 			way = "one"
 		case 1: // one line only
 			a, b = a[:1], b[:1]
-		case 2: // an office off the Internet
+		case 2: // an office loses Internet access
 			a, b = a[:1], []string{"outside"}
 		}
 		turns := 1
@@ -268,7 +266,7 @@ func NewPlan(seed uint64, nodes int, length time.Duration) Plan {
 	}
 	times(disk, EvKill, func(at time.Duration) {
 		who := []string{pick(disk)}
-		if disk.IntN(5) == 0 { // several together
+		if disk.IntN(5) == 0 { // several offices at once
 			for _, n := range p.Offices {
 				if n != who[0] && disk.IntN(2) == 0 {
 					who = append(who, n)
@@ -316,7 +314,7 @@ func NewPlan(seed uint64, nodes int, length time.Duration) Plan {
 		e := Event{Do: EvMail, A: []string{pick(load)}, B: []string{pick(load)}, Way: "port25", N: 1 + load.IntN(8),
 			Span: time.Duration(load.IntN(4)) * 300 * time.Millisecond}
 		switch load.IntN(10) {
-		case 0, 1, 2: // by the office's user, also to the outside
+		case 0, 1, 2: // from the office's user, also to external recipients
 			e.Way = "submission"
 			kind := []string{"keep", "keep", "refuse", "later", "drop"}[load.IntN(5)]
 			e.B = append(e.B, kind+"@"+outsideDomain)
@@ -345,7 +343,7 @@ func NewPlan(seed uint64, nodes int, length time.Duration) Plan {
 	return p
 }
 
-// packets adds what happens to packets beside being lost or late.
+// packets adds packet faults other than loss and delay.
 func (p *Plan) packets(r *rand.Rand) {
 	for _, k := range []Kind{EvTwice, EvLate, EvFlipped, EvNarrow} {
 		if r.IntN(4) != 0 {
@@ -360,7 +358,7 @@ func (p *Plan) packets(r *rand.Rand) {
 			e := Event{At: time.Duration(r.Int64N(int64(p.Length))).Round(time.Millisecond), Do: k, A: p.Offices[i : i+1], B: p.Offices[j : j+1],
 				N: 1 + r.IntN(30)}
 			if k == EvNarrow {
-				e.N = []int{1100, 1200, 1280, 1400, 300}[r.IntN(5)] // QUIC wants 1,200
+				e.N = []int{1100, 1200, 1280, 1400, 300}[r.IntN(5)] // QUIC requires 1,200
 			}
 			end := e
 			end.At, end.N = min(p.Length, e.At+time.Duration(r.Int64N(int64(p.Length)/3))).Round(time.Millisecond), 0
@@ -369,12 +367,11 @@ func (p *Plan) packets(r *rand.Rand) {
 	}
 }
 
-// members adds what happens to members for good: disks that are lost or become
-// older ones, a node that is revoked, an office that a person promotes. Too many
-// of them at once leave nobody who could say what holds, in life as here.
+// members adds lasting membership faults: lost or rolled-back disks, revocations and promotions. Their number is
+// limited, because with too many at once no node would know the true state, in reality as here.
 func (p *Plan) members(r *rand.Rand) {
 	some := func() []string { return []string{p.Offices[r.IntN(len(p.Offices))]} }
-	at := func(from, to time.Duration) time.Duration { // shares of the length, in per cent
+	at := func(from, to time.Duration) time.Duration { // percentages of the length
 		return (p.Length*from/100 + time.Duration(r.Int64N(int64(p.Length*(to-from)/100)))).Round(time.Millisecond)
 	}
 	add := func(at time.Duration, e Event) {
@@ -385,7 +382,7 @@ func (p *Plan) members(r *rand.Rand) {
 		}
 	}
 	budget := map[bool]int{true: 1, false: 2}[len(p.Offices) < 5]
-	if r.IntN(4) == 0 { // alone: two lineages are enough
+	if r.IntN(4) == 0 { // not combined with other membership faults: two lineages are enough
 		n := some()
 		var others []string
 		for _, o := range p.Offices {
@@ -411,7 +408,7 @@ func (p *Plan) members(r *rand.Rand) {
 	}
 	if r.IntN(4) == 0 && budget > 0 && len(p.Offices) > 2 {
 		n := some()
-		if n[0] != p.Offices[0] || len(p.Gateways) > 0 { // somebody is left who may send to the outside
+		if n[0] != p.Offices[0] || len(p.Gateways) > 0 { // a gateway must remain
 			add(at(20, 80), Event{Do: EvRevoke, A: n})
 		}
 	}

@@ -8,14 +8,14 @@ import (
 	"github.com/quic-go/quic-go/testutils/simnet"
 )
 
-// router is what lies between an office and the other nodes: they see its address and port.
+// router is a NAT router in front of an office. Other nodes see its address and port.
 type router struct {
 	outer    netip.AddrPort
-	forwards bool                       // what comes for outer reaches the office; else answers alone
-	called   map[[2]netip.AddrPort]bool // the port from which the office has sent since it has this outer, and to whom
+	forwards bool                       // forwards all packets for outer to the office; otherwise only replies
+	called   map[[2]netip.AddrPort]bool // source and destination of the packets sent since outer was assigned
 }
 
-// outside is how others see a port of the office: only the mesh port may have another number.
+// outside returns the public address of one of the office's ports. Only the mesh port's number can be translated.
 func (r *router) outside(port uint16) netip.AddrPort {
 	if port == meshPort {
 		return r.outer
@@ -25,10 +25,10 @@ func (r *router) outside(port uint16) netip.AddrPort {
 
 const meshPort = 44337
 
-// Behind puts an office behind a router, or gives its router another address and port; the DNS
-// follows at once. With forwards everybody reaches the office there, else only those whom it
-// has called from there, as with the router of a provider. The office knows no address of its
-// own, as one with the configuration that is installed. Its line has no quality and no uplink.
+// Behind puts an office behind a router, or gives its router a new address and port. The DNS follows immediately. If
+// forwards is true, any node can reach the office; otherwise only those that it has contacted can, as with
+// carrier-grade NAT. The office advertises no address, as in the installed configuration. Line qualities and uplinks do
+// not apply to it.
 func (w *World) Behind(office, outer string, forwards bool) {
 	w.tb.Helper()
 	o := w.Office(office)
@@ -44,7 +44,7 @@ func (w *World) Behind(office, outer string, forwards bool) {
 	w.routers[o.Addr] = &router{outer: netip.MustParseAddrPort(outer), forwards: forwards, called: map[[2]netip.AddrPort]bool{}}
 }
 
-// Renumber gives an office's router another outer address and port, as Behind does.
+// Renumber gives an office's router a new public address and port, as Behind does.
 func (w *World) Renumber(office, outer string) {
 	w.tb.Helper()
 	w.mu.Lock()
@@ -53,7 +53,7 @@ func (w *World) Renumber(office, outer string) {
 	w.Behind(office, outer, r != nil && r.forwards)
 }
 
-// seenAt is where others reach an office's mesh port.
+// seenAt returns the address at which other nodes reach an office's mesh port.
 func (w *World) seenAt(o *Office) netip.AddrPort {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -63,7 +63,7 @@ func (w *World) seenAt(o *Office) netip.AddrPort {
 	return netip.AddrPortFrom(o.Addr, meshPort)
 }
 
-// forwarded is where a TCP connection to an address ends; false: a router drops it.
+// forwarded returns the real destination of a TCP connection, and false if a router drops it.
 func (w *World) forwarded(to netip.AddrPort) (netip.AddrPort, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -75,7 +75,7 @@ func (w *World) forwarded(to netip.AddrPort) (netip.AddrPort, bool) {
 	return to, true
 }
 
-// translate takes a packet through the routers on its way; false: one of them drops it.
+// translate applies NAT to a packet. It returns false if a router drops the packet.
 func (w *World) translate(p *simnet.Packet) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -87,7 +87,7 @@ func (w *World) translate(p *simnet.Packet) bool {
 		p.From = net.UDPAddrFromAddrPort(from)
 	}
 	if w.routers[to.Addr()] != nil {
-		return false // nobody outside knows the way to an inner address
+		return false // a private address is not routable from outside
 	}
 	for inner, r := range w.routers {
 		if r.outer.Addr() != to.Addr() {

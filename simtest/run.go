@@ -18,19 +18,19 @@ import (
 	"posthouse/simtest/record"
 )
 
-// Limits of the liveness phase (issue text, invariant 6).
+// Limits of the liveness phase (invariant 6).
 const (
 	agreeLimit   = 60 * time.Second // until all members agree
-	drainLimit   = 15 * time.Second // then until nothing waits for another node
-	outsideLimit = 30 * time.Minute // until nothing waits for the outside, asked to go on every half minute
-	localLimit   = time.Second      // of local mail, under network faults alone
+	drainLimit   = 15 * time.Second // then until no mail is queued for another node
+	outsideLimit = 30 * time.Minute // until no external mail is queued, with a forced retry every half minute
+	localLimit   = time.Second      // for local delivery when there are only network faults
 )
 
-// Result is what a scenario came to.
+// Result is the outcome of a scenario.
 type Result struct {
 	Plan       Plan
 	Violations []string
-	Story      []string // what happened, for people
+	Story      []string // the event log
 	Logs       []string // what each node logged in the last minute
 	Virtual    time.Duration
 	Mail       record.Mail
@@ -38,15 +38,15 @@ type Result struct {
 	Faults     map[Kind]int
 }
 
-// Watcher is who follows a run. Each field may be nil.
+// Watcher observes a run. Each field may be nil.
 type Watcher struct {
-	Trace io.Writer           // gets the story and all logs as they happen
-	Tell  func(record.Moment) // hears of each moment once the mesh is founded
-	Clock func(time.Duration) // hears the virtual time since then, now and then
+	Trace io.Writer           // receives the event log and all node logs as they are written
+	Tell  func(record.Moment) // called with each event once the mesh exists
+	Clock func(time.Duration) // called periodically with the virtual time since then
 }
 
-// Run plays a plan in a bubble of its own: it founds the mesh, lets everything
-// happen, heals all, and checks what must hold at quiet.
+// Run runs a plan in its own synctest bubble: it creates the mesh, applies the events, ends all faults, and checks the
+// invariants once the mesh is idle.
 func Run(t *testing.T, p Plan, watcher Watcher) (r Result) {
 	r = Result{Plan: p, Faults: map[Kind]int{}}
 	real := time.Now()
@@ -54,7 +54,7 @@ func Run(t *testing.T, p Plan, watcher Watcher) (r Result) {
 		before, _ := inBubble()
 		w := NewWorld(t, p.Offices...)
 		closing := sync.OnceFunc(w.Close)
-		defer closing() // also when the run ends before its time
+		defer closing() // also if the run aborts
 		w.Latency, w.trace, w.clock = p.Latency, watcher.Trace, watcher.Clock
 		w.size = p.Size
 		w.keeper = record.NewKeeper(watcher.Tell)
@@ -94,14 +94,14 @@ func Run(t *testing.T, p Plan, watcher Watcher) (r Result) {
 		r.Violations, r.Story = w.wrong, w.story
 		r.Record = w.keeper.End(r.Mail, w.Verdicts())
 	})
-	if r.Record != nil { // nil when the bubble ended before its time
+	if r.Record != nil { // nil if the run aborted
 		r.Record.Seed, r.Record.Took = p.Seed, time.Since(real)
 	}
 	return r
 }
 
-// inBubble counts the goroutines of the bubble that it is called in, by who
-// started them, and those among them that are an end of a QUIC connection.
+// inBubble counts the goroutines of the calling bubble by their entry function, and those that run a QUIC connection
+// endpoint.
 func inBubble() (by map[string]int, quic int) {
 	buf := make([]byte, 4<<20)
 	own, _, _ := strings.Cut(string(buf[:runtime.Stack(buf, false)]), "]")
@@ -125,8 +125,7 @@ func inBubble() (by map[string]int, quic int) {
 	return by, quic
 }
 
-// starter is the function that started a goroutine: the outermost on its stack
-// that is not the standard library's way of starting one.
+// starter returns a goroutine's entry function: the outermost frame that is not a standard library wrapper.
 func starter(stack string) string {
 	lines := strings.Split(strings.TrimSpace(stack), "\n")
 	for i := len(lines) - 1; i > 0; i-- {
@@ -142,18 +141,18 @@ func starter(stack string) string {
 	return "unknown"
 }
 
-// player plays one plan.
+// player runs one plan.
 type player struct {
 	w  *World
 	r  *Result
-	wg sync.WaitGroup // of load and faults in hand
+	wg sync.WaitGroup // load and faults in progress
 
 	mu              sync.Mutex
-	writes          map[string]uint64    // aliases whose making was answered with success, by the generation that began with it
-	terms           map[[2]uint64]string // by generation and term
-	revoked         []*revokedOffice     // who was revoked
-	lateMailAllowed map[string]time.Time // offices with trouble of their own: until when local mail may be late
-	before          level                // what the nodes had in hand before the first fault
+	writes          map[string]uint64    // successfully created aliases, with the generation at the time of the request
+	terms           map[[2]uint64]string // the master by generation and term
+	revoked         []*revokedOffice
+	lateMailAllowed map[string]time.Time // by office with a local fault: until when local mail may be late
+	before          level                // resource usage before the first fault
 }
 
 func (x *player) play() {
@@ -187,7 +186,7 @@ func (x *player) play() {
 	}
 	for _, e := range p.Events {
 		time.Sleep(time.Until(begin.Add(e.At)))
-		if w.clock != nil && !p.Follow { // else sample tells it
+		if w.clock != nil && !p.Follow { // otherwise sample reports the time
 			w.clock(e.At)
 		}
 		x.do(e)
@@ -201,7 +200,7 @@ func (x *player) play() {
 	w.keeper.Stop()
 }
 
-// run counts an event and lets f happen beside the others.
+// run counts an event and runs f concurrently.
 func (x *player) run(k Kind, f func()) {
 	x.r.Faults[k]++
 	x.wg.Go(f)
@@ -351,7 +350,7 @@ func (x *player) do(e Event) {
 	}
 }
 
-// allowLateMail says that an office's local mail may be late for a while.
+// allowLateMail permits an office's local mail to be late for the duration d.
 func (x *player) allowLateMail(o *Office, d time.Duration) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -361,7 +360,7 @@ func (x *player) allowLateMail(o *Office, d time.Duration) {
 }
 
 func (x *player) mayBeLate(o *Office) bool {
-	if o.syncTime.Load() > 0 || o.full.Load() { // also where its node is a new one by now
+	if o.syncTime.Load() > 0 || o.full.Load() { // also if the node has been replaced since
 		return true
 	}
 	if o.isAway.Load() || o.defersExternalMail() {
@@ -372,7 +371,7 @@ func (x *player) mayBeLate(o *Office) bool {
 	return time.Now().Before(x.lateMailAllowed[o.Name])
 }
 
-// probe checks invariant 5: local mail within a second, in whatever split.
+// probe checks invariant 5: local mail arrives within a second, regardless of partitions.
 func (x *player) probe(o *Office) {
 	p := o.process()
 	if p == nil || x.mayBeLate(o) || time.Since(p.began) < 10*time.Second {
@@ -383,7 +382,7 @@ func (x *player) probe(o *Office) {
 	mail.probe = true
 	taken := mail.To(o.Name)
 	answered := time.Now()
-	if o.process() != p || x.mayBeLate(o) || o.stopped.Load() { // its power fails at this instant
+	if o.process() != p || x.mayBeLate(o) || o.stopped.Load() { // its power is failing right now
 		return
 	}
 	x.w.checked(LocalMailFlows, 1)
@@ -410,8 +409,8 @@ func (x *player) probe(o *Office) {
 		time.Since(began), answered.Sub(began))
 }
 
-// write asks an office for a change of the domain state. Without a majority in
-// reach, from before it asks until it has its answer, none may succeed.
+// write requests a change of the domain state at an office. The change must fail if no majority is reachable at any
+// time between the request and the reply.
 func (x *player) write(o *Office, alias string) {
 	p := o.process()
 	if p == nil {
@@ -420,7 +419,7 @@ func (x *player) write(o *Office, alias string) {
 	w := x.w
 	quorum := func() bool {
 		n := len(w.belonging())
-		return n < 3 || len(w.component(o)) > min(n-(n+1)%2, 5)/2 || w.promoting.Load() // of four, three vote
+		return n < 3 || len(w.component(o)) > min(n-(n+1)%2, 5)/2 || w.promoting.Load() // three of four offices vote
 	}
 	generation := o.Status().Generation
 	ctx, cancel := context.WithTimeout(Ctx(), 30*time.Second)
@@ -452,14 +451,14 @@ func (x *player) write(o *Office, alias string) {
 	x.writes[alias] = generation
 }
 
-// watched starts to watch, and returns what ends it.
+// watched starts watch and returns a function that stops it.
 func (x *player) watched() (end func()) {
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() { defer close(done); x.watch(stop) }()
 	return sync.OnceFunc(func() { close(stop); <-done })
 }
 
-// watch looks at all nodes every few seconds: masters, and now and then INBOXes.
+// watch checks the masters of all nodes every few seconds, and an INBOX less often.
 func (x *player) watch(stop chan struct{}) {
 	since := map[[2]string]time.Time{}
 	for i := 0; ; i++ {
@@ -486,7 +485,7 @@ func (x *player) watch(stop chan struct{}) {
 	}
 }
 
-// leads notes that an office says that it is the master of a term.
+// leads records that an office claims to be the master of a term.
 func (x *player) leads(office string, generation, term uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -524,7 +523,7 @@ func (x *player) calm() {
 	for _, o := range w.belonging() {
 		x.wg.Go(o.Start)
 	}
-	x.wg.Wait() // load that is under way ends; nothing new comes
+	x.wg.Wait() // wait for the load in progress; no new load starts
 	for _, o := range w.belonging() {
 		o.Start()
 	}
@@ -533,7 +532,7 @@ func (x *player) calm() {
 	}
 }
 
-// quiet is the liveness phase and the last look.
+// quiet runs the liveness phase and the final checks.
 func (x *player) quiet() {
 	w := x.w
 	w.checked(HealsInTime, 3)
@@ -555,7 +554,7 @@ func (x *player) quiet() {
 		w.note("waited another %v; queues drained: %v", took, ok)
 	}
 	w.checked(OneMaster, 1)
-	// Raft's back-off towards a node that was cut off grows to some ten seconds.
+	// Raft's backoff toward a node that was cut off grows to about ten seconds.
 	if took, ok = w.within(15*time.Second, w.Equal); ok {
 		w.note("the replicas of the domain state match after %v", took)
 	} else {
@@ -573,7 +572,7 @@ func (x *player) quiet() {
 		}
 		for a, generation := range x.writes {
 			if generation < w.promoted.Load() {
-				continue // of a lineage that ended: it may be lost, and is listed for people
+				continue // a write in an abandoned lineage may be lost; it is listed for administrators
 			}
 			w.checked(OneMaster, 1)
 			if !there[a] {
@@ -591,8 +590,8 @@ func (x *player) quiet() {
 				}
 			}
 		}
-		// What a gateway holds for a person, since it was restored from an old image,
-		// its origins wait for in vain.
+		// A gateway that was restored from an old image holds mail for an administrator, so the origins of that mail
+		// keep waiting.
 		held := w.ledger.restoredGateway() && time.Since(began) > 2*time.Minute
 		for _, o := range w.belonging() {
 			if o.Status().QueuedExternal > 0 && !held {
@@ -606,7 +605,7 @@ func (x *player) quiet() {
 		w.violation(HealsInTime, "mail is still queued %v after recovery", time.Since(began))
 	}
 	for _, o := range w.belonging() {
-		// for a revoked node's people, or perhaps sent before
+		// Mail may be on hold if it is for a revoked node's users, or may already have been sent.
 		if n := o.Status().QueuedOnHold; n > 0 && len(x.revoked) == 0 && !o.rolledBack.Load() {
 			w.violation(HealsInTime, "%s has mail on hold (recipients: %d)", o.Name, n)
 		}
@@ -618,7 +617,7 @@ func (x *player) quiet() {
 	w.ledger.Check()
 }
 
-// drained reports whether nothing waits for a node or a mailbox anywhere.
+// drained reports whether no office has mail queued for a node or a mailbox.
 func (w *World) drained() bool {
 	for _, o := range w.belonging() {
 		for _, m := range o.Status().Members {

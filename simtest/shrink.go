@@ -2,10 +2,9 @@ package simtest
 
 import "slices"
 
-// Shrink takes events out of a plan while fails says that it still fails, halves
-// of them first and single ones last, and returns the smallest that it found.
-// Every fault ends by itself at the end of a run, so any event may go. Two runs
-// of a plan differ: fails may run it a few times, and bounds the time.
+// Shrink removes events from a plan, in chunks from half down to single events, as long as fails returns true. It
+// returns the smallest failing plan that it found. Any event can be removed, because all faults end at the end of a
+// run. Runs of one plan differ, so fails may run it several times; fails also limits the total time.
 func Shrink(p Plan, fails func(Plan) bool) Plan {
 	for size := max(1, len(p.Events)/2); ; size /= 2 {
 		for at := 0; at < len(p.Events); {
@@ -23,10 +22,10 @@ func Shrink(p Plan, fails func(Plan) bool) Plan {
 	}
 }
 
-// SameAs reports whether a run broke one of the invariants that another one broke.
+// SameAs reports whether r violated one of the invariants that was did.
 func (r Result) SameAs(was Result) bool {
 	if r.Record == nil || was.Record == nil {
-		return r.Record == was.Record // neither came to its end
+		return r.Record == was.Record // true if both runs aborted
 	}
 	for i, v := range was.Record.Verdicts {
 		if v.Broken > 0 && r.Record.Verdicts[i].Broken > 0 {

@@ -5,13 +5,12 @@ import (
 	"math/rand/v2"
 )
 
-// randomBytes is how much all mail of a random plan comes to, counted once for
-// each mailbox that it goes to: more makes a seed slower and finds no more.
+// randomBytes limits the total size of a random plan's mail, counted once per receiving mailbox. More makes a seed
+// slower without finding more faults.
 const randomBytes = 12 << 20
 
-// realSize is the size of a body as people's mail has them: nine of ten are text
-// and small pictures, some are documents, one in a hundred is several megabytes.
-// The mean is 70 kB.
+// realSize returns a realistic body size: 90% are text and small images, 9% are documents, and 1% are several
+// megabytes. The mean is 70 kB.
 func realSize(r *rand.Rand) int {
 	least, most := 2e3, 30e3
 	switch n := r.IntN(100); {
@@ -23,9 +22,8 @@ func realSize(r *rand.Rand) int {
 	return int(least * math.Pow(most/least, r.Float64()))
 }
 
-// RealSizes gives the mail of a plan bodies of real sizes, up to so many bytes in
-// sum over all mailboxes. Where that is not enough for all, which ones stay small
-// is the generator's choice, all over the plan.
+// RealSizes gives a plan's messages realistic body sizes, up to bytes in total over all mailboxes. If that is not
+// enough for all of them, a random selection across the whole plan stays small.
 func (p *Plan) RealSizes(r *rand.Rand, bytes int) {
 	const mean = 70e3
 	copies := func(e Event) (n int) {

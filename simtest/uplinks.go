@@ -9,19 +9,19 @@ import (
 	"posthouse/appliance/core/api"
 )
 
-// narrowUplink counts the offices with a narrow line of their own among what a
-// run's faults were; no event, since the line is so from the first.
+// narrowUplink is the fault kind under which offices with limited bandwidth are counted. It has no event, because the
+// limit applies from the start.
 const narrowUplink Kind = "uplink"
 
-// The narrowest and the widest line that random plans give an office, bits a second.
+// The range of uplink bandwidths in random plans, in bits per second.
 const (
 	narrowest = 64e3
 	widest    = 2e6
 )
 
-// uplinks gives one or two offices of one plan in five a narrow line of their own.
-// Not where a disk becomes an older one: over a full line its node hears of that
-// seconds after it has opened its doors, and nobody could say what holds until then.
+// uplinks limits the bandwidth of one or two offices in one plan out of five. It skips plans that roll back a disk:
+// over a saturated line the node learns of the rollback seconds after it has opened its listeners, and no invariant
+// holds until then.
 func (p *Plan) uplinks(r *rand.Rand) {
 	if r.IntN(5) != 0 || slices.Contains(p.Kinds, EvRestore) {
 		return
@@ -32,8 +32,8 @@ func (p *Plan) uplinks(r *rand.Rand) {
 	}
 }
 
-// fits is how many bytes of mail the narrowest uplink carries each way while the
-// plan lasts: of more, no end would be seen.
+// fits returns how many bytes the narrowest uplink carries each way during the plan. With more mail, the queues would
+// not drain in time.
 func (p *Plan) fits() int {
 	fits := math.MaxInt
 	for _, u := range p.Uplinks {
@@ -42,21 +42,20 @@ func (p *Plan) fits() int {
 	return fits
 }
 
-// What mail gets of an uplink, measured with one large message over the line of one
-// of two offices at rest, 64 kbit/s to 2 Mbit/s: 0.71 to 0.86 of it. What the lead
-// sends each further office beside, bits a second; what a message costs beside its
-// size, bytes.
+// Measured with one large message between two idle offices, at 64 kbit/s to 2 Mbit/s, mail gets 0.71 to 0.86 of an
+// uplink. idleTraffic is what the master sends to each further office, in bits per second, and messageCost is the
+// overhead per message in bytes.
 const (
 	uplinkShare      = 0.7
-	uplinkOffices    = 2 // whose traffic is in the share
+	uplinkOffices    = 2 // offices whose idle traffic uplinkShare already includes
 	idleTraffic      = 7500
-	uplinkLeast      = 0.5 // of the line is left, whatever the mesh needs
+	uplinkLeast      = 0.5 // share of the line that remains, however much the mesh needs
 	messageCost      = 1000
-	sharedLineFactor = 1.5 // as long as alone: several share it, and some of it comes twice
+	sharedLineFactor = 1.5 // slowdown from concurrent transfers and retransmissions
 )
 
-// drainTime is how long the mail that waits for nodes now may take over the offices'
-// own lines. Zero where no office has one.
+// drainTime returns how long the mail now queued for other nodes may take over the offices' uplinks, or 0 if there are
+// none.
 func (w *World) drainTime() (longest time.Duration) {
 	up, down := map[string]int64{}, map[string]int64{}
 	offices := w.belonging()
@@ -71,7 +70,7 @@ func (w *World) drainTime() (longest time.Duration) {
 		for _, e := range waiting {
 			cost, goes := e.Size+messageCost, false
 			for _, to := range offices {
-				if to.Name == e.Destination || e.Destination == "gateway" && to.gateway { // of the gateways it may be any
+				if to.Name == e.Destination || e.Destination == "gateway" && to.gateway { // any gateway may be chosen
 					down[to.Name] += cost
 					goes = true
 				}
@@ -94,7 +93,7 @@ func (w *World) drainTime() (longest time.Duration) {
 	return longest
 }
 
-// mailBandwidth is what mail gets of an uplink, bits a second.
+// mailBandwidth returns the part of an uplink that is available to mail, in bits per second.
 func mailBandwidth(bandwidth int64, offices int) float64 {
 	left := float64(bandwidth - idleTraffic*int64(offices-uplinkOffices))
 	return uplinkShare * max(uplinkLeast*float64(bandwidth), left)

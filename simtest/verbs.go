@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// Lines are lines between offices that a scenario is about to change.
+// Lines is a pending or applied change to lines between offices.
 type Lines struct {
 	w      *World
 	what   string
 	a      []netip.Addr
 	names  string
 	change func(*line)
-	ways   [][2]netip.Addr // that were changed
+	ways   [][2]netip.Addr // the directions that were changed
 }
 
 func (w *World) addrs(names []string) (out []netip.Addr) {
@@ -33,43 +33,43 @@ func (w *World) changeLines(what string, offices []string, change func(*line)) *
 	return &Lines{w: w, what: what, a: w.addrs(offices), names: strings.Join(offices, ", "), change: change}
 }
 
-// Cut cuts lines of these offices: w.Cut("hq").From("plzen"). "outside" is the
-// Internet's side of an office's mail to others.
+// Cut cuts lines of these offices, as in w.Cut("hq").From("plzen"). The name "outside" stands for the external mail
+// server.
 func (w *World) Cut(offices ...string) *Lines {
 	return w.changeLines("cut", offices, func(l *line) { l.cut = true })
 }
 
-// Heal makes lines of these offices as good as new.
+// Heal removes all faults from lines of these offices.
 func (w *World) Heal(offices ...string) *Lines {
 	return w.changeLines("heal", offices, func(l *line) { *l = line{} })
 }
 
-// Slow adds d to each packet's way, Lossy loses a share of packets.
+// Slow delays each packet by d.
 func (w *World) Slow(d time.Duration, offices ...string) *Lines {
 	return w.changeLines("delay packets by "+d.String(), offices, func(l *line) { l.extra = d })
 }
 
-// Lossy loses a share (0 to 1) of the packets.
+// Lossy drops a share (0 to 1) of the packets.
 func (w *World) Lossy(share float64, offices ...string) *Lines {
 	return w.changeLines(fmt.Sprintf("drop %.0f%% of packets", 100*share), offices, func(l *line) { l.loss = share })
 }
 
-// Twice lets a share (0 to 1) of the packets come twice.
+// Twice duplicates a share (0 to 1) of the packets.
 func (w *World) Twice(share float64, offices ...string) *Lines {
 	return w.changeLines(fmt.Sprintf("duplicate %.0f%% of packets", 100*share), offices, func(l *line) { l.twice = share })
 }
 
-// Late lets a share of the packets come after later ones.
+// Late reorders a share of the packets.
 func (w *World) Late(share float64, offices ...string) *Lines {
 	return w.changeLines(fmt.Sprintf("reorder %.0f%% of packets", 100*share), offices, func(l *line) { l.late = share })
 }
 
-// Flipped turns a bit in a share of the packets.
+// Flipped flips a bit in a share of the packets.
 func (w *World) Flipped(share float64, offices ...string) *Lines {
 	return w.changeLines(fmt.Sprintf("corrupt %.0f%% of packets", 100*share), offices, func(l *line) { l.flipped = share })
 }
 
-// Narrow loses packets of more than so many bytes; 0: none.
+// Narrow drops packets of more than mtu bytes; 0 means no limit.
 func (w *World) Narrow(mtu int, offices ...string) *Lines {
 	return w.changeLines(fmt.Sprintf("drop packets over %d bytes", mtu), offices, func(l *line) { l.mtu = mtu })
 }
@@ -120,8 +120,8 @@ func (l *Lines) apply(others []string, both bool) *Lines {
 	return l
 }
 
-// For changes the lines, to all other offices if nothing else was said, lets
-// time pass, and heals them: w.Cut("hq").For(3*time.Hour).
+// For applies the change, to all other offices unless some were named, waits for d, and heals the lines, as in
+// w.Cut("hq").For(3*time.Hour).
 func (l *Lines) For(d time.Duration) {
 	if l.ways == nil {
 		l.FromAll()
@@ -130,8 +130,8 @@ func (l *Lines) For(d time.Duration) {
 	l.heal()
 }
 
-// Flap changes the lines, to all other offices if nothing else was said, for
-// down and heals them for up, so many times.
+// Flap repeatedly applies the change for down and heals the lines for up. It affects all other offices unless some were
+// named.
 func (l *Lines) Flap(down, up time.Duration, times int) {
 	if l.ways == nil {
 		l.FromAll()
@@ -147,7 +147,7 @@ func (l *Lines) Flap(down, up time.Duration, times int) {
 	}
 }
 
-// heal makes the lines that were changed as good as new.
+// heal removes all faults from the lines that were changed.
 func (l *Lines) heal() {
 	l.w.note("the connections of %s are restored", l.names)
 	l.w.mu.Lock()
@@ -158,7 +158,7 @@ func (l *Lines) heal() {
 	l.w.keepLines(l.ways)
 }
 
-// again changes the same lines as before.
+// again reapplies the change to the same lines.
 func (l *Lines) again() {
 	l.w.mu.Lock()
 	for _, way := range l.ways {
@@ -171,7 +171,7 @@ func (l *Lines) again() {
 	l.w.breakCut()
 }
 
-// HealAll makes all lines as good as new.
+// HealAll removes the faults from all lines.
 func (w *World) HealAll() {
 	w.note("all connections are restored")
 	w.mu.Lock()
@@ -184,7 +184,7 @@ func (w *World) HealAll() {
 	w.keepLines(ways)
 }
 
-// keepLines writes down which of these lines are cut now.
+// keepLines records which of these lines are now cut.
 func (w *World) keepLines(ways [][2]netip.Addr) {
 	name := func(a netip.Addr) string {
 		for _, o := range w.Offices {
@@ -209,7 +209,7 @@ func (w *World) breakCut() {
 	})
 }
 
-// Kill is a power cut at these offices, together.
+// Kill cuts the power of these offices at the same time.
 func (w *World) Kill(offices ...string) {
 	for _, n := range offices {
 		w.Office(n).Kill()
@@ -230,10 +230,9 @@ func (w *World) Start(offices ...string) {
 	}
 }
 
-// component returns the running offices that are connected with this one both
-// ways, directly or through others, as far as lines and power go.
+// component returns o and the running offices that are connected to it in both directions, directly or through others.
 func (w *World) component(o *Office) (out []*Office) {
-	var up []*Office // asked before w.mu is taken: an office's own lock comes first
+	var up []*Office // collected before taking w.mu, because an office's lock comes first
 	for _, x := range w.belonging() {
 		if x.Up() {
 			up = append(up, x)

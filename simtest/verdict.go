@@ -2,28 +2,27 @@ package simtest
 
 import "posthouse/simtest/record"
 
-// Invariant is one thing that must hold, by the number under which the project
-// knows it.
+// Invariant is the number of a property that must always hold.
 type Invariant int
 
 // The invariants. Each is checked from outside of the nodes.
 const (
-	OneOutcome       Invariant = 1 + iota // accepted mail: exactly once, or one report
-	RefusedIsNowhere                      // refused mail is delivered to nobody
-	OrderIsKept                           // of one sender to one recipient, unless the home deferred mail
-	OneMaster                             // a term; writes need a majority; equal copies
-	LocalMailFlows                        // within a second, in whatever split
+	OneOutcome       Invariant = 1 + iota // accepted mail is delivered once or bounced once
+	RefusedIsNowhere                      // rejected mail is never delivered
+	OrderIsKept                           // from one sender to one recipient, unless the home deferred mail
+	OneMaster                             // one master per term; writes need a majority; replicas match
+	LocalMailFlows                        // within a second, regardless of partitions
 	HealsInTime                           // members agree, queues drain
-	UIDsStand                             // never another message, never taken back
-	NothingIsLeft                         // goroutines, ports; stops in time
-	RevokedIsOut                          // no message, no membership, no state
-	MeshRules                             // detours, lineages after a promote
+	UIDsStand                             // a UID is never reused or withdrawn
+	NothingIsLeft                         // no leaked goroutines or ports; nodes stop in time
+	RevokedIsOut                          // a revoked node gets no mail, membership or state
+	MeshRules                             // detours, and lineages after a promotion
 	ReplicasMatch                         // every mailbox has a replica that needs no repair
 	MaintenanceLasts                      // a drained office defers external mail until it resumes
 	invariants       = 12
 )
 
-// invariantTexts are the invariants in a line each, for people.
+// invariantTexts holds a one-line description of each invariant.
 var invariantTexts = [1 + invariants]string{
 	OneOutcome:       "accepted mail is delivered exactly once or bounced exactly once",
 	RefusedIsNowhere: "rejected mail is never delivered, and no unsent message appears",
@@ -39,14 +38,14 @@ var invariantTexts = [1 + invariants]string{
 	MaintenanceLasts: "a drained office defers external mail until it is resumed",
 }
 
-// checked counts n checks of an invariant, whatever they came to.
+// checked counts n checks of an invariant, regardless of their result.
 func (w *World) checked(i Invariant, n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.checks[i] += n
 }
 
-// Verdicts is what was checked so far and what it came to.
+// Verdicts returns the results of the checks so far.
 func (w *World) Verdicts() (out []record.Verdict) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

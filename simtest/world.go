@@ -35,10 +35,10 @@ import (
 // Domain is the mail domain of every World.
 const Domain = "company.test"
 
-// everybodysPassword opens every account of the simulated company.
+// everybodysPassword is the password of every account in the simulated company.
 const everybodysPassword = "secret-of-all"
 
-// World is a few offices on a simulated network. Make it inside a bubble.
+// World is a few offices on a simulated network. Create it inside a synctest bubble.
 type World struct {
 	tb      testing.TB
 	Latency time.Duration // one way, between any two nodes; see Slow for single lines
@@ -52,46 +52,46 @@ type World struct {
 	oldServerRoots *x509.CertPool
 
 	mu        sync.Mutex
-	lines     map[[2]netip.Addr]line     // from, to; absent: as good as can be
-	qualities map[[2]netip.Addr]*quality // what a line is on a good day; absent: World.Latency alone
-	uplinks   map[netip.Addr]*uplink     // what all lines of an office share; absent: nothing
-	routers   map[netip.Addr]*router     // by the office's own address; absent: others see that one
+	lines     map[[2]netip.Addr]line     // faults by source and destination; absent means none
+	qualities map[[2]netip.Addr]*quality // absent means only World.Latency
+	uplinks   map[netip.Addr]*uplink     // absent means unlimited bandwidth
+	routers   map[netip.Addr]*router     // by the office's private address; absent means no NAT
 	random    *mathrand.Rand
 
-	renumbered time.Time // when a router got its address last
+	renumbered time.Time // when a router's address last changed
 	simnet.PerfectRouter
-	noDNS          atomic.Bool                  // whoever asks for a host's address waits in vain
+	noDNS          atomic.Bool                  // host lookups time out
 	tcp            map[string]*bufpipe.Listener // by "address:port" or socket path
 	conns          map[*conn]bool
-	push           http.RoundTripper // the push services of browsers; nil: there are none
+	push           http.RoundTripper // the browsers' push services, or nil
 	served         map[*served]bool
-	story          []string // what was done and what went wrong, for people
+	story          []string // the event log
 	trace          io.Writer
 	began          time.Time
-	wrong          []string // violations that watchers saw
+	wrong          []string // violations
 	checks         [1 + invariants]int
 	broken         [1 + invariants]int
 	keeper         *record.Keeper
-	size           int               // of the bodies of all mail that is sent here; 0: small, some longer
-	nodes          map[string]string // offices by their nodes' ids
-	deferring      map[string]bool   // destinations, or offices, that may have deferred mail: there order is not promised
-	token          string            // lets offices join for a month
-	founders       []string          // the members of the group of everybody
-	promoted       atomic.Uint64     // the generation that a promote made last
-	promoting      atomic.Bool       // somebody tried: each side may write from then on
-	membershipLock chan struct{}     // held by the one person who changes who is a member, or an office's disk
+	size           int               // default body size in bytes; 0 means small, of varying length
+	nodes          map[string]string // office names by node ID
+	deferring      map[string]bool   // destinations or offices that may have deferred mail, for which order is not guaranteed
+	token          string            // a join token that is valid for a month
+	founders       []string          // the members of the group of all users
+	promoted       atomic.Uint64     // the generation of the latest promotion
+	promoting      atomic.Bool       // a promotion was attempted, so either side may accept writes
+	membershipLock chan struct{}     // held while changing the membership or an office's disk
 	hasReplicas    bool              // set before the faults begin
 	mailboxIDs     map[string]string // by local part; set with hasReplicas
 
 	ledger  *Ledger
 	clock   func(time.Duration)
 	readers sync.WaitGroup
-	reading chan struct{}  // closed when readers are to end
-	wg      sync.WaitGroup // of machines that act by themselves
+	reading chan struct{}  // closed to stop the readers
+	wg      sync.WaitGroup // automatic crashes and restarts
 	closing atomic.Bool
 }
 
-// NewWorld makes offices that are not started; the first is to found the mesh.
+// NewWorld creates offices without starting them. The first one will create the mesh.
 func NewWorld(tb testing.TB, offices ...string) *World {
 	w := &World{tb: tb, Latency: 10 * time.Millisecond, lines: map[[2]netip.Addr]line{}, qualities: map[[2]netip.Addr]*quality{},
 		uplinks: map[netip.Addr]*uplink{}, routers: map[netip.Addr]*router{}, keeper: record.NewKeeper(nil), reading: make(chan struct{}),
@@ -127,7 +127,7 @@ func (w *World) Office(name string) *Office {
 	return nil
 }
 
-// belonging are the offices that are members of the mesh now.
+// belonging returns the offices that are currently members of the mesh.
 func (w *World) belonging() (out []*Office) {
 	for _, o := range w.Offices {
 		if !o.apart.Load() {
@@ -146,14 +146,13 @@ func (w *World) Names() []string {
 	return out
 }
 
-// lockMembership lets one person decide about members and disks at a time, until the
-// function that it returns is called.
+// lockMembership serializes changes to the membership and to disks. Call done to unlock.
 func (w *World) lockMembership() (done func()) {
 	w.membershipLock <- struct{}{}
 	return func() { <-w.membershipLock }
 }
 
-// note writes a line of the story.
+// note adds a line to the event log.
 func (w *World) note(format string, args ...any) { w.write(fmt.Sprintf(format, args...), false) }
 
 // outcomeText describes the result of an operation for the event log.
@@ -175,7 +174,7 @@ func (w *World) write(text string, bad bool) {
 	}
 }
 
-// violation notes something that must never be; the test fails at its end.
+// violation records a violated invariant, which fails the test at its end.
 func (w *World) violation(i Invariant, format string, args ...any) {
 	text := fmt.Sprintf("invariant %d: ", i) + fmt.Sprintf(format, args...)
 	w.write("VIOLATION: "+text, true)
@@ -188,8 +187,7 @@ func (w *World) violation(i Invariant, format string, args ...any) {
 	}
 }
 
-// Until waits, in virtual time, until f is true; it fails the test after limit
-// and returns how long it took.
+// Until waits in virtual time until f returns true, and returns how long that took. It fails the test after limit.
 func (w *World) Until(what string, limit time.Duration, f func() bool) time.Duration {
 	w.tb.Helper()
 	took, ok := w.within(limit, f)
@@ -215,7 +213,7 @@ func (w *World) within(limit time.Duration, f func() bool) (time.Duration, bool)
 	return time.Since(began), true
 }
 
-// explain prints how all nodes see themselves.
+// explain logs the status of every node.
 func (w *World) explain() {
 	w.tb.Helper()
 	for _, o := range w.Offices {
@@ -232,8 +230,8 @@ func (w *World) explain() {
 	}
 }
 
-// joiningTime is how long offices may take that join at the same time. Four that did so
-// over one line of 64 kbit/s took 59 to 127 s in a dozen runs, over 94 kbit/s 35 to 66 s.
+// joiningTime returns how long offices may take to join concurrently. In a dozen runs, four offices took 59 to 127 s
+// over one line of 64 kbit/s, and 35 to 66 s over 94 kbit/s.
 func (w *World) joiningTime() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -243,8 +241,8 @@ func (w *World) joiningTime() time.Duration {
 	return time.Minute
 }
 
-// Found starts all offices that are not apart, founds the mesh at the first, and
-// lets the others join. Each office gets one user, named as the office.
+// Found starts all offices that are not apart, creates the mesh at the first, and joins the others. Each office gets
+// one user, named after the office.
 func (w *World) Found() {
 	w.tb.Helper()
 	offices := w.belonging()
@@ -294,7 +292,7 @@ func (w *World) Found() {
 		w.tb.Fatal(err)
 	}
 	w.Until("all replicas of the domain state match", 10*time.Second, w.Equal)
-	if len(offices) < len(w.Offices) { // a token that knows the keys of all candidates
+	if len(offices) < len(w.Offices) { // a new token that pins the keys of all candidates
 		if token, err = api.CreateToken.Call(Ctx(), first.API(),
 			apitypes.TokenRequest{Reusable: true, Candidate: true, Hours: 24 * 30}); err != nil {
 			w.tb.Fatal(err)
@@ -303,7 +301,7 @@ func (w *World) Found() {
 	}
 }
 
-// learnNodes notes which office each node is that this status lists.
+// learnNodes records the office name of each node in a status.
 func (w *World) learnNodes(s apitypes.Status) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -312,7 +310,7 @@ func (w *World) learnNodes(s apitypes.Status) {
 	}
 }
 
-// called is the name of a queue's destination for people.
+// called returns the display name of a queue destination.
 func (w *World) called(dest string) string {
 	id, node := strings.CutPrefix(dest, "node:")
 	w.mu.Lock()
@@ -323,15 +321,15 @@ func (w *World) called(dest string) string {
 	return dest
 }
 
-// defers notes that a queue's destination, or an office, may have deferred mail.
+// defers records that a queue destination, or an office, may have deferred mail.
 func (w *World) defers(dest string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.deferring[dest] = true
 }
 
-// keepsOrder reports whether an office has never deferred mail: what is deferred
-// comes later, and holds nobody.
+// keepsOrder reports whether an office has never deferred mail. Deferred mail does not block later messages, so it may
+// arrive out of order.
 func (w *World) keepsOrder(office string) bool {
 	w.mu.Lock()
 	dests := slices.Collect(maps.Keys(w.deferring))
@@ -356,8 +354,8 @@ func (w *World) Equal() bool {
 	return true
 }
 
-// whole reports whether all running nodes serve, see each other, agree about
-// the master, and as many vote as should.
+// whole reports whether all members are running and serving, see each other, agree on the master, and have the right
+// number of voters.
 func (w *World) whole() bool {
 	master, offices := "", w.belonging()
 	for _, o := range offices {
@@ -385,7 +383,7 @@ func (w *World) whole() bool {
 	return true
 }
 
-// Close ends all nodes and lets what they leave behind run out.
+// Close stops all nodes and waits for their remaining timers to expire.
 func (w *World) Close() {
 	w.closing.Store(true)
 	w.stopReading()
@@ -398,8 +396,7 @@ func (w *World) Close() {
 	time.Sleep(2 * time.Minute)
 }
 
-// Submit hands in one message at an office's port 25 from outside, and returns
-// what the node answered to the text.
+// Submit sends one external message to an office's port 25. It returns an error unless the node accepts it.
 func (w *World) Submit(office, from, to, subject string) error {
 	c, err := w.smtp(office, 25, "", "")
 	if err != nil {

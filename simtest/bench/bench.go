@@ -27,25 +27,25 @@ import (
 	"time"
 )
 
-// load is mail to be sent.
+// load describes the mail to send.
 type load struct {
-	address  string // of the SMTP port
+	address  string // of the SMTP listener
 	sessions int
 	messages int
-	size     int // bytes of each
+	size     int // bytes per message
 	to       []string
 }
 
-// outcome is what became of a load.
+// outcome is the result of running a load.
 type outcome struct {
 	messages int
 	took     time.Duration
-	waits    []time.Duration // of each message, from its first command to its 250
+	waits    []time.Duration // latency of each message, from its first command to the 250 reply
 }
 
 func (o *outcome) rate() float64 { return float64(o.messages) / o.took.Seconds() }
 
-// quantile returns the q-th part of the waits.
+// quantile returns the q-quantile of the latencies.
 func quantile(waits []time.Duration, q float64) time.Duration {
 	if len(waits) == 0 {
 		return 0
@@ -55,12 +55,10 @@ func quantile(waits []time.Duration, q float64) time.Duration {
 	return s[min(int(q*float64(len(s))), len(s)-1)]
 }
 
-// ioLimit bounds each step of a session: a node that hangs is an error, not a
-// benchmark without end.
+// ioLimit limits each step of a session, so that a hung node fails the benchmark instead of blocking it.
 const ioLimit = time.Minute
 
-// run sends the load: each session sends its next message when the last was
-// answered, recipients in turn.
+// run sends the load. Each session waits for a reply before it sends the next message. Recipients are used in rotation.
 func (l *load) run(ctx context.Context) (*outcome, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -99,10 +97,10 @@ func (l *load) run(ctx context.Context) (*outcome, error) {
 	return o, context.Cause(ctx)
 }
 
-// text is a message of which each copy differs in its id.
+// text is a message template whose copies differ in a serial number.
 type text struct {
 	b  []byte
-	at int // of the number
+	at int // offset of the serial number
 }
 
 var texts atomic.Uint64
@@ -128,7 +126,7 @@ func (t *text) next() []byte {
 	return t.b
 }
 
-// client is a connection that speaks lines.
+// client is a connection for a line-based protocol.
 type client struct {
 	net.Conn
 	r   *bufio.Reader
@@ -152,7 +150,7 @@ func dialSMTP(address string) (*client, error) {
 	return c, c.expect("250")
 }
 
-// expect reads one reply, of several lines perhaps.
+// expect reads one reply, which may have several lines, and checks its code.
 func (c *client) expect(code string) error {
 	for {
 		line, err := c.r.ReadSlice('\n')
@@ -168,7 +166,7 @@ func (c *client) expect(code string) error {
 	}
 }
 
-// mail sends one message, its commands in one piece (RFC 2920).
+// mail sends one message with pipelined commands (RFC 2920).
 func (c *client) mail(to string, text []byte) error {
 	if err := c.envelope(to); err != nil {
 		return err
@@ -188,7 +186,7 @@ func (c *client) envelope(to string) error {
 	return errors.Join(c.expect("250"), c.expect("250"), c.expect("354"))
 }
 
-// large sends one message of size bytes without holding it.
+// large streams one message of size bytes without holding it in memory.
 func (c *client) large(to string, size int) error {
 	if err := c.envelope(to); err != nil {
 		return err
@@ -208,7 +206,7 @@ func (c *client) large(to string, size int) error {
 	return c.expect("250")
 }
 
-// dialIMAP logs in, over TLS.
+// dialIMAP connects over TLS and logs in.
 func dialIMAP(address string, trust *tls.Config, user, password string) (*client, error) {
 	conn, err := net.DialTimeout("tcp", address, 5*time.Second)
 	if err != nil {
@@ -223,14 +221,14 @@ func dialIMAP(address string, trust *tls.Config, user, password string) (*client
 	return c, err
 }
 
-// do sends a command and reads up to its OK; it returns the untagged text.
+// do sends a command, reads up to its OK, and returns the untagged responses.
 func (c *client) do(command string) (string, error) {
 	var b strings.Builder
 	err := c.each(command, func(line []byte) { b.Write(line) })
 	return b.String(), err
 }
 
-// each is do for much: f sees each line and keeps nothing.
+// each is like do for large responses: it calls f with each line, which f must not retain.
 func (c *client) each(command string, f func(line []byte)) error {
 	c.tag++
 	tag := fmt.Sprintf("t%d ", c.tag)
@@ -253,7 +251,7 @@ func (c *client) each(command string, f func(line []byte)) error {
 	}
 }
 
-// messages asks how many messages a folder has.
+// messages returns the number of messages in a folder.
 func (c *client) messages(folder string) (int, error) {
 	text, err := c.do("STATUS " + folder + " (MESSAGES)")
 	if err != nil {
@@ -264,13 +262,13 @@ func (c *client) messages(folder string) (int, error) {
 	return strconv.Atoi(n)
 }
 
-// process is a node's process as the system sees it.
+// process is a node's operating system process.
 type process struct {
 	pid    int
 	socket string
 }
 
-// cpu is the processor time used so far, in the system's ticks of 10 ms.
+// cpu returns the CPU time used so far, with a resolution of 10 ms.
 func (p process) cpu() time.Duration {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.pid))
 	if err != nil {
@@ -282,7 +280,7 @@ func (p process) cpu() time.Duration {
 	return time.Duration(user+system) * 10 * time.Millisecond
 }
 
-// memory reads a line of the process's status, in bytes.
+// memory returns a field of /proc/PID/status, in bytes.
 func (p process) memory(line string) int64 {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pid))
 	if err != nil {
@@ -293,13 +291,13 @@ func (p process) memory(line string) int64 {
 	return kb << 10
 }
 
-// forgetPeak makes VmHWM begin anew.
-func (p process) forgetPeak() error {
+// resetPeak resets VmHWM.
+func (p process) resetPeak() error {
 	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", p.pid), []byte("5"), 0)
 }
 
-// figures reads the node's metrics.
-func (p process) figures() (map[string]float64, error) {
+// metrics returns the node's metrics.
+func (p process) metrics() (map[string]float64, error) {
 	client := &http.Client{Timeout: 10 * time.Second,
 		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", p.socket)

@@ -163,7 +163,7 @@ func (m *mesh) accept(b *testing.B, size, sessions int) {
 	cs := m.inboxes(b)
 	for b.Loop() {
 		had := m.delivered(b, cs)
-		before, err := m.plzen.figures()
+		before, err := m.plzen.metrics()
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -171,7 +171,7 @@ func (m *mesh) accept(b *testing.B, size, sessions int) {
 		o := send(b, load{address: m.smtp("plzen"), sessions: sessions, messages: messages, size: size, to: m.to})
 		m.settle(b, cs, had+messages)
 		cpu = m.plzen.cpu() - cpu
-		after, err := m.plzen.figures()
+		after, err := m.plzen.metrics()
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -382,7 +382,7 @@ func (m *mesh) large(b *testing.B) {
 	for b.Loop() {
 		small.messages = 2000
 		alone := send(b, small)
-		if err := m.plzen.forgetPeak(); err != nil {
+		if err := m.plzen.resetPeak(); err != nil {
 			b.Fatal(err)
 		}
 		var done atomic.Bool

@@ -11,29 +11,29 @@ import (
 	"time"
 )
 
-// New returns the two ends, which name each other by those addresses.
+// New returns the two ends of a connection between the addresses a and b.
 func New(a, b net.Addr) (*Conn, *Conn) {
 	ab, ba := newHalf(), newHalf()
 	return &Conn{in: ba, out: ab, local: a, remote: b}, &Conn{in: ab, out: ba, local: b, remote: a}
 }
 
-// Conn is one end.
+// Conn is one end of a connection.
 type Conn struct {
 	in, out       *half
 	local, remote net.Addr
 }
 
-// half is one direction.
+// half is one direction of a connection.
 type half struct {
 	mu     sync.Mutex
 	cond   *sync.Cond
 	buf    []byte
 	eof    bool  // the writer has finished
-	broken error // nobody reads any more, or the reader is gone
-	limit  int   // the writer waits beyond it; 0: never
+	broken error // set once the reader has closed its end
+	limit  int   // unread bytes at which the writer blocks; 0 means no limit
 	rd, wr time.Time
 	rt, wt *time.Timer
-	rn     int // largest read; 0: any
+	rn     int // most bytes per read; 0 means no limit
 }
 
 func newHalf() *half {
@@ -111,7 +111,7 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 	}
 }
 
-// CloseWrite lets the peer read what is under way, then io.EOF.
+// CloseWrite ends this direction. The peer reads the buffered data and then io.EOF.
 func (c *Conn) CloseWrite() error {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
@@ -120,8 +120,7 @@ func (c *Conn) CloseWrite() error {
 	return nil
 }
 
-// Close ends both directions: the peer reads what is under way, and cannot
-// write any more.
+// Close ends both directions. The peer can read the buffered data but can no longer write.
 func (c *Conn) Close() error {
 	c.out.mu.Lock()
 	c.out.eof = true
@@ -182,7 +181,7 @@ func (h *half) arm(at *time.Time, timer **time.Timer, t time.Time) {
 	h.cond.Broadcast()
 }
 
-// Listener is a net.Listener whose Dial is beside it.
+// Listener is an in-memory net.Listener. Connect to it with its Dial method.
 type Listener struct {
 	addr  net.Addr
 	conns chan net.Conn

@@ -13,57 +13,55 @@ import (
 	"time"
 )
 
-// What the relay costs on the wire and in time, measured at the packet level
-// (TestTheModelAgreesWithPackets).
+// The relay's costs in bytes and time, measured at the packet level (TestTheModelAgreesWithPackets).
 const (
-	// Overhead is what a message costs on the wire beside its own bytes:
-	// envelope, report of custody, answer, QUIC, UDP and IP.
+	// Overhead is the number of bytes that a message adds on the wire: envelope, custody report, reply, QUIC, UDP and
+	// IP.
 	Overhead = 800
-	// perPacket is the share of a large body that goes into headers.
+	// perPacket is the factor by which packet headers inflate a large body.
 	perPacket = 1.06
-	// window is how many messages of one pair may be unanswered.
+	// window is how many messages between two offices may be unacknowledged.
 	window = 64
-	// reconnect is how long after a heal the first message leaves, on average:
-	// a peer that cannot be reached is dialled every three seconds, and the
-	// connection finds out how much the line takes.
+	// reconnect is the average time from a heal to the first message: an unreachable peer is dialed every three
+	// seconds, and the new connection must probe the bandwidth.
 	reconnect = 3500 * time.Millisecond
 )
 
-// Wire is how many bytes a message of this size takes on a line.
+// Wire returns the number of bytes that a message of the given size takes on the wire.
 func Wire(size float64) float64 { return size*perPacket + Overhead }
 
-// Model is a mesh in which every office writes to every other.
+// Model is a mesh in which every office sends mail to every other.
 type Model struct {
 	Seed      uint64
 	Offices   int
-	Rate      float64       // messages a second that leave one office, to all others together
-	Size      float64       // bytes of one
-	Bandwidth float64       // bits a second of each office's line, each way; 0: no limit
+	Rate      float64       // messages per second from one office to all others combined
+	Size      float64       // bytes per message
+	Bandwidth float64       // bits per second of each office's connection, each way; 0 means no limit
 	Latency   time.Duration // one way
-	Length    time.Duration // of the time in which mail is written
+	Length    time.Duration // how long new mail is generated
 
 	Cut      bool // whether office 0 is cut off
 	From, To time.Duration
 }
 
-// Outcome is what a run of the model came to.
+// Outcome is the result of a run of the model.
 type Outcome struct {
 	Messages int
-	Mean     time.Duration // from written to there, of those not held up by the cut
-	P99      time.Duration // of all
+	Mean     time.Duration // from submission to arrival, of the messages that do not involve the isolated office
+	P99      time.Duration // of all messages
 	Longest  time.Duration
-	Waiting  int           // messages that waited for the cut office, at most
-	Bytes    float64       // that they took on the senders' disks
-	Drained  time.Duration // from the heal until nothing older than it waits
-	Busiest  float64       // share of time that the busiest line up was in use
+	Waiting  int           // peak number of messages queued because of the cut
+	Bytes    float64       // their size on the senders' disks
+	Drained  time.Duration // from the heal until all earlier messages have arrived
+	Busiest  float64       // utilization of the busiest uplink
 }
 
-// event is a message that comes to its next place.
+// event is the arrival of a message at its next stage.
 type event struct {
 	at       float64 // seconds
 	born     float64
 	from, to int32
-	place    int8 // 0: written, 1: at the sender's line, 2: at the recipient's line
+	place    int8 // 0: submitted, 1: at the sender's uplink, 2: at the recipient's downlink
 }
 
 type events []event
@@ -79,17 +77,16 @@ func (e *events) Pop() any {
 	return x
 }
 
-// Run plays the model: messages are written at random (Poisson), wait for their
-// office's line up, cross, and wait for the other's line down; each line takes
-// one after the other, each for the same time. What concerns a cut office waits
-// where it is, and goes in order when the line is back.
+// Run simulates the model. Messages arrive as a Poisson process, queue for the sender's uplink, cross the network, and
+// queue for the recipient's downlink. Each link is a FIFO queue with a constant service time. Messages to or from an
+// isolated office wait at the sender and are released in order after the heal.
 func (m Model) Run() Outcome {
 	dice := rand.New(rand.NewPCG(m.Seed, 1))
 	service := 0.0
 	if m.Bandwidth > 0 {
 		service = Wire(m.Size) * 8 / m.Bandwidth
 	}
-	pace := 2 * m.Latency.Seconds() / window // between two of one pair
+	pace := 2 * m.Latency.Seconds() / window // minimum interval between two messages of one pair
 	up, down := make([]float64, m.Offices), make([]float64, m.Offices)
 	busy := make([]float64, m.Offices)
 	pair := map[[2]int32]float64{}
@@ -140,8 +137,7 @@ func (m Model) Run() Outcome {
 			e.at, e.place = start+service+m.Latency.Seconds(), 2
 			heap.Push(&q, e)
 		case 2:
-			// Packets of one message flow through both lines at once: the second
-			// line adds its time only where it has to wait.
+			// A message's packets flow through both links at once, so the downlink adds time only if it is busy.
 			done := max(e.at, down[e.to]+service)
 			down[e.to] = done
 			d := done - e.born

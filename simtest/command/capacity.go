@@ -14,13 +14,13 @@ import (
 	"posthouse/simtest/scenario"
 )
 
-// text lets a flag be anything that reads itself from text.
+// text defines a flag that is parsed by an UnmarshalText method.
 func text(f *flag.FlagSet, name string, into interface{ UnmarshalText([]byte) error }) {
 	f.Func(name, "", func(s string) error { return into.UnmarshalText([]byte(s)) })
 }
 
-// bytesOf reads a size that a person writes: "75 kB", "2 MB".
-func bytesOf(s string) (float64, error) {
+// parseSize parses a size such as "75 kB" or "2 MB".
+func parseSize(s string) (float64, error) {
 	word := strings.ToLower(strings.ReplaceAll(s, " ", ""))
 	for unit, of := range map[string]float64{"kb": 1e3, "mb": 1e6} {
 		if n, ok := strings.CutSuffix(word, unit); ok {
@@ -32,7 +32,7 @@ func bytesOf(s string) (float64, error) {
 	return 0, fmt.Errorf("%q: expected a size such as \"75 kB\" or \"2 MB\"", s)
 }
 
-// size writes a number of bytes as a person would.
+// size formats a number of bytes with a unit.
 func size(b float64) string {
 	for _, u := range []struct {
 		of   float64
@@ -56,7 +56,7 @@ func capacities(args []string, term Terminal) error {
 		f.Float64Var(&c.Mail, "mail", c.Mail, "")
 		f.Uint64Var(&c.Seed, "seed", c.Seed, "")
 		f.BoolVar(&asJSON, "json", false, "")
-		f.Func("size", "", func(s string) (err error) { c.Size, err = bytesOf(s); return err })
+		f.Func("size", "", func(s string) (err error) { c.Size, err = parseSize(s); return err })
 		text(f, "inside", &inside)
 		text(f, "outside", &outside)
 		text(f, "line", &line)

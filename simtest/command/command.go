@@ -21,20 +21,20 @@ import (
 
 // Exit codes.
 const (
-	held   = 0
-	broken = 1  // an invariant did not hold, or the run did not come to its end
-	usage  = 64 // of sysexits.h: wrong words, or something wrong in the file
+	exitOK     = 0
+	exitFailed = 1  // an invariant was violated, or the run did not finish
+	exitUsage  = 64 // from sysexits.h: invalid arguments or an invalid scenario file
 )
 
 // Terminal is where a command writes.
 type Terminal struct {
 	Out, Err io.Writer
-	Bar      bool // Out shows a bar that is written over: it is a person's terminal
-	// News is how often random says on Err how far it is; 0 means every 30 s.
-	News time.Duration
+	Bar      bool // Out is an interactive terminal that can show a progress bar
+	// ProgressInterval is how often the random command reports progress on Err; 0 means every 30 s.
+	ProgressInterval time.Duration
 }
 
-// usageError is a mistake of who asks.
+// usageError reports invalid arguments.
 type usageError struct{ error }
 
 func misuse(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
@@ -76,8 +76,8 @@ Exit codes: 0 if no guarantee was violated, 1 if one was violated or the run did
 finish, 64 for invalid arguments or an invalid scenario file.
 `
 
-// Main does what the words say and returns the exit code. It runs inside a test
-// because virtual time does; sub-tests that fail keep their own log.
+// Main runs the command in args and returns the exit code. It runs inside a test because virtual time requires one.
+// Failing subtests keep their own log.
 func Main(t *testing.T, args []string, term Terminal) int {
 	code, err := do(t, args, term)
 	var wrong usageError
@@ -87,19 +87,19 @@ func Main(t *testing.T, args []string, term Terminal) int {
 		return code
 	case errors.As(err, &problems):
 		fmt.Fprintln(term.Err, err)
-		return usage
+		return exitUsage
 	case errors.As(err, &wrong):
 		fmt.Fprintf(term.Err, "posthouse-sim: %v; run posthouse-sim help for usage\n", err)
-		return usage
+		return exitUsage
 	}
 	fmt.Fprintf(term.Err, "posthouse-sim: %v\n", err)
-	return broken
+	return exitFailed
 }
 
 func do(t *testing.T, args []string, term Terminal) (int, error) {
 	if len(args) == 0 {
 		fmt.Fprint(term.Out, help)
-		return usage, nil
+		return exitUsage, nil
 	}
 	switch verb, args := args[0], args[1:]; verb {
 	case "run":
@@ -107,20 +107,20 @@ func do(t *testing.T, args []string, term Terminal) (int, error) {
 	case "random":
 		return random(t, args, term)
 	case "capacity":
-		return held, capacities(args, term)
+		return exitOK, capacities(args, term)
 	case "list":
-		return held, list(args, term)
+		return exitOK, list(args, term)
 	case "show":
-		return held, show(args, term)
+		return exitOK, show(args, term)
 	case "help", "--help", "-h":
 		fmt.Fprint(term.Out, help)
-		return held, nil
+		return exitOK, nil
 	default:
 		return 0, misuse("unknown command %q", verb)
 	}
 }
 
-// flags parses a command's flags, which may stand before and after its n words.
+// flags parses a command's flags, which may appear before and after its n positional arguments.
 func flags(name string, args []string, n int, define func(*flag.FlagSet)) (words []string, err error) {
 	f := flag.NewFlagSet(name, flag.ContinueOnError)
 	f.SetOutput(io.Discard)
@@ -143,7 +143,7 @@ func flags(name string, args []string, n int, define func(*flag.FlagSet)) (words
 	return words, nil
 }
 
-// write writes a file that a flag asked for.
+// write writes an output file that a flag requested.
 func write(name, what string, content []byte) error {
 	if err := os.WriteFile(name, content, 0o644); err != nil {
 		return fmt.Errorf("write %s: %w", what, err)

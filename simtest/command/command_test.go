@@ -42,7 +42,7 @@ func TestWrongWordsEndWith64AndSayWhatIsWrong(t *testing.T) {
 		{[]string{"show", "x"}, "no built-in scenario"},
 	} {
 		code, text := said(t, tc.args...)
-		if code != usage || !strings.Contains(text, tc.want) {
+		if code != exitUsage || !strings.Contains(text, tc.want) {
 			t.Errorf("%q ended with %d: %s", tc.args, code, text)
 		}
 	}
@@ -67,7 +67,7 @@ func TestARunPrintsTheTimelineAndTheVerdicts(t *testing.T) {
 	if html, err := os.ReadFile(page); err != nil || !bytes.Contains(html, []byte("no guarantee was violated")) {
 		t.Errorf("the page: %v", err)
 	}
-	if code != held || t.Failed() {
+	if code != exitOK || t.Failed() {
 		t.Errorf("ended with %d:\n%s", code, out)
 	}
 }
@@ -75,7 +75,7 @@ func TestARunPrintsTheTimelineAndTheVerdicts(t *testing.T) {
 func TestRandomSeedsSayHowFarTheyAre(t *testing.T) {
 	var out, news bytes.Buffer
 	code := Main(t, []string{"random", "--seeds", "1", "--seed", "2", "--nodes", "2", "--length", "1m"},
-		Terminal{Out: &out, Err: &news, News: 50 * time.Millisecond})
+		Terminal{Out: &out, Err: &news, ProgressInterval: 50 * time.Millisecond})
 	first, _, _ := strings.Cut(news.String(), "\n")
 	if !strings.Contains(news.String(), "  0 seeds done, 1 running, ") || !strings.HasSuffix(first, "; 0 violations") {
 		t.Errorf("the news are %q", news.String())
@@ -83,7 +83,7 @@ func TestRandomSeedsSayHowFarTheyAre(t *testing.T) {
 	if !strings.Contains(out.String(), "1 seed, ") || strings.Contains(out.String(), " done, ") {
 		t.Errorf("it says %q", out.String())
 	}
-	if code != held {
+	if code != exitOK {
 		t.Errorf("ended with %d", code)
 	}
 }
@@ -96,21 +96,21 @@ func TestCapacityAnswers(t *testing.T) {
 			t.Errorf("it does not say %q:\n%s", want, out)
 		}
 	}
-	if code != held {
+	if code != exitOK {
 		t.Errorf("ended with %d", code)
 	}
 }
 
 func TestASeedThatStandsStillIsSeenOnce(t *testing.T) {
-	w, now := stands{}, time.Now()
+	w, now := stalls{}, time.Now()
 	for i := range 20 { // minutes
 		under := map[uint64]time.Duration{1: time.Duration(i), 2: 7}
-		still := w.look(under, now.Add(time.Duration(i)*time.Minute))
+		still := w.check(under, now.Add(time.Duration(i)*time.Minute))
 		if want := i == 6 || i == 12 || i == 18; want != slices.Equal(still, []uint64{2}) || !want && len(still) > 0 {
 			t.Errorf("after %d min: %v", i, still)
 		}
 	}
-	if w.look(nil, now); len(w) != 0 {
+	if w.check(nil, now); len(w) != 0 {
 		t.Error("what is done is remembered")
 	}
 }

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 func TestPosthouseSim(t *testing.T) {
 	if words == nil {
 		code := Main(t, []string{"help"}, Terminal{Out: t.Output(), Err: t.Output()})
-		if code != held {
+		if code != exitOK {
 			t.Errorf("help ends with %d", code)
 		}
 		return

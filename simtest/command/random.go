@@ -18,7 +18,7 @@ import (
 	"posthouse/simtest/report"
 )
 
-// random plays random plans, seed after seed.
+// random runs random plans for consecutive seeds.
 func random(t *testing.T, args []string, term Terminal) (int, error) {
 	var seeds, nodes, jobs int
 	var seed uint64
@@ -55,10 +55,10 @@ func random(t *testing.T, args []string, term Terminal) (int, error) {
 	if trace {
 		watcher.Trace, jobs = term.Err, 1
 	}
-	sum := &totals{out: term.Out, began: time.Now(), faults: map[simtest.Kind]int{}, under: map[uint64]time.Duration{}}
+	sum := &totals{out: term.Out, began: time.Now(), faults: map[simtest.Kind]int{}, running: map[uint64]time.Duration{}}
 	done := make(chan struct{})
 	told := sync.WaitGroup{}
-	told.Go(func() { sum.news(term, done) })
+	told.Go(func() { sum.reportProgress(term, done) })
 	var wg sync.WaitGroup
 	for range jobs {
 		wg.Go(func() {
@@ -74,7 +74,7 @@ func random(t *testing.T, args []string, term Terminal) (int, error) {
 					r := simtest.Run(t, *p, watcher)
 					sum.add(r, story)
 					if len(r.Violations) > 0 && shrink > 0 {
-						sum.say(smaller(t, r, shrink))
+						sum.say(shrinkPlan(t, r, shrink))
 					}
 				})
 			}
@@ -84,29 +84,29 @@ func random(t *testing.T, args []string, term Terminal) (int, error) {
 	close(done)
 	told.Wait()
 	sum.print(term.Out)
-	if sum.wrong > 0 || t.Failed() {
-		return broken, nil
+	if sum.violations > 0 || t.Failed() {
+		return exitFailed, nil
 	}
-	return held, nil
+	return exitOK, nil
 }
 
-// plans are the random plans from a seed on. Safe for concurrent use.
+// plans yields the random plans from a starting seed. It is safe for concurrent use.
 type plans struct {
 	nodes  int
 	length time.Duration
-	with   simtest.Kind // only those with this fault; "": all
+	with   simtest.Kind // only plans with this fault; "" means all
 
 	mu    sync.Mutex
-	seed  uint64 // to look at next
+	seed  uint64 // the next seed to try
 	given int
 }
 
-// rare is after how many seeds without a fault no plan has it.
-const rare = 1000
+// maxSkippedSeeds is how many seeds in a row may lack the requested fault before the search gives up.
+const maxSkippedSeeds = 1000
 
-// peek moves to the next plan and returns it.
+// peek advances to the next matching plan and returns it.
 func (s *plans) peek() (*simtest.Plan, bool) {
-	for range rare {
+	for range maxSkippedSeeds {
 		if p := simtest.RandomPlan(s.seed, s.nodes, s.length); s.with == "" || slices.Contains(p.Kinds, s.with) {
 			return &p, true
 		}
@@ -115,7 +115,7 @@ func (s *plans) peek() (*simtest.Plan, bool) {
 	return nil, false
 }
 
-// next returns the next plan, nil when there is none, and how many that makes.
+// next returns the next plan, or nil if there is none, and the number of plans returned so far.
 func (s *plans) next() (*simtest.Plan, int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,16 +125,15 @@ func (s *plans) next() (*simtest.Plan, int) {
 	return p, s.given
 }
 
-// again is how often a smaller plan is run before it counts as one that holds:
-// two runs of a plan differ.
-const again = 3
+// shrinkAttempts is how often a reduced plan is run before it counts as passing, because runs of one plan differ.
+const shrinkAttempts = 3
 
-// smaller takes events out of a plan that failed while it still does, for some
-// time, and says what is left.
-func smaller(t *testing.T, failed simtest.Result, limit time.Duration) string {
+// shrinkPlan removes events from a failing plan as long as it still fails, within a time limit, and describes the
+// result.
+func shrinkPlan(t *testing.T, failed simtest.Result, limit time.Duration) string {
 	end, runs := time.Now().Add(limit), 0
 	fails := func(p simtest.Plan) (same bool) {
-		for range again {
+		for range shrinkAttempts {
 			if time.Now().After(end) {
 				return false
 			}
@@ -154,8 +153,8 @@ func smaller(t *testing.T, failed simtest.Result, limit time.Duration) string {
 		report.Count(len(failed.Plan.Events), "event"), report.Count(runs, "run"), p)
 }
 
-// tell prints one seed's story, and what went wrong in it.
-func tell(w io.Writer, r simtest.Result) {
+// printStory prints one seed's events and violations.
+func printStory(w io.Writer, r simtest.Result) {
 	fmt.Fprintf(w, "seed %d, %d offices, faults %v:\n%s\n", r.Plan.Seed, len(r.Plan.Offices), r.Plan.Kinds, strings.Join(r.Story, "\n"))
 	if len(r.Violations) > 0 {
 		fmt.Fprintf(w, "\nlogs from the last minute:\n%s\n\n", strings.Join(r.Logs, "\n"))
@@ -165,66 +164,66 @@ func tell(w io.Writer, r simtest.Result) {
 	}
 }
 
-// totals sums seeds up.
+// totals accumulates the results of all seeds.
 type totals struct {
-	mu             sync.Mutex
-	out            io.Writer
-	began          time.Time
-	seeds, wrong   int
-	virtual, nodes time.Duration
-	mail           record.Mail
-	faults         map[simtest.Kind]int
-	under          map[uint64]time.Duration // how far the seeds are that are not done
+	mu                sync.Mutex
+	out               io.Writer
+	began             time.Time
+	seeds, violations int
+	virtual, nodes    time.Duration
+	mail              record.Mail
+	faults            map[simtest.Kind]int
+	running           map[uint64]time.Duration // virtual time reached by each running seed
 }
 
-// standsStill is after how long of real time without any of virtual time a seed
-// shows what its goroutines do: something turns on the spot.
-const standsStill = 5 * time.Minute
+// stallTimeout is how long a seed's virtual time may stand still, in real time, before its goroutines are dumped. The
+// likely cause is a busy loop.
+const stallTimeout = 5 * time.Minute
 
-// stands are the seeds that have come no further, and since when.
-type stands map[uint64]stand
+// stalls records each running seed's virtual time and when that last advanced.
+type stalls map[uint64]stall
 
-type stand struct {
+type stall struct {
 	at    time.Duration
 	since time.Time
 }
 
-// look returns the seeds that have just stood still for too long.
-func (w stands) look(under map[uint64]time.Duration, now time.Time) (still []uint64) {
+// check returns the seeds that have just exceeded stallTimeout.
+func (w stalls) check(under map[uint64]time.Duration, now time.Time) (still []uint64) {
 	for seed, at := range under {
 		x, ok := w[seed]
 		if !ok || x.at != at {
 			x.at, x.since = at, now
-		} else if now.Sub(x.since) > standsStill {
+		} else if now.Sub(x.since) > stallTimeout {
 			still = append(still, seed)
 			x.since = now
 		}
 		w[seed] = x
 	}
-	maps.DeleteFunc(w, func(seed uint64, _ stand) bool {
+	maps.DeleteFunc(w, func(seed uint64, _ stall) bool {
 		_, ok := under[seed]
 		return !ok
 	})
 	return still
 }
 
-// news says every half minute where the seeds are, until done is closed: they
-// take minutes, and what is held says nothing.
-func (s *totals) news(term Terminal, done <-chan struct{}) {
-	tick := time.NewTicker(cmp.Or(term.News, 30*time.Second))
+// reportProgress prints the progress periodically until done is closed. Seeds take minutes, and those that pass print
+// nothing.
+func (s *totals) reportProgress(term Terminal, done <-chan struct{}) {
+	tick := time.NewTicker(cmp.Or(term.ProgressInterval, 30*time.Second))
 	defer tick.Stop()
-	watched := stands{}
+	watched := stalls{}
 	for {
 		select {
 		case <-tick.C:
-			fmt.Fprint(term.Err, s.far())
+			fmt.Fprint(term.Err, s.progressLine())
 			s.mu.Lock()
-			still := watched.look(s.under, time.Now())
+			still := watched.check(s.running, time.Now())
 			s.mu.Unlock()
 			for _, seed := range still {
 				stacks := make([]byte, 8<<20)
 				stacks = stacks[:runtime.Stack(stacks, true)]
-				fmt.Fprintf(term.Err, "seed %d is stuck: virtual time has not advanced for %v. All goroutines:\n%s\n", seed, standsStill, stacks)
+				fmt.Fprintf(term.Err, "seed %d is stuck: virtual time has not advanced for %v. All goroutines:\n%s\n", seed, stallTimeout, stacks)
 			}
 		case <-done:
 			return
@@ -232,43 +231,43 @@ func (s *totals) news(term Terminal, done <-chan struct{}) {
 	}
 }
 
-// far is a line of news.
-func (s *totals) far() string {
+// progressLine returns one line of progress.
+func (s *totals) progressLine() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	virtual := s.virtual
-	for _, at := range s.under {
+	for _, at := range s.running {
 		virtual += at
 	}
 	return fmt.Sprintf("%7s  %s done, %d running, %.1f virtual hours; %d recipients attempted, %d accepted; %s\n",
-		time.Since(s.began).Round(time.Second), report.Count(s.seeds, "seed"), len(s.under), virtual.Hours(),
-		s.mail.Sent, s.mail.Taken, report.Count(s.wrong, "violation"))
+		time.Since(s.began).Round(time.Second), report.Count(s.seeds, "seed"), len(s.running), virtual.Hours(),
+		s.mail.Sent, s.mail.Taken, report.Count(s.violations, "violation"))
 }
 
-// clock notes how far a seed is.
+// clock records the virtual time that a seed has reached.
 func (s *totals) clock(seed uint64, at time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.under[seed] = at
+	s.running[seed] = at
 }
 
-// say prints something of one seed.
+// say prints text without interleaving it with other seeds' output.
 func (s *totals) say(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	fmt.Fprint(s.out, text)
 }
 
-// add adds one seed's, and tells its story if anything is wrong with it.
+// add adds one seed's result, and prints its events if it failed or story is true.
 func (s *totals) add(r simtest.Result, story bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if story || len(r.Violations) > 0 {
-		tell(s.out, r)
+		printStory(s.out, r)
 	}
-	delete(s.under, r.Plan.Seed)
+	delete(s.running, r.Plan.Seed)
 	s.seeds++
-	s.wrong += len(r.Violations)
+	s.violations += len(r.Violations)
 	s.virtual += r.Virtual
 	s.nodes += r.Virtual * time.Duration(len(r.Plan.Offices))
 	s.mail.Sent += r.Mail.Sent
@@ -283,7 +282,7 @@ func (s *totals) print(w io.Writer) {
 	fmt.Fprintf(w,
 		"%s, %.1f virtual hours (%.1f node-hours) in %v: %.2f virtual hours per minute; %d recipients attempted, %d accepted; %s\n",
 		report.Count(s.seeds, "seed"), s.virtual.Hours(), s.nodes.Hours(), took.Round(time.Second), s.virtual.Hours()/took.Minutes(),
-		s.mail.Sent, s.mail.Taken, report.Count(s.wrong, "violation"))
+		s.mail.Sent, s.mail.Taken, report.Count(s.violations, "violation"))
 	for _, k := range slices.Sorted(maps.Keys(s.faults)) {
 		fmt.Fprintf(w, "  %-10s %d\n", k, s.faults[k])
 	}

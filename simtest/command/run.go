@@ -18,7 +18,7 @@ import (
 	"posthouse/simtest/scenario"
 )
 
-// open reads a scenario: a file, or one that ships.
+// open reads a scenario file or a built-in scenario.
 func open(name string) (*scenario.Scenario, error) {
 	text, err := os.ReadFile(name)
 	if err != nil {
@@ -70,7 +70,7 @@ func run(t *testing.T, args []string, term Terminal) (int, error) {
 	v.wipe()
 	r := result.Record
 	if r == nil {
-		return broken, fmt.Errorf("the run did not finish")
+		return exitFailed, fmt.Errorf("the run did not finish")
 	}
 	r.Title, r.About = s.Title, s.About
 	if out != "" {
@@ -88,12 +88,12 @@ func run(t *testing.T, args []string, term Terminal) (int, error) {
 		printVerdicts(term, r, result)
 	}
 	if !r.Held() {
-		return broken, err
+		return exitFailed, err
 	}
-	return held, err
+	return exitOK, err
 }
 
-// printJSON prints a run for programs.
+// printJSON prints the result of a run as JSON.
 func printJSON(term Terminal, r *record.Record, result simtest.Result) error {
 	type verdict struct {
 		Number  int    `json:"number"`
@@ -122,7 +122,7 @@ func printJSON(term Terminal, r *record.Record, result simtest.Result) error {
 	return e.Encode(out)
 }
 
-// printVerdicts prints what a run came to, for people.
+// printVerdicts prints the result of a run as text.
 func printVerdicts(term Terminal, r *record.Record, result simtest.Result) {
 	fmt.Fprintf(term.Out, "\n%s\n\n", report.Sentence(r))
 	for _, v := range r.Verdicts {
@@ -138,14 +138,14 @@ func printVerdicts(term Terminal, r *record.Record, result simtest.Result) {
 	fmt.Fprintf(term.Out, "\n%s of virtual time in %s\n", scenario.Spell(r.Length), r.Took.Round(100*time.Millisecond))
 }
 
-// view prints the timeline as it goes, with a bar below it on a terminal.
+// view prints the timeline as the run proceeds, with a progress bar below it on a terminal.
 type view struct {
 	term   Terminal
 	length time.Duration
 	bar    string
 }
 
-// clockTime is a time of a scenario: "1d 02:30:05".
+// clockTime formats a scenario time, such as "1d 02:30:05".
 func clockTime(d time.Duration) string {
 	s := int(d.Seconds())
 	text := fmt.Sprintf("%02d:%02d:%02d", s/3600%24, s/60%60, s%60)
@@ -184,7 +184,7 @@ func (v *view) wipe() {
 	}
 }
 
-// list prints the scenarios that ship.
+// list prints the built-in scenarios.
 func list(args []string, term Terminal) error {
 	if _, err := flags("list", args, 0, func(*flag.FlagSet) {}); err != nil {
 		return err
@@ -199,7 +199,7 @@ func list(args []string, term Terminal) error {
 	return nil
 }
 
-// show prints the text of a scenario that ships.
+// show prints the text of a built-in scenario.
 func show(args []string, term Terminal) error {
 	words, err := flags("show", args, 1, func(*flag.FlagSet) {})
 	if err != nil {

@@ -147,7 +147,7 @@ func TestPartAFullDiskRefusesMailAndHealsByItself(t *testing.T) {
 		}
 	}
 	m.WaitFor("the status says that all is well", 10*time.Second, func() bool { st, err := m.Status("hq"); return err == nil && st.Health.OK })
-	if len(m.holds("plzen", pids["plzen"]).above(level["plzen"])) == 0 {
+	if len(m.openDescriptors("plzen", pids["plzen"]).above(level["plzen"])) == 0 {
 		t.Error("our own session at plzen, which is open still, is not seen")
 	}
 	s.Close()

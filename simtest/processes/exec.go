@@ -13,20 +13,19 @@ import (
 	"time"
 )
 
-// Proc is one office's node as a child of the test, so that the test may kill it
-// at any instant, also in the middle of its start, and sees how it ended.
+// Proc is an office's node run as a child of the test, so that the test can kill it at any moment, even during startup,
+// and see how it exited.
 type Proc struct {
 	m      *Mesh
 	Office string
 
 	mu  sync.Mutex
 	cmd *exec.Cmd
-	end chan struct{} // closed when cmd has ended
-	err error         // of it
+	end chan struct{} // closed when cmd has exited
+	err error         // the result of cmd.Wait
 }
 
-// Adopt ends the office's process that the demo started, and returns the means
-// to run it as a child; it runs again when Adopt returns.
+// Adopt kills the process that the demo started for an office, and restarts it as a child of the test.
 func (m *Mesh) Adopt(office string) *Proc {
 	m.tb.Helper()
 	m.Kill(office)
@@ -74,7 +73,7 @@ func (p *Proc) Signal(s syscall.Signal) {
 	}
 }
 
-// Kill ends it by SIGKILL and waits until it is gone.
+// Kill sends SIGKILL and waits for the process to exit.
 func (p *Proc) Kill() {
 	p.Signal(syscall.SIGKILL)
 	p.mu.Lock()
@@ -85,8 +84,8 @@ func (p *Proc) Kill() {
 	}
 }
 
-// Ended waits until the process ends by itself and returns its exit code; -1
-// when a signal ended it, -2 when it still runs long after limit.
+// Ended waits for the process to exit and returns its exit code: -1 if a signal killed it, and -2 if it still runs
+// after limit plus slack.
 func (p *Proc) Ended(limit time.Duration) int {
 	p.mu.Lock()
 	end := p.end
@@ -105,15 +104,14 @@ func (p *Proc) Ended(limit time.Duration) int {
 	return 0
 }
 
-// Pid is the process id of the node.
+// Pid returns the node's process ID.
 func (p *Proc) Pid() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.cmd.Process.Pid
 }
 
-// Ready waits until /readyz says that the node serves, and returns how long that
-// took.
+// Ready waits until /readyz reports that the node is serving, and returns how long that took.
 func (p *Proc) Ready(limit time.Duration) time.Duration {
 	p.m.tb.Helper()
 	began := time.Now()
@@ -132,7 +130,7 @@ func (p *Proc) Ready(limit time.Duration) time.Duration {
 	return time.Since(began)
 }
 
-// Serves asks an office's /readyz.
+// Serves reports whether an office's /readyz succeeds.
 func (m *Mesh) Serves(office string) bool {
 	socket := m.Node(office).ControlSocket
 	c := http.Client{Timeout: time.Second,

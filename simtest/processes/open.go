@@ -11,16 +11,16 @@ import (
 	"time"
 )
 
-// hold is what a process has open (invariant 8).
-type hold struct {
+// descriptors counts a process's open file descriptors (invariant 8).
+type descriptors struct {
 	sockets int            // listeners and connections
-	other   int            // what the runtime and its libraries hold: logs, event queues, /dev/null
-	files   map[string]int // in the office's data folder: how often each is open, by what /proc calls it
+	other   int            // held by the runtime and libraries: logs, event queues, /dev/null
+	files   map[string]int // how often each file in the data directory is open, by its name in /proc
 }
 
-// holdOf sorts the links of /proc/PID/fd of an office whose data lies there.
-func holdOf(links []string, data string) hold {
-	h := hold{files: map[string]int{}}
+// classifyLinks classifies the links in /proc/PID/fd of an office with the given data directory.
+func classifyLinks(links []string, data string) descriptors {
+	h := descriptors{files: map[string]int{}}
 	for _, l := range links {
 		name, ours := strings.CutPrefix(l, data+"/")
 		switch {
@@ -35,14 +35,13 @@ func holdOf(links []string, data string) hold {
 	return h
 }
 
-// above says in what a quiet node holds more than a node that was just started.
+// above describes what an idle node has open beyond a freshly started one.
 //
-// Sockets and what the runtime holds are counted: the same. Files are not, since
-// they grow with the store: Badger maps each of its tables, and the log keeps its
-// segments open for reading. But each is open once, and one of the log's twice:
-// the one that is written, when somebody has read in it. None was removed: its
-// room would stay taken until the node ends.
-func (h hold) above(fresh hold) (out []string) {
+// The numbers of sockets and other descriptors must not grow. Files may, because they grow with the store: Badger maps
+// each table, and the log keeps its segments open for reading. But each file may be open only once, except that the
+// active log segment is open twice after it has been read. No file may be open after deletion, which would hold its
+// space until the node exits.
+func (h descriptors) above(fresh descriptors) (out []string) {
 	if h.sockets > fresh.sockets {
 		out = append(out, fmt.Sprintf("%d sockets, %d after a start", h.sockets, fresh.sockets))
 	}
@@ -69,22 +68,20 @@ func (h hold) above(fresh hold) (out []string) {
 }
 
 const (
-	// freshTime is how long nodes that have just started are looked at: what they
-	// hold all that time is the level.
+	// freshTime is how long freshly started nodes are observed. The minimum over that time is the baseline.
 	freshTime = 2 * time.Second
-	// levelLimit is how long quiet nodes may need until they hold no more than
-	// after a start: smtpout may keep a connection without mail for ten seconds.
+	// levelLimit is how long idle nodes may take to return to the baseline; smtpout keeps an idle connection for ten
+	// seconds.
 	levelLimit = 20 * time.Second
 )
 
-// Level looks at nodes that have started a moment ago, by their process ids, and
-// returns the least that each holds.
-func (m *Mesh) Level(pids map[string]int) map[string]hold {
+// Level observes freshly started nodes, given by process ID, and returns each one's baseline of open descriptors.
+func (m *Mesh) Level(pids map[string]int) map[string]descriptors {
 	m.tb.Helper()
-	level := map[string]hold{}
+	level := map[string]descriptors{}
 	for began := time.Now(); time.Since(began) < freshTime; time.Sleep(100 * time.Millisecond) {
 		for office, pid := range pids {
-			h := m.holds(office, pid)
+			h := m.openDescriptors(office, pid)
 			if was, ok := level[office]; ok {
 				h.sockets, h.other = min(h.sockets, was.sockets), min(h.other, was.other)
 			}
@@ -94,15 +91,15 @@ func (m *Mesh) Level(pids map[string]int) map[string]hold {
 	return level
 }
 
-// BackTo waits until nodes that are quiet hold no more than that level, and fails
-// the test when they do not. It returns how long it took.
-func (m *Mesh) BackTo(level map[string]hold, pids map[string]int) time.Duration {
+// BackTo waits until idle nodes are back at their baseline, and returns how long that took. It fails the test if they
+// never are.
+func (m *Mesh) BackTo(level map[string]descriptors, pids map[string]int) time.Duration {
 	m.tb.Helper()
 	began := time.Now()
 	for {
 		late := ""
 		for office, pid := range pids {
-			if out := m.holds(office, pid).above(level[office]); len(out) > 0 {
+			if out := m.openDescriptors(office, pid).above(level[office]); len(out) > 0 {
 				late = fmt.Sprintf("%s %s still has open: %s", late, office, strings.Join(out, "; "))
 			}
 		}
@@ -123,8 +120,8 @@ func (m *Mesh) BackTo(level map[string]hold, pids map[string]int) time.Duration 
 	}
 }
 
-// sockets are the TCP, UDP and Unix sockets that a process can see, by what
-// /proc/PID/fd calls them, with their lines of the kernel's tables.
+// sockets maps the TCP, UDP and Unix sockets that a process can see, by their name in /proc/PID/fd, to their lines in
+// the kernel's tables.
 func (m *Mesh) sockets(pid int) map[string]string {
 	m.tb.Helper()
 	out := map[string]string{}
@@ -142,17 +139,16 @@ func (m *Mesh) sockets(pid int) map[string]string {
 	return out
 }
 
-// holds counts what an office's process has open. Of its sockets those count that
-// carry mail or may: the system's libraries ask the kernel through others, how
-// many depends on the machine.
-func (m *Mesh) holds(office string, pid int) hold {
+// openDescriptors counts what an office's process has open. Only sockets that could carry mail count: system libraries
+// open others to query the kernel, and their number depends on the machine.
+func (m *Mesh) openDescriptors(office string, pid int) descriptors {
 	m.tb.Helper()
 	links, known := m.links(pid), m.sockets(pid)
 	links = slices.DeleteFunc(links, func(l string) bool { return strings.HasPrefix(l, "socket:") && known[l] == "" })
-	return holdOf(links, m.Node(office).DataDir)
+	return classifyLinks(links, m.Node(office).DataDir)
 }
 
-// links are what a process has open, as /proc calls it.
+// links returns the targets of a process's links in /proc/PID/fd.
 func (m *Mesh) links(pid int) (links []string) {
 	m.tb.Helper()
 	dir := fmt.Sprintf("/proc/%d/fd", pid)
@@ -161,7 +157,7 @@ func (m *Mesh) links(pid int) (links []string) {
 		m.tb.Fatal(err)
 	}
 	for _, n := range names {
-		if l, err := os.Readlink(filepath.Join(dir, n.Name())); err == nil { // else it was closed meanwhile
+		if l, err := os.Readlink(filepath.Join(dir, n.Name())); err == nil { // otherwise it has just been closed
 			links = append(links, l)
 		}
 	}

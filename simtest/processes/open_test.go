@@ -10,7 +10,7 @@ import (
 func TestWhatAProcessLeavesOpenIsSeen(t *testing.T) {
 	start := []string{"/dev/null", "/m/hq.log", "anon_inode:[eventpoll]", "socket:[1]", "socket:[2]",
 		"/m/hq/log/000000000001.seg", "/m/hq/log/000000000001.seg", "/m/hq/view/db", "/m/hq/view/db/00001.mem"}
-	fresh := holdOf(start, "/m/hq")
+	fresh := classifyLinks(start, "/m/hq")
 	for _, tt := range []struct {
 		name string
 		more []string
@@ -27,7 +27,7 @@ func TestWhatAProcessLeavesOpenIsSeen(t *testing.T) {
 		{"a file that was removed", []string{"/m/hq/log/000000000007.body (deleted)"}, []string{"log/000000000007.body (deleted)"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			h := holdOf(slices.Concat(start, tt.more), "/m/hq")
+			h := classifyLinks(slices.Concat(start, tt.more), "/m/hq")
 			if d := cmp.Diff(tt.want, h.above(fresh)); d != "" {
 				t.Error(d)
 			}

@@ -40,10 +40,10 @@ import (
 	"posthouse/appliance/demo/loopback"
 )
 
-// Full reports whether everything is to be proven, however long it takes.
+// Full reports whether long tests run in full.
 func Full() bool { return os.Getenv("PROVE") == "full" }
 
-// Count returns full or the smaller part, as Full says.
+// Count returns full if Full is true, and part otherwise.
 func Count(part, full int) int {
 	if Full() {
 		return full
@@ -54,7 +54,7 @@ func Count(part, full int) int {
 // binaryVariable passes the program to a test that runs in a child process, which then need not link it again.
 const binaryVariable = "POSTHOUSE_TEST_BINARY"
 
-// built is the folder that build made.
+// built is the directory that build created.
 var built string
 
 var build = sync.OnceValues(func() (string, error) {
@@ -66,8 +66,8 @@ var build = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	built = dir
-	// go test caches a result by what the test has opened, and does not see what is built
-	// here: it is to run again when anything of the program has changed.
+	// go test caches results by the files that a test opens, and does not see the build below. Walking the source tree
+	// makes the test run again when the program changes.
 	filepath.WalkDir(filepath.Join("..", ".."), func(_ string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && slices.Contains([]string{".git", "bin", "dist", "node_modules"}, d.Name()) {
 			return filepath.SkipDir
@@ -101,11 +101,11 @@ type Mesh struct {
 	tb  testing.TB
 	Dir string
 	bin string
-	// Nodes beside the demo's, by name.
+	// Nodes that are not part of the demo, by name.
 	spares map[string]demo.Node
-	// What runs an office's program where the office is, if that is elsewhere: "ip netns exec plzen".
+	// The command prefix that runs an office's program in its own network, such as "ip netns exec plzen".
 	inside map[string][]string
-	// The names that certificates have, by address, if that is not the address itself.
+	// The host name in an office's certificate, by address, if it differs from the address.
 	hosts map[string]string
 }
 
@@ -123,8 +123,7 @@ func network(tb testing.TB) string {
 // inNamespace reports whether this process was started by namespaced and has a private network.
 func inNamespace() bool { return os.Getenv("IN_NAMESPACE") != "" }
 
-// Up starts a demo of these offices and ends it with the test. What its nodes
-// logged is printed when the test has failed.
+// Up starts a demo with these offices and stops it when the test ends. If the test fails, the nodes' logs are printed.
 func Up(tb testing.TB, offices ...string) *Mesh {
 	tb.Helper()
 	return up(tb, offices)
@@ -221,7 +220,7 @@ func (m *Mesh) Node(office string) demo.Node {
 	return demo.Node{}
 }
 
-// Kill ends an office by SIGKILL.
+// Kill sends SIGKILL to an office's node.
 func (m *Mesh) Kill(office string) {
 	m.tb.Helper()
 	if out, err := m.Command("demo", "kill", "--dir", m.Dir, office); err != nil {
@@ -239,19 +238,18 @@ func (m *Mesh) Start(office string) time.Duration {
 	return time.Since(began)
 }
 
-// Status asks an office's node.
+// Status returns the status of an office's node.
 func (m *Mesh) Status(office string) (apitypes.Status, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	return api.Status.Call(ctx, m.API(office))
 }
 
-// slack is added to every limit. A limit says how long something takes at most on
-// a machine that does nothing else; no test fails because the machine is slow.
+// slack is added to every limit. Limits describe an otherwise idle machine, and no test should fail because the machine
+// is slow.
 const slack = 2 * time.Minute
 
-// WaitFor polls until f is true, and fails the test when it is not long after
-// limit. It returns how long it took.
+// WaitFor polls until f returns true, and returns how long that took. It fails the test after limit plus slack.
 func (m *Mesh) WaitFor(what string, limit time.Duration, f func() bool) time.Duration {
 	m.tb.Helper()
 	began := time.Now()
@@ -286,7 +284,7 @@ func (m *Mesh) explain() {
 	}
 }
 
-// User returns the k-th person of an office.
+// User returns the kth user of an office, counting from 0.
 func (m *Mesh) User(office string, k int) demo.User {
 	m.tb.Helper()
 	for _, u := range m.State().Users {
@@ -301,7 +299,7 @@ func (m *Mesh) User(office string, k int) demo.User {
 	return demo.User{}
 }
 
-// TLS trusts the mesh's authority.
+// TLS returns a client configuration that trusts the mesh's CA.
 func (m *Mesh) TLS(address string) *tls.Config {
 	m.tb.Helper()
 	pem, err := os.ReadFile(m.State().CAFile)
@@ -320,7 +318,7 @@ type Sender struct {
 	from string
 }
 
-// Submit opens a session of a person at an office, over TLS.
+// Submit opens an authenticated submission session at an office, over TLS.
 func (m *Mesh) Submit(u demo.User, office string) (*Sender, error) {
 	n := m.Node(office)
 	conn, err := net.DialTimeout("tcp", net.JoinHostPort(n.Address, strconv.Itoa(n.Ports.Submissions)), 5*time.Second)
@@ -358,13 +356,13 @@ func (m *Mesh) FromOutside(from, office string) (*Sender, error) {
 // Close ends the session.
 func (s *Sender) Close() { s.conn.Close() }
 
-// Send sends one message with that id; nil means that its 250 was read.
-// ErrUnsure wraps the error when the answer to the text was not read.
+// Send sends one message with the given ID, and returns nil if it read the 250 reply. The error wraps ErrUnsure if the
+// reply to the message data was not read.
 func (s *Sender) Send(id string, to ...string) error {
 	return s.SendText(id, Text(id, s.from, to[0]), to...)
 }
 
-// SendText is Send of a message of the caller's own, whose subject is id.
+// SendText is like Send for a message that the caller provides. Its subject must be the ID.
 func (s *Sender) SendText(_, text string, to ...string) error {
 	s.conn.SetDeadline(time.Now().Add(time.Minute))
 	if err := s.c.Mail(s.from); err != nil {
@@ -391,21 +389,21 @@ func (s *Sender) SendText(_, text string, to ...string) error {
 	return nil
 }
 
-// ErrUnsure says that nobody knows whether the message was taken.
+// ErrUnsure means that it is unknown whether the message was accepted.
 var ErrUnsure = errors.New("the answer was not read")
 
-// Text is a message whose subject is its id.
+// Text returns a message whose subject is its ID.
 func Text(id, from, to string) string {
 	return fmt.Sprintf("From: <%s>\r\nTo: <%s>\r\nSubject: %s\r\nDate: %s\r\nMessage-ID: <%s@test.invalid>\r\n\r\nThe body of %s.\r\n", from,
 		to, id, time.Now().Format(time.RFC1123Z), id, id)
 }
 
-// NewID returns a fresh message id.
+// NewID returns a new message ID.
 func NewID() string { return strings.ToLower(rand.Text()[:idLength]) }
 
 const idLength = 16
 
-// isID reports whether a subject is of NewID's making: base32 in lower case.
+// isID reports whether a subject has the form of NewID's results: lowercase base32.
 func isID(s string) bool {
 	return len(s) == idLength && strings.Trim(s, "abcdefghijklmnopqrstuvwxyz234567") == ""
 }
@@ -463,17 +461,17 @@ func (m *Mesh) OutsideMail() []string {
 	return out
 }
 
-// Ledger counts what was sent to whom and compares it with what is there.
+// Ledger records which messages were sent to each recipient, for comparison with the mailboxes.
 type Ledger struct {
 	mu     sync.Mutex
-	sent   map[string][]string // by recipient: ids answered with 250, in order of the answers
-	unsure map[string]bool     // ids whose answer was not read
+	sent   map[string][]string // by recipient: IDs accepted with 250, in the order of the replies
+	unsure map[string]bool     // IDs whose reply was not read
 }
 
 // NewLedger returns an empty ledger.
 func NewLedger() *Ledger { return &Ledger{sent: map[string][]string{}, unsure: map[string]bool{}} }
 
-// Sent notes the outcome of a Send.
+// Sent records the outcome of a Send.
 func (l *Ledger) Sent(id, to string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -485,8 +483,7 @@ func (l *Ledger) Sent(id, to string, err error) {
 	}
 }
 
-// Send sends one small message with a fresh id in a session, and notes what came
-// of it.
+// Send sends one small message with a new ID in a session, and records the outcome.
 func (l *Ledger) Send(s *Sender, to string) error {
 	id := NewID()
 	err := s.Send(id, to)
@@ -494,7 +491,7 @@ func (l *Ledger) Send(s *Sender, to string) error {
 	return err
 }
 
-// Total returns how many messages were answered with 250.
+// Total returns how many messages were accepted with 250.
 func (l *Ledger) Total() (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -504,8 +501,8 @@ func (l *Ledger) Total() (n int) {
 	return n
 }
 
-// Missing compares one recipient's mail with the ledger: what is not there yet,
-// and what of NewID's is there more than once.
+// Missing compares one recipient's subjects with the ledger. It returns the IDs that have not arrived and those that
+// are duplicated.
 func (l *Ledger) Missing(to string, there []string) (missing, doubled []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

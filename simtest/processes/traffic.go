@@ -12,35 +12,34 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// Friend is who gets the mail to the outside.
+// Friend is the recipient of external mail.
 const Friend = "friend@example.net"
 
 // loadPause separates the requests of one client that runs in the background of a test. Without
 // it the load grows with the test's duration, which on a busy machine makes the test longer still.
 const loadPause = 20 * time.Millisecond
 
-// Traffic is continuous mail from several senders, each with one message after
-// the other and the recipients in turn; a sender that meets an error goes to the
-// next office. What is answered with 250 counts, what nobody knows may be there.
+// Traffic is continuous mail from several senders. Each sends one message at a time to its recipients in rotation, and
+// moves to the next office after an error. A message accepted with 250 must arrive; one without a reply may.
 type Traffic struct {
 	m    *Mesh
 	tag  string
 	mu   sync.Mutex
-	sent map[string]map[string]bool // by recipient: ids; true when answered with 250
+	sent map[string]map[string]bool // by recipient and ID; true if accepted with 250
 
 	acked, unsure, refused atomic.Int64
 }
 
-// NewTraffic returns traffic in which nothing was sent.
+// NewTraffic returns an empty Traffic.
 func (m *Mesh) NewTraffic() *Traffic {
 	return &Traffic{m: m, tag: NewID()[:6], sent: map[string]map[string]bool{}}
 }
 
-// Source is who sends: a person, or the outside when the password is "".
+// Source is a sender: a user, or an external sender if the password is "".
 type Source struct {
-	Name    string // short, unlike any other's
+	Name    string // short and unique
 	User    demo.User
-	Offices []string // where it sends, the first preferred
+	Offices []string // the offices that it sends through, in order of preference
 	To      []string
 	Pause   time.Duration // between two messages
 }
@@ -54,8 +53,7 @@ func (t *Traffic) note(to, id string, acked bool) {
 	t.sent[to][id] = acked
 }
 
-// Run sends count messages of a source that are answered with 250, or until ctx
-// ends.
+// Run sends from a source until count messages have been accepted with 250, or ctx ends.
 func (t *Traffic) Run(ctx context.Context, s Source, count int) {
 	at, seq := 0, 0
 	var session *Sender
@@ -106,21 +104,21 @@ func (t *Traffic) Run(ctx context.Context, s Source, count int) {
 	}
 }
 
-// Acked is how many messages were answered with 250.
+// Acked returns how many messages were accepted with 250.
 func (t *Traffic) Acked() int { return int(t.acked.Load()) }
 
-// String says what happened so far.
+// String summarizes the replies so far.
 func (t *Traffic) String() string {
 	return fmt.Sprintf("%d acknowledged, %d without an answer, %d refused for the time being", t.acked.Load(), t.unsure.Load(),
 		t.refused.Load())
 }
 
-// Verdict is what a comparison of the mail that is there with what was sent found.
+// Verdict lists the differences between the mail that was sent and the mail that arrived.
 type Verdict struct {
 	Missing, Doubled, Foreign []string
 }
 
-// Compare looks at one recipient's mail.
+// Compare checks one recipient's subjects against what was sent.
 func (t *Traffic) Compare(to string, there []string) (v Verdict) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -145,11 +143,9 @@ func (t *Traffic) Compare(to string, there []string) (v Verdict) {
 	return v
 }
 
-// Settle waits until everything has arrived, then checks it: nothing missing,
-// nothing twice. It returns how long it took. The outside may have a
-// message as often as copies says beyond once: a node that dies between the
-// foreign host's 250 and its own note of it cannot know (RFC 5321 section 6.1), nor can
-// one that stands still while others send what it was just given.
+// Settle waits until all mail has arrived, checks that none is duplicated, and returns how long it waited. The external
+// server may receive up to copies duplicates: they are unavoidable if a node dies between the remote 250 and recording
+// it (RFC 5321 section 6.1), or stalls while other nodes send what it had just been given.
 func (t *Traffic) Settle(limit time.Duration, copies int) time.Duration {
 	t.m.tb.Helper()
 	began := time.Now()
@@ -167,7 +163,7 @@ func (t *Traffic) Settle(limit time.Duration, copies int) time.Duration {
 	}
 }
 
-// check reports what is missing still; what is wrong for good fails the test.
+// check describes what is still missing. Permanent faults, such as duplicates, fail the test.
 func (t *Traffic) check(users []demo.User, copies int) (late string) {
 	t.m.tb.Helper()
 	for _, u := range users {

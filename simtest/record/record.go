@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// Record is one run, in virtual time from its beginning.
+// Record describes one run. Its times are virtual and relative to the start.
 type Record struct {
 	Title     string
 	About     string
 	Seed      uint64
 	Offices   []string      // in the order of their lanes
-	FaultsEnd time.Duration // when all was healed and started
+	FaultsEnd time.Duration // when all faults ended and all nodes were started
 	Length    time.Duration // of the whole run
 	Took      time.Duration // in real time
 
@@ -32,14 +32,14 @@ type Record struct {
 	Verdicts   []Verdict
 }
 
-// Moment is something that happened, in words.
+// Moment is a described event.
 type Moment struct {
 	At   time.Duration
 	Text string
-	Bad  bool // something that must never be
+	Bad  bool // a violation
 }
 
-// Power is how an office's node is doing.
+// Power is the operating state of an office's node.
 type Power string
 
 // The states of an office's node.
@@ -61,11 +61,11 @@ type State struct {
 	Power  Power
 }
 
-// Cut is one line that nothing passed, in one direction at least.
+// Cut is a period in which a line was cut in at least one direction.
 type Cut struct {
 	A, B  string
 	At    time.Duration
-	Until time.Duration // 0: to the end
+	Until time.Duration // 0 means until the end
 }
 
 // Period is a time in which an office was in maintenance, or its users worked at another office.
@@ -76,12 +76,12 @@ type Period struct {
 	At, Until time.Duration
 }
 
-// Sample is how things were at one time.
+// Sample is a snapshot of all offices.
 type Sample struct {
 	At     time.Duration
-	Queue  []int    // recipients that wait at each office, -1 where no node runs
-	Oldest []int64  // age of the oldest that waits for a node, seconds
-	Master []string // who leads, as each office sees it
+	Queue  []int    // queued recipients at each office; -1 if its node is down
+	Oldest []int64  // age in seconds of the oldest message queued for another node
+	Master []string // the master as each office sees it
 	Term   []uint64
 }
 
@@ -92,12 +92,11 @@ type Delivery struct {
 	Took     time.Duration // since the sender read the 250
 }
 
-// Retry is one attempt at a destination that failed: what waits there is tried
-// again later.
+// Retry is a failed delivery attempt, after which the destination's mail is retried later.
 type Retry struct {
 	At     time.Duration
-	Office string // that tried
-	To     string // an office, "gateway", "local", or a domain outside
+	Office string // the sending office
+	To     string // an office, "gateway", "local", or an external domain
 }
 
 // Mail counts recipients of messages.
@@ -107,13 +106,13 @@ type Mail struct {
 	Refused    int // answered with 4xx or 5xx
 	Unanswered int // the connection broke first
 	Arrived    int // copies found in mailboxes at the end, one for each message and mailbox
-	Lost       int // taken, and neither there nor reported
-	Outside    int // of those taken, to recipients outside
-	Excused    int // of those taken, at or for offices that burnt or were revoked
+	Lost       int // accepted but neither delivered nor bounced
+	Outside    int // accepted for external recipients
+	Excused    int // accepted at or for offices that were destroyed or revoked
 	Destroyed  int // of those excused, the ones that are missing from a mailbox that was failed over
 }
 
-// Verdict is what a run says of one invariant.
+// Verdict is the result of a run for one invariant.
 type Verdict struct {
 	Number  int
 	Text    string
@@ -149,7 +148,7 @@ func (r *Record) Held() bool {
 	return !slices.ContainsFunc(r.Verdicts, func(v Verdict) bool { return v.Broken > 0 })
 }
 
-// Keeper writes a Record. Its methods may be called by any goroutine.
+// Keeper builds a Record. It is safe for concurrent use.
 type Keeper struct {
 	mu    sync.Mutex
 	r     Record
@@ -157,17 +156,17 @@ type Keeper struct {
 	tell  func(Moment)
 }
 
-// NewKeeper makes a Keeper; tell, if not nil, hears each Moment as it happens.
+// NewKeeper returns a Keeper. If tell is not nil, it is called with each Moment as it happens.
 func NewKeeper(tell func(Moment)) *Keeper { return &Keeper{tell: tell} }
 
-// Begin sets the record's zero. What happened before is not kept.
+// Begin sets the record's time zero. Earlier events are discarded.
 func (k *Keeper) Begin(offices []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.began, k.r.Offices = time.Now(), offices
 }
 
-func (k *Keeper) keep(f func(r *Record, at time.Duration)) {
+func (k *Keeper) update(f func(r *Record, at time.Duration)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.began.IsZero() {
@@ -175,10 +174,10 @@ func (k *Keeper) keep(f func(r *Record, at time.Duration)) {
 	}
 }
 
-// Moment keeps something that happened.
+// Moment records an event.
 func (k *Keeper) Moment(text string, bad bool) {
 	var m Moment
-	k.keep(func(r *Record, at time.Duration) {
+	k.update(func(r *Record, at time.Duration) {
 		m = Moment{at, text, bad}
 		r.Moments = append(r.Moments, m)
 	})
@@ -187,18 +186,17 @@ func (k *Keeper) Moment(text string, bad bool) {
 	}
 }
 
-// State keeps an office's state from now on.
+// State records a change in an office's state.
 func (k *Keeper) State(office string, p Power) {
-	k.keep(func(r *Record, at time.Duration) { r.States = append(r.States, State{at, office, p}) })
+	k.update(func(r *Record, at time.Duration) { r.States = append(r.States, State{at, office, p}) })
 }
 
-// Line keeps that nothing passes between two offices from now on, or that
-// packets do.
+// Line records that the line between two offices has been cut or restored.
 func (k *Keeper) Line(a, b string, cut bool) {
 	if a > b {
 		a, b = b, a
 	}
-	k.keep(func(r *Record, at time.Duration) {
+	k.update(func(r *Record, at time.Duration) {
 		for i := len(r.Cuts) - 1; i >= 0; i-- {
 			if c := &r.Cuts[i]; c.A == a && c.B == b && c.Until == 0 {
 				if !cut {
@@ -216,14 +214,14 @@ func (k *Keeper) Line(a, b string, cut bool) {
 // BeginPeriod records the start of a Period. A new host ends the period at the previous one.
 func (k *Keeper) BeginPeriod(office, host string) {
 	k.EndPeriod(office, host == "")
-	k.keep(func(r *Record, at time.Duration) {
+	k.update(func(r *Record, at time.Duration) {
 		r.Periods = append(r.Periods, Period{Office: office, Host: host, At: at})
 	})
 }
 
 // EndPeriod records the end of an office's maintenance, or of its users' stay at another office.
 func (k *Keeper) EndPeriod(office string, isMaintenance bool) {
-	k.keep(func(r *Record, at time.Duration) {
+	k.update(func(r *Record, at time.Duration) {
 		for i, p := range r.Periods {
 			if p.Office == office && p.Until == 0 && isMaintenance == (p.Host == "") {
 				r.Periods[i].Until = at
@@ -232,34 +230,34 @@ func (k *Keeper) EndPeriod(office string, isMaintenance bool) {
 	})
 }
 
-// Sample keeps how things are now.
+// Sample records a snapshot at the current time.
 func (k *Keeper) Sample(s Sample) {
-	k.keep(func(r *Record, at time.Duration) { s.At = at; r.Samples = append(r.Samples, s) })
+	k.update(func(r *Record, at time.Duration) { s.At = at; r.Samples = append(r.Samples, s) })
 }
 
-// Retry keeps that an office tried a destination now, in vain.
+// Retry records a failed delivery attempt.
 func (k *Keeper) Retry(office, to string) {
-	k.keep(func(r *Record, at time.Duration) { r.Retries = append(r.Retries, Retry{at, office, to}) })
+	k.update(func(r *Record, at time.Duration) { r.Retries = append(r.Retries, Retry{at, office, to}) })
 }
 
-// FaultsEnd keeps that all is healed and started from now on.
+// FaultsEnd records the end of all faults.
 func (k *Keeper) FaultsEnd() {
-	k.keep(func(r *Record, at time.Duration) { r.FaultsEnd = at })
+	k.update(func(r *Record, at time.Duration) { r.FaultsEnd = at })
 }
 
-// Seen keeps a delivery that was seen at a time.
+// Seen records a delivery, with the times at which it was accepted and seen.
 func (k *Keeper) Seen(from, to string, accepted, seen time.Time) {
-	k.keep(func(r *Record, _ time.Duration) {
+	k.update(func(r *Record, _ time.Duration) {
 		r.Deliveries = append(r.Deliveries, Delivery{from, to, seen.Sub(k.began), max(0, seen.Sub(accepted))})
 	})
 }
 
-// Stop ends the time that the record covers.
+// Stop ends the recorded period.
 func (k *Keeper) Stop() {
-	k.keep(func(r *Record, at time.Duration) { r.Length = at; k.began = time.Time{} })
+	k.update(func(r *Record, at time.Duration) { r.Length = at; k.began = time.Time{} })
 }
 
-// End completes the record and returns it; the Keeper is of no use any more.
+// End completes and returns the record. The Keeper must not be used afterward.
 func (k *Keeper) End(m Mail, v []Verdict) *Record {
 	k.Stop()
 	k.mu.Lock()

@@ -12,19 +12,19 @@ import (
 	"posthouse/simtest/record"
 )
 
-// Sizes of the drawings, in the units of their view boxes.
+// Dimensions of the charts, in viewBox units.
 const (
-	width     = 1000.0
-	margin    = 92.0 // for names and numbers at the left
-	right     = 24.0
-	laneHigh  = 46.0
-	queueHigh = 200.0
-	ageHigh   = 110.0
-	histHigh  = 180.0
-	axisHigh  = 26.0
+	width       = 1000.0
+	margin      = 92.0 // for the labels on the left
+	right       = 24.0
+	laneHeight  = 46.0
+	queueHeight = 200.0
+	ageHeight   = 110.0
+	histHeight  = 180.0
+	axisHeight  = 26.0
 )
 
-// svg is a drawing under way.
+// svg is a chart under construction.
 type svg struct {
 	strings.Builder
 	length time.Duration
@@ -32,13 +32,12 @@ type svg struct {
 
 func (s *svg) add(format string, args ...any) { fmt.Fprintf(&s.Builder, format+"\n", args...) }
 
-// x is where a time stands.
+// x returns the horizontal position of a time.
 func (s *svg) x(at time.Duration) float64 {
 	return margin + (width-margin-right)*float64(at)/float64(max(s.length, 1))
 }
 
-// rect draws a span of time; what is too short to be seen is made as wide as a
-// line.
+// rect draws a period, with a minimum width so that it stays visible.
 func (s *svg) rect(class string, from, until time.Duration, y, h, round float64, title string) {
 	x := s.x(from)
 	s.add(`<rect class="%s" x="%.1f" y="%.1f" width="%.1f" height="%.1f" rx="%.1f"><title>%s</title></rect>`,
@@ -49,7 +48,7 @@ func (s *svg) text(class string, x, y float64, text string) {
 	s.add(`<text class="%s" x="%.1f" y="%.1f">%s</text>`, class, x, y, template.HTMLEscapeString(text))
 }
 
-// open begins a drawing with a name for those who do not see it.
+// open begins a chart with an accessible label.
 func open(length time.Duration, high float64, label string) *svg {
 	s := &svg{length: length}
 	s.add(`<svg viewBox="0 0 %.0f %.0f" role="img" aria-label="%s">`, width, high, template.HTMLEscapeString(label))
@@ -61,7 +60,7 @@ func (s *svg) close() template.HTML {
 	return template.HTML(s.String())
 }
 
-// timeAxis draws the axis of times with lines up to top.
+// timeAxis draws the time axis, with grid lines up to top.
 func (s *svg) timeAxis(top, y float64) {
 	step := time.Minute
 	for _, t := range []time.Duration{1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720, 1440, 2880, 10080} {
@@ -87,11 +86,11 @@ func (s *svg) timeAxis(top, y float64) {
 	}
 }
 
-// classOf are the colours of an office's states.
+// classOf maps an office's states to CSS classes.
 var classOf = map[record.Power]string{record.Away: "away", record.On: "on", record.Off: "off", record.Dead: "dead",
 	record.Burnt: "burnt", record.Full: "full", record.SlowIO: "slowio", record.Revoked: "revoked"}
 
-// keys are the colours that the lanes of a record show.
+// keys returns the legend for the lanes of a record.
 func keys(r *record.Record) []key {
 	out := []key{{"lead", "master"}}
 	for _, p := range []record.Power{record.On, record.Off, record.Dead, record.Full, record.SlowIO, record.Away, record.Burnt,
@@ -121,15 +120,14 @@ func keys(r *record.Record) []key {
 	return out
 }
 
-// lanes draws a lane for each office: its states, its lead with terms, and what
-// it was cut off from.
+// lanes draws one lane per office, with its states, its terms as master, and its disconnections.
 func lanes(r *record.Record) template.HTML {
 	n := len(r.Offices)
-	bottom := float64(n)*laneHigh + 6
-	s := open(r.Length, bottom+axisHigh, "Timeline of connectivity, power and the master role for each office")
+	bottom := float64(n)*laneHeight + 6
+	s := open(r.Length, bottom+axisHeight, "Timeline of connectivity, power and the master role for each office")
 	s.timeAxis(2, bottom)
 	for i, name := range r.Offices {
-		y := float64(i)*laneHigh + 8
+		y := float64(i)*laneHeight + 8
 		s.text("name", margin-12, y+21, name)
 		for j, from := range r.States {
 			if from.Office != name {
@@ -189,14 +187,13 @@ func (s *svg) period(p record.Period, y float64) {
 	}
 }
 
-// cutSpan is a time in which an office did not reach these.
+// cutSpan is a period in which an office could not reach the offices in from.
 type cutSpan struct {
 	at, until time.Duration
 	from      []string
 }
 
-// cutsOf joins the cuts of an office's lines: each time at which one begins or
-// ends begins a span.
+// cutsOf merges the cuts of an office's lines into spans. A span ends whenever the set of unreachable offices changes.
 func cutsOf(r *record.Record, office string) (out []cutSpan) {
 	var mine []record.Cut
 	var times []time.Duration
@@ -232,7 +229,7 @@ func cutsOf(r *record.Record, office string) (out []cutSpan) {
 	return out
 }
 
-// lead is a time in which an office led, by its own word.
+// lead is a period in which an office reported itself as the master.
 type lead struct {
 	at, until time.Duration
 	term      uint64
@@ -256,7 +253,7 @@ func leads(r *record.Record, office int) (out []lead) {
 	return out
 }
 
-// nice is a round number at or above n.
+// nice returns a round number that is at least n.
 func nice(n float64) float64 {
 	if n <= 4 {
 		return 4
@@ -270,14 +267,14 @@ func nice(n float64) float64 {
 	return n
 }
 
-// queues draws how much waited at each office over time, as stacked areas.
+// queues draws each office's queue length over time, as stacked areas.
 func queues(r *record.Record) template.HTML {
 	if len(r.Samples) == 0 {
 		return ""
 	}
-	top, bottom := 10.0, 10+queueHigh
-	s := open(r.Length, bottom+axisHigh, "Queued messages at each office over time")
-	sums := make([][]float64, len(r.Samples)) // from below, with 0 first
+	top, bottom := 10.0, 10+queueHeight
+	s := open(r.Length, bottom+axisHeight, "Queued messages at each office over time")
+	sums := make([][]float64, len(r.Samples)) // cumulative, starting with 0
 	most := 0.0
 	for i, x := range r.Samples {
 		sum := 0.0
@@ -289,7 +286,7 @@ func queues(r *record.Record) template.HTML {
 		most = max(most, sum)
 	}
 	most = nice(most)
-	y := func(v float64) float64 { return bottom - queueHigh*v/most }
+	y := func(v float64) float64 { return bottom - queueHeight*v/most }
 	s.timeAxis(top, bottom)
 	for i := range 5 {
 		v := most * float64(i) / 4
@@ -318,8 +315,7 @@ func queues(r *record.Record) template.HTML {
 	return s.close()
 }
 
-// oldest draws the age of what waited longest for another office, as each
-// office saw it.
+// oldest draws the age of each office's oldest message that is queued for another office.
 func oldest(r *record.Record) template.HTML {
 	most := time.Duration(0)
 	for _, x := range r.Samples {
@@ -330,10 +326,10 @@ func oldest(r *record.Record) template.HTML {
 	if most < time.Second {
 		return ""
 	}
-	top, bottom := 10.0, 10+ageHigh
-	s := open(r.Length, bottom+axisHigh, "Age of the oldest queued message at each office over time")
+	top, bottom := 10.0, 10+ageHeight
+	s := open(r.Length, bottom+axisHeight, "Age of the oldest queued message at each office over time")
 	s.timeAxis(top, bottom)
-	y := func(d time.Duration) float64 { return bottom - ageHigh*float64(d)/float64(most)*0.95 }
+	y := func(d time.Duration) float64 { return bottom - ageHeight*float64(d)/float64(most)*0.95 }
 	for _, d := range []time.Duration{0, most / 2, most} {
 		s.add(`<line class="grid" x1="%.1f" x2="%.1f" y1="%.1f" y2="%.1f"/>`, margin, width-right, y(d), y(d))
 		label := "0"
@@ -353,10 +349,10 @@ func oldest(r *record.Record) template.HTML {
 	return s.close()
 }
 
-// mostRetried is how many destinations are drawn, those that were tried most.
-const mostRetried = 12
+// maxRetryDestinations limits the chart to the destinations with the most failed attempts.
+const maxRetryDestinations = 12
 
-// retries draws for each destination how often it was tried in vain over time.
+// retries draws the failed delivery attempts for each destination over time.
 func retries(r *record.Record) template.HTML {
 	total := map[string]int{}
 	for _, x := range r.Retries {
@@ -367,7 +363,7 @@ func retries(r *record.Record) template.HTML {
 		to = append(to, t)
 	}
 	slices.SortFunc(to, func(a, b string) int { return cmp.Or(total[b]-total[a], strings.Compare(a, b)) })
-	if to = to[:min(len(to), mostRetried)]; len(to) == 0 {
+	if to = to[:min(len(to), maxRetryDestinations)]; len(to) == 0 {
 		return ""
 	}
 	const bins, high = 120, 34.0
@@ -384,7 +380,7 @@ func retries(r *record.Record) template.HTML {
 		}
 	}
 	bottom := float64(len(to))*high + 6
-	s := open(r.Length, bottom+axisHigh, "Failed delivery attempts for each destination over time")
+	s := open(r.Length, bottom+axisHeight, "Failed delivery attempts for each destination over time")
 	s.timeAxis(2, bottom)
 	for k, t := range to {
 		base := float64(k+1) * high
@@ -402,20 +398,20 @@ func retries(r *record.Record) template.HTML {
 	return s.close()
 }
 
-// decades of the delivery times' axis, in seconds.
+// decades are the ticks of the delivery time axis, in seconds.
 var decades = []struct {
 	at    float64
 	label string
 }{{0.001, "1 ms"}, {0.01, "10 ms"}, {0.1, "0.1 s"}, {1, "1 s"}, {10, "10 s"}, {60, "1 min"}, {600, "10 min"}, {3600, "1 h"},
 	{36000, "10 h"}, {86400, "1 d"}, {604800, "1 w"}}
 
-// deliveries draws how long messages took, by the logarithm of the time.
+// deliveries draws a histogram of delivery times on a logarithmic axis.
 func deliveries(r *record.Record) template.HTML {
 	took := sorted(r)
 	if len(took) == 0 {
 		return ""
 	}
-	const steps = 8 // bars in a factor of ten
+	const steps = 8 // bars per factor of ten
 	first, last := -3*steps, int(math.Ceil(math.Log10(max(took[len(took)-1].Seconds(), 1))*steps))+1
 	bars := make([]int, last-first)
 	most := 0
@@ -425,14 +421,14 @@ func deliveries(r *record.Record) template.HTML {
 		bars[i]++
 		most = max(most, bars[i])
 	}
-	top, bottom := 10.0, 10+histHigh
-	s := open(0, bottom+axisHigh, "Distribution of delivery times")
+	top, bottom := 10.0, 10+histHeight
+	s := open(0, bottom+axisHeight, "Distribution of delivery times")
 	x := func(sec float64) float64 {
 		return margin + (width-margin-right)*(math.Log10(sec)*steps-float64(first))/float64(last-first)
 	}
-	// Counts on a logarithmic scale too: the few that waited long matter most.
+	// Counts are logarithmic too, because the few slow messages matter most.
 	y := func(n float64) float64 {
-		return bottom - histHigh*math.Log10(1+n)/math.Log10(1+float64(most)*1.15)
+		return bottom - histHeight*math.Log10(1+n)/math.Log10(1+float64(most)*1.15)
 	}
 	for n := 1.0; n <= float64(most)*1.15; n *= 10 {
 		s.add(`<line class="grid" x1="%.1f" x2="%.1f" y1="%.1f" y2="%.1f"/>`, margin, width-right, y(n), y(n))

@@ -19,7 +19,7 @@ import (
 //go:embed page.html
 var files embed.FS
 
-// page is what the template draws.
+// page is the template's data.
 type page struct {
 	*record.Record
 	Sentence   string
@@ -31,20 +31,20 @@ type page struct {
 	Retries    template.HTML
 	Figures    []figure
 	Keys       []key
-	Story      []record.Moment // of the timeline, at most some hundred
-	Left       int             // moments that the page leaves out
+	Story      []record.Moment // the timeline, limited to maxMoments
+	Left       int             // number of omitted moments
 }
 
-// figure is one number at the top.
+// figure is one headline number.
 type figure struct{ Value, Of string }
 
-// key explains one colour of the lanes.
+// key is one entry of the lanes' legend.
 type key struct{ Class, Says string }
 
-// mostMoments is how much of a timeline a page tells.
-const mostMoments = 300
+// maxMoments limits the timeline on the page.
+const maxMoments = 300
 
-// Write writes the page of a record.
+// Write renders a record as an HTML page.
 func Write(w io.Writer, r *record.Record) error {
 	t, err := template.New("page.html").Funcs(template.FuncMap{"clock": Clock, "spell": Spell, "count": Count}).ParseFS(files,
 		"page.html")
@@ -52,8 +52,8 @@ func Write(w io.Writer, r *record.Record) error {
 		return fmt.Errorf("read the report template: %w", err)
 	}
 	p := page{Record: r, Sentence: Sentence(r), Held: r.Held(), Story: r.Moments}
-	if len(p.Story) > mostMoments {
-		p.Story, p.Left = p.Story[:mostMoments], len(p.Story)-mostMoments
+	if len(p.Story) > maxMoments {
+		p.Story, p.Left = p.Story[:maxMoments], len(p.Story)-maxMoments
 	}
 	p.Lanes, p.Queues, p.Oldest, p.Deliveries, p.Retries = lanes(r), queues(r), oldest(r), deliveries(r), retries(r)
 	p.Keys = keys(r)
@@ -80,7 +80,7 @@ func Write(w io.Writer, r *record.Record) error {
 	return t.Execute(w, p)
 }
 
-// Sentence says in plain words what happened to the mail.
+// Sentence summarizes what happened to the mail.
 func Sentence(r *record.Record) string {
 	m := r.Mail
 	var b strings.Builder
@@ -122,7 +122,7 @@ func Sentence(r *record.Record) string {
 	return b.String()
 }
 
-// sorted are the times that deliveries took.
+// sorted returns the delivery times in ascending order.
 func sorted(r *record.Record) []time.Duration {
 	took := make([]time.Duration, len(r.Deliveries))
 	for i, d := range r.Deliveries {
@@ -139,7 +139,7 @@ func quantile(sorted []time.Duration, q float64) time.Duration {
 	return sorted[min(len(sorted)-1, int(q*float64(len(sorted))))]
 }
 
-// changes counts how often another office came to lead, as most saw it.
+// changes counts the changes of master, as seen by most offices.
 func changes(r *record.Record) int {
 	n, last := 0, ""
 	for _, s := range r.Samples {
@@ -153,7 +153,7 @@ func changes(r *record.Record) int {
 	return n
 }
 
-// leader is who most offices say leads; "" when nobody does.
+// leader returns the master that most offices report, or "".
 func leader(s record.Sample) string {
 	votes := map[string]int{}
 	best := ""
@@ -169,7 +169,7 @@ func leader(s record.Sample) string {
 	return best
 }
 
-// Clock writes a time of the run: "02:30:05", "1d 02:30".
+// Clock formats a time of the run, such as "02:30:05" or "1d 02:30".
 func Clock(d time.Duration) string {
 	s := int(d.Seconds())
 	if days := s / 86400; days > 0 {
@@ -178,7 +178,7 @@ func Clock(d time.Duration) string {
 	return fmt.Sprintf("%02d:%02d:%02d", s/3600, s/60%60, s%60)
 }
 
-// Spell writes a duration in two units at most.
+// Spell formats a duration in a suitable unit.
 func Spell(d time.Duration) string {
 	switch {
 	case d < time.Millisecond:
@@ -208,7 +208,7 @@ func plural(n int, one, other string) string {
 	return other
 }
 
-// thousands writes a number with its groups: 50,000.
+// thousands formats a number with separators, such as 50,000.
 func thousands(n int) string {
 	s := fmt.Sprint(n)
 	for i := len(s) - 3; i > 0; i -= 3 {

@@ -10,11 +10,11 @@ import (
 	"posthouse/simtest"
 )
 
-// realBytes is how much mail of real sizes comes to: simulated disks are memory.
+// realBytes limits the total size of realistically sized mail, because simulated disks are in memory.
 const realBytes = 64 << 20
 
-// Plan makes the plan that simtest plays; equal seeds give equal plans. short
-// divides times and mail as the file says.
+// Plan returns the plan for simtest to run. Equal seeds give equal plans. If short is true, the file's Short divisors
+// apply.
 func (s *Scenario) Plan(seed uint64, short bool) simtest.Plan {
 	p := &planner{s: s, time: 1, mail: 1, gen: func(concern uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, concern)) }}
 	if short {
@@ -65,9 +65,9 @@ func (s *Scenario) Plan(seed uint64, short bool) simtest.Plan {
 type planner struct {
 	simtest.Plan
 	s          *Scenario
-	time, mail float64 // by what times and mail are divided
+	time, mail float64 // divisors for times and mail
 	gen        func(concern uint64) *rand.Rand
-	changes    []simtest.Event // those of who is a member
+	changes    []simtest.Event // membership changes
 }
 
 func (p *planner) span(s Span) time.Duration {
@@ -84,7 +84,7 @@ func (p *planner) add(at time.Duration, e simtest.Event) {
 	}
 }
 
-// others are the offices that a verb on lines means.
+// others returns the offices at the far end of the lines that an event affects, and the direction.
 func (p *planner) others(e Event) (names []string, way string) {
 	switch {
 	case len(e.Toward) > 0:
@@ -109,7 +109,7 @@ func (p *planner) event(e Event) {
 			p.add(end, u)
 		}
 	}
-	// each does something at each office, and undoes it.
+	// each applies an event at each office, and schedules the event that undoes it.
 	each := func(do, u simtest.Event) {
 		for _, n := range who {
 			do.A, u.A = []string{n}, []string{n}
@@ -119,7 +119,7 @@ func (p *planner) event(e Event) {
 			}
 		}
 	}
-	down, up := time.Duration(e.Down), time.Duration(e.Up) // how a line flaps is not a question of time at hand
+	down, up := time.Duration(e.Down), time.Duration(e.Up) // flapping intervals are not shortened
 	switch e.verb() {
 	case "cut":
 		p.add(at, simtest.Event{Do: simtest.EvCut, A: who, B: others, Way: way})
@@ -132,7 +132,7 @@ func (p *planner) event(e Event) {
 		undo(simtest.Event{Do: simtest.EvLossy, A: who, B: others, Way: way})
 	case "flap":
 		dice := p.gen(11)
-		some := func(d time.Duration) time.Duration { // half to one and a half of it
+		some := func(d time.Duration) time.Duration { // 0.5 to 1.5 times d
 			return d/2 + time.Duration(dice.Int64N(int64(d)+1))
 		}
 		for t := at; t < end; {
@@ -202,8 +202,7 @@ func (p *planner) event(e Event) {
 	}
 }
 
-// send shares a burst out among its senders, each of whom sends to each of its
-// recipients in turn.
+// send divides a burst evenly among all pairs of sender and recipient.
 func (p *planner) send(at, lasts time.Duration, e Event) {
 	n := max(1, int(float64(e.Send)/p.mail))
 	pairs := len(e.From) * len(e.To)
@@ -219,7 +218,7 @@ func (p *planner) send(at, lasts time.Duration, e Event) {
 	}
 }
 
-// flow is the mail of every day: little groups of messages, at random times.
+// flow adds the background mail: small groups of messages at random times.
 func (p *planner) flow() {
 	m := p.s.Mail
 	if m.PerHour <= 0 {
@@ -252,7 +251,7 @@ func (p *planner) flow() {
 	}
 }
 
-// members are the offices that may be members at a time.
+// members returns the offices that may be members at a given time.
 func (p *planner) members(at time.Duration) (names []string) {
 	for _, n := range p.Offices {
 		if !slices.ContainsFunc(p.changes, func(e simtest.Event) bool {
@@ -271,7 +270,7 @@ func (p *planner) users(members []string) []string {
 	})
 }
 
-// probes time the local mail of each office.
+// probes adds the events that time each office's local delivery.
 func (p *planner) probes() {
 	pause := max(time.Minute, p.span(p.s.Mail.Probe))
 	for i, n := range p.Offices {

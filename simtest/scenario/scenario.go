@@ -16,17 +16,17 @@ import (
 	"posthouse/appliance/core/config"
 )
 
-// Scenario is one file.
+// Scenario is a parsed scenario file.
 type Scenario struct {
-	// Title names it in a line, such as "Headquarters is down for a day".
+	// Title is a one-line name, such as "Headquarters is down for a day".
 	Title string `toml:"title"`
-	// About says in a few sentences what it asks and what to look for.
+	// About explains in a few sentences what the scenario tests and what to look for.
 	About string `toml:"about"`
-	// Length is how long things happen; then everything is healed and checked.
+	// Length is the duration of the fault phase, after which all faults end and the invariants are checked.
 	Length Span `toml:"length"`
-	// Seed decides who writes to whom when. Default 1.
+	// Seed determines the senders, recipients and times of the mail. Default 1.
 	Seed uint64 `toml:"seed"`
-	// Latency is the one-way time of every line not named below. Default 10 ms.
+	// Latency is the one-way latency of every line that Line does not list. Default 10 ms.
 	Latency Span `toml:"latency"`
 	// Replicas turns replicas on before the first event.
 	Replicas bool `toml:"replicas"`
@@ -38,37 +38,35 @@ type Scenario struct {
 	Short  Short    `toml:"short"`
 }
 
-// Office is one office with its node. The first one founds the mesh.
+// Office is one office with its node. The first one creates the mesh.
 type Office struct {
 	// Name is a node name, such as "plzen".
 	Name string `toml:"name"`
 	// Gateway lets the office send Internet mail by itself; others send it through the master.
 	Gateway bool `toml:"gateway"`
-	// Bandwidth is that of the office's own line, "1 Mbit/s", each way: all that
-	// it sends to other offices shares it, and all that it gets from them, not
-	// its mail with the Internet. Default: no limit but the single lines'.
+	// Bandwidth limits the office's Internet connection in each direction, such as "1 Mbit/s". All traffic with other
+	// offices shares it; Internet mail does not. Default: only the limits of individual lines apply.
 	Bandwidth Rate `toml:"bandwidth"`
-	// SeenAt puts the office behind a router: others see this address and port,
-	// such as "198.51.100.10:50001". Default: they see the office's own.
+	// SeenAt puts the office behind a NAT router with this public address and port, such as "198.51.100.10:50001".
+	// Default: no router.
 	SeenAt string `toml:"seen_at"`
-	// Forwards lets the router pass the mesh port on to the office. Default: only
-	// answers come in, as with the router of a provider.
+	// Forwards makes the router forward the mesh port to the office. Default: only replies pass, as with carrier-grade
+	// NAT.
 	Forwards bool `toml:"forwards"`
 }
 
-// Line is what the line between two offices is like on a good day.
+// Line is the quality of the line between two offices in the absence of faults.
 type Line struct {
 	Between   Names   `toml:"between"`   // two offices
 	Latency   Span    `toml:"latency"`   // one way
-	Jitter    Span    `toml:"jitter"`    // up to so much more
+	Jitter    Span    `toml:"jitter"`    // maximum random extra delay
 	Bandwidth Rate    `toml:"bandwidth"` // "2 Mbit/s", each way; default: no limit
 	Loss      Percent `toml:"loss"`      // "0.5 %"
 }
 
-// Mail is what people send all the time.
+// Mail is the background mail load.
 type Mail struct {
-	// PerHour is how many messages all offices together hand in, between
-	// offices and inside them. Default 0.
+	// PerHour is how many messages all offices together submit per hour. Default 0.
 	PerHour float64 `toml:"per_hour"`
 	// Inside is the share that stays in its office. Default none.
 	Inside Percent `toml:"inside"`
@@ -76,54 +74,53 @@ type Mail struct {
 	Outside Percent `toml:"outside"`
 	// Probe is how often each office's local mail is timed. Default "5 min".
 	Probe Span `toml:"probe"`
-	// Sizes says how long messages are: "real" is as people's mail, 70 kB on
-	// average and up to 6 MB, of 64 MiB in sum; what is more stays small.
-	// Default: small.
+	// Sizes selects the message sizes. "real" is a realistic distribution with a mean of 70 kB and a maximum of 6 MB;
+	// beyond 64 MiB in total, messages stay small. Default: small.
 	Sizes string `toml:"sizes"`
 }
 
-// Short is how the file is played where time is short, in `make stories`.
+// Short shortens the scenario for `make stories`.
 type Short struct {
-	// DivideTimeBy shortens all times of events and the whole. Default 1.
+	// DivideTimeBy divides the length and the times of all events. Default 1.
 	DivideTimeBy float64 `toml:"divide_time_by"`
-	// DivideMailBy thins the mail that events send. Default 1.
+	// DivideMailBy divides the number of messages that events send. Default 1.
 	DivideMailBy float64 `toml:"divide_mail_by"`
 }
 
-// Event is one thing that happens. Exactly one of the verbs is given.
+// Event is one timed action. Exactly one of the verbs must be set.
 type Event struct {
 	At  Span `toml:"at"`  // since the beginning
-	For Span `toml:"for"` // then it is undone; default: it stays so until the end
+	For Span `toml:"for"` // until it is undone; default: until the end
 
 	// Verbs on lines; From or Toward names the other offices, default all.
 	Cut   Names `toml:"cut"`
-	Slow  Names `toml:"slow"`  // by By
-	Lossy Names `toml:"lossy"` // by Loss
-	Flap  Names `toml:"flap"`  // cut for Down, whole for Up, again and again
+	Slow  Names `toml:"slow"`  // packets are delayed by By
+	Lossy Names `toml:"lossy"` // the share Loss of packets is dropped
+	Flap  Names `toml:"flap"`  // repeatedly cut for Down and restored for Up
 	Heal  Names `toml:"heal"`
 
-	Renumber Names `toml:"renumber"` // one office's router is SeenAt another address and port; the DNS follows
+	Renumber Names `toml:"renumber"` // one office's router moves to the address SeenAt; the DNS follows
 
 	// Verbs on nodes.
 	Kill     Names `toml:"kill"` // a power cut; For: until it starts again
-	Stop     Names `toml:"stop"` // as a shutdown does
+	Stop     Names `toml:"stop"` // a clean shutdown
 	Start    Names `toml:"start"`
 	Restart  Names `toml:"restart"` // one after the other, each for Down; Up between them
 	FullDisk Names `toml:"full_disk"`
 	FreeDisk Names `toml:"free_disk"`
 	SlowDisk Names `toml:"slow_disk"` // each sync takes By
-	Clock    Names `toml:"clock"`     // the wall clock is By ahead; with a minus, behind
-	Burn     Names `toml:"burn"`      // everything at the office is gone for ever
-	Image    Names `toml:"image"`     // stopped for a moment: a copy of its disk is made
-	Restore  Names `toml:"restore"`   // comes back with that copy, once the others know how far it was
+	Clock    Names `toml:"clock"`     // the wall clock is By ahead, or behind if negative
+	Burn     Names `toml:"burn"`      // the office and its data are permanently destroyed
+	Image    Names `toml:"image"`     // stopped briefly while its disk is copied
+	Restore  Names `toml:"restore"`   // restarts from that copy, once the other offices know its latest state
 	LoseDisk Names `toml:"lose_disk"` // its disk is gone; after For a new node replaces it
 
 	// Verbs on the mesh.
-	Join    Names `toml:"join"`    // an office that was not started until now; From: at whose door
-	Revoke  Names `toml:"revoke"`  // put out of the mesh
-	Promote Names `toml:"promote"` // takes the lead without a majority
-	Lead    Names `toml:"lead"`    // is handed the lead
-	Change  Names `toml:"change"`  // an admin there changes the domain, every By while For lasts
+	Join    Names `toml:"join"`    // an office that has not run until now; From: the office to join through
+	Revoke  Names `toml:"revoke"`  // removed from the mesh
+	Promote Names `toml:"promote"` // becomes the master without a majority
+	Lead    Names `toml:"lead"`    // the master role is transferred to it
+	Change  Names `toml:"change"`  // an administrator there changes the domain state every By, during For
 
 	// Verbs on replicas and maintenance.
 	FailOver Names `toml:"fail_over"` // the users of an office that is down or cut off continue on their replicas
@@ -132,8 +129,8 @@ type Event struct {
 	Resume   Names `toml:"resume"`
 
 	// Verbs on mail.
-	Send    int    `toml:"send"`    // messages, From these offices To those, within For
-	Outside string `toml:"outside"` // "shut": nobody in the Internet answers
+	Send    int    `toml:"send"`    // number of messages, from the offices From to the offices To, during For
+	Outside string `toml:"outside"` // "shut": external mail servers are unreachable
 
 	From   Names   `toml:"from"`
 	Toward Names   `toml:"toward"`
@@ -145,10 +142,10 @@ type Event struct {
 	SeenAt string  `toml:"seen_at"`
 }
 
-// verb is what an event may say beside its verb.
+// verb lists the keys that an event with this verb may and must have.
 type verb struct{ may, must string }
 
-// verbs are by their key in the file.
+// verbs holds the verbs by their key in the file.
 var verbs = map[string]verb{
 	"cut": {may: "for from toward"}, "slow": {"for from toward by", "by"}, "lossy": {"for from toward loss", "loss"},
 	"flap": {"for from down up", "for down up"}, "heal": {may: "from"},
@@ -161,7 +158,7 @@ var verbs = map[string]verb{
 	"send": {"for from to", "from to"}, "outside": {may: "for"},
 }
 
-// given are the keys of an event that the file gives, without "at".
+// given returns the keys that are set in an event, except "at".
 func (e Event) given() (keys []string) {
 	v := reflect.ValueOf(e)
 	for i := range v.NumField() {
@@ -172,7 +169,7 @@ func (e Event) given() (keys []string) {
 	return keys
 }
 
-// verb is the event's verb, "" when it has none or several.
+// verb returns the event's verb, or "" if it has none or several.
 func (e Event) verb() (name string) {
 	for _, k := range e.given() {
 		if _, ok := verbs[k]; ok {
@@ -185,7 +182,7 @@ func (e Event) verb() (name string) {
 	return name
 }
 
-// who are the offices that the verb names.
+// who returns the offices that the verb names.
 func (e Event) who() Names {
 	v := reflect.ValueOf(e)
 	for i := range v.NumField() {
@@ -197,7 +194,7 @@ func (e Event) who() Names {
 	return nil
 }
 
-// Parse reads a file's text. With problems, the Scenario is of no use.
+// Parse parses a scenario file. The Scenario must not be used if there are problems.
 func Parse(text string) (*Scenario, []config.Problem) {
 	s := &Scenario{}
 	problems, ok := config.Decode(text, s)
@@ -219,14 +216,14 @@ func Parse(text string) (*Scenario, []config.Problem) {
 	return s, c.problems
 }
 
-// checker finds everything wrong in a file that could be read.
+// checker collects the problems of a syntactically valid file.
 type checker struct {
 	s        *Scenario
 	text     string
 	problems []config.Problem
 }
 
-// bad notes a problem of a key; index is that of its table in a list.
+// bad records a problem with a key. index is the position of its table in an array of tables.
 func (c *checker) bad(key string, index int, format string, args ...any) {
 	line := config.LineOf(c.text, key, index)
 	if table, _, ok := strings.Cut(key, "."); ok && line == 0 {
@@ -235,7 +232,7 @@ func (c *checker) bad(key string, index int, format string, args ...any) {
 	c.problems = append(c.problems, config.Problem{Key: key, Line: line, Text: fmt.Sprintf(format, args...)})
 }
 
-// names checks that these are offices of the file.
+// names checks that the file defines each office in list.
 func (c *checker) names(key string, index int, list Names) {
 	for _, n := range list {
 		if slices.ContainsFunc(c.s.Office, func(o Office) bool { return o.Name == n }) {
@@ -310,7 +307,7 @@ func (c *checker) event(i int, e Event) {
 		}
 		if len(have) > 1 {
 			c.bad("event."+have[1], i, "an event can have only one action; this event has %s", strings.Join(have, " and "))
-		} else if !c.misspelt(i) {
+		} else if !c.misspelled(i) {
 			c.bad("event", i, "the event has no action: add one, such as cut = \"plzen\" or kill = \"hq\"")
 		}
 		return
@@ -346,8 +343,8 @@ func (c *checker) event(i int, e Event) {
 	}
 }
 
-// routers checks the addresses at which offices are seen. The simulator knows how long a
-// line takes by the offices' own addresses, so behind routers all take the same time.
+// routers checks the offices' public addresses. The simulator looks up line properties by the offices' own addresses,
+// so with routers all lines have the same latency.
 func (c *checker) routers() {
 	behind := func(name string) bool {
 		return slices.ContainsFunc(c.s.Office, func(o Office) bool { return o.Name == name && o.SeenAt != "" })
@@ -395,15 +392,15 @@ func (c *checker) routers() {
 	}
 }
 
-// misspelt reports whether an event has a key that there is not: that is told.
-func (c *checker) misspelt(i int) bool {
+// misspelled reports whether an unknown key has already been reported for an event.
+func (c *checker) misspelled(i int) bool {
 	begin, end := config.LineOf(c.text, "event", i), config.LineOf(c.text, "event", i+1)
 	return slices.ContainsFunc(c.problems, func(p config.Problem) bool {
 		return p.Line > begin && (end == 0 || p.Line < end) && strings.HasPrefix(p.Key, "event.")
 	})
 }
 
-// members checks who belongs to the mesh when.
+// members checks the membership events.
 func (c *checker) members() {
 	for i, e := range c.s.Event {
 		for _, n := range e.Join {
@@ -440,7 +437,7 @@ func (c *checker) failovers() {
 	}
 }
 
-// validName says what a node may be called.
+// validName reports whether s is a valid office name.
 func validName(s string) bool {
 	return s != "" && len(s) <= 40 && s[0] != '-' && s != "outside" && s != "all" && strings.IndexFunc(s, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '-')

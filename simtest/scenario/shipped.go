@@ -10,16 +10,16 @@ import (
 //go:embed shipped/*.toml
 var shipped embed.FS
 
-// Shipped are the names of the scenarios that ship, in order.
+// Shipped returns the sorted names of the built-in scenarios.
 func Shipped() (names []string) {
-	files, _ := fs.ReadDir(shipped, "shipped") // embedded: it is there
+	files, _ := fs.ReadDir(shipped, "shipped") // cannot fail for an embedded directory
 	for _, f := range files {
 		names = append(names, strings.TrimSuffix(f.Name(), ".toml"))
 	}
 	return names
 }
 
-// Open returns the text of a scenario that ships.
+// Open returns the text of a built-in scenario.
 func Open(name string) (string, error) {
 	text, err := shipped.ReadFile("shipped/" + name + ".toml")
 	if err != nil {

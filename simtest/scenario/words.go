@@ -8,10 +8,10 @@ import (
 	"unicode"
 )
 
-// Span is a time that a person writes: "90 s", "2h", "1 day", "1h 30min".
+// Span is a duration written as "90 s", "2h", "1 day" or "1h 30min".
 type Span time.Duration
 
-// units of a Span, by every word for them.
+// units maps each unit name of a Span to its duration.
 var units = map[string]time.Duration{
 	"ms": time.Millisecond, "millisecond": time.Millisecond,
 	"s": time.Second, "sec": time.Second, "second": time.Second,
@@ -53,10 +53,10 @@ func (s *Span) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// String writes it as a person would.
+// String formats s with Spell.
 func (s Span) String() string { return Spell(time.Duration(s)) }
 
-// Shift is a Span that may go back: "-3 days".
+// Shift is a Span that may be negative, such as "-3 days".
 type Shift time.Duration
 
 // UnmarshalText implements encoding.TextUnmarshaler.
@@ -72,7 +72,7 @@ func (s *Shift) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// String writes it as a person would.
+// String formats s with Spell and a sign.
 func (s Shift) String() string {
 	if s < 0 {
 		return "-" + Spell(-time.Duration(s))
@@ -80,7 +80,7 @@ func (s Shift) String() string {
 	return Spell(time.Duration(s))
 }
 
-// Spell writes a duration as a person would: "1 day 2 h", "5 min", "30 s".
+// Spell formats a duration in at most two units, such as "1 day 2 h", "5 min" or "30 s".
 func Spell(d time.Duration) string {
 	if d < time.Second {
 		return fmt.Sprintf("%d ms", d.Milliseconds())
@@ -103,7 +103,7 @@ func Spell(d time.Duration) string {
 	return strings.Join(out, " ")
 }
 
-// Names are offices: "plzen" or ["plzen", "praha"].
+// Names is a list of offices, written as "plzen" or ["plzen", "praha"].
 type Names []string
 
 // UnmarshalTOML takes one name or a list of them.
@@ -126,7 +126,7 @@ func (n *Names) UnmarshalTOML(v any) error {
 	return nil
 }
 
-// Rate is bits a second: "2 Mbit/s", "512 kbit/s".
+// Rate is a bandwidth in bits per second, written as "2 Mbit/s" or "512 kbit/s".
 type Rate int64
 
 // UnmarshalText implements encoding.TextUnmarshaler.
@@ -143,7 +143,7 @@ func (r *Rate) UnmarshalText(b []byte) error {
 	return fmt.Errorf("%q: expected a bandwidth of at least 8 kbit/s, such as \"2 Mbit/s\" or \"512 kbit/s\"", b)
 }
 
-// Percent is 0 to 100: "0.5 %".
+// Percent is a percentage from 0 to 100, written as "0.5 %".
 type Percent float64
 
 // UnmarshalText implements encoding.TextUnmarshaler.

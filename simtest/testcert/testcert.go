@@ -12,9 +12,8 @@ import (
 	"time"
 )
 
-// For returns what a server of that name shows, and what a client trusts who
-// shall believe it. It panics when it cannot, which means that there is no
-// randomness.
+// For returns a server configuration with a certificate for name, and a root pool that trusts it. It panics on failure,
+// which happens only if no randomness is available.
 func For(name string) (server *tls.Config, roots *x509.CertPool) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
