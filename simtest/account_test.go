@@ -10,7 +10,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-func TestWhoGuessesAtSeveralDoorsIsSlowedAsAtOne(t *testing.T) {
+func TestPasswordGuessingIsThrottledAcrossListeners(t *testing.T) {
 	tale(t, 1, func(w *World) {
 		for i, want := range []time.Duration{1, 2, 4, 8} {
 			began := time.Now()
@@ -77,10 +77,9 @@ func TestAChangedPasswordEndsOpenSessions(t *testing.T) {
 	})
 }
 
-// TestMailForNobodyIsNeverAccepted: a group whose last member was deleted is
-// refused at RCPT, and what empties between RCPT and the end of the text is
-// tried again.
-func TestMailForNobodyIsNeverAccepted(t *testing.T) {
+// A group whose last member was deleted is rejected at RCPT. If it becomes empty between RCPT and the end of DATA, the
+// message is deferred.
+func TestMailWithoutRecipientsIsNeverAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, "hq")
 		defer w.Close()

@@ -10,8 +10,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// TestSomebodyHearsOfACutOnce has an office away for hours, and for a minute.
-func TestSomebodyHearsOfACutOnce(t *testing.T) {
+// An office is unreachable once for hours and once for a minute.
+func TestOutageIsAlertedOnce(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		w.Until("the mesh is whole", time.Minute, w.whole)
 		me := "hq@" + Domain
@@ -40,7 +40,7 @@ func TestSomebodyHearsOfACutOnce(t *testing.T) {
 		}
 		w.Heal("praha").FromAll()
 		time.Sleep(time.Hour)
-		// praha's own mail, that it could reach nobody, comes when it is back.
+		// praha's own alert, that it could reach no other office, arrives when it is back.
 		got := slices.DeleteFunc(told(), func(s string) bool { return !strings.Contains(s, "No connection to praha") })
 		if len(got) != 2 || !strings.HasPrefix(got[1], "Resolved: ") {
 			t.Errorf("after the cut: %q", got)

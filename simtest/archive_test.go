@@ -10,7 +10,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// control speaks to an office as its command line does.
+// control returns a client for an office's control socket, as the command line uses.
 func (o *Office) control() *api.Client {
 	return api.NewDialClient("at "+o.Name, func(context.Context) (net.Conn, error) {
 		o.w.mu.Lock()
@@ -23,7 +23,7 @@ func (o *Office) control() *api.Client {
 	})
 }
 
-// copied reports whether every office has the archives of all, as long as they are.
+// copied reports whether every office has a complete copy of every archive.
 func (w *World) copied() bool {
 	w.tb.Helper()
 	check, err := api.VerifyArchive.Call(Ctx(), w.Offices[1].control())
@@ -47,8 +47,8 @@ func (w *World) copied() bool {
 	return seen == len(w.Offices)*len(w.Offices)
 }
 
-// archived is how many messages of somebody outside an office finds in all archives, at once
-// and page by page.
+// archived returns how many messages from an external sender an office finds in all archives, both in one query and
+// page by page.
 func (o *Office) archived() int {
 	o.w.tb.Helper()
 	ids := map[string]bool{}
@@ -78,7 +78,7 @@ func (o *Office) archived() int {
 	return len(ids)
 }
 
-func TestTheArchiveIsWholeAfterTheMasterWasLostInASplit(t *testing.T) {
+func TestArchiveIsCompleteAfterLosingMasterInPartition(t *testing.T) {
 	tale(t, 3, func(w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		if _, err := api.ChangeArchive.Call(Ctx(), hq.control(), apitypes.ArchiveChange{On: true}); err != nil {
@@ -101,7 +101,7 @@ func TestTheArchiveIsWholeAfterTheMasterWasLostInASplit(t *testing.T) {
 		load(2 * time.Minute)
 		w.Cut("plzen").FromAll()
 		load(3 * time.Minute)
-		w.Start("hq") // with praha it has a majority, and plzen the copies from before
+		w.Start("hq") // hq and praha form a majority, while plzen has only the earlier copies
 		load(3 * time.Minute)
 		if w.copied() {
 			t.Error("the copies are up to date across a cut line")

@@ -56,7 +56,7 @@ func TestRestorePointsOverMonths(t *testing.T) {
 		}
 		checkPoints("03-01 04-01 04-10 05-01")
 
-		// The sender's clock has no say.
+		// The sender's clock has no effect.
 		for years := range 3 {
 			plzen.Clock(time.Duration(years+1) * year)
 			backUp()

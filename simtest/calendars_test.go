@@ -16,7 +16,7 @@ import (
 	"posthouse/mesh"
 )
 
-// mailbox is that of a user, as the office knows it.
+// mailbox returns a user's mailbox ID, as the office knows it.
 func (o *Office) mailbox(address string) (m mesh.MailboxID) {
 	o.w.tb.Helper()
 	us, err := api.Users.Call(Ctx(), o.API())
@@ -31,7 +31,7 @@ func (o *Office) mailbox(address string) (m mesh.MailboxID) {
 	return m
 }
 
-// books has the user of an office invite a room, or people, for an hour.
+// books has an office's user invite a room, and any further attendees, for an hour.
 func (o *Office) books(uid, room string, at time.Time, more ...string) {
 	o.w.tb.Helper()
 	me := o.Name + "@" + Domain
@@ -48,7 +48,7 @@ func (o *Office) books(uid, room string, at time.Time, more ...string) {
 	}
 }
 
-// event returns what the calendar of an office's user has under a UID, nil for nothing.
+// event returns the object with a UID in the calendar of an office's user, or nil.
 func (o *Office) event(uid string) (found *calendars.Object) {
 	o.w.tb.Helper()
 	var p *process
@@ -85,7 +85,7 @@ func (o *Office) accepts(uid string) {
 	}
 }
 
-// answer is what the calendar of an office's user says of a room or a person.
+// answer returns an attendee's response as recorded in the calendar of an office's user.
 func (o *Office) answer(uid, room string) string {
 	o.w.tb.Helper()
 	x := o.event(uid)
@@ -111,7 +111,7 @@ func (o *Office) busy(address string, at time.Time) apitypes.FreeBusy {
 	return f
 }
 
-func TestBothSidesOfACutBookTheRoomAndOneGetsIt(t *testing.T) {
+func TestRoomBookedOnBothSidesOfPartitionGoesToOne(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		hq, plzen, praha := w.Office("hq"), w.Office("plzen"), w.Office("praha")
 		w.Until("the mesh is whole", time.Minute, w.whole)
@@ -161,7 +161,7 @@ func TestBothSidesOfACutBookTheRoomAndOneGetsIt(t *testing.T) {
 	})
 }
 
-func TestColleaguesHearOfEachOthersAnswersAndTheArchiveOnce(t *testing.T) {
+func TestColleaguesSeeResponsesAndArchiveHasThemOnce(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		hq, plzen, praha := w.Office("hq"), w.Office("plzen"), w.Office("praha")
 		w.Until("the mesh is whole", time.Minute, w.whole)
@@ -193,13 +193,13 @@ func TestColleaguesHearOfEachOthersAnswersAndTheArchiveOnce(t *testing.T) {
 			"Responses: lunch"}; !slices.Equal(got, want) {
 			t.Errorf("the archive has %q, want %q", got, want)
 		}
-		for o, want := range map[*Office]int{hq: 0, plzen: 1, praha: 1} { // answers are silent
+		for o, want := range map[*Office]int{hq: 0, plzen: 1, praha: 1} { // responses cause no mail
 			if n, all := o.letters("lunch"); n != want || all != want {
 				t.Errorf("%s has %d invitations among %d mails", o.Name, n, all)
 			}
 		}
 
-		only := true // one of them wants no such mail
+		only := true // one of them opts out of invitation mail
 		change := apitypes.MailRulesChange{Address: guests[1], CalendarOnly: &only}
 		if r, err := api.ChangeMailRules.Call(Ctx(), hq.control(), change); err != nil || !r.CalendarOnly {
 			t.Fatal(r, err)
@@ -233,9 +233,9 @@ func (o *Office) letters(uid string) (invitations, all int) {
 	return invitations, all
 }
 
-// The colleague's office loses its power between the event, the mail and the word that it has
-// both: the delivery is repeated.
-func TestAnInvitationIsOneMailAndOneEventWheneverThePowerFails(t *testing.T) {
+// The colleague's office loses power between storing the event, storing the mail and acknowledging both, so the
+// delivery is repeated.
+func TestInvitationIsStoredOnceAcrossPowerCuts(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		w.Until("the mesh is whole", time.Minute, w.whole)
@@ -279,8 +279,8 @@ func TestAnInvitationIsOneMailAndOneEventWheneverThePowerFails(t *testing.T) {
 	})
 }
 
-// Who has a mail program alone answers by mail, from whichever office.
-func TestAnAnswerByMailStandsInBothCalendars(t *testing.T) {
+// A user who has only a mail client replies by mail, through any office.
+func TestReplyByMailUpdatesBothCalendars(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		w.Until("the mesh is whole", time.Minute, w.whole)
@@ -299,7 +299,7 @@ func TestAnAnswerByMailStandsInBothCalendars(t *testing.T) {
 		if said, err := s.send(me, []string{organiser}, reply); err != nil || said[0] != 250 {
 			t.Fatal(said, err)
 		}
-		if a := plzen.answer("lunch", me); a != "ACCEPTED" { // since the program heard that the mail is taken
+		if a := plzen.answer("lunch", me); a != "ACCEPTED" { // as soon as the client's message is accepted
 			t.Errorf("the own calendar says %s", a)
 		}
 		w.Until("the organiser has the answer", time.Minute, func() bool { return hq.answer("lunch", me) == "ACCEPTED" })
@@ -309,8 +309,8 @@ func TestAnAnswerByMailStandsInBothCalendars(t *testing.T) {
 	})
 }
 
-// TestWhoReturnsToTheCompanyHasTheCalendarAlone: colleagues have used the mailbox meanwhile.
-func TestWhoReturnsToTheCompanyHasTheCalendarAlone(t *testing.T) {
+// Colleagues have used the mailbox in the meantime.
+func TestReturningUserHasSoleAccessToCalendar(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		hq, praha, me := w.Office("hq"), w.Office("praha"), "praha@"+Domain
 		box, colleague := praha.mailbox(me), hq.mailbox("hq@"+Domain).String()

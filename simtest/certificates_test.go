@@ -15,8 +15,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// mailProgram connects to the common name. Its person has confirmed one certificate, as people
-// do who do not trust the mesh's authority; any other one stops it.
+// mailProgram is a mail client that connects to the company's common host name. Its user, who does not trust the mesh's
+// CA, has accepted one certificate, and any other stops it.
 type mailProgram struct {
 	w         *World
 	confirmed string
@@ -24,7 +24,7 @@ type mailProgram struct {
 
 var errUnconfirmed = errors.New("the certificate has changed: do you want to accept it?")
 
-// fetches logs in at the office to which the DNS leads the common name now.
+// fetches logs in at the office to which the common name currently resolves.
 func (p *mailProgram) fetches(office, user string) error {
 	ctx, cancel := context.WithTimeout(Ctx(), 30*time.Second)
 	defer cancel()
@@ -47,7 +47,7 @@ func (p *mailProgram) fetches(office, user string) error {
 	return c.Login(user+"@"+Domain, everybodysPassword).Wait()
 }
 
-// shows returns the certificate that an office shows for a name.
+// shows returns the certificate that an office presents for a name.
 func (w *World) shows(t *testing.T, office, name string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(Ctx(), 30*time.Second)
@@ -69,7 +69,7 @@ func (w *World) shows(t *testing.T, office, name string) string {
 	return leaf
 }
 
-func TestAMailProgramThatConfirmedOneCertificateGoesOnAtAnotherOffice(t *testing.T) {
+func TestPinnedCertificateWorksAtAnotherOffice(t *testing.T) {
 	founded(t, []string{"hq", "plzen", "praha", "brno"}, 4, func(t *testing.T, w *World) {
 		const common = "mail." + Domain
 		program := &mailProgram{w: w, confirmed: w.shows(t, "plzen", common)}
@@ -86,7 +86,7 @@ func TestAMailProgramThatConfirmedOneCertificateGoesOnAtAnotherOffice(t *testing
 			t.Errorf("the office in use is gone, and the next one: %v", err)
 		}
 
-		// Who has the machine has the key. It is worth nothing once the office is revoked.
+		// Anyone with the machine has the key, so it must be worthless once the office is revoked.
 		if err := api.RevokeNode.Do(Ctx(), w.Office("hq").API(), "plzen"); err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +104,7 @@ func TestAMailProgramThatConfirmedOneCertificateGoesOnAtAnotherOffice(t *testing
 	})
 }
 
-func TestAnOfficeThatNeverLeadsHasItsOwnNameOnly(t *testing.T) {
+func TestBranchOnlyOfficeCertificateHasOnlyItsOwnName(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		const common = "mail." + Domain
 		has := func(office, name string) bool {
@@ -119,14 +119,14 @@ func TestAnOfficeThatNeverLeadsHasItsOwnNameOnly(t *testing.T) {
 			t.Error("the candidates are to show one certificate for the common name")
 		}
 
-		// People there can be told the office's own name, and another one.
+		// Its users can be given the office's own name, or another one.
 		name := "post.praha." + Domain
 		if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "praha", ClientName: &name}); err != nil {
 			t.Fatal(err)
 		}
 		w.Until("praha has a certificate for the name that its people are told", time.Minute, func() bool { return has("praha", name) })
 
-		// A candidate that is none any more shows what it has, until the DNS leads nobody there.
+		// A demoted candidate keeps presenting its certificate until the DNS no longer points to it.
 		no := false
 		if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "plzen", Candidate: &no}); err != nil {
 			t.Fatal(err)

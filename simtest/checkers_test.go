@@ -11,11 +11,11 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// The stories here are short, each about one invariant.
+// Each of these short scenarios covers one invariant.
 
-// Invariant 2. A sync fails under a message: nobody knows whether it will be
-// there after the restart, so its client gets no answer, and never a refusal.
-func TestAMessageOfWhichNobodyKnowsIsNotRefused(t *testing.T) {
+// Invariant 2. If a sync fails during a message, it is unknown whether the message survives the restart, so the client
+// must get no reply rather than a rejection.
+func TestMessageWithUnknownOutcomeIsNotRejected(t *testing.T) {
 	tale(t, 2, func(w *World) {
 		for range 3 {
 			hq := w.Office("hq")
@@ -27,7 +27,7 @@ func TestAMessageOfWhichNobodyKnowsIsNotRefused(t *testing.T) {
 	})
 }
 
-// quota lets every mailbox have so many bytes; 0: no limit.
+// quota sets every mailbox's quota in bytes; 0 means no limit.
 func (w *World) quota(n int64) {
 	w.tb.Helper()
 	if _, err := api.ChangeSettings.Call(Ctx(), w.Office("hq").API(), apitypes.SettingsChange{Quota: &n}); err != nil {
@@ -36,8 +36,8 @@ func (w *World) quota(n int64) {
 	w.Until("all know the quota", 10*time.Second, w.Equal)
 }
 
-// Invariant 3. What waited behind a cut arrives in the order in which it was sent.
-func TestWhatWaitedBehindACutArrivesInOrder(t *testing.T) {
+// Invariant 3. Mail queued during a cut arrives in the order in which it was sent.
+func TestMailQueuedDuringCutArrivesInOrder(t *testing.T) {
 	tale(t, 2, func(w *World) {
 		w.Cut("plzen").From("hq")
 		if n := w.Send(100).From("plzen").To("hq"); n != 100 {
@@ -51,9 +51,9 @@ func TestWhatWaitedBehindACutArrivesInOrder(t *testing.T) {
 	})
 }
 
-// A mailbox has room for small mail only: large mail waits for room, holds nobody,
-// and comes once there is some. All of it travels over a narrow line.
-func TestSmallMailPassesLargeMailThatFindsNoRoom(t *testing.T) {
+// A mailbox has room only for small messages. Large ones wait without blocking the others, and arrive once there is
+// room. All of them cross a narrow line.
+func TestSmallMailPassesLargeMailOverQuota(t *testing.T) {
 	tale(t, 2, func(w *World) {
 		w.quota(1 << 20)
 		w.Send(1).From("hq").Sized(900_000).To("hq")
@@ -62,15 +62,15 @@ func TestSmallMailPassesLargeMailThatFindsNoRoom(t *testing.T) {
 			t.Fatalf("%d of 3 taken", n)
 		}
 		w.Until("the small one is there", 5*time.Minute, func() bool { there, err := w.Inbox("hq"); return err == nil && len(there) == 2 })
-		time.Sleep(time.Hour) // the next try is far away by now
+		time.Sleep(time.Hour) // the next retry is now far off
 		w.quota(0)
 		w.Until("all is there at once", 2*time.Minute, w.drained) // the line needs 75 s
 	})
 }
 
-// Invariant 5. An office that has heard nothing of the master for minutes takes
-// its own mail, and the others'.
-func TestAnOfficeThatIsAloneTakesTheMailOfThoseItKnows(t *testing.T) {
+// Invariant 5. An office that has not heard from the master for minutes still accepts mail for its own users and for
+// other offices.
+func TestIsolatedOfficeAcceptsMailForKnownUsers(t *testing.T) {
 	tale(t, 2, func(w *World) {
 		w.Cut("plzen").FromAll()
 		time.Sleep(3 * time.Minute)
@@ -82,12 +82,11 @@ func TestAnOfficeThatIsAloneTakesTheMailOfThoseItKnows(t *testing.T) {
 	})
 }
 
-// Invariant 6. What waited through an hour goes when the line is back, not when
-// its next try was due.
-func TestWhatWaitedThroughAnHourGoesAtOnce(t *testing.T) {
+// Invariant 6. Mail that was queued for an hour leaves when the line is restored, not at its next scheduled retry.
+func TestLongQueuedMailLeavesRightAfterHeal(t *testing.T) {
 	tale(t, 5, func(w *World) {
 		w.Cut(officeNames...).From(officeNames...)
-		for i, from := range officeNames { // each has a schedule of its own
+		for i, from := range officeNames { // each office has its own retry schedule
 			w.Send(1).From(from).To(officeNames[(i+1)%5], officeNames[(i+3)%5])
 			time.Sleep(7 * time.Second)
 		}
@@ -95,9 +94,8 @@ func TestWhatWaitedThroughAnHourGoesAtOnce(t *testing.T) {
 	})
 }
 
-// Invariant 7. A home loses its power, and what it had written of the view of
-// its log: numbers go on where they were.
-func TestNumbersGoOnAfterAPowerCut(t *testing.T) {
+// Invariant 7. A home loses power along with part of its mailbox view. UIDs continue where they were.
+func TestUIDsContinueAfterPowerCut(t *testing.T) {
 	tale(t, 2, func(w *World) {
 		for range 3 {
 			w.Send(10).From("plzen").To("hq")
@@ -111,8 +109,8 @@ func TestNumbersGoOnAfterAPowerCut(t *testing.T) {
 	})
 }
 
-// Invariant 8. Mail to the outside leaves nothing open behind it.
-func TestMailToTheOutsideLeavesNothingOpen(t *testing.T) {
+// Invariant 8. Outbound mail leaks no resources.
+func TestOutboundMailLeaksNothing(t *testing.T) {
 	tale(t, 2, func(w *World) {
 		w.Cut("hq").From("outside")
 		w.Send(5).By("hq").To("keep@example.net", "refuse@example.net")
@@ -120,9 +118,9 @@ func TestMailToTheOutsideLeavesNothingOpen(t *testing.T) {
 	})
 }
 
-// Invariant 4. Two masters of one term cannot be had by taking a guard out of
-// the product: Raft has it. So the checker is told of them.
-func TestTwoMastersOfATermAreSeen(t *testing.T) {
+// Invariant 4. No guard in the product can be removed to get two masters in one term, because Raft prevents it. So the
+// checker is given them directly.
+func TestCheckerDetectsTwoMastersInOneTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, two...)
 		x := &player{w: w, terms: map[[2]uint64]string{}}
@@ -142,9 +140,9 @@ func TestTwoMastersOfATermAreSeen(t *testing.T) {
 	})
 }
 
-// Invariant 8. A goroutine that nobody waits for ends the bubble with a panic,
-// and a node's files and ports are counted: the count is told of leaks.
-func TestWhatIsLeftIsSeen(t *testing.T) {
+// Invariant 8. A leaked goroutine ends the bubble with a panic, and a node's files and ports are counted. The checker
+// is given counts that show leaks.
+func TestCheckerDetectsLeaks(t *testing.T) {
 	fresh := func() level {
 		return level{offices: slices.Clone(two), goroutines: map[string]int{"serve": 200}, quic: 2, conns: map[string]conns{},
 			files: map[string]int{"hq": 1, "plzen": 1}, kept: map[string]int{"hq": 3, "plzen": 3}}

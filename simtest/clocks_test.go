@@ -14,10 +14,9 @@ import (
 
 const year = 365 * 24 * time.Hour
 
-// Invariants 1, 5 and 6. Clocks jump by hours and years while mail waits for
-// an office that is cut off and for an outside that is shut, over stops and power
-// cuts: nothing is given up early, and mail inside goes as ever.
-func TestMailFlowsWhateverTheClocksSay(t *testing.T) {
+// Invariants 1, 5 and 6. Clocks jump by hours and years, across stops and power cuts, while mail waits for an isolated
+// office and an unreachable external server. Nothing expires early, and internal mail flows as usual.
+func TestMailFlowsDespiteClockJumps(t *testing.T) {
 	tale(t, 3, func(w *World) {
 		x := &player{w: w}
 		w.Outside.Shut()
@@ -26,7 +25,7 @@ func TestMailFlowsWhateverTheClocksSay(t *testing.T) {
 		w.Send(5).By("hq").To("praha")
 		for i, by := range []time.Duration{9 * year, -3 * year, 4 * time.Hour, -time.Minute} {
 			for j, o := range w.Offices {
-				o.Clock(by * time.Duration(1-2*(j&1))) // not all the same way
+				o.Clock(by * time.Duration(1-2*(j&1))) // in different directions
 			}
 			time.Sleep(time.Minute)
 			for _, o := range w.Offices {
@@ -46,13 +45,13 @@ func TestMailFlowsWhateverTheClocksSay(t *testing.T) {
 		w.HealAll()
 		w.Until("what waited for praha is there", time.Minute, func() bool { return w.whole() && w.drained() })
 		w.Outside.Open()
-		// Tries are up to two hours apart by now, give or take a fifth.
+		// Retries are now up to two hours apart, plus or minus 20%.
 		w.Until("what waited for the outside has gone", 3*time.Hour, func() bool { return w.Office("hq").Status().QueuedExternal == 0 })
 	})
 }
 
-// What people read is the time that the office's own clock shows.
-func TestDatesAreThoseOfTheOfficesClock(t *testing.T) {
+// Dates that users see come from the office's own clock.
+func TestDatesUseOfficeClock(t *testing.T) {
 	tale(t, 2, func(w *World) {
 		w.Office("plzen").Clock(5 * year)
 		w.Send(1).By("hq").To("plzen")
@@ -82,10 +81,9 @@ func TestDatesAreThoseOfTheOfficesClock(t *testing.T) {
 	})
 }
 
-// A token is good for a day by the clock of who leads. When that was set, the
-// node that joins is told so, and another token leads in; that its own clock is
-// years off it is told too, and keeps it from nothing.
-func TestATokenOfAnotherDayIsNamedAndAnotherOneLeadsIn(t *testing.T) {
+// A token is valid for a day by the master's clock. After that clock jumps, the joining node reports an expired token,
+// and a new token works. The node also reports that its own clock is years off, which does not prevent the join.
+func TestExpiredTokenIsReportedAndNewTokenWorks(t *testing.T) {
 	founded(t, []string{"hq", "plzen"}, 1, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		token := func() string {

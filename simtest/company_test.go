@@ -9,7 +9,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// submit has an office's own person write to somebody outside.
+// submitOutside has an office's user send a message to an external address.
 func (w *World) submitOutside(office, to, subject string) {
 	w.tb.Helper()
 	from := office + "@" + Domain
@@ -23,8 +23,8 @@ func (w *World) submitOutside(office, to, subject string) {
 	}
 }
 
-// TestEveryOfficeShowsWhatIsWrongAtAnother has praha send its mail by itself and lose its Internet.
-func TestEveryOfficeShowsWhatIsWrongAtAnother(t *testing.T) {
+// praha sends its mail directly and loses Internet access.
+func TestEveryOfficeShowsAnotherOfficesConditions(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		hq, praha := w.Office("hq"), w.Office("praha")
 		w.Until("all is well", time.Minute, func() bool { return hq.Status().Health.Summary == "Mail is flowing normally." })
@@ -54,9 +54,8 @@ func TestEveryOfficeShowsWhatIsWrongAtAnother(t *testing.T) {
 	})
 }
 
-// TestAnOfficeWithoutTheInternetHandsItsMailAndTheLeadToAnother cuts hq, which leads and sends for
-// all, from the Internet alone.
-func TestAnOfficeWithoutTheInternetHandsItsMailAndTheLeadToAnother(t *testing.T) {
+// hq, which is the master and the gateway for all offices, is cut off from the Internet but not from the other offices.
+func TestOfflineMasterHandsOverMailAndMasterRole(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		w.Until("hq leads", time.Minute, func() bool {

@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// An office's disk is gone. Its admin puts the lost node out of the mesh and lets
-// a new one of its name join; its people have their home there again, what the
-// other offices kept for them comes, and no UID means another message than before.
+// An office loses its disk. The administrator revokes the node and joins a new one with the same name. Its users are
+// hosted there again, the mail that other offices queued for them arrives, and no UID is reused.
 func TestAnOfficeWhoseDiskIsLostIsReplaced(t *testing.T) {
 	for _, c := range []struct {
 		offices int
@@ -23,7 +22,7 @@ func TestAnOfficeWhoseDiskIsLostIsReplaced(t *testing.T) {
 				done := make(chan struct{})
 				go func() {
 					defer close(done)
-					x.loseDisk(w.Office(c.lost), 0) // at once: the next master has heard of nobody yet
+					x.loseDisk(w.Office(c.lost), 0) // immediately, so the next master has not heard from any node yet
 				}()
 				time.Sleep(time.Second)
 				for _, o := range w.Offices {
@@ -41,7 +40,7 @@ func TestAnOfficeWhoseDiskIsLostIsReplaced(t *testing.T) {
 	}
 }
 
-// Each office in turn comes back with an older copy of its disk, while mail flows.
+// Each office in turn restarts from an older copy of its disk while mail flows.
 func TestOfficesComeBackWithOldImages(t *testing.T) {
 	played(t, 3, func(x *player) {
 		w := x.w

@@ -9,9 +9,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// TestEverybodyIsInTheGroupThatFillsItself: people come, move and leave at offices of both
-// kinds.
-func TestEverybodyIsInTheGroupThatFillsItself(t *testing.T) {
+// Users are added, moved and removed at both candidate and branch-only offices.
+func TestAutomaticGroupContainsAllUsers(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq").API(), w.Office("plzen").API()
 		everybody, home := apitypes.AllUsers, "plzen"

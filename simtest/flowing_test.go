@@ -8,8 +8,8 @@ import (
 	"posthouse/appliance/core/api"
 )
 
-// "All mail is flowing." is what people look at in the morning: it is said only when
-// nothing waits inside the company, and before anybody has found out why.
+// Administrators rely on "All mail is flowing." It must appear only if no internal mail is queued, even before the
+// cause of a delay is known.
 func TestAllMailIsFlowingOnlyWhenItIs(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
@@ -21,7 +21,7 @@ func TestAllMailIsFlowingOnlyWhenItIs(t *testing.T) {
 		w.mail("hq", "praha", "while it is off", 1)
 		time.Sleep(6 * time.Second)
 		if s := hq.sees("praha"); s.State != serving {
-			t.Logf("hq knows already that praha is %s", s.State) // then it is named as such
+			t.Logf("hq knows already that praha is %s", s.State) // then the summary says so
 		}
 		if got := says(); !strings.Contains(got, "praha") || !strings.Contains(got, "1 message ") {
 			t.Errorf("after 6 s: %q", got)
@@ -39,7 +39,7 @@ func TestAllMailIsFlowingOnlyWhenItIs(t *testing.T) {
 		w.Until("the mail has arrived", time.Minute, func() bool { return w.got("praha", "while it is off", 1) })
 		w.Until("all is well again", time.Minute, func() bool { return says() == green })
 
-		// A full mailbox, here and elsewhere.
+		// A full mailbox, at this office and at another.
 		w.Send(1).From("hq").Sized(1 << 20).To("plzen")
 		w.Until("the first has arrived", time.Minute, func() bool { there, err := w.Inbox("plzen"); return err == nil && len(there) == 1 })
 		w.quota(1 << 20)
@@ -50,8 +50,7 @@ func TestAllMailIsFlowingOnlyWhenItIs(t *testing.T) {
 		w.quota(0)
 		w.Until("all is well after there is room", 10*time.Minute, func() bool { return says() == green })
 
-		// Mail for the outside: a line of its own, and a warning only when nobody
-		// there can be reached.
+		// External mail is reported separately, with a warning only if no external server is reachable.
 		w.Outside.Shut()
 		c, err := w.smtp("hq", 587, "hq@"+Domain, everybodysPassword)
 		if err != nil {

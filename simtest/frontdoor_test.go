@@ -26,9 +26,8 @@ import (
 	"posthouse/transport/link"
 )
 
-// TestPeopleReadAndSendAtAnyOfficeAsAtHome: praha is a plain member, which cannot
-// check the passwords of others.
-func TestPeopleReadAndSendAtAnyOfficeAsAtHome(t *testing.T) {
+// praha is a plain member, which cannot check the passwords of other offices' users.
+func TestUsersReadAndSendAtAnyOffice(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		var caps []string
 		for _, office := range []string{"plzen", "hq", "praha"} {
@@ -128,9 +127,8 @@ func (w *World) header(t *testing.T, office, subject string) string {
 	return ""
 }
 
-// TestMailProgramsThatNameNoServerSeeTheNameTheyWereTold: old ones do not say it in TLS. The DNS
-// leads the common name to candidates alone; praha is branch only, and has its own name.
-func TestMailProgramsThatNameNoServerSeeTheNameTheyWereTold(t *testing.T) {
+// Old mail clients send no SNI. The common name resolves only to candidates; praha is branch-only and has its own name.
+func TestClientsWithoutSNIGetConfiguredName(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		s, err := api.Settings.Call(Ctx(), w.Office("praha").API())
 		if err != nil || s.MailServers.Host != "mail."+Domain {
@@ -149,7 +147,7 @@ func TestMailProgramsThatNameNoServerSeeTheNameTheyWereTold(t *testing.T) {
 	})
 }
 
-func TestASessionAtAForeignOfficeEndsWithTheAccountOrWithANode(t *testing.T) {
+func TestProxiedSessionEndsWithAccountOrNode(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		open := func(office, password string) (ended func(why string)) {
 			t.Helper()
@@ -203,7 +201,7 @@ func TestASessionAtAForeignOfficeEndsWithTheAccountOrWithANode(t *testing.T) {
 	})
 }
 
-func TestAHomeThatIsCutOffIsNamedAndMailIsStillTaken(t *testing.T) {
+func TestUnreachableHomeIsReportedAndMailIsAccepted(t *testing.T) {
 	tale(t, 3, func(w *World) {
 		names := w.Names()
 		home, other := names[2], names[1]
@@ -242,9 +240,8 @@ func TestAHomeThatIsCutOffIsNamedAndMailIsStillTaken(t *testing.T) {
 	})
 }
 
-// TestANodeThatLiesAboutWhoLoggedInGetsNothing plays a stolen node: its key is
-// admitted, and it says what it likes.
-func TestANodeThatLiesAboutWhoLoggedInGetsNothing(t *testing.T) {
+// The test acts as a stolen node, whose key is admitted and which can claim anything.
+func TestNodeThatForgesLoginGetsNothing(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		stolen, hq := w.Office("praha"), w.Office("hq")
 		users, err := api.Users.Call(Ctx(), hq.API())
@@ -289,7 +286,7 @@ func TestANodeThatLiesAboutWhoLoggedInGetsNothing(t *testing.T) {
 			unplug()
 		}()
 		w.Until("hq lets it in", time.Minute, func() bool { return thief.Peers()[0].Connected })
-		// try asks as the node in front does, and goes on as if the answer had been yes.
+		// try sends the request of a proxying node, and continues as if the login had succeeded.
 		try := func(service, password string, from byte) (v passwords.Result, took time.Duration, got string) {
 			s, err := thief.Dial(ctx, ids["hq"], service, link.Client)
 			if err != nil {
@@ -312,7 +309,7 @@ func TestANodeThatLiesAboutWhoLoggedInGetsNothing(t *testing.T) {
 		if v, _, got := try("imap/1", everybodysPassword, 1); v != passwords.Correct || !strings.HasPrefix(got, "a OK ") {
 			t.Fatalf("the right password: verdict %d, %q", v, got)
 		}
-		// Another address each time: the home counts the node as a whole, too.
+		// The address changes each time, because the home also throttles the node as a whole.
 		for i, want := range []time.Duration{1, 2, 4, 8, 16} {
 			service := []string{"imap/1", "submission/1"}[i%2]
 			if v, took, got := try(service, "guess", byte(10+i)); v != passwords.Incorrect || took != want*time.Second || got != "" {
@@ -322,9 +319,9 @@ func TestANodeThatLiesAboutWhoLoggedInGetsNothing(t *testing.T) {
 	})
 }
 
-// TestClientsThatTakeNothingHoldUpNobodyElse: phones that lose their network in the
-// middle of a large message leave its bytes in the stream between the two offices.
-func TestClientsThatTakeNothingHoldUpNobodyElse(t *testing.T) {
+// A phone that loses its network in the middle of a large message leaves the bytes in the stream between the two
+// offices.
+func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 	tale(t, 2, func(w *World) {
 		names := w.Names()
 		home, front := names[1], names[0]

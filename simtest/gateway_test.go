@@ -10,9 +10,9 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-func TestMailForTheOutsideLeavesThroughTheGateway(t *testing.T) {
+func TestExternalMailLeavesThroughGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := NewWorld(t, "hq", "plzen", "praha") // hq alone is a gateway
+		w := NewWorld(t, "hq", "plzen", "praha") // only hq is a gateway
 		defer w.Close()
 		w.Found()
 		send := func(to, subject string) {
@@ -42,8 +42,7 @@ func TestMailForTheOutsideLeavesThroughTheGateway(t *testing.T) {
 		t.Logf("it took %v", took)
 		w.Until("its origin knows", 30*time.Second, func() bool { return w.Office("plzen").Status().QueuedExternal == 0 })
 
-		// The gateway dies with a message that it has answered for; it leaves
-		// when the gateway is back, once.
+		// The gateway dies with a message in its custody, which leaves once when the gateway is back.
 		w.Outside.Shut()
 		send("keep@example.net", "two")
 		time.Sleep(5 * time.Second)
@@ -57,7 +56,7 @@ func TestMailForTheOutsideLeavesThroughTheGateway(t *testing.T) {
 			t.Errorf("it was sent %d times", n)
 		}
 
-		// A refusal comes back to the sender as one report.
+		// A rejection returns to the sender as one report.
 		send("refuse@example.net", "three")
 		w.Until("the report is in the sender's mailbox", time.Minute, func() bool {
 			there, err := w.Inbox("plzen")
@@ -66,9 +65,8 @@ func TestMailForTheOutsideLeavesThroughTheGateway(t *testing.T) {
 	})
 }
 
-// The DNS of the world has a wildcard, as many companies' have: it must not catch mail for
-// a domain that does not exist.
-func TestMailForADomainThatDoesNotExistComesBack(t *testing.T) {
+// The simulated DNS has a wildcard, as many companies' does. It must not catch mail for a nonexistent domain.
+func TestMailForNonexistentDomainBounces(t *testing.T) {
 	founded(t, two, 1, func(t *testing.T, w *World) {
 		w.Send(1).By("hq").To("keep@gone.example")
 		w.Until("the report is in the sender's mailbox", time.Minute, func() bool {
@@ -83,9 +81,9 @@ func TestMailForADomainThatDoesNotExistComesBack(t *testing.T) {
 	})
 }
 
-// A gateway burns down with mail that it had taken and not sent: the office that
-// the mail came from has it still, and sends it by another one.
-func TestWhatABurntGatewayHadLeavesByAnother(t *testing.T) {
+// A gateway is destroyed with mail that it had accepted but not sent. The originating office still has the mail, and
+// sends it through another gateway.
+func TestMailAtDestroyedGatewayLeavesThroughAnother(t *testing.T) {
 	tale(t, 3, func(w *World) {
 		if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "plzen", MX: new(true)}); err != nil {
 			t.Fatal(err)

@@ -11,9 +11,9 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// TestAColleagueHasTheMailOfWhoLeftOnceAndAsItWasRead: the leaver's office is away when it is asked first, and
-// the colleague was a recipient of some letters too.
-func TestAColleagueHasTheMailOfWhoLeftOnceAndAsItWasRead(t *testing.T) {
+// The leaver's office is unreachable at the first request, and the colleague was also a recipient of some of the
+// messages.
+func TestColleagueReceivesLeaversMailOnceWithItsFlags(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		const leaver, colleague = "praha@" + Domain, "hq@" + Domain
 		write := func(office, subject string, to ...string) {
@@ -29,7 +29,7 @@ func TestAColleagueHasTheMailOfWhoLeftOnceAndAsItWasRead(t *testing.T) {
 		}
 		reads := func(folder, want string) {
 			t.Helper()
-			time.Sleep(time.Minute) // what comes twice is there by then
+			time.Sleep(time.Minute) // any duplicate arrives by then
 			w.Until(folder+" has "+want, time.Minute, func() bool { return w.subjectsIn("hq", folder) == want })
 		}
 
@@ -81,8 +81,8 @@ func TestAColleagueHasTheMailOfWhoLeftOnceAndAsItWasRead(t *testing.T) {
 	})
 }
 
-// TestWhoLeavesOnADayWorksUntilItsEnd: another office leads by then, and that of the person is away.
-func TestWhoLeavesOnADayWorksUntilItsEnd(t *testing.T) {
+// By then another office is the master, and the user's office is unreachable.
+func TestScheduledLeaverKeepsAccessUntilEndOfDay(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		const leaver, colleague = "praha@" + Domain, "hq@" + Domain
 		hq, plzen := w.Office("hq").API(), w.Office("plzen").API()
@@ -102,7 +102,7 @@ func TestWhoLeavesOnADayWorksUntilItsEnd(t *testing.T) {
 		now := w.Office("hq").now()
 		midnight := now.Truncate(24 * time.Hour).Add(24 * time.Hour)
 		for _, o := range w.Offices {
-			o.Clock(midnight.Sub(now) - 5*time.Minute) // a day of three offices would take the test minutes
+			o.Clock(midnight.Sub(now) - 5*time.Minute) // simulating a day of three offices would take minutes
 		}
 		midnight = time.Now().Add(5 * time.Minute)
 		today := now.Format(time.DateOnly)

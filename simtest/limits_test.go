@@ -8,9 +8,9 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// Whoever has somebody's password may reach so many addresses outside within an hour, also
-// by way of groups and of an alias.
-func TestMailToGroupsCountsAsTheAddressesOutsideThatItLeadsTo(t *testing.T) {
+// The hourly limit on external recipients, which contains a stolen password, also counts those reached through groups
+// and aliases.
+func TestGroupMailCountsItsExternalRecipients(t *testing.T) {
 	founded(t, two, 1, func(t *testing.T, w *World) {
 		hq, me := w.Office("hq").API(), "hq@"+Domain
 		must := func(err error) {

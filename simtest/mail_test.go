@@ -15,11 +15,10 @@ import (
 	"posthouse/mesh"
 )
 
-// mail opens the mailbox of another office's user for the person, who has logged in at
-// this one.
+// mail opens the mailbox of another office's user on behalf of person, who has signed in at this office.
 func (o *Office) mail(person, whose string) (access.Mail, error) {
 	o.w.tb.Helper()
-	hq := o.w.Office("hq") // which knows everybody
+	hq := o.w.Office("hq") // it knows all users
 	us, err := api.Users.Call(Ctx(), hq.API())
 	if err != nil {
 		o.w.tb.Fatal(err)
@@ -33,9 +32,8 @@ func (o *Office) mail(person, whose string) (access.Mail, error) {
 	return o.process().node.OpenMailbox(Ctx(), id, hq.mailbox(whose+"@"+Domain))
 }
 
-// TestMailIsShownWhereAPersonHasLoggedIn: praha is a plain member. It may be stolen, so
-// that nobody believes it about people of other offices.
-func TestMailIsShownWhereAPersonHasLoggedIn(t *testing.T) {
+// praha is a plain member. It could be stolen, so it is not trusted to act for other offices' users.
+func TestMailIsShownAtSignInOffice(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		for _, office := range []string{"plzen", "hq"} {
 			mail, err := w.Office(office).mail("plzen", "plzen")
@@ -49,7 +47,7 @@ func TestMailIsShownWhereAPersonHasLoggedIn(t *testing.T) {
 			large := sizedText("a@example.net", "plzen@"+Domain, "seen at "+office, 3<<20)
 			pause := time.Second
 			if office == "hq" {
-				pause = 6 * time.Minute // longer than one question lasts
+				pause = 6 * time.Minute // longer than one request lasts
 			}
 			go func() {
 				time.Sleep(pause)
@@ -109,8 +107,8 @@ func TestMailIsShownWhereAPersonHasLoggedIn(t *testing.T) {
 	})
 }
 
-// TestARuleKnowsItsFolderByItsNewName renames a folder as webmail and IMAP do.
-func TestARuleKnowsItsFolderByItsNewName(t *testing.T) {
+// The folder is renamed as webmail and IMAP do it.
+func TestRuleFollowsRenamedFolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, "hq")
 		defer w.Close()

@@ -8,8 +8,8 @@ import (
 	"posthouse/appliance/core/api"
 )
 
-// The mail of a deleted user is removed after 30 days, whatever the clock says; that
-// of one who was restored in time is not.
+// A deleted user's mail is removed after 30 days, regardless of clock changes. That of a user who was restored in time
+// is kept.
 func TestTheMailOfADeletedUserIsRemovedAfterThirtyNights(t *testing.T) {
 	story(t, []string{"hq"}, func(t *testing.T, w *World) {
 		o := w.Office("hq")

@@ -13,8 +13,7 @@ import (
 	"posthouse/appliance/users/passwords"
 )
 
-// founded runs a story in which only the first offices have joined; the others
-// are started and fresh.
+// founded runs a scenario in which only the first offices have joined. The others are started but fresh.
 func founded(t *testing.T, offices []string, joined int, f func(t *testing.T, w *World)) {
 	t.Helper()
 	foundedWith(t, passwords.NewWeakVerifier, offices, joined, f)
@@ -56,7 +55,7 @@ func (w *World) join(t *testing.T, name string, r apitypes.JoinRequest) {
 	}
 }
 
-// userAt gives a new office its user, as Found does.
+// userAt creates a new office's user, as Found does.
 func (w *World) userAt(t *testing.T, name string) {
 	t.Helper()
 	if err := w.addUser(w.Office(name).Status().Master, name, name); err != nil {
@@ -64,9 +63,9 @@ func (w *World) userAt(t *testing.T, name string) {
 	}
 }
 
-func TestTheDoorWithAName(t *testing.T) {
+func TestJoinByHostName(t *testing.T) {
 	founded(t, three, 2, func(t *testing.T, w *World) {
-		w.join(t, "praha", apitypes.JoinRequest{Target: "plzen." + Domain}) // its host, which DNS knows
+		w.join(t, "praha", apitypes.JoinRequest{Target: "plzen." + Domain}) // its host name, which is in the DNS
 		var p []apitypes.PendingJoin
 		w.Until("the application is shown", time.Minute, func() bool {
 			p, _ = api.PendingNodes.Call(Ctx(), w.Office("hq").API())
@@ -76,8 +75,8 @@ func TestTheDoorWithAName(t *testing.T) {
 		if !strings.Contains(said, p[0].Code) {
 			t.Errorf("praha does not show the code %s:\n%s", p[0].Code, said)
 		}
-		time.Sleep(2 * time.Minute) // people take their time
-		w.Kill("praha")             // and lose their power meanwhile
+		time.Sleep(2 * time.Minute) // the administrator takes a while
+		w.Kill("praha")             // and the joining office loses power meanwhile
 		w.Start("praha")
 		if err := api.ApproveJoin.Do(Ctx(), w.Office("hq").API(), apitypes.JoinApproval{ID: p[0].ID}); err != nil {
 			t.Fatal(err)
@@ -91,7 +90,7 @@ func TestTheDoorWithAName(t *testing.T) {
 	})
 }
 
-func TestTheDoorWithAnApplicationThatIsTurnedAway(t *testing.T) {
+func TestRejectedJoinRequest(t *testing.T) {
 	founded(t, three, 2, func(t *testing.T, w *World) {
 		w.join(t, "praha", apitypes.JoinRequest{Target: w.door("hq")})
 		var p []apitypes.PendingJoin
@@ -138,7 +137,7 @@ func TestANewOfficeIsACandidateWhileThereAreFewerThanThree(t *testing.T) {
 		admit("brno", apitypes.TokenRequest{}, false)
 		admit("cheb", apitypes.TokenRequest{Candidate: true}, true)
 
-		// By a name: brno, a plain member, admits nobody; an admin decides at another.
+		// A join by host name: brno, a plain member, cannot admit nodes, so an administrator approves at another office.
 		decin := w.Office("decin")
 		w.join(t, "decin", apitypes.JoinRequest{Target: w.door("brno")})
 		w.Until("brno names the candidates", time.Minute, func() bool {
@@ -156,7 +155,7 @@ func TestANewOfficeIsACandidateWhileThereAreFewerThanThree(t *testing.T) {
 	})
 }
 
-func TestATokenForOneNodeLetsNoOtherIn(t *testing.T) {
+func TestTokenForNamedNodeRejectsOthers(t *testing.T) {
 	founded(t, three, 2, func(t *testing.T, w *World) {
 		token, err := api.CreateToken.Call(Ctx(), w.Office("plzen").API(), apitypes.TokenRequest{Name: "olomouc"})
 		if err != nil {
@@ -169,9 +168,9 @@ func TestATokenForOneNodeLetsNoOtherIn(t *testing.T) {
 	})
 }
 
-func TestTheDoorWithAnAdminsPassword(t *testing.T) {
+func TestJoinWithAdminPassword(t *testing.T) {
 	foundedWithRealHashing(t, three, 2, func(t *testing.T, w *World) {
-		for _, late := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} { // as at the other doors
+		for _, late := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} { // as on the other listeners
 			w.join(t, "praha", apitypes.JoinRequest{Target: w.door("plzen"), Admin: "admin@" + Domain, Password: "wrong",
 				Code: w.Office("plzen").Status().Code})
 			took := w.Until("praha says that the password is wrong", time.Minute,
@@ -191,7 +190,7 @@ func TestTheDoorWithAnAdminsPassword(t *testing.T) {
 	})
 }
 
-func TestATokenWorksOnceAndAWrongOneIsNamed(t *testing.T) {
+func TestTokenWorksOnceAndWrongTokenIsReported(t *testing.T) {
 	founded(t, []string{"hq", "plzen", "praha", "brno"}, 2, func(t *testing.T, w *World) {
 		token, err := api.CreateToken.Call(Ctx(), w.Office("plzen").API(), apitypes.TokenRequest{})
 		if err != nil {
@@ -211,9 +210,9 @@ func TestATokenWorksOnceAndAWrongOneIsNamed(t *testing.T) {
 	})
 }
 
-// The domain state of a node that joins grows command by command, and the first
-// ones know the founder alone: the others stay its peers all the same.
-func TestANodeThatJoinsKeepsItsLinesWhileItsStateGrows(t *testing.T) {
+// A joining node's domain state grows command by command, and the first commands mention only the founder. The other
+// nodes must remain its peers meanwhile.
+func TestJoiningNodeKeepsPeersWhileCatchingUp(t *testing.T) {
 	founded(t, officeNames[:5], 4, func(t *testing.T, w *World) {
 		began := time.Now()
 		token, err := api.CreateToken.Call(Ctx(), w.Office("plzen").API(), apitypes.TokenRequest{Candidate: true})
@@ -238,7 +237,7 @@ func TestANodeThatJoinsKeepsItsLinesWhileItsStateGrows(t *testing.T) {
 	})
 }
 
-func TestATokenThatTheDoorHasNotHeardOfWaitsForAMaster(t *testing.T) {
+func TestTokenUnknownToJoinEndpointWaitsForMaster(t *testing.T) {
 	founded(t, three, 2, func(t *testing.T, w *World) {
 		w.Cut("hq").From("plzen")
 		token, err := api.CreateToken.Call(Ctx(), w.Office("hq").API(), apitypes.TokenRequest{})
@@ -256,7 +255,7 @@ func TestATokenThatTheDoorHasNotHeardOfWaitsForAMaster(t *testing.T) {
 	})
 }
 
-func TestAJoinWhileNobodyCanAdmit(t *testing.T) {
+func TestJoinWithoutMaster(t *testing.T) {
 	founded(t, []string{"hq", "plzen", "praha", "brno"}, 3, func(t *testing.T, w *World) {
 		token, err := api.CreateToken.Call(Ctx(), w.Office("plzen").API(), apitypes.TokenRequest{})
 		if err != nil {
@@ -272,7 +271,7 @@ func TestAJoinWhileNobodyCanAdmit(t *testing.T) {
 			t.Errorf("praha reaches nobody, and its admin is told: %q", next)
 		}
 		w.Kill("brno")
-		w.Start("brno") // and it goes on trying after a restart
+		w.Start("brno") // it keeps trying after a restart
 		time.Sleep(5 * time.Minute)
 		w.Start("hq", "plzen")
 		took := w.Until("brno serves", 2*time.Minute, w.whole)
@@ -299,8 +298,8 @@ func TestAJoinDuringASplit(t *testing.T) {
 	})
 }
 
-// The new node reaches one member only, which is cut off from the master but
-// not from everybody: that one must learn of the admission in some way.
+// The new node reaches only one member, which reaches the master only through a third. That member must still learn of
+// the admission.
 func TestAJoinThroughAMemberThatReachesTheMasterThroughAnother(t *testing.T) {
 	founded(t, []string{"hq", "plzen", "praha", "brno"}, 3, func(t *testing.T, w *World) {
 		token, err := api.CreateToken.Call(Ctx(), w.Office("hq").API(), apitypes.TokenRequest{})
@@ -329,7 +328,7 @@ func TestANodeComesBackAtAnotherAddress(t *testing.T) {
 		w.Kill(three...)
 		w.Start(three...)
 		w.works("all restart after that")
-		// Two swap their addresses.
+		// Two offices swap their addresses.
 		w.Stop("plzen", "praha")
 		w.moves("plzen", 3)
 		w.moves("praha", 77)
@@ -338,9 +337,9 @@ func TestANodeComesBackAtAnotherAddress(t *testing.T) {
 	})
 }
 
-// Mail reaches a node before it has heard of any office, its own included. It is
-// not put off for the time that a deferral takes, however long the line.
-func TestMailThatComesInTheMomentOfAJoinIsThereAtOnce(t *testing.T) {
+// Mail reaches a node before it knows of any office, including itself. The mail must not be deferred, however slow the
+// line.
+func TestMailArrivingDuringJoinIsDeliveredPromptly(t *testing.T) {
 	for _, far := range []time.Duration{60 * time.Millisecond, 150 * time.Millisecond, 300 * time.Millisecond} {
 		t.Run(far.String(), func(t *testing.T) { joinAsMailComes(t, far) })
 	}
@@ -353,7 +352,7 @@ func joinAsMailComes(t *testing.T, far time.Duration) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.Slow(far, "praha").FromAll() // so Raft, which needs more round trips, comes behind the mail
+		w.Slow(far, "praha").FromAll() // Raft needs more round trips, so the mail arrives first
 		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.door("hq")})
 		w.Until("hq has admitted it", time.Minute, func() bool { return hq.sees("praha").Name != "" })
 		if err := w.addUser("hq", "praha", "praha"); err != nil {
@@ -372,9 +371,9 @@ func joinAsMailComes(t *testing.T, far time.Duration) {
 	})
 }
 
-// A home hears of its new user late, as its line to the master is too slow for the
-// election. Mail that it turned away is retried within a minute.
-func TestAHomeThatHearsLateOfItsUserGetsHisMailThen(t *testing.T) {
+// A home learns of its new user late, because its line to the master is too slow for the election. Mail that it turned
+// away is retried within a minute.
+func TestHomeThatLearnsOfUserLateReceivesMail(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		w.Slow(4*time.Second, "hq").From("praha")
 		time.Sleep(5 * time.Second)

@@ -32,7 +32,7 @@ func (w *World) has(office, user string) bool {
 	return err == nil && slices.ContainsFunc(all, func(u apitypes.User) bool { return u.Address == user+"@"+Domain })
 }
 
-func TestTwoOfficesAreWorkedOnApartAndHeal(t *testing.T) {
+func TestTwoOfficesChangedSeparatelyMerge(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		w.Cut("hq").From("plzen")
@@ -48,7 +48,7 @@ func TestTwoOfficesAreWorkedOnApartAndHeal(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, u := range []string{"ota", "ivo", "jan"} { // jan is made on both sides
+		for _, u := range []string{"ota", "ivo", "jan"} { // jan is created on both sides
 			if err := w.addUser("hq", u, "hq"); err != nil {
 				t.Fatal(err)
 			}
@@ -101,10 +101,10 @@ func TestTwoOfficesAreWorkedOnApartAndHeal(t *testing.T) {
 	})
 }
 
-func TestThreeOfficesPromotedApartWaitForAPerson(t *testing.T) {
+func TestThreeOfficesPromotedSeparatelyWaitForAdmin(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		praha := w.Office("praha")
-		w.Kill("hq") // for good, as it seems
+		w.Kill("hq") // it appears to be permanently lost
 		w.Cut("plzen").From("praha")
 		w.Until("no master anywhere", 30*time.Second,
 			func() bool { return w.Office("plzen").Status().Master == "" && praha.Status().Master == "" })
@@ -142,19 +142,19 @@ func TestThreeOfficesPromotedApartWaitForAPerson(t *testing.T) {
 	})
 }
 
-func TestAHalfWithQuorumGoesOnAndTheOtherIsPromoted(t *testing.T) {
+func TestMajorityContinuesWhileMinorityIsPromoted(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		w.Cut("praha").FromAll()
 		w.Until("praha has no master", 30*time.Second, func() bool { return w.Office("praha").Status().Master == "" })
 		if err := w.addUser("plzen", "eva", "plzen"); err != nil {
 			t.Fatal(err)
 		}
-		w.promote(t, "praha") // by somebody who did not know better
+		w.promote(t, "praha") // by mistake
 		if err := w.addUser("praha", "ota", "praha"); err != nil {
 			t.Fatal(err)
 		}
 		w.HealAll()
-		accepted, later := 0, 0 // people write to eva, while plzen follows and proposes her again
+		accepted, later := 0, 0 // mail for eva keeps arriving while plzen follows and proposes her again
 		for range 1500 {
 			switch err := w.Submit("hq", "somebody@example.net", "eva@"+Domain, "meanwhile"); {
 			case err == nil:
@@ -188,7 +188,7 @@ func TestOnlyAnOfficeThatReachesAnotherIsAdvisedToTakeOver(t *testing.T) {
 		if next := praha.says("mesh.no-master").NextStep; strings.Contains(next, "promote") {
 			t.Errorf("while the others may be restarting, praha is told: %q", next)
 		}
-		time.Sleep(5 * time.Minute) // also since the others joined, whose keys were new then
+		time.Sleep(5 * time.Minute) // the others' keys were new when they joined, so wait that out too
 		if next := praha.says("mesh.no-master").NextStep; !strings.HasSuffix(next, " are permanently lost, run: posthouse mesh promote.") ||
 			!strings.Contains(next, "plzen") {
 			t.Errorf("with brno in reach, praha is told: %q", next)
@@ -201,7 +201,7 @@ func TestOnlyAnOfficeThatReachesAnotherIsAdvisedToTakeOver(t *testing.T) {
 	})
 }
 
-// letters counts what a person of an office has in the INBOX; -1 for nobody who can log in.
+// letters returns the number of messages in a user's INBOX at an office, or -1 if the user cannot log in.
 func (w *World) letters(office, user string) int {
 	c, err := w.LogInAs(office, user, everybodysPassword)
 	if err != nil {
@@ -215,7 +215,7 @@ func (w *World) letters(office, user string) int {
 	return int(box.NumMessages)
 }
 
-func TestPeopleOfTheSideThatIsGivenUpComeBackWithTheirMail(t *testing.T) {
+func TestUsersOfAbandonedLineageReturnWithMail(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		hq, plzen, praha := w.Office("hq"), w.Office("plzen"), w.Office("praha")
 		add := func(at, name, home string) {
@@ -232,7 +232,7 @@ func TestPeopleOfTheSideThatIsGivenUpComeBackWithTheirMail(t *testing.T) {
 		}
 		add("hq", "eva", "hq")
 		w.Until("all know eva", 10*time.Second, w.Equal)
-		w.Kill("praha") // or its line is cut: the others work on
+		w.Kill("praha") // equivalent to a cut line: the others keep working
 		add("hq", "marek", "hq")
 		add("plzen", "vera", "plzen")
 		add("hq", "jan", "hq")
@@ -251,9 +251,9 @@ func TestPeopleOfTheSideThatIsGivenUpComeBackWithTheirMail(t *testing.T) {
 			return praha.Up() && praha.Status().Master == "" && praha.Status().State == serving
 		})
 		w.promote(t, "praha")
-		add("praha", "jan", "praha") // there is one at hq
+		add("praha", "jan", "praha") // hq has a user with that name
 		w.Until("praha takes mail", 10*time.Second, func() bool { return w.letters("praha", "praha") == 0 })
-		w.Start("plzen") // alone, it proposes all of them
+		w.Start("plzen") // being alone, it proposes all of them
 		w.Until("plzen has brought them back", 2*time.Minute, func() bool { return w.has("praha", "marek") && w.has("praha", "vera") })
 		w.Start("hq")
 		w.Until("the mesh is whole", 2*time.Minute, func() bool {
@@ -293,9 +293,9 @@ func TestPeopleOfTheSideThatIsGivenUpComeBackWithTheirMail(t *testing.T) {
 	})
 }
 
-// The candidates of the side that is given up have burnt. New people of a plain member, and
-// their mail, wait there until somebody lets it propose them.
-func TestNewPeopleOfAPlainMemberWaitUntilItMayProposeThem(t *testing.T) {
+// The candidates of the abandoned lineage are destroyed. A plain member's new users and their mail wait there until an
+// administrator allows it to propose them.
+func TestPlainMembersNewUsersWaitForPermission(t *testing.T) {
 	story(t, []string{"hq", "plzen", "praha", "brno"}, func(t *testing.T, w *World) {
 		brno, praha := w.Office("brno"), w.Office("praha")
 		role := func(at string, candidate bool) {

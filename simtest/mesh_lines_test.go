@@ -39,7 +39,7 @@ func TestAStoppedNodeIsShownAsLeftAndAKilledOneAsUnreachable(t *testing.T) {
 	})
 }
 
-func TestTheLineBetweenTwoBranchesOnly(t *testing.T) {
+func TestCutBetweenTwoBranches(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		plzen, praha := w.Office("plzen"), w.Office("praha")
 		w.Cut("plzen").From("praha")
@@ -55,7 +55,7 @@ func TestTheLineBetweenTwoBranchesOnly(t *testing.T) {
 		if took = w.Until("mail goes around", 5*time.Second, func() bool { return w.got("plzen", "around", 5) }); took > time.Second {
 			t.Errorf("mail around the cut took %v", took)
 		}
-		for range 60 { // it stays so
+		for range 60 { // the state must be stable
 			time.Sleep(10 * time.Second)
 			for _, m := range []string{plzen.sees("praha").State + " " + plzen.sees("praha").Path,
 				praha.sees("plzen").State + " " + praha.sees("plzen").Path} {
@@ -78,7 +78,7 @@ func TestTheLineBetweenTwoBranchesOnly(t *testing.T) {
 	})
 }
 
-func TestALineThatWasNeverThereIsNotCalledCut(t *testing.T) {
+func TestLineThatNeverWorkedIsNotReportedAsCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, three...)
 		defer w.Close()
@@ -114,9 +114,9 @@ func TestALineThatIsCutInOneDirection(t *testing.T) {
 	})
 }
 
-// Serf forgets a failed node after 24 h by default, and link dials less often
-// after the first: the short form has the latter only.
-func TestAnOfficeWithoutItsLineForADayAndAnHour(t *testing.T) {
+// By default Serf forgets a failed node after 24 h, and the link dials less often after the first hour. The short form
+// covers only the latter.
+func TestOfficeDisconnectedFor25Hours(t *testing.T) {
 	away := 70 * time.Minute
 	if os.Getenv("PROVE") == "full" {
 		away = 25 * time.Hour
@@ -139,9 +139,9 @@ func TestAnOfficeWithoutItsLineForADayAndAnHour(t *testing.T) {
 	})
 }
 
-// DNS is down where the line is cut. Offices find each other by their names, yet
-// what the mesh decides counts at once.
-func TestAChangeOfHomesWaitsForNoDNS(t *testing.T) {
+// DNS is down where the line is cut. Offices find each other by name, but changes to the domain state must apply
+// immediately.
+func TestHomeChangeDoesNotWaitForDNS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, three...)
 		defer w.Close()
@@ -166,7 +166,7 @@ func TestAChangeOfHomesWaitsForNoDNS(t *testing.T) {
 		if n := waiting("hq", "praha"); n != 3 {
 			t.Fatalf("%d messages wait for praha", n)
 		}
-		if err := api.RevokeNode.Do(Ctx(), w.Office("hq").API(), "praha"); err != nil { // its disk is lost, say
+		if err := api.RevokeNode.Do(Ctx(), w.Office("hq").API(), "praha"); err != nil { // as if its disk were lost
 			t.Fatal(err)
 		}
 		home := "plzen"
@@ -180,7 +180,7 @@ func TestAChangeOfHomesWaitsForNoDNS(t *testing.T) {
 		if took > 2*time.Second {
 			t.Errorf("it took %v", took)
 		}
-		w.Kill("hq") // it forgets what the names mean
+		w.Kill("hq") // it forgets the resolved addresses
 		w.Start("hq")
 		time.Sleep(10 * time.Second)
 		w.noDNS.Store(false)
@@ -188,8 +188,8 @@ func TestAChangeOfHomesWaitsForNoDNS(t *testing.T) {
 	})
 }
 
-// A tunnel loses the packets that are longer than it can take, and tells nobody.
-func TestMailFlowsWhereLongPacketsAreLost(t *testing.T) {
+// A tunnel silently drops packets that exceed its MTU.
+func TestMailFlowsThroughMTUBlackHole(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
 		for i, d := range []time.Duration{time.Second, time.Minute, 10 * time.Minute} {
 			w.Narrow(1200, "hq").From("plzen")
@@ -200,8 +200,8 @@ func TestMailFlowsWhereLongPacketsAreLost(t *testing.T) {
 			w.Narrow(0, "hq").From("plzen")
 			time.Sleep(time.Minute)
 		}
-		// A fault that lets only the smallest through: the offices see each other, and no
-		// mail flows. QUIC tries again at least every minute.
+		// Only the smallest packets pass, so the offices see each other but no mail flows. QUIC retries at least every
+		// minute.
 		w.Narrow(300, "hq").From("plzen")
 		time.Sleep(time.Second)
 		w.mail("hq", "plzen", "fault", 3)

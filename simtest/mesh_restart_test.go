@@ -9,7 +9,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-func TestAnOfficeThatStartsAloneServesItsOwnPeople(t *testing.T) {
+func TestOfficeStartedAloneServesItsUsers(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		w.mail("hq", "plzen", "before", 3)
 		w.Until("mail before", 5*time.Second, func() bool { return w.got("plzen", "before", 3) })
@@ -18,7 +18,7 @@ func TestAnOfficeThatStartsAloneServesItsOwnPeople(t *testing.T) {
 		plzen.Start()
 		took := w.Until("plzen is ready", 3*time.Second, func() bool { return len(plzen.Status().Members) == 3 })
 		t.Logf("ready after %v", took)
-		// The login, what was there, local mail, and mail for the others, at once.
+		// Login, existing mail, local mail and mail for other offices all work immediately.
 		if !w.got("plzen", "before", 3) {
 			t.Error("the old mail cannot be read")
 		}
@@ -45,8 +45,8 @@ func TestAnOfficeThatStartsAloneServesItsOwnPeople(t *testing.T) {
 	})
 }
 
-// The pages stand before the store is open, which may take minutes.
-func TestANodeThatStartsSaysSoToWhoAsksForItsQueue(t *testing.T) {
+// The admin console is available before the store is open, which may take minutes.
+func TestStartingNodeSaysSoOnQueueRequest(t *testing.T) {
 	founded(t, three, 3, func(t *testing.T, w *World) {
 		w.Kill("hq")
 		w.Start("hq")
@@ -83,7 +83,7 @@ func TestNodesRestartInAnyOrder(t *testing.T) {
 			}
 			w.works("one after the other " + order[0])
 		}
-		for _, name := range three { // rolling, in good order
+		for _, name := range three { // a clean rolling restart
 			w.Stop(name)
 			w.Until("a master without "+name, 15*time.Second, func() bool {
 				for _, o := range w.Offices {
@@ -111,7 +111,7 @@ func TestNodesRestartInAnyOrder(t *testing.T) {
 	})
 }
 
-func TestTheLeadIsTakenBackByPriority(t *testing.T) {
+func TestMasterRoleReturnsByPriority(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		w.Until("hq leads", time.Minute, func() bool { return w.Office("plzen").Status().Master == "hq" })
 		term := w.Office("plzen").Status().Term
@@ -129,9 +129,9 @@ func TestTheLeadIsTakenBackByPriority(t *testing.T) {
 	})
 }
 
-func TestTheLeadIsHandedOverByRequest(t *testing.T) {
+func TestMasterRoleIsTransferredOnRequest(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
-		// By priority hq would take it back; as equals it stays where it was put.
+		// With a higher priority hq would take the role back. With equal priorities it stays where it was transferred.
 		for _, name := range []string{"plzen", "praha"} {
 			p := 100
 			if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: name, Priority: &p}); err != nil {
@@ -180,7 +180,7 @@ func TestVotesAndGatewaysAreSwitched(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Until(out+" has heard that it is a candidate again", time.Minute, func() bool { return w.Office(out).sees(out).Candidate })
-		// The master sends for all, unless it may not.
+		// The master sends external mail for all offices, unless that is disabled.
 		if err := api.ChangeNode.Do(Ctx(), w.Office("praha").API(), apitypes.NodeChange{Name: "hq", Outbound: new("none")}); err != nil {
 			t.Fatal(err)
 		}
@@ -195,9 +195,8 @@ func TestVotesAndGatewaysAreSwitched(t *testing.T) {
 	})
 }
 
-// An office that joins calls others before these have heard of it from the master: they refuse
-// it at first.
-func TestANewOfficeMakesNobodyLookBehind(t *testing.T) {
+// A joining office contacts the others before they have learned of it from the master, so they reject it at first.
+func TestJoiningOfficeCausesNoBehindAlert(t *testing.T) {
 	story(t, []string{"hq", "plzen", "praha", "brno", "cheb"}, func(t *testing.T, w *World) {
 		for _, o := range three {
 			w.Kill(o)
@@ -216,9 +215,9 @@ func TestANewOfficeMakesNobodyLookBehind(t *testing.T) {
 	})
 }
 
-// While an office was away a node joined and took the lead. The office refuses the
-// new master, whose key only the master's changes would admit. It says what to type.
-func TestAnOfficeComesBackToAMasterThatItHasNeverHeardOf(t *testing.T) {
+// While an office was down, a new node joined and became the master. The office rejects it, because only that master's
+// log would admit its key, and tells the administrator which command to run.
+func TestOfficeReturnsToUnknownMaster(t *testing.T) {
 	story(t, []string{"hq", "plzen", "praha", "brno"}, func(t *testing.T, w *World) {
 		no := false
 		if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "brno", Candidate: &no}); err != nil {

@@ -9,7 +9,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// revoked checks that a node is out, though it goes on running and talking.
+// revoked checks that a node is cut off from the mesh, although it keeps running and connecting.
 func (w *World) revoked(t *testing.T, name string) {
 	t.Helper()
 	out := w.Office(name)
@@ -28,7 +28,7 @@ func (w *World) revoked(t *testing.T, name string) {
 	if err := w.addUser(w.rest(name)[0], "secret-of-"+name, w.rest(name)[0]); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(time.Minute) // for so long a way is shown after its last use
+	time.Sleep(time.Minute) // a path is shown for this long after its last use
 	for range 30 {
 		time.Sleep(10 * time.Second)
 		if !gone() {
@@ -50,7 +50,7 @@ func (w *World) revoked(t *testing.T, name string) {
 	}
 }
 
-// rest are the other offices' names.
+// rest returns the other offices' names.
 func (w *World) rest(name string) (out []string) {
 	for _, o := range w.Offices {
 		if o.Name != name {
@@ -60,7 +60,7 @@ func (w *World) rest(name string) (out []string) {
 	return out
 }
 
-func TestARevokedMemberThatGoesOnRunningIsOut(t *testing.T) {
+func TestRunningRevokedMemberIsCutOff(t *testing.T) {
 	story(t, []string{"hq", "plzen", "praha", "brno"}, func(t *testing.T, w *World) {
 		who := ""
 		for _, m := range w.Office("hq").Status().Members {
@@ -77,7 +77,7 @@ func TestARevokedMemberThatGoesOnRunningIsOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.revoked(t, who)
-		// Mail for its people is taken and waits, visibly.
+		// Mail for its users is accepted and visibly held.
 		w.mail("hq", who, "after", 3)
 		time.Sleep(time.Minute)
 		if w.got(who, "after", 0); w.Office("hq").Status().QueuedOnHold != 3 {
@@ -87,14 +87,14 @@ func TestARevokedMemberThatGoesOnRunningIsOut(t *testing.T) {
 			!strings.Contains(text, "1 room cannot") || !strings.Contains(text, "3 messages are queued") {
 			t.Errorf("of a revoked node's people, rooms and mail it says %q", text)
 		}
-		// It takes nothing that might never leave.
+		// It accepts no mail, because that might never leave.
 		for _, to := range []string{"hq", who} {
 			if err := w.Submit(who, "somebody@example.net", to+"@"+Domain, "to a revoked office"); err == nil ||
 				!strings.Contains(err.Error(), "451") {
 				t.Errorf("mail to %s at the revoked %s: %v", to, who, err)
 			}
 		}
-		// It comes back with a token, under its name: its old mail is there, and what waited arrives.
+		// It rejoins with a token under its old name. Its old mail is still there, and the held mail arrives.
 		token, err := api.CreateToken.Call(Ctx(), w.Office("hq").API(), apitypes.TokenRequest{})
 		if err != nil {
 			t.Fatal(err)
@@ -110,9 +110,9 @@ func TestARevokedMemberThatGoesOnRunningIsOut(t *testing.T) {
 	})
 }
 
-func TestARevokedVoterThatGoesOnRunningIsOut(t *testing.T) {
+func TestRunningRevokedVoterIsCutOff(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
-		// Asked for at a node that does not lead.
+		// Requested at a node that is not the master.
 		if err := api.RevokeNode.Do(Ctx(), w.Office("plzen").API(), "praha"); err != nil {
 			t.Fatal(err)
 		}
@@ -123,7 +123,7 @@ func TestARevokedVoterThatGoesOnRunningIsOut(t *testing.T) {
 	})
 }
 
-// revoked2: a restart changes nothing.
+// revoked2 checks that a node stays revoked after a restart.
 func (w *World) revoked2(t *testing.T, name string) {
 	t.Helper()
 	time.Sleep(5 * time.Minute)
@@ -149,7 +149,7 @@ func TestTheMasterIsRevokedFromAnotherNode(t *testing.T) {
 	})
 }
 
-func TestAStolenVoterIsRevokedAndABurntOneForgottenWithoutQuorum(t *testing.T) {
+func TestStolenVoterIsRevokedAndDestroyedVoterForgottenWithoutQuorum(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		w.Kill("praha")
 		w.Cut("hq").FromAll()
@@ -177,7 +177,7 @@ func TestAStolenVoterIsRevokedAndABurntOneForgottenWithoutQuorum(t *testing.T) {
 
 func TestAStolenMasterIsRevokedWithoutQuorum(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
-		w.Cut("hq").From("plzen") // the thief has it
+		w.Cut("hq").From("plzen") // hq has been stolen
 		w.Until("plzen has no master", 30*time.Second, func() bool { return w.Office("plzen").Status().Master == "" })
 		r, err := api.Promote.Call(Ctx(), w.Office("plzen").API(), apitypes.PromoteRequest{Confirm: true, Revoke: []string{"hq"}})
 		if err != nil || !r.Done {

@@ -20,7 +20,7 @@ func (o *Office) image(t *testing.T) *image {
 	return i
 }
 
-// restore puts a copy in place of a stopped office's disk.
+// restore replaces a stopped office's disk with a copy.
 func (o *Office) restore(t *testing.T, i *image) {
 	t.Helper()
 	o.w.note("%s is restored from an image", o.Name)
@@ -29,7 +29,7 @@ func (o *Office) restore(t *testing.T, i *image) {
 	}
 }
 
-// uids are the subjects in an office's INBOX by UIDVALIDITY and UID.
+// uids returns the UIDVALIDITY of an office's INBOX and its subjects by UID.
 func (w *World) uids(t *testing.T, office string) (validity uint32, all map[string]string) {
 	t.Helper()
 	box, err := w.Open(office, false)
@@ -43,7 +43,7 @@ func (w *World) uids(t *testing.T, office string) (validity uint32, all map[stri
 	return box.UIDValidity, all
 }
 
-func TestANodeThatWasRestoredFromAnOldImageIsTakenInAnew(t *testing.T) {
+func TestNodeRestoredFromOldImageRejoins(t *testing.T) {
 	for _, who := range []string{"plzen", "hq"} {
 		t.Run(who, func(t *testing.T) {
 			story(t, three, func(t *testing.T, w *World) {
@@ -58,7 +58,7 @@ func TestANodeThatWasRestoredFromAnOldImageIsTakenInAnew(t *testing.T) {
 				w.Until("late mail", 5*time.Second, func() bool { return w.got(who, "late", 5) })
 				before, shown := w.uids(t, who)
 				time.Sleep(time.Minute)
-				for round := range 3 { // the same image again and again
+				for round := range 3 { // the same image each time
 					o.Kill()
 					o.restore(t, old)
 					w.mail(other, who, fmt.Sprintf("while away %d", round), 2)
@@ -89,7 +89,7 @@ func TestANodeThatWasRestoredFromAnOldImageIsTakenInAnew(t *testing.T) {
 						shown[uid] = subject
 					}
 				}
-				// From now on it is a node like any other: no restart is a rollback.
+				// From now on it is an ordinary node: a restart does not count as a rollback.
 				validity, _ := w.uids(t, who)
 				w.Kill(three...)
 				w.Start(three...)
@@ -105,7 +105,7 @@ func TestANodeThatWasRestoredFromAnOldImageIsTakenInAnew(t *testing.T) {
 	}
 }
 
-func TestNoPowerCutLooksLikeARollback(t *testing.T) {
+func TestPowerCutIsNotMistakenForRollback(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		was := map[string]uint32{}
 		for _, name := range three {
@@ -137,8 +137,8 @@ func TestNoPowerCutLooksLikeARollback(t *testing.T) {
 	})
 }
 
-// The founder of two offices holds the only vote: what it forgot only the other
-// has, and only a person can say so.
+// The founder of two offices has the only vote. Only the other office has what it lost, and only an administrator can
+// confirm that.
 func TestAFounderOfTwoThatWasRestoredFollowsTheOther(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
@@ -171,9 +171,9 @@ func TestAFounderOfTwoThatWasRestoredFollowsTheOther(t *testing.T) {
 	})
 }
 
-// What the image holds for the outside may have left long ago: nobody outside
-// gets it twice, and a person decides.
-func TestWhatAnOldImageHoldsForTheOutsideIsNotSentAgain(t *testing.T) {
+// External mail queued in the image may have been sent long ago. It is held for an administrator, so no recipient gets
+// it twice.
+func TestExternalMailInOldImageIsNotResent(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		hq, to := w.Office("hq"), "keep@example.net"
 		taken := func() int {
@@ -208,10 +208,9 @@ func TestWhatAnOldImageHoldsForTheOutsideIsNotSentAgain(t *testing.T) {
 	})
 }
 
-// The only vote of two offices has moved since the image was made. The office
-// that had it then leads by that until it hears what it is; then a person decides,
-// and nothing that it did alone reaches the other.
-func TestAnImageInWhichAnOfficeHadTheOnlyVoteWaitsForAPerson(t *testing.T) {
+// The only vote of two offices has moved since the image was taken. The restored office acts as the master until it
+// detects the rollback. Then an administrator decides, and nothing that it did alone reaches the other office.
+func TestRestoredFormerOnlyVoterWaitsForAdmin(t *testing.T) {
 	for _, cut := range []bool{false, true} {
 		t.Run(fmt.Sprintf("cut %v", cut), func(t *testing.T) {
 			story(t, two, func(t *testing.T, w *World) {
@@ -226,7 +225,7 @@ func TestAnImageInWhichAnOfficeHadTheOnlyVoteWaitsForAPerson(t *testing.T) {
 				w.Until("the vote has moved", time.Minute, func() bool {
 					return hq.Status().Master == "plzen" && hq.sees("hq").Role == "member"
 				})
-				for i := range 6 { // more than hq could write by its old vote
+				for i := range 6 { // more entries than hq could write with its old vote
 					if err := w.addUser("plzen", fmt.Sprintf("eva%d", i), "plzen"); err != nil {
 						t.Fatal(err)
 					}
@@ -268,8 +267,8 @@ func TestAnImageInWhichAnOfficeHadTheOnlyVoteWaitsForAPerson(t *testing.T) {
 	}
 }
 
-// The only voter whose disk is as it was leads without the other's word.
-func TestTheOnlyVoterLeadsThoughTheOtherIsAway(t *testing.T) {
+// The only voter, if its disk is intact, becomes the master without hearing from the other office.
+func TestOnlyVoterLeadsWhileOtherOfficeIsDown(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
 		w.Office("plzen").Kill()
 		for range 3 {

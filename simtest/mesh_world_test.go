@@ -15,7 +15,7 @@ import (
 	"posthouse/mesh"
 )
 
-// story runs a test of the mesh in a bubble: offices that have founded it.
+// story runs f in a synctest bubble, with a mesh of the given offices.
 func story(t *testing.T, offices []string, f func(t *testing.T, w *World)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -31,7 +31,7 @@ var (
 	three = []string{"hq", "plzen", "praha"}
 )
 
-// sees is how an office shows a node; the zero Member when it does not.
+// sees returns a node as the office's status lists it, or the zero Member.
 func (o *Office) sees(name string) apitypes.Member {
 	for _, m := range o.Status().Members {
 		if m.Name == name {
@@ -53,8 +53,7 @@ func (o *Office) says(name string) alerts.Condition {
 	return alerts.Condition{}
 }
 
-// mail sends messages from an office to another's user and returns how many
-// the user then has to have.
+// mail sends n numbered messages from an office to another office's user.
 func (w *World) mail(from, to, subject string, n int) {
 	w.tb.Helper()
 	for i := range n {
@@ -64,8 +63,8 @@ func (w *World) mail(from, to, subject string, n int) {
 	}
 }
 
-// got reports whether a user has exactly these subjects with the numbers 0 to
-// n-1, each once, and in order unless the office deferred mail.
+// got reports whether a user has exactly the messages with this subject and the numbers 0 to n-1, each once, and in
+// order unless the office deferred mail.
 func (w *World) got(office, subject string, n int) bool {
 	w.tb.Helper()
 	all, err := w.Inbox(office)
@@ -84,19 +83,19 @@ func (w *World) got(office, subject string, n int) bool {
 	if len(have) > n {
 		w.tb.Fatalf("%s has %q, want %d", office, have, n)
 	}
-	w.learnNodes(w.Office(office).Status()) // a story may have joined it by itself
+	w.learnNodes(w.Office(office).Status()) // the scenario may have joined it without World.Join
 	if !w.keepsOrder(office) {
 		slices.Sort(want)
 		slices.Sort(have)
 	}
 	ok := slices.Equal(have, want)
-	if !ok && len(have) == n { // time does not mend it
+	if !ok && len(have) == n { // waiting would not fix the order
 		w.tb.Fatalf("%s has them in another order: %q", office, have)
 	}
 	return ok
 }
 
-// works checks that the mesh is whole and that each office's mail reaches each.
+// works checks that the mesh is whole and that mail flows between every pair of offices.
 func (w *World) works(subject string) {
 	w.tb.Helper()
 	w.Until("the mesh is whole: "+subject, time.Minute, w.whole)
@@ -113,7 +112,7 @@ func (w *World) works(subject string) {
 	}
 }
 
-// addUser makes a user at an office, by an admin who sits at another.
+// addUser creates a user hosted at home, as an administrator at the office at.
 func (w *World) addUser(at, name, home string) error {
 	password := everybodysPassword
 	_, err := api.CreateUser.Call(Ctx(), w.Office(at).API(), apitypes.UserChange{Address: name + "@" + Domain, Home: &home,

@@ -9,12 +9,12 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// A mailbox is on its way when its old home is cut off from everybody: while it is
-// copied, and on the way back while it changes hands.
+// A mailbox's old home is isolated during a move: once while the mailbox is copied, and on the way back during the
+// handover.
 func TestAMailboxMovesAcrossASplit(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		w.works("before the move")
-		const who = "plzen" // reads at plzen all the time, whatever home has the mailbox
+		const who = "plzen" // always reads at plzen, wherever the mailbox is hosted
 		w.mail("hq", who, "old", 200)
 		w.Until("old mail", time.Minute, func() bool { return w.got(who, "old", 200) })
 		validity, before := w.uids(t, who)
@@ -54,7 +54,7 @@ func TestAMailboxMovesAcrossASplit(t *testing.T) {
 	})
 }
 
-// homeOf is the office where somebody's mailbox is.
+// homeOf returns the office that hosts a user's mailbox.
 func (w *World) homeOf(t *testing.T, who string) string {
 	us, err := api.Users.Call(Ctx(), w.Office("hq").API())
 	if err != nil {
@@ -68,7 +68,7 @@ func (w *World) homeOf(t *testing.T, who string) string {
 	return ""
 }
 
-// lastMove is the last move that began at an office.
+// lastMove returns the last move that began at an office.
 func (w *World) lastMove(t *testing.T, office string) (m apitypes.Move) {
 	ms, err := api.Moves.Call(Ctx(), w.Office(office).API())
 	if err != nil {
@@ -82,7 +82,7 @@ func (w *World) lastMove(t *testing.T, office string) (m apitypes.Move) {
 	return m
 }
 
-// sameUIDs checks that programs need not download again what they had before.
+// sameUIDs checks that UIDs are unchanged, so that clients need not download messages again.
 func (w *World) sameUIDs(t *testing.T, who string, validity uint32, before map[string]string) {
 	t.Helper()
 	now, after := w.uids(t, who)
@@ -96,9 +96,8 @@ func (w *World) sameUIDs(t *testing.T, who string, validity uint32, before map[s
 	}
 }
 
-// Either office loses its power at each step of the change of the home: the mailbox is
-// whole at one of them.
-func TestAMailboxIsWholeWheneverPowerFailsAsItsHomeChanges(t *testing.T) {
+// Either office loses power at each step of the handover. The mailbox must be complete at one of them.
+func TestMailboxSurvivesPowerCutAtEveryStepOfMove(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		const who = "plzen"
 		w.mail("hq", who, "old", 20)
@@ -106,7 +105,7 @@ func TestAMailboxIsWholeWheneverPowerFailsAsItsHomeChanges(t *testing.T) {
 		validity, before := w.uids(t, who)
 		other := map[string]string{"plzen": "praha", "praha": "plzen"}
 		begin := func() (from string) {
-			w.Until("it moves", time.Minute, func() bool { // what the office that died had begun may go on
+			w.Until("it moves", time.Minute, func() bool { // a move that the crashed office began may still continue
 				from = w.homeOf(t, who)
 				_, err := api.MoveMailbox.Call(Ctx(), w.Office("hq").API(), apitypes.MoveRequest{User: who + "@" + Domain, To: other[from]})
 				return err == nil
@@ -116,7 +115,7 @@ func TestAMailboxIsWholeWheneverPowerFailsAsItsHomeChanges(t *testing.T) {
 			}
 			return from
 		}
-		for k := range 20 { // the old home dies, then the new one, each time later
+		for k := range 20 { // first the old home crashes, then the new one, later each round
 			from, after := begin(), time.Duration((k/2)*(k/2))*time.Millisecond
 			time.Sleep(after)
 			dies := []string{from, other[from]}[k%2]

@@ -18,7 +18,7 @@ import (
 	"posthouse/simtest/processes"
 )
 
-// table is what the benchmarks found, printed at the end.
+// table holds the results, which are printed at the end.
 var table []line
 
 type line struct{ what, rate, wait, cost, rest string }
@@ -37,8 +37,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// mesh is two offices under test: hq takes what goes to the people of plzen, or
-// plzen itself.
+// mesh is two offices under test. Mail for plzen's users is submitted at hq or at plzen.
 type mesh struct {
 	*processes.Mesh
 	hq, plzen process
@@ -56,7 +55,7 @@ func up(b *testing.B) *mesh {
 	return m
 }
 
-// find looks the processes up; their pids change with a restart.
+// find looks up the nodes' process IDs, which change with a restart.
 func (m *mesh) find() {
 	for office, p := range map[string]*process{"hq": &m.hq, "plzen": &m.plzen} {
 		n := m.Node(office)
@@ -123,14 +122,14 @@ func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<2
 
 func add(b *testing.B, l line) {
 	table = append(table, l)
-	b.ReportMetric(0, "ns/op") // the table has what counts
+	b.ReportMetric(0, "ns/op") // the table has the relevant figures
 }
 
 // BenchmarkNode runs everything on one mesh, from the smallest mailbox to the
 // largest.
 func BenchmarkNode(b *testing.B) {
 	m := up(b)
-	<-time.After(2 * time.Second) // what the founding left is done
+	<-time.After(2 * time.Second) // let the work from creating the mesh finish
 	table = append(table, line{what: "memory of a node that idles", rest: "hq " + mebibytes(m.hq.memory("VmRSS")) + ", plzen " +
 		mebibytes(m.plzen.memory("VmRSS")) + " resident"})
 	for _, size := range []int{4 << 10, 100 << 10} {
@@ -149,7 +148,7 @@ func BenchmarkNode(b *testing.B) {
 	b.Run("large", m.large)
 }
 
-// settle waits until plzen has delivered what it took.
+// settle waits until plzen has delivered the mail that it accepted.
 func (m *mesh) settle(b *testing.B, cs []*client, want int) {
 	b.Helper()
 	m.WaitFor("delivery", time.Minute, func() bool { return m.delivered(b, cs) >= want })
@@ -261,7 +260,7 @@ func (m *mesh) relayOne(b *testing.B) {
 func (m *mesh) login(b *testing.B) {
 	const logins, sessions = 400, 4
 	for b.Loop() {
-		m.imap(b, m.users[0]).Close() // the first pays for the password
+		m.imap(b, m.users[0]).Close() // the first login pays for the password hash
 		cpu, began := m.plzen.cpu(), time.Now()
 		var wg sync.WaitGroup
 		for range sessions {
@@ -278,7 +277,7 @@ func (m *mesh) login(b *testing.B) {
 }
 
 func (m *mesh) idle(b *testing.B) {
-	const connections = 120 // of three users: 50 each are allowed
+	const connections = 120 // over three users, who may have 50 each
 	for b.Loop() {
 		before := m.plzen.memory("VmRSS")
 		for i := range connections {
@@ -292,7 +291,7 @@ func (m *mesh) idle(b *testing.B) {
 	}
 }
 
-// timed runs a command and checks how many lines of the answer hold want.
+// timed times a command and checks how many lines of the response contain want.
 func timed(b *testing.B, c *client, command, want string, lines int) time.Duration {
 	b.Helper()
 	n, began := 0, time.Now()
@@ -327,7 +326,7 @@ func (m *mesh) mailbox(b *testing.B) {
 			add(b, line{what: "into one mailbox, 1 KiB, 64 sessions", rate: fmt.Sprintf("%.0f/s", float64(n)/time.Since(began).Seconds()),
 				rest: fmt.Sprintf("%d messages in it at the end", bigBox)})
 		}
-		// A restart: nothing is in memory.
+		// Restart, so that nothing is cached.
 		m.Kill("plzen")
 		m.Start("plzen")
 		m.find()
@@ -359,14 +358,14 @@ func (m *mesh) start(b *testing.B) {
 		m.Kill("plzen")
 		killed := m.Start("plzen")
 		m.find()
-		<-time.After(3 * time.Second) // the mesh is whole again
+		<-time.After(3 * time.Second) // let the mesh reconnect
 		add(b, line{what: "start after a kill until all ports answer",
 			rest: milliseconds(killed) + " ms with 100,000 messages and more on disk; idles with " + mebibytes(m.plzen.memory("VmRSS")) +
 				" resident"})
 	}
 }
 
-// large sends 64 messages of 50 MiB at once, and small mail beside them.
+// large sends 64 messages of 50 MiB concurrently, along with small mail.
 func (m *mesh) large(b *testing.B) {
 	const sessions, size = 64, 50 << 20
 	var fs syscall.Statfs_t

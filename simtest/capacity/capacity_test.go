@@ -11,8 +11,8 @@ func near(a, b time.Duration, share float64) bool {
 	return math.Abs(float64(a-b)) <= share*float64(b)
 }
 
-// Two offices, one line each way: what waits before it is M/D/1.
-func TestWaitingBeforeALineIsAsTheorySays(t *testing.T) {
+// With two offices and one line each way, the queue is M/D/1.
+func TestQueueingDelayMatchesMD1(t *testing.T) {
 	for _, load := range []float64{0.3, 0.6, 0.8, 0.9} {
 		m := Model{Seed: 1, Offices: 2, Size: 10_000, Bandwidth: 1e6, Length: 12 * time.Hour}
 		service := seconds(Wire(m.Size) * 8 / m.Bandwidth)
@@ -24,13 +24,12 @@ func TestWaitingBeforeALineIsAsTheorySays(t *testing.T) {
 	}
 }
 
-func TestAQueueDrainsAsTheFluidLimitSays(t *testing.T) {
+func TestDrainTimeMatchesFluidLimit(t *testing.T) {
 	for _, load := range []float64{0.2, 0.5, 0.8} {
 		m := Model{Seed: 1, Offices: 2, Size: 10_000, Bandwidth: 1e6, Length: 9 * time.Hour, Cut: true, From: time.Hour, To: 4 * time.Hour}
 		service := seconds(Wire(m.Size) * 8 / m.Bandwidth)
 		m.Rate = load / service.Seconds()
-		// What waited goes before what comes later: the line is first in, first out,
-		// so the last of the waiting is gone after λT/μ; the line is calm after λT/(μ-λ).
+		// The line is FIFO, so the backlog is gone after λT/μ, although the queue is empty only after λT/(μ-λ).
 		got, want := m.Run().Drained, seconds(load*3*3600)
 		if !near(got, want, 0.05) {
 			t.Errorf("load %.1f: drained after %v, the fluid limit says %v", load, got, want)
@@ -41,7 +40,7 @@ func TestAQueueDrainsAsTheFluidLimitSays(t *testing.T) {
 	}
 }
 
-func TestMoreThanALineTakesNeverDrains(t *testing.T) {
+func TestOverloadedLineNeverDrains(t *testing.T) {
 	if WaitMD1(2, time.Second) != math.MaxInt64 || Drain(time.Hour, 2, time.Second) != math.MaxInt64 {
 		t.Error("an overloaded line has an end")
 	}

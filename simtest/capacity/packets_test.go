@@ -12,15 +12,15 @@ import (
 	"posthouse/simtest/capacity"
 )
 
-// Two offices behind a narrow line that is cut while both write: what the model
-// says of the time until all is there, and what whole nodes do.
+// Two offices send mail while their narrow line is cut. The model's drain time is compared with that of complete nodes.
 func TestTheModelAgreesWithPackets(t *testing.T) {
 	comparesFigures(t)
 	const cut, first, latency = 5 * time.Minute, 30 * time.Second, 20 * time.Millisecond
 	for _, tc := range []struct {
 		bandwidth int64
-		each      int // messages written at each office in the cut
-		// of which the median counts: 33 of 34 took 37 to 53 s over the narrowest line, one on a busy machine 66, which is not explained
+		each      int // messages sent at each office during the cut
+		// the median counts: over the narrowest line, 33 of 34 runs took 37 to 53 s, and one on a busy machine took an
+		// unexplained 66 s
 		runs int
 	}{{64_000, 300, 3}, {256_000, 900, 1}, {1_000_000, 3000, 1}} {
 		t.Run(fmt.Sprintf("%d kbit/s", tc.bandwidth/1000), func(t *testing.T) {
@@ -53,8 +53,7 @@ func TestTheModelAgreesWithPackets(t *testing.T) {
 	}
 }
 
-// comparesFigures skips a test that fails on a figure, which a busy machine may
-// change, but for make prove.
+// comparesFigures skips a test whose figures a busy machine may change, except under make prove.
 func comparesFigures(t *testing.T) {
 	t.Helper()
 	if os.Getenv("PROVE") != "full" {
@@ -62,7 +61,7 @@ func comparesFigures(t *testing.T) {
 	}
 }
 
-// lastDelivery plays a plan with packets and returns when the last message came.
+// lastDelivery runs a plan at the packet level and returns when the last message arrived.
 func lastDelivery(t *testing.T, p simtest.Plan) (at time.Duration) {
 	t.Helper()
 	r := simtest.Run(t, p, simtest.Watcher{})
@@ -75,13 +74,12 @@ func lastDelivery(t *testing.T, p simtest.Plan) (at time.Duration) {
 	return at
 }
 
-// size is what a message of simtest's clients has on average.
+// size is the average size of a simtest client's message, in bytes.
 const size = 210
 
-// What the model was not fitted to: three offices, messages of 40 kB, another
-// rate, another bandwidth and a cut of twenty minutes. The packet-level lines
-// join two offices each; the model has one line an office, so it gets the two of
-// an office together.
+// The model was not fitted to this case: three offices, 40 kB messages, another rate and bandwidth, and a twenty-minute
+// cut. Packet-level lines join pairs of offices, while the model has one line per office, so it gets the sum of an
+// office's two.
 func TestTheModelHoldsWhereItWasNotFitted(t *testing.T) {
 	comparesFigures(t)
 	const cut, first, latency, each, bytes, bandwidth = 20 * time.Minute, 30 * time.Second, 35 * time.Millisecond, 70, 40_000, 700_000
@@ -108,8 +106,8 @@ func TestTheModelHoldsWhereItWasNotFitted(t *testing.T) {
 	want := o.Drained
 	t.Logf("%d messages of %d bytes each way of each pair were there %v after the heal; the model says %v (%.2f); %d waited in it, %.1f MB",
 		each, bytes, got.Round(time.Millisecond), want.Round(time.Millisecond), got.Seconds()/want.Seconds(), o.Waiting, o.Bytes/1e6)
-	// A dozen runs took 45 to 52 s: how long the first connection needs differs, and
-	// bulk holds back as the line's delay grows. The model knows neither.
+	// A dozen runs took 45 to 52 s. The time for the first connection varies, and bulk traffic backs off as the line's
+	// delay grows. The model includes neither.
 	if off := got.Seconds() - want.Seconds(); off > 0.4*want.Seconds()+6 || -off > 0.3*want.Seconds() {
 		t.Errorf("%v and %v", got, want)
 	}

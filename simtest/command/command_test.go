@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// said runs a command and returns its exit code and what it printed.
-func said(t *testing.T, args ...string) (int, string) {
+// runCommand runs a command and returns its exit code and output.
+func runCommand(t *testing.T, args ...string) (int, string) {
 	t.Helper()
 	var out, err bytes.Buffer
 	code := Main(t, args, Terminal{Out: &out, Err: &err})
 	return code, out.String() + err.String()
 }
 
-func TestWrongWordsEndWith64AndSayWhatIsWrong(t *testing.T) {
+func TestInvalidArgumentsExitWith64(t *testing.T) {
 	bad := filepath.Join(t.TempDir(), "bad.toml")
 	if err := os.WriteFile(bad, []byte("title = \"x\"\nlenght = \"1h\"\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func TestWrongWordsEndWith64AndSayWhatIsWrong(t *testing.T) {
 		{[]string{"capacity", "--offices", "1"}, "2 to 10,000 offices"},
 		{[]string{"show", "x"}, "no built-in scenario"},
 	} {
-		code, text := said(t, tc.args...)
+		code, text := runCommand(t, tc.args...)
 		if code != exitUsage || !strings.Contains(text, tc.want) {
 			t.Errorf("%q ended with %d: %s", tc.args, code, text)
 		}
@@ -56,7 +56,7 @@ func TestARunPrintsTheTimelineAndTheVerdicts(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	code, out := said(t, "run", file, "--report", page, "--seed", "5")
+	code, out := runCommand(t, "run", file, "--report", page, "--seed", "5")
 	for _, want := range []string{"Two\n2 offices, 5 min, seed 5", "00:01:00  cut: connections between hq and plzen",
 		"each was delivered exactly once",
 		"✓  1  accepted mail is delivered exactly once", "·  9  a revoked node", "not checked"} {
@@ -72,7 +72,7 @@ func TestARunPrintsTheTimelineAndTheVerdicts(t *testing.T) {
 	}
 }
 
-func TestRandomSeedsSayHowFarTheyAre(t *testing.T) {
+func TestRandomReportsProgress(t *testing.T) {
 	var out, news bytes.Buffer
 	code := Main(t, []string{"random", "--seeds", "1", "--seed", "2", "--nodes", "2", "--length", "1m"},
 		Terminal{Out: &out, Err: &news, ProgressInterval: 50 * time.Millisecond})
@@ -89,7 +89,7 @@ func TestRandomSeedsSayHowFarTheyAre(t *testing.T) {
 }
 
 func TestCapacityAnswers(t *testing.T) {
-	code, out := said(t, "capacity", "--offices", "12", "--people", "40", "--line", "2 Mbit/s", "--cut", "3h")
+	code, out := runCommand(t, "capacity", "--offices", "12", "--people", "40", "--line", "2 Mbit/s", "--cut", "3h")
 	for _, want := range []string{"12 offices with 40 users", "load on the master", "disk space needed", "(fluid limit)",
 		"(message-level model)"} {
 		if !strings.Contains(out, want) {
@@ -101,7 +101,7 @@ func TestCapacityAnswers(t *testing.T) {
 	}
 }
 
-func TestASeedThatStandsStillIsSeenOnce(t *testing.T) {
+func TestStalledSeedIsReportedOnce(t *testing.T) {
 	w, now := stalls{}, time.Now()
 	for i := range 20 { // minutes
 		under := map[uint64]time.Duration{1: time.Duration(i), 2: 7}

@@ -9,13 +9,12 @@ import (
 	"time"
 )
 
-// words are those of the command line, when this binary is posthouse-sim.
+// words holds the command-line arguments if this binary runs as posthouse-sim.
 var words []string
 
-// TestMain lets the binary be posthouse-sim when that is its name: then it runs
-// one test, the program.
+// TestMain acts as posthouse-sim if the binary has that name, by running only TestPosthouseSim.
 func TestMain(m *testing.M) {
-	time.Local = time.UTC // a seed must give the same run on every machine
+	time.Local = time.UTC // so that results do not depend on the machine's time zone
 	if strings.HasPrefix(filepath.Base(os.Args[0]), "posthouse-sim") {
 		words = append([]string{}, os.Args[1:]...)
 		os.Args = []string{os.Args[0], "-test.run=^TestPosthouseSim$", "-test.timeout=0"}
@@ -26,8 +25,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestPosthouseSim is the program. When nothing failed that a test would tell of,
-// it ends the process itself, before the testing package says PASS.
+// TestPosthouseSim is the program. Unless a test has failed, it exits the process before the testing package prints
+// PASS.
 func TestPosthouseSim(t *testing.T) {
 	if words == nil {
 		code := Main(t, []string{"help"}, Terminal{Out: t.Output(), Err: t.Output()})

@@ -7,9 +7,9 @@ import (
 	"posthouse/simtest/scenario"
 )
 
-// A stolen node goes on running and talking after it was revoked, while the
-// others change the domain and write to its people.
-func TestARevokedOfficeThatGoesOnRunningGetsNothing(t *testing.T) {
+// A stolen node keeps running and connecting after its revocation, while the others change the domain and send mail to
+// its users.
+func TestRunningRevokedOfficeReceivesNothing(t *testing.T) {
 	s, problems := scenario.Parse(`title = "A stolen node"
 length = "10 min"
 [[office]]

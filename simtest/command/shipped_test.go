@@ -9,8 +9,8 @@ import (
 	"posthouse/simtest/scenario"
 )
 
-// Each scenario that ships is played short: at most an hour of virtual time.
-func TestTheScenariosThatShip(t *testing.T) {
+// Each built-in scenario runs in its short form, for at most an hour of virtual time.
+func TestBuiltInScenarios(t *testing.T) {
 	for _, name := range scenario.Shipped() {
 		t.Run(name, func(t *testing.T) {
 			s, err := open(name)

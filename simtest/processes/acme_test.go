@@ -24,17 +24,16 @@ import (
 	"posthouse/simtest/testcert"
 )
 
-// authority is pebble, a certificate authority for tests, with a DNS server that it
-// asks.
+// authority is Pebble, an ACME CA for tests, with the DNS server that it queries.
 type authority struct {
 	t         *testing.T
 	directory string
-	roots     *x509.CertPool // of what it signs
-	names     string         // address of the DNS server's management
+	roots     *x509.CertPool // the roots of the certificates that it issues
+	names     string         // address of the DNS server's management API
 	said      *output
 }
 
-// output is what a program has written so far.
+// output collects a program's output.
 type output struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -72,7 +71,7 @@ func spawn(t *testing.T, env []string, name string, args ...string) *output {
 	return out
 }
 
-// post gives JSON to an address as soon as it answers.
+// post posts JSON to a URL, retrying until the server responds.
 func post(t *testing.T, url string, v any) {
 	t.Helper()
 	b, err := json.Marshal(v)
@@ -150,18 +149,18 @@ func startAuthority(t *testing.T) *authority {
 	return a
 }
 
-// lead lets a name lead to an address, as the authority sees it.
-func (a *authority) lead(name, to string) {
+// pointName makes a name resolve to an address in the CA's DNS.
+func (a *authority) pointName(name, to string) {
 	post(a.t, a.names+"/clear-a", map[string]any{"host": name + "."})
 	post(a.t, a.names+"/add-a", map[string]any{"host": name + ".", "addresses": []string{to}})
 }
 
-// shows reports whether a node shows a certificate of the authority for a name.
+// shows reports whether a node presents a certificate from the CA for a name.
 func (a *authority) shows(address string, port int, name string) bool {
 	return a.leaf(address, port, name) != ""
 }
 
-// leaf is the certificate of the authority that a node shows for a name; "": none.
+// leaf returns the certificate from the CA that a node presents for a name, or "".
 func (a *authority) leaf(address string, port int, name string) string {
 	c, err := tls.Dial("tcp", fmt.Sprintf("%s:%d", address, port), &tls.Config{RootCAs: a.roots, ServerName: name})
 	if err != nil {
@@ -171,7 +170,7 @@ func (a *authority) leaf(address string, port int, name string) string {
 	return string(c.ConnectionState().PeerCertificates[0].Raw)
 }
 
-// orders returns how many orders for a name the authority has checked.
+// orders returns how many orders for a name the CA has validated.
 func (a *authority) orders(name string) int {
 	tokens := map[string]bool{}
 	asked := regexp.MustCompile(`http://` + regexp.QuoteMeta(name) + `:\d+/\.well-known/acme-challenge/([\w-]+)`)
@@ -181,16 +180,16 @@ func (a *authority) orders(name string) int {
 	return len(tokens)
 }
 
-// Let's Encrypt signs five certificates a week for one name, so candidates share theirs.
+// Let's Encrypt issues five certificates a week per name, so the candidates share one.
 func TestPartCandidatesShareThePublicCertificateOfTheCommonName(t *testing.T) {
 	const common = "mail.company.test"
 	a := startAuthority(t)
 	offices := []string{"hq", "plzen", "praha", "brno"}
 	m := upWith(t, Binary(t), offices) // Pebble validates at the standard HTTP port
 	for _, o := range offices {
-		a.lead(o+".company.test", m.Node(o).Address)
+		a.pointName(o+".company.test", m.Node(o).Address)
 	}
-	a.lead(common, m.Node("brno").Address) // which has to ask the master for the answer
+	a.pointName(common, m.Node("brno").Address) // it must get the challenge response from the master
 	if _, err := api.ChangeSettings.Call(t.Context(), m.API("plzen"), apitypes.SettingsChange{ACME: &a.directory}); err != nil {
 		t.Fatal(err)
 	}
@@ -209,16 +208,16 @@ func TestPartCandidatesShareThePublicCertificateOfTheCommonName(t *testing.T) {
 	}
 }
 
-// Each office has certificates for its own name and for those of all offices, though
-// the latter lead to one of them; nobody answers for another's own name.
-func TestPartCertificatesOfAPublicAuthority(t *testing.T) {
+// Each office gets certificates for its own name and for the shared names, although those resolve to one office. No
+// office answers a challenge for another's own name.
+func TestPartPublicCACertificates(t *testing.T) {
 	a := startAuthority(t)
 	m := upWith(t, Binary(t), []string{"hq", "plzen"}) // Pebble validates at the standard HTTP port
 	hq, plzen := m.Node("hq"), m.Node("plzen")
-	a.lead("hq.company.test", hq.Address)
-	a.lead("plzen.company.test", hq.Address) // wrong: hq may not answer for it
+	a.pointName("hq.company.test", hq.Address)
+	a.pointName("plzen.company.test", hq.Address) // a wrong record: hq must not answer for it
 	for _, shared := range []string{"mail", "autoconfig", "autodiscover"} {
-		a.lead(shared+".company.test", hq.Address)
+		a.pointName(shared+".company.test", hq.Address)
 	}
 	if _, err := api.ChangeSettings.Call(t.Context(), m.API("plzen"), apitypes.SettingsChange{ACME: &a.directory}); err != nil {
 		t.Fatal(err)
@@ -251,8 +250,8 @@ func TestPartCertificatesOfAPublicAuthority(t *testing.T) {
 		t.Error("hq has answered for the name of plzen")
 	}
 
-	// The name is mended, and the admin does not wait for the next try.
-	a.lead("plzen.company.test", plzen.Address)
+	// The DNS record is fixed, and the administrator does not wait for the next attempt.
+	a.pointName("plzen.company.test", plzen.Address)
 	for _, s := range []string{"", a.directory} {
 		if _, err := api.ChangeSettings.Call(t.Context(), m.API("plzen"), apitypes.SettingsChange{ACME: &s}); err != nil {
 			t.Fatal(err)

@@ -14,9 +14,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// TestPartFilterAndArchiveGoOnThoughTheMasterWasKilled kills the master while mail comes
-// from outside and goes there, and then changes one byte of an archive.
-func TestPartFilterAndArchiveGoOnThoughTheMasterWasKilled(t *testing.T) {
+// The master is killed while external mail flows in both directions. Then one byte of an archive is changed.
+func TestPartFilterAndArchiveSurviveMasterKill(t *testing.T) {
 	t.Parallel()
 	m := filtered(t, "hq", "plzen", "praha")
 	ctx := t.Context()
@@ -91,7 +90,7 @@ func TestPartFilterAndArchiveGoOnThoughTheMasterWasKilled(t *testing.T) {
 	send("praha", false, 50)
 	m.Start("hq")
 	checks("hq")
-	// What the killed master was handing over may be outside twice.
+	// A message that the killed master was sending may be delivered twice.
 	m.WaitFor("all mail is delivered", 60*time.Second, func() bool {
 		to := m.User("praha", 1)
 		there, err := m.Inbox(to)
@@ -107,7 +106,7 @@ func TestPartFilterAndArchiveGoOnThoughTheMasterWasKilled(t *testing.T) {
 	m.WaitFor("the archive has everything", 60*time.Second, func() bool {
 		for _, o := range []string{"hq", "plzen", "praha"} {
 			found := 0
-			for from := (time.Time{}); ; { // a search returns so many at most
+			for from := (time.Time{}); ; { // a search returns a limited number of results
 				ms, err := api.SearchOfficeArchive.Call(ctx, m.API(o), apitypes.ArchiveSearch{Text: "@", From: from})
 				if err != nil {
 					t.Fatal(err)

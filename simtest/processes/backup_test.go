@@ -17,8 +17,8 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// TestIntegrationABurntOfficesPeopleReadTheirOldMailAtAnother destroys an office and its disk.
-func TestIntegrationABurntOfficesPeopleReadTheirOldMailAtAnother(t *testing.T) {
+// An office and its disk are destroyed.
+func TestIntegrationDestroyedOfficeIsRestoredAtAnother(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	ctx, eva := t.Context(), m.User("plzen", 0)
@@ -146,7 +146,7 @@ func TestIntegrationABurntOfficesPeopleReadTheirOldMailAtAnother(t *testing.T) {
 	}) {
 		t.Errorf("the backup of the lost office is not shown: %v %+v", err, s)
 	}
-	// Its people live at praha: hq has nobody to restore.
+	// Its users are hosted at praha, so hq has none to restore.
 	if _, err := api.Restore.Call(ctx, m.API("hq"), apitypes.RestoreRequest{Office: "plzen", Key: b.Key}); err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +166,7 @@ func TestIntegrationABurntOfficesPeopleReadTheirOldMailAtAnother(t *testing.T) {
 	if again := restore(apitypes.RestoreRequest{}); again.Messages != 0 || again.Existing != first.Messages {
 		t.Errorf("restored twice: %+v", again)
 	}
-	// What somebody has deleted comes back in a folder of its own.
+	// Deleted mail is restored to a separate folder.
 	c, _, err = m.folder(eva, "Contracts/2026")
 	if err != nil {
 		t.Fatal(err)
@@ -195,7 +195,7 @@ func TestIntegrationABurntOfficesPeopleReadTheirOldMailAtAnother(t *testing.T) {
 		t.Error(err, ms)
 	}
 
-	// The same in a folder on another disk, and one message out of it.
+	// The same with a backup directory on another disk, from which one message is restored.
 	disk, err := os.MkdirTemp("/dev/shm", "posthouse-backup-")
 	if err != nil {
 		t.Skip("this machine has no second disk: ", err)

@@ -18,7 +18,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// remembers reports whether a process has a text in its memory.
+// remembers reports whether a process's memory contains a text.
 func remembers(t *testing.T, pid int, text string) bool {
 	t.Helper()
 	maps, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
@@ -48,7 +48,7 @@ func remembers(t *testing.T, pid int, text string) bool {
 				return true
 			}
 			if err != nil {
-				break // the rest is not there
+				break // the rest of the mapping is unreadable
 			}
 			last = bytes.Clone(part[max(0, len(part)-len(text)):])
 		}
@@ -56,7 +56,7 @@ func remembers(t *testing.T, pid int, text string) bool {
 	return false
 }
 
-func TestIntegrationABranchOnlyOfficeGetsItsMailBackWithoutTheKeyOfTheBackups(t *testing.T) {
+func TestIntegrationBranchOnlyOfficeIsRestoredWithoutBackupKey(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	ctx, eva, no := t.Context(), m.User("praha", 0), false
@@ -72,7 +72,7 @@ func TestIntegrationABranchOnlyOfficeGetsItsMailBackWithoutTheKeyOfTheBackups(t 
 	if err := c.Create("Contracts/2026", nil).Wait(); err != nil {
 		t.Fatal(err)
 	}
-	const contracts = 200 // more than go at once
+	const contracts = 200 // more than one batch
 	for i := range contracts {
 		text := Text(fmt.Sprint("contract ", i), eva.Address, eva.Address)
 		a := c.Append("Contracts/2026", int64(len(text)), &imap.AppendOptions{Flags: []imap.Flag{imap.FlagFlagged}})
@@ -95,7 +95,7 @@ func TestIntegrationABranchOnlyOfficeGetsItsMailBackWithoutTheKeyOfTheBackups(t 
 	}
 	m.Barrier("hq")
 	m.typed("praha", "", "backup", "now")
-	if _, err := api.ChangeBackup.Call(ctx, m.API("hq"), apitypes.BackupChange{}); err != nil { // the next one would lack what is deleted
+	if _, err := api.ChangeBackup.Call(ctx, m.API("hq"), apitypes.BackupChange{}); err != nil { // the next backup would lack the deleted mail
 		t.Fatal(err)
 	}
 	m.Barrier("hq")
@@ -139,7 +139,7 @@ func TestIntegrationABranchOnlyOfficeGetsItsMailBackWithoutTheKeyOfTheBackups(t 
 	if ms, err := m.messages(eva, "Restored/Contracts/2026"); err != nil || len(ms) != 3 {
 		t.Error(err, ms)
 	}
-	// Whichever office somebody asks says how it went.
+	// Any office can report the result.
 	s, err := api.RestoreStatus.Call(ctx, m.API("plzen"), apitypes.RestoreRequest{User: eva.Address})
 	if err != nil || s.User != eva.Address || s.Entries != 1 {
 		t.Errorf("%v %+v", err, s)

@@ -1,5 +1,4 @@
 package processes
 
-// The nodes of these tests are built by the tests themselves. Go knows by this import
-// that a result from before the product changed is worth nothing.
+// These tests build the nodes themselves. This import makes go test discard cached results when the product changes.
 import _ "posthouse/appliance/admin/cli"

@@ -20,8 +20,7 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// dav asks an office for something of a person's calendars, or of the address books when the path
-// begins with contacts/, as a program does.
+// dav sends a CalDAV request for a user's calendars, or a CardDAV request if the path begins with contacts/.
 func (m *Mesh) dav(u demo.User, office, method, path, body string) (code int, answer string) {
 	m.tb.Helper()
 	n := m.Node(office)
@@ -48,7 +47,7 @@ func (m *Mesh) dav(u demo.User, office, method, path, body string) (code int, an
 	return w.StatusCode, strings.ReplaceAll(string(b), "\r\n ", "")
 }
 
-// accepts has a person's program accept what the person is invited to.
+// accepts accepts an invitation as a user's calendar client does.
 func (m *Mesh) accepts(u demo.User, uid string) {
 	m.tb.Helper()
 	m.WaitFor(u.Address+" accepts "+uid, 20*time.Second, func() bool {
@@ -71,7 +70,7 @@ func (m *Mesh) accepts(u demo.User, uid string) {
 	})
 }
 
-// mailbox is the id of a person's mailbox.
+// mailbox returns the ID of a user's mailbox.
 func (m *Mesh) mailbox(u demo.User) string {
 	m.tb.Helper()
 	all, err := api.Users.Call(m.tb.Context(), m.API(u.Home))
@@ -102,7 +101,7 @@ func meeting(uid string, at time.Time, organiser string, invited ...string) stri
 	return s + "END:VEVENT\r\nEND:VCALENDAR\r\n"
 }
 
-// answerOf returns PARTSTAT and SCHEDULE-STATUS of somebody in an event.
+// answerOf returns the PARTSTAT and SCHEDULE-STATUS of an attendee in an event.
 func answerOf(event, address string) string {
 	for l := range strings.Lines(event) {
 		if !strings.HasPrefix(l, "ATTENDEE") || !strings.HasSuffix(strings.TrimSpace(l), ":mailto:"+address) {
@@ -121,7 +120,7 @@ func answerOf(event, address string) string {
 	return "not invited"
 }
 
-func TestARoomIsBookedFromAnotherOfficeAlsoAcrossACut(t *testing.T) {
+func TestRoomIsBookedFromAnotherOfficeAcrossCut(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	eva, jan, ada := m.User("plzen", 0), m.User("praha", 0), m.User("hq", 0)
@@ -158,7 +157,7 @@ func TestARoomIsBookedFromAnotherOfficeAlsoAcrossACut(t *testing.T) {
 	says(jan, "overlapping", "DECLINED 2.0", 10*time.Second)
 	m.newest("praha", 0, `"Big room is unavailable"`)
 
-	// Whoever cannot be invited is said to the organiser, and bothers nobody else.
+	// An undeliverable invitation is reported to the organizer and affects no one else.
 	if code, text := m.dav(jan, "praha", "PUT", "calendar/lost.ics", meeting("lost", day, jan.Address, "guest@kaputt.invalid")); code != 201 {
 		t.Fatal(code, text)
 	}
@@ -167,7 +166,7 @@ func TestARoomIsBookedFromAnotherOfficeAlsoAcrossACut(t *testing.T) {
 		t.Error(err, out)
 	}
 
-	// An alias is the person it leads to, as organiser and as guest.
+	// An alias stands for its user, both as organizer and as guest.
 	const info = "info@company.test"
 	if code, text := m.dav(ada, "hq", "PUT", "calendar/from-info.ics",
 		meeting("from-info", day.Add(20*time.Hour), info, eva.Address)); code != 201 {
@@ -183,8 +182,8 @@ func TestARoomIsBookedFromAnotherOfficeAlsoAcrossACut(t *testing.T) {
 		})
 	}
 
-	// Eva writes a meeting of her own into the calendar of a colleague of another office. Somebody
-	// of a third one is invited by her, and the answer is counted where the meeting stands.
+	// Eva stores a meeting that she organizes in the calendar of a colleague at another office. She invites a user of a
+	// third office, whose reply is recorded where the meeting is stored.
 	m.typed("hq", "", "calendar", "share", ada.Address, eva.Address, "--write")
 	secretary := meeting("secretary", day.Add(30*time.Hour), eva.Address, jan.Address)
 	m.WaitFor("eva writes into ada's calendar", 20*time.Second, func() bool {
@@ -199,7 +198,7 @@ func TestARoomIsBookedFromAnotherOfficeAlsoAcrossACut(t *testing.T) {
 		return answerOf(e, jan.Address) == "ACCEPTED 2.0"
 	})
 
-	// hq goes away: what its people and rooms do is known elsewhere, and requests wait.
+	// hq goes down. Other offices still know when its users and rooms are busy, and requests are queued.
 	busy := func() (f apitypes.FreeBusy) {
 		f, err := api.FreeBusy.Call(t.Context(), api.NewSocketClient(m.Node("plzen").ControlSocket),
 			apitypes.FreeBusyRequest{Address: ada.Address, From: day, To: day.AddDate(0, 0, 1)})
@@ -228,11 +227,10 @@ func TestARoomIsBookedFromAnotherOfficeAlsoAcrossACut(t *testing.T) {
 	})
 }
 
-// TestPartCalendarProgramsWorkAtAForeignOfficeAsAtHome has other people's programs keep
-// the calendar and the contacts of somebody of plzen, at home and at hq.
-func TestPartCalendarProgramsWorkAtAForeignOfficeAsAtHome(t *testing.T) {
+// Third-party clients sync the calendar and contacts of a user of plzen, both at plzen and at hq.
+func TestPartCalendarClientsWorkAtAnyOffice(t *testing.T) {
 	t.Parallel()
-	const python = "/usr/bin/python3" // Debian's, which has Debian's modules
+	const python = "/usr/bin/python3" // Debian's Python, which has Debian's modules
 	if _, err := exec.LookPath("vdirsyncer"); err != nil || exec.Command(python, "-c", "import caldav").Run() != nil {
 		t.Skip("needs vdirsyncer and python3-caldav; make parts installs them when run as root")
 	}
@@ -270,7 +268,7 @@ verify = %[10]q
 	run := func(args ...string) {
 		t.Helper()
 		c := exec.Command("vdirsyncer", append([]string{"-c", file}, args...)...)
-		c.Stdin = strings.NewReader(strings.Repeat("y\n", 50)) // make the folders here
+		c.Stdin = strings.NewReader(strings.Repeat("y\n", 50)) // confirm creating the local folders
 		if out, err := c.CombinedOutput(); err != nil {
 			t.Fatalf("vdirsyncer %v: %v\n%s", args, err, out)
 		}
@@ -297,13 +295,13 @@ verify = %[10]q
 				t.Errorf("%s at %s: %v", pattern, office, found)
 			}
 		}
-		// The company's address book has everybody, also the rooms.
+		// The company address book lists all users and rooms.
 		if found, _ := filepath.Glob(filepath.Join(dir, office, "card/company/*.vcf")); len(found) < 4 {
 			t.Errorf("the company's address book at %s: %v", office, found)
 		}
 	}
 	if err := os.Remove(filepath.Join(dir, "plzen/cal/calendar/hq.ics")); err != nil {
-		// vdirsyncer names files by UID or by what the server said
+		// vdirsyncer names files by UID or by the server's name for them.
 		found, _ := filepath.Glob(filepath.Join(dir, "plzen/cal/calendar/*"))
 		t.Fatal(err, found)
 	}

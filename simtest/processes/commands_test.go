@@ -11,10 +11,10 @@ import (
 	"testing"
 )
 
-// help is what a program says of one of its commands.
+// help is the parsed help text of one command.
 type help struct {
 	commands []string
-	flags    map[string]string // by name: the kind of value, "" for none
+	flags    map[string]string // by name: the kind of value, or "" if it takes none
 	examples []string
 }
 
@@ -45,15 +45,15 @@ func askHelp(t *testing.T, program string, path []string) help {
 	return out
 }
 
-// onMachine are the commands that work on this machine and not through a node.
+// onMachine lists the commands that act on this machine rather than through a node.
 var onMachine = []string{"posthouse serve", "posthouse demo", "posthouse store", "posthouse filter setup", "posthouse doctor",
 	"posthouse sendmail"}
 
 // renamedPlaceholders maps a flag as a released version's help shows it to the current name of its value.
 var renamedPlaceholders = map[string]string{`posthouse domain dns --zone now[="all"]`: `group[="all"]`}
 
-// commandLines checks that a program understands what the help of an older one teaches: its
-// commands, their flags and their examples. There is no node that would do them.
+// commandLines checks that the current program accepts the commands, flags and examples in an older version's help. No
+// node runs, so they are only parsed.
 func commandLines(t *testing.T, old, current string) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -80,7 +80,7 @@ func commandLines(t *testing.T, old, current string) {
 		name := strings.Join(append([]string{"posthouse"}, path...), " ")
 		for f, kind := range was.flags {
 			now, ok := is.flags[f]
-			if !ok && kind == "" { // help names each flag once: it may still be understood as another's former name
+			if !ok && kind == "" { // the help lists each flag once, but this may still work as another flag's former name
 				ok = code(current, name+" --help "+f) == 0
 			}
 			if !ok || now != cmp.Or(renamedPlaceholders[name+" "+f+" "+kind], kind) {
@@ -92,7 +92,7 @@ func commandLines(t *testing.T, old, current string) {
 			if slices.ContainsFunc(onMachine, func(s string) bool { return strings.HasPrefix(line, s) }) {
 				continue
 			}
-			line = strings.ReplaceAll(line, " /", " ./") // such as this machine's control socket
+			line = strings.ReplaceAll(line, " /", " ./") // avoid real paths, such as this machine's control socket
 			if examples++; code(current, line) == wrongLine && code(old, line) != wrongLine {
 				t.Errorf("not understood any more: %s", line)
 			}

@@ -21,7 +21,7 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// later is an address outside that takes no mail: the next attempt is to come later.
+// later is an external address that always defers mail.
 const later = "later@example.net"
 
 // The rooms that fill creates. A release's demo has bookings in its own rooms.
@@ -32,8 +32,8 @@ const (
 
 const czech = "Příliš žluťoučký kůň úpěl ďábelské ódy."
 
-// fill gives a company of three offices one of everything, by the program that its
-// offices run, and returns the key of its backups.
+// fill gives a company of three offices one of everything, using the program that its offices run, and returns the
+// backup key.
 func fill(t *testing.T, m *Mesh) (key string) {
 	t.Helper()
 	anna, eva, jan := m.User("hq", 0), m.User("plzen", 0), m.User("praha", 0)
@@ -96,12 +96,12 @@ func fill(t *testing.T, m *Mesh) (key string) {
 		c.Close()
 	}
 
-	// Two rooms are booked: by a meeting of one hour, and by one each week without the second time.
+	// Two rooms are booked: one by a one-hour meeting, and one by a weekly meeting without its second occurrence.
 	day := meetingDay().Add(9 * time.Hour)
 	weekly := "RRULE:FREQ=WEEKLY;COUNT=5\r\nEXDATE:" + day.AddDate(0, 0, 7).Format("20060102T150405Z") + "\r\nDURATION"
 	series := strings.Replace(meeting("series", day, eva.Address, prahaRoom), "DURATION", weekly, 1)
 	one := strings.Replace(meeting("one", day, eva.Address, hqRoom, jan.Address), "SUMMARY:", "LOCATION:"+czech+"\r\nSUMMARY:", 1)
-	// The invitation of somebody outside waits.
+	// The invitation to an external guest stays queued.
 	waits := meeting("waits", day, jan.Address, later)
 	if code, answer := m.dav(jan, "praha", "PUT", "calendar/waits.ics", waits); code != 201 {
 		t.Fatal(code, answer)
@@ -143,7 +143,7 @@ func fill(t *testing.T, m *Mesh) (key string) {
 	return strings.Fields(out[i:])[0]
 }
 
-// settle changes what can be changed again without another result.
+// settle makes the changes that are idempotent.
 func (m *Mesh) settle() {
 	m.tb.Helper()
 	anna, eva, jan := m.User("hq", 0), m.User("plzen", 0), m.User("praha", 0)
@@ -159,7 +159,7 @@ func (m *Mesh) settle() {
 	)
 }
 
-// commands types lines at hq. A "_" stands for a space in a word.
+// commands runs command lines at hq. A "_" stands for a space within an argument.
 func (m *Mesh) commands(lines ...string) {
 	m.tb.Helper()
 	for _, line := range lines {
@@ -171,7 +171,7 @@ func (m *Mesh) commands(lines ...string) {
 	}
 }
 
-// imports brings a person the mail of another one, as if that were at the server that people had before.
+// imports imports one user's mail for another, as if from the company's previous server.
 func (m *Mesh) imports(to, from demo.User) {
 	m.tb.Helper()
 	n := m.Node(from.Home)
@@ -185,7 +185,7 @@ func (m *Mesh) imports(to, from demo.User) {
 	m.typed(to.Home, from.Password+"\n", "import", to.Address, "--from", "imaps://"+server, "--as", from.Address, "--fingerprint", fingerprint)
 }
 
-// events returns all events of a person's calendar.
+// events returns all events in a user's calendar.
 func (m *Mesh) events(u demo.User) string {
 	m.tb.Helper()
 	const all = `<c:calendar-query xmlns:d="DAV:" xmlns:c="urn:ietf:params:xml:ns:caldav"><d:prop><c:calendar-data/></d:prop>` +
@@ -194,20 +194,20 @@ func (m *Mesh) events(u demo.User) string {
 	return answer
 }
 
-// company is what people and administrators see.
+// company is the state that users and administrators can see.
 type company struct {
 	folders map[string][]Folder // by address
 	files   map[string]string   // events and contacts
 	rules   map[string]apitypes.MailRules
-	lists   map[string]any // what commands print with --json
-	waiting []string       // messages that a host outside does not take yet, at whatever office
+	lists   map[string]any // the output of commands with --json
+	waiting []string       // external messages that are still queued, at any office
 }
 
-// lists are the commands that show what an administrator has made.
+// lists are the commands that show what administrators have configured.
 var lists = []string{"user list", "user list --deleted", "group list", "alias list", "room list", "device list", "domain list",
 	"admin list", "settings show", "filter status", "archive status", "backup status", "token list", "dkim list"}
 
-// survey reads all that fill has made.
+// survey reads everything that fill has created.
 func survey(t *testing.T, m *Mesh) company {
 	t.Helper()
 	out := company{map[string][]Folder{}, map[string]string{}, map[string]apitypes.MailRules{}, map[string]any{}, nil}
@@ -275,7 +275,7 @@ func maskDescriptions(v any) {
 	}
 }
 
-// same checks that all is as it was. Lists may have more in them.
+// same checks that nothing has changed. Lists may have gained entries.
 func (was company) same(t *testing.T, m *Mesh) {
 	t.Helper()
 	is := survey(t, m)
@@ -296,11 +296,11 @@ func (was company) same(t *testing.T, m *Mesh) {
 	}
 }
 
-// volatile are facts of the moment.
+// volatile lists the fields that change over time.
 var volatile = []string{"used", "last", "at", "due", "since", "next", "records", "until", "attempts", "reason", "bytes", "waiting",
 	"mail_bytes", "used_bytes", "latest_bytes"}
 
-// covers reports whether all that was there is there still.
+// covers reports whether is contains everything in was.
 func covers(is, was any) bool {
 	switch was := was.(type) {
 	case nil:
@@ -320,7 +320,7 @@ func covers(is, was any) bool {
 	return reflect.DeepEqual(is, was)
 }
 
-// restored brings back a folder from the backup that an older version has made.
+// restored restores a folder from a backup that an older version has made.
 func restored(t *testing.T, m *Mesh, key string) {
 	t.Helper()
 	u := m.User("hq", 0)

@@ -13,16 +13,16 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// Message is one of a folder, read whole.
+// Message is a message that has been read in full.
 type Message struct {
 	UID     uint32
 	Subject string
 	Flags   []string
-	Body    string // everything behind the header
+	Body    string // everything after the header
 	Err     error  `json:"-"` // the body could not be read
 }
 
-// check compares the body with what a message of that subject was sent with.
+// check compares the body with the one that was sent under this subject.
 func (x *Message) check() error {
 	if x.Err != nil {
 		return x.Err
@@ -30,7 +30,7 @@ func (x *Message) check() error {
 	_, begin, _ := strings.Cut(Text(x.Subject, "", ""), "\r\n\r\n")
 	rest, ok := strings.CutPrefix(x.Body, begin)
 	if ok && rest == "" {
-		return nil // of Send
+		return nil // a message from Send
 	}
 	rest, ends := strings.CutSuffix(rest, ending(x.Subject))
 	if !ok || !ends || rest != filling(x.Subject, len(rest)/66) {
@@ -39,7 +39,7 @@ func (x *Message) check() error {
 	return nil
 }
 
-// folder opens a person's folder.
+// folder selects a user's folder.
 func (m *Mesh) folder(u demo.User, name string) (*imapclient.Client, *imap.SelectData, error) {
 	n := m.Node(u.Home)
 	c, err := imapclient.DialTLS(net.JoinHostPort(n.Address, strconv.Itoa(n.Ports.IMAPS)), &imapclient.Options{TLSConfig: m.TLS(n.Address)})
@@ -56,8 +56,7 @@ func (m *Mesh) folder(u demo.User, name string) (*imapclient.Client, *imap.Selec
 	return nil, nil, err
 }
 
-// Messages reads INBOX whole, message by message: one that cannot be read has
-// an Err.
+// Messages reads all of INBOX. A message that cannot be read has Err set.
 func (m *Mesh) Messages(u demo.User) ([]Message, error) { return m.messages(u, "INBOX") }
 
 func (m *Mesh) messages(u demo.User, folder string) ([]Message, error) {
@@ -84,7 +83,7 @@ func (m *Mesh) messages(u demo.User, folder string) ([]Message, error) {
 		if readBodies(c, bodies, part...) == nil {
 			continue
 		}
-		// One of them cannot be read, and has ended the session.
+		// One of them is unreadable and has ended the session, so read them one by one.
 		for _, uid := range part {
 			c, _, err := m.folder(u, folder)
 			if err != nil {
@@ -110,7 +109,7 @@ func (m *Mesh) messages(u demo.User, folder string) ([]Message, error) {
 	return out, nil
 }
 
-// readBodies reads the bodies of some messages of the folder that is open.
+// readBodies reads the bodies of some messages in the selected folder.
 func readBodies(c *imapclient.Client, into map[imap.UID]string, uids ...imap.UID) error {
 	text := &imap.FetchItemBodySection{Specifier: imap.PartSpecifierText, Peek: true}
 	got, err := c.Fetch(imap.UIDSetNum(uids...), &imap.FetchOptions{UID: true, BodySection: []*imap.FetchItemBodySection{text}}).Collect()

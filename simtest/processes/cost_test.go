@@ -17,7 +17,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// cpu is what the processes of a group have used.
+// cpu returns the CPU time that a process group has used.
 func cpu(tb testing.TB, group int) (d time.Duration) {
 	tb.Helper()
 	stats, err := filepath.Glob("/proc/[0-9]*/stat")
@@ -41,9 +41,9 @@ func cpu(tb testing.TB, group int) (d time.Duration) {
 	return d
 }
 
-// BenchmarkFilterAndArchive says what each adds to a message of 4 KiB from outside into
-// a mailbox of the same office, one after the other. The three take turns, since the
-// machine has other work too; what is printed are medians.
+// BenchmarkFilterAndArchive measures what the filter and the archive each add to the local delivery of a 4 KiB external
+// message, sent one at a time. The three configurations alternate, because the machine has other load. It prints
+// medians.
 func BenchmarkFilterAndArchive(b *testing.B) {
 	m := filtered(b, "hq")
 	ctx, hq, to := b.Context(), m.API("hq"), m.User("hq", 0).Address

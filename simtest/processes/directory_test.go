@@ -23,7 +23,7 @@ import (
 	"posthouse/mesh/directory/slapdtest"
 )
 
-// typed runs a command at an office with what is typed, and wants it to succeed.
+// typed runs a command at an office with the given standard input, and requires it to succeed.
 func (m *Mesh) typed(office, input string, args ...string) string {
 	m.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
@@ -38,7 +38,7 @@ func (m *Mesh) typed(office, input string, args ...string) string {
 	return out.String()
 }
 
-// logsIn logs in by IMAP at an office.
+// logsIn logs in over IMAP at an office.
 func (m *Mesh) logsIn(name, password, office string) error {
 	n := m.Node(office)
 	c, err := imapclient.DialTLS(net.JoinHostPort(n.Address, strconv.Itoa(n.Ports.IMAPS)), &imapclient.Options{TLSConfig: m.TLS(n.Address)})
@@ -49,7 +49,7 @@ func (m *Mesh) logsIn(name, password, office string) error {
 	return c.Login(name, password).Wait()
 }
 
-// sync compares with the directory and returns the report.
+// sync runs a directory sync and returns the report.
 func (m *Mesh) sync(office string, args ...string) (r apitypes.DirectoryReport) {
 	m.tb.Helper()
 	out := m.typed(office, "", append([]string{"directory", "sync", "--json"}, args...)...)
@@ -72,7 +72,7 @@ func (m *Mesh) addDirectory(s *slapdtest.Slapd, office, password string, args ..
 		append([]string{"directory", "add", "--url", s.URL, "--ca", ca, "--base", slapdtest.Base, "--bind", slapdtest.Reader}, args...)...)
 }
 
-func TestPartPeopleOfADirectoryWorkAtAllOffices(t *testing.T) {
+func TestPartDirectoryUsersWorkAtAllOffices(t *testing.T) {
 	t.Parallel()
 	s := slapdtest.Start(t, slapdtest.RFC2307("Plzen", 200))
 	m := Up(t, "hq", "plzen")
@@ -109,7 +109,7 @@ func TestPartPeopleOfADirectoryWorkAtAllOffices(t *testing.T) {
 			}
 		}
 	}
-	// Mail to a group of the directory, sent at a foreign office.
+	// Mail to a directory group, sent at another office.
 	from, err := m.Submit(person(1), "hq")
 	if err != nil {
 		t.Fatal(err)
@@ -200,7 +200,7 @@ func TestPartPeopleOfADirectoryWorkAtAllOffices(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Stop()
-		m.Kill("plzen") // what it remembers in memory goes
+		m.Kill("plzen") // clear its in-memory cache
 		m.Start("plzen")
 		m.WaitFor("the log-in of who is known", time.Minute,
 			func() bool { return m.logsIn("u9@company.test", slapdtest.Password(9), "plzen") == nil })
@@ -226,7 +226,7 @@ func TestPartPeopleOfADirectoryWorkAtAllOffices(t *testing.T) {
 	})
 }
 
-func TestPartPeopleOfADeletedDirectoryGetNewPasswords(t *testing.T) {
+func TestPartUsersOfDeletedDirectoryGetNewPasswords(t *testing.T) {
 	t.Parallel()
 	s := slapdtest.Start(t, slapdtest.RFC2307("Plzen", 3))
 	m := Up(t, "hq")
@@ -266,8 +266,8 @@ func TestPartPeopleOfADeletedDirectoryGetNewPasswords(t *testing.T) {
 	}
 }
 
-// Two servers have the same people; the second one, which plzen asks, does not hear of changes.
-func TestPartADirectoryServerThatIsBehind(t *testing.T) {
+// Two servers have the same users. The second one, which plzen queries, receives no changes.
+func TestPartLaggingDirectoryServer(t *testing.T) {
 	t.Parallel()
 	const enabled, disabled = "userAccountControl: 512\nuserPassword: ", "userAccountControl: 514\nmsExchRecipientTypeDetails: "
 	tree := strings.NewReplacer(enabled+slapdtest.Password(0), disabled+"16", enabled+slapdtest.Password(1), disabled+"4").
@@ -325,8 +325,8 @@ func TestPartADirectoryServerThatIsBehind(t *testing.T) {
 	}
 }
 
-// The fourth office is a plain member, which cannot read the reader's password.
-func TestPartPeopleOfActiveDirectoryDoWhatOthersDo(t *testing.T) {
+// The fourth office is a plain member, which cannot read the bind account's password.
+func TestPartActiveDirectoryUsersWorkLikeLocalUsers(t *testing.T) {
 	t.Parallel()
 	s := slapdtest.Start(t, slapdtest.ActiveDirectory("Sales", 200))
 	m := Up(t, "hq", "plzen", "praha", "brno")
@@ -363,7 +363,7 @@ func TestPartPeopleOfActiveDirectoryDoWhatOthersDo(t *testing.T) {
 		return err == nil && strings.Contains(out, "busy")
 	})
 
-	// What the directory decides is not changed here.
+	// Fields that the directory controls cannot be changed locally.
 	for _, args := range [][]string{{"user", "set", "first.3", "--name", "Somebody"}, {"user", "delete", "first.3", "--yes"},
 		{"group", "remove-member", "sales", "first.3"}, {"group", "delete", "sales", "--yes"}} {
 		if out, err := m.Command(append(args, "--socket", m.Node("hq").ControlSocket)...); err == nil ||

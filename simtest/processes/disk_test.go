@@ -13,25 +13,22 @@ import (
 	"time"
 )
 
-// disk is a small ext4 disk that can lose its power. Its image lies on a file
-// system of its own, which is frozen at the cut: from that instant nothing
-// reaches the image any more, also not what the kernel had begun to write. And
-// it is mounted so that nothing that was not synced reaches the image by itself
-// before: no timed commit, no timed writeback, no ordering of data before
-// metadata, no flush by renaming.
+// disk is a small ext4 disk that can lose power. Its image is on a separate file system, which is frozen at the cut, so
+// from that instant nothing reaches the image, not even writes that the kernel has begun. It is mounted so that
+// unsynced data does not reach the image earlier either: no timed commit, no timed writeback, no ordering of data
+// before metadata, and no flush on rename.
 type disk struct {
 	t     *testing.T
 	dir   string // where it is mounted
 	outer string // mount point of the file system that holds the image
-	spare string // a folder outside of it
+	spare string // a directory outside that file system
 	image string
 	n     int
 }
 
 const diskSize = 512 << 20 // bytes
 
-// newDisk makes a disk, mounts it at dir and takes it away with the test. Only
-// root can.
+// newDisk creates a disk, mounts it at dir and removes it when the test ends. It requires root.
 func newDisk(t *testing.T, dir string) *disk {
 	t.Helper()
 	holdWriteback(t)
@@ -41,7 +38,7 @@ func newDisk(t *testing.T, dir string) *disk {
 	}
 	d := &disk{t: t, dir: dir, spare: spare, outer: filepath.Join(spare, "outer")}
 	t.Cleanup(func() {
-		exec.Command("fsfreeze", "-u", d.outer).Run() // in case the test ended in a cut
+		exec.Command("fsfreeze", "-u", d.outer).Run() // in case the test ended during a cut
 		d.unmount(d.dir)
 		d.unmount(d.outer)
 		os.RemoveAll(spare)
@@ -60,7 +57,7 @@ func newDisk(t *testing.T, dir string) *disk {
 	return d
 }
 
-// memoryFolder is where images lie: in memory if there is such a folder.
+// memoryFolder returns the directory for images, in memory if possible.
 func memoryFolder() string {
 	if fi, err := os.Stat("/dev/shm"); err == nil && fi.IsDir() {
 		return "/dev/shm"
@@ -81,8 +78,7 @@ func makeFS(t *testing.T, image string, size int64) {
 	run(t, "mkfs.ext4", "-q", "-m", "0", image)
 }
 
-// holdWriteback keeps the kernel from writing back by the clock until the test
-// ends.
+// holdWriteback disables the kernel's timed writeback until the test ends.
 func holdWriteback(t *testing.T) {
 	t.Helper()
 	for name, value := range map[string]string{"dirty_writeback_centisecs": "0", "dirty_expire_centisecs": "360000"} {
@@ -114,9 +110,8 @@ func (d *disk) unmount(dir string) {
 	d.t.Errorf("%s cannot be unmounted", dir)
 }
 
-// cut takes the power away: what the image holds at this instant is all that
-// there is afterwards. It calls kill, which has to end whoever uses the disk,
-// but may not wait for it: it may hang in the disk until cut has the copy.
+// cut simulates a power cut: only what the image holds at this instant survives. It calls kill, which must kill the
+// disk's users without waiting for them, because they may block on the disk until cut has copied the image.
 func (d *disk) cut(kill func(), gone func() bool) {
 	d.t.Helper()
 	run(d.t, "fsfreeze", "-f", d.outer)
@@ -142,7 +137,7 @@ func (d *disk) cut(kill func(), gone func() bool) {
 	d.mount()
 }
 
-// free is how many bytes are left.
+// free returns the number of free bytes.
 func (d *disk) free(t *testing.T) int64 {
 	t.Helper()
 	var s syscall.Statfs_t
@@ -152,9 +147,8 @@ func (d *disk) free(t *testing.T) int64 {
 	return int64(s.Bavail) * s.Bsize
 }
 
-// fill has another process write until the disk is full, and returns how to
-// give the space back. What it writes lies in a file of that name. ext4 gives
-// freed blocks back with its next commit: it is full when nothing came after one.
+// fill has another process write to the named file until the disk is full, and returns a function that frees the space.
+// ext4 releases freed blocks at its next commit, so the disk counts as full only when a commit frees nothing.
 func (d *disk) fill(name string) (release func()) {
 	d.t.Helper()
 	file := filepath.Join(d.dir, name)
@@ -195,13 +189,13 @@ func canMountDisks(t *testing.T) bool {
 	return namespaced(t)
 }
 
-// running reports whether a process lives; one that hangs in a frozen disk does.
+// running reports whether a process is alive, which includes being blocked on a frozen disk.
 func running(pid int) bool {
 	args, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	return err == nil && len(args) > 0
 }
 
-// onDisk moves an office's data folder to a disk of its own.
+// onDisk moves an office's data directory to a disk of its own.
 func (m *Mesh) onDisk(t *testing.T, office string) *disk {
 	t.Helper()
 	m.Kill(office)
@@ -210,7 +204,7 @@ func (m *Mesh) onDisk(t *testing.T, office string) *disk {
 		t.Fatal(err)
 	}
 	d := newDisk(t, data)
-	t.Cleanup(func() { m.Command("demo", "kill", "--dir", m.Dir, office) }) // before the disk goes
+	t.Cleanup(func() { m.Command("demo", "kill", "--dir", m.Dir, office) }) // before the disk is removed
 	run(t, "cp", "-a", data+".was/.", data)
 	if err := os.RemoveAll(data + ".was"); err != nil {
 		t.Fatal(err)

@@ -26,8 +26,8 @@ func code(err error) int {
 	return 0
 }
 
-// sizeOf is how long the k-th body is: up to 160 KiB, and each tenth so long that
-// it goes through a file of its own before anybody knows whether it is taken.
+// sizeOf returns the size of the kth body: up to 160 KiB, except that every tenth is large enough to be spooled to a
+// file before it is accepted.
 func sizeOf(k int) int {
 	if k%10 == 9 {
 		return 400 << 10
@@ -48,7 +48,7 @@ func try(m *Mesh, l *Ledger, office, to string, size int) error {
 	return err
 }
 
-func TestPartAFullDiskRefusesMailAndHealsByItself(t *testing.T) {
+func TestPartFullDiskDefersMailAndRecovers(t *testing.T) {
 	if !canMountDisks(t) {
 		return
 	}
@@ -65,7 +65,7 @@ func TestPartAFullDiskRefusesMailAndHealsByItself(t *testing.T) {
 		}
 	}
 
-	// Mail goes on while somebody else fills the disk: 250 or 452, nothing else.
+	// Mail keeps arriving while another process fills the disk. The only allowed replies are 250 and 452.
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	var mu sync.Mutex
@@ -91,7 +91,7 @@ func TestPartAFullDiskRefusesMailAndHealsByItself(t *testing.T) {
 			}
 		})
 	}
-	// At the other office mail for hq is taken all the time; it waits there.
+	// The other office keeps accepting mail for hq, and queues it.
 	s, err := m.Submit(there, "plzen")
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestPartAFullDiskRefusesMailAndHealsByItself(t *testing.T) {
 		}
 	}
 	relayed(20)
-	// Once for long, then again and again.
+	// One long period, then repeated short ones.
 	holds := []time.Duration{time.Duration(Count(3, 60)) * time.Second}
 	for range Count(0, 9) {
 		holds = append(holds, 2*time.Second)
@@ -135,7 +135,7 @@ func TestPartAFullDiskRefusesMailAndHealsByItself(t *testing.T) {
 	}
 	close(stop)
 	wg.Wait()
-	// What the other office was refused comes when hq says that it has room.
+	// The mail that hq deferred arrives when hq announces that it has space.
 	after := settle(t, m, l, 20*time.Second)
 	checkBodies(t, m, l)
 	if now := m.Node("hq").PID; now != pid || !running(pid) {
@@ -160,8 +160,8 @@ func TestPartAFullDiskRefusesMailAndHealsByItself(t *testing.T) {
 }
 
 func startOnAFullDisk(t *testing.T, m *Mesh, d *disk, l *Ledger, to demo.User) {
-	// The first time it has its ballast to give up, and so lets people read. The
-	// ballast comes back with a write after the disk was full.
+	// The first time, the node can delete its ballast, so users can still read. The ballast is recreated by a write
+	// after the disk was full.
 	ballast := filepath.Join(m.Node("hq").DataDir, "view", "ballast")
 	m.WaitFor("the ballast is there again", 30*time.Second, func() bool {
 		f, err := os.Stat(ballast)
@@ -177,9 +177,8 @@ func startOnAFullDisk(t *testing.T, m *Mesh, d *disk, l *Ledger, to demo.User) {
 	if there, err := m.Messages(to); err != nil || len(there) < 20 {
 		t.Errorf("%d messages can be read on a full disk, %v", len(there), err)
 	}
-	// Then there is nothing left: it waits, or starts and takes nothing; it says
-	// so either way. Unless it finds something of its own to drop: a view that was
-	// set aside.
+	// Then there is nothing left to free, unless it finds a view that was set aside. It waits, or starts and accepts no
+	// mail, and reports that either way.
 	m.Kill("hq")
 	releases = append(releases, d.fill("filler-2"))
 	started := make(chan error, 1)
@@ -210,16 +209,15 @@ func startOnAFullDisk(t *testing.T, m *Mesh, d *disk, l *Ledger, to demo.User) {
 	checkBodies(t, m, l)
 }
 
-// Mail has filled the disk, and other programs the rest of it. Nobody but the people
-// whose mail it is can do anything about that.
-func TestPartOnAFullDiskPeopleDeleteMailAndNewMailIsTakenAgain(t *testing.T) {
+// Mail has filled most of the disk, and other programs the rest. Only the mail's owners can free space.
+func TestPartDeletingMailOnFullDiskFreesSpace(t *testing.T) {
 	if !canMountDisks(t) {
 		return
 	}
 	m := Up(t, "hq", "plzen")
 	d := m.onDisk(t, "hq")
 	m.Kill("plzen")
-	for range 2 { // they wait
+	for range 2 { // these stay queued
 		if err := try(m, NewLedger(), "hq", m.User("plzen", 0).Address, 100<<10); err != nil {
 			t.Fatal(err)
 		}
@@ -227,7 +225,7 @@ func TestPartOnAFullDiskPeopleDeleteMailAndNewMailIsTakenAgain(t *testing.T) {
 	keeps, deletes := NewLedger(), NewLedger()
 	keeper, deleter := m.User("hq", 0), m.User("hq", 1)
 	k := 0
-	for answer := 0; answer != 452; k++ { // each fifth message stays
+	for answer := 0; answer != 452; k++ { // every fifth message is kept
 		l, to := deletes, deleter
 		if k%5 == 0 {
 			l, to = keeps, keeper
@@ -271,7 +269,7 @@ func TestPartOnAFullDiskPeopleDeleteMailAndNewMailIsTakenAgain(t *testing.T) {
 	}
 	defer box.Close()
 	all := imap.SeqSet{{Start: 1}}
-	// Most programs move to the trash first, and empty that.
+	// Most clients move messages to Trash first, and then empty it.
 	if _, err := box.Move(all, "Trash").Wait(); err != nil {
 		t.Fatalf("move to the trash on a full disk: %v", err)
 	}
@@ -290,11 +288,11 @@ func TestPartOnAFullDiskPeopleDeleteMailAndNewMailIsTakenAgain(t *testing.T) {
 	room := time.Since(began)
 	settle(t, m, keeps, 20*time.Second)
 	checkBodies(t, m, keeps)
-	m.Kill("hq") // what was deleted does not come back, and nothing else went with it
+	m.Kill("hq") // deleted mail must not return, and nothing else may be lost
 	m.Start("hq")
 	settle(t, m, keeps, 20*time.Second)
 	checkBodies(t, m, keeps)
-	// The last messages before the disk was full may have waited for room.
+	// The last messages before the disk was full may have been queued for space.
 	there, err := m.Inbox(deleter)
 	if err != nil || slices.ContainsFunc(there, func(id string) bool { return slices.Contains(gone, id) }) {
 		t.Errorf("deleted messages are there again, %v", err)

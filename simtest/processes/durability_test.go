@@ -30,14 +30,14 @@ type Folder struct {
 	Messages []Message
 }
 
-// office is all that must not change when an index is made anew.
+// office is the state that must not change when an index is rebuilt.
 type office struct {
-	Folders map[string][]Folder // by person
+	Folders map[string][]Folder // by user
 	Queue   []string
 	Outside []string
 }
 
-// see reads everything at an office that people and peers can see.
+// see reads everything at an office that users and peers can observe.
 func see(t *testing.T, m *Mesh, name string) office {
 	t.Helper()
 	out := office{Folders: map[string][]Folder{}, Outside: m.OutsideMail()}
@@ -58,7 +58,7 @@ func see(t *testing.T, m *Mesh, name string) office {
 	return out
 }
 
-// waiting lists what waits at an office.
+// waiting lists an office's queued mail.
 func waiting(m *Mesh, name string) (out []string, err error) {
 	es, err := api.Queue.Call(context.Background(), m.API(name))
 	if err != nil {
@@ -71,11 +71,11 @@ func waiting(m *Mesh, name string) (out []string, err error) {
 		}
 		out = append(out, fmt.Sprintf("%s from %s, %d bytes: %v", e.ID, e.From, e.Size, rcpts))
 	}
-	slices.Sort(out) // they are listed as they will be tried
+	slices.Sort(out) // the queue lists them in retry order
 	return out, nil
 }
 
-// folders reads all of a person's folders whole.
+// folders reads all of a user's folders in full.
 func folders(m *Mesh, u demo.User) ([]Folder, error) {
 	c, _, err := m.folder(u, "INBOX")
 	if err != nil {
@@ -105,7 +105,7 @@ func folders(m *Mesh, u demo.User) ([]Folder, error) {
 	return out, nil
 }
 
-// work has a person read, flag, file, copy and expunge.
+// work has a user read, flag, move, copy and expunge messages.
 func work(t *testing.T, m *Mesh, u demo.User) {
 	t.Helper()
 	c, box, err := m.folder(u, "INBOX")
@@ -151,9 +151,8 @@ func serve(t *testing.T, m *Mesh, office string) *exec.Cmd {
 	return c
 }
 
-// sendWork fills hq: mail that was delivered and worked on, mail that left, and
-// mail that waits: for plzen, which is down afterwards, if there is one, else for
-// the outside, which is.
+// sendWork fills hq with delivered and modified mail, sent mail and queued mail. The queued mail is for plzen, which is
+// down afterward, or for an unreachable external server if there is no plzen.
 func sendWork(t *testing.T, m *Mesh) *Ledger {
 	t.Helper()
 	l := NewLedger()
@@ -195,7 +194,7 @@ func sendWork(t *testing.T, m *Mesh) *Ledger {
 	return l
 }
 
-func TestIntegrationTheIndexIsMadeAnewFromTheLog(t *testing.T) {
+func TestIntegrationIndexIsRebuiltFromLog(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	l := sendWork(t, m)
@@ -293,7 +292,7 @@ func TestIntegrationTheIndexIsMadeAnewFromTheLog(t *testing.T) {
 		m.Start("hq")
 		same(t)
 	})
-	// What waited leaves, once.
+	// The queued mail leaves exactly once.
 	m.Start("plzen")
 	far := m.User("plzen", 0)
 	m.WaitFor("the mail for plzen is there", 30*time.Second, func() bool {

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// farAway has everything that offices say to each other take its time, one way. It needs a network
-// of its own. Not every kernel can delay packets: these pass through this program.
+// farAway adds a one-way delay to all traffic between offices. It needs a private network namespace. Not every kernel
+// can delay packets, so they pass through this process.
 func farAway(t *testing.T, delay time.Duration, addresses ...string) {
 	t.Helper()
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)

@@ -23,14 +23,13 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// Two harmless texts that every filter knows, in halves so that this file itself is
-// none of them.
+// The harmless spam and virus test strings, split so that this file does not trigger a filter.
 const (
 	gtube = "XJS*C4JDBQADN1.NSBN3*2IDNEN*" + "GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X"
 	eicar = `X5O!P%@AP[4\PZX54(P^)7CC)7}$` + "EICAR-STANDARD-ANTIVIRUS-TEST-FILE!$H+H*"
 )
 
-// inFolder returns how many messages a person has in a folder.
+// inFolder returns how many messages a user has in a folder.
 func (m *Mesh) inFolder(u demo.User, name string) int {
 	m.tb.Helper()
 	n := m.Node(u.Home)
@@ -49,7 +48,7 @@ func (m *Mesh) inFolder(u demo.User, name string) int {
 	return int(box.NumMessages)
 }
 
-// stranger opens a session of a host that has no name and greets as localhost does.
+// stranger opens a session as a host without a DNS name that greets as localhost.
 func (m *Mesh) stranger(office string) *Sender {
 	m.tb.Helper()
 	n := m.Node(office)
@@ -69,7 +68,7 @@ func (m *Mesh) stranger(office string) *Sender {
 	return &Sender{c, conn, "zora@example.net"}
 }
 
-// learnt returns how many messages rspamd has learnt from.
+// learnt returns how many messages rspamd has been trained on.
 func (m *Mesh) learnt(symbol string) (n int) {
 	m.tb.Helper()
 	host, _, _ := net.SplitHostPort(m.State().Filter.RspamdAddr)
@@ -95,7 +94,7 @@ func (m *Mesh) learnt(symbol string) (n int) {
 	return n
 }
 
-// filtered is a demo mesh that has its mail checked.
+// filtered starts a demo mesh with mail filtering on.
 func filtered(t testing.TB, offices ...string) *Mesh {
 	t.Helper()
 	for _, p := range []string{"rspamd", "clamd"} {
@@ -106,18 +105,18 @@ func filtered(t testing.TB, offices ...string) *Mesh {
 	return up(t, offices, "--filter")
 }
 
-// letter is a message with a body that begins with its own header fields.
+// letter returns a message. body must begin with its own MIME header fields.
 func letter(from, to, subject, body string) string {
 	return fmt.Sprintf("From: Zora <%s>\r\nTo: <%s>\r\nSubject: %s\r\nDate: %s\r\nMessage-ID: <%s@example.net>\r\nMIME-Version: 1.0\r\n%s\r\n",
 		from, to, subject, time.Now().Format(time.RFC1123Z), NewID(), body)
 }
 
-// virus is such a body, with the harmless one attached.
+// virus is a body for letter with the harmless test virus attached.
 var virus = "Content-Type: application/octet-stream; name=a.bin\r\nContent-Disposition: attachment; " +
 	"filename=a.bin\r\nContent-Transfer-Encoding: base64\r\n\r\n" +
 	base64.StdEncoding.EncodeToString([]byte(eicar))
 
-func TestPartRspamdAndClamAVDecideWhereMailEnters(t *testing.T) {
+func TestPartRspamdAndClamAVCheckMailAtEntry(t *testing.T) {
 	t.Parallel()
 	m := filtered(t, "hq", "plzen")
 	if out, err := m.Command("filter", "status", "--socket", m.Node("hq").ControlSocket); err != nil || !strings.Contains(out, ": works\n") {
@@ -224,7 +223,7 @@ func TestPartRspamdAndClamAVDecideWhereMailEnters(t *testing.T) {
 		w.say(line + "\r\n")
 		w.untagged(line[:1])
 	}
-	m.WaitFor("rspamd has learnt", 10*time.Second, func() bool { return m.learnt("BAYES_HAM") > 0 }) // both offices tell the same one
+	m.WaitFor("rspamd has learnt", 10*time.Second, func() bool { return m.learnt("BAYES_HAM") > 0 }) // both offices train the same rspamd
 
 	colleague, err := m.Submit(m.User("hq", 0), "hq")
 	if err != nil {
@@ -256,7 +255,7 @@ func TestPartRspamdAndClamAVDecideWhereMailEnters(t *testing.T) {
 	m.newest("plzen", 0, "doubtful") // waits for it
 	trace("doubtful", "released")
 
-	// An office does not leave with what it has in quarantine.
+	// An office cannot leave the mesh while it has quarantined mail.
 	if err := s.SendText("", text("zora@example.net", "more", plain+gtube), to.Address); err != nil {
 		t.Fatal(err)
 	}
@@ -274,8 +273,8 @@ func TestPartRspamdAndClamAVDecideWhereMailEnters(t *testing.T) {
 		t.Errorf("still in quarantine: %+v %v", left, err)
 	}
 
-	// ClamAV has no room for what it looks at: it answers with an error, of which rspamd says
-	// nothing. Any change of the settings has it tried at once.
+	// Without its temporary directory, ClamAV returns an error that rspamd does not report. Any change of the settings
+	// triggers an immediate check.
 	room := filepath.Join(m.State().Filter.Dir, "temporary")
 	for _, x := range []struct{ from, to, code string }{{room, room + ".away", "451"}, {room + ".away", room, "550"}} {
 		if err := os.Rename(x.from, x.to); err != nil {
@@ -294,7 +293,7 @@ func TestPartRspamdAndClamAVDecideWhereMailEnters(t *testing.T) {
 	p := open("plzen")
 	refused("EICAR at the office that is left", p.SendText("", text("zora@example.net", "virus", virus), to.Address), "a virus")
 
-	// Without ClamAV nothing is let in that it has to see.
+	// Without ClamAV, no mail that needs a virus scan is accepted.
 	if err := syscall.Kill(m.State().Filter.ClamdPID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -305,7 +304,7 @@ func TestPartRspamdAndClamAVDecideWhereMailEnters(t *testing.T) {
 		t.Errorf("the status says %q, %v", st.Health.Summary, err)
 	}
 
-	// Without rspamd, its own process group, mail waits at its sender, and the status says why.
+	// Without rspamd, which is its own process group, mail waits at its sender and the status explains why.
 	if err := syscall.Kill(-m.State().Filter.RspamdPID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
