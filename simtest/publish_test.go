@@ -17,15 +17,14 @@ func (o *Office) publishes(name, data string) {
 	}
 }
 
-// published is what an office knows under a name of another, "" for nothing, and how old
-// that is.
+// published returns an office's copy of another's piece, or "" if it has none, and the copy's age.
 func (o *Office) published(by mesh.NodeID, name string) (string, time.Duration) {
 	p := o.process().node.Publisher()
 	x, _ := p.Get(by, name)
 	return string(x.Data), o.now().Sub(p.AsOf(by)).Round(time.Second)
 }
 
-func TestWhatAnOfficePublishesIsAnsweredEverywhere(t *testing.T) {
+func TestPublicationIsReadableAtEveryOffice(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		hq, plzen, praha := w.Office("hq"), w.Office("plzen"), w.Office("praha")
 		const anna = "busy/anna"

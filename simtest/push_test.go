@@ -49,7 +49,7 @@ func newPhone(t *testing.T) *phone {
 	return &phone{key: key, auth: []byte("sixteen letters!"), says: http.StatusCreated}
 }
 
-// RoundTrip implements http.RoundTripper: it is the Internet with the phone's push service.
+// RoundTrip implements http.RoundTripper by acting as the phone's push service.
 func (p *phone) RoundTrip(r *http.Request) (*http.Response, error) {
 	b, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -76,7 +76,7 @@ func (p *phone) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w, nil
 }
 
-// decrypt opens what was sent to the phone (RFC 8291 section 3.4, RFC 8188 section 2).
+// decrypt decrypts a push message (RFC 8291 section 3.4, RFC 8188 section 2).
 func (p *phone) decrypt(b []byte) ([]byte, error) {
 	if len(b) < 86 || b[20] != 65 {
 		return nil, fmt.Errorf("%d bytes are no message", len(b))
@@ -118,7 +118,7 @@ func (p *phone) answers(code int) {
 	p.says = code
 }
 
-// heard returns what has rung since the last call.
+// heard returns the notifications since the last call.
 func (p *phone) heard() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -133,7 +133,7 @@ func (p *phone) tried() int {
 	return len(p.urls)
 }
 
-// opensPages has an office answer browsers from now on.
+// opensPages turns on an office's web listener.
 func (o *Office) opensPages() {
 	o.w.tb.Helper()
 	o.Stop()
@@ -148,7 +148,7 @@ func (o *Office) opensPages() {
 	})
 }
 
-// browse asks an office for a page of a person, or sends a form if there is one.
+// browse requests a page at an office as a user, or posts form if it is not nil.
 func (o *Office) browse(person, path string, form url.Values) (code int, text string) {
 	o.w.tb.Helper()
 	method := http.MethodGet
@@ -179,8 +179,8 @@ func (o *Office) browse(person, path string, form url.Values) (code int, text st
 	return w.StatusCode, string(b)
 }
 
-// TestAPhoneRingsWhereverTheMailboxIs has somebody of praha, which never leads and has no key.
-func TestAPhoneRingsWhereverTheMailboxIs(t *testing.T) {
+// The user is hosted at praha, which is branch-only and has no push key.
+func TestPushFollowsMailbox(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		hq, praha, p := w.Office("hq"), w.Office("praha"), newPhone(t)
 		w.mu.Lock()
@@ -231,7 +231,7 @@ func TestAPhoneRingsWhereverTheMailboxIs(t *testing.T) {
 		w.mail("hq", who, "first", 1)
 		rings("a mail", "somebody@example.net: first 0")
 		opens(praha, "<h1>first 0</h1>")
-		p.answers(http.StatusServiceUnavailable) // it asks for patience
+		p.answers(http.StatusServiceUnavailable) // a temporary failure
 		w.mail("hq", who, "more", 3)
 		w.Until("the push service was asked", time.Minute, func() bool { return p.tried() > 2 })
 		time.Sleep(5 * time.Minute)
@@ -256,7 +256,7 @@ func TestAPhoneRingsWhereverTheMailboxIs(t *testing.T) {
 		w.mail("hq", who, "moved", 1)
 		rings("a mail at another home", "somebody@example.net: moved 0")
 
-		p.answers(http.StatusGone) // the browser has ended it
+		p.answers(http.StatusGone) // the browser has ended the subscription
 		w.mail("hq", who, "gone", 1)
 		w.Until("the phone is forgotten", 5*time.Minute, func() bool {
 			_, text := praha.browse(who, page, nil)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestASeedIsAlwaysTheSamePlan(t *testing.T) {
+func TestSeedAlwaysGivesSamePlan(t *testing.T) {
 	for seed := range uint64(50) {
 		a, b := RandomPlan(seed, 0, 5*time.Minute).String(), RandomPlan(seed, 0, 5*time.Minute).String()
 		if a != b {

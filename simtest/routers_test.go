@@ -11,8 +11,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// behindRouters is a company as most are: the head office can be reached from outside, its
-// branches are behind routers that let only answers in and choose their ports.
+// behindRouters runs f in a typical company: the head office is reachable from the Internet, and the branches are
+// behind NAT routers that admit only replies and choose their own ports.
 func behindRouters(t *testing.T, f func(t *testing.T, w *World)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -28,12 +28,12 @@ func behindRouters(t *testing.T, f func(t *testing.T, w *World)) {
 	})
 }
 
-// QUIC moves the control connection at once, so that all looks well. What is dialled later has
-// to go to the new address too.
-func TestMailGoesToABranchWhoseRouterHasAnotherAddress(t *testing.T) {
+// QUIC migrates the control connection immediately, so all looks well. Connections that are dialed later must use the
+// new address too.
+func TestMailReachesBranchAfterAddressChange(t *testing.T) {
 	behindRouters(t, func(t *testing.T, w *World) {
 		w.Office("plzen").Stop()
-		w.Behind("plzen", "198.51.100.10:50010", false) // nobody knows it: plzen has to dial
+		w.Behind("plzen", "198.51.100.10:50010", false) // no office knows this address, so plzen must dial
 		w.Office("plzen").Start()
 		w.Until("plzen is back", 30*time.Second, w.whole)
 		for i, outer := range []string{"198.51.100.11:50011", "198.51.100.11:50012"} {
@@ -49,8 +49,8 @@ func TestMailGoesToABranchWhoseRouterHasAnotherAddress(t *testing.T) {
 	})
 }
 
-// Only the head office sees which outer ports the branches have: it tells each the other's, and
-// both open their routers to each other. Without that they talk by way of the head office for ever.
+// Only the head office sees the branches' public ports. It tells each branch the other's, and both punch holes in their
+// routers. Otherwise they would always relay through the head office.
 func TestBranchesMeetAtPortsThatOnlyTheHeadOfficeSees(t *testing.T) {
 	behindRouters(t, func(t *testing.T, w *World) {
 		plzen, praha := w.Office("plzen"), w.Office("praha")
@@ -78,7 +78,7 @@ func TestBranchesMeetAtPortsThatOnlyTheHeadOfficeSees(t *testing.T) {
 	})
 }
 
-// The branches' routers let nobody in, so each branch has to find the head office: by its name.
+// The branches' routers admit no incoming connections, so each branch must find the head office by name.
 func TestMailFlowsAgainWhenTheHeadOfficeHasAnotherAddress(t *testing.T) {
 	behindRouters(t, func(t *testing.T, w *World) {
 		for _, outer := range []string{"203.0.113.2:44337", "203.0.113.3:44337"} {
@@ -97,9 +97,9 @@ func TestMailFlowsAgainWhenTheHeadOfficeHasAnotherAddress(t *testing.T) {
 	})
 }
 
-// Without the DNS a person types the new address at a branch. The head office cannot call the
-// branch, whose router has another port by now.
-func TestABranchRemembersWhereItsJoinWasAnswered(t *testing.T) {
+// Without DNS, an administrator enters the new address at a branch. The head office cannot dial the branch, whose
+// router now uses another port.
+func TestBranchRemembersJoinAddress(t *testing.T) {
 	behindRouters(t, func(t *testing.T, w *World) {
 		plzen := w.Office("plzen")
 		w.noDNS.Store(true)
@@ -120,8 +120,8 @@ func TestABranchRemembersWhereItsJoinWasAnswered(t *testing.T) {
 	})
 }
 
-// Each office has another one try whether it answers from outside. Others are led to those that do.
-func TestOfficesBehindRoutersAreNoWayIn(t *testing.T) {
+// Each office has another one test whether it is reachable from outside. Only reachable offices are advertised.
+func TestOfficesBehindRoutersAreNotAdvertised(t *testing.T) {
 	behindRouters(t, func(t *testing.T, w *World) {
 		records := func() (mail, mx, join []string, all string) {
 			rs, err := api.DomainDNS.Call(Ctx(), w.Office("praha").API(), apitypes.DNSRequest{})
@@ -144,7 +144,7 @@ func TestOfficesBehindRoutersAreNoWayIn(t *testing.T) {
 		if _, mx, join, all := records(); len(mx) != 3 || len(join) != 3 {
 			t.Fatalf("an office is left out before anybody has tried it:\n%s", all)
 		}
-		// Only who reaches mail servers outside can say that the port of one does not answer.
+		// Only an office that can reach external mail servers can tell that another office's SMTP port is unreachable.
 		w.Send(1).By("hq").To("keep@" + outsideDomain)
 		took := w.Until("both branches are left out", 2*time.Hour, func() bool {
 			mail, mx, join, _ := records()
@@ -170,13 +170,13 @@ func TestOfficesBehindRoutersAreNoWayIn(t *testing.T) {
 				return !slices.ContainsFunc(w.Offices, func(o *Office) bool { return o.condition("mesh.hub") != want })
 			}
 		}
-		w.Cut("plzen").From("praha") // as routers do that choose another port for each destination
+		w.Cut("plzen").From("praha") // as with routers that choose another port for each destination
 		took = w.Until("all say that hq alone connects the others", 2*time.Hour, everywhere(hub))
 		t.Logf("it is said %v later; next: %s", took, w.Office("hq").says("mesh.hub").NextStep)
 		if text := w.Office("plzen").condition("line.indirect") + w.Office("plzen").condition("line.cut"); text != "" {
 			t.Errorf("plzen says it twice: %s", text)
 		}
-		w.Office("plzen").Stop() // an update does not make it come and go
+		w.Office("plzen").Stop() // a restart must not make the alert flap
 		w.Office("plzen").Start()
 		for range 12 {
 			time.Sleep(10 * time.Second)
@@ -192,7 +192,7 @@ func TestOfficesBehindRoutersAreNoWayIn(t *testing.T) {
 		})
 		t.Logf("plzen is a way in after %v", took)
 		w.Until("nobody says so any more", time.Minute, everywhere(""))
-		yes := true // an administrator knows better
+		yes := true // an administrator overrides the result
 		if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "praha", MX: &yes}); err != nil {
 			t.Fatal(err)
 		}

@@ -19,9 +19,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// plainOne runs a story of two candidates and one office, praha, that never was
-// one: it joined with a token for plain members. Its election keeps its files on
-// the real disk.
+// plainOne runs a scenario with two candidates and praha, which joined as a plain member and never was a candidate. Its
+// election stores its files on the real disk.
 func plainOne(t *testing.T, f func(t *testing.T, w *World)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -49,8 +48,7 @@ func plainOne(t *testing.T, f func(t *testing.T, w *World)) {
 	})
 }
 
-// submits logs in at an office's submission port; "" when that worked, else what
-// the office said.
+// submits logs in at an office's submission port. It returns "" on success, and otherwise the office's reply.
 func (w *World) submits(office, user, password string) string {
 	c, err := w.smtp(office, 587, user+"@"+Domain, password)
 	if err != nil {
@@ -60,7 +58,7 @@ func (w *World) submits(office, user, password string) string {
 	return ""
 }
 
-// everybody checks that each of the users logs in at each of the offices now.
+// everybody checks that each of the users can log in at each of the offices.
 func (w *World) everybody(t *testing.T, offices, users []string) {
 	t.Helper()
 	for _, o := range offices {
@@ -72,9 +70,8 @@ func (w *World) everybody(t *testing.T, offices, users []string) {
 	}
 }
 
-// The work is the same too, which virtual time does not show: see
-// simtest/processes, rules_test.go.
-func TestANameThatNobodyHasIsAnsweredLikeAWrongPassword(t *testing.T) {
+// The CPU work is equal too, which virtual time cannot show; see rules_test.go in simtest/processes.
+func TestUnknownUserIsAnsweredLikeWrongPassword(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		n := 0
 		for _, office := range []string{"hq", "praha"} { // a candidate and a plain member
@@ -85,7 +82,7 @@ func TestANameThatNobodyHasIsAnsweredLikeAWrongPassword(t *testing.T) {
 				if err == nil {
 					t.Fatalf("%s logged in", user)
 				}
-				_, said, _ = strings.Cut(err.Error(), ": ") // after the command
+				_, said, _ = strings.Cut(err.Error(), ": ") // strip the command
 				return said, time.Since(began).Truncate(100 * time.Millisecond)
 			}
 			want, late := guess(office)
@@ -99,7 +96,7 @@ func TestANameThatNobodyHasIsAnsweredLikeAWrongPassword(t *testing.T) {
 	})
 }
 
-func TestALogInElsewhereIsJudgedByTheHome(t *testing.T) {
+func TestRemoteLoginIsCheckedByHome(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		w.everybody(t, []string{"praha"}, []string{"praha", "plzen"})
 		began := time.Now()
@@ -115,7 +112,7 @@ func TestALogInElsewhereIsJudgedByTheHome(t *testing.T) {
 		began = time.Now()
 		w.Cut("praha").FromAll()
 		time.Sleep(20 * time.Second)
-		// Found right a while ago: it still is. Who never logged in has to wait.
+		// A recently verified password still works. A user who never logged in here must wait.
 		w.everybody(t, []string{"praha"}, []string{"praha", "plzen"})
 		if said := w.submits("praha", "hq", everybodysPassword); !strings.Contains(said, "454 4.7.0") {
 			t.Errorf("nobody to ask: %q", said)
@@ -133,7 +130,7 @@ func TestALogInElsewhereIsJudgedByTheHome(t *testing.T) {
 		w.everybody(t, []string{"praha"}, []string{"praha"})
 		w.HealAll()
 		w.Until("log-ins work again", 10*time.Second, func() bool { return w.submits("praha", "hq", everybodysPassword) == "" })
-		// A changed password holds at once, and the old one is not remembered.
+		// A changed password applies immediately, and the old one is not cached.
 		w.everybody(t, []string{"praha"}, []string{"plzen"})
 		password := "another-password"
 		if _, err := api.ChangeUser.Call(Ctx(), w.Office("hq").API(),
@@ -148,7 +145,7 @@ func TestALogInElsewhereIsJudgedByTheHome(t *testing.T) {
 	})
 }
 
-func TestEverybodyLogsInAtOnceWhenTheCandidatesChange(t *testing.T) {
+func TestLoginsWorkRightAfterCandidatesChange(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		yes, no := true, false
 		offices := w.Names()
@@ -158,7 +155,7 @@ func TestEverybodyLogsInAtOnceWhenTheCandidatesChange(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.Until("all copies are equal", time.Minute, w.Equal)
-			w.Cut("praha").FromAll() // what it needs for its own people it has
+			w.Cut("praha").FromAll() // it has all that it needs for its own users
 			w.everybody(t, []string{"praha"}, []string{"praha"})
 			if *step.Candidate && step.Name == "praha" {
 				w.everybody(t, []string{"praha"}, offices)
@@ -177,7 +174,7 @@ func TestEverybodyLogsInAtOnceWhenTheCandidatesChange(t *testing.T) {
 	})
 }
 
-func TestAPlainMembersDiskHoldsNobodyElsesSecrets(t *testing.T) {
+func TestPlainMembersDiskHoldsNoOtherSecrets(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		password := "changed-password"
 		if _, err := api.ChangeUser.Call(Ctx(), w.Office("hq").API(),
@@ -226,7 +223,7 @@ func TestAPlainMembersDiskHoldsNobodyElsesSecrets(t *testing.T) {
 	})
 }
 
-// authority is the certificate that has signed what an office shows to clients.
+// authority returns the CA certificate that signed the certificate that an office presents to clients.
 func (w *World) authority(t *testing.T, office string) *x509.Certificate {
 	t.Helper()
 	c, err := w.smtp(office, 587, office+"@"+Domain, everybodysPassword)
@@ -250,7 +247,7 @@ func TestAnyCandidateSignsForClientsAndChecksAnAdminsPassword(t *testing.T) {
 		}
 		w.Until("all copies are equal", 10*time.Second,
 			func() bool { return w.Office("hq").Status().StateHash == w.Office("plzen").Status().StateHash })
-		w.Kill("hq") // the founder, for good
+		w.Kill("hq") // the founder, permanently
 		w.Until("another node leads", time.Minute, func() bool { m := w.Office("plzen").Status().Master; return m != "" && m != "hq" })
 		w.join(t, "brno", apitypes.JoinRequest{Target: token.Secret, At: netip.AddrPortFrom(w.Office("plzen").Addr, 44337).String()})
 		w.Until("brno serves", time.Minute, func() bool {
@@ -263,7 +260,7 @@ func TestAnyCandidateSignsForClientsAndChecksAnAdminsPassword(t *testing.T) {
 		if got := w.authority(t, "brno"); !got.Equal(ca) {
 			t.Errorf("brno's certificate is from %s", got.Subject)
 		}
-		// The admin's home is gone too: a candidate judges, a plain member says who does.
+		// The administrator's home is down too. A candidate checks the password, and a plain member names the offices that can.
 		at := func(office string) apitypes.JoinRequest {
 			return apitypes.JoinRequest{Target: w.door(office), Admin: "admin@" + Domain, Password: everybodysPassword,
 				Code: w.Office(office).Status().Code, BranchOnly: true}
@@ -283,7 +280,7 @@ func TestAnyCandidateSignsForClientsAndChecksAnAdminsPassword(t *testing.T) {
 	})
 }
 
-func TestAPlainMemberIsPromotedAndOthersSecretsComeBackWithThem(t *testing.T) {
+func TestSecretsReturnWithCandidatesAfterPlainMemberPromotion(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		praha := w.Office("praha")
 		w.Kill("hq", "plzen")
@@ -301,7 +298,7 @@ func TestAPlainMemberIsPromotedAndOthersSecretsComeBackWithThem(t *testing.T) {
 		}
 		w.everybody(t, []string{"praha"}, []string{"eva"})
 		w.Start("plzen", "hq")
-		// They lead themselves, and follow a plain member only when a person says so.
+		// They have their own master, and follow a plain member only if an administrator confirms.
 		for _, o := range []string{"hq", "plzen"} {
 			w.Until(o+" says that praha claims to lead", time.Minute, func() bool { return w.Office(o).condition("mesh.promoted") != "" })
 			if m := w.Office(o).Status().Master; m == "praha" {

@@ -16,9 +16,9 @@ import (
 	"posthouse/mailstore/access"
 )
 
-// TestPeopleOfThreeOfficesShareAMailbox: the line to its home is cut, heals, and one of them
-// leaves the group that uses it. praha is a plain member.
-func TestPeopleOfThreeOfficesShareAMailbox(t *testing.T) {
+// The line to the mailbox's home is cut and healed, and one user leaves the group that has access. praha is a plain
+// member.
+func TestUsersOfThreeOfficesShareMailbox(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		hq := w.Office("hq").API()
 		const folder, info = "Shared/info", "info@" + Domain
@@ -77,7 +77,7 @@ func TestPeopleOfThreeOfficesShareAMailbox(t *testing.T) {
 		everywhere(folder, `at its home, question \Answered re:praha@`+Domain+`, while it is away`)
 		everywhere(folder+"/Sent", `answer \Seen by:praha@`+Domain+`, from the others \Seen by:hq@`+Domain)
 
-		// An office that was cut off hears of a change when the others have found it again.
+		// An office that was cut off learns of a change once the others have reconnected to it.
 		if _, err := api.CreateUser.Call(Ctx(), hq, apitypes.UserChange{Address: "new@" + Domain}); err != nil {
 			t.Fatal(err)
 		}
@@ -107,7 +107,7 @@ func TestPeopleOfThreeOfficesShareAMailbox(t *testing.T) {
 	})
 }
 
-// opens selects a folder at somebody's office.
+// opens selects a folder as an office's user.
 func (w *World) opens(office, folder string) (*imapclient.Client, error) {
 	c, err := w.Login(office, everybodysPassword)
 	if err != nil {
@@ -120,7 +120,7 @@ func (w *World) opens(office, folder string) (*imapclient.Client, error) {
 	return c, nil
 }
 
-// subjectsIn says which subjects somebody reads in a folder, with their flags.
+// subjectsIn returns the subjects and flags that an office's user sees in a folder.
 func (w *World) subjectsIn(office, folder string) string {
 	c, err := w.opens(office, folder)
 	if err != nil {
@@ -143,8 +143,8 @@ func (w *World) subjectsIn(office, folder string) string {
 	return strings.Join(all, ", ")
 }
 
-// TestAFolderIsSharedWithColleaguesOfOtherOffices: its owner works at praha, a plain member, which has
-// another office note who sees it. Then the mailbox moves.
+// The owner works at praha, a plain member, which has another office record who may see the folder. Then the mailbox
+// moves.
 func TestAFolderIsSharedWithColleaguesOfOtherOffices(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		owner, err := w.Login("praha", everybodysPassword)
@@ -235,9 +235,8 @@ func TestAFolderIsSharedWithColleaguesOfOtherOffices(t *testing.T) {
 	})
 }
 
-// TestASharedMailboxIsReadOverAFarLine has a mail program list a mailbox whose office is 30 ms away,
-// as Thunderbird does when it opens a folder for the first time.
-func TestASharedMailboxIsReadOverAFarLine(t *testing.T) {
+// A mail client lists a mailbox whose office is 30 ms away, as Thunderbird does when it first opens a folder.
+func TestSharedMailboxIsReadOverHighLatencyLine(t *testing.T) {
 	const old = 2000
 	story(t, two, func(t *testing.T, w *World) {
 		w.SetLine("hq", "plzen", Quality{Latency: 15 * time.Millisecond, Bandwidth: 100_000_000})

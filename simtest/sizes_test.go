@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestRandomMailIsAsLongAsPeoplesAndBoundedInSum(t *testing.T) {
+func TestRandomMailSizesAreRealisticAndBounded(t *testing.T) {
 	small, middle, large := 0, 0, 0
 	for seed := range uint64(50) {
 		p := RandomPlan(seed, 0, 5*time.Minute)
@@ -38,9 +38,9 @@ func TestRandomMailIsAsLongAsPeoplesAndBoundedInSum(t *testing.T) {
 	}
 }
 
-// Invariant 1. What came with another body than its client sent is seen in a
-// mailbox and outside; the checker is told of other bodies than were sent.
-func TestABodyThatIsNotAsItWasSentIsSeen(t *testing.T) {
+// Invariant 1. An altered body is detected both in a mailbox and at the external server. The checker is told to expect
+// bodies other than those that were sent.
+func TestCheckerDetectsAlteredBody(t *testing.T) {
 	founded(t, two, 2, func(t *testing.T, w *World) {
 		w.Outside.Shut()
 		for _, to := range []string{"plzen", "keep@" + outsideDomain} {

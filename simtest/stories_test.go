@@ -11,20 +11,20 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// tale plays a scenario that was written by hand: the mesh is founded, tell
-// tells it, all is healed and started, and what must hold at quiet is checked.
+// tale runs a handwritten scenario: it creates the mesh, calls tell, ends all faults, and checks the invariants once
+// the mesh is idle.
 func tale(t *testing.T, offices int, tell func(w *World)) {
 	t.Helper()
 	played(t, offices, func(x *player) { tell(x.w) })
 }
 
-// played is tale for a story that has people do what takes several steps.
+// played is like tale but passes the player, whose methods perform multi-step administrative actions.
 func played(t *testing.T, offices int, tell func(x *player)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		w := NewWorld(t, officeNames[:offices]...)
-		defer w.Close() // also when the story ends before its time
+		defer w.Close() // also if the scenario aborts
 		x := &player{w: w, r: &Result{Plan: Plan{Offices: officeNames[:offices], Length: time.Hour}, Faults: map[Kind]int{}},
 			writes: map[string]uint64{}, terms: map[[2]uint64]string{}, lateMailAllowed: map[string]time.Time{}}
 		w.Found()
@@ -50,7 +50,7 @@ func played(t *testing.T, offices int, tell func(x *player)) {
 	})
 }
 
-// masters returns who the running offices think the master is, each once.
+// masters returns the set of masters that the running offices report.
 func masters(w *World, offices ...string) map[string]bool {
 	out := map[string]bool{}
 	for _, n := range offices {
@@ -76,7 +76,7 @@ func TestHeadquartersIsDown(t *testing.T) {
 			if n := w.Send(20).From("praha").To("plzen"); n != 20 {
 				t.Errorf("plzen's mail: %d of 20 taken", n)
 			}
-			w.Send(5).From("plzen").To("hq") // waits
+			w.Send(5).From("plzen").To("hq") // stays queued
 			w.Send(5).By("praha").To("keep@example.net", "hq")
 			time.Sleep(6 * time.Minute)
 		}
@@ -103,7 +103,7 @@ func TestSplitInHalves(t *testing.T) {
 		w.Cut("hq", "plzen").FromAll()
 		time.Sleep(30 * time.Second)
 		x := &player{w: w, writes: map[string]uint64{}, terms: map[[2]uint64]string{}, lateMailAllowed: map[string]time.Time{}}
-		x.write(w.Office("hq"), "lost@"+Domain)   // must fail: watched by write itself
+		x.write(w.Office("hq"), "lost@"+Domain)   // must fail; write checks that itself
 		x.write(w.Office("brno"), "kept@"+Domain) // must succeed
 		if x.writes["lost@"+Domain] > 0 || x.writes["kept@"+Domain] == 0 {
 			t.Errorf("in the split %v were written", x.writes)
@@ -154,7 +154,7 @@ func TestDiskFullAtTheMaster(t *testing.T) {
 		hq := w.Office("hq")
 		w.Send(20).From("plzen").To("hq")
 		hq.Fill(0)
-		time.Sleep(200 * time.Millisecond) // statfs is asked ten times a second
+		time.Sleep(200 * time.Millisecond) // statfs is called ten times a second
 		if n := w.Send(50).From("hq").To("hq", "plzen"); n != 0 {
 			t.Errorf("a full disk took %d messages", n)
 		}
@@ -172,9 +172,8 @@ func TestDiskFullAtTheMaster(t *testing.T) {
 	})
 }
 
-// A disk that fails while a node starts is no reason to wait for a person: it
-// says so and tries again.
-func TestAStartOnADiskThatFailsIsTriedAgain(t *testing.T) {
+// A disk failure during startup needs no administrator: the node reports it and retries.
+func TestStartOnFailingDiskIsRetried(t *testing.T) {
 	tale(t, 2, func(w *World) {
 		w.Send(20).From("hq").To("plzen", "hq")
 		w.Kill("hq")
@@ -190,8 +189,8 @@ func TestAStartOnADiskThatFailsIsTriedAgain(t *testing.T) {
 	})
 }
 
-// What the outside answered could not be recorded: a gateway with a full disk sends
-// nothing itself, so that nothing leaves twice when its power fails as well.
+// A gateway with a full disk could not record the external server's replies. So it sends nothing, and nothing is sent
+// twice if its power fails too.
 func TestAGatewayWithAFullDiskSendsNothing(t *testing.T) {
 	tale(t, 3, func(w *World) {
 		hq := w.Office("hq")
@@ -205,7 +204,7 @@ func TestAGatewayWithAFullDiskSendsNothing(t *testing.T) {
 		time.Sleep(2 * transactionTime)
 		w.Outside.Open()
 		if _, err := api.QueueRetry.Call(Ctx(), hq.API(), apitypes.QueueSelector{All: true}); err != nil {
-			t.Log(err) // it may not be able to note that either
+			t.Log(err) // it may be unable to record that too
 		}
 		time.Sleep(10 * time.Minute)
 		sent := func() (all []taking) {
@@ -227,8 +226,8 @@ func TestAGatewayWithAFullDiskSendsNothing(t *testing.T) {
 	})
 }
 
-// A home tells the others which of its mailboxes are full: they say 452 at once,
-// and what they had taken before comes the moment there is room.
+// A home tells the other offices which of its mailboxes are full. They then reply 452 immediately, and mail that they
+// accepted earlier arrives as soon as there is room.
 func TestAFullMailboxIsRefusedEverywhereAndFreedEverywhere(t *testing.T) {
 	tale(t, 2, func(w *World) {
 		quota := func(n int64) {
@@ -240,7 +239,7 @@ func TestAFullMailboxIsRefusedEverywhereAndFreedEverywhere(t *testing.T) {
 		quota(1 << 20)
 		w.Send(1).From("hq").Sized(1<<20 - 20_000).To("hq")
 		refused := false
-		for range 200 { // plzen takes them; hq, their home, keeps what fits
+		for range 200 { // plzen accepts them, and their home hq stores as many as fit
 			if refused = w.Send(1).From("plzen").To("hq") == 0; refused {
 				break
 			}
@@ -285,8 +284,7 @@ func TestAStormAfterTheHeal(t *testing.T) {
 	})
 }
 
-// Scenarios that have failed once, kept for ever. What they found stands beside
-// them.
+// found lists the scenarios that have failed once, each with the fault that it found.
 var found = []struct {
 	seed   uint64
 	what   string
@@ -302,7 +300,7 @@ var found = []struct {
 	{20, "refused with 451 and yet delivered: the sync had failed", 3, 5 * time.Minute},
 }
 
-func TestWhatRandomScenariosFound(t *testing.T) {
+func TestRandomScenarioRegressions(t *testing.T) {
 	for _, f := range found {
 		t.Run(fmt.Sprint(f.seed), func(t *testing.T) {
 			report(t, Run(t, NewPlan(f.seed, f.nodes, f.length), Watcher{}))

@@ -12,16 +12,16 @@ import (
 	"github.com/quic-go/quic-go/testutils/simnet"
 )
 
-// What an office sends to all others waits for one line, and so does what they
-// send to it; what does not fit before it is lost.
-func TestAllThatAnOfficeSendsAndGetsSharesItsLine(t *testing.T) {
+// All of an office's outgoing traffic shares one queue, as does all incoming traffic. Packets that overflow it are
+// dropped.
+func TestOfficeTrafficSharesUplink(t *testing.T) {
 	const bandwidth, latency, size = 1_000_000, 10 * time.Millisecond, 1000
 	each := time.Duration((size + headers) * 8 * int64(time.Second) / bandwidth)
-	buffer := int(lineBuffer/each) + 1 // packets that are taken at one moment
+	buffer := int(lineBuffer/each) + 1 // the largest burst that is accepted
 	for _, tc := range []struct {
 		name     string
 		from, to []string
-		packets  int // from each to each
+		packets  int // per pair of offices
 		come     int
 	}{
 		{"from it to two", []string{"hq"}, []string{"plzen", "praha"}, 10, 20},
@@ -83,9 +83,9 @@ func TestAllThatAnOfficeSendsAndGetsSharesItsLine(t *testing.T) {
 	}
 }
 
-// A hub sends a large message to each of four branches at once over a line of
-// 1 Mbit/s. What the branches send to it and to each other goes beside it, what it
-// sends to one of them behind the large one, and nobody doubts that the lead is there.
+// A hub sends a large message to each of four branches at once over 1 Mbit/s. The branches' mail to the hub and to each
+// other is not blocked, the hub's further mail to a branch queues behind the large message, and the master is never in
+// doubt.
 func TestAHubSendsALargeMessageToEachBranchOverANarrowLine(t *testing.T) {
 	const bandwidth, large, at = 1_000_000, 1_500_000, 5 * time.Second
 	hub, branches := officeNames[0], officeNames[1:]
@@ -105,7 +105,7 @@ func TestAHubSendsALargeMessageToEachBranchOverANarrowLine(t *testing.T) {
 	}
 	r := Run(t, p, Watcher{})
 	report(t, r)
-	var there, beside time.Duration // the last from the hub, the slowest of the others
+	var there, beside time.Duration // the hub's last delivery, and the slowest of the others
 	for _, d := range r.Record.Deliveries {
 		sent[d.From+d.To]--
 		if d.From == hub {
@@ -122,8 +122,8 @@ func TestAHubSendsALargeMessageToEachBranchOverANarrowLine(t *testing.T) {
 	needs := time.Duration(len(branches) * large * 8 * int(time.Second) / bandwidth)
 	t.Logf("%d messages of %d bytes were there after %v, the line needs %v; small ones beside them after %v at most", len(branches), large,
 		there, needs, beside)
-	// 62 to 66 s in a dozen runs: bulk takes a fifth less than what would fill the
-	// line. Nothing that the others send waits behind more than the line's buffer.
+	// 62 to 66 s in a dozen runs: bulk traffic uses a fifth less than the full line. No other office's mail waits
+	// longer than the line's buffer.
 	if most := needs * 3 / 2; there > most {
 		t.Errorf("the large messages took %v, more than %v", there, most)
 	}
@@ -142,7 +142,7 @@ func TestAHubSendsALargeMessageToEachBranchOverANarrowLine(t *testing.T) {
 }
 
 // The line of 128 kbit/s is cut in the middle of a message of 300 kB.
-func TestALargeMessageGetsThroughANarrowLineThatWasCutInItsMiddle(t *testing.T) {
+func TestLargeMessageSurvivesCutOfNarrowLine(t *testing.T) {
 	const bandwidth, large, at, cut, heal = 128_000, 300_000, 5 * time.Second, 25 * time.Second, 55 * time.Second
 	for _, way := range [][2]string{{"hq", "plzen"}, {"plzen", "hq"}} {
 		from, to := way[0], way[1]
@@ -167,8 +167,8 @@ func TestALargeMessageGetsThroughANarrowLineThatWasCutInItsMiddle(t *testing.T) 
 	}
 }
 
-// A hub of five on 94 kbit/s has three quarters of its line left for mail,
-// and ways through others are its own line once more.
+// The hub of five offices on 94 kbit/s has three quarters of its line left for mail, and paths through other offices
+// use that same line.
 func TestALargeMessageLeavesAHubOnANarrowLine(t *testing.T) {
 	const bandwidth, large, at = 94_000, 400_000, 5 * time.Second
 	limit := at + drainLimit + time.Duration(large*8/mailBandwidth(bandwidth, 5)*float64(time.Second))
@@ -184,8 +184,8 @@ func TestALargeMessageLeavesAHubOnANarrowLine(t *testing.T) {
 	t.Logf("it was there after %v of %v", r.Record.Deliveries[0].Took, limit-at)
 }
 
-// A plan in six has an office or two with narrow lines of 64 kbit/s to 2 Mbit/s and
-// no more mail than they carry; for the rest each seed is what it was without them.
+// One plan in six limits one or two offices to between 64 kbit/s and 2 Mbit/s, with no more mail than those lines
+// carry. In all other respects, each seed's plan is unchanged.
 func TestAPlanInSixHasNarrowLines(t *testing.T) {
 	const seeds = 600
 	narrow, slow, fast := 0, 0, 0
@@ -216,7 +216,7 @@ func TestAPlanInSixHasNarrowLines(t *testing.T) {
 			strings.Count(p.String(), "Internet connection is limited") != len(p.Uplinks) {
 			t.Errorf("seed %d: %v", seed, p.Uplinks)
 		}
-		// Other mail is chosen by who may send it, which the lines change only in size.
+		// The uplinks change only the sizes of the mail.
 		q := NewPlan(seed, len(p.Offices), 5*time.Minute)
 		for _, e := range q.Events {
 			if e.Do == EvMail && !slices.ContainsFunc(p.Events, func(x Event) bool { x.Size = nil; return x.String() == e.String() }) {

@@ -8,7 +8,7 @@ import (
 	"posthouse/mesh"
 )
 
-// inbox returns how many messages lie in the mailbox of an office's user.
+// inbox returns the number of messages in the INBOX of an office's user.
 func inbox(t *testing.T, w *World, office string) int {
 	t.Helper()
 	there, err := w.Inbox(office)
@@ -18,7 +18,7 @@ func inbox(t *testing.T, w *World, office string) int {
 	return len(there)
 }
 
-func TestThreeOfficesFoundJoinAndCarryMail(t *testing.T) {
+func TestThreeOfficesFormMeshAndCarryMail(t *testing.T) {
 	began := time.Now()
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, "hq", "plzen", "praha")
@@ -35,8 +35,7 @@ func TestThreeOfficesFoundJoinAndCarryMail(t *testing.T) {
 			t.Errorf("one hop took %v", took)
 		}
 
-		// A cut line stops nobody's own mail, and what was for the other side
-		// leaves when it heals.
+		// A cut line does not stop local mail, and mail for the other side leaves after the heal.
 		w.Cut("plzen").From("hq", "praha")
 		time.Sleep(time.Minute)
 		if err := w.Submit("plzen", "somebody@example.net", "plzen@"+Domain, "local"); err != nil {
@@ -61,8 +60,8 @@ func TestThreeOfficesFoundJoinAndCarryMail(t *testing.T) {
 		took = w.Until("what waited is delivered", 15*time.Second, func() bool { return inbox(t, w, "plzen") == 7 })
 		t.Logf("after the heal it took %v", took)
 
-		// The master dies; another leads within 15 s; the dead one comes back and
-		// follows, or leads again by its priority.
+		// The master dies, and another is elected within 15 s. The old one returns and follows, or regains the role by
+		// priority.
 		w.Until("the mesh is whole after the heal", time.Minute, w.whole)
 		master := w.Office("praha").Status().Master
 		dead := w.Office(master)

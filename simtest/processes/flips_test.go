@@ -21,16 +21,16 @@ import (
 	"posthouse/appliance"
 )
 
-// flip is one bit of one file of a data folder.
+// flip is one bit of one file in a data directory.
 type flip struct {
-	File string // within the folder
+	File string // relative to the data directory
 	Byte int64
 	Bit  int
 }
 
 func (f flip) String() string { return fmt.Sprintf("%s byte %d bit %d", f.File, f.Byte, f.Bit) }
 
-// class is the kind of file that a flip is in.
+// class returns the kind of file that a flip is in.
 func (f flip) class() string {
 	dir, base := filepath.Split(f.File)
 	switch {
@@ -45,12 +45,10 @@ func (f flip) class() string {
 // copySuffix marks the second copy of a small file.
 const copySuffix = ".copy"
 
-// written is how many bytes of a file were ever written: of what is reserved
-// behind them, a flip shows nothing.
+// written returns the length of a file without its preallocated tail, in which a flip would have no effect.
 func written(b []byte) int64 { return int64(len(bytes.TrimRight(b, "\x00"))) }
 
-// files lists what lies in a data folder, with its size; what was only reserved
-// is not counted.
+// files returns the files in a data directory with their written sizes.
 func files(t *testing.T, dir string) map[string]int64 {
 	t.Helper()
 	out := map[string]int64{}
@@ -74,8 +72,8 @@ func files(t *testing.T, dir string) map[string]int64 {
 	return out
 }
 
-// choose picks flips: half of them anywhere by size, the other half spread over
-// all kinds of files, so that small ones are met too.
+// choose picks n flips: half weighted by file size, and half spread over all kinds of files so that small ones are hit
+// too.
 func choose(sizes map[string]int64, n int, random *rand.Rand) []flip {
 	var names []string
 	var total int64
@@ -130,7 +128,7 @@ func (f flip) do(t *testing.T, dir string) {
 	}
 }
 
-// verify runs `posthouse store verify` and returns what it names.
+// verify runs `posthouse store verify` and returns the damage that it reports.
 func verify(t *testing.T, bin, dir string) []appliance.FileDamage {
 	t.Helper()
 	var out, errs bytes.Buffer
@@ -149,16 +147,15 @@ func verify(t *testing.T, bin, dir string) []appliance.FileDamage {
 	return v.Damage
 }
 
-// TestIntegrationAFlippedBitIsHarmlessOrNamed flips bits in a stopped node's files and
-// starts the node on them: as people and peers see it, it has to be as before,
-// or say where it is not.
-func TestIntegrationAFlippedBitIsHarmlessOrNamed(t *testing.T) {
+// Bits are flipped in a stopped node's files, and the node is started on them. To users and peers it must look as
+// before, or report the damage.
+func TestIntegrationFlippedBitIsHarmlessOrReported(t *testing.T) {
 	t.Parallel()
-	m := Up(t, "hq") // alone: nobody gives back what it loses
+	m := Up(t, "hq") // a single office, so no peer can restore lost data
 	sendWork(t, m)
 	before := see(t, m, "hq")
 	hq := m.Node("hq")
-	// Some stop in order, some are killed: their files differ.
+	// A clean stop and a kill leave different files, so both are used.
 	stop := func(sig syscall.Signal) {
 		pid := m.Node("hq").PID
 		if pid == 0 {
@@ -185,8 +182,8 @@ func TestIntegrationAFlippedBitIsHarmlessOrNamed(t *testing.T) {
 	for round := range (flips + each - 1) / each {
 		image := images[round%2]
 		sizes := files(t, image)
-		// Each start meets several flips where none hides another: one in the log,
-		// the view or the election's files, the others in small files.
+		// Each start has several flips that cannot mask each other: one in the log, the view or the election's files,
+		// and the rest in small files.
 		parts := func(f flip) string {
 			part := strings.TrimSuffix(strings.Split(f.File, "/")[0], copySuffix)
 			if part == "log" || part == "view" || part == "election" {
@@ -212,13 +209,13 @@ func TestIntegrationAFlippedBitIsHarmlessOrNamed(t *testing.T) {
 		isNamed := map[flip]bool{}
 		for _, f := range fs {
 			isNamed[f] = slices.ContainsFunc(places, func(x appliance.FileDamage) bool { return sameFile(x.File, f.File) })
-			if isNamed[f] && f.File == "node.json" { // it says so itself: a backup has to bring it back
+			if isNamed[f] && f.File == "node.json" { // the node reports that this file must be restored from a backup
 				run(t, "cp", "-a", filepath.Join(image, f.File), filepath.Join(hq.DataDir, f.File))
 			}
 		}
-		// What the log lost, the other flips did not do.
+		// Losses due to damage in the log are not attributed to the other flips.
 		logNamed := slices.ContainsFunc(fs, func(f flip) bool { return isNamed[f] && strings.HasPrefix(f.File, "log/") })
-		// Start it, as a supervisor would: a second time if need be.
+		// Start it as a supervisor would, a second time if necessary.
 		if out, err := m.Command("demo", "start", "--dir", m.Dir, "hq"); err != nil {
 			if again, err := m.Command("demo", "start", "--dir", m.Dir, "hq"); err != nil {
 				out += again
@@ -247,7 +244,7 @@ func TestIntegrationAFlippedBitIsHarmlessOrNamed(t *testing.T) {
 			after = seeQuietly(m, "hq")
 			ok = cmp.Equal(before, after)
 			if !ok && logNamed {
-				break // it was named: the rest only has to be readable
+				break // the damage was reported, so the rest only has to be readable
 			}
 		}
 		for _, f := range fs {
@@ -286,11 +283,10 @@ func TestIntegrationAFlippedBitIsHarmlessOrNamed(t *testing.T) {
 	}
 }
 
-// sameFile reports whether a place named is in the file that was flipped; a
-// body's record is named with the segment that holds it.
+// sameFile reports whether reported damage is in the flipped file. Damage to a body is reported under its segment.
 func sameFile(named, flipped string) bool { return named == flipped }
 
-// wrongBodies names a message that differs and does not say so.
+// wrongBodies names a message whose body is wrong without an error being reported.
 func wrongBodies(o office) string {
 	for who, fs := range o.Folders {
 		for _, f := range fs {
@@ -307,7 +303,7 @@ func wrongBodies(o office) string {
 	return ""
 }
 
-// seeQuietly is see of a node that may not show everything.
+// seeQuietly is like see for a node that may be unable to show everything.
 func seeQuietly(m *Mesh, name string) office {
 	out := office{Folders: map[string][]Folder{}, Outside: m.OutsideMail()}
 	slices.Sort(out.Outside)

@@ -18,8 +18,7 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// maildir reads what mbsync has made: the messages of each folder without the header
-// that mbsync adds.
+// maildir returns the messages of each folder that mbsync has written, without the header field that mbsync adds.
 func maildir(t *testing.T, dir string) map[string][]string {
 	t.Helper()
 	all := map[string][]string{}
@@ -51,8 +50,7 @@ func maildir(t *testing.T, dir string) map[string][]string {
 	return all
 }
 
-// mbsync writes a configuration with which mbsync copies a mailbox into dir, by way of
-// an office.
+// mbsync writes a configuration with which mbsync copies a mailbox into dir through an office.
 func (m *Mesh) mbsync(u demo.User, office, dir string) (config string) {
 	m.tb.Helper()
 	n := m.Node(office)
@@ -61,8 +59,7 @@ func (m *Mesh) mbsync(u demo.User, office, dir string) (config string) {
 		m.tb.Fatal(err)
 	}
 	c.Close()
-	// mbsync takes an address for a name that the certificate lacks, unless it knows
-	// the certificate itself.
+	// mbsync treats an IP address as a host name that the certificate lacks, unless it is given the certificate itself.
 	leaf := filepath.Join(m.tb.TempDir(), "leaf.pem")
 	if err := os.WriteFile(leaf, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.ConnectionState().PeerCertificates[0].Raw}),
 		0o600); err != nil {
@@ -99,9 +96,8 @@ SyncState *
 	return config
 }
 
-// TestPartMailProgramsWorkAtAForeignOfficeAsAtHome has other people's programs read and
-// send for somebody of plzen, at home and at hq.
-func TestPartMailProgramsWorkAtAForeignOfficeAsAtHome(t *testing.T) {
+// Third-party mail clients read and send for a user of plzen, both at plzen and at hq.
+func TestPartMailClientsWorkAtAnyOffice(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"mbsync", "curl", "swaks"} {
 		if _, err := exec.LookPath(p); err != nil {
@@ -142,7 +138,7 @@ func TestPartMailProgramsWorkAtAForeignOfficeAsAtHome(t *testing.T) {
 		dir := t.TempDir()
 		boxes[office] = dir
 		config := m.mbsync(u, office, dir)
-		// A message that is written here goes there, with its folder.
+		// A message that is stored locally is uploaded, along with its folder.
 		for _, sub := range []string{"cur", "new", "tmp"} {
 			if err := os.MkdirAll(filepath.Join(dir, "From "+office, sub), 0o700); err != nil {
 				t.Fatal(err)
@@ -155,7 +151,7 @@ func TestPartMailProgramsWorkAtAForeignOfficeAsAtHome(t *testing.T) {
 		run("mbsync", "-c", config, "-a")
 		boxes[office+" again"] = config
 	}
-	run("mbsync", "-c", boxes["plzen again"], "-a") // what came while the other was read
+	run("mbsync", "-c", boxes["plzen again"], "-a") // fetch what arrived while the other copy was synced
 	home, away := maildir(t, boxes["plzen"]), maildir(t, boxes["hq"])
 	if !maps.EqualFunc(home, away, slices.Equal) || len(home["From hq"]) != 1 || len(home["From plzen"]) != 1 || len(home["INBOX"]) < 6 {
 		for _, box := range []map[string][]string{home, away} {
@@ -167,7 +163,7 @@ func TestPartMailProgramsWorkAtAForeignOfficeAsAtHome(t *testing.T) {
 		t.Error("the mailbox at a foreign office is not that at home")
 	}
 
-	// The home is gone: a sentence says so, and mail is taken.
+	// The home is down. The client gets an explanation, and mail is still accepted.
 	m.Kill("plzen")
 	n := m.Node("hq")
 	out, err := exec.Command("curl", "-v", "--cacert", ca, "--user", u.Address+":"+u.Password,
@@ -180,7 +176,7 @@ func TestPartMailProgramsWorkAtAForeignOfficeAsAtHome(t *testing.T) {
 	m.newest("hq", 0, `"without home"`)
 }
 
-func TestIntegrationSomebodyReadsAndSendsAtAForeignOffice(t *testing.T) {
+func TestIntegrationUserReadsAndSendsAtAnotherOffice(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	u := m.User("plzen", 0)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// imap opens a session by TLS, logged in when k is not negative.
+// imap opens a session over TLS, and logs in as the office's kth user unless k is negative.
 func (m *Mesh) imap(office string, k int) *wire {
 	m.tb.Helper()
 	w := m.mustDial(office, m.Node(office).Ports.IMAPS, true)
@@ -22,9 +22,8 @@ func (m *Mesh) imap(office string, k int) *wire {
 	return w
 }
 
-// refusedOrEnded says one command and wants NO, BAD or the end; in any case
-// what stands behind it in the same breath, a command that would delete or make
-// a folder, must not be done.
+// refusedOrEnded sends one command and expects NO, BAD or a closed connection. A command that follows in the same
+// write, and would delete or create a folder, must not be executed.
 func refusedOrEnded(t *testing.T, w *wire, what, command string) {
 	t.Helper()
 	go w.say(command)
@@ -110,8 +109,8 @@ func imapAfterLogin(t *testing.T, m *Mesh) {
 	}
 }
 
-// oddMailboxNames: names are keys, never paths. What a name makes is in
-// the list again, byte for byte, or it was refused; the caller looks at the disk.
+// oddMailboxNames checks that folder names are keys, never paths. Each name is either rejected or listed byte for byte.
+// The caller checks the disk.
 func oddMailboxNames(t *testing.T, m *Mesh) {
 	w := m.imap("hq", 0)
 	defer w.Close()

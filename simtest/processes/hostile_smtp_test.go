@@ -35,7 +35,7 @@ func (m *Mesh) submission(office string, k int) *wire {
 	return w
 }
 
-// deliver hands over one text from outside and returns the last answer.
+// deliver sends one external message and returns the last reply.
 func (w *wire) deliver(to, text string) string {
 	for _, c := range []string{"RSET", "MAIL FROM:<bad@example.net>", "RCPT TO:<" + to + ">"} {
 		if got := w.ask("%s", c); !strings.HasPrefix(got, "250") {
@@ -124,7 +124,7 @@ func manyRecipients(t *testing.T, m *Mesh) {
 			break
 		}
 	}
-	// Strangers are cut off after 100 in succession; loopback is trusted.
+	// Untrusted clients are disconnected after 100 in a row; loopback is trusted.
 	if count["550"] != 10_000 {
 		t.Errorf("10,000 guesses at names: %v; want all of them refused", count)
 	}
@@ -144,7 +144,7 @@ func hugeChunks(t *testing.T, m *Mesh) {
 		}
 		w.Close()
 	}
-	// Many who claim much hold nothing while they wait.
+	// Many sessions that announce large chunks must use no memory while they wait.
 	before := m.figures("hq").resident
 	var held []*wire
 	for range 100 {
@@ -207,8 +207,7 @@ func earlyCommands(t *testing.T, m *Mesh) {
 	}
 }
 
-// smuggling: every pair of line ends around a dot makes one message or
-// none, by DATA.
+// smuggling checks that, with DATA, every pair of line endings around a dot yields one message or none.
 func smuggling(t *testing.T, m *Mesh) {
 	victim := m.User("hq", 0)
 	ends := []string{"\r\n", "\n", "\r", "\r\r\n", "\n\r", "\r\n\x00", "\x00\r\n", "\r\x00\n"}
@@ -244,8 +243,8 @@ func smuggling(t *testing.T, m *Mesh) {
 	t.Logf("%d pairs of line ends", tried)
 }
 
-// monsters: messages within the size limit whose parts, depth or
-// headers are out of all proportion. Each is taken or refused, soon.
+// monsters sends messages within the size limit that have extreme part counts, depth or headers. Each must be accepted
+// or rejected promptly.
 func monsters(t *testing.T, m *Mesh) {
 	u := m.User("hq", 0)
 	const head = "From: <bad@example.net>\r\nTo: <x@company.test>\r\nDate: Thu, 1 Jan 2026 00:00:00 +0000\r\nMessage-ID: <x@example.net>\r\n"
@@ -291,7 +290,7 @@ func monsters(t *testing.T, m *Mesh) {
 		t.Logf("%-40s %6d ms  %.60s", c.name, took.Milliseconds(), got)
 		w.Close()
 	}
-	// What was taken can be listed.
+	// The accepted messages can be listed.
 	began := time.Now()
 	there, err := m.Inbox(u)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"time"
 )
 
-// wire is one raw connection: it says exactly the bytes that it is told to.
+// wire is a raw connection, which sends exactly the given bytes.
 type wire struct {
 	net.Conn
 	r *bufio.Reader
@@ -30,7 +30,7 @@ func wireTLS(c net.Conn, cfg *tls.Config) *wire { return rawWire(tls.Client(c, c
 
 func rawWire(c net.Conn) *wire { return &wire{c, bufio.NewReader(c)} }
 
-// dial opens a raw connection to a port of an office, by TLS when secure.
+// dial opens a raw connection to a port of an office, over TLS if secure is true.
 func (m *Mesh) dial(office string, port int, secure bool) (*wire, error) {
 	n := m.Node(office)
 	c, err := net.DialTimeout("tcp", net.JoinHostPort(n.Address, strconv.Itoa(port)), 5*time.Second)
@@ -53,17 +53,16 @@ func (m *Mesh) mustDial(office string, port int, secure bool) *wire {
 	return w
 }
 
-// say writes s; an error is no matter, for a refusal may have closed the line.
+// say writes s. Errors are ignored, because the server may have closed the connection after a rejection.
 func (w *wire) say(s string) { io.WriteString(w, s) }
 
-// line reads one line; "" when the other side has closed.
+// line reads one line, or returns "" if the peer has closed the connection.
 func (w *wire) line() string {
 	s, _ := w.r.ReadString('\n')
 	return strings.TrimRight(s, "\r\n")
 }
 
-// reply reads one SMTP answer to its last line; "" when the other side has
-// closed or said nothing.
+// reply reads a complete SMTP reply, or returns "" if the peer has closed the connection or sent nothing.
 func (w *wire) reply() string {
 	for {
 		s := w.line()
@@ -73,14 +72,14 @@ func (w *wire) reply() string {
 	}
 }
 
-// ask says one command and returns the answer.
+// ask sends one command and returns the reply.
 func (w *wire) ask(format string, args ...any) string {
 	w.say(fmt.Sprintf(format, args...) + "\r\n")
 	return w.reply()
 }
 
-// untagged reads IMAP lines until the tagged one, which it returns; "" when the
-// connection ended before. A continuation request counts as an answer.
+// untagged reads IMAP lines up to the tagged one or a continuation request, and returns that line. It returns "" if the
+// connection ends first.
 func (w *wire) untagged(tag string) string {
 	for {
 		s := w.line()
@@ -90,7 +89,7 @@ func (w *wire) untagged(tag string) string {
 	}
 }
 
-// ended reports whether the other side has closed; it reads what was on its way.
+// ended drains the connection and reports whether the peer has closed it.
 func (w *wire) ended() bool {
 	w.SetDeadline(time.Now().Add(slack))
 	_, err := io.Copy(io.Discard, w.r)
@@ -98,8 +97,8 @@ func (w *wire) ended() bool {
 	return !(errors.As(err, &n) && n.Timeout())
 }
 
-// figures are what a process holds. Of its files those are not counted that it
-// keeps open to read mail from, at most 64: they grow with the mail.
+// figures is a process's resource usage. It excludes the up to 64 files that are kept open for reading mail, which grow
+// with the mail.
 type figures struct {
 	pid                         int
 	goroutines, files, resident float64
@@ -135,8 +134,7 @@ func (m *Mesh) figures(office string) figures {
 	return f
 }
 
-// bystander is a person who goes on working while others attack: a message
-// from each office to the other, again and again, each timed.
+// bystander is a user who keeps working during the attacks, by repeatedly sending timed messages between the offices.
 type bystander struct {
 	mu    sync.Mutex
 	took  []time.Duration
@@ -177,7 +175,7 @@ func (m *Mesh) bystander(offices ...string) *bystander {
 	return b
 }
 
-// p99 returns the time that all but one in a hundred took less than.
+// p99 returns the 99th percentile.
 func p99(ds []time.Duration) time.Duration {
 	if len(ds) == 0 {
 		return 0
@@ -186,14 +184,13 @@ func p99(ds []time.Duration) time.Duration {
 	return ds[min(len(ds)-1, len(ds)*99/100)]
 }
 
-// TestIntegrationBadInputIsRefusedAndDisturbsNobody attacks every port of a node while
-// people go on sending through it, and compares what the process holds before
-// and afterwards.
-func TestIntegrationBadInputIsRefusedAndDisturbsNobody(t *testing.T) {
+// Every port of a node gets bad input while users keep sending through it. The process's resource usage is compared
+// before and after.
+func TestIntegrationBadInputIsRejectedWithoutDisruption(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	n := m.Node("hq")
-	// One of everything first, so that the baseline has what is made once.
+	// Warm up first, so that the baseline includes one-time allocations.
 	warm := m.bystander("hq", "plzen")
 	m.WaitFor("mail flows", 10*time.Second, func() bool { warm.mu.Lock(); defer warm.mu.Unlock(); return len(warm.took) > 20 })
 	warm.stop()
@@ -221,7 +218,7 @@ func TestIntegrationBadInputIsRefusedAndDisturbsNobody(t *testing.T) {
 		{"five hundred who never finish a sentence", slowloris},
 		{"handshakes left half open", halfOpenTLS},
 	}
-	for _, a := range slices.Repeat(attacks, Count(1, 10)) { // again and again, so that a small growth shows
+	for _, a := range slices.Repeat(attacks, Count(1, 10)) { // repeat, so that a small leak shows
 		t.Run(a.name, func(t *testing.T) {
 			began := time.Now()
 			people.mu.Lock()
@@ -266,8 +263,7 @@ func TestIntegrationBadInputIsRefusedAndDisturbsNobody(t *testing.T) {
 	m.everyLogLineIsJSON()
 }
 
-// tree lists the folders of the demo and the files beside them: what grows
-// within the store's own folders is not listed.
+// tree lists the demo's directories and the files beside them, but not the contents of the store's own directories.
 func (m *Mesh) tree() (names []string) {
 	m.tb.Helper()
 	err := filepath.WalkDir(m.Dir, func(path string, d os.DirEntry, err error) error {
@@ -285,7 +281,7 @@ func (m *Mesh) tree() (names []string) {
 	return names
 }
 
-// everyLogLineIsJSON: what strangers say never makes a line of its own.
+// everyLogLineIsJSON checks that client input never injects a log line.
 func (m *Mesh) everyLogLineIsJSON() {
 	m.tb.Helper()
 	for _, n := range m.State().Nodes {
@@ -305,9 +301,9 @@ func (m *Mesh) everyLogLineIsJSON() {
 	}
 }
 
-// ---- not mail at all ----
+// Input that is not mail.
 
-// meshGarbage sends 100,000 packets of chance and cut-off QUIC Initials.
+// meshGarbage sends 100,000 random packets and truncated QUIC Initials.
 func meshGarbage(t *testing.T, m *Mesh) {
 	n := m.Node("hq")
 	c, err := net.Dial("udp", net.JoinHostPort(n.Address, strconv.Itoa(n.Ports.Mesh)))
@@ -327,10 +323,10 @@ func meshGarbage(t *testing.T, m *Mesh) {
 			size = 1 + i%1300
 		}
 		if i%97 == 0 {
-			copy(b[1:], []byte{0xFA, 0xCE, 0xB0, 0x0C, 255}) // an unknown version: asks for negotiation
+			copy(b[1:], []byte{0xFA, 0xCE, 0xB0, 0x0C, 255}) // an unknown version, which triggers negotiation
 			size = 1200
 		}
-		c.Write(b[:min(size, len(b))]) // a refused packet is none of our business
+		c.Write(b[:min(size, len(b))]) // write errors are irrelevant
 	}
 	s, err := m.Status("hq")
 	if err != nil || len(s.Members) != 2 || s.Master == "" {
@@ -412,7 +408,7 @@ func (m *Mesh) loginStatus(office, name, password, site string) int {
 	return resp.StatusCode
 }
 
-// slowloris holds connections on every port that never finish what they say.
+// slowloris holds connections on every port that never complete their request.
 func slowloris(t *testing.T, m *Mesh) {
 	n := m.Node("hq")
 	var held []*wire

@@ -21,8 +21,8 @@ import (
 	"posthouse/simtest/testcert"
 )
 
-// dovecot runs an IMAP server on loopback, with a mailbox for any name and the
-// password "old", until the test ends. The log-in "admin" opens everybody's.
+// dovecot runs an IMAP server on loopback until the test ends. Any user name has a mailbox with the password "old", and
+// the login "admin" can open all of them.
 func dovecot(t *testing.T) (address string) {
 	t.Helper()
 	address, _ = startDovecot(t, "old.company.test")
@@ -32,7 +32,7 @@ func dovecot(t *testing.T) (address string) {
 // startDovecot is dovecot with a certificate for hostName. It also returns the directory that has a Maildir for each user.
 func startDovecot(t testing.TB, hostName string) (address, mail string) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "dovecot-") // sockets want a short name
+	dir, err := os.MkdirTemp("", "dovecot-") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ service imap-login {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		cmd.Process.Signal(os.Interrupt) // it ends its children
+		cmd.Process.Signal(os.Interrupt) // it stops its own children
 		cmd.Wait()
 		if text, _ := os.ReadFile(filepath.Join(dir, "log")); t.Failed() {
 			t.Logf("dovecot:\n%s", text)
@@ -127,9 +127,8 @@ service imap-login {
 	return address, mail
 }
 
-// TestPartMailComesOnceFromDovecot brings the mail of a person from the server that the
-// company had before, twice.
-func TestPartMailComesOnceFromDovecot(t *testing.T) {
+// A user's mail is imported twice from the company's previous server.
+func TestPartImportFromDovecotIsIdempotent(t *testing.T) {
 	t.Parallel()
 	const messages = 1000
 	if os.Getuid() != 0 {

@@ -11,13 +11,13 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// copyOf is where the calendar of somebody who is invited has an event.
+// copyOf returns the path of an event in an invited user's calendar.
 func copyOf(uid string) string {
 	h := sha256.Sum256([]byte(uid))
 	return "calendar/" + hex.EncodeToString(h[:16]) + ".ics"
 }
 
-// accepting is an event in which somebody accepts.
+// accepting returns the event with the attendee's response set to accepted.
 func accepting(event, address string) string {
 	var lines []string
 	for l := range strings.Lines(event) {
@@ -29,12 +29,12 @@ func accepting(event, address string) string {
 	return strings.Join(lines, "")
 }
 
-func TestPartAPartnersInvitationIsAnsweredFromTheCalendarOrByMail(t *testing.T) {
+func TestPartExternalInvitationIsAnsweredFromCalendarOrByMail(t *testing.T) {
 	t.Parallel()
 	m := filtered(t, "hq", "plzen")
 	const petra = "petra@partner.example"
 	guest := m.User("plzen", 0)
-	// As from the large calendar services: the return address is a machine's.
+	// As with the large calendar services, the return path is an automated address.
 	s, err := m.FromOutside("answers-7@calendar.partner.example", "hq")
 	if err == nil {
 		err = s.c.Hello("sender.example.net")
@@ -78,7 +78,7 @@ func TestPartAPartnersInvitationIsAnsweredFromTheCalendarOrByMail(t *testing.T) 
 		t.Errorf("not cancelled:\n%s", event)
 	}
 
-	// Thunderbird accepts before it has asked for the calendar: see mailstore/calendars.
+	// Thunderbird accepts before it has synced the calendar; see mailstore/calendars.
 	send("REQUEST", "workshop", "Workshop", 0)
 	_, event = m.dav(guest, "plzen", "GET", copyOf("workshop"), "")
 	event = strings.Replace(accepting(event, guest.Address), "ORGANIZER:", "ORGANIZER;SCHEDULE-AGENT=CLIENT:", 1)
@@ -90,7 +90,7 @@ func TestPartAPartnersInvitationIsAnsweredFromTheCalendarOrByMail(t *testing.T) 
 		t.Errorf("the event is there twice: %d", code)
 	}
 
-	// Another one is answered by a mail program, which is connected to another office.
+	// Another invitation is answered by a mail client that is connected to another office.
 	send("REQUEST", "review", "Review", 0)
 	answersByMail(t, m, guest, "hq", petra, "review", at.Add(10*time.Hour))
 	m.taken("Yes-to-review")
@@ -99,7 +99,7 @@ func TestPartAPartnersInvitationIsAnsweredFromTheCalendarOrByMail(t *testing.T) 
 	}
 }
 
-// answersByMail has somebody's mail program accept an invitation.
+// answersByMail accepts an invitation as a user's mail client does.
 func answersByMail(t *testing.T, m *Mesh, u demo.User, office, organiser, uid string, at time.Time) {
 	t.Helper()
 	s, err := m.Submit(u, office)

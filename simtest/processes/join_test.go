@@ -18,7 +18,7 @@ import (
 	"posthouse/mesh/identity"
 )
 
-// Spare starts one more node beside the demo's offices; it belongs to no mesh.
+// Spare starts an additional node that belongs to no mesh.
 func (m *Mesh) Spare(name string, last int) *Proc {
 	m.tb.Helper()
 	like := m.State().Nodes[0]
@@ -49,7 +49,7 @@ func (m *Mesh) Spare(name string, last int) *Proc {
 	return p
 }
 
-// says waits until a node's join says something with want in it.
+// says waits until a node's join progress contains want.
 func (m *Mesh) says(office, want string, limit time.Duration) string {
 	m.tb.Helper()
 	var said string
@@ -69,7 +69,7 @@ func (m *Mesh) says(office, want string, limit time.Duration) string {
 	return said
 }
 
-// serves waits until a node is a member and knows so many.
+// serves waits until a node is a member and knows the given number of members.
 func (m *Mesh) serves(office string, members int, limit time.Duration) time.Duration {
 	m.tb.Helper()
 	return m.WaitFor(fmt.Sprintf("%s serves among %d", office, members), limit, func() bool {
@@ -85,7 +85,7 @@ func (m *Mesh) join(office string, r apitypes.JoinRequest) {
 	}
 }
 
-// code is what an admin compares before typing a password for a node.
+// code returns the key code that an administrator compares before typing a password for a node.
 func (m *Mesh) code(office string) string {
 	m.tb.Helper()
 	s, err := m.Status(office)
@@ -100,14 +100,14 @@ func (m *Mesh) hasMember(office, member string) bool {
 	return err != nil || slices.ContainsFunc(s.Members, func(x apitypes.Member) bool { return x.Name == member })
 }
 
-func TestNodesJoinByThreeDoorsAndArePutOutAgain(t *testing.T) {
+func TestNodesJoinInThreeWaysAndAreRevoked(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	at := func(office string) string {
 		return fmt.Sprintf("%s:%d", m.Node(office).Address, m.Node(office).Ports.Mesh)
 	}
 
-	// A token: once, not twice, not revoked, not invented.
+	// A token works once, and not if it is revoked or invented.
 	token, err := api.CreateToken.Call(t.Context(), m.API("hq"), apitypes.TokenRequest{})
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func TestNodesJoinByThreeDoorsAndArePutOutAgain(t *testing.T) {
 	}
 	t.Logf("mistyped: %s", strings.TrimSpace(out))
 
-	// A name: an admin compares the code.
+	// A join by name, for which an administrator compares the code.
 	m.join("cheb", apitypes.JoinRequest{Target: "company.test"})
 	said := m.says("cheb", "its code is", 10*time.Second)
 	var pending []apitypes.PendingJoin
@@ -157,7 +157,7 @@ func TestNodesJoinByThreeDoorsAndArePutOutAgain(t *testing.T) {
 	}
 	t.Logf("by name: %q, approved: %v", said, m.serves("cheb", 4, 15*time.Second).Round(time.Millisecond))
 
-	// An admin's password, while no master can be reached at first.
+	// A join with an administrator's password, while the master is unreachable at first.
 	hq := m.Adopt("hq")
 	hq.Ready(5 * time.Second)
 	m.agree(60*time.Second, "hq", "plzen", "brno", "cheb")
@@ -180,7 +180,7 @@ func TestNodesJoinByThreeDoorsAndArePutOutAgain(t *testing.T) {
 	t.Logf("by password: %v", m.serves("decin", 5, 20*time.Second).Round(time.Millisecond))
 	m.agree(30*time.Second, "hq", "plzen", "brno", "cheb", "decin")
 
-	// Put out: a branch that goes on running, and the master, from another node.
+	// Revoke a branch that keeps running, and then the master from another node.
 	tr := m.NewTraffic()
 	for _, gone := range []string{"cheb", "hq"} {
 		m.WaitFor("hq leads", 60*time.Second, func() bool { s, err := m.Status("hq"); return err == nil && s.Master == "hq" })
@@ -212,7 +212,7 @@ func TestNodesJoinByThreeDoorsAndArePutOutAgain(t *testing.T) {
 		_, term := m.agree(30*time.Second, left...)
 		t.Logf("the others agree in term %d", term)
 	}
-	// hq's people cannot reach the others any more; the others go on.
+	// hq's users can no longer reach the other offices, which keep working.
 	before, err := m.Inbox(m.User("plzen", 0))
 	if err != nil {
 		t.Fatal(err)
@@ -279,7 +279,7 @@ func TestIntegrationEachNodeRestartsWhileAnotherIsCutOff(t *testing.T) {
 			time.Since(began).Round(time.Millisecond))
 		procs[cut].Signal(syscall.SIGCONT)
 		m.agree(60*time.Second, three...)
-		took := tr.Settle(30*time.Second, i+1) // what was being handed to the one that stood still is sent by another too
+		took := tr.Settle(30*time.Second, i+1) // a message that was being handed to the stalled office is also sent by another
 		t.Logf("after the heal all mail was there within %v", took.Round(time.Millisecond))
 	}
 }

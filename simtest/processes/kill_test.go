@@ -17,18 +17,18 @@ import (
 
 var three = []string{"hq", "plzen", "praha"}
 
-// outsider is a source of mail from outside.
+// outsider returns an external source of mail.
 func outsider(name string, offices []string, to ...string) Source {
 	return Source{Name: name, User: demo.User{Address: name + "@example.net"}, Offices: offices, To: to}
 }
 
-// person is the k-th person of an office as a source of mail.
+// person returns the kth user of an office as a source of mail.
 func (m *Mesh) person(office string, k int, offices []string, to ...string) Source {
 	u := m.User(office, k)
 	return Source{Name: fmt.Sprintf("%s%d", office, k), User: u, Offices: offices, To: to}
 }
 
-// everybody returns the addresses of all people but the admin, and the outside.
+// everybody returns the addresses of all users except the administrator, and the external recipient.
 func (m *Mesh) everybody() (out []string) {
 	for _, u := range m.State().Users {
 		out = append(out, u.Address)
@@ -36,13 +36,13 @@ func (m *Mesh) everybody() (out []string) {
 	return append(out, Friend)
 }
 
-// from turns a list so that it begins at i.
+// from rotates a list so that it begins at i.
 func from(list []string, i int) []string {
 	i %= len(list)
 	return append(append([]string(nil), list[i:]...), list[:i]...)
 }
 
-// runAll sends share messages of each source and waits.
+// runAll sends share messages from each source and waits until they are sent.
 func (t *Traffic) runAll(ctx context.Context, share int, sources ...Source) {
 	t.m.tb.Helper()
 	ctx, cancel := context.WithTimeout(ctx, time.Minute+slack)
@@ -58,7 +58,7 @@ func (t *Traffic) runAll(ctx context.Context, share int, sources ...Source) {
 	}
 }
 
-// agree waits until these offices name one master and one term.
+// agree waits until these offices report the same master and term.
 func (m *Mesh) agree(limit time.Duration, offices ...string) (master string, term uint64) {
 	m.tb.Helper()
 	m.WaitFor("one master for all", limit, func() bool {
@@ -99,7 +99,7 @@ func TestAKilledOfficeGetsItsMailWhenItReturns(t *testing.T) {
 			}
 		}
 	}
-	renamed := "firma.test" // while it is away
+	renamed := "firma.test" // while it is down
 	if _, err := api.ChangeDomain.Call(t.Context(), m.API("hq"), apitypes.DomainChange{Name: "company.test", NewName: &renamed}); err != nil {
 		t.Fatal(err)
 	}
@@ -161,8 +161,7 @@ func TestIntegrationAnyNodeMayBeKilledAtAnyInstant(t *testing.T) {
 	began := time.Now()
 	ctx, cancel := context.WithCancel(t.Context())
 	var load sync.WaitGroup
-	// Each sends its share, and then more, slowly, until the last kill: no kill
-	// hits a mesh without load.
+	// Each source sends its share and then continues slowly until the last kill, so that every kill happens under load.
 	for i, s := range sources {
 		share := total / len(sources)
 		s.Pause = time.Duration(1500*kills/share) * time.Millisecond * 8 / 10
@@ -199,7 +198,7 @@ func TestIntegrationAnyNodeMayBeKilledAtAnyInstant(t *testing.T) {
 	}
 	m.agree(30*time.Second, three...)
 
-	// All at once, started in any order, under load.
+	// Kill all nodes at once under load, and start them in random order.
 	for round := range Count(1, 4) {
 		ctx, cancel := context.WithCancel(t.Context())
 		load.Go(func() {

@@ -12,9 +12,9 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// TestPartOthersReadACalendarByALink has Anna, whose mailbox is at hq, give a link to a customer
-// while she visits plzen. The customer's program knows no password, and asks any office.
-func TestPartOthersReadACalendarByALink(t *testing.T) {
+// Anna, whose mailbox is at hq, gives a calendar link to a customer while she visits plzen. The customer's client has
+// no password, and may ask any office.
+func TestPartCalendarIsReadByPublicLink(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	anna := m.User("hq", 0)
@@ -62,7 +62,7 @@ func TestPartOthersReadACalendarByALink(t *testing.T) {
 		}
 	}
 	m.Kill("hq")
-	if code, _ := read("plzen", link); code != 503 { // for a program that is to come again
+	if code, _ := read("plzen", link); code != 503 { // so that the client retries
 		t.Errorf("while the calendar is out of reach: %d", code)
 	}
 	m.Start("hq")
@@ -74,7 +74,7 @@ func TestPartOthersReadACalendarByALink(t *testing.T) {
 	b.says(".readers h3 + p + form[action='/calendar/link']", "Create link") // no link is listed between them
 	m.WaitFor("the link ends", 10*time.Second, func() bool { code, _ := read("plzen", link); return code == 404 })
 
-	// What the company's own machines have is in no calendar of the Internet, whatever the DNS says.
+	// An Internet calendar must never be fetched from the company's own machines, whatever the DNS says.
 	b.do("a machine of the company", chromedp.Navigate(at+"/calendar/internet"), chromedp.SendKeys(field("address"),
 		"http://mail.example.net:8080/a.ics"),
 		chromedp.Click(chromedp.CSS("main .main")))

@@ -12,7 +12,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The tests that say so run beside each other: they wait more than they work.
+	// Raise the parallelism, because these tests mostly wait.
 	flag.Parse()
 	if p := flag.Lookup("test.parallel"); p.Value.String() == p.DefValue {
 		p.Value.Set("4")
@@ -34,8 +34,7 @@ func newRandom(t *testing.T) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 1))
 }
 
-// settle waits until every ledger entry is where it belongs, and fails on a
-// message that is there twice.
+// settle waits until every message in the ledger has arrived, and fails the test on a duplicate.
 func settle(t *testing.T, m *Mesh, l *Ledger, limit time.Duration) time.Duration {
 	t.Helper()
 	s := m.State()

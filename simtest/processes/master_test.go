@@ -16,24 +16,24 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-func TestTheMasterIsKilledAndReplacedAndTakesTheLeadBack(t *testing.T) {
+func TestKilledMasterIsReplacedAndRegainsItsRole(t *testing.T) {
 	t.Parallel()
 	m := Up(t, three...)
 	hq := m.Adopt("hq")
 	hq.Ready(5 * time.Second)
 	var before uint64
 	n := Count(20, 100)
-	var old *Traffic // what hq answers for when it dies
+	var old *Traffic // the mail in hq's custody when it dies
 	anew := m.NewTraffic()
 
-	// The outside world does not answer: what leaves waits at the master. A machine that
-	// stands still makes the mesh elect another one meanwhile: then it is done again.
+	// The external server is suspended, so outbound mail queues at the master. If the machine stalls and another master
+	// is elected meanwhile, the step is repeated.
 	outside := m.State().Outside.PID
 	defer syscall.Kill(outside, syscall.SIGCONT)
 	for held := 0; held != 2*n; {
 		// The demo's own message to the outside may still be queued, and would be counted below.
 		m.WaitFor("hq leads and has sent everything", 60*time.Second, func() bool {
-			s, err := m.Status("hq") // at the others an old belief may still stand
+			s, err := m.Status("hq") // the other offices' view may be stale
 			before = s.Term
 			return err == nil && s.Master == "hq" && s.QueuedExternal == 0
 		})
@@ -176,7 +176,7 @@ func (m *Mesh) newUser(office, local string) error {
 	return err
 }
 
-func TestIntegrationTwoOfficesArePromotedApartAndHeal(t *testing.T) {
+func TestIntegrationTwoOfficesPromotedSeparatelyMerge(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	hq, plzen := m.Adopt("hq"), m.Adopt("plzen")
@@ -185,7 +185,7 @@ func TestIntegrationTwoOfficesArePromotedApartAndHeal(t *testing.T) {
 	m.agree(30*time.Second, "hq", "plzen")
 	tr := m.NewTraffic()
 
-	// hq works on while plzen hears nothing, then plzen alone.
+	// hq keeps working while plzen is down, and then plzen works alone.
 	plzen.Kill()
 	m.WaitFor("hq leads alone", 30*time.Second, func() bool {
 		s, err := m.Status("hq")
@@ -202,7 +202,7 @@ func TestIntegrationTwoOfficesArePromotedApartAndHeal(t *testing.T) {
 	hq.Kill()
 	plzen.Exec()
 	plzen.Ready(3 * time.Second)
-	// plzen is alone, and takes over by hand.
+	// plzen is alone, and is promoted manually.
 	m.WaitFor("plzen knows no master", 30*time.Second, func() bool {
 		s, err := m.Status("plzen")
 		return err == nil && s.Master == ""
@@ -229,7 +229,7 @@ func TestIntegrationTwoOfficesArePromotedApartAndHeal(t *testing.T) {
 		t.Fatalf("after the promote: %+v, %v", s, err)
 	}
 
-	// It heals.
+	// The partition heals.
 	hq.Exec()
 	hq.Ready(3 * time.Second)
 	var a, b apitypes.Status
@@ -266,7 +266,7 @@ func TestIntegrationTwoOfficesArePromotedApartAndHeal(t *testing.T) {
 	settled := tr.Settle(15*time.Second, 0)
 	t.Logf("mail of both sides: %v, all there after %v", tr, settled.Round(time.Millisecond))
 	t.Logf("hq says: %s", a.Health.Summary)
-	// And it goes on together.
+	// Both offices continue as one mesh.
 	if err := m.newUser("hq", "together"); err != nil {
 		t.Error(err)
 	}

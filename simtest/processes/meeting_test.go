@@ -15,7 +15,7 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// logged is how many bytes the message log of an office has.
+// logged returns the size of an office's message log in bytes.
 func (m *Mesh) logged(office string) (n int64) {
 	m.tb.Helper()
 	err := filepath.WalkDir(filepath.Join(m.Node(office).DataDir, "log"), func(_ string, d fs.DirEntry, err error) error {
@@ -46,7 +46,7 @@ func calendarProgram(uid string, at time.Time, organiser demo.User, guests []dem
 	return s + "END:VEVENT\r\nEND:VCALENDAR\r\n"
 }
 
-// each runs f for all people, some at a time.
+// each runs f for all users, with limited concurrency.
 func each(people []demo.User, f func(demo.User)) {
 	var all sync.WaitGroup
 	next := make(chan demo.User)
@@ -64,18 +64,18 @@ func each(people []demo.User, f func(demo.User)) {
 	all.Wait()
 }
 
-// cost is what something has cost a node.
+// cost is the resources that a node has spent on some work.
 type cost struct {
 	cpu  time.Duration
 	log  int64 // bytes of the message log
-	peak int64 // bytes of memory at most
+	peak int64 // peak memory in bytes
 }
 
 // measure returns what f costs an office. f must wait until the office has finished the work.
 func (m *Mesh) measure(office string, f func()) cost {
 	m.tb.Helper()
 	proc := fmt.Sprintf("/proc/%d/", m.Node(office).PID)
-	if err := os.WriteFile(proc+"clear_refs", []byte("5"), 0); err != nil { // the peak of memory begins anew
+	if err := os.WriteFile(proc+"clear_refs", []byte("5"), 0); err != nil { // reset the peak memory
 		m.tb.Fatal(err)
 	}
 	used, written := cpu(m.tb, m.Node(office).PID), m.logged(office)
@@ -93,7 +93,7 @@ func (m *Mesh) measure(office string, f func()) cost {
 	return c
 }
 
-// colleagues are the people of the first office. Their passwords are known from then on.
+// colleagues returns the users of the first office, and has their passwords cached.
 func (m *Mesh) colleagues() (people []demo.User) {
 	for _, u := range m.State().Users {
 		if u.Home == "hq" {
@@ -104,8 +104,7 @@ func (m *Mesh) colleagues() (people []demo.User) {
 	return people
 }
 
-// meets has the first of some people invite the others, who all accept, and returns what
-// both has cost.
+// meets has the first user invite the others, who all accept, and returns the cost of both steps.
 func (m *Mesh) meets(people []demo.User) (invited, answered cost) {
 	m.tb.Helper()
 	eva, guests := people[0], people[1:]
@@ -176,9 +175,8 @@ func TestIntegrationAMeetingWithManyColleaguesIsCheap(t *testing.T) {
 	}
 }
 
-// BenchmarkMeeting says what a meeting with colleagues of one office costs: the
-// invitation, and the answers of all of them. PROVE=full invites 500 people too.
-// PROVE_BEFORE is the path of an older program, which is measured first.
+// BenchmarkMeeting measures the cost of a meeting among colleagues at one office: the invitation, and all replies.
+// PROVE=full also invites 500 users. PROVE_BEFORE is the path of an older program, which is measured first.
 func BenchmarkMeeting(b *testing.B) {
 	type program struct {
 		name, bin string

@@ -16,7 +16,7 @@ import (
 type mixed struct {
 	*Mesh
 	ivo   demo.User // moves to each office that gets another program
-	since int       // how many got one
+	since int       // the number of program replacements so far
 
 	runs         map[string]string  // each office's program
 	movedBetween map[[2]string]bool // the programs at the source and the target of Ivo's moves
@@ -29,8 +29,8 @@ func newMixed(m *Mesh, program string) *mixed {
 	return x
 }
 
-// workTogether has an office that has just got another program do with the others what spans
-// offices, whatever runs there.
+// workTogether has an office whose program was just replaced use the features that span offices, whichever versions the
+// others run.
 func (x *mixed) workTogether(t *testing.T, office string) {
 	t.Helper()
 	x.since++
@@ -41,7 +41,7 @@ func (x *mixed) workTogether(t *testing.T, office string) {
 	x.finds(office)
 }
 
-// finds looks for Ivo's messages, which each office knows a part of.
+// finds traces Ivo's messages, of whose history each office has a part.
 func (x *mixed) finds(office string) {
 	x.tb.Helper()
 	for _, command := range []string{"trace", "archive search"} {
@@ -52,7 +52,7 @@ func (x *mixed) finds(office string) {
 	}
 }
 
-// changesAlias makes an alias, and waits until every office knows it.
+// changesAlias creates an alias, and waits until every office knows it.
 func (x *mixed) changesAlias(office string) {
 	x.tb.Helper()
 	address := strings.Repeat("x", x.since) + "@company.test"
@@ -68,7 +68,7 @@ func (x *mixed) changesAlias(office string) {
 	}
 }
 
-// meets invites somebody from each other office, and a room of another one.
+// meets invites a user from each other office, and a room at another office.
 func (x *mixed) meets(t *testing.T, office string) {
 	t.Helper()
 	room := hqRoom
@@ -89,13 +89,13 @@ func (x *mixed) meets(t *testing.T, office string) {
 	}
 	for _, u := range others {
 		x.WaitFor(u.Home+" answers the invitation from "+office, 20*time.Second, func() bool {
-			_, event := x.dav(me, u.Home, "GET", "calendar/"+uid+".ics", "") // which asks the home
+			_, event := x.dav(me, u.Home, "GET", "calendar/"+uid+".ics", "") // proxied to the home
 			return answerOf(event, room) == "ACCEPTED 2.0" && strings.Contains(x.events(u), "Planning "+uid)
 		})
 	}
 }
 
-// moves brings Ivo's mailbox here, with a new message in it.
+// moves moves Ivo's mailbox to the office, with a new message in it.
 func (x *mixed) moves(t *testing.T, office string) {
 	t.Helper()
 	s, err := x.Submit(x.User(office, 1), office)
@@ -123,7 +123,7 @@ func (x *mixed) moves(t *testing.T, office string) {
 	x.ivo.Home = office
 }
 
-// backsUp has an office bring its backup to the one that keeps it.
+// backsUp has an office send its backup to the office that stores it.
 func (x *mixed) backsUp(office string) {
 	if office == "hq" {
 		return // its backup by the older version is restored at the end

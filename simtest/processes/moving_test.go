@@ -25,7 +25,7 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// moves says how far a person's last move is.
+// moves returns the progress of a user's last move.
 func (m *Mesh) moves(office string, u demo.User) (last apitypes.Move) {
 	m.tb.Helper()
 	ms, err := api.Moves.Call(context.Background(), m.API(office))
@@ -40,7 +40,7 @@ func (m *Mesh) moves(office string, u demo.User) (last apitypes.Move) {
 	return last
 }
 
-// fill sends a person messages of about size bytes.
+// fill sends a user count messages of about size bytes.
 func (m *Mesh) fill(l *Ledger, u demo.User, count, size int) {
 	m.tb.Helper()
 	var wg sync.WaitGroup
@@ -70,8 +70,8 @@ func (m *Mesh) fill(l *Ledger, u demo.User, count, size int) {
 	})
 }
 
-// flagger changes one flag after the other, as a mail program does that comes again
-// after each error, and notes what was answered for.
+// flagger sets one flag after another, reconnecting after each error as a mail client does, and records the
+// acknowledged changes.
 type flagger struct {
 	m   *Mesh
 	u   demo.User
@@ -89,7 +89,7 @@ func (f *flagger) run(ctx context.Context, uids []uint32) {
 			uid, word := uids[k%len(uids)], fmt.Sprintf("$w%d", k%7)
 			if c.Store(imap.UIDSetNum(imap.UID(uid)), &imap.StoreFlags{Op: imap.StoreFlagsSet, Flags: []imap.Flag{imap.Flag(word)}},
 				nil).Close() != nil {
-				break // the same again
+				break // retry the same change
 			}
 			f.set[uid] = word
 			k++
@@ -99,7 +99,7 @@ func (f *flagger) run(ctx context.Context, uids []uint32) {
 	}
 }
 
-// use has somebody work at the front door of hq and get mail from two sides, until stop.
+// use has a user work through hq and receive mail from two sources until stop is called.
 func (m *Mesh) use(l *Ledger, u demo.User, uids []uint32) (f *flagger, stop func()) {
 	busy, end := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -171,7 +171,7 @@ func TestIntegrationAMailboxMovesWhileItIsUsed(t *testing.T) {
 			if len(doubled) > 0 {
 				t.Fatal("twice:", doubled)
 			}
-			return err == nil && len(missing) <= 3 // those that work has filed and deleted
+			return err == nil && len(missing) <= 3 // the messages that work has moved or deleted
 		})
 	}
 	settle()
@@ -191,7 +191,7 @@ func TestIntegrationAMailboxMovesWhileItIsUsed(t *testing.T) {
 	}
 }
 
-// idle waits for news in an INBOX as a phone does, and logs in again when it is cut off.
+// idle waits for new mail in an INBOX as a phone does, and logs in again when it is disconnected.
 func (m *Mesh) idle(ctx context.Context, u demo.User, heard *atomic.Int64) {
 	n := m.Node(u.Home)
 	for ctx.Err() == nil {
@@ -220,8 +220,7 @@ func (m *Mesh) idle(ctx context.Context, u demo.User, heard *atomic.Int64) {
 	}
 }
 
-// TestPartALargeMailboxMovesWhileItIsUsed also has mbsync copy it before and
-// after: it must find what it knows.
+// mbsync also copies the mailbox before and after the move, and must recognize its messages.
 func TestPartALargeMailboxMovesWhileItIsUsed(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("mbsync"); err != nil {
@@ -306,7 +305,7 @@ func TestPartALargeMailboxMovesWhileItIsUsed(t *testing.T) {
 	}
 }
 
-// same checks that what was in a mailbox is there as it was, but for some flags.
+// same checks that a mailbox's earlier contents are unchanged, except for the flags in set.
 func (m *Mesh) same(u demo.User, before []Folder, set map[uint32]string) {
 	m.tb.Helper()
 	after, err := folders(m, u)
@@ -336,7 +335,7 @@ func (m *Mesh) same(u demo.User, before []Folder, set map[uint32]string) {
 	}
 }
 
-// home returns where a person's mailbox is, once the move is decided and over.
+// home waits until a move has finished, and returns the user with the resulting home.
 func (m *Mesh) home(u demo.User, limit time.Duration) demo.User {
 	m.tb.Helper()
 	m.WaitFor("the mailbox is at one office", limit, func() bool {
@@ -364,9 +363,8 @@ func (m *Mesh) home(u demo.User, limit time.Duration) demo.User {
 	return u
 }
 
-// TestIntegrationAMailboxIsWholeOnOneSideWhenAnOfficeDiesAsItMoves kills either office while it is
-// copied, and while the home changes.
-func TestIntegrationAMailboxIsWholeOnOneSideWhenAnOfficeDiesAsItMoves(t *testing.T) {
+// Either office is killed while the mailbox is copied, and during the handover.
+func TestIntegrationMailboxSurvivesKillDuringMove(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	ctx, eva := t.Context(), m.User("plzen", 0)
@@ -416,8 +414,8 @@ func TestIntegrationAMailboxIsWholeOnOneSideWhenAnOfficeDiesAsItMoves(t *testing
 	m.oldMailFollows(eva, l)
 }
 
-// oldMailFollows revokes the office where somebody lives, who gets a new mailbox at hq,
-// and lets it join again. Either side dies while the old mail is copied.
+// oldMailFollows revokes a user's home office, so that the user gets a new mailbox at hq, and rejoins that office.
+// Either side is killed while the old mail is copied.
 func (m *Mesh) oldMailFollows(u demo.User, l *Ledger) {
 	t, ctx, office := m.tb, context.Background(), u.Home
 	t.Helper()
@@ -452,8 +450,8 @@ func (m *Mesh) oldMailFollows(u demo.User, l *Ledger) {
 		}
 		return x
 	}
-	// On a busy machine the last message may have come before an office dies. The one that has sent it knows
-	// of no move after its next start, but its log does.
+	// On a busy machine the last message may arrive before the kill. The sending office forgets the move when it
+	// restarts, so its log is checked.
 	done := func() bool {
 		text, err := os.ReadFile(m.Node(office).LogFile)
 		check(err)
@@ -484,7 +482,7 @@ func (m *Mesh) oldMailFollows(u demo.User, l *Ledger) {
 	if code, answer := m.dav(u, "hq", "GET", "calendar/old.ics", ""); code != 200 {
 		t.Error("the calendar:", code, answer)
 	}
-	// The old mailbox is removed, at the latest by the office's next start: then the new one can move back.
+	// The old mailbox is removed, at the latest when the office next starts. Then the new one can move back.
 	m.WaitFor("the mailbox is back", 30*time.Second, func() bool {
 		x := m.moves("hq", u)
 		if x.From != "hq" || x.State == apitypes.MoveFailed {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestWhatAProcessLeavesOpenIsSeen(t *testing.T) {
+func TestLeakedDescriptorsAreDetected(t *testing.T) {
 	start := []string{"/dev/null", "/m/hq.log", "anon_inode:[eventpoll]", "socket:[1]", "socket:[2]",
 		"/m/hq/log/000000000001.seg", "/m/hq/log/000000000001.seg", "/m/hq/view/db", "/m/hq/view/db/00001.mem"}
 	fresh := classifyLinks(start, "/m/hq")

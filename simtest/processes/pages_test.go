@@ -19,8 +19,8 @@ import (
 	"posthouse/appliance/webapp/browsertest"
 )
 
-// namespaced runs the test that calls it again in namespaces of its own, where it may
-// change the network, and returns true there.
+// namespaced runs the calling test again in its own namespaces, where it may change the network, and returns true
+// there.
 func namespaced(t *testing.T) bool {
 	if inNamespace() {
 		return true
@@ -36,8 +36,8 @@ func namespaced(t *testing.T) bool {
 	return false
 }
 
-// cutter takes lines away: packets of the mesh from and to an office vanish, as they do
-// when nobody is told that a line is cut. It needs a network of its own.
+// cutter silently drops the mesh packets from and to an office, as a cut line does. It needs a private network
+// namespace.
 type cutter struct{ t *testing.T }
 
 func newCutter(t *testing.T) cutter {
@@ -77,7 +77,7 @@ func newBrowser(t *testing.T) tab {
 	return tab{t, browsertest.Allocator(t)}.another()
 }
 
-// another opens a tab. A test fails when its browser has refused something that a page of ours wanted.
+// another opens a tab. The test fails if the browser blocks anything that one of our pages requests.
 func (b tab) another() tab {
 	var mu sync.Mutex
 	var refused []string
@@ -96,7 +96,7 @@ func (b tab) another() tab {
 			b.t.Errorf("in the browser's console: %q", refused)
 		}
 	})
-	if err := chromedp.Do(ctx); err != nil { // it is open as long as the context that opened it
+	if err := chromedp.Do(ctx); err != nil { // the tab lives as long as the context that opened it
 		b.t.Fatal(err)
 	}
 	return tab{b.t, ctx}
@@ -108,7 +108,7 @@ func (b tab) do(what string, steps ...chromedp.Action[chromedp.Void]) {
 	defer cancel()
 	for _, step := range steps {
 		err := chromedp.Do(ctx, step)
-		// the element is gone, or has another number: the next page has come
+		// The element is gone or has another ID, because the next page has loaded.
 		for err != nil && strings.Contains(err.Error(), "(-32000)") && ctx.Err() == nil {
 			err = chromedp.Do(ctx, step)
 		}
@@ -118,7 +118,7 @@ func (b tab) do(what string, steps ...chromedp.Action[chromedp.Void]) {
 	}
 }
 
-// says waits until an element's text has these words, and returns it.
+// says waits until an element's text contains words, and returns the text.
 func (b tab) says(element, words string) (text string) {
 	b.t.Helper()
 	waitFor(b.t, fmt.Sprintf("%q on the page", words), func() bool {
@@ -135,9 +135,8 @@ func field(name string) chromedp.CSS { return chromedp.CSS("[name=" + name + "]"
 
 const button = chromedp.CSS("main button")
 
-// An administrator's day on the pages of real offices: a new office, a new colleague, a
-// message that somebody misses, and a line that is cut.
-func TestPartADayOnThePages(t *testing.T) {
+// An administrator's day in the console of real offices: a new office, a new user, a missing message and a cut line.
+func TestPartAdminConsoleDay(t *testing.T) {
 	t.Parallel()
 	if !namespaced(t) {
 		return
@@ -168,7 +167,7 @@ func TestPartADayOnThePages(t *testing.T) {
 	made := regexp.MustCompile(`Password: (\S+)`).FindStringSubmatch(hq.says("pre", "Password: "))
 	m.WaitFor("the new colleague logs in", 10*time.Second, func() bool { return m.logsIn("nova@company.test", made[1], "plzen") == nil })
 
-	// A message to the outside, accepted at plzen and sent by hq, is found at praha.
+	// An external message, accepted at plzen and sent by hq, is traced at praha.
 	s, err := m.Submit(m.User("plzen", 0), "plzen")
 	if err != nil {
 		t.Fatal(err)
@@ -203,6 +202,6 @@ func TestPartADayOnThePages(t *testing.T) {
 	lines.heal()
 	began = time.Now()
 	hq.says("#state", "Mail is flowing normally.")
-	praha.says("#light.ok", "") // it still shows the message: there a light in the header is enough
+	praha.says("#light.ok", "") // the page still shows the message, and has only the indicator in its header
 	t.Logf("all is well %v after the heal", time.Since(began).Round(time.Millisecond))
 }

@@ -17,14 +17,14 @@ import (
 	"posthouse/transport/intake"
 )
 
-// partner is the server to which a company passes mail on for addresses that it does not have. Olga
-// is there. It sends mail for otto back to the company, and knows nobody else.
+// partner is the server to which a company relays mail for unknown addresses. It hosts olga, sends mail for otto back
+// to the company, and rejects everyone else.
 type partner struct {
 	m *Mesh
 
 	mu   sync.Mutex
-	got  map[string]int // messages taken, by recipient and subject
-	last error          // the company's answer to what was sent back last
+	got  map[string]int // accepted messages by recipient and subject
+	last error          // the company's reply to the last message that was sent back
 }
 
 func (p *partner) NewSession(*gosmtp.Conn) (gosmtp.Session, error) { return &atPartner{p: p}, nil }
@@ -75,8 +75,8 @@ func (s *atPartner) Data(r io.Reader) error {
 	return nil
 }
 
-// The people of the server to which unknown addresses are passed on write to these too, and so do our
-// own people from its network: here all of them come from one address.
+// The users of the server that receives mail for unknown addresses also write to such addresses, and so do our own
+// users from its network. Here all of them come from one IP address.
 func TestIntegrationMailFromTheServerThatGetsMailForUnknownAddresses(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq")
@@ -121,7 +121,7 @@ func TestIntegrationMailFromTheServerThatGetsMailForUnknownAddresses(t *testing.
 		}
 	}
 
-	// Neither side has otto, and each believes the other has: it ends at a server that reports it.
+	// Neither side has otto, and each assumes that the other does. The loop ends with a bounce.
 	id := NewID()
 	if err := s.Send(id, "otto@company.test"); err != nil {
 		t.Fatal(err)

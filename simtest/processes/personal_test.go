@@ -18,7 +18,7 @@ import (
 	"posthouse/mesh/identity"
 )
 
-// asks sets at one office what somebody who lives at any wants done with mail.
+// asks changes, at one office, the mail rules of a user of any office.
 func (m *Mesh) asks(office string, r apitypes.MailRulesChange) {
 	m.tb.Helper()
 	if err := api.ChangeMailRules.Do(m.tb.Context(), m.API(office), r); err != nil {
@@ -26,7 +26,7 @@ func (m *Mesh) asks(office string, r apitypes.MailRulesChange) {
 	}
 }
 
-func TestIntegrationMailIsAnsweredAndSentOnAsPeopleWant(t *testing.T) {
+func TestIntegrationVacationRepliesAndForwarding(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	t.Run("a vacation reply goes once, and never to a list", func(t *testing.T) { vacation(t, m) })
@@ -75,7 +75,7 @@ func vacation(t *testing.T, m *Mesh) {
 	}
 }
 
-// ownPage has a browser at hq ask for somebody of plzen.
+// ownPage uses the settings pages at hq as a user of plzen.
 func ownPage(t *testing.T, m *Mesh) {
 	eva, n := m.User("plzen", 0), m.Node("hq")
 	c := http.Client{Timeout: 10 * time.Second, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -123,7 +123,7 @@ func ownPage(t *testing.T, m *Mesh) {
 		}
 	}
 
-	// A form whose session has ended leads by the log-in to its page.
+	// A form whose session has ended leads through the sign-in page back to its own page.
 	known = false
 	if w := post("/me/vacation", "same-origin",
 		url.Values{"text": {"Lost."}}); w.Header.Get("Location") != "/me/login?next=%2Fme%3Fundone%3Dyes" {
@@ -143,7 +143,7 @@ func ownPage(t *testing.T, m *Mesh) {
 		t.Errorf("not one meeting: %s", all)
 	}
 
-	// What the calendar in the browser writes, programs read.
+	// An event from the web calendar is readable over CalDAV.
 	id = identity.NewID().String()
 	if w := post("/calendar/event", "same-origin", url.Values{"id": {id}, "title": {"By hand"}, "day": {"2099-01-05"}, "from": {"10:00"},
 		"to": {"11:00"}, "repeats": {"week"}}); w.StatusCode != 303 {
@@ -154,8 +154,8 @@ func ownPage(t *testing.T, m *Mesh) {
 		t.Errorf("the event is %s", data)
 	}
 
-	// Whoever stole the password has the mail sent outside: the person hears of it in the mailbox, and
-	// administrators of every office read who did it.
+	// An attacker with the password forwards the mail externally. The user gets a notice in the mailbox, and
+	// administrators at every office can see who did it.
 	for _, form := range []url.Values{{"to": {Friend}}, {"end": {"yes"}}} {
 		if w := post("/me/forward", "same-origin", form); w.StatusCode != 303 {
 			t.Error(w.Status)
@@ -170,7 +170,7 @@ func ownPage(t *testing.T, m *Mesh) {
 			})
 	})
 
-	// Everything is deleted, and comes back.
+	// All mail is deleted and then restored.
 	box, there, err := m.folder(eva, "INBOX")
 	if err != nil {
 		t.Fatal(err)
@@ -201,12 +201,12 @@ func forwarding(t *testing.T, m *Mesh) {
 	defer s.Close()
 	keep, no := true, false
 	people := [2]demo.User{ada, eva}
-	want := [3]map[string]int{{}, {}, {}} // copies of each message that ada, eva and the outside have
+	want := [3]map[string]int{{}, {}, {}} // copies of each message at ada, eva and the external server
 	for _, c := range []struct {
 		name         string
 		keep         *bool
-		toAda, toEva string    // where ada's and eva's mail is sent on to
-		want         [2][3]int // of mail to ada, then to eva
+		toAda, toEva string    // the forwarding targets of ada and eva
+		want         [2][3]int // for mail to ada, then for mail to eva
 	}{
 		{"to each other, with a copy", &keep, eva.Address, ada.Address, [2][3]int{{1, 1, 0}, {1, 1, 0}}},
 		{"to each other, without", &no, eva.Address, ada.Address, [2][3]int{{0, 1, 0}, {1, 0, 0}}},

@@ -16,8 +16,7 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// stream sends messages, one after the other, until stop is closed or the
-// session ends; to(k) says to whom the k-th goes.
+// stream sends messages until stop is closed or the session ends. to(k) is the recipient of the kth.
 func stream(t *testing.T, l *Ledger, stop <-chan struct{}, open func() (*Sender, error), to func(k int) string) {
 	s, err := open()
 	if err != nil {
@@ -47,7 +46,7 @@ func stream(t *testing.T, l *Ledger, stop <-chan struct{}, open func() (*Sender,
 	}
 }
 
-// filled is a message whose body is about size bytes that follow from its id.
+// filled returns a message with a body of about size bytes that is derived from its ID.
 func filled(id, from, to string, size int) string {
 	return Text(id, from, to) + filling(id, size/66) + ending(id)
 }
@@ -63,8 +62,7 @@ func filling(id string, lines int) string {
 
 func ending(id string) string { return "The end of " + id + ".\r\n" }
 
-// cutPower cuts the power of hq, whose data lie on d, while mail comes in by
-// all ways, and starts hq again.
+// cutPower cuts the power of hq, whose data is on d, while mail arrives by every route, and restarts hq.
 func cutPower(t *testing.T, m *Mesh, d *disk, l *Ledger, random *rand.Rand, round int) {
 	t.Helper()
 	stop := make(chan struct{})
@@ -87,14 +85,13 @@ func cutPower(t *testing.T, m *Mesh, d *disk, l *Ledger, random *rand.Rand, roun
 	pid := m.Node("hq").PID
 	kill := func() { syscall.Kill(pid, syscall.SIGKILL) }
 	if round%2 == 0 {
-		// First the process ends, so that every sync that it had begun is done.
+		// The process ends first, so every sync that it had begun completes.
 		kill()
 		for running(pid) {
 			time.Sleep(time.Millisecond)
 		}
 	} else {
-		// First the disk ends: what was being synced is lost, and whatever the
-		// node answers from now on it answers at its peril.
+		// The disk fails first, so syncs in progress are lost, and the node must not acknowledge anything more.
 		before := kill
 		kill = func() { time.Sleep(30 * time.Millisecond); before() }
 	}
@@ -104,7 +101,7 @@ func cutPower(t *testing.T, m *Mesh, d *disk, l *Ledger, random *rand.Rand, roun
 	m.Start("hq")
 }
 
-func TestPartAPowerCutLosesNothingThatWasAnswered(t *testing.T) {
+func TestPartPowerCutLosesNoAcknowledgedMail(t *testing.T) {
 	if !canMountDisks(t) {
 		return
 	}
@@ -130,7 +127,7 @@ func ofDemo(subject string) bool {
 	return strings.HasPrefix(subject, "Welcome") || subject == "Hello from outside"
 }
 
-// checkBodies reads every message whole and compares it with what its id says.
+// checkBodies reads every message in full and compares it with the body derived from its ID.
 func checkBodies(t *testing.T, m *Mesh, l *Ledger) {
 	t.Helper()
 	for _, u := range m.State().Users {

@@ -12,8 +12,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// What waits for an office that is off hides nothing else, however much it is.
-func TestIntegrationQueueCommandsReachWhatWaitsBehindThousandsOfMessages(t *testing.T) {
+// However much mail is queued for an office that is down, it must not hide other queued mail.
+func TestIntegrationQueueCommandsWorkWithThousandsOfMessages(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	m.Kill("plzen")

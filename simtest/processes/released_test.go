@@ -92,7 +92,7 @@ func upRelease(t *testing.T, program string) *Mesh {
 	return m
 }
 
-// stop ends an office as an update does.
+// stop stops an office as an update does.
 func (m *Mesh) stop(office string) {
 	m.tb.Helper()
 	pid := m.Node(office).PID
@@ -110,8 +110,8 @@ func (m *Mesh) replace(office, program string) {
 	m.Start(office)
 }
 
-// keep writes an office's data folder, without the view, and the key of the backups in it into a
-// folder. appliance/node_released_test.go reads them with the programs of today.
+// keep writes an office's data directory, without the view, and its backup key to dir. appliance/node_released_test.go
+// opens them with the current code.
 func (m *Mesh) keep(t *testing.T, office, dir, key string) {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o755); err != nil {

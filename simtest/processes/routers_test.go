@@ -19,14 +19,13 @@ import (
 	"posthouse/appliance/demo/outside"
 )
 
-// internet is the network namespace of this test, through which offices in namespaces of
-// their own reach each other. They vanish with the process that namespaced has started, and
-// nothing leads out of them.
+// internet is this test's network namespace, which connects offices in namespaces of their own. All of them disappear
+// with the process that namespaced has started, and none has a route out.
 type internet struct {
 	*Mesh
 	t     *testing.T
 	state demo.State
-	zone  string            // the file that the DNS server answers from
+	zone  string            // the DNS server's zone file
 	at    map[string]string // public addresses, by office
 	procs map[string]*Proc
 }
@@ -62,7 +61,7 @@ func newInternet(t *testing.T) *internet {
 	return in
 }
 
-// sh runs shell commands with $1, $2 and so on.
+// sh runs a shell script with the arguments $1, $2 and so on.
 func (in *internet) sh(script string, words ...string) {
 	in.t.Helper()
 	if out, err := exec.Command("sh", append([]string{"-exc", script, "sh"}, words...)...).CombinedOutput(); err != nil {
@@ -70,8 +69,8 @@ func (in *internet) sh(script string, words ...string) {
 	}
 }
 
-// office makes the namespace of one more office, with a line on which the test is at a desk in that
-// office: no node knows its addresses.
+// office creates an office's namespace, with a link that puts the test at a desk in that office. No node knows that
+// link's addresses.
 func (in *internet) office(name string) {
 	in.t.Helper()
 	n := demo.Node{Name: name, Address: fmt.Sprintf("10.99.0.%d", 11+len(in.state.Nodes)), DataDir: filepath.Join(in.Dir, name)}
@@ -84,7 +83,7 @@ func (in *internet) office(name string) {
 		ip -n $1 addr add $2 peer 10.99.0.254 dev desk
 		ip link set desk-$1 up
 		ip -n $1 link set desk up`, name, n.Address)
-	// The rest is as installed.
+	// All other settings are the installed defaults.
 	const config = "host = \"%s.company.test\"\ndata = %q\ncontrol_socket = %q\nresolver = \"%s:53\"\n"
 	text := fmt.Sprintf(config, name, n.DataDir, n.ControlSocket, nameServer)
 	if err := os.WriteFile(n.ConfigFile, []byte(text), 0o600); err != nil {
@@ -96,8 +95,8 @@ func (in *internet) office(name string) {
 	in.save()
 }
 
-// branch makes an office behind a provider's router, which forwards nothing. How the router
-// chooses the ports that others see is said in the words of nftables.
+// branch creates an office behind a provider's NAT router, which forwards nothing. masquerade is the nftables statement
+// that selects the public ports.
 func (in *internet) branch(name, masquerade string) {
 	in.t.Helper()
 	in.office(name)
@@ -117,8 +116,7 @@ func (in *internet) branch(name, masquerade string) {
 		END`, name, masquerade)
 }
 
-// choosePort has a branch's router show everybody one port as that of the mesh, from its next
-// address on.
+// choosePort makes a branch's router use one fixed public port for the mesh, starting with its next address.
 func (in *internet) choosePort(branch string, port int) {
 	in.t.Helper()
 	in.sh(`ip netns exec $1-router nft -f - <<-END
@@ -128,8 +126,7 @@ func (in *internet) choosePort(branch string, port int) {
 		END`, branch, fmt.Sprint(port))
 }
 
-// connect gives an office, or its router, an address in the Internet; an earlier one leads
-// nowhere from then on.
+// connect gives an office, or its router, a public address. Any earlier one stops working.
 func (in *internet) connect(office, address string) {
 	in.t.Helper()
 	box := office
@@ -153,7 +150,7 @@ func (in *internet) connect(office, address string) {
 	in.at[office] = address
 }
 
-// publish lets the name of an office lead to where it is.
+// publish points an office's DNS name at its current address.
 func (in *internet) publish(office string) {
 	in.t.Helper()
 	if err := os.WriteFile(in.zone, fmt.Appendf(nil, "%s.company.test. 60 IN A %s\n", office, in.at[office]), 0o600); err != nil {
@@ -161,7 +158,7 @@ func (in *internet) publish(office string) {
 	}
 }
 
-// save writes what the Mesh reads.
+// save writes the state file that Mesh reads.
 func (in *internet) save() {
 	in.t.Helper()
 	b, err := json.Marshal(in.state)
@@ -183,7 +180,7 @@ func (in *internet) start(office string) {
 	p.Ready(5 * time.Second)
 }
 
-// person makes somebody with a mailbox at an office.
+// person creates a user at an office.
 func (in *internet) person(name, office string) {
 	in.t.Helper()
 	u := demo.User{Address: name + "@company.test", Password: "secret of " + name, Home: office}
@@ -195,7 +192,7 @@ func (in *internet) person(name, office string) {
 	in.save()
 }
 
-// found makes a company of all offices, with one person at each. Only hq has a name in the DNS.
+// found creates a company of all offices, with one user at each. Only hq has a DNS name.
 func (in *internet) found(branches ...string) {
 	t := in.t
 	t.Helper()
@@ -232,7 +229,7 @@ func (in *internet) found(branches ...string) {
 	}
 }
 
-// write has a person of each of these offices send a message to one of each other.
+// write sends a message from the user of each office in from to the user of each other office in to.
 func (in *internet) write(from, to []string) *Ledger {
 	in.t.Helper()
 	l := NewLedger()
@@ -254,7 +251,7 @@ func (in *internet) write(from, to []string) *Ledger {
 	return l
 }
 
-// arrives waits until all of that mail is at these offices, once.
+// arrives waits until all that mail has arrived at these offices, exactly once.
 func (in *internet) arrives(l *Ledger, to []string) {
 	in.t.Helper()
 	began, took := time.Now(), map[string]time.Duration{}
@@ -277,7 +274,7 @@ func (in *internet) arrives(l *Ledger, to []string) {
 	in.t.Logf("all mail is there: %v", took)
 }
 
-// logsInAnywhere has each person use the mailbox at each office.
+// logsInAnywhere has each user open the mailbox at each office.
 func (in *internet) logsInAnywhere(offices []string) {
 	in.t.Helper()
 	began := time.Now()
@@ -290,7 +287,7 @@ func (in *internet) logsInAnywhere(offices []string) {
 	in.t.Logf("everybody logs in everywhere: %v", time.Since(began).Round(time.Millisecond))
 }
 
-// meet puts a meeting into each person's calendar, all on the day that it returns.
+// meet puts a meeting into each user's calendar, and returns their common day.
 func (in *internet) meet(offices []string) (day time.Time) {
 	in.t.Helper()
 	day = meetingDay()
@@ -303,7 +300,7 @@ func (in *internet) meet(offices []string) (day time.Time) {
 	return day
 }
 
-// seesBusy waits until each office knows when everybody is busy on that day.
+// seesBusy waits until each office knows all users' busy times on that day.
 func (in *internet) seesBusy(offices []string, day time.Time) {
 	in.t.Helper()
 	began := time.Now()
@@ -319,7 +316,7 @@ func (in *internet) seesBusy(offices []string, day time.Time) {
 	in.t.Logf("everybody's busy times are known everywhere: %v", time.Since(began).Round(time.Millisecond))
 }
 
-// path says how a node reaches another, as its status has it: "direct", "via hq" or "none".
+// path returns a node's path to another from its status: "direct", "via hq" or "none".
 func (in *internet) path(office, other string) string {
 	in.t.Helper()
 	s, err := in.Status(office)
@@ -333,7 +330,7 @@ func (in *internet) path(office, other string) string {
 	return s.Members[i].Path
 }
 
-// movesAround has a mailbox go from office to office and home again.
+// movesAround moves a mailbox from office to office and back home.
 func (in *internet) movesAround(u demo.User, offices []string) {
 	t := in.t
 	t.Helper()
@@ -359,10 +356,9 @@ func (in *internet) movesAround(u demo.User, offices []string) {
 	}
 }
 
-// A company as most are: the head office can be reached from outside, its branches are behind
-// their providers' routers. Of two of these others see another port than the office uses, which
-// nobody can foresee: they reach each other by way of hq, the other two directly, also at ports
-// that hq alone sees.
+// A typical company: the head office is reachable from the Internet, and the branches are behind their providers'
+// routers. Two of the routers choose unpredictable ports, so those branches reach each other through hq. The other two
+// connect directly, even at ports that only hq can observe.
 func TestPartOfficesBehindRouters(t *testing.T) {
 	t.Parallel()
 	for _, tool := range []string{"ip", "nft", "unshare"} {
@@ -402,13 +398,13 @@ func TestPartOfficesBehindRouters(t *testing.T) {
 	in.logsInAnywhere(all)
 
 	t.Log("--- plzen's router has another address, and chooses another port; a minute of quiet")
-	// Since hq has moved, it is plzen that has dialled their connection, which goes on at the new
-	// address: all looks well, and mail to plzen has to go there too.
+	// Since hq's address changed, plzen has dialed their connection, which survives at the new address. So all looks
+	// well, but mail to plzen must use the new address too.
 	in.connect("plzen", "203.0.113.14")
-	<-time.After(65 * time.Second) // link closes what carried mail after a minute
+	<-time.After(65 * time.Second) // the link closes an idle mail connection after a minute
 	in.arrives(in.write(all, []string{"plzen"}), []string{"plzen"})
 	in.logsInAnywhere(all)
-	in.seesBusy(all, day) // of plzen at praha it may take a minute: gossip between them goes through hq alone
+	in.seesBusy(all, day) // praha may need a minute for plzen's times, because their gossip goes only through hq
 
 	t.Log("--- brno and cheb get other addresses and other ports, which hq alone sees: it introduces them")
 	in.choosePort("brno", 50001)
@@ -422,8 +418,8 @@ func TestPartOfficesBehindRouters(t *testing.T) {
 	t.Log("--- nobody can join at a branch: tokens and records name hq")
 	in.entrances("cheb", "hq")
 
-	// No way leads from plzen to praha then: neither router lets in whom its office has not called,
-	// and the port that it would have to call is chosen at that call.
+	// plzen then has no path to praha: neither router admits a peer that its office has not contacted, and the port to
+	// contact is chosen only at that moment.
 	t.Log("--- hq is dead: brno and cheb reach each other, plzen and praha nobody")
 	in.procs["hq"].Kill()
 	waits := in.write(all[1:], []string{"plzen", "praha"})
@@ -465,7 +461,7 @@ func TestPartOfficesBehindRouters(t *testing.T) {
 	in.arrives(waits, []string{"plzen", "praha"})
 }
 
-// entrances wants new offices to be led to one office, wherever an administrator asks.
+// entrances checks that new offices are directed to the office want, wherever an administrator asks.
 func (in *internet) entrances(asked, want string) {
 	t := in.t
 	t.Helper()

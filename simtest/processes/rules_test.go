@@ -18,22 +18,21 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// TestIntegrationTheDoorsForMailKeepTheirRules asks the real ports what the doors promise
-// of them: who may send what as whom, to whom, and by which door.
-func TestIntegrationTheDoorsForMailKeepTheirRules(t *testing.T) {
+// The real listeners are checked against their policy: who may send what, as whom, to whom, and on which port.
+func TestIntegrationMailListenersEnforcePolicy(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	t.Run("no open relay", func(t *testing.T) { relayMatrix(t, m) })
 	t.Run("log-in only under TLS, and never on 25", func(t *testing.T) { authOnlyUnderTLS(t, m) })
 	t.Run("submission", func(t *testing.T) { submissionRules(t, m) })
 	t.Run("addresses in UTF-8", func(t *testing.T) { utf8Addresses(t, m) })
-	if Full() { // it measures times, which a busy machine makes useless
+	if Full() { // it measures times, which are meaningless on a busy machine
 		t.Run("a wrong name takes as long as a wrong password", func(t *testing.T) { enumeration(t, m) })
 	}
 }
 
-// relayMatrix: 4 senders × 13 forms of a recipient elsewhere, none of
-// which an unauthenticated client may reach, at both offices.
+// relayMatrix checks at both offices that an unauthenticated client cannot relay, for 4 senders and 13 forms of
+// external recipient.
 func relayMatrix(t *testing.T, m *Mesh) {
 	local := m.User("hq", 0).Address
 	froms := []string{"", "someone@example.net", local, "postmaster@company.test"}
@@ -71,7 +70,7 @@ func relayMatrix(t *testing.T, m *Mesh) {
 				tried++
 			}
 		}
-		// The same door is open for our own people, and for our own postmaster.
+		// The same listener accepts mail for local users and the postmaster.
 		for _, to := range []string{local, "postmaster@company.test", "Postmaster", m.State().Alias, strings.Replace(local, "@", "+tag@", 1),
 			strings.ToUpper(local), "@relay.example:" + local} {
 			w := m.mx(office)
@@ -134,8 +133,7 @@ func authOnlyUnderTLS(t *testing.T, m *Mesh) {
 	}
 }
 
-// newest returns the text of the newest message of a person that has the word
-// in its subject, as IMAP serves it.
+// newest returns the text of a user's newest message with the word in its subject, as IMAP serves it.
 func (m *Mesh) newest(office string, k int, word string) string {
 	m.tb.Helper()
 	var text strings.Builder
@@ -167,7 +165,7 @@ func (m *Mesh) newest(office string, k int, word string) string {
 
 func submissionRules(t *testing.T, m *Mesh) {
 	me, colleague := m.User("hq", 0), m.User("hq", 1)
-	alias := m.State().Alias // of the first person
+	alias := m.State().Alias // of the first user
 	id := 0
 	send := func(w *wire, from, header string) string {
 		id++
@@ -241,7 +239,7 @@ func submissionRules(t *testing.T, m *Mesh) {
 	}
 }
 
-// TestPartSwaksSends sends as an admin would to try the server: STARTTLS, log-in, a UTF-8
+// TestPartSwaksSends sends as an administrator testing the server would, with STARTTLS, authentication and a UTF-8
 // header.
 func TestPartSwaksSends(t *testing.T) {
 	t.Parallel()
@@ -295,11 +293,9 @@ func utf8Addresses(t *testing.T, m *Mesh) {
 	}
 }
 
-// enumeration: the median answer to a wrong password of somebody who
-// exists differs from that to a name that does not by less than 5 ms. Each try
-// comes from an address of its own, so that the delay of repeated failures is
-// the same for all; they run side by side, in several rounds, because a busy
-// machine adds more than that to any of them: a real difference is there in
+// enumeration checks that the median response times for an existing and a nonexistent user differ by less than 5 ms.
+// Each attempt comes from its own address, so that the delay for repeated failures is the same for all. The attempts
+// run concurrently and in several rounds, because a busy machine adds more noise than that; a real difference shows in
 // every round.
 func enumeration(t *testing.T, m *Mesh) {
 	n, cfg := m.Node("hq"), m.TLS(m.Node("hq").Address)

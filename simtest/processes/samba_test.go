@@ -13,8 +13,8 @@ import (
 	"posthouse/mesh/directory/slapdtest"
 )
 
-// domainController is a real Samba as Active Directory. It takes its ports of every
-// address, so the test runs in a network namespace.
+// domainController is a real Samba acting as Active Directory. It binds its ports on every address, so the test runs in
+// a network namespace.
 type domainController struct {
 	t   *testing.T
 	dir string
@@ -42,8 +42,8 @@ func (d *domainController) stop() {
 	d.cmd.Wait() // killed
 }
 
-// TestPartARealDomainController takes people from Samba. It is for make prove, on a
-// machine with Debian's samba, samba-dsdb-modules, samba-vfs-modules and samba-ad-provision.
+// Users are imported from Samba. The test runs under make prove, on a machine with Debian's samba, samba-dsdb-modules,
+// samba-vfs-modules and samba-ad-provision.
 func TestPartARealDomainController(t *testing.T) {
 	if _, err := exec.LookPath("samba-tool"); err != nil || !Full() || os.Getuid() != 0 {
 		t.Skip("for make prove as root, with samba installed")
@@ -81,7 +81,7 @@ func TestPartARealDomainController(t *testing.T) {
 
 	m := Up(t, "hq", "plzen")
 	ca := filepath.Join(d.dir, "private/tls/ca.pem")
-	m.WaitFor("the domain controller", time.Minute, func() bool { // it makes its certificate first
+	m.WaitFor("the domain controller", time.Minute, func() bool { // it generates its certificate first
 		pem, err := os.ReadFile(ca)
 		if err != nil || !strings.Contains(string(pem), "-----END CERTIFICATE-----") {
 			return false
@@ -133,7 +133,7 @@ func TestPartARealDomainController(t *testing.T) {
 	}
 	m.WaitFor("mail to the group", time.Minute, func() bool { return has(person("petr")) && has(person("jana")) })
 
-	// A telephone with the old password tries it all day; the account is not locked.
+	// A phone keeps trying the old password, which must not lock the account.
 	for range 7 {
 		if m.logsIn("jana@company.test", "the old one", "plzen") == nil {
 			t.Error("a wrong password lets in")

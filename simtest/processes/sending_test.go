@@ -26,7 +26,7 @@ import (
 	"posthouse/simtest/testcert"
 )
 
-// taken returns the message with that subject as the outside world got it.
+// taken returns the message with that subject as the external server received it.
 func (m *Mesh) taken(subject string) (text []byte, env outside.Envelope) {
 	m.tb.Helper()
 	m.WaitFor(subject+" is outside", slack, func() bool {
@@ -51,8 +51,8 @@ func (m *Mesh) taken(subject string) (text []byte, env outside.Envelope) {
 	return text, env
 }
 
-// verifier checks each DKIM signature of the message at its standard input against the
-// records in a file, as JSON by name, and prints a line for each.
+// verifier checks each DKIM signature of the message on its standard input against a JSON file of DNS records by name,
+// and prints one line for each.
 const verifier = `
 import dkim, json, sys
 records = json.load(open(sys.argv[1]))
@@ -65,11 +65,11 @@ for i in range(n):
     print(d.signature_fields[b"a"].decode(), d.signature_fields[b"d"].decode(), "good" if ok else "BAD")
 `
 
-// TestPartOurSignaturesVerifyAfterTwoHops has another implementation check what the
-// outside gets from an office that does not send itself, first without a footer and then with one.
+// Another implementation verifies the external mail of an office that is not a gateway, first without a footer and then
+// with one.
 func TestPartOurSignaturesVerifyAfterTwoHops(t *testing.T) {
 	t.Parallel()
-	const python = "/usr/bin/python3" // Debian's: another one does not see Debian's packages
+	const python = "/usr/bin/python3" // Debian's Python; another would not see Debian's packages
 	if err := exec.Command(python, "-c", "import dkim, nacl").Run(); err != nil {
 		t.Skip("needs python3-dkim; make parts installs it when run as root")
 	}
@@ -98,7 +98,7 @@ func TestPartOurSignaturesVerifyAfterTwoHops(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// Its home is plzen, by way of praha; plzen hands it to hq.
+	// The message is submitted at praha, proxied to its home plzen, and handed to hq.
 	u, id := m.User("plzen", 0), NewID()
 	s, err := m.Submit(u, "praha")
 	if err != nil {
@@ -150,7 +150,7 @@ func TestPartOurSignaturesVerifyAfterTwoHops(t *testing.T) {
 	}
 }
 
-func TestIntegrationTheCompanyAndTheOutside(t *testing.T) {
+func TestIntegrationExternalMailFeatures(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen")
 	t.Run("forwarded mail leaves under our name", func(t *testing.T) { forwarded(t, m) })
@@ -160,8 +160,8 @@ func TestIntegrationTheCompanyAndTheOutside(t *testing.T) {
 	t.Run("new keys sign once they are published", func(t *testing.T) { rotation(t, m) })
 }
 
-// strangers sends mail to addresses that nobody has: to the server that people had before,
-// which is the demo's outside world here, and to a catch-all.
+// strangers sends mail to unknown addresses, which goes to the company's previous server (here the demo's external
+// server) or to a catch-all.
 func strangers(t *testing.T, m *Mesh) {
 	send := func(to ...string) (id string) {
 		t.Helper()
@@ -195,7 +195,7 @@ func strangers(t *testing.T, m *Mesh) {
 	})
 	set(apitypes.DomainChange{CatchAll: &none})
 
-	// The old server is off, and olga moves in while mail for her and otto waits.
+	// The old server is down, and olga is created while mail for her and otto is queued.
 	off, home := "mail.example.net:1", "plzen"
 	set(apitypes.DomainChange{UnknownTo: &off})
 	id := send("otto@company.test")
@@ -225,7 +225,7 @@ func strangers(t *testing.T, m *Mesh) {
 	set(apitypes.DomainChange{UnknownTo: &none})
 }
 
-// rotation makes new keys and publishes them a while later.
+// rotation creates new DKIM keys and publishes them a while later.
 func rotation(t *testing.T, m *Mesh) {
 	records := func() (zone string) {
 		t.Helper()
@@ -238,7 +238,7 @@ func rotation(t *testing.T, m *Mesh) {
 		}
 		return zone
 	}
-	// signs waits until the keys are in those states, and reads which of them sign.
+	// signs waits until the keys are in the given states, and checks which of them sign.
 	signs := func(states, by string) {
 		t.Helper()
 		got := ""
@@ -277,7 +277,7 @@ func rotation(t *testing.T, m *Mesh) {
 	}
 }
 
-// policy reads what others are asked for, as their mail servers do.
+// policy fetches the MTA-STS policy as other mail servers do.
 func policy(t *testing.T, m *Mesh) {
 	mode := "testing"
 	if _, err := api.ChangeSettings.Call(t.Context(), m.API("hq"), apitypes.SettingsChange{MTASTS: &mode}); err != nil {
@@ -302,7 +302,7 @@ func policy(t *testing.T, m *Mesh) {
 	}
 }
 
-// forwarded sends mail from outside to an address that leads outside, and a report back.
+// forwarded sends external mail to an alias with an external target, and a delivery report back.
 func forwarded(t *testing.T, m *Mesh) {
 	if _, err := api.CreateAlias.Call(t.Context(), m.API("hq"),
 		apitypes.Alias{Address: "partner@company.test", Target: "partner@example.net"}); err != nil {
@@ -329,7 +329,7 @@ func forwarded(t *testing.T, m *Mesh) {
 		t.Errorf("mail of others is signed:\n%s", text)
 	}
 
-	// What cannot be delivered there is reported to that address, at any office.
+	// A report about the forwarded message is sent to that address, at any office.
 	w := m.mx("hq")
 	defer w.Close()
 	w.ask("MAIL FROM:<spammer@example.net>")
@@ -355,7 +355,7 @@ func forwarded(t *testing.T, m *Mesh) {
 	}
 }
 
-// abroad has a report go to somebody outside, who looks after a group of a Czech company.
+// abroad sends a report to an external user who looks after a group of a Czech company.
 func abroad(t *testing.T, m *Mesh) {
 	czech, english, u := "cs", "en", m.User("hq", 0)
 	if _, err := api.ChangeSettings.Call(t.Context(), m.API("hq"), apitypes.SettingsChange{Language: &czech}); err != nil {
@@ -388,9 +388,9 @@ func abroad(t *testing.T, m *Mesh) {
 	}
 }
 
-// relayHost is a smarthost that takes mail from who logs in as company.
+// relayHost is a smart host that accepts mail from the user "company".
 type relayHost struct {
-	got chan string // texts
+	got chan string // the received messages
 	in  bool
 }
 
@@ -423,8 +423,8 @@ func (h *relayHost) Data(r io.Reader) error {
 	return err
 }
 
-// TestIntegrationASmarthostTakesMailFromWhoLogsIn has a host with a user name and a port of its own.
-func TestIntegrationASmarthostTakesMailFromWhoLogsIn(t *testing.T) {
+// The smart host has a user name and a nonstandard port.
+func TestIntegrationSmarthostWithAuthentication(t *testing.T) {
 	cert, _ := testcert.For("relay.example.net")
 	authority := filepath.Join(t.TempDir(), "authority.pem")
 	if err := os.WriteFile(authority, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificates[0].Certificate[0]}),
@@ -478,7 +478,7 @@ func TestIntegrationASmarthostTakesMailFromWhoLogsIn(t *testing.T) {
 	if _, err := api.QueueRetry.Call(t.Context(), m.API("hq"), apitypes.QueueSelector{All: true}); err != nil {
 		t.Fatal(err)
 	}
-	for text := range host.got { // the demo's own message to the outside may be there too
+	for text := range host.got { // the demo's own external message may be there too
 		if strings.Contains(text, id) {
 			if !strings.Contains(text, "DKIM-Signature") {
 				t.Errorf("it took\n%s", text)

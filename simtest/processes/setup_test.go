@@ -14,8 +14,8 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// Two new machines are set up in a browser: the first founds the
-// mesh, and the line that it shows last brings the second one in.
+// Two new machines are set up in a browser. The first creates the mesh, and the command that it shows last joins the
+// second.
 func TestPartFirstSetUpInABrowser(t *testing.T) {
 	t.Parallel()
 	net := strings.TrimSuffix(network(t), "0/24")
@@ -61,7 +61,7 @@ func TestPartFirstSetUpInABrowser(t *testing.T) {
 			chromedp.SendKeys(field("host"), host), chromedp.Click(chromedp.CSS("[value="+way+"]")))
 	}
 	begin(hq, "hq.company.test", "found")
-	// The node has started again under its name, and the browser goes on by itself.
+	// The node has restarted under its name, and the browser continues automatically.
 	b.do("the first office", chromedp.SendKeys(field("admin"), "anna"), chromedp.SendKeys(field("password"), "correct horse"),
 		chromedp.SendKeys(field("again"), "correct horse"), chromedp.Click(button),
 		chromedp.Click(chromedp.CSS("details.card:last-of-type > summary")))

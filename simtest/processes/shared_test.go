@@ -20,7 +20,7 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// append puts messages into a folder, in the name of somebody who uses it.
+// append stores n messages in a folder as a user who has access to it.
 func (m *Mesh) append(t *testing.T, u demo.User, folder string, n int) {
 	t.Helper()
 	const atOnce = 8
@@ -54,10 +54,8 @@ func (m *Mesh) append(t *testing.T, u demo.User, folder string, n int) {
 	wg.Wait()
 }
 
-// TestPartASharedMailboxInThunderbird: it lives at another office, 30 ms there and back, and has
-// thousands of messages.
-// Nobody adds an account for it. Thunderbird also reads the ACLs of shared folders, and resynchronizes
-// with and without CONDSTORE.
+// The shared mailbox is at another office, with a round-trip time of 30 ms, and has thousands of messages. No account
+// is added for it. Thunderbird also reads the ACLs of shared folders, and resynchronizes with and without CONDSTORE.
 func TestPartASharedMailboxInThunderbird(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare"} {
@@ -124,7 +122,7 @@ func TestPartASharedMailboxInThunderbird(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		t.Logf("%s, a new message came after %v", when, time.Since(began))
-		time.Sleep(5 * time.Second) // Thunderbird rests for a while before it waits for news
+		time.Sleep(5 * time.Second) // Thunderbird pauses before it enters IDLE
 	}
 	d.checkACLs(colleague)
 	d.checkResynchronization(u, "Inbox", "INBOX")

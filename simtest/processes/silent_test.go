@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// Connections on which nothing comes keep people from nothing: pages and calendars, their
-// mailbox, sending mail.
-func TestIntegrationThousandsOfSilentConnectionsKeepNobodyOut(t *testing.T) {
+// Idle connections must not keep users from pages, calendars, mailboxes or sending mail.
+func TestIntegrationThousandsOfIdleConnectionsBlockNobody(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq")
 	n, eva := m.Node("hq"), m.User("hq", 0)
@@ -34,7 +33,7 @@ func TestIntegrationThousandsOfSilentConnectionsKeepNobodyOut(t *testing.T) {
 		t.Logf("%s a calendar, a mailbox and a sent message took %v", when, time.Since(began).Round(time.Millisecond))
 	}
 	people("before")
-	for _, x := range []struct{ port, many int }{ // the pages end theirs first
+	for _, x := range []struct{ port, many int }{ // the web server closes its idle connections first
 		{n.Ports.IMAPS, 1000}, {n.Ports.Submissions, 1000}, {n.Ports.SMTP, 1000}, {n.Ports.HTTPS, 2500},
 	} {
 		for range x.many {

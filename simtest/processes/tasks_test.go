@@ -12,9 +12,8 @@ import (
 	"posthouse/appliance/core/api/apitest"
 )
 
-// inThunderbird does the task with a title as Thunderbird's list of tasks does: of one that
-// repeats, the next date that is open. It returns what the list has then of all tasks: the title,
-// and the day that is open or "done".
+// inThunderbird completes the task with a title as Thunderbird's task list does; for a recurring task, the next open
+// date. It returns each task's title with its next open day or "done".
 const inThunderbird = `(async title => {
 	const window = Services.wm.getMostRecentWindow("mail:3pane");
 	const { cal } = ChromeUtils.importESModule("resource:///modules/calendar/calUtils.sys.mjs");
@@ -41,7 +40,7 @@ const inThunderbird = `(async title => {
 	return (await all()).map(t => t.title + " " + (open(t)?.dueDate?.icalString ?? "done")).sort().join(", ");
 })(arguments[0])`
 
-// TestPartThunderbirdAndTheBrowserHaveTheSameTasks has somebody do tasks in both, by turns.
+// A user completes tasks alternately in Thunderbird and in the browser.
 func TestPartThunderbirdAndTheBrowserHaveTheSameTasks(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare"} {

@@ -24,20 +24,19 @@ import (
 	"posthouse/appliance/webapp/browsertest"
 )
 
-// desk is a computer at which somebody works with Thunderbird. The test sees what is in its
-// windows and presses their buttons, by Marionette: the remote control that Thunderbird
-// ships, for scripts with all its own rights.
+// desk is a computer that runs Thunderbird. The test reads its windows and presses their buttons through Marionette,
+// Thunderbird's built-in remote control, which runs privileged scripts.
 type desk struct {
 	*Mesh
 	t      *testing.T
 	remote *browsertest.Marionette
-	screen string // the file in which Xvfb keeps what is shown
+	screen string // the file that holds Xvfb's framebuffer
 }
 
 //go:embed testdata/screen.js
 var screenScript string
 
-// settings of Thunderbird that keep windows away which have nothing to do with mail.
+// settings suppress the Thunderbird windows that are unrelated to mail.
 const settings = `user_pref("remote.prefs.recommended", false); // or it remembers no passwords
 user_pref("mail.shell.checkDefaultClient", false);
 user_pref("mailnews.start_page.enabled", false);
@@ -46,8 +45,8 @@ user_pref("mail.rights.version", 1);
 user_pref("calendar.timezone.useSystemTimezone", true);
 `
 
-// newDesk starts Thunderbird without an account. It needs a network of its own: what
-// Thunderbird asks its makers stays in there. extraEnv is added to its environment.
+// newDesk starts Thunderbird without an account, with extraEnv added to its environment. It needs a private network
+// namespace, so that Thunderbird cannot contact its vendor.
 func newDesk(t *testing.T, m *Mesh, extraEnv ...string) *desk {
 	t.Helper()
 	d := &desk{Mesh: m, t: t}
@@ -105,8 +104,7 @@ func newDesk(t *testing.T, m *Mesh, extraEnv ...string) *desk {
 	return d
 }
 
-// names has this network look names up in the demo's DNS, and leads the ports where programs
-// ask for settings to those of the demo.
+// names makes this network use the demo's DNS, and redirects the autoconfiguration ports to the demo's.
 func (d *desk) names() {
 	d.t.Helper()
 	host, port, err := net.SplitHostPort(d.State().Outside.DNSAddr)
@@ -122,7 +120,7 @@ func (d *desk) names() {
 	if err := os.WriteFile(resolv, []byte("nameserver "+host+"\n"), 0o644); err != nil {
 		d.t.Fatal(err)
 	}
-	// Without a line to anywhere programs look up no addresses. This one leads nowhere.
+	// Programs do not resolve names without a network interface. This one leads nowhere.
 	out, err := exec.Command("sh", "-exc", `mount --bind "$1" /etc/resolv.conf
 		ip link add desk type veth peer name wall
 		ip addr add 192.0.2.10/24 dev desk
@@ -134,8 +132,8 @@ func (d *desk) names() {
 	}
 }
 
-// ask returns what a script with the words of screen.js says. A window may close while it is
-// looked at: then the script is asked again.
+// ask returns the result of a script that may use the functions of screen.js. It repeats the script if a window closes
+// meanwhile.
 func ask[T any](d *desk, script string, args ...any) (v T) {
 	d.t.Helper()
 	call := map[string]any{"script": screenScript + "return " + script, "args": append([]any{}, args...), "sandbox": "system"}
@@ -156,7 +154,7 @@ func ask[T any](d *desk, script string, args ...any) (v T) {
 	return v
 }
 
-// until waits for something on the screen, and says what is there instead if it does not come.
+// until waits for a condition on the screen, and reports the screen's contents on a timeout.
 func (d *desk) until(what string, f func() bool) {
 	d.t.Helper()
 	began := time.Now()
@@ -184,7 +182,7 @@ func (d *desk) reads(words string) {
 	d.until("read "+words, func() bool { return strings.Contains(ask[string](d, "text()"), words) })
 }
 
-// chooses clicks at a message in the list, or at a folder.
+// chooses clicks a message in the list, or a folder.
 func (d *desk) chooses(row, part string) {
 	d.t.Helper()
 	d.until("choose "+part, func() bool { return ask[bool](d, `mouse("click", ...arguments)`, row, part) })
@@ -195,8 +193,7 @@ const (
 	folder  = "#folderTree li"
 )
 
-// confirms answers Thunderbird's question about a certificate, if it asks, and returns for
-// which server.
+// confirms accepts Thunderbird's certificate prompt, if there is one, and returns the server that it was for.
 func (d *desk) confirms() string {
 	d.t.Helper()
 	const button = "Confirm Security Exception"
@@ -208,8 +205,8 @@ func (d *desk) confirms() string {
 	return at[0]
 }
 
-// sets up the account of somebody who knows an address and a password, and nothing else. It
-// returns the servers about whose certificates Thunderbird asked.
+// setsUp sets up an account from only an address and a password. It returns the servers whose certificates Thunderbird
+// prompted for.
 func (d *desk) setsUp(u demo.User) (asked []string) {
 	d.t.Helper()
 	d.types("realName", "Somebody")
@@ -240,7 +237,7 @@ func (d *desk) accepts(subject, button string) {
 	d.chooses(message, subject)
 	d.press(button)
 	d.until("accepted", func() bool {
-		// Thunderbird takes the list of tasks for a calendar, and asks into which one.
+		// Thunderbird treats the task list as a calendar, and asks which one to use.
 		if strings.Contains(ask[string](d, "text()"), "Which calendar do you want") {
 			ask[bool](d, `press("OK")`)
 		}
@@ -282,7 +279,7 @@ func (d *desk) sends() {
 	})
 }
 
-// connected counts Thunderbird's connections to the mailboxes' port of an office.
+// connected counts Thunderbird's connections to an office's IMAP port.
 func (d *desk) connected(office string) int {
 	d.t.Helper()
 	table, err := os.ReadFile("/proc/net/tcp")
@@ -295,8 +292,8 @@ func (d *desk) connected(office string) int {
 	return strings.Count(string(table), peer)
 }
 
-// picture keeps what is on the screen and returns the file's name. The screen is in an X
-// window dump: a header of 32-bit numbers, colours of 12 bytes each, then rows of pixels.
+// picture saves a screenshot and returns the file's name. The screen is an X window dump: a header of 32-bit numbers,
+// colors of 12 bytes each, then rows of pixels.
 func (d *desk) picture() string {
 	d.t.Helper()
 	dump, err := os.ReadFile(d.screen)
@@ -322,8 +319,8 @@ func (d *desk) picture() string {
 	return f.Name()
 }
 
-// TestPartADayWithThunderbird has somebody work with Thunderbird who knows an address and a
-// password, and whose computer does not trust the company's authority.
+// A user who knows only an address and a password works with Thunderbird, on a computer that does not trust the
+// company's CA.
 func TestPartADayWithThunderbird(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"thunderbird", "Xvfb", "ip", "nft", "unshare", "ldapsearch"} {

@@ -11,11 +11,10 @@ import (
 
 var writeRelease = flag.String("write-release", "", "keep praha's data folder, as a released version has filled it, here")
 
-// TestUpgrade has the program of each released version found a company, and updates its offices one
-// after the other while mail flows. Then one office goes back and forward again. The workload
-// covers shares, rooms, the web pages and rules, as far as featuresOf says that the release has them.
-// Replicas and restore points are on during the rollback, and sign-in security during a second one. If the
-// release has them, they are on from the start.
+// TestUpgrade creates a company with each released version, and updates its offices one by one while mail flows. Then
+// one office is rolled back and updated again. The workload covers shares, rooms, the web pages and rules, as far as
+// featuresOf says that the release has them. Replicas and restore points are on during the rollback, and sign-in
+// security during a second one. If the release has them, they are on from the start.
 func TestUpgrade(t *testing.T) {
 	for _, commit := range released(t) {
 		t.Run(commit, func(t *testing.T) {
@@ -50,7 +49,7 @@ func upgrade(t *testing.T, old, current string, has features) {
 		m.keep(t, "praha", filepath.Join(*writeRelease, filepath.Base(filepath.Dir(old))), key)
 	}
 
-	// Those whose mailboxes are compared get no mail meanwhile.
+	// The users whose mailboxes are compared get no mail meanwhile.
 	var to []string
 	for _, office := range three {
 		to = append(to, m.User(office, 1).Address, m.User(office, 2).Address)
@@ -61,7 +60,7 @@ func upgrade(t *testing.T, old, current string, has features) {
 	for i, office := range three {
 		for k := 1; k <= 2; k++ {
 			s := m.person(office, k, from(three, i), append(from(to, 2*i+k), Friend)...)
-			s.Pause = 1200 * time.Millisecond // as people: an office that stops waits until they pause
+			s.Pause = 1200 * time.Millisecond // like real users; a stopping office waits for them to pause
 			wg.Go(func() { tr.Run(ctx, s, 1_000_000) })
 		}
 	}

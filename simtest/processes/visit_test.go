@@ -16,7 +16,7 @@ import (
 	"posthouse/appliance/demo"
 )
 
-// visitor is somebody's browser at an office, without scripts.
+// visitor is a user's browser at an office, without scripts.
 type visitor struct {
 	http.Client
 	t  *testing.T
@@ -59,7 +59,7 @@ func (v visitor) logIn(u demo.User) string {
 		strings.NewReader(url.Values{"name": {u.Address}, "password": {u.Password}}.Encode()))
 }
 
-// send presses the button below a letter.
+// send presses Send in the compose form.
 func (v visitor) send(subject, text string, to ...string) string {
 	var b bytes.Buffer
 	form := multipart.NewWriter(&b)
@@ -72,8 +72,8 @@ func (v visitor) send(subject, text string, to ...string) string {
 	return v.ask("POST", "/webmail/write", form.FormDataContentType(), &b)
 }
 
-// Gita of praha is in plzen when praha goes off. She writes on, and so does Hugo, who has yet to log in.
-func TestIntegrationAVisitorWritesWhileTheHomeIsAway(t *testing.T) {
+// Gita of praha is visiting plzen when praha goes down. She can still send mail, and so can Hugo, who has not signed in yet.
+func TestIntegrationVisitorSendsWhileHomeIsDown(t *testing.T) {
 	t.Parallel()
 	m := Up(t, "hq", "plzen", "praha")
 	gita, hugo, anna := m.User("praha", 0), m.User("praha", 1), m.User("hq", 0)

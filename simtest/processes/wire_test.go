@@ -24,7 +24,7 @@ import (
 	"posthouse/appliance/core/config"
 )
 
-// sniffer looks at every UDP payload on lo. It needs root.
+// sniffer inspects every UDP payload on the loopback interface. It requires root.
 type sniffer struct {
 	fd      int
 	wg      sync.WaitGroup
@@ -32,7 +32,7 @@ type sniffer struct {
 	packets atomic.Int64
 	bytes   atomic.Int64
 	mu      sync.Mutex
-	want    map[string][]byte // what must not be seen, by name
+	want    map[string][]byte // secrets that must not appear, by name
 	seen    map[string]string // name -> first packet
 }
 
@@ -80,7 +80,7 @@ func (s *sniffer) run() {
 	syscall.Close(s.fd)
 }
 
-// end returns what was seen of the unwanted.
+// end stops the sniffer and returns the secrets that it saw.
 func (s *sniffer) end() map[string]string {
 	s.stop.Store(true)
 	s.wg.Wait()
@@ -181,7 +181,7 @@ func TestIntegrationNothingSecretIsOnTheWireOrInTheLogs(t *testing.T) {
 	}
 }
 
-// sendText sends one message as it stands.
+// sendText sends one message unchanged.
 func (s *Sender) sendText(text, to string) error {
 	if err := s.c.Mail(s.from); err != nil {
 		return err
@@ -257,7 +257,7 @@ func socketAddr(s string) string {
 	return netip.AddrPortFrom(a, uint16(p)).String()
 }
 
-func TestIntegrationANodeHasOneUDPPortAndTheDocumentedDoors(t *testing.T) {
+func TestIntegrationNodeHasOneUDPPortAndDocumentedListeners(t *testing.T) {
 	t.Parallel()
 	m := Up(t, three...)
 	tr := m.NewTraffic()

@@ -53,7 +53,7 @@ func TestAFailoverIsShown(t *testing.T) {
 	}
 }
 
-func TestThePageStandsAlone(t *testing.T) {
+func TestPageIsSelfContained(t *testing.T) {
 	var b bytes.Buffer
 	if err := Write(&b, run()); err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func TestAnEmptyRunHasAPage(t *testing.T) {
 	}
 }
 
-func TestTheSentenceSaysWhatHappenedToTheMail(t *testing.T) {
+func TestSentence(t *testing.T) {
 	r := run()
 	if got := Sentence(r); !strings.HasPrefix(got,
 		"The offices accepted 1,000 messages, and each was delivered exactly once. Half were delivered within") ||

@@ -25,7 +25,7 @@ cut = "plzen"
 for = "1h"
 `
 
-func TestAWrongFileNamesKeyLineAndSuggestion(t *testing.T) {
+func TestProblemsNameKeyLineAndSuggestion(t *testing.T) {
 	for _, tc := range []struct{ name, add, want string }{
 		{"an unknown verb", "[[event]]\nat = \"1h\"\nkil = \"hq\"", `x:16: event.kil: unknown key; did you mean "event.kill"?`},
 		{"the same mistake twice", "[[event]]\nkil = \"hq\"\n[[event]]\nkil = \"hq\"", "x:17: event.kil"},
@@ -65,7 +65,7 @@ func TestAWrongFileNamesKeyLineAndSuggestion(t *testing.T) {
 	}
 }
 
-func TestTimesAreReadAsPeopleWriteThem(t *testing.T) {
+func TestParseSpan(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"90 s": 90 * time.Second, "2h": 2 * time.Hour, "1 day": 24 * time.Hour, "1h 30min": 90 * time.Minute,
 		"7 days, 1 hour": 169 * time.Hour, "1.5 hours": 90 * time.Minute, "250ms": 250 * time.Millisecond, "2 weeks": 14 * 24 * time.Hour,
@@ -83,7 +83,7 @@ func TestTimesAreReadAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-func TestWhatShipsIsWellWrittenAndPlansAreTheSeeds(t *testing.T) {
+func TestBuiltInScenariosAreValidAndDeterministic(t *testing.T) {
 	if len(Shipped()) < 10 {
 		t.Errorf("%d ship", len(Shipped()))
 	}
@@ -109,7 +109,7 @@ func TestWhatShipsIsWellWrittenAndPlansAreTheSeeds(t *testing.T) {
 	}
 }
 
-func TestACutIsHealedAndAFlapEndsWhole(t *testing.T) {
+func TestCutsAndFlapsEndHealed(t *testing.T) {
 	s, problems := Parse(good + "[[event]]\nat = \"1h 20 min\"\nflap = \"plzen\"\ndown = \"10 s\"\nup = \"20 s\"\nfor = \"5 min\"\n")
 	if len(problems) > 0 {
 		t.Fatal(problems)
@@ -126,7 +126,7 @@ func TestACutIsHealedAndAFlapEndsWhole(t *testing.T) {
 	}
 }
 
-func TestAClockIsSetAndSetRight(t *testing.T) {
+func TestClockOffsetIsSetAndReset(t *testing.T) {
 	s, problems := Parse(good + "[[event]]\nat = \"30 min\"\nclock = [\"plzen\", \"hq\"]\nby = \"-3 days\"\nfor = \"1h\"\n")
 	if len(problems) > 0 {
 		t.Fatal(problems)
@@ -145,7 +145,7 @@ func TestAClockIsSetAndSetRight(t *testing.T) {
 	}
 }
 
-func TestAnOfficeHasALineOfItsOwn(t *testing.T) {
+func TestOfficeBandwidth(t *testing.T) {
 	s, problems := Parse(strings.Replace(good, "name = \"plzen\"", "name = \"plzen\"\nbandwidth = \"512 kbit/s\"", 1))
 	if len(problems) > 0 {
 		t.Fatal(problems)
@@ -170,6 +170,6 @@ func FuzzParse(f *testing.F) {
 		if len(text) > 1<<16 {
 			return
 		}
-		Parse(text) // whatever it says, it comes back
+		Parse(text) // it must return for any input
 	})
 }
