@@ -13,11 +13,11 @@ import (
 
 func isMalformed(err error) bool { return errors.Is(err, ErrMalformed) }
 
-// run applies one decoded command, or notes a malformed one.
+// run applies one decoded command, or rejects a malformed one.
 func (s *state) run(c *Command, malformed error) Result {
 	if malformed != nil {
-		// The master never proposes one: but if it stands in the log, every
-		// node must answer it alike.
+		// The master never proposes a malformed command, but if one is in the log, every node must give the same
+		// result.
 		return Result{Code: Invalid, Text: "the command is malformed", Index: s.index}
 	}
 	if i, ok := s.results[c.ID]; ok {
@@ -47,7 +47,7 @@ func (s *state) run(c *Command, malformed error) Result {
 	return r
 }
 
-// note adds a line to the journal, dropping the oldest when it is full.
+// note adds an entry to the journal, dropping the oldest when it is full.
 func (s *state) note(e Entry) {
 	if len(s.journal) < JournalSize {
 		s.results[e.ID] = len(s.journal)
@@ -60,8 +60,7 @@ func (s *state) note(e Entry) {
 	s.oldest = (s.oldest + 1) % len(s.journal)
 }
 
-// canonical returns the key under which an address is looked up: its Key with
-// the domain's first name in place of any other name of that domain.
+// canonical returns the lookup key of an address: its Key, with any alias of a domain replaced by the primary name.
 func (s *state) canonical(address string) string {
 	a, err := mesh.ParseAddress(address)
 	if err != nil {
@@ -80,13 +79,13 @@ func (s *state) canonicalKey(key string) string {
 	return key
 }
 
-// local reports whether the address is in one of our domains.
+// local reports whether the address is in one of the company's domains.
 func (s *state) local(address string) bool {
 	at := strings.LastIndexByte(address, '@')
 	return at >= 0 && s.domainNames[mesh.DomainKey(address[at+1:])] != nil
 }
 
-// claim checks that every address is a local one that nobody but owner has.
+// claim checks that every address is local and is either free or already belongs to owner.
 func (s *state) claim(owner ref, address string, more []string) Result {
 	seen := make(map[string]bool, 1+len(more))
 	for i := -1; i < len(more); i++ {
@@ -120,33 +119,33 @@ func (s *state) describe(r ref) string {
 	}
 }
 
-// newTarget refuses a target that leads nowhere: an id that is neither a user nor
-// a group, or an address of ours that nobody has.
-func (s *state) newTarget(t Target) Result {
+// checkTarget rejects a target that does not exist: an ID that is neither a user nor a group, or an unassigned local
+// address.
+func (s *state) checkTarget(t Target) Result {
 	switch {
 	case !t.ID.IsZero() && s.users[t.ID] == nil && s.groups[t.ID] == nil:
 		return no(NotFound, "%s is neither a user nor a group", t.ID)
-	case t.Address != "" && s.local(t.Address) && !s.leads(t.Address):
+	case t.Address != "" && s.local(t.Address) && !s.isAssigned(t.Address):
 		return no(NotFound, "nobody has the address %s", t.Address)
 	}
 	return Result{}
 }
 
-// leads reports whether an address of ours is somebody's.
-func (s *state) leads(address string) bool {
+// isAssigned reports whether a local address resolves to a recipient.
+func (s *state) isAssigned(address string) bool {
 	a, err := mesh.ParseAddress(address)
 	return err == nil && s.resolve(a).Kind != Unknown
 }
 
-// gets reports whether a user in force, or a group, has that id.
-func (s *state) gets(id mesh.ID) bool { return s.user(id) != nil || s.groups[id] != nil }
+// isRecipient reports whether id is an undeleted user or a group.
+func (s *state) isRecipient(id mesh.ID) bool { return s.user(id) != nil || s.groups[id] != nil }
 
-// used names something that points to the user or group id, or returns "".
-func (s *state) used(id mesh.ID) string {
+// postmasterRole describes the postmaster role that the user or group id holds, or returns "".
+func (s *state) postmasterRole(id mesh.ID) string {
 	if s.settings.Postmaster == id {
 		return "the postmaster of the mesh"
 	}
-	name := "" // the first by name: the sentence is part of the state
+	name := "" // choose the first by name, because the text becomes part of the state
 	for _, d := range s.domains {
 		if d.Postmaster == id && (name == "" || d.Name < name) {
 			name = d.Name
@@ -158,8 +157,7 @@ func (s *state) used(id mesh.ID) string {
 	return "the postmaster of " + name
 }
 
-// forget takes id out of every group and alias that lists it. An alias that
-// would be left without a target goes too.
+// forget removes id from every group and alias. An alias that is left without targets is deleted.
 func (s *state) forget(id mesh.ID) {
 	for _, g := range s.groups {
 		if rest, had := without(g.Members, id); had {
@@ -175,7 +173,7 @@ func (s *state) forget(id mesh.ID) {
 		case !had:
 			continue
 		case len(rest) == 0:
-			s.leave(a.Address, nil)
+			s.unindexAddresses(a.Address, nil)
 			delete(s.aliases, a.ID)
 		default:
 			n := *a
@@ -199,9 +197,9 @@ func without(ts []Target, id mesh.ID) (rest []Target, had bool) {
 	return rest, had
 }
 
-// Checks of single values.
+// Validation of individual values.
 
-// Limits of what the state takes, so that one careless command cannot fill it.
+// Limits on the size of the state, so that one careless command cannot fill it.
 const (
 	MaxUsers     = 100_000
 	MaxGroups    = 20_000
@@ -212,7 +210,7 @@ const (
 	MaxPending   = 100
 	MaxDevices   = 1_000
 	MaxMembers   = 10_000
-	maxPerObject = 200 // aliases of a user, senders of a rule, addresses of a node
+	maxPerObject = 200 // aliases of a user, senders of a device, addresses of a node
 	maxVerifier  = 4096
 )
 
@@ -272,7 +270,7 @@ func checkID(what string, id mesh.ID) Result {
 	return Result{}
 }
 
-// checkNodeName takes a DNS label: names stand in Received lines and folders.
+// checkNodeName requires a DNS label, because node names appear in Received header fields and folder names.
 func checkNodeName(s string) Result {
 	if s == "" || len(s) > 63 || s[0] == '-' || s[len(s)-1] == '-' {
 		return no(Invalid, "node name %.80q: use letters, digits and inner hyphens, at most 63", s)
@@ -311,7 +309,7 @@ func checkHost(what, s string) Result {
 	return Result{}
 }
 
-// checkClientName takes the name that mail programs everywhere look up.
+// checkClientName requires a fully qualified name, because mail clients anywhere must resolve it.
 func checkClientName(s string) Result {
 	if s != "" && !strings.Contains(s, ".") {
 		return no(Invalid, "%.80q is not a full host name, such as mail.company.com", s)

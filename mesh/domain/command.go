@@ -11,10 +11,10 @@ import (
 	"posthouse/mesh"
 )
 
-// Kind numbers a kind of command for ever.
+// Kind is the permanent number of a command type.
 type Kind uint16
 
-// The kinds. Never renumber one; a new one gets a line in kinds too.
+// The command kinds. Never renumber one. Each also needs an entry in kinds.
 const (
 	KindFound         Kind = 1
 	KindPromote       Kind = 2
@@ -50,11 +50,10 @@ const (
 	KindReseal        Kind = 60
 )
 
-// Level is what this build obeys, and each node reports it. It is raised with a setting
-// that older offices would not obey: such a setting is refused until every office has
-// that level. It is not raised for a new kind, field or record, since none is added: a
-// node that does not know one stops. Nor is one removed: it is read, and never written.
-// DESIGN.md says where new things go.
+// Level is the feature level of this build, which each node reports. Raise it for a setting that older offices would
+// not enforce; such a setting is rejected until every office has that level. Command kinds, fields and records are
+// never added, because a node stops on one that it does not know. Nor are they removed: obsolete ones are read but
+// never written. DESIGN.md describes where new data goes.
 //
 // Level 2 adds replicas, failover and maintenance. Level 3 adds app passwords, two-factor
 // authentication, single sign-on and access rules. Level 4 adds the company's sender lists,
@@ -64,20 +63,19 @@ const Level uint32 = 4
 type kindInfo struct {
 	name string
 	min  uint32
-	// plain says what of this kind a plain member may ask the master for.
+	// plain selects the commands of this kind that a plain member may propose.
 	plain plainRule
 	new   func() Body
 }
 
-// plainRule reports whether the plain member from may have the command b. A
-// plain member is a machine that may be stolen: it changes what concerns itself
-// and the passwords of the people who live there, and nothing else.
+// plainRule reports whether the plain member from may propose b. A plain member could be stolen, so it may change only
+// its own record and the passwords of the users that it hosts.
 type plainRule func(s *state, b Body, from mesh.NodeID) bool
 
-// candidatesOnly is the rule of what a plain member may never do.
+// candidatesOnly is the rule for commands that a plain member may never propose.
 func candidatesOnly(*state, Body, mesh.NodeID) bool { return false }
 
-// kinds is the table of what this build can apply.
+// kinds lists the commands that this build can apply.
 var kinds = map[Kind]kindInfo{
 	KindFound:         {"found", 1, candidatesOnly, func() Body { return new(Found) }},
 	KindPromote:       {"promote", 1, candidatesOnly, func() Body { return new(Promote) }},
@@ -90,7 +88,7 @@ var kinds = map[Kind]kindInfo{
 	KindCreateUser:    {"create user", 1, candidatesOnly, func() Body { return new(CreateUser) }},
 	KindUpdateUser:    {"update user", 1, candidatesOnly, func() Body { return new(UpdateUser) }},
 	KindDeleteUser:    {"delete user", 1, candidatesOnly, func() Body { return new(DeleteUser) }},
-	KindSetPassword:   {"set password", 1, ownPeople, func() Body { return new(SetPassword) }},
+	KindSetPassword:   {"set password", 1, ownUsers, func() Body { return new(SetPassword) }},
 	KindSetHome:       {"set home", 1, candidatesOnly, func() Body { return new(SetHome) }},
 	KindRestoreUser:   {"restore user", 1, candidatesOnly, func() Body { return new(RestoreUser) }},
 	KindCreateAdmin:   {"create admin", 1, candidatesOnly, func() Body { return new(CreateAdmin) }},
@@ -120,29 +118,27 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind(%d)", uint16(k))
 }
 
-// MinVersion returns the command level from which nodes know kind; ok is false
-// for a kind that this build does not know itself.
+// MinVersion returns the level from which nodes know a kind. ok is false if this build does not know it.
 func MinVersion(k Kind) (level uint32, ok bool) { i, ok := kinds[k]; return i.min, ok }
 
 // Body is the part of a command that depends on its kind.
 type Body interface {
 	kind() Kind
-	// check refuses what no state could accept.
+	// check rejects a command that is invalid in any state.
 	check() Result
-	// apply changes s and returns the line for the journal. It changes nothing
-	// unless the result is OK.
+	// apply changes s and returns the journal text. It changes nothing unless the result is OK.
 	apply(s *state, c *Command) (Result, string)
 }
 
 // Command is one change of the domain state.
 type Command struct {
-	ID    mesh.ID     // random; a repeated one is answered, not applied again
-	Actor string      // who asked for it: "alice@company.com", "posthouse on plzen"
-	Via   mesh.NodeID // the node where it was made; Prepare sets it
-	At    Time        // the master's clock; Prepare sets it
+	ID    mesh.ID     // random; a repeated ID gets the first result and is not applied again
+	Actor string      // who requested it, such as "alice@company.com" or "posthouse on plzen"
+	Via   mesh.NodeID // the proposing node; set by Prepare
+	At    Time        // the master's clock; set by Prepare
 	Body  Body
-	// Seal is what the command changes in how secrets are sealed; the master
-	// alone attaches it (Prepare). It holds if the command does.
+	// Seal holds the secrets that the command reseals. Only the master attaches it, in Prepare. It applies only if the
+	// command succeeds.
 	Seal *Reseal
 	// IfUnchanged makes the command conditional. It is a result of Machine.Fingerprint, and Prepare refuses the command
 	// as Stale if the master's fingerprint differs. It never reaches the log, and older masters ignore it.
@@ -164,21 +160,21 @@ type wireCommand struct {
 
 const (
 	commandVersion = 1
-	// MaxCommand bounds a command: a group of 10,000 members fits.
+	// MaxCommand limits an encoded command, in bytes. A group of 10,000 members fits.
 	MaxCommand = 1 << 20
 	maxActor   = 400
 )
 
-// Errors that are not results: the caller of Apply stops its Raft on them.
+// Errors that are not command results. If Apply returns one, the caller stops Raft.
 var (
-	// ErrUnknownCommand means that a newer version made the command: applying
-	// the rest without it would make this node's state another one.
+	// ErrUnknownCommand means that a newer version created the command. Skipping it would make this node's state
+	// diverge.
 	ErrUnknownCommand = errors.New("the domain state holds a command that this version does not know")
 	// ErrIndex means that the command's index is not above the applied one.
 	ErrIndex = errors.New("command index is not above the applied index")
 	// ErrVersion means that some admitted node does not know the kind yet.
 	ErrVersion = errors.New("not every node knows this kind of command yet")
-	// ErrMalformed means that the bytes are no command.
+	// ErrMalformed means that the bytes are not a valid command.
 	ErrMalformed = errors.New("malformed command")
 )
 
@@ -195,8 +191,8 @@ func (c *Command) Encode() []byte {
 	return mustEncode(w)
 }
 
-// Decode reads what Encode wrote, strictly: a kind or a field that this build
-// does not know is ErrUnknownCommand, anything else that is wrong ErrMalformed.
+// Decode strictly parses the result of Encode. It returns ErrUnknownCommand for a kind or field that this build does
+// not know, and ErrMalformed for any other fault.
 func Decode(b []byte) (*Command, error) {
 	if len(b) > MaxCommand {
 		return nil, fmt.Errorf("%w: %d bytes", ErrMalformed, len(b))
@@ -236,19 +232,16 @@ func decodePart(kind Kind, b []byte, to any) error {
 	return fmt.Errorf("%w: %s: %w", ErrMalformed, kind, err)
 }
 
-// Prepare makes command ready to be proposed: the master calls it with its own
-// clock and the authenticated node that the command came from. It refuses what
-// is malformed, what some admitted node does not know yet, what the node
-// that sent it may not ask for, a stale conditional command, and what fails
-// CheckReserve. To a command that changes a home or the candidates it
-// attaches the secrets, sealed anew, as far as this node can open them. It
-// changes no state, and is the only place with randomness in it: the Keyring's.
+// Prepare readies a command for proposal. The master calls it with its own clock and the authenticated sender. It
+// rejects a command that is malformed, unknown to some admitted node, forbidden to the sender or stale, or that fails
+// CheckReserve. If the command changes a home or the candidates, Prepare attaches the resealed secrets that this node
+// can open. It changes no state, and is the only step that uses randomness (the Keyring's).
 func (m *Machine) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]byte, error) {
 	c, err := Decode(command)
 	if err != nil {
 		return nil, err
 	}
-	if r := first(c.Body.check(), today(c.Body)); r.Code != OK {
+	if r := first(c.Body.check(), checkNewCommand(c.Body)); r.Code != OK {
 		return nil, r.Err()
 	}
 	if err := m.MayPropose(c.Body.kind()); err != nil {
@@ -267,10 +260,9 @@ func (m *Machine) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]by
 	return c.Encode(), nil
 }
 
-// today makes a new command one that this version may write. It refuses what
-// earlier versions took: that stands in their logs and is applied as it was then,
-// so check must not refuse it. It empties fields that are only read.
-func today(b Body) Result {
+// checkNewCommand applies the rules that hold only for new commands, and clears read-only fields. check cannot enforce
+// them, because earlier versions accepted such commands, and their logs must replay as they did then.
+func checkNewCommand(b Body) Result {
 	switch b := b.(type) {
 	case *Found:
 		b.Node.OldMX = false
@@ -285,9 +277,8 @@ func today(b Body) Result {
 	return Result{}
 }
 
-// allow says whether the master takes a command from a node. The master's own
-// commands and those of other candidates are taken, a plain member's by the rule
-// of their kind; the journal names the node as their author then.
+// allow checks whether the master accepts a command from a node. It accepts all from itself and other candidates. A
+// plain member's commands are subject to their kind's rule, and the journal names that node as their actor.
 func (m *Machine) allow(c *Command, from mesh.NodeID) Result {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -301,8 +292,7 @@ func (m *Machine) allow(c *Command, from mesh.NodeID) Result {
 	return r
 }
 
-// Allows says whether the master would take a command of that content from a
-// node, as this copy of the state has it.
+// Allows checks, against this copy of the state, whether the master would accept b from a node.
 func (m *Machine) Allows(b Body, from mesh.NodeID) error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -323,8 +313,7 @@ func (s *state) allows(b Body, from mesh.NodeID) Result {
 	return no(Forbidden, "%s is a plain member: it cannot change the company", n.Name)
 }
 
-// MayPropose reports whether every admitted node knows kind; the error names
-// one that does not and wraps ErrVersion.
+// MayPropose checks that every admitted node knows a kind. The error names one that does not, and wraps ErrVersion.
 func (m *Machine) MayPropose(k Kind) error {
 	level, ok := MinVersion(k)
 	if !ok {
@@ -338,7 +327,7 @@ func (m *Machine) MayPropose(k Kind) error {
 	return nil
 }
 
-// Coding: deterministic output, bounded input.
+// Encoding is deterministic, and decoding is bounded.
 
 const (
 	maxElements = 131_072 // of an array; twice the largest list that a command may carry

@@ -6,7 +6,7 @@ import (
 	"posthouse/mesh"
 )
 
-// MaxAdmins bounds the administrators.
+// MaxAdmins limits the number of administrators.
 const MaxAdmins = 200
 
 func (s *state) admin(name string) *Admin {
@@ -26,7 +26,7 @@ func checkAdmin(a *Admin) Result {
 	return first(checkID("the administrator", a.ID), checkText("name", a.Name, 64), a.Verifier.check("the password", maxVerifier, false))
 }
 
-// sealedToCandidates refuses a new password that is not sealed to the candidates of now.
+// sealedToCandidates rejects a new password that is not sealed to the current candidates' key.
 func (s *state) sealedToCandidates(v *Sealed) Result {
 	if v.Key != s.candidateKey().Number {
 		return no(Resealed, "the candidates have changed meanwhile; try again")
@@ -34,8 +34,7 @@ func (s *state) sealedToCandidates(v *Sealed) Result {
 	return Result{}
 }
 
-// CreateAdmin makes an administrator. CredVersion and Created are set by the
-// machine.
+// CreateAdmin creates an administrator. The machine sets CredVersion and Created.
 type CreateAdmin struct {
 	Admin Admin `cbor:"1,keyasint"`
 }
@@ -88,7 +87,7 @@ func (b *SetAdminPassword) apply(s *state, c *Command) (Result, string) {
 	return Result{}, "set the password of administrator " + a.Name
 }
 
-// DeleteAdmin removes an administrator; one always stays.
+// DeleteAdmin deletes an administrator, unless it is the last one.
 type DeleteAdmin struct {
 	ID mesh.ID `cbor:"1,keyasint"`
 }

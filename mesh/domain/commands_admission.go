@@ -13,24 +13,24 @@ import (
 	"posthouse/mesh"
 )
 
-// CreateToken makes a join token known. Its seed never comes here.
+// CreateToken registers a join token. Its seed is never stored.
 type CreateToken struct {
 	ID       mesh.ID `cbor:"1,keyasint"`
 	Public   []byte  `cbor:"2,keyasint"`           // Ed25519
 	Lifetime int64   `cbor:"3,keyasint,omitempty"` // milliseconds from the command's time; 0 means 24 h
 	Reusable bool    `cbor:"4,keyasint,omitempty"`
-	Name     string  `cbor:"5,keyasint,omitempty"` // of the one node that may use it; "" for any
-	Plain    bool    `cbor:"6,keyasint,omitempty"` // who joins with it is no candidate
+	Name     string  `cbor:"5,keyasint,omitempty"` // the only node name that may use it; "" for any
+	Plain    bool    `cbor:"6,keyasint,omitempty"` // nodes that join with it become plain members
 }
 
 const (
 	defaultTokenLife = 24 * 3600 * 1000
 	maxTokenLife     = 366 * defaultTokenLife
-	// An application waits for its answer a week; decided ones stay a month.
+	// A join request stays open for a week, and is kept for a month after that.
 	pendingLife = 7 * defaultTokenLife
 	decidedLife = 30 * defaultTokenLife
-	// maxFrom is how many applications from one network address may be open.
-	maxFrom = 3
+	// maxPendingPerAddress limits the open join requests from one network address.
+	maxPendingPerAddress = 3
 )
 
 func (*CreateToken) kind() Kind { return KindCreateToken }
@@ -49,7 +49,7 @@ func (b *CreateToken) apply(s *state, c *Command) (Result, string) {
 	if s.tokens[b.ID] != nil {
 		return no(Conflict, "that token exists"), ""
 	}
-	if len(s.tokens) >= MaxTokens { // room is made by those that nobody can use again
+	if len(s.tokens) >= MaxTokens { // make room by dropping expired and revoked tokens
 		for id, t := range s.tokens {
 			if t.Expires < c.At || t.Revoked != 0 {
 				delete(s.tokens, id)
@@ -69,7 +69,7 @@ func (b *CreateToken) apply(s *state, c *Command) (Result, string) {
 	return Result{}, fmt.Sprintf("made a %s join token", yesNo(b.Reusable, "reusable", "single-use"))
 }
 
-// RevokeToken takes a join token back.
+// RevokeToken revokes a join token.
 type RevokeToken struct {
 	ID mesh.ID `cbor:"1,keyasint"`
 }
@@ -91,8 +91,8 @@ func (b *RevokeToken) apply(s *state, c *Command) (Result, string) {
 	return Result{}, "revoked a join token"
 }
 
-// AskAdmission notes a node that waits for approval. The same key asks again
-// without making a second application.
+// AskAdmission records a join request that awaits approval. Repeating it with the same key does not create a second
+// one.
 type AskAdmission struct {
 	ID        mesh.ID      `cbor:"1,keyasint"`
 	Key       mesh.KeyHash `cbor:"2,keyasint"`
@@ -100,11 +100,11 @@ type AskAdmission struct {
 	Host      string       `cbor:"4,keyasint,omitempty"`
 	Addresses []string     `cbor:"5,keyasint,omitempty"`
 	Code      string       `cbor:"6,keyasint,omitempty"`
-	Node      mesh.NodeID  `cbor:"7,keyasint,omitempty"` // what it calls itself already, and will be called
+	Node      mesh.NodeID  `cbor:"7,keyasint,omitempty"` // the ID that the node has chosen and will keep
 	Seal      mesh.SealKey `cbor:"8,keyasint"`
-	Plain     bool         `cbor:"9,keyasint,omitempty"` // wants to be no candidate
-	// From is the network address that the door saw. Of those from one address, and of
-	// all, the oldest open one makes room, so that nobody can keep others out by asking.
+	Plain     bool         `cbor:"9,keyasint,omitempty"` // asks to join as a plain member
+	// From is the network address that the join endpoint saw. At the limit for one address or for all, the oldest open
+	// request is dropped, so that a flood of requests cannot lock other nodes out.
 	From string `cbor:"10,keyasint,omitempty"`
 }
 
@@ -119,13 +119,13 @@ func (b *AskAdmission) check() Result {
 }
 
 func (b *AskAdmission) apply(s *state, c *Command) (Result, string) {
-	var open, near []*Pending // near came from the same address
+	var open, near []*Pending // near holds those from the same address
 	for _, p := range s.pending {
 		if p.StateAt(c.At) != PendingOpen {
 			continue
 		}
 		if p.Key == b.Key {
-			if p.Code != b.Code { // it reached another office, whose key the code is made with
+			if p.Code != b.Code { // it reached another office, and the code depends on that office's key
 				q := *p
 				q.Code = b.Code
 				s.pending[p.ID] = &q
@@ -150,7 +150,7 @@ func (b *AskAdmission) apply(s *state, c *Command) (Result, string) {
 		return no(Conflict, "that application exists"), ""
 	}
 	oldest := func(a, b *Pending) int { return cmp.Or(cmp.Compare(a.Asked, b.Asked), compareID(a.ID, b.ID)) }
-	if len(near) >= maxFrom {
+	if len(near) >= maxPendingPerAddress {
 		delete(s.pending, slices.MinFunc(near, oldest).ID)
 	} else if len(open) >= MaxPending {
 		delete(s.pending, slices.MinFunc(open, oldest).ID)
@@ -161,7 +161,7 @@ func (b *AskAdmission) apply(s *state, c *Command) (Result, string) {
 	return Result{}, fmt.Sprintf("%s asks to be admitted", b.Name)
 }
 
-// RefusePending refuses an application. Approving one is AdmitNode.
+// RefusePending rejects a join request. AdmitNode approves one.
 type RefusePending struct {
 	ID mesh.ID `cbor:"1,keyasint"`
 }
@@ -184,11 +184,10 @@ func (b *RefusePending) apply(s *state, c *Command) (Result, string) {
 	return Result{}, fmt.Sprintf("refused to admit %s", p.Name)
 }
 
-// ParseSmarthost reads a host name or address with or without its port; port 0
-// means the usual one.
+// ParseSmarthost parses a host name or IP address with an optional port. Port 0 means the default.
 func ParseSmarthost(s string) (host string, port uint16, err error) {
 	host = s
-	// "host:port" or "[address]:port"; an address of version 6 alone has more colons.
+	// "host:port" or "[address]:port"; a bare IPv6 address has more colons.
 	if h, p, ok := strings.Cut(s[strings.LastIndexByte(s, ']')+1:], ":"); ok && !strings.Contains(p, ":") {
 		if inner, v6 := strings.CutPrefix(s, "["); v6 && h == "" {
 			h, _, _ = strings.Cut(inner, "]")
@@ -205,7 +204,7 @@ func ParseSmarthost(s string) (host string, port uint16, err error) {
 	return host, port, nil
 }
 
-// SetSettings changes what is not nil.
+// SetSettings changes the settings whose fields are not nil.
 type SetSettings struct {
 	MaxMessage *int64   `cbor:"1,keyasint,omitempty"`
 	Smarthost  *string  `cbor:"2,keyasint,omitempty"`
@@ -214,8 +213,8 @@ type SetSettings struct {
 	Postmaster *mesh.ID `cbor:"5,keyasint,omitempty"`
 	Quota      *int64   `cbor:"6,keyasint,omitempty"`
 	TakeBack   *int64   `cbor:"7,keyasint,omitempty"`
-	// Values and Secrets change the keys that are named; "" and nil remove one.
-	// SealSecret seals.
+	// Values and Secrets change only the keys that they contain; "" or nil removes a key. Use SealSecret to seal a
+	// secret.
 	Values  map[string]string  `cbor:"8,keyasint,omitempty"`
 	Secrets map[string]*Sealed `cbor:"9,keyasint,omitempty"`
 }
@@ -254,7 +253,7 @@ func (b *SetSettings) check() (r Result) {
 func (b *SetSettings) apply(s *state, c *Command) (Result, string) {
 	v := s.settings
 	if b.Postmaster != nil {
-		if !s.gets(*b.Postmaster) {
+		if !s.isRecipient(*b.Postmaster) {
 			return no(NotFound, "the postmaster has to be a user or a group"), ""
 		}
 	}
@@ -283,11 +282,11 @@ func (b *SetSettings) apply(s *state, c *Command) (Result, string) {
 		{"take-back time", v.TakeBack != old.TakeBack},
 	})
 	for _, k := range changedKeys(old.Values, b.Values) {
-		names = append(names, s.keyForPeople(k))
+		names = append(names, s.displayKey(k))
 	}
 	for _, k := range slices.Sorted(maps.Keys(b.Secrets)) {
 		if _, had := old.Secrets[k]; had || b.Secrets[k] != nil {
-			names = append(names, "the secret "+s.keyForPeople(k))
+			names = append(names, "the secret "+s.displayKey(k))
 		}
 	}
 	if len(names) == 0 {
@@ -296,7 +295,7 @@ func (b *SetSettings) apply(s *state, c *Command) (Result, string) {
 	return Result{}, "changed " + listed(names) + " in the settings"
 }
 
-// PutDevice makes or replaces a device.
+// PutDevice creates or replaces a device.
 type PutDevice struct {
 	Device Device `cbor:"1,keyasint"`
 }

@@ -8,8 +8,8 @@ import (
 	"posthouse/mesh"
 )
 
-// PutDomain makes a domain, or changes one: another Name is a rename, which
-// rewrites the addresses under the old name and keeps the old name as an alias.
+// PutDomain creates or changes a domain. A different Name renames it: addresses under the old name are rewritten, and
+// the old name remains as an alias.
 type PutDomain struct {
 	Domain Domain `cbor:"1,keyasint"`
 }
@@ -43,7 +43,7 @@ func (b *PutDomain) apply(s *state, c *Command) (Result, string) {
 	if old == nil && len(s.domains) >= MaxDomains {
 		return no(Limit, "more than %d domains", MaxDomains), ""
 	}
-	if !d.Postmaster.IsZero() && !s.gets(d.Postmaster) {
+	if !d.Postmaster.IsZero() && !s.isRecipient(d.Postmaster) {
 		return no(NotFound, "the postmaster has to be a user or a group"), ""
 	}
 	renamed := old != nil && mesh.DomainKey(old.Name) != mesh.DomainKey(d.Name)
@@ -78,7 +78,7 @@ func (b *PutDomain) apply(s *state, c *Command) (Result, string) {
 		s.rename(mesh.DomainKey(old.Name), d.Name)
 	}
 	if old == nil && len(s.domainNames) > 0 {
-		for k := range keys { // a new domain moves nobody's look-up key
+		for k := range keys { // a new domain changes no existing lookup key
 			s.domainNames[k] = &d
 		}
 	} else {
@@ -91,7 +91,7 @@ func (b *PutDomain) apply(s *state, c *Command) (Result, string) {
 	return Result{}, fmt.Sprintf("%s domain %s", yesNo(old == nil, "made", yesNo(renamed, "renamed to", "changed")), d.Name)
 }
 
-// lowestTaken names the domain that holds the first of the keys in their order.
+// lowestTaken returns the name of the domain that holds the first of the keys in sorted order.
 func (s *state) lowestTaken(keys map[string]bool, except mesh.ID) string {
 	sorted := make([]string, 0, len(keys))
 	for k := range keys {
@@ -106,7 +106,7 @@ func (s *state) lowestTaken(keys map[string]bool, except mesh.ID) string {
 	return ""
 }
 
-// addressesUnder returns our addresses that end in the domain key, in their order.
+// addressesUnder returns the sorted local addresses in the domain key.
 func (s *state) addressesUnder(key string) (in []string) {
 	look := func(addresses ...string) {
 		for _, a := range addresses {
@@ -132,7 +132,7 @@ func (s *state) addressesUnder(key string) (in []string) {
 	return in
 }
 
-// rename rewrites the addresses that end in the domain key from.
+// rename rewrites the addresses in the domain key from.
 func (s *state) rename(from, to string) {
 	one := func(a string) string {
 		at := strings.LastIndexByte(a, '@')

@@ -8,8 +8,8 @@ import (
 	"posthouse/mesh"
 )
 
-// Found makes the state of a new mesh: its lineage, its first node, its first
-// domain, its first administrator, and its first user, who is its postmaster.
+// Found creates the state of a new mesh: its lineage and its first node, domain, administrator and user. That user is
+// the postmaster.
 type Found struct {
 	Lineage  mesh.ID   `cbor:"1,keyasint"`
 	Node     AdmitNode `cbor:"2,keyasint"` // Token and Pending are zero
@@ -17,9 +17,9 @@ type Found struct {
 	User     User      `cbor:"4,keyasint"` // Home is Node
 	MeshName string    `cbor:"5,keyasint,omitempty"`
 	Client   string    `cbor:"6,keyasint,omitempty"` // Settings.ClientName
-	// Key is the first key of the candidates, wrapped for the founder.
+	// Key is the candidates' first key, wrapped for the founder.
 	Key       CandidateKey `cbor:"7,keyasint"`
-	Authority *Authority   `cbor:"8,keyasint,omitempty"` // of client certificates
+	Authority *Authority   `cbor:"8,keyasint,omitempty"` // the CA that mail clients trust
 	Admin     Admin        `cbor:"9,keyasint"`
 }
 
@@ -78,11 +78,11 @@ func (b *Found) apply(s *state, c *Command) (Result, string) {
 	return Result{Node: b.Node.ID}, fmt.Sprintf("founded the mesh with %s at node %s", d.Name, b.Node.Name)
 }
 
-// Promote notes that a new lineage began on the node that a person promoted.
+// Promote records that a new lineage began on a node that an administrator promoted.
 type Promote struct {
 	Lineage    mesh.ID       `cbor:"1,keyasint"`
-	Generation uint64        `cbor:"2,keyasint"`           // above the present one
-	Fork       uint64        `cbor:"3,keyasint"`           // last index that both sides surely share
+	Generation uint64        `cbor:"2,keyasint"`           // greater than the current one
+	Fork       uint64        `cbor:"3,keyasint"`           // the last index that both lineages are known to share
 	Revoke     []mesh.NodeID `cbor:"4,keyasint,omitempty"` // stolen nodes
 	Forget     []mesh.NodeID `cbor:"5,keyasint,omitempty"` // nodes that will not come back
 }
@@ -117,7 +117,7 @@ func (b *Promote) apply(s *state, c *Command) (Result, string) {
 			s.remove(id, false, c)
 		}
 	}
-	if !self.Voter { // a person has made it lead: it may from now on
+	if !self.Voter { // a promoted plain member becomes a candidate
 		n := *self
 		n.Voter = true
 		s.nodes[n.ID] = &n
@@ -128,18 +128,17 @@ func (b *Promote) apply(s *state, c *Command) (Result, string) {
 	return Result{}, fmt.Sprintf("promoted: lineage %d began after command %d", b.Generation, b.Fork)
 }
 
-// AdmitNode makes a node a member: key, name and NodeID in one command. By a
-// token, by approving an application, or (both zero) by an administrator's own
-// word. The same key may repeat it and gets the same NodeID. A node that was
-// revoked or left comes back under its NodeID with a new key: the people whose
-// home it was, and the mail that waits for it, are there again.
+// AdmitNode makes a node a member, registering its key, name and NodeID. It is authorized by a token, an approved join
+// request or, if both are zero, an administrator's credentials. Repeating it with the same key returns the same NodeID.
+// A node that was revoked or left rejoins under its NodeID with a new key, and so regains its users and the mail queued
+// for it.
 type AdmitNode struct {
 	ID         mesh.NodeID  `cbor:"1,keyasint"`
 	Name       string       `cbor:"2,keyasint"`
 	Host       string       `cbor:"3,keyasint,omitempty"`
 	Key        mesh.KeyHash `cbor:"4,keyasint"`
 	Addresses  []string     `cbor:"5,keyasint,omitempty"`
-	Voter      bool         `cbor:"6,keyasint,omitempty"` // and has an MX record
+	Voter      bool         `cbor:"6,keyasint,omitempty"` // a voter also gets an MX record
 	OldMX      bool         `cbor:"7,keyasint,omitempty"` // read in commands of 22 December 2026 and before; never written
 	Priority   int          `cbor:"8,keyasint,omitempty"`
 	ClientName string       `cbor:"9,keyasint,omitempty"`
@@ -166,7 +165,7 @@ func (b *AdmitNode) apply(s *state, c *Command) (Result, string) {
 		case slices.Contains(n.RevokedKeys, b.Key):
 			return no(KeyRevoked, "the key of %s was revoked; make a new one to join again", n.Name), ""
 		case n.Member():
-			// The joiner lost our answer and asks again: the answer is the same.
+			// The joining node lost the reply and is retrying, so it gets the same result.
 			return Result{Node: n.ID}, fmt.Sprintf("admitted %s again: it was a member already", n.Name)
 		case n.Revoked:
 			return no(KeyRevoked, "the key of %s was revoked; make a new one to join again", n.Name), ""
@@ -236,8 +235,8 @@ func (b *AdmitNode) apply(s *state, c *Command) (Result, string) {
 	return Result{Node: b.ID}, fmt.Sprintf("admitted node %s %s", b.Name, by)
 }
 
-// hostOf returns the member that has a host name, nil for none; the node except
-// does not count. Certificates are signed for host names: no two nodes share one.
+// hostOf returns the member, other than except, that has a host name, or nil. Host names must be unique because
+// certificates are issued for them.
 func (s *state) hostOf(host string, except mesh.NodeID) *Node {
 	for _, id := range s.nodeNames {
 		if n := s.nodes[id]; host != "" && id != except && mesh.DomainKey(n.Host) == mesh.DomainKey(host) {
@@ -263,8 +262,7 @@ func (s *state) admit(b *AdmitNode, c *Command) {
 	s.nodeNames[foldName(n.Name)] = n.ID
 }
 
-// unseal drops the copies of passwords that were sealed to an earlier key of a
-// node; Prepare seals them anew.
+// unseal drops the copies of passwords that were sealed to a node's earlier key. Prepare reseals them.
 func (s *state) unseal(id mesh.NodeID) {
 	for _, old := range s.users {
 		if old.Verifier == nil || old.Verifier.To != id {
@@ -280,13 +278,12 @@ func (s *state) unseal(id mesh.NodeID) {
 
 func (s *state) members() int { return len(s.nodeNames) }
 
-// RevokeNode ends a membership. Left says that the node took its leave in
-// good order, with nobody's mailbox, and its key is not tainted; otherwise the key never
-// comes back.
+// RevokeNode ends a membership. Left means that the node left cleanly, hosting no mailboxes, and that its key is not
+// compromised. Otherwise the key is permanently revoked.
 type RevokeNode struct {
 	Node   mesh.NodeID `cbor:"1,keyasint"`
 	Left   bool        `cbor:"2,keyasint,omitempty"`
-	Rehome mesh.NodeID `cbor:"3,keyasint,omitempty"` // gets the homes; 0 leaves them
+	Rehome mesh.NodeID `cbor:"3,keyasint,omitempty"` // becomes the home of its users; 0 leaves the homes unchanged
 }
 
 func (*RevokeNode) kind() Kind    { return KindRevokeNode }
@@ -306,7 +303,7 @@ func (b *RevokeNode) apply(s *state, c *Command) (Result, string) {
 	if s.members() == 1 {
 		return no(InUse, "%s is the last node", n.Name), ""
 	}
-	if r := first(s.rehomeTarget(b.Rehome, b.Node), s.leadable(b.Node)); r.Code != OK {
+	if r := first(s.rehomeTarget(b.Rehome, b.Node), s.checkOtherCandidate(b.Node)); r.Code != OK {
 		return r, ""
 	}
 	for _, u := range s.users {
@@ -359,7 +356,7 @@ func (s *state) rehome(from, to mesh.NodeID) (moved int) {
 	return moved
 }
 
-// UpdateNode changes what is not nil.
+// UpdateNode changes the fields that are not nil.
 type UpdateNode struct {
 	Node       mesh.NodeID `cbor:"1,keyasint"`
 	Name       *string     `cbor:"2,keyasint,omitempty"`
@@ -395,7 +392,7 @@ func (b *UpdateNode) apply(s *state, c *Command) (Result, string) {
 		return no(NotFound, "node %s is not a member", b.Node), ""
 	}
 	if b.Voter != nil && !*b.Voter {
-		if r := s.leadable(b.Node); r.Code != OK {
+		if r := s.checkOtherCandidate(b.Node); r.Code != OK {
 			return r, ""
 		}
 	}
@@ -431,8 +428,7 @@ func set[T any](to *T, v *T) {
 	}
 }
 
-// ReplaceNode points all homes of a lost node to another one and ends the
-// lost one's membership.
+// ReplaceNode reassigns all users of a lost node to another one, and ends the lost node's membership.
 type ReplaceNode struct {
 	Old mesh.NodeID `cbor:"1,keyasint"`
 	New mesh.NodeID `cbor:"2,keyasint"`
@@ -449,7 +445,7 @@ func (b *ReplaceNode) apply(s *state, c *Command) (Result, string) {
 	if b.New == 0 {
 		return no(Invalid, "a replacement has to be named"), ""
 	}
-	if r := first(s.rehomeTarget(b.New, b.Old), s.leadable(b.Old)); r.Code != OK {
+	if r := first(s.rehomeTarget(b.New, b.Old), s.checkOtherCandidate(b.Old)); r.Code != OK {
 		return r, ""
 	}
 	moved := s.rehome(b.Old, b.New)
@@ -460,7 +456,7 @@ func (b *ReplaceNode) apply(s *state, c *Command) (Result, string) {
 	return Result{Node: b.New}, fmt.Sprintf("replaced node %s by %s, %s re-homed", n.Name, s.nodes[b.New].Name, plural(moved, "user"))
 }
 
-// ReportVersion is what a node says of itself after each start.
+// ReportVersion reports a node's version and level after each start.
 type ReportVersion struct {
 	Node    mesh.NodeID `cbor:"1,keyasint"`
 	Version string      `cbor:"2,keyasint"`
@@ -484,11 +480,10 @@ func (b *ReportVersion) apply(s *state, c *Command) (Result, string) {
 	return Result{Node: b.Node}, fmt.Sprintf("node %s runs %s", old.Name, b.Version)
 }
 
-// RenewNode is what a node says that was found to run on an older image of its
-// disk, when it has put itself in order.
+// RenewNode reports that a node has recovered after it was found to run on an older image of its disk.
 type RenewNode struct {
 	Node        mesh.NodeID `cbor:"1,keyasint"`
-	Incarnation uint64      `cbor:"2,keyasint"` // a lower one than the present changes nothing
+	Incarnation uint64      `cbor:"2,keyasint"` // a value that is not higher than the current one changes nothing
 }
 
 func (*RenewNode) kind() Kind    { return KindRenewNode }

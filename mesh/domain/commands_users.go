@@ -27,8 +27,7 @@ func checkUser(u *User) Result {
 		checkText("name", u.Name, 200), checkAddresses("send-as addresses", u.SendAs))
 }
 
-// CreateUser makes a user with an empty mailbox at User.Home. HomeVersion,
-// CredVersion and Created are set by the machine.
+// CreateUser creates a user with an empty mailbox at User.Home. The machine sets HomeVersion, CredVersion and Created.
 type CreateUser struct {
 	User User `cbor:"1,keyasint"`
 }
@@ -56,7 +55,7 @@ func (b *CreateUser) apply(s *state, c *Command) (Result, string) {
 	}
 	u.HomeVersion, u.CredVersion, u.Created = 1, 0, c.At
 	if u.Verifier != nil {
-		if res := s.fits(u.Verifier, u.Home); res.Code != OK {
+		if res := s.checkRecipients(u.Verifier, u.Home); res.Code != OK {
 			return res, ""
 		}
 		u.CredVersion = 1
@@ -64,7 +63,7 @@ func (b *CreateUser) apply(s *state, c *Command) (Result, string) {
 	s.purge(c.At)
 	s.users[u.ID] = &u
 	s.mailboxes[u.Mailbox] = u.ID
-	s.enter(r, u.Address, u.Aliases)
+	s.indexAddresses(r, u.Address, u.Aliases)
 	s.changed |= Users
 	return Result{}, fmt.Sprintf("created user %s at %s", u.Address, s.nodes[u.Home].Name)
 }
@@ -73,8 +72,8 @@ func (s *state) known(id mesh.ID) bool {
 	return s.users[id] != nil || s.groups[id] != nil || s.aliases[id] != nil || s.domains[id] != nil
 }
 
-// UpdateUser changes what is not nil. Mailbox, home and password have their
-// own commands or never change.
+// UpdateUser changes the fields that are not nil. The home and the password have their own commands, and the mailbox
+// never changes.
 type UpdateUser struct {
 	User     mesh.ID   `cbor:"1,keyasint"`
 	Address  *string   `cbor:"2,keyasint,omitempty"`
@@ -83,7 +82,7 @@ type UpdateUser struct {
 	SendAs   *[]string `cbor:"6,keyasint,omitempty"`
 	Disabled *bool     `cbor:"7,keyasint,omitempty"`
 	Quota    *int64    `cbor:"8,keyasint,omitempty"`
-	// Attributes changes the keys that are named; "" removes one.
+	// Attributes changes only the keys that it contains; "" removes a key.
 	Attributes map[string]string `cbor:"9,keyasint,omitempty"`
 }
 
@@ -127,8 +126,8 @@ func (b *UpdateUser) apply(s *state, c *Command) (Result, string) {
 	if res := s.claim(r, u.Address, u.Aliases); res.Code != OK {
 		return res, ""
 	}
-	s.leave(old.Address, old.Aliases)
-	s.enter(r, u.Address, u.Aliases)
+	s.unindexAddresses(old.Address, old.Aliases)
+	s.indexAddresses(r, u.Address, u.Aliases)
 	s.users[u.ID] = &u
 	s.changed |= Users
 	s.detailUser(old, &u, b.Attributes)
@@ -140,7 +139,7 @@ func (b *UpdateUser) apply(s *state, c *Command) (Result, string) {
 	return Result{}, fmt.Sprintf("changed %s of user %s", listed(append(names, changedKeys(old.Attributes, b.Attributes)...)), u.Address)
 }
 
-// user returns the user in force with that id, nil for none.
+// user returns the undeleted user with that ID, or nil.
 func (s *state) user(id mesh.ID) *User {
 	if u := s.users[id]; u != nil && u.Deleted == 0 {
 		return u
@@ -148,9 +147,8 @@ func (s *state) user(id mesh.ID) *User {
 	return nil
 }
 
-// DeleteUser takes a user's addresses and log-in away. The record, the mailbox,
-// and the user's places in groups and aliases stay for DeletedLife, in which
-// RestoreUser undoes it.
+// DeleteUser releases a user's addresses and disables sign-in. The record, the mailbox and the memberships in groups
+// and aliases remain for DeletedLife, during which RestoreUser can undo it.
 type DeleteUser struct {
 	User mesh.ID `cbor:"1,keyasint"`
 }
@@ -163,7 +161,7 @@ func (b *DeleteUser) apply(s *state, c *Command) (Result, string) {
 	if old == nil {
 		return no(NotFound, "no such user"), ""
 	}
-	if by := s.used(old.ID); by != "" {
+	if by := s.postmasterRole(old.ID); by != "" {
 		return no(InUse, "%s is %s; name another one first", old.Address, by), ""
 	}
 	if s.lastUser(old) {
@@ -173,7 +171,7 @@ func (b *DeleteUser) apply(s *state, c *Command) (Result, string) {
 	u := *old
 	u.Deleted = max(c.At, 1)
 	s.users[u.ID] = &u
-	s.leave(u.Address, u.Aliases)
+	s.unindexAddresses(u.Address, u.Aliases)
 	s.changed |= Users | Homes
 	return Result{}, "deleted user " + u.Address
 }
@@ -187,7 +185,7 @@ func (s *state) lastUser(u *User) bool {
 	return true
 }
 
-// purge removes the users for good who were deleted more than DeletedLife ago.
+// purge permanently removes the users who were deleted more than DeletedLife ago.
 func (s *state) purge(now Time) {
 	for _, u := range s.users {
 		if u.Deleted == 0 || u.Restorable(now) {
@@ -200,8 +198,8 @@ func (s *state) purge(now Time) {
 	}
 }
 
-// RestoreUser undoes DeleteUser: address, log-in, mailbox, groups and aliases are as
-// they were, without further addresses that somebody else has got meanwhile.
+// RestoreUser undoes DeleteUser. The address, sign-in, mailbox, groups and aliases are restored, except for additional
+// addresses that have been reassigned.
 type RestoreUser struct {
 	User mesh.ID `cbor:"1,keyasint"`
 }
@@ -222,16 +220,16 @@ func (b *RestoreUser) apply(s *state, c *Command) (Result, string) {
 	u.Deleted = 0
 	u.Aliases = slices.DeleteFunc(slices.Clone(old.Aliases), func(a string) bool { return s.claim(r, a, nil).Code != OK })
 	s.users[u.ID] = &u
-	s.enter(r, u.Address, u.Aliases)
+	s.indexAddresses(r, u.Address, u.Aliases)
 	s.changed |= Users | Homes
 	return Result{}, "restored user " + u.Address
 }
 
-// SetPassword replaces the verifier; a nil one locks password login.
+// SetPassword replaces the verifier. A nil one disables password login.
 type SetPassword struct {
 	User     mesh.ID `cbor:"1,keyasint"`
 	Verifier *Sealed `cbor:"2,keyasint,omitempty"`
-	// IfVersion, when not 0, is the CredVersion that is to be replaced.
+	// IfVersion, if not 0, must equal the current CredVersion.
 	IfVersion uint64 `cbor:"4,keyasint,omitempty"`
 }
 
@@ -253,7 +251,7 @@ func (b *SetPassword) apply(s *state, c *Command) (Result, string) {
 		return no(Conflict, "the password of %s was changed meanwhile", old.Address), ""
 	}
 	if b.Verifier != nil {
-		if r := s.fits(b.Verifier, old.Home); r.Code != OK {
+		if r := s.checkRecipients(b.Verifier, old.Home); r.Code != OK {
 			return r, ""
 		}
 	}
@@ -265,11 +263,11 @@ func (b *SetPassword) apply(s *state, c *Command) (Result, string) {
 	return Result{}, "set the password of " + u.Address
 }
 
-// SetHome points a mailbox to another node: HomeVersion + 1.
+// SetHome assigns a mailbox to another node and increments HomeVersion.
 type SetHome struct {
 	User      mesh.ID     `cbor:"1,keyasint"`
 	Home      mesh.NodeID `cbor:"2,keyasint"`
-	IfVersion uint64      `cbor:"3,keyasint,omitempty"` // 0: whatever it is now
+	IfVersion uint64      `cbor:"3,keyasint,omitempty"` // the expected HomeVersion; 0 means any
 }
 
 func (*SetHome) kind() Kind    { return KindSetHome }
@@ -296,7 +294,7 @@ func (b *SetHome) apply(s *state, c *Command) (Result, string) {
 	return Result{}, fmt.Sprintf("%s is at home at %s", u.Address, n.Name)
 }
 
-// PutGroup makes a group or replaces it as a whole.
+// PutGroup creates a group or replaces it entirely.
 type PutGroup struct {
 	Group Group `cbor:"1,keyasint"`
 }
@@ -326,13 +324,13 @@ func (b *PutGroup) apply(s *state, c *Command) (Result, string) {
 	if res := s.claim(r, g.Address, g.Aliases); res.Code != OK {
 		return res, ""
 	}
-	if res := s.newMembers(g.ID, g.Members); res.Code != OK {
+	if res := s.checkNewMembers(g.ID, g.Members); res.Code != OK {
 		return res, ""
 	}
 	if old != nil {
-		s.leave(old.Address, old.Aliases)
+		s.unindexAddresses(old.Address, old.Aliases)
 	}
-	s.enter(r, g.Address, g.Aliases)
+	s.indexAddresses(r, g.Address, g.Aliases)
 	s.groups[g.ID] = &g
 	s.changed |= Groups
 	if old != nil {
@@ -341,13 +339,13 @@ func (b *PutGroup) apply(s *state, c *Command) (Result, string) {
 	return Result{}, fmt.Sprintf("%s group %s, %s", yesNo(old == nil, "made", "changed"), g.Address, plural(len(g.Members), "member"))
 }
 
-// newMembers refuses members that a group cannot have.
-func (s *state) newMembers(group mesh.ID, members []Target) Result {
+// checkNewMembers rejects members that a group cannot have.
+func (s *state) checkNewMembers(group mesh.ID, members []Target) Result {
 	for _, t := range members {
 		if t.ID == group {
 			return no(Invalid, "a group cannot be its own member")
 		}
-		if res := s.newTarget(t); res.Code != OK {
+		if res := s.checkTarget(t); res.Code != OK {
 			return res
 		}
 	}
@@ -369,7 +367,7 @@ func (b *ChangeMembers) apply(s *state, c *Command) (Result, string) {
 	if old == nil {
 		return no(NotFound, "no such group"), ""
 	}
-	if res := s.newMembers(old.ID, b.Add); res.Code != OK {
+	if res := s.checkNewMembers(old.ID, b.Add); res.Code != OK {
 		return res, ""
 	}
 	g := *old
@@ -402,7 +400,7 @@ func addressKey(address string) string {
 	return a.Key()
 }
 
-// DeleteGroup removes a group; other groups and aliases forget it.
+// DeleteGroup deletes a group and removes it from other groups and aliases.
 type DeleteGroup struct {
 	ID mesh.ID `cbor:"1,keyasint"`
 }
@@ -415,17 +413,17 @@ func (b *DeleteGroup) apply(s *state, c *Command) (Result, string) {
 	if g == nil {
 		return no(NotFound, "no such group"), ""
 	}
-	if by := s.used(g.ID); by != "" {
+	if by := s.postmasterRole(g.ID); by != "" {
 		return no(InUse, "%s is %s; name another one first", g.Address, by), ""
 	}
 	s.forget(g.ID)
-	s.leave(g.Address, g.Aliases)
+	s.unindexAddresses(g.Address, g.Aliases)
 	delete(s.groups, g.ID)
 	s.changed |= Groups
 	return Result{}, "deleted group " + g.Address
 }
 
-// PutAlias makes an alias or replaces it as a whole.
+// PutAlias creates an alias or replaces it entirely.
 type PutAlias struct {
 	Alias Alias `cbor:"1,keyasint"`
 }
@@ -453,17 +451,17 @@ func (b *PutAlias) apply(s *state, c *Command) (Result, string) {
 		return res, ""
 	}
 	if old != nil {
-		s.leave(old.Address, nil) // first: it may not lead to itself
+		s.unindexAddresses(old.Address, nil) // release it first, so that it cannot be its own target
 	}
 	for _, t := range a.Targets {
-		if res := s.newTarget(t); res.Code != OK {
+		if res := s.checkTarget(t); res.Code != OK {
 			if old != nil {
-				s.enter(r, old.Address, nil)
+				s.indexAddresses(r, old.Address, nil)
 			}
 			return res, ""
 		}
 	}
-	s.enter(r, a.Address, nil)
+	s.indexAddresses(r, a.Address, nil)
 	s.aliases[a.ID] = &a
 	s.changed |= Aliases
 	if old != nil {
@@ -486,7 +484,7 @@ func (b *DeleteAlias) apply(s *state, c *Command) (Result, string) {
 	if a == nil {
 		return no(NotFound, "no such alias"), ""
 	}
-	s.leave(a.Address, nil)
+	s.unindexAddresses(a.Address, nil)
 	delete(s.aliases, a.ID)
 	s.changed |= Aliases
 	return Result{}, "deleted alias " + a.Address

@@ -9,14 +9,14 @@ import (
 	"posthouse/mesh"
 )
 
-// Details are what a command has changed, with the values before and after, such as
-// "quota: none → 5.0 GB". Watchers get them (Change.Details). They are no part of the
-// state, which older versions have to compute alike: who wants to keep them stores them.
+// Details describe what a command has changed, with the old and new values, such as "quota: none → 5.0 GB". Watchers
+// receive them in Change.Details. They are not part of the state, which older versions must compute identically, so a
+// watcher that needs them later must store them.
 
-// maxDetail is the length of a value in a detail, in bytes.
+// maxDetail limits a value in a detail, in bytes.
 const maxDetail = 200
 
-// detail notes a value that the running command has changed.
+// detail records a value that the current command has changed.
 func (s *state) detail(what, was, is string) {
 	if was == is {
 		return
@@ -33,7 +33,7 @@ func (s *state) detail(what, was, is string) {
 	s.details = append(s.details, what+": "+short(was)+" → "+short(is))
 }
 
-// detailList notes what the running command has added to a list and taken out of it.
+// detailList records the items that the current command has added to and removed from a list.
 func (s *state) detailList(what string, was, is []string) {
 	missing := func(from, in []string) []string {
 		there := map[string]bool{}
@@ -50,12 +50,12 @@ func (s *state) detailList(what string, was, is []string) {
 	}
 }
 
-// detailValues notes the keys of an open place that the running command has changed.
+// detailValues records the keys of a settings or attributes map that the current command has changed.
 func (s *state) detailValues(old, changes map[string]string) {
 	for _, k := range changedKeys(old, changes) {
 		was, is := old[k], changes[k]
-		if !forPrograms(was) && !forPrograms(is) {
-			s.detail(s.keyForPeople(k), was, is)
+		if !isStructured(was) && !isStructured(is) {
+			s.detail(s.displayKey(k), was, is)
 			continue
 		}
 		done := "changed"
@@ -64,16 +64,16 @@ func (s *state) detailValues(old, changes map[string]string) {
 		} else if is == "" {
 			done = "removed"
 		}
-		s.details = append(s.details, s.keyForPeople(k)+": "+done)
+		s.details = append(s.details, s.displayKey(k)+": "+done)
 	}
 }
 
-// forPrograms reports whether a value is written in a form that people do not read.
-func forPrograms(v string) bool {
+// isStructured reports whether a value is a JSON object or array, which is not shown to users.
+func isStructured(v string) bool {
 	return strings.HasPrefix(v, "{") && strings.HasSuffix(v, "}") || strings.HasPrefix(v, "[") && strings.HasSuffix(v, "]")
 }
 
-// targetNames returns the addresses of the members of a group, or of those whom an alias leads to.
+// targetNames returns the addresses of a group's members or an alias's targets.
 func (s *state) targetNames(ts []Target) (names []string) {
 	for _, t := range ts {
 		switch {
@@ -132,9 +132,9 @@ func (s *state) detailSettings(old *Settings, b *SetSettings) {
 	s.detail("quota", size(old.Quota), size(v.Quota))
 	s.detail("take-back time", fmt.Sprint(old.TakeBack), fmt.Sprint(v.TakeBack))
 	s.detailValues(old.Values, b.Values)
-	for _, k := range slices.Sorted(maps.Keys(b.Secrets)) { // never what is in it
+	for _, k := range slices.Sorted(maps.Keys(b.Secrets)) { // never reveal the value
 		if _, had := old.Secrets[k]; had || b.Secrets[k] != nil {
-			s.details = append(s.details, "secret "+s.keyForPeople(k)+": "+yesNo(b.Secrets[k] == nil, "removed", "replaced"))
+			s.details = append(s.details, "secret "+s.displayKey(k)+": "+yesNo(b.Secrets[k] == nil, "removed", "replaced"))
 		}
 	}
 }
@@ -150,7 +150,7 @@ func (s *state) detailDevice(old, r *Device) {
 	s.detailList("senders", old.Senders, r.Senders)
 }
 
-// size returns a number of bytes as people read it, "" for no limit.
+// size formats a number of bytes, or returns "" for no limit.
 func size(n int64) string {
 	switch {
 	case n == 0:

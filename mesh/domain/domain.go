@@ -23,16 +23,16 @@ import (
 	"posthouse/mesh"
 )
 
-// Part is a set of parts of the state.
+// Part is a bit set of sections of the state.
 type Part uint16
 
-// The parts.
+// The sections of the state.
 const (
 	Lineages Part = 1 << iota
 	Domains
 	Nodes
 	Users
-	Homes // some user's home; Users is set too
+	Homes // a user's home; Users is set too
 	Groups
 	Aliases
 	Devices
@@ -40,27 +40,27 @@ const (
 	Tokens
 	Applications
 	Admins
-	Secrets       // the candidates' key, or the client-facing authority
+	Secrets       // the candidates' key, or the CA for mail clients
 	AllParts Part = 1<<iota - 1
 )
 
-// Change says what a command, or a restored snapshot, has changed.
+// Change describes what a command or a restored snapshot has changed.
 type Change struct {
 	Index uint64
 	Parts Part
-	// Command is the command's id and Details what it has changed; none of a snapshot.
+	// Command is the command's ID, and Details lists its changes. Both are empty for a snapshot.
 	Command mesh.ID
 	Details []string
 }
 
-// Machine holds the domain state. All methods are safe for concurrent use;
-// Apply and Restore are called by one goroutine.
+// Machine holds the domain state. All methods are safe for concurrent use, but only one goroutine may call Apply and
+// Restore.
 type Machine struct {
-	mu      sync.RWMutex // guards s and what it points to, but for the immutable records
+	mu      sync.RWMutex // guards s and what it points to, except the immutable records
 	s       *state
-	keyring Keyring // nil: nothing can be opened here
+	keyring Keyring // if nil, no secret can be opened
 
-	hashMu      sync.Mutex // guards the last Hash and what it was of
+	hashMu      sync.Mutex // guards the cached Hash and the state that it belongs to
 	hashedState *state
 	hashedIndex uint64
 	hashed      [32]byte
@@ -107,9 +107,8 @@ func (m *Machine) notify(c Change) {
 	}
 }
 
-// Apply applies the command at index and returns its encoded Result (see
-// DecodeResult). An error means that this build cannot go on: ErrUnknownCommand
-// or ErrIndex; nothing was changed then and nothing later may be applied.
+// Apply applies the command at index and returns its encoded Result (see DecodeResult). An error, ErrUnknownCommand or
+// ErrIndex, means that this build cannot continue: nothing was changed, and no later command may be applied.
 func (m *Machine) Apply(index, term uint64, command []byte) ([]byte, error) {
 	r, err := m.ApplyResult(index, term, command)
 	if err != nil {
@@ -150,7 +149,7 @@ func (m *Machine) Applied() (index, term uint64) {
 	return m.s.index, m.s.term
 }
 
-// ref is what an address key leads to.
+// ref identifies the user, group or alias that has an address.
 type ref struct {
 	what refKind
 	id   mesh.ID
@@ -164,36 +163,35 @@ const (
 	refAlias
 )
 
-// state is the data itself with its look-ups. Maps are keyed by identity;
-// records in them are immutable.
+// state holds the records and their indexes. The maps are keyed by ID, and the records in them are immutable.
 type state struct {
 	index, term uint64
-	lineages    []Lineage // the present one last
+	lineages    []Lineage // the current one is last
 	settings    Settings
 	domains     map[mesh.ID]*Domain
 	nodes       map[mesh.NodeID]*Node
-	users       map[mesh.ID]*User // deleted ones too, as long as they can be restored
+	users       map[mesh.ID]*User // including deleted ones, until they are purged
 	admins      map[mesh.ID]*Admin
 	groups      map[mesh.ID]*Group
 	aliases     map[mesh.ID]*Alias
 	devices     map[mesh.ID]*Device
 	tokens      map[mesh.ID]*Token
 	pending     map[mesh.ID]*Pending
-	journal     []Entry // ring once full
-	oldest      int     // its oldest entry
-	// candidateKeys has the one in use last; empty before founding.
+	journal     []Entry // a ring buffer once it is full
+	oldest      int     // position of the oldest journal entry
+	// candidateKeys ends with the current key. It is empty until the mesh is founded.
 	candidateKeys []*CandidateKey
 	authority     *Authority
 
-	// look-ups, derived from the above
+	// Indexes, derived from the fields above.
 	domainNames map[string]*Domain             // domain key → domain, aliases too
 	names       map[string]ref                 // canonical address key → user, group, alias
 	mailboxes   map[mesh.MailboxID]mesh.ID     // → user
 	keys        map[mesh.KeyHash][]mesh.NodeID // → nodes that have the key, or had it when they were revoked
 	nodeNames   map[string]mesh.NodeID         // folded name → admitted node
-	results     map[mesh.ID]int                // command id → place in journal
-	changed     Part                           // by the running command
-	details     []string                       // of what it has changed; see details.go
+	results     map[mesh.ID]int                // command ID → position in journal
+	changed     Part                           // by the current command
+	details     []string                       // of the current command; see details.go
 }
 
 func newState() *state {
@@ -206,7 +204,7 @@ func newState() *state {
 	return s
 }
 
-// rebuild makes all look-ups anew from the records.
+// rebuild recomputes all indexes from the records.
 func (s *state) rebuild() {
 	s.domainNames = map[string]*Domain{}
 	for _, d := range s.domains {
@@ -220,14 +218,14 @@ func (s *state) rebuild() {
 	for _, u := range s.users {
 		s.mailboxes[u.Mailbox] = u.ID
 		if u.Deleted == 0 {
-			s.enter(ref{refUser, u.ID}, u.Address, u.Aliases)
+			s.indexAddresses(ref{refUser, u.ID}, u.Address, u.Aliases)
 		}
 	}
 	for _, g := range s.groups {
-		s.enter(ref{refGroup, g.ID}, g.Address, g.Aliases)
+		s.indexAddresses(ref{refGroup, g.ID}, g.Address, g.Aliases)
 	}
 	for _, a := range s.aliases {
-		s.enter(ref{refAlias, a.ID}, a.Address, nil)
+		s.indexAddresses(ref{refAlias, a.ID}, a.Address, nil)
 	}
 	s.nodeNames = make(map[string]mesh.NodeID, len(s.nodes))
 	for _, n := range s.nodes {
@@ -254,14 +252,14 @@ func (s *state) indexKeys() {
 	}
 }
 
-func (s *state) enter(r ref, address string, more []string) {
+func (s *state) indexAddresses(r ref, address string, more []string) {
 	s.names[s.canonical(address)] = r
 	for _, a := range more {
 		s.names[s.canonical(a)] = r
 	}
 }
 
-func (s *state) leave(address string, more []string) {
+func (s *state) unindexAddresses(address string, more []string) {
 	delete(s.names, s.canonical(address))
 	for _, a := range more {
 		delete(s.names, s.canonical(a))

@@ -10,22 +10,22 @@ import (
 	"posthouse/mesh"
 )
 
-// OfficeNameKey + a node's name in small letters is how people call that office, such as "Plzeň",
-// in Settings.Values. Without one they read the node's name. It belongs to the name and not to the
-// node: a new machine that takes an old one's place is called as before.
+// OfficeNameKey, followed by a node's lowercase name, is the key in Settings.Values of the office's display name, such
+// as "Plzeň". The default is the node's name. It is keyed by name rather than ID, so that a replacement machine
+// inherits it.
 const OfficeNameKey = "office.name."
 
-// OfficeName returns how people call the office of a node.
+// OfficeName returns the display name of a node's office.
 func (m *Machine) OfficeName(id mesh.NodeID) string { return m.OfficeCalled(m.NodeName(id)) }
 
-// OfficeCalled returns how people call the office whose node has that name, or the text as it is.
+// OfficeCalled returns the display name for a node name, or the argument itself if there is none.
 func (m *Machine) OfficeCalled(node string) string {
 	return cmp.Or(m.Settings().Values[OfficeNameKey+foldName(node)], node)
 }
 
-// spokenNode finds an admitted node by the name that people have for its office, or by its own one
-// written with accents; nil for none.
-func (s *state) spokenNode(name string) (found *Node) {
+// nodeByDisplayName finds an admitted node by its display name or node name, ignoring case and accents. It returns nil
+// if there is none.
+func (s *state) nodeByDisplayName(name string) (found *Node) {
 	name = plainName(name)
 	for node, id := range s.nodeNames {
 		if name == "" || node != name && plainName(s.settings.Values[OfficeNameKey+node]) != name {
@@ -38,7 +38,7 @@ func (s *state) spokenNode(name string) (found *Node) {
 	return found
 }
 
-// plainName returns a name without capitals and accents.
+// plainName returns a name in lowercase and without accents.
 func plainName(name string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.Is(unicode.Mn, r) {

@@ -8,34 +8,33 @@ import (
 	"posthouse/mesh"
 )
 
-// Lineages returns the present lineage last, its ancestors before it; empty
-// before founding.
+// Lineages returns all lineages, oldest first. It is empty until the mesh is founded.
 func (m *Machine) Lineages() []Lineage {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return slices.Clone(m.s.lineages)
 }
 
-// Founded reports whether there is a mesh at all.
+// Founded reports whether the mesh has been created.
 func (m *Machine) Founded() bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return len(m.s.lineages) > 0
 }
 
-// Settings returns the values of the whole mesh.
+// Settings returns the mesh-wide settings.
 func (m *Machine) Settings() Settings {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.s.settings
 }
 
-// Node returns a node, also one that was removed.
+// Node returns a node, even if it was removed.
 func (m *Machine) Node(id mesh.NodeID) (*Node, bool) {
 	return get(m, func(s *state) *Node { return s.nodes[id] })
 }
 
-// NodeName returns a node's name, or its id if it is not known.
+// NodeName returns a node's name, or its ID if the node is unknown.
 func (m *Machine) NodeName(id mesh.NodeID) string {
 	if n, ok := m.Node(id); ok {
 		return n.Name
@@ -43,13 +42,12 @@ func (m *Machine) NodeName(id mesh.NodeID) string {
 	return id.String()
 }
 
-// User returns a user in force.
+// User returns a user who is not deleted.
 func (m *Machine) User(id mesh.ID) (*User, bool) {
 	return get(m, func(s *state) *User { return s.user(id) })
 }
 
-// Admin returns the administrator of that name, in any case. An address of ours
-// means the administrator named by its local part.
+// Admin returns the administrator with that name, ignoring case. A local address stands for its local part.
 func (m *Machine) Admin(name string) (*Admin, bool) {
 	return get(m, func(s *state) *Admin {
 		if at := strings.LastIndexByte(name, '@'); at >= 0 && s.local(name) {
@@ -84,7 +82,7 @@ func (m *Machine) Token(id mesh.ID) (*Token, bool) {
 	return get(m, func(s *state) *Token { return s.tokens[id] })
 }
 
-// Pending returns an application.
+// Pending returns a join request.
 func (m *Machine) Pending(id mesh.ID) (*Pending, bool) {
 	return get(m, func(s *state) *Pending { return s.pending[id] })
 }
@@ -109,7 +107,7 @@ func list[K comparable, T any](m *Machine, of func(*state) map[K]*T, less func(a
 	return out
 }
 
-// Nodes returns all nodes, removed ones too, by name and then id.
+// Nodes returns all nodes, including removed ones, sorted by name and then ID.
 func (m *Machine) Nodes() []*Node {
 	return list(m, func(s *state) map[mesh.NodeID]*Node { return s.nodes }, func(a, b *Node) int {
 		return cmp.Or(strings.Compare(foldName(a.Name), foldName(b.Name)), cmp.Compare(a.ID, b.ID))
@@ -121,8 +119,7 @@ func (m *Machine) Members() []*Node {
 	return slices.DeleteFunc(m.Nodes(), func(n *Node) bool { return !n.Member() })
 }
 
-// NodeByKey returns the admitted node with that key. It is the one authority
-// on who may connect.
+// NodeByKey returns the admitted node with that key. It is the sole authority on which nodes may connect.
 func (m *Machine) NodeByKey(k mesh.KeyHash) (*Node, bool) {
 	return get(m, func(s *state) *Node {
 		for _, id := range s.keys[k] {
@@ -134,23 +131,22 @@ func (m *Machine) NodeByKey(k mesh.KeyHash) (*Node, bool) {
 	})
 }
 
-// NodeByName returns the admitted node with that name, in any case, or of the office that people
-// call so.
+// NodeByName returns the admitted node with that name or office display name, ignoring case.
 func (m *Machine) NodeByName(name string) (*Node, bool) {
 	return get(m, func(s *state) *Node {
 		if n := s.nodes[s.nodeNames[foldName(name)]]; n != nil {
 			return n
 		}
-		return s.spokenNode(name)
+		return s.nodeByDisplayName(name)
 	})
 }
 
-// Users returns all users in force, by address.
+// Users returns all users who are not deleted, sorted by address.
 func (m *Machine) Users() []*User {
 	return slices.DeleteFunc(m.allUsers(), func(u *User) bool { return u.Deleted != 0 })
 }
 
-// UsersWithSendAs returns the users in force who have send-as rights, in no particular order.
+// UsersWithSendAs returns the undeleted users who have send-as rights, in no particular order.
 func (m *Machine) UsersWithSendAs() (out []*User) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -184,12 +180,12 @@ func compareUsers(a, b *User) int {
 	return cmp.Or(strings.Compare(a.Address, b.Address), cmp.Compare(b.Deleted, a.Deleted), compareID(a.ID, b.ID))
 }
 
-// UserByMailbox returns the user whose mailbox it is, also a deleted one.
+// UserByMailbox returns a mailbox's user, even if deleted.
 func (m *Machine) UserByMailbox(id mesh.MailboxID) (*User, bool) {
 	return get(m, func(s *state) *User { return s.users[s.mailboxes[id]] })
 }
 
-// UserCount returns how many users there are, and how many are at home at node.
+// UserCount returns the number of users, and how many of them node hosts.
 func (m *Machine) UserCount(node mesh.NodeID) (all, home int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -219,7 +215,7 @@ func (m *Machine) Aliases() []*Alias {
 	})
 }
 
-// AliasesOf returns the aliases that lead to a user and to nobody else, by address.
+// AliasesOf returns the sorted addresses of the aliases whose only target is the user.
 func (m *Machine) AliasesOf(user mesh.ID) (out []string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -232,7 +228,7 @@ func (m *Machine) AliasesOf(user mesh.ID) (out []string) {
 	return out
 }
 
-// LocalDomains returns all domains, the oldest first: that is the company's main one.
+// LocalDomains returns all domains, oldest first. The oldest is the company's main domain.
 func (m *Machine) LocalDomains() []*Domain {
 	return list(m, func(s *state) map[mesh.ID]*Domain { return s.domains }, func(a, b *Domain) int {
 		return cmp.Or(cmp.Compare(a.Made, b.Made), compareID(a.ID, b.ID))
@@ -244,7 +240,7 @@ func (m *Machine) LocalDomain(name string) (*Domain, bool) {
 	return get(m, func(s *state) *Domain { return s.domainNames[mesh.DomainKey(name)] })
 }
 
-// Devices returns the devices in force at node: its own and the general ones.
+// Devices returns the devices that apply at node: its own and those for all nodes.
 func (m *Machine) Devices(node mesh.NodeID) []*Device {
 	return slices.DeleteFunc(m.AllDevices(), func(r *Device) bool { return r.Node != 0 && r.Node != node })
 }
@@ -261,15 +257,14 @@ func (m *Machine) Tokens() []*Token {
 	})
 }
 
-// Applications returns all applications for admission, the newest first.
+// Applications returns all join requests, newest first.
 func (m *Machine) Applications() []*Pending {
 	return list(m, func(s *state) map[mesh.ID]*Pending { return s.pending }, func(a, b *Pending) int {
 		return cmp.Or(cmp.Compare(b.Asked, a.Asked), compareID(a.ID, b.ID))
 	})
 }
 
-// CommandsSince returns the journal's entries with an index above index, in
-// order. complete is false when older ones that should be among them were
+// CommandsSince returns the journal entries after index, in order. complete is false if some of them have already been
 // dropped.
 func (m *Machine) CommandsSince(index uint64) (entries []Entry, complete bool) {
 	m.mu.RLock()

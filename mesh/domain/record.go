@@ -7,15 +7,14 @@ import (
 	"posthouse/mesh"
 )
 
-// Time is a moment in milliseconds since 1970, UTC. Zero means "never" or
-// "not yet". Every Time of the state came in a command: it was read from the
-// master's clock once and is the same everywhere.
+// Time is a moment in milliseconds since 1970, UTC. Zero means "never" or "not yet". Every Time in the state came from
+// a command, so it was read once from the master's clock and is the same on all nodes.
 type Time int64
 
-// TimeOf converts from the standard library's time, cutting below a millisecond.
+// TimeOf converts a time.Time, truncating it to milliseconds.
 func TimeOf(t time.Time) Time { return Time(t.UnixMilli()) }
 
-// Std converts to the standard library's time; zero becomes the zero time.Time.
+// Std converts t to a time.Time. Zero becomes the zero time.Time.
 func (t Time) Std() time.Time {
 	if t == 0 {
 		return time.Time{}
@@ -23,76 +22,67 @@ func (t Time) Std() time.Time {
 	return time.UnixMilli(int64(t)).UTC()
 }
 
-// Records are immutable once they stand in the state: a command replaces a
-// record, it never writes into one. Whoever gets a pointer to one from a query
-// may keep it and reads it only. The numbers are the CBOR keys of snapshots:
+// Records are immutable once they are in the state: a command replaces a record and never modifies it. A caller may
+// keep a pointer from a query but must not write through it. The numbers in the tags are the CBOR keys of snapshots;
 // never reuse one.
 
-// Lineage is one unbroken history of the domain state: founding starts the
-// first, `posthouse mesh promote` each further one.
+// Lineage is one unbroken history of the domain state. Founding starts the first, and each `posthouse mesh promote`
+// another.
 type Lineage struct {
 	ID         mesh.ID `cbor:"1,keyasint"`
 	Generation uint64  `cbor:"2,keyasint"`
-	// Fork is the last index that this lineage shares with the one before it;
-	// 0 for the founded one.
+	// Fork is the last index that this lineage shares with the previous one, or 0 for the first.
 	Fork  uint64 `cbor:"3,keyasint,omitempty"`
 	Since Time   `cbor:"4,keyasint,omitempty"`
 }
 
-// Domain is a mail domain with its other names.
+// Domain is a mail domain with its aliases.
 type Domain struct {
 	ID   mesh.ID `cbor:"1,keyasint"`
 	Name string  `cbor:"2,keyasint"` // as given; the name that new addresses get
-	// Aliases are further names with the same local parts, old names after a
-	// rename among them.
+	// Aliases are further names that share the same local parts, including former names after a rename.
 	Aliases []string `cbor:"3,keyasint,omitempty"`
-	// Postmaster is the user or group who gets mail for postmaster@ and abuse@
-	// where no address of that name exists. Zero falls to Settings.Postmaster,
-	// then to an administrator.
+	// Postmaster is the user or group that receives mail for postmaster@ and abuse@ if no such address exists. If it is
+	// zero, Settings.Postmaster applies, and then the oldest user.
 	Postmaster mesh.ID `cbor:"4,keyasint"`
-	// Made is the index of the command that made the domain, 0 for the one that the
-	// mesh was founded with. The oldest is the company's main domain.
+	// Made is the index of the command that created the domain, or 0 for the mesh's first domain. The oldest is the
+	// company's main domain.
 	Made uint64 `cbor:"5,keyasint,omitempty"`
 }
 
-// Names returns all names of the domain, its present one first.
+// Names returns all names of the domain, starting with the current one.
 func (d *Domain) Names() []string { return append([]string{d.Name}, d.Aliases...) }
 
-// Node is an admitted or once admitted node.
+// Node is a current or former member of the mesh.
 type Node struct {
 	ID   mesh.NodeID  `cbor:"1,keyasint"`
 	Name string       `cbor:"2,keyasint"`
 	Host string       `cbor:"3,keyasint,omitempty"`
 	Key  mesh.KeyHash `cbor:"4,keyasint"`
-	// Addresses are host:port under which other nodes dial it.
+	// Addresses are the host:port addresses at which other nodes dial it.
 	Addresses []string `cbor:"5,keyasint,omitempty"`
-	// Voter says that it is a candidate: it may hold the election, and all
-	// secrets are sealed to it too. MX says that it has an MX record:
-	// it takes mail from outside.
+	// Voter marks a candidate, which may become the master and can open all secrets. MX means that the node has an MX
+	// record and accepts external mail.
 	Voter bool `cbor:"6,keyasint"`
 	MX    bool `cbor:"7,keyasint"`
 	// Priority orders voters and gateways: higher is preferred.
 	Priority int `cbor:"8,keyasint,omitempty"`
-	// ClientName is the host name that clients are told for this office; ""
-	// means Settings.ClientName.
+	// ClientName is the host name that this office's mail clients are configured with; "" means Settings.ClientName.
 	ClientName string `cbor:"9,keyasint,omitempty"`
 	Admitted   Time   `cbor:"10,keyasint"`
 	AdmittedBy string `cbor:"11,keyasint,omitempty"`
-	// Removed is set when the node left or was revoked; Revoked says that its
-	// key shall never come back.
+	// Removed is set when the node left or was revoked. Revoked means that its key is never accepted again.
 	Removed Time `cbor:"12,keyasint,omitempty"`
 	Revoked bool `cbor:"13,keyasint,omitempty"`
-	// Version is the software that the node last reported, Level the highest
-	// command level that it knows.
+	// Version is the software version that the node last reported, and Level its feature level.
 	Version string `cbor:"14,keyasint,omitempty"`
 	Level   uint32 `cbor:"15,keyasint"`
 	// ReplacedBy is the node that took over the homes, or 0.
 	ReplacedBy mesh.NodeID `cbor:"16,keyasint,omitempty"`
-	// RevokedKeys are keys that the node had when it was revoked, before it
-	// joined again with another one.
+	// RevokedKeys are the node's earlier keys, which were revoked before it rejoined with a new one.
 	RevokedKeys []mesh.KeyHash `cbor:"19,keyasint,omitempty"`
-	// Incarnation grows when the node was restored from an older image of its
-	// disk and has begun anew: what was known of it before does not count.
+	// Incarnation increases when the node has recovered from an older image of its disk. Whatever peers knew of an
+	// earlier incarnation is obsolete.
 	Incarnation uint64 `cbor:"17,keyasint,omitempty"`
 	// Seal is the key to which secrets for the node are sealed; it never changes.
 	Seal mesh.SealKey `cbor:"18,keyasint"`
@@ -101,14 +91,13 @@ type Node struct {
 // Member reports whether the node is admitted now.
 func (n *Node) Member() bool { return n.Removed == 0 }
 
-// Admin is an administrator: an account of its own, which has no mailbox. Its
-// password is checked by candidates only.
+// Admin is an administrator: a separate account without a mailbox. Only candidates can check its password.
 type Admin struct {
 	ID   mesh.ID `cbor:"1,keyasint"`
 	Name string  `cbor:"2,keyasint"` // such as "anna"
 	// Verifier is an argon2id PHC string, sealed to the candidates.
 	Verifier    Sealed `cbor:"3,keyasint"`
-	CredVersion uint64 `cbor:"4,keyasint"` // grows with each change of the password
+	CredVersion uint64 `cbor:"4,keyasint"` // incremented by each password change
 	Created     Time   `cbor:"5,keyasint,omitempty"`
 }
 
@@ -116,34 +105,31 @@ type Admin struct {
 type User struct {
 	ID      mesh.ID        `cbor:"1,keyasint"`
 	Mailbox mesh.MailboxID `cbor:"2,keyasint"`
-	// Address is the primary address as given; Aliases are further ones.
+	// Address is the primary address as it was entered, and Aliases are additional addresses.
 	Address string   `cbor:"3,keyasint"`
 	Aliases []string `cbor:"4,keyasint,omitempty"`
 	Name    string   `cbor:"5,keyasint,omitempty"` // display name
-	// Home is the node where the mailbox lives and HomeVersion the number of
-	// that belief; it only grows.
+	// Home is the node that hosts the mailbox. HomeVersion is incremented whenever it changes.
 	Home        mesh.NodeID `cbor:"6,keyasint"`
 	HomeVersion uint64      `cbor:"7,keyasint"`
-	// Before are the nodes where the mailbox was at home once.
+	// Before lists the mailbox's former homes.
 	Before []mesh.NodeID `cbor:"17,keyasint,omitempty"`
-	// Verifier is a sealed argon2id PHC string. Nil: the user cannot log in
-	// with a password.
+	// Verifier is a sealed argon2id PHC string. If it is nil, the user cannot log in with a password.
 	Verifier    *Sealed `cbor:"8,keyasint,omitempty"`
-	CredVersion uint64  `cbor:"9,keyasint,omitempty"` // grows with each change of the password
+	CredVersion uint64  `cbor:"9,keyasint,omitempty"` // incremented by each password change
 	// SendAs are further addresses that the user may send from.
 	SendAs   []string `cbor:"11,keyasint,omitempty"`
-	Disabled bool     `cbor:"12,keyasint,omitempty"` // may not log in; mail is still kept
+	Disabled bool     `cbor:"12,keyasint,omitempty"` // cannot log in; mail is still delivered
 	Quota    int64    `cbor:"13,keyasint,omitempty"` // bytes; 0 means Settings.Quota
 	Created  Time     `cbor:"14,keyasint,omitempty"`
-	// Deleted is when the user was deleted, 0 for a user in force. A deleted user
-	// has no address and no log-in, and can be restored for DeletedLife; groups
-	// and aliases keep their reference.
+	// Deleted is when the user was deleted, or 0. A deleted user has no address and cannot log in, but can be restored
+	// for DeletedLife. Groups and aliases keep their references.
 	Deleted Time `cbor:"15,keyasint,omitempty"`
-	// Attributes are what capabilities remember of a person; see values.go.
+	// Attributes holds the per-user data of features; see values.go.
 	Attributes map[string]string `cbor:"16,keyasint,omitempty"`
 }
 
-// at returns the user with another home.
+// at returns a copy of the user with another home.
 func (u User) at(home mesh.NodeID) *User {
 	if !slices.Contains(u.Before, u.Home) {
 		u.Before = append(slices.Clone(u.Before), u.Home)
@@ -162,7 +148,7 @@ func (u *User) Restorable(now Time) bool { return u.Deleted != 0 && now < u.Dele
 // is set.
 type Target struct {
 	ID      mesh.ID `cbor:"1,keyasint"`           // user or group
-	Address string  `cbor:"2,keyasint,omitempty"` // any address, outside ones too
+	Address string  `cbor:"2,keyasint,omitempty"` // any address, including an external one
 }
 
 // Group is an address with many members.
@@ -172,14 +158,13 @@ type Group struct {
 	Aliases []string `cbor:"3,keyasint,omitempty"`
 	Name    string   `cbor:"4,keyasint,omitempty"`
 	Members []Target `cbor:"5,keyasint,omitempty"`
-	// Owner gets the bounces of mail sent to the group; "" leaves them to the
-	// sender.
+	// Owner receives the bounces of mail to the group; "" sends them to the sender.
 	Owner string `cbor:"6,keyasint,omitempty"`
-	// Outside lets senders from outside the mesh write to the group.
+	// Outside lets external senders write to the group.
 	Outside bool `cbor:"7,keyasint,omitempty"`
 }
 
-// Alias is an address that stands for others.
+// Alias is an address that expands to others.
 type Alias struct {
 	ID      mesh.ID  `cbor:"1,keyasint"`
 	Address string   `cbor:"2,keyasint"`
@@ -195,23 +180,23 @@ type Device struct {
 	Senders []string    `cbor:"5,keyasint,omitempty"` // addresses it may send from
 }
 
-// Settings are the values of the whole mesh.
+// Settings are the mesh-wide settings.
 type Settings struct {
 	MaxMessage int64   `cbor:"1,keyasint"`           // bytes, default 72 MiB
 	Smarthost  string  `cbor:"2,keyasint,omitempty"` // see ParseSmarthost; "" sends directly
-	ClientName string  `cbor:"3,keyasint,omitempty"` // the stable host name that clients are told
-	MeshName   string  `cbor:"4,keyasint,omitempty"` // what people call this mesh
+	ClientName string  `cbor:"3,keyasint,omitempty"` // the stable host name that mail clients are configured with
+	MeshName   string  `cbor:"4,keyasint,omitempty"` // the display name of the mesh
 	Postmaster mesh.ID `cbor:"5,keyasint"`           // user or group, see Domain.Postmaster
-	Quota      int64   `cbor:"6,keyasint,omitempty"` // bytes a mailbox; 0 is unlimited
-	// TakeBack is how long a node of higher priority must be in steady contact
-	// before it gets the election back, in milliseconds; 0 means 60 s.
+	Quota      int64   `cbor:"6,keyasint,omitempty"` // bytes per mailbox; 0 means unlimited
+	// TakeBack is how long a node of higher priority must be in steady contact before it regains the master role, in
+	// milliseconds; 0 means 60 s.
 	TakeBack int64 `cbor:"7,keyasint,omitempty"`
-	// Values and Secrets belong to capabilities; see values.go.
+	// Values and Secrets hold the data of features; see values.go.
 	Values  map[string]string `cbor:"8,keyasint,omitempty"`
 	Secrets map[string]Secret `cbor:"9,keyasint,omitempty"`
 }
 
-// DefaultMaxMessage is 72 MiB: 50 MB attached.
+// DefaultMaxMessage is 72 MiB, which allows 50 MB of attachments.
 const DefaultMaxMessage = 72 << 20
 
 // Token is a join token: the state holds its public key, never its seed.
@@ -226,14 +211,14 @@ type Token struct {
 	UsedAt   Time          `cbor:"8,keyasint,omitempty"`
 	Revoked  Time          `cbor:"9,keyasint,omitempty"`
 	RevokedB string        `cbor:"10,keyasint,omitempty"`
-	Name     string        `cbor:"11,keyasint,omitempty"` // of the one node that may use it; "" for any
-	Plain    bool          `cbor:"12,keyasint,omitempty"` // who joins with it is no candidate
+	Name     string        `cbor:"11,keyasint,omitempty"` // the only node name that may use it; "" for any
+	Plain    bool          `cbor:"12,keyasint,omitempty"` // nodes that join with it become plain members
 }
 
-// PendingState is where an application for admission stands.
+// PendingState is the state of a join request.
 type PendingState uint8
 
-// The states of an application.
+// The states of a join request.
 const (
 	PendingOpen PendingState = iota
 	PendingApproved
@@ -241,7 +226,7 @@ const (
 	PendingExpired
 )
 
-// Pending is a node that asked to be let in without a token.
+// Pending is a request to join without a token.
 type Pending struct {
 	ID        mesh.ID      `cbor:"1,keyasint"`
 	Key       mesh.KeyHash `cbor:"2,keyasint"`
@@ -254,13 +239,13 @@ type Pending struct {
 	State     PendingState `cbor:"9,keyasint,omitempty"`
 	Decided   Time         `cbor:"10,keyasint,omitempty"`
 	By        string       `cbor:"11,keyasint,omitempty"`
-	Node      mesh.NodeID  `cbor:"12,keyasint,omitempty"` // as the node asks for; surely its own once approved
+	Node      mesh.NodeID  `cbor:"12,keyasint,omitempty"` // the requested ID; certain only once approved
 	Seal      mesh.SealKey `cbor:"13,keyasint"`
-	Plain     bool         `cbor:"14,keyasint,omitempty"` // wants to be no candidate
+	Plain     bool         `cbor:"14,keyasint,omitempty"` // asks to join as a plain member
 	From      string       `cbor:"15,keyasint,omitempty"` // the network address that it came from
 }
 
-// StateAt is State, with an open application seen as expired after its time.
+// StateAt returns State, except that an open request that is past its time counts as expired.
 func (p *Pending) StateAt(now Time) PendingState {
 	if p.State == PendingOpen && now >= p.Expires {
 		return PendingExpired
@@ -268,18 +253,17 @@ func (p *Pending) StateAt(now Time) PendingState {
 	return p.State
 }
 
-// Entry is one line of the journal: a command, who gave it and what came of
-// it. The journal keeps the last JournalSize; it is the answer to repeated
-// commands, the audit, and the list of what the other side of a fork did.
+// Entry is one journal entry: a command, its actor and its result. The journal keeps the last JournalSize entries. It
+// answers repeated commands, serves as the audit log, and lists what the other side of a fork did.
 type Entry struct {
 	Index uint64      `cbor:"1,keyasint"`
 	Term  uint64      `cbor:"2,keyasint"`
 	At    Time        `cbor:"3,keyasint"`
 	ID    mesh.ID     `cbor:"4,keyasint"`
 	Actor string      `cbor:"5,keyasint,omitempty"`
-	Via   mesh.NodeID `cbor:"6,keyasint,omitempty"` // the node where it was made
+	Via   mesh.NodeID `cbor:"6,keyasint,omitempty"` // the proposing node
 	Kind  Kind        `cbor:"7,keyasint"`
-	Text  string      `cbor:"8,keyasint,omitempty"` // one line for people
+	Text  string      `cbor:"8,keyasint,omitempty"` // a one-line description
 	Res   Result      `cbor:"9,keyasint"`
 }
 

@@ -35,7 +35,7 @@ func TestReleasedCommandsAndRecordsAreRead(t *testing.T) {
 					if _, err := Decode(b[1:]); err != nil {
 						t.Error(err)
 					}
-				} else if err := newState().take(recordKind(b[0]), b[1:]); err != nil {
+				} else if err := newState().addRecord(recordKind(b[0]), b[1:]); err != nil {
 					t.Error(err)
 				}
 			}

@@ -6,62 +6,55 @@ import (
 	"posthouse/mesh"
 )
 
-// Resolved says what an address is to this mesh.
+// Resolved classifies the result of resolving an address.
 type Resolved uint8
 
 // The kinds of Resolution.
 const (
-	Unknown Resolved = iota // in a domain of ours, but it leads to nobody
-	Inside                  // leads to one or more recipients
-	Outside                 // not in a domain of ours
+	Unknown Resolved = iota // in a local domain, but without any recipient
+	Inside                  // resolves to one or more recipients
+	Outside                 // not in a local domain
 	TooMany                 // expands deeper than 10 or to more than 10,000
 )
 
-// Recipient is one final recipient that an address leads to.
+// Recipient is one final recipient of an address.
 type Recipient struct {
-	User        mesh.ID        // zero for one outside
-	Mailbox     mesh.MailboxID // zero for one outside
+	User        mesh.ID        // zero for an external recipient
+	Mailbox     mesh.MailboxID // zero for an external recipient
 	Home        mesh.NodeID
 	HomeVersion uint64
-	Address     string // forward-path: the primary address, or the one outside
-	// Bounces is the owner of the nearest group on the way that has one, or "".
+	Address     string // forward-path: the user's primary address, or the external address
+	// Bounces is the owner of the innermost group on the path that has one, or "".
 	Bounces string
-	// MembersOnly says that the way leads through a group that takes no mail
-	// from senders outside the mesh.
+	// MembersOnly means that the path leads through a group that rejects external senders.
 	MembersOnly bool
 }
 
-// Resolution is the answer to: where does mail for this address go.
+// Resolution describes where mail for an address goes.
 type Resolution struct {
 	Kind Resolved
-	// Recipients has each mailbox, and each outside address, once. It is not empty
-	// if Kind is Inside.
+	// Recipients lists each mailbox and each external address once. It is not empty if Kind is Inside.
 	Recipients []Recipient
 	// Detail is the "+tag" that was cut to find the address, without the plus.
 	Detail string
-	// Expanded is true when the address is a group, or an alias of more than one
-	// recipient: RFC 3461 section 5.2.7 has rules of its own for those.
+	// Expanded is true for a group, or an alias with more than one recipient. RFC 3461 section 5.2.7 has separate rules
+	// for those.
 	Expanded bool
-	// Owner is the owner of the addressed group, or "". Groups further in may
-	// have others: Recipient.Bounces has the nearest.
+	// Owner is the owner of the addressed group, or "". Nested groups may have other owners; see Recipient.Bounces.
 	Owner string
-	// MembersOnly is true when no recipient may be reached by a sender from
-	// outside the mesh: refuse such a one with 550 5.7.1.
+	// MembersOnly is true if no recipient accepts mail from an external sender, who must be rejected with 550 5.7.1.
 	MembersOnly bool
 }
 
-// MaxDepth is how many aliases and groups may stand inside one another;
-// MaxMembers bounds the recipients of an expansion too.
+// MaxDepth limits the nesting of aliases and groups. MaxMembers also limits the recipients of an expansion.
 const MaxDepth = 10
 
-// Resolve says where mail for an address goes. An address that leads to nobody
-// is Unknown: that of an empty group, or of an alias whose target was deleted.
+// Resolve determines where mail for an address goes. An address without recipients, such as an empty group or an alias
+// whose target was deleted, is Unknown.
 //
-// It answers by the order of the domain state: user, alias, group, the
-// same without tag, postmaster and abuse, unknown. Names are unique over users,
-// aliases and groups, so that the first three are one look-up. A catch-all is the
-// business of who routes mail. The bare <Postmaster> (empty Domain) resolves too (RFC 5321
-// section 4.5.1). An address outside of our domains is Outside.
+// The lookup order is: user, alias or group (one lookup, because addresses are unique across them); the same without
+// the tag; postmaster and abuse. Catch-all addresses are left to the caller. The bare <Postmaster> (empty Domain)
+// resolves too (RFC 5321 section 4.5.1). An address in no local domain is Outside.
 func (m *Machine) Resolve(a mesh.Address) Resolution {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -100,8 +93,7 @@ func (s *state) resolve(a mesh.Address) Resolution {
 	return Resolution{Kind: Unknown}
 }
 
-// postmaster resolves to the first of: the domain's, the mesh's, the oldest
-// user. A founded mesh has one of them.
+// postmaster resolves to the domain's postmaster, the mesh's, or else the oldest user. A founded mesh has one of them.
 func (s *state) postmaster(d *Domain) Resolution {
 	ids := []mesh.ID{s.settings.Postmaster}
 	if d != nil {
@@ -112,7 +104,7 @@ func (s *state) postmaster(d *Domain) Resolution {
 			return s.expand(ref{refUser, id})
 		}
 		if s.groups[id] != nil {
-			// Its own rules are not asked: a postmaster hears everybody.
+			// The group's restrictions do not apply, because anyone may write to the postmaster.
 			r := s.expand(ref{refGroup, id})
 			r.MembersOnly = false
 			for i := range r.Recipients {
@@ -144,7 +136,7 @@ func (s *state) expand(r ref) Resolution {
 		return Resolution{Kind: Inside, Recipients: []Recipient{s.users[r.id].recipient()}}
 	}
 	x := expansion{s: s, seen: map[visit]bool{}, places: map[string]int{}}
-	x.follow(r, 0, way{})
+	x.follow(r, 0, pathState{})
 	switch {
 	case x.over:
 		return Resolution{Kind: TooMany, Expanded: true}
@@ -163,15 +155,15 @@ func (s *state) expand(r ref) Resolution {
 	return res
 }
 
-// way is what a path through aliases and groups hands down to its recipients.
-type way struct {
+// pathState is what a path through aliases and groups passes on to its recipients.
+type pathState struct {
 	bounces string
-	// decided: the first group on the path said whom it takes mail from; a group
-	// inside it gets mail from that group, not from the sender.
+	// decided means that the first group on the path has determined closed. Nested groups do not change it, because
+	// they receive the mail from that group rather than from the sender.
 	decided, closed bool
 }
 
-// visit is a group or alias reached by a way of that kind.
+// visit is a group or alias together with the state of the path that reached it.
 type visit struct {
 	ref             ref
 	decided, closed bool
@@ -180,12 +172,12 @@ type visit struct {
 type expansion struct {
 	s      *state
 	seen   map[visit]bool
-	places map[string]int // recipient key → place in out
+	places map[string]int // recipient key → index in out
 	out    []Recipient
 	over   bool
 }
 
-func (x *expansion) follow(r ref, depth int, w way) {
+func (x *expansion) follow(r ref, depth int, w pathState) {
 	if x.over {
 		return
 	}
@@ -194,7 +186,7 @@ func (x *expansion) follow(r ref, depth int, w way) {
 		return
 	}
 	if v := (visit{r, w.decided, w.closed}); x.seen[v] {
-		return // a loop, or a second way to the same members
+		return // a loop, or a second path to the same members
 	} else {
 		x.seen[v] = true
 	}
@@ -227,9 +219,9 @@ func (x *expansion) follow(r ref, depth int, w way) {
 	}
 }
 
-// address follows a target that was given as an address: one of ours, or one
-// outside. One of ours that is nobody by now is left out.
-func (x *expansion) address(address string, depth int, w way) {
+// address follows a target that is given as a local or external address. A local one that is no longer assigned is
+// skipped.
+func (x *expansion) address(address string, depth int, w pathState) {
 	a, err := mesh.ParseAddress(address)
 	if err != nil {
 		return
@@ -250,10 +242,10 @@ func (x *expansion) address(address string, depth int, w way) {
 	}
 }
 
-func (x *expansion) add(r Recipient, key string, w way) {
+func (x *expansion) add(r Recipient, key string, w pathState) {
 	r.Bounces, r.MembersOnly = w.bounces, w.closed
 	if i, ok := x.places[key]; ok {
-		if !r.MembersOnly { // reached by an open way too
+		if !r.MembersOnly { // an unrestricted path reaches it too
 			x.out[i].MembersOnly = false
 		}
 		return
@@ -289,14 +281,14 @@ func (s *state) maySend(u *User, key string) bool {
 	case r == mine:
 		return true
 	case r.what == refAlias:
-		// An alias that stands for this user alone is as good as an address of
-		// the user's own; one that others read too needs a send-as right.
+		// An alias whose only target is this user counts as the user's own address. One with other targets needs a
+		// send-as right.
 		if t := s.aliases[r.id].Targets; len(t) == 1 && (t[0].ID == u.ID || t[0].Address != "" && s.names[s.canonical(t[0].Address)] == mine) {
 			return true
 		}
 	}
 	who, known := s.names[key]
-	for _, a := range u.SendAs { // under one address of somebody: under all of them, also after a new name
+	for _, a := range u.SendAs { // a right to one address covers all addresses of its owner, also after a rename
 		a = s.canonical(a)
 		if r, ok := s.names[a]; a == key || ok && known && r == who {
 			return true
@@ -317,24 +309,22 @@ func (m *Machine) Home(id mesh.MailboxID) (home mesh.NodeID, version uint64, ok 
 	return u.Home, u.HomeVersion, true
 }
 
-// IsLocalDomain reports whether name is one of our domains, under any of their
-// names.
+// IsLocalDomain reports whether name is a local domain or one of its aliases.
 func (m *Machine) IsLocalDomain(name string) bool {
 	_, ok := m.LocalDomain(name)
 	return ok
 }
 
-// AddressKey returns the key of an address for comparison: equal for its forms under
-// all names of a domain of ours. It is "" for what is no address.
+// AddressKey returns the comparison key of an address, which is the same under all names of a local domain. It returns
+// "" for an invalid address.
 func (m *Machine) AddressKey(address string) string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.s.canonical(address)
 }
 
-// Login finds the user that a client means by name: any address of a user, or
-// a bare local part, of the oldest domain that has such a user. So a further domain
-// takes nobody's log-in away.
+// Login finds the user for a login name: any of the user's addresses, or a bare local part. A local part is looked up
+// in the oldest domain that has such a user, so adding a domain never changes an existing login.
 func (m *Machine) Login(name string) (*User, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

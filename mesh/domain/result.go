@@ -6,31 +6,30 @@ import (
 	"posthouse/mesh"
 )
 
-// Code is what became of a command. It is part of the state: the same on
-// every node.
+// Code is the outcome of a command. It is part of the state, and so the same on every node.
 type Code uint16
 
 // The codes. Never renumber one.
 const (
 	OK           Code = 0
-	Invalid      Code = 1  // malformed or against a rule; Text says which
-	NotFound     Code = 2  // what it is about does not exist
-	NameTaken    Code = 3  // a name or address is somebody else's
-	Conflict     Code = 4  // the object is not in the version that the command expects
+	Invalid      Code = 1  // malformed or against a rule; Text has the details
+	NotFound     Code = 2  // the object does not exist
+	NameTaken    Code = 3  // a name or address is already in use
+	Conflict     Code = 4  // the object does not have the expected version
 	InUse        Code = 5  // other objects still need it
 	TokenUnknown Code = 6  // no such join token
-	TokenExpired Code = 7  // past its time
+	TokenExpired Code = 7  // the join token has expired
 	TokenUsed    Code = 8  // single-use, and another node used it
-	TokenRevoked Code = 9  // taken back
-	TokenName    Code = 18 // for a node of another name
+	TokenRevoked Code = 9  // the join token was revoked
+	TokenName    Code = 18 // the join token is for another node name
 	KeyRevoked   Code = 10 // that node key was revoked
-	NotPending   Code = 11 // the application was refused or has expired
+	NotPending   Code = 11 // the join request was rejected or has expired
 	NotFounded   Code = 12 // the mesh has to be founded first
 	Founded      Code = 13 // it was founded before
-	WrongLineage Code = 14 // not the successor of the present lineage
-	Limit        Code = 15 // there are too many of these already
-	Resealed     Code = 16 // sealed for nodes that are not the ones any more: seal again and repeat
-	Forbidden    Code = 17 // the node that asks may not change this
+	WrongLineage Code = 14 // not a successor of the current lineage
+	Limit        Code = 15 // a limit on the number of objects was reached
+	Resealed     Code = 16 // sealed to an outdated set of nodes: seal it again and retry
+	Forbidden    Code = 17 // the proposing node may not make this change
 	Stale        Code = 19 // the values behind Command.IfUnchanged have changed; only Prepare returns it
 )
 
@@ -49,16 +48,15 @@ func (c Code) String() string {
 	return fmt.Sprintf("code(%d)", uint16(c))
 }
 
-// Result is the answer to a command.
+// Result is the result of a command.
 type Result struct {
 	Code  Code        `cbor:"1,keyasint"`
-	Text  string      `cbor:"2,keyasint,omitempty"` // a sentence for people; "" with OK
-	Index uint64      `cbor:"3,keyasint"`           // where the command was first applied
-	Node  mesh.NodeID `cbor:"4,keyasint,omitempty"` // of an admission: who it is, also for a repeated one
+	Text  string      `cbor:"2,keyasint,omitempty"` // a sentence for users; "" with OK
+	Index uint64      `cbor:"3,keyasint"`           // the index at which the command was first applied
+	Node  mesh.NodeID `cbor:"4,keyasint,omitempty"` // the admitted node, also for a repeated admission
 }
 
-// Err returns nil for OK and the result as an error otherwise; match codes
-// with errors.As.
+// Err returns nil for OK, and otherwise a *Refusal.
 func (r Result) Err() error {
 	if r.Code == OK {
 		return nil
@@ -66,23 +64,22 @@ func (r Result) Err() error {
 	return &Refusal{r}
 }
 
-// Refusal is a command's result other than OK.
+// Refusal is a result other than OK, as an error.
 type Refusal struct{ Result Result }
 
 func (r *Refusal) Error() string { return r.Result.Text }
 
-// Answer is the refusal as an answer to the command: see election.Machine.
+// Answer returns the encoded result; see election.Machine.
 func (r *Refusal) Answer() []byte { return EncodeResult(r.Result) }
 
 func no(c Code, format string, args ...any) Result {
 	return Result{Code: c, Text: fmt.Sprintf(format, args...)}
 }
 
-// EncodeResult and DecodeResult carry a result from the master to the node
-// where the command was made.
+// EncodeResult encodes a result for the master to send to the proposing node.
 func EncodeResult(r Result) []byte { return mustEncode(r) }
 
-// DecodeResult reads what EncodeResult wrote.
+// DecodeResult parses the output of EncodeResult.
 func DecodeResult(b []byte) (r Result, err error) {
 	if err := decLax.Unmarshal(b, &r); err != nil {
 		return Result{}, fmt.Errorf("read the result of a command: %w", err)

@@ -8,15 +8,15 @@ import (
 	"posthouse/mesh"
 )
 
-// SetKeyring gives the machine the node's key, before it is used. Without one
-// Prepare attaches nothing and nothing can be opened.
+// SetKeyring sets the node's key, and must be called before the machine is used. Without a key, Prepare attaches
+// nothing and no secret can be opened.
 func (m *Machine) SetKeyring(k Keyring) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.keyring = k
 }
 
-// NewCandidateKey makes the first key of a mesh, for its founder alone.
+// NewCandidateKey generates a mesh's first candidates' key, wrapped only for the founder.
 func NewCandidateKey(k Keyring, founder mesh.SealKey) (*CandidateKey, error) {
 	private, public, err := k.NewSealPair()
 	if err != nil {
@@ -42,7 +42,7 @@ func SealVerifier(k Keyring, user mesh.ID, verifier []byte, home mesh.NodeID, to
 	return &Sealed{Home: a, To: home, Candidates: b, Key: candidates.Number}, nil
 }
 
-// SealAuthority seals the client-facing authority for the candidates.
+// SealAuthority seals the key of the CA for mail clients to the candidates.
 func SealAuthority(k Keyring, certificate, secret []byte, candidates *CandidateKey) (*Authority, error) {
 	box, err := k.Seal(candidates.Public, aboutAuthority, secret)
 	if err != nil {
@@ -51,13 +51,13 @@ func SealAuthority(k Keyring, certificate, secret []byte, candidates *CandidateK
 	return &Authority{Certificate: certificate, Secret: Sealed{Candidates: box, Key: candidates.Number}}, nil
 }
 
-// SealForCandidates seals an administrator's verifier: only candidates open it.
+// SealForCandidates seals an administrator's verifier so that only candidates can open it.
 func SealForCandidates(k Keyring, admin mesh.ID, verifier []byte, candidates *CandidateKey) (Sealed, error) {
 	box, err := k.Seal(candidates.Public, aboutVerifier(admin), verifier)
 	return Sealed{Candidates: box, Key: candidates.Number}, err
 }
 
-// SealAdmin is SealForCandidates, by what holds now.
+// SealAdmin calls SealForCandidates with the current key.
 func (m *Machine) SealAdmin(admin mesh.ID, verifier []byte) (Sealed, error) {
 	m.mu.RLock()
 	k, keys := m.keyring, m.s.candidateKeys
@@ -68,14 +68,13 @@ func (m *Machine) SealAdmin(admin mesh.ID, verifier []byte) (Sealed, error) {
 	return SealForCandidates(k, admin, verifier, keys[len(keys)-1])
 }
 
-// AdminVerifier opens an administrator's password verifier; ErrSealed on a node
-// that is no candidate.
+// AdminVerifier opens an administrator's password verifier. It returns ErrSealed on a node that is not a candidate.
 func (m *Machine) AdminVerifier(a *Admin) (string, error) {
 	b, err := m.opener().secret(&a.Verifier, aboutVerifier(a.ID))
 	return string(b), err
 }
 
-// SealVerifier is the function of that name, by what holds now.
+// SealVerifier calls the package-level SealVerifier with the current keys.
 func (m *Machine) SealVerifier(user mesh.ID, verifier []byte, home mesh.NodeID) (*Sealed, error) {
 	m.mu.RLock()
 	k, n := m.keyring, m.s.nodes[home]
@@ -90,8 +89,8 @@ func (m *Machine) SealVerifier(user mesh.ID, verifier []byte, home mesh.NodeID) 
 	return SealVerifier(k, user, verifier, home, n.Seal, c)
 }
 
-// Verifier opens a user's password verifier: "" when the user has none, and
-// ErrSealed on a node that is neither the home nor a candidate.
+// Verifier opens a user's password verifier. It returns "" if the user has none, and ErrSealed on a node that is
+// neither the home nor a candidate.
 func (m *Machine) Verifier(u *User) (string, error) {
 	if u.Verifier == nil {
 		return "", nil
@@ -103,11 +102,11 @@ func (m *Machine) Verifier(u *User) (string, error) {
 // CanOpenAll reports whether this node can open the verifiers of all users.
 func (m *Machine) CanOpenAll() bool {
 	o := m.opener()
-	return len(o.keys) > 0 && o.number(o.keys[len(o.keys)-1].Number) != nil
+	return len(o.keys) > 0 && o.privateKey(o.keys[len(o.keys)-1].Number) != nil
 }
 
-// CandidateKey returns the number of the key to which the candidates' secrets are sealed; 0
-// before founding. It grows whenever a node is a candidate no more.
+// CandidateKey returns the number of the current candidates' key, or 0 before founding. It increases whenever a node
+// stops being a candidate.
 func (m *Machine) CandidateKey() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -117,8 +116,7 @@ func (m *Machine) CandidateKey() uint64 {
 	return m.s.candidateKey().Number
 }
 
-// Authority returns the client-facing authority's certificate, PEM; nil before
-// founding.
+// Authority returns the PEM certificate of the CA for mail clients, or nil before founding.
 func (m *Machine) Authority() []byte {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -128,8 +126,7 @@ func (m *Machine) Authority() []byte {
 	return m.s.authority.Certificate
 }
 
-// AuthoritySecret opens the authority's key; ErrSealed on a node that is no
-// candidate.
+// AuthoritySecret opens the CA's key. It returns ErrSealed on a node that is not a candidate.
 func (m *Machine) AuthoritySecret() ([]byte, error) {
 	m.mu.RLock()
 	a := m.s.authority
@@ -140,11 +137,11 @@ func (m *Machine) AuthoritySecret() ([]byte, error) {
 	return m.opener().secret(&a.Secret, aboutAuthority)
 }
 
-// opener opens boxes of one picture of the state. It is for one goroutine.
+// opener opens the boxes of one version of the state. It is not safe for concurrent use.
 type opener struct {
 	Keyring
 	keys   []*CandidateKey
-	opened map[uint64][]byte // nil: cannot be
+	opened map[uint64][]byte // private keys by number; nil if unavailable
 }
 
 func (m *Machine) opener() *opener {
@@ -157,8 +154,8 @@ func newOpener(k Keyring, s *state) *opener {
 	return &opener{k, s.candidateKeys, map[uint64][]byte{}}
 }
 
-// number returns the private half of a candidates' key, nil if it cannot be had.
-func (o *opener) number(n uint64) []byte {
+// privateKey returns the private half of a candidates' key, or nil if this node cannot open it.
+func (o *opener) privateKey(n uint64) []byte {
 	if o.Keyring == nil {
 		return nil
 	}
@@ -180,7 +177,7 @@ func (o *opener) number(n uint64) []byte {
 		}
 	}
 	if len(k.Next) > 0 && k.NextKey > n {
-		if next := o.number(k.NextKey); next != nil {
+		if next := o.privateKey(k.NextKey); next != nil {
 			if p, err := o.OpenWith(next, aboutCandidates(n), k.Next); err == nil {
 				o.opened[n] = p
 			}
@@ -189,7 +186,7 @@ func (o *opener) number(n uint64) []byte {
 	return o.opened[n]
 }
 
-// secret opens a secret by whichever key this node has.
+// secret opens a secret with whichever key this node has.
 func (o *opener) secret(v *Sealed, about string) ([]byte, error) {
 	if o.Keyring == nil {
 		return nil, ErrSealed
@@ -199,7 +196,7 @@ func (o *opener) secret(v *Sealed, about string) ([]byte, error) {
 			return b, nil
 		}
 	}
-	p := o.number(v.Key)
+	p := o.privateKey(v.Key)
 	if p == nil {
 		return nil, ErrSealed
 	}
@@ -210,9 +207,8 @@ func (o *opener) secret(v *Sealed, about string) ([]byte, error) {
 	return b, nil
 }
 
-// opens reports whether a node should be able to open a key, by what stands in
-// the state.
-func (s *state) opens(node mesh.NodeID, number uint64) bool {
+// canOpen reports whether, according to the state, a node can open a candidates' key.
+func (s *state) canOpen(node mesh.NodeID, number uint64) bool {
 	for k := s.numbered(number); k != nil; k = s.numbered(k.NextKey) {
 		if k.wrapped(node) {
 			return true
@@ -224,10 +220,9 @@ func (s *state) opens(node mesh.NodeID, number uint64) bool {
 	return false
 }
 
-// Mend returns what is sealed to the wrong nodes and this one can put right; nil
-// for nothing. The master (by its id, 0 for none) puts right whatever it can;
-// others only what it cannot: after a promotion on a node that was no candidate,
-// each home and each older candidate gives what it has.
+// Mend returns a Reseal for the secrets that are sealed to the wrong nodes and that this node can repair, or nil. The
+// master (0 if there is none) repairs all that it can, and other nodes only the rest. So after a plain member is
+// promoted, each home and each former candidate contributes what it can open.
 func (m *Machine) Mend(master mesh.NodeID) (*Reseal, error) {
 	m.mu.RLock()
 	k := m.keyring
@@ -235,12 +230,12 @@ func (m *Machine) Mend(master mesh.NodeID) (*Reseal, error) {
 		m.mu.RUnlock()
 		return nil, nil
 	}
-	s := m.s.light()
+	s := m.s.sealingCopy()
 	m.mu.RUnlock()
 	return s.mend(k, master, false)
 }
 
-// wellSealed reports whether every secret is sealed to whom it has to be.
+// wellSealed reports whether every secret is sealed to the right nodes.
 func (s *state) wellSealed() bool {
 	key, cands := s.candidateKey(), 0
 	for _, n := range s.nodes {
@@ -262,15 +257,14 @@ func (s *state) wellSealed() bool {
 	return true
 }
 
-// light is enough of the state for mend: its own maps over immutable records.
-func (s *state) light() *state {
+// sealingCopy returns a shallow copy of the parts of the state that mend reads.
+func (s *state) sealingCopy() *state {
 	return &state{nodes: maps.Clone(s.nodes), users: maps.Clone(s.users), admins: maps.Clone(s.admins), candidateKeys: s.candidateKeys,
 		authority: s.authority,
 		settings:  s.settings}
 }
 
-// mend computes a Reseal; fresh lets it begin a new key where the one in use
-// cannot be opened.
+// mend computes a Reseal. If fresh is true, it starts a new key when the current one cannot be opened.
 func (s *state) mend(k Keyring, master mesh.NodeID, fresh bool) (*Reseal, error) {
 	o, leads := newOpener(k, s), k.Self() == master
 	key := s.candidateKey()
@@ -283,14 +277,14 @@ func (s *state) mend(k Keyring, master mesh.NodeID, fresh bool) (*Reseal, error)
 		key = next
 	}
 	for _, old := range s.candidateKeys[:len(s.candidateKeys)-1] {
-		if len(old.Next) > 0 || !leads && s.opens(master, old.Number) {
+		if len(old.Next) > 0 || !leads && s.canOpen(master, old.Number) {
 			continue
 		}
 		if err := r.link(o, old.Number, key.Public); err != nil {
 			return nil, err
 		}
 	}
-	if s.authority != nil && s.authority.Secret.Key != key.Number && (leads || !s.opens(master, s.authority.Secret.Key)) {
+	if s.authority != nil && s.authority.Secret.Key != key.Number && (leads || !s.canOpen(master, s.authority.Secret.Key)) {
 		if b, err := o.secret(&s.authority.Secret, aboutAuthority); err == nil {
 			if r.Authority, err = k.Seal(key.Public, aboutAuthority, b); err != nil {
 				return nil, err
@@ -312,11 +306,10 @@ func (s *state) mend(k Keyring, master mesh.NodeID, fresh bool) (*Reseal, error)
 	return r, nil
 }
 
-// mendKey has the candidates' key held by exactly the candidates, and returns
-// the one that will be in use.
+// mendKey makes exactly the candidates hold the candidates' key, and returns the key that will be current.
 func (s *state) mendKey(o *opener, r *Reseal, fresh bool) (*CandidateKey, error) {
 	key, cands := s.candidateKey(), s.candidates()
-	private := o.number(key.Number)
+	private := o.privateKey(key.Number)
 	if private == nil && !fresh || len(cands) == 0 {
 		return key, nil
 	}
@@ -349,9 +342,9 @@ func (s *state) mendKey(o *opener, r *Reseal, fresh bool) (*CandidateKey, error)
 	return r.New, r.link(o, key.Number, public)
 }
 
-// link seals an older key to the one in use, if this node can open it.
+// link seals an older key to the current one, if this node can open it.
 func (r *Reseal) link(o *opener, number uint64, to mesh.SealKey) error {
-	private := o.number(number)
+	private := o.privateKey(number)
 	if private == nil {
 		return nil
 	}
@@ -362,7 +355,7 @@ func (r *Reseal) link(o *opener, number uint64, to mesh.SealKey) error {
 	return err
 }
 
-// mendAdmins seals the administrators' verifiers to the key in use.
+// mendAdmins seals the administrators' verifiers to the current key.
 func (s *state) mendAdmins(o *opener, r *Reseal, key *CandidateKey) error {
 	for _, a := range slices.SortedFunc(maps.Values(s.admins), func(a, b *Admin) int { return compareID(a.ID, b.ID) }) {
 		if a.Verifier.Key == key.Number {
@@ -370,7 +363,7 @@ func (s *state) mendAdmins(o *opener, r *Reseal, key *CandidateKey) error {
 		}
 		secret, err := o.secret(&a.Verifier, aboutVerifier(a.ID))
 		if err != nil {
-			continue // another candidate can
+			continue // left to another candidate
 		}
 		box, err := o.Seal(key.Public, aboutVerifier(a.ID), secret)
 		if err != nil {
@@ -385,7 +378,7 @@ func (s *state) mendUsers(o *opener, r *Reseal, key *CandidateKey, master mesh.N
 	var wrong []*User
 	for _, u := range s.users {
 		if v := u.Verifier; v != nil && (v.Key != key.Number || v.To != u.Home) &&
-			(o.Self() == master || v.To != master && !s.opens(master, v.Key)) {
+			(o.Self() == master || v.To != master && !s.canOpen(master, v.Key)) {
 			wrong = append(wrong, u)
 		}
 	}
@@ -394,7 +387,7 @@ func (s *state) mendUsers(o *opener, r *Reseal, key *CandidateKey, master mesh.N
 		v, about := u.Verifier, aboutVerifier(u.ID)
 		secret, err := o.secret(v, about)
 		if err != nil {
-			continue // another node can
+			continue // left to another node
 		}
 		x := ResealUser{User: u.ID, Version: u.CredVersion}
 		if v.Key != key.Number {
@@ -415,8 +408,8 @@ func (s *state) mendUsers(o *opener, r *Reseal, key *CandidateKey, master mesh.N
 	return nil
 }
 
-// attach completes a command that changes a home or the candidates with what has
-// to be sealed anew: it tries the command on a copy of the state and mends that.
+// attach adds the resealed secrets to a command that changes a home or the candidates. It runs the command on a copy of
+// the state, and mends that.
 func (m *Machine) attach(c *Command) error {
 	fresh := false
 	switch c.Body.(type) {
@@ -432,19 +425,19 @@ func (m *Machine) attach(c *Command) error {
 		m.mu.RUnlock()
 		return nil
 	}
-	s := m.s.copied()
+	s := m.s.trialCopy()
 	m.mu.RUnlock()
 	if s.run(c, nil).Code != OK {
-		return nil // it will be refused again
+		return nil // Apply will reject it too
 	}
 	var err error
 	c.Seal, err = s.mend(k, k.Self(), fresh)
 	return err
 }
 
-// copied is a state on which the commands of attach can be tried: what they
-// write into is its own. Its journal is empty.
-func (s *state) copied() *state {
+// trialCopy returns a copy of the state on which attach can run its commands without affecting the original. Its
+// journal is empty.
+func (s *state) trialCopy() *state {
 	c := *s
 	c.lineages, c.journal, c.oldest, c.results = slices.Clone(s.lineages), nil, 0, map[mesh.ID]int{}
 	c.nodes, c.users, c.admins, c.tokens, c.pending = maps.Clone(s.nodes), maps.Clone(s.users), maps.Clone(s.admins), maps.Clone(s.tokens),

@@ -8,30 +8,28 @@ import (
 	"posthouse/mesh"
 )
 
-// Secrets stand in the state as boxes that few nodes can open; DESIGN.md has the
-// whole of it. Whoever makes a secret seals it (SealFor). The master attaches to
-// each command that changes a home or the candidates what has to be sealed anew
-// (Prepare); Apply only puts boxes in their places.
+// Secrets are stored in the state as boxes that only some nodes can open; see DESIGN.md. The node that creates a secret
+// seals it. The master attaches the resealed secrets to each command that changes a home or the candidates (Prepare),
+// and Apply only stores the boxes.
 
-// Keyring is a node's key and the art of sealing; mesh/identity has one. Its
-// methods are safe for concurrent use.
+// Keyring seals and opens secrets with a node's key. Package mesh/identity implements it. Its methods are safe for
+// concurrent use.
 type Keyring interface {
 	Self() mesh.NodeID
-	// Open opens a box sealed to this node, OpenWith one sealed to the public
-	// half of private. about has to be what it was sealed with.
+	// Open opens a box that is sealed to this node, and OpenWith one that is sealed to the public half of private.
+	// about must equal the value passed to Seal.
 	Open(about string, box []byte) ([]byte, error)
 	OpenWith(private []byte, about string, box []byte) ([]byte, error)
 	Seal(to mesh.SealKey, about string, secret []byte) ([]byte, error)
-	// NewSealPair makes a key pair to be shared.
+	// NewSealPair generates a key pair for several nodes to share.
 	NewSealPair() (private []byte, public mesh.SealKey, err error)
 }
 
 // ErrSealed means that this node holds no key to a secret.
 var ErrSealed = errors.New("this node cannot open the secret")
 
-// Sealed is a secret, sealed twice: to a user's home and to the candidates'
-// common key. The node at which a secret is made can seal it without being able
-// to open it again.
+// Sealed is a secret that is sealed twice: to a user's home and to the candidates' key. The node that creates a secret
+// can seal it without being able to open it.
 type Sealed struct {
 	Home       []byte      `cbor:"1,keyasint,omitempty"` // sealed to the node To
 	To         mesh.NodeID `cbor:"2,keyasint,omitempty"`
@@ -39,16 +37,14 @@ type Sealed struct {
 	Key        uint64      `cbor:"4,keyasint,omitempty"` // that key's number
 }
 
-// CandidateKey is a key pair that all candidates share. The last one of the
-// state is in use; older ones stay as long as a secret is sealed to them.
+// CandidateKey is a key pair that all candidates share. The last one in the state is current; older ones remain as long
+// as a secret is sealed to them.
 type CandidateKey struct {
-	Number uint64       `cbor:"1,keyasint"` // from 1; only grows
+	Number uint64       `cbor:"1,keyasint"` // starts at 1 and increases
 	Public mesh.SealKey `cbor:"2,keyasint"`
-	// Wraps have the private half, sealed to each candidate, by node. An older
-	// key has none when it has Next.
+	// Wraps holds the private half sealed to each candidate, sorted by node. An older key has none once it has Next.
 	Wraps []Wrap `cbor:"3,keyasint,omitempty"`
-	// Next is the private half sealed to the later key NextKey: who holds that
-	// one can open what this one sealed.
+	// Next is the private half sealed to the later key NextKey, whose holders can thus open what is sealed to this one.
 	Next    []byte `cbor:"4,keyasint,omitempty"`
 	NextKey uint64 `cbor:"5,keyasint,omitempty"`
 }
@@ -59,8 +55,8 @@ type Wrap struct {
 	Box  []byte      `cbor:"2,keyasint"`
 }
 
-// Authority is what signs the certificates that mail clients see. Its key is
-// sealed to the candidates: any of them can sign.
+// Authority is the CA that signs the certificates for mail clients. Its key is sealed to the candidates, so any of them
+// can sign.
 type Authority struct {
 	Certificate []byte `cbor:"1,keyasint"` // PEM; what clients trust
 	Secret      Sealed `cbor:"2,keyasint"` // certificate and private key, PEM
@@ -69,8 +65,8 @@ type Authority struct {
 const (
 	maxAuthority = 16 << 10
 	maxBox       = 256 // a wrapped key; 80 bytes today
-	// resealAtOnce bounds the users of one Reseal, so that a command stays well
-	// below MaxCommand: what is left follows in further ones.
+	// resealAtOnce limits the users in one Reseal, so that the command stays well below MaxCommand. The rest follow in
+	// further commands.
 	resealAtOnce = 2000
 
 	aboutAuthority = "authority"
@@ -79,8 +75,7 @@ const (
 func aboutVerifier(user mesh.ID) string    { return "verifier " + user.String() }
 func aboutCandidates(number uint64) string { return fmt.Sprintf("candidates %d", number) }
 
-// check refuses what is no sealed secret of at most max bytes; both says that
-// the home's copy has to be there.
+// check validates a sealed secret of at most max bytes. both selects whether the home's copy must be present.
 func (v *Sealed) check(what string, max int, both bool) Result {
 	if len(v.Candidates) == 0 || v.Key == 0 || len(v.Candidates) > max || len(v.Home) > max ||
 		(len(v.Home) == 0) != (v.To == 0) || both != (v.To != 0) {
@@ -105,15 +100,15 @@ func checkWraps(ws []Wrap) Result {
 	return Result{}
 }
 
-// fits reports whether a new secret is sealed to whom it has to be now.
-func (s *state) fits(v *Sealed, home mesh.NodeID) Result {
+// checkRecipients checks that a new secret is sealed to the given home and the current candidates' key.
+func (s *state) checkRecipients(v *Sealed, home mesh.NodeID) Result {
 	if v.Key != s.candidateKey().Number || v.To != home {
 		return no(Resealed, "the nodes that may open the password have changed meanwhile; try again")
 	}
 	return Result{}
 }
 
-// candidateKey is the one in use.
+// candidateKey returns the current key.
 func (s *state) candidateKey() *CandidateKey { return s.candidateKeys[len(s.candidateKeys)-1] }
 
 func (s *state) numbered(number uint64) *CandidateKey {
@@ -128,7 +123,7 @@ func (s *state) numbered(number uint64) *CandidateKey {
 // Candidate reports whether the node may become master, and so holds secrets.
 func (n *Node) Candidate() bool { return n.Member() && n.Voter }
 
-// candidates are in order of their ids.
+// candidates returns the candidates, sorted by ID.
 func (s *state) candidates() (out []*Node) {
 	for _, n := range s.nodes {
 		if n.Candidate() {
@@ -139,9 +134,8 @@ func (s *state) candidates() (out []*Node) {
 	return out
 }
 
-// leadable refuses a change after which nobody could lead; without is the node
-// that would not be a candidate any more.
-func (s *state) leadable(without mesh.NodeID) Result {
+// checkOtherCandidate rejects a change that would leave no candidate. without is the node that would stop being one.
+func (s *state) checkOtherCandidate(without mesh.NodeID) Result {
 	for _, n := range s.nodes {
 		if n.Candidate() && n.ID != without {
 			return Result{}
@@ -150,37 +144,36 @@ func (s *state) leadable(without mesh.NodeID) Result {
 	return no(InUse, "no other node may lead the mesh: give another one the right first")
 }
 
-// Reseal changes how secrets are sealed, never the secrets. As a command it
-// comes from a node that found something sealed to the wrong ones; mostly it is
-// a part of the command that changed a home or the candidates (Command.Seal).
+// Reseal changes how secrets are sealed, never the secrets themselves. It is usually part of the command that changed a
+// home or the candidates (Command.Seal). As a separate command, it comes from a node that found a secret sealed to the
+// wrong nodes.
 type Reseal struct {
-	// Key is the number of the candidates' key that all of it was made for: it
-	// does nothing when another one is in use.
+	// Key is the number of the candidates' key that the Reseal was computed for. It has no effect if another key is
+	// current.
 	Key uint64 `cbor:"1,keyasint"`
-	// New replaces that key; the rest is sealed to New then.
+	// New replaces that key. All other boxes are then sealed to New.
 	New *CandidateKey `cbor:"2,keyasint,omitempty"`
-	// Wraps let further candidates open the key in use.
+	// Wraps let further candidates open the current key.
 	Wraps []Wrap `cbor:"3,keyasint,omitempty"`
-	// Links seal older keys to the one in use.
+	// Links seal older keys to the current one.
 	Links     []Link       `cbor:"4,keyasint,omitempty"`
 	Users     []ResealUser `cbor:"5,keyasint,omitempty"`
 	Authority []byte       `cbor:"6,keyasint,omitempty"`
-	// Admins have the administrators' verifiers; Home and To are empty.
+	// Admins holds the administrators' verifiers; Home and To are empty.
 	Admins  []ResealUser   `cbor:"7,keyasint,omitempty"`
 	Secrets []ResealSecret `cbor:"8,keyasint,omitempty"`
 }
 
-// Link is the private half of an older candidates' key, sealed to the one in use.
+// Link is the private half of an older candidates' key, sealed to the current one.
 type Link struct {
 	Number uint64 `cbor:"1,keyasint"`
 	Box    []byte `cbor:"2,keyasint"`
 }
 
-// ResealUser has the boxes of a verifier that change, a user's or an
-// administrator's.
+// ResealUser holds the new boxes of a user's or administrator's verifier.
 type ResealUser struct {
 	User       mesh.ID     `cbor:"1,keyasint"`
-	Version    uint64      `cbor:"2,keyasint"` // CredVersion that it was made for
+	Version    uint64      `cbor:"2,keyasint"` // the CredVersion that it was computed for
 	Candidates []byte      `cbor:"3,keyasint,omitempty"`
 	Home       []byte      `cbor:"4,keyasint,omitempty"`
 	To         mesh.NodeID `cbor:"5,keyasint,omitempty"`
@@ -227,8 +220,7 @@ func (b *Reseal) apply(s *state, _ *Command) (Result, string) {
 		yesNo(b.New != nil, ", under a new key of the candidates", ""))
 }
 
-// reseal puts the boxes in their places. What does not fit any more is left out:
-// Mend finds it again.
+// reseal stores the boxes. Outdated ones are skipped, and Mend finds those secrets again.
 func (s *state) reseal(b *Reseal) {
 	if len(s.candidateKeys) == 0 || b.Key != s.candidateKey().Number {
 		return
@@ -295,7 +287,7 @@ func (k *CandidateKey) wrapped(id mesh.NodeID) bool {
 	return slices.ContainsFunc(k.Wraps, func(w Wrap) bool { return w.Node == id })
 }
 
-// dropKeys forgets the oldest keys while nothing is sealed to them.
+// dropKeys removes the oldest keys to which nothing is sealed.
 func (s *state) dropKeys() {
 	if len(s.candidateKeys) == 1 {
 		return

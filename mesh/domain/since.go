@@ -6,27 +6,24 @@ import (
 	"posthouse/mesh"
 )
 
-// PersonSince is somebody who was made or deleted after an index.
+// PersonSince is a user who was created or deleted after an index.
 type PersonSince struct {
-	User *User // as it is now; Deleted says which of the two
-	// Commands are the ids of the journal's entries after that index that are about
-	// this person alone.
+	User *User // the current record; Deleted tells which happened
+	// Commands holds the IDs of the later journal entries that concern only this user.
 	Commands []mesh.ID
 }
 
-// peopleKinds are the commands about one person each. Their lines name the address as a
-// word of its own.
-var peopleKinds = map[Kind]bool{
+// userKinds are the commands that concern a single user. Their journal text has the address as a separate word.
+var userKinds = map[Kind]bool{
 	KindCreateUser: true, KindUpdateUser: true, KindDeleteUser: true, KindRestoreUser: true, KindSetPassword: true, KindSetHome: true,
 }
 
-// PeopleSince returns who was made or deleted after index, as far back as the journal
-// reaches, by address.
+// PeopleSince returns the users created or deleted after index, as far back as the journal reaches, sorted by address.
 func (m *Machine) PeopleSince(index uint64) (out []PersonSince) {
 	entries, _ := m.CommandsSince(index)
 	made, deleted, about := map[Time]bool{}, map[Time]bool{}, map[string][]mesh.ID{}
 	for _, e := range entries {
-		if e.Res.Code != OK || !peopleKinds[e.Kind] {
+		if e.Res.Code != OK || !userKinds[e.Kind] {
 			continue
 		}
 		switch e.Kind {
@@ -54,7 +51,7 @@ func (m *Machine) PeopleSince(index uint64) (out []PersonSince) {
 	return out
 }
 
-// Free reports whether an address is in a domain of ours and nobody has it.
+// Free reports whether an address is local and unassigned.
 func (m *Machine) Free(address string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -17,15 +17,14 @@ import (
 	"posthouse/mesh"
 )
 
-// A snapshot is (all numbers big endian; DESIGN.md has the bytes):
+// The snapshot format, with all numbers big-endian (DESIGN.md has the details):
 //
 //	"PHDS" version(1 byte)
 //	{ length(4) kind(1) CBOR record(length) }…   canonical order
 //	0(4)                                         end mark
 //	SHA-256 of everything before it(32)
 //
-// Records of one kind follow each other ordered by identity, so that equal
-// states have equal snapshots.
+// The records of each kind are sorted by ID, so that equal states have equal snapshots.
 const (
 	snapMagic   = "PHDS"
 	snapVersion = 1
@@ -60,8 +59,7 @@ type head struct {
 // ErrSnapshot means that a snapshot's bytes are damaged.
 var ErrSnapshot = errors.New("the snapshot of the domain state is damaged")
 
-// frozen is a consistent picture of the state: its own slices over immutable
-// records.
+// frozen is a consistent copy of the state: its own slices of the immutable records.
 type frozen struct {
 	head     head
 	lineages []Lineage
@@ -80,8 +78,7 @@ type frozen struct {
 	issuer   *Authority
 }
 
-// Snapshot takes a picture of the state, quickly; WriteTo of the result may
-// run later, while the machine goes on.
+// Snapshot quickly captures the state. The result's WriteTo may run later, while the machine continues.
 func (m *Machine) Snapshot() io.WriterTo {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -189,8 +186,8 @@ func (e *snapWriter) record(kind recordKind, v any) {
 	e.write(b)
 }
 
-// Hash returns the SHA-256 of the canonical snapshot: equal on all nodes at
-// equal index. It costs a walk over the state once after each change.
+// Hash returns the SHA-256 of the canonical snapshot, which is equal on all nodes at the same index. The first call
+// after each change walks the whole state.
 func (m *Machine) Hash() [32]byte {
 	m.hashMu.Lock()
 	defer m.hashMu.Unlock()
@@ -199,7 +196,7 @@ func (m *Machine) Hash() [32]byte {
 		return m.hashed
 	}
 	h := sha256.New()
-	m.Snapshot().WriteTo(h) // a hash takes every byte
+	m.Snapshot().WriteTo(h) // writing to a hash cannot fail
 	sum := [32]byte(h.Sum(nil))
 	if s2, i2 := m.at(); s2 == s && i2 == index { // nothing changed in between
 		m.hashedState, m.hashedIndex, m.hashed = s, index, sum
@@ -207,16 +204,14 @@ func (m *Machine) Hash() [32]byte {
 	return sum
 }
 
-// at names the state of this instant: a change moves the index, a restore makes
-// another state.
+// at identifies the current state: a command changes the index, and a restore changes the pointer.
 func (m *Machine) at() (*state, uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.s, m.s.index
 }
 
-// Restore replaces the whole state by a snapshot. On any error the state stays
-// as it was.
+// Restore replaces the whole state with a snapshot. On an error, the state is unchanged.
 func (m *Machine) Restore(r io.Reader) error {
 	s, err := readSnapshot(r)
 	if err != nil {
@@ -263,7 +258,7 @@ func readSnapshot(from io.Reader) (*state, error) {
 		if _, err := io.ReadFull(t, buf); err != nil {
 			return nil, fmt.Errorf("%w: cut off", ErrSnapshot)
 		}
-		if err := s.take(kind, buf); err != nil {
+		if err := s.addRecord(kind, buf); err != nil {
 			return nil, err
 		}
 	}
@@ -279,9 +274,9 @@ func readSnapshot(from io.Reader) (*state, error) {
 	return s, nil
 }
 
-// take adds one record. A record of a kind or with a field that this version
-// does not know is refused: dropping it would make another state of it.
-func (s *state) take(kind recordKind, b []byte) (err error) {
+// addRecord adds one snapshot record. It rejects an unknown kind or field, because dropping it would make the state
+// diverge.
+func (s *state) addRecord(kind recordKind, b []byte) (err error) {
 	switch kind {
 	case recHead:
 		var h head

@@ -9,15 +9,14 @@ import (
 	"posthouse/mesh"
 )
 
-// User.Attributes, Settings.Values and Settings.Secrets are open places: text by
-// key, such as "filter.junk". A capability that only has to remember something of
-// a person or of the company keeps it there, and needs no kind of command. Keys
-// start with the capability's name.
+// User.Attributes, Settings.Values and Settings.Secrets are open-ended maps of text by key, such as "filter.junk". A
+// feature that only needs to store data about a user or the company uses them, and needs no command kind of its own.
+// Keys start with the feature's name.
 
-// Bounds of the open places.
+// Limits of the open-ended maps.
 const (
-	MaxAttributes = 32      // of a user
-	MaxValues     = 256     // of the settings, and as many secrets
+	MaxAttributes = 32      // per user
+	MaxValues     = 256     // values in the settings; secrets have the same limit
 	maxKey        = 100     // bytes
 	maxValue      = 4 << 10 // bytes
 	maxSecret     = 16 << 10
@@ -25,12 +24,12 @@ const (
 
 // Secret is text that only candidates can read, such as a signing key.
 type Secret struct {
-	Box Sealed `cbor:"1,keyasint"` // for the candidates alone
-	// Version tells it from the one before it: it is the index of its command.
+	Box Sealed `cbor:"1,keyasint"` // sealed only to the candidates
+	// Version is the index of the command that set the secret.
 	Version uint64 `cbor:"2,keyasint"`
 }
 
-// ResealSecret has the new box of a secret of the settings.
+// ResealSecret holds the new box of a secret in the settings.
 type ResealSecret struct {
 	Name       string `cbor:"1,keyasint"`
 	Version    uint64 `cbor:"2,keyasint"`
@@ -78,7 +77,7 @@ func merged(old, changes map[string]string) map[string]string {
 	return out
 }
 
-// field is one of a record, and whether a command has changed it.
+// field names a record's field and tells whether a command has changed it.
 type field struct {
 	name    string
 	changed bool
@@ -93,15 +92,14 @@ func changedFields(fields []field) (names []string) {
 	return names
 }
 
-// changedKeys returns the keys, sorted, that merged gives another value.
+// changedKeys returns the sorted keys whose value merged would change.
 func changedKeys(old, changes map[string]string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(changes)), func(k string) bool { return changes[k] == old[k] })
 }
 
-// keyForPeople returns the words of a key, with the name of the node, domain or
-// administrator whose id ends it: admin.role.ID is the "admin role of karel". An id
-// that nothing has yet or any more is left out.
-func (s *state) keyForPeople(key string) string {
+// displayKey turns a key into words, replacing a trailing ID with the name of its node, domain or administrator:
+// admin.role.ID becomes "admin role of karel". An unknown domain or administrator ID is omitted.
+func (s *state) displayKey(key string) string {
 	words := strings.Split(key, ".")
 	id := words[len(words)-1]
 	about := strings.Join(words[:len(words)-1], " ")
@@ -120,7 +118,7 @@ func (s *state) keyForPeople(key string) string {
 	return strings.Join(words, " ")
 }
 
-// listed returns names as a sentence has them; the journal keeps no long ones.
+// listed joins names for a sentence, and shortens a long list so that journal entries stay small.
 func listed(names []string) string {
 	const most = 5
 	switch n := len(names); {
@@ -151,7 +149,7 @@ func (s *state) mergedSecrets(changes map[string]*Sealed) (map[string]Secret, Re
 			delete(out, k)
 			continue
 		}
-		if r := s.fits(v, 0); r.Code != OK {
+		if r := s.checkRecipients(v, 0); r.Code != OK {
 			return nil, r
 		}
 		out[k] = Secret{*v, s.index}
@@ -165,8 +163,7 @@ func (s *state) mergedSecrets(changes map[string]*Sealed) (map[string]Secret, Re
 	return out, Result{}
 }
 
-// SealSecret seals text for SetSettings.Secrets. Every node can; only candidates
-// can read it again.
+// SealSecret seals text for SetSettings.Secrets. Any node can seal, but only candidates can open the result.
 func (m *Machine) SealSecret(name string, text []byte) (*Sealed, error) {
 	m.mu.RLock()
 	k, keys := m.keyring, m.s.candidateKeys
@@ -179,8 +176,8 @@ func (m *Machine) SealSecret(name string, text []byte) (*Sealed, error) {
 	return &Sealed{Candidates: box, Key: key.Number}, err
 }
 
-// Secret opens a secret of the settings: nil when there is none, ErrSealed on a
-// node that is no candidate.
+// Secret opens a secret in the settings. It returns nil if there is none, and ErrSealed on a node that is not a
+// candidate.
 func (m *Machine) Secret(name string) ([]byte, error) {
 	v, ok := m.Settings().Secrets[name]
 	if !ok {
@@ -189,7 +186,7 @@ func (m *Machine) Secret(name string) ([]byte, error) {
 	return m.opener().secret(&v.Box, aboutSecret(name))
 }
 
-// mendSecrets seals the secrets of the settings to the key in use.
+// mendSecrets seals the secrets in the settings to the current key.
 func (s *state) mendSecrets(o *opener, r *Reseal, key *CandidateKey) error {
 	for _, name := range slices.Sorted(maps.Keys(s.settings.Secrets)) {
 		v := s.settings.Secrets[name]
@@ -198,7 +195,7 @@ func (s *state) mendSecrets(o *opener, r *Reseal, key *CandidateKey) error {
 		}
 		text, err := o.secret(&v.Box, aboutSecret(name))
 		if err != nil {
-			continue // another candidate can
+			continue // left to another candidate
 		}
 		box, err := o.Seal(key.Public, aboutSecret(name), text)
 		if err != nil {
@@ -224,7 +221,7 @@ func (s *state) resealSecrets(xs []ResealSecret, key uint64) {
 	s.settings.Secrets = out
 }
 
-// Attribute returns what a capability remembers of the user of a mailbox, or "".
+// Attribute returns an attribute of a mailbox's user, or "".
 func (m *Machine) Attribute(mailbox mesh.MailboxID, key string) string {
 	u, ok := m.UserByMailbox(mailbox)
 	if !ok {
