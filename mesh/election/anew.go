@@ -8,17 +8,15 @@ import (
 	"posthouse/mesh"
 )
 
-// errOnlyVote stops the election at a node that runs on an older copy of its disk and
-// had the only vote by that.
+// errOnlyVote stops the election on a node that runs on an older copy of its disk, according to which it is the only
+// voter.
 var errOnlyVote = errors.New("this office is running from an older copy of its disk in which it is the only voter, so no other " +
 	"office can send it the current state: run posthouse mesh promote at the other office to make that office the master")
 
-// FetchAnew throws away what this node keeps of Raft and has the leader send it
-// again; until it has caught up the node does not vote. It is for a node that
-// was found to run on an older copy of its disk: it has forgotten what it
-// promised. The only voter takes no part any more, until it meets a lineage that was
-// promoted later: another may have the vote by now, and its entries and ours may
-// have one index and one term.
+// FetchAnew discards this node's Raft state and has the leader send it again. The node does not vote until it has
+// caught up. Call it when the node is found to run on an older copy of its disk, and so has forgotten its votes. An
+// only voter instead stops participating until it meets a lineage that was promoted later, because another node may
+// hold the vote by now and have different entries with the same index and term.
 func (e *Election) FetchAnew(ctx context.Context, why error) error {
 	var err error
 	if e2 := e.do(ctx, func() {
@@ -49,24 +47,24 @@ func onlyVoter(s []Server, id mesh.NodeID) bool {
 	return votersOf(s) == 1 && slices.Contains(s, Server{id, true})
 }
 
-// refetch throws this node's stores away and has the leader send all again.
+// refetch discards this node's stores and has the leader send everything again.
 func (e *Election) refetch(l *raftInstance, cause error) {
 	if e.current() != l {
 		return
 	}
 	e.end(false)
-	if err := e.anew(cause); err != nil {
+	if err := e.restartEmpty(cause); err != nil {
 		e.stop(err)
 	}
 }
 
-// anew sets the stores aside and starts Raft without any.
-func (e *Election) anew(cause error) error {
+// restartEmpty sets the stores aside and starts Raft with empty ones.
+func (e *Election) restartEmpty(cause error) error {
 	e.log.Error("election log is unreliable; setting it aside and fetching it again", "err", cause)
 	e.mu.Lock()
 	e.damaged = cause.Error()
 	e.mu.Unlock()
-	if at, _ := e.d.Machine.Applied(); at > e.frozen { // at the start nothing is applied, and the copy is all there is
+	if at, _ := e.d.Machine.Applied(); at > e.frozen { // at startup nothing has been applied, and the frozen copy is the only state
 		if err := e.saveFrozen(); err != nil {
 			return errors.Join(cause, err)
 		}
@@ -77,19 +75,19 @@ func (e *Election) anew(cause error) error {
 	return e.tryBegin()
 }
 
-// restored notes that the state of the lineage has arrived.
+// restored records that the current lineage's state has arrived.
 func (e *Election) restored() {
-	e.frozen = 0 // of the lineage before
+	e.frozen = 0 // the index belonged to the previous lineage
 	e.keepCopy()
 	if err := e.saveRecord(func(r *record) { r.Must = false }); err != nil {
 		e.log.Warn("the election's record could not be written", "err", err)
 	}
 }
 
-// caughtUp lets a node vote again that had lost its stores.
+// caughtUp lets a node that had lost its stores vote again.
 func (e *Election) caughtUp(l *raftInstance) {
-	if e.current() != l || !l.trans.mute.Load() || l.must.Load() {
-		return // the next poll finds it
+	if e.current() != l || !l.trans.mute.Load() || l.needsSnapshot.Load() {
+		return // the next poll checks again
 	}
 	if err := e.saveRecord(func(r *record) { r.Wiped = false }); err != nil {
 		e.log.Warn("the election's record could not be written", "err", err)

@@ -10,15 +10,15 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// codec writes one Raft entry as
+// codec encodes one Raft entry as
 //
 //	CRC32C(4) index(8) term(8) type(1) appended(8, Unix ns) dataLen(4) data extensions
 //
-// big endian, the CRC over all that follows it. raft-wal's own codec carries no
-// sum over an entry that is read back.
+// Numbers are big-endian, and the CRC covers everything after it. raft-wal's own codec has no checksum for entries that
+// are read back.
 type codec struct{}
 
-// codecID names this format in every segment; raft-wal reserves below 1<<16.
+// codecID identifies this format in every segment. raft-wal reserves the IDs below 1<<16.
 const codecID = 0x5048_0001
 
 const entryHeader = 33
@@ -48,16 +48,15 @@ func (codec) Decode(b []byte, l *raft.Log) error {
 	}
 	*l = raft.Log{Index: binary.BigEndian.Uint64(b[4:]), Term: binary.BigEndian.Uint64(b[12:]), Type: raft.LogType(b[20]),
 		AppendedAt: fromNano(int64(binary.BigEndian.Uint64(b[21:])))}
-	if rest := b[entryHeader:]; len(rest) > 0 { // the buffer is the WAL's
+	if rest := b[entryHeader:]; len(rest) > 0 { // copy it, because the buffer belongs to the WAL
 		l.Data = append([]byte(nil), rest[:n]...)
 		l.Extensions = append([]byte(nil), rest[n:]...)
 	}
 	return nil
 }
 
-// codecFiler stamps our codec into segment headers. raft-wal 0.4.0 stamps its
-// own into every segment, whatever codec it was given, and then refuses to open
-// them again.
+// codecFiler writes our codec ID into segment headers. raft-wal 0.4.0 writes its own into every segment, whatever codec
+// it was given, and then refuses to reopen them.
 type codecFiler struct{ types.SegmentFiler }
 
 func (f codecFiler) Create(i types.SegmentInfo) (types.SegmentWriter, error) {

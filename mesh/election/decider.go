@@ -8,15 +8,15 @@ import (
 	"posthouse/mesh"
 )
 
-// Member is a node as the domain state has it.
+// Member is a node as recorded in the domain state.
 type Member struct {
 	ID       mesh.NodeID
 	Name     string
-	Voter    bool // a candidate: it may vote and lead; a plain member does neither
+	Voter    bool // a candidate, which may vote and become the master
 	Priority int  // higher is preferred
 }
 
-// Server is a node as Raft's configuration has it.
+// Server is a node as recorded in Raft's configuration.
 type Server struct {
 	ID    mesh.NodeID
 	Voter bool
@@ -25,19 +25,19 @@ type Server struct {
 // Contact is what the master knows of another node's reachability.
 type Contact struct {
 	ID    mesh.NodeID
-	Last  time.Time // last heard; zero when never
-	Since time.Time // since when it was heard without a gap; zero when in one
-	Index uint64    // what it said it has applied
+	Last  time.Time // time of its last response; zero if it never responded
+	Since time.Time // start of its current run of responses; zero if the last poll failed
+	Index uint64    // the applied index that it reported
 }
 
-// Facts is what the master decides on.
+// Facts is the input to the master's decisions.
 type Facts struct {
 	Self     mesh.NodeID
 	Members  []Member // admitted nodes
 	Servers  []Server
 	Contacts []Contact
-	Commit   uint64        // our own applied index
-	Leaving  []mesh.NodeID // about to be revoked: no vote for them
+	Commit   uint64        // this node's applied index
+	Leaving  []mesh.NodeID // about to be revoked, so they get no vote
 }
 
 // Action is one kind of Effect.
@@ -63,34 +63,32 @@ type Effect struct {
 	Why    string
 }
 
-// Policy is the master's choice of who votes and who leads. It is pure: the same
-// calls give the same effects. One goroutine uses it.
+// Policy decides, on the master, which nodes vote and which one leads. It is deterministic: the same calls give the
+// same effects. It is not safe for concurrent use.
 //
-// Only candidates vote. How many of them do follows their number, never who is
-// alive: 1 for 1 or 2, 3 for 3 or 4, else 5. A vote is given to a live, caught-up node only; it is
-// taken from a dead one only when such a spare stands in.
+// Only candidates vote. The number of voters depends on the number of candidates, never on how many are alive: 1 for 1
+// or 2, 3 for 3 or 4, and otherwise 5. Only a live, caught-up node gets a vote, and a dead node loses its vote only
+// when such a spare replaces it.
 type Policy struct {
-	TakeBack time.Duration // steady contact before a node of higher priority leads again
+	TakeBack time.Duration // steady contact required before a node of higher priority regains the master role
 	DeadFor  time.Duration // silence after which a voter is replaced by a spare
 
 	leading  bool
-	given    mesh.NodeID // to whom we last gave the lead
+	given    mesh.NodeID // the node to which we last transferred leadership
 	givenAt  time.Time
 	flaps    map[mesh.NodeID]int
-	evenFrom time.Time // since when the voters are an even number
+	evenFrom time.Time // since when the number of voters has been even
 }
 
 const (
 	defaultTakeBack = 60 * time.Second
 	defaultDeadFor  = 10 * time.Minute
 	maxTakeBack     = time.Hour
-	// liveFor is how long after its last sign a node counts as live: two polls
-	// may be lost.
+	// liveFor is how long a node counts as live after its last response. It tolerates two lost polls.
 	liveFor = 3*pollEvery + pollTime
-	// evenFor is how long an even number of voters is borne while the next one
-	// catches up.
+	// evenFor is how long an even number of voters is tolerated while the next one catches up.
 	evenFor = 30 * time.Second
-	// lag is how far behind a node may be and still count as caught up.
+	// lag is how many entries a node may be behind and still count as caught up.
 	lag = 16
 )
 
@@ -104,11 +102,10 @@ func target(candidates int) int {
 	return 5
 }
 
-// NotLeading tells the rule that this node is not the master (any more).
+// NotLeading tells the policy that this node is not, or no longer, the master.
 func (r *Policy) NotLeading() { r.leading = false }
 
-// Step returns what to do now, at most one effect: each changes the facts. now
-// is monotonic.
+// Step returns what to do now. There is at most one effect, because each changes the facts. now must be monotonic.
 func (r *Policy) Step(now time.Time, f Facts) []Effect {
 	if r.flaps == nil {
 		r.flaps = map[mesh.NodeID]int{}
@@ -117,7 +114,7 @@ func (r *Policy) Step(now time.Time, f Facts) []Effect {
 		r.leading = true
 		switch {
 		case r.given == 0:
-		case now.Sub(r.givenAt) < maxTakeBack: // it came back to us
+		case now.Sub(r.givenAt) < maxTakeBack: // leadership came back to us soon
 			r.flaps[r.given]++
 		default:
 			delete(r.flaps, r.given)
@@ -141,8 +138,8 @@ func (r *Policy) Step(now time.Time, f Facts) []Effect {
 	return nil
 }
 
-// standing is one node with all that is known of it.
-type standing struct {
+// nodeStatus is everything that is known about one node.
+type nodeStatus struct {
 	Member
 	admitted, server, votes, self bool
 	live, dead, fresh             bool
@@ -150,18 +147,18 @@ type standing struct {
 }
 
 type view struct {
-	all    []*standing // best first
+	all    []*nodeStatus // best first
 	voters int
 	want   int
 }
 
 func newView(now time.Time, deadFor time.Duration, f Facts) *view {
-	by := map[mesh.NodeID]*standing{}
+	by := map[mesh.NodeID]*nodeStatus{}
 	s := &view{}
 	candidates := 0
-	at := func(id mesh.NodeID) *standing {
+	at := func(id mesh.NodeID) *nodeStatus {
 		if by[id] == nil {
-			by[id] = &standing{Member: Member{ID: id}, self: id == f.Self}
+			by[id] = &nodeStatus{Member: Member{ID: id}, self: id == f.Self}
 			s.all = append(s.all, by[id])
 		}
 		return by[id]
@@ -199,7 +196,7 @@ func newView(now time.Time, deadFor time.Duration, f Facts) *view {
 		}
 	}
 	// Candidates first, then priority, then id.
-	slices.SortFunc(s.all, func(a, b *standing) int {
+	slices.SortFunc(s.all, func(a, b *nodeStatus) int {
 		return cmp.Or(boolCmp(a.Voter, b.Voter), cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.ID, b.ID))
 	})
 	return s
@@ -217,11 +214,11 @@ func boolCmp(a, b bool) int {
 
 // fresh reports whether a node is live and caught up.
 func (s *view) fresh(id mesh.NodeID) bool {
-	return slices.ContainsFunc(s.all, func(n *standing) bool { return n.ID == id && n.fresh })
+	return slices.ContainsFunc(s.all, func(n *nodeStatus) bool { return n.ID == id && n.fresh })
 }
 
 // spares returns the live, caught-up candidates without a vote, the best first.
-func (s *view) spares() (out []*standing) {
+func (s *view) spares() (out []*nodeStatus) {
 	for _, n := range s.all {
 		if n.admitted && n.Voter && n.server && !n.votes && n.fresh {
 			out = append(out, n)
@@ -230,9 +227,8 @@ func (s *view) spares() (out []*standing) {
 	return out
 }
 
-// least returns the voter whose vote is worth least: a dead one, else the last
-// in order; never ourselves.
-func (s *view) least() (out *standing) {
+// leastVoter returns the voter to demote first: a dead one, or else the last in order. It is never this node.
+func (s *view) leastVoter() (out *nodeStatus) {
 	for _, n := range s.all {
 		if n.votes && !n.self && (out == nil || n.dead || !out.dead) {
 			out = n
@@ -241,8 +237,8 @@ func (s *view) least() (out *standing) {
 	return out
 }
 
-// heir returns the best live, caught-up voter other than ourselves.
-func (s *view) heir() *standing {
+// successor returns the best live, caught-up voter other than this node.
+func (s *view) successor() *nodeStatus {
 	for _, n := range s.all {
 		if n.admitted && n.votes && !n.self && n.fresh {
 			return n
@@ -251,7 +247,7 @@ func (s *view) heir() *standing {
 	return nil
 }
 
-// depart removes what is no member any more.
+// depart removes the nodes that are no longer members.
 func (r *Policy) depart(_ time.Time, s *view) *Effect {
 	for _, n := range s.all {
 		if !n.server || n.admitted {
@@ -260,7 +256,7 @@ func (r *Policy) depart(_ time.Time, s *view) *Effect {
 		if !n.self {
 			return &Effect{RemoveNode, n.ID, "it is no longer a member"}
 		}
-		if h := s.heir(); h != nil {
+		if h := s.successor(); h != nil {
 			return &Effect{Transfer, h.ID, "this node is leaving"}
 		}
 	}
@@ -277,7 +273,7 @@ func (r *Policy) arrive(_ time.Time, s *view) *Effect {
 	return nil
 }
 
-// grow gives votes when enough nodes stand ready to reach an odd number.
+// grow adds voters once enough spares are ready to reach an odd number.
 func (r *Policy) grow(_ time.Time, s *view) *Effect {
 	spares := s.spares()
 	if s.voters >= s.want || len(spares) == 0 {
@@ -289,14 +285,13 @@ func (r *Policy) grow(_ time.Time, s *view) *Effect {
 	return &Effect{Promoted, spares[0].ID, "the mesh grew and needs more voters"}
 }
 
-// replace gives a vote to a spare that is worth more than some voter; shrink
-// then takes the other's.
+// replace gives a vote to a spare that is better than some voter. shrink then demotes that voter.
 func (r *Policy) replace(_ time.Time, s *view) *Effect {
 	spares := s.spares()
 	if s.voters != s.want || len(spares) == 0 {
 		return nil
 	}
-	worst := s.least()
+	worst := s.leastVoter()
 	if worst == nil {
 		return r.soleVoter(s, spares[0])
 	}
@@ -312,9 +307,8 @@ func (r *Policy) replace(_ time.Time, s *view) *Effect {
 	return nil
 }
 
-// soleVoter moves the only vote of a small mesh: to a member that is leaving's
-// heir, or to the one candidate when we are none.
-func (r *Policy) soleVoter(s *view, best *standing) *Effect {
+// soleVoter moves the only vote of a small mesh to the best spare if this node is leaving or is no longer a candidate.
+func (r *Policy) soleVoter(s *view, best *nodeStatus) *Effect {
 	for _, n := range s.all {
 		if n.self && (!n.admitted || !n.Voter) {
 			return &Effect{Promoted, best.ID, "it takes over the only vote"}
@@ -323,35 +317,35 @@ func (r *Policy) soleVoter(s *view, best *standing) *Effect {
 	return nil
 }
 
-// shrink takes votes: too many, or an even number that nobody completes.
+// shrink demotes a voter if there are too many, or if their number has stayed even for too long.
 func (r *Policy) shrink(now time.Time, s *view) *Effect {
 	stuck := s.voters < s.want && s.voters%2 == 0 && now.Sub(r.evenFrom) >= evenFor
 	if s.voters <= s.want && !stuck {
 		return nil
 	}
-	for _, n := range s.all { // who is no candidate any more goes first
+	for _, n := range s.all { // if this node is no longer a candidate, it hands over first
 		if n.self && (!n.Voter || !n.admitted) {
-			if h := s.heir(); h != nil && h.Voter {
+			if h := s.successor(); h != nil && h.Voter {
 				return &Effect{Transfer, h.ID, "this node is no longer a candidate"}
 			}
 		}
 	}
-	if n := s.least(); n != nil {
+	if n := s.leastVoter(); n != nil {
 		return &Effect{Demoted, n.ID, "the mesh shrank and needs fewer voters"}
 	}
 	return nil
 }
 
-// lead hands the lead to who should have it: at once when we are no candidate any
-// more, after steady contact when it goes by priority.
+// lead transfers leadership: immediately if this node is no longer a candidate, and after steady contact to a node of
+// higher priority.
 func (r *Policy) lead(now time.Time, s *view) *Effect {
-	var self *standing
+	var self *nodeStatus
 	for _, n := range s.all {
 		if n.self {
 			self = n
 		}
 	}
-	h := s.heir()
+	h := s.successor()
 	if self == nil || h == nil || !h.Voter {
 		return nil
 	}
@@ -364,8 +358,8 @@ func (r *Policy) lead(now time.Time, s *view) *Effect {
 	return &Effect{Transfer, h.ID, "it has the higher priority"}
 }
 
-// hold is how long id must have been in steady contact: doubled for each time
-// that it lost the lead again.
+// hold returns how long id must have been in steady contact. The time doubles each time that id loses leadership again
+// soon after getting it.
 func (r *Policy) hold(id mesh.NodeID) time.Duration {
 	h := cmp.Or(r.TakeBack, defaultTakeBack)
 	for range min(r.flaps[id], 10) {
@@ -374,16 +368,16 @@ func (r *Policy) hold(id mesh.NodeID) time.Duration {
 	return h
 }
 
-// before returns what has to be done before the vote of id can be taken: a
-// silent voter whose vote would leave the rest without a majority loses its own.
-// Only who answered since a time counts as live. Each change has to be committed
-// by those who vote after it; where they could not, the effect is to do nothing.
-func before(since time.Time, f Facts, id mesh.NodeID) (Effect, bool) {
+// beforeRemoving returns the step that must precede removing id's vote, and false if none is needed. If the remaining
+// voters would lack a live majority, a silent one is demoted first. Only nodes that have responded since the given time
+// count as live. Each change must be committed by the voters that remain after it; if they could not do that, the
+// effect is the zero Effect.
+func beforeRemoving(since time.Time, f Facts, id mesh.NodeID) (Effect, bool) {
 	answered := map[mesh.NodeID]bool{f.Self: true}
 	for _, c := range f.Contacts {
 		answered[c.ID] = answered[c.ID] || !c.Last.Before(since)
 	}
-	rest, live, votes := 0, 0, 0 // of the voters without id; id's own vote
+	rest, live, votes := 0, 0, 0 // the other voters, the live ones among them, and id's own vote
 	var silent mesh.NodeID
 	for _, n := range f.Servers {
 		switch {

@@ -223,7 +223,7 @@ func TestWhatIsDoneBeforeAVoteIsTaken(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			now := time.Unix(1_000_000, 0)
 			got := ""
-			if x, ok := before(now, sketch(c.facts, now, time.Second, time.Minute), 2); ok && x.Action == 0 {
+			if x, ok := beforeRemoving(now, sketch(c.facts, now, time.Second, time.Minute), 2); ok && x.Action == 0 {
 				got = "nothing"
 			} else if ok {
 				got = fmt.Sprintf("%s %d", x.Action, x.Node)

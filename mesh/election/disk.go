@@ -10,20 +10,19 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// disk is all that FileStorage asks of a file system. osDisk is the real one;
-// the tests have one that loses what was not synced.
+// disk is the file system that FileStorage uses. osDisk is the real one; the tests have one that loses unsynced data.
 type disk interface {
-	mkdir(dir string) error                    // and what is missing above it
+	mkdir(dir string) error                    // including missing parents
 	read(name string) ([]byte, error)          // a whole file
-	create(name string) (file, error)          // empty, whatever had the name
-	open(name string) (file, error)            // an existing one, for both
-	rename(from, to string) error              // a file or a folder
+	create(name string) (file, error)          // truncates an existing file
+	open(name string) (file, error)            // an existing file, for reading and writing
+	rename(from, to string) error              // a file or a directory
 	remove(name string) error                  // a file
-	removeAll(dir string) error                // a folder, if there is one
-	exists(name string) (bool, error)          // a file or a folder
-	list(dir string) (names []string, _ error) // none: no error
-	sync(dir string) error                     // makes the names in it durable
-	segments() types.VFS                       // raft-wal's part
+	removeAll(dir string) error                // a directory, if it exists
+	exists(name string) (bool, error)          // a file or a directory
+	list(dir string) (names []string, _ error) // a missing directory is not an error
+	sync(dir string) error                     // makes the directory's entries durable
+	segments() types.VFS                       // the file system for raft-wal
 }
 
 // file is an open file.

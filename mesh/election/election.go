@@ -31,28 +31,26 @@ import (
 	"posthouse/mesh"
 )
 
-// Machine is what the log drives; domain.Machine is one.
+// Machine is the replicated state machine. domain.Machine implements it.
 type Machine interface {
-	// Prepare makes a command from a node ready to be proposed by the master,
-	// or refuses it. An error with a method Answer() []byte is answered with
-	// those bytes, in place of a result, to whichever node asked.
+	// Prepare readies a node's command for proposal by the master, or rejects it. If the error has a method Answer()
+	// []byte, the requesting node receives those bytes as the result.
 	Prepare(command []byte, from mesh.NodeID, now time.Time) ([]byte, error)
 	// IsConditional reports whether the command may be applied only to the state that Prepare saw.
 	// The master then proposes no other command from before Prepare until this one is applied.
 	IsConditional(command []byte) bool
-	// Apply applies a command and returns its encoded result. An error means
-	// that this build cannot go on: this node's Raft stops.
+	// Apply applies a command and returns its encoded result. An error means that this build cannot continue, and stops
+	// this node's Raft.
 	Apply(index, term uint64, command []byte) (result []byte, err error)
 	Applied() (index, term uint64)
 	Snapshot() io.WriterTo
 	Restore(io.Reader) error
 }
 
-// Network carries Raft's streams between nodes whose identity is proven.
+// Network carries Raft's streams between authenticated nodes.
 type Network interface {
 	Dial(ctx context.Context, to mesh.NodeID) (net.Conn, error)
-	// Accept returns the next stream that a peer opened. It returns when ctx
-	// ends; any error ends the Election.
+	// Accept returns the next stream that a peer opened. It returns when ctx ends. Any error ends the Election.
 	Accept(ctx context.Context) (net.Conn, mesh.NodeID, error)
 }
 
@@ -62,7 +60,7 @@ type Forwarder interface {
 	Forward(ctx context.Context, to mesh.NodeID, request []byte) (reply []byte, err error)
 }
 
-// Command is one line of the machine's journal.
+// Command is one entry of the machine's journal.
 type Command struct {
 	Index uint64    `cbor:"1,keyasint"`
 	ID    mesh.ID   `cbor:"2,keyasint"`
@@ -71,18 +69,18 @@ type Command struct {
 	Text  string    `cbor:"5,keyasint,omitempty"`
 }
 
-// Config holds values; the zero value of each means its default.
+// Config holds the settings of an Election. A zero duration means the default.
 type Config struct {
 	Self      mesh.NodeID
-	Heartbeat time.Duration // and election timeout; default 3 s
+	Heartbeat time.Duration // also the election timeout; default 3 s
 	Lease     time.Duration // default 1.5 s
 	Commit    time.Duration // default 1 s
-	TakeBack  time.Duration // steady contact before a higher priority leads again; default 60 s
+	TakeBack  time.Duration // steady contact before a node of higher priority regains the master role; default 60 s
 	DeadFor   time.Duration // before a spare replaces a silent voter; default 10 min
 	Patience  time.Duration // how long Propose waits for a master; default 10 s
 }
 
-// Deps are the parts that an Election works with.
+// Deps holds the dependencies of an Election.
 type Deps struct {
 	Machine Machine
 	Storage Storage
@@ -90,108 +88,101 @@ type Deps struct {
 	Forward Forwarder
 	// Members returns the admitted nodes of the applied domain state.
 	Members func() []Member
-	// Reached reports whether a node can be reached now; for sentences only.
+	// Reached reports whether a node is reachable now. It is used only for status and error messages.
 	Reached func(mesh.NodeID) bool
-	// Trusted reports whether a node's vote may be asked for: not that of one
-	// which has forgotten what it voted. Nil trusts all.
+	// Trusted reports whether a node may be asked for its vote, which is false if it has forgotten its earlier votes.
+	// If it is nil, all nodes are trusted.
 	Trusted func(mesh.NodeID) bool
-	// MayLead reports whether a node may lead, or vote for who does. Raft requests
-	// of any other, and a lineage that it began, count for nothing. Nil: all may.
+	// MayLead reports whether a node may lead or vote. Raft requests from any other node, and lineages that it started,
+	// are ignored. If it is nil, all nodes may.
 	MayLead func(mesh.NodeID) bool
-	// Refused hears of a node that would have led and may not. It must not block.
+	// Refused is called for a node that tried to lead but may not. It must not block.
 	Refused func(mesh.NodeID)
-	// Since returns the journal after an index, for the list of what a fork
-	// leaves behind.
+	// Since returns the journal after an index, to list the commands that a fork abandons.
 	Since func(index uint64) []Command
-	// GivenUp hears that the machine's state is about to be replaced by that of a lineage
-	// which was promoted; both share what stands up to the index shared. With an error this
-	// node takes no part until it meets that lineage again. Nil: nobody wants to know.
+	// GivenUp, if not nil, is called before the machine's state is replaced by that of a promoted lineage. Both
+	// lineages agree up to the index shared. After an error, this node stops participating until it meets that lineage
+	// again.
 	GivenUp func(lineage mesh.ID, shared uint64) error
-	// Now is the wall clock, for the date of what this node orders as master.
-	// Nil: time.Now.
+	// Now is the wall clock that dates the commands that this node proposes as master. If it is nil, time.Now is used.
 	Now    func() time.Time
 	Rand   io.Reader
 	Logger *slog.Logger
 }
 
-// State is a picture of the election as this node sees it.
+// State is a snapshot of the election as this node sees it.
 type State struct {
 	Self      mesh.NodeID
-	Master    mesh.NodeID // 0 when nobody is known to lead
+	Master    mesh.NodeID // 0 if no master is known
 	Authority mesh.Authority
 	Role      mesh.Role
-	Voters    []mesh.NodeID // ordered by id
+	Voters    []mesh.NodeID // sorted by ID
 	Others    []mesh.NodeID // members without a vote
 	Applied   uint64
-	Contact   time.Time // when the master was last heard; now, on the master
-	Needs     int       // voters that a decision needs
+	Contact   time.Time // when the master was last heard from; the current time on the master
+	Needs     int       // the number of voters in a quorum
 	Reached   int       // voters reached now, this node included if it votes
-	// Stopped says why this node's Raft does not run; "" when it runs or has
-	// not begun.
+	// Stopped explains why this node's Raft is not running. It is "" if Raft runs or has not started yet.
 	Stopped string
-	// Cause is the error behind Stopped: the machine's own when it could not take
-	// what stands in the stores.
+	// Cause is the error behind Stopped. It is the machine's own error if the machine could not apply the stored log.
 	Cause error
-	// Damaged says what was found damaged since the start and is fetched again
-	// from the master, or was; "" for nothing.
+	// Damaged describes damage found since startup, which is being or has been repaired from the master. It is "" if
+	// there was none.
 	Damaged string
-	// Waits: this node lost its stores, and has to be sent the present state by a leader.
+	// Waits means that this node lost its stores and needs a leader to send it the current state.
 	Waits bool
-	// Apart: a half of the mesh that was promoted apart from this one was met of
-	// late. Each goes on by itself until one of them is promoted again.
+	// Apart means that this node recently met a part of the mesh that was promoted separately. Both parts continue
+	// independently until one of them is promoted again.
 	Apart bool
-	// Forked lists the commands that this node had applied and that the lineage
-	// it follows now does not share.
+	// Forked lists the commands that this node had applied and that its current lineage does not share.
 	Forked   []Command
-	Lineages []Lineage // the present one last; empty before the node belongs to a mesh
+	Lineages []Lineage // oldest first; empty until the node belongs to a mesh
 }
 
-// Election runs one node's part. Make it with New, then Run it.
+// Election runs the election on one node. Create it with New, and then call Run.
 type Election struct {
 	cfg    Config
 	d      Deps
 	log    *slog.Logger
-	policy Policy // owned by Run, as polling is
+	policy Policy // owned by Run, like polling
 
 	polling bool
-	added   time.Time // when a member was added last; owned by Run
-	frozen  uint64    // the index of the frozen state that this run has written; Run's own
+	added   time.Time // when a member was last added; owned by Run
+	frozen  uint64    // index of the frozen state that this run has written; owned by Run
 
 	ops    chan func() // run by Run, one at a time
 	kick   chan struct{}
 	polled chan []Contact
-	laters chan struct{} // there is something in queue
+	queued chan struct{} // signals that queue is not empty
 	done   chan struct{} // closed when Run has ended
-	ready  chan struct{} // closed when the machine holds what this node knew
+	ready  chan struct{} // closed once the machine has this node's stored state
 
 	mu       sync.Mutex // guards what follows; never held during I/O or waits
 	rec      record
-	loaded   bool // rec is what the storage holds
+	loaded   bool // rec has been read from storage
 	queue    []func()
 	instance *raftInstance // nil when Raft does not run
 	stopped  error
 	damaged  string
-	apart    time.Time // when a half that was promoted apart was met last
+	apart    time.Time // when a separately promoted part was last met
 	last     State     // as last published
 	watchers map[int]func(State)
 	nextID   int
-	leaving  map[mesh.NodeID]time.Time // until when they stay out
+	leaving  map[mesh.NodeID]time.Time // until when each is excluded
 	contacts map[mesh.NodeID]Contact
 	advanced chan struct{} // closed and replaced when something was applied, or the state changed
 }
 
 const (
-	// pollEvery is how often the master asks how far the others are; each poll
-	// is a few bytes each way.
+	// pollEvery is how often the master polls the other nodes' progress. A poll is a few bytes each way.
 	pollEvery = 5 * time.Second
 	pollTime  = 3 * time.Second
-	// After a member was added the polls follow soon for a while: it is to vote as
-	// soon as it has caught up.
+	// After a member is added, polls are more frequent for a while, so that it can vote as soon as it has caught up.
 	pollSoon    = 500 * time.Millisecond
 	pollSoonFor = 10 * time.Second
 )
 
-// New checks the parts and starts nothing.
+// New validates the dependencies and returns an Election, which does nothing until Run is called.
 func New(cfg Config, d Deps) (*Election, error) {
 	if cfg.Self == 0 || d.Machine == nil || d.Storage == nil || d.Network == nil || d.Forward == nil || d.Members == nil || d.Rand == nil ||
 		d.Logger == nil {
@@ -224,21 +215,21 @@ func New(cfg Config, d Deps) (*Election, error) {
 		d.GivenUp = func(mesh.ID, uint64) error { return nil }
 	}
 	return &Election{cfg: cfg, d: d, log: d.Logger, policy: Policy{TakeBack: cfg.TakeBack, DeadFor: cfg.DeadFor},
-		ops: make(chan func()), kick: make(chan struct{}, 1), polled: make(chan []Contact), laters: make(chan struct{}, 1),
+		ops: make(chan func()), kick: make(chan struct{}, 1), polled: make(chan []Contact), queued: make(chan struct{}, 1),
 		done: make(chan struct{}), ready: make(chan struct{}),
 		watchers: map[int]func(State){}, leaving: map[mesh.NodeID]time.Time{}, contacts: map[mesh.NodeID]Contact{},
 		advanced: make(chan struct{})}, nil
 }
 
-// Run takes part in the election until ctx ends; then it hands the lead over
-// and stops Raft. It leaves nothing running. Call it once.
+// Run participates in the election until ctx ends. It then transfers leadership, stops Raft and waits for its
+// goroutines. Call it once.
 //
-// A node without a lineage waits: for Bootstrap, or for a member that connects.
+// A node without a lineage waits for Bootstrap, or for a member to connect.
 func (e *Election) Run(ctx context.Context) error {
 	defer close(e.done)
 	rec, err := loadRecord(e.d.Storage)
 	if errors.Is(err, ErrDamaged) {
-		// Nobody may guess which mesh this was: the node goes on without.
+		// Never guess which mesh this was: the node continues without an election.
 		e.stop(err)
 		close(e.ready)
 		<-ctx.Done()
@@ -271,7 +262,7 @@ func (e *Election) Run(ctx context.Context) error {
 	soon.Stop()
 	defer soon.Stop()
 	defer e.end(true)
-	defer e.keepCopy() // before it
+	defer e.keepCopy() // runs before end
 	for {
 		e.publish()
 		select {
@@ -281,10 +272,10 @@ func (e *Election) Run(ctx context.Context) error {
 			return fmt.Errorf("accept election streams: %w", err)
 		case op := <-e.ops:
 			op()
-		case <-e.laters:
-			e.runLaters()
+		case <-e.queued:
+			e.runQueued()
 		case <-e.kick:
-			e.decide() // who came or left needs no new poll
+			e.decide() // a membership change needs no new poll
 			e.poll(work, &wg)
 		case <-tick.C:
 			e.poll(work, &wg)
@@ -293,7 +284,7 @@ func (e *Election) Run(ctx context.Context) error {
 			e.poll(work, &wg)
 		case cs := <-e.polled:
 			e.polling = false
-			e.heard(cs)
+			e.recordContacts(cs)
 			e.decide()
 			if time.Since(e.added) < pollSoonFor {
 				soon.Reset(pollSoon)
@@ -302,23 +293,22 @@ func (e *Election) Run(ctx context.Context) error {
 	}
 }
 
-// Ready returns a channel that is closed once Run has given the machine all
-// that this node knew before it was stopped, or has found that it cannot
-// (State.Stopped). Until then the machine is empty: do not answer from it.
+// Ready returns a channel that is closed once Run has restored this node's stored state into the machine, or has failed
+// to (State.Stopped). Until then the machine is empty and must not be queried.
 func (e *Election) Ready() <-chan struct{} { return e.ready }
 
-// later has Run call f, without waiting: it may be called from anywhere.
+// later schedules f on Run's goroutine without waiting. It may be called from any goroutine.
 func (e *Election) later(f func()) {
 	e.mu.Lock()
 	e.queue = append(e.queue, f)
 	e.mu.Unlock()
 	select {
-	case e.laters <- struct{}{}:
+	case e.queued <- struct{}{}:
 	default:
 	}
 }
 
-func (e *Election) runLaters() {
+func (e *Election) runQueued() {
 	e.mu.Lock()
 	fs := e.queue
 	e.queue = nil
@@ -344,8 +334,7 @@ func (e *Election) do(ctx context.Context, f func()) error {
 
 var errStopped = errors.New("the election has been stopped")
 
-// Kick makes the master look at once whether votes have to change; call it
-// when the nodes of the domain state changed.
+// Kick makes the master reconsider the voters immediately. Call it when the nodes in the domain state change.
 func (e *Election) Kick() {
 	select {
 	case e.kick <- struct{}{}:
@@ -353,7 +342,7 @@ func (e *Election) Kick() {
 	}
 }
 
-// poll asks all members how far they are, if this node leads.
+// poll starts a poll of all members if this node is the master.
 func (e *Election) poll(ctx context.Context, wg *sync.WaitGroup) {
 	l := e.current()
 	if l == nil || !l.leads() {
@@ -377,7 +366,7 @@ func (e *Election) poll(ctx context.Context, wg *sync.WaitGroup) {
 	})
 }
 
-// askAll asks all members how far they are.
+// askAll polls all members for their applied index.
 func (e *Election) askAll(ctx context.Context, l *raftInstance) []Contact {
 	members := e.d.Members()
 	members = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.ID == e.cfg.Self })
@@ -390,13 +379,13 @@ func (e *Election) askAll(ctx context.Context, l *raftInstance) []Contact {
 	return cs
 }
 
-func (e *Election) heard(cs []Contact) {
+func (e *Election) recordContacts(cs []Contact) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, c := range cs {
 		old := e.contacts[c.ID]
 		switch {
-		case c.Last.IsZero(): // no answer: keep when it was last heard
+		case c.Last.IsZero(): // no response: keep the time of the last one
 			c.Last, c.Index = old.Last, old.Index
 		case old.Since.IsZero():
 			c.Since = c.Last
@@ -407,7 +396,7 @@ func (e *Election) heard(cs []Contact) {
 	}
 }
 
-// decide takes the steps that the rule asks for, each on fresh facts.
+// decide performs the steps that the policy returns, each based on fresh facts.
 func (e *Election) decide() {
 	for range 16 {
 		l := e.current()
@@ -416,7 +405,7 @@ func (e *Election) decide() {
 			return
 		}
 		if l.readyTerm.Load() != l.raft.CurrentTerm() {
-			return // the members may be of yesterday
+			return // the member list may be stale
 		}
 		f, ok := e.facts(l)
 		if !ok {
@@ -446,7 +435,7 @@ func (e *Election) facts(l *raftInstance) (Facts, bool) {
 	}
 	members := e.d.Members()
 	if len(members) == 0 {
-		return Facts{}, false // nothing is founded yet
+		return Facts{}, false // the mesh has not been founded yet
 	}
 	now := time.Now()
 	e.mu.Lock()
@@ -459,7 +448,7 @@ func (e *Election) facts(l *raftInstance) (Facts, bool) {
 	maps.DeleteFunc(e.contacts, func(id mesh.NodeID, _ Contact) bool { return !isMember(id) })
 	for _, m := range members {
 		c, ok := e.contacts[m.ID]
-		if !ok && m.ID != e.cfg.Self { // unheard since we lead: the silence counts from now
+		if !ok && m.ID != e.cfg.Self { // no response since we became the master, so the silence starts now
 			c = Contact{ID: m.ID, Last: now.Add(-liveFor - 1)}
 			e.contacts[m.ID] = c
 		}
@@ -469,7 +458,7 @@ func (e *Election) facts(l *raftInstance) (Facts, bool) {
 	}
 	for id, until := range e.leaving {
 		if now.After(until) || !isMember(id) {
-			delete(e.leaving, id) // it was not revoked after all; or it is, and may join again
+			delete(e.leaving, id) // either it was not revoked after all, or it was and may rejoin
 			continue
 		}
 		f.Leaving = append(f.Leaving, id)
@@ -478,16 +467,13 @@ func (e *Election) facts(l *raftInstance) (Facts, bool) {
 	return f, true
 }
 
-// withdrawnFor is how long a node stays out that was to be revoked.
+// withdrawnFor is how long a node that is about to be revoked stays excluded.
 const withdrawnFor = time.Minute
 
-// Withdraw takes a node's vote and its place in Raft before it is revoked; the
-// master does it, so call it where State.Master is this node, or it returns
-// ErrNotMaster. Where the
-// voters left would be no majority without it, silent ones lose their vote
-// first. All are asked now: a master that leads since a moment knows nothing of
-// the others yet, and a vote taken from one that lives could be the one that the
-// next change needs. A node that is not revoked within a minute takes part again.
+// Withdraw removes a node from Raft before it is revoked. It returns ErrNotMaster unless this node is the master. If
+// the remaining voters would lack a live majority, silent ones are demoted first. It polls all nodes first, because a
+// new master knows nothing about them yet, and demoting a live voter could cost the next change its majority. A node
+// that is not revoked within a minute participates again.
 func (e *Election) Withdraw(ctx context.Context, id mesh.NodeID) error {
 	var err error
 	began := time.Now()
@@ -506,7 +492,7 @@ func (e *Election) Withdraw(ctx context.Context, id mesh.NodeID) error {
 			err = errors.New("the master cannot remove its own vote: transfer the master role first")
 			return
 		}
-		e.heard(answers)
+		e.recordContacts(answers)
 		e.mu.Lock()
 		e.leaving[id] = time.Now().Add(withdrawnFor)
 		e.mu.Unlock()
@@ -516,7 +502,7 @@ func (e *Election) Withdraw(ctx context.Context, id mesh.NodeID) error {
 				break
 			}
 			var x Effect
-			if x, ok = before(began, f, id); !ok {
+			if x, ok = beforeRemoving(began, f, id); !ok {
 				break
 			}
 			if x.Action == 0 {
@@ -539,8 +525,8 @@ func (e *Election) Withdraw(ctx context.Context, id mesh.NodeID) error {
 
 var errTooFew = errors.New("too few voting offices are responding; try again when more are reachable")
 
-// TransferTo hands the lead to a node: by an administrator's word, or because
-// this one goes out of service. A node without a vote gets one first.
+// TransferTo transfers leadership to a node, at an administrator's request or because this one goes out of service. A
+// node without a vote gets one first.
 func (e *Election) TransferTo(ctx context.Context, id mesh.NodeID) error {
 	var err error
 	began := time.Now()
@@ -548,14 +534,14 @@ func (e *Election) TransferTo(ctx context.Context, id mesh.NodeID) error {
 	if l == nil || !l.leads() {
 		return ErrNotMaster
 	}
-	answers := e.askAll(ctx, l) // what was heard a while ago may be dead by now
+	answers := e.askAll(ctx, l) // a node that responded earlier may be dead by now
 	if e2 := e.do(ctx, func() {
 		l := e.current()
 		if l == nil || !l.leads() {
 			err = ErrNotMaster
 			return
 		}
-		e.heard(answers)
+		e.recordContacts(answers)
 		servers, e3 := l.servers()
 		if e3 != nil {
 			err = e3
@@ -567,7 +553,7 @@ func (e *Election) TransferTo(ctx context.Context, id mesh.NodeID) error {
 			return
 		}
 		if !servers[at].Voter {
-			// Two votes, one of them silent, would decide nothing any more.
+			// With two voters, one of them silent, nothing could be committed.
 			f, ok := e.facts(l)
 			if !ok || !newView(time.Now(), e.cfg.DeadFor, f).fresh(id) ||
 				!slices.ContainsFunc(answers, func(c Contact) bool { return c.ID == id && !c.Last.Before(began) }) {

@@ -18,8 +18,8 @@ import (
 	"posthouse/mesh"
 )
 
-// raftInstance is one run of Raft: from opening its stores to closing them. A node has
-// several in a row when lineages or damage make it begin anew.
+// raftInstance is one run of Raft, from opening its stores to closing them. A node starts a new one after a change of
+// lineage or damage.
 type raftInstance struct {
 	e       *Election
 	log     *slog.Logger
@@ -30,29 +30,28 @@ type raftInstance struct {
 
 	notify    chan bool // Raft blocks until it is read
 	observe   chan raft.Observation
-	barrier   chan struct{} // a batch was applied: let the followers know
+	barrier   chan struct{} // signals that a batch was applied, so that the followers learn of its commit
 	quit      chan struct{}
 	wg        sync.WaitGroup
-	readyTerm atomic.Uint64 // the term in which this master has applied all before it
+	readyTerm atomic.Uint64 // the term in which this master has applied all earlier entries
 	// proposals is held from Prepare until the command is applied: all of it for a conditional command, one unit for any other.
 	proposals *semaphore.Weighted
 
-	must   atomic.Bool // the machine's state is of another lineage: the leader's has to come first
-	halted atomic.Pointer[error]
-	hurt   sync.Once
+	needsSnapshot atomic.Bool // the machine's state is from another lineage, so the leader's snapshot must come first
+	halted        atomic.Pointer[error]
+	damagedOnce   sync.Once
 
 	mu      sync.Mutex     // guards closing
-	closing bool           // nobody begins to wait for Raft any more
-	waits   sync.WaitGroup // for Raft's answers
+	closing bool           // no new wait for Raft may begin
+	waits   sync.WaitGroup // pending waits for Raft
 }
 
 const (
-	// raftTimeout bounds one exchange with a peer, applyTimeout the wait for a
-	// place in the queue of the leader.
+	// raftTimeout limits one exchange with a peer, and applyTimeout the wait for a place in the leader's queue.
 	raftTimeout  = 5 * time.Second
 	applyTimeout = 5 * time.Second
-	// A snapshot is due after so many entries; so many stay behind it for
-	// followers that are a little late.
+	// A snapshot is due after snapshotAfter entries. trailing entries are kept before it for followers that are
+	// slightly behind.
 	snapshotAfter = 2048
 	trailing      = 2048
 	// allProposals is the size of raftInstance.proposals, which is not meant to limit ordinary commands.
@@ -67,7 +66,7 @@ func (e *Election) raftConfig(l *raftInstance) *raft.Config {
 	c.NotifyCh = l.notify
 	c.Logger = newHclog(l.log)
 	c.ShutdownOnRemove = false        // we stop it ourselves
-	c.NoSnapshotRestoreOnStart = true // restore does it, with what was applied after it
+	c.NoSnapshotRestoreOnStart = true // restore does this, and also replays the later entries
 	c.NoLegacyTelemetry = true
 	return c
 }
@@ -84,14 +83,13 @@ func (e *Election) open() (*raftInstance, error) {
 	l.streams = newStreams(e)
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: l.streams, MaxPool: 3, Timeout: raftTimeout,
 		Logger:                  newHclog(e.log),
-		MsgpackUseNewTimeFormat: true}) // fixed for ever: mixed settings do not understand each other
+		MsgpackUseNewTimeFormat: true}) // must never change: nodes with different settings cannot communicate
 	l.trans = newGuarded(inner, e.d.Trusted, e.mayLead)
 	return l, nil
 }
 
-// restore brings the machine to what this node had applied before: the newest
-// snapshot, then the log up to the last index known as committed. Raft itself
-// would know the latter only when it hears a leader.
+// restore brings the machine to the state that this node had applied before: the newest snapshot, then the log up to
+// the last index known to be committed. Raft itself would learn that index only from a leader.
 func (l *raftInstance) restore() error {
 	m := l.e.d.Machine
 	metas, err := l.stores.snapshots.List()
@@ -101,7 +99,7 @@ func (l *raftInstance) restore() error {
 	var from uint64
 	if len(metas) > 0 {
 		from = metas[0].Index
-		if at, _ := m.Applied(); at < from || l.must.Load() {
+		if at, _ := m.Applied(); at < from || l.needsSnapshot.Load() {
 			_, r, err := l.stores.snapshots.Open(metas[0].ID)
 			if err != nil {
 				return fmt.Errorf("read the snapshot: %w", err)
@@ -111,10 +109,10 @@ func (l *raftInstance) restore() error {
 				return fmt.Errorf("restore the snapshot: %w", err)
 			}
 		}
-		l.must.Store(false)
+		l.needsSnapshot.Store(false)
 	}
 	to, err := l.stores.log.known()
-	if err != nil || l.must.Load() {
+	if err != nil || l.needsSnapshot.Load() {
 		return err
 	}
 	var entry raft.Log
@@ -153,9 +151,8 @@ func (l *raftInstance) start() error {
 		for {
 			select {
 			case <-l.barrier:
-				// Without it the followers would learn of a batch's commit with
-				// the next heartbeat's append only.
-				l.barred()
+				// Without a barrier, the followers would learn of a batch's commit only with the next periodic append.
+				l.awaitBarrier()
 			case <-l.quit:
 				return
 			}
@@ -164,8 +161,7 @@ func (l *raftInstance) start() error {
 	return nil
 }
 
-// standAtOnce has the only voter stand for election now: there is nobody whose
-// silence it would have to wait for.
+// standAtOnce makes the only voter start an election immediately, because there is no other leader to wait for.
 func (l *raftInstance) standAtOnce() {
 	if l.trans.mute.Load() {
 		return
@@ -178,7 +174,7 @@ func (l *raftInstance) standAtOnce() {
 	}
 }
 
-// attend drains Raft's channels and lets Run look when something changed.
+// attend drains Raft's channels and wakes Run when something has changed.
 func (l *raftInstance) attend() {
 	for {
 		select {
@@ -202,8 +198,8 @@ func (l *raftInstance) kickBarrier() {
 	}
 }
 
-// barred waits for a barrier.
-func (l *raftInstance) barred() error {
+// awaitBarrier waits for a Raft barrier.
+func (l *raftInstance) awaitBarrier() error {
 	if !l.enter() {
 		return errStopped
 	}
@@ -211,10 +207,9 @@ func (l *raftInstance) barred() error {
 	return l.raft.Barrier(applyTimeout).Error()
 }
 
-// enter asks to wait for an answer of Raft, which ends by waits.Done. Raft 1.8
-// never answers what was committed and waits for the machine when it is shut
-// down, so all have to be through before; it does answer them until then, at
-// the latest when it has lost the lead.
+// enter registers a wait for a Raft future, which the caller ends with waits.Done. It returns false once the instance
+// is closing. After a shutdown, Raft 1.8 never completes the futures of committed but unapplied entries, so all waits
+// must end first. Until then it does complete them, at the latest when it loses leadership.
 func (l *raftInstance) enter() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -224,8 +219,7 @@ func (l *raftInstance) enter() bool {
 	return !l.closing
 }
 
-// close ends Raft, its streams and its goroutines, and closes the stores.
-// After it nothing of this instance runs.
+// close stops Raft, its streams and its goroutines, and closes the stores.
 func (l *raftInstance) close() error {
 	l.mu.Lock()
 	l.closing = true
@@ -233,7 +227,7 @@ func (l *raftInstance) close() error {
 	l.waits.Wait()
 	l.streams.Close()
 	if l.raft != nil {
-		l.raft.Shutdown().Error() // always nil; attend goes on reading until it is done
+		l.raft.Shutdown().Error() // always nil; attend keeps draining until the shutdown is complete
 	}
 	close(l.quit)
 	l.trans.close()
@@ -246,13 +240,13 @@ func (l *raftInstance) close() error {
 
 func (l *raftInstance) leads() bool { return l.raft.State() == raft.Leader }
 
-// makeReady has the master apply all that was committed before its term.
+// makeReady waits until the master has applied everything that was committed before its term.
 func (l *raftInstance) makeReady() error {
 	term := l.raft.CurrentTerm()
 	if l.readyTerm.Load() == term {
 		return nil
 	}
-	if err := l.barred(); err != nil {
+	if err := l.awaitBarrier(); err != nil {
 		return err
 	}
 	l.readyTerm.Store(term)
@@ -300,20 +294,19 @@ func (l *raftInstance) perform(x Effect) error {
 	return nil
 }
 
-// damaged is called from wherever a bad entry is met; Run begins anew.
+// damaged is called from any goroutine that reads a bad entry. Run then refetches the log.
 func (l *raftInstance) damaged(err error) {
-	l.hurt.Do(func() { l.e.later(func() { l.e.refetch(l, err) }) })
+	l.damagedOnce.Do(func() { l.e.later(func() { l.e.refetch(l, err) }) })
 }
 
-// halt stops this instance because the machine cannot apply what stands in the
-// log; the node goes on with the state as it is.
+// halt stops this instance because the machine cannot apply the log. The node continues with its current state.
 func (l *raftInstance) halt(err error) {
 	if l.halted.CompareAndSwap(nil, &err) {
 		l.e.later(func() { l.e.freeze(l, err) })
 	}
 }
 
-// fsm stands between Raft and the machine.
+// fsm adapts the machine to raft.FSM.
 type fsm struct{ l *raftInstance }
 
 var errNoSnapshot = errors.New("the log continues from a snapshot that this node does not have")
@@ -323,13 +316,13 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	if err := l.halted.Load(); err != nil {
 		return *err
 	}
-	if l.must.Load() {
+	if l.needsSnapshot.Load() {
 		l.damaged(errNoSnapshot)
 		return errNoSnapshot
 	}
 	m := l.e.d.Machine
 	if at, _ := m.Applied(); entry.Index <= at {
-		return nil // applied before Raft was started anew
+		return nil // applied before Raft was restarted
 	}
 	res, err := m.Apply(entry.Index, entry.Term, entry.Data)
 	if err != nil {
@@ -347,7 +340,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err := f.l.halted.Load(); err != nil {
 		return nil, *err
 	}
-	if f.l.must.Load() {
+	if f.l.needsSnapshot.Load() {
 		return nil, errNoSnapshot
 	}
 	return fsmSnapshot{f.l.e.d.Machine.Snapshot()}, nil
@@ -367,7 +360,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err := l.stores.log.applied(at); err != nil {
 		l.log.Warn("cannot record the commit index", "err", err)
 	}
-	if l.must.Swap(false) {
+	if l.needsSnapshot.Swap(false) {
 		l.e.later(l.e.restored)
 	}
 	l.e.wake()

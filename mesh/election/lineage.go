@@ -16,34 +16,33 @@ import (
 type Lineage struct {
 	ID         mesh.ID `cbor:"1,keyasint"`
 	Generation uint64  `cbor:"2,keyasint"`
-	// Fork is the last index that it surely shares with the one before it.
+	// Fork is the last index that it is known to share with the previous lineage.
 	Fork uint64 `cbor:"3,keyasint,omitempty"`
 }
 
-// chain is a lineage with those before it, the present one last. An empty
-// chain is a node that belongs to no mesh yet.
+// chain is a lineage with its ancestors, oldest first. A node that belongs to no mesh has an empty chain.
 type chain []Lineage
 
-func (c chain) now() (l Lineage) {
+func (c chain) current() (l Lineage) {
 	if len(c) > 0 {
 		l = c[len(c)-1]
 	}
 	return l
 }
 
-// relation is what a peer's chain is to ours.
+// relation is how a peer's chain relates to ours.
 type relation uint8
 
 const (
-	same    relation = iota
-	ahead            // theirs was promoted later: we follow
-	behind           // ours was promoted later: they will follow
-	apart            // both were promoted once more than what they share: a person has to decide
-	strange          // nothing in common: another mesh
+	same      relation = iota
+	ahead              // theirs was promoted later: we follow
+	behind             // ours was promoted later: they will follow
+	apart              // both were promoted to the same generation: an administrator must decide
+	unrelated          // nothing in common: another mesh
 )
 
 func (c chain) compare(theirs chain) relation {
-	mine, other := c.now(), theirs.now()
+	mine, other := c.current(), theirs.current()
 	switch {
 	case mine.ID == other.ID && len(c) > 0 == (len(theirs) > 0):
 		return same
@@ -52,7 +51,7 @@ func (c chain) compare(theirs chain) relation {
 	case len(theirs) == 0:
 		return behind
 	case c[0].ID != theirs[0].ID:
-		return strange
+		return unrelated
 	case other.Generation > mine.Generation:
 		return ahead
 	case other.Generation < mine.Generation:
@@ -61,7 +60,7 @@ func (c chain) compare(theirs chain) relation {
 	return apart
 }
 
-// fork returns the last index that both chains' states surely share.
+// fork returns the last index that both chains are known to share.
 func (c chain) fork(theirs chain) uint64 {
 	shared := 0
 	for shared < min(len(c), len(theirs)) && c[shared].ID == theirs[shared].ID {
@@ -76,8 +75,7 @@ func (c chain) fork(theirs chain) uint64 {
 	return at
 }
 
-// The header that opens every Raft connection, each side sending its own and
-// reading the other's: length(2, big endian), CBOR of header.
+// header opens every Raft connection, in both directions. It is sent as a 2-byte big-endian length followed by CBOR.
 type header struct {
 	Version uint8 `cbor:"1,keyasint"`
 	Chain   chain `cbor:"2,keyasint"`
@@ -86,10 +84,9 @@ type header struct {
 const (
 	headerVersion = 1
 	maxHeader     = 8 << 10
-	// maxChain is how many lineages a mesh remembers; each takes a person who
-	// promoted by hand.
+	// maxChain is how many lineages a mesh can have. Each takes a manual promotion.
 	maxChain = 64
-	// handshakeTime bounds the exchange: one round trip on the slowest line.
+	// handshakeTime limits the exchange, which is one round trip on the slowest line.
 	handshakeTime = 5 * time.Second
 )
 
@@ -136,7 +133,7 @@ func parseHeader(b []byte) (chain, error) {
 	return h.Chain, nil
 }
 
-// exchange sends our chain and reads theirs; the dialling side speaks first.
+// exchange sends our chain and reads the peer's. The dialing side sends first.
 func exchange(c net.Conn, mine chain, dialled bool) (theirs chain, err error) {
 	if err := c.SetDeadline(time.Now().Add(handshakeTime)); err != nil {
 		return nil, fmt.Errorf("exchange lineages: %w", err)

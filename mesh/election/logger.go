@@ -9,9 +9,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// hclogger hands the libraries' logs to slog as debugging: a peer that cannot
-// be dialled is their error and our Tuesday. What a person should know, this
-// package says itself.
+// hclogger passes the libraries' logs to slog at debug level, because their errors, such as an unreachable peer, are
+// routine here. This package logs what an operator needs to know.
 type hclogger struct {
 	to   *slog.Logger
 	name string

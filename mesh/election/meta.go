@@ -15,26 +15,25 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// ErrDamaged means that what Raft keeps on this disk is not what was written.
-// Nothing of it may be believed; the node fetches the state anew.
+// ErrDamaged means that Raft's files on this disk are corrupt. None of them can be trusted, so the node fetches the
+// state again.
 var ErrDamaged = errors.New("the election files are damaged")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// metaFile is raft-wal's MetaStore: which segments there are, and Raft's term
-// and vote. Both are small, so every change writes all of it.
+// metaFile is raft-wal's MetaStore, which holds the list of segments and Raft's term and vote. They are small, so every
+// change rewrites everything.
 //
-// The file has two slots of slotSize on space reserved once; each holds
+// The file has two preallocated slots of slotSize bytes. Each holds
 //
 //	"PHEM" version(4) sequence(8) length(4) CRC32C(4) CBOR(length)
 //
-// big endian, the CRC over the sequence, the length and the CBOR. A change is
-// written to the first slot and synced, then to the second and synced. So one
-// slot is always whole after a power cut, and outside of that moment both hold
-// the same: a flipped bit in one costs nothing.
+// Numbers are big-endian, and the CRC covers the sequence, the length and the CBOR. A change is written and synced to
+// the first slot and then to the second. So one slot is always intact after a power cut, and at all other times both
+// are equal and a flipped bit in one is harmless.
 type metaFile struct {
 	disk disk
-	mu   sync.Mutex // orders changes; raft-wal commits and Raft votes in different goroutines
+	mu   sync.Mutex // serializes changes; raft-wal and Raft write from different goroutines
 	f    file
 	seq  uint64
 	meta metaState
@@ -59,7 +58,7 @@ type metaSegment struct {
 	Min        uint64 `cbor:"3,keyasint"`
 	Max        uint64 `cbor:"4,keyasint"`
 	IndexStart uint64 `cbor:"5,keyasint"`
-	Created    int64  `cbor:"6,keyasint"` // Unix nanoseconds; 0 is never
+	Created    int64  `cbor:"6,keyasint"` // Unix nanoseconds; 0 means never
 	Sealed     int64  `cbor:"7,keyasint"`
 	SizeLimit  uint32 `cbor:"8,keyasint"`
 }
@@ -100,8 +99,8 @@ func (m *metaFile) Load(dir string) (types.PersistentState, error) {
 	return ps, nil
 }
 
-// create makes the file whole before it gets its name: a file that has the
-// name and holds no whole slot is damaged, never new.
+// create writes the file completely before renaming it into place, so a file without an intact slot is always damaged,
+// never new.
 func (m *metaFile) create(dir, path string) (file, error) {
 	f, err := m.disk.create(path + ".new")
 	if err != nil {
@@ -141,7 +140,7 @@ func readSlot(f io.ReaderAt, slot int64) (seq uint64, st metaState, ok bool) {
 	return binary.BigEndian.Uint64(b[8:]), st, true
 }
 
-// write makes the present meta durable in both slots.
+// write stores the current state durably in both slots.
 func (m *metaFile) write() error {
 	if m.f == nil {
 		return types.ErrClosed

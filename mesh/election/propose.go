@@ -13,14 +13,14 @@ import (
 	"posthouse/mesh"
 )
 
-// ErrNotMaster means that this node does not lead.
+// ErrNotMaster means that this node is not the master.
 var ErrNotMaster = errors.New("this node is not the master")
 
-// NoMaster means that nobody can change the domain state now; reading goes on.
+// NoMaster means that the domain state cannot be changed now. It can still be read.
 type NoMaster struct {
-	Names      []string // of the voters that are reached, this node included
+	Names      []string // the reachable voters, including this node
 	Have, Need int
-	Of         int // voters in all
+	Of         int // the total number of voters
 	Why        string
 }
 
@@ -37,13 +37,13 @@ type Refused struct{ Text string }
 
 func (r *Refused) Error() string { return r.Text }
 
-// The request and the reply that go between a node and the master.
+// request and reply are the messages between a node and the master.
 type request struct {
 	Version uint8  `cbor:"1,keyasint"`
-	Kind    uint8  `cbor:"2,keyasint"` // 1 propose, 2 how far are you, 3 what must a current copy hold
+	Kind    uint8  `cbor:"2,keyasint"` // askPropose, askStatus or askCurrent
 	Command []byte `cbor:"3,keyasint,omitempty"`
-	Lineage []byte `cbor:"4,keyasint,omitempty"` // of the asking node: 16 bytes
-	Last    uint64 `cbor:"5,keyasint,omitempty"` // kind 2: the end of the master's log
+	Lineage []byte `cbor:"4,keyasint,omitempty"` // the sender's lineage ID, 16 bytes
+	Last    uint64 `cbor:"5,keyasint,omitempty"` // with askStatus: the last index of the master's log
 }
 
 type reply struct {
@@ -59,30 +59,26 @@ const (
 	askCurrent = 3
 
 	replyOK        = 0
-	replyNotMaster = 1 // try there, or later
+	replyNotMaster = 1 // retry at the master, or later
 	replyRefused   = 2 // final
-	replyFailed    = 3 // outcome unknown: the same command may be tried again
+	replyFailed    = 3 // the outcome is unknown; the same command may be retried
 
 	requestVersion = 1
-	// MaxRequest bounds a request and a reply, in bytes.
+	// MaxRequest limits a request and a reply, in bytes.
 	MaxRequest = 1<<20 + 4096
-	// forwardTime bounds one try at the master; the command's id makes the next
-	// one harmless.
+	// forwardTime limits one attempt at the master. The command's ID makes a retry harmless.
 	forwardTime = 8 * time.Second
-	// retryAfter is the pause between two tries when nothing happened that
-	// would wake us earlier.
+	// retryAfter is the pause between two attempts.
 	retryAfter = 250 * time.Millisecond
 )
 
 var requestDec, _ = cbor.DecOptions{MaxArrayElements: 16, MaxMapPairs: 16, MaxNestedLevels: 4, IndefLength: cbor.IndefLengthForbidden,
 	TagsMd: cbor.TagsForbidden}.DecMode()
 
-// Propose has the master put the command into the log, and returns the
-// machine's result when this node has applied it as well: what was done here
-// can be seen here. It may be repeated with the same bytes. The error is a
-// *NoMaster after Config.Patience without one, a *Refused (or at the master
-// what Machine.Prepare said) for a command that was refused without an answer
-// of the machine, or ctx's.
+// Propose has the master append the command to the log, and returns the machine's result once this node has applied it
+// too, so the change is visible here. It may be repeated with the same bytes. The error is a *NoMaster after
+// Config.Patience without a master; a *Refused (on the master, the error of Machine.Prepare) for a command that was
+// rejected without a result; or ctx's error.
 func (e *Election) Propose(ctx context.Context, command []byte) ([]byte, error) {
 	r, err := e.retryAtLeader(ctx, request{Kind: askPropose, Command: command})
 	if err != nil {
@@ -91,10 +87,9 @@ func (e *Election) Propose(ctx context.Context, command []byte) ([]byte, error) 
 	return r.Result, e.reach(ctx, r.Index, "the change was saved but has not reached this office yet")
 }
 
-// Current returns when this node has applied every command that anybody was
-// answered before the call. Then what its machine does not know does not
-// exist. The error is a *NoMaster after Config.Patience without one, or ctx's:
-// the copy may be behind.
+// Current waits until this node has applied every command that was acknowledged anywhere before the call. Afterward,
+// whatever its machine lacks does not exist. The error is a *NoMaster after Config.Patience without a master, or ctx's
+// error; the copy may then be stale.
 func (e *Election) Current(ctx context.Context) error {
 	r, err := e.retryAtLeader(ctx, request{Kind: askCurrent})
 	if err != nil {
@@ -103,7 +98,7 @@ func (e *Election) Current(ctx context.Context) error {
 	return e.reach(ctx, r.Index, "the master's latest changes have not reached this office yet")
 }
 
-// retryAtLeader puts a request to whoever is master until it is answered.
+// retryAtLeader sends a request to the current master until it is answered.
 func (e *Election) retryAtLeader(ctx context.Context, q request) (reply, error) {
 	deadline := time.Now().Add(e.cfg.Patience)
 	for {
@@ -124,7 +119,7 @@ func (e *Election) retryAtLeader(ctx context.Context, q request) (reply, error) 
 			t.Stop()
 			return reply{}, errStopped
 		case <-changed:
-			// A command of somebody else wakes us too: then it is too early.
+			// Other nodes' commands cause a wake-up too, so still wait for the timer.
 			select {
 			case <-t.C:
 			case <-ctx.Done():
@@ -141,7 +136,7 @@ func (e *Election) try(ctx context.Context, q request) (reply, error) {
 	e.mu.Lock()
 	loaded := e.loaded
 	e.mu.Unlock()
-	if !loaded { // Run is about to begin
+	if !loaded { // Run is about to start
 		return reply{}, errRetry
 	}
 	s := e.State()
@@ -172,7 +167,7 @@ func (e *Election) try(ctx context.Context, q request) (reply, error) {
 
 func (e *Election) forward(ctx context.Context, to mesh.NodeID, q request) (r reply, err error) {
 	q.Version = requestVersion
-	id := e.chain().now().ID
+	id := e.chain().current().ID
 	q.Lineage = id[:]
 	b, err := cbor.Marshal(q)
 	if err != nil {
@@ -188,8 +183,7 @@ func (e *Election) forward(ctx context.Context, to mesh.NodeID, q request) (r re
 	return r, nil
 }
 
-// HandleForward answers a request that Forwarder.Forward carried here from a
-// peer whose identity is proven.
+// HandleForward answers a request that an authenticated peer sent with Forwarder.Forward.
 func (e *Election) HandleForward(from mesh.NodeID, req []byte) []byte {
 	b, err := cbor.Marshal(e.answer(from, req))
 	if err != nil {
@@ -203,7 +197,7 @@ func (e *Election) answer(from mesh.NodeID, req []byte) reply {
 	if len(req) > MaxRequest || requestDec.Unmarshal(req, &q) != nil || q.Version != requestVersion {
 		return reply{Code: replyRefused, Text: "the request is malformed"}
 	}
-	id := e.chain().now().ID
+	id := e.chain().current().ID
 	if string(q.Lineage) != string(id[:]) {
 		return reply{Code: replyNotMaster}
 	}
@@ -218,7 +212,7 @@ func (e *Election) answer(from mesh.NodeID, req []byte) reply {
 		}
 		return reply{Code: replyOK, Index: l.raft.AppliedIndex()}
 	case askPropose, askCurrent:
-		ctx, cancel := context.WithTimeout(context.Background(), forwardTime) // the peer waits no longer
+		ctx, cancel := context.WithTimeout(context.Background(), forwardTime) // the peer gives up after this time too
 		defer cancel()
 		r, err := e.lead(ctx, from, q)
 		switch {
@@ -233,7 +227,7 @@ func (e *Election) answer(from mesh.NodeID, req []byte) reply {
 	return reply{Code: replyRefused, Text: "this version does not support the request"}
 }
 
-// lead does at the master what a node asks of it.
+// lead handles a node's request on the master.
 func (e *Election) lead(ctx context.Context, from mesh.NodeID, q request) (reply, error) {
 	e.mu.Lock()
 	l := e.instance
@@ -247,10 +241,10 @@ func (e *Election) lead(ctx context.Context, from mesh.NodeID, q request) (reply
 	return e.appendCommand(ctx, l, from, q.Command)
 }
 
-// confirm says how far the machine is, once a majority has confirmed that this
-// node still led after it looked: so nobody else can have answered more.
+// confirm returns the applied index once a majority has confirmed that this node was still the leader after reading it.
+// No other node can then have acknowledged a later command.
 func (e *Election) confirm(l *raftInstance) (reply, error) {
-	at, _ := e.d.Machine.Applied() // an answered command was applied here first
+	at, _ := e.d.Machine.Applied() // every acknowledged command was applied here first
 	if !l.enter() {
 		return reply{}, errRetry
 	}
@@ -313,14 +307,13 @@ func (e *Election) ask(ctx context.Context, id mesh.NodeID, l *raftInstance) Con
 	return Contact{ID: id, Last: time.Now(), Index: r.Index}
 }
 
-// reach waits until this node has applied index; behind says what it means when
-// ctx ends before.
+// reach waits until this node has applied index. behind is the error text if ctx ends first.
 func (e *Election) reach(ctx context.Context, index uint64, behind string) error {
 	for {
 		changed := e.changes()
-		// A state that is to be given up holds nothing of what was asked for.
+		// A state that is about to be replaced does not contain the requested index.
 		l := e.current()
-		if at, _ := e.d.Machine.Applied(); at >= index && (l == nil || !l.must.Load()) {
+		if at, _ := e.d.Machine.Applied(); at >= index && (l == nil || !l.needsSnapshot.Load()) {
 			return nil
 		}
 		select {
@@ -364,7 +357,7 @@ func (e *Election) noMaster() error {
 	return n
 }
 
-// State returns what this node knows now.
+// State returns the current state of the election.
 func (e *Election) State() State {
 	e.mu.Lock()
 	l, rec, stopped, damaged, apart := e.instance, e.rec, e.stopped, e.damaged, time.Since(e.apart) < apartFor
@@ -376,7 +369,7 @@ func (e *Election) State() State {
 		s.Stopped = stopped.Error()
 	}
 	s.Applied, _ = e.d.Machine.Applied()
-	now := rec.Chain.now()
+	now := rec.Chain.current()
 	s.Authority = mesh.Authority{Lineage: now.ID, Generation: now.Generation}
 	if l == nil {
 		return s
@@ -413,8 +406,7 @@ func (e *Election) State() State {
 	return s
 }
 
-// Contact returns State().Contact alone, at little cost: it is asked for each
-// recipient of a message.
+// Contact is a cheap way to get State().Contact. It is called for each recipient of a message.
 func (e *Election) Contact() time.Time {
 	e.mu.Lock()
 	l := e.instance
@@ -428,8 +420,8 @@ func (e *Election) Contact() time.Time {
 	return l.raft.LastContact()
 }
 
-// Watch calls f with each change of the state that is more than applied
-// commands and contact times, from Run's goroutine; f must not block.
+// Watch calls f, from Run's goroutine, with each change of the state other than applied commands and contact times. f
+// must not block.
 func (e *Election) Watch(f func(State)) (cancel func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

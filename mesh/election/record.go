@@ -16,18 +16,17 @@ import (
 	"posthouse/mesh"
 )
 
-// record is what an Election keeps of its own beside Raft's stores.
+// record is the state that an Election stores besides Raft's stores.
 type record struct {
 	Chain chain `cbor:"1,keyasint"`
-	// Switching: the stores are of what was before Chain; they are to be set
-	// aside before anything else.
+	// Switching means that the stores predate Chain, and must be set aside first.
 	Switching bool `cbor:"2,keyasint,omitempty"`
-	// Must: the machine's state is of another lineage; the leader's has to come
-	// whole before it is changed. Readers see the frozen state until then.
+	// Must means that the machine's state is from another lineage, so the leader's snapshot must arrive before any
+	// entry is applied. Readers see the frozen state until then.
 	Must bool `cbor:"3,keyasint,omitempty"`
-	// Wiped: this node lost its stores within the lineage and may not vote yet.
+	// Wiped means that this node lost its stores within the lineage and may not vote yet.
 	Wiped bool `cbor:"4,keyasint,omitempty"`
-	// Next is a promotion under way: with the state in "frozen", at Index.
+	// Next is the chain of a promotion in progress. Its state is the frozen state, at Index and Term.
 	Next  chain  `cbor:"5,keyasint,omitempty"`
 	Index uint64 `cbor:"6,keyasint,omitempty"`
 	Term  uint64 `cbor:"7,keyasint,omitempty"`
@@ -38,7 +37,7 @@ type record struct {
 const (
 	recordName = "record"
 	frozenName = "frozen"
-	// maxForked bounds the list of forked commands that is kept.
+	// maxForked limits the stored list of forked commands.
 	maxForked = 1000
 )
 
@@ -53,8 +52,7 @@ func loadRecord(s Storage) (r record, err error) {
 	return r, nil
 }
 
-// Reset makes the files those of a node that belongs to no mesh. It must not run
-// an Election on them.
+// Reset returns the storage to that of a node that belongs to no mesh. No Election may be running on it.
 func Reset(s Storage) error {
 	if err := s.setAside(); err != nil {
 		return err
@@ -69,9 +67,9 @@ func Reset(s Storage) error {
 	return nil
 }
 
-// Restore makes the files of an empty storage those of a node whose disk was lost, from a copy
-// of its State.Lineages and a snapshot of its machine. The node then knows what it knew, and
-// neither votes nor leads until a leader has sent it the present state, or a person has it promoted.
+// Restore initializes an empty storage for a node whose disk was lost, from a copy of its State.Lineages and a snapshot
+// of its machine. The node then has its old state, but neither votes nor leads until a leader has sent it the current
+// state or an administrator promotes it.
 func Restore(s Storage, lineages []Lineage, machine []byte) error {
 	if err := s.save(frozenName, machine); err != nil {
 		return fmt.Errorf("restore the domain state: %w", err)
@@ -99,8 +97,8 @@ func (e *Election) saveRecord(change func(*record)) error {
 		return err
 	}
 	e.mu.Lock()
-	if r.Chain.now() != e.rec.Chain.now() {
-		e.apart = time.Time{} // a person has decided
+	if r.Chain.current() != e.rec.Chain.current() {
+		e.apart = time.Time{} // an administrator has decided
 	}
 	e.rec = r
 	e.mu.Unlock()
@@ -121,8 +119,7 @@ func (e *Election) current() *raftInstance {
 
 // The functions below run in Run's goroutine.
 
-// begin starts Raft on what the stores hold. When it cannot, the node goes on
-// without: State.Stopped says why.
+// begin starts Raft on the stores. If that fails, the node continues without it, and State.Stopped has the reason.
 func (e *Election) begin() {
 	if err := e.tryBegin(); err != nil {
 		e.stop(err)
@@ -159,7 +156,7 @@ func (e *Election) tryBegin() error {
 	}
 	l, err := e.open()
 	if err == nil {
-		l.must.Store(rec.Must)
+		l.needsSnapshot.Store(rec.Must)
 		l.trans.mute.Store(rec.Wiped)
 		if err = l.restore(); err == nil {
 			err = l.start()
@@ -169,12 +166,12 @@ func (e *Election) tryBegin() error {
 		}
 	}
 	if errors.Is(err, ErrDamaged) && !rec.Switching {
-		return e.anew(err)
+		return e.restartEmpty(err)
 	}
 	if err != nil {
 		return err
 	}
-	if rec.Must && !l.must.Load() {
+	if rec.Must && !l.needsSnapshot.Load() {
 		e.later(e.restored)
 	}
 	e.mu.Lock()
@@ -184,7 +181,7 @@ func (e *Election) tryBegin() error {
 	return nil
 }
 
-// end stops Raft. On the way out of Run a master hands the lead over first.
+// end stops Raft. If handOver is true, a master transfers leadership first.
 func (e *Election) end(handOver bool) {
 	e.mu.Lock()
 	l := e.instance
@@ -206,7 +203,7 @@ func (e *Election) end(handOver bool) {
 	e.wake()
 }
 
-// thaw gives the machine the state that was frozen when its log was lost.
+// thaw restores the frozen state into the machine.
 func (e *Election) thaw() error {
 	b, err := e.d.Storage.load(frozenName)
 	if err != nil || b == nil {
@@ -231,12 +228,11 @@ func (e *Election) saveFrozen() error {
 	return nil
 }
 
-// keepCopy has the frozen state follow the machine's, a few seconds behind: when
-// the log turns out to be damaged, this node still knows its people, with a
-// master or without.
+// keepCopy updates the frozen state, which trails the machine by a few seconds. If the log turns out to be damaged,
+// this node then still knows its users, even without a master.
 func (e *Election) keepCopy() {
 	at, _ := e.d.Machine.Applied()
-	if l := e.current(); l == nil || l.must.Load() || at <= e.frozen {
+	if l := e.current(); l == nil || l.needsSnapshot.Load() || at <= e.frozen {
 		return
 	}
 	if err := e.saveFrozen(); err != nil {
@@ -244,7 +240,7 @@ func (e *Election) keepCopy() {
 	}
 }
 
-// freeze stops Raft for good: the log holds what this version does not know.
+// freeze stops Raft permanently because the log contains a command that this version does not know.
 func (e *Election) freeze(l *raftInstance, err error) {
 	if e.current() != l {
 		return
@@ -253,8 +249,7 @@ func (e *Election) freeze(l *raftInstance, err error) {
 	e.stop(fmt.Errorf("this office has stopped applying company-wide changes: %w", err))
 }
 
-// meet is told of a peer's lineage that is not ours. It may be called from
-// anywhere.
+// meet handles a peer whose lineage differs from ours. It may be called from any goroutine.
 func (e *Election) meet(r relation, theirs chain, from mesh.NodeID) {
 	if (r == ahead || r == apart) && !e.mayLead(from) {
 		e.d.Refused(from)
@@ -270,17 +265,16 @@ func (e *Election) meet(r relation, theirs chain, from mesh.NodeID) {
 			e.log.Error("two parts of the mesh were promoted separately: an administrator must choose one", "peer", from)
 		}
 		e.apart = time.Now()
-	case strange:
+	case unrelated:
 		e.log.Warn("a peer belongs to another mesh", "peer", from)
 	}
 }
 
-// apartFor is how long a half that was promoted apart is shown after it was met:
-// it is dialled again every few seconds.
+// apartFor is how long a separately promoted part is reported after it was last met. It is redialed every few seconds.
 const apartFor = time.Minute
 
-// adopt follows a lineage that was promoted later than ours: what we committed after the
-// fork is listed, the log set aside, and the state comes as a snapshot.
+// adopt follows a lineage that was promoted later than ours. It lists what we committed after the fork and sets the log
+// aside; the new state arrives as a snapshot.
 func (e *Election) adopt(theirs chain, from mesh.NodeID) {
 	mine := e.chain()
 	if mine.compare(theirs) != ahead {
@@ -288,7 +282,7 @@ func (e *Election) adopt(theirs chain, from mesh.NodeID) {
 	}
 	e.end(false)
 	e.mu.Lock()
-	must := e.rec.Must // the state is of a lineage that was given up before
+	must := e.rec.Must // the state is from a lineage that was already abandoned
 	e.mu.Unlock()
 	var forked []Command
 	if len(mine) > 0 {
@@ -299,7 +293,7 @@ func (e *Election) adopt(theirs chain, from mesh.NodeID) {
 		}
 		err := e.saveFrozen()
 		if err == nil && !must {
-			err = e.d.GivenUp(mine.now().ID, shared)
+			err = e.d.GivenUp(mine.current().ID, shared)
 		}
 		if err != nil {
 			e.stop(err)
@@ -313,12 +307,12 @@ func (e *Election) adopt(theirs chain, from mesh.NodeID) {
 		e.stop(err)
 		return
 	}
-	e.log.Info("following a lineage", "generation", theirs.now().Generation, "peer", from, "forked", len(forked))
+	e.log.Info("following a lineage", "generation", theirs.current().Generation, "peer", from, "forked", len(forked))
 	e.begin()
 }
 
-// Bootstrap founds a mesh: a new lineage with this node as its only voter. Put
-// the returned lineage into the first command.
+// Bootstrap creates a mesh: a new lineage with this node as its only voter. Put the returned lineage into the first
+// command.
 func (e *Election) Bootstrap(ctx context.Context) (Lineage, error) {
 	var lin Lineage
 	var err error
@@ -337,7 +331,7 @@ func (e *Election) bootstrap() (Lineage, error) {
 		return Lineage{}, err
 	}
 	lin := Lineage{ID: id, Generation: 1}
-	// What a founding that was cut off may have left:
+	// An interrupted bootstrap may have left stores behind.
 	if err := e.d.Storage.setAside(); err != nil {
 		return Lineage{}, err
 	}
@@ -374,18 +368,17 @@ func (e *Election) newID() (id mesh.ID, err error) {
 	return id, nil
 }
 
-// Promotion is what Promote did.
+// Promotion is the result of Promote.
 type Promotion struct {
 	Lineage Lineage
-	// Uncommitted are commands that stood in this node's log, of which nobody
-	// knows whether they had been committed: they are now.
+	// Uncommitted lists the commands in this node's log that were not known to be committed. They are committed now.
 	Uncommitted []Command
 }
 
-// Promote begins a new lineage at this node, as its only voter, from its state
-// and all of its log. It is for when a quorum is lost for good, or to decide
-// between two halves that were promoted apart; ask a person first. Then propose the machine's own promote
-// command, with the lineage that is returned: it waits for the new master.
+// Promote starts a new lineage, with this node as its only voter, from its state and its whole log. Use it when the
+// quorum is permanently lost, or to choose between two separately promoted parts, and only after an administrator has
+// confirmed. Then propose the machine's own promote command with the returned lineage; Propose waits for the new
+// master.
 func (e *Election) Promote(ctx context.Context) (Promotion, error) {
 	var p Promotion
 	var err error
@@ -420,15 +413,15 @@ func (e *Election) promote() (Promotion, error) {
 	if err == nil {
 		err = l.restore()
 		if err == nil {
-			at, term, err = l.takeAll()
+			at, term, err = l.applyAll()
 		}
 		err = errors.Join(err, l.close())
 	}
-	if err != nil && !errors.Is(err, ErrDamaged) { // with a damaged log the applied state is all there is
+	if err != nil && !errors.Is(err, ErrDamaged) { // with a damaged log, only the applied state is available
 		e.begin()
 		return Promotion{}, fmt.Errorf("promote: %w", err)
 	}
-	lin := Lineage{ID: id, Generation: mine.now().Generation + 1, Fork: fork}
+	lin := Lineage{ID: id, Generation: mine.current().Generation + 1, Fork: fork}
 	next := append(slices.Clone(mine), lin)
 	if err := e.saveFrozen(); err != nil {
 		e.begin()
@@ -445,9 +438,8 @@ func (e *Election) promote() (Promotion, error) {
 	return Promotion{Lineage: lin, Uncommitted: e.d.Since(fork)}, nil
 }
 
-// takeAll applies what stands in the log beyond the known commit index, and
-// returns the log's end.
-func (l *raftInstance) takeAll() (index, term uint64, err error) {
+// applyAll applies the log beyond the known commit index, and returns its last index and term.
+func (l *raftInstance) applyAll() (index, term uint64, err error) {
 	m := l.e.d.Machine
 	index, term = m.Applied()
 	metas, err := l.stores.snapshots.List()
@@ -481,9 +473,8 @@ func (l *raftInstance) takeAll() (index, term uint64, err error) {
 	return index, term, nil
 }
 
-// finishPromotion makes stores that hold nothing but a snapshot of the frozen
-// state with this node as only voter. It may be cut off anywhere and begun
-// again.
+// finishPromotion creates stores that hold only a snapshot of the frozen state, with this node as the only voter. It
+// can be interrupted at any point and repeated.
 func (e *Election) finishPromotion() error {
 	e.mu.Lock()
 	rec := e.rec
@@ -514,7 +505,7 @@ func (e *Election) finishPromotion() error {
 	if err := e.saveRecord(func(r *record) { *r = record{Chain: r.Next, Forked: r.Forked} }); err != nil {
 		return fmt.Errorf("promote: %w", err)
 	}
-	e.log.Warn("this node was promoted", "generation", rec.Next.now().Generation)
+	e.log.Warn("this node was promoted", "generation", rec.Next.current().Generation)
 	return e.tryBegin()
 }
 
@@ -524,12 +515,13 @@ func (e *Election) stoppedWhy() error {
 	return e.stopped
 }
 
-// ForgetForked drops the list of forked commands: a person has read it.
+// ForgetForked clears the list of forked commands after an administrator has read it.
 func (e *Election) ForgetForked(ctx context.Context) error {
 	return e.ChangeForked(ctx, func([]Command) []Command { return nil })
 }
 
-// ChangeForked replaces the list of forked commands by what f makes of a copy: some may hold again.
+// ChangeForked replaces the list of forked commands with the result of calling f on a copy, for example to drop those that were
+// applied again.
 func (e *Election) ChangeForked(ctx context.Context, f func([]Command) []Command) error {
 	var err error
 	if e2 := e.do(ctx, func() { err = e.saveRecord(func(r *record) { r.Forked = f(slices.Clone(r.Forked)) }) }); e2 != nil {

@@ -13,15 +13,13 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// rotatedMeta is raft-wal's MetaStore, with what a stop has cut off put right
-// before raft-wal sees it. raft-wal 0.4.0 seals a full segment by an index in
-// its last batch, and notes that in the meta file and begins the next segment
-// only afterwards, in the background. Stopped in between, or in the middle of
-// that batch, it opens a segment to which it appends nothing any more ("segment
-// is sealed"), for ever: the node would follow nobody and vote for nobody.
+// rotatedMeta is a MetaStore that completes an interrupted segment rotation before raft-wal sees it. raft-wal 0.4.0
+// seals a full segment by writing an index in its last batch, and only afterward, in the background, updates the meta
+// file and starts the next segment. If it stops in between or during that batch, it reopens a segment to which it can
+// never append ("segment is sealed"), and the node could neither follow nor vote.
 type rotatedMeta struct {
 	*metaFile
-	size int // of a segment
+	size int // segment size in bytes
 }
 
 // Load implements types.MetaStore.
@@ -36,13 +34,13 @@ func (m rotatedMeta) Load(dir string) (types.PersistentState, error) {
 	return ps, nil
 }
 
-// finish looks at the segment that is written to.
+// finish completes or undoes the sealing of the active segment.
 func (m rotatedMeta) finish(dir string, ps *types.PersistentState) error {
 	tail := &ps.Segments[len(ps.Segments)-1]
 	name := filepath.Join(dir, segment.FileName(*tail))
 	b, err := m.disk.read(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // noted, but not made yet
+		return nil // listed but not created yet
 	}
 	if err != nil {
 		return err
@@ -51,7 +49,7 @@ func (m rotatedMeta) finish(dir string, ps *types.PersistentState) error {
 	switch {
 	case index == 0:
 		return nil
-	case !whole: // the batch that seals it was never answered for
+	case !whole: // the sealing batch was never acknowledged
 		return m.unseal(name, index)
 	}
 	now := time.Now()
@@ -59,11 +57,11 @@ func (m rotatedMeta) finish(dir string, ps *types.PersistentState) error {
 	next := types.SegmentInfo{ID: ps.NextSegmentID, BaseIndex: tail.MaxIndex + 1, MinIndex: tail.MaxIndex + 1, SizeLimit: uint32(m.size),
 		Codec: codecID, CreateTime: now}
 	ps.NextSegmentID++
-	ps.Segments = append(ps.Segments, next) // raft-wal makes the file
+	ps.Segments = append(ps.Segments, next) // raft-wal creates the file
 	return m.CommitState(*ps)
 }
 
-// unseal takes away the head of an index, so that its segment ends before.
+// unseal zeroes the header of the index frame, so that the segment ends before it.
 func (m rotatedMeta) unseal(name string, index int64) error {
 	f, err := m.disk.open(name)
 	if err != nil {
@@ -76,8 +74,8 @@ func (m rotatedMeta) unseal(name string, index int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// sealedAt returns where the index of a segment stands, 0: nowhere, how many
-// entries there are, and whether the batch with the index is the last and whole.
+// sealedAt returns the offset of a segment's index (0 if it has none), the number of entries, and whether the batch
+// with the index is the last one and is intact.
 func sealedAt(b []byte) (index int64, entries int, whole bool) {
 	start := 0 // of the batch
 	for at := segmentHeader; at+frameHeader <= len(b); {

@@ -16,12 +16,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshotFiles is Raft's snapshot store: one file each,
+// snapshotFiles is Raft's snapshot store. Each snapshot is one file:
 //
 //	"PHES" version(4) metaLen(4) CBOR meta, payload, SHA-256 of all before(32)
 //
-// written under another name, synced and renamed. Opening one reads it through
-// first, so that nobody restores from half of a damaged one.
+// It is written under a temporary name, synced and renamed. Opening one verifies all of it first, so that a damaged
+// snapshot is never partly restored.
 type snapshotFiles struct {
 	disk disk
 	dir  string
@@ -117,7 +117,7 @@ func (k *snapSink) Cancel() error {
 	return k.store.disk.remove(k.tmp)
 }
 
-// names returns the snapshots' ids, the newest first.
+// names returns the snapshot IDs, newest first.
 func (s snapshotFiles) names() ([]string, error) {
 	es, err := s.disk.list(s.dir)
 	if err != nil {
@@ -145,8 +145,8 @@ func (s snapshotFiles) prune() {
 	}
 }
 
-// List returns the newest snapshot if it is whole. A damaged newest one is an
-// error and not passed over: the log behind an older one is gone.
+// List returns the newest snapshot. If that is damaged, it returns an error rather than an older one, because the log
+// after the older one is gone.
 func (s snapshotFiles) List() ([]*raft.SnapshotMeta, error) {
 	ids, err := s.names()
 	if err != nil || len(ids) == 0 {
@@ -167,8 +167,8 @@ func (s snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error
 	return m, io.NopCloser(bytes.NewReader(payload)), nil
 }
 
-// verify reads a snapshot through and returns its meta and its payload. The
-// state is small: all of it is in memory anyway.
+// verify reads and checks a whole snapshot, and returns its metadata and payload. The state is small and is held in
+// memory anyway.
 func (s snapshotFiles) verify(id string) (*raft.SnapshotMeta, []byte, error) {
 	b, err := s.disk.read(filepath.Join(s.dir, id+snapSuffix))
 	if err != nil {

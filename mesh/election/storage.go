@@ -17,17 +17,16 @@ import (
 	"github.com/hashicorp/raft-wal/segment"
 )
 
-// Storage is where an Election keeps what must survive a restart: Raft's log,
-// term and vote, snapshots, and a small record of its own. FileStorage is the
-// real one; MemStorage survives a restart of the node, not of the process.
+// Storage holds what an Election must keep across restarts: Raft's log, term and vote, snapshots, and a small record of
+// its own. FileStorage is the real one; MemStorage survives a restart of the node but not of the process.
 type Storage interface {
-	// load and save keep small named values, each replaced as a whole.
+	// load and save store small named values, each replaced atomically.
 	load(name string) ([]byte, error) // nil when there is none
 	save(name string, value []byte) error
-	// open returns the present stores, making empty ones if there are none.
+	// open returns the current stores, creating empty ones if there are none.
 	open(log *slog.Logger, damaged func(error)) (*stores, error)
-	// setAside moves the present stores out of the way; the next open makes
-	// empty ones. Only the last ones set aside are kept.
+	// setAside moves the current stores away, so that the next open creates empty ones. Only the most recent set is
+	// kept.
 	setAside() error
 }
 
@@ -38,9 +37,8 @@ type stores struct {
 	close     func() error
 }
 
-// logStore is the log that Raft sees: the last entries cached, every entry that
-// comes from below checked, and the commit index remembered, so that a node
-// that restarts alone still knows everything it had applied.
+// logStore is the log that Raft sees. It caches the latest entries, checks every entry that it reads from storage, and
+// remembers the commit index, so that a node that restarts alone still knows everything that it had applied.
 type logStore struct {
 	raft.LogStore // the cache
 	below         raft.LogStore
@@ -54,8 +52,8 @@ type commitKeeper interface {
 	set(uint64) error
 }
 
-// cachedEntries is how many entries are kept in memory: what Raft reads in
-// normal work, so that a bad disk shows in replication, never in applying.
+// cachedEntries is how many entries are cached. It covers Raft's reads in normal operation, so a bad disk shows up
+// during replication, never while applying.
 const cachedEntries = 128
 
 func newLogStore(below raft.LogStore, c commitKeeper, monotonic bool, damaged func(error)) (*logStore, error) {
@@ -98,17 +96,17 @@ func (l *logStore) DeleteRange(from, to uint64) error {
 // IsMonotonic implements raft.MonotonicLogStore.
 func (l *logStore) IsMonotonic() bool { return l.monotonic }
 
-// applied notes that everything up to i was applied. It is only a hint that may
-// be lost: every entry up to it is on the disk before.
+// applied records that everything up to i was applied. This is only a hint and may be lost; the entries themselves are
+// already on disk.
 func (l *logStore) applied(i uint64) error { return l.commit.set(i) }
 
-// known returns the last index that is surely committed.
+// known returns the last index that is known to be committed.
 func (l *logStore) known() (uint64, error) {
 	last, err := l.below.LastIndex()
 	return min(l.commit.get(), last), err
 }
 
-// scan reads every entry once: Raft itself ends the process on a bad one.
+// scan checks every entry once, because Raft itself would crash the process on a bad one.
 func (l *logStore) scan() error {
 	first, err := l.below.FirstIndex()
 	if err != nil {
@@ -130,9 +128,9 @@ func (l *logStore) scan() error {
 	return nil
 }
 
-// notCut checks that all that is known as committed is there: raft-wal takes a
-// damaged last batch for one that was never finished, and drops it.
-func (l *logStore) notCut(snaps raft.SnapshotStore) error {
+// checkNotTruncated checks that the log has every entry that is known to be committed. raft-wal treats a damaged last
+// batch as unfinished and drops it.
+func (l *logStore) checkNotTruncated(snaps raft.SnapshotStore) error {
 	last, err := l.below.LastIndex()
 	if err != nil {
 		return err
@@ -150,15 +148,15 @@ func (l *logStore) notCut(snaps raft.SnapshotStore) error {
 	return nil
 }
 
-// FileStorage keeps everything under one folder: the record, the frozen state,
-// and raft/ with the segments, meta, commit and snapshots.
+// FileStorage stores everything in one directory: the record, the frozen state, and raft/ with the segments, the meta
+// and commit files, and the snapshots.
 type FileStorage struct {
 	disk        disk
 	dir         string
 	segmentSize int
 }
 
-// NewFileStorage uses dir, which it makes if need be. One process at a time.
+// NewFileStorage uses dir, which it creates if necessary. Only one process may use it at a time.
 func NewFileStorage(dir string) (*FileStorage, error) {
 	return newFileStorage(osDisk{}, dir)
 }
@@ -170,12 +168,11 @@ func newFileStorage(d disk, dir string) (*FileStorage, error) {
 	return &FileStorage{disk: d, dir: dir, segmentSize: 4 << 20}, nil
 }
 
-// A named value is kept twice, the copy written first: a damaged one costs
-// nothing while the other is whole.
+// A named value is stored twice, with the copy written first, so damage to one is harmless.
 const copySuffix = ".copy"
 
-// opened returns the value in a file, and whether it is what was written.
-func opened(b []byte) ([]byte, bool) {
+// checkedValue returns the value in a file's contents, and whether its checksum matches.
+func checkedValue(b []byte) ([]byte, bool) {
 	if len(b) < 4 || crc32.Checksum(b[4:], castagnoli) != binary.BigEndian.Uint32(b) {
 		return nil, false
 	}
@@ -193,7 +190,7 @@ func (s *FileStorage) load(name string) ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
-		if value, ok := opened(b); ok {
+		if value, ok := checkedValue(b); ok {
 			return value, nil
 		}
 	}
@@ -262,7 +259,7 @@ func (s *FileStorage) open(log *slog.Logger, damaged func(error)) (_ *stores, er
 		err = l.scan()
 	}
 	if err == nil {
-		err = l.notCut(snapshotFiles{s.disk, dir})
+		err = l.checkNotTruncated(snapshotFiles{s.disk, dir})
 	}
 	if err != nil {
 		return nil, errors.Join(err, closeAll())
@@ -270,8 +267,7 @@ func (s *FileStorage) open(log *slog.Logger, damaged func(error)) (_ *stores, er
 	return &stores{log: l, stable: w, snapshots: snapshotFiles{s.disk, dir}, close: closeAll}, nil
 }
 
-// openWAL opens the log; what raft-wal cannot read is ErrDamaged, whether it
-// says so by an error or by a panic.
+// openWAL opens the log. Data that raft-wal cannot read is ErrDamaged, whether raft-wal returns an error or panics.
 func openWAL(open func() (*wal.WAL, error)) (w *wal.WAL, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -284,7 +280,7 @@ func openWAL(open func() (*wal.WAL, error)) (w *wal.WAL, err error) {
 	return w, err
 }
 
-// isSystemError tells a full disk or a missing right from bad bytes.
+// isSystemError distinguishes a full disk or a missing permission from corrupt data.
 func isSystemError(err error) bool {
 	var path *fs.PathError
 	return errors.As(err, &path) && !errors.Is(err, fs.ErrNotExist)
@@ -309,10 +305,9 @@ func (s *FileStorage) setAside() error {
 	return nil
 }
 
-// commitFile is index(8) CRC32C(4), twice, in sectors of their own, written in
-// place and synced soon: a value that is lost or torn is an older one or none. It may not be much
-// older: until Raft has a leader again, a node that lost its power knows the
-// people up to here.
+// commitFile stores index(8) CRC32C(4) twice, in separate sectors, written in place and synced shortly afterward. A
+// lost or torn value reads as an older one or none. It must not be much older, because after a power cut the node knows
+// the state only up to this index until Raft has a leader again.
 type commitFile struct {
 	disk disk
 	path string
@@ -322,7 +317,7 @@ type commitFile struct {
 	sync *time.Timer // set while a sync is due
 }
 
-// commitSync is how soon.
+// commitSync is the delay before the commit index is synced.
 const commitSync = 100 * time.Millisecond
 
 func (c *commitFile) open() (err error) {
@@ -375,7 +370,7 @@ func (c *commitFile) set(i uint64) error {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			if c.sync = nil; c.f != nil {
-				c.f.Sync() // a hint: whether it lasts shows at the next start
+				c.f.Sync() // only a hint, so an error is ignored
 			}
 		})
 	}
@@ -396,8 +391,7 @@ func (c *commitFile) close() error {
 	return err
 }
 
-// MemStorage keeps everything in memory. Hand the same one to the next Election
-// of a node to restart it.
+// MemStorage stores everything in memory. To restart a node, pass the same one to its next Election.
 type MemStorage struct {
 	mu     sync.Mutex // guards the fields
 	values map[string][]byte
@@ -423,9 +417,8 @@ func (c *memCommit) set(i uint64) error {
 	return nil
 }
 
-// memSnapshots keeps the newest snapshot that was written to its end. Raft's own
-// store shows one from its first byte on: a node that ends while one comes in
-// would find half of it, as no disk of ours does.
+// memSnapshots keeps the newest complete snapshot. Raft's own in-memory store lists a snapshot from its first byte on,
+// so a node that stops while receiving one would find half of it, unlike with FileStorage.
 type memSnapshots struct {
 	mu     sync.Mutex // guards newest
 	newest *raft.InmemSnapshotStore
@@ -463,7 +456,7 @@ func (s *memSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error
 type memSink struct {
 	raft.SnapshotSink
 	store *memSnapshots
-	next  *raft.InmemSnapshotStore // nil once it is given up
+	next  *raft.InmemSnapshotStore // nil once it is canceled
 }
 
 // Cancel implements raft.SnapshotSink.
@@ -472,7 +465,7 @@ func (k *memSink) Cancel() error {
 	return nil
 }
 
-// Close implements raft.SnapshotSink: it is whole now, and the newest.
+// Close implements raft.SnapshotSink. The snapshot becomes the newest.
 func (k *memSink) Close() error {
 	k.store.mu.Lock()
 	defer k.store.mu.Unlock()
@@ -482,7 +475,7 @@ func (k *memSink) Close() error {
 	return nil
 }
 
-// NewMemStorage returns an empty one.
+// NewMemStorage returns an empty MemStorage.
 func NewMemStorage() *MemStorage { return &MemStorage{values: map[string][]byte{}} }
 
 func (s *MemStorage) load(name string) ([]byte, error) {
@@ -518,8 +511,7 @@ func (s *MemStorage) setAside() error {
 	return nil
 }
 
-// Copy returns what a copy of the disk would hold now: for tests of a node that
-// is restored from it. The node must not run.
+// Copy returns the equivalent of a disk image, for tests that restore a node from it. The node must not be running.
 func (s *MemStorage) Copy() (*MemStorage, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

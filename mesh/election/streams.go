@@ -15,14 +15,14 @@ import (
 	"posthouse/mesh"
 )
 
-// streams is the raft.StreamLayer of one instance: it dials by NodeID, opens every
-// stream with the lineage header, and ends all of them when it is closed.
+// streams is the raft.StreamLayer of one instance. It dials by NodeID, opens every stream with the lineage header, and
+// closes all streams when it is closed.
 type streams struct {
 	e        *Election
 	incoming chan net.Conn
 	closed   chan struct{}
 	once     sync.Once
-	ctx      context.Context // of the dials; ends with the layer
+	ctx      context.Context // for dials; canceled by Close
 	cancel   context.CancelFunc
 
 	mu   sync.Mutex // guards open
@@ -35,7 +35,7 @@ func newStreams(e *Election) *streams {
 	return s
 }
 
-// tracked is a stream that its layer closes at the end.
+// tracked is a stream that is closed with its layer.
 type tracked struct {
 	net.Conn
 	s    *streams
@@ -134,15 +134,14 @@ func (s *streams) Dial(at raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	return c, nil
 }
 
-// errPlain refuses the Raft requests of a node that is no candidate.
+// errPlain rejects the Raft requests of a node that is not a candidate.
 var errPlain = errors.New("the node is not a master candidate")
 
 func (e *Election) mayLead(id mesh.NodeID) bool { return e.d.MayLead == nil || e.d.MayLead(id) }
 
 var errLineage = errors.New("it belongs to another lineage")
 
-// accept takes the streams that peers open, for whichever instance there is, until
-// that cannot be done any more; its error is never nil.
+// accept passes peers' streams to the current instance until Network.Accept fails. It never returns nil.
 func (e *Election) accept(ctx context.Context, wg *sync.WaitGroup) error {
 	for {
 		c, from, err := e.d.Network.Accept(ctx)
@@ -152,7 +151,7 @@ func (e *Election) accept(ctx context.Context, wg *sync.WaitGroup) error {
 		wg.Go(func() {
 			stop := context.AfterFunc(ctx, func() { c.Close() })
 			defer stop()
-			if err := e.welcome(ctx, c, from); err != nil {
+			if err := e.acceptStream(ctx, c, from); err != nil {
 				e.log.Debug("election stream refused", "peer", from, "err", err)
 				c.Close()
 			}
@@ -160,7 +159,7 @@ func (e *Election) accept(ctx context.Context, wg *sync.WaitGroup) error {
 	}
 }
 
-func (e *Election) welcome(ctx context.Context, c net.Conn, from mesh.NodeID) error {
+func (e *Election) acceptStream(ctx context.Context, c net.Conn, from mesh.NodeID) error {
 	mine := e.chain()
 	theirs, err := exchange(c, mine, false)
 	if err != nil {
@@ -192,10 +191,9 @@ func (e *Election) welcome(ctx context.Context, c net.Conn, from mesh.NodeID) er
 	return net.ErrClosed
 }
 
-// guarded is Raft's transport with one guard: a node that lost what it had
-// voted and stored neither votes nor stands for election until it has again
-// all that the leader has, and those who know that it did neither ask for its
-// vote nor give it theirs. Else two halves of a majority could forget together.
+// guarded is Raft's transport with an added guard. A node that has lost its votes and log neither votes nor stands for
+// election until it has caught up with the leader, and peers that know of the loss neither request its vote nor grant
+// it theirs. Otherwise a majority could form from nodes that have all forgotten an entry.
 type guarded struct {
 	*raft.NetworkTransport
 	mute    atomic.Bool
@@ -236,7 +234,7 @@ func (g *guarded) Consumer() <-chan raft.RPC { return g.rpc }
 
 var errForgot = errors.New("the peer has lost its voting record")
 
-// mayAsk says whether a vote may be asked for, and of this node, or given to it.
+// mayAsk checks whether this node may exchange votes with a peer.
 func (g *guarded) mayAsk(of raft.ServerID) error {
 	if g.mute.Load() {
 		return errMute
@@ -247,8 +245,8 @@ func (g *guarded) mayAsk(of raft.ServerID) error {
 	return nil
 }
 
-// mayVote says whether what a peer asks for may be done: no vote for a node that
-// has forgotten its own, on streams from before that was known either.
+// mayVote checks an incoming request. A node that has forgotten its votes gets none, even on a stream that was opened
+// before that became known.
 func (g *guarded) mayVote(ask any) error {
 	switch ask := ask.(type) {
 	case *raft.TimeoutNowRequest:
@@ -278,8 +276,8 @@ func (g *guarded) RequestPreVote(id raft.ServerID, at raft.ServerAddress, a *raf
 	return g.NetworkTransport.RequestPreVote(id, at, a, r)
 }
 
-// A leader steps down when a follower answers with a later term. No later leader
-// is known to plain members alone: from one, such an answer is an error.
+// A leader steps down when a follower replies with a later term. A plain member cannot be the only node that knows of a
+// later leader, so such a reply from one is an error.
 var errTerm = errors.New("a branch-only node claims a later term")
 
 func (g *guarded) plain(id raft.ServerID) bool {
@@ -297,8 +295,8 @@ func (g *guarded) AppendEntries(id raft.ServerID, at raft.ServerAddress, a *raft
 	return err
 }
 
-// AppendEntriesPipeline implements raft.Transport; the answers of a plain member
-// are looked at one by one.
+// AppendEntriesPipeline implements raft.Transport. Plain members are not pipelined, so that each of their replies is
+// checked.
 func (g *guarded) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress) (raft.AppendPipeline, error) {
 	if g.plain(id) {
 		return nil, raft.ErrPipelineReplicationNotSupported

@@ -15,16 +15,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Damage is a place in the election's files that is not as it was written.
+// Damage is a corrupt location in the election's files.
 type Damage struct {
-	File   string // within the folder given to VerifyFiles
+	File   string // relative to the directory passed to VerifyFiles
 	Offset int64
 	What   string
 }
 
-// VerifyFiles reads all that a FileStorage keeps in dir, every byte that a
-// checksum covers, and returns what is damaged. It changes nothing. Run it while
-// the node is stopped. A missing folder is whole: nothing was ever kept.
+// VerifyFiles checks every checksummed byte that a FileStorage keeps in dir, and returns the damage. It changes
+// nothing. Run it while the node is stopped. A missing directory is not damage.
 func VerifyFiles(dir string) ([]Damage, error) {
 	var out []Damage
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -37,7 +36,7 @@ func VerifyFiles(dir string) ([]Damage, error) {
 		}
 		if e.IsDir() {
 			if strings.HasSuffix(name, ".aside") {
-				return fs.SkipDir // kept for a person, never read
+				return fs.SkipDir // kept for manual inspection, never read
 			}
 			return nil
 		}
@@ -92,17 +91,16 @@ func verifyFile(name, path string) (out []Damage, err error) {
 			}
 		}
 	case slices.Contains([]string{recordName, frozenName}, strings.TrimSuffix(base, copySuffix)):
-		if _, ok := opened(b); !ok {
+		if _, ok := checkedValue(b); !ok {
 			found(0, "the record is corrupt")
 		}
 	}
 	return out, nil
 }
 
-// Frames of raft-wal's segments, whose format its segment package documents: a
-// header of 32 bytes, then frames of type(1) reserved(3) length(4) payload,
-// padded to 8. A commit frame has, in place of the length, the CRC32C of all
-// since the one before it, the first of all since the file's start.
+// The frames of raft-wal's segments, as its segment package documents them: a 32-byte header, then frames of type(1)
+// reserved(3) length(4) payload, padded to 8 bytes. In place of the length, a commit frame has the CRC32C of everything
+// since the previous commit frame or the start of the file.
 const (
 	segmentHeader = 32
 	frameHeader   = 8
@@ -111,7 +109,7 @@ const (
 	frameCommit   = 3
 )
 
-// verifySegment checks each batch, and names the entry when it can.
+// verifySegment checks each batch, and locates the damaged entry if it can.
 func verifySegment(b []byte, found func(int64, string)) {
 	var zero [frameHeader]byte
 	start := 0 // of the batch
@@ -119,7 +117,7 @@ func verifySegment(b []byte, found func(int64, string)) {
 	for at := segmentHeader; ; {
 		rest := b[min(at, len(b)):]
 		if len(rest) < frameHeader || bytes.Equal(rest[:frameHeader], zero[:]) {
-			// The end of what was written; behind it is reserved space.
+			// The end of the written data; the rest is preallocated space.
 			tail := bytes.TrimLeft(b[min(max(start, segmentHeader), len(b)):], "\x00")
 			if len(tail) > 0 {
 				found(int64(len(b)-len(tail)), "the election log ends with an incomplete batch, caused by corruption or an interrupted write")
