@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// doors names the only packages that may import a third-party library.
+// doors lists, for each third-party library, the only packages that may import it.
 var doors = map[string][]string{
 	"github.com/hashicorp/serf":            {"mesh/gossip"},
 	"github.com/hashicorp/memberlist":      {"mesh/gossip"},
@@ -178,9 +178,9 @@ func forbidden(from, to string) string {
 		if slices.Contains(keepers, from) {
 			return "log and view know no mailboxes"
 		}
-	case from == "mailstore/davd" && to == "mailstore/calendars": // as imapd stands on mailstore
+	case from == "mailstore/davd" && to == "mailstore/calendars": // as imapd is built on mailstore
 	case from == "mailstore/davfetch" && (to == "mailstore/calendars" || to == "mailstore/davclient"): // it copies from one to the other
-	case (from == "mailstore/imapd" || from == "mailstore/pop3d") && to == "mailstore/access": // whatever shows mail does
+	case (from == "mailstore/imapd" || from == "mailstore/pop3d") && to == "mailstore/access": // every protocol that serves mail uses it
 	case to == "mailstore/listing" && (from == "mailstore/access" || from == "mailstore/imapd"): // they list and search folders
 	default:
 		return "an engine never imports a sibling engine"

@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestWatchersHearTheValuesBeforeAndAfter(t *testing.T) {
+func TestWatchersReceiveOldAndNewValues(t *testing.T) {
 	r := founded(t)
 	alice, bob := r.user(10, "alice@company.com"), r.user(11, "bob@company.com")
 	sales := Group{ID: id(50), Address: "sales@company.com", Members: []Target{{ID: alice}}}

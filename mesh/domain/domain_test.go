@@ -25,7 +25,7 @@ func box(n int) mesh.MailboxID { return mesh.MailboxID(id(1_000_000 + n)) }
 
 func key(n int) (k mesh.KeyHash) { binary.BigEndian.PutUint64(k[:], uint64(n)); k[31] = 1; return k }
 
-// rig applies commands at growing indexes.
+// rig applies commands at increasing indexes.
 type rig struct {
 	t     testing.TB
 	m     *Machine
@@ -114,7 +114,7 @@ func addr(s string) mesh.Address {
 
 func p[T any](v T) *T { return &v }
 
-func TestAnAddressLeadsWhereMailShouldGo(t *testing.T) {
+func TestResolve(t *testing.T) {
 	r := founded(t)
 	alice := r.user(10, "Alice@company.com", "a.liddell@company.com", "sales+eu@company.com")
 	bob := r.user(11, "bob@company.com")
@@ -126,13 +126,13 @@ func TestAnAddressLeadsWhereMailShouldGo(t *testing.T) {
 	r.ok(&PutAlias{Alias{ID: id(30), Address: "info@company.com", Targets: []Target{{Address: "bob+info@company.com"}}}})
 	r.ok(&PutAlias{Alias{ID: id(31), Address: "both@company.com", Targets: []Target{{ID: id(20)}, {Address: "open@company.com"}}}})
 	r.no(NotFound, &PutAlias{Alias{ID: id(33), Address: "typo@company.com", Targets: []Target{{Address: "nobody@company.com"}}}})
-	// itself; what follows finds it as it was
+	// An alias cannot target itself, and the rejected change leaves it intact.
 	r.no(NotFound, &PutAlias{Alias{ID: id(30), Address: "info@company.com", Targets: []Target{{Address: "info@company.com"}}}})
 	r.no(NotFound, &PutGroup{Group{ID: id(25), Address: "typos@company.com", Members: []Target{{ID: bob}, {Address: "nobody@company.com"}}}})
 	r.ok(&PutAlias{Alias{ID: id(32), Address: "gone@company.com",
 		Targets: []Target{{Address: r.m.s.users[r.user(13, "dave@company.com")].Address}}}})
 	r.ok(&DeleteUser{id(13)})
-	// Two that list each other, changed after both exist.
+	// Two groups that contain each other, which requires changing one after both exist.
 	r.ok(&PutGroup{Group{ID: id(23), Address: "loop1@company.com", Outside: true, Members: []Target{{ID: bob}}}})
 	r.ok(&PutGroup{Group{ID: id(24), Address: "loop2@company.com", Outside: true, Members: []Target{{ID: id(23)}, {ID: alice}}}})
 	r.ok(&PutGroup{Group{ID: id(23), Address: "loop1@company.com", Outside: true, Members: []Target{{ID: bob}, {ID: id(24)}}}})
@@ -227,7 +227,7 @@ func TestAnAddressLeadsWhereMailShouldGo(t *testing.T) {
 	})
 }
 
-func TestWhoMaySendFromAnAddress(t *testing.T) {
+func TestMaySend(t *testing.T) {
 	r := founded(t)
 	alice := r.user(10, "alice@company.com", "al@company.com")
 	bob := r.user(11, "bob@company.com")
@@ -276,7 +276,7 @@ func TestWhoMaySendFromAnAddress(t *testing.T) {
 	}
 }
 
-func TestJoinIsExact(t *testing.T) {
+func TestAdmission(t *testing.T) {
 	r := founded(t)
 	pub := bytes.Repeat([]byte{7}, 32)
 	token := func(n int, b CreateToken) mesh.ID {
@@ -291,7 +291,7 @@ func TestJoinIsExact(t *testing.T) {
 	r.no(NameTaken, admit(50, "Praha", once))
 	r.no(TokenUnknown, admit(50, "plzen", id(99)))
 	r.no(Invalid, admit(50, "pl zen", once))
-	r.ok(admit(50, "plzen", once)) // a refused try did not use the token up
+	r.ok(admit(50, "plzen", once)) // a rejected attempt does not use up the token
 	if n, ok := r.m.NodeByKey(key(50)); !ok || n.Name != "plzen" {
 		t.Fatal("plzen is not admitted")
 	}
@@ -318,13 +318,13 @@ func TestJoinIsExact(t *testing.T) {
 	r.ok(admit(55, "ostrava", token(43, CreateToken{}))) // the name is free again
 	jan := id(80)
 	r.ok(&CreateUser{User: User{ID: jan, Mailbox: mesh.MailboxID(id(81)), Address: "jan@company.com", Home: 55}})
-	r.no(InUse, &RevokeNode{Node: 55, Left: true}) // his mail would go with it
+	r.no(InUse, &RevokeNode{Node: 55, Left: true}) // the user's mail would be lost
 	r.ok(&SetHome{User: jan, Home: 52})
 	if u, _ := r.m.User(jan); !slices.Equal(u.Before, []mesh.NodeID{55}) {
 		t.Errorf("jan was at home at %v", u.Before)
 	}
 	r.ok(&RevokeNode{Node: 55, Left: true})
-	r.ok(admit(56, "ostrava", token(44, CreateToken{})).withKey(key(55))) // left in good order
+	r.ok(admit(56, "ostrava", token(44, CreateToken{})).withKey(key(55))) // it left cleanly, so its key is still valid
 
 	named := token(46, CreateToken{Name: "Opava"})
 	r.no(TokenName, admit(66, "olomouc", named))
@@ -359,7 +359,7 @@ func TestJoinIsExact(t *testing.T) {
 	r.no(NotPending, &AdmitNode{ID: 59, Name: "tabor", Key: key(59), Seal: mesh.SealKey{1}, Pending: id(63)})
 }
 
-func TestApplicationsFromOneAddressKeepNobodyOut(t *testing.T) {
+func TestJoinRequestFloodLocksNobodyOut(t *testing.T) {
 	r := founded(t)
 	ask := func(n int, from string) {
 		t.Helper()
@@ -373,7 +373,7 @@ func TestApplicationsFromOneAddressKeepNobodyOut(t *testing.T) {
 	if got := len(r.m.Applications()); got != 4 || !waits(1) || waits(296) || !waits(297) {
 		t.Errorf("%d applications wait", got)
 	}
-	for n := 300; n < 500; n++ { // from everywhere: the newest wait
+	for n := 300; n < 500; n++ { // from many addresses: the newest remain open
 		ask(n, fmt.Sprint("10.0.0.", n))
 	}
 	if got := len(r.m.Applications()); got != MaxPending || !waits(499) || waits(1) {
@@ -469,13 +469,13 @@ func TestRenamingADomainKeepsOldAddresses(t *testing.T) {
 		t.Errorf("a further domain took the log-in of the first one: %+v", u)
 	}
 	r.no(NameTaken, &PutDomain{Domain{ID: id(5), Name: "x.org", Aliases: []string{"company.com"}}})
-	r.ok(&PutDomain{Domain{ID: id(2), Name: "firma.cz"}}) // the old name goes: nobody ends in it by now
+	r.ok(&PutDomain{Domain{ID: id(2), Name: "firma.cz"}}) // the old name can be dropped, because no address uses it
 	if got := r.m.Resolve(addr("alice@company.com")); got.Kind != Outside {
 		t.Errorf("%+v", got)
 	}
 }
 
-func TestARepeatedCommandIsAnsweredNotApplied(t *testing.T) {
+func TestRepeatedCommandReturnsFirstResult(t *testing.T) {
 	r := founded(t)
 	c := Command{ID: id(77), At: r.now, Body: &CreateUser{User{ID: id(10), Mailbox: box(10), Address: "alice@company.com", Home: founder}}}
 	first, err := r.m.ApplyResult(2, 7, c.Encode())
@@ -514,7 +514,7 @@ func TestTheJournalKeepsTheLastTenThousand(t *testing.T) {
 	}
 }
 
-func TestWhatThisVersionDoesNotKnowStopsTheMachine(t *testing.T) {
+func TestUnknownCommandStopsMachine(t *testing.T) {
 	r := founded(t)
 	before := r.m.Hash()
 	for name, b := range map[string][]byte{
@@ -537,7 +537,7 @@ func TestWhatThisVersionDoesNotKnowStopsTheMachine(t *testing.T) {
 	}
 }
 
-func TestTheMasterPreparesACommand(t *testing.T) {
+func TestPrepare(t *testing.T) {
 	r := founded(t)
 	r.ok(&AdmitNode{ID: branch, Name: "plzen", Key: key(2), Seal: sealKey(branch)})
 	now := time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
@@ -559,7 +559,7 @@ func TestTheMasterPreparesACommand(t *testing.T) {
 	}
 }
 
-func TestWatchersHearWhatChanged(t *testing.T) {
+func TestWatchersReceiveChangedParts(t *testing.T) {
 	r := founded(t)
 	var got []Change
 	cancel := r.m.Watch(func(c Change) { got = append(got, Change{Index: c.Index, Parts: c.Parts}) })
@@ -607,7 +607,7 @@ func sample(t testing.TB) *rig {
 	return r
 }
 
-func TestTheFirstFormatOpensForEver(t *testing.T) {
+func TestVersion1FormatStillOpens(t *testing.T) {
 	r := sample(t)
 	path := filepath.Join("testdata", "v1", "domain.snapshot")
 	var b bytes.Buffer

@@ -2,7 +2,7 @@ package domain
 
 import "testing"
 
-func TestAnOfficeIsFoundByTheNameThatPeopleHaveForIt(t *testing.T) {
+func TestOfficeIsFoundByDisplayName(t *testing.T) {
 	r := founded(t)
 	r.ok(&SetSettings{Values: map[string]string{OfficeNameKey + "praha": "Žižkov střed"}})
 	if got := r.m.OfficeName(founder); got != "Žižkov střed" {

@@ -9,7 +9,7 @@ func (r *rig) leads(address string, want Resolved) {
 	}
 }
 
-func TestADeletedUserComesBackWithEverything(t *testing.T) {
+func TestDeletedUserIsFullyRestored(t *testing.T) {
 	r := founded(t)
 	petr := r.user(10, "petr@company.com", "p@company.com")
 	r.ok(&PutGroup{Group{ID: id(20), Address: "sales@company.com", Members: []Target{{ID: petr}}}})
@@ -38,7 +38,7 @@ func TestADeletedUserComesBackWithEverything(t *testing.T) {
 	}
 	r.no(NotFound, &RestoreUser{petr}) // nothing to undo
 
-	// Somebody new gets the address: not the groups, and the old user not the address.
+	// A new user gets the address but not the groups, and the deleted user cannot get the address back.
 	r.ok(&DeleteUser{petr})
 	r.user(11, "petr@company.com")
 	r.leads("sales@company.com", Unknown)
@@ -47,7 +47,7 @@ func TestADeletedUserComesBackWithEverything(t *testing.T) {
 	r.ok(&RestoreUser{petr})
 	r.leads("sales@company.com", Inside)
 
-	// A further address that somebody else has got stays there.
+	// An additional address that has been reassigned stays with its new owner.
 	r.ok(&DeleteUser{petr})
 	r.user(12, "p@company.com")
 	r.ok(&RestoreUser{petr})
@@ -63,7 +63,7 @@ func TestADeletedUserIsGoneAfterThirtyDays(t *testing.T) {
 	r.ok(&DeleteUser{petr})
 	r.now += DeletedLife
 	r.no(NotFound, &RestoreUser{petr})
-	r.user(11, "jana@company.com") // any change of people removes the record for good
+	r.user(11, "jana@company.com") // creating or deleting any user purges the record
 	if _, _, ok := r.m.Home(box(10)); ok {
 		t.Error("the record is kept for ever")
 	}
@@ -72,7 +72,7 @@ func TestADeletedUserIsGoneAfterThirtyDays(t *testing.T) {
 	}
 }
 
-func TestMembersComeAndGoOneByOne(t *testing.T) {
+func TestChangeMembers(t *testing.T) {
 	r := founded(t)
 	anna, petr := r.user(10, "anna@company.com"), r.user(11, "petr@company.com")
 	r.ok(&PutGroup{Group{ID: id(20), Address: "sales@company.com", Outside: true, Members: []Target{{ID: anna}}}})
@@ -100,7 +100,7 @@ func TestADisabledUserGetsMailAndSendsNone(t *testing.T) {
 	}
 }
 
-func TestOneAdministratorAlwaysStays(t *testing.T) {
+func TestLastAdministratorCannotBeDeleted(t *testing.T) {
 	r := founded(t)
 	r.no(InUse, &DeleteAdmin{theAdmin.ID})
 	anna := theAdmin

@@ -6,16 +6,15 @@ import (
 	"posthouse/mesh"
 )
 
-// TestWhatEachKindOfNodeMayChange has every kind of command tried by every kind
-// of node. A new kind without a line here fails it.
-func TestWhatEachKindOfNodeMayChange(t *testing.T) {
+// Every kind of node proposes every kind of command. The test fails for a kind that has no case here.
+func TestCommandPermissionsByNodeKind(t *testing.T) {
 	const stranger = mesh.NodeID(0x99)
 	m := theOffices(t) // candidates founder and second; plain, a plain member, home of user 12
 	key := m.machines[founder].s.candidateKey().Number
 	us, them := id(12), id(13)
 	type try struct {
 		body  Body
-		plain bool // a plain member may have it done
+		plain bool // a plain member may propose it
 	}
 	tries := map[Kind][]try{
 		KindFound:       {{&Found{}, false}},
@@ -90,8 +89,8 @@ func TestWhatEachKindOfNodeMayChange(t *testing.T) {
 			}
 		}
 	}
-	// What the master refuses never reaches the log, and the journal does not
-	// believe what a plain member says about who asked.
+	// A command that the master rejects never reaches the log, and the journal ignores the actor that a plain member
+	// claims.
 	before := len(m.log)
 	if r := m.from(plain, &UpdateNode{Node: plain, Voter: p(true)}); r.Code != Forbidden || len(m.log) != before {
 		t.Errorf("a plain member gave itself a vote: %s %s", r.Code, r.Text)
@@ -105,7 +104,7 @@ func TestWhatEachKindOfNodeMayChange(t *testing.T) {
 	}
 }
 
-func TestARevokedNodeComesBackWithANewKeyAndItsPeople(t *testing.T) {
+func TestRevokedNodeRejoinsWithNewKeyAndKeepsUsers(t *testing.T) {
 	m := theOffices(t)
 	m.ok(&RevokeNode{Node: plain})
 	old := m.machines[founder].s.nodes[plain]

@@ -10,7 +10,7 @@ import (
 	"posthouse/mesh"
 )
 
-// anyBody draws a command over few identities and names, so that they meet.
+// anyBody draws a command from a small set of IDs and names, so that commands collide.
 func anyBody(t *rapid.T) Body {
 	n := func(what string, max int) int { return rapid.IntRange(0, max).Draw(t, what) }
 	node := func() mesh.NodeID { return []mesh.NodeID{founder, 0x22, 0x33, 0x44, 0}[n("node", 4)] }
@@ -129,8 +129,7 @@ func TestStateIsAFunctionOfTheLog(t *testing.T) {
 	})
 }
 
-// consistent compares the running look-ups with ones made from nothing, and
-// checks that nothing points into the void.
+// consistent compares the incrementally maintained indexes with rebuilt ones, and checks for dangling references.
 func consistent(t *rapid.T, s *state) {
 	fresh := *s
 	fresh.rebuild()

@@ -12,14 +12,14 @@ import (
 	"posthouse/mesh"
 )
 
-// What released versions have written opens in every later one. testdata/released
-// has a folder for each of them, made by that version itself:
+// Data written by a released version must open in every later one. testdata/released has a folder for each release,
+// written by that release:
 //
 //	fields    one command of each kind and one record of each kind, with every field set
 //	log       the commands of a small company
 //	snapshot  the state that these commands made
 //
-// All but the snapshot are lists of length(4, big endian) and bytes; a record begins with its kind.
+// All files but the snapshot are sequences of a 4-byte big-endian length and bytes. A record begins with its kind.
 //
 // A new release gets its folder with: go test ./mesh/domain -run TestReleased -write-release COMMIT
 var writeRelease = flag.String("write-release", "", "write the fixtures of this version under the name of its commit")
@@ -60,7 +60,7 @@ func TestReleasedLogsMakeTheSameState(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, m := range []*Machine{replayed, restored} {
-				for i := range m.s.journal { // sentences for people may change
+				for i := range m.s.journal { // the wording may change between versions
 					m.s.journal[i].Text, m.s.journal[i].Res.Text = "", ""
 				}
 			}
@@ -139,7 +139,7 @@ func writeFixtures(t *testing.T, dir string) {
 	}
 }
 
-// fill sets every field to something that is not left out when it is encoded.
+// fill sets every field to a value that is not omitted when it is encoded.
 func fill(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -175,7 +175,7 @@ func fill(v reflect.Value) {
 	}
 }
 
-// smallCompany returns what founds a company and changes most of it once.
+// smallCompany returns the commands that found a company and change most of it once.
 func smallCompany() []Body {
 	anna, petr, eva := id(3), id(10), id(11)
 	user := func(i int, address string, home mesh.NodeID) *CreateUser {
@@ -222,7 +222,7 @@ func smallCompany() []Body {
 	}
 }
 
-func TestThisVersionWritesNothingThatItOnlyReads(t *testing.T) {
+func TestReadOnlyFieldsAreNeverWritten(t *testing.T) {
 	r := founded(t)
 	prepare := func(b Body) ([]byte, error) {
 		return r.m.Prepare((&Command{ID: id(9), Body: b}).Encode(), founder, r.now.Std())

@@ -14,7 +14,7 @@ import (
 	"posthouse/mesh/identity"
 )
 
-// ring is the same key for a node in every run.
+// ring returns a node's keyring, which is the same in every run.
 func ring(n mesh.NodeID) identity.Keyring {
 	seed := sha256.Sum256([]byte(n.String()))
 	k, err := identity.Generate(bytes.NewReader(seed[:]))
@@ -26,12 +26,12 @@ func ring(n mesh.NodeID) identity.Keyring {
 
 func sealKey(n mesh.NodeID) mesh.SealKey { return ring(n).Key.SealKey() }
 
-// boxed looks sealed: to a home and to the candidates' first key.
+// boxed returns a fake secret that appears to be sealed to a home and to the candidates' first key.
 func boxed(home mesh.NodeID, text string) *Sealed {
 	return &Sealed{Home: []byte("home " + text), To: home, Candidates: []byte("candidates " + text), Key: 1}
 }
 
-// firstKey looks like the founder's.
+// firstKey is a fake first key, wrapped for the founder.
 var firstKey = CandidateKey{Number: 1, Public: mesh.SealKey{1}, Wraps: []Wrap{{founder, []byte("wrap")}}}
 
 // sealedMesh is a domain state on several nodes, each with its own machine, fed
@@ -45,7 +45,7 @@ type sealedMesh struct {
 	bulk     bool // the states are not compared after each command
 }
 
-// theVerifier is as long as a real one.
+// theVerifier returns a verifier as long as a real one.
 func theVerifier(n int) string { return fmt.Sprintf("$argon2id$verifier-%078d", n) }
 
 const theAuthority = "PRIVATE KEY of the authority"
@@ -77,7 +77,7 @@ func newSealedMesh(t *testing.T) *sealedMesh {
 	return m
 }
 
-// join starts a node's machine; it gets all that was before.
+// join starts a node's machine and replays the log into it.
 func (m *sealedMesh) join(n mesh.NodeID) {
 	x := NewMachine()
 	x.SetKeyring(ring(n))
@@ -140,7 +140,7 @@ func (m *sealedMesh) admit(n mesh.NodeID, candidate bool) {
 
 func (m *sealedMesh) user(n int, home mesh.NodeID) {
 	m.t.Helper()
-	// Made at any node: a plain one can seal what it cannot open.
+	// Any node can create one: a plain member can seal what it cannot open.
 	x := m.machines[home]
 	v, err := x.SealVerifier(id(n), []byte(theVerifier(n)), home)
 	if err != nil {
@@ -179,7 +179,7 @@ func (m *sealedMesh) signs(n mesh.NodeID, want bool) {
 	}
 }
 
-// mended checks that nobody has anything left to put right.
+// mended checks that no node has anything left to reseal.
 func (m *sealedMesh) mended() {
 	m.t.Helper()
 	for n, x := range m.machines {
@@ -189,7 +189,7 @@ func (m *sealedMesh) mended() {
 	}
 }
 
-// mend lets every node put right what it can, until nothing is left.
+// mend has every node reseal what it can, until nothing is left.
 func (m *sealedMesh) mend() {
 	m.t.Helper()
 	for range 20 {
@@ -232,7 +232,7 @@ func theOffices(t *testing.T) *sealedMesh {
 	return m
 }
 
-func TestSecretsOpenAtTheHomeAndAtTheCandidatesAlone(t *testing.T) {
+func TestSecretsOpenOnlyAtHomeAndCandidates(t *testing.T) {
 	m := theOffices(t)
 	m.opens(founder, 3, 10, 11, 12, 13)
 	m.opens(second, 3, 10, 11, 12, 13)
@@ -247,7 +247,7 @@ func TestSecretsOpenAtTheHomeAndAtTheCandidatesAlone(t *testing.T) {
 	m.mended()
 }
 
-func TestNothingThatAPlainMemberKeepsShowsASecret(t *testing.T) {
+func TestPlainMembersDataRevealsNoSecret(t *testing.T) {
 	m := theOffices(t)
 	m.ok(&UpdateNode{Node: second, Voter: p(false)})
 	m.ok(&SetHome{User: id(11), Home: plain2})
@@ -264,7 +264,7 @@ func TestNothingThatAPlainMemberKeepsShowsASecret(t *testing.T) {
 	if bytes.Contains(kept.Bytes(), []byte(theAuthority)) {
 		t.Error("the authority's key stands in the clear")
 	}
-	// Nor does its key open any box of another's, under any name.
+	// Nor does its key open another node's box, whatever purpose is given.
 	k := ring(plain)
 	for _, u := range m.machines[plain].Users() {
 		if u.Home == plain {
@@ -285,14 +285,13 @@ func TestNothingThatAPlainMemberKeepsShowsASecret(t *testing.T) {
 	}
 }
 
-func TestAChangeOfHomeSealsAnewInTheSameCommand(t *testing.T) {
+func TestHomeChangeResealsInSameCommand(t *testing.T) {
 	m := theOffices(t)
 	m.ok(&SetHome{User: id(12), Home: plain2})
 	m.opens(plain2, 12, 13)
 	m.opens(founder, 3, 10, 11, 12, 13)
 	m.mended()
-	// The old home still has the old box in its log: what it has seen it knows.
-	// A new password it does not see.
+	// The former home still has the old box in its log, but it cannot open a new password.
 	v, err := m.machines[plain].SealVerifier(id(12), []byte(theVerifier(12)), plain2)
 	if err != nil {
 		t.Fatal(err)
@@ -302,7 +301,7 @@ func TestAChangeOfHomeSealsAnewInTheSameCommand(t *testing.T) {
 	m.opens(plain2, 12, 13)
 }
 
-func TestAReplacedNodesPeopleLogInAtTheNewOneAtOnce(t *testing.T) {
+func TestReplacedNodesUsersCanLogInImmediately(t *testing.T) {
 	m := theOffices(t)
 	m.ok(&ReplaceNode{Old: plain, New: plain2})
 	m.opens(plain2, 12, 13)
@@ -312,7 +311,7 @@ func TestAReplacedNodesPeopleLogInAtTheNewOneAtOnce(t *testing.T) {
 	m.mended()
 }
 
-func TestACandidateMoreOpensEverythingAtOnceAndOneLessNothingNew(t *testing.T) {
+func TestNewCandidateOpensEverythingAndFormerCandidateNothingNew(t *testing.T) {
 	m := theOffices(t)
 	m.ok(&UpdateNode{Node: plain, Voter: p(true)})
 	m.opens(plain, 3, 10, 11, 12, 13)
@@ -330,12 +329,12 @@ func TestACandidateMoreOpensEverythingAtOnceAndOneLessNothingNew(t *testing.T) {
 	m.signs(second, true)
 	m.ok(&RevokeNode{Node: second})
 	m.opens(founder, 3, 10, 11, 12, 13)
-	if m.machines[second].CanOpenAll() { // if it heard of the new key at all
+	if m.machines[second].CanOpenAll() { // even if it has received the new key's record
 		t.Error("a revoked candidate holds the new key")
 	}
 }
 
-func TestSomebodyMayAlwaysLead(t *testing.T) {
+func TestLastCandidateCannotBeRemoved(t *testing.T) {
 	m := theOffices(t)
 	m.ok(&UpdateNode{Node: second, Voter: p(false)})
 	for _, b := range []Body{&UpdateNode{Node: founder, Voter: p(false)}, &RevokeNode{Node: founder}, &ReplaceNode{founder, plain}} {
@@ -345,9 +344,9 @@ func TestSomebodyMayAlwaysLead(t *testing.T) {
 	}
 }
 
-func TestCommandsUnderWayTogetherAreMendedAfterwards(t *testing.T) {
+func TestConcurrentCommandsAreResealedAfterward(t *testing.T) {
 	m := theOffices(t)
-	// Both are made ready before either is applied, as a busy master does.
+	// Both are prepared before either is applied, as on a busy master.
 	var raw [][]byte
 	for i, b := range []Body{&UpdateNode{Node: second, Voter: p(false)},
 		&AdmitNode{ID: 0x66, Name: "brno", Key: key(0x66), Seal: sealKey(0x66), Voter: true}, &SetHome{User: id(12), Home: plain2}} {
@@ -374,7 +373,7 @@ func TestCommandsUnderWayTogetherAreMendedAfterwards(t *testing.T) {
 	m.mended()
 }
 
-func TestAPlainMemberThatIsPromotedHoldsItsOwnPeoplesSecretsUntilOthersReturn(t *testing.T) {
+func TestPromotedPlainMemberHoldsOnlyOwnSecretsUntilOthersReturn(t *testing.T) {
 	m := theOffices(t)
 	box, err := m.machines[founder].SealSecret("dkim.2027", []byte("PRIVATE"))
 	if err != nil {
@@ -389,8 +388,8 @@ func TestAPlainMemberThatIsPromotedHoldsItsOwnPeoplesSecretsUntilOthersReturn(t 
 	m.ok(&Promote{Lineage: id(99), Generation: 2})
 	m.opens(plain, 12)
 	m.signs(plain, false)
-	m.mend() // its own people's, for the new key
-	// A new candidate of the new side can open those as well.
+	m.mend() // reseals its own users' passwords to the new key
+	// A new candidate of the new lineage can open those too.
 	m.admit(0x66, true)
 	m.opens(0x66, 12)
 	// Another home comes back, then a candidate.
@@ -412,7 +411,7 @@ func TestAPlainMemberThatIsPromotedHoldsItsOwnPeoplesSecretsUntilOthersReturn(t 
 	}
 }
 
-func TestIntegrationThousandsOfSecretsAreSealedAnewInBoundedCommands(t *testing.T) {
+func TestIntegrationThousandsOfSecretsAreResealedInBoundedCommands(t *testing.T) {
 	m := newSealedMesh(t)
 	m.admit(second, true)
 	const users = resealAtOnce + 100
@@ -436,7 +435,7 @@ func TestIntegrationThousandsOfSecretsAreSealedAnewInBoundedCommands(t *testing.
 	}
 }
 
-func TestWhoMayAskForWhatToBeSealedAnew(t *testing.T) {
+func TestResealPermissions(t *testing.T) {
 	m := theOffices(t)
 	key := m.machines[founder].s.candidateKey().Number
 	for _, c := range []struct {
@@ -458,7 +457,7 @@ func TestWhoMayAskForWhatToBeSealedAnew(t *testing.T) {
 			t.Errorf("%s: %s %s", c.name, r.Code, r.Text)
 		}
 	}
-	// Nobody but the master attaches anything: what a node sends along is cut.
+	// Only the master attaches a Reseal. One that a node sends along is dropped.
 	c := Command{ID: id(77), Body: &ReportVersion{Node: plain}, Seal: &Reseal{Key: key, Authority: []byte("mine")}}
 	raw, err := m.machines[founder].Prepare(c.Encode(), plain, time.Now())
 	if err != nil || strings.Contains(string(raw), "mine") {

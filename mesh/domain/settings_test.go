@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestASmarthostIsAHostWithOrWithoutAPort(t *testing.T) {
+func TestParseSmarthost(t *testing.T) {
 	for s, want := range map[string]struct {
 		host string
 		port uint16
@@ -32,7 +32,7 @@ func TestASmarthostIsAHostWithOrWithoutAPort(t *testing.T) {
 	r.no(Invalid, &SetSettings{Smarthost: p("relay.provider.net:submission")})
 }
 
-func TestACapabilityRemembersTextByKey(t *testing.T) {
+func TestValuesAndAttributesAreStoredByKey(t *testing.T) {
 	r := founded(t)
 	r.ok(&SetSettings{Values: map[string]string{"filter.junk": "6", "filter.refuse": "15"}})
 	r.ok(&SetSettings{Values: map[string]string{"filter.junk": "", "room.hours": "8-18"}})
@@ -77,9 +77,9 @@ func TestTheJournalNamesWhatChangedAndNoSecret(t *testing.T) {
 	}
 }
 
-func TestSecretsOfTheCompanyOpenAtTheCandidatesOfTheDay(t *testing.T) {
+func TestSettingsSecretsOpenAtCurrentCandidates(t *testing.T) {
 	m := theOffices(t)
-	box, err := m.machines[plain].SealSecret("dkim.2027", []byte("PRIVATE")) // any node can make one
+	box, err := m.machines[plain].SealSecret("dkim.2027", []byte("PRIVATE")) // any node can seal one
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestSecretsOfTheCompanyOpenAtTheCandidatesOfTheDay(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.ok(&SetSettings{Secrets: map[string]*Sealed{"dkim.2027": box}})
-	// What was sealed anew for the one before does not bring it back.
+	// A reseal of the previous version does not bring that version back.
 	m.ok(&Reseal{Key: box.Key, Secrets: []ResealSecret{{"dkim.2027", old.Version, []byte("old")}}})
 	m.opensSecret(founder, true)
 	m.ok(&SetSettings{Secrets: map[string]*Sealed{"dkim.2027": nil}})

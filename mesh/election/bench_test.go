@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// BenchmarkPropose is one command at a time at the only node of a mesh, on the
-// real disk: the time that an administrator waits.
+// BenchmarkPropose measures the latency of one command at a time in a single-node mesh, on the real disk.
 func BenchmarkPropose(b *testing.B) {
 	s, err := NewFileStorage(b.TempDir())
 	if err != nil {
@@ -38,7 +37,7 @@ func BenchmarkPropose(b *testing.B) {
 		if _, err := e.Propose(ctx, fmt.Appendf(nil, "c%d x", i)); err != nil {
 			b.Fatal(err)
 		}
-		if i%100 == 0 { // the ledger looks through all its lines
+		if i%100 == 0 { // the ledger scans all its lines for each command
 			m.mu.Lock()
 			m.v.Lines = nil
 			m.mu.Unlock()

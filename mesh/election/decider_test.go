@@ -13,9 +13,8 @@ import (
 	"posthouse/mesh"
 )
 
-// sketch reads "1*vP5 2v 3 4w 5-v" as facts: a star leads, v votes, w is a plain
-// member, P5 has priority 5, - is silent, x is no member, n is no server,
-// L is late.
+// sketch parses "1*vP5 2v 3 4w 5-v" into facts: * is the master, v votes, w is a plain member, P5 has priority 5, - is
+// silent, x is not a member, n is not a Raft server, and L lags.
 func sketch(s string, now time.Time, silence time.Duration, steady time.Duration) Facts {
 	f := Facts{Commit: 1000}
 	for _, part := range strings.Fields(s) {
@@ -46,7 +45,7 @@ func sketch(s string, now time.Time, silence time.Duration, steady time.Duration
 	return f
 }
 
-func TestTheRuleOnVotesAndTheLead(t *testing.T) {
+func TestPolicyStep(t *testing.T) {
 	for _, c := range []struct{ name, facts, want string }{
 		{"one node is content", "1*v", ""},
 		{"two have one vote", "1*v 2", ""},
@@ -103,7 +102,7 @@ func show(es []Effect) string {
 	return strings.Join(out, ", ")
 }
 
-func TestTakingTheLeadBackSlowsDownWhileItFlaps(t *testing.T) {
+func TestTakeBackSlowsDownWhileLeadershipFlaps(t *testing.T) {
 	r := Policy{TakeBack: time.Minute}
 	now := time.Unix(1_000_000, 0)
 	var holds []time.Duration
@@ -126,14 +125,14 @@ func TestTakingTheLeadBackSlowsDownWhileItFlaps(t *testing.T) {
 	if d := cmp.Diff(want, holds); d != "" {
 		t.Error(d)
 	}
-	now = now.Add(2 * time.Hour) // it kept the lead
+	now = now.Add(2 * time.Hour) // it remained the master
 	r.Step(now, sketch("1*v 2vP5 3v", now, 0, 0))
 	if h := r.hold(2); h != time.Minute {
 		t.Errorf("after a long time it is still %v", h)
 	}
 }
 
-func TestTwoVotesAreBorneForSecondsOnly(t *testing.T) {
+func TestEvenVoterCountIsToleratedOnlyBriefly(t *testing.T) {
 	r := Policy{}
 	now := time.Unix(1_000_000, 0)
 	for s := range 40 {
@@ -148,9 +147,9 @@ func TestTwoVotesAreBorneForSecondsOnly(t *testing.T) {
 	}
 }
 
-// TestTheRuleComesToRest applies the rule's effects to random meshes: it always
-// ends, with the right number of votes, and never takes a live majority away.
-func TestTheRuleComesToRest(t *testing.T) {
+// The policy's effects are applied to random meshes. It must always converge on the right number of voters, and never
+// remove a live majority.
+func TestPolicyConverges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		now := time.Unix(1_000_000, 0)
 		var parts []string
@@ -209,7 +208,7 @@ func TestTheRuleComesToRest(t *testing.T) {
 	})
 }
 
-func TestWhatIsDoneBeforeAVoteIsTaken(t *testing.T) {
+func TestBeforeRemoving(t *testing.T) {
 	for _, c := range []struct{ name, facts, want string }{
 		{"the rest is a majority", "1*v 2v 3v", ""},
 		{"so it is without the one that is to go", "1*v 2v- 3v", ""},

@@ -57,7 +57,7 @@ func TestACutOffMasterIsReplaced(t *testing.T) {
 	}
 }
 
-func TestWhatIsDoneHereIsSeenHere(t *testing.T) {
+func TestProposerSeesItsOwnWrites(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.found(4, inMemory) // the fourth has no vote
 		for i := range 10 {
@@ -91,7 +91,7 @@ func TestWhatIsDoneHereIsSeenHere(t *testing.T) {
 	})
 }
 
-func TestACopyIsCurrentOrSaysThatItMayBeBehind(t *testing.T) {
+func TestCurrentSucceedsOnlyWithMaster(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a, c := w.found(4, inMemory), w.nodes[4] // which has no vote
 		current := func(n *node) error {
@@ -116,7 +116,7 @@ func TestACopyIsCurrentOrSaysThatItMayBeBehind(t *testing.T) {
 		if err := current(c); err != nil || !w.equal(a.id, c.id) {
 			t.Errorf("at once: %v", err)
 		}
-		w.isolate(a.id, true) // the old master is sure of nothing, once others may lead
+		w.isolate(a.id, true) // the old master can confirm nothing once others may lead
 		w.until(15*time.Second, "a new master", func() bool { return w.master(2, 3) != nil })
 		behind(a)
 		w.isolate(a.id, false)
@@ -157,7 +157,7 @@ func TestAnyNodeMayRestart(t *testing.T) {
 	}
 }
 
-func TestANodeThatRestartsAloneKnowsWhatItKnew(t *testing.T) {
+func TestNodeRestartedAloneKeepsItsState(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.found(3, inMemory)
 		b := w.nodes[2]
@@ -191,7 +191,7 @@ func TestAWipedFollowerGetsASnapshot(t *testing.T) {
 	})
 }
 
-func TestTheHigherPriorityGetsTheLeadBack(t *testing.T) {
+func TestHigherPriorityRegainsLeadership(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.found(3, inMemory)
 		a.say("admit %s 10", mesh.NodeID(2))
@@ -209,14 +209,12 @@ func TestTheHigherPriorityGetsTheLeadBack(t *testing.T) {
 	})
 }
 
-// TestANewMasterHasAppliedWhatWasAnsweredBeforeItsTerm cuts the master off
-// while its followers' word is under way to it: it answers the command, and
-// they hold it without knowing that it is committed. Whoever leads next must
-// not act before its machine has it.
-func TestANewMasterHasAppliedWhatWasAnsweredBeforeItsTerm(t *testing.T) {
+// The master is cut off while its followers' acknowledgments are in flight. It acknowledges the command, and they store
+// it without knowing that it is committed. The next master must not act before its machine has applied it.
+func TestNewMasterAppliesEarlierTermsFirst(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.found(3, inMemory)
-		time.Sleep(20 * time.Second) // the lines are warm, nothing is under way
+		time.Sleep(20 * time.Second) // the connections are established and idle
 		answered := make(chan error, 1)
 		go func() {
 			_, err := a.attempt("the last word")
@@ -259,7 +257,7 @@ func TestPlainMembersNeitherVoteNorLead(t *testing.T) {
 	})
 }
 
-func TestTheLeadIsHandedOverAtAStop(t *testing.T) {
+func TestLeadershipIsTransferredOnStop(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.found(3, inMemory)
 		a.shut()
@@ -329,7 +327,7 @@ func TestPromoteAndHealGiveOneLineage(t *testing.T) {
 	})
 }
 
-func TestTwoHalvesGoOnApartUntilOneIsPromotedAgain(t *testing.T) {
+func TestSeparatelyPromotedHalvesStayApartUntilOneIsPromotedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.found(3, inMemory)
 		b, c := w.nodes[2], w.nodes[3]
@@ -406,7 +404,7 @@ func TestARevokedVoterIsWithdrawnFirst(t *testing.T) {
 	})
 }
 
-func TestANodeThatIsNotRevokedAfterAllTakesPartAgain(t *testing.T) {
+func TestWithdrawnNodeReturnsIfNotRevoked(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.found(3, inMemory)
 		if err := a.Withdraw(context.Background(), 2); err != nil {
@@ -457,7 +455,7 @@ func TestTheOnlyVoteOfTwoNodesMoves(t *testing.T) {
 		a := w.found(2, inMemory)
 		time.Sleep(10 * time.Second)
 		w.isolate(2, true)
-		for range 2 { // also while it was heard a moment ago
+		for range 2 { // even though it responded a moment ago
 			if err := a.TransferTo(context.Background(), 2); err == nil {
 				t.Fatal("the vote went to a node that cannot be reached")
 			}

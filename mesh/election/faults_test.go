@@ -20,10 +20,9 @@ import (
 	"posthouse/mesh"
 )
 
-// TestACommandThatWasAnsweredIsThere cuts random nodes off and restarts them
-// while commands are made everywhere: at the end all logs are equal, every
-// answered command stands in them once, and each term had one master.
-func TestACommandThatWasAnsweredIsThere(t *testing.T) {
+// Random nodes are cut off and restarted while all of them propose commands. In the end all logs must be equal, with
+// every acknowledged command exactly once, and each term must have had one master.
+func TestAcknowledgedCommandsSurviveFaults(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) {
@@ -89,7 +88,7 @@ func TestACommandThatWasAnsweredIsThere(t *testing.T) {
 	}
 }
 
-func TestTheLeadMovesUnderLoad(t *testing.T) {
+func TestLeadershipTransferUnderLoad(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.found(3, inMemory)
 		var clients sync.WaitGroup
@@ -117,7 +116,7 @@ func TestTheLeadMovesUnderLoad(t *testing.T) {
 	})
 }
 
-// breaking fails from its k-th change on: the node dies there.
+// breaking is a Storage that fails from its kth change on, as if the node had died there.
 type breaking struct {
 	Storage
 	left *atomic.Int64
@@ -153,7 +152,7 @@ func (b breaking) open(l *slog.Logger, d func(error)) (*stores, error) {
 	return b.Storage.open(l, d)
 }
 
-func TestAPromotionCutOffAnywhereIsDoneOrNot(t *testing.T) {
+func TestInterruptedPromotionIsAtomic(t *testing.T) {
 	for k := range 12 {
 		bubble(t, func(t *testing.T, w *world) {
 			w.found(3, inMemory)
@@ -188,7 +187,7 @@ func TestAPromotionCutOffAnywhereIsDoneOrNot(t *testing.T) {
 	}
 }
 
-func TestFollowingALineageCutOffAnywhereGoesOn(t *testing.T) {
+func TestInterruptedLineageAdoptionResumes(t *testing.T) {
 	for k := range 8 {
 		bubble(t, func(t *testing.T, w *world) {
 			w.found(3, inMemory)
@@ -221,8 +220,8 @@ func TestFollowingALineageCutOffAnywhereGoesOn(t *testing.T) {
 	}
 }
 
-// TestTheMetaFileSurvivesAPowerCut tears the write of either slot at every
-// sector: what opens is the state before or after, once acknowledged after.
+// The write of either slot is torn at every sector. The file must open in the old or the new state, and in the new one
+// once that was acknowledged.
 func TestTheMetaFileSurvivesAPowerCut(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "meta")
@@ -246,7 +245,7 @@ func TestTheMetaFileSurvivesAPowerCut(t *testing.T) {
 	now, _ := os.ReadFile(path)
 	const sector = 512
 	for slot := range 2 {
-		for torn := range 1 << 5 { // which of the first five sectors made it
+		for torn := range 1 << 5 { // which of the first five sectors were written
 			img := bytes.Clone(old)
 			if slot == 1 { // the first slot was synced before
 				copy(img[:slotSize], now)
@@ -270,8 +269,8 @@ func TestTheMetaFileSurvivesAPowerCut(t *testing.T) {
 	}
 }
 
-// Raft forgets who waits for what is committed and not applied when it stops.
-func TestAStopWhileCommandsAreBeingAppliedEnds(t *testing.T) {
+// When Raft stops, it never completes the futures of committed but unapplied entries.
+func TestStopDuringApplyDoesNotHang(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		n := w.found(1, inMemory)
 		for range 16 {
@@ -292,7 +291,7 @@ func TestAStopWhileCommandsAreBeingAppliedEnds(t *testing.T) {
 	})
 }
 
-func TestARolledBackNodeFetchesAnew(t *testing.T) {
+func TestRolledBackNodeRefetches(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.found(3, inMemory)
 		a.say("x")
@@ -305,9 +304,9 @@ func TestARolledBackNodeFetchesAnew(t *testing.T) {
 	})
 }
 
-// The vote has moved since the image was made. Nobody's log may be mixed with the one
-// that the image's node writes by its old vote: a person decides.
-func TestAnOldImageWithTheOnlyVoteWaitsForAPerson(t *testing.T) {
+// The vote has moved since the image was taken. What the restored node writes with its old vote must not mix with any
+// other node's log, so an administrator decides.
+func TestOldImageWithOnlyVoteWaitsForAdmin(t *testing.T) {
 	for _, own := range []int{0, 3, 40} {
 		bubble(t, func(t *testing.T, w *world) {
 			a := w.found(2, inMemory)
@@ -353,7 +352,7 @@ func TestAnOldImageWithTheOnlyVoteWaitsForAPerson(t *testing.T) {
 			}
 			w.until(time.Minute, "a holds what b holds", func() bool { return a.State().Stopped == "" && w.equal(1, 2) })
 			a.say("after all")
-			a.shut() // nothing of it comes back with a restart
+			a.shut() // a restart does not change that
 			a = w.start(1, image)
 			b.say("and on")
 			w.until(time.Minute, "both are equal", func() bool { return w.equal(1, 2) })

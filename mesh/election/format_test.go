@@ -19,8 +19,7 @@ import (
 
 var update = flag.Bool("update", false, "write the fixtures anew")
 
-// fixture compares with, or writes, testdata/v1/name, and returns what stands
-// there.
+// fixture compares now with testdata/v1/name, or writes that file, and returns its contents.
 func fixture(t *testing.T, name string, now []byte) []byte {
 	t.Helper()
 	path := filepath.Join("testdata", "v1", name)
@@ -42,7 +41,7 @@ func fixture(t *testing.T, name string, now []byte) []byte {
 	return old
 }
 
-func TestTheFirstFormatsOpenForEver(t *testing.T) {
+func TestVersion1FormatsStillOpen(t *testing.T) {
 	t.Run("log entry", func(t *testing.T) {
 		var b bytes.Buffer
 		codec{}.Encode(entry(3), &b)

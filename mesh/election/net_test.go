@@ -12,8 +12,8 @@ import (
 	"posthouse/mesh"
 )
 
-// simNet is a network of nodes whose lines have a latency and can be cut. A cut
-// swallows what is under way; what ran over it dies of silence after idle.
+// simNet is a network whose lines have a latency and can be cut. A cut drops the data in flight, and its connections
+// time out after idle.
 type simNet struct {
 	mu    sync.Mutex
 	hosts map[mesh.NodeID]*simHost
@@ -87,7 +87,7 @@ func (n *simNet) openLocked(a, b mesh.NodeID) bool {
 	return !n.cuts[pair(a, b)] && n.hosts[a] != nil && n.hosts[a].up && n.hosts[b] != nil && n.hosts[b].up
 }
 
-// down stops a host: its lines break at once.
+// down stops a host and immediately breaks its connections.
 func (h *simHost) down() {
 	h.net.mu.Lock()
 	h.up = false
@@ -148,7 +148,7 @@ func (h *simHost) Forward(ctx context.Context, to mesh.NodeID, req []byte) ([]by
 	return rep, h.cross(ctx, to)
 }
 
-// cross takes a message over the line, or fails when it goes nowhere.
+// cross waits for a message to cross the line, and fails if it cannot arrive.
 func (h *simHost) cross(ctx context.Context, to mesh.NodeID) error {
 	if h.net.open(h.id, to) {
 		time.Sleep(simLatency)
@@ -161,7 +161,7 @@ func (h *simHost) cross(ctx context.Context, to mesh.NodeID) error {
 	return errNoLine
 }
 
-// simConn is one end of a line: what is written arrives a latency later.
+// simConn is one end of a connection. Written data arrives after the latency.
 type simConn struct {
 	net  *simNet
 	line *simLine

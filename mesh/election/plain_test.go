@@ -12,8 +12,7 @@ import (
 	"posthouse/mesh"
 )
 
-// thief is a plain member's machine in wrong hands: it speaks Raft as a leader or
-// a candidate would.
+// thief is a stolen plain member, which sends Raft requests as a leader or candidate would.
 type thief struct{ n *node }
 
 func (t thief) Dial(at raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
@@ -34,7 +33,7 @@ func (thief) Accept() (net.Conn, error) { return nil, net.ErrClosed }
 func (thief) Close() error              { return nil }
 func (t thief) Addr() net.Addr          { return nodeAddr(t.n.id) }
 
-func TestAPlainMemberGetsNothingByRaftNorByAPromotion(t *testing.T) {
+func TestPlainMemberGainsNothingByRaftOrPromotion(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		const plain = mesh.NodeID(4)
 		a := w.found(3, inMemory)
@@ -84,7 +83,7 @@ func TestAPlainMemberGetsNothingByRaftNorByAPromotion(t *testing.T) {
 		}
 		a.say("the mesh goes on")
 
-		// A person says that it is right.
+		// An administrator approves the promotion.
 		w.plain.Delete(plain)
 		w.until(2*time.Minute, "all follow", func() bool { return w.equal(1, 2, 3, 4) && a.State().Authority.Generation == 2 })
 	})

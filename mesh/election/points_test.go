@@ -23,23 +23,22 @@ import (
 	"posthouse/mesh"
 )
 
-// powered is a simulated disk whose power goes right before its operation at.
-// The process is not ended there, since Raft has no way to be; what the disk
-// would hold is kept, and what the process still does is not listened to.
+// powered is a simulated disk that loses power just before its operation number at. Raft cannot be killed at that
+// point, so the disk's contents are captured and the process's later actions are ignored.
 type powered struct {
 	fs   *simfs.FS
 	mode simfs.Mode
 	gone func() // called at that instant; may be nil
 
 	mu   sync.Mutex // guards the rest
-	n    int        // operations that there were
+	n    int        // operations so far
 	at   int
-	left *simfs.FS // by the cut
+	left *simfs.FS // the disk's contents after the cut
 }
 
 func power(mode simfs.Mode) *powered {
 	disk := simfs.New()
-	disk.WholeSectors = true // raft-wal writes behind what it has synced, in the same sector
+	disk.WholeSectors = true // raft-wal appends to synced data within the same sector
 	return &powered{fs: disk, mode: mode}
 }
 
@@ -57,10 +56,10 @@ func (p *powered) step() *simfs.FS {
 	return p.fs
 }
 
-// cut returns what the power cut left on the disk; nil: it has not come.
+// cut returns what the power cut left on the disk, or nil if it has not happened.
 func (p *powered) cut() *simfs.FS { p.mu.Lock(); defer p.mu.Unlock(); return p.left }
 
-// in lets the power go k operations from now.
+// in schedules the power cut k operations from now.
 func (p *powered) in(k int) { p.mu.Lock(); p.at = p.n + k; p.mu.Unlock() }
 
 func (p *powered) mkdir(dir string) error       { return p.step().MkdirAll(dir) }
@@ -168,7 +167,7 @@ func (f *poweredFile) Sync() error {
 	return err
 }
 
-// segmentFiles does what raft-wal's own file system does.
+// segmentFiles behaves like raft-wal's own file system.
 type segmentFiles struct{ p *powered }
 
 func (s segmentFiles) ListDir(dir string) ([]string, error) { return s.p.list(dir) }
@@ -203,7 +202,7 @@ func on(t testing.TB, p *powered) *FileStorage {
 	return s
 }
 
-// kept is what was answered for, and what was asked for last.
+// kept records what was acknowledged, and what was last requested.
 type kept struct {
 	done, asked struct {
 		term  uint64
@@ -215,9 +214,8 @@ type kept struct {
 	}
 }
 
-// storesAt uses the stores as Raft and the election do, on a disk whose power
-// goes before operation k, and checks what is there afterwards: all that was
-// answered for, and nothing that was never asked for.
+// storesAt uses the stores as Raft and the election do, on a disk that loses power before operation k. Afterward they
+// must hold everything that was acknowledged, and nothing that was never requested.
 func storesAt(t *testing.T, k int, mode simfs.Mode) (met bool) {
 	p := power(mode)
 	p.in(k)
@@ -352,7 +350,7 @@ func storesAt(t *testing.T, k int, mode simfs.Mode) (met bool) {
 	return true
 }
 
-// say names the point at which a test has failed.
+// say logs the crash point if the test fails.
 func say(t *testing.T, k int, mode simfs.Mode) {
 	if t.Failed() {
 		t.Logf("the power went before operation %d, %s", k, mode)
@@ -361,7 +359,7 @@ func say(t *testing.T, k int, mode simfs.Mode) {
 
 var modes = []simfs.Mode{simfs.LoseAll, simfs.KeepAll, simfs.Random, simfs.Torn}
 
-// What Raft and the election were told is on disk is there.
+// Everything that was acknowledged to Raft and the election as durable must survive.
 func TestIntegrationEveryDiskOperationOfTheStoresIsACrashPoint(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
@@ -381,15 +379,15 @@ func TestIntegrationEveryDiskOperationOfTheStoresIsACrashPoint(t *testing.T) {
 	}
 }
 
-// script is what people ask of the domain state while the power goes.
+// script records the commands that are proposed while the power fails.
 type script struct {
 	p        *powered
 	answered []string
 	tried    []string
 }
 
-// say makes a command at a node. It counts as answered when the victim's power
-// was still there after the answer, or the node is another.
+// say proposes a command at a node. It counts as acknowledged if the node is not the victim, or still had power after
+// the reply.
 func (s *script) say(n *node, victim bool) {
 	n.w.n++
 	id := fmt.Sprintf("c%d", n.w.n)
@@ -402,7 +400,7 @@ func (s *script) say(n *node, victim bool) {
 	}
 }
 
-// check wants what was answered once, and what was not at most once.
+// check requires each acknowledged command exactly once, and every other at most once.
 func (s *script) check(t *testing.T, n *node) {
 	t.Helper()
 	text := n.m.text()
@@ -414,7 +412,7 @@ func (s *script) check(t *testing.T, n *node) {
 	}
 }
 
-// aloneAt founds a mesh of one node and makes commands there.
+// aloneAt creates a single-node mesh and proposes commands there.
 func aloneAt(t *testing.T, k int, mode simfs.Mode) (met bool) {
 	bubble(t, func(t *testing.T, w *world) {
 		defer say(t, k, mode)
@@ -459,8 +457,8 @@ func aloneAt(t *testing.T, k int, mode simfs.Mode) (met bool) {
 	return met
 }
 
-// threeAt takes the power of one of three voters, node 1 leading, while
-// commands are made and the lead changes.
+// threeAt cuts the power of one of three voters, with node 1 as the master, while commands are proposed and leadership
+// changes.
 func threeAt(t *testing.T, victim mesh.NodeID, k int, mode simfs.Mode) (met bool) {
 	bubble(t, func(t *testing.T, w *world) {
 		defer say(t, k, mode)

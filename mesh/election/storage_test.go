@@ -26,7 +26,7 @@ func openFiles(t testing.TB, dir string) (*stores, error) {
 	return s.open(slog.New(slog.DiscardHandler), func(error) {})
 }
 
-// filled writes n entries and a term, and returns the folder of a closed store.
+// filled writes n entries and a term, and returns the directory of the closed store.
 func filled(t testing.TB, n int) string {
 	dir := t.TempDir()
 	st, err := openFiles(t, dir)
@@ -54,8 +54,8 @@ func entry(i int) *raft.Log {
 		AppendedAt: time.Unix(1_800_000_000, int64(i))}
 }
 
-// right reports whether the store holds what filled wrote, or says it is
-// damaged; anything else fails the test.
+// right reports whether the store holds what filled wrote. It fails the test unless that is so or the store reports
+// damage.
 func right(t testing.TB, dir string, n int, what string) (whole bool) {
 	st, err := openFiles(t, dir)
 	if err != nil {
@@ -131,8 +131,7 @@ func TestIntegrationAFlippedBitIsNeverWrongData(t *testing.T) {
 				harmless++
 			default:
 				noticed++
-				// raft-wal takes a bad last batch for a torn write; what was
-				// committed is known, so that is noticed too.
+				// raft-wal treats a bad last batch as a torn write. The commit index reveals that damage too.
 				if st, err := openFiles(t, dir); err == nil {
 					cut++
 					st.close()
@@ -147,7 +146,7 @@ func TestIntegrationAFlippedBitIsNeverWrongData(t *testing.T) {
 	}
 }
 
-func TestOneDamagedSlotOfTheMetaFileCostsNothing(t *testing.T) {
+func TestOneDamagedMetaSlotIsHarmless(t *testing.T) {
 	dir := filled(t, 5)
 	path := filepath.Join(dir, "raft", "meta")
 	whole, _ := os.ReadFile(path)
@@ -168,7 +167,7 @@ func TestOneDamagedSlotOfTheMetaFileCostsNothing(t *testing.T) {
 	}
 }
 
-func TestASnapshotIsWholeOrRefused(t *testing.T) {
+func TestSnapshotIsIntactOrRejected(t *testing.T) {
 	s := snapshotFiles{osDisk{}, t.TempDir()}
 	conf := raft.Configuration{Servers: []raft.Server{{ID: "1", Address: "1"}}}
 	for i := range uint64(4) {
@@ -223,7 +222,7 @@ func onDisk(t *testing.T, dir string) func(mesh.NodeID) Storage {
 	}
 }
 
-func TestADamagedLogIsFetchedAnew(t *testing.T) {
+func TestDamagedLogIsRefetched(t *testing.T) {
 	dir := t.TempDir()
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.found(3, onDisk(t, dir))
@@ -268,9 +267,8 @@ func FuzzHeader(f *testing.F) {
 	})
 }
 
-// A node may end while a snapshot comes in from another: it goes on with the one
-// that it had, on every storage.
-func TestASnapshotThatWasNotWrittenToItsEndIsNone(t *testing.T) {
+// A node may stop while it receives a snapshot. With every storage, it must continue with its previous one.
+func TestIncompleteSnapshotIsIgnored(t *testing.T) {
 	file, err := NewFileStorage(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -307,7 +305,7 @@ func TestASnapshotThatWasNotWrittenToItsEndIsNone(t *testing.T) {
 			if err := create(20).Close(); err != nil {
 				t.Fatal(err)
 			}
-			create(30) // and the node ends
+			create(30) // and the node stops
 			if n := newest(); n != 20 {
 				t.Errorf("the newest is of %d", n)
 			}

@@ -10,13 +10,12 @@ import (
 	"posthouse/mesh"
 )
 
-var takeovers = flag.Int("takeovers", 10, "how often TestATakeOverEndsWhenTheTimeoutsSay kills the master, and how often it cuts it off")
+var takeovers = flag.Int("takeovers", 10, "how often TestTakeoverTimeMatchesTimeouts kills the master, and how often it cuts it off")
 
-// Two voters are left. Each looks at most every 6 s (twice the heartbeat's time) whether the
-// master was silent for 3 s, and says no to the other until it has found so
-// itself: 9 s, and some round trips. Then one asks the other. When both ask at
-// once, another round begins 3 to 6 s later.
-func TestATakeOverEndsWhenTheTimeoutsSay(t *testing.T) {
+// Two voters remain. Each checks at most every 6 s (twice the heartbeat timeout) whether the master has been silent for
+// 3 s, and refuses the other's vote request until it has found that itself: 9 s plus some round trips. Then one
+// requests the other's vote. If both do so at once, another round begins 3 to 6 s later.
+func TestTakeoverTimeMatchesTimeouts(t *testing.T) {
 	const (
 		detected = 9*time.Second + 500*time.Millisecond
 		round    = 6*time.Second + 500*time.Millisecond
@@ -50,8 +49,7 @@ func TestATakeOverEndsWhenTheTimeoutsSay(t *testing.T) {
 	}
 }
 
-// takeOver takes the master away at some moment of peace until another acts,
-// and brings it back.
+// takeOver removes the master of an idle mesh at a random moment, waits for a new one, and brings the old one back.
 func (w *world) takeOver(kill bool) (took time.Duration, rounds uint64) {
 	var a *node
 	var rest []mesh.NodeID
@@ -67,7 +65,7 @@ func (w *world) takeOver(kill bool) (took time.Duration, rounds uint64) {
 		}
 		return true
 	})
-	time.Sleep(time.Minute + rand.N(10*time.Second)) // Raft sends again to who was away
+	time.Sleep(time.Minute + rand.N(10*time.Second)) // let Raft resume replication to the node that was away
 	term, store := a.current().raft.CurrentTerm(), a.store
 	w.isolate(a.id, !kill)
 	if kill {

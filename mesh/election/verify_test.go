@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// storeSome fills a folder as a node's life does.
+// storeSome fills a directory as a running node does.
 func storeSome(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "election")
@@ -53,7 +53,7 @@ func storeSome(t *testing.T) string {
 	return dir
 }
 
-func TestWholeFilesAreFoundWhole(t *testing.T) {
+func TestVerifyFindsNoDamageInIntactFiles(t *testing.T) {
 	if d, err := VerifyFiles(storeSome(t)); err != nil || len(d) > 0 {
 		t.Errorf("found %v, %v", d, err)
 	}
@@ -62,9 +62,8 @@ func TestWholeFilesAreFoundWhole(t *testing.T) {
 	}
 }
 
-// TestIntegrationAFlippedBitOfTheElectionsFilesIsNamedOrHarmless flips bits all over the
-// files: each that is not named must leave what is read as it was.
-func TestIntegrationAFlippedBitOfTheElectionsFilesIsNamedOrHarmless(t *testing.T) {
+// Bits are flipped all over the files. A flip that is not reported must not change what is read.
+func TestIntegrationFlippedBitIsReportedOrHarmless(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
@@ -124,7 +123,7 @@ func TestIntegrationAFlippedBitOfTheElectionsFilesIsNamedOrHarmless(t *testing.T
 	t.Logf("of 60 flips each were named: %v", named)
 }
 
-func TestANodeAloneWithADamagedLogStillKnowsWhatItKnew(t *testing.T) {
+func TestSingleNodeWithDamagedLogKeepsItsState(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "election")
 	bubble(t, func(t *testing.T, w *world) {
 		open := func() Storage {
@@ -163,7 +162,7 @@ func TestANodeAloneWithADamagedLogStillKnowsWhatItKnew(t *testing.T) {
 			}
 			a.shut()
 		}
-		// A person makes it a mesh again.
+		// An administrator promotes it.
 		a = w.start(1, open())
 		<-a.Ready()
 		if _, err := a.Promote(context.Background()); err != nil {

@@ -26,8 +26,8 @@ type ledger struct {
 	mu   sync.Mutex
 	v    ledgerState
 	f    func()
-	know bool          // what "future" means
-	slow time.Duration // a command takes so long
+	know bool          // it understands the command "future"
+	slow time.Duration // how long each command takes
 }
 
 type ledgerState struct {
@@ -40,7 +40,7 @@ var errFuture = errors.New("it was made by version 2")
 
 func newLedger() *ledger { return &ledger{v: ledgerState{Members: map[string]Member{}}} }
 
-// badCommand is a refusal that the machine can put into an answer.
+// badCommand is a rejection that the machine can encode as a result.
 type badCommand struct{ error }
 
 func (badCommand) Answer() []byte { return []byte("refused") }
@@ -161,7 +161,7 @@ type world struct {
 	net   *simNet
 	nodes map[mesh.NodeID]*node
 	n     int
-	// plain are nodes that the others do not let lead; refused counts what they tried.
+	// plain holds the nodes that the others do not let lead, and refused counts their attempts.
 	plain   sync.Map // mesh.NodeID → true
 	refused atomic.Int64
 }
@@ -209,7 +209,7 @@ func (w *world) start(id mesh.NodeID, store Storage) *node {
 	return n
 }
 
-// shut ends a node's election in good order.
+// shut stops a node's election cleanly.
 func (n *node) shut() {
 	n.w.t.Helper()
 	n.stop()
@@ -224,7 +224,7 @@ func (w *world) end() {
 	for _, id := range slices.Sorted(maps.Keys(w.nodes)) {
 		w.nodes[id].shut()
 	}
-	time.Sleep(time.Minute) // what dies of silence has gone
+	time.Sleep(time.Minute) // let idle connections time out
 }
 
 func (n *node) say(format string, args ...any) string {
@@ -244,7 +244,7 @@ func (n *node) attempt(format string, args ...any) (string, error) {
 	return string(r), err
 }
 
-// found starts a mesh of count nodes with equal priority, node 1 founding it.
+// found starts a mesh of count nodes with equal priority, founded by node 1.
 func (w *world) found(count int, store func(mesh.NodeID) Storage) *node {
 	w.t.Helper()
 	first := w.start(1, store(1))
@@ -270,7 +270,7 @@ func (w *world) found(count int, store func(mesh.NodeID) Storage) *node {
 
 func inMemory(mesh.NodeID) Storage { return NewMemStorage() }
 
-// until waits in virtual time for what must come true.
+// until waits in virtual time until f returns true.
 func (w *world) until(limit time.Duration, what string, f func() bool) time.Duration {
 	w.t.Helper()
 	from := time.Now()
@@ -288,8 +288,7 @@ func (w *world) until(limit time.Duration, what string, f func() bool) time.Dura
 	return time.Since(from)
 }
 
-// leadsNow reports whether a node takes commands as master now: it has applied all
-// that was committed before its term.
+// leadsNow reports whether a node accepts commands as master, having applied everything committed before its term.
 func (n *node) leadsNow() bool {
 	l := n.current()
 	return l != nil && l.leads() && l.readyTerm.Load() == l.raft.CurrentTerm()
