@@ -402,7 +402,8 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 		w.violation(OneOutcome, "%s to %s never reached the external server (attempts: %d)", d.subject, d.to, w.Outside.tries[d])
 	}
 	if len(took) > 0 && want[1] == 0 {
-		w.violation(RefusedIsNowhere, "%s to %s was rejected but sent to the external server (%s)", d.subject, d.to, l.handedIn(d.subject))
+		w.violation(RefusedIsNowhere, "%s to %s was rejected but sent to the external server (%s)", d.subject, d.to,
+			l.handedIn(d.subject))
 	}
 	// A message whose outcome a lost gateway had not reported may be sent again, also by another gateway.
 	if slices.ContainsFunc(took, func(t taking) bool {

@@ -212,7 +212,8 @@ func TestAskFailsOverToNextServer(t *testing.T) {
 	}}
 	ctx, cancel := context.WithTimeout(t.Context(), 600*time.Millisecond)
 	defer cancel()
-	if got, err := c.Ask(ctx, Server{URL: "ldap://127.0.0.1:1 ldap://silent " + s.URL}, Account{DN: "cn=anna"}, "secret"); got != Right {
+	servers := Server{URL: "ldap://127.0.0.1:1 ldap://silent " + s.URL}
+	if got, err := c.Ask(ctx, servers, Account{DN: "cn=anna"}, "secret"); got != Right {
 		t.Errorf("%v, %v", got, err)
 	}
 }
