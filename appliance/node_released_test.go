@@ -366,7 +366,7 @@ func (r *released) archive(t *testing.T) {
 			t.Errorf("%s: %d records, %v %v", dir, n, flaws, err)
 		}
 	}
-	found, err := archive.Search(t.Context(), log.Disk{}, filepath.Join(r.dir, "archive"), archive.Query{Text: "praha 3", Most: 100})
+	found, err := archive.Search(t.Context(), log.Disk{}, filepath.Join(r.dir, "archive"), archive.Query{Text: "praha 3", Limit: 100})
 	i := slices.IndexFunc(found, func(x archive.Record) bool { return x.Subject == "praha 3" })
 	if err != nil || i < 0 {
 		t.Fatal(found, err)

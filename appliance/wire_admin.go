@@ -115,7 +115,7 @@ func (n *Node) newConsole() (*ui.Server, error) {
 	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.AuthenticateAdmin,
 		ResumeSession: n.logins.ResumeAdmin, LookupAdmin: n.lookupAdmin, AdminNotBefore: n.logins.AdminNotBefore, Gate: n.security.gate,
 		TwoFactor: new(twoFactorDeps(n)), NotifyAdmin: n.security.policy.NotifyAccount, CheckAdminSignIn: n.company().CheckCanAdminister,
-		Now: n.now, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeCalled, CandidateURL: n.members.CandidateURL,
+		Now: n.now, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeDisplayName, CandidateURL: n.members.CandidateURL,
 		BranchURL: n.members.BranchURL, BranchOnlyName: n.members.BranchOnlyName, SignedInUser: n.logins.SignedInUser,
 		IsMailbox: n.logins.IsMailbox, AdminHasMailbox: n.logins.AdminHasMailbox, IsAdministrator: n.logins.IsAdministrator,
 		CompanyName: n.company().Name, IsAllowedAddr: n.logins.IsAllowedAddr, PublicRoutes: n.parts.web(), CheckReady: n.life.CheckReady,

@@ -55,7 +55,7 @@ func newStorage(n *Node) storage { return storage{local: localstore.New(n.host("
 
 func openStore(ctx context.Context, n *Node) error {
 	err := n.local.Open(ctx, localstore.Hooks{
-		Quota: n.mailboxes.Quota, FullChanged: n.space.Notify, Space: n.space.DiskSpace, Load: n.mailboxes.Moves.Open,
+		Quota: n.mailboxes.Quota, FullChanged: n.space.Notify, Space: n.space.OnDiskSpace, Load: n.mailboxes.Moves.Open,
 		WordsLog: n.logger("words"),
 		Home: func(m mesh.MailboxID) (mesh.NodeID, uint64) {
 			home, version, _ := n.deliveryHome(m)
@@ -79,7 +79,7 @@ func openStore(ctx context.Context, n *Node) error {
 
 func newQueue(n *Node) *queue.Queue {
 	return n.local.NewQueue(queue.Deps{
-		Carrier: n.carriers.QueueCarrier, Route: n.lookup.Next, Resolve: n.lookup.ResolveReport, Full: n.space.DestinationFull,
+		Carrier: n.carriers.QueueCarrier, Route: n.lookup.Next, Resolve: n.lookup.ResolveReport, Full: n.space.IsDestinationFull,
 		Seen: n.peers.IsDestinationOnline, Lost: n.peers.GatewayLost, Pin: n.resend.Pin, Logger: n.logger("queue"),
 		Postmaster: func() string { return officemail.Postmaster(n.host("mail")) },
 		GiveBack:   func() bool { return (n.sending.Line.IsDown() || n.peers.IsRelieved()) && n.peers.Sender() != "" },

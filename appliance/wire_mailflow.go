@@ -175,7 +175,7 @@ func (c carriers) QueueCarrier(d transport.Destination) transport.Carrier {
 func newRouter(n *Node) *routing.Router {
 	return routing.New(n.host("routing"), routing.Deps{StateAge: n.elections.StateAge,
 		IsUnreadable: func() bool { return n.elections.DataError() != nil },
-		IsRevoked:    n.peers.IsRevoked, IsPendingMailbox: n.reconciler.IsPendingMailbox, IsMailboxFull: n.space.MailboxFull,
+		IsRevoked:    n.peers.IsRevoked, IsPendingMailbox: n.reconciler.IsPendingMailbox, IsMailboxFull: n.space.IsMailboxFull,
 		IsPendingAddress: func(a mesh.Address) bool {
 			return n.reconciler.IsPendingAddress(a) || merge.IsPendingDomain(n.state, a.Domain)
 		},
@@ -243,7 +243,7 @@ func newSending(n *Node) *sending {
 		RemoveDomainKeys: merge.RemoveDomainKeys, AddSecrets: push.AddVAPIDKey})}
 	footer := n.footers()
 	s.Sender = outbound.New(n.host("smtpout"), outbound.Deps{Sign: s.keys.Sign, Forward: n.carriers.mailer.Forward,
-		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.peers.Sender, MaxSeverity: func() alerts.Severity { return s.Gravity() },
+		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.peers.Sender, MaxSeverity: func() alerts.Severity { return s.MaxSeverity() },
 		Edit: func(leg *transport.Leg) (transport.Body, error) {
 			if leg.Envelope.List != "" {
 				return mailinglists.WithoutUnsubscribe(leg.Body)
@@ -319,7 +319,7 @@ func (l lookup) Routing() route.State                    { return l.n.carriers.r
 func (l lookup) Resolve(a mesh.Address) route.Resolution { return l.n.carriers.router.Resolve(a) }
 func (l lookup) ErrHome(id mesh.NodeID, err error) error { return l.n.carriers.router.ErrHome(id, err) }
 func (l lookup) MayWrite(user string, a mesh.Address) bool {
-	return l.n.carriers.router.MayWrite(user, a)
+	return l.n.carriers.router.CanSendAs(user, a)
 }
 
 func (l lookup) Next(r *transport.Recipient) (transport.Destination, bool) {

@@ -109,7 +109,7 @@ func ssoPart(n *Node) Part {
 
 func newCertificates(n *Node) *manager.Manager {
 	return manager.New(n.host("certificates"), manager.Deps{WaitUntilFounded: n.elections.WaitUntilFounded,
-		MailServers: settings{n}.mailServers, FailureSeverity: func() alerts.Severity { return n.sending.Gravity() },
+		MailServers: settings{n}.mailServers, FailureSeverity: func() alerts.Severity { return n.sending.MaxSeverity() },
 		Addresses: func(ctx context.Context, x *domain.Node) []netip.Addr { return n.sending.Addresses(ctx, x) },
 		RequestSignature: func(ctx context.Context, to mesh.NodeID, csr []byte) ([]byte, error) {
 			return n.cluster().Ask(ctx, to, membership.Call{Method: membership.CallSign, Body: csr})

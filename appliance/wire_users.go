@@ -34,11 +34,11 @@ import (
 )
 
 func newAccounts(n *Node) *accounts.Accounts {
-	return accounts.NewWithHost(n.host("accounts"), accounts.Deps{APIClient: n.API,
+	return accounts.New(n.host("accounts"), accounts.Deps{APIClient: n.API,
 		HasMailbox: func(ctx context.Context, u *domain.User) (bool, error) { return n.mailboxes.Moves.HasMailbox(ctx, u) },
 		SourceOf:   func(id mesh.ID) accounts.Source { return n.directories.SourceOf(id) },
 		IsOverQuota: func(home mesh.NodeID, m mesh.MailboxID) bool {
-			return n.life.CheckReady() == nil && n.space.MailboxFull(home, m)
+			return n.life.CheckReady() == nil && n.space.IsMailboxFull(home, m)
 		},
 		MailboxSizes: func(ctx context.Context) map[string]int64 { return n.mailboxes.Sizes(ctx) },
 		MailboxUsage: func(ctx context.Context, u *domain.User) (apitypes.MailboxUsage, bool) {
@@ -66,7 +66,7 @@ func assignmentsPart(n *Node) Part {
 		assignments.Deps{Note: n.references.Tracker().Note, Invalidate: n.references.Invalidate}).Part()
 }
 
-// sign signs data with this office's key; identity.Signed verifies the result.
+// sign signs data with this office's key; identity.VerifySignature verifies the result.
 func (n *Node) sign(about string, data []byte) []byte { return n.key.Sign(about, data) }
 
 // onboardingPart imports lists of users, and lets new users choose their passwords.
@@ -140,7 +140,7 @@ func (st settings) ldapServer() (port int, base string) {
 // newIntake returns the pipeline that checks a received message and passes it to router.
 func newIntake(n *Node, router intake.Router) *intake.Intake {
 	return intake.New(intake.Deps{Now: n.now, Node: n.id, Host: func() string { return n.cfg.Host }, NewDraft: n.journal.NewDraft,
-		Admit: n.journal.Admit, Router: recallRouter{n.userData.WrapRouter(router), n}, MaySend: n.carriers.router.MayWrite,
+		Admit: n.journal.Admit, Router: recallRouter{n.userData.WrapRouter(router), n}, MaySend: n.carriers.router.CanSendAs,
 		Random: n.env.Random, History: n.history, Filter: n.filter, Logger: n.logger("intake"),
 		Ours: func(host string) bool { return routing.IsOfficeHost(n.state, host) }})
 }

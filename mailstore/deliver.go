@@ -51,8 +51,8 @@ type Place struct {
 	Done bool
 }
 
-// Usual reports whether p is the default: the message goes to INBOX without flags.
-func (p *Place) Usual() bool {
+// IsDefault reports whether p is the default: the message goes to INBOX without flags.
+func (p *Place) IsDefault() bool {
 	return p.Use == "" && len(p.Folders) == 0 && len(p.Flags) == 0 && !p.Done
 }
 

@@ -68,7 +68,7 @@ func (s *webSession) status(o *Office, path string, form url.Values) int {
 
 func (o *Office) signIn(user string) *webSession {
 	o.w.tb.Helper()
-	response := new(webSession).request(o, "/me/login", url.Values{"name": {user + "@" + Domain}, "password": {everybodysPassword}})
+	response := new(webSession).request(o, "/me/login", url.Values{"name": {user + "@" + Domain}, "password": {testPassword}})
 	if response.Body.Close(); response.StatusCode != http.StatusSeeOther {
 		o.w.tb.Fatalf("%s signs in at %s: %s", user, o.Name, response.Status)
 	}
@@ -78,8 +78,8 @@ func (o *Office) signIn(user string) *webSession {
 func TestAccessEndsForStreamsAndAtARestartedOffice(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
-		hq.opensPages()
-		plzen.opensPages()
+		hq.enableWeb()
+		plzen.enableWeb()
 		must := func(err error) {
 			t.Helper()
 			if err != nil {
@@ -147,7 +147,7 @@ func TestAccessEndsForStreamsAndAtARestartedOffice(t *testing.T) {
 		go func() {
 			accepted := false
 			for range 20 {
-				if c, err := w.LogInAs("plzen", "password2", everybodysPassword); err == nil {
+				if c, err := w.LogInAs("plzen", "password2", testPassword); err == nil {
 					accepted = true
 					c.Close()
 				}
@@ -183,7 +183,7 @@ func TestAccessEndsForStreamsAndAtARestartedOffice(t *testing.T) {
 func TestTheOnlyOfficeDoesNotWaitToCatchUp(t *testing.T) {
 	story(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
-		hq.opensPages()
+		hq.enableWeb()
 		session := hq.signIn("hq")
 		hq.Stop()
 		start := time.Now()
@@ -197,7 +197,7 @@ func TestTheOnlyOfficeDoesNotWaitToCatchUp(t *testing.T) {
 func TestMembersReleaseQuarantinedMailOfASharedMailbox(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
-		plzen.opensPages()
+		plzen.enableWeb()
 		listener, err := w.listen(hq.cfg.Rspamd) // in the simulated network
 		if err != nil {
 			t.Fatal(err)

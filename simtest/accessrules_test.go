@@ -33,7 +33,7 @@ func (c accessClient) imap() (*imapclient.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := session.Login("plzen@"+Domain, everybodysPassword).Wait(); err != nil {
+	if err := session.Login("plzen@"+Domain, testPassword).Wait(); err != nil {
 		session.Close()
 		return nil, err
 	}
@@ -41,13 +41,13 @@ func (c accessClient) imap() (*imapclient.Client, error) {
 }
 
 func (c accessClient) submission() (*client, error) {
-	return c.office.w.smtpFrom(c.from, c.office.Name, 587, "plzen@"+Domain, everybodysPassword)
+	return c.office.w.smtpFrom(c.from, c.office.Name, 587, "plzen@"+Domain, testPassword)
 }
 
 func (c accessClient) web() *formBrowser {
 	b := c.office.newBrowser()
 	b.from = c.from
-	return b.open("/me/login", url.Values{"name": {"plzen@" + Domain}, "password": {everybodysPassword}}).open("/me", nil)
+	return b.open("/me/login", url.Values{"name": {"plzen@" + Domain}, "password": {testPassword}}).open("/me", nil)
 }
 
 func (c accessClient) davStatus(t *testing.T) int {
@@ -55,7 +55,7 @@ func (c accessClient) davStatus(t *testing.T) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.SetBasicAuth("plzen@"+Domain, everybodysPassword)
+	r.SetBasicAuth("plzen@"+Domain, testPassword)
 	r.Header.Set("Depth", "0")
 	response, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -95,8 +95,8 @@ func isSignedIn(b *formBrowser) bool { return b.status == http.StatusOK && b.pat
 func TestAccessRuleFromPrahaDecidesAtPlzen(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		hq, plzen, praha := w.Office("hq"), w.Office("plzen"), w.Office("praha")
-		hq.opensPages()
-		plzen.opensPages()
+		hq.enableWeb()
+		plzen.enableWeb()
 		must := func(err error) {
 			t.Helper()
 			if err != nil {

@@ -27,7 +27,7 @@ func TestPasswordGuessingIsThrottledAcrossListeners(t *testing.T) {
 			}
 		}
 		began := time.Now()
-		c, err := w.smtpFrom(w.Office("hq").Addr, "hq", 587, "hq@"+Domain, everybodysPassword)
+		c, err := w.smtpFrom(w.Office("hq").Addr, "hq", 587, "hq@"+Domain, testPassword)
 		if err != nil || time.Since(began) > time.Second {
 			t.Fatalf("the right password: %v after %v", err, time.Since(began))
 		}
@@ -40,7 +40,7 @@ func TestAChangedPasswordEndsOpenSessions(t *testing.T) {
 		w := NewWorld(t, "hq", "plzen")
 		defer w.Close()
 		w.Found()
-		c, err := w.Login("plzen", everybodysPassword)
+		c, err := w.Login("plzen", testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -48,7 +48,7 @@ func TestAChangedPasswordEndsOpenSessions(t *testing.T) {
 		if err := c.Noop().Wait(); err != nil {
 			t.Fatal(err)
 		}
-		smtp, err := w.smtp("plzen", 587, "plzen@"+Domain, everybodysPassword)
+		smtp, err := w.smtp("plzen", 587, "plzen@"+Domain, testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,7 +66,7 @@ func TestAChangedPasswordEndsOpenSessions(t *testing.T) {
 		if code, said, err := smtp.say(""); code != 421 {
 			t.Errorf("the SMTP session under the old password: %q %v, want 421", said, err)
 		}
-		if _, err := w.Login("plzen", everybodysPassword); err == nil {
+		if _, err := w.Login("plzen", testPassword); err == nil {
 			t.Error("the old password still works")
 		}
 		again, err := w.Login("plzen", "another-password")

@@ -68,10 +68,10 @@ func TestMailClientSharesAFolderThroughAnotherOffice(t *testing.T) {
 			apitypes.GroupChange{New: true, Group: apitypes.Group{Address: group, Members: []string{readerAddress}}}))
 		must(api.CreateSharedMailbox.Do(Ctx(), admin, apitypes.SharedMailboxChange{Address: "info@" + Domain, Home: new("hq")}))
 		w.Until("both offices know the group", time.Minute, w.Equal)
-		owner, err := w.LogInAs("hq", "Plzen", everybodysPassword)
+		owner, err := w.LogInAs("hq", "Plzen", testPassword)
 		must(err)
 		defer owner.Close()
-		reader, err := w.Login("hq", everybodysPassword)
+		reader, err := w.Login("hq", testPassword)
 		must(err)
 		defer reader.Close()
 		set := func(c *imapclient.Client, folder, with, rights string) error {
@@ -114,7 +114,7 @@ func TestMailClientSharesAFolderThroughAnotherOffice(t *testing.T) {
 		}
 		must(set(owner, "INBOX", group, "")) // there is no such share
 
-		local, err := w.Login("plzen", everybodysPassword)
+		local, err := w.Login("plzen", testPassword)
 		must(err)
 		defer local.Close()
 		w.Cut("plzen").From("hq")

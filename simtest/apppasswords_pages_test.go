@@ -56,8 +56,8 @@ func TestUserManagesAppPasswordsAtABranchOnlyHomeThroughAnotherOffice(t *testing
 		if err := api.ChangeNode.Do(Ctx(), hq.API(), apitypes.NodeChange{Name: "plzen", Candidate: new(false)}); err != nil {
 			t.Fatal(err)
 		}
-		hq.opensPages()
-		plzen.opensPages()
+		hq.enableWeb()
+		plzen.enableWeb()
 		w.Until("the offices agree", time.Minute, func() bool { return w.whole() && w.Equal() })
 		b, other := appPasswordsBrowser{t, hq, hq.signIn("plzen")}, appPasswordsBrowser{t, plzen, plzen.signIn("plzen")}
 		const gone = "can no longer be shown"
@@ -120,7 +120,7 @@ func TestUserManagesAppPasswordsAtABranchOnlyHomeThroughAnotherOffice(t *testing
 			t.Fatal(err)
 		}
 		for i, creator := range map[int]string{0: "192.0.2.1", 3: "root on hq"} {
-			text := strings.ReplaceAll(box.Letters[i].Text, "=\r\n", "")
+			text := strings.ReplaceAll(box.Messages[i].Text, "=\r\n", "")
 			if !strings.Contains(text, creator) || appPasswordPattern.MatchString(text) {
 				t.Errorf("want a message that names %s and has no password:\n%s", creator, text)
 			}
@@ -149,7 +149,7 @@ func (b appPasswordsBrowser) scan(name string) (shownAt, password string, form u
 func TestQRCodeGivesAnAppPasswordToOnePhone(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
-		hq.opensPages()
+		hq.enableWeb()
 		w.Until("the offices agree", time.Minute, func() bool { return w.whole() && w.Equal() })
 		const scanPage, phonePage, refused = appPasswordsPage + "/scan", appPasswordsPage + "/phone", "expired or has already been used"
 		stranger := appPasswordsBrowser{t, hq, new(webSession)}
@@ -187,7 +187,7 @@ func TestQRCodeGivesAnAppPasswordToOnePhone(t *testing.T) {
 func TestSetupInstructionsPointToAppPasswordsWhenTwoFactorApplies(t *testing.T) {
 	story(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
-		hq.opensPages()
+		hq.enableWeb()
 		b := appPasswordsBrowser{t, hq, hq.signIn("hq")}
 		for _, mode := range []string{"off", "optional", "required"} {
 			change := apitypes.SettingsChange{TwoFactor: &mode}
@@ -207,7 +207,7 @@ func TestSetupInstructionsPointToAppPasswordsWhenTwoFactorApplies(t *testing.T) 
 		}
 		p := newAppPassword(t, w, "hq", "Phone")
 		const password = "plum tree in autumn"
-		b.expect("/me/password", url.Values{"old": {everybodysPassword}, "new": {password}, "again": {password}}, 200,
+		b.expect("/me/password", url.Values{"old": {testPassword}, "new": {password}, "again": {password}}, 200,
 			"App passwords keep working", `href="`+appPasswordsPage+`"`)
 		if err := sendWithPassword(w, "hq", p, p.Address, "hello"); err != nil {
 			t.Errorf("after a change of the main password: %v", err)

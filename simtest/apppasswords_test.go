@@ -31,7 +31,7 @@ func appPasswordStory(t *testing.T, withPages bool, f func(t *testing.T, w *Worl
 		}
 		for _, o := range w.Offices {
 			if withPages {
-				o.opensPages()
+				o.enableWeb()
 			}
 		}
 		w.Until("all offices agree and are connected", time.Minute, func() bool {
@@ -249,7 +249,7 @@ func TestRevokedAppPasswordEndsItsSessionsWithinTwoSeconds(t *testing.T) {
 		}
 		for _, user := range []string{"praha", "plzen"} { // hosted at a candidate and at a branch-only office
 			lost, kept := newAppPassword(t, w, user, "Phone"), newAppPassword(t, w, user, "Laptop")
-			others := append(openClientSessions(t, w, user, kept.Password, false), openClientSessions(t, w, user, everybodysPassword, false)...)
+			others := append(openClientSessions(t, w, user, kept.Password, false), openClientSessions(t, w, user, testPassword, false)...)
 			revokeAndMeasure(t, praha, lost, openClientSessions(t, w, user, lost.Password, true))
 			for _, s := range others {
 				if err := s.check(); err != nil {

@@ -23,10 +23,10 @@ func TestAServerBringsItsMailingLists(t *testing.T) {
 			c.must(err)
 			return l
 		}
-		awaitPost := func(subject string) taking {
+		awaitPost := func(subject string) acceptance {
 			d := delivery{"[club] " + subject, subscriberAddress}
-			w.Until("the subscriber has the post "+subject, time.Minute, func() bool { return len(w.Outside.takings(d)) == 1 })
-			return w.Outside.takings(d)[0]
+			w.Until("the subscriber has the post "+subject, time.Minute, func() bool { return len(w.Outside.acceptances(d)) == 1 })
+			return w.Outside.acceptances(d)[0]
 		}
 		var flow mailFlow
 		flow.send(c, plzen, eva, list, "held")
@@ -56,7 +56,7 @@ func TestAServerBringsItsMailingLists(t *testing.T) {
 		flow.send(c, plzen, jan, list, "after")
 		awaitPost("after")
 		w.Until("Eva has three posts and the notice that hers was held", time.Minute, func() bool {
-			_, subjects := c.inbox(plzen, eva, everybodysPassword)
+			_, subjects := c.inbox(plzen, eva, testPassword)
 			return len(subjects) >= 4
 		})
 		page := plzen.newBrowser().open(link.Path, url.Values{"List-Unsubscribe": {"One-Click"}})

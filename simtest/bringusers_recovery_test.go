@@ -58,7 +58,7 @@ func TestMailQueuedDuringAJoinReachesTheCatchAllAddress(t *testing.T) {
 		c.awaitJoined()
 		c.w.Until("the message has arrived", 10*time.Minute, func() bool {
 			time.Sleep(5 * time.Second)
-			_, subjects := c.inbox(c.plzen, anna, everybodysPassword)
+			_, subjects := c.inbox(c.plzen, anna, testPassword)
 			return slices.Contains(slices.Collect(maps.Values(subjects)), "for anyone")
 		})
 	})
@@ -79,6 +79,6 @@ func TestAServerThatHasLeftItsCompanyAcceptsAnotherJoinAddress(t *testing.T) {
 		}
 		c.must(api.BringUsers.Do(Ctx(), c.plzen.API(), c.request))
 		c.awaitJoined()
-		c.inbox(c.plzen, anna, everybodysPassword)
+		c.inbox(c.plzen, anna, testPassword)
 	})
 }

@@ -46,7 +46,7 @@ func withTwoCompanies(t *testing.T, f func(c *twoCompanies)) {
 		w.Found()
 		c.plzen.Start()
 		c.awaitReady()
-		c.must(api.Init.Do(Ctx(), c.plzen.API(), apitypes.InitRequest{Domain: branchDomain, AdminPassword: everybodysPassword}))
+		c.must(api.Init.Do(Ctx(), c.plzen.API(), apitypes.InitRequest{Domain: branchDomain, AdminPassword: testPassword}))
 		c.request.JoinRequest = apitypes.JoinRequest{Target: w.token, At: w.seenAt(c.hq).String()}
 		f(c)
 	})
@@ -67,7 +67,7 @@ func (c *twoCompanies) awaitReady() {
 func (c *twoCompanies) addUser(name string) string {
 	c.t.Helper()
 	address := name + "@" + branchDomain
-	c.must(api.CreateUser.Do(Ctx(), c.plzen.API(), apitypes.UserChange{Address: address, Password: new(everybodysPassword)}))
+	c.must(api.CreateUser.Do(Ctx(), c.plzen.API(), apitypes.UserChange{Address: address, Password: new(testPassword)}))
 	return address
 }
 
@@ -158,7 +158,7 @@ func (f *mailFlow) send(c *twoCompanies, o *Office, login, to, subject string, m
 	if login != "" {
 		port, from = 587, login
 	}
-	session, err := c.w.smtp(o.Name, port, login, everybodysPassword)
+	session, err := c.w.smtp(o.Name, port, login, testPassword)
 	if err != nil {
 		return
 	}
@@ -225,7 +225,7 @@ func TestAServerBringsItsUsersThroughACrashAtEveryStep(t *testing.T) {
 		time.Sleep(time.Second)
 		validity, before := map[string]uint32{}, map[string]map[imap.UID]string{}
 		for _, address := range users {
-			validity[address], before[address] = c.inbox(plzen, address, everybodysPassword)
+			validity[address], before[address] = c.inbox(plzen, address, testPassword)
 		}
 		var isDone atomic.Bool
 		var sender sync.WaitGroup
@@ -274,7 +274,7 @@ func TestAServerBringsItsUsersThroughACrashAtEveryStep(t *testing.T) {
 		got := map[delivery]int{}
 		for _, address := range append(users, late, boss) {
 			password := map[string]string{users[3]: "changed-after-preview", users[4]: app.Password}[address]
-			now, subjects := c.inbox(hq, address, cmp.Or(password, everybodysPassword))
+			now, subjects := c.inbox(hq, address, cmp.Or(password, testPassword))
 			if was, ok := validity[address]; ok && now != was {
 				t.Errorf("the UIDVALIDITY of %s changed from %d to %d", address, was, now)
 			}
@@ -295,7 +295,7 @@ func TestAServerBringsItsUsersThroughACrashAtEveryStep(t *testing.T) {
 			}
 		}
 		t.Logf("%d deliveries checked", len(flow.copies))
-		if n := len(w.Outside.takings(delivery{"queued for outside", "customer@" + outsideDomain})); n != 1 {
+		if n := len(w.Outside.acceptances(delivery{"queued for outside", "customer@" + outsideDomain})); n != 1 {
 			t.Errorf("the queued external message left %d times", n)
 		}
 		w.Until("hq sees the room's booking", time.Minute, func() bool { return len(hq.busy(room, meeting).Busy) == 1 })
@@ -321,7 +321,7 @@ func TestARejectedServerKeepsItsCompany(t *testing.T) {
 		if s := c.plzen.Status(); s.JoiningCompany != "" || s.Domain != branchDomain || s.Code != code {
 			t.Errorf("plzen has changed: %+v", s)
 		}
-		c.inbox(c.plzen, anna, everybodysPassword)
+		c.inbox(c.plzen, anna, testPassword)
 		c.addUser("petr")
 	})
 }

@@ -23,7 +23,7 @@ func (o *Office) requestAs(user, method, path, contentType, body string) (int, s
 	if err != nil {
 		o.w.tb.Fatal(err)
 	}
-	r.SetBasicAuth(user, everybodysPassword)
+	r.SetBasicAuth(user, testPassword)
 	r.Header.Set("Content-Type", contentType)
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: clientTLS,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -44,7 +44,7 @@ func (o *Office) requestAs(user, method, path, contentType, body string) (int, s
 func TestCalendarFilesAndUnverifiedInvitationsAcrossOffices(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
-		hq.opensPages()
+		hq.enableWeb()
 		user, colleague, partner := "plzen@"+Domain, "hq@"+Domain, "keep@"+outsideDomain
 		event := func(uid, lines string) string {
 			return fmt.Sprintf("BEGIN:VCALENDAR\r\nBEGIN:VEVENT\r\nUID:%s\r\nSUMMARY:%[1]s\r\nDTSTART:%s\r\n%sEND:VEVENT\r\nEND:VCALENDAR\r\n",
@@ -80,7 +80,7 @@ func TestCalendarFilesAndUnverifiedInvitationsAcrossOffices(t *testing.T) {
 		// The filter is off. Both apps declare that they reply themselves, and one does.
 		sendCalendar := func(port int, login, from, to, subject, method, data string) {
 			t.Helper()
-			c, err := w.smtp("hq", port, login, everybodysPassword)
+			c, err := w.smtp("hq", port, login, testPassword)
 			succeeds(t, err)
 			defer c.close()
 			codes, err := c.send(from, []string{to}, fmt.Sprintf("From: %s\r\nSubject: %s\r\nContent-Type: text/calendar; method=%s\r\n\r\n%s",
@@ -102,8 +102,8 @@ func TestCalendarFilesAndUnverifiedInvitationsAcrossOffices(t *testing.T) {
 		w.Outside.mu.Lock()
 		got := len(w.Outside.got)
 		w.Outside.mu.Unlock()
-		if got != 2 || len(w.Outside.takings(delivery{"Accepted: Kickoff", partner})) != 1 ||
-			len(w.Outside.takings(delivery{"Yes to Review", partner})) != 1 {
+		if got != 2 || len(w.Outside.acceptances(delivery{"Accepted: Kickoff", partner})) != 1 ||
+			len(w.Outside.acceptances(delivery{"Yes to Review", partner})) != 1 {
 			t.Errorf("the partner got %v", w.Outside.got)
 		}
 		if hq.event("Planning") != nil || plzen.event("Planning") == nil {

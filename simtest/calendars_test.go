@@ -194,7 +194,7 @@ func TestColleaguesSeeResponsesAndArchiveHasThemOnce(t *testing.T) {
 			t.Errorf("the archive has %q, want %q", got, want)
 		}
 		for o, want := range map[*Office]int{hq: 0, plzen: 1, praha: 1} { // responses cause no mail
-			if n, all := o.letters("lunch"); n != want || all != want {
+			if n, all := o.invitationCounts("lunch"); n != want || all != want {
 				t.Errorf("%s has %d invitations among %d mails", o.Name, n, all)
 			}
 		}
@@ -207,16 +207,16 @@ func TestColleaguesSeeResponsesAndArchiveHasThemOnce(t *testing.T) {
 		hq.books("dinner", guests[0], hq.now().Truncate(time.Hour).AddDate(0, 0, 4), guests[1])
 		w.Until("both are invited again", time.Minute, func() bool { return plzen.event("dinner") != nil && praha.event("dinner") != nil })
 		time.Sleep(time.Minute)
-		a, _ := plzen.letters("dinner")
-		if _, b := praha.letters("dinner"); a != 1 || b != 0 {
+		a, _ := plzen.invitationCounts("dinner")
+		if _, b := praha.invitationCounts("dinner"); a != 1 || b != 0 {
 			t.Errorf("%d invitations for who wants them, %d for who does not", a, b)
 		}
 	})
 }
 
-// letters counts the invitations to an event in the mailbox of an office's user, and all mail
+// invitationCounts counts the invitations to an event in the mailbox of an office's user, and all mail
 // about it.
-func (o *Office) letters(uid string) (invitations, all int) {
+func (o *Office) invitationCounts(uid string) (invitations, all int) {
 	o.w.tb.Helper()
 	subjects, err := o.w.Inbox(o.Name)
 	if err != nil {
@@ -269,7 +269,7 @@ func TestInvitationIsStoredOnceAcrossPowerCuts(t *testing.T) {
 		}
 		for n := 1; n <= 12; n++ {
 			uid := fmt.Sprintf("meeting-%d", n)
-			if mails, all := plzen.letters(uid); mails != 1 || all != 1 || events[uid] != 1 {
+			if mails, all := plzen.invitationCounts(uid); mails != 1 || all != 1 || events[uid] != 1 {
 				t.Errorf("%s: %d invitations among %d mails, %d events", uid, mails, all, events[uid])
 			}
 		}
@@ -287,7 +287,7 @@ func TestReplyByMailUpdatesBothCalendars(t *testing.T) {
 		me, organiser := plzen.Name+"@"+Domain, hq.Name+"@"+Domain
 		hq.books("lunch", me, hq.now().Truncate(time.Hour).AddDate(0, 0, 3))
 		w.Until("plzen is invited", time.Minute, func() bool { return plzen.event("lunch") != nil })
-		s, err := w.smtp("hq", 587, me, everybodysPassword)
+		s, err := w.smtp("hq", 587, me, testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -303,7 +303,7 @@ func TestReplyByMailUpdatesBothCalendars(t *testing.T) {
 			t.Errorf("the own calendar says %s", a)
 		}
 		w.Until("the organiser has the answer", time.Minute, func() bool { return hq.answer("lunch", me) == "ACCEPTED" })
-		if n, all := hq.letters("lunch"); n+all != 0 {
+		if n, all := hq.invitationCounts("lunch"); n+all != 0 {
 			t.Errorf("the organiser has %d mails about it", all)
 		}
 	})

@@ -15,9 +15,9 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// mailProgram is a mail client that connects to the company's common host name. Its user, who does not trust the mesh's
+// mailClient is a mail client that connects to the company's common host name. Its user, who does not trust the mesh's
 // CA, has accepted one certificate, and any other stops it.
-type mailProgram struct {
+type mailClient struct {
 	w         *World
 	confirmed string
 }
@@ -25,7 +25,7 @@ type mailProgram struct {
 var errUnconfirmed = errors.New("the certificate has changed: do you want to accept it?")
 
 // fetches logs in at the office to which the common name currently resolves.
-func (p *mailProgram) fetches(office, user string) error {
+func (p *mailClient) fetches(office, user string) error {
 	ctx, cancel := context.WithTimeout(Ctx(), 30*time.Second)
 	defer cancel()
 	conn, err := p.w.dial(ctx, netip.MustParseAddrPort("192.0.2.7:50000"), netip.AddrPortFrom(p.w.Office(office).Addr, 143).String())
@@ -44,7 +44,7 @@ func (p *mailProgram) fetches(office, user string) error {
 		return err
 	}
 	defer c.Close()
-	return c.Login(user+"@"+Domain, everybodysPassword).Wait()
+	return c.Login(user+"@"+Domain, testPassword).Wait()
 }
 
 // shows returns the certificate that an office presents for a name.
@@ -72,7 +72,7 @@ func (w *World) shows(t *testing.T, office, name string) string {
 func TestPinnedCertificateWorksAtAnotherOffice(t *testing.T) {
 	founded(t, []string{"hq", "plzen", "praha", "brno"}, 4, func(t *testing.T, w *World) {
 		const common = "mail." + Domain
-		program := &mailProgram{w: w, confirmed: w.shows(t, "plzen", common)}
+		program := &mailClient{w: w, confirmed: w.shows(t, "plzen", common)}
 		for _, office := range w.Names() {
 			if err := program.fetches(office, "hq"); err != nil {
 				t.Errorf("at %s: %v", office, err)
@@ -138,7 +138,7 @@ func TestBranchOnlyOfficeCertificateHasOnlyItsOwnName(t *testing.T) {
 		}
 		w.Office("plzen").Stop()
 		w.Office("plzen").Start()
-		w.Until("plzen serves again", time.Minute, func() bool { return w.submits("plzen", "hq", everybodysPassword) == "" })
+		w.Until("plzen serves again", time.Minute, func() bool { return w.submits("plzen", "hq", testPassword) == "" })
 		if !has("plzen", common) {
 			t.Error("plzen has none after a restart")
 		}

@@ -130,11 +130,11 @@ func TestCheckerDetectsTwoMastersInOneTerm(t *testing.T) {
 		}{{"hq", 1, 4}, {"plzen", 1, 5}, {"hq", 1, 4}, {"hq", 2, 5}} {
 			x.leads(l.office, l.generation, l.term)
 		}
-		if len(w.wrong) > 0 {
-			t.Errorf("a master a term: %v", w.wrong)
+		if len(w.violations) > 0 {
+			t.Errorf("a master a term: %v", w.violations)
 		}
-		if x.leads("hq", 1, 5); len(w.wrong) != 1 || w.broken[OneMaster] != 1 {
-			t.Errorf("two masters of a term: %v", w.wrong)
+		if x.leads("hq", 1, 5); len(w.violations) != 1 || w.broken[OneMaster] != 1 {
+			t.Errorf("two masters of a term: %v", w.violations)
 		}
 		w.Close()
 	})
@@ -143,23 +143,23 @@ func TestCheckerDetectsTwoMastersInOneTerm(t *testing.T) {
 // Invariant 8. A leaked goroutine ends the bubble with a panic, and a node's files and ports are counted. The checker
 // is given counts that show leaks.
 func TestCheckerDetectsLeaks(t *testing.T) {
-	fresh := func() level {
-		return level{offices: slices.Clone(two), goroutines: map[string]int{"serve": 200}, quic: 2, conns: map[string]conns{},
+	fresh := func() resourceUsage {
+		return resourceUsage{offices: slices.Clone(two), goroutines: map[string]int{"serve": 200}, quic: 2, conns: map[string]conns{},
 			files: map[string]int{"hq": 1, "plzen": 1}, kept: map[string]int{"hq": 3, "plzen": 3}}
 	}
 	before := fresh()
-	for what, change := range map[string]func(*level){
-		"": func(l *level) {
+	for what, change := range map[string]func(*resourceUsage){
+		"": func(l *resourceUsage) {
 			l.goroutines["serve"] += 2 * levelSlack
 			l.goroutines[raftEnd] = 8
 			l.files["hq"] = 4
 		},
-		"200 before the faults: 9 more in dial": func(l *level) { l.goroutines["dial"] += 2*levelSlack + 1 },
-		"11 Raft streams":                       func(l *level) { l.goroutines[raftEnd] = 11 },
-		"13 QUIC connection endpoints":          func(l *level) { l.quic = 13 },
-		"plzen has 5 files open":                func(l *level) { l.files["plzen"] = 5 },
-		"outgoing connections: 1 open":          func(l *level) { l.conns["hq"] = conns{dialled: 1} },
-		"incoming connections: 1 open":          func(l *level) { l.conns["hq"] = conns{accepted: 1} },
+		"200 before the faults: 9 more in dial": func(l *resourceUsage) { l.goroutines["dial"] += 2*levelSlack + 1 },
+		"11 Raft streams":                       func(l *resourceUsage) { l.goroutines[raftEnd] = 11 },
+		"13 QUIC connection endpoints":          func(l *resourceUsage) { l.quic = 13 },
+		"plzen has 5 files open":                func(l *resourceUsage) { l.files["plzen"] = 5 },
+		"outgoing connections: 1 open":          func(l *resourceUsage) { l.conns["hq"] = conns{dialled: 1} },
+		"incoming connections: 1 open":          func(l *resourceUsage) { l.conns["hq"] = conns{accepted: 1} },
 	} {
 		now := fresh()
 		change(&now)

@@ -169,19 +169,19 @@ func body(subject string, size int) string {
 	return string(b)
 }
 
-// Letter is a message as fetched over IMAP.
-type Letter struct {
+// Message is a message as fetched over IMAP.
+type Message struct {
 	UID     imap.UID
 	Subject string
 	Text    string // header and body; set only if Whole is false
 	Whole   bool   // the body is what the client sent
 }
 
-// Box is an INBOX as fetched over IMAP.
-type Box struct {
+// Inbox is an INBOX as fetched over IMAP.
+type Inbox struct {
 	UIDValidity uint32
 	UIDNext     imap.UID
-	Letters     []Letter // sorted by UID
+	Messages    []Message // sorted by UID
 }
 
 // Login opens an IMAP session of an office's user at the office, over TLS. The
@@ -212,14 +212,14 @@ func (w *World) LogInAs(office, user, password string) (*imapclient.Client, erro
 }
 
 // Open reads the INBOX of an office's user at the user's home. It fetches subjects, and also bodies if bodies is true.
-func (w *World) Open(office string, bodies bool) (*Box, error) {
+func (w *World) Open(office string, bodies bool) (*Inbox, error) {
 	return w.open(viewKey{office, w.Home(office).Name}, bodies, nil)
 }
 
 // open implements Open. For known messages it checks only that they exist, so that a mailbox polled every half minute
 // is not fetched again each time.
-func (w *World) open(key viewKey, bodies bool, known map[imap.UID]Letter) (*Box, error) {
-	c, err := w.LogInAs(key.office, key.user, everybodysPassword)
+func (w *World) open(key viewKey, bodies bool, known map[imap.UID]Message) (*Inbox, error) {
+	c, err := w.LogInAs(key.office, key.user, testPassword)
 	if err != nil {
 		return nil, err
 	}
@@ -228,7 +228,7 @@ func (w *World) open(key viewKey, bodies bool, known map[imap.UID]Letter) (*Box,
 	if err != nil {
 		return nil, err
 	}
-	out := &Box{UIDValidity: box.UIDValidity, UIDNext: box.UIDNext}
+	out := &Inbox{UIDValidity: box.UIDValidity, UIDNext: box.UIDNext}
 	found, err := c.UIDSearch(&imap.SearchCriteria{}, nil).Wait()
 	if err != nil {
 		return nil, err
@@ -242,10 +242,10 @@ func (w *World) open(key viewKey, bodies bool, known map[imap.UID]Letter) (*Box,
 		l, ok := known[uid]
 		if !ok {
 			l.UID = uid
-			place[uid] = len(out.Letters)
+			place[uid] = len(out.Messages)
 			fetch.AddNum(uid)
 		}
-		out.Letters = append(out.Letters, l)
+		out.Messages = append(out.Messages, l)
 	}
 	if len(place) == 0 {
 		return out, nil
@@ -260,7 +260,7 @@ func (w *World) open(key viewKey, bodies bool, known map[imap.UID]Letter) (*Box,
 		return nil, err
 	}
 	for _, m := range msgs {
-		l := &out.Letters[place[m.UID]]
+		l := &out.Messages[place[m.UID]]
 		l.Subject = m.Envelope.Subject
 		if bodies {
 			b := string(m.FindBodySection(section))
@@ -271,7 +271,7 @@ func (w *World) open(key viewKey, bodies bool, known map[imap.UID]Letter) (*Box,
 		}
 	}
 	if w.hasReplicas { // World.Delete may have expunged a message between the search and the fetch
-		out.Letters = slices.DeleteFunc(out.Letters, func(l Letter) bool { return l.Subject == "" })
+		out.Messages = slices.DeleteFunc(out.Messages, func(l Message) bool { return l.Subject == "" })
 	}
 	return out, nil
 }
@@ -282,8 +282,8 @@ func (w *World) Inbox(office string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := make([]string, len(b.Letters))
-	for i, l := range b.Letters {
+	out := make([]string, len(b.Messages))
+	for i, l := range b.Messages {
 		out[i] = l.Subject
 	}
 	return out, nil

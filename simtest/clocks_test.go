@@ -56,7 +56,7 @@ func TestDatesUseOfficeClock(t *testing.T) {
 		w.Office("plzen").Clock(5 * year)
 		w.Send(1).By("hq").To("plzen")
 		w.Until("it is there", time.Minute, func() bool { in, err := w.Inbox("plzen"); return err == nil && len(in) == 1 })
-		c, err := w.Login("plzen", everybodysPassword)
+		c, err := w.Login("plzen", testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -96,7 +96,7 @@ func TestExpiredTokenIsReportedAndNewTokenWorks(t *testing.T) {
 		old := token()
 		hq.Clock(3 * 24 * time.Hour)
 		plzen.Clock(-8 * year)
-		w.join(t, "plzen", apitypes.JoinRequest{Target: old, At: w.door("hq")})
+		w.join(t, "plzen", apitypes.JoinRequest{Target: old, At: w.joinAddress("hq")})
 		w.Until("plzen is told", time.Minute, func() bool { return plzen.has("join.token") })
 		said := plzen.Status().JoinProgress
 		for _, want := range []string{"This server's clock differs from the other offices' clocks by", "expired"} {
@@ -107,7 +107,7 @@ func TestExpiredTokenIsReportedAndNewTokenWorks(t *testing.T) {
 		if x, err := api.Tokens.Call(Ctx(), hq.API()); err != nil || x[0].State != "expired" {
 			t.Errorf("the list of tokens says %+v, %v", x, err)
 		}
-		w.join(t, "plzen", apitypes.JoinRequest{Target: token(), At: w.door("hq")})
+		w.join(t, "plzen", apitypes.JoinRequest{Target: token(), At: w.joinAddress("hq")})
 		w.Until("plzen is in", time.Minute, w.whole)
 	})
 }

@@ -17,7 +17,7 @@ import (
 
 // messageCount returns the number of messages in a user's folder, or -1 if it cannot be opened.
 func (w *World) messageCount(office, user, folder string) int {
-	c, err := w.LogInAs(office, user, everybodysPassword)
+	c, err := w.LogInAs(office, user, testPassword)
 	if err != nil {
 		return -1
 	}
@@ -135,7 +135,7 @@ func TestAMoveToASharedMailboxFinishesAfterAPowerCut(t *testing.T) {
 			subject, before := fmt.Sprint("round", round), round*count
 			w.mail("hq", "hq", subject, count)
 			w.Until("the mail is delivered", time.Minute, func() bool { return w.got("hq", subject, count) })
-			watcher, err := w.LogInAs("plzen", "plzen", everybodysPassword)
+			watcher, err := w.LogInAs("plzen", "plzen", testPassword)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -13,7 +13,7 @@ import (
 func (w *World) submitOutside(office, to, subject string) {
 	w.tb.Helper()
 	from := office + "@" + Domain
-	c, err := w.smtp(office, 587, from, everybodysPassword)
+	c, err := w.smtp(office, 587, from, testPassword)
 	if err != nil {
 		w.tb.Fatal(err)
 	}

@@ -69,7 +69,7 @@ func TestConcurrentEditsOfPushDevicesAreAllKept(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		const count = 3
 		hq, praha, p, user := w.Office("hq"), w.Office("praha"), newPhone(t), "praha@"+Domain
-		praha.opensPages()
+		praha.enableWeb()
 		add := func(i int) {
 			encode := base64.RawURLEncoding.EncodeToString
 			if code, text := praha.browse("praha", "/me/notifications/on", url.Values{"endpoint": {fmt.Sprint("https://push.example.net/s/", i)},

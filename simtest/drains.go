@@ -13,7 +13,7 @@ import (
 func (w *World) changeMaintenance(op api.Op[string, apitypes.Maintenance], o *Office, limit time.Duration) (err error) {
 	err = errNotUp
 	for began := time.Now(); time.Since(began) < limit; time.Sleep(time.Second) {
-		for _, by := range w.belonging() {
+		for _, by := range w.members() {
 			if p := by.process(); p != nil {
 				ctx, cancel := context.WithTimeout(Ctx(), 20*time.Second)
 				err = op.Do(ctx, p.api, o.Name)

@@ -13,8 +13,8 @@ import (
 func TestBranchOnlyHomeChecksCodesWhileCutOff(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		hq, praha := w.Office("hq"), w.Office("praha") // praha is branch-only
-		hq.opensPages()
-		praha.opensPages()
+		hq.enableWeb()
+		praha.enableWeb()
 		w.setTwoFactor("optional", 0)
 		app := hq.newBrowser().enroll("plzen")
 		hq.newBrowser().enterPassword("plzen").submit("Verify", "code", app.recoveryCodes[0]).expect(settingsPage)
@@ -53,9 +53,9 @@ func TestAdministratorsSecondStep(t *testing.T) {
 	story(t, []string{"hq", "praha"}, func(t *testing.T, w *World) {
 		const accountPage, adminForm, newPassword = "Administrator admin", `action="/login"`, "another long password"
 		hq, praha := w.Office("hq"), w.Office("praha")
-		hq.opensPages()
-		praha.opensPages()
-		password := everybodysPassword
+		hq.enableWeb()
+		praha.enableWeb()
+		password := testPassword
 		enterPassword := func(at *Office, form string) *formBrowser {
 			b := at.newBrowser()
 			b.from = officeClient

@@ -27,7 +27,7 @@ type failover struct {
 	from, to *Office
 	// asOf is the time up to which the replica has every change, according to what the administrator was shown.
 	asOf     time.Time
-	letters  map[imap.UID]Letter // what from had shown
+	letters  map[imap.UID]Message // what from had shown
 	isDone   bool
 	returned time.Time // when from became the home again; zero if it has not
 }
@@ -98,7 +98,7 @@ func (w *World) hosts(user string) (hosts []*Office) {
 func (w *World) TurnOnReplicas() {
 	w.tb.Helper()
 	admin := w.Offices[0].API()
-	w.ledger.Look(w.belonging()...) // creates the mailboxes
+	w.ledger.Look(w.members()...) // creates the mailboxes
 	users, err := api.Users.Call(Ctx(), admin)
 	if err == nil {
 		err = api.ChangeReplicas.Do(Ctx(), admin, apitypes.ReplicasChange{On: true})
@@ -120,7 +120,7 @@ func (w *World) TurnOnReplicas() {
 // the administrator confirms a promotion.
 func (w *World) FailOver(office string) error {
 	o, err := w.Office(office), fmt.Errorf("no running office has lost contact with %s", office)
-	for _, by := range w.belonging() {
+	for _, by := range w.members() {
 		isDown := slices.ContainsFunc(by.Status().Members, func(m apitypes.Member) bool {
 			return m.Name == office && m.State != string(mesh.Serving)
 		})
@@ -136,7 +136,7 @@ func (w *World) FailOver(office string) error {
 func (w *World) failOverAt(by *Office, admin *api.Client, o *Office) error {
 	ctx, cancel := context.WithTimeout(Ctx(), time.Minute)
 	defer cancel()
-	began, mayPromote := time.Now(), len(w.belonging()) == 2
+	began, mayPromote := time.Now(), len(w.members()) == 2
 	plan, err := api.PlanFailover.Call(ctx, admin, o.Name)
 	switch {
 	case err != nil:
@@ -239,7 +239,7 @@ func (w *World) MoveBack(office string, limit time.Duration) error {
 
 // rejoin has administrators follow the advice to rejoin after a promotion, and reports whether the mesh is whole.
 func (w *World) rejoin() bool {
-	for _, o := range w.belonging() {
+	for _, o := range w.members() {
 		w.catchUp(o)
 	}
 	return w.whole()
@@ -322,7 +322,7 @@ func drillProblems(r apitypes.Replicas, members []string) (problems []string) {
 // awaitReplicaReport waits until check finds no problem in the list of replicas, and returns the remaining ones.
 func (w *World) awaitReplicaReport(check func(apitypes.Replicas, []string) []string) (problems []string) {
 	var members []string
-	for _, o := range w.belonging() {
+	for _, o := range w.members() {
 		members = append(members, o.Name)
 	}
 	for began := time.Now(); time.Since(began) < returnLimit; time.Sleep(time.Second) {
@@ -347,17 +347,17 @@ func (x *player) checkReplicas() {
 	}
 	time.Sleep(returnLimit)
 	w.trackFailovers()
-	if len(w.belonging()) < 2 {
+	if len(w.members()) < 2 {
 		return
 	}
 	problems := w.awaitReplicas()
 	if len(problems) == 0 {
-		if err := api.VerifyReplicas.Do(Ctx(), w.belonging()[0].API(), api.None{}); err != nil {
+		if err := api.VerifyReplicas.Do(Ctx(), w.members()[0].API(), api.None{}); err != nil {
 			problems = append(problems, "start the drill: "+err.Error())
 		}
 		problems = append(problems, w.awaitReplicaReport(drillProblems)...)
 	}
-	w.checked(ReplicasMatch, len(w.belonging()))
+	w.checked(ReplicasMatch, len(w.members()))
 	for _, problem := range problems {
 		w.violation(ReplicasMatch, "replicas of %s", problem)
 	}

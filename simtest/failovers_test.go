@@ -74,11 +74,11 @@ func TestEveryThirdLaterSeedHasFailovers(t *testing.T) {
 }
 
 // inboxOf returns an INBOX with the given subjects by UID.
-func inboxOf(subjects map[imap.UID]string) *Box {
-	b := &Box{UIDValidity: 1, UIDNext: 1000}
+func inboxOf(subjects map[imap.UID]string) *Inbox {
+	b := &Inbox{UIDValidity: 1, UIDNext: 1000}
 	for uid := range b.UIDNext {
 		if subject, ok := subjects[uid]; ok {
-			b.Letters = append(b.Letters, Letter{UID: uid, Subject: subject, Whole: true})
+			b.Messages = append(b.Messages, Message{UID: uid, Subject: subject, Whole: true})
 		}
 	}
 	return b
@@ -118,7 +118,7 @@ func TestFailoverCheckersCanFail(t *testing.T) {
 				accept := func(uid imap.UID, subject, office string) {
 					l.answered(l.enter(&Mail{name: subject, at: office}, subject, 0, []string{address}), []int{250})
 					shown[uid] = subject
-					l.see(viewKey{"plzen", "plzen"}, inboxOf(shown))
+					l.checkInbox(viewKey{"plzen", "plzen"}, inboxOf(shown))
 					time.Sleep(time.Minute)
 				}
 				accept(1, "c1-0", "plzen")
@@ -135,9 +135,9 @@ func TestFailoverCheckersCanFail(t *testing.T) {
 				if c.deletedAt != "" {
 					l.deletions[delivery{"c2-0", address}] = []deletion{{office: w.Office(c.deletedAt), began: time.Now(), ended: time.Now()}}
 				}
-				l.see(viewKey{"plzen", "hq"}, inboxOf(c.final))
-				l.checkOutcomes(map[string]*Box{address: inboxOf(c.final)})
-				if got := strings.Join(w.wrong, "\n"); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+				l.checkInbox(viewKey{"plzen", "hq"}, inboxOf(c.final))
+				l.checkOutcomes(map[string]*Inbox{address: inboxOf(c.final)})
+				if got := strings.Join(w.violations, "\n"); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 					t.Errorf("got %q, want %q", got, c.want)
 				}
 			})
@@ -175,7 +175,7 @@ func TestMailAcceptedInMaintenanceIsSeen(t *testing.T) {
 		w.Found()
 		w.Office("hq").isDrained.Store(true)
 		if (&player{w: w}).checkMaintenance(w.Office("hq")); w.broken[MaintenanceLasts] != 1 {
-			t.Errorf("violations: %q", w.wrong)
+			t.Errorf("violations: %q", w.violations)
 		}
 	})
 }

@@ -38,11 +38,11 @@ func TestFilesInAndOutAtAnotherOffice(t *testing.T) {
 	directory := t.TempDir()
 	story(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
-		hq.opensPages()
+		hq.enableWeb()
 		user, partner := "plzen@"+Domain, "keep@"+outsideDomain
 		for _, name := range []string{"directory", "zip"} {
 			succeeds(t, api.CreateUser.Do(Ctx(), hq.API(),
-				apitypes.UserChange{Address: name + "@" + Domain, Home: new("plzen"), Password: new(everybodysPassword)}))
+				apitypes.UserChange{Address: name + "@" + Domain, Home: new("plzen"), Password: new(testPassword)}))
 		}
 		wait := func(address string) (state apitypes.FileImport) {
 			w.Until("the import ends", time.Minute, func() bool {

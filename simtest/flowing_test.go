@@ -52,7 +52,7 @@ func TestAllMailIsFlowingOnlyWhenItIs(t *testing.T) {
 
 		// External mail is reported separately, with a warning only if no external server is reachable.
 		w.Outside.Shut()
-		c, err := w.smtp("hq", 587, "hq@"+Domain, everybodysPassword)
+		c, err := w.smtp("hq", 587, "hq@"+Domain, testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}

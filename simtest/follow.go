@@ -87,7 +87,7 @@ func (w *World) idle(user string, o *Office) {
 	}
 	c = tls.Client(raw, clientTLS)
 	r = bufio.NewReader(c)
-	if say("b LOGIN "+user+"@"+Domain+" "+everybodysPassword, "b OK") && say("c SELECT INBOX", "c OK") && say("d IDLE", "+") {
+	if say("b LOGIN "+user+"@"+Domain+" "+testPassword, "b OK") && say("c SELECT INBOX", "c OK") && say("d IDLE", "+") {
 		until("") // read until the session ends
 	}
 }
@@ -134,7 +134,7 @@ func (w *World) sample(length time.Duration) {
 				oldest = max(oldest, m.OldestSeconds)
 			}
 			if o.process() == p {
-				o.waits(st)
+				o.noteEmptyQueues(st)
 			}
 			s.Queue, s.Oldest, s.Master, s.Term = append(s.Queue, queue), append(s.Oldest, oldest), append(s.Master, st.Master),
 				append(s.Term, st.Term)

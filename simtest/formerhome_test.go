@@ -88,7 +88,7 @@ func (h *homeLoss) checkInbox(at *Office, want ...string) {
 }
 
 func (h *homeLoss) expunge(at *Office, subject string) {
-	c, err := h.w.LogInAs(at.Name, h.lost.Name, everybodysPassword)
+	c, err := h.w.LogInAs(at.Name, h.lost.Name, testPassword)
 	h.must(err)
 	defer c.Close()
 	_, err = c.Select("INBOX", nil).Wait()
@@ -114,7 +114,7 @@ func TestCutOffHomeHandsOverWhatTheReplicaLacked(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		h := newHomeLoss(t, w, "plzen", "hq")
 		hq, plzen, praha := h.survivor, h.lost, w.Office("praha")
-		plzen.opensPages()
+		plzen.enableWeb()
 		h.must(api.ChangeSettings.Do(Ctx(), hq.API(), apitypes.SettingsChange{Postmaster: new("hq@" + Domain)}))
 		h.receive(plzen, "before")
 		h.receive(plzen, "deleted later")
@@ -126,7 +126,7 @@ func TestCutOffHomeHandsOverWhatTheReplicaLacked(t *testing.T) {
 		plzen.books("meeting", "praha@"+Domain, time.Now().Add(48*time.Hour))
 		w.mail("plzen", "praha", "queued", 1)
 
-		session, err := w.LogInAs("plzen", "plzen", everybodysPassword)
+		session, err := w.LogInAs("plzen", "plzen", testPassword)
 		h.must(err)
 		defer session.Close()
 		_, err = session.Select("INBOX", nil).Wait()
@@ -212,7 +212,7 @@ func TestFormerMasterOfTwoOfficesAsksBeforeItServes(t *testing.T) {
 		w.Slow(100*time.Millisecond, "hq").From("plzen")
 		w.Start("hq")
 		w.Until("a sign-in at the former home", time.Minute, func() bool {
-			c, err := w.LogInAs("hq", "hq", everybodysPassword)
+			c, err := w.LogInAs("hq", "hq", testPassword)
 			if err != nil {
 				return false
 			}

@@ -36,7 +36,7 @@ func TestForbiddingExternalForwarding(t *testing.T) {
 			return len(w.Outside.got[delivery{subject, to}]) > 0
 		}
 		countInInbox := func(subject string) int { return strings.Count(w.subjectsIn("plzen", "INBOX"), subject) }
-		plzen.opensPages()
+		plzen.enableWeb()
 		saveRule("-1", "order", partner)
 		must(api.ChangeMailRules.Do(Ctx(), hq, apitypes.MailRulesChange{Address: user, ForwardTo: new(private)}))
 

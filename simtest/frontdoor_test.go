@@ -31,7 +31,7 @@ func TestUsersReadAndSendAtAnyOffice(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		var caps []string
 		for _, office := range []string{"plzen", "hq", "praha"} {
-			c, err := w.LogInAs(office, "plzen", everybodysPassword)
+			c, err := w.LogInAs(office, "plzen", testPassword)
 			if err != nil {
 				t.Fatalf("at %s: %v", office, err)
 			}
@@ -71,7 +71,7 @@ func TestUsersReadAndSendAtAnyOffice(t *testing.T) {
 				t.Fatal(err)
 			}
 			before := c.Mailbox().NumMessages
-			s, err := w.smtp(office, 587, "plzen@"+Domain, everybodysPassword)
+			s, err := w.smtp(office, 587, "plzen@"+Domain, testPassword)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -106,7 +106,7 @@ func TestUsersReadAndSendAtAnyOffice(t *testing.T) {
 // header returns the header of a message in the INBOX of an office's user, or "".
 func (w *World) header(t *testing.T, office, subject string) string {
 	t.Helper()
-	c, err := w.Login(office, everybodysPassword)
+	c, err := w.Login(office, testPassword)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestClientsWithoutSNIGetConfiguredName(t *testing.T) {
 		}
 		for o, name := range map[string]string{"hq": s.MailServers.Host, "plzen": s.MailServers.Host, "praha": "praha." + Domain} {
 			w.Until(o+" shows a certificate for "+name, time.Minute, func() bool {
-				c, err := w.smtp(o, 587, o+"@"+Domain, everybodysPassword)
+				c, err := w.smtp(o, 587, o+"@"+Domain, testPassword)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -171,7 +171,7 @@ func TestProxiedSessionEndsWithAccountOrNode(t *testing.T) {
 				s.close()
 			}
 		}
-		atHQ, atPraha := open("hq", everybodysPassword), open("praha", everybodysPassword)
+		atHQ, atPraha := open("hq", testPassword), open("praha", testPassword)
 		password := "another-password"
 		if _, err := api.ChangeUser.Call(Ctx(), w.Office("hq").API(),
 			apitypes.UserChange{Address: "plzen@" + Domain, Password: &password}); err != nil {
@@ -181,7 +181,7 @@ func TestProxiedSessionEndsWithAccountOrNode(t *testing.T) {
 		atHQ("a new password")
 		atPraha("a new password")
 		for _, o := range w.Names() {
-			if _, err := w.LogInAs(o, "plzen", everybodysPassword); err == nil || !strings.Contains(err.Error(), "AUTHENTICATIONFAILED") {
+			if _, err := w.LogInAs(o, "plzen", testPassword); err == nil || !strings.Contains(err.Error(), "AUTHENTICATIONFAILED") {
 				t.Errorf("the old password at %s: %v", o, err)
 			}
 		}
@@ -205,7 +205,7 @@ func TestUnreachableHomeIsReportedAndMailIsAccepted(t *testing.T) {
 	tale(t, 3, func(w *World) {
 		names := w.Names()
 		home, other := names[2], names[1]
-		c, err := w.LogInAs(other, home, everybodysPassword)
+		c, err := w.LogInAs(other, home, testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -213,7 +213,7 @@ func TestUnreachableHomeIsReportedAndMailIsAccepted(t *testing.T) {
 		w.Cut(home).FromAll()
 		for _, after := range []time.Duration{0, time.Minute} { // before and after the mesh has noticed
 			time.Sleep(after)
-			_, err := w.LogInAs(other, home, everybodysPassword)
+			_, err := w.LogInAs(other, home, testPassword)
 			if want := "NO [UNAVAILABLE] Your mailbox is hosted at " + home + ", which is currently unreachable"; err == nil ||
 				!strings.Contains("NO "+strings.TrimPrefix(err.Error(), "imap: NO "), want) {
 				t.Errorf("%v after the cut: %v", after, err)
@@ -221,7 +221,7 @@ func TestUnreachableHomeIsReportedAndMailIsAccepted(t *testing.T) {
 			if _, err := w.LogInAs(other, home, "wrong"); err == nil || !strings.Contains(err.Error(), "AUTHENTICATIONFAILED") {
 				t.Errorf("a wrong password: %v", err)
 			}
-			s, err := w.smtp(other, 587, home+"@"+Domain, everybodysPassword)
+			s, err := w.smtp(other, 587, home+"@"+Domain, testPassword)
 			if err != nil {
 				t.Fatalf("submission at a candidate: %v", err)
 			}
@@ -306,7 +306,7 @@ func TestNodeThatForgesLoginGetsNothing(t *testing.T) {
 			b, _ := io.ReadAll(s)
 			return v, took, string(b)
 		}
-		if v, _, got := try("imap/1", everybodysPassword, 1); v != passwords.Correct || !strings.HasPrefix(got, "a OK ") {
+		if v, _, got := try("imap/1", testPassword, 1); v != passwords.Correct || !strings.HasPrefix(got, "a OK ") {
 			t.Fatalf("the right password: verdict %d, %q", v, got)
 		}
 		// The address changes each time, because the home also throttles the node as a whole.
@@ -325,7 +325,7 @@ func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 	tale(t, 2, func(w *World) {
 		names := w.Names()
 		home, front := names[1], names[0]
-		c, err := w.LogInAs(front, home, everybodysPassword)
+		c, err := w.LogInAs(front, home, testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -351,7 +351,7 @@ func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 				}
 			}
 			s := tls.Client(raw, clientTLS)
-			fmt.Fprintf(s, "a LOGIN %s@%s %s\r\nb SELECT Drafts\r\nc FETCH 1 BODY[]\r\n", home, Domain, everybodysPassword)
+			fmt.Fprintf(s, "a LOGIN %s@%s %s\r\nb SELECT Drafts\r\nc FETCH 1 BODY[]\r\n", home, Domain, testPassword)
 		}
 		time.Sleep(10 * time.Second)
 		began := time.Now()

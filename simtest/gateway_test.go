@@ -17,7 +17,7 @@ func TestExternalMailLeavesThroughGateway(t *testing.T) {
 		w.Found()
 		send := func(to, subject string) {
 			t.Helper()
-			c, err := w.smtp("plzen", 587, "plzen@"+Domain, everybodysPassword)
+			c, err := w.smtp("plzen", 587, "plzen@"+Domain, testPassword)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -100,7 +100,7 @@ func TestMailAtDestroyedGatewayLeavesThroughAnother(t *testing.T) {
 		}
 		for i := range 5 {
 			w.Until("it is outside", time.Minute, func() bool {
-				return len(w.Outside.takings(delivery{fmt.Sprintf("%s-%d", m.name, i), "keep@example.net"})) == 1
+				return len(w.Outside.acceptances(delivery{fmt.Sprintf("%s-%d", m.name, i), "keep@example.net"})) == 1
 			})
 		}
 	})

@@ -97,18 +97,18 @@ func (w *World) Image(office string) error {
 	o := w.Office(office)
 	unlock := o.lock()
 	defer unlock()
-	box, err := w.ledger.glance(o.Name, o)
+	box, err := w.ledger.readInbox(o.Name, o)
 	if err != nil {
 		return fmt.Errorf("read %s's INBOX: %w", office, err)
 	}
-	w.ledger.see(viewKey{o.Name, o.Name}, box)
+	w.ledger.checkInbox(viewKey{o.Name, o.Name}, box)
 	ran := o.Up()
 	o.Stop()
 	i, err := o.copy()
 	if err != nil {
 		return err
 	}
-	for _, l := range box.Letters {
+	for _, l := range box.Messages {
 		i.seen[l.Subject] = true
 	}
 	o.kept = i
@@ -151,7 +151,7 @@ func (w *World) LoseDisk(office string) {
 	o.wipe(simfs.New(), election.NewMemStorage())
 	o.kept = nil // the image belongs to a node that is about to be revoked
 	o.apart.Store(true)
-	o.keepState(record.Off)
+	o.recordState(record.Off)
 }
 
 // Replace joins an office that has lost its disk as a new node with the same name, as an administrator would: it
@@ -162,7 +162,7 @@ func (w *World) Replace(office string, limit time.Duration) error {
 	asked := func(what string, f func(ctx context.Context, by *Office, node *api.Client) error) error {
 		err := fmt.Errorf("no other office is running")
 		_, ok := w.within(limit, func() bool {
-			for _, by := range w.belonging() {
+			for _, by := range w.members() {
 				if p := by.process(); p != nil && by != o {
 					ctx, cancel := context.WithTimeout(Ctx(), 20*time.Second)
 					err = f(ctx, by, p.api)
@@ -237,7 +237,7 @@ func (w *World) Replace(office string, limit time.Duration) error {
 		return err
 	}
 	o.apart.Store(false)
-	o.keepState(record.On)
+	o.recordState(record.On)
 	return nil
 }
 
@@ -249,7 +249,7 @@ const steady = 15 * time.Second
 func (w *World) watched(o *Office, limit time.Duration) bool {
 	var since time.Time
 	_, ok := w.within(limit, func() bool {
-		others := w.belonging()
+		others := w.members()
 		ok := o.Up() && o.kept != nil
 		for _, x := range others {
 			p := x.process()
@@ -310,7 +310,7 @@ func (x *player) restore(o *Office) {
 		w.violation(MeshRules, "%s never detected that its disk was rolled back", o.Name)
 	}
 	w.within(time.Minute, func() bool { return o.has("mesh.frozen") || w.whole() })
-	if others := w.belonging(); o.has("mesh.frozen") && len(others) == 2 { // it was the only voter when the image was taken
+	if others := w.members(); o.has("mesh.frozen") && len(others) == 2 { // it was the only voter when the image was taken
 		other := others[0]
 		if other == o {
 			other = others[1]
@@ -323,13 +323,13 @@ func (x *player) restore(o *Office) {
 func (x *player) loseDisk(o *Office, away time.Duration) {
 	w := x.w
 	defer w.lockMembership()()
-	if o.apart.Load() || len(w.belonging()) < 2 {
+	if o.apart.Load() || len(w.members()) < 2 {
 		return
 	}
 	x.allowLateMail(o, 2*x.patience())
 	w.LoseDisk(o.Name)
 	time.Sleep(away)
-	if others := w.belonging(); len(others) == 1 { // the lost office may have been the only voter
+	if others := w.members(); len(others) == 1 { // the lost office may have been the only voter
 		x.promote(others[0], time.Minute, o.Name)
 	}
 	if err := w.Replace(o.Name, x.patience()); err != nil {
@@ -343,7 +343,7 @@ func (x *player) loseDisk(o *Office, away time.Duration) {
 
 // onlyVoter returns the other office if the mesh has two and o is the only voter, and nil otherwise.
 func (w *World) onlyVoter(o *Office) *Office {
-	offices := w.belonging()
+	offices := w.members()
 	if len(offices) != 2 {
 		return nil
 	}

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// doors lists, for each third-party library, the only packages that may import it.
-var doors = map[string][]string{
+// allowedImporters lists, for each third-party library, the only packages that may import it.
+var allowedImporters = map[string][]string{
 	"github.com/hashicorp/serf":            {"mesh/gossip"},
 	"github.com/hashicorp/memberlist":      {"mesh/gossip"},
 	"github.com/hashicorp/raft":            {"mesh/election"},
@@ -68,8 +68,8 @@ var leaves = []string{"mesh/directory", "mailstore/mime", "mailstore/mime/displa
 	"transport/dsn", "freebusy/ical", "freebusy/recurrence", "freebusy/schedule", "mailstore/imapd/sortthread", "mesh/peerjson",
 	"mesh/panics", "transport/plainmail"}
 
-// keepers are what an engine may use to keep things.
-var keepers = []string{"mailstore/journal", "mailstore/log", "mailstore/kv", "mailstore/rows", "mailstore/words"}
+// storagePackages are what an engine may use to keep things.
+var storagePackages = []string{"mailstore/journal", "mailstore/log", "mailstore/kv", "mailstore/rows", "mailstore/words"}
 
 // pure packages have no I/O, no goroutines and no clock of their own.
 var pure = []string{"mesh/domain", "mesh/directory", "transport/route", "transport/conversion", "transport/dsn", "mailstore/mime",
@@ -116,13 +116,13 @@ func isTestSupport(pkg string) bool {
 	return strings.HasSuffix(base, "test") || base == "simfs" || strings.HasPrefix(pkg, "simtest")
 }
 
-func TestThirdPartyLibrariesStandBehindOneDoor(t *testing.T) {
+func TestThirdPartyImportsAreConfined(t *testing.T) {
 	for pkg, imports := range packageImports(t) {
 		if isTestSupport(pkg) {
 			continue
 		}
 		for _, imp := range imports {
-			for lib, may := range doors {
+			for lib, may := range allowedImporters {
 				if (imp == lib || strings.HasPrefix(imp, lib+"/")) && !slices.Contains(may, pkg) {
 					t.Errorf("%s imports %s; only %v may", pkg, imp, may)
 				}
@@ -131,7 +131,7 @@ func TestThirdPartyLibrariesStandBehindOneDoor(t *testing.T) {
 	}
 }
 
-func TestArrowsNeverPointBack(t *testing.T) {
+func TestImportDirection(t *testing.T) {
 	for pkg, imports := range packageImports(t) {
 		if isTestSupport(pkg) {
 			continue
@@ -168,14 +168,14 @@ func forbidden(from, to string) string {
 			return "a vocabulary imports vocabularies only"
 		}
 	case slices.Contains(vocabularies, to), slices.Contains(leaves, to):
-	case slices.Contains(keepers, to):
+	case slices.Contains(storagePackages, to):
 		if top(from) == "mesh" || slices.Contains(pure, from) {
 			return "this package keeps nothing in the message log"
 		}
 	case from == "mailstore":
 		return "mailstore stands on log, kv and journal alone"
 	case to == "mailstore" && top(from) == "mailstore":
-		if slices.Contains(keepers, from) {
+		if slices.Contains(storagePackages, from) {
 			return "log and view know no mailboxes"
 		}
 	case from == "mailstore/davd" && to == "mailstore/calendars": // as imapd is built on mailstore
@@ -188,7 +188,7 @@ func forbidden(from, to string) string {
 	return ""
 }
 
-func TestPurePackagesTouchNothing(t *testing.T) {
+func TestPurePackagesDoNoIO(t *testing.T) {
 	banned := []string{"os", "net", "io/fs", "sync/atomic", "context", "log/slog", "crypto/rand", "math/rand", "math/rand/v2"}
 	for pkg, imports := range packageImports(t) {
 		if !slices.Contains(pure, pkg) {
@@ -202,7 +202,7 @@ func TestPurePackagesTouchNothing(t *testing.T) {
 	}
 }
 
-func TestEveryPackageHasItsCharter(t *testing.T) {
+func TestEveryPackageHasDocComment(t *testing.T) {
 	for pkg := range packageImports(t) {
 		files, _ := filepath.Glob(filepath.Join("..", pkg, "*.go"))
 		found := false

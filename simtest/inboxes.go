@@ -13,7 +13,7 @@ type viewKey struct{ user, office string }
 
 // inboxView is what an office has shown of an INBOX since it became the home.
 type inboxView struct {
-	letters map[imap.UID]Letter
+	letters map[imap.UID]Message
 	uidNext imap.UID
 	shownBy *process // has shown all of letters; another process could have given a UID to another message
 }
@@ -27,7 +27,7 @@ type sighting struct {
 // view returns the view of a key, which it creates if necessary. The caller holds l.mu.
 func (l *Ledger) view(key viewKey) *inboxView {
 	if l.views[key] == nil {
-		l.views[key] = &inboxView{letters: map[imap.UID]Letter{}}
+		l.views[key] = &inboxView{letters: map[imap.UID]Message{}}
 	}
 	return l.views[key]
 }
@@ -43,25 +43,25 @@ func (l *Ledger) Look(offices ...*Office) {
 }
 
 // lookAt reads and checks the INBOX of an office's user at one host. It returns nil if the host does not serve it.
-func (l *Ledger) lookAt(user, host *Office) *Box {
+func (l *Ledger) lookAt(user, host *Office) *Inbox {
 	user.inboxLock <- struct{}{}
 	defer func() { <-user.inboxLock }()
-	b, err := l.glance(user.Name, host)
+	b, err := l.readInbox(user.Name, host)
 	if err != nil || !l.w.isHost(host, user.Name) { // a former home passes the session on to the new one
 		return nil
 	}
-	l.see(viewKey{user.Name, host.Name}, b)
+	l.checkInbox(viewKey{user.Name, host.Name}, b)
 	return b
 }
 
-// glance reads an INBOX at an office: all of it from a process that has not shown it yet, and otherwise only what is new.
-func (l *Ledger) glance(user string, o *Office) (*Box, error) {
+// readInbox reads an INBOX at an office: all of it from a process that has not shown it yet, and otherwise only what is new.
+func (l *Ledger) readInbox(user string, o *Office) (*Inbox, error) {
 	p, key := o.process(), viewKey{user, o.Name}
 	if p == nil {
 		return nil, errNotUp
 	}
 	l.mu.Lock()
-	var known map[imap.UID]Letter
+	var known map[imap.UID]Message
 	if v := l.view(key); v.shownBy == p {
 		known = maps.Clone(v.letters)
 	}
@@ -76,8 +76,8 @@ func (l *Ledger) glance(user string, o *Office) (*Box, error) {
 	return b, nil
 }
 
-// see checks an INBOX against what was seen before. UIDVALIDITY and the meaning of a UID must be the same at all offices.
-func (l *Ledger) see(key viewKey, b *Box) {
+// checkInbox checks an INBOX against what was seen before. UIDVALIDITY and the meaning of a UID must be the same at all offices.
+func (l *Ledger) checkInbox(key viewKey, b *Inbox) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	user, view, name := key.user, l.view(key), key.user+"'s INBOX"
@@ -106,7 +106,7 @@ func (l *Ledger) see(key viewKey, b *Box) {
 	view.uidNext = b.UIDNext
 	seen, there := map[string]imap.UID{}, map[imap.UID]bool{}
 	last := imap.UID(0)
-	for _, x := range b.Letters {
+	for _, x := range b.Messages {
 		if x.UID <= last || x.UID >= b.UIDNext {
 			bad(UIDsStand, "UID %d is out of order (previous UID %d, UIDNEXT %d)", x.UID, last, b.UIDNext)
 		}
@@ -117,7 +117,7 @@ func (l *Ledger) see(key viewKey, b *Box) {
 			}
 			l.uids[user][x.UID] = sighting{x.Subject, time.Now()}
 		}
-		view.letters[x.UID] = Letter{UID: x.UID, Subject: x.Subject}
+		view.letters[x.UID] = Message{UID: x.UID, Subject: x.Subject}
 		if u, ok := seen[x.Subject]; ok && isTest(x.Subject) {
 			bad(OneOutcome, "%s appears twice, with UIDs %d and %d", x.Subject, u, x.UID)
 		}
@@ -135,7 +135,7 @@ func (l *Ledger) see(key viewKey, b *Box) {
 }
 
 // inherit requires a user's new home to show, under the same UIDs, the messages of a former view that were first seen before a time.
-func (l *Ledger) inherit(key viewKey, letters map[imap.UID]Letter, before time.Time) {
+func (l *Ledger) inherit(key viewKey, letters map[imap.UID]Message, before time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	view := l.view(key)
@@ -148,7 +148,7 @@ func (l *Ledger) inherit(key viewKey, letters map[imap.UID]Letter, before time.T
 }
 
 // shownLetters returns a copy of the messages in a view.
-func (l *Ledger) shownLetters(key viewKey) map[imap.UID]Letter {
+func (l *Ledger) shownLetters(key viewKey) map[imap.UID]Message {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return maps.Clone(l.view(key).letters)

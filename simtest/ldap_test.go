@@ -103,10 +103,10 @@ func TestLDAPAddressBook(t *testing.T) {
 		}
 		change(api.ChangeSettings.Do(Ctx(), admin, apitypes.SettingsChange{LDAPAddressBook: new(true)}))
 		change(api.ChangeUser.Do(Ctx(), admin, apitypes.UserChange{Address: colleague, Name: new("Jana Dvořáková")}))
-		main := bind("plzen", user, everybodysPassword)
+		main := bind("plzen", user, testPassword)
 		expectFound(main, colleague)
-		expectFound(bind("hq", "praha", everybodysPassword), colleague)
-		expectFound(bind("praha", "mail="+user+","+ldapd.BaseDN, everybodysPassword), colleague)
+		expectFound(bind("hq", "praha", testPassword), colleague)
+		expectFound(bind("praha", "mail="+user+","+ldapd.BaseDN, testPassword), colleague)
 		change(api.ChangeUser.Do(Ctx(), admin, apitypes.UserChange{Address: colleague, Hidden: new(true)}))
 		expectFound(main)
 		change(api.ChangeUser.Do(Ctx(), admin, apitypes.UserChange{Address: colleague, Hidden: new(false)}))
@@ -134,14 +134,14 @@ func TestLDAPAddressBook(t *testing.T) {
 		expectFound(main, colleague)
 		change(api.ChangeUser.Do(Ctx(), admin, apitypes.UserChange{Address: user, Disabled: new(true)}))
 		expectEnd("the user was disabled", main)
-		expectRefusal(everybodysPassword, ldap.LDAPResultInvalidCredentials)
+		expectRefusal(testPassword, ldap.LDAPResultInvalidCredentials)
 		change(api.ChangeUser.Do(Ctx(), admin, apitypes.UserChange{Address: user, Disabled: new(false)}))
 
-		denied := bind("plzen", "plzen@"+Domain, everybodysPassword)
+		denied := bind("plzen", "plzen@"+Domain, testPassword)
 		change(api.AddAccessRule.Do(Ctx(), admin, apitypes.NewAccessRule{Action: apitypes.AccessDeny,
 			When: apitypes.AccessConditions{Users: []string{"plzen@" + Domain}, Protocols: []string{"ldap"}}}))
 		expectEnd("an access rule", denied)
-		if _, err := w.bindLDAP(remoteClient, "hq", "plzen", everybodysPassword); err == nil || !strings.Contains(err.Error(), "access rules") {
+		if _, err := w.bindLDAP(remoteClient, "hq", "plzen", testPassword); err == nil || !strings.Contains(err.Error(), "access rules") {
 			t.Errorf("despite the access rule: %v", err)
 		}
 

@@ -27,7 +27,7 @@ func TestOffboardingPausesRules(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		plzen.opensPages()
+		plzen.enableWeb()
 		_, form := plzen.browse("plzen", "/me/rules/edit", nil)
 		seen := regexp.MustCompile(`name="seen" value="(\w+)"`).FindStringSubmatch(form)
 		if seen == nil {

@@ -18,7 +18,7 @@ func TestColleagueReceivesLeaversMailOnceWithItsFlags(t *testing.T) {
 		const leaver, colleague = "praha@" + Domain, "hq@" + Domain
 		write := func(office, subject string, to ...string) {
 			t.Helper()
-			s, err := w.smtp(office, 587, "plzen@"+Domain, everybodysPassword)
+			s, err := w.smtp(office, 587, "plzen@"+Domain, testPassword)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -114,7 +114,7 @@ func TestScheduledLeaverKeepsAccessUntilEndOfDay(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Until(midnight) - time.Minute)
-		if said := w.submits("hq", "praha", everybodysPassword); said != "" || person().PendingOffboarding.LastDay != today {
+		if said := w.submits("hq", "praha", testPassword); said != "" || person().PendingOffboarding.LastDay != today {
 			t.Errorf("a minute before the end of the last day: %q, %+v", said, person())
 		}
 		w.Cut("praha").FromAll()

@@ -29,11 +29,11 @@ type Ledger struct {
 	mu       sync.Mutex
 	attempts []*attempt
 	next     int
-	sizes    map[string]int // body sizes that differ from the world's default
-	arrived  int            // deliveries that Check found in mailboxes
-	lost     int            // deliveries that Check found nowhere
-	burnt    int            // excused deliveries that are in no mailbox after a failover
-	faults   []trouble      // at gateways: mail that the external server accepted then may be sent again
+	sizes    map[string]int  // body sizes that differ from the world's default
+	arrived  int             // deliveries that Check found in mailboxes
+	lost     int             // deliveries that Check found nowhere
+	burnt    int             // excused deliveries that are in no mailbox after a failover
+	faults   []amnesiaPeriod // at gateways: mail that the external server accepted then may be sent again
 	views    map[viewKey]*inboxView
 	uids     map[string]map[imap.UID]sighting // by user: every UID that any office has shown
 	validity map[string]uint32
@@ -58,8 +58,8 @@ type attempt struct {
 	after   time.Time // when the reply was read
 }
 
-// trouble is a period from which a node may have lost the replies that it received.
-type trouble struct {
+// amnesiaPeriod is a period from which a node may have lost the replies that it received.
+type amnesiaPeriod struct {
 	at       netip.Addr
 	from, to time.Time
 }
@@ -119,7 +119,7 @@ func (m *Mail) To(to ...string) int {
 	l.mu.Unlock()
 	port, user, password := 25, "", ""
 	if m.from == m.at+"@"+Domain {
-		port, user, password = 587, m.from, everybodysPassword
+		port, user, password = 587, m.from, testPassword
 	}
 	var s *client
 	defer func() {
@@ -196,11 +196,11 @@ func (l *Ledger) answered(entries []*attempt, answers []int) (all bool) {
 	return all
 }
 
-// trouble records a period from which an office's node may have lost the replies that it received.
-func (l *Ledger) trouble(o *Office, from, to time.Time) {
+// noteAmnesia records a period from which an office's node may have lost the replies that it received.
+func (l *Ledger) noteAmnesia(o *Office, from, to time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.faults = append(l.faults, trouble{o.Addr, from, to})
+	l.faults = append(l.faults, amnesiaPeriod{o.Addr, from, to})
 }
 
 // isTest reports whether a subject belongs to a test client's message rather than a delivery report.
@@ -224,7 +224,7 @@ func (w *World) officeOf(address string) *Office {
 // rejected one none, and that order was preserved where nothing was deferred.
 func (l *Ledger) Check() {
 	w := l.w
-	boxes := map[string]*Box{}
+	boxes := map[string]*Inbox{}
 	for _, o := range w.Offices {
 		if w.Home(o.Name).apart.Load() {
 			continue
@@ -234,21 +234,21 @@ func (l *Ledger) Check() {
 			w.violation(OneOutcome, "%s's INBOX cannot be read: %v", o.Name, err)
 			return
 		}
-		l.see(viewKey{o.Name, w.Home(o.Name).Name}, b)
+		l.checkInbox(viewKey{o.Name, w.Home(o.Name).Name}, b)
 		boxes[o.Name+"@"+Domain] = b
 	}
 	l.checkOutcomes(boxes)
 }
 
 // checkOutcomes compares the attempts with the final INBOXes, which are given by address.
-func (l *Ledger) checkOutcomes(boxes map[string]*Box) {
+func (l *Ledger) checkOutcomes(boxes map[string]*Inbox) {
 	w := l.w
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	count, place := map[delivery]int{}, map[delivery]int{}
 	reports := map[delivery]int{} // failures that were reported to the sender
 	for user, b := range boxes {
-		for i, x := range b.Letters {
+		for i, x := range b.Messages {
 			if isTest(x.Subject) {
 				count[delivery{x.Subject, user}]++
 				place[delivery{x.Subject, user}] = i
@@ -314,9 +314,9 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Box) {
 			w.violation(OneOutcome, "%s to %s has returned after it was deleted", d.subject, d.to)
 		} else if n < want[0] {
 			l.lost++
-			lost = append(lost, fmt.Sprintf("%s to %s (%s)", d.subject, d.to, l.handedIn(d.subject)))
+			lost = append(lost, fmt.Sprintf("%s to %s (%s)", d.subject, d.to, l.describeSubmission(d.subject)))
 		} else if n > 0 && want[1] == 0 {
-			w.violation(RefusedIsNowhere, "%s to %s was rejected but delivered (%s)", d.subject, d.to, l.handedIn(d.subject))
+			w.violation(RefusedIsNowhere, "%s to %s was rejected but delivered (%s)", d.subject, d.to, l.describeSubmission(d.subject))
 		} else if n > want[1] {
 			w.violation(OneOutcome, "%s to %s: %d copies, %d allowed", d.subject, d.to, n, want[1])
 		}
@@ -333,9 +333,9 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Box) {
 			w.violation(RefusedIsNowhere, "%s was delivered to %s but never sent", d.subject, d.to)
 		}
 	}
-	l.keepDeliveries(count, place)
+	l.recordLatencies(count, place)
 	// A client's messages to one recipient must arrive in the order in which they were accepted.
-	maps.DeleteFunc(boxes, func(user string, _ *Box) bool { return !w.keepsOrder(w.officeOf(user).Name) })
+	maps.DeleteFunc(boxes, func(user string, _ *Inbox) bool { return !w.keepsOrder(w.officeOf(user).Name) })
 	last := map[[2]string]*attempt{}
 	for _, a := range l.attempts {
 		for user := range boxes {
@@ -362,8 +362,8 @@ func (l *Ledger) checkOutcomes(boxes map[string]*Box) {
 	}
 }
 
-// handedIn describes where and when a message was submitted. The caller holds l.mu.
-func (l *Ledger) handedIn(subject string) string {
+// describeSubmission describes where and when a message was submitted. The caller holds l.mu.
+func (l *Ledger) describeSubmission(subject string) string {
 	for _, a := range l.attempts {
 		if a.subject == subject {
 			return fmt.Sprintf("reply %d from %s at %v", a.answer, a.at, a.after.Sub(l.w.began).Round(time.Millisecond))
@@ -372,8 +372,8 @@ func (l *Ledger) handedIn(subject string) string {
 	return "never submitted"
 }
 
-// keepDeliveries records the latency of each message that a reader saw arrive. The caller holds l.mu.
-func (l *Ledger) keepDeliveries(count, place map[delivery]int) {
+// recordLatencies records the latency of each message that a reader saw arrive. The caller holds l.mu.
+func (l *Ledger) recordLatencies(count, place map[delivery]int) {
 	for _, a := range l.attempts {
 		o := l.w.officeOf(a.to)
 		d := delivery{a.subject, a.to}
@@ -387,7 +387,7 @@ func (l *Ledger) keepDeliveries(count, place map[delivery]int) {
 // checkOutside checks one external recipient. want is the minimum and maximum number of outcomes.
 func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 	w := l.w
-	took := w.Outside.takings(d)
+	took := w.Outside.acceptances(d)
 	if strings.HasPrefix(d.to, "refuse") {
 		if reports < want[0] || reports > want[1] {
 			w.violation(OneOutcome, "%s to %s was rejected by the external server and bounced %d times", d.subject, d.to, reports)
@@ -403,10 +403,10 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 	}
 	if len(took) > 0 && want[1] == 0 {
 		w.violation(RefusedIsNowhere, "%s to %s was rejected but sent to the external server (%s)", d.subject, d.to,
-			l.handedIn(d.subject))
+			l.describeSubmission(d.subject))
 	}
 	// A message whose outcome a lost gateway had not reported may be sent again, also by another gateway.
-	if slices.ContainsFunc(took, func(t taking) bool {
+	if slices.ContainsFunc(took, func(t acceptance) bool {
 		return slices.ContainsFunc(l.losses, func(x loss) bool { return x.o.Addr == t.from && !t.at.Before(x.image) })
 	}) {
 		return
@@ -415,11 +415,11 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 		return
 	}
 	for _, t := range took[:max(0, len(took)-1)] {
-		if t.answered && !slices.ContainsFunc(l.faults, func(f trouble) bool {
+		if t.answered && !slices.ContainsFunc(l.faults, func(f amnesiaPeriod) bool {
 			return f.at == t.from && !t.at.Before(f.from) && !t.at.After(f.to)
 		}) {
 			w.violation(OneOutcome, "%s to %s was sent again although the first delivery was acknowledged: %s, %s", d.subject, d.to,
-				l.handedIn(d.subject),
+				l.describeSubmission(d.subject),
 				w.deliveredBy(took))
 		}
 	}
@@ -427,8 +427,8 @@ func (l *Ledger) checkOutside(d delivery, want [2]int, reports int) {
 
 // twoGateways reports whether two gateways delivered a message because one of them stopped before it reported the
 // result, or the origin stopped before it recorded the result. The caller holds l.mu.
-func (l *Ledger) twoGateways(subject string, took []taking) bool {
-	if !slices.ContainsFunc(took, func(t taking) bool { return t.from != took[0].from }) {
+func (l *Ledger) twoGateways(subject string, took []acceptance) bool {
+	if !slices.ContainsFunc(took, func(t acceptance) bool { return t.from != took[0].from }) {
 		return false
 	}
 	i := slices.IndexFunc(l.attempts, func(a *attempt) bool { return a.subject == subject })
@@ -436,14 +436,14 @@ func (l *Ledger) twoGateways(subject string, took []taking) bool {
 		return false
 	}
 	a, last := l.attempts[i], took[len(took)-1].at
-	return slices.ContainsFunc(l.faults, func(f trouble) bool {
-		held := f.at == l.w.Office(a.at).Addr || slices.ContainsFunc(took, func(t taking) bool { return t.from == f.at })
+	return slices.ContainsFunc(l.faults, func(f amnesiaPeriod) bool {
+		held := f.at == l.w.Office(a.at).Addr || slices.ContainsFunc(took, func(t acceptance) bool { return t.from == f.at })
 		return held && f.to.After(a.when) && f.from.Before(last)
 	})
 }
 
 // deliveredBy describes which offices delivered a message to the external server, and when.
-func (w *World) deliveredBy(took []taking) string {
+func (w *World) deliveredBy(took []acceptance) string {
 	var by []string
 	for _, t := range took {
 		for _, o := range w.Offices {

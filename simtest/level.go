@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// level is the nodes' resource usage, measured from outside. It must return to its value from before the faults
+// resourceUsage is the nodes' resource usage, measured from outside. It must return to its value from before the faults
 // (invariant 8).
-type level struct {
+type resourceUsage struct {
 	offices    []string       // running members of the mesh
 	losses     int            // number of recorded data losses, after which nodes start afresh
 	goroutines map[string]int // in the whole synctest bubble, by creator
@@ -48,14 +48,14 @@ const (
 	carriedEnd   = "posthouse/transport/link.(*Endpoint).carry.func2"
 )
 
-// level measures the current resource usage of all nodes.
-func (w *World) level() level {
-	l := level{conns: map[string]conns{}, files: map[string]int{}, kept: map[string]int{}}
+// resourceUsage measures the current resource usage of all nodes.
+func (w *World) resourceUsage() resourceUsage {
+	l := resourceUsage{conns: map[string]conns{}, files: map[string]int{}, kept: map[string]int{}}
 	l.goroutines, l.quic = inBubble()
 	w.ledger.mu.Lock()
 	l.losses = len(w.ledger.losses)
 	w.ledger.mu.Unlock()
-	for _, o := range w.belonging() {
+	for _, o := range w.members() {
 		if !o.Up() {
 			continue
 		}
@@ -79,19 +79,19 @@ func (w *World) level() level {
 	return l
 }
 
-// checkLevel checks, after all test clients have disconnected, that resource usage is back at its level from before the
+// checkResourceUsage checks, after all test clients have disconnected, that resource usage is back at its level from before the
 // faults.
-func (x *player) checkLevel() {
+func (x *player) checkResourceUsage() {
 	w := x.w
 	time.Sleep(levelTime)
-	for _, what := range w.level().above(x.before) {
+	for _, what := range w.resourceUsage().above(x.before) {
 		w.violation(NothingIsLeft, "%s", what)
 	}
 	w.checked(NothingIsLeft, 3)
 }
 
 // above describes each way in which l exceeds before.
-func (l level) above(before level) (out []string) {
+func (l resourceUsage) above(before resourceUsage) (out []string) {
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	for _, n := range l.offices {
 		if a, b := l.conns[n].dialled, before.conns[n].dialled; a > b {

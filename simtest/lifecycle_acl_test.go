@@ -10,7 +10,7 @@ import (
 func (l *lifecycle) useIMAPSharing() {
 	eva := l.dialIMAP("hq", clientTLS) // not her home
 	defer eva.Close()
-	l.must(eva.Login(l.address(l.eva), everybodysPassword).Wait())
+	l.must(eva.Login(l.address(l.eva), testPassword).Wait())
 	l.must(eva.SetACL("Projects", imap.RightsIdentifier(l.address(l.olga)), imap.RightModificationReplace, imap.RightSet("lr")).Wait())
 	l.settle()
 	l.must(eva.Unsubscribe("Shared/petr/Sales").Wait())

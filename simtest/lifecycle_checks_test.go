@@ -51,7 +51,7 @@ func (l *lifecycle) check() {
 	l.checkSecurity()
 	l.checkFilter()
 	l.checkParts()
-	for _, violation := range l.w.wrong {
+	for _, violation := range l.w.violations {
 		l.t.Error(violation)
 	}
 	if l.t.Failed() {
@@ -189,7 +189,7 @@ func (l *lifecycle) checkSenders() {
 		if !user.canSignIn() {
 			continue
 		}
-		c, err := l.w.smtp(user.home, 587, l.address(user), everybodysPassword)
+		c, err := l.w.smtp(user.home, 587, l.address(user), testPassword)
 		l.must(err)
 		for _, from := range senders {
 			if got, want := l.acceptsSender(c, from), l.maySendAs(user, l.owner(from)); got != want {
@@ -258,7 +258,7 @@ func (l *lifecycle) checkLockedOut() {
 	}
 	c := l.dialIMAP(l.eva.home, clientTLS)
 	defer c.Close()
-	if c.Login(l.address(l.eva), everybodysPassword).Wait() == nil {
+	if c.Login(l.address(l.eva), testPassword).Wait() == nil {
 		l.t.Error("Eva can sign in")
 	}
 }

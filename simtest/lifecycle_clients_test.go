@@ -54,7 +54,7 @@ func (l *lifecycle) dialIMAP(office string, config *tls.Config) *imapclient.Clie
 func (l *lifecycle) imap(a *account) *imapclient.Client {
 	l.t.Helper()
 	c := l.dialIMAP(a.home, clientTLS)
-	if err := c.Login(l.address(a), everybodysPassword).Wait(); err != nil {
+	if err := c.Login(l.address(a), testPassword).Wait(); err != nil {
 		c.Close()
 		l.t.Fatalf("%s cannot sign in: %v", a.role, err)
 	}
@@ -169,7 +169,7 @@ func (l *lifecycle) requestOnce(office string, user *account, method, path, cont
 	r, err := http.NewRequest(method, "https://"+o.cfg.Host+path, strings.NewReader(content))
 	l.must(err)
 	if user != nil {
-		r.SetBasicAuth(l.address(user), everybodysPassword)
+		r.SetBasicAuth(l.address(user), testPassword)
 	}
 	r.Header.Set("Content-Type", contentType)
 	r.Header.Set("Depth", "1")
@@ -280,7 +280,7 @@ func (l *lifecycle) send(office string, user *account, from, to, message string)
 	if user != nil {
 		port, login = 587, l.address(user)
 	}
-	c, err := l.w.smtp(office, port, login, everybodysPassword)
+	c, err := l.w.smtp(office, port, login, testPassword)
 	l.must(err)
 	defer c.close()
 	codes, err := c.send(from, []string{to}, message)

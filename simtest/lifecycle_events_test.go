@@ -57,7 +57,7 @@ var (
 	restoreUser = lifecycleEvent{name: "restore the user", do: (*lifecycle).restoreEva, doToVera: (*lifecycle).restoreVera,
 		isPossible: func(l *lifecycle) bool { return l.eva.isDeleted }}
 	closeOffice = lifecycleEvent{name: "close an office", do: (*lifecycle).closeOffice,
-		isPossible: func(l *lifecycle) bool { return len(l.w.belonging()) > 3 }}
+		isPossible: func(l *lifecycle) bool { return len(l.w.members()) > 3 }}
 	restoreOffice = lifecycleEvent{name: "restore an office", do: (*lifecycle).restoreOffice,
 		isPossible: func(*lifecycle) bool { return true }}
 
@@ -80,7 +80,7 @@ func (l *lifecycle) settle() {
 		var queued []apitypes.QueueEntry
 		if _, ok := l.w.within(3*time.Minute, func() bool {
 			queued = nil
-			for _, o := range l.w.belonging() {
+			for _, o := range l.w.members() {
 				entries, err := api.Queue.Call(Ctx(), o.API())
 				l.must(err)
 				queued = append(queued, entries...)
@@ -107,7 +107,7 @@ func (l *lifecycle) readHomes() {
 
 // officesExcept returns the names of the offices that are online, without the given ones.
 func (l *lifecycle) officesExcept(except ...string) (names []string) {
-	for _, o := range l.w.belonging() {
+	for _, o := range l.w.members() {
 		if o != l.offline && !slices.Contains(except, o.Name) {
 			names = append(names, o.Name)
 		}
@@ -293,14 +293,14 @@ func (l *lifecycle) closeOffice() {
 func (l *lifecycle) backUp() map[string][]byte {
 	began := time.Now()
 	l.must(api.BackUpNow.Do(Ctx(), l.admin(), apitypes.BackupRequest{AllOffices: true}))
-	for _, o := range l.w.belonging() {
+	for _, o := range l.w.members() {
 		l.w.Until(o.Name+" is backed up", 3*time.Minute, func() bool {
 			b, err := api.OfficeBackup.Call(Ctx(), o.API())
 			return err == nil && !b.Running && !b.At.Before(began)
 		})
 	}
 	files := map[string][]byte{}
-	for _, o := range l.w.belonging() { // hq's own backup is at another office
+	for _, o := range l.w.members() { // hq's own backup is at another office
 		root := filepath.Join(o.cfg.DataDir, "backups")
 		dirs, _ := o.disk().ReadDir(root) // most offices store none
 		for _, dir := range dirs {

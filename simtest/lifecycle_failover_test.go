@@ -14,7 +14,7 @@ var (
 		isPossible: func(*lifecycle) bool { return true }}
 	// Deleted users have no replicas, so Eva must exist.
 	burnOffice = lifecycleEvent{name: "fail over an office that has burned down", do: (*lifecycle).burnOffice,
-		isPossible: func(l *lifecycle) bool { return evaExists(l) && len(l.w.belonging()) > 3 }}
+		isPossible: func(l *lifecycle) bool { return evaExists(l) && len(l.w.members()) > 3 }}
 )
 
 // replicate turns replicas on, discards those that a restore has left behind, and waits until all are current.

@@ -21,7 +21,7 @@ func (l *lifecycle) configureFilter() {
 
 // checkFilter checks that every office has the sender lists, and that they and the archive rules reject mail.
 func (l *lifecycle) checkFilter() {
-	for _, o := range l.w.belonging() {
+	for _, o := range l.w.members() {
 		lists, err := api.Senders.Call(Ctx(), o.API())
 		l.must(err)
 		l.compare("the allowed senders at "+o.Name, lists.Allowed, []string{"partner.example"})

@@ -35,7 +35,7 @@ func (l *lifecycle) build() {
 		o.cfg.Listen.HTTPS = netip.AddrPortFrom(o.Addr, 443).String()
 	}
 	w.Found()
-	l.must(api.ChangeUser.Do(Ctx(), l.admin(), apitypes.UserChange{Address: l.at("admin"), Password: new(everybodysPassword)}))
+	l.must(api.ChangeUser.Do(Ctx(), l.admin(), apitypes.UserChange{Address: l.at("admin"), Password: new(testPassword)}))
 	for _, name := range append(w.Names(), "admin") { // World's users are bystanders
 		l.accounts = append(l.accounts, &account{role: name, local: name, mail: map[string][]string{}})
 	}
@@ -64,7 +64,7 @@ func (l *lifecycle) build() {
 func (l *lifecycle) addUser(role, local, home string) *account {
 	l.t.Helper()
 	l.must(api.CreateUser.Do(Ctx(), l.admin(),
-		apitypes.UserChange{Address: l.at(local), Home: &home, Password: new(everybodysPassword), New: true}))
+		apitypes.UserChange{Address: l.at(local), Home: &home, Password: new(testPassword), New: true}))
 	a := &account{role: role, local: local, home: home, mail: map[string][]string{}}
 	l.accounts = append(l.accounts, a)
 	return a
@@ -156,7 +156,7 @@ func (l *lifecycle) importMail() {
 	defer probe.Close()
 	l.must(probe.Noop().Wait())
 	l.must(api.Import.Do(Ctx(), l.admin(), apitypes.ImportRequest{User: l.address(l.eva), From: "imap://" + host, Login: l.address(source),
-		Password: everybodysPassword, Fingerprint: hex.EncodeToString(fingerprint[:])}))
+		Password: testPassword, Fingerprint: hex.EncodeToString(fingerprint[:])}))
 	l.w.Until("the import ends", time.Minute, func() bool {
 		s, err := api.ImportStatus.Call(Ctx(), l.admin(), apitypes.ImportRequest{User: l.address(l.eva)})
 		l.must(err)

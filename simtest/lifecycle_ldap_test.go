@@ -24,7 +24,7 @@ func (l *lifecycle) checkLDAP() {
 		user = l.olga
 	}
 	for _, office := range l.officesExcept() {
-		c, err := l.w.bindLDAP(netip.MustParseAddr("192.0.2.1"), office, l.address(user), everybodysPassword)
+		c, err := l.w.bindLDAP(netip.MustParseAddr("192.0.2.1"), office, l.address(user), testPassword)
 		l.must(err)
 		got, err := searchLDAP(c, "(mail=*)")
 		c.Close()

@@ -78,7 +78,7 @@ func (l *lifecycle) checkParts() {
 		}
 	}
 	exceptions, id := slices.Collect(maps.Keys(officeRows)), l.mailboxID(l.eva)
-	for _, o := range l.w.belonging() {
+	for _, o := range l.w.members() {
 		l.must(o.process().node.Rows().Scan("", func(key string, value []byte) bool {
 			namesMailbox := bytes.Contains(value, []byte(l.eva.mailbox)) || bytes.Contains(value, id[:]) ||
 				slices.ContainsFunc(l.accounts, func(a *account) bool { return strings.Contains(key, a.mailbox) })

@@ -31,7 +31,7 @@ func (l *lifecycle) usePOP3() {
 }
 
 func (l *lifecycle) listPOP3() (ids []string) {
-	c, response := l.w.Office(l.eva.home).pop3(l.address(l.eva), everybodysPassword)
+	c, response := l.w.Office(l.eva.home).pop3(l.address(l.eva), testPassword)
 	if c != nil {
 		defer c.conn.Close()
 	}

@@ -123,7 +123,7 @@ func (l *lifecycle) restoreVera() {
 // enterMainPassword passes the first step of a sign-in at the user's home.
 func (l *lifecycle) enterMainPassword(a *account) *formBrowser {
 	l.t.Helper()
-	form := url.Values{"name": {l.address(a)}, "password": {everybodysPassword}, "next": {"/me"}}
+	form := url.Values{"name": {l.address(a)}, "password": {testPassword}, "next": {"/me"}}
 	return l.w.Office(a.home).newBrowser().open("/me/login", form)
 }
 
@@ -197,7 +197,7 @@ func (l *lifecycle) checkSecurity() {
 	if !l.canSubmit("hq", address, s.appPassword) {
 		l.t.Error("Vera's app password does not work")
 	}
-	if l.canSubmit("hq", address, everybodysPassword) {
+	if l.canSubmit("hq", address, testPassword) {
 		l.t.Error("Vera's main password opens submission")
 	}
 	if l.canSubmitFrom(netip.MustParseAddr(deniedClient), "hq", address, s.appPassword) {
@@ -247,7 +247,7 @@ func (l *lifecycle) checkVeraNewcomers() {
 	s := &l.security
 	for _, a := range s.newcomers {
 		l.checkListedCredentials(a, false, false)
-		if !l.canSubmitFrom(netip.MustParseAddr(deniedClient), "hq", l.address(a), everybodysPassword) {
+		if !l.canSubmitFrom(netip.MustParseAddr(deniedClient), "hq", l.address(a), testPassword) {
 			l.t.Errorf("Vera's second factor or access rule applies to %s", a.role)
 		}
 		if s.appPassword != "" && l.canSubmit("hq", l.address(a), s.appPassword) {

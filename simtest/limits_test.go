@@ -29,7 +29,7 @@ func TestGroupMailCountsItsExternalRecipients(t *testing.T) {
 		must(api.CreateAlias.Do(Ctx(), hq, apitypes.Alias{Address: "friends@" + Domain, Target: "partners@" + Domain}))
 		must(api.ChangeFilter.Do(Ctx(), hq, apitypes.FilterChange{Settings: map[string]string{"hourly": "7"}}))
 
-		c, err := w.smtp("hq", 587, me, everybodysPassword)
+		c, err := w.smtp("hq", 587, me, testPassword)
 		must(err)
 		defer c.close()
 		send := func(subject, to string, want int) {

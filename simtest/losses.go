@@ -97,8 +97,8 @@ func waiting(s apitypes.Status) int {
 	return n
 }
 
-// waits records the current time if the office's queues are empty.
-func (o *Office) waits(s apitypes.Status) {
+// noteEmptyQueues records the current time if the office's queues are empty.
+func (o *Office) noteEmptyQueues(s apitypes.Status) {
 	if len(s.Members) == 0 { // the node is still starting and does not know its queues
 		return
 	}

@@ -114,7 +114,7 @@ func TestRuleFollowsRenamedFolder(t *testing.T) {
 		defer w.Close()
 		w.Found()
 		hq := w.Office("hq")
-		hq.opensPages()
+		hq.enableWeb()
 		mail, err := hq.mail("hq", "hq")
 		if err != nil {
 			t.Fatal(err)

@@ -31,7 +31,7 @@ func (l *Ledger) isDeleted(d delivery) bool {
 // That includes a former home that is still cut off.
 func (w *World) Append(user string) {
 	for _, host := range w.hosts(user) {
-		if c, err := w.LogInAs(host.Name, user, everybodysPassword); err == nil {
+		if c, err := w.LogInAs(host.Name, user, testPassword); err == nil {
 			w.ledger.appendMessage(c, user+"@"+Domain, host)
 			c.Close()
 		}
@@ -61,11 +61,11 @@ func (w *World) Delete(user string, n int) {
 	if box == nil {
 		return
 	}
-	letters := slices.DeleteFunc(box.Letters, func(x Letter) bool { return !isTest(x.Subject) || l.isProbe(x.Subject) })
+	letters := slices.DeleteFunc(box.Messages, func(x Message) bool { return !isTest(x.Subject) || l.isProbe(x.Subject) })
 	if letters = letters[max(0, len(letters)-n):]; len(letters) == 0 {
 		return
 	}
-	c, err := w.LogInAs(home.Name, user, everybodysPassword)
+	c, err := w.LogInAs(home.Name, user, testPassword)
 	if err != nil {
 		return
 	}
@@ -74,7 +74,7 @@ func (w *World) Delete(user string, n int) {
 		return
 	}
 	x := deletion{office: home, began: time.Now()}
-	record := func(letters []Letter) {
+	record := func(letters []Message) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for _, letter := range letters {

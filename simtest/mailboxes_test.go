@@ -50,7 +50,7 @@ func TestTheMailOfADeletedUserIsRemovedAfterThirtyNights(t *testing.T) {
 		if n := removed(); n != 1 {
 			t.Errorf("%d mailboxes are removed", n)
 		}
-		c, err := w.LogInAs("hq", "boris", everybodysPassword)
+		c, err := w.LogInAs("hq", "boris", testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -37,7 +37,7 @@ func addToList(t *testing.T, w *World, list string, members ...string) {
 func expectPostOnce(t *testing.T, w *World, subject string, users ...string) {
 	t.Helper()
 	copies := func() []int {
-		counts := []int{len(w.Outside.takings(delivery{subject, subscriberAddress}))}
+		counts := []int{len(w.Outside.acceptances(delivery{subject, subscriberAddress}))}
 		for _, user := range users {
 			counts = append(counts, len(bySubject(t, w, user, user, "INBOX")[subject]))
 		}
@@ -93,7 +93,7 @@ func TestAListStopsLoopsAndSuspendsAMemberThatBounces(t *testing.T) {
 
 		for day := range 3 {
 			w.Office("praha").Clock(time.Duration(day) * 24 * time.Hour)
-			c, err := w.smtp("hq", 587, author, everybodysPassword)
+			c, err := w.smtp("hq", 587, author, testPassword)
 			must(err)
 			subject := fmt.Sprint("post-", day)
 			codes, err := c.send(author, []string{list}, text(author, list, subject))

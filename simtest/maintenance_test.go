@@ -29,7 +29,7 @@ func drainUntilSafe(t *testing.T, w *World, from, office string) apitypes.Mainte
 func submitExternal(t *testing.T, w *World, office, subject string) {
 	t.Helper()
 	from, to := office+"@"+Domain, "keep@example.net"
-	c, err := w.smtp(office, 587, from, everybodysPassword)
+	c, err := w.smtp(office, 587, from, testPassword)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestDrainedMasterHandsOverItsQueueAndStaysSilent(t *testing.T) {
 		expectSentOnce := func(subjects ...string) {
 			t.Helper()
 			for _, subject := range subjects {
-				if got := w.Outside.takings(delivery{subject, "keep@example.net"}); len(got) != 1 || got[0].from == w.Office("hq").Addr {
+				if got := w.Outside.acceptances(delivery{subject, "keep@example.net"}); len(got) != 1 || got[0].from == w.Office("hq").Addr {
 					t.Errorf("%q was sent %d times, or by hq: %v", subject, len(got), got)
 				}
 			}
@@ -154,7 +154,7 @@ func TestDrainOfOneOfTwoOfficesMovesTheVoteAndWaitsForReplicas(t *testing.T) {
 		if err := api.FailOver.Do(Ctx(), w.Office("plzen").API(), apitypes.FailoverRequest{Office: "hq"}); err != nil {
 			t.Fatal(err)
 		}
-		c, err := w.LogInAs("plzen", "hq", everybodysPassword)
+		c, err := w.LogInAs("plzen", "hq", testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -21,7 +21,7 @@ func (w *World) Burn(office string) {
 	o.PowerCut(simfs.LoseAll, DropView)
 	w.note("%s is destroyed", office)
 	w.ledger.noteOfficeLost(o, time.Time{}, nil)
-	o.keepState(record.Burnt)
+	o.recordState(record.Burnt)
 	o.lost.Store(true)
 	o.burnt.Store(true)
 }
@@ -31,7 +31,7 @@ func (w *World) Burn(office string) {
 func (w *World) Revoke(office string) (knew []string, err error) {
 	o := w.Office(office)
 	err = fmt.Errorf("no office is available to revoke %s", office)
-	for _, by := range w.belonging() {
+	for _, by := range w.members() {
 		p := by.process()
 		if by == o || p == nil {
 			continue
@@ -86,10 +86,10 @@ func (w *World) Join(office, at string, limit time.Duration) error {
 	o.apart.Store(false)
 	w.note("%s joined after %v", office, took.Round(time.Second))
 	w.learnNodes(o.Status())
-	o.keepState(record.On)
-	password := everybodysPassword
+	o.recordState(record.On)
+	password := testPassword
 	_, ok = w.within(limit, func() bool {
-		for _, by := range w.belonging() {
+		for _, by := range w.members() {
 			if p := by.process(); p != nil {
 				ctx, cancel := context.WithTimeout(Ctx(), 20*time.Second)
 				_, err := api.CreateUser.Call(ctx, p.api, apitypes.UserChange{Address: office + "@" + Domain, Home: &office, Password: &password})
@@ -232,7 +232,7 @@ func (x *player) checkLineage() {
 	if want == 0 {
 		return
 	}
-	for _, o := range x.w.belonging() {
+	for _, o := range x.w.members() {
 		x.w.checked(MeshRules, 1)
 		if g := o.Status().Generation; g < want {
 			x.w.violation(MeshRules, "%s is in generation %d, but another office was promoted to generation %d", o.Name, g, want)
@@ -240,13 +240,13 @@ func (x *player) checkLineage() {
 	}
 }
 
-// checkOuts checks that revoked nodes were cut off: no office lists them, their domain state stopped changing, and no
+// checkRevoked checks that revoked nodes were cut off: no office lists them, their domain state stopped changing, and no
 // mail reached them.
-func (x *player) checkOuts() {
+func (x *player) checkRevoked() {
 	w := x.w
 	for _, u := range x.revoked {
 		name := u.o.Name
-		for _, o := range w.belonging() {
+		for _, o := range w.members() {
 			w.checked(RevokedIsOut, 1)
 			for _, m := range o.Status().Members {
 				if m.Name == name {
@@ -273,7 +273,7 @@ func (x *player) checkOuts() {
 			continue
 		}
 		there := map[string]bool{}
-		for _, l := range b.Letters {
+		for _, l := range b.Messages {
 			there[l.Subject] = true
 		}
 		w.ledger.mu.Lock()
@@ -302,7 +302,7 @@ func (x *player) detours(since map[[2]string]time.Time) {
 		return w.lines[[2]netip.Addr{a.Addr, b.Addr}] == line{} && w.lines[[2]netip.Addr{b.Addr, a.Addr}] == line{}
 	}
 	var offices []*Office // collected before taking w.mu, because an office's lock comes first
-	for _, o := range w.belonging() {
+	for _, o := range w.members() {
 		if o.settled() {
 			offices = append(offices, o)
 		}

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// memory is the observer's record of an office's disk faults. It determines which replies of the external server the
+// diskHistory is the observer's record of an office's disk faults. It determines which replies of the external server the
 // node could not record before it stopped. SMTP cannot prevent those messages from being sent again. A gateway stops
 // sending when its disk is full or its log has failed, so only transactions in progress then are excused.
-type memory struct {
+type diskHistory struct {
 	mu      sync.Mutex
 	full    time.Time // when the disk became full; zero if never
 	room    time.Time // when space was freed; if earlier than full, the disk is still full
@@ -27,9 +27,9 @@ const (
 	repeatTime = 5 * time.Second
 )
 
-func (m *memory) broke() { m.mu.Lock(); m.failed = time.Now(); m.mu.Unlock() }
+func (m *diskHistory) broke() { m.mu.Lock(); m.failed = time.Now(); m.mu.Unlock() }
 
-func (m *memory) filled(full bool) {
+func (m *diskHistory) filled(full bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if full {
@@ -39,7 +39,7 @@ func (m *memory) filled(full bool) {
 	}
 }
 
-func (m *memory) slowed(d time.Duration) {
+func (m *diskHistory) slowed(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if d == 0 {
@@ -52,18 +52,18 @@ func (m *memory) slowed(d time.Duration) {
 // noteLostMemory records which replies of the external server a node may have lost, given that it was stopping from the
 // time from until now.
 func (o *Office) noteLostMemory(from time.Time) {
-	m, now, l := &o.memory, time.Now(), o.w.ledger
+	m, now, l := &o.diskHistory, time.Now(), o.w.ledger
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	lag := recordTime
 	if m.quicker.IsZero() || now.Before(m.quicker) {
 		lag += stopSyncs * m.sync
 	}
-	l.trouble(o, from.Add(-lag), now)
+	l.noteAmnesia(o, from.Add(-lag), now)
 	if !m.failed.IsZero() {
-		l.trouble(o, m.failed.Add(-lag), m.failed.Add(transactionTime))
+		l.noteAmnesia(o, m.failed.Add(-lag), m.failed.Add(transactionTime))
 	}
 	if !m.full.IsZero() && (m.room.Before(m.full) || from.Before(m.room.Add(repeatTime))) {
-		l.trouble(o, m.full.Add(-lag), m.full.Add(transactionTime))
+		l.noteAmnesia(o, m.full.Add(-lag), m.full.Add(transactionTime))
 	}
 }

@@ -26,11 +26,11 @@ func TestAMergeInTheSameDomainSurvivesTheMaster(t *testing.T) {
 		w.Found()
 		plzen.Start()
 		c.awaitReady()
-		c.must(api.Init.Do(Ctx(), plzen.API(), apitypes.InitRequest{Domain: Domain, AdminName: "praha", AdminPassword: everybodysPassword}))
+		c.must(api.Init.Do(Ctx(), plzen.API(), apitypes.InitRequest{Domain: Domain, AdminName: "praha", AdminPassword: testPassword}))
 		var users []string
 		for i := range 10 {
 			users = append(users, fmt.Sprintf("user%d@%s", i, Domain))
-			c.must(api.CreateUser.Do(Ctx(), plzen.API(), apitypes.UserChange{Address: users[i], Password: new(everybodysPassword)}))
+			c.must(api.CreateUser.Do(Ctx(), plzen.API(), apitypes.UserChange{Address: users[i], Password: new(testPassword)}))
 		}
 		request := apitypes.BringUsersRequest{JoinRequest: apitypes.JoinRequest{Target: w.token, At: w.seenAt(hq).String()}}
 		if err := api.BringUsers.Do(Ctx(), plzen.API(), request); err == nil || !strings.Contains(err.Error(), "praha@"+Domain) {
@@ -84,7 +84,7 @@ func TestAMergeInTheSameDomainSurvivesTheMaster(t *testing.T) {
 		}
 		w.Until("the message has arrived", time.Minute, func() bool {
 			time.Sleep(time.Second)
-			_, subjects := c.inbox(plzen, last, everybodysPassword)
+			_, subjects := c.inbox(plzen, last, testPassword)
 			return len(subjects) == 1
 		})
 	})

@@ -44,7 +44,7 @@ func foundedWith(t *testing.T, newVerifier func(string, io.Reader) (string, erro
 	})
 }
 
-func (w *World) door(name string) string {
+func (w *World) joinAddress(name string) string {
 	return netip.AddrPortFrom(w.Office(name).Addr, 44337).String()
 }
 
@@ -92,7 +92,7 @@ func TestJoinByHostName(t *testing.T) {
 
 func TestRejectedJoinRequest(t *testing.T) {
 	founded(t, three, 2, func(t *testing.T, w *World) {
-		w.join(t, "praha", apitypes.JoinRequest{Target: w.door("hq")})
+		w.join(t, "praha", apitypes.JoinRequest{Target: w.joinAddress("hq")})
 		var p []apitypes.PendingJoin
 		w.Until("the application is shown", time.Minute, func() bool {
 			p, _ = api.PendingNodes.Call(Ctx(), w.Office("hq").API())
@@ -115,7 +115,7 @@ func TestRejectedJoinRequest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.door("hq")})
+		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("hq")})
 		w.Until("praha serves", time.Minute, w.whole)
 	})
 }
@@ -129,7 +129,7 @@ func TestANewOfficeIsACandidateWhileThereAreFewerThanThree(t *testing.T) {
 			if err != nil || token.Candidate != candidate {
 				t.Fatalf("%s: the token says candidate %v, %v", office, token.Candidate, err)
 			}
-			w.join(t, office, apitypes.JoinRequest{Target: token.Secret, At: w.door("hq")})
+			w.join(t, office, apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("hq")})
 			w.Until(office+" serves", time.Minute, func() bool { return w.Office(office).Status().State == serving })
 			w.Until(office+" has its role", time.Minute, func() bool { return w.Office("hq").sees(office).Candidate == candidate })
 		}
@@ -139,11 +139,11 @@ func TestANewOfficeIsACandidateWhileThereAreFewerThanThree(t *testing.T) {
 
 		// A join by host name: brno, a plain member, cannot admit nodes, so an administrator approves at another office.
 		decin := w.Office("decin")
-		w.join(t, "decin", apitypes.JoinRequest{Target: w.door("brno")})
+		w.join(t, "decin", apitypes.JoinRequest{Target: w.joinAddress("brno")})
 		w.Until("brno names the candidates", time.Minute, func() bool {
 			return strings.Contains(decin.condition("join.not-here"), "brno does not accept join requests. Join at ")
 		})
-		w.join(t, "decin", apitypes.JoinRequest{Target: w.door("praha")})
+		w.join(t, "decin", apitypes.JoinRequest{Target: w.joinAddress("praha")})
 		w.Until("decin waits", time.Minute, func() bool { p, _ := api.PendingNodes.Call(Ctx(), hq); return len(p) == 1 })
 		if err := api.ApproveJoin.Do(Ctx(), hq, apitypes.JoinApproval{ID: "decin"}); err != nil {
 			t.Fatal(err)
@@ -161,7 +161,7 @@ func TestTokenForNamedNodeRejectsOthers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.door("hq")})
+		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("hq")})
 		w.Until("praha says why", time.Minute, func() bool {
 			return strings.Contains(w.Office("praha").condition("join.token"), "for an office named olomouc")
 		})
@@ -171,7 +171,7 @@ func TestTokenForNamedNodeRejectsOthers(t *testing.T) {
 func TestJoinWithAdminPassword(t *testing.T) {
 	foundedWithRealHashing(t, three, 2, func(t *testing.T, w *World) {
 		for _, late := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} { // as on the other listeners
-			w.join(t, "praha", apitypes.JoinRequest{Target: w.door("plzen"), Admin: "admin@" + Domain, Password: "wrong",
+			w.join(t, "praha", apitypes.JoinRequest{Target: w.joinAddress("plzen"), Admin: "admin@" + Domain, Password: "wrong",
 				Code: w.Office("plzen").Status().Code})
 			took := w.Until("praha says that the password is wrong", time.Minute,
 				func() bool { return w.Office("praha").condition("join.password") != "" })
@@ -182,7 +182,7 @@ func TestJoinWithAdminPassword(t *testing.T) {
 		if s := w.Office("praha").Status(); s.State != "fresh" || !strings.Contains(s.Health.Summary, "password") {
 			t.Errorf("praha is %s: %s", s.State, s.Health.Summary)
 		}
-		w.join(t, "praha", apitypes.JoinRequest{Target: w.door("plzen"), Admin: "admin@" + Domain, Password: everybodysPassword,
+		w.join(t, "praha", apitypes.JoinRequest{Target: w.joinAddress("plzen"), Admin: "admin@" + Domain, Password: testPassword,
 			Code: w.Office("plzen").Status().Code})
 		w.Until("praha serves", time.Minute, w.whole)
 		w.userAt(t, "praha")
@@ -196,16 +196,16 @@ func TestTokenWorksOnceAndWrongTokenIsReported(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.door("hq")})
+		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("hq")})
 		w.Until("praha serves", time.Minute, func() bool { return w.Office("praha").Status().State == serving })
-		w.join(t, "brno", apitypes.JoinRequest{Target: token.Secret, At: w.door("hq")})
+		w.join(t, "brno", apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("hq")})
 		w.Until("brno says that the token was used", time.Minute,
 			func() bool { return strings.Contains(w.Office("brno").Status().Health.Summary, "used by praha") })
 		fresh, err := api.CreateToken.Call(Ctx(), w.Office("plzen").API(), apitypes.TokenRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.join(t, "brno", apitypes.JoinRequest{Target: fresh.Secret, At: w.door("hq")})
+		w.join(t, "brno", apitypes.JoinRequest{Target: fresh.Secret, At: w.joinAddress("hq")})
 		w.Until("brno serves", time.Minute, w.whole)
 	})
 }
@@ -220,7 +220,7 @@ func TestJoiningNodeKeepsPeersWhileCatchingUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		joiner := officeNames[4]
-		w.join(t, joiner, apitypes.JoinRequest{Target: token.Secret, At: w.door("hq")})
+		w.join(t, joiner, apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("hq")})
 		w.Until(joiner+" serves", time.Minute, w.whole)
 		up := 0
 		for _, l := range w.Office(joiner).logs.since(began, 1000) {
@@ -246,7 +246,7 @@ func TestTokenUnknownToJoinEndpointWaitsForMaster(t *testing.T) {
 		}
 		w.Kill("hq") // the only one that knows the token
 		w.Heal("hq").From("plzen")
-		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.door("plzen")})
+		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("plzen")})
 		w.Until("praha says that nobody can admit it", time.Minute, func() bool {
 			return w.Office("praha").condition("join.no-master") != ""
 		})
@@ -263,7 +263,7 @@ func TestJoinWithoutMaster(t *testing.T) {
 		}
 		w.Kill("hq", "plzen")
 		w.Until("no master", 30*time.Second, func() bool { return w.Office("praha").Status().Master == "" })
-		w.join(t, "brno", apitypes.JoinRequest{Target: token.Secret, At: w.door("praha")})
+		w.join(t, "brno", apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("praha")})
 		w.Until("brno says why", time.Minute, func() bool { return w.Office("brno").condition("join.no-master") != "" })
 		t.Log(w.Office("brno").condition("join.no-master"))
 		time.Sleep(30 * time.Minute)
@@ -289,7 +289,7 @@ func TestAJoinDuringASplit(t *testing.T) {
 		}
 		w.Cut("praha").FromAll()
 		w.Until("hq sees that praha is cut off", time.Minute, func() bool { return w.Office("hq").sees("praha").State == unreachable })
-		w.join(t, "brno", apitypes.JoinRequest{Target: token.Secret, At: w.door("plzen")})
+		w.join(t, "brno", apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("plzen")})
 		w.Until("brno serves", time.Minute, func() bool { return w.has("brno", "hq") && w.Office("brno").Status().Master != "" })
 		w.userAt(t, "brno")
 		w.mail("praha", "praha", "in the split", 2)
@@ -309,7 +309,7 @@ func TestAJoinThroughAMemberThatReachesTheMasterThroughAnother(t *testing.T) {
 		w.Until("hq leads", time.Minute, func() bool { return w.Office("hq").Status().Master == "hq" })
 		w.Cut("hq").From("praha", "brno")
 		time.Sleep(30 * time.Second)
-		w.join(t, "brno", apitypes.JoinRequest{Target: token.Secret, At: w.door("praha")})
+		w.join(t, "brno", apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("praha")})
 		w.Until("brno serves", time.Minute, func() bool { return w.has("brno", "hq") && w.Office("brno").Status().Master != "" })
 		w.userAt(t, "brno")
 		w.mail("brno", "hq", "around", 2)
@@ -353,7 +353,7 @@ func joinAsMailComes(t *testing.T, far time.Duration) {
 			t.Fatal(err)
 		}
 		w.Slow(far, "praha").FromAll() // Raft needs more round trips, so the mail arrives first
-		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.door("hq")})
+		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("hq")})
 		w.Until("hq has admitted it", time.Minute, func() bool { return hq.sees("praha").Name != "" })
 		if err := w.addUser("hq", "praha", "praha"); err != nil {
 			t.Fatal(err)

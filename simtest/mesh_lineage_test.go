@@ -169,9 +169,9 @@ func TestMajorityContinuesWhileMinorityIsPromoted(t *testing.T) {
 		t.Logf("accepted %d messages for eva, put off %d", accepted, later)
 		w.works("the promoted lineage wins")
 		w.Until("the people of both sides are there", 10*time.Second, func() bool { return w.has("hq", "ota") && w.has("praha", "eva") })
-		w.Until("eva has all her mail", 10*time.Minute, func() bool { return w.letters("plzen", "eva") >= accepted })
+		w.Until("eva has all her mail", 10*time.Minute, func() bool { return w.inboxCount("plzen", "eva") >= accepted })
 		time.Sleep(time.Minute)
-		if n := w.letters("plzen", "eva"); n != accepted {
+		if n := w.inboxCount("plzen", "eva"); n != accepted {
 			t.Errorf("eva has %d messages of %d", n, accepted)
 		}
 	})
@@ -201,9 +201,9 @@ func TestOnlyAnOfficeThatReachesAnotherIsAdvisedToTakeOver(t *testing.T) {
 	})
 }
 
-// letters returns the number of messages in a user's INBOX at an office, or -1 if the user cannot log in.
-func (w *World) letters(office, user string) int {
-	c, err := w.LogInAs(office, user, everybodysPassword)
+// inboxCount returns the number of messages in a user's INBOX at an office, or -1 if the user cannot log in.
+func (w *World) inboxCount(office, user string) int {
+	c, err := w.LogInAs(office, user, testPassword)
 	if err != nil {
 		return -1
 	}
@@ -243,7 +243,7 @@ func TestUsersOfAbandonedLineageReturnWithMail(t *testing.T) {
 			w.mail("hq", name, "hello", 2)
 		}
 		w.Until("the new people have their mail", 10*time.Second, func() bool {
-			return w.letters("hq", "marek") == 2 && w.letters("plzen", "vera") == 2 && w.letters("hq", "jan") == 2
+			return w.inboxCount("hq", "marek") == 2 && w.inboxCount("plzen", "vera") == 2 && w.inboxCount("hq", "jan") == 2
 		})
 		w.Kill("hq", "plzen")
 		w.Start("praha")
@@ -252,7 +252,7 @@ func TestUsersOfAbandonedLineageReturnWithMail(t *testing.T) {
 		})
 		w.promote(t, "praha")
 		add("praha", "jan", "praha") // hq has a user with that name
-		w.Until("praha takes mail", 10*time.Second, func() bool { return w.letters("praha", "praha") == 0 })
+		w.Until("praha takes mail", 10*time.Second, func() bool { return w.inboxCount("praha", "praha") == 0 })
 		w.Start("plzen") // being alone, it proposes all of them
 		w.Until("plzen has brought them back", 2*time.Minute, func() bool { return w.has("praha", "marek") && w.has("praha", "vera") })
 		w.Start("hq")
@@ -270,8 +270,8 @@ func TestUsersOfAbandonedLineageReturnWithMail(t *testing.T) {
 		}
 		w.mail("praha", "marek", "hello again", 1)
 		w.Until("they have their mail, and get more", 10*time.Second, func() bool {
-			return w.letters("hq", "marek") == 3 && w.letters("plzen", "vera") == 2 &&
-				w.letters("hq", "jan.hq") == 2 && w.letters("praha", "jan") == 0
+			return w.inboxCount("hq", "marek") == 3 && w.inboxCount("plzen", "vera") == 2 &&
+				w.inboxCount("hq", "jan.hq") == 2 && w.inboxCount("praha", "jan") == 0
 		})
 		for _, o := range []*Office{hq, plzen} {
 			if forked, err := api.DiscardedChanges.Call(Ctx(), o.API()); err != nil || len(forked) != 0 {
@@ -311,7 +311,7 @@ func TestPlainMembersNewUsersWaitForPermission(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.mail("hq", "marek", "hello", 2)
-		w.Until("marek has his mail", time.Minute, func() bool { return w.letters("brno", "marek") == 2 })
+		w.Until("marek has his mail", time.Minute, func() bool { return w.inboxCount("brno", "marek") == 2 })
 		w.Kill("hq", "plzen")
 		w.Start("praha")
 		w.Until("praha has no master", time.Minute, func() bool {
@@ -324,7 +324,7 @@ func TestPlainMembersNewUsersWaitForPermission(t *testing.T) {
 		})
 		role("praha", true)
 		w.Until("marek is back with his mail", 2*time.Minute, func() bool {
-			return w.has("praha", "marek") && w.letters("brno", "marek") == 2
+			return w.has("praha", "marek") && w.inboxCount("brno", "marek") == 2
 		})
 		if text := brno.condition("mesh.people-wait"); text != "" {
 			t.Errorf("brno still says: %s", text)

@@ -188,7 +188,7 @@ func TestVotesAndGatewaysAreSwitched(t *testing.T) {
 		m := w.Send(1).By("brno")
 		m.To("keep@example.net")
 		w.Until("another one has sent it", time.Minute, func() bool {
-			took := w.Outside.takings(delivery{m.name + "-0", "keep@example.net"})
+			took := w.Outside.acceptances(delivery{m.name + "-0", "keep@example.net"})
 			return len(took) == 1 && took[0].from != hq.Addr
 		})
 		w.works("after")
@@ -247,7 +247,7 @@ func TestOfficeReturnsToUnknownMaster(t *testing.T) {
 		}
 		id, code := brno.sees("brno").ID, brno.Status().Code
 		var e *apitypes.Error
-		if err := api.Join.Do(Ctx(), brno.API(), apitypes.JoinRequest{Target: w.door("hq")}); !errors.As(err, &e) ||
+		if err := api.Join.Do(Ctx(), brno.API(), apitypes.JoinRequest{Target: w.joinAddress("hq")}); !errors.As(err, &e) ||
 			e.Code != "join.fingerprint" {
 			t.Errorf("it believed a node that it does not know: %v", err)
 		}

@@ -100,7 +100,7 @@ func TestRunningRevokedMemberIsCutOff(t *testing.T) {
 			t.Fatal(err)
 		}
 		id := w.Office("hq").sees("hq").ID
-		w.join(t, who, apitypes.JoinRequest{Target: token.Secret, At: w.door("hq")})
+		w.join(t, who, apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("hq")})
 		w.Until(who+" is a member again", time.Minute, func() bool { return w.Office("hq").sees(who).State == serving })
 		w.Until("what waited is there", time.Minute, func() bool { return w.got(who, "after", 3) && w.got(who, "before", 2) })
 		if w.Office("hq").sees("hq").ID != id || w.Office("hq").condition("home.revoked") != "" {

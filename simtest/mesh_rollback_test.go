@@ -37,7 +37,7 @@ func (w *World) uids(t *testing.T, office string) (validity uint32, all map[stri
 		t.Fatal(err)
 	}
 	all = map[string]string{}
-	for _, l := range box.Letters {
+	for _, l := range box.Messages {
 		all[fmt.Sprintf("%d/%d", box.UIDValidity, l.UID)] = l.Subject
 	}
 	return box.UIDValidity, all
@@ -182,7 +182,7 @@ func TestExternalMailInOldImageIsNotResent(t *testing.T) {
 			return len(w.Outside.got[delivery{"once", to}])
 		}
 		w.Outside.Shut()
-		c, err := w.smtp("hq", 587, "hq@"+Domain, everybodysPassword)
+		c, err := w.smtp("hq", 587, "hq@"+Domain, testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}

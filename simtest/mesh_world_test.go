@@ -114,7 +114,7 @@ func (w *World) works(subject string) {
 
 // addUser creates a user hosted at home, as an administrator at the office at.
 func (w *World) addUser(at, name, home string) error {
-	password := everybodysPassword
+	password := testPassword
 	_, err := api.CreateUser.Call(Ctx(), w.Office(at).API(), apitypes.UserChange{Address: name + "@" + Domain, Home: &home,
 		Password: &password})
 	return err

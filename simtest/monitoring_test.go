@@ -40,13 +40,13 @@ func TestConnectionsLogsAndDisksOfAllOffices(t *testing.T) {
 			}
 		}
 		hq := w.Office("hq").API()
-		proxied, err := w.LogInAs("plzen", "praha", everybodysPassword)
+		proxied, err := w.LogInAs("plzen", "praha", testPassword)
 		must(err)
 		defer proxied.Close()
-		direct, err := w.LogInAs("hq", "hq", everybodysPassword)
+		direct, err := w.LogInAs("hq", "hq", testPassword)
 		must(err)
 		defer direct.Close()
-		submission, err := w.smtp("hq", 587, "praha@"+Domain, everybodysPassword)
+		submission, err := w.smtp("hq", 587, "praha@"+Domain, testPassword)
 		must(err)
 		defer submission.close()
 		incoming, err := w.smtp("plzen", 25, "", "")

@@ -46,19 +46,19 @@ type Office struct {
 	seed        uint64
 	logs        *ring
 
-	failSync   atomic.Int32 // the next sync fails: 1 loses its data, 2 writes it
-	crashAt    atomic.Int64 // disk operations until a crash; 0 means never
-	crash      func()       // called after that crash
-	stopped    atomic.Bool  // the disk has crashed because of crashAt
-	syncTime   atomic.Int64 // a time.Duration: how long each sync takes
-	expected   atomic.Bool  // the process may exit on its own, as after a disk failure
-	full       atomic.Bool
-	apart      atomic.Bool // not a member: not yet joined, destroyed or revoked
-	burnt      atomic.Bool
-	ports      atomic.Int32 // number of UDP ports opened besides the mesh port
-	lost       atomic.Bool  // destroyed or revoked
-	emptySince atomic.Int64 // when its queues were last seen empty, in Unix nanoseconds
-	memory     memory
+	failSync    atomic.Int32 // the next sync fails: 1 loses its data, 2 writes it
+	crashAt     atomic.Int64 // disk operations until a crash; 0 means never
+	crash       func()       // called after that crash
+	stopped     atomic.Bool  // the disk has crashed because of crashAt
+	syncTime    atomic.Int64 // a time.Duration: how long each sync takes
+	expected    atomic.Bool  // the process may exit on its own, as after a disk failure
+	full        atomic.Bool
+	apart       atomic.Bool // not a member: not yet joined, destroyed or revoked
+	burnt       atomic.Bool
+	ports       atomic.Int32 // number of UDP ports opened besides the mesh port
+	lost        atomic.Bool  // destroyed or revoked
+	emptySince  atomic.Int64 // when its queues were last seen empty, in Unix nanoseconds
+	diskHistory diskHistory
 
 	machineLock chan struct{} // held while starting the node or working on its disk
 	inboxLock   chan struct{} // held while the user's INBOX is read and checked, so that no older state is checked after a newer one
@@ -108,14 +108,14 @@ func (o *Office) setDisk(d *simfs.FS) {
 		if n := o.crashAt.Load(); n > 0 && o.crashAt.Add(-1) == 0 {
 			o.expected.Store(true)
 			o.stopped.Store(true)
-			o.memory.broke()
+			o.diskHistory.broke()
 			o.w.wg.Go(o.crash)
 			return simfs.Fault{Crash: true}
 		}
 		if op.Name == "sync" {
 			if how := o.failSync.Swap(0); how > 0 {
 				o.expected.Store(true)
-				o.memory.broke()
+				o.diskHistory.broke()
 				return simfs.Fault{Err: syscall.EIO, Written: how == 2}
 			}
 		}
@@ -152,7 +152,7 @@ func (o *Office) start() {
 		return
 	}
 	o.w.note("%s starts", o.Name)
-	o.keepState(record.On)
+	o.recordState(record.On)
 	p := &process{o: o, gone: make(chan struct{}), began: time.Now()}
 	socket, open, unplug := o.connect(meshPort)
 	p.socket = socket
@@ -248,7 +248,7 @@ var errSignal = errors.New("terminated signal received")
 // restart. The machine keeps its page cache.
 func (o *Office) ended(p *process) {
 	o.w.note("%s exited on its own: %v", o.Name, p.err)
-	o.keepState(record.Off)
+	o.recordState(record.Off)
 	o.noteLostMemory(time.Now())
 	var again *appliance.RestartError
 	if errors.As(p.err, &again) {
@@ -321,7 +321,7 @@ func (o *Office) Stop() {
 	}
 	defer done()
 	o.w.note("%s is stopped", o.Name)
-	o.keepState(record.Off)
+	o.recordState(record.Off)
 	began, slow := time.Now(), o.syncTime.Load()
 	p.cancel()
 	<-p.gone
@@ -369,7 +369,7 @@ func (o *Office) PowerCut(mode simfs.Mode, view View) {
 	}
 	defer done()
 	o.w.note("%s loses power (%v, %v)", o.Name, mode, view)
-	o.keepState(record.Dead)
+	o.recordState(record.Dead)
 	p.dead.Store(true)
 	o.disk().Crash()
 	o.noteLostMemory(time.Now())
@@ -427,9 +427,9 @@ func (o *Office) Fill(n int64) {
 	}
 	o.full.Store(n >= 0)
 	if o.Up() {
-		o.keepState(map[bool]record.Power{true: record.Full, false: record.On}[n >= 0])
+		o.recordState(map[bool]record.Power{true: record.Full, false: record.On}[n >= 0])
 	}
-	o.memory.filled(n >= 0)
+	o.diskHistory.filled(n >= 0)
 	o.disk().SetFree(n)
 	if n >= 0 {
 		o.w.defers(o.Name)
@@ -441,14 +441,14 @@ func (o *Office) SlowDisk(d time.Duration) {
 	o.w.note("%s: each disk sync now takes %v", o.Name, d)
 	o.syncTime.Store(int64(d))
 	if o.Up() {
-		o.keepState(map[bool]record.Power{true: record.SlowIO, false: record.On}[d > 0])
+		o.recordState(map[bool]record.Power{true: record.SlowIO, false: record.On}[d > 0])
 	}
-	o.memory.slowed(d)
+	o.diskHistory.slowed(d)
 	o.disk().SetSyncTime(d)
 }
 
-// keepState records the office's new power state for the report.
-func (o *Office) keepState(p record.Power) {
+// recordState records the office's new power state for the report.
+func (o *Office) recordState(p record.Power) {
 	if !o.lost.Load() {
 		o.w.keeper.State(o.Name, p)
 	}
@@ -567,7 +567,7 @@ func (h *recorder) Handle(_ context.Context, r slog.Record) error {
 		switch dest := a.Value.String(); {
 		case a.Key != "dest":
 		case r.Message == "destination waits":
-			h.to.w.keeper.Retry(h.to.name, h.to.w.called(dest))
+			h.to.w.keeper.Retry(h.to.name, h.to.w.destinationName(dest))
 		case r.Message != "deferred" && r.Message != "moved":
 		case dest == "local":
 			h.to.w.defers(h.to.name)

@@ -126,7 +126,7 @@ func (a *schedulingAuthor) round(n int) {
 }
 
 func startScheduling(t *testing.T, w *World, seed uint64) *schedulingAuthor {
-	w.Office("hq").opensPages()
+	w.Office("hq").enableWeb()
 	a := &schedulingAuthor{w: w, home: "plzen",
 		unluckyAuthor: &unluckyAuthor{webmailUser: signInAtPlzen(t, w), random: rand.New(rand.NewPCG(seed, 0))}}
 	a.zone = pickerZone(t, a.get("/webmail").body)

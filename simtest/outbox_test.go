@@ -29,7 +29,7 @@ const (
 // signInAtPlzen gives the user of plzen a shared mailbox at hq, and signs the user in.
 func signInAtPlzen(t *testing.T, w *World) *webmailUser {
 	plzen := w.Office("plzen")
-	plzen.opensPages()
+	plzen.enableWeb()
 	if _, err := api.CreateSharedMailbox.Call(Ctx(), w.Office("hq").API(),
 		apitypes.SharedMailboxChange{Address: sharedAtHQ, Home: new("hq"), Add: []string{plzenUser}}); err != nil {
 		t.Fatal(err)
@@ -291,7 +291,7 @@ func TestEventsInTheUndoPeriod(t *testing.T) {
 		expect("plzen", "leaver", "INBOX", "Message not sent", 1)
 
 		// The mailbox moves. The message leaves first, and the new home knows that.
-		hq.opensPages()
+		hq.enableWeb()
 		time.Sleep(time.Minute)
 		moved := newWebDraft("moving", plzenUser, hqUser)
 		token = author.undoToken(author.post(moved, "send"))

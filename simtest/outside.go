@@ -24,15 +24,15 @@ type Outside struct {
 	mu    sync.Mutex
 	l     net.Listener
 	wg    sync.WaitGroup
-	got   map[delivery][]taking
+	got   map[delivery][]acceptance
 	tries map[delivery]int
 }
 
 // delivery is one message to one recipient.
 type delivery struct{ subject, to string }
 
-// taking is one acceptance of a delivery by the external server.
-type taking struct {
+// acceptance is one acceptance of a delivery by the external server.
+type acceptance struct {
 	at             time.Time
 	from           netip.Addr // the sending node
 	answered       bool       // the reply was read, as far as the external server can tell
@@ -41,7 +41,7 @@ type taking struct {
 }
 
 func newOutside(w *World) *Outside {
-	o := &Outside{w: w, got: map[delivery][]taking{}, tries: map[delivery]int{}}
+	o := &Outside{w: w, got: map[delivery][]acceptance{}, tries: map[delivery]int{}}
 	o.Open()
 	return o
 }
@@ -182,7 +182,7 @@ func (o *Outside) take(subject, unsubscribeURL string, text []byte, from netip.A
 	}
 	for _, to := range rcpts {
 		d := delivery{subject, to}
-		o.got[d] = append(o.got[d], taking{time.Now(), from, !drop, lastLine, unsubscribeURL})
+		o.got[d] = append(o.got[d], acceptance{time.Now(), from, !drop, lastLine, unsubscribeURL})
 	}
 	if drop {
 		return ""
@@ -200,9 +200,9 @@ func (o *Outside) unanswered(subject string, rcpts []string) {
 	}
 }
 
-// takings returns the external server's acceptances of one delivery.
-func (o *Outside) takings(d delivery) []taking {
+// acceptances returns the external server's acceptances of one delivery.
+func (o *Outside) acceptances(d delivery) []acceptance {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return append([]taking(nil), o.got[d]...)
+	return append([]acceptance(nil), o.got[d]...)
 }

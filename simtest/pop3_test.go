@@ -96,11 +96,11 @@ func TestPOP3SessionsFollowTheAccount(t *testing.T) {
 			return api.ChangeUser.Do(Ctx(), hq.API(), apitypes.UserChange{Address: user, Disabled: &is})
 		}
 
-		expect(hq, everybodysPassword, "refused")
+		expect(hq, testPassword, "refused")
 		apply(turn(true))
 		apply(w.Submit("hq", "customer@"+outsideDomain, user, "invoice"))
 		w.Until("the message has arrived", time.Minute, func() bool { inbox, _ := w.Inbox("plzen"); return len(inbox) == 1 })
-		c := expect(hq, everybodysPassword, "+OK 1 messages")
+		c := expect(hq, testPassword, "+OK 1 messages")
 		ids := c.pop3Lines(t, "UIDL")
 		if !slices.Contains(c.pop3Lines(t, "RETR 1"), "Subject: invoice") {
 			t.Error("RETR returns another message")
@@ -124,31 +124,31 @@ func TestPOP3SessionsFollowTheAccount(t *testing.T) {
 		endsSessions("revocation", app.Password, func() error {
 			return api.RevokeAppPassword.Do(Ctx(), hq.API(), apitypes.AppPasswordRevocation{Address: user, All: true})
 		})
-		endsSessions("a rule for IMAP", everybodysPassword, func() error {
+		endsSessions("a rule for IMAP", testPassword, func() error {
 			return api.AddAccessRule.Do(Ctx(), hq.API(), apitypes.NewAccessRule{Action: apitypes.AccessDeny,
 				When: apitypes.AccessConditions{Protocols: []string{"imap"}, Networks: []string{remoteClient.String()}}})
 		})
-		expect(hq, everybodysPassword, "-ERR [AUTH] Your company's access rules")
+		expect(hq, testPassword, "-ERR [AUTH] Your company's access rules")
 		apply(api.RemoveAccessRule.Do(Ctx(), hq.API(), "1"))
-		endsSessions("disabling", everybodysPassword, func() error { return disable(true) })
+		endsSessions("disabling", testPassword, func() error { return disable(true) })
 		apply(disable(false))
-		endsSessions("turning off", everybodysPassword, func() error { return turn(false) })
-		expect(plzen, everybodysPassword, "refused")
+		endsSessions("turning off", testPassword, func() error { return turn(false) })
+		expect(plzen, testPassword, "refused")
 		apply(turn(true))
 
 		plzen.Stop()
-		expect(hq, everybodysPassword, "-ERR [SYS/TEMP] Your mailbox is hosted at plzen, which is currently unreachable")
+		expect(hq, testPassword, "-ERR [SYS/TEMP] Your mailbox is hosted at plzen, which is currently unreachable")
 		plzen.Start()
 		w.Until("plzen serves", time.Minute, func() bool { return plzen.Status().State == serving && w.Equal() })
-		endsSessions("a move", everybodysPassword, func() error {
+		endsSessions("a move", testPassword, func() error {
 			return api.MoveMailbox.Do(Ctx(), hq.API(), apitypes.MoveRequest{User: user, To: "hq"})
 		})
 		w.Until("both offices know the new home", time.Minute, w.Equal)
-		c = expect(plzen, everybodysPassword, "+OK 2 messages") // with the notice about the app password
+		c = expect(plzen, testPassword, "+OK 2 messages") // with the notice about the app password
 		if got := c.pop3Lines(t, "UIDL"); got[0] != ids[0] {
 			t.Errorf("the IDs have changed from %q to %q", ids, got)
 		}
 		c.ask("DELE 1\r\nQUIT", regexp.MustCompile("Goodbye"))
-		expect(hq, everybodysPassword, "+OK 1 messages")
+		expect(hq, testPassword, "+OK 1 messages")
 	})
 }

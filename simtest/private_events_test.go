@@ -24,7 +24,7 @@ func (o *Office) requestSharedEvent(method, owner, body string) (int, string) {
 	if err != nil {
 		o.w.tb.Fatal(err)
 	}
-	r.SetBasicAuth(me, everybodysPassword)
+	r.SetBasicAuth(me, testPassword)
 	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: clientTLS,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return o.w.dial(ctx, netip.MustParseAddrPort("192.0.2.1:50000"), o.cfg.Listen.HTTPS)
@@ -46,7 +46,7 @@ func TestPrivateEventsOfColleaguesAndSharedMailboxes(t *testing.T) {
 		const event = "BEGIN:VCALENDAR\r\nBEGIN:VEVENT\r\nUID:1\r\nCLASS:PRIVATE\r\nSUMMARY:Dentist\r\nDTSTART:20270111T100000Z\r\n" +
 			"END:VEVENT\r\nEND:VCALENDAR\r\n"
 		hq, plzen := w.Office("hq"), w.Office("plzen")
-		hq.opensPages()
+		hq.enableWeb()
 		owner, colleague, info := "plzen@"+Domain, "hq@"+Domain, "info@"+Domain
 		_, err := plzen.process().node.Calendars().Write(Ctx(), calendars.Write{Mailbox: plzen.mailbox(owner),
 			Collection: calendars.DefaultCalendar, Name: "private.ics", Data: []byte(event)})

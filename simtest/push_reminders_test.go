@@ -18,7 +18,7 @@ func TestEachReminderIsSentOnceAcrossRestarts(t *testing.T) {
 		w.mu.Lock()
 		w.push = p
 		w.mu.Unlock()
-		praha.opensPages()
+		praha.enableWeb()
 		encode := base64.RawURLEncoding.EncodeToString
 		if code, text := praha.browse("praha", "/me/notifications/on", url.Values{"endpoint": {"https://push.example.net/s/1"},
 			"key": {encode(p.key.PublicKey().Bytes())}, "auth": {encode(p.auth)}}); code != http.StatusSeeOther {

@@ -133,8 +133,8 @@ func (p *phone) tried() int {
 	return len(p.urls)
 }
 
-// opensPages turns on an office's web listener.
-func (o *Office) opensPages() {
+// enableWeb turns on an office's web listener.
+func (o *Office) enableWeb() {
 	o.w.tb.Helper()
 	o.Stop()
 	o.cfg.Listen.HTTPS = netip.AddrPortFrom(o.Addr, 443).String()
@@ -159,7 +159,7 @@ func (o *Office) browse(person, path string, form url.Values) (code int, text st
 	if err != nil {
 		o.w.tb.Fatal(err)
 	}
-	r.SetBasicAuth(person+"@"+Domain, everybodysPassword)
+	r.SetBasicAuth(person+"@"+Domain, testPassword)
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	r.Header.Set("Sec-Fetch-Site", "same-origin")
 	r.Header.Set("User-Agent", "Mozilla/5.0 (Linux; Android 15) Chrome/143.0 Mobile Safari/537.36")
@@ -186,7 +186,7 @@ func TestPushFollowsMailbox(t *testing.T) {
 		w.mu.Lock()
 		w.push = p
 		w.mu.Unlock()
-		praha.opensPages()
+		praha.enableWeb()
 		const who, page = "praha", "/me/notifications"
 		rings := func(why, want string) {
 			t.Helper()

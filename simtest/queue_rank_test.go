@@ -17,7 +17,7 @@ func TestDomainAdministratorLeavesHigherMailInTheQueue(t *testing.T) {
 		admin := w.Office("hq").API()
 		succeeds(t, api.CreateUser.Do(Ctx(), admin, apitypes.UserChange{Address: ida, Home: new("praha")}))
 		for _, a := range []apitypes.AdministratorChange{{Name: "chief", User: new(boss)}, {Name: "karel", Role: apitypes.DomainAdmin}} {
-			a.Password = everybodysPassword
+			a.Password = testPassword
 			succeeds(t, api.CreateAdministrator.Do(Ctx(), admin, a))
 		}
 		succeeds(t, api.ChangeFilter.Do(Ctx(), admin, apitypes.FilterChange{Settings: map[string]string{"encrypted-archives": "quarantine"}}))

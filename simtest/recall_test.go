@@ -66,7 +66,7 @@ func TestRecallAcrossACutLine(t *testing.T) {
 		sender, notice := mailboxOf("praha"), at("praha")+" recalled a message"
 
 		w.Cut("plzen").FromAll()
-		c, err := w.smtp("praha", 587, at("praha"), everybodysPassword)
+		c, err := w.smtp("praha", 587, at("praha"), testPassword)
 		must(err)
 		to := []string{at("team"), at("hidden"), at("forwarder"), "customer@" + outsideDomain}
 		codes, err := c.send(at("praha"), to, text(at("praha"), at("team"), subject))
@@ -76,7 +76,7 @@ func TestRecallAcrossACutLine(t *testing.T) {
 		w.Until("the message has arrived at hq", time.Minute, func() bool {
 			return len(inbox("hq", "successor")) == 1 && len(inbox("hq", "reader")) == 1
 		})
-		reader, err := w.LogInAs("hq", "reader", everybodysPassword)
+		reader, err := w.LogInAs("hq", "reader", testPassword)
 		must(err)
 		_, err = reader.Select("INBOX", nil).Wait()
 		must(err)

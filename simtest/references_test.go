@@ -28,7 +28,7 @@ func TestForwardToAUserDeletedMeanwhileComesBack(t *testing.T) {
 		w.Until("all offices know Dana", time.Minute, w.Equal)
 		succeeds(t, api.ChangeMailRules.Do(Ctx(), hq, apitypes.MailRulesChange{Address: "plzen@" + Domain, ForwardTo: &dana}))
 		time.Sleep(5 * time.Second) // the notice about the forwarding may itself be forwarded
-		before := w.letters("hq", "dana")
+		before := w.inboxCount("hq", "dana")
 		w.Cut("plzen").From("hq", "praha")
 		succeeds(t, api.DeleteUser.Do(Ctx(), hq, dana))
 		succeeds(t, w.Submit("plzen", "customer@"+outsideDomain, "plzen@"+Domain, "order"))
@@ -36,13 +36,13 @@ func TestForwardToAUserDeletedMeanwhileComesBack(t *testing.T) {
 		w.HealAll()
 		w.Until("the forwarder has a bounce with the whole message", 5*time.Minute, func() bool {
 			box, err := w.Open("plzen", true)
-			return err == nil && slices.ContainsFunc(box.Letters, func(l Letter) bool {
+			return err == nil && slices.ContainsFunc(box.Messages, func(l Message) bool {
 				return l.Subject == "A message could not be forwarded" && strings.Contains(l.Text, "The body of order.")
 			})
 		})
 		time.Sleep(time.Minute) // so is the bounce, and that must fail too
 		succeeds(t, api.RestoreUser.Do(Ctx(), hq, dana))
-		if n := w.letters("hq", "dana"); n != before || n < 0 {
+		if n := w.inboxCount("hq", "dana"); n != before || n < 0 {
 			t.Errorf("the user had %d messages before the deletion and has %d now", before, n)
 		}
 	})
@@ -102,7 +102,7 @@ func TestCalendarSharingEndsWhileTheOwnerIsDeleted(t *testing.T) {
 	story(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		const owner, colleague = "eva@" + Domain, "hq@" + Domain
-		hq.opensPages()
+		hq.enableWeb()
 		succeeds(t, w.addUser("hq", "eva", "hq"),
 			api.ShareCalendar.Do(Ctx(), hq.API(), apitypes.CalendarShare{Owner: owner, With: colleague, Access: apitypes.AccessRead}))
 		path := "/dav/calendars/" + colleague + "/~" + hq.mailbox(owner).String() + "~calendar/dentist.ics"

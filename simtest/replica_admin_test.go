@@ -51,7 +51,7 @@ func (a replicaAdmin) deliver(home, user string) {
 // inboxSize signs in at an office with the user's password and counts the messages in the inbox.
 func (a replicaAdmin) inboxSize(office, user string) uint32 {
 	a.t.Helper()
-	c, err := a.w.LogInAs(office, user, everybodysPassword)
+	c, err := a.w.LogInAs(office, user, testPassword)
 	a.must(err)
 	defer c.Close()
 	inbox, err := c.Select("INBOX", nil).Wait()
@@ -91,7 +91,7 @@ func TestBranchOfficeIsVerifiedFailedOverAndGivenUp(t *testing.T) {
 		group, deleted := "prahas@"+Domain, "former@"+Domain
 		a.must(api.PutGroup.Do(Ctx(), a.at, apitypes.GroupChange{New: true, NewDynamicScope: new("praha"),
 			Group: apitypes.Group{Address: group}}))
-		a.must(api.CreateUser.Do(Ctx(), a.at, apitypes.UserChange{Address: deleted, Home: new("praha"), Password: new(everybodysPassword)}))
+		a.must(api.CreateUser.Do(Ctx(), a.at, apitypes.UserChange{Address: deleted, Home: new("praha"), Password: new(testPassword)}))
 		w.Until("all offices know the user", time.Minute, w.Equal)
 		a.deliver("praha", "former")
 		a.deliver("praha", "praha")

@@ -12,7 +12,7 @@ func TestUserWhoWasDeletedBeforeIsReplicatedAndVerified(t *testing.T) {
 	story(t, two, func(t *testing.T, w *World) {
 		a := replicaAdmin{t, w, w.Office("hq").API()}
 		deleted := "former@" + Domain
-		a.must(api.CreateUser.Do(Ctx(), a.at, apitypes.UserChange{Address: deleted, Home: new("plzen"), Password: new(everybodysPassword)}))
+		a.must(api.CreateUser.Do(Ctx(), a.at, apitypes.UserChange{Address: deleted, Home: new("plzen"), Password: new(testPassword)}))
 		w.Until("all offices know the user", time.Minute, w.Equal)
 		a.deliver("plzen", "former")
 		a.must(api.DeleteUser.Do(Ctx(), a.at, deleted))

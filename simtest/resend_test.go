@@ -33,7 +33,7 @@ func TestARelayResendsWhatTheReplicaLacked(t *testing.T) {
 		w.Until("all offices agree", time.Minute, w.Equal)
 		submit := func(to, subject string) {
 			t.Helper()
-			c, err := w.smtp("praha", 587, at("praha"), everybodysPassword)
+			c, err := w.smtp("praha", 587, at("praha"), testPassword)
 			must(err)
 			defer c.close()
 			if codes, err := c.send(at("praha"), []string{at(to)}, text(at("praha"), at(to), subject)); err != nil || slices.Max(codes) != 250 {
@@ -64,7 +64,7 @@ func TestARelayResendsWhatTheReplicaLacked(t *testing.T) {
 
 		submit("plzen", "replicated")
 		submit("forwarder", "forwarded")
-		w.Until("the forward has left", time.Minute, func() bool { return len(w.Outside.takings(delivery{"forwarded", private})) == 1 })
+		w.Until("the forward has left", time.Minute, func() bool { return len(w.Outside.acceptances(delivery{"forwarded", private})) == 1 })
 		// A repeated delivery would now leave a copy.
 		must(api.ChangeMailRules.Do(Ctx(), hq.API(), apitypes.MailRulesChange{Address: at("forwarder"), KeepCopy: new(true)}))
 		w.Until("the replicas are current", 5*time.Minute, func() bool {
@@ -111,7 +111,7 @@ func TestARelayResendsWhatTheReplicaLacked(t *testing.T) {
 		if kept, dropped := hasMeeting(hq, "kept"), hasMeeting(hq, "dropped"); !kept || dropped {
 			t.Errorf("the new home has the meeting: %v, and the canceled meeting: %v", kept, dropped)
 		}
-		left, sent := len(bySubject(t, w, "hq", "forwarder", "INBOX")["forwarded"]), len(w.Outside.takings(delivery{"forwarded", private}))
+		left, sent := len(bySubject(t, w, "hq", "forwarder", "INBOX")["forwarded"]), len(w.Outside.acceptances(delivery{"forwarded", private}))
 		if left != 0 || sent != 1 {
 			t.Errorf("the forwarded message left %d copies and was sent %d times, want 0 and 1", left, sent)
 		}
@@ -130,12 +130,12 @@ func TestMailAtAFailedOverGatewayLeavesThroughTheSurvivor(t *testing.T) {
 		w.Burn("hq")
 		w.Outside.Open()
 		time.Sleep(6 * time.Minute) // the queue looks for lost gateways every 5 minutes
-		if len(w.Outside.takings(delivery{"offer", customer})) != 0 {
+		if len(w.Outside.acceptances(delivery{"offer", customer})) != 0 {
 			t.Fatal("the message has left before the failover")
 		}
 		if err := api.FailOver.Do(Ctx(), plzen.API(), apitypes.FailoverRequest{Office: "hq", Promote: true}); err != nil {
 			t.Fatal(err)
 		}
-		w.Until("the message has left", time.Minute, func() bool { return len(w.Outside.takings(delivery{"offer", customer})) == 1 })
+		w.Until("the message has left", time.Minute, func() bool { return len(w.Outside.acceptances(delivery{"offer", customer})) == 1 })
 	})
 }

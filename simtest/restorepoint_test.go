@@ -65,7 +65,7 @@ func (s *pointStory) endDay(offices ...string) string {
 }
 
 func (s *pointStory) store(office, user, folder string, sizeBytes int, subjects ...string) {
-	c, err := s.w.LogInAs(office, user, everybodysPassword)
+	c, err := s.w.LogInAs(office, user, testPassword)
 	s.must(err)
 	defer c.Close()
 	for _, subject := range subjects {
@@ -74,7 +74,7 @@ func (s *pointStory) store(office, user, folder string, sizeBytes int, subjects 
 }
 
 func (s *pointStory) emptyFolder(office, user, folder string) {
-	c, err := s.w.LogInAs(office, user, everybodysPassword)
+	c, err := s.w.LogInAs(office, user, testPassword)
 	s.must(err)
 	defer c.Close()
 	_, err = c.Select(folder, nil).Wait()

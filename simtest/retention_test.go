@@ -44,7 +44,7 @@ func TestRetention(t *testing.T) {
 		w.Cut("plzen").FromAll()
 		w.Start("hq", "plzen")
 		w.Until("hq serves", time.Minute, func() bool { return w.messageCount("hq", "eva", "Trash") == 1 })
-		session, err := w.LogInAs("hq", "eva", everybodysPassword)
+		session, err := w.LogInAs("hq", "eva", testPassword)
 		must(err)
 		defer session.Close()
 		_, err = session.Select("Trash", nil).Wait()

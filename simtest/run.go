@@ -57,7 +57,7 @@ func Run(t *testing.T, p Plan, watcher Watcher) (r Result) {
 		defer closing() // also if the run aborts
 		w.Latency, w.trace, w.clock = p.Latency, watcher.Trace, watcher.Clock
 		w.size = p.Size
-		w.keeper = record.NewKeeper(watcher.Tell)
+		w.keeper = record.NewRecorder(watcher.Tell)
 		w.random = rand.New(rand.NewPCG(p.Seed, 9))
 		for _, l := range p.Lines {
 			w.SetLine(l.A, l.B, l.Quality)
@@ -76,7 +76,7 @@ func Run(t *testing.T, p Plan, watcher Watcher) (r Result) {
 		(&player{w: w, r: &r, writes: map[string]uint64{}}).play()
 		r.Virtual = time.Since(began)
 		r.Mail = w.ledger.Counts()
-		if len(w.wrong) > 0 {
+		if len(w.violations) > 0 {
 			for _, o := range w.Offices {
 				for _, l := range o.logs.since(time.Now().Add(-time.Minute), 100) {
 					r.Logs = append(r.Logs, fmt.Sprintf("%s %12s %s", o.Name, l.at.Sub(w.began).Round(time.Millisecond), l.text))
@@ -91,7 +91,7 @@ func Run(t *testing.T, p Plan, watcher Watcher) (r Result) {
 		if n := len(w.tcp); n > 0 {
 			w.violation(NothingIsLeft, "%d ports are still open", n)
 		}
-		r.Violations, r.Story = w.wrong, w.story
+		r.Violations, r.Story = w.violations, w.story
 		r.Record = w.keeper.End(r.Mail, w.Verdicts())
 	})
 	if r.Record != nil { // nil if the run aborted
@@ -152,7 +152,7 @@ type player struct {
 	terms           map[[2]uint64]string // the master by generation and term
 	revoked         []*revokedOffice
 	lateMailAllowed map[string]time.Time // by office with a local fault: until when local mail may be late
-	before          level                // resource usage before the first fault
+	before          resourceUsage        // resource usage before the first fault
 }
 
 func (x *player) play() {
@@ -169,14 +169,14 @@ func (x *player) play() {
 	if p.Replicas {
 		w.TurnOnReplicas()
 	}
-	x.before = w.level()
+	x.before = w.resourceUsage()
 	w.note("the fault phase begins: %v", p.Kinds)
 	begin := time.Now()
 	w.keeper.Begin(p.Offices)
 	for _, o := range w.Offices {
-		o.keepState(map[bool]record.Power{true: record.Away, false: record.On}[o.apart.Load()])
+		o.recordState(map[bool]record.Power{true: record.Away, false: record.On}[o.apart.Load()])
 	}
-	unwatch := x.watched()
+	unwatch := x.startWatching()
 	defer unwatch()
 	if p.Follow {
 		for _, o := range w.Offices {
@@ -192,11 +192,11 @@ func (x *player) play() {
 		x.do(e)
 	}
 	time.Sleep(time.Until(begin.Add(p.Length)))
-	x.calm()
+	x.endFaults()
 	unwatch()
-	x.quiet()
+	x.checkRecovery()
 	w.stopReading()
-	x.checkLevel()
+	x.checkResourceUsage()
 	w.keeper.Stop()
 }
 
@@ -391,7 +391,7 @@ func (x *player) probe(o *Office) {
 		return
 	}
 	time.Sleep(localLimit - time.Since(began))
-	b, err := x.w.ledger.glance(o.Name, o)
+	b, err := x.w.ledger.readInbox(o.Name, o)
 	if o.process() != p || x.mayBeLate(o) {
 		return
 	}
@@ -400,7 +400,7 @@ func (x *player) probe(o *Office) {
 		return
 	}
 	subject := mail.name + "-0"
-	for _, m := range b.Letters {
+	for _, m := range b.Messages {
 		if m.Subject == subject {
 			return
 		}
@@ -418,7 +418,7 @@ func (x *player) write(o *Office, alias string) {
 	}
 	w := x.w
 	quorum := func() bool {
-		n := len(w.belonging())
+		n := len(w.members())
 		return n < 3 || len(w.component(o)) > min(n-(n+1)%2, 5)/2 || w.promoting.Load() // three of four offices vote
 	}
 	generation := o.Status().Generation
@@ -451,8 +451,8 @@ func (x *player) write(o *Office, alias string) {
 	x.writes[alias] = generation
 }
 
-// watched starts watch and returns a function that stops it.
-func (x *player) watched() (end func()) {
+// startWatching starts watch and returns a function that stops it.
+func (x *player) startWatching() (end func()) {
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() { defer close(done); x.watch(stop) }()
 	return sync.OnceFunc(func() { close(stop); <-done })
@@ -470,7 +470,7 @@ func (x *player) watch(stop chan struct{}) {
 		for _, o := range x.w.Offices {
 			p, s := o.process(), o.Status()
 			if p != nil && o.process() == p {
-				o.waits(s)
+				o.noteEmptyQueues(s)
 			}
 			if s.Master == o.Name && s.Master != "" {
 				x.leads(o.Name, s.Generation, s.Term)
@@ -501,8 +501,8 @@ func (x *player) leads(office string, generation, term uint64) {
 	x.terms[k] = office
 }
 
-// calm ends all faults.
-func (x *player) calm() {
+// endFaults ends all faults.
+func (x *player) endFaults() {
 	w := x.w
 	// Virtual time advances only once the last events have begun. A stop that began after the start below would last.
 	time.Sleep(time.Millisecond)
@@ -520,20 +520,20 @@ func (x *player) calm() {
 			o.SlowDisk(0)
 		}
 	}
-	for _, o := range w.belonging() {
+	for _, o := range w.members() {
 		x.wg.Go(o.Start)
 	}
 	x.wg.Wait() // wait for the load in progress; no new load starts
-	for _, o := range w.belonging() {
+	for _, o := range w.members() {
 		o.Start()
 	}
-	for _, o := range w.belonging() {
+	for _, o := range w.members() {
 		x.resume(o)
 	}
 }
 
-// quiet runs the liveness phase and the final checks.
-func (x *player) quiet() {
+// checkRecovery runs the liveness phase and the final checks.
+func (x *player) checkRecovery() {
 	w := x.w
 	w.checked(HealsInTime, 3)
 	took, ok := w.within(agreeLimit, w.rejoin)
@@ -560,7 +560,7 @@ func (x *player) quiet() {
 	} else {
 		w.violation(OneMaster, "the replicas of the domain state differ")
 	}
-	for _, o := range w.belonging() {
+	for _, o := range w.members() {
 		aliases, err := api.Aliases.Call(Ctx(), o.API())
 		if err != nil {
 			w.violation(OneMaster, "%s: list aliases: %v", o.Name, err)
@@ -584,7 +584,7 @@ func (x *player) quiet() {
 	_, ok = w.within(outsideLimit, func() bool {
 		if time.Since(asked) > 30*time.Second {
 			asked = time.Now()
-			for _, o := range w.belonging() {
+			for _, o := range w.members() {
 				if _, err := api.QueueRetry.Call(Ctx(), o.API(), apitypes.QueueSelector{All: true}); err != nil {
 					w.violation(HealsInTime, "%s: retry queued mail: %v", o.Name, err)
 				}
@@ -593,7 +593,7 @@ func (x *player) quiet() {
 		// A gateway that was restored from an old image holds mail for an administrator, so the origins of that mail
 		// keep waiting.
 		held := w.ledger.restoredGateway() && time.Since(began) > 2*time.Minute
-		for _, o := range w.belonging() {
+		for _, o := range w.members() {
 			if o.Status().QueuedExternal > 0 && !held {
 				return false
 			}
@@ -604,7 +604,7 @@ func (x *player) quiet() {
 		w.explain()
 		w.violation(HealsInTime, "mail is still queued %v after recovery", time.Since(began))
 	}
-	for _, o := range w.belonging() {
+	for _, o := range w.members() {
 		// Mail may be on hold if it is for a revoked node's users, or may already have been sent.
 		if n := o.Status().QueuedOnHold; n > 0 && len(x.revoked) == 0 && !o.rolledBack.Load() {
 			w.violation(HealsInTime, "%s has mail on hold (recipients: %d)", o.Name, n)
@@ -612,14 +612,14 @@ func (x *player) quiet() {
 	}
 	time.Sleep(2 * time.Second)
 	x.checkLineage()
-	x.checkOuts()
+	x.checkRevoked()
 	x.checkReplicas()
 	w.ledger.Check()
 }
 
 // drained reports whether no office has mail queued for a node or a mailbox.
 func (w *World) drained() bool {
-	for _, o := range w.belonging() {
+	for _, o := range w.members() {
 		for _, m := range o.Status().Members {
 			if m.QueuedRecipients > 0 {
 				return false

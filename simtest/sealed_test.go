@@ -38,7 +38,7 @@ func plainOne(t *testing.T, f func(t *testing.T, w *World)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.door("hq")})
+		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("hq")})
 		w.Until("praha serves", time.Minute, func() bool { return praha.Status().State == serving && w.Equal() })
 		if err := w.addUser("hq", "praha", "praha"); err != nil {
 			t.Fatal(err)
@@ -63,7 +63,7 @@ func (w *World) everybody(t *testing.T, offices, users []string) {
 	t.Helper()
 	for _, o := range offices {
 		for _, u := range users {
-			if said := w.submits(o, u, everybodysPassword); said != "" {
+			if said := w.submits(o, u, testPassword); said != "" {
 				t.Errorf("%s does not log in at %s: %s", u, o, said)
 			}
 		}
@@ -114,22 +114,22 @@ func TestRemoteLoginIsCheckedByHome(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		// A recently verified password still works. A user who never logged in here must wait.
 		w.everybody(t, []string{"praha"}, []string{"praha", "plzen"})
-		if said := w.submits("praha", "hq", everybodysPassword); !strings.Contains(said, "454 4.7.0") {
+		if said := w.submits("praha", "hq", testPassword); !strings.Contains(said, "454 4.7.0") {
 			t.Errorf("nobody to ask: %q", said)
 		}
 		if said := w.submits("praha", "plzen", "wrong"); !strings.Contains(said, "454 4.7.0") {
 			t.Errorf("a wrong password, nobody to ask: %q", said)
 		}
-		if _, err := w.LogInAs("praha", "hq", everybodysPassword); err == nil || !strings.Contains(err.Error(), "UNAVAILABLE") {
+		if _, err := w.LogInAs("praha", "hq", testPassword); err == nil || !strings.Contains(err.Error(), "UNAVAILABLE") {
 			t.Errorf("nobody to ask for an IMAP log-in: %v", err)
 		}
 		time.Sleep(10*time.Minute - time.Since(began))
-		if said := w.submits("praha", "plzen", everybodysPassword); !strings.Contains(said, "454") {
+		if said := w.submits("praha", "plzen", testPassword); !strings.Contains(said, "454") {
 			t.Errorf("after ten minutes: %q", said)
 		}
 		w.everybody(t, []string{"praha"}, []string{"praha"})
 		w.HealAll()
-		w.Until("log-ins work again", 10*time.Second, func() bool { return w.submits("praha", "hq", everybodysPassword) == "" })
+		w.Until("log-ins work again", 10*time.Second, func() bool { return w.submits("praha", "hq", testPassword) == "" })
 		// A changed password applies immediately, and the old one is not cached.
 		w.everybody(t, []string{"praha"}, []string{"plzen"})
 		password := "another-password"
@@ -138,7 +138,7 @@ func TestRemoteLoginIsCheckedByHome(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Until("praha has heard of it", time.Minute, w.Equal)
-		if said := w.submits("praha", "plzen", everybodysPassword); said == "" {
+		if said := w.submits("praha", "plzen", testPassword); said == "" {
 			t.Error("the old password still works")
 		}
 		w.Until("the new password works", time.Second, func() bool { return w.submits("praha", "plzen", "another-password") == "" })
@@ -161,7 +161,7 @@ func TestLoginsWorkRightAfterCandidatesChange(t *testing.T) {
 				w.everybody(t, []string{"praha"}, offices)
 			}
 			w.HealAll()
-			w.Until("the line is back", time.Minute, func() bool { return w.submits("praha", "hq", everybodysPassword) == "" })
+			w.Until("the line is back", time.Minute, func() bool { return w.submits("praha", "hq", testPassword) == "" })
 			w.everybody(t, offices, offices)
 		}
 		if err := api.RevokeNode.Do(Ctx(), w.Office("hq").API(), "plzen"); err != nil {
@@ -226,7 +226,7 @@ func TestPlainMembersDiskHoldsNoOtherSecrets(t *testing.T) {
 // authority returns the CA certificate that signed the certificate that an office presents to clients.
 func (w *World) authority(t *testing.T, office string) *x509.Certificate {
 	t.Helper()
-	c, err := w.smtp(office, 587, office+"@"+Domain, everybodysPassword)
+	c, err := w.smtp(office, 587, office+"@"+Domain, testPassword)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -255,14 +255,14 @@ func TestAnyCandidateSignsForClientsAndChecksAnAdminsPassword(t *testing.T) {
 		})
 		w.userAt(t, "brno")
 		w.Until("brno has its certificate", time.Minute, func() bool {
-			return w.Office("brno").condition("tls.certificate") == "" && w.submits("brno", "brno", everybodysPassword) == ""
+			return w.Office("brno").condition("tls.certificate") == "" && w.submits("brno", "brno", testPassword) == ""
 		})
 		if got := w.authority(t, "brno"); !got.Equal(ca) {
 			t.Errorf("brno's certificate is from %s", got.Subject)
 		}
 		// The administrator's home is down too. A candidate checks the password, and a plain member names the offices that can.
 		at := func(office string) apitypes.JoinRequest {
-			return apitypes.JoinRequest{Target: w.door(office), Admin: "admin@" + Domain, Password: everybodysPassword,
+			return apitypes.JoinRequest{Target: w.joinAddress(office), Admin: "admin@" + Domain, Password: testPassword,
 				Code: w.Office(office).Status().Code, BranchOnly: true}
 		}
 		cheb := w.Office("cheb")
@@ -274,7 +274,7 @@ func TestAnyCandidateSignsForClientsAndChecksAnAdminsPassword(t *testing.T) {
 		w.join(t, "cheb", at("praha"))
 		w.Until("cheb serves", time.Minute, func() bool { return cheb.Status().State == serving && w.Equal() })
 		w.everybody(t, []string{"cheb"}, []string{"brno", "plzen"})
-		if said := w.submits("cheb", "hq", everybodysPassword); !strings.Contains(said, "454") {
+		if said := w.submits("cheb", "hq", testPassword); !strings.Contains(said, "454") {
 			t.Errorf("cheb, a plain member, judges itself: %q", said)
 		}
 	})
@@ -290,7 +290,7 @@ func TestSecretsReturnWithCandidatesAfterPlainMemberPromotion(t *testing.T) {
 			t.Errorf("it does not say what it cannot do:\n%s", all)
 		}
 		w.everybody(t, []string{"praha"}, []string{"praha"})
-		if said := w.submits("praha", "plzen", everybodysPassword); !strings.Contains(said, "454") {
+		if said := w.submits("praha", "plzen", testPassword); !strings.Contains(said, "454") {
 			t.Errorf("somebody whose office is away: %q", said)
 		}
 		if err := w.addUser("praha", "eva", "praha"); err != nil {

@@ -33,7 +33,7 @@ func TestUsersOfThreeOfficesShareMailbox(t *testing.T) {
 		}
 		write := func(office, from, to, subject string) {
 			t.Helper()
-			s, err := w.smtp(office, 587, office+"@"+Domain, everybodysPassword)
+			s, err := w.smtp(office, 587, office+"@"+Domain, testPassword)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -109,7 +109,7 @@ func TestUsersOfThreeOfficesShareMailbox(t *testing.T) {
 
 // opens selects a folder as an office's user.
 func (w *World) opens(office, folder string) (*imapclient.Client, error) {
-	c, err := w.Login(office, everybodysPassword)
+	c, err := w.Login(office, testPassword)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (w *World) subjectsIn(office, folder string) string {
 // moves.
 func TestAFolderIsSharedWithColleaguesOfOtherOffices(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
-		owner, err := w.Login("praha", everybodysPassword)
+		owner, err := w.Login("praha", testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -256,7 +256,7 @@ func TestSharedMailboxIsReadOverHighLatencyLine(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c, err := w.Login("hq", everybodysPassword)
+		c, err := w.Login("hq", testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}

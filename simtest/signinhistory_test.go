@@ -27,8 +27,8 @@ func TestSignOutEverywhereEndsSessionsAtAllOffices(t *testing.T) {
 			}
 		}
 		hq, plzen := w.Office("hq"), w.Office("plzen")
-		hq.opensPages()
-		plzen.opensPages()
+		hq.enableWeb()
+		plzen.enableWeb()
 
 		// A user signs out one of her browsers from another.
 		lost, kept := plzen.signIn("plzen"), hq.newBrowser().enterPassword("plzen")
@@ -41,10 +41,10 @@ func TestSignOutEverywhereEndsSessionsAtAllOffices(t *testing.T) {
 		for _, o := range w.Offices {
 			stream := kept.session().request(o, "/webmail/events", nil)
 			defer stream.Body.Close()
-			imap, err := w.LogInAs(o.Name, "plzen", everybodysPassword)
+			imap, err := w.LogInAs(o.Name, "plzen", testPassword)
 			must(err)
 			defer imap.Close()
-			smtp, err := w.smtp(o.Name, 587, address, everybodysPassword)
+			smtp, err := w.smtp(o.Name, 587, address, testPassword)
 			must(err)
 			defer smtp.close()
 			go func() { io.Copy(io.Discard, stream.Body); ended <- true }()
@@ -88,7 +88,7 @@ func TestSignInHistoryOfABranchOnlyHome(t *testing.T) {
 			}
 		}
 		hq, praha := w.Office("hq"), w.Office("praha")
-		praha.opensPages() // signs in
+		praha.enableWeb() // signs in
 		history := func(at *Office, q apitypes.SignInSearch) string {
 			t.Helper()
 			list, err := api.SearchSignIns.Call(Ctx(), at.API(), q)

@@ -56,9 +56,9 @@ func TestCheckerDetectsAlteredBody(t *testing.T) {
 		w.Outside.Open()
 		w.Until("all is where it goes", 10*time.Minute, func() bool { return w.drained() && w.Office("hq").Status().QueuedExternal == 0 })
 		w.ledger.Check()
-		if len(w.wrong) != 2 || w.broken[OneOutcome] != 2 {
-			t.Errorf("the checker says %.200q", w.wrong)
+		if len(w.violations) != 2 || w.broken[OneOutcome] != 2 {
+			t.Errorf("the checker says %.200q", w.violations)
 		}
-		w.wrong = nil
+		w.violations = nil
 	})
 }

@@ -77,7 +77,7 @@ func TestMainPasswordAloneOpensNothing(t *testing.T) {
 		w.Until("the console is open to all networks", time.Minute, func() bool {
 			return api.ChangeSettings.Do(Ctx(), w.Office("hq").API(), apitypes.SettingsChange{POP3: new(true), AdminsFrom: &anywhere}) == nil
 		})
-		admin := apitypes.AdministratorChange{Name: "jana", Password: everybodysPassword}
+		admin := apitypes.AdministratorChange{Name: "jana", Password: testPassword}
 		if err := api.CreateAdministrator.Do(Ctx(), w.Office("hq").API(), admin); err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +130,7 @@ func (c *theft) errorf(format string, args ...any) {
 
 // signIn submits the password to the sign-in forms of users and administrators, and returns all cookies.
 func (c *theft) signIn() []*http.Cookie {
-	admin := c.front.newBrowser().open("/login", url.Values{"name": {"jana"}, "password": {everybodysPassword}})
+	admin := c.front.newBrowser().open("/login", url.Values{"name": {"jana"}, "password": {testPassword}})
 	return append(admin.session().cookies, c.front.newBrowser().enterPassword(c.user).session().cookies...)
 }
 
@@ -155,7 +155,7 @@ func (c *theft) tryListeners() {
 			defer conn.Close()
 			return signIn(&lineClient{conn: conn, reader: bufio.NewReader(conn)}, c.address, password)
 		}
-		withMain, withApp := try(everybodysPassword), try(c.appPassword)
+		withMain, withApp := try(testPassword), try(c.appPassword)
 		isAccepted := func(reply string) bool { return hasAnyPrefix(reply, []string{"235 ", "a OK", "+OK"}) }
 		switch {
 		case field.Name == "SMTP" && withMain == withApp && strings.HasPrefix(withMain, "50"): // port 25 offers no sign-in
@@ -239,7 +239,7 @@ func (c *theft) tryRoutes() {
 			}
 		}
 	}
-	stolen := map[string]func(*http.Request){"HTTP Basic": basic(c.address, everybodysPassword),
+	stolen := map[string]func(*http.Request){"HTTP Basic": basic(c.address, testPassword),
 		"the cookies after the password form": cookies(c.signIn()), "a session from before": cookies(c.oldSession)}
 	routes, err := c.front.process().node.Routes()
 	if err != nil {

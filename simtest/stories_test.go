@@ -28,22 +28,22 @@ func played(t *testing.T, offices int, tell func(x *player)) {
 		x := &player{w: w, r: &Result{Plan: Plan{Offices: officeNames[:offices], Length: time.Hour}, Faults: map[Kind]int{}},
 			writes: map[string]uint64{}, terms: map[[2]uint64]string{}, lateMailAllowed: map[string]time.Time{}}
 		w.Found()
-		x.before = w.level()
-		unwatch := x.watched()
+		x.before = w.resourceUsage()
+		unwatch := x.startWatching()
 		defer unwatch()
 		w.note("the story begins")
 		tell(x)
-		x.calm()
+		x.endFaults()
 		unwatch()
-		x.quiet()
-		x.checkLevel()
+		x.checkRecovery()
+		x.checkResourceUsage()
 		mail := w.ledger.Counts()
 		t.Logf("%v of virtual time, %d of %d recipients taken", time.Since(began).Round(time.Second), mail.Taken, mail.Sent)
-		if len(w.wrong) > 0 {
+		if len(w.violations) > 0 {
 			for _, l := range w.story {
 				t.Log(l)
 			}
-			for _, v := range w.wrong {
+			for _, v := range w.violations {
 				t.Error(v)
 			}
 		}
@@ -207,13 +207,13 @@ func TestAGatewayWithAFullDiskSendsNothing(t *testing.T) {
 			t.Log(err) // it may be unable to record that too
 		}
 		time.Sleep(10 * time.Minute)
-		sent := func() (all []taking) {
+		sent := func() (all []acceptance) {
 			for i := range 10 {
-				all = append(all, w.Outside.takings(delivery{fmt.Sprintf("%s-%d", own.name, i), "keep@example.net"})...)
+				all = append(all, w.Outside.acceptances(delivery{fmt.Sprintf("%s-%d", own.name, i), "keep@example.net"})...)
 			}
 			return all
 		}
-		if slices.ContainsFunc(sent(), func(x taking) bool { return x.from == hq.Addr }) {
+		if slices.ContainsFunc(sent(), func(x acceptance) bool { return x.from == hq.Addr }) {
 			t.Error("hq has sent, and cannot note it")
 		}
 		w.Kill("hq")

@@ -114,7 +114,7 @@ func (b *formBrowser) session() *webSession {
 // enterPassword passes the first step of a sign-in that leads to the Settings page.
 func (b *formBrowser) enterPassword(user string) *formBrowser {
 	b.office.w.tb.Helper()
-	return b.open("/me/login", url.Values{"name": {user + "@" + Domain}, "password": {everybodysPassword}, "next": {"/me"}})
+	return b.open("/me/login", url.Values{"name": {user + "@" + Domain}, "password": {testPassword}, "next": {"/me"}})
 }
 
 // authenticatorApp is what a user has after enrolling.

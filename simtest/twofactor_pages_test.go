@@ -34,15 +34,15 @@ func (b *formBrowser) signOutAndEnterPassword(user string) *formBrowser {
 func (b *formBrowser) setPasswordAgain() {
 	w := b.office.w
 	w.tb.Helper()
-	b.open("/me/password", url.Values{"old": {everybodysPassword}, "new": {everybodysPassword}, "again": {everybodysPassword}})
+	b.open("/me/password", url.Values{"old": {testPassword}, "new": {testPassword}, "again": {testPassword}})
 	w.Until("all offices know the password", 10*time.Second, w.Equal)
 }
 
 func TestSecondStepAtAnyOffice(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		hq, praha := w.Office("hq"), w.Office("praha") // praha is branch-only
-		hq.opensPages()
-		praha.opensPages()
+		hq.enableWeb()
+		praha.enableWeb()
 		w.setTwoFactor("optional", 0)
 		enrolling, other := hq.newBrowser(), hq.newBrowser().enterPassword("praha").expect(settingsPage)
 		app := enrolling.enroll("praha")
@@ -94,7 +94,7 @@ func TestForcedEnrollmentNeedsMoreThanThePassword(t *testing.T) {
 	story(t, []string{"hq"}, func(t *testing.T, w *World) {
 		const offered, refused, day = "Choose a method", "sign in from an office network", 24 * time.Hour
 		hq := w.Office("hq")
-		hq.opensPages()
+		hq.enableWeb()
 		w.setTwoFactor("required", 8)
 		hq.newBrowser().enterPassword("hq").expect("Set up two-factor authentication by").expect(`href="/me">Later`)
 		hq.Clock(8*day - 5*time.Minute)
@@ -119,7 +119,7 @@ func TestForcedEnrollmentNeedsMoreThanThePassword(t *testing.T) {
 			_, code, _ := strings.Cut(links[0].Link, "/welcome/")
 			return "/welcome/" + code
 		}
-		password := url.Values{"new": {everybodysPassword}, "again": {everybodysPassword}}
+		password := url.Values{"new": {testPassword}, "again": {testPassword}}
 		hq.newBrowser().open(newLink(), password).expect(offered)
 		hq.Clock(14 * day)
 		hq.newBrowser().enterPassword("hq").expect(offered)
@@ -142,10 +142,10 @@ func TestForcedEnrollmentNeedsMoreThanThePassword(t *testing.T) {
 func TestManagingFactorsNeedsTheFactorAndARecentSignIn(t *testing.T) {
 	story(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
-		hq.opensPages()
+		hq.enableWeb()
 		b := hq.newBrowser().enterPassword("hq")
 		b.open(changePage+"?action=add", nil).expect("has not turned on")
-		client, err := w.LogInAs("hq", "hq", everybodysPassword)
+		client, err := w.LogInAs("hq", "hq", testPassword)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -167,7 +167,7 @@ func TestManagingFactorsNeedsTheFactorAndARecentSignIn(t *testing.T) {
 		inside.open(changePage+"?action=add", nil).expect("Enter your password")
 		inside.open(changePage, url.Values{"action": {"new-codes"}}).expect("Enter your password")
 		inside.submit(`name="password"`, "password", "a wrong guess").expect("password is incorrect")
-		inside.submit(`name="password"`, "password", everybodysPassword).expect("Save your recovery codes")
+		inside.submit(`name="password"`, "password", testPassword).expect("Save your recovery codes")
 		hq.newBrowser().enterPassword("hq").submit("Verify", "code", app.recoveryCodes[1]).expect("recovery code is incorrect")
 		hq.Clock(31 * 24 * time.Hour)
 		inside.from = remoteClient

@@ -16,7 +16,7 @@ func TestResetReachesAUserWhoseHomeWasCutOff(t *testing.T) {
 	plainOne(t, func(t *testing.T, w *World) {
 		const address = "praha@" + Domain
 		hq, praha := w.Office("hq"), w.Office("praha") // praha is branch-only
-		praha.opensPages()
+		praha.enableWeb()
 		w.setTwoFactor("optional", 0)
 		b := praha.newBrowser()
 		b.enroll("praha")
@@ -73,7 +73,7 @@ func TestResetReachesAUserWhoseHomeWasCutOff(t *testing.T) {
 func TestStolenCandidateEndsAllSecondFactors(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
-		hq.opensPages()
+		hq.enableWeb()
 		w.setTwoFactor("required", 0)
 		b := hq.newBrowser()
 		old := b.enroll("hq")
@@ -99,7 +99,7 @@ func TestJoiningWithAPasswordNeedsApprovalUnderTwoFactor(t *testing.T) {
 		if err := api.ChangeSettings.Do(Ctx(), hq.API(), apitypes.SettingsChange{TwoFactor: new("optional")}); err != nil {
 			t.Fatal(err)
 		}
-		request := apitypes.JoinRequest{Target: w.door("hq"), Admin: "admin@" + Domain, Password: everybodysPassword, Code: hq.Status().Code}
+		request := apitypes.JoinRequest{Target: w.joinAddress("hq"), Admin: "admin@" + Domain, Password: testPassword, Code: hq.Status().Code}
 		w.join(t, "plzen", request)
 		w.Until("plzen says why it waits", time.Minute, func() bool {
 			return strings.Contains(plzen.condition("join.pending"), "a password alone cannot add an office")
@@ -120,13 +120,13 @@ func TestJoiningWithAPasswordNeedsApprovalUnderTwoFactor(t *testing.T) {
 func TestRootRecoversTheLastAdministrator(t *testing.T) {
 	story(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
-		hq.opensPages()
+		hq.enableWeb()
 		w.setTwoFactor("required", 0)
 		const name = "admin@" + Domain
 		signIn := func() *formBrowser {
 			b := hq.newBrowser()
 			b.from = officeClient
-			return b.open("/login", url.Values{"name": {name}, "password": {everybodysPassword}})
+			return b.open("/login", url.Values{"name": {name}, "password": {testPassword}})
 		}
 		signIn().setUpApp(name)
 		signIn().expect(secondStepPage)
@@ -144,7 +144,7 @@ func TestAccessRulesApplyToJoiningWithAPassword(t *testing.T) {
 		if err := api.AddAccessRule.Do(Ctx(), hq.API(), rule); err != nil {
 			t.Fatal(err)
 		}
-		w.join(t, "plzen", apitypes.JoinRequest{Target: w.door("hq"), Admin: "admin@" + Domain, Password: everybodysPassword,
+		w.join(t, "plzen", apitypes.JoinRequest{Target: w.joinAddress("hq"), Admin: "admin@" + Domain, Password: testPassword,
 			Code: hq.Status().Code})
 		w.Until("plzen names the rule", time.Minute, func() bool {
 			return strings.Contains(w.Office("plzen").condition("join.refused"), "An access rule")

@@ -58,7 +58,7 @@ const (
 // none.
 func (w *World) drainTime() (longest time.Duration) {
 	up, down := map[string]int64{}, map[string]int64{}
-	offices := w.belonging()
+	offices := w.members()
 	for _, o := range offices {
 		if !o.Up() {
 			continue

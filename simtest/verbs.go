@@ -115,7 +115,7 @@ func (l *Lines) apply(others []string, both bool) *Lines {
 		}
 	}
 	w.mu.Unlock()
-	w.keepLines(l.ways)
+	w.recordLines(l.ways)
 	w.breakCut()
 	return l
 }
@@ -155,7 +155,7 @@ func (l *Lines) heal() {
 		delete(l.w.lines, way)
 	}
 	l.w.mu.Unlock()
-	l.w.keepLines(l.ways)
+	l.w.recordLines(l.ways)
 }
 
 // again reapplies the change to the same lines.
@@ -167,7 +167,7 @@ func (l *Lines) again() {
 		l.w.lines[way] = s
 	}
 	l.w.mu.Unlock()
-	l.w.keepLines(l.ways)
+	l.w.recordLines(l.ways)
 	l.w.breakCut()
 }
 
@@ -181,11 +181,11 @@ func (w *World) HealAll() {
 	}
 	clear(w.lines)
 	w.mu.Unlock()
-	w.keepLines(ways)
+	w.recordLines(ways)
 }
 
-// keepLines records which of these lines are now cut.
-func (w *World) keepLines(ways [][2]netip.Addr) {
+// recordLines records which of these lines are now cut.
+func (w *World) recordLines(ways [][2]netip.Addr) {
 	name := func(a netip.Addr) string {
 		for _, o := range w.Offices {
 			if o.Addr == a {
@@ -233,7 +233,7 @@ func (w *World) Start(offices ...string) {
 // component returns o and the running offices that are connected to it in both directions, directly or through others.
 func (w *World) component(o *Office) (out []*Office) {
 	var up []*Office // collected before taking w.mu, because an office's lock comes first
-	for _, x := range w.belonging() {
+	for _, x := range w.members() {
 		if x.Up() {
 			up = append(up, x)
 		}

@@ -156,7 +156,7 @@ func bySubject(t *testing.T, w *World, office, user, folder string) map[string][
 			t.Fatal(fmt.Errorf("read %s of %s: %w", folder, user, err))
 		}
 	}
-	c, err := w.LogInAs(office, user, everybodysPassword)
+	c, err := w.LogInAs(office, user, testPassword)
 	must(err)
 	defer c.Close()
 	box, err := c.Select(folder, &imap.SelectOptions{ReadOnly: true}).Wait()

@@ -35,8 +35,8 @@ import (
 // Domain is the mail domain of every World.
 const Domain = "company.test"
 
-// everybodysPassword is the password of every account in the simulated company.
-const everybodysPassword = "secret-of-all"
+// testPassword is the password of every account in the simulated company.
+const testPassword = "secret-of-all"
 
 // World is a few offices on a simulated network. Create it inside a synctest bubble.
 type World struct {
@@ -68,10 +68,10 @@ type World struct {
 	story          []string // the event log
 	trace          io.Writer
 	began          time.Time
-	wrong          []string // violations
+	violations     []string // violations
 	checks         [1 + invariants]int
 	broken         [1 + invariants]int
-	keeper         *record.Keeper
+	keeper         *record.Recorder
 	size           int               // default body size in bytes; 0 means small, of varying length
 	nodes          map[string]string // office names by node ID
 	deferring      map[string]bool   // destinations or offices that may have deferred mail, for which order is not guaranteed
@@ -94,7 +94,7 @@ type World struct {
 // NewWorld creates offices without starting them. The first one will create the mesh.
 func NewWorld(tb testing.TB, offices ...string) *World {
 	w := &World{tb: tb, Latency: 10 * time.Millisecond, lines: map[[2]netip.Addr]line{}, qualities: map[[2]netip.Addr]*quality{},
-		uplinks: map[netip.Addr]*uplink{}, routers: map[netip.Addr]*router{}, keeper: record.NewKeeper(nil), reading: make(chan struct{}),
+		uplinks: map[netip.Addr]*uplink{}, routers: map[netip.Addr]*router{}, keeper: record.NewRecorder(nil), reading: make(chan struct{}),
 		membershipLock: make(chan struct{}, 1), random: mathrand.New(mathrand.NewPCG(1, 1)),
 		tcp: map[string]*bufpipe.Listener{}, conns: map[*conn]bool{}, served: map[*served]bool{}, nodes: map[string]string{},
 		deferring: map[string]bool{}, began: time.Now(), NewVerifier: passwords.NewWeakVerifier}
@@ -127,8 +127,8 @@ func (w *World) Office(name string) *Office {
 	return nil
 }
 
-// belonging returns the offices that are currently members of the mesh.
-func (w *World) belonging() (out []*Office) {
+// members returns the offices that are currently members of the mesh.
+func (w *World) members() (out []*Office) {
 	for _, o := range w.Offices {
 		if !o.apart.Load() {
 			out = append(out, o)
@@ -182,8 +182,8 @@ func (w *World) violation(i Invariant, format string, args ...any) {
 	defer w.mu.Unlock()
 	w.checks[i] = max(w.checks[i], 1)
 	w.broken[i]++
-	if len(w.wrong) < 50 {
-		w.wrong = append(w.wrong, text)
+	if len(w.violations) < 50 {
+		w.violations = append(w.violations, text)
 	}
 }
 
@@ -245,7 +245,7 @@ func (w *World) joiningTime() time.Duration {
 // one user, named after the office.
 func (w *World) Found() {
 	w.tb.Helper()
-	offices := w.belonging()
+	offices := w.members()
 	for _, o := range offices {
 		o.Start()
 	}
@@ -262,7 +262,7 @@ func (w *World) Found() {
 		o.gateway = true
 	}
 	if _, err := api.Init.Call(Ctx(), first.API(),
-		apitypes.InitRequest{Domain: Domain, AdminName: "admin", AdminPassword: everybodysPassword}); err != nil {
+		apitypes.InitRequest{Domain: Domain, AdminName: "admin", AdminPassword: testPassword}); err != nil {
 		w.tb.Fatal(err)
 	}
 	token, err := api.CreateToken.Call(Ctx(), first.API(), apitypes.TokenRequest{Reusable: true, Candidate: true, Hours: 24 * 30})
@@ -278,7 +278,7 @@ func (w *World) Found() {
 	w.Until("all nodes are serving", w.joiningTime(), w.whole)
 	w.learnNodes(first.Status())
 	for _, o := range offices {
-		password := everybodysPassword
+		password := testPassword
 		if _, err := api.CreateUser.Call(Ctx(), first.API(),
 			apitypes.UserChange{Address: o.Name + "@" + Domain, Home: &o.Name, Password: &password}); err != nil {
 			w.tb.Fatal(err)
@@ -310,8 +310,8 @@ func (w *World) learnNodes(s apitypes.Status) {
 	}
 }
 
-// called returns the display name of a queue destination.
-func (w *World) called(dest string) string {
+// destinationName returns the display name of a queue destination.
+func (w *World) destinationName(dest string) string {
 	id, node := strings.CutPrefix(dest, "node:")
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -334,14 +334,14 @@ func (w *World) keepsOrder(office string) bool {
 	w.mu.Lock()
 	dests := slices.Collect(maps.Keys(w.deferring))
 	w.mu.Unlock()
-	return !slices.ContainsFunc(dests, func(d string) bool { return w.called(d) == office })
+	return !slices.ContainsFunc(dests, func(d string) bool { return w.destinationName(d) == office })
 }
 
 // Equal reports whether all running nodes have the same domain state. A node that is starting or stopping reports
 // no state, so it does not agree.
 func (w *World) Equal() bool {
 	hash := ""
-	for _, o := range w.belonging() {
+	for _, o := range w.members() {
 		if !o.Up() {
 			continue
 		}
@@ -357,7 +357,7 @@ func (w *World) Equal() bool {
 // whole reports whether all members are running and serving, see each other, agree on the master, and have the right
 // number of voters.
 func (w *World) whole() bool {
-	master, offices := "", w.belonging()
+	master, offices := "", w.members()
 	for _, o := range offices {
 		if !o.Up() {
 			return false

@@ -246,9 +246,9 @@ func (c *Component) Occurrences(from, to time.Time, home *time.Location) (out []
 	return out, err
 }
 
-// Elsewhen reports whether an object is a single event that certainly lies outside w. It reads only DTSTART and
+// IsOutside reports whether an object is a single event that certainly lies outside w. It reads only DTSTART and
 // DTEND, so that most events of a large calendar need not be parsed; false is inconclusive.
-func Elsewhen(data []byte, w freebusy.Interval) bool {
+func IsOutside(data []byte, w freebusy.Interval) bool {
 	i := bytes.Index(data, []byte("\nBEGIN:VEVENT"))
 	if i < 0 || bytes.Count(data, []byte("BEGIN:VEVENT")) > 1 || bytes.Contains(data[i:], []byte("\nR")) &&
 		(bytes.Contains(data[i:], []byte("\nRRULE")) || bytes.Contains(data[i:], []byte("\nRDATE"))) {

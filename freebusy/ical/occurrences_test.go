@@ -245,7 +245,7 @@ func TestDistantEventIsDetectedWithoutParsing(t *testing.T) {
 		"DTSTART:20270101T100000Z\nDTEND:20270101T110000Z\nEND:VEVENT\nBEGIN:VEVENT\nX:1": false,
 	} {
 		data := event(lines)
-		if got := Elsewhen(data, w); got != want {
+		if got := IsOutside(data, w); got != want {
 			t.Errorf("%s: %t", lines, got)
 		}
 		if c, err := Parse(data); err != nil {

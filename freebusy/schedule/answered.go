@@ -11,7 +11,7 @@ import (
 // applied. It returns nil if nothing changes. The organizer receives the mail itself.
 func (c *Calendar) Answered(old, m *ical.Component) *ical.Component {
 	events := m.Events()
-	if old == nil || len(events) == 0 || len(events) > 500 || c.Organiser(old) ||
+	if old == nil || len(events) == 0 || len(events) > 500 || c.IsOrganizer(old) ||
 		!strings.EqualFold(strings.TrimSpace(m.Value("METHOD")), "REPLY") || events[0].Value("UID") != old.Events()[0].Value("UID") {
 		return nil
 	}

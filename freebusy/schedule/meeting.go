@@ -89,7 +89,7 @@ func (c *Calendar) Meeting(old, m *ical.Component) *Meeting {
 		}
 	}
 	organizer := ical.Address(e.Get("ORGANIZER"))
-	if old != nil && !c.isSameUser(ical.Address(old.Events()[0].Get("ORGANIZER")), organizer) && (x.Method != "REPLY" || !c.Organiser(old)) {
+	if old != nil && !c.isSameUser(ical.Address(old.Events()[0].Get("ORGANIZER")), organizer) && (x.Method != "REPLY" || !c.IsOrganizer(old)) {
 		old = nil // the UID belongs to another organizer
 	}
 	if x.Kept = old != nil; x.Kept {
@@ -199,10 +199,10 @@ func (c *Calendar) OneDate(o, m *ical.Component) string {
 	return c.dates(o)[asked[0]].Value("RECURRENCE-ID")
 }
 
-// Say returns the owner's copy old with a response (a PARTSTAT) to the invitation m, or nil if there is nothing to
+// WithResponse returns the owner's copy old with a response (a PARTSTAT) to the invitation m, or nil if there is nothing to
 // respond to. Dates with a response of their own keep it.
-func (c *Calendar) Say(old, m *ical.Component, answer string) *ical.Component {
-	if old == nil || c.Organiser(old) {
+func (c *Calendar) WithResponse(old, m *ical.Component, answer string) *ical.Component {
+	if old == nil || c.IsOrganizer(old) {
 		return nil
 	}
 	o, m := old.Clone(), c.aligned(old, m)

@@ -19,7 +19,7 @@ func (c *Calendar) PrepareMigration(o *ical.Component) {
 	if isInert(o) {
 		return
 	}
-	isOrganizer, now := c.Organiser(o), ical.UTC(c.Now)
+	isOrganizer, now := c.IsOrganizer(o), ical.UTC(c.Now)
 	for _, e := range o.Events() {
 		if stamp := stamped(e); stamp == "" || stamp > now { // a later change would look outdated
 			e.Set("DTSTAMP", now)

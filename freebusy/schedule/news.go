@@ -114,8 +114,8 @@ func (c *Calendar) Last(o, e *ical.Component) (last ical.Stamp, ok bool) {
 	return last, err == nil && n < maxLast
 }
 
-// CarriedOn returns the UID of the series that continues o (RFC 9253 section 5, RELTYPE=NEXT) if old did not name it yet, or "".
-func CarriedOn(old, o *ical.Component) (uid string) {
+// ContinuationUID returns the UID of the series that continues o (RFC 9253 section 5, RELTYPE=NEXT) if old did not name it yet, or "".
+func ContinuationUID(old, o *ical.Component) (uid string) {
 	if uid = related(o, "NEXT"); uid == related(old, "NEXT") {
 		return ""
 	}

@@ -12,11 +12,11 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// Organise adjusts the object o that the organizer writes in place of old (nil for a new one), and returns the
+// Organize adjusts the object o that the organizer writes in place of old (nil for a new one), and returns the
 // messages to send. Responses belong to the attendees: they are preserved, and requested again where the time has
 // changed. A nil o means that the organizer deletes the event. Past events, such as those of an imported calendar,
 // notify nobody, but colleagues' copies are still updated.
-func (c *Calendar) Organise(old, o *ical.Component) []Message {
+func (c *Calendar) Organize(old, o *ical.Component) []Message {
 	over := c.isPast(old) && c.isPast(o)
 	if over && (old == nil || o == nil) {
 		return nil
@@ -191,7 +191,7 @@ func (c *Calendar) messagesTo(to string, old, o *ical.Component, renumbered date
 	// A guest who misses a new SEQUENCE would send replies that look outdated.
 	isOutdated := c.Renamed || slices.ContainsFunc(now.keys(), func(date string) bool { return renumbered[date] != nil })
 	loud := isOutdated && !ours || c.differs(old, before, o, now, false) || c.hasRestoredDate(old, o, before, now)
-	if loud && ours && CarriedOn(old, o) != "" { // the series that continues it sends the notification
+	if loud && ours && ContinuationUID(old, o) != "" { // the series that continues it sends the notification
 		loud = c.changedUntil(old, before, o, now)
 	}
 	if loud || ours && (isOutdated || c.differs(old, before, o, now, true)) {

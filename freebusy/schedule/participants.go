@@ -125,5 +125,5 @@ func (c *Calendar) TakeOver(old, m *ical.Component) Received {
 	// guests get an update, and rooms confirm their bookings.
 	organizer := *c
 	organizer.Renamed = true
-	return Received{Applied: true, Object: o, Tell: organizer.Organise(o.Clone(), o)}
+	return Received{Applied: true, Object: o, Tell: organizer.Organize(o.Clone(), o)}
 }

@@ -121,7 +121,7 @@ func TestPastMeetingGetsNoLocation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.calendar("eva@x").Organise(nil, o)
+	w.calendar("eva@x").Organize(nil, o)
 	if o.Events()[0].Get("LOCATION") != nil {
 		t.Errorf("%s", o.Bytes())
 	}

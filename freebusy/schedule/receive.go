@@ -215,7 +215,7 @@ func (c *Calendar) isUndone(old, o, m *ical.Component) bool {
 
 // replied records an attendee's reply in the organizer's event.
 func (c *Calendar) replied(old, m *ical.Component, from func(string) bool) Received {
-	if old == nil || !c.Organiser(old) {
+	if old == nil || !c.IsOrganizer(old) {
 		return Received{}
 	}
 	o := old.Clone()

@@ -61,7 +61,7 @@ func TestMessagesWhenAGuestLeavesASeries(t *testing.T) {
 	o, err := ical.Parse([]byte("BEGIN:VCALENDAR\n" + event(series, "stays@y") + exception + "END:VCALENDAR\n"))
 	w.must(err)
 	var got, stamps []string
-	for _, m := range w.calendar("eva@x").Organise(w.objects["eva@x"]["1"], o) {
+	for _, m := range w.calendar("eva@x").Organize(w.objects["eva@x"]["1"], o) {
 		text := m.To + " " + m.Method
 		for _, e := range m.Data.Events() {
 			text += fmt.Sprintf(" %s/%d/%s", e.Value("RECURRENCE-ID"), sequence(e), e.Value("STATUS"))

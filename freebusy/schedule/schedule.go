@@ -92,8 +92,8 @@ type Calendar struct {
 	Renamed bool
 }
 
-// Organiser reports whether the owner is the organizer of an object.
-func (c *Calendar) Organiser(o *ical.Component) bool {
+// IsOrganizer reports whether the owner is the organizer of an object.
+func (c *Calendar) IsOrganizer(o *ical.Component) bool {
 	for _, e := range o.Events() {
 		if p := e.Get("ORGANIZER"); p != nil {
 			return c.Mine(ical.Address(p))

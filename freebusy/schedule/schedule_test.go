@@ -79,8 +79,8 @@ func (w *company) put(who, uid, events string) error {
 		ref = old
 	}
 	var ms []Message
-	if c.Organiser(ref) {
-		ms = c.Organise(old, o)
+	if c.IsOrganizer(ref) {
+		ms = c.Organize(old, o)
 	} else {
 		var err error
 		if ms, err = c.Attend(old, o); err != nil {
@@ -518,7 +518,7 @@ func TestExternalGuestsChangeOnlyTheirOwnResponse(t *testing.T) {
 func ExampleMessage_Key() {
 	c := &Calendar{Mine: func(a string) bool { return a == "eva@x" }, Ours: func(string) bool { return true }, Zone: time.UTC, Now: start}
 	o, _ := ical.Parse([]byte("BEGIN:VCALENDAR\n" + event(monday, "jan@x") + "END:VCALENDAR\n"))
-	m := c.Organise(nil, o)
+	m := c.Organize(nil, o)
 	fmt.Println(len(m), m[0].Method, m[0].To, len(m[0].Key()))
 	// Output: 1 REQUEST jan@x 32
 }

@@ -36,7 +36,7 @@ func TestReplyCountsAfterAnAppRaisesTheSequence(t *testing.T) {
 			save := func(events string) (requests int) {
 				o, err := ical.Parse([]byte("BEGIN:VCALENDAR\n" + events + "END:VCALENDAR\n"))
 				w.must(err)
-				for _, m := range c.Organise(w.objects["eva@x"]["1"], o) {
+				for _, m := range c.Organize(w.objects["eva@x"]["1"], o) {
 					if m.To == guest && m.Method == "REQUEST" {
 						requests++
 						for date, e := range c.dates(m.Data) {

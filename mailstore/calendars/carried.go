@@ -3,7 +3,7 @@ package calendars
 import "posthouse/freebusy/ical"
 
 // A client changes a series from one date on with two writes: it ends the series there, and creates another with a new
-// UID. The first write names that UID (schedule.CarriedOn). The removed occurrences are kept for the second write, so
+// UID. The first write names that UID (schedule.ContinuationUID). The removed occurrences are kept for the second write, so
 // that guests' replies stay valid if the time is unchanged, and guests get one update instead of a cancellation and an
 // invitation. After a restart between the two writes, they are invited again.
 

@@ -191,7 +191,7 @@ func (x *change) feedBusy(c *Collection) error {
 	within := freebusy.Interval{Start: x.now.Add(-freebusy.Past), End: x.now.Add(freebusy.Known)}
 	var all []freebusy.Busy
 	if err := scan(x.t, x.space().object(c.ID, ""), func(_ string, o Object) bool {
-		if ical.Elsewhen(o.Data, within) {
+		if ical.IsOutside(o.Data, within) {
 			return true
 		}
 		if data, err := ical.Parse(o.Data); err == nil {

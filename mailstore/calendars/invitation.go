@@ -42,7 +42,7 @@ func (s *Store) meetingOf(r rows.Reader, p Person, part *ical.Component) (*sched
 	switch {
 	case x == nil || x.Method == "PUBLISH" && len(copies) == 0:
 		return nil, nil
-	case x.Method == "REPLY" || p.Room != nil || who.Organiser(part) && (x.Kept || x.Method == "REQUEST"):
+	case x.Method == "REPLY" || p.Room != nil || who.IsOrganizer(part) && (x.Kept || x.Method == "REQUEST"):
 		return x, nil
 	case x.Kept:
 		// An attendee who has accepted must decline first, or the organizer would still count on them.
@@ -129,7 +129,7 @@ func (s *Store) Reply(ctx context.Context, m mesh.MailboxID, data []byte, answer
 				return err
 			}
 		}
-		said := who.Say(old, part, answer)
+		said := who.WithResponse(old, part, answer)
 		if said == nil {
 			return ErrNothingToAnswer
 		}

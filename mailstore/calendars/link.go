@@ -132,7 +132,7 @@ func (x *Published) File(name, busy string) ([]byte, error) {
 // each calls f with the objects that may overlap an interval.
 func (x *Published) each(within freebusy.Interval, f func(*ical.Component) error) (err error) {
 	bad := x.store.Objects(x.person.Mailbox, x.Calendar, func(o *Object) bool {
-		if ical.Elsewhen(o.Data, within) {
+		if ical.IsOutside(o.Data, within) {
 			return true
 		}
 		if data, wrong := ical.Parse(o.Data); wrong == nil {

@@ -357,7 +357,7 @@ func (m *merge) accept() {
 	r.Theirs, r.Ours, r.WrittenAt = m.theirs, m.digests, m.now.Unix()
 	if m.data != nil {
 		who := m.owned(m.p, m.now, "")
-		r.IsOrganized = r.Type == EventItem && who.Organiser(m.data) && who.IsUpcomingMeeting(m.data)
+		r.IsOrganized = r.Type == EventItem && who.IsOrganizer(m.data) && who.IsUpcomingMeeting(m.data)
 		r.unsettleRooms()
 	}
 }

@@ -180,7 +180,7 @@ func (g *Migration) planRooms(x *change, id string) (tasks []roomTask, problems 
 	before, who := slices.Clone(r.Rooms), x.owned(x.p, x.now, "")
 	task := roomTask{RoomRequest: RoomRequest{Organizer: x.p.Address, UID: r.UID, ExtendsHorizon: g.ExtendsHorizon}, record: id,
 		title: r.Title}
-	isWanted := here != nil && who.Organiser(here.data)
+	isWanted := here != nil && who.IsOrganizer(here.data)
 	if here != nil {
 		task.title, task.etag = reportTitle(here.data), here.object.ETag()
 	}

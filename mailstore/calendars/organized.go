@@ -48,7 +48,7 @@ func (s *Store) FutureMeetings(m mesh.MailboxID) (meetings []FutureMeeting, err 
 		}
 		if err := s.d.Rows.Scan(in(m).object(c.ID, ""), func(_ string, value []byte) bool {
 			o := decodeOrZero[Object](value)
-			if ical.Elsewhen(o.Data, future) || len(ical.ParticipantAddresses(o.Data)) == 0 {
+			if ical.IsOutside(o.Data, future) || len(ical.ParticipantAddresses(o.Data)) == 0 {
 				return true
 			}
 			data, err := ical.Parse(o.Data)
@@ -79,7 +79,7 @@ func (s *Store) describeMeeting(p Person, uid string, data *ical.Component) (m F
 		return m, false
 	}
 	m = FutureMeeting{ID: hash(uid), Label: oneLine(first.Get("SUMMARY").Text()), Organizer: ical.Address(organizer),
-		IsOrganizer: who.Organiser(data), IsRecurring: first.Get("RRULE") != nil || first.Get("RDATE") != nil}
+		IsOrganizer: who.IsOrganizer(data), IsRecurring: first.Get("RRULE") != nil || first.Get("RDATE") != nil}
 	if m.Label == "" || slices.ContainsFunc(events, (*ical.Component).Private) {
 		next, _ := who.Next(data, first)
 		m.Label = next.Start.In(p.Zone).Format("2006-01-02 15:04")
@@ -155,7 +155,7 @@ func (s *Store) changeMeeting(ctx context.Context, m mesh.MailboxID, id string, 
 // releases the rooms. It returns ErrNoObject if the owner organizes no meeting with that ID.
 func (s *Store) CancelMeeting(ctx context.Context, m mesh.MailboxID, id string) error {
 	return s.changeMeeting(ctx, m, id, func(x *change, v *storedMeeting) error {
-		if !s.owned(x.p, x.now, "").Organiser(v.data) {
+		if !s.owned(x.p, x.now, "").IsOrganizer(v.data) {
 			return ErrNoObject
 		}
 		schedule.ScheduleOnServer(v.data)
@@ -176,7 +176,7 @@ func (s *Store) TransferMeeting(ctx context.Context, m mesh.MailboxID, id string
 		if err != nil {
 			return err
 		}
-		if !who.Organiser(v.data) {
+		if !who.IsOrganizer(v.data) {
 			return ErrNoObject
 		}
 		data, _, err := x.withAnswers(who, id, v.data)
@@ -215,8 +215,8 @@ func (x *change) followTransfer(who *schedule.Calendar, uid string, old, m *ical
 	organizer := organizerOf(m)
 	isFromFormer := old != nil && isFormer(ical.Address(organizerOf(old)))
 	switch {
-	case who.Organiser(m):
-		if x.p.Room != nil || method(m) != "REQUEST" || !isFormer(from.Address) || old != nil && !isFromFormer && !who.Organiser(old) {
+	case who.IsOrganizer(m):
+		if x.p.Room != nil || method(m) != "REQUEST" || !isFormer(from.Address) || old != nil && !isFromFormer && !who.IsOrganizer(old) {
 			return nil
 		}
 		r := who.TakeOver(old, m)
@@ -225,7 +225,7 @@ func (x *change) followTransfer(who *schedule.Calendar, uid string, old, m *ical
 			put(x.t, x.space().uid("t", uid), formers)
 		}
 		return &r
-	case isFromFormer && from.Is(ical.Address(organizer)) && !who.Organiser(old) && schedule.Version(m) > schedule.Version(old):
+	case isFromFormer && from.Is(ical.Address(organizer)) && !who.IsOrganizer(old) && schedule.Version(m) > schedule.Version(old):
 		for _, e := range old.Events() {
 			e.Set("ORGANIZER", organizer.Value, organizer.Params...)
 		}

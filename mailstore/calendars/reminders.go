@@ -51,7 +51,7 @@ func (s *Store) Reminders(m mesh.MailboxID, w freebusy.Interval, f func(Reminder
 		}
 		zone := s.timeZone(p, &c)
 		err := s.Objects(m, c.ID, func(o *Object) bool {
-			if ical.Elsewhen(o.Data, reach) {
+			if ical.IsOutside(o.Data, reach) {
 				return true
 			}
 			data, err := ical.Parse(o.Data)

@@ -42,7 +42,7 @@ func (x *change) bookings(period freebusy.Interval, exceptUID string) (all []roo
 		}
 		var unreadable error
 		err := scan(x.t, x.space().object(c.ID, ""), func(_ string, o Object) bool {
-			if o.UID == exceptUID || ical.Elsewhen(o.Data, period) {
+			if o.UID == exceptUID || ical.IsOutside(o.Data, period) {
 				return true
 			}
 			data, err := ical.Parse(o.Data)

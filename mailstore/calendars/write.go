@@ -238,14 +238,14 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 	}
 	// A mail client may show an invitation before it has synchronized the calendar. It then writes the
 	// event under a name of its own, which replaces the one that came by mail.
-	if other && (x.p.Room != nil || who.Organiser(data)) {
+	if other && (x.p.Room != nil || who.IsOrganizer(data)) {
 		return out, conflict
 	}
 	var tell []schedule.Message
 	switch {
 	case x.p.Room != nil:
 		// An event that is written into a room's own calendar blocks that time.
-	case who.Organiser(data):
+	case who.IsOrganizer(data):
 		x.expand(data)
 		if old == nil {
 			old = x.carriedOn(uid)
@@ -257,8 +257,8 @@ func (x *change) write(c *Collection, before *Object, w Write) (out Written, err
 					return out, err
 				}
 			}
-			tell = who.Organise(old, data)
-			if next := schedule.CarriedOn(old, data); next != "" && !who.Renamed {
+			tell = who.Organize(old, data)
+			if next := schedule.ContinuationUID(old, data); next != "" && !who.Renamed {
 				x.carryOn(next, who.Rest(old, data, next))
 			}
 		}
@@ -437,8 +437,8 @@ func (x *change) delete(c *Collection, o *Object, quiet bool) error {
 	var tell []schedule.Message
 	switch {
 	case x.p.Room != nil:
-	case who.Organiser(old):
-		tell = who.Organise(old, nil)
+	case who.IsOrganizer(old):
+		tell = who.Organize(old, nil)
 	case !quiet:
 		if tell, err = who.Attend(old, nil); err != nil {
 			return err

@@ -46,7 +46,7 @@ func (f *filter) match(o *calendars.Object) bool {
 		return true
 	}
 	for _, c := range f.calendar {
-		if i, ok := f.ranges[c.kid(nsCalDAV, "time-range")]; ok && strings.EqualFold(c.attrs["name"], "VEVENT") && ical.Elsewhen(o.Data, i) {
+		if i, ok := f.ranges[c.kid(nsCalDAV, "time-range")]; ok && strings.EqualFold(c.attrs["name"], "VEVENT") && ical.IsOutside(o.Data, i) {
 			return false
 		}
 		for _, p := range c.all(nsCalDAV, "prop-filter") {

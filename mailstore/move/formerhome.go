@@ -115,7 +115,7 @@ func HandOver(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, base 
 	if err := c.Write(&handoverBatch{}); err != nil {
 		return err
 	}
-	return cmp.Or(d.sendRows(c, d.Along(mb.ID())), unreadable)
+	return cmp.Or(d.sendRows(c, d.RowPrefixes(mb.ID())), unreadable)
 }
 
 // Continues reports whether a mailbox is at the position or has grown from it. Comparing the counters also

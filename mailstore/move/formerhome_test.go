@@ -46,7 +46,7 @@ func (h *home) start() {
 	j := h.disk.Open(h.tb)
 	options := mailstore.Options{KeepDeleted: 14, Quota: func(mesh.MailboxID) int64 { return h.quota }, Now: func() time.Time { return h.now }}
 	h.Deps = Deps{Store: mailstore.New(j, options), Rows: rows.New(j, time.Now), Journal: j,
-		Along: func(m mesh.MailboxID) []string { return []string{"cal/" + m.String() + "/"} }}
+		RowPrefixes: func(m mesh.MailboxID) []string { return []string{"cal/" + m.String() + "/"} }}
 	h.must(j.Start(h.tb.Context()))
 }
 

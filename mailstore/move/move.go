@@ -34,8 +34,8 @@ type Deps struct {
 	Store   *mailstore.Store
 	Rows    *rows.Store
 	Journal *journal.Journal
-	// Along returns the key prefixes of a mailbox's rows.
-	Along func(mesh.MailboxID) []string
+	// RowPrefixes returns the key prefixes of a mailbox's rows.
+	RowPrefixes func(mesh.MailboxID) []string
 	// Replica is the position of the replica that Receive completes, if any. A replica must stay usable, so
 	// it accepts only a mailbox that continues it, and loses no message before the last round.
 	Replica *mailstore.Position
@@ -144,7 +144,7 @@ func (r *Refusal) Error() string { return r.Text }
 func sum(b []byte) []byte { h := sha256.Sum256(b); return h[:12] }
 
 func (d *Deps) names(m mesh.MailboxID) (out []rowName, err error) {
-	for _, p := range d.Along(m) {
+	for _, p := range d.RowPrefixes(m) {
 		err = errors.Join(err, d.Rows.Scan(p, func(k string, v []byte) bool {
 			out = append(out, rowName{Key: k, Sum: sum(v)})
 			return true
@@ -395,7 +395,7 @@ func (d *Deps) compare(ctx context.Context, m mesh.MailboxID, p *plan) (*mailsto
 		}
 	}
 	for i, x := range p.Rows {
-		if !slices.ContainsFunc(d.Along(m), func(p string) bool { return strings.HasPrefix(x.Key, p) }) {
+		if !slices.ContainsFunc(d.RowPrefixes(m), func(p string) bool { return strings.HasPrefix(x.Key, p) }) {
 			return nil, nil, fmt.Errorf("a row %.50q does not belong to a mailbox", x.Key)
 		}
 		v, err := d.Rows.Get(x.Key)
@@ -484,7 +484,7 @@ func (d *Deps) take(ctx context.Context, c *Conn, m mesh.MailboxID, in *mailstor
 			}
 			return d.Rows.Update(ctx, space(m), func(t *rows.Tx) error {
 				var err error
-				for _, p := range d.Along(m) {
+				for _, p := range d.RowPrefixes(m) {
 					err = errors.Join(err, t.Scan(p, func(k string, _ []byte) bool {
 						if !named[k] {
 							t.Delete(k)

@@ -16,7 +16,7 @@ import (
 func open(tb testing.TB) Deps {
 	j := journaltest.NewDisk(tb).Open(tb)
 	d := Deps{Store: mailstore.New(j, mailstore.Options{KeepDeleted: 14}), Rows: rows.New(j, time.Now), Journal: j,
-		Along: func(m mesh.MailboxID) []string { return []string{"cal/" + m.String() + "/"} }}
+		RowPrefixes: func(m mesh.MailboxID) []string { return []string{"cal/" + m.String() + "/"} }}
 	if err := j.Start(tb.Context()); err != nil {
 		tb.Fatal(err)
 	}

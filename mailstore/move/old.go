@@ -27,8 +27,8 @@ type Part struct {
 	Folder func(mailstore.FolderInfo) (name string, use mailstore.SpecialUse)
 	// Message reports whether a message is wanted.
 	Message func(*mailstore.Message) bool
-	// MailAlone omits the mailbox's rows, such as calendars.
-	MailAlone bool
+	// OmitsRows omits the mailbox's rows, such as calendars.
+	OmitsRows bool
 }
 
 // folderBatch lists some messages of one folder of the old mailbox. An empty batch is the last, and the rows follow it.
@@ -138,8 +138,8 @@ func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Par
 		}
 	}
 	var prefixes []string
-	if !p.MailAlone {
-		prefixes = d.Along(mb.ID())
+	if !p.OmitsRows {
+		prefixes = d.RowPrefixes(mb.ID())
 	}
 	if err := c.Write(&folderBatch{}); err != nil {
 		return there, err

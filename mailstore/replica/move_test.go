@@ -10,7 +10,7 @@ import (
 )
 
 func forMove(d Deps) move.Deps {
-	return move.Deps{Store: d.Store, Rows: d.Rows, Journal: d.Journal, Along: d.RowPrefixes}
+	return move.Deps{Store: d.Store, Rows: d.Rows, Journal: d.Journal, RowPrefixes: d.RowPrefixes}
 }
 
 // moveRound performs one round of a move onto the replica. during runs after the mailbox was described.

@@ -83,7 +83,7 @@ func (s *Store) foldPhrase(text string) string {
 }
 
 // readContent sets the ListID and Body of l, each only if a rule needs it.
-func (s *Store) readContent(l *Letter, list []Rule, st *mime.Structure, body transport.Body) error {
+func (s *Store) readContent(l *Message, list []Rule, st *mime.Structure, body transport.Body) error {
 	if Uses(list, List, AnyList) {
 		header, err := Header(body)
 		if err != nil {

@@ -121,7 +121,7 @@ func FuzzBodyCondition(f *testing.F) {
 			t.Fatalf("read %d bytes: %v", r.n, err)
 		}
 		both := rules.Rule{If: []rules.Condition{{What: rules.Body, Text: phrase}, {What: rules.Body, Text: phrase, Not: true}}}
-		if o := s.Decide([]rules.Rule{both}, &rules.Letter{Body: body}); len(o.Rules) > 0 {
+		if o := s.Decide([]rules.Rule{both}, &rules.Message{Body: body}); len(o.Rules) > 0 {
 			t.Error("the body both contains and lacks the phrase")
 		}
 	})

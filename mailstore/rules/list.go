@@ -69,8 +69,8 @@ const (
 // ErrUnreadable means that a row is corrupt or was written by a newer version.
 var ErrUnreadable = errors.New("the user's mail settings cannot be read")
 
-// Letter is the message that rules are tested against.
-type Letter struct {
+// Message is the message that rules are tested against.
+type Message struct {
 	mime.Envelope
 	Size    int64 // bytes
 	Files   bool
@@ -91,7 +91,7 @@ type Outcome struct {
 }
 
 // Decide evaluates the rules for a message, in order.
-func (s *Store) Decide(rules []Rule, l *Letter) (o Outcome) {
+func (s *Store) Decide(rules []Rule, l *Message) (o Outcome) {
 	for i := range rules {
 		r := &rules[i]
 		if !s.holds(r, l) {
@@ -112,7 +112,7 @@ func (s *Store) Decide(rules []Rule, l *Letter) (o Outcome) {
 	return o
 }
 
-func (s *Store) holds(r *Rule, l *Letter) bool {
+func (s *Store) holds(r *Rule, l *Message) bool {
 	some, all := false, true
 	for _, c := range r.If {
 		var is, isUnknown bool

@@ -50,7 +50,7 @@ func openOffice(t *testing.T) *office {
 		}
 	}})
 	zone := time.FixedZone("east", 9*3600)
-	o.Store = rules.New(rules.Deps{Rows: o.rows, Now: now, Who: strings.ToLower, Log: slog.New(slog.DiscardHandler),
+	o.Store = rules.New(rules.Deps{Rows: o.rows, Now: now, CanonicalAddress: strings.ToLower, Log: slog.New(slog.DiscardHandler),
 		Fold: access.Fold, HTMLText: access.HTMLText,
 		IsBlocked: func(address string) bool { return strings.HasSuffix(address, "@blocked") },
 		OnBlocked: func(_ *transport.Envelope, _ *mime.Structure, _ rules.Person, to string) {

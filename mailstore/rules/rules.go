@@ -53,14 +53,14 @@ type Person struct {
 	Successor       string
 }
 
-// ErrMany means that a user's settings exceed a limit.
-var ErrMany = errors.New("too many entries")
+// ErrTooMany means that a user's settings exceed a limit.
+var ErrTooMany = errors.New("too many entries")
 
 // errBlocked means that Deps.IsBlocked prevented a message from being forwarded.
 var errBlocked = errors.New("forwarding to this address is forbidden")
 
-// ErrNobody means that an address does not currently accept mail.
-var ErrNobody = errors.New("this address does not accept mail")
+// ErrNoRecipient means that an address does not currently accept mail.
+var ErrNoRecipient = errors.New("this address does not accept mail")
 
 // Deps are the dependencies of a Store.
 type Deps struct {
@@ -71,18 +71,18 @@ type Deps struct {
 	Fold func(string) string
 	// HTMLText returns the visible text of an HTML part. If it is nil, the markup counts as text.
 	HTMLText func(io.Reader) io.Reader
-	// Who returns the canonical form of an address, for comparison. For a user, that is the primary address without a
+	// CanonicalAddress returns the canonical form of an address, for comparison. For a user, that is the primary address without a
 	// tag.
-	Who func(address string) string
+	CanonicalAddress func(address string) string
 	// Colleague reports whether an address is one of the company's.
 	Colleague func(address string) bool
-	// Send queues a message and records in env where it was accepted. ErrNobody is a permanent refusal.
+	// Send queues a message and records in env where it was accepted. ErrNoRecipient is a permanent refusal.
 	Send func(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error
 	// Reply returns the subject of a vacation reply to a message with that subject, in the language of
 	// the mailbox's owner. Nil: in English.
 	Reply func(m mesh.MailboxID, subject string) string
-	// SentOn is called for each message that was forwarded to an address. kept reports whether a copy stays in the mailbox.
-	SentOn func(env *transport.Envelope, st *mime.Structure, by Person, to string, kept bool)
+	// OnForwarded is called for each message that was forwarded to an address. kept reports whether a copy stays in the mailbox.
+	OnForwarded func(env *transport.Envelope, st *mime.Structure, by Person, to string, kept bool)
 	// IsBlocked, if not nil, reports whether the company forbids forwarding to an address.
 	IsBlocked func(address string) bool
 	// OnBlocked, if not nil, is called for each message that was not forwarded because of IsBlocked.
@@ -299,7 +299,7 @@ func (s *Store) Arrived(ctx context.Context, m mesh.MailboxID, env *transport.En
 	if r.Rules == (Rules{}) && len(r.list) == 0 && !p.HandoverPending {
 		return nil
 	}
-	if p.HandoverPending && s.d.Who(r.ForwardTo) != s.d.Who(p.Successor) {
+	if p.HandoverPending && s.d.CanonicalAddress(r.ForwardTo) != s.d.CanonicalAddress(p.Successor) {
 		r.ForwardTo, r.KeepCopy = p.Successor, true
 	}
 	junk := place.Use == mailstore.Junk
@@ -310,7 +310,7 @@ func (s *Store) Arrived(ctx context.Context, m mesh.MailboxID, env *transport.En
 		r.list = nil
 	}
 	hasAttachments := len(r.list) > 0 && display.HasAttachments(st, func() (display.ReaderAtCloser, error) { return body.Open() })
-	letter := Letter{Envelope: st.Envelope, Size: body.Size(), Files: hasAttachments, Outside: env.Origin == transport.OriginOutside}
+	letter := Message{Envelope: st.Envelope, Size: body.Size(), Files: hasAttachments, Outside: env.Origin == transport.OriginOutside}
 	if err := s.readContent(&letter, r.list, st, body); err != nil {
 		return err
 	}
@@ -395,7 +395,7 @@ func (s *Store) forwards(r *settings, o *Outcome) (all []forward) {
 		all = append(all, forward{to: r.ForwardTo, keep: r.KeepCopy})
 	}
 	for _, to := range o.Forwards {
-		if r.ForwardTo == "" || s.d.Who(to) != s.d.Who(r.ForwardTo) {
+		if r.ForwardTo == "" || s.d.CanonicalAddress(to) != s.d.CanonicalAddress(r.ForwardTo) {
 			all = append(all, forward{to, true, "/" + strings.ToLower(to)})
 		}
 	}
@@ -455,13 +455,13 @@ const traceField = "Delivered-To"
 // loops reports whether forwarding would cause a loop, as when the user or the recipient has forwarded the message
 // before.
 func (s *Store) loops(p Person, to string, st *mime.Structure, h []byte) bool {
-	me, next := s.d.Who(p.Address), s.d.Who(to)
+	me, next := s.d.CanonicalAddress(p.Address), s.d.CanonicalAddress(to)
 	if me == next || st.Received > maxReceived {
 		return true
 	}
 	for f := range mime.Fields(h) {
 		if f.Is(traceField) {
-			if who := s.d.Who(strings.Trim(strings.TrimSpace(string(f.Value)), "<>")); who == me || who == next {
+			if who := s.d.CanonicalAddress(strings.Trim(strings.TrimSpace(string(f.Value)), "<>")); who == me || who == next {
 				return true
 			}
 		}
@@ -503,7 +503,7 @@ func (s *Store) forward(ctx context.Context, t *rows.Tx, m mesh.MailboxID, p Per
 		e.Origin, e.Proven, to.Bounces, to.Notify = transport.OriginOutside, true, "", transport.NotifyNever
 	}
 	err = s.d.Send(ctx, &e, to, io.MultiReader(strings.NewReader(traceField+": "+p.Address+"\r\n"), text))
-	if errors.Is(err, ErrNobody) {
+	if errors.Is(err, ErrNoRecipient) {
 		s.d.Log.Warn("a message is not sent on, and stays in the mailbox", "user", p.Address, "to", f.to, "msg_id", env.ID, "err", err)
 		return false, nil
 	}
@@ -511,8 +511,8 @@ func (s *Store) forward(ctx context.Context, t *rows.Tx, m mesh.MailboxID, p Per
 		return false, fmt.Errorf("send a message on to %s: %w", f.to, err)
 	}
 	t.Put(key, stamp(s.d.Now()))
-	if s.d.SentOn != nil {
-		s.d.SentOn(env, st, p, f.to, !elsewhere)
+	if s.d.OnForwarded != nil {
+		s.d.OnForwarded(env, st, p, f.to, !elsewhere)
 	}
 	return elsewhere, nil
 }

@@ -38,14 +38,15 @@ func TestARepeatedDeliverySendsNothingTwice(t *testing.T) {
 	open := func() *rules.Store {
 		j := disk.Open(t)
 		r := rows.New(j, func() time.Time { return now })
-		s := rules.New(rules.Deps{Rows: r, Now: func() time.Time { return now }, Who: strings.ToLower, Log: slog.New(slog.DiscardHandler),
+		s := rules.New(rules.Deps{Rows: r, Now: func() time.Time { return now }, CanonicalAddress: strings.ToLower,
+			Log: slog.New(slog.DiscardHandler),
 			Person: func(mesh.MailboxID) (rules.Person, bool) {
 				return rules.Person{Address: "petr@x", Name: "Petr", Zone: time.UTC}, true
 			},
 			Send: func(_ context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error {
 				b, err := io.ReadAll(text)
 				if refuses {
-					return rules.ErrNobody
+					return rules.ErrNoRecipient
 				}
 				first, _, _ := strings.Cut(string(b), "\r\n")
 				sent = append(sent, env.From+">"+to.Address+" "+first)
@@ -112,7 +113,7 @@ func TestSuccessorOfADepartedUserAlsoGetsJunk(t *testing.T) {
 		disk := journaltest.NewDisk(t)
 		j := disk.Open(t)
 		r, petr, sent := rows.New(j, time.Now), mesh.MailboxID{1}, 0
-		s := rules.New(rules.Deps{Rows: r, Now: time.Now, Who: strings.ToLower, Log: slog.New(slog.DiscardHandler),
+		s := rules.New(rules.Deps{Rows: r, Now: time.Now, CanonicalAddress: strings.ToLower, Log: slog.New(slog.DiscardHandler),
 			Colleague: func(address string) bool { return strings.HasSuffix(address, "@x") },
 			Person: func(mesh.MailboxID) (rules.Person, bool) {
 				return rules.Person{Address: "petr@x", Zone: time.UTC, Left: c.left}, true

@@ -52,7 +52,7 @@ func (s *Store) SetSender(ctx context.Context, m mesh.MailboxID, who string, is 
 	all = slices.DeleteFunc(slices.Clone(all), func(x Sender) bool { return x.Who == who })
 	if is != "" {
 		if len(all) >= MaxSenders {
-			return ErrMany
+			return ErrTooMany
 		}
 		all = append(all, Sender{who, is})
 	}

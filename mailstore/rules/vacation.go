@@ -66,8 +66,8 @@ func (s *Store) wantsAnswer(p Person, env *transport.Envelope, st *mime.Structur
 	case st.Root != nil && st.Root.Type == "multipart" && st.Root.Subtype == "report":
 		return false
 	}
-	me := s.d.Who(p.Address)
-	if s.d.Who(env.From) == me {
+	me := s.d.CanonicalAddress(p.Address)
+	if s.d.CanonicalAddress(env.From) == me {
 		return false
 	}
 	for f := range mime.Fields(h) {
@@ -81,7 +81,7 @@ func (s *Store) wantsAnswer(p Person, env *transport.Envelope, st *mime.Structur
 	}
 	for _, list := range [][]mime.Address{st.Envelope.To, st.Envelope.Cc} {
 		for _, a := range list {
-			if a.Host != "" && s.d.Who(a.Mailbox+"@"+a.Host) == me {
+			if a.Host != "" && s.d.CanonicalAddress(a.Mailbox+"@"+a.Host) == me {
 				return true
 			}
 		}

@@ -20,7 +20,7 @@ import (
 func TestChangedVacationReplyIsSentAgain(t *testing.T) {
 	now := func() time.Time { return time.Date(2027, 1, 4, 9, 0, 0, 0, time.UTC) }
 	j, petr, replies := journaltest.NewDisk(t).Open(t), mesh.MailboxID{1}, 0
-	s := rules.New(rules.Deps{Rows: rows.New(j, now), Now: now, Who: strings.ToLower, Log: slog.New(slog.DiscardHandler),
+	s := rules.New(rules.Deps{Rows: rows.New(j, now), Now: now, CanonicalAddress: strings.ToLower, Log: slog.New(slog.DiscardHandler),
 		Person: func(mesh.MailboxID) (rules.Person, bool) {
 			return rules.Person{Address: "petr@x", Zone: time.UTC}, true
 		},

@@ -51,8 +51,8 @@ type Owner struct {
 	Text string // such as "user Anna Nováková"
 }
 
-// Here is the company's local state, which Compare matches against the directory.
-type Here struct {
+// LocalState is the company's local state, which Compare matches against the directory.
+type LocalState struct {
 	People []Mailbox // users from this directory and users created locally, including deleted ones
 	Groups []List    // groups from this directory
 	Owners map[string]Owner
@@ -115,7 +115,7 @@ func tooMany(gone, all int) bool {
 }
 
 // Compare plans the changes that make the local users and groups match the directory.
-func Compare(found Found, here Here, o Options) Plan {
+func Compare(found Found, here LocalState, o Options) Plan {
 	c := comparison{here: here, o: o, present: map[string]bool{}, wanted: map[string]bool{}}
 	c.ids, c.waiting = map[string]mesh.ID{}, map[mesh.ID]bool{}
 	c.system = map[string]bool{}
@@ -146,7 +146,7 @@ func Compare(found Found, here Here, o Options) Plan {
 }
 
 type comparison struct {
-	here    Here
+	here    LocalState
 	o       Options
 	plan    Plan
 	present map[string]bool    // IDs of the directory's user entries

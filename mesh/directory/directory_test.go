@@ -209,8 +209,8 @@ type company struct {
 	next   byte
 }
 
-func (c *company) here() Here {
-	h := Here{Owners: map[string]Owner{}, Key: strings.ToLower}
+func (c *company) here() LocalState {
+	h := LocalState{Owners: map[string]Owner{}, Key: strings.ToLower}
 	for a, o := range c.other {
 		h.Owners[a] = o
 	}
@@ -412,7 +412,7 @@ func TestUserMissingFromLaggingReplicaIsKept(t *testing.T) {
 		for _, n := range names {
 			f.People = append(f.People, person(n, n))
 			f.Groups[0].Members = append(f.Groups[0].Members, n)
-			r.Had(server, n)
+			r.Record(server, n)
 		}
 		return c.compare(t, f, Options{Gone: func(id string) bool { return r.Gone(server, id, time) }})
 	}

@@ -14,8 +14,8 @@ type Replicas struct {
 	missingSince map[string]time.Time       // since when every response has lacked an ID
 }
 
-// Had records that server returned the entry with the given ID.
-func (r *Replicas) Had(server, id string) {
+// Record records that server returned the entry with the given ID.
+func (r *Replicas) Record(server, id string) {
 	if r.seen == nil {
 		r.seen, r.missingSince = map[string]map[string]bool{}, map[string]time.Time{}
 	}

@@ -129,7 +129,7 @@ func (b *AskAdmission) apply(s *state, c *Command) (Result, string) {
 				q := *p
 				q.Code = b.Code
 				s.pending[p.ID] = &q
-				s.changed |= Applications
+				s.changed |= JoinRequests
 			}
 			return Result{}, fmt.Sprintf("%s asks to be admitted, again", b.Name)
 		}
@@ -157,7 +157,7 @@ func (b *AskAdmission) apply(s *state, c *Command) (Result, string) {
 	}
 	s.pending[b.ID] = &Pending{ID: b.ID, Key: b.Key, Name: b.Name, Host: b.Host, Addresses: b.Addresses, Code: b.Code, Node: b.Node,
 		Seal: b.Seal, Plain: b.Plain, From: b.From, Asked: c.At, Expires: c.At + pendingLife}
-	s.changed |= Applications
+	s.changed |= JoinRequests
 	return Result{}, fmt.Sprintf("%s asks to be admitted", b.Name)
 }
 
@@ -180,7 +180,7 @@ func (b *RefusePending) apply(s *state, c *Command) (Result, string) {
 	p := *old
 	p.State, p.Decided, p.By = PendingRefused, c.At, c.Actor
 	s.pending[p.ID] = &p
-	s.changed |= Applications
+	s.changed |= JoinRequests
 	return Result{}, fmt.Sprintf("refused to admit %s", p.Name)
 }
 

@@ -227,7 +227,7 @@ func (b *AdmitNode) apply(s *state, c *Command) (Result, string) {
 		p := *asked
 		p.State, p.Decided, p.By, p.Node = PendingApproved, c.At, c.Actor, b.ID
 		s.pending[p.ID] = &p
-		s.changed |= Applications
+		s.changed |= JoinRequests
 	}
 	if former != nil {
 		return Result{Node: b.ID}, fmt.Sprintf("admitted node %s again %s", b.Name, by)

@@ -38,7 +38,7 @@ const (
 	Devices
 	Values // settings
 	Tokens
-	Applications
+	JoinRequests
 	Admins
 	Secrets       // the candidates' key, or the CA for mail clients
 	AllParts Part = 1<<iota - 1

@@ -341,10 +341,10 @@ func TestAdmission(t *testing.T) {
 		t.Error("it is forgotten what was asked for")
 	}
 	r.ok(&AskAdmission{ID: id(61), Key: key(57), Seal: mesh.SealKey{1}, Name: "cheb", Code: "789-012"})
-	if ps := r.m.Applications(); len(ps) != 1 || ps[0].Code != "789-012" { // it reached another office
+	if ps := r.m.JoinRequests(); len(ps) != 1 || ps[0].Code != "789-012" { // it reached another office
 		t.Errorf("%d applications, the code %s", len(ps), ps[0].Code)
 	}
-	if n := len(r.m.Applications()); n != 1 {
+	if n := len(r.m.JoinRequests()); n != 1 {
 		t.Errorf("%d applications", n)
 	}
 	r.no(NotFound, &AdmitNode{ID: 58, Name: "cheb", Key: key(58), Seal: mesh.SealKey{1}, Pending: id(60)})
@@ -370,13 +370,13 @@ func TestJoinRequestFloodLocksNobodyOut(t *testing.T) {
 	for n := 2; n < 300; n++ {
 		ask(n, "198.51.100.7")
 	}
-	if got := len(r.m.Applications()); got != 4 || !waits(1) || waits(296) || !waits(297) {
+	if got := len(r.m.JoinRequests()); got != 4 || !waits(1) || waits(296) || !waits(297) {
 		t.Errorf("%d applications wait", got)
 	}
 	for n := 300; n < 500; n++ { // from many addresses: the newest remain open
 		ask(n, fmt.Sprint("10.0.0.", n))
 	}
-	if got := len(r.m.Applications()); got != MaxPending || !waits(499) || waits(1) {
+	if got := len(r.m.JoinRequests()); got != MaxPending || !waits(499) || waits(1) {
 		t.Errorf("%d applications wait", got)
 	}
 }

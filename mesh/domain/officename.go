@@ -16,10 +16,10 @@ import (
 const OfficeNameKey = "office.name."
 
 // OfficeName returns the display name of a node's office.
-func (m *Machine) OfficeName(id mesh.NodeID) string { return m.OfficeCalled(m.NodeName(id)) }
+func (m *Machine) OfficeName(id mesh.NodeID) string { return m.OfficeDisplayName(m.NodeName(id)) }
 
-// OfficeCalled returns the display name for a node name, or the argument itself if there is none.
-func (m *Machine) OfficeCalled(node string) string {
+// OfficeDisplayName returns the display name for a node name, or the argument itself if there is none.
+func (m *Machine) OfficeDisplayName(node string) string {
 	return cmp.Or(m.Settings().Values[OfficeNameKey+foldName(node)], node)
 }
 

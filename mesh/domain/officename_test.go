@@ -8,7 +8,7 @@ func TestOfficeIsFoundByDisplayName(t *testing.T) {
 	if got := r.m.OfficeName(founder); got != "Žižkov střed" {
 		t.Errorf("people read %q", got)
 	}
-	if got := r.m.OfficeCalled("liberec"); got != "liberec" {
+	if got := r.m.OfficeDisplayName("liberec"); got != "liberec" {
 		t.Errorf("an office without such a name is called %q", got)
 	}
 	for _, typed := range []string{"Praha", "Žižkov střed", "ŽIŽKOV STŘED", "zizkov stred", "práha"} {

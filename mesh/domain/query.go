@@ -257,8 +257,8 @@ func (m *Machine) Tokens() []*Token {
 	})
 }
 
-// Applications returns all join requests, newest first.
-func (m *Machine) Applications() []*Pending {
+// JoinRequests returns all join requests, newest first.
+func (m *Machine) JoinRequests() []*Pending {
 	return list(m, func(s *state) map[mesh.ID]*Pending { return s.pending }, func(a, b *Pending) int {
 		return cmp.Or(cmp.Compare(b.Asked, a.Asked), compareID(a.ID, b.ID))
 	})

@@ -220,10 +220,10 @@ func (s *state) canOpen(node mesh.NodeID, number uint64) bool {
 	return false
 }
 
-// Mend returns a Reseal for the secrets that are sealed to the wrong nodes and that this node can repair, or nil. The
+// PlanReseal returns a Reseal for the secrets that are sealed to the wrong nodes and that this node can repair, or nil. The
 // master (0 if there is none) repairs all that it can, and other nodes only the rest. So after a plain member is
 // promoted, each home and each former candidate contributes what it can open.
-func (m *Machine) Mend(master mesh.NodeID) (*Reseal, error) {
+func (m *Machine) PlanReseal(master mesh.NodeID) (*Reseal, error) {
 	m.mu.RLock()
 	k := m.keyring
 	if k == nil || len(m.s.candidateKeys) == 0 || m.s.wellSealed() {

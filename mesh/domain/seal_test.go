@@ -183,7 +183,7 @@ func (m *sealedMesh) signs(n mesh.NodeID, want bool) {
 func (m *sealedMesh) mended() {
 	m.t.Helper()
 	for n, x := range m.machines {
-		if r, err := x.Mend(m.master); err != nil || r != nil {
+		if r, err := x.PlanReseal(m.master); err != nil || r != nil {
 			m.t.Errorf("node %s would mend %+v, %v", n, r, err)
 		}
 	}
@@ -195,7 +195,7 @@ func (m *sealedMesh) mend() {
 	for range 20 {
 		found := false
 		for n, x := range m.machines {
-			r, err := x.Mend(m.master)
+			r, err := x.PlanReseal(m.master)
 			if err != nil {
 				m.t.Fatal(err)
 			}
@@ -469,7 +469,7 @@ func BenchmarkMend10000Users(b *testing.B) {
 	m := company(b, 10_000).m
 	m.SetKeyring(ring(founder))
 	for b.Loop() {
-		if r, err := m.Mend(founder); r != nil || err != nil {
+		if r, err := m.PlanReseal(founder); r != nil || err != nil {
 			b.Fatal(r, err)
 		}
 	}

@@ -220,7 +220,7 @@ func (b *Reseal) apply(s *state, _ *Command) (Result, string) {
 		yesNo(b.New != nil, ", under a new key of the candidates", ""))
 }
 
-// reseal stores the boxes. Outdated ones are skipped, and Mend finds those secrets again.
+// reseal stores the boxes. Outdated ones are skipped, and PlanReseal finds those secrets again.
 func (s *state) reseal(b *Reseal) {
 	if len(s.candidateKeys) == 0 || b.Key != s.candidateKey().Number {
 		return

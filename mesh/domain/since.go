@@ -6,8 +6,8 @@ import (
 	"posthouse/mesh"
 )
 
-// PersonSince is a user who was created or deleted after an index.
-type PersonSince struct {
+// UserSince is a user who was created or deleted after an index.
+type UserSince struct {
 	User *User // the current record; Deleted tells which happened
 	// Commands holds the IDs of the later journal entries that concern only this user.
 	Commands []mesh.ID
@@ -18,8 +18,8 @@ var userKinds = map[Kind]bool{
 	KindCreateUser: true, KindUpdateUser: true, KindDeleteUser: true, KindRestoreUser: true, KindSetPassword: true, KindSetHome: true,
 }
 
-// PeopleSince returns the users created or deleted after index, as far back as the journal reaches, sorted by address.
-func (m *Machine) PeopleSince(index uint64) (out []PersonSince) {
+// UsersSince returns the users created or deleted after index, as far back as the journal reaches, sorted by address.
+func (m *Machine) UsersSince(index uint64) (out []UserSince) {
 	entries, _ := m.CommandsSince(index)
 	made, deleted, about := map[Time]bool{}, map[Time]bool{}, map[string][]mesh.ID{}
 	for _, e := range entries {
@@ -42,7 +42,7 @@ func (m *Machine) PeopleSince(index uint64) (out []PersonSince) {
 		if u.Deleted == 0 && !made[u.Created] || u.Deleted != 0 && !deleted[u.Deleted] {
 			continue
 		}
-		p := PersonSince{User: u}
+		p := UserSince{User: u}
 		for _, a := range append([]string{u.Address}, u.Aliases...) {
 			p.Commands = append(p.Commands, about[a]...)
 		}

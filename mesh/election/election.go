@@ -100,10 +100,10 @@ type Deps struct {
 	Refused func(mesh.NodeID)
 	// Since returns the journal after an index, to list the commands that a fork abandons.
 	Since func(index uint64) []Command
-	// GivenUp, if not nil, is called before the machine's state is replaced by that of a promoted lineage. Both
+	// BeforeAbandon, if not nil, is called before the machine's state is replaced by that of a promoted lineage. Both
 	// lineages agree up to the index shared. After an error, this node stops participating until it meets that lineage
 	// again.
-	GivenUp func(lineage mesh.ID, shared uint64) error
+	BeforeAbandon func(lineage mesh.ID, shared uint64) error
 	// Now is the wall clock that dates the commands that this node proposes as master. If it is nil, time.Now is used.
 	Now    func() time.Time
 	Rand   io.Reader
@@ -211,8 +211,8 @@ func New(cfg Config, d Deps) (*Election, error) {
 	if d.Since == nil {
 		d.Since = func(uint64) []Command { return nil }
 	}
-	if d.GivenUp == nil {
-		d.GivenUp = func(mesh.ID, uint64) error { return nil }
+	if d.BeforeAbandon == nil {
+		d.BeforeAbandon = func(mesh.ID, uint64) error { return nil }
 	}
 	return &Election{cfg: cfg, d: d, log: d.Logger, policy: Policy{TakeBack: cfg.TakeBack, DeadFor: cfg.DeadFor},
 		ops: make(chan func()), kick: make(chan struct{}, 1), polled: make(chan []Contact), queued: make(chan struct{}, 1),

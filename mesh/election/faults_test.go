@@ -296,7 +296,7 @@ func TestRolledBackNodeRefetches(t *testing.T) {
 		a := w.found(3, inMemory)
 		a.say("x")
 		b := w.nodes[2]
-		if err := b.FetchAnew(context.Background(), errors.New("an older image")); err != nil {
+		if err := b.Refetch(context.Background(), errors.New("an older image")); err != nil {
 			t.Fatal(err)
 		}
 		w.until(time.Minute, "it votes again", func() bool { l := b.current(); return l != nil && !l.trans.mute.Load() && w.equal(1, 2) })
@@ -337,7 +337,7 @@ func TestOldImageWithOnlyVoteWaitsForAdmin(t *testing.T) {
 			for i := range own {
 				a.say("forgotten %d", i)
 			}
-			if err := a.FetchAnew(t.Context(), errors.New("an older image")); !errors.Is(err, errOnlyVote) {
+			if err := a.Refetch(t.Context(), errors.New("an older image")); !errors.Is(err, errOnlyVote) {
 				t.Fatal(err)
 			}
 			stood := a.m.text()

@@ -293,7 +293,7 @@ func (e *Election) adopt(theirs chain, from mesh.NodeID) {
 		}
 		err := e.saveFrozen()
 		if err == nil && !must {
-			err = e.d.GivenUp(mine.current().ID, shared)
+			err = e.d.BeforeAbandon(mine.current().ID, shared)
 		}
 		if err != nil {
 			e.stop(err)

@@ -13,11 +13,11 @@ import (
 var errOnlyVote = errors.New("this office is running from an older copy of its disk in which it is the only voter, so no other " +
 	"office can send it the current state: run posthouse mesh promote at the other office to make that office the master")
 
-// FetchAnew discards this node's Raft state and has the leader send it again. The node does not vote until it has
+// Refetch discards this node's Raft state and has the leader send it again. The node does not vote until it has
 // caught up. Call it when the node is found to run on an older copy of its disk, and so has forgotten its votes. An
 // only voter instead stops participating until it meets a lineage that was promoted later, because another node may
 // hold the vote by now and have different entries with the same index and term.
-func (e *Election) FetchAnew(ctx context.Context, why error) error {
+func (e *Election) Refetch(ctx context.Context, why error) error {
 	var err error
 	if e2 := e.do(ctx, func() {
 		l := e.current()

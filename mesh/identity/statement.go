@@ -13,8 +13,8 @@ func (k *Key) Sign(about string, data []byte) []byte {
 	return append([]byte(public), ed25519.Sign(k.private, statement(about, data))...)
 }
 
-// Signed reports whether signature was made by Sign with the key whose hash is by.
-func Signed(by mesh.KeyHash, about string, data, signature []byte) bool {
+// VerifySignature reports whether signature was made by Sign with the key whose hash is by.
+func VerifySignature(by mesh.KeyHash, about string, data, signature []byte) bool {
 	if len(signature) != ed25519.PublicKeySize+ed25519.SignatureSize {
 		return false
 	}

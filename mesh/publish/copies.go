@@ -59,8 +59,8 @@ func poke(c chan struct{}) {
 	}
 }
 
-// Heard records that a peer is alive and has announced the given epoch and sequence number. It does not block.
-func (p *Publisher) Heard(peer mesh.NodeID, epoch, number uint64) {
+// PeerAnnounced records that a peer is alive and has announced the given epoch and sequence number. It does not block.
+func (p *Publisher) PeerAnnounced(peer mesh.NodeID, epoch, number uint64) {
 	if peer == p.d.Self {
 		return
 	}
@@ -72,8 +72,8 @@ func (p *Publisher) Heard(peer mesh.NodeID, epoch, number uint64) {
 	poke(o.wake)
 }
 
-// Lost records that a peer is no longer alive. It does not block.
-func (p *Publisher) Lost(peer mesh.NodeID) {
+// PeerLost records that a peer is no longer alive. It does not block.
+func (p *Publisher) PeerLost(peer mesh.NodeID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if o := p.owners[peer]; o != nil && o.alive {

@@ -34,8 +34,8 @@ func (p *Publisher) Remove(ctx context.Context, name string) error {
 	return p.change(ctx, piece{Name: name, Gone: true})
 }
 
-// Standing returns the epoch and sequence number that gossip announces for this node's publication.
-func (p *Publisher) Standing() (epoch, number uint64) {
+// Position returns the epoch and sequence number that gossip announces for this node's publication.
+func (p *Publisher) Position() (epoch, number uint64) {
 	epoch = p.d.Epoch()
 	p.mu.Lock()
 	defer p.mu.Unlock()

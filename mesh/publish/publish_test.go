@@ -171,10 +171,10 @@ func (o *office) gossip() {
 			switch {
 			case a == b || a.Publisher == nil || b.Publisher == nil:
 			case get(a, &a.cut) || get(b, &b.cut):
-				a.Lost(b.id)
+				a.PeerLost(b.id)
 			case a == o || b == o:
-				epoch, number := b.Standing()
-				a.Heard(b.id, epoch, number)
+				epoch, number := b.Position()
+				a.PeerAnnounced(b.id, epoch, number)
 			}
 		}
 	}
@@ -284,7 +284,7 @@ func TestAnnouncementsDoNotIncreaseBackoff(t *testing.T) {
 		set(a, &a.cut, true)
 		for i := range 8 {
 			a.put("busy/anna", fmt.Sprint(i))
-			b.Heard(a.id, 0, uint64(i+1))
+			b.PeerAnnounced(a.id, 0, uint64(i+1))
 			synctest.Wait()
 		}
 		set(a, &a.cut, false)
@@ -409,12 +409,12 @@ func TestMaliciousOwnerAffectsOnlyItsOwnPieces(t *testing.T) {
 			n := uint64(i + 1)
 			frames <- frame{V: 1, Number: n, Full: true, Private: true,
 				Pieces: []piece{{Name: name, Number: 1 << 60, Data: []byte("lie")}, {Name: "x", Gone: true}}}
-			c.Heard(liar.id, 0, n)
+			c.PeerAnnounced(liar.id, 0, n)
 			c.wants(liar, name+"=lie")
 			c.wants(a, "busy/anna=true")
 		}
 		frames <- frame{V: 1, Number: 9, Pieces: []piece{{Name: strings.Repeat("x", MaxName+1)}}}
-		c.Heard(liar.id, 0, 9)
+		c.PeerAnnounced(liar.id, 0, 9)
 		c.wants(liar, pieceKey(a.id)+"busy/anna=lie")
 		close(frames)
 	})

@@ -148,25 +148,25 @@ func (r *Record) Held() bool {
 	return !slices.ContainsFunc(r.Verdicts, func(v Verdict) bool { return v.Broken > 0 })
 }
 
-// Keeper builds a Record. It is safe for concurrent use.
-type Keeper struct {
+// Recorder builds a Record. It is safe for concurrent use.
+type Recorder struct {
 	mu    sync.Mutex
 	r     Record
 	began time.Time
 	tell  func(Moment)
 }
 
-// NewKeeper returns a Keeper. If tell is not nil, it is called with each Moment as it happens.
-func NewKeeper(tell func(Moment)) *Keeper { return &Keeper{tell: tell} }
+// NewRecorder returns a Recorder. If tell is not nil, it is called with each Moment as it happens.
+func NewRecorder(tell func(Moment)) *Recorder { return &Recorder{tell: tell} }
 
 // Begin sets the record's time zero. Earlier events are discarded.
-func (k *Keeper) Begin(offices []string) {
+func (k *Recorder) Begin(offices []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.began, k.r.Offices = time.Now(), offices
 }
 
-func (k *Keeper) update(f func(r *Record, at time.Duration)) {
+func (k *Recorder) update(f func(r *Record, at time.Duration)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.began.IsZero() {
@@ -175,7 +175,7 @@ func (k *Keeper) update(f func(r *Record, at time.Duration)) {
 }
 
 // Moment records an event.
-func (k *Keeper) Moment(text string, bad bool) {
+func (k *Recorder) Moment(text string, bad bool) {
 	var m Moment
 	k.update(func(r *Record, at time.Duration) {
 		m = Moment{at, text, bad}
@@ -187,12 +187,12 @@ func (k *Keeper) Moment(text string, bad bool) {
 }
 
 // State records a change in an office's state.
-func (k *Keeper) State(office string, p Power) {
+func (k *Recorder) State(office string, p Power) {
 	k.update(func(r *Record, at time.Duration) { r.States = append(r.States, State{at, office, p}) })
 }
 
 // Line records that the line between two offices has been cut or restored.
-func (k *Keeper) Line(a, b string, cut bool) {
+func (k *Recorder) Line(a, b string, cut bool) {
 	if a > b {
 		a, b = b, a
 	}
@@ -212,7 +212,7 @@ func (k *Keeper) Line(a, b string, cut bool) {
 }
 
 // BeginPeriod records the start of a Period. A new host ends the period at the previous one.
-func (k *Keeper) BeginPeriod(office, host string) {
+func (k *Recorder) BeginPeriod(office, host string) {
 	k.EndPeriod(office, host == "")
 	k.update(func(r *Record, at time.Duration) {
 		r.Periods = append(r.Periods, Period{Office: office, Host: host, At: at})
@@ -220,7 +220,7 @@ func (k *Keeper) BeginPeriod(office, host string) {
 }
 
 // EndPeriod records the end of an office's maintenance, or of its users' stay at another office.
-func (k *Keeper) EndPeriod(office string, isMaintenance bool) {
+func (k *Recorder) EndPeriod(office string, isMaintenance bool) {
 	k.update(func(r *Record, at time.Duration) {
 		for i, p := range r.Periods {
 			if p.Office == office && p.Until == 0 && isMaintenance == (p.Host == "") {
@@ -231,34 +231,34 @@ func (k *Keeper) EndPeriod(office string, isMaintenance bool) {
 }
 
 // Sample records a snapshot at the current time.
-func (k *Keeper) Sample(s Sample) {
+func (k *Recorder) Sample(s Sample) {
 	k.update(func(r *Record, at time.Duration) { s.At = at; r.Samples = append(r.Samples, s) })
 }
 
 // Retry records a failed delivery attempt.
-func (k *Keeper) Retry(office, to string) {
+func (k *Recorder) Retry(office, to string) {
 	k.update(func(r *Record, at time.Duration) { r.Retries = append(r.Retries, Retry{at, office, to}) })
 }
 
 // FaultsEnd records the end of all faults.
-func (k *Keeper) FaultsEnd() {
+func (k *Recorder) FaultsEnd() {
 	k.update(func(r *Record, at time.Duration) { r.FaultsEnd = at })
 }
 
 // Seen records a delivery, with the times at which it was accepted and seen.
-func (k *Keeper) Seen(from, to string, accepted, seen time.Time) {
+func (k *Recorder) Seen(from, to string, accepted, seen time.Time) {
 	k.update(func(r *Record, _ time.Duration) {
 		r.Deliveries = append(r.Deliveries, Delivery{from, to, seen.Sub(k.began), max(0, seen.Sub(accepted))})
 	})
 }
 
 // Stop ends the recorded period.
-func (k *Keeper) Stop() {
+func (k *Recorder) Stop() {
 	k.update(func(r *Record, at time.Duration) { r.Length = at; k.began = time.Time{} })
 }
 
-// End completes and returns the record. The Keeper must not be used afterward.
-func (k *Keeper) End(m Mail, v []Verdict) *Record {
+// End completes and returns the record. The Recorder must not be used afterward.
+func (k *Recorder) End(m Mail, v []Verdict) *Record {
 	k.Stop()
 	k.mu.Lock()
 	defer k.mu.Unlock()

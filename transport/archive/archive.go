@@ -401,8 +401,8 @@ func (a *Archive) load(x *Record, ref log.Ref, set Settings) (ok bool, err error
 	return true, nil
 }
 
-// Read records that a user has read the archive.
-func (a *Archive) Read(who, what string) error {
+// RecordAccess records that a user has read the archive.
+func (a *Archive) RecordAccess(who, what string) error {
 	if err := a.write(&Record{At: a.d.Now().Unix(), Kind: Reading, Login: who, Note: what}); err != nil {
 		return err
 	}
@@ -411,15 +411,15 @@ func (a *Archive) Read(who, what string) error {
 	return a.file.Sync()
 }
 
-// Standing is the progress of an archive.
-type Standing struct {
+// Progress is the progress of an archive.
+type Progress struct {
 	Records uint64    // total ever written
 	Until   time.Time // time of the last record
 	Waiting int       // messages in the log that are not archived yet
 }
 
-// Standing returns the archive's progress.
-func (a *Archive) Standing() (s Standing, err error) {
+// Progress returns the archive's progress.
+func (a *Archive) Progress() (s Progress, err error) {
 	a.mu.Lock()
 	if a.d.Settings().On {
 		err = a.open()

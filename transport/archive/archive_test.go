@@ -134,7 +134,7 @@ func eachOf(fs log.FS, name string, f func(*Record) bool) (more bool, err error)
 func (o *office) all(dir string) (out []string) {
 	o.Helper()
 	for {
-		s, err := o.a.Standing()
+		s, err := o.a.Progress()
 		if err != nil {
 			o.Fatal(err)
 		}
@@ -446,7 +446,7 @@ func TestSearchPagination(t *testing.T) {
 	}{{"ada contracts", false, "0 2 4 6 8"}, {"Ada", true, "8 6 4 2 0"}, {"contracts", true, "9 8 7 6 5 4 3 2 1 0"}, {"invoice", true, ""}} {
 		var got []string
 		for seen := uint64(0); ; {
-			page, err := Search(t.Context(), o.fs, "archive", Query{Text: tc.text, Newest: tc.newest, Seen: seen, Most: 3})
+			page, err := Search(t.Context(), o.fs, "archive", Query{Text: tc.text, Newest: tc.newest, Seen: seen, Limit: 3})
 			if err != nil {
 				t.Fatal(err)
 			}

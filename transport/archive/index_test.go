@@ -113,7 +113,7 @@ func TestIndexSavesReadsAndNeverChangesResults(t *testing.T) {
 			compare := func() {
 				for _, q := range []Query{{Text: "no0x"}, {Text: "no250x"}, {Text: "PLZEŇ verdu"}, {Text: "user7@ invoice"}, {Text: "7x"},
 					{Text: "replaced"}, {Text: "report", Newest: true, Seen: 205}, {From: time.Unix(600, 0), To: time.Unix(900, 0)}} {
-					q.Most = 1000
+					q.Limit = 1000
 					if got, want := search(log.Disk{}, q), search(noIndexDisk{}, q); !slices.Equal(got, want) {
 						t.Errorf("%+v: got %v, want %v", q, got, want)
 					}
@@ -123,7 +123,7 @@ func TestIndexSavesReadsAndNeverChangesResults(t *testing.T) {
 			must(t, NewIndexer(log.Disk{}).Update(t.Context(), dir))
 			compare()
 			disk := &countingDisk{}
-			if got := search(disk, Query{Text: "no12x overdue", Most: 10}); !slices.Equal(got, []uint64{13}) || disk.reads.Load() > 30 {
+			if got := search(disk, Query{Text: "no12x overdue", Limit: 10}); !slices.Equal(got, []uint64{13}) || disk.reads.Load() > 30 {
 				t.Errorf("found %v with %d reads", got, disk.reads.Load())
 			}
 		})
@@ -186,7 +186,7 @@ func BenchmarkSearch(b *testing.B) {
 		b.Run(name+"/"+word, func(b *testing.B) {
 			start := cpuTime(b)
 			for b.Loop() {
-				_, err := Search(b.Context(), fs, dir, Query{Text: word, Most: 100})
+				_, err := Search(b.Context(), fs, dir, Query{Text: word, Limit: 100})
 				must(b, err)
 			}
 			b.ReportMetric((cpuTime(b)-start).Seconds()/float64(b.N), "cpu-s/op")

@@ -22,8 +22,8 @@ type Query struct {
 	// Newest searches backward from the newest message.
 	Newest bool
 	// Seen is the number of the last record on the previous page, or 0 for the first page.
-	Seen uint64
-	Most int // maximum number of results
+	Seen  uint64
+	Limit int // maximum number of results
 }
 
 // Search returns the messages in dir that match q, in search order and without their content. It skips the records that
@@ -41,7 +41,7 @@ func Search(ctx context.Context, fs log.FS, dir string, q Query) (out []Record, 
 		if q.wasSeen(firstNumber(names[i])) && (q.Newest || i+1 < len(names) && q.wasSeen(firstNumber(names[i+1])-1)) {
 			continue // all its records precede this page
 		}
-		if err := search(ctx, fs, filepath.Join(dir, names[i]), firstNumber(names[i]), &q, words, &out); err != nil || len(out) >= q.Most {
+		if err := search(ctx, fs, filepath.Join(dir, names[i]), firstNumber(names[i]), &q, words, &out); err != nil || len(out) >= q.Limit {
 			return out, err
 		}
 	}
@@ -74,7 +74,7 @@ func search(ctx context.Context, fs log.FS, name string, number uint64, q *Query
 		if q.Newest {
 			i = len(places) - 1 - i
 		}
-		if len(*out) >= q.Most {
+		if len(*out) >= q.Limit {
 			return nil
 		}
 		if q.wasSeen(number+uint64(i)) || i < len(entries) && !(q.includes(entries[i].at) && entries[i].filter.mayContain(words)) {

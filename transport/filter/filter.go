@@ -30,9 +30,9 @@ type Deps struct {
 	Host string
 	// Ours reports whether the name in a received Authentication-Results field is one of the company's hosts or domains.
 	Ours func(name string) bool
-	// Leaving returns how many addresses outside the company would get a message, with
+	// CountExternal returns how many addresses outside the company would get a message, with
 	// groups and aliases expanded.
-	Leaving func(env *transport.Envelope, rcpts []transport.Recipient) int
+	CountExternal func(env *transport.Envelope, rcpts []transport.Recipient) int
 	// Answered is called with the outcome of each request to rspamd: nil, ErrScanner, or the reason why it failed.
 	Answered func(error)
 	Logger   *slog.Logger
@@ -92,7 +92,7 @@ func (f *Filter) check(ctx context.Context, env *transport.Envelope, rcpts []tra
 		who = env.From // devices do not authenticate
 	}
 	if who != "" {
-		n := f.d.Leaving(env, rcpts)
+		n := f.d.CountExternal(env, rcpts)
 		if used, ok := f.sent.add(who, n, s.Hourly, time.Now()); !ok {
 			return v, hourlyFault(n, used, s.Hourly)
 		}
@@ -244,11 +244,11 @@ func (f *Filter) Learn(ctx context.Context, spam bool, text []byte) error {
 	return f.rspamd.learn(ctx, spam, text)
 }
 
-// Over returns the users who have hit the limit on external recipients in their current hour.
-func (f *Filter) Over() []string { return f.sent.over(time.Now()) }
+// UsersOverLimit returns the users who have hit the limit on external recipients in their current hour.
+func (f *Filter) UsersOverLimit() []string { return f.sent.over(time.Now()) }
 
-// Judgement is rspamd's assessment of a message, for administrators.
-type Judgement struct {
+// Assessment is rspamd's assessment of a message, for administrators.
+type Assessment struct {
 	Outcome  string // what would happen to the message
 	Action   string
 	Score    float64
@@ -257,8 +257,9 @@ type Judgement struct {
 	Results  string // the Authentication-Results field, or ""
 }
 
-// Judge reports what would happen to a message. It needs rspamd unless a built-in rule decides the outcome.
-func (f *Filter) Judge(ctx context.Context, env *transport.Envelope, rcpts []transport.Recipient, body transport.Body) (*Judgement, error) {
+// Assess reports what would happen to a message. It needs rspamd unless a built-in rule decides the outcome.
+func (f *Filter) Assess(ctx context.Context, env *transport.Envelope, rcpts []transport.Recipient, body transport.Body) (*Assessment,
+	error) {
 	s := f.d.Settings()
 	sender, hold, ruleFault := f.applyRules(ctx, s, env, rcpts, body)
 	a, isAllowed, err := f.query(ctx, s, sender, env, rcpts, body)
@@ -266,10 +267,10 @@ func (f *Filter) Judge(ctx context.Context, env *transport.Envelope, rcpts []tra
 		if ruleFault == nil && (hold == "" || s.On) {
 			return nil, err
 		}
-		return &Judgement{Outcome: describe(withHold(transport.Verdict{}, hold), ruleFault, false)}, nil
+		return &Assessment{Outcome: describe(withHold(transport.Verdict{}, hold), ruleFault, false)}, nil
 	}
 	v, fault := f.act(s, env, a)
-	return &Judgement{Outcome: describe(withHold(v, hold), cmp.Or(ruleFault, fault), isAllowed), Action: a.Action, Score: a.Score,
+	return &Assessment{Outcome: describe(withHold(v, hold), cmp.Or(ruleFault, fault), isAllowed), Action: a.Action, Score: a.Score,
 		Required: a.Required, Symbols: a.sorted(), Results: a.results(f.d.Host)}, nil
 }
 

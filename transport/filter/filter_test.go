@@ -52,9 +52,9 @@ func newWorld(t *testing.T, says http.Handler, settings map[string]string) *worl
 	w.Filter = New(Deps{
 		Settings: func() *Settings { return Parse(values) },
 		Rspamd:   strings.TrimPrefix(server.URL, "http://"), Dial: new(net.Dialer).DialContext, Host: "hq.company.test",
-		Ours:     func(name string) bool { return strings.HasSuffix(name, "company.test") },
-		Leaving:  leaving,
-		Answered: func(err error) { w.heard = append(w.heard, err) }, Logger: slog.New(slog.DiscardHandler),
+		Ours:          func(name string) bool { return strings.HasSuffix(name, "company.test") },
+		CountExternal: leaving,
+		Answered:      func(err error) { w.heard = append(w.heard, err) }, Logger: slog.New(slog.DiscardHandler),
 	})
 	return w
 }
@@ -269,7 +269,7 @@ func TestHourlyLimitOnExternalRecipients(t *testing.T) {
 func sendsOnlySoMuch(t *testing.T, env *transport.Envelope) {
 	synctest.Test(t, func(t *testing.T) {
 		f := New(Deps{Settings: func() *Settings { return Parse(map[string]string{"filter.hourly": "3"}) }, Logger: slog.New(slog.DiscardHandler),
-			Leaving: leaving})
+			CountExternal: leaving})
 		send := func(rcpts ...string) int {
 			if _, fault := f.Check(t.Context(), env, to(rcpts...), memory("\r\nx")); fault != nil {
 				return fault.Code
@@ -278,12 +278,12 @@ func sendsOnlySoMuch(t *testing.T, env *transport.Envelope) {
 		}
 		got := []int{send("a@x.example", "b@x.example", "c@company.test"), send("a@x.example"), send("a@x.example"),
 			send("partners@company.test"), send("c@company.test"), send("partners@company.test", "a@x.example", "b@x.example")}
-		if diff := cmp.Diff([]int{250, 250, 450, 450, 250, 550}, got); diff != "" || len(f.Over()) != 1 {
-			t.Errorf("%s, over: %v", diff, f.Over())
+		if diff := cmp.Diff([]int{250, 250, 450, 450, 250, 550}, got); diff != "" || len(f.UsersOverLimit()) != 1 {
+			t.Errorf("%s, over: %v", diff, f.UsersOverLimit())
 		}
 		time.Sleep(time.Hour)
-		if code := send("a@x.example"); code != 250 || len(f.Over()) != 0 {
-			t.Errorf("an hour later %d, over: %v", code, f.Over())
+		if code := send("a@x.example"); code != 250 || len(f.UsersOverLimit()) != 0 {
+			t.Errorf("an hour later %d, over: %v", code, f.UsersOverLimit())
 		}
 	})
 }

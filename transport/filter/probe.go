@@ -28,11 +28,11 @@ func (f *Filter) Probe(ctx context.Context) error {
 	if !f.d.Settings().On {
 		return nil
 	}
-	return f.Try(ctx)
+	return f.ProbeAlways(ctx)
 }
 
-// Try is like Probe, but runs the test even if scanning is off.
-func (f *Filter) Try(ctx context.Context) error {
+// ProbeAlways is like Probe, but runs the test even if scanning is off.
+func (f *Filter) ProbeAlways(ctx context.Context) error {
 	a, err := f.rspamd.ask(ctx, &request{env: &transport.Envelope{Login: "posthouse"}, body: memory(probe), host: f.d.Host,
 		virusesOnly: true})
 	switch {

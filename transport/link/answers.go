@@ -11,10 +11,10 @@ import (
 	"posthouse/mesh"
 )
 
-// Answers returns nil if a peer accepts unsolicited connections at an address. It performs only the handshake. conn
+// Probe returns nil if a peer accepts unsolicited connections at an address. It performs only the handshake. conn
 // must be a fresh socket, which the caller closes, because the endpoint's own socket also reaches a peer whose router
 // admits only replies.
-func (e *Endpoint) Answers(ctx context.Context, conn net.PacketConn, id mesh.NodeID, at netip.AddrPort) error {
+func (e *Endpoint) Probe(ctx context.Context, conn net.PacketConn, id mesh.NodeID, at netip.AddrPort) error {
 	e.mu.Lock()
 	p := e.peers[id]
 	e.mu.Unlock()

@@ -20,7 +20,7 @@ func TestPolicies(t *testing.T) {
 	}
 	for host, want := range map[string]bool{"mail.example.net": true, "MAIL.example.net.": true, "mx1.example.org": true, "example.org": false,
 		"a.b.example.org": false, "example.net": false} {
-		if p.Names(host) != want {
+		if p.Matches(host) != want {
 			t.Errorf("%s: %v", host, !want)
 		}
 	}

@@ -98,8 +98,8 @@ func (p *Policy) ID() string {
 	return hex.EncodeToString(sum[:10])
 }
 
-// Names reports whether a host matches the policy (RFC 8461 section 4.1).
-func (p *Policy) Names(host string) bool {
+// Matches reports whether a host matches the policy (RFC 8461 section 4.1).
+func (p *Policy) Matches(host string) bool {
 	host = mesh.DomainKey(host)
 	for _, mx := range p.MX {
 		if mx == host {

@@ -60,10 +60,10 @@ const (
 type Deps struct {
 	// Dial opens a stream to a node. ctx bounds the opening only.
 	Dial func(ctx context.Context, node mesh.NodeID, service string) (net.Conn, error)
-	// Heard is called for each frame from a peer, in order. It must not block. Optional.
-	Heard  func(peer mesh.NodeID, is Facts)
-	Name   func(mesh.NodeID) string // display name
-	Logger *slog.Logger
+	// OnNotice is called for each frame from a peer, in order. It must not block. Optional.
+	OnNotice func(peer mesh.NodeID, is Facts)
+	Name     func(mesh.NodeID) string // display name
+	Logger   *slog.Logger
 }
 
 // Board holds the notices of this node and its peers. It is safe for concurrent use.
@@ -86,8 +86,8 @@ func New(d Deps) *Board {
 	if d.Logger == nil {
 		d.Logger = slog.New(slog.DiscardHandler)
 	}
-	if d.Heard == nil {
-		d.Heard = func(mesh.NodeID, Facts) {}
+	if d.OnNotice == nil {
+		d.OnNotice = func(mesh.NodeID, Facts) {}
 	}
 	return &Board{d: d, news: make(chan struct{}, 1), change: make(chan struct{}),
 		senders: map[mesh.NodeID]chan struct{}{}, heard: map[mesh.NodeID]*heard{}}
@@ -293,7 +293,7 @@ func (b *Board) Serve(ctx context.Context, peer mesh.NodeID, conn net.Conn) erro
 		b.heard[peer] = me
 		me.facts = is
 		b.mu.Unlock()
-		b.d.Heard(peer, is)
+		b.d.OnNotice(peer, is)
 		if throttle(ctx) != nil {
 			b.forget(peer, me)
 			return nil

@@ -49,7 +49,7 @@ func between(t *testing.T, ids ...mesh.NodeID) map[mesh.NodeID]*office {
 				wg.Go(func() { all[to].Serve(ctx, id, b) })
 				return a, nil
 			},
-			Heard: func(peer mesh.NodeID, is Facts) {
+			OnNotice: func(peer mesh.NodeID, is Facts) {
 				o.mu.Lock()
 				defer o.mu.Unlock()
 				o.heard = append(o.heard, fmt.Sprintf("%d: %v %d", peer, is.Full, len(is.Mailboxes)))

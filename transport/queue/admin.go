@@ -279,8 +279,8 @@ func (q *Queue) Retry(ctx context.Context, ids ...ID) (int, error) {
 	return n, err
 }
 
-// Text returns the content of a queued message, or nil if it is unknown or has ended.
-func (q *Queue) Text(id ID) (transport.Body, error) {
+// Body returns the content of a queued message, or nil if it is unknown or has ended.
+func (q *Queue) Body(id ID) (transport.Body, error) {
 	v, ok, err := q.j.View().Get(msgKey(uint64(id)))
 	if err != nil || !ok {
 		return nil, err

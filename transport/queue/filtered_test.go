@@ -45,7 +45,7 @@ func TestQuarantinedMessageWaitsForRelease(t *testing.T) {
 			w.crash()
 			w.start()
 		}
-		b, err := w.q.Text(released)
+		b, err := w.q.Body(released)
 		if err != nil || b == nil {
 			t.Fatal(err)
 		}
@@ -69,7 +69,7 @@ func TestQuarantinedMessageWaitsForRelease(t *testing.T) {
 		synctest.Wait()
 		want(t, w.boxes(), []string{bob + " 0001"})
 		want(t, w.left(), "")
-		if b, err := w.q.Text(deleted); b != nil || err != nil {
+		if b, err := w.q.Body(deleted); b != nil || err != nil {
 			t.Errorf("its text is still there: %v", err)
 		}
 		w.crash()

@@ -48,8 +48,8 @@ func Is(a mesh.Address) bool {
 	return len(a.Local) > len(prefix) && strings.EqualFold(a.Local[:len(prefix)], prefix)
 }
 
-// Back returns the original sender, or false if the address was not made with this secret or has expired.
-func Back(secret []byte, now time.Time, a mesh.Address) (mesh.Address, bool) {
+// Reverse returns the original sender, or false if the address was not made with this secret or has expired.
+func Reverse(secret []byte, now time.Time, a mesh.Address) (mesh.Address, bool) {
 	if !Is(a) {
 		return mesh.Address{}, false
 	}

@@ -32,18 +32,18 @@ func bounces(t *testing.T, now time.Time) {
 	for _, sender := range []string{"joe@example.net", "Joe.Q=x+tag@Example.net", "SRS0=ABCDEF=GH=a.test=b@example.net"} {
 		f := Forward(secret, now, address(t, sender), "company.com")
 		for _, as := range []string{f, strings.ToLower(f)} {
-			got, ok := Back(secret, now.Add(20*24*time.Hour), address(t, as))
+			got, ok := Reverse(secret, now.Add(20*24*time.Hour), address(t, as))
 			if !ok || !strings.EqualFold(got.String(), sender) {
 				t.Errorf("%s became %s, which leads to %s, %v", sender, as, got, ok)
 			}
 		}
-		if _, ok := Back(secret, now.Add(-13*time.Hour), address(t, f)); !ok {
+		if _, ok := Reverse(secret, now.Add(-13*time.Hour), address(t, f)); !ok {
 			t.Errorf("%s is not taken by a clock that is behind", f)
 		}
-		if _, ok := Back(secret, now.Add(23*24*time.Hour), address(t, f)); ok {
+		if _, ok := Reverse(secret, now.Add(23*24*time.Hour), address(t, f)); ok {
 			t.Errorf("%s is good for too long", f)
 		}
-		if _, ok := Back([]byte("another"), now, address(t, f)); ok {
+		if _, ok := Reverse([]byte("another"), now, address(t, f)); ok {
 			t.Errorf("%s is good for another company", f)
 		}
 	}
@@ -53,7 +53,7 @@ func TestForgedAddressesAreRejected(t *testing.T) {
 	f := Forward(secret, now, address(t, "joe@example.net"), "company.com")
 	for _, as := range []string{strings.Replace(f, "joe", "jim", 1), strings.Replace(f, "example.net", "example.org", 1), "SRS0=@company.com",
 		"SRS0===@company.com", "SRS0=ABCDEF=GH=example.net=joe@company.com", "joe@company.com"} {
-		if got, ok := Back(secret, now, address(t, as)); ok {
+		if got, ok := Reverse(secret, now, address(t, as)); ok {
 			t.Errorf("%s leads to %s", as, got)
 		}
 	}
@@ -76,7 +76,7 @@ func FuzzBack(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if sender, ok := Back(secret, now, a); ok {
+		if sender, ok := Reverse(secret, now, a); ok {
 			if _, err := mesh.ParseAddress(sender.String()); err != nil {
 				t.Errorf("%s leads to %s: %v", s, sender, err)
 			}

@@ -98,7 +98,7 @@ func New(h part.Host, d Deps) (*Wizard, error) {
 		return nil, err
 	}
 	t, err := layout.NewTemplates(func(l *i18n.Language) (*template.Template, error) {
-		return template.New("").Funcs(l.WithOfficeNames(h.Company.State().OfficeCalled).Funcs()).ParseFS(pages, "pages/*.html")
+		return template.New("").Funcs(l.WithOfficeNames(h.Company.State().OfficeDisplayName).Funcs()).ParseFS(pages, "pages/*.html")
 	})
 	if err != nil {
 		return nil, err

@@ -57,7 +57,7 @@ func (ms *Members) acceptJoins(ctx context.Context) error {
 		},
 		Admit: func(ctx context.Context, key mesh.KeyHash, q *join.Request, from netip.AddrPort, token mesh.ID, actor string) join.Verdict {
 			v := ms.admit(ctx, key, q, from, token, actor)
-			if x, ok := cl.state.Node(v.Node); ok && q.DisplayName != "" && cl.state.OfficeCalled(x.Name) == x.Name {
+			if x, ok := cl.state.Node(v.Node); ok && q.DisplayName != "" && cl.state.OfficeDisplayName(x.Name) == x.Name {
 				if err := ms.setDisplayName(ctx, x.Name, q.DisplayName); err != nil {
 					cl.logger("join").Info("could not set the display name requested by a new office", "name", x.Name, "err", err)
 				}

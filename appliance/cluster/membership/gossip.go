@@ -66,7 +66,7 @@ func (ps *Peers) buildGossip(heard func()) (err error) {
 
 func (ps *Peers) tags() gossip.Tags {
 	cl := ps.cl
-	epoch, published := cl.Store.Publisher().Standing()
+	epoch, published := cl.Store.Publisher().Position()
 	digests := map[string]uint64{logDigest: cl.Store.Journal().Applied(), digestEpoch: epoch, digestNumber: published}
 	if cl.d.IsInternetDown() {
 		digests[digestOffline] = 1

@@ -59,8 +59,8 @@ func (cl *Cluster) PublishPart() part.Part {
 // observePublication passes a gossip event about another node to the publisher.
 func (cl *Cluster) observePublication(e gossip.Event) {
 	if e.Status != gossip.Alive {
-		cl.Store.Publisher().Lost(e.Node)
+		cl.Store.Publisher().PeerLost(e.Node)
 	} else if number, told := e.Tags.Digests[digestNumber]; told {
-		cl.Store.Publisher().Heard(e.Node, e.Tags.Digests[digestEpoch], number)
+		cl.Store.Publisher().PeerAnnounced(e.Node, e.Tags.Digests[digestEpoch], number)
 	}
 }

@@ -29,7 +29,7 @@ func (ms *Members) requestApproval(ctx context.Context, key mesh.KeyHash, q *joi
 	}
 	code := identity.ComparisonCode(key, cl.Key.Hash())
 	waits := join.Verdict{Code: "join.pending", Text: "The office is waiting for an administrator's approval."}
-	for _, p := range cl.state.Applications() { // newest first
+	for _, p := range cl.state.JoinRequests() { // newest first
 		if p.Key != key {
 			continue
 		}
@@ -87,7 +87,7 @@ func (ms *Members) joinRequestConditions(_ time.Time, add func(alerts.Condition)
 
 func (ms *Members) openRequests() []*domain.Pending {
 	now := domain.TimeOf(ms.cl.Now())
-	return slices.DeleteFunc(ms.cl.state.Applications(), func(p *domain.Pending) bool {
+	return slices.DeleteFunc(ms.cl.state.JoinRequests(), func(p *domain.Pending) bool {
 		_, in := ms.cl.state.NodeByKey(p.Key) // admitted in another way, such as by a token
 		return in || merge.IsMergeRequest(p) || p.StateAt(now) != domain.PendingOpen
 	})

@@ -282,5 +282,5 @@ func (r *Recovery) refetchState(ctx context.Context) error {
 	if e == nil {
 		return errNoMesh
 	}
-	return e.FetchAnew(ctx, errRolledBack)
+	return e.Refetch(ctx, errRolledBack)
 }

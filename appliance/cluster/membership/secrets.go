@@ -24,7 +24,7 @@ func (el *Elections) SecretsPart() part.Part {
 
 // resealSecrets is the step of SecretsPart. The command that changes a home office or the candidates usually reseals
 // the affected secrets itself. That leaves three cases: more users than fit into one command, concurrent commands, and
-// the promotion of a node that could not open every secret. Machine.Mend decides which node repairs them.
+// the promotion of a node that could not open every secret. Machine.PlanReseal decides which node repairs them.
 func (el *Elections) resealSecrets(ctx context.Context) (time.Duration, error) {
 	cl, e := el.cl, el.Election()
 	if e == nil {
@@ -34,7 +34,7 @@ func (el *Elections) resealSecrets(ctx context.Context) (time.Duration, error) {
 	if master == 0 {
 		return task.UntilWoken, nil
 	}
-	repair, err := cl.state.Mend(master)
+	repair, err := cl.state.PlanReseal(master)
 	if err == nil && repair == nil {
 		return task.UntilWoken, nil
 	}

@@ -61,7 +61,7 @@ func (t *Target) isOpen(p *domain.Pending) bool {
 // applications returns the merges that wait for approval, the newest first.
 func (t *Target) applications() []*domain.Pending {
 	approved := records(t.state)
-	return slices.DeleteFunc(t.state.Applications(), func(p *domain.Pending) bool {
+	return slices.DeleteFunc(t.state.JoinRequests(), func(p *domain.Pending) bool {
 		_, isMember := t.state.NodeByKey(p.Key)
 		return !IsMergeRequest(p) || !t.isOpen(p) || isMember || slices.ContainsFunc(approved, func(r record) bool { return isMadeBy(p, r.Key) })
 	})
@@ -190,7 +190,7 @@ func (t *Target) commit(ctx context.Context, approved record, m *Manifest, isFin
 
 // applicationOf returns the open application that a key has made, if any, or an error if it was rejected recently.
 func (t *Target) applicationOf(key string) (*domain.Pending, error) {
-	for _, p := range t.state.Applications() {
+	for _, p := range t.state.JoinRequests() {
 		switch {
 		case !isMadeBy(p, key):
 		case t.isOpen(p):
@@ -229,7 +229,7 @@ func (t *Target) apply(ctx context.Context, caller join.Caller, offer offerMessa
 	copy(ask.ID[:ownerBytes], caller.Key[:])
 	// The caller has not proved that it holds the next key, so it must not change another application for that key.
 	isForeign := func(p *domain.Pending) bool { return p.Key == ask.Key && t.isOpen(p) && !isMadeBy(p, key) }
-	if slices.ContainsFunc(t.state.Applications(), isForeign) {
+	if slices.ContainsFunc(t.state.JoinRequests(), isForeign) {
 		return refusal("Another join request uses the same key.")
 	}
 	if p := current; p != nil && (p.Key != ask.Key || p.Name != ask.Name || p.Host != ask.Host || p.Plain != ask.Plain) {
@@ -245,7 +245,7 @@ func (t *Target) apply(ctx context.Context, caller join.Caller, offer offerMessa
 
 // close ends the applications and the approval of the server whose key, in hexadecimal, starts with keyPrefix.
 func (t *Target) close(ctx context.Context, actor, keyPrefix string) (err error) {
-	for _, p := range t.state.Applications() {
+	for _, p := range t.state.JoinRequests() {
 		if isMadeBy(p, keyPrefix) && t.isOpen(p) {
 			_, failed := t.h.Company.ProposeAs(ctx, actor, &domain.RefusePending{ID: p.ID})
 			err = cmp.Or(err, failed)

@@ -70,7 +70,7 @@ func NewService(h part.Host, m Mesh, isInternetUp func() bool) *Service {
 				return false, err
 			}
 			defer socket.Close()
-			return r.mesh.Link().Answers(ctx, socket, id, at) == nil, nil
+			return r.mesh.Link().Probe(ctx, socket, id, at) == nil, nil
 		},
 		DialSMTP: func(ctx context.Context, at netip.Addr) (net.Conn, error) {
 			return r.h.Env.Dial(ctx, "tcp", net.JoinHostPort(at.String(), strconv.Itoa(cmp.Or(r.h.Config.SMTPOutPort, 25))))

@@ -197,7 +197,7 @@ func (p *Reconciler) isMember(id mesh.NodeID) bool {
 // still hold. Only changes after lastSharedIndex, where the old and new histories diverge, are
 // recorded. Repeated calls have no further effect.
 func (p *Reconciler) SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error {
-	people := p.d.State.PeopleSince(lastSharedIndex)
+	people := p.d.State.UsersSince(lastSharedIndex)
 	if len(people) == 0 {
 		return nil
 	}

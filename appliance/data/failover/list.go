@@ -127,7 +127,7 @@ func (p *protection) add(u *domain.User, office string, lag time.Duration) {
 // summarize says what would happen if an office were lost now, and when that was last verified.
 func (s *Service) summarize(x *domain.Node, st *apitypes.ReplicaStatus, p protection) string {
 	state := s.Company.State()
-	name, users, at := state.OfficeCalled(x.Name), countUsers(p.users), apitypes.FormatList(p.offices)
+	name, users, at := state.OfficeDisplayName(x.Name), countUsers(p.users), apitypes.FormatList(p.offices)
 	var text string
 	switch {
 	case st.Mailboxes == 0:

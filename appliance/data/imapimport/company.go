@@ -285,7 +285,7 @@ func (o *Importer) startFailure(home mesh.NodeID, err error) string {
 	if errors.Is(err, api.ErrUnknownPath) {
 		return office + " runs an older version and must be updated first."
 	}
-	return state.OfficeCalled(office) + " is not responding, so no imports were started there."
+	return state.OfficeDisplayName(office) + " is not responding, so no imports were started there."
 }
 
 // callOffice calls an operation at another office.

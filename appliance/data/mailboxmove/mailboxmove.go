@@ -153,7 +153,7 @@ func (v *Mover) Stores() replica.Deps {
 }
 
 func (v *Mover) deps() move.Deps {
-	return move.Deps{Store: v.Store.Mail(), Rows: v.Store.Rows(), Journal: v.Store.Journal(), Along: RowPrefixes}
+	return move.Deps{Store: v.Store.Mail(), Rows: v.Store.Rows(), Journal: v.Store.Journal(), RowPrefixes: RowPrefixes}
 }
 
 // RowPrefixes returns the key prefixes under which a mailbox's calendars, rules and IMAP import

@@ -133,7 +133,7 @@ func (rs *restorer) take(ctx context.Context, conn io.ReadWriter, u *domain.User
 		return err
 	}
 	var a restoredReply
-	d := move.Deps{Store: rs.Store.Mail(), Rows: rs.Store.Rows(), Journal: rs.Store.Journal(), Along: RowPrefixes}
+	d := move.Deps{Store: rs.Store.Mail(), Rows: rs.Store.Rows(), Journal: rs.Store.Journal(), RowPrefixes: RowPrefixes}
 	err = move.Merge(ctx, d, c, box, "", func(old rows.Reader) (err error) {
 		if q.InPlace {
 			a.Entries, err = rs.restoreRows(ctx, u.Mailbox, old, q.BackupMailbox)
@@ -237,12 +237,13 @@ func (rs *restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 			if a.Error != "" {
 				return &move.Refusal{Text: a.Error}
 			}
-			there, err = move.GivePart(ctx, move.Deps{Store: old.Mail, Rows: old.Rows, Along: RowPrefixes}, c, was, p, func(n int, done, of int64) {
-				sent = arrived + n
-				rs.job.step(func(s *apitypes.RestoreState) {
-					s.Messages, s.Step = before+sent, fmt.Sprintf("restoring mail for %s: %d %%", u.Address, 10*(10*done/max(of, 1)))
+			there, err = move.GivePart(ctx, move.Deps{Store: old.Mail, Rows: old.Rows, RowPrefixes: RowPrefixes}, c, was, p,
+				func(n int, done, of int64) {
+					sent = arrived + n
+					rs.job.step(func(s *apitypes.RestoreState) {
+						s.Messages, s.Step = before+sent, fmt.Sprintf("restoring mail for %s: %d %%", u.Address, 10*(10*done/max(of, 1)))
+					})
 				})
-			})
 			return cmp.Or(err, c.Read(&a))
 		})
 		if err == nil {
@@ -304,7 +305,7 @@ func chosen(was *mailstore.Mailbox, r apitypes.RestoreRequest) (p move.Part, err
 			return x.Name, x.Use
 		},
 		Message:   func(m *mailstore.Message) bool { return about(&m.Structure.Envelope, r.Message) },
-		MailAlone: r.Folder+r.Message != "",
+		OmitsRows: r.Folder+r.Message != "",
 	}, nil
 }
 

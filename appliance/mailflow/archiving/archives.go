@@ -219,7 +219,7 @@ func (a *Archives) leaving(ctx context.Context, node mesh.NodeID) (string, error
 		return "", nil
 	}
 	if node == a.Offices.Self() {
-		if s, err := a.own.Standing(); err != nil || s.Waiting == 0 {
+		if s, err := a.own.Progress(); err != nil || s.Waiting == 0 {
 			return "", err
 		}
 		return "messages that have not been archived yet", nil
@@ -242,7 +242,7 @@ func (a *Archives) here(context.Context) (apitypes.OfficeArchive, error) {
 	if err := a.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.OfficeArchive{}, err
 	}
-	s, err := a.own.Standing()
+	s, err := a.own.Progress()
 	out := apitypes.OfficeArchive{Office: a.Offices.Name(), Records: s.Records, Until: s.Until, Waiting: s.Waiting}
 	for _, x := range a.state.Members() {
 		if x.ID != a.Offices.Self() && a.keeps(x.ID) {

@@ -28,7 +28,7 @@ const readLimit = 10 * time.Minute
 // find searches an archive or a copy.
 func (a *Archives) find(ctx context.Context, dir string, of mesh.NodeID, q apitypes.OfficeArchiveSearch) (out []apitypes.ArchivedMessage,
 	err error) {
-	query := archive.Query{Text: q.Text, From: q.From, To: q.To, Newest: q.NewestFirst, Seen: q.Seen[of.String()], Most: q.Limit}
+	query := archive.Query{Text: q.Text, From: q.From, To: q.To, Newest: q.NewestFirst, Seen: q.Seen[of.String()], Limit: q.Limit}
 	found, err := archive.Search(ctx, a.Env.Disk, dir, query)
 	out = make([]apitypes.ArchivedMessage, len(found))
 	for i, x := range found {
@@ -55,7 +55,7 @@ func (a *Archives) lookHere(ctx context.Context, q apitypes.OfficeArchiveSearch)
 	}
 	// The results should include mail that was accepted a moment ago.
 	for end := time.Now().Add(caughtUp); time.Now().Before(end); {
-		if s, err := a.own.Standing(); err != nil || s.Waiting == 0 {
+		if s, err := a.own.Progress(); err != nil || s.Waiting == 0 {
 			break
 		}
 		select {
@@ -65,7 +65,7 @@ func (a *Archives) lookHere(ctx context.Context, q apitypes.OfficeArchiveSearch)
 		}
 	}
 	// Every access is recorded in the archive too.
-	if err := a.own.Read(apitypes.ActorFromContext(ctx).Name, "search "+q.Text); err != nil {
+	if err := a.own.RecordAccess(apitypes.ActorFromContext(ctx).Name, "search "+q.Text); err != nil {
 		return nil, err
 	}
 	return a.find(ctx, a.dir(), a.Offices.Self(), q)
@@ -189,7 +189,7 @@ func (a *Archives) text(ctx context.Context, r apitypes.ArchivedRef) (apitypes.A
 		}
 		return api.ShowArchived.Call(ctx, a.Offices.APIClient(ctx, x), r)
 	}
-	if err := a.own.Read(apitypes.ActorFromContext(ctx).Name, fmt.Sprintf("read %s %d", r.Office, r.Number)); err != nil {
+	if err := a.own.RecordAccess(apitypes.ActorFromContext(ctx).Name, fmt.Sprintf("read %s %d", r.Office, r.Number)); err != nil {
 		return apitypes.ArchivedContent{}, err
 	}
 	var out apitypes.ArchivedContent

@@ -80,9 +80,9 @@ func (c *Checker) CachedDNS() ([]apitypes.DNSRecord, time.Time) {
 	return nil, time.Time{}
 }
 
-// Gravity returns the severity of an alert about something that mail or browsers from outside need. It is only a notice
+// MaxSeverity returns the severity of an alert about something that mail or browsers from outside need. It is only a notice
 // while no MX record points to an office, because the company is then still working through its first steps.
-func (c *Checker) Gravity() alerts.Severity {
+func (c *Checker) MaxSeverity() alerts.Severity {
 	records, at := c.CachedDNS()
 	isMX := func(r apitypes.DNSRecord) bool { return r.Type == "MX" }
 	isLive := func(r apitypes.DNSRecord) bool { return isMX(r) && r.State == apitypes.RecordOK }

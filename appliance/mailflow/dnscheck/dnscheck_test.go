@@ -157,8 +157,8 @@ func TestAlertsAreNoticesDuringPreparation(t *testing.T) {
 		{"one MX record does", &result{mx(apitypes.RecordOK, apitypes.RecordMissing), now}, alerts.SeverityWarning},
 		{"outdated check", &result{mx(apitypes.RecordMissing), now.Add(-preparationPeriod)}, alerts.SeverityWarning},
 	} {
-		if s.last.Store(c.last); s.Gravity() != c.want {
-			t.Errorf("%s: %v, want %v", c.name, s.Gravity(), c.want)
+		if s.last.Store(c.last); s.MaxSeverity() != c.want {
+			t.Errorf("%s: %v, want %v", c.name, s.MaxSeverity(), c.want)
 		}
 	}
 }

@@ -70,7 +70,7 @@ type Filter struct {
 func New(h part.Host, d Deps) *Filter {
 	f := &Filter{Host: h, Deps: d, state: h.Company.State(), lessons: make(chan lesson, maxLessons)}
 	f.Filter = filter.New(filter.Deps{Settings: f.settings, Rspamd: h.Config.Rspamd, Dial: h.Env.Dial, Host: h.Config.Host,
-		Ours: func(name string) bool { return routing.IsCompanyHost(f.state, name) }, Leaving: d.CountExternal,
+		Ours: func(name string) bool { return routing.IsCompanyHost(f.state, name) }, CountExternal: d.CountExternal,
 		Answered: f.answered, Logger: h.Log})
 	return f
 }
@@ -175,7 +175,7 @@ func (f *Filter) watch(ctx context.Context) error {
 	if err := f.Probe(ctx); ctx.Err() == nil {
 		f.found(err)
 	}
-	over := f.Over()
+	over := f.UsersOverLimit()
 	for _, who := range over {
 		c := alerts.Warningf(alerts.SenderLimitExceeded, who, "%s exceeded the hourly limit for external recipients.", who).
 			WithNext("If the user did not send this mail, the password was stolen and must be reset: posthouse user passwd %s. "+
@@ -312,7 +312,7 @@ func (f *Filter) test(ctx context.Context, t apitypes.FilterTest) (apitypes.Filt
 	for _, a := range t.Recipients {
 		rcpts = append(rcpts, transport.Recipient{Address: a})
 	}
-	j, err := f.Judge(ctx, &transport.Envelope{Origin: transport.OriginOutside, From: t.From, ClientAddr: t.Client, Helo: t.Helo}, rcpts, d)
+	j, err := f.Assess(ctx, &transport.Envelope{Origin: transport.OriginOutside, From: t.From, ClientAddr: t.Client, Helo: t.Helo}, rcpts, d)
 	if err != nil {
 		return apitypes.FilterVerdict{},
 			&apitypes.Error{Kind: apitypes.Unavailable, Code: "filter.down", Text: apitypes.FormatSentence(err.Error()),

@@ -76,7 +76,7 @@ func (f *Filter) programs(ctx context.Context) *apitypes.ScannerStatus {
 	}
 	limited, cancel := context.WithTimeoutCause(ctx, tryLimit, filter.ErrScanner)
 	defer cancel()
-	err := f.Try(limited)
+	err := f.ProbeAlways(limited)
 	if err == nil {
 		f.scanned.Store(true)
 	}

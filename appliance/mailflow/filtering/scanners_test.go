@@ -76,7 +76,7 @@ func newFilter(t *testing.T, rspamd string, isInstalled func(string) bool) *Filt
 
 func TestRefusedConnectionAlertOmitsDialError(t *testing.T) {
 	f := newFilter(t, "127.0.0.1:11333", nil)
-	err := f.Try(t.Context())
+	err := f.ProbeAlways(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "dial tcp") {
 		t.Fatalf("Try returned %v, want a dial error", err)
 	}

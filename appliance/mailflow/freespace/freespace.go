@@ -40,7 +40,7 @@ type Tracker struct {
 // New returns a Tracker.
 func New(h part.Host, d Deps) *Tracker {
 	t := &Tracker{h: h, d: d}
-	t.Notices = notice.New(notice.Deps{Heard: t.onNotice, Name: h.Company.State().NodeName, Logger: h.Log,
+	t.Notices = notice.New(notice.Deps{OnNotice: t.onNotice, Name: h.Company.State().NodeName, Logger: h.Log,
 		Dial: func(ctx context.Context, to mesh.NodeID, service string) (net.Conn, error) {
 			return h.Offices.Dial(ctx, to, service, link.Control)
 		}})
@@ -77,8 +77,8 @@ func (t *Tracker) onNotice(peer mesh.NodeID, facts notice.Facts) {
 	t.d.OnPeerHasRoom(peer)
 }
 
-// DiskSpace is called by the store when the disk becomes full, or has room again.
-func (t *Tracker) DiskSpace(isFull bool) {
+// OnDiskSpace is called by the store when the disk becomes full, or has room again.
+func (t *Tracker) OnDiskSpace(isFull bool) {
 	t.DiskFull.Store(isFull)
 	t.Notify()
 	t.d.OnDiskChange(isFull)
@@ -117,8 +117,8 @@ func (t *Tracker) announce(ctx context.Context) error {
 // IsDiskFull reports whether another office has announced that its disk is full.
 func (t *Tracker) IsDiskFull(office mesh.NodeID) bool { return t.Notices.Full(office) }
 
-// MailboxFull reports whether the given home has announced that a mailbox is over its quota.
-func (t *Tracker) MailboxFull(home mesh.NodeID, m mesh.MailboxID) bool {
+// IsMailboxFull reports whether the given home has announced that a mailbox is over its quota.
+func (t *Tracker) IsMailboxFull(home mesh.NodeID, m mesh.MailboxID) bool {
 	if home == t.h.Offices.Self() {
 		store := t.h.Store.Mail()
 		return store != nil && store.IsFull(m)
@@ -126,13 +126,13 @@ func (t *Tracker) MailboxFull(home mesh.NodeID, m mesh.MailboxID) bool {
 	return t.Notices.MailboxFull(home, m)
 }
 
-// DestinationFull is MailboxFull for a destination in the queue.
-func (t *Tracker) DestinationFull(d transport.Destination, m mesh.MailboxID) bool {
+// IsDestinationFull is IsMailboxFull for a destination in the queue.
+func (t *Tracker) IsDestinationFull(d transport.Destination, m mesh.MailboxID) bool {
 	switch d.Scope {
 	case transport.ScopeLocal:
-		return t.MailboxFull(t.h.Offices.Self(), m)
+		return t.IsMailboxFull(t.h.Offices.Self(), m)
 	case transport.ScopeNode:
-		return t.MailboxFull(d.Node, m)
+		return t.IsMailboxFull(d.Node, m)
 	}
 	return false
 }

@@ -95,7 +95,7 @@ func (s *Store) applyHooks(ctx context.Context, d *mailstore.Delivery) error {
 		if a.Use == mailstore.Junk && !a.Done {
 			s.d.OnJunk(&a)
 		}
-		if !a.Usual() {
+		if !a.IsDefault() {
 			if d.Places == nil {
 				d.Places = make([]mailstore.Place, len(d.Rcpts))
 			}

@@ -93,13 +93,13 @@ func (m *Mailer) submit(ctx context.Context, in routing.Intake, env *transport.E
 // Forward implements rules.Deps.Send: it queues a received message again, for another recipient.
 func (m *Mailer) Forward(ctx context.Context, env *transport.Envelope, to transport.Recipient, text io.Reader) error {
 	if binding.IsPlaceholder(to.Address) {
-		return rules.ErrNobody
+		return rules.ErrNoRecipient
 	}
 	local := *env // the message may leave the company even if it came from outside
 	local.Origin, local.EntryNode = transport.OriginLocal, m.h.Offices.Self()
 	plan := m.intake(false).Decide(&local, []transport.Recipient{to})
 	if f := plan.Faults[0]; f != nil {
-		return fmt.Errorf("%w: %w", rules.ErrNobody, f)
+		return fmt.Errorf("%w: %w", rules.ErrNoRecipient, f)
 	}
 	for _, b := range plan.Bundles {
 		for i := range b.Rcpts {

@@ -127,7 +127,7 @@ func (s *Sender) client(to string) *smtpout.Carrier {
 		OwnName: func(host string) bool { return routing.IsOfficeHost(s.state, strings.TrimSuffix(host, ".")) },
 		Policy: func(ctx context.Context, domain string) func(string) bool {
 			if p := s.Policies.Policy(ctx, domain); p != nil && p.Mode == mtasts.Enforce {
-				return p.Names
+				return p.Matches
 			}
 			return nil
 		}}

@@ -120,7 +120,7 @@ func (qs quarantine) listed(ctx context.Context, f func(*queue.RcptRow) bool) ([
 
 // readHeader returns a message's subject and the first address in From. They are empty if the message cannot be read.
 func (qs quarantine) readHeader(id queue.ID) (subject, author string) {
-	body, err := qs.h.Store.Queue().Text(id)
+	body, err := qs.h.Store.Queue().Body(id)
 	if err != nil || body == nil {
 		return "", ""
 	}
@@ -138,7 +138,7 @@ func (qs quarantine) readHeader(id queue.ID) (subject, author string) {
 
 // text returns the first bytes of a message.
 func (qs quarantine) text(id queue.ID, limit int64) ([]byte, error) {
-	b, err := qs.h.Store.Queue().Text(id)
+	b, err := qs.h.Store.Queue().Body(id)
 	if err != nil || b == nil {
 		return nil, errors.Join(err, errGone)
 	}

@@ -114,8 +114,8 @@ func (r *Router) ErrHome(home mesh.NodeID, cause error) error {
 		Cause: cause}
 }
 
-// MayWrite reports whether the signed-in user may send as a.
-func (r *Router) MayWrite(user string, a mesh.Address) bool {
+// CanSendAs reports whether the signed-in user may send as a.
+func (r *Router) CanSendAs(user string, a mesh.Address) bool {
 	u, ok := r.state.Login(user)
 	return ok && sharing.CanSendFrom(r.state, u.ID, a)
 }

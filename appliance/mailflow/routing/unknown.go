@@ -69,7 +69,7 @@ func (r *Router) resolveSRS(a mesh.Address) (route.Resolution, bool) {
 	if len(secret) == 0 || err != nil {
 		return route.Resolution{Kind: route.Found, Elsewhere: true}, true
 	}
-	to, ok := srs.Back(secret, r.h.Now(), a)
+	to, ok := srs.Reverse(secret, r.h.Now(), a)
 	if !ok || r.state.IsLocalDomain(to.Domain) {
 		return route.Resolution{}, false
 	}

@@ -21,7 +21,7 @@ func (o *Monitor) emailAlerts(ctx context.Context) error {
 	}
 	offices := o.others()
 	own := slices.DeleteFunc(s.Conditions, func(c alerts.Condition) bool { return !o.isSender(c, offices) })
-	words := i18n.CLIEnglish.WithOfficeNames(o.h.Company.State().OfficeCalled)
+	words := i18n.CLIEnglish.WithOfficeNames(o.h.Company.State().OfficeDisplayName)
 	for _, a := range o.emailed.Update(own, o.h.Company.Now()) {
 		if v := o.h.Offices.View(); a.IsResolved && (isInMaintenance(v) || concernsMaintenance(v, a.Condition)) {
 			continue // it may be only silenced

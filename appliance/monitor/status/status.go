@@ -180,7 +180,7 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 		if q.Messages > 0 {
 			x.OldestSeconds = int64(q.Oldest.Seconds())
 		}
-		if shown := state.OfficeCalled(m.Name); shown != m.Name {
+		if shown := state.OfficeDisplayName(m.Name); shown != m.Name {
 			x.DisplayName = shown
 		}
 		if at := replicas.PlacementOf(state, m.ID).Office; at != 0 && replicas.IsEnabled(state) {

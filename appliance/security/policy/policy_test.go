@@ -64,7 +64,7 @@ func newFixture(t *testing.T) *fixture {
 	verifier := must(f.state.SealAdmin(f.karla.ID, []byte("hash")))
 	f.do(&domain.CreateAdmin{Admin: domain.Admin{ID: f.karla.ID, Name: "karla", Verifier: verifier}})
 	f.do(&domain.DeleteAdmin{ID: hq.AdminID})
-	f.Accounts = accounts.New(accounts.Deps{State: f.state, CheckCanAdminister: hq.Host().Company.CheckCanAdminister})
+	f.Accounts = accounts.New(hq.Host(), accounts.Deps{})
 	no := func() bool { return false }
 	f.s = New(hq.Host(), Deps{Accounts: f.Accounts, Edit: f.edit, HasAccessRules: no, IsForwardingForbidden: no,
 		EnrollmentURL: func(*domain.User) string { return "https://hq/me/two-factor" },

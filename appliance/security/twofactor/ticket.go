@@ -105,7 +105,7 @@ func parseTicket(kind ticketKind, text string) ticket {
 func (f *Flow) isAuthentic(t ticket, s Subject) bool {
 	issuer, ok := f.state.Node(t.Issuer)
 	return ok && issuer.Member() && (t.Issuer == s.User.Home || t.Issuer == f.d.Host.Offices.Self() || issuer.Candidate()) &&
-		t.Account == s.ID && t.IsAdmin == s.IsAdmin && identity.Signed(issuer.Key, string(t.kind), t.signed, t.signature)
+		t.Account == s.ID && t.IsAdmin == s.IsAdmin && identity.VerifySignature(issuer.Key, string(t.kind), t.signed, t.signature)
 }
 
 func (f *Flow) isValid(t ticket, s Subject) bool {

@@ -101,7 +101,7 @@ type Deps struct {
 	Edit func(context.Context, credentials.Account, credentials.Change) error
 	// Usage reports which clients use a user's passwords. It is called only if Paths.AppPasswords is set.
 	Usage func(ctx context.Context, user mesh.ID) apitypes.CredentialUsage
-	// Sign signs data with this node's key, for verification by identity.Signed.
+	// Sign signs data with this node's key, for verification by identity.VerifySignature.
 	Sign func(purpose string, data []byte) []byte
 }
 

@@ -73,9 +73,9 @@ type Accounts struct {
 	thefts    theftProgress
 }
 
-// NewWithHost returns the implementation of the account operations for a node. Its background tasks run
+// New returns the implementation of the account operations for a node. Its background tasks run
 // once Part is registered with the node.
-func NewWithHost(h part.Host, d Deps) *Accounts {
+func New(h part.Host, d Deps) *Accounts {
 	return &Accounts{h: h, d: d, state: h.Company.State()}
 }
 

@@ -16,7 +16,7 @@ import (
 func founded(t *testing.T) *Accounts {
 	hq := parttest.NewOffice(t)
 	hq.Apply(&domain.UpdateUser{User: hq.User("anna").ID, Name: new("Anna Hájková")})
-	return NewWithHost(hq.Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{} },
+	return New(hq.Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{} },
 		AuthenticateAdmin: func(_ context.Context, _, password string, _ netip.Addr) (apitypes.Actor, error) {
 			if password != "made for anna" {
 				return apitypes.Actor{}, apitypes.Errorf(apitypes.Denied, "login", "Wrong.")

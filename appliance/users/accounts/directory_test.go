@@ -9,7 +9,7 @@ import (
 )
 
 func TestTheDirectoryDecidesWhoIsInItsGroup(t *testing.T) {
-	acc := NewWithHost(parttest.NewOffice(t).Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{Name: "company"} }})
+	acc := New(parttest.NewOffice(t).Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{Name: "company"} }})
 	anna, partner := domain.Target{ID: mesh.ID{1}}, domain.Target{Address: "partner@example.net"}
 	group := func(members ...domain.Target) *domain.Group {
 		return &domain.Group{Address: "sales@company.test", Members: members}

@@ -46,7 +46,7 @@ func company(b testing.TB, aliases int) *Accounts {
 	h := hq.Host()
 	h.Company = &testCompany{Company: h.Company, propose: propose, now: time.Now}
 	h.Offices = &testOffices{Offices: h.Offices, master: hq.ID}
-	return NewWithHost(h, Deps{SourceOf: func(mesh.ID) Source { return Source{} },
+	return New(h, Deps{SourceOf: func(mesh.ID) Source { return Source{} },
 		EditCredentials: func(_ context.Context, account credentials.Account, c credentials.Change) error {
 			command, err := c.Command(state, account, time.Now())
 			if command != nil {

@@ -11,7 +11,7 @@ import (
 func TestAuditLogNamesChangedMembersOfASharedMailbox(t *testing.T) {
 	const sales = "sales@company.test"
 	hq := parttest.NewOffice(t)
-	acc := NewWithHost(hq.Host(), Deps{})
+	acc := New(hq.Host(), Deps{})
 	anna, hugo, ida := hq.User("anna").Address, hq.AddUser("hugo").Address, hq.AddUser("ida").Address
 	if _, err := acc.CreateSharedMailbox(t.Context(), apitypes.SharedMailboxChange{Address: sales, Add: []string{anna, hugo}}); err != nil {
 		t.Fatal(err)

@@ -121,7 +121,7 @@ func TestTheftIsHandledWithFullSettings(t *testing.T) {
 			}
 			return nil, err
 		})}, nil))
-	acc := NewWithHost(hq.Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{} }, APIClient: func() *api.Client { return client },
+	acc := New(hq.Host(), Deps{SourceOf: func(mesh.ID) Source { return Source{} }, APIClient: func() *api.Client { return client },
 		EditCredentials: func(context.Context, credentials.Account, credentials.Change) error { return nil },
 		ReplaceCodeKey:  func(context.Context) error { resets++; return nil }})
 

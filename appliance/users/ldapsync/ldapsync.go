@@ -251,7 +251,7 @@ func (d *Directories) CheckPassword(ctx context.Context, u *domain.User, cred pa
 	who := ldapdir.Account{ID: entry, DN: u.Attributes[dnAttribute], Former: d.before(u)}
 	account := passwords.Account{Name: who.DN, RecentlyRenamed: who.Former != "", IsHome: u.Home == d.h.Offices.Self()}
 	return d.outside.Check(ctx, cred, account, password, func(ctx context.Context) (passwords.BindResult, error) {
-		a, err := d.client.Ask(ctx, d.server(&s), who, password)
+		a, err := d.client.CheckPassword(ctx, d.server(&s), who, password)
 		d.report(s.name, err)
 		if restriction, ok := restrictions[a]; ok {
 			d.deps.LoginLog.Info("directory restricts sign-in", "user", u.Address, "directory", s.name, "err", restriction)

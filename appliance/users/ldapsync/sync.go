@@ -76,10 +76,10 @@ func (d *Directories) compare(ctx context.Context, s *source, server ldapdir.Ser
 		d.replicas[s.name] = replicas
 	}
 	for _, p := range found.People {
-		replicas.Had(got.From, p.ID)
+		replicas.Record(got.From, p.ID)
 	}
 	for _, g := range found.Groups {
-		replicas.Had(got.From, groupID(s.name, g.ID).String())
+		replicas.Record(got.From, groupID(s.name, g.ID).String())
 	}
 	here := d.here(s)
 	plan := directory.Compare(found, here, directory.Options{
@@ -165,9 +165,9 @@ func (d *Directories) domains() map[string]string {
 }
 
 // here returns the company's users, groups and addresses, for a comparison with s.
-func (d *Directories) here(s *source) directory.Here {
+func (d *Directories) here(s *source) directory.LocalState {
 	state, domains := d.state, d.domains()
-	h := directory.Here{Owners: map[string]directory.Owner{}, Key: func(address string) string {
+	h := directory.LocalState{Owners: map[string]directory.Owner{}, Key: func(address string) string {
 		a, err := mesh.ParseAddress(address)
 		if err != nil {
 			return address

@@ -134,7 +134,7 @@ func (n *Service) company(ctx context.Context) (*listimport.Company, error) {
 		c.Domains = append(append(c.Domains, d.Name), d.Aliases...)
 	}
 	for _, x := range n.state.Members() {
-		c.Offices = append(c.Offices, listimport.Office{Name: x.Name, DisplayName: n.state.OfficeCalled(x.Name),
+		c.Offices = append(c.Offices, listimport.Office{Name: x.Name, DisplayName: n.state.OfficeDisplayName(x.Name),
 			Hosts: []string{x.Host, x.ClientName}})
 	}
 	for _, u := range n.state.Users() {

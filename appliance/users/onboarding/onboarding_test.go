@@ -52,7 +52,7 @@ func newOffice(t testing.TB) *office {
 	o.hq.Apply(&domain.UpdateUser{User: o.hq.User("anna").ID, Name: new("Anna Malá")})
 	o.h = o.hq.Host()
 	o.Company, o.h.Company = o.h.Company, o
-	o.accounts = accounts.NewWithHost(o.h, accounts.Deps{
+	o.accounts = accounts.New(o.h, accounts.Deps{
 		EditCredentials: func(context.Context, credentials.Account, credentials.Change) error { return nil },
 		SourceOf:        func(mesh.ID) accounts.Source { return accounts.Source{} },
 		IsOverQuota:     func(mesh.NodeID, mesh.MailboxID) bool { return false }})

@@ -210,7 +210,7 @@ func TestConditionMatchesTheOldAddressUntilItIsRemoved(t *testing.T) {
 		list, err := f.rules.List(f.petr)
 		f.must(err)
 		local, host, _ := strings.Cut(from, "@")
-		o := f.rules.Decide(list, &rules.Letter{Envelope: mime.Envelope{From: []mime.Address{{Mailbox: local, Host: host}}}})
+		o := f.rules.Decide(list, &rules.Message{Envelope: mime.Envelope{From: []mime.Address{{Mailbox: local, Host: host}}}})
 		if len(o.Rules) != want {
 			t.Errorf("mail from %s matches rules %v of %+v, want %d of them", from, o.Rules, list, want)
 		}

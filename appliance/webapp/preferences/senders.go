@@ -92,7 +92,7 @@ func (p *Preferences) SetSender(w http.ResponseWriter, r *http.Request, user por
 		return
 	}
 	err := p.d.RuleStore().SetSender(r.Context(), user.Mailbox, x, is)
-	if errors.Is(err, rules.ErrMany) {
+	if errors.Is(err, rules.ErrTooMany) {
 		err = apitypes.Errorf(apitypes.Usage, "rules.senders",
 			"The list can have at most %d senders. Remove one first, or list entire domains instead.", rules.MaxSenders)
 	}

@@ -15,7 +15,7 @@ import (
 // the body only if the rule needs them. A message that no longer exists does not match.
 func (s *Service) Matches(ctx context.Context, mail access.Mail, rule rules.Rule, m *access.Message) (bool, error) {
 	list := []rules.Rule{rule}
-	letter := rules.Letter{Envelope: m.Envelope, Size: m.Size, Files: m.HasAttachments}
+	letter := rules.Message{Envelope: m.Envelope, Size: m.Size, Files: m.HasAttachments}
 	if rules.Uses(list, rules.Outside, rules.List, rules.AnyList, rules.Body) {
 		if err := s.readContent(ctx, mail, m.ID, rules.Uses(list, rules.Body), &letter); errors.Is(err, mailstore.ErrExpunged) {
 			return false, nil
@@ -26,7 +26,7 @@ func (s *Service) Matches(ctx context.Context, mail access.Mail, rule rules.Rule
 	return len(s.d.RuleStore().Decide(list, &letter).Rules) > 0, nil
 }
 
-func (s *Service) readContent(ctx context.Context, mail access.Mail, id access.ID, needsBody bool, l *rules.Letter) error {
+func (s *Service) readContent(ctx context.Context, mail access.Mail, id access.ID, needsBody bool, l *rules.Message) error {
 	m, err := mail.Message(ctx, id)
 	if err != nil {
 		return err

@@ -72,10 +72,10 @@ func (p *Service) MailPart() part.Part {
 }
 
 func (p mailRules) register() {
-	p.rules = rules.New(rules.Deps{Rows: p.Store.Rows(), Now: p.Now, Log: p.NewLogger("rules"), Who: p.who, Fold: access.Fold,
+	p.rules = rules.New(rules.Deps{Rows: p.Store.Rows(), Now: p.Now, Log: p.NewLogger("rules"), CanonicalAddress: p.who, Fold: access.Fold,
 		HTMLText:  access.HTMLText,
 		Colleague: func(address string) bool { _, ok := p.state.Login(address); return ok },
-		Send:      p.ForwardMessage, SentOn: p.OnForwarded, IsBlocked: p.IsForwardingBlocked, OnBlocked: p.OnForwardingBlocked,
+		Send:      p.ForwardMessage, OnForwarded: p.OnForwarded, IsBlocked: p.IsForwardingBlocked, OnBlocked: p.OnForwardingBlocked,
 		NoteAddresses: p.Addresses.Note, Current: p.Addresses.Current,
 		ChangesSince: func(backup rows.Reader, m mesh.MailboxID) (rules.AddressChanges, error) {
 			changes, err := p.Addresses.ChangesSince(backup, m)

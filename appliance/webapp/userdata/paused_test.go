@@ -36,7 +36,7 @@ func TestDeliveryToClosedAccounts(t *testing.T) {
 	p := &Service{Deps: Deps{NewLogger: func(string) *slog.Logger { return log }}}
 	var sent []string
 	j := journaltest.NewDisk(t).Open(t)
-	p.rules = rules.New(rules.Deps{Rows: rows.New(j, time.Now), Now: time.Now, Log: log, Who: mailRules{p}.who,
+	p.rules = rules.New(rules.Deps{Rows: rows.New(j, time.Now), Now: time.Now, Log: log, CanonicalAddress: mailRules{p}.who,
 		Colleague: func(string) bool { return false },
 		Person: func(m mesh.MailboxID) (rules.Person, bool) {
 			u, ok := p.state.UserByMailbox(m)

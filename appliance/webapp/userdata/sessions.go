@@ -32,7 +32,7 @@ func (s sessions) Sign(data []byte) []byte { return s.Service.Sign(aboutSession,
 func (s sessions) Verify(issuer mesh.NodeID, user portal.User, data, signature []byte) bool {
 	x, ok := s.state.Node(issuer)
 	return ok && x.Member() && (issuer == user.Home || issuer == s.Offices.Self() || x.Candidate()) &&
-		identity.Signed(x.Key, aboutSession, data, signature)
+		identity.VerifySignature(x.Key, aboutSession, data, signature)
 }
 
 // End implements portal.Sessions: it publishes to all offices that the named session has ended.

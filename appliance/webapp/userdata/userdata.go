@@ -86,7 +86,7 @@ type Deps struct {
 	Gate portal.Gate
 	// FindUser looks up a user by sign-in name: an email address or an LDAP account name.
 	FindUser func(name string) (*domain.User, bool)
-	// Sign signs data with this office's key, for verification by identity.Signed.
+	// Sign signs data with this office's key, for verification by identity.VerifySignature.
 	Sign func(purpose string, data []byte) []byte
 	// OnAuthenticated is called for each authenticated request.
 	OnAuthenticated func(*http.Request)

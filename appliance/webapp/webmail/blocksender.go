@@ -70,7 +70,7 @@ func (s *Webmail) setOpinion(v *request, address string, opinion rules.Opinion) 
 			previous = sender.Opinion
 		}
 	}
-	if err = store.SetSender(v.Context(), mailbox, address, opinion); errors.Is(err, rules.ErrMany) {
+	if err = store.SetSender(v.Context(), mailbox, address, opinion); errors.Is(err, rules.ErrTooMany) {
 		err = &userError{http.StatusUnprocessableEntity,
 			v.Lang.T("You can block or allow at most %d senders. Remove one in Settings first.", rules.MaxSenders)}
 	}

@@ -103,7 +103,7 @@ func newDeps(h part.Host, f Features) Deps {
 		},
 		Sent: func(ctx context.Context, who portal.User, ms []apitypes.SentMessage) (apitypes.DeliveryReport, error) {
 			report, err := f.SentStatus(ctx, apitypes.DeliveryReportRequest{Login: who.Address, Messages: ms})
-			return report.WithDisplayNames(c.state.OfficeCalled), err
+			return report.WithDisplayNames(c.state.OfficeDisplayName), err
 		},
 		Meeting: func(who portal.User, part []byte) (*schedule.Meeting, error) {
 			return calendars().Meeting(who.Mailbox, part)

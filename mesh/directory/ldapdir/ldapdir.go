@@ -361,8 +361,8 @@ type Account struct {
 	Former string
 }
 
-// Ask checks a password by binding as the user on a new connection. An error means that the server gave no verdict.
-func (c *Client) Ask(ctx context.Context, s Server, who Account, password string) (Answer, error) {
+// CheckPassword checks a password by binding as the user on a new connection. An error means that the server gave no verdict.
+func (c *Client) CheckPassword(ctx context.Context, s Server, who Account, password string) (Answer, error) {
 	// A bind with an empty name or password always succeeds (RFC 4513 section 5.1.2).
 	if strings.TrimSpace(who.DN) == "" || strings.TrimSpace(password) == "" || strings.ContainsRune(password, 0) {
 		return Wrong, nil

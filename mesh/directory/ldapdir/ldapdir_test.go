@@ -151,7 +151,7 @@ func TestBindResults(t *testing.T) {
 		{51, "", 0}, {80, "", 0},
 	} {
 		s := server(t, func(w io.Writer, id, _ string) { io.WriteString(w, message(id, result(0x61, x.code, x.why))) })
-		if got, err := client.Ask(t.Context(), s, Account{DN: "cn=anna"}, "secret"); got != x.want || (err == nil) != (x.want != 0) {
+		if got, err := client.CheckPassword(t.Context(), s, Account{DN: "cn=anna"}, "secret"); got != x.want || (err == nil) != (x.want != 0) {
 			t.Errorf("%d %s: %v, %v", x.code, x.why, got, err)
 		}
 	}
@@ -184,7 +184,7 @@ func TestAskAlsoTriesFormerDN(t *testing.T) {
 				io.WriteString(w, message(id, result(0x61, 49, "")))
 			}
 		})
-		got, err := client.Ask(t.Context(), s, Account{ID: "eva", DN: "cn=velka,ou=staff", Former: x.former}, "secret")
+		got, err := client.CheckPassword(t.Context(), s, Account{ID: "eva", DN: "cn=velka,ou=staff", Former: x.former}, "secret")
 		if got != x.want || err != nil || asked != x.asked {
 			t.Errorf("%s: %v, %v, asked %d times", x.name, got, err, asked)
 		}
@@ -196,7 +196,7 @@ func TestUnresponsiveServerTimesOut(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	var f *Fault
-	if got, err := client.Ask(ctx, s, Account{DN: "cn=anna"}, "secret"); got != 0 || !errors.As(err, &f) || f.Code != Timeout {
+	if got, err := client.CheckPassword(ctx, s, Account{DN: "cn=anna"}, "secret"); got != 0 || !errors.As(err, &f) || f.Code != Timeout {
 		t.Errorf("%v, %v", got, err)
 	}
 }
@@ -213,7 +213,7 @@ func TestAskFailsOverToNextServer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 600*time.Millisecond)
 	defer cancel()
 	servers := Server{URL: "ldap://127.0.0.1:1 ldap://silent " + s.URL}
-	if got, err := c.Ask(ctx, servers, Account{DN: "cn=anna"}, "secret"); got != Right {
+	if got, err := c.CheckPassword(ctx, servers, Account{DN: "cn=anna"}, "secret"); got != Right {
 		t.Errorf("%v, %v", got, err)
 	}
 }

@@ -53,7 +53,7 @@ func TestPartReadRFC2307Tree(t *testing.T) {
 		{"one with a zero byte", p.DN, slapdtest.Password(7) + "\x00", Wrong},
 		{"nobody", "", slapdtest.Password(7), Wrong},
 	} {
-		if got, err := c.Ask(t.Context(), server, Account{DN: x.dn}, x.password); got != x.want || err != nil {
+		if got, err := c.CheckPassword(t.Context(), server, Account{DN: x.dn}, x.password); got != x.want || err != nil {
 			t.Errorf("%s: %v, %v", x.name, got, err)
 		}
 	}
@@ -111,7 +111,7 @@ func TestPartLaggingReplicaKnowsOnlyFormerDN(t *testing.T) {
 		{Account{DN: dn("Eva Velka"), Former: dn("First 0")}, 0, Right}, {Account{DN: dn("Eva Velka"), Former: dn("First 0")}, 1, Wrong},
 		{Account{DN: dn("First 0"), Former: dn("Eva Mala")}, 0, Right}, {Account{DN: dn("Eva Velka")}, 0, Wrong},
 	} {
-		if got, err := c.Ask(t.Context(), Server{s.URL, s.CA}, x.who, slapdtest.Password(x.password)); got != x.want || err != nil {
+		if got, err := c.CheckPassword(t.Context(), Server{s.URL, s.CA}, x.who, slapdtest.Password(x.password)); got != x.want || err != nil {
 			t.Errorf("%+v with password %d: %v, %v", x.who, x.password, got, err)
 		}
 	}

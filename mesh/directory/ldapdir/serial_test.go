@@ -98,7 +98,7 @@ func TestNegativeSerialNumbersAreAccepted(t *testing.T) {
 				t.Errorf("the CA file is refused: %v", err)
 			}
 			bind := func(trusted *issued) (Answer, error) {
-				return client.Ask(t.Context(), Server{serveLDAPS(t, leaf), trusted.pem()}, Account{DN: "cn=anna"}, "secret")
+				return client.CheckPassword(t.Context(), Server{serveLDAPS(t, leaf), trusted.pem()}, Account{DN: "cn=anna"}, "secret")
 			}
 			for name, trusted := range map[string]*issued{"its CA": ca, "the server certificate": leaf} {
 				if got, err := bind(trusted); got != Right || err != nil {
