@@ -2,6 +2,7 @@ package audit
 
 import (
 	"context"
+	"maps"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,19 +16,22 @@ import (
 	"posthouse/mesh/publish"
 )
 
-// noRows leaves the publications in the publisher's memory.
-type noRows struct{}
+// memoryRows implements publish.Rows for a publisher that starts empty.
+type memoryRows map[string][]byte
 
-func (noRows) Get(string) ([]byte, error)                      { return nil, nil }
-func (noRows) Scan(string, func(string, []byte) error) error   { return nil }
-func (noRows) Update(context.Context, map[string][]byte) error { return nil }
+func (m memoryRows) Get(key string) ([]byte, error)              { return m[key], nil }
+func (memoryRows) Scan(string, func(string, []byte) error) error { return nil }
+func (m memoryRows) Update(_ context.Context, rows map[string][]byte) error {
+	maps.Copy(m, rows)
+	return nil
+}
 
 func newLog(t *testing.T) *Log {
 	hq := parttest.NewOffice(t)
 	l := New(hq.Host())
 	hq.Start(l.Part())
 	var err error
-	hq.Publisher, err = publish.New(publish.Deps{Self: hq.ID, Rows: noRows{}, Now: time.Now, Changed: func() {},
+	hq.Publisher, err = publish.New(publish.Deps{Self: hq.ID, Rows: memoryRows{}, Now: time.Now, Changed: func() {},
 		Kinds: map[string]publish.Audience{PublicationKind: publish.Candidates}, Name: mesh.NodeID.String, Logger: hq.Env.Logger})
 	if err != nil {
 		t.Fatal(err)

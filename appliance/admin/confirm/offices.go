@@ -87,11 +87,12 @@ func (b *Builder) RemoveNode(ctx context.Context, name string) (apitypes.Confirm
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	result := phrase.New("The office will be permanently decommissioned, and its machine can then be shut down.")
-	q := apitypes.Confirmf("No mailboxes are hosted at %s. %v", x.Name, result).WithAction("Close %s", x.Name).
+	q := apitypes.Confirmf("No mailboxes are hosted at %s. "+
+		"The office will be permanently decommissioned, and its machine can then be shut down.", x.Name).WithAction("Close %s", x.Name).
 		WithSuccess("%s was decommissioned, and its machine can be shut down. Remove the office's DNS records.", x.Name)
 	if len(b.deletedUsers(x)) > 0 {
-		q = q.WithText("No active users are hosted at %s. %v", x.Name, result)
+		q = q.WithText("No active users are hosted at %s. "+
+			"The office will be permanently decommissioned, and its machine can then be shut down.", x.Name)
 	}
 	if _, home := b.h.Company.State().UserCount(x.ID); home > 0 {
 		q = q.WithText("%v The mailboxes will first be moved to another office while users keep working. "+

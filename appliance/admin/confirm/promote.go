@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/i18n/phrase"
 )
 
 // Promote returns the confirmation for api.Promote. It warns that the unreachable voting offices may
@@ -27,13 +26,12 @@ func (b *Builder) Promote(ctx context.Context, r apitypes.PromoteRequest) (apity
 		names = append(names, m.Name)
 		q = q.WithLine("No connection to %s since %s.", m.Name, apitypes.FormatTime(m.Since, now))
 	}
-	if len(away) > 0 {
-		question := phrase.New("Is %s permanently lost?", names[0])
-		if len(away) > 1 {
-			question = phrase.New("Are %s permanently lost?", apitypes.FormatList(names))
-		}
-		q = q.WithText("%v If only the connection is down, users there are still working. "+
-			"In that case, cancel and have the connection repaired.", question)
+	if len(away) == 1 {
+		q = q.WithText("Is %s permanently lost? If only the connection is down, users there are still working. "+
+			"In that case, cancel and have the connection repaired.", names[0])
+	} else if len(away) > 1 {
+		q = q.WithText("Are %s permanently lost? If only the connection is down, users there are still working. "+
+			"In that case, cancel and have the connection repaired.", apitypes.FormatList(names))
 	}
 	q.Lines, q.RequiredInput = append(q.Lines, would.PossibleLosses...), strings.Join(names, " ")
 	return q, nil
