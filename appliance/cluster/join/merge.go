@@ -3,8 +3,6 @@ package join
 import (
 	"context"
 	"crypto/hmac"
-	"encoding/binary"
-	"io"
 	"net/netip"
 	"time"
 
@@ -146,7 +144,7 @@ func (d *Server) serveMerge(ctx context.Context, s *Session, caller Caller, serv
 		ServerProof: serverProof})
 	var message []byte
 	if err == nil {
-		message, err = ReadMessage(s.Conn)
+		message, err = ReadMessage(s.Conn, MaxMergeBytes)
 	}
 	if err != nil {
 		return refuse("join.unreachable", "Only part of the list of users was received.")
@@ -159,28 +157,4 @@ func (d *Server) serveMerge(ctx context.Context, s *Session, caller Caller, serv
 		return &Response{Code: refusal.Code, Text: refusal.Text}
 	}
 	return &Response{Code: codeAnswered, Merge: answer}
-}
-
-// WriteMessage writes a merge message to w, preceded by its length as a 4-byte big-endian integer.
-func WriteMessage(w io.Writer, message []byte) error {
-	_, err := w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(message))), message...))
-	return err
-}
-
-// ReadMessage reads one length-prefixed message, as written by WriteMessage. It fails if the
-// message is longer than MaxMergeBytes.
-func ReadMessage(r io.Reader) ([]byte, error) {
-	var header [4]byte
-	if _, err := io.ReadFull(r, header[:]); err != nil {
-		return nil, err
-	}
-	size := int64(binary.BigEndian.Uint32(header[:]))
-	if size > MaxMergeBytes {
-		return nil, errFrame
-	}
-	message, err := io.ReadAll(io.LimitReader(r, size))
-	if err == nil && int64(len(message)) < size {
-		err = io.ErrUnexpectedEOF
-	}
-	return message, err
 }

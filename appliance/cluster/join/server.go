@@ -3,6 +3,7 @@ package join
 import (
 	"context"
 	"crypto/hmac"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -169,7 +170,7 @@ func (d *Server) challenge(ctx context.Context, s *Session, name, verifier strin
 		case <-time.After(time.Until(asked.Add(d.RecordFailure(name, from)))):
 		case <-ctx.Done():
 		}
-		return nil, errFrame
+		return nil, errors.New("incorrect password")
 	}
 	return secret, nil
 }

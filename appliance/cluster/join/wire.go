@@ -11,7 +11,6 @@ package join
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -133,18 +132,39 @@ var encoder = func() cbor.EncMode {
 	return m
 }()
 
-var errFrame = errors.New("not a join message")
+// WriteMessage writes a message to w, preceded by its length as a 4-byte big-endian integer.
+func WriteMessage(w io.Writer, message []byte) error {
+	_, err := w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(message))), message...))
+	return err
+}
 
-// writeFrame writes a length (4 bytes, big-endian) and a CBOR item.
+// ReadMessage reads one length-prefixed message, as written by WriteMessage. It fails if the
+// message is longer than maxBytes.
+func ReadMessage(r io.Reader, maxBytes int64) ([]byte, error) {
+	var header [4]byte
+	if _, err := io.ReadFull(r, header[:]); err != nil {
+		return nil, err
+	}
+	size := int64(binary.BigEndian.Uint32(header[:]))
+	if size > maxBytes {
+		return nil, fmt.Errorf("%d bytes exceeds the size limit", size)
+	}
+	message, err := io.ReadAll(io.LimitReader(r, size))
+	if err == nil && int64(len(message)) < size {
+		err = io.ErrUnexpectedEOF
+	}
+	return message, err
+}
+
+// writeFrame writes a message that holds a CBOR item.
 func writeFrame(w io.Writer, v any) error {
 	b, err := encoder.Marshal(v)
-	if err != nil {
-		return fmt.Errorf("write join message: %w", err)
-	}
 	if len(b) > maxFrame {
-		return fmt.Errorf("write join message: %d bytes exceeds the size limit", len(b))
+		err = fmt.Errorf("%d bytes exceeds the size limit", len(b))
+	} else if err == nil {
+		err = WriteMessage(w, b)
 	}
-	if _, err = w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...)); err != nil {
+	if err != nil {
 		return fmt.Errorf("write join message: %w", err)
 	}
 	return nil
@@ -152,23 +172,12 @@ func writeFrame(w io.Writer, v any) error {
 
 // readFrame reads what writeFrame wrote. It limits the size and the nesting.
 func readFrame(r io.Reader, v any) error {
-	var n [4]byte
-	if _, err := io.ReadFull(r, n[:]); err != nil {
-		return fmt.Errorf("read join message: %w", err)
+	b, err := ReadMessage(r, maxFrame)
+	if err == nil {
+		err = decoder.Unmarshal(b, v)
 	}
-	size := binary.BigEndian.Uint32(n[:])
-	if size > maxFrame {
-		return errFrame
-	}
-	b, err := io.ReadAll(io.LimitReader(r, int64(size)))
 	if err != nil {
 		return fmt.Errorf("read join message: %w", err)
-	}
-	if len(b) < int(size) {
-		return fmt.Errorf("read join message: %w", io.ErrUnexpectedEOF)
-	}
-	if err := decoder.Unmarshal(b, v); err != nil {
-		return fmt.Errorf("%w: %w", errFrame, err)
 	}
 	return nil
 }

@@ -95,10 +95,8 @@ func (ms *Members) redirectHosts() string {
 		return ""
 	}
 	var hosts []string
-	for _, x := range ms.cl.state.Members() {
-		if x.Candidate() {
-			hosts = append(hosts, x.Host)
-		}
+	for _, x := range ms.cl.candidates() {
+		hosts = append(hosts, x.Host)
 	}
 	return strings.Join(hosts, " or ")
 }
@@ -108,15 +106,7 @@ func (ms *Members) redirectHosts() string {
 const enoughCandidates = 3
 
 // NeedsCandidates reports whether the next office becomes a candidate by default.
-func (ms *Members) NeedsCandidates() bool {
-	have := 0
-	for _, x := range ms.cl.state.Members() {
-		if x.Candidate() {
-			have++
-		}
-	}
-	return have < enoughCandidates
-}
+func (ms *Members) NeedsCandidates() bool { return len(ms.cl.candidates()) < enoughCandidates }
 
 // admit proposes the admission of a joining node, or a join request if it needs approval.
 func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request, from netip.AddrPort, token mesh.ID,
@@ -126,8 +116,7 @@ func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request,
 		addrs = []string{from.String()}
 	}
 	admission := &domain.AdmitNode{ID: q.Node, Name: q.Name, Host: q.Host, Key: key, Addresses: addrs, Voter: !q.BranchOnly,
-		Version: q.SoftwareVersion,
-		Level:   q.CommandLevel, Token: token, Seal: q.SealKey}
+		Version: q.SoftwareVersion, Level: q.CommandLevel, Token: token, Seal: q.SealKey}
 	merging, approver := ms.cl.d.Merges.Admission(key, q, addrs)
 	switch needsApproval, refusal := ms.cl.d.CheckJoin(key, q, actor, from.Addr().Unmap()); {
 	case refusal != nil:

@@ -1,10 +1,11 @@
 package membership
 
 import (
+	"net"
+	"slices"
 	"strings"
 
 	"posthouse/appliance/core/apitypes"
-	"posthouse/appliance/core/config"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -13,6 +14,15 @@ import (
 func (cl *Cluster) IsCandidate(id mesh.NodeID) bool {
 	x, ok := cl.state.Node(id)
 	return ok && x.Candidate()
+}
+
+func (cl *Cluster) candidates() []*domain.Node {
+	return slices.DeleteFunc(cl.state.Members(), func(x *domain.Node) bool { return !x.Candidate() })
+}
+
+// OtherCandidates returns the reachable candidates besides this node.
+func (cl *Cluster) OtherCandidates() []*domain.Node {
+	return slices.DeleteFunc(cl.candidates(), func(x *domain.Node) bool { return x.ID == cl.id() || !cl.Peers.IsReachable(x.ID) })
 }
 
 // CheckCanAdminister returns an error that names the candidates if this is a branch-only office.
@@ -25,34 +35,24 @@ func (cl *Cluster) CheckCanAdminister() error {
 }
 
 func (ms *Members) branchOnlyError() error {
-	var names []string
-	for _, x := range ms.cl.state.Members() {
-		if x.Candidate() {
-			names = append(names, x.Name)
+	var names, urls []string
+	for _, x := range ms.cl.candidates() {
+		names = append(names, x.Name)
+		if at := ms.ConsoleURL(x); at != "" {
+			urls = append(urls, at)
 		}
 	}
 	return apitypes.Errorf(apitypes.Denied, "node.plain", "%s is a branch-only office: company-wide changes cannot be made here.",
 		ms.cl.Config.Name).
-		WithNext("Make the change at %s: open %s, or run the same command there.", strings.Join(names, " or "),
-			strings.Join(ms.consoleURLs(), " or "))
-}
-
-// consoleURLs returns the URLs of the candidates' admin consoles.
-func (ms *Members) consoleURLs() (urls []string) {
-	for _, x := range ms.cl.state.Members() {
-		if at := ms.ConsoleURL(x); at != "" && x.Candidate() {
-			urls = append(urls, at)
-		}
-	}
-	return urls
+		WithNext("Make the change at %s: open %s, or run the same command there.", strings.Join(names, " or "), strings.Join(urls, " or "))
 }
 
 // CandidateURL implements ui.Deps.CandidateURL. It returns the console URL of an online candidate, preferably the
 // master, or "".
 func (ms *Members) CandidateURL() (at string) {
-	for _, x := range ms.cl.state.Members() {
-		if p := ms.ConsoleURL(x); x.Candidate() && ms.cl.Peers.IsOnline(x.ID) && (at == "" || x.ID == ms.cl.Peers.View.Load().Master) {
-			at = p
+	for _, x := range ms.cl.candidates() {
+		if ms.cl.Peers.IsOnline(x.ID) && (at == "" || x.ID == ms.cl.Peers.View.Load().Master) {
+			at = ms.ConsoleURL(x)
 		}
 	}
 	return at
@@ -78,17 +78,11 @@ func (ms *Members) BranchOnlyName(id mesh.NodeID) string {
 
 // ConsoleURL returns the URL of an office's admin console, or "" if it has no host name.
 func (ms *Members) ConsoleURL(x *domain.Node) string {
-	cl, port := ms.cl, ""
 	if x.Host == "" {
 		return ""
 	}
-	if _, p, ok := strings.Cut(cl.Config.Listen.HTTPS, ":"); ok && cl.Config.Listen.HTTPS != config.Off {
-		if i := strings.LastIndexByte(p, ':'); i >= 0 { // an IPv6 address
-			p = p[i+1:]
-		}
-		if p != "443" {
-			port = ":" + p // a company's offices usually use the same port
-		}
+	if _, port, err := net.SplitHostPort(ms.cl.Config.Listen.HTTPS); err == nil && port != "443" {
+		return "https://" + x.Host + ":" + port + "/" // a company's offices usually use the same port
 	}
-	return "https://" + x.Host + port + "/"
+	return "https://" + x.Host + "/"
 }

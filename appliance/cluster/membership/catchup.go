@@ -28,8 +28,6 @@ const (
 	// unconfirmedFor is how long forwarding does not ask again after the master was unavailable,
 	// unless a peer connects.
 	unconfirmedFor = 10 * time.Minute
-	// catchUpPoll is how often the link and the publisher are checked during these waits.
-	catchUpPoll = 50 * time.Millisecond
 )
 
 // CatchUp holds back sign-ins and web requests after a start, because users may have been disabled, changed their
@@ -55,22 +53,20 @@ func (c *CatchUp) start(g *lifecycle.Group) {
 func (c *CatchUp) run(ctx context.Context) error {
 	defer close(c.done)
 	cl, startedAt := c.cl, c.cl.Now()
-	select {
-	case <-cl.Elections.restored:
-	case <-ctx.Done():
+	if !await(ctx, cl.Elections.restored) {
 		return nil
 	}
 	if self, ok := cl.state.Node(cl.id()); len(cl.state.Members()) < 2 || ok && !self.Member() {
 		return nil
 	}
-	if !c.waitUntil(ctx, isolationLimit, cl.Link.Connected) {
+	if !pollUntil(ctx, isolationLimit, cl.Link.Connected) {
 		cl.Log.Warn("no other office is reachable; using the users and passwords last known here")
 		return nil
 	}
 	if err := c.waitForLineageAndState(ctx); err != nil {
 		cl.Log.Warn("could not catch up with the master; using the users and passwords last known here", "err", err)
 	}
-	c.waitUntil(ctx, signOutsLimit, func() bool {
+	pollUntil(ctx, signOutsLimit, func() bool {
 		return !slices.ContainsFunc(cl.state.Members(), func(x *domain.Node) bool {
 			return x.ID != cl.id() && cl.Peers.IsReachable(x.ID) && cl.Store.Publisher().AsOf(x.ID).Before(startedAt)
 		})
@@ -85,10 +81,8 @@ func (c *CatchUp) waitForLineageAndState(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
 	defer cancel()
 	cl, e := c.cl, c.cl.Elections.Election()
-	if e != nil && !c.waitUntil(ctx, catchUpLimit, func() bool {
-		return !slices.ContainsFunc(cl.state.Members(), func(x *domain.Node) bool {
-			return x.ID != cl.id() && x.Candidate() && cl.Peers.IsReachable(x.ID) && e.FollowsOtherLineage(ctx, x.ID)
-		})
+	if e != nil && !pollUntil(ctx, catchUpLimit, func() bool {
+		return !slices.ContainsFunc(cl.OtherCandidates(), func(x *domain.Node) bool { return e.FollowsOtherLineage(ctx, x.ID) })
 	}) {
 		return errors.New("this office or another was promoted manually, and they do not agree yet")
 	}
@@ -101,42 +95,18 @@ func (c *CatchUp) waitForState(ctx context.Context) error {
 	defer cancel()
 	for {
 		err := c.cl.Elections.WaitUntilCaughtUp(ctx) // gives up sooner than catchUpLimit
-		if err == nil || c.cl.Elections.DataError() != nil {
-			return err
-		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if err == nil || c.cl.Elections.DataError() != nil || !sleep(ctx, time.Second) {
 			return err
 		}
 	}
-}
-
-// waitUntil reports whether the condition became true within the limit.
-func (c *CatchUp) waitUntil(ctx context.Context, limit time.Duration, condition func() bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for !condition() {
-		select {
-		case <-time.After(catchUpPoll):
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
 }
 
 // Wait blocks until credentials may be checked. Its only error is that of ctx.
 func (c *CatchUp) Wait(ctx context.Context) error {
-	if !c.pending.Load() {
-		return nil
-	}
-	select {
-	case <-c.done:
-		return nil
-	case <-ctx.Done():
+	if c.pending.Load() && !await(ctx, c.done) {
 		return context.Cause(ctx)
 	}
+	return nil
 }
 
 // WaitBeforeForwarding blocks until the domain state is current. After an outage, queued mail arrives

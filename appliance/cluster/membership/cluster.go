@@ -10,6 +10,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"sync"
 	"time"
 
 	"posthouse/appliance/cluster/join"
@@ -52,6 +53,7 @@ func New(h part.Host, rec *record.File, version string) *Cluster {
 	cl.Peers = &Peers{cl: cl, Changed: make(chan struct{}, 1)}
 	cl.Peers.View.Store(&mesh.View{})
 	cl.Elections = &Elections{cl: cl, admitted: make(chan struct{}), restored: make(chan struct{})}
+	cl.Elections.becomeMember = sync.OnceFunc(func() { close(cl.Elections.admitted) })
 	cl.Members = &Members{cl: cl}
 	cl.Recovery = newRecovery(cl)
 	cl.CatchUp = &CatchUp{cl: cl, done: make(chan struct{}), confirming: make(chan struct{}, 1)}
@@ -62,6 +64,9 @@ func New(h part.Host, rec *record.File, version string) *Cluster {
 func (cl *Cluster) Connect(d Deps) { cl.d = d }
 
 func (cl *Cluster) id() mesh.NodeID { return cl.Record.NodeID }
+
+// actor is the name of this office in the audit log, for changes that no administrator has requested.
+func (cl *Cluster) actor() string { return "posthouse on " + cl.Config.Name }
 
 func (cl *Cluster) logger(name string) *slog.Logger { return cl.Log.With("part", name) }
 

@@ -28,32 +28,21 @@ type Elections struct {
 	admitted chan struct{} // closed once this node is a member
 	restored chan struct{} // closed once the stored domain state has been loaded
 	reseal   task.Signal   // secrets may be sealed to the wrong nodes
+	// becomeMember closes admitted, which lets the election start. It is idempotent.
+	becomeMember func()
 
 	mu               sync.Mutex // guards what follows
 	election         *election.Election
 	loggedMaster     mesh.NodeID
 	loggedTerm       uint64
 	loggedUnreadable bool
-	isMember         bool
 	followed         map[mesh.NodeID]bool // branch-only offices that an administrator has accepted as master
-}
-
-// becomeMember lets the election start. It is idempotent.
-func (el *Elections) becomeMember() {
-	el.mu.Lock()
-	defer el.mu.Unlock()
-	if !el.isMember {
-		el.isMember = true
-		close(el.admitted)
-	}
 }
 
 // run takes part in the election once the node is a member. A panic in it, or in the state machine, is not recovered.
 func (el *Elections) run(ctx context.Context) error {
 	cl := el.cl
-	select {
-	case <-el.admitted:
-	case <-ctx.Done():
+	if !await(ctx, el.admitted) {
 		return nil
 	}
 	storage, err := cl.Env.OpenElection(filepath.Join(cl.Config.DataDir, "election"))
@@ -98,10 +87,8 @@ func (el *Elections) run(ctx context.Context) error {
 		return err
 	})
 	talk.Go("restored", func(ctx context.Context) error {
-		select {
-		case <-e.Ready():
+		if await(ctx, e.Ready()) {
 			close(el.restored)
-		case <-ctx.Done():
 		}
 		return nil
 	})
@@ -204,22 +191,7 @@ func (el *Elections) StateAge() time.Duration {
 // WaitUntilFounded blocks until the node is a member and has a company's domain state. It returns false if ctx ends
 // first.
 func (el *Elections) WaitUntilFounded(ctx context.Context) bool {
-	select {
-	case <-el.admitted:
-	case <-ctx.Done():
-		return false
-	}
-	for {
-		changed := el.cl.Lifecycle.Changes.Wait()
-		if el.cl.state.Founded() {
-			return true
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return false
-		}
-	}
+	return await(ctx, el.admitted) && waitFor(ctx, &el.cl.Lifecycle.Changes, el.cl.state.Founded)
 }
 
 // mayLead reports whether this node accepts another as master. It does not accept a branch-only office that has
@@ -258,24 +230,21 @@ func (el *Elections) refusedLeader(id mesh.NodeID) {
 // reportVersion stores this node's version and addresses in the domain state, and retries until it succeeds.
 func (el *Elections) reportVersion(ctx context.Context) error {
 	cl := el.cl
-	actor := "posthouse on " + cl.Config.Name
 	for {
 		if x, ok := cl.state.Node(cl.id()); ok {
 			var err error
 			if x.Version != cl.version || x.Level != domain.Level {
-				_, err = cl.ProposeAs(ctx, actor, &domain.ReportVersion{Node: cl.id(), Version: cl.version, Level: domain.Level})
+				_, err = cl.ProposeAs(ctx, cl.actor(), &domain.ReportVersion{Node: cl.id(), Version: cl.version, Level: domain.Level})
 			}
 			addrs := cl.Members.advertisedAddresses(x.Addresses)
 			if err == nil && len(addrs) > 0 && !slices.Equal(x.Addresses, addrs) {
-				_, err = cl.ProposeAs(ctx, actor, &domain.UpdateNode{Node: cl.id(), Addresses: &addrs})
+				_, err = cl.ProposeAs(ctx, cl.actor(), &domain.UpdateNode{Node: cl.id(), Addresses: &addrs})
 			}
 			if err == nil {
 				return nil
 			}
 		}
-		select {
-		case <-time.After(5 * time.Second):
-		case <-ctx.Done():
+		if !sleep(ctx, 5*time.Second) {
 			return nil
 		}
 	}
@@ -302,9 +271,7 @@ func (el *Elections) onMaster(ctx context.Context, c Call, f func() error) error
 		case err.Error() != election.ErrNotMaster.Error(): // another node returns only the text
 			return apitypes.Errorf(apitypes.Unavailable, masterFailed, "The master could not complete the request: %v.", err)
 		}
-		select { // that node has just lost the master role
-		case <-changed:
-		case <-ctx.Done():
+		if !await(ctx, changed) { // that node has just lost the master role
 			return ErrNoMaster
 		}
 	}
@@ -391,25 +358,13 @@ func (el *Elections) Master(ctx context.Context) (mesh.NodeID, error) {
 func (el *Elections) waitMaster(ctx context.Context, f func(mesh.NodeID) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	for {
-		changed := el.cl.Lifecycle.Changes.Wait()
-		if f(el.Election().State().Master) {
-			return true
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return false
-		}
-	}
+	return waitFor(ctx, &el.cl.Lifecycle.Changes, func() bool { return f(el.Election().State().Master) })
 }
 
 // ReachableCandidate returns the name of another reachable candidate, or "".
 func (el *Elections) ReachableCandidate() string {
-	for _, x := range el.cl.state.Members() {
-		if x.ID != el.cl.id() && x.Candidate() && el.cl.Peers.IsReachable(x.ID) {
-			return x.Name
-		}
+	if all := el.cl.OtherCandidates(); len(all) > 0 {
+		return all[0].Name
 	}
 	return ""
 }

@@ -26,9 +26,7 @@ func (ms *Members) Init(ctx context.Context, r apitypes.InitRequest) (apitypes.I
 		return apitypes.InitResult{}, apitypes.Errorf(apitypes.Conflict, "mesh.member",
 			"This office cannot set up a company because it already belongs to one or is joining one (state: %s).", phase)
 	}
-	if r.AdminName == "" {
-		r.AdminName = "admin"
-	}
+	r.AdminName = cmp.Or(r.AdminName, "admin")
 	address := r.AdminName + "@" + r.Domain
 	if _, err := mesh.ParseAddress(address); err != nil || !strings.Contains(r.Domain, ".") {
 		return apitypes.InitResult{}, apitypes.Errorf(apitypes.Usage, "mesh.domain",
@@ -148,18 +146,10 @@ func (ms *Members) checkFounding(found *domain.Found) error {
 // voter and returns the new mesh's lineage, which may be left from an interrupted Init.
 func (ms *Members) BootstrapElection(ctx context.Context) (mesh.ID, error) {
 	cl := ms.cl
-	ms.clearJoinAlerts()
+	ms.clearJoinAlerts("")
 	cl.Elections.becomeMember()
-	for {
-		changed := cl.Lifecycle.Changes.Wait()
-		if cl.Elections.Election() != nil {
-			break
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return mesh.ID{}, context.Cause(ctx)
-		}
+	if !waitFor(ctx, &cl.Lifecycle.Changes, func() bool { return cl.Elections.Election() != nil }) {
+		return mesh.ID{}, context.Cause(ctx)
 	}
 	e := cl.Elections.Election()
 	lineage, err := e.Bootstrap(ctx)

@@ -39,36 +39,21 @@ func (g *changeGate) leave() {
 	g.finished.Send()
 }
 
-// freeze refuses new proposals until thaw is called, and waits for those in progress.
-func (g *changeGate) freeze(ctx context.Context) error {
-	for {
-		finished := g.finished.Wait()
-		g.mu.Lock()
-		g.isFrozen = true
-		active := g.active
-		g.mu.Unlock()
-		if active == 0 {
-			return nil
-		}
-		select {
-		case <-finished:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-}
-
-func (g *changeGate) thaw() {
+// setFrozen refuses or admits new proposals, and returns the number of those in progress.
+func (g *changeGate) setFrozen(isFrozen bool) (active int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.isFrozen = false
+	g.isFrozen = isFrozen
+	return g.active
 }
 
 // Freeze refuses changes to the domain state until thaw is called, and waits until those in progress have been
 // applied. The caller must call thaw also after an error.
 func (cl *Cluster) Freeze(ctx context.Context) (thaw func(), err error) {
-	if err = cl.changes.freeze(ctx); err == nil {
-		err = cl.Elections.WaitUntilCaughtUp(ctx) // a proposal whose caller gave up may still be applied
+	g := &cl.changes
+	thaw = func() { g.setFrozen(false) }
+	if !waitFor(ctx, &g.finished, func() bool { return g.setFrozen(true) == 0 }) {
+		return thaw, context.Cause(ctx)
 	}
-	return cl.changes.thaw, err
+	return thaw, cl.Elections.WaitUntilCaughtUp(ctx) // a proposal whose caller gave up may still be applied
 }

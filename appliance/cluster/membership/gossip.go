@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,13 +43,14 @@ func (g gossipNetwork) Dial(ctx context.Context, to mesh.NodeID) (net.Conn, erro
 func (g gossipNetwork) Accept(ctx context.Context) (gossip.Stream, error) { return g.l.Accept(ctx) }
 
 // buildGossip creates the gossip instance. heard is called after each event about another node.
-func (ps *Peers) buildGossip(heard func()) (err error) {
+func (ps *Peers) buildGossip(heard func()) error {
 	cl := ps.cl
-	if ps.gossipListener, err = cl.Link.Listen(serviceGossip); err != nil {
+	l, err := cl.Link.Listen(serviceGossip)
+	if err != nil {
 		return err
 	}
 	ps.gossip, err = gossip.New(gossip.Config{Self: cl.id(), Tags: ps.tags()}, gossip.Deps{
-		Network: gossipNetwork{cl.Link, ps.gossipListener}, Log: cl.logger("gossip"),
+		Network: gossipNetwork{cl.Link, l}, Log: cl.logger("gossip"),
 		Events: func(e gossip.Event) {
 			if e.Node == cl.id() {
 				return
@@ -87,15 +89,9 @@ func (ps *Peers) PublishTags() {
 // leaveGossip announces a requested stop to the other nodes.
 func (ps *Peers) leaveGossip() {
 	cl := ps.cl
-	if !ps.Leaving.Load() {
-		return
-	}
-	for _, p := range cl.Link.Peers() {
-		if p.Connected {
-			if err := ps.gossip.Leave(); err != nil {
-				cl.logger("gossip").Info("peers may not have received the leave message", "err", err)
-			}
-			return
+	if ps.Leaving.Load() && slices.ContainsFunc(cl.Link.Peers(), func(p link.PeerInfo) bool { return p.Connected }) {
+		if err := ps.gossip.Leave(); err != nil {
+			cl.logger("gossip").Info("peers may not have received the leave message", "err", err)
 		}
 	}
 }

@@ -101,16 +101,20 @@ func (ms *Members) ProbeJoinAddress(ctx context.Context, at string) (apitypes.Jo
 		return apitypes.JoinEndpoint{}, err
 	}
 	addr, code, err := ms.NewJoiner(join.Intent{}).Probe(ctx, at)
-	var f *join.Failure
-	if errors.As(err, &f) {
-		return apitypes.JoinEndpoint{}, &apitypes.Error{Kind: apitypes.Unavailable, Code: f.Code, Text: f.Text, NextStep: f.NextStep}
+	return apitypes.JoinEndpoint{Address: addr, Code: code}, unavailable(err)
+}
+
+// unavailable converts a *join.Failure into an API error.
+func unavailable(err error) error {
+	if f, ok := errors.AsType[*join.Failure](err); ok {
+		return &apitypes.Error{Kind: apitypes.Unavailable, Code: f.Code, Text: f.Text, NextStep: f.NextStep}
 	}
-	return apitypes.JoinEndpoint{Address: addr, Code: code}, err
+	return err
 }
 
 // StartJoin starts the join loop for an intent, and cancels any earlier one.
 func (ms *Members) StartJoin(in join.Intent) {
-	ms.clearJoinAlerts()
+	ms.clearJoinAlerts("")
 	ctx, cancel := context.WithCancel(context.Background())
 	ms.mu.Lock()
 	if ms.joinStop != nil {
@@ -122,18 +126,17 @@ func (ms *Members) StartJoin(in join.Intent) {
 	ms.mu.Unlock()
 	ms.cl.Lifecycle.Running.Go("join", func(g context.Context) error {
 		defer close(ended)
-		stop := context.AfterFunc(g, cancel)
-		defer stop()
+		defer context.AfterFunc(g, cancel)()
 		defer cancel()
 		ms.join(ctx, in)
 		return nil
 	})
 }
 
-// clearJoinAlerts clears the alerts about failed attempts to join.
-func (ms *Members) clearJoinAlerts() {
+// clearJoinAlerts clears the alerts about failed attempts to join, except the one with the given name.
+func (ms *Members) clearJoinAlerts(except string) {
 	for _, c := range ms.cl.Alerts.Conditions() {
-		if c.Subject == "join" {
+		if c.Subject == "join" && c.Name != except {
 			ms.cl.Alerts.Clear(c.Name, c.Subject)
 		}
 	}
@@ -166,15 +169,10 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 	j.OnFailure = func(f *join.Failure) {
 		cl.Alerts.Set(alerts.Criticalf(f.Code, "join", "This office has not joined yet: %s", f.Text).WithNext("%s", f.NextStep))
 		ms.ReportProgress(f.Error())
-		for _, c := range cl.Alerts.Conditions() {
-			if c.Subject == "join" && c.Name != f.Code {
-				cl.Alerts.Clear(c.Name, c.Subject)
-			}
-		}
+		ms.clearJoinAlerts(f.Code)
 	}
 	a, err := j.Run(ctx, in)
-	var f *join.Failure
-	if errors.As(err, &f) {
+	if _, ok := errors.AsType[*join.Failure](err); ok {
 		cl.Peers.SetPhase(mesh.Fresh) // an administrator must start the join again
 	}
 	if err != nil {
@@ -187,7 +185,7 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 		ms.ReportProgress(apitypes.FormatSentence(err.Error()))
 		return
 	}
-	ms.clearJoinAlerts()
+	ms.clearJoinAlerts("")
 	if a.Node != cl.id() {
 		// The key was admitted earlier, and node.json has been lost since then.
 		cl.Lifecycle.Running.Fail(fmt.Errorf("the mesh has this key registered to node %s; a restart with that node ID is required", a.Node))
@@ -262,7 +260,7 @@ func (ms *Members) CancelJoin() error {
 	if cl.Record.Get().Member {
 		return nil // the node was admitted just before the loop stopped
 	}
-	ms.clearJoinAlerts()
+	ms.clearJoinAlerts("")
 	if err := cl.Record.Update(func(r *record.Record) { r.Intent = join.Intent{} }); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"maps"
 	"net"
 	"net/netip"
 
@@ -42,13 +43,9 @@ func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
 		Unknown: cl.Members.keyRefused,
 		Learned: func(id mesh.NodeID, at netip.AddrPort) {
 			cl.Record.Update(func(r *record.Record) {
-				next := map[mesh.NodeID]netip.AddrPort{id: at}
-				for k, v := range r.LearnedAddresses {
-					if k != id {
-						next[k] = v
-					}
-				}
-				r.LearnedAddresses = next
+				next := map[mesh.NodeID]netip.AddrPort{}
+				maps.Copy(next, r.LearnedAddresses)
+				next[id], r.LearnedAddresses = at, next
 			})
 		},
 	})
@@ -68,9 +65,7 @@ func (cl *Cluster) Start(ctx context.Context, g *lifecycle.Group) error {
 		cl.Lifecycle.SetStage("users and settings are loading")
 		cl.CatchUp.start(g)
 		cl.Elections.becomeMember()
-		select {
-		case <-cl.Elections.restored:
-		case <-ctx.Done():
+		if !await(ctx, cl.Elections.restored) {
 			return context.Cause(ctx)
 		}
 	}

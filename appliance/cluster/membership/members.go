@@ -20,7 +20,7 @@ import (
 type Members struct {
 	cl          *Cluster
 	Resumed     join.Intent                 // the join that was in progress before an in-process restart
-	fetched     atomic.Pointer[[]join.Peer] // see toldMembers
+	fetched     atomic.Pointer[[]join.Peer] // see fetchedMembers
 	lastRefusal atomic.Pointer[refusal]
 
 	mu        sync.Mutex // guards what follows

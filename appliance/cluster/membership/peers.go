@@ -27,10 +27,9 @@ import (
 
 // Peers passes the list of members to the link and to gossip, and combines what they report into a mesh.View.
 type Peers struct {
-	cl             *Cluster
-	gossip         *gossip.Gossip
-	gossipListener *link.Listener
-	Changed        chan struct{} // see NotifyChanged
+	cl      *Cluster
+	gossip  *gossip.Gossip
+	Changed chan struct{} // see NotifyChanged
 
 	Phase   atomic.Pointer[mesh.State] // this node's state; see SetPhase
 	Leaving atomic.Bool                // the node is stopping on request
@@ -330,13 +329,7 @@ func (ps *Peers) IsRejected() bool {
 	if e := cl.Elections.Election(); e != nil && e.State().Master == cl.id() {
 		return false
 	}
-	refused := false
-	for _, p := range cl.Link.Peers() {
-		if x, ok := cl.state.Node(p.ID); p.Refused && ok && x.Candidate() {
-			refused = true
-		}
-	}
-	return refused
+	return slices.ContainsFunc(cl.Link.Peers(), func(p link.PeerInfo) bool { return p.Refused && cl.IsCandidate(p.ID) })
 }
 
 // IsOnline reports whether a node is this one or is in service according to View.

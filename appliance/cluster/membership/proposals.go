@@ -17,18 +17,14 @@ import (
 // Propose submits a change on behalf of the caller in ctx and returns when this node has applied it. Refusals and a
 // missing master become *apitypes.Error.
 func (cl *Cluster) Propose(ctx context.Context, body domain.Body) (domain.Result, error) {
-	return cl.ProposeAs(ctx, cl.proposer(ctx), body)
-}
-
-func (cl *Cluster) proposer(ctx context.Context) string {
-	return cmp.Or(cl.Company.ActorName(ctx), "posthouse on "+cl.Config.Name)
+	return cl.ProposeAs(ctx, cmp.Or(cl.Company.ActorName(ctx), cl.actor()), body)
 }
 
 // Update implements part.Company.
 func (cl *Cluster) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
 	return setting.Updater{State: cl.state, CatchUp: cl.catchUpForChange,
 		Propose: func(ctx context.Context, body domain.Body, ifUnchanged []byte) (domain.Result, error) {
-			return cl.proposeIf(ctx, cl.proposer(ctx), body, ifUnchanged)
+			return cl.proposeIf(ctx, cmp.Or(cl.Company.ActorName(ctx), cl.actor()), body, ifUnchanged)
 		}}.Update(ctx, build)
 }
 
@@ -47,12 +43,12 @@ func (cl *Cluster) catchUpForChange(ctx context.Context) error {
 var errNoMesh = &apitypes.Error{Kind: apitypes.Unavailable, Code: "mesh.fresh", Text: "This office does not belong to a company yet.",
 	NextStep: "To set up a new company, run: posthouse init. If another office already runs Posthouse, run: posthouse join."}
 
-// ProposeAs is like propose, but attributes the change to actor.
+// ProposeAs is like Propose, but attributes the change to actor.
 func (cl *Cluster) ProposeAs(ctx context.Context, actor string, body domain.Body) (domain.Result, error) {
 	return cl.proposeIf(ctx, actor, body, nil)
 }
 
-// proposeIf is like proposeAs, with a domain.Command.IfUnchanged for body. The commands that make stored addresses
+// proposeIf is like ProposeAs, with a domain.Command.IfUnchanged for body. The commands that make stored addresses
 // follow the change have no condition.
 func (cl *Cluster) proposeIf(ctx context.Context, actor string, body domain.Body, ifUnchanged []byte) (domain.Result, error) {
 	return cl.d.Accounts.ProposeAndFollow(ctx, body, func(ctx context.Context, b domain.Body) (domain.Result, error) {

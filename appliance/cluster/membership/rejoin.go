@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -79,20 +78,15 @@ func (ms *Members) refreshMembers(ctx context.Context, in join.Intent) error {
 		return ok && x.Candidate()
 	}
 	a, err := j.Try(ctx, join.Intent{Target: in.Target, VerificationCode: in.VerificationCode})
-	if f := (*join.Failure)(nil); errors.As(err, &f) {
-		return &apitypes.Error{Kind: apitypes.Unavailable, Code: f.Code, Text: f.Text, NextStep: f.NextStep}
-	}
 	if err != nil {
-		return err
+		return unavailable(err)
 	}
 	ms.fetched.Store(&a.Peers)
 	cl.Peers.NotifyChanged()
 	current := make(chan struct{})
 	cl.Lifecycle.Running.Go("join", func(ctx context.Context) error {
 		for cl.Elections.WaitUntilCaughtUp(ctx) != nil {
-			select {
-			case <-time.After(time.Second):
-			case <-ctx.Done():
+			if !sleep(ctx, time.Second) {
 				return nil
 			}
 		}

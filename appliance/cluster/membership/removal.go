@@ -25,25 +25,17 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 		return err
 	}
 	if x.ID == cl.id() {
-		for _, other := range cl.state.Members() {
-			if other.ID == cl.id() || !other.Candidate() || !cl.Peers.IsReachable(other.ID) {
-				continue
-			}
-			err := api.RemoveNode.Do(ctx, cl.Offices.APIClient(ctx, other), name)
-			if _, refused := errors.AsType[*apitypes.Error](err); refused {
-				return err
-			}
-			// The removal closes the connection before the response arrives.
-			for end := time.After(api.OfficeTimeout); err != nil && !cl.Peers.IsRevoked(); {
-				select {
-				case <-time.After(50 * time.Millisecond):
-				case <-end:
-					return err
-				}
-			}
+		others := cl.OtherCandidates()
+		if len(others) == 0 {
+			return apitypes.Errorf(apitypes.Unavailable, "node.alone", "No other master candidate is reachable.")
+		}
+		err := api.RemoveNode.Do(ctx, cl.Offices.APIClient(ctx, others[0]), name)
+		// The removal closes the connection before the response arrives.
+		if _, isRefused := errors.AsType[*apitypes.Error](err); err != nil && !isRefused &&
+			pollUntil(context.WithoutCancel(ctx), api.OfficeTimeout, cl.Peers.IsRevoked) {
 			return nil
 		}
-		return apitypes.Errorf(apitypes.Unavailable, "node.alone", "No other master candidate is reachable.")
+		return err
 	}
 	if !cl.Peers.IsReachable(x.ID) {
 		return apitypes.Errorf(apitypes.Unavailable, "node.away",
@@ -92,9 +84,7 @@ func (ms *Members) RemoveNode(ctx context.Context, name string) error {
 		} else if still == "" {
 			still = "it did not report whether it has any remaining data"
 		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-limited.Done():
+		if !sleep(limited, 200*time.Millisecond) {
 			if _, err := cl.Ask(ctx, x.ID, Call{Method: callLeave}); err != nil {
 				cl.Log.Warn("could not cancel the removal of an office; it rejects mail for one minute", "peer", x.Name, "err", err)
 			}

@@ -46,9 +46,8 @@ func (ms *Members) requestApproval(ctx context.Context, key mesh.KeyHash, q *joi
 		}
 		break
 	}
-	r, err := cl.ProposeAs(ctx, "posthouse on "+cl.Config.Name,
-		&domain.AskAdmission{ID: identity.NewID(), Node: q.Node, Key: key, Name: q.Name,
-			Host: q.Host, Addresses: addrs, Code: code, Seal: q.SealKey, Plain: q.BranchOnly, From: passwords.ClientNetwork(from).String()})
+	r, err := cl.ProposeAs(ctx, cl.actor(), &domain.AskAdmission{ID: identity.NewID(), Node: q.Node, Key: key, Name: q.Name,
+		Host: q.Host, Addresses: addrs, Code: code, Seal: q.SealKey, Plain: q.BranchOnly, From: passwords.ClientNetwork(from).String()})
 	if err != nil {
 		return verdict(r, err)
 	}

@@ -120,9 +120,7 @@ func (r *Recovery) checkWithPeers(ctx context.Context, up <-chan mesh.NodeID) er
 					r.recoverFromRollback(ctx, id, a)
 					return nil
 				}
-				select {
-				case <-time.After(recheckInterval):
-				case <-ctx.Done():
+				if !sleep(ctx, recheckInterval) {
 					return nil
 				}
 			}
@@ -144,21 +142,14 @@ func (r *Recovery) WaitChecked(ctx context.Context) {
 	if len(r.cl.state.Members()) < 2 {
 		return
 	}
-	timer := time.NewTimer(checkWait)
-	defer timer.Stop()
-	select {
-	case <-r.checked:
-	case <-timer.C:
-		r.mu.Lock()
-		busy := r.isRecovering
-		r.mu.Unlock()
-		if busy { // a peer has reported a rollback, and the renewal takes a sync or two
-			select {
-			case <-r.checked:
-			case <-ctx.Done():
-			}
-		}
-	case <-ctx.Done():
+	limited, cancel := context.WithTimeout(ctx, checkWait)
+	defer cancel()
+	await(limited, r.checked)
+	r.mu.Lock()
+	isRecovering := r.isRecovering
+	r.mu.Unlock()
+	if isRecovering { // a peer has reported a rollback, and the renewal takes a sync or two
+		await(ctx, r.checked)
 	}
 }
 
@@ -209,7 +200,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 	for ctx.Err() == nil {
 		var err error
 		if fetched { // an entry in this node's outdated log would prove nothing
-			_, err = cl.ProposeAs(ctx, "posthouse on "+cl.Config.Name, &domain.RenewNode{Node: cl.id(), Incarnation: a.Incarnation + 1})
+			_, err = cl.ProposeAs(ctx, cl.actor(), &domain.RenewNode{Node: cl.id(), Incarnation: a.Incarnation + 1})
 		}
 		if err == nil {
 			var now rollback.Status
@@ -223,9 +214,7 @@ func (r *Recovery) recoverFromRollback(ctx context.Context, peer mesh.NodeID, a 
 		if err == nil && !fetched {
 			fetched = r.refetchState(ctx) == nil
 		}
-		select {
-		case <-time.After(3 * time.Second):
-		case <-ctx.Done():
+		if !sleep(ctx, 3*time.Second) {
 			return
 		}
 	}

@@ -1,8 +1,8 @@
 package membership
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 	"posthouse/transport/link"
@@ -58,28 +59,17 @@ var callDecoder = func() cbor.DecMode {
 
 func writeItem(w io.Writer, v any) error {
 	b, err := cbor.Marshal(v)
-	if err != nil {
-		return fmt.Errorf("write call: %w", err)
+	if err == nil {
+		err = join.WriteMessage(w, b)
 	}
-	if _, err := w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...)); err != nil {
+	if err != nil {
 		return fmt.Errorf("write call: %w", err)
 	}
 	return nil
 }
 
 func readItem(r io.Reader, v any) error {
-	var n [4]byte
-	if _, err := io.ReadFull(r, n[:]); err != nil {
-		return fmt.Errorf("read call: %w", err)
-	}
-	size := binary.BigEndian.Uint32(n[:])
-	if size > maxCallBytes {
-		return fmt.Errorf("read call: %d bytes exceeds the size limit", size)
-	}
-	b, err := io.ReadAll(io.LimitReader(r, int64(size)))
-	if err == nil && len(b) < int(size) {
-		err = io.ErrUnexpectedEOF
-	}
+	b, err := join.ReadMessage(r, maxCallBytes)
 	if err == nil {
 		err = callDecoder.Unmarshal(b, v)
 	}
@@ -98,8 +88,7 @@ func (cl *Cluster) Ask(ctx context.Context, to mesh.NodeID, c Call) ([]byte, err
 		return nil, err
 	}
 	defer conn.Close()
-	stop := EndWith(ctx, conn)
-	defer stop()
+	defer EndWith(ctx, conn)()
 	if err := writeItem(conn, c); err != nil {
 		return nil, err
 	}
@@ -121,8 +110,7 @@ func (cl *Cluster) answer(ctx context.Context, conn *link.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
 	defer conn.Close()
-	stop := EndWith(ctx, conn)
-	defer stop()
+	defer EndWith(ctx, conn)()
 	var c Call
 	if err := readItem(conn, &c); err != nil {
 		return err
@@ -130,10 +118,7 @@ func (cl *Cluster) answer(ctx context.Context, conn *link.Conn) error {
 	body, err := cl.serve(ctx, conn.Peer(), &c)
 	r := reply{Body: body}
 	if err != nil {
-		r.Error = err.Error()
-		if r.Error == "" {
-			r.Error = "the office could not complete the request"
-		}
+		r.Error = cmp.Or(err.Error(), "the office could not complete the request")
 	}
 	if err := writeItem(conn, r); err != nil {
 		return err

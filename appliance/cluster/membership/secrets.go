@@ -26,11 +26,7 @@ func (el *Elections) SecretsPart() part.Part {
 // the affected secrets itself. That leaves three cases: more users than fit into one command, concurrent commands, and
 // the promotion of a node that could not open every secret. Machine.PlanReseal decides which node repairs them.
 func (el *Elections) resealSecrets(ctx context.Context) (time.Duration, error) {
-	cl, e := el.cl, el.Election()
-	if e == nil {
-		return task.UntilWoken, nil
-	}
-	master := e.State().Master
+	cl, master := el.cl, el.cl.Offices.Master()
 	if master == 0 {
 		return task.UntilWoken, nil
 	}
@@ -39,7 +35,7 @@ func (el *Elections) resealSecrets(ctx context.Context) (time.Duration, error) {
 		return task.UntilWoken, nil
 	}
 	if err == nil {
-		_, err = cl.ProposeAs(ctx, "posthouse on "+cl.Config.Name, repair)
+		_, err = cl.ProposeAs(ctx, cl.actor(), repair)
 	}
 	if err != nil && ctx.Err() == nil { // not returned, because losing the master is no reason for an alert
 		cl.logger("secrets").Warn("could not reseal secrets", "err", err)

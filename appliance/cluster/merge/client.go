@@ -162,7 +162,7 @@ func Complete(ctx context.Context, stream Stream, m *Manifest, key *identity.Key
 	var progress Progress
 	var reply []byte
 	if err = join.WriteMessage(stream, opened.Encode()); err == nil {
-		reply, err = join.ReadMessage(stream)
+		reply, err = join.ReadMessage(stream, join.MaxMergeBytes)
 	}
 	if err == nil {
 		err = decoder.Unmarshal(reply, &progress)

@@ -119,7 +119,7 @@ func (t *Target) serve(ctx context.Context, peer mesh.NodeID, stream Stream) err
 	ctx, cancel := context.WithTimeout(ctx, completeTimeout)
 	defer cancel()
 	defer limit(ctx, stream)()
-	message, err := join.ReadMessage(stream)
+	message, err := join.ReadMessage(stream, join.MaxMergeBytes)
 	if err != nil {
 		return err
 	}
