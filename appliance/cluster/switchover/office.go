@@ -174,10 +174,7 @@ func (o *Service) Complete(ctx context.Context, p Plan) error {
 	}
 	o.cluster.Members.ReportProgress("waiting for the users to be created")
 	err = errors.New("no other master candidate is reachable")
-	for _, x := range o.state.Members() {
-		if x.ID == o.h.Offices.Self() || !x.Candidate() || !o.cluster.Peers.IsReachable(x.ID) {
-			continue
-		}
+	for _, x := range o.cluster.OtherCandidates() {
 		if err = o.completeAt(ctx, x.ID, m); err == nil {
 			return errors.Join(o.cluster.Elections.WaitUntilCaughtUp(ctx), o.h.Env.Files.Remove(o.nextKeyFile()))
 		}

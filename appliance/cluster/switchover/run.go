@@ -42,7 +42,7 @@ func (s *Switchover) Run(ctx context.Context) error {
 			if cause = s.depart(ctx, j); cause == nil {
 				j.cancelErr = errTooLate
 				close(j.ended)
-				s.d.Office.Restart()
+				s.office.Restart()
 				return nil
 			}
 		}
@@ -68,19 +68,19 @@ func (s *Switchover) depart(ctx context.Context, j *job) error {
 }
 
 // attempt returns nil once it has stored the final manifest. The domain state then stays frozen.
-func (s *Switchover) attempt(ctx context.Context) (err error) {
-	p, office := s.Plan(), s.d.Office
+func (s *Switchover) attempt(ctx context.Context) error {
+	p, office := s.Plan(), s.office
 	if _, err := office.Offer(ctx, p, false); err != nil {
 		return err
 	}
-	s.d.Alerts.Clear(alerts.JoinWaiting, alertSubject)
-	s.d.OnProgress("the users are approved; backing up this office to " + p.BackupFolder)
+	s.h.Alerts.Clear(alerts.JoinWaiting, alertSubject)
+	s.report("the users are approved; backing up this office to " + p.BackupFolder)
 	if err := office.BackUp(ctx, p); err != nil {
 		return fmt.Errorf("%w: %w", errBackup, err)
 	}
 	thaw, err := office.Freeze(ctx)
 	defer func() {
-		if err != nil {
+		if s.Plan().Stage != Leaving { // also after a panic, which the node survives
 			thaw()
 		}
 	}()
@@ -91,11 +91,11 @@ func (s *Switchover) attempt(ctx context.Context) (err error) {
 	if err := office.BackUp(ctx, p); err != nil {
 		return fmt.Errorf("%w: %w", errBackup, err)
 	}
-	s.d.OnProgress("the backup is complete; sending the final list of users")
+	s.report("the backup is complete; sending the final list of users")
 	if p.Manifest, err = office.Offer(ctx, p, true); err != nil {
 		return err
 	}
-	s.d.OnProgress(p.Company + " expects this office")
+	s.report(p.Company + " expects this office")
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -107,7 +107,7 @@ func (s *Switchover) attempt(ctx context.Context) (err error) {
 		}
 		return err
 	}
-	s.d.OnProgress("restarting as an office of " + p.Company)
+	s.report("restarting as an office of " + p.Company)
 	return nil
 }
 
@@ -119,8 +119,8 @@ func (s *Switchover) pause(ctx context.Context, cause error) bool {
 	if f, ok := errors.AsType[*join.Failure](cause); ok && f.Code == "join.pending" {
 		c.Severity = alerts.SeverityNotice
 	}
-	s.d.Alerts.Set(c)
-	s.d.OnProgress(reason + " " + next)
+	s.h.Alerts.Set(c)
+	s.report(reason + " " + next)
 	wait := retryPause
 	if errors.Is(cause, errBackup) {
 		wait = backupPause
@@ -156,10 +156,10 @@ func (s *Switchover) abandon(ctx context.Context, j *job, cause error) {
 		err := s.store(p)
 		if err == nil {
 			j.cancelErr = s.withdraw(ctx, p)
-			err = errors.Join(ctx.Err(), s.d.Office.Discard(p))
+			err = errors.Join(ctx.Err(), s.office.Discard(p))
 		}
 		if err == nil {
-			err = s.d.Remove()
+			err = s.h.Env.Files.Remove(s.path())
 		}
 		if err == nil {
 			break
@@ -168,21 +168,21 @@ func (s *Switchover) abandon(ctx context.Context, j *job, cause error) {
 	}
 	if cause != nil && j.canceled.Err() == nil {
 		reason, next := describe(cause)
-		s.d.Alerts.Set(alerts.Warningf(alerts.JoinFailed, alertSubject, "This office did not join %s and is unchanged: %s", p.Company, reason).
+		s.h.Alerts.Set(alerts.Warningf(alerts.JoinFailed, alertSubject, "This office did not join %s and is unchanged: %s", p.Company, reason).
 			WithNext("%s", next))
 	}
 	s.set(Plan{})
-	s.d.Alerts.Clear(alerts.JoinWaiting, alertSubject)
-	s.d.OnProgress("the join has ended; this office is unchanged")
+	s.h.Alerts.Clear(alerts.JoinWaiting, alertSubject)
+	s.report("the join has ended; this office is unchanged")
 	close(j.ended)
 }
 
 func (s *Switchover) withdraw(ctx context.Context, p Plan) error {
-	err := s.d.Office.Withdraw(ctx, p)
+	err := s.office.Withdraw(ctx, p)
 	if err == nil {
 		return nil
 	}
-	s.d.Log.Warn("could not withdraw the request to join another company", "company", p.Company, "err", err)
+	s.h.Log.Warn("could not withdraw the request to join another company", "company", p.Company, "err", err)
 	return apitypes.Errorf(apitypes.Unavailable, "join.not-withdrawn", "The request to join was canceled, but %s could not be notified.",
 		p.Company).
 		WithNext("Ask that company's administrator to reject the request.")
@@ -193,12 +193,12 @@ func (s *Switchover) withdraw(ctx context.Context, p Plan) error {
 // error only if ctx ends.
 func (s *Switchover) Arrive(ctx context.Context) error {
 	for p := s.Plan(); ; {
-		err := s.d.Office.Complete(ctx, p)
+		err := s.office.Complete(ctx, p)
 		if err == nil {
-			err = s.d.Remove()
+			err = s.h.Env.Files.Remove(s.path())
 		}
 		if err == nil {
-			s.d.OnProgress("the users have joined " + p.Company)
+			s.report("the users have joined " + p.Company)
 			return nil
 		}
 		if ctx.Err() != nil || !s.pause(ctx, err) {

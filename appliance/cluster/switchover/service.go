@@ -38,14 +38,7 @@ type Service struct {
 // NewService returns a Service. backups is not called before the node has started.
 func NewService(h part.Host, cluster *membership.Cluster, backups func() *backup.Backups) *Service {
 	o := &Service{h: h, state: h.Company.State(), cluster: cluster, backups: backups}
-	name := filepath.Join(h.Config.DataDir, "switchover.json")
-	o.Switchover = New(Deps{
-		Office:     o,
-		Load:       func() ([]byte, error) { return h.Env.Files.Read(name) },
-		Save:       func(b []byte) error { return h.Env.Files.Write(name, b, 0o600) },
-		Remove:     func() error { return h.Env.Files.Remove(name) },
-		OnProgress: cluster.Members.ReportProgress, Alerts: h.Alerts, Log: h.Log,
-	})
+	o.Switchover = New(h, o, cluster.Members.ReportProgress)
 	return o
 }
 

@@ -8,8 +8,7 @@
 //  5. Restart, discard the old company and adopt the key that the other company has approved.
 //  6. Join, and have a master candidate create the users.
 //
-// The mail is not touched and stays in the store. Switchover
-// orders the steps, and Service performs them.
+// The mail is not touched and stays in the store. Switchover orders the steps, and Service performs them.
 package switchover
 
 import (
@@ -18,11 +17,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
+	"path/filepath"
 	"sync"
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 )
@@ -98,27 +98,12 @@ type Office interface {
 	Complete(ctx context.Context, p Plan) error
 }
 
-// Deps holds the dependencies of a Switchover. All fields are required.
-type Deps struct {
-	// Office performs the individual steps of a switchover.
-	Office Office
-	// Load returns the data last passed to Save, or an error that wraps fs.ErrNotExist if there is none.
-	Load func() ([]byte, error)
-	// Save atomically replaces the stored Plan with the given encoded data.
-	Save func([]byte) error
-	// Remove deletes the data that Save has stored.
-	Remove func() error
-	// OnProgress is called with a line of progress text for the administrator. It must not block.
-	OnProgress func(line string)
-	// Alerts receives the alerts about a switchover that is waiting or has failed.
-	Alerts *alerts.Registry
-	Log    *slog.Logger
-}
-
 // Switchover moves a company's only office, with its users, into another company. It stores its
 // progress, so that it can resume after a crash. It is safe for concurrent use.
 type Switchover struct {
-	d       Deps
+	h       part.Host
+	office  Office
+	report  func(line string)
 	started task.Signal // Start has stored a plan
 
 	mu         sync.Mutex // guards what follows
@@ -136,13 +121,18 @@ type job struct {
 	cancelErr error
 }
 
-// New returns a Switchover. Call Open before any other method except Plan.
-func New(d Deps) *Switchover { return &Switchover{d: d} }
+// New returns a Switchover that passes each line of progress for the administrator to report, which must not block.
+// Call Open before any other method except Plan.
+func New(h part.Host, office Office, report func(line string)) *Switchover {
+	return &Switchover{h: h, office: office, report: report}
+}
+
+func (s *Switchover) path() string { return filepath.Join(s.h.Config.DataDir, "switchover.json") }
 
 // Open loads the stored Plan, if there is one. If the stage is Leaving, Open deletes the former
 // company's configuration (see Office.Leave) and advances to Arriving.
 func (s *Switchover) Open() error {
-	b, err := s.d.Load()
+	b, err := s.h.Env.Files.Read(s.path())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -159,7 +149,7 @@ func (s *Switchover) Open() error {
 	if s.set(p); p.Stage != Leaving {
 		return nil
 	}
-	if err := s.d.Office.Leave(p); err != nil {
+	if err := s.office.Leave(p); err != nil {
 		return fmt.Errorf("discard the former company: %w", err)
 	}
 	p.Stage = Arriving
@@ -189,7 +179,7 @@ func (s *Switchover) store(p Plan) error {
 	p.Version = 1
 	b, err := json.MarshalIndent(p, "", "  ")
 	if err == nil {
-		err = s.d.Save(b)
+		err = s.h.Env.Files.Write(s.path(), b, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("save the progress of joining another company: %w", err)
@@ -221,7 +211,7 @@ func (s *Switchover) Start(prepare func() (Plan, error)) error {
 		return err
 	}
 	p.Stage, p.Intent.Password = Waiting, ""
-	s.d.Alerts.Clear(alerts.JoinFailed, alertSubject)
+	s.h.Alerts.Clear(alerts.JoinFailed, alertSubject)
 	if err := s.store(p); err != nil {
 		return err
 	}

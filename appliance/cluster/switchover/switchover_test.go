@@ -13,6 +13,10 @@ import (
 	"time"
 
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 )
 
@@ -54,17 +58,22 @@ func (o *fakeOffice) Discard(Plan) error                         { return o.step
 func (o *fakeOffice) Leave(Plan) error                           { return o.step(context.Background(), "leave") }
 func (o *fakeOffice) Restart()                                   { o.steps = append(o.steps, "restart") }
 
+func (o *fakeOffice) MkdirAll(string) error                         { return nil }
+func (o *fakeOffice) Remove(string) error                           { o.file = nil; return nil }
+func (o *fakeOffice) Write(_ string, b []byte, _ fs.FileMode) error { o.file = b; return nil }
+
+func (o *fakeOffice) Read(name string) ([]byte, error) {
+	if o.file == nil || name != "switchover.json" {
+		return nil, fs.ErrNotExist
+	}
+	return o.file, nil
+}
+
 func (o *fakeOffice) open(t *testing.T) *Switchover {
 	t.Helper()
-	s := New(Deps{Office: o, OnProgress: func(string) {}, Alerts: alerts.New(nil), Log: slog.New(slog.DiscardHandler),
-		Load: func() ([]byte, error) {
-			if o.file == nil {
-				return nil, fs.ErrNotExist
-			}
-			return o.file, nil
-		},
-		Save:   func(b []byte) error { o.file = b; return nil },
-		Remove: func() error { o.file = nil; return nil }})
+	h := part.Host{Alerts: alerts.New(nil), Log: slog.New(slog.DiscardHandler), Config: &config.Config{},
+		Env: &environment.Environment{Files: o}}
+	s := New(h, o, func(string) {})
 	if err := s.Open(); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +94,7 @@ func (o *fakeOffice) run(t *testing.T, check func(*Switchover)) {
 		defer running.Wait()
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		running.Go(func() { s.Run(ctx) })
+		running.Go(func() { task.Runner{}.Supervise(ctx, "switchover", s.Run) })
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		check(s)
@@ -163,4 +172,22 @@ func TestOriginalFormat(t *testing.T) {
 	if err := s.Arrive(t.Context()); err != nil || !slices.Equal(o.steps, []string{"leave", "complete"}) || o.file != nil {
 		t.Errorf("steps %q, file %s: %v", o.steps, o.file, err)
 	}
+}
+
+func TestPanicInAStepAllowsChangesAgain(t *testing.T) {
+	o := &fakeOffice{}
+	o.onStep = func(_ context.Context, number int) error {
+		switch number {
+		case 4:
+			panic("in the second backup")
+		case 5:
+			return &join.Failure{Code: "join.refused", Permanent: true}
+		}
+		return nil
+	}
+	o.run(t, func(s *Switchover) {
+		if s.Plan().Stage != None || o.isFrozen {
+			t.Errorf("stage %q, frozen %v, steps %q", s.Plan().Stage, o.isFrozen, o.steps)
+		}
+	})
 }
