@@ -80,12 +80,7 @@ func New(h part.Host, d Deps) *Manager {
 	})
 	c.Uploaded = uploaded.New(h, uploaded.Deps{PublicCA: c.ACMEDirectory, OnChange: c.wake,
 		ConfiguredCertificate: func() (string, *tls.Certificate) { return h.Config.TLS.Certificate, c.current.Load() }})
-	c.Shared = sharedcert.New(sharedcert.Deps{
-		State: c.state, Now: h.Now, Random: h.Env.Random, RenewalInfo: c.Public.RenewalInfo,
-		Propose: func(ctx context.Context, s *domain.SetSettings) error {
-			_, err := h.Company.ProposeAs(ctx, "posthouse on "+h.Config.Name, s)
-			return err
-		},
+	c.Shared = sharedcert.New(h, sharedcert.Deps{RenewalInfo: c.Public.RenewalInfo,
 		PublicCA: func() string {
 			if directory := c.ACMEDirectory(); directory != "" && slices.Contains(c.sharedNames(), c.sharedHost()) {
 				return directory

@@ -19,7 +19,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -27,6 +26,7 @@ import (
 
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/certs/renewal"
+	"posthouse/appliance/core/part"
 	"posthouse/mesh/domain"
 )
 
@@ -42,10 +42,6 @@ const remembered = 24 * time.Hour
 
 // Deps holds the dependencies of a Manager.
 type Deps struct {
-	// State is this node's copy of the replicated company configuration.
-	State *domain.Machine
-	// Propose submits a change to the company-wide settings.
-	Propose func(context.Context, *domain.SetSettings) error
 	// PublicCA returns the ACME directory URL of the public CA that issues the certificate for the
 	// shared host name, or "" if there is none.
 	PublicCA func() string
@@ -56,15 +52,14 @@ type Deps struct {
 	// NodeCertificate returns this office's own certificate, which the office served for the shared
 	// host name before a shared certificate existed. The result may be nil.
 	NodeCertificate func() *tls.Certificate
-	Now             func() time.Time
-	// Random is the source of randomness for keys and certificates.
-	Random io.Reader
 }
 
 // Manager maintains the certificates for the shared host name, which is the one name that mail
 // clients use for all offices. Create a Manager with New.
 type Manager struct {
+	h           part.Host
 	d           Deps
+	state       *domain.Machine
 	own, public kept
 	schedule    renewal.PublicSchedule // used only by RenewPublic
 	failed      struct {               // the recent failed orders; used only by RenewPublic
@@ -74,8 +69,8 @@ type Manager struct {
 }
 
 // New returns a Manager. It starts no background work.
-func New(d Deps) *Manager {
-	return &Manager{d: d, own: kept{name: ownSecret}, public: kept{name: publicSecret}}
+func New(h part.Host, d Deps) *Manager {
+	return &Manager{h: h, d: d, state: h.Company.State(), own: kept{name: ownSecret}, public: kept{name: publicSecret}}
 }
 
 // record is the JSON content of a secret.
@@ -136,14 +131,14 @@ func (k *kept) open(state *domain.Machine) (*opened, error) {
 
 // show returns the certificate to serve for the shared host name, or nil.
 func (c *Manager) show(k *kept) *tls.Certificate {
-	x, _ := k.open(c.d.State) // on failure, clients get this office's own certificate
-	if x == nil || x.pair == nil || !strings.EqualFold(x.Name, c.name()) || c.d.Now().After(x.pair.Leaf.NotAfter) {
+	x, _ := k.open(c.state) // on failure, clients get this office's own certificate
+	if x == nil || x.pair == nil || !strings.EqualFold(x.Name, c.name()) || c.h.Now().After(x.pair.Leaf.NotAfter) {
 		return nil
 	}
 	return x.pair
 }
 
-func (c *Manager) name() string { return strings.ToLower(c.d.State.Settings().ClientName) }
+func (c *Manager) name() string { return strings.ToLower(c.state.Settings().ClientName) }
 
 // PrivateCertificate returns the certificate that the mesh's own CA issued for the shared host
 // name, or nil if this office has none.
@@ -162,7 +157,7 @@ func (c *Manager) PublicCertificate() *tls.Certificate {
 // shared host name. Only offices that can become the master can decrypt and serve that certificate,
 // but the method works at every office.
 func (c *Manager) HasPublicCertificate() bool {
-	_, ok := c.d.State.Settings().Secrets[publicSecret]
+	_, ok := c.state.Settings().Secrets[publicSecret]
 	return ok && c.d.PublicCA() != ""
 }
 
@@ -170,7 +165,7 @@ func (c *Manager) HasPublicCertificate() bool {
 // running the first release of Posthouse distributes none, so each office obtains its own
 // certificate for the shared host name.
 func (c *Manager) IsShared() bool {
-	_, ok := c.d.State.Settings().Secrets[ownSecret]
+	_, ok := c.state.Settings().Secrets[ownSecret]
 	return ok
 }
 
@@ -182,18 +177,18 @@ func (c *Manager) RenewPrivate(ctx context.Context) (time.Duration, error) {
 	if name == "" {
 		return 0, nil
 	}
-	x, err := c.own.open(c.d.State)
+	x, err := c.own.open(c.state)
 	if err != nil {
 		return 0, err
 	}
 	if wait := c.holds(x, name, "", renewal.PrivateTime); wait > 0 {
 		return wait, nil
 	}
-	fresh := record{Name: name, KeyVersion: c.d.State.CandidateKey()}
+	fresh := record{Name: name, KeyVersion: c.state.CandidateKey()}
 	if x == nil {
 		fresh.PEM = c.remembered(name)
 	}
-	if fresh.PEM == "" && ca.Covers(c.d.State.Authority(), name) {
+	if fresh.PEM == "" && ca.Covers(c.state.Authority(), name) {
 		if fresh.PEM, err = c.sign(name); err != nil {
 			return 0, err
 		}
@@ -210,7 +205,7 @@ func (c *Manager) RenewPublic(ctx context.Context) (time.Duration, error) {
 		c.failed.what = ""
 		return 0, nil
 	}
-	x, err := c.public.open(c.d.State)
+	x, err := c.public.open(c.state)
 	if err != nil && !errors.Is(err, domain.ErrSealed) { // a master that was promoted manually may lack the key
 		return 0, err
 	}
@@ -218,52 +213,52 @@ func (c *Manager) RenewPublic(ctx context.Context) (time.Duration, error) {
 		c.refreshSchedule(ctx, x)
 	}
 	if wait := c.holds(x, name, authority, c.schedule.Time); wait > 0 {
-		return min(wait, cmp.Or(c.schedule.QueryWait(c.d.Now()), renewal.InfoInterval)), nil
+		return min(wait, cmp.Or(c.schedule.QueryWait(c.h.Now()), renewal.InfoInterval)), nil
 	}
-	fresh := record{Name: name, KeyVersion: c.d.State.CandidateKey(), Authority: authority}
+	fresh := record{Name: name, KeyVersion: c.state.CandidateKey(), Authority: authority}
 	what := fmt.Sprint(authority, " ", name, " ", fresh.KeyVersion)
 	if f := &c.failed; f.what != what {
 		f.what, f.backoff = what, renewal.Backoff{}
 	}
-	if wait := c.failed.backoff.Wait(c.d.Now()); wait > 0 {
+	if wait := c.failed.backoff.Wait(c.h.Now()); wait > 0 {
 		return wait, nil
 	}
 	text, err := c.d.Order(ctx, authority, name)
 	if err != nil { // Order has raised an alert
-		return c.failed.backoff.RecordFailure(c.d.Now()), nil
+		return c.failed.backoff.RecordFailure(c.h.Now()), nil
 	}
 	fresh.PEM = string(text)
-	c.schedule.PostponeQuery(c.d.Now())
+	c.schedule.PostponeQuery(c.h.Now())
 	return renewal.InfoInterval, c.share(ctx, publicSecret, fresh)
 }
 
 // refreshSchedule asks the public CA when to renew x, unless the CA was asked recently. If the
 // query fails, the schedule stays as it is.
 func (c *Manager) refreshSchedule(ctx context.Context, x *opened) {
-	if x.pair == nil || c.schedule.QueryWait(c.d.Now()) > 0 {
+	if x.pair == nil || c.schedule.QueryWait(c.h.Now()) > 0 {
 		return
 	}
 	if window, err := c.d.RenewalInfo(ctx, x.Authority, x.pair.Leaf); err == nil {
 		c.schedule.SetWindow(x.pair.Leaf, window)
 	}
-	c.schedule.PostponeQuery(c.d.Now())
+	c.schedule.PostponeQuery(c.h.Now())
 }
 
 // holds returns the time until x must be renewed, or 0 if that is due.
 func (c *Manager) holds(x *opened, name, authority string, due func(*x509.Certificate) time.Time) time.Duration {
-	if x == nil || x.Name != name || x.Authority != authority || x.KeyVersion != c.d.State.CandidateKey() {
+	if x == nil || x.Name != name || x.Authority != authority || x.KeyVersion != c.state.CandidateKey() {
 		return 0
 	}
 	if x.pair == nil {
 		return renewal.MaxWait
 	}
-	return renewal.Wait(x.pair.Leaf, due(x.pair.Leaf), c.d.Now())
+	return renewal.Wait(x.pair.Leaf, due(x.pair.Leaf), c.h.Now())
 }
 
 // remembered returns this office's own certificate if it has been served for name long enough, so that
 // mail clients that have stored it notice no change. Otherwise it returns "".
 func (c *Manager) remembered(name string) string {
-	x, now := c.d.NodeCertificate(), c.d.Now()
+	x, now := c.d.NodeCertificate(), c.h.Now()
 	if x == nil || x.Leaf == nil || x.Leaf.VerifyHostname(name) != nil || len(x.Certificate) != 2 ||
 		now.Sub(x.Leaf.NotBefore) < remembered || now.After(renewal.PrivateTime(x.Leaf)) {
 		return ""
@@ -281,7 +276,7 @@ func (c *Manager) remembered(name string) string {
 
 // sign creates a key and a certificate from the company CA.
 func (c *Manager) sign(name string) (string, error) {
-	secret, err := c.d.State.AuthoritySecret()
+	secret, err := c.state.AuthoritySecret()
 	if err != nil {
 		return "", fmt.Errorf("read the CA key: %w", err)
 	}
@@ -289,11 +284,11 @@ func (c *Manager) sign(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	csr, key, err := ca.NewRequest([]string{name}, nil, c.d.Random)
+	csr, key, err := ca.NewRequest([]string{name}, nil, c.h.Env.Random)
 	if err != nil {
 		return "", err
 	}
-	chain, err := authority.Issue(csr, func(h string) bool { return h == name }, c.d.Now(), c.d.Random)
+	chain, err := authority.Issue(csr, func(h string) bool { return h == name }, c.h.Now(), c.h.Env.Random)
 	return string(slices.Concat(chain, key)), err
 }
 
@@ -304,12 +299,13 @@ func (c *Manager) share(ctx context.Context, name string, r record) error {
 	if err != nil {
 		return err
 	}
-	box, err := c.d.State.SealSecret(name, text)
+	box, err := c.state.SealSecret(name, text)
 	if err != nil {
 		return err
 	}
 	if box.Key != r.KeyVersion {
 		return errors.New("the master candidates changed during renewal")
 	}
-	return c.d.Propose(ctx, &domain.SetSettings{Secrets: map[string]*domain.Sealed{name: box}})
+	_, err = c.h.Company.ProposeAs(ctx, "posthouse on "+c.h.Config.Name, &domain.SetSettings{Secrets: map[string]*domain.Sealed{name: box}})
+	return err
 }

@@ -13,6 +13,9 @@ import (
 
 	"posthouse/appliance/certs/ca"
 	"posthouse/appliance/certs/renewal"
+	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -20,6 +23,7 @@ import (
 
 // company is a mesh whose master is hq; praha may lead too.
 type company struct {
+	part.Company
 	t     *testing.T
 	state *domain.Machine
 	ca    *ca.Authority
@@ -102,9 +106,15 @@ func (c *company) issue(names ...string) (text []byte, pair *tls.Certificate) {
 	return text, &x
 }
 
+func (c *company) State() *domain.Machine { return c.state }
+
+func (c *company) ProposeAs(_ context.Context, _ string, b domain.Body) (domain.Result, error) {
+	c.do(b)
+	return domain.Result{}, nil
+}
+
 func (c *company) certificates() *Manager {
-	return New(Deps{State: c.state, Now: time.Now, Random: rand.Reader,
-		Propose:         func(_ context.Context, s *domain.SetSettings) error { c.do(s); return nil },
+	return New(part.Host{Company: c, Config: &config.Config{}, Env: &environment.Environment{Now: time.Now, Random: rand.Reader}}, Deps{
 		PublicCA:        func() string { return c.authority },
 		NodeCertificate: func() *tls.Certificate { return c.shown },
 		RenewalInfo: func(context.Context, string, *x509.Certificate) (renewal.Window, error) {
