@@ -40,9 +40,6 @@ func (s *Service) handOver(ctx context.Context) (time.Duration, error) {
 }
 
 func (s *Service) step(ctx context.Context, v *mesh.View) {
-	if s.h.Lifecycle.CheckStarted() != nil {
-		return
-	}
 	self, _ := v.Member(v.Self)
 	if self.Maintenance && v.Master == v.Self {
 		s.transferMaster(ctx, v)

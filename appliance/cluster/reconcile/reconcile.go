@@ -285,8 +285,8 @@ func (p *Reconciler) has(u *domain.User, address string) bool {
 	return slices.ContainsFunc(addresses(u), func(a string) bool { return p.d.State.AddressKey(a) == key })
 }
 
-// Run repeats the user creations and deletions that were lost in a manual promotion to master. It
-// runs until ctx is canceled.
+// Run repeats the user creations and deletions that were lost in a manual promotion to master, until ctx is canceled.
+// It is not a task.Task, because a refusal changes the domain state, and that wake-up would end the back-off.
 func (p *Reconciler) Run(ctx context.Context) error {
 	said, wait := "", retry
 	for {
