@@ -13,8 +13,11 @@ import (
 	"time"
 
 	"posthouse/appliance/admin/confirm"
+	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/cluster/merge"
+	"posthouse/appliance/cluster/reachability"
 	"posthouse/appliance/cluster/reconcile"
+	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/cluster/switchover"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/config"
@@ -46,9 +49,7 @@ import (
 	"posthouse/appliance/webapp/userdata"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/identity"
 	"posthouse/mesh/panics"
-	"posthouse/transport/link"
 )
 
 // Node is a running Posthouse instance. Create it with New and call Run once. Each feature plugs in
@@ -65,27 +66,19 @@ type Node struct {
 	alerts *alerts.Registry
 
 	// Who it is, and what the company decided.
-	record *keeper
-	key    *identity.Key
+	record *record.File
 	id     mesh.NodeID
 	state  *domain.Machine
 
 	// The other offices.
-	link         *link.Endpoint
-	peers        *peers
-	elections    *elections
-	catchUp      *catchUp
-	members      *members
-	rollback     *recovery
+	cluster      *membership.Cluster
 	space        *space
 	reconciler   *reconcile.Reconciler
 	merges       *merge.Target
-	reachability *reaching
+	reachability *reachability.Service
 
 	// Joining another company with this one's users.
-	switchover *switchover.Switchover
-	joining    *joiningOffice
-	changes    changeGate
+	switchover *switchover.Service
 
 	// Users and their mail.
 	storage
@@ -134,17 +127,18 @@ const drainLimit = 20 * time.Second
 // New creates a node. It starts no goroutines and does not access the disk.
 func New(cfg *config.Config, env environment.Environment, version string) (_ *Node, err error) {
 	n := &Node{cfg: cfg, env: env.WithDefaults(), version: version, state: domain.NewMachine()}
-	n.life.Began, n.record = time.Now(), newKeeper(n.env.Files, cfg.DataDir)
+	n.life.Began, n.record = time.Now(), record.New(n.env.Files, cfg.DataDir)
 	n.recentLog = logs.NewBuffer(n.env.Now)
 	n.alerts = alerts.New(n.life.Changes.Send)
 	n.log = slog.New(panics.Watch(n.recentLog.Handler(env.Logger.With("node", cfg.Name).Handler()), task.AlertOnPanic(n.alerts)))
-	n.peers, n.elections, n.members, n.rollback, n.space = newPeers(n), newElections(n), newMembers(n), newRecovery(n), newSpace(n)
-	n.reconciler, n.reachability, n.catchUp = newReconciler(n), newReaching(n), newCatchUp(n)
+	n.cluster = newCluster(n)
+	n.space = newSpace(n)
+	n.reconciler, n.reachability = newReconciler(n), newReachability(n)
 	n.lookup, n.carriers, n.domains = newLookup(n), newCarriers(n), newDomains(n)
 	n.listeners, n.webmail, n.mailAccess = newListeners(n), newWebmail(n), newMailAccess(n)
-	n.switchover, n.joining = newSwitchover(n)
+	n.switchover = newSwitchover(n)
 	n.life.SetStage("this office is starting")
-	n.peers.SetPhase(mesh.Fresh)
+	n.cluster.Peers.SetPhase(mesh.Fresh)
 	if n.logins, err = newLogins(n); err != nil {
 		return nil, err
 	}
@@ -210,7 +204,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	var broken error
 	if broken = n.record.Open(n.env.Random); broken == nil {
 		n.id = n.record.Get().Node
-		broken = n.switchover.Open() // before the former company's sessions are restored
+		broken = n.switchover.Switchover.Open() // before the former company's sessions are restored
 	}
 	if err := n.certs.Open(); err != nil {
 		return err
@@ -222,7 +216,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return err
 	}
 	if broken == nil {
-		broken = starting{n}.openSelf(ctx)
+		broken = n.cluster.LoadKey(func(step func() error) error { return starting{n}.patiently(ctx, step) })
 	}
 	if broken == nil {
 		n.life.SetStage("the message store is opening")
@@ -239,20 +233,20 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		return fmt.Errorf("open the mesh port: %w", err)
 	}
 	defer socket.Close()
-	if err := n.buildLink(socket); err != nil {
+	if err := n.cluster.OpenLink(socket); err != nil {
 		return err
 	}
 	n.carriers.BuildRelay()
 	if err := buildPublisher(n); err != nil {
 		return err
 	}
-	early, err := n.parts.listen(n.link)
+	early, err := n.parts.listen(n.cluster.Link)
 	if err != nil {
 		return err
 	}
 	links := lifecycle.NewGroup(fail)
 	defer links.Stop()
-	links.Go("link", n.link.Run)
+	links.Go("link", n.cluster.Link.Run)
 	defer closeStore() // before the link
 
 	n.life.Running = lifecycle.NewGroup(fail)
@@ -260,11 +254,11 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if err := n.runMesh(ctx, n.life.Running, early); err != nil {
 		return asked(err)
 	}
-	if n.isArriving() {
+	if n.switchover.IsArriving() {
 		return asked(n.arriveInCompany(ctx))
 	}
-	n.rollback.WaitChecked(ctx)
-	if err := n.rollback.ResumeAfterRestore(ctx); err != nil {
+	n.cluster.Recovery.WaitChecked(ctx)
+	if err := n.cluster.Recovery.ResumeAfterRestore(ctx); err != nil {
 		return asked(fmt.Errorf("resume after restoring from a backup: %w", err))
 	}
 
@@ -291,9 +285,9 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	case <-n.journal.Done():
 		err = fmt.Errorf("the store stopped: %w", n.journal.Err())
 	}
-	n.peers.Leaving.Store(errors.Is(err, context.Canceled))
+	n.cluster.Peers.Leaving.Store(errors.Is(err, context.Canceled))
 	n.life.SetStage("this office is stopping")
-	n.peers.SetPhase(mesh.Draining)
+	n.cluster.Peers.SetPhase(mesh.Draining)
 	var again *RestartError
 	if err = asked(err); errors.As(err, &again) {
 		return again

@@ -68,7 +68,7 @@ func BenchmarkLoginWithAccessRules(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	_, err := n.members.Init(ctx, apitypes.InitRequest{Domain: "company.test", AdminName: "admin", AdminPassword: password})
+	_, err := n.cluster.Members.Init(ctx, apitypes.InitRequest{Domain: "company.test", AdminName: "admin", AdminPassword: password})
 	check(err)
 	check(api.CreateUser.Do(ctx, n.API(), apitypes.UserChange{Address: "petr@company.test", Password: new(password)}))
 	for i := range 100 {
@@ -107,7 +107,7 @@ func BenchmarkLoginWithAccessRules(b *testing.B) {
 	var logins, gate [2][]time.Duration
 	for b.Loop() {
 		for i, values := range settings {
-			_, err := n.propose(ctx, &domain.SetSettings{Values: values})
+			_, err := n.cluster.Propose(ctx, &domain.SetSettings{Values: values})
 			if check(err); n.security.rules.HasEnabledRules() != (i == 1) {
 				b.Fatal("the rules were not switched")
 			}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
@@ -44,7 +45,7 @@ func companyPart(n *Node) Part {
 		Name: "company",
 		Services: []Service{{Name: serviceAPI, Serve: func(ctx context.Context, c *link.Conn) error {
 			return streams.Serve(ctx, c, func(name string) apitypes.Actor {
-				if !n.candidate(c.Peer()) || name == "" {
+				if !n.cluster.IsCandidate(c.Peer()) || name == "" {
 					return apitypes.Actor{}
 				}
 				return apitypes.Actor{Name: name, Role: apitypes.CompanyAdmin}
@@ -59,7 +60,9 @@ func companyPart(n *Node) Part {
 // at returns a client for another office's API that acts on behalf of the caller in ctx.
 func (n *Node) at(ctx context.Context, x *domain.Node) *api.Client {
 	return api.NewStreamClient(x.Name, n.company().ActorName(ctx),
-		func(ctx context.Context) (net.Conn, error) { return n.link.Dial(ctx, x.ID, serviceAPI, link.Control) })
+		func(ctx context.Context) (net.Conn, error) {
+			return n.cluster.Link.Dial(ctx, x.ID, serviceAPI, link.Control)
+		})
 }
 
 // These adapters implement the interfaces of part.Host, which document their methods.
@@ -92,10 +95,10 @@ func (c company) WaitUntilReady(ctx context.Context) error {
 	if err := c.n.life.WaitUntilReady(ctx); err != nil {
 		return err
 	}
-	return c.n.catchUp.Wait(ctx)
+	return c.n.cluster.CatchUp.Wait(ctx)
 }
 
-func (o offices) IsCandidate(id mesh.NodeID) bool { return o.n.candidate(id) }
+func (o offices) IsCandidate(id mesh.NodeID) bool { return o.n.cluster.IsCandidate(id) }
 
 func (o offices) Transport(to mesh.NodeID, user string) http.RoundTripper {
 	return o.n.userData.Transport(to, user)
@@ -111,12 +114,12 @@ func (m notifier) Language(mailbox mesh.MailboxID) *i18n.Language {
 
 // CheckCanAdminister returns a user-facing error if this office may not administer the company. Only an
 // office that can become the master may do so.
-func (c company) CheckCanAdminister() error { return c.n.mayAdminister() }
+func (c company) CheckCanAdminister() error { return c.n.cluster.CheckCanAdminister() }
 
 // WaitUntilCaughtUp blocks until State includes every change that the mesh committed before the
 // call.
 func (c company) WaitUntilCaughtUp(ctx context.Context) error {
-	return c.n.elections.WaitUntilCaughtUp(ctx)
+	return c.n.cluster.Elections.WaitUntilCaughtUp(ctx)
 }
 
 // ChangeDetails describes, for the audit log, what e changed in the company configuration.
@@ -136,12 +139,12 @@ func (c company) RecordAuditAs(ctx context.Context, actor, text string) error {
 // Propose submits a configuration change to the mesh on behalf of the caller in ctx, and blocks
 // until this node has applied it.
 func (c company) Propose(ctx context.Context, b domain.Body) (domain.Result, error) {
-	return c.n.propose(ctx, b)
+	return c.n.cluster.Propose(ctx, b)
 }
 
 // ProposeAs is like Propose, but attributes the change to actor.
 func (c company) ProposeAs(ctx context.Context, actor string, b domain.Body) (domain.Result, error) {
-	return c.n.proposeAs(ctx, actor, b)
+	return c.n.cluster.ProposeAs(ctx, actor, b)
 }
 
 // CheckStarted returns a user-facing error if the storage is not ready yet. The other methods may
@@ -185,25 +188,25 @@ func (o offices) Self() mesh.NodeID { return o.n.id }
 
 // View returns a snapshot of the offices in the mesh and the status of each, as this node sees
 // them.
-func (o offices) View() *mesh.View { return o.n.peers.View.Load() }
+func (o offices) View() *mesh.View { return o.n.cluster.Peers.View.Load() }
 
 // IsOnline reports whether an office is up and running, as far as this node knows. This office
 // always is.
-func (o offices) IsOnline(id mesh.NodeID) bool { return o.n.peers.IsOnline(id) }
+func (o offices) IsOnline(id mesh.NodeID) bool { return o.n.cluster.Peers.IsOnline(id) }
 
 // IsReachable reports whether this node is connected to an office, directly or through another office.
 // Unlike IsOnline, it ignores whether the office is in service. This office is always reachable.
-func (o offices) IsReachable(id mesh.NodeID) bool { return o.n.peers.IsReachable(id) }
+func (o offices) IsReachable(id mesh.NodeID) bool { return o.n.cluster.Peers.IsReachable(id) }
 
 // MeshPort returns the UDP port on which an office accepts mesh traffic, or the default port if
 // that is unknown.
-func (o offices) MeshPort(id mesh.NodeID) string { return o.n.peers.MeshPort(id) }
+func (o offices) MeshPort(id mesh.NodeID) string { return o.n.cluster.Peers.MeshPort(id) }
 
 // IsDestinationOnline reports whether an office that can take mail for d is online. For internal mail,
 // that is the destination office. For external mail, it is any other gateway (an office that delivers
 // directly to the Internet).
 func (o offices) IsDestinationOnline(d transport.Destination) bool {
-	return o.n.peers.IsDestinationOnline(d)
+	return o.n.cluster.Peers.IsDestinationOnline(d)
 }
 
 // APIClient returns a client for another office's API that acts on behalf of the caller in ctx.
@@ -212,7 +215,7 @@ func (o offices) APIClient(ctx context.Context, x *domain.Node) *api.Client { re
 // Dial opens a stream to the named service on another node. class is the type of traffic, such as
 // link.Control or link.Bulk, and selects the connection that carries the stream.
 func (o offices) Dial(ctx context.Context, to mesh.NodeID, service string, class link.Class) (*link.Conn, error) {
-	return o.n.link.Dial(ctx, to, service, class)
+	return o.n.cluster.Link.Dial(ctx, to, service, class)
 }
 
 // CallOthers invokes call concurrently for every other office, with that office's name and an API client for it.
@@ -222,7 +225,7 @@ func (o offices) CallOthers(
 	ctx context.Context, timeout time.Duration, call func(context.Context, string, *api.Client) error,
 ) (unreachable []string) {
 	n := o.n
-	if n.mayAdminister() != nil {
+	if n.cluster.CheckCanAdminister() != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -233,7 +236,7 @@ func (o offices) CallOthers(
 		if x.ID == n.id {
 			continue
 		}
-		if m, _ := n.peers.View.Load().Member(x.ID); m.State == mesh.Unreachable || m.State == mesh.Left {
+		if m, _ := n.cluster.Peers.View.Load().Member(x.ID); m.State == mesh.Unreachable || m.State == mesh.Left {
 			mu.Lock()
 			unreachable = append(unreachable, x.Name)
 			mu.Unlock()
@@ -254,7 +257,7 @@ func (o offices) CallOthers(
 
 // Master returns the ID of the master office, or 0 if there is no master.
 func (o offices) Master() mesh.NodeID {
-	if e := o.n.elections.Election(); e != nil {
+	if e := o.n.cluster.Elections.Election(); e != nil {
 		return e.State().Master
 	}
 	return 0
@@ -265,22 +268,22 @@ func (o offices) Master() mesh.NodeID {
 // the caller does the work itself. It fails at an office that cannot become the master.
 func (o offices) CallMaster(ctx context.Context, call func(context.Context, *api.Client) error) (isLocal bool, err error) {
 	n := o.n
-	if err := n.mayAdminister(); err != nil {
+	if err := n.cluster.CheckCanAdminister(); err != nil {
 		return false, err
 	}
-	id, err := n.elections.Master(ctx)
+	id, err := n.cluster.Elections.Master(ctx)
 	if err != nil {
 		return false, err
 	}
 	master, ok := n.state.Node(id)
 	switch {
 	case !ok:
-		return false, noMaster
+		return false, membership.ErrNoMaster
 	case master.ID == n.id:
 		return true, nil
 	}
 	if err = call(ctx, n.at(ctx, master)); err == nil {
-		err = n.elections.Election().Current(ctx) // wait until the master's change is visible here
+		err = n.cluster.Elections.Election().Current(ctx) // wait until the master's change is visible here
 	}
 	return false, err
 }
@@ -293,7 +296,7 @@ func (o offices) CallHome(ctx context.Context, address string, call func(context
 	u, ok := n.state.Login(address)
 	if !ok { // this office may have been offline when the user or address was added
 		limited, cancel := context.WithTimeout(ctx, companyLimit/2)
-		n.elections.WaitUntilCaughtUp(limited)
+		n.cluster.Elections.WaitUntilCaughtUp(limited)
 		cancel()
 		u, ok = n.state.Login(address)
 	}
@@ -305,7 +308,7 @@ func (o offices) CallHome(ctx context.Context, address string, call func(context
 	if !ok || u.Home == n.id {
 		return true, nil
 	}
-	if err := n.mayAdminister(); err != nil {
+	if err := n.cluster.CheckCanAdminister(); err != nil {
 		return false, err
 	}
 	home, ok := n.state.Node(u.Home)

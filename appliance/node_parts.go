@@ -64,7 +64,7 @@ func (ps parts) run(n *Node, g *lifecycle.Group, early map[string]*link.Listener
 			l := early[s.Name]
 			if l == nil {
 				var err error
-				if l, err = n.link.Listen(s.Name); err != nil {
+				if l, err = n.cluster.Link.Listen(s.Name); err != nil {
 					return err
 				}
 			}
@@ -218,7 +218,7 @@ func (n *Node) serveStreams(ctx context.Context, l *link.Listener, part string, 
 				c.Close()
 			}
 			if err != nil {
-				n.logger(part).Debug("stream ended", "peer", n.nodeName(c.Peer()), "err", err)
+				n.logger(part).Debug("stream ended", "peer", n.state.NodeName(c.Peer()), "err", err)
 			}
 			return nil
 		})

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/cluster/publication"
 	noderecord "posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/data/backup"
@@ -341,7 +342,7 @@ func (r *released) history(t *testing.T) {
 
 func (r *released) publications(t *testing.T) {
 	self := r.node.Get().Node
-	p, err := publish.New(publish.Deps{Self: self, Rows: publicationRows{r.Rows}, Kinds: publications,
+	p, err := publish.New(publish.Deps{Self: self, Rows: publication.Rows{Store: r.Rows}, Kinds: publication.Kinds,
 		Now: func() time.Time { return r.now }, Name: mesh.NodeID.String, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

@@ -1,60 +1,23 @@
 package appliance
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"syscall"
 	"time"
 
 	"posthouse/appliance/admin/setup"
 	"posthouse/appliance/cluster/join"
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/kv"
-	"posthouse/mesh/election"
-	"posthouse/mesh/identity"
 	"posthouse/transport"
 )
 
 // starting is what a node does before it has a store, and what it says when it cannot start.
 type starting struct{ n *Node }
-
-// openSelf counts this start and loads the node's key.
-func (st starting) openSelf(ctx context.Context) error {
-	n := st.n
-	if err := st.patiently(ctx, n.record.CountStart); err != nil {
-		return err
-	}
-	file := filepath.Join(n.cfg.DataDir, "node.key")
-	if n.record.Get().Rejoining {
-		if err := st.patiently(ctx, func() error { return st.forgetMesh(file) }); err != nil {
-			return err
-		}
-	}
-	first, second := identity.Check(file)
-	created := false
-	err := st.patiently(ctx, func() (err error) {
-		n.key, created, err = identity.LoadOrCreate(file, n.env.Random)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	n.state.SetKeyring(n.keyring())
-	if created && n.record.Get().Member {
-		return errors.New("this office has already joined a company, but its key is missing: restore node.key from a backup, or have an " +
-			"administrator revoke this office and then run posthouse join")
-	}
-	if damage := cmp.Or(first, second); !created && damage != nil {
-		n.log.Warn("the node's key was damaged and has been restored from its copy", "err", damage)
-		n.alerts.Set(alerts.Condition{Name: alerts.KeyRestored, Severity: alerts.SeverityNotice,
-			Text: "One of the two copies of this office's key was damaged and has been restored from the other.", NextStep: "Check the disk."})
-	}
-	return nil
-}
 
 // RestartError is returned by Run when the process should run a new Node. This happens when the
 // node is rejoining the mesh after being revoked, was given a new host name, or was restored from a
@@ -70,27 +33,10 @@ func (*RestartError) Error() string { return "Posthouse is restarting" }
 // Resume makes a new Node continue a join or setup that was interrupted by a restart. r is the error
 // that the previous Node's Run returned. Call Resume before Run.
 func (n *Node) Resume(r *RestartError) {
-	n.members.Resumed = r.intent
+	n.cluster.Members.Resumed = r.intent
 	if r.access != nil {
 		n.setup.Access.Inherit(r.access)
 	}
-}
-
-// forgetMesh makes a revoked node one that belongs to no mesh, with a new key. Its
-// id and its mail stay. It may be repeated after a crash.
-func (st starting) forgetMesh(keyFile string) error {
-	n := st.n
-	s, err := n.env.OpenElection(filepath.Join(n.cfg.DataDir, "election"))
-	if err != nil {
-		return fmt.Errorf("open election storage: %w", err)
-	}
-	if err := election.Reset(s); err != nil {
-		return err
-	}
-	if err := identity.Renew(keyFile, n.env.Random); err != nil {
-		return err
-	}
-	return n.record.Update(func(r *record) { r.Rejoining = false })
 }
 
 // A node that starts on a full disk looks again every spacePoll; on one that
@@ -145,7 +91,7 @@ func (st starting) patiently(ctx context.Context, step func() error) error {
 		case failing(err):
 			n.log.Error("disk error; retrying startup", "err", err)
 			n.life.SetStage("the disk is failing: " + err.Error())
-			fails.Text = sentence("Posthouse cannot start at this office because of a disk error: " + err.Error())
+			fails.Text = apitypes.FormatSentence("Posthouse cannot start at this office because of a disk error: " + err.Error())
 			n.alerts.Set(fails)
 			n.alerts.Clear(full.Name, full.Subject)
 			pause = min(2*pause, failedPollMax)
@@ -177,7 +123,7 @@ func (st starting) explain(ctx context.Context, err error) error {
 	}
 	n.log.Error("the node cannot start", "err", err)
 	n.alerts.Set(alerts.Condition{Name: alerts.CannotStart, Severity: alerts.SeverityCritical,
-		Text:     sentence("Posthouse cannot start at this office: " + err.Error()),
+		Text:     apitypes.FormatSentence("Posthouse cannot start at this office: " + err.Error()),
 		NextStep: "Fix the problem and restart Posthouse. Other offices keep running."})
 	n.life.SetStage("Posthouse cannot start at this office: " + err.Error())
 	<-ctx.Done()

@@ -25,7 +25,7 @@ func companyWithUserPage(b *testing.B, users int) (load func()) {
 			b.Fatal(err)
 		}
 	}
-	_, err := n.members.Init(ctx, apitypes.InitRequest{Domain: "company.test", AdminName: "admin", AdminPassword: "correct horse"})
+	_, err := n.cluster.Members.Init(ctx, apitypes.InitRequest{Domain: "company.test", AdminName: "admin", AdminPassword: "correct horse"})
 	check(err)
 	var all []string
 	for i := range users {

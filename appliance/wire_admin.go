@@ -115,8 +115,8 @@ func (n *Node) newConsole() (*ui.Server, error) {
 	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.AuthenticateAdmin,
 		ResumeSession: n.logins.ResumeAdmin, LookupAdmin: n.lookupAdmin, AdminNotBefore: n.logins.AdminNotBefore, Gate: n.security.gate,
 		TwoFactor: new(twoFactorDeps(n)), NotifyAdmin: n.security.policy.NotifyAccount, CheckAdminSignIn: n.company().CheckCanAdminister,
-		Now: n.now, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeDisplayName, CandidateURL: n.members.CandidateURL,
-		BranchURL: n.members.BranchURL, BranchOnlyName: n.members.BranchOnlyName, SignedInUser: n.logins.SignedInUser,
+		Now: n.now, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeDisplayName, CandidateURL: n.cluster.Members.CandidateURL,
+		BranchURL: n.cluster.Members.BranchURL, BranchOnlyName: n.cluster.Members.BranchOnlyName, SignedInUser: n.logins.SignedInUser,
 		IsMailbox: n.logins.IsMailbox, AdminHasMailbox: n.logins.AdminHasMailbox, IsAdministrator: n.logins.IsAdministrator,
 		CompanyName: n.company().Name, IsAllowedAddr: n.logins.IsAllowedAddr, PublicRoutes: n.parts.web(), CheckReady: n.life.CheckReady,
 		ProviderLabel: func() string { return signin.ProviderLabel(n.state) }, TimeZone: n.company().TimeZone,
@@ -134,7 +134,7 @@ func (n *Node) servePages(g *lifecycle.Group) error {
 		return err
 	}
 	return webserver.Start(n.host("web"), g, webserver.Deps{Console: console, Certificates: n.certs,
-		Wrap: func(h http.Handler) http.Handler { return n.setup.RedirectToSetup(n.catchUp.Hold(h)) }})
+		Wrap: func(h http.Handler) http.Handler { return n.setup.RedirectToSetup(n.cluster.CatchUp.Hold(h)) }})
 }
 
 // ApplySavedHost returns cfg with the host name that was entered during initial setup. It returns
@@ -148,7 +148,7 @@ func ApplySavedHost(cfg *config.Config, env environment.Environment) *config.Con
 }
 
 func newFirstSetup(n *Node) (*setup.Wizard, error) {
-	return setup.New(n.host("setup"), setup.Deps{Node: n.members, Status: n.status.Status, CancelJoin: n.members.CancelJoin,
+	return setup.New(n.host("setup"), setup.Deps{Node: n.cluster.Members, Status: n.status.Status, CancelJoin: n.cluster.Members.CancelJoin,
 		DNSRecords: n.sending.FirstRecords, HTTPSPort: autoconfig.PortOf(n.cfg.Listen.HTTPS, 443),
 		IsMember:   func() bool { return n.record.Get().Member },
 		SaveHost:   func(host string) error { return n.record.Update(func(r *noderecord.Record) { r.Host = host }) },
@@ -159,8 +159,8 @@ func newFirstSetup(n *Node) (*setup.Wizard, error) {
 func newConfirmations(n *Node) *confirm.Builder {
 	return confirm.New(n.host("confirm"), confirm.Deps{ListReferences: n.listReferences, Administrators: n.accounts.Administrators,
 		FindQueued: n.queueAdmin.Find, ListQuarantined: n.queueAdmin.ListQuarantined, Replicas: replicaChecks{n},
-		DescribeAccessRules: n.security.rules.DescribeOfficeRemoval, PromoteToMaster: n.elections.Promote,
-		UnreachableVoters: n.elections.UnreachableVoters,
+		DescribeAccessRules: n.security.rules.DescribeOfficeRemoval, PromoteToMaster: n.cluster.Elections.Promote,
+		UnreachableVoters: n.cluster.Elections.UnreachableVoters,
 		MailboxSizes:      func(ctx context.Context) map[string]int64 { return n.mailboxes.Sizes(ctx) },
 		ArchiveStatus:     func(ctx context.Context) (apitypes.Archive, error) { return api.Archive.Call(ctx, n.API()) },
 		BackupStatus:      func(ctx context.Context) (apitypes.Backup, error) { return api.Backup.Call(ctx, n.API()) },
@@ -177,14 +177,14 @@ func checklistPart(n *Node) Part {
 }
 
 func newStatus(n *Node) *status.Monitor {
-	return status.New(n.host("status"), status.Deps{Cluster: n.cluster(), Reachability: n.reachability,
+	return status.New(n.host("status"), status.Deps{Cluster: n.cluster, Reachability: n.reachability,
 		UserCounts: n.accounts.UserCounts, FullMailboxes: n.space.FullMailboxes, CollectOutboundAlerts: n.sending.Conditions,
 		IsDiskFull:         func(id mesh.NodeID) bool { return n.space.Notices.Full(id) },
-		KeyHash:            func() mesh.KeyHash { return n.key.Hash() },
+		KeyHash:            func() mesh.KeyHash { return n.cluster.Key.Hash() },
 		RefreshStoreAlerts: func() { n.storage.local.UpdateAlerts() },
 		SetupPage:          func() (url, code string) { return n.setup.Page() },
 		DescribeNode: func() apitypes.Status {
-			return apitypes.Status{Version: n.version, JoiningCompany: n.switchover.Plan().Company, Domain: n.record.Get().Domain}
+			return apitypes.Status{Version: n.version, JoiningCompany: n.switchover.Switchover.Plan().Company, Domain: n.record.Get().Domain}
 		},
 		AcknowledgeRestore: func(subject string) error { return n.mailboxes.Moves.AcknowledgeRestore(subject) },
 		CollectAlerts: func(now time.Time, add func(alerts.Condition)) {

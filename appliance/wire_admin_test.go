@@ -24,7 +24,8 @@ import (
 // Reading the status must not signal a change, or a watcher would never rest.
 func TestReadingTheStatusSignalsNoChange(t *testing.T) {
 	n, _ := running(t, t.TempDir())
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
+	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
+		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
 	for range 100 { // other changes may follow the initialization

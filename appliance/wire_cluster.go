@@ -3,8 +3,6 @@ package appliance
 import (
 	"cmp"
 	"context"
-	"log/slog"
-	"net"
 	"path/filepath"
 	"time"
 
@@ -15,7 +13,6 @@ import (
 	"posthouse/appliance/cluster/publication"
 	"posthouse/appliance/cluster/reachability"
 	"posthouse/appliance/cluster/reconcile"
-	noderecord "posthouse/appliance/cluster/record"
 	"posthouse/appliance/cluster/switchover"
 	"posthouse/appliance/cluster/updates"
 	"posthouse/appliance/core/apitypes"
@@ -27,7 +24,6 @@ import (
 	"posthouse/appliance/users/ldapsync"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/identity"
 	"posthouse/mesh/publish"
 	"posthouse/transport"
 	"posthouse/transport/link"
@@ -41,7 +37,7 @@ func newCluster(n *Node) *membership.Cluster {
 }
 
 func meshPart(n *Node) Part {
-	n.cluster().Connect(membership.Deps{
+	n.cluster.Connect(membership.Deps{
 		Accounts: n.accounts, Merges: n.merges, Certificates: n.certs, Confirmations: n.confirmations, Failover: n.failover,
 		Moves: n.mailboxes.Moves, Reachability: n.reachability, Reconciler: n.reconciler, Sending: n.sending,
 		FirstSettings: firstSettings, CheckJoin: n.checkJoin, CheckCandidate: n.security.policy.CheckOffice,
@@ -68,10 +64,10 @@ func meshPart(n *Node) Part {
 			n.relay.PeerUp(id)
 			n.space.Notices.PeerUp(id)
 		},
-		IsArriving: n.joining.IsArriving,
+		IsArriving: n.switchover.IsArriving,
 		Restart:    func(in join.Intent) { n.life.Running.Fail(&RestartError{intent: in}) },
 	})
-	return n.cluster().Members.Part()
+	return n.cluster.Members.Part()
 }
 
 // firstSettings implements membership.Deps.FirstSettings.
@@ -82,32 +78,32 @@ func firstSettings(r apitypes.InitRequest) (map[string]string, error) {
 }
 
 func buildPublisher(n *Node) (err error) {
-	n.publisher, err = n.cluster().NewPublisher(publication.Rows{Store: n.rows}, publication.Kinds)
+	n.publisher, err = n.cluster.NewPublisher(publication.Rows{Store: n.rows}, publication.Kinds)
 	return err
 }
 
 // runMesh starts membership and the parts. An arriving node runs no parts, and its queue and mail listeners stay
 // closed, so that no delivery, rule or cleanup mistakes a user who has not been created yet for a deleted one.
 func (n *Node) runMesh(ctx context.Context, g *lifecycle.Group, early map[string]*link.Listener) error {
-	if err := n.cluster().Start(ctx, g); err != nil {
+	if err := n.cluster.Start(ctx, g); err != nil {
 		return err
 	}
 	running := n.parts
-	if n.joining.IsArriving() {
-		running = parts{{Name: "mesh", Services: n.cluster().Services()}}
-		n.cluster().Members.Resumed = n.switchover.Plan().Intent
+	if n.switchover.IsArriving() {
+		running = parts{{Name: "mesh", Services: n.cluster.Services()}}
+		n.cluster.Members.Resumed = n.switchover.Switchover.Plan().Intent
 	}
 	if err := running.run(n, g, early); err != nil {
 		return err
 	}
-	n.cluster().ResumeJoin()
+	n.cluster.ResumeJoin()
 	return nil
 }
 
 // arriveInCompany waits until the other company has created this office's users, and then requests a normal start.
 func (n *Node) arriveInCompany(ctx context.Context) error {
-	n.life.SetStage("this office is joining " + n.switchover.Plan().Company + " with its users")
-	if err := n.switchover.Arrive(ctx); err != nil {
+	n.life.SetStage("this office is joining " + n.switchover.Switchover.Plan().Company + " with its users")
+	if err := n.switchover.Switchover.Arrive(ctx); err != nil {
 		return err
 	}
 	select {
@@ -118,13 +114,12 @@ func (n *Node) arriveInCompany(ctx context.Context) error {
 	}
 }
 
-func newSwitchover(n *Node) (*switchover.Switchover, *switchover.Service) {
-	s := switchover.NewService(n.host("join"), n.cluster(), func() *backup.Backups { return n.backups })
-	return s.Switchover, s
+func newSwitchover(n *Node) *switchover.Service {
+	return switchover.NewService(n.host("join"), n.cluster, func() *backup.Backups { return n.backups })
 }
 
 func newMergeTarget(n *Node) *merge.Target {
-	return merge.New(n.host("merge"), merge.Deps{NeedsCandidates: n.cluster().Members.NeedsCandidates,
+	return merge.New(n.host("merge"), merge.Deps{NeedsCandidates: n.cluster.Members.NeedsCandidates,
 		CheckJoin: func(c join.Caller) *join.Verdict {
 			_, refusal := n.checkJoin(c.Key, c.Request, c.Admin, c.From.Addr().Unmap())
 			return refusal
@@ -132,7 +127,7 @@ func newMergeTarget(n *Node) *merge.Target {
 }
 
 func newReconciler(n *Node) *reconcile.Reconciler {
-	name, cl := filepath.Join(n.cfg.DataDir, "reunion.json"), n.cluster()
+	name, cl := filepath.Join(n.cfg.DataDir, "reunion.json"), n.cluster
 	return reconcile.New(reconcile.Deps{
 		State: n.state, Self: offices{n}.Self, Logger: n.logger("reunion"),
 		LoadPending: func() ([]byte, error) { return n.env.Files.Read(name) },
@@ -149,8 +144,8 @@ func newReconciler(n *Node) *reconcile.Reconciler {
 	})
 }
 
-func newReaching(n *Node) *reachability.Service {
-	cl := n.cluster()
+func newReachability(n *Node) *reachability.Service {
+	cl := n.cluster
 	return reachability.NewService(n.host("reach"), reachability.Mesh{
 		Link: func() *link.Endpoint { return cl.Link },
 		Ask: func(ctx context.Context, to mesh.NodeID, body []byte) ([]byte, error) {
@@ -161,7 +156,7 @@ func newReaching(n *Node) *reachability.Service {
 }
 
 func maintenancePart(n *Node) Part {
-	cl := n.cluster()
+	cl := n.cluster
 	return maintenance.New(n.host("maintenance"), maintenance.Deps{
 		CurrentView: cl.Peers.CurrentView, Replicas: n.replicas.Outgoing, IsReachableMX: n.reachability.IsReachableMX,
 		TransferMaster: func(ctx context.Context, to mesh.NodeID) error { return cl.Elections.Election().TransferTo(ctx, to) },
@@ -184,7 +179,7 @@ func (c gatewayCarrier) Carry(ctx context.Context, d transport.Destination, src 
 
 // Update implements part.Company.
 func (c company) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
-	return c.n.cluster().Update(ctx, build)
+	return c.n.cluster.Update(ctx, build)
 }
 
 // Reachability returns the result of an office's last test from the Internet, or nil if it has not been tested.
@@ -194,77 +189,3 @@ func (o offices) Reachability(id mesh.NodeID) *apitypes.Reachability {
 
 // Publisher returns the service that exchanges publications with the other nodes. It is nil until the node has started.
 func (n *Node) Publisher() *publish.Publisher { return n.publisher }
-
-// Transitional.
-type (
-	changeGate    = *membership.Cluster // the type of Node.changes, which holds the Cluster
-	keeper        = noderecord.File
-	record        = noderecord.Record
-	peers         = membership.Peers
-	elections     = membership.Elections
-	catchUp       = membership.CatchUp
-	recovery      = membership.Recovery
-	call          = membership.Call
-	reaching      = reachability.Service
-	joiningOffice = switchover.Service
-	machine       struct{ n *Node }
-	members       struct {
-		*membership.Members
-		n *Node
-	}
-)
-
-// Transitional.
-const callSign, callACME, callLearn = membership.CallSign, membership.CallACME, membership.CallLearn
-
-// Transitional.
-var (
-	noMaster           = membership.ErrNoMaster
-	newKeeper, endWith = noderecord.New, membership.EndWith
-	sentence           = apitypes.FormatSentence
-)
-
-// Transitional.
-func newPeers(n *Node) *peers {
-	if n.record == nil { // the bare node of a relay test
-		h := part.Host{Company: company{CompanyReader: part.CompanyReader{Machine: n.state}}, Lifecycle: &n.life, Log: slog.Default()}
-		return membership.New(h, &keeper{NodeID: n.id}, "").Peers
-	}
-	n.changes = newCluster(n)
-	return n.changes.Peers
-}
-func newElections(n *Node) *elections                  { return n.cluster().Elections }
-func newMembers(n *Node) *members                      { return &members{n.cluster().Members, n} }
-func newRecovery(n *Node) *recovery                    { return n.cluster().Recovery }
-func newCatchUp(n *Node) *catchUp                      { return n.cluster().CatchUp }
-func publishPart(n *Node) Part                         { return n.cluster().PublishPart() }
-func reconcilePart(n *Node) Part                       { return n.reconciler.Part(n.cfg.Name) }
-func switchoverPart(n *Node) Part                      { return n.joining.Part() }
-func (ms *members) Part() Part                         { return meshPart(ms.n) }
-func (n *Node) cluster() *membership.Cluster           { return n.changes }
-func (n *Node) isArriving() bool                       { return n.joining.IsArriving() }
-func (n *Node) keyring() identity.Keyring              { n.cluster().Key = n.key; return n.cluster().Keyring() }
-func (n *Node) candidate(id mesh.NodeID) bool          { return n.cluster().IsCandidate(id) }
-func (n *Node) mayAdminister() error                   { return n.cluster().CheckCanAdminister() }
-func (n *Node) nodeName(id mesh.NodeID) string         { return n.state.NodeName(id) }
-func (m machine) EncodeOffice() ([]byte, error)        { return m.n.rollback.EncodeOffice() }
-func (m machine) IsEmpty() bool                        { return m.n.rollback.IsEmpty() }
-func (m machine) Restart()                             { m.n.rollback.Restart() }
-func (m machine) CheckCanRestore(x *domain.Node) error { return m.n.rollback.CheckCanRestore(x) }
-func (m machine) CheckNotRunning(ctx context.Context, x *domain.Node) error {
-	return m.n.rollback.CheckNotRunning(ctx, x)
-}
-func (n *Node) buildLink(socket net.PacketConn) error {
-	err := n.cluster().OpenLink(socket)
-	n.link = n.cluster().Link
-	return err
-}
-func (n *Node) ask(ctx context.Context, to mesh.NodeID, c call) ([]byte, error) {
-	return n.cluster().Ask(ctx, to, c)
-}
-func (n *Node) propose(ctx context.Context, b domain.Body) (domain.Result, error) {
-	return n.cluster().Propose(ctx, b)
-}
-func (n *Node) proposeAs(ctx context.Context, actor string, b domain.Body) (domain.Result, error) {
-	return n.cluster().ProposeAs(ctx, actor, b)
-}

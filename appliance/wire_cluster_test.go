@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"posthouse/appliance/cluster/publication"
+	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
@@ -59,40 +59,42 @@ func TestInterruptedInitCanBeRepeated(t *testing.T) {
 	bad := r
 	bad.AdminName = "ad min"
 	var e *apitypes.Error
-	if _, err := n.members.Init(t.Context(), bad); !errors.As(err, &e) || e.Kind != apitypes.Usage || *n.peers.Phase.Load() != mesh.Fresh {
-		t.Errorf("%v, the node is %s", err, *n.peers.Phase.Load())
+	if _, err := n.cluster.Members.Init(t.Context(), bad); !errors.As(err, &e) || e.Kind != apitypes.Usage ||
+		*n.cluster.Peers.Phase.Load() != mesh.Fresh {
+		t.Errorf("%v, the node is %s", err, *n.cluster.Peers.Phase.Load())
 	}
 	n.cfg.Host = "hq..company.test" // the state machine refuses this host name
-	if _, err := n.members.Init(t.Context(), r); !errors.As(err, &e) || e.Kind != apitypes.Usage || *n.peers.Phase.Load() != mesh.Fresh {
-		t.Errorf("%v, the node is %s", err, *n.peers.Phase.Load())
+	if _, err := n.cluster.Members.Init(t.Context(), r); !errors.As(err, &e) || e.Kind != apitypes.Usage ||
+		*n.cluster.Peers.Phase.Load() != mesh.Fresh {
+		t.Errorf("%v, the node is %s", err, *n.cluster.Peers.Phase.Load())
 	}
-	if _, err := n.members.BootstrapElection(t.Context()); err != nil { // the state of an Init that was killed at this point
+	if _, err := n.cluster.Members.BootstrapElection(t.Context()); err != nil { // the state of an Init that was killed at this point
 		t.Fatal(err)
 	}
 	stop()
 	other, _ := running(t, t.TempDir()) // the same without a restart
-	if _, err := other.members.BootstrapElection(t.Context()); err != nil {
+	if _, err := other.cluster.Members.BootstrapElection(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := other.members.Init(t.Context(), r); err != nil {
+	if _, err := other.cluster.Members.Init(t.Context(), r); err != nil {
 		t.Error(err)
 	}
 
 	n, stop = running(t, dir)
-	if _, err := n.members.Init(t.Context(), r); err != nil {
+	if _, err := n.cluster.Members.Init(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.members.Init(t.Context(), r); !errors.As(err, &e) || e.Code != "mesh.member" {
+	if _, err := n.cluster.Members.Init(t.Context(), r); !errors.As(err, &e) || e.Code != "mesh.member" {
 		t.Errorf("founded again: %v", err)
 	}
 	// Simulate a kill before the node had recorded that it is a member.
-	if err := n.record.Update(func(r *record) { r.Member = false }); err != nil {
+	if err := n.record.Update(func(r *record.Record) { r.Member = false }); err != nil {
 		t.Fatal(err)
 	}
 	stop()
 
 	n, _ = running(t, dir)
-	if _, err := n.members.Init(t.Context(), r); !errors.As(err, &e) || e.Kind != apitypes.Conflict {
+	if _, err := n.cluster.Members.Init(t.Context(), r); !errors.As(err, &e) || e.Kind != apitypes.Conflict {
 		t.Errorf("founded again: %v", err)
 	}
 	if !n.record.Get().Member || len(n.state.Users()) != 1 {
@@ -139,7 +141,8 @@ func (alone) Accept(ctx context.Context) (net.Conn, mesh.NodeID, error) {
 func TestNodeReportsDataOfNewerVersion(t *testing.T) {
 	dir := t.TempDir()
 	n, stop := running(t, dir)
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
+	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
+		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
 	stop()
@@ -186,7 +189,7 @@ func TestNodeReportsDataOfNewerVersion(t *testing.T) {
 			t.Errorf("%+v", c)
 		}
 	}
-	if _, err := n.propose(t.Context(), &domain.SetSettings{Values: map[string]string{"time-zone": "UTC"}}); err == nil ||
+	if _, err := n.cluster.Propose(t.Context(), &domain.SetSettings{Values: map[string]string{"time-zone": "UTC"}}); err == nil ||
 		!strings.Contains(err.Error(), "cannot read the company's data") {
 		t.Errorf("a change is answered with: %v", err)
 	}
@@ -194,9 +197,3 @@ func TestNodeReportsDataOfNewerVersion(t *testing.T) {
 		t.Errorf("a log-in is answered with: %v", err)
 	}
 }
-
-// Transitional.
-type publicationRows = publication.Rows
-
-// Transitional.
-var publications = publication.Kinds

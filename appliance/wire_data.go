@@ -80,9 +80,11 @@ func openStore(ctx context.Context, n *Node) error {
 func newQueue(n *Node) *queue.Queue {
 	return n.local.NewQueue(queue.Deps{
 		Carrier: n.carriers.QueueCarrier, Route: n.lookup.Next, Resolve: n.lookup.ResolveReport, Full: n.space.IsDestinationFull,
-		Seen: n.peers.IsDestinationOnline, Lost: n.peers.GatewayLost, Pin: n.resend.Pin, Logger: n.logger("queue"),
+		Seen: n.cluster.Peers.IsDestinationOnline, Lost: n.cluster.Peers.GatewayLost, Pin: n.resend.Pin, Logger: n.logger("queue"),
 		Postmaster: func() string { return officemail.Postmaster(n.host("mail")) },
-		GiveBack:   func() bool { return (n.sending.Line.IsDown() || n.peers.IsRelieved()) && n.peers.Sender() != "" },
+		GiveBack: func() bool {
+			return (n.sending.Line.IsDown() || n.cluster.Peers.IsRelieved()) && n.cluster.Peers.Sender() != ""
+		},
 		Event: localstore.MailLog{State: n.state, History: n.history, RecordInvitation: n.userData.RecordDelivery,
 			Log: n.logger("mail")}.Record,
 	})
@@ -97,7 +99,7 @@ type mailboxes struct {
 func newMailboxes(n *Node) *mailboxes {
 	ms := new(mailboxes)
 	ms.Moves = mailboxmove.New(n.host("move"), mailboxmove.Deps{
-		Machine: machine{n}, Rules: func() *rules.Store { return n.userData.Rules() },
+		Machine: n.cluster.Recovery, Rules: func() *rules.Store { return n.userData.Rules() },
 		EnsureMailbox: func(ctx context.Context, m mesh.MailboxID) (bool, error) { return ms.Prepare(ctx, m) },
 		TakeOver: func(ctx context.Context, m mesh.MailboxID, a mailboxmove.Arrival, version uint64, release func()) error {
 			return n.replicas.TakeOver(ctx, m, a, version, release)
@@ -118,7 +120,7 @@ func newMailboxes(n *Node) *mailboxes {
 		},
 	})
 	ms.Mailboxes = hosted.New(n.host("mailboxes"), hosted.Deps{
-		Moves: ms.Moves, HandoverRows: mailboxmove.HandoverRows, StateAge: n.elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
+		Moves: ms.Moves, HandoverRows: mailboxmove.HandoverRows, StateAge: n.cluster.Elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
 		Nights: func() map[mesh.MailboxID]int { return n.record.Get().OwnerlessNights },
 		SaveNights: func(nights map[mesh.MailboxID]int) error {
 			return n.record.Update(func(r *noderecord.Record) { r.OwnerlessNights = nights })
@@ -129,12 +131,12 @@ func newMailboxes(n *Node) *mailboxes {
 }
 
 func newBackups(n *Node) *backup.Backups {
-	return backup.New(n.host("backup"), backup.Deps{EncodeOffice: machine{n}.EncodeOffice})
+	return backup.New(n.host("backup"), backup.Deps{EncodeOffice: n.cluster.Recovery.EncodeOffice})
 }
 
 func newReplicas(n *Node) *replicator.Replicator {
 	return replicator.New(n.host("replicas"), replicator.Deps{Moves: n.mailboxes.Moves,
-		IsRolledBack: func(id mesh.NodeID) bool { return n.rollback.IsRolledBack(id) },
+		IsRolledBack: func(id mesh.NodeID) bool { return n.cluster.Recovery.IsRolledBack(id) },
 		OnTakeover: func(ctx context.Context, m mesh.MailboxID, r *takeover.Record) error {
 			return n.parts.tookOver(ctx, m, r)
 		},
@@ -146,14 +148,14 @@ func newFailover(n *Node) *failover.Service {
 		Replicator: n.replicas, Publisher: func() failover.Publisher { return n.publisher },
 		DiskUsage: n.mailboxes.DiskUsage,
 		CanElect: func() bool {
-			e := n.elections.Election()
+			e := n.cluster.Elections.Election()
 			if e == nil {
 				return false
 			}
 			s := e.State()
-			return s.Master != 0 && s.Master != n.id && n.peers.IsReachable(s.Master) || s.Reached >= s.Needs
+			return s.Master != 0 && s.Master != n.id && n.cluster.Peers.IsReachable(s.Master) || s.Reached >= s.Needs
 		},
-		ConfirmPromotion: n.confirmations.Promote, Promote: n.elections.Promote,
+		ConfirmPromotion: n.confirmations.Promote, Promote: n.cluster.Elections.Promote,
 		HasBackups:    func() bool { return n.backups.PublicKey() != "" },
 		VerifyBackups: n.backups.Verify,
 	})

@@ -65,14 +65,14 @@ func newFilter(n *Node) *filtering.Filter {
 			n.history.Add(tracking.RejectedMessageStep(env, rcpts, body, why))
 		},
 		TrainRemote: func(ctx context.Context, office mesh.NodeID, body []byte) error {
-			_, err := n.cluster().Ask(ctx, office, membership.Call{Method: membership.CallLearn, Body: body})
+			_, err := n.cluster.Ask(ctx, office, membership.Call{Method: membership.CallLearn, Body: body})
 			return err
 		}})
 }
 
 func newQueueAdmin(n *Node) *queueadmin.Manager {
 	return queueadmin.New(n.host("filter"), queueadmin.Deps{Users: n.accounts, Space: n.space,
-		IsDestinationOnline: n.peers.IsDestinationOnline})
+		IsDestinationOnline: n.cluster.Peers.IsDestinationOnline})
 }
 
 func newCallout(n *Node) *callout.Callout {
@@ -102,7 +102,7 @@ func newResend(n *Node) *resend.Service {
 	return resend.New(n.host("resend"), resend.Deps{Home: n.carriers.router.Home, Carrier: n.carriers.carrier,
 		PrepareMailbox: n.mailboxes.Prepare, BeforeResend: n.recall.WithdrawAgain,
 		HasReplicas: func() bool { return replicas.IsEnabled(n.state) },
-		IsCurrent:   func() bool { return n.elections.StateAge() <= route.CurrentFor },
+		IsCurrent:   func() bool { return n.cluster.Elections.StateAge() <= route.CurrentFor },
 		Delivered:   func(id transport.MessageID, m mesh.MailboxID) (bool, error) { return n.store.Delivered(id, m) }})
 }
 
@@ -110,7 +110,7 @@ func newMailingLists(n *Node) *mailinglists.Service {
 	return mailinglists.New(n.host("mailinglists"), mailinglists.Deps{Users: n.accounts, PrepareMailbox: n.mailboxes.Prepare,
 		Queue: officemail.ListQueue{Mailer: n.carriers.mailer},
 		BaseURL: func() string { // the shared host name leads to reachable offices, and outlives any one of them
-			return strings.TrimSuffix(n.members.ConsoleURL(&domain.Node{Host: n.state.Settings().ClientName}), "/")
+			return strings.TrimSuffix(n.cluster.Members.ConsoleURL(&domain.Node{Host: n.state.Settings().ClientName}), "/")
 		}})
 }
 
@@ -139,11 +139,11 @@ func newCarriers(n *Node) carriers {
 	c := carriers{n: n, router: newRouter(n), local: newLocalDelivery(n)}
 	c.mailer = officemail.New(n.host("mail"), c.router)
 	c.Service = relaying.New(n.host("relay"), relaying.Deps{Store: c.local, IsDiskFull: n.space.IsDiskFull,
-		IsRolledBack: func(id mesh.NodeID) bool { return n.rollback.IsRolledBack(id) }, // the history is opened during startup
-		Gateways:     func() []mesh.NodeID { return route.Gateways(n.peers.View.Load(), n.peers.Rank) },
+		IsRolledBack: func(id mesh.NodeID) bool { return n.cluster.Recovery.IsRolledBack(id) }, // the history is opened during startup
+		Gateways:     func() []mesh.NodeID { return route.Gateways(n.cluster.Peers.View.Load(), n.cluster.Peers.Rank) },
 		IsGateway: func() bool {
 			x, ok := n.state.Node(n.id)
-			return ok && n.sending.Gateway(x) && !n.peers.IsRelieved()
+			return ok && n.sending.Gateway(x) && !n.cluster.Peers.IsRelieved()
 		}})
 	return c
 }
@@ -173,9 +173,9 @@ func (c carriers) QueueCarrier(d transport.Destination) transport.Carrier {
 }
 
 func newRouter(n *Node) *routing.Router {
-	return routing.New(n.host("routing"), routing.Deps{StateAge: n.elections.StateAge,
-		IsUnreadable: func() bool { return n.elections.DataError() != nil },
-		IsRevoked:    n.peers.IsRevoked, IsPendingMailbox: n.reconciler.IsPendingMailbox, IsMailboxFull: n.space.IsMailboxFull,
+	return routing.New(n.host("routing"), routing.Deps{StateAge: n.cluster.Elections.StateAge,
+		IsUnreadable: func() bool { return n.cluster.Elections.DataError() != nil },
+		IsRevoked:    n.cluster.Peers.IsRevoked, IsPendingMailbox: n.reconciler.IsPendingMailbox, IsMailboxFull: n.space.IsMailboxFull,
 		IsPendingAddress: func(a mesh.Address) bool {
 			return n.reconciler.IsPendingAddress(a) || merge.IsPendingDomain(n.state, a.Domain)
 		},
@@ -202,7 +202,7 @@ func newLocalDelivery(n *Node) *localdelivery.Store {
 		},
 		WaitForMailbox: func(ctx context.Context, m mesh.MailboxID) error {
 			if slices.ContainsFunc(n.userData.Rules().ForwardingAddresses(m), n.forwardingPolicy().LeadsOutside) {
-				if err := n.catchUp.WaitBeforeForwarding(ctx); err != nil {
+				if err := n.cluster.CatchUp.WaitBeforeForwarding(ctx); err != nil {
 					return err
 				}
 			}
@@ -243,7 +243,8 @@ func newSending(n *Node) *sending {
 		RemoveDomainKeys: merge.RemoveDomainKeys, AddSecrets: push.AddVAPIDKey})}
 	footer := n.footers()
 	s.Sender = outbound.New(n.host("smtpout"), outbound.Deps{Sign: s.keys.Sign, Forward: n.carriers.mailer.Forward,
-		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.peers.Sender, MaxSeverity: func() alerts.Severity { return s.MaxSeverity() },
+		IsPendingDomain: merge.IsPendingDomain, OtherGateway: n.cluster.Peers.Sender,
+		MaxSeverity: func() alerts.Severity { return s.MaxSeverity() },
 		Edit: func(leg *transport.Leg) (transport.Body, error) {
 			if leg.Envelope.List != "" {
 				return mailinglists.WithoutUnsubscribe(leg.Body)
@@ -255,18 +256,18 @@ func newSending(n *Node) *sending {
 		},
 		OnLineChange: func() {
 			n.logger("sending").Info("Internet connectivity changed", "down", s.Line.IsDown())
-			n.peers.PublishTags()
-			n.peers.NotifyChanged()
+			n.cluster.Peers.PublishTags()
+			n.cluster.Peers.NotifyChanged()
 		}})
 	s.Checker = dnscheck.New(n.host("sending"), dnscheck.Deps{Keys: s.keys, Policy: s.Policy, FetchPolicy: s.Policies.Fetch,
-		Peers: func() []link.PeerInfo { return n.link.Peers() },
+		Peers: func() []link.PeerInfo { return n.cluster.Link.Peers() },
 		Describe: func(x *domain.Node, d *dnsrecords.Server) {
 			tested, _ := n.reachability.Of(x.ID)
 			d.SendsOutbound, d.ForceMX = s.Gateway(x), n.reachability.KeepsMX(x)
 			d.SMTPPortClosed, d.MeshPortClosed = tested.Mail == reachability.Unreachable, tested.Join == reachability.Unreachable
 		},
 		Responds: func(ctx context.Context, x *domain.Node, a netip.Addr) bool {
-			port, _ := strconv.ParseUint(n.peers.MeshPort(x.ID), 10, 16)
+			port, _ := strconv.ParseUint(n.cluster.Peers.MeshPort(x.ID), 10, 16)
 			return n.reachability.Prober.Responds(ctx, x.ID, x.Host, netip.AddrPortFrom(a, uint16(port)))
 		}})
 	return s

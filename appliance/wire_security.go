@@ -42,7 +42,7 @@ type security struct {
 
 // newSecurity runs before the user data, the portal and the certificates exist, so it reaches them through closures.
 func newSecurity(n *Node) *security {
-	s := &security{credentials: editor.New(n.host("credentials"), editor.Deps{Master: n.elections.Master})}
+	s := &security{credentials: editor.New(n.host("credentials"), editor.Deps{Master: n.cluster.Elections.Master})}
 	s.rules = accessrules.New(n.host("access"), accessrules.Deps{AdminNetworks: func() apitypes.AdminNetworks {
 		networks, _ := apitypes.ParseAdminNetworks(n.state.Settings().Values[valueOrigins]) // it was checked when it was set
 		return networks
@@ -108,14 +108,14 @@ func ssoPart(n *Node) Part {
 }
 
 func newCertificates(n *Node) *manager.Manager {
-	return manager.New(n.host("certificates"), manager.Deps{WaitUntilFounded: n.elections.WaitUntilFounded,
+	return manager.New(n.host("certificates"), manager.Deps{WaitUntilFounded: n.cluster.Elections.WaitUntilFounded,
 		MailServers: settings{n}.mailServers, FailureSeverity: func() alerts.Severity { return n.sending.MaxSeverity() },
 		Addresses: func(ctx context.Context, x *domain.Node) []netip.Addr { return n.sending.Addresses(ctx, x) },
 		RequestSignature: func(ctx context.Context, to mesh.NodeID, csr []byte) ([]byte, error) {
-			return n.cluster().Ask(ctx, to, membership.Call{Method: membership.CallSign, Body: csr})
+			return n.cluster.Ask(ctx, to, membership.Call{Method: membership.CallSign, Body: csr})
 		},
 		RequestChallenge: func(ctx context.Context, to mesh.NodeID, token []byte) ([]byte, error) {
-			return n.cluster().Ask(ctx, to, membership.Call{Method: membership.CallACME, Body: token})
+			return n.cluster.Ask(ctx, to, membership.Call{Method: membership.CallACME, Body: token})
 		}})
 }
 

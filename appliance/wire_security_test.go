@@ -25,12 +25,13 @@ func renamedCompany(t *testing.T) *Node {
 	t.Helper()
 	n, _ := running(t, t.TempDir())
 	n.cfg.Listen.HTTP = config.Off
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
+	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
+		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
 	d := *n.state.LocalDomains()[0]
 	d.Name, d.Aliases = "nova.test", []string{"company.test"}
-	if _, err := n.propose(t.Context(), &domain.PutDomain{Domain: d}); err != nil {
+	if _, err := n.cluster.Propose(t.Context(), &domain.PutDomain{Domain: d}); err != nil {
 		t.Fatal(err)
 	}
 	return n
@@ -61,7 +62,7 @@ func TestClientNameNeedsACertificate(t *testing.T) {
 			return err
 		},
 		"office": func(n *Node, name string) error {
-			return n.members.ChangeNode(t.Context(), apitypes.NodeChange{Name: "hq", ClientName: &name})
+			return n.cluster.Members.ChangeNode(t.Context(), apitypes.NodeChange{Name: "hq", ClientName: &name})
 		},
 	} {
 		t.Run(kind, func(t *testing.T) {
@@ -129,7 +130,7 @@ func TestSharedNameAndPublicCAChangeTogether(t *testing.T) {
 
 func TestAlertForAnExistingNameWithoutACertificate(t *testing.T) {
 	n, name := renamedCompany(t), "mail.nova.test"
-	if _, err := n.propose(t.Context(), &domain.SetSettings{ClientName: &name}); err != nil { // as earlier versions allowed
+	if _, err := n.cluster.Propose(t.Context(), &domain.SetSettings{ClientName: &name}); err != nil { // as earlier versions allowed
 		t.Fatal(err)
 	}
 	renew := func() *tls.Certificate {
@@ -159,10 +160,11 @@ func TestAlertForAnExistingNameWithoutACertificate(t *testing.T) {
 // The company CA cannot sign for a second domain, so mail clients request its settings on port 80.
 func TestAutoconfigWorksWithoutTLS(t *testing.T) {
 	n, _ := running(t, t.TempDir())
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
+	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
+		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.propose(t.Context(), &domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{1}, Name: "second.test"}}); err != nil {
+	if _, err := n.cluster.Propose(t.Context(), &domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{1}, Name: "second.test"}}); err != nil {
 		t.Fatal(err)
 	}
 	for url, want := range map[string]string{
@@ -185,7 +187,8 @@ func TestAutoconfigWorksWithoutTLS(t *testing.T) {
 
 func TestAutoconfigNamesTheUsersOffice(t *testing.T) {
 	n, _ := running(t, t.TempDir())
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
+	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
+		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
 	hostFor := func(who string) string {
@@ -202,7 +205,7 @@ func TestAutoconfigNamesTheUsersOffice(t *testing.T) {
 		{"hq.company.test", "", "hq.company.test"},
 		{"", "", "mail.company.test"},
 	} {
-		err := n.members.ChangeNode(t.Context(), apitypes.NodeChange{Name: "hq", ClientName: &tc.name})
+		err := n.cluster.Members.ChangeNode(t.Context(), apitypes.NodeChange{Name: "hq", ClientName: &tc.name})
 		if (err == nil) != (tc.fault == "") || err != nil && !strings.Contains(err.Error(), tc.fault) {
 			t.Errorf("%q: %v", tc.name, err)
 		}

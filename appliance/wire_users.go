@@ -67,7 +67,7 @@ func assignmentsPart(n *Node) Part {
 }
 
 // sign signs data with this office's key; identity.VerifySignature verifies the result.
-func (n *Node) sign(about string, data []byte) []byte { return n.key.Sign(about, data) }
+func (n *Node) sign(about string, data []byte) []byte { return n.cluster.Key.Sign(about, data) }
 
 // onboardingPart imports lists of users, and lets new users choose their passwords.
 func onboardingPart(n *Node) (Part, error) {
@@ -96,12 +96,13 @@ func newLogins(n *Node) (*logins, error) {
 	s, err := login.New(n.host("login"), login.Deps{Accounts: func() login.Accounts { return n.accounts },
 		Directories: func() login.Directories { return n.directories }, Gate: func() *signin.Gate { return n.security.gate },
 		PortalUser: userdata.PortalUser, SessionUser: func(r *http.Request) (portal.User, bool) { return n.userData.Portal().SessionUser(r) },
-		WaitForCatchUp: n.catchUp.Wait, HomeError: n.carriers.router.ErrHome, Peers: func() []link.PeerInfo { return n.link.Peers() },
+		WaitForCatchUp: n.cluster.CatchUp.Wait, HomeError: n.carriers.router.ErrHome,
+		Peers: func() []link.PeerInfo { return n.cluster.Link.Peers() },
 		IsServing: func(id mesh.NodeID) bool {
-			return n.peers.IsDestinationOnline(transport.Destination{Scope: transport.ScopeNode, Node: id})
+			return n.cluster.Peers.IsDestinationOnline(transport.Destination{Scope: transport.ScopeNode, Node: id})
 		},
 		CheckReadable: func() error {
-			if n.elections.DataError() != nil {
+			if n.cluster.Elections.DataError() != nil {
 				return routing.ErrUnreadable
 			}
 			return nil
@@ -158,7 +159,7 @@ func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
 			Subscriptions: sharing.Subscriptions{State: n.state, Self: n.id, Rows: n.rows, Location: mailaccess.SubscriptionRows}},
 		Router: router,
 		CheckAccepting: func() error {
-			if n.peers.IsRevoked() {
+			if n.cluster.Peers.IsRevoked() {
 				return routing.ErrRevoked
 			}
 			return nil
@@ -166,10 +167,10 @@ func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
 		Accept: in.Accept,
 		OnIMAP: func(server *imapd.Server, endAll func()) {
 			n.sharing.SetIMAPServer(server)
-			n.rollback.SetCut(endAll)
+			n.cluster.Recovery.SetCut(endAll)
 		},
 		ServeStreams: func(ctx context.Context, service string, serve func(context.Context, *link.Conn) error) error {
-			l, err := n.link.Listen(service)
+			l, err := n.cluster.Link.Listen(service)
 			if err != nil {
 				return err
 			}

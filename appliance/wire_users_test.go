@@ -11,7 +11,8 @@ import (
 
 func TestPOP3NeedsCurrentOfficesOnlyToBeTurnedOn(t *testing.T) {
 	n, _ := running(t, t.TempDir())
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
+	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
+		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
 	turn := func(isOn bool, wantStored string) error {
@@ -24,7 +25,7 @@ func TestPOP3NeedsCurrentOfficesOnlyToBeTurnedOn(t *testing.T) {
 	}
 	turn(true, "on")
 	older := &domain.AdmitNode{ID: 2, Name: "plzen", Key: mesh.KeyHash{2}, Seal: mesh.SealKey{2}, Level: 3}
-	if _, err := n.propose(t.Context(), older); err != nil {
+	if _, err := n.cluster.Propose(t.Context(), older); err != nil {
 		t.Fatal(err)
 	}
 	if err := turn(true, "on"); err != nil {

@@ -64,7 +64,7 @@ func newUserData(n *Node) (*userdata.Service, error) {
 }
 
 func portalPart(n *Node) Part {
-	return n.userData.PortalPart(func() map[string]http.Handler { return n.catchUp.HoldAll(n.parts.forOffices()) })
+	return n.userData.PortalPart(func() map[string]http.Handler { return n.cluster.CatchUp.HoldAll(n.parts.forOffices()) })
 }
 
 func manualPart(n *Node) Part { return manual.Part(n.logger("web")) }
@@ -131,7 +131,7 @@ func newOutbox(n *Node) *outbox.Outbox {
 	h := n.host("outbox")
 	queue := outbox.NewQueue(h, outbox.QueueDeps{
 		CheckActive: func() error {
-			if n.peers.IsRevoked() {
+			if n.cluster.Peers.IsRevoked() {
 				return errRevoked
 			}
 			return nil

@@ -14,10 +14,11 @@ import (
 
 func TestClientsOfEveryDomainFindTheServerAndItsCA(t *testing.T) {
 	n, _ := running(t, t.TempDir())
-	if _, err := n.members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
+	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
+		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.propose(t.Context(), &domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{1}, Name: "second.test"}}); err != nil {
+	if _, err := n.cluster.Propose(t.Context(), &domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{1}, Name: "second.test"}}); err != nil {
 		t.Fatal(err)
 	}
 	part := autoconfigPart(n)
