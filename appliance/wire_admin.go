@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"posthouse/appliance/admin/audit"
 	"posthouse/appliance/admin/checklist"
 	"posthouse/appliance/admin/companysettings"
 	"posthouse/appliance/admin/confirm"
@@ -16,7 +15,7 @@ import (
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/admin/webserver"
 	"posthouse/appliance/certs/manager"
-	noderecord "posthouse/appliance/cluster/record"
+	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
@@ -85,7 +84,7 @@ func newSettings(n *Node) *companysettings.Service {
 			s.TwoFactor, s.TwoFactorDeadline = string(p.Mode), p.Deadline
 		},
 		Change: func(ctx context.Context, r request, c command) error {
-			return policy.AddSettings(ctx, n.state, r, n.company().Now(), c.Values)
+			return policy.AddSettings(ctx, n.state, r, n.company.Now(), c.Values)
 		},
 		Confirm: func(ctx context.Context, r request, _ apitypes.Confirmation) (apitypes.Confirmation, error) {
 			return n.security.policy.ConfirmChange(ctx, r) // first: it starts the confirmation
@@ -105,7 +104,7 @@ func newSettings(n *Node) *companysettings.Service {
 			return n.security.forwarding.AddConfirmation(ctx, c, *r.ExternalForwarding)
 		},
 	}, {Read: func(s view) {
-		m, _ := settings{n}.mailServers("")
+		m, _ := n.autoconfig.Servers("")
 		s.LocalDNS, s.MailServers = dnscheck.LocalRecord(n.host("sending")), apitypes.MailServers{Host: m.Host, IMAPPort: m.IMAPPort,
 			SubmissionPort: m.SubmissionPort, POP3Port: m.POP3Port, LDAPPort: m.LDAPPort, LDAPBase: m.LDAPBase}
 	}}}...)
@@ -114,16 +113,16 @@ func newSettings(n *Node) *companysettings.Service {
 func (n *Node) newConsole() (*ui.Server, error) {
 	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.AuthenticateAdmin,
 		ResumeSession: n.logins.ResumeAdmin, LookupAdmin: n.lookupAdmin, AdminNotBefore: n.logins.AdminNotBefore, Gate: n.security.gate,
-		TwoFactor: new(twoFactorDeps(n)), NotifyAdmin: n.security.policy.NotifyAccount, CheckAdminSignIn: n.company().CheckCanAdminister,
+		TwoFactor: new(twoFactorDeps(n)), NotifyAdmin: n.security.policy.NotifyAccount, CheckAdminSignIn: n.company.CheckCanAdminister,
 		Now: n.now, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeDisplayName, CandidateURL: n.cluster.Members.CandidateURL,
 		BranchURL: n.cluster.Members.BranchURL, BranchOnlyName: n.cluster.Members.BranchOnlyName, SignedInUser: n.logins.SignedInUser,
 		IsMailbox: n.logins.IsMailbox, AdminHasMailbox: n.logins.AdminHasMailbox, IsAdministrator: n.logins.IsAdministrator,
-		CompanyName: n.company().Name, IsAllowedAddr: n.logins.IsAllowedAddr, PublicRoutes: n.parts.web(), CheckReady: n.life.CheckReady,
-		ProviderLabel: func() string { return signin.ProviderLabel(n.state) }, TimeZone: n.company().TimeZone,
-		WaitUntilCaughtUp: n.company().WaitUntilCaughtUp, Language: n.company().ChosenLanguage,
+		CompanyName: n.company.Name, IsAllowedAddr: n.logins.IsAllowedAddr, PublicRoutes: n.parts.publicHandlers(), CheckReady: n.life.CheckReady,
+		ProviderLabel: func() string { return signin.ProviderLabel(n.state) }, TimeZone: n.company.TimeZone,
+		WaitUntilCaughtUp: n.company.WaitUntilCaughtUp, Language: n.company.ChosenLanguage,
 		LogoURL: n.logo.URL, Version: n.version, Log: n.logger("web"),
 		Metrics: metrics.New(n.status.Status, func() []metrics.Metric {
-			return slices.Concat(n.storage.local.Metrics(), n.failover.Metrics(), n.disk.Metrics())
+			return slices.Concat(n.store.Metrics(), n.failover.Metrics(), n.disk.Metrics())
 		})})
 }
 
@@ -140,7 +139,7 @@ func (n *Node) servePages(g *lifecycle.Group) error {
 // ApplySavedHost returns cfg with the host name that was entered during initial setup. It returns
 // cfg unchanged if the configuration file sets a host name or none was saved.
 func ApplySavedHost(cfg *config.Config, env environment.Environment) *config.Config {
-	f := noderecord.New(env.Files, cfg.DataDir)
+	f := record.New(env.Files, cfg.DataDir)
 	if cfg.HasExplicitHost() || f.Open(env.Random) != nil || f.Get().Host == "" {
 		return cfg // Run reports a damaged record
 	}
@@ -151,25 +150,25 @@ func newFirstSetup(n *Node) (*setup.Wizard, error) {
 	return setup.New(n.host("setup"), setup.Deps{Node: n.cluster.Members, Status: n.status.Status, CancelJoin: n.cluster.Members.CancelJoin,
 		DNSRecords: n.sending.FirstRecords, HTTPSPort: autoconfig.PortOf(n.cfg.Listen.HTTPS, 443),
 		IsMember:   func() bool { return n.record.Get().Member },
-		SaveHost:   func(host string) error { return n.record.Update(func(r *noderecord.Record) { r.Host = host }) },
+		SaveHost:   func(host string) error { return n.record.Update(func(r *record.Record) { r.Host = host }) },
 		Restart:    func(a *setup.Access) { n.life.Running.Fail(&RestartError{access: a}) },
 		SourceAddr: func() (netip.Addr, error) { return n.env.SourceAddr(dnscheck.Unassigned[0]) }})
 }
 
 func newConfirmations(n *Node) *confirm.Builder {
-	return confirm.New(n.host("confirm"), confirm.Deps{ListReferences: n.listReferences, Administrators: n.accounts.Administrators,
+	return confirm.New(n.host("confirm"), confirm.Deps{ListReferences: n.references.List, Administrators: n.accounts.Administrators,
 		FindQueued: n.queueAdmin.Find, ListQuarantined: n.queueAdmin.ListQuarantined, Replicas: replicaChecks{n},
 		DescribeAccessRules: n.security.rules.DescribeOfficeRemoval, PromoteToMaster: n.cluster.Elections.Promote,
 		UnreachableVoters: n.cluster.Elections.UnreachableVoters,
-		MailboxSizes:      func(ctx context.Context) map[string]int64 { return n.mailboxes.Sizes(ctx) },
+		MailboxSizes:      n.mailboxes.Sizes,
 		ArchiveStatus:     func(ctx context.Context) (apitypes.Archive, error) { return api.Archive.Call(ctx, n.API()) },
 		BackupStatus:      func(ctx context.Context) (apitypes.Backup, error) { return api.Backup.Call(ctx, n.API()) },
-		Outbound:          func(id mesh.NodeID) mesh.Outbound { return n.sending.Outbound(id) }})
+		Outbound:          n.sending.Outbound})
 }
 
 func checklistPart(n *Node) Part {
 	return checklist.New(n.host("firststeps"), checklist.Deps{UserCounts: n.accounts.UserCounts, HasFilter: n.filter.IsEnabled,
-		BackupKey: n.backups.PublicKey, PendingInvitations: n.accounts.InvitedCount, HasTrustedCertificate: settings{n}.trusted,
+		BackupKey: n.backups.PublicKey, PendingInvitations: n.accounts.InvitedCount, HasTrustedCertificate: n.autoconfig.HasTrustedCertificate,
 		CachedDNS: n.sending.CachedDNS, CheckDNS: func(ctx context.Context) error {
 			_, err := n.sending.DNS(ctx, apitypes.DNSRequest{Check: true})
 			return err
@@ -181,12 +180,12 @@ func newStatus(n *Node) *status.Monitor {
 		UserCounts: n.accounts.UserCounts, FullMailboxes: n.space.FullMailboxes, CollectOutboundAlerts: n.sending.Conditions,
 		IsDiskFull:         func(id mesh.NodeID) bool { return n.space.Notices.Full(id) },
 		KeyHash:            func() mesh.KeyHash { return n.cluster.Key.Hash() },
-		RefreshStoreAlerts: func() { n.storage.local.UpdateAlerts() },
+		RefreshStoreAlerts: n.store.UpdateAlerts,
 		SetupPage:          func() (url, code string) { return n.setup.Page() },
 		DescribeNode: func() apitypes.Status {
 			return apitypes.Status{Version: n.version, JoiningCompany: n.switchover.Switchover.Plan().Company, Domain: n.record.Get().Domain}
 		},
-		AcknowledgeRestore: func(subject string) error { return n.mailboxes.Moves.AcknowledgeRestore(subject) },
+		AcknowledgeRestore: n.mailboxes.Moves.AcknowledgeRestore,
 		CollectAlerts: func(now time.Time, add func(alerts.Condition)) {
 			for _, p := range n.parts {
 				if p.Conditions != nil {
@@ -195,7 +194,7 @@ func newStatus(n *Node) *status.Monitor {
 			}
 		},
 		NotifyPostmaster: func(ctx context.Context, subject, text string) (transport.MessageID, error) {
-			return letter(ctx, n, "", subject, text)
+			return n.mailer.Notify(ctx, "", subject, text)
 		},
 		DeliveryStatus: func(id transport.MessageID, to []domain.Recipient) ([]apitypes.RecipientDelivery, error) {
 			return n.history.DeliveryStatus(historyDeps(n), id, to)
@@ -203,37 +202,15 @@ func newStatus(n *Node) *status.Monitor {
 }
 
 func newDiskMonitor(n *Node) *diskspace.Monitor {
-	return diskspace.New(n.host("diskspace"), func() (total, free int64, err error) { return n.journal.View().Capacity() })
+	return diskspace.New(n.host("diskspace"), func() (total, free int64, err error) { return n.store.Journal.View().Capacity() })
 }
 
-func auditPart(n *Node) Part { n.audit = audit.New(n.host("audit")); return n.audit.Part() }
-func logsPart(n *Node) Part  { return logs.Service{Host: n.host("logs"), Buffer: n.recentLog}.Part() }
+func logsPart(n *Node) Part { return logs.Service{Host: n.host("logs"), Buffer: n.recentLog}.Part() }
 func connectionsPart(n *Node) Part {
 	return connections.New(n.host("connections"), &n.connections).Part()
 }
 
-// Transitional.
-type firstSetup = setup.Wizard
-
-// Transitional.
-var checkZone, checkLanguage = companysettings.CheckTimeZone, companysettings.CheckLanguage
-
-// Transitional.
-func settingsPart(n *Node) Part    { return newSettings(n).Part() }
-func setupPart(n *Node) Part       { return n.setup.Part() }
-func acknowledgePart(n *Node) Part { return n.status.AcknowledgePart() }
-func (c company) AuditEvents(ctx context.Context) []apitypes.Event {
-	return c.n.audit.VisibleEvents(ctx)
-}
-func (st settings) ChangeSettings(ctx context.Context, r apitypes.SettingsChange) (apitypes.Settings, error) {
-	return newSettings(st.n).Change(ctx, r)
-}
-func (n *Node) sessionTracker(p signin.Protocol, user mesh.ID, client netip.Addr, via mesh.NodeID) func(func()) func() {
+// trackSession returns a function that lists a user's session on the Monitoring page until its result is called.
+func (n *Node) trackSession(p signin.Protocol, user mesh.ID, client netip.Addr, via mesh.NodeID) func(disconnect func()) (remove func()) {
 	return n.connections.Tracker(connections.Connection{Protocol: string(p), User: user, Client: client, Via: via})
-}
-func (n *Node) trackIncoming(client netip.Addr, disconnect func()) (remove func()) {
-	return n.connections.Add(connections.Connection{Protocol: connections.IncomingSMTP, Client: client}, disconnect)
-}
-func (n *Node) trackWebStream(user mesh.ID, client netip.Addr, disconnect func()) (remove func()) {
-	return n.sessionTracker(signin.Web, user, client, 0)(disconnect)
 }

@@ -3,13 +3,17 @@ package appliance
 import (
 	"cmp"
 	"context"
+	"net/http"
+	"net/netip"
 	"path/filepath"
 	"time"
 
+	"posthouse/appliance/admin/companysettings"
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/membership"
 	"posthouse/appliance/cluster/merge"
+	"posthouse/appliance/cluster/offices"
 	"posthouse/appliance/cluster/publication"
 	"posthouse/appliance/cluster/reachability"
 	"posthouse/appliance/cluster/reconcile"
@@ -19,13 +23,14 @@ import (
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/mailflow/dnscheck"
 	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/monitor/status"
 	"posthouse/appliance/users/ldapsync"
+	"posthouse/appliance/users/login"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"
-	"posthouse/transport"
 	"posthouse/transport/link"
 )
 
@@ -33,19 +38,25 @@ import (
 func newCluster(n *Node) *membership.Cluster {
 	h := n.host("mesh")
 	h.Log = n.log
-	return membership.New(h, n.record, n.version)
+	cluster := membership.New(h, n.record, n.version)
+	n.offices.Connect(n.host("api"), offices.Deps{Cluster: cluster, Self: func() mesh.NodeID { return n.record.NodeID },
+		Transport: func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.Transport(to, user) }})
+	cluster.Peers.SetPhase(mesh.Fresh)
+	return cluster
 }
 
 func meshPart(n *Node) Part {
 	n.cluster.Connect(membership.Deps{
 		Accounts: n.accounts, Merges: n.merges, Certificates: n.certs, Confirmations: n.confirmations, Failover: n.failover,
 		Moves: n.mailboxes.Moves, Reachability: n.reachability, Reconciler: n.reconciler, Sending: n.sending,
-		FirstSettings: firstSettings, CheckJoin: n.checkJoin, CheckCandidate: n.security.policy.CheckOffice,
+		FirstSettings: firstSettings, CheckJoin: n.security.policy.CheckJoin, CheckCandidate: n.security.policy.CheckOffice,
 		CheckClientName: func(ctx context.Context, name string, office *domain.Node) error {
 			return n.certs.CheckName(ctx, "node.client-name", name, n.certs.ACMEDirectory(), office)
 		},
-		RecordAdminFailure: n.logins.AdminFailures.Failed, LocalAddress: n.address, IsInternetDown: n.sending.Line.IsDown,
-		HoldOutbound: n.queueAdmin.HoldOutbound, DescribeChange: tracking.DescribeChange, RevokedCondition: status.RevokedCondition,
+		RecordAdminFailure: n.logins.AdminFailures.Failed,
+		LocalAddress:       func(listen string) (netip.Addr, error) { return dnscheck.LocalAddress(n.env, listen) },
+		IsInternetDown:     n.sending.Line.IsDown,
+		HoldOutbound:       n.queueAdmin.HoldOutbound, DescribeChange: tracking.DescribeChange, RevokedCondition: status.RevokedCondition,
 		Calls: map[string]membership.CallHandler{
 			membership.CallReach: n.reachability.HandleProbe,
 			membership.CallACME: func(_ context.Context, _ mesh.NodeID, token []byte) ([]byte, error) {
@@ -58,7 +69,7 @@ func meshPart(n *Node) Part {
 		},
 		OnChange:       func(c domain.Change) { n.parts.changed(c) },
 		OnPeerUp:       func(id mesh.NodeID) { n.parts.peerUp(id) },
-		RemovalBlocker: func(ctx context.Context, id mesh.NodeID) (string, error) { return n.parts.leaving(ctx, id) },
+		RemovalBlocker: func(ctx context.Context, id mesh.NodeID) (string, error) { return n.parts.removalBlocker(ctx, id) },
 		OnIndirectRoute: func(id mesh.NodeID) {
 			n.queue.PeerUp(id)
 			n.relay.PeerUp(id)
@@ -73,12 +84,12 @@ func meshPart(n *Node) Part {
 // firstSettings implements membership.Deps.FirstSettings.
 func firstSettings(r apitypes.InitRequest) (map[string]string, error) {
 	_, err := apitypes.ParseAdminNetworks(r.AdminsFrom)
-	return map[string]string{part.TimeZoneSetting: r.TimeZone, valueOrigins: r.AdminsFrom, part.LanguageSetting: r.Language},
-		cmp.Or(err, checkZone(r.TimeZone), checkLanguage(r.Language))
+	return map[string]string{part.TimeZoneSetting: r.TimeZone, login.AdminNetworksSetting: r.AdminsFrom, part.LanguageSetting: r.Language},
+		cmp.Or(err, companysettings.CheckTimeZone(r.TimeZone), companysettings.CheckLanguage(r.Language))
 }
 
 func buildPublisher(n *Node) (err error) {
-	n.publisher, err = n.cluster.NewPublisher(publication.Rows{Store: n.rows}, publication.Kinds)
+	n.publisher, err = n.cluster.NewPublisher(publication.Rows{Store: n.store.Rows}, publication.Kinds)
 	return err
 }
 
@@ -121,7 +132,7 @@ func newSwitchover(n *Node) *switchover.Service {
 func newMergeTarget(n *Node) *merge.Target {
 	return merge.New(n.host("merge"), merge.Deps{NeedsCandidates: n.cluster.Members.NeedsCandidates,
 		CheckJoin: func(c join.Caller) *join.Verdict {
-			_, refusal := n.checkJoin(c.Key, c.Request, c.Admin, c.From.Addr().Unmap())
+			_, refusal := n.security.policy.CheckJoin(c.Key, c.Request, c.Admin, c.From.Addr().Unmap())
 			return refusal
 		}})
 }
@@ -129,7 +140,7 @@ func newMergeTarget(n *Node) *merge.Target {
 func newReconciler(n *Node) *reconcile.Reconciler {
 	name, cl := filepath.Join(n.cfg.DataDir, "reunion.json"), n.cluster
 	return reconcile.New(reconcile.Deps{
-		State: n.state, Self: offices{n}.Self, Logger: n.logger("reunion"),
+		State: n.state, Self: n.offices.Self, Logger: n.logger("reunion"),
 		LoadPending: func() ([]byte, error) { return n.env.Files.Read(name) },
 		SavePending: func(b []byte) error { return n.env.Files.Write(name, b, 0o600) },
 		Lineage:     cl.Elections.Lineage, WaitUntilCaughtUp: cl.Elections.WaitUntilCaughtUp, OnReapplied: cl.Elections.ForgetReapplied,
@@ -165,26 +176,6 @@ func maintenancePart(n *Node) Part {
 
 func updatesPart(n *Node) Part {
 	return updates.New(n.host("updates"), updates.Deps{Version: n.version, Status: n.status.Status}).Part()
-}
-
-// gatewayCarrier passes external mail to a gateway until an office gives up that role for maintenance.
-type gatewayCarrier struct{ n *Node }
-
-// Carry implements transport.Carrier.
-func (c gatewayCarrier) Carry(ctx context.Context, d transport.Destination, src transport.Source) error {
-	return maintenance.UntilRelieved(ctx, c.n.host("maintenance"), func(pull context.Context) error {
-		return c.n.relay.Carry(ctx, d, endingSource{src, pull})
-	})
-}
-
-// Update implements part.Company.
-func (c company) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
-	return c.n.cluster.Update(ctx, build)
-}
-
-// Reachability returns the result of an office's last test from the Internet, or nil if it has not been tested.
-func (o offices) Reachability(id mesh.NodeID) *apitypes.Reachability {
-	return o.n.reachability.Summary(id)
 }
 
 // Publisher returns the service that exchanges publications with the other nodes. It is nil until the node has started.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +15,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
+	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/security/signin"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/election"
@@ -153,16 +154,17 @@ func TestNodeReportsDataOfNewerVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	state := newer{domain.NewMachine()}
-	e, err := election.New(election.Config{Self: n.id}, election.Deps{Machine: state, Storage: storage, Network: alone{}, Forward: alone{},
-		Members: func() []election.Member { return []election.Member{{ID: n.id, Voter: true}} }, Rand: n.env.Random,
-		Logger: slog.New(slog.DiscardHandler)})
+	e, err := election.New(election.Config{Self: n.record.NodeID},
+		election.Deps{Machine: state, Storage: storage, Network: alone{}, Forward: alone{},
+			Members: func() []election.Member { return []election.Member{{ID: n.record.NodeID, Voter: true}} }, Rand: n.env.Random,
+			Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- e.Run(ctx) }()
-	for i, body := range []domain.Body{&domain.ReportVersion{Node: n.id, Version: "7.5", Level: 1},
+	for i, body := range []domain.Body{&domain.ReportVersion{Node: n.record.NodeID, Version: "7.5", Level: 1},
 		&domain.SetSettings{Values: map[string]string{"time-zone": "UTC"}}} {
 		c := domain.Command{ID: mesh.ID{byte(i + 1)}, Actor: "test", Body: body}
 		if _, err := e.Propose(ctx, c.Encode()); err != nil {
@@ -193,7 +195,8 @@ func TestNodeReportsDataOfNewerVersion(t *testing.T) {
 		!strings.Contains(err.Error(), "cannot read the company's data") {
 		t.Errorf("a change is answered with: %v", err)
 	}
-	if _, err := n.logins.imapLogin(t.Context(), "eva@company.test", "secret", netip.Addr{}); err != errUnread {
+	if _, err := n.logins.LogIn(t.Context(), signin.Request{Name: "eva@company.test", Password: "secret",
+		Protocol: signin.IMAP}); err != routing.ErrUnreadable {
 		t.Errorf("a log-in is answered with: %v", err)
 	}
 }

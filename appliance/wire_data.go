@@ -4,8 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"posthouse/appliance/admin/audit"
-	noderecord "posthouse/appliance/cluster/record"
+	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/failover"
@@ -19,46 +18,20 @@ import (
 	"posthouse/appliance/data/retention"
 	"posthouse/appliance/data/takeover"
 	"posthouse/appliance/mailflow/officemail"
-	"posthouse/appliance/webapp/portal"
-	"posthouse/mailstore"
-	"posthouse/mailstore/access"
-	"posthouse/mailstore/journal"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/mailstore/log"
-	"posthouse/mailstore/rows"
 	"posthouse/mailstore/rules"
-	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
-	"posthouse/mesh/publish"
-	"posthouse/transport"
 	"posthouse/transport/queue"
-	"posthouse/transport/relay"
 )
 
-// storage holds the engines that keep data in the store. They exist once openStore has returned, except relay and
-// publisher, which also need the link.
-type storage struct {
-	local     *localstore.Store
-	journal   *journal.Journal
-	store     *mailstore.Store
-	mail      *access.Store
-	words     *words.Index
-	rows      *rows.Store
-	audit     *audit.Log
-	queue     *queue.Queue
-	relay     *relay.Relay
-	publisher *publish.Publisher
-	n         *Node // Transitional.
-}
-
-func newStorage(n *Node) storage { return storage{local: localstore.New(n.host("store")), n: n} }
-
 func openStore(ctx context.Context, n *Node) error {
-	err := n.local.Open(ctx, localstore.Hooks{
+	err := n.store.Open(ctx, localstore.Hooks{
 		Quota: n.mailboxes.Quota, FullChanged: n.space.Notify, Space: n.space.OnDiskSpace, Load: n.mailboxes.Moves.Open,
 		WordsLog: n.logger("words"),
 		Home: func(m mesh.MailboxID) (mesh.NodeID, uint64) {
-			home, version, _ := n.deliveryHome(m)
+			home, version, _ := routing.DeliveryHome(n.state, m)
 			return home, version
 		},
 		Renamed: func(ctx context.Context, m mesh.MailboxID, from, to string) {
@@ -66,20 +39,19 @@ func openStore(ctx context.Context, n *Node) error {
 			n.retention.OnFolderRenamed(m)
 		},
 		Register: func() {
-			n.journal, n.store, n.rows, n.words = n.local.Journal, n.local.Mail, n.local.Rows, n.local.Words
 			n.parts.register()
 			n.queue = newQueue(n)
 		},
 	})
 	if err == nil {
-		n.history.Open(n.rows)
+		n.history.Open(n.store.Rows)
 	}
 	return err
 }
 
 func newQueue(n *Node) *queue.Queue {
-	return n.local.NewQueue(queue.Deps{
-		Carrier: n.carriers.QueueCarrier, Route: n.lookup.Next, Resolve: n.lookup.ResolveReport, Full: n.space.IsDestinationFull,
+	return n.store.NewQueue(queue.Deps{
+		Carrier: n.queueCarrier, Route: n.router.Next, Resolve: n.router.ResolveReport, Full: n.space.IsDestinationFull,
 		Seen: n.cluster.Peers.IsDestinationOnline, Lost: n.cluster.Peers.GatewayLost, Pin: n.resend.Pin, Logger: n.logger("queue"),
 		Postmaster: func() string { return officemail.Postmaster(n.host("mail")) },
 		GiveBack: func() bool {
@@ -111,10 +83,7 @@ func newMailboxes(n *Node) *mailboxes {
 		BulkTransport: func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.BulkTransport(to, user) },
 		BackUpSoon:    n.backups.BackUpSoon, References: n.references.List,
 		BackupDialer: n.backups.Dialer,
-		NotifyUser: func(ctx context.Context, id transport.MessageID, u *domain.User, subject, text string) error {
-			l := n.userData.Language(u.Mailbox)
-			return writeOnce(ctx, n, id, l.T("Posthouse at %s", n.cfg.Name), "", u.Address, l.Translate(subject), l.TranslateLines(text))
-		},
+		NotifyUser:   n.mailer.NotifyOnce,
 		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {
 			return n.userData.ReattachFolderShares(ctx, user, names)
 		},
@@ -123,9 +92,9 @@ func newMailboxes(n *Node) *mailboxes {
 		Moves: ms.Moves, HandoverRows: mailboxmove.HandoverRows, StateAge: n.cluster.Elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
 		Nights: func() map[mesh.MailboxID]int { return n.record.Get().OwnerlessNights },
 		SaveNights: func(nights map[mesh.MailboxID]int) error {
-			return n.record.Update(func(r *noderecord.Record) { r.OwnerlessNights = nights })
+			return n.record.Update(func(r *record.Record) { r.OwnerlessNights = nights })
 		},
-		RemoveRows: func(ctx context.Context, m mesh.MailboxID) error { return n.parts.removeRows(ctx, n.rows, m) },
+		RemoveRows: func(ctx context.Context, m mesh.MailboxID) error { return n.parts.removeRows(ctx, n.store.Rows, m) },
 	})
 	return ms
 }
@@ -153,7 +122,7 @@ func newFailover(n *Node) *failover.Service {
 				return false
 			}
 			s := e.State()
-			return s.Master != 0 && s.Master != n.id && n.cluster.Peers.IsReachable(s.Master) || s.Reached >= s.Needs
+			return s.Master != 0 && s.Master != n.record.NodeID && n.cluster.Peers.IsReachable(s.Master) || s.Reached >= s.Needs
 		},
 		ConfirmPromotion: n.confirmations.Promote, Promote: n.cluster.Elections.Promote,
 		HasBackups:    func() bool { return n.backups.PublicKey() != "" },
@@ -179,7 +148,7 @@ func (r replicaChecks) CheckRehome(ctx context.Context, users []*domain.User, ol
 func newRetention(n *Node) *retention.Service {
 	return retention.New(n.host("retention"), retention.Deps{
 		Open:             n.mailAccess.OpenLocal,
-		IsDiskFull:       func() bool { return n.journal.Full() },
+		IsDiskFull:       func() bool { return n.store.Journal.Full() },
 		HasNightlyImport: func(u *domain.User) bool { return imapimport.HasNightlyImport(n.state, u) },
 	})
 }
@@ -187,14 +156,14 @@ func newRetention(n *Node) *retention.Service {
 // oldServerPart migrates users' mail, calendars and contacts from the company's previous server.
 func oldServerPart(n *Node) (Part, error) {
 	importer, err := imapimport.New(n.host("oldserver"),
-		imapimport.Checks{Users: n.accounts.Users, Domains: n.domains.List, HasTrustedCertificate: settings{n}.trusted,
+		imapimport.Checks{Users: n.accounts.Users, Domains: n.domains.List, HasTrustedCertificate: n.autoconfig.HasTrustedCertificate,
 			DNS: func(ctx context.Context) ([]apitypes.DNSRecord, error) {
 				return n.sending.DNS(ctx, apitypes.DNSRequest{Check: true})
 			}})
 	if err != nil {
 		return Part{}, err
 	}
-	return importer.Part(func(pages map[string]portal.Page) map[string]http.Handler { return behind(n.userData.Portal(), pages) }), nil
+	return importer.Part(n.userData.Portal().RequireSessions), nil
 }
 
 // filesPart imports users' data from files and exports it.
@@ -205,27 +174,5 @@ func filesPart(n *Node) (Part, error) {
 	if err != nil {
 		return Part{}, err
 	}
-	return s.Part(func(pages map[string]portal.Page) map[string]http.Handler { return behind(n.userData.Portal(), pages) }), nil
+	return s.Part(n.userData.Portal().RequireSessions), nil
 }
-
-// AwaitTakeover is hosted.Mailboxes.AwaitTakeover for the features that are created before it.
-func (s store) AwaitTakeover(ctx context.Context, m mesh.MailboxID) error {
-	return s.n.mailboxes.AwaitTakeover(ctx, m)
-}
-
-// Transitional.
-
-func (sg *storage) openStore(ctx context.Context) error { return openStore(ctx, sg.n) }
-func (sg *storage) housekeep(ctx context.Context) error {
-	return sg.local.Housekeep(ctx, sg.n.mailboxes.CleanUp)
-}
-func (sg *storage) closeStore()        { sg.local.Close() }
-func (sg *storage) showStore()         { sg.local.UpdateAlerts() }
-func (sg *storage) postmaster() string { return officemail.Postmaster(sg.n.host("mail")) }
-
-type (
-	VerifyResult = offline.VerifyResult
-	FileDamage   = offline.FileDamage
-)
-
-var VerifyStore, RebuildStore, CompactStore = offline.Verify, offline.Rebuild, offline.Compact

@@ -2,51 +2,48 @@ package appliance
 
 import (
 	"errors"
+
+	"posthouse/appliance/mailflow/archiving"
+	"posthouse/appliance/mailflow/footers"
+	"posthouse/appliance/webapp/manual"
+	"posthouse/appliance/webapp/snooze"
 )
 
-// makeParts lists the node's capabilities in the order of their start. To add one:
-// a package of its own, and a function here or in a file beside this one that
-// returns its Part.
+// makeParts lists the node's features. The order matters only for hooks: delivery hooks run from first to last, and
+// removal blockers from last to first. A feature that no other one uses is created here and needs no field in Node.
 func makeParts(n *Node) (parts, error) {
-	snoozed := newSnooze(n)
-	n.merges = newMergeTarget(n)
-	webmail, err := webmailPart(n, n.userData.Portal(), snoozed)
-	push, failed := pushPart(n)
-	signIns, signInsErr := n.security.history.Part(n.userData.Portal().RequireVerifiedSession)
-	contacts, wrong := contactsPart(n, n.userData.Portal())
-	feeds, unread := feedsPart(n, n.userData.Portal())
-	newcomers, bad := onboardingPart(n)
-	oldMail, unseen := oldServerPart(n)
-	files, filesErr := filesPart(n)
-	listOperations, listPages, listsErr := listParts(n)
-	twoFactor, twoFactorErr := twoFactorPart(n)
-	appPasswords, appPasswordsErr := appPasswordsPart(n)
-	return parts{
+	listOperations, listPages, err := listParts(n)
+	try := func(p Part, partErr error) Part {
+		err = errors.Join(err, partErr)
+		return p
+	}
+	snoozed := snooze.New(n.host("snooze"), n.mailAccess.OpenOwn)
+	all := parts{
 		n.status.Part(),
-		acknowledgePart(n),
+		n.status.AcknowledgePart(),
 		logsPart(n),
 		connectionsPart(n),
 		n.disk.Part(),
 		n.logo.Part(),
-		manualPart(n),
-		settingsPart(n),
+		manual.Part(n.logger("web")),
+		newSettings(n).Part(),
 		meshPart(n),
 		n.accounts.Part(),
 		n.security.credentials.Part(),
 		n.security.rules.Part(),
 		n.security.factors.Part(),
 		n.security.policy.Part(),
-		appPasswords,
-		signIns,
+		try(appPasswordsPart(n)),
+		try(n.security.history.Part(n.userData.Portal().RequireVerifiedSession)),
 		n.references.Part(),
 		assignmentsPart(n),
-		newcomers,
-		domainsPart(n),
-		n.footers().Part(),
+		try(onboardingPart(n)),
+		n.domains.Part(n.confirmations.ChangeDomain, n.confirmations.DeleteDomain),
+		footers.New(n.host("footers")).Part(),
 		n.queueAdmin.QueuePart(n.confirmations.QueueDelete),
-		companyPart(n),
+		n.offices.Part(n.apiHandler),
 		n.mailboxes.Part(),
-		n.carriers.Part(),
+		n.relaying.Part(),
 		n.space.Part(),
 		n.cluster.PublishPart(),
 		n.cluster.Elections.SecretsPart(),
@@ -57,16 +54,16 @@ func makeParts(n *Node) (parts, error) {
 		n.switchover.Part(),
 		n.filter.Part(),
 		n.lists.Part(),
-		mailPart(n),
+		n.mailAccess.Part(),
 		pop3Part(n),
 		n.queueAdmin.QuarantinePart(n.confirmations.DeleteQuarantined),
-		archivePart(n),
+		archiving.New(n.host("archive")).Part(n.confirmations.ChangeArchive),
 		n.backups.Part(n.confirmations.ChangeBackup),
-		auditPart(n),
-		historyPart(n),
-		autoconfigPart(n),
+		n.audit.Part(),
+		n.history.Part(historyDeps(n)),
+		n.autoconfig.Part(),
 		portalPart(n),
-		twoFactor,
+		try(twoFactorPart(n)),
 		n.userData.SendersPart(),
 		ssoPart(n),
 		n.userData.CalendarsPart(),
@@ -74,35 +71,30 @@ func makeParts(n *Node) (parts, error) {
 		n.mailboxes.Moves.Part(),
 		n.replicas.Part(),
 		n.failover.Part(),
-		oldMail,
-		files,
+		try(oldServerPart(n)),
+		try(filesPart(n)),
 		n.userData.MailPart(),
 		n.security.forwarding.Part(),
 		n.userData.Signatures().Part(),
-		withOutbox(n, webmail),
-		snoozePart(snoozed),
+		try(webmailPart(n, snoozed)),
+		snoozed.Part(),
 		n.retention.Part(),
 		listOperations,
 		listPages,
 		n.recall.Part(),
 		n.resend.Part(),
-		push,
-		contacts,
+		try(pushPart(n)),
+		try(contactsPart(n)),
 		ldapAddressBookPart(n),
-		feeds,
-		n.sending.Part(),
+		try(feedsPart(n)),
+		n.sending.Sender.Part(),
+		n.sending.Checker.Part(),
+		n.sending.keys.Part(),
 		checklistPart(n),
 		n.reachability.Part(),
 		maintenancePart(n),
 		updatesPart(n),
-		setupPart(n),
-	}, errors.Join(err, listsErr, signInsErr, twoFactorErr, failed, wrong, unread, bad, unseen, appPasswordsErr, filesErr)
-}
-
-// poke lets who waits at c look again. It does not wait.
-func poke(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		n.setup.Part(),
 	}
+	return all, err
 }

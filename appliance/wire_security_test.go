@@ -58,7 +58,7 @@ func uploadCertificate(t *testing.T, n *Node, name string) error {
 func TestClientNameNeedsACertificate(t *testing.T) {
 	for kind, set := range map[string]func(n *Node, name string) error{
 		"shared": func(n *Node, name string) error {
-			_, err := settings{n}.ChangeSettings(t.Context(), apitypes.SettingsChange{ClientName: &name})
+			_, err := newSettings(n).Change(t.Context(), apitypes.SettingsChange{ClientName: &name})
 			return err
 		},
 		"office": func(n *Node, name string) error {
@@ -84,7 +84,7 @@ func TestClientNameNeedsACertificate(t *testing.T) {
 			}
 			chooseCA := func(url string) {
 				t.Helper()
-				if _, err := (settings{n}).ChangeSettings(t.Context(), apitypes.SettingsChange{ACME: &url}); err != nil {
+				if _, err := newSettings(n).Change(t.Context(), apitypes.SettingsChange{ACME: &url}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -108,9 +108,9 @@ func TestClientNameNeedsACertificate(t *testing.T) {
 }
 
 func TestMalformedSharedNameKeepsItsOwnError(t *testing.T) {
-	st := settings{renamedCompany(t)}
+	n := renamedCompany(t)
 	for _, name := range []string{"x", "mail nova.test"} {
-		_, err := st.ChangeSettings(t.Context(), apitypes.SettingsChange{ClientName: &name})
+		_, err := newSettings(n).Change(t.Context(), apitypes.SettingsChange{ClientName: &name})
 		if err == nil || !strings.Contains(err.Error(), "host name") || strings.Contains(err.Error(), "company CA") {
 			t.Errorf("%q: %v", name, err)
 		}
@@ -118,12 +118,12 @@ func TestMalformedSharedNameKeepsItsOwnError(t *testing.T) {
 }
 
 func TestSharedNameAndPublicCAChangeTogether(t *testing.T) {
-	st := settings{renamedCompany(t)}
+	n := renamedCompany(t)
 	name, other, url, none := "mail.nova.test", "imap.nova.test", "https://127.0.0.1/dir", ""
-	if _, err := st.ChangeSettings(t.Context(), apitypes.SettingsChange{ClientName: &name, ACME: &url}); err != nil {
+	if _, err := newSettings(n).Change(t.Context(), apitypes.SettingsChange{ClientName: &name, ACME: &url}); err != nil {
 		t.Errorf("with a public CA in the same request: %v", err)
 	}
-	if _, err := st.ChangeSettings(t.Context(), apitypes.SettingsChange{ClientName: &other, ACME: &none}); err == nil {
+	if _, err := newSettings(n).Change(t.Context(), apitypes.SettingsChange{ClientName: &other, ACME: &none}); err == nil {
 		t.Error("accepted although the same request removes the public CA")
 	}
 }

@@ -9,17 +9,18 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/mailflow/listeners"
+	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/monitor/connections"
+	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/assignments"
-	"posthouse/appliance/users/ldapd"
 	"posthouse/appliance/users/ldapsync"
 	"posthouse/appliance/users/login"
 	"posthouse/appliance/users/onboarding"
 	"posthouse/appliance/users/references"
 	"posthouse/appliance/users/sharing"
-	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/appliance/webapp/mailaccess"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/userdata"
@@ -47,7 +48,10 @@ func newAccounts(n *Node) *accounts.Accounts {
 		CheckRehome:       replicaChecks{n}.CheckRehome,
 		AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.IsMailboxPassword,
 		IsForwardingBlocked: n.forwardingPolicy().Blocks, ListReferences: n.listReferences,
-		EditCredentials: n.editCredentials, ReplaceCodeKey: func(ctx context.Context) error { return n.security.factors.ReplaceKey(ctx) }})
+		EditCredentials: func(ctx context.Context, a credentials.Account, c credentials.Change) error {
+			return n.security.credentials.EditOnBehalf(ctx, a, c)
+		},
+		ReplaceCodeKey: func(ctx context.Context) error { return n.security.factors.ReplaceKey(ctx) }})
 }
 
 func newDirectories(n *Node) *ldapsync.Directories {
@@ -71,11 +75,11 @@ func (n *Node) sign(about string, data []byte) []byte { return n.cluster.Key.Sig
 
 // onboardingPart imports lists of users, and lets new users choose their passwords.
 func onboardingPart(n *Node) (Part, error) {
-	x, err := onboarding.New(n.host("newcomers"), onboarding.Deps{Accounts: n.accounts, Sign: n.sign, Servers: settings{n}.mailServers,
+	x, err := onboarding.New(n.host("newcomers"), onboarding.Deps{Accounts: n.accounts, Sign: n.sign, Servers: n.autoconfig.Servers,
 		SendMail: func(ctx context.Context, id transport.MessageID, to, subject, text string) error {
-			return writeOnce(ctx, n, id, n.company().Name(), n.storage.postmaster(), to, subject, text)
+			return n.mailer.WriteOnce(ctx, id, n.company.Name(), officemail.Postmaster(n.host("mail")), to, subject, text)
 		},
-		SignIn: func(w http.ResponseWriter, r *http.Request, u *domain.User) { signInAfterWelcome(n, w, r, u) },
+		SignIn: twoFactorUsers(n).SignInAfterWelcome,
 		ProxyTo: func(office mesh.NodeID) http.Handler {
 			return n.userData.Portal().ProxyTo(office, func(*http.Request) http.RoundTripper { return n.userData.Transport(office, "") })
 		}})
@@ -92,11 +96,11 @@ func (n *Node) listReferences(ctx context.Context, q apitypes.ReferenceQuery) (a
 	return n.references.List(ctx, q)
 }
 
-func newLogins(n *Node) (*logins, error) {
-	s, err := login.New(n.host("login"), login.Deps{Accounts: func() login.Accounts { return n.accounts },
+func newLogins(n *Node) (*login.Service, error) {
+	return login.New(n.host("login"), login.Deps{Accounts: func() login.Accounts { return n.accounts },
 		Directories: func() login.Directories { return n.directories }, Gate: func() *signin.Gate { return n.security.gate },
 		PortalUser: userdata.PortalUser, SessionUser: func(r *http.Request) (portal.User, bool) { return n.userData.Portal().SessionUser(r) },
-		WaitForCatchUp: n.cluster.CatchUp.Wait, HomeError: n.carriers.router.ErrHome,
+		WaitForCatchUp: n.cluster.CatchUp.Wait, HomeError: n.router.ErrHome,
 		Peers: func() []link.PeerInfo { return n.cluster.Link.Peers() },
 		IsServing: func(id mesh.NodeID) bool {
 			return n.cluster.Peers.IsDestinationOnline(transport.Destination{Scope: transport.ScopeNode, Node: id})
@@ -107,7 +111,6 @@ func newLogins(n *Node) (*logins, error) {
 			}
 			return nil
 		}})
-	return &logins{s}, err
 }
 
 // lookupAdmin implements ui.Deps.LookupAdmin.
@@ -120,44 +123,38 @@ func (n *Node) lookupAdmin(id mesh.ID) (ui.Admin, bool) {
 }
 
 func mailListeners(n *Node) *listeners.Service {
-	return listeners.New(n.host("listener"), listeners.Deps{Logins: n.logins.Service, Gate: n.security.gate, TLS: n.certs.TLSConfig,
-		PrepareMailbox: n.mailboxes.Prepare, HomeError: n.carriers.router.ErrHome, Track: n.sessionTracker, Logger: n.logger})
+	return listeners.New(n.host("listener"), listeners.Deps{Logins: n.logins, Gate: n.security.gate, TLS: n.certs.TLSConfig,
+		PrepareMailbox: n.mailboxes.Prepare, HomeError: n.router.ErrHome, Track: n.trackSession, Logger: n.logger})
 }
 
 func pop3Part(n *Node) Part {
-	return mailListeners(n).POP3Part(func(m mesh.MailboxID) (*access.Mailbox, error) { return n.mail.Mailbox(m) })
+	return mailListeners(n).POP3Part(func(m mesh.MailboxID) (*access.Mailbox, error) { return n.mailAccess.Local().Mailbox(m) })
 }
 
 func ldapAddressBookPart(n *Node) Part { return mailListeners(n).LDAPPart(n.userData.AddressList) }
 
-// ldapServer returns the port and the search base for clients, or zero values while the address book is off.
-func (st settings) ldapServer() (port int, base string) {
-	if !listeners.LDAP.Get(st.n.state) {
-		return 0, ""
-	}
-	return autoconfig.PortOf(st.n.cfg.Listen.LDAPS, 636), ldapd.BaseDN
-}
-
 // newIntake returns the pipeline that checks a received message and passes it to router.
 func newIntake(n *Node, router intake.Router) *intake.Intake {
-	return intake.New(intake.Deps{Now: n.now, Node: n.id, Host: func() string { return n.cfg.Host }, NewDraft: n.journal.NewDraft,
-		Admit: n.journal.Admit, Router: recallRouter{n.userData.WrapRouter(router), n}, MaySend: n.carriers.router.CanSendAs,
+	return intake.New(intake.Deps{Now: n.now, Node: n.record.NodeID, Host: func() string { return n.cfg.Host },
+		NewDraft: n.store.Journal.NewDraft,
+		Admit:    n.store.Journal.Admit, Router: n.recall.WrapRouter(n.userData.WrapRouter(router), n.router), MaySend: n.router.CanSendAs,
 		Random: n.env.Random, History: n.history, Filter: n.filter, Logger: n.logger("intake"),
 		Ours: func(host string) bool { return routing.IsOfficeHost(n.state, host) }})
 }
 
 // openListeners is the last step of startup. See listeners.Service.Open.
 func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
-	router := n.carriers.router
-	in := newIntake(n, routing.Intake{Router: router, Queue: n.queue})
+	in := newIntake(n, routing.Intake{Router: n.router, Queue: n.queue})
 	return mailListeners(n).Open(g, listeners.Mail{
-		SMTP: smtpd.Deps{Recipients: routing.Recipients{Router: router}, Senders: routing.Senders{Router: router}, Intake: in,
-			TrackIncoming: n.trackIncoming},
-		IMAP: imapd.Deps{Mailbox: n.mail.Mailbox, Shared: n.sharing.IMAPMailboxes,
+		SMTP: smtpd.Deps{Recipients: routing.Recipients{Router: n.router}, Senders: routing.Senders{Router: n.router}, Intake: in,
+			TrackIncoming: func(client netip.Addr, disconnect func()) (remove func()) {
+				return n.connections.Add(connections.Connection{Protocol: connections.IncomingSMTP, Client: client}, disconnect)
+			}},
+		IMAP: imapd.Deps{Mailbox: n.mailAccess.Local().Mailbox, Shared: n.sharing.IMAPMailboxes,
 			Sharing: sharing.ACL{State: n.state, Resolve: n.accounts.ResolveTarget, CanReceive: userdata.IsColleague,
 				SharedFolders: n.userData.SharedFolders, ShareFolder: n.userData.ShareFolder},
-			Subscriptions: sharing.Subscriptions{State: n.state, Self: n.id, Rows: n.rows, Location: mailaccess.SubscriptionRows}},
-		Router: router,
+			Subscriptions: sharing.Subscriptions{State: n.state, Self: n.record.NodeID, Rows: n.store.Rows, Location: mailaccess.SubscriptionRows}},
+		Router: n.router,
 		CheckAccepting: func() error {
 			if n.cluster.Peers.IsRevoked() {
 				return routing.ErrRevoked
@@ -176,22 +173,4 @@ func openListeners(n *Node, g *lifecycle.Group) (drain func(), err error) {
 			}
 			return n.serveStreams(ctx, l, service, serve)
 		}})
-}
-
-// Transitional.
-type (
-	logins struct{ *login.Service }
-	doors  struct{ n *Node }
-)
-
-// Transitional.
-const valueOrigins = login.AdminNetworksSetting
-
-// Transitional.
-func newListeners(n *Node) doors                           { return doors{n} }
-func (ds doors) Open(g *lifecycle.Group) (func(), error)   { return openListeners(ds.n, g) }
-func (ds doors) IntakeInto(c intake.Router) *intake.Intake { return newIntake(ds.n, c) }
-func (st settings) isPOP3On() bool                         { return listeners.POP3.Get(st.n.state) }
-func (l *logins) imapLogin(ctx context.Context, name, password string, from netip.Addr) (login.Result, error) {
-	return l.LogIn(ctx, signin.Request{Name: name, Password: password, Protocol: signin.IMAP, From: from})
 }

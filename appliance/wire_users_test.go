@@ -17,7 +17,7 @@ func TestPOP3NeedsCurrentOfficesOnlyToBeTurnedOn(t *testing.T) {
 	}
 	turn := func(isOn bool, wantStored string) error {
 		t.Helper()
-		_, err := settings{n}.ChangeSettings(t.Context(), apitypes.SettingsChange{POP3: &isOn})
+		_, err := newSettings(n).Change(t.Context(), apitypes.SettingsChange{POP3: &isOn})
 		if got := n.state.Settings().Values["pop3"]; got != wantStored {
 			t.Errorf("after setting POP3 to %v, the stored value is %q: %v", isOn, got, err)
 		}

@@ -3,19 +3,22 @@ package appliance
 import (
 	"context"
 	"net/http"
+	"net/netip"
 	"path/filepath"
 
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/mailflow/listeners"
+	"posthouse/appliance/mailflow/routing"
 	"posthouse/appliance/mailflow/tracking"
+	"posthouse/appliance/security/signin"
+	"posthouse/appliance/users/ldapd"
 	"posthouse/appliance/users/sharing"
 	"posthouse/appliance/webapp/autoconfig"
 	"posthouse/appliance/webapp/calendar"
 	"posthouse/appliance/webapp/contacts"
 	"posthouse/appliance/webapp/feeds"
-	"posthouse/appliance/webapp/logo"
 	"posthouse/appliance/webapp/mailaccess"
-	"posthouse/appliance/webapp/manual"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/push"
@@ -35,12 +38,12 @@ import (
 
 // newUserData returns the users' own settings, calendars and contacts, and their pages.
 func newUserData(n *Node) (*userdata.Service, error) {
-	return userdata.New(n.host("personal"), userdata.Deps{Accounts: n.accounts, AwaitTakeover: store{n}.AwaitTakeover,
+	return userdata.New(n.host("personal"), userdata.Deps{Accounts: n.accounts, AwaitTakeover: n.mailboxes.AwaitTakeover,
 		Sign: n.sign, Authenticate: n.logins.AuthenticateHTTP, FindUser: n.directories.UserByLogin,
 		OnAuthenticated: ui.MarkAuthenticated,
 		Gate:            n.security.gate,
-		SubmitMessage:   n.post,
-		ForwardMessage:  n.sendOn, Addresses: n.references.Tracker(),
+		SubmitMessage:   n.mailer.Submit,
+		ForwardMessage:  n.mailer.Forward, Addresses: n.references.Tracker(),
 		OnForwarded: func(env *transport.Envelope, st *mime.Structure, by rules.Person, to string, kept bool) {
 			n.history.Add(tracking.ForwardStep(env, st, by.Address, to, kept))
 		},
@@ -59,27 +62,24 @@ func newUserData(n *Node) (*userdata.Service, error) {
 			return n.queueAdmin.ReleaseForUser(ctx, p.Mailbox, p.Address, office, id,
 				func(id mesh.NodeID) http.RoundTripper { return n.userData.Transport(id, p.Address) })
 		},
-		Servers:       newAutoconfig(n).OwnServers,
-		IsCompanyHost: n.ourHost, LogoURL: n.logo.URL, NewLogger: n.logger})
+		Servers:       n.autoconfig.OwnServers,
+		IsCompanyHost: func(name string) bool { return routing.IsCompanyHost(n.state, name) }, LogoURL: n.logo.URL, NewLogger: n.logger})
 }
 
 func portalPart(n *Node) Part {
-	return n.userData.PortalPart(func() map[string]http.Handler { return n.cluster.CatchUp.HoldAll(n.parts.forOffices()) })
+	return n.userData.PortalPart(func() map[string]http.Handler { return n.cluster.CatchUp.HoldAll(n.parts.officeHandlers()) })
 }
 
-func manualPart(n *Node) Part { return manual.Part(n.logger("web")) }
-
-func webmailPart(n *Node, _ *portal.Portal, snoozed *snooze.Service) (Part, error) {
+func webmailPart(n *Node, snoozed *snooze.Service) (Part, error) {
 	return webmail.NewPart(n.host("webmail"), webmail.Features{Users: n.userData, Sharing: n.sharing, Outbox: n.outbox, Snooze: snoozed,
-		Recall: n.recall, Unsubscribe: unsubscribe.New(n.host("unsubscribe")), RetentionDays: n.retention.Days, TrackStream: n.trackWebStream,
+		Recall: n.recall, Unsubscribe: unsubscribe.New(n.host("unsubscribe")), RetentionDays: n.retention.Days,
+		TrackStream: func(user mesh.ID, client netip.Addr, disconnect func()) (remove func()) {
+			return n.trackSession(signin.Web, user, client, 0)(disconnect)
+		},
 		SentStatus: func(ctx context.Context, q apitypes.DeliveryReportRequest) (apitypes.DeliveryReport, error) {
 			return n.history.SentStatus(ctx, historyDeps(n), q)
 		}})
 }
-
-func newSnooze(n *Node) *snooze.Service { return snooze.New(n.host("snooze"), n.mailAccess.OpenOwn) }
-
-func newLogo(n *Node) *logo.Service { return logo.New(n.host("logo")) }
 
 // pushPart sends notifications to users' devices. It must follow the parts that decide where a message goes.
 func pushPart(n *Node) (Part, error) {
@@ -89,61 +89,57 @@ func pushPart(n *Node) (Part, error) {
 	return p.Part(), err
 }
 
-func contactsPart(n *Node, signIn *portal.Portal) (Part, error) {
+func contactsPart(n *Node) (Part, error) {
 	pages, err := contacts.New(n.host("contacts"), contacts.Deps{Company: n.userData.AddressList, Groups: n.userData.ContactGroups()})
-	return pages.Part(signIn), err
+	return pages.Part(n.userData.Portal()), err
 }
 
-func feedsPart(n *Node, signIn *portal.Portal) (Part, error) {
+func feedsPart(n *Node) (Part, error) {
 	f, err := feeds.New(n.host("feeds"))
-	return f.Part(signIn), err
+	return f.Part(n.userData.Portal()), err
 }
 
-func newMailAccess(n *Node) mailAccess {
+func newMailAccess(n *Node) *mailaccess.Service {
 	return mailaccess.New(n.host("mail"), mailaccess.Deps{
 		Sharing:    func() *sharing.Mailboxes { return n.sharing },
-		Prepare:    func(ctx context.Context, m mesh.MailboxID) (bool, error) { return n.mailboxes.Prepare(ctx, m) },
-		WordIndex:  func() *words.Index { return n.words },
-		ListingDir: filepath.Join(n.viewDir(), "listing"), IndexLog: n.logger("words"),
+		Prepare:    n.mailboxes.Prepare,
+		WordIndex:  func() *words.Index { return n.store.Words },
+		ListingDir: filepath.Join(n.cfg.DataDir, "view", "listing"), IndexLog: n.logger("words"),
 		OnJunkMove: func(box mesh.MailboxID, isSpam bool, text transport.Body) {
 			n.filter.QueueTraining(isSpam, text)
 			n.userData.OnSpamReport(box, isSpam, text)
 		}})
 }
 
-// Transitional. It is n.mailAccess.Part() once the users of n.mail call n.mailAccess.Local().
-func mailPart(n *Node) Part {
-	p := n.mailAccess.Part()
-	register := p.RegisterData
-	p.RegisterData = func() { register(); n.mail = n.mailAccess.Local() }
-	return p
-}
-
-// newAutoconfig returns the server settings for mail clients. It must be called after the certificate manager is created.
+// newAutoconfig returns the server settings for mail clients.
 func newAutoconfig(n *Node) autoconfig.Service {
 	return autoconfig.New(n.host("autoconfig"), autoconfig.Deps{Certificate: n.certs.Show, IsPubliclyTrusted: n.certs.IsPubliclyTrusted,
-		LDAPServer: settings{n}.ldapServer, IsPOP3On: settings{n}.isPOP3On})
+		IsPOP3On: func() bool { return listeners.POP3.Get(n.state) },
+		LDAPServer: func() (port int, base string) {
+			if !listeners.LDAP.Get(n.state) {
+				return 0, ""
+			}
+			return autoconfig.PortOf(n.cfg.Listen.LDAPS, 636), ldapd.BaseDN
+		}})
 }
-
-func autoconfigPart(n *Node) Part { return newAutoconfig(n).Part() }
 
 func newOutbox(n *Node) *outbox.Outbox {
 	h := n.host("outbox")
 	queue := outbox.NewQueue(h, outbox.QueueDeps{
 		CheckActive: func() error {
 			if n.cluster.Peers.IsRevoked() {
-				return errRevoked
+				return routing.ErrRevoked
 			}
 			return nil
 		},
-		Routing:       n.lookup.Routing,
-		CountExternal: func(env *transport.Envelope, to []transport.Recipient) int { return n.filter.CountExternal(env, to) },
-		CheckHourlyLimit: func(login string, count, waiting int) *transport.Fault {
-			return n.filter.CheckHourlyLimit(login, count, waiting)
+		Routing:          n.router.Routing,
+		CountExternal:    n.filter.CountExternal,
+		CheckHourlyLimit: n.filter.CheckHourlyLimit,
+		NewIntake: func() *intake.Intake {
+			return newIntake(n, routing.Intake{Router: n.router, Queue: n.queue, Once: true})
 		},
-		NewIntake: func() *intake.Intake { return n.listeners.IntakeInto(custody{n.lookup, n.queue, true}) },
 		SendNotice: func(ctx context.Context, id transport.MessageID, name, address, subject, text string) error {
-			return writeOnce(ctx, n, id, name, "", address, subject, text)
+			return n.mailer.WriteOnce(ctx, id, name, "", address, subject, text)
 		}})
 	return outbox.New(h, outbox.Deps{Queue: queue, Users: outbox.UsersOf(h, userdata.PortalUser), OpenOwn: n.mailAccess.OpenOwn,
 		Open: n.mailAccess.OpenCombined})
@@ -174,26 +170,3 @@ func (n *Node) OpenMailbox(ctx context.Context, userID mesh.ID, mailbox mesh.Mai
 
 // Calendars returns the calendar store of the users hosted at this office. It is available only while the node is running.
 func (n *Node) Calendars() *calendars.Store { return n.userData.Calendars() }
-
-// Transitional.
-type (
-	mailAccess  = *mailaccess.Service
-	browserMail struct{} // Node.webmail is unused
-)
-
-// Transitional.
-func newWebmail(*Node) browserMail      { return browserMail{} }
-func withOutbox(_ *Node, p Part) Part   { return p }
-func snoozePart(s *snooze.Service) Part { return s.Part() }
-
-// Transitional.
-var portOf, behind = autoconfig.PortOf, (*portal.Portal).RequireSessions
-
-// Transitional.
-func (st settings) mailServers(a string) (autoconfig.Servers, bool) {
-	return newAutoconfig(st.n).Servers(a)
-}
-func (st settings) ownMailServers(a string) autoconfig.Servers {
-	return newAutoconfig(st.n).OwnServers(a)
-}
-func (st settings) trusted() bool { return newAutoconfig(st.n).HasTrustedCertificate() }

@@ -21,7 +21,7 @@ func TestClientsOfEveryDomainFindTheServerAndItsCA(t *testing.T) {
 	if _, err := n.cluster.Propose(t.Context(), &domain.PutDomain{Domain: domain.Domain{ID: mesh.ID{1}, Name: "second.test"}}); err != nil {
 		t.Fatal(err)
 	}
-	part := autoconfigPart(n)
+	part := n.autoconfig.Part()
 	get := func(url string) (code int, body string) {
 		r, w := httptest.NewRequest("GET", url, nil), httptest.NewRecorder()
 		pattern := "/" + strings.SplitN(r.URL.Path, "/", 3)[1]

@@ -18,7 +18,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"posthouse/appliance"
+	"posthouse/appliance/data/offline"
 )
 
 // flip is one bit of one file in a data directory.
@@ -129,7 +129,7 @@ func (f flip) do(t *testing.T, dir string) {
 }
 
 // verify runs `posthouse store verify` and returns the damage that it reports.
-func verify(t *testing.T, bin, dir string) []appliance.FileDamage {
+func verify(t *testing.T, bin, dir string) []offline.FileDamage {
 	t.Helper()
 	var out, errs bytes.Buffer
 	c := exec.Command(bin, "store", "verify", "--json", "--data", dir)
@@ -140,7 +140,7 @@ func verify(t *testing.T, bin, dir string) []appliance.FileDamage {
 		t.Errorf("store verify: %v\n%s%s", err, out.Bytes(), errs.Bytes())
 		return nil
 	}
-	v := JSON[appliance.VerifyResult](t, out.String())
+	v := JSON[offline.VerifyResult](t, out.String())
 	if (len(v.Damage) > 0) != (err != nil) {
 		t.Errorf("store verify names %d places and exits with %v", len(v.Damage), err)
 	}
@@ -205,10 +205,10 @@ func TestIntegrationFlippedBitIsHarmlessOrReported(t *testing.T) {
 		for _, f := range fs {
 			f.do(t, hq.DataDir)
 		}
-		places := slices.DeleteFunc(verify(t, m.bin, hq.DataDir), func(x appliance.FileDamage) bool { return slices.Contains(clean, x) })
+		places := slices.DeleteFunc(verify(t, m.bin, hq.DataDir), func(x offline.FileDamage) bool { return slices.Contains(clean, x) })
 		isNamed := map[flip]bool{}
 		for _, f := range fs {
-			isNamed[f] = slices.ContainsFunc(places, func(x appliance.FileDamage) bool { return sameFile(x.File, f.File) })
+			isNamed[f] = slices.ContainsFunc(places, func(x offline.FileDamage) bool { return sameFile(x.File, f.File) })
 			if isNamed[f] && f.File == "node.json" { // the node reports that this file must be restored from a backup
 				run(t, "cp", "-a", filepath.Join(image, f.File), filepath.Join(hq.DataDir, f.File))
 			}

@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/offline"
 )
 
 func (a *app) serve() *cobra.Command {
@@ -170,7 +171,7 @@ necessary.`, Args: usage(cobra.NoArgs),
 			if err != nil {
 				return err
 			}
-			r, err := appliance.VerifyStore(c.Context(), dir)
+			r, err := offline.Verify(c.Context(), dir)
 			if err != nil {
 				return err
 			}
@@ -199,7 +200,7 @@ same, and no mail is sent again. The old index is kept as a backup. Stop Posthou
 			if err != nil {
 				return err
 			}
-			n, notes, err := appliance.RebuildStore(c.Context(), dir, func(done, total uint64) {
+			n, notes, err := offline.Rebuild(c.Context(), dir, func(done, total uint64) {
 				fmt.Fprintf(a.Err, "\r%d of %d records", done, total)
 			})
 			fmt.Fprintln(a.Err)
@@ -227,7 +228,7 @@ both copies and for the data that remains in one segment.`, Args: usage(cobra.No
 			if err != nil {
 				return err
 			}
-			t, err := appliance.CompactStore(c.Context(), dir)
+			t, err := offline.Compact(c.Context(), dir)
 			if err != nil {
 				return storeError(err)
 			}

@@ -34,10 +34,6 @@ type Part struct {
 	PublicHandlers map[string]http.Handler
 	// Calls are the requests that only other offices can make. Each states which offices may make it.
 	Calls []peer.Endpoint
-	// OfficeHandlers maps patterns to handlers that only other offices can reach. In these
-	// handlers, apitypes.ActorFromContext returns the user on whose behalf the office is calling,
-	// or no user if the office is not trusted to act for that user.
-	OfficeHandlers map[string]http.Handler
 	// Services handle the streams that other nodes open to the feature.
 	Services []Service
 	// OnPeerUp is called when a node becomes reachable. It must not block.
@@ -50,7 +46,7 @@ type Part struct {
 	// the sentence "OFFICE still has …". The function is polled before the removal until it returns "".
 	RemovalBlocker func(ctx context.Context, node mesh.NodeID) (string, error)
 	// OnArrival is a delivery hook. It is called before a message is stored in a mailbox at this
-	// node and may decide how the message is delivered. See appliance/mail_delivery.go.
+	// node and may decide how the message is delivered. See package mailflow/localdelivery.
 	OnArrival func(context.Context, *Arrival) error
 	// OnTakeover is called during a failover, when a replica at this office becomes the live mailbox.
 	// The mailbox and its key-value records are writable, but users and deliveries cannot reach it yet.

@@ -17,6 +17,7 @@ import (
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rules"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/transport"
 	"posthouse/transport/plainmail"
 )
@@ -42,6 +43,12 @@ func (m *Mailer) Notify(ctx context.Context, address, subject, text string) (tra
 	}
 	return m.Write(ctx, l.T("Posthouse at %s", m.h.Config.Name), "", cmp.Or(address, Postmaster(m.h)), l.Translate(subject),
 		l.TranslateLines(text))
+}
+
+// NotifyOnce is like Notify for a user, but does nothing if this office has already queued a message with the given ID.
+func (m *Mailer) NotifyOnce(ctx context.Context, id transport.MessageID, u *domain.User, subject, text string) error {
+	l := m.h.Notify.Language(u.Mailbox)
+	return m.WriteOnce(ctx, id, l.T("Posthouse at %s", m.h.Config.Name), "", u.Address, l.Translate(subject), l.TranslateLines(text))
 }
 
 // Write sends a message from the postmaster, with the given display name, to any address. bounces is the address for

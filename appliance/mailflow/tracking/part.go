@@ -18,24 +18,29 @@ import (
 	"posthouse/transport"
 )
 
-// Records provides user counts, permission checks and the audit log.
-type Records interface {
+// Users provides user counts and permission checks.
+type Users interface {
 	// UserCounts returns the number of users hosted at each office.
 	UserCounts() map[mesh.NodeID]int
 	// ManagesUsers reports whether the caller administers at least one of the given users (some)
 	// and whether the caller administers every one of them (all).
 	ManagesUsers(ctx context.Context, users ...string) (some, all bool)
-	// AuditEvents returns the audit events for changes made locally at each office, limited to
+}
+
+// Audit provides the audit log.
+type Audit interface {
+	// VisibleEvents returns the audit events for changes made locally at each office, limited to
 	// those that the caller may see.
-	AuditEvents(ctx context.Context) []apitypes.Event
-	// ChangeDetails describes what a command changed in the company configuration.
-	ChangeDetails(domain.Entry) []string
+	VisibleEvents(ctx context.Context) []apitypes.Event
+	// Details describes what a command changed in the company configuration.
+	Details(domain.Entry) []string
 }
 
 // Deps holds the dependencies of the tracking operations.
 type Deps struct {
 	part.Host
-	Records Records
+	Users Users
+	Audit Audit
 	// ListQueued returns the queued messages at all offices. It is needed because no step records
 	// that a message is waiting in a queue.
 	ListQueued func(context.Context) (apitypes.CompanyQueue, error)
@@ -118,14 +123,14 @@ func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 	o := apitypes.Overview{Delivered: tr.h.HourlyCounts("delivered", 24), Refused: tr.h.HourlyCounts("refused", 24),
 		Events: []apitypes.Event{}, Offices: []apitypes.OfficeAvailability{}}
 	o.PeakQueueLength, o.RTTMillis = tr.h.LastDay()
-	people := tr.Records.UserCounts()
+	people := tr.Users.UserCounts()
 	for _, x := range tr.Company.State().Members() {
 		o.Offices = append(o.Offices, apitypes.OfficeAvailability{Name: x.Name, Users: people[x.ID], Online: tr.h.Availability(x.Name)})
 	}
 	for _, e := range tr.h.Events() {
 		o.Events = append(o.Events, apitypes.Event{At: e.At, Text: e.Text, By: e.By})
 	}
-	o.Events = append(o.Events, tr.Records.AuditEvents(ctx)...)
+	o.Events = append(o.Events, tr.Audit.VisibleEvents(ctx)...)
 	index, _ := tr.Company.State().Applied()
 	changes, _ := tr.Company.State().CommandsSince(index - min(index, 10*shownEvents))
 	if apitypes.ActorFromContext(ctx).Role == apitypes.OfficeAdmin {
@@ -139,7 +144,7 @@ func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 			continue
 		}
 		text := strings.TrimSuffix(DescribeChange(e.Text, tr.Company.State().NodeName(e.Via)), " by "+e.Actor) // the actor is shown separately
-		x := apitypes.Event{At: e.At.Std(), Text: sentenceCase(text), By: e.Actor, Details: tr.Records.ChangeDetails(e)}
+		x := apitypes.Event{At: e.At.Std(), Text: sentenceCase(text), By: e.Actor, Details: tr.Audit.Details(e)}
 		if k := len(o.Events) - 1; k >= 0 && o.Events[k].By == x.By && strings.HasPrefix(x.By, "directory ") { // hundreds at once
 			many++
 			x.Text, x.Details = fmt.Sprintf("%d changes to users and groups", many), nil
@@ -272,7 +277,7 @@ func (tr tracing) trace(ctx context.Context, r apitypes.TraceRequest) (apitypes.
 		for _, s := range m.Steps {
 			people = append(people, s.To...)
 		}
-		some, _ := tr.Records.ManagesUsers(ctx, people...)
+		some, _ := tr.Users.ManagesUsers(ctx, people...)
 		return !some
 	})
 	for i := range t.Messages {

@@ -78,23 +78,23 @@ var errNotModerator = apitypes.Errorf(apitypes.Denied, "list.moderator", "You ar
 
 // call has a list's home perform a request. user is the address of the signed-in user, or "".
 func (s *Service) call(ctx context.Context, home mesh.NodeID, user string, q request) (response, error) {
-	if home == s.d.Offices.Self() {
+	if home == s.h.Offices.Self() {
 		return s.perform(ctx, user, q)
 	}
-	office := s.d.Company.State().NodeName(home)
+	office := s.h.Company.State().NodeName(home)
 	unreachable := apitypes.Errorf(apitypes.Unavailable, "home.away",
 		"This mailing list is hosted at %s, which is not responding. Try again later.", office)
-	if !s.d.Offices.IsOnline(home) {
+	if !s.h.Offices.IsOnline(home) {
 		return response{}, unreachable
 	}
 	call := homeCall.As(user)
 	if q.Action == actionOverview {
 		call.Timeout = readTimeout
 	}
-	out, err := call.Do(ctx, s.d.Offices, home, q)
+	out, err := call.Do(ctx, s.h.Offices, home, q)
 	switch {
 	case err != nil:
-		s.d.Log.Info("a mailing list's home office is not responding", "peer", office, "err", err)
+		s.h.Log.Info("a mailing list's home office is not responding", "peer", office, "err", err)
 		return response{}, unreachable
 	case out.Error != nil:
 		out.Error.Kind = min(out.Kind, apitypes.Internal)
@@ -109,7 +109,7 @@ func (s *Service) serveOffice(ctx context.Context, from peer.Caller, q request) 
 	if refusal, ok := errors.AsType[*apitypes.Error](err); ok {
 		return response{Error: refusal, Kind: refusal.Kind}, nil
 	} else if err != nil {
-		s.d.Log.Warn("a request for a mailing list failed", "err", err)
+		s.h.Log.Warn("a request for a mailing list failed", "err", err)
 		return out, errors.New("the request failed") // the cause is not for an office that may be untrusted
 	}
 	return out, nil
@@ -133,7 +133,7 @@ func (s *Service) perform(ctx context.Context, user string, q request) (out resp
 	case actionUnsubscribe:
 		out.Address, err = lists.Unsubscribe(ctx, q.Token)
 	default:
-		u, ok := s.d.Company.State().Login(user)
+		u, ok := s.h.Company.State().Login(user)
 		if !ok || u.Disabled {
 			return out, apitypes.Errorf(apitypes.Denied, "denied", "Sign in first.")
 		}
@@ -176,7 +176,7 @@ func (s *Service) performAs(ctx context.Context, u *domain.User, q request) (out
 		return out, errors.New("unknown action")
 	}
 	if err == nil {
-		s.d.Log.Info("a moderator has decided on a held post", "mailbox", l.Address, "msg_id", q.Post, "user", u.Address, "action", q.Action)
+		s.h.Log.Info("a moderator has decided on a held post", "mailbox", l.Address, "msg_id", q.Post, "user", u.Address, "action", q.Action)
 	}
 	return out, err
 }

@@ -10,7 +10,6 @@ import (
 	"embed"
 	"errors"
 	"html/template"
-	"log/slog"
 	"net/http"
 	"strings"
 
@@ -21,7 +20,6 @@ import (
 	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
-	"posthouse/mesh"
 )
 
 //go:embed pages
@@ -49,21 +47,14 @@ type Deps struct {
 	Lists *mailinglists.Service
 	// Moderation approves and rejects the posts that wait for a moderator.
 	Moderation Moderation
-	Company    part.Company
-	Offices    part.Offices
-	// CheckStarted returns an error until this office has loaded the company's configuration and
-	// opened its storage.
-	CheckStarted func() error
-	// Transitional.
-	Transport func(to mesh.NodeID, user string) http.RoundTripper
 	// RequireSession wraps a page so that it is served only to signed-in users.
 	RequireSession func(portal.Page) http.Handler
-	Log            *slog.Logger
 }
 
 // Service serves the mailing list pages for moderators, colleagues and external subscribers. It is
 // safe for concurrent use.
 type Service struct {
+	h     part.Host
 	d     Deps
 	pages layout.Templates
 
@@ -72,9 +63,9 @@ type Service struct {
 }
 
 // New returns a Service, or an error if a template is invalid.
-func New(d Deps) (*Service, error) {
+func New(h part.Host, d Deps) (*Service, error) {
 	templates, err := layout.New(pages, template.FuncMap{"join": strings.Join})
-	return &Service{d: d, pages: templates, subscriptions: newLimiter(maxSubscriptions), invalidLinks: newLimiter(maxInvalidLinks)}, err
+	return &Service{h: h, d: d, pages: templates, subscriptions: newLimiter(maxSubscriptions), invalidLinks: newLimiter(maxInvalidLinks)}, err
 }
 
 // Part returns the routes to register with the node.
@@ -99,7 +90,7 @@ func (s *Service) Part() part.Part {
 			"GET " + mailinglists.UnsubscribePath + "{token}":  s.public(s.serveLink(actionCheckUnsubscribe)),
 			"POST " + mailinglists.UnsubscribePath + "{token}": s.public(s.serveLink(actionUnsubscribe)),
 		},
-		Calls: []peer.Endpoint{homeCall.Handle(s.d.Offices, s.serveOffice)},
+		Calls: []peer.Endpoint{homeCall.Handle(s.h.Offices, s.serveOffice)},
 	}
 }
 
@@ -108,7 +99,7 @@ func (s *Service) render(w http.ResponseWriter, r *http.Request, code int, name 
 		w.Header().Set("Retry-After", "60")
 	}
 	if err := s.pages.Render(w, r, code, name, page); err != nil {
-		s.d.Log.Error("cannot render page", "page", name, "err", err)
+		s.h.Log.Error("cannot render page", "page", name, "err", err)
 		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
 	}
 }
@@ -124,7 +115,7 @@ func hasCode(err, target error) bool {
 func (s *Service) explain(l *i18n.Language, err error) (code int, text string) {
 	e, ok := errors.AsType[*apitypes.Error](err)
 	if !ok {
-		s.d.Log.Warn("a request for a mailing list failed", "err", err)
+		s.h.Log.Warn("a request for a mailing list failed", "err", err)
 		return http.StatusInternalServerError, l.T("Something went wrong. Try again in a moment.")
 	}
 	return e.Kind.HTTPStatus(), l.Render(e.TextPhrase())

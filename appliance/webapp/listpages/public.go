@@ -38,7 +38,7 @@ func (s *Service) public(h publicHandler) http.Handler {
 		page := publicPage{Title: l.T("Mailing list")}
 		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 		var code int
-		if s.d.CheckStarted() != nil { // a valid link would seem invalid
+		if s.h.Lifecycle.CheckStarted() != nil { // a valid link would seem invalid
 			code = page.failTemporarily(l)
 		} else {
 			code = h(r, l, &page)
@@ -47,7 +47,7 @@ func (s *Service) public(h publicHandler) http.Handler {
 			w.Header().Set("Retry-After", strconv.Itoa(int(limitPeriod.Seconds())))
 		}
 		w.Header().Set("X-Robots-Tag", "noindex")
-		s.render(w, r, code, "public.html", layout.Page{Title: page.Title, User: portal.User{Company: s.d.Company.Name()}, Body: page})
+		s.render(w, r, code, "public.html", layout.Page{Title: page.Title, User: portal.User{Company: s.h.Company.Name()}, Body: page})
 	})
 }
 
@@ -64,7 +64,7 @@ func (page *publicPage) refuseExcess(l *i18n.Language) (code int) {
 // logUnexpected logs an error that is not a refusal.
 func (s *Service) logUnexpected(err error) {
 	if _, isRefusal := errors.AsType[*apitypes.Error](err); !isRefusal {
-		s.d.Log.Warn("a request for a mailing list failed", "err", err)
+		s.h.Log.Warn("a request for a mailing list failed", "err", err)
 	}
 }
 

@@ -24,7 +24,7 @@ type formatter struct {
 }
 
 func (s *Service) formatterFor(r *http.Request) formatter {
-	return formatter{i18n.FromRequest(r), layout.TimeZone(r, s.d.Company.TimeZone())}
+	return formatter{i18n.FromRequest(r), layout.TimeZone(r, s.h.Company.TimeZone())}
 }
 
 // DescribeReason returns a sentence, in the page's language, that explains why a post is held for
@@ -103,11 +103,11 @@ func (s *Service) listRows(ctx context.Context, who portal.User) (rows []listRow
 		out := new(response)
 		responses[l.Home] = out
 		wg.Go(func() {
-			if err := panics.Catch(s.d.Log, "mailing list page", func() (err error) {
+			if err := panics.Catch(s.h.Log, "mailing list page", func() (err error) {
 				*out, err = s.call(ctx, l.Home, who.Address, request{Action: actionOverview})
 				return err
 			}); err != nil {
-				s.d.Log.Debug("mailing lists are missing from a user's page", "user", who.Address, "err", err)
+				s.h.Log.Debug("mailing lists are missing from a user's page", "user", who.Address, "err", err)
 			}
 		})
 	}
@@ -115,7 +115,7 @@ func (s *Service) listRows(ctx context.Context, who portal.User) (rows []listRow
 	for _, l := range lists {
 		status, ok := responses[l.Home].Lists[l.ID.String()]
 		status.Held = status.Held[:min(len(status.Held), heldPostsShown)]
-		rows = append(rows, listRow{Address: l.Address, Name: l.Name, Office: s.d.Company.State().NodeName(l.Home), listStatus: status,
+		rows = append(rows, listRow{Address: l.Address, Name: l.Name, Office: s.h.Company.State().NodeName(l.Home), listStatus: status,
 			IsModerator: s.d.Lists.IsModerator(l, who.ID), MayJoin: s.d.Lists.MaySubscribe(l, who.Address), IsUnreachable: !ok})
 	}
 	return rows

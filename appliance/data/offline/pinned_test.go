@@ -1,4 +1,4 @@
-package appliance
+package offline
 
 import (
 	"errors"
@@ -29,7 +29,7 @@ func TestOfflineCommandsKeepPinnedMail(t *testing.T) {
 		}
 	}
 	ctx, data, spy := t.Context(), t.TempDir(), &recordSpy{}
-	o, err := openOffline(ctx, data)
+	o, err := Open(ctx, data)
 	must(err)
 	o.Register(spy, log.KindAccept)
 	must(o.Start(ctx))
@@ -42,15 +42,14 @@ func TestOfflineCommandsKeepPinnedMail(t *testing.T) {
 	pinned, released := spy.refs[0], spy.refs[1]
 	pin, err := cbor.Marshal(map[int]any{1: pinned})
 	must(err)
-	must(o.rows.Update(ctx, "resend/", func(t *rows.Tx) error { t.Put("resend/1", pin); return nil }))
-	o.close(&err)
-	must(err)
+	must(o.Rows.Update(ctx, "resend/", func(t *rows.Tx) error { t.Put("resend/1", pin); return nil }))
+	must(o.Close())
 
-	_, err = CompactStore(ctx, data)
+	_, err = Compact(ctx, data)
 	must(err)
-	o, err = openOffline(ctx, data)
+	o, err = Open(ctx, data)
 	must(err)
-	defer o.close(&err)
+	defer o.Close()
 	if r, err := o.Record(pinned); err != nil || r.Kind != log.KindAccept {
 		t.Errorf("the pinned message is now of kind %d: %v", r.Kind, err)
 	}

@@ -20,20 +20,13 @@ import (
 	"posthouse/transport/link"
 )
 
-// These aliases name the types through which a feature plugs into the node; see package part.
-type (
-	// Part is one feature of a node, such as backups, with its API operations, handlers and background tasks.
-	Part = part.Part
-	// Service is a named handler, such as "relay/1", for the streams that other nodes open to this node.
-	Service = part.Service
-	// Arrival is a message that is about to be stored in one mailbox at this node.
-	Arrival = part.Arrival
-)
+// Part is one feature of a node.
+type Part = part.Part
 
-// parts are the capabilities of a node, in the order of their start.
+// parts are the features of a node, in the order of makeParts.
 type parts []Part
 
-// register makes what the parts keep in the store.
+// register lets the parts set up their storage.
 func (ps parts) register() {
 	for _, p := range ps {
 		if p.RegisterData != nil {
@@ -55,11 +48,11 @@ func (ps parts) listen(l *link.Endpoint) (early map[string]*link.Listener, err e
 	return early, err
 }
 
-// run starts what the parts serve and run.
+// run starts the parts' services and background work.
 func (ps parts) run(n *Node, g *lifecycle.Group, early map[string]*link.Listener) error {
 	for _, p := range ps {
 		runner := task.Runner{Log: n.logger(p.Name), Alerts: n.alerts, Changed: n.life.Changes.Wait,
-			IsReady: func() bool { return n.life.Stage() == "" }, IsMaster: func() bool { return offices{n}.Master() == n.id }}
+			IsReady: func() bool { return n.life.Stage() == "" }, IsMaster: func() bool { return n.offices.Master() == n.record.NodeID }}
 		for _, s := range p.Services {
 			l := early[s.Name]
 			if l == nil {
@@ -91,7 +84,7 @@ func (ps parts) removeRows(ctx context.Context, store *rows.Store, m mesh.Mailbo
 			if err := store.Scan(prefix, func(key string, _ []byte) bool { keys = append(keys, key); return true }); err != nil {
 				return err
 			}
-			for batch := range slices.Chunk(keys, 5000) { // a log record holds their names
+			for batch := range slices.Chunk(keys, 5000) { // one log record holds all keys of a batch
 				if err := store.Update(ctx, prefix, func(t *rows.Tx) error {
 					for _, key := range batch {
 						t.Delete(key)
@@ -111,7 +104,7 @@ func (n *Node) Parts() []Part { return slices.Clone(n.parts) }
 
 // Rows returns the node's key-value store, so that tests can compare its keys with the prefixes
 // that the features declare in Part.MailboxRows.
-func (n *Node) Rows() *rows.Store { return n.rows }
+func (n *Node) Rows() *rows.Store { return n.store.Rows }
 
 func (ps parts) changed(c domain.Change) {
 	for _, p := range ps {
@@ -142,9 +135,9 @@ func (ps parts) peerUp(id mesh.NodeID) {
 	}
 }
 
-// leaving returns what a node still has that would be lost if it left. What began last is asked
-// first, and all twice: the queue takes no more mail only since it was asked.
-func (ps parts) leaving(ctx context.Context, node mesh.NodeID) (string, error) {
+// removalBlocker describes the data that would be lost if a node were removed, or returns "". It asks the parts in
+// reverse order, and twice, because the queue stops accepting mail only once it has been asked.
+func (ps parts) removalBlocker(ctx context.Context, node mesh.NodeID) (string, error) {
 	for range 2 {
 		for _, p := range slices.Backward(ps) {
 			if p.RemovalBlocker == nil {
@@ -158,8 +151,8 @@ func (ps parts) leaving(ctx context.Context, node mesh.NodeID) (string, error) {
 	return "", nil
 }
 
-// web has the paths of all parts.
-func (ps parts) web() map[string]http.Handler {
+// publicHandlers returns the handlers of all parts for the HTTPS port.
+func (ps parts) publicHandlers() map[string]http.Handler {
 	all := map[string]http.Handler{}
 	for _, p := range ps {
 		maps.Copy(all, p.PublicHandlers)
@@ -176,11 +169,10 @@ func (n *Node) Routes() ([]string, error) {
 	return console.Routes(), nil
 }
 
-// forOffices has what other offices can ask: what people can, and what is for offices alone.
-func (ps parts) forOffices() map[string]http.Handler {
-	all := ps.web()
+// officeHandlers returns the handlers that other offices can reach: the public ones and the parts' Calls.
+func (ps parts) officeHandlers() map[string]http.Handler {
+	all := ps.publicHandlers()
 	for _, p := range ps {
-		maps.Copy(all, p.OfficeHandlers)
 		for _, c := range p.Calls {
 			all[c.Pattern] = c.Handler
 		}
@@ -197,9 +189,8 @@ func (n *Node) operations() []api.Route {
 	return api.Guard(all, n.accounts.CheckRank)
 }
 
-// serveStreams answers the streams of one service, beside one another, until
-// ctx ends or the link closes, and waits for those under way. What serve says of
-// a stream is for the log alone: the other side sees its end.
+// serveStreams serves the streams of one service concurrently until ctx is done or the link closes, and then waits
+// for them. An error of serve is only logged; the peer sees just the end of the stream.
 func (n *Node) serveStreams(ctx context.Context, l *link.Listener, part string, serve func(context.Context, *link.Conn) error) error {
 	defer l.Close()
 	g := lifecycle.NewGroup(func(error) {})

@@ -1,7 +1,6 @@
 package appliance
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"io"
@@ -482,20 +481,4 @@ func (r *released) listed(t *testing.T) {
 			t.Errorf("the fixture has no rows %s/", want)
 		}
 	}
-}
-
-// Transitional.
-type offlineStore struct {
-	*offline.Store
-	rows *rows.Store
-}
-
-func (o offlineStore) close(err *error) { *err = cmp.Or(*err, o.Close()) }
-
-func openOffline(ctx context.Context, dataDir string) (offlineStore, error) {
-	o, err := offline.Open(ctx, dataDir)
-	if err != nil {
-		return offlineStore{}, err
-	}
-	return offlineStore{o, o.Rows}, nil
 }
