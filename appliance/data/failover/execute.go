@@ -306,7 +306,7 @@ func (s *Service) nextSteps(p *plan, f *apitypes.Failover) (steps []string) {
 		text := fmt.Sprintf("To try the remaining mailboxes again, run: posthouse node failover %s.", name)
 		steps = append(steps, text)
 	}
-	steps = append(steps, s.describeRemaining(p)...)
+	steps = append(steps, p.addRemaining(apitypes.Confirmation{}).Lines...)
 	if len(offices) > 0 && p.home.Member() {
 		text := fmt.Sprintf("When %s is running again, move its users back: posthouse move USER --to %s.", name, name)
 		steps = append(steps, text)

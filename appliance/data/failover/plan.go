@@ -2,7 +2,6 @@ package failover
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -155,9 +154,7 @@ func (s *Service) confirmFailover(ctx context.Context, r apitypes.FailoverReques
 	if err != nil || !p.hasWork() {
 		return q, err
 	}
-	name := p.home.Name
-	lines := s.describe(p)
-	q = apitypes.Confirmation{Text: lines[0], Lines: lines[1:], RequiredInput: name}.WithAction("Fail over %s", name)
+	q = s.describe(p)
 	if needed, err := s.awaitPromotion(ctx, r); err != nil || !needed {
 		return q, err
 	}
@@ -168,7 +165,7 @@ func (s *Service) confirmFailover(ctx context.Context, r apitypes.FailoverReques
 	q = q.WithLine("There is no master, so %s will also be promoted to master.", s.Offices.Name()).WithLine("%v", promotion.TextPhrase())
 	for _, line := range promotion.Lines {
 		if !strings.Contains(q.Text, line) {
-			q.Lines = append(q.Lines, line)
+			q = q.WithLine("%v", promotion.LinePhrase(line))
 		}
 	}
 	if promotion.RequiredInput != "" {
@@ -177,69 +174,59 @@ func (s *Service) confirmFailover(ctx context.Context, r apitypes.FailoverReques
 	return q, nil
 }
 
-// describe returns the effects of a plan that has work, the main one first.
-func (s *Service) describe(p *plan) (lines []string) {
-	name, all := p.home.Name, p.protection()
-	var text string
-	member, isKnown := s.Offices.View().Member(p.home.ID)
-	if isKnown && p.isDown && p.home.Member() {
-		text = fmt.Sprintf("No connection to %s since %s.", name, apitypes.FormatTime(member.Since, s.Company.Now())) + " "
-	}
+// describe returns the confirmation of a plan that has work.
+func (s *Service) describe(p *plan) apitypes.Confirmation {
+	name := p.home.Name
+	q := apitypes.Confirmation{RequiredInput: name}.WithText("%s has no users to fail over.", name).WithAction("Fail over %s", name)
 	if len(p.moves) > 0 {
 		var offices []string
 		for _, m := range p.moves {
 			offices = append(offices, m.replicas[0].office.Name)
 		}
 		slices.Sort(offices)
-		text += fmt.Sprintf("%s from %s will fail over to %s, using replicas that are %s old.", countMailboxes(len(p.moves)), name,
-			apitypes.FormatList(slices.Compact(offices)), formatLag(all.lag))
-	} else {
-		text += fmt.Sprintf("%s has no users to fail over.", name)
+		q = q.WithText("%s from %s will fail over to %s, using replicas that are %s old.", countMailboxes(len(p.moves)), name,
+			apitypes.FormatList(slices.Compact(offices)), formatLag(p.protection().lag))
 	}
-	lines = append(lines, text)
+	member, isKnown := s.Offices.View().Member(p.home.ID)
+	if isKnown && p.isDown && p.home.Member() {
+		q = q.WithText("No connection to %s since %s. %v", name, apitypes.FormatTime(member.Since, s.Company.Now()), q.TextPhrase())
+	}
 	if member.Maintenance && p.isDown {
-		text = fmt.Sprintf("%s is in maintenance, so it may have been switched off on purpose.", name)
-		lines = append(lines, text)
+		q = q.WithLine("%s is in maintenance, so it may have been switched off on purpose.", name)
 	}
 	switch {
 	case !p.isDown:
-		text = fmt.Sprintf("%s is running, so only the mailboxes with diverged replicas are failed over. "+
+		q = q.WithLine("%s is running, so only the mailboxes with diverged replicas are failed over. "+
 			"That office will then add any mail that is missing from the replicas.", name)
-		lines = append(lines, text)
 	case len(p.moves) > 0:
-		text = fmt.Sprintf("The following may be missing: mail that %s accepted directly just before it failed, its outgoing queue and its "+
+		q = q.WithLine("The following may be missing: mail that %s accepted directly just before it failed, its outgoing queue and its "+
 			"quarantine. Mail that other offices relayed to the failed office will be sent again. "+
 			"If the office returns with its disk, the missing mail will be restored.", name)
-		lines = append(lines, text)
 	}
-	lines = append(lines, s.describeRemaining(p)...)
+	q = p.addRemaining(q)
 	if len(p.storesFor) > 0 {
-		text = fmt.Sprintf("The replicas of %s that are stored at %s will be re-created at another master candidate, if one is left.",
+		q = q.WithLine("The replicas of %s that are stored at %s will be re-created at another master candidate, if one is left.",
 			apitypes.FormatList(p.storesFor), name)
-		lines = append(lines, text)
 	}
 	if p.isDown && p.home.Member() && len(p.moves) > 0 {
-		text = fmt.Sprintf("If the office may have lost only its network connection, wait instead. "+
+		q = q.WithLine("If the office may have lost only its network connection, wait instead. "+
 			"Users at the office %s may still be working there, "+
 			"and a failover will discard their changes to message flags and undo their deletions.", name)
-		lines = append(lines, text)
 	}
-	return lines
+	return q
 }
 
-// describeRemaining describes the mailboxes that a plan leaves at the lost office.
-func (s *Service) describeRemaining(p *plan) (lines []string) {
+// addRemaining adds lines about the mailboxes that the plan leaves at the lost office.
+func (p *plan) addRemaining(q apitypes.Confirmation) apitypes.Confirmation {
 	if len(p.staying) > 0 {
-		text := fmt.Sprintf("These mailboxes have no complete replica, so they stay at the office %s and their mail is queued: %s.", p.home.Name,
+		q = q.WithLine("These mailboxes have no complete replica, so they stay at the office %s and their mail is queued: %s.", p.home.Name,
 			apitypes.FormatList(addresses(p.staying)))
-		lines = append(lines, text)
 	}
 	if len(p.rooms) > 0 {
-		text := fmt.Sprintf("These rooms stay at the office %s until it returns or is revoked, to prevent double bookings: %s.", p.home.Name,
+		q = q.WithLine("These rooms stay at the office %s until it returns or is revoked, to prevent double bookings: %s.", p.home.Name,
 			apitypes.FormatList(addresses(p.rooms)))
-		lines = append(lines, text)
 	}
-	return lines
+	return q
 }
 
 // masterLossTimeout is how long an office may go on naming a master that it can no longer reach.
