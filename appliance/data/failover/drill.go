@@ -10,8 +10,10 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 const (
@@ -57,27 +59,23 @@ func (s *Service) requestDrill() {
 	}
 }
 
-// runDrills runs the scheduled and the requested drills until ctx is done.
-func (s *Service) runDrills(ctx context.Context) error {
-	hourly := time.NewTicker(time.Hour)
-	defer hourly.Stop()
-	for {
-		select {
-		case <-hourly.C:
-			if s.Lifecycle.CheckStarted() == nil && s.isDrillDue() {
-				s.requestDrill()
-			}
-		case <-s.drillWanted.C():
-			if err := s.drill(ctx); err != nil && ctx.Err() == nil {
-				s.Log.Warn("could not report the result of a drill", "err", err)
-			}
-			s.mu.Lock()
-			s.progress = nil
-			s.mu.Unlock()
-		case <-ctx.Done():
-			return nil
-		}
+// scheduleDrill requests the monthly drill if it is due.
+func (s *Service) scheduleDrill(context.Context) error {
+	if s.isDrillDue() {
+		s.requestDrill()
 	}
+	return nil
+}
+
+// runDrill is the task that performs the requested drill. A drill takes hours, so one that fails is not repeated.
+func (s *Service) runDrill(ctx context.Context) (time.Duration, error) {
+	if err := panics.Catch(s.Log, "replica drill", func() error { return s.drill(ctx) }); err != nil && ctx.Err() == nil {
+		s.Log.Warn("could not report the result of a drill", "err", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.progress = nil
+	return task.UntilWoken, nil
 }
 
 // isDrillDue reports whether the monthly drill should start now. It waits for first copies, and for an
@@ -85,7 +83,7 @@ func (s *Service) runDrills(ctx context.Context) error {
 func (s *Service) isDrillDue() bool {
 	state, self, now := s.Company.State(), s.Offices.Self(), s.Company.Now()
 	isEnabled := replicas.IsEnabled(state)
-	if now.Hour() != drillHour || !isEnabled && !s.HasBackups() {
+	if now.Hour() != drillHour || !isEnabled && !s.HasBackups() { // the hour differs if the clock has jumped
 		return false
 	}
 	if place := replicas.PlacementOf(state, self).Office; isEnabled && place != 0 && (!s.Offices.IsReachable(place) ||

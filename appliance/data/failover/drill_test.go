@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -54,6 +55,20 @@ func TestIntegrationDrillRunsMonthlyAndIsReported(t *testing.T) {
 		time.Sleep(drillRetryInterval)
 		c.expectText(reports()[3], "The backup of hq is damaged in 2 backup files.")
 		shop.expectAlerts("")
+	})
+}
+
+func TestDrillCanBeRepeatedAfterAPanic(t *testing.T) {
+	withCompany(t, "hq plzen", func(c *company) {
+		hq := c.at("hq")
+		verify := hq.VerifyBackups
+		for _, hq.VerifyBackups = range []func(context.Context, func(int, int)) (apitypes.BackupVerification, error){nil, verify} {
+			hq.requestDrill()
+			synctest.Wait()
+		}
+		if hq.reportOf(hq.node.ID).Drill == nil {
+			c.t.Error("the second drill did not run")
+		}
 	})
 }
 

@@ -103,7 +103,11 @@ func (s *Service) Part() part.Part {
 			}
 		},
 		Conditions: s.conditions,
-		Run:        []func(context.Context) error{s.runPlacement, s.runDrills},
+		Run:        []func(context.Context) error{s.runPlacement},
+		Tasks: []task.Task{
+			{Name: "replica drill schedule", Step: task.Daily(drillHour, s.Company.Now, s.scheduleDrill)},
+			{Name: "replica drill", Delay: task.UntilWoken, Wake: &s.drillWanted, Step: s.runDrill},
+		},
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"posthouse/appliance/core/task"
 	"posthouse/mailstore/journal"
 	"posthouse/mailstore/kv"
+	"posthouse/mesh/panics"
 	"posthouse/transport"
 )
 
@@ -30,10 +31,19 @@ const (
 func (s *Store) Housekeep(ctx context.Context, cleanUp func(context.Context)) error {
 	t := time.NewTimer(tidyFirst)
 	defer t.Stop()
-	night := task.NextAt(s.h.Env.Now(), nightHour)
-	took := time.Duration(0)
-	for {
-		opt := journal.TidyOptions{Rate: tidyRate}
+	var opt journal.TidyOptions
+	nightly := task.Daily(nightHour, s.h.Env.Now, func(ctx context.Context) error {
+		opt.Growth = nightGrowth
+		if err := s.Journal.Verify(ctx); err != nil && ctx.Err() == nil {
+			s.h.Log.Error("verify the index", "err", err) // the journal also raises an alert
+		}
+		// Catch logs the panic. The cleanup counts nights, so it must not be repeated before the next one.
+		panics.Catch(s.h.Log, "mailbox cleanup", func() error { cleanUp(ctx); return nil })
+		return nil
+	})
+	nightly(ctx) // the first step only notes the time
+	for took := time.Duration(0); ; {
+		opt = journal.TidyOptions{Rate: tidyRate}
 		select {
 		case <-ctx.Done():
 			return nil
@@ -47,14 +57,7 @@ func (s *Store) Housekeep(ctx context.Context, cleanUp func(context.Context)) er
 			case <-t.C:
 			}
 		}
-		var isDue bool
-		if isDue, night = checkNight(night, s.h.Env.Now()); isDue {
-			opt.Growth = nightGrowth
-			if err := s.Journal.Verify(ctx); err != nil && ctx.Err() == nil {
-				s.h.Log.Error("verify the index", "err", err) // the journal also raises an alert
-			}
-			cleanUp(ctx)
-		}
+		nightly(ctx)
 		begun := time.Now()
 		_, err := s.Journal.Tidy(ctx, opt)
 		took = time.Since(begun)
@@ -72,13 +75,4 @@ func (s *Store) Housekeep(ctx context.Context, cleanUp func(context.Context)) er
 			t.Reset(tidyEvery)
 		}
 	}
-}
-
-// checkNight reports whether the time night has been reached, and returns the next time to wait for. That is never more
-// than a day (of up to 25 hours) away, so a later one means that the clock was set back.
-func checkNight(night, now time.Time) (isDue bool, next time.Time) {
-	if now.Before(night) && night.Sub(now) <= 25*time.Hour {
-		return false, night
-	}
-	return !now.Before(night), task.NextAt(now, nightHour)
 }
