@@ -145,7 +145,18 @@ func (s *Service) change(ctx context.Context, c apitypes.RetentionChange) (r api
 	return r, err
 }
 
+// commit makes a change from this office. The lock and the wait are for a master that predates retention rules: it
+// neither accepts api.ChangeRetention nor checks the condition, and a lost change to "keep" would delete mail.
 func (s *Service) commit(ctx context.Context, c apitypes.RetentionChange) (r apitypes.RetentionRule, err error) {
+	select {
+	case s.editing <- struct{}{}:
+		defer func() { <-s.editing }()
+	case <-ctx.Done():
+		return r, context.Cause(ctx)
+	}
+	if err := s.h.Company.WaitUntilCaughtUp(ctx); err != nil {
+		return r, err
+	}
 	var e edit
 	if _, err := s.h.Company.Update(ctx, func() (command domain.Body, err error) {
 		if e, command, err = s.prepare(ctx, c); err != nil || e.after == e.before {

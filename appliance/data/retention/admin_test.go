@@ -1,13 +1,16 @@
 package retention
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -46,6 +49,36 @@ func TestPrecedence(t *testing.T) {
 		if err != nil || !slices.Equal(list.Rules, want) {
 			t.Errorf("the rules are %+v, %v", list.Rules, err)
 		}
+	})
+}
+
+// underOlderMaster applies writes slowly and without their condition.
+type underOlderMaster struct{ part.Company }
+
+func (c underOlderMaster) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
+	body, err := build()
+	if body == nil {
+		return domain.Result{}, err
+	}
+	time.Sleep(time.Second)
+	return c.Propose(ctx, body)
+}
+
+func TestConcurrentChangesAreKeptUnderAnOlderMaster(t *testing.T) {
+	inOffice(t, func(o *office) {
+		o.set(wholeCompany, "30d", "30d")
+		h := o.Host()
+		h.Company = underOlderMaster{h.Company}
+		s := New(h, o.service.d)
+		for _, c := range []apitypes.RetentionChange{request(wholeCompany, "keep", ""), request(wholeCompany, "", "keep")} {
+			go func() {
+				if _, err := s.commit(o.t.Context(), c); err != nil {
+					o.t.Error(err)
+				}
+			}()
+		}
+		o.wait(time.Minute)
+		o.expectDays(0, 0)
 	})
 }
 

@@ -34,8 +34,9 @@ type Deps struct {
 type Service struct {
 	h       part.Host
 	d       Deps
-	started time.Time   // the origin of uptime
-	changed task.Signal // wakes run
+	started time.Time     // the origin of uptime
+	changed task.Signal   // wakes run
+	editing chan struct{} // holds a token while a rule is changed
 
 	mu sync.Mutex
 	// saved has the ledgers that this process has saved, so that their age is known without the wall clock.
@@ -46,7 +47,8 @@ type Service struct {
 
 // New returns a Service. It starts no background work.
 func New(h part.Host, d Deps) *Service {
-	return &Service{h: h, d: d, started: time.Now(), saved: map[mesh.MailboxID]saving{}, tracked: map[mesh.MailboxID]policy{}}
+	return &Service{h: h, d: d, started: time.Now(), editing: make(chan struct{}, 1),
+		saved: map[mesh.MailboxID]saving{}, tracked: map[mesh.MailboxID]policy{}}
 }
 
 // RowPrefix returns the key prefix of a mailbox's retention records, which track how long its messages
