@@ -199,7 +199,7 @@ func (s *Service) receive(ctx context.Context, j *importJob, box *mailstore.Mail
 	for {
 		select {
 		case c := <-j.chunks:
-			err = write(c.FileChunk)
+			err = panics.Catch(s.h.Log, "file import", func() error { return write(c.FileChunk) }) // upload awaits the result
 			if c.result <- err; err != nil || c.IsLast {
 				return size, err
 			}

@@ -354,9 +354,11 @@ func (v *Mover) switchHome(
 	d := departure{To: j.to.ID, Version: u.HomeVersion}
 	if err = v.hold(limited, j.box); err == nil {
 		if err = v.note(limited, j.box, &d); err == nil { // writes that began before the hold are in the log now
-			var omitted int
-			omitted, err = move.Send(limited, v.deps(), c, j.box, true, tell)
-			v.set(j, func(m *apitypes.Move) { m.OmittedDeleted = omitted })
+			err = panics.Catch(v.Log, "mailbox move", func() error { // the mailbox must not stay held
+				omitted, err := move.Send(limited, v.deps(), c, j.box, true, tell)
+				v.set(j, func(m *apitypes.Move) { m.OmittedDeleted = omitted })
+				return err
+			})
 		}
 	}
 	if err == nil {

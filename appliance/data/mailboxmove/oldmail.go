@@ -14,6 +14,7 @@ import (
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
+	"posthouse/mesh/panics"
 )
 
 // An office that returns may still have the mailboxes of users who are now hosted elsewhere. It sends their
@@ -142,8 +143,10 @@ func (v *Mover) returnOne(ctx context.Context, m mesh.MailboxID, u *domain.User)
 		return &move.Refusal{Text: reply.Error}
 	}
 	v.set(j, func(x *apitypes.Move) { x.IsAfterFailover = reply.Takeover != nil })
-	err = v.sendOld(ctx, c, box, reply.Takeover, func(messages int, bytes, of int64) {
-		v.set(j, func(x *apitypes.Move) { x.Messages, x.Bytes, x.TotalBytes = messages, bytes, of })
+	err = panics.Catch(v.Log, "transfer of old mail", func() error { // the mailbox must not stay held
+		return v.sendOld(ctx, c, box, reply.Takeover, func(messages int, bytes, of int64) {
+			v.set(j, func(x *apitypes.Move) { x.Messages, x.Bytes, x.TotalBytes = messages, bytes, of })
+		})
 	})
 	if err == nil && reply.Takeover != nil {
 		err = v.Outbox.TransferUnsent(ctx, m, u.Home)

@@ -45,7 +45,7 @@ func (l *lane) use(t *target, f func(*replica.Conn) error) (err error) {
 		}
 		l.ctx, l.conn = t.ctx, replica.NewConn(l.stream)
 	}
-	if err = f(l.conn); err != nil {
+	if err = l.s.catch(func() error { return f(l.conn) }); err != nil {
 		l.close()
 	}
 	return err

@@ -14,6 +14,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/replica"
 	"posthouse/mesh"
+	"posthouse/mesh/panics"
 )
 
 // sender tracks the mailboxes hosted here. The lanes in lanes.go send their rounds.
@@ -180,15 +181,26 @@ func (src *source) acquire() {
 var errNotReady = errors.New("the mailbox is being created, moved or taken over")
 
 // prepare returns the next round of an acquired source.
-func (s *sender) prepare(ctx context.Context, src *source, maxBytes int64, listsAll bool) (*replica.Round, error) {
+func (s *sender) prepare(ctx context.Context, src *source, maxBytes int64, listsAll bool) (r *replica.Round, err error) {
 	if store := s.Store.Mail(); s.Moves.IsIncomingCopy(src.mailbox) || !store.Has(src.mailbox) || store.Held(src.mailbox) {
 		return nil, errNotReady
 	}
-	return src.Next(ctx, src.version, maxBytes, listsAll)
+	err = s.catch(func() (err error) { r, err = src.Next(ctx, src.version, maxBytes, listsAll); return err })
+	return r, err
 }
+
+// catch turns a panic into an error, because a source that is not released is never replicated again.
+func (s *sender) catch(f func() error) error { return panics.Catch(s.Log, "replication", f) }
 
 // release ends the use of a source and records the outcome of its round, which is nil if none was sent.
 func (s *sender) release(src *source, r *replica.Round, err error) {
+	if r != nil {
+		err = r.Err
+	}
+	if errors.Is(err, panics.ErrRecovered) { // the Source may have lost track of changes
+		src.Invalidate()
+		src.Forget()
+	}
 	checkpoint, isKnown := src.Checkpoint()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,9 +208,6 @@ func (s *sender) release(src *source, r *replica.Round, err error) {
 	src.busy, src.isKnown, src.lastRound = nil, isKnown && !src.wasLost, time.Now()
 	if isKnown || checkpoint.IsComplete {
 		src.wasHeard, src.isComplete = true, checkpoint.IsComplete
-	}
-	if r != nil {
-		err = r.Err
 	}
 	switch {
 	case err == nil:

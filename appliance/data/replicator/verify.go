@@ -75,7 +75,7 @@ func (s *sender) verify(l *lane, t *target, src *source, v *replicas.Verificatio
 		var r *replica.Round
 		var err error
 		if isCheck {
-			r, err = src.NextCheck(src.version, &next, checkBytes)
+			err = s.catch(func() (err error) { r, err = src.NextCheck(src.version, &next, checkBytes); return err })
 			hasCheckedMessages = r == nil && err == nil
 		} else {
 			r, err = s.prepare(t.ctx, src, largeRoundBytes, hasCheckedMessages)
