@@ -16,6 +16,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
@@ -264,18 +265,9 @@ func (b *Backups) push(ctx context.Context, to string, dial Dial, key string) er
 	b.set(func(is *apitypes.OfficeBackup) { is.Running = true })
 	x := Summary{Office: b.Offices.Name(), At: b.Company.Now()}
 	began := time.Now()
-	office, err := b.EncodeOffice()
+	sent, err := b.send(ctx, x, dial, key, began.Add(hold))
 	if err == nil {
-		err = b.Store.Journal().Copy(ctx, func(names []string) error {
-			sent, err := Push(ctx, Source{
-				FS: b.Env.Disk, Dir: filepath.Join(b.Config.DataDir, "log"), FileNames: names, Office: office,
-				Node: b.Offices.Self(), PublicKey: key, Deadline: began.Add(hold),
-			}, x, dial)
-			if err == nil {
-				b.Log.Info("backup completed", "to", to, "bytes", sent, "took", time.Since(began))
-			}
-			return err
-		})
+		b.Log.Info("backup completed", "to", to, "bytes", sent, "took", time.Since(began))
 	}
 	b.set(func(is *apitypes.OfficeBackup) {
 		switch is.Running, is.Error = false, ""; {
@@ -294,6 +286,20 @@ func (b *Backups) push(ctx context.Context, to string, dial Dial, key string) er
 	return err
 }
 
+// send calls Push with this office's data, which is not compacted meanwhile.
+func (b *Backups) send(ctx context.Context, x Summary, dial Dial, publicKey string, deadline time.Time) (sent int64, err error) {
+	office, err := b.EncodeOffice()
+	if err != nil {
+		return 0, err
+	}
+	err = b.Store.Journal().Copy(ctx, func(names []string) (err error) {
+		sent, err = Push(ctx, Source{FS: b.Env.Disk, Dir: filepath.Join(b.Config.DataDir, "log"), FileNames: names, Office: office,
+			Node: b.Offices.Self(), PublicKey: publicKey, Deadline: deadline}, x, dial)
+		return err
+	})
+	return sent, err
+}
+
 // judge raises an alert if the last successful backup is too old.
 func (b *Backups) judge() {
 	b.mu.Lock()
@@ -303,11 +309,11 @@ func (b *Backups) judge() {
 		b.Alerts.Clear(alerts.BackupOverdue, "")
 		return
 	}
-	text := "This office has no backup yet."
+	text := phrase.New("This office has no backup yet.")
 	if !is.At.IsZero() {
-		text = fmt.Sprintf("This office was last backed up on %s.", is.At.In(b.Company.Now().Location()).Format("2 January"))
+		text = phrase.New("This office was last backed up on %s.", is.At.In(b.Company.TimeZone()).Format("2 January"))
 	}
-	b.Alerts.Set(alerts.Warningf(alerts.BackupOverdue, "", "%s Last attempt: %s", text, is.Error).
+	b.Alerts.Set(alerts.Warningf(alerts.BackupOverdue, "", "%v Last attempt: %s", text, is.Error).
 		WithNext("The backup is retried automatically; posthouse backup status shows all offices."))
 }
 
@@ -333,7 +339,7 @@ func (b *Backups) here(ctx context.Context) (apitypes.OfficeBackup, error) {
 		out.NextDestination = to
 	}
 	if on && !out.At.IsZero() {
-		out.Due = next(out.At.In(b.Company.Now().Location()))
+		out.Due = next(out.At.In(b.Company.TimeZone()))
 	}
 	for id, x := range b.kept.All() {
 		if m, ok := b.state.Node(id); ok && m.Member() {
@@ -350,12 +356,9 @@ func (b *Backups) here(ctx context.Context) (apitypes.OfficeBackup, error) {
 		})
 	}
 	if out.At.IsZero() {
-		sizes, err := fileSizes(b.Env.Disk, filepath.Join(b.Config.DataDir, "log"))
-		if err != nil {
+		var err error
+		if out.MailBytes, err = b.SizeBytes(); err != nil {
 			return out, err
-		}
-		for _, size := range sizes {
-			out.MailBytes += size
 		}
 	}
 	slices.SortFunc(out.Stored, func(a, b apitypes.StoredBackup) int { return strings.Compare(a.Office, b.Office) })

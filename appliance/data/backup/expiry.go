@@ -111,16 +111,14 @@ func (s *Store) age(id mesh.NodeID, now, from time.Time, days int) (isDeleted bo
 }
 
 func (s *Store) readDayCount(dir string) (count dayCount, err error) {
-	f, err := s.FS.OpenFile(filepath.Join(dir, expiryFile))
+	err = withFile(s.FS, filepath.Join(dir, expiryFile), func(content *io.SectionReader) error {
+		if json.NewDecoder(content).Decode(&count) != nil {
+			count = dayCount{} // a damaged count starts again, which only keeps the backup longer
+		}
+		return nil
+	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return count, nil
-	} else if err != nil {
-		return count, err
-	}
-	defer f.Close()
-	size, err := f.Size()
-	if err == nil && json.NewDecoder(io.NewSectionReader(f, 0, size)).Decode(&count) != nil {
-		return dayCount{}, nil // a damaged count starts again, which only keeps the backup longer
 	}
 	return count, err
 }

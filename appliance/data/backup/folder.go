@@ -31,7 +31,7 @@ func Find(disk log.FS, folder, office string) (nodeID mesh.NodeID, x Summary, er
 	e := &apitypes.Error{Kind: apitypes.NotFound, Code: "backup.none"}
 	switch {
 	case len(names) == 0:
-		e.Text, e.NextStep = folder+" contains no complete backup.", "Specify the folder that was passed to posthouse backup on."
+		e = e.WithText("%s contains no complete backup.", folder).WithNext("Specify the folder that was passed to posthouse backup on.")
 	case nodeID == 0:
 		e = e.WithText("%s contains no backup of %s, only of %s.", folder, office, apitypes.FormatList(names))
 	case office == "" && len(names) > 1:

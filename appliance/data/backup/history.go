@@ -301,17 +301,28 @@ func unseal(b []byte) (payload []byte, ok bool) {
 	return payload, string(sum) == fmt.Sprintf("%x\n", sha256.Sum256(payload))
 }
 
-func readFile(disk log.FS, path string) ([]byte, error) {
+// withFile opens a file and calls read with its content.
+func withFile(disk log.FS, path string, read func(*io.SectionReader) error) error {
 	f, err := disk.OpenFile(path)
 	if err != nil {
-		return nil, err
+		return err
 	}
+	return withContent(f, read)
+}
+
+// withContent calls read with the content of f, and closes f.
+func withContent(f log.File, read func(*io.SectionReader) error) error {
 	defer f.Close()
 	size, err := f.Size()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return io.ReadAll(io.NewSectionReader(f, 0, size))
+	return read(io.NewSectionReader(f, 0, size))
+}
+
+func readFile(disk log.FS, path string) (b []byte, err error) {
+	err = withFile(disk, path, func(content *io.SectionReader) (err error) { b, err = io.ReadAll(content); return err })
+	return b, err
 }
 
 // fileSizes maps the names in a directory to their sizes. A missing directory counts as empty.

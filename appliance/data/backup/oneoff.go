@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net"
 	"path/filepath"
+	"time"
 )
 
 // Folder returns the local directory that the nightly backups are written to. It returns "" if backups
@@ -21,20 +22,10 @@ func (b *Backups) Folder() string {
 // call copies only what has changed. Unlike the nightly backup's directory, this one may be on the
 // same disk as the mail. The error is journal.ErrBusy during another backup or a compaction.
 func (b *Backups) BackUpTo(ctx context.Context, folder, publicKey string) error {
-	office, err := b.EncodeOffice()
-	if err != nil {
-		return err
-	}
 	store := &Store{FS: b.Env.Disk, Dir: folder}
 	dial := func(context.Context) (net.Conn, error) { return store.Connect(b.Offices.Self()), nil }
-	return b.Store.Journal().Copy(ctx, func(names []string) error {
-		source := Source{
-			FS: b.Env.Disk, Dir: filepath.Join(b.Config.DataDir, "log"), FileNames: names, Office: office, Node: b.Offices.Self(),
-			PublicKey: publicKey,
-		}
-		_, err := Push(ctx, source, Summary{Office: b.Offices.Name(), At: b.Company.Now()}, dial)
-		return err
-	})
+	_, err := b.send(ctx, Summary{Office: b.Offices.Name(), At: b.Company.Now()}, dial, publicKey, time.Time{})
+	return err
 }
 
 // RemoveFrom deletes the files that BackUpTo has written to a directory.

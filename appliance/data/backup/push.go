@@ -117,16 +117,7 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 
 // open calls f with a file of the log.
 func (s *Source) open(name string, f func(name string, content *io.SectionReader) error) error {
-	file, err := s.FS.OpenFile(filepath.Join(s.Dir, name))
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	size, err := file.Size()
-	if err != nil {
-		return err
-	}
-	return f(name, io.NewSectionReader(file, 0, size))
+	return withFile(s.FS, filepath.Join(s.Dir, name), func(content *io.SectionReader) error { return f(name, content) })
 }
 
 // sourceID identifies the content of a log file without reading all of it. An office that was restored

@@ -53,14 +53,11 @@ func (s *Store) serveRange(of mesh.NodeID, args []string, to io.Writer) (err err
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
+	return withContent(f, func(content *io.SectionReader) error {
+		if err := binary.Write(to, binary.BigEndian, content.Size()); err != nil {
+			return err
+		}
+		_, err := io.Copy(to, io.NewSectionReader(content, offset, min(length, max(0, content.Size()-offset))))
 		return err
-	}
-	if err := binary.Write(to, binary.BigEndian, size); err != nil {
-		return err
-	}
-	_, err = io.Copy(to, io.NewSectionReader(f, offset, min(length, max(0, size-offset))))
-	return err
+	})
 }

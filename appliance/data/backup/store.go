@@ -220,13 +220,8 @@ func (s *Store) serveFile(of mesh.NodeID, args []string, to io.Writer) (err erro
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return err
-	}
 	w := newPieces(to)
-	if _, err := io.Copy(w, io.NewSectionReader(f, 0, size)); err != nil {
+	if err := withContent(f, func(content *io.SectionReader) error { _, err := io.Copy(w, content); return err }); err != nil {
 		return err
 	}
 	return w.Close()
@@ -341,15 +336,7 @@ func (s *Store) folderOf(id mesh.NodeID) string {
 }
 
 func (s *Store) read(dir string) (x Summary) {
-	f, err := s.FS.OpenFile(filepath.Join(dir, summary))
-	if err != nil {
-		return x
-	}
-	defer f.Close()
-	size, err := f.Size()
-	if err == nil {
-		err = json.NewDecoder(io.NewSectionReader(f, 0, size)).Decode(&x)
-	}
+	err := withFile(s.FS, filepath.Join(dir, summary), func(content *io.SectionReader) error { return json.NewDecoder(content).Decode(&x) })
 	if err != nil || len(x.Versions) > len(x.Files) {
 		return Summary{}
 	}

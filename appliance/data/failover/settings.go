@@ -240,8 +240,7 @@ func (s *Service) discardHere(ctx context.Context, refs []apitypes.ReplicaRef) (
 
 // callAt performs an operation at an office, using local if that is this office.
 func callAt[Q, R any](ctx context.Context, offices part.Offices, at *domain.Node, op api.Op[Q, R],
-	local func(context.Context, Q) (R, error),
-	q Q) (R, error) {
+	local func(context.Context, Q) (R, error), q Q) (R, error) {
 	if at.ID == offices.Self() {
 		return local(ctx, q)
 	}

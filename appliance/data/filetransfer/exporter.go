@@ -68,7 +68,7 @@ func (s *Service) newExporter(u *domain.User, format string) (*exporter, error) 
 	}
 	s.exports[u.Mailbox]++
 	return &exporter{s: s, user: u, box: box, isMbox: format == apitypes.ExportMbox, reader: mailstore.MessageReader{SkipsStructure: true},
-		manifest: archive.Manifest{Version: archive.ManifestVersion, User: u.Address, Created: s.h.Now().UTC().Truncate(time.Second)}}, nil
+		manifest: archive.Manifest{Version: archive.ManifestVersion, User: u.Address, Created: s.h.Now().Truncate(time.Second)}}, nil
 }
 
 func (e *exporter) run(ctx context.Context, out api.ExportWriter) error {

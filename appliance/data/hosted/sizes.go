@@ -19,8 +19,6 @@ const sizesTimeout = 2 * time.Second
 // reports only its own.
 func (ms *Mailboxes) Sizes(ctx context.Context) map[string]int64 {
 	all := map[string]int64{}
-	ctx, cancel := context.WithTimeout(ctx, sizesTimeout)
-	defer cancel()
 	api.CallAll(ctx, ms.h.Offices, sizesTimeout, api.MailboxSizes.Call, ms.localSizes, // only localSizes could fail, and it does not
 		func(_ string, some map[string]int64) { maps.Copy(all, some) })
 	return all

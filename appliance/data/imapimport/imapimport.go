@@ -154,6 +154,5 @@ func (d *dependencies) catchUp(ctx context.Context) {
 func (d *dependencies) fetcher() *fetch.Fetcher {
 	j := d.Store.Journal()
 	return fetch.New(fetch.Deps{Dial: d.dial, Now: d.Now, Roots: d.Env.OldServerRoots, Rows: d.Store.Rows(), NewDraft: j.NewDraft,
-		Admit:      j.Admit,
-		MaxMessage: d.Company.MaxMessageBytes, Log: d.Log})
+		Admit: j.Admit, MaxMessage: d.Company.MaxMessageBytes, Log: d.Log})
 }

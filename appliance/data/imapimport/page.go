@@ -148,7 +148,7 @@ func (o *Importer) renderPage(w http.ResponseWriter, r *http.Request, who portal
 func (o *Importer) startOwnImport(w http.ResponseWriter, r *http.Request, who portal.User) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	l, s := i18n.FromRequest(r), o.d.server()
-	err := error(apitypes.Errorf(apitypes.Usage, "oldserver.none", "The old server has not been set up yet."))
+	err := errNoServer()
 	switch {
 	case s.From == "":
 	case r.PostFormValue("password") == "":

@@ -212,3 +212,8 @@ func (d *dependencies) findUser(address string) (*domain.User, error) {
 	}
 	return u, nil
 }
+
+// HasNightlyImport reports whether a user's import repeats every night, even if the imports are paused.
+func HasNightlyImport(state *domain.Machine, u *domain.User) bool {
+	return u.Attributes[enrollmentAttribute] != "" && readSettings(state).isNightly(u)
+}

@@ -3,6 +3,8 @@ package mailboxmove
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"posthouse/mailstore/move"
 	"posthouse/mailstore/rows"
@@ -30,9 +32,7 @@ func (v *Mover) serves(ctx context.Context, u *domain.User, version uint64) *mov
 	if _, err := v.EnsureMailbox(ctx, u.Mailbox); err != nil {
 		return &moveReply{Error: err.Error()}
 	}
-	v.mu.Lock()
-	a := v.came[u.Mailbox]
-	v.mu.Unlock()
+	a, _, _ := v.copyOf(u.Mailbox)
 	yes := a.Served && a.Version >= version
 	return &moveReply{IsServed: yes, HasOtherMailbox: !yes}
 }
@@ -93,9 +93,7 @@ func (v *Mover) BeginCopy(peer mesh.NodeID, m mesh.MailboxID, version uint64, in
 	if end, err = v.receiveUntil(m, interrupt); err != nil {
 		return Arrival{}, nil, err
 	}
-	v.mu.Lock()
-	a, begun := v.came[m]
-	v.mu.Unlock()
+	a, begun, _ := v.copyOf(m)
 	left, err := v.Store.Rows().Get(leavingRows + m.String())
 	u, ok := v.Company.State().UserByMailbox(m)
 	switch {
@@ -148,12 +146,18 @@ func (v *Mover) arrival(ctx context.Context, m mesh.MailboxID, a Arrival) error 
 	return nil
 }
 
+// copyOf returns the record of this office's copy of a mailbox, if there is one, and the transfer into it, or nil.
+func (v *Mover) copyOf(m mesh.MailboxID) (a Arrival, ok bool, running *reception) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	a, ok = v.came[m]
+	return a, ok, v.takes[m]
+}
+
 // IsIncomingCopy reports whether the local data of a mailbox is a copy that is being moved to this
 // office and is not in use yet.
 func (v *Mover) IsIncomingCopy(m mesh.MailboxID) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	a, ok := v.came[m]
+	a, ok, _ := v.copyOf(m)
 	return ok && !a.Served
 }
 
@@ -167,10 +171,7 @@ func (v *Mover) CompleteArrival(ctx context.Context, m mesh.MailboxID, version u
 	}
 	v.coming.Lock()
 	defer v.coming.Unlock()
-	v.mu.Lock()
-	a, ok := v.came[m]
-	taking := v.takes[m] != nil
-	v.mu.Unlock()
+	a, ok, running := v.copyOf(m)
 	switch {
 	case !ok || a.Served:
 		return nil
@@ -180,7 +181,7 @@ func (v *Mover) CompleteArrival(ctx context.Context, m mesh.MailboxID, version u
 		return v.arrival(ctx, m, Arrival{Version: version, Ready: true, Served: true, Deleted: a.Deleted})
 	case a.Replica != nil:
 		return v.takeOver(ctx, m, version)
-	case taking:
+	case running != nil:
 		return errTaking
 	}
 	return v.forget(ctx, m)
@@ -206,15 +207,12 @@ func (v *Mover) forget(ctx context.Context, m mesh.MailboxID) error {
 func (v *Mover) tidyOne(ctx context.Context, m mesh.MailboxID) error {
 	v.coming.Lock()
 	defer v.coming.Unlock()
-	v.mu.Lock()
-	a, ok := v.came[m]
-	taking := v.takes[m] != nil
-	v.mu.Unlock()
+	a, ok, running := v.copyOf(m)
 	u, known := v.Company.State().UserByMailbox(m)
 	if !ok || a.Served || a.Replica != nil || known && u.Home == v.Offices.Self() {
 		return nil
 	}
-	if taking {
+	if running != nil {
 		return errTaking
 	}
 	if a.Ready && (!known || u.Deleted == a.Deleted && u.HomeVersion < a.Version) {
@@ -226,10 +224,7 @@ func (v *Mover) tidyOne(ctx context.Context, m mesh.MailboxID) error {
 // RemoveStaleCopies removes the copies left by abandoned moves.
 func (v *Mover) RemoveStaleCopies(ctx context.Context) (err error) {
 	v.mu.Lock()
-	var all []mesh.MailboxID
-	for m := range v.came {
-		all = append(all, m)
-	}
+	all := slices.Collect(maps.Keys(v.came))
 	v.mu.Unlock()
 	for _, m := range all {
 		if bad := v.tidyOne(ctx, m); !errors.Is(bad, errTaking) {

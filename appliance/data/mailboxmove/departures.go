@@ -146,9 +146,7 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 	for wait := time.Second; ; wait = min(2*wait, moveRetry) {
 		v.set(j, func(m *apitypes.Move) { m.State = apitypes.MoveCopying })
 		err = panics.Catch(v.Log, "mailbox move", func() (err error) { moved, err = v.try(ctx, copying, j); return err })
-		var final *move.Refusal
-		var person *apitypes.Error
-		if moved || copying.Err() != nil || errors.As(err, &final) || errors.As(err, &person) || errors.Is(err, panics.ErrRecovered) {
+		if moved || copying.Err() != nil || isPermanent(err) {
 			break
 		}
 		v.Log.Warn("mailbox copy failed, retrying", "user", j.is.User, "to", j.is.To, "err", err)
@@ -157,10 +155,7 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 				m.Error = m.To + " is unreachable."
 			}
 		})
-		select {
-		case <-time.After(wait):
-		case <-copying.Done():
-		}
+		sleep(copying, wait)
 	}
 	v.set(j, func(m *apitypes.Move) {
 		m.Duration, m.Error = time.Since(began), ""
@@ -186,14 +181,16 @@ func (v *Mover) do(ctx context.Context, j *moveJob) {
 	limited, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
 	defer cancel()
 	for !moved && limited.Err() == nil { // the nightly cleanup removes any leftovers there
-		if r, err := v.ask(limited, j.to.ID, moveQuestion{Kind: askDrop, Mailbox: j.box}); err == nil && r.Error == "" {
+		if _, err := v.request(limited, j.to.ID, moveQuestion{Kind: askDrop, Mailbox: j.box}); err == nil {
 			break
 		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-limited.Done():
-		}
+		sleep(limited, 200*time.Millisecond)
 	}
+}
+
+// isPermanent reports whether repeating a transfer that failed with err would be useless.
+func isPermanent(err error) bool {
+	return errors.As(err, new(*move.Refusal)) || errors.As(err, new(*apitypes.Error)) || errors.Is(err, panics.ErrRecovered)
 }
 
 // leaving implements part.Part.RemovalBlocker for mailboxes that have not finished moving away.
@@ -275,9 +272,7 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	if err != nil {
 		return false, err
 	}
-	v.mu.Lock()
-	before := j.is // the totals of earlier rounds
-	v.mu.Unlock()
+	var before apitypes.Move // the totals of earlier rounds
 	tell := func(messages int, bytes, of int64) {
 		v.set(j, func(m *apitypes.Move) {
 			m.Messages, m.Bytes, m.TotalBytes = before.Messages+messages, before.Bytes+bytes, before.Bytes+of
@@ -285,9 +280,7 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	}
 	for range moveRounds {
 		began := time.Now()
-		v.mu.Lock()
-		before = j.is
-		v.mu.Unlock()
+		v.set(j, func(m *apitypes.Move) { before = *m })
 		if _, err := move.Send(copying, v.deps(), c, j.box, false, tell); err != nil {
 			return false, err
 		}
@@ -424,9 +417,7 @@ func (v *Mover) settle(ctx context.Context, m mesh.MailboxID, d departure, known
 				v.Log.Warn("mailbox is waiting for the master to confirm its home office", "user", u.Address, "err", err)
 			}
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !sleep(ctx, wait) {
 			return false, context.Cause(ctx)
 		}
 	}

@@ -82,9 +82,7 @@ func (v *Mover) CollectDeleted(ctx context.Context, office *domain.Node) error {
 				r.Handover.Pending).
 				WithNext("Try again in a few minutes.")
 		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
+		if !sleep(ctx, 200*time.Millisecond) {
 			return context.Cause(ctx)
 		}
 	}
@@ -176,9 +174,7 @@ func (v *Mover) copyAllDeleted(ctx context.Context, h *handover) error {
 	for _, u := range h.users {
 		err := v.copyDeleted(ctx, u, h.to)
 		for attempt := 1; err != nil && attempt < handoverAttempts; attempt++ {
-			select {
-			case <-time.After(time.Second):
-			case <-ctx.Done():
+			if !sleep(ctx, time.Second) {
 				return context.Cause(ctx)
 			}
 			err = v.copyDeleted(ctx, u, h.to)
@@ -227,10 +223,7 @@ func (v *Mover) HasMailbox(ctx context.Context, u *domain.User) (bool, error) {
 	if !v.Offices.IsOnline(u.Home) {
 		return false, errors.New("the home office is unreachable")
 	}
-	r, err := v.ask(ctx, u.Home, moveQuestion{Kind: askHas, Mailbox: u.Mailbox})
-	if err == nil && r.Error != "" {
-		err = errors.New(r.Error)
-	}
+	r, err := v.request(ctx, u.Home, moveQuestion{Kind: askHas, Mailbox: u.Mailbox})
 	return r.HasMailbox, err
 }
 

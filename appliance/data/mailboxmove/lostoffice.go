@@ -77,16 +77,15 @@ func (rs *restorer) become(ctx context.Context, src keptBackup, o *lostOffice) e
 		return err
 	}
 	if err := rs.fetch(ctx, backup.StagingDir(rs.Config.DataDir, src.of), src); err != nil {
-		if _, said := errors.AsType[*apitypes.Error](err); said {
+		if _, isForUser := errors.AsType[*apitypes.Error](err); isForUser {
 			return err
 		}
 		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "restore.cut", Text: apitypes.FormatSentence(err.Error()),
 			NextStep: "Run the same command again to resume."}
 	}
 	if err := rs.records.put(restoreRecord{Owner: src.of, Node: src.of, Office: o.self.Name, BackupTime: src.kept.At,
-		RestoredAt: rs.Company.Now(),
-		LostAt:     rs.Company.Now(), Mailboxes: hostedAt(o.company, src.of), IsPending: true, AwaitsReadmission: len(o.company.Members()) > 1,
-	}); err != nil {
+		RestoredAt: rs.Company.Now(), LostAt: rs.Company.Now(), Mailboxes: hostedAt(o.company, src.of), IsPending: true,
+		AwaitsReadmission: len(o.company.Members()) > 1}); err != nil {
 		return err
 	}
 	if err := o.Stage(rs.Config.DataDir, src.of); err != nil {

@@ -152,8 +152,8 @@ func (v *Mover) Stores() replica.Deps {
 	return replica.Deps{Store: v.Store.Mail(), Rows: v.Store.Rows(), Journal: v.Store.Journal(), RowPrefixes: RowPrefixes}
 }
 
-func (v *Mover) deps() move.Deps {
-	return move.Deps{Store: v.Store.Mail(), Rows: v.Store.Rows(), Journal: v.Store.Journal(), RowPrefixes: RowPrefixes}
+func (d *dependencies) deps() move.Deps {
+	return move.Deps{Store: d.Store.Mail(), Rows: d.Store.Rows(), Journal: d.Store.Journal(), RowPrefixes: RowPrefixes}
 }
 
 // RowPrefixes returns the key prefixes under which a mailbox's calendars, rules and IMAP import
@@ -166,4 +166,14 @@ func RowPrefixes(m mesh.MailboxID) []string {
 // endWith makes reads and writes on conn fail once ctx is done, unless stop was called.
 func endWith(ctx context.Context, conn net.Conn) (stop func() bool) {
 	return context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
+}
+
+// sleep reports false if ctx was done first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }

@@ -72,14 +72,9 @@ func (v *Mover) point(ctx context.Context, b *domain.SetHome) error {
 		if x.ID == v.Offices.Self() || !x.Candidate() {
 			continue
 		}
-		r, bad := v.ask(ctx, x.ID, moveQuestion{Kind: askPoint, Mailbox: u.Mailbox, Version: b.IfVersion, Home: b.Home})
-		if bad == nil && r.Error == "" {
-			return nil
+		if _, err = v.request(ctx, x.ID, moveQuestion{Kind: askPoint, Mailbox: u.Mailbox, Version: b.IfVersion, Home: b.Home}); err == nil {
+			break
 		}
-		if bad == nil {
-			bad = errors.New(r.Error)
-		}
-		err = bad
 	}
 	return err
 }
@@ -95,6 +90,15 @@ func (v *Mover) ask(ctx context.Context, to mesh.NodeID, q moveQuestion) (r move
 	defer endWith(ctx, s)()
 	c := move.NewConn(s)
 	return r, errors.Join(c.Write(&q), c.Read(&r))
+}
+
+// request is like ask, but also returns a refusal as an error.
+func (v *Mover) request(ctx context.Context, to mesh.NodeID, q moveQuestion) (moveReply, error) {
+	r, err := v.ask(ctx, to, q)
+	if err == nil && r.Error != "" {
+		err = errors.New(r.Error)
+	}
+	return r, err
 }
 
 // serve handles another node's request about a mailbox.

@@ -35,10 +35,7 @@ func (v *Mover) Replicas() map[mesh.MailboxID]Arrival {
 // caller must have locked each mailbox with BeginCopy.
 func (v *Mover) SaveReplicas(ctx context.Context, records map[mesh.MailboxID]Arrival) error {
 	for m, a := range records {
-		v.mu.Lock()
-		isNew := a.Replica != nil && v.came[m].Replica == nil
-		v.mu.Unlock()
-		if isNew {
+		if was, _, _ := v.copyOf(m); a.Replica != nil && was.Replica == nil {
 			if err := v.hold(ctx, m); err != nil {
 				return err
 			}
@@ -78,9 +75,7 @@ func (v *Mover) RemoveCopy(ctx context.Context, m mesh.MailboxID) error {
 func (v *Mover) seize(ctx context.Context, m mesh.MailboxID) (_ Arrival, end func(), err error) {
 	for {
 		end, err := v.receive(m)
-		v.mu.Lock()
-		a, running := v.came[m], v.takes[m]
-		v.mu.Unlock()
+		a, _, running := v.copyOf(m)
 		if err == nil {
 			return a, end, nil
 		}
@@ -143,9 +138,7 @@ func (v *Mover) DropReplica(ctx context.Context, m mesh.MailboxID, seen Arrival)
 		return err
 	}
 	defer end()
-	v.mu.Lock()
-	a := v.came[m]
-	v.mu.Unlock()
+	a, _, _ := v.copyOf(m)
 	if a.Replica == nil || a != seen {
 		return nil
 	}

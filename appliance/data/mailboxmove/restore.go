@@ -119,8 +119,7 @@ func (rs *restorer) begin(ctx context.Context, r apitypes.RestoreRequest) (out a
 	return out, err
 }
 
-// restoring does api.RestoreStatus. The mail of who lives at a branch-only office comes from any that
-// can lead.
+// restoring implements api.RestoreStatus. Any master candidate may be restoring the mail of a user at a branch-only office.
 func (rs *restorer) restoring(ctx context.Context, r apitypes.RestoreRequest) (out apitypes.RestoreState, err error) {
 	out = rs.job.get()
 	u, ok := rs.Company.State().Login(r.User)
@@ -204,7 +203,7 @@ func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 		}
 		only, r.User = u.Mailbox, u.Address
 	}
-	if src.kept.At = src.kept.At.In(rs.Company.Now().Location()); r.AsOf != "" {
+	if src.kept.At = src.kept.At.In(rs.Company.TimeZone()); r.AsOf != "" {
 		src, err = rs.officeAsOf(ctx, r, src)
 	} else {
 		err = src.kept.CheckKey(r.Key)
@@ -273,15 +272,14 @@ func (rs *restorer) start(src keptBackup, user, step string, work func(context.C
 func (rs *restorer) recipient(ctx context.Context, address string) (*domain.User, error) {
 	u, ok := rs.Company.State().Login(address)
 	if !ok {
-		e := apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)
-		e.NextStep = "For a user who was renamed or deleted, specify a date on which the address was in use."
-		return nil, e
+		return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address).
+			WithNext("For a user who was renamed or deleted, specify a date on which the address was in use.")
 	}
 	if u.Home == rs.Offices.Self() || !rs.branchOnly(u.Home) {
 		return u, nil
 	}
 	err := rs.to(ctx, u, func(*move.Conn) error { return nil })
-	if _, said := errors.AsType[*apitypes.Error](err); err != nil && !said {
+	if _, isForUser := errors.AsType[*apitypes.Error](err); err != nil && !isForUser {
 		err = away(rs.Company.State().NodeName(u.Home))
 	}
 	return u, err
@@ -307,9 +305,8 @@ func (rs *restorer) restoreUserAsOf(ctx context.Context, r apitypes.RestoreReque
 			r.User = u.Address
 			return rs.begin(ctx, r)
 		}
-		e := apitypes.Errorf(apitypes.Conflict, apitypes.CodeRestoreDeletedUser, "User %s has been deleted.", r.User)
-		e.NextStep = "Restore the user first, or specify another user to receive the mail."
-		return out, e
+		return out, apitypes.Errorf(apitypes.Conflict, apitypes.CodeRestoreDeletedUser, "User %s has been deleted.", r.User).
+			WithNext("Restore the user first, or specify another user to receive the mail.")
 	}
 	r.Office = src.kept.Office
 	return rs.start(src, to.Address, src.describe(), func(ctx context.Context) error {
@@ -347,11 +344,9 @@ func (rs *restorer) find(ctx context.Context, office string) (from, of mesh.Node
 		}
 	}
 	if from == 0 {
-		e := apitypes.Errorf(apitypes.NotFound, "backup.none", "No reachable office has a backup of %s.", office)
-		if len(silent) > 0 {
-			e = e.WithText("%v No response from %s.", e.TextPhrase(), apitypes.FormatList(silent))
-		}
-		return 0, 0, kept, e.WithNext("If the backup is in a folder on this machine: posthouse restore %s --from FOLDER", office)
+		e := apitypes.Errorf(apitypes.NotFound, "backup.none", "No reachable office has a backup of %s.", office).
+			WithNext("If the backup is in a folder on this machine: posthouse restore %s --from FOLDER", office)
+		return 0, 0, kept, pointList{unreachable: silent}.withUnreachable(e)
 	}
 	return from, of, kept, nil
 }

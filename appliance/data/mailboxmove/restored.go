@@ -133,8 +133,7 @@ func (rs *restorer) take(ctx context.Context, conn io.ReadWriter, u *domain.User
 		return err
 	}
 	var a restoredReply
-	d := move.Deps{Store: rs.Store.Mail(), Rows: rs.Store.Rows(), Journal: rs.Store.Journal(), RowPrefixes: RowPrefixes}
-	err = move.Merge(ctx, d, c, box, "", func(old rows.Reader) (err error) {
+	err = move.Merge(ctx, rs.deps(), c, box, "", func(old rows.Reader) (err error) {
 		if q.InPlace {
 			a.Entries, err = rs.restoreRows(ctx, u.Mailbox, old, q.BackupMailbox)
 			if err = errors.Join(err, rs.reattachShares(ctx, u, q.SharedFolders)); err == nil && q.Source != nil {
@@ -258,9 +257,7 @@ func (rs *restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 			}
 			return nil
 		}
-		var final *move.Refusal
-		var said *apitypes.Error
-		if ctx.Err() != nil || errors.As(err, &final) || errors.As(err, &said) || u.Home == rs.Offices.Self() {
+		if ctx.Err() != nil || isPermanent(err) || u.Home == rs.Offices.Self() {
 			return err
 		}
 		if since.IsZero() || sent > arrived {
@@ -274,9 +271,7 @@ func (rs *restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 		rs.job.step(func(s *apitypes.RestoreState) {
 			s.Step = fmt.Sprintf("mail for %s is waiting for the office %s", u.Address, home)
 		})
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !sleep(ctx, wait) {
 			return context.Cause(ctx)
 		}
 	}

@@ -17,8 +17,6 @@ import (
 
 // This file downloads a backup into its staging directory and opens it there.
 
-const needsRoom = "Free up space or use a larger disk, then run the same command again."
-
 func (rs *restorer) reportFetched(percent int) {
 	rs.job.step(func(s *apitypes.RestoreState) { s.Step = fmt.Sprintf("fetching the backup: %d %%", percent) })
 }
@@ -93,24 +91,19 @@ func (rs *restorer) fetch(ctx context.Context, dir string, src keptBackup) error
 	for _, f := range there {
 		need -= f.Size
 	}
-	if free, err := rs.Store.Journal().View().Free(); err != nil || need+need/8 > free { // an eighth for the index
-		return cmp.Or(err, error(apitypes.Errorf(apitypes.Unavailable, "backup.room",
-			"There is not enough disk space for the backup: %s needed, %s free.", apitypes.FormatSize(need+need/8),
-			apitypes.FormatSize(free)).
-			WithNext(needsRoom)))
+	if err := rs.checkRoom(need + need/8); err != nil { // an eighth for the index
+		return err
 	}
 	return backup.Fetch(ctx, rs.Env.Disk, dir, src.of, src.key, src.dial, rs.reportFetched)
 }
 
-// checkRoom returns an error before a download of unknown size could keep the office from accepting mail.
-func (rs *restorer) checkRoom() error {
-	const marginBytes = 64 << 20 // one log segment
+// checkRoom returns an error unless the disk has neededBytes free.
+func (rs *restorer) checkRoom(neededBytes int64) error {
 	free, err := rs.Store.Journal().View().Free()
-	if err == nil && free < marginBytes {
-		return apitypes.Errorf(apitypes.Unavailable, "backup.room",
-			"There is not enough disk space for the backup: %s needed, %s free.", apitypes.FormatSize(marginBytes),
-			apitypes.FormatSize(free)).
-			WithNext(needsRoom)
+	if err == nil && free < neededBytes {
+		return apitypes.Errorf(apitypes.Unavailable, "backup.room", "There is not enough disk space for the backup: %s needed, %s free.",
+			apitypes.FormatSize(neededBytes), apitypes.FormatSize(free)).
+			WithNext("Free up space or use a larger disk, then run the same command again.")
 	}
 	return err
 }
@@ -122,9 +115,10 @@ func (rs *restorer) withBackup(ctx context.Context, src keptBackup, f func(*Open
 
 // withPartialBackup is withBackup for a caller that reads few of the messages. Only those are downloaded.
 func (rs *restorer) withPartialBackup(ctx context.Context, src keptBackup, f func(*OpenedBackup) error) error {
+	const marginBytes = 64 << 20 // one log segment, so that a download of unknown size cannot keep the office from accepting mail
 	return rs.withCopy(ctx, src, f, func(dir string, src keptBackup) (log.FS, error) {
 		return backup.FetchPartial(ctx, backup.PartialOptions{FS: rs.Env.Disk, Dir: filepath.Join(dir, "log"), Node: src.of, Secret: src.key,
-			Dial: src.dial, CheckRoom: rs.checkRoom, Progress: rs.reportFetched})
+			Dial: src.dial, CheckRoom: func() error { return rs.checkRoom(marginBytes) }, Progress: rs.reportFetched})
 	})
 }
 

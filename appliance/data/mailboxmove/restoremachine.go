@@ -27,7 +27,7 @@ func (rs *restorer) chooseMachine(ctx context.Context, r apitypes.RestoreRequest
 	list := rs.listPoints(ctx, machines, r.From, r.From == "")
 	points := list.points
 	if r.AsOf != "" {
-		points, _ = list.onOrBefore(r.AsOf, rs.Company.Now().Location())
+		points, _ = list.onOrBefore(r.AsOf, rs.Company.TimeZone())
 	}
 	if len(points) == 0 {
 		return r.Office, nil // the restore reports this

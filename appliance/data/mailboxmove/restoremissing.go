@@ -228,7 +228,7 @@ func (rs *restorer) restoreMissing(ctx context.Context, r apitypes.RestoreReques
 		}
 	}
 	before := report.LostAt
-	if end, err := endOfDay(r.AsOf, rs.Company.Now().Location()); err == nil && end.Before(before) {
+	if end, err := endOfDay(r.AsOf, rs.Company.TimeZone()); err == nil && end.Before(before) {
 		before = end
 	}
 	sources, problems := rs.previousBackups(ctx, r, users, before)

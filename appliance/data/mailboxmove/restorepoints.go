@@ -168,7 +168,7 @@ func (rs *restorer) nodesNamed(name string) (ids []mesh.NodeID) {
 
 // officeAsOf returns the point that a request's date selects for an office whose latest backup is given.
 func (rs *restorer) officeAsOf(ctx context.Context, r apitypes.RestoreRequest, latest keptBackup) (keptBackup, error) {
-	offices, zone := []mesh.NodeID{latest.of}, rs.Company.Now().Location()
+	offices, zone := []mesh.NodeID{latest.of}, rs.Company.TimeZone()
 	x, isOurs := rs.Company.State().Node(latest.of)
 	if isOurs && !strings.EqualFold(r.Office, x.ID.String()) {
 		offices = rs.nodesNamed(x.Name) // a replacement machine has another ID
@@ -196,7 +196,7 @@ func (rs *restorer) officeAsOf(ctx context.Context, r apitypes.RestoreRequest, l
 
 // mailboxAsOf returns the mailbox that a request's user had on its date, and the point that holds it.
 func (rs *restorer) mailboxAsOf(ctx context.Context, r apitypes.RestoreRequest) (m mesh.MailboxID, src keptBackup, err error) {
-	zone := rs.Company.Now().Location()
+	zone := rs.Company.TimeZone()
 	end, err := endOfDay(r.AsOf, zone)
 	if err != nil {
 		return m, src, err

@@ -84,8 +84,7 @@ type Replicator struct {
 
 // New returns a Replicator. Replication starts when the node runs the tasks in Replicator.Part.
 func New(h part.Host, d Deps) *Replicator {
-	r := &Replicator{dependencies: dependencies{h, d}, confirmed: map[mesh.MailboxID]int64{},
-		streams:     map[mesh.NodeID]int{},
+	r := &Replicator{dependencies: dependencies{h, d}, confirmed: map[mesh.MailboxID]int64{}, streams: map[mesh.NodeID]int{},
 		confirmedAt: map[mesh.MailboxID]time.Time{}, started: time.Now()}
 	r.sender = newSender(&r.dependencies)
 	return r
