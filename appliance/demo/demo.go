@@ -20,6 +20,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -55,14 +56,14 @@ type Options struct {
 // outsideDomain is the domain of the outside world.
 const outsideDomain = "example.net"
 
-// senderHost is the client that hands in mail from outside: posthouse demo send.
+// senderHost is the host name under which "posthouse demo send" delivers external mail.
 const senderHost = "sender." + outsideDomain
 
-// strictDomain asks to refuse all mail that claims to come from it.
+// strictDomain has SPF and DMARC records that reject all mail in its name.
 const strictDomain = "strict.example"
 
-// partnerDomain has a calendar that sends its invitations with a return address of its own:
-// DMARC proves them. outsideDomain has no DMARC, which rspamd would count in favour of its mail.
+// partnerDomain has a calendar service whose invitations use a separate return address and are authenticated by DMARC.
+// outsideDomain has no DMARC record, because rspamd would count it in favor of that domain's mail.
 const partnerDomain = "partner.example"
 
 // meshLimit bounds how long the mesh may take to be ready.
@@ -103,13 +104,7 @@ func Up(ctx context.Context, o Options) (*State, error) {
 	}
 	if err := startAll(ctx, o, s, addrs, fresh); err != nil {
 		if fresh {
-			for i := range s.Nodes {
-				stop(s.Nodes[i].PID, s.Nodes[i].ConfigFile)
-			}
-			stop(s.Outside.PID, s.Outside.ConfigFile)
-			if s.Filter != nil {
-				s.Filter.stop()
-			}
+			s.stopAll()
 		}
 		return nil, err
 	}
@@ -143,7 +138,7 @@ func prepare(o Options, addrs addresses) (*State, error) {
 	records := []string{
 		fmt.Sprintf("%s. 60 IN MX 10 mail.%s.", outsideDomain, outsideDomain), fmt.Sprintf("mail.%s. 60 IN A %s", outsideDomain, out),
 		fmt.Sprintf("%s. 60 IN A 127.0.0.1", senderHost), fmt.Sprintf("1.0.0.127.in-addr.arpa. 60 IN PTR %s.", senderHost),
-		// Who sends as example.net from this machine may; nobody may as strictDomain.
+		// SPF lets this machine send as outsideDomain, and no host send as strictDomain.
 		fmt.Sprintf(`%s. 60 IN TXT "v=spf1 ip4:127.0.0.0/8 -all"`, outsideDomain),
 		fmt.Sprintf("%s. 60 IN MX 10 mail.%s.", strictDomain, outsideDomain),
 		fmt.Sprintf("%s. 60 IN MX 10 mail.%s.", partnerDomain, outsideDomain),
@@ -164,7 +159,7 @@ func prepare(o Options, addrs addresses) (*State, error) {
 		if err != nil {
 			return nil, err
 		}
-		// The mesh names no address of a demo: nobody is to publish those of loopback.
+		// The mesh's own DNS records omit loopback addresses, which must not be published.
 		records = append(records, ptr, fmt.Sprintf("%s. 60 IN A %s", host, addr), fmt.Sprintf("mail.%s. 60 IN A %s", o.Domain, addr),
 			fmt.Sprintf("%s. 60 IN MX %d %s.", o.Domain, 10*(i+1), host),
 			fmt.Sprintf("_posthouse._udp.%s. 60 IN SRV %d 0 %d %s.", o.Domain, i, addrs.ports.Mesh, host))
@@ -215,7 +210,7 @@ mesh = %q
 		at(n.Ports.HTTP), at(n.Ports.Mesh))
 }
 
-// startAll starts what does not run; a fresh mesh is founded and filled.
+// startAll starts the processes that are not running. For a new demo, it also creates the mesh and the sample data.
 func startAll(ctx context.Context, o Options, s *State, addrs addresses, fresh bool) error {
 	if !alive(s.Outside.PID, s.Outside.ConfigFile) {
 		// The outside world runs as long as the demo, so it holds the network's reservation.
@@ -234,7 +229,7 @@ func startAll(ctx context.Context, o Options, s *State, addrs addresses, fresh b
 		if err := launch(o.Exe, &s.Nodes[i]); err != nil {
 			return err
 		}
-		if err := s.save(o.Dir); err != nil { // each at once: whoever ends the demo must know it
+		if err := s.save(o.Dir); err != nil { // at once, so that Down can stop the process
 			return err
 		}
 	}
@@ -269,7 +264,7 @@ func startAll(ctx context.Context, o Options, s *State, addrs addresses, fresh b
 	return s.events(ctx)
 }
 
-// launch starts a node that does not run.
+// launch starts a node unless it is running.
 func launch(exe string, n *Node) error {
 	if alive(n.PID, n.ConfigFile) {
 		return nil
@@ -282,8 +277,7 @@ func launch(exe string, n *Node) error {
 	return nil
 }
 
-// found founds the mesh at the first office, lets the others join by token, and
-// makes the people.
+// found creates the mesh at the first office, joins the others with a token, and creates the users.
 func found(ctx context.Context, o Options, s *State) error {
 	s.Admin = Admin{Name: "admin", Password: password()}
 	first := api.NewSocketClient(s.Nodes[0].ControlSocket)
@@ -317,14 +311,13 @@ func found(ctx context.Context, o Options, s *State) error {
 	if err := publish(ctx, o.Dir, first); err != nil {
 		return err
 	}
-	return people(ctx, o, s, first)
+	return createUsers(ctx, o, s, first)
 }
 
-// zoneFile has the records of the company's domain; the demo's DNS server answers
-// from it, also after a change.
+// zoneFile holds the records of the company's domain. The demo's DNS server follows changes to it.
 const zoneFile = "company.zone"
 
-// publish does what an administrator does with the DNS records that the mesh names.
+// publish writes the DNS records that the mesh requires to zoneFile, and has the mesh check them.
 func publish(ctx context.Context, dir string, ops *api.Client) error {
 	records, err := api.DomainDNS.Call(ctx, ops, apitypes.DNSRequest{})
 	if err != nil {
@@ -358,10 +351,10 @@ func AddOutsideDomains(dir string, domains []string) error {
 	return nil
 }
 
-// firstNames are the people of the demo; more than these are numbered.
+// firstNames are the names of the demo's users. Further users are numbered.
 var firstNames = []string{"anna", "boris", "clara", "david", "eva", "filip", "gita", "hugo", "ida", "jan", "karla", "lukas"}
 
-func people(ctx context.Context, o Options, s *State, ops *api.Client) error {
+func createUsers(ctx context.Context, o Options, s *State, ops *api.Client) error {
 	var group []string
 	for i, n := range s.Nodes {
 		for j := range o.UsersPerOffice {
@@ -454,15 +447,15 @@ func disagreement(ctx context.Context, s *State) string {
 		} else if st.AppliedIndex < first.AppliedIndex {
 			return n.Name + " has not applied all changes yet"
 		}
-		if err := certified(ctx, s, &n); err != nil {
+		if err := checkCertificate(ctx, s, &n); err != nil {
 			return fmt.Sprintf("%s has no certificate for mail clients yet: %v", n.Name, err)
 		}
 	}
 	return ""
 }
 
-// certified reports whether an office shows mail clients what they trust.
-func certified(ctx context.Context, s *State, n *Node) error {
+// checkCertificate returns an error unless an office presents a certificate that the demo's mail clients trust.
+func checkCertificate(ctx context.Context, s *State, n *Node) error {
 	roots, err := s.Roots()
 	if err != nil {
 		return err
@@ -488,7 +481,7 @@ func (s *State) Roots() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// voters is how many nodes vote in a mesh of that size.
+// voters returns the number of voters in a mesh of the given size.
 func voters(nodes int) int {
 	switch {
 	case nodes < 3:
@@ -502,7 +495,7 @@ func voters(nodes int) int {
 // password returns 10 letters and digits that are easy to type.
 func password() string {
 	for {
-		if p := strings.ToLower(rand.Text()[:10]); !passwords.IsWeak(p) { // as one in 25,000 is
+		if p := strings.ToLower(rand.Text()[:10]); !passwords.IsWeak(p) { // one in 25,000 is weak
 			return p
 		}
 	}
@@ -510,24 +503,22 @@ func password() string {
 
 // Down stops all processes of the demo in dir and waits for them to exit.
 func Down(dir string) error {
-	return change(dir, func(s *State) error {
-		done := make(chan struct{}, len(s.Nodes))
-		for i := range s.Nodes {
-			go func() { stop(s.Nodes[i].PID, s.Nodes[i].ConfigFile); done <- struct{}{} }()
-		}
-		for range s.Nodes {
-			<-done
-		}
-		stop(s.Outside.PID, s.Outside.ConfigFile)
-		for i := range s.Nodes {
-			s.Nodes[i].PID = 0
-		}
-		s.Outside.PID = 0
-		if s.Filter != nil {
-			s.Filter.stop()
-		}
-		return nil
-	})
+	return change(dir, func(s *State) error { s.stopAll(); return nil })
+}
+
+// stopAll stops all processes of the demo and clears their IDs.
+func (s *State) stopAll() {
+	var wg sync.WaitGroup
+	for i, n := range s.Nodes {
+		wg.Go(func() { stop(n.PID, n.ConfigFile) })
+		s.Nodes[i].PID = 0
+	}
+	wg.Wait()
+	stop(s.Outside.PID, s.Outside.ConfigFile)
+	s.Outside.PID = 0
+	if s.Filter != nil {
+		s.Filter.stop()
+	}
 }
 
 // Kill stops an office with SIGKILL to simulate a power failure. The office stays down until it is

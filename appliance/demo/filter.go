@@ -34,15 +34,14 @@ type Filter struct {
 // the office at this IPv4 address would use the rspamd that is installed on the machine.
 func NoRspamd(address string) string { return address + ":1" }
 
-// filterLimit is how long rspamd may take to start: it compiles its rules the first
-// time, and tells nobody how far it is.
+// filterLimit is how long rspamd may take to start. At its first start, it compiles its rules and reports no progress.
 const filterLimit = 5 * time.Minute
 
-// eicar is the signature of the harmless file that every scanner is to find.
+// eicar is the signature of the harmless test file that every scanner detects.
 const eicar = "44d88612fea8a8f36de82e1278abb02f:68:Eicar-Test-Signature\n"
 
-// programOf finds a daemon, which may be in a folder that only root's PATH has.
-func programOf(name string) (string, error) {
+// findProgram finds a daemon, which may be in a directory that is only in root's PATH.
+func findProgram(name string) (string, error) {
 	for _, p := range []string{name, "/usr/sbin/" + name, "/usr/bin/" + name} {
 		if found, err := exec.LookPath(p); err == nil {
 			return found, nil
@@ -51,12 +50,11 @@ func programOf(name string) (string, error) {
 	return "", fmt.Errorf("%s is not installed; --filter requires the Debian packages rspamd and clamav-daemon", name)
 }
 
-// prepareFilter writes the files of both, as `posthouse filter setup` would, and what
-// the demo has different: all addresses are this machine's, names are the demo's,
-// and ClamAV knows one signature.
+// prepareFilter configures rspamd and ClamAV as "posthouse filter setup" would, except that all addresses are local,
+// the demo's DNS server resolves names, and ClamAV has only one signature.
 func prepareFilter(dir string, at netip.Addr, dns string) (*Filter, error) {
 	for _, p := range []string{"rspamd", "clamd"} {
-		if _, err := programOf(p); err != nil {
+		if _, err := findProgram(p); err != nil {
 			return nil, err
 		}
 	}
@@ -88,10 +86,10 @@ func prepareFilter(dir string, at netip.Addr, dns string) (*Filter, error) {
 	return f, nil
 }
 
-// start starts what does not run, and does not wait for it.
+// start starts the daemons that are not running, and does not wait for them.
 func (f *Filter) start() error {
 	if !alive(f.ClamdPID, f.Dir) {
-		clamd, err := programOf("clamd")
+		clamd, err := findProgram("clamd")
 		if err != nil {
 			return err
 		}
@@ -100,13 +98,13 @@ func (f *Filter) start() error {
 		}
 	}
 	if !alive(f.RspamdPID, "rspamd") { // it changes its command line
-		rspamd, err := programOf("rspamd")
+		rspamd, err := findProgram("rspamd")
 		if err != nil {
 			return err
 		}
 		args := []string{"--no-fork", "--config=/etc/rspamd/rspamd.conf", "--var=LOCAL_CONFDIR=" + f.Dir}
 		if os.Getuid() == 0 {
-			args = append(args, "--insecure") // it runs as who starts it
+			args = append(args, "--insecure") // it runs as the user who starts it
 		}
 		for _, v := range []string{"DBDIR", "RUNDIR", "LOGDIR"} {
 			args = append(args, "--var="+v+"="+filepath.Join(f.Dir, "state"))
@@ -118,7 +116,7 @@ func (f *Filter) start() error {
 	return nil
 }
 
-// ready waits until both answer.
+// ready waits until both daemons respond.
 func (f *Filter) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, filterLimit)
 	defer cancel()
@@ -140,7 +138,7 @@ func (f *Filter) ready(ctx context.Context) error {
 	}
 	for !answers() {
 		if gone(f.RspamdPID) || gone(f.ClamdPID) {
-			return fmt.Errorf("rspamd or clamd exited during startup; last log line: %s", lastWords(f.Dir+".log"))
+			return fmt.Errorf("rspamd or clamd exited during startup; last log line: %s", lastLine(f.Dir+".log"))
 		}
 		select {
 		case <-time.After(5 * step):
@@ -164,14 +162,14 @@ func (f *Filter) finishFirstStart(ctx context.Context) error {
 	return f.start()
 }
 
-// stop ends both.
+// stop stops both daemons.
 func (f *Filter) stop() {
 	stop(f.RspamdPID, "rspamd")
 	stop(f.ClamdPID, f.Dir)
 	f.RspamdPID, f.ClamdPID = 0, 0
 }
 
-// check switches the check on, for all offices.
+// check turns on filtering at all offices.
 func (f *Filter) check(ctx context.Context, ops *api.Client) error {
 	if err := f.ready(ctx); err != nil {
 		return err

@@ -21,7 +21,7 @@ func StartGuard(exe, dir string, remove bool) (release func(), err error) {
 		return nil, fmt.Errorf("resolve demo directory: %w", err)
 	}
 	c := exec.Command(exe, "demo", "guard", fmt.Sprintf("--remove=%t", remove), dir)
-	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the terminal's signals are not for it
+	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // detaches it from the terminal's signals
 	c.Dir = "/"
 	if _, err := c.StdinPipe(); err != nil {
 		return nil, fmt.Errorf("start demo watchdog: %w", err)
@@ -47,7 +47,7 @@ func RunGuard(parent io.Reader, dir string, remove bool) error {
 // exited or the terminal was closed.
 func WaitForHangup(f *os.File) {
 	for {
-		// Without any event asked for, poll reports errors and hang-ups only.
+		// With no events requested, poll reports only errors and hang-ups.
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(f.Fd())}}, -1)
 		if n > 0 || err != nil && !errors.Is(err, unix.EINTR) {
 			return

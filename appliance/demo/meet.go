@@ -26,7 +26,7 @@ type Meeting struct {
 	Weekly bool
 }
 
-// answerLimit is how long Meet waits for the answer of a room.
+// answerLimit is how long ScheduleMeeting waits for a room's response.
 const answerLimit = 10 * time.Second
 
 // ScheduleMeeting adds a meeting to the organizer's calendar over CalDAV and returns the guests'
@@ -101,7 +101,7 @@ func (s *State) answers(ctx context.Context, m Meeting, name string) (map[string
 	return out, nil
 }
 
-// dav does something in a person's calendar, at the person's office.
+// dav sends a CalDAV request for an item in a user's calendar to the user's home office.
 func (s *State) dav(ctx context.Context, who, method, name, body string) (string, error) {
 	for _, u := range s.Users {
 		if !strings.EqualFold(u.Address, who) {
@@ -136,7 +136,7 @@ func (s *State) dav(ctx context.Context, who, method, name, body string) (string
 	return "", errors.New(who + " is not a user of this demo")
 }
 
-// events fills the calendars a little: a meeting across two offices and some others.
+// events adds a few sample events, including a meeting across two offices.
 func (s *State) events(ctx context.Context) error {
 	if len(s.Users) < 2 {
 		return nil
@@ -148,8 +148,7 @@ func (s *State) events(ctx context.Context) error {
 	first, last := s.Users[0].Address, s.Users[len(s.Users)-1].Address
 	for _, m := range []Meeting{
 		{Organizer: last, Guests: []string{first, s.Rooms[0].Address}, Title: "Company planning", Start: day.Add(10 * time.Hour),
-			Duration: time.Hour,
-			Weekly:   true},
+			Duration: time.Hour, Weekly: true},
 		{Organizer: first, Guests: []string{s.Rooms[0].Address}, Title: "Interview", Start: day.Add(13 * time.Hour), Duration: 90 * time.Minute},
 		{Organizer: last, Guests: []string{s.Rooms[1].Address}, Title: "Review", Start: day.Add(9 * time.Hour), Duration: 30 * time.Minute},
 		{Organizer: first, Title: "Dentist", Start: day.Add(15 * time.Hour), Duration: time.Hour},

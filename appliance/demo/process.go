@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Waiting times. A node that starts on its data is up in well under a second.
+// Timeouts and the polling interval. A node with existing data starts in well under a second.
 const (
 	startLimit = time.Minute
 	stopLimit  = 15 * time.Second
@@ -36,12 +36,12 @@ func spawn(exe, logFile string, inherited []*os.File, args ...string) (pid int, 
 	if err := c.Start(); err != nil {
 		return 0, fmt.Errorf("start %s: %w", exe, err)
 	}
-	go c.Wait() // reaps it if it ends while we live; it may outlive us
+	go c.Wait() // reaps the process if it exits before this one
 	return c.Process.Pid, nil
 }
 
-// alive reports whether pid is a living process that was started with word
-// among its arguments: a pid that was reused by another program is not ours.
+// alive reports whether pid is a running process with word among its arguments. The word excludes another program that
+// has reused the ID.
 func alive(pid int, word string) bool {
 	if pid <= 0 {
 		return false
@@ -53,7 +53,7 @@ func alive(pid int, word string) bool {
 	return true
 }
 
-// signal sends sig to a process of ours and waits until it is gone.
+// signal sends sig to a process of the demo, and reports whether it has exited within limit.
 func signal(pid int, word string, sig syscall.Signal, limit time.Duration) bool {
 	if !alive(pid, word) {
 		return true
@@ -67,22 +67,20 @@ func signal(pid int, word string, sig syscall.Signal, limit time.Duration) bool 
 	return false
 }
 
-// gone reports whether a process of ours has ended and holds nothing any more. A
-// dying one loses its command line first and is called a zombie next, while its
-// other threads still hold its ports and locks: the next start would find them
-// taken.
+// gone reports whether a process has exited and released its resources. An exiting process first loses its command line
+// and then becomes a zombie, while its other threads still hold the ports and locks that the next start needs.
 func gone(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return true
 	}
-	_, after, _ := strings.Cut(string(stat), ") ") // the name before it may hold anything
+	_, after, _ := strings.Cut(string(stat), ") ") // the command name can contain any character
 	f := strings.Fields(after)
 	const state, threads = 0, 17 // proc_pid_stat(5), fields 3 and 20
 	return len(f) <= threads || (f[state] == "Z" || f[state] == "X") && (f[threads] == "0" || f[threads] == "1")
 }
 
-// stop ends a process of ours: it may finish what it does, then it must go.
+// stop asks a process of the demo to exit, and kills it after stopLimit.
 func stop(pid int, word string) {
 	if !signal(pid, word, syscall.SIGTERM, stopLimit) {
 		signal(pid, word, syscall.SIGKILL, stopLimit)
@@ -116,8 +114,8 @@ func waitReady(ctx context.Context, n *Node) error {
 		return true
 	}
 	for !ready() {
-		if gone(n.PID) { // not alive: a process that has just been started has no command line yet
-			return fmt.Errorf("%s exited during startup; last log line: %s", n.Name, lastWords(n.LogFile))
+		if gone(n.PID) { // alive would fail, because a new process has no command line yet
+			return fmt.Errorf("%s exited during startup; last log line: %s", n.Name, lastLine(n.LogFile))
 		}
 		select {
 		case <-time.After(step):
@@ -128,8 +126,8 @@ func waitReady(ctx context.Context, n *Node) error {
 	return nil
 }
 
-// lastWords returns the end of a log file.
-func lastWords(file string) string {
+// lastLine returns the last line of a log file.
+func lastLine(file string) string {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return "(no log)"

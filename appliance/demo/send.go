@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/tls"
 	"fmt"
@@ -28,14 +29,10 @@ func Send(dir, from, to, via, subject string) error {
 			login = &s.Users[i]
 		}
 	}
-	office := via
-	if office == "" && login != nil {
-		office = login.Home
+	if login != nil {
+		via = cmp.Or(via, login.Home)
 	}
-	if office == "" {
-		office = s.Nodes[0].Name
-	}
-	n, err := s.node(office)
+	n, err := s.node(cmp.Or(via, s.Nodes[0].Name))
 	if err != nil {
 		return err
 	}
@@ -56,8 +53,7 @@ func Send(dir, from, to, via, subject string) error {
 		if err := c.Hello(senderHost); err != nil {
 			return fmt.Errorf("send EHLO to %s: %w", n.Name, err)
 		}
-	}
-	if login != nil {
+	} else {
 		if err := c.StartTLS(&tls.Config{RootCAs: pool, ServerName: n.Address}); err != nil {
 			return fmt.Errorf("start TLS with %s: %w", n.Name, err)
 		}
@@ -76,9 +72,7 @@ func Send(dir, from, to, via, subject string) error {
 		return fmt.Errorf("send: %w", err)
 	}
 	_, host, _ := strings.Cut(from, "@")
-	if subject == "" {
-		subject = "Demo message"
-	}
+	subject = cmp.Or(subject, "Demo message")
 	now := time.Now()
 	w.Write(plainmail.Message{From: from, To: to, Subject: subject, Date: now, ID: strings.ToLower(rand.Text()) + "@" + host,
 		Text: fmt.Sprintf("Sent at %s via %s.\n", now.Format(time.TimeOnly), n.Name)}.Bytes()) // Close reports a failure
