@@ -14,40 +14,84 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// An older version can also have used up the reserve. The tests of package failover cover that.
+// fillSettings turns on replicas and then adds catch-all addresses until the settings refuse another.
+func (a replicaAdmin) fillSettings(t *testing.T) {
+	a.deliver("praha", "praha")
+	a.must(api.ChangeReplicas.Do(Ctx(), a.at, apitypes.ReplicasChange{On: true}))
+	a.await("praha", apitypes.ReplicasReplicating)
+	var refusal error
+	for i := 0; refusal == nil && i <= domain.MaxOrdinaryValues; i++ {
+		name := fmt.Sprintf("d%d.test", i)
+		a.must(api.CreateDomain.Do(Ctx(), a.at, apitypes.DomainChange{Name: name}))
+		refusal = api.ChangeDomain.Do(Ctx(), a.at, apitypes.DomainChange{Name: name, CatchAll: new("hq@" + Domain)})
+	}
+	expectRefusal(t, refusal, fmt.Sprintf("The settings can contain at most %d values. Remove settings", domain.MaxOrdinaryValues))
+}
+
+func expectRefusal(t *testing.T, err error, prefix string) {
+	t.Helper()
+	if e, ok := errors.AsType[*apitypes.Error](err); !ok || !strings.HasPrefix(e.Text, prefix) {
+		t.Fatalf("got the error %v, want %q", err, prefix)
+	}
+}
+
+// failOverPraha switches praha off, fails it over, checks that its mail has arrived, and returns the next steps.
+func (a replicaAdmin) failOverPraha(t *testing.T, w *World) string {
+	w.Kill("praha")
+	a.await("praha", apitypes.ReplicasHomeDown)
+	f, err := api.FailOver.Call(Ctx(), a.at, apitypes.FailoverRequest{Office: "praha"})
+	a.must(err)
+	if len(f.Moved) != 1 || a.inboxSize(f.Moved[0].To, "praha") != 1 {
+		t.Errorf("the failover: %+v", f)
+	}
+	return fmt.Sprint(f.NextSteps)
+}
+
+func awaitRevocationOfPraha(w *World) {
+	isMember := func(m apitypes.Member) bool { return m.Name == "praha" && m.State != string(mesh.Left) }
+	w.Until("the stolen office is no longer a member", time.Minute, func() bool {
+		return !slices.ContainsFunc(w.Office("hq").Status().Members, isMember)
+	})
+}
+
 func TestEmergencyOperationsWorkWithFullSettings(t *testing.T) {
 	story(t, three, func(t *testing.T, w *World) {
 		a := replicaAdmin{t, w, w.Office("hq").API()}
-		a.deliver("praha", "praha")
-		a.must(api.ChangeReplicas.Do(Ctx(), a.at, apitypes.ReplicasChange{On: true}))
-		a.await("praha", apitypes.ReplicasReplicating)
-
-		var refusal error
-		for i := 0; refusal == nil && i <= domain.MaxOrdinaryValues; i++ {
-			name := fmt.Sprintf("d%d.test", i)
-			a.must(api.CreateDomain.Do(Ctx(), a.at, apitypes.DomainChange{Name: name}))
-			refusal = api.ChangeDomain.Do(Ctx(), a.at, apitypes.DomainChange{Name: name, CatchAll: new("hq@" + Domain)})
-		}
-		want := fmt.Sprintf("The settings can contain at most %d values. Remove settings", domain.MaxOrdinaryValues)
-		if e, ok := errors.AsType[*apitypes.Error](refusal); !ok || !strings.HasPrefix(e.Text, want) {
-			t.Fatalf("an ordinary setting: got %v, want %q", refusal, want)
-		}
+		a.fillSettings(t)
 
 		drainUntilSafe(t, w, "hq", "plzen")
 		a.must(api.ResumeNode.Do(Ctx(), a.at, "plzen"))
 
-		w.Kill("praha")
-		a.await("praha", apitypes.ReplicasHomeDown)
-		f, err := api.FailOver.Call(Ctx(), a.at, apitypes.FailoverRequest{Office: "praha"})
-		a.must(err)
-		if len(f.Moved) != 1 || strings.Contains(fmt.Sprint(f.NextSteps), "settings are full") || a.inboxSize(f.Moved[0].To, "praha") != 1 {
-			t.Errorf("the failover: %+v", f)
+		if steps := a.failOverPraha(t, w); strings.Contains(steps, "settings are full") {
+			t.Errorf("the next steps: %s", steps)
 		}
 
 		a.must(api.ReportStolen.Do(Ctx(), a.at, "praha"))
-		isMember := func(m apitypes.Member) bool { return m.Name == "praha" && m.State != string(mesh.Left) }
-		w.Until("the stolen office is no longer a member", time.Minute, func() bool {
-			return !slices.ContainsFunc(w.Office("hq").Status().Members, isMember)
-		})
+		awaitRevocationOfPraha(w)
+	})
+}
+
+// An older version keeps no reserve, so it can have stored all values. Here, unpublished DKIM keys use up the reserve.
+func TestEmergencyOperationsWithoutAReserve(t *testing.T) {
+	story(t, three, func(t *testing.T, w *World) {
+		a := replicaAdmin{t, w, w.Office("hq").API()}
+		a.fillSettings(t)
+		for range domain.ReservedValues {
+			a.must(api.RotateDKIMKeys.Do(Ctx(), a.at, api.None{}))
+		}
+
+		// Maintenance is a value in the settings, so a drain is refused until there is room for one.
+		expectRefusal(t, api.DrainNode.Do(Ctx(), a.at, "plzen"), fmt.Sprintf("The settings can contain at most %d values.", domain.MaxValues))
+		a.must(api.ChangeDomain.Do(Ctx(), a.at, apitypes.DomainChange{Name: "d0.test", CatchAll: new("")}))
+		drainUntilSafe(t, w, "hq", "plzen")
+		a.must(api.ResumeNode.Do(Ctx(), a.at, "plzen"))
+		a.must(api.RotateDKIMKeys.Do(Ctx(), a.at, api.None{}))
+
+		if steps := a.failOverPraha(t, w); !strings.Contains(steps, "The settings are full, so praha could not be marked as lost.") {
+			t.Errorf("the next steps: %s", steps)
+		}
+
+		expectRefusal(t, api.ReportStolen.Do(Ctx(), a.at, "praha"), "Access for praha has been revoked, but the settings are full.")
+		awaitRevocationOfPraha(w)
 	})
 }
