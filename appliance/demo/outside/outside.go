@@ -173,7 +173,7 @@ type zone struct {
 	file  string
 
 	mu      sync.Mutex // guards what follows
-	read    time.Time  // the file as it was read last
+	read    time.Time  // the modification time of the file when it was last read
 	records map[string][]dns.RR
 }
 
@@ -190,7 +190,7 @@ func newZone(lines []string, file string) (*zone, error) {
 	return z, nil
 }
 
-// take sorts records by lower-case name, each once.
+// take indexes records by lowercase name, without duplicates.
 func (z *zone) take(all []dns.RR) {
 	z.records = map[string][]dns.RR{}
 	for _, rr := range all {
@@ -201,8 +201,7 @@ func (z *zone) take(all []dns.RR) {
 	}
 }
 
-// now returns the records as they are now. A file that cannot be read, or only in
-// part, gives what could be read.
+// now returns the current records. If the file is unreadable or malformed, it uses as much as could be read.
 func (z *zone) now() map[string][]dns.RR {
 	z.mu.Lock()
 	defer z.mu.Unlock()
