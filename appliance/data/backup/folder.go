@@ -54,8 +54,10 @@ func readable(folder string) error {
 	}
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return apitypes.Errorf(apitypes.Denied, "backup.folder", "Posthouse does not have permission to read %s.", folder).
-			WithNext("Change its owner to the user that Posthouse runs as: chown -R posthouse %s", folder)
+		// Only the command line shows this, so the next step has no translation to render.
+		return apitypes.Error{Kind: apitypes.Denied, Code: "backup.folder",
+			NextStep: "Change its owner to the user that Posthouse runs as: chown -R posthouse " + folder}.
+			WithText("Posthouse does not have permission to read %s.", folder)
 	case err != nil:
 		return apitypes.Errorf(apitypes.NotFound, "backup.folder", "The folder cannot be read: %s.", err.Error())
 	}
