@@ -16,22 +16,6 @@ type Codec[T any] struct {
 	Encode func(T) (string, error)
 }
 
-func (c Codec[T]) decode(name, text string) (T, error) {
-	value, err := c.Decode(text)
-	if err != nil {
-		err = fmt.Errorf("read %s: %w", name, err)
-	}
-	return value, err
-}
-
-func (c Codec[T]) decodeOrAbsent(text string) T {
-	value, err := c.Decode(text)
-	if err != nil {
-		value, _ = c.Decode("") // the default
-	}
-	return value
-}
-
 // Format returns the codec for a pair of functions that cannot fail.
 func Format[T any](parse func(text string) T, format func(T) string) Codec[T] {
 	return Codec[T]{

@@ -1,4 +1,4 @@
-// Package setting gives features typed access to the company's settings and to user attributes, and changes them
+// Package setting gives features typed access to the company's settings, and changes settings and user attributes
 // without losing concurrent changes. It defines no stored format: each Codec reads and writes its feature's bytes.
 //
 //	var blocked = setting.Key[[]string]{Name: "domain.blocked.", Codec: setting.List(" ")}
@@ -68,12 +68,20 @@ func (k Key[T]) For(suffix string) Key[T] {
 
 // Get returns the value. A value that cannot be decoded counts as absent; Read reports it.
 func (k Key[T]) Get(state *domain.Machine) T {
-	return k.Codec.decodeOrAbsent(k.Text(state.Settings().Values))
+	value, err := k.Read(state.Settings().Values)
+	if err != nil {
+		value, _ = k.Codec.Decode("") // the default
+	}
+	return value
 }
 
 // Read decodes the value from domain.Settings.Values.
 func (k Key[T]) Read(values map[string]string) (T, error) {
-	return k.Codec.decode(k.Name, k.Text(values))
+	value, err := k.Codec.Decode(k.Text(values))
+	if err != nil {
+		err = fmt.Errorf("read %s: %w", k.Name, err)
+	}
+	return value, err
 }
 
 // Text returns the encoded value from domain.Settings.Values, with its pieces joined, or "" if it is absent.
@@ -160,39 +168,6 @@ func isStored(changes, stored map[string]string) bool {
 		}
 	}
 	return true
-}
-
-// Attribute is a typed value in a user's attributes.
-type Attribute[T any] struct {
-	Name  string
-	Codec Codec[T]
-}
-
-// Get returns the user's value. A value that cannot be decoded counts as absent.
-func (a Attribute[T]) Get(u *domain.User) T { return a.Codec.decodeOrAbsent(u.Attributes[a.Name]) }
-
-// Put adds the value to changes, which are the Attributes of a domain.UpdateUser command.
-func (a Attribute[T]) Put(changes map[string]string, value T) error {
-	return Key[T]{Name: a.Name, Codec: a.Codec}.Put(changes, value)
-}
-
-// Set replaces the user's value, unless that is no change.
-func (a Attribute[T]) Set(ctx context.Context, c Company, user mesh.ID, value T) error {
-	return EditUser(ctx, c, user, func(_ *domain.User, changes map[string]string) error { return a.Put(changes, value) })
-}
-
-// Update is Key.Update for the value of one user.
-func (a Attribute[T]) Update(ctx context.Context, c Company, user mesh.ID, edit func(*T) error) error {
-	return EditUser(ctx, c, user, func(u *domain.User, changes map[string]string) error {
-		value, err := a.Codec.decode(a.Name, u.Attributes[a.Name])
-		if err == nil {
-			err = edit(&value)
-		}
-		if err != nil {
-			return err
-		}
-		return a.Put(changes, value)
-	})
 }
 
 // EditUser is Edit for the attributes of a user. edit receives the current record. If the user does not exist, the

@@ -162,14 +162,19 @@ func TestOnlySetOverwritesAnUnreadableValue(t *testing.T) {
 	}
 }
 
-func TestAttribute(t *testing.T) {
-	o, count := newOffice(t), Attribute[int]{Name: "count", Codec: Int()}
-	o.elsewhere(&domain.UpdateUser{User: anna, Attributes: map[string]string{"count": "5"}})
-	err := count.Update(t.Context(), o, anna, func(n *int) error { *n++; return nil })
-	if u, _ := o.state.User(anna); err != nil || count.Get(u) != 6 {
-		t.Errorf("got %v, %v; want 6", u.Attributes, err)
+func TestEditUser(t *testing.T) {
+	o := newOffice(t)
+	extend := func(u *domain.User, changes map[string]string) error {
+		changes["digits"] = u.Attributes["digits"] + "6"
+		return nil
 	}
-	if refusal, ok := errors.AsType[*domain.Refusal](count.Set(t.Context(), o, mesh.ID{9}, 1)); !ok || refusal.Result.Code != domain.NotFound {
+	o.elsewhere(&domain.UpdateUser{User: anna, Attributes: map[string]string{"digits": "5"}})
+	err := EditUser(t.Context(), o, anna, extend)
+	if u, _ := o.state.User(anna); err != nil || u.Attributes["digits"] != "56" {
+		t.Errorf("got %v, %v; want 56", u.Attributes, err)
+	}
+	refusal, ok := errors.AsType[*domain.Refusal](EditUser(t.Context(), o, mesh.ID{9}, extend))
+	if !ok || refusal.Result.Code != domain.NotFound {
 		t.Errorf("an unknown user: got %v", refusal)
 	}
 }
