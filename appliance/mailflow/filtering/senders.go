@@ -72,6 +72,9 @@ var errNoMaster = apitypes.Errorf(apitypes.Unavailable, "senders.unavailable",
 
 // storeSenders applies a change to the current lists.
 func (f *Filter) storeSenders(ctx context.Context, wanted filter.Senders) (result apitypes.SenderChangeResult, err error) {
+	// A proposed change takes effect even if the caller hangs up, so its details must still reach the audit log.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), editTimeout)
+	defer cancel()
 	err = explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
 		senders := filter.Parse(f.state.Settings().Values).Senders
 		result = applySenderChange(senders, wanted)
@@ -95,8 +98,6 @@ func (f *Filter) storeSenders(ctx context.Context, wanted filter.Senders) (resul
 	if err != nil {
 		return result, err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), editTimeout) // the change has been made
-	defer cancel()
 	changes := apitypes.SenderChangeResult{Allowed: result.Allowed, Blocked: result.Blocked, Removed: result.Removed}
 	for _, line := range changes.Describe() {
 		if err := f.Company.RecordAudit(ctx, strings.TrimSuffix(line, ".")); err != nil { // the log still shows who changed the lists
