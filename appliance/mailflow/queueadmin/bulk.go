@@ -51,23 +51,38 @@ func matches(s apitypes.QuarantineSearch, m apitypes.QuarantinedMessage) bool {
 		!slices.ContainsFunc(strings.Fields(access.Fold(s.Text)), func(word string) bool { return !strings.Contains(text, word) })
 }
 
-// bulkAction releases or deletes a selection of quarantined messages.
+// bulkAction releases or deletes quarantined messages.
 type bulkAction struct {
 	quarantine
 	op       api.Op[apitypes.QuarantineSelection, apitypes.QuarantineResult]
-	singleOp api.Op[apitypes.QueueSelector, int] // for offices that do not know op
+	singleOp api.Op[apitypes.QueueSelector, int] // for one message; older offices know only this
 	logged   string                              // completes the line in the audit log
 	apply    func(q *queue.Queue, ctx context.Context, by string, ids ...queue.ID) (int, error)
 }
 
-func (qs quarantine) bulkRoutes() []api.Route {
-	release := bulkAction{qs, api.ReleaseSelection, api.ReleaseQuarantined, "released from quarantine", (*queue.Queue).Release}
-	remove := bulkAction{qs, api.DeleteSelection, api.DeleteQuarantined, "deleted from quarantine", (*queue.Queue).Delete}
-	return []api.Route{
-		api.SearchQuarantine.Handle(qs.search),
-		release.op.HandleWithConfirmation(qs.confirmRelease, release.run),
-		remove.op.HandleWithConfirmation(qs.confirmDelete, remove.run),
+// runOne implements singleOp.
+func (b bulkAction) runOne(ctx context.Context, a apitypes.QueueSelector) (int, error) {
+	if k, done, err := elsewhere(ctx, b.Manager, b.singleOp, a); done {
+		return k, err
 	}
+	id, err := b.find(ctx, a.ID)
+	if err != nil {
+		return 0, err
+	}
+	if b.op == api.DeleteSelection {
+		if refused, err := b.refusals(ctx, id); err != nil || len(refused) > 0 {
+			return 0, cmp.Or(err, refused[id])
+		}
+	}
+	return b.perform(ctx, id)
+}
+
+// perform records the action in the audit log, and applies it to messages at this office.
+func (b bulkAction) perform(ctx context.Context, ids ...queue.ID) (int, error) {
+	if err := b.note(ctx, b.logged, ids...); err != nil {
+		return 0, err
+	}
+	return b.apply(b.h.Store.Queue(), ctx, apitypes.ActorFromContext(ctx).Name, ids...)
 }
 
 // groupByOffice returns the distinct IDs of a selection by office name.
@@ -123,16 +138,10 @@ func (b bulkAction) run(ctx context.Context, s apitypes.QuarantineSelection) (ap
 		}
 		wg.Go(func() {
 			if err := panics.Catch(b.h.Log, "quarantine action", func() error {
-				if office == b.h.Offices.Name() {
-					maps.Copy(failedThere, b.runHere(ctx, permitted))
-				} else {
-					maps.Copy(failedThere, b.runAt(ctx, office, permitted))
-				}
+				maps.Copy(failedThere, b.runAt(ctx, office, permitted))
 				return nil
 			}); err != nil {
-				for _, id := range permitted {
-					failedThere[id] = explain(office, err)
-				}
+				maps.Copy(failedThere, failAll(permitted, explain(office, err)))
 			}
 		})
 	}
@@ -226,10 +235,7 @@ func (b bulkAction) runHere(ctx context.Context, ids []string) failures {
 	if len(found) == 0 {
 		return failed
 	}
-	if err = b.note(ctx, b.logged, found...); err == nil {
-		_, err = b.apply(b.h.Store.Queue(), ctx, apitypes.ActorFromContext(ctx).Name, found...)
-	}
-	if err != nil {
+	if _, err := b.perform(ctx, found...); err != nil {
 		b.h.Log.Warn("failed to release or delete quarantined messages", "err", err)
 		remaining, listErr := b.heldIDs(ctx) // the queue may have changed some of them
 		for _, id := range found {
@@ -242,6 +248,9 @@ func (b bulkAction) runHere(ctx context.Context, ids []string) failures {
 }
 
 func (b bulkAction) runAt(ctx context.Context, office string, ids []string) failures {
+	if office == b.h.Offices.Name() {
+		return b.runHere(ctx, ids)
+	}
 	x, err := b.h.Company.NodeByName(office)
 	if err = cmp.Or(err, b.h.Company.CheckCanAdminister()); err != nil {
 		return failAll(ids, explain(office, err))

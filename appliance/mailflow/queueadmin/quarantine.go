@@ -1,7 +1,6 @@
 package queueadmin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -35,12 +34,16 @@ type quarantine struct{ *Manager }
 // message.
 func (m *Manager) QuarantinePart(confirmDelete func(context.Context, apitypes.QueueSelector) (apitypes.Confirmation, error)) part.Part {
 	qs := quarantine{m}
+	release := bulkAction{qs, api.ReleaseSelection, api.ReleaseQuarantined, "released from quarantine", (*queue.Queue).Release}
+	remove := bulkAction{qs, api.DeleteSelection, api.DeleteQuarantined, "deleted from quarantine", (*queue.Queue).Delete}
 	return part.Part{
 		Name: "quarantine",
-		Ops: append(qs.bulkRoutes(),
+		Ops: []api.Route{
 			api.Quarantine.Handle(qs.list), api.CompanyQuarantine.Handle(qs.all), api.ShowQuarantined.Handle(qs.show),
-			api.ReleaseQuarantined.Handle(qs.release), api.DeleteQuarantined.HandleWithConfirmation(confirmDelete, qs.delete),
-		),
+			api.SearchQuarantine.Handle(qs.search),
+			release.singleOp.Handle(release.runOne), release.op.HandleWithConfirmation(qs.confirmRelease, release.run),
+			remove.singleOp.HandleWithConfirmation(confirmDelete, remove.runOne), remove.op.HandleWithConfirmation(qs.confirmDelete, remove.run),
+		},
 		Calls:          []peer.Endpoint{peer.Guard(m.h.Offices, ownPath, peer.ForUser, http.HandlerFunc(m.answerOwn))},
 		RemovalBlocker: qs.leaving,
 		Tasks:          []task.Task{{Name: "quarantine cleanup", Step: task.Every(time.Hour, qs.expire)}},
@@ -136,20 +139,6 @@ func (qs quarantine) readHeader(id queue.ID) (subject, author string) {
 	return header.Subject, author
 }
 
-// text returns the first bytes of a message.
-func (qs quarantine) text(id queue.ID, limit int64) ([]byte, error) {
-	b, err := qs.h.Store.Queue().Body(id)
-	if err != nil || b == nil {
-		return nil, errors.Join(err, errGone)
-	}
-	r, err := b.Open()
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	return io.ReadAll(io.LimitReader(r, limit))
-}
-
 var errGone = apitypes.Errorf(apitypes.NotFound, "quarantine.unknown", "The message is not in quarantine.")
 
 // all implements api.CompanyQuarantine.
@@ -177,19 +166,12 @@ func (qs quarantine) all(ctx context.Context) (q apitypes.CompanyQuarantine, err
 }
 
 // find returns the queue ID of a message in this office's quarantine.
-func (qs quarantine) find(ctx context.Context, id string) (found queue.ID, err error) {
-	if err := qs.h.Lifecycle.CheckStarted(); err != nil {
-		return 0, err
-	}
-	err = qs.each(ctx, func(l queue.LegRow) {
-		if l.Queue.String() == id {
-			found = l.Queue
-		}
-	})
-	if err == nil && found == 0 {
+func (qs quarantine) find(ctx context.Context, id string) (queue.ID, error) {
+	held, err := qs.heldIDs(ctx)
+	if err == nil && held[id] == 0 {
 		err = errGone
 	}
-	return found, err
+	return held[id], err
 }
 
 // show implements api.ShowQuarantined.
@@ -201,37 +183,16 @@ func (qs quarantine) show(ctx context.Context, a apitypes.QueueSelector) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	return qs.text(id, maxShown)
-}
-
-// release implements api.ReleaseQuarantined.
-func (qs quarantine) release(ctx context.Context, a apitypes.QueueSelector) (int, error) {
-	return qs.end(ctx, api.ReleaseQuarantined, a, "released from quarantine", qs.h.Store.Queue().Release)
-}
-
-// delete implements api.DeleteQuarantined.
-func (qs quarantine) delete(ctx context.Context, a apitypes.QueueSelector) (int, error) {
-	return qs.end(ctx, api.DeleteQuarantined, a, "deleted from quarantine", qs.h.Store.Queue().Delete)
-}
-
-func (qs quarantine) end(ctx context.Context, op api.Op[apitypes.QueueSelector, int], a apitypes.QueueSelector, done string,
-	end func(context.Context, string, ...queue.ID) (int, error)) (int, error) {
-	if k, there, err := elsewhere(ctx, qs.Manager, op, a); there {
-		return k, err
+	body, err := qs.h.Store.Queue().Body(id)
+	if err != nil || body == nil {
+		return nil, errors.Join(err, errGone)
 	}
-	id, err := qs.find(ctx, a.ID)
+	r, err := body.Open()
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	if op == api.DeleteQuarantined {
-		if refused, err := qs.refusals(ctx, id); err != nil || len(refused) > 0 {
-			return 0, cmp.Or(err, refused[id])
-		}
-	}
-	if err := qs.note(ctx, done, id); err != nil {
-		return 0, err
-	}
-	return end(ctx, apitypes.ActorFromContext(ctx).Name, id)
+	defer r.Close()
+	return io.ReadAll(io.LimitReader(r, maxShown))
 }
 
 // expire deletes the messages that no one has released in time.

@@ -101,9 +101,8 @@ func (m *Manager) leaving(ctx context.Context, node mesh.NodeID) (string, error)
 	if err != nil || len(es) == 0 {
 		return "", err
 	}
-	return fmt.Sprintf("%s to %s (%s)", apitypes.Pluralize(len(es), "message", "messages, the first"), es[0].Recipients[0].Address,
-			es[0].Reason),
-		nil
+	count := apitypes.Pluralize(len(es), "message", "messages, the first")
+	return fmt.Sprintf("%s to %s (%s)", count, es[0].Recipients[0].Address, es[0].Reason), nil
 }
 
 // waitsFor holds the messages that are queued here for one destination, the oldest first.
@@ -156,16 +155,19 @@ func (m *Manager) queueEntry(d queue.DestRow, l queue.LegRow) apitypes.QueueEntr
 			e.Held = "undeliverable"
 		case queue.Waiting:
 			if wait := max(r.RetryIn, d.RetryIn); d.Key.Scope == transport.ScopeOutside && wait > 0 {
-				t := m.h.Now().Add(wait)
-				e.NextAttempt = &t
+				e.NextAttempt = new(m.h.Now().Add(wait))
 			}
 		}
 	}
 	return e
 }
 
-// change applies f to all selected messages.
-func (m *Manager) change(ctx context.Context, a apitypes.QueueSelector, f func(context.Context, ...queue.ID) (int, error)) (int, error) {
+// change performs op at the selected office. At this office, it applies f to all selected messages.
+func (m *Manager) change(ctx context.Context, op api.Op[apitypes.QueueSelector, int], a apitypes.QueueSelector,
+	f queueAction) (int, error) {
+	if k, done, err := elsewhere(ctx, m, op, a); done {
+		return k, err
+	}
 	if err := m.h.Lifecycle.CheckStarted(); err != nil {
 		return 0, err
 	}
@@ -187,37 +189,25 @@ func (m *Manager) change(ctx context.Context, a apitypes.QueueSelector, f func(c
 // Retry immediately retries delivery of the selected messages, and returns the number of recipients
 // affected.
 func (m *Manager) Retry(ctx context.Context, a apitypes.QueueSelector) (int, error) {
-	if k, done, err := elsewhere(ctx, m, api.QueueRetry, a); done {
-		return k, err
-	}
-	return m.change(ctx, a, m.h.Store.Queue().Retry)
+	return m.change(ctx, api.QueueRetry, a, m.h.Store.Queue().Retry)
 }
 
 // Hold suspends delivery of the selected messages until Release, and returns the number of recipients
 // affected.
 func (m *Manager) Hold(ctx context.Context, a apitypes.QueueSelector) (int, error) {
-	if k, done, err := elsewhere(ctx, m, api.QueueHold, a); done {
-		return k, err
-	}
-	return m.change(ctx, a, m.withinRank(m.h.Store.Queue().Hold))
+	return m.change(ctx, api.QueueHold, a, m.withinRank(m.h.Store.Queue().Hold))
 }
 
 // Release resumes delivery of the selected messages that are on hold, and returns the number of
 // recipients affected.
 func (m *Manager) Release(ctx context.Context, a apitypes.QueueSelector) (int, error) {
-	if k, done, err := elsewhere(ctx, m, api.QueueRelease, a); done {
-		return k, err
-	}
-	return m.change(ctx, a, m.h.Store.Queue().Unhold)
+	return m.change(ctx, api.QueueRelease, a, m.h.Store.Queue().Unhold)
 }
 
 // Delete deletes the selected messages, records that in the audit log, and returns the number of
 // recipients affected.
 func (m *Manager) Delete(ctx context.Context, a apitypes.QueueSelector) (int, error) {
-	if k, done, err := elsewhere(ctx, m, api.QueueDelete, a); done {
-		return k, err
-	}
-	return m.change(ctx, a, m.withinRank(func(ctx context.Context, ids ...queue.ID) (int, error) {
+	return m.change(ctx, api.QueueDelete, a, m.withinRank(func(ctx context.Context, ids ...queue.ID) (int, error) {
 		if len(ids) == 0 {
 			return 0, nil
 		}
@@ -285,17 +275,11 @@ func (m *Manager) reason(d queue.DestRow, l queue.LegRow, full map[mesh.MailboxI
 			whose = append(whose, r.Address)
 		}
 	}
-	orSaid := func(s string) string {
-		if said != "" {
-			return said
-		}
-		return s
-	}
 	switch state {
 	case queue.Held:
 		return "put on hold by an administrator", "when released by an administrator"
 	case queue.Undeliverable:
-		return orSaid("cannot be delivered"), "when released by an administrator"
+		return cmp.Or(said, "cannot be delivered"), "when released by an administrator"
 	}
 	switch d.Key.Scope {
 	case transport.ScopeNode:
@@ -314,7 +298,7 @@ func (m *Manager) reason(d queue.DestRow, l queue.LegRow, full map[mesh.MailboxI
 		case d.Key.Node != 0 && !m.h.Offices.IsOnline(d.Key.Node):
 			return "being sent through " + name + ", which is unreachable", "when " + name + " is online"
 		case d.Key.Node != 0:
-			return orSaid("being sent through " + name), "soon"
+			return cmp.Or(said, "being sent through "+name), "soon"
 		case said == "" && !m.d.IsDestinationOnline(d.Key):
 			return "no office with Internet access is reachable", "when an office with Internet access is online"
 		}

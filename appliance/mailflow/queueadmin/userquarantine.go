@@ -1,7 +1,6 @@
 package queueadmin
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -111,14 +110,11 @@ func (m *Manager) answerOwn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var err error
-	var b bytes.Buffer
+	var all []apitypes.QuarantinedMessage
 	if r.Method == http.MethodPost {
 		err = m.releaseOwn(r.Context(), u.Mailbox, u.Address, r.URL.Query().Get("id"))
 	} else {
-		var all []apitypes.QuarantinedMessage
-		if all, err = m.own(r.Context(), u.Mailbox); err == nil {
-			err = json.NewEncoder(&b).Encode(all)
-		}
+		all, err = m.own(r.Context(), u.Mailbox)
 	}
 	switch {
 	case err == errGone:
@@ -126,8 +122,8 @@ func (m *Manager) answerOwn(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		m.h.Log.Warn("failed to handle quarantine request for user", "user", u.Address, "err", err)
 		http.Error(w, "The request failed.", http.StatusInternalServerError)
-	default:
-		w.Write(b.Bytes())
+	case r.Method != http.MethodPost:
+		json.NewEncoder(w).Encode(all) // if this fails, the caller sees an incomplete response
 	}
 }
 
