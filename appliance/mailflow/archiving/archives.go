@@ -89,6 +89,17 @@ func (a *Archives) copyDir(of mesh.NodeID) string {
 	return filepath.Join(a.Config.DataDir, "archive-copies", of.String())
 }
 
+// storedCopies returns the offices whose archives have a copy on this disk.
+func (a *Archives) storedCopies() (offices []mesh.NodeID) {
+	all, _ := a.Env.Disk.ReadDir(filepath.Join(a.Config.DataDir, "archive-copies")) // absent if there are no copies
+	for _, f := range all {
+		if of, err := mesh.ParseNodeID(f.Name); err == nil { // otherwise an administrator has set it aside
+			offices = append(offices, of)
+		}
+	}
+	return offices
+}
+
 func (a *Archives) settings() archive.Settings {
 	return archive.Settings{On: archiveOn.Get(a.state), OutsideOnly: archiveOutside.Get(a.state),
 		Keep: time.Duration(archiveDays.Get(a.state)) * 24 * time.Hour}
@@ -175,15 +186,7 @@ const expireEvery = time.Hour
 
 // expire removes old records from all copies at this office, including those of former offices. a.copying must be held.
 func (a *Archives) expire(keep time.Duration) error {
-	all, err := a.Env.Disk.ReadDir(filepath.Join(a.Config.DataDir, "archive-copies"))
-	if err != nil {
-		return nil // there are none
-	}
-	for _, f := range all {
-		of, err := mesh.ParseNodeID(f.Name)
-		if err != nil {
-			continue // an administrator has set it aside
-		}
+	for _, of := range a.storedCopies() {
 		x, ok := a.state.Node(of)
 		if err := archive.Expire(a.Env.Disk, a.copyDir(of), keep, a.Now(), !ok || !x.Member() || !a.keeps(of)); err != nil {
 			return err

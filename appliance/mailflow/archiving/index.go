@@ -3,10 +3,8 @@ package archiving
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"time"
 
-	"posthouse/mesh"
 	"posthouse/transport/archive"
 )
 
@@ -21,11 +19,8 @@ func (a *Archives) newIndexer() func(context.Context) error {
 			return nil
 		}
 		err := indexer.Update(ctx, a.dir())
-		copies, _ := a.Env.Disk.ReadDir(filepath.Join(a.Config.DataDir, "archive-copies")) // absent if there are no copies
-		for _, f := range copies {
-			if of, invalid := mesh.ParseNodeID(f.Name); invalid == nil {
-				err = errors.Join(err, indexer.Update(ctx, a.copyDir(of)))
-			}
+		for _, of := range a.storedCopies() {
+			err = errors.Join(err, indexer.Update(ctx, a.copyDir(of)))
 		}
 		return err
 	}

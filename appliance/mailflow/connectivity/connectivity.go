@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/transport/smtpout"
 )
@@ -32,8 +33,9 @@ const (
 // Monitor tracks the state of the outgoing Internet connection. The zero value has seen no attempts
 // and assumes that the connection works.
 type Monitor struct {
+	failure task.Signal // notified at the first failure after a success
+
 	mu        sync.Mutex
-	news      chan struct{}       // closed at the first failure after a success
 	since     time.Time           // the first failure after the last success
 	failed    map[string]struct{} // domains that were not reached since, at most manyDomains
 	good      []string            // domains that were reached last, the newest first
@@ -58,10 +60,7 @@ func (l *Monitor) RecordAttempt(now time.Time, smarthost, domain string, err err
 	}
 	if l.since.IsZero() {
 		l.since, l.failed = now, map[string]struct{}{}
-		if l.news != nil {
-			close(l.news)
-			l.news = nil
-		}
+		l.failure.Notify()
 	}
 	if l.noDNS, l.smarthost = errors.Is(err, smtpout.ErrNoDNS), smarthost; len(l.failed) < manyDomains {
 		l.failed[domain] = struct{}{}
@@ -117,17 +116,17 @@ func (l *Monitor) Condition(now time.Time, relayOffice string) (c alerts.Conditi
 func (l *Monitor) Watch(ctx context.Context, probe func(ctx context.Context, domain string), onChange func()) {
 	silent := 0 // rounds in a row
 	for ctx.Err() == nil {
-		ask, news := l.ask()
-		if len(ask) == 0 {
+		domains := l.domainsToProbe()
+		if len(domains) == 0 {
 			silent = 0
 			l.set(false, onChange)
 			select {
-			case <-news:
+			case <-l.failure.C():
 			case <-ctx.Done():
 			}
 			continue
 		}
-		if l.tryAll(ctx, ask, probe) {
+		if l.tryAll(ctx, domains, probe) {
 			continue
 		}
 		if silent++; silent >= downAfter && ctx.Err() == nil {
@@ -140,17 +139,14 @@ func (l *Monitor) Watch(ctx context.Context, probe func(ctx context.Context, dom
 	}
 }
 
-// ask returns the domains to probe. If there has been no failure, it returns none, and a channel that the next failure closes.
-func (l *Monitor) ask() (domains []string, news <-chan struct{}) {
+// domainsToProbe returns no domains unless an attempt has failed since the last success.
+func (l *Monitor) domainsToProbe() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.since.IsZero() {
-		return append(slices.Clone(l.good), slices.Sorted(maps.Keys(l.failed))...), nil
+	if l.since.IsZero() {
+		return nil
 	}
-	if l.news == nil {
-		l.news = make(chan struct{})
-	}
-	return nil, l.news
+	return append(slices.Clone(l.good), slices.Sorted(maps.Keys(l.failed))...)
 }
 
 func (l *Monitor) set(down bool, changed func()) {

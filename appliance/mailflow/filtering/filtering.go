@@ -197,8 +197,8 @@ func (f *Filter) watch(ctx context.Context) error {
 // IsEnabled reports whether mail filtering is turned on.
 func (f *Filter) IsEnabled() bool { return f.settings().On }
 
-// status implements api.Filter.
-func (f *Filter) status(context.Context) (apitypes.Filter, error) {
+// status returns the filter's settings, and its state at this office.
+func (f *Filter) status() apitypes.Filter {
 	values := f.state.Settings().Values
 	out := apitypes.Filter{Rspamd: f.Config.Rspamd, State: "off"}
 	for i := range filter.Options {
@@ -216,7 +216,7 @@ func (f *Filter) status(context.Context) (apitypes.Filter, error) {
 			out.State = f.err.Error()
 		}
 	}
-	return out, nil
+	return out
 }
 
 // change implements api.ChangeFilter.
@@ -258,7 +258,7 @@ func (f *Filter) change(ctx context.Context, change apitypes.FilterChange) (apit
 		return apitypes.Filter{}, err
 	}
 	f.found(f.Probe(ctx))
-	return f.status(ctx)
+	return f.status(), nil
 }
 
 // mayHold returns an error if the change would start to defer incoming mail, because rspamd is unavailable at an MX office.

@@ -30,9 +30,9 @@ type tried struct {
 
 // here implements api.Filter.
 func (f *Filter) here(ctx context.Context) (apitypes.Filter, error) {
-	out, err := f.status(ctx)
+	out := f.status()
 	out.Scanners = f.programs(ctx)
-	return out, err
+	return out, nil
 }
 
 // company implements api.CompanyFilter.

@@ -2,6 +2,7 @@ package mailinglists
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"posthouse/mailstore"
@@ -36,15 +37,13 @@ func (s *Service) cleanUp(ctx context.Context, l List) error {
 			_, exists := s.member(row)
 			return !exists && !slices.ContainsFunc(deleted, func(u *domain.User) bool { return u.ID == row.ID })
 		}
-		for _, err := range []error{
+		if err := errors.Join(
 			deleteIf(t, l.key(postRows, ""), func(row *postRow) bool { return s.isOlder(row.Time, postMemory) }),
 			deleteIf(t, l.key(requestRows, ""), func(row *requestRow) bool { return s.isOlder(row.Time, RequestLifetime) }),
 			deleteIf(t, l.key(limitRows, ""), func(row *limitRow) bool { return row.Expires <= now }),
 			deleteIf(t, l.key(memberRows, idKeyPrefix), isGone),
-		} {
-			if err != nil {
-				return err
-			}
+		); err != nil {
+			return err
 		}
 		return s.reviewHeld(ctx, t, l, mailbox)
 	})

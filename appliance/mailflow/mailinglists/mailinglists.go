@@ -7,7 +7,6 @@
 package mailinglists
 
 import (
-	"cmp"
 	"context"
 	"io"
 
@@ -15,7 +14,6 @@ import (
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
-	"posthouse/mailstore"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -83,17 +81,6 @@ func (s *Service) Part() part.Part {
 	return part.Part{Name: "mailinglists", OnArrival: s.arrive,
 		Tasks:       []task.Task{{Name: "mailing list cleanup", Step: task.Every(day, s.cleanUpAll)}},
 		MailboxRows: func(m mesh.MailboxID) []string { return []string{RowPrefix(m)} }}
-}
-
-// openMailbox opens a mailbox that is hosted at this office, and returns ErrNotHome for any other.
-func (s *Service) openMailbox(ctx context.Context, m mesh.MailboxID) (*mailstore.Mailbox, error) {
-	if err := s.h.Lifecycle.CheckStarted(); err != nil {
-		return nil, err
-	}
-	if isHome, err := s.d.PrepareMailbox(ctx, m); err != nil || !isHome {
-		return nil, cmp.Or(err, ErrNotHome)
-	}
-	return s.h.Store.Mail().Mailbox(m)
 }
 
 // language returns the language for mail to an address.

@@ -204,6 +204,6 @@ func (s *Service) notifyRefused(ctx context.Context, t *rows.Tx, l List, m *mess
 		return refusal
 	}
 	return s.reply(ctx, t, l, m, m.from, func(lang *i18n.Language) (string, []string) {
-		return lang.T("You were not subscribed to %s", l.Address), []string{lang.Translate(e.Text)}
+		return lang.T("You were not subscribed to %s", l.Address), []string{lang.Render(e.TextPhrase())}
 	})
 }

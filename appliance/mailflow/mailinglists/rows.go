@@ -1,6 +1,7 @@
 package mailinglists
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -122,7 +123,13 @@ func (s *Service) open(ctx context.Context, l List) (*mailstore.Mailbox, error) 
 	if !s.isHome(l) {
 		return nil, ErrNotHome
 	}
-	return s.openMailbox(ctx, l.Mailbox)
+	if err := s.h.Lifecycle.CheckStarted(); err != nil {
+		return nil, err
+	}
+	if isHome, err := s.d.PrepareMailbox(ctx, l.Mailbox); err != nil || !isHome {
+		return nil, cmp.Or(err, ErrNotHome)
+	}
+	return s.h.Store.Mail().Mailbox(l.Mailbox)
 }
 
 func (s *Service) isHome(l List) bool {

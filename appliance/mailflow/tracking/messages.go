@@ -14,6 +14,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -269,7 +270,6 @@ func (h *History) Find(q Query) ([]Message, error) {
 		}
 		return !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(text, w) && (id == "" || strings.Trim(w, "<>") != id) })
 	}
-	found := map[string]*Message{}
 	last := map[string]int64{}
 	if err := h.each(q.Since, func(s *Step) {
 		if s.At >= q.Since.Unix() && matches(s) {
@@ -278,14 +278,10 @@ func (h *History) Find(q Query) ([]Message, error) {
 	}); err != nil {
 		return nil, err
 	}
-	ids := make([]string, 0, len(last))
-	for id := range last {
-		ids = append(ids, id)
-	}
-	slices.SortFunc(ids, func(a, b string) int { return cmp.Or(cmp.Compare(last[b], last[a]), strings.Compare(a, b)) })
-	ids = ids[:min(len(ids), maxFound)]
-	for _, id := range ids {
-		found[id] = &Message{ID: id}
+	ids := slices.SortedFunc(maps.Keys(last), func(a, b string) int { return cmp.Or(cmp.Compare(last[b], last[a]), strings.Compare(a, b)) })
+	out, found := make([]Message, min(len(ids), maxFound)), map[string]*Message{}
+	for i := range out {
+		out[i].ID, found[ids[i]] = ids[i], &out[i]
 	}
 	// A message's other steps, such as the delivery, may not match the query.
 	err := h.each(q.Since.Add(-7*24*time.Hour), func(s *Step) {
@@ -293,10 +289,6 @@ func (h *History) Find(q Query) ([]Message, error) {
 			m.Steps = append(m.Steps, *s)
 		}
 	})
-	out := make([]Message, len(ids))
-	for i, id := range ids {
-		out[i] = *found[id]
-	}
 	return out, err
 }
 

@@ -2,7 +2,8 @@ package tracking
 
 import (
 	"slices"
-	"time"
+
+	"posthouse/appliance/core/apitypes"
 )
 
 // AvailabilityMinutes is the number of minutes for which each office's reachability is stored.
@@ -10,13 +11,6 @@ const AvailabilityMinutes = 60
 
 // maxEvents is how many events of the mesh are remembered.
 const maxEvents = 100
-
-// Event is a notable change in the mesh, such as an office becoming unreachable.
-type Event struct {
-	At   time.Time
-	Text string // description for display, such as "praha is back online"
-	By   string // who caused the event; "" if no one did
-}
 
 // Sample is a snapshot of which offices are online, which is master, and this office's queue length
 // and latency.
@@ -35,7 +29,7 @@ type states struct {
 	rtt     []float64
 	minute  int
 	last    *Sample
-	events  []Event
+	events  []apitypes.Event
 }
 
 // quarters is the number of quarter hours in a day.
@@ -52,7 +46,7 @@ func (h *History) AddSample(s Sample) {
 	}
 	now := h.now()
 	event := func(text string) {
-		x.events = append(x.events, Event{At: now, Text: text})
+		x.events = append(x.events, apitypes.Event{At: now, Text: text})
 		if len(x.events) > maxEvents {
 			x.events = slices.Delete(x.events, 0, 1)
 		}
@@ -106,8 +100,8 @@ func (h *History) Availability(name string) []bool {
 	return slices.Clone(h.states.offices[name])
 }
 
-// Events returns the most recent mesh events since this node started, oldest first.
-func (h *History) Events() []Event {
+// Events returns the most recent changes in the mesh since this node started, such as an office becoming unreachable, oldest first.
+func (h *History) Events() []apitypes.Event {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clone(h.states.events)

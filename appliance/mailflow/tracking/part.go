@@ -127,10 +127,7 @@ func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 	for _, x := range tr.Company.State().Members() {
 		o.Offices = append(o.Offices, apitypes.OfficeAvailability{Name: x.Name, Users: people[x.ID], Online: tr.h.Availability(x.Name)})
 	}
-	for _, e := range tr.h.Events() {
-		o.Events = append(o.Events, apitypes.Event{At: e.At, Text: e.Text, By: e.By})
-	}
-	o.Events = append(o.Events, tr.Audit.VisibleEvents(ctx)...)
+	o.Events = append(append(o.Events, tr.h.Events()...), tr.Audit.VisibleEvents(ctx)...)
 	index, _ := tr.Company.State().Applied()
 	changes, _ := tr.Company.State().CommandsSince(index - min(index, 10*shownEvents))
 	if apitypes.ActorFromContext(ctx).Role == apitypes.OfficeAdmin {
