@@ -50,7 +50,7 @@ type Cluster struct {
 // Cluster logs under several names.
 func New(h part.Host, rec *record.File, version string) *Cluster {
 	cl := &Cluster{Host: h, Record: rec, state: h.Company.State(), version: version}
-	cl.Peers = &Peers{cl: cl, Changed: make(chan struct{}, 1)}
+	cl.Peers = &Peers{cl: cl}
 	cl.Peers.View.Store(&mesh.View{})
 	cl.Elections = &Elections{cl: cl, admitted: make(chan struct{}), restored: make(chan struct{})}
 	cl.Elections.becomeMember = sync.OnceFunc(func() { close(cl.Elections.admitted) })

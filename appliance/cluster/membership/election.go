@@ -177,15 +177,12 @@ func (el *Elections) WaitUntilCaughtUp(ctx context.Context) error {
 
 // StateAge returns the time since the domain state was last known to be current, or an hour if it never was.
 func (el *Elections) StateAge() time.Duration {
-	e := el.Election()
-	if e == nil {
-		return time.Hour
+	if e := el.Election(); e != nil {
+		if at := e.Contact(); !at.IsZero() {
+			return time.Since(at)
+		}
 	}
-	at := e.Contact()
-	if at.IsZero() {
-		return time.Hour
-	}
-	return time.Since(at)
+	return time.Hour
 }
 
 // WaitUntilFounded blocks until the node is a member and has a company's domain state. It returns false if ctx ends

@@ -126,7 +126,7 @@ func (ms *Members) replace(ctx context.Context, lost string, by *domain.Node) er
 }
 
 // RevokeNode revokes an office's access: it first removes the node from the voters in master
-// Elections and then revokes the node's key. It implements api.RevokeNode.
+// elections and then revokes the node's key. It implements api.RevokeNode.
 func (ms *Members) RevokeNode(ctx context.Context, name string) error {
 	cl := ms.cl
 	if err := cl.CheckCanAdminister(); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"posthouse/appliance/cluster/join"
 	"posthouse/appliance/cluster/maintenance"
+	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -29,7 +30,7 @@ import (
 type Peers struct {
 	cl      *Cluster
 	gossip  *gossip.Gossip
-	Changed chan struct{} // see NotifyChanged
+	changed task.Signal // see NotifyChanged
 
 	Phase   atomic.Pointer[mesh.State] // this node's state; see SetPhase
 	Leaving atomic.Bool                // the node is stopping on request
@@ -78,7 +79,7 @@ func (ps *Peers) run(ctx context.Context) error {
 			wg.Go(func() { found <- ps.lookUp(ctx, away) })
 		}
 		select {
-		case <-ps.Changed:
+		case <-ps.changed.C():
 		case f := <-found:
 			looking, again = false, time.After(lookupInterval)
 			maps.Copy(known, f)
@@ -187,10 +188,7 @@ func (ps *Peers) lookUp(ctx context.Context, names []string) map[string][]netip.
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			host, port, err := net.SplitHostPort(name)
-			if err != nil {
-				return
-			}
+			host, port, _ := net.SplitHostPort(name) // an error leaves port empty
 			p, err := strconv.ParseUint(port, 10, 16)
 			if err != nil {
 				return
@@ -418,12 +416,7 @@ func (ps *Peers) IsRelieved() bool {
 }
 
 // NotifyChanged requests an update of the peers, the view and the routes. It does not block.
-func (ps *Peers) NotifyChanged() {
-	select {
-	case ps.Changed <- struct{}{}:
-	default:
-	}
-}
+func (ps *Peers) NotifyChanged() { ps.changed.Notify() }
 
 // CurrentView refreshes and returns View, which then reflects every change that this node has applied.
 func (ps *Peers) CurrentView() *mesh.View {
