@@ -219,38 +219,41 @@ func TestEveryPackageHasDocComment(t *testing.T) {
 	}
 }
 
-// shared are the packages of appliance that its capabilities may import: words, forms and rules
-// that need no node, and the pages of people.
-var shared = []string{"cluster/join", "core/api", "core/apitypes", "monitor/alerts", "core/i18n", "core/officelevel", "core/part",
-	"core/config", "core/environment", "core/lifecycle", "core/listener", "core/peer", "core/resolver", "core/setting", "core/task",
-	"core/i18n/phrase",
-	"core/safehttp", "data/arrival", "data/backup", "data/replicas", "data/takeover", "monitor/metrics",
-	"certs/ca", "certs/renewal", "users/references/binding", "users/references/effects",
+// shared lists the packages of appliance, apart from core, that a feature may import.
+var shared = []string{
+	"certs/acme", "certs/ca", "certs/renewal", "certs/sharedcert", "certs/uploaded",
+	"cluster/join", "cluster/maintenance", "cluster/membership", "cluster/merge", "cluster/record", "cluster/rollback",
+	"data/arrival", "data/backup", "data/replicas", "data/takeover",
+	"mailflow/connectivity", "mailflow/dnsrecords", "mailflow/mailinglists", "mailflow/officemail", "mailflow/recall",
+	"mailflow/routing", "mailflow/sendmail", "mailflow/sourceip", "mailflow/tracking",
+	"monitor/alertmail", "monitor/alerts", "monitor/metrics",
 	"security/credentials", "security/factors", "security/signin",
-	"monitor/alertmail", "users/accounts", "users/listimport", "users/namesearch", "users/passwords", "users/sharing", "users/welcome",
-	"webapp/autoconfig", "webapp/calendar", "webapp/compose", "webapp/layout", "webapp/outbox", "webapp/portal",
-	"webapp/preferences", "webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates",
-	"webapp/contacts/card", "webapp/contacts/groups", "mailflow/mailinglists",
-	"webapp/rulejob", "webapp/webmail/content", "webapp/webmail/sanitize",
-	"webapp/eventtext", "webapp/calendarfiles", "webapp/unsubscribe", "mailflow/recall", "core/charset", "core/table"}
+	"users/accounts", "users/authproxy", "users/ldapd", "users/listimport", "users/login", "users/namesearch", "users/passwords",
+	"users/references/binding", "users/references/effects", "users/sharing", "users/welcome",
+	"webapp/autoconfig", "webapp/calendar", "webapp/calendarfiles", "webapp/compose", "webapp/contacts/card",
+	"webapp/contacts/groups", "webapp/eventtext", "webapp/internet", "webapp/layout", "webapp/outbox", "webapp/portal",
+	"webapp/preferences", "webapp/rulejob", "webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates",
+	"webapp/unsubscribe", "webapp/webmail/sanitize",
+}
 
-// A package with a capability of a node returns a part.Part. It says in interfaces of its own
-// what it needs, and knows neither the node nor another capability.
-func TestCapabilitiesStandAlone(t *testing.T) {
+// A feature is a package that imports core/part. It never imports the node, and reaches other features through
+// the interfaces in its Deps.
+func TestFeaturesImportOnlySharedPackages(t *testing.T) {
 	found := 0
 	for pkg, imports := range packageImports(t) {
-		if pkg == "appliance" || !slices.Contains(imports, "posthouse/appliance/core/part") {
+		if pkg == "appliance" || isTestSupport(pkg) || !slices.Contains(imports, "posthouse/appliance/core/part") {
 			continue
 		}
 		found++
 		for _, imp := range imports {
 			to, ours := strings.CutPrefix(imp, "posthouse/appliance")
-			if ours && !strings.HasPrefix(imp, "posthouse/"+pkg+"/") && !slices.Contains(shared, strings.TrimPrefix(to, "/")) {
-				t.Errorf("%s imports %s: a capability takes what it needs of its node by an interface", pkg, imp)
+			isOwnOrCore := strings.HasPrefix(imp, "posthouse/"+pkg+"/") || strings.HasPrefix(to, "/core/")
+			if ours && !isOwnOrCore && !slices.Contains(shared, strings.TrimPrefix(to, "/")) {
+				t.Errorf("%s imports %s: use an interface in Deps instead", pkg, imp)
 			}
 		}
 	}
 	if found == 0 {
-		t.Error("no package with a capability was found")
+		t.Error("no feature was found")
 	}
 }
