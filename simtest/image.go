@@ -242,7 +242,7 @@ func (w *World) Replace(office string, limit time.Duration) error {
 }
 
 // steady is how long an office's peers must have seen it before its disk is rolled back. Otherwise they could not
-// detect the rollback; see appliance/DESIGN.md.
+// detect the rollback; see appliance/cluster/DESIGN.md.
 const steady = 15 * time.Second
 
 // watched waits until all offices have run, with fault-free lines to o, for long enough to know o's latest state.

@@ -8,7 +8,7 @@
 // only for its own publication.
 //
 // The package does not interpret the pieces or know where users are hosted: the caller specifies
-// the owner to read from. It is wired up in appliance/cluster_publications.go.
+// the owner to read from. It is wired up in appliance/cluster/membership.
 package publish
 
 import (

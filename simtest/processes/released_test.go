@@ -110,7 +110,7 @@ func (m *Mesh) replace(office, program string) {
 	m.Start(office)
 }
 
-// keep writes an office's data directory, without the view, and its backup key to dir. appliance/node_released_test.go
+// keep writes an office's data directory, without the view, and its backup key to dir. appliance/released_test.go
 // opens them with the current code.
 func (m *Mesh) keep(t *testing.T, office, dir, key string) {
 	t.Helper()

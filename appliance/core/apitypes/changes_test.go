@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"maps"
 	"path/filepath"
@@ -61,6 +62,11 @@ func keysOf(t *testing.T, dirs ...string) map[string]string {
 			}
 			name := ""
 			switch x := e.(type) {
+			case *ast.BasicLit:
+				if sure {
+					name = x.Value
+					constants[name], _ = strconv.Unquote(x.Value)
+				}
 			case *ast.Ident:
 				name = pkg + "." + x.Name
 			case *ast.SelectorExpr:
@@ -80,6 +86,9 @@ func keysOf(t *testing.T, dirs ...string) map[string]string {
 				of, ok := x.X.(*ast.SelectorExpr)
 				use(x.Index, ok && slices.Contains([]string{"Attributes", "Values", "Secrets"}, of.Sel.Name))
 			case *ast.CompositeLit:
+				if name := settingName(x); name != nil {
+					use(name, true)
+				}
 				if m, ok := x.Type.(*ast.MapType); ok && keeps(m) {
 					for _, e := range x.Elts {
 						use(e.(*ast.KeyValueExpr).Key, false)
@@ -92,10 +101,22 @@ func keysOf(t *testing.T, dirs ...string) map[string]string {
 	return used
 }
 
-// kept is how a key of the open places is written: the capability's name, and what it keeps.
+// settingName returns the Name of a setting.Key literal, or nil for any other literal.
+func settingName(x *ast.CompositeLit) ast.Expr {
+	if x.Type != nil && strings.HasPrefix(types.ExprString(x.Type), "setting.Key[") {
+		for _, e := range x.Elts {
+			if field, ok := e.(*ast.KeyValueExpr); ok && types.ExprString(field.Key) == "Name" {
+				return field.Value
+			}
+		}
+	}
+	return nil
+}
+
+// kept matches the key of a setting or attribute: the feature's name, followed by what it stores.
 var kept = regexp.MustCompile(`^[a-z-]+(\.[a-z-]+)*\.?$`)
 
-func TestPeopleHaveANameForAllThatIsKept(t *testing.T) {
+func TestEverySettingAndAttributeHasALabel(t *testing.T) {
 	used := keysOf(t, "../..", "../../../mesh/domain")
 	for _, o := range filter.Options {
 		used[o.Key()] = "transport/filter"

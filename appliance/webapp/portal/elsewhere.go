@@ -15,7 +15,7 @@ import (
 // Another office's pages stand under the address of the office in front, beside the administration
 // and beside what others have open in that browser. A branch-only office may be stolen. So no office
 // gets what is not for it, and of its answer a browser gets what people's pages need: see "Pages of
-// another office" in appliance/DESIGN.md.
+// another office" in appliance/webapp/DESIGN.md.
 
 const (
 	policyField = "Content-Security-Policy"
