@@ -226,7 +226,11 @@ func (h *History) save() error {
 	h.dirty = false
 	now := maps.Clone(h.seen)
 	h.mu.Unlock()
-	return h.d.SavePositions(now)
+	err := h.d.SavePositions(now)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.dirty = h.dirty || err != nil // try again at the next save
+	return err
 }
 
 // Run periodically tells the peers how much data this node has written, and saves the amounts that the
