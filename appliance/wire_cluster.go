@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"net/netip"
-	"path/filepath"
 	"time"
 
 	"posthouse/appliance/admin/companysettings"
@@ -138,12 +137,8 @@ func newMergeTarget(n *Node) *merge.Target {
 }
 
 func newReconciler(n *Node) *reconcile.Reconciler {
-	name, cl := filepath.Join(n.cfg.DataDir, "reunion.json"), n.cluster
-	return reconcile.New(reconcile.Deps{
-		State: n.state, Self: n.offices.Self, Logger: n.logger("reunion"),
-		LoadPending: func() ([]byte, error) { return n.env.Files.Read(name) },
-		SavePending: func(b []byte) error { return n.env.Files.Write(name, b, 0o600) },
-		Lineage:     cl.Elections.Lineage, WaitUntilCaughtUp: cl.Elections.WaitUntilCaughtUp, OnReapplied: cl.Elections.ForgetReapplied,
+	cl := n.cluster
+	return reconcile.New(n.host("reunion"), reconcile.Deps{Lineage: cl.Elections.Lineage, OnReapplied: cl.Elections.ForgetReapplied,
 		Propose: func(ctx context.Context, c *domain.Command) error {
 			c.Actor = "posthouse on " + n.cfg.Name
 			if b, ok := c.Body.(*domain.CreateUser); ok {

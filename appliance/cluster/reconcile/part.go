@@ -16,7 +16,7 @@ func (p *Reconciler) Part(office string) part.Part {
 		Name: "reunion",
 		RegisterData: func() {
 			if err := p.Open(); err != nil {
-				p.d.Logger.Error("users created before another office was promoted may have to be created again", "err", err)
+				p.h.Log.Error("users created before another office was promoted may have to be created again", "err", err)
 			}
 		},
 		OnChange:   func(domain.Change) { p.changed.Notify() },
@@ -34,12 +34,12 @@ func (p *Reconciler) conditions(office string, now time.Time, add func(alerts.Co
 				"If that does not restore the users, run: posthouse node set %s --can-lead.", office).WithSince(now))
 	}
 	for _, t := range p.Conflicts() {
-		u, ok := p.d.State.UserByMailbox(t.Mailbox)
+		u, ok := p.state.UserByMailbox(t.Mailbox)
 		if !ok {
 			continue
 		}
 		add(alerts.Warningf(alerts.AddressTaken, t.Address, "%s was assigned to another user while the offices were disconnected. "+
-			"The user who had this address at the office %s now has the address %s. No mail was lost.", t.Address, p.d.State.NodeName(u.Home),
+			"The user who had this address at the office %s now has the address %s. No mail was lost.", t.Address, p.state.NodeName(u.Home),
 			u.Address).
 			WithNext("Notify the user. To choose a different address, run: posthouse user rename %s NEW. "+
 				"When you are done, run: posthouse mesh forked --done.", u.Address).WithSince(now))

@@ -16,12 +16,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -29,36 +30,24 @@ import (
 
 // Deps holds the dependencies of a Reconciler. All fields are required.
 type Deps struct {
-	// State is the state machine that holds the company's replicated configuration (users, groups,
-	// domains, offices).
-	State *domain.Machine
-	// Self returns the ID of this node.
-	Self func() mesh.NodeID
-	// LoadPending returns the data last passed to SavePending, or an error that wraps
-	// fs.ErrNotExist if there is none.
-	LoadPending func() ([]byte, error)
-	// SavePending saves the Reconciler's pending changes to disk.
-	SavePending func([]byte) error
 	// Lineage returns the ID of the configuration history that this node follows, or zero if the ID
 	// is not known yet. A manual promotion to master starts a new history, or lineage.
 	Lineage func() mesh.ID
-	// WaitUntilCaughtUp blocks until State is up to date. State then holds the configuration history
-	// that this node follows (see Lineage), including every change committed before the call.
-	WaitUntilCaughtUp func(context.Context) error
 	// Propose submits a command to the mesh and blocks until it is applied on this node. A rejected
 	// command yields a *domain.Refusal.
 	Propose func(context.Context, *domain.Command) error
 	// OnReapplied is called after configuration changes that were lost in a manual promotion to
 	// master have been made again. commands holds the IDs of the lost changes.
 	OnReapplied func(ctx context.Context, commands []mesh.ID) error
-	Logger      *slog.Logger
 }
 
 // Reconciler repairs the list of users after another office is manually promoted to master. This
 // office then adopts that master's configuration and loses its own recent changes. The Reconciler
 // repeats the lost user creations and deletions. It is safe for concurrent use.
 type Reconciler struct {
+	h       part.Host
 	d       Deps
+	state   *domain.Machine
 	changed task.Signal // the domain state has changed
 
 	mu     sync.Mutex // guards stored, and is held during a write so that the file is never older
@@ -104,12 +93,14 @@ const (
 )
 
 // New returns a Reconciler with no pending changes. Call Open before any other method.
-func New(d Deps) *Reconciler { return &Reconciler{d: d} }
+func New(h part.Host, d Deps) *Reconciler { return &Reconciler{h: h, d: d, state: h.Company.State()} }
+
+func (p *Reconciler) path() string { return filepath.Join(p.h.Config.DataDir, "reunion.json") }
 
 // Open loads the user creations and deletions that still had to be repeated when the node last
 // stopped.
 func (p *Reconciler) Open() error {
-	b, err := p.d.LoadPending()
+	b, err := p.h.Env.Files.Read(p.path())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -142,7 +133,7 @@ func (p *Reconciler) change(f func(*file)) error {
 	f(&next)
 	b, err := json.Marshal(next)
 	if err == nil {
-		err = p.d.SavePending(b)
+		err = p.h.Env.Files.Write(p.path(), b, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("save users to reconcile: %w", err)
@@ -164,7 +155,7 @@ func (p *Reconciler) Conflicts() []AddressConflict {
 	all := slices.Clone(p.stored.Conflicts)
 	p.mu.Unlock()
 	return slices.DeleteFunc(all, func(t AddressConflict) bool {
-		u, there := p.d.State.UserByMailbox(t.Mailbox)
+		u, there := p.state.UserByMailbox(t.Mailbox)
 		return !there || u.Deleted != 0 || p.has(u, t.Address)
 	})
 }
@@ -188,16 +179,16 @@ func (p *Reconciler) Dismiss() error {
 
 // isMember reports whether a node can host users.
 func (p *Reconciler) isMember(id mesh.NodeID) bool {
-	n, ok := p.d.State.Node(id)
+	n, ok := p.state.Node(id)
 	return ok && n.Member()
 }
 
 // SaveChanges records the user creations and deletions that are about to be lost, so that Run can
-// repeat them. lineage identifies the configuration history being discarded, which Deps.State must
+// repeat them. lineage identifies the configuration history being discarded, which the domain state must
 // still hold. Only changes after lastSharedIndex, where the old and new histories diverge, are
 // recorded. Repeated calls have no further effect.
 func (p *Reconciler) SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error {
-	people := p.d.State.UsersSince(lastSharedIndex)
+	people := p.state.UsersSince(lastSharedIndex)
 	if len(people) == 0 {
 		return nil
 	}
@@ -206,7 +197,7 @@ func (p *Reconciler) SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error 
 		c := &domain.Command{ID: commandID(x.User.ID, x.User.Created, x.User.Deleted), Body: &domain.DeleteUser{User: x.User.ID}}
 		if x.User.Deleted == 0 {
 			u := *x.User
-			u.Verifier = p.seal(&u, p.d.Self())
+			u.Verifier = p.seal(&u, p.h.Offices.Self())
 			c.Body = &domain.CreateUser{User: u}
 		}
 		more = append(more, waiting{Lineage: lineage, Command: c.Encode(), Discarded: x.Commands, c: c})
@@ -221,11 +212,11 @@ func (p *Reconciler) SaveChanges(lineage mesh.ID, lastSharedIndex uint64) error 
 // seal reseals a user's password for a home office with the current keys. If this node cannot open it, it is returned
 // unchanged.
 func (p *Reconciler) seal(u *domain.User, home mesh.NodeID) *domain.Sealed {
-	v, err := p.d.State.Verifier(u)
+	v, err := p.state.Verifier(u)
 	if err != nil || v == "" {
 		return u.Verifier
 	}
-	s, err := p.d.State.SealVerifier(u.ID, []byte(v), home)
+	s, err := p.state.SealVerifier(u.ID, []byte(v), home)
 	if err != nil {
 		return u.Verifier
 	}
@@ -267,10 +258,10 @@ func (p *Reconciler) IsPendingAddress(a mesh.Address) bool {
 // accounts were hosted here and were lost in a manual promotion to master. This office is
 // branch-only, so it may not change the company configuration.
 func (p *Reconciler) StrandedAddresses() (out []string) {
-	now, self := p.d.Lineage(), p.d.Self()
+	now, self := p.d.Lineage(), p.h.Offices.Self()
 	for _, w := range p.list() {
 		b, ok := w.c.Body.(*domain.CreateUser)
-		if ok && w.Lineage != now && b.User.Home == self && p.isMember(self) && p.d.State.Allows(b, self) != nil {
+		if ok && w.Lineage != now && b.User.Home == self && p.isMember(self) && p.state.Allows(b, self) != nil {
 			out = append(out, b.User.Address)
 		}
 	}
@@ -281,8 +272,8 @@ func (p *Reconciler) StrandedAddresses() (out []string) {
 func addresses(u *domain.User) []string { return append([]string{u.Address}, u.Aliases...) }
 
 func (p *Reconciler) has(u *domain.User, address string) bool {
-	key := p.d.State.AddressKey(address)
-	return slices.ContainsFunc(addresses(u), func(a string) bool { return p.d.State.AddressKey(a) == key })
+	key := p.state.AddressKey(address)
+	return slices.ContainsFunc(addresses(u), func(a string) bool { return p.state.AddressKey(a) == key })
 }
 
 // Run repeats the user creations and deletions that were lost in a manual promotion to master, until ctx is canceled.
@@ -295,7 +286,7 @@ func (p *Reconciler) Run(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			if err.Error() != said {
 				said = err.Error()
-				p.d.Logger.Warn("could not reapply a user creation or deletion after a manual promotion; retrying", "err", err)
+				p.h.Log.Warn("could not reapply a user creation or deletion after a manual promotion; retrying", "err", err)
 			}
 			changed, again = nil, time.After(wait)
 		}
@@ -321,7 +312,7 @@ func (p *Reconciler) settle(ctx context.Context) (first error) {
 	if len(all) == 0 || now.IsZero() {
 		return nil
 	}
-	if err := p.d.WaitUntilCaughtUp(ctx); err != nil {
+	if err := p.h.Company.WaitUntilCaughtUp(ctx); err != nil {
 		return err
 	}
 	done := map[mesh.ID]bool{}
@@ -353,7 +344,7 @@ func (p *Reconciler) settle(ctx context.Context) (first error) {
 
 // reapply completes one user's command, or returns false if that has to wait.
 func (p *Reconciler) reapply(ctx context.Context, w *waiting) (settled bool, err error) {
-	s := p.d.State
+	s := p.state
 	id, held := nextID(s, w.c.ID)
 	switch b := w.c.Body.(type) {
 	case *domain.DeleteUser:
@@ -361,35 +352,35 @@ func (p *Reconciler) reapply(ctx context.Context, w *waiting) (settled bool, err
 		if !there || held {
 			return true, nil
 		}
-		if s.Allows(b, p.d.Self()) != nil {
+		if s.Allows(b, p.h.Offices.Self()) != nil {
 			return false, nil // another office must propose it
 		}
 		err := p.d.Propose(ctx, &domain.Command{ID: id, Body: b})
 		if _, refused := errors.AsType[*domain.Refusal](err); refused { // for example, the user is now the postmaster
-			p.d.Logger.Warn("could not reapply a user deletion after a manual promotion", "user", u.Address, "err", err)
+			p.h.Log.Warn("could not reapply a user deletion after a manual promotion", "user", u.Address, "err", err)
 			w.Discarded = nil // the change stays in the list of discarded changes
 			return true, nil
 		}
 		if err != nil {
 			return false, err
 		}
-		p.d.Logger.Info("user deletion reapplied after a manual promotion", "user", u.Address)
+		p.h.Log.Info("user deletion reapplied after a manual promotion", "user", u.Address)
 	case *domain.CreateUser:
 		if _, there := s.UserByMailbox(b.User.Mailbox); there || held {
 			return true, nil
 		}
-		if !p.isMember(b.User.Home) || s.Allows(b, p.d.Self()) != nil {
+		if !p.isMember(b.User.Home) || s.Allows(b, p.h.Offices.Self()) != nil {
 			return false, nil // wait until the home office has rejoined, or another office proposes it
 		}
 		u := withFreeAddresses(s, b.User)
 		if u.Verifier = p.seal(&u, u.Home); u.Verifier != nil && u.Verifier.To != u.Home {
 			u.Verifier = nil
-			p.d.Logger.Warn("cannot unseal the user's password at this office; a new password is required", "user", u.Address)
+			p.h.Log.Warn("cannot unseal the user's password at this office; a new password is required", "user", u.Address)
 		}
 		if err := p.d.Propose(ctx, &domain.Command{ID: id, Body: &domain.CreateUser{User: u}}); err != nil {
 			return false, err
 		}
-		p.d.Logger.Info("user recreated after a manual promotion", "user", u.Address)
+		p.h.Log.Info("user recreated after a manual promotion", "user", u.Address)
 	}
 	return true, nil
 }
@@ -400,12 +391,12 @@ func (p *Reconciler) lostAddresses(w *waiting) (out []AddressConflict) {
 	if !ok {
 		return nil
 	}
-	u, there := p.d.State.UserByMailbox(b.User.Mailbox)
+	u, there := p.state.UserByMailbox(b.User.Mailbox)
 	if !there || u.Deleted != 0 {
 		return nil
 	}
 	for _, a := range addresses(&b.User) {
-		if !p.has(u, a) && !p.d.State.Free(a) {
+		if !p.has(u, a) && !p.state.Free(a) {
 			out = append(out, AddressConflict{u.Mailbox, a})
 		}
 	}

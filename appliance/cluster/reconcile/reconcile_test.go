@@ -14,6 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/config"
+	"posthouse/appliance/core/environment"
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -77,18 +80,41 @@ func company(t *testing.T) (a, b *office) {
 	return a, b
 }
 
+// These types implement the methods of part.Host that a Reconciler uses. The offices of package parttest cannot
+// diverge, because they share one domain state.
+type (
+	view struct {
+		part.Company
+		o *office
+	}
+	self struct {
+		part.Offices
+		id mesh.NodeID
+	}
+	disk struct {
+		environment.Files
+		o *office
+	}
+)
+
+func (v view) State() *domain.Machine                        { return v.o.state }
+func (v view) WaitUntilCaughtUp(context.Context) error       { return nil }
+func (s self) Self() mesh.NodeID                             { return s.id }
+func (d disk) Write(_ string, b []byte, _ fs.FileMode) error { d.o.file = b; return nil }
+
+func (d disk) Read(name string) ([]byte, error) {
+	if d.o.file == nil || name != "reunion.json" {
+		return nil, fs.ErrNotExist
+	}
+	return d.o.file, nil
+}
+
 // restart creates a new Reconciler from the stored file.
 func (o *office) restart() {
-	o.people = New(Deps{
-		State: o.state, Self: func() mesh.NodeID { return o.id }, Logger: slog.New(slog.DiscardHandler),
-		LoadPending: func() ([]byte, error) {
-			if o.file == nil {
-				return nil, fs.ErrNotExist
-			}
-			return o.file, nil
-		},
-		SavePending: func(b []byte) error { o.file = b; return nil },
-		Lineage:     func() mesh.ID { return o.lineage }, WaitUntilCaughtUp: func(context.Context) error { return nil },
+	h := part.Host{Company: view{o: o}, Offices: self{id: o.id}, Config: &config.Config{}, Env: &environment.Environment{Files: disk{o: o}},
+		Log: slog.New(slog.DiscardHandler)}
+	o.people = New(h, Deps{
+		Lineage: func() mesh.ID { return o.lineage },
 		Propose: func(_ context.Context, c *domain.Command) error { return o.propose(c) },
 		OnReapplied: func(_ context.Context, commands []mesh.ID) error {
 			o.gone = append(o.gone, commands...)
