@@ -221,3 +221,15 @@ func TestCodecs(t *testing.T) {
 		t.Errorf("an item with the separator was stored as %q", text)
 	}
 }
+
+func TestUnrelatedCommandsDoNotStarveAnUpdate(t *testing.T) {
+	o := newOffice(t)
+	err := members.Update(t.Context(), o, func(list *[]string) error {
+		o.elsewhere(&domain.UpdateUser{User: anna, Name: new(identity.NewID().String())})
+		*list = append(*list, "c")
+		return o.catchUp(t.Context())
+	})
+	if got := members.Get(o.master); err != nil || !reflect.DeepEqual(got, []string{"c"}) {
+		t.Errorf("the members are %q: %v", got, err)
+	}
+}

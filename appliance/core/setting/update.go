@@ -1,6 +1,7 @@
 package setting
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 
@@ -30,6 +31,7 @@ type Updater struct {
 // caught up with the master. Check input that does not depend on the state before calling Update, which saves that wait.
 func (u Updater) Update(ctx context.Context, build func() (domain.Body, error)) (domain.Result, error) {
 	isCaughtUp := false
+	var fingerprint []byte
 	for range maxAttempts {
 		index, _ := u.State.Applied()
 		body, refusal := build()
@@ -44,8 +46,10 @@ func (u Updater) Update(ctx context.Context, build func() (domain.Body, error)) 
 			}
 			return domain.Result{}, refusal
 		}
-		fingerprint := u.State.Fingerprint(body)
-		if fingerprint != nil && u.hasChangedSince(index) { // the fingerprint may describe data that build did not see
+		// After a change during build, the fingerprint may describe data that build did not see, unless it was the same
+		// before build. That exception keeps a stream of unrelated commands from starving a slow build.
+		before := fingerprint
+		if fingerprint = u.State.Fingerprint(body); fingerprint != nil && u.hasChangedSince(index) && !bytes.Equal(fingerprint, before) {
 			continue
 		}
 		if result, err := u.Propose(ctx, body, fingerprint); result.Code != domain.Stale {
