@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"posthouse/appliance/core/spelling"
 )
 
 // Problem is one error in a configuration file.
@@ -133,33 +135,13 @@ func nearest(key string, known []string) string {
 	best, at := "", 1+len(key)/3
 	last := func(s string) string { return s[strings.LastIndexByte(s, '.')+1:] }
 	for _, k := range known {
-		if d := min(distance(key, k), distance(last(key), last(k))+1); d <= at {
+		if d := min(spelling.Distance(key, k, at), spelling.Distance(last(key), last(k), at)+1); d <= at {
 			if d < at || best == "" {
 				best, at = k, d
 			}
 		}
 	}
 	return best
-}
-
-// distance is the Levenshtein distance of a and b.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diag := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diag
-			if a[i] != b[j] {
-				cost = 1 + min(diag, row[j], row[j+1])
-			}
-			diag, row[j+1] = row[j+1], cost
-		}
-	}
-	return row[len(b)]
 }
 
 // LineOf returns the line number of a dotted key in text, or 0 if the key is absent. In an array of

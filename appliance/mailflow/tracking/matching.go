@@ -5,6 +5,8 @@ import (
 	"unicode"
 
 	"golang.org/x/text/unicode/norm"
+
+	"posthouse/appliance/core/spelling"
 )
 
 // plain returns s in lowercase and without accents, as users type it in a search.
@@ -48,7 +50,7 @@ func SuggestAddress(address string, known []string) (best string) {
 	most := min(2, len(local)/3)
 	for _, k := range known {
 		other, _, _ := strings.Cut(plain(k), "@")
-		if d := distance(local, other, most); d <= most {
+		if d := spelling.Distance(local, other, most); d <= most {
 			if d == 0 {
 				return k
 			}
@@ -56,31 +58,4 @@ func SuggestAddress(address string, known []string) (best string) {
 		}
 	}
 	return best
-}
-
-// distance returns the number of substitutions, insertions, deletions and adjacent swaps that turn a into b. If that exceeds
-// most, it may return any larger number than most.
-func distance(a, b string, most int) int {
-	if len(a)-len(b) > most || len(b)-len(a) > most {
-		return most + 1
-	}
-	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range last {
-		last[j] = j
-	}
-	for i := range len(a) {
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := 1
-			if a[i] == b[j] {
-				cost = 0
-			}
-			row[j+1] = min(row[j]+1, last[j+1]+1, last[j]+cost)
-			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
-				row[j+1] = min(row[j+1], before[j-1]+1)
-			}
-		}
-		before, last, row = last, row, before
-	}
-	return last[len(b)]
 }

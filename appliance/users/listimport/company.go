@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/spelling"
 )
 
 // Company describes the existing domains, offices, users and groups that an imported list of users
@@ -109,7 +110,7 @@ func (c *Company) findOffice(listed string) (name string, sure bool) {
 	for _, o := range c.Offices {
 		for _, w := range words {
 			for _, called := range []string{o.Name, o.DisplayName} {
-				if d := distance(w, fold(called)); d < best && d*4 <= len(w) {
+				if d := spelling.Distance(w, fold(called), best); d < best && d*4 <= len(w) {
 					name, best = o.Name, d
 				}
 			}
@@ -120,30 +121,6 @@ func (c *Company) findOffice(listed string) (name string, sure bool) {
 
 func wordsOf(s string) []string {
 	return strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
-}
-
-// distance is how many letters have to be changed, added or taken away.
-func distance(a, b string) int {
-	x, y := []rune(a), []rune(b)
-	if len(x) > 40 || len(y) > 40 {
-		return 40
-	}
-	before := make([]int, len(y)+1)
-	for j := range before {
-		before[j] = j
-	}
-	for i, r := range x {
-		now := []int{i + 1}
-		for j, s := range y {
-			change := before[j]
-			if r != s {
-				change++
-			}
-			now = append(now, min(change, before[j+1]+1, now[j]+1))
-		}
-		before = now
-	}
-	return before[len(y)]
 }
 
 // group finds the group that a list means by its name or address.
