@@ -12,7 +12,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -45,8 +44,6 @@ type Options struct {
 	Network      string
 	EnableFilter bool   // run rspamd and ClamAV, which must be installed
 	Exe          string // path of the posthouse executable
-	// Out is not used: Up prints nothing.
-	Out io.Writer
 	// RandomPorts selects free ports at random instead of the standard ones (2525, 2143, ...).
 	RandomPorts bool
 	// SkipEvents leaves the calendars of a new demo empty.

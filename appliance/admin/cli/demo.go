@@ -29,7 +29,7 @@ server).`,
 		Example: `  posthouse demo up
   posthouse demo up --dir /tmp/d --detach
   posthouse demo kill --dir /tmp/d plzen`}
-	o := demo.Options{Out: a.Out}
+	var o demo.Options
 	var detach, withSample bool
 	up := &cobra.Command{Use: "up", Short: "Start a demo; press Ctrl-C to stop it",
 		Long: `Starts the offices, waits until all are ready, and prints their addresses, the users and
