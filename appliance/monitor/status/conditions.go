@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
@@ -102,7 +103,8 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, w *waits, 
 		id, _ := mesh.ParseNodeID(x.ID)
 		addOutage := func(c alerts.Condition) {
 			if k := w.nodes[id].Messages; k > 0 {
-				c = c.WithText("%v %s queued for that office.", c.TextPhrase(), apitypes.Pluralize(k, "message is", "messages are"))
+				c = c.WithText("%v %v", c.TextPhrase(),
+					phrase.Plural("%d message is queued for that office.|%d messages are queued for that office.", k))
 			}
 			add(c.WithSince(x.Since))
 		}
