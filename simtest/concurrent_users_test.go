@@ -63,6 +63,11 @@ func TestConcurrentEditsOfAccountsAreAllKept(t *testing.T) {
 		expect("members", groups[slices.IndexFunc(groups, func(g apitypes.Group) bool { return g.Address == team })].Members, users)
 
 		concurrently(func(c *api.Client, i int) error {
+			return api.ChangeUser.Do(Ctx(), c, apitypes.UserChange{Address: "eva@" + Domain, AddSendAs: &[]string{users[i], users[0]}})
+		})
+		expect("added send-as addresses", user("eva@"+Domain).SendAs, users)
+
+		concurrently(func(c *api.Client, i int) error {
 			return api.ChangeUser.Do(Ctx(), c, apitypes.UserChange{Address: users[i], NewAddress: &renamed[i]})
 		})
 		expect("send-as addresses after the renames", user(sender).SendAs, renamed)

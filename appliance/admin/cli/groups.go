@@ -131,7 +131,7 @@ specified, they replace the current members.`,
 			}
 			g.Address, g.Members, g.NewDynamicScope = old.Address, args[1:], fillWith(c)
 			if len(g.Members) == 0 && old.DynamicScope == "" && g.NewDynamicScope == nil {
-				g.Members = old.Members
+				g.Members, g.BaseMembers = old.Members, append([]string{}, old.Members...) // an empty base differs from none
 			}
 			keep(c, "name", &g.Name, old.Name)
 			keep(c, "owner", &g.Owner, old.Owner)

@@ -59,6 +59,16 @@ func dropUnchanged(r *http.Request) {
 	}
 }
 
+// baseList returns the list to which the user's changes to a field were applied. An operation that receives it with the
+// result also preserves later changes. It is nil for a script's request and for a field that the user did not change.
+func baseList(r *http.Request, name string) []string {
+	e, ok := r.Context().Value(editKey{}).(*edit)
+	if !ok || !e.changed[name] {
+		return nil
+	}
+	return append([]string{}, names(e.current.fields[name].values[0])...)
+}
+
 // checkbox returns the state of a checkbox, or nil if the user did not change it.
 func checkbox(r *http.Request, name string) *bool {
 	if !isChanged(r, name) {

@@ -1,10 +1,12 @@
 package ui
 
 import (
+	"encoding/json"
 	"errors"
 	"io"
 	"net/url"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -43,6 +45,29 @@ func TestMergeEdit(t *testing.T) {
 		if !reflect.DeepEqual(e.merged, want) || isConflict != (c.conflict != "") || isConflict && !strings.Contains(conflict.Text, c.conflict) {
 			t.Errorf("%s: got %v, %v; want %v, %q", c.name, e.merged, conflict, want, c.conflict)
 		}
+	}
+}
+
+// The operation needs the lists that the console merged with, even empty ones, to preserve changes that are committed later.
+func TestEditedListsAreSentWithTheirBase(t *testing.T) {
+	s, ops := newServer(t)
+	ops.shared = []apitypes.SharedMailbox{{Address: "sales@x", Members: []string{"anna@x", "hugo@x"}}}
+	h := s.PublicHandler()
+	cookie := login(t, h)
+	page, _ := io.ReadAll(browser(h, "GET", "/people/shared", "", cookie).Body)
+	shown := regexp.MustCompile(shownField + `" value="([^"]*)"`).FindSubmatch(page)
+	ops.shared[0].Members = []string{"anna@x", "ida@x"}
+	for form, want := range map[string]string{
+		"title=&members=anna@x,hugo@x,petr@x&readers=":  `"members":["anna@x","ida@x","petr@x"],"seen_members":["anna@x","ida@x"]`,
+		"title=&members=anna@x%0Ahugo@x&readers=petr@x": `"readers":["petr@x"],"seen_readers":[]`,
+	} {
+		browser(h, "POST", "/act/shared-set", form+"&"+shownField+"="+string(shown[1]), cookie)
+		if got, _ := json.Marshal(ops.sharedChange); string(got) != `{"address":"sales@x",`+want+"}" {
+			t.Errorf("%s: got %s, want %s", form, got, want)
+		}
+	}
+	if browser(h, "POST", "/act/group-put", "address=all@x&members=eva@x&seen=", cookie); ops.group.BaseMembers == nil {
+		t.Error("the change of an empty group has no base")
 	}
 }
 

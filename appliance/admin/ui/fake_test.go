@@ -63,6 +63,8 @@ type fakeOps struct {
 	devices      []apitypes.Device
 	rulesChange  apitypes.MailRulesChange
 	userChange   apitypes.UserChange
+	shared       []apitypes.SharedMailbox
+	sharedChange apitypes.SharedMailboxChange
 	migration    fakeMigration
 }
 
@@ -172,7 +174,7 @@ func (f *fakeOps) CreateUser(_ context.Context, r apitypes.UserChange) (apitypes
 func (f *fakeOps) ChangeUser(_ context.Context, r apitypes.UserChange) (apitypes.User, error) {
 	f.userChange = r
 	switch {
-	case r.SendAs != nil:
+	case r.SendAs != nil || r.AddSendAs != nil:
 		return apitypes.User{Address: r.Address}, nil
 	case r.Address == "gone@x":
 		return apitypes.User{}, apitypes.Errorf(apitypes.NotFound, "user.unknown", "There is nobody.")
@@ -234,6 +236,11 @@ func (f *fakeOps) served() []api.Route {
 		api.CompanyQueue.Handle(f.CompanyQueue), api.Users.Handle(f.Users), api.Moves.Handle(f.Moves), api.Groups.Handle(f.Groups),
 		api.Aliases.Handle(f.Aliases), api.Overview.Handle(f.Overview), api.Trace.Handle(f.Trace), api.DeletedUsers.Handle(f.DeletedUsers),
 		api.Rooms.Handle(f.Rooms),
+		api.SharedMailboxes.Handle(func(context.Context) ([]apitypes.SharedMailbox, error) { return f.shared, nil }),
+		api.ChangeSharedMailbox.Handle(func(_ context.Context, r apitypes.SharedMailboxChange) (apitypes.SharedMailbox, error) {
+			f.sharedChange = r
+			return apitypes.SharedMailbox{}, nil
+		}),
 		api.Settings.Handle(f.Settings), api.Domains.Handle(f.Domains), api.Tokens.Handle(f.Tokens),
 		api.Administrators.Handle(f.Administrators), api.CreateUser.Handle(f.CreateUser), api.ChangeUser.Handle(f.ChangeUser),
 		api.ApproveJoin.Handle(api.NoResult(f.Approve)), api.Archive.Handle(f.Archive), api.SearchArchive.Handle(f.SearchArchive),

@@ -52,12 +52,7 @@ func (s *Server) changePerson(ctx context.Context, r *http.Request) (done, error
 		to := s.address(ctx, r, "to")
 		c.Name, c.NewAddress = nil, &to
 	case "add-send-as":
-		u, err := api.UserDetails.Call(ctx, s.node, c.Address)
-		if err != nil {
-			return d, err
-		}
-		senders := append(u.SendAs, names(r.PostFormValue("send_as"))...)
-		c.Name, c.SendAs = nil, &senders
+		c.Name, c.AddSendAs = nil, new(names(r.PostFormValue("send_as")))
 	case "disable", "enable":
 		off := r.PostFormValue("do") == "disable"
 		c.Name, c.Disabled = nil, &off

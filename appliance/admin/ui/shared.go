@@ -19,7 +19,7 @@ func (s *Server) changeShared(do api.Op[apitypes.SharedMailboxChange, apitypes.S
 	return func(ctx context.Context, r *http.Request) (done, error) {
 		dropUnchanged(r)
 		c := apitypes.SharedMailboxChange{Address: s.address(ctx, r, "address"), Name: given(r, "title"), Home: given(r, "home")}
-		c.ReadableByAll = checkbox(r, "everybody")
+		c.ReadableByAll, c.BaseMembers, c.BaseReaders = checkbox(r, "everybody"), baseList(r, "members"), baseList(r, "readers")
 		for field, to := range map[string]**[]string{"members": &c.Members, "readers": &c.Readers} {
 			people := names(r.PostFormValue(field))
 			// Without a list, a new mailbox takes over the recipients of the group or alias that it replaces.

@@ -299,6 +299,9 @@ type UserChange struct {
 	// SendAs lists the addresses of other accounts that the user may send from. It replaces the current
 	// list.
 	SendAs *[]string `json:"send_as,omitempty"`
+	// AddSendAs lists addresses to add to those that the user may send from. Unlike SendAs, it preserves
+	// concurrent changes to the list.
+	AddSendAs *[]string `json:"add_send_as,omitempty"`
 	// Title is the job title. An empty string removes it.
 	Title *string `json:"title,omitempty"`
 	// Phone is the phone number. An empty string removes it.
@@ -491,7 +494,7 @@ type GroupChange struct {
 	New bool `json:"new,omitempty"`
 	// BaseMembers protects against overwriting concurrent edits. Set it to the member list as you last
 	// read it. Any additions and removals that others have made since then are preserved.
-	BaseMembers []string `json:"seen,omitempty"`
+	BaseMembers []string `json:"seen,omitzero"`
 }
 
 // MembersChange adds members to a group and removes members from it.

@@ -52,6 +52,11 @@ type SharedMailboxChange struct {
 	Members *[]string `json:"members,omitempty"`
 	// Readers replaces the list of users and groups that have read-only access.
 	Readers *[]string `json:"readers,omitempty"`
+	// BaseMembers protects Members against overwriting concurrent edits. Set it to the member list as you last
+	// read it. Any additions and removals that others have made since then are preserved.
+	BaseMembers []string `json:"seen_members,omitzero"`
+	// BaseReaders does for Readers what BaseMembers does for Members.
+	BaseReaders []string `json:"seen_readers,omitzero"`
 	// ReadableByAll lets all users in the company read the mailbox.
 	ReadableByAll *bool `json:"everybody_reads,omitempty"`
 	// Add lists users and groups to add to the members.

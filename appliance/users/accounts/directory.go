@@ -34,7 +34,7 @@ func fromDirectory(reason *phrase.Message) error {
 func (acc *Accounts) mayChange(u *domain.User, r *apitypes.UserChange) error {
 	s := acc.d.SourceOf(u.ID)
 	switch {
-	case IsList(u) && (r.Password != nil || r.Disabled != nil || r.SendAs != nil):
+	case IsList(u) && (r.Password != nil || r.Disabled != nil || r.SendAs != nil || r.AddSendAs != nil):
 		return RefuseList(u)
 	case s.Name == "":
 		return nil

@@ -110,17 +110,7 @@ func (acc *Accounts) changedGroup(r apitypes.GroupChange, was filling) (g domain
 				WithNext("To change it: posthouse group set %s.", old.Address)
 		}
 		g.ID, g.Aliases = old.ID, old.Aliases
-		if r.BaseMembers != nil {
-			now := acc.apiGroup(old).Members
-			r.Members = slices.DeleteFunc(slices.Clone(r.Members), func(m string) bool {
-				return slices.Contains(r.BaseMembers, m) && !slices.Contains(now, m)
-			})
-			for _, m := range now {
-				if !slices.Contains(r.BaseMembers, m) && !slices.Contains(r.Members, m) {
-					r.Members = append(r.Members, m)
-				}
-			}
-		}
+		r.Members = acc.mergeMembers(r.BaseMembers, r.Members, acc.apiGroup(old).Members)
 	}
 	if fill, err = acc.newFilling(was, r.NewDynamicScope); err != nil {
 		return g, fill, err
@@ -144,6 +134,29 @@ func (acc *Accounts) changedGroup(r apitypes.GroupChange, was filling) (g domain
 		}
 	}
 	return g, fill, err
+}
+
+// mergeMembers applies the additions and removals between base and edited to current. If base is nil, it returns edited.
+// Entries are compared by the user or group that they name, so another spelling or a former address is not an edit.
+func (acc *Accounts) mergeMembers(base, edited, current []string) []string {
+	if base == nil {
+		return edited
+	}
+	target := func(name string) domain.Target {
+		address, _ := acc.ResolveName(name) // the caller reports an unknown name that remains in the list
+		return acc.ResolveTarget(cmp.Or(address, name))
+	}
+	set := func(names []string) map[domain.Target]bool {
+		targets := map[domain.Target]bool{}
+		for _, name := range names {
+			targets[target(name)] = true
+		}
+		return targets
+	}
+	inBase, inEdited, inCurrent := set(base), set(edited), set(current)
+	return slices.Concat(
+		slices.DeleteFunc(slices.Clone(edited), func(name string) bool { return inBase[target(name)] && !inCurrent[target(name)] }),
+		slices.DeleteFunc(slices.Clone(current), func(name string) bool { return inBase[target(name)] || inEdited[target(name)] }))
 }
 
 // ChangeMembers adds and removes group members. It handles the api.ChangeMembers operation.

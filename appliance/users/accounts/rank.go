@@ -47,6 +47,10 @@ func (acc *Accounts) subjects(o api.Operation, request any) []string {
 	switch r := request.(type) {
 	case *apitypes.UserChange:
 		names := append(acc.addedSenders(r), r.Address)
+		if r.AddSendAs != nil {
+			added, _ := acc.whom(*r.AddSendAs) // the operation reports an unknown name
+			names = append(names, added...)
+		}
 		if r.NewAddress != nil {
 			names = append(names, *r.NewAddress)
 		}

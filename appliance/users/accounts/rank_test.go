@@ -32,11 +32,12 @@ var rankedRequests = map[string][]api.Operation{
 	`{"from":"WHO"}`:     {api.HandOver},
 	`{"id":"WHO"}`:       {api.ShowQuarantined},
 
-	`{"address":"person2","send_as":["WHO"]}`: {api.ChangeUser},
-	`{"address":"person2","rename":"WHO"}`:    {api.ChangeUser},
-	`{"user":"person2","login":"WHO"}`:        {api.Import},
-	`{"logins":[{"user":"WHO"}]}`:             {api.StartImports},
-	`{"logins":[{"login":"WHO"}]}`:            {api.StartImports},
+	`{"address":"person2","send_as":["WHO"]}`:     {api.ChangeUser},
+	`{"address":"person2","add_send_as":["WHO"]}`: {api.ChangeUser},
+	`{"address":"person2","rename":"WHO"}`:        {api.ChangeUser},
+	`{"user":"person2","login":"WHO"}`:            {api.Import},
+	`{"logins":[{"user":"WHO"}]}`:                 {api.StartImports},
+	`{"logins":[{"login":"WHO"}]}`:                {api.StartImports},
 }
 
 // unrankedOperations are open to lesser administrators, regardless of which user they concern.

@@ -68,16 +68,16 @@ func isPerson(u *domain.User) bool {
 	return !room && !box
 }
 
-// withChange returns who uses a mailbox after a change.
+// withChange returns the access lists of a mailbox after a change.
 func (acc *Accounts) withChange(m sharing.Mailbox, r *apitypes.SharedMailboxChange) (sharing.Mailbox, error) {
 	var err error
 	if r.Members != nil {
-		if m.Members, err = acc.insiders(*r.Members); err != nil {
+		if m.Members, err = acc.insiders(acc.mergeMembers(r.BaseMembers, *r.Members, acc.addresses(m.Members))); err != nil {
 			return m, err
 		}
 	}
 	if r.Readers != nil {
-		if m.Readers, err = acc.insiders(*r.Readers); err != nil {
+		if m.Readers, err = acc.insiders(acc.mergeMembers(r.BaseReaders, *r.Readers, acc.addresses(m.Readers))); err != nil {
 			return m, err
 		}
 	}

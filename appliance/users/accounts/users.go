@@ -277,17 +277,11 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 	if r.Disabled != nil && !*r.Disabled {
 		attributes[DeleteDateAttribute] = "" // the day of who had left
 	}
-	if r.SendAs != nil {
-		named, err := acc.whom(*r.SendAs)
-		if err != nil {
-			return apitypes.User{}, err
-		}
-		r.SendAs = &named
-	}
 	var addedSenders []string
-	if r.Name != nil || r.Disabled != nil || r.Quota != nil || r.SendAs != nil || r.NewAddress != nil || len(attributes) > 0 {
+	changesSenders := r.SendAs != nil || r.AddSendAs != nil
+	if r.Name != nil || r.Disabled != nil || r.Quota != nil || changesSenders || r.NewAddress != nil || len(attributes) > 0 {
 		_, err := acc.h.Company.Update(ctx, func() (domain.Body, error) {
-			c := &domain.UpdateUser{User: u.ID, Name: r.Name, Disabled: r.Disabled, Quota: r.Quota, SendAs: r.SendAs, Attributes: attributes}
+			c := &domain.UpdateUser{User: u.ID, Name: r.Name, Disabled: r.Disabled, Quota: r.Quota, Attributes: attributes}
 			current, ok := acc.state.User(u.ID)
 			if !ok {
 				current = u // the master will refuse the change
@@ -295,8 +289,13 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 			if r.NewAddress != nil {
 				c.Address, c.Aliases = r.NewAddress, new(acc.renamed(current, *r.NewAddress))
 			}
-			if r.SendAs != nil {
-				addedSenders = slices.DeleteFunc(slices.Clone(*r.SendAs), func(a string) bool { return slices.Contains(current.SendAs, a) })
+			if changesSenders {
+				senders, err := acc.changedSenders(current.SendAs, &r)
+				if err != nil {
+					return nil, err
+				}
+				c.SendAs = &senders
+				addedSenders = slices.DeleteFunc(slices.Clone(senders), func(a string) bool { return slices.Contains(current.SendAs, a) })
 			}
 			return c, acc.checkSenders(ctx, addedSenders)
 		})
@@ -311,6 +310,23 @@ func (acc *Accounts) ChangeUser(ctx context.Context, r apitypes.UserChange) (api
 		return apitypes.User{}, err
 	}
 	return acc.apiUser(u), nil
+}
+
+// changedSenders applies r.SendAs and r.AddSendAs to a user's send-as addresses.
+func (acc *Accounts) changedSenders(senders []string, r *apitypes.UserChange) (_ []string, err error) {
+	if r.SendAs != nil {
+		senders, err = acc.whom(*r.SendAs)
+	}
+	if err != nil || r.AddSendAs == nil {
+		return senders, err
+	}
+	added, err := acc.whom(*r.AddSendAs)
+	for _, address := range added {
+		if !slices.Contains(senders, address) {
+			senders = append(slices.Clip(senders), address)
+		}
+	}
+	return senders, err
 }
 
 // checkSenders returns an error unless the caller may let a user send as each of the addresses.
