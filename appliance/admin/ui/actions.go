@@ -42,11 +42,11 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 			return
 		}
 		limit := int64(2 << 20)
-		if strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/") { // with a file
+		if strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/") {
 			limit = maxUpload
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, limit)
-		if err := r.ParseForm(); err != nil { // what is in PostForm, and what not, decides below
+		if err := r.ParseForm(); err != nil { // the code below reads r.PostForm directly
 			http.Error(w, "The form could not be read.", http.StatusBadRequest)
 			return
 		}
@@ -88,7 +88,7 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 	}
 }
 
-// answer is what the page says after a button for which nothing else is to be said.
+// answer returns the default success message for the action at path.
 func answer(path string) string {
 	for _, saves := range []string{"settings", "-set", "-put", "-add"} {
 		if strings.HasSuffix(path, saves) {
@@ -98,10 +98,10 @@ func answer(path string) string {
 	return i18n.Text("Done.")
 }
 
-// undoneKey is that of the error for which a page is shown again.
+// undoneKey is the context key of the error with which a page is shown again.
 type undoneKey struct{}
 
-// password makes one that people can read out.
+// password returns a random password that is easy to read aloud.
 func password() string {
 	t := strings.ToLower(rand.Text())
 	return t[:4] + "-" + t[4:8] + "-" + t[8:12] + "-" + t[12:16]
@@ -119,11 +119,10 @@ func words(s string) []string {
 	return strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune(" ,;\r\n\t", r) })
 }
 
-// address returns a field of the form; a name alone is one of the company's first domain, as
-// on the command line.
+// address returns an address field of the form. As on the command line, a bare name gets the company's first domain.
 func (s *Server) address(ctx context.Context, r *http.Request, field string) string {
 	typed := strings.TrimSpace(r.PostFormValue(field))
-	if !strings.Contains(typed, "@") { // without accents: other servers cannot write to "zasedačka"
+	if !strings.Contains(typed, "@") { // remove accents, because other servers cannot send to "zasedačka"
 		typed = access.Fold(typed)
 	}
 	return s.complete(ctx, typed)
@@ -136,7 +135,7 @@ func (s *Server) complete(ctx context.Context, a string) string {
 	}
 	st, err := api.Status.Call(ctx, s.node)
 	if err != nil {
-		return a // the operation says what is wrong
+		return a // the operation reports the error
 	}
 	return a + "@" + st.Domain
 }
@@ -145,7 +144,7 @@ func person(address string) string { return "/people/edit?address=" + url.QueryE
 
 type action = func(context.Context, *http.Request) (done, error)
 
-// simple does something to what the field "name" names.
+// simple returns an action that calls op with the field "name".
 func simple[R any](s *Server, back string, op api.Op[string, R]) action {
 	return func(ctx context.Context, r *http.Request) (done, error) {
 		return done{Back: back}, op.Do(ctx, s.node, r.PostFormValue("name"))
@@ -158,7 +157,7 @@ func (s *Server) restoreUser(ctx context.Context, r *http.Request) (done, error)
 	return done{Back: "/people", Text: u.MailboxWarning}, err
 }
 
-// acts are the buttons, by the last part of their path.
+// acts returns the form actions, by the last element of their path.
 func (s *Server) acts() map[string]action {
 	queue := func(back string, op api.Op[apitypes.QueueSelector, int]) action {
 		return func(ctx context.Context, r *http.Request) (done, error) {
@@ -321,8 +320,8 @@ func (s *Server) acts() map[string]action {
 	}
 }
 
-// limit reads from the form how large a mailbox may be, 0 when the field was emptied. In the field
-// quota of older pages nothing is no change.
+// limit reads the mailbox quota from the form. An empty field "largest" means 0, but an empty field "quota", which older pages
+// use, means no change.
 func limit(r *http.Request) (*int64, error) {
 	if !r.PostForm.Has("largest") {
 		return megabytes(r, "quota")

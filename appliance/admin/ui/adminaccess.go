@@ -12,8 +12,8 @@ import (
 	"posthouse/appliance/core/i18n"
 )
 
-// near lets in who comes from where administrators may come from: the offices' own networks, and
-// what they have added to them. Others read which ways there are.
+// near admits requests from the offices' networks and from those that administrators have allowed. Other clients get a page
+// that explains how to reach the console.
 func (s *Server) near(h http.Handler) http.Handler {
 	far := headers(speaking(http.HandlerFunc(s.tooFar)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -49,7 +49,7 @@ func (s *Server) tooFar(w http.ResponseWriter, r *http.Request) {
 		"Host": strings.Trim(host, "[]"), "Port": port})
 }
 
-// staysIn asks before administrators shut out the address that they come from.
+// staysIn asks for confirmation before administrators block their own IP address.
 func (s *Server) staysIn(ctx context.Context, r *http.Request, from *string) error {
 	if from == nil {
 		return nil
@@ -58,7 +58,7 @@ func (s *Server) staysIn(ctx context.Context, r *http.Request, from *string) err
 	if err != nil {
 		return err
 	}
-	was, _ := apitypes.ParseAdminNetworks(is.AdminsFrom) // it was read before
+	was, _ := apitypes.ParseAdminNetworks(is.AdminsFrom) // it was validated when it was saved
 	o, err := apitypes.ParseAdminNetworks(*from)
 	if a := remote(r); err == nil && was.Allows(a) && !o.Allows(a) {
 		l := i18n.FromContext(ctx)

@@ -14,29 +14,28 @@ import (
 	"posthouse/appliance/webapp/layout"
 )
 
-// An administrator may be a person with a mailbox, who has logged in with that one's password. The
-// administration then opens with the administrator's password alone, beside the person's other
-// pages, and closes when it was not used for a while.
+// An administrator can also be a user who is signed in to the webmail. The console then opens with only the administrator's
+// password, next to the webmail, and closes after a short idle time.
 
 const (
-	// administrationPath is where the pages of people lead to.
+	// administrationPath is the target of the webmail's link to the console.
 	administrationPath = "/administration"
 	// accountPath is where administrators change their passwords.
 	accountPath = "/account"
-	// openFor is how long the administration stays open after its last use.
+	// openFor is the idle timeout of a console session that was opened from the webmail.
 	openFor = 15 * time.Minute
-	// fromField names the branch-only office from which somebody was led here, and asField the
-	// administrator, in the query of the log-in and in its form.
+	// fromField names the branch-only office that redirected the browser here, and asField the administrator. Both appear in
+	// the sign-in page's query and in its form.
 	fromField, asField = "from", "as"
 )
 
-// own is what stands above the administration for a person with a mailbox.
+// own is the data of the console's header for an administrator who is also a webmail user.
 type own struct {
 	WebmailURL string // base URL of the user's webmail; "" for this office
 	Until      time.Time
 }
 
-// administration leads a person to the administration, which an office that can lead has.
+// administration redirects a webmail user to the console, which only master candidates serve.
 func (s *Server) administration(w http.ResponseWriter, r *http.Request) {
 	to, from := loginFirst("/"), s.d.OfficeName
 	p, account := s.d.SignedInUser(r)
@@ -56,8 +55,8 @@ func (s *Server) administration(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, to, http.StatusSeeOther)
 }
 
-// mayStandBeside returns an error for a person whose pages come from a branch-only office. Its machine
-// may be stolen, and could press the buttons of an administration under the same address.
+// mayStandBeside returns an error if the browser's webmail pages come from a branch-only office. That office's machine may be
+// stolen, and its pages could submit console forms from the same origin.
 func (s *Server) mayStandBeside(r *http.Request) error {
 	p, account := s.d.SignedInUser(r)
 	lives := s.d.BranchOnlyName(p.Home)
@@ -70,7 +69,7 @@ func (s *Server) mayStandBeside(r *http.Request) error {
 	return apitypes.Errorf(apitypes.Denied, "login.branch", "%s", why)
 }
 
-// asPerson completes the page on which administrators log in for who has a mailbox.
+// asPerson completes the administrators' sign-in page for a webmail user.
 func (s *Server) asPerson(r *http.Request, l *layout.Login) {
 	if p, account := s.d.SignedInUser(r); account != "" && !r.URL.Query().Has(asField) && (l.Name == "" || l.Name == account) {
 		l.User, l.Name = p, account
@@ -94,10 +93,10 @@ func (x *session) used(r *http.Request) bool {
 	return strings.Contains(r.Header.Get("Accept"), "application/xhtml+xml")
 }
 
-// extend has a session go on from its last use.
+// extend restarts the session's idle timeout.
 func (x *session) extend(now time.Time) { x.until = now.Add(cmp.Or(x.idle, sessionIdle)) }
 
-// own returns what stands above an administrator's page, nil for who has no other pages.
+// own returns the header data for an administrator, or nil if the administrator is not using the webmail.
 func (s *Server) own(r *http.Request, who apitypes.Actor) *own {
 	_, account := s.d.SignedInUser(r)
 	c, err := r.Cookie(cookieName)
@@ -113,8 +112,8 @@ func (s *Server) own(r *http.Request, who apitypes.Actor) *own {
 	return &own{strings.TrimSuffix(x.at, "/"), x.until}
 }
 
-// apart closes the administration that a person has opened before the person leaves, and before a
-// page comes from a branch-only office; see mayStandBeside.
+// apart ends a console session that was opened from the webmail when the user signs out, and before a page from a branch-only
+// office is served; see mayStandBeside.
 func (s *Server) apart(leaves bool, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if c, err := r.Cookie(cookieName); err == nil && s.opened(c.Value) {
@@ -126,7 +125,7 @@ func (s *Server) apart(leaves bool, h http.Handler) http.Handler {
 	})
 }
 
-// opened reports whether a session was begun by a person with a mailbox.
+// opened reports whether a session was opened from the webmail.
 func (s *Server) opened(cookie string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +133,7 @@ func (s *Server) opened(cookie string) bool {
 	return x != nil && x.idle > 0
 }
 
-// accountPage is where administrators see what they may do, and change their passwords.
+// accountPage shows an administrator's permissions and the form to change the password.
 func (s *Server) accountPage(ctx context.Context, x *frame, r *http.Request) error {
 	x.Title, x.Page = i18n.FromContext(ctx).T("Your account"), "account"
 	x.Command, x.JSON = "posthouse admin passwd "+x.Actor.Name, "/api/v1/administrators"
@@ -142,7 +141,7 @@ func (s *Server) accountPage(ctx context.Context, x *frame, r *http.Request) err
 	return nil
 }
 
-// changeOwnPassword does so, and keeps this browser logged in: all others are logged out.
+// changeOwnPassword changes the administrator's password. Only this browser stays signed in.
 func (s *Server) changeOwnPassword(ctx context.Context, r *http.Request) (done, error) {
 	next := ours(r.PostFormValue("next"))
 	back, who, password := accountPath+"?next="+url.QueryEscape(next), apitypes.ActorFromContext(ctx), r.PostFormValue("new")
@@ -171,7 +170,7 @@ func (s *Server) changeOwnPassword(ctx context.Context, r *http.Request) (done, 
 		Message: i18n.FromContext(ctx).T("Your administrator password was changed. Your mailbox has a separate password.")}, nil
 }
 
-// first sends who has to change the password before anything else to the page for that.
+// first redirects an administrator who must change the password to the page for that, and reports whether it did.
 func first(w http.ResponseWriter, r *http.Request, who apitypes.Actor, next string) bool {
 	if who.PasswordChangeReason == "" || strings.HasPrefix(r.URL.Path, accountPath) || r.URL.Path == "/act/own-password" {
 		return false
@@ -180,8 +179,7 @@ func first(w http.ResponseWriter, r *http.Request, who apitypes.Actor, next stri
 	return true
 }
 
-// addAdministrator makes somebody an administrator: a person of the company, or a name alone for who
-// has no mailbox.
+// addAdministrator creates an administrator, who may be linked to a user.
 func (s *Server) addAdministrator(ctx context.Context, r *http.Request) (done, error) {
 	c := administratorOf(r)
 	c.Password = password()

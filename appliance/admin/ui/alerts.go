@@ -7,17 +7,17 @@ import (
 	"posthouse/appliance/monitor/alerts"
 )
 
-// alarm is a warning or a problem as people read it: one for each cause, in words.
+// alarm is an alert as the console shows it, with one entry for each cause.
 type alarm struct {
 	alerts.Condition          // Text and Next are in the language of the page
 	Details          []string // technical error text, and other alerts with the same cause
 }
 
-// raw finds where a condition goes over into the words of a program, such as "dial tcp 127.0.0.1:11333: …".
+// raw matches the technical error at the end of an alert's text, such as "dial tcp 127.0.0.1:11333: …".
 var raw = regexp.MustCompile(`: ((?:dial |lookup |(?:read|write) (?:tcp|udp)|x509: |tls: |remote error|context (?:deadline|canceled)|` +
 	`connect: |i/o timeout|(?:unexpected )?EOF|registering |performing |(?:Get|Post|Head) ").*?)\.?$`)
 
-// alarms puts conditions of one kind with the same way out together.
+// alarms groups the alerts that have the same name, office and next step.
 func (x speaker) alarms(cs []alerts.Condition) (out []alarm) {
 	at := map[[3]string]int{}
 	for _, c := range cs {

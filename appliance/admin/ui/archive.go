@@ -22,10 +22,10 @@ type archiveBody struct {
 	Check           *apitypes.ArchiveCheck        // nil if no verification was run
 }
 
-// archivePage is how many messages a page shows.
+// archivePage is the number of messages on a page.
 const archivePage = 100
 
-// archiveQuery is what the form of the archive asks for.
+// archiveQuery reads the search form of the archive.
 func (s *Server) archiveQuery(r *http.Request) (q apitypes.ArchiveSearch, err error) {
 	q.Text = strings.TrimSpace(r.FormValue("q"))
 	for field, to := range map[string]*time.Time{"from": &q.From, "to": &q.To} {
@@ -36,7 +36,7 @@ func (s *Server) archiveQuery(r *http.Request) (q apitypes.ArchiveSearch, err er
 		}
 	}
 	if !q.To.IsZero() {
-		q.To = q.To.AddDate(0, 0, 1) // that day too
+		q.To = q.To.AddDate(0, 0, 1) // include the last day
 	}
 	return q, nil
 }
@@ -75,8 +75,7 @@ func (s *Server) archivePage(ctx context.Context, x *frame, r *http.Request) (er
 	return nil
 }
 
-// exportArchive gives a message, or all that a search finds, as a file that mail
-// programs open.
+// exportArchive sends one message, or all results of a search, as a file for mail clients.
 func (s *Server) exportArchive(w http.ResponseWriter, r *http.Request) {
 	who := s.actor(r)
 	if first(w, r, who, "/archive") {
@@ -110,7 +109,7 @@ func (s *Server) exportArchive(w http.ResponseWriter, r *http.Request) {
 	}
 	if err != nil && begun {
 		s.d.Log.Error("archive export failed", "err", err)
-		panic(http.ErrAbortHandler) // the browser must not take it for complete
+		panic(http.ErrAbortHandler) // the browser must not treat the file as complete
 	}
 	if err != nil {
 		s.sorry(w, r, err, "/archive")

@@ -9,7 +9,7 @@ import (
 	"posthouse/appliance/core/i18n"
 )
 
-// backupKey returns the page that shows the key of the backups, once: to print, or to save.
+// backupKey returns the page that shows the backup key once, for printing or saving.
 func (s *Server) backupKey(r *http.Request, key string) *page {
 	company, now := s.d.CompanyName(), time.Now()
 	file := i18n.FromRequest(r).T("Backup key for %s", company) + ", " + now.Format(time.DateOnly) + "\r\n\r\n" + key + "\r\n"

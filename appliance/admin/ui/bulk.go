@@ -10,7 +10,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// changeChosen does one thing to all people who are chosen in the table, and says for how many.
+// changeChosen applies one action to all selected users, and reports the number of users.
 func (s *Server) changeChosen(ctx context.Context, r *http.Request) (done, error) {
 	who, d := r.PostForm["who"], done{Back: "/people"}
 	if len(who) == 0 {
@@ -23,7 +23,7 @@ func (s *Server) changeChosen(ctx context.Context, r *http.Request) (done, error
 		}
 	}
 	var each func(context.Context, string) error
-	var one, several string // what is said of them
+	var one, several string // the result message, in singular and plural
 	yes, no := true, false
 	switch r.PostFormValue("do") {
 	case "disable":

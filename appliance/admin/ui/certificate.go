@@ -13,15 +13,14 @@ import (
 
 const certificatePath = "/domain/certificate"
 
-// certifiedName is a name at which programs and browsers reach the company, and what is missing for a
-// certificate that they trust.
+// certifiedName is a host name that clients connect to, with the obstacles to a trusted certificate for it.
 type certifiedName struct {
 	Name     string
 	DNSState string            // state of the name's address record; "" if none is needed
 	Problem  *alerts.Condition // the error reported by the CA
 }
 
-// certificatePage says what it takes to have a certificate that everybody trusts, and what is missing.
+// certificatePage shows the requirements for a publicly trusted certificate, and which of them are not met.
 func (s *Server) certificatePage(ctx context.Context, x *frame, r *http.Request) error {
 	x.Title, x.Page, x.file = "Certificate", "domain", "certificate"
 	if id := r.FormValue("files"); id != "" {
@@ -81,7 +80,7 @@ func certified(name string, records []apitypes.DNSRecord, conditions []alerts.Co
 	return out
 }
 
-// orderCertificates has a public authority sign from now on.
+// orderCertificates turns on certificates from Let's Encrypt.
 func (s *Server) orderCertificates(ctx context.Context, _ *http.Request) (done, error) {
 	authority := "letsencrypt"
 	return done{Back: certificatePath, Quiet: true}, api.ChangeSettings.Do(ctx, s.node, apitypes.SettingsChange{ACME: &authority})

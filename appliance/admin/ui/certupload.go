@@ -12,10 +12,10 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// A certificate that somebody gives the offices is looked at first. Its files stay in memory meanwhile, as
-// lists of people do: no page has the key.
+// An uploaded certificate is previewed before it is used. Its files stay in memory meanwhile, so that no page contains the
+// key.
 
-// keptFiles returns those of a certificate that somebody looks at.
+// keptFiles returns the files of a certificate that is being previewed.
 func (s *Server) keptFiles(ctx context.Context, id string) (draft, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -27,7 +27,7 @@ func (s *Server) keptFiles(ctx context.Context, id string) (draft, error) {
 	return d, nil
 }
 
-// readCertificate takes files or text, or the password of those that are locked.
+// readCertificate accepts uploaded files, pasted text, or the password for encrypted files.
 func (s *Server) readCertificate(ctx context.Context, r *http.Request) (done, error) {
 	d := done{Back: certificatePath, Quiet: true}
 	var c apitypes.CertificateFiles
@@ -71,7 +71,7 @@ func (s *Server) readCertificate(ctx context.Context, r *http.Request) (done, er
 	return d, nil
 }
 
-// givenPage shows what would come of a certificate, or asks for the password.
+// givenPage previews an uploaded certificate, or asks for its password.
 func (s *Server) givenPage(ctx context.Context, x *frame, id string) error {
 	x.file, x.Command, x.JSON = "giving", "posthouse certificate set FILE", "/api/v1/certificate"
 	d, err := s.keptFiles(ctx, id)
@@ -91,7 +91,7 @@ func (s *Server) givenPage(ctx context.Context, x *frame, id string) error {
 	return err
 }
 
-// useCertificate has offices show a certificate: that of the files, or the one that this office has.
+// useCertificate makes the selected offices serve the uploaded certificate or, without an upload, this office's.
 func (s *Server) useCertificate(ctx context.Context, r *http.Request) (done, error) {
 	id, d := r.PostFormValue("files"), done{Back: certificatePath}
 	c := apitypes.CertificateFiles{}

@@ -12,7 +12,7 @@ import (
 	"posthouse/appliance/core/i18n"
 )
 
-// firstStep is how people read a step, and where its button leads.
+// firstStep is a checklist step with its texts and link.
 type firstStep struct {
 	apitypes.ChecklistStep
 	Title, Text  string
@@ -23,7 +23,7 @@ type firstStep struct {
 	ConfirmLabel string
 }
 
-// stepTexts are those of all steps, by name.
+// stepTexts holds the texts of the steps, by name.
 var stepTexts = map[string]firstStep{
 	apitypes.StepUsers: {Title: "Create user accounts",
 		Text:   "Import a list or add users one at a time. Users are not affected until mail is routed here.",
@@ -58,7 +58,7 @@ var stepTexts = map[string]firstStep{
 		Button: "Import new mail", Link: oldMailPath, SkipLabel: i18n.Text("Mark as done")},
 }
 
-// firstSteps are those of a young company, and none when nothing is left to do.
+// firstSteps returns the checklist of a new company, or nil if no step is open.
 func (s *Server) firstSteps(ctx context.Context) (out []firstStep, err error) {
 	l := i18n.FromContext(ctx)
 	all, err := api.Checklist.Call(ctx, s.node)
@@ -103,7 +103,7 @@ func (s *Server) putAside(ctx context.Context, r *http.Request) (done, error) {
 	return d, api.ChangeChecklistStep.Do(ctx, s.node, c)
 }
 
-// noteOffices remembers which offices a list of people names, for the step of connecting them.
+// noteOffices saves the offices that a user list names, for the checklist step that adds them.
 func (s *Server) noteOffices(ctx context.Context, plan apitypes.UserImportPlan) {
 	c := apitypes.StepChange{Name: apitypes.StepOffice}
 	for _, o := range plan.Offices {

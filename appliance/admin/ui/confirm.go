@@ -12,30 +12,30 @@ import (
 	"posthouse/appliance/core/i18n"
 )
 
-// A button whose operation does harm shows the operation's question first. The question's
-// form sends again what the button sent, with the answer in confirmField.
+// A destructive action first shows its operation's confirmation. That page submits the original form again, with the answer in
+// confirmField.
 
 const (
 	confirmField   = "confirm"
 	successorField = "hand_over_to" // the answer to "Who takes over?"
-	saidField      = "said"         // in the query of a page that says what a button did
-	typedField     = "typed"        // in that of a page whose form is filled as it was sent: see forms.js
+	saidField      = "said"         // in the query of a page that shows the result of an action
+	typedField     = "typed"        // in the query of a page whose form is refilled with the submitted values; see forms.js
 )
 
-// inquiry is how a button asks the person who pressed it.
+// inquiry holds the state of an action's confirmation.
 type inquiry struct {
-	form   url.Values // what the button sent
-	answer []string   // none: nothing was asked yet
+	form   url.Values // the submitted form
+	answer []string   // empty until the confirmation is answered
 	person bool       // false for a script, which is not asked
 	called func(office string) string
-	done   string // what the last question that was answered has for afterwards
+	done   string // the success message of the last accepted confirmation
 
 	server    *Server
 	successor string   // the user who takes over, as entered; may be empty
 	handovers []string // sentences that report the completed handovers
 }
 
-// typedAgain is the address of a page whose form shows what was typed before the question.
+// typedAgain returns the URL of a page whose form shows the input from before the confirmation.
 func typedAgain(page string) string {
 	to, err := url.Parse(page)
 	if err != nil {
@@ -59,13 +59,13 @@ type question struct {
 // can return it as its error result.
 func (q *question) Error() string { return q.Text }
 
-// pressed reports whether a person pressed a button in a browser: browsers say from where a
-// form comes. A script that sends the same fields is not asked, as with the API.
+// pressed reports whether a form comes from a browser, which identifies its origin. A script that sends the same fields is not
+// prompted, as with the API.
 func pressed(r *http.Request) bool {
 	return r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Origin") != ""
 }
 
-// confirming returns a context in which operations ask before harm.
+// confirming returns a context in which destructive operations require confirmation.
 func (q *inquiry) confirming(ctx context.Context) context.Context {
 	if !q.person {
 		return ctx
@@ -115,7 +115,7 @@ func (q *inquiry) withHandovers(message string) string {
 	return strings.TrimSpace(strings.Join(q.handovers, " ") + " " + message)
 }
 
-// say keeps a sentence for the next page of the session, and returns that page's address.
+// say stores a message for the session's next page, and returns that page's URL.
 func (s *Server) say(r *http.Request, page, text string) string {
 	to, err := url.Parse(page)
 	c, noSession := r.Cookie(cookieName)
@@ -135,7 +135,7 @@ func (s *Server) say(r *http.Request, page, text string) string {
 	return to.String()
 }
 
-// said returns what say kept, once.
+// said returns and clears the message that say stored.
 func (s *Server) said(r *http.Request) (text string) {
 	c, err := r.Cookie(cookieName)
 	if err != nil {

@@ -10,14 +10,13 @@ import (
 	"time"
 )
 
-// What clients may hold. A connection on which no request is under way, be it new or kept for
-// the next one, gives way to a new one when there are too many: who only waits keeps nobody
-// out, and programs connect again by themselves.
+// Connection limits. At a limit, a new connection replaces one that has no request in progress. Idle clients therefore cannot
+// lock others out, and clients reconnect by themselves.
 const (
-	// strangersPerAddr is how many connections of one address, none for loopback, nobody is
-	// logged in on. A whole office may stand behind it, or a proxy.
+	// strangersPerAddr limits the unauthenticated connections from one address, except loopback. An address can be that of a
+	// whole office or a proxy.
 	strangersPerAddr = 50
-	maxConns         = 2000 // of all together
+	maxConns         = 2000 // in total
 )
 
 // door counts the connections of the HTTPS port.
@@ -60,8 +59,8 @@ type visitor struct {
 
 	// Guarded by door.mu.
 	stranger, gone bool
-	busy           bool      // with a request
-	since          time.Time // it waits; only if it is not busy
+	busy           bool      // a request is in progress
+	since          time.Time // when it became idle; meaningless while it is busy
 }
 
 func (d *door) enter(c net.Conn) *visitor {
@@ -80,7 +79,7 @@ func (d *door) enter(c net.Conn) *visitor {
 	return v
 }
 
-// take counts a connection in, and another one out if that has to give way.
+// take counts a new connection, if the limits allow it, and returns the connection that it replaces, if any.
 func (d *door) take(v *visitor) (out *visitor, in bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -106,11 +105,11 @@ func (d *door) take(v *visitor) (out *visitor, in bool) {
 	return out, true
 }
 
-// waits returns the connection that gives way, of those that may: a stranger first, of the
-// address that has most of them, and there the one that has waited longest. nil: all are busy.
+// waits selects the idle connection to close among those that may accepts, or returns nil if all are busy. It prefers
+// unauthenticated ones, then the address that has the most of them, then the longest idle time.
 func (d *door) waits(may func(*visitor) bool) (out *visitor) {
 	crowd := func(v *visitor) int {
-		if !v.stranger || v.addr.IsLoopback() { // a proxy on this machine stands for many people
+		if !v.stranger || v.addr.IsLoopback() { // a proxy on this machine serves many users
 			return 0
 		}
 		return d.strangers[v.addr]
@@ -126,7 +125,7 @@ func (d *door) waits(may func(*visitor) bool) (out *visitor) {
 	return out
 }
 
-// known says that somebody is logged in on the connection.
+// known marks the connection as authenticated.
 func (v *visitor) known() {
 	v.d.mu.Lock()
 	defer v.d.mu.Unlock()

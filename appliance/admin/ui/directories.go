@@ -13,7 +13,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// directoriesBody is the page of the directories that people come from.
+// directoriesBody is the data of the Directories page.
 type directoriesBody struct {
 	List      []apitypes.Directory
 	Form      url.Values                // values entered in the form for a new directory
@@ -32,13 +32,13 @@ func (s *Server) directories(ctx context.Context, x *frame, b directoriesBody) (
 	if slices.ContainsFunc(b.List, func(d apitypes.Directory) bool {
 		return b.Problem != nil && strings.HasPrefix(d.Problem, b.Problem.Text)
 	}) {
-		b.Problem = nil // it stands in the list
+		b.Problem = nil // the list shows it
 	}
 	x.Body = b
 	return err
 }
 
-// showDirectories shows the page in answer to a button.
+// showDirectories responds to an action with the Directories page.
 func (s *Server) showDirectories(ctx context.Context, b directoriesBody) (done, error) {
 	x := frame{Actor: apitypes.ActorFromContext(ctx)}
 	var err error
@@ -51,8 +51,7 @@ func (s *Server) showDirectories(ctx context.Context, b directoriesBody) (done, 
 	return done{}, &page{x.file, x}
 }
 
-// typed is the password of a directory that is being added: it does not go back to the
-// browser.
+// typed holds the password of a directory that is being added, so that it is not sent back to the browser.
 type typed struct{ url, account, password string }
 
 // remember keeps a password that was typed for the rest of the session, and returns it. When
@@ -75,7 +74,7 @@ func (s *Server) remember(r *http.Request, now typed) string {
 	return now.password
 }
 
-// addDirectory says what a directory would bring; with "sure" it is taken.
+// addDirectory previews the first sync of a directory or, with the field "sure", adds the directory.
 func (s *Server) addDirectory(ctx context.Context, r *http.Request) (done, error) {
 	c := apitypes.DirectoryChange{URL: given(r, "url"), BaseDN: given(r, "base"), BindAccount: given(r, "bind"), Filter: given(r, "filter"),
 		CA: given(r, "ca"), LinkExisting: r.PostFormValue("link") != "", DryRun: r.PostFormValue("sure") == ""}
@@ -113,7 +112,7 @@ func (s *Server) addDirectory(ctx context.Context, r *http.Request) (done, error
 	return s.showDirectories(ctx, b)
 }
 
-// changeDirectory changes how a directory is read, and compares with it.
+// changeDirectory changes a directory's settings and syncs it.
 func (s *Server) changeDirectory(ctx context.Context, r *http.Request) (done, error) {
 	name, filter := r.PostFormValue("name"), r.PostFormValue("filter")
 	d, err := api.ChangeDirectory.Call(ctx, s.node, apitypes.DirectoryChange{Name: name, URL: given(r, "url"), BindAccount: given(r, "bind"),

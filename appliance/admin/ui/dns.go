@@ -11,7 +11,7 @@ import (
 	"posthouse/appliance/core/i18n"
 )
 
-// dnsPage looks in the DNS for all that the domains need.
+// dnsPage checks all DNS records that the domains need.
 func (s *Server) dnsPage(ctx context.Context, x *frame, _ *http.Request) error {
 	x.Title, x.Page, x.file, x.Command, x.JSON = "DNS", "domain", "dns", "posthouse domain dns --check", "/api/v1/mesh/settings"
 	records, err := api.DomainDNS.Call(ctx, s.node, apitypes.DNSRequest{Check: true})
@@ -54,7 +54,7 @@ func (s *Server) zoneFile(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/dns; charset=utf-8") // RFC 4027
 	w.Header().Set("Content-Disposition", "attachment; filename="+name)
 	w.Header().Set("Cache-Control", "no-store")
-	l := i18n.FromRequest(r) // its comments are for people too
+	l := i18n.FromRequest(r) // the file's comments are translated too
 	for i := range groups {
 		g := &groups[i]
 		g.Title, g.Text = l.Translate(g.Title), l.Translate(g.Text)
@@ -65,7 +65,7 @@ func (s *Server) zoneFile(w http.ResponseWriter, r *http.Request) {
 	io.WriteString(w, apitypes.ZoneFile(groups))
 }
 
-// checkDNS looks for all records now, for the first steps.
+// checkDNS checks all records for the checklist.
 func (s *Server) checkDNS(ctx context.Context, _ *http.Request) (done, error) {
 	return done{Back: "/", Quiet: true}, api.DomainDNS.Do(ctx, s.node, apitypes.DNSRequest{Check: true})
 }

@@ -11,7 +11,7 @@ import (
 	"posthouse/appliance/core/i18n"
 )
 
-// filterCard is how mail is checked, at all offices.
+// filterCard shows the mail filter of all offices.
 type filterCard struct {
 	apitypes.CompanyFilter
 	Values map[string]string // setting values by name
@@ -35,7 +35,7 @@ func (s *Server) filterCard(ctx context.Context) (*filterCard, error) {
 
 const filterPage = "/mail#filter"
 
-// checkMail switches the filter on or off. "meanwhile" lets mail in unchecked where it does not work.
+// checkMail turns the filter on or off. With "meanwhile", an office whose filter is unavailable accepts mail unscanned.
 func (s *Server) checkMail(ctx context.Context, r *http.Request) (done, error) {
 	l := i18n.FromContext(ctx)
 	d := done{Back: filterPage, Message: l.T("Mail is now scanned for spam and viruses at all offices.")}

@@ -14,8 +14,7 @@ import (
 
 const groupsPath = "/people/groups"
 
-// names returns whom a field of a form names, as the operations take it. Addresses may stand beside each
-// other with spaces between; names have spaces of their own.
+// names splits a form field into users and groups. Spaces separate addresses, but not names, which can contain spaces.
 func names(text string) (out []string) {
 	for _, one := range namesearch.Split(text) {
 		parts := strings.Fields(one)
@@ -27,7 +26,7 @@ func names(text string) (out []string) {
 	return out
 }
 
-// groupForm is a group with what its form offers.
+// groupForm is a group with the choices for its form.
 type groupForm struct {
 	apitypes.Group
 	Offices []string
@@ -63,7 +62,7 @@ func (s *Server) groupsPage(ctx context.Context, x *frame, r *http.Request) erro
 	return nil
 }
 
-// putGroup makes or changes a group.
+// putGroup creates or changes a group.
 func (s *Server) putGroup(ctx context.Context, r *http.Request) (done, error) {
 	c := apitypes.GroupChange{New: !r.PostForm.Has("seen"), BaseMembers: words(r.PostFormValue("seen")),
 		Group: apitypes.Group{Address: s.address(ctx, r, "address"), Name: r.PostFormValue("title"), Members: names(r.PostFormValue("members")),
@@ -77,7 +76,7 @@ func (s *Server) putGroup(ctx context.Context, r *http.Request) (done, error) {
 	return done{Back: groupsPath + "?open=" + url.QueryEscape(c.Address)}, api.PutGroup.Do(ctx, s.node, c)
 }
 
-// changeMember takes one person into a group, or out.
+// changeMember adds a user to a group, or removes the user.
 func (s *Server) changeMember(in bool) action {
 	return func(ctx context.Context, r *http.Request) (done, error) {
 		who, c := r.PostFormValue("who"), apitypes.MembersChange{Group: r.PostFormValue("group")}
@@ -90,7 +89,7 @@ func (s *Server) changeMember(in bool) action {
 	}
 }
 
-// findPeople offers people and groups for the beginning of a name: see people.js.
+// findPeople suggests users and groups for the beginning of a name; see people.js.
 func (s *Server) findPeople(w http.ResponseWriter, r *http.Request) {
 	s.show(w, r, func(ctx context.Context) error {
 		found, err := api.FindUsers.Call(ctx, s.node, r.FormValue("find"))

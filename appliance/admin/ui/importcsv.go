@@ -16,7 +16,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// importBody is the page that makes many people of a list.
+// importBody is the data of the page that creates users from a CSV list.
 type importBody struct {
 	CSV          string
 	People       []imported
@@ -31,17 +31,16 @@ type imported struct {
 	Password            string // set once the user has been created
 }
 
-// key is equal for the same person of the same list, read again.
+// key identifies the same user when the same list is read again.
 func (p *imported) key() string { return strings.ToLower(p.Address) + "\n" + p.Name + "\n" + p.Home }
 
-// importKept is how long the passwords of people who were imported are kept in memory.
+// importKept is how long the passwords of imported users stay in memory.
 const importKept = 5 * time.Minute
 
-// maxImport bounds the people of one list.
+// maxImport is the maximum number of users in a list.
 const maxImport = 2000
 
-// readPeople reads lines of address, name and office; the last two may be missing. A first
-// line with titles is left out.
+// readPeople parses lines of address, name and office. The last two are optional, and a header line is skipped.
 func readPeople(text string) (out []imported, err error) {
 	r := csv.NewReader(strings.NewReader(text))
 	r.FieldsPerRecord, r.TrimLeadingSpace, r.LazyQuotes = -1, true, true
@@ -68,12 +67,11 @@ func readPeople(text string) (out []imported, err error) {
 	}
 }
 
-// importPeople shows what would be made; with "sure" it makes them.
+// importPeople previews a list or, with the field "sure", creates its users.
 func (s *Server) importPeople(ctx context.Context, r *http.Request) (done, error) {
 	b := importBody{CSV: r.PostFormValue("csv"), Created: r.PostFormValue("sure") != ""}
 	if b.Created {
-		// It takes some seconds: who presses the button twice, or loses the page and
-		// repeats it, gets all passwords.
+		// This takes several seconds. A repeated submission, after a double click or a lost page, must return all passwords.
 		ctx = context.WithoutCancel(ctx)
 		s.importing.Lock()
 		defer s.importing.Unlock()
@@ -132,7 +130,7 @@ func (s *Server) importPeople(ctx context.Context, r *http.Request) (done, error
 			b.ProblemCount++
 		}
 	}
-	// what needs a look first
+	// Problems come first.
 	slices.SortStableFunc(b.People, func(x, y imported) int { return min(len(y.Problem), 1) - min(len(x.Problem), 1) })
 	return done{}, &page{"import", frame{Title: "Import users", Page: "people", Actor: apitypes.ActorFromContext(ctx), Status: st,
 		Command: "posthouse user add", JSON: "/api/v1/users", Body: b}}

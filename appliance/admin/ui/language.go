@@ -14,10 +14,10 @@ import (
 	"posthouse/appliance/webapp/layout"
 )
 
-// Pages are in the language of who reads them, as people's own are: templates call say, count, date,
-// size and lang, and functions of pages and buttons i18n.FromContext(ctx).T("…").
+// Pages are shown in the reader's language. Templates call say, count, date, size and lang, and Go code calls
+// i18n.FromContext(ctx).T("…").
 
-// speaking notes in a request the language in which it is answered.
+// speaking stores the language of the response in the request's context.
 func speaking(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		i18n.SaveSelection(w, r)
@@ -37,13 +37,13 @@ func templates(zone func() *time.Location, offices func(string) string) (layout.
 	})
 }
 
-// speaker says what only administrators' pages say.
+// speaker provides the formatting functions that only the console's templates use.
 type speaker struct {
 	*i18n.Language
 	zone func() *time.Location // of the company
 }
 
-// clock says a time of today by its hour, others with their date.
+// clock formats a time, with the date unless it is today.
 func (x speaker) clock(t time.Time) string {
 	now := time.Now().In(x.zone())
 	t = t.In(now.Location())
@@ -53,7 +53,7 @@ func (x speaker) clock(t time.Time) string {
 	return x.Date(t, "2 Jan 15:04")
 }
 
-// ago says how long ago a time was, in the unit that a person would use.
+// ago formats the time since t in a suitable unit.
 func (x speaker) ago(t time.Time) string {
 	if t.IsZero() {
 		return "–"
@@ -71,7 +71,7 @@ func (x speaker) past(t time.Time) string {
 
 func (x speaker) until(t *time.Time) string { return x.spoken(time.Until(*t)) }
 
-// age says how old the oldest of something is; nothing is no age.
+// age formats an age, or a dash if there is none.
 func (x speaker) age(seconds int64) string {
 	if seconds <= 0 {
 		return "–"
@@ -83,10 +83,10 @@ func (x speaker) spoken(d time.Duration) string {
 	if days := int(d.Hours() / 24); days >= 2 {
 		return x.Count(days, "%d day|%d days")
 	}
-	return apitypes.FormatDuration(d) // units of which all languages have the same signs
+	return apitypes.FormatDuration(d) // these unit symbols are the same in all languages
 }
 
-// ms says a round trip, with the language's sign before the fraction.
+// ms formats a round-trip time with the language's decimal separator.
 func (x speaker) ms(f float64) string {
 	text := fmt.Sprintf("%.1f ms", f)
 	if x.Code != "en" {
@@ -95,7 +95,7 @@ func (x speaker) ms(f float64) string {
 	return text
 }
 
-// state says how an office is.
+// state translates the state of an office.
 func (x speaker) state(s string) string {
 	switch s {
 	case "fresh":
@@ -110,10 +110,10 @@ func (x speaker) state(s string) string {
 	return s
 }
 
-// tongue leads to a page in another language.
+// tongue is a link to a page in another language.
 type tongue struct{ Code, Name, Link string }
 
-// tongues are offered below the page at an address.
+// tongues returns the links to a page in each language.
 func tongues(page *url.URL) (out []tongue) {
 	for _, l := range i18n.All {
 		q := page.Query()
@@ -123,7 +123,7 @@ func tongues(page *url.URL) (out []tongue) {
 	return out
 }
 
-// day says a day such as 2027-01-31.
+// day formats a date given as 2027-01-31.
 func (x speaker) day(day string) string {
 	t, err := time.Parse(time.DateOnly, day)
 	if err != nil {
@@ -132,10 +132,10 @@ func (x speaker) day(day string) string {
 	return x.Date(t, "2 January 2006")
 }
 
-// onDay says on which day something was, where the company is.
+// onDay formats the date of t in the company's time zone.
 func (x speaker) onDay(t time.Time) string { return x.Date(t.In(x.zone()), "2 January 2006") }
 
-// zoneName is for browsers: "" for that of the machine, whose name is not known.
+// zoneName returns the time zone's name for browsers, or "" for the machine's zone, whose name is unknown.
 func (x speaker) zoneName() string {
 	if z := x.zone(); z != time.Local {
 		return z.String()

@@ -13,14 +13,13 @@ import (
 	"posthouse/appliance/webapp/portal"
 )
 
-// Everybody logs in at /. A name is first that of a mailbox, as in mail programs. Where there is
-// none, or the password does not open it, it is that of an administrator. The form at /login is for
-// administrators alone: it leads back to their pages.
+// Users and administrators sign in at /. A name is first tried as a mailbox, as in mail clients, and then as an administrator.
+// The form at /login is only for administrators, and returns to the console.
 
-// undoneField is in the query of a page one of whose forms had to wait for a log-in.
+// undoneField is in the query of a page whose form was not processed because a sign-in was required.
 const undoneField = "undone"
 
-// loginFirst returns the address of the log-in that leads to a page of ours.
+// loginFirst returns the URL of the sign-in page that continues to next.
 func loginFirst(next string) string {
 	if next == "/" {
 		return "/login"
@@ -28,7 +27,7 @@ func loginFirst(next string) string {
 	return "/login?next=" + url.QueryEscape(next)
 }
 
-// ours returns the address of a page of ours that a browser has named.
+// ours returns next if it is a local path, and "/" otherwise.
 func ours(next string) string {
 	if !strings.HasPrefix(next, "/") || strings.HasPrefix(next, "//") ||
 		strings.ContainsFunc(next, func(r rune) bool { return r < ' ' || r == '\\' }) {
@@ -37,8 +36,7 @@ func ours(next string) string {
 	return next
 }
 
-// first answers /: while the administration is open it is the overview, for a person the mail, and
-// for everybody else the log-in.
+// first serves /: the overview during a console session, the webmail for a signed-in user, and otherwise the sign-in page.
 func (s *Server) first(offices, people http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, none := r.Cookie(cookieName)
@@ -48,7 +46,7 @@ func (s *Server) first(offices, people http.Handler) http.Handler {
 			offices.ServeHTTP(w, r)
 		case portal.HasSessionCookie(r):
 			http.Redirect(w, r, portal.StartPath, http.StatusSeeOther)
-		case near: // whose session has ended: the log-in leads back
+		case near: // the session has ended, and the sign-in returns to the console
 			offices.ServeHTTP(w, r)
 		default:
 			people.ServeHTTP(w, r)
@@ -56,7 +54,7 @@ func (s *Server) first(offices, people http.Handler) http.Handler {
 	})
 }
 
-// everybody takes the form of the page on which everybody logs in.
+// everybody handles the sign-in form that users and administrators share.
 func (s *Server) everybody(people http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		form, err := portal.ReadForm(w, r)
@@ -83,7 +81,7 @@ func (s *Server) everybody(people http.Handler) http.Handler {
 			for _, h := range []string{"Content-Type", "Content-Length", "Content-Encoding"} {
 				w.Header().Del(h)
 			}
-			if s.actor(r).Role != "" { // who comes from the administration wants to read mail
+			if s.actor(r).Role != "" { // an administrator who is already signed in wants the webmail
 				s.drawLogin(w, r, http.StatusUnauthorized, layout.Login{Company: s.d.CompanyName(), Name: name, Next: form.Get("next"),
 					Error: i18n.FromRequest(r).T("This is your administrator password. Your mailbox has a separate password, which you can set by " +
 						"opening your account on the Users page.")})
@@ -160,7 +158,7 @@ func (s *Server) loginPage(w http.ResponseWriter, r *http.Request) {
 	s.drawLogin(w, r, http.StatusOK, l)
 }
 
-// administrators takes the form of /login.
+// administrators handles the form at /login.
 func (s *Server) administrators(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, 8<<10)
 	name, next := r.PostFormValue("name"), ours(r.PostFormValue("next"))
@@ -179,7 +177,7 @@ func (s *Server) administrators(w http.ResponseWriter, r *http.Request) {
 func (s *Server) logout(w http.ResponseWriter, r *http.Request) {
 	to := "/login"
 	if who := s.actor(r); who.Role != "" {
-		if o := s.own(r, who); o != nil { // the person stays logged in
+		if o := s.own(r, who); o != nil { // the user stays signed in to the webmail
 			to = o.WebmailURL + portal.StartPath
 		}
 	}

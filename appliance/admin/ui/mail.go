@@ -11,7 +11,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// waiting sums up what waits for one destination.
+// waiting summarizes the queued messages for one destination.
 type waiting struct {
 	At         string
 	To         string

@@ -15,7 +15,7 @@ import (
 
 func mailbackPath(address string) string { return "/people/mail?address=" + url.QueryEscape(address) }
 
-// mailbackPage brings back somebody's mail: from a backup, or from the server of before.
+// mailbackPage restores a user's mail from a backup, or imports it from the old server.
 func (s *Server) mailbackPage(ctx context.Context, x *frame, r *http.Request) error {
 	address := r.FormValue("address")
 	us, err := api.Users.Call(ctx, s.node)
@@ -40,7 +40,7 @@ func (s *Server) mailbackPage(ctx context.Context, x *frame, r *http.Request) er
 		Login           string             // user name on the old server
 		FromOtherServer bool               // the last import came from a different server
 	}{User: us[i]}
-	if x.Can().Mesh { // an office that does not answer has nothing to say here
+	if x.Can().Mesh { // an office that does not respond is ignored
 		body.restoreChoices = s.restoreChoices(ctx, x)
 		if now, err := api.RestoreStatus.Call(ctx, s.node, apitypes.RestoreRequest{User: address}); err == nil &&
 			strings.EqualFold(now.User, address) {

@@ -13,7 +13,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// moves are those under way, and those that ended lately; of one person unless user is "".
+// moves returns the moves that are running or ended within the last hour, for one user or, if user is "", for all.
 func (s *Server) moves(ctx context.Context, user string) ([]*apitypes.Move, error) {
 	if !api.IsAllowed(apitypes.ActorFromContext(ctx).Role, api.Moves) {
 		return nil, nil
@@ -39,8 +39,7 @@ func (s *Server) moves(ctx context.Context, user string) ([]*apitypes.Move, erro
 	return out, err
 }
 
-// closeOffice begins to move the people of an office, and once nobody lives there takes it out
-// of the mesh.
+// closeOffice starts moving an office's mailboxes or, if it has none, decommissions the office.
 func (s *Server) closeOffice(ctx context.Context, r *http.Request) (done, error) {
 	name, to, d := r.PostFormValue("name"), r.PostFormValue("to"), done{Back: "/system"}
 	us, err := s.livesAt(ctx, name)
@@ -69,8 +68,8 @@ func (s *Server) closeOffice(ctx context.Context, r *http.Request) (done, error)
 	if here {
 		d.Back, d.Quiet = officePath(name)+"#close", true
 	}
-	ctx = api.WithConfirmer(ctx, nil) // that was the question
-	// What else is in the way is said before anybody moves.
+	ctx = api.WithConfirmer(ctx, nil) // already confirmed above
+	// Report any other obstacle before a mailbox is moved.
 	if e, refused := errors.AsType[*apitypes.Error](api.RemoveNode.Do(ctx, s.node, name)); refused && e.Code != "node.home" {
 		return d, e
 	}
@@ -96,14 +95,14 @@ func (s *Server) closeOffice(ctx context.Context, r *http.Request) (done, error)
 	return d, nil
 }
 
-// move begins to move the people who were chosen.
+// move starts moving the mailboxes of the selected users.
 func (s *Server) move(ctx context.Context, r *http.Request) (done, error) {
 	r.ParseForm()
 	who := r.PostForm["who"]
 	if len(who) == 0 {
 		return done{Back: "/people"}, apitypes.Errorf(apitypes.Usage, "move.nobody", "Select the users whose mailboxes you want to move.")
 	}
-	d := done{Back: "/people", Quiet: true} // the moves stand there, with how they are
+	d := done{Back: "/people", Quiet: true} // that page shows the progress of moves
 	if len(who) == 1 {
 		d.Back = "/people/edit?address=" + url.QueryEscape(who[0])
 	}

@@ -11,7 +11,7 @@ import (
 	"posthouse/appliance/core/i18n"
 )
 
-// handedOn is what becomes of somebody's mail now, as the form for it opens.
+// handedOn holds the initial values of the offboarding form.
 type handedOn struct {
 	apitypes.MailRules
 	HasAutoReply, ForwardOnly bool
@@ -21,7 +21,7 @@ type handedOn struct {
 
 // handedOn returns the values for the offboarding form. rules is nil if the home office did not respond.
 func (s *Server) handedOn(u *apitypes.User, rules *apitypes.MailRules) (m handedOn) {
-	if r := u.PendingOffboarding; r != nil { // chosen, but not done
+	if r := u.PendingOffboarding; r != nil { // scheduled, but not done yet
 		m.ForwardTo, m.ForwardOnly, m.HasAutoReply = r.ForwardTo, r.ForwardOnly, r.AutoReply == nil || *r.AutoReply != ""
 		if r.AutoReply != nil {
 			m.AutoReply = *r.AutoReply
@@ -42,19 +42,19 @@ func (s *Server) handedOn(u *apitypes.User, rules *apitypes.MailRules) (m handed
 	return m
 }
 
-// hasLeft is what senders are answered unless somebody writes another text.
+// hasLeft returns the default automatic reply for an offboarded user.
 func (s *Server) hasLeft(u *apitypes.User, instead string) string {
 	return cmp.Or(s.d.Language(), i18n.All[0]).OffboardingReply(cmp.Or(u.Name, u.Address), instead)
 }
 
-// leave ends the log-in of somebody who leaves the company, and hands the mail on.
+// leave offboards a user.
 func (s *Server) leave(ctx context.Context, r *http.Request) (done, error) {
 	c := apitypes.Offboarding{Address: r.PostFormValue("address"), LastDay: r.PostFormValue("on"),
 		ForwardTo:   strings.TrimSpace(r.PostFormValue("mail_to")),
 		ForwardOnly: r.PostFormValue("instead") != "", AutoReply: given(r, "answer"), Members: names(r.PostFormValue("members")),
 		DeleteOn: r.PostFormValue("delete_on")}
 	if c.AutoReply != nil && *c.AutoReply == r.PostFormValue("made") {
-		c.AutoReply = nil // it names who gets the mail from now on
+		c.AutoReply = nil // the default reply names the new recipient
 	}
 	if r.PostFormValue("answers") == "" {
 		none := ""
@@ -66,7 +66,7 @@ func (s *Server) leave(ctx context.Context, r *http.Request) (done, error) {
 		return d, err
 	}
 	if l.LastDay != "" {
-		return d, nil // the question's sentence is enough
+		return d, nil // the confirmation's success message suffices
 	}
 	said := append([]string{l.Address + " can no longer sign in."}, l.Describe()...)
 	if l.Warning != "" {

@@ -15,7 +15,7 @@ import (
 func officePath(name string) string { return "/system/office?name=" + url.QueryEscape(name) }
 func stolenPath(name string) string { return "/system/stolen?name=" + url.QueryEscape(name) }
 
-// livesAt returns whose mailboxes are at an office: people, shared mailboxes and rooms.
+// livesAt returns the addresses of the users, shared mailboxes and rooms at an office.
 func (s *Server) livesAt(ctx context.Context, office string) ([]string, error) {
 	us, err := api.Users.Call(ctx, s.node)
 	if err != nil {
@@ -36,7 +36,7 @@ func (s *Server) livesAt(ctx context.Context, office string) ([]string, error) {
 	return all, err
 }
 
-// officePage is one office's: what new people get, what it is for, and its end.
+// officePage shows an office's defaults for new users, its role, and the actions that end it.
 func (s *Server) officePage(ctx context.Context, x *frame, r *http.Request) error {
 	name := r.FormValue("name")
 	i := slices.IndexFunc(x.Status.Members, func(m apitypes.Member) bool { return strings.EqualFold(m.Name, name) })
@@ -98,7 +98,7 @@ func (s *Server) officePage(ctx context.Context, x *frame, r *http.Request) erro
 	return err
 }
 
-// changeNewPeople sets what new people of an office get.
+// changeNewPeople sets an office's defaults for new users.
 func (s *Server) changeNewPeople(ctx context.Context, r *http.Request) (done, error) {
 	c := apitypes.UserDefaultsChange{Office: r.PostFormValue("office")}
 	groups := append([]string{}, names(r.PostFormValue("groups"))...)
@@ -113,14 +113,14 @@ func (s *Server) changeNewPeople(ctx context.Context, r *http.Request) (done, er
 	return d, api.ChangeUserDefaults.Do(ctx, s.node, c)
 }
 
-// nameOffice sets what people call an office.
+// nameOffice sets an office's display name.
 func (s *Server) nameOffice(ctx context.Context, r *http.Request) (done, error) {
 	shown := strings.TrimSpace(r.PostFormValue("shown"))
 	c := apitypes.NodeChange{Name: r.PostFormValue("name"), DisplayName: &shown}
 	return done{Back: officePath(c.Name), Message: i18n.Text("Saved.")}, api.ChangeNode.Do(ctx, s.node, c)
 }
 
-// changeOffice sets what an office is for.
+// changeOffice sets an office's role and its route for external mail.
 func (s *Server) changeOffice(ctx context.Context, r *http.Request) (done, error) {
 	c := apitypes.NodeChange{Name: r.PostFormValue("name")}
 	d := done{Back: officePath(c.Name) + "#part", Message: i18n.Text("Saved.")}
@@ -145,7 +145,7 @@ func (s *Server) changeOffice(ctx context.Context, r *http.Request) (done, error
 	return d, api.ChangeNode.Do(ctx, s.node, c)
 }
 
-// changeProvider sets the server that takes all mail for the outside. An empty password stays as it is.
+// changeProvider sets the smart host. An empty password keeps the current one.
 func (s *Server) changeProvider(ctx context.Context, r *http.Request) (done, error) {
 	d := done{Back: officePath(r.PostFormValue("office")) + "#provider", Message: i18n.Text("Saved.")}
 	now, err := api.Settings.Call(ctx, s.node)
@@ -160,7 +160,7 @@ func (s *Server) changeProvider(ctx context.Context, r *http.Request) (done, err
 	return d, api.ChangeSettings.Do(ctx, s.node, c)
 }
 
-// stolenPage says what is still to be done after a theft.
+// stolenPage shows the remaining steps after a theft.
 func (s *Server) stolenPage(ctx context.Context, x *frame, r *http.Request) error {
 	name := r.FormValue("name")
 	t, err := api.TheftReport.Call(ctx, s.node, name)
@@ -173,7 +173,7 @@ func (s *Server) stolenPage(ctx context.Context, x *frame, r *http.Request) erro
 	return err
 }
 
-// sayStolen shuts out an office whose machine is stolen.
+// sayStolen revokes an office whose machine was stolen.
 func (s *Server) sayStolen(ctx context.Context, r *http.Request) (done, error) {
 	name := r.PostFormValue("name")
 	if err := api.ReportStolen.Do(ctx, s.node, name); err != nil {
@@ -182,10 +182,10 @@ func (s *Server) sayStolen(ctx context.Context, r *http.Request) (done, error) {
 	return done{Back: stolenPath(name)}, nil
 }
 
-// mostLetters is how many letters an address of a page can name.
+// mostLetters is the number of users that fit in the URL of the letters page.
 const mostLetters = 200
 
-// stolenLetters makes links for those who still have the password that a thief may find out.
+// stolenLetters creates setup links for the users who still have a password that the thief could crack.
 func (s *Server) stolenLetters(ctx context.Context, r *http.Request) (done, error) {
 	d := done{Back: stolenPath(r.PostFormValue("name"))}
 	t, err := api.TheftReport.Call(ctx, s.node, r.PostFormValue("name"))
@@ -199,7 +199,7 @@ func (s *Server) stolenLetters(ctx context.Context, r *http.Request) (done, erro
 	return done{Back: "/people/letters?" + url.Values{"who": who}.Encode(), Quiet: true}, nil
 }
 
-// replaceOffice gives the people of a lost office empty mailboxes at another one.
+// replaceOffice assigns the users of a lost office to another office.
 func (s *Server) replaceOffice(ctx context.Context, r *http.Request) (done, error) {
 	lost := r.PostFormValue("lost")
 	return done{Back: stolenPath(lost)}, api.ChangeNode.Do(ctx, s.node, apitypes.NodeChange{Name: r.PostFormValue("name"), Replaces: lost})

@@ -22,15 +22,14 @@ import (
 	"posthouse/appliance/users/welcome"
 )
 
-// A list of people stays in memory while an administrator looks at what would be made of it: it may
-// have passwords, and no browser keeps it.
+// A user list stays in memory during its preview, because it can contain passwords that the browser must not store.
 const (
 	maxDrafts = 20
 	draftLife = 2 * time.Hour
 	maxUpload = 3 << 20 // bytes of a form with a file
 )
 
-// draft is a list, or a certificate, that somebody looks at, with what was chosen.
+// draft is a user list or a certificate that is being previewed, with the chosen options.
 type draft struct {
 	list apitypes.UserList
 	cert apitypes.CertificateFiles // in place of a list
@@ -38,7 +37,7 @@ type draft struct {
 	at   time.Time
 }
 
-// keep remembers a draft and returns its id. The oldest one goes when there are too many.
+// keep stores a draft and returns its ID. It drops the oldest draft if there are too many.
 func (s *Server) keep(d draft) string {
 	id := rand.Text()
 	s.mu.Lock()
@@ -69,7 +68,7 @@ func (s *Server) draft(ctx context.Context, id string) (draft, error) {
 	return d, nil
 }
 
-// readList takes a file or copied cells.
+// readList accepts an uploaded file or pasted cells.
 func (s *Server) readList(ctx context.Context, r *http.Request) (done, error) {
 	d := done{Back: "/people/import"}
 	if err := r.ParseMultipartForm(maxUpload); err != nil {
@@ -95,7 +94,7 @@ func (s *Server) readList(ctx context.Context, r *http.Request) (done, error) {
 		Quiet: true}, nil
 }
 
-// columnWords are what people can choose for a column.
+// columnWords are the choices for the meaning of a column.
 var columnWords = []choice{
 	{string(apitypes.ColumnUnused), i18n.Text("– not used –")}, {string(apitypes.ColumnName), i18n.Text("Name (Jan Novák)")},
 	{string(apitypes.ColumnSurnameFirst), i18n.Text("Name (Novák Jan)")}, {string(apitypes.ColumnFirstName), i18n.Text("First name")},
@@ -106,7 +105,7 @@ var columnWords = []choice{
 	{string(apitypes.ColumnTitle), i18n.Text("Job title")}, {string(apitypes.ColumnPassword), i18n.Text("Password")},
 }
 
-// section is a part of the people of a list.
+// section is a titled group of users in a list.
 type section struct {
 	Title  string
 	People []apitypes.ListedUser
@@ -123,7 +122,7 @@ type listBody struct {
 	Replace  bool // overwrite the job titles and phone numbers of existing users
 }
 
-// importPage takes a list, and shows what would be made of it.
+// importPage shows the form for a user list, or the list's preview.
 func (s *Server) importPage(ctx context.Context, x *frame, r *http.Request) (err error) {
 	x.Title, x.Page, x.file = "Import users", "people", "newcomers"
 	x.Command, x.JSON = "posthouse user import FILE", "/api/v1/users/list"
@@ -150,7 +149,7 @@ func (s *Server) importPage(ctx context.Context, x *frame, r *http.Request) (err
 	return nil
 }
 
-// sections puts what needs a look first.
+// sections groups the users, with those that need attention first.
 func sections(people []apitypes.ListedUser) (out []section) {
 	wrong, look, plain := i18n.Text("Cannot be imported"), i18n.Text("New users to review"), i18n.Text("New users")
 	left, there := i18n.Text("Skipped"), i18n.Text("Existing users")
@@ -171,15 +170,14 @@ func sections(people []apitypes.ListedUser) (out []section) {
 	return out
 }
 
-// differs reports whether the list and the company say different things of somebody.
+// differs reports whether the list would overwrite a value of an existing user.
 func differs(people []apitypes.ListedUser) bool {
 	return slices.ContainsFunc(people, func(x apitypes.ListedUser) bool {
 		return slices.ContainsFunc(x.Changes, func(c apitypes.ListedChange) bool { return c.Old != "" })
 	})
 }
 
-// changeList takes what somebody has chosen about a list, and with "do" makes its people: only as
-// they were shown.
+// changeList saves the options for a list and, if "do" is "create", creates its users, provided that the preview is unchanged.
 func (s *Server) changeList(ctx context.Context, r *http.Request) (done, error) {
 	id := r.PostFormValue("list")
 	d, err := s.draft(ctx, id)
@@ -215,7 +213,7 @@ func (s *Server) changeList(ctx context.Context, r *http.Request) (done, error) 
 	return done{Back: "/people/added?list=" + added.ID, Quiet: true}, nil
 }
 
-// choose notes in c what a form says otherwise than the plan that it shows.
+// choose stores in c the values of the form that differ from the plan that it showed.
 func choose(c *apitypes.ListOptions, plan apitypes.UserImportPlan, form url.Values) (changed bool) {
 	note := func(is, was string, set func()) {
 		if is != was {
@@ -270,7 +268,7 @@ func choose(c *apitypes.ListOptions, plan apitypes.UserImportPlan, form url.Valu
 	return changed
 }
 
-// addedPage says how far a list is, and leads to the letters.
+// addedPage shows the progress of an import, and links to the welcome letters.
 func (s *Server) addedPage(ctx context.Context, x *frame, r *http.Request) error {
 	x.Title, x.Page, x.file, x.Command, x.JSON = "New users", "people", "added", "posthouse user list", "/api/v1/users/list"
 	all, err := api.UserListImports.Call(ctx, s.node)
@@ -289,7 +287,7 @@ func (s *Server) addedPage(ctx context.Context, x *frame, r *http.Request) error
 	return nil
 }
 
-// lettersOf returns what a page of letters is about.
+// lettersOf returns the data for a page of welcome letters.
 func (s *Server) lettersOf(ctx context.Context, r *http.Request) (welcome.Page, error) {
 	who, list, at := r.URL.Query()["who"], r.URL.Query().Get("list"), r.URL.Query().Get("office")
 	query := func(office string) template.URL {
@@ -327,7 +325,7 @@ func (s *Server) lettersOf(ctx context.Context, r *http.Request) (welcome.Page, 
 	return p, err
 }
 
-// lettersIn is the language of letters: chosen above them, or else the company's, or that of the page.
+// lettersIn returns the language of the letters: the one selected in the form, the company's, or that of the page.
 func (s *Server) lettersIn(r *http.Request) *i18n.Language {
 	return cmp.Or(i18n.ByCode(r.FormValue("in")), s.d.Language(), i18n.FromContext(r.Context()))
 }
@@ -390,7 +388,7 @@ func (s *Server) sendLetters(ctx context.Context, r *http.Request) (done, error)
 	return d, api.SendInvitations.Do(ctx, s.node, apitypes.InvitationRequest{ImportID: list, Language: s.lettersIn(r).Code})
 }
 
-// renewLetters makes new links: for those of a list who have none, or for one person.
+// renewLetters creates setup links for one user, or for the users of a list who have none.
 func (s *Server) renewLetters(ctx context.Context, r *http.Request) (done, error) {
 	q := apitypes.InvitationRequest{ImportID: r.PostFormValue("list"), Renew: true}
 	back := url.Values{"list": {q.ImportID}}

@@ -12,7 +12,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// office is a row of the overview: what the status says, with the last hour.
+// office is a row of the overview: an office's status and its last hour.
 type office struct {
 	apitypes.Member
 	History  apitypes.OfficeAvailability

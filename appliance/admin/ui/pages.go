@@ -28,7 +28,7 @@ var functions = template.FuncMap{
 	"spark":      spark,
 	"sum":        sum,
 	"bars":       bars,
-	// typed returns what to type as root, if that is the whole next step; offices of before say "sudo".
+	// typed returns the command if a next step consists of one to run as root. Older offices use "sudo".
 	"typed": func(s string) string {
 		command, ok := strings.CutPrefix(s, "As root: ")
 		if !ok && !strings.HasPrefix(s, "sudo ") {
@@ -47,16 +47,15 @@ var functions = template.FuncMap{
 		}
 		return strings.Join(readable, ", ")
 	},
-	"add":  func(a, b int) int { return a + b },
-	"pair": func(here, atSource int) string { return importreport.FormatPair(here, atSource, " / ") },
-	// unsure are the offices of a list that are not called so, and people without one.
+	"add":     func(a, b int) int { return a + b },
+	"pair":    func(here, atSource int) string { return importreport.FormatPair(here, atSource, " / ") },
 	"differs": differs,
 	"unsure": func(all []apitypes.ListedName) []apitypes.ListedName {
 		return slices.DeleteFunc(slices.Clone(all), func(x apitypes.ListedName) bool { return x.Exact })
 	},
 }
 
-// frame is what every page gets.
+// frame is the data that every page receives.
 type frame struct {
 	Title, Page string
 	Actor       apitypes.Actor
@@ -75,7 +74,7 @@ type frame struct {
 	file string // the template; "" for Page
 }
 
-// can says which parts of the pages are for somebody.
+// can lists the parts of the console that a role may use.
 type can struct{ Mesh, Company, People, Archive bool }
 
 // ManagedOffice returns the office to which an office administrator is restricted, or "" for other
@@ -98,8 +97,7 @@ func whatCan(r apitypes.Role) can {
 		Archive: api.IsAllowed(r, api.SearchArchive)}
 }
 
-// page shows a page to an administrator who is logged in; also again, after a button that did
-// nothing.
+// page returns the handler for a page that requires a session. It also renders the page again after a failed action.
 func (s *Server) page(f func(context.Context, *frame, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		starting := s.starting(r) // before actor: the node may be ready in between
@@ -129,7 +127,7 @@ func (s *Server) page(f func(context.Context, *frame, *http.Request) error) http
 			x.Message = s.said(r)
 		}
 		var err error
-		if r.URL.Path != "/archive" && who.PasswordChangeReason == "" { // pages that do not follow the mesh
+		if r.URL.Path != "/archive" && who.PasswordChangeReason == "" { // these pages do not need the status
 			x.Status, err = api.Status.Call(ctx, s.node)
 		}
 		if err == nil {
@@ -146,7 +144,7 @@ func (s *Server) page(f func(context.Context, *frame, *http.Request) error) http
 	}
 }
 
-// explain returns what people are told of an error.
+// explain returns the user-facing form of an error, and logs an internal one.
 func (s *Server) explain(err error) *apitypes.Error {
 	if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code != "internal" {
 		return e
@@ -155,7 +153,7 @@ func (s *Server) explain(err error) *apitypes.Error {
 	return apitypes.Errorf(apitypes.Internal, "internal", "An internal error occurred at this office. See its log for details.")
 }
 
-// sorry says why something was not done; back is the way on.
+// sorry responds with an error page that links to back.
 func (s *Server) sorry(w http.ResponseWriter, r *http.Request, err error, back string) {
 	e := s.explain(err)
 	s.render(w, r, e.Kind.HTTPStatus(), "sorry", map[string]any{"Title": "Action not completed", "Error": e, "Back": cmp.Or(back, "/")})

@@ -9,13 +9,13 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// withoutPassword reports whether somebody cannot log in, and has no link to choose a password.
+// withoutPassword reports whether a user has neither a password nor a setup link.
 func withoutPassword(u apitypes.User) bool {
 	return u.NoPassword && !u.Disabled && u.InvitedUntil.IsZero()
 }
 
-// newPasswords gives each person who has none a password, such as after the directory was
-// deleted that knew them. Who presses the button twice gets them again.
+// newPasswords sets a password for each user who has none, for example after a directory was deleted. A repeated submission
+// shows the same passwords.
 func (s *Server) newPasswords(ctx context.Context, _ *http.Request) (done, error) {
 	ctx = context.WithoutCancel(ctx) // it takes some seconds
 	s.importing.Lock()

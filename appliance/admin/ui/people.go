@@ -73,7 +73,7 @@ func (s *Server) changePerson(ctx context.Context, r *http.Request) (done, error
 	}
 	u, err := api.ChangeUser.Call(ctx, s.node, c)
 	if err == nil {
-		d.Back = person(u.Address) // a new one, perhaps
+		d.Back = person(u.Address) // the address may have changed
 	}
 	return d, err
 }

@@ -16,7 +16,7 @@ import (
 	"posthouse/mailstore/mime"
 )
 
-// quarantineBody is the page of what the filter keeps from its recipients.
+// quarantineBody is the data of the Quarantine page.
 type quarantineBody struct {
 	apitypes.CompanyQuarantine
 	Query string
@@ -27,7 +27,7 @@ type quarantineBody struct {
 	Preview   *shown // nil if no message is open
 }
 
-// shown is a message as people can read it; nothing of it is run or fetched.
+// shown is a text preview of a message. Nothing in it is executed or fetched.
 type shown struct {
 	apitypes.QuarantinedMessage
 	Header      mime.Envelope
@@ -106,7 +106,7 @@ func (s *Server) actOnQuarantined(ctx context.Context, r *http.Request) (done, e
 	return d, nil
 }
 
-// readable finds in a message what people read: its first text, and the names of its files.
+// readable extracts a message's first text part and the names of its attachments.
 func readable(source []byte) (*shown, error) {
 	text := bytes.NewReader(source)
 	m, err := mime.Parse(text, text.Size())

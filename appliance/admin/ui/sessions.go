@@ -49,7 +49,7 @@ func (s *Server) MarshalSessions() ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all, now := savedSessions{sessionsVersion, map[string]*savedSession{}}, time.Now()
-	for hash, x := range s.saved { // their browsers have not come since the last start
+	for hash, x := range s.saved { // not resumed since the last start
 		if x != nil && now.Before(x.Expires) {
 			all.Sessions[hash] = x
 		}
@@ -69,7 +69,7 @@ func (s *Server) MarshalSessions() ([]byte, error) {
 func (s *Server) RestoreSessions(saved []byte) error {
 	var all savedSessions
 	if err := json.Unmarshal(saved, &all); err != nil || all.Version != sessionsVersion {
-		return err // people log in again
+		return err // administrators sign in again
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

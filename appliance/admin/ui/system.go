@@ -10,7 +10,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// administratorOf reads what an administrator may do: one of roles.
+// administratorOf reads an administrator's name and role, which is one of roles, from the form.
 func administratorOf(r *http.Request) apitypes.AdministratorChange {
 	role, office, _ := strings.Cut(r.PostFormValue("role"), " ")
 	return apitypes.AdministratorChange{Name: r.PostFormValue("name"), Role: apitypes.Role(role), Office: office}
@@ -61,14 +61,14 @@ func (s *Server) systemPage(ctx context.Context, x *frame, _ *http.Request) erro
 	return nil
 }
 
-// told is an event in people's words.
+// told is an event as the audit log shows it.
 type told struct {
 	At             time.Time
 	By             string
 	Lines, Details []string
 }
 
-// toldOf leaves out what nobody did by hand.
+// toldOf omits the events that have no description, such as automatic changes.
 func toldOf(events []apitypes.Event) (out []told) {
 	for _, e := range events {
 		if lines, details := e.Describe(); len(lines) > 0 {
@@ -78,7 +78,7 @@ func toldOf(events []apitypes.Event) (out []told) {
 	return out
 }
 
-// roles are what an administrator may do.
+// roles returns the choices for an administrator's role.
 func roles(offices []apitypes.Member) []choice {
 	all := []choice{{string(apitypes.CompanyAdmin), "everything"}, {string(apitypes.DomainAdmin), "users and mail at all offices"}}
 	for _, o := range offices {

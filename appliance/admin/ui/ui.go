@@ -136,7 +136,7 @@ type Deps struct {
 type Server struct {
 	d       Deps
 	calls   http.Handler // the operations
-	node    *api.Client  // of them
+	node    *api.Client  // a client for calls
 	pages   layout.Templates
 	login   layout.LoginRenderer
 	letters welcome.Renderer
@@ -144,14 +144,14 @@ type Server struct {
 
 	twoFactor *twofactor.Flow // nil if Deps.TwoFactor is
 
-	importing sync.Mutex        // held while people are made of a list
-	imported  map[string]string // passwords that were just made, by their person, for a moment
+	importing sync.Mutex        // held while users are created or given passwords in bulk
+	imported  map[string]string // recently generated passwords, by user; see importKept
 
 	mu       sync.Mutex
 	sessions map[string]*session
-	saved    map[string]*savedSession // of the last start, until their browsers come
+	saved    map[string]*savedSession // sessions from before the last start that have not been resumed
 	changed  task.Signal              // see Changed
-	drafts   map[string]draft         // lists of people that somebody looks at
+	drafts   map[string]draft         // uploads that are being previewed
 
 	passwordSteps map[mesh.ID]passwordStep // the latest of each administrator
 }
@@ -161,7 +161,7 @@ type session struct {
 	proof       signin.Proof
 	notBefore   int64 // see Deps.AdminNotBefore
 	made, until time.Time
-	idle        time.Duration // how long it lasts unused; 0: sessionIdle
+	idle        time.Duration // the idle timeout; 0 means sessionIdle
 	at          string        // see own.WebmailURL
 	typed       typed
 	said        string // see Server.say
@@ -297,7 +297,7 @@ func (s *Server) publicHandler(patterns *[]string) http.Handler {
 	return guardUploads(all)
 }
 
-// machines adds what other machines ask.
+// machines adds the monitoring endpoints.
 func (s *Server) machines(mux router) {
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("ok\n")) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
@@ -310,7 +310,7 @@ func (s *Server) machines(mux router) {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.d.Metrics, promhttp.HandlerOpts{}))
 }
 
-// headers sets what keeps a browser from doing harm with our pages.
+// headers sets the security headers of all pages.
 func headers(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		k := w.Header()
