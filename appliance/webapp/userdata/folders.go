@@ -315,7 +315,10 @@ func (p *Service) serveFolders(w http.ResponseWriter, r *http.Request) {
 	}
 	change, ifUnchanged := setFolders(u, string(b)), r.URL.Query().Get(ifUnchangedParam)
 	switch _, err := p.Company.Update(r.Context(), func() (domain.Body, error) {
-		if ifUnchanged != "" && ifUnchanged != hex.EncodeToString(p.state.Fingerprint(change)) {
+		// The caller repeats its request here if the response of another candidate was lost. That is no conflict.
+		current, ok := p.state.User(u.ID)
+		isRepeated := ok && current.Attributes[sharing.FoldersAttribute] == string(b)
+		if ifUnchanged != "" && !isRepeated && ifUnchanged != hex.EncodeToString(p.state.Fingerprint(change)) {
 			return nil, errFoldersChanged
 		}
 		return change, nil

@@ -56,6 +56,34 @@ func TestFolderShareKeepsAConcurrentChange(t *testing.T) {
 	}
 }
 
+// A candidate stores a revocation, but its response is lost. The request to the next candidate must succeed, because
+// a second edit would report that the folder is not shared, and the revocation would be missing from the audit log.
+func TestRepeatedFolderChangeIsNoConflict(t *testing.T) {
+	hq := parttest.NewOffice(t)
+	home := hq.AddOffice("home", false)
+	owner := home.AddUser("boris")
+	master := &Service{Host: hq.Host(), state: hq.State}
+	hq.Serve(part.Part{Calls: []peer.Endpoint{master.foldersEndpoint()}})
+	store := func(readers ...mesh.ID) {
+		text, err := sharing.FormatFolders([]sharing.Folder{{UIDValidity: 7, Name: "Offers", Readers: readers}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		hq.Apply(setFolders(owner, text))
+	}
+	revoked, kept := mesh.ID{11}, mesh.ID{12}
+	store(revoked, kept)
+
+	p := &Service{Host: home.Host(), state: hq.State, sharing: make(chan struct{}, 1)}
+	p.Offices = interruptedOffices{p.Offices, func() { store(kept) }}
+	err := p.editFolders(t.Context(), owner, func(all []sharing.Folder) ([]sharing.Folder, error) {
+		return all, setAccess(&all[0], revoked, apitypes.FolderShare{Access: apitypes.AccessNone})
+	})
+	if got := sharing.FoldersOf(hq.User("boris"))[0].Readers; err != nil || !slices.Equal(got, []mesh.ID{kept}) {
+		t.Errorf("the readers are %v, error %v", got, err)
+	}
+}
+
 // interruptedOffices calls a function before each request to another office.
 type interruptedOffices struct {
 	part.Offices
