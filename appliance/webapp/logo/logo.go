@@ -169,33 +169,37 @@ func (s *Service) change(ctx context.Context, prepare func() (hash string, err e
 	if err := s.h.Lifecycle.CheckStarted(); err != nil {
 		return err
 	}
+	defer s.changed.Notify() // run withdraws an image that was not committed
+	return s.whileBusy(ctx, func() error {
+		hash, err := prepare()
+		if err == nil {
+			_, err = s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{settingKey: hash}})
+		}
+		if err == nil {
+			s.load()
+		}
+		return err
+	})
+}
+
+func (s *Service) whileBusy(ctx context.Context, f func() error) error {
 	select {
 	case s.busy <- struct{}{}:
+		defer func() { <-s.busy }()
+		return f()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	defer func() { <-s.busy; s.changed.Notify() }() // run withdraws an image that was not committed
-	hash, err := prepare()
-	if err == nil {
-		_, err = s.h.Company.Propose(ctx, &domain.SetSettings{Values: map[string]string{settingKey: hash}})
-	}
-	if err == nil {
-		s.load()
-	}
-	return err
 }
 
 // run keeps the served and the published image in line with the domain state.
 func (s *Service) run(ctx context.Context) error {
 	for delay := firstRetry; ; {
-		select {
-		case s.busy <- struct{}{}:
-		case <-ctx.Done():
-			return nil
-		}
-		isComplete := s.load()
-		err := s.republish(ctx)
-		<-s.busy
+		isComplete := false
+		err := s.whileBusy(ctx, func() error {
+			isComplete = s.load()
+			return s.republish(ctx)
+		})
 		if err != nil && ctx.Err() == nil && delay == firstRetry {
 			s.h.Log.Warn("cannot publish the company logo", "err", err)
 		}

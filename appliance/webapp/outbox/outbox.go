@@ -174,7 +174,7 @@ type Outbox struct {
 	d       Deps
 	drafts  Drafts
 	rescan  task.Signal
-	retimed task.Signal   // wakes runTimetable
+	retimed task.Signal   // wakes timetableTask
 	senders chan struct{} // holds a token for each scheduled message that is being submitted
 
 	mu        sync.Mutex

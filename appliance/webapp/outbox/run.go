@@ -39,10 +39,12 @@ func (o *Outbox) Run(ctx context.Context) error {
 	o.spawn = func(id entryID, wake *task.Signal) { workers.Go(func() { o.work(ctx, id, wake) }) }
 	o.mu.Unlock()
 	o.adoptLegacyRows(ctx, &workers)
-	workers.Go(func() { o.runTimetable(ctx) })
+	workers.Go(func() { task.Runner{Log: o.h.Log}.Run(ctx, o.timetableTask()) })
 	for ctx.Err() == nil {
 		for _, m := range o.d.Mailboxes() {
-			if err := o.sweep(ctx, m); err != nil && ctx.Err() == nil && !errors.Is(err, rows.ErrHeld) {
+			// Run must not be restarted after a panic, because its workers are still running.
+			err := panics.Catch(o.h.Log, "outbox", func() error { return o.sweep(ctx, m) })
+			if err != nil && ctx.Err() == nil && !errors.Is(err, rows.ErrHeld) {
 				o.h.Log.Warn("cannot sweep outbox", "mailbox", m.String(), "err", err)
 			}
 		}

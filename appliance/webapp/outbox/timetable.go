@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/core/task"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
@@ -91,24 +92,20 @@ func (o *Outbox) CheckAccounts() {
 	}
 }
 
-// runTimetable starts the workers of scheduled entries when they are due, until ctx is done.
-func (o *Outbox) runTimetable(ctx context.Context) {
+// timetableTask starts the workers of scheduled entries when they are due.
+func (o *Outbox) timetableTask() task.Task {
 	var checked map[mesh.MailboxID]mailboxState
 	var checkedAt time.Time
-	for ctx.Err() == nil {
+	return task.Task{Name: "scheduled messages", Wake: &o.retimed, Step: func(ctx context.Context) (time.Duration, error) {
 		if time.Since(checkedAt) >= checkInterval {
-			checked, checkedAt = o.checkMailboxes(ctx, checked), time.Now()
+			checkedAt = time.Now() // also after a panic, which must not hold up the due entries
+			checked = o.checkMailboxes(ctx, checked)
 		}
-		var timer <-chan time.Time
 		if wait, isEmpty := o.wakeDue(); !isEmpty {
-			timer = time.After(min(wait, checkInterval-time.Since(checkedAt)))
+			return min(wait, checkInterval-time.Since(checkedAt)), nil
 		}
-		select {
-		case <-timer:
-		case <-o.retimed.C():
-		case <-ctx.Done():
-		}
-	}
+		return task.UntilWoken, nil
+	}}
 }
 
 // wakeDue wakes the entries that are due or halted. It returns how long the others can wait.
