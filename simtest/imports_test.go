@@ -233,7 +233,7 @@ var shared = []string{
 	"webapp/autoconfig", "webapp/calendar", "webapp/calendarfiles", "webapp/compose", "webapp/contacts/card",
 	"webapp/contacts/groups", "webapp/eventtext", "webapp/internet", "webapp/layout", "webapp/outbox", "webapp/portal",
 	"webapp/preferences", "webapp/rulejob", "webapp/scheduling", "webapp/signatures", "webapp/snooze", "webapp/templates",
-	"webapp/unsubscribe", "webapp/webmail/sanitize",
+	"webapp/undo", "webapp/unsubscribe", "webapp/webmail/sanitize",
 }
 
 // A feature is a package that imports core/part. It never imports the node, and reaches other features through

@@ -26,6 +26,7 @@ import (
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/scheduling"
+	"posthouse/appliance/webapp/undo"
 	"posthouse/freebusy"
 )
 
@@ -127,7 +128,7 @@ type Deps struct {
 type Pages struct {
 	d     Deps
 	pages layout.Templates
-	undo  undos
+	undo  undo.Store[done]
 }
 
 // New returns the pages.
@@ -137,7 +138,7 @@ func New(d Deps) (*Pages, error) {
 		"hour": func(t time.Time) string { return t.Format("15:04") },
 		"file": staticURLFunc(),
 	})
-	return &Pages{d: d, pages: ps}, err
+	return &Pages{d: d, pages: ps, undo: undo.Store[done]{MaxActions: maxUndos}}, err
 }
 
 // staticURLFunc returns a function that builds the URL of a style sheet or script. The URLs change

@@ -336,7 +336,7 @@ func (s *Pages) did(v *visit, d *done, day time.Time) {
 		q.Set("day", day.Format(time.DateOnly))
 	}
 	if d != nil {
-		q.Set("did", s.undo.add(d))
+		q.Set("did", s.undo.Add(v.Who.Mailbox, d, 0))
 	}
 	u.RawQuery = q.Encode()
 	s.lead(v, u.String())
@@ -344,7 +344,7 @@ func (s *Pages) did(v *visit, d *done, day time.Time) {
 
 // takeBack undoes an action.
 func (s *Pages) takeBack(v *visit) error {
-	d := s.undo.take(v.Form.Get("did"), v.Who.Mailbox)
+	d, _ := s.undo.Take(v.Form.Get("did"), v.Who.Mailbox)
 	if d == nil {
 		return &refusal{http.StatusGone, i18n.Text("This action can no longer be undone.")}
 	}

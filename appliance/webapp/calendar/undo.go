@@ -2,29 +2,20 @@ package calendar
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"net/http"
-	"sync"
-	"time"
 
 	"posthouse/freebusy/ical"
-	"posthouse/mesh"
 )
 
-// How long an action can be undone, and how many actions are remembered for all users together. A restart forgets them.
-const (
-	undoFor  = 10 * time.Minute
-	maxUndos = 1000
-)
+// maxUndos is how many actions are remembered for all users together.
+const maxUndos = 1000
 
 // done records the changes of one action and the previous data.
 type done struct {
 	Text string
 
 	program program
-	mailbox mesh.MailboxID
-	at      time.Time
 	before  []written
 	meeting meeting // whose rooms' responses the calendar shows; may be zero
 }
@@ -36,7 +27,7 @@ type written struct {
 }
 
 func (s *Pages) begin(v *visit, text string) *done {
-	return &done{Text: text, program: s.program(v), mailbox: v.Who.Mailbox}
+	return &done{Text: text, program: s.program(v)}
 }
 
 // put writes an object, or deletes it if o is nil. etag is that of the stored object, or "" if there is none.
@@ -81,45 +72,4 @@ func (d *done) back(ctx context.Context) (err error) {
 		err = errors.Join(err, d.program.put(ctx, x.calendar, x.name, x.data, "*"))
 	}
 	return err
-}
-
-// undos stores the recent actions.
-type undos struct {
-	mu   sync.Mutex
-	done map[string]*done
-}
-
-func (u *undos) add(d *done) (token string) {
-	token, d.at = rand.Text(), time.Now()
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for k, x := range u.done {
-		if time.Since(x.at) > undoFor || len(u.done) >= maxUndos {
-			delete(u.done, k)
-		}
-	}
-	if u.done == nil {
-		u.done = map[string]*done{}
-	}
-	u.done[token] = d
-	return token
-}
-
-// show returns the mailbox's action with the given token, or nil.
-func (u *undos) show(token string, whose mesh.MailboxID) *done {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if d := u.done[token]; d != nil && d.mailbox == whose && time.Since(d.at) < undoFor {
-		return d
-	}
-	return nil
-}
-
-// take is like show, and forgets the action.
-func (u *undos) take(token string, whose mesh.MailboxID) *done {
-	d := u.show(token, whose)
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	delete(u.done, token)
-	return d
 }

@@ -222,7 +222,7 @@ func (s *Pages) show(v *visit) error {
 		p.Error = v.Lang.T("Your change was not saved because you had to sign in first. Make the change again.")
 	}
 	p.Did = v.Form.Get("did")
-	p.Done = s.undo.show(p.Did, v.Who.Mailbox)
+	p.Done = s.undo.Get(p.Did, v.Who.Mailbox)
 	s.booked(v, p)
 	if p.View == tasked {
 		return s.tasks(v, p)

@@ -21,6 +21,7 @@ import (
 	"posthouse/appliance/webapp/contacts/groups"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/webapp/undo"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/davd"
 	"posthouse/transport"
@@ -60,7 +61,7 @@ type Contacts struct {
 	d     Deps
 	pages layout.Templates
 	own   entryCache
-	undo  undos
+	undo  undo.Store[done]
 	files files
 }
 
@@ -68,7 +69,7 @@ type Contacts struct {
 func New(h part.Host, d Deps) (*Contacts, error) {
 	ps, err := layout.New(pages, template.FuncMap{"dial": dial, "write": writeTo, "months": months, "same": same,
 		"uniqueID": rand.Text, "file": layout.AssetURLFunc(static, "static", staticPath)})
-	return &Contacts{h: h, d: d, pages: ps}, err
+	return &Contacts{h: h, d: d, pages: ps, undo: undo.Store[done]{MaxSize: undoBytes}}, err
 }
 
 // Part returns the pages, behind the given portal.

@@ -61,7 +61,7 @@ func (s *Contacts) restore(v *visit) error {
 	if err != nil {
 		return err
 	}
-	d := s.undo.add(&done{mailbox: m, Text: i18n.Text("Contact “%s” restored."), Name: it.Contact().Name, size: len(o.Data),
+	d := s.remember(&done{mailbox: m, Text: i18n.Text("Contact “%s” restored."), Name: it.Contact().Name, size: len(o.Data),
 		lead: "/contacts", back: func(ctx context.Context) error { return s.write(ctx, m, book, &calendars.Object{Name: o.Name}, tag(o)) }})
 	if it.IsGroup() {
 		d.Text = i18n.Text("Group “%s” restored.")

@@ -264,7 +264,7 @@ func (s *Contacts) save(v *visit) error {
 	if old.Data == nil {
 		d.lead = at(v.PostForm)
 	}
-	http.Redirect(v.ResponseWriter, v.Request, at(v.PostForm, "contact", ref, "did", s.undo.add(d).Token), http.StatusSeeOther)
+	http.Redirect(v.ResponseWriter, v.Request, at(v.PostForm, "contact", ref, "did", s.remember(d).Token), http.StatusSeeOther)
 	return nil
 }
 
@@ -306,7 +306,7 @@ func (s *Contacts) remove(v *visit) error {
 	if err := s.write(v.Context(), m, book, &calendars.Object{Name: old.Name}, tag(old)); err != nil {
 		return err
 	}
-	d := s.undo.add(&done{mailbox: m, Text: i18n.Text("Contact “%s” deleted."), Name: x.Contact().Name, size: len(old.Data),
+	d := s.remember(&done{mailbox: m, Text: i18n.Text("Contact “%s” deleted."), Name: x.Contact().Name, size: len(old.Data),
 		lead: at(v.PostForm, "contact", ref), back: func(ctx context.Context) error { return s.write(ctx, m, book, old, "") }})
 	http.Redirect(v.ResponseWriter, v.Request, at(v.PostForm, "did", d.Token), http.StatusSeeOther)
 	return nil

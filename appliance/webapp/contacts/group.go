@@ -297,6 +297,6 @@ func (s *Contacts) finishGroupChange(v *visit, change *groups.Change, formerRef 
 		}
 	}
 	d.mailbox, d.size, d.back, d.lead = v.Who.Mailbox, change.SizeBytes(), change.Undo, at(v.PostForm, field, before)
-	http.Redirect(v.ResponseWriter, v.Request, at(v.PostForm, field, after, "did", s.undo.add(d).Token), http.StatusSeeOther)
+	http.Redirect(v.ResponseWriter, v.Request, at(v.PostForm, field, after, "did", s.remember(d).Token), http.StatusSeeOther)
 	return nil
 }

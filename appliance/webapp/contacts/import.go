@@ -325,7 +325,7 @@ func (s *Contacts) importFile(v *visit, f *card.File, matches []match) error {
 		d.Text = i18n.Text("%d contact imported. The remaining contacts could not be imported.|%d contacts imported. " +
 			"The remaining contacts could not be imported.")
 	}
-	http.Redirect(v.ResponseWriter, v.Request, "/contacts?only=own&did="+s.undo.add(d).Token, http.StatusSeeOther)
+	http.Redirect(v.ResponseWriter, v.Request, "/contacts?only=own&did="+s.remember(d).Token, http.StatusSeeOther)
 	return nil
 }
 

@@ -339,7 +339,7 @@ func (s *Contacts) drawList(v *visit, code int, q url.Values, form memberForm) e
 		all = append(all, e)
 	}
 	p := listPage{Find: q.Get("find"), Only: q.Get("only"), Office: q.Get("office"), List: at(q), Kept: keep(q),
-		Done: s.undo.show(q.Get("did"), v.Who.Mailbox), Undone: q.Has("undone"),
+		Done: s.undo.Get(q.Get("did"), v.Who.Mailbox), Undone: q.Has("undone"),
 		DismissURL: at(q, "contact", q.Get("contact"), "colleague", q.Get("colleague"), "group", q.Get("group"))}
 	p.addFilters(v, q, all)
 	found := finder(p.Find)

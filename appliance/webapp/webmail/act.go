@@ -131,7 +131,7 @@ func (s *Webmail) act(v *request) error {
 		result.afterUndo = before.URL()
 	}
 	s.rescheduleOnUndo(v, result, canceled)
-	s.undo.add(result)
+	s.remember(result)
 	return s.redirect(v, after, result.Token)
 }
 

@@ -71,6 +71,6 @@ func (s *Webmail) turnOffAutoReply(v *request, back string) error {
 		}
 		return s.d.SetAutoReply(ctx, who, reply)
 	}
-	s.undo.add(result)
+	s.remember(result)
 	return s.redirect(v, back, result.Token)
 }

@@ -53,7 +53,7 @@ func (s *Webmail) listSender(v *request, back string, opinion rules.Opinion) err
 		}
 		return undoMove(ctx, mail)
 	}
-	s.undo.add(result)
+	s.remember(result)
 	return s.redirect(v, back, result.Token)
 }
 

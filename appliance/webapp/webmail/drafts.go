@@ -180,6 +180,6 @@ func (s *Webmail) discardDraft(v *request, account *compose.Account, f *postedFo
 	if err := s.move(v.Context(), v.Mail, d, messages, moveActions["delete"].to); err != nil {
 		return err
 	}
-	s.undo.add(d)
+	s.remember(d)
 	return s.redirect(v, back, d.Token)
 }

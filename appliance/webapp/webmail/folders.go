@@ -225,7 +225,7 @@ func (s *Webmail) changeFolders(v *request) error {
 		return s.renderFolders(v, http.StatusUnprocessableEntity, p)
 	}
 	if result.Message != "" {
-		s.undo.add(result)
+		s.remember(result)
 	}
 	return s.redirect(v, location{Folder: newName}.ListURL(), result.Token)
 }

@@ -231,7 +231,7 @@ func (s *Webmail) recallMessage(v *request) error {
 	if result.IsPending() { // the notice is not updated when the result arrives
 		notice.Message = v.Lang.T("Recall requested")
 	}
-	s.undo.add(notice)
+	s.remember(notice)
 	return s.redirect(v, page.Back, notice.Token)
 }
 

@@ -124,7 +124,7 @@ func (s *Webmail) reschedule(v *request, id, back string) error {
 		_, err := s.d.Outbox.Reschedule(ctx, user.User, id, before.Due)
 		return explainScheduleError(user, err)
 	}
-	s.undo.add(result)
+	s.remember(result)
 	return s.redirect(v, back, result.Token)
 }
 

@@ -14,6 +14,7 @@ import (
 	"posthouse/appliance/webapp/compose"
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/portal"
+	"posthouse/appliance/webapp/undo"
 	"posthouse/mailstore/access"
 	"posthouse/mesh"
 	"posthouse/transport"
@@ -168,7 +169,7 @@ func (s *Webmail) sendNotice(v *request, token string) *actionResult {
 	_, id := parseSendToken(token)
 	status, err := s.d.Outbox.Status(v.User.Mailbox, id)
 	left := status.Due.Sub(s.d.Now())
-	if err != nil || status.State == outbox.Unknown || status.State == outbox.Undone || left < -undoLifetime {
+	if err != nil || status.State == outbox.Unknown || status.State == outbox.Undone || left < -undo.Lifetime {
 		return nil
 	}
 	d := &actionResult{Token: token, Text: i18n.Text("%d message sent|%d messages sent"), N: 1}

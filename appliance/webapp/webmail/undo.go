@@ -2,11 +2,8 @@ package webmail
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"net/http"
-	"slices"
-	"sync"
 	"time"
 
 	"posthouse/appliance/core/i18n"
@@ -14,12 +11,8 @@ import (
 	"posthouse/mesh"
 )
 
-const (
-	// undoLifetime is how long an action can be undone from a page that was left open.
-	undoLifetime = 10 * time.Minute
-	// The oldest actions are forgotten beyond these numbers of actions and of messages in them.
-	maxUndos, maxUndoMessages = 10_000, 2_000_000
-)
+// The oldest actions are forgotten beyond these numbers of actions and of messages in them.
+const maxUndos, maxUndoMessages = 10_000, 2_000_000
 
 // actionResult is a completed action: the notice that reports it, and the way to undo it.
 type actionResult struct {
@@ -29,7 +22,6 @@ type actionResult struct {
 	Message string // a translated text that replaces Text
 
 	mailbox   mesh.MailboxID
-	created   time.Time
 	undo      func(context.Context, access.Mail) error // undoes the action; nil if it is final
 	afterUndo string                                   // the URL to show after undo; "" for the current page
 	deadline  time.Time                                // the deadline for undo; zero for none
@@ -53,59 +45,8 @@ func (d *actionResult) MillisecondsLeft() int64 {
 	return max(0, time.Until(d.deadline).Milliseconds())
 }
 
-// undoStore holds recent actions in memory. The zero value is empty.
-type undoStore struct {
-	mu      sync.Mutex
-	actions []*actionResult // oldest first
-}
-
-// add stores an action and assigns its token.
-func (u *undoStore) add(d *actionResult) {
-	d.Token, d.created = rand.Text(), time.Now()
-	u.put(d)
-}
-
-func (u *undoStore) put(d *actionResult) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.actions = append(u.actions, d)
-	messages := 0
-	for i, x := range slices.Backward(u.actions) {
-		if messages += x.N; messages > maxUndoMessages || len(u.actions)-i > maxUndos {
-			u.actions = slices.Delete(u.actions, 0, i+1)
-			break
-		}
-	}
-	u.actions = slices.DeleteFunc(u.actions, func(x *actionResult) bool { return time.Since(x.created) >= undoLifetime })
-}
-
-// index returns the position of a mailbox's action, or -1. u.mu is held.
-func (u *undoStore) index(token string, mailbox mesh.MailboxID) int {
-	return slices.IndexFunc(u.actions, func(d *actionResult) bool {
-		return d.Token == token && d.mailbox == mailbox && time.Since(d.created) < undoLifetime
-	})
-}
-
-// get returns a mailbox's action, or nil.
-func (u *undoStore) get(token string, mailbox mesh.MailboxID) *actionResult {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if i := u.index(token, mailbox); i >= 0 {
-		return u.actions[i]
-	}
-	return nil
-}
-
-// take is like get but also removes the action.
-func (u *undoStore) take(token string, mailbox mesh.MailboxID) (d *actionResult) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if i := u.index(token, mailbox); i >= 0 {
-		d = u.actions[i]
-		u.actions = slices.Delete(u.actions, i, i+1)
-	}
-	return d
-}
+// remember stores an action and assigns its token.
+func (s *Webmail) remember(d *actionResult) { d.Token = s.undo.Add(d.mailbox, d, d.N) }
 
 // lastAction returns the action whose notice the page shows, or nil.
 func (s *Webmail) lastAction(v *request) *actionResult {
@@ -113,7 +54,7 @@ func (s *Webmail) lastAction(v *request) *actionResult {
 	if isSendToken(token) {
 		return s.sendNotice(v, token)
 	}
-	return s.undo.get(token, v.User.Mailbox)
+	return s.undo.Get(token, v.User.Mailbox)
 }
 
 // undoAction undoes the action that the form names.
@@ -122,13 +63,13 @@ func (s *Webmail) undoAction(v *request, back string) error {
 	if isSendToken(token) {
 		return s.undoSend(v, token, nil)
 	}
-	d := s.undo.take(token, v.User.Mailbox)
+	d, putBack := s.undo.Take(token, v.User.Mailbox)
 	if d == nil || !d.CanUndo() {
 		return &userError{http.StatusGone, i18n.Text("This action can no longer be undone.")}
 	}
 	if err := d.undo(v.Context(), v.Mail); err != nil {
 		if _, isFinal := errors.AsType[*userError](err); !isFinal { // for example, an office is unreachable
-			s.undo.put(d)
+			putBack()
 		}
 		return err
 	}

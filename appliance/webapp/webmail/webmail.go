@@ -25,6 +25,7 @@ import (
 	"posthouse/appliance/webapp/outbox"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/appliance/webapp/snooze"
+	"posthouse/appliance/webapp/undo"
 	"posthouse/appliance/webapp/unsubscribe"
 	"posthouse/freebusy"
 	"posthouse/freebusy/schedule"
@@ -133,7 +134,7 @@ type Person struct {
 type Webmail struct {
 	d      Deps
 	pages  layout.Templates
-	undo   undoStore
+	undo   undo.Store[actionResult]
 	drafts *compose.Store
 }
 
@@ -143,7 +144,7 @@ func New(d Deps) (*Webmail, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Webmail{d: d, pages: ps}
+	w := &Webmail{d: d, pages: ps, undo: undo.Store[actionResult]{MaxActions: maxUndos, MaxSize: maxUndoMessages}}
 	w.drafts = compose.NewStore(compose.Deps{Rows: d.Rows, Owners: d.Owners, Open: w.openAccount, IsSent: w.isSent,
 		RowSpace: part.SettingsRows, MaxMessageBytes: d.MaxMessage, Now: d.Now, Log: d.Log})
 	if d.Outbox != nil {
