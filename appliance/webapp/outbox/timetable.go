@@ -98,8 +98,8 @@ func (o *Outbox) timetableTask() task.Task {
 	var checkedAt time.Time
 	return task.Task{Name: "scheduled messages", Wake: &o.retimed, Step: func(ctx context.Context) (time.Duration, error) {
 		if time.Since(checkedAt) >= checkInterval {
-			checkedAt = time.Now() // also after a panic, which must not hold up the due entries
-			checked = o.checkMailboxes(ctx, checked)
+			checkedAt = time.Now() // so that a panic in the check does not hold up the due entries
+			checked, checkedAt = o.checkMailboxes(ctx, checked), time.Now()
 		}
 		if wait, isEmpty := o.wakeDue(); !isEmpty {
 			return min(wait, checkInterval-time.Since(checkedAt)), nil
