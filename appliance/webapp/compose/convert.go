@@ -21,7 +21,7 @@ func RichText(text string) string {
 	var b strings.Builder
 	open := 0
 	for line := range strings.Lines(text) {
-		level, line := cutQuoteMarks(strings.TrimRight(line, "\r\n"))
+		level, line := CutQuoteMarks(strings.TrimRight(line, "\r\n"))
 		for ; open < level; open++ {
 			b.WriteString(quoteTag)
 		}
@@ -38,8 +38,8 @@ func RichText(text string) string {
 	return b.String()
 }
 
-// cutQuoteMarks returns the quoting level of a line, and the line without its marks.
-func cutQuoteMarks(line string) (level int, rest string) {
+// CutQuoteMarks returns the quoting level of a line, and the line without its marks.
+func CutQuoteMarks(line string) (level int, rest string) {
 	for level < maxQuoteLevels && strings.HasPrefix(line, ">") {
 		line = strings.TrimPrefix(line[1:], " ")
 		level++

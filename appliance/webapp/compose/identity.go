@@ -37,12 +37,6 @@ func (all Identities) Find(address string) (Identity, bool) {
 	return Identity{}, false
 }
 
-// Owns reports whether the address is the user's personal address, an alias, or a plus-address of one.
-func (all Identities) Owns(address string) bool {
-	id, ok := all.Find(address)
-	return ok && !id.IsDelegated
-}
-
 // addressKey returns the form in which addresses are compared.
 func addressKey(address string) string {
 	if a, err := mesh.ParseAddress(address); err == nil {

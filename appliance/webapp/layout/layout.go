@@ -12,6 +12,7 @@ import (
 	"html/template"
 	"io"
 	"io/fs"
+	"log/slog"
 	"net/http"
 	"sync"
 
@@ -125,4 +126,12 @@ func (ps Templates) Render(w http.ResponseWriter, r *http.Request, code int, pag
 	w.WriteHeader(code)
 	_, err := w.Write(b.Bytes())
 	return err
+}
+
+// Respond is like Render, but logs a failure and responds with an error.
+func (ps Templates) Respond(log *slog.Logger, w http.ResponseWriter, r *http.Request, code int, page string, data any) {
+	if err := ps.Render(w, r, code, page, data); err != nil {
+		log.Error("cannot render page", "page", page, "err", err)
+		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
+	}
 }

@@ -98,10 +98,7 @@ func (s *Service) render(w http.ResponseWriter, r *http.Request, code int, name 
 	if code == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "60")
 	}
-	if err := s.pages.Render(w, r, code, name, page); err != nil {
-		s.h.Log.Error("cannot render page", "page", name, "err", err)
-		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
-	}
+	s.pages.Respond(s.h.Log, w, r, code, name, page)
 }
 
 // hasCode reports whether err has the code of an *apitypes.Error. Unlike errors.Is, it works for errors from another office.

@@ -134,8 +134,5 @@ func (p *Preferences) StyleSheetHandler() http.Handler {
 
 func (p *Preferences) render(w http.ResponseWriter, r *http.Request, code int, name string, x layout.Page) {
 	x.Title, x.Section = i18n.FromRequest(r).T(x.Title), "settings"
-	if err := p.pages.Render(w, r, code, name, x); err != nil {
-		p.d.Log.Error("cannot render page", "page", name, "err", err)
-		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
-	}
+	p.pages.Respond(p.d.Log, w, r, code, name, x)
 }

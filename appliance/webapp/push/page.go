@@ -92,10 +92,7 @@ func (p *Push) draw(w http.ResponseWriter, r *http.Request, who portal.User, cod
 			"Test notification sent to %d device. It should arrive shortly.|Test notification sent to %d devices. It should arrive shortly.")
 	}
 	page := layout.Page{Title: l.T("Notifications"), Section: "settings", User: who, Body: b}
-	if err := p.pages.Render(w, r, code, "notifications.html", page); err != nil {
-		p.h.Log.Error("cannot render page", "page", "notifications", "err", err)
-		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
-	}
+	p.pages.Respond(p.h.Log, w, r, code, "notifications.html", page)
 }
 
 // changed does what a form asks for and leads back to the page.

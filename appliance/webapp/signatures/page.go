@@ -195,8 +195,5 @@ func (s *Service) render(w http.ResponseWriter, r *http.Request, user portal.Use
 	const field = "Content-Security-Policy"
 	w.Header().Set(field, w.Header().Get(field)+"; style-src-attr 'unsafe-inline'; img-src 'self' data:")
 	frame := layout.Page{Title: l.T("Signatures"), Section: "settings", User: user, Body: p}
-	if err := s.pages.Render(w, r, code, "signatures.html", frame); err != nil {
-		s.d.Log.Error("cannot render page", "page", "signatures.html", "err", err)
-		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
-	}
+	s.pages.Respond(s.d.Log, w, r, code, "signatures.html", frame)
 }

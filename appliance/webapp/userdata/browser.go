@@ -127,10 +127,8 @@ func (p *Service) same(a, b string) bool {
 
 // guests implements calendar.Deps.Invitees.
 func (p *Service) guests() (out []calendar.Somebody) {
-	for _, x := range p.everybody() {
-		if !x.Hidden {
-			out = append(out, calendar.Somebody{Name: x.Name, Address: x.Address, Room: x.Type == "ROOM" || x.Type == "RESOURCE"})
-		}
+	for _, x := range p.AddressList() {
+		out = append(out, calendar.Somebody{Name: x.Name, Address: x.Address, Room: x.Type == "ROOM" || x.Type == "RESOURCE"})
 	}
 	slices.SortStableFunc(out, func(a, b calendar.Somebody) int { return strings.Compare(a.Name, b.Name) })
 	return out

@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/users/accounts"
 	"posthouse/appliance/users/references/binding"
+	"posthouse/appliance/webapp/scheduling"
 	"posthouse/freebusy"
 	"posthouse/mailstore/calendars"
 	"posthouse/mailstore/davd"
@@ -42,18 +43,11 @@ type busyPiece struct {
 	BooksDates bool `cbor:"3,keyasint,omitempty"`
 }
 
-// busyTimes is when somebody is busy, as far as this node knows.
-type busyTimes struct {
-	Busy  []freebusy.Busy
-	Until time.Time // end of the period that Busy covers; zero if there is no data
-	AsOf  time.Time // when the data was last known to be current
-}
-
 // busyTimes answers from this node's own copy, whatever line is cut.
-func (p *Service) busyTimes(m mesh.MailboxID, w freebusy.Interval) busyTimes {
+func (p *Service) busyTimes(m mesh.MailboxID, w freebusy.Interval) (none scheduling.Availability) {
 	u, ok := p.state.UserByMailbox(m)
 	if !ok {
-		return busyTimes{}
+		return none
 	}
 	if u.Home == p.Offices.Self() {
 		_, room := accounts.RoomOf(u)
@@ -64,25 +58,23 @@ func (p *Service) busyTimes(m mesh.MailboxID, w freebusy.Interval) busyTimes {
 		list, err := read(m, w)
 		if err != nil {
 			p.NewLogger("calendars").Warn("cannot read free/busy information", "mailbox", m.String(), "err", err)
-			return busyTimes{}
+			return none
 		}
 		if !room {
 			list = p.titles(u, list)
 		}
-		return busyTimes{list, p.Now().Add(freebusy.Known), p.Now()}
+		return scheduling.Availability{Busy: list, Until: p.Now().Add(freebusy.Known), AsOf: p.Now()}
 	}
 	x, ok := p.Store.Publisher().Get(u.Home, BusyKind+"/"+m.String())
 	var b busyPiece
 	if !ok || cbor.Unmarshal(x.Data, &b) != nil {
-		return busyTimes{}
+		return none
 	}
-	out := busyTimes{Until: time.Unix(b.Until, 0).UTC(), AsOf: p.Store.Publisher().AsOf(u.Home)}
 	list, err := freebusy.Unpack(b.Busy, w)
 	if err != nil {
-		return busyTimes{}
+		return none
 	}
-	out.Busy = list
-	return out
+	return scheduling.Availability{Busy: list, Until: time.Unix(b.Until, 0).UTC(), AsOf: p.Store.Publisher().AsOf(u.Home)}
 }
 
 // bookings is when a room is taken, and by whom.
@@ -238,17 +230,15 @@ func (p *Service) elsewhere(owner mesh.MailboxID) http.Handler {
 	if u.Home == p.Offices.Self() {
 		return nil
 	}
-	home := u.Home
 	if !p.Offices.IsOnline(u.Home) {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Retry-After", "60")
 			http.Error(w, fmt.Sprintf("The items shared by %s are hosted at %s, which is currently unreachable.", accounts.DisplayName(u),
-				p.state.OfficeName(home)),
-				http.StatusServiceUnavailable)
+				p.state.OfficeName(u.Home)), http.StatusServiceUnavailable)
 		})
 	}
-	return p.portal.ProxyTo(home, func(r *http.Request) http.RoundTripper {
-		return p.Transport(home, davd.Who(r.Context()).Address)
+	return p.portal.ProxyTo(u.Home, func(r *http.Request) http.RoundTripper {
+		return p.Transport(u.Home, davd.Who(r.Context()).Address)
 	})
 }
 

@@ -73,9 +73,5 @@ func (p *Service) bookMigratedHere(ctx context.Context, organizer string, q cale
 	if !isRoom || !isUser {
 		return calendars.RoomAnswer{}, errors.New("the room or the organizer is unknown")
 	}
-	isUsers := func(address string) bool {
-		u, ok := p.whose(address)
-		return ok && u.ID == user.ID
-	}
-	return p.calendars.BookMigrated(ctx, room.Mailbox, q, calendars.Sender{Address: strings.ToLower(user.Address), Is: isUsers})
+	return p.calendars.BookMigrated(ctx, room.Mailbox, q, calendars.Sender{Address: strings.ToLower(user.Address), Is: p.isAddressOf(user)})
 }

@@ -11,18 +11,20 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/peer"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
 
-// meetingTransferPath responds with 204 at offices whose calendars follow a change of organizer. Older
-// offices respond with 404.
-const meetingTransferPath = "/offices/calendars/transfer"
+// transferProbe succeeds at offices whose calendars follow a change of organizer. An administrator waits for it.
+var transferProbe = peer.Call[peer.None, peer.None]{Method: http.MethodGet, Path: "/offices/calendars/transfer", From: peer.AnyOffice,
+	MaxBytes: 1, Timeout: 3 * time.Second}
 
-// probeTimeout limits a request to meetingTransferPath, for which an administrator is waiting.
-const probeTimeout = 3 * time.Second
+func serveTransferProbe(context.Context, peer.Caller, peer.None) (peer.None, error) {
+	return peer.None{}, nil
+}
 
 var errReferenceGone = &apitypes.Error{Kind: apitypes.NotFound, Code: "reference.unknown",
 	Text: "This entry no longer exists or has been changed.", NextStep: "Review the current entries and try again."}
@@ -101,10 +103,8 @@ func (p *Service) meetingReferences(holder *domain.User) (refs []part.Reference,
 // reservedRooms returns the rooms and resources that have not declined a meeting.
 func (p *Service) reservedRooms(m calendars.FutureMeeting) (rooms []*domain.User) {
 	for _, address := range m.Reserved {
-		if u, ok := p.whose(address); ok {
-			if _, isRoom := accounts.RoomOf(u); isRoom {
-				rooms = append(rooms, u)
-			}
+		if room, ok := p.findResource(address); ok {
+			rooms = append(rooms, room)
 		}
 	}
 	return rooms
@@ -172,11 +172,12 @@ func (p *Service) transferMeeting(ctx context.Context, r part.Reference, to *dom
 	}
 	for _, office := range offices {
 		// A guest's office can catch up later, but a meeting that the new organizer's office ignores is lost.
-		switch isSupported, err := p.supportsMeetingTransfer(ctx, office, holder); {
-		case err != nil && office == to.Home:
+		_, err := transferProbe.As(holder.Address).Local(serveTransferProbe).Do(ctx, p.Offices, office, peer.None{})
+		switch _, isRefused := errors.AsType[*peer.StatusError](err); {
+		case err != nil && !isRefused && office == to.Home:
 			return apitypes.Errorf(apitypes.Unavailable, "meeting.office", "This meeting cannot be transferred while office %s is unreachable.",
 				p.state.NodeName(office))
-		case err == nil && !isSupported:
+		case isRefused:
 			return apitypes.Errorf(apitypes.Conflict, "meeting.version", "Office %s must be updated before this meeting can be transferred.",
 				p.state.NodeName(office))
 		}
@@ -185,22 +186,4 @@ func (p *Service) transferMeeting(ctx context.Context, r part.Reference, to *dom
 	err = p.calendars.TransferMeeting(ctx, holder.Mailbox, r.ID, organizer)
 	text := fmt.Sprintf("The meeting “%s” of %s was transferred to %s", r.Label, holder.Address, to.Address)
 	return p.auditCalendarChange(ctx, text, err)
-}
-
-func (p *Service) supportsMeetingTransfer(ctx context.Context, office mesh.NodeID, holder *domain.User) (bool, error) {
-	if office == p.Offices.Self() {
-		return true, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+office.String()+meetingTransferPath, nil)
-	if err != nil {
-		return false, err
-	}
-	response, err := p.Transport(office, holder.Address).RoundTrip(request)
-	if err != nil {
-		return false, err
-	}
-	response.Body.Close()
-	return response.StatusCode == http.StatusNoContent, nil
 }

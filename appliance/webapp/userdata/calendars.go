@@ -1,6 +1,7 @@
 package userdata
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,8 +35,7 @@ import (
 // CalendarsPart returns the calendar feature, for registration with the node. The feature serves
 // calendars and contacts, books rooms and publishes free/busy information.
 func (p *Service) CalendarsPart() part.Part {
-	programs, page := p.portal.RequireAuth(p.serveDAV), p.portal.RequireSession
-	guard := http.NewCrossOriginProtection()
+	dav := p.portal.RequireAuth(p.serveDAV)
 	toRoot := http.RedirectHandler(davd.Prefix, http.StatusMovedPermanently) // RFC 6764 section 5
 	out := part.Part{
 		Name: "calendars",
@@ -45,18 +45,17 @@ func (p *Service) CalendarsPart() part.Part {
 				api.NoResult(p.shareCalendarAsAdmin))),
 		},
 		PublicHandlers: map[string]http.Handler{
-			davd.Prefix: programs, "/.well-known/caldav": toRoot, "/.well-known/carddav": toRoot,
-			"PROPFIND /{$}": programs, "OPTIONS /{$}": programs, // some programs ask the host itself
+			davd.Prefix: dav, "/.well-known/caldav": toRoot, "/.well-known/carddav": toRoot,
+			"PROPFIND /{$}": dav, "OPTIONS /{$}": dav, // some clients query the root
 			"GET /freebusy/{file}":             p.portal.RequireAuthUnlessPrivate(p.writeIFB),
 			"GET " + linkPath + "{who}/{file}": http.HandlerFunc(p.serveLink),
 			"GET /plan":                        p.portal.RequireSessionWithFallback(p.pages.ServeFindTime, p.pages.ServeFindTime),
 			"GET /plan/rooms":                  p.portal.RequireSessionWithFallback(p.pages.ServeRooms, p.pages.ServeRooms),
 			"GET /plan/plan.css":               p.pages.StyleSheetHandler(),
-			"POST /plan/book":                  guard.Handler(page(p.pages.Book)),
+			"POST /plan/book":                  http.NewCrossOriginProtection().Handler(p.portal.RequireSession(p.pages.Book)),
 		},
 		Calls: []peer.Endpoint{migratedBookingCall.Handle(p.Offices, p.serveMigratedBooking),
-			peer.Guard(p.Offices, "GET "+meetingTransferPath, peer.AnyOffice,
-				http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))},
+			transferProbe.Handle(p.Offices, serveTransferProbe)},
 		MailboxRows:  func(m mesh.MailboxID) []string { return []string{calendars.RowPrefix(m)} },
 		References:   p.calendarReferences(),
 		RegisterData: p.openCalendars,
@@ -137,10 +136,7 @@ func (p *Service) person(m mesh.MailboxID) (calendars.Person, bool) {
 		return calendars.Person{}, false
 	}
 	x := calendars.Person{Mailbox: m, Address: strings.ToLower(u.Address), Name: accounts.DisplayName(u), Zone: p.Company.TimeZone(),
-		Mine: func(a string) bool {
-			o, ok := p.whose(a)
-			return ok && o.ID == u.ID
-		}}
+		Mine: p.isAddressOf(u)}
 	var err error
 	if x.Silent, err = p.rules.CalendarOnly(m); err != nil {
 		p.NewLogger("calendars").Warn("cannot read user's invitation preference", "user", x.Address, "err", err)
@@ -169,6 +165,14 @@ func (p *Service) whose(address string) (*domain.User, bool) {
 		return p.state.User(r.Recipients[0].User)
 	}
 	return nil, false
+}
+
+// isAddressOf returns a function that reports whether an address stands for the user.
+func (p *Service) isAddressOf(user *domain.User) func(address string) bool {
+	return func(address string) bool {
+		u, ok := p.whose(address)
+		return ok && u.ID == user.ID
+	}
 }
 
 // mainAddress implements calendars.Deps.Main.
@@ -245,11 +249,8 @@ func (p *Service) everybody() (out []davd.Principal) {
 		out = append(out, p.principalWith(u, aliases[u.ID]))
 	}
 	for _, g := range p.state.Groups() {
-		x := davd.Principal{Address: strings.ToLower(g.Address), Name: g.Name, Type: "GROUP"}
-		if x.Name == "" {
-			x.Name = x.Address
-		}
-		out = append(out, x)
+		address := strings.ToLower(g.Address)
+		out = append(out, davd.Principal{Address: address, Name: cmp.Or(g.Name, address), Type: "GROUP"})
 	}
 	slices.SortStableFunc(out, func(a, b davd.Principal) int { return strings.Compare(a.Name+a.Address, b.Name+b.Address) })
 	return out
@@ -329,10 +330,7 @@ func (p *Service) arrived(ctx context.Context, a *part.Arrival) (err error) {
 		from.Address, from.IsCalendar = strings.ToLower(who.Address), true
 	}
 	if known {
-		from.Is = func(x string) bool {
-			u, ok := p.whose(x)
-			return ok && u.ID == who.ID
-		}
+		from.Is = p.isAddressOf(who)
 	}
 	from.Proven = func(header []byte) []string {
 		return filter.Proven(a.Envelope, a.Structure.Envelope.From, header, p.IsCompanyHost)
@@ -385,11 +383,8 @@ func (p *Service) wordsOf(address string) *i18n.Language {
 
 // waits says to an organiser why a room does not answer now.
 func (p *Service) waits(organiser, address string) string {
-	u, ok := p.whose(address)
+	u, ok := p.findResource(address)
 	if !ok || p.Offices.IsOnline(u.Home) {
-		return ""
-	}
-	if _, room := accounts.RoomOf(u); !room {
 		return ""
 	}
 	const text = i18n.Text("%s is hosted at the office %s, which is currently unreachable. Your request is queued " +

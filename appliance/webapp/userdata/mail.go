@@ -284,6 +284,13 @@ func (p mailRules) change(ctx context.Context, c apitypes.MailRulesChange) (apit
 	return p.show(ctx, u.Address)
 }
 
+// ChangeOwnRules changes the mail settings of a user who is hosted at this office. It ignores c.Address.
+func (p *Service) ChangeOwnRules(ctx context.Context, who portal.User, c apitypes.MailRulesChange) error {
+	c.Address = who.Address
+	_, err := mailRules{p}.change(ctx, c)
+	return err
+}
+
 // recordForwarding keeps who has somebody's mail sent on, and to where, for the administrators,
 // and tells the person: it is the first thing that whoever has stolen a password sets up.
 func (p mailRules) recordForwarding(ctx context.Context, u *domain.User, was, is rules.Rules) error {
@@ -339,11 +346,7 @@ func (p mailRules) mine() preferences.Deps {
 		Rules: func(ctx context.Context, who portal.User) (apitypes.MailRules, error) {
 			return p.show(ctx, who.Address)
 		},
-		SetRules: func(ctx context.Context, who portal.User, c apitypes.MailRulesChange) error {
-			c.Address = who.Address
-			_, err := p.change(ctx, c)
-			return err
-		},
+		SetRules:        p.ChangeOwnRules,
 		ServeSignatures: p.signatures.ServePage, SaveSignature: p.signatures.HandleForm, OwnSignatures: p.signatures.Own,
 		CountLinks: p.countLinks, RevokeLinks: p.revokeLinks,
 		SetPassword: func(r *http.Request, who portal.User, old, password string) error {

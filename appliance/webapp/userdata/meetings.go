@@ -1,6 +1,7 @@
 package userdata
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -34,10 +35,7 @@ func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) (isGrante
 	if err != nil {
 		return false, err
 	}
-	name := r.Calendar
-	if name == "" {
-		name = calendars.DefaultCalendar
-	}
+	name := cmp.Or(r.Calendar, calendars.DefaultCalendar)
 	i := slices.IndexFunc(cs, func(c calendars.Collection) bool {
 		return c.Kind != calendars.Inbox && (strings.EqualFold(c.ID, name) || strings.EqualFold(c.Name, name))
 	})
@@ -84,7 +82,8 @@ func (p *Service) times(address string, w freebusy.Interval) scheduling.Availabi
 		return scheduling.Availability{}
 	}
 	b := p.busyTimes(u.Mailbox, w)
-	return scheduling.Availability{Busy: b.Busy, Until: b.Until, AsOf: b.AsOf, Unreachable: !p.Offices.IsOnline(u.Home)}
+	b.Unreachable = !p.Offices.IsOnline(u.Home)
+	return b
 }
 
 // meet writes a meeting into a person's calendar.

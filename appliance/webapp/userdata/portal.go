@@ -82,16 +82,16 @@ func (p *Service) newPortal() *portal.Portal {
 // Requests are made on behalf of actor, a user who is hosted at this node. Pass "" if the requests
 // carry their own credentials.
 func (p *Service) Transport(to mesh.NodeID, actor string) http.RoundTripper {
-	return p.by(to, actor, link.Client)
+	return p.transport(to, actor, link.Client)
 }
 
 // BulkTransport is like Transport, but for large transfers that must not delay interactive
 // requests.
 func (p *Service) BulkTransport(to mesh.NodeID, actor string) http.RoundTripper {
-	return p.by(to, actor, link.Bulk)
+	return p.transport(to, actor, link.Bulk)
 }
 
-func (p *Service) by(to mesh.NodeID, actor string, class link.Class) http.RoundTripper {
+func (p *Service) transport(to mesh.NodeID, actor string, class link.Class) http.RoundTripper {
 	return api.NewStreamTransport(actor, func(ctx context.Context) (net.Conn, error) { return p.Offices.Dial(ctx, to, serviceWeb, class) })
 }
 

@@ -186,7 +186,9 @@ func New(h part.Host, d Deps) (*Service, error) {
 		return nil, err
 	}
 	p.portal = p.newPortal()
-	if p.files, err = p.newCalendarFiles(); err != nil {
+	h.Log = d.NewLogger("webcalendar")
+	p.files, err = calendarfiles.New(h, calendarfiles.Deps{Calendars: p.readable, TaskLists: p.taskLists, ServeDAV: p.serveDAV})
+	if err != nil {
 		return nil, err
 	}
 	p.contactGroups = p.newContactGroups()

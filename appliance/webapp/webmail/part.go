@@ -35,7 +35,7 @@ type UserData interface {
 	SharedFolders(ctx context.Context, address string) ([]apitypes.SharedFolder, error)
 	ShareFolder(context.Context, apitypes.FolderShare) (apitypes.SharedFolder, error)
 	SaveSentCopy(ctx context.Context, who portal.User, text []byte) error
-	SetAutoReply(ctx context.Context, who portal.User, text, internalText, from, until string) error
+	ChangeOwnRules(context.Context, portal.User, apitypes.MailRulesChange) error
 }
 
 // Features holds the other features that the webmail of a node uses.
@@ -85,7 +85,8 @@ func newDeps(h part.Host, f Features) Deps {
 		TrackStream: f.TrackStream, MaxMessage: h.Company.MaxMessageBytes, Rows: h.Store.Rows, Zone: h.Company.TimeZone, Now: h.Now, Log: h.Log,
 		Signature: func(who portal.User) (string, error) { return f.Users.Rules().Signature(who.Mailbox) },
 		SetAutoReply: func(ctx context.Context, who portal.User, r AutoReply) error {
-			return f.Users.SetAutoReply(ctx, who, r.Text, r.InternalText, r.From, r.Until)
+			return f.Users.ChangeOwnRules(ctx, who,
+				apitypes.MailRulesChange{AutoReply: &r.Text, InternalAutoReply: &r.InternalText, From: &r.From, Until: &r.Until})
 		},
 		Usage: func(who portal.User) (used, quota int64, err error) {
 			box, err := h.Store.Mail().Mailbox(who.Mailbox)

@@ -7,12 +7,10 @@ import (
 	"regexp"
 	"strings"
 
+	"posthouse/appliance/webapp/compose"
 	"posthouse/appliance/webapp/webmail/quoting"
 	"posthouse/appliance/webapp/webmail/sanitize"
 )
-
-// maxQuoteDepth is how many ">" marks at the start of a line are interpreted.
-const maxQuoteDepth = 20
 
 // columnGap matches a gap between words that is too wide for prose.
 var columnGap = regexp.MustCompile(`(?m)\S(?: {3,}| *\t\s*)\S`)
@@ -51,7 +49,7 @@ func writeTextLines(b *strings.Builder, lines []string) {
 		}
 	}
 	for _, line := range lines {
-		depth, line := cutQuoteMarks(line)
+		depth, line := compose.CutQuoteMarks(line)
 		setDepth(depth)
 		if depth == 0 && line == "-- " && !isSignature { // RFC 3676 section 4.3
 			isSignature = true
@@ -64,15 +62,6 @@ func writeTextLines(b *strings.Builder, lines []string) {
 	if isSignature {
 		b.WriteString("</span>")
 	}
-}
-
-// cutQuoteMarks returns the quote depth of a line, and the line without its ">" marks.
-func cutQuoteMarks(line string) (depth int, rest string) {
-	for depth < maxQuoteDepth && strings.HasPrefix(line, ">") {
-		line = strings.TrimPrefix(line[1:], " ")
-		depth++
-	}
-	return depth, line
 }
 
 func writeLinkedText(b *strings.Builder, line string) {

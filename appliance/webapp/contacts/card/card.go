@@ -7,7 +7,6 @@
 package card
 
 import (
-	"bytes"
 	"encoding/base64"
 	"net/http"
 	"slices"
@@ -332,11 +331,4 @@ func (x Card) Photo() (data []byte, kind string) {
 		return nil, ""
 	}
 	return data, kind
-}
-
-// Same reports whether two cards are equal apart from line folding.
-func Same(a, b []byte) bool {
-	x, err := ical.ParseCard(a)
-	y, wrong := ical.ParseCard(b)
-	return err == nil && wrong == nil && bytes.Equal(x.Bytes(), y.Bytes())
 }
