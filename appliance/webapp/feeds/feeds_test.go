@@ -211,7 +211,7 @@ func TestSomebodyReadsACalendarOfTheInternet(t *testing.T) {
 		text = file("School", 5)
 		o.says("/read", in, "2 events in “School <b>” were updated", "5 events")
 		o.says("/change", url.Values{"in": in["in"], "name": {"Kids"}, "colour": {"1"}, "busy": {"yes"}}, "Saved.", ">Kids</h2>")
-		if c = o.feeds()[0]; c.Free || colourOf(c) != 1 || c.Name != "Kids" || c.Feed.Address != "https://school.example/a.ics?key=secret" {
+		if c = o.feeds()[0]; c.Free || colorIndex(c) != 1 || c.Name != "Kids" || c.Feed.Address != "https://school.example/a.ics?key=secret" {
 			t.Errorf("%+v", c)
 		}
 
@@ -239,7 +239,7 @@ func TestSomebodyReadsACalendarOfTheInternet(t *testing.T) {
 			t.Errorf("%d %s", code, page)
 		}
 		o.says("/add", undo, "Subscribed to “Kids”.")
-		if c := o.feeds()[0]; c.Free || colourOf(c) != 1 || c.Objects != 5 {
+		if c := o.feeds()[0]; c.Free || colorIndex(c) != 1 || c.Objects != 5 {
 			t.Errorf("taken back: %+v", c)
 		}
 		if strings.Contains(o.log.String(), "secret") {

@@ -16,23 +16,23 @@ import (
 // An office without an Internet connection has another office fetch the calendar and forward the response.
 
 const (
-	// readPath takes a wanted as JSON. The response is the server's, with the header passedOn set to fromWeb.
+	// readPath takes a fetchRequest as JSON. The response is the server's, with the header passedOn set to fromWeb.
 	// If the server did not respond, that header names the problem.
 	readPath = "/offices/feeds/read"
 	passedOn = "Posthouse-Passed-On"
 	fromWeb  = "web"
 )
 
-// wanted is the calendar that another office is to read.
-type wanted struct {
+// fetchRequest is the calendar that another office is to read.
+type fetchRequest struct {
 	Address      string `json:"address"`
 	ETag         string `json:"etag,omitempty"`
 	LastModified string `json:"modified,omitempty"`
 }
 
-// elsewhere asks the other offices for a calendar that this one cannot reach. It returns nil if none of them can.
-func (f *Feeds) elsewhere(ctx context.Context, m mesh.MailboxID, x *calendars.Feed) *http.Response {
-	body, err := json.Marshal(wanted{x.Address, x.ETag, x.Modified})
+// fetchElsewhere asks the other offices for a calendar that this one cannot reach. It returns nil if none of them can.
+func (f *Feeds) fetchElsewhere(ctx context.Context, m mesh.MailboxID, x *calendars.Feed) *http.Response {
+	body, err := json.Marshal(fetchRequest{x.Address, x.ETag, x.Modified})
 	u, isUser := f.h.Company.State().UserByMailbox(m)
 	if err != nil || !isUser {
 		return nil
@@ -56,7 +56,7 @@ func (f *Feeds) elsewhere(ctx context.Context, m mesh.MailboxID, x *calendars.Fe
 
 // serveOffice fetches a calendar for another office.
 func (f *Feeds) serveOffice(w http.ResponseWriter, r *http.Request) {
-	var want wanted
+	var want fetchRequest
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4*maxAddress)).Decode(&want); err != nil {
 		http.Error(w, "The request is malformed.", http.StatusBadRequest)
 		return

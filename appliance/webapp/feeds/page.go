@@ -42,9 +42,9 @@ const (
 	maxName = 200      // bytes
 )
 
-// shown is the page.
-type shown struct {
-	Feeds       []one
+// pageData is the data of the page.
+type pageData struct {
+	Feeds       []feedRow
 	Colors      []calendar.Colour
 	RejectedURL string // shown again in the form for correction
 	Error       string
@@ -52,8 +52,8 @@ type shown struct {
 	Removed     *removed
 }
 
-// one is a calendar on the page.
-type one struct {
+// feedRow is a subscription on the page.
+type feedRow struct {
 	ID, Name   string
 	Color      int // index into Colors
 	Busy       bool
@@ -63,23 +63,23 @@ type one struct {
 	Failing    bool
 }
 
-// removed is what a calendar was that can be taken back.
+// removed describes a removed subscription, so that the user can add it again.
 type removed struct {
 	Name, Address string
 	Color         int
 	Busy          bool
 }
 
-// visit is one request of a person.
+// visit is one request of a signed-in user.
 type visit struct {
 	http.ResponseWriter
 	*http.Request
 	who  portal.User
 	lang *i18n.Language
-	now  time.Time // in the zone in which the person reads times
+	now  time.Time // in the user's time zone
 }
 
-// serve says what went wrong above the page.
+// serve calls page, and shows its error above the list.
 func (f *Feeds) serve(page func(*visit) error) portal.Page {
 	return func(w http.ResponseWriter, r *http.Request, who portal.User) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
@@ -93,9 +93,9 @@ func (f *Feeds) serve(page func(*visit) error) portal.Page {
 		switch {
 		case err == nil || r.Context().Err() != nil:
 		case told:
-			err = f.draw(v, http.StatusUnprocessableEntity, shown{RejectedURL: v.PostForm.Get("address"), Error: say(v.lang, p.name, p.about)})
+			err = f.render(v, http.StatusUnprocessableEntity, pageData{RejectedURL: v.PostForm.Get("address"), Error: say(v.lang, p.name, p.about)})
 		case errors.Is(err, calendars.ErrNoCollection):
-			err = f.draw(v, http.StatusNotFound, shown{Error: v.lang.T("This calendar no longer exists.")})
+			err = f.render(v, http.StatusNotFound, pageData{Error: v.lang.T("This calendar no longer exists.")})
 		default:
 			f.h.Log.Error("calendar subscriptions page failed", "path", r.URL.Path, "user", who.Address, "err", err)
 			http.Error(w, v.lang.T("Something went wrong. Try again in a moment."), http.StatusInternalServerError)
@@ -108,15 +108,15 @@ func (f *Feeds) serve(page func(*visit) error) portal.Page {
 }
 
 func (f *Feeds) show(v *visit) error {
-	p := shown{}
+	p := pageData{}
 	if v.Form.Has(portal.NotSavedParam) {
 		p.Error = v.lang.T("Your change was not saved because you had to sign in first. Make the change again.")
 	}
-	return f.draw(v, http.StatusOK, p)
+	return f.render(v, http.StatusOK, p)
 }
 
-// draw adds the person's calendars to a page.
-func (f *Feeds) draw(v *visit, code int, p shown) error {
+// render renders the page with the user's subscriptions.
+func (f *Feeds) render(v *visit, code int, p pageData) error {
 	cs, err := f.h.Store.Calendars().Collections(v.who.Mailbox)
 	if err != nil {
 		return err
@@ -125,8 +125,8 @@ func (f *Feeds) draw(v *visit, code int, p shown) error {
 		if c.Feed == nil {
 			continue
 		}
-		x := one{ID: c.ID, Name: c.Name, Color: colourOf(c), Busy: !c.Free, EventCount: c.Objects, Address: c.Feed.Address}
-		x.Status, x.Failing = state(v, c.Feed)
+		x := feedRow{ID: c.ID, Name: c.Name, Color: colorIndex(c), Busy: !c.Free, EventCount: c.Objects, Address: c.Feed.Address}
+		x.Status, x.Failing = describeStatus(v, c.Feed)
 		p.Feeds = append(p.Feeds, x)
 	}
 	p.Colors = calendar.Colours
@@ -134,8 +134,8 @@ func (f *Feeds) draw(v *visit, code int, p shown) error {
 		layout.Page{Title: v.lang.T("Calendar subscriptions"), Section: "calendar", User: v.who, Body: p})
 }
 
-// state says when a calendar was read, and since when and why that is not possible.
-func state(v *visit, x *calendars.Feed) (text string, bad bool) {
+// describeStatus describes when a calendar was last fetched or, if bad is true, since when and why that fails.
+func describeStatus(v *visit, x *calendars.Feed) (text string, bad bool) {
 	at := func(t time.Time) string {
 		t = t.In(v.now.Location())
 		if t.Format(time.DateOnly) == v.now.Format(time.DateOnly) {
@@ -153,7 +153,7 @@ func state(v *visit, x *calendars.Feed) (text string, bad bool) {
 	return strings.TrimSpace(text), true
 }
 
-// add reads a calendar for the first time. What cannot be read is not added.
+// add fetches a calendar for the first time, and subscribes to it only if that succeeds.
 func (f *Feeds) add(v *visit) error {
 	m, typed := v.who.Mailbox, v.PostForm.Get("address")
 	u, err := parseAddress(typed)
@@ -166,7 +166,7 @@ func (f *Feeds) add(v *visit) error {
 	}
 	for _, c := range cs {
 		if c.Feed != nil && c.Feed.Address == u.String() {
-			return f.draw(v, http.StatusOK, shown{Notice: v.lang.T("You are already subscribed to “%s”.", c.Name)})
+			return f.render(v, http.StatusOK, pageData{Notice: v.lang.T("You are already subscribed to “%s”.", c.Name)})
 		}
 	}
 	x := calendars.Feed{Address: u.String()}
@@ -184,7 +184,7 @@ func (f *Feeds) add(v *visit) error {
 	}
 	c := calendars.Collection{ID: "internet-" + identity.NewID().String(), Kind: calendars.Calendar, Components: []string{"VEVENT"},
 		Name: nameOf(file.Calendar, v.PostForm.Get("name"), u), Free: !v.PostForm.Has("busy"), Feed: &x}
-	c.Props = map[string]string{calendar.ColourProperty: cmp.Or(chosen(v.PostForm.Get("colour")), wished(file.Calendar), unused(cs))}
+	c.Props = map[string]string{calendar.ColourProperty: cmp.Or(colorAt(v.PostForm.Get("colour")), fileColor(file.Calendar), unusedColor(cs))}
 	if err := f.h.Store.Calendars().Make(v.Context(), m, c); errors.Is(err, calendars.ErrTooMany) {
 		return &problem{name: tooMany}
 	} else if err != nil {
@@ -192,25 +192,25 @@ func (f *Feeds) add(v *visit) error {
 	}
 	x.Read = f.h.Now().Truncate(time.Second)
 	x.Tried = x.Read
-	if _, err = f.h.Store.Calendars().Fill(v.Context(), m, c.ID, file, x); err != nil { // there is nothing yet that anybody would miss
+	if _, err = f.h.Store.Calendars().Fill(v.Context(), m, c.ID, file, x); err != nil { // the calendar is new, so dropping it loses nothing
 		return errors.Join(full(err), f.h.Store.Calendars().Drop(context.WithoutCancel(v.Context()), m, c.ID))
 	}
 	f.arrived.Notify()
-	return f.draw(v, http.StatusOK, shown{Notice: v.lang.T("Subscribed to “%s”.", c.Name)})
+	return f.render(v, http.StatusOK, pageData{Notice: v.lang.T("Subscribed to “%s”.", c.Name)})
 }
 
-// nameOf is what a calendar is called: as its reader says, as its file does, or as its server.
+// nameOf returns the name that the user typed, or else the name in the file, or else the host name.
 func nameOf(file *ical.Component, typed string, u *url.URL) string {
 	for _, name := range []string{typed, file.Get("NAME").Text(), file.Get("X-WR-CALNAME").Text()} {
-		if name = short(strings.TrimSpace(name)); name != "" {
+		if name = truncate(strings.TrimSpace(name)); name != "" {
 			return name
 		}
 	}
 	return u.Hostname()
 }
 
-// short cuts a name that is too long, between two letters.
-func short(name string) string {
+// truncate truncates a long name at a character boundary.
+func truncate(name string) string {
 	for len(name) > maxName {
 		_, n := utf8.DecodeLastRuneInString(name)
 		name = name[:len(name)-n]
@@ -218,7 +218,7 @@ func short(name string) string {
 	return name
 }
 
-// feed returns the calendar that a form is about.
+// feed returns the subscription that a form names.
 func (f *Feeds) feed(v *visit) (calendars.Collection, error) {
 	c, err := f.h.Store.Calendars().Collection(v.who.Mailbox, v.PostForm.Get("in"))
 	if err == nil && c.Feed == nil {
@@ -233,8 +233,8 @@ func (f *Feeds) readNow(v *visit) error {
 		return err
 	}
 	n, err := f.read(v.Context(), v.who.Mailbox, c.ID, *c.Feed)
-	if _, told := errors.AsType[*problem](err); told { // the page says it beside the calendar
-		return f.draw(v, http.StatusOK, shown{})
+	if _, told := errors.AsType[*problem](err); told { // the page shows it next to the calendar
+		return f.render(v, http.StatusOK, pageData{})
 	} else if err != nil {
 		return err
 	}
@@ -242,7 +242,7 @@ func (f *Feeds) readNow(v *visit) error {
 	if n > 0 {
 		did = v.lang.Count(n, "%d event in “%s” was updated.|%d events in “%s” were updated.", c.Name)
 	}
-	return f.draw(v, http.StatusOK, shown{Notice: did})
+	return f.render(v, http.StatusOK, pageData{Notice: did})
 }
 
 func (f *Feeds) change(v *visit) error {
@@ -251,15 +251,15 @@ func (f *Feeds) change(v *visit) error {
 		return err
 	}
 	err = f.h.Store.Calendars().Change(v.Context(), v.who.Mailbox, c.ID, func(c *calendars.Collection) error {
-		c.Name = cmp.Or(short(strings.TrimSpace(v.PostForm.Get("name"))), c.Name)
+		c.Name = cmp.Or(truncate(strings.TrimSpace(v.PostForm.Get("name"))), c.Name)
 		c.Free = !v.PostForm.Has("busy")
 		props := map[string]string{}
 		for k, x := range c.Props {
 			props[k] = x
 		}
-		// A colour that a program has chosen stays until another one is ticked.
-		if now := v.PostForm.Get("colour"); chosen(now) != "" && chosen(now) != calendar.Colours[colourOf(*c)].Ink {
-			props[calendar.ColourProperty] = chosen(now)
+		// A color that a client has set stays until the user selects another one.
+		if now := v.PostForm.Get("colour"); colorAt(now) != "" && colorAt(now) != calendar.Colours[colorIndex(*c)].Ink {
+			props[calendar.ColourProperty] = colorAt(now)
 		}
 		c.Props = props
 		return nil
@@ -267,7 +267,7 @@ func (f *Feeds) change(v *visit) error {
 	if err != nil {
 		return err
 	}
-	return f.draw(v, http.StatusOK, shown{Notice: v.lang.T("Saved.")})
+	return f.render(v, http.StatusOK, pageData{Notice: v.lang.T("Saved.")})
 }
 
 func (f *Feeds) remove(v *visit) error {
@@ -275,10 +275,10 @@ func (f *Feeds) remove(v *visit) error {
 	if err != nil {
 		return err
 	}
-	// Who leaves the page meanwhile does not want a half of it.
+	// Finish even if the user leaves the page, so that no partial calendar remains.
 	if err := f.h.Store.Calendars().Drop(context.WithoutCancel(v.Context()), v.who.Mailbox, c.ID); err != nil {
 		return err
 	}
-	return f.draw(v, http.StatusOK, shown{Notice: v.lang.T("Unsubscribed from “%s”.", c.Name),
-		Removed: &removed{Name: c.Name, Address: c.Feed.Address, Color: colourOf(c), Busy: !c.Free}})
+	return f.render(v, http.StatusOK, pageData{Notice: v.lang.T("Unsubscribed from “%s”.", c.Name),
+		Removed: &removed{Name: c.Name, Address: c.Feed.Address, Color: colorIndex(c), Busy: !c.Free}})
 }

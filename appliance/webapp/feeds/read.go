@@ -168,7 +168,7 @@ func (f *Feeds) fetch(ctx context.Context, m mesh.MailboxID, x *calendars.Feed) 
 	defer cancel()
 	w, err := f.get(ctx, x)
 	if p, ok := errors.AsType[*problem](err); ok && (p.name == away || p.name == offline || p.name == noHost) {
-		if other := f.elsewhere(ctx, m, x); other != nil {
+		if other := f.fetchElsewhere(ctx, m, x); other != nil {
 			w, err = other, nil
 		}
 	}

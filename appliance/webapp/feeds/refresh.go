@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// every is the interval at which a calendar is fetched.
-	every = 4 * time.Hour
-	// soon is the retry interval during the first day of failures.
-	soon = 30 * time.Minute
+	// refreshInterval is the interval at which a calendar is fetched.
+	refreshInterval = 4 * time.Hour
+	// retryInterval is the retry interval during the first day of failures.
+	retryInterval = 30 * time.Minute
 	// pause is the minimum time between two checks for due calendars.
 	pause = time.Minute
 )
@@ -44,7 +44,7 @@ func (f *Feeds) Refresh(ctx context.Context) error {
 
 // refresh fetches the due calendars and returns the time until the next one is due. some is false if there are no subscriptions.
 func (f *Feeds) refresh(ctx context.Context) (next time.Duration, some bool) {
-	next = every
+	next = refreshInterval
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	turn := make(chan struct{}, maxReads-1) // leaves a slot for a user who adds a calendar
@@ -68,7 +68,7 @@ func (f *Feeds) refresh(ctx context.Context) (next time.Duration, some bool) {
 				next = min(next, wait)
 				continue
 			}
-			next = min(next, soon)
+			next = min(next, retryInterval)
 			select {
 			case turn <- struct{}{}:
 			case <-ctx.Done():
@@ -76,15 +76,15 @@ func (f *Feeds) refresh(ctx context.Context) (next time.Duration, some bool) {
 			}
 			reading.Go(func() {
 				defer func() { <-turn }()
-				f.again(ctx, m, c)
+				f.refreshOne(ctx, m, c)
 			})
 		}
 	}
 	return next, some
 }
 
-// again fetches a calendar that is due.
-func (f *Feeds) again(ctx context.Context, m mesh.MailboxID, c calendars.Collection) {
+// refreshOne fetches a calendar that is due.
+func (f *Feeds) refreshOne(ctx context.Context, m mesh.MailboxID, c calendars.Collection) {
 	err := panics.Catch(f.h.Log, "calendar subscription", func() error {
 		_, err := f.read(ctx, m, c.ID, *c.Feed)
 		return err
@@ -98,9 +98,9 @@ func (f *Feeds) again(ctx context.Context, m mesh.MailboxID, c calendars.Collect
 
 // due returns the time until a calendar is fetched again. The wall clock may have been set back.
 func due(x *calendars.Feed, now time.Time) time.Duration {
-	again := every
+	again := refreshInterval
 	if !x.Since.IsZero() && now.Sub(x.Since) < 24*time.Hour {
-		again = soon
+		again = retryInterval
 	}
 	if ago := now.Sub(x.Tried); ago >= 0 {
 		return again - ago

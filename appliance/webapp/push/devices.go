@@ -18,10 +18,10 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// Attributes of a person.
+// The user attributes.
 const (
-	deviceKey = "push.device." // + the id of a device, a device
-	choiceKey = "push.choice"  // a choice
+	deviceKey = "push.device." // followed by a device's ID; holds a device
+	choiceKey = "push.choice"  // holds a choice
 	version   = 1              // of both
 )
 
@@ -30,8 +30,8 @@ const (
 	maxEndpoint = 1500 // bytes: Microsoft's are the longest, some 500
 )
 
-// device is a browser in which somebody has switched notifications on. JSON; the record of
-// changes shows how it begins, not its keys.
+// device is a browser in which a user has turned on notifications. It is stored as JSON. The audit log shows only the start of
+// the value, which does not include the keys.
 type device struct {
 	Version int    `json:"version"`
 	Name    string `json:"name"` // such as "Chrome, Android"
@@ -51,13 +51,13 @@ type device struct {
 	Auth     string `json:"auth"`
 }
 
-// id names a device among those of a person: one browser that is switched on twice is one.
+// id identifies a device among those of a user. A browser that subscribes twice has one ID.
 func (d *device) id() string {
 	h := sha256.Sum256([]byte(d.Endpoint))
 	return hex.EncodeToString(h[:6])
 }
 
-// check returns what is wrong with a device that a browser or another office has described.
+// check validates a device that comes from a browser or another office.
 func (d *device) check() error {
 	u, err := url.Parse(d.Endpoint)
 	switch {
@@ -81,7 +81,7 @@ func (d *device) check() error {
 	return nil
 }
 
-// deviceOf reads a device, or returns nil.
+// deviceOf decodes a device, or returns nil.
 func deviceOf(text string) *device {
 	var d device
 	if text == "" || json.Unmarshal([]byte(text), &d) != nil || d.Version != version {
@@ -90,7 +90,7 @@ func deviceOf(text string) *device {
 	return &d
 }
 
-// devicesOf returns those of a person, the oldest first.
+// devicesOf returns a user's devices, the oldest first.
 func devicesOf(u *domain.User) (all []*device) {
 	for k, text := range u.Attributes {
 		if strings.HasPrefix(k, deviceKey) {
@@ -103,19 +103,19 @@ func devicesOf(u *domain.User) (all []*device) {
 	return all
 }
 
-// rings reports whether a device still gets notifications.
-func (d *device) rings(u *domain.User) bool {
+// isActive reports whether a device still gets notifications.
+func (d *device) isActive(u *domain.User) bool {
 	return d.PasswordVersion == u.CredVersion && !u.Disabled && d.NotBefore == credentials.FactorsOf(u).NotBefore
 }
 
-// Which mail rings.
+// The senders whose mail causes a notification.
 const (
 	fromPeople     = "people" // all but lists and newsletters
 	fromColleagues = "colleagues"
 	fromNobody     = "nobody"
 )
 
-// choice is what somebody wants to hear of. JSON.
+// choice holds a user's notification preferences. It is stored as JSON.
 type choice struct {
 	Version     int    `json:"version"`
 	Mail        string `json:"mail"`
@@ -130,7 +130,7 @@ func (c *choice) check() error {
 	return nil
 }
 
-// choiceOf returns what somebody has chosen.
+// choiceOf returns a user's preferences.
 func choiceOf(u *domain.User) choice { return parseChoice(u.Attributes[choiceKey]) }
 
 // parseChoice decodes the value of choiceKey. It returns the defaults if the value is empty or invalid.
@@ -142,10 +142,10 @@ func parseChoice(text string) choice {
 	return c
 }
 
-// errDevices says that somebody has as many devices as there may be.
+// errDevices means that a user already has maxDevices devices.
 var errDevices = fmt.Errorf("a user can receive notifications on at most %d devices", maxDevices)
 
-// checkChange returns what is wrong with a change of a person's attributes.
+// checkChange validates a change of a user's attributes.
 func checkChange(u *domain.User, change map[string]string) error {
 	ids := map[string]bool{}
 	for _, d := range devicesOf(u) {

@@ -10,11 +10,11 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// keyName names the company's key in the settings: the value is its public part, with which
-// browsers subscribe, and the secret is a keys.
+// keyName names the company's key in the settings. The value is the public key, with which browsers subscribe, and the secret
+// holds a keys value.
 const keyName = "push.key"
 
-// keys is the pair with which push services know the company (RFC 8292), in base64url. JSON.
+// keys is the key pair that identifies the company to push services (RFC 8292), in base64url. It is stored as JSON.
 type keys struct {
 	Version int    `json:"version"`
 	Public  string `json:"public"`
@@ -47,7 +47,7 @@ func AddVAPIDKey(state *domain.Machine, c *domain.SetSettings) error {
 // publicKey is "" until the company has a key.
 func (p *Push) publicKey() string { return p.state.Settings().Values[keyName] }
 
-// openKey returns the company's key, at an office that can lead.
+// openKey returns the company's key. It succeeds only at a master candidate.
 func (p *Push) openKey() (k keys, err error) {
 	text, err := p.state.Secret(keyName)
 	switch {

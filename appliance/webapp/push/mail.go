@@ -16,40 +16,38 @@ import (
 	"posthouse/transport"
 )
 
-// Mail that comes within together of the message before stands in the same notification, which
-// names at most namesShown of its senders.
+// A message that arrives within mergePeriod of the previous one joins its notification, which names at most namesShown senders.
 const (
-	together   = 10 * time.Minute
-	namesShown = 3
+	mergePeriod = 10 * time.Minute
+	namesShown  = 3
 )
 
-// news is the mail of one notification.
-type news struct {
+// mailSummary summarizes the messages of one notification.
+type mailSummary struct {
 	last    transport.MessageID // a delivery may be repeated
-	at      time.Time           // when it came
+	at      time.Time           // when the last message arrived
 	count   int
-	from    []string // the last first
-	subject string   // of the last
-	open    string   // the page that shows the last
+	from    []string // the latest first
+	subject string   // of the last message
+	open    string   // the URL path of the last message
 }
 
-// arrived implements part.Part.OnArrival: it looks, and changes nothing.
+// arrived implements part.Part.OnArrival. It does not change the delivery.
 func (p *Push) arrived(_ context.Context, a *part.Arrival) error {
 	u, ok := p.state.UserByMailbox(a.Recipient.Mailbox)
-	if !ok || len(devicesOf(u)) == 0 || !wanted(choiceOf(u), a) {
+	if !ok || len(devicesOf(u)) == 0 || !isWanted(choiceOf(u), a) {
 		return nil
 	}
 	var from mime.Address
 	if len(a.Structure.Envelope.From) > 0 {
 		from = a.Structure.Envelope.From[0]
 	}
-	p.mailCame(u, a.Envelope.ID, cmp.Or(from.Name, from.Mailbox+"@"+from.Host), &a.Structure.Envelope)
+	p.notifyOfMail(u, a.Envelope.ID, cmp.Or(from.Name, from.Mailbox+"@"+from.Host), &a.Structure.Envelope)
 	return nil
 }
 
-// wanted reports whether a message comes into the inbox as new mail, from somebody of whom the
-// person wants to hear.
-func wanted(c choice, a *part.Arrival) bool {
+// isWanted reports whether a message arrives unread in the inbox, from a sender whom the user's preferences include.
+func isWanted(c choice, a *part.Arrival) bool {
 	if a.Envelope.Junk || a.Use != "" || len(a.Folders) > 0 || slices.Contains(a.Flags, mailstore.Seen) {
 		return false
 	}
@@ -57,7 +55,7 @@ func wanted(c choice, a *part.Arrival) bool {
 	case fromPeople:
 		return !fromList(a.Body)
 	case fromColleagues:
-		return a.Envelope.Login != "" // an office has checked who wrote it
+		return a.Envelope.Login != "" // an office has authenticated the sender
 	}
 	return false
 }
@@ -83,25 +81,25 @@ func fromList(body transport.Body) bool {
 	return false
 }
 
-// mailCame has the devices of a person ring for a message, with those that came just before.
-func (p *Push) mailCame(u *domain.User, id transport.MessageID, from string, e *mime.Envelope) {
+// notifyOfMail notifies a user's devices of a message, together with those that arrived just before it.
+func (p *Push) notifyOfMail(u *domain.User, id transport.MessageID, from string, e *mime.Envelope) {
 	now := time.Now()
 	p.mu.Lock()
-	n := p.news[u.ID]
+	n := p.summaries[u.ID]
 	if n.last == id {
 		p.mu.Unlock()
 		return
 	}
-	if now.Sub(n.at) > together {
-		n = news{}
+	if now.Sub(n.at) > mergePeriod {
+		n = mailSummary{}
 	}
 	n.last, n.at, n.subject, n.open = id, now, e.Subject, p.d.MessagePath(e, p.h.Now())
 	n.count++
 	n.from = append([]string{from}, slices.DeleteFunc(slices.Clone(n.from), func(s string) bool { return s == from })...)
 	n.from = n.from[:min(len(n.from), namesShown)]
-	p.news[u.ID] = n
+	p.summaries[u.ID] = n
 	p.mu.Unlock()
-	p.ringAll(u, "mail", mailLife, func(l *i18n.Language, show bool) note {
+	p.notifyAll(u, "mail", mailLife, func(l *i18n.Language, show bool) note {
 		switch {
 		case n.count > 1 && show:
 			return note{Title: l.Count(n.count, "%d new message|%d new messages"), Text: strings.Join(n.from, ", "), Open: mailPage}
@@ -114,16 +112,16 @@ func (p *Push) mailCame(u *domain.User, id transport.MessageID, from string, e *
 	})
 }
 
-// forget drops the news of people to whom nothing has come for a while. The caller holds mu.
+// forget drops the summaries of users who have had no recent mail. The caller holds mu.
 func (p *Push) forget(now time.Time) {
-	for id, n := range p.news {
-		if now.Sub(n.at) > together {
-			delete(p.news, id)
+	for id, n := range p.summaries {
+		if now.Sub(n.at) > mergePeriod {
+			delete(p.summaries, id)
 		}
 	}
-	for k, at := range p.rang {
+	for k, at := range p.lastSent {
 		if now.Sub(at) > pause {
-			delete(p.rang, k)
+			delete(p.lastSent, k)
 		}
 	}
 }

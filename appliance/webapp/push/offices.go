@@ -21,7 +21,7 @@ import (
 
 // Offices make these requests on behalf of a user whom they host. Only older offices respond with 404.
 const (
-	// sendPath takes a message. It is not a peer.Call, because the response has a Retry-After field; see also answers.
+	// sendPath takes a message. It is not a peer.Call, because the response has a Retry-After field; see also verdictStatuses.
 	sendPath = "/offices/push/send"
 
 	maxRequestBytes = 16 << 10
@@ -33,8 +33,8 @@ var changeCall = peer.Call[map[string]string, peer.None]{Path: "/offices/push/ch
 	Timeout: requestTimeout, Errors: map[int]error{http.StatusTooManyRequests: errTooManyChanges},
 	FailureStatus: http.StatusUnprocessableEntity}
 
-// answers are the status codes that stand for a verdict.
-var answers = map[verdict]int{sent: http.StatusNoContent, gone: http.StatusGone, refused: http.StatusUnprocessableEntity,
+// verdictStatuses are the status codes that stand for a verdict.
+var verdictStatuses = map[verdict]int{sent: http.StatusNoContent, gone: http.StatusGone, refused: http.StatusUnprocessableEntity,
 	later: http.StatusServiceUnavailable, elsewhere: http.StatusBadGateway}
 
 // candidates returns the reachable master candidates, which have the company's key: this office
@@ -71,7 +71,7 @@ func (p *Push) send(ctx context.Context, u *domain.User, m message) outcome {
 		if id == p.h.Offices.Self() {
 			got = p.post(ctx, u, m)
 		} else {
-			got = p.askSend(ctx, id, u, m)
+			got = p.sendThrough(ctx, id, u, m)
 		}
 		if got.verdict != elsewhere {
 			return got
@@ -81,7 +81,7 @@ func (p *Push) send(ctx context.Context, u *domain.User, m message) outcome {
 	return got
 }
 
-func (p *Push) askSend(ctx context.Context, to mesh.NodeID, u *domain.User, m message) outcome {
+func (p *Push) sendThrough(ctx context.Context, to mesh.NodeID, u *domain.User, m message) outcome {
 	body, err := json.Marshal(m)
 	if err != nil {
 		return outcome{verdict: elsewhere, err: err}
@@ -98,7 +98,7 @@ func (p *Push) askSend(ctx context.Context, to mesh.NodeID, u *domain.User, m me
 	}
 	defer w.Body.Close()
 	reason, _ := io.ReadAll(io.LimitReader(w.Body, maxReason)) // the status is enough
-	for v, code := range answers {
+	for v, code := range verdictStatuses {
 		if w.StatusCode == code {
 			return outcome{v, retryAfter(w.Header), fmt.Errorf("%s: %s", p.state.NodeName(to), bytes.TrimSpace(reason))}
 		}
@@ -157,5 +157,5 @@ func (p *Push) serveSend(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	http.Error(w, fmt.Sprint(got.err), answers[got.verdict])
+	http.Error(w, fmt.Sprint(got.err), verdictStatuses[got.verdict])
 }

@@ -29,11 +29,11 @@ const Path = "/me/notifications"
 
 const maxForm = 16 << 10 // bytes
 
-// files serves scripts and pictures, which are the same for everybody.
+// files serves scripts and images, which are the same for all users.
 func files() http.Handler {
 	sub, err := fs.Sub(static, "static")
 	if err != nil {
-		panic(err) // the folder is part of the program
+		panic(err) // the folder is embedded
 	}
 	all := http.StripPrefix("/push/", http.FileServerFS(sub))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -43,8 +43,8 @@ func files() http.Handler {
 	})
 }
 
-// shown is a device on the page.
-type shown struct {
+// deviceRow is a device on the page.
+type deviceRow struct {
 	*device
 	ID     string
 	Added  time.Time
@@ -53,12 +53,12 @@ type shown struct {
 
 type body struct {
 	PublicKey     string // VAPID key that browsers subscribe with; "" until one exists
-	Devices       []shown
+	Devices       []deviceRow
 	Preferences   choice
 	Notice, Error string
 }
 
-// done is what the page says after a change, by the word in its address.
+// done holds the confirmations after a change, by the value of the URL's parameter.
 var done = map[string]i18n.Text{
 	"on": i18n.Text("Notifications are turned on for this device."), "removed": i18n.Text("Device removed."),
 	"chosen": i18n.Text("Notification settings saved."),
@@ -69,10 +69,10 @@ func (p *Push) show(w http.ResponseWriter, r *http.Request, who portal.User) {
 	if r.URL.Query().Has(portal.NotSavedParam) {
 		wrong = i18n.FromRequest(r).T("The action was not completed. Try again.")
 	}
-	p.draw(w, r, who, http.StatusOK, wrong)
+	p.render(w, r, who, http.StatusOK, wrong)
 }
 
-func (p *Push) draw(w http.ResponseWriter, r *http.Request, who portal.User, code int, wrong string) {
+func (p *Push) render(w http.ResponseWriter, r *http.Request, who portal.User, code int, wrong string) {
 	l := i18n.FromRequest(r)
 	u, ok := p.state.User(who.ID)
 	if !ok {
@@ -81,7 +81,7 @@ func (p *Push) draw(w http.ResponseWriter, r *http.Request, who portal.User, cod
 	}
 	b := body{PublicKey: p.publicKey(), Preferences: choiceOf(u), Error: wrong}
 	for _, d := range devicesOf(u) {
-		b.Devices = append(b.Devices, shown{d, d.id(), time.Unix(d.Since, 0).In(p.h.Company.TimeZone()), d.rings(u)})
+		b.Devices = append(b.Devices, deviceRow{d, d.id(), time.Unix(d.Since, 0).In(p.h.Company.TimeZone()), d.isActive(u)})
 	}
 	q := r.URL.Query()
 	if text := done[q.Get("done")]; text != "" {
@@ -95,7 +95,7 @@ func (p *Push) draw(w http.ResponseWriter, r *http.Request, who portal.User, cod
 	p.pages.Respond(p.h.Log, w, r, code, "notifications.html", page)
 }
 
-// changed does what a form asks for and leads back to the page.
+// changed applies a form's change and redirects to the page.
 func (p *Push) changed(w http.ResponseWriter, r *http.Request, who portal.User, said string,
 	change func(u *domain.User) (map[string]string, error)) {
 	l := i18n.FromRequest(r)
@@ -107,23 +107,23 @@ func (p *Push) changed(w http.ResponseWriter, r *http.Request, who portal.User, 
 	}
 	c, err := change(u)
 	if err != nil {
-		p.draw(w, r, who, http.StatusUnprocessableEntity, l.T("Notifications cannot be delivered to this browser. Try a different browser."))
+		p.render(w, r, who, http.StatusUnprocessableEntity, l.T("Notifications cannot be delivered to this browser. Try a different browser."))
 		return
 	}
 	switch err = p.change(r.Context(), u, c); {
 	case errors.Is(err, errDevices):
-		p.draw(w, r, who, http.StatusUnprocessableEntity, l.T("You have reached the maximum number of devices. Remove one first."))
+		p.render(w, r, who, http.StatusUnprocessableEntity, l.T("You have reached the maximum number of devices. Remove one first."))
 	case errors.Is(err, errTooManyChanges):
-		p.draw(w, r, who, http.StatusTooManyRequests, l.T("You have changed your notification settings too often. Try again in a few minutes."))
+		p.render(w, r, who, http.StatusTooManyRequests, l.T("You have changed your notification settings too often. Try again in a few minutes."))
 	case err != nil:
 		p.h.Log.Warn("cannot change notification settings", "user", who.Address, "err", err)
-		p.draw(w, r, who, http.StatusServiceUnavailable, l.T("Something went wrong. Try again in a moment."))
+		p.render(w, r, who, http.StatusServiceUnavailable, l.T("Something went wrong. Try again in a moment."))
 	default:
 		http.Redirect(w, r, Path+"?done="+url.QueryEscape(said), http.StatusSeeOther)
 	}
 }
 
-// switchOn takes the subscription of a browser.
+// switchOn stores a browser's subscription.
 func (p *Push) switchOn(w http.ResponseWriter, r *http.Request, who portal.User) {
 	p.changed(w, r, who, "on", func(u *domain.User) (map[string]string, error) {
 		d := device{Version: version, Name: portal.BrowserName(r.UserAgent()), Since: p.h.Now().Unix(), Language: i18n.FromRequest(r).Code,
@@ -155,7 +155,7 @@ func testNote(l *i18n.Language, _ bool) note {
 	return note{Title: l.T("Test notification"), Text: l.T("Notifications about new messages and meetings will look like this."), Open: Path}
 }
 
-// test has all devices of a person ring, and says what became of it.
+// test sends a test notification to all devices of a user, and shows the result.
 func (p *Push) test(w http.ResponseWriter, r *http.Request, who portal.User) {
 	l := i18n.FromRequest(r)
 	u, ok := p.state.User(who.ID)
@@ -167,7 +167,7 @@ func (p *Push) test(w http.ResponseWriter, r *http.Request, who portal.User) {
 	var mu sync.Mutex
 	verdicts := map[verdict]int{}
 	for _, d := range devicesOf(u) {
-		if !d.rings(u) {
+		if !d.isActive(u) {
 			continue
 		}
 		asked.Go(func() {
@@ -187,9 +187,9 @@ func (p *Push) test(w http.ResponseWriter, r *http.Request, who portal.User) {
 	asked.Wait()
 	switch {
 	case verdicts[later] > 0:
-		p.draw(w, r, who, http.StatusServiceUnavailable, l.T("The push notification service is unavailable. Try again in a few minutes."))
+		p.render(w, r, who, http.StatusServiceUnavailable, l.T("The push notification service is unavailable. Try again in a few minutes."))
 	case verdicts[gone]+verdicts[refused] > 0:
-		p.draw(w, r, who, http.StatusUnprocessableEntity,
+		p.render(w, r, who, http.StatusUnprocessableEntity,
 			l.T("One of your browsers no longer accepts notifications. Open this page in that browser and turn them on again."))
 	default:
 		http.Redirect(w, r, Path+"?sent="+strconv.Itoa(verdicts[sent]), http.StatusSeeOther)

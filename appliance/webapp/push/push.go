@@ -67,17 +67,17 @@ type Push struct {
 	usersChanged task.Signal              // signals that users or their devices have changed
 	plans        map[mesh.MailboxID]*plan // used only by remind
 
-	mu      sync.Mutex
-	waiting map[string]*ring     // by device and topic
-	rang    map[string]time.Time // when the last one left, by device and topic
-	news    map[mesh.ID]news     // mail that came lately, by person
+	mu        sync.Mutex
+	waiting   map[string]*notification // by device and topic
+	lastSent  map[string]time.Time     // when the last one was sent, by device and topic
+	summaries map[mesh.ID]mailSummary  // recent mail, by user
 }
 
 // New creates the push notification service. It starts no background work; see Part.
 func New(h part.Host, d Deps) (*Push, error) {
 	ps, err := layout.New(pages, nil)
 	return &Push{h: h, d: d, transport: h.Env.WebTransport(), state: h.Company.State(), pages: ps,
-		waiting: map[string]*ring{}, rang: map[string]time.Time{}, news: map[mesh.ID]news{}}, err
+		waiting: map[string]*notification{}, lastSent: map[string]time.Time{}, summaries: map[mesh.ID]mailSummary{}}, err
 }
 
 // Part returns the push notification pages and hooks, for registration with the node. Register it
@@ -102,7 +102,7 @@ func (p *Push) Part() part.Part {
 				p.usersChanged.Notify()
 			}
 		},
-		Run:   []func(context.Context) error{p.ring},
+		Run:   []func(context.Context) error{p.sendQueued},
 		Tasks: []task.Task{{Name: "reminder notifications", Wake: &p.usersChanged, Step: p.remind}},
 	}
 }

@@ -46,7 +46,7 @@ func TestOnlyPushServicesOfTheInternetAreTaken(t *testing.T) {
 func TestWhatThePushServiceAnswers(t *testing.T) {
 	for code, want := range map[int]verdict{201: sent, 302: refused, 400: refused, 404: gone, 410: gone, 429: later, 503: later} {
 		w := &http.Response{StatusCode: code, Header: http.Header{"Retry-After": {"120"}}}
-		got := judge(w, "")
+		got := outcomeOf(w, "")
 		if got.verdict != want || want == later && got.wait != 2*time.Minute {
 			t.Errorf("%d: %+v", code, got)
 		}
@@ -142,7 +142,7 @@ func TestWhatRingsIsChosen(t *testing.T) {
 	} {
 		a := &part.Arrival{Envelope: &x.env, Body: x.body, Place: x.place}
 		for mail, want := range map[string]bool{fromPeople: x.people, fromColleagues: x.colleagues, fromNobody: x.nobody} {
-			if got := wanted(choice{Mail: mail}, a); got != want {
+			if got := isWanted(choice{Mail: mail}, a); got != want {
 				t.Errorf("%s, with %s: %v", x.what, mail, got)
 			}
 		}
@@ -155,7 +155,7 @@ func TestANewPasswordEndsNotifications(t *testing.T) {
 		u    domain.User
 		want bool
 	}{{domain.User{CredVersion: 3}, true}, {domain.User{CredVersion: 4}, false}, {domain.User{CredVersion: 3, Disabled: true}, false}} {
-		if d.rings(&x.u) != x.want {
+		if d.isActive(&x.u) != x.want {
 			t.Errorf("%+v: rings %v", x.u, !x.want)
 		}
 	}
@@ -164,7 +164,7 @@ func TestANewPasswordEndsNotifications(t *testing.T) {
 func TestSigningOutEverywhereEndsNotifications(t *testing.T) {
 	// The stored form of credentials.Factors{NotBefore: 5}.
 	u := domain.User{Attributes: map[string]string{credentials.FactorsAttribute: "ogEBAqEEBQ"}}
-	if (&device{}).rings(&u) || !(&device{NotBefore: 5}).rings(&u) {
+	if (&device{}).isActive(&u) || !(&device{NotBefore: 5}).isActive(&u) {
 		t.Error("only a browser that subscribed after the last sign-out may be notified")
 	}
 }

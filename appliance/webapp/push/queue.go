@@ -13,21 +13,20 @@ import (
 )
 
 const (
-	// gather is how long a notification waits for more that comes at the same time, and pause
-	// how long a device is left in peace between two about the same.
+	// gather is how long a notification waits for simultaneous events. pause is the minimum time between two notifications with the
+	// same device and topic.
 	gather = time.Second
 	pause  = 30 * time.Second
-	// mailLife is how long the news of mail is worth sending, and how long a push service keeps
-	// it for a device that is off.
+	// mailLife is how long a mail notification is retried, and how long a push service keeps it for a device that is off.
 	mailLife = 6 * time.Hour
-	// atOnce bounds how many are sent at the same time.
-	atOnce = 8
+	// maxSends limits how many notifications are sent at the same time.
+	maxSends = 8
 )
 
 // retries are the pauses after a failure; the last one repeats until the notification is too old.
 var retries = []time.Duration{30 * time.Second, 2 * time.Minute, 10 * time.Minute, 30 * time.Minute}
 
-// mailPage is the page that the news of several messages open.
+// mailPage is the page that a notification about several messages opens.
 const mailPage = "/webmail"
 
 // note is what a device shows: JSON, read by static/worker.js.
@@ -43,34 +42,34 @@ type note struct {
 	Clock string `json:"clock,omitempty"`
 }
 
-// ring is a notification on its way to one device.
-type ring struct {
+// notification is a queued notification for one device.
+type notification struct {
 	person     mesh.ID
 	device     string // its id
 	topic      string
 	note       func(l *i18n.Language, show bool) note
-	due, worth time.Time // when to try, and until when it is worth it
+	due, worth time.Time // the next attempt, and the expiry
 	tries      int
 	remindsAt  time.Time // when the reminder was due; zero for other notifications
 }
 
-func (r *ring) key() string { return r.device + " " + r.topic }
+func (r *notification) key() string { return r.device + " " + r.topic }
 
-// ringAll queues a notification for all devices of a user.
-func (p *Push) ringAll(u *domain.User, topic string, life time.Duration, say func(*i18n.Language, bool) note) {
+// notifyAll queues a notification for all devices of a user.
+func (p *Push) notifyAll(u *domain.User, topic string, life time.Duration, say func(*i18n.Language, bool) note) {
 	for _, d := range devicesOf(u) {
-		if d.rings(u) {
-			p.enqueue(&ring{person: u.ID, device: d.id(), topic: topic, note: say}, life)
+		if d.isActive(u) {
+			p.enqueue(&notification{person: u.ID, device: d.id(), topic: topic, note: say}, life)
 		}
 	}
 }
 
 // enqueue queues a notification. It replaces a waiting one with the same device and topic.
-func (p *Push) enqueue(r *ring, life time.Duration) {
+func (p *Push) enqueue(r *notification, life time.Duration) {
 	now := time.Now()
 	r.due, r.worth = now.Add(gather), now.Add(life)
 	p.mu.Lock()
-	if last, ok := p.rang[r.key()]; ok && last.Add(pause).After(r.due) {
+	if last, ok := p.lastSent[r.key()]; ok && last.Add(pause).After(r.due) {
 		r.due = last.Add(pause)
 	}
 	if old := p.waiting[r.key()]; old != nil {
@@ -82,7 +81,7 @@ func (p *Push) enqueue(r *ring, life time.Duration) {
 }
 
 // take returns the notifications that are due, and when the next one is.
-func (p *Push) take(now time.Time) (due []*ring, next time.Time) {
+func (p *Push) take(now time.Time) (due []*notification, next time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.forget(now)
@@ -91,7 +90,7 @@ func (p *Push) take(now time.Time) (due []*ring, next time.Time) {
 		case !r.due.After(now):
 			due = append(due, r)
 			delete(p.waiting, k)
-			p.rang[k] = now
+			p.lastSent[k] = now
 		case next.IsZero() || r.due.Before(next):
 			next = r.due
 		}
@@ -99,11 +98,11 @@ func (p *Push) take(now time.Time) (due []*ring, next time.Time) {
 	return due, next
 }
 
-// ring sends what waits, until ctx ends. What waits then is lost.
-func (p *Push) ring(ctx context.Context) error {
+// sendQueued sends the queued notifications until ctx is done. Those that remain are lost.
+func (p *Push) sendQueued(ctx context.Context) error {
 	var sending sync.WaitGroup
 	defer sending.Wait()
-	free := make(chan struct{}, atOnce)
+	free := make(chan struct{}, maxSends)
 	for {
 		due, next := p.take(time.Now())
 		for _, r := range due {
@@ -130,14 +129,14 @@ func (p *Push) ring(ctx context.Context) error {
 	}
 }
 
-// try sends a notification once, and puts it back if that is to be tried later.
-func (p *Push) try(ctx context.Context, r *ring) {
+// try sends a notification once, and queues it again after a temporary failure.
+func (p *Push) try(ctx context.Context, r *notification) {
 	u, ok := p.state.User(r.person)
 	if !ok || u.Home != p.h.Offices.Self() {
 		return
 	}
 	d := deviceOf(u.Attributes[deviceKey+r.device])
-	if d == nil || !d.rings(u) {
+	if d == nil || !d.isActive(u) {
 		return // it was removed meanwhile
 	}
 	got := p.sendOnce(ctx, u.Mailbox, r, func() outcome { return p.notify(ctx, u, d, r.topic, max(0, time.Until(r.worth)), r.note) })
@@ -183,12 +182,12 @@ func (p *Push) notify(ctx context.Context, u *domain.User, d *device, topic stri
 		l = i18n.All[0]
 	}
 	n := say(l, choiceOf(u).ShowPreview)
-	n.Title, n.Text, n.Topic = short(n.Title), short(n.Text), topic
+	n.Title, n.Text, n.Topic = truncate(n.Title), truncate(n.Text), topic
 	return p.send(ctx, u, message{Device: d.id(), Note: n, TTLSeconds: int(life.Seconds())})
 }
 
-// short cuts a text to what a phone shows.
-func short(s string) string {
+// truncate truncates a text to the length that a phone shows.
+func truncate(s string) string {
 	if r := []rune(s); len(r) > maxShown {
 		return string(r[:maxShown]) + "…"
 	}

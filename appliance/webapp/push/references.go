@@ -19,7 +19,7 @@ func (p *Push) deviceReferences() (refs []part.Reference) {
 		for _, d := range devicesOf(u) {
 			refs = append(refs, part.Reference{HolderID: u.ID, Reference: apitypes.Reference{
 				ReferenceKey: apitypes.ReferenceKey{Kind: apitypes.RefPushDevice, ID: d.id()},
-				Label:        d.Name, Created: time.Unix(d.Since, 0).UTC(), Paused: !d.rings(u), CanRemove: true,
+				Label:        d.Name, Created: time.Unix(d.Since, 0).UTC(), Paused: !d.isActive(u), CanRemove: true,
 			}})
 		}
 	}

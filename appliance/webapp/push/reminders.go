@@ -60,8 +60,8 @@ func (p *Push) remindUser(u *domain.User, pl *plan, now time.Time) {
 	}
 	for _, r := range pl.takeDue(now) {
 		for _, d := range devicesOf(u) {
-			if d.rings(u) && d.Since <= r.At.Add(minLife).Unix() { // a new device gets no old reminders
-				p.enqueue(&ring{person: u.ID, device: d.id(), topic: topicOf(r), remindsAt: r.At,
+			if d.isActive(u) && d.Since <= r.At.Add(minLife).Unix() { // a new device gets no old reminders
+				p.enqueue(&notification{person: u.ID, device: d.id(), topic: topicOf(r), remindsAt: r.At,
 					note: func(l *i18n.Language, show bool) note { return p.reminderNote(l, r, show) }}, expiry(r).Sub(p.h.Now()))
 			}
 		}
@@ -100,7 +100,7 @@ func (p *Push) updatePlan(m mesh.MailboxID, pl *plan, now time.Time) error {
 		if !expiry(r).After(now) || r.IsDefault && !r.At.After(pl.checked) {
 			return
 		}
-		r.Title = short(r.Title)
+		r.Title = truncate(r.Title)
 		if list = append(list, r); len(list) == 2*maxPlanned {
 			keepEarliest()
 		}

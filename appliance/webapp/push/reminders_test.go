@@ -49,7 +49,8 @@ func newOffice(t testing.TB) *office {
 	hq := parttest.NewOffice(t)
 	hq.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
 	hq.Rows, hq.Env.Now = store, now
-	o.push = &Push{waiting: map[string]*ring{}, h: hq.Host(), d: Deps{Calendars: func() Calendars { return o }, MeetingPath: time.Time.String}}
+	o.push = &Push{waiting: map[string]*notification{}, h: hq.Host(),
+		d: Deps{Calendars: func() Calendars { return o }, MeetingPath: time.Time.String}}
 	return o
 }
 
@@ -156,7 +157,7 @@ func TestSentRowFormat(t *testing.T) {
 	o := newOffice(t)
 	m, store := o.user.Mailbox, o.push.h.Store.Rows()
 	send := func(topic string, answer verdict) verdict {
-		r := &ring{device: "0123456789ab", topic: topic, remindsAt: o.now}
+		r := &notification{device: "0123456789ab", topic: topic, remindsAt: o.now}
 		return o.push.sendOnce(t.Context(), m, r, func() outcome { return outcome{verdict: answer} }).verdict
 	}
 	send("pruned", sent)

@@ -19,40 +19,40 @@ import (
 const (
 	// sendLimit is how long a push service may take.
 	sendLimit = 10 * time.Second
-	// longestWait bounds what a push service can ask for.
+	// longestWait limits the delay that a push service can request.
 	longestWait = time.Hour
 	// maxReason is how much of a refusal is read, in bytes.
 	maxReason = 300
 )
 
-// message is a notification for one device of a person. JSON.
+// message is a notification for one device of a user. Offices exchange it as JSON.
 type message struct {
 	Device     string `json:"device"`
 	Note       note   `json:"note"`
 	TTLSeconds int    `json:"seconds"` // how long the push service should keep the message
 }
 
-// verdict is what became of a message.
+// verdict is the result of sending a message.
 type verdict string
 
 const (
 	sent      verdict = "sent"
 	gone      verdict = "gone"      // the browser has ended its subscription: the device was removed
-	refused   verdict = "refused"   // it will never be taken
-	later     verdict = "later"     // it may be taken later
+	refused   verdict = "refused"   // a permanent failure
+	later     verdict = "later"     // a temporary failure
 	elsewhere verdict = "elsewhere" // this office cannot send it; another may
 )
 
 type outcome struct {
 	verdict verdict
-	wait    time.Duration // with later: what the push service asks for
+	wait    time.Duration // for later: the delay that the push service requests
 	err     error
 }
 
-// post gives a message to the push service of a device. Only an office that can lead has the key.
+// post sends a message to a device's push service. Only a master candidate has the key.
 func (p *Push) post(ctx context.Context, u *domain.User, m message) outcome {
 	d := deviceOf(u.Attributes[deviceKey+m.Device])
-	if d == nil || !d.rings(u) {
+	if d == nil || !d.isActive(u) {
 		return outcome{verdict: elsewhere, err: errors.New("the device is unknown at this office")}
 	}
 	if err := d.check(); err != nil {
@@ -83,7 +83,7 @@ func (p *Push) post(ctx context.Context, u *domain.User, m message) outcome {
 	}
 	defer w.Body.Close()
 	reason, _ := io.ReadAll(io.LimitReader(w.Body, maxReason))
-	got := judge(w, string(reason))
+	got := outcomeOf(w, string(reason))
 	if got.verdict == gone {
 		if err := p.apply(ctx, "posthouse on "+p.h.Offices.Name(), u, map[string]string{deviceKey + m.Device: ""}); err != nil {
 			p.h.Log.Info("cannot remove unsubscribed device", "user", u.Address, "device", d.Name, "err", err)
@@ -104,8 +104,8 @@ func recordSize(payloadBytes int) uint32 {
 	return uint32(min((payloadBytes+overhead+step-1)/step*step, maxBytes))
 }
 
-// judge reads the answer of a push service (RFC 8030 sections 5 and 7.3).
-func judge(w *http.Response, reason string) outcome {
+// outcomeOf interprets the response of a push service (RFC 8030 sections 5 and 7.3).
+func outcomeOf(w *http.Response, reason string) outcome {
 	err := fmt.Errorf("push service returned %s: %q", w.Status, reason)
 	switch c := w.StatusCode; {
 	case c >= 200 && c < 300:

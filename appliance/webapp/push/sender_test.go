@@ -37,7 +37,7 @@ func sendThrough(t *testing.T, transport http.RoundTripper, host string, payload
 }
 
 func TestMessagesFitMozillasBridgeToAndroid(t *testing.T) {
-	escaped := short(strings.Repeat("<", 1000)) // six bytes each in JSON
+	escaped := truncate(strings.Repeat("<", 1000)) // six bytes each in JSON
 	longest, err := json.Marshal(note{Title: escaped, Text: escaped, Topic: strings.Repeat("t", 32), Open: strings.Repeat("o", 300),
 		At: 1 << 32, Clock: "12:00"})
 	if err != nil {

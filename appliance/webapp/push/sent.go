@@ -30,7 +30,7 @@ func dueTime(value []byte) time.Time {
 
 // sendOnce calls send, unless r is a reminder that its device already has. It records a reminder only after the push service
 // has answered, so a restart loses none; a crash between the two repeats it.
-func (p *Push) sendOnce(ctx context.Context, m mesh.MailboxID, r *ring, send func() outcome) outcome {
+func (p *Push) sendOnce(ctx context.Context, m mesh.MailboxID, r *notification, send func() outcome) outcome {
 	if r.remindsAt.IsZero() {
 		return send()
 	}

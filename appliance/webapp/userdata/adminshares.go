@@ -27,7 +27,7 @@ func (p *Service) isFolderShared(ctx context.Context, r apitypes.FolderShare) bo
 	if err != nil {
 		return false
 	}
-	with, err := p.insider(owner, r.With)
+	with, err := p.findGrantee(owner, r.With)
 	if err != nil {
 		return false
 	}

@@ -14,33 +14,33 @@ import (
 // WrapRouter wraps the router for submitted mail so that a reply to an invitation also updates the
 // sender's own calendar. This works regardless of which office a mail client connects to, because
 // its mail is submitted through the user's home office.
-func (p *Service) WrapRouter(next intake.Router) intake.Router { return answers{next, p} }
+func (p *Service) WrapRouter(next intake.Router) intake.Router { return replyRouter{next, p} }
 
-type answers struct {
+type replyRouter struct {
 	intake.Router
-	people *Service
+	service *Service
 }
 
 // Route routes a message with the wrapped router. If the sender is a local user, the returned plan
 // also records invitation replies in that user's calendar. Route implements intake.Router.
-func (a answers) Route(env *transport.Envelope, rcpts []transport.Recipient) (intake.Plan, *transport.Fault) {
+func (a replyRouter) Route(env *transport.Envelope, rcpts []transport.Recipient) (intake.Plan, *transport.Fault) {
 	p, fault := a.Router.Route(env, rcpts)
-	if u, ok := a.people.state.Login(env.Login); fault == nil && env.Login != "" && ok && u.Home == a.people.Offices.Self() {
-		p = answering{p, a.people, u.Mailbox}
+	if u, ok := a.service.state.Login(env.Login); fault == nil && env.Login != "" && ok && u.Home == a.service.Offices.Self() {
+		p = replyPlan{p, a.service, u.Mailbox}
 	}
 	return p, fault
 }
 
-// answering is the plan of a message that somebody sends who lives here.
-type answering struct {
+// replyPlan is the plan of a message from a local user.
+type replyPlan struct {
 	intake.Plan
-	people *Service
-	me     mesh.MailboxID
+	service *Service
+	mailbox mesh.MailboxID
 }
 
 // Take implements intake.Plan: it accepts a message for delivery and returns its queue ID. If the
 // message is a reply to an invitation, Take also records the reply in the sender's calendar.
-func (p answering) Take(
+func (p replyPlan) Take(
 	ctx context.Context, env *transport.Envelope, draft *log.Draft, s *mime.Structure, quarantine string,
 ) (string, error) {
 	answer, err := calendars.Answer(s, draft)
@@ -51,8 +51,8 @@ func (p answering) Take(
 	if err != nil || answer == nil {
 		return queued, err
 	}
-	if err := p.people.calendars.Answered(context.WithoutCancel(ctx), p.me, answer); err != nil { // the answer is on its way all the same
-		p.people.NewLogger("calendars").Warn("cannot record emailed invitation reply in calendar", "user", env.Login, "err", err)
+	if err := p.service.calendars.Answered(context.WithoutCancel(ctx), p.mailbox, answer); err != nil { // the reply is sent anyway
+		p.service.NewLogger("calendars").Warn("cannot record emailed invitation reply in calendar", "user", env.Login, "err", err)
 	}
 	return queued, nil
 }

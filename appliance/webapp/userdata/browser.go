@@ -18,29 +18,29 @@ import (
 	"posthouse/mesh"
 )
 
-// newBrowser makes the pages that show people their calendars.
-func (p *Service) newBrowser() (*calendar.Pages, error) {
-	return calendar.New(calendar.Deps{Program: p.serveDAV, Calendars: p.readable, Lists: p.taskLists, Everybody: p.guests, Same: p.same,
+// newCalendarPages creates the calendar pages.
+func (p *Service) newCalendarPages() (*calendar.Pages, error) {
+	return calendar.New(calendar.Deps{Program: p.serveDAV, Calendars: p.readableCalendars, Lists: p.taskLists, Everybody: p.guests,
 		Times: func(address string, within freebusy.Interval) calendar.Times {
-			t := p.times(address, within)
+			t := p.availability(address, within)
 			return calendar.Times{Busy: t.Busy, Away: t.Unreachable, AsOf: t.AsOf}
 		},
-		Booking: p.booking, Alike: p.alike, Groups: p.contactGroups, FindTime: p.pages.ServeEventTimes,
-		Share: p.show, Publish: p.publishCalendar, Unpublish: p.unpublish, Deleted: p.deletedEvents,
+		Same: p.isSameUser, Booking: p.booking, Alike: p.similarRooms, Groups: p.contactGroups, FindTime: p.pages.ServeEventTimes,
+		Share: p.shareOwnCalendar, Publish: p.publishCalendar, Unpublish: p.unpublish, Deleted: p.deletedEvents,
 		Zone: p.Company.TimeZone, Now: p.Now, Log: p.NewLogger("webcalendar")})
 }
 
-// readable implements calendar.Deps.Calendars, and taskLists Deps.Lists.
-func (p *Service) readable(who portal.User) ([]calendar.Calendar, error) {
-	return p.holding("VEVENT", who)
+// readableCalendars implements calendar.Deps.Calendars, and taskLists Deps.Lists.
+func (p *Service) readableCalendars(who portal.User) ([]calendar.Calendar, error) {
+	return p.calendarsOfKind("VEVENT", who)
 }
 
 func (p *Service) taskLists(who portal.User) ([]calendar.Calendar, error) {
-	return p.holding("VTODO", who)
+	return p.calendarsOfKind("VTODO", who)
 }
 
-// holding returns the calendars that somebody may read and that take a kind of objects.
-func (p *Service) holding(kind string, who portal.User) (out []calendar.Calendar, err error) {
+// calendarsOfKind returns the calendars that a user may read and that accept a kind of component.
+func (p *Service) calendarsOfKind(kind string, who portal.User) (out []calendar.Calendar, err error) {
 	if err := p.Lifecycle.CheckStarted(); err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func (p *Service) holding(kind string, who portal.User) (out []calendar.Calendar
 	return out, nil
 }
 
-// readers are who sees a calendar of somebody who lives here.
+// readers lists the users with whom a local calendar is shared.
 func (p *Service) readers(c calendars.Collection) (out []calendar.Reader) {
 	for box, write := range c.Shares {
 		var m mesh.MailboxID
@@ -97,8 +97,8 @@ func (p *Service) readers(c calendars.Collection) (out []calendar.Reader) {
 	return out
 }
 
-// show implements calendar.Deps.Share: as an administrator's command, for the own calendar.
-func (p *Service) show(ctx context.Context, who portal.User, name, address string, may calendar.Access) error {
+// shareOwnCalendar implements calendar.Deps.Share. It applies the administrator's command to the user's own calendar.
+func (p *Service) shareOwnCalendar(ctx context.Context, who portal.User, name, address string, may calendar.Access) error {
 	access := map[calendar.Access]string{calendar.Hidden: apitypes.AccessNone, calendar.Readable: apitypes.AccessRead,
 		calendar.Writable: apitypes.AccessWrite}[may]
 	_, err := p.share(ctx, apitypes.CalendarShare{Owner: who.Address, With: address, Calendar: name, Access: access})
@@ -120,8 +120,8 @@ func (p *Service) deletedEvents(who portal.User) (out []calendar.Deleted, err er
 	return out, err
 }
 
-// same implements calendar.Deps.Same.
-func (p *Service) same(a, b string) bool {
+// isSameUser implements calendar.Deps.Same.
+func (p *Service) isSameUser(a, b string) bool {
 	return a != "" && (strings.EqualFold(a, b) || p.mainAddress(a) == p.mainAddress(b))
 }
 
@@ -136,7 +136,7 @@ func (p *Service) guests() (out []calendar.Somebody) {
 
 // booking implements calendar.Deps.Booking.
 func (p *Service) booking(room, who string) (b calendar.Booking) {
-	u, ok := p.whose(room)
+	u, ok := p.findOwner(room)
 	if !ok {
 		return b
 	}
@@ -149,9 +149,9 @@ func (p *Service) booking(room, who string) (b calendar.Booking) {
 	return b
 }
 
-// alike implements calendar.Deps.Alike: the rooms of the same office, by their seats.
-func (p *Service) alike(room string) (out []calendar.Somebody) {
-	u, ok := p.whose(room)
+// similarRooms implements calendar.Deps.Alike: it lists the other rooms of the same office, the closest in capacity first.
+func (p *Service) similarRooms(room string) (out []calendar.Somebody) {
+	u, ok := p.findOwner(room)
 	if !ok {
 		return nil
 	}

@@ -35,7 +35,7 @@ const (
 	ShareKind = "share"
 )
 
-// busyPiece is what others know of somebody.
+// busyPiece is a user's published free/busy information.
 type busyPiece struct {
 	Until int64  `cbor:"1,keyasint"` // end of the period that Busy covers, in Unix seconds
 	Busy  []byte `cbor:"2,keyasint"` // encoded by freebusy.Pack
@@ -43,7 +43,8 @@ type busyPiece struct {
 	BooksDates bool `cbor:"3,keyasint,omitempty"`
 }
 
-// busyTimes answers from this node's own copy, whatever line is cut.
+// busyTimes uses only this node's data, so it works while other offices are unreachable. Until is zero if there is no data.
+// Unreachable is not set.
 func (p *Service) busyTimes(m mesh.MailboxID, w freebusy.Interval) (none scheduling.Availability) {
 	u, ok := p.state.UserByMailbox(m)
 	if !ok {
@@ -61,7 +62,7 @@ func (p *Service) busyTimes(m mesh.MailboxID, w freebusy.Interval) (none schedul
 			return none
 		}
 		if !room {
-			list = p.titles(u, list)
+			list = p.hideTitles(u, list)
 		}
 		return scheduling.Availability{Busy: list, Until: p.Now().Add(freebusy.Known), AsOf: p.Now()}
 	}
@@ -77,11 +78,11 @@ func (p *Service) busyTimes(m mesh.MailboxID, w freebusy.Interval) (none schedul
 	return scheduling.Availability{Busy: list, Until: time.Unix(b.Until, 0).UTC(), AsOf: p.Store.Publisher().AsOf(u.Home)}
 }
 
-// bookings is when a room is taken, and by whom.
+// bookings returns a room's busy periods, each titled with its organizer.
 func (p *Service) bookings(room mesh.MailboxID, w freebusy.Interval) ([]freebusy.Busy, error) {
 	list, err := p.calendars.Booked(room, w)
 	for i, b := range list {
-		if u, ok := p.whose(b.Title); ok {
+		if u, ok := p.findOwner(b.Title); ok {
 			list[i].Title = accounts.DisplayName(u)
 		} else {
 			list[i].Title = binding.Display(b.Title)
@@ -90,8 +91,8 @@ func (p *Service) bookings(room mesh.MailboxID, w freebusy.Interval) ([]freebusy
 	return freebusy.Merge(list), err
 }
 
-// titles leaves the titles out, unless the person shows them.
-func (p *Service) titles(u *domain.User, list []freebusy.Busy) []freebusy.Busy {
+// hideTitles removes the event titles, unless the user has chosen to show them.
+func (p *Service) hideTitles(u *domain.User, list []freebusy.Busy) []freebusy.Busy {
 	if u.Attributes[accounts.ShowEventTitlesAttribute] != "" {
 		return list
 	}
@@ -132,7 +133,7 @@ func (p *Service) publish(ctx context.Context) (time.Duration, error) {
 		if _, known := p.Store.Publisher().Get(p.Offices.Self(), BusyKind+"/"+u.Mailbox.String()); known && !changed[u.Mailbox] {
 			continue
 		}
-		if err := p.publishPerson(ctx, u); err != nil {
+		if err := p.publishUser(ctx, u); err != nil {
 			if ctx.Err() == nil {
 				p.NewLogger("calendars").Warn("cannot publish free/busy information", "user", u.Address, "err", err)
 			}
@@ -157,7 +158,7 @@ func (p *Service) withdrawPublications(ctx context.Context, m mesh.MailboxID) er
 	return publisher.Remove(ctx, busy)
 }
 
-func (p *Service) publishPerson(ctx context.Context, u *domain.User) error {
+func (p *Service) publishUser(ctx context.Context, u *domain.User) error {
 	now := p.Now()
 	b := p.busyTimes(u.Mailbox, freebusy.Interval{Start: now.Add(-freebusy.Past), End: now.Add(freebusy.Known)})
 	_, isRoom := accounts.RoomOf(u)
@@ -192,7 +193,7 @@ func (p *Service) publishPerson(ctx context.Context, u *domain.User) error {
 	return p.Store.Publisher().Set(ctx, name, data)
 }
 
-// shared implements davd.Deps.Shared by what the homes of all colleagues publish.
+// shared implements davd.Deps.Shared from the publications of all offices.
 func (p *Service) shared(me mesh.MailboxID) (out []davd.Shared) {
 	for _, x := range p.state.Members() {
 		err := p.Store.Publisher().Scan(x.ID, ShareKind+"/", func(name string, piece publish.Piece) error {
@@ -220,9 +221,8 @@ func (p *Service) shared(me mesh.MailboxID) (out []davd.Shared) {
 	return out
 }
 
-// elsewhere implements davd.Deps.Elsewhere: the home of the owner is asked, and believes
-// this node about who lives here.
-func (p *Service) elsewhere(owner mesh.MailboxID) http.Handler {
+// proxyToOwner implements davd.Deps.Elsewhere. It proxies to the owner's home, which trusts this office for its own users.
+func (p *Service) proxyToOwner(owner mesh.MailboxID) http.Handler {
 	u, ok := p.state.UserByMailbox(owner)
 	if !ok || u.Deleted != 0 { // the shares are kept for a restore, but grant nothing
 		return http.NotFoundHandler()
@@ -242,7 +242,7 @@ func (p *Service) elsewhere(owner mesh.MailboxID) http.Handler {
 	})
 }
 
-// writeIFB answers Outlook and others that read busy times from a file.
+// writeIFB serves the free/busy file that Outlook and other clients read.
 func (p *Service) writeIFB(w http.ResponseWriter, r *http.Request) {
 	name, _ := strings.CutSuffix(strings.TrimSuffix(r.PathValue("file"), ".vfb"), ".ifb")
 	u, ok := p.state.Login(name)
@@ -254,13 +254,12 @@ func (p *Service) writeIFB(w http.ResponseWriter, r *http.Request) {
 	w.Write(p.dav.File(u.Mailbox))
 }
 
-// freeBusy does api.FreeBusy: from this node's own copy, so that it answers whatever
-// line is cut.
+// freeBusy handles api.FreeBusy from this node's data, so it works while other offices are unreachable.
 func (p *Service) freeBusy(_ context.Context, r apitypes.FreeBusyRequest) (apitypes.FreeBusy, error) {
 	if err := p.Lifecycle.CheckStarted(); err != nil {
 		return apitypes.FreeBusy{}, err
 	}
-	u, ok := p.whose(r.Address)
+	u, ok := p.findOwner(r.Address)
 	if !ok {
 		return apitypes.FreeBusy{}, apitypes.Errorf(apitypes.NotFound, "user.unknown", "There is no user or room %s.", r.Address)
 	}

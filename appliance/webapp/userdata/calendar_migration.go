@@ -21,7 +21,7 @@ var migratedBookingCall = peer.Call[calendars.RoomRequest, calendars.RoomAnswer]
 
 // findResource returns the room or equipment that an address stands for.
 func (p *Service) findResource(address string) (*domain.User, bool) {
-	u, ok := p.whose(address)
+	u, ok := p.findOwner(address)
 	if ok {
 		_, ok = accounts.RoomOf(u)
 	}
@@ -69,7 +69,7 @@ func (p *Service) bookMigratedHere(ctx context.Context, organizer string, q cale
 		return calendars.RoomAnswer{}, err
 	}
 	room, isRoom := p.findResource(q.Room)
-	user, isUser := p.whose(organizer)
+	user, isUser := p.findOwner(organizer)
 	if !isRoom || !isUser {
 		return calendars.RoomAnswer{}, errors.New("the room or the organizer is unknown")
 	}

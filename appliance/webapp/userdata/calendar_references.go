@@ -166,7 +166,7 @@ func (p *Service) transferMeeting(ctx context.Context, r part.Reference, to *dom
 	}
 	offices := []mesh.NodeID{to.Home}
 	for _, address := range meetings[i].Colleagues {
-		if u, ok := p.whose(address); ok && !slices.Contains(offices, u.Home) {
+		if u, ok := p.findOwner(address); ok && !slices.Contains(offices, u.Home) {
 			offices = append(offices, u.Home)
 		}
 	}

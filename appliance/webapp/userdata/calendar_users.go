@@ -20,7 +20,7 @@ func (p calendarUsers) ID(address string) string {
 		if b, ok := binding.Bind(p.state, address); ok {
 			return b.Owner.String()
 		}
-	} else if u, ok := p.whose(address); ok {
+	} else if u, ok := p.findOwner(address); ok {
 		return u.ID.String()
 	}
 	return ""

@@ -83,18 +83,18 @@ func (p *Service) CalendarsPart() part.Part {
 			http.Redirect(w, r, "/plan", http.StatusSeeOther)
 		},
 	}
-	maps.Copy(out.PublicHandlers, p.portal.RequireSessionsWithFallbacks(p.files.AddTo(p.browser.Pages()), fallbacks))
-	out.PublicHandlers["GET "+calendar.Path+"/static/"] = p.browser.Static()
+	maps.Copy(out.PublicHandlers, p.portal.RequireSessionsWithFallbacks(p.files.AddTo(p.calendarPages.Pages()), fallbacks))
+	out.PublicHandlers["GET "+calendar.Path+"/static/"] = p.calendarPages.Static()
 	return out
 }
 
-// openCalendars makes the store of calendars.
+// openCalendars creates the calendar store and its DAV server.
 func (p *Service) openCalendars() {
 	p.calendars = calendars.New(calendars.Deps{
-		Rows: p.Store.Rows(), Now: p.Now, Log: p.NewLogger("calendars"), Person: p.person, Ours: p.ours, Send: p.send, Changed: p.busyChanged,
-		Waits: p.waits, Words: func(address string) calendars.Words { return p.wordsOf(address) }, Main: p.mainAddress, Members: p.groupMembers,
-		Room: p.roomName, CannotName: p.cannotName, Users: calendarUsers{p}, UpdateAddresses: p.Addresses.Update,
-		OtherRooms: p.otherRooms, AwaitTakeover: p.AwaitTakeover, IsResource: p.isResource, BookMigrated: p.bookMigrated,
+		Rows: p.Store.Rows(), Now: p.Now, Log: p.NewLogger("calendars"), Person: p.person, Ours: p.isCompanyAddress, Send: p.send,
+		Waits: p.explainDelay, Words: func(address string) calendars.Words { return p.languageOf(address) }, Main: p.mainAddress,
+		Changed: p.busyChanged, Room: p.roomName, CannotName: p.cannotName, Users: calendarUsers{p}, UpdateAddresses: p.Addresses.Update,
+		Members: p.groupMembers, OtherRooms: p.otherRooms, AwaitTakeover: p.AwaitTakeover, IsResource: p.isResource, BookMigrated: p.bookMigrated,
 		SharesRestored: func() { p.members.restored.Store(true); p.members.changed.Notify() },
 		RemovedSince: func(backup rows.Reader, m mesh.MailboxID) (calendars.Replacements, error) {
 			changes, err := p.Addresses.ChangesSince(backup, m)
@@ -105,7 +105,7 @@ func (p *Service) openCalendars() {
 	p.dav = davd.New(davd.Deps{
 		Store: p.calendars, Now: p.Now, Log: p.NewLogger("calendars"),
 		Find: func(address string) (davd.Principal, bool) {
-			if u, ok := p.whose(address); ok {
+			if u, ok := p.findOwner(address); ok {
 				return p.principal(u), true
 			}
 			return davd.Principal{}, false
@@ -116,15 +116,15 @@ func (p *Service) openCalendars() {
 			}
 			return davd.Principal{}, false
 		},
-		All: p.everybody, FreeBusy: func(m mesh.MailboxID, w freebusy.Interval) davd.FreeBusy {
+		All: p.principals, FreeBusy: func(m mesh.MailboxID, w freebusy.Interval) davd.FreeBusy {
 			b := p.busyTimes(m, w)
 			return davd.FreeBusy{Busy: b.Busy, Until: b.Until}
 		},
-		Shared: p.shared, Elsewhere: p.elsewhere, IsMember: p.isSharedMailboxMember,
+		Shared: p.shared, Elsewhere: p.proxyToOwner, IsMember: p.isSharedMailboxMember,
 	})
 }
 
-func (p *Service) ours(address string) bool {
+func (p *Service) isCompanyAddress(address string) bool {
 	a, err := mesh.ParseAddress(address)
 	return err == nil && p.state.IsLocalDomain(a.Domain)
 }
@@ -151,9 +151,8 @@ func (p *Service) person(m mesh.MailboxID) (calendars.Person, bool) {
 	return x, true
 }
 
-// whose returns the person or room that an address stands for: its own address, or an
-// alias that leads to nobody else.
-func (p *Service) whose(address string) (*domain.User, bool) {
+// findOwner returns the user or room that has an address, either as its own or through an alias with no other target.
+func (p *Service) findOwner(address string) (*domain.User, bool) {
 	if u, ok := p.state.Login(address); ok {
 		return u, true
 	}
@@ -170,22 +169,22 @@ func (p *Service) whose(address string) (*domain.User, bool) {
 // isAddressOf returns a function that reports whether an address stands for the user.
 func (p *Service) isAddressOf(user *domain.User) func(address string) bool {
 	return func(address string) bool {
-		u, ok := p.whose(address)
+		u, ok := p.findOwner(address)
 		return ok && u.ID == user.ID
 	}
 }
 
 // mainAddress implements calendars.Deps.Main.
 func (p *Service) mainAddress(address string) string {
-	if u, ok := p.whose(address); ok {
+	if u, ok := p.findOwner(address); ok {
 		return strings.ToLower(u.Address)
 	}
 	return address
 }
 
-// roomName implements calendars.Deps.Room. A car or a projector is no place.
+// roomName implements calendars.Deps.Room. Equipment, such as a car, is not a location.
 func (p *Service) roomName(address string) string {
-	if u, ok := p.whose(address); ok {
+	if u, ok := p.findOwner(address); ok {
 		if r, ok := accounts.RoomOf(u); ok && r.Type == "ROOM" {
 			return accounts.DisplayName(u)
 		}
@@ -193,9 +192,9 @@ func (p *Service) roomName(address string) string {
 	return ""
 }
 
-// isMember reports whether an address is one of a group's, or of a group in it.
+// isMember reports whether an address belongs to a member of a group, including its nested groups.
 func (p *Service) isMember(address, group string) bool {
-	who, ok := p.whose(address)
+	who, ok := p.findOwner(address)
 	g, err := mesh.ParseAddress(group)
 	return ok && err == nil && slices.ContainsFunc(p.state.Resolve(g).Recipients, func(r domain.Recipient) bool { return r.User == who.ID })
 }
@@ -234,11 +233,11 @@ func (p *Service) principalWith(u *domain.User, aliases []string) davd.Principal
 
 // AddressList returns the company's users, rooms and groups sorted by name, omitting hidden ones.
 func (p *Service) AddressList() []davd.Principal {
-	return slices.DeleteFunc(p.everybody(), func(x davd.Principal) bool { return x.Hidden })
+	return slices.DeleteFunc(p.principals(), func(x davd.Principal) bool { return x.Hidden })
 }
 
-// everybody has people, rooms and groups, by name.
-func (p *Service) everybody() (out []davd.Principal) {
+// principals returns all users, rooms and groups, sorted by name.
+func (p *Service) principals() (out []davd.Principal) {
 	aliases := map[mesh.ID][]string{}
 	for _, a := range p.state.Aliases() {
 		if len(a.Targets) == 1 {
@@ -266,8 +265,8 @@ func (p *Service) serveDAV(w http.ResponseWriter, r *http.Request, who portal.Us
 	p.dav.ServeHTTP(w, r.WithContext(davd.As(r.Context(), p.principal(u))))
 }
 
-// send implements calendars.Deps.Send: the message goes the way of all mail, in the name
-// of who lives here. The calendar itself says when it does not arrive.
+// send implements calendars.Deps.Send. It submits the message as ordinary mail from a local user. The calendar shows a failure,
+// so no bounce is requested.
 func (p *Service) send(ctx context.Context, m calendars.Mail) error {
 	to, err := mesh.ParseAddress(m.To)
 	if err != nil {
@@ -275,7 +274,7 @@ func (p *Service) send(ctx context.Context, m calendars.Mail) error {
 		return nil
 	}
 	env := &transport.Envelope{ID: m.ID, From: m.From, Login: m.From, Body: transport.Body7Bit}
-	if sender, ok := p.state.Login(m.From); ok && p.ours(m.To) {
+	if sender, ok := p.state.Login(m.From); ok && p.isCompanyAddress(m.To) {
 		env.EnvID = calendarSenderPrefix + sender.ID.String()
 	}
 	err = p.SubmitMessage(ctx, env, transport.Recipient{Address: to.String(), Notify: transport.NotifyNever}, m.Text)
@@ -284,7 +283,7 @@ func (p *Service) send(ctx context.Context, m calendars.Mail) error {
 	case refused && p.state.Resolve(to).Kind == domain.Unknown:
 		p.calendars.Note(m.ID, calendars.NoSuchPerson)
 		return nil
-	case refusedForGood(err):
+	case isPermanentFault(err):
 		p.NewLogger("calendars").Info("invitation rejected", "msg_id", m.ID.String(), "rcpt", m.To, "err", err)
 		p.calendars.Note(m.ID, calendars.Undelivered)
 		return nil
@@ -292,9 +291,9 @@ func (p *Service) send(ctx context.Context, m calendars.Mail) error {
 	return err
 }
 
-// refusedForGood reports whether a fault in err's chain would come again: that of a group
-// which is too large stands behind one that asks a mail program to try again.
-func refusedForGood(err error) bool {
+// isPermanentFault reports whether err's chain has a permanent fault. The fault for an oversized group is wrapped in a temporary
+// one.
+func isPermanentFault(err error) bool {
 	for f, ok := errors.AsType[*transport.Fault](err); ok; f, ok = errors.AsType[*transport.Fault](f.Cause) {
 		if !f.Temporary() {
 			return true
@@ -316,11 +315,11 @@ func (p *Service) RecordDelivery(e queue.Event) {
 	}
 }
 
-// arrived is the rule at delivery: the calendar has an invitation before it can be read as
-// mail, and answers are not mail at all. From outside the filter says who has sent it.
+// arrived is the delivery hook. It stores an invitation in the calendar before the message can be read, and consumes replies.
+// For external mail, the filter determines the sender.
 func (p *Service) arrived(ctx context.Context, a *part.Arrival) (err error) {
 	if a.Envelope.Junk || a.Use == mailstore.Junk {
-		return nil // nobody fills a calendar with spam
+		return nil // spam must not add events
 	}
 	from := calendars.Sender{Address: strings.ToLower(a.Envelope.From)}
 	from.Is = func(x string) bool { return strings.EqualFold(x, from.Address) }
@@ -339,7 +338,7 @@ func (p *Service) arrived(ctx context.Context, a *part.Arrival) (err error) {
 	return err
 }
 
-// maxInvited bounds the people of a group who are invited one by one: a larger one gets a mail.
+// maxInvited limits the size of a group whose members are invited individually. A larger group gets one message.
 const maxInvited = 500
 
 // groupMembers implements calendars.Deps.Members.
@@ -362,32 +361,30 @@ func (p *Service) groupMembers(address string) (out []calendars.Member) {
 	return out
 }
 
-// cannotName implements calendars.Deps.CannotName: other offices believe a plain member about
-// its own people only.
+// cannotName implements calendars.Deps.CannotName. Other offices trust a branch-only office only for its own users.
 func (p *Service) cannotName(address string) string {
-	if u, ok := p.whose(address); ok && (u.Home == p.Offices.Self() || p.Offices.IsCandidate(p.Offices.Self())) {
+	if u, ok := p.findOwner(address); ok && (u.Home == p.Offices.Self() || p.Offices.IsCandidate(p.Offices.Self())) {
 		return ""
 	}
 	return fmt.Sprintf("%s, which hosts this calendar, cannot send invitations on behalf of %s. "+
 		"Create the meeting in your own calendar, or make this calendar's owner the organizer.", p.state.OfficeName(p.Offices.Self()), address)
 }
 
-// wordsOf returns the language of mail to an address. What somebody at another office has chosen is
-// known there alone.
-func (p *Service) wordsOf(address string) *i18n.Language {
-	if u, ok := p.whose(address); ok && u.Home == p.Offices.Self() {
+// languageOf returns the language for mail to an address. Only a user's home office knows the user's choice.
+func (p *Service) languageOf(address string) *i18n.Language {
+	if u, ok := p.findOwner(address); ok && u.Home == p.Offices.Self() {
 		return p.Language(u.Mailbox)
 	}
 	return p.Company.Language()
 }
 
-// waits says to an organiser why a room does not answer now.
-func (p *Service) waits(organiser, address string) string {
+// explainDelay explains to an organizer why a room cannot reply now, or returns "".
+func (p *Service) explainDelay(organizer, address string) string {
 	u, ok := p.findResource(address)
 	if !ok || p.Offices.IsOnline(u.Home) {
 		return ""
 	}
 	const text = i18n.Text("%s is hosted at the office %s, which is currently unreachable. Your request is queued " +
 		"and will be answered as soon as the connection is restored.")
-	return p.wordsOf(organiser).T(text, accounts.DisplayName(u), p.state.OfficeName(u.Home))
+	return p.languageOf(organizer).T(text, accounts.DisplayName(u), p.state.OfficeName(u.Home))
 }

@@ -22,7 +22,7 @@ func TestWhichInvitationsAreRefusedForGood(t *testing.T) {
 		{"try again later", &transport.Fault{Code: 451, Cause: transport.Faultf(452, "4.2.2", "Mailbox full")}, false},
 		{"full disk", errors.New("no space"), false},
 	} {
-		if got := refusedForGood(tt.err); got != tt.want {
+		if got := isPermanentFault(tt.err); got != tt.want {
 			t.Errorf("%s: %t", tt.name, got)
 		}
 	}

@@ -11,8 +11,7 @@ import (
 	"posthouse/transport"
 )
 
-// sentCopy is the envelope id of a letter's copy for the folder of what its writer has sent. An
-// older home puts it into the inbox.
+// sentCopy is the envelope ID of a copy for the author's Sent folder. An older home delivers the copy to the inbox.
 const sentCopy = "posthouse-sent-copy"
 
 // SaveSentCopy sends a copy of a message to its author's Sent folder. It is used for messages
@@ -23,10 +22,9 @@ func (p *Service) SaveSentCopy(ctx context.Context, user portal.User, text []byt
 	return p.SubmitMessage(ctx, env, transport.Recipient{Address: user.Address, Notify: transport.NotifyNever}, text)
 }
 
-// sentElsewhere is the rule at delivery for such a copy, and for that of a letter in the name of a
-// shared mailbox. Who has logged in, and that office is believed about it, has written it: nobody
-// else puts anything there.
-func (p *Service) sentElsewhere(_ context.Context, a *part.Arrival) error {
+// fileSentCopy is the delivery hook that files such a copy, or the copy of a message from a shared mailbox, in Sent. It
+// requires an authenticated sender from an office that is trusted for that user, so no one else can add to the folder.
+func (p *Service) fileSentCopy(_ context.Context, a *part.Arrival) error {
 	if a.Envelope.Login == "" {
 		return nil
 	}

@@ -93,7 +93,7 @@ func (p *Service) ShareFolder(ctx context.Context, r apitypes.FolderShare) (out 
 		return out, apitypes.Errorf(apitypes.Usage, "folder.owner", "%s is a shared mailbox and can only be shared as a whole.", owner.Address).
 			WithNext("posthouse shared set %s --add %s", owner.Address, r.With)
 	}
-	with, err := p.insider(owner, r.With)
+	with, err := p.findGrantee(owner, r.With)
 	if err != nil {
 		return out, err
 	}
@@ -177,8 +177,8 @@ func isPerson(u *domain.User) bool {
 	return !room && !box
 }
 
-// insider finds the user or group of the company with whom a folder is shared.
-func (p *Service) insider(owner *domain.User, address string) (mesh.ID, error) {
+// findGrantee finds the user or group of the company with whom a folder is shared.
+func (p *Service) findGrantee(owner *domain.User, address string) (mesh.ID, error) {
 	id := p.Accounts.ResolveTarget(strings.TrimSpace(address)).ID
 	u, person := p.state.User(id)
 	switch {

@@ -20,12 +20,11 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// linkPath is where who has a link reads a calendar: the person's id and the secret follow. It is in
-// no log.
+// linkPath is the URL prefix of public calendar links. The user's ID and the secret follow. The URL is never logged.
 const linkPath = "/calendar/link/"
 
-// writingLinks bounds the calendars that are written for strangers at the same time.
-const writingLinks = 4
+// maxLinkRenders limits how many calendars are rendered for public links at the same time.
+const maxLinkRenders = 4
 
 // publishCalendar implements calendar.Deps.Publish.
 func (p *Service) publishCalendar(ctx context.Context, who portal.User, secret string, l calendar.Link) (string, error) {
@@ -71,7 +70,7 @@ func (p *Service) revokeLinks(ctx context.Context, user portal.User) error {
 	return err
 }
 
-// links are those to the calendars of somebody who lives here, by calendar and the newest first.
+// links returns a local user's public links by calendar, the newest first.
 func (p *Service) links(m mesh.MailboxID) (map[string][]calendar.Link, error) {
 	all, err := p.calendars.Links(m)
 	out := map[string][]calendar.Link{}
@@ -84,7 +83,7 @@ func (p *Service) links(m mesh.MailboxID) (map[string][]calendar.Link, error) {
 	return out, err
 }
 
-// serveLink answers anybody who has a link, at any office.
+// serveLink serves a public link at any office, without sign-in.
 func (p *Service) serveLink(w http.ResponseWriter, r *http.Request) {
 	id, err := mesh.ParseID(r.PathValue("who"))
 	secret, whole := strings.CutSuffix(r.PathValue("file"), ".ics")
@@ -126,7 +125,7 @@ func (p *Service) serveLink(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// writeLink writes a calendar, unless the program has it already.
+// writeLink writes a calendar, unless the client's copy is current.
 func (p *Service) writeLink(w http.ResponseWriter, r *http.Request, u *domain.User, x *calendars.Published) error {
 	name, l := accounts.DisplayName(u), p.Language(u.Mailbox)
 	if x.Calendar != calendars.DefaultCalendar {
@@ -137,7 +136,7 @@ func (p *Service) writeLink(w http.ResponseWriter, r *http.Request, u *domain.Us
 	tag := `"` + hex.EncodeToString(sum[:12]) + `"`
 	h := w.Header()
 	h.Set("ETag", tag)
-	h.Set("Cache-Control", "private, no-cache") // a link that has ended is to be read nowhere
+	h.Set("Cache-Control", "private, no-cache") // no cache may serve a revoked link
 	h.Set("X-Robots-Tag", "noindex")
 	if has := r.Header.Get("If-None-Match"); strings.Contains(has, tag) {
 		w.WriteHeader(http.StatusNotModified)

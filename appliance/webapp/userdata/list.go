@@ -14,10 +14,10 @@ import (
 	"posthouse/mailstore/rules"
 )
 
-// setList implements preferences.Deps.SetRuleList: rules may send mail where all of it may be sent.
+// setList implements preferences.Deps.SetRuleList. Rules may forward to the same addresses as general forwarding.
 func (p mailRules) setList(ctx context.Context, who portal.User, list []rules.Rule) error {
 	was, err := p.rules.List(who.Mailbox)
-	if err != nil { // nobody can read them: they are replaced
+	if err != nil { // unreadable rules are replaced
 		p.NewLogger("rules").Warn("replacing unreadable rules", "user", who.Address, "err", err)
 	}
 	before, now := forwards(was), forwards(list)
@@ -36,14 +36,14 @@ func (p mailRules) setList(ctx context.Context, who portal.User, list []rules.Ru
 		if slices.Contains(before, to) {
 			continue
 		}
-		if p.who(to) == p.who(who.Address) {
+		if p.canonicalAddress(to) == p.canonicalAddress(who.Address) {
 			return apitypes.Errorf(apitypes.Usage, "rules.forward", "You cannot forward messages to your own address.")
 		}
-		if err := p.takesMail(to); err != nil {
+		if err := p.checkRecipient(to); err != nil {
 			return err
 		}
 	}
-	// For the administrators, and for whoever did not do it: see recordForwarding.
+	// Audit each change and notify the user; see recordForwarding.
 	for _, to := range slices.Concat(before, now) {
 		began, ended := !slices.Contains(before, to), !slices.Contains(now, to)
 		if !began && !ended {

@@ -31,7 +31,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// mailRules is what people set for themselves: a vacation reply, forwarding, the password.
+// mailRules manages users' own settings, such as the automatic reply, forwarding and the password.
 type mailRules struct{ *Service }
 
 // MailPart returns the feature that applies users' mail rules and settings. Register it with the
@@ -72,8 +72,8 @@ func (p *Service) MailPart() part.Part {
 }
 
 func (p mailRules) register() {
-	p.rules = rules.New(rules.Deps{Rows: p.Store.Rows(), Now: p.Now, Log: p.NewLogger("rules"), CanonicalAddress: p.who, Fold: access.Fold,
-		HTMLText:  access.HTMLText,
+	p.rules = rules.New(rules.Deps{Rows: p.Store.Rows(), Now: p.Now, Log: p.NewLogger("rules"), CanonicalAddress: p.canonicalAddress,
+		Fold: access.Fold, HTMLText: access.HTMLText,
 		Colleague: func(address string) bool { _, ok := p.state.Login(address); return ok },
 		Send:      p.ForwardMessage, OnForwarded: p.OnForwarded, IsBlocked: p.IsForwardingBlocked, OnBlocked: p.OnForwardingBlocked,
 		NoteAddresses: p.Addresses.Note, Current: p.Addresses.Current,
@@ -116,8 +116,8 @@ func (p *Service) OnFolderRenamed(ctx context.Context, m mesh.MailboxID, from, t
 	}
 }
 
-// who implements rules.Deps.Who.
-func (p mailRules) who(address string) string {
+// canonicalAddress implements rules.Deps.CanonicalAddress.
+func (p mailRules) canonicalAddress(address string) string {
 	a, err := mesh.ParseAddress(address)
 	if err != nil {
 		return strings.ToLower(address)
@@ -145,7 +145,7 @@ func (p mailRules) user(address string) (*domain.User, error) {
 	return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)
 }
 
-// show does api.MailRules, at the person's home.
+// show handles api.MailRules at the user's home.
 func (p mailRules) show(ctx context.Context, address string) (apitypes.MailRules, error) {
 	u, err := p.user(address)
 	if err != nil {
@@ -175,13 +175,13 @@ func (p mailRules) show(ctx context.Context, address string) (apitypes.MailRules
 	}, err
 }
 
-// maxVacation is the length of a vacation reply, in bytes.
+// maxVacation limits an automatic reply, in bytes.
 const maxVacation = 16 << 10
 
-// maxSignature is that of a signature.
+// maxSignature limits a signature, in bytes.
 const maxSignature = 4 << 10
 
-// change does api.ChangeMailRules, at the person's home.
+// change handles api.ChangeMailRules at the user's home.
 func (p mailRules) change(ctx context.Context, c apitypes.MailRulesChange) (apitypes.MailRules, error) {
 	u, err := p.user(c.Address)
 	if err != nil {
@@ -197,9 +197,9 @@ func (p mailRules) change(ctx context.Context, c apitypes.MailRulesChange) (apit
 	}
 	r, away := was, awayWas
 	if c.ForwardTo != nil {
-		if r.ForwardTo = strings.TrimSpace(*c.ForwardTo); r.ForwardTo == "" || p.who(r.ForwardTo) == p.who(u.Address) {
-			r.ForwardTo, r.KeepCopy = "", false // to oneself: it stays
-		} else if err := p.takesMail(r.ForwardTo); err != nil {
+		if r.ForwardTo = strings.TrimSpace(*c.ForwardTo); r.ForwardTo == "" || p.canonicalAddress(r.ForwardTo) == p.canonicalAddress(u.Address) {
+			r.ForwardTo, r.KeepCopy = "", false // forwarding to oneself turns it off
+		} else if err := p.checkRecipient(r.ForwardTo); err != nil {
 			return apitypes.MailRules{}, err
 		} else if !strings.EqualFold(r.ForwardTo, was.ForwardTo) && p.IsForwardingBlocked(r.ForwardTo) &&
 			!accounts.IsOffboardingAddress(u, r.ForwardTo) {
@@ -260,7 +260,7 @@ func (p mailRules) change(ctx context.Context, c apitypes.MailRulesChange) (apit
 			return apitypes.MailRules{}, err
 		}
 	}
-	if away != awayWas { // first: nobody is answered before the first day
+	if away != awayWas { // first, so that no reply is sent before the start date
 		if err := p.rules.SetAway(ctx, u.Mailbox, away); err != nil {
 			return apitypes.MailRules{}, err
 		}
@@ -291,8 +291,8 @@ func (p *Service) ChangeOwnRules(ctx context.Context, who portal.User, c apitype
 	return err
 }
 
-// recordForwarding keeps who has somebody's mail sent on, and to where, for the administrators,
-// and tells the person: it is the first thing that whoever has stolen a password sets up.
+// recordForwarding audits a change of forwarding and notifies the user, because forwarding is the first thing that an attacker
+// sets up with a stolen password.
 func (p mailRules) recordForwarding(ctx context.Context, u *domain.User, was, is rules.Rules) error {
 	by := cmp.Or(p.Company.ActorName(ctx), u.Address)
 	where := func(r rules.Rules) string {
@@ -311,12 +311,12 @@ func (p mailRules) recordForwarding(ctx context.Context, u *domain.User, was, is
 	if is.ForwardTo == "" || is.ForwardTo == was.ForwardTo {
 		return nil
 	}
-	if by != u.Address && p.Company.WaitUntilCaughtUp(ctx) == nil { // the log-in may have ended a moment ago
+	if by != u.Address && p.Company.WaitUntilCaughtUp(ctx) == nil { // the user may just have been disabled
 		if now, err := p.user(u.Address); err == nil {
 			u = now
 		}
 	}
-	if u.Disabled { // who cannot log in reads nothing
+	if u.Disabled { // a disabled user cannot read the notice
 		return nil
 	}
 	text := fmt.Sprintf("Your email is now forwarded to %s. This was set up by %s.\n\n"+
@@ -328,8 +328,8 @@ func (p mailRules) recordForwarding(ctx context.Context, u *domain.User, was, is
 	return nil
 }
 
-// takesMail returns an error when an address can be no one's.
-func (p mailRules) takesMail(address string) error {
+// checkRecipient returns an error if an address is invalid or is known not to exist.
+func (p mailRules) checkRecipient(address string) error {
 	a, err := mesh.ParseAddress(address)
 	if err != nil {
 		return apitypes.Errorf(apitypes.Usage, "rules.forward", "%s is not a valid email address.", address)
@@ -340,8 +340,8 @@ func (p mailRules) takesMail(address string) error {
 	return nil
 }
 
-// mine is what the page Settings needs of the node, at the home of whoever asks.
-func (p mailRules) mine() preferences.Deps {
+// settingsDeps returns the dependencies of the Settings pages, which run at the user's home.
+func (p mailRules) settingsDeps() preferences.Deps {
 	return preferences.Deps{
 		Rules: func(ctx context.Context, who portal.User) (apitypes.MailRules, error) {
 			return p.show(ctx, who.Address)
@@ -396,7 +396,7 @@ func (p mailRules) deleted(who portal.User, from, most int) (out []preferences.D
 	for _, d := range ds[min(from, all):min(from+most, all)] {
 		m, err := d.Message()
 		if err != nil {
-			continue // a full disk, or somebody who compacted the store, has taken it
+			continue // it was purged by compaction or because the disk was full
 		}
 		x := preferences.DeletedMail{Key: hex.EncodeToString([]byte(d.Key)), Subject: m.Structure.Envelope.Subject, Folder: d.Folder,
 			Use: uses[d.Folder], Received: d.Info.Received, DeletedOn: d.Day}

@@ -17,8 +17,7 @@ import (
 	"posthouse/mesh/domain"
 )
 
-// share does api.ShareCalendar, at the owner's home.
-// isGranted reports whether the colleague has more access than before.
+// share handles api.ShareCalendar at the owner's home. isGranted reports whether the colleague has more access than before.
 func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) (isGranted bool, err error) {
 	if err := p.Lifecycle.CheckStarted(); err != nil {
 		return false, err
@@ -75,8 +74,8 @@ func (p *Service) invitable() (out []scheduling.Invitee) {
 	return out
 }
 
-// times implements scheduling.Deps.Availability.
-func (p *Service) times(address string, w freebusy.Interval) scheduling.Availability {
+// availability implements scheduling.Deps.Availability.
+func (p *Service) availability(address string, w freebusy.Interval) scheduling.Availability {
 	u, ok := p.state.Login(address)
 	if !ok {
 		return scheduling.Availability{}
@@ -86,8 +85,8 @@ func (p *Service) times(address string, w freebusy.Interval) scheduling.Availabi
 	return b
 }
 
-// meet writes a meeting into a person's calendar.
-func (p *Service) meet(ctx context.Context, who portal.User, m scheduling.Meeting) error {
+// createMeeting adds a meeting to a user's calendar.
+func (p *Service) createMeeting(ctx context.Context, who portal.User, m scheduling.Meeting) error {
 	e := &ical.Component{Name: "VEVENT"}
 	id := m.ID.String()
 	e.Set("UID", id)

@@ -36,7 +36,7 @@ func TestDeliveryToClosedAccounts(t *testing.T) {
 	p := &Service{Deps: Deps{NewLogger: func(string) *slog.Logger { return log }}}
 	var sent []string
 	j := journaltest.NewDisk(t).Open(t)
-	p.rules = rules.New(rules.Deps{Rows: rows.New(j, time.Now), Now: time.Now, Log: log, CanonicalAddress: mailRules{p}.who,
+	p.rules = rules.New(rules.Deps{Rows: rows.New(j, time.Now), Now: time.Now, Log: log, CanonicalAddress: mailRules{p}.canonicalAddress,
 		Colleague: func(string) bool { return false },
 		Person: func(m mesh.MailboxID) (rules.Person, bool) {
 			u, ok := p.state.UserByMailbox(m)
@@ -107,7 +107,7 @@ func TestDeliveryToClosedAccounts(t *testing.T) {
 			}
 			a := &part.Arrival{Envelope: &transport.Envelope{ID: transport.MessageID{byte(i + 1)}, Origin: transport.OriginOutside, From: from},
 				Recipient: &transport.Recipient{Mailbox: mailbox}, Structure: structure, Body: text}
-			if err := p.judged(t.Context(), a); err != nil {
+			if err := p.applySenderLists(t.Context(), a); err != nil {
 				t.Fatal(err)
 			}
 			if err := p.rules.Arrived(t.Context(), mailbox, a.Envelope, a.Structure, a.Body, &a.Place); err != nil {

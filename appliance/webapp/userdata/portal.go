@@ -19,8 +19,8 @@ import (
 	"posthouse/transport/link"
 )
 
-// serviceWeb is what people reach on port 443, for other nodes: requests that say whose
-// they are, and those of people whose home has checked them.
+// serviceWeb serves the HTTPS handlers to other nodes. A request either carries its own credentials or names a user whom the
+// calling office has authenticated.
 const serviceWeb = "web/1"
 
 // PortalUser converts a user record to the portal.User type that the pages use.
@@ -61,7 +61,7 @@ func (p *Service) newPortal() *portal.Portal {
 		},
 		SetLanguage: func(ctx context.Context, who portal.User, code string) error {
 			if u, ok := p.state.User(who.ID); !ok || u.Home != p.Offices.Self() {
-				return nil // at an office that one visits, the browser alone keeps it
+				return nil // at another office, only the browser stores the choice
 			}
 			return p.rules.SetLanguage(ctx, who.Mailbox, code)
 		},
@@ -103,7 +103,7 @@ func (p *Service) PortalPart(paths func() map[string]http.Handler) part.Part {
 	return part.Part{
 		Name:           "portal",
 		PublicHandlers: map[string]http.Handler{portal.LoginPath: p.portal.Login(), portal.LogoutPath: p.portal.Logout()},
-		OnArrival:      p.sentElsewhere,
+		OnArrival:      p.fileSentCopy,
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Groups|domain.Values) != 0 {
 				p.portal.NotifyChanged()
@@ -111,7 +111,7 @@ func (p *Service) PortalPart(paths func() map[string]http.Handler) part.Part {
 		},
 		Services: []part.Service{{Name: serviceWeb, Serve: func(ctx context.Context, c *link.Conn) error {
 			return streams.Serve(ctx, c, func(name string) apitypes.Actor {
-				// As for log-ins: a home is believed about its own people, a candidate about all.
+				// As with sign-ins, a home is trusted for its own users and a candidate for all users.
 				if u, ok := p.state.Login(name); ok && (u.Home == c.Peer() || p.Offices.IsCandidate(c.Peer())) {
 					return apitypes.Actor{Name: u.Address}
 				}

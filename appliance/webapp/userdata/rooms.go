@@ -13,8 +13,8 @@ const maxOtherRooms = 10
 
 // otherRooms implements calendars.Deps.OtherRooms.
 func (p *Service) otherRooms(room, organizer string, period freebusy.Interval) (rooms []calendars.OtherRoom) {
-	for _, other := range p.alike(room) {
-		u, ok := p.whose(other.Address)
+	for _, other := range p.similarRooms(room) {
+		u, ok := p.findOwner(other.Address)
 		if rules := p.booking(other.Address, organizer); ok && rules.Group == "" && len(rooms) < maxOtherRooms {
 			times := p.busyTimes(u.Mailbox, period)
 			rooms = append(rooms, calendars.OtherRoom{Name: other.Name, Busy: times.Busy, Horizon: rules.Until, Known: times.Until})

@@ -22,11 +22,13 @@ import (
 // SendersPart returns the node component (a part.Part) that applies users' lists of allowed and
 // blocked senders to arriving mail. It must be registered after the spam filter and before every
 // component that acts on non-spam mail.
-func (p *Service) SendersPart() part.Part { return part.Part{Name: "senders", OnArrival: p.judged} }
+func (p *Service) SendersPart() part.Part {
+	return part.Part{Name: "senders", OnArrival: p.applySenderLists}
+}
 
-// judged is the rule at delivery: mail of a blocked sender is junk, and mail of an allowed one is
-// none. Viruses do not come as far.
-func (p *Service) judged(_ context.Context, a *part.Arrival) error {
+// applySenderLists is the delivery hook. Mail from a blocked sender is junk, and mail from an allowed sender is not. Infected mail never
+// reaches the hook.
+func (p *Service) applySenderLists(_ context.Context, a *part.Arrival) error {
 	from := a.Structure.Envelope.From
 	if len(from) == 0 {
 		return nil
@@ -34,7 +36,7 @@ func (p *Service) judged(_ context.Context, a *part.Arrival) error {
 	var all []rules.Opinion
 	for _, x := range from {
 		is, err := p.rules.Opinion(a.Recipient.Mailbox, x.Mailbox+"@"+x.Host)
-		if err != nil { // the mail is judged as if nothing was said
+		if err != nil { // deliver as if the list were empty
 			p.NewLogger("rules").Warn("cannot read user's sender list", "msg_id", a.Envelope.ID.String(), "err", err)
 			return nil
 		}
@@ -47,7 +49,7 @@ func (p *Service) judged(_ context.Context, a *part.Arrival) error {
 			a.Use = mailstore.Junk
 		}
 	case a.Use == mailstore.Junk && len(all) == 1 && all[0] == rules.Allowed:
-		forged, err := p.forged(a, from[0])
+		forged, err := p.isForged(a, from[0])
 		if err != nil {
 			return err
 		}
@@ -77,7 +79,7 @@ func (p *Service) OnSpamReport(box mesh.MailboxID, spam bool, text transport.Bod
 	if spam {
 		is = ""
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), judgedLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), senderListTimeout)
 	defer cancel()
 	if was, err := p.rules.Opinion(box, from); err == nil && was != is {
 		if err := p.rules.SetSender(ctx, box, from, is); err != nil {
@@ -86,10 +88,10 @@ func (p *Service) OnSpamReport(box mesh.MailboxID, spam bool, text transport.Bod
 	}
 }
 
-// judgedLimit is how long a program that moves mail waits for that.
-const judgedLimit = 5 * time.Second
+// senderListTimeout is how long a client that moves mail waits for the update of the list.
+const senderListTimeout = 5 * time.Second
 
-// sender returns the address of who has written a message, "" for several.
+// sender returns the address of a message's author, or "" unless there is exactly one.
 func sender(text transport.Body) (string, error) {
 	r, err := text.Open()
 	if err != nil {
@@ -103,9 +105,9 @@ func sender(text transport.Body) (string, error) {
 	return e.From[0].Mailbox + "@" + e.From[0].Host, nil
 }
 
-// forged reports whether junk only pretends to come from a sender whom its reader has allowed: DMARC says
-// so, or nothing proves the sender, who has the address or the name of a colleague.
-func (p *Service) forged(a *part.Arrival, from mime.Address) (bool, error) {
+// isForged reports whether junk only pretends to come from an allowed sender: either DMARC fails, or the sender is unproven and
+// uses a colleague's address or name.
+func (p *Service) isForged(a *part.Arrival, from mime.Address) (bool, error) {
 	if a.Envelope.Origin != transport.OriginOutside {
 		return false, nil
 	}

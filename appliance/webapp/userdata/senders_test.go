@@ -110,7 +110,7 @@ func TestWhatPeopleThinkOfASenderDecidesWhatIsJunk(t *testing.T) {
 		if c.junk {
 			a.Use = mailstore.Junk
 		}
-		if err := p.judged(t.Context(), a); err != nil || (a.Use == mailstore.Junk) != c.want {
+		if err := p.applySenderLists(t.Context(), a); err != nil || (a.Use == mailstore.Junk) != c.want {
 			t.Errorf("%s: %q, %v", c.name, a.Use, err)
 		}
 	}

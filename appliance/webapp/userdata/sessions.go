@@ -16,14 +16,14 @@ import (
 // as a decimal Unix time.
 const EndedSessionKind = "ended"
 
-// aboutSession is the purpose under which an office signs browser sessions.
-const aboutSession = "session 1"
+// sessionPurpose is the purpose under which an office signs browser sessions.
+const sessionPurpose = "session 1"
 
 // sessions implements portal.Sessions.
 type sessions struct{ *Service }
 
 // Sign implements portal.Sessions: it signs a browser session's data with this office's key.
-func (s sessions) Sign(data []byte) []byte { return s.Service.Sign(aboutSession, data) }
+func (s sessions) Sign(data []byte) []byte { return s.Service.Sign(sessionPurpose, data) }
 
 // Verify implements portal.Sessions: it reports whether a session's signature is valid and comes from
 // a trusted office. As with sign-ins, the user's home office and any office that can become the
@@ -32,7 +32,7 @@ func (s sessions) Sign(data []byte) []byte { return s.Service.Sign(aboutSession,
 func (s sessions) Verify(issuer mesh.NodeID, user portal.User, data, signature []byte) bool {
 	x, ok := s.state.Node(issuer)
 	return ok && x.Member() && (issuer == user.Home || issuer == s.Offices.Self() || x.Candidate()) &&
-		identity.VerifySignature(x.Key, aboutSession, data, signature)
+		identity.VerifySignature(x.Key, sessionPurpose, data, signature)
 }
 
 // End implements portal.Sessions: it publishes to all offices that the named session has ended.
@@ -42,7 +42,7 @@ func (s sessions) End(ctx context.Context, name string, expires time.Time) error
 	published, now := s.Store.Publisher(), s.Now()
 	var over []string
 	err := published.Scan(s.Offices.Self(), EndedSessionKind+"/", func(name string, x publish.Piece) error {
-		if forgotten(x.Data, now) {
+		if isExpired(x.Data, now) {
 			over = append(over, name)
 		}
 		return nil
@@ -58,8 +58,8 @@ func (s sessions) End(ctx context.Context, name string, expires time.Time) error
 	return published.Set(ctx, EndedSessionKind+"/"+name, strconv.AppendInt(nil, expires.Unix(), 10))
 }
 
-// forgotten reports whether a session that was ended would be over by itself.
-func forgotten(piece []byte, now time.Time) bool {
+// isExpired reports whether an ended session would have expired by now.
+func isExpired(piece []byte, now time.Time) bool {
 	until, err := strconv.ParseInt(string(piece), 10, 64)
 	return err != nil || time.Unix(until, 0).Before(now)
 }

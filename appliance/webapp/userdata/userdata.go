@@ -127,14 +127,14 @@ type Deps struct {
 type Service struct {
 	part.Host
 	Deps
-	state      *domain.Machine
-	pages      *scheduling.Planner
-	settings   *preferences.Preferences
-	signatures *signatures.Service
-	ruleJobs   *rulejob.Service
-	portal     *portal.Portal
-	files      *calendarfiles.Service
-	browser    *calendar.Pages // the calendar in a browser
+	state         *domain.Machine
+	pages         *scheduling.Planner
+	settings      *preferences.Preferences
+	signatures    *signatures.Service
+	ruleJobs      *rulejob.Service
+	portal        *portal.Portal
+	files         *calendarfiles.Service
+	calendarPages *calendar.Pages // the calendar in a browser
 
 	contactGroups *groups.Service
 
@@ -156,14 +156,14 @@ type Service struct {
 // New creates the service for users' calendars, contacts, mail rules and web sign-in. It starts no
 // background work.
 func New(h part.Host, d Deps) (*Service, error) {
-	p := &Service{Host: h, Deps: d, state: h.Company.State(), writing: make(chan struct{}, writingLinks),
+	p := &Service{Host: h, Deps: d, state: h.Company.State(), writing: make(chan struct{}, maxLinkRenders),
 		changed: map[mesh.MailboxID]bool{}, resumed: map[mesh.MailboxID]bool{}, sharing: make(chan struct{}, 1)}
 	p.members = &members{Service: p}
 	var err error
 	p.pages, err = scheduling.New(scheduling.Deps{
 		CompanyName: h.Company.Name, LogoURL: d.LogoURL, ProviderLabel: func() string { return signin.ProviderLabel(p.state) },
-		TimeZone: h.Company.TimeZone, Now: h.Now, Log: d.NewLogger("planner"), CreateMeeting: p.meet, Invitees: p.invitable,
-		Availability: p.times,
+		TimeZone: h.Company.TimeZone, Now: h.Now, Log: d.NewLogger("planner"), CreateMeeting: p.createMeeting, Invitees: p.invitable,
+		Availability: p.availability,
 		UnreachableHome: func(who portal.User) string { // a user of another office is served here only then
 			if who.Home == p.Offices.Self() {
 				return ""
@@ -181,18 +181,18 @@ func New(h part.Host, d Deps) (*Service, error) {
 		return nil, err
 	}
 	p.ruleJobs = p.newRuleJobs()
-	p.settings, err = preferences.New(mailRules{p}.mine())
+	p.settings, err = preferences.New(mailRules{p}.settingsDeps())
 	if err != nil {
 		return nil, err
 	}
 	p.portal = p.newPortal()
 	h.Log = d.NewLogger("webcalendar")
-	p.files, err = calendarfiles.New(h, calendarfiles.Deps{Calendars: p.readable, TaskLists: p.taskLists, ServeDAV: p.serveDAV})
+	p.files, err = calendarfiles.New(h, calendarfiles.Deps{Calendars: p.readableCalendars, TaskLists: p.taskLists, ServeDAV: p.serveDAV})
 	if err != nil {
 		return nil, err
 	}
 	p.contactGroups = p.newContactGroups()
-	p.browser, err = p.newBrowser()
+	p.calendarPages, err = p.newCalendarPages()
 	return p, err
 }
 

@@ -10,21 +10,21 @@ import (
 	"posthouse/mailstore/calendars"
 )
 
-// colourOf is the number of the colour that a calendar has on the pages.
-func colourOf(c calendars.Collection) int {
+// colorIndex returns the index of a calendar's color on the pages.
+func colorIndex(c calendars.Collection) int {
 	return calendar.Nearest(c.Props[calendar.ColourProperty])
 }
 
-// chosen is the colour whose number a form has, or "".
-func chosen(number string) string {
+// colorAt returns the color with the index from a form, or "".
+func colorAt(number string) string {
 	if i, err := strconv.Atoi(number); err == nil && i >= 0 && i < len(calendar.Colours) {
 		return calendar.Colours[i].Ink
 	}
 	return ""
 }
 
-// wished is the colour that a file asks for, or "".
-func wished(file *ical.Component) string {
+// fileColor returns the color that a file specifies, or "".
+func fileColor(file *ical.Component) string {
 	is := strings.TrimSpace(file.Value("X-APPLE-CALENDAR-COLOR"))
 	if len(is) != 7 || is[0] != '#' {
 		return ""
@@ -32,13 +32,12 @@ func wished(file *ical.Component) string {
 	return is + "FF"
 }
 
-// unused is a colour that no other calendar of the Internet has, if there is one. The first ones are
-// those of people's own calendars.
-func unused(cs []calendars.Collection) string {
+// unusedColor returns a color that no other subscription has, if there is one. The first colors are for users' own calendars.
+func unusedColor(cs []calendars.Collection) string {
 	var used []int
 	for _, c := range cs {
 		if c.Feed != nil {
-			used = append(used, colourOf(c))
+			used = append(used, colorIndex(c))
 		}
 	}
 	all := calendar.Colours
