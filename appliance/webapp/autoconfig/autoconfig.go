@@ -89,8 +89,7 @@ func escape(s string) (string, error) {
 	return b.String(), err
 }
 
-// uuid names a part of a profile: the same each time, so that a new profile replaces
-// the one before.
+// uuid identifies a part of a profile. It is stable, so that a new profile replaces the previous one.
 func uuid(what, address string) string {
 	h := sha256.Sum256([]byte(what + "\x00" + address))
 	h[6], h[8] = h[6]&0x0f|0x80, h[8]&0x3f|0x80 // RFC 9562 section 5.8
@@ -109,7 +108,7 @@ func Handler(servers func(addressOrDomain string) (Servers, bool)) http.Handler 
 		}
 		s, ok := servers(address)
 		if address == "" {
-			s, ok = asked(servers, r)
+			s, ok = serversForHost(servers, r)
 		}
 		if !ok {
 			http.Error(w, "This server does not host mail for that domain.", http.StatusNotFound)
@@ -136,12 +135,12 @@ func Handler(servers func(addressOrDomain string) (Servers, bool)) http.Handler 
 		var q struct {
 			Address string `xml:"Request>EMailAddress"`
 		}
-		// What cannot be read has no address.
+		// A malformed request is treated as one without an address.
 		_ = xml.NewDecoder(io.LimitReader(r.Body, maxRequest)).Decode(&q)
 		answer(w, r, "autodiscover.xml.tmpl", strings.TrimSpace(q.Address), false)
 	}
-	// Under autodiscover.second.com there may be no certificate that Outlook believes. It asks
-	// port 80 then, without saying for whom, and follows to a name that has one.
+	// There may be no trusted certificate for autodiscover.second.com. Outlook then asks port 80, without an address, and follows
+	// the redirect to a name that has one.
 	toServer := func(w http.ResponseWriter, r *http.Request) {
 		s, ok := servers("")
 		if !ok {
@@ -155,7 +154,7 @@ func Handler(servers func(addressOrDomain string) (Servers, bool)) http.Handler 
 		mux.HandleFunc("POST "+path, autodiscover)
 		mux.HandleFunc("GET "+path, toServer)
 	}
-	// Outlook asks this first, for the address of the answer above.
+	// Outlook requests this first, to learn the URL of the handler above.
 	first := func(w http.ResponseWriter, r *http.Request) {
 		address := cmp.Or(r.PathValue("address"), r.URL.Query().Get("Email"))
 		a, err := mesh.ParseAddress(address)
@@ -199,11 +198,11 @@ func attachment(file string) string {
 	return mime.FormatMediaType("attachment", map[string]string{"filename": file})
 }
 
-func encode(w io.Writer, v any) { _ = json.NewEncoder(w).Encode(v) } // who has gone needs no answer
+func encode(w io.Writer, v any) { _ = json.NewEncoder(w).Encode(v) } // a write fails only if the client has gone
 
-// asked returns what holds for the domain under whose name a program asks, as autoconfig.company.com
-// or company.com, else for the first one.
-func asked(servers func(string) (Servers, bool), r *http.Request) (Servers, bool) {
+// serversForHost returns the settings for the domain in the request's host name, such as autoconfig.company.com or company.com, or else
+// for the first domain.
+func serversForHost(servers func(string) (Servers, bool), r *http.Request) (Servers, bool) {
 	host := r.Host
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name

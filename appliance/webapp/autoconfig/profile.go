@@ -53,8 +53,7 @@ func (s Servers) CACertBase64() string {
 // CACertFilename returns the file name under which the CA certificate is downloaded.
 func (s Servers) CACertFilename() string { return s.Domain + "-authority.crt" }
 
-// sign puts a profile into a CMS SignedData (RFC 5652) with the certificates that clients see,
-// so that a device says who made it.
+// sign wraps a profile in a CMS SignedData (RFC 5652) with the server's certificates, so that a device shows who issued it.
 func sign(profile []byte, by *tls.Certificate) ([]byte, error) {
 	if len(by.Certificate) == 0 {
 		return nil, errors.New("no certificate")
@@ -81,7 +80,7 @@ func sign(profile []byte, by *tls.Certificate) ([]byte, error) {
 	return s.Finish()
 }
 
-// serveAuthority answers with the authority's certificate, PEM.
+// serveAuthority serves the CA certificate in PEM format.
 func serveAuthority(servers func(string) (Servers, bool)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		s, ok := servers("")

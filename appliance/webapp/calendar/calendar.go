@@ -197,7 +197,7 @@ func (s *Pages) Pages() map[string]Page {
 		"POST " + Path + "/lists":  s.serve(s.changeLists),
 
 		"GET " + Path + "/deleted":  s.serve(s.deleted),
-		"POST " + Path + "/deleted": s.serve(s.bringBack),
+		"POST " + Path + "/deleted": s.serve(s.restore),
 
 		"GET " + Path + "/readers":  s.serve(s.readers),
 		"POST " + Path + "/readers": s.serve(s.share),

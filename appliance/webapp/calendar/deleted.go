@@ -9,22 +9,22 @@ import (
 	"posthouse/freebusy/ical"
 )
 
-// Deleted is an event or a task that its owner has deleted, in whichever program.
+// Deleted is an event or a task that its owner has deleted, with any client.
 type Deleted struct {
 	Calendar, Name string // where it was
 	Data           []byte
 	At             time.Time
 }
 
-// deletedRow is one of them in the list.
+// deletedRow is a deleted item in the list.
 type deletedRow struct {
 	Calendar, Name string
 	Title          string
 	When, Gone     string
-	Guests         int // who are invited again
+	Guests         int // the number of guests who would be invited again
 }
 
-// deleted shows what the person can bring back.
+// deleted shows the items that the user can restore.
 func (s *Pages) deleted(v *visit) error {
 	all, err := s.d.Deleted(v.Who)
 	if err != nil {
@@ -62,8 +62,8 @@ func (s *Pages) deleted(v *visit) error {
 	return s.draw(v, http.StatusOK, "deleted.html", v.Lang.T("Deleted events and tasks"), list)
 }
 
-// bringBack writes what was deleted where it was, or into the first calendar that takes it.
-func (s *Pages) bringBack(v *visit) error {
+// restore restores an item to its calendar, or else to the first calendar that accepts it.
+func (s *Pages) restore(v *visit) error {
 	all, err := s.d.Deleted(v.Who)
 	if err != nil {
 		return err

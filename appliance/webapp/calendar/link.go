@@ -10,22 +10,22 @@ import (
 	"posthouse/appliance/core/i18n"
 )
 
-// Link lets anybody who has it read an own calendar.
+// Link gives anyone who has its URL read access to one of the user's calendars.
 type Link struct {
-	ID       string // no secret
+	ID       string // not secret
 	Calendar string
-	Details  bool   // what events are about; otherwise only when the owner is busy
-	For      string // who has it
+	Details  bool   // show the events' details; otherwise only when the owner is busy
+	For      string // the owner's note on who received it
 	Made     time.Time
 }
 
-// ErrMany says that a person has too many links.
+// ErrMany means that a user has too many links.
 var ErrMany = errors.New("too many links")
 
-// Secret is for the next link: a form that is sent twice makes one.
+// Secret returns the secret for the next link, so that a form that is submitted twice creates only one.
 func (p readersPage) Secret() string { return rand.Text() }
 
-// With is what the template of links gets.
+// With returns the data for the template of a calendar's links.
 func (p readersPage) With(c ticked) any {
 	return struct {
 		Page     readersPage
@@ -33,7 +33,7 @@ func (p readersPage) With(c ticked) any {
 	}{p, c}
 }
 
-// publish makes a link, and shows it this once.
+// publish creates a link and shows its URL, which is never shown again.
 func (s *Pages) publish(v *visit) error {
 	c, err := s.calendar(v, v.Form.Get("in"))
 	if err != nil {
@@ -57,7 +57,7 @@ func (s *Pages) publish(v *visit) error {
 	return s.readersWith(v, http.StatusOK, readersPage{Made: address, MadeIn: c.ID})
 }
 
-// unpublish ends a link, once its owner has said so: the same one cannot be made again.
+// unpublish revokes a link after a confirmation, because the same link cannot be created again.
 func (s *Pages) unpublish(v *visit) error {
 	id := v.Form.Get("link")
 	if v.Form.Get("do") == "sure" {

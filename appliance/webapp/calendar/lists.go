@@ -26,13 +26,13 @@ func (s *Pages) changeLists(v *visit) error {
 	if v.Form.Get("do") != "add" {
 		removed, err := s.removeList(v)
 		if err == nil && removed {
-			s.lead(v, to)
+			s.redirect(v, to)
 		}
 		return err
 	}
 	name := strings.TrimSpace(v.Form.Get("name"))
 	if name == "" {
-		s.lead(v, to)
+		s.redirect(v, to)
 		return nil
 	}
 	var text bytes.Buffer
@@ -47,7 +47,7 @@ func (s *Pages) changeLists(v *visit) error {
 	if err != nil {
 		return err
 	}
-	s.lead(v, to+"&"+url.Values{"in": {id}}.Encode())
+	s.redirect(v, to+"&"+url.Values{"in": {id}}.Encode())
 	return nil
 }
 

@@ -10,16 +10,15 @@ import (
 	"posthouse/freebusy"
 )
 
-// notified names in an address the meeting that a notification tells of: when it begins.
+// notified is the URL parameter that identifies the meeting of a notification by its start time.
 const notified = "notified"
 
-// Notified returns the address that opens the meeting that begins at some time.
+// Notified returns the URL that opens the meeting with the given start time.
 func Notified(begins time.Time) string {
 	return Path + "?" + url.Values{notified: {strconv.FormatInt(begins.Unix(), 10)}}.Encode()
 }
 
-// meeting leads to the event of the person that begins at some time, or to the day if there is
-// none any more, or more than one.
+// meeting redirects to the user's event with the given start time, or to that day unless there is exactly one.
 func (s *Pages) meeting(v *visit, begins string) error {
 	to := Path
 	if unix, err := strconv.ParseInt(begins, 10, 64); err == nil && unix > 0 && unix < 1<<35 {

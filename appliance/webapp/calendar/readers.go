@@ -9,18 +9,18 @@ import (
 	"posthouse/appliance/core/i18n"
 )
 
-// readersPage says who sees the calendars of a person.
+// readersPage shows who has access to a user's calendars.
 type readersPage struct {
 	Calendars []ticked
 	People    []Somebody
 	Typed     string
 	Error     string
-	// Made is a link that was made just now, to the calendar MadeIn.
+	// Made is the URL of a link that was just created for the calendar MadeIn.
 	Made, MadeIn string
-	Ends         string // the id of a link that is to end
+	Ends         string // the ID of a link whose revocation awaits confirmation
 }
 
-// readers shows who sees my calendar.
+// readers shows who has access to the user's calendars.
 func (s *Pages) readers(v *visit) error { return s.readersWith(v, http.StatusOK, readersPage{}) }
 
 func (s *Pages) readersWith(v *visit, code int, p readersPage) error {
@@ -33,7 +33,7 @@ func (s *Pages) readersWith(v *visit, code int, p readersPage) error {
 	return s.draw(v, code, "readers.html", v.Lang.T("Calendar sharing"), p)
 }
 
-// share changes what one colleague may do with an own calendar.
+// share changes a colleague's access to one of the user's calendars.
 func (s *Pages) share(v *visit) error {
 	c, err := s.calendar(v, v.Form.Get("in"))
 	if err != nil {

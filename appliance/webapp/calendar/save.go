@@ -339,7 +339,7 @@ func (s *Pages) did(v *visit, d *done, day time.Time) {
 		q.Set("did", s.undo.Add(v.Who.Mailbox, d, 0))
 	}
 	u.RawQuery = q.Encode()
-	s.lead(v, u.String())
+	s.redirect(v, u.String())
 }
 
 // takeBack undoes an action.
@@ -353,6 +353,6 @@ func (s *Pages) takeBack(v *visit) error {
 	if err := d.back(ctx); err != nil {
 		return err
 	}
-	s.lead(v, v.Form.Get("back"))
+	s.redirect(v, v.Form.Get("back"))
 	return nil
 }

@@ -13,27 +13,27 @@ import (
 	"posthouse/appliance/users/namesearch"
 )
 
-// ticked is a calendar beside the page, with a tick for whether the page has it.
+// ticked is a calendar in the sidebar, with a checkbox that selects whether it is shown.
 type ticked struct {
 	Calendar
-	Label  string // its name for the person
-	Room   bool   // or a colleague, of which only the times are known
+	Label  string // the name shown to the user
+	Room   bool   // or a colleague; only the busy times are known
 	Key    string
 	Colour int
 	On     bool
 }
 
-// ticksCookie keeps the keys of what is not ticked as it was at first: calendars are, rooms and the
-// busy times of colleagues are not.
+// ticksCookie stores the keys of the checkboxes that differ from the default. Calendars are shown by default; rooms and
+// colleagues' busy times are not.
 const (
 	ticksCookie = "posthouse-calendars"
 	maxTicks    = 300
-	keptFor     = 400 * 24 * time.Hour // browsers keep nothing longer
+	keptFor     = 400 * 24 * time.Hour // the longest cookie lifetime in browsers
 )
 
-// label is what a person calls a calendar.
+// label returns the name under which a user sees a calendar.
 func label(l *i18n.Language, c Calendar) string {
-	const first = "Calendar" // the one that everybody has
+	const first = "Calendar" // the name of the default calendar
 	switch {
 	case c.Mine && c.Name == first:
 		return l.T("Calendar")
@@ -76,13 +76,13 @@ func (s *Pages) ticked(v *visit) (all []ticked, err error) {
 	return all, nil
 }
 
-// keyOf is short, since a cookie has many.
+// keyOf returns a short key for a calendar, because the cookie holds many.
 func keyOf(id string) string {
 	h := sha256.Sum256([]byte(id))
 	return hex.EncodeToString(h[:4])
 }
 
-// choose keeps the ticks, and leads back. A colleague who is named is ticked too.
+// choose stores the selection and redirects back. It also selects a colleague whom the form names.
 func (s *Pages) choose(v *visit) error {
 	all, err := s.ticked(v)
 	if err != nil {
@@ -106,12 +106,12 @@ func (s *Pages) choose(v *visit) error {
 	}
 	http.SetCookie(v.ResponseWriter, &http.Cookie{Name: ticksCookie, Value: strings.Join(changed, "."), Path: Path, Secure: true,
 		HttpOnly: true, SameSite: http.SameSiteLaxMode, MaxAge: int(keptFor.Seconds())})
-	s.lead(v, v.PostForm.Get("back"))
+	s.redirect(v, v.PostForm.Get("back"))
 	return nil
 }
 
-// lead sends the browser to a page of the calendar.
-func (s *Pages) lead(v *visit, to string) {
+// redirect redirects to a page of the calendar.
+func (s *Pages) redirect(v *visit, to string) {
 	u, err := url.Parse(to)
 	if err != nil || u.Host != "" || u.Scheme != "" || u.Path != Path {
 		u = &url.URL{Path: Path}

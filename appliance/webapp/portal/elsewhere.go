@@ -12,31 +12,30 @@ import (
 	"posthouse/mesh"
 )
 
-// Another office's pages stand under the address of the office in front, beside the administration
-// and beside what others have open in that browser. A branch-only office may be stolen. So no office
-// gets what is not for it, and of its answer a browser gets what people's pages need: see "Pages of
-// another office" in appliance/webapp/DESIGN.md.
+// A proxied page has the origin of the front office, which it shares with the admin console and with other users' open pages. A
+// branch-only office may have been stolen. Requests therefore carry only what is meant for that office, and responses only what
+// user pages need; see "Pages of another office" in appliance/webapp/DESIGN.md.
 
 const (
 	policyField = "Content-Security-Policy"
-	mail        = "/webmail" // below it are letters, in frames
+	mail        = "/webmail" // messages are shown in frames below this path
 )
 
-// Paths below which a page of another office finds its scripts, which each office serves itself, and
-// those to which it may send anything. The administration is at none of them.
+// The paths from which a proxied page may load scripts, which each office serves itself, and those to which it may send
+// requests. None of them includes the admin console.
 var (
-	scripts = []string{"/static/", "/layout/", "/webmail/static/", "/calendar/static/", "/contacts/static/", "/push/"}
-	people  = []string{mail, "/calendar", "/contacts", "/me", "/plan", "/welcome"}
+	scripts   = []string{"/static/", "/layout/", "/webmail/static/", "/calendar/static/", "/contacts/static/", "/push/"}
+	pagePaths = []string{mail, "/calendar", "/contacts", "/me", "/plan", "/welcome"}
 )
 
-// answerFields are the header fields of another office's answer that go on as they are, beside those
-// of our own, X-Posthouse-…, by which offices understand each other.
-var answerFields = []string{"Accept-Ranges", "Allow", "Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language",
+// responseFields are the header fields of another office's response that are forwarded unchanged, in addition to the
+// X-Posthouse-… fields.
+var responseFields = []string{"Accept-Ranges", "Allow", "Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language",
 	"Content-Length", "Content-Range", "Content-Type", "Dav", "Etag", "Hx-Redirect", "Hx-Refresh", "Last-Modified", "Location",
 	"Retry-After", "Schedule-Tag", "Vary", "Www-Authenticate", "X-Robots-Tag"}
 
-// ofPeople reports whether a cookie is for people's pages. The person's own one is not meant here.
-func ofPeople(c *http.Cookie) bool {
+// isPageCookie reports whether a cookie belongs to the user pages. It is false for the session cookie.
+func isPageCookie(c *http.Cookie) bool {
 	return c.Name == "undo" || strings.HasPrefix(c.Name, "posthouse-")
 }
 
@@ -59,15 +58,15 @@ func (p *Portal) isTrustCookieOf(c *http.Cookie, home mesh.NodeID) bool {
 	return ok && user.Home == home
 }
 
-// addressed takes out of a request what is not for the office that it goes to: cookies of the
-// administration and of other servers of the company, and log-ins of people who live elsewhere. It
-// reports whether somebody has logged in who lives there.
-func (p *Portal) addressed(r *http.Request, to mesh.NodeID) (theirs bool) {
+// filterRequest removes from a request what is not meant for the destination office: the cookies of the admin console and of the
+// company's other servers, and the credentials of other offices' users. It reports whether the request has the session of a
+// user of that office.
+func (p *Portal) filterRequest(r *http.Request, to mesh.NodeID) (theirs bool) {
 	theirs = HasSessionCookie(r) && p.session(r).home == to
 	all := r.Cookies()
 	r.Header.Del("Cookie")
 	for _, c := range all {
-		if ofPeople(c) || theirs && c.Name == cookieName || p.isTrustCookieOf(c, to) {
+		if isPageCookie(c) || theirs && c.Name == cookieName || p.isTrustCookieOf(c, to) {
 			r.AddCookie(c)
 		}
 	}
@@ -75,30 +74,30 @@ func (p *Portal) addressed(r *http.Request, to mesh.NodeID) (theirs bool) {
 		r.Header.Del("Authorization")
 	}
 	r.Header.Del("Referer")    // it can be a page of the admin console, or a welcome link with its secret
-	r.Header.Del("Connection") // no other protocol either, whose bytes nobody would look at
+	r.Header.Del("Connection") // an upgraded connection would bypass the filters
 	r.Header.Del("Upgrade")
 	return theirs
 }
 
-// bounded leaves of an answer's header what people's pages need. own is that of this office's pages;
-// page is false for an answer to who has not logged in at the other office, which is for programs.
-func (p *Portal) bounded(a *http.Response, from mesh.NodeID, host string, own http.Header, page bool) {
+// filterResponse reduces a response's header to what user pages need. own is the header of this office's pages. page is false if the
+// request had no session at the other office, in which case the response is meant for clients other than browsers.
+func (p *Portal) filterResponse(a *http.Response, from mesh.NodeID, host string, own http.Header, page bool) {
 	was, h := a.Header, own.Clone()
 	for field, v := range was {
-		if slices.Contains(answerFields, field) || strings.HasPrefix(field, "X-Posthouse-") {
+		if slices.Contains(responseFields, field) || strings.HasPrefix(field, "X-Posthouse-") {
 			h[field] = v
 		}
 	}
 	for _, c := range a.Cookies() {
 		isSession := c.Name == cookieName && (c.Value == "" || strings.HasPrefix(c.Value, from.String()+"."))
-		if c.Domain == "" && (ofPeople(c) || isSession || p.isTrustCookieOf(c, from)) {
+		if c.Domain == "" && (isPageCookie(c) || isSession || p.isTrustCookieOf(c, from)) {
 			h.Add("Set-Cookie", c.String())
 		}
 	}
 	if h.Get("Location") != "" {
-		h.Set("Location", within(h.Get("Location")))
+		h.Set("Location", safeLocation(h.Get("Location")))
 	}
-	// A page that a browser keeps would outlast the office that has made it.
+	// A cached page would outlive the removal of the office that produced it.
 	kind, _, _ := mime.ParseMediaType(h.Get("Content-Type"))
 	if (!strings.HasPrefix(kind, "image/") || strings.HasSuffix(kind, "xml")) && h.Get("Cache-Control") != "private, no-cache" {
 		h.Set("Cache-Control", "no-store")
@@ -108,29 +107,29 @@ func (p *Portal) bounded(a *http.Response, from mesh.NodeID, host string, own ht
 		a.Header = h
 		return
 	}
-	h.Del("Www-Authenticate") // a browser would ask for a password in a window of its own
+	h.Del("Www-Authenticate") // the browser would prompt for a password
 	rules := strings.Join(was[policyField], ", ")
-	if rules == "" || rules[0] == ';' { // it goes on with the policy of the office in front
+	if rules == "" || rules[0] == ';' { // it extends the policy of the front office
 		rules = own.Get(policyField) + rules
 	}
 	h[policyField] = []string{rules, policy(host)} // browsers obey both
 	a.Header = h
 }
 
-// within returns an address as it was, but for another one if it leads elsewhere than to people's pages.
-func within(address string) string {
+// safeLocation returns a cleaned redirect target, or StartPath if the target is outside the user pages.
+func safeLocation(address string) string {
 	to, err := url.Parse(address)
 	if err != nil || to.Scheme != "" || to.Host != "" {
 		return StartPath
 	}
 	at := path.Clean(to.Path) // browsers do so, too
-	if !slices.ContainsFunc(people, func(x string) bool { return at == x || strings.HasPrefix(at, x+"/") }) {
+	if !slices.ContainsFunc(pagePaths, func(x string) bool { return at == x || strings.HasPrefix(at, x+"/") }) {
 		return StartPath
 	}
 	return (&url.URL{Path: at, RawQuery: to.RawQuery, Fragment: to.Fragment}).String()
 }
 
-// policy is what every page of another office has to keep to.
+// policy returns the Content Security Policy that restricts every page of another office.
 func policy(host string) string {
 	at := func(paths []string, end string) (all string) {
 		for _, x := range paths {
@@ -138,7 +137,7 @@ func policy(host string) string {
 		}
 		return all
 	}
-	there, shown := at(people, "")+at(people, "/"), " https://"+host+mail+"/"
+	there, shown := at(pagePaths, "")+at(pagePaths, "/"), " https://"+host+mail+"/"
 	return "script-src" + at(scripts, "") + "; connect-src" + there + "; form-action" + there +
 		"; frame-src" + shown + "; object-src" + shown + "; base-uri 'none'; frame-ancestors 'self'"
 }

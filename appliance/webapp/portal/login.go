@@ -60,7 +60,7 @@ func (p *Portal) Login() http.Handler {
 // instead. The request must be a POST that has passed a cross-origin check.
 func (p *Portal) ServeAtHome(w http.ResponseWriter, r *http.Request, home mesh.NodeID, here http.HandlerFunc) {
 	if home != 0 && home != p.d.Self() {
-		p.pass(w, r, home, here)
+		p.forward(w, r, home, here)
 		return
 	}
 	here(w, r)
@@ -107,7 +107,7 @@ func (p *Portal) failSignIn(w http.ResponseWriter, r *http.Request, err error, n
 	case errors.Is(err, ErrBadCredentials):
 		p.d.RenderLogin(w, r, http.StatusUnauthorized, i18n.FromRequest(r).T("The user name or password is incorrect."), name, next)
 	case home != 0 && home != p.d.Self():
-		p.away(w, r, p.unreachable(r, home))
+		p.serveUnavailable(w, r, p.unreachable(r, home))
 	default:
 		p.d.RenderLogin(w, r, http.StatusUnauthorized, err.Error(), name, next)
 	}

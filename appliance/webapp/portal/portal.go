@@ -131,12 +131,12 @@ type Portal struct {
 // New returns a Portal, whose Require methods add authentication to HTTP handlers.
 func New(d Deps) *Portal { return &Portal{d: d} }
 
-type personKey struct{}
+type userKey struct{}
 
 // WithUser returns a context that marks a request as coming from the given authenticated user. It
 // is used when a trusted node vouches for the user.
 func WithUser(ctx context.Context, user User) context.Context {
-	return context.WithValue(ctx, personKey{}, user)
+	return context.WithValue(ctx, userKey{}, user)
 }
 
 // Page handles a request from a signed-in user.
@@ -188,14 +188,14 @@ func (p *Portal) RequireAuthUnlessPrivate(h http.HandlerFunc) http.Handler {
 	})
 }
 
-// currentLimit is how long a new password is waited for, which another office has taken.
-const currentLimit = 3 * time.Second
+// catchUpTimeout limits the wait for a password change that another office has already applied.
+const catchUpTimeout = 3 * time.Second
 
 // NotSavedParam is the name of a query parameter. It tells a page that the form the user just
 // submitted was not processed.
 const NotSavedParam = "undone"
 
-// page returns the address of the page that a request is for, or whose form it is.
+// page returns the URL of the requested page or, for a POST, of the page with the form.
 func page(r *http.Request) string {
 	switch {
 	case r.Method != http.MethodPost:
@@ -238,22 +238,22 @@ func (p *Portal) handler(protocol signin.Protocol, serve, here Page, nobody http
 		if p.d.OnAuthenticated != nil {
 			p.d.OnAuthenticated(r)
 		}
-		serve(w, p.speak(r, who), p.withCompany(who))
+		serve(w, p.withLanguage(r, who), p.withCompany(who))
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if who, ok := r.Context().Value(personKey{}).(User); ok {
+		if who, ok := r.Context().Value(userKey{}).(User); ok {
 			h(w, p.withGrant(r, grant{user: who}), who)
 			return
 		}
 		if HasSessionCookie(r) {
 			if err := p.d.CheckStarted(); err != nil {
-				p.away(w, r, err.Error())
+				p.serveUnavailable(w, r, err.Error())
 				return
 			}
 			s := p.session(r)
 			if s.early && p.d.WaitUntilCaughtUp != nil {
-				ctx, cancel := context.WithTimeout(r.Context(), currentLimit)
-				p.d.WaitUntilCaughtUp(ctx) // without an answer the person logs in by the form
+				ctx, cancel := context.WithTimeout(r.Context(), catchUpTimeout)
+				p.d.WaitUntilCaughtUp(ctx) // if this fails, the user signs in again
 				cancel()
 				s = p.session(r)
 			}
@@ -273,16 +273,16 @@ func (p *Portal) handler(protocol signin.Protocol, serve, here Page, nobody http
 				h(w, r, s.User)
 				return
 			case s.known && here != nil:
-				p.pass(w, r, s.home, func(w http.ResponseWriter, r *http.Request) { here(w, r, p.withCompany(s.User)) })
+				p.forward(w, r, s.home, func(w http.ResponseWriter, r *http.Request) { here(w, r, p.withCompany(s.User)) })
 				return
 			case s.refused && s.home != p.d.Self() && s.claimed != nil && p.d.Gate.Permit(attemptOf(r, *s.claimed, protocol)) != nil:
 				nobody(w, r) // a home that runs an older version would accept it
 				return
 			case s.refused && s.home != p.d.Self(): // the home may know of a newer password
-				p.pass(w, r, s.home, nobody)
+				p.forward(w, r, s.home, nobody)
 				return
 			case s.home != 0 && s.home != p.d.Self():
-				p.pass(w, r, s.home, nil)
+				p.forward(w, r, s.home, nil)
 				return
 			}
 		}
@@ -292,7 +292,7 @@ func (p *Portal) handler(protocol signin.Protocol, serve, here Page, nobody http
 			return
 		}
 		if home := p.d.HomeOffice(name); home != 0 && home != p.d.Self() {
-			p.pass(w, r, home, nil)
+			p.forward(w, r, home, nil)
 			return
 		}
 		who, err := p.d.Authenticate(r.Context(), signin.Request{Name: name, Password: password, Protocol: protocol, From: ClientAddr(r)})
@@ -303,7 +303,7 @@ func (p *Portal) handler(protocol signin.Protocol, serve, here Page, nobody http
 		case isRestricted:
 			p.refuse(w, r, restriction)
 		case err != nil:
-			p.away(w, r, err.Error())
+			p.serveUnavailable(w, r, err.Error())
 		default:
 			h(w, p.withGrant(r, grant{user: who, attempt: attemptOf(r, who, protocol)}), who)
 		}
@@ -334,9 +334,8 @@ func (p *Portal) withCompany(user User) User {
 	return user
 }
 
-// speak has the pages speak the language that somebody has chosen, now or before, in this browser
-// or in another one.
-func (p *Portal) speak(r *http.Request, who User) *http.Request {
+// withLanguage applies the user's chosen language, which this request may change, and which holds in all browsers.
+func (p *Portal) withLanguage(r *http.Request, who User) *http.Request {
 	if p.d.Language == nil {
 		return r
 	}
@@ -351,12 +350,12 @@ func (p *Portal) choose(r *http.Request, who User, code string) {
 		return
 	}
 	if err := p.d.SetLanguage(r.Context(), who, code); err != nil {
-		p.d.Log.Warn("cannot save user's language", "user", who.Address, "err", err) // this browser knows it
+		p.d.Log.Warn("cannot save user's language", "user", who.Address, "err", err) // this browser still stores it
 	}
 }
 
-// clientField has the address of the client for the home, which slows down who guesses.
-// It is read on streams of other nodes alone.
+// clientField passes the client's address to the home, which throttles password guessing. It is read only in requests from
+// other nodes.
 const clientField = "X-Posthouse-Client"
 
 type peerKey struct{}
@@ -386,15 +385,15 @@ func (p *Portal) ProxyTo(to mesh.NodeID, transportFor func(*http.Request) http.R
 // ForwardToHome forwards an unauthenticated request that concerns a user to that user's home
 // office.
 func (p *Portal) ForwardToHome(w http.ResponseWriter, r *http.Request, home mesh.NodeID) {
-	p.pass(w, r, home, nil)
+	p.forward(w, r, home, nil)
 }
 
-// pass has another node answer a request that says whose it is. While that cannot be reached,
-// here does; nil: the page that says so.
-func (p *Portal) pass(w http.ResponseWriter, r *http.Request, to mesh.NodeID, here http.HandlerFunc) {
+// forward forwards a request that carries its own credentials to another node. While that node is unreachable, here serves the
+// request; if here is nil, an error page does.
+func (p *Portal) forward(w http.ResponseWriter, r *http.Request, to mesh.NodeID, here http.HandlerFunc) {
 	switch {
-	case r.Context().Value(peerKey{}) != nil: // it was passed on once: the two nodes disagree
-		p.away(w, r, i18n.FromRequest(r).T("Your mailbox is being moved to another office. Try again in a moment."))
+	case r.Context().Value(peerKey{}) != nil: // already forwarded once: the two nodes disagree
+		p.serveUnavailable(w, r, i18n.FromRequest(r).T("Your mailbox is being moved to another office. Try again in a moment."))
 	case here == nil:
 		p.proxy(w, r, to, p.d.Transport(to), nil)
 	case p.d.IsUnreachable(to):
@@ -419,11 +418,11 @@ func (p *Portal) proxy(w http.ResponseWriter, r *http.Request, to mesh.NodeID, b
 			q.Out.URL.Scheme, q.Out.URL.Host = "http", to.String()
 			q.Out.Host = q.In.Host
 			q.Out.Header.Set(clientField, ClientAddr(r).String())
-			page = p.addressed(q.Out, to) || r.Method == http.MethodPost && r.Header.Get("Authorization") == ""
+			page = p.filterRequest(q.Out, to) || r.Method == http.MethodPost && r.Header.Get("Authorization") == ""
 		},
 		ModifyResponse: func(a *http.Response) error {
-			// The program of the person's home may be older than a page.
-			older := instead[r.URL.Path]
+			// The user's home may run a version that lacks the page.
+			older := olderPages[r.URL.Path]
 			if q := a.Request; q.Method == http.MethodGet && a.StatusCode == http.StatusNotFound && older != "" && r.URL.RawQuery == "" {
 				a.StatusCode = http.StatusSeeOther
 				a.Header.Set("Location", older)
@@ -431,7 +430,7 @@ func (p *Portal) proxy(w http.ResponseWriter, r *http.Request, to mesh.NodeID, b
 			if strings.HasPrefix(a.Header.Get("Content-Type"), "text/event-stream") {
 				a.Body = endWithSession(ctx, a.Body, cancel)
 			}
-			p.bounded(a, to, r.Host, own, page)
+			p.filterResponse(a, to, r.Host, own, page)
 			clear(w.Header()) // ReverseProxy adds to what is there
 			return nil
 		},
@@ -442,7 +441,7 @@ func (p *Portal) proxy(w http.ResponseWriter, r *http.Request, to mesh.NodeID, b
 					here(w, r)
 					return
 				}
-				p.away(w, r, p.unreachable(r, to))
+				p.serveUnavailable(w, r, p.unreachable(r, to))
 			}
 		}}
 	x.ServeHTTP(w, forwardable(r))
@@ -461,8 +460,8 @@ func (p *Portal) unreachable(r *http.Request, home mesh.NodeID) string {
 	return i18n.FromRequest(r).T("Your mailbox is hosted at the office %s, which is currently unreachable.", p.d.NodeName(home))
 }
 
-// away says why nobody can answer now, in a way that makes programs try again.
-func (p *Portal) away(w http.ResponseWriter, r *http.Request, text string) {
+// serveUnavailable explains why the request cannot be served now, with a status that makes clients retry.
+func (p *Portal) serveUnavailable(w http.ResponseWriter, r *http.Request, text string) {
 	w.Header().Set("Retry-After", "60")
 	if strings.Contains(r.Header.Get("Accept"), "text/html") {
 		p.d.RenderUnavailable(w, r, text, page(r))
@@ -482,8 +481,8 @@ const (
 // StartPath is the default page after sign-in.
 const StartPath = "/webmail"
 
-// instead has what older homes show in place of pages that they do not know.
-var instead = map[string]string{StartPath: "/me", "/calendar": "/plan"}
+// olderPages maps pages that older homes lack to their replacements.
+var olderPages = map[string]string{StartPath: "/me", "/calendar": "/plan"}
 
 // HasSessionCookie reports whether the request has a session cookie. It does not check that the
 // session is still valid.

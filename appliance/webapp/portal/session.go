@@ -18,10 +18,9 @@ import (
 	"posthouse/mesh"
 )
 
-// A session is a statement, signed by the office that has checked the password, which is in
-// the cookie alone: HOME.STATEMENT.SIGNATURE. So it lasts while an office starts anew, and
-// every office can read whose it is. Offices of before know a random word in that place, and
-// read no more of it than the home.
+// A session is a statement that is signed by the office that checked the password. It exists only in the cookie,
+// HOME.STATEMENT.SIGNATURE, so it survives a restart and every office can identify its user. Older offices treat the part after
+// HOME as a random token.
 
 const (
 	sessionLength = 7 * 24 * time.Hour
@@ -42,7 +41,7 @@ type Sessions interface {
 	HasEnded(name string) bool
 }
 
-// statement says who has logged in. The numbers are its CBOR keys.
+// statement identifies the signed-in user.
 type statement struct {
 	Version         uint8       `cbor:"1,keyasint"`
 	Issuer          mesh.NodeID `cbor:"2,keyasint"`
@@ -108,12 +107,12 @@ func sessionName(encoded []byte) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// session is what this office makes of a cookie.
+// session is the result of verifying a cookie.
 type session struct {
 	User
-	home    mesh.NodeID // as the cookie says
-	known   bool        // Person has logged in
-	refused bool        // the cookie says who has logged in, which is not believed or has ended
+	home    mesh.NodeID // according to the cookie
+	known   bool        // User is signed in
+	refused bool        // the cookie has a statement, but it is untrusted or has ended
 	early   bool        // it began after a new password or a sign-out that this office does not know yet
 	name    string      // see Sessions.End
 	until   time.Time
@@ -189,7 +188,7 @@ func (p *Portal) Logout() http.Handler {
 			http.Redirect(w, r, LoginPath, http.StatusSeeOther)
 		}
 		if s.home != 0 && s.home != p.d.Self() {
-			p.pass(w, r, s.home, end)
+			p.forward(w, r, s.home, end)
 			return
 		}
 		end(w, r)

@@ -20,7 +20,7 @@ func (p *Portal) RequireVerifiedSession(h Page) http.Handler {
 		}
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Context().Value(personKey{}) != nil {
+		if r.Context().Value(userKey{}) != nil {
 			http.Error(w, "This page needs a browser session.", http.StatusForbidden)
 			return
 		}

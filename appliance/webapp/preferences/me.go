@@ -19,8 +19,8 @@ import (
 
 const maxForm = 64 << 10 // bytes
 
-// said is what the page says after a change, by the word in its address.
-var said = map[string]i18n.Text{
+// confirmations holds the confirmations after a change, by the value of the URL's parameter.
+var confirmations = map[string]i18n.Text{
 	"vacation": i18n.Text("Your automatic reply is on."), "novacation": i18n.Text("Your automatic reply is off."),
 	"forward": i18n.Text("Forwarding is on."), "noforward": i18n.Text("Forwarding is off."),
 	"invitations":   i18n.Text("You will also receive invitations from colleagues by email."),
@@ -29,8 +29,7 @@ var said = map[string]i18n.Text{
 	"numbers":       i18n.Text("Phone numbers saved. Colleagues can see them in Contacts."),
 }
 
-// refusals are what the operations behind the page's forms answer to people: in English, as on
-// the command line.
+// refusals lists the English errors of the operations behind the page's forms, which the command line shows too.
 var refusals = []i18n.Text{
 	i18n.Text("%s is not a valid email address."), i18n.Text("No recipient was found with the address %s."), i18n.Text("%s is in the past."),
 	i18n.Text("The end date is before the start date."), i18n.Text("You can have at most %s rules."),
@@ -59,8 +58,8 @@ func TranslateError(l *i18n.Language, text string) string {
 	return l.T(text)
 }
 
-// undone returns what a page says when one of its forms had to wait for a log-in or for the
-// person's office, or "".
+// undone returns the given text if a form was not processed because the user had to sign in or the home office was unreachable.
+// Otherwise it returns "".
 func undone(r *http.Request, says string) string {
 	if !r.URL.Query().Has(portal.NotSavedParam) {
 		return ""
@@ -119,7 +118,7 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 		b.DeletedForwardTo, b.ForwardTo = binding.Display(rules.ForwardTo), ""
 	}
 	word := r.URL.Query().Get("done")
-	if done := said[word]; done != "" && !(word == "forward" && rules.ForwardingBlocked) {
+	if done := confirmations[word]; done != "" && !(word == "forward" && rules.ForwardingBlocked) {
 		b.Notice = l.T(done)
 	}
 	if day, err := time.Parse(time.DateOnly, rules.From); err == nil && b.HasAutoReply && rules.From > p.d.Now().Format(time.DateOnly) {
@@ -134,10 +133,10 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 			*to = r.PostForm.Get(name)
 		}
 	}
-	if b.Rules, b.SenderCount, err = p.sorted(r, who); err == nil {
+	if b.Rules, b.SenderCount, err = p.summarizeRules(r, who); err == nil {
 		b.usage, _, err = p.usage(who)
 	}
-	if err != nil { // the rest of the page is of use all the same
+	if err != nil { // the rest of the page is still useful
 		p.d.Log.Warn("cannot read mailbox rules or usage", "user", who.Address, "err", err)
 	}
 	if b.LinkCount, err = p.d.CountLinks(who); err != nil {
@@ -156,8 +155,8 @@ func (p *Preferences) mine(w http.ResponseWriter, r *http.Request, who portal.Us
 	p.render(w, r, code, "me.html", layout.Page{Title: "Settings", User: who, Body: b})
 }
 
-// sorted returns what the page says of rules and senders.
-func (p *Preferences) sorted(r *http.Request, who portal.User) (lines []ruleLine, senders int, err error) {
+// summarizeRules returns the page's summary of the rules and the sender lists.
+func (p *Preferences) summarizeRules(r *http.Request, who portal.User) (lines []ruleLine, senders int, err error) {
 	list, _, err := p.listed(who)
 	if err != nil {
 		return nil, 0, err
@@ -167,7 +166,7 @@ func (p *Preferences) sorted(r *http.Request, who portal.User) (lines []ruleLine
 	return lines, len(all), errors.Join(bad, err)
 }
 
-// chosen returns the code of the language that the person has chosen, just now or before.
+// chosen returns the code of the user's chosen language, including a choice in this request.
 func chosen(r *http.Request) string {
 	if q := r.URL.Query(); q.Has(i18n.QueryParam) {
 		return q.Get(i18n.QueryParam)
@@ -175,7 +174,7 @@ func chosen(r *http.Request) string {
 	return i18n.SelectedCode(r)
 }
 
-// refusal says in the person's language why something is not done.
+// refusal explains an error in the user's language.
 func (p *Preferences) refusal(r *http.Request, who portal.User, err error) string {
 	if x, said := errors.AsType[*apitypes.Error](err); said {
 		return TranslateError(i18n.FromRequest(r), x.Text)
@@ -184,7 +183,7 @@ func (p *Preferences) refusal(r *http.Request, who portal.User, err error) strin
 	return i18n.FromRequest(r).T("Something went wrong. Try again in a moment.")
 }
 
-// refuse shows the page with what was wrong.
+// refuse shows the page with an error.
 func (p *Preferences) refuse(w http.ResponseWriter, r *http.Request, who portal.User, err error) {
 	code := http.StatusUnprocessableEntity
 	if _, said := errors.AsType[*apitypes.Error](err); !said {

@@ -108,7 +108,7 @@ func (p *Preferences) Pages() map[string]Page {
 	return map[string]Page{
 		"GET /me": p.ServeSettings, "GET /me/deleted": p.ServeDeleted,
 		"POST /me/deleted/restore": p.RestoreDeleted,
-		"POST /me/deleted":         p.RestoreDeleted, // of a page that was open during an update
+		"POST /me/deleted":         p.RestoreDeleted, // for a page that was opened before an update
 		"POST /me/vacation":        p.SetAutoReply,
 		"POST /me/forward":         p.SetForward,
 		"POST /me/numbers":         p.SetPhoneNumbers,

@@ -71,7 +71,7 @@ func (p *Preferences) serveFolderChoice(w http.ResponseWriter, r *http.Request, 
 		p.rulesPage(w, r, user, http.StatusConflict, rulesBody{Error: l.T(changedMeanwhile)})
 		return
 	}
-	p.renderJob(w, r, user, code, jobBody{Rule: lines[n], Error: problem, RulesHash: mark(list), Folders: folders,
+	p.renderJob(w, r, user, code, jobBody{Rule: lines[n], Error: problem, RulesHash: hashRules(list), Folders: folders,
 		ReplacesUndo: previous != nil && previous.CanUndo()})
 }
 

@@ -28,12 +28,12 @@ import (
 
 const (
 	inbox = "INBOX"
-	// tried is how many messages a rule is tried on: the newest that came, wherever they are now.
+	// tried is the number of most recently received messages, in any folder, on which a rule is tested.
 	tried = 100
 	mega  = 1_000_000
 )
 
-// conditions are what the form offers, by the word in it: "!" is for those that must not hold.
+// conditions lists the form's conditions by form value. "!" marks a negation.
 var conditions = []struct{ Word, Text string }{
 	{"from", i18n.Text("sender contains")}, {"!from", i18n.Text("sender does not contain")},
 	{"to", i18n.Text("recipients contain")}, {"!to", i18n.Text("recipients do not contain")},
@@ -74,7 +74,7 @@ func chosenOf(c rules.Condition) choice {
 	return x
 }
 
-// sentence says in words what a rule does.
+// sentence describes a rule in words.
 func sentence(l *i18n.Language, r rules.Rule, folders []target) (when, then string) {
 	var all []string
 	for _, c := range r.If {
@@ -139,9 +139,9 @@ func (p *Preferences) targets(ctx context.Context, l *i18n.Language, mail access
 	return out, err
 }
 
-// mark changes whenever the rules do: a page of before changes nothing.
-func mark(list []rules.Rule) string {
-	b, _ := json.Marshal(list) // strings and numbers alone
+// hashRules returns a hash of the rules, so that an outdated page cannot change them.
+func hashRules(list []rules.Rule) string {
+	b, _ := json.Marshal(list) // strings and numbers always encode
 	h := sha256.Sum256(b)
 	return hex.EncodeToString(h[:8])
 }
@@ -165,7 +165,7 @@ type rulesBody struct {
 	Job           *rulejob.Job // the rule that is being applied to existing messages, or was last; may be nil
 }
 
-// lines draws somebody's rules.
+// lines describes a user's rules for the page.
 func (p *Preferences) lines(ctx context.Context, l *i18n.Language, who portal.User, list []rules.Rule) (out []ruleLine, err error) {
 	if len(list) == 0 {
 		return nil, nil
@@ -187,7 +187,7 @@ func (p *Preferences) lines(ctx context.Context, l *i18n.Language, who portal.Us
 	return out, err
 }
 
-// listed returns somebody's rules. What cannot be read is none, and unreadable says so.
+// listed returns a user's rules. If they cannot be decoded, the list is empty and unreadable is true.
 func (p *Preferences) listed(who portal.User) (list []rules.Rule, unreadable bool, err error) {
 	list, err = p.d.RuleStore().List(who.Mailbox)
 	if errors.Is(err, rules.ErrUnreadable) {
@@ -228,11 +228,11 @@ func (p *Preferences) rulesPage(w http.ResponseWriter, r *http.Request, who port
 	if unreadable {
 		b.Error = l.T("Your rules could not be read, so messages stay in the inbox. Creating a new rule will replace all of your existing rules.")
 	}
-	b.RulesHash = mark(list)
+	b.RulesHash = hashRules(list)
 	p.render(w, r, code, "rules.html", layout.Page{Title: i18n.Text("Rules"), User: who, Body: b})
 }
 
-// failed says that a page cannot be shown, or something not be done, now.
+// failed reports that a page or an action is temporarily unavailable.
 func (p *Preferences) failed(w http.ResponseWriter, r *http.Request, who portal.User, what string, err error, again string) {
 	p.d.Log.Warn(what, "user", who.Address, "err", err)
 	p.d.RenderUnavailable(w, r, i18n.FromRequest(r).T("Something went wrong. Try again in a moment."), again)
@@ -246,7 +246,7 @@ func (p *Preferences) ChangeRules(w http.ResponseWriter, r *http.Request, user p
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	l, do := i18n.FromRequest(r), r.PostFormValue("do")
 	if do == "back" {
-		p.takeBack(w, r, user)
+		p.moveBack(w, r, user)
 		return
 	}
 	if r.PostForm.Has("job") {
@@ -259,7 +259,7 @@ func (p *Preferences) ChangeRules(w http.ResponseWriter, r *http.Request, user p
 		return
 	}
 	n, bad := strconv.Atoi(r.PostFormValue("n"))
-	if r.PostFormValue("seen") != mark(list) || bad != nil || n < 0 || n > len(list) || n == len(list) && do != "restore" {
+	if r.PostFormValue("seen") != hashRules(list) || bad != nil || n < 0 || n > len(list) || n == len(list) && do != "restore" {
 		p.rulesPage(w, r, user, http.StatusConflict, rulesBody{Error: l.T(changedMeanwhile)})
 		return
 	}
@@ -281,7 +281,7 @@ func (p *Preferences) ChangeRules(w http.ResponseWriter, r *http.Request, user p
 		was, _ := json.Marshal(list[n])
 		list = slices.Delete(list, n, n+1)
 		b.Notice = l.T("Rule deleted.")
-		b.Undo = url.Values{"do": {"restore"}, "n": {strconv.Itoa(n)}, "rule": {string(was)}, "seen": {mark(list)}}
+		b.Undo = url.Values{"do": {"restore"}, "n": {strconv.Itoa(n)}, "rule": {string(was)}, "seen": {hashRules(list)}}
 	case "restore":
 		var was rules.Rule
 		if json.Unmarshal([]byte(r.PostFormValue("rule")), &was) == nil {
@@ -335,7 +335,7 @@ func (p *Preferences) EditRule(w http.ResponseWriter, r *http.Request, user port
 		p.failed(w, r, user, "cannot read user's rules", err, "/me/rules")
 		return
 	}
-	b, q := editBody{Index: -1, RulesHash: mark(list)}, r.URL.Query()
+	b, q := editBody{Index: -1, RulesHash: hashRules(list)}, r.URL.Query()
 	if n, err := strconv.Atoi(q.Get("n")); err == nil && n >= 0 && n < len(list) {
 		if !isEditable(list[n]) {
 			p.rulesPage(w, r, user, http.StatusConflict, rulesBody{Error: i18n.FromRequest(r).T(newerRule)})
@@ -361,7 +361,7 @@ func (p *Preferences) editPage(w http.ResponseWriter, r *http.Request, who porta
 		p.failed(w, r, who, "cannot list folders", err, "/me/rules")
 		return
 	}
-	b.Folders = slices.DeleteFunc(b.Folders, func(f target) bool { // mail that a rule puts there has no time to leave
+	b.Folders = slices.DeleteFunc(b.Folders, func(f target) bool { // a rule cannot give these messages a due time
 		return (f.Name == outbox.ScheduledFolder || f.Name == snooze.Folder) && f.Name != b.Then.Folder
 	})
 	if to := b.Then.Folder; to != "" && titleOf(b.Folders, to) == to && !slices.Contains(b.Folders, target{to, to}) {
@@ -378,7 +378,7 @@ func (p *Preferences) editPage(w http.ResponseWriter, r *http.Request, who porta
 	p.render(w, r, code, "rule.html", layout.Page{Title: title, User: who, Body: b})
 }
 
-// readRule reads the form. wrong says what is missing, or is "".
+// readRule parses the form. wrong describes what is missing, or is "".
 func readRule(form url.Values) (b editBody, rule rules.Rule, wrong string) {
 	b.Index, _ = strconv.Atoi(form.Get("n"))
 	b.RulesHash, b.Any, b.Omitted = form.Get("seen"), form.Get("any") == "yes", form["omitted"]
@@ -391,7 +391,7 @@ func readRule(form url.Values) (b editBody, rule rules.Rule, wrong string) {
 		what, not := strings.CutPrefix(word, "!")
 		c := rules.Condition{What: rules.What(what), Not: not}
 		if word == "" || needsText(c.What) && x.Text == "" {
-			continue // a line that nobody has filled in
+			continue // an empty line
 		}
 		b.If = append(b.If, x)
 		switch {
@@ -461,7 +461,7 @@ func (p *Preferences) SaveRule(w http.ResponseWriter, r *http.Request, user port
 		return
 	}
 	list, _, err := p.listed(user)
-	if err == nil && b.RulesHash != mark(list) {
+	if err == nil && b.RulesHash != hashRules(list) {
 		p.rulesPage(w, r, user, http.StatusConflict, rulesBody{Error: l.T(changedMeanwhile)})
 		return
 	}
@@ -489,8 +489,8 @@ func (p *Preferences) SaveRule(w http.ResponseWriter, r *http.Request, user port
 	}
 }
 
-// try returns which of the newest messages a rule concerns, and of how many. Those that were
-// moved since show whether it is right; it is done to those in the inbox alone.
+// try returns the recent messages that match a rule, and the number tested. Messages that have left the inbox help to judge the
+// rule, but it is applied only in the inbox.
 func (p *Preferences) try(ctx context.Context, l *i18n.Language, who portal.User, rule rules.Rule) (out []found, of int, err error) {
 	mail, err := p.d.OpenMail(ctx, who)
 	if err != nil {
@@ -527,7 +527,7 @@ func (p *Preferences) try(ctx context.Context, l *i18n.Language, who portal.User
 	return out, len(page.Messages), nil
 }
 
-// apply does a rule to those of the messages that its person has seen. Nothing is sent on.
+// apply applies a rule to the matching messages that the user was shown. It forwards nothing.
 func (p *Preferences) apply(w http.ResponseWriter, r *http.Request, who portal.User, rule rules.Rule) {
 	l, ctx := i18n.FromRequest(r), r.Context()
 	some, _, err := p.try(ctx, l, who, rule)
@@ -574,8 +574,8 @@ func (p *Preferences) apply(w http.ResponseWriter, r *http.Request, who portal.U
 	p.rulesPage(w, r, who, http.StatusOK, b)
 }
 
-// takeBack moves messages back into the inbox.
-func (p *Preferences) takeBack(w http.ResponseWriter, r *http.Request, who portal.User) {
+// moveBack moves messages back into the inbox.
+func (p *Preferences) moveBack(w http.ResponseWriter, r *http.Request, who portal.User) {
 	var ids []access.ID
 	for _, x := range r.PostForm["id"] {
 		if id, err := access.ParseID(x); err == nil && len(ids) < tried {

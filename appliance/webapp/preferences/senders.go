@@ -61,10 +61,10 @@ func (p *Preferences) sendersPage(w http.ResponseWriter, r *http.Request, who po
 	p.render(w, r, code, "senders.html", layout.Page{Title: i18n.Text("Senders"), User: who, Body: b})
 }
 
-// sender reads an address or a domain as people type them.
+// sender parses an address or a domain as users type them.
 func sender(typed string) (string, bool) {
 	typed = strings.TrimSpace(typed)
-	if _, address, ok := strings.Cut(typed, "<"); ok { // a name stands before it
+	if _, address, ok := strings.Cut(typed, "<"); ok { // a display name precedes it
 		typed = strings.TrimSuffix(address, ">")
 	}
 	domain := strings.TrimPrefix(strings.TrimPrefix(typed, "*"), "@")
@@ -107,7 +107,7 @@ func (p *Preferences) SetSender(w http.ResponseWriter, r *http.Request, user por
 	http.Redirect(w, r, "/me/senders?"+q.Encode(), http.StatusSeeOther)
 }
 
-// put moves the message of the form to the junk, or from there to the inbox.
+// put moves the form's message to Junk, or from Junk to the inbox.
 func (p *Preferences) put(r *http.Request, who portal.User, is rules.Opinion) error {
 	id, err := access.ParseID(r.PostFormValue("id"))
 	if err != nil || is == "" {

@@ -8,10 +8,10 @@ import (
 	"posthouse/freebusy"
 )
 
-// The hours of a day that pictures show.
+// The hours of a day that the bars show.
 const firstHour, lastHour = 8, 18
 
-// bar is a picture of when somebody is busy on one day.
+// bar shows when a user or room is busy on one day.
 type bar struct {
 	Name    string
 	Stale   bool // set if the home office is unreachable or there is no data

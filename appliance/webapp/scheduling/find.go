@@ -18,10 +18,10 @@ import (
 
 const (
 	offered   = 8   // times
-	maxPeople = 200 // in one question
+	maxPeople = 200 // in one search
 )
 
-// question is what the form asks.
+// question holds the search parameters from the form.
 type question struct {
 	People  []string // email addresses
 	Seats   int      // required room capacity; 0 if no room is needed
@@ -34,11 +34,11 @@ type question struct {
 	EventFields []field
 }
 
-// field is one of a form.
+// field is a form field.
 type field struct{ Name, Value string }
 
-// eventFields are the names of those in the form of an event; maxEvent is how long their values may
-// be in all, since they stand in addresses.
+// eventFields names the fields of the event form. maxEvent limits the total length of their values, because they appear in
+// URLs.
 var eventFields = []string{"in", "name", "date", "place", "note"}
 
 const maxEvent = 4000 // bytes
@@ -62,7 +62,7 @@ type findBody struct {
 	UnreachableHome string // see Deps.UnreachableHome
 }
 
-// answer is what a search has found.
+// answer is the result of a search.
 type answer struct {
 	Choices []choice
 	Bars    []bar
@@ -70,7 +70,7 @@ type answer struct {
 	Notes   []string
 }
 
-// read reads the form. wrong says what is wrong with it, or is "".
+// read parses the form. wrong describes an invalid value, or is "".
 func (p *Planner) read(r *http.Request) (q question, wrong i18n.Text) {
 	zone := layout.TimeZone(r, p.d.TimeZone())
 	q = question{Minutes: 60, Title: strings.TrimSpace(r.FormValue("title"))}
@@ -197,7 +197,7 @@ func (p *Planner) ServeEventTimes(w http.ResponseWriter, r *http.Request, user p
 	p.render(w, r, http.StatusOK, "find.html", layout.Page{Title: "Find a time", Section: calendar, User: user, Body: &b})
 }
 
-// named finds whom somebody means, or says why it does not.
+// named finds the invitee that a typed name or address means, or explains why it cannot.
 func named(all []Invitee, typed string) (found Invitee, wrong i18n.Text) {
 	found, n := namesearch.Find(all, func(s Invitee) (string, string) { return s.Name, s.Address }, typed)
 	switch n {
@@ -209,7 +209,7 @@ func named(all []Invitee, typed string) (found Invitee, wrong i18n.Text) {
 	return found, i18n.Text("More than one colleague matches “%s”. Select one from the list.")
 }
 
-// search returns the first times that suit all, and what people should know about them.
+// search returns the first times that suit all attendees, with notes about them.
 func (p *Planner) search(l *i18n.Language, q question, who portal.User, attendees []Invitee) (out answer) {
 	names := map[string]string{}
 	var rooms []Invitee

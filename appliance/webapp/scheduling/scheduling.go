@@ -110,7 +110,7 @@ func (p *Planner) StyleSheetHandler() http.Handler {
 
 const calendar = "calendar" // part of the navigation
 
-// nav leads to the other pages about the same day, if that is not zero.
+// nav links to the other pages for the same day, unless the day is zero.
 type nav struct {
 	Page string
 	Day  time.Time
@@ -146,7 +146,7 @@ func (p *Planner) RenderUnavailable(w http.ResponseWriter, r *http.Request, reas
 		User: portal.User{Company: p.d.CompanyName()}, Body: body})
 }
 
-// clock says for a page in which time zone its times are.
+// clock tells a page the time zone of its times.
 type clock struct {
 	At     time.Time
 	Offset int // seconds east of UTC at that time
