@@ -33,12 +33,8 @@ type done struct {
 // act returns the handler for a form. If f fails, pages renders the form's page again with the error.
 func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		who := s.actor(r)
-		if who.Role == "" {
-			http.Redirect(w, r, loginFirst("/?"+undoneField+"=yes"), http.StatusSeeOther) // forms.js knows the form's page
-			return
-		}
-		if first(w, r, who, "/?"+undoneField+"=yes") {
+		ctx, ok := s.authorize(w, r, "/?"+undoneField+"=yes") // forms.js knows the form's page
+		if !ok {
 			return
 		}
 		limit := int64(2 << 20)
@@ -55,13 +51,13 @@ func (s *Server) act(f func(context.Context, *http.Request) (done, error), pages
 		var d done
 		r, back, err := s.mergeEdit(r, pages) // q.form stays as submitted, so that it is merged again after a confirmation
 		if d.Back = back; err == nil {
-			d, err = f(q.confirming(apitypes.WithActor(r.Context(), who)), r)
+			d, err = f(q.confirming(apitypes.WithActor(r.Context(), apitypes.ActorFromContext(ctx))), r)
 		}
 		p, shown := errors.AsType[*page](err)
 		asked, asks := errors.AsType[*question](err)
 		switch {
 		case asks:
-			if asked.Back = typedAgain(cmp.Or(d.Back, "/")); asked.form != nil {
+			if asked.Back = withFlag(cmp.Or(d.Back, "/"), typedField); asked.form != nil {
 				q.form = asked.form
 			}
 			s.render(w, r, http.StatusOK, "question",
@@ -353,8 +349,7 @@ func (s *Server) changeSettings(ctx context.Context, r *http.Request) (done, err
 		"acme": &c.ACME, "time_zone": &c.TimeZone, "language": &c.Language,
 		"admins_from": &c.AdminsFrom} {
 		if r.PostForm.Has(field) || r.PostFormValue(field) != "" {
-			v := strings.TrimSpace(r.PostFormValue(field))
-			*to = &v
+			*to = new(strings.TrimSpace(r.PostFormValue(field)))
 		}
 	}
 	if value := r.PostFormValue("recall"); value == "on" || value == "off" {

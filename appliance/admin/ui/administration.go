@@ -97,19 +97,14 @@ func (x *session) used(r *http.Request) bool {
 func (x *session) extend(now time.Time) { x.until = now.Add(cmp.Or(x.idle, sessionIdle)) }
 
 // own returns the header data for an administrator, or nil if the administrator is not using the webmail.
-func (s *Server) own(r *http.Request, who apitypes.Actor) *own {
+func (s *Server) own(r *http.Request, who apitypes.Actor) (header *own) {
 	_, account := s.d.SignedInUser(r)
-	c, err := r.Cookie(cookieName)
-	if err != nil {
-		return nil
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	x := s.sessions[c.Value]
-	if x == nil || x.at == "" && account != who.Name {
-		return nil
-	}
-	return &own{strings.TrimSuffix(x.at, "/"), x.until}
+	s.withSession(r, func(x *session) {
+		if x.at != "" || account == who.Name {
+			header = &own{strings.TrimSuffix(x.at, "/"), x.until}
+		}
+	})
+	return header
 }
 
 // apart ends a console session that was opened from the webmail when the user signs out, and before a page from a branch-only

@@ -35,14 +35,14 @@ type inquiry struct {
 	handovers []string // sentences that report the completed handovers
 }
 
-// typedAgain returns the URL of a page whose form shows the input from before the confirmation.
-func typedAgain(page string) string {
+// withFlag returns the URL page with a parameter such as typedField added to its query.
+func withFlag(page, field string) string {
 	to, err := url.Parse(page)
 	if err != nil {
 		return page
 	}
 	query := to.Query()
-	query.Set(typedField, "yes")
+	query.Set(field, "yes")
 	to.RawQuery = query.Encode()
 	return to.String()
 }
@@ -117,34 +117,12 @@ func (q *inquiry) withHandovers(message string) string {
 
 // say stores a message for the session's next page, and returns that page's URL.
 func (s *Server) say(r *http.Request, page, text string) string {
-	to, err := url.Parse(page)
-	c, noSession := r.Cookie(cookieName)
-	if err != nil || noSession != nil {
-		return page
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	x := s.sessions[c.Value]
-	if x == nil {
-		return page
-	}
-	x.said = text
-	query := to.Query()
-	query.Set(saidField, "yes")
-	to.RawQuery = query.Encode()
-	return to.String()
+	s.withSession(r, func(x *session) { x.said, page = text, withFlag(page, saidField) })
+	return page
 }
 
 // said returns and clears the message that say stored.
 func (s *Server) said(r *http.Request) (text string) {
-	c, err := r.Cookie(cookieName)
-	if err != nil {
-		return ""
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if x := s.sessions[c.Value]; x != nil {
-		text, x.said = x.said, ""
-	}
+	s.withSession(r, func(x *session) { text, x.said = x.said, "" })
 	return text
 }

@@ -38,17 +38,14 @@ func (s *Server) directories(ctx context.Context, x *frame, b directoriesBody) (
 	return err
 }
 
-// showDirectories responds to an action with the Directories page.
-func (s *Server) showDirectories(ctx context.Context, b directoriesBody) (done, error) {
-	x := frame{Actor: apitypes.ActorFromContext(ctx)}
-	var err error
-	if x.Status, err = api.Status.Call(ctx, s.node); err == nil {
-		err = s.directories(ctx, &x, b)
-	}
-	if err != nil {
+// showDirectories responds to an action with the Directories page, which shows a user-facing err instead of the report.
+func (s *Server) showDirectories(ctx context.Context, b directoriesBody, err error) (done, error) {
+	if e, ok := errors.AsType[*apitypes.Error](err); ok {
+		b.Problem, b.Report, b.IsPreview = e, nil, false
+	} else if err != nil {
 		return done{}, err
 	}
-	return done{}, &page{x.file, x}
+	return done{}, s.resultPage(ctx, func(x *frame) error { return s.directories(ctx, x, b) })
 }
 
 // typed holds the password of a directory that is being added, so that it is not sent back to the browser.
@@ -57,20 +54,13 @@ type typed struct{ url, account, password string }
 // remember keeps a password that was typed for the rest of the session, and returns it. When
 // none was typed, it returns the last one, if that was for the same server and account.
 func (s *Server) remember(r *http.Request, now typed) string {
-	c, err := r.Cookie(cookieName)
-	if err != nil {
-		return now.password
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	x := s.sessions[c.Value]
-	switch {
-	case x == nil:
-	case now.password != "":
-		x.typed = now
-	case now.url == x.typed.url && now.account == x.typed.account:
-		return x.typed.password
-	}
+	s.withSession(r, func(x *session) {
+		if now.password != "" {
+			x.typed = now
+		} else if now.url == x.typed.url && now.account == x.typed.account {
+			now = x.typed
+		}
+	})
 	return now.password
 }
 
@@ -84,10 +74,7 @@ func (s *Server) addDirectory(ctx context.Context, r *http.Request) (done, error
 	}
 	for _, field := range slices.Sorted(maps.Keys(r.PostForm)) {
 		if office, ok := strings.CutPrefix(field, "units of "); ok {
-			for unit := range strings.SplitSeq(r.PostFormValue(field), ",") {
-				if unit = strings.TrimSpace(unit); unit == "" {
-					continue
-				}
+			for _, unit := range splitField(r, field, ",") {
 				if !strings.HasPrefix(unit, "group:") {
 					unit = "ou:" + unit
 				}
@@ -99,17 +86,11 @@ func (s *Server) addDirectory(ctx context.Context, r *http.Request) (done, error
 		c.HomeRules = append(c.HomeRules, *home)
 	}
 	report, err := api.CreateDirectory.Call(ctx, s.node, c)
-	if e, ok := errors.AsType[*apitypes.Error](err); ok {
-		return s.showDirectories(ctx, directoriesBody{Form: r.PostForm, Problem: e})
-	}
-	if err != nil {
-		return done{}, err
-	}
 	b := directoriesBody{Report: &report, IsPreview: c.DryRun}
-	if b.IsPreview {
+	if b.IsPreview || err != nil {
 		b.Form = r.PostForm
 	}
-	return s.showDirectories(ctx, b)
+	return s.showDirectories(ctx, b, err)
 }
 
 // changeDirectory changes a directory's settings and syncs it.
@@ -132,11 +113,5 @@ func (s *Server) changeDirectory(ctx context.Context, r *http.Request) (done, er
 func (s *Server) syncDirectory(ctx context.Context, r *http.Request) (done, error) {
 	report, err := api.SyncDirectory.Call(ctx, s.node,
 		apitypes.DirectorySync{Name: r.PostFormValue("name"), Remove: r.PostFormValue("remove") != ""})
-	if e, ok := errors.AsType[*apitypes.Error](err); ok {
-		return s.showDirectories(ctx, directoriesBody{Problem: e})
-	}
-	if err != nil {
-		return done{}, err
-	}
-	return s.showDirectories(ctx, directoriesBody{Report: &report})
+	return s.showDirectories(ctx, directoriesBody{Report: &report}, err)
 }

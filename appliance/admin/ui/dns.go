@@ -28,15 +28,11 @@ func (s *Server) dnsPage(ctx context.Context, x *frame, _ *http.Request) error {
 
 // zoneFile sends the records as a file: all, or those of one group.
 func (s *Server) zoneFile(w http.ResponseWriter, r *http.Request) {
-	who := s.actor(r)
-	if who.Role == "" {
-		http.Redirect(w, r, loginFirst("/domain/dns"), http.StatusSeeOther)
+	ctx, ok := s.authorize(w, r, "/domain/dns")
+	if !ok {
 		return
 	}
-	if first(w, r, who, "/domain/dns") {
-		return
-	}
-	records, err := api.DomainDNS.Call(apitypes.WithActor(r.Context(), who), s.node, apitypes.DNSRequest{Check: true})
+	records, err := api.DomainDNS.Call(ctx, s.node, apitypes.DNSRequest{Check: true})
 	if err != nil {
 		s.sorry(w, r, err, "/domain/dns")
 		return
@@ -51,10 +47,8 @@ func (s *Server) zoneFile(w http.ResponseWriter, r *http.Request) {
 		s.sorry(w, r, apitypes.Errorf(apitypes.NotFound, "dns.group", "No matching DNS records were found."), "/domain/dns")
 		return
 	}
-	w.Header().Set("Content-Type", "text/dns; charset=utf-8") // RFC 4027
-	w.Header().Set("Content-Disposition", "attachment; filename="+name)
-	w.Header().Set("Cache-Control", "no-store")
-	l := i18n.FromRequest(r) // the file's comments are translated too
+	attach(w, "text/dns; charset=utf-8", name) // RFC 4027
+	l := i18n.FromRequest(r)                   // the file's comments are translated too
 	for i := range groups {
 		g := &groups[i]
 		g.Title, g.Text = l.Translate(g.Title), l.Translate(g.Text)

@@ -92,11 +92,9 @@ func (s *Server) mergeEdit(r *http.Request, pages http.Handler) (_ *http.Request
 	if err != nil || strings.HasPrefix(page.Path, api.Prefix) {
 		return r, "", errOutdatedForm()
 	}
-	if s.d.WaitUntilCaughtUp != nil {
-		ctx, cancel := context.WithTimeout(r.Context(), catchUpTimeout)
-		s.d.WaitUntilCaughtUp(ctx)
-		cancel()
-	}
+	ctx, cancel := context.WithTimeout(r.Context(), catchUpTimeout)
+	s.d.WaitUntilCaughtUp(ctx)
+	cancel()
 	rendered := pageBuffer{header: http.Header{}}
 	pages.ServeHTTP(&rendered, asPageRequest(r.Context(), r, page))
 	for f := range editForms(rendered.body.Bytes()) {

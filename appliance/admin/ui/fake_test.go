@@ -19,6 +19,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/listimport"
 	"posthouse/appliance/webapp/portal"
@@ -425,6 +426,10 @@ func newServer(t *testing.T) (*Server, *fakeOps) {
 		},
 		LookupAdmin:    func(mesh.ID) (Admin, bool) { return Admin{Actor: admin()}, true },
 		AdminNotBefore: func(mesh.ID) int64 { return 0 }, Gate: &fakeGate{}, Now: time.Now,
+		TimeZone: func() *time.Location { return time.Local }, Language: func() *i18n.Language { return nil },
+		DisplayName: func(name string) string { return name }, AdminHasMailbox: func(string) bool { return false },
+		LogoURL: func() string { return "" }, ProviderLabel: func() string { return "" },
+		WaitUntilCaughtUp: func(context.Context) error { return nil },
 		ResumeSession: func(account string) (apitypes.Actor, error) {
 			if account != "7/1" {
 				return apitypes.Actor{}, errors.New("another password")

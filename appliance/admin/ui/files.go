@@ -49,11 +49,9 @@ func backToFiles(w http.ResponseWriter, r *http.Request, address string, err err
 // fileAction is like act for requests and responses of any size. The user's address is in the URL, because the body is streamed.
 func (s *Server) fileAction(handle func(w http.ResponseWriter, r *http.Request, address string) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		who, address := s.actor(r), r.URL.Query().Get("address")
-		if who.Role == "" {
-			http.Redirect(w, r, loginFirst(filesURL(address)), http.StatusSeeOther)
-		} else if !first(w, r, who, filesURL(address)) {
-			if err := handle(w, r.WithContext(apitypes.WithActor(r.Context(), who)), address); err != nil && r.Context().Err() == nil {
+		address := r.URL.Query().Get("address")
+		if ctx, ok := s.authorize(w, r, filesURL(address)); ok {
+			if err := handle(w, r.WithContext(ctx), address); err != nil && ctx.Err() == nil {
 				s.sorry(w, r, err, filesURL(address))
 			}
 		}

@@ -59,13 +59,7 @@ func (s *Server) setFooter(ctx context.Context, r *http.Request) (done, error) {
 	if r.PostFormValue(previewField) == "" {
 		return d, api.SetFooter.Do(ctx, s.node, apitypes.FooterChange{Domain: name, Template: draft})
 	}
-	x := frame{Actor: apitypes.ActorFromContext(ctx)}
-	var err error
-	if x.Status, err = api.Status.Call(ctx, s.node); err == nil {
-		err = s.previewFooter(ctx, &x, apitypes.FooterQuery{Domain: name, Sender: strings.TrimSpace(r.PostFormValue("sender")), Draft: &draft})
-	}
-	if err != nil {
-		return d, err
-	}
-	return d, &page{x.file, x}
+	return d, s.resultPage(ctx, func(x *frame) error {
+		return s.previewFooter(ctx, x, apitypes.FooterQuery{Domain: name, Sender: strings.TrimSpace(r.PostFormValue("sender")), Draft: &draft})
+	})
 }

@@ -136,12 +136,10 @@ func (f *refusal) send() {
 func (s *Server) drawLogin(w http.ResponseWriter, r *http.Request, code int, l layout.Login) {
 	said := i18n.FromRequest(r)
 	l.Error, l.AdminLocation = said.Translate(l.Error), said.Translate(l.AdminLocation)
-	if !l.AdminOnly && s.d.ProviderLabel != nil {
+	if !l.AdminOnly {
 		l.Provider = s.d.ProviderLabel()
 	}
-	if s.d.LogoURL != nil {
-		l.LogoURL = s.d.LogoURL()
-	}
+	l.LogoURL = s.d.LogoURL()
 	if err := s.login.Render(w, r, code, l); err != nil {
 		s.d.Log.Error("render page", "page", "login", "err", err)
 		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)

@@ -243,15 +243,12 @@ func (s *Server) rejectPost(ctx context.Context, r *http.Request) (done, error) 
 }
 
 func (s *Server) exportListMembers(w http.ResponseWriter, r *http.Request) {
-	who, list := s.actor(r), r.FormValue("list")
-	if who.Role == "" {
-		http.Redirect(w, r, loginFirst(mailingListURL(list)), http.StatusSeeOther)
+	list := r.FormValue("list")
+	ctx, ok := s.authorize(w, r, mailingListURL(list))
+	if !ok {
 		return
 	}
-	if first(w, r, who, mailingListURL(list)) {
-		return
-	}
-	all, err := api.ListMembers.Call(apitypes.WithActor(r.Context(), who), s.node, apitypes.ListMemberSearch{List: list})
+	all, err := api.ListMembers.Call(ctx, s.node, apitypes.ListMemberSearch{List: list})
 	if err != nil {
 		s.sorry(w, r, err, mailingListURL(list))
 		return

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -97,14 +96,13 @@ func (s *Server) closeOffice(ctx context.Context, r *http.Request) (done, error)
 
 // move starts moving the mailboxes of the selected users.
 func (s *Server) move(ctx context.Context, r *http.Request) (done, error) {
-	r.ParseForm()
 	who := r.PostForm["who"]
 	if len(who) == 0 {
 		return done{Back: "/people"}, apitypes.Errorf(apitypes.Usage, "move.nobody", "Select the users whose mailboxes you want to move.")
 	}
 	d := done{Back: "/people", Quiet: true} // that page shows the progress of moves
 	if len(who) == 1 {
-		d.Back = "/people/edit?address=" + url.QueryEscape(who[0])
+		d.Back = person(who[0])
 	}
 	var wrong []string
 	for _, w := range who {

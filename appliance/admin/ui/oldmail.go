@@ -228,15 +228,12 @@ func (s *Server) loadImportReports(ctx context.Context, b *oldMailBody, r *http.
 
 // exportImportReport sends the report on all users as a CSV file.
 func (s *Server) exportImportReport(w http.ResponseWriter, r *http.Request) {
-	who, page := s.actor(r), oldMailURL(reportStep)
-	if who.Role == "" {
-		http.Redirect(w, r, loginFirst(page), http.StatusSeeOther)
+	page := oldMailURL(reportStep)
+	ctx, ok := s.authorize(w, r, page)
+	if !ok {
 		return
 	}
-	if first(w, r, who, page) {
-		return
-	}
-	report, err := importreport.CollectAll(apitypes.WithActor(r.Context(), who), s.node)
+	report, err := importreport.CollectAll(ctx, s.node)
 	if err != nil {
 		s.sorry(w, r, err, page)
 		return

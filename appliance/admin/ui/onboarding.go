@@ -367,18 +367,12 @@ func (s *Server) lettersTable(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// show answers an administrator with what is no page of the frame.
+// show serves a response without the console's frame to a signed-in administrator.
 func (s *Server) show(w http.ResponseWriter, r *http.Request, f func(context.Context) error) {
-	who := s.actor(r)
-	if who.Role == "" {
-		http.Redirect(w, r, loginFirst(r.URL.RequestURI()), http.StatusSeeOther)
-		return
-	}
-	if first(w, r, who, r.URL.RequestURI()) {
-		return
-	}
-	if err := f(apitypes.WithActor(r.Context(), who)); err != nil {
-		s.sorry(w, r, err, "/people")
+	if ctx, ok := s.authorize(w, r, r.URL.RequestURI()); ok {
+		if err := f(ctx); err != nil {
+			s.sorry(w, r, err, "/people")
+		}
 	}
 }
 

@@ -50,6 +50,7 @@ var functions = template.FuncMap{
 	"add":     func(a, b int) int { return a + b },
 	"pair":    func(here, atSource int) string { return importreport.FormatPair(here, atSource, " / ") },
 	"differs": differs,
+	// unsure returns the names in a list that have no exact match.
 	"unsure": func(all []apitypes.ListedName) []apitypes.ListedName {
 		return slices.DeleteFunc(slices.Clone(all), func(x apitypes.ListedName) bool { return x.Exact })
 	},
@@ -142,6 +143,26 @@ func (s *Server) page(f func(context.Context, *frame, *http.Request) error) http
 			s.render(w, r, code, cmp.Or(x.file, x.Page), x)
 		}
 	}
+}
+
+// authorize returns a context with the request's administrator. If a sign-in or a password change is required first, it
+// redirects to that page, which continues to next, and returns false.
+func (s *Server) authorize(w http.ResponseWriter, r *http.Request, next string) (context.Context, bool) {
+	who := s.actor(r)
+	if who.Role == "" {
+		http.Redirect(w, r, loginFirst(next), http.StatusSeeOther)
+		return nil, false
+	}
+	return apitypes.WithActor(r.Context(), who), !first(w, r, who, next)
+}
+
+// resultPage returns a page for an action to respond with, or the error of load.
+func (s *Server) resultPage(ctx context.Context, load func(*frame) error) (err error) {
+	x := frame{Actor: apitypes.ActorFromContext(ctx)}
+	if x.Status, err = api.Status.Call(ctx, s.node); err == nil {
+		err = load(&x)
+	}
+	return cmp.Or(err, error(&page{x.file, x}))
 }
 
 // explain returns the user-facing form of an error, and logs an internal one.

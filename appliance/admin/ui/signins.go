@@ -59,12 +59,7 @@ type signInsBody struct {
 
 // signInSearch reads the search form. It also returns the fields that are filled in.
 func (s *Server) signInSearch(r *http.Request) (search apitypes.SignInSearch, form url.Values, err error) {
-	form = url.Values{}
-	for _, field := range []string{"account", "from", "protocol", "outcome", "since", "until"} {
-		if value := strings.TrimSpace(r.FormValue(field)); value != "" {
-			form.Set(field, value)
-		}
-	}
+	form = filledFields(r, "account", "from", "protocol", "outcome", "since", "until")
 	search = apitypes.SignInSearch{Account: form.Get("account"), From: form.Get("from"), Protocol: form.Get("protocol"),
 		Outcome: apitypes.SignInOutcome(form.Get("outcome")), Page: r.FormValue("page")}
 	search.Since, search.Until, err = apitypes.ParseDays(form.Get("since"), form.Get("until"), s.d.TimeZone())
@@ -84,10 +79,7 @@ func (s *Server) loadSignIns(ctx context.Context, x *frame, r *http.Request) err
 		b.SignInList, err = api.SearchSignIns.Call(ctx, s.node, search)
 	}
 	if err != nil {
-		if x.ActionError = s.explain(err); x.ActionError.Kind == apitypes.Denied && x.ActionError.Code != "denied.office" {
-			return err
-		}
-		return nil // the form stays, so that the search can be corrected
+		return s.showSearchError(x, err)
 	}
 	b.Rows = signin.Label(i18n.FromContext(ctx), b.SignIns)
 	same := signInsPath + "?" + form.Encode()
@@ -101,18 +93,14 @@ func (s *Server) loadSignIns(ctx context.Context, x *frame, r *http.Request) err
 }
 
 func (s *Server) exportSignIns(w http.ResponseWriter, r *http.Request) {
-	who := s.actor(r)
-	if who.Role == "" {
-		http.Redirect(w, r, loginFirst(signInsPath), http.StatusSeeOther)
-		return
-	}
-	if first(w, r, who, signInsPath) {
+	ctx, ok := s.authorize(w, r, signInsPath)
+	if !ok {
 		return
 	}
 	search, form, err := s.signInSearch(r)
 	var list apitypes.SignInList
 	if err == nil {
-		list, err = api.CollectSignIns(apitypes.WithActor(r.Context(), who), s.node, search, maxExportedSignIns)
+		list, err = api.CollectSignIns(ctx, s.node, search, maxExportedSignIns)
 	}
 	if err == nil && list.NextPage != "" {
 		err = apitypes.Errorf(apitypes.Usage, "signins.too-many", "An export can have at most %d entries. Choose a shorter period.",

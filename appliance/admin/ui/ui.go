@@ -9,7 +9,6 @@ import (
 	"context"
 	"embed"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/netip"
 	"sync"
@@ -107,21 +106,20 @@ type Deps struct {
 	IsAdministrator func(name string) bool
 	// CompanyName returns the company name, or "" if it is not known yet.
 	CompanyName func() string
-	// LogoURL, if not nil, returns the address of the company logo, or "" if there is none.
+	// LogoURL returns the address of the company logo, or "" if there is none.
 	LogoURL func() string
-	// ProviderLabel, if not nil, returns the name of the users' single sign-on provider, or "".
+	// ProviderLabel returns the name of the users' single sign-on provider, or "".
 	ProviderLabel func() string
 	// IsAllowedAddr reports whether an IP address belongs to another office or has been allowed by
 	// an administrator.
 	IsAllowedAddr func(netip.Addr) bool
 	// PublicRoutes maps http.ServeMux patterns to the handlers that are open to the whole Internet.
 	PublicRoutes map[string]http.Handler
-	// WaitUntilCaughtUp, if not nil, blocks until this office has applied every committed change.
+	// WaitUntilCaughtUp blocks until this office has applied every committed change.
 	WaitUntilCaughtUp func(context.Context) error
 	// CheckReady returns nil if the node accepts mail.
 	CheckReady func() error
-	// TimeZone returns the time zone for displayed times. If TimeZone is nil, the machine's time
-	// zone is used.
+	// TimeZone returns the time zone for displayed times.
 	TimeZone func() *time.Location
 	// Language returns the company's language, or nil if none has been chosen.
 	Language func() *i18n.Language
@@ -170,18 +168,6 @@ type session struct {
 // New returns the Server for the admin console of a node. The caller serves its ControlHandler and
 // PublicHandler.
 func New(d Deps) (*Server, error) {
-	if d.TimeZone == nil {
-		d.TimeZone = func() *time.Location { return time.Local }
-	}
-	if d.AdminHasMailbox == nil {
-		d.AdminHasMailbox = func(string) bool { return false }
-	}
-	if d.DisplayName == nil {
-		d.DisplayName = func(name string) string { return name }
-	}
-	if d.Language == nil {
-		d.Language = func() *i18n.Language { return nil }
-	}
 	t, err := templates(d.TimeZone, d.DisplayName)
 	if err != nil {
 		return nil, err
@@ -327,15 +313,8 @@ func headers(h http.Handler) http.Handler {
 func remote(r *http.Request) netip.Addr { return addrOf(r.RemoteAddr) }
 
 func addrOf(hostPort string) netip.Addr {
-	host, _, err := net.SplitHostPort(hostPort)
-	if err != nil {
-		return netip.Addr{}
-	}
-	a, err := netip.ParseAddr(host)
-	if err != nil {
-		return netip.Addr{}
-	}
-	return a.Unmap()
+	a, _ := netip.ParseAddrPort(hostPort) // the zero address for anything else, such as a Unix socket
+	return a.Addr().Unmap()
 }
 
 // hasEnded reports whether the session has expired or its account has changed.
@@ -350,6 +329,15 @@ func (s *Server) isSessionOpen(r *http.Request, cookie string) bool {
 	defer s.mu.Unlock()
 	x := s.sessions[cookie]
 	return x != nil && !x.hasEnded(time.Now()) && s.isPermitted(r, x)
+}
+
+// withSession calls f with the request's session, if there is one, while s.mu is held. It does not check the session's validity.
+func (s *Server) withSession(r *http.Request, f func(*session)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c, err := r.Cookie(cookieName); err == nil && s.sessions[c.Value] != nil {
+		f(s.sessions[c.Value])
+	}
 }
 
 // actor returns the administrator of the request's session, or the zero Actor if there is none.
