@@ -22,15 +22,15 @@ import (
 )
 
 const (
-	// young is how long after its founding a company is shown its first steps.
+	// young is how long a new company is shown the checklist.
 	young = 90 * 24 * time.Hour
-	// fresh is how long the answers of the DNS are believed.
+	// fresh is how long the result of a DNS check is reused.
 	fresh = time.Minute
-	// maxNamed is how many bytes of offices' names are kept: a column of something else is longer.
+	// maxNamed limits the stored office names, in bytes. A longer list comes from a column that holds something else.
 	maxNamed = 1000
 	// asideKey is followed by the name of a step; see domain.Settings.Values.
 	asideKey = "firststeps.aside."
-	// officesKey has the offices that the last list of people named, one a line.
+	// officesKey holds the offices that the last user list named, one per line.
 	officesKey = "firststeps.offices"
 )
 
@@ -82,7 +82,7 @@ func (s *Checklist) refreshDNS(ctx context.Context) (time.Duration, error) {
 	return task.UntilWoken, nil
 }
 
-// list does api.Checklist.
+// list implements api.Checklist.
 func (s *Checklist) list(context.Context) ([]apitypes.ChecklistStep, error) {
 	state := s.h.Company.State()
 	steps := []apitypes.ChecklistStep{}
@@ -100,12 +100,12 @@ func (s *Checklist) list(context.Context) ([]apitypes.ChecklistStep, error) {
 		}
 		steps = append(steps, x)
 	}
-	steps = append(steps, further(state)) // before people, who live at an office
-	add(apitypes.StepUsers, people > 1)   // the first is whoever founded the company
+	steps = append(steps, further(state)) // before the users, who need a home office
+	add(apitypes.StepUsers, people > 1)   // the first user is the company's founder
 	add(apitypes.StepFilter, s.d.HasFilter())
 	aside, key := state.Settings().Values, s.d.BackupKey()
 	if add(apitypes.StepBackup, key != ""); key != "" {
-		add(apitypes.StepBackupKey, aside[asideKey+apitypes.StepBackupKey] == key) // a new key has to be kept anew
+		add(apitypes.StepBackupKey, aside[asideKey+apitypes.StepBackupKey] == key) // a new key must be stored again
 	}
 	add(apitypes.StepCertificate, s.d.HasTrustedCertificate())
 	records, at := s.seen()
@@ -129,13 +129,13 @@ func (s *Checklist) list(context.Context) ([]apitypes.ChecklistStep, error) {
 	return steps, nil
 }
 
-// vouched reports whether a person says that a step is done: no office can see it.
+// vouched reports whether an administrator must confirm a step, because no office can verify it.
 func vouched(step string) bool {
 	return step == apitypes.StepBackupKey || step == apitypes.StepFinalImport
 }
 
-// further is the step of connecting offices. It is done when all that a list of people named are
-// there, or when there are several and an administrator has said that these are all.
+// further returns the step that adds offices. It is done when all offices named in a user list exist, or when there are
+// several and an administrator has confirmed that there are no more.
 func further(state *domain.Machine) apitypes.ChecklistStep {
 	x, values := apitypes.ChecklistStep{Name: apitypes.StepOffice, State: apitypes.StepOpen}, state.Settings().Values
 	named := strings.FieldsFunc(values[officesKey], func(r rune) bool { return r == '\n' })
@@ -152,12 +152,12 @@ func further(state *domain.Machine) apitypes.ChecklistStep {
 	return x
 }
 
-// young reports whether the company was founded lately. Offices that have left count too.
+// young reports whether the company is new. Former offices count too.
 func (s *Checklist) young(state *domain.Machine) bool {
 	return state.Founded() && !slices.ContainsFunc(state.Nodes(), func(n *domain.Node) bool { return s.h.Now().Sub(n.Admitted.Std()) > young })
 }
 
-// seen returns the DNS records as they were found last, and has them looked for again when that is long ago.
+// seen returns the DNS records as of the last check, and requests another check if that is old.
 func (s *Checklist) seen() ([]apitypes.DNSRecord, time.Time) {
 	records, at := s.d.CachedDNS()
 	s.mu.Lock()
@@ -169,7 +169,7 @@ func (s *Checklist) seen() ([]apitypes.DNSRecord, time.Time) {
 	return records, at
 }
 
-// published says how far a group of the DNS records is.
+// published returns the progress of a group of DNS records.
 func published(records []apitypes.DNSRecord, at time.Time, name, when string) apitypes.ChecklistStep {
 	x := apitypes.ChecklistStep{Name: name, State: apitypes.StepUnknown}
 	if !at.IsZero() {
@@ -193,7 +193,7 @@ func published(records []apitypes.DNSRecord, at time.Time, name, when string) ap
 	return x
 }
 
-// putAside does api.ChangeChecklistStep.
+// putAside implements api.ChangeChecklistStep.
 func (s *Checklist) putAside(ctx context.Context, c apitypes.StepChange) error {
 	if !slices.Contains(apitypes.ChecklistStepNames, c.Name) {
 		return apitypes.Errorf(apitypes.NotFound, "step.unknown", "The setup step %q does not exist.", c.Name)

@@ -100,7 +100,7 @@ whether internal mail is archived, run the command again.`,
 	return c
 }
 
-// archiveQuery adds the flags that say what is looked for.
+// archiveQuery adds the search flags.
 func archiveQuery(c *cobra.Command) func([]string) (apitypes.ArchiveSearch, error) {
 	var from, to string
 	c.Flags().StringVar(&from, "from", "", "first day to include, such as 2026-12-01")
@@ -116,13 +116,13 @@ func archiveQuery(c *cobra.Command) func([]string) (apitypes.ArchiveSearch, erro
 			}
 		}
 		if !r.To.IsZero() {
-			r.To = r.To.AddDate(0, 0, 1) // that day too
+			r.To = r.To.AddDate(0, 0, 1) // include the last day
 		}
 		return r, nil
 	}
 }
 
-// archiveShown is how many messages a search shows unless it is asked for all.
+// archiveShown is the number of messages that a search shows by default.
 const archiveShown = 1000
 
 func (a *app) searchArchive() *cobra.Command {
@@ -174,7 +174,7 @@ limited to 1000 unless --all is specified.`,
 	return c
 }
 
-// missingArchives says whose archive is not in an answer.
+// missingArchives names the offices whose archive a result lacks.
 func (a *app) missingArchives(ctx context.Context, n *api.Client, silent []string) error {
 	if len(silent) > 0 {
 		fmt.Fprintf(a.Err, "No response from %s, and this office has no copy of the missing archive records.\n", apitypes.FormatList(silent))

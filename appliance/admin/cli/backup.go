@@ -224,7 +224,7 @@ user's home office. A branch-only office never needs or asks for the key.`,
 			if r.From, err = filepath.Abs(r.From); err != nil {
 				return err
 			}
-			if _, err := os.Stat(r.From); err != nil { // before anybody types the key
+			if _, err := os.Stat(r.From); err != nil { // before the key is typed
 				return &ExitError{exNoInput, err}
 			}
 		}
@@ -232,7 +232,7 @@ user's home office. A branch-only office never needs or asks for the key.`,
 		if err != nil {
 			return err
 		}
-		// Whatever else is wrong is said before anybody types the key.
+		// Report any other problem before the key is typed.
 		withoutPrompt := api.WithConfirmer(c.Context(), nil)
 		if _, err := api.Restore.Call(withoutPrompt, n, r); err != nil {
 			e, ok := errors.AsType[*apitypes.Error](err)
@@ -330,8 +330,7 @@ func exitIfMissing(r apitypes.RestoreReport) error {
 	return nil
 }
 
-// masterLimit is how long an office that is back from a backup may look for the others
-// before people are told that there is no master.
+// masterLimit is how long a restored office may search for the others before the command reports that there is no master.
 const masterLimit = 15 * time.Second
 
 // restoredOffice waits until a node has become the office of a backup, restores the mailboxes that

@@ -112,7 +112,7 @@ undo this within 30 days, run posthouse user restore.`,
 	return c
 }
 
-// calendar is what administrators do with people's calendars.
+// calendar manages users' calendars.
 func (a *app) calendar() *cobra.Command {
 	c := &cobra.Command{Use: "calendar", Short: "Manage calendar and address book sharing",
 		Long: `Calendars and address books can be shared with colleagues at any office. They appear
@@ -178,7 +178,7 @@ reachable.`,
 				if r.To, err = time.ParseInLocation(time.DateOnly, to, time.Local); err != nil {
 					return &ExitError{exUsage, fmt.Errorf("--to %q: expected a date, such as 2027-01-15", to)}
 				}
-				r.To = r.To.AddDate(0, 0, 1) // that day too
+				r.To = r.To.AddDate(0, 0, 1) // include the last day
 			}
 			f, err := api.FreeBusy.Call(c.Context(), n, r)
 			if err != nil {

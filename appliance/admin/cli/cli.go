@@ -86,7 +86,7 @@ func Main(ctx context.Context, version string, args []string, s Streams) int {
 	return exitCode(err)
 }
 
-// multiline is printable that keeps line ends.
+// multiline is like printable, but keeps line breaks.
 func multiline(s string) string {
 	lines := strings.Split(strings.TrimRight(s, "\n"), "\n")
 	for i := range lines {
@@ -124,7 +124,7 @@ type app struct {
 	config  string
 	json    bool
 	sure    bool // --yes was given
-	piped   bool // the command asks before harm also where nobody types at a terminal
+	piped   bool // the command asks for confirmation even if its input is not a terminal
 
 	handover apitypes.Handover // From is the user that the command removes; To is the value of --hand-over-to
 }
@@ -235,14 +235,14 @@ func required(check cobra.PositionalArgs, flags ...string) cobra.PositionalArgs 
 	}
 }
 
-// synonyms are the commands that other programs' words stand for, the likeliest first.
+// synonyms maps other programs' verbs to commands, the likeliest first.
 var synonyms = map[string][]string{
 	"create": {"add"}, "new": {"add"}, "make": {"add"}, "remove": {"delete", "leave"}, "delete": {"leave"}, "rm": {"delete", "leave"},
 	"revoke": {"delete"},
 	"change": {"set"}, "edit": {"set"}, "ls": {"list"}, "password": {"passwd"},
 }
 
-// unknownCommand says what could have been meant.
+// unknownCommand returns a usage error that suggests a similar command.
 func unknownCommand(c *cobra.Command, word string) error {
 	text := fmt.Sprintf("%s has no command %q", c.CommandPath(), word)
 	var near []string
@@ -289,7 +289,7 @@ func (a *app) client() (*api.Client, error) {
 	return api.NewSocketClient(socket), nil
 }
 
-// on is a command that does something on the local node. Its operations ask before harm.
+// on returns a command function that calls the local node. Destructive operations ask for confirmation.
 func (a *app) on(f func(c *cobra.Command, n *api.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		n, err := a.client()

@@ -222,7 +222,7 @@ func checkSampleUsers(o demo.Options) error {
 	return sample.CheckUsers(len(o.Offices) * o.UsersPerOffice)
 }
 
-// said prints a sentence when what it tells of has been done.
+// said prints a success message unless the action failed.
 func (a *app) said(err error, sentence string) error {
 	if err == nil {
 		fmt.Fprintln(a.Out, sentence)
@@ -245,7 +245,7 @@ func demoError(dir string, err error) error {
 	return &ExitError{exUnavailable, err}
 }
 
-// tour prints what a person can do with the demo.
+// tour prints suggestions for trying the demo.
 func (a *app) tour(s *demo.State, dir string, took time.Duration) {
 	p := s.Nodes[0].Ports
 	fmt.Fprintf(a.Out, "Started the offices of %s in %.1f s.\n\n", s.Domain, took.Seconds())

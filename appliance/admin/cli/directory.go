@@ -29,7 +29,7 @@ var directories = things[apitypes.Directory]{"directory", "directories", api.Dir
 		return []any{d.Name, d.URL, d.BaseDN, dash(d.BindAccount), d.Users, d.Groups, list(d.HomeRules), dash(d.Filter), offices, state}
 	}}
 
-// directory is people and groups from LDAP or Active Directory.
+// directory manages the sync of users and groups from LDAP or Active Directory.
 func (a *app) directory() *cobra.Command {
 	c := &cobra.Command{Use: "directory", Short: "Sync users and groups from LDAP or Active Directory",
 		Long: `Syncs users and groups from Active Directory or an LDAP directory (RFC 2307). The master
@@ -99,7 +99,7 @@ to generate one for every user.`,
 	return c
 }
 
-// directoryFlags are what a directory is made of.
+// directoryFlags adds the flags for a directory's settings.
 func (a *app) directoryFlags(c *cobra.Command) func() (apitypes.DirectoryChange, error) {
 	var url, base, bind, filter, ca string
 	var homes []string

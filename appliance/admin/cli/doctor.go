@@ -69,7 +69,7 @@ address. Before this office has joined, use --at to specify the office to test.`
 					} else if m.Reachability != nil && m.Reachability.Mail == "yes" {
 						d.HasOtherMX = true
 					}
-					// One behind a router answers nobody whom it has not called.
+					// An office behind a NAT router responds only to hosts that it has contacted.
 					if at == "" && m.State == string(mesh.Unreachable) && m.Path == "none" && (m.Reachability == nil || m.Reachability.Join != "no") {
 						d.Offices = append(d.Offices, net.JoinHostPort(m.Host, cmp.Or(m.MeshPort, join.DefaultPort)))
 					}

@@ -208,8 +208,7 @@ func (a *app) zoneFile(groups []apitypes.DNSGroup) {
 	}
 }
 
-// authority prints the certificate alone to the output, so that it can be saved, and what to do
-// with it beside that.
+// authority prints only the certificate on standard output, so that it can be saved, and the instructions separately.
 func (a *app) authority() *cobra.Command {
 	c := &cobra.Command{Use: "ca", Short: "Print the certificate of the company's own CA", Args: usage(cobra.NoArgs),
 		Long: `Prints the certificate of the company's own certificate authority (CA) in PEM format. The
@@ -277,7 +276,7 @@ func (a *app) toPublish(domain string) {
 		domain)
 }
 
-// checked prints what a check found; the error says that something is to be done.
+// checked prints the result of a check, and returns an error if action is needed.
 func (a *app) checked(groups []apitypes.DNSGroup) error {
 	bad, all := 0, 0
 	for i, g := range groups {

@@ -10,7 +10,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// folder is what administrators do with folders that people share.
+// folder manages shared folders.
 func (a *app) folder() *cobra.Command {
 	c := &cobra.Command{Use: "folder", Short: "Manage mail folder sharing",
 		Long: `Users can share their folders with colleagues in the webmail, on the page for renaming a

@@ -83,7 +83,7 @@ func groupFlags(c *cobra.Command, g *apitypes.GroupChange) *cobra.Command {
 	return c
 }
 
-// fillWith reads the flags with which a group fills itself; nil: none is given.
+// fillWith reads the flags for automatic membership. It returns nil if none is given.
 func fillWith(c *cobra.Command) *string {
 	with := ""
 	office := c.Flag("everybody-at").Value.String()

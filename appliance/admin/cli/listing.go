@@ -11,7 +11,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// things are what one noun of the command line stands for, such as users.
+// things describes one noun of the command line, such as users.
 type things[T any] struct {
 	noun, nouns string
 	read        func(context.Context, *api.Client) ([]T, error)
@@ -74,7 +74,7 @@ func (t things[T]) show(a *app) *cobra.Command {
 		})})
 }
 
-// delete is the command that deletes one of them for good, after a question.
+// delete returns the command that permanently deletes one of them after confirmation.
 func (t things[T]) delete(a *app, f byName) *cobra.Command {
 	return a.asksAlways(a.one("delete "+strings.Fields(t.head)[0], "Permanently delete the specified "+t.noun, "Deleted %s.\n", f))
 }

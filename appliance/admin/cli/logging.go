@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// lines is a writer that gathers log lines for a moment: two lines a message
-// and a system call each would be a noticeable part of a message's cost. What
-// is a warning or worse is written at once, with all before it.
+// lines is a writer that briefly buffers log lines, because a system call for each of a message's two lines would be a
+// noticeable part of its cost. A warning or error is written at once, with all earlier lines.
 type lines struct {
 	mu    sync.Mutex
 	w     *bufio.Writer
@@ -19,7 +18,7 @@ type lines struct {
 	armed bool
 }
 
-// linesDelay is the longest that a line stays in memory: what a kill may cost.
+// linesDelay is the longest time that a line is buffered, and so the most that a kill can lose.
 const linesDelay = 50 * time.Millisecond
 
 func newLines(w io.Writer) *lines {

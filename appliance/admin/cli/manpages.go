@@ -10,8 +10,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// documents is for those who make packages: it writes what is said here of the
-// commands as pages of the manual, and the files with which shells complete them.
+// documents returns the command that generates man pages and shell completions for packagers.
 func documents() *cobra.Command {
 	return &cobra.Command{Use: "documents DIR", Short: "Generate man pages and shell completion scripts", Hidden: true,
 		Args: usage(cobra.ExactArgs(1)),
@@ -39,8 +38,8 @@ func documents() *cobra.Command {
 		}}
 }
 
-// manualPage is a command in the language of man(7): posthouse(1) names all of them,
-// and each other page has a command with those below it.
+// manualPage formats a command for man(7). posthouse(1) lists all commands, and each other page describes one with its
+// subcommands.
 func manualPage(name string, c *cobra.Command) []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, ".TH %s 1 \"\" Posthouse\n.SH NAME\n%s \\- %s\n.SH SYNOPSIS\n.nf\n", strings.ToUpper(name), name, roff(c.Short))

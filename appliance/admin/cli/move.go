@@ -64,7 +64,7 @@ one of these values:
 	return c
 }
 
-// moveAll moves mailboxes, and returns when that is over.
+// moveAll moves mailboxes and waits until the moves have ended.
 func (a *app) moveAll(ctx context.Context, n *api.Client, people []string, to string) error {
 	var mine []apitypes.Move
 	var bad error

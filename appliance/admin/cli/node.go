@@ -164,8 +164,7 @@ leaves it as it was.`,
 	return c
 }
 
-// compared shows the code of the node that answers at a name, and returns it when
-// the person says that it is the right one.
+// compared shows the verification code of the node at an address, and returns it if the user confirms it.
 func (a *app) compared(ctx context.Context, n *api.Client, at string) (string, error) {
 	d, err := api.ProbeJoinAddress.Call(ctx, n, at)
 	if err != nil {
@@ -244,7 +243,7 @@ With --check, intended for monitoring, prints only the summary and exits with:
 	return c
 }
 
-// check prints the sentence and ends with the exit code that says how grave it is.
+// check prints the summary and returns the exit code for its severity.
 func (a *app) check(s apitypes.Status, err error) error {
 	if err != nil { // on standard output too, where monitoring reads
 		fmt.Fprintln(a.Out, "Problem:", printable(err.Error()))

@@ -33,7 +33,7 @@ var nodes = things[apitypes.Member]{"node", "the offices as seen from this offic
 		return []any{m.Name, m.StateLabel(), m.RoleLabel(), mark(m.MX), m.Outbound, rtt, m.Path, m.QueuedRecipients, oldest, dash(m.Version)}
 	}}
 
-// waitingNodes are those that ask to join.
+// waitingNodes are the nodes with a pending join request.
 var waitingNodes = things[apitypes.PendingJoin]{"node", "pending join requests", api.PendingNodes.Call,
 	"ID NAME HOST FROM CODE SINCE STATE NOTE",
 	func(p apitypes.PendingJoin) []any {
@@ -115,7 +115,7 @@ token.`,
 	return c
 }
 
-// spokenFlags names two flags as people say it. Scripts go on with --candidate and --member.
+// spokenFlags adds clearer names for two flags. --candidate and --member still work for scripts.
 func spokenFlags(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 	switch name {
 	case "candidate":
@@ -168,9 +168,9 @@ For a lost or stolen machine, use posthouse node revoke.`,
 					return err
 				}
 			}
-			ctx = api.WithConfirmer(ctx, nil) // that was the question
+			ctx = api.WithConfirmer(ctx, nil) // already confirmed above
 			if len(who) > 0 {
-				// What else is in the way is said before anybody moves.
+				// Report any other obstacle before a mailbox is moved.
 				if e, refused := errors.AsType[*apitypes.Error](api.RemoveNode.Do(ctx, n, m.Name)); refused && e.Code != "node.home" {
 					return e
 				}
@@ -211,7 +211,7 @@ func (a *app) removeNode(ctx context.Context, n *api.Client, office string) erro
 	}
 }
 
-// livesAt returns the people and rooms whose mailboxes are at a node.
+// livesAt returns the users and rooms whose mailboxes are at a node.
 func livesAt(ctx context.Context, n *api.Client, node string) (who []string, err error) {
 	us, err := api.Users.Call(ctx, n)
 	if err != nil {
@@ -357,7 +357,7 @@ other offices have queued for them.`,
 	return c
 }
 
-// adviseRestore says how the mail of a lost office comes back to the one that replaces it.
+// adviseRestore explains how to restore a lost office's mail at its replacement.
 func (a *app) adviseRestore(ctx context.Context, n *api.Client, lost, by string) error {
 	now, err := api.Status.Call(ctx, n)
 	if err != nil {

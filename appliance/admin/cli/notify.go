@@ -9,7 +9,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 )
 
-// probeEvery is how soon after its start a node is seen to answer.
+// probeEvery is the interval at which a starting node is probed.
 const probeEvery = 100 * time.Millisecond
 
 // notify tells systemd when the node at a control socket answers, and from then on,

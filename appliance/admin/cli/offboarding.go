@@ -9,7 +9,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// leaves is the command for somebody who leaves the company.
+// leaves returns the command that offboards a user.
 func (a *app) leaves() *cobra.Command {
 	var r apitypes.Offboarding
 	var answer string

@@ -35,8 +35,7 @@ func (a *app) ask(question string) (string, error) {
 // errUnchanged is returned when a question was not answered with what it asks for.
 var errUnchanged = &ExitError{exUsage, errors.New("nothing was changed")}
 
-// confirm asks a question before harm and wants one word as the answer: "yes", or
-// the name of what would be harmed.
+// confirm asks for confirmation. The answer must be one word: "yes", or the name of the affected object.
 func (a *app) confirm(question, want string) error {
 	got, err := a.ask(question + " ")
 	if err != nil {
@@ -48,8 +47,8 @@ func (a *app) confirm(question, want string) error {
 	return nil
 }
 
-// confirmed asks the question of an operation: on a terminal, and where asksAlways says so
-// also on a pipe. Scripts of other commands go on as they always did.
+// confirmed shows an operation's confirmation on a terminal and, after asksAlways, on a pipe too. Other commands do not prompt
+// scripts.
 func (a *app) confirmed(q apitypes.Confirmation) error {
 	if a.sure || !a.piped && !isTerminal(a.In) {
 		return nil
@@ -61,7 +60,7 @@ func (a *app) confirmed(q apitypes.Confirmation) error {
 	return a.confirm(text+q.ActionLabel+"? (yes/no)", "yes")
 }
 
-// asks gives a command whose operation asks before harm the flag --yes.
+// asks adds --yes to a command whose operation asks for confirmation.
 func (a *app) asks(c *cobra.Command) *cobra.Command {
 	c.Flags().BoolVar(&a.sure, "yes", false, "do not ask for confirmation")
 	return c
@@ -89,14 +88,13 @@ func (a *app) secret(question string) (string, error) {
 	return typed, err
 }
 
-// generated makes a password that can be typed on a telephone: 80 random bits.
+// generated returns a password with 80 random bits that is easy to type on a phone.
 func generated() string {
 	t := strings.ToLower(rand.Text())
 	return t[:4] + "-" + t[4:8] + "-" + t[8:12] + "-" + t[12:16]
 }
 
-// newPassword asks for a password that somebody is to have: twice on a terminal,
-// where a slip would not be seen.
+// newPassword prompts for a new password. On a terminal it asks twice, because a typo would not be visible.
 func (a *app) newPassword(question string) (string, error) {
 	for {
 		p, err := a.secret(question)
@@ -111,8 +109,8 @@ func (a *app) newPassword(question string) (string, error) {
 	}
 }
 
-// ours lets the addresses that the commands under c take, which are all their
-// arguments, be typed without our domain: "petr" is petr@company.com.
+// ours lets the subcommands of c, whose arguments are all addresses, accept them without the domain: "petr" means
+// petr@company.com.
 func (a *app) ours(c *cobra.Command) *cobra.Command {
 	all := c.Commands()
 	if len(all) == 0 {

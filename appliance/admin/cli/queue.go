@@ -12,8 +12,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// queued returns what waits and is named by which, at all offices if that names none. It
-// says which did not answer, and how much more there is.
+// queued returns the queued messages that match which, at all offices unless it names one. It reports the offices that did not
+// respond and the number of unlisted messages.
 func (a *app) queued(ctx context.Context, n *api.Client, which apitypes.QueueSelector) ([]apitypes.QueueEntry, error) {
 	q, err := api.FindQueued.Call(ctx, n, which)
 	for _, m := range q.More {
@@ -33,7 +33,7 @@ func (a *app) onlyHere(hidden string) {
 	fmt.Fprintf(a.Err, "This is a branch-only office, so it cannot show %s.\n", hidden)
 }
 
-// ifPlain says what is not shown if this office is a plain member.
+// ifPlain explains what is not shown at a branch-only office.
 func (a *app) ifPlain(ctx context.Context, n *api.Client, hidden string) error {
 	s, err := api.Status.Call(ctx, n)
 	if slices.ContainsFunc(s.Members, func(m apitypes.Member) bool { return m.Name == s.Node && !m.Candidate }) {

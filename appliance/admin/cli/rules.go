@@ -14,8 +14,8 @@ import (
 	"posthouse/appliance/users/references/binding"
 )
 
-// rulesFlags adds the flags for what is done with somebody's mail at delivery, and
-// returns what does it, and reports whether one of them is given.
+// rulesFlags adds the flags for a user's delivery settings. The returned function applies them and reports whether any was
+// given.
 func (a *app) rulesFlags(c *cobra.Command) func(ctx context.Context, n *api.Client, address string) (given bool, err error) {
 	var forward, vacation, colleagues, from, until string
 	var keepCopy, invitations bool
@@ -126,7 +126,7 @@ func onVacation(r apitypes.MailRules) string {
 	return "from " + r.From + " until " + r.Until
 }
 
-// findUser finds a person by any address, such as the one before a new name.
+// findUser finds a user by any address, including a former one.
 func findUser(ctx context.Context, n *api.Client, name string) (apitypes.User, []any, error) {
 	u, row, missing := users.find(ctx, n, name)
 	if missing == nil {
@@ -141,7 +141,7 @@ func findUser(ctx context.Context, n *api.Client, name string) (apitypes.User, [
 	return u, row, missing
 }
 
-// showUser is the command that prints everything of one person.
+// showUser returns the command that prints all details of a user.
 func (a *app) showUser() *cobra.Command {
 	c := withHelp(users.show(a),
 		`Shows a user's details, including name, home office, sign-in status and aliases. You can

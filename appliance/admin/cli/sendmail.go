@@ -57,8 +57,7 @@ root, means the Posthouse user with that name, or postmaster if there is no such
 		}}
 }
 
-// controlSocket is where the node on this machine is asked, also for those who may
-// not read its configuration.
+// controlSocket returns the local node's socket, even if the caller may not read the configuration.
 func (a *app) controlSocket() string {
 	if s := cmp.Or(a.socket, os.Getenv("POSTHOUSE_SOCKET")); s != "" {
 		return s

@@ -46,8 +46,7 @@ Events are logged to standard error as JSON, one per line.`,
 			if err := os.MkdirAll(filepath.Dir(cfg.ControlSocket), 0o755); err != nil {
 				return &ExitError{exCantCreate, fmt.Errorf("create control socket directory: %w", err)}
 			}
-			// A socket that a killed node left is in the way of the next one; one
-			// that answers is a living node's, which would be deaf without it.
+			// A socket left by a killed node blocks the next start. One that responds belongs to a running node and must stay.
 			if answers(c.Context(), cfg.ControlSocket) {
 				return &ExitError{exConflict,
 					fmt.Errorf("another instance of Posthouse is already running with the control socket %s; stop it first, or configure a "+
@@ -85,7 +84,7 @@ Events are logged to standard error as JSON, one per line.`,
 		}}
 }
 
-// startError says what to do about a port that cannot be had.
+// startError adds advice to the error for a port that cannot be opened.
 func startError(err error) error {
 	var op *net.OpError
 	if !errors.As(err, &op) || op.Op != "listen" {
@@ -101,8 +100,7 @@ func startError(err error) error {
 	return &ExitError{exCantCreate, fmt.Errorf("%w; %s", err, next)}
 }
 
-// dying is how long a process that was killed may hold what it had open: its
-// memory goes first.
+// dying is how long a killed process may keep its files open, because its memory is released first.
 const dying = 2 * time.Second
 
 // answers reports whether a living process listens on a control socket.

@@ -18,7 +18,7 @@ var sharedMailboxes = things[apitypes.SharedMailbox]{"shared", "shared mailboxes
 		return []any{x.Address, dash(x.Name), x.Home, list(x.Members), readers}
 	}}
 
-// shared are mailboxes that several people use.
+// shared manages shared mailboxes.
 func (a *app) shared() *cobra.Command {
 	c := &cobra.Command{Use: "shared", Short: "Manage shared mailboxes, such as info@",
 		Long: `A shared mailbox lets several users handle the mail for one address. The users can be at

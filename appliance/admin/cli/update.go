@@ -122,8 +122,8 @@ Specify off to turn off nightly updates.`,
 	return c
 }
 
-// updateFrom connects this machine to the company's repository. Only root can: who holds the
-// repository is root here too.
+// updateFrom connects this machine to the company's package repository. It requires root, because the repository's owner gains
+// root access here.
 func (a *app) updateFrom() *cobra.Command {
 	var expected, file string
 	c := &cobra.Command{Use: "from URL", Short: "Set the package repository that this machine updates from",
@@ -187,7 +187,7 @@ func fetch(ctx context.Context, address string) (string, error) {
 	return string(text), err
 }
 
-// updateOffice begins an update and tells how it goes, also while the office restarts.
+// updateOffice starts an update and prints its progress, through the office's restart.
 func (a *app) updateOffice(ctx context.Context, n *api.Client, office string) error {
 	if err := api.StartUpdate.Do(ctx, n, office); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// newPeople is the command for what new people of an office get.
+// newPeople returns the command for an office's defaults for new users.
 func (a *app) newPeople() *cobra.Command {
 	var quota size
 	var groups []string

@@ -17,7 +17,7 @@ import (
 	"posthouse/appliance/users/welcome"
 )
 
-// people are the commands about users. Those for many take no addresses.
+// people returns the user commands. Those for several users take no addresses.
 func (a *app) people() *cobra.Command {
 	c := a.ours(a.user())
 	c.AddCommand(a.importPeople(), a.letters(), a.newPeople(), a.removeEntry(), a.transferEntry(), a.handOver())
@@ -25,7 +25,7 @@ func (a *app) people() *cobra.Command {
 	return c
 }
 
-// importPeople makes the people of a list, as the page People does.
+// importPeople creates the users of a list, as the Users page does.
 func (a *app) importPeople() *cobra.Command {
 	var (
 		list    apitypes.UserList
@@ -140,7 +140,7 @@ func (a *app) printPlan(plan apitypes.UserImportPlan) error {
 	})
 }
 
-// addPeople makes the people of a plan and prints their links.
+// addPeople creates the users of a plan and prints their setup links.
 func (a *app) addPeople(ctx context.Context, n *api.Client, list apitypes.UserList, plan apitypes.UserImportPlan) error {
 	left, wrong := []apitypes.ListedUser{}, 0
 	for _, x := range plan.Users {
@@ -229,7 +229,7 @@ func (a *app) printInvitations(all []apitypes.Invitation) error {
 	})
 }
 
-// letters has the links by which people choose their passwords.
+// letters prints the users' password setup links.
 func (a *app) letters() *cobra.Command {
 	var (
 		r           apitypes.InvitationRequest

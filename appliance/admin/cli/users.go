@@ -270,8 +270,7 @@ accepted and stored.`,
 	return c
 }
 
-// offerRestore asks what an address means whose user was deleted a while ago; back
-// is true when that user was restored.
+// offerRestore asks whether to restore the deleted user who had an address. back is true if the user was restored.
 func (a *app) offerRestore(ctx context.Context, n *api.Client, r *apitypes.UserChange) (back bool, err error) {
 	us, err := api.DeletedUsers.Call(ctx, n)
 	if err != nil {
@@ -369,7 +368,7 @@ To block sign-in but keep receiving mail, use posthouse user disable.`,
 	return c
 }
 
-// admin are the administrators, who have accounts of their own.
+// admin manages administrator accounts.
 func (a *app) admin() *cobra.Command {
 	c := &cobra.Command{Use: "admin", Short: "Manage administrators",
 		Long: `Administrators manage the company in the admin console of any master candidate. These

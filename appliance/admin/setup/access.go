@@ -14,7 +14,7 @@ import (
 
 const (
 	cookieName  = "__Host-posthouse-setup"
-	maxSessions = 20 // browsers that have given the code
+	maxSessions = 20 // browsers that have submitted the code
 )
 
 // Access restricts the wizard to browsers that have submitted the setup code, which only the

@@ -7,11 +7,11 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// ownNetworks is the answer of who wants administrators to come from the offices' own networks only.
+// ownNetworks is the choice that admits administrators only from the offices' networks.
 const ownNetworks = "offices"
 
-// origin is what somebody chooses from whose browser would be refused after the set-up: the
-// administrators' pages answer private addresses only, unless a setting says otherwise.
+// origin holds the choices for a browser that would be refused after the setup, because by default the console serves only
+// private addresses.
 type origin struct{ Address, Network, Chosen string }
 
 // originOf returns nil for a browser in the office's own network.

@@ -160,7 +160,7 @@ func (s *Wizard) Handler() http.Handler {
 	}))
 }
 
-// known lets in who has given the code.
+// known admits browsers that have submitted the code.
 func (s *Wizard) known(f http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -174,7 +174,7 @@ func (s *Wizard) known(f http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// inside is known for what can be done only while the node belongs to no mesh.
+// inside is like known, for steps that are possible only before the node belongs to a mesh.
 func (s *Wizard) inside(f http.HandlerFunc) http.HandlerFunc {
 	return s.known(func(w http.ResponseWriter, r *http.Request) {
 		if s.d.IsMember() {
@@ -207,13 +207,12 @@ func (s *Wizard) start(w http.ResponseWriter, r *http.Request) {
 	}
 	host := s.h.Config.Host
 	if !s.h.Config.HasExplicitHost() && !strings.Contains(host, ".") {
-		host = "" // what the machine calls itself is no use to others
+		host = "" // other machines cannot resolve an unqualified name
 	}
 	s.render(w, r, http.StatusOK, "start", &page{Title: i18n.Text("Set up this office"), Host: host})
 }
 
-// host takes the machine's name and leads on: at once, or after the node has started
-// again under another name.
+// host saves the machine's name and continues, after a restart if the name has changed.
 func (s *Wizard) host(w http.ResponseWriter, r *http.Request) {
 	next := Path + "/found"
 	if r.PostFormValue("way") == "join" {
@@ -262,7 +261,7 @@ func (s *Wizard) create(w http.ResponseWriter, r *http.Request) {
 		s.foundForm(w, r, said(i18n.Text("Choose where administrators can sign in from, so that you are not locked out.")))
 		return
 	}
-	// Never the administrator's, which programs and phones would keep.
+	// Never the administrator's password, because mail clients and phones would store it.
 	mailbox := strings.ToLower(rand.Text())
 	mailbox = mailbox[:4] + "-" + mailbox[4:8] + "-" + mailbox[8:12] + "-" + mailbox[12:16]
 	got, err := s.d.Node.Init(r.Context(), apitypes.InitRequest{Domain: f["domain"], ClientName: f["client"], AdminName: f["admin"],
@@ -289,8 +288,8 @@ func (s *Wizard) joinForm(w http.ResponseWriter, r *http.Request, err error) {
 		Error: err})
 }
 
-// look finds who answers at a name, and asks how to get in. The line that an
-// administrator was given has the name and the token: nothing is left to ask.
+// look probes the node at an address and offers the ways to join it. A pasted join command has both the address and the token,
+// so it skips that step.
 func (s *Wizard) look(w http.ResponseWriter, r *http.Request) {
 	f := form(r, "at", "shown")
 	if token, at := join.ParseCommand(f["at"]); isToken(token) {
@@ -317,7 +316,7 @@ func (s *Wizard) doors(w http.ResponseWriter, r *http.Request, wrong error) {
 
 func isToken(s string) bool { return strings.HasPrefix(strings.ToUpper(s), "PH1-") }
 
-// join takes one of the three ways in.
+// join starts joining with one of the three methods.
 func (s *Wizard) join(w http.ResponseWriter, r *http.Request) {
 	f := form(r, "at", "token", "admin", "code", "way", "shown")
 	q := apitypes.JoinRequest{Target: f["at"]}
@@ -345,7 +344,7 @@ func (s *Wizard) enter(w http.ResponseWriter, r *http.Request, q apitypes.JoinRe
 	http.Redirect(w, r, Path+"/progress", http.StatusSeeOther)
 }
 
-// again begins anew, with another way or another name.
+// again cancels a join, so that another method or address can be tried.
 func (s *Wizard) again(w http.ResponseWriter, r *http.Request) {
 	if err := s.d.CancelJoin(); err != nil {
 		s.render(w, r, status(err), "start", &page{Title: i18n.Text("Set up this office"), Host: s.h.Config.Host, Error: err})
@@ -354,7 +353,7 @@ func (s *Wizard) again(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, Path, http.StatusSeeOther)
 }
 
-// progress shows the steps of a join until it is in.
+// progress shows the steps of a join until it is complete.
 func (s *Wizard) progress(w http.ResponseWriter, r *http.Request) {
 	st, err := s.d.Status(r.Context())
 	if err != nil {
@@ -381,13 +380,13 @@ func (s *Wizard) progress(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	p := &page{Title: i18n.Text("Joining"), Host: s.h.Config.Host, Body: b, RefreshURL: Path + "/progress", RefreshSeconds: 2}
-	if st.State == "fresh" { // it has ended, and a person has to do something
+	if st.State == "fresh" { // the join has failed and needs the administrator
 		p.RefreshURL = ""
 	}
 	s.render(w, r, http.StatusOK, "progress", p)
 }
 
-// done says what is left to do elsewhere. The last look at it ends the set-up.
+// done shows the remaining steps. The setup ends when this page expires.
 func (s *Wizard) done(w http.ResponseWriter, r *http.Request) {
 	if !s.d.IsMember() {
 		http.Redirect(w, r, Path, http.StatusSeeOther)

@@ -94,7 +94,7 @@ type Deps struct {
 	NeedsClamAV bool
 }
 
-// stepLimit bounds each question to the network.
+// stepLimit is the timeout of each network request.
 const stepLimit = 10 * time.Second
 
 // Run performs all checks and returns the findings in order of importance.
@@ -115,7 +115,7 @@ func ok(check, format string, args ...any) Finding {
 	return Finding{Check: check, OK: true, Text: fmt.Sprintf(format, args...)}
 }
 
-// ports wants each port to answer; while the node does not run, to be free.
+// ports checks that each port responds or, if the node is not running, that it is free.
 func (d *Deps) ports(ctx context.Context) Finding {
 	const check = "ports"
 	l := d.Config.Listen
@@ -176,7 +176,7 @@ func (d *Deps) port(ctx context.Context, address string) error {
 	return err
 }
 
-// names looks this machine's name up, and its address back.
+// names checks the forward and reverse DNS records of this machine.
 func (d *Deps) names(ctx context.Context) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
@@ -230,7 +230,7 @@ func list(addrs []netip.Addr) string {
 	return strings.Join(s, " and ")
 }
 
-// fromOutside repeats what another office found.
+// fromOutside reports the result of another office's reachability test.
 func (d *Deps) fromOutside() Finding {
 	const check = "from outside"
 	r, port := d.Reachability, "44337"
@@ -281,7 +281,7 @@ func (d *Deps) clock() Finding {
 	return ok("clock", "The time is %s, synchronized with a time server.", now)
 }
 
-// outside says hello to another mail server.
+// outside connects to an external mail server.
 func (d *Deps) outside(ctx context.Context) Finding {
 	const check = "outside"
 	if !d.IsGateway {
@@ -330,7 +330,7 @@ func (d *Deps) greet(ctx context.Context, at string) error {
 	return nil
 }
 
-// enough is the free part of a disk, in percent, below which somebody should act.
+// enough is the percentage of free disk space below which the check fails.
 const enough = 10
 
 func (d *Deps) disk() Finding {

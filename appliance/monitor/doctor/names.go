@@ -11,8 +11,8 @@ import (
 	"posthouse/appliance/monitor/alerts"
 )
 
-// inside looks where the name in people's mail programs leads from this office: to this one first
-// is best. It says nothing while the DNS does not answer, which is another finding.
+// inside checks that, at this office, the host name for mail clients resolves to this office first. It reports nothing while
+// DNS is down, which another check covers.
 func (d *Deps) inside(ctx context.Context) []Finding {
 	const check = "own network"
 	x := d.InternalRecord
@@ -46,7 +46,7 @@ func (d *Deps) inside(ctx context.Context) []Finding {
 	return []Finding{ok(check, "On this network, %s resolves to this office: %s.", x.Name, list(found))}
 }
 
-// sender looks at the addresses from which mail leaves for the domain Outside.
+// sender checks the source addresses of mail to the test domain.
 func (d *Deps) sender(ctx context.Context) []Finding {
 	const check = "sender"
 	if !d.IsGateway || d.Smarthost != "" || d.SourceAddr == nil {

@@ -33,8 +33,8 @@ const (
 	answerTime = 3 * time.Second
 )
 
-// offices looks whether the offices named in Offices answer at the mesh's UDP port, and if one does
-// not, whether it is there at all. Nothing but their addresses is tried.
+// offices checks that each office in Offices responds on the mesh's UDP port and, if not, whether its machine is reachable at
+// all. It contacts only their addresses.
 func (d *Deps) offices(ctx context.Context) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
@@ -52,8 +52,7 @@ func (d *Deps) offices(ctx context.Context) []Finding {
 	return out
 }
 
-// doors is where an office is that somebody named as posthouse join takes it: "host", "host:port",
-// or a domain whose SRV records name offices.
+// doors resolves an office as posthouse join does: from "host", "host:port", or a domain whose SRV records name offices.
 func (d *Deps) doors(ctx context.Context, name string) (out []string) {
 	if _, _, err := net.SplitHostPort(name); err == nil {
 		return []string{name}
@@ -71,7 +70,7 @@ func (d *Deps) doors(ctx context.Context, name string) (out []string) {
 	return out
 }
 
-// office looks at one office.
+// office checks one office.
 func (d *Deps) office(ctx context.Context, at string) Finding {
 	const check = "other office"
 	host, port, err := net.SplitHostPort(at)
@@ -125,7 +124,7 @@ func (d *Deps) office(ctx context.Context, at string) Finding {
 		NextStep: "Check the address and the Internet connections of both offices."}
 }
 
-// presence is what is found at an address; more is greater.
+// presence is what was found at an address. A greater value is a better result.
 type presence int
 
 const (
@@ -135,7 +134,7 @@ const (
 	answers            // at the mesh's UDP port
 )
 
-// look tries the mesh's port of an address, and if it is silent the ports for mail and pages.
+// look tries the mesh port at an address and, if that does not respond, the SMTP and HTTPS ports.
 func (d *Deps) look(ctx context.Context, host string, a netip.Addr, port string) presence {
 	if d.speaksQUIC(ctx, net.JoinHostPort(a.String(), port)) {
 		return answers
@@ -147,9 +146,8 @@ func (d *Deps) look(ctx context.Context, host string, a netip.Addr, port string)
 	return max(d.greeting(ctx, a), <-page)
 }
 
-// speaksQUIC asks a UDP port for its versions of QUIC, which needs no key: a server answers a packet
-// of a version that there is not with those that it has (RFC 9000 section 6.1), the packet being as
-// long as a first one has to be (section 14.1).
+// speaksQUIC requests the QUIC versions of a UDP port, which needs no key. A server answers a packet of an unknown version
+// with its own versions (RFC 9000 section 6.1), if the packet has the minimum size of an initial one (section 14.1).
 func (d *Deps) speaksQUIC(ctx context.Context, at string) bool {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
@@ -183,7 +181,7 @@ func (d *Deps) speaksQUIC(ctx context.Context, at string) bool {
 	return false
 }
 
-// atError is what an error of a connection says of the other end.
+// atError infers the presence of the other end from a connection error.
 func atError(err error) presence {
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) {
 		return machine
@@ -191,7 +189,7 @@ func atError(err error) presence {
 	return nobody
 }
 
-// greeting reads what the mail server of an address says first.
+// greeting reads the SMTP greeting at an address.
 func (d *Deps) greeting(ctx context.Context, a netip.Addr) presence {
 	c, err := d.Dial(ctx, "tcp", net.JoinHostPort(a.String(), "25"))
 	if err != nil {
@@ -209,7 +207,7 @@ func (d *Deps) greeting(ctx context.Context, a netip.Addr) presence {
 	return posthouse
 }
 
-// page reads the title of the page where people log in, which is open to everybody.
+// page reads the title of the public sign-in page.
 func (d *Deps) page(ctx context.Context, host string, a netip.Addr) presence {
 	reached := nobody
 	t := &http.Transport{DisableKeepAlives: true,

@@ -196,13 +196,12 @@ var RevokedCondition = alerts.Condition{Name: alerts.OfficeRevoked, Severity: al
 	NextStep: "To rejoin and keep this office's mail and users, have an administrator run: posthouse token add; then run this command " +
 		"here: posthouse join TOKEN."}
 
-// promoteAfter is how long the master has to be away before the status advises to
-// replace it by hand: a restart takes less. An office that reaches no other is never
-// advised so: its own line may be the cause.
+// promoteAfter is how long the master must be unreachable before the status suggests a manual promotion. A restart takes less.
+// An isolated office never gets that advice, because its own connection may be the cause.
 const promoteAfter = time.Minute
 
-// waitsForMaster is noMaster at an office that is back from a backup, or whose disk was damaged.
-// other is an office that may lead, if one can be reached.
+// waitsForMaster is noMaster for an office that was restored or whose disk was damaged. other is a reachable master candidate,
+// if any.
 func waitsForMaster(other string) (text, next string) {
 	text = "This office is waiting for the master to send it the current users and settings. Mail is not affected."
 	if other != "" {
@@ -213,8 +212,7 @@ func waitsForMaster(other string) (text, next string) {
 		"and then restore the others: posthouse mesh promote."
 }
 
-// noMaster says which nodes are missing, what people can and cannot do meanwhile, and the
-// next step.
+// noMaster describes which offices are missing, what still works, and the next step.
 func (o *Monitor) noMaster(m *meshSnapshot) (text, next string) {
 	es, self := m.Election, o.h.Offices.Self()
 	if es.Waits {
@@ -237,7 +235,7 @@ func (o *Monitor) noMaster(m *meshSnapshot) (text, next string) {
 	}
 	others := slices.ContainsFunc(o.h.Company.State().Members(), func(x *domain.Node) bool { return x.ID != self && m.reached(x.ID) })
 	switch {
-	case !others: // they may be working normally, and this office's line be cut
+	case !others: // the others may be working normally while this office is disconnected
 		next = "Check this office's Internet connection first, then the power and the connection at " + apitypes.FormatList(away) + "."
 	case long:
 		lost := " is"

@@ -42,7 +42,7 @@ func (w Backlog) Add(x Backlog) Backlog {
 
 const (
 	version = 1
-	// Bounds of what one office can put on everybody's overview.
+	// Limits of what one office can add to the other offices' status.
 	maxConditions = 20
 	maxText       = 1000 // bytes of a text, and of a next step
 )

@@ -12,12 +12,11 @@ const (
 	// ReportDelay is how long an alert or backlog must persist before it is reported to the other
 	// offices.
 	ReportDelay = 30 * time.Second
-	// textEvery is how often a mere change of wording or numbers is told.
+	// textEvery is the minimum interval between reports that differ only in wording or numbers.
 	textEvery = time.Minute
 )
 
-// seenByAll names the conditions that every office finds by itself: what it sees of the
-// others, and of the company. They are not reported.
+// seenByAll lists the alerts about other offices and the company, which every office detects by itself. They are not reported.
 var seenByAll = map[string]bool{
 	alerts.OfficeUnreachable:    true,
 	alerts.OfficeShutDown:       true,

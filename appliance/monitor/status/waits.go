@@ -17,15 +17,14 @@ import (
 )
 
 const (
-	// lateAfter is how long mail inside the company may wait before the status
-	// names it. A mesh in which nothing is wrong needs a fraction of it.
+	// lateAfter is how long internal mail may be queued before it raises an alert. A healthy mesh needs a fraction of it.
 	lateAfter = 5 * time.Second
-	// lateLooked is how many messages of an office are looked at for the reason;
-	// those behind them are taken to wait for the same.
+	// lateLooked is the number of an office's queued messages that are examined for the cause. The rest are assumed to have
+	// the same cause.
 	lateLooked = 500
 )
 
-// waits is what the queue says of mail that waits here.
+// waits summarizes the mail that is queued at this office.
 type waits struct {
 	nodes map[mesh.NodeID]queue.DestRow // by the office that it waits for; this node: mailboxes here
 	late  map[mesh.NodeID]late          // of them, what waits too long for an office that can be reached
@@ -52,7 +51,7 @@ func (l late) String() string {
 	return apitypes.Pluralize(l.messages, "message has been waiting ", "messages have been waiting up to ") + apitypes.FormatDuration(l.oldest)
 }
 
-// sorted sorts the rows of the queue.
+// sorted classifies the rows of the queue.
 func (o *Monitor) sorted(ctx context.Context, rows []queue.DestRow) (w waits, err error) {
 	w = waits{nodes: map[mesh.NodeID]queue.DestRow{}, late: map[mesh.NodeID]late{}, full: o.d.FullMailboxes()}
 	for _, r := range rows {
@@ -84,13 +83,12 @@ func (o *Monitor) sorted(ctx context.Context, rows []queue.DestRow) (w waits, er
 	return w, nil
 }
 
-// lateFor finds what waits too long for an office, though that can be reached.
-// What waits for full mailboxes is counted in full.
+// lateFor finds the overdue messages for a reachable office. Messages for full mailboxes are counted in full instead.
 func (o *Monitor) lateFor(ctx context.Context, r queue.DestRow, full map[mesh.MailboxID]int) (l late, err error) {
 	legs, err := o.h.Store.Queue().Legs(ctx, r.Key, 0, lateLooked)
-	var lacks mesh.MailboxID // the last one without room
+	var lacks mesh.MailboxID // the last full mailbox seen
 	for _, x := range legs {
-		other := false // it waits for something else than room
+		other := false // it is delayed by something other than a full mailbox
 		for _, rc := range x.Recipients {
 			if rc.State != queue.Waiting {
 				continue
@@ -115,7 +113,7 @@ func (o *Monitor) lateFor(ctx context.Context, r queue.DestRow, full map[mesh.Ma
 	return l, err
 }
 
-// waitConditions are what waits too long.
+// waitConditions reports overdue mail.
 func (o *Monitor) waitConditions(w *waits, now time.Time, add func(alerts.Condition)) {
 	for _, m := range o.h.Offices.View().Members {
 		l, ok := w.late[m.ID]
@@ -128,7 +126,7 @@ func (o *Monitor) waitConditions(w *waits, now time.Time, add func(alerts.Condit
 		}
 		c := alerts.Condition{Name: alerts.MailDelayed, Subject: m.Name, Severity: alerts.SeverityWarning, Since: now.Add(-l.oldest),
 			Text: fmt.Sprintf("%s for %s; checking the cause.", l, whom)}
-		if l.oldest > time.Minute { // the office can be reached, and nothing was found out
+		if l.oldest > time.Minute { // the office is reachable, and the cause is unknown
 			c.Text, c.NextStep = fmt.Sprintf("%s for %s.", l, whom), "To see why, run: posthouse queue list."
 		}
 		add(c)
@@ -179,7 +177,7 @@ func (o *Monitor) fullCondition(full map[mesh.MailboxID]int, now time.Time) (c a
 	return c.WithNext("Ask the user to delete messages, or increase the quota: posthouse user set ADDRESS --quota 10G.").WithSince(now), true
 }
 
-// report is what others hear of it.
+// report returns the backlog to publish to the other offices.
 func (l late) report(now time.Time) Backlog {
 	if l.messages == 0 {
 		return Backlog{}
@@ -187,8 +185,7 @@ func (l late) report(now time.Time) Backlog {
 	return Backlog{Messages: l.messages, Since: now.Add(-l.oldest).UTC()}
 }
 
-// addReports adds what waits at other offices to leave the company, and returns all that
-// waits for mail servers outside.
+// addReports adds the other offices' outgoing mail, and returns the total that is queued for external servers.
 func (w *waits) addReports(offices []OfficeReport, now time.Time) (outside Backlog) {
 	outside = w.outside.report(now)
 	for _, x := range offices {
@@ -201,8 +198,8 @@ func (w *waits) addReports(offices []OfficeReport, now time.Time) (outside Backl
 	return outside
 }
 
-// outsideText is the line on mail for the outside, which is no warning. here is the number
-// of messages that wait at this office.
+// outsideText returns the status line on mail for external servers, which is not a warning. here is the number of messages
+// queued at this office.
 func outsideText(w Backlog, here int, offices []OfficeReport, now time.Time) string {
 	if w.Messages == 0 || now.Sub(w.Since) <= lateAfter {
 		return ""
@@ -227,8 +224,7 @@ func outsideText(w Backlog, here int, offices []OfficeReport, now time.Time) str
 	return fmt.Sprintf("%d messages are queued for external mail servers%s; the oldest since %s.", w.Messages, where, since)
 }
 
-// peopleWithoutHome are the conditions of offices that were revoked while people
-// had their mailboxes there, or mail waits for them.
+// peopleWithoutHome reports the revoked offices that still have mailboxes or queued mail.
 func (o *Monitor) peopleWithoutHome(w *waits, now time.Time, add func(alerts.Condition)) {
 	state := o.h.Company.State()
 	for _, x := range state.Nodes() {
