@@ -285,11 +285,7 @@ second factor. Until you define it, it consists of all private and loopback addr
 	list := a.listing(&cobra.Command{Use: "list", Short: "List the named networks", Args: usage(cobra.NoArgs),
 		Long:    `Shows each network's addresses and the rules that use it.`,
 		Example: `  posthouse access network list`,
-		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
-			networks, err := api.NamedNetworks.Call(c.Context(), n)
-			if err != nil {
-				return err
-			}
+		RunE: onRead(a, api.NamedNetworks, func(networks []apitypes.NamedNetwork) error {
 			return a.print(networks, "NAME RULES ADDRESSES", func(add func(...any)) {
 				for _, x := range networks {
 					addresses := strings.Join(x.Addresses, ",")

@@ -43,12 +43,8 @@ again. The user receives a message that names you as its creator.`,
 			if !p.IsUserNotified {
 				fmt.Fprintf(a.Err, "The message to %s could not be sent. Tell the user about the new app password.\n", p.Address)
 			}
-			if a.json {
-				return a.print(p, "", nil)
-			}
-			fmt.Fprintf(a.Out, "Created the app password \"%s\". It is shown only once.\nUser name: %s\nPassword:  %s\n",
+			return a.report(p, "Created the app password \"%s\". It is shown only once.\nUser name: %s\nPassword:  %s\n",
 				printable(p.Name), p.Address, p.Password)
-			return nil
 		})})
 }
 

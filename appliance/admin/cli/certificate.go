@@ -35,11 +35,7 @@ column shows:
                  these files take precedence`,
 		Example: `  posthouse certificate list
   posthouse certificate list --json`,
-		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
-			s, err := api.Certificates.Call(c.Context(), n)
-			if err != nil {
-				return err
-			}
+		RunE: onRead(a, api.Certificates, func(s apitypes.Certificates) error {
 			return a.print(s, "OFFICE SOURCE NAMES EXPIRES", func(add func(...any)) {
 				for _, o := range s.Offices {
 					names, until := "-", "-"

@@ -306,6 +306,17 @@ func (a *app) on(f func(c *cobra.Command, n *api.Client, args []string) error) f
 	}
 }
 
+// onRead is like on for a command that only prints the result of one read operation.
+func onRead[R any](a *app, op api.Read[R], print func(R) error) func(*cobra.Command, []string) error {
+	return a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
+		result, err := op.Call(c.Context(), n)
+		if err != nil {
+			return err
+		}
+		return print(result)
+	})
+}
+
 // listing adds --json to a command that lists.
 func (a *app) listing(c *cobra.Command) *cobra.Command {
 	c.Flags().BoolVar(&a.json, "json", false, "print the output as JSON")
@@ -345,6 +356,30 @@ func (a *app) print(v any, head string, rows func(add func(cells ...any))) error
 		fmt.Fprintln(a.Out, strings.TrimRight(b.String(), " "))
 	}
 	return nil
+}
+
+// printResult returns err if it is not nil, and otherwise prints v as JSON.
+func (a *app) printResult(v any, err error) error {
+	if err != nil {
+		return err
+	}
+	return a.print(v, "", nil)
+}
+
+// report prints v as JSON if --json is set, and the formatted text otherwise.
+func (a *app) report(v any, format string, args ...any) error {
+	if a.json {
+		return a.print(v, "", nil)
+	}
+	_, err := fmt.Fprintf(a.Out, format, args...)
+	return err
+}
+
+// line prints each text on a line of its own.
+func (a *app) line(texts ...string) {
+	for _, text := range texts {
+		fmt.Fprintln(a.Out, printable(text))
+	}
 }
 
 // printable keeps foreign text from moving the cursor or hiding what follows.

@@ -2,11 +2,17 @@ package cli
 
 import (
 	"bytes"
+	"context"
+	"net"
+	"net/http"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 )
 
@@ -98,5 +104,32 @@ func TestOnlyListsAreShortened(t *testing.T) {
 	}
 	if got := out.String(); !strings.Contains(got, base) || !strings.Contains(got, "a,b,c and 3 more") {
 		t.Error(got)
+	}
+}
+
+// Without a base, the members that the command has read would undo a concurrent removal.
+func TestGroupSetSendsUnchangedMembersAsTheBase(t *testing.T) {
+	var sent apitypes.GroupChange
+	team := apitypes.Group{Address: "team@company.test", Members: []string{"anna@company.test"}}
+	h := api.Handler([]api.Route{
+		api.Groups.Handle(func(context.Context) ([]apitypes.Group, error) { return []apitypes.Group{team}, nil }),
+		api.PutGroup.Handle(func(_ context.Context, r apitypes.GroupChange) (apitypes.Group, error) { sent = r; return team, nil }),
+	}, nil)
+	socket := filepath.Join(t.TempDir(), "s")
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{Handler: h, BaseContext: func(net.Listener) context.Context {
+		return apitypes.WithActor(t.Context(), apitypes.Actor{Role: apitypes.CompanyAdmin})
+	}}
+	defer server.Close()
+	go server.Serve(l)
+	for change, want := range map[string][]string{"--outside": team.Members, "ida@company.test": nil} {
+		var out bytes.Buffer
+		args := []string{"--socket", socket, "group", "set", team.Address, change}
+		if Main(t.Context(), "v", args, Streams{Out: &out, Err: &out}) != exOK || !slices.Equal(sent.BaseMembers, want) {
+			t.Errorf("%s: the base is %q, want %q\n%s", change, sent.BaseMembers, want, &out)
+		}
 	}
 }

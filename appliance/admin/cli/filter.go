@@ -93,11 +93,7 @@ With --json, the state of each office is one of these values:
 The field silent lists the offices that did not respond.`,
 			Example: `  posthouse filter status
   posthouse filter status --json`,
-			RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
-				f, err := api.CompanyFilter.Call(c.Context(), n)
-				if err != nil {
-					return err
-				}
+			RunE: onRead(a, api.CompanyFilter, func(f apitypes.CompanyFilter) error {
 				if a.json {
 					return a.print(f, "", nil)
 				}

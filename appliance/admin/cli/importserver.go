@@ -134,9 +134,5 @@ func (r *importRun) removeServer(ctx context.Context) error {
 
 // printResult prints result as JSON, or else a sentence.
 func (r *importRun) printResult(result any, sentence string) error {
-	if r.json {
-		return r.print(result, "", nil)
-	}
-	_, err := fmt.Fprintln(r.Out, printable(sentence))
-	return err
+	return r.report(result, "%s\n", printable(sentence))
 }

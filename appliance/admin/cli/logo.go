@@ -23,7 +23,7 @@ func (a *app) logo() *cobra.Command {
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			logo, err := api.Logo.Call(c.Context(), n)
 			if err != nil || a.json {
-				return a.printJSONUnless(err, logo)
+				return a.printResult(logo, err)
 			}
 			switch {
 			case !logo.IsSet:
@@ -50,7 +50,7 @@ which it is readable in both light and dark mode.`,
 			}
 			logo, err := api.SetLogo.Call(c.Context(), n, apitypes.LogoUpload{Content: content})
 			if err != nil || a.json {
-				return a.printJSONUnless(err, logo)
+				return a.printResult(logo, err)
 			}
 			fmt.Fprintf(a.Out, "The logo was set (%d × %d pixels).\n", logo.Width, logo.Height)
 			return nil
@@ -59,21 +59,13 @@ which it is readable in both light and dark mode.`,
 		Long: "Removes the logo at all offices. The pages then show only the company's domain.", Example: "  posthouse logo remove",
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
 			if err := api.RemoveLogo.Do(c.Context(), n, api.None{}); err != nil || a.json {
-				return a.printJSONUnless(err, apitypes.Logo{})
+				return a.printResult(apitypes.Logo{}, err)
 			}
 			fmt.Fprintln(a.Out, "No logo is set.")
 			return nil
 		})}))
 	c.AddCommand(show, set, remove)
 	return c
-}
-
-// printJSONUnless returns err if it is not nil, and otherwise prints v for --json.
-func (a *app) printJSONUnless(err error, v any) error {
-	if err != nil {
-		return err
-	}
-	return a.print(v, "", nil)
 }
 
 // readLogo reads enough of a file for the operation to tell whether it is too large.

@@ -23,15 +23,6 @@ You can omit the main domain from an address.`,
 	return c
 }
 
-// report prints v as JSON if --json is set, and the formatted text otherwise.
-func (a *app) report(v any, format string, args ...any) error {
-	if a.json {
-		return a.print(v, "", nil)
-	}
-	_, err := fmt.Fprintf(a.Out, format, args...)
-	return err
-}
-
 // mailingListFlags adds the settings of a list to c. The returned function reads those that were given.
 func mailingListFlags(c *cobra.Command) func(address string) apitypes.MailingListChange {
 	flags := c.Flags()
@@ -121,11 +112,7 @@ func (a *app) listMailingLists() *cobra.Command {
 		Long: "Lists all mailing lists with their settings and the numbers of members and held posts.\n" +
 			"A question mark means that the home office did not respond.",
 		Example: "  posthouse mailing-list list",
-		Args:    usage(cobra.NoArgs), RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
-			all, err := api.MailingLists.Call(c.Context(), n)
-			if err != nil {
-				return err
-			}
+		Args:    usage(cobra.NoArgs), RunE: onRead(a, api.MailingLists, func(all []apitypes.MailingList) error {
 			for _, l := range all {
 				a.warnOfMissingCounts(l)
 			}

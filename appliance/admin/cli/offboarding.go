@@ -60,9 +60,7 @@ To undo the offboarding, or to cancel it before the last day, run posthouse user
 		} else {
 			fmt.Fprintf(a.Out, "%s can no longer sign in.\n", l.Address)
 		}
-		for _, line := range l.Describe() {
-			fmt.Fprintln(a.Out, printable(line))
-		}
+		a.line(l.Describe()...)
 		if l.Warning != "" {
 			fmt.Fprintln(a.Err, printable(l.Warning))
 		}
@@ -87,10 +85,6 @@ lose access to the mailbox.`,
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return a.print(u, "", nil)
-			}
-			fmt.Fprintf(a.Out, "%s is an active user, with the same sign-in, forwarding and automatic reply settings as before.\n", u.Address)
-			return nil
+			return a.report(u, "%s is an active user, with the same sign-in, forwarding and automatic reply settings as before.\n", u.Address)
 		})})
 }

@@ -244,21 +244,6 @@ At an office that is running, only mailboxes with diverged replicas are failed o
 		})}))
 }
 
-// printResult returns err if it is not nil, and otherwise prints v as JSON.
-func (a *app) printResult(v any, err error) error {
-	if err != nil {
-		return err
-	}
-	return a.print(v, "", nil)
-}
-
-// line prints each text on a line of its own.
-func (a *app) line(texts ...string) {
-	for _, text := range texts {
-		fmt.Fprintln(a.Out, printable(text))
-	}
-}
-
 func (a *app) printPlace(o apitypes.ReplicaStatus) {
 	if o.At != "" {
 		a.line(fmt.Sprintf("The replicas of %s are stored at %s.", o.Office, o.At))

@@ -144,11 +144,7 @@ func (a *app) changeRetention(ctx context.Context, n *api.Client, change apitype
 	if err != nil {
 		return err
 	}
-	if a.json {
-		return a.print(r, "", nil)
-	}
-	fmt.Fprintf(a.Out, "%s: %s\n", cmp.Or(r.User, r.Domain, "Company"), r.Describe())
-	return nil
+	return a.report(r, "%s: %s\n", cmp.Or(r.User, r.Domain, "Company"), r.Describe())
 }
 
 func (a *app) printRetentionPreview(ctx context.Context, n *api.Client, change apitypes.RetentionChange) error {

@@ -23,11 +23,7 @@ apply. To change single entries, use posthouse filter set.`,
 	list := a.listing(&cobra.Command{Use: "list", Short: "List the allowed and blocked senders", Args: usage(cobra.NoArgs),
 		Long:    "Lists the company's allowed and blocked senders. A domain includes its subdomains.",
 		Example: `  posthouse filter senders list --json`,
-		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
-			lists, err := api.Senders.Call(c.Context(), n)
-			if err != nil {
-				return err
-			}
+		RunE: onRead(a, api.Senders, func(lists apitypes.SenderLists) error {
 			return a.print(lists, "LIST SENDER", func(add func(...any)) {
 				for _, entry := range lists.Allowed {
 					add("allowed", entry)
@@ -89,9 +85,7 @@ func (a *app) printSenderChange(result apitypes.SenderChangeResult, asJSON any) 
 	if a.json {
 		return a.print(asJSON, "", nil)
 	}
-	for _, line := range result.Describe() {
-		fmt.Fprintln(a.Out, printable(line))
-	}
+	a.line(result.Describe()...)
 	return nil
 }
 

@@ -230,11 +230,7 @@ both copies and for the data that remains in one segment.`, Args: usage(cobra.No
 			if err != nil {
 				return storeError(err)
 			}
-			if a.json {
-				return a.print(t, "", nil)
-			}
-			fmt.Fprintf(a.Out, "Rewrote %d segments. Size before: %s, after: %s.\n", t.Segments, mebibytes(t.Before), mebibytes(t.After))
-			return nil
+			return a.report(t, "Rewrote %d segments. Size before: %s, after: %s.\n", t.Segments, mebibytes(t.Before), mebibytes(t.After))
 		}}))
 	c.AddCommand(verify, rebuild, compact)
 	return c

@@ -228,12 +228,6 @@ To change who receives alerts, use posthouse settings set --postmaster.`,
 		Long: "Shows the current values of the settings that apply to all offices.",
 		Example: `  posthouse settings show
   posthouse settings show --json`,
-		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
-			s, err := api.Settings.Call(c.Context(), n)
-			if err != nil {
-				return err
-			}
-			return print(s)
-		})}))
+		RunE: onRead(a, api.Settings, print)}))
 	return c
 }

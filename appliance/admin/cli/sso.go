@@ -125,13 +125,7 @@ func (a *app) showSSO() *cobra.Command {
 		Long: `Shows the settings, without the secret, and the redirect URIs to register at the provider:
 one for each name of an office. With --json, it also lists the linked users.`,
 		Example: "  posthouse sso show\n  posthouse sso show --json", Args: usage(cobra.NoArgs),
-		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
-			s, err := api.SingleSignOn.Call(c.Context(), n)
-			if err != nil {
-				return err
-			}
-			return a.printSSO(s)
-		})})
+		RunE: onRead(a, api.SingleSignOn, a.printSSO)})
 }
 
 func (a *app) testSSO() *cobra.Command {

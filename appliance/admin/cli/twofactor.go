@@ -59,11 +59,7 @@ func (a *app) listTwoFactor() *cobra.Command {
 	c := a.listing(&cobra.Command{Use: "list", Short: "List who has set up two-factor authentication",
 		Long:    "Lists administrators and enabled users with their second factors and number of app passwords.",
 		Example: "  posthouse user two-factor list --missing", Args: usage(cobra.NoArgs),
-		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
-			status, err := api.TwoFactorStatus.Call(c.Context(), n)
-			if err != nil {
-				return err
-			}
+		RunE: onRead(a, api.TwoFactorStatus, func(status apitypes.TwoFactorStatus) error {
 			status.Accounts = slices.DeleteFunc(status.Accounts, func(x apitypes.TwoFactorAccount) bool { return onlyMissing && x.IsEnrolled })
 			yesNo := map[bool]string{true: "yes", false: "no"}
 			return a.print(status, "ACCOUNT KIND OFFICE ENROLLED AUTHENTICATOR PASSKEYS APP-PASSWORDS", func(add func(...any)) {

@@ -60,13 +60,7 @@ seconds while it restarts, and the other offices queue its mail.`,
 result of the last update. Offices check the repository once a day.`,
 		Example: `  posthouse update status
   posthouse update status --json`,
-		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
-			s, err := api.Updates.Call(c.Context(), n)
-			if err != nil {
-				return err
-			}
-			return show(s)
-		})})
+		RunE: onRead(a, api.Updates, show)})
 	look := &cobra.Command{Use: "look", Short: "Check for updates at all offices now", Args: usage(cobra.NoArgs),
 		Long: `Checks for updates. Every office checks the package repository now instead of waiting for
 its daily check. Nothing is installed.`,
