@@ -55,10 +55,6 @@ type Deps struct {
 	ReplaceCodeKey func(context.Context) error
 	// IsForwardingBlocked reports whether the company forbids forwarding to an address.
 	IsForwardingBlocked func(address string) bool
-
-	// Transitional.
-	State              *domain.Machine
-	CheckCanAdminister func() error
 }
 
 // Accounts creates, changes and deletes users, groups, aliases, rooms, shared mailboxes, devices
