@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -186,35 +185,17 @@ func (s *Service) prepareHere(ctx context.Context, refs []apitypes.ReplicaRef) (
 
 // setHome makes an office the home of a mailbox, unless its home has changed since u was read. It
 // first notes the user's own office, so that the user never gets the groups and access rules of the new home.
-// If the user's attributes are full, the note replaces a notification device, as in an offboarding.
+// hasLostDevice reports that the user's attributes were full, so that the note replaced a notification device.
 func (s *Service) setHome(ctx context.Context, u *domain.User, to mesh.NodeID) (hasLostDevice bool, err error) {
-	if device := surplusDevice(u); device != "" {
-		if _, err := s.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{device: ""}}); err != nil {
-			return false, err
-		}
-		hasLostDevice = true
-	}
 	if err := accounts.KeepOffice(ctx, u, s.Company.Propose); err != nil {
-		return hasLostDevice, err
+		return false, err
 	}
+	hasLostDevice = len(u.Attributes) >= domain.MaxAttributes && u.Attributes[accounts.FailoverAttribute] == ""
 	_, err = s.Company.Propose(ctx, &domain.SetHome{User: u.ID, Home: to, IfVersion: u.HomeVersion})
 	if home, version, _ := s.Company.State().Home(u.Mailbox); home == to && version == u.HomeVersion+1 {
 		return hasLostDevice, nil // possibly by another administrator's failover
 	}
 	return hasLostDevice, err
-}
-
-// surplusDevice returns the attribute of the notification device (see package push) that must make room for
-// accounts.FailoverAttribute, or "". All other attributes together stay within the limit.
-func surplusDevice(u *domain.User) string {
-	if len(u.Attributes) >= domain.MaxAttributes && u.Attributes[accounts.FailoverAttribute] == "" {
-		for _, key := range slices.Sorted(maps.Keys(u.Attributes)) {
-			if strings.HasPrefix(key, "push.device.") {
-				return key
-			}
-		}
-	}
-	return ""
 }
 
 // awaitTargets waits briefly until the offices that took over know it, so that users can sign in there as

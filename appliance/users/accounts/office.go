@@ -42,10 +42,14 @@ func OfficeOf(u *domain.User) mesh.NodeID {
 
 // KeepOffice makes a user stay with the current office through the next change of the home version. It must
 // succeed before a change that is not an administrator's choice of office, such as a failover.
-func KeepOffice(ctx context.Context, u *domain.User, propose func(context.Context, domain.Body) (domain.Result, error)) (err error) {
-	for _, c := range noteOffice(u, FailoverValue(OfficeOf(u), u.HomeVersion+1)) {
-		_, err = propose(ctx, c)
+// If the user's attributes are full, the note replaces a notification device, as in an offboarding.
+func KeepOffice(ctx context.Context, u *domain.User, propose func(context.Context, domain.Body) (domain.Result, error)) error {
+	note := map[string]string{FailoverAttribute: FailoverValue(OfficeOf(u), u.HomeVersion+1)}
+	if u.Attributes[FailoverAttribute] == note[FailoverAttribute] {
+		return nil
 	}
+	makeRoom(u, note)
+	_, err := propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: note})
 	return err
 }
 

@@ -92,3 +92,12 @@ func TestDeletedUsersKeepTheirOfficeThroughFailovers(t *testing.T) {
 		t.Errorf("settings remain: %v", left)
 	}
 }
+
+func TestKeepOfficeReplacesADeviceIfAttributesAreFull(t *testing.T) {
+	p := newProtectedUser(t)
+	p.fill(pushDevicePrefix)
+	p.check(KeepOffice(p.ctx, p.user(), p.acc.h.Company.Propose))
+	if u := p.user(); u.Attributes[FailoverAttribute] == "" || len(u.Attributes) != domain.MaxAttributes || !hasCredentials(u) {
+		t.Errorf("the attributes are %v", u.Attributes)
+	}
+}
