@@ -246,14 +246,3 @@ func makeRoom(u *domain.User, changes map[string]string) (removed int, fits bool
 	}
 	return removed, count-removed <= domain.MaxAttributes
 }
-
-// disableWithoutHandover closes the account of a user who has no room for the attributes of an offboarding.
-func (acc *Accounts) disableWithoutHandover(ctx context.Context, u *domain.User) error {
-	yes := true
-	if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &yes, Attributes: noCredentials()}); err != nil {
-		return err
-	}
-	return &apitypes.Error{Kind: apitypes.Conflict, Code: "leaving.no-room",
-		Text:     "Sign-in is disabled, but there is not enough space in the account to save its mail handling settings.",
-		NextStep: "Clear a field, such as the job title or location, and offboard the user again."}
-}

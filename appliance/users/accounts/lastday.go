@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/setting"
 	"posthouse/appliance/users/references/binding"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mailstore/rules"
@@ -167,12 +169,16 @@ func (acc *Accounts) tellHome(ctx context.Context, u *domain.User) error {
 		if was.Rules, err = acc.ownRules(ctx, u); err != nil {
 			return err
 		}
-		text, _, err := was.text()
-		if err != nil {
+		err := setting.EditUser(ctx, acc.h.Company, u.ID, func(u *domain.User, changes map[string]string) (err error) {
+			if !gone(u) {
+				return errors.New("the offboarding was just undone")
+			}
+			current, _ := formerOf(u)
+			current.Rules = cmp.Or(current.Rules, was.Rules)
+			changes[OffboardedAttribute], _, err = current.text()
 			return err
-		}
-		c := &domain.UpdateUser{User: u.ID, Attributes: map[string]string{OffboardedAttribute: text}}
-		if _, err := acc.h.Company.Propose(ctx, c); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 	}

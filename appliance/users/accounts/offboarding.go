@@ -259,25 +259,12 @@ func (acc *Accounts) OffboardUser(ctx context.Context, r apitypes.Offboarding) (
 func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, members []mesh.ID, r *apitypes.Offboarding,
 	l *apitypes.OffboardingResult) error {
 	was, _ := formerOf(u)
-	if !gone(u) { // or back by hand
-		was = former{Version: 1, Since: l.Since, Disabled: u.Disabled}
-	}
-	l.Since = was.Since
+	ownRules, since := was.Rules, l.Since
 	var away error
-	if was.Rules == nil {
-		was.Rules, away = acc.ownRules(ctx, u)
+	if !gone(u) || ownRules == nil {
+		ownRules, away = acc.ownRules(ctx, u)
 	}
-	groups := acc.groupsToLeave(u)
-	for _, g := range groups {
-		if !slices.Contains(was.Groups, g.ID) && len(was.Groups) < mostLeft {
-			was.Groups = append(was.Groups, g.ID)
-		}
-	}
-	text, whole, err := was.text()
-	if err != nil {
-		return err
-	}
-	attributes, err := acc.choice(r, nil, acc.h.Company.ActorName(ctx)) // the mailbox has its members
+	handover, err := acc.choice(r, nil, acc.h.Company.ActorName(ctx)) // the mailbox has its members
 	if err != nil {
 		return err
 	}
@@ -285,16 +272,39 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, members [
 	if len(members) == 0 {
 		box = sharing.UnsharedAttributes()
 	}
-	maps.Copy(attributes, box)
-	attributes[OffboardedAttribute], attributes[DeleteDateAttribute] = text, r.DeleteOn
-	maps.Copy(attributes, noCredentials())
-	removedDevices, fits := makeRoom(u, attributes)
-	if !fits {
-		return acc.disableWithoutHandover(ctx, u)
-	}
-	yes := true
-	if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &yes, Attributes: attributes}); err != nil {
+	maps.Copy(handover, box)
+	maps.Copy(handover, noCredentials())
+	handover[DeleteDateAttribute] = r.DeleteOn
+	var groups []*domain.Group
+	var removedDevices int
+	var whole, fits bool
+	_, err = acc.h.Company.Update(ctx, func() (_ domain.Body, err error) {
+		current, _ := acc.state.User(u.ID)
+		current = cmp.Or(current, u) // if the user was deleted, the master refuses the change
+		// A user who was enabled again without an undo still has the attribute.
+		if was, _ = formerOf(current); !gone(current) {
+			was = former{Version: 1, Since: since, Disabled: current.Disabled}
+		}
+		was.Rules, groups = cmp.Or(was.Rules, ownRules), acc.groupsToLeave(current)
+		for _, g := range groups {
+			if !slices.Contains(was.Groups, g.ID) && len(was.Groups) < mostLeft {
+				was.Groups = append(was.Groups, g.ID)
+			}
+		}
+		attributes := maps.Clone(handover)
+		attributes[OffboardedAttribute], whole, err = was.text()
+		if removedDevices, fits = makeRoom(current, attributes); !fits {
+			attributes = noCredentials() // sign-in must end even so
+		}
+		return &domain.UpdateUser{User: u.ID, Disabled: new(true), Attributes: attributes}, err
+	})
+	if err != nil {
 		return err
+	}
+	if l.Since = was.Since; !fits {
+		return &apitypes.Error{Kind: apitypes.Conflict, Code: "leaving.no-room",
+			Text:     "Sign-in is disabled, but there is not enough space in the account to save its mail handling settings.",
+			NextStep: "Clear a field, such as the job title or location, and offboard the user again."}
 	}
 	for _, g := range groups {
 		if _, err := acc.h.Company.Propose(ctx, &domain.ChangeMembers{Group: g.ID, Remove: []domain.Target{{ID: u.ID}}}); err != nil {

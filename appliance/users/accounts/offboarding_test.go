@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/users/sharing"
 	"posthouse/mesh"
@@ -105,5 +107,53 @@ func TestWhoUsesTheMailboxOfSomebodyWhoHasLeftIsKnown(t *testing.T) {
 	officesOf(acc).isOnline, acc.d.IsOverQuota = true, func(mesh.NodeID, mesh.MailboxID) bool { return false }
 	if got := acc.apiUser(u).SharedWith; !slices.Equal(got, []string{anna.Address}) {
 		t.Errorf("open to %q", got)
+	}
+}
+
+// whileFetchingRules has the user's home respond, and runs rival during the first request for the user's own rules.
+func (p protectedUser) whileFetchingRules(rival func()) {
+	officesOf(p.acc).isOnline = true
+	routes := []api.Route{
+		api.MailRules.Handle(func(context.Context, string) (apitypes.MailRules, error) {
+			if first := rival; first != nil {
+				rival = nil
+				first()
+			}
+			return apitypes.MailRules{}, nil
+		}),
+		api.ChangeMailRules.Handle(func(context.Context, apitypes.MailRulesChange) (apitypes.MailRules, error) {
+			return apitypes.MailRules{}, nil
+		})}
+	p.acc.d.APIClient = func() *api.Client { return api.NewInProcessClient(api.Handler(routes, nil)) }
+}
+
+func TestConcurrentOffboardingsKeepTheFormerGroups(t *testing.T) {
+	p := newProtectedUser(t)
+	other, _ := p.acc.state.Login("person1@company.test")
+	team := domain.Group{ID: mesh.ID{7}, Address: "team@company.test", Members: []domain.Target{{ID: p.id}, {ID: other.ID}}}
+	p.do(&domain.PutGroup{Group: team})
+	offboard := func() {
+		if _, err := p.acc.OffboardUser(p.ctx, apitypes.Offboarding{Address: evaAddress}); err != nil {
+			t.Error(err)
+		}
+	}
+	p.whileFetchingRules(offboard)
+	offboard()
+	if was, _ := formerOf(p.user()); !slices.Equal(was.Groups, []mesh.ID{team.ID}) || was.Disabled {
+		t.Errorf("an undo would restore %+v", was)
+	}
+}
+
+func TestLateHandoverDoesNotOverwriteAnUndo(t *testing.T) {
+	p := newProtectedUser(t)
+	_, err := p.acc.OffboardUser(p.ctx, apitypes.Offboarding{Address: evaAddress}) // the home is unreachable
+	p.check(err)
+	p.whileFetchingRules(func() {
+		if _, err := p.acc.UndoOffboarding(p.ctx, evaAddress); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := p.acc.tellHome(p.ctx, p.user()); err == nil || p.user().Attributes[OffboardedAttribute] != "" {
+		t.Errorf("got %v, with the attributes %v", err, p.user().Attributes)
 	}
 }
