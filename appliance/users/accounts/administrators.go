@@ -44,7 +44,7 @@ func (acc *Accounts) Actor(a *domain.Admin) apitypes.Actor {
 	role, office, _ := strings.Cut(acc.state.Settings().Values[roleKey(a.ID)], " ")
 	x := apitypes.Actor{Name: a.Name, Role: cmp.Or(apitypes.Role(role), apitypes.CompanyAdmin)}
 	if x.Role == apitypes.OfficeAdmin {
-		x.Office, _ = mesh.ParseNodeID(office) // 0 is nobody's home
+		x.Office, _ = mesh.ParseNodeID(office) // on an error it is 0, which matches no office
 	}
 	return x
 }

@@ -66,7 +66,7 @@ func (acc *Accounts) mayChangeGroup(g *domain.Group) error {
 
 // mayPut refuses changes to a directory's group, except to its owner and to whether it accepts external mail.
 func (acc *Accounts) mayPut(old, g *domain.Group) error {
-	members := map[domain.Target]bool{} // whole: people outside have an address and no ID
+	members := map[domain.Target]bool{} // not keyed by ID, because external members have none
 	for _, t := range old.Members {
 		members[t] = true
 	}

@@ -79,7 +79,7 @@ func OfficeGroups(state *domain.Machine, office mesh.NodeID) []*domain.Group {
 	})
 }
 
-// members are those who belong to the group now.
+// members returns the users who belong in the group now.
 func (f filling) members(people []*domain.User) (out []domain.Target) {
 	for _, u := range people {
 		if f.has(u) {
@@ -115,7 +115,7 @@ func (f filling) change(g *domain.Group, people []*domain.User, inForce func(mes
 	return c
 }
 
-// everybody is how the API names a filling: "", apitypes.AllUsers, or an office.
+// everybody returns a scope as the API names it: "", apitypes.AllUsers, or an office.
 func (acc *Accounts) everybody(f filling) string {
 	switch {
 	case !f.on:
@@ -126,7 +126,7 @@ func (acc *Accounts) everybody(f filling) string {
 	return acc.state.NodeName(f.office)
 }
 
-// newFilling reads what everybody writes; nil leaves it as it was.
+// newFilling parses a scope as the API names it. It returns was if with is nil.
 func (acc *Accounts) newFilling(was filling, with *string) (filling, error) {
 	switch {
 	case with == nil:

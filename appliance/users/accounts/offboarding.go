@@ -167,8 +167,8 @@ func (acc *Accounts) leaving(ctx context.Context, r *apitypes.Offboarding) (u *d
 	return u, members, l, nil
 }
 
-// allGet reports whether everybody who will use the mailbox of who leaves gets the new mail anyway: with a
-// copy there, they would have each letter twice.
+// allGet reports whether all members of the departing user's mailbox receive the forwarded mail. A copy in the mailbox
+// would then show them each message twice.
 func (acc *Accounts) allGet(mailTo string, members []mesh.ID, leaver *domain.User) bool {
 	a, err := mesh.ParseAddress(mailTo)
 	if err != nil {
@@ -186,7 +186,7 @@ func (acc *Accounts) allGet(mailTo string, members []mesh.ID, leaver *domain.Use
 	return len(members) > 0
 }
 
-// asked is leaving for what an administrator has just typed.
+// asked is like leaving, with the additional checks for a new request.
 func (acc *Accounts) asked(ctx context.Context, r *apitypes.Offboarding) (u *domain.User, members []mesh.ID, l apitypes.OffboardingResult,
 	err error) {
 	if err := acc.checkDays(r); err != nil {

@@ -36,10 +36,10 @@ type Client struct {
 }
 
 const (
-	clientStall = time.Minute      // a client that takes nothing for so long is gone
-	headerLimit = 10 * time.Second // for Client to arrive after the answer to the log-in
+	clientStall = time.Minute      // a client that reads nothing for this long is disconnected
+	headerLimit = 10 * time.Second // for Client to arrive after the response to the sign-in
 	lingerLimit = 5 * time.Second  // for the client to close after the home has
-	quietLimit  = time.Second      // of a client that is silent for so long when this node stops
+	quietLimit  = time.Second      // a client counts as idle after this long when this node stops
 	downBuffer  = 16 << 10
 	upBuffer    = 8 << 10
 )
@@ -83,7 +83,7 @@ func Proxy(client net.Conn, buffered []byte, c Client, home Stream, stop <-chan 
 		if half, ok := client.(interface{ CloseWrite() error }); ok {
 			half.CloseWrite()
 		}
-		// What the client still sends would make its kernel drop the home's last reply.
+		// Closing with unread input would reset the connection, and the client would lose the home's last reply.
 		late := time.NewTimer(lingerLimit)
 		select {
 		case <-up:
@@ -117,8 +117,7 @@ func toClient(client net.Conn, home io.Reader) error {
 	}
 }
 
-// toHome has no deadlines of its own: the home ends a session in which nothing
-// happens, and the mesh ends a stream to a home that is gone.
+// toHome sets no deadlines: the home ends an idle session, and the link ends a stream to an unreachable home.
 func toHome(client net.Conn, sent []byte, home Stream, stop <-chan struct{}) {
 	if len(sent) > 0 {
 		if _, err := home.Write(sent); err != nil {

@@ -43,14 +43,14 @@ const (
 	dnAttribute     = "directory.dn"
 	beforeAttribute = "directory.dn.before" // seconds since 1970, a space, and the DN until then
 	loginAttribute  = "directory.login"
-	offAttribute    = "directory.off"    // why it took the log-in
-	formerAttribute = "directory.former" // addresses that it does not have any more, with spaces
-	renamedFor      = 24 * time.Hour     // how long a person is looked for under the DN before
+	offAttribute    = "directory.off"    // why the directory disabled sign-in
+	formerAttribute = "directory.former" // addresses that the directory no longer has, separated by spaces
+	renamedFor      = 24 * time.Hour     // how long a user's previous DN is still tried
 	compareEvery    = 5 * time.Minute
 	readLimit       = 4 * time.Minute
 )
 
-// source is a directory as the settings have it.
+// source is a directory as stored in the settings.
 type source struct {
 	name string
 
@@ -89,7 +89,7 @@ type Directories struct {
 	client  ldapdir.Client
 	outside *passwords.DirectoryChecker
 	running sync.Mutex // one comparison at a time
-	// replicas has what each directory's servers had, by its name; under running.
+	// replicas records which entries each server has returned, by directory name. running guards it.
 	replicas map[string]*directory.Replicas
 
 	mu   sync.Mutex
@@ -119,7 +119,7 @@ func (d *Directories) Part() part.Part {
 	}
 }
 
-// atMaster runs an operation at the master, and returns when this node has what it did.
+// atMaster runs an operation at the master, and returns when this node has applied its changes.
 func atMaster[Q, R any](d *Directories, op api.Op[Q, R], here func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
 	return func(ctx context.Context, q Q) (r R, err error) {
 		isHere, err := d.h.Offices.CallMaster(ctx, func(ctx context.Context, c *api.Client) (err error) {
@@ -147,7 +147,7 @@ func (d *Directories) sources() (out []source) {
 	return out
 }
 
-// source finds a directory; "" is the only one.
+// source returns the named directory. The name may be "" if there is only one.
 func (d *Directories) source(name string) (source, error) {
 	all := d.sources()
 	if name == "" && len(all) == 1 {
@@ -165,7 +165,7 @@ func (d *Directories) source(name string) (source, error) {
 		Text: strings.TrimRight("There is no directory "+name, " ") + ".", NextStep: "See posthouse directory list."}
 }
 
-// server is where this office asks a directory.
+// server returns the servers that this office uses for a directory.
 func (d *Directories) server(s *source) ldapdir.Server {
 	return ldapdir.Server{URL: cmp.Or(s.Offices[d.h.Offices.Self().String()], s.URL),
 		Authority: []byte(d.state.Settings().Values[setting+s.name+".ca"])}
@@ -291,7 +291,7 @@ func (d *Directories) report(name string, err error) {
 		WithNext("%s", f.NextStep))
 }
 
-// lower begins a sentence in the middle of another one.
+// lower converts the first letter to lowercase, so that a sentence can continue another.
 func lower(s string) string { return strings.ToLower(s[:1]) + s[1:] }
 
 // faultOf converts a directory's failure to a user-facing error.

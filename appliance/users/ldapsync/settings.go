@@ -71,7 +71,7 @@ func (d *Directories) show(s *source) apitypes.Directory {
 	return x
 }
 
-// changed returns s with what r changes, all of it checked.
+// changed validates r and returns s with its changes.
 func (d *Directories) changed(s source, r *apitypes.DirectoryChange) (source, error) {
 	if r.URL != nil {
 		url, err := "", error(nil)

@@ -21,7 +21,7 @@ import (
 	"posthouse/mesh/panics"
 )
 
-// atOnce is how many changes from a directory are under way together.
+// atOnce is the number of changes from a directory that are proposed concurrently.
 const atOnce = 32
 
 // sync handles api.SyncDirectory at the master.
@@ -153,7 +153,7 @@ func fromDirectory(name string, group mesh.ID) bool {
 	return string(id[:6]) == string(group[:6])
 }
 
-// domains has the present names of the company's domains, by the keys of all their names.
+// domains maps the key of each name and alias of a company domain to the domain's current name.
 func (d *Directories) domains() map[string]string {
 	out := map[string]string{}
 	for _, x := range d.state.LocalDomains() {
@@ -238,7 +238,7 @@ func (d *Directories) apply(ctx context.Context, s *source, plan *directory.Plan
 			}
 		})
 	}
-	for _, fresh := range []bool{false, true} { // who is here first may free an address
+	for _, fresh := range []bool{false, true} { // existing users first, because a change may free an address
 		for i := range plan.People {
 			if x := &plan.People[i]; x.New == fresh {
 				do(x.Text, func() error { return d.changePerson(ctx, s, x, before[x.To.ID]) })
@@ -325,7 +325,7 @@ func (d *Directories) changeGroup(ctx context.Context, s *source, x *directory.G
 	}
 	targets := func(members []directory.Member) (out []domain.Target) {
 		for _, m := range members {
-			if _, ok := d.state.User(m.ID); ok || m.Address != "" { // else making the person was refused
+			if _, ok := d.state.User(m.ID); ok || m.Address != "" { // otherwise creating the user has failed
 				out = append(out, domain.Target(m))
 			}
 		}

@@ -9,9 +9,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// headings are how people call a column in English, Czech and German, without capitals and accents.
-// A heading counts that begins with one of them, or has one as a later word; the first that fits
-// counts.
+// headings lists column headings in English, Czech and German, in lowercase and without accents. A heading matches if one
+// of its words begins with an entry. The first match wins.
 var headings = []struct {
 	meaning apitypes.ColumnType
 	words   string
@@ -41,7 +40,7 @@ var headings = []struct {
 	{apitypes.ColumnName, "jmeno|name"},
 }
 
-// headed returns what a heading says of its column, "" for what is none.
+// headed returns the column type that a heading names, or "".
 func headed(cell string) apitypes.ColumnType {
 	words := " " + strings.Join(strings.FieldsFunc(fold(cell), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }), " ")
 	if len(words) > 60 || strings.Contains(cell, "@") {
@@ -57,7 +56,7 @@ func headed(cell string) apitypes.ColumnType {
 	return ""
 }
 
-// headRows is how many rows may stand above the headings: a title, a date, empty ones.
+// headRows is the number of rows that may precede the headings, such as a title, a date or empty rows.
 const headRows = 20
 
 // findHead returns the number of the row with the headings, or -1.
@@ -84,10 +83,10 @@ func width(rows []row) (n int) {
 	return n
 }
 
-// Telephone numbers as nobody writes anything else: numbers of people or accounts look alike.
+// phone matches only unambiguous phone numbers, because employee and account numbers look similar.
 var phone = regexp.MustCompile(`^(\+|00)[\d ()/.-]{7,20}$|^\d{3} \d{3} \d{3}$`)
 
-// share returns which part of the cells in a column that are not empty fits.
+// share returns the fraction of a column's non-empty cells that satisfy fits.
 func share(rows []row, at int, fits func(string) bool) float64 {
 	all, yes := 0, 0
 	for _, r := range rows {
@@ -106,7 +105,7 @@ func share(rows []row, at int, fits func(string) bool) float64 {
 
 func hasAt(s string) bool { return strings.Contains(s, "@") }
 
-// meanings finds out what stands in each column: what the cells are counts more than the heading.
+// meanings infers the type of each column. The cells' content takes precedence over the heading.
 func meanings(rows []row, head *row, c *Company) []apitypes.ColumnType {
 	out := make([]apitypes.ColumnType, width(rows))
 	has := func(m ...apitypes.ColumnType) bool {
@@ -196,7 +195,7 @@ func meanings(rows []row, head *row, c *Company) []apitypes.ColumnType {
 	return out
 }
 
-// once leaves each meaning to its first column. Groups may stand in several.
+// once keeps each type only for its first column. Groups may occupy several columns.
 func once(columns []apitypes.ColumnType) {
 	for i, m := range columns {
 		if m != "" && m != apitypes.ColumnGroups && m != apitypes.ColumnAliases && slices.Index(columns, m) < i {
@@ -215,7 +214,7 @@ func isLocal(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune(".-_+", r)
 }
 
-// isName reports whether a cell could be somebody's name, or a part of it.
+// isName reports whether a cell could be a personal name or part of one.
 func isName(s string) bool {
 	first := []rune(s)
 	return len(first) > 1 && !unicode.IsLower(first[0]) && len(strings.Fields(s)) <= 6 && !strings.ContainsFunc(s, func(r rune) bool {
@@ -223,8 +222,7 @@ func isName(s string) bool {
 	})
 }
 
-// addresses returns the mail addresses in a cell, such as "Jan <jan@x>, mailto:eva@x"; none where
-// something else stands between them.
+// addresses returns the mail addresses in a cell such as "Jan <jan@x>, mailto:eva@x", or none if other text is between them.
 func addresses(cell string) (out []string) {
 	if before, rest, ok := strings.Cut(cell, "<"); ok && !strings.Contains(before, "@") {
 		inside, after, _ := strings.Cut(rest, ">")

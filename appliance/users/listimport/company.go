@@ -68,8 +68,8 @@ var places = map[string]string{
 	"head office": "hq", "main office": "hq",
 }
 
-// office finds the office that a list means. sure says that it is called so, but for capitals and
-// accents; otherwise it is one that is written nearly so.
+// office returns the office that a list refers to. sure is true if the name matches apart from case and accents, and false
+// if it is only similar.
 func (c *Company) office(listed string) (name string, sure bool) {
 	m, known := c.found[listed]
 	if !known {
@@ -134,7 +134,7 @@ func (c *Company) group(listed string) string {
 	return ""
 }
 
-// style returns how the addresses of people are made whose names are known, "" when nobody's is.
+// style returns the pattern that most addresses of users with known names follow, or "" if there is none.
 func style(people []apitypes.User) string {
 	counts, best := map[string]int{}, ""
 	for _, u := range people {

@@ -8,8 +8,8 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// known finds who of the company a person without an address is: of namesakes the one who has most
-// in common with the line, and none whom another line means.
+// known returns the existing user for a line without an address. Among namesakes, it picks the one with the most in common
+// with the line, and skips those that another line has matched.
 func (p *plan) known(x *apitypes.ListedUser) (best *apitypes.User) {
 	most := -1
 	for _, address := range p.names[nameKey(x.Name)] {
@@ -38,7 +38,7 @@ func (p *plan) known(x *apitypes.ListedUser) (best *apitypes.User) {
 	return nil
 }
 
-// exists notes that a person is there, and what the list knows besides.
+// exists marks a line as an existing user, and records the details that the list adds.
 func (p *plan) exists(x *apitypes.ListedUser, u *apitypes.User) {
 	if x.State != apitypes.ListedUserNew && x.State != apitypes.ListedUserInvalid || p.longColumn(x) > 0 {
 		return
@@ -53,7 +53,7 @@ func (p *plan) exists(x *apitypes.ListedUser, u *apitypes.User) {
 			x.Changes = append(x.Changes, apitypes.ListedChange{Field: what, Old: was, New: is, Kept: was != "" && !p.choices.Replace})
 		}
 	}
-	if u.Directory == "" { // which decides of the rest
+	if u.Directory == "" { // otherwise the directory manages these fields
 		change(apitypes.ColumnName, u.Name, x.Name, u.Name != "")
 		change(apitypes.ColumnTitle, u.Title, x.Title, fold(u.Title) == fold(x.Title))
 		change(apitypes.ColumnPhone, u.Phone, x.Phone, sameNumber(u.Phone, x.Phone))
@@ -67,7 +67,7 @@ func (p *plan) exists(x *apitypes.ListedUser, u *apitypes.User) {
 	}
 }
 
-// sameNumber reports whether two telephone numbers are, with a country's or without.
+// sameNumber reports whether two phone numbers are equal, with or without a country code.
 func sameNumber(a, b string) bool {
 	digits := func(number string) string {
 		return strings.Map(func(r rune) rune {

@@ -12,8 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// titles are the names of the first column in files that people keep, without the signs
-// between the letters.
+// titles are the usual headings of the first column, without separators between the letters.
 var titles = []string{"address", "email", "mail", "emailaddress", "mailaddress", "mailbox", "user", "username"}
 
 func isTitle(cell string) bool {

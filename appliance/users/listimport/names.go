@@ -26,7 +26,7 @@ func fold(s string) string {
 	}, norm.NFD.String(letters.Replace(strings.ToLower(s))))
 }
 
-// plain returns a word of a name as it stands in an address, "" for one of another alphabet.
+// plain returns a word of a name as it appears in an address, or "" if it is in another alphabet.
 func plain(word string, german bool) string {
 	word = strings.ToLower(word)
 	if german {
@@ -65,7 +65,7 @@ func isDegree(word string) bool {
 // person is a name taken apart.
 type person struct{ first, last string }
 
-// smallWords stand before a surname and belong to it: van der Berg.
+// smallWords are the particles that begin a surname, as in van der Berg.
 const smallWords = " van von vom der den de del della di da dos la ten ter zu zum zur af av "
 
 func isSmall(word string) bool { return strings.Contains(smallWords, " "+fold(word)+" ") }
@@ -83,7 +83,7 @@ func surnameAt(words []string, n int) int {
 	return begin
 }
 
-// parts takes a name apart that has the first name first, unless surnameFirst says otherwise.
+// parts splits a name. The first name comes first unless surnameFirst is true.
 func parts(name string, surnameFirst bool) person {
 	before, after, comma := strings.Cut(name, ",")
 	if words := bare(after); comma && len(words) > 0 { // "Novák, Jan", and "Berg, Pieter van der"
@@ -105,7 +105,7 @@ func parts(name string, surnameFirst bool) person {
 	return person{strings.Join(words[:n], " "), strings.Join(words[n:], " ")}
 }
 
-// aside is what people add to a name: (born Malá), "Honza".
+// aside matches additions to a name, such as (born Malá) or "Honza".
 var aside = regexp.MustCompile(`\([^)]*\)|["“„][^"“”]*["“”]`)
 
 // bare returns the words of a name without degrees and additions.
@@ -140,7 +140,7 @@ func (p person) local(style string, german bool) string {
 	first, last := word(p.first), word(p.last)
 	if first == "" || last == "" {
 		if p.first != "" && p.last != "" {
-			return "" // half of a name would be somebody else's
+			return "" // half of a name could be another user's
 		}
 		return first + last
 	}

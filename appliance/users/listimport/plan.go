@@ -24,8 +24,8 @@ type plan struct {
 	german  bool           // ü is written ue
 	lines   map[string]int // of addresses that the list has, by their key; -1: of a new group
 	names   map[string][]string
-	raw     map[int]row    // of the people, by their line
-	had     map[string]int // lines of the people who are there, by their address
+	raw     map[int]row    // each user's row, by line number
+	had     map[string]int // line numbers of existing users, by address
 }
 
 // Plan parses a list of users and returns what importing it would create or change.
@@ -78,7 +78,7 @@ func Plan(list apitypes.UserList, c *Company) (apitypes.UserImportPlan, error) {
 	return p.UserImportPlan, nil
 }
 
-// good returns how many people of a sheet are some.
+// good returns the number of lines that describe a new or existing user.
 func (p *plan) good() (n int) {
 	for _, x := range p.Users {
 		if x.State == apitypes.ListedUserNew || x.State == apitypes.ListedUserExists {
@@ -124,7 +124,7 @@ func (p *plan) read() {
 		}
 	}
 	usual := p.filled()
-	section := "" // an office that stands above its people
+	section := "" // the office named by a heading row above its users
 	for _, r := range p.rows {
 		if r.filled() == 1 && len(p.columns) > 2 {
 			if office, _ := p.company.office(strings.Join(r.cells, "")); office != "" && !slices.Contains(p.columns, apitypes.ColumnOffice) {
@@ -170,7 +170,7 @@ func (p *plan) get(r row, m apitypes.ColumnType) string {
 	return ""
 }
 
-// all returns the cells of a row with a meaning, as the words that commas and semicolons part.
+// all returns the values in a row's cells of one type, split at commas and semicolons.
 func (p *plan) all(r row, m apitypes.ColumnType) (out []string) {
 	for i, x := range p.columns {
 		if x != m {
@@ -185,8 +185,7 @@ func (p *plan) all(r row, m apitypes.ColumnType) (out []string) {
 	return out
 }
 
-// newcomer takes from a line what it says, and judges nothing yet. It returns false for a line
-// with nobody in it.
+// newcomer reads a user from a row without validating it. It returns false if the row describes no user.
 func (p *plan) newcomer(r row, section string) (x apitypes.ListedUser, ok bool) {
 	x = apitypes.ListedUser{Line: r.line, State: apitypes.ListedUserNew, Name: p.get(r, apitypes.ColumnName),
 		Title: p.get(r, apitypes.ColumnTitle),
@@ -234,7 +233,7 @@ func (p *plan) newcomer(r row, section string) (x apitypes.ListedUser, ok bool) 
 	return x, x.Name != "" || x.Address != "" || x.PrivateAddress != "" || r.filled() > 1
 }
 
-// chosen reports whether somebody has said that a column has this meaning.
+// chosen reports whether the administrator has assigned this type to a column.
 func (p *plan) chosen(m apitypes.ColumnType) bool {
 	for _, x := range p.choices.Columns {
 		if x == m {
@@ -244,7 +243,7 @@ func (p *plan) chosen(m apitypes.ColumnType) bool {
 	return false
 }
 
-// judge finds for each person the office, the groups and an address that is free.
+// judge determines each user's office and groups, and an available address.
 func (p *plan) judge() {
 	offices, groups := map[string]*apitypes.ListedName{}, map[string]*apitypes.ListedName{}
 	for i := range p.Users {
@@ -304,8 +303,8 @@ func (p *plan) judge() {
 	}
 }
 
-// apart returns a style if it gives most people of different names different addresses, or "": who
-// called the first ones anna and petr does not want an anna7.
+// apart returns style if it gives most users with different names different addresses, and otherwise "". A company that
+// began with anna and petr does not want an anna7.
 func (p *plan) apart(style string) string {
 	whose, same := map[string]string{}, 0
 	for _, x := range p.Users {
@@ -322,7 +321,7 @@ func (p *plan) apart(style string) string {
 	return style
 }
 
-// people are those of the company. Who has an account without a name has the one of the list.
+// people returns the company's users. An account without a name gets the one from the list.
 func (p *plan) people() []apitypes.User {
 	all := slices.Clone(p.company.Users)
 	for _, x := range p.Users {
@@ -333,7 +332,7 @@ func (p *plan) people() []apitypes.User {
 	return all
 }
 
-// absent notes who is not in a list that has most people of the company: perhaps they have left.
+// absent records the users who are missing from a list that covers most of the company, because they may have left.
 func (p *plan) absent() {
 	var who []string
 	there := 0
@@ -351,7 +350,7 @@ func (p *plan) absent() {
 	}
 }
 
-// listed are the people of the list whose addresses are given.
+// listed returns the users for whom the list has an address.
 func (p *plan) listed() (out []apitypes.User) {
 	for _, x := range p.Users {
 		if x.Address != "" {
@@ -426,7 +425,7 @@ func (p *plan) newGroup(listed string) string {
 	return ""
 }
 
-// given judges an address that stands in the list, or was typed.
+// given validates an address that the list or the administrator has provided.
 func (p *plan) given(x *apitypes.ListedUser) {
 	a, err := mesh.ParseAddress(x.Address)
 	if err == nil && strings.ContainsFunc(a.Local, func(r rune) bool { return r > unicode.MaxASCII }) {
@@ -479,7 +478,7 @@ func (p *plan) given(x *apitypes.ListedUser) {
 	}
 }
 
-// made gives an address to somebody who has none.
+// made generates an address for a user who has none.
 func (p *plan) made(x *apitypes.ListedUser) {
 	if x.State != apitypes.ListedUserNew {
 		return
@@ -529,8 +528,8 @@ func (p *plan) made(x *apitypes.ListedUser) {
 // number is that of a line or of an employee.
 var number = regexp.MustCompile(`^\d{1,6}$`)
 
-// double reports whether two lines are about one person: all of them is the same, or all but a
-// number, and among it something that two people never share, such as a telephone.
+// double reports whether two rows describe the same user: they are equal, or differ only in a number and share a value
+// that two users never do, such as a phone number.
 func double(a, b row) bool {
 	same, own := true, false
 	for i := range max(len(a.cells), len(b.cells)) {
@@ -547,7 +546,7 @@ func double(a, b row) bool {
 	return same || own
 }
 
-// same reports whether two names are, in whichever order.
+// same reports whether two names are equal, in any word order.
 func same(a, b string) bool { return nameKey(a) == nameKey(b) }
 
 // nameKey is equal for names that are the same.
@@ -557,7 +556,7 @@ func nameKey(name string) string {
 	return strings.Join(words, " ")
 }
 
-// check judges the rest of who would be made.
+// check validates the remaining fields of a new user.
 func (p *plan) check(x *apitypes.ListedUser) {
 	if x.Name == "" {
 		x.Notes = append(x.Notes, "the name is missing")

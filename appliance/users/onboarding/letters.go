@@ -12,7 +12,7 @@ import (
 	"posthouse/transport"
 )
 
-// sendable are the letters of a list that can go to a private address and have not gone yet.
+// sendable returns the invitations of a list that have a private address and have not been sent yet.
 func (n *Service) sendable(ctx context.Context, r apitypes.InvitationRequest) (out []apitypes.Invitation, err error) {
 	if r.ImportID == "" {
 		return nil, apitypes.Errorf(apitypes.Usage, "people.list", "Specify the user list to send welcome letters for.")
@@ -47,7 +47,7 @@ func (n *Service) askSending(ctx context.Context, r apitypes.InvitationRequest) 
 
 // send handles api.SendInvitations.
 func (n *Service) send(ctx context.Context, r apitypes.InvitationRequest) (sent int, err error) {
-	n.sending.Lock() // who presses the button twice sends each letter once
+	n.sending.Lock() // a repeated request must not send a letter twice
 	defer n.sending.Unlock()
 	all, err := n.sendable(ctx, r)
 	if err != nil {

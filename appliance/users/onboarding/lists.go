@@ -24,7 +24,7 @@ const (
 	space       = "newcomers"
 	rowPrefix   = space + "/" // the rows are rowPrefix + list.ID
 	listVersion = 1
-	// listLife is how long a list is kept: its letters are of use as long as their links.
+	// listLife is how long a list is stored. Its letters are useful only while their links are valid.
 	listLife = accounts.SetupLinkLifetime
 	// proposeLimit is how long one change is waited for, and retryPause how long the company has to
 	// find a master before the next try.
@@ -52,7 +52,7 @@ type list struct {
 	Changes []apitypes.UserChange `json:"changes,omitempty"`
 	Joins   map[string][]string   `json:"joins,omitempty"`
 
-	waits string // why it cannot go on now
+	waits string // why the import is waiting
 }
 
 // member is one user of a list.
@@ -73,7 +73,7 @@ func (l *list) actor() apitypes.Actor {
 	return apitypes.Actor{Name: l.By, Role: l.Role, Office: l.Office}
 }
 
-// find returns a copy of a list, for who may see it.
+// find returns a copy of a list, if the caller may see it.
 func (n *Service) find(ctx context.Context, id string) (list, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -176,7 +176,7 @@ func (l *list) complement(x apitypes.ListedUser) {
 	}
 }
 
-// save writes a list down. n.mu is not held.
+// save stores a list. The caller must not hold n.mu.
 func (n *Service) save(ctx context.Context, l *list) error {
 	n.mu.Lock()
 	b, err := json.Marshal(l)
@@ -240,7 +240,7 @@ func (n *Service) run(ctx context.Context) error {
 	}
 }
 
-// load reads the lists of before, and removes the old ones.
+// load reads the stored lists and deletes the expired ones.
 func (n *Service) load(ctx context.Context) error {
 	var old []string
 	n.mu.Lock()
@@ -320,7 +320,7 @@ func (n *Service) complete(ctx context.Context, l *list) {
 		m := &l.Users[i]
 		if _, ok := n.state.User(m.ID); !ok {
 			if err := n.until(ctx, l, func(ctx context.Context) error { return n.person(ctx, m) }); ctx.Err() != nil {
-				return // it goes on at the next start
+				return // the import resumes at the next start
 			} else if err != nil {
 				failed = append(failed, strings.TrimSpace(cmp.Or(m.Name, m.Address)+": "+said(err)))
 				continue
@@ -361,7 +361,7 @@ func (n *Service) complete(ctx context.Context, l *list) {
 		delete(n.passwords, m.ID)
 	}
 	n.mu.Unlock()
-	if err := n.save(ctx, l); err != nil { // the next start finds all of them made
+	if err := n.save(ctx, l); err != nil { // the next start finds that all users exist
 		n.h.Log.Error("cannot save completed user import", "err", err)
 	}
 }
@@ -373,7 +373,7 @@ func said(err error) string {
 	return apitypes.FormatSentence(err.Error())
 }
 
-// until does f once the company can be changed. Its error is a refusal, or the end of ctx.
+// until retries f until the company can be changed. It returns a refusal or the error of ctx.
 func (n *Service) until(ctx context.Context, l *list, f func(context.Context) error) error {
 	for {
 		limited, cancel := context.WithTimeout(ctx, proposeLimit)

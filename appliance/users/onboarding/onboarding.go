@@ -93,9 +93,9 @@ type Service struct {
 
 	mu        sync.Mutex
 	lists     map[string]*list
-	passwords map[mesh.ID]string // of the lists, until their people are made; they are never written down
+	passwords map[mesh.ID]string // from the lists, until the users are created; never stored
 	sending   sync.Mutex         // held while letters are sent
-	choosing  sync.Mutex         // held while somebody's link is used
+	choosing  sync.Mutex         // held while a setup link is redeemed
 }
 
 // New returns the service that imports user lists and serves the password setup pages. It starts no

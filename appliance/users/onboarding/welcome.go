@@ -59,7 +59,7 @@ func (n *Service) draw(w http.ResponseWriter, r *http.Request, code int, x welco
 	}
 }
 
-// linked finds whose link a request has. It has answered itself when it returns nil.
+// linked returns the user whose setup code is in the request. If it returns nil, it has written the response.
 func (n *Service) linked(w http.ResponseWriter, r *http.Request) *domain.User {
 	if err := n.h.Lifecycle.CheckStarted(); err != nil {
 		w.Header().Set("Retry-After", "10")
@@ -87,7 +87,7 @@ func (n *Service) choosePassword(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if self := n.h.Offices.Self(); u.Home != self {
-		if here, ok := n.state.Node(self); ok && !here.Candidate() { // which may change its own people alone
+		if here, ok := n.state.Node(self); ok && !here.Candidate() { // a branch-only office may change only its own users
 			n.d.ProxyTo(u.Home).ServeHTTP(w, r)
 			return
 		}

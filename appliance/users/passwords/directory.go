@@ -15,17 +15,16 @@ import (
 
 // Rules for passwords that a company's own directory knows.
 const (
-	// askLimit bounds a question to the directory.
+	// askLimit bounds a request to the directory.
 	askLimit = 5 * time.Second
-	// wrongLife is how long a wrong password is not asked about again. Active Directory
-	// usually locks an account after 5 wrong ones in 30 minutes.
+	// wrongLife is how long a wrong password is not sent to the directory again. Active Directory usually locks an account
+	// after 5 wrong passwords in 30 minutes.
 	wrongLife = 35 * time.Minute
-	// maxWrong is how many wrong ones of a person are asked about in that time, and
-	// maxAgain how often the same one is, of a person with a new name: a server that is
-	// behind may have called the right one wrong.
+	// maxWrong is the number of a user's wrong passwords that are sent in that time. maxAgain is how often the same one is
+	// sent for a renamed user, because a lagging server may have rejected the correct password.
 	maxWrong = 4
 	maxAgain = 2
-	// keptLife is how long the last right password counts while the directory is away.
+	// keptLife is how long the last correct password stays valid while the directory is unreachable.
 	keptLife = 14 * 24 * time.Hour
 	keptDay  = 24 * time.Hour // after which its date is renewed
 )
@@ -76,8 +75,8 @@ type DirectoryChecker struct {
 	people map[mesh.ID]*outsider
 }
 
-// outsider is what is remembered of a person. turn is held while the directory is
-// asked: the many connections of one program with a wrong password are one question.
+// outsider is the cached state of a directory user. turn is held during a request to the directory, so that a mail
+// client's many connections with a wrong password cause only one request.
 type outsider struct {
 	turn  chan struct{}
 	wrong []wrong
@@ -128,7 +127,7 @@ func (o *DirectoryChecker) Check(ctx context.Context, cred Credential, account A
 	if o.check.IsCached(cred, password) {
 		return true, nil
 	}
-	// A person who stands elsewhere in the directory now has another account there.
+	// A user whose DN has changed has a different account in the directory.
 	tag := o.check.tag(Credential{User: cred.User, Fingerprint: []byte(account.Name)}, password)
 	p.wrong = slices.DeleteFunc(p.wrong, func(w wrong) bool { return !time.Now().Before(w.until) })
 	asked := 0
@@ -141,7 +140,7 @@ func (o *DirectoryChecker) Check(ctx context.Context, cred Credential, account A
 		return false, nil
 	}
 	says, err := BindResult(0), ErrDirectoryUnavailable
-	if len(p.wrong) < maxWrong { // else somebody guesses: the account shall not be locked
+	if len(p.wrong) < maxWrong { // otherwise this is guessing, which must not lock the account
 		limited, cancel := context.WithTimeout(ctx, askLimit)
 		says, err = bind(limited)
 		cancel()
@@ -212,7 +211,7 @@ func (o *DirectoryChecker) Expire(ctx context.Context) error {
 	return err
 }
 
-// read returns a kept password that still counts.
+// read returns a stored password that is still valid.
 func (o *DirectoryChecker) read(b []byte) (k kept, ok bool) {
 	return k, b != nil && frameDecoder.Unmarshal(b, &k) == nil && o.now().Sub(time.Unix(k.LastUsed, 0)) <= keptLife
 }
@@ -229,7 +228,7 @@ func (o *DirectoryChecker) keep(ctx context.Context, user mesh.ID, password stri
 	return o.kept().Put(ctx, keptKey(user), b)
 }
 
-// remembered checks a password by the last right one.
+// remembered checks a password against the last correct one.
 func (o *DirectoryChecker) remembered(ctx context.Context, of Credential, password string) (bool, error) {
 	b, err := o.kept().Get(keptKey(of.User))
 	if err != nil {

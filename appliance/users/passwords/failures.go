@@ -87,8 +87,7 @@ func (f *FailureTracker) count(from netip.Addr, user string, now time.Time) int 
 	return x.count
 }
 
-// makeRoom forgets the oldest eighth: looking for one at a time would cost each guess
-// a look at all of them.
+// makeRoom removes the oldest eighth of the entries. Removing one at a time would cost a full scan for each guess.
 func (f *FailureTracker) makeRoom() {
 	times := make([]time.Time, 0, len(f.of))
 	for _, x := range f.of {

@@ -214,9 +214,8 @@ func (d *Server) Serve(ctx context.Context, conn io.ReadWriter, peer mesh.NodeID
 	return q, v, WriteFrame(conn, Response{Version: wireVersion, Verdict: v, AppPasswordID: appPasswordID})
 }
 
-// judge says yes at once. A wrong password is answered late, the later the more
-// there were of late for this user from the client's address, as the asking node
-// tells it, or from the asking node as a whole, which may lie about addresses.
+// judge accepts a correct password at once. It delays the reply to a wrong one according to the user's recent failures,
+// both from the client's address and from the requesting node as a whole, which may lie about addresses.
 func (d *Server) judge(ctx context.Context, q *Request, peer mesh.NodeID) (Result, error) {
 	began := time.Now()
 	if q.Version != wireVersion {
@@ -271,8 +270,7 @@ func (d *Server) judge(ctx context.Context, q *Request, peer mesh.NodeID) (Resul
 	return Incorrect, nil
 }
 
-// addressOf stands for a whole node among the addresses of Failures: its random
-// 64 bits as a network of their own.
+// addressOf represents a whole node in a FailureTracker. It uses the node's random 64 bits as a separate network.
 func addressOf(peer mesh.NodeID) netip.Addr {
 	var b [16]byte
 	binary.BigEndian.PutUint64(b[:8], uint64(peer))

@@ -10,7 +10,7 @@ import (
 // ports are exposed to the Internet. The password forms and the installer state the same number.
 const MinLength = 10
 
-// minOwn is how many characters a password has to have beside what everybody tries first.
+// minOwn is the number of characters that a password needs besides those that attackers try first.
 const minOwn = 4
 
 // commonWords begin or end the passwords that are tried first.
@@ -41,8 +41,7 @@ func IsWeak(password string, userInfo ...string) bool {
 	return own(rest) < minOwn
 }
 
-// own counts the characters of s that neither go on with a sequence, nor repeat what stands
-// before them, nor belong to a year.
+// own counts the characters of s that do not continue a sequence, repeat the preceding text or belong to a year.
 func own(s string) (n int) {
 	rs := []rune(s)
 	rs = rs[:min(len(rs), 64)] // enough to tell
@@ -79,7 +78,7 @@ func reversed(rs []rune) string {
 	return b.String()
 }
 
-// repeated returns how many characters from place i on stand just before it in the same order.
+// repeated returns the number of characters from index i that repeat those just before it.
 func repeated(rs []rune, i int) int {
 	for k := min(i, len(rs)-i); k > 0; k-- {
 		if string(rs[i-k:i]) == string(rs[i:i+k]) {

@@ -28,7 +28,7 @@ func New() (Renderer, error) {
 	return Renderer{ps}, err
 }
 
-// short returns a link as people type it.
+// short returns a link in the form in which users type it.
 func short(link string) string { return strings.TrimSuffix(strings.TrimPrefix(link, "https://"), "/") }
 
 // Page holds the data for a page of welcome letters.
