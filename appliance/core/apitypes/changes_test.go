@@ -62,11 +62,6 @@ func keysOf(t *testing.T, dirs ...string) map[string]string {
 			}
 			name := ""
 			switch x := e.(type) {
-			case *ast.BasicLit:
-				if sure {
-					name = x.Value
-					constants[name], _ = strconv.Unquote(x.Value)
-				}
 			case *ast.Ident:
 				name = pkg + "." + x.Name
 			case *ast.SelectorExpr:
@@ -86,7 +81,10 @@ func keysOf(t *testing.T, dirs ...string) map[string]string {
 				of, ok := x.X.(*ast.SelectorExpr)
 				use(x.Index, ok && slices.Contains([]string{"Attributes", "Values", "Secrets"}, of.Sel.Name))
 			case *ast.CompositeLit:
-				if name := settingName(x); name != nil {
+				switch name := settingName(x).(type) {
+				case *ast.BasicLit:
+					used[strings.Trim(name.Value, `"`)] = path
+				case ast.Expr:
 					use(name, true)
 				}
 				if m, ok := x.Type.(*ast.MapType); ok && keeps(m) {
