@@ -51,7 +51,7 @@ func (w *world) copyTo(to *world, n byte, whole bool) {
 	}
 }
 
-// now is picture without the expunge history, which a copy lacks.
+// now describes a mailbox like picture, but omits the expunge history, which a copy lacks.
 func (w *world) now(n byte) string {
 	lines := slices.DeleteFunc(strings.SplitAfter(w.picture(n), "\n"), func(l string) bool { return strings.HasPrefix(l, "  since ") })
 	return strings.Join(lines, "")

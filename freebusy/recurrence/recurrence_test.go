@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// wall reads a date, which then is at 10:00, or a local time.
+// wall parses a local time. A date without a time stands for 10:00.
 func wall(t testing.TB, text string) time.Time {
 	t.Helper()
 	if len(text) == len(dateLayout) {
