@@ -11,8 +11,8 @@ import (
 // that do not know them still reach the same state.
 
 // Fingerprint returns a hash of the stored data that b overwrites, for Command.IfUnchanged. For SetSettings and
-// UpdateUser it covers the fields and keys that b names. For PutGroup, PutAlias, PutDevice and PutDomain it covers the
-// whole record, or its absence. For other commands it is nil. Equal states give equal fingerprints on all nodes.
+// UpdateUser it covers the fields and keys that b names. For PutGroup, PutAlias, DeleteAlias, PutDevice, DeleteDevice and PutDomain
+// it covers the whole record, or its absence. For other commands it is nil. Equal states give equal fingerprints on all nodes.
 func (m *Machine) Fingerprint(b Body) []byte {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -33,6 +33,10 @@ func (s *state) fingerprint(b Body) []byte {
 		stored = s.groups[b.Group.ID]
 	case *PutAlias:
 		stored = s.aliases[b.Alias.ID]
+	case *DeleteAlias:
+		stored = s.aliases[b.ID]
+	case *DeleteDevice:
+		stored = s.devices[b.ID]
 	case *PutDevice:
 		stored = s.devices[b.Device.ID]
 	case *PutDomain:

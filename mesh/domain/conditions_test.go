@@ -124,3 +124,25 @@ func TestReservedValues(t *testing.T) {
 	}
 	r.ok(setValue("more", "from the log of an older master"))
 }
+
+func TestConditionalDeletions(t *testing.T) {
+	for deletion, write := range map[Body]func(text string) Body{
+		&DeleteAlias{ID: id(10)}: func(s string) Body {
+			return &PutAlias{Alias{ID: id(10), Address: "info@company.com", Targets: []Target{{Address: s + "@example.net"}}}}
+		},
+		&DeleteDevice{ID: id(10)}: func(s string) Body {
+			return &PutDevice{Device{ID: id(10), Name: "copier", CIDR: "192.168.1.7/32", Senders: []string{s + "@company.com"}}}
+		},
+	} {
+		r := founded(t)
+		r.ok(write("a"))
+		before := r.m.Fingerprint(deletion)
+		r.ok(write("b"))
+		if got := r.prepare(Command{ID: id(100), Body: deletion, IfUnchanged: before}); got != Stale {
+			t.Errorf("%T of a changed record: got %s", deletion, got)
+		}
+		if got := r.prepare(Command{ID: id(101), Body: deletion, IfUnchanged: r.m.Fingerprint(deletion)}); got != OK {
+			t.Errorf("%T after reading again: got %s", deletion, got)
+		}
+	}
+}
