@@ -241,7 +241,7 @@ func (acc *Accounts) holder(ctx context.Context, address string) (h holder, err 
 // to a shared mailbox. Its value is the address being converted. Mail to that address is deferred.
 const ConvertingAddressKey = "shared.turning"
 
-// takeOver has a new user take the address of a group or an alias.
+// takeOver creates a user with the address of a group or an alias, which it replaces.
 func (acc *Accounts) takeOver(ctx context.Context, now holder, u domain.User) (err error) {
 	say := func(address string) error {
 		_, err := acc.h.Company.Propose(context.WithoutCancel(ctx), &domain.SetSettings{Values: map[string]string{ConvertingAddressKey: address}})
@@ -251,17 +251,20 @@ func (acc *Accounts) takeOver(ctx context.Context, now holder, u domain.User) (e
 		return err
 	}
 	defer func() { err = cmp.Or(err, say("")) }()
-	aside := "was-" + u.ID.String()[:8] + "-" + u.Address // nobody loses the members if this is cut off
+	aside := "was-" + u.ID.String()[:8] + "-" + u.Address // keeps the members if the conversion is interrupted
 	move := func(to string) error {
-		if now.group != nil {
-			g := *now.group
-			g.Address = to
-			_, err := acc.h.Company.Propose(context.WithoutCancel(ctx), &domain.PutGroup{Group: g})
-			return err
-		}
-		a := *now.alias
-		a.Address = to
-		_, err := acc.h.Company.Propose(context.WithoutCancel(ctx), &domain.PutAlias{Alias: a})
+		_, err := acc.h.Company.Update(context.WithoutCancel(ctx), func() (domain.Body, error) {
+			if now.group != nil {
+				current, _ := acc.state.Group(now.group.ID)
+				g := *cmp.Or(current, now.group)
+				g.Address = to
+				return &domain.PutGroup{Group: g}, nil
+			}
+			current, _ := acc.state.Alias(now.alias.ID)
+			a := *cmp.Or(current, now.alias)
+			a.Address = to
+			return &domain.PutAlias{Alias: a}, nil
+		})
 		return err
 	}
 	was := u.Address
