@@ -193,8 +193,11 @@ func (acc *Accounts) ownRules(ctx context.Context, u *domain.User) (*apitypes.Ma
 	ctx, cancel := context.WithTimeout(ctx, stepIn-time.Second) // before another office does the same
 	defer cancel()
 	now, err := api.MailRules.Call(ctx, acc.d.APIClient(), u.Address)
-	now.Address, now.Signature = "", "" // which stay
-	return &now, err
+	if err != nil {
+		return nil, err // empty rules would be saved, and an undo would erase the user's own
+	}
+	now.Address, now.Signature = "", "" // offboarding does not change these
+	return &now, nil
 }
 
 // tell sends the new rules to the user's home, which completes the offboarding.

@@ -2,6 +2,7 @@ package accounts
 
 import (
 	"context"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -155,5 +156,13 @@ func TestLateHandoverDoesNotOverwriteAnUndo(t *testing.T) {
 	})
 	if err := p.acc.tellHome(p.ctx, p.user()); err == nil || p.user().Attributes[OffboardedAttribute] != "" {
 		t.Errorf("got %v, with the attributes %v", err, p.user().Attributes)
+	}
+}
+
+func TestRulesThatCouldNotBeFetchedAreNotSavedAsEmpty(t *testing.T) {
+	p := newProtectedUser(t)
+	p.acc.d.APIClient = func() *api.Client { return api.NewInProcessClient(http.NotFoundHandler()) }
+	if rules, err := p.acc.ownRules(t.Context(), &domain.User{Address: evaAddress, Home: p.acc.h.Offices.Self()}); rules != nil || err == nil {
+		t.Errorf("ownRules returned %+v, %v", rules, err)
 	}
 }
