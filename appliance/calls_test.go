@@ -11,7 +11,7 @@ import (
 
 // A branch-only office may be stolen, so every endpoint that admits it must be a deliberate choice.
 func TestReferenceIsCurrent(t *testing.T) {
-	n, _ := running(t, t.TempDir())
+	n, _ := startNode(t, t.TempDir())
 	var lines []string
 	for _, p := range n.parts {
 		for _, c := range p.Calls {

@@ -14,7 +14,7 @@ import (
 	"posthouse/appliance/core/environment"
 )
 
-func TestEveryOperationAsksBeforeHarmOrIsHarmless(t *testing.T) {
+func TestEveryOperationConfirmsOrIsExempt(t *testing.T) {
 	cfg, _ := config.Parse(`host = "hq.company.test"`)
 	cfg.DataDir = t.TempDir()
 	n, err := New(cfg, environment.System("", slog.New(slog.DiscardHandler)), "test")
@@ -37,9 +37,9 @@ func TestEveryOperationAsksBeforeHarmOrIsHarmless(t *testing.T) {
 		harmless := slices.Contains(api.WithoutConfirmation, o.Operation)
 		switch reads := strings.HasPrefix(o.Pattern(), "GET "); {
 		case reads && harmless:
-			t.Errorf("%s changes nothing: api.WithoutConfirmation need not have it", o.Pattern())
+			t.Errorf("%s is read-only: remove it from api.WithoutConfirmation", o.Pattern())
 		case !reads && harmless == o.HasConfirmation:
-			t.Errorf("%s: asks %v, in api.WithoutConfirmation %v; it has to be one of them", o.Pattern(), o.HasConfirmation, harmless)
+			t.Errorf("%s: confirms %v, in api.WithoutConfirmation %v; want exactly one", o.Pattern(), o.HasConfirmation, harmless)
 		case o.HasConfirmation:
 			path := strings.TrimPrefix(o.Pattern(), "POST "+api.Prefix)
 			if !regexp.MustCompile(`(?m)^asks '[^']*' ` + path + ` `).Match(scripts) {

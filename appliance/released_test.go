@@ -42,7 +42,7 @@ import (
 //	office.tar.gz  the folder, without the index
 //	backup.key     opens the backups of the other offices in it
 //
-// A new release gets its own with make upgrade's test:
+// To create the fixture of a new release, run the upgrade test:
 //
 //	go test ./simtest/processes -run 'TestUpgrade$/COMMIT/.*updated' -write-release ../../appliance/testdata/released
 type released struct {
@@ -132,8 +132,8 @@ func openReleased(t *testing.T, fixture string) *released {
 	return r
 }
 
-// TestWhatAReleasedVersionHasStoredIsRead reads each stored format with the current code.
-func TestWhatAReleasedVersionHasStoredIsRead(t *testing.T) {
+// TestReleasedDataIsReadable reads each stored format with the current code.
+func TestReleasedDataIsReadable(t *testing.T) {
 	list, err := os.ReadFile("../packaging/released")
 	commits := regexp.MustCompile(`(?m)^[0-9a-f]+$`).FindAllString(string(list), -1)
 	if err != nil || len(commits) == 0 {
@@ -158,7 +158,7 @@ func TestWhatAReleasedVersionHasStoredIsRead(t *testing.T) {
 			t.Run("archive", r.archive)
 			t.Run("backups", r.backups)
 			t.Run("peers", r.peers)
-			t.Run("all forms are in the list", r.listed)
+			t.Run("all formats are documented", r.listed)
 		})
 	}
 }
@@ -468,12 +468,12 @@ func (r *released) listed(t *testing.T) {
 	}
 	for _, name := range r.files {
 		if !slices.ContainsFunc(forms, func(f string) bool { ok, _ := path.Match(f, name); return ok }) {
-			t.Errorf("docs/stored.md does not have the file %s", name)
+			t.Errorf("docs/stored.md does not list the file %s", name)
 		}
 	}
 	for word := range r.written {
 		if !slices.ContainsFunc(forms, func(f string) bool { return strings.HasPrefix(f, word+"/") }) {
-			t.Errorf("docs/stored.md does not have the rows %s/", word)
+			t.Errorf("docs/stored.md does not list the rows %s/", word)
 		}
 	}
 	for _, want := range []string{"cal", "calsend", "calsent", "rules", "fetch", "move", "publish", "history"} {

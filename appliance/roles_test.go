@@ -13,7 +13,7 @@ import (
 	"posthouse/appliance/core/environment"
 )
 
-func TestEveryOperationSaysWhoMayCallIt(t *testing.T) {
+func TestEveryOperationEnforcesRoles(t *testing.T) {
 	cfg, _ := config.Parse(`host = "hq.company.test"`)
 	cfg.DataDir = t.TempDir()
 	n, err := New(cfg, environment.System("", slog.New(slog.DiscardHandler)), "test")
@@ -21,21 +21,21 @@ func TestEveryOperationSaysWhoMayCallIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := api.Handler(n.operations(), n.status.Watch)
-	var stand []api.Operation
+	var listed []api.Operation
 	for _, ops := range api.RoleOperations {
-		stand = append(stand, ops...)
+		listed = append(listed, ops...)
 	}
 	for _, o := range n.operations() {
-		i := slices.Index(stand, o.Operation)
+		i := slices.Index(listed, o.Operation)
 		if i < 0 {
-			t.Errorf("%s: api.Allowed has to say who may call it", o.Pattern())
+			t.Errorf("%s: missing from api.RoleOperations", o.Pattern())
 		}
-		if slices.Contains(api.RoleOperations[apitypes.CompanyAdmin], o.Operation) && slices.Index(stand[i+1:], o.Operation) >= 0 {
-			t.Errorf("%s is for mesh admins alone, and for others", o.Pattern())
+		if slices.Contains(api.RoleOperations[apitypes.CompanyAdmin], o.Operation) && slices.Index(listed[i+1:], o.Operation) >= 0 {
+			t.Errorf("%s is listed both as company-admin-only and for another role", o.Pattern())
 		}
 		for _, role := range []apitypes.Role{"", "unknown", apitypes.Auditor, apitypes.OfficeAdmin, apitypes.DomainAdmin} {
 			if slices.Contains(api.RoleOperations[role], o.Operation) {
-				continue // nothing may be done here by trying
+				continue // an allowed call would run the operation
 			}
 			method, path, _ := strings.Cut(o.Pattern(), " ")
 			r := httptest.NewRequest(method, path, strings.NewReader("{}"))
@@ -48,9 +48,9 @@ func TestEveryOperationSaysWhoMayCallIt(t *testing.T) {
 			}
 		}
 	}
-	for _, o := range stand {
+	for _, o := range listed {
 		if !slices.ContainsFunc(n.operations(), func(s api.Route) bool { return s.Operation == o }) {
-			t.Errorf("%s is no operation of a node", o.Pattern())
+			t.Errorf("%s is in api.RoleOperations but has no route", o.Pattern())
 		}
 	}
 }

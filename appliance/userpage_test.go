@@ -17,7 +17,7 @@ import (
 // loads one user's page. Every user has an alias and an external forward, and is in a group of ten
 // and in the group of all users.
 func companyWithUserPage(b *testing.B, users int) (load func()) {
-	n, _ := running(b, b.TempDir())
+	n, _ := startNode(b, b.TempDir())
 	ctx := apitypes.WithActor(b.Context(), apitypes.Actor{Name: apitypes.LocalActor, Role: apitypes.CompanyAdmin})
 	check := func(err error) {
 		b.Helper()

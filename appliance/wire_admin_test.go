@@ -21,9 +21,9 @@ import (
 	"posthouse/appliance/webapp/browsertest"
 )
 
-// Reading the status must not signal a change, or a watcher would never rest.
+// Reading the status must not signal a change, or a watcher would loop forever.
 func TestReadingTheStatusSignalsNoChange(t *testing.T) {
-	n, _ := running(t, t.TempDir())
+	n, _ := startNode(t, t.TempDir())
 	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
 		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ type consoleTest struct {
 const salesAddress = "sales@company.test"
 
 func newConsoleTest(t *testing.T) *consoleTest {
-	n, _ := running(t, t.TempDir())
+	n, _ := startNode(t, t.TempDir())
 	c := &consoleTest{t: t, node: n.API(),
 		ctx: apitypes.WithActor(t.Context(), apitypes.Actor{Name: apitypes.LocalActor, Role: apitypes.CompanyAdmin})}
 	c.check(api.Init.Do(c.ctx, c.node, apitypes.InitRequest{Domain: "company.test", AdminName: "admin", AdminPassword: "correct horse"}))

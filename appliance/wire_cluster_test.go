@@ -22,8 +22,8 @@ import (
 	"posthouse/mesh/election"
 )
 
-// running starts a node on the loopback interface. It stops when the test ends or stop is called.
-func running(t testing.TB, dir string) (n *Node, stop func()) {
+// startNode starts a node on the loopback interface. It stops when the test ends or stop is called.
+func startNode(t testing.TB, dir string) (n *Node, stop func()) {
 	t.Helper()
 	cfg, _ := config.Parse(`host = "hq.company.test"`)
 	cfg.DataDir, cfg.ControlSocket = dir, filepath.Join(t.TempDir(), "s")
@@ -45,7 +45,7 @@ func running(t testing.TB, dir string) (n *Node, stop func()) {
 		select {
 		case <-changed:
 		case <-ended:
-			t.Fatal("the node has ended")
+			t.Fatal("the node exited")
 		}
 	}
 	stop = func() { cancel(); <-ended }
@@ -56,7 +56,7 @@ func running(t testing.TB, dir string) (n *Node, stop func()) {
 func TestInterruptedInitCanBeRepeated(t *testing.T) {
 	dir := t.TempDir()
 	r := apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}
-	n, stop := running(t, dir)
+	n, stop := startNode(t, dir)
 	bad := r
 	bad.AdminName = "ad min"
 	var e *apitypes.Error
@@ -73,7 +73,7 @@ func TestInterruptedInitCanBeRepeated(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop()
-	other, _ := running(t, t.TempDir()) // the same without a restart
+	other, _ := startNode(t, t.TempDir()) // the same without a restart
 	if _, err := other.cluster.Members.BootstrapElection(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func TestInterruptedInitCanBeRepeated(t *testing.T) {
 		t.Error(err)
 	}
 
-	n, stop = running(t, dir)
+	n, stop = startNode(t, dir)
 	if _, err := n.cluster.Members.Init(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func TestInterruptedInitCanBeRepeated(t *testing.T) {
 	}
 	stop()
 
-	n, _ = running(t, dir)
+	n, _ = startNode(t, dir)
 	if _, err := n.cluster.Members.Init(t.Context(), r); !errors.As(err, &e) || e.Kind != apitypes.Conflict {
 		t.Errorf("founded again: %v", err)
 	}
@@ -103,12 +103,12 @@ func TestInterruptedInitCanBeRepeated(t *testing.T) {
 	}
 }
 
-// newer is the domain state of a later version, whose settings have a format that this version cannot read.
-type newer struct{ *domain.Machine }
+// newerMachine is the domain state of a later version, whose settings have a format that this version cannot read.
+type newerMachine struct{ *domain.Machine }
 
 const formatAt = 2 // the offset of the format in an encoded command
 
-func (m newer) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]byte, error) {
+func (m newerMachine) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]byte, error) {
 	b, err := m.Machine.Prepare(command, from, now)
 	if err != nil {
 		return nil, err
@@ -121,27 +121,29 @@ func (m newer) Prepare(command []byte, from mesh.NodeID, now time.Time) ([]byte,
 	return b, nil
 }
 
-func (m newer) Apply(index, term uint64, command []byte) ([]byte, error) {
+func (m newerMachine) Apply(index, term uint64, command []byte) ([]byte, error) {
 	command = slices.Clone(command)
 	command[formatAt] = 1
 	return m.Machine.Apply(index, term, command)
 }
 
-// alone is the network of an isolated node.
-type alone struct{}
+// isolatedNetwork is a network on which no peer is reachable.
+type isolatedNetwork struct{}
 
-func (alone) Dial(context.Context, mesh.NodeID) (net.Conn, error) { return nil, net.ErrClosed }
-func (alone) Forward(context.Context, mesh.NodeID, []byte) ([]byte, error) {
+func (isolatedNetwork) Dial(context.Context, mesh.NodeID) (net.Conn, error) {
 	return nil, net.ErrClosed
 }
-func (alone) Accept(ctx context.Context) (net.Conn, mesh.NodeID, error) {
+func (isolatedNetwork) Forward(context.Context, mesh.NodeID, []byte) ([]byte, error) {
+	return nil, net.ErrClosed
+}
+func (isolatedNetwork) Accept(ctx context.Context) (net.Conn, mesh.NodeID, error) {
 	<-ctx.Done()
 	return nil, 0, ctx.Err()
 }
 
 func TestNodeReportsDataOfNewerVersion(t *testing.T) {
 	dir := t.TempDir()
-	n, stop := running(t, dir)
+	n, stop := startNode(t, dir)
 	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
 		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
@@ -153,9 +155,9 @@ func TestNodeReportsDataOfNewerVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	state := newer{domain.NewMachine()}
+	state := newerMachine{domain.NewMachine()}
 	e, err := election.New(election.Config{Self: n.record.NodeID},
-		election.Deps{Machine: state, Storage: storage, Network: alone{}, Forward: alone{},
+		election.Deps{Machine: state, Storage: storage, Network: isolatedNetwork{}, Forward: isolatedNetwork{},
 			Members: func() []election.Member { return []election.Member{{ID: n.record.NodeID, Voter: true}} }, Rand: n.env.Random,
 			Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -176,7 +178,7 @@ func TestNodeReportsDataOfNewerVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	n, _ = running(t, dir)
+	n, _ = startNode(t, dir)
 	s, err := n.status.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -193,10 +195,10 @@ func TestNodeReportsDataOfNewerVersion(t *testing.T) {
 	}
 	if _, err := n.cluster.Propose(t.Context(), &domain.SetSettings{Values: map[string]string{"time-zone": "UTC"}}); err == nil ||
 		!strings.Contains(err.Error(), "cannot read the company's data") {
-		t.Errorf("a change is answered with: %v", err)
+		t.Errorf("a change returned: %v", err)
 	}
 	if _, err := n.logins.LogIn(t.Context(), signin.Request{Name: "eva@company.test", Password: "secret",
 		Protocol: signin.IMAP}); err != routing.ErrUnreadable {
-		t.Errorf("a log-in is answered with: %v", err)
+		t.Errorf("a login returned: %v", err)
 	}
 }

@@ -23,7 +23,7 @@ import (
 // nova.test. Port 80 is off, so choosing a public CA causes no network traffic.
 func renamedCompany(t *testing.T) *Node {
 	t.Helper()
-	n, _ := running(t, t.TempDir())
+	n, _ := startNode(t, t.TempDir())
 	n.cfg.Listen.HTTP = config.Off
 	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
 		AdminPassword: "correct horse"}); err != nil {
@@ -159,7 +159,7 @@ func TestAlertForAnExistingNameWithoutACertificate(t *testing.T) {
 
 // The company CA cannot sign for a second domain, so mail clients request its settings on port 80.
 func TestAutoconfigWorksWithoutTLS(t *testing.T) {
-	n, _ := running(t, t.TempDir())
+	n, _ := startNode(t, t.TempDir())
 	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
 		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
@@ -186,7 +186,7 @@ func TestAutoconfigWorksWithoutTLS(t *testing.T) {
 }
 
 func TestAutoconfigNamesTheUsersOffice(t *testing.T) {
-	n, _ := running(t, t.TempDir())
+	n, _ := startNode(t, t.TempDir())
 	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
 		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestPOP3NeedsCurrentOfficesOnlyToBeTurnedOn(t *testing.T) {
-	n, _ := running(t, t.TempDir())
+	n, _ := startNode(t, t.TempDir())
 	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
 		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestClientsOfEveryDomainFindTheServerAndItsCA(t *testing.T) {
-	n, _ := running(t, t.TempDir())
+	n, _ := startNode(t, t.TempDir())
 	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
 		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)

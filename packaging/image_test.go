@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// computer is the machine image under qemu. Its serial console is read and typed at.
-type computer struct {
+// virtualMachine is the machine image running under qemu, controlled through its serial console.
+type virtualMachine struct {
 	t    *testing.T
 	name string
 	keys *os.File
@@ -25,12 +25,12 @@ type computer struct {
 	ended  chan struct{}
 }
 
-// uefi are qemu's options for a machine with UEFI; without them it has a BIOS.
+// uefi holds the qemu options that select UEFI firmware instead of a BIOS.
 var uefi = []string{"-drive", "if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/OVMF_CODE.fd"}
 
-// power starts the image with a fresh copy of its disk and these systemd credentials.
-// hardware are qemu's options for the firmware and for the devices of the drive "disk" and the network "net".
-func power(t *testing.T, image, name string, hardware []string, credentials ...string) *computer {
+// startVM boots a fresh copy of the image with the given systemd credentials.
+// hardware holds the qemu options for the firmware and for the devices of the drive "disk" and the network "net".
+func startVM(t *testing.T, image, name string, hardware []string, credentials ...string) *virtualMachine {
 	t.Helper()
 	dir := t.TempDir()
 	disk := filepath.Join(dir, name+".qcow2")
@@ -43,7 +43,7 @@ func power(t *testing.T, image, name string, hardware []string, credentials ...s
 	for _, c := range credentials {
 		args = append(args, "-smbios", "type=11,value=io.systemd.credential:posthouse."+c)
 	}
-	c := &computer{t: t, name: name, ended: make(chan struct{})}
+	c := &virtualMachine{t: t, name: name, ended: make(chan struct{})}
 	in, keys, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -68,16 +68,16 @@ func power(t *testing.T, image, name string, hardware []string, credentials ...s
 	return c
 }
 
-// Write implements io.Writer for what the console shows.
-func (c *computer) Write(b []byte) (int, error) {
+// Write records console output.
+func (c *virtualMachine) Write(b []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.screen = append(c.screen, b...)
 	return len(b), nil
 }
 
-// shows waits for a text on the console and forgets what stood before it.
-func (c *computer) shows(text string) string {
+// waitFor waits for text to appear on the console. It consumes and returns the output up to the end of text.
+func (c *virtualMachine) waitFor(text string) string {
 	c.t.Helper()
 	for end := time.Now().Add(20 * time.Minute); ; <-time.After(100 * time.Millisecond) {
 		c.mu.Lock()
@@ -93,34 +93,33 @@ func (c *computer) shows(text string) string {
 		}
 		select {
 		case <-c.ended:
-			c.t.Fatalf("%s ended before it showed %q", c.name, text)
+			c.t.Fatalf("%s exited before printing %q", c.name, text)
 		default:
 		}
 		if time.Now().After(end) {
-			c.t.Fatalf("%s does not show %q", c.name, text)
+			c.t.Fatalf("%s: timed out waiting for %q", c.name, text)
 		}
 	}
 }
 
-func (c *computer) types(keys string) {
+func (c *virtualMachine) sendKeys(keys string) {
 	c.t.Helper()
 	if _, err := c.keys.WriteString(keys); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-// shell runs a line at the root prompt until it succeeds, and returns what it prints.
-func (c *computer) shell(line string) string {
+// shell repeats a command line at the root prompt until it succeeds, and returns its output.
+func (c *virtualMachine) shell(line string) string {
 	c.t.Helper()
-	// The console shows what is typed, too: there the marks are in two halves.
-	c.types("until " + line + "; do sleep 1; done; echo DO''NE\r")
-	return c.shows("DONE")
+	// The console echoes input, so the end marker is split by quotes to keep the echo from matching.
+	c.sendKeys("until " + line + "; do sleep 1; done; echo DO''NE\r")
+	return c.waitFor("DONE")
 }
 
-// TestImageFormsAMesh boots the machine image twice. The first, with UEFI, founds a
-// mesh as the credentials say that it was started with; at the second, with a BIOS, a person
-// fills in the three fields on the console. A message goes across. The first has virtio devices,
-// and the second an e1000 network card and an LSI disk controller.
+// TestImageFormsAMesh boots the machine image twice and sends a message from one machine to the other. The first
+// has UEFI and virtio devices, and founds a mesh from its systemd credentials. The second has a BIOS, an e1000
+// network card and an LSI disk controller, and joins through the three-field form on its console.
 func TestImageFormsAMesh(t *testing.T) {
 	for _, tool := range []string{"mmdebstrap", "qemu-system-x86_64", "sgdisk", "mcopy", "syslinux", "dh"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -141,35 +140,35 @@ func TestImageFormsAMesh(t *testing.T) {
 	image := filepath.Join(dist, "posthouse.qcow2")
 
 	start := time.Now()
-	// One line for both: what leaves the second goes through the first one's qemu.
+	// Both machines share one network: the second one's traffic passes through the first one's qemu.
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	line := l.Addr().String()
 	l.Close()
-	hq := power(t, image, "hq", append(uefi, "-netdev", "user,id=lan", "-netdev", "hubport,id=a,hubid=0,netdev=lan", "-netdev",
+	hq := startVM(t, image, "hq", append(uefi, "-netdev", "user,id=lan", "-netdev", "hubport,id=a,hubid=0,netdev=lan", "-netdev",
 		"socket,id=line,listen="+line, "-netdev", "hubport,id=b,hubid=0,netdev=line",
 		"-netdev", "hubport,id=net,hubid=0", "-device", "virtio-net-pci,netdev=net,mac=52:54:00:00:00:01",
 		"-device", "virtio-blk-pci,drive=disk"),
 		"name=hq.company.test", "domain=company.test", "admin=anna", "password=correct horse")
-	hq.shows("root@hq:~#")
+	hq.waitFor("root@hq:~#")
 	t.Logf("from power on to a mesh: %s", time.Since(start).Round(time.Second))
-	joins := token(hq.shell("posthouse token add"))
+	joins := parseToken(hq.shell("posthouse token add"))
 	if joins == "" {
 		t.Fatal("no token")
 	}
 	at := regexp.MustCompile(`10\.0\.2\.\d+`).FindString(hq.shell("ip -4 -br addr show scope global"))
-	plzen := power(t, image, "plzen",
+	plzen := startVM(t, image, "plzen",
 		[]string{"-netdev", "socket,id=net,connect=" + line, "-device", "e1000,netdev=net,mac=52:54:00:00:00:02",
 			"-device", "lsi53c895a", "-device", "scsi-hd,drive=disk,bootindex=0"})
-	plzen.shows("Set up this office")
-	down := "\x1bOB" // as a terminal sends it while a program reads keys
-	plzen.types("plzen.company.test" + down + at + down + joins + "\r")
+	plzen.waitFor("Set up this office")
+	down := "\x1bOB" // the down arrow key in application cursor mode
+	plzen.sendKeys("plzen.company.test" + down + at + down + joins + "\r")
 	start = time.Now()
-	plzen.shows("root@plzen:~#")
+	plzen.waitFor("root@plzen:~#")
 	plzen.shell("posthouse status | grep '(serving)'")
-	t.Logf("from the answers to a member: %s", time.Since(start).Round(time.Second))
+	t.Logf("from submitting the form to joining: %s", time.Since(start).Round(time.Second))
 
 	// The drivers for other common devices are present, and those for disks are available at boot.
 	if got := hq.shell("echo drivers=$(modinfo -n e1000e vmxnet3 hv_netvsc | wc -l)," +
@@ -182,6 +181,6 @@ func TestImageFormsAMesh(t *testing.T) {
 	plzen.shell(`printf 'a LOGIN petr "correct horse"\r\nb SELECT INBOX\r\nc FETCH 1 BODY.PEEK[TEXT]\r\nd LOGOUT\r\n' | openssl s_client ` +
 		`-quiet -connect 127.0.0.1:993 2>/dev/null | grep 'a message across'`)
 	if size := plzen.shell("df --output=size -BG / | tail -1"); !strings.Contains(size, "31G") && !strings.Contains(size, "32G") {
-		t.Errorf("the disk of 32 GB has not grown: %s", size)
+		t.Errorf("the root file system has not grown to fill the 32 GB disk: %s", size)
 	}
 }

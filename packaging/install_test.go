@@ -1,5 +1,5 @@
-// Package packaging has the tests of the package and of the machine image: both are
-// installed and booted as people do it. DESIGN.md says how they are made.
+// Package packaging tests the Debian package and the machine image by installing and booting them as an
+// administrator would. DESIGN.md describes how they are built.
 package packaging
 
 import (
@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// TestPartThePackageCarriesACompany installs the package from its repository with preseeded
+// TestPartPackageInstallsAndUpgrades installs the package from its repository with preseeded
 // answers: a Debian 13 machine founds a mesh and a Debian 12 machine joins it. Mail flows between
 // them, also after apt has updated both.
-func TestPartThePackageCarriesACompany(t *testing.T) {
+func TestPartPackageInstallsAndUpgrades(t *testing.T) {
 	t.Parallel()
 	for _, tool := range []string{"mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "lintian"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -42,10 +42,10 @@ func TestPartThePackageCarriesACompany(t *testing.T) {
 		m.write("/answers", answers)
 		m.run("debconf-set-selections", "/answers")
 		start := time.Now()
-		if said := m.shell("apt-get install -y --no-install-recommends posthouse"); !strings.Contains(said, page) {
-			t.Errorf("the installation of %s does not end with %q:\n%s", m.name, page, said)
+		if out := m.shell("apt-get install -y --no-install-recommends posthouse"); !strings.Contains(out, page) {
+			t.Errorf("the installation of %s does not end with %q:\n%s", m.name, page, out)
 		}
-		m.has("(serving)", "posthouse", "status")
+		m.waitForOutput("(serving)", "posthouse", "status")
 		return time.Since(start)
 	}
 	took := install(hq, `posthouse posthouse/host string hq.company.test
@@ -56,14 +56,14 @@ posthouse posthouse/password password correct horse
 `, "Sign in at https://10.77.0.1/")
 	t.Logf("from a bare machine to a mesh: %s", took)
 	hq.write("/etc/cron.d/report", "* * * * * root echo the disk is fine\n")
-	token := token(hq.run("posthouse", "token", "add"))
+	token := parseToken(hq.run("posthouse", "token", "add"))
 	took = install(plzen, `posthouse posthouse/host string plzen.company.test
 posthouse posthouse/mesh select join
 posthouse posthouse/token password sudo "posthouse join `+token+` --at hq.company.test"
 `, "https://10.77.0.2/")
 	t.Logf("from a bare machine to a member: %s", took)
 	if left := plzen.shell("grep -r " + token + " /var/cache/debconf || true"); left != "" {
-		t.Errorf("the token stays in debconf's database: %s", left)
+		t.Errorf("the token remains in debconf's database: %s", left)
 	}
 
 	for _, m := range []*machine{hq, plzen} {
@@ -75,7 +75,7 @@ posthouse posthouse/token password sudo "posthouse join `+token+` --at hq.compan
 		"mkdir main.inc && chown -R clamav: ."
 	wantClamAVStopped := func(m *machine) {
 		t.Helper()
-		m.has(m.name+": rspamd is running, and ClamAV starts when the filter is turned on.", "posthouse", "filter", "status")
+		m.waitForOutput(m.name+": rspamd is running, and ClamAV starts when the filter is turned on.", "posthouse", "filter", "status")
 		m.run("systemctl", "start", "clamav-daemon.service") // as at boot
 		m.shell("! systemctl --quiet is-active clamav-daemon.socket clamav-daemon.service")
 	}
@@ -83,15 +83,15 @@ posthouse posthouse/token password sudo "posthouse join `+token+` --at hq.compan
 	wantClamAVStopped(hq)
 	wantClamAVStopped(plzen)
 	hq.run("posthouse", "filter", "set", "--check", "yes")
-	hq.has("plzen: ClamAV is downloading virus definitions", "posthouse", "filter", "status")
+	hq.waitForOutput("plzen: ClamAV is downloading virus definitions", "posthouse", "filter", "status")
 	plzen.shell(addSignatures)
-	hq.has("plzen: rspamd and ClamAV are running.", "posthouse", "filter", "status")
-	hq.has("hq: rspamd and ClamAV are running.", "posthouse", "filter", "status")
+	hq.waitForOutput("plzen: rspamd and ClamAV are running.", "posthouse", "filter", "status")
+	hq.waitForOutput("hq: rspamd and ClamAV are running.", "posthouse", "filter", "status")
 	hq.run("posthouse", "user", "set", "anna", "--password", "correct horse")
 	hq.run("posthouse", "user", "add", "petr", "--home", "plzen", "--password", "correct horse")
 	inbox := func(m *machine, user, text string) {
 		t.Helper()
-		m.has(text, "sh", "-c", "for i in 1 2 3 4 5 6 7 8 9; do curl -sk -u '"+user+
+		m.waitForOutput(text, "sh", "-c", "for i in 1 2 3 4 5 6 7 8 9; do curl -sk -u '"+user+
 			":correct horse' \"imaps://127.0.0.1/INBOX;MAILINDEX=$i\"; done")
 	}
 	hq.shell("echo the first report | sendmail petr@company.test")
@@ -100,15 +100,15 @@ posthouse posthouse/token password sudo "posthouse join `+token+` --at hq.compan
 	hq.run("rm", "/etc/cron.d/report")
 	hq.write("/etc/rspamd/local.d/dmarc.conf", "# ours\n")
 	if got := hq.shell("/usr/lib/posthouse/prepare-filter; cat /etc/rspamd/local.d/dmarc.conf"); got != "# ours\n" {
-		t.Errorf("what an administrator wrote for rspamd is now %q", got)
+		t.Errorf("the administrator's rspamd configuration was overwritten with %q", got)
 	}
 
 	repo.publish("0.1~2")
 	hq.run("systemctl", "--quiet", "disable", "clamav-daemon.service")
 	for _, m := range []*machine{hq, plzen} {
 		m.shell("apt-get update && apt-get upgrade -y")
-		m.has("0.1~2", "posthouse", "status", "--json")
-		m.has("(serving)", "posthouse", "status")
+		m.waitForOutput("0.1~2", "posthouse", "status", "--json")
+		m.waitForOutput("(serving)", "posthouse", "status")
 	}
 	if hq.command("systemctl", "is-enabled", "clamav-daemon.service").Run() == nil {
 		t.Error("the update enabled a ClamAV that the administrator had disabled")
@@ -122,17 +122,17 @@ posthouse posthouse/token password sudo "posthouse join `+token+` --at hq.compan
 	hq.run("posthouse", "filter", "set", "--check", "no")
 	wantClamAVStopped(plzen)
 
-	if said := plzen.shell("apt-get purge -y posthouse"); !strings.Contains(said, "mail is still stored in /var/lib/posthouse") {
-		t.Errorf("purge does not say where the mail is:\n%s", said)
+	if out := plzen.shell("apt-get purge -y posthouse"); !strings.Contains(out, "mail is still stored in /var/lib/posthouse") {
+		t.Errorf("purge does not say where the mail is:\n%s", out)
 	}
 	plzen.shell("test -d /var/lib/posthouse/log && test ! -e /etc/posthouse")
 	plzen.shell("apt-get install -y --no-install-recommends posthouse")
 	inbox(plzen, "petr", "the second report")
 }
 
-// token is the one in what posthouse token add prints.
-func token(said string) string {
-	for _, word := range strings.Fields(said) {
+// parseToken returns the join token in the output of posthouse token add, or "" if there is none.
+func parseToken(out string) string {
+	for _, word := range strings.Fields(out) {
 		if strings.HasPrefix(word, "PH1-") {
 			return word
 		}

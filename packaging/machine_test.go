@@ -14,24 +14,24 @@ import (
 	"time"
 )
 
-// machine is a Debian system that has booted in a container: its own processes,
-// mounts and network, this machine's kernel. It ends with the test.
+// machine is a Debian system booted in a container with its own process, mount and network namespaces.
+// It is stopped when the test ends.
 type machine struct {
 	t    *testing.T
 	name string
 	root string
-	init string // the process id of its init, as seen from here
+	init string // the PID of its init process in the host's namespace
 }
 
-// limit is for what takes seconds on an idle machine.
-const limit = 10 * time.Minute
+// waitTimeout bounds operations that take seconds on an idle host.
+const waitTimeout = 10 * time.Minute
 
 // eventually calls f until it returns true.
 func eventually(t *testing.T, what string, f func() bool) {
 	t.Helper()
-	for end := time.Now().Add(limit); !f(); <-time.After(200 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !f(); <-time.After(200 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%s: not within %s", what, limit)
+			t.Fatalf("%s: timed out after %s", what, waitTimeout)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// boot starts a machine from a tar file; shared is a folder that it sees as /srv/dist.
+// boot starts a machine from a tar file, with the directory shared mounted read-only at /srv/dist.
 func boot(t *testing.T, tar, name, hosts, shared string) *machine {
 	t.Helper()
 	m := &machine{t: t, name: name, root: filepath.Join(t.TempDir(), name)}
@@ -57,8 +57,8 @@ func boot(t *testing.T, tar, name, hosts, shared string) *machine {
 	m.write("/etc/hosts", hosts)
 	run(t, "sh", "-c", "rm -rf "+m.root+"/etc/apt/sources.list*; mkdir "+m.root+"/etc/apt/sources.list.d")
 
-	// Each machine wants a control group of its own. All processes and mounts end
-	// with unshare, and that with this test.
+	// Each machine needs its own control group. Its processes and mounts go away when unshare is killed
+	// at the end of the test.
 	group := "posthouse-" + t.Name() + "-" + name
 	mark := "POSTHOUSE_TEST=" + group + strconv.Itoa(os.Getpid())
 	cmd := exec.Command("unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child=KILL", "--mount-proc",
@@ -91,7 +91,7 @@ func boot(t *testing.T, tar, name, hosts, shared string) *machine {
 		default:
 		}
 		if m.init == "" {
-			m.init = withEnvironment(mark)
+			m.init = findInitPID(mark)
 			return false
 		}
 		out, _ := m.command("systemctl", "is-system-running").Output()
@@ -100,8 +100,8 @@ func boot(t *testing.T, tar, name, hosts, shared string) *machine {
 	return m
 }
 
-// withEnvironment returns the id of the init that was started with a variable.
-func withEnvironment(variable string) string {
+// findInitPID returns the PID of the container init whose environment contains variable, or "" if there is none.
+func findInitPID(variable string) string {
 	files, _ := filepath.Glob("/proc/[0-9]*/environ")
 	for _, f := range files {
 		b, err := os.ReadFile(f)
@@ -120,7 +120,7 @@ func withEnvironment(variable string) string {
 	return ""
 }
 
-// connect puts machines on one network: 10.77.0.1, 10.77.0.2 and so on. The first one is its switch.
+// connect puts machines on one network: 10.77.0.1, 10.77.0.2 and so on. The first one hosts the bridge.
 func connect(t *testing.T, ms ...*machine) {
 	t.Helper()
 	first := ms[0]
@@ -144,14 +144,14 @@ func (m *machine) write(file, text string) {
 }
 
 func (m *machine) command(args ...string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	m.t.Cleanup(cancel)
 	return exec.CommandContext(ctx, "nsenter",
 		append([]string{"--target", m.init, "--mount", "--uts", "--ipc", "--net", "--pid", "--root", "--wd", "--",
 			"/usr/bin/env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LANG=C.UTF-8", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"}, args...)...)
 }
 
-// run runs a command there and returns what it prints.
+// run runs a command on the machine and returns its output.
 func (m *machine) run(args ...string) string {
 	m.t.Helper()
 	out, err := m.command(args...).CombinedOutput()
@@ -162,21 +162,21 @@ func (m *machine) run(args ...string) string {
 	return string(out)
 }
 
-// shell runs a line of shell there.
+// shell runs a shell command line on the machine and returns its output.
 func (m *machine) shell(line string) string {
 	m.t.Helper()
 	return m.run("sh", "-ec", line)
 }
 
-// has waits until a command there prints a text.
-func (m *machine) has(text string, args ...string) string {
+// waitForOutput repeats a command on the machine until its output contains text, and returns that output.
+func (m *machine) waitForOutput(text string, args ...string) string {
 	m.t.Helper()
 	var out []byte
-	end := time.Now().Add(limit)
+	end := time.Now().Add(waitTimeout)
 	for !bytes.Contains(out, []byte(text)) {
 		if time.Now().After(end) {
 			journal, _ := m.command("journalctl", "-u", "posthouse", "--no-pager", "-n", "50").CombinedOutput()
-			m.t.Fatalf("%s: no %q in what %s prints:\n%s\n%s", m.name, text, strings.Join(args, " "), out, journal)
+			m.t.Fatalf("%s: no %q in the output of %s:\n%s\n%s", m.name, text, strings.Join(args, " "), out, journal)
 		}
 		out, _ = m.command(args...).CombinedOutput()
 		<-time.After(200 * time.Millisecond)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// asked returns the texts of debconf's templates that are translated: short descriptions, paragraphs and choices.
-func asked(templates string) (out []string) {
+// translatableTexts returns the short descriptions, paragraphs and choices of debconf templates.
+func translatableTexts(templates string) (out []string) {
 	text, long := "", false
 	end := func() {
 		if text != "" {
@@ -36,7 +36,7 @@ func asked(templates string) (out []string) {
 	return out
 }
 
-func TestTheInstallationAsksInEveryLanguage(t *testing.T) {
+func TestDebconfTemplatesAreTranslated(t *testing.T) {
 	read := func(file string) string {
 		b, err := os.ReadFile("debian/" + file)
 		if err != nil {
@@ -44,7 +44,7 @@ func TestTheInstallationAsksInEveryLanguage(t *testing.T) {
 		}
 		return string(b)
 	}
-	all := asked(read("posthouse.templates"))
+	all := translatableTexts(read("posthouse.templates"))
 	if len(all) < 20 {
 		t.Fatalf("only %d texts were found", len(all))
 	}

@@ -16,8 +16,8 @@ import (
 // released is the version from which the offices are updated.
 const released = "a86ac42"
 
-// served answers on port 8000 of a machine with the files of a folder, as the company's web server does.
-func served(t *testing.T, m *machine, folder string) {
+// serveRepository serves an APT repository over HTTP on port 8000 of a machine.
+func serveRepository(t *testing.T, m *machine, folder string) {
 	t.Helper()
 	cmd := exec.Command("nsenter", "--target", m.init, "--net", "python3", "-m", "http.server", "8000", "--directory", folder)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -25,14 +25,14 @@ func served(t *testing.T, m *machine, folder string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
-	m.has("Suite: stable", "curl", "-s", "http://127.0.0.1:8000/dists/stable/InRelease")
+	m.waitForOutput("Suite: stable", "curl", "-s", "http://127.0.0.1:8000/dists/stable/InRelease")
 }
 
-// people write at a machine: each half second the next letter to somebody at the next office, until the
-// file /stop is there. Whatever sendmail has taken stands in /sent, and in /again what it was given once
-// more: an office that ends as it answers may have taken it before. Others look into their mailbox all
-// the time, and note in /seen when that worked.
-const people = `
+// workloadScript simulates users until the file /stop exists. Every half second it sends a message to each recipient.
+// Accepted messages are listed in /sent. Retried ones are also listed in /again, because an office that stops
+// before replying may already have accepted them. A second loop polls a mailbox and appends the time of each
+// success to /seen.
+const workloadScript = `
 	n=0
 	while [ ! -e /stop ]; do
 		n=$((n + 1))
@@ -51,9 +51,9 @@ const people = `
 	done &
 	wait`
 
-// TestPartOfficesAreUpdatedInARow has three offices with the package of a released version. They are updated
-// by apt to today's, and by themselves to tomorrow's, one after the other, while people write. The day after
-// the new version does not start.
+// TestPartOfficesAreUpdatedInARow installs a released package at three offices and updates them one at a time while
+// users send mail: first with apt to the current version, then with posthouse update to a later one. A final update,
+// to a version that does not start, must be rolled back.
 func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 	t.Parallel()
 	for _, tool := range []string{"mmdebstrap", "systemd-nspawn", "ip", "dh", "apt-ftparchive", "python3"} {
@@ -85,7 +85,7 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 	}
 	connect(t, all...)
 	hq := offices["hq"]
-	served(t, hq, filepath.Join(dist, "apt"))
+	serveRepository(t, hq, filepath.Join(dist, "apt"))
 	for _, m := range all {
 		m.run("rm", "-f", "/etc/apt/apt.conf.d/99mmdebstrap") // how this machine reaches Debian
 	}
@@ -97,13 +97,13 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 		answers := founds
 		if m != hq {
 			answers = "posthouse posthouse/mesh select join\nposthouse posthouse/at string hq.company.test\nposthouse posthouse/token password " +
-				token(hq.run("posthouse", "token", "add")) + "\n"
+				parseToken(hq.run("posthouse", "token", "add")) + "\n"
 		}
 		m.shell("cp /srv/dist/apt/posthouse.sources /etc/apt/sources.list.d/ && apt-get update")
 		m.write("/answers", "posthouse posthouse/host string "+m.name+".company.test\n"+answers)
 		m.run("debconf-set-selections", "/answers")
 		m.shell("apt-get install -y --no-install-recommends posthouse")
-		m.has("(serving)", "posthouse", "status")
+		m.waitForOutput("(serving)", "posthouse", "status")
 	}
 	for _, name := range names {
 		for _, user := range []string{"look" + name, "to" + name} {
@@ -114,13 +114,13 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 
 	for i, m := range all {
 		to := "to" + names[(i+1)%3] + " to" + names[(i+2)%3]
-		m.write("/people", fmt.Sprintf(people, m.name, to))
+		m.write("/people", fmt.Sprintf(workloadScript, m.name, to))
 		m.run("systemd-run", "--quiet", "--unit=people", "sh", "/people")
 	}
 	version := func(m *machine, version string) {
 		t.Helper()
-		m.has("\n  \"version\": \""+version+"\"", "posthouse", "status", "--json") // its own, not another member's
-		m.has("(serving)", "posthouse", "status")
+		m.waitForOutput("\n  \"version\": \""+version+"\"", "posthouse", "status", "--json") // the node's own version, not another member's
+		m.waitForOutput("(serving)", "posthouse", "status")
 	}
 
 	repo.publish("0.1~2")
@@ -128,32 +128,32 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 		m := offices[name]
 		m.shell("apt-get update && apt-get install -y --no-install-recommends posthouse")
 		version(m, "0.1~2")
-		step("%s is updated by apt; the longest time without a mailbox there: %s", name, away(t, m))
+		step("%s is updated by apt; longest outage: %s", name, longestOutage(t, m))
 	}
 
 	repo.publishModified("0.1~2", "0.1~3", "sed -i s/0.1~2/0.1~3/g usr/bin/posthouse")
 	hq.run("posthouse", "update", "look")
-	hq.has("0.1~3", "posthouse", "update", "status")
+	hq.waitForOutput("0.1~3", "posthouse", "update", "status")
 	step("%s", hq.run("posthouse", "update", "now", "praha"))
 	version(offices["praha"], "0.1~3")
-	step("praha is updated by one click; without a mailbox: %s", away(t, offices["praha"]))
+	step("praha is updated by one click; longest outage: %s", longestOutage(t, offices["praha"]))
 	hq.run("posthouse", "update", "all")
 	for _, name := range []string{"plzen", "hq"} {
 		version(offices[name], "0.1~3")
-		step("%s has followed; without a mailbox: %s", name, away(t, offices[name]))
+		step("%s is updated next; longest outage: %s", name, longestOutage(t, offices[name]))
 	}
 
 	repo.publishModified("0.1~2", "0.1~4", "printf '#!/bin/sh\necho this version is broken\nexit 1\n' >usr/bin/posthouse")
 	hq.run("posthouse", "update", "look")
-	hq.has("0.1~4", "posthouse", "update", "status")
+	hq.waitForOutput("0.1~4", "posthouse", "update", "status")
 	hq.run("posthouse", "update", "all")
-	said := hq.has("failed to start. The previous version is running again.", "posthouse", "update", "status")
-	step("a version that does not start:\n%s", said)
+	status := hq.waitForOutput("failed to start. The previous version is running again.", "posthouse", "update", "status")
+	step("a version that does not start:\n%s", status)
 	for _, m := range all {
 		version(m, "0.1~3")
 	}
 
-	// Each letter that was taken is there once.
+	// Every accepted message is delivered once; only a retried one may have a duplicate.
 	for _, m := range all {
 		m.write("/stop", "")
 	}
@@ -167,31 +167,31 @@ func TestPartOfficesAreUpdatedInARow(t *testing.T) {
 	}
 	for _, m := range all {
 		var want []string
-		for _, letter := range sent {
-			if strings.Contains(letter, "-to"+m.name+"-") {
-				want = append(want, letter)
+		for _, subject := range sent {
+			if strings.Contains(subject, "-to"+m.name+"-") {
+				want = append(want, subject)
 			}
 		}
 		slices.Sort(want)
 		var got []string
-		eventually(t, fmt.Sprintf("%d letters for %s", len(want), m.name), func() bool {
-			got = letters(t, m)
+		eventually(t, fmt.Sprintf("%d messages for %s", len(want), m.name), func() bool {
+			got = receivedSubjects(t, m)
 			return len(got) >= len(want)
 		})
-		for _, letter := range again {
-			if i, _ := slices.BinarySearch(got, letter); i+1 < len(got) && got[i+1] == letter {
+		for _, subject := range again {
+			if i, _ := slices.BinarySearch(got, subject); i+1 < len(got) && got[i+1] == subject {
 				got = slices.Delete(got, i, i+1)
 			}
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s: %d letters of %d", m.name, len(got), len(want))
+			t.Errorf("%s: got %d messages, want %d", m.name, len(got), len(want))
 		}
 	}
-	step("%d letters have arrived, each once", len(sent))
+	step("%d messages have arrived, each once", len(sent))
 }
 
-// letters returns the subjects of the letters in the mailbox of to… at a machine, sorted.
-func letters(t *testing.T, m *machine) []string {
+// receivedSubjects returns the sorted subjects in the mailbox of the machine's workload recipient.
+func receivedSubjects(t *testing.T, m *machine) []string {
 	t.Helper()
 	out := run(t, "nsenter", "--target", m.init, "--net", "python3", "-c", `
 import imaplib, ssl, sys
@@ -207,8 +207,8 @@ for x in c.fetch("1:*", "(BODY.PEEK[HEADER.FIELDS (SUBJECT)])")[1]:
 	return got
 }
 
-// away returns the longest time in which nobody could open a mailbox at a machine since it was asked last.
-func away(t *testing.T, m *machine) time.Duration {
+// longestOutage returns the longest gap between successful mailbox polls on a machine since the previous call.
+func longestOutage(t *testing.T, m *machine) time.Duration {
 	t.Helper()
 	var longest, last int64
 	for _, line := range strings.Fields(m.shell("cat /seen; tail -n 1 /seen >/seen.new; mv /seen.new /seen")) {

@@ -19,9 +19,9 @@ import (
 	"posthouse/transport/filter"
 )
 
-// keysOf returns the keys under which the program keeps something in the settings or of a user, with the
-// file that does: constants that stand in maps of texts, or choose a value there.
-func keysOf(t *testing.T, dirs ...string) map[string]string {
+// storedKeys returns the keys of settings and user attributes, each with a file that uses it. It finds them as
+// setting.Key names and as constants used in string map literals or index expressions.
+func storedKeys(t *testing.T, dirs ...string) map[string]string {
 	t.Helper()
 	constants, used := map[string]string{}, map[string]string{}
 	var files []string
@@ -71,7 +71,7 @@ func keysOf(t *testing.T, dirs ...string) map[string]string {
 			}
 			key := constants[name]
 			isFileName := strings.HasSuffix(key, ".json")
-			if kept.MatchString(key) && (sure || strings.Contains(key, ".") && !isFileName) {
+			if storedKeyPattern.MatchString(key) && (sure || strings.Contains(key, ".") && !isFileName) {
 				used[key] = path
 			}
 		}
@@ -87,7 +87,7 @@ func keysOf(t *testing.T, dirs ...string) map[string]string {
 				case ast.Expr:
 					use(name, true)
 				}
-				if m, ok := x.Type.(*ast.MapType); ok && keeps(m) {
+				if m, ok := x.Type.(*ast.MapType); ok && isAttributeMap(m) {
 					for _, e := range x.Elts {
 						use(e.(*ast.KeyValueExpr).Key, false)
 					}
@@ -111,17 +111,17 @@ func settingName(x *ast.CompositeLit) ast.Expr {
 	return nil
 }
 
-// kept matches the key of a setting or attribute: the feature's name, followed by what it stores.
-var kept = regexp.MustCompile(`^[a-z-]+(\.[a-z-]+)*\.?$`)
+// storedKeyPattern matches the key of a setting or attribute: the feature's name, followed by what it stores.
+var storedKeyPattern = regexp.MustCompile(`^[a-z-]+(\.[a-z-]+)*\.?$`)
 
 func TestEverySettingAndAttributeHasALabel(t *testing.T) {
-	used := keysOf(t, "../..", "../../../mesh/domain")
+	used := storedKeys(t, "../..", "../../../mesh/domain")
 	for _, o := range filter.Options {
 		used[o.Key()] = "transport/filter"
 	}
 	for _, key := range slices.Sorted(maps.Keys(used)) {
 		if !slices.ContainsFunc(slices.Concat(SettingLabels, UserLabels), func(n ChangeLabel) bool { return n.Key == key }) {
-			t.Errorf("%s: changes.go has no name for %q, so that pages could say when it changes", used[key], key)
+			t.Errorf("%s: changes.go has no label for %q, so pages cannot describe its changes", used[key], key)
 		}
 	}
 	if len(used) < 60 {
@@ -129,17 +129,17 @@ func TestEverySettingAndAttributeHasALabel(t *testing.T) {
 	}
 }
 
-// keeps reports whether a map has the type of an open place, or of changes to one.
-func keeps(m *ast.MapType) bool {
+// isAttributeMap reports whether m has the type of a settings or attributes map, or of a map of changes to one.
+func isAttributeMap(m *ast.MapType) bool {
 	key, ok := m.Key.(*ast.Ident)
 	value, text := m.Value.(*ast.Ident)
 	_, secret := m.Value.(*ast.StarExpr)
 	return ok && key.Name == "string" && (secret || text && value.Name == "string")
 }
 
-func TestAChangeThatDoesNotHoldIsToldInPeoplesWords(t *testing.T) {
+func TestDescribeDiscardedChange(t *testing.T) {
 	for what, want := range map[string]string{"Changed list.phone of user anna@x": "Changed the phone number of anna@x",
-		"Changed push.key in the settings": "Changed push.key in the settings", // which nobody did by hand
+		"Changed push.key in the settings": "Changed push.key in the settings", // never changed by an administrator
 		"Deleted user anna@x":              "Deleted user anna@x"} {
 		if got := (DiscardedChange{Description: what}).Describe(); !slices.Equal(got, []string{want}) {
 			t.Errorf("%s: %q", what, got)
@@ -147,7 +147,7 @@ func TestAChangeThatDoesNotHoldIsToldInPeoplesWords(t *testing.T) {
 	}
 }
 
-func TestChangesAreToldInPeoplesWords(t *testing.T) {
+func TestChangesAreDescribedInPlainLanguage(t *testing.T) {
 	for _, c := range []struct {
 		text           string
 		details        []string
@@ -158,7 +158,7 @@ func TestChangesAreToldInPeoplesWords(t *testing.T) {
 		{"Changed filter check and filter when-down in the settings", []string{"filter check: none → yes", "filter when-down: none → pass"},
 			[]string{"Turned on spam and virus filtering",
 				"Incoming mail is now accepted unchecked while the filter is not responding"}, nil},
-		{"Changed filter check and filter when-down in the settings", nil, // an office that was away does not know the values
+		{"Changed filter check and filter when-down in the settings", nil, // an office that was unreachable does not know the values
 			[]string{"Changed the filter and action for filter outages"}, nil},
 		{"Changed recall in the settings", []string{"recall: none → off"}, []string{"Turned off message recall"}, nil},
 		{"Changed recall in the settings", []string{"recall: off → none"}, []string{"Turned on message recall"}, nil},
@@ -172,7 +172,7 @@ func TestChangesAreToldInPeoplesWords(t *testing.T) {
 			[]string{"Changed the backup destination"}, nil},
 		{"Changed dkim ph1 and the secret dkim ph1 in the settings", []string{"dkim ph1: set", "secret dkim ph1: replaced"},
 			[]string{"Changed the DKIM keys"}, nil},
-		{"Changed admin role in the settings", []string{"admin role: none → auditor"}, nil, nil}, // who is made right after
+		{"Changed admin role in the settings", []string{"admin role: none → auditor"}, nil, nil}, // for the administrator who is created next
 		{"Changed admin role of karel in the settings", []string{"admin role of karel: domain → auditor"},
 			[]string{"karel is now an auditor"}, nil},
 		{"Changed list.phone, list.title and quota of user anna@x",
@@ -184,7 +184,7 @@ func TestChangesAreToldInPeoplesWords(t *testing.T) {
 		{"Changed leave.chosen and leave.on of user anna@x", []string{"leave chosen: set", "leave on: none → 2027-01-31"},
 			[]string{"anna@x leaves the company on 31 January 2027"}, nil},
 		{"Changed log-in (now off), leave.on and left of user anna@x", []string{"log-in: on → off", "leave on: 2027-01-31 → none", "left: set"},
-			[]string{"anna@x can no longer sign in", "anna@x has left the company"}, nil}, // the day has come
+			[]string{"anna@x can no longer sign in", "anna@x has left the company"}, nil}, // the scheduled date was reached
 		{"Changed log-in (now on) of user anna@x", nil, []string{"anna@x can sign in again"}, nil},
 		{"Changed the name of plzen", []string{"office name plzen: none → Plzeň"}, []string{"Changed the name of plzen"},
 			[]string{"name: none → Plzeň"}},

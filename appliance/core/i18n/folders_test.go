@@ -2,7 +2,7 @@ package i18n
 
 import "testing"
 
-func TestFoldersHaveTheNamesThatPeopleUse(t *testing.T) {
+func TestFolderNamesAreLocalized(t *testing.T) {
 	cs := ByCode("cs")
 	for _, c := range []struct{ name, use, want string }{
 		{"INBOX", "", "Doručené"}, {"Gelöschte", `\Trash`, "Koš"}, {"Trash", "", "Trash"}, {"Restored", "", "Obnovené"},

@@ -12,23 +12,23 @@ import (
 	"time"
 )
 
-// said finds the texts of people's pages: {{say "…"}} and {{count .N "…"}} in pages, and
-// T("…"), Count(n, "…"), Date(t, "…") and Text("…") in the program.
-var said = regexp.MustCompile(
+// textCall matches translatable page texts: {{say "…"}} and {{count .N "…"}} in templates, and
+// T("…"), Count(n, "…"), Date(t, "…") and Text("…") in Go source.
+var textCall = regexp.MustCompile(
 	`(?:[({=]-?\s*(?:say|(?:count|date) (?:[.$\w]+|\([^()]*\))) |\b(?:T|Text)\(|\b(?:Count|Date)\([^"\n]+,\s+)"((?:[^"\\]|\\.)+)"`)
 
 // fields finds the texts in struct fields of the administration pages. The second group matches if
 // a value is appended to the text, which makes it a sentence of the operations catalogs.
 var fields = regexp.MustCompile(`\b(?:(?:Title|Text|Button|ConfirmLabel|Message):\s+|x\.Title[^="]*= )"((?:[^"\\]|\\.)+)"( \+)?`)
 
-// other matches what is not interface text: comments, functions of the same names, and reads of an iCalendar property.
-var other = regexp.MustCompile(`(?m)^\s*//.*$|\b(?:bytes|strings)\.Count\(|\.Text\("[A-Z][A-Z-]+"\)`)
+// nonText matches false positives: comments, functions of the same names, and reads of an iCalendar property.
+var nonText = regexp.MustCompile(`(?m)^\s*//.*$|\b(?:bytes|strings)\.Count\(|\.Text\("[A-Z][A-Z-]+"\)`)
 
 // lineBreak separates the pieces of a string literal that is too long for one line.
 var lineBreak = regexp.MustCompile(`" ?\+\n\s*"`)
 
-// spoken returns all texts that the pages say.
-func spoken(t *testing.T) []string {
+// pageTexts returns all translatable texts of the pages, sorted.
+func pageTexts(t *testing.T) []string {
 	texts := append(slices.Concat(months, days), "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun", "Drafts§folder", "Sent§folder",
 		"Junk§folder", "Trash§folder", "Archive§folder")
 	for _, dir := range []string{"core/i18n", "webapp/webmail", "webapp/contacts", "webapp/feeds", "webapp/layout", "users/welcome",
@@ -44,8 +44,8 @@ func spoken(t *testing.T) []string {
 				return err
 			}
 			b, err := os.ReadFile(path)
-			b = lineBreak.ReplaceAll(other.ReplaceAll(b, nil), nil)
-			found := said.FindAllSubmatch(b, -1)
+			b = lineBreak.ReplaceAll(nonText.ReplaceAll(b, nil), nil)
+			found := textCall.FindAllSubmatch(b, -1)
 			if dir == "admin/ui" {
 				found = append(found, fields.FindAllSubmatch(b, -1)...)
 			}
@@ -66,8 +66,8 @@ func spoken(t *testing.T) []string {
 
 var verb = regexp.MustCompile(`%[a-z]`)
 
-func TestEveryTextIsThereInEveryLanguage(t *testing.T) {
-	texts := spoken(t)
+func TestPageTextsAreTranslated(t *testing.T) {
+	texts := pageTexts(t)
 	if len(texts) < 50 {
 		t.Fatalf("only %d texts were found", len(texts))
 	}
@@ -87,13 +87,13 @@ func TestEveryTextIsThereInEveryLanguage(t *testing.T) {
 		}
 		for text := range l.catalog().texts {
 			if !slices.Contains(texts, text) {
-				t.Errorf("%s: nobody says %q", l.Name, text)
+				t.Errorf("%s: %q is unused", l.Name, text)
 			}
 		}
 	}
 }
 
-func TestNumbersAndDatesAsPeopleWriteThem(t *testing.T) {
+func TestPluralsAndDatesAreLocalized(t *testing.T) {
 	const text = "%d message moved|%d messages moved"
 	cs, now := ByCode("cs"), time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC)
 	for n, want := range map[int]string{1: "1 zpráva přesunuta", 2: "2 zprávy přesunuty", 5: "5 zpráv přesunuto", 0: "0 zpráv přesunuto"} {
@@ -123,7 +123,7 @@ func TestNumbersAndDatesAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-func TestAPersonChoosesTheLanguageOfABrowser(t *testing.T) {
+func TestLanguageSelectionIsStoredInACookie(t *testing.T) {
 	cookies := ""
 	for _, c := range []struct{ address, want string }{
 		{"/me", "de"}, {"/me?language=cs", "cs"}, {"/webmail", "cs"}, {"/me?language=xx", "de"}, {"/me?language=cs", "cs"},
@@ -144,19 +144,19 @@ func TestAPersonChoosesTheLanguageOfABrowser(t *testing.T) {
 	}
 }
 
-// The parts of a page that are not read, or the same in all languages.
+// These patterns find the visible text of a template. ignoredMarkup matches the parts that need no translation.
 var (
-	unread    = regexp.MustCompile(`(?s)\{\{.*?\}\}|<code.*?</code>|<pre.*?</pre>|<title>.*?</title>`)
-	element   = regexp.MustCompile(`(?s)<[^<>]*>`)
-	attribute = regexp.MustCompile(`(?:placeholder|aria-label|title|data-l)="([^"]*)"`)
-	word      = regexp.MustCompile(`\pL{3,}`)
-	sentence  = regexp.MustCompile(`^\pL+ \pL+`)
+	ignoredMarkup = regexp.MustCompile(`(?s)\{\{.*?\}\}|<code.*?</code>|<pre.*?</pre>|<title>.*?</title>`)
+	element       = regexp.MustCompile(`(?s)<[^<>]*>`)
+	attribute     = regexp.MustCompile(`(?:placeholder|aria-label|title|data-l)="([^"]*)"`)
+	word          = regexp.MustCompile(`\pL{3,}`)
+	sentence      = regexp.MustCompile(`^\pL+ \pL+`)
 )
 
-// everywhere are words that no language translates.
-var everywhere = []string{"Posthouse", "JSON", "Let", "Encrypt"}
+// untranslatedWords are the same in every language.
+var untranslatedWords = []string{"Posthouse", "JSON", "Let", "Encrypt"}
 
-func TestAdministratorsPagesSayNothingInEnglishAlone(t *testing.T) {
+func TestAdminPagesHaveNoUntranslatedText(t *testing.T) {
 	pages, err := filepath.Glob("../../admin/*/pages/*.html")
 	if err != nil || len(pages) < 20 {
 		t.Fatal(pages, err)
@@ -166,15 +166,15 @@ func TestAdministratorsPagesSayNothingInEnglishAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		text := unread.ReplaceAllString(string(b), "")
+		text := ignoredMarkup.ReplaceAllString(string(b), "")
 		for _, w := range word.FindAllString(element.ReplaceAllString(text, "\n"), -1) {
-			if !slices.Contains(everywhere, w) {
-				t.Errorf("%s says %q in English alone", page, w)
+			if !slices.Contains(untranslatedWords, w) {
+				t.Errorf("%s has the untranslated text %q", page, w)
 			}
 		}
 		for _, a := range attribute.FindAllStringSubmatch(text, -1) {
 			if sentence.MatchString(a[1]) {
-				t.Errorf("%s says %q in English alone", page, a[1])
+				t.Errorf("%s has the untranslated text %q", page, a[1])
 			}
 		}
 	}

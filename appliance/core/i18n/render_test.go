@@ -19,7 +19,7 @@ const nameWithPeriod = "John F. Smith"
 // example returns a message with the given format, n for each %d and text for each other verb.
 func example(format string, n int, text string) *phrase.Message {
 	var args []any
-	for _, verb := range gap.FindAllString(strings.ReplaceAll(precise.ReplaceAllString(format, "%s"), "%%", ""), -1) {
+	for _, verb := range gap.FindAllString(strings.ReplaceAll(precisionVerb.ReplaceAllString(format, "%s"), "%%", ""), -1) {
 		if args = append(args, text); verb == "%d" {
 			args[len(args)-1] = n
 		}

@@ -17,7 +17,7 @@ func TestDrillReportsAreTranslated(t *testing.T) {
 		"Failed over 6 mailboxes from plzen to hq. hq is now the master office.",
 	) {
 		for _, l := range All[1:] {
-			if left := stays(l, text); left != "" || strings.Contains(l.Translate(text), "user") {
+			if left := untranslated(l, text); left != "" || strings.Contains(l.Translate(text), "user") {
 				t.Errorf("%s: %q stays English in %q", l.Name, left, l.Translate(text))
 			}
 		}

@@ -16,10 +16,10 @@ type original struct{ *strings.Reader }
 func (o original) Open() (transport.BodyReader, error) { return o, nil }
 func (o original) Close() error                        { return nil }
 
-func TestIntegrationReportsOnMailAreTranslated(t *testing.T) {
+func TestIntegrationDeliveryReportsAreTranslated(t *testing.T) {
 	when := time.Date(2026, 12, 24, 15, 4, 0, 0, time.UTC)
 	for _, l := range All[1:] {
-		said := 0
+		found := 0
 		for _, kind := range []dsn.Kind{dsn.Failed, dsn.Delayed, dsn.Delivered, dsn.Relayed, dsn.Expanded} {
 			for _, status := range strings.Split("5.1.1 5.1.8 5.2.2 5.2.3 5.3.4 5.2.1 5.4.7 5.4.6 5.4.1 5.6.7 5.6.1 5.7.1 ", " ") {
 				for _, sender := range []string{"anna@company.test", "x@example.net"} {
@@ -31,11 +31,11 @@ func TestIntegrationReportsOnMailAreTranslated(t *testing.T) {
 							Recipients: []dsn.Recipient{{Address: "b@example.net",
 								Result: transport.Result{Code: 550, Enhanced: status, Text: "Unknown", By: "mx.example.net"}}},
 							Translate: func(text string) string {
-								said++
+								found++
 								if strings.Contains(l.Translate(text), "December") {
 									t.Errorf("%s: the date is English in %q", l.Name, text)
 								}
-								if left := stays(l, strings.ReplaceAll(text, "Offer. New", "x")); left != "" {
+								if left := untranslated(l, strings.ReplaceAll(text, "Offer. New", "x")); left != "" {
 									t.Errorf("%s: %q has no translation, in %q", l.Name, left, text)
 								}
 								return l.Translate(text)
@@ -47,8 +47,8 @@ func TestIntegrationReportsOnMailAreTranslated(t *testing.T) {
 				}
 			}
 		}
-		if said < 100 {
-			t.Errorf("only %d texts were found", said)
+		if found < 100 {
+			t.Errorf("only %d texts were found", found)
 		}
 	}
 }

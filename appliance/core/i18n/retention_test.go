@@ -6,7 +6,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// These sentences are assembled, so TestWhatOperationsAnswerIsTranslated does not see them.
+// These sentences are assembled, so TestOperationMessagesAreTranslated does not see them.
 func TestRetentionSentencesAreTranslated(t *testing.T) {
 	texts := []string{
 		apitypes.RetentionRule{}.Describe(),
@@ -23,7 +23,7 @@ func TestRetentionSentencesAreTranslated(t *testing.T) {
 	}
 	for _, l := range All[1:] {
 		for _, text := range texts {
-			if left := stays(l, text); left != "" {
+			if left := untranslated(l, text); left != "" {
 				t.Errorf("%s: %q has no translation, in %q", l.Name, left, text)
 			}
 		}

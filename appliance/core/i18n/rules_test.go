@@ -14,7 +14,7 @@ func TestPausedRulesAreTranslated(t *testing.T) {
 		}
 		for _, line := range s.DescribePause() {
 			for _, l := range All[1:] {
-				if left := stays(l, line); left != "" {
+				if left := untranslated(l, line); left != "" {
 					t.Errorf("%s: %q has no translation, in %q", l.Name, left, line)
 				}
 			}

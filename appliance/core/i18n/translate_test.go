@@ -2,7 +2,7 @@ package i18n
 
 import "testing"
 
-func TestWhatOperationsSayIsTranslatedOnPages(t *testing.T) {
+func TestTranslateOperationMessages(t *testing.T) {
 	texts := map[string]string{
 		"There is no office named %s.":                  "Es gibt keinen Standort namens %s.",
 		"%s is %s.":                                     "%s ist %s.",
@@ -35,10 +35,10 @@ func TestWhatOperationsSayIsTranslatedOnPages(t *testing.T) {
 		"Not yet: Brno, Plzeň město and Anna Malá":      "Noch nicht: Brno, Plzeň město und Anna Malá",
 		"Not yet: brno, anna@x and 2 others":            "Noch nicht: brno, anna@x und 2 weitere",
 		"ida and petr cannot be reached.":               "ida und petr ist nicht erreichbar.",
-		// A title before a name ends no sentence, and half a sentence is no name.
+		// The period of a title does not end a sentence, and a clause is not matched as a name.
 		"Ing. Jan Malý is MUDr. Eva Malá.": "Ing. Jan Malý ist MUDr. Eva Malá.",
 		"hq waits, and cannot be reached.": "hq waits, and cannot be reached.",
-		// What somebody typed stays, also where it is a text of ours.
+		// User input is not translated, even if it equals a catalog entry.
 		"There is no office named No action is needed.": "Es gibt keinen Standort namens No action is needed.",
 	} {
 		if got := l.Translate(text); got != want {
