@@ -140,10 +140,7 @@ func (s *Server) drawLogin(w http.ResponseWriter, r *http.Request, code int, l l
 		l.Provider = s.d.ProviderLabel()
 	}
 	l.LogoURL = s.d.LogoURL()
-	if err := s.login.Render(w, r, code, l); err != nil {
-		s.d.Log.Error("render page", "page", "login", "err", err)
-		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
-	}
+	s.login.Respond(s.d.Log, w, r, code, l)
 }
 
 func (s *Server) loginPage(w http.ResponseWriter, r *http.Request) {

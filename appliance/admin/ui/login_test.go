@@ -77,7 +77,7 @@ func everybodysServer(t *testing.T) http.Handler {
 			return portal.User{Address: "hugo@company.test"}, nil
 		},
 		RenderLogin: func(w http.ResponseWriter, r *http.Request, code int, wrong, name, next string) {
-			doors.Render(w, r, code, layout.Login{Company: "company.test", Error: wrong, Name: name, Next: next})
+			doors.Respond(slog.Default(), w, r, code, layout.Login{Company: "company.test", Error: wrong, Name: name, Next: next})
 		},
 	})
 	s.d.PublicRoutes[portal.LoginPath] = people.Login()

@@ -111,10 +111,7 @@ func (s *Service) requireUser(h userPage) http.Handler {
 
 func (s *Service) render(w http.ResponseWriter, r *http.Request, code int, name string, who portal.User, body any) {
 	page := layout.Page{Title: i18n.FromRequest(r).T("App passwords"), Section: "settings", User: who, Body: body}
-	if err := s.pages.Render(w, r, code, name, page); err != nil {
-		s.h.Log.Error("cannot render page", "page", name, "err", err)
-		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
-	}
+	s.pages.Respond(s.h.Log, w, r, code, name, page)
 }
 
 // serveSettings shows the list or, with the parameter "new", an app password that the session has just created.

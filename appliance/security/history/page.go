@@ -83,10 +83,7 @@ func (p page) render(w http.ResponseWriter, r *http.Request, who portal.User, st
 	}
 	b.CurrentSession, b.RetentionDays = portal.SessionName(r.Context()), apitypes.SignInRetentionDays
 	data := layout.Page{Title: l.T("Sign-ins"), Section: "settings", User: who, Body: b}
-	if err := p.templates.Render(w, r, status, "signins.html", data); err != nil {
-		p.h.Log.Error("cannot render page", "page", "sign-ins", "err", err)
-		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
-	}
+	p.templates.Respond(p.h.Log, w, r, status, "signins.html", data)
 }
 
 // act runs the action of a form, and redirects to next or shows the page with the error.

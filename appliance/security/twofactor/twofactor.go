@@ -203,10 +203,7 @@ func (f *Flow) render(w http.ResponseWriter, r *http.Request, name string, s Sub
 		page.User = s.User
 		page.User.Company = v.Company
 	}
-	if err := f.templates.Render(w, r, status, name, page); err != nil {
-		f.d.Host.Log.Error("cannot render page", "page", name, "err", err)
-		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
-	}
+	f.templates.Respond(f.d.Host.Log, w, r, status, name, page)
 }
 
 // describe returns the message and the HTTP status for an error.

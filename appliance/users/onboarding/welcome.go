@@ -53,10 +53,7 @@ func (n *Service) welcome() map[string]http.Handler {
 func (n *Service) draw(w http.ResponseWriter, r *http.Request, code int, x welcomed) {
 	x.Company, x.Languages = n.h.Company.Name(), i18n.All
 	x.CanImportMail = n.state.Settings().Values[apitypes.OldServerKey] != ""
-	if err := n.pages.Render(w, r, code, "welcome.html", x); err != nil {
-		n.h.Log.Error("cannot render page", "page", "welcome", "err", err)
-		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
-	}
+	n.pages.Respond(n.h.Log, w, r, code, "welcome.html", x)
 }
 
 // linked returns the user whose setup code is in the request. If it returns nil, it has written the response.

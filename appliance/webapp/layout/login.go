@@ -2,6 +2,7 @@ package layout
 
 import (
 	"html/template"
+	"log/slog"
 	"net/http"
 	"strings"
 
@@ -56,16 +57,17 @@ func NewLoginRenderer() (LoginRenderer, error) {
 	return LoginRenderer{ps}, err
 }
 
-// Render responds with the sign-in page or, if l.User is an administrator, with the page that
-// unlocks the admin console.
-func (d LoginRenderer) Render(w http.ResponseWriter, r *http.Request, code int, l Login) error {
+// Respond responds with the sign-in page or, if l.User is an administrator, with the page that
+// unlocks the admin console. It handles a failure as Templates.Respond does.
+func (d LoginRenderer) Respond(log *slog.Logger, w http.ResponseWriter, r *http.Request, code int, l Login) {
 	if r.Header.Get("HX-Request") != "" {
 		w.Header().Set("HX-Refresh", "true") // reload, or htmx would put the form into the old page
 	}
 	if l.User.IsAdmin {
 		l.User.Company, l.User.LogoURL = l.Company, l.LogoURL
-		return d.pages.Render(w, r, code, "unlock.html", Page{Title: i18n.FromRequest(r).T("Administration"), Section: "administration",
+		d.pages.Respond(log, w, r, code, "unlock.html", Page{Title: i18n.FromRequest(r).T("Administration"), Section: "administration",
 			User: l.User, Body: l})
+		return
 	}
-	return d.pages.Render(w, r, code, "login.html", l)
+	d.pages.Respond(log, w, r, code, "login.html", l)
 }

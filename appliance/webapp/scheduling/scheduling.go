@@ -118,14 +118,7 @@ type nav struct {
 
 func (p *Planner) render(w http.ResponseWriter, r *http.Request, code int, name string, x layout.Page) {
 	x.Title = i18n.FromRequest(r).T(x.Title)
-	p.drawn(w, name, p.pages.Render(w, r, code, name, x))
-}
-
-func (p *Planner) drawn(w http.ResponseWriter, name string, err error) {
-	if err != nil {
-		p.d.Log.Error("cannot render page", "page", name, "err", err)
-		http.Error(w, "This page could not be displayed.", http.StatusInternalServerError)
-	}
+	p.pages.Respond(p.d.Log, w, r, code, name, x)
 }
 
 // RenderLogin renders the sign-in form with the HTTP status code. errorText is shown above the
@@ -135,7 +128,7 @@ func (p *Planner) RenderLogin(w http.ResponseWriter, r *http.Request, code int, 
 	if p.d.LogoURL != nil {
 		l.LogoURL = p.d.LogoURL()
 	}
-	p.drawn(w, "login", p.doors.Render(w, r, code, l))
+	p.doors.Respond(p.d.Log, w, r, code, l)
 }
 
 // RenderUnavailable renders a page that explains why a request cannot be served now and links to
