@@ -341,9 +341,8 @@ To block sign-in but keep receiving mail, use posthouse user disable.`,
   posthouse user delete anna@company.com --yes`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			if x, _, err := aliases.find(c.Context(), n, args[0]); err == nil {
-				return &apitypes.Error{Kind: apitypes.NotFound, Code: "user.unknown",
-					Text:     fmt.Sprintf("%s is an alias of %s, not a user.", x.Address, x.Target),
-					NextStep: "To delete the alias: posthouse alias delete " + x.Address}
+				return apitypes.Errorf(apitypes.NotFound, "user.unknown", "%s is an alias of %s, not a user.", x.Address, x.Target).
+					WithNext("To delete the alias: posthouse alias delete %s", x.Address)
 			}
 			u, _, err := findUser(c.Context(), n, args[0])
 			if err != nil {

@@ -3,7 +3,6 @@ package confirm
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"strings"
 	"time"
@@ -116,8 +115,7 @@ func (b *Builder) DeleteDomain(ctx context.Context, name string) (apitypes.Confi
 		"Users will no longer be able to sign in with these addresses, including in mail clients that are already set up.", name).
 		WithAction("Delete %s", name).WithSuccess("%s was removed from the company's domains.", name)
 	if all := b.addresses(d); mesh.DomainKey(d.Name) != mesh.DomainKey(name) && len(all) > 0 {
-		q.Lines = append(q.Lines, fmt.Sprintf("The domain is an alias for %s.", apitypes.Pluralize(len(all), "address in "+d.Name,
-			"addresses in "+d.Name)))
+		q = q.WithLine("The domain is an alias for %s.", apitypes.Pluralize(len(all), "address in "+d.Name, "addresses in "+d.Name))
 	}
 	servers := []string{b.h.Company.State().Settings().ClientName}
 	for _, x := range b.h.Company.State().Members() {

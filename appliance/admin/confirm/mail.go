@@ -29,12 +29,11 @@ func (b *Builder) ChangeArchive(ctx context.Context, r apitypes.ArchiveChange) (
 	then := apitypes.Archive{On: r.On, ExternalOnly: r.ExternalOnly, Days: r.Days}
 	switch {
 	case !r.On:
-		return apitypes.Confirmation{Text: "New mail will no longer be archived at any office. The existing archive (" + kept + ") will be kept.",
-			ActionLabel: "Turn off archiving", SuccessMessage: "New mail is no longer archived."}, nil
+		return apitypes.Confirmf("New mail will no longer be archived at any office. The existing archive (%s) will be kept.", kept).
+			WithAction("Turn off archiving").WithSuccess("New mail is no longer archived."), nil
 	case r.Days > 0 && (now.Days == 0 || r.Days < now.Days):
-		return apitypes.Confirmation{Text: fmt.Sprintf("The archive contains %s. Records older than %s will be permanently deleted at "+
-			"all offices.", kept,
-			apitypes.FormatRetention(r.Days)), ActionLabel: "Shorten retention period", SuccessMessage: then.DescribePolicy()}, nil
+		return apitypes.Confirmf("The archive contains %s. Records older than %s will be permanently deleted at all offices.",
+			kept, apitypes.FormatRetention(r.Days)).WithAction("Shorten retention period").WithSuccess("%s", then.DescribePolicy()), nil
 	case r.ExternalOnly && !now.ExternalOnly:
 		return apitypes.Confirmation{Text: "Internal mail will no longer be archived.", ActionLabel: "Stop archiving internal mail",
 			SuccessMessage: then.DescribePolicy()}, nil
@@ -65,17 +64,16 @@ func (b *Builder) backupChange(now apitypes.Backup, r apitypes.BackupChange) api
 				last = o.At
 			}
 		}
-		text := "Without backups, an office's mail will be lost if its machine fails or is destroyed."
+		q := apitypes.Confirmf("Without backups, an office's mail will be lost if its machine fails or is destroyed.")
 		if !last.IsZero() {
-			text = fmt.Sprintf("If an office's machine fails or is destroyed, all mail received since its last backup will be lost. "+
-				"Existing backups will be kept; the oldest is from %s.", last.In(b.h.Company.Now().Location()).Format("2 January"))
+			q = q.WithText("If an office's machine fails or is destroyed, all mail received since its last backup will be lost. "+
+				"Existing backups will be kept; the oldest is from %s.", last.In(b.h.Company.TimeZone()).Format("2 January"))
 		}
-		return apitypes.Confirmation{Text: text, ActionLabel: "Turn off backups",
-			SuccessMessage: "Backups are turned off. Existing backups have been kept."}
+		return q.WithAction("Turn off backups").WithSuccess("Backups are turned off. Existing backups have been kept.")
 	case r.NewKey:
-		return apitypes.Confirmation{Text: "The old key will stop working. All mail at " + apitypes.Pluralize(len(now.Offices), "office",
-			"offices") + " will be backed up again with the new key. You cannot restore from a backup until the new backups are complete.",
-			ActionLabel: "Create new key"}
+		return apitypes.Confirmf("The old key will stop working. All mail at %s will be backed up again with the new key. "+
+			"You cannot restore from a backup until the new backups are complete.", apitypes.Pluralize(len(now.Offices), "office", "offices")).
+			WithAction("Create new key")
 	}
 	return apitypes.Confirmation{}
 }
@@ -117,12 +115,9 @@ func (b *Builder) QueueDelete(ctx context.Context, a apitypes.QueueSelector) (ap
 	if more > 0 {
 		whom = fmt.Sprintf("for more than %d recipients", len(people))
 	}
-	return apitypes.Confirmation{
-		Text: fmt.Sprintf("%s queued at the office %s %s will be permanently deleted (the oldest is from %s). "+
-			"Senders and recipients will not be notified.",
-			what, at, whom, apitypes.FormatTime(oldest, b.h.Company.Now())),
-		ActionLabel: "Delete " + what, SuccessMessage: what + " deleted.",
-	}, nil
+	return apitypes.Confirmf("%s queued at the office %s %s will be permanently deleted (the oldest is from %s). "+
+		"Senders and recipients will not be notified.", what, at, whom, apitypes.FormatTime(oldest, b.h.Company.Now())).
+		WithAction("Delete %s", what).WithSuccess("%s deleted.", what), nil
 }
 
 // DeleteQuarantined returns the confirmation shown before a quarantined message is deleted

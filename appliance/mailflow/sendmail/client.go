@@ -69,9 +69,8 @@ func send(ctx context.Context, socket string, m Options, text []byte) error {
 		}}}
 	resp, err := client.Do(req)
 	if err != nil {
-		return &apitypes.Error{Kind: apitypes.Unavailable, Code: "sendmail.down", Text: "Posthouse is not responding on this machine: " +
-			err.Error() +
-			".", NextStep: "To start the service, run: systemctl start posthouse."}
+		return apitypes.Errorf(apitypes.Unavailable, "sendmail.down", "Posthouse is not responding on this machine: %v.", err).
+			WithNext("To start the service, run: systemctl start posthouse.")
 	}
 	defer resp.Body.Close()
 	answer, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
