@@ -90,26 +90,6 @@ func (s *Server) checkPassword(r *http.Request, name, password string) (twofacto
 	return subject, nil
 }
 
-// ContinueSignIn completes an administrator's sign-in that began outside the admin console's password
-// form. proof describes how the administrator was authenticated. ContinueSignIn makes the form's
-// checks, except for the password, and asks for a second factor if needed. It then starts a session
-// and redirects to next, a local path.
-func (s *Server) ContinueSignIn(w http.ResponseWriter, r *http.Request, admin mesh.ID, proof signin.Proof, next string) {
-	s.near(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		subject, _, ok := s.subject(admin)
-		err := cmp.Or(s.d.CheckAdminSignIn(), s.mayStandBeside(r))
-		if err == nil && !ok {
-			err = errSignInAgain()
-		}
-		if err != nil {
-			s.refuseSignIn(w, r, err, subject.Name, next)
-			return
-		}
-		subject.Proof = proof
-		s.continueSignIn(w, r, subject, next)
-	})).ServeHTTP(w, r)
-}
-
 func (s *Server) continueSignIn(w http.ResponseWriter, r *http.Request, subject twofactor.Subject, next string) {
 	// A client that the rules refuse even with a second factor may neither guess a code nor enroll.
 	withFactor := attemptOf(r, subject.ID, subject.Proof)
