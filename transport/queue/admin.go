@@ -341,8 +341,16 @@ func (q *Queue) changeMessages(ctx context.Context, ids []ID, e Event, f func(ti
 				break
 			}
 		}
+		q.mu.Lock()
+		last := q.lastRecord
+		q.mu.Unlock()
 		for _, name := range changed {
 			err = errors.Join(err, q.waitApplied(ctx, name))
+		}
+		if len(changed) > 0 && err == nil {
+			// Apply frees a leg just before its row reaches the view, from which the queue is listed. An error only means
+			// that the log refused this ticket; waitApplied has seen the retry.
+			_ = last.Applied(ctx)
 		}
 		n += len(events)
 		for _, e := range events {

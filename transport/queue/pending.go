@@ -29,6 +29,7 @@ var errEnded = errors.New("the queue has ended")
 
 // trackRecord watches a record until it is synced. The caller has held q.mu since before Append.
 func (q *Queue) trackRecord(u pendingRecord) {
+	q.lastRecord = u.t
 	q.pendingRecords = append(q.pendingRecords, u)
 	q.poke(q.recordAdded)
 }

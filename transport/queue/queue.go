@@ -158,6 +158,7 @@ type Queue struct {
 	expiredUntil int64                  // day up to which expired IDs have been deleted
 
 	pendingRecords []pendingRecord // in log order
+	lastRecord     *journal.Ticket // of the latest tracked record
 	refusedRecords []pendingRecord // rejected by a full disk, to be appended again
 	ended          bool            // Run has ended, so records are no longer tracked
 	refuseUntil    time.Time       // see Refuse
