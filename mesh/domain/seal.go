@@ -409,7 +409,7 @@ func (s *state) mendUsers(o *opener, r *Reseal, key *CandidateKey, master mesh.N
 }
 
 // attach adds the resealed secrets to a command that changes a home or the candidates. It runs the command on a copy of
-// the state, and mends that.
+// the state, and reseals the secrets of that copy.
 func (m *Machine) attach(c *Command) error {
 	fresh := false
 	switch c.Body.(type) {

@@ -221,7 +221,7 @@ func (acc *Accounts) rewriteAddresses(f rewriter) (fixes []correction) {
 	}
 	for _, d := range state.AllDevices() {
 		fixes = append(fixes, ifNeeded(d, d.ID, acc.deviceByID, func(old *domain.Device) domain.Body {
-			d := *old // the device itself goes on sending from the old address until someone changes it
+			d := *old // the device uses the old address until it is reconfigured
 			d.Senders = rewriteList(d.Senders, true, func(sender string, onlyIfRemoved bool) string {
 				return acc.parkSender(f(unparkSender(sender), onlyIfRemoved))
 			})

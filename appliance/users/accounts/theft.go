@@ -19,7 +19,7 @@ import (
 	"posthouse/mesh/panics"
 )
 
-// Whoever steals an office's machine can try to crack the password hashes on it. theftValue, followed by the office's
+// The thief of an office's machine can try to crack the password hashes on it. theftValue, followed by the office's
 // node ID, is the settings key of the theft as JSON. knownAttribute holds the User.CredVersion of a user's last
 // password whose hash was stolen.
 const (
