@@ -76,7 +76,7 @@ func (o *Office) signIn(user string) *webSession {
 }
 
 func TestAccessEndsForStreamsAndAtARestartedOffice(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		hq.enableWeb()
 		plzen.enableWeb()
@@ -181,7 +181,7 @@ func TestAccessEndsForStreamsAndAtARestartedOffice(t *testing.T) {
 }
 
 func TestTheOnlyOfficeDoesNotWaitToCatchUp(t *testing.T) {
-	story(t, []string{"hq"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		hq.enableWeb()
 		session := hq.signIn("hq")
@@ -195,7 +195,7 @@ func TestTheOnlyOfficeDoesNotWaitToCatchUp(t *testing.T) {
 }
 
 func TestMembersReleaseQuarantinedMailOfASharedMailbox(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		plzen.enableWeb()
 		listener, err := w.listen(hq.cfg.Rspamd) // in the simulated network

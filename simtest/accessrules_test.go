@@ -93,7 +93,7 @@ func (c accessClient) expect(t *testing.T, isAllowed bool) {
 func isSignedIn(b *formBrowser) bool { return b.status == http.StatusOK && b.path == "/me" }
 
 func TestAccessRuleFromPrahaDecidesAtPlzen(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, plzen, praha := w.Office("hq"), w.Office("plzen"), w.Office("praha")
 		hq.enableWeb()
 		plzen.enableWeb()

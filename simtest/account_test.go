@@ -11,7 +11,7 @@ import (
 )
 
 func TestPasswordGuessingIsThrottledAcrossListeners(t *testing.T) {
-	tale(t, 1, func(w *World) {
+	runScenario(t, 1, func(w *World) {
 		for i, want := range []time.Duration{1, 2, 4, 8} {
 			began := time.Now()
 			if i%2 == 0 {

@@ -55,7 +55,7 @@ func subscribedAmong(t *testing.T, c *imapclient.Client, folders ...string) (sub
 
 // The lifecycle test follows a share and a subscription through renames, moves, offboarding and restores.
 func TestMailClientSharesAFolderThroughAnotherOffice(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		must := func(err error) {
 			t.Helper()
 			if err != nil {

@@ -12,8 +12,8 @@ import (
 
 // An office is unreachable once for hours and once for a minute.
 func TestOutageIsAlertedOnce(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
-		w.Until("the mesh is whole", time.Minute, w.whole)
+	runMesh(t, three, func(t *testing.T, w *World) {
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		me := "hq@" + Domain
 		if _, err := api.ChangeSettings.Call(Ctx(), w.Office("hq").API(), apitypes.SettingsChange{Postmaster: &me}); err != nil {
 			t.Fatal(err)

@@ -51,14 +51,14 @@ func (b appPasswordsBrowser) create(name string) string {
 }
 
 func TestUserManagesAppPasswordsAtABranchOnlyHomeThroughAnotherOffice(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		if err := api.ChangeNode.Do(Ctx(), hq.API(), apitypes.NodeChange{Name: "plzen", Candidate: new(false)}); err != nil {
 			t.Fatal(err)
 		}
 		hq.enableWeb()
 		plzen.enableWeb()
-		w.Until("the offices agree", time.Minute, func() bool { return w.whole() && w.Equal() })
+		w.Until("the offices agree", time.Minute, func() bool { return w.isHealthy() && w.Equal() })
 		b, other := appPasswordsBrowser{t, hq, hq.signIn("plzen")}, appPasswordsBrowser{t, plzen, plzen.signIn("plzen")}
 		const gone = "can no longer be shown"
 		b.expect(appPasswordsPage+"?next=/me/two-factor", nil, 200, "Once two-factor authentication is on", `href="/me/two-factor"`)
@@ -104,7 +104,7 @@ func TestUserManagesAppPasswordsAtABranchOnlyHomeThroughAnotherOffice(t *testing
 		w.Cut("plzen").FromAll()
 		other.expect(appPasswordsPage+"/create", url.Values{"name": {"Tablet"}}, 503, "Try again in a few minutes", `value="Tablet"`)
 		w.HealAll()
-		w.Until("the offices agree", 5*time.Minute, func() bool { return w.whole() && w.Equal() })
+		w.Until("the offices agree", 5*time.Minute, func() bool { return w.isHealthy() && w.Equal() })
 		other.expect(other.create("Tablet"), nil, 200, "App password for Tablet")
 
 		// The message is in the language that only the home stores, and names the creator.
@@ -147,10 +147,10 @@ func (b appPasswordsBrowser) scan(name string) (shownAt, password string, form u
 }
 
 func TestQRCodeGivesAnAppPasswordToOnePhone(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		hq.enableWeb()
-		w.Until("the offices agree", time.Minute, func() bool { return w.whole() && w.Equal() })
+		w.Until("the offices agree", time.Minute, func() bool { return w.isHealthy() && w.Equal() })
 		const scanPage, phonePage, refused = appPasswordsPage + "/scan", appPasswordsPage + "/phone", "expired or has already been used"
 		stranger := appPasswordsBrowser{t, hq, new(webSession)}
 		for _, user := range []string{"hq", "plzen"} { // at the home, and through another office
@@ -185,7 +185,7 @@ func TestQRCodeGivesAnAppPasswordToOnePhone(t *testing.T) {
 }
 
 func TestSetupInstructionsPointToAppPasswordsWhenTwoFactorApplies(t *testing.T) {
-	story(t, []string{"hq"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		hq.enableWeb()
 		b := appPasswordsBrowser{t, hq, hq.signIn("hq")}

@@ -25,7 +25,7 @@ import (
 // appPasswordStory runs in a company whose offices hq and praha are master candidates, while plzen is branch-only.
 func appPasswordStory(t *testing.T, withPages bool, f func(t *testing.T, w *World)) {
 	t.Helper()
-	story(t, []string{"hq", "praha", "plzen"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq", "praha", "plzen"}, func(t *testing.T, w *World) {
 		if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "plzen", Candidate: new(false)}); err != nil {
 			t.Fatal(err)
 		}
@@ -290,7 +290,7 @@ func whenClosed(c *client) <-chan struct{} {
 }
 
 func TestAppPasswordsAddedAtTwoOfficesAtOnceAreAllKept(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		const address = "plzen@" + Domain
 		add := func(o *Office, name string) error {
 			return api.CreateAppPassword.Do(Ctx(), o.API(), apitypes.AppPasswordRequest{Address: address, Name: name})

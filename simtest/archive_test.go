@@ -79,7 +79,7 @@ func (o *Office) archived() int {
 }
 
 func TestArchiveIsCompleteAfterLosingMasterInPartition(t *testing.T) {
-	tale(t, 3, func(w *World) {
+	runScenario(t, 3, func(w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		if _, err := api.ChangeArchive.Call(Ctx(), hq.control(), apitypes.ArchiveChange{On: true}); err != nil {
 			t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestOfficeBacksUpAfterReceivingAMailbox(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		lastBackup := func(office string) time.Time {
 			b, err := api.OfficeBackup.Call(Ctx(), w.Office(office).API())
 			if err != nil {

@@ -13,7 +13,7 @@ import (
 
 // The months pass by setting the clocks, which costs no idle time.
 func TestRestorePointsOverMonths(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		must := func(err error) {
 			t.Helper()

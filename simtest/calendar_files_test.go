@@ -42,7 +42,7 @@ func (o *Office) requestAs(user, method, path, contentType, body string) (int, s
 }
 
 func TestCalendarFilesAndUnverifiedInvitationsAcrossOffices(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		hq.enableWeb()
 		user, colleague, partner := "plzen@"+Domain, "hq@"+Domain, "keep@"+outsideDomain

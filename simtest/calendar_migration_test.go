@@ -50,7 +50,7 @@ func (o *Office) migrates(objects ...string) (davfetch.Result, error) {
 }
 
 func TestMigratedMeetingsAreSilentConnectedAndKeepTheirRooms(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		const room, organizer, guest = "big@" + Domain, "plzen@" + Domain, "hq@" + Domain
 		succeeds(t, api.CreateRoom.Do(Ctx(), hq.API(), apitypes.RoomChange{Address: room, Name: new("Big room"), Home: new("hq")}))

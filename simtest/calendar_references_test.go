@@ -64,7 +64,7 @@ func (w *World) renameAndReuse(t *testing.T, from, to string) {
 }
 
 func TestMeetingSurvivesRenameOffboardingAndTransfer(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		const room, guest, successor, organizer = "big@" + Domain, "hq@" + Domain, "olga@" + Domain, "eva@" + Domain
 		at := hq.now().Truncate(24*time.Hour).AddDate(0, 0, 3).Add(10 * time.Hour)
@@ -137,7 +137,7 @@ func TestMeetingSurvivesRenameOffboardingAndTransfer(t *testing.T) {
 }
 
 func TestRoomIsReleasedOnceItsOrganizerCannotBeRestored(t *testing.T) {
-	story(t, []string{"hq"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		const room, organizer = "big@" + Domain, "hq@" + Domain
 		at := hq.now().AddDate(0, 0, 60)
@@ -163,7 +163,7 @@ func TestRoomIsReleasedOnceItsOrganizerCannotBeRestored(t *testing.T) {
 }
 
 func TestAssignmentFollowsItsUser(t *testing.T) {
-	story(t, []string{"hq"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		const info, old, renamed = "info@" + Domain, "eva@" + Domain, "eve@" + Domain
 		succeeds(t, w.addUser("hq", "eva", "hq"),

@@ -112,9 +112,9 @@ func (o *Office) busy(address string, at time.Time) apitypes.FreeBusy {
 }
 
 func TestRoomBookedOnBothSidesOfPartitionGoesToOne(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, plzen, praha := w.Office("hq"), w.Office("plzen"), w.Office("praha")
-		w.Until("the mesh is whole", time.Minute, w.whole)
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		const room = "big@" + Domain
 		at, seats := hq.now().Truncate(24*time.Hour).AddDate(0, 0, 3).Add(10*time.Hour), 12
 		if _, err := api.CreateRoom.Call(Ctx(), hq.API(), apitypes.RoomChange{Address: room, Capacity: &seats}); err != nil {
@@ -162,9 +162,9 @@ func TestRoomBookedOnBothSidesOfPartitionGoesToOne(t *testing.T) {
 }
 
 func TestColleaguesSeeResponsesAndArchiveHasThemOnce(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, plzen, praha := w.Office("hq"), w.Office("plzen"), w.Office("praha")
-		w.Until("the mesh is whole", time.Minute, w.whole)
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		if _, err := api.ChangeArchive.Call(Ctx(), hq.control(), apitypes.ArchiveChange{On: true}); err != nil {
 			t.Fatal(err)
 		}
@@ -236,9 +236,9 @@ func (o *Office) invitationCounts(uid string) (invitations, all int) {
 // The colleague's office loses power between storing the event, storing the mail and acknowledging both, so the
 // delivery is repeated.
 func TestInvitationIsStoredOnceAcrossPowerCuts(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
-		w.Until("the mesh is whole", time.Minute, w.whole)
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		at, failed := hq.now().Truncate(time.Hour).AddDate(0, 0, 3), 0
 		for n := 1; n <= 12; n++ {
 			uid := fmt.Sprintf("meeting-%d", n)
@@ -281,9 +281,9 @@ func TestInvitationIsStoredOnceAcrossPowerCuts(t *testing.T) {
 
 // A user who has only a mail client replies by mail, through any office.
 func TestReplyByMailUpdatesBothCalendars(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
-		w.Until("the mesh is whole", time.Minute, w.whole)
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		me, organiser := plzen.Name+"@"+Domain, hq.Name+"@"+Domain
 		hq.books("lunch", me, hq.now().Truncate(time.Hour).AddDate(0, 0, 3))
 		w.Until("plzen is invited", time.Minute, func() bool { return plzen.event("lunch") != nil })
@@ -311,7 +311,7 @@ func TestReplyByMailUpdatesBothCalendars(t *testing.T) {
 
 // Colleagues have used the mailbox in the meantime.
 func TestReturningUserHasSoleAccessToCalendar(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		hq, praha, me := w.Office("hq"), w.Office("praha"), "praha@"+Domain
 		box, colleague := praha.mailbox(me), hq.mailbox("hq@"+Domain).String()
 		seenBy := func(who map[string]bool) func() bool {

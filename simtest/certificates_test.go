@@ -70,7 +70,7 @@ func (w *World) shows(t *testing.T, office, name string) string {
 }
 
 func TestPinnedCertificateWorksAtAnotherOffice(t *testing.T) {
-	founded(t, []string{"hq", "plzen", "praha", "brno"}, 4, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen", "praha", "brno"}, 4, func(t *testing.T, w *World) {
 		const common = "mail." + Domain
 		program := &mailClient{w: w, confirmed: w.shows(t, "plzen", common)}
 		for _, office := range w.Names() {
@@ -105,7 +105,7 @@ func TestPinnedCertificateWorksAtAnotherOffice(t *testing.T) {
 }
 
 func TestBranchOnlyOfficeCertificateHasOnlyItsOwnName(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		const common = "mail." + Domain
 		has := func(office, name string) bool {
 			leaf := parsed(t, w.shows(t, office, name))

@@ -16,13 +16,13 @@ import (
 // Invariant 2. If a sync fails during a message, it is unknown whether the message survives the restart, so the client
 // must get no reply rather than a rejection.
 func TestMessageWithUnknownOutcomeIsNotRejected(t *testing.T) {
-	tale(t, 2, func(w *World) {
+	runScenario(t, 2, func(w *World) {
 		for range 3 {
 			hq := w.Office("hq")
 			life := hq.process()
 			hq.FailWrittenSync()
 			w.Send(1).From("hq").To("hq")
-			w.Until("hq is back", time.Minute, func() bool { return hq.process() != life && w.whole() })
+			w.Until("hq is back", time.Minute, func() bool { return hq.process() != life && w.isHealthy() })
 		}
 	})
 }
@@ -38,7 +38,7 @@ func (w *World) quota(n int64) {
 
 // Invariant 3. Mail queued during a cut arrives in the order in which it was sent.
 func TestMailQueuedDuringCutArrivesInOrder(t *testing.T) {
-	tale(t, 2, func(w *World) {
+	runScenario(t, 2, func(w *World) {
 		w.Cut("plzen").From("hq")
 		if n := w.Send(100).From("plzen").To("hq"); n != 100 {
 			t.Fatalf("%d of 100 taken", n)
@@ -54,7 +54,7 @@ func TestMailQueuedDuringCutArrivesInOrder(t *testing.T) {
 // A mailbox has room only for small messages. Large ones wait without blocking the others, and arrive once there is
 // room. All of them cross a narrow line.
 func TestSmallMailPassesLargeMailOverQuota(t *testing.T) {
-	tale(t, 2, func(w *World) {
+	runScenario(t, 2, func(w *World) {
 		w.quota(1 << 20)
 		w.Send(1).From("hq").Sized(900_000).To("hq")
 		w.SetLine("hq", "plzen", Quality{Latency: 20 * time.Millisecond, Bandwidth: 64_000})
@@ -71,7 +71,7 @@ func TestSmallMailPassesLargeMailOverQuota(t *testing.T) {
 // Invariant 5. An office that has not heard from the master for minutes still accepts mail for its own users and for
 // other offices.
 func TestIsolatedOfficeAcceptsMailForKnownUsers(t *testing.T) {
-	tale(t, 2, func(w *World) {
+	runScenario(t, 2, func(w *World) {
 		w.Cut("plzen").FromAll()
 		time.Sleep(3 * time.Minute)
 		x := &player{w: w}
@@ -84,7 +84,7 @@ func TestIsolatedOfficeAcceptsMailForKnownUsers(t *testing.T) {
 
 // Invariant 6. Mail that was queued for an hour leaves when the line is restored, not at its next scheduled retry.
 func TestLongQueuedMailLeavesRightAfterHeal(t *testing.T) {
-	tale(t, 5, func(w *World) {
+	runScenario(t, 5, func(w *World) {
 		w.Cut(officeNames...).From(officeNames...)
 		for i, from := range officeNames { // each office has its own retry schedule
 			w.Send(1).From(from).To(officeNames[(i+1)%5], officeNames[(i+3)%5])
@@ -96,7 +96,7 @@ func TestLongQueuedMailLeavesRightAfterHeal(t *testing.T) {
 
 // Invariant 7. A home loses power along with part of its mailbox view. UIDs continue where they were.
 func TestUIDsContinueAfterPowerCut(t *testing.T) {
-	tale(t, 2, func(w *World) {
+	runScenario(t, 2, func(w *World) {
 		for range 3 {
 			w.Send(10).From("plzen").To("hq")
 			w.Until("it is there", drainLimit, w.drained)
@@ -104,14 +104,14 @@ func TestUIDsContinueAfterPowerCut(t *testing.T) {
 			time.Sleep(2 * time.Minute) // the view is written
 			w.Kill("hq")
 			w.Start("hq")
-			w.Until("hq is back", time.Minute, w.whole)
+			w.Until("hq is back", time.Minute, w.isHealthy)
 		}
 	})
 }
 
 // Invariant 8. Outbound mail leaks no resources.
 func TestOutboundMailLeaksNothing(t *testing.T) {
-	tale(t, 2, func(w *World) {
+	runScenario(t, 2, func(w *World) {
 		w.Cut("hq").From("outside")
 		w.Send(5).By("hq").To("keep@example.net", "refuse@example.net")
 		time.Sleep(time.Minute)

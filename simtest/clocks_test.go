@@ -17,7 +17,7 @@ const year = 365 * 24 * time.Hour
 // Invariants 1, 5 and 6. Clocks jump by hours and years, across stops and power cuts, while mail waits for an isolated
 // office and an unreachable external server. Nothing expires early, and internal mail flows as usual.
 func TestMailFlowsDespiteClockJumps(t *testing.T) {
-	tale(t, 3, func(w *World) {
+	runScenario(t, 3, func(w *World) {
 		x := &player{w: w}
 		w.Outside.Shut()
 		w.Send(5).By("hq").To("keep@" + outsideDomain)
@@ -43,7 +43,7 @@ func TestMailFlowsDespiteClockJumps(t *testing.T) {
 			time.Sleep(20 * time.Minute)
 		}
 		w.HealAll()
-		w.Until("what waited for praha is there", time.Minute, func() bool { return w.whole() && w.drained() })
+		w.Until("what waited for praha is there", time.Minute, func() bool { return w.isHealthy() && w.drained() })
 		w.Outside.Open()
 		// Retries are now up to two hours apart, plus or minus 20%.
 		w.Until("what waited for the outside has gone", 3*time.Hour, func() bool { return w.Office("hq").Status().QueuedExternal == 0 })
@@ -52,7 +52,7 @@ func TestMailFlowsDespiteClockJumps(t *testing.T) {
 
 // Dates that users see come from the office's own clock.
 func TestDatesUseOfficeClock(t *testing.T) {
-	tale(t, 2, func(w *World) {
+	runScenario(t, 2, func(w *World) {
 		w.Office("plzen").Clock(5 * year)
 		w.Send(1).By("hq").To("plzen")
 		w.Until("it is there", time.Minute, func() bool { in, err := w.Inbox("plzen"); return err == nil && len(in) == 1 })
@@ -84,7 +84,7 @@ func TestDatesUseOfficeClock(t *testing.T) {
 // A token is valid for a day by the master's clock. After that clock jumps, the joining node reports an expired token,
 // and a new token works. The node also reports that its own clock is years off, which does not prevent the join.
 func TestExpiredTokenIsReportedAndNewTokenWorks(t *testing.T) {
-	founded(t, []string{"hq", "plzen"}, 1, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen"}, 1, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		token := func() string {
 			x, err := api.CreateToken.Call(Ctx(), hq.API(), apitypes.TokenRequest{})
@@ -108,6 +108,6 @@ func TestExpiredTokenIsReportedAndNewTokenWorks(t *testing.T) {
 			t.Errorf("the list of tokens says %+v, %v", x, err)
 		}
 		w.join(t, "plzen", apitypes.JoinRequest{Target: token(), At: w.joinAddress("hq")})
-		w.Until("plzen is in", time.Minute, w.whole)
+		w.Until("plzen is in", time.Minute, w.isHealthy)
 	})
 }

@@ -67,7 +67,7 @@ func (w *World) checkGroupKept(t *testing.T, users ...string) {
 }
 
 func TestClosingAnOfficeKeepsDeletedUsersAndGroupMembers(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq").API()
 		w.addDeletedUser(t, "anna")
 		confirmation, err := api.RemoveNode.FetchConfirmation(Ctx(), hq, "plzen")
@@ -105,7 +105,7 @@ func TestClosingAnOfficeKeepsDeletedUsersAndGroupMembers(t *testing.T) {
 }
 
 func TestRestoringAUserOfAReplacedOfficeReportsTheMissingMailbox(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq").API()
 		w.addDeletedUser(t, "anna")
 		if err := errors.Join(api.RevokeNode.Do(Ctx(), hq, "plzen"),
@@ -123,7 +123,7 @@ func TestRestoringAUserOfAReplacedOfficeReportsTheMissingMailbox(t *testing.T) {
 }
 
 func TestAMoveToASharedMailboxFinishesAfterAPowerCut(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		const count = 30
 		home := "plzen"
 		shared := apitypes.SharedMailboxChange{Address: "info@" + Domain, Home: &home, Add: []string{"hq@" + Domain, "plzen@" + Domain}}
@@ -169,7 +169,7 @@ func TestAMoveToASharedMailboxFinishesAfterAPowerCut(t *testing.T) {
 }
 
 func TestARejoinedOfficeIsNotClosedWithTheOldMailOfADeletedUser(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq").API()
 		w.addDeletedUser(t, "anna")
 		if _, err := w.Revoke("plzen"); err != nil {

@@ -25,7 +25,7 @@ func (w *World) submitOutside(office, to, subject string) {
 
 // praha sends its mail directly and loses Internet access.
 func TestEveryOfficeShowsAnotherOfficesConditions(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, praha := w.Office("hq"), w.Office("praha")
 		w.Until("all is well", time.Minute, func() bool { return hq.Status().Health.Summary == "Mail is flowing normally." })
 		direct := "direct"
@@ -56,7 +56,7 @@ func TestEveryOfficeShowsAnotherOfficesConditions(t *testing.T) {
 
 // hq, which is the master and the gateway for all offices, is cut off from the Internet but not from the other offices.
 func TestOfflineMasterHandsOverMailAndMasterRole(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		w.Until("hq leads", time.Minute, func() bool {
 			return hq.Status().Health.Summary == "Mail is flowing normally." && hq.sees("hq").Role == "master"

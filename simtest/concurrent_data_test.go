@@ -12,7 +12,7 @@ import (
 )
 
 func TestConcurrentEditsOfRetentionRulesAreAllKept(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		offices := []*Office{w.Office("hq"), w.Office("praha")}
 		scopes := []apitypes.RetentionScope{{}, {User: "hq@" + Domain}}
 		for i := range 3 {

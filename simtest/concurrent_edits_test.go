@@ -48,7 +48,7 @@ var editedLists = []editedList{{
 func TestConcurrentEditsOfAListAreAllKept(t *testing.T) {
 	for _, list := range editedLists {
 		t.Run(list.name, func(t *testing.T) {
-			story(t, three, func(t *testing.T, w *World) {
+			runMesh(t, three, func(t *testing.T, w *World) {
 				hq := w.Office("hq").API()
 				var users []string
 				for i := range 21 {
@@ -85,7 +85,7 @@ func TestConcurrentEditsOfAListAreAllKept(t *testing.T) {
 }
 
 func TestFullSettingsLeaveRoomForEmergencies(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, catchAll := w.Office("hq").API(), "hq@"+Domain
 		succeeds(t, api.ChangeReplicas.Do(Ctx(), hq, apitypes.ReplicasChange{On: true}),
 			api.PlaceReplicas.Do(Ctx(), hq, apitypes.ReplicaPlacement{Office: "praha", At: "hq"}),

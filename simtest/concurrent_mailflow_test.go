@@ -13,7 +13,7 @@ import (
 
 // For the sender lists, see TestConcurrentSenderChangesAreAllKept.
 func TestConcurrentEditsOfDomainsKeysAndListsAreAllKept(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		const list = "news@" + Domain
 		offices := []*api.Client{w.Office("hq").API(), w.Office("praha").API()}
 		// together starts the edits at the same time, at alternating offices.

@@ -12,7 +12,7 @@ import (
 
 // For the lists in an account's credentials, see TestAppPasswordsAddedAtTwoOfficesAtOnceAreAllKept.
 func TestConcurrentEditsOfAccessRulesAreAllKept(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		const count = 6
 		offices := []*Office{w.Office("hq"), w.Office("praha")}
 		var wg sync.WaitGroup

@@ -18,7 +18,7 @@ import (
 
 // TestConcurrentEditsOfAccountsAreAllKept changes each list from three offices at the same time, over slow lines.
 func TestConcurrentEditsOfAccountsAreAllKept(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		const count, team, sender = 6, "team@" + Domain, "hq@" + Domain
 		hq := w.Office("hq").API()
 		addresses := func(prefix string) (all []string) {
@@ -161,7 +161,7 @@ const slowLine = 150 * time.Millisecond
 func TestConcurrentEditsOfARecordAreBothKept(t *testing.T) {
 	for _, edits := range concurrentEdits {
 		t.Run(edits.name, func(t *testing.T) {
-			story(t, three, func(t *testing.T, w *World) {
+			runMesh(t, three, func(t *testing.T, w *World) {
 				hq := w.Office("hq").API()
 				edits.prepare(t, w, hq)
 				w.Until("all offices have the record", time.Minute, w.Equal)

@@ -18,7 +18,7 @@ import (
 func TestConcurrentEditsOfFolderSharesAreAllKept(t *testing.T) {
 	for _, home := range []string{"plzen", "praha"} {
 		t.Run(home, func(t *testing.T) {
-			plainOne(t, func(t *testing.T, w *World) {
+			runWithBranchOffice(t, func(t *testing.T, w *World) {
 				const count = 4
 				hq, owner := w.Office("hq"), home+"@"+Domain
 				share := func(with string) error {
@@ -66,7 +66,7 @@ func TestConcurrentEditsOfFolderSharesAreAllKept(t *testing.T) {
 
 // A user at a branch-only office adds devices while an administrator at the master removes another.
 func TestConcurrentEditsOfPushDevicesAreAllKept(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		const count = 3
 		hq, praha, p, user := w.Office("hq"), w.Office("praha"), newPhone(t), "praha@"+Domain
 		praha.enableWeb()

@@ -13,7 +13,7 @@ func TestAnOfficeWhoseDiskIsLostIsReplaced(t *testing.T) {
 		lost    string
 	}{{3, "plzen"}, {3, "hq"}, {2, "plzen"}, {2, "hq"}} {
 		t.Run(c.lost, func(t *testing.T) {
-			played(t, c.offices, func(x *player) {
+			runScenarioWithPlayer(t, c.offices, func(x *player) {
 				w := x.w
 				w.Send(10).From("hq").To("plzen")
 				w.Send(10).From("plzen").To("hq", "plzen")
@@ -42,7 +42,7 @@ func TestAnOfficeWhoseDiskIsLostIsReplaced(t *testing.T) {
 
 // Each office in turn restarts from an older copy of its disk while mail flows.
 func TestOfficesComeBackWithOldImages(t *testing.T) {
-	played(t, 3, func(x *player) {
+	runScenarioWithPlayer(t, 3, func(x *player) {
 		w := x.w
 		for _, o := range w.Offices {
 			x.image(o)

@@ -11,7 +11,7 @@ import (
 
 // Users are added, moved and removed at both candidate and branch-only offices.
 func TestAutomaticGroupContainsAllUsers(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq").API(), w.Office("plzen").API()
 		everybody, home := apitypes.AllUsers, "plzen"
 		for name, with := range map[string]*string{"everybody@" + Domain: &everybody, "plzens@" + Domain: &home} {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestBranchOnlyHomeChecksCodesWhileCutOff(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		hq, praha := w.Office("hq"), w.Office("praha") // praha is branch-only
 		hq.enableWeb()
 		praha.enableWeb()
@@ -50,7 +50,7 @@ func TestBranchOnlyHomeChecksCodesWhileCutOff(t *testing.T) {
 }
 
 func TestAdministratorsSecondStep(t *testing.T) {
-	story(t, []string{"hq", "praha"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq", "praha"}, func(t *testing.T, w *World) {
 		const accountPage, adminForm, newPassword = "Administrator admin", `action="/login"`, "another long password"
 		hq, praha := w.Office("hq"), w.Office("praha")
 		hq.enableWeb()

@@ -14,7 +14,7 @@ import (
 )
 
 func TestScheduledMailAndCalendarsAcrossAFailover(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		a, mailbox := startScheduling(t, w, 0), hq.mailbox(plzenUser).String()
 		monday, due := hq.now().Truncate(24*time.Hour).AddDate(0, 0, 3), time.Now().Add(15*time.Minute)
@@ -88,7 +88,7 @@ func TestScheduledMailAndCalendarsAcrossAFailover(t *testing.T) {
 }
 
 func TestReplicaOfADeletedUserIsRemovedInTime(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		prefix := calendars.RowPrefix(hq.mailbox(plzenUser))
 		hasReplica := func() (found bool) {

@@ -242,7 +242,7 @@ func (w *World) rejoin() bool {
 	for _, o := range w.members() {
 		w.catchUp(o)
 	}
-	return w.whole()
+	return w.isHealthy()
 }
 
 func (x *player) doFailoverEvent(o *Office, e Event) {

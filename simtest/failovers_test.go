@@ -183,7 +183,7 @@ func TestMailAcceptedInMaintenanceIsSeen(t *testing.T) {
 // MoveBack relies on Equal. If it started while the former home still had its old state, it would take the old mailbox
 // for the returned one.
 func TestAnOfficeWhoseStoreFailedIsNotInAgreement(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		hq.FailWrittenSync()
 		go w.Append("hq")
@@ -191,6 +191,6 @@ func TestAnOfficeWhoseStoreFailedIsNotInAgreement(t *testing.T) {
 		if w.Equal() {
 			t.Error("the offices agree, although hq reports no state")
 		}
-		w.Until("the offices agree again", time.Minute, func() bool { return w.whole() && w.Equal() })
+		w.Until("the offices agree again", time.Minute, func() bool { return w.isHealthy() && w.Equal() })
 	})
 }

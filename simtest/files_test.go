@@ -36,7 +36,7 @@ func exportedFiles(t *testing.T, data string) (all []string) {
 
 func TestFilesInAndOutAtAnotherOffice(t *testing.T) {
 	directory := t.TempDir()
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		hq.enableWeb()
 		user, partner := "plzen@"+Domain, "keep@"+outsideDomain

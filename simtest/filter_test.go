@@ -19,7 +19,7 @@ func withEncryptedArchive(from, to, subject string) string {
 }
 
 func TestConcurrentSenderChangesAreAllKept(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		var wg sync.WaitGroup
 		for i := range 8 {
 			wg.Go(func() {
@@ -38,7 +38,7 @@ func TestConcurrentSenderChangesAreAllKept(t *testing.T) {
 }
 
 func TestQuarantineBulkActionsAcrossOffices(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		must := func(err error) {
 			t.Helper()
 			if err != nil {

@@ -11,7 +11,7 @@ import (
 // Administrators rely on "All mail is flowing." It must appear only if no internal mail is queued, even before the
 // cause of a delay is known.
 func TestAllMailIsFlowingOnlyWhenItIs(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		says := func() string { return hq.Status().Health.Summary }
 		const green = "Mail is flowing normally."

@@ -111,7 +111,7 @@ func (h *homeLoss) waitForHandover() {
 }
 
 func TestCutOffHomeHandsOverWhatTheReplicaLacked(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		h := newHomeLoss(t, w, "plzen", "hq")
 		hq, plzen, praha := h.survivor, h.lost, w.Office("praha")
 		plzen.enableWeb()
@@ -171,7 +171,7 @@ func TestCutOffHomeHandsOverWhatTheReplicaLacked(t *testing.T) {
 }
 
 func TestFailoverThatOvertakesAMoveLosesNothing(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		h := newHomeLoss(t, w, "plzen", "hq")
 		hq, plzen := h.survivor, h.lost
 		h.receive(plzen, "before")
@@ -197,7 +197,7 @@ func TestFailoverThatOvertakesAMoveLosesNothing(t *testing.T) {
 
 // hq has the only vote, so it is its own master when it starts again.
 func TestFormerMasterOfTwoOfficesAsksBeforeItServes(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		h := newHomeLoss(t, w, "hq", "plzen")
 		hq, plzen := h.lost, h.survivor
 		h.receive(hq, "before")
@@ -233,13 +233,13 @@ func TestFormerMasterOfTwoOfficesAsksBeforeItServes(t *testing.T) {
 }
 
 func TestHomeOnAnOldImageHandsOverOnlyNewMail(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		h := newHomeLoss(t, w, "plzen", "hq")
 		hq, plzen := h.survivor, h.lost
 		h.receive(plzen, "kept")
 		h.receive(plzen, "deleted")
 		h.must(w.Image("plzen"))
-		w.Until("the mesh is whole", time.Minute, w.whole)
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		h.expunge(plzen, "deleted")
 		h.receive(plzen, "after the image")
 		h.replicate(plzen)
@@ -254,7 +254,7 @@ func TestHomeOnAnOldImageHandsOverOnlyNewMail(t *testing.T) {
 
 // The administrators on both sides of a cut line fail the other office over. One side's failover is then abandoned.
 func TestOfficesThatFailedEachOtherOverLoseNothing(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		losses := []*homeLoss{newHomeLoss(t, w, "plzen", "hq"), newHomeLoss(t, w, "hq", "plzen")}
 		for _, h := range losses {
 			h.receive(h.survivor, "before")

@@ -14,7 +14,7 @@ import (
 
 // TestForbiddingExternalForwarding sets the ban at one office and follows a user's mail at another.
 func TestForbiddingExternalForwarding(t *testing.T) {
-	story(t, []string{"hq", "plzen"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq", "plzen"}, func(t *testing.T, w *World) {
 		const user, private, partner = "plzen@" + Domain, "private@" + outsideDomain, "partner@" + outsideDomain
 		const notice = "Your email is no longer forwarded outside the company"
 		hq, plzen := w.Office("hq").API(), w.Office("plzen")

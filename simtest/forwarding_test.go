@@ -10,7 +10,7 @@ import (
 )
 
 func TestTheTraceOfAMessageShowsThatItsForwardFailed(t *testing.T) {
-	story(t, []string{"hq"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq, user, target := w.Office("hq").API(), "hq@"+Domain, "private@no-such-domain.example"
 		if err := api.ChangeMailRules.Do(Ctx(), hq, apitypes.MailRulesChange{Address: user, ForwardTo: &target}); err != nil {
 			t.Fatal(err)

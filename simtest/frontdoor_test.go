@@ -28,7 +28,7 @@ import (
 
 // praha is a plain member, which cannot check the passwords of other offices' users.
 func TestUsersReadAndSendAtAnyOffice(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		var caps []string
 		for _, office := range []string{"plzen", "hq", "praha"} {
 			c, err := w.LogInAs(office, "plzen", testPassword)
@@ -129,7 +129,7 @@ func (w *World) header(t *testing.T, office, subject string) string {
 
 // Old mail clients send no SNI. The common name resolves only to candidates; praha is branch-only and has its own name.
 func TestClientsWithoutSNIGetConfiguredName(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		s, err := api.Settings.Call(Ctx(), w.Office("praha").API())
 		if err != nil || s.MailServers.Host != "mail."+Domain {
 			t.Errorf("people are told %+v, %v", s.MailServers, err)
@@ -148,7 +148,7 @@ func TestClientsWithoutSNIGetConfiguredName(t *testing.T) {
 }
 
 func TestProxiedSessionEndsWithAccountOrNode(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		open := func(office, password string) (ended func(why string)) {
 			t.Helper()
 			c, err := w.LogInAs(office, "plzen", password)
@@ -202,7 +202,7 @@ func TestProxiedSessionEndsWithAccountOrNode(t *testing.T) {
 }
 
 func TestUnreachableHomeIsReportedAndMailIsAccepted(t *testing.T) {
-	tale(t, 3, func(w *World) {
+	runScenario(t, 3, func(w *World) {
 		names := w.Names()
 		home, other := names[2], names[1]
 		c, err := w.LogInAs(other, home, testPassword)
@@ -242,7 +242,7 @@ func TestUnreachableHomeIsReportedAndMailIsAccepted(t *testing.T) {
 
 // The test acts as a stolen node, whose key is admitted and which can claim anything.
 func TestNodeThatForgesLoginGetsNothing(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		stolen, hq := w.Office("praha"), w.Office("hq")
 		users, err := api.Users.Call(Ctx(), hq.API())
 		if err != nil {
@@ -322,7 +322,7 @@ func TestNodeThatForgesLoginGetsNothing(t *testing.T) {
 // A phone that loses its network in the middle of a large message leaves the bytes in the stream between the two
 // offices.
 func TestStalledClientsDoNotBlockOthers(t *testing.T) {
-	tale(t, 2, func(w *World) {
+	runScenario(t, 2, func(w *World) {
 		names := w.Names()
 		home, front := names[1], names[0]
 		c, err := w.LogInAs(front, home, testPassword)

@@ -55,7 +55,7 @@ func awaitRevocationOfPraha(w *World) {
 }
 
 func TestEmergencyOperationsWorkWithFullSettings(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		a := replicaAdmin{t, w, w.Office("hq").API()}
 		a.fillSettings(t)
 
@@ -73,7 +73,7 @@ func TestEmergencyOperationsWorkWithFullSettings(t *testing.T) {
 
 // An older version keeps no reserve, so it can have stored all values. Here, unpublished DKIM keys use up the reserve.
 func TestEmergencyOperationsWithoutAReserve(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		a := replicaAdmin{t, w, w.Office("hq").API()}
 		a.fillSettings(t)
 		for range domain.ReservedValues {

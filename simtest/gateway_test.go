@@ -67,7 +67,7 @@ func TestExternalMailLeavesThroughGateway(t *testing.T) {
 
 // The simulated DNS has a wildcard, as many companies' does. It must not catch mail for a nonexistent domain.
 func TestMailForNonexistentDomainBounces(t *testing.T) {
-	founded(t, two, 1, func(t *testing.T, w *World) {
+	runPartlyJoined(t, two, 1, func(t *testing.T, w *World) {
 		w.Send(1).By("hq").To("keep@gone.example")
 		w.Until("the report is in the sender's mailbox", time.Minute, func() bool {
 			there, err := w.Inbox("hq")
@@ -84,7 +84,7 @@ func TestMailForNonexistentDomainBounces(t *testing.T) {
 // A gateway is destroyed with mail that it had accepted but not sent. The originating office still has the mail, and
 // sends it through another gateway.
 func TestMailAtDestroyedGatewayLeavesThroughAnother(t *testing.T) {
-	tale(t, 3, func(w *World) {
+	runScenario(t, 3, func(w *World) {
 		if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "plzen", MX: new(true)}); err != nil {
 			t.Fatal(err)
 		}

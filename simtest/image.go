@@ -309,7 +309,7 @@ func (x *player) restore(o *Office) {
 	} else {
 		w.violation(MeshRules, "%s never detected that its disk was rolled back", o.Name)
 	}
-	w.within(time.Minute, func() bool { return o.has("mesh.frozen") || w.whole() })
+	w.within(time.Minute, func() bool { return o.has("mesh.frozen") || w.isHealthy() })
 	if others := w.members(); o.has("mesh.frozen") && len(others) == 2 { // it was the only voter when the image was taken
 		other := others[0]
 		if other == o {
@@ -317,7 +317,7 @@ func (x *player) restore(o *Office) {
 		}
 		x.mustPromote(other)
 	}
-	w.within(2*time.Minute, w.whole) // before another office suffers a similar fault
+	w.within(2*time.Minute, w.isHealthy) // before another office suffers a similar fault
 }
 
 func (x *player) loseDisk(o *Office, away time.Duration) {
@@ -335,7 +335,7 @@ func (x *player) loseDisk(o *Office, away time.Duration) {
 	if err := w.Replace(o.Name, x.patience()); err != nil {
 		w.violation(HealsInTime, "%v", err)
 	}
-	w.within(2*time.Minute, w.whole)
+	w.within(2*time.Minute, w.isHealthy)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.lateMailAllowed[o.Name] = time.Now().Add(10 * time.Second)

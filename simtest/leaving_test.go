@@ -14,7 +14,7 @@ import (
 // The leaver's office is unreachable at the first request, and the colleague was also a recipient of some of the
 // messages.
 func TestColleagueReceivesLeaversMailOnceWithItsFlags(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		const leaver, colleague = "praha@" + Domain, "hq@" + Domain
 		write := func(office, subject string, to ...string) {
 			t.Helper()
@@ -83,7 +83,7 @@ func TestColleagueReceivesLeaversMailOnceWithItsFlags(t *testing.T) {
 
 // By then another office is the master, and the user's office is unreachable.
 func TestScheduledLeaverKeepsAccessUntilEndOfDay(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		const leaver, colleague = "praha@" + Domain, "hq@" + Domain
 		hq, plzen := w.Office("hq").API(), w.Office("plzen").API()
 		person := func() (u apitypes.User) {

@@ -74,7 +74,7 @@ func (l *lifecycle) note(format string, args ...any) {
 // settle waits until the offices agree and have delivered their mail, and updates the model's home offices.
 func (l *lifecycle) settle() {
 	l.t.Helper()
-	l.w.Until("the offices agree", 3*time.Minute, func() bool { return l.w.whole() && l.w.Equal() })
+	l.w.Until("the offices agree", 3*time.Minute, func() bool { return l.w.isHealthy() && l.w.Equal() })
 	for range 2 { // a delivery can cause another one
 		time.Sleep(2 * time.Second)
 		var queued []apitypes.QueueEntry

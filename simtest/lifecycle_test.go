@@ -145,7 +145,7 @@ func TestLifecycleUserDeletedAfterMovingToALostOffice(t *testing.T) {
 		})
 		restoreEva := func() {
 			l.t.Helper()
-			l.w.Until("the offices agree", 3*time.Minute, func() bool { return l.w.whole() && l.w.Equal() })
+			l.w.Until("the offices agree", 3*time.Minute, func() bool { return l.w.isHealthy() && l.w.Equal() })
 			restored, err := api.RestoreUser.Call(Ctx(), l.admin(), eva)
 			if l.must(err); restored.MailboxWarning == "" {
 				l.t.Error("restoring Eva does not warn that her mailbox is missing")

@@ -11,7 +11,7 @@ import (
 // The hourly limit on external recipients, which contains a stolen password, also counts those reached through groups
 // and aliases.
 func TestGroupMailCountsItsExternalRecipients(t *testing.T) {
-	founded(t, two, 1, func(t *testing.T, w *World) {
+	runPartlyJoined(t, two, 1, func(t *testing.T, w *World) {
 		hq, me := w.Office("hq").API(), "hq@"+Domain
 		must := func(err error) {
 			t.Helper()

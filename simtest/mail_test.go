@@ -34,7 +34,7 @@ func (o *Office) mail(person, whose string) (access.Mail, error) {
 
 // praha is a plain member. It could be stolen, so it is not trusted to act for other offices' users.
 func TestMailIsShownAtSignInOffice(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		for _, office := range []string{"plzen", "hq"} {
 			mail, err := w.Office(office).mail("plzen", "plzen")
 			if err != nil {

@@ -11,7 +11,7 @@ import (
 // A deleted user's mail is removed after 30 days, regardless of clock changes. That of a user who was restored in time
 // is kept.
 func TestTheMailOfADeletedUserIsRemovedAfterThirtyNights(t *testing.T) {
-	story(t, []string{"hq"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq"}, func(t *testing.T, w *World) {
 		o := w.Office("hq")
 		for _, name := range []string{"anna", "boris"} {
 			if err := w.addUser("hq", name, "hq"); err != nil {

@@ -51,7 +51,7 @@ func expectPostOnce(t *testing.T, w *World, subject string, users ...string) {
 
 // The list's home is a branch-only office, which crashes at each of the first disk operations of a post.
 func TestAListSendsEachPostOnceDespiteCrashes(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		list, home := newList(t, w, "news", "praha", subscriberAddress, "plzen@"+Domain), w.Office("praha")
 		crashes := 0
 		for n := 1; n <= 6; n++ {
@@ -75,7 +75,7 @@ func TestAListSendsEachPostOnceDespiteCrashes(t *testing.T) {
 // Two lists are members of each other, a group contains the list, and a member forwards back to it. An address that
 // does not exist is suspended on the third day, and the author gets no bounce message.
 func TestAListStopsLoopsAndSuspendsAMemberThatBounces(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		must := func(err error) {
 			t.Helper()
 			if err != nil {

@@ -55,8 +55,8 @@ func replyToExternalSender(t *testing.T, w *World, office string) int {
 }
 
 func TestDrainedMasterHandsOverItsQueueAndStaysSilent(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
-		w.Until("the mesh is whole", time.Minute, w.whole)
+	runMesh(t, three, func(t *testing.T, w *World) {
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		plzen := w.Office("plzen")
 		if err := api.ChangeSettings.Do(Ctx(), plzen.API(), apitypes.SettingsChange{Postmaster: new("plzen@" + Domain)}); err != nil {
 			t.Fatal(err)
@@ -126,8 +126,8 @@ func TestDrainedMasterHandsOverItsQueueAndStaysSilent(t *testing.T) {
 }
 
 func TestDrainOfOneOfTwoOfficesMovesTheVoteAndWaitsForReplicas(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
-		w.Until("the mesh is whole", time.Minute, w.whole)
+	runMesh(t, two, func(t *testing.T, w *World) {
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		// The first copies are still running when the drain begins.
 		w.mail("hq", "hq", "kept", 3)
 		if err := api.ChangeReplicas.Do(Ctx(), w.Office("hq").API(), apitypes.ReplicasChange{On: true}); err != nil {

@@ -13,19 +13,19 @@ import (
 	"posthouse/appliance/users/passwords"
 )
 
-// founded runs a scenario in which only the first offices have joined. The others are started but fresh.
-func founded(t *testing.T, offices []string, joined int, f func(t *testing.T, w *World)) {
+// runPartlyJoined runs a scenario in which only the first offices have joined. The others are started but fresh.
+func runPartlyJoined(t *testing.T, offices []string, joined int, f func(t *testing.T, w *World)) {
 	t.Helper()
-	foundedWith(t, passwords.NewWeakVerifier, offices, joined, f)
+	runPartlyJoinedWith(t, passwords.NewWeakVerifier, offices, joined, f)
 }
 
 // foundedWithRealHashing is like founded, for offices that join with an administrator's password.
 func foundedWithRealHashing(t *testing.T, offices []string, joined int, f func(t *testing.T, w *World)) {
 	t.Helper()
-	foundedWith(t, nil, offices, joined, f)
+	runPartlyJoinedWith(t, nil, offices, joined, f)
 }
 
-func foundedWith(t *testing.T, newVerifier func(string, io.Reader) (string, error), offices []string, joined int,
+func runPartlyJoinedWith(t *testing.T, newVerifier func(string, io.Reader) (string, error), offices []string, joined int,
 	f func(t *testing.T, w *World)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -64,7 +64,7 @@ func (w *World) userAt(t *testing.T, name string) {
 }
 
 func TestJoinByHostName(t *testing.T) {
-	founded(t, three, 2, func(t *testing.T, w *World) {
+	runPartlyJoined(t, three, 2, func(t *testing.T, w *World) {
 		w.join(t, "praha", apitypes.JoinRequest{Target: "plzen." + Domain}) // its host name, which is in the DNS
 		var p []apitypes.PendingJoin
 		w.Until("the application is shown", time.Minute, func() bool {
@@ -81,7 +81,7 @@ func TestJoinByHostName(t *testing.T) {
 		if err := api.ApproveJoin.Do(Ctx(), w.Office("hq").API(), apitypes.JoinApproval{ID: p[0].ID}); err != nil {
 			t.Fatal(err)
 		}
-		w.Until("praha serves", time.Minute, w.whole)
+		w.Until("praha serves", time.Minute, w.isHealthy)
 		w.userAt(t, "praha")
 		w.works("after the approval")
 		w.Kill("praha")
@@ -91,7 +91,7 @@ func TestJoinByHostName(t *testing.T) {
 }
 
 func TestRejectedJoinRequest(t *testing.T) {
-	founded(t, three, 2, func(t *testing.T, w *World) {
+	runPartlyJoined(t, three, 2, func(t *testing.T, w *World) {
 		w.join(t, "praha", apitypes.JoinRequest{Target: w.joinAddress("hq")})
 		var p []apitypes.PendingJoin
 		w.Until("the application is shown", time.Minute, func() bool {
@@ -116,12 +116,12 @@ func TestRejectedJoinRequest(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.join(t, "praha", apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("hq")})
-		w.Until("praha serves", time.Minute, w.whole)
+		w.Until("praha serves", time.Minute, w.isHealthy)
 	})
 }
 
 func TestANewOfficeIsACandidateWhileThereAreFewerThanThree(t *testing.T) {
-	founded(t, []string{"hq", "plzen", "praha", "brno", "cheb", "decin"}, 2, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen", "praha", "brno", "cheb", "decin"}, 2, func(t *testing.T, w *World) {
 		hq := w.Office("hq").API()
 		admit := func(office string, r apitypes.TokenRequest, candidate bool) {
 			t.Helper()
@@ -156,7 +156,7 @@ func TestANewOfficeIsACandidateWhileThereAreFewerThanThree(t *testing.T) {
 }
 
 func TestTokenForNamedNodeRejectsOthers(t *testing.T) {
-	founded(t, three, 2, func(t *testing.T, w *World) {
+	runPartlyJoined(t, three, 2, func(t *testing.T, w *World) {
 		token, err := api.CreateToken.Call(Ctx(), w.Office("plzen").API(), apitypes.TokenRequest{Name: "olomouc"})
 		if err != nil {
 			t.Fatal(err)
@@ -184,14 +184,14 @@ func TestJoinWithAdminPassword(t *testing.T) {
 		}
 		w.join(t, "praha", apitypes.JoinRequest{Target: w.joinAddress("plzen"), Admin: "admin@" + Domain, Password: testPassword,
 			Code: w.Office("plzen").Status().Code})
-		w.Until("praha serves", time.Minute, w.whole)
+		w.Until("praha serves", time.Minute, w.isHealthy)
 		w.userAt(t, "praha")
 		w.works("after the join")
 	})
 }
 
 func TestTokenWorksOnceAndWrongTokenIsReported(t *testing.T) {
-	founded(t, []string{"hq", "plzen", "praha", "brno"}, 2, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen", "praha", "brno"}, 2, func(t *testing.T, w *World) {
 		token, err := api.CreateToken.Call(Ctx(), w.Office("plzen").API(), apitypes.TokenRequest{})
 		if err != nil {
 			t.Fatal(err)
@@ -206,14 +206,14 @@ func TestTokenWorksOnceAndWrongTokenIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.join(t, "brno", apitypes.JoinRequest{Target: fresh.Secret, At: w.joinAddress("hq")})
-		w.Until("brno serves", time.Minute, w.whole)
+		w.Until("brno serves", time.Minute, w.isHealthy)
 	})
 }
 
 // A joining node's domain state grows command by command, and the first commands mention only the founder. The other
 // nodes must remain its peers meanwhile.
 func TestJoiningNodeKeepsPeersWhileCatchingUp(t *testing.T) {
-	founded(t, officeNames[:5], 4, func(t *testing.T, w *World) {
+	runPartlyJoined(t, officeNames[:5], 4, func(t *testing.T, w *World) {
 		began := time.Now()
 		token, err := api.CreateToken.Call(Ctx(), w.Office("plzen").API(), apitypes.TokenRequest{Candidate: true})
 		if err != nil {
@@ -221,7 +221,7 @@ func TestJoiningNodeKeepsPeersWhileCatchingUp(t *testing.T) {
 		}
 		joiner := officeNames[4]
 		w.join(t, joiner, apitypes.JoinRequest{Target: token.Secret, At: w.joinAddress("hq")})
-		w.Until(joiner+" serves", time.Minute, w.whole)
+		w.Until(joiner+" serves", time.Minute, w.isHealthy)
 		up := 0
 		for _, l := range w.Office(joiner).logs.since(began, 1000) {
 			switch {
@@ -238,7 +238,7 @@ func TestJoiningNodeKeepsPeersWhileCatchingUp(t *testing.T) {
 }
 
 func TestTokenUnknownToJoinEndpointWaitsForMaster(t *testing.T) {
-	founded(t, three, 2, func(t *testing.T, w *World) {
+	runPartlyJoined(t, three, 2, func(t *testing.T, w *World) {
 		w.Cut("hq").From("plzen")
 		token, err := api.CreateToken.Call(Ctx(), w.Office("hq").API(), apitypes.TokenRequest{})
 		if err != nil {
@@ -251,12 +251,12 @@ func TestTokenUnknownToJoinEndpointWaitsForMaster(t *testing.T) {
 			return w.Office("praha").condition("join.no-master") != ""
 		})
 		w.Start("hq")
-		w.Until("praha serves", time.Minute, w.whole)
+		w.Until("praha serves", time.Minute, w.isHealthy)
 	})
 }
 
 func TestJoinWithoutMaster(t *testing.T) {
-	founded(t, []string{"hq", "plzen", "praha", "brno"}, 3, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen", "praha", "brno"}, 3, func(t *testing.T, w *World) {
 		token, err := api.CreateToken.Call(Ctx(), w.Office("plzen").API(), apitypes.TokenRequest{})
 		if err != nil {
 			t.Fatal(err)
@@ -274,7 +274,7 @@ func TestJoinWithoutMaster(t *testing.T) {
 		w.Start("brno") // it keeps trying after a restart
 		time.Sleep(5 * time.Minute)
 		w.Start("hq", "plzen")
-		took := w.Until("brno serves", 2*time.Minute, w.whole)
+		took := w.Until("brno serves", 2*time.Minute, w.isHealthy)
 		t.Logf("admitted %v after the quorum came back", took)
 		w.userAt(t, "brno")
 		w.works("after the join")
@@ -282,7 +282,7 @@ func TestJoinWithoutMaster(t *testing.T) {
 }
 
 func TestAJoinDuringASplit(t *testing.T) {
-	founded(t, []string{"hq", "plzen", "praha", "brno"}, 3, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen", "praha", "brno"}, 3, func(t *testing.T, w *World) {
 		token, err := api.CreateToken.Call(Ctx(), w.Office("hq").API(), apitypes.TokenRequest{})
 		if err != nil {
 			t.Fatal(err)
@@ -301,7 +301,7 @@ func TestAJoinDuringASplit(t *testing.T) {
 // The new node reaches only one member, which reaches the master only through a third. That member must still learn of
 // the admission.
 func TestAJoinThroughAMemberThatReachesTheMasterThroughAnother(t *testing.T) {
-	founded(t, []string{"hq", "plzen", "praha", "brno"}, 3, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen", "praha", "brno"}, 3, func(t *testing.T, w *World) {
 		token, err := api.CreateToken.Call(Ctx(), w.Office("hq").API(), apitypes.TokenRequest{})
 		if err != nil {
 			t.Fatal(err)
@@ -320,7 +320,7 @@ func TestAJoinThroughAMemberThatReachesTheMasterThroughAnother(t *testing.T) {
 }
 
 func TestANodeComesBackAtAnotherAddress(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		w.Stop("plzen")
 		w.moves("plzen", 77)
 		w.Start("plzen")
@@ -346,7 +346,7 @@ func TestMailArrivingDuringJoinIsDeliveredPromptly(t *testing.T) {
 }
 
 func joinAsMailComes(t *testing.T, far time.Duration) {
-	founded(t, three, 2, func(t *testing.T, w *World) {
+	runPartlyJoined(t, three, 2, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		token, err := api.CreateToken.Call(Ctx(), hq.API(), apitypes.TokenRequest{})
 		if err != nil {
@@ -374,7 +374,7 @@ func joinAsMailComes(t *testing.T, far time.Duration) {
 // A home learns of its new user late, because its line to the master is too slow for the election. Mail that it turned
 // away is retried within a minute.
 func TestHomeThatLearnsOfUserLateReceivesMail(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		w.Slow(4*time.Second, "hq").From("praha")
 		time.Sleep(5 * time.Second)
 		if err := w.addUser("hq", "new", "praha"); err != nil {

@@ -33,7 +33,7 @@ func (w *World) has(office, user string) bool {
 }
 
 func TestTwoOfficesChangedSeparatelyMerge(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		w.Cut("hq").From("plzen")
 		w.Until("plzen has no master", 30*time.Second, func() bool { return plzen.Status().Master == "" })
@@ -102,7 +102,7 @@ func TestTwoOfficesChangedSeparatelyMerge(t *testing.T) {
 }
 
 func TestThreeOfficesPromotedSeparatelyWaitForAdmin(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		praha := w.Office("praha")
 		w.Kill("hq") // it appears to be permanently lost
 		w.Cut("plzen").From("praha")
@@ -143,7 +143,7 @@ func TestThreeOfficesPromotedSeparatelyWaitForAdmin(t *testing.T) {
 }
 
 func TestMajorityContinuesWhileMinorityIsPromoted(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		w.Cut("praha").FromAll()
 		w.Until("praha has no master", 30*time.Second, func() bool { return w.Office("praha").Status().Master == "" })
 		if err := w.addUser("plzen", "eva", "plzen"); err != nil {
@@ -178,7 +178,7 @@ func TestMajorityContinuesWhileMinorityIsPromoted(t *testing.T) {
 }
 
 func TestOnlyAnOfficeThatReachesAnotherIsAdvisedToTakeOver(t *testing.T) {
-	story(t, []string{"hq", "plzen", "praha", "brno", "liberec"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq", "plzen", "praha", "brno", "liberec"}, func(t *testing.T, w *World) {
 		w.Until("all vote", time.Minute, func() bool {
 			return !slices.ContainsFunc(w.Office("hq").Status().Members, func(m apitypes.Member) bool { return m.Role == "member" })
 		})
@@ -216,7 +216,7 @@ func (w *World) inboxCount(office, user string) int {
 }
 
 func TestUsersOfAbandonedLineageReturnWithMail(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, plzen, praha := w.Office("hq"), w.Office("plzen"), w.Office("praha")
 		add := func(at, name, home string) {
 			t.Helper()
@@ -257,7 +257,7 @@ func TestUsersOfAbandonedLineageReturnWithMail(t *testing.T) {
 		w.Until("plzen has brought them back", 2*time.Minute, func() bool { return w.has("praha", "marek") && w.has("praha", "vera") })
 		w.Start("hq")
 		w.Until("the mesh is whole", 2*time.Minute, func() bool {
-			return w.whole() && w.Equal() && hq.condition("mesh.address-taken") != ""
+			return w.isHealthy() && w.Equal() && hq.condition("mesh.address-taken") != ""
 		})
 		time.Sleep(time.Minute)
 		for _, o := range w.Offices {
@@ -296,7 +296,7 @@ func TestUsersOfAbandonedLineageReturnWithMail(t *testing.T) {
 // The candidates of the abandoned lineage are destroyed. A plain member's new users and their mail wait there until an
 // administrator allows it to propose them.
 func TestPlainMembersNewUsersWaitForPermission(t *testing.T) {
-	story(t, []string{"hq", "plzen", "praha", "brno"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq", "plzen", "praha", "brno"}, func(t *testing.T, w *World) {
 		brno, praha := w.Office("brno"), w.Office("praha")
 		role := func(at string, candidate bool) {
 			t.Helper()

@@ -13,7 +13,7 @@ import (
 )
 
 func TestAStoppedNodeIsShownAsLeftAndAKilledOneAsUnreachable(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, plzen := w.Office("hq"), w.Office("plzen")
 		began := time.Now()
 		plzen.Stop()
@@ -40,7 +40,7 @@ func TestAStoppedNodeIsShownAsLeftAndAKilledOneAsUnreachable(t *testing.T) {
 }
 
 func TestCutBetweenTwoBranches(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		plzen, praha := w.Office("plzen"), w.Office("praha")
 		w.Cut("plzen").From("praha")
 		w.mail("plzen", "praha", "at once", 5)
@@ -101,7 +101,7 @@ func TestLineThatNeverWorkedIsNotReportedAsCut(t *testing.T) {
 }
 
 func TestALineThatIsCutInOneDirection(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		w.Cut("plzen").Toward("praha")
 		w.mail("plzen", "praha", "there", 3)
 		w.mail("praha", "plzen", "back", 3)
@@ -121,7 +121,7 @@ func TestOfficeDisconnectedFor25Hours(t *testing.T) {
 	if os.Getenv("PROVE") == "full" {
 		away = 25 * time.Hour
 	}
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		w.Cut("plzen").FromAll()
 		w.mail("hq", "plzen", "waits", 20)
 		w.mail("plzen", "praha", "waits too", 20)
@@ -130,7 +130,7 @@ func TestOfficeDisconnectedFor25Hours(t *testing.T) {
 		w.Until("local mail", time.Second, func() bool { return w.got("plzen", "local", 2) })
 		w.Heal("plzen").FromAll()
 		began := time.Now()
-		w.Until("members agree", time.Minute, w.whole)
+		w.Until("members agree", time.Minute, w.isHealthy)
 		t.Logf("members agree after %v", time.Since(began))
 		took := w.Until("the queues are empty", 15*time.Second,
 			func() bool { return w.got("plzen", "waits", 20) && w.got("praha", "waits too", 20) })
@@ -190,7 +190,7 @@ func TestHomeChangeDoesNotWaitForDNS(t *testing.T) {
 
 // A tunnel silently drops packets that exceed its MTU.
 func TestMailFlowsThroughMTUBlackHole(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		for i, d := range []time.Duration{time.Second, time.Minute, 10 * time.Minute} {
 			w.Narrow(1200, "hq").From("plzen")
 			time.Sleep(d)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestOfficeStartedAloneServesItsUsers(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		w.mail("hq", "plzen", "before", 3)
 		w.Until("mail before", 5*time.Second, func() bool { return w.got("plzen", "before", 3) })
 		w.Kill(three...)
@@ -47,7 +47,7 @@ func TestOfficeStartedAloneServesItsUsers(t *testing.T) {
 
 // The admin console is available before the store is open, which may take minutes.
 func TestStartingNodeSaysSoOnQueueRequest(t *testing.T) {
-	founded(t, three, 3, func(t *testing.T, w *World) {
+	runPartlyJoined(t, three, 3, func(t *testing.T, w *World) {
 		w.Kill("hq")
 		w.Start("hq")
 		starting := 0
@@ -74,7 +74,7 @@ func TestStartingNodeSaysSoOnQueueRequest(t *testing.T) {
 }
 
 func TestNodesRestartInAnyOrder(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		for _, order := range [][]string{{"hq", "plzen", "praha"}, {"praha", "plzen", "hq"}, {"plzen", "hq", "praha"}} {
 			w.Kill(three...)
 			for _, name := range order {
@@ -112,7 +112,7 @@ func TestNodesRestartInAnyOrder(t *testing.T) {
 }
 
 func TestMasterRoleReturnsByPriority(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		w.Until("hq leads", time.Minute, func() bool { return w.Office("plzen").Status().Master == "hq" })
 		term := w.Office("plzen").Status().Term
 		w.Kill("hq")
@@ -130,7 +130,7 @@ func TestMasterRoleReturnsByPriority(t *testing.T) {
 }
 
 func TestMasterRoleIsTransferredOnRequest(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		// With a higher priority hq would take the role back. With equal priorities it stays where it was transferred.
 		for _, name := range []string{"plzen", "praha"} {
 			p := 100
@@ -152,7 +152,7 @@ func TestMasterRoleIsTransferredOnRequest(t *testing.T) {
 }
 
 func TestVotesAndGatewaysAreSwitched(t *testing.T) {
-	story(t, []string{"hq", "plzen", "praha", "brno"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq", "plzen", "praha", "brno"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		roles := func() (votes int, voters map[string]bool) {
 			voters = map[string]bool{}
@@ -197,7 +197,7 @@ func TestVotesAndGatewaysAreSwitched(t *testing.T) {
 
 // A joining office contacts the others before they have learned of it from the master, so they reject it at first.
 func TestJoiningOfficeCausesNoBehindAlert(t *testing.T) {
-	story(t, []string{"hq", "plzen", "praha", "brno", "cheb"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq", "plzen", "praha", "brno", "cheb"}, func(t *testing.T, w *World) {
 		for _, o := range three {
 			w.Kill(o)
 		}
@@ -218,7 +218,7 @@ func TestJoiningOfficeCausesNoBehindAlert(t *testing.T) {
 // While an office was down, a new node joined and became the master. The office rejects it, because only that master's
 // log would admit its key, and tells the administrator which command to run.
 func TestOfficeReturnsToUnknownMaster(t *testing.T) {
-	story(t, []string{"hq", "plzen", "praha", "brno"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq", "plzen", "praha", "brno"}, func(t *testing.T, w *World) {
 		no := false
 		if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "brno", Candidate: &no}); err != nil {
 			t.Fatal(err)

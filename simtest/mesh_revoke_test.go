@@ -61,7 +61,7 @@ func (w *World) rest(name string) (out []string) {
 }
 
 func TestRunningRevokedMemberIsCutOff(t *testing.T) {
-	story(t, []string{"hq", "plzen", "praha", "brno"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq", "plzen", "praha", "brno"}, func(t *testing.T, w *World) {
 		who := ""
 		for _, m := range w.Office("hq").Status().Members {
 			if m.Role == "member" {
@@ -111,7 +111,7 @@ func TestRunningRevokedMemberIsCutOff(t *testing.T) {
 }
 
 func TestRunningRevokedVoterIsCutOff(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		// Requested at a node that is not the master.
 		if err := api.RevokeNode.Do(Ctx(), w.Office("plzen").API(), "praha"); err != nil {
 			t.Fatal(err)
@@ -138,7 +138,7 @@ func (w *World) revoked2(t *testing.T, name string) {
 }
 
 func TestTheMasterIsRevokedFromAnotherNode(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		if err := api.RevokeNode.Do(Ctx(), w.Office("hq").API(), "hq"); err == nil {
 			t.Error("the master revoked itself")
 		}
@@ -150,7 +150,7 @@ func TestTheMasterIsRevokedFromAnotherNode(t *testing.T) {
 }
 
 func TestStolenVoterIsRevokedAndDestroyedVoterForgottenWithoutQuorum(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		w.Kill("praha")
 		w.Cut("hq").FromAll()
 		w.Until("plzen has no master", 30*time.Second, func() bool { return w.Office("plzen").Status().Master == "" })
@@ -176,7 +176,7 @@ func TestStolenVoterIsRevokedAndDestroyedVoterForgottenWithoutQuorum(t *testing.
 }
 
 func TestAStolenMasterIsRevokedWithoutQuorum(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		w.Cut("hq").From("plzen") // hq has been stolen
 		w.Until("plzen has no master", 30*time.Second, func() bool { return w.Office("plzen").Status().Master == "" })
 		r, err := api.Promote.Call(Ctx(), w.Office("plzen").API(), apitypes.PromoteRequest{Confirm: true, Revoke: []string{"hq"}})

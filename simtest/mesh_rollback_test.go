@@ -46,7 +46,7 @@ func (w *World) uids(t *testing.T, office string) (validity uint32, all map[stri
 func TestNodeRestoredFromOldImageRejoins(t *testing.T) {
 	for _, who := range []string{"plzen", "hq"} {
 		t.Run(who, func(t *testing.T) {
-			story(t, three, func(t *testing.T, w *World) {
+			runMesh(t, three, func(t *testing.T, w *World) {
 				o, other := w.Office(who), "praha"
 				w.mail(other, who, "early", 3)
 				w.Until("early mail", 5*time.Second, func() bool { return w.got(who, "early", 3) })
@@ -106,7 +106,7 @@ func TestNodeRestoredFromOldImageRejoins(t *testing.T) {
 }
 
 func TestPowerCutIsNotMistakenForRollback(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		was := map[string]uint32{}
 		for _, name := range three {
 			was[name], _ = w.uids(t, name)
@@ -124,7 +124,7 @@ func TestPowerCutIsNotMistakenForRollback(t *testing.T) {
 			}
 			time.Sleep(time.Duration(i) * time.Second)
 			w.Start(three...)
-			w.Until("the mesh is whole", time.Minute, w.whole)
+			w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		}
 		for _, name := range three {
 			if now, _ := w.uids(t, name); now != was[name] {
@@ -140,7 +140,7 @@ func TestPowerCutIsNotMistakenForRollback(t *testing.T) {
 // The founder of two offices has the only vote. Only the other office has what it lost, and only an administrator can
 // confirm that.
 func TestAFounderOfTwoThatWasRestoredFollowsTheOther(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		hq.Stop()
 		old := hq.image(t)
@@ -174,7 +174,7 @@ func TestAFounderOfTwoThatWasRestoredFollowsTheOther(t *testing.T) {
 // External mail queued in the image may have been sent long ago. It is held for an administrator, so no recipient gets
 // it twice.
 func TestExternalMailInOldImageIsNotResent(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, to := w.Office("hq"), "keep@example.net"
 		taken := func() int {
 			w.Outside.mu.Lock()
@@ -213,7 +213,7 @@ func TestExternalMailInOldImageIsNotResent(t *testing.T) {
 func TestRestoredFormerOnlyVoterWaitsForAdmin(t *testing.T) {
 	for _, cut := range []bool{false, true} {
 		t.Run(fmt.Sprintf("cut %v", cut), func(t *testing.T) {
-			story(t, two, func(t *testing.T, w *World) {
+			runMesh(t, two, func(t *testing.T, w *World) {
 				hq, plzen := w.Office("hq"), w.Office("plzen")
 				hq.Stop()
 				old := hq.image(t)
@@ -269,7 +269,7 @@ func TestRestoredFormerOnlyVoterWaitsForAdmin(t *testing.T) {
 
 // The only voter, if its disk is intact, becomes the master without hearing from the other office.
 func TestOnlyVoterLeadsWhileOtherOfficeIsDown(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		w.Office("plzen").Kill()
 		for range 3 {
 			w.Office("hq").Kill()

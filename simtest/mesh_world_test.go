@@ -15,8 +15,8 @@ import (
 	"posthouse/mesh"
 )
 
-// story runs f in a synctest bubble, with a mesh of the given offices.
-func story(t *testing.T, offices []string, f func(t *testing.T, w *World)) {
+// runMesh runs f in a synctest bubble, with a mesh of the given offices.
+func runMesh(t *testing.T, offices []string, f func(t *testing.T, w *World)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, offices...)
@@ -98,7 +98,7 @@ func (w *World) got(office, subject string, n int) bool {
 // works checks that the mesh is whole and that mail flows between every pair of offices.
 func (w *World) works(subject string) {
 	w.tb.Helper()
-	w.Until("the mesh is whole: "+subject, time.Minute, w.whole)
+	w.Until("the mesh is whole: "+subject, time.Minute, w.isHealthy)
 	w.Until("all copies of the domain state are equal: "+subject, 15*time.Second, w.Equal)
 	for _, a := range w.Offices {
 		for _, b := range w.Offices {

@@ -32,7 +32,7 @@ func (w *World) listConnections(ctx context.Context) (list apitypes.ConnectionLi
 }
 
 func TestConnectionsLogsAndDisksOfAllOffices(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		must := func(err error) {
 			t.Helper()
 			if err != nil {
@@ -114,8 +114,8 @@ func sampleLogo(width int) []byte {
 }
 
 func TestLogoOutlivesItsOfficeAndIgnoresForgeries(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
-		w.Until("the mesh is whole", time.Minute, w.whole)
+	runMesh(t, three, func(t *testing.T, w *World) {
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		hq, praha := w.Office("hq"), w.Office("praha")
 		await := func(o *Office, width int) {
 			t.Helper()

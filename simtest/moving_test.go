@@ -12,7 +12,7 @@ import (
 // A mailbox's old home is isolated during a move: once while the mailbox is copied, and on the way back during the
 // handover.
 func TestAMailboxMovesAcrossASplit(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		w.works("before the move")
 		const who = "plzen" // always reads at plzen, wherever the mailbox is hosted
 		w.mail("hq", who, "old", 200)
@@ -98,7 +98,7 @@ func (w *World) sameUIDs(t *testing.T, who string, validity uint32, before map[s
 
 // Either office loses power at each step of the handover. The mailbox must be complete at one of them.
 func TestMailboxSurvivesPowerCutAtEveryStepOfMove(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		const who = "plzen"
 		w.mail("hq", who, "old", 20)
 		w.Until("old mail", time.Minute, func() bool { return w.got(who, "old", 20) })

@@ -95,7 +95,7 @@ func (a *schedulingAuthor) settle() {
 		o.crashAt.Store(0)
 	}
 	time.Sleep(20 * time.Second)
-	a.w.Until("the offices agree", 3*time.Minute, func() bool { return a.w.whole() && a.w.Equal() })
+	a.w.Until("the offices agree", 3*time.Minute, func() bool { return a.w.isHealthy() && a.w.Equal() })
 	a.isDown.Store(false)
 }
 
@@ -141,7 +141,7 @@ func TestScheduledMailLeavesOnceAcrossKillsAndMoves(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			story(t, two, func(t *testing.T, w *World) {
+			runMesh(t, two, func(t *testing.T, w *World) {
 				a := startScheduling(t, w, seed)
 				defer func() {
 					if t.Failed() {
@@ -178,7 +178,7 @@ func TestScheduledMailLeavesOnceAcrossKillsAndMoves(t *testing.T) {
 }
 
 func TestScheduledMailFollowsRenames(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		must := func(err error) {
 			t.Helper()
 			if err != nil {

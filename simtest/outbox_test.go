@@ -212,7 +212,7 @@ func TestWebmailSurvivesPowerCuts(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			story(t, two, func(t *testing.T, w *World) {
+			runMesh(t, two, func(t *testing.T, w *World) {
 				a := &unluckyAuthor{webmailUser: signInAtPlzen(t, w), random: rand.New(rand.NewPCG(seed, 0))}
 				defer func() {
 					if t.Failed() {
@@ -237,7 +237,7 @@ func TestWebmailSurvivesPowerCuts(t *testing.T) {
 }
 
 func TestEventsInTheUndoPeriod(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen, author := w.Office("hq"), w.Office("plzen"), signInAtPlzen(t, w)
 		must := func(err error) {
 			t.Helper()

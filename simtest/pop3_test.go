@@ -53,7 +53,7 @@ func (c *lineClient) pop3Lines(t *testing.T, command string) (lines []string) {
 }
 
 func TestPOP3SessionsFollowTheAccount(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen, user := w.Office("hq"), w.Office("plzen"), "plzen@"+Domain
 		apply := func(err error) {
 			t.Helper()

@@ -42,7 +42,7 @@ func (o *Office) requestSharedEvent(method, owner, body string) (int, string) {
 }
 
 func TestPrivateEventsOfColleaguesAndSharedMailboxes(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		const event = "BEGIN:VCALENDAR\r\nBEGIN:VEVENT\r\nUID:1\r\nCLASS:PRIVATE\r\nSUMMARY:Dentist\r\nDTSTART:20270111T100000Z\r\n" +
 			"END:VEVENT\r\nEND:VCALENDAR\r\n"
 		hq, plzen := w.Office("hq"), w.Office("plzen")

@@ -25,7 +25,7 @@ func (o *Office) published(by mesh.NodeID, name string) (string, time.Duration) 
 }
 
 func TestPublicationIsReadableAtEveryOffice(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, plzen, praha := w.Office("hq"), w.Office("plzen"), w.Office("praha")
 		const anna = "busy/anna"
 		var (
@@ -39,7 +39,7 @@ func TestPublicationIsReadableAtEveryOffice(t *testing.T) {
 			})
 			t.Logf("%q was known after %v", data, took)
 		}
-		w.Until("the mesh is whole", time.Minute, w.whole)
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		id, err = mesh.ParseNodeID(hq.sees("plzen").ID)
 		if err != nil {
 			t.Fatal(err)
@@ -67,7 +67,7 @@ func TestPublicationIsReadableAtEveryOffice(t *testing.T) {
 		plzen.Stop()
 		old := plzen.image(t)
 		plzen.Start()
-		w.Until("the mesh is whole", time.Minute, w.whole)
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		plzen.publishes(anna, "five")
 		plzen.publishes("busy/adam", "lost")
 		spread("five", 10*time.Second, hq, praha)

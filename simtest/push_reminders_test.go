@@ -13,7 +13,7 @@ import (
 )
 
 func TestEachReminderIsSentOnceAcrossRestarts(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		praha, p := w.Office("praha"), newPhone(t)
 		w.mu.Lock()
 		w.push = p

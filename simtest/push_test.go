@@ -181,7 +181,7 @@ func (o *Office) browse(person, path string, form url.Values) (code int, text st
 
 // The user is hosted at praha, which is branch-only and has no push key.
 func TestPushFollowsMailbox(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		hq, praha, p := w.Office("hq"), w.Office("praha"), newPhone(t)
 		w.mu.Lock()
 		w.push = p

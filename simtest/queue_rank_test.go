@@ -12,7 +12,7 @@ import (
 )
 
 func TestDomainAdministratorLeavesHigherMailInTheQueue(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		const sender, boss, ida = "zora@example.net", "praha@" + Domain, "ida@" + Domain
 		admin := w.Office("hq").API()
 		succeeds(t, api.CreateUser.Do(Ctx(), admin, apitypes.UserChange{Address: ida, Home: new("praha")}))

@@ -21,7 +21,7 @@ func (o *Office) recalls() *recall.Service { return o.process().node.Recall() }
 // TestRecallAcrossACutLine has a user at the branch-only office praha recall a message while plzen is
 // cut off. Before plzen returns, praha loses power and her mailbox moves.
 func TestRecallAcrossACutLine(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		must := func(err error) {
 			t.Helper()
 			if err != nil {

@@ -22,7 +22,7 @@ func succeeds(t *testing.T, errs ...error) {
 
 // TestForwardToAUserDeletedMeanwhileComesBack starts an office that does not know of the deletion yet.
 func TestForwardToAUserDeletedMeanwhileComesBack(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, dana := w.Office("hq").API(), "dana@"+Domain
 		succeeds(t, w.addUser("hq", "dana", "hq"))
 		w.Until("all offices know Dana", time.Minute, w.Equal)
@@ -49,7 +49,7 @@ func TestForwardToAUserDeletedMeanwhileComesBack(t *testing.T) {
 }
 
 func TestSuccessorHandsOverBeforeLeaving(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq := w.Office("hq").API()
 		const karel, klara, olga, invoices = "karel@" + Domain, "klara@" + Domain, "hq@" + Domain, "invoices@" + Domain
 		succeeds(t, w.addUser("hq", "karel", "plzen"), w.addUser("hq", "klara", "hq"))
@@ -99,7 +99,7 @@ func TestSuccessorHandsOverBeforeLeaving(t *testing.T) {
 }
 
 func TestCalendarSharingEndsWhileTheOwnerIsDeleted(t *testing.T) {
-	story(t, []string{"hq"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		const owner, colleague = "eva@" + Domain, "hq@" + Domain
 		hq.enableWeb()

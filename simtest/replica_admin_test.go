@@ -60,7 +60,7 @@ func (a replicaAdmin) inboxSize(office, user string) uint32 {
 }
 
 func TestSurvivorOfTwoOfficesTakesOverTwoHundredUsersInOneStep(t *testing.T) {
-	founded(t, []string{"hq", "plzen"}, 2, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen"}, 2, func(t *testing.T, w *World) {
 		hq, plzen := replicaAdmin{t, w, w.Office("hq").API()}, replicaAdmin{t, w, w.Office("plzen").API()}
 		for i := range 198 {
 			hq.must(api.CreateUser.Do(Ctx(), hq.at, apitypes.UserChange{Address: fmt.Sprintf("user%d@%s", i, Domain)}))
@@ -86,7 +86,7 @@ func TestSurvivorOfTwoOfficesTakesOverTwoHundredUsersInOneStep(t *testing.T) {
 }
 
 func TestBranchOfficeIsVerifiedFailedOverAndGivenUp(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		a := replicaAdmin{t, w, w.Office("hq").API()}
 		group, deleted := "prahas@"+Domain, "former@"+Domain
 		a.must(api.PutGroup.Do(Ctx(), a.at, apitypes.GroupChange{New: true, NewDynamicScope: new("praha"),
@@ -140,7 +140,7 @@ func TestBranchOfficeIsVerifiedFailedOverAndGivenUp(t *testing.T) {
 }
 
 func TestRevokedOfficesUsersNeverStartEmptyBesideTheirReplica(t *testing.T) {
-	founded(t, []string{"hq", "plzen", "praha"}, 3, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen", "praha"}, 3, func(t *testing.T, w *World) {
 		a := replicaAdmin{t, w, w.Office("praha").API()}
 		a.deliver("plzen", "plzen")
 		a.must(api.ChangeReplicas.Do(Ctx(), a.at, apitypes.ReplicasChange{On: true}))
@@ -172,12 +172,12 @@ func TestRevokedOfficesUsersNeverStartEmptyBesideTheirReplica(t *testing.T) {
 }
 
 func TestRestoredOfficeIsFailedOverToItsNewerReplicas(t *testing.T) {
-	founded(t, []string{"hq", "plzen"}, 2, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen"}, 2, func(t *testing.T, w *World) {
 		a := replicaAdmin{t, w, w.Office("hq").API()}
 		a.must(api.ChangeReplicas.Do(Ctx(), a.at, apitypes.ReplicasChange{On: true}))
 		a.await("plzen", apitypes.ReplicasReplicating)
 		a.must(w.Image("plzen"))
-		w.Until("plzen is back", time.Minute, w.whole)
+		w.Until("plzen is back", time.Minute, w.isHealthy)
 		a.deliver("plzen", "plzen")
 		a.await("plzen", apitypes.ReplicasReplicating)
 		a.must(w.Restore("plzen"))
@@ -191,7 +191,7 @@ func TestRestoredOfficeIsFailedOverToItsNewerReplicas(t *testing.T) {
 }
 
 func TestRevokedOfficesUsersStayOutOfTheirHostsGroups(t *testing.T) {
-	founded(t, []string{"hq", "plzen", "praha"}, 3, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen", "praha"}, 3, func(t *testing.T, w *World) {
 		a := replicaAdmin{t, w, w.Office("hq").API()}
 		wantMembers := func(want string) {
 			t.Helper()

@@ -9,7 +9,7 @@ import (
 )
 
 func TestUserWhoWasDeletedBeforeIsReplicatedAndVerified(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		a := replicaAdmin{t, w, w.Office("hq").API()}
 		deleted := "former@" + Domain
 		a.must(api.CreateUser.Do(Ctx(), a.at, apitypes.UserChange{Address: deleted, Home: new("plzen"), Password: new(testPassword)}))

@@ -61,7 +61,7 @@ func (w *World) bitsPerSecond(a, b string, during time.Duration) float64 {
 
 // The times and rates are virtual, so they do not depend on the machine.
 func TestReplicasOfSixtyUsersAreCheapAndSecondsOld(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		const users, perSecond, seconds, messageBytes = 60, 50, 20, 10 << 10
 		w.SetLine("hq", "plzen", Quality{Latency: 20 * time.Millisecond, Bandwidth: 10e6})
 		for i := range users {
@@ -119,7 +119,7 @@ func (w *World) holdsReplica(t *testing.T, office string, minBytes int64) bool {
 }
 
 func TestReplicasFollowPlacementAndMoves(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		const user, size = "plzen", 3 << 20 // larger than a small round, and than any other mailbox
 		c, err := w.smtp("hq", 25, "", "")
 		if err != nil {

@@ -15,7 +15,7 @@ import (
 // while the replicas at hq are current and then while hq is cut off. Then plzen loses its disk, and
 // praha is off during the failover.
 func TestARelayResendsWhatTheReplicaLacked(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		must := func(err error) {
 			t.Helper()
 			if err != nil {
@@ -119,7 +119,7 @@ func TestARelayResendsWhatTheReplicaLacked(t *testing.T) {
 }
 
 func TestMailAtAFailedOverGatewayLeavesThroughTheSurvivor(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		hq, plzen, customer := w.Office("hq"), w.Office("plzen"), "customer@"+outsideDomain
 		if err := api.ChangeReplicas.Do(Ctx(), hq.API(), apitypes.ReplicasChange{On: true}); err != nil {
 			t.Fatal(err)

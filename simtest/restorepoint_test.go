@@ -193,7 +193,7 @@ func (s *pointStory) wantRefused(r apitypes.RestoreRequest, text string) {
 }
 
 func TestRestoreAsOfFollowsAUserAndReadsLittle(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		const eva, ewa, plzen = "eva@" + Domain, "ewa@" + Domain, "plzen@" + Domain
 		s, hq := newPointStory(t, w), w.Office("hq").API()
 		s.must(w.addUser("hq", "eva", "plzen"))
@@ -259,7 +259,7 @@ func TestRestoreAsOfFollowsAUserAndReadsLittle(t *testing.T) {
 }
 
 func TestRestoreIgnoresReplicasAndFollowsAFailover(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		const user = "plzen@" + Domain
 		s, hq := newPointStory(t, w), w.Office("hq").API()
 		s.store("plzen", "plzen", "Bills", 1000, "invoice")
@@ -287,7 +287,7 @@ func TestRestoreIgnoresReplicasAndFollowsAFailover(t *testing.T) {
 }
 
 func TestLostOfficeIsRestoredAsOfADay(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		s, plzen := newPointStory(t, w), w.Office("plzen")
 		s.store("plzen", "plzen", "Bills", 1000, "invoice")
 		s.store("hq", "hq", "Bills", 1000, "order")
@@ -328,7 +328,7 @@ func TestLostOfficeIsRestoredAsOfADay(t *testing.T) {
 }
 
 func TestReplacementRestoresTheReplacedMachinesBackup(t *testing.T) {
-	founded(t, []string{"hq", "plzen", "praha"}, 3, func(t *testing.T, w *World) {
+	runPartlyJoined(t, []string{"hq", "plzen", "praha"}, 3, func(t *testing.T, w *World) {
 		const user = "plzen@" + Domain
 		type request = apitypes.RestoreRequest
 		s, hq, plzen := newPointStory(t, w), w.Office("hq"), w.Office("plzen")

@@ -14,7 +14,7 @@ import (
 // A message keeps its age when its mailbox moves, an open IMAP session sees its deletion, and an office that is cut
 // off deletes nothing. The offices are switched off while the days pass, which costs no simulation.
 func TestRetention(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		must := func(err error) {
 			t.Helper()
 			if err != nil {

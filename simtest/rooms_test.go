@@ -49,9 +49,9 @@ func (o *Office) roomless(uid string) (all int, dates []time.Time) {
 }
 
 func TestSeriesWithoutAnEndKeepsItsRoom(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq, plzen, praha := w.Office("hq"), w.Office("plzen"), w.Office("praha")
-		w.Until("the mesh is whole", time.Minute, w.whole)
+		w.Until("the mesh is whole", time.Minute, w.isHealthy)
 		const room = "big@" + Domain
 		for address, name := range map[string]string{room: "Big room", "small@" + Domain: "Small room"} {
 			succeeds(t, api.CreateRoom.Do(Ctx(), hq.API(), apitypes.RoomChange{Address: address, Name: &name, Home: new("hq")}))
@@ -91,7 +91,7 @@ func TestSeriesWithoutAnEndKeepsItsRoom(t *testing.T) {
 		w.Stop("hq", "plzen", "praha")
 		time.Sleep(371 * 24 * time.Hour)
 		w.Start("hq", "plzen", "praha")
-		w.Until("the mesh is whole again", 10*time.Minute, w.whole)
+		w.Until("the mesh is whole again", 10*time.Minute, w.isHealthy)
 		w.Until("the younger series has lost the date", 10*time.Minute, func() bool { return lacksRoom("audit", collision)(plzen) })
 		w.Until("its organizer is told", time.Minute, hasMail(plzen, "Big room is unavailable on "+collision.Format("2 January 2006")+": audit"))
 		if !everywhere(lacksRoom("standup"))() {

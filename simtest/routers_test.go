@@ -35,7 +35,7 @@ func TestMailReachesBranchAfterAddressChange(t *testing.T) {
 		w.Office("plzen").Stop()
 		w.Behind("plzen", "198.51.100.10:50010", false) // no office knows this address, so plzen must dial
 		w.Office("plzen").Start()
-		w.Until("plzen is back", 30*time.Second, w.whole)
+		w.Until("plzen is back", 30*time.Second, w.isHealthy)
 		for i, outer := range []string{"198.51.100.11:50011", "198.51.100.11:50012"} {
 			w.Behind("plzen", outer, false)
 			time.Sleep(3 * time.Minute) // bulk connections end after a minute without streams

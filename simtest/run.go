@@ -541,7 +541,7 @@ func (x *player) checkRecovery() {
 	if !ok {
 		w.explain()
 		w.violation(HealsInTime, "the members still disagree %v after all faults ended", took)
-		took, ok = w.within(10*time.Minute, w.whole)
+		took, ok = w.within(10*time.Minute, w.isHealthy)
 		w.note("waited another %v; members agree: %v", took, ok)
 	}
 	limit := drainLimit + w.drainTime()

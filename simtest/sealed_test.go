@@ -19,9 +19,9 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// plainOne runs a scenario with two candidates and praha, which joined as a plain member and never was a candidate. Its
+// runWithBranchOffice runs a scenario with two candidates and praha, which joined as a plain member and never was a candidate. Its
 // election stores its files on the real disk.
-func plainOne(t *testing.T, f func(t *testing.T, w *World)) {
+func runWithBranchOffice(t *testing.T, f func(t *testing.T, w *World)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, "hq", "plzen", "praha")
@@ -72,7 +72,7 @@ func (w *World) everybody(t *testing.T, offices, users []string) {
 
 // The CPU work is equal too, which virtual time cannot show; see rules_test.go in simtest/processes.
 func TestUnknownUserIsAnsweredLikeWrongPassword(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		n := 0
 		for _, office := range []string{"hq", "praha"} { // a candidate and a plain member
 			guess := func(user string) (said string, took time.Duration) {
@@ -97,7 +97,7 @@ func TestUnknownUserIsAnsweredLikeWrongPassword(t *testing.T) {
 }
 
 func TestRemoteLoginIsCheckedByHome(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		w.everybody(t, []string{"praha"}, []string{"praha", "plzen"})
 		began := time.Now()
 		if said := w.submits("praha", "hq", "wrong"); !strings.Contains(said, "535") {
@@ -146,7 +146,7 @@ func TestRemoteLoginIsCheckedByHome(t *testing.T) {
 }
 
 func TestLoginsWorkRightAfterCandidatesChange(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		yes, no := true, false
 		offices := w.Names()
 		for _, step := range []apitypes.NodeChange{{Name: "praha", Candidate: &yes}, {Name: "plzen", Candidate: &no},
@@ -175,7 +175,7 @@ func TestLoginsWorkRightAfterCandidatesChange(t *testing.T) {
 }
 
 func TestPlainMembersDiskHoldsNoOtherSecrets(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		password := "changed-password"
 		if _, err := api.ChangeUser.Call(Ctx(), w.Office("hq").API(),
 			apitypes.UserChange{Address: "plzen@" + Domain, Password: &password}); err != nil {
@@ -281,7 +281,7 @@ func TestAnyCandidateSignsForClientsAndChecksAnAdminsPassword(t *testing.T) {
 }
 
 func TestSecretsReturnWithCandidatesAfterPlainMemberPromotion(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		praha := w.Office("praha")
 		w.Kill("hq", "plzen")
 		w.Until("no master", time.Minute, func() bool { return praha.Status().Master == "" })

@@ -19,7 +19,7 @@ import (
 // The line to the mailbox's home is cut and healed, and one user leaves the group that has access. praha is a plain
 // member.
 func TestUsersOfThreeOfficesShareMailbox(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		hq := w.Office("hq").API()
 		const folder, info = "Shared/info", "info@" + Domain
 		home := "plzen"
@@ -146,7 +146,7 @@ func (w *World) subjectsIn(office, folder string) string {
 // The owner works at praha, a plain member, which has another office record who may see the folder. Then the mailbox
 // moves.
 func TestAFolderIsSharedWithColleaguesOfOtherOffices(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		owner, err := w.Login("praha", testPassword)
 		if err != nil {
 			t.Fatal(err)
@@ -238,7 +238,7 @@ func TestAFolderIsSharedWithColleaguesOfOtherOffices(t *testing.T) {
 // A mail client lists a mailbox whose office is 30 ms away, as Thunderbird does when it first opens a folder.
 func TestSharedMailboxIsReadOverHighLatencyLine(t *testing.T) {
 	const old = 2000
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		w.SetLine("hq", "plzen", Quality{Latency: 15 * time.Millisecond, Bandwidth: 100_000_000})
 		home := "plzen"
 		if _, err := api.CreateSharedMailbox.Call(Ctx(), w.Office("hq").API(), apitypes.SharedMailboxChange{Address: "info@" + Domain,

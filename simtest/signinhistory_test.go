@@ -18,7 +18,7 @@ import (
 )
 
 func TestSignOutEverywhereEndsSessionsAtAllOffices(t *testing.T) {
-	story(t, two, func(t *testing.T, w *World) {
+	runMesh(t, two, func(t *testing.T, w *World) {
 		const address = "plzen@" + Domain
 		must := func(err error) {
 			t.Helper()
@@ -79,7 +79,7 @@ func TestSignOutEverywhereEndsSessionsAtAllOffices(t *testing.T) {
 }
 
 func TestSignInHistoryOfABranchOnlyHome(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		const address = "praha@" + Domain
 		must := func(err error) {
 			t.Helper()

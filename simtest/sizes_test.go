@@ -41,7 +41,7 @@ func TestRandomMailSizesAreRealisticAndBounded(t *testing.T) {
 // Invariant 1. An altered body is detected both in a mailbox and at the external server. The checker is told to expect
 // bodies other than those that were sent.
 func TestCheckerDetectsAlteredBody(t *testing.T) {
-	founded(t, two, 2, func(t *testing.T, w *World) {
+	runPartlyJoined(t, two, 2, func(t *testing.T, w *World) {
 		w.Outside.Shut()
 		for _, to := range []string{"plzen", "keep@" + outsideDomain} {
 			if n := w.Send(1).By("hq").Sized(300 << 10).To(to); n != 1 {

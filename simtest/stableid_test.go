@@ -13,7 +13,7 @@ import (
 
 // A member at hq marks a message in a shared mailbox at plzen. The mailbox then moves to hq.
 func TestStableIDsAndMarksMoveWithTheirMailbox(t *testing.T) {
-	story(t, []string{"hq", "plzen"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq", "plzen"}, func(t *testing.T, w *World) {
 		hq, home := w.Office("hq"), "plzen"
 		const info, answered = "info@" + Domain, "re:hq@" + Domain
 		succeeds(t, api.CreateSharedMailbox.Do(Ctx(), hq.API(),

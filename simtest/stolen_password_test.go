@@ -65,7 +65,7 @@ var mailListeners = map[string]func(c *lineClient, user, password string) string
 // and through other offices. The user plzen has enrolled; the user praha, at a branch-only office, and the
 // administrator have not.
 func TestMainPasswordAloneOpensNothing(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		for _, o := range w.Offices {
 			at := func(port uint16) string { return netip.AddrPortFrom(o.Addr, port).String() }
 			o.Stop()

@@ -11,15 +11,15 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// tale runs a handwritten scenario: it creates the mesh, calls tell, ends all faults, and checks the invariants once
+// runScenario runs a handwritten scenario: it creates the mesh, calls body, ends all faults, and checks the invariants once
 // the mesh is idle.
-func tale(t *testing.T, offices int, tell func(w *World)) {
+func runScenario(t *testing.T, offices int, body func(w *World)) {
 	t.Helper()
-	played(t, offices, func(x *player) { tell(x.w) })
+	runScenarioWithPlayer(t, offices, func(x *player) { body(x.w) })
 }
 
-// played is like tale but passes the player, whose methods perform multi-step administrative actions.
-func played(t *testing.T, offices int, tell func(x *player)) {
+// runScenarioWithPlayer is like runScenario but passes the player, whose methods perform multi-step administrative actions.
+func runScenarioWithPlayer(t *testing.T, offices int, body func(x *player)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -32,7 +32,7 @@ func played(t *testing.T, offices int, tell func(x *player)) {
 		unwatch := x.startWatching()
 		defer unwatch()
 		w.note("the story begins")
-		tell(x)
+		body(x)
 		x.endFaults()
 		unwatch()
 		x.checkRecovery()
@@ -60,7 +60,7 @@ func masters(w *World, offices ...string) map[string]bool {
 }
 
 func TestHeadquartersIsDown(t *testing.T) {
-	tale(t, 3, func(w *World) {
+	runScenario(t, 3, func(w *World) {
 		if err := api.ChangeNode.Do(Ctx(), w.Office("hq").API(), apitypes.NodeChange{Name: "plzen", MX: new(true)}); err != nil {
 			t.Fatal(err)
 		}
@@ -81,12 +81,12 @@ func TestHeadquartersIsDown(t *testing.T) {
 			time.Sleep(6 * time.Minute)
 		}
 		w.Start("hq")
-		w.Until("hq leads again", time.Minute, func() bool { return masters(w, "hq", "plzen", "praha")["hq"] && w.whole() })
+		w.Until("hq leads again", time.Minute, func() bool { return masters(w, "hq", "plzen", "praha")["hq"] && w.isHealthy() })
 	})
 }
 
 func TestABranchBehindAFlappingLine(t *testing.T) {
-	tale(t, 3, func(w *World) {
+	runScenario(t, 3, func(w *World) {
 		for i := range 30 {
 			w.Cut("plzen").FromAll()
 			w.Send(3).From("hq").To("plzen")
@@ -99,7 +99,7 @@ func TestABranchBehindAFlappingLine(t *testing.T) {
 }
 
 func TestSplitInHalves(t *testing.T) {
-	tale(t, 5, func(w *World) {
+	runScenario(t, 5, func(w *World) {
 		w.Cut("hq", "plzen").FromAll()
 		time.Sleep(30 * time.Second)
 		x := &player{w: w, writes: map[string]uint64{}, terms: map[[2]uint64]string{}, lateMailAllowed: map[string]time.Time{}}
@@ -119,7 +119,7 @@ func TestSplitInHalves(t *testing.T) {
 }
 
 func TestMailGoesAroundACutLine(t *testing.T) {
-	tale(t, 3, func(w *World) {
+	runScenario(t, 3, func(w *World) {
 		w.Cut("plzen").From("praha")
 		time.Sleep(30 * time.Second)
 		w.Send(50).From("plzen").To("praha")
@@ -131,7 +131,7 @@ func TestMailGoesAroundACutLine(t *testing.T) {
 }
 
 func TestRollingRestartOfAll(t *testing.T) {
-	tale(t, 5, func(w *World) {
+	runScenario(t, 5, func(w *World) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -143,14 +143,14 @@ func TestRollingRestartOfAll(t *testing.T) {
 		for _, n := range w.Names() {
 			w.Stop(n)
 			w.Start(n)
-			w.Until(n+" is back", time.Minute, w.whole)
+			w.Until(n+" is back", time.Minute, w.isHealthy)
 		}
 		<-done
 	})
 }
 
 func TestDiskFullAtTheMaster(t *testing.T) {
-	tale(t, 3, func(w *World) {
+	runScenario(t, 3, func(w *World) {
 		hq := w.Office("hq")
 		w.Send(20).From("plzen").To("hq")
 		hq.Fill(0)
@@ -174,7 +174,7 @@ func TestDiskFullAtTheMaster(t *testing.T) {
 
 // A disk failure during startup needs no administrator: the node reports it and retries.
 func TestStartOnFailingDiskIsRetried(t *testing.T) {
-	tale(t, 2, func(w *World) {
+	runScenario(t, 2, func(w *World) {
 		w.Send(20).From("hq").To("plzen", "hq")
 		w.Kill("hq")
 		hq := w.Office("hq")
@@ -192,7 +192,7 @@ func TestStartOnFailingDiskIsRetried(t *testing.T) {
 // A gateway with a full disk could not record the external server's replies. So it sends nothing, and nothing is sent
 // twice if its power fails too.
 func TestAGatewayWithAFullDiskSendsNothing(t *testing.T) {
-	tale(t, 3, func(w *World) {
+	runScenario(t, 3, func(w *World) {
 		hq := w.Office("hq")
 		w.Outside.Shut()
 		own := w.Send(10).By("hq")
@@ -229,7 +229,7 @@ func TestAGatewayWithAFullDiskSendsNothing(t *testing.T) {
 // A home tells the other offices which of its mailboxes are full. They then reply 452 immediately, and mail that they
 // accepted earlier arrives as soon as there is room.
 func TestAFullMailboxIsRefusedEverywhereAndFreedEverywhere(t *testing.T) {
-	tale(t, 2, func(w *World) {
+	runScenario(t, 2, func(w *World) {
 		quota := func(n int64) {
 			if _, err := api.ChangeSettings.Call(Ctx(), w.Office("hq").API(), apitypes.SettingsChange{Quota: &n}); err != nil {
 				t.Fatal(err)
@@ -270,7 +270,7 @@ func TestAFullMailboxIsRefusedEverywhereAndFreedEverywhere(t *testing.T) {
 }
 
 func TestAStormAfterTheHeal(t *testing.T) {
-	tale(t, 3, func(w *World) {
+	runScenario(t, 3, func(w *World) {
 		w.Cut("plzen").FromAll()
 		time.Sleep(20 * time.Second)
 		for _, n := range []string{"hq", "praha"} {

@@ -39,7 +39,7 @@ func (b *formBrowser) setPasswordAgain() {
 }
 
 func TestSecondStepAtAnyOffice(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		hq, praha := w.Office("hq"), w.Office("praha") // praha is branch-only
 		hq.enableWeb()
 		praha.enableWeb()
@@ -91,7 +91,7 @@ func TestSecondStepAtAnyOffice(t *testing.T) {
 }
 
 func TestForcedEnrollmentNeedsMoreThanThePassword(t *testing.T) {
-	story(t, []string{"hq"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq"}, func(t *testing.T, w *World) {
 		const offered, refused, day = "Choose a method", "sign in from an office network", 24 * time.Hour
 		hq := w.Office("hq")
 		hq.enableWeb()
@@ -140,7 +140,7 @@ func TestForcedEnrollmentNeedsMoreThanThePassword(t *testing.T) {
 }
 
 func TestManagingFactorsNeedsTheFactorAndARecentSignIn(t *testing.T) {
-	story(t, []string{"hq"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		hq.enableWeb()
 		b := hq.newBrowser().enterPassword("hq")

@@ -13,7 +13,7 @@ import (
 )
 
 func TestResetReachesAUserWhoseHomeWasCutOff(t *testing.T) {
-	plainOne(t, func(t *testing.T, w *World) {
+	runWithBranchOffice(t, func(t *testing.T, w *World) {
 		const address = "praha@" + Domain
 		hq, praha := w.Office("hq"), w.Office("praha") // praha is branch-only
 		praha.enableWeb()
@@ -71,7 +71,7 @@ func TestResetReachesAUserWhoseHomeWasCutOff(t *testing.T) {
 }
 
 func TestStolenCandidateEndsAllSecondFactors(t *testing.T) {
-	story(t, three, func(t *testing.T, w *World) {
+	runMesh(t, three, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		hq.enableWeb()
 		w.setTwoFactor("required", 0)
@@ -113,12 +113,12 @@ func TestJoiningWithAPasswordNeedsApprovalUnderTwoFactor(t *testing.T) {
 		if text := hq.condition("security.older"); text != "" {
 			t.Errorf("before the new office has reported its version: %s", text)
 		}
-		w.Until("plzen serves", time.Minute, w.whole)
+		w.Until("plzen serves", time.Minute, w.isHealthy)
 	})
 }
 
 func TestRootRecoversTheLastAdministrator(t *testing.T) {
-	story(t, []string{"hq"}, func(t *testing.T, w *World) {
+	runMesh(t, []string{"hq"}, func(t *testing.T, w *World) {
 		hq := w.Office("hq")
 		hq.enableWeb()
 		w.setTwoFactor("required", 0)

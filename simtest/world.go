@@ -275,7 +275,7 @@ func (w *World) Found() {
 			w.tb.Fatal(err)
 		}
 	}
-	w.Until("all nodes are serving", w.joiningTime(), w.whole)
+	w.Until("all nodes are serving", w.joiningTime(), w.isHealthy)
 	w.learnNodes(first.Status())
 	for _, o := range offices {
 		password := testPassword
@@ -354,9 +354,9 @@ func (w *World) Equal() bool {
 	return true
 }
 
-// whole reports whether all members are running and serving, see each other, agree on the master, and have the right
+// isHealthy reports whether all members are running and serving, see each other, agree on the master, and have the right
 // number of voters.
-func (w *World) whole() bool {
+func (w *World) isHealthy() bool {
 	master, offices := "", w.members()
 	for _, o := range offices {
 		if !o.Up() {

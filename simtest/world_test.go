@@ -62,7 +62,7 @@ func TestThreeOfficesFormMeshAndCarryMail(t *testing.T) {
 
 		// The master dies, and another is elected within 15 s. The old one returns and follows, or regains the role by
 		// priority.
-		w.Until("the mesh is whole after the heal", time.Minute, w.whole)
+		w.Until("the mesh is whole after the heal", time.Minute, w.isHealthy)
 		master := w.Office("praha").Status().Master
 		dead := w.Office(master)
 		dead.Kill()
@@ -79,7 +79,7 @@ func TestThreeOfficesFormMeshAndCarryMail(t *testing.T) {
 		}
 		before := 0
 		dead.Start()
-		w.Until("the mesh is whole again", time.Minute, w.whole)
+		w.Until("the mesh is whole again", time.Minute, w.isHealthy)
 		w.Until("mail for the dead is there", 5*time.Second, func() bool { return inbox(t, w, dead.Name) == before+1 })
 	})
 	t.Logf("all of it took %v of real time", time.Since(began).Round(time.Millisecond))

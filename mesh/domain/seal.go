@@ -232,7 +232,7 @@ func (m *Machine) PlanReseal(master mesh.NodeID) (*Reseal, error) {
 	}
 	s := m.s.sealingCopy()
 	m.mu.RUnlock()
-	return s.mend(k, master, false)
+	return s.planReseal(k, master, false)
 }
 
 // wellSealed reports whether every secret is sealed to the right nodes.
@@ -257,15 +257,15 @@ func (s *state) wellSealed() bool {
 	return true
 }
 
-// sealingCopy returns a shallow copy of the parts of the state that mend reads.
+// sealingCopy returns a shallow copy of the parts of the state that planReseal reads.
 func (s *state) sealingCopy() *state {
 	return &state{nodes: maps.Clone(s.nodes), users: maps.Clone(s.users), admins: maps.Clone(s.admins), candidateKeys: s.candidateKeys,
 		authority: s.authority,
 		settings:  s.settings}
 }
 
-// mend computes a Reseal. If fresh is true, it starts a new key when the current one cannot be opened.
-func (s *state) mend(k Keyring, master mesh.NodeID, fresh bool) (*Reseal, error) {
+// planReseal computes a Reseal. If fresh is true, it starts a new key when the current one cannot be opened.
+func (s *state) planReseal(k Keyring, master mesh.NodeID, fresh bool) (*Reseal, error) {
 	o, leads := newOpener(k, s), k.Self() == master
 	key := s.candidateKey()
 	r := &Reseal{Key: key.Number}
@@ -431,7 +431,7 @@ func (m *Machine) attach(c *Command) error {
 		return nil // Apply will reject it too
 	}
 	var err error
-	c.Seal, err = s.mend(k, k.Self(), fresh)
+	c.Seal, err = s.planReseal(k, k.Self(), fresh)
 	return err
 }
 

@@ -179,18 +179,18 @@ func (m *sealedMesh) signs(n mesh.NodeID, want bool) {
 	}
 }
 
-// mended checks that no node has anything left to reseal.
-func (m *sealedMesh) mended() {
+// checkSealed checks that no node has anything left to reseal.
+func (m *sealedMesh) checkSealed() {
 	m.t.Helper()
 	for n, x := range m.machines {
 		if r, err := x.PlanReseal(m.master); err != nil || r != nil {
-			m.t.Errorf("node %s would mend %+v, %v", n, r, err)
+			m.t.Errorf("node %s would reseal %+v, %v", n, r, err)
 		}
 	}
 }
 
-// mend has every node reseal what it can, until nothing is left.
-func (m *sealedMesh) mend() {
+// resealAll has every node reseal what it can, until nothing is left.
+func (m *sealedMesh) resealAll() {
 	m.t.Helper()
 	for range 20 {
 		found := false
@@ -244,7 +244,7 @@ func TestSecretsOpenOnlyAtHomeAndCandidates(t *testing.T) {
 			t.Errorf("node %s holds all secrets: %v", n, !want)
 		}
 	}
-	m.mended()
+	m.checkSealed()
 }
 
 func TestPlainMembersDataRevealsNoSecret(t *testing.T) {
@@ -290,7 +290,7 @@ func TestHomeChangeResealsInSameCommand(t *testing.T) {
 	m.ok(&SetHome{User: id(12), Home: plain2})
 	m.opens(plain2, 12, 13)
 	m.opens(founder, 3, 10, 11, 12, 13)
-	m.mended()
+	m.checkSealed()
 	// The former home still has the old box in its log, but it cannot open a new password.
 	v, err := m.machines[plain].SealVerifier(id(12), []byte(theVerifier(12)), plain2)
 	if err != nil {
@@ -308,7 +308,7 @@ func TestReplacedNodesUsersCanLogInImmediately(t *testing.T) {
 	m.ok(&RevokeNode{Node: second, Rehome: plain2})
 	m.opens(plain2, 11, 12, 13)
 	m.opens(founder, 3, 10, 11, 12, 13)
-	m.mended()
+	m.checkSealed()
 }
 
 func TestNewCandidateOpensEverythingAndFormerCandidateNothingNew(t *testing.T) {
@@ -316,12 +316,12 @@ func TestNewCandidateOpensEverythingAndFormerCandidateNothingNew(t *testing.T) {
 	m.ok(&UpdateNode{Node: plain, Voter: p(true)})
 	m.opens(plain, 3, 10, 11, 12, 13)
 	m.signs(plain, true)
-	m.mended()
+	m.checkSealed()
 	first := m.machines[plain].s.candidateKey().Number
 	m.ok(&UpdateNode{Node: plain, Voter: p(false)})
 	m.opens(plain, 12)
 	m.signs(plain, false)
-	m.mended()
+	m.checkSealed()
 	if k := m.machines[founder].s.candidateKeys; len(k) != 1 || k[0].Number != first+1 {
 		t.Errorf("keys %+v", k)
 	}
@@ -366,11 +366,11 @@ func TestConcurrentCommandsAreResealedAfterward(t *testing.T) {
 		}
 	}
 	m.join(0x66)
-	m.mend()
+	m.resealAll()
 	m.opens(0x66, 3, 10, 11, 12, 13)
 	m.opens(plain2, 12, 13)
 	m.opens(second, 11)
-	m.mended()
+	m.checkSealed()
 }
 
 func TestPromotedPlainMemberHoldsOnlyOwnSecretsUntilOthersReturn(t *testing.T) {
@@ -388,24 +388,24 @@ func TestPromotedPlainMemberHoldsOnlyOwnSecretsUntilOthersReturn(t *testing.T) {
 	m.ok(&Promote{Lineage: id(99), Generation: 2})
 	m.opens(plain, 12)
 	m.signs(plain, false)
-	m.mend() // reseals its own users' passwords to the new key
+	m.resealAll() // reseals its own users' passwords to the new key
 	// A new candidate of the new lineage can open those too.
 	m.admit(0x66, true)
 	m.opens(0x66, 12)
 	// Another home comes back, then a candidate.
 	m.join(plain2)
-	m.mend()
+	m.resealAll()
 	m.opens(0x66, 12, 13)
 	m.opens(plain2, 13)
 	m.signs(plain, false)
 	m.join(second)
-	m.mend()
+	m.resealAll()
 	m.opens(plain, 3, 10, 11, 12, 13)
 	m.opens(0x66, 3, 10, 11, 12, 13)
 	m.signs(plain, true)
 	m.opensSecret(plain, true)
 	m.join(founder)
-	m.mended()
+	m.checkSealed()
 	if k := m.machines[plain].s.candidateKeys; len(k) != 1 {
 		t.Errorf("%d keys are kept", len(k))
 	}
@@ -428,8 +428,8 @@ func TestIntegrationThousandsOfSecretsAreResealedInBoundedCommands(t *testing.T)
 		t.Logf("%d users in a command of %d bytes", resealAtOnce, n)
 	}
 	delete(m.machines, second)
-	m.mend()
-	m.mended()
+	m.resealAll()
+	m.checkSealed()
 	if n := len(m.log) - before; n != 2 {
 		t.Errorf("%d commands", n)
 	}

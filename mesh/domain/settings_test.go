@@ -92,7 +92,7 @@ func TestSettingsSecretsOpenAtCurrentCandidates(t *testing.T) {
 	m.ok(&RevokeNode{Node: second})
 	m.opensSecret(founder, true)
 	m.opensSecret(plain, true)
-	m.mended()
+	m.checkSealed()
 	if n := len(m.machines[founder].s.candidateKeys); n != 1 {
 		t.Errorf("%d keys are kept", n)
 	}
