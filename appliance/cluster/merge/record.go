@@ -23,7 +23,7 @@ var recordKey = setting.Key[record]{Name: recordPrefix, Codec: setting.JSON[reco
 // maxRecordNameBytes is the space that a record has for domain names.
 const maxRecordNameBytes = 1500
 
-// record is an approved merge. Only master candidates can write settings, so it proves the approval.
+// record is an approved, running or finished merge. Only master candidates can write settings, so it proves the approval.
 type record struct {
 	Version int         `json:"version"` // always 1
 	Stage   Stage       `json:"stage"`   // Approved, Committed or Done

@@ -28,7 +28,8 @@ type ChangeLabel struct {
 	Sentences map[string]string
 }
 
-// SettingLabels holds the labels for company settings.
+// SettingLabels holds the labels for company settings. A setting.Key needs one only to replace or omit the default
+// sentence, which quotes its name: Changed the setting “census on”.
 var SettingLabels = []ChangeLabel{
 	{"largest message", "maximum message size", map[string]string{"*": "The maximum message size is now %s"}},
 	{"smarthost", "smart host", map[string]string{"*": "External mail is now sent through %s", "none": "External mail is now sent directly"}},
@@ -263,7 +264,11 @@ func (e Event) Describe() (lines, details []string) {
 		if c.name.Name == "" || slices.Contains(changed, c.name.Name) {
 			continue
 		}
-		changed = append(changed, c.name.Name)
+		if c.name.Key != "" || person != "" {
+			changed = append(changed, c.name.Name)
+		} else if line := fmt.Sprintf("Changed the setting “%s”", c.name.Name); !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
 		if c.readable {
 			details = append(details, c.name.Name+": "+c.was+" → "+c.is)
 		}
@@ -320,7 +325,7 @@ func changesOf(names []ChangeLabel, listed string, details []string) (out []chan
 // named finds the name of a key, whose dots the domain state writes as spaces.
 func named(names []ChangeLabel, key string) (c change) {
 	words := strings.ReplaceAll(key, ".", " ")
-	c.name = ChangeLabel{Name: key} // of a newer version
+	c.name = ChangeLabel{Name: key} // it has no label in this version
 	longest := 0
 	for _, n := range names {
 		k := strings.ReplaceAll(n.Key, ".", " ")

@@ -4,7 +4,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"go/types"
 	"io/fs"
 	"maps"
 	"path/filepath"
@@ -20,7 +19,7 @@ import (
 )
 
 // storedKeys returns the keys of settings and user attributes, each with a file that uses it. It finds them as
-// setting.Key names and as constants used in string map literals or index expressions.
+// constants used in string map literals or index expressions, so it omits those that are used only through a setting.Key.
 func storedKeys(t *testing.T, dirs ...string) map[string]string {
 	t.Helper()
 	constants, used := map[string]string{}, map[string]string{}
@@ -81,12 +80,6 @@ func storedKeys(t *testing.T, dirs ...string) map[string]string {
 				of, ok := x.X.(*ast.SelectorExpr)
 				use(x.Index, ok && slices.Contains([]string{"Attributes", "Values", "Secrets"}, of.Sel.Name))
 			case *ast.CompositeLit:
-				switch name := settingName(x).(type) {
-				case *ast.BasicLit:
-					used[strings.Trim(name.Value, `"`)] = path
-				case ast.Expr:
-					use(name, true)
-				}
 				if m, ok := x.Type.(*ast.MapType); ok && isAttributeMap(m) {
 					for _, e := range x.Elts {
 						use(e.(*ast.KeyValueExpr).Key, false)
@@ -99,22 +92,10 @@ func storedKeys(t *testing.T, dirs ...string) map[string]string {
 	return used
 }
 
-// settingName returns the Name of a setting.Key literal, or nil for any other literal.
-func settingName(x *ast.CompositeLit) ast.Expr {
-	if x.Type != nil && strings.HasPrefix(types.ExprString(x.Type), "setting.Key[") {
-		for _, e := range x.Elts {
-			if field, ok := e.(*ast.KeyValueExpr); ok && types.ExprString(field.Key) == "Name" {
-				return field.Value
-			}
-		}
-	}
-	return nil
-}
-
 // storedKeyPattern matches the key of a setting or attribute: the feature's name, followed by what it stores.
 var storedKeyPattern = regexp.MustCompile(`^[a-z-]+(\.[a-z-]+)*\.?$`)
 
-func TestEverySettingAndAttributeHasALabel(t *testing.T) {
+func TestUntypedSettingsAndAttributesHaveLabels(t *testing.T) {
 	used := storedKeys(t, "../..", "../../../mesh/domain")
 	for _, o := range filter.Options {
 		used[o.Key()] = "transport/filter"
@@ -190,8 +171,14 @@ func TestChangesAreDescribedInPlainLanguage(t *testing.T) {
 			[]string{"name: none → Plzeň"}},
 		{"Changed group all@x, 3 members", []string{"members added: anna@x"}, []string{"Changed group all@x, 3 members"},
 			[]string{"members added: anna@x"}},
-		{"Changed something of a newer version in the settings", []string{"new thing: a → b"}, []string{"Changed the new thing"},
+		{"Changed something of a newer version in the settings", []string{"new thing: a → b"}, []string{"Changed the setting “new thing”"},
 			[]string{"new thing: a → b"}},
+		{"Changed census of praha, census on and pop3 in the settings",
+			[]string{"census of praha: set", "census on: none → on", "pop3: none → on"},
+			[]string{"Changed the setting “census of praha”", "Changed the setting “census on”", "Turned on POP3"},
+			[]string{"census on: none → on"}},
+		{"Changed census key and the secret census key in the settings", nil, []string{"Changed the setting “census key”"}, nil},
+		{"Changed badge of user anna@x", []string{"badge: a → b"}, []string{"Changed the badge of anna@x"}, []string{"badge: a → b"}},
 	} {
 		lines, remains := Event{Text: c.text, Details: c.details}.Describe()
 		if d := cmp.Diff(c.lines, lines) + cmp.Diff(c.remains, remains); d != "" {

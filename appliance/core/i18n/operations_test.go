@@ -240,6 +240,10 @@ func TestChangeLabelsAreTranslated(t *testing.T) {
 				t.Errorf("%s: %s: %q is not translated in a list: %q", l.Name, n.Key, n.Name, left)
 			}
 		}
+		unlabeled, _ := apitypes.Event{Text: "Changed census of praha in the settings"}.Describe()
+		if got, left := l.translate(unlabeled[0]); !slices.Equal(left, []string{"census of praha"}) {
+			t.Errorf("%s: got %q, with %q untranslated", l.Name, got, left)
+		}
 		if got, left := l.translate("Changed the phone number, job title and mailbox quota of anna@x"); len(left) != 1 || left[0] != "anna@x" {
 			t.Errorf("%s: got %q, with %q untranslated", l.Name, got, left)
 		}

@@ -41,8 +41,10 @@ var ErrTooLarge = errors.New("the value is too large")
 // maxPieceBytes is what remains of the 4 KiB of a settings value.
 const maxPieceBytes = 4<<10 - len("[]")
 
-// Key is a typed value in the company's settings.
+// Key is a typed value in the company's settings. Its declaration documents the stored format, so neither the name
+// nor the encoding may change after a release.
 type Key[T any] struct {
+	// Name appears in the audit log, with spaces for dots, unless apitypes.SettingLabels has a label for it.
 	Name  string
 	Codec Codec[T]
 	// Pieces is set for a document that is split over several values, and returns their keys in order.
