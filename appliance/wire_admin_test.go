@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -28,14 +27,14 @@ func TestReadingTheStatusSignalsNoChange(t *testing.T) {
 		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
-	for range 100 { // other changes may follow the initialization
+	// Fewer than 100 other changes follow the initialization. Each can spoil only one attempt, so no pause is needed.
+	for range 100 {
 		news := n.life.Changes.Wait()
 		if _, err := n.status.Status(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		select {
 		case <-news:
-			time.Sleep(50 * time.Millisecond)
 		default:
 			return
 		}
