@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -88,9 +89,9 @@ func TestConcurrentEditsOfAccountsAreAllKept(t *testing.T) {
 	})
 }
 
-// concurrentEdits are pairs of edits to one stored record. Each story makes them at the same time, one at the master and
+// editPair is two edits to one stored record. Each story makes them at the same time, one at the master and
 // one at an office with a slow line, so that the second is derived from a record that the first has replaced.
-var concurrentEdits = []struct {
+type editPair struct {
 	name     string
 	prepare  func(t *testing.T, w *World, c *api.Client)
 	atMaster func(c *api.Client) error
@@ -98,7 +99,9 @@ var concurrentEdits = []struct {
 	// result describes the record after both edits.
 	result func(c *api.Client) (any, error)
 	want   string
-}{{
+}
+
+var concurrentEdits = []editPair{{
 	name: "sender and network of a device",
 	prepare: func(t *testing.T, _ *World, c *api.Client) {
 		succeeds(t, api.CreateUser.Do(Ctx(), c, apitypes.UserChange{Address: "scans@" + Domain}),
@@ -154,7 +157,146 @@ var concurrentEdits = []struct {
 		return [][]string{slices.Sorted(maps.Keys(all[0].Offices)), all[0].HomeRules}, err
 	},
 	want: "[[plzen praha] [plzen]]",
-}}
+}, {
+	name: "one field of a device each",
+	prepare: func(t *testing.T, _ *World, c *api.Client) {
+		succeeds(t, api.PutDevice.Do(Ctx(), c, apitypes.Device{Name: "copier", Network: "10.1.0.0/24", Sender: "scans@" + Domain}))
+	},
+	atMaster: func(c *api.Client) error {
+		return api.PutDevice.Do(Ctx(), c, apitypes.Device{Name: "copier", Network: "10.2.0.0/24"})
+	},
+	atBranch: func(c *api.Client) error {
+		return api.PutDevice.Do(Ctx(), c, apitypes.Device{Name: "copier", Sender: "hq@" + Domain})
+	},
+	result: func(c *api.Client) (any, error) { return api.Devices.Call(Ctx(), c) },
+	want:   "[{copier 10.2.0.0/24 hq@" + Domain + "}]",
+}, {
+	name: "name, owner and external senders of a group",
+	prepare: func(t *testing.T, _ *World, c *api.Client) {
+		succeeds(t, api.PutGroup.Do(Ctx(), c, apitypes.GroupChange{Group: apitypes.Group{Address: "team@" + Domain}}))
+	},
+	atMaster: func(c *api.Client) error {
+		return api.PutGroup.Do(Ctx(), c,
+			apitypes.GroupChange{Group: apitypes.Group{Address: "team@" + Domain, Name: "Team", Owner: "hq@" + Domain, AllowsExternal: true}})
+	},
+	atBranch: func(c *api.Client) error {
+		return api.PutGroup.Do(Ctx(), c, apitypes.GroupChange{Group: apitypes.Group{Address: "team@" + Domain, Members: []string{"hq@" + Domain}},
+			KeepName: true, KeepOwner: true, KeepAllowsExternal: true})
+	},
+	result: func(c *api.Client) (any, error) {
+		all, err := api.Groups.Call(Ctx(), c)
+		return slices.DeleteFunc(all, func(g apitypes.Group) bool { return g.Address != "team@"+Domain }), err
+	},
+	want: fmt.Sprintf("[{team@%s Team [hq@%[1]s] hq@%[1]s true }]", Domain),
+}, {
+	name: "an offboarding and the cancellation of its schedule",
+	prepare: func(t *testing.T, _ *World, c *api.Client) {
+		succeeds(t, api.CreateUser.Do(Ctx(), c, apitypes.UserChange{Address: leaver}),
+			api.PutGroup.Do(Ctx(), c, apitypes.GroupChange{Group: apitypes.Group{Address: "team@" + Domain, Members: []string{"hq", leaver}}}),
+			api.OffboardUser.Do(Ctx(), c, apitypes.Offboarding{Address: leaver, LastDay: "2099-01-01"}))
+	},
+	atMaster: func(c *api.Client) error { return api.OffboardUser.Do(Ctx(), c, apitypes.Offboarding{Address: leaver}) },
+	atBranch: func(c *api.Client) error { return api.UndoOffboarding.Do(Ctx(), c, leaver) },
+	result: func(c *api.Client) (any, error) {
+		u, err := api.ChangeUser.Call(Ctx(), c, apitypes.UserChange{Address: leaver})
+		all, _ := api.Groups.Call(Ctx(), c)
+		return []bool{u.Disabled, slices.ContainsFunc(all, func(g apitypes.Group) bool {
+			return g.Address == "team@"+Domain && slices.Contains(g.Members, leaver)
+		})}, err
+	},
+	want: "[false true]",
+},
+	listEdits("moderators of a mailing list", groupEntry, func(c *api.Client, base, edited []string) ([]string, error) {
+		op := api.ChangeMailingList
+		if base == nil {
+			op = api.CreateMailingList
+		}
+		l, err := op.Call(Ctx(), c, apitypes.MailingListChange{Address: "news@" + Domain, Moderators: &edited, BaseModerators: base})
+		return l.Moderators, err
+	}),
+	listEdits("default groups", groupEntry, func(c *api.Client, base, edited []string) ([]string, error) {
+		d, err := api.ChangeUserDefaults.Call(Ctx(), c, apitypes.UserDefaultsChange{Office: "hq", Groups: &edited, BaseGroups: base})
+		return d.Groups, err
+	}),
+	listEdits("administrators' networks", networkEntry, func(c *api.Client, base, edited []string) ([]string, error) {
+		s, err := api.ChangeSettings.Call(Ctx(), c, apitypes.SettingsChange{AdminsFrom: new(strings.Join(edited, ",")), BaseAdminsFrom: base})
+		return apitypes.Words(s.AdminsFrom), err
+	}),
+	listEdits("entries of a named network", networkEntry, func(c *api.Client, base, edited []string) ([]string, error) {
+		n, err := api.SetNamedNetwork.Call(Ctx(), c, apitypes.NetworkDefinition{Name: "vpn", Addresses: edited, BaseAddresses: base})
+		return n.Addresses, err
+	}),
+	listEdits("condition of an access rule", groupEntry, func(c *api.Client, base, edited []string) ([]string, error) {
+		when := apitypes.AccessConditions{Groups: edited}
+		if base == nil {
+			return nil, api.AddAccessRule.Do(Ctx(), c, apitypes.NewAccessRule{Action: apitypes.AccessAllow, When: when})
+		}
+		r, err := api.ChangeAccessRule.Call(Ctx(), c,
+			apitypes.AccessRuleChange{Rule: "1", When: &when, BaseWhen: &apitypes.AccessConditions{Groups: base}})
+		return r.When.Groups, err
+	}),
+	listEdits("allowed networks", networkEntry, putFilterList("allow")),
+	listEdits("blocked networks", networkEntry, putFilterList("block")),
+	listEdits("blocked attachment types", "x%d", putFilterList("attachments")),
+	listEdits("access to an offboarded user's mailbox", groupEntry, putOffboarding("")),
+	listEdits("access in a scheduled offboarding", groupEntry, putOffboarding("2099-01-01")),
+}
+
+const (
+	leaver       = "leaver@" + Domain
+	groupEntry   = "group%d@" + Domain
+	networkEntry = "198.51.100.%d"
+)
+
+// putList changes a list from base to edited and returns the result. A nil base creates the list.
+type putList func(c *api.Client, base, edited []string) ([]string, error)
+
+// listEdits starts with the entries 0, 1 and 2 in the given format. Each office sends the whole list, with another entry replaced.
+func listEdits(name, format string, put putList) editPair {
+	entries := func(numbers ...int) (list []string) {
+		for _, n := range numbers {
+			list = append(list, fmt.Sprintf(format, n))
+		}
+		return list
+	}
+	editTo := func(numbers ...int) func(*api.Client) error {
+		return func(c *api.Client) error {
+			_, err := put(c, entries(0, 1, 2), entries(numbers...))
+			return err
+		}
+	}
+	return editPair{name: name, atMaster: editTo(0, 2, 3), atBranch: editTo(0, 1, 4), want: fmt.Sprint(entries(0, 3, 4)),
+		prepare: func(t *testing.T, _ *World, c *api.Client) {
+			for i := range 5 {
+				succeeds(t, api.PutGroup.Do(Ctx(), c, apitypes.GroupChange{Group: apitypes.Group{Address: fmt.Sprintf(groupEntry, i)}}))
+			}
+			succeeds(t, api.CreateUser.Do(Ctx(), c, apitypes.UserChange{Address: leaver}))
+			_, err := put(c, nil, entries(0, 1, 2))
+			succeeds(t, err)
+		},
+		result: func(c *api.Client) (any, error) {
+			list, err := put(c, entries(0), entries(0)) // changes nothing
+			return slices.Sorted(slices.Values(list)), err
+		}}
+}
+
+func putFilterList(name string) putList {
+	return func(c *api.Client, base, edited []string) ([]string, error) {
+		f, err := api.ChangeFilter.Call(Ctx(), c,
+			apitypes.FilterChange{Settings: map[string]string{name: strings.Join(edited, ",")}, BaseLists: map[string][]string{name: base}})
+		if err != nil {
+			return nil, err
+		}
+		return apitypes.Words(f.Settings[slices.IndexFunc(f.Settings, func(s apitypes.FilterSetting) bool { return s.Name == name })].Value), nil
+	}
+}
+
+func putOffboarding(lastDay string) putList {
+	return func(c *api.Client, base, edited []string) ([]string, error) {
+		l, err := api.OffboardUser.Call(Ctx(), c, apitypes.Offboarding{Address: leaver, LastDay: lastDay, Members: edited, BaseMembers: base})
+		return l.Members, err
+	}
+}
 
 const slowLine = 150 * time.Millisecond
 

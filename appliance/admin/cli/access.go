@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -185,13 +186,15 @@ an empty value removes it. The others stay as they are.`,
 			if err != nil {
 				return err
 			}
+			base := r
 			hasConditions, err := readRuleFlags(c, &r.NewAccessRule, true)
 			if err != nil {
 				return err
 			}
-			change := apitypes.AccessRuleChange{Rule: r.ID, Name: &r.Name, Action: &r.Action}
+			change := apitypes.AccessRuleChange{Rule: r.ID, Name: ifSet(c, "name", r.Name),
+				Action: cmp.Or(ifSet(c, "allow", r.Action), ifSet(c, "deny", r.Action))}
 			if hasConditions {
-				change.When, change.Except = &r.When, &r.Except
+				change.When, change.Except, change.BaseWhen, change.BaseExcept = &r.When, &r.Except, &base.When, &base.Except
 			}
 			r, err = api.ChangeAccessRule.Call(c.Context(), n, change)
 			return a.printRule("Updated rule %s", r, err)

@@ -52,15 +52,8 @@ is allowed to book the room.`,
 		return c
 	}
 	change := func(c *cobra.Command, address string) (apitypes.RoomChange, error) {
-		r := apitypes.RoomChange{Address: address, IsEquipment: thing}
-		for flag, set := range map[string]func(){
-			"name": func() { r.Name = &name }, "home": func() { r.Home = &home }, "capacity": func() { r.Capacity = &capacity },
-			"group": func() { r.Group = &group },
-		} {
-			if c.Flags().Changed(flag) {
-				set()
-			}
-		}
+		r := apitypes.RoomChange{Address: address, IsEquipment: thing, Name: ifSet(c, "name", name), Home: ifSet(c, "home", home),
+			Capacity: ifSet(c, "capacity", capacity), Group: ifSet(c, "group", group)}
 		if c.Flags().Changed("horizon") {
 			days := 0
 			if _, err := fmt.Sscanf(strings.TrimSuffix(horizon, "d")+" ", "%d ", &days); err != nil {

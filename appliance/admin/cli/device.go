@@ -67,8 +67,6 @@ of any office. A device has the same hourly limit on external recipients as a us
 					return err
 				}
 				d.Name = old.Name
-				keep(c, "from", &d.Network, old.Network)
-				keep(c, "as", &d.Sender, old.Sender)
 				return put(c, n)
 			})}),
 		a.asks(withHelp(a.remove("NAME", "Delete a device", "%s can no longer send mail.\n", api.DeleteDevice.Do),

@@ -111,14 +111,8 @@ func (a *app) directoryFlags(c *cobra.Command) func() (apitypes.DirectoryChange,
 	c.Flags().StringArrayVar(&homes, "home", nil,
 		"home office for new users: OFFICE, ou:UNIT=OFFICE or group:NAME=OFFICE; can be repeated, and the first match applies")
 	return func() (r apitypes.DirectoryChange, err error) {
-		for flag, set := range map[string]func(){
-			"url": func() { r.URL = &url }, "base": func() { r.BaseDN = &base }, "bind": func() { r.BindAccount = &bind },
-			"filter": func() { r.Filter = &filter }, "home": func() { r.HomeRules = homes },
-		} {
-			if c.Flags().Changed(flag) {
-				set()
-			}
-		}
+		r = apitypes.DirectoryChange{URL: ifSet(c, "url", url), BaseDN: ifSet(c, "base", base), BindAccount: ifSet(c, "bind", bind),
+			Filter: ifSet(c, "filter", filter), HomeRules: homes}
 		if ca != "" {
 			pem, err := os.ReadFile(ca)
 			if err != nil {

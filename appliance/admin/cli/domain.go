@@ -75,9 +75,7 @@ file or both; they replace the whole footer. It can contain the sender's {name},
 				}
 				r.CatchAll = &catchAll
 			}
-			if c.Flags().Changed("unknown-to") {
-				r.UnknownTo = &unknownTo
-			}
+			r.UnknownTo = ifSet(c, "unknown-to", unknownTo)
 			if footer.isGiven() {
 				if err := a.changeFooter(c, n, args[0], footer); err != nil {
 					return err

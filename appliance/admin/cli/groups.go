@@ -133,9 +133,7 @@ specified, they replace the current members.`,
 			if len(g.Members) == 0 && old.DynamicScope == "" && g.NewDynamicScope == nil {
 				g.Members, g.BaseMembers = old.Members, append([]string{}, old.Members...) // an empty base differs from none
 			}
-			keep(c, "name", &g.Name, old.Name)
-			keep(c, "owner", &g.Owner, old.Owner)
-			keep(c, "outside", &g.AllowsExternal, old.AllowsExternal)
+			g.KeepName, g.KeepOwner, g.KeepAllowsExternal = !c.Flag("name").Changed, !c.Flag("owner").Changed, !c.Flag("outside").Changed
 			got, err := api.PutGroup.Call(c.Context(), n, g)
 			if err != nil {
 				return err
@@ -150,13 +148,6 @@ specified, they replace the current members.`,
 		})}, &g)
 	c.Flags().Bool("by-hand", false, "turn off automatic membership and keep the current members")
 	return c
-}
-
-// keep leaves a setting as it was unless its flag is given.
-func keep[T any](c *cobra.Command, flag string, to *T, was T) {
-	if !c.Flags().Changed(flag) {
-		*to = was
-	}
 }
 
 // showGroup prints the whole of a group after a change.

@@ -26,24 +26,17 @@ You can omit the main domain from an address.`,
 // mailingListFlags adds the settings of a list to c. The returned function reads those that were given.
 func mailingListFlags(c *cobra.Command) func(address string) apitypes.MailingListChange {
 	flags := c.Flags()
-	flags.String("name", "", "display name, such as \"Product news\"")
-	flags.String("policy", "", "who can post without approval: anyone, members or moderated (only moderators)")
-	flags.String("subscription", "", "who can subscribe: anyone, colleagues or closed (no one)")
-	flags.String("subject-prefix", "", "text to put before each subject, such as [news]; \"\" for none")
+	name := flags.String("name", "", "display name, such as \"Product news\"")
+	policy := flags.String("policy", "", "who can post without approval: anyone, members or moderated (only moderators)")
+	subscription := flags.String("subscription", "", "who can subscribe: anyone, colleagues or closed (no one)")
+	prefix := flags.String("subject-prefix", "", "text to put before each subject, such as [news]; \"\" for none")
 	moderators := flags.StringSlice("moderator", nil, "complete list of users and groups who approve held posts; \"\" for none")
 	return func(address string) apitypes.MailingListChange {
-		given := func(name string) *string {
-			if f := flags.Lookup(name); f != nil && f.Changed {
-				return new(f.Value.String())
-			}
-			return nil
-		}
-		change := apitypes.MailingListChange{Address: address, Name: given("name"), Home: given("home"), Policy: given("policy"),
-			Subscription: given("subscription"), SubjectPrefix: given("subject-prefix")}
-		if flags.Changed("moderator") {
-			change.Moderators = new(append([]string{}, *moderators...)) // null would mean no change
-		}
-		return change
+		home, _ := flags.GetString("home") // only the command "add" has it
+		return apitypes.MailingListChange{Address: address, Name: ifSet(c, "name", *name), Home: ifSet(c, "home", home),
+			Policy: ifSet(c, "policy", *policy), Subscription: ifSet(c, "subscription", *subscription),
+			SubjectPrefix: ifSet(c, "subject-prefix", *prefix),
+			Moderators:    ifSet(c, "moderator", append([]string{}, *moderators...))} // null would mean no change
 	}
 }
 

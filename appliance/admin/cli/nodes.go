@@ -291,25 +291,9 @@ other offices have queued for them.`,
   posthouse node set hq --priority 100
   posthouse node set plzen --replaces plzen`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
-			r := apitypes.NodeChange{Name: args[0], Replaces: replaces}
-			if c.Flags().Changed("candidate") {
-				r.Candidate = &candidate
-			}
-			if c.Flags().Changed("mx") {
-				r.MX = &mx
-			}
-			if c.Flags().Changed("priority") {
-				r.Priority = &priority
-			}
-			if c.Flags().Changed("outbound") {
-				r.Outbound = &outbound
-			}
-			if c.Flags().Changed("client-name") {
-				r.ClientName = &client
-			}
-			if c.Flags().Changed("shown-as") {
-				r.DisplayName = &shown
-			}
+			r := apitypes.NodeChange{Name: args[0], Replaces: replaces, Candidate: ifSet(c, "candidate", candidate), MX: ifSet(c, "mx", mx),
+				Priority: ifSet(c, "priority", priority), Outbound: ifSet(c, "outbound", outbound),
+				ClientName: ifSet(c, "client-name", client), DisplayName: ifSet(c, "shown-as", shown)}
 			if r == (apitypes.NodeChange{Name: args[0]}) {
 				return &ExitError{exUsage,
 					errors.New("no settings specified; use --can-lead, --client-name, --mx, --outbound, --priority, --replaces or --shown-as\n" +

@@ -36,9 +36,7 @@ To undo the offboarding, or to cancel it before the last day, run posthouse user
 	f.StringVar(&r.DeleteOn, "delete-on", "", "date on which to delete the account, such as 2027-01-31 (default: never)")
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 		r.Address, a.handover.From = args[0], args[0]
-		if f.Changed("answer") {
-			r.AutoReply = &answer
-		}
+		r.AutoReply = ifSet(c, "answer", answer)
 		if err := a.complete(c, &r.ForwardTo); err != nil {
 			return err
 		}

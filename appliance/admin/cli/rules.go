@@ -32,17 +32,9 @@ func (a *app) rulesFlags(c *cobra.Command) func(ctx context.Context, n *api.Clie
 		if err := a.complete(c, &forward); err != nil {
 			return true, err
 		}
-		r := apitypes.MailRulesChange{Address: address}
-		for name, set := range map[string]func(){
-			"forward-to": func() { r.ForwardTo = &forward }, "keep-copy": func() { r.KeepCopy = &keepCopy },
-			"vacation": func() { r.AutoReply = &vacation }, "until": func() { r.Until = &until },
-			"vacation-colleagues": func() { r.InternalAutoReply = &colleagues }, "from": func() { r.From = &from },
-			"invitation-mail": func() { only := !invitations; r.CalendarOnly = &only },
-		} {
-			if f.Changed(name) {
-				set()
-			}
-		}
+		r := apitypes.MailRulesChange{Address: address, ForwardTo: ifSet(c, "forward-to", forward), KeepCopy: ifSet(c, "keep-copy", keepCopy),
+			AutoReply: ifSet(c, "vacation", vacation), InternalAutoReply: ifSet(c, "vacation-colleagues", colleagues),
+			From: ifSet(c, "from", from), Until: ifSet(c, "until", until), CalendarOnly: ifSet(c, "invitation-mail", !invitations)}
 		if r == (apitypes.MailRulesChange{Address: address}) {
 			return false, nil
 		}

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"strconv"
 	"strings"
 
@@ -11,6 +12,14 @@ import (
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 )
+
+// ifSet returns the value for an optional field of a request, or nil if its flag was not given.
+func ifSet[T any](c *cobra.Command, flag string, value T) *T {
+	if !c.Flags().Changed(flag) {
+		return nil
+	}
+	return &value
+}
 
 // size is a flag whose value is a number of bytes, such as 500, 64K, 72M or 2G (powers of 1,024).
 type size int64
@@ -135,32 +144,27 @@ mailbox quota, the smart host, the shared host name, and the recipient of postma
   posthouse settings set --max-message 50M
   posthouse settings set --recall off`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
-			var r apitypes.SettingsChange
-			for flag, set := range map[string]func(){
-				"max-message":         func() { r.MaxMessageBytes = (*int64)(&largest) },
-				"quota":               func() { r.Quota = (*int64)(&quota) },
-				"smarthost":           func() { r.Smarthost = &smarthost },
-				"mta-sts":             func() { r.MTASTS = &sts },
-				"smarthost-user":      func() { r.SmarthostUser = &user },
-				"smarthost-password":  func() { r.SmarthostPassword = &password },
-				"client-name":         func() { r.ClientName = &clientName },
-				"postmaster":          func() { r.Postmaster = &postmaster },
-				"acme":                func() { r.ACME = &acme },
-				"time-zone":           func() { r.TimeZone = &zone },
-				"language":            func() { r.Language = &language },
-				"admins-from":         func() { r.AdminsFrom = &from },
-				"recall":              func() { r.Recall = (*bool)(&recall) },
-				"ldap-address-book":   func() { r.LDAPAddressBook = (*bool)(&ldapAddressBook) },
-				"pop3":                func() { r.POP3 = (*bool)(&pop3) },
-				"external-forwarding": func() { r.ExternalForwarding = &forwarding },
-				"two-factor":          func() { r.TwoFactor = &twoFactor },
-				"two-factor-grace":    func() { r.TwoFactorGraceDays = (*int)(&grace) },
-			} {
-				if c.Flags().Changed(flag) {
-					set()
-				}
+			r := apitypes.SettingsChange{
+				MaxMessageBytes:    ifSet(c, "max-message", int64(largest)),
+				Quota:              ifSet(c, "quota", int64(quota)),
+				Smarthost:          ifSet(c, "smarthost", smarthost),
+				MTASTS:             ifSet(c, "mta-sts", sts),
+				SmarthostUser:      ifSet(c, "smarthost-user", user),
+				SmarthostPassword:  ifSet(c, "smarthost-password", password),
+				ClientName:         ifSet(c, "client-name", clientName),
+				Postmaster:         ifSet(c, "postmaster", postmaster),
+				ACME:               ifSet(c, "acme", acme),
+				TimeZone:           ifSet(c, "time-zone", zone),
+				Language:           ifSet(c, "language", language),
+				AdminsFrom:         ifSet(c, "admins-from", from),
+				Recall:             ifSet(c, "recall", bool(recall)),
+				LDAPAddressBook:    ifSet(c, "ldap-address-book", bool(ldapAddressBook)),
+				POP3:               ifSet(c, "pop3", bool(pop3)),
+				ExternalForwarding: ifSet(c, "external-forwarding", forwarding),
+				TwoFactor:          ifSet(c, "two-factor", twoFactor),
+				TwoFactorGraceDays: ifSet(c, "two-factor-grace", int(grace)),
 			}
-			if r == (apitypes.SettingsChange{}) {
+			if reflect.ValueOf(r).IsZero() {
 				return &ExitError{exUsage, errors.New("no settings specified; see posthouse settings set --help")}
 			}
 			if r.Postmaster != nil {

@@ -60,14 +60,8 @@ send from the shared address. Readers can only read the mail.`,
 				}
 			}
 		}
-		for flag, set := range map[string]func(){
-			"name": func() { r.Name = &name }, "home": func() { r.Home = &home }, "member": func() { r.Members = &members },
-			"reader": func() { r.Readers = &reader }, "everybody-reads": func() { r.ReadableByAll = &everybody },
-		} {
-			if f := c.Flags().Lookup(flag); f != nil && f.Changed {
-				set()
-			}
-		}
+		r.Name, r.Home, r.ReadableByAll = ifSet(c, "name", name), ifSet(c, "home", home), ifSet(c, "everybody-reads", everybody)
+		r.Members, r.Readers = ifSet(c, "member", members), ifSet(c, "reader", reader)
 		return nil
 	}
 	said := func(x apitypes.SharedMailbox) {

@@ -47,16 +47,9 @@ signed in through the provider.`,
 		"accept addresses that the provider does not mark as verified or unverified; only if users cannot choose theirs")
 	f.BoolVar(&trustSecondFactor, "trust-second-factor", false, "never ask for a second factor after the provider; only if it enforces one")
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, _ []string) (err error) {
-		var change apitypes.SingleSignOnChange
-		for flag, set := range map[string]func(){
-			"issuer": func() { change.Issuer = &issuer }, "client": func() { change.ClientID = &client }, "label": func() { change.Label = &label },
-			"ca": func() { change.CA = new("") }, "trust-addresses": func() { change.TrustAddresses = &trustAddresses },
-			"trust-second-factor": func() { change.TrustSecondFactor = &trustSecondFactor },
-		} {
-			if f.Changed(flag) {
-				set()
-			}
-		}
+		change := apitypes.SingleSignOnChange{Issuer: ifSet(c, "issuer", issuer), ClientID: ifSet(c, "client", client),
+			Label: ifSet(c, "label", label), CA: ifSet(c, "ca", ""), TrustAddresses: ifSet(c, "trust-addresses", trustAddresses),
+			TrustSecondFactor: ifSet(c, "trust-second-factor", trustSecondFactor)}
 		if caFile != "" {
 			if change.CA, err = readSSOFile("CA certificate", caFile); err != nil {
 				return err

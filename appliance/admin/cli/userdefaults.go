@@ -24,13 +24,7 @@ directory.`,
 	c.Flags().Var(&quota, "quota", "mailbox quota for new users, such as 5G; 0 uses the company default")
 	c.Flags().StringSliceVar(&groups, "groups", nil, "complete list of groups that new users join; \"\" for none")
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) error {
-		r := apitypes.UserDefaultsChange{}
-		if c.Flags().Changed("quota") {
-			r.Quota = (*int64)(&quota)
-		}
-		if c.Flags().Changed("groups") {
-			r.Groups = &groups
-		}
+		r := apitypes.UserDefaultsChange{Quota: ifSet(c, "quota", int64(quota)), Groups: ifSet(c, "groups", groups)}
 		if changes := r.Quota != nil || r.Groups != nil; changes && len(args) == 0 {
 			return apitypes.Errorf(apitypes.Usage, "newcomers.office", "Specify an office: posthouse user defaults OFFICE.")
 		} else if changes {

@@ -92,13 +92,7 @@ SIGN-IN column shows:
 		return c
 	}
 	change := func(c *cobra.Command, address string) apitypes.UserChange {
-		r := apitypes.UserChange{Address: address}
-		if c.Flags().Changed("name") {
-			r.Name = &name
-		}
-		if c.Flags().Changed("home") {
-			r.Home = &home
-		}
+		r := apitypes.UserChange{Address: address, Name: ifSet(c, "name", name), Home: ifSet(c, "home", home)}
 		if generate {
 			password = generated()
 		}
@@ -160,20 +154,11 @@ password ends the user's sessions.`,
 			"--until 2027-01-15", Args: usage(cobra.ExactArgs(1)),
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			r := change(c, args[0])
-			if c.Flags().Changed("hidden") {
-				r.Hidden = &hidden
-			}
-			if c.Flags().Changed("show-titles") {
-				r.ShowsEventTitles = &titles
-			}
-			for name, to := range map[string]**string{"title": &r.Title, "phone": &r.Phone, "mobile": &r.Mobile, "place": &r.Location} {
-				if c.Flags().Changed(name) {
-					*to = listed[name]
-				}
-			}
-			if c.Flags().Changed("quota") {
-				r.Quota = (*int64)(&quota)
-			}
+			r.Hidden = ifSet(c, "hidden", hidden)
+			r.ShowsEventTitles = ifSet(c, "show-titles", titles)
+			r.Title, r.Location = ifSet(c, "title", *listed["title"]), ifSet(c, "place", *listed["place"])
+			r.Phone, r.Mobile = ifSet(c, "phone", *listed["phone"]), ifSet(c, "mobile", *listed["mobile"])
+			r.Quota = ifSet(c, "quota", int64(quota))
 			if c.Flags().Changed("send-as") {
 				for i := range sendAs {
 					if err := a.complete(c, &sendAs[i]); err != nil {
@@ -431,9 +416,7 @@ remain. With --person, links the account to a user.`,
   posthouse admin set ida --person ida@company.com
   posthouse admin set karel --role domain`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
-			if c.Flags().Changed("person") {
-				r.User = &person
-			}
+			r.User = ifSet(c, "person", person)
 			if r.Name = args[0]; r.Role == "" && r.Office == "" && r.User == nil {
 				return apitypes.Errorf(apitypes.Usage, "admin.role", "Specify what to change for %s: --role, --office or --person.", r.Name)
 			}

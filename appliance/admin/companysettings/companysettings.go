@@ -99,7 +99,8 @@ func (s *Service) command(ctx context.Context, r apitypes.SettingsChange) (domai
 		c.Values[part.LanguageSetting] = *r.Language
 	}
 	if r.AdminsFrom != nil {
-		networks, err := apitypes.ParseAdminNetworks(*r.AdminsFrom)
+		current := s.company.State().Settings().Values[login.AdminNetworksSetting]
+		networks, err := apitypes.ParseAdminNetworks(apitypes.MergeWords(r.BaseAdminsFrom, *r.AdminsFrom, current))
 		if err != nil {
 			return nil, err
 		}

@@ -118,8 +118,8 @@ func (s *Server) accessPage(ctx context.Context, x *frame, r *http.Request) erro
 }
 
 // splitField splits a field of the form. Spaces do not separate, because times and the names of offices contain them.
-func splitField(r *http.Request, field, separators string) (out []string) {
-	for entry := range strings.FieldsFuncSeq(r.PostFormValue(field), func(c rune) bool { return strings.ContainsRune(separators, c) }) {
+func splitField(form url.Values, field, separators string) (out []string) {
+	for entry := range strings.FieldsFuncSeq(form.Get(field), func(c rune) bool { return strings.ContainsRune(separators, c) }) {
 		if entry = strings.TrimSpace(entry); entry != "" {
 			out = append(out, entry)
 		}
@@ -127,11 +127,11 @@ func splitField(r *http.Request, field, separators string) (out []string) {
 	return out
 }
 
-func accessConditions(r *http.Request, prefix string) apitypes.AccessConditions {
-	list := func(field string) []string { return splitField(r, prefix+field, ",;") }
-	return apitypes.AccessConditions{Protocols: r.PostForm[prefix+"protocol"], Credentials: r.PostForm[prefix+"credential"],
+func accessConditions(form url.Values, prefix string) apitypes.AccessConditions {
+	list := func(field string) []string { return splitField(form, prefix+field, ",;") }
+	return apitypes.AccessConditions{Protocols: form[prefix+"protocol"], Credentials: form[prefix+"credential"],
 		Networks: list("networks"), Users: list("users"), Groups: list("groups"), Offices: list("offices"), ConnectedTo: list("connected_to"),
-		Times: splitField(r, prefix+"times", ";")}
+		Times: splitField(form, prefix+"times", ";")}
 }
 
 // accessPosition returns nil if the form has no position.
@@ -149,15 +149,18 @@ func accessPosition(r *http.Request) *int {
 func (s *Server) addAccessRule(ctx context.Context, r *http.Request) (done, error) {
 	return done{Back: accessPath}, api.AddAccessRule.Do(ctx, s.node, apitypes.NewAccessRule{Name: r.PostFormValue("title"),
 		Action: r.PostFormValue("effect"), Position: *cmp.Or(accessPosition(r), new(0)),
-		When: accessConditions(r, ""), Except: accessConditions(r, "except_")})
+		When: accessConditions(r.PostForm, ""), Except: accessConditions(r.PostForm, "except_")})
 }
 
 func (s *Server) changeAccessRule(ctx context.Context, r *http.Request) (done, error) {
 	id := r.PostFormValue("name")
-	err := api.ChangeAccessRule.Do(ctx, s.node, apitypes.AccessRuleChange{Rule: id, Name: new(r.PostFormValue("title")),
-		Action: new(r.PostFormValue("effect")), Position: accessPosition(r),
-		When: new(accessConditions(r, "")), Except: new(accessConditions(r, "except_"))})
-	if err != nil {
+	c := apitypes.AccessRuleChange{Rule: id, When: new(accessConditions(r.PostForm, "")), Except: new(accessConditions(r.PostForm, "except_"))}
+	if base := baseForm(r); base != nil {
+		c.BaseWhen, c.BaseExcept = new(accessConditions(base, "")), new(accessConditions(base, "except_"))
+	}
+	dropUnchanged(r)
+	c.Name, c.Action, c.Position = ifPresent(r, "title"), ifPresent(r, "effect"), accessPosition(r)
+	if err := api.ChangeAccessRule.Do(ctx, s.node, c); err != nil {
 		return done{Back: accessPath + "?edit=" + url.QueryEscape(id)}, err
 	}
 	return done{Back: accessPath}, nil
@@ -189,6 +192,6 @@ func (s *Server) addNetwork(ctx context.Context, r *http.Request) (done, error) 
 }
 
 func (s *Server) setNetwork(ctx context.Context, r *http.Request) (done, error) {
-	return done{Back: accessPath}, api.SetNamedNetwork.Do(ctx, s.node,
-		apitypes.NetworkDefinition{Name: r.PostFormValue("name"), Addresses: splitField(r, "addresses", ",;\n")})
+	return done{Back: accessPath}, api.SetNamedNetwork.Do(ctx, s.node, apitypes.NetworkDefinition{Name: r.PostFormValue("name"),
+		Addresses: splitField(r.PostForm, "addresses", ",;\n"), BaseAddresses: baseList(r, "addresses")})
 }

@@ -111,10 +111,6 @@ func given(r *http.Request, name string) *string {
 	return nil
 }
 
-func words(s string) []string {
-	return strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune(" ,;\r\n\t", r) })
-}
-
 // address returns an address field of the form. As on the command line, a bare name gets the company's first domain.
 func (s *Server) address(ctx context.Context, r *http.Request, field string) string {
 	typed := strings.TrimSpace(r.PostFormValue(field))
@@ -344,14 +340,9 @@ func megabytes(r *http.Request, field string) (*int64, error) {
 
 func (s *Server) changeSettings(ctx context.Context, r *http.Request) (done, error) {
 	dropUnchanged(r)
-	var c apitypes.SettingsChange
-	for field, to := range map[string]**string{"smarthost": &c.Smarthost, "client_name": &c.ClientName, "postmaster": &c.Postmaster,
-		"acme": &c.ACME, "time_zone": &c.TimeZone, "language": &c.Language,
-		"admins_from": &c.AdminsFrom} {
-		if r.PostForm.Has(field) || r.PostFormValue(field) != "" {
-			*to = new(strings.TrimSpace(r.PostFormValue(field)))
-		}
-	}
+	c := apitypes.SettingsChange{Smarthost: ifPresent(r, "smarthost"), ClientName: ifPresent(r, "client_name"), ACME: ifPresent(r, "acme"),
+		Postmaster: ifPresent(r, "postmaster"), TimeZone: ifPresent(r, "time_zone"), Language: ifPresent(r, "language"),
+		AdminsFrom: ifPresent(r, "admins_from"), BaseAdminsFrom: baseList(r, "admins_from")}
 	if value := r.PostFormValue("recall"); value == "on" || value == "off" {
 		c.Recall = new(value == "on")
 	} else if value != "" {

@@ -32,6 +32,7 @@ func (s *Server) addDevice(ctx context.Context, r *http.Request) (done, error) {
 }
 
 func (s *Server) putDevice(ctx context.Context, r *http.Request) (done, error) {
+	dropUnchanged(r)
 	d := apitypes.Device{Name: r.PostFormValue("name"), Network: strings.TrimSpace(r.PostFormValue("from")), Sender: s.address(ctx, r, "as")}
 	return done{Back: devicesPath}, api.PutDevice.Do(ctx, s.node, d)
 }

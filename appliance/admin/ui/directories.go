@@ -74,7 +74,7 @@ func (s *Server) addDirectory(ctx context.Context, r *http.Request) (done, error
 	}
 	for _, field := range slices.Sorted(maps.Keys(r.PostForm)) {
 		if office, ok := strings.CutPrefix(field, "units of "); ok {
-			for _, unit := range splitField(r, field, ",") {
+			for _, unit := range splitField(r.PostForm, field, ",") {
 				if !strings.HasPrefix(unit, "group:") {
 					unit = "ou:" + unit
 				}

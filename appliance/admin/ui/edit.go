@@ -59,14 +59,34 @@ func dropUnchanged(r *http.Request) {
 	}
 }
 
-// baseList returns the list to which the user's changes to a field were applied. An operation that receives it with the
-// result also preserves later changes. It is nil for a script's request and for a field that the user did not change.
-func baseList(r *http.Request, name string) []string {
+// baseForm returns the values to which the user's changes were applied, or nil for a script's request. An operation that
+// receives them with the result also preserves later changes.
+func baseForm(r *http.Request) url.Values {
 	e, ok := r.Context().Value(editKey{}).(*edit)
-	if !ok || !e.changed[name] {
+	if !ok {
 		return nil
 	}
-	return append([]string{}, names(e.current.fields[name].values[0])...)
+	values := url.Values{}
+	for name, f := range e.current.fields {
+		values[name] = f.values
+	}
+	return values
+}
+
+// baseList returns the entries of a field of baseForm. It is nil for a script's request and for a field that is not sent.
+func baseList(r *http.Request, name string) []string {
+	if base := baseForm(r); base.Has(name) && r.PostForm.Has(name) {
+		return append([]string{}, names(base.Get(name))...)
+	}
+	return nil
+}
+
+// ifPresent returns the value of a field without surrounding white space, or nil if the form lacks the field.
+func ifPresent(r *http.Request, name string) *string {
+	if !r.PostForm.Has(name) {
+		return nil
+	}
+	return new(strings.TrimSpace(r.PostFormValue(name)))
 }
 
 // checkbox returns the state of a checkbox, or nil if the user did not change it.
@@ -139,7 +159,8 @@ func (e *edit) merge(shown, submitted url.Values) (conflict error) {
 		switch {
 		case f.isHidden || sameValues(f.values, shown[name]) || sameValues(f.values, mine):
 		case e.changed[name] && f.separator != "":
-			values = []string{strings.Join(mergeList(names(shown.Get(name)), names(submitted.Get(name)), names(f.values[0])), f.separator)}
+			base := append([]string{}, names(shown.Get(name))...) // the merge is symmetric, and this way the user's additions come last
+			values = []string{strings.Join(apitypes.MergeList(base, names(f.values[0]), names(submitted.Get(name)), strings.ToLower), f.separator)}
 		case conflict == nil && (e.changed[name] || isEdited && e.current.isCoupled):
 			conflict = f.conflict()
 		}
@@ -148,23 +169,6 @@ func (e *edit) merge(shown, submitted url.Values) (conflict error) {
 		}
 	}
 	return conflict
-}
-
-// mergeList applies the additions and removals between shown and submitted to current.
-func mergeList(shown, submitted, current []string) (merged []string) {
-	counts := map[string]int{} // negative for a removal, positive for an addition
-	for _, entry := range submitted {
-		counts[entry] = 1
-	}
-	for _, entry := range slices.Compact(slices.Sorted(slices.Values(shown))) {
-		counts[entry]--
-	}
-	for _, entry := range current {
-		if counts[entry] >= 0 {
-			merged, counts[entry] = append(merged, entry), 0
-		}
-	}
-	return append(merged, slices.DeleteFunc(submitted, func(entry string) bool { return counts[entry] <= 0 })...)
 }
 
 // sameValues ignores the differences that browsers introduce: line endings and surrounding white space.

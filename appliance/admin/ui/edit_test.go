@@ -1,15 +1,19 @@
 package ui
 
 import (
+	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"io"
+	"net/http"
 	"net/url"
 	"reflect"
 	"regexp"
 	"strings"
 	"testing"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 )
 
@@ -68,6 +72,68 @@ func TestEditedListsAreSentWithTheirBase(t *testing.T) {
 	}
 	if browser(h, "POST", "/act/group-put", "address=all@x&members=eva@x&seen=", cookie); ops.group.BaseMembers == nil {
 		t.Error("the change of an empty group has no base")
+	}
+}
+
+// A request must not repeat values that the user left alone, unless it marks them as such.
+func TestEditFormsSendOnlyChangesOrTheirBase(t *testing.T) {
+	s, ops := newServer(t)
+	ops.devices = []apitypes.Device{{Name: "copier", Network: "10.1.0.0/24", Sender: "scans@x"}}
+	var sent strings.Builder
+	fake := api.Handler(ops.served(), ops.watch)
+	pages := api.Handler([]api.Route{
+		api.ShowMailingList.Handle(func(context.Context, string) (apitypes.MailingList, error) {
+			return apitypes.MailingList{Address: "news@x", Moderators: []string{"anna@x"}}, nil
+		}),
+		api.AccessRules.Handle(func(context.Context) (list apitypes.AccessRules, _ error) {
+			rule := apitypes.NewAccessRule{Action: apitypes.AccessDeny, When: apitypes.AccessConditions{Users: []string{"anna@x"}}}
+			list.Rules = []apitypes.AccessRule{{ID: "r1", NewAccessRule: rule}}
+			return list, nil
+		}),
+		api.NamedNetworks.Handle(func(context.Context) ([]apitypes.NamedNetwork, error) {
+			return []apitypes.NamedNetwork{{NetworkDefinition: apitypes.NetworkDefinition{Name: "vpn", Addresses: []string{"10.8.0.1"}}}}, nil
+		})}, nil).(*http.ServeMux)
+	s.node = api.NewInProcessClient(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		sent.Write(body)
+		r.Body = io.NopCloser(strings.NewReader(string(body)))
+		if _, pattern := pages.Handler(r); pattern != "" {
+			pages.ServeHTTP(w, r)
+		} else {
+			fake.ServeHTTP(w, r)
+		}
+	}))
+	h := s.PublicHandler()
+	cookie := login(t, h)
+	for _, c := range []struct{ page, action, field, want string }{
+		{"/domain", "/act/settings", "admins_from", `"seen_admins_from":[`},
+		{"/mail", "/act/filter-set", "block", `"block":[`},
+		{"/system/office?name=" + url.QueryEscape(evil), "/act/office-new", "groups", `"groups":["192.0.2.1"],"seen_groups":[`},
+		{"/people/edit?address=" + url.QueryEscape(evil), "/act/user-leave", "members", `"seen_members":[`},
+		{"/people/lists/edit?list=news@x", "/act/mailing-list-set", "moderators", `"seen_moderators":["anna@x"]`},
+		{"/security/access", "/act/network-set", "addresses", `"seen":["10.8.0.1"]`},
+		{"/security/access?edit=r1", "/act/access-set", "networks", `"seen_when":{"users":["anna@x"]}`},
+		{"/people/groups", "/act/group-put", "title", `"keep_owner":true,"keep_outside":true`},
+		{"/devices", "/act/device-set", "from", `"as":""`},
+	} {
+		page, _ := io.ReadAll(browser(h, "GET", c.page, "", cookie).Body)
+		sent.Reset()
+		for f := range editForms(page) {
+			if f.action != c.action {
+				continue
+			}
+			form := url.Values{}
+			for name, field := range f.fields {
+				form[name] = field.values
+			}
+			shown, _ := json.Marshal(shownForm{URL: f.url, Values: form})
+			form.Set(shownField, base64.RawURLEncoding.EncodeToString(shown))
+			form.Set(c.field, "192.0.2.1")
+			browser(h, "POST", c.action, form.Encode(), cookie)
+		}
+		if !strings.Contains(sent.String(), c.want) {
+			t.Errorf("%s sent %s, want %s", c.action, &sent, c.want)
+		}
 	}
 }
 

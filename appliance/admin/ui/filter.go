@@ -53,13 +53,15 @@ func (s *Server) checkMail(ctx context.Context, r *http.Request) (done, error) {
 // changeFilter saves the card's form.
 func (s *Server) changeFilter(ctx context.Context, r *http.Request) (done, error) {
 	dropUnchanged(r)
-	set := map[string]string{}
+	c := apitypes.FilterChange{Settings: map[string]string{}, BaseLists: map[string][]string{}}
 	for _, name := range []string{"spam", "when-down", "allow", "block", "attachments", "hourly", "inspect-zip",
 		"encrypted-archives", "junk-score", "spam-score"} {
 		if r.PostForm.Has(name) {
-			set[name] = strings.Join(words(r.PostFormValue(name)), ",")
+			c.Settings[name] = strings.Join(apitypes.Words(r.PostFormValue(name)), ",")
 		}
 	}
-	return done{Back: filterPage, Message: i18n.FromContext(ctx).T("Saved.")},
-		api.ChangeFilter.Do(ctx, s.node, apitypes.FilterChange{Settings: set})
+	for _, name := range []string{"allow", "block", "attachments"} {
+		c.BaseLists[name] = baseList(r, name)
+	}
+	return done{Back: filterPage, Message: i18n.FromContext(ctx).T("Saved.")}, api.ChangeFilter.Do(ctx, s.node, c)
 }

@@ -64,9 +64,10 @@ func (s *Server) groupsPage(ctx context.Context, x *frame, r *http.Request) erro
 
 // putGroup creates or changes a group.
 func (s *Server) putGroup(ctx context.Context, r *http.Request) (done, error) {
-	c := apitypes.GroupChange{New: !r.PostForm.Has("seen"), BaseMembers: words(r.PostFormValue("seen")),
+	c := apitypes.GroupChange{New: !r.PostForm.Has("seen"), BaseMembers: apitypes.Words(r.PostFormValue("seen")),
 		Group: apitypes.Group{Address: s.address(ctx, r, "address"), Name: r.PostFormValue("title"), Members: names(r.PostFormValue("members")),
 			Owner: strings.TrimSpace(r.PostFormValue("owner")), AllowsExternal: r.PostFormValue("outside") != ""}}
+	c.KeepName, c.KeepOwner, c.KeepAllowsExternal = !isChanged(r, "title"), !isChanged(r, "owner"), !isChanged(r, "outside")
 	if r.PostForm.Has("fill_with") {
 		with := r.PostFormValue("fill_with")
 		if c.NewDynamicScope = &with; with != "" {

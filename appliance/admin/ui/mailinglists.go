@@ -138,13 +138,8 @@ func (s *Server) heldPostPage(ctx context.Context, x *frame, r *http.Request) er
 
 func mailingListChange(address string, r *http.Request) apitypes.MailingListChange {
 	change := apitypes.MailingListChange{Address: address, Home: given(r, "home"), Policy: given(r, "policy"),
-		Subscription: given(r, "subscription")}
-	if r.PostForm.Has("title") {
-		change.Name = new(strings.TrimSpace(r.PostFormValue("title")))
-	}
-	if r.PostForm.Has("prefix") {
-		change.SubjectPrefix = new(r.PostFormValue("prefix"))
-	}
+		Subscription: given(r, "subscription"), Name: ifPresent(r, "title"), SubjectPrefix: ifPresent(r, "prefix"),
+		BaseModerators: baseList(r, "moderators")}
 	if r.PostForm.Has("moderators") {
 		change.Moderators = new(append([]string{}, names(r.PostFormValue("moderators"))...))
 	}

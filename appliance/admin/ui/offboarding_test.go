@@ -54,7 +54,7 @@ func TestWhoChangesOneThingAfterSomebodyHasLeftKeepsTheRest(t *testing.T) {
 	sends := func(v url.Values, want apitypes.Offboarding) {
 		t.Helper()
 		browser(h, "POST", "/act/user-leave", v.Encode(), cookie)
-		if !reflect.DeepEqual(ops.leaving, want) {
+		if want.BaseMembers = append([]string{}, want.Members...); !reflect.DeepEqual(ops.leaving, want) { // the members are unchanged
 			t.Errorf("%v comes to %+v, not %+v", v, ops.leaving, want)
 		}
 	}

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -100,15 +101,15 @@ func (s *Server) officePage(ctx context.Context, x *frame, r *http.Request) erro
 
 // changeNewPeople sets an office's defaults for new users.
 func (s *Server) changeNewPeople(ctx context.Context, r *http.Request) (done, error) {
-	c := apitypes.UserDefaultsChange{Office: r.PostFormValue("office")}
-	groups := append([]string{}, names(r.PostFormValue("groups"))...)
-	c.Groups = &groups
-	d, none := done{Back: officePath(c.Office) + "#new", Message: i18n.Text("Saved.")}, int64(0)
-	var err error
-	if c.Quota, err = megabytes(r, "quota"); err != nil {
-		return d, err
-	} else if c.Quota == nil {
-		c.Quota = &none
+	c := apitypes.UserDefaultsChange{Office: r.PostFormValue("office"), Groups: new(append([]string{}, names(r.PostFormValue("groups"))...)),
+		BaseGroups: baseList(r, "groups")}
+	d := done{Back: officePath(c.Office) + "#new", Message: i18n.Text("Saved.")}
+	if isChanged(r, "quota") {
+		quota, err := megabytes(r, "quota")
+		if err != nil {
+			return d, err
+		}
+		c.Quota = cmp.Or(quota, new(int64(0)))
 	}
 	return d, api.ChangeUserDefaults.Do(ctx, s.node, c)
 }

@@ -61,11 +61,8 @@ func (s *Server) changePerson(ctx context.Context, r *http.Request) (done, error
 		if as := names(r.PostFormValue("send_as")); r.PostForm.Has("send_as") {
 			c.SendAs = &as
 		}
-		for field, to := range map[string]**string{"job_title": &c.Title, "phone": &c.Phone, "mobile": &c.Mobile, "place": &c.Location} {
-			if value := r.PostFormValue(field); r.PostForm.Has(field) {
-				*to = &value
-			}
-		}
+		c.Title, c.Location = ifPresent(r, "job_title"), ifPresent(r, "place")
+		c.Phone, c.Mobile = ifPresent(r, "phone"), ifPresent(r, "mobile")
 		var err error
 		if c.Quota, err = limit(r); err != nil {
 			return d, err

@@ -29,6 +29,7 @@ var (
 	// in.
 	Devices = newRead[[]apitypes.Device]("devices", domainAdmin)
 	// PutDevice adds a device that may send mail without signing in, or replaces its settings.
+	// An existing device keeps its network or sender if that field is empty.
 	PutDevice = newOp[apitypes.Device, apitypes.Device]("devices/put", domainAdmin, harmless)
 	// DeleteDevice deletes a device. The request is the device name.
 	DeleteDevice = newOp[string, None]("devices/delete", domainAdmin, destructive)

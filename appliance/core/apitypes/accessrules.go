@@ -116,6 +116,10 @@ type AccessRuleChange struct {
 	When *AccessConditions `json:"when,omitempty"`
 	// Except replaces all exceptions.
 	Except *AccessConditions `json:"except,omitempty"`
+	// BaseWhen is When as you last read it. If it is set, concurrent additions and removals are preserved.
+	BaseWhen *AccessConditions `json:"seen_when,omitzero"`
+	// BaseExcept is Except as you last read it. If it is set, concurrent additions and removals are preserved.
+	BaseExcept *AccessConditions `json:"seen_except,omitzero"`
 }
 
 // AccessRules lists the company's access rules.
@@ -142,6 +146,8 @@ type NetworkDefinition struct {
 	Name string `json:"name"`
 	// Addresses holds IP addresses, prefixes and ranges.
 	Addresses []string `json:"addresses"`
+	// BaseAddresses is Addresses as you last read it. If a request sets it, concurrent additions and removals are preserved.
+	BaseAddresses []string `json:"seen,omitzero"`
 }
 
 // NamedNetwork is a named set of IP addresses, with the access rules that use it.

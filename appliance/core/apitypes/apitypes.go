@@ -494,7 +494,10 @@ type GroupChange struct {
 	New bool `json:"new,omitempty"`
 	// BaseMembers protects against overwriting concurrent edits. Set it to the member list as you last
 	// read it. Any additions and removals that others have made since then are preserved.
-	BaseMembers []string `json:"seen,omitzero"`
+	BaseMembers        []string `json:"seen,omitzero"`
+	KeepName           bool     `json:"keep_name,omitempty"`    // whether to ignore Name and keep the current value
+	KeepOwner          bool     `json:"keep_owner,omitempty"`   // whether to ignore Owner and keep the current value
+	KeepAllowsExternal bool     `json:"keep_outside,omitempty"` // whether to ignore AllowsExternal and keep the current value
 }
 
 // MembersChange adds members to a group and removes members from it.
@@ -523,6 +526,8 @@ type UserDefaultsChange struct {
 	// Quota is the mailbox quota in bytes, or 0 for the company's default.
 	Quota  *int64    `json:"quota,omitempty"`
 	Groups *[]string `json:"groups,omitempty"` // addresses of the groups that new users are added to; replaces the list
+	// BaseGroups is Groups as you last read it. If it is set, concurrent additions and removals are preserved.
+	BaseGroups []string `json:"seen_groups,omitzero"`
 }
 
 // NameMatch is a user or group that matches a search by name.
@@ -821,6 +826,8 @@ type SettingsChange struct {
 	// console, in addition to the offices' local networks. It is a comma-separated list, or
 	// "anywhere".
 	AdminsFrom *string `json:"admins_from,omitempty"`
+	// BaseAdminsFrom is the list in AdminsFrom as you last read it. If it is set, concurrent additions and removals are preserved.
+	BaseAdminsFrom []string `json:"seen_admins_from,omitzero"`
 	// Recall turns message recall on or off. Messages that were already recalled stay recalled.
 	Recall *bool `json:"recall,omitempty"`
 	// LDAPAddressBook turns the LDAP address book on or off. Turning it off ends all LDAP sessions.

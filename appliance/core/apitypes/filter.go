@@ -82,6 +82,9 @@ type FilterChange struct {
 	// "encrypted-archives" is what to do with encrypted archives: "deliver" or "quarantine".
 	// "hourly" limits the external recipients per user per hour; 0 means unlimited.
 	Settings map[string]string `json:"settings"`
+	// BaseLists holds the entries of "allow", "block" or "attachments" as you last read them. Concurrent additions to and
+	// removals from those lists are preserved.
+	BaseLists map[string][]string `json:"seen,omitempty"`
 	// Force turns filtering on even if rspamd is not responding at an office that accepts mail from
 	// the Internet.
 	Force bool `json:"force,omitempty"`

@@ -54,6 +54,8 @@ type MailingListChange struct {
 	SubjectPrefix *string `json:"subject_prefix,omitempty"`
 	// Moderators replaces the list of users and groups that approve or reject held posts.
 	Moderators *[]string `json:"moderators,omitempty"`
+	// BaseModerators is Moderators as you last read it. If it is set, concurrent additions and removals are preserved.
+	BaseModerators []string `json:"seen_moderators,omitzero"`
 }
 
 // ListMember is a recipient of a mailing list.

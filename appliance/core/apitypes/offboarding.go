@@ -23,6 +23,8 @@ type Offboarding struct {
 	// Members lists the users and groups that get access to the mailbox, including all existing
 	// mail.
 	Members []string `json:"members,omitempty"`
+	// BaseMembers is Members as you last read it. If it is set, concurrent additions and removals are preserved.
+	BaseMembers []string `json:"seen_members,omitzero"`
 	// DeleteOn is the date on which the account is deleted, as YYYY-MM-DD. If it is omitted, the
 	// account is kept.
 	DeleteOn string `json:"delete_on,omitempty"`

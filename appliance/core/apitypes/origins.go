@@ -21,7 +21,7 @@ type AdminNetworks struct {
 // (Settings.AdminsFrom). text is empty (local networks only), "anywhere", or a list of IP addresses
 // and networks. Commas, semicolons or white space separate the entries.
 func ParseAdminNetworks(text string) (o AdminNetworks, err error) {
-	for _, w := range strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" ,;\r\n\t", r) }) {
+	for _, w := range Words(text) {
 		if strings.EqualFold(w, Anywhere) {
 			o.all = true
 			continue

@@ -254,7 +254,16 @@ func (f *Filter) change(ctx context.Context, change apitypes.FilterChange) (apit
 			return apitypes.Filter{}, err
 		}
 	}
-	if err := explainLimit(f.Company.Propose(ctx, &domain.SetSettings{Values: values})); err != nil {
+	err := explainLimit(f.Company.Update(ctx, func() (domain.Body, error) {
+		c := &domain.SetSettings{Values: maps.Clone(values)}
+		for _, o := range filter.Options {
+			if edited, isSet := values[o.Key()]; isSet && slices.Contains([]string{"allow", "block", "attachments"}, o.Name) {
+				c.Values[o.Key()] = apitypes.MergeWords(change.BaseLists[o.Name], edited, f.state.Settings().Values[o.Key()])
+			}
+		}
+		return c, nil
+	}))
+	if err != nil {
 		return apitypes.Filter{}, err
 	}
 	f.found(f.Probe(ctx))

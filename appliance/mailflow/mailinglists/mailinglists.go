@@ -32,9 +32,9 @@ type Users interface {
 	// CheckNewMailbox returns an error if the caller may not create a mailbox with this address at
 	// the given home office.
 	CheckNewMailbox(ctx context.Context, address string, home mesh.NodeID) error
-	// ResolveColleagues returns the IDs of the users and groups with the given names or addresses. It
-	// refuses rooms, shared mailboxes and external addresses.
-	ResolveColleagues(names []string) ([]mesh.ID, error)
+	// MergeColleagues applies the changes between base and edited, which name users and groups, to current. With a nil base,
+	// edited replaces current. It refuses rooms, shared mailboxes and external addresses.
+	MergeColleagues(base, edited []string, current []mesh.ID) ([]mesh.ID, error)
 	// ResolveNames replaces each name of a user or group with its address, and returns addresses unchanged.
 	ResolveNames(names []string) ([]string, error)
 	// ResolveTarget converts an address to a domain.Target. The Target holds an ID if the address belongs

@@ -98,7 +98,7 @@ func (o *office) CheckNewMailbox(context.Context, string, mesh.NodeID) error { r
 func (o *office) ResolveNames(names []string) ([]string, error)              { return names, nil }
 func (o *office) Check(string) *transport.Fault                              { return nil }
 
-func (o *office) ResolveColleagues(names []string) (ids []mesh.ID, _ error) {
+func (o *office) MergeColleagues(_, names []string, _ []mesh.ID) (ids []mesh.ID, _ error) {
 	for _, name := range names {
 		ids = append(ids, o.ResolveTarget(name).ID)
 	}

@@ -126,11 +126,12 @@ func (s *Service) IsModerator(l List, user mesh.ID) bool {
 
 // Settings holds the settings to change. A nil field keeps its value, or its default in a new list.
 type Settings struct {
-	Name          *string       // the list's display name
-	Policy        *Policy       // who may post without approval; the default is PolicyMembers
-	Subscription  *Subscription // who may ask to subscribe; the default is SubscriptionClosed
-	SubjectPrefix *string       // added to the subject of each post, such as "[news]"; "" for none
-	Moderators    *[]string     // names or addresses of users and groups; replaces all moderators
+	Name           *string       // the list's display name
+	Policy         *Policy       // who may post without approval; the default is PolicyMembers
+	Subscription   *Subscription // who may ask to subscribe; the default is SubscriptionClosed
+	SubjectPrefix  *string       // added to the subject of each post, such as "[news]"; "" for none
+	Moderators     *[]string     // names or addresses of users and groups; replaces all moderators
+	BaseModerators []string      // if not nil, only the differences between it and Moderators are applied
 }
 
 // Create creates a mailing list hosted at the named office. If office is "", it uses the office that
@@ -208,7 +209,7 @@ func (s *Service) attributes(l List, settings Settings) (_ map[string]string, er
 		}
 	}
 	if settings.Moderators != nil {
-		if l.Moderators, err = s.d.Users.ResolveColleagues(*settings.Moderators); err != nil {
+		if l.Moderators, err = s.d.Users.MergeColleagues(settings.BaseModerators, *settings.Moderators, l.Moderators); err != nil {
 			return nil, err
 		}
 		if len(l.Moderators) > sharing.MaxMembers {

@@ -88,6 +88,9 @@ func commit[Q, R any](ctx context.Context, s *Service, op api.Op[Q, R], q Q, e e
 	defer cancel()
 	isLocal, err := s.h.Offices.CallMaster(ctx, func(ctx context.Context, master *api.Client) (err error) {
 		r, err = op.Call(ctx, master, q)
+		if e, ok := errors.AsType[*apitypes.Error](err); ok && e.Code == "request" { // an older master rejects unknown fields
+			r, err = op.Call(ctx, master, withoutBase(q))
+		}
 		return err
 	})
 	if !isLocal {
@@ -135,6 +138,36 @@ func commit[Q, R any](ctx context.Context, s *Service, op api.Op[Q, R], q Q, e e
 		s.h.Log.Warn("cannot record the details of a change of the access rules", "err", err)
 	}
 	return r, nil
+}
+
+func withoutBase[Q any](request Q) Q {
+	switch q := any(&request).(type) {
+	case *apitypes.NetworkDefinition:
+		q.BaseAddresses = nil
+	case *apitypes.AccessRuleChange:
+		q.BaseWhen, q.BaseExcept = nil, nil
+	}
+	return request
+}
+
+// mergeConditions applies the changes between base and edited to each list in current. An empty list is no condition at all,
+// so it refuses two removals that together leave one.
+func mergeConditions(base, edited *apitypes.AccessConditions, current apitypes.AccessConditions) (*apitypes.AccessConditions, error) {
+	if base == nil || edited == nil {
+		return edited, nil
+	}
+	lists := func(c *apitypes.AccessConditions) []*[]string {
+		return []*[]string{&c.Protocols, &c.Networks, &c.Users, &c.Groups, &c.Offices, &c.ConnectedTo, &c.Credentials, &c.Times}
+	}
+	for i, list := range lists(&current) {
+		mine := *lists(edited)[i]
+		merged := apitypes.MergeList(append([]string{}, *lists(base)[i]...), mine, *list, strings.ToLower)
+		if len(merged) == 0 && len(mine) > 0 && len(*list) > 0 {
+			return nil, apitypes.Errorf(apitypes.Conflict, "domain.stale", "The same data was changed by another request. Try again.")
+		}
+		*list = merged
+	}
+	return &current, nil
 }
 
 // find returns the index of the rule with the given ID, position or name.
@@ -229,7 +262,13 @@ func (s *Service) changing(c apitypes.AccessRuleChange) edit {
 		if err != nil {
 			return result, err
 		}
-		r := d.rules[i]
+		r, c, current := d.rules[i], c, compile(d, s.h.Company.State(), time.UTC).export(i)
+		if c.When, err = mergeConditions(c.BaseWhen, c.When, current.When); err == nil {
+			c.Except, err = mergeConditions(c.BaseExcept, c.Except, current.Except)
+		}
+		if err != nil {
+			return result, err
+		}
 		d.rules = slices.Delete(d.rules, i, i+1)
 		if result.index, err = d.insert(s.h.Company.State(), r, i, c); err == nil {
 			result.onlyRemoves = d.rules[result.index].Disabled
@@ -251,14 +290,15 @@ func removing(key string) edit {
 func settingNetwork(n apitypes.NetworkDefinition) edit {
 	return func(d *document) (editResult, error) {
 		name, p := strings.ToLower(strings.TrimSpace(n.Name)), &parser{}
+		addresses := apitypes.MergeList(n.BaseAddresses, n.Addresses, d.exportNetwork(name).Addresses, strings.ToLower)
 		switch {
 		case !networkName.MatchString(name):
 			return editResult{}, apitypes.Errorf(apitypes.Usage, "access.name",
 				"A network's name must start with a letter and have at most 40 letters, digits and hyphens.")
-		case len(n.Addresses) == 0:
+		case len(addresses) == 0:
 			return editResult{}, apitypes.Errorf(apitypes.Usage, "access.address", "Enter at least one IP address, network or range.")
 		}
-		d.networks[name] = parseAll(p, n.Addresses, parseRange)
+		d.networks[name] = parseAll(p, addresses, parseRange)
 		return editResult{network: name}, p.err
 	}
 }

@@ -9,7 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/security/signin"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
@@ -199,5 +201,35 @@ func TestVerdictNamesTheRuleAndOtherRefusals(t *testing.T) {
 	c.expectError("work only for", errorOf(c.test(t.Context(), query{User: "eva", From: "::1", Protocol: "web", Credential: "app-password"})))
 	if slices.ContainsFunc(c.listed(), func(r apitypes.AccessRule) bool { return r.Hits > 0 }) {
 		t.Error("a test was counted as a hit")
+	}
+}
+
+// Without its last entry, the condition would match everyone.
+func TestTwoRemovalsCannotEmptyACondition(t *testing.T) {
+	c := newCompany(t)
+	base := c.add(newRule{Action: apitypes.AccessAllow, When: when{Protocols: list("imap", "submission")}}).When
+	leaveOnly := func(protocol string) error {
+		_, err := c.changeRule(t.Context(), apitypes.AccessRuleChange{Rule: "1", BaseWhen: &base, When: &when{Protocols: list(protocol)}})
+		return err
+	}
+	c.must(leaveOnly("imap"))
+	if err := leaveOnly("submission"); err == nil || !slices.Equal(c.current().export(0).When.Protocols, list("imap")) {
+		t.Errorf("the rule is %+v (%v)", c.current().export(0), err)
+	}
+}
+
+func TestOlderMasterGetsTheRequestWithoutItsBase(t *testing.T) {
+	c := newCompany(t)
+	type olderDefinition struct {
+		Name      string   `json:"name"`
+		Addresses []string `json:"addresses"`
+	}
+	c.praha.Serve(part.Part{Ops: []api.Route{api.Op[olderDefinition, olderDefinition](api.SetNamedNetwork).Handle(
+		func(_ context.Context, n olderDefinition) (olderDefinition, error) { return n, nil })}})
+	ctx := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "jana", Role: apitypes.CompanyAdmin})
+	got, err := New(c.praha.AddOffice("brno", true).Host(), Deps{}).setNetwork(ctx,
+		apitypes.NetworkDefinition{Name: "vpn", Addresses: list("192.0.2.2"), BaseAddresses: list("192.0.2.1")})
+	if err != nil || !slices.Equal(got.Addresses, list("192.0.2.2")) {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }

@@ -155,7 +155,7 @@ func (acc *Accounts) deletingRoom(_ context.Context, address string) (apitypes.C
 func (acc *Accounts) deletingGroup(ctx context.Context, address string) (apitypes.Confirmation, error) {
 	g := acc.groupByAddress(address)
 	if g == nil {
-		return apitypes.Confirmation{}, apitypes.Errorf(apitypes.NotFound, "group.unknown", "Group %s does not exist.", address)
+		return apitypes.Confirmation{}, errUnknownGroup(address)
 	}
 	if err := acc.mayChangeGroup(g); err != nil {
 		return apitypes.Confirmation{}, err

@@ -87,36 +87,16 @@ func (acc *Accounts) ChangeNewUserDefaults(ctx context.Context, r apitypes.UserD
 	if err != nil {
 		return apitypes.UserDefaults{}, err
 	}
-	var groups []mesh.ID
-	if r.Groups != nil {
-		named, err := acc.whom(*r.Groups)
-		if err != nil {
-			return apitypes.UserDefaults{}, err
-		}
-		for _, address := range named {
-			g := acc.groupByAddress(address)
-			if g == nil {
-				return apitypes.UserDefaults{}, apitypes.Errorf(apitypes.NotFound, "group.unknown", "Group %s does not exist.", address)
-			}
-			if err := acc.byHand(g); err != nil {
-				return apitypes.UserDefaults{}, err
-			}
-			if !slices.Contains(groups, g.ID) {
-				groups = append(groups, g.ID)
-			}
-		}
-		if len(groups) > maxBeginningGroups {
-			return apitypes.UserDefaults{}, apitypes.Errorf(apitypes.Usage, "newcomers.groups", "You can specify at most %d groups.",
-				maxBeginningGroups)
-		}
-	}
-	_, err = acc.h.Company.Update(ctx, func() (domain.Body, error) {
+	_, err = acc.h.Company.Update(ctx, func() (_ domain.Body, err error) {
 		b := acc.beginning(x.ID)
 		if b.Version = 1; r.Quota != nil {
 			b.Quota = *r.Quota
 		}
 		if r.Groups != nil {
-			b.Groups = groups
+			_, current := acc.OfficeDefaults(x.ID)
+			if b.Groups, err = acc.defaultGroups(acc.mergeMembers(r.BaseGroups, *r.Groups, current)); err != nil {
+				return nil, err
+			}
 		}
 		if b.Quota <= 0 && len(b.Groups) == 0 {
 			b = beginning{} // removes the key
@@ -128,6 +108,26 @@ func (acc *Accounts) ChangeNewUserDefaults(ctx context.Context, r apitypes.UserD
 		return apitypes.UserDefaults{}, err
 	}
 	return acc.apiNewPeople(x), nil
+}
+
+// defaultGroups validates the groups that new users are to join.
+func (acc *Accounts) defaultGroups(names []string) (ids []mesh.ID, err error) {
+	if names, err = acc.whom(names); err != nil {
+		return nil, err
+	}
+	for _, address := range names {
+		g, err := acc.manualGroup(address)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(ids, g.ID) {
+			ids = append(ids, g.ID)
+		}
+	}
+	if len(ids) > maxBeginningGroups {
+		return nil, apitypes.Errorf(apitypes.Usage, "newcomers.groups", "You can specify at most %d groups.", maxBeginningGroups)
+	}
+	return ids, nil
 }
 
 // maxFound is the number of users and groups that FindUsers suggests.

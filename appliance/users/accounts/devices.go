@@ -20,14 +20,18 @@ import (
 func (acc *Accounts) Devices(context.Context) ([]apitypes.Device, error) {
 	out := []apitypes.Device{}
 	for _, r := range acc.state.AllDevices() {
-		senders := make([]string, len(r.Senders))
-		for i, stored := range r.Senders {
-			senders[i] = unparkSender(stored)
-		}
-		out = append(out, apitypes.Device{Name: r.Name, Network: r.CIDR, Sender: strings.Join(senders, ",")})
+		out = append(out, apiDevice(r))
 	}
 	slices.SortFunc(out, func(a, b apitypes.Device) int { return strings.Compare(a.Name, b.Name) })
 	return out, nil
+}
+
+func apiDevice(d *domain.Device) apitypes.Device {
+	senders := make([]string, len(d.Senders))
+	for i, stored := range d.Senders {
+		senders[i] = unparkSender(stored)
+	}
+	return apitypes.Device{Name: d.Name, Network: d.CIDR, Sender: strings.Join(senders, ",")}
 }
 
 func (acc *Accounts) device(name string) *domain.Device {
@@ -59,19 +63,21 @@ func (acc *Accounts) PutDevice(ctx context.Context, d apitypes.Device) (apitypes
 	if p, err := netip.ParsePrefix(d.Network); err == nil {
 		d.Network = p.Masked().String()
 	}
-	senders := []string{acc.parkSender(d.Sender)}
-	var old *domain.Device
+	var device domain.Device
+	var isNewSender bool
 	_, err := acc.h.Company.Update(ctx, func() (domain.Body, error) {
-		device := domain.Device{ID: identity.NewID(), Name: d.Name, CIDR: d.Network, Senders: senders}
-		if old = acc.device(d.Name); old != nil {
-			device.ID, device.Node = old.ID, old.Node
+		old := cmp.Or(acc.device(d.Name), &domain.Device{ID: identity.NewID()})
+		device = domain.Device{ID: old.ID, Node: old.Node, Name: d.Name, CIDR: cmp.Or(d.Network, old.CIDR), Senders: old.Senders}
+		if d.Sender != "" || len(old.Senders) == 0 {
+			device.Senders = []string{acc.parkSender(d.Sender)}
 		}
+		isNewSender = !slices.Equal(old.Senders, device.Senders)
 		return &domain.PutDevice{Device: device}, nil
 	})
-	if err == nil && (old == nil || !slices.Equal(old.Senders, senders)) {
+	if err == nil && isNewSender {
 		acc.notifyOfSender(ctx, d.Sender, d.Name)
 	}
-	return d, err
+	return apiDevice(&device), err
 }
 
 // DeleteDevice deletes the named device. It handles the api.DeleteDevice operation.

@@ -93,11 +93,27 @@ func (acc *Accounts) PutGroup(ctx context.Context, r apitypes.GroupChange) (apit
 	if err != nil {
 		return apitypes.Group{}, err
 	}
-	got, ok := acc.state.Group(g.ID)
-	if !ok {
-		return apitypes.Group{}, apitypes.Errorf(apitypes.Conflict, "group.gone", "%s was just removed by another administrator.", r.Address)
+	return acc.changedAPIGroup(g.ID, r.Address)
+}
+
+// changedAPIGroup returns the response for a group that has just been changed.
+func (acc *Accounts) changedAPIGroup(id mesh.ID, address string) (apitypes.Group, error) {
+	if g, ok := acc.state.Group(id); ok {
+		return acc.apiGroup(g), nil
 	}
-	return acc.apiGroup(got), nil
+	return apitypes.Group{}, apitypes.Errorf(apitypes.Conflict, "group.gone", "%s was just removed by another administrator.", address)
+}
+
+func errUnknownGroup(address string) error {
+	return apitypes.Errorf(apitypes.NotFound, "group.unknown", "Group %s does not exist.", address)
+}
+
+// manualGroup returns the group with the given address, if its members are managed manually in Posthouse.
+func (acc *Accounts) manualGroup(address string) (*domain.Group, error) {
+	if g := acc.groupByAddress(address); g != nil {
+		return g, acc.byHand(g)
+	}
+	return nil, errUnknownGroup(address)
 }
 
 // changedGroup applies r to the group as it is now. was is the group's automatic membership before the change.
@@ -111,6 +127,17 @@ func (acc *Accounts) changedGroup(r apitypes.GroupChange, was filling) (g domain
 		}
 		g.ID, g.Aliases = old.ID, old.Aliases
 		r.Members = acc.mergeMembers(r.BaseMembers, r.Members, acc.apiGroup(old).Members)
+		if r.KeepName {
+			g.Name = old.Name
+		}
+		if r.KeepOwner {
+			g.Owner = old.Owner
+		}
+		if r.KeepAllowsExternal {
+			g.Outside = old.Outside
+		}
+	} else if r.KeepName || r.KeepOwner || r.KeepAllowsExternal {
+		return g, fill, errUnknownGroup(r.Address)
 	}
 	if fill, err = acc.newFilling(was, r.NewDynamicScope); err != nil {
 		return g, fill, err
@@ -136,42 +163,20 @@ func (acc *Accounts) changedGroup(r apitypes.GroupChange, was filling) (g domain
 	return g, fill, err
 }
 
-// mergeMembers applies the additions and removals between base and edited to current. If base is nil, it returns edited.
-// Entries are compared by the user or group that they name, so another spelling or a former address is not an edit.
+// mergeMembers is apitypes.MergeList for users and groups. Another spelling or a former address is not an edit.
 func (acc *Accounts) mergeMembers(base, edited, current []string) []string {
-	if base == nil {
-		return edited
-	}
-	target := func(name string) domain.Target {
+	return apitypes.MergeList(base, edited, current, func(name string) domain.Target {
 		address, _ := acc.ResolveName(name) // the caller reports an unknown name that remains in the list
 		return acc.ResolveTarget(cmp.Or(address, name))
-	}
-	set := func(names []string) map[domain.Target]bool {
-		targets := map[domain.Target]bool{}
-		for _, name := range names {
-			targets[target(name)] = true
-		}
-		return targets
-	}
-	inBase, inEdited, inCurrent := set(base), set(edited), set(current)
-	return slices.Concat(
-		slices.DeleteFunc(slices.Clone(edited), func(name string) bool { return inBase[target(name)] && !inCurrent[target(name)] }),
-		slices.DeleteFunc(slices.Clone(current), func(name string) bool { return inBase[target(name)] || inEdited[target(name)] }))
+	})
 }
 
 // ChangeMembers adds and removes group members. It handles the api.ChangeMembers operation.
 func (acc *Accounts) ChangeMembers(ctx context.Context, r apitypes.MembersChange) (apitypes.Group, error) {
-	g := acc.groupByAddress(r.Group)
-	if g == nil {
-		return apitypes.Group{}, apitypes.Errorf(apitypes.NotFound, "group.unknown", "Group %s does not exist.", r.Group)
-	}
-	if err := acc.mayChangeGroup(g); err != nil {
+	g, err := acc.manualGroup(r.Group)
+	if err != nil {
 		return apitypes.Group{}, err
 	}
-	if f := acc.filling(g.ID); f.on {
-		return apitypes.Group{}, acc.fillsItself(g, f)
-	}
-	var err error
 	if r.Add, err = acc.whom(r.Add); err == nil {
 		r.Remove, err = acc.whom(r.Remove)
 	}
@@ -193,17 +198,14 @@ func (acc *Accounts) ChangeMembers(ctx context.Context, r apitypes.MembersChange
 	if _, err := acc.h.Company.Propose(ctx, c); err != nil {
 		return apitypes.Group{}, err
 	}
-	if g, ok := acc.state.Group(g.ID); ok {
-		return acc.apiGroup(g), nil
-	}
-	return apitypes.Group{}, apitypes.Errorf(apitypes.Conflict, "group.gone", "%s was just removed by another administrator.", r.Group)
+	return acc.changedAPIGroup(g.ID, r.Group)
 }
 
 // DeleteGroup deletes the group with the given address. It handles the api.DeleteGroup operation.
 func (acc *Accounts) DeleteGroup(ctx context.Context, address string) error {
 	g := acc.groupByAddress(address)
 	if g == nil {
-		return apitypes.Errorf(apitypes.NotFound, "group.unknown", "Group %s does not exist.", address)
+		return errUnknownGroup(address)
 	}
 	if err := acc.mayChangeGroup(g); err != nil {
 		return err

@@ -82,6 +82,15 @@ func (acc *Accounts) choice(r *apitypes.Offboarding, members []mesh.ID, by strin
 	return out, err
 }
 
+// sharedWith returns the users and groups that an offboarding has given, or will give, access to the mailbox.
+func sharedWith(u *domain.User) []mesh.ID {
+	if c, isChosen := chosenFor(u); isChosen && !gone(u) {
+		return c.Members
+	}
+	box, _ := sharing.MailboxOf(u)
+	return box.Members
+}
+
 // chosenStill returns the choices that can still be carried out; a colleague who was named may have left too.
 func (acc *Accounts) chosenStill(u *domain.User) *apitypes.Offboarding {
 	c, ok := chosenFor(u)
@@ -97,11 +106,7 @@ func (acc *Accounts) chosenStill(u *domain.User) *apitypes.Offboarding {
 		answer = rules.ReplaceAddressesInText(answer, acc.unparked)
 		r.AutoReply = &answer
 	}
-	if gone(u) {
-		box, _ := sharing.MailboxOf(u)
-		c.Members = box.Members
-	}
-	r.Members = acc.addresses(slices.DeleteFunc(c.Members, func(id mesh.ID) bool {
+	r.Members = acc.addresses(slices.DeleteFunc(sharedWith(u), func(id mesh.ID) bool {
 		x, ok := acc.state.User(id)
 		return id == u.ID || ok && !isPerson(x)
 	}))
@@ -144,13 +149,8 @@ func planner(ctx context.Context, u *domain.User) context.Context {
 func (acc *Accounts) leaveOnDay(ctx context.Context, u *domain.User, end time.Time) error {
 	r := acc.chosenStill(u)
 	r.LastDay = ""
-	ctx = planner(ctx, u)
-	u, members, l, err := acc.leaving(ctx, r)
-	if err != nil {
-		return err
-	}
-	l.Since = end.Add(-time.Second).UTC() // the last day, also when it is done later
-	if err := acc.closeAccount(ctx, u, members, r, &l); err != nil {
+	since := end.Add(-time.Second).UTC() // the last day, also when it is done later
+	if _, err := acc.closeAccount(planner(ctx, u), u, r, since); err != nil {
 		return err
 	}
 	acc.h.Log.Info("closed account after the user's last day", "user", u.Address)
@@ -214,26 +214,17 @@ func (acc *Accounts) tell(ctx context.Context, u *domain.User, l *apitypes.Offbo
 }
 
 // plan stores what is to be done after a user's last day.
-func (acc *Accounts) plan(ctx context.Context, u *domain.User, members []mesh.ID, r *apitypes.Offboarding) (warning string, err error) {
-	attributes, err := acc.choice(r, members, acc.h.Company.ActorName(ctx))
-	if err != nil {
-		return "", err
-	}
-	if removedDevices, _ := makeRoom(u, attributes); removedDevices > 0 {
-		warning = devicesRemoved
-	}
-	_, err = acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: attributes})
-	return warning, err
-}
-
-// stay cancels a scheduled offboarding.
-func (acc *Accounts) stay(ctx context.Context, u *domain.User) (apitypes.User, error) {
-	if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: notChosen()}); err != nil {
-		return apitypes.User{}, err
-	}
-	u, ok := acc.state.User(u.ID)
-	if !ok {
-		return apitypes.User{}, errors.New("the user was just deleted by another administrator")
-	}
-	return acc.apiUser(u), nil
+func (acc *Accounts) plan(ctx context.Context, r *apitypes.Offboarding) (l apitypes.OffboardingResult, err error) {
+	_, err = acc.h.Company.Update(ctx, func() (domain.Body, error) {
+		u, members, effects, err := acc.asked(ctx, r)
+		if l = effects; err != nil {
+			return nil, err
+		}
+		attributes, err := acc.choice(r, members, acc.h.Company.ActorName(ctx))
+		if removedDevices, _ := makeRoom(u, attributes); removedDevices > 0 {
+			l.Warning = devicesRemoved
+		}
+		return &domain.UpdateUser{User: u.ID, Attributes: attributes}, err
+	})
+	return l, err
 }

@@ -39,9 +39,11 @@ func RefuseList(u *domain.User) error {
 		WithNext("To see its settings: posthouse mailing-list show %s", u.Address)
 }
 
-// ResolveColleagues returns the IDs of the users and groups with the given names or addresses. It
-// refuses rooms, shared mailboxes and external addresses.
-func (acc *Accounts) ResolveColleagues(names []string) ([]mesh.ID, error) { return acc.insiders(names) }
+// MergeColleagues applies the changes between base and edited, which name users and groups, to current. With a nil base,
+// edited replaces current. It refuses rooms, shared mailboxes and external addresses.
+func (acc *Accounts) MergeColleagues(base, edited []string, current []mesh.ID) ([]mesh.ID, error) {
+	return acc.insiders(acc.mergeMembers(base, edited, acc.addresses(current)))
+}
 
 // ResolveNames replaces each name of a user or group with its address, and returns addresses as they are.
 func (acc *Accounts) ResolveNames(names []string) ([]string, error) { return acc.whom(names) }

@@ -129,7 +129,7 @@ func (acc *Accounts) leaving(ctx context.Context, r *apitypes.Offboarding) (u *d
 	for _, g := range acc.groupsToLeave(u) {
 		l.Groups = append(l.Groups, g.Address)
 	}
-	if members, err = acc.insiders(r.Members); err != nil {
+	if members, err = acc.MergeColleagues(r.BaseMembers, r.Members, sharedWith(u)); err != nil {
 		return nil, nil, l, err
 	}
 	if len(members) > sharing.MaxMembers {
@@ -238,15 +238,14 @@ func (acc *Accounts) askingToLeave(ctx context.Context, r apitypes.Offboarding) 
 // options; the settings from before the first call are preserved. It handles the api.OffboardUser
 // operation.
 func (acc *Accounts) OffboardUser(ctx context.Context, r apitypes.Offboarding) (apitypes.OffboardingResult, error) {
-	u, members, l, err := acc.asked(ctx, &r)
+	u, _, l, err := acc.asked(ctx, &r)
 	if err != nil {
 		return l, err
 	}
 	if r.LastDay != "" {
-		l.Warning, err = acc.plan(ctx, u, members, &r)
+		l, err = acc.plan(ctx, &r)
 	} else {
-		l.Since = acc.h.Company.Now().UTC().Truncate(time.Second)
-		err = acc.closeAccount(ctx, u, members, &r, &l)
+		l, err = acc.closeAccount(ctx, u, &r, acc.h.Company.Now().UTC().Truncate(time.Second))
 	}
 	if err == nil { // last, so that a slow home office does not delay the lockout
 		l.Rules = acc.ruleSummary(ctx, u)
@@ -254,33 +253,30 @@ func (acc *Accounts) OffboardUser(ctx context.Context, r apitypes.Offboarding) (
 	return l, err
 }
 
-// closeAccount disables a departing user's sign-in and hands the mail over. It completes l, which describes the effects. For a
-// user who has already left, it sets l.Since to that day.
-func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, members []mesh.ID, r *apitypes.Offboarding,
-	l *apitypes.OffboardingResult) error {
+// closeAccount disables a departing user's sign-in and hands the mail over. since is the time of the departure, unless the
+// user has already left.
+func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, r *apitypes.Offboarding,
+	since time.Time) (l apitypes.OffboardingResult, err error) {
 	was, _ := formerOf(u)
-	ownRules, since := was.Rules, l.Since
+	ownRules := was.Rules
 	var away error
 	if !gone(u) || ownRules == nil {
 		ownRules, away = acc.ownRules(ctx, u)
 	}
 	handover, err := acc.choice(r, nil, acc.h.Company.ActorName(ctx)) // the mailbox has its members
 	if err != nil {
-		return err
+		return l, err
 	}
-	box := sharing.Mailbox{Members: members}.Attributes()
-	if len(members) == 0 {
-		box = sharing.UnsharedAttributes()
-	}
-	maps.Copy(handover, box)
 	maps.Copy(handover, noCredentials())
 	handover[DeleteDateAttribute] = r.DeleteOn
 	var groups []*domain.Group
 	var removedDevices int
 	var whole, fits bool
-	_, err = acc.h.Company.Update(ctx, func() (_ domain.Body, err error) {
-		current, _ := acc.state.User(u.ID)
-		current = cmp.Or(current, u) // if the user was deleted, the master refuses the change
+	_, err = acc.h.Company.Update(ctx, func() (domain.Body, error) {
+		current, members, effects, err := acc.leaving(ctx, r)
+		if l = effects; err != nil {
+			return nil, err
+		}
 		// A user who was enabled again without an undo still has the attribute.
 		if was, _ = formerOf(current); !gone(current) {
 			was = former{Version: 1, Since: since, Disabled: current.Disabled}
@@ -291,7 +287,11 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, members [
 				was.Groups = append(was.Groups, g.ID)
 			}
 		}
-		attributes := maps.Clone(handover)
+		attributes := sharing.UnsharedAttributes()
+		if len(members) > 0 {
+			attributes = sharing.Mailbox{Members: members}.Attributes()
+		}
+		maps.Copy(attributes, handover)
 		attributes[OffboardedAttribute], whole, err = was.text()
 		if removedDevices, fits = makeRoom(current, attributes); !fits {
 			attributes = noCredentials() // sign-in must end even so
@@ -299,20 +299,20 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, members [
 		return &domain.UpdateUser{User: u.ID, Disabled: new(true), Attributes: attributes}, err
 	})
 	if err != nil {
-		return err
+		return l, err
 	}
 	if l.Since = was.Since; !fits {
-		return &apitypes.Error{Kind: apitypes.Conflict, Code: "leaving.no-room",
+		return l, &apitypes.Error{Kind: apitypes.Conflict, Code: "leaving.no-room",
 			Text:     "Sign-in is disabled, but there is not enough space in the account to save its mail handling settings.",
 			NextStep: "Clear a field, such as the job title or location, and offboard the user again."}
 	}
 	for _, g := range groups {
 		if _, err := acc.h.Company.Propose(ctx, &domain.ChangeMembers{Group: g.ID, Remove: []domain.Target{{ID: u.ID}}}); err != nil {
-			return err
+			return l, err
 		}
 	}
 	if away == nil {
-		away = acc.tell(ctx, u, l, was.Rules)
+		away = acc.tell(ctx, u, &l, was.Rules)
 	}
 	switch {
 	case away != nil:
@@ -325,7 +325,7 @@ func (acc *Accounts) closeAccount(ctx context.Context, u *domain.User, members [
 	case removedDevices > 0:
 		l.Warning = devicesRemoved
 	}
-	return nil
+	return l, nil
 }
 
 func (acc *Accounts) setRules(ctx context.Context, c apitypes.MailRulesChange) (apitypes.MailRules, error) {
@@ -352,19 +352,47 @@ func (acc *Accounts) UndoOffboarding(ctx context.Context, address string) (apity
 	if err != nil {
 		return apitypes.User{}, err
 	}
-	if _, planned := acc.lastDay(u); planned {
-		return acc.stay(ctx, u)
+	change, groups := &domain.UpdateUser{User: u.ID, Attributes: notChosen()}, []mesh.ID(nil)
+	if _, planned := acc.lastDay(u); !planned {
+		if groups, err = acc.prepareReturn(ctx, u, change); err != nil {
+			return apitypes.User{}, err
+		}
 	}
+	var isOutdated bool
+	_, err = acc.h.Company.Update(ctx, func() (domain.Body, error) {
+		current, exists := acc.state.User(u.ID)
+		if isOutdated = exists && current.Attributes[OffboardedAttribute] != u.Attributes[OffboardedAttribute]; isOutdated {
+			return nil, nil
+		}
+		return change, nil
+	})
+	if err == nil && isOutdated { // there is more to undo now, or nothing
+		return acc.UndoOffboarding(ctx, address)
+	}
+	if err == nil {
+		err = acc.backInGroups(ctx, u, groups)
+	}
+	if err == nil {
+		u, err = acc.user(ctx, u.Address)
+	}
+	if err != nil {
+		return apitypes.User{}, err
+	}
+	return acc.apiUser(u), nil
+}
+
+// prepareReturn restores an offboarded user's mail settings and adds the rest of the undo to change. It returns the former groups.
+func (acc *Accounts) prepareReturn(ctx context.Context, u *domain.User, change *domain.UpdateUser) ([]mesh.ID, error) {
 	was, left := formerOf(u)
 	if !left {
-		return apitypes.User{}, apitypes.Errorf(apitypes.Conflict, "user.here", "%s has not left the company.", u.Address).
+		return nil, apitypes.Errorf(apitypes.Conflict, "user.here", "%s has not left the company.", u.Address).
 			WithNext("To enable sign-in again: posthouse user enable %s", u.Address)
 	}
 	if err := acc.mayChange(u, &apitypes.UserChange{Disabled: &was.Disabled}); err != nil {
-		return apitypes.User{}, err
+		return nil, err
 	}
-	attributes := notChosen()
-	attributes[decisionAttribute] = ""
+	attributes := change.Attributes
+	change.Disabled, attributes[decisionAttribute] = &was.Disabled, ""
 	if was.Rules != nil {
 		own, err := acc.setRules(ctx, acc.rulesBefore(u, was.Rules))
 		if e, refused := errors.AsType[*apitypes.Error](err); refused && (e.Kind == apitypes.Usage || e.Kind == apitypes.NotFound) {
@@ -372,7 +400,7 @@ func (acc *Accounts) UndoOffboarding(ctx context.Context, address string) (apity
 			own, err = acc.setRules(ctx, apitypes.MailRulesChange{Address: u.Address, ForwardTo: &none, AutoReply: &none})
 		}
 		if err != nil {
-			return apitypes.User{}, err
+			return nil, err
 		}
 		attributes[decisionAttribute] = acc.newDecision(own, true)
 	}
@@ -381,23 +409,14 @@ func (acc *Accounts) UndoOffboarding(ctx context.Context, address string) (apity
 	if gone(u) {
 		// An empty change waits for an edit that the master began before the account was closed.
 		if err := acc.d.EditCredentials(ctx, credentials.Account{ID: u.ID}, credentials.Change{}); err != nil {
-			return apitypes.User{}, err
+			return nil, err
 		}
 		maps.Copy(attributes, noCredentials())
 		if was.Disabled { // otherwise enabling the user does this
 			acc.warnOfSessions(u, acc.advancePasswordVersion(ctx, u.ID))
 		}
 	}
-	if _, err := acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Disabled: &was.Disabled, Attributes: attributes}); err != nil {
-		return apitypes.User{}, err
-	}
-	if err := acc.backInGroups(ctx, u, was.Groups); err != nil {
-		return apitypes.User{}, err
-	}
-	if u, err = acc.user(ctx, u.Address); err != nil {
-		return apitypes.User{}, err
-	}
-	return acc.apiUser(u), nil
+	return was.Groups, nil
 }
 
 // rulesBefore returns the change that restores a user's own rules, except for an automatic reply that has expired.

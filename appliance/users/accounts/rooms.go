@@ -111,7 +111,7 @@ func (acc *Accounts) roomAttributes(r apitypes.RoomChange) (map[string]string, e
 	}
 	if r.Group != nil {
 		if *r.Group != "" && acc.groupByAddress(*r.Group) == nil {
-			return nil, apitypes.Errorf(apitypes.NotFound, "group.unknown", "Group %s does not exist.", *r.Group)
+			return nil, errUnknownGroup(*r.Group)
 		}
 		a[roomGroup] = strings.ToLower(*r.Group)
 	}

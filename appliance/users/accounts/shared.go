@@ -72,12 +72,12 @@ func isPerson(u *domain.User) bool {
 func (acc *Accounts) withChange(m sharing.Mailbox, r *apitypes.SharedMailboxChange) (sharing.Mailbox, error) {
 	var err error
 	if r.Members != nil {
-		if m.Members, err = acc.insiders(acc.mergeMembers(r.BaseMembers, *r.Members, acc.addresses(m.Members))); err != nil {
+		if m.Members, err = acc.MergeColleagues(r.BaseMembers, *r.Members, m.Members); err != nil {
 			return m, err
 		}
 	}
 	if r.Readers != nil {
-		if m.Readers, err = acc.insiders(acc.mergeMembers(r.BaseReaders, *r.Readers, acc.addresses(m.Readers))); err != nil {
+		if m.Readers, err = acc.MergeColleagues(r.BaseReaders, *r.Readers, m.Readers); err != nil {
 			return m, err
 		}
 	}

@@ -180,7 +180,7 @@ func (s *Service) show(ctx context.Context, address string) (apitypes.MailingLis
 }
 
 func settingsOf(c apitypes.MailingListChange) mailinglists.Settings {
-	return mailinglists.Settings{Name: c.Name, Policy: (*mailinglists.Policy)(c.Policy),
+	return mailinglists.Settings{Name: c.Name, Policy: (*mailinglists.Policy)(c.Policy), BaseModerators: c.BaseModerators,
 		Subscription: (*mailinglists.Subscription)(c.Subscription), SubjectPrefix: c.SubjectPrefix, Moderators: c.Moderators}
 }
 
