@@ -277,22 +277,22 @@ func TestHandshakeAdmitsByKeyOnly(t *testing.T) {
 		client, server *tls.Config
 		ok             bool
 	}{
-		{"both are admitted", a.ClientTLS("mesh", only(b)), server(a), true},
-		{"the server refuses an unknown key", a.ClientTLS("mesh", only(b)), server(b), false},
-		{"the client refuses an unknown key", a.ClientTLS("mesh", only(a)), server(a), false},
-		{"another protocol", a.ClientTLS("other", only(b)), server(a), false},
-		{"no protocol", edit(a.ClientTLS("mesh", only(b)), func(c *tls.Config) { c.NextProtos = nil }), server(a), false},
-		{"TLS 1.2", edit(a.ClientTLS("mesh", only(b)), func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }),
+		{"both are admitted", a.ClientTLS(only(b), "mesh"), server(a), true},
+		{"the server refuses an unknown key", a.ClientTLS(only(b), "mesh"), server(b), false},
+		{"the client refuses an unknown key", a.ClientTLS(only(a), "mesh"), server(a), false},
+		{"another protocol", a.ClientTLS(only(b), "other"), server(a), false},
+		{"no protocol", edit(a.ClientTLS(only(b), "mesh"), func(c *tls.Config) { c.NextProtos = nil }), server(a), false},
+		{"TLS 1.2", edit(a.ClientTLS(only(b), "mesh"), func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }),
 			server(a), false},
-		{"no certificate", edit(a.ClientTLS("mesh", only(b)), func(c *tls.Config) { c.Certificates = nil }), server(a), false},
-		{"a key of another kind", edit(a.ClientTLS("mesh", only(b)), func(c *tls.Config) { c.Certificates = []tls.Certificate{other} }),
+		{"no certificate", edit(a.ClientTLS(only(b), "mesh"), func(c *tls.Config) { c.Certificates = nil }), server(a), false},
+		{"a key of another kind", edit(a.ClientTLS(only(b), "mesh"), func(c *tls.Config) { c.Certificates = []tls.Certificate{other} }),
 			server(a), false},
-		{"two certificates", edit(a.ClientTLS("mesh", only(b)), func(c *tls.Config) {
+		{"two certificates", edit(a.ClientTLS(only(b), "mesh"), func(c *tls.Config) {
 			two := a.cert
 			two.Certificate = append(two.Certificate[:1:1], b.cert.Certificate...)
 			c.Certificates = []tls.Certificate{two}
 		}), server(a), false},
-		{"the certificate of a, the key of b", edit(a.ClientTLS("mesh", only(b)), func(c *tls.Config) {
+		{"the certificate of a, the key of b", edit(a.ClientTLS(only(b), "mesh"), func(c *tls.Config) {
 			mixed := a.cert
 			mixed.PrivateKey = b.private
 			c.Certificates = []tls.Certificate{mixed}
@@ -320,7 +320,7 @@ func TestSessionsAreNotResumed(t *testing.T) {
 	a, b := testKey(t, 1), testKey(t, 2)
 	checks := 0
 	server := b.ServerTLS(func(string, mesh.KeyHash) error { checks++; return nil }, "mesh")
-	client := a.ClientTLS("mesh", func(mesh.KeyHash) error { return nil })
+	client := a.ClientTLS(func(mesh.KeyHash) error { return nil }, "mesh")
 	client.ClientSessionCache = tls.NewLRUClientSessionCache(8)
 	for range 2 {
 		cs, _, cerr, serr := handshake(t, client, server)

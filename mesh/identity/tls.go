@@ -35,9 +35,9 @@ func (k *Key) ServerTLS(check func(alpn string, peer mesh.KeyHash) error, alpns 
 	return c
 }
 
-// ClientTLS is like ServerTLS but for dialing a node with a single ALPN.
-func (k *Key) ClientTLS(alpn string, check func(peer mesh.KeyHash) error) *tls.Config {
-	c := k.baseTLS(func(_ string, peer mesh.KeyHash) error { return check(peer) }, []string{alpn})
+// ClientTLS is like ServerTLS but for dialing a node.
+func (k *Key) ClientTLS(check func(peer mesh.KeyHash) error, alpns ...string) *tls.Config {
+	c := k.baseTLS(func(_ string, peer mesh.KeyHash) error { return check(peer) }, alpns)
 	// The chain and the name are ignored. VerifyConnection checks the key, and TLS proves possession of it (RFC 8446
 	// section 4.4.3).
 	c.InsecureSkipVerify = true

@@ -23,12 +23,12 @@ func (e *Endpoint) Probe(ctx context.Context, conn net.PacketConn, id mesh.NodeI
 	}
 	tr := &quic.Transport{Conn: conn}
 	defer tr.Close()
-	c, err := tr.Dial(ctx, net.UDPAddrFromAddrPort(at), e.deps.Identity.ClientTLS(alpnMesh, func(key mesh.KeyHash) error {
+	c, err := tr.Dial(ctx, net.UDPAddrFromAddrPort(at), e.deps.Identity.ClientTLS(func(key mesh.KeyHash) error {
 		if key != p.key {
 			return errWrongNode
 		}
 		return nil
-	}), e.quicConfig())
+	}, alpnMesh), e.quicConfig())
 	if err != nil {
 		return fmt.Errorf("try %v: %w", at, wireError(err))
 	}

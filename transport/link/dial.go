@@ -168,14 +168,14 @@ var errWrongNode = errors.New("a different node responded at this address")
 
 // connect dials one address, expecting want. attempt limits the handshake, and ctx the hello.
 func (e *Endpoint) connect(ctx, attempt context.Context, want *peer, addr netip.AddrPort, class Class) (*session, error) {
-	tlsc := e.deps.Identity.ClientTLS(alpnMesh, func(key mesh.KeyHash) error {
+	tlsc := e.deps.Identity.ClientTLS(func(key mesh.KeyHash) error {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		if key == e.deps.Identity.Hash() {
 			return errors.New("the address belongs to this node")
 		}
 		return e.checkKey(key)
-	})
+	}, alpnMesh)
 	conn, err := e.tr.Dial(attempt, net.UDPAddrFromAddrPort(addr), tlsc, e.quicConfig())
 	if err != nil {
 		return nil, wireError(err)
@@ -192,10 +192,11 @@ func (e *Endpoint) session(ctx context.Context, p *peer, class Class) (*session,
 	if class == Control {
 		return control, nil
 	}
+	class = control.features.supported(class)
 	// One caller dials; the others wait and then use its connection.
 	select {
-	case p.bulkDial <- struct{}{}:
-		defer func() { <-p.bulkDial }()
+	case p.dialing[class] <- struct{}{}:
+		defer func() { <-p.dialing[class] }()
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, ctx.Err())
 	}

@@ -248,7 +248,7 @@ func (e *Endpoint) DialJoin(ctx context.Context, addr netip.AddrPort, expect fun
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialRound)
 	defer cancel()
-	conn, err := tr.Dial(ctx, net.UDPAddrFromAddrPort(addr), e.deps.Identity.ClientTLS(alpnJoin, expect), e.quicConfig())
+	conn, err := tr.Dial(ctx, net.UDPAddrFromAddrPort(addr), e.deps.Identity.ClientTLS(expect, alpnJoin), e.quicConfig())
 	if err != nil {
 		return nil, fmt.Errorf("join at %v: %w", addr, wireError(err))
 	}

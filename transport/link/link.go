@@ -52,13 +52,23 @@ type Class uint8
 
 const (
 	Control Class = 1 // gossip, votes, commands, headers: small and urgent
-	Bulk    Class = 2 // bodies, moves, copies: paced, so that it delays nothing else
+	Bulk    Class = 2 // mail and downloads: competes fairly with other traffic, and bounds the delay that it adds
 	// Client is for mail client sessions and is paced like Bulk. It has its own connection because streams share a
 	// flow-control window, and a client that stops reading must not block mail.
 	Client Class = 3
+	// Copy is for replicas, backups and other transfers that no user waits for. It yields to all other traffic but keeps
+	// moving, and obeys SetCopyLimits. With an older peer, its streams use the Bulk connection.
+	Copy Class = 4
+
+	// Compressed may be added to the class in Dial, as in Bulk|Compressed. Both ends then compress each Write separately
+	// if the peer supports it and the line is slow enough. Write a message in as few pieces as possible, and never together
+	// with another, because the compressed size would reveal what they have in common.
+	Compressed Class = 0x80
+
+	classes = Copy + 1
 )
 
-func (c Class) valid() bool { return c >= Control && c <= Client }
+func (c Class) valid() bool { return c >= Control && c <= Copy }
 
 // Config holds the tunable settings. Zero fields mean the defaults.
 type Config struct {
@@ -82,8 +92,6 @@ type Config struct {
 	Joins int
 	// JoinLifetime is the maximum duration of a join's connection. Default 60 s.
 	JoinLifetime time.Duration
-	// QueueDelay is the queuing delay that bulk traffic may add to a path. Default 150 ms.
-	QueueDelay time.Duration
 }
 
 func (c Config) withDefaults() (Config, error) {
@@ -101,7 +109,6 @@ func (c Config) withDefaults() (Config, error) {
 	def(&c.KeepAlive, 4*time.Second)
 	def(&c.HandshakeTimeout, 5*time.Second)
 	def(&c.JoinLifetime, time.Minute)
-	def(&c.QueueDelay, 150*time.Millisecond)
 	num(&c.Streams, 2048)
 	num(&c.Backlog, 256)
 	num(&c.Splices, 4096)
@@ -109,7 +116,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.KeepAlive < 0 || c.IdleTimeout < 3*c.KeepAlive {
 		return c, fmt.Errorf("link: idle timeout %v must be at least three times the keep-alive %v", c.IdleTimeout, c.KeepAlive)
 	}
-	if c.HandshakeTimeout < 0 || c.JoinLifetime < 0 || c.QueueDelay < 0 || c.Streams < 0 || c.Backlog < 0 || c.Splices < 0 || c.Joins < 0 {
+	if c.HandshakeTimeout < 0 || c.JoinLifetime < 0 || c.Streams < 0 || c.Backlog < 0 || c.Splices < 0 || c.Joins < 0 {
 		return c, errors.New("link: no setting may be negative")
 	}
 	return c, nil
@@ -121,7 +128,7 @@ type Identity interface {
 	StatelessResetKey() [32]byte
 	// ServerTLS and ClientTLS return configurations that authorize peers only by calling check, in every handshake.
 	ServerTLS(check func(alpn string, peer mesh.KeyHash) error, alpns ...string) *tls.Config
-	ClientTLS(alpn string, check func(peer mesh.KeyHash) error) *tls.Config
+	ClientTLS(check func(peer mesh.KeyHash) error, alpns ...string) *tls.Config
 	Peer(tls.ConnectionState) (mesh.KeyHash, error)
 }
 
@@ -191,6 +198,10 @@ type Endpoint struct {
 	deps  Deps
 	log   *slog.Logger
 	nonce [16]byte // of this boot
+	codec *codec
+	// features is allFeatures, except in tests of older nodes.
+	features features
+	copies   throttle // of everything that this node sends in class Copy
 
 	seq      atomic.Uint64 // numbers the outgoing connections
 	halfOpen atomic.Int64  // incoming handshakes in progress
@@ -210,6 +221,7 @@ type Endpoint struct {
 	splices      map[mesh.NodeID]int // forwarded streams, by requester
 	totalSplices int                 // sum of splices
 	routes       map[mesh.NodeID]routeAnswer
+	copyLimits   map[mesh.NodeID]int64
 	joining      bool            // a JoinListener is open
 	ctx          context.Context // of Run; nil before
 	wg           *sync.WaitGroup // of Run; add to it only under mu and before ctx ends
@@ -226,13 +238,16 @@ func New(cfg Config, deps Deps) (*Endpoint, error) {
 		return nil, errors.New("link: Conn, Identity and Random are needed")
 	}
 	e := &Endpoint{
-		cfg: cfg, deps: deps, log: deps.Log,
+		cfg: cfg, deps: deps, log: deps.Log, features: allFeatures,
 		peers: map[mesh.NodeID]*peer{}, byKey: map[mesh.KeyHash]*peer{}, services: map[string]*Listener{},
 		splices: map[mesh.NodeID]int{}, routes: map[mesh.NodeID]routeAnswer{},
 		datagrams: make(chan Datagram, datagramBacklog), joins: make(chan *JoinConn, cfg.Joins),
 	}
 	if e.log == nil {
 		e.log = slog.New(slog.DiscardHandler)
+	}
+	if e.codec, err = newCodec(); err != nil {
+		return nil, fmt.Errorf("link: set up compression: %w", err)
 	}
 	e.notify.signal = make(chan struct{}, 1)
 	if _, err := io.ReadFull(deps.Random, e.nonce[:]); err != nil {
@@ -445,6 +460,7 @@ func (e *Endpoint) SetPeers(self mesh.NodeID, peers []Peer) {
 			p.kick(hintGap)
 		}
 	}
+	e.applyCopyLimits()
 	e.mu.Unlock()
 	for _, c := range spliced {
 		c.Reset()

@@ -468,7 +468,7 @@ func TestUnreadClientStreamsDoNotBlockMail(t *testing.T) {
 type spliceBreaker struct{ Identity }
 
 func (b spliceBreaker) ServerTLS(check func(string, mesh.KeyHash) error, alpns ...string) *tls.Config {
-	if alpns[0] == alpnSplice {
+	if slices.Contains(alpns, alpnSplice) {
 		panic("bad stream")
 	}
 	return b.Identity.ServerTLS(check, alpns...)

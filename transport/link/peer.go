@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ const (
 	settle = 10 * time.Second
 	// linger is how long a replaced connection stays open without streams, so that both sides can switch to the new one.
 	linger = 15 * time.Second
-	// bulkIdle is how long a Bulk or Client connection stays open without streams.
+	// bulkIdle is how long a connection other than Control stays open without streams.
 	bulkIdle = time.Minute
 	// idleMargin is how long before bulkIdle a connection stops getting new streams. The peer may
 	// already be closing it, which would reset a stream that is on its way.
@@ -34,13 +35,14 @@ const (
 	maxLearned = 3
 )
 
-// peer is an admitted node. Endpoint.mu guards all fields except id, key, wake and bulkDial.
+// peer is an admitted node. Endpoint.mu guards all fields except id, key, wake, dialing and copies.
 type peer struct {
 	id  mesh.NodeID
 	key mesh.KeyHash
 
-	wake     chan struct{} // wakes the dial loop
-	bulkDial chan struct{} // held while dialing a Bulk or Client connection
+	wake    chan struct{}          // wakes the dial loop
+	dialing [classes]chan struct{} // held while dialing a connection other than Control
+	copies  throttle               // of what this node sends to it in class Copy
 
 	addrs         []netip.AddrPort
 	learned       []netip.AddrPort // most recent first
@@ -53,23 +55,26 @@ type peer struct {
 	met           bool // it has been up at least once
 	since         time.Time
 	nonce         [16]byte
-	sessions      [4][]*session // by class; the first is the one in use
-	err           error         // of the last round
-	via           mesh.NodeID   // last node that forwarded a stream to it
+	sessions      [classes][]*session // by class; the first is the one in use
+	err           error               // of the last round
+	via           mesh.NodeID         // last node that forwarded a stream to it
 	viaAt         time.Time
 	spliced       map[*Conn]struct{} // streams to it through other nodes
 	seen          netip.AddrPort     // address that a neighbor reported
 	seenAt        time.Time          // time of that report
 	introductions int                // since it went down, or since another peer came up
 	introducedAt  time.Time          // of the last one
-	rate          float64            // bytes/s of its last bulk connection; 0 if unknown
+	windows       [classes]float64   // that the pacers of its last connections reached; 0 if unknown
 }
 
 func newPeer(n Peer) *peer {
 	p := &peer{
 		id: n.ID, key: n.Key, since: time.Now(), stop: func() {},
-		wake: make(chan struct{}, 1), bulkDial: make(chan struct{}, 1), tried: make(chan struct{}),
+		wake: make(chan struct{}, 1), tried: make(chan struct{}),
 		spliced: map[*Conn]struct{}{},
+	}
+	for i := range p.dialing {
+		p.dialing[i] = make(chan struct{}, 1)
 	}
 	p.setAddrs(n.Addrs, n.Learned)
 	return p
@@ -129,7 +134,7 @@ func (p *peer) current(c Class) *session {
 }
 
 func (p *peer) all() []*session {
-	return slices.Concat(p.sessions[Control], p.sessions[Bulk], p.sessions[Client])
+	return slices.Concat(p.sessions[:]...)
 }
 
 // poke wakes the dial loop.
@@ -158,15 +163,17 @@ func (p *peer) markTried() {
 
 // session is a connection that has completed the hello. The fields above the separator are immutable.
 type session struct {
-	e      *Endpoint
-	peer   *peer
-	conn   *quic.Conn
-	class  Class
-	dialer mesh.NodeID
-	seq    uint64
-	since  time.Time
-	out    *datagramQueue // control only
-	pace   *pacer         // nil for control
+	e        *Endpoint
+	peer     *peer
+	conn     *quic.Conn
+	class    Class
+	dialer   mesh.NodeID
+	seq      uint64
+	since    time.Time
+	out      *datagramQueue // control only
+	features features       // that both ends support
+	// pacers has one for the connection's class, unless that is Control. A Bulk connection to an older peer also has one for Copy.
+	pacers [classes]*pacer
 	// --
 	streams  atomic.Int64
 	lastUsed atomic.Int64  // when a stream last began or ended, as a time.Duration after since
@@ -211,7 +218,7 @@ func (s *session) used(delta int64) {
 // ourHello returns this node's encoded hello for a connection of the class.
 func (e *Endpoint) ourHello(class Class, seq uint64) ([]byte, error) {
 	e.mu.Lock()
-	h := hello{Version: helloVersion, Node: e.self, Class: class, Nonce: e.nonce[:], Seq: seq}
+	h := hello{Version: helloVersion, Node: e.self, Class: class, Nonce: e.nonce[:], Seq: seq, Features: e.features}
 	e.mu.Unlock()
 	if e.deps.Facts != nil {
 		f := e.deps.Facts()
@@ -314,7 +321,7 @@ func (e *Endpoint) greetIncoming(ctx context.Context, conn *quic.Conn) (*session
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	return e.newSession(p, conn, h.Class, p.id, h.Seq), h, st, nil
+	return e.newSession(p, conn, h, p.id, h.Seq), h, st, nil
 }
 
 // greet exchanges hellos on an outgoing connection and establishes it.
@@ -361,19 +368,22 @@ func (e *Endpoint) tryGreet(ctx context.Context, conn *quic.Conn, want *peer, cl
 	if h.Class != class {
 		return nil, errors.New("peer answered for another class")
 	}
-	s := e.newSession(p, conn, class, self, seq)
+	s := e.newSession(p, conn, h, self, seq)
 	return s, e.establish(s, h, nil)
 }
 
-func (e *Endpoint) newSession(p *peer, conn *quic.Conn, class Class, dialer mesh.NodeID, seq uint64) *session {
-	s := &session{e: e, peer: p, conn: conn, class: class, dialer: dialer, seq: seq, since: time.Now(), poke: make(chan struct{}, 1)}
-	if class == Control {
+func (e *Endpoint) newSession(p *peer, conn *quic.Conn, h *hello, dialer mesh.NodeID, seq uint64) *session {
+	s := &session{e: e, peer: p, conn: conn, class: h.Class, features: e.features & h.Features, dialer: dialer, seq: seq,
+		since: time.Now(), poke: make(chan struct{}, 1)}
+	if s.class == Control {
 		s.out = newDatagramQueue()
-	} else {
-		e.mu.Lock()
-		rate := p.rate
-		e.mu.Unlock()
-		s.pace = newPacer(e.cfg.QueueDelay, conn, rate)
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for class := Bulk; class < classes; class++ {
+		if s.features.supported(class) == s.class {
+			s.pacers[class] = newPacer(class.priority(), conn.ConnectionStats, p.windows[class])
+		}
 	}
 	return s
 }
@@ -398,7 +408,7 @@ func (e *Endpoint) establish(s *session, h *hello, answer func() error) error {
 	if nonce != p.nonce {
 		// The peer has restarted, so its earlier connections are dead although they have not timed out yet.
 		old = p.all()
-		p.sessions = [4][]*session{}
+		p.sessions = [classes][]*session{}
 		p.nonce = nonce
 	}
 	list := p.sessions[s.class]
@@ -466,14 +476,12 @@ func (e *Endpoint) learn(p *peer, s *session) {
 // forget removes a session whose connection has ended.
 func (e *Endpoint) forget(s *session) {
 	p := s.peer
-	rate := 0.0
-	if s.pace != nil {
-		rate = s.pace.learnedRate()
-	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if rate > 0 {
-		p.rate = rate
+	for class, pace := range s.pacers {
+		if pace != nil {
+			p.windows[class] = cmp.Or(pace.learnedWindow(), p.windows[class])
+		}
 	}
 	list := p.sessions[s.class]
 	i := slices.Index(list, s)

@@ -165,26 +165,32 @@ func (e *Endpoint) answerPeers(c *Conn) {
 func (e *Endpoint) spliceThrough(ctx context.Context, m, p *peer, service string, class Class) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
 	defer cancel()
-	s, err := e.session(ctx, m, class)
+	outer := class &^ Compressed
+	s, err := e.session(ctx, m, outer)
 	if err != nil {
 		return nil, fmt.Errorf("through %v: %w", m.id, err)
 	}
-	under, err := s.openStream(ctx, header{kind: kindVia, class: class, node: p.id})
+	under, err := s.openStream(ctx, header{kind: kindVia, class: outer, node: p.id})
 	if err != nil {
 		return nil, fmt.Errorf("through %v: %w", m.id, err)
 	}
-	config := e.deps.Identity.ClientTLS(alpnSplice, func(key mesh.KeyHash) error {
+	config := e.deps.Identity.ClientTLS(func(key mesh.KeyHash) error {
 		if key != p.key {
 			return ErrNotAdmitted
 		}
 		return nil
-	})
+	}, e.features.spliceProtocols()...)
 	t := tls.Client(under, config)
 	err = t.HandshakeContext(ctx)
+	var far features // the far end does not need the class, because the connection determines its pacing
+	if err == nil && t.ConnectionState().NegotiatedProtocol == alpnSpliceZstd {
+		far = featureZstd
+	}
+	inner := header{kind: kindService, class: far.supported(class), name: service}
 	if err == nil {
 		// The handshake's context no longer applies, so the header needs a deadline of its own.
 		under.SetWriteDeadline(time.Now().Add(e.cfg.HandshakeTimeout))
-		_, err = t.Write(header{kind: kindService, class: class, name: service}.encode())
+		_, err = t.Write(inner.encode())
 		under.SetWriteDeadline(time.Time{})
 	}
 	if err != nil {
@@ -195,6 +201,7 @@ func (e *Endpoint) spliceThrough(ctx context.Context, m, p *peer, service string
 		return nil, fmt.Errorf("through %v: %w", m.id, streamError(err))
 	}
 	c := &Conn{s: s, tls: t, under: under, peer: p}
+	c.applyHeader(inner)
 	if !e.trackSplice(c) {
 		return nil, fmt.Errorf("through %v: %w", m.id, ErrNotAdmitted)
 	}
@@ -230,7 +237,7 @@ func (c *Conn) untrackSplice() {
 func (e *Endpoint) acceptSpliced(ctx context.Context, under *Conn, h header) {
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
 	defer cancel()
-	t := tls.Server(under, e.deps.Identity.ServerTLS(e.check, alpnSplice))
+	t := tls.Server(under, e.deps.Identity.ServerTLS(e.check, e.features.spliceProtocols()...))
 	if err := t.HandshakeContext(ctx); err != nil {
 		e.log.Info("spliced stream refused", "peer", h.node.String(), "via", under.peer.id.String(), "err", err)
 		under.reset(streamRefused)
@@ -259,6 +266,7 @@ func (e *Endpoint) acceptSpliced(ctx context.Context, under *Conn, h header) {
 		return
 	}
 	c.SetReadDeadline(time.Time{})
+	c.applyHeader(inner)
 	e.deliver(c, inner.name)
 }
 
@@ -316,13 +324,7 @@ func pump(to, from *Conn) {
 	for {
 		n, err := from.st.Read(buf)
 		if n > 0 {
-			var werr error
-			if to.s.pace != nil {
-				_, werr = to.s.pace.write(to.st, buf[:n])
-			} else {
-				_, werr = to.st.Write(buf[:n])
-			}
-			if werr != nil {
+			if _, werr := to.write(buf[:n]); werr != nil {
 				from.st.CancelRead(resetCode(werr))
 				return
 			}

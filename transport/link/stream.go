@@ -1,12 +1,14 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,11 +23,16 @@ import (
 // Reads and writes return io.EOF and timeouts as net.Conn does; other errors wrap those of this package. One Read, one
 // Write and any of the other methods may run concurrently.
 type Conn struct {
-	s     *session // to the peer, or to the forwarding node
-	st    *quic.Stream
-	tls   *tls.Conn // for a spliced stream, TLS with the peer over under; otherwise nil
-	under *Conn
-	peer  *peer
+	s      *session // to the peer, or to the forwarding node
+	st     *quic.Stream
+	tls    *tls.Conn // for a spliced stream, TLS with the peer over under; otherwise nil
+	under  *Conn
+	peer   *peer
+	class  Class        // selects the pacer and the limits; without Compressed
+	blocks *blockReader // nil unless the stream is compressed
+
+	stall   atomic.Int64 // a time.Duration; see SetStallTimeout
+	written atomic.Int64
 
 	wmu    sync.Mutex  // held by Write so that Close can detect it; Close never waits for it
 	closed atomic.Bool // also set by Reset
@@ -33,13 +40,20 @@ type Conn struct {
 
 var _ net.Conn = (*Conn)(nil)
 
-// chunk is the maximum number of bytes in one paced write.
-const chunk = 32 << 10
-
 // newConn wraps a stream that the caller has counted with session.used.
 func newConn(s *session, st *quic.Stream) *Conn {
-	return &Conn{s: s, st: st, peer: s.peer}
+	return &Conn{s: s, st: st, peer: s.peer, class: s.class}
 }
+
+// applyHeader turns on compression if the stream's header asks for it.
+func (c *Conn) applyHeader(h header) {
+	if h.class&Compressed != 0 {
+		c.blocks = &blockReader{codec: c.s.e.codec, read: c.read}
+	}
+}
+
+// direct returns the stream to the next node, which carries c if that is spliced.
+func (c *Conn) direct() *Conn { return cmp.Or(c.under, c) }
 
 // Peer returns the remote node, as authenticated by its key.
 func (c *Conn) Peer() mesh.NodeID { return c.peer.id }
@@ -66,29 +80,93 @@ func (c *Conn) RemoteAddr() net.Addr { return Addr(c.peer.id) }
 func (c *Conn) Read(p []byte) (int, error) {
 	var n int
 	var err error
-	if c.tls != nil {
-		n, err = c.tls.Read(p)
+	if c.blocks != nil {
+		n, err = c.blocks.Read(p)
 	} else {
-		n, err = c.st.Read(p)
+		n, err = c.read(p)
 	}
 	return n, streamError(err)
 }
 
+func (c *Conn) read(p []byte) (int, error) {
+	if c.tls != nil {
+		return c.tls.Read(p)
+	}
+	if d := c.stall.Load(); d > 0 {
+		c.st.SetReadDeadline(time.Now().Add(time.Duration(d)))
+	}
+	return c.st.Read(p)
+}
+
 // Write implements io.Writer. Written data is sent even after Close, as long as the connection lasts, but only a
 // response proves that it arrived.
-func (c *Conn) Write(p []byte) (int, error) {
-	if c.tls != nil {
-		n, err := c.tls.Write(p)
-		return n, streamError(err)
-	}
+func (c *Conn) Write(p []byte) (n int, err error) {
 	c.wmu.Lock()
 	defer c.wmu.Unlock()
-	if c.s.pace == nil {
-		n, err := c.st.Write(p)
-		return n, streamError(err)
+	if c.blocks != nil {
+		n, err = c.s.e.codec.writeBlocks(c.write, p, c.direct().isSlow)
+	} else {
+		n, err = c.write(p)
 	}
-	n, err := c.s.pace.write(c.st, p)
 	return n, streamError(err)
+}
+
+// write sends p in chunks, each when the limits and the pacer allow it.
+func (c *Conn) write(p []byte) (written int, err error) {
+	if c.tls != nil {
+		return c.tls.Write(p)
+	}
+	ctx := c.st.Context() // once it has ended, the stream's Write returns the reason
+	pace, throttles := c.s.pacers[c.class], c.throttles()
+	for {
+		n := len(p) - written
+		for _, t := range throttles {
+			n = min(n, t.chunkBytes())
+		}
+		if pace != nil && n > 0 {
+			n = min(n, pace.chunkBytes())
+			for _, t := range throttles {
+				t.wait(ctx, n)
+			}
+			pace.wait(ctx, n)
+		}
+		if d := c.stall.Load(); d > 0 {
+			n = min(n, chunk)
+			c.st.SetDeadline(time.Now().Add(time.Duration(d))) // a reply is not due before its request has been sent
+		}
+		n, err = c.st.Write(p[written : written+n])
+		c.written.Add(int64(n))
+		if written += n; err != nil || written == len(p) {
+			return written, err
+		}
+	}
+}
+
+func (c *Conn) throttles() []*throttle {
+	if c.class != Copy {
+		return nil
+	}
+	return []*throttle{&c.peer.copies, &c.s.e.copies}
+}
+
+// isSlow reports whether compression would make the stream faster.
+func (c *Conn) isSlow() bool {
+	pace := c.s.pacers[c.class]
+	return pace == nil || !pace.isFasterThan(compressorRate) ||
+		slices.ContainsFunc(c.throttles(), func(t *throttle) bool { return t.isBelow(compressorRate) })
+}
+
+// BytesWritten returns the bytes that have left for the line, after compression. It grows during a long Write.
+func (c *Conn) BytesWritten() int64 { return c.direct().written.Load() }
+
+// SetStallTimeout replaces the deadlines: a Read or Write then fails only if the stream makes no progress for d,
+// however long it takes in all. A Write does not count the time for which this node's pacing and limits hold it back.
+// Zero ends this and clears the deadlines.
+func (c *Conn) SetStallTimeout(d time.Duration) {
+	c.direct().stall.Store(int64(d))
+	if d == 0 {
+		c.SetDeadline(time.Time{})
+	}
 }
 
 // CloseWrite closes the sending side. The peer reads io.EOF after the written data.
@@ -145,19 +223,13 @@ func (c *Conn) SetDeadline(t time.Time) error {
 
 // SetReadDeadline implements net.Conn.
 func (c *Conn) SetReadDeadline(t time.Time) error {
-	if c.under != nil {
-		return c.under.SetReadDeadline(t)
-	}
-	return c.st.SetReadDeadline(t)
+	return c.direct().st.SetReadDeadline(t)
 }
 
-// SetWriteDeadline implements net.Conn. A paced write checks the deadline only after its pacing delay. A spliced stream
-// cannot be written after a timeout.
+// SetWriteDeadline implements net.Conn. A paced write checks the deadline only after its pacing delay. A spliced or
+// compressed stream cannot be written after a timeout.
 func (c *Conn) SetWriteDeadline(t time.Time) error {
-	if c.under != nil {
-		return c.under.SetWriteDeadline(t)
-	}
-	return c.st.SetWriteDeadline(t)
+	return c.direct().st.SetWriteDeadline(t)
 }
 
 // streamError translates read and write errors to those of this package. io.EOF and timeouts are unchanged.
@@ -272,7 +344,7 @@ func (e *Endpoint) Dial(ctx context.Context, node mesh.NodeID, service string, c
 	if err != nil {
 		return nil, err
 	}
-	s, err := e.session(ctx, p, class)
+	s, err := e.session(ctx, p, class&^Compressed)
 	if err == nil {
 		var c *Conn
 		if c, err = s.openStream(ctx, header{kind: kindService, class: class, name: service}); err == nil {
@@ -294,7 +366,7 @@ func (e *Endpoint) target(node mesh.NodeID, service string, class Class) (*peer,
 	if err := checkName(service); err != nil {
 		return nil, fmt.Errorf("dial: %w", err)
 	}
-	if !class.valid() {
+	if !(class &^ Compressed).valid() {
 		return nil, fmt.Errorf("dial %s: class %d", service, class)
 	}
 	e.mu.Lock()
@@ -318,6 +390,11 @@ func (s *session) openStream(ctx context.Context, h header) (*Conn, error) {
 		return nil, wireError(err)
 	}
 	c := newConn(s, st)
+	if s.class != Control {
+		c.class = h.class &^ Compressed
+	}
+	h.class = s.features.supported(h.class)
+	c.applyHeader(h)
 	// The header is small, so this does not block, and it is sent together with the next write.
 	if _, err := st.Write(h.encode()); err != nil {
 		c.Reset()
@@ -359,6 +436,7 @@ func (s *session) incoming(ctx context.Context, c *Conn) {
 	c.st.SetReadDeadline(time.Time{})
 	switch h.kind {
 	case kindService:
+		c.applyHeader(h)
 		e.deliver(c, h.name)
 	case kindVia:
 		e.forwardStream(ctx, c, h)

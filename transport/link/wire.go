@@ -19,7 +19,39 @@ const (
 	alpnMesh   = "posthouse-mesh/1"
 	alpnJoin   = "posthouse-join/1"
 	alpnSplice = "posthouse-splice/1"
+	// alpnSpliceZstd is alpnSplice between nodes that support featureZstd. A spliced stream has no hello.
+	alpnSpliceZstd = "posthouse-splice/2"
 )
+
+// features is the set of optional capabilities that a node announces in each hello. They are never stored, so a node
+// can roll back to an older version at any time.
+type features uint64
+
+const (
+	featureCopy features = 1 << iota // the class Copy
+	featureZstd                      // the flag Compressed
+
+	allFeatures = featureCopy | featureZstd
+)
+
+// supported returns the nearest class that a node with these features understands.
+func (f features) supported(c Class) Class {
+	if f&featureZstd == 0 {
+		c &^= Compressed
+	}
+	if f&featureCopy == 0 && c&^Compressed == Copy {
+		c = Bulk | c&Compressed
+	}
+	return c
+}
+
+// spliceProtocols returns the protocols of a node with these features inside a spliced stream, preferred first.
+func (f features) spliceProtocols() []string {
+	if f&featureZstd == 0 {
+		return []string{alpnSplice}
+	}
+	return []string{alpnSpliceZstd, alpnSplice}
+}
 
 // Codes with which connections are closed.
 const (
@@ -59,6 +91,7 @@ type hello struct {
 	BootCount uint64      `cbor:"6,keyasint"`
 	LogEnd    uint64      `cbor:"7,keyasint"`
 	Lineage   []byte      `cbor:"8,keyasint"`
+	Features  features    `cbor:"9,keyasint,omitempty"`
 }
 
 // helloDecoding limits the resources that untrusted input can consume.
@@ -137,7 +170,7 @@ const (
 // endian), length of name (1 byte), name.
 type header struct {
 	kind  kind
-	class Class
+	class Class       // of kindService, it may include Compressed
 	node  mesh.NodeID // of kindVia, kindSpliced, kindIntroduce and kindSeenAt
 	name  string      // of kindService; of kindSeenAt an address and port, as text
 }
@@ -172,7 +205,7 @@ func readHeader(r io.Reader) (h header, err error) {
 	}
 	h = header{kind: kind(b[1]), class: Class(b[2]), node: mesh.NodeID(binary.BigEndian.Uint64(b[3:])),
 		name: string(b[headerFixed : headerFixed+n])}
-	if !h.class.valid() {
+	if !h.class.valid() && !(h.kind == kindService && (h.class &^ Compressed).valid()) {
 		return h, fmt.Errorf("read stream header: class %d", h.class)
 	}
 	var ok bool

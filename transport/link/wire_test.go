@@ -84,7 +84,7 @@ func TestInvalidHellosAreRejected(t *testing.T) {
 	for name, spoil := range map[string]func(*hello){
 		"version 0":     func(h *hello) { h.Version = 0 },
 		"no node":       func(h *hello) { h.Node = 0 },
-		"unknown class": func(h *hello) { h.Class = 4 },
+		"unknown class": func(h *hello) { h.Class = classes },
 		"short nonce":   func(h *hello) { h.Nonce = h.Nonce[:15] },
 		"long lineage":  func(h *hello) { h.Lineage = make([]byte, 65) },
 		"huge lineage":  func(h *hello) { h.Lineage = make([]byte, 900) },

@@ -1,0 +1,181 @@
+package link
+
+import (
+	"context"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quic-go/quic-go/testutils/simnet"
+)
+
+// line is the bottleneck in front of one node, with a drop-tail buffer. All other nodes share it.
+type line struct {
+	mu     sync.Mutex
+	rate   float64       // bytes per second
+	rtt    time.Duration // when empty
+	buffer time.Duration
+	loss   float64
+	random *rand.Rand
+	free   time.Time // when the last packet has been transmitted
+	bytes  int
+}
+
+func (l *line) drops() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Until(l.free) > l.buffer || l.random.Float64() < l.loss
+}
+
+func (l *line) delay(p simnet.Packet) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.free.Before(time.Now()) {
+		l.free = time.Now()
+	}
+	l.bytes += len(p.Data) + 28
+	l.free = l.free.Add(time.Duration(float64(len(p.Data)+28) / l.rate * float64(time.Second)))
+	return l.rtt + time.Until(l.free)
+}
+
+func (l *line) setRTT(rtt time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rtt = rtt
+}
+
+func (l *line) carried() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.bytes
+}
+
+// watch samples the queue for d and returns the median and the maximum.
+func (l *line) watch(d time.Duration) (median, worst time.Duration) {
+	var queues []time.Duration
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(37 * time.Millisecond) {
+		l.mu.Lock()
+		queues = append(queues, max(0, time.Until(l.free)))
+		l.mu.Unlock()
+	}
+	slices.Sort(queues)
+	return queues[len(queues)/2], queues[len(queues)-1]
+}
+
+// site is a node behind a line, and the nodes that send to it.
+type site struct {
+	*line
+	t       *testing.T
+	w       *world
+	sink    *node
+	senders []*node
+}
+
+// behindLine runs f with connected nodes. prepare, if given, changes them before they start.
+func behindLine(t *testing.T, l *line, senders int, f func(*site), prepare ...func(*site)) {
+	l.random = rand.New(rand.NewPCG(1, 2))
+	run(t, senders+1, func(t *testing.T, w *world) {
+		for i, n := range w.nodes {
+			n.stop()
+			settings := simnet.NodeBiDiLinkSettings{Latency: time.Microsecond}
+			if i == 0 {
+				settings = simnet.NodeBiDiLinkSettings{LatencyFunc: l.delay}
+			}
+			w.nodes[i] = w.makeOn(n.id, n.addr, 1, settings)
+		}
+		s := &site{line: l, t: t, w: w, sink: w.nodes[0], senders: w.nodes[1:]}
+		w.router = func(p *simnet.Packet) bool { return addrPort(p.To) != s.sink.addr || !l.drops() }
+		for _, n := range w.nodes {
+			n.SetPeers(n.id, w.peers())
+		}
+		for _, p := range prepare {
+			p(s)
+		}
+		listener := s.sink.listen("sink/1")
+		go func() {
+			for {
+				c, err := listener.Accept(t.Context())
+				if err != nil {
+					return
+				}
+				go func() {
+					defer c.Close()
+					io.Copy(io.Discard, c)
+				}()
+			}
+		}()
+		w.startAll()
+		w.connected()
+		f(s)
+	})
+}
+
+// send returns how long it takes until the sink has confirmed the data.
+func (s *site) send(from *node, class Class, data []byte) time.Duration {
+	s.t.Helper()
+	start := time.Now()
+	c, err := from.Dial(s.t.Context(), s.sink.id, "sink/1", class)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Write(data); err != nil {
+		s.t.Fatal(err)
+	}
+	c.CloseWrite()
+	if _, err := c.Read(make([]byte, 1)); err != io.EOF {
+		s.t.Fatal(err)
+	}
+	return time.Since(start)
+}
+
+// flow is a transfer that lasts until it is stopped.
+type flow struct {
+	bytes atomic.Int64
+	stop  context.CancelFunc
+}
+
+// flood starts a flow. Class Control is not paced, so it fills the buffer as a TCP transfer does.
+func (s *site) flood(from *node, class Class) *flow {
+	ctx, stop := context.WithCancel(s.t.Context())
+	f := &flow{stop: stop}
+	go func() {
+		c, err := from.Dial(ctx, s.sink.id, "sink/1", class)
+		if err != nil {
+			s.t.Error(err)
+			return
+		}
+		context.AfterFunc(ctx, c.Reset)
+		for data := make([]byte, 8*packet); err == nil; f.bytes.Store(c.BytesWritten()) {
+			_, err = c.Write(data)
+		}
+	}()
+	return f
+}
+
+// shares returns the part of the line that each flow gets while during runs.
+func (s *site) shares(during func(), flows ...*flow) []float64 {
+	start, shares := time.Now(), make([]float64, len(flows))
+	for i, f := range flows {
+		shares[i] = float64(f.bytes.Load())
+	}
+	during()
+	for i, f := range flows {
+		shares[i] = (float64(f.bytes.Load()) - shares[i]) / s.rate / time.Since(start).Seconds()
+	}
+	return shares
+}
+
+func lasting(d time.Duration) func() { return func() { time.Sleep(d) } }
+
+const mbit = 125_000 // bytes per second
+
+func dsl() *line { return &line{rate: 2 * mbit, rtt: 30 * time.Millisecond, buffer: time.Minute} }
+
+func bloated() *line {
+	return &line{rate: 4 * mbit, rtt: 20 * time.Millisecond, buffer: 400 * time.Millisecond}
+}
