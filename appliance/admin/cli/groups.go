@@ -130,7 +130,7 @@ specified, they replace the current members.`,
 				return err
 			}
 			g.Address, g.Members, g.NewDynamicScope = old.Address, args[1:], fillWith(c)
-			if len(g.Members) == 0 && old.DynamicScope == "" && g.NewDynamicScope == nil {
+			if len(g.Members) == 0 && old.DynamicScope == "" && (g.NewDynamicScope == nil || *g.NewDynamicScope == "") {
 				g.Members, g.BaseMembers = old.Members, append([]string{}, old.Members...) // an empty base differs from none
 			}
 			g.KeepName, g.KeepOwner, g.KeepAllowsExternal = !c.Flag("name").Changed, !c.Flag("owner").Changed, !c.Flag("outside").Changed
