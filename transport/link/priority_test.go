@@ -44,6 +44,24 @@ func TestTransfersFollowARisingRoundTrip(t *testing.T) {
 	}
 }
 
+func TestOnlyCongestionControlLimitsMessagesAfterARiseOfTheRoundTrip(t *testing.T) {
+	behindLine(t, bloated(), 1, func(s *site) {
+		from, message := s.senders[0], make([]byte, 200_000)
+		s.send(from, Bulk, message)
+		s.setRTT(320 * time.Millisecond)
+		for range 5 {
+			time.Sleep(time.Second)
+			took := s.send(from, Bulk, message)
+			sessions := from.sessions(s.sink.id)
+			bulk := sessions[len(sessions)-1]
+			window, congestion := bulk.pacers[Bulk].learnedWindow(), bulk.conn.ConnectionStats().CongestionWindow
+			if window < float64(congestion) {
+				t.Errorf("200 kB took %v; the pacer allows %.0f bytes in flight, and QUIC %d", took, window, congestion)
+			}
+		}
+	})
+}
+
 // Senders that start one after another must not take each other's queues for the baseline and add to them.
 func TestManySendersTogetherKeepTheDelayBounded(t *testing.T) {
 	behindLine(t, dsl(), 8, func(s *site) {
