@@ -84,6 +84,9 @@ func TestNewClassesReachOlderNodes(t *testing.T) {
 				if want := older != 0 && older != 2; err != nil || string(got) != text || want != (c.BytesWritten() < 10_000) {
 					t.Errorf("node %d older, via %v: wrote %d bytes, read %d, %v", older, c.Via(), c.BytesWritten(), len(got), err)
 				}
+				if isCompressed := c.BytesRead() < int64(len(text)); c.BytesRead() == 0 || isCompressed != (older != 0 && older != 2) {
+					t.Errorf("node %d older, via %v: %d bytes arrived for %d", older, c.Via(), c.BytesRead(), len(got))
+				}
 			}
 			for i, n := range w.nodes {
 				for j, other := range w.nodes {

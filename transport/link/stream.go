@@ -33,6 +33,7 @@ type Conn struct {
 
 	stall   atomic.Int64 // a time.Duration; see SetStallTimeout
 	written atomic.Int64
+	arrived atomic.Int64
 
 	wmu    sync.Mutex  // held by Write so that Close can detect it; Close never waits for it
 	closed atomic.Bool // also set by Reset
@@ -95,7 +96,9 @@ func (c *Conn) read(p []byte) (int, error) {
 	if d := c.stall.Load(); d > 0 {
 		c.st.SetReadDeadline(time.Now().Add(time.Duration(d)))
 	}
-	return c.st.Read(p)
+	n, err := c.st.Read(p)
+	c.arrived.Add(int64(n))
+	return n, err
 }
 
 // Write implements io.Writer. Written data is sent even after Close, as long as the connection lasts, but only a
@@ -158,6 +161,10 @@ func (c *Conn) isSlow() bool {
 
 // BytesWritten returns the bytes that have left for the line, after compression. It grows during a long Write.
 func (c *Conn) BytesWritten() int64 { return c.direct().written.Load() }
+
+// BytesRead returns the bytes that were read from the line, before decompression. It grows while a Read waits for the
+// rest of a block.
+func (c *Conn) BytesRead() int64 { return c.direct().arrived.Load() }
 
 // SetStallTimeout replaces the deadlines: a Read or Write then fails only if the stream makes no progress for d,
 // however long it takes in all. A Write does not count the time for which this node's pacing and limits hold it back.
