@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"crypto/rand"
-	"net"
 	"strings"
 	"testing"
 
@@ -58,7 +57,7 @@ func BenchmarkOneMailbox(b *testing.B) {
 			deps := Deps{Self: gw1, Name: name, Member: func(mesh.NodeID) bool { return true }, Home: h, NewDraft: j.NewDraft}
 			home := New(deps)
 			deps.Self = origin
-			deps.Dial = func(context.Context, mesh.NodeID, string) (net.Conn, error) {
+			deps.Dial = func(context.Context, mesh.NodeID, string) (Conn, error) {
 				near, far := newPipe()
 				go home.Serve(context.Background(), origin, far)
 				return near, nil

@@ -165,13 +165,13 @@ func (s *stream) message(ctx context.Context, leg *transport.Leg, kind byte, src
 		return err
 	}
 	for left := f.Size; left > 0; {
-		if len(b) > maxData { // small messages are sent in one write
+		if len(b)+frameHead >= bufferSize {
 			if err := s.send(ctx, b); err != nil {
 				return err
 			}
 			b = s.r.newBuffer()
 		}
-		n := int(min(left, maxData))
+		n := min(int(left), maxData, bufferSize-len(b)-frameHead)
 		b = appendHead(b, frameData, n)
 		b = slices.Grow(b, n)
 		at := len(b)
@@ -192,8 +192,9 @@ func (s *stream) message(ctx context.Context, leg *transport.Leg, kind byte, src
 	return s.send(ctx, b)
 }
 
-// bufferSize holds a full data frame after the frame that announces a typical message.
-const bufferSize = maxData + 2048
+// bufferSize is the size of a write, and of link's compressed blocks. A write never holds parts of two messages, so
+// that the compressed size of one reveals nothing about the other.
+const bufferSize = 128 << 10
 
 // newBuffer returns an empty buffer for frames. The stream's writer releases it.
 func (r *Relay) newBuffer() []byte {

@@ -17,6 +17,9 @@ import (
 // length (4 bytes, big endian) and the payload, which is message data for frameData and CBOR otherwise.
 const preamble = "PHR\x01"
 
+// frameHead is the bytes of a frame before its payload.
+const frameHead = 5
+
 // The kinds of frames. Never reuse a number.
 const (
 	frameLeg       = 1  // client: a message for the server's mailboxes; its data follows
@@ -96,7 +99,7 @@ func appendHead(b []byte, kind byte, n int) []byte {
 
 // readFrame reads one frame into buf, which grows as data arrives and is never sized by the announced length alone.
 func readFrame(r io.Reader, buf []byte) (kind byte, payload []byte, err error) {
-	var h [5]byte
+	var h [frameHead]byte
 	if _, err := io.ReadFull(r, h[:]); err != nil {
 		return 0, buf, err
 	}

@@ -3,7 +3,7 @@ package relay
 import (
 	"context"
 	"io"
-	"net"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -60,45 +60,75 @@ func TestALargeMessageTravelsWhileThePreviousOneIsCommitted(t *testing.T) {
 	})
 }
 
-// collapsingPath takes fastBytes twice without delay and then only 2 KiB a second.
-type collapsingPath struct {
+// recordingPipe records the size of each write.
+type recordingPipe struct {
 	*pipe
-	written, largestFast, largestSlow int
+	writes []int
 }
 
-func (c *collapsingPath) Write(b []byte) (int, error) {
-	if c.rate > 0 {
-		c.largestSlow = max(c.largestSlow, len(b))
-	} else if c.largestFast = max(c.largestFast, len(b)); c.written > 2*fastBytes {
-		c.rate = 2 << 10
-	}
-	n, err := c.pipe.Write(b)
-	c.written += n
-	return n, err
+func (r *recordingPipe) Write(b []byte) (int, error) {
+	r.writes = append(r.writes, len(b))
+	return r.pipe.Write(b)
 }
 
-func TestAFastPathGetsLargeWritesAndSurvivesBecomingSlow(t *testing.T) {
+func TestEachMessageTakesItsOwnFewWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		src := &bodySource{bodies: []string{strings.Repeat("0123456789abcde\r\n", (2*fastBytes+300<<10)/17)}}
-		w, o := homes(t, func(_ transport.Envelope, _ transport.Recipient, got string) transport.Result {
-			if !strings.HasSuffix(got, src.bodies[0]) {
-				t.Error("the message differs")
+		src := &bodySource{bodies: []string{strings.Repeat("a\r\n", 1000), strings.Repeat("b\r\n", 100_000), strings.Repeat("c\r\n", 1000)}}
+		w, o := homes(t, func(env transport.Envelope, _ transport.Recipient, got string) transport.Result {
+			if !strings.HasSuffix(got, src.bodies[env.ID[0]-1]) {
+				t.Errorf("message %d differs", env.ID[0])
 			}
 			return transport.Result{Outcome: transport.Delivered}
 		})
 		defer w.nodes[gw1].kill()
 		defer o.kill()
-		var path collapsingPath
-		o.r.d.Dial = func(ctx context.Context, node mesh.NodeID, service string) (net.Conn, error) {
+		w.rate = 2 << 10
+		var path recordingPipe
+		o.r.d.Dial = func(ctx context.Context, node mesh.NodeID, service string) (Conn, error) {
 			c, err := o.dial(ctx, node, service)
 			path.pipe, _ = c.(*pipe)
 			return &path, err
 		}
-		if err := o.r.Carry(t.Context(), toHome, src); err != nil || src.finished != 1 {
+		if err := o.r.Carry(t.Context(), toHome, src); err != nil || src.finished != 3 {
 			t.Fatal(err, src.finished)
 		}
-		if path.largestFast < maxData || path.largestSlow != piece {
-			t.Errorf("writes of up to %d bytes while fast and %d while slow", path.largestFast, path.largestSlow)
+		var kib []int
+		for _, n := range path.writes {
+			kib = append(kib, n>>10)
+		}
+		if want := []int{0, 3, 128, 128, 37, 3, 0}; !slices.Equal(kib, want) { // the first is the preamble, the last closes
+			t.Errorf("writes of %v KiB, want %v", kib, want)
+		}
+	})
+}
+
+// blockPipe returns nothing until it can fill the reader's buffer, like a compressed stream inside a block.
+type blockPipe struct {
+	*pipe
+	left int // bytes that are held back in this way
+}
+
+func (p *blockPipe) Read(b []byte) (int, error) {
+	n, err := io.ReadAtLeast(p.pipe, b, max(1, min(len(b), p.left)))
+	p.left -= n
+	return n, err
+}
+
+// A third node takes a megabyte at once and passes it on at 13 kbit/s. The sender's writes block for minutes.
+func TestKeepAlivesContinueInsideABlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		src := &bodySource{bodies: []string{strings.Repeat("0123456789abcd\r\n", 80_000)}}
+		w, o := homes(t, func(transport.Envelope, transport.Recipient, string) transport.Result {
+			return transport.Result{Outcome: transport.Delivered}
+		})
+		defer w.nodes[gw1].kill()
+		defer o.kill()
+		near, far := newPipe()
+		far.arrives = 13_000 / 8
+		o.r.d.Dial = func(context.Context, mesh.NodeID, string) (Conn, error) { return near, nil }
+		go w.nodes[gw1].r.Serve(t.Context(), origin, &blockPipe{far, len(src.bodies[0])})
+		if err := o.r.Carry(t.Context(), toHome, src); err != nil || src.finished != 1 {
+			t.Fatal(err, src.finished)
 		}
 	})
 }

@@ -16,7 +16,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"sync"
 	"time"
 
@@ -33,12 +32,20 @@ const Service = "relay"
 // Timeouts and limits of a stream.
 const (
 	stallTimeout   = 5 * time.Second  // without progress; the stream then fails, and link may use another path
-	piece          = 8 << 10          // bytes per write; each counts as progress, so a 13 kbit/s link stays alive
+	stallChecks    = 20               // per stallTimeout
 	keepAliveEvery = 2 * time.Second  // while data arrives or a message is being stored
 	idleStream     = 10 * time.Minute // the server's idle timeout; link detects a dead client sooner
 	window         = 64               // maximum unanswered messages
 	windowSize     = 8 << 20          // unanswered bytes at which no further message starts
 )
+
+// Conn is a stream to another node. *link.Conn implements it.
+type Conn interface {
+	net.Conn
+	// BytesRead and BytesWritten count the bytes on the line. They grow during a Read or Write, which can take a minute.
+	BytesRead() int64
+	BytesWritten() int64
+}
 
 // Home stores messages in this node's mailboxes.
 type Home interface {
@@ -69,7 +76,7 @@ type Gateway interface {
 type Deps struct {
 	Self mesh.NodeID
 	// Dial opens a stream to a node. ctx bounds the opening only.
-	Dial func(ctx context.Context, node mesh.NodeID, service string) (net.Conn, error)
+	Dial func(ctx context.Context, node mesh.NodeID, service string) (Conn, error)
 	// Name returns a node's display name.
 	Name   func(mesh.NodeID) string
 	Member func(mesh.NodeID) bool
@@ -126,7 +133,7 @@ func (r *Relay) trace(peer mesh.NodeID, env *transport.Envelope) []byte {
 type stream struct {
 	r    *Relay
 	peer mesh.NodeID
-	c    net.Conn
+	c    Conn
 	out  chan []byte   // to the writer
 	dead chan struct{} // closed when the stream has failed or ended
 	idle chan struct{} // signaled after each response
@@ -173,6 +180,7 @@ func (s *stream) run(ctx context.Context, drive func(ctx context.Context) error)
 		s.c.Close()
 	})
 	wg.Go(s.write)
+	wg.Go(s.watch)
 	wg.Go(func() { s.fail(panics.Catch(s.r.d.Logger, "relay stream", s.read)) })
 	err := s.send(ctx, []byte(preamble))
 	if err == nil {
@@ -229,83 +237,48 @@ func (s *stream) send(ctx context.Context, b []byte) error {
 	}
 }
 
+// write passes each buffer to one Write, which link compresses on its own.
 func (s *stream) write() {
-	var speed writeSpeed
 	for {
-		var b []byte
-		var ok bool
 		select {
-		case b, ok = <-s.out:
+		case b, ok := <-s.out:
 			if !ok {
 				return
 			}
-		case <-s.dead:
-			return
-		}
-		var moved time.Time // when the deadline was last set; on a fast path, not for every piece
-		for rest := b; len(rest) > 0; {
-			now := time.Now()
-			if now.Sub(moved) > stallTimeout/20 {
-				moved = now
-				s.c.SetWriteDeadline(now.Add(stallTimeout))
-				s.extendReadDeadline()
-			}
-			n, err := s.c.Write(rest[:min(len(rest), speed.pieceSize(now))])
-			hasSlowedDown := n >= piece && errors.Is(err, os.ErrDeadlineExceeded) // during a large write, but is alive
-			if err != nil && !hasSlowedDown {
+			if _, err := s.c.Write(b); err != nil {
 				s.fail(fmt.Errorf("send to %s: %w", s.r.d.Name(s.peer), err))
 				return
 			}
-			speed.add(n, time.Now())
-			rest = rest[n:]
+			s.r.releaseBuffer(b)
+		case <-s.dead:
+			return
 		}
-		s.r.releaseBuffer(b)
-		s.extendReadDeadline()
 	}
 }
 
-// writeSpeed chooses the size of a stream's writes. Each write waits for the connection's goroutine,
-// so small ones are costly on a fast path. Only a path that has just proven fast gets large ones,
-// because a stream through a third node cannot continue after a write has timed out.
-type writeSpeed struct {
-	since     time.Time // start of the current measurement
-	bytes     int       // written since then
-	fastUntil time.Time
-}
-
-// A path is fast for fastPeriod after it has taken fastBytes within fastPeriod.
-const (
-	fastBytes  = 1 << 20
-	fastPeriod = 250 * time.Millisecond
-)
-
-// add records that a write of n bytes has ended.
-func (w *writeSpeed) add(n int, now time.Time) {
-	if now.Sub(w.since) > fastPeriod {
-		w.since, w.bytes = now, 0
-	} else if w.bytes += n; w.bytes >= fastBytes {
-		w.since, w.bytes, w.fastUntil = now, 0, now.Add(fastPeriod)
+// watch fails the stream if a response is due and no byte moves in either direction for stallTimeout.
+func (s *stream) watch() {
+	tick := time.NewTicker(stallTimeout / stallChecks)
+	defer tick.Stop()
+	var last int64
+	for silent := 0; silent < stallChecks; {
+		select {
+		case <-tick.C:
+		case <-s.dead:
+			return
+		}
+		moved := s.c.BytesRead() + s.c.BytesWritten()
+		if silent++; moved != last || !s.isResponseDue() {
+			last, silent = moved, 0
+		}
 	}
+	s.fail(fmt.Errorf("%s is not responding", s.r.d.Name(s.peer)))
 }
 
-// pieceSize returns the most bytes to write at once.
-func (w *writeSpeed) pieceSize(now time.Time) int {
-	if now.Before(w.fastUntil) {
-		return bufferSize
-	}
-	return piece
-}
-
-// extendReadDeadline renews the read deadline, or clears it if no response is expected.
-func (s *stream) extendReadDeadline() {
+func (s *stream) isResponseDue() bool {
 	s.mu.Lock()
-	wait := len(s.waiting) > 0 || s.closing
-	s.mu.Unlock()
-	if wait {
-		s.c.SetReadDeadline(time.Now().Add(stallTimeout))
-	} else {
-		s.c.SetReadDeadline(time.Time{})
-	}
+	defer s.mu.Unlock()
+	return len(s.waiting) > 0 || s.closing
 }
 
 // read passes responses to their calls and returns the reason why the stream ended.
@@ -348,7 +321,6 @@ func (s *stream) read() error {
 			default:
 			}
 		}
-		s.extendReadDeadline()
 	}
 }
 

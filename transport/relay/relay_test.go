@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -21,7 +20,7 @@ import (
 
 type (
 	ctx  = context.Context
-	conn = net.Conn
+	conn = Conn
 )
 
 const (
@@ -348,7 +347,7 @@ func TestASilentPeerFailsAfterFiveSecondsAndASlowOneDoesNot(t *testing.T) {
 		at = time.Now()
 		src = leg()
 		err := o.r.Carry(t.Context(), transport.Destination{Scope: transport.ScopeNode, Node: gw1}, src)
-		if err == nil || time.Since(at) != stallTimeout || src.results != nil {
+		if err == nil || time.Since(at).Truncate(time.Second/2) != stallTimeout || src.results != nil {
 			t.Error(err, time.Since(at), src.results)
 		}
 		b.Close()

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,16 +21,15 @@ import (
 
 // server is one stream that a peer opened.
 type server struct {
-	ended     atomic.Bool // the log is closed, so no further responses are sent
-	r         *Relay
-	peer      mesh.NodeID
-	c         net.Conn
-	slots     chan struct{} // one per request in progress
-	out       chan []byte   // frames
-	cancel    context.CancelCauseFunc
-	busy      atomic.Int64
-	receiving atomic.Bool // data has arrived since the last frame was sent
-	wg        sync.WaitGroup
+	ended  atomic.Bool // the log is closed, so no further responses are sent
+	r      *Relay
+	peer   mesh.NodeID
+	c      Conn
+	slots  chan struct{} // one per request in progress
+	out    chan []byte   // frames
+	cancel context.CancelCauseFunc
+	busy   atomic.Int64
+	wg     sync.WaitGroup
 
 	// Used only by the reader.
 	in          *incoming
@@ -48,7 +46,7 @@ type incoming struct {
 }
 
 // Serve handles a stream that peer opened until it ends, then closes conn.
-func (r *Relay) Serve(ctx context.Context, peer mesh.NodeID, conn net.Conn) error {
+func (r *Relay) Serve(ctx context.Context, peer mesh.NodeID, conn Conn) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	s := &server{r: r, peer: peer, c: conn, slots: make(chan struct{}, window), out: make(chan []byte, 8), cancel: cancel,
 		lastStarted: map[mesh.MailboxID]chan struct{}{}}
@@ -79,6 +77,7 @@ func (s *server) write(ctx context.Context) {
 	alive := time.NewTicker(keepAliveEvery)
 	defer alive.Stop()
 	failed := false
+	var confirmed int64 // bytes that had arrived when the last frame was sent
 	for {
 		var b []byte
 		select {
@@ -87,14 +86,13 @@ func (s *server) write(ctx context.Context) {
 				return
 			}
 			b = f
-			s.receiving.Store(false)
 		case <-alive.C:
-			if !s.receiving.Swap(false) && s.busy.Load() == 0 {
+			if s.c.BytesRead() == confirmed && s.busy.Load() == 0 {
 				continue
 			}
 			b = appendHead(nil, frameKeepAlive, 0)
 		}
-		if failed {
+		if confirmed = s.c.BytesRead(); failed {
 			continue // keep draining, so that no sender blocks
 		}
 		s.c.SetWriteDeadline(time.Now().Add(2 * stallTimeout))
@@ -131,7 +129,7 @@ func (s *server) answer(kind byte, v any) {
 }
 
 func (s *server) read(ctx context.Context) error {
-	br := bufio.NewReaderSize((*receiver)(s), 64<<10)
+	br := bufio.NewReaderSize(s.c, 64<<10)
 	s.c.SetReadDeadline(time.Now().Add(idleStream))
 	var hello [len(preamble)]byte
 	if _, err := io.ReadFull(br, hello[:]); err != nil {
@@ -172,17 +170,6 @@ func (s *server) read(ctx context.Context) error {
 			return err
 		}
 	}
-}
-
-// receiver reads a server's stream and records that data is arriving. On a slow link, one frame can take minutes.
-type receiver server
-
-func (a *receiver) Read(p []byte) (int, error) {
-	n, err := a.c.Read(p)
-	if n > 0 {
-		a.receiving.Store(true)
-	}
-	return n, err
 }
 
 func (s *server) begin(offer bool, p []byte) error {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -43,7 +44,12 @@ type pipe struct {
 	rd, wd   time.Time
 	closed   bool
 	deadline chan struct{}
+
+	read, written atomic.Int64
 }
+
+func (p *pipe) BytesRead() int64    { return p.read.Load() }
+func (p *pipe) BytesWritten() int64 { return p.written.Load() }
 
 func newPipe() (*pipe, *pipe) {
 	a, b := &half{change: make(chan struct{})}, &half{change: make(chan struct{})}
@@ -99,6 +105,7 @@ func (p *pipe) Read(b []byte) (int, error) {
 	}
 	n := copy(b, p.r.buf)
 	p.r.buf = p.r.buf[n:]
+	p.read.Add(int64(n))
 	p.r.signal()
 	return n, nil
 }
@@ -139,6 +146,7 @@ func (p *pipe) put(b []byte) (int, error) {
 		return 0, net.ErrClosed
 	}
 	p.w.buf = append(p.w.buf, b...)
+	p.written.Add(int64(len(b)))
 	p.w.signal()
 	return len(b), nil
 }
@@ -344,7 +352,7 @@ func (n *node) kill() {
 	n.disk.Crash(n.w.t)
 }
 
-func (n *node) dial(ctx context.Context, to mesh.NodeID, service string) (net.Conn, error) {
+func (n *node) dial(ctx context.Context, to mesh.NodeID, service string) (Conn, error) {
 	w := n.w
 	o := w.nodes[to]
 	w.mu.Lock()

@@ -5,9 +5,6 @@ package relaying
 import (
 	"context"
 	"errors"
-	"net"
-	"sync/atomic"
-	"time"
 
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/mailflow/routing"
@@ -65,18 +62,18 @@ func (s *Service) Open() *relay.Relay {
 	return s.relay
 }
 
-func (s *Service) dial(ctx context.Context, to mesh.NodeID, service string) (net.Conn, error) {
+func (s *Service) dial(ctx context.Context, to mesh.NodeID, service string) (relay.Conn, error) {
 	if s.d.IsRolledBack(to) {
 		return nil, errors.New("the office is running from an older copy of its disk; mail is queued until it has resynchronized")
 	}
 	if s.d.IsDiskFull(to) {
 		return nil, errors.New("the office's disk is full; mail is queued until it reports free space")
 	}
-	c, err := s.h.Offices.Dial(ctx, to, service, link.Bulk)
+	c, err := s.h.Offices.Dial(ctx, to, service, link.Bulk|link.Compressed)
 	if err != nil {
 		return nil, err
 	}
-	return &progressConn{Conn: c}, nil
+	return c, nil
 }
 
 func (s *Service) serve(ctx context.Context, c *link.Conn) error {
@@ -85,29 +82,6 @@ func (s *Service) serve(ctx context.Context, c *link.Conn) error {
 		return c.Close()
 	}
 	return s.relay.Serve(ctx, c.Peer(), c)
-}
-
-// progressConn is a stream on which each received byte extends the write deadline. Without it, mail never leaves over a
-// slow line: QUIC retransmits lost packets before new data, so a write may block past its deadline while the peer's
-// keep-alives show that bytes arrive.
-type progressConn struct {
-	net.Conn
-	limit atomic.Int64 // how long a write may block after a byte was received, a time.Duration
-}
-
-// SetWriteDeadline implements net.Conn. Whenever data arrives afterward, Read renews the deadline with the same timeout.
-func (p *progressConn) SetWriteDeadline(t time.Time) error {
-	p.limit.Store(int64(time.Until(t)))
-	return p.Conn.SetWriteDeadline(t)
-}
-
-// Read implements net.Conn.
-func (p *progressConn) Read(b []byte) (int, error) {
-	k, err := p.Conn.Read(b)
-	if d := time.Duration(p.limit.Load()); k > 0 && d > 0 {
-		p.Conn.SetWriteDeadline(time.Now().Add(d))
-	}
-	return k, err
 }
 
 // home implements relay.Home.
