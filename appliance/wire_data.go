@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
@@ -105,7 +106,8 @@ func newBackups(n *Node) *backup.Backups {
 
 func newReplicas(n *Node) *replicator.Replicator {
 	return replicator.New(n.host("replicas"), replicator.Deps{Moves: n.mailboxes.Moves,
-		IsRolledBack: func(id mesh.NodeID) bool { return n.cluster.Recovery.IsRolledBack(id) },
+		IsRolledBack:    func(id mesh.NodeID) bool { return n.cluster.Recovery.IsRolledBack(id) },
+		IsInMaintenance: func() bool { return maintenance.IsOn(n.state, n.record.NodeID) },
 		OnTakeover: func(ctx context.Context, m mesh.MailboxID, r *takeover.Record) error {
 			return n.parts.tookOver(ctx, m, r)
 		},

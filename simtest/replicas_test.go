@@ -126,7 +126,7 @@ func TestReplicasFollowPlacementAndMoves(t *testing.T) {
 			t.Fatal(err)
 		}
 		from, to := "somebody@example.net", user+"@"+Domain
-		if _, err := c.send(from, []string{to}, sizedText(from, to, "old 0", size)); err != nil {
+		if _, err := c.send(from, []string{to}, attachmentText(from, to, "old 0", size)); err != nil {
 			t.Fatal(err)
 		}
 		c.close()

@@ -129,3 +129,37 @@ func TestAnOlderDestinationIsSentNoDeletedMail(t *testing.T) {
 		t.Errorf("the plan is followed by %+v, %v", end, err)
 	}
 }
+
+// writeRecorder stores each write before it passes it on.
+type writeRecorder struct {
+	io.ReadWriter
+	writes [][]byte
+}
+
+func (w *writeRecorder) Write(b []byte) (int, error) {
+	w.writes = append(w.writes, bytes.Clone(b))
+	return w.ReadWriter.Write(b)
+}
+
+func TestEachMessageIsWrittenAloneAndWhole(t *testing.T) {
+	from, to, m := open(t), open(t), mesh.MailboxID{1}
+	source := from.mailbox(t, m)
+	for i := range 3 {
+		from.put(t, source, "INBOX", fmt.Sprint("secret ", i))
+	}
+	removeMessages(t, source, "INBOX", 1)
+	a, b := net.Pipe()
+	defer a.Close()
+	go Receive(t.Context(), to, NewConn(b), m, nil, nil)
+	line := &writeRecorder{ReadWriter: a}
+	if _, err := Send(t.Context(), from, NewConn(line), m, false, ignoreProgress); err != nil {
+		t.Fatal(err)
+	}
+	var messages []int
+	for _, w := range line.writes {
+		messages = append(messages, bytes.Count(w, []byte("Subject: secret")))
+	}
+	if diff := cmp.Diff([]int{0, 1, 1, 1, 0}, messages); diff != "" { // between the plan and the end of the round
+		t.Errorf("messages in each write (-want +got):\n%s", diff)
+	}
+}

@@ -221,8 +221,5 @@ func sendRequested(c *Conn, batch *handoverBatch, messages []*mailstore.Message)
 			return 0, err
 		}
 	}
-	if err := c.w.Flush(); err != nil {
-		return 0, err
-	}
 	return len(missing), c.readAnswer()
 }

@@ -10,6 +10,7 @@ package move
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -159,9 +160,10 @@ type Conn struct {
 	w *bufio.Writer
 }
 
-// NewConn returns a Conn over c.
+// NewConn returns a Conn over c. It writes a message in large pieces, and never together with another message or a
+// row, so a stream that compresses each write reveals nothing about one of them through the size of another.
 func NewConn(c io.ReadWriter) *Conn {
-	return &Conn{bufio.NewReaderSize(c, 64<<10), bufio.NewWriterSize(c, 64<<10)}
+	return &Conn{bufio.NewReaderSize(c, 64<<10), bufio.NewWriterSize(c, 128<<10)}
 }
 
 // Write writes a value and sends it.
@@ -287,7 +289,7 @@ func sendAll(
 		if v == nil {
 			continue // removed meanwhile
 		}
-		if err := Write(c.w, &item{Key: p.Rows[i].Key, Value: v}); err != nil {
+		if err := c.Write(&item{Key: p.Rows[i].Key, Value: v}); err != nil {
 			return err
 		}
 	}
@@ -312,7 +314,7 @@ func sendBody(c *Conn, x *item, body io.Reader) error {
 	if err == nil && n != x.Size {
 		err = io.ErrUnexpectedEOF
 	}
-	return err
+	return cmp.Or(err, c.w.Flush())
 }
 
 // Limits of one write at the new home.

@@ -125,9 +125,6 @@ func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Par
 					return there, err
 				}
 			}
-			if err := c.w.Flush(); err != nil {
-				return there, err
-			}
 			if err := c.readAnswer(); err != nil {
 				return there, err
 			}
@@ -151,7 +148,7 @@ func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Par
 func (d *Deps) sendRows(c *Conn, prefixes []string) (err error) {
 	for _, prefix := range prefixes {
 		err = errors.Join(err, d.Rows.Scan(prefix, func(k string, v []byte) bool {
-			err = Write(c.w, &item{Key: k, Value: v})
+			err = c.Write(&item{Key: k, Value: v})
 			return err == nil
 		}))
 	}

@@ -76,13 +76,16 @@ func New(h part.Host, d Deps) *Backups {
 	return b
 }
 
-// Dialer returns a Dial function that connects to the backup service on storageNode.
-func (b *Backups) Dialer(storageNode mesh.NodeID) Dial {
+// Dialer returns a Dial function that connects to the backup service on storageNode. It is for restores, so its
+// streams neither yield nor are capped.
+func (b *Backups) Dialer(storageNode mesh.NodeID) Dial { return b.dialer(storageNode, link.Bulk) }
+
+func (b *Backups) dialer(storageNode mesh.NodeID, class link.Class) Dial {
 	return func(ctx context.Context) (net.Conn, error) {
 		if storageNode == b.Offices.Self() {
 			return b.kept.Connect(storageNode), nil
 		}
-		return b.Offices.Dial(ctx, storageNode, Service, link.Bulk)
+		return b.Offices.Dial(ctx, storageNode, Service, class)
 	}
 }
 
@@ -108,7 +111,7 @@ func (b *Backups) Part(confirm func(context.Context, apitypes.BackupChange) (api
 }
 
 // target returns the display name of this office's backup destination and a way to connect to it, or false if there is none.
-func (b *Backups) target() (name string, dial Dial, ok bool) {
+func (b *Backups) target(class link.Class) (name string, dial Dial, ok bool) {
 	if folder := placeOf(b.state.Settings().Values); filepath.IsAbs(folder) {
 		return folder, func(context.Context) (net.Conn, error) {
 			if err := checkFolder(folder, b.Config.DataDir); err != nil {
@@ -123,7 +126,7 @@ func (b *Backups) target() (name string, dial Dial, ok bool) {
 	if !ok {
 		return "", nil, false
 	}
-	return x.Name, b.Dialer(x.ID), true
+	return x.Name, b.dialer(x.ID, class), true
 }
 
 // checkFolder returns an error unless a folder is on a separate disk. A backup on the mail's disk protects nothing, and
@@ -198,7 +201,7 @@ func (b *Backups) run(ctx context.Context) error {
 			return nil
 		}
 		wait = 0
-		to, dial, ok := b.target()
+		to, dial, ok := b.target(link.Copy)
 		key := b.state.Settings().Values[settingKey]
 		if !ok || key == "" || b.Lifecycle.CheckReady() != nil {
 			b.Alerts.Clear(alerts.BackupOverdue, "")
@@ -321,7 +324,7 @@ func (b *Backups) here(ctx context.Context) (apitypes.OfficeBackup, error) {
 	b.mu.Lock()
 	out, isLoaded := b.is, b.isLoaded
 	b.mu.Unlock()
-	to, dial, on := b.target()
+	to, dial, on := b.target(link.Bulk)
 	if on && !isLoaded && out.At.IsZero() && b.Lifecycle.CheckReady() == nil { // in the first minute after a start
 		ctx, cancel := context.WithTimeout(ctx, time.Second) // a page is waiting
 		defer cancel()

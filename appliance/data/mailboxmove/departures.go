@@ -1,10 +1,11 @@
 package mailboxmove
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"io"
 	"slices"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
+	"posthouse/transport/link"
 )
 
 // A move copies a mailbox while it is in use, holds it for the last changes, and then proposes the new home. At every
@@ -23,7 +25,8 @@ import (
 
 const (
 	movesAtOnce = 2
-	moveRounds  = 8                // maximum number of rounds before the mailbox is held
+	moveRounds  = 8                // maximum number of rounds on each stream before the mailbox is held
+	moveSmall   = 1 << 20          // bytes; a smaller round is the last one in the background
 	moveShort   = time.Second      // a shorter round is followed by the last one
 	moveLast    = 30 * time.Second // limits the last round; the mailbox is then released for another attempt
 	moveRetry   = 30 * time.Second // maximum delay between attempts
@@ -248,7 +251,8 @@ func (v *Mover) report(ctx context.Context) {
 	}
 }
 
-// try copies the mailbox over one connection and switches its home. copying is done when the move is canceled.
+// try copies the mailbox in the background, catches up on a stream that neither yields nor is capped, and switches the
+// home. copying is done when the move is canceled.
 func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err error) {
 	u, ok := v.Company.State().User(j.user)
 	if !ok || u.Home != v.Offices.Self() || u.Deleted != 0 {
@@ -257,7 +261,22 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	if v.Store.Mail().Held(j.box) {
 		return false, errors.New("the outcome of the mailbox's previous move is not known yet")
 	}
-	s, err := v.dial(copying, j.to.ID)
+	var before apitypes.Move // the totals of earlier rounds
+	tell := func(messages int, bytes, of int64) {
+		v.set(j, func(m *apitypes.Move) {
+			m.Messages, m.Bytes, m.TotalBytes = before.Messages+messages, before.Bytes+bytes, before.Bytes+of
+		})
+	}
+	round := func(c *move.Conn) (sentBytes int64, err error) {
+		v.set(j, func(m *apitypes.Move) { before = *m })
+		_, err = move.Send(copying, v.deps(), c, j.box, false, tell)
+		v.set(j, func(m *apitypes.Move) { sentBytes = m.Bytes - before.Bytes })
+		return sentBytes, err
+	}
+	if err := v.copyInBackground(copying, u, j.to, round); err != nil {
+		return false, err
+	}
+	s, err := v.dial(copying, j.to.ID, link.Bulk)
 	if err != nil {
 		return false, err
 	}
@@ -272,16 +291,9 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	if err != nil {
 		return false, err
 	}
-	var before apitypes.Move // the totals of earlier rounds
-	tell := func(messages int, bytes, of int64) {
-		v.set(j, func(m *apitypes.Move) {
-			m.Messages, m.Bytes, m.TotalBytes = before.Messages+messages, before.Bytes+bytes, before.Bytes+of
-		})
-	}
 	for range moveRounds {
 		began := time.Now()
-		v.set(j, func(m *apitypes.Move) { before = *m })
-		if _, err := move.Send(copying, v.deps(), c, j.box, false, tell); err != nil {
+		if _, err := round(c); err != nil {
 			return false, err
 		}
 		if time.Since(began) < moveShort {
@@ -309,6 +321,38 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	return v.switchHome(ctx, j, u, c, s, tell)
 }
 
+// copyInBackground performs rounds on a stream of class link.Copy until little is left. It returns once the destination
+// has released the copy, so that another stream can continue it.
+func (v *Mover) copyInBackground(ctx context.Context, u *domain.User, to *domain.Node, round func(*move.Conn) (int64, error)) error {
+	s, err := v.dial(ctx, to.ID, link.Copy)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	defer endWith(ctx, s)()
+	c, reply, err := offerCopy(s, u)
+	if err != nil {
+		return err
+	}
+	if _, err := v.outboxSuccessor(u, to, reply); err != nil {
+		return err
+	}
+	for range moveRounds {
+		if sentBytes, err := round(c); err != nil {
+			return err
+		} else if sentBytes < moveSmall {
+			break
+		}
+	}
+	if err := s.CloseWrite(); err != nil {
+		return err
+	}
+	if _, err := s.Read(make([]byte, 1)); err != io.EOF {
+		return cmp.Or(err, errors.New("the destination sent unexpected data"))
+	}
+	return nil
+}
+
 // outboxSuccessor returns the office that takes over a user's scheduled messages. If the destination is
 // too old for that, it returns 0, or an error that ends the move if the user has such messages.
 func (v *Mover) outboxSuccessor(u *domain.User, to *domain.Node, reply *moveReply) (mesh.NodeID, error) {
@@ -324,7 +368,7 @@ func (v *Mover) outboxSuccessor(u *domain.User, to *domain.Node, reply *moveRepl
 }
 
 // offerCopy asks the node at the other end of s to receive a copy of a user's mailbox.
-func offerCopy(s net.Conn, u *domain.User) (*move.Conn, *moveReply, error) {
+func offerCopy(s *link.Conn, u *domain.User) (*move.Conn, *moveReply, error) {
 	c := move.NewConn(s)
 	var a moveReply
 	if err := errors.Join(c.Write(&moveQuestion{Kind: askCopy, Mailbox: u.Mailbox, Version: u.HomeVersion}), c.Read(&a)); err != nil {
@@ -338,7 +382,7 @@ func offerCopy(s net.Conn, u *domain.User) (*move.Conn, *moveReply, error) {
 
 // switchHome holds the mailbox, sends the last changes, and proposes the new home.
 func (v *Mover) switchHome(
-	ctx context.Context, j *moveJob, u *domain.User, c *move.Conn, s net.Conn, tell move.Progress,
+	ctx context.Context, j *moveJob, u *domain.User, c *move.Conn, s *link.Conn, tell move.Progress,
 ) (moved bool, err error) {
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, moveLast)
@@ -365,6 +409,7 @@ func (v *Mover) switchHome(
 	}
 	if !d.Proposed {
 		v.Release(j.box)
+		err = cmp.Or(context.Cause(limited), err)
 	}
 	moved, bad := v.settle(ctx, j.box, d, func() { v.set(j, func(m *apitypes.Move) { m.ReadOnlyDuration = time.Since(began) }) })
 	return moved, errors.Join(err, bad)

@@ -13,6 +13,7 @@ import (
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
+	"posthouse/transport/link"
 )
 
 // The mailbox of a deleted user cannot be moved, because domain.SetHome refuses deleted users. An
@@ -196,7 +197,7 @@ func (v *Mover) copyDeleted(ctx context.Context, u *domain.User, to mesh.NodeID)
 	if has, err := v.hasLocalMailbox(ctx, u); err != nil || !has {
 		return err
 	}
-	s, err := v.dial(ctx, to)
+	s, err := v.dial(ctx, to, link.Bulk)
 	if err != nil {
 		return err
 	}

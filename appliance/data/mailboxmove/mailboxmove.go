@@ -7,7 +7,6 @@ package mailboxmove
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -161,11 +160,6 @@ func (d *dependencies) deps() move.Deps {
 // lock to take (its space argument).
 func RowPrefixes(m mesh.MailboxID) []string {
 	return []string{"cal/" + m.String() + "/", "rules/" + m.String() + "/", "fetch/" + m.String() + "/"}
-}
-
-// endWith makes reads and writes on conn fail once ctx is done, unless stop was called.
-func endWith(ctx context.Context, conn net.Conn) (stop func() bool) {
-	return context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
 }
 
 // sleep reports false if ctx was done first.

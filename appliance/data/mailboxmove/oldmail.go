@@ -15,6 +15,7 @@ import (
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/panics"
+	"posthouse/transport/link"
 )
 
 // An office that returns may still have the mailboxes of users who are now hosted elsewhere. It sends their
@@ -122,7 +123,7 @@ func (v *Mover) returnOne(ctx context.Context, m mesh.MailboxID, u *domain.User)
 	if err != nil {
 		return err
 	}
-	s, err := v.dial(ctx, u.Home)
+	s, err := v.dial(ctx, u.Home, link.Bulk)
 	if err != nil {
 		return err
 	}

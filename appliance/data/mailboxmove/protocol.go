@@ -1,9 +1,9 @@
 package mailboxmove
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -89,7 +89,10 @@ func (v *Mover) ask(ctx context.Context, to mesh.NodeID, q moveQuestion) (r move
 	defer s.Close()
 	defer endWith(ctx, s)()
 	c := move.NewConn(s)
-	return r, errors.Join(c.Write(&q), c.Read(&r))
+	if err := errors.Join(c.Write(&q), c.Read(&r)); err != nil {
+		return r, cmp.Or(context.Cause(ctx), err)
+	}
+	return r, nil
 }
 
 // request is like ask, but also returns a refusal as an error.
@@ -104,9 +107,9 @@ func (v *Mover) request(ctx context.Context, to mesh.NodeID, q moveQuestion) (mo
 // serve handles another node's request about a mailbox.
 func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 	defer s.Close()
-	p := &progressConn{Conn: s}
-	defer endWith(ctx, p)()
-	c := move.NewConn(p)
+	s.SetStallTimeout(silence)
+	defer endWith(ctx, s)()
+	c := move.NewConn(s)
 	var q moveQuestion
 	if err := c.Read(&q); err != nil {
 		return err
@@ -120,7 +123,7 @@ func (v *Mover) serve(ctx context.Context, s *link.Conn) error {
 	}
 	switch q.Kind {
 	case askCopy:
-		return v.take(ctx, s.Peer(), c, func() { p.SetDeadline(time.Unix(1, 0)) }, u, q)
+		return v.take(ctx, s.Peer(), c, s.Reset, u, q)
 	case askServes:
 		return c.Write(v.servesCopyFrom(ctx, s.Peer(), u, q.Version))
 	case askDrop:

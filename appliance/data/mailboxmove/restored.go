@@ -110,7 +110,9 @@ func (rs *restorer) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer c.Close()
-	if err := rs.take(r.Context(), &progressConn{Conn: c}, u); err != nil {
+	watched := closeWhenIdle(c)
+	defer watched.quiet.Stop()
+	if err := rs.take(r.Context(), watched, u); err != nil {
 		rs.Log.Info("restored mail was not fully received", "user", u.Address, "err", err)
 	}
 }
@@ -160,7 +162,7 @@ func (rs *restorer) to(ctx context.Context, u *domain.User, f func(*move.Conn) e
 		var taking sync.WaitGroup
 		defer taking.Wait()
 		defer here.Close()
-		defer endWith(ctx, here)()
+		defer context.AfterFunc(ctx, func() { here.Close() })()
 		taking.Go(func() {
 			defer there.Close()
 			err := panics.Catch(rs.Log, "restore", func() error { return rs.take(ctx, there, u) })
@@ -182,15 +184,19 @@ func (rs *restorer) to(ctx context.Context, u *domain.User, f func(*move.Conn) e
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	quiet := time.AfterFunc(silence, func() { c.Close() })
-	defer quiet.Stop()
-	return f(move.NewConn(&watchedConn{c, quiet}))
+	watched := closeWhenIdle(c)
+	defer watched.quiet.Stop()
+	return f(move.NewConn(watched))
 }
 
 // watchedConn is a connection without deadlines. The timer quiet ends it when it is idle.
 type watchedConn struct {
 	io.ReadWriter
 	quiet *time.Timer
+}
+
+func closeWhenIdle(c io.ReadWriteCloser) *watchedConn {
+	return &watchedConn{c, time.AfterFunc(silence, func() { c.Close() })}
 }
 
 // Read implements io.Reader. It restarts the idle timer before reading.

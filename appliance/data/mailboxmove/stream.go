@@ -2,8 +2,6 @@ package mailboxmove
 
 import (
 	"context"
-	"net"
-	"sync"
 	"time"
 
 	"posthouse/mesh"
@@ -19,52 +17,21 @@ const (
 	currentLimit = time.Minute
 )
 
-// progressConn is a stream on which each read and write has its own deadline, until SetDeadline sets a common one.
-type progressConn struct {
-	net.Conn
-	mu    sync.Mutex
-	fixed bool // by SetDeadline
-}
-
-// SetDeadline sets a fixed deadline, which Read and Write no longer extend.
-func (p *progressConn) SetDeadline(t time.Time) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.fixed = true
-	return p.Conn.SetDeadline(t)
-}
-
-func (p *progressConn) extend(set func(time.Time) error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.fixed {
-		set(time.Now().Add(silence))
-	}
-}
-
-// Read extends the read deadline, unless SetDeadline has been called, and then reads from the
-// connection.
-func (p *progressConn) Read(b []byte) (int, error) {
-	p.extend(p.SetReadDeadline)
-	return p.Conn.Read(b)
-}
-
-// Write extends the write deadline, unless SetDeadline has been called, and then writes to the
-// connection.
-func (p *progressConn) Write(b []byte) (int, error) {
-	p.extend(p.SetWriteDeadline)
-	return p.Conn.Write(b)
-}
-
-// dial opens a stream for copying a mailbox.
-func (v *Mover) dial(ctx context.Context, to mesh.NodeID) (*progressConn, error) {
+// dial opens a compressed stream for copying a mailbox. Its class is link.Bulk if a user or a recovery waits for it.
+func (v *Mover) dial(ctx context.Context, to mesh.NodeID, class link.Class) (*link.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialLimit)
 	defer cancel()
-	s, err := v.Offices.Dial(ctx, to, service, link.Bulk)
+	s, err := v.Offices.Dial(ctx, to, service, class|link.Compressed)
 	if err != nil {
 		return nil, err
 	}
-	return &progressConn{Conn: s}, nil
+	s.SetStallTimeout(silence)
+	return s, nil
+}
+
+// endWith aborts a stream once ctx is done, unless stop was called.
+func endWith(ctx context.Context, s *link.Conn) (stop func() bool) {
+	return context.AfterFunc(ctx, s.Reset)
 }
 
 // current is Company.WaitUntilCaughtUp with an end.

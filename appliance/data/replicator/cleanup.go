@@ -123,11 +123,11 @@ func (r *Replicator) markDiverged(ctx context.Context, m mesh.MailboxID, home me
 func (r *Replicator) ask(ctx context.Context, home mesh.NodeID, q query) (answer queryAnswer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // it is asked again
 	defer cancel()
-	s, err := r.dial(ctx, home, queryService, link.Control)
+	s, closeStream, err := r.dial(ctx, home, queryService, link.Control)
 	if err != nil {
 		return answer, err
 	}
-	defer s.Close()
+	defer closeStream()
 	if err := move.Write(s, &q); err != nil {
 		return answer, err
 	}
@@ -135,10 +135,9 @@ func (r *Replicator) ask(ctx context.Context, home mesh.NodeID, q query) (answer
 }
 
 func (r *Replicator) serveQuery(ctx context.Context, c *link.Conn) error {
-	s := newStream(ctx, c)
-	defer s.Close()
+	defer watch(ctx, c)()
 	var q query
-	if err := errors.Join(move.Read(s, &q), r.Lifecycle.CheckStarted()); err != nil {
+	if err := errors.Join(move.Read(c, &q), r.Lifecycle.CheckStarted()); err != nil {
 		return err
 	}
 	var answer queryAnswer
@@ -151,7 +150,7 @@ func (r *Replicator) serveQuery(ctx context.Context, c *link.Conn) error {
 			r.sender.mu.Unlock()
 		}
 	}
-	return move.Write(s, &answer)
+	return move.Write(c, &answer)
 }
 
 // Discard removes a replica at an administrator's request. The mailbox's home office then sends a new one.

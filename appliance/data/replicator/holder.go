@@ -23,12 +23,11 @@ type holder struct {
 
 // serveRounds stores the rounds that another office sends.
 func (r *Replicator) serveRounds(ctx context.Context, c *link.Conn) error {
-	s := newStream(ctx, c)
-	defer s.Close()
+	defer watch(ctx, c)()
 	if err := r.Lifecycle.CheckStarted(); err != nil {
 		return err
 	}
-	conn, h := replica.NewConn(s), &holder{r: r, home: c.Peer(), interrupt: s.interrupt}
+	conn, h := replica.NewConn(c), &holder{r: r, home: c.Peer(), interrupt: c.Reset}
 	if err := h.checkHome(); err != nil {
 		return err
 	}

@@ -28,10 +28,10 @@ const (
 
 // lane is a stream to a target's office, opened on first use.
 type lane struct {
-	s      *sender
-	ctx    context.Context // the target's
-	stream *stream
-	conn   *replica.Conn
+	s           *sender
+	ctx         context.Context // the target's
+	conn        *replica.Conn
+	closeStream func() // nil unless the stream is open
 }
 
 // use calls f with a connection to the target, and closes that after an error.
@@ -39,11 +39,12 @@ func (l *lane) use(t *target, f func(*replica.Conn) error) (err error) {
 	if l.ctx != t.ctx {
 		l.close()
 	}
-	if l.stream == nil {
-		if l.stream, err = l.s.dial(t.ctx, t.office, roundService, link.Bulk); err != nil {
+	if l.closeStream == nil {
+		stream, closeStream, err := l.s.dial(t.ctx, t.office, roundService, t.class|link.Compressed)
+		if err != nil {
 			return err
 		}
-		l.ctx, l.conn = t.ctx, replica.NewConn(l.stream)
+		l.ctx, l.conn, l.closeStream = t.ctx, replica.NewConn(stream), closeStream
 	}
 	if err = l.s.catch(func() error { return f(l.conn) }); err != nil {
 		l.close()
@@ -52,10 +53,10 @@ func (l *lane) use(t *target, f func(*replica.Conn) error) (err error) {
 }
 
 func (l *lane) close() {
-	if l.stream != nil {
-		l.stream.Close()
+	if l.closeStream != nil {
+		l.closeStream()
 	}
-	l.stream, l.conn = nil, nil
+	l.conn, l.closeStream = nil, nil
 }
 
 // send performs the rounds of acquired sources and releases those.
@@ -247,7 +248,9 @@ func (s *sender) behind(t *target) (mailboxes []mesh.MailboxID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for m, src := range t.sources {
-		if !src.isCurrent() {
+		// The other office confirms only complete replicas. Naming thousands of waiting ones would use up a slow line.
+		isWaiting := src.isKnown && !src.isComplete && src.busy == nil
+		if !src.isCurrent() && !isWaiting {
 			mailboxes = append(mailboxes, m)
 		}
 	}

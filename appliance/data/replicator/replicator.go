@@ -8,7 +8,6 @@ package replicator
 
 import (
 	"context"
-	"net"
 	"sync"
 	"time"
 
@@ -56,6 +55,8 @@ type Deps struct {
 	// IsRolledBack reports whether an office is known to be running on an outdated copy of its disk,
 	// such as an old snapshot.
 	IsRolledBack func(mesh.NodeID) bool
+	// IsInMaintenance reports whether this office has been drained. An administrator then waits for its replicas.
+	IsInMaintenance func() bool
 	// OnTakeover is called when a replica at this office becomes the live mailbox. It runs each
 	// feature's part.Part.OnTakeover hook.
 	OnTakeover func(context.Context, mesh.MailboxID, *takeover.Record) error
@@ -121,54 +122,26 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// stream is a connection on which each read and write has its own deadline.
-type stream struct {
-	net.Conn
-	stop func() bool
-}
-
-// silence is how long either end may take to answer. It covers reading a large round from a slow disk;
+// silence is how long a stream may make no progress. It covers reading a large round from a slow disk;
 // the link itself notices a lost peer within seconds.
 const silence = 10 * time.Minute
 
-// newStream returns a stream that is closed when ctx ends.
-func newStream(ctx context.Context, c net.Conn) *stream {
-	s := &stream{Conn: c}
-	s.stop = context.AfterFunc(ctx, s.interrupt)
-	return s
-}
-
-// interrupt makes pending and later reads and writes fail.
-func (s *stream) interrupt() {
-	s.SetDeadline(time.Unix(1, 0))
-	s.Conn.Close()
-}
-
-// Read implements io.Reader. It renews the read deadline first.
-func (s *stream) Read(b []byte) (int, error) {
-	s.SetReadDeadline(time.Now().Add(silence))
-	return s.Conn.Read(b)
-}
-
-// Write implements io.Writer. It renews the write deadline first.
-func (s *stream) Write(b []byte) (int, error) {
-	s.SetWriteDeadline(time.Now().Add(silence))
-	return s.Conn.Write(b)
-}
-
-// Close closes the connection and stops watching its context.
-func (s *stream) Close() error {
-	s.stop()
-	return s.Conn.Close()
+// watch makes a stream fail when it stalls or when ctx ends, and returns the function that closes it.
+func watch(ctx context.Context, c *link.Conn) (closeStream func()) {
+	c.SetStallTimeout(silence)
+	stop := context.AfterFunc(ctx, c.Reset)
+	return func() { stop(); c.Close() }
 }
 
 // dial opens a stream that ends with ctx.
-func (d *dependencies) dial(ctx context.Context, to mesh.NodeID, service string, class link.Class) (*stream, error) {
+func (d *dependencies) dial(ctx context.Context, to mesh.NodeID, service string, class link.Class) (
+	_ *link.Conn, closeStream func(), err error,
+) {
 	limited, cancel := context.WithTimeout(ctx, 30*time.Second) // the callers try again
 	defer cancel()
 	c, err := d.Offices.Dial(limited, to, service, class)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return newStream(ctx, c), nil
+	return c, watch(ctx, c), nil
 }

@@ -15,6 +15,7 @@ import (
 	"posthouse/mailstore/replica"
 	"posthouse/mesh"
 	"posthouse/mesh/panics"
+	"posthouse/transport/link"
 )
 
 // sender tracks the mailboxes hosted here. The lanes in lanes.go send their rounds.
@@ -33,7 +34,8 @@ type sender struct {
 type target struct {
 	office  mesh.NodeID // zero if there is none
 	sources map[mesh.MailboxID]*source
-	// ctx ends when the replicas are placed elsewhere.
+	class   link.Class // of the streams
+	// ctx ends when the office or the class changes.
 	ctx    context.Context
 	cancel context.CancelFunc
 }
@@ -129,15 +131,21 @@ func (s *sender) runTracker(ctx context.Context) error {
 }
 
 func (s *sender) retarget(ctx context.Context, old *target, office mesh.NodeID) *target {
-	t := &target{office: office, sources: map[mesh.MailboxID]*source{}, ctx: old.ctx, cancel: old.cancel}
-	if office != old.office {
+	t := &target{office: office, sources: map[mesh.MailboxID]*source{}, class: link.Copy, ctx: old.ctx, cancel: old.cancel}
+	if s.IsInMaintenance() {
+		t.class = link.Bulk
+	}
+	if office != old.office || t.class != old.class {
 		if old.office != 0 {
 			old.cancel()
 		}
-		if old = (&target{}); office == 0 {
-			return old
+		if office == 0 {
+			return &target{}
 		}
 		t.ctx, t.cancel = context.WithCancel(ctx)
+	}
+	if office != old.office {
+		old = &target{}
 	}
 	for m, version := range s.hosted() {
 		if t.sources[m] = old.sources[m]; t.sources[m] == nil || t.sources[m].version != version {

@@ -2,7 +2,6 @@ package replicator
 
 import (
 	"errors"
-	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,8 +28,7 @@ func TestMailboxIsRetriedAfterAPanic(t *testing.T) {
 		src := &source{Source: replica.NewSource(replica.Deps{}, m), mailbox: m}
 		to := &target{ctx: t.Context(), sources: map[mesh.MailboxID]*source{m: src}}
 		s.tryAcquire(src)
-		conn, _ := net.Pipe()
-		s.sendLarge(&lane{s: s, ctx: to.ctx, stream: newStream(to.ctx, conn)}, to, src) // it panics, because lane.conn is nil
+		s.sendLarge(&lane{s: s, ctx: to.ctx, closeStream: func() {}}, to, src) // it panics, because lane.conn is nil
 		if time.Sleep(maxRetryWait); !errors.Is(src.err, panics.ErrRecovered) || len(s.due(to, false)) != 1 {
 			t.Errorf("the error is %v, and the due sources are %v", src.err, s.due(to, false))
 		}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"posthouse/appliance/core/api"
@@ -44,6 +45,8 @@ type Archives struct {
 	copying sync.Mutex       // held while a copy is brought up to date
 	lost    int              // the number of messages that were archived as unreadable since the start
 	expired time.Time        // when copy last removed expired records
+	// interrupt ends the current update of the copies in the background. It is nil before the first.
+	interrupt atomic.Pointer[context.CancelFunc]
 }
 
 // New creates the manager of this node's mail archives. It does not access the disk.
@@ -78,7 +81,7 @@ func (a *Archives) Part(confirmReduction func(context.Context, apitypes.ArchiveC
 		},
 		RemovalBlocker: a.leaving,
 		Run:            []func(context.Context) error{func(ctx context.Context) error { return a.own.Run(ctx) }},
-		Tasks: []task.Task{{Name: "archive copies", Step: task.Every(copyEvery, a.copy)},
+		Tasks: []task.Task{{Name: "archive copies", Step: a.copy},
 			{Name: "archive index", Delay: indexEvery, Step: task.Every(indexEvery, a.newIndexer())}},
 	}
 }
@@ -153,15 +156,32 @@ func (a *Archives) keepers(of mesh.NodeID) []*domain.Node {
 	return cs[:min(len(cs), copies)]
 }
 
-// copyEvery is how often the copies of other offices' archives are updated.
-const copyEvery = time.Minute
+const (
+	// copyEvery is how often the copies of other offices' archives are updated.
+	copyEvery = time.Minute
+	// copyTurn is how long one archive is copied before the others get their turn. The next turn resumes at the same byte.
+	copyTurn = 10 * time.Minute
+)
 
 // copy updates the copies of other offices' archives, and removes expired records from them.
-func (a *Archives) copy(ctx context.Context) error {
+func (a *Archives) copy(ctx context.Context) (next time.Duration, _ error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	a.interrupt.Store(&cancel)
+	next = copyEvery
 	for _, x := range a.state.Members() {
-		if a.settings().On && x.ID != a.Offices.Self() && a.keeps(x.ID) && a.Offices.IsReachable(x.ID) {
-			a.whileCopying(func() { a.fetch(ctx, x) })
+		if a.settings().On && x.ID != a.Offices.Self() && a.keeps(x.ID) && a.Offices.IsReachable(x.ID) && ctx.Err() == nil {
+			a.whileCopying(func() {
+				turn, cancel := context.WithTimeout(ctx, copyTurn)
+				defer cancel()
+				if a.fetch(turn, x, link.Copy); turn.Err() == context.DeadlineExceeded {
+					next = 0
+				}
+			})
 		}
+	}
+	if ctx.Err() != nil {
+		return copyEvery, nil
 	}
 	if keep := a.settings().Keep; keep > 0 && time.Since(a.expired) >= expireEvery {
 		a.whileCopying(func() {
@@ -171,7 +191,7 @@ func (a *Archives) copy(ctx context.Context) error {
 		})
 		a.expired = time.Now()
 	}
-	return nil
+	return next, nil
 }
 
 // whileCopying calls f with a.copying held. It also unlocks after a panic, because the task is then repeated.
@@ -196,11 +216,9 @@ func (a *Archives) expire(keep time.Duration) error {
 }
 
 // fetch brings the copy of another archive up to date; a.copying is held.
-func (a *Archives) fetch(ctx context.Context, x *domain.Node) error {
-	limit, cancel := context.WithTimeout(ctx, time.Hour)
-	defer cancel()
-	_, err := archive.Fetch(limit, a.Env.Disk, a.copyDir(x.ID), func(ctx context.Context) (net.Conn, error) {
-		return a.Offices.Dial(ctx, x.ID, archive.Service, link.Bulk)
+func (a *Archives) fetch(ctx context.Context, x *domain.Node, class link.Class) error {
+	_, err := archive.Fetch(ctx, a.Env.Disk, a.copyDir(x.ID), func(ctx context.Context) (net.Conn, error) {
+		return a.Offices.Dial(ctx, x.ID, archive.Service, class)
 	})
 	if errors.Is(err, archive.ErrReplaced) {
 		a.Alerts.Set(alerts.Warningf(alerts.ArchiveReplaced, x.Name, "The archive for %s no longer matches its copy at the office %s. "+
@@ -231,10 +249,15 @@ func (a *Archives) leaving(ctx context.Context, node mesh.NodeID) (string, error
 	if !ok || !a.keeps(node) {
 		return "", nil
 	}
-	// The first copy may take hours.
+	// An administrator is waiting, and the caller asks again, so the copy in the background makes way.
+	if interrupt := a.interrupt.Load(); interrupt != nil {
+		(*interrupt)()
+	}
 	if a.copying.TryLock() {
 		defer a.copying.Unlock()
-		if a.fetch(ctx, x) == nil {
+		ctx, cancel := context.WithTimeout(ctx, copyTurn)
+		defer cancel()
+		if a.fetch(ctx, x, link.Bulk) == nil {
 			return "", nil
 		}
 	}
