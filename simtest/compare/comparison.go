@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -26,6 +27,8 @@ type comparison struct {
 	started   time.Time
 	instances int // servers started so far
 	results   results
+	// startingPeers is held while Postfix and Dovecot start, because the script changes files that all instances share.
+	startingPeers sync.Mutex
 }
 
 func (c *comparison) progress(format string, args ...any) {
@@ -51,7 +54,10 @@ func (c *comparison) run() error {
 			return err
 		}
 	}
-	return c.compareTraffic()
+	if err := c.compareTraffic(); err != nil {
+		return err
+	}
+	return c.compareLines()
 }
 
 // sides returns the sides that take part in any of the groups.
@@ -72,7 +78,7 @@ func (c *comparison) start(which side, users int) (s *server, err error) {
 	dir := filepath.Join(c.dir, strconv.Itoa(c.instances))
 	switch which {
 	case theirs:
-		s, err = startPeers(c.dir, c.instances, users)
+		s, err = startPeers(c.dir, c.instances, users, nil)
 	case baseline:
 		s, err = startOffices(c.baseline, dir, users)
 	case ours:
@@ -101,12 +107,7 @@ func (c *comparison) startAll(sides []side) (servers []*server, err error) {
 func (c *comparison) measure(m measurement, s *server, repetition int) {
 	result, err := m.run(s)
 	c.results.add(m, s.side, result, err)
-	var figures []string
-	for _, row := range m.rows {
-		if r, ok := result[row.metric]; ok {
-			figures = append(figures, row.Unit.format(r.value))
-		}
-	}
+	figures := m.describe(result)
 	if err != nil {
 		figures = []string{"FAILED: " + err.Error()}
 	}
@@ -237,5 +238,5 @@ func (c *comparison) compareTraffic() error {
 	for _, m := range selected {
 		c.alternate(m, servers)
 	}
-	return nil
+	return discard(servers...)
 }

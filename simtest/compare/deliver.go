@@ -40,6 +40,18 @@ func (l *ledger) announce(tag string, user int, due time.Time) {
 	l.sent[tag] = sentMessage{user, due}
 }
 
+// count returns the number of messages that were sent to a user.
+func (l *ledger) count(user int) (count int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, sent := range l.sent {
+		if sent.user == user {
+			count++
+		}
+	}
+	return count
+}
+
 func (l *ledger) arrive(tag string) {
 	now := time.Now()
 	l.mu.Lock()

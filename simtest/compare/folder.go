@@ -137,7 +137,8 @@ func measureBodies(s *server, count int) (sample, error) {
 	c.logout()
 	elapsed := time.Since(start)
 	all := bytes.Join(messages, nil)
-	return sample{"rate": {perSecond(len(all), elapsed) / 1e6, fmt.Sprintf("%d bytes, digest %.8s", len(all), digest(all))}}, err
+	answer := fmt.Sprintf("%d bytes, digest %.8s", len(all), digest(all))
+	return sample{"rate": {value: perSecond(len(all), elapsed) / 1e6, answer: answer}}, err
 }
 
 // query runs a SEARCH, SORT or THREAD command and returns the text of its results.
@@ -183,7 +184,7 @@ func measureQueries(s *server, rows []row) (sample, error) {
 		if err != nil {
 			return nil, err
 		}
-		result[command] = reading{milliseconds(time.Since(start)), describeResults(command, results)}
+		result[command] = reading{value: milliseconds(time.Since(start)), answer: describeResults(command, results)}
 	}
 	return result, nil
 }

@@ -79,7 +79,7 @@ func (l load) send(address, domain string, users int, announce func(tag string, 
 				}
 				defer c.quit()
 			}
-			if err := c.send(to, message); err != nil {
+			if err := c.send(envelopeSender, to, message); err != nil {
 				return err
 			}
 		}

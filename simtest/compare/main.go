@@ -28,6 +28,7 @@ type options struct {
 	groups         groupList
 	baselineGroups groupList
 	peersOnce      groupList
+	lines          lineList
 	repetitions    int
 	messages       int // in each large folder
 	jsonFile       string
@@ -61,6 +62,7 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	flags.Var(&o.groups, "groups", "the `groups` of rows to measure")
 	flags.Var(&o.baselineGroups, "baseline-groups", "the `groups` in which the baseline takes part")
 	flags.Var(&o.peersOnce, "peers-once", "measure Postfix and Dovecot only once in these `groups`, to save time")
+	flags.Var(&o.lines, "lines", "in the group lines, measure only these lines or `rows`, such as dsl or far-small")
 	flags.IntVar(&o.repetitions, "repetitions", 3, "how often each measurement is repeated")
 	flags.IntVar(&o.messages, "messages", targetMessages, "the number of messages in each large folder")
 	flags.StringVar(&o.jsonFile, "json", "", "also write the report, with every repetition, to this `file`")
@@ -111,6 +113,9 @@ func compare(o options, dir string) (status int, err error) {
 	r := report{Arguments: os.Args[1:], Messages: o.messages, Repetitions: o.repetitions, Machine: describeMachine(dir)}
 	if r.Versions, err = readVersions(o, dir); err != nil {
 		return 0, err
+	}
+	if o.groups.has(groupLines) {
+		r.Prose = measureProse()
 	}
 	otherSeconds := otherCPUSeconds()
 	done := make(chan error, 1)

@@ -17,11 +17,12 @@ const (
 	groupLatency  = "latency"
 	groupSessions = "sessions"
 	groupMemory   = "memory"
+	groupLines    = "lines"
 )
 
 // allGroups returns the groups in the order of the table.
 func allGroups() groupList {
-	return groupList{groupFill, groupFolder, groupLarge, groupAccept, groupDeliver, groupLatency, groupSessions, groupMemory}
+	return groupList{groupFill, groupFolder, groupLarge, groupAccept, groupDeliver, groupLatency, groupSessions, groupMemory, groupLines}
 }
 
 // measurement is one load, which yields the figures of one or more rows.
@@ -30,6 +31,16 @@ type measurement struct {
 	name  string
 	run   func(*server) (sample, error)
 	rows  []row
+}
+
+// describe formats the figures of a sample in the order of the rows.
+func (m measurement) describe(result sample) (figures []string) {
+	for _, row := range m.rows {
+		if r, ok := result[row.metric]; ok {
+			figures = append(figures, row.Unit.format(r.value))
+		}
+	}
+	return figures
 }
 
 func fillMeasurement(messages int) measurement {

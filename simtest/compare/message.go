@@ -31,6 +31,8 @@ wednesday week weight west window winter wire work yesterday zone`
 const (
 	kib = 1 << 10
 	mib = 1 << 20
+
+	headerBytes = 620 // approximate
 )
 
 // generator makes distinct messages. Small ones are text, and from 32 KiB they have an attachment of random bytes, so that
@@ -89,7 +91,6 @@ func (g *generator) writeMultipart(b *bytes.Buffer, size int, boundary string) {
 
 // message returns a message with CRLF line endings and no line that starts with a dot.
 func (g *generator) message(spec messageSpec) []byte {
-	const headerBytes = 620
 	var body bytes.Buffer
 	bodyBytes := max(spec.sizeBytes-headerBytes, 64)
 	boundary := "=_b" + strconv.FormatUint(g.random.Uint64(), 36)
@@ -103,9 +104,13 @@ func (g *generator) message(spec messageSpec) []byte {
 		}
 		g.writeText(&body, bodyBytes-body.Len())
 	}
+	return g.withHeader(spec, contentType, body.Bytes())
+}
 
+// withHeader returns a message with the given body.
+func (g *generator) withHeader(spec messageSpec, contentType string, body []byte) []byte {
 	var m bytes.Buffer
-	m.Grow(body.Len() + headerBytes + 100)
+	m.Grow(len(body) + headerBytes + 100)
 	subject := strings.Join([]string{g.word(), g.word(), g.word(), g.word(), g.word(), spec.tag}, " ")
 	fmt.Fprintf(&m, "Date: %s\r\nFrom: Sender %s <%s>\r\nTo: <%s>\r\n", spec.date.Format(time.RFC1123Z), g.word(), spec.from, spec.to)
 	fmt.Fprintf(&m, "Subject: %s\r\nMessage-ID: <%s.%016x@bench.test>\r\nMIME-Version: 1.0\r\n", subject, spec.tag, g.random.Uint64())
@@ -113,8 +118,8 @@ func (g *generator) message(spec messageSpec) []byte {
 		fmt.Fprintf(&m, "In-Reply-To: <%016x@bench.test>\r\nReferences: <%016x@bench.test> <%016x@bench.test>\r\n",
 			g.random.Uint64(), g.random.Uint64(), g.random.Uint64())
 	}
-	fmt.Fprintf(&m, "X-Bench-Tag: %s\r\nX-Bench-Hash: %s\r\nContent-Type: %s\r\n\r\n", spec.tag, digest(body.Bytes()), contentType)
-	m.Write(body.Bytes())
+	fmt.Fprintf(&m, "X-Bench-Tag: %s\r\nX-Bench-Hash: %s\r\nContent-Type: %s\r\n\r\n", spec.tag, digest(body), contentType)
+	m.Write(body)
 	return m.Bytes()
 }
 

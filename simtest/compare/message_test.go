@@ -2,6 +2,9 @@ package main
 
 import (
 	"bytes"
+	"io"
+	"mime"
+	"mime/multipart"
 	"net/mail"
 	"testing"
 )
@@ -53,5 +56,30 @@ func TestMessagesAreDistinctAndWellFormed(t *testing.T) {
 				t.Error("a shortened message counts as intact")
 			}
 		}
+	}
+}
+
+// Deflate reduces prose with an HTML alternative to about a quarter. Text that compresses better would flatter Posthouse.
+func TestProseIsDistinctAndNotTooCompressible(t *testing.T) {
+	if s := measureProse(); min(s.Deflate, s.Zstd) < 0.25 || s.Bytes < 7e6 || s.Bytes > 8e6 {
+		t.Errorf("got %+v, want 7 to 8 MB and ratios of at least 0.25", *s)
+	}
+	p, texts := newProse(1), map[string]bool{}
+	for range backlogMessages {
+		message := p.message(messageSpec{from: envelopeSender, to: otherSender, tag: "t-1", sizeBytes: proseBytes})
+		parsed, err := mail.ReadMessage(bytes.NewReader(message))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, parameters, _ := mime.ParseMediaType(parsed.Header.Get("Content-Type"))
+		part, err := multipart.NewReader(parsed.Body, parameters["boundary"]).NextPart()
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, err := io.ReadAll(part)
+		if err != nil || texts[string(text)] || !isIntact(message) {
+			t.Fatalf("error %v, seen before %t, intact %t", err, texts[string(text)], isIntact(message))
+		}
+		texts[string(text)] = true
 	}
 }

@@ -8,9 +8,13 @@
 #   PORT + 1  Postfix "home" delivers bench.test to Dovecot over LMTP, and queues and then discards discard.test
 #   PORT + 2  IMAP
 #   PORT + 3  IMAP with TLS
+#
+# If HOME_ADDRESS is set, "entry" starts in the network namespace that is open as file 3. It reaches "home" at that address,
+# with TLS, and keeps its connections open.
 set -euo pipefail
 dir=$1 port=$2 password=$3
 shift 3
+home=${HOME_ADDRESS:-127.0.0.1}
 
 mkdir -p "$dir"/{mail,log}
 trap 'tail -n 5 "$dir"/log/* >&2' ERR
@@ -24,7 +28,7 @@ for address in "$@"; do
   echo "$address x" >>"$dir/recipients"
 done
 
-# configure_postfix NAME PORT takes further settings from standard input.
+# configure_postfix NAME ADDRESS:PORT takes further settings from standard input.
 configure_postfix() {
   local base=$dir/$1
   mkdir -p "$base"/{etc,queue,data}
@@ -51,11 +55,12 @@ smtpd_tls_chain_files = $dir/tls.key, $dir/tls.crt
 smtp_tls_security_level =
 END
   cat >"$base/etc/master.cf" <<END
-127.0.0.1:$2 inet n - n - - smtpd
+$2 inet n - n - - smtpd
 pickup   unix       n - n 60    1 pickup
 cleanup  unix       n - n -     0 cleanup
 qmgr     unix       n - n 300   1 qmgr
 tlsmgr   unix       - - n 1000? 1 tlsmgr
+tlsproxy unix       - - n -     0 tlsproxy
 rewrite  unix       - - n -     - trivial-rewrite
 bounce   unix       - - n -     0 bounce
 defer    unix       - - n -     0 bounce
@@ -75,17 +80,27 @@ postlog  unix-dgram n - n -     1 postlogd
 END
 }
 
-configure_postfix entry "$port" <<END
+configure_postfix entry "127.0.0.1:$port" <<END
 relay_domains = bench.test
-relay_transport = relay:[127.0.0.1]:$((port + 1))
+relay_transport = relay:[$home]:$((port + 1))
 END
-configure_postfix home $((port + 1)) <<END
+configure_postfix home "$home:$((port + 1))" <<END
 virtual_mailbox_domains = bench.test
 virtual_mailbox_maps = hash:$dir/recipients
 virtual_transport = lmtp:unix:private/dovecot-lmtp
 relay_domains = discard.test
 transport_maps = inline:{ discard.test=discard: }
 END
+
+at_entry=()
+if [ -n "${HOME_ADDRESS:-}" ]; then
+  at_entry=(nsenter --net=/proc/self/fd/3)
+  postconf -c "$dir/home/etc" "inet_interfaces = $home" "mynetworks = ${home%.*}.0/24" smtpd_tls_security_level=encrypt \
+    smtpd_peername_lookup=no in_flow_delay=0
+  postconf -c "$dir/entry/etc" smtp_tls_security_level=encrypt smtp_tls_connection_reuse=yes \
+    "smtp_tls_session_cache_database = btree:$dir/entry/data/sessions" smtp_connection_cache_destinations=static:all \
+    smtp_connection_cache_time_limit=100s connection_cache_ttl_limit=100s smtp_connection_reuse_time_limit=1h in_flow_delay=0
+fi
 
 cat >"$dir/dovecot.conf" <<END
 dovecot_config_version = 2.4.0
@@ -133,7 +148,7 @@ END
 touch -d '1 minute ago' "$dir"/{entry,home}/etc/*
 postmap -c "$dir/home/etc" "hash:$dir/recipients"
 {
-  postfix -c "$dir/entry/etc" start
+  "${at_entry[@]}" postfix -c "$dir/entry/etc" start
   postfix -c "$dir/home/etc" start
   dovecot -c "$dir/dovecot.conf"
 } >"$dir/log/start" 2>&1

@@ -15,6 +15,8 @@ const (
 	unitTime       unit = "ms"
 	unitKiB        unit = "KiB"
 	unitMB         unit = "MB"
+	unitMultiple   unit = "×" // of the size of a message
+	unitPercent    unit = "%"
 )
 
 // ratio returns how many times better our figure is than the other, or 0 unless both are positive.
@@ -22,14 +24,14 @@ func (u unit) ratio(our, other float64) float64 {
 	switch {
 	case our <= 0 || other <= 0:
 		return 0
-	case u == unitRate || u == unitThroughput:
+	case u == unitRate || u == unitThroughput || u == unitPercent:
 		return our / other
 	}
 	return other / our
 }
 
 func (u unit) format(value float64) string {
-	if u == unitRate {
+	if u == unitRate || u == unitMultiple || u == unitPercent {
 		return formatNumber(value) + string(u)
 	}
 	return formatNumber(value) + " " + string(u)
@@ -72,15 +74,16 @@ func formatRatio(ratio float64) string {
 
 // report is the outcome of a run.
 type report struct {
-	Arguments   []string  `json:"arguments"`
-	Machine     machine   `json:"machine"`
-	Versions    versions  `json:"versions"`
-	Messages    int       `json:"messages"`
-	Repetitions int       `json:"repetitions"`
-	IsComplete  bool      `json:"is_complete"`
-	Seconds     float64   `json:"seconds"`
-	OtherCores  float64   `json:"other_cores"` // average CPU use outside the comparison
-	Rows        []summary `json:"rows"`
+	Arguments   []string    `json:"arguments"`
+	Machine     machine     `json:"machine"`
+	Versions    versions    `json:"versions"`
+	Messages    int         `json:"messages"`
+	Repetitions int         `json:"repetitions"`
+	IsComplete  bool        `json:"is_complete"`
+	Seconds     float64     `json:"seconds"`
+	OtherCores  float64     `json:"other_cores"` // average CPU use outside the comparison
+	Prose       *proseSizes `json:"prose,omitempty"`
+	Rows        []summary   `json:"rows"`
 }
 
 func (r report) markdown() string {
@@ -97,6 +100,10 @@ func (r report) markdown() string {
 	fmt.Fprintf(&b, "- Medians of %d; %s messages in a large folder; a ratio above 1 means that ours is better\n",
 		r.Repetitions, formatCount(r.Messages))
 	fmt.Fprintf(&b, "- The run took %.1f minutes, during which other work used %.2f cores\n", r.Seconds/60, r.OtherCores)
+	if p := r.Prose; p != nil {
+		fmt.Fprintf(&b, "- A backlog of prose has %.1f MB; deflate reduces its messages to %.2f of their size, and zstd to %.2f\n",
+			float64(p.Bytes)/1e6, p.Deflate, p.Zstd)
+	}
 	if r.Messages != targetMessages {
 		fmt.Fprintf(&b, "- **The targets are meant for %s messages**\n", formatCount(targetMessages))
 	}
@@ -123,7 +130,10 @@ func (s summary) cells(repetitions int) []string {
 			return ""
 		}
 		text := s.Unit.format(s.Medians[from])
-		if count < repetitions {
+		if 2*s.LowerBounds[from] >= count {
+			text = "over " + text
+		}
+		if count != repetitions {
 			text += fmt.Sprintf(" (n=%d)", count)
 		}
 		return text

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 )
@@ -25,6 +26,8 @@ type reading struct {
 	value float64
 	// answer describes what the server returned. It must be the same for all servers and repetitions.
 	answer string
+	// isLowerBound means that the measurement was stopped at its time limit.
+	isLowerBound bool
 }
 
 type verdict string
@@ -41,6 +44,7 @@ type summary struct {
 	Group           string             `json:"group"`
 	Values          map[side][]float64 `json:"values"`
 	Medians         map[side]float64   `json:"medians"`
+	LowerBounds     map[side]int       `json:"lower_bounds,omitempty"` // how many of the values are lower bounds
 	Ratio           float64            `json:"ratio,omitempty"`
 	Verdict         verdict            `json:"verdict,omitempty"`
 	BaselineRatio   float64            `json:"baseline_ratio,omitempty"`
@@ -64,7 +68,7 @@ func (r *results) add(m measurement, from side, result sample, err error) {
 		i := slices.IndexFunc(r.rows, func(s *summary) bool { return s.Work == row.Work })
 		if i < 0 {
 			i = len(r.rows)
-			r.rows = append(r.rows, &summary{row: row, Group: m.group, Values: map[side][]float64{}})
+			r.rows = append(r.rows, &summary{row: row, Group: m.group, Values: map[side][]float64{}, LowerBounds: map[side]int{}})
 		}
 		s := r.rows[i]
 		if err != nil {
@@ -77,6 +81,9 @@ func (r *results) add(m measurement, from side, result sample, err error) {
 
 func (s *summary) addReading(from side, r reading) {
 	s.Values[from] = append(s.Values[from], r.value)
+	if r.isLowerBound {
+		s.LowerBounds[from]++
+	}
 	if s.answeredBy == "" {
 		s.Answer, s.answeredBy = r.answer, from
 	} else if r.answer != s.Answer {
@@ -97,7 +104,7 @@ func (r *results) summarize() []summary {
 	var rows []summary
 	for _, collected := range r.rows {
 		s := *collected
-		s.Values, s.Medians = map[side][]float64{}, map[side]float64{}
+		s.Values, s.Medians, s.LowerBounds = map[side][]float64{}, map[side]float64{}, maps.Clone(s.LowerBounds)
 		for from, values := range collected.Values {
 			s.Values[from], s.Medians[from] = slices.Clone(values), median(values)
 		}

@@ -49,11 +49,43 @@ func TestTableArithmetic(t *testing.T) {
 	}
 }
 
+func TestMedianIsALowerBoundIfHalfOfTheRunsWereStopped(t *testing.T) {
+	for stopped, want := range []string{"5.00 ms", "5.00 ms", "over 9.00 ms", "over 9.00 ms"} {
+		var r results
+		for i := range 3 {
+			result := reading{value: 5}
+			if i < stopped {
+				result = reading{value: 9, isLowerBound: true}
+			}
+			r.add(measurement{rows: []row{{Unit: unitTime}}}, baseline, sample{"": result}, nil)
+		}
+		if got := r.summarize()[0].cells(3)[6]; got != want {
+			t.Errorf("%d of 3 runs stopped: got %q, want %q", stopped, got, want)
+		}
+	}
+}
+
+func TestLinesAreSelectedByLineOrRow(t *testing.T) {
+	var l lineList
+	if err := l.Set("far,dsl-copy,busy"); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, w := range lineWorks() {
+		if l.selects(w.name) {
+			got = append(got, w.name)
+		}
+	}
+	if want := []string{"far-small", "busy", "far-large", "far-everybody", "dsl-copy"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 func TestWrongResultsEarnNoRatio(t *testing.T) {
 	var r results
 	search := measurement{group: groupFolder, rows: []row{{Work: "SEARCH", Unit: unitTime, Target: 1}}}
-	r.add(search, theirs, sample{"": {100, "7 hits"}}, nil)
-	r.add(search, ours, sample{"": {1, "6 hits"}}, nil)
+	r.add(search, theirs, sample{"": {value: 100, answer: "7 hits"}}, nil)
+	r.add(search, ours, sample{"": {value: 1, answer: "6 hits"}}, nil)
 	fill := measurement{group: groupFill, rows: []row{{Work: "Fill", Unit: unitRate, Target: 1}}}
 	r.add(fill, theirs, sample{"": {value: 1}}, nil)
 	r.add(fill, ours, sample{"": {value: 2}}, nil)
@@ -121,7 +153,11 @@ func TestPercentilesUseTheNearestRank(t *testing.T) {
 // Results are collected by the name of their row.
 func TestRowNamesAreUnique(t *testing.T) {
 	seen := map[string]bool{}
-	for _, m := range slices.Concat(folderMeasurements(targetMessages), trafficMeasurements(),
+	var lines []measurement
+	for _, w := range lineWorks() {
+		lines = append(lines, w.measurement())
+	}
+	for _, m := range slices.Concat(folderMeasurements(targetMessages), trafficMeasurements(), lines,
 		[]measurement{fillMeasurement(targetMessages), idleMeasurement(0), openMailboxesMeasurement(targetMessages)}) {
 		for _, r := range m.rows {
 			if seen[r.Work] {
@@ -153,7 +189,7 @@ func TestOptionsSelectWhoTakesPart(t *testing.T) {
 			t.Errorf("%s, repetition %d: got %v, want %v", tc.group, tc.repetition, got, tc.want)
 		}
 	}
-	for _, args := range [][]string{{"--groups", "fil"}, {"--repetitions", "0"}, {"--messages", "-1"}, {"extra"}} {
+	for _, args := range [][]string{{"--groups", "fil"}, {"--repetitions", "0"}, {"--messages", "-1"}, {"--lines", "fa"}, {"extra"}} {
 		if _, err := parseOptions(args, io.Discard); err == nil {
 			t.Errorf("%v was accepted", args)
 		}

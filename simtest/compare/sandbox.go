@@ -29,6 +29,11 @@ func runInSandbox(o options) (status int, err error) {
 	if os.Geteuid() != 0 {
 		return 0, errors.New("only root can create a Debian root directory and run Postfix in it")
 	}
+	if o.groups.has(groupLines) {
+		if _, err := output(exec.Command(".ci/tools", "compare")); err != nil {
+			return 0, err
+		}
+	}
 	fmt.Fprintln(os.Stderr, "Preparing Debian 13 with Postfix and Dovecot (cached for a week)")
 	build := exec.Command(".ci/debian-root", "trixie", debianPackages)
 	build.Stderr = os.Stderr

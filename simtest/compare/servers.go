@@ -98,13 +98,19 @@ func startOffices(program, dir string, users int) (*server, error) {
 var peersScript string
 
 // startPeers starts Postfix and Dovecot in the Debian root of the sandbox. Each instance needs a different number.
-func startPeers(sandbox string, number, users int) (*server, error) {
+// With a network, the caller must be at its second site, and the entry starts at the first.
+func startPeers(sandbox string, number, users int, n *network) (*server, error) {
 	dir, port := fmt.Sprintf("/srv/%d", number), 12000+4*number
 	args := []string{dir, strconv.Itoa(port), password}
-	for n := range users {
-		args = append(args, userAddress(n, mailDomain))
+	for user := range users {
+		args = append(args, userAddress(user, mailDomain))
 	}
-	text, err := output(inDebian(sandbox, peersScript, args...))
+	script := inDebian(sandbox, peersScript, args...)
+	if n != nil {
+		script.Env = append(script.Env, "HOME_ADDRESS="+n.sites[1].address)
+		script.ExtraFiles = []*os.File{n.sites[0].namespace}
+	}
+	text, err := output(script)
 	if err != nil {
 		return nil, err
 	}

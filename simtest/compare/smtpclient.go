@@ -57,9 +57,9 @@ func (c *smtpClient) exchange(commands string, codes ...string) error {
 	return nil
 }
 
-// send transfers a message that needs no dot-stuffing.
-func (c *smtpClient) send(to string, message []byte) error {
-	if err := c.exchange("MAIL FROM:<"+envelopeSender+">\r\nRCPT TO:<"+to+">\r\nDATA\r\n", "250", "250", "354"); err != nil {
+// send transfers a message as it is, without dot-stuffing.
+func (c *smtpClient) send(from, to string, message []byte) error {
+	if err := c.exchange("MAIL FROM:<"+from+">\r\nRCPT TO:<"+to+">\r\nDATA\r\n", "250", "250", "354"); err != nil {
 		return err
 	}
 	c.w.Write(message)

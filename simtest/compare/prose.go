@@ -1,0 +1,98 @@
+package main
+
+import (
+	"bytes"
+	"compress/flate"
+	"fmt"
+	"html"
+	"io/fs"
+	"mime/quotedprintable"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/klauspost/compress/zstd"
+
+	"posthouse/docs"
+)
+
+const (
+	backlogMessages = 500
+	proseBytes      = 15_000 // on average
+)
+
+// prose makes messages of English text with an HTML alternative. Each is a different choice of paragraphs from the manual, none
+// of them twice, so a message compresses no better than a real one. It is not safe for concurrent use.
+type prose struct {
+	*generator
+	paragraphs []string
+}
+
+func newProse(seed uint64) *prose {
+	p := &prose{generator: newGenerator(seed)}
+	isText, markup := regexp.MustCompile(`^[A-Z][^|]{120,}\.$`), regexp.MustCompile("[`*[]|\\]\\([^)]*\\)")
+	pages, _ := fs.Glob(docs.Files, "*.md")
+	for _, name := range pages {
+		page, _ := docs.Files.ReadFile(name) // embedded files cannot fail
+		for paragraph := range strings.SplitSeq(string(page), "\n\n") {
+			if name != "commands.md" && isText.MatchString(paragraph) { // the generated reference repeats itself
+				p.paragraphs = append(p.paragraphs, strings.Join(strings.Fields(markup.ReplaceAllString(paragraph, "")), " "))
+			}
+		}
+	}
+	slices.Sort(p.paragraphs)
+	p.paragraphs = slices.Compact(p.paragraphs)
+	return p
+}
+
+// message returns a message of a third to five thirds of the size in spec. Lines may start with a dot.
+func (p *prose) message(spec messageSpec) []byte {
+	const overheadBytes = 1500 // of headers, markup and encoding
+	sizeBytes := spec.sizeBytes/3 + p.random.IntN(spec.sizeBytes*4/3)
+	var text, page strings.Builder
+	page.WriteString(`<html><head><meta charset="utf-8"></head><body style="font-family: Calibri, sans-serif">` + "\n")
+	for _, i := range p.random.Perm(len(p.paragraphs)) {
+		if text.Len()+page.Len()+overheadBytes > sizeBytes {
+			break
+		}
+		text.WriteString(p.paragraphs[i] + "\n\n")
+		page.WriteString("<p>" + html.EscapeString(p.paragraphs[i]) + "</p>\n")
+	}
+	page.WriteString("</body></html>\n")
+
+	var body bytes.Buffer
+	boundary := "=_b" + strconv.FormatUint(p.random.Uint64(), 36)
+	for _, part := range [][2]string{{"plain", text.String()}, {"html", page.String()}} {
+		fmt.Fprintf(&body, "--%s\r\nContent-Type: text/%s; charset=utf-8\r\n", boundary, part[0])
+		body.WriteString("Content-Transfer-Encoding: quoted-printable\r\n\r\n")
+		w := quotedprintable.NewWriter(&body)
+		w.Write([]byte(part[1]))
+		w.Close()
+	}
+	fmt.Fprintf(&body, "--%s--\r\n", boundary)
+	return p.withHeader(spec, `multipart/alternative; boundary="`+boundary+`"`, body.Bytes())
+}
+
+// proseSizes describes a backlog. The ratios are compressed size to size, with each message compressed alone at the default level.
+type proseSizes struct {
+	Bytes   int     `json:"bytes"`
+	Deflate float64 `json:"deflate"`
+	Zstd    float64 `json:"zstd"`
+}
+
+func measureProse() *proseSizes {
+	var deflated bytes.Buffer
+	deflater, _ := flate.NewWriter(&deflated, flate.DefaultCompression) // both fail only for invalid options
+	encoder, _ := zstd.NewWriter(nil)
+	p, size, zstdSize := newProse(1), 0, 0
+	for i := range backlogMessages {
+		message := p.message(messageSpec{from: envelopeSender, to: otherSender, tag: strconv.Itoa(i), sizeBytes: proseBytes})
+		size += len(message)
+		zstdSize += len(encoder.EncodeAll(message, nil))
+		deflater.Reset(&deflated)
+		deflater.Write(message)
+		deflater.Close()
+	}
+	return &proseSizes{Bytes: size, Deflate: float64(deflated.Len()) / float64(size), Zstd: float64(zstdSize) / float64(size)}
+}

@@ -1,0 +1,215 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// setupLimit bounds each step of starting servers, which takes a few seconds.
+	setupLimit = 2 * time.Minute
+	// otherSender is the first administrator of the offices.
+	otherSender = "admin@" + mailDomain
+)
+
+// rig is the servers of one side, with a network of their own. Mail enters at the first site, and the users' mailboxes are at the second.
+type rig struct {
+	*server
+	*network
+	program string // "" for Postfix
+	ledger  ledger
+	inboxes []*imapClient // by user
+}
+
+// officeConfig points the resolver and the spam filter at closed ports, so that neither delays a message.
+const officeConfig = `name = %[1]q
+host = "%[1]s.` + mailDomain + `"
+data = %[2]q
+control_socket = "%[2]s.sock"
+advertise = ["%[3]s:44337"]
+resolver = "127.0.0.1:1"
+rspamd = "127.0.0.1:1"
+`
+
+func officeName(site int) string { return fmt.Sprintf("office%d", site+1) }
+
+func (r *rig) dataDir(site int) string { return filepath.Join(r.dir, officeName(site)) }
+
+// waitFor calls f every 200 ms until it succeeds, and returns its last error after the limit.
+func waitFor(limit time.Duration, f func() error) error {
+	for end := time.Now().Add(limit); ; time.Sleep(200 * time.Millisecond) {
+		if err := f(); err == nil || time.Now().After(end) {
+			return err
+		}
+	}
+}
+
+// command runs a Posthouse command at an office.
+func (r *rig) command(site int, args ...string) error {
+	_, err := output(exec.Command(r.program, slices.Concat(args, []string{"--socket", r.dataDir(site) + ".sock"})...))
+	return err
+}
+
+// query runs a Posthouse command at an office and decodes its JSON output.
+func (r *rig) query(site int, result any, args ...string) error {
+	data, err := exec.Command(r.program, slices.Concat(args, []string{"--json", "--socket", r.dataDir(site) + ".sock"})...).Output()
+	if err != nil {
+		return fmt.Errorf("run posthouse %s: %w", strings.Join(args, " "), err)
+	}
+	return json.Unmarshal(data, result)
+}
+
+// launchOffices starts a node at each site and waits until all respond.
+func (r *rig) launchOffices() error {
+	r.allPIDs = nil
+	for i, s := range r.sites {
+		base := r.dataDir(i)
+		if err := os.WriteFile(base+".toml", fmt.Appendf(nil, officeConfig, officeName(i), base, s.address), 0o600); err != nil {
+			return err
+		}
+		node := exec.Command("sh", "-c", `exec "$0" serve --config "$1.toml" >>"$1.log" 2>&1`, r.program, base)
+		if err := s.do(node.Start); err != nil {
+			return err
+		}
+		r.allPIDs = append(r.allPIDs, node.Process.Pid)
+		node.Process.Release()
+	}
+	for i := range r.sites {
+		if err := waitFor(setupLimit, func() error { return r.query(i, new(any), "status") }); err != nil {
+			return fmt.Errorf("%w; the log has: %s", err, readText(r.dataDir(i)+".log"))
+		}
+	}
+	return nil
+}
+
+// checkMesh verifies that all offices reach each other, have a master, and have applied the same changes.
+func (r *rig) checkMesh() error {
+	var applied []int
+	for i := range r.sites {
+		var status struct {
+			Master  string
+			Applied int `json:"applied_index"`
+			Members []struct{ State string }
+		}
+		if err := r.query(i, &status, "status"); err != nil {
+			return err
+		}
+		applied = append(applied, status.Applied)
+		serving := slices.DeleteFunc(status.Members, func(m struct{ State string }) bool { return m.State != "serving" })
+		if status.Master == "" || len(serving) < len(r.sites) || status.Applied != applied[0] {
+			return fmt.Errorf("%s has not caught up with the mesh", officeName(i))
+		}
+	}
+	return nil
+}
+
+// startOffices founds a company with an office at each site.
+func (r *rig) startOffices(users int) error {
+	r.entrySMTP, r.imapTLS = "127.0.0.1:25", "127.0.0.1:993"
+	if err := os.MkdirAll(r.dir, 0o755); err != nil {
+		return err
+	}
+	if err := r.launchOffices(); err != nil {
+		return err
+	}
+	if err := r.command(0, "init", mailDomain, "--password", password); err != nil {
+		return err
+	}
+	var token struct{ Secret string }
+	if err := r.query(0, &token, "token", "add", "--reusable", "--can-lead"); err != nil {
+		return err
+	}
+	for i := 1; i < len(r.sites); i++ {
+		if err := r.command(i, "join", token.Secret, "--at", r.sites[0].address); err != nil {
+			return err
+		}
+	}
+	for n := range users {
+		if err := r.command(0, "user", "add", userAddress(n, mailDomain), "--home", officeName(1), "--password", password); err != nil {
+			return err
+		}
+	}
+	if err := r.command(0, "user", "add", envelopeSender, "--password", password); err != nil {
+		return err
+	}
+	return waitFor(setupLimit, r.checkMesh)
+}
+
+// restartOffices closes the connections that the setup has opened, and makes the offices forget what they have learned about the line.
+func (r *rig) restartOffices() error {
+	for _, pid := range r.allPIDs {
+		unix.Kill(pid, unix.SIGTERM)
+	}
+	for _, pid := range r.allPIDs {
+		unix.Wait4(pid, nil, 0, nil)
+	}
+	if err := r.launchOffices(); err != nil {
+		return err
+	}
+	return waitFor(setupLimit, r.checkMesh)
+}
+
+// startPostfix starts the entry at the first site, and the home with Dovecot at the second.
+func (r *rig) startPostfix(sandbox string, number, users int) error {
+	client, server, err := r.connectTCP() // verifies the congestion control
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(client.Close(), server.Close()); err != nil {
+		return err
+	}
+	return r.sites[1].do(func() error {
+		s, err := startPeers(sandbox, number, users, r.network)
+		if err == nil {
+			*r.server = *s
+		}
+		return err
+	})
+}
+
+// openInboxes opens a session at the second site for each user.
+func (r *rig) openInboxes(users int) error {
+	for user := range users {
+		err := waitFor(setupLimit, func() error { // an office that has just joined may lack its certificate
+			c, err := at(r.sites[1], func() (*imapClient, error) { return openEmptyInbox(r.server, user) })
+			if err == nil {
+				r.inboxes = append(r.inboxes, c)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkInboxes verifies that every message has arrived once and unchanged.
+func (r *rig) checkInboxes() error {
+	tags := make([][]string, len(r.inboxes))
+	for user := range tags {
+		var err error
+		if tags[user], err = at(r.sites[1], func() ([]string, error) { return readInbox(r.server, user) }); err != nil {
+			return err
+		}
+	}
+	return r.ledger.check(tags)
+}
+
+// close kills the servers and removes their data and network.
+func (r *rig) close() error {
+	for _, c := range r.inboxes {
+		c.conn.Close()
+	}
+	defer r.network.close()
+	return discard(r.server)
+}
