@@ -3,13 +3,14 @@ package simtest
 import (
 	"bufio"
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"encoding/base64"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -153,8 +154,8 @@ func sizedText(from, to, subject string, size int) string {
 		"@client>\r\nSubject: " + subject + "\r\n\r\n" + body(subject, size)
 }
 
-// body returns the body of a test message. If size is not 0, it has about that many bytes and no two equal lines, so
-// that lost, duplicated or reordered lines are detected.
+// body returns the body of a test message. If size is not 0, it has about that many bytes: random data in base64,
+// like a compressed attachment. It therefore loads a line despite compression, and lost or reordered lines are detected.
 func body(subject string, size int) string {
 	first := "The body of " + subject + ".\r\n"
 	if size == 0 {
@@ -162,9 +163,10 @@ func body(subject string, size int) string {
 	}
 	b := make([]byte, 0, size+80)
 	b = append(b, first...)
-	for i := 0; len(b) < size; i++ {
-		b = append(append(b, subject...), ' ')
-		b = append(strconv.AppendInt(b, int64(i), 10), " seventy-six columns as most of what people attach has them\r\n"...)
+	random := rand.NewChaCha8(sha256.Sum256([]byte(subject)))
+	for line := make([]byte, 57); len(b) < size; {
+		random.Read(line)
+		b = append(base64.StdEncoding.AppendEncode(b, line), "\r\n"...)
 	}
 	return string(b)
 }

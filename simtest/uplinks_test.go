@@ -84,8 +84,8 @@ func TestOfficeTrafficSharesUplink(t *testing.T) {
 }
 
 // A hub sends a large message to each of four branches at once over 1 Mbit/s. The branches' mail to the hub and to each
-// other is not blocked, the hub's further mail to a branch queues behind the large message, and the master is never in
-// doubt.
+// other is not blocked, the hub's further mail to a branch shares the line with the large message, and the master is
+// never in doubt.
 func TestAHubSendsALargeMessageToEachBranchOverANarrowLine(t *testing.T) {
 	const bandwidth, large, at = 1_000_000, 1_500_000, 5 * time.Second
 	hub, branches := officeNames[0], officeNames[1:]
@@ -143,7 +143,7 @@ func TestAHubSendsALargeMessageToEachBranchOverANarrowLine(t *testing.T) {
 
 // The line of 128 kbit/s is cut in the middle of a message of 300 kB.
 func TestLargeMessageSurvivesCutOfNarrowLine(t *testing.T) {
-	const bandwidth, large, at, cut, heal = 128_000, 300_000, 5 * time.Second, 25 * time.Second, 55 * time.Second
+	const bandwidth, large, at, cut, heal = 128_000, 300_000, 5 * time.Second, 15 * time.Second, 55 * time.Second
 	for _, way := range [][2]string{{"hq", "plzen"}, {"plzen", "hq"}} {
 		from, to := way[0], way[1]
 		p := Plan{Seed: 1, Offices: officeNames[:2], Uplinks: []Uplink{{"plzen", bandwidth}}, Latency: 20 * time.Millisecond,
