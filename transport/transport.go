@@ -231,7 +231,18 @@ type Leg struct {
 	Body     Body
 	Attempts int       // completed attempts so far
 	Accepted time.Time // when this node accepted it, by its own clock
+	// Lane is below Lanes. A carrier keeps the order of the legs within a lane, and may send lanes side by side.
+	Lane int
 }
+
+// The queue divides the mail for another office among lanes by size. It starts a leg only while its lane has fewer than
+// LaneLegs legs and LaneBytes bytes without a result. The leg's own size does not count, so that a large message is on
+// its way while the previous one is committed.
+const (
+	Lanes     = 4
+	LaneLegs  = 64
+	LaneBytes = 8 << 20
+)
 
 // Outcome classifies the result of one attempt for one recipient.
 type Outcome uint8
@@ -289,7 +300,8 @@ type Carrier interface {
 // Source supplies the legs of one destination to a Carrier. It is safe for concurrent use.
 type Source interface {
 	// Next returns the next due leg. It waits until ctx ends or the destination has been idle for too long. io.EOF means
-	// that no leg is due: the carrier finishes its legs and returns.
+	// that no leg is due: the carrier finishes its legs and returns. A destination with lanes is not idle while a leg
+	// has no result, so its carrier must not hold results back until io.EOF.
 	Next(ctx context.Context) (*Leg, error)
 	// Finish reports one Result for each of leg.Rcpts, in their order.
 	Finish(leg *Leg, results []Result)

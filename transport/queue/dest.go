@@ -73,6 +73,8 @@ type dest struct {
 	due     time.Duration // earliest due time of the recipients that the pass skipped
 	rescan  bool          // another pass is needed
 
+	lastStarted [transport.Lanes]uint64 // seq of each lane's latest leg
+
 	filling bool
 	added   uint64              // lowest seq of the rows that were added while filling, or 0
 	changed map[uint64]struct{} // rows that changed while filling
@@ -97,6 +99,8 @@ type leg struct {
 	inFlight     *transport.Leg // the current attempt, or nil
 	carried      []int          // rcpt.N of inFlight.Rcpts, until their results are applied
 	attemptStart time.Duration  // start of the attempt
+	lane         int            // of the attempt
+	blocker      blocker
 }
 
 func (q *Queue) newDest(key transport.Destination) *dest {
@@ -138,6 +142,10 @@ func (d *dest) dueOf(rc *rcpt) time.Duration {
 	return rc.Due
 }
 
+func (d *dest) isDue(rc *rcpt, now time.Duration) bool {
+	return rc.State == Waiting && d.dueOf(rc) <= now
+}
+
 // noteDue lowers d.due to the earliest future due time among a leg's recipients.
 func (d *dest) noteDue(r *row, now time.Duration) {
 	for i := range r.Rcpts {
@@ -152,7 +160,7 @@ func (d *dest) noteDue(r *row, now time.Duration) {
 // ready returns the numbers of the recipients that may be tried now.
 func (d *dest) ready(r *row, now time.Duration) (ns []int) {
 	for i := range r.Rcpts {
-		if rc := &r.Rcpts[i]; rc.State == Waiting && d.dueOf(rc) <= now {
+		if rc := &r.Rcpts[i]; d.isDue(rc, now) {
 			ns = append(ns, rc.N)
 		}
 	}
@@ -218,8 +226,21 @@ func (q *Queue) full(d *dest) bool {
 	return len(d.window) >= maxWindow || q.windowLegs >= maxWindows && len(d.window) > 0
 }
 
-// fill reads rows into the window until a leg is ready, the window is full or the pass is complete. Only one goroutine
-// at a time fills a destination.
+// hasEnough reports whether the window can do without further rows for now. If all its ready legs must wait, a later one
+// may fit another lane, but rows are read for that only when the window has room for a whole batch.
+func (q *Queue) hasEnough(d *dest, now time.Duration) bool {
+	if !q.hasReady(d, now) {
+		return false
+	}
+	if !d.hasLanes() || len(d.window)+scanRows > maxWindow || q.windowLegs+scanRows > maxWindows {
+		return true
+	}
+	l, _, _ := q.findNext(d, now)
+	return l != nil
+}
+
+// fill reads rows into the window until it has enough, it is full or the pass is complete. Only one goroutine at a time
+// fills a destination.
 func (q *Queue) fill(ctx context.Context, d *dest) error {
 	defer panics.Abort()
 	for {
@@ -241,7 +262,7 @@ func (q *Queue) fill(ctx context.Context, d *dest) error {
 		if d.rescan {
 			q.rewind(d)
 		}
-		if d.scanned || q.full(d) || q.hasReady(d, now) {
+		if d.scanned || q.full(d) || q.hasEnough(d, now) {
 			q.mu.Unlock()
 			return nil
 		}
@@ -363,27 +384,41 @@ func (q *Queue) prune(d *dest, now time.Duration) {
 	}
 }
 
-// pick marks the first ready leg of the window as in flight and returns it. To keep the order, it does not skip a leg
-// that maintenance is changing, which takes only a moment, unless the disk is full.
+// pick marks the next leg of the window as in flight and returns it, or nil if none can start.
 func (q *Queue) pick(d *dest, now time.Duration) *leg {
+	l, ns, lane := q.findNext(d, now)
+	if l != nil {
+		l.carried, l.attemptStart, l.lane, l.blocker = ns, max(now, 1), lane, blocker{}
+		l.inFlight = &transport.Leg{Lane: lane}
+		d.lastStarted[lane] = l.seq
+	}
+	return l
+}
+
+// findNext returns the first leg of the window that can start, the numbers of its recipients for the attempt, and its lane.
+func (q *Queue) findNext(d *dest, now time.Duration) (l *leg, ns []int, lane int) {
+	isFull := d.fullLanes()
 	for i := 0; i < len(d.window); i++ {
 		l := d.window[i]
-		if l.inFlight != nil || q.busy[legID{d.key, l.seq}] > 0 {
-			if l.inFlight == nil && l.carried == nil && len(q.refusedRecords) == 0 {
-				return nil
-			}
+		if l.inFlight != nil || isFull[laneOf(l.row.Size)] || q.isSkipped(d, l) || q.isBlocked(d, l) {
 			continue
 		}
-		ns := d.batch(l.row, now)
-		if len(ns) == 0 {
+		if q.busy[legID{d.key, l.seq}] > 0 {
+			break
+		}
+		if ns = d.batch(l.row, now); len(ns) == 0 {
 			d.noteDue(l.row, now)
 			q.remove(d, l)
 			i--
-			continue
+		} else if lane, ok := q.chooseLane(d, i, isFull, now); ok {
+			return l, ns, lane
 		}
-		l.carried, l.attemptStart = ns, max(now, 1)
-		l.inFlight = &transport.Leg{}
-		return l
 	}
-	return nil
+	return nil, nil, 0
+}
+
+// isSkipped reports whether later legs may pass a leg that waits for a record: that of its results, or any record while
+// the disk is full. To keep the order, they wait for a leg that maintenance is changing, which takes only a moment.
+func (q *Queue) isSkipped(d *dest, l *leg) bool {
+	return l.inFlight == nil && (l.carried != nil || len(q.refusedRecords) > 0) && q.busy[legID{d.key, l.seq}] > 0
 }

@@ -2,9 +2,9 @@
 // recipient has a final result, and handles durable legs, retry scheduling and expiry.
 //
 // intake calls Accept, and relay calls Take for mail that other nodes send through this gateway.
-// The queue passes each destination's legs, in order, to its Carrier, records the result for each
-// recipient and generates delivery reports when due. It does not route mail (see route) and never
-// accesses a mailbox or the network.
+// The queue passes each destination's legs to its Carrier, in order per sender and recipient, records
+// the result for each recipient and generates delivery reports when due. It does not route mail (see
+// route) and never accesses a mailbox or the network.
 //
 // DESIGN.md in this directory describes the formats, invariants and crash recovery.
 package queue

@@ -75,14 +75,24 @@ func (s *source) Next(ctx context.Context) (*transport.Leg, error) {
 		case <-wait:
 		case <-again.C:
 		case <-idle.C:
-			again.Stop()
-			return nil, io.EOF
+			if !s.isSending() {
+				again.Stop()
+				return nil, io.EOF
+			}
+			idle.Reset(idleLimit(s.d.key.Scope))
 		case <-ctx.Done():
 			again.Stop()
 			return nil, context.Cause(ctx)
 		}
 		again.Stop()
 	}
+}
+
+// isSending reports whether a lane is in use. The carry must then stay open for mail that can take another lane.
+func (s *source) isSending() bool {
+	s.q.mu.Lock()
+	defer s.q.mu.Unlock()
+	return s.d.hasLanes() && slices.ContainsFunc(s.d.window, func(l *leg) bool { return l.inFlight != nil })
 }
 
 // take returns the next ready leg. If there is none, it returns a channel that is closed when the destination changes,
@@ -102,7 +112,7 @@ func (s *source) take(ctx context.Context) (out *transport.Leg, wake <-chan stru
 	l := q.pick(d, now)
 	if l == nil {
 		defer q.mu.Unlock()
-		if q.needsScan(d) && !q.hasReady(d, now) { // the rows changed after fill, and that signal was missed
+		if d.rescan || q.needsScan(d) && !q.hasEnough(d, now) { // the rows changed after fill, and that signal was missed
 			return nil, d.wake, 0, nil
 		}
 		return nil, d.wake, min(d.due-now, idleLimit(d.key.Scope)), nil

@@ -19,9 +19,9 @@ var ErrNoGateway = errors.New("no gateway is reachable")
 func (r *Relay) Carry(ctx context.Context, dest transport.Destination, src transport.Source) error {
 	switch {
 	case dest.Scope == transport.ScopeNode:
-		return r.carry(ctx, dest.Node, frameLeg, src)
+		return r.carryTo(ctx, dest.Node, frameLeg, src)
 	case dest.Node != 0:
-		return r.carry(ctx, dest.Node, frameAsk, src)
+		return r.carryTo(ctx, dest.Node, frameAsk, src)
 	}
 	err := ErrNoGateway
 	for _, g := range r.gateways() {
@@ -30,7 +30,7 @@ func (r *Relay) Carry(ctx context.Context, dest transport.Destination, src trans
 			err = e
 			continue
 		}
-		if err = s.carry(ctx, frameOffer, src); err != nil && ctx.Err() == nil {
+		if err = r.carry(ctx, s, frameOffer, src); err != nil && ctx.Err() == nil {
 			r.demote(g)
 		}
 		return err
@@ -75,48 +75,24 @@ func (r *Relay) gateways() []mesh.NodeID {
 	return gs
 }
 
-func (r *Relay) carry(ctx context.Context, node mesh.NodeID, kind byte, src transport.Source) error {
+func (r *Relay) carryTo(ctx context.Context, node mesh.NodeID, kind byte, src transport.Source) error {
 	s, err := r.open(ctx, node)
 	if err != nil {
 		return err
 	}
-	return s.carry(ctx, kind, src)
-}
-
-// carry sends each leg of src in a frame of the given kind, then ends the stream.
-func (s *stream) carry(ctx context.Context, kind byte, src transport.Source) error {
-	err := s.run(ctx, func(ctx context.Context) error {
-		for {
-			leg, err := src.Next(ctx)
-			if err == io.EOF {
-				return nil
-			}
-			if err != nil {
-				return err
-			}
-			if kind != frameAsk && leg.Body.Size() > maxBody { // the peer would end the stream, and the queue would retry for weeks
-				fault := transport.Faultf(552, "5.3.4", "The message exceeds the size limit of %d MiB for mail between offices", MaxMessageBytes>>20)
-				src.Finish(leg, repeatResult(len(leg.Rcpts), fault.Result(s.r.d.Name(s.r.d.Self))))
-				continue
-			}
-			if err := s.waitRoom(ctx); err != nil {
-				return err
-			}
-			if err := s.message(ctx, leg, kind, src); err != nil {
-				return err
-			}
-		}
-	})
-	for _, c := range s.waiting { // needs no lock: the stream's goroutines have ended
-		if c.noAnswer != nil {
-			c.noAnswer()
-		}
-	}
-	return err
+	return r.carry(ctx, s, kind, src)
 }
 
 // message sends one leg, or requests its outcome. The response is passed to src.Finish.
 func (s *stream) message(ctx context.Context, leg *transport.Leg, kind byte, src transport.Source) error {
+	if kind != frameAsk && leg.Body.Size() > maxBody { // the peer would end the stream, and the queue would retry for weeks
+		fault := transport.Faultf(552, "5.3.4", "The message exceeds the size limit of %d MiB for mail between offices", MaxMessageBytes>>20)
+		src.Finish(leg, repeatResult(len(leg.Rcpts), fault.Result(s.r.d.Name(s.r.d.Self))))
+		return nil
+	}
+	if err := s.waitRoom(ctx); err != nil {
+		return err
+	}
 	answer := func(k byte, p []byte) error {
 		var a resultsFrame
 		if k != frameResults {

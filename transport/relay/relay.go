@@ -35,8 +35,9 @@ const (
 	stallChecks    = 20               // per stallTimeout
 	keepAliveEvery = 2 * time.Second  // while data arrives or a message is being stored
 	idleStream     = 10 * time.Minute // the server's idle timeout; link detects a dead client sooner
-	window         = 64               // maximum unanswered messages
-	windowSize     = 8 << 20          // unanswered bytes at which no further message starts
+
+	window     = transport.LaneLegs  // maximum unanswered messages
+	windowSize = transport.LaneBytes // unanswered bytes at which no further message starts
 )
 
 // Conn is a stream to another node. *link.Conn implements it.
@@ -180,7 +181,6 @@ func (s *stream) run(ctx context.Context, drive func(ctx context.Context) error)
 		s.c.Close()
 	})
 	wg.Go(s.write)
-	wg.Go(s.watch)
 	wg.Go(func() { s.fail(panics.Catch(s.r.d.Logger, "relay stream", s.read)) })
 	err := s.send(ctx, []byte(preamble))
 	if err == nil {
@@ -208,6 +208,11 @@ func (s *stream) run(ctx context.Context, drive func(ctx context.Context) error)
 	s.fail(cmp.Or(err, io.EOF))
 	cancel(nil)
 	wg.Wait()
+	for _, c := range s.waiting { // no longer changes: the stream's goroutines have ended
+		if c.noAnswer != nil {
+			c.noAnswer()
+		}
+	}
 	return err
 }
 
@@ -256,29 +261,10 @@ func (s *stream) write() {
 	}
 }
 
-// watch fails the stream if a response is due and no byte moves in either direction for stallTimeout.
-func (s *stream) watch() {
-	tick := time.NewTicker(stallTimeout / stallChecks)
-	defer tick.Stop()
-	var last int64
-	for silent := 0; silent < stallChecks; {
-		select {
-		case <-tick.C:
-		case <-s.dead:
-			return
-		}
-		moved := s.c.BytesRead() + s.c.BytesWritten()
-		if silent++; moved != last || !s.isResponseDue() {
-			last, silent = moved, 0
-		}
-	}
-	s.fail(fmt.Errorf("%s is not responding", s.r.d.Name(s.peer)))
-}
-
 func (s *stream) isResponseDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.waiting) > 0 || s.closing
+	return s.err == nil && (len(s.waiting) > 0 || s.closing)
 }
 
 // read passes responses to their calls and returns the reason why the stream ended.
