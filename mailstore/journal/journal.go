@@ -68,6 +68,8 @@ type Journal struct {
 	verified       map[uint64]bool  // checkpoints that were read back
 	incompressible map[uint64]int64 // estimated live bytes of segments that compaction did not shrink; -1: damaged
 
+	pins pins
+
 	space    func(full bool)
 	refusals atomic.Uint64 // groups that the log refused because the disk was full
 	short    chan struct{} // signals that a write was refused for lack of space

@@ -294,6 +294,7 @@ func (p *tidy) compact(ctx context.Context, t *Tidied) error {
 		return fmt.Errorf("write view: %w", err)
 	}
 	floor := min(p.points[0].at, j.view.Durable())
+	defer j.pins.beginCompaction()()
 	if err := p.collectLive(); err != nil {
 		return err
 	}
@@ -329,6 +330,7 @@ func (p *tidy) compact(ctx context.Context, t *Tidied) error {
 		case err != nil:
 			return err
 		}
+		j.pins.forgetDropped()
 		t.Segments += len(r.numbers)
 		if s.Bytes*4 > (r.total-r.ext)*3 { // the estimate was wrong: retry only when much less is live
 			j.incompressible[s.Number] = r.live
@@ -386,7 +388,7 @@ func (p *tidy) decide(r log.Record) (keep bool, kind log.Kind, meta []byte) {
 			return true, r.Kind, r.Meta
 		}
 	}
-	if by == 0 {
+	if by == 0 && (r.Kind != log.KindContent || p.j.pins.tryDrop(r.Seq)) {
 		return false, 0, nil
 	}
 	// Another engine's rows refer only to its body, and it must not be applied again.
