@@ -19,6 +19,8 @@ func (s *Store) Apply(rec log.Record, kb *kv.Batch, live bool) error {
 			return err
 		}
 		return s.applyDeliver(rec, &r, b)
+	case log.KindContent:
+		return s.applyContent(rec, b)
 	case log.KindAppend:
 		return inMailbox(s, rec, b, func(mb *Mailbox, r *appendRecord, res *result, b *batch) error {
 			return mb.applyAppend(rec.Ref, r, res, b)

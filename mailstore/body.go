@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/transport"
 )
@@ -109,6 +110,23 @@ func decodeStructure(b []byte) (*mime.Structure, error) {
 		return nil, fmt.Errorf("decode structure: %w", err)
 	}
 	return st, nil
+}
+
+// shift returns the bytes that are prepended to the body minus those omitted.
+func (r *deliverRecord) shift() int64 {
+	shift := int64(len(r.Prefix))
+	for _, c := range r.Cuts {
+		shift -= c.To - c.From
+	}
+	return shift
+}
+
+// servedBody returns the message in the DELIVER record at ref, and the record that has its body.
+func (s *Store) servedBody(ref log.Ref, r *deliverRecord) (transport.Body, log.Ref) {
+	if r.Source != nil {
+		ref = *r.Source
+	}
+	return compose(s.j.BodyOfSize(ref, r.Size-r.shift()), r.Prefix, r.Cuts), ref
 }
 
 // compose returns body with prefix before it and without cuts.

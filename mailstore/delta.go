@@ -99,6 +99,8 @@ type DeltaMessage struct {
 	Sum []byte `cbor:"10,keyasint,omitempty"`
 	// IsDamaged replaces Sum if the source cannot read the message. The replica then goes by date and size.
 	IsDamaged bool `cbor:"11,keyasint,omitempty"`
+	// Offer is set if other mailboxes probably have the same bytes. Older versions ignore it.
+	Offer *BodyOffer `cbor:"12,keyasint,omitempty"`
 
 	ref log.Ref // only at the source
 }
@@ -367,14 +369,16 @@ func (mb *Mailbox) CheckDelta(p *Position, folder uint32, after UID, maxBytes in
 	return d, nil
 }
 
-// AddSums sets Sum for the messages that a replica at since probably has. It leaves out those that it
-// cannot read.
+// AddSums sets Sum for the messages that a replica at since probably has, and Offer for newer ones. It
+// leaves out those that it cannot read.
 func (s *Store) AddSums(d *Delta, since *Position) {
 	for i := range d.Messages {
 		if m := &d.Messages[i]; d.IsCheck || m.DeletedOn == 0 && m.ref.Seq <= since.Record {
 			var err error
 			m.Sum, err = s.sumOf(m.ref)
 			m.IsDamaged = errors.Is(err, log.ErrDamaged)
+		} else if m.ref.Seq > since.Record && m.Size >= minOfferBytes {
+			m.Offer = s.offer(m)
 		}
 	}
 }

@@ -427,14 +427,8 @@ func (s *Store) decodeContent(ref log.Ref, rec *log.Record, skipsStructure bool)
 		if err := decode(rec.Meta, &r); err != nil {
 			return nil, ref, err
 		}
-		shift := int64(len(r.Prefix))
-		for _, c := range r.Cuts {
-			shift -= c.To - c.From
-		}
-		if r.Source != nil {
-			ref = *r.Source
-		}
-		msg := &Message{Body: compose(s.j.BodyOfSize(ref, r.Size-shift), r.Prefix, r.Cuts)}
+		msg := &Message{}
+		msg.Body, ref = s.servedBody(ref, &r)
 		if skipsStructure {
 			return msg, ref, nil
 		}
@@ -442,7 +436,7 @@ func (s *Store) decodeContent(ref log.Ref, rec *log.Record, skipsStructure bool)
 		if msg.Structure, err = decodeStructure(r.Structure); err != nil {
 			return nil, ref, err
 		}
-		shiftStructure(msg.Structure, shift, r.Trace)
+		shiftStructure(msg.Structure, r.shift(), r.Trace)
 		return msg, ref, nil
 	}
 	return nil, ref, fmt.Errorf("record %d is of kind %d: %w", ref.Seq, rec.Kind, log.ErrDamaged)

@@ -63,6 +63,7 @@ func fixture() (names []string, values map[string][]byte) {
 	}
 	add("expunge row", t.row())
 	add("epoch row", epochRow(2))
+	add("content", encode(&contentRecord{Version: 1, ID: transport.MessageID{0: 0x1d}, Mailbox: box, Time: 1795348800}))
 	return names, values
 }
 
@@ -93,7 +94,7 @@ func TestVersion1RecordsAndRowsAreUnchanged(t *testing.T) {
 		t.Fatal(d, err)
 	}
 	for _, r := range []record{&deliverRecord{}, &appendRecord{}, &flagsRecord{}, &expungeRecord{}, &copyRecord{}, &folderRecord{},
-		&mailboxRecord{}} {
+		&mailboxRecord{}, &contentRecord{}} {
 		name := strings.TrimSuffix(strings.TrimPrefix(fmt.Sprintf("%T", r), "*mailstore."), "Record")
 		if err := decode(values[name], r); err != nil {
 			t.Fatal(name, err)

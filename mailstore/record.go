@@ -45,6 +45,15 @@ type cut struct {
 	From, To int64
 }
 
+// contentRecord is KindContent: a body that replicas share. Older versions ignore it, and compaction may remove it from
+// the record. ID and Mailbox are the halves of SharedBodies.key.
+type contentRecord struct {
+	Version uint8               `cbor:"1,keyasint"`
+	ID      transport.MessageID `cbor:"2,keyasint"`
+	Mailbox mesh.MailboxID      `cbor:"3,keyasint"`
+	Time    int64               `cbor:"4,keyasint"` // Unix seconds
+}
+
 // appendRecord is KindAppend: one message with its body into one folder.
 type appendRecord struct {
 	Version   uint8          `cbor:"1,keyasint"`
@@ -222,6 +231,7 @@ type record interface{ version() uint8 }
 
 func (r *deliveredPart) version() uint8 { return r.Version }
 func (r *deliverRecord) version() uint8 { return r.Version }
+func (r *contentRecord) version() uint8 { return r.Version }
 func (r *appendRecord) version() uint8  { return r.Version }
 func (r *flagsRecord) version() uint8   { return r.Version }
 func (r *expungeRecord) version() uint8 { return r.Version }

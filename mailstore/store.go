@@ -59,6 +59,9 @@ type Store struct {
 
 	buffers sync.Pool // of *[log.BufferSize]byte, for reading records
 
+	sums       bodyCache // of the bodies that this node offers to replicas
+	structures bodyCache // of the shared bodies of replicas that were found intact
+
 	// Only Apply uses these. What the previous record touched stays resident until the view has its rows.
 	touched        []*Mailbox
 	grown          []*Folder
@@ -100,7 +103,8 @@ func New(j *journal.Journal, opt Options) *Store {
 	if s.opt.FullChanged == nil {
 		s.opt.FullChanged = func() {}
 	}
-	j.Register(s, log.KindDeliver, log.KindAppend, log.KindFlags, log.KindExpunge, log.KindCopy, log.KindFolder, log.KindMailbox)
+	j.Register(s, log.KindDeliver, log.KindAppend, log.KindFlags, log.KindExpunge, log.KindCopy, log.KindFolder, log.KindMailbox,
+		log.KindContent)
 	return s
 }
 

@@ -32,8 +32,11 @@ type Update struct {
 	sources map[int]source  // messages that it has in another place, by index
 	next    int             // the first message that is neither written nor in entries
 
+	bodies *SharedBodies
+	shared map[int]*sharedBody // messages that get their bytes from bodies, by index
+
 	entries   []log.Entry
-	size      int64 // of the bodies in entries
+	size      int64 // of the bodies in entries, and of the structures of shared ones
 	delivered map[transport.MessageID]bool
 }
 
@@ -75,7 +78,8 @@ func (s *Store) BeginUpdate(ctx context.Context, id mesh.MailboxID, since *Posit
 	if since.Counter == 0 && (mb.Epoch() != d.Epoch || d.Shape == nil) || since.Counter != 0 && since.Epoch != d.Epoch {
 		return nil, ErrDiverged
 	}
-	u := &Update{mb: mb, d: d, since: since, present: map[int]log.Ref{}, sources: map[int]source{}, delivered: map[transport.MessageID]bool{}}
+	u := &Update{mb: mb, d: d, since: since, present: map[int]log.Ref{}, sources: map[int]source{}, shared: map[int]*sharedBody{},
+		delivered: map[transport.MessageID]bool{}}
 	if err = u.addFolders(ctx); err == nil {
 		err = u.findMessages()
 	}
@@ -174,11 +178,7 @@ func (u *Update) lookUp(folder uint32, uid UID) (m msg, found bool, err error) {
 	if uid >= f.uidNext {
 		return m, false, nil
 	}
-	if !slices.Contains(u.pinned, f) {
-		f.pending++
-		u.pinned = append(u.pinned, f)
-	}
-	if err := f.load(); err != nil {
+	if err := u.keepLoaded(f); err != nil {
 		return m, false, err
 	}
 	i, found := f.find(uid)
@@ -186,6 +186,15 @@ func (u *Update) lookUp(folder uint32, uid UID) (m msg, found bool, err error) {
 		m = f.msgs[i]
 	}
 	return m, found, nil
+}
+
+// keepLoaded loads a folder until Close. mb.mu is held.
+func (u *Update) keepLoaded(f *Folder) error {
+	if !slices.Contains(u.pinned, f) {
+		f.pending++
+		u.pinned = append(u.pinned, f)
+	}
+	return f.load()
 }
 
 // findMessages sorts the delta's messages into present, sources and Missing.
@@ -206,6 +215,7 @@ func (u *Update) findMessages() error {
 			if sum, _ := u.mb.s.sumOf(have.ref()); bytes.Equal(m.Sum, sum) { // an unreadable copy differs too
 				continue
 			}
+			u.mb.s.structures.clear() // its body may be a shared one, which must not get more holders
 		} else if m.DeletedOn != 0 {
 			if _, found, err = u.mb.s.j.View().Get(deletedKey(u.mb.id, m.DeletedOn, m.Folder, m.UID)); err != nil {
 				return err
@@ -295,11 +305,15 @@ func (u *Update) findSources(wanted map[stamp][]int) error {
 // follow the order of Missing, but may leave messages out. delivered is the ID from Store.DeltaBody.
 func (u *Update) Add(ctx context.Context, index int, draft *log.Draft, structure *mime.Structure, delivered transport.MessageID) error {
 	encoded, err := structure.MarshalBinary()
-	if _, ok := slices.BinarySearch(u.Missing, index); err != nil || !ok || index < u.next {
-		draft.Discard()
-		return cmp.Or(err, errState)
+	if _, ok := slices.BinarySearch(u.Missing, index); !ok || index < u.next {
+		err = errState
+	} else if err == nil {
+		err = u.copyUpTo(ctx, index)
 	}
-	u.copyUpTo(index)
+	if err != nil {
+		draft.Discard()
+		return err
+	}
 	u.next++
 	m := &u.d.Messages[index]
 	r := appendRecord{Version: recordVersion, Mailbox: u.mb.id, System: bits(m.System), Size: draft.Size(), Time: m.Received,
@@ -318,20 +332,32 @@ func (u *Update) Add(ctx context.Context, index int, draft *log.Draft, structure
 	}
 	u.entries = append(u.entries, log.Entry{Kind: log.KindAppend, Body: draft, Meta: encode(&r)})
 	u.size += draft.Size()
-	if err := u.remember(delivered, m.Received); err != nil || len(u.entries) < updateEntries && u.size < updateBytes {
+	if err := u.remember(delivered, m.Received); err != nil {
 		return err
+	}
+	return u.writeIfFull(ctx)
+}
+
+func (u *Update) writeIfFull(ctx context.Context) error {
+	if len(u.entries) < updateEntries && u.size < updateBytes {
+		return nil
 	}
 	return u.write(ctx)
 }
 
-// copyUpTo copies the messages before an index that the replica has in another place.
-func (u *Update) copyUpTo(index int) {
+// copyUpTo adds the messages before an index whose bytes this node has in another place.
+func (u *Update) copyUpTo(ctx context.Context, index int) error {
 	for ; u.next < index; u.next++ {
+		m := &u.d.Messages[u.next]
+		if body := u.shared[u.next]; body != nil {
+			if err := u.addShared(ctx, m, body); err != nil {
+				return err
+			}
+		}
 		from, ok := u.sources[u.next]
 		if !ok {
 			continue
 		}
-		m := &u.d.Messages[u.next]
 		r := copyRecord{Version: recordVersion, Mailbox: u.mb.id, To: m.Folder, First: m.UID, ToModSeq: m.Created}
 		if from.deletedKey != nil {
 			r.Deleted = [][]byte{from.deletedKey}
@@ -341,6 +367,7 @@ func (u *Update) copyUpTo(index int) {
 		u.entries = append(u.entries, log.Entry{Kind: log.KindCopy, Meta: encode(&r)})
 		u.setFlags(m.Folder, []UID{m.UID}, m.ModSeq, bits(m.System), m.Keywords)
 	}
+	return nil
 }
 
 func (u *Update) setFlags(folder uint32, uids []UID, mod ModSeq, system bits, keywords []string) {
@@ -375,7 +402,9 @@ func (u *Update) remember(id transport.MessageID, unixTime int64) error {
 
 // Finish applies the rest of the delta and returns once everything is on disk.
 func (u *Update) Finish(ctx context.Context) error {
-	u.copyUpTo(len(u.d.Messages))
+	if err := u.copyUpTo(ctx, len(u.d.Messages)); err != nil {
+		return err
+	}
 	if err := u.updatePresent(); err != nil {
 		return err
 	}
@@ -425,10 +454,13 @@ func (u *Update) updatePresent() error {
 		}
 	}
 	for _, key := range order {
-		u.expunge(key.folder, deleted[key], max(u.since.Folder(key.folder).ModSeq, 1), key.day)
+		u.expunge(key.folder, deleted[key], u.deletionModSeq(key.folder), key.day)
 	}
 	return nil
 }
+
+// deletionModSeq returns the mod-sequence for a recoverable deletion, which the delta does not name.
+func (u *Update) deletionModSeq(folder uint32) ModSeq { return max(u.since.Folder(folder).ModSeq, 1) }
 
 // updateFolder applies the flag changes and expunges of one folder.
 func (u *Update) updateFolder(x *FolderDelta) error {

@@ -42,7 +42,7 @@ const (
 	KindArchive Kind = 14 // archive: whether it is enabled, and its read position
 
 	KindCheckpoint Kind = 11 // journal: the view's rows at a position
-	KindContent    Kind = 12 // written by compaction: a body that other records refer to
+	KindContent    Kind = 12 // a body that other records refer to, written by compaction or for replicas
 )
 
 // Ref is the location of a record. Engines store it in the view and pass it back to read; they never compute one.

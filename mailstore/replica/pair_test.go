@@ -21,7 +21,8 @@ import (
 	"posthouse/transport"
 )
 
-var testMailbox = mesh.MailboxID{1}
+// colleagueMailbox has no replica. It makes a message one for a group.
+var testMailbox, colleagueMailbox = mesh.MailboxID{1}, mesh.MailboxID{2}
 
 const rowPrefix = "cal/"
 
@@ -50,6 +51,7 @@ func (h *memoryHolder) Restart(ctx context.Context, m mesh.MailboxID) error {
 	return h.d.Store.Remove(ctx, m)
 }
 
+func (h *memoryHolder) Home() mesh.NodeID        { return 1 }
 func (h *memoryHolder) Confirm([]mesh.MailboxID) {}
 func (h *memoryHolder) Now() time.Time           { return time.Now() }
 
@@ -65,7 +67,11 @@ type pair struct {
 }
 
 func openStores(tb testing.TB, beforeStart func(Deps)) Deps {
-	j := journaltest.NewDisk(tb).Open(tb)
+	return openStoresOn(tb, journaltest.NewDisk(tb), beforeStart)
+}
+
+func openStoresOn(tb testing.TB, disk *journaltest.Disk, beforeStart func(Deps)) Deps {
+	j := disk.Open(tb)
 	d := Deps{Store: mailstore.New(j, mailstore.Options{KeepDeleted: 14}), Rows: rows.New(j, time.Now), Journal: j,
 		RowPrefixes: func(mesh.MailboxID) []string { return []string{rowPrefix} }}
 	beforeStart(d)
@@ -84,10 +90,15 @@ func newPair(tb testing.TB) *pair {
 	p := &pair{tb: tb, holder: &memoryHolder{d: openStores(tb, func(Deps) {})}}
 	p.home = openStores(tb, func(d Deps) {
 		p.source = NewSource(d, testMailbox)
-		d.Store.OnChange(func(_ mesh.MailboxID, e mailstore.Event) { p.source.AddEvent(e) })
+		d.Store.OnChange(func(m mesh.MailboxID, e mailstore.Event) {
+			if m != colleagueMailbox {
+				p.source.AddEvent(e)
+			}
+		})
 		d.Rows.Watch(rowPrefix, func(key string, value []byte) { p.source.AddRow(key, value) })
 	})
 	must(tb, p.home.Store.Create(tb.Context(), testMailbox, 3))
+	must(tb, p.home.Store.Create(tb.Context(), colleagueMailbox, 3))
 	p.box = mailboxOf(tb, p.home)
 	return p
 }
@@ -124,10 +135,10 @@ func deliveryID(serial int) (id transport.MessageID) {
 }
 
 // deliver returns the new message's serial number, which is its subject and gives its delivery ID.
-func (p *pair) deliver(size int) int {
+func (p *pair) deliver(size int, others ...transport.Recipient) int {
 	draft, structure := newDraft(p.tb, p.home, p.nextText(size))
 	_, err := p.home.Store.Deliver(p.tb.Context(), &mailstore.Delivery{Envelope: transport.Envelope{ID: deliveryID(p.serial)},
-		Rcpts: []transport.Recipient{{Mailbox: testMailbox}}, Draft: draft, Structure: structure})
+		Rcpts: append(others, transport.Recipient{Mailbox: testMailbox}), Draft: draft, Structure: structure})
 	must(p.tb, err)
 	return p.serial
 }

@@ -17,6 +17,8 @@ import (
 
 // Holder is the node that stores replicas, as seen by the rounds from one home.
 type Holder interface {
+	// Home returns the authenticated node at the other end.
+	Home() mesh.NodeID
 	// Lock checks that the home hosts the mailbox at that home version, and returns the replica's
 	// checkpoint, which is zero if there is none. Nothing else changes the replica until unlock is called.
 	Lock(m mesh.MailboxID, version uint64) (_ Checkpoint, unlock func(), err error)
@@ -51,6 +53,7 @@ type incoming struct {
 	*plan
 	checkpoint  Checkpoint
 	update      *mailstore.Update
+	bodies      []int // see answer.Bodies
 	missingRows []int
 	rowValues   []row // received and not yet written
 	rowBytes    int
@@ -74,6 +77,8 @@ func (c *Conn) Receive(ctx context.Context, d Deps, h Holder) error {
 	began := h.Now()
 	answers := make([]answer, len(q.Plans))
 	var accepted []*incoming
+	bodies := d.Store.NewSharedBodies(h.Home())
+	defer bodies.Close()
 	for i := range q.Plans {
 		p := &q.Plans[i]
 		checkpoint, unlock, err := h.Lock(p.Mailbox, p.Version)
@@ -89,10 +94,14 @@ func (c *Conn) Receive(ctx context.Context, d Deps, h Holder) error {
 		if err != nil {
 			answers[i] = refusal(err)
 		} else if p.Delta != nil {
-			accepted = append(accepted, in)
+			accepted, in.bodies = append(accepted, in), bodies.Share(in.update)
+			answers[i].Bodies, answers[i].Missing = in.bodies, in.update.Missing
 		}
 	}
 	if err := c.send(&reply{Answers: answers}); err != nil || len(accepted) == 0 {
+		return err
+	}
+	if err := c.receiveBodies(ctx, d, accepted, bodies); err != nil {
 		return err
 	}
 	if err := c.receiveAll(ctx, d, accepted); err != nil {
@@ -141,7 +150,7 @@ func (in *incoming) begin(ctx context.Context, d Deps, h Holder) (a answer, err 
 		needed += min(in.Delta.Messages[i].Size, maxMessageBytes)
 	}
 	in.missingRows, err = in.findMissingRows(d)
-	return answer{Missing: in.update.Missing, MissingRows: in.missingRows}, cmp.Or(err, checkRoom(d, needed))
+	return answer{MissingRows: in.missingRows}, cmp.Or(err, checkRoom(d, needed))
 }
 
 // diverge stops a complete replica, and makes the home begin an incomplete one again. It never returns nil.
@@ -180,6 +189,25 @@ func checkRoom(d Deps, needed int64) error {
 	return err
 }
 
+// receiveBodies stores the shared bodies of all rounds, so that none depends on the success of another. It
+// returns only errors of the connection.
+func (c *Conn) receiveBodies(ctx context.Context, d Deps, rounds []*incoming, bodies *mailstore.SharedBodies) error {
+	for _, in := range rounds {
+		for _, index := range in.bodies {
+			m := &in.Delta.Messages[index]
+			x, err := c.receiveMessage(ctx, d, m, nil)
+			if err != nil {
+				return err
+			}
+			if bodies.Fail(x.err); x.draft != nil {
+				bodies.Add(ctx, m, x.draft, x.structure)
+			}
+		}
+	}
+	bodies.Flush(ctx)
+	return nil
+}
+
 // receiveAll reads the messages and rows of each round and applies them. It returns only errors of the
 // connection.
 func (c *Conn) receiveAll(ctx context.Context, d Deps, rounds []*incoming) error {
@@ -188,8 +216,12 @@ func (c *Conn) receiveAll(ctx context.Context, d Deps, rounds []*incoming) error
 	slots := make(chan struct{}, maxConcurrentFinishers)
 	for _, in := range rounds {
 		for _, index := range in.update.Missing {
-			if err := c.receiveMessage(ctx, d, in, index); err != nil {
+			x, err := c.receiveMessage(ctx, d, &in.Delta.Messages[index], in.err)
+			if err != nil {
 				return err
+			}
+			if in.err = x.err; x.draft != nil {
+				in.err = in.update.Add(ctx, index, x.draft, x.structure, x.delivered())
 			}
 		}
 		if len(in.missingRows) == 0 {
@@ -217,47 +249,50 @@ func (in *incoming) finishMail(ctx context.Context) {
 	}
 }
 
-// receiveMessage returns only errors of the connection. After any other, it skips the round's messages.
-func (c *Conn) receiveMessage(ctx context.Context, d Deps, in *incoming, index int) error {
-	var h header
-	if err := readFrame(c.r, &h); err != nil {
-		return unexpected(err)
+// received is a message that was read from the stream.
+type received struct {
+	header
+	draft     *log.Draft // nil after an error, or if the message is damaged at the home
+	structure *mime.Structure
+	err       error // that leaves the connection usable
+}
+
+// receiveMessage returns only errors of the connection. If failure is not nil, it skips the message.
+func (c *Conn) receiveMessage(ctx context.Context, d Deps, m *mailstore.DeltaMessage, failure error) (x received, err error) {
+	if err := readFrame(c.r, &x.header); err != nil {
+		return x, unexpected(err)
 	}
-	if h.Size < 0 || h.Size > min(in.Delta.Messages[index].Size, maxMessageBytes) {
-		return fmt.Errorf("a message has the size %d", h.Size)
+	if x.Size < 0 || x.Size > min(m.Size, maxMessageBytes) {
+		return x, fmt.Errorf("a message has the size %d", x.Size)
 	}
-	if in.err == nil {
-		in.err = d.Journal.Admit(ctx, h.Size)
+	if x.err = failure; x.err == nil {
+		x.err = d.Journal.Admit(ctx, x.Size)
 	}
 	draft := d.Journal.NewDraft()
 	defer func() {
-		if draft != nil {
+		if x.draft == nil {
 			draft.Discard()
 		}
 	}()
-	for left := h.Size; left > 0; {
+	for left := x.Size; left > 0; {
 		chunk := c.buffer[:min(left, int64(len(c.buffer)))]
 		if _, err := io.ReadFull(c.r, chunk); err != nil {
-			return unexpected(err)
+			return x, unexpected(err)
 		}
-		if left -= int64(len(chunk)); in.err == nil {
-			_, in.err = draft.Write(chunk)
+		if left -= int64(len(chunk)); x.err == nil {
+			_, x.err = draft.Write(chunk)
 		}
 	}
 	status, err := c.r.ReadByte()
-	if err != nil || in.err != nil || status == bodyDamaged {
-		return unexpected(err)
+	if err != nil || x.err != nil || status == bodyDamaged {
+		return x, unexpected(err)
 	}
 	if status != bodyIntact {
-		in.err = errors.New("the home could not read a message")
-		return nil
+		x.err = errors.New("the home could not read a message")
+	} else if x.structure, x.err = parse(ctx, draft); x.err == nil {
+		x.draft = draft
 	}
-	var structure *mime.Structure
-	structure, in.err = parse(ctx, draft)
-	if in.err == nil {
-		in.err, draft = in.update.Add(ctx, index, draft, structure, h.delivered()), nil
-	}
-	return nil
+	return x, nil
 }
 
 // parse reads a message's structure. The home's is not trusted, because the home may have been stolen.

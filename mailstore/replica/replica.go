@@ -53,8 +53,8 @@ var (
 	ErrNoRoom = errors.New("not enough disk space for the replica")
 )
 
-// request opens an exchange. A reply follows. If that accepts any delta, the home sends the missing
-// messages and rows of each, and a second reply ends the exchange.
+// request opens an exchange. A reply follows. If that accepts any delta, the home sends the shared
+// bodies of all, then the missing messages and rows of each, and a second reply ends the exchange.
 type request struct {
 	Plans []plan `cbor:"1,keyasint,omitempty"`
 	// IsHeartbeat confirms that all of the home's replicas are current, except for those in Behind. It
@@ -110,6 +110,9 @@ type answer struct {
 	Repaired    int         `cbor:"7,keyasint,omitempty"`
 	// WantsRound asks for a round even if nothing has changed.
 	WantsRound bool `cbor:"8,keyasint,omitempty"`
+	// Bodies has the indexes of the offered messages whose bodies the node lacks. Each body is named in only
+	// one answer of a reply. Messages that share a body are not in Missing.
+	Bodies []int `cbor:"9,keyasint,omitempty"`
 }
 
 // reasons lists the errors that keep their identity between nodes. Its order is part of the protocol.
@@ -163,8 +166,8 @@ type Conn struct {
 
 // NewConn returns a Conn over c.
 func NewConn(c io.ReadWriter) *Conn {
-	const size = 64 << 10
-	return &Conn{r: bufio.NewReaderSize(c, size), w: bufio.NewWriterSize(c, size), buffer: make([]byte, size)}
+	const size, writeSize = 64 << 10, 128 << 10 // a compressed stream has blocks of up to writeSize
+	return &Conn{r: bufio.NewReaderSize(c, size), w: bufio.NewWriterSize(c, writeSize), buffer: make([]byte, size)}
 }
 
 func (c *Conn) send(v any) error {

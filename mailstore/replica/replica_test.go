@@ -17,6 +17,7 @@ import (
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/rows"
+	"posthouse/transport"
 )
 
 // change makes one random change at the home. Many are refused, such as a rename to a name in use.
@@ -37,8 +38,10 @@ func (p *pair) change(r *rand.Rand) {
 	}
 	flags := []mailstore.Flag{mailstore.Seen, mailstore.Flagged, "work", "later"}[r.IntN(4):][:1]
 	switch r.IntN(16) {
-	case 0, 1, 2, 3:
+	case 0, 1:
 		p.deliver(r.IntN(3000))
+	case 2, 3:
+		p.deliver(2048+r.IntN(1000), transport.Recipient{Mailbox: colleagueMailbox})
 	case 4:
 		draft, structure := newDraft(p.tb, p.home, p.nextText(100))
 		f.Append(ctx, []mailstore.AppendMessage{{Draft: draft, Structure: structure, Flags: flags, Received: time.Unix(1e9, 0)}})
@@ -371,5 +374,9 @@ func FuzzReceive(f *testing.F) {
 	f.Add(good)
 	f.Add(encodeExchange(f, &request{Plans: []plan{{Mailbox: testMailbox, Delta: first, Rows: []row{{Key: "epoch", Value: []byte{1}}}}}},
 		&header{}, "\x00", &header{}, "\x00"))
+	offered, offer := *first, &mailstore.BodyOffer{Delivered: deliveryID(1)}
+	offered.Messages = []mailstore.DeltaMessage{{Folder: 1, UID: 1, ModSeq: 3, Created: 2, Size: 4, Offer: offer},
+		{Folder: 1, UID: 2, DeletedOn: 20000, Offer: offer}, {Folder: 1, UID: 1, DeletedOn: 20000, Offer: offer}}
+	f.Add(encodeExchange(f, &request{Plans: []plan{{Mailbox: testMailbox, Delta: &offered}}}, &header{Size: 4}, "a: b\x00", &header{}, "\x00"))
 	f.Fuzz(func(t *testing.T, input []byte) { receive(t, input) })
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -67,15 +68,17 @@ func (c *Conn) exchange(rounds []*Round) ([]answer, error) {
 			continue
 		}
 		accepted = append(accepted, i)
-		if err := c.sendMissing(r, &answers[i]); err != nil {
+		if err := c.sendBodies(r, &answers[i]); err != nil {
 			return nil, err
 		}
 	}
 	if len(accepted) == 0 {
 		return answers, nil
 	}
-	if err := c.w.Flush(); err != nil {
-		return nil, err
+	for _, i := range accepted {
+		if err := c.sendMissing(rounds[i], &answers[i]); err != nil {
+			return nil, err
+		}
 	}
 	results, err := c.readAnswers(len(accepted))
 	for k := range results {
@@ -84,19 +87,34 @@ func (c *Conn) exchange(rounds []*Round) ([]answer, error) {
 	return answers, err
 }
 
-// sendMissing sends the messages and rows that the replica asked for.
-func (c *Conn) sendMissing(r *Round, a *answer) error {
-	messages, sent := r.plan.Delta.Messages, int64(0)
-	if !areIndexes(a.Missing, len(messages)) || !areIndexes(a.MissingRows, len(r.plan.RowList)) {
+// sendBodies checks an answer, and sends the shared bodies that it asks for.
+func (c *Conn) sendBodies(r *Round, a *answer) error {
+	n := len(r.plan.Delta.Messages)
+	if !areIndexes(a.Bodies, n) || !areIndexes(a.Missing, n) || !areIndexes(a.MissingRows, len(r.plan.RowList)) {
 		return errors.New("the replica asked for something that was not offered")
 	}
-	for _, i := range a.Missing {
-		if err := c.sendMessage(r, &messages[i]); err != nil {
+	return c.sendMessages(r, a.Bodies)
+}
+
+// sendMessages flushes after each message, because the stream compresses each write alone, and the size of
+// one message must reveal nothing about another.
+func (c *Conn) sendMessages(r *Round, indexes []int) error {
+	for _, i := range indexes {
+		m := &r.plan.Delta.Messages[i]
+		if err := cmp.Or(c.sendMessage(r, m), c.w.Flush()); err != nil {
 			return err
 		}
-		if sent += messages[i].Size; r.Progress != nil {
-			r.Progress(sent)
+		if r.sent += m.Size; r.Progress != nil {
+			r.Progress(r.sent)
 		}
+	}
+	return nil
+}
+
+// sendMissing sends the other messages and the rows that the replica asked for.
+func (c *Conn) sendMissing(r *Round, a *answer) error {
+	if err := c.sendMessages(r, a.Missing); err != nil {
+		return err
 	}
 	for _, i := range a.MissingRows {
 		key := r.plan.RowList[i].Key
@@ -108,7 +126,7 @@ func (c *Conn) sendMissing(r *Round, a *answer) error {
 			return err
 		}
 	}
-	return nil
+	return c.w.Flush()
 }
 
 // areIndexes reports whether the indexes ascend and are valid for a list of n items.
@@ -157,6 +175,9 @@ func (c *Conn) sendMessage(r *Round, m *mailstore.DeltaMessage) error {
 		if _, err := text.Read(c.buffer[:1]); err != nil && err != io.EOF { // a checksum may fail at the very end
 			readErr = err
 		}
+	}
+	if readErr != nil && m.Offer != nil { // otherwise every round that shares the body would keep failing
+		r.source.d.Store.ForgetOffers()
 	}
 	switch {
 	case readErr == nil:

@@ -62,6 +62,7 @@ type Round struct {
 	source *Source
 	plan   plan
 	batch  *batch
+	sent   int64 // bytes of messages
 }
 
 // Bytes estimates how much the round reads and sends.

@@ -107,6 +107,9 @@ func (h *holder) Restart(ctx context.Context, m mesh.MailboxID) error {
 	return h.r.Moves.RemoveCopy(ctx, m)
 }
 
+// Home implements replica.Holder: it returns the connected office.
+func (h *holder) Home() mesh.NodeID { return h.home }
+
 // Now implements replica.Holder: it returns the wall-clock time.
 func (h *holder) Now() time.Time { return h.r.Now() }
 
