@@ -22,6 +22,9 @@ func TestUpgrade(t *testing.T) {
 			has, old := featuresOf(t, commit), program(t, commit)
 			t.Run("its command lines are understood", func(t *testing.T) { commandLines(t, old, Binary(t)) })
 			t.Run("its company is updated", func(t *testing.T) { upgrade(t, old, Binary(t), has) })
+			if has.replicas {
+				t.Run("it keeps shared bodies", func(t *testing.T) { rollBackSharedBodies(t, old, Binary(t)) })
+			}
 		})
 	}
 }
