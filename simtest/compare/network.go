@@ -169,16 +169,19 @@ func (n *network) deliver(packet []byte) {
 	}
 }
 
-// isHandshake reports whether an IPv4 packet is a TCP SYN or a QUIC Initial packet (RFC 9000 section 17.2.2).
+// isHandshake reports whether an IPv4 packet is a TCP SYN or a QUIC Initial packet (RFC 9000 section 17.2.2). It ignores the probes
+// with which an office tests another's ports: they go to port 25, or come from a port other than that of the mesh.
 func isHandshake(packet []byte) bool {
 	payload := packet[min(len(packet), 4*int(packet[0]&0x0f)):]
 	if len(payload) < 14 {
 		return false
 	}
+	from, to := binary.BigEndian.Uint16(payload), binary.BigEndian.Uint16(payload[2:])
 	if packet[9] == unix.IPPROTO_TCP {
-		return payload[13] == 0x02 || payload[13] == 0xc2 // without or with ECN
+		const syn, ack = 0x02, 0x10
+		return to != 25 && payload[13]&(syn|ack) == syn
 	}
-	return packet[9] == unix.IPPROTO_UDP && payload[8]&0xf0 == 0xc0 && binary.BigEndian.Uint32(payload[9:]) == 1
+	return packet[9] == unix.IPPROTO_UDP && from == to && payload[8]&0xf0 == 0xc0 && binary.BigEndian.Uint32(payload[9:]) == 1
 }
 
 // counters returns the sums over all uplinks.

@@ -25,9 +25,9 @@ const (
 // addStaff adds users until there are staffCount, evenly at all offices, with a group of all of them and replicas.
 func addStaff(r *rig) error {
 	const existing = 2 // the two senders, at the first office
-	table := "name,address,office\n"
+	table := "address,office\n"
 	for n := existing; n < staffCount; n++ {
-		table += fmt.Sprintf("User %d,%s,%s\n", n, userAddress(n, mailDomain), officeName(n*len(r.sites)/staffCount))
+		table += fmt.Sprintf("%s,%s\n", userAddress(n, mailDomain), officeName(n*len(r.sites)/staffCount))
 	}
 	file := filepath.Join(r.dir, "staff.csv")
 	if err := os.WriteFile(file, []byte(table), 0o600); err != nil {

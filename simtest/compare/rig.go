@@ -68,44 +68,53 @@ func (r *rig) query(site int, result any, args ...string) error {
 	return json.Unmarshal(data, result)
 }
 
-// launchOffices starts a node at each site and waits until all respond.
-func (r *rig) launchOffices() error {
-	r.allPIDs = nil
-	for i, s := range r.sites {
-		base := r.dataDir(i)
-		if err := os.WriteFile(base+".toml", fmt.Appendf(nil, officeConfig, officeName(i), base, s.address), 0o600); err != nil {
-			return err
-		}
-		node := exec.Command("sh", "-c", `exec "$0" serve --config "$1.toml" >>"$1.log" 2>&1`, r.program, base)
-		if err := s.do(node.Start); err != nil {
-			return err
-		}
-		r.allPIDs = append(r.allPIDs, node.Process.Pid)
-		node.Process.Release()
+// launchOffice starts the node of a site and waits until it responds.
+func (r *rig) launchOffice(site int) error {
+	base := r.dataDir(site)
+	if err := os.WriteFile(base+".toml", fmt.Appendf(nil, officeConfig, officeName(site), base, r.sites[site].address), 0o600); err != nil {
+		return err
 	}
-	for i := range r.sites {
-		if err := waitFor(setupLimit, func() error { return r.query(i, new(any), "status") }); err != nil {
-			return fmt.Errorf("%w; the log has: %s", err, readText(r.dataDir(i)+".log"))
-		}
+	node := exec.Command("sh", "-c", `exec "$0" serve --config "$1.toml" >>"$1.log" 2>&1`, r.program, base)
+	if err := r.sites[site].do(node.Start); err != nil {
+		return err
+	}
+	r.allPIDs[site] = node.Process.Pid
+	node.Process.Release()
+	if err := waitFor(setupLimit, func() error { return r.query(site, new(any), "status") }); err != nil {
+		return fmt.Errorf("%w; the log has: %s", err, readText(base+".log"))
 	}
 	return nil
+}
+
+// officeStatus is the part of "posthouse status" that is the same in every release.
+type officeStatus struct {
+	Master  string
+	Applied int `json:"applied_index"`
+	Members []struct{ State string }
+}
+
+// readStatus returns an office's status, or an error unless the office sees all others serving.
+func (r *rig) readStatus(site int) (status officeStatus, err error) {
+	if err := r.query(site, &status, "status"); err != nil {
+		return status, err
+	}
+	for i := range r.sites {
+		if i >= len(status.Members) || status.Members[i].State != "serving" {
+			return status, fmt.Errorf("%s does not reach all offices", officeName(site))
+		}
+	}
+	return status, nil
 }
 
 // checkMesh verifies that all offices reach each other, have a master, and have applied the same changes.
 func (r *rig) checkMesh() error {
 	var applied []int
 	for i := range r.sites {
-		var status struct {
-			Master  string
-			Applied int `json:"applied_index"`
-			Members []struct{ State string }
-		}
-		if err := r.query(i, &status, "status"); err != nil {
+		status, err := r.readStatus(i)
+		if err != nil {
 			return err
 		}
-		applied = append(applied, status.Applied)
-		serving := slices.DeleteFunc(status.Members, func(m struct{ State string }) bool { return m.State != "serving" })
-		if status.Master == "" || len(serving) < len(r.sites) || status.Applied != applied[0] {
+		if applied = append(applied, status.Applied); status.Master == "" || status.Applied != applied[0] {
 			return fmt.Errorf("%s has not caught up with the mesh", officeName(i))
 		}
 	}
@@ -118,7 +127,8 @@ func (r *rig) startOffices(users int) error {
 	if err := os.MkdirAll(r.dir, 0o755); err != nil {
 		return err
 	}
-	if err := r.launchOffices(); err != nil {
+	r.allPIDs = make([]int, len(r.sites))
+	if err := inParallel(len(r.sites), len(r.sites), r.launchOffice); err != nil {
 		return err
 	}
 	if err := r.command(0, "init", mailDomain, "--password", password); err != nil {
@@ -144,18 +154,17 @@ func (r *rig) startOffices(users int) error {
 	return waitFor(setupLimit, r.checkMesh)
 }
 
-// restartOffices closes the connections that the setup has opened, and makes the offices forget what they have learned about the line.
-func (r *rig) restartOffices() error {
-	for _, pid := range r.allPIDs {
-		unix.Kill(pid, unix.SIGTERM)
-	}
-	for _, pid := range r.allPIDs {
-		unix.Wait4(pid, nil, 0, nil)
-	}
-	if err := r.launchOffices(); err != nil {
+// restartEntry closes the connections of the first office, and makes it forget what it has learned about the line.
+func (r *rig) restartEntry() error {
+	unix.Kill(r.allPIDs[0], unix.SIGTERM)
+	unix.Wait4(r.allPIDs[0], nil, 0, nil)
+	if err := r.launchOffice(0); err != nil {
 		return err
 	}
-	return waitFor(setupLimit, r.checkMesh)
+	return waitFor(setupLimit, func() error {
+		_, err := r.readStatus(0)
+		return err
+	})
 }
 
 // startPostfix starts the entry at the first site, and the home with Dovecot at the second.

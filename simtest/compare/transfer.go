@@ -26,17 +26,10 @@ type transfer struct {
 	mayConnect bool
 }
 
-func (t transfer) prepare(r *rig) error {
-	if r.side != theirs {
-		if err := r.restartOffices(); err != nil {
-			return err
-		}
-	}
-	return r.openInboxes(t.users)
-}
+func (t transfer) prepare(r *rig) error { return r.openInboxes(t.users) }
 
 func (t transfer) run(r *rig, record func(sample)) error {
-	if err := t.measure(r, "cold", 1, record); err != nil {
+	if err := t.disturbed(r, func() error { return t.measureCold(r, record) }); err != nil {
 		return err
 	}
 	if t.disturb != nil { // the warm connection has known the line at its best, which is the harder case
@@ -44,13 +37,13 @@ func (t transfer) run(r *rig, record func(sample)) error {
 			return fmt.Errorf("warm up: %v", err)
 		}
 	}
-	if err := t.measure(r, "warm", t.warmRuns, record); err != nil {
+	if err := t.disturbed(r, func() error { return t.measureWarm(r, record) }); err != nil {
 		return err
 	}
 	return r.checkInboxes()
 }
 
-func (t transfer) measure(r *rig, metric string, runs int, record func(sample)) error {
+func (t transfer) disturbed(r *rig, measure func() error) error {
 	if t.disturb != nil {
 		restore, err := t.disturb(r.network)
 		if err != nil {
@@ -58,25 +51,52 @@ func (t transfer) measure(r *rig, metric string, runs int, record func(sample)) 
 		}
 		defer restore()
 	}
-	for range runs {
-		time.Sleep(time.Second) // for the last acknowledgments, after which Postfix returns the connection to its cache
-		before := r.handshakes.Load()
-		elapsed, err := t.send(r)
-		hasConnected := r.handshakes.Load() > before
-		switch {
-		case errors.Is(err, errTooSlow):
-			record(sample{metric: {value: milliseconds(lineLimit), isLowerBound: true}})
+	return measure()
+}
+
+// measureCold restarts the first office, because offices also use the connection for mail to exchange their status. If they open it
+// again before the message does, the run is repeated.
+func (t transfer) measureCold(r *rig, record func(sample)) error {
+	const attempts = 4
+	for range attempts {
+		if r.side != theirs {
+			if err := r.restartEntry(); err != nil {
+				return err
+			}
+		}
+		result, hasConnected, err := t.measure(r)
+		if hasConnected && (err == nil || result.isLowerBound) {
+			record(sample{"cold": result})
+		}
+		if hasConnected || err != nil {
 			return err
-		case err != nil:
-			return err
-		case metric == "cold" && !hasConnected:
-			return errors.New("the cold run used an open connection")
-		case metric == "warm" && hasConnected && !t.mayConnect:
+		}
+	}
+	return errors.New("every cold run found an open connection")
+}
+
+func (t transfer) measureWarm(r *rig, record func(sample)) error {
+	for range t.warmRuns {
+		result, hasConnected, err := t.measure(r)
+		if err == nil && hasConnected && !t.mayConnect {
 			return errors.New("a warm run opened a connection")
 		}
-		record(sample{metric: {value: milliseconds(elapsed)}})
+		if err == nil || result.isLowerBound {
+			record(sample{"warm": result})
+		}
+		if err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// measure sends the load once, and reports whether that opened a connection.
+func (t transfer) measure(r *rig) (result reading, hasConnected bool, err error) {
+	time.Sleep(time.Second) // for the last acknowledgments, after which Postfix returns the connection to its cache
+	before := r.handshakes.Load()
+	elapsed, err := t.send(r)
+	return reading{value: milliseconds(elapsed), isLowerBound: errors.Is(err, errTooSlow)}, r.handshakes.Load() > before, err
 }
 
 // compete starts a TCP transfer in the direction of the mail, and returns when it has filled the buffer.
@@ -204,10 +224,13 @@ func overtake(r *rig) (time.Duration, error) {
 	}
 	time.Sleep(time.Second)
 	elapsed, err := r.deliver(otherSender, 1, 1000)
-	if err == nil {
-		_, err = r.await(0, start)
+	if err != nil {
+		return elapsed, err
 	}
-	return elapsed, err
+	if _, err := r.await(0, start); err != nil {
+		return 0, fmt.Errorf("wait for the large message: %v", err) // not wrapped, because it is no bound for the small one
+	}
+	return elapsed, nil
 }
 
 // backlog submits prose much faster than the line carries it, and measures the time until the last message has arrived.
