@@ -45,7 +45,7 @@ type site struct {
 // network connects sites. A packet crosses the uplink of the site that sends it, so two sites have one line between them.
 type network struct {
 	sites      []*site
-	handshakes atomic.Int64 // packets that open a TCP or QUIC connection
+	handshakes atomic.Int64 // grows whenever a TCP or QUIC connection is opened
 	oversized  atomic.Int64 // packets that the kernel did not cut to the MTU
 	stop       context.CancelFunc
 	running    sync.WaitGroup
@@ -143,7 +143,7 @@ func at[T any](s *site, f func() (T, error)) (result T, err error) {
 
 // read passes a site's IPv4 packets to its uplink until the device is closed.
 func (n *network) read(s *site) {
-	buffer := make([]byte, 64*kib)
+	buffer, seen := make([]byte, 64*kib), map[string]bool{}
 	for {
 		size, err := s.device.Read(buffer)
 		if err != nil {
@@ -156,7 +156,8 @@ func (n *network) read(s *site) {
 		if size > mtu {
 			n.oversized.Add(1)
 		}
-		if isHandshake(packet) {
+		if id := handshakeID(packet); id != "" && !seen[id] {
+			seen[id] = true
 			n.handshakes.Add(1)
 		}
 		s.uplink.send(packet)
@@ -169,19 +170,24 @@ func (n *network) deliver(packet []byte) {
 	}
 }
 
-// isHandshake reports whether an IPv4 packet is a TCP SYN or a QUIC Initial packet (RFC 9000 section 17.2.2). It ignores the probes
-// with which an office tests another's ports: they go to port 25, or come from a port other than that of the mesh.
-func isHandshake(packet []byte) bool {
+// handshakeID returns the source port of a TCP SYN or the source connection ID of a QUIC Initial packet (RFC 9000 section 17.2.2), and
+// "" for other IPv4 packets. It ignores the probes with which an office tests another's ports: they go to port 25, or come from a
+// port other than that of the mesh.
+func handshakeID(packet []byte) string {
+	const syn, ack = 0x02, 0x10
 	payload := packet[min(len(packet), 4*int(packet[0]&0x0f)):]
-	if len(payload) < 14 {
-		return false
+	if len(payload) < 20 {
+		return ""
 	}
 	from, to := binary.BigEndian.Uint16(payload), binary.BigEndian.Uint16(payload[2:])
-	if packet[9] == unix.IPPROTO_TCP {
-		const syn, ack = 0x02, 0x10
-		return to != 25 && payload[13]&(syn|ack) == syn
+	switch quic := payload[8:]; {
+	case packet[9] == unix.IPPROTO_TCP && to != 25 && payload[13]&(syn|ack) == syn:
+		return string(payload[:2])
+	case packet[9] == unix.IPPROTO_UDP && from == to && len(quic) >= 1200 && quic[0]&0xf0 == 0xc0:
+		source := quic[6+int(quic[5]):]
+		return string(source[:1+int(source[0])])
 	}
-	return packet[9] == unix.IPPROTO_UDP && from == to && payload[8]&0xf0 == 0xc0 && binary.BigEndian.Uint32(payload[9:]) == 1
+	return ""
 }
 
 // counters returns the sums over all uplinks.

@@ -25,9 +25,10 @@ const (
 type rig struct {
 	*server
 	*network
-	program string // "" for Postfix
-	ledger  ledger
-	inboxes []*imapClient // by user
+	program  string    // "" for Postfix
+	launched time.Time // when all offices had started
+	ledger   ledger
+	inboxes  []*imapClient // by user
 }
 
 // officeConfig points the resolver and the spam filter at closed ports, so that neither delays a message.
@@ -53,9 +54,16 @@ func waitFor(limit time.Duration, f func() error) error {
 	}
 }
 
-// command runs a Posthouse command at an office.
-func (r *rig) command(site int, args ...string) error {
-	_, err := output(exec.Command(r.program, slices.Concat(args, []string{"--socket", r.dataDir(site) + ".sock"})...))
+// command runs a Posthouse command at an office. It repeats the command after a temporary failure, as during a start.
+func (r *rig) command(site int, args ...string) (err error) {
+	const exitTemporary = 75
+	waitFor(setupLimit, func() error {
+		_, err = output(exec.Command(r.program, slices.Concat(args, []string{"--socket", r.dataDir(site) + ".sock"})...))
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitTemporary {
+			return err
+		}
+		return nil
+	})
 	return err
 }
 
@@ -131,11 +139,12 @@ func (r *rig) startOffices(users int) error {
 	if err := inParallel(len(r.sites), len(r.sites), r.launchOffice); err != nil {
 		return err
 	}
+	r.launched = time.Now()
 	if err := r.command(0, "init", mailDomain, "--password", password); err != nil {
 		return err
 	}
 	var token struct{ Secret string }
-	if err := r.query(0, &token, "token", "add", "--reusable", "--can-lead"); err != nil {
+	if err := waitFor(setupLimit, func() error { return r.query(0, &token, "token", "add", "--reusable", "--can-lead") }); err != nil {
 		return err
 	}
 	for i := 1; i < len(r.sites); i++ {
@@ -156,6 +165,8 @@ func (r *rig) startOffices(users int) error {
 
 // restartEntry closes the connections of the first office, and makes it forget what it has learned about the line.
 func (r *rig) restartEntry() error {
+	// Offices exchange their first reports after 10 s. An unfinished exchange or delivery would reopen the connection at once.
+	time.Sleep(max(time.Second, time.Until(r.launched.Add(13*time.Second))))
 	unix.Kill(r.allPIDs[0], unix.SIGTERM)
 	unix.Wait4(r.allPIDs[0], nil, 0, nil)
 	if err := r.launchOffice(0); err != nil {
