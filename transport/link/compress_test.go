@@ -57,6 +57,29 @@ func TestCompressionShortensWhatCrossesTheLine(t *testing.T) {
 	}
 }
 
+func TestWriteEachCompressesEachPieceAlone(t *testing.T) {
+	run(t, 2, func(t *testing.T, w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		b.echo(t.Context(), "echo/1")
+		w.startAll()
+		w.connected()
+		secret, text := randomBytes(1000), bytes.Repeat([]byte("abc"), 1000)
+		for class, maxBytes := range map[Class]int64{Copy | Compressed: 2200, Copy: 5000} {
+			c, err := a.Dial(t.Context(), b.id, "echo/1", class)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			pieces := [][]byte{secret, secret, text}
+			writeErr := errors.Join(c.WriteEach(pieces), c.CloseWrite())
+			got, err := io.ReadAll(c)
+			if n := c.BytesWritten(); writeErr != nil || err != nil || !bytes.Equal(got, bytes.Join(pieces, nil)) || n < 2000 || n > maxBytes {
+				t.Errorf("class %v: wrote %d bytes, read %d: %v, %v", class, n, len(got), writeErr, err)
+			}
+		}
+	})
+}
+
 // Any of the three nodes may be older. It rejects what it does not know, so its streams must not carry that.
 func TestNewClassesReachOlderNodes(t *testing.T) {
 	text := strings.Repeat("The quarterly report is attached. ", 6000)

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -112,6 +113,24 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 		n, err = c.write(p)
 	}
 	return n, streamError(err)
+}
+
+// WriteEach is a Write of each piece, except that they go to the line together, which is faster for small ones. It
+// needs memory for all of them.
+func (c *Conn) WriteEach(pieces [][]byte) error {
+	c.wmu.Lock()
+	defer c.wmu.Unlock()
+	var all bytes.Buffer // its writes cannot fail
+	for _, p := range pieces {
+		all.Grow(len(p))
+		if c.blocks != nil {
+			c.s.e.codec.writeBlocks(all.Write, p, c.direct().isSlow)
+		} else {
+			all.Write(p)
+		}
+	}
+	_, err := c.write(all.Bytes())
+	return streamError(err)
 }
 
 // write sends p in chunks, each when the limits and the pacer allow it.
