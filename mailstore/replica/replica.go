@@ -160,14 +160,14 @@ const (
 // Conn is a stream between a home and the node that stores its replicas. It carries one exchange at a time.
 type Conn struct {
 	r      *bufio.Reader
-	w      *bufio.Writer
+	w      *pieceWriter
 	buffer []byte // for copying messages
 }
 
 // NewConn returns a Conn over c.
 func NewConn(c io.ReadWriter) *Conn {
-	const size, writeSize = 64 << 10, 128 << 10 // a compressed stream has blocks of up to writeSize
-	return &Conn{r: bufio.NewReaderSize(c, size), w: bufio.NewWriterSize(c, writeSize), buffer: make([]byte, size)}
+	const size = 64 << 10
+	return &Conn{r: bufio.NewReaderSize(c, size), w: &pieceWriter{w: c}, buffer: make([]byte, size)}
 }
 
 func (c *Conn) send(v any) error {

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -80,6 +79,9 @@ func (c *Conn) exchange(rounds []*Round) ([]answer, error) {
 			return nil, err
 		}
 	}
+	if err := c.w.Flush(); err != nil {
+		return nil, err
+	}
 	results, err := c.readAnswers(len(accepted))
 	for k := range results {
 		answers[accepted[k]] = results[k]
@@ -96,14 +98,13 @@ func (c *Conn) sendBodies(r *Round, a *answer) error {
 	return c.sendMessages(r, a.Bodies)
 }
 
-// sendMessages flushes after each message, because the stream compresses each write alone, and the size of
-// one message must reveal nothing about another.
 func (c *Conn) sendMessages(r *Round, indexes []int) error {
 	for _, i := range indexes {
 		m := &r.plan.Delta.Messages[i]
-		if err := cmp.Or(c.sendMessage(r, m), c.w.Flush()); err != nil {
+		if err := c.sendMessage(r, m); err != nil {
 			return err
 		}
+		c.w.EndPiece()
 		if r.sent += m.Size; r.Progress != nil {
 			r.Progress(r.sent)
 		}
@@ -126,7 +127,8 @@ func (c *Conn) sendMissing(r *Round, a *answer) error {
 			return err
 		}
 	}
-	return c.w.Flush()
+	c.w.EndPiece()
+	return nil
 }
 
 // areIndexes reports whether the indexes ascend and are valid for a list of n items.

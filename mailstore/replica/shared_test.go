@@ -423,3 +423,31 @@ func TestEachMessageHasItsOwnFewWrites(t *testing.T) {
 		t.Errorf("%d writes, want %d", len(home.writes), want)
 	}
 }
+
+// batchRecorder notes the sizes of the pieces in each call.
+type batchRecorder struct{ calls [][]int }
+
+func (r *batchRecorder) Write(p []byte) (int, error) { return len(p), r.WriteEach([][]byte{p}) }
+
+func (r *batchRecorder) WriteEach(pieces [][]byte) error {
+	var sizes []int
+	for _, p := range pieces {
+		sizes = append(sizes, len(p))
+	}
+	r.calls = append(r.calls, sizes)
+	return nil
+}
+
+func TestSmallPiecesAreWrittenTogether(t *testing.T) {
+	var r batchRecorder
+	w := pieceWriter{w: &r}
+	for _, size := range []int{10, 0, 20, maxPieceBytes + 5, 30} {
+		_, err := w.Write(make([]byte, size))
+		must(t, err)
+		w.EndPiece()
+	}
+	must(t, w.Flush())
+	if got, want := fmt.Sprint(r.calls), fmt.Sprint([][]int{{10, 20}, {maxPieceBytes}, {5, 30}}); got != want {
+		t.Errorf("the calls had the pieces %s, want %s", got, want)
+	}
+}
