@@ -143,6 +143,10 @@ func TestAMoveToASharedMailboxFinishesAfterAPowerCut(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			source, err := w.LogInAs("hq", "hq", testPassword)
+			if err != nil {
+				t.Fatal(err)
+			}
 			c.Move(imap.SeqSet{{Start: 1, Stop: count}}, "Shared/info")
 			copied := 0
 			for deadline := time.Now().Add(time.Minute); copied < 3 && time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
@@ -152,10 +156,15 @@ func TestAMoveToASharedMailboxFinishesAfterAPowerCut(t *testing.T) {
 				}
 				copied = int(*status.NumMessages) - before
 			}
-			if copied < 3 || copied >= count {
-				t.Fatalf("%d messages were copied before the power cut", copied)
+			originals, err := source.Status("INBOX", &imap.StatusOptions{NumMessages: true}).Wait()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if copied < 3 || *originals.NumMessages != count {
+				t.Fatalf("%d copies and %d originals before the power cut", copied, *originals.NumMessages)
 			}
 			w.Kill(victim)
+			source.Close()
 			watcher.Close()
 			c.Close()
 			time.Sleep(time.Minute)

@@ -13,6 +13,8 @@ type Batch struct {
 	mailbox  *Mailbox
 	messages *mailstore.AppendBatch
 	err      error // of the first Add that failed
+	// divertsMarks gives each message the effects of Mailbox.Add instead.
+	divertsMarks bool
 }
 
 // NewBatch returns an empty batch for an open folder.
@@ -58,6 +60,9 @@ func (b *Batch) add(ctx context.Context, n NewMessage) error {
 	err := b.messages.Prepare(d, n.Size)
 	if err == nil {
 		m, err = b.mailbox.readMessage(ctx, d, n)
+	}
+	if err == nil && b.divertsMarks {
+		b.mailbox.divertNewMarks(ctx, &m)
 	}
 	if err == nil {
 		err = b.messages.Add(m)

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,7 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strings"
+	"sync/atomic"
 
 	"posthouse/mailstore"
 	"posthouse/mesh"
@@ -19,12 +20,15 @@ import (
 type Client struct {
 	office, base string
 	http         *http.Client
+	// onWrite, if not nil, is called with the result of each request that may have changed the mailbox.
+	onWrite        func(error)
+	refusesStreams atomic.Bool // the office runs an older version
 }
 
 // NewClient returns a client for a mailbox at another office, which serves a Handler at path. The
 // transport rt must connect to that office and identify the user to it.
 func NewClient(office, path string, id mesh.MailboxID, rt http.RoundTripper) *Client {
-	return &Client{office, "http://node" + path + id.String() + "/", &http.Client{Transport: rt}}
+	return &Client{office: office, base: "http://node" + path + id.String() + "/", http: &http.Client{Transport: rt}}
 }
 
 // officeError is an error with its own user-facing message.
@@ -68,17 +72,35 @@ func (c *Client) do(r *http.Request) (*http.Response, error) {
 	return nil, &officeError{x.Text, errors.New(x.Code)}
 }
 
+// post sends a request whose body is JSON.
+func (c *Client) post(ctx context.Context, path string, q any) (*http.Response, error) {
+	b, err := json.Marshal(q)
+	if err != nil {
+		return nil, err
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+path, bytes.NewReader(b))
+	if err != nil {
+		return nil, err
+	}
+	return c.do(r)
+}
+
+// write is call for a request that changes the mailbox.
+func (q rpc[Q, R]) write(ctx context.Context, c *Client, x Q) (R, error) {
+	out, err := q.call(ctx, c, x)
+	c.wrote(err)
+	return out, err
+}
+
+func (c *Client) wrote(err error) {
+	if c.onWrite != nil {
+		c.onWrite(err)
+	}
+}
+
 // call sends a request and decodes the response.
 func (q rpc[Q, R]) call(ctx context.Context, c *Client, x Q) (out R, err error) {
-	b, err := json.Marshal(x)
-	if err != nil {
-		return out, err
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+q.path, strings.NewReader(string(b)))
-	if err != nil {
-		return out, err
-	}
-	resp, err := c.do(r)
+	resp, err := c.post(ctx, q.path, x)
 	if err != nil {
 		return out, err
 	}
@@ -102,19 +124,19 @@ func (c *Client) Folders(ctx context.Context) ([]Folder, error) {
 
 // CreateFolder creates a folder and any missing parents. See Mail.CreateFolder.
 func (c *Client) CreateFolder(ctx context.Context, name string) error {
-	_, err := rpcCreateFolder.call(ctx, c, nameRequest{name})
+	_, err := rpcCreateFolder.write(ctx, c, nameRequest{name})
 	return err
 }
 
 // RenameFolder renames a folder and its subfolders. See Mail.RenameFolder.
 func (c *Client) RenameFolder(ctx context.Context, from, to string) error {
-	_, err := rpcRenameFolder.call(ctx, c, renameRequest{from, to})
+	_, err := rpcRenameFolder.write(ctx, c, renameRequest{from, to})
 	return err
 }
 
 // DeleteFolder deletes a folder and its messages. See Mail.DeleteFolder.
 func (c *Client) DeleteFolder(ctx context.Context, name string) error {
-	_, err := rpcDeleteFolder.call(ctx, c, nameRequest{name})
+	_, err := rpcDeleteFolder.write(ctx, c, nameRequest{name})
 	return err
 }
 
@@ -197,23 +219,23 @@ func (c *Client) Message(ctx context.Context, id ID) (*Message, error) {
 
 // SetFlags sets, adds or removes flags. See Mail.SetFlags.
 func (c *Client) SetFlags(ctx context.Context, ids []ID, op mailstore.FlagOp, flags ...mailstore.Flag) error {
-	_, err := rpcSetFlags.call(ctx, c, flagsRequest{ids, op, flags})
+	_, err := rpcSetFlags.write(ctx, c, flagsRequest{ids, op, flags})
 	return err
 }
 
 // Move moves messages to a folder and returns their new IDs. See Mail.Move.
 func (c *Client) Move(ctx context.Context, ids []ID, to string) ([]ID, error) {
-	return rpcMove.call(ctx, c, transferRequest{ids, to})
+	return rpcMove.write(ctx, c, transferRequest{ids, to})
 }
 
 // Copy copies messages to a folder and returns the IDs of the copies. See Mail.Copy.
 func (c *Client) Copy(ctx context.Context, ids []ID, to string) ([]ID, error) {
-	return rpcCopy.call(ctx, c, transferRequest{ids, to})
+	return rpcCopy.write(ctx, c, transferRequest{ids, to})
 }
 
 // Delete expunges messages. See Mail.Delete.
 func (c *Client) Delete(ctx context.Context, ids []ID) error {
-	_, err := rpcDelete.call(ctx, c, ids)
+	_, err := rpcDelete.write(ctx, c, ids)
 	return err
 }
 
@@ -248,24 +270,29 @@ func (c *Client) SaveDraft(ctx context.Context, m NewMessage, replaces ID) (ID, 
 
 func (c *Client) add(ctx context.Context, m NewMessage, q addRequest) (id ID, err error) {
 	q.Flags, q.Received = m.Flags, m.Received
+	err = c.upload(ctx, q, m.Content, m.Size, &id)
+	return id, err
+}
+
+// upload sends an add request with a body of the given size, or 0 if that is unknown, and decodes the response into out.
+func (c *Client) upload(ctx context.Context, q addRequest, body io.Reader, size int64, out any) error {
 	to, err := c.urlWithQuery(pathAdd, q)
 	if err != nil {
-		return id, err
+		return err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to, struct{ io.Reader }{m.Content})
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to, struct{ io.Reader }{body})
 	if err != nil {
-		return id, err
+		return err
 	}
-	if r.ContentLength = m.Size; m.Size == 0 {
+	if r.ContentLength = size; size == 0 {
 		r.ContentLength = -1
 	}
 	resp, err := c.do(r)
-	if err != nil {
-		return id, err
+	if c.wrote(err); err != nil {
+		return err
 	}
 	defer resp.Body.Close()
-	err = json.NewDecoder(peerjson.NewReader(resp.Body, &id)).Decode(&id)
-	return id, err
+	return json.NewDecoder(peerjson.NewReader(resp.Body, out)).Decode(out)
 }
 
 // Text returns the body of a text part as UTF-8. See Mail.Text.
@@ -309,6 +336,7 @@ type remotePart struct {
 	c    *Client
 	q    partRequest
 	size int64
+	head []byte // the start of the part, if it was prefetched
 	at   int64
 	r    io.ReadCloser // reads from the offset next; may be nil
 	next int64
@@ -318,6 +346,11 @@ type remotePart struct {
 func (x *remotePart) Read(b []byte) (int, error) {
 	if x.at >= x.size {
 		return 0, io.EOF
+	}
+	if x.at < int64(len(x.head)) {
+		n := copy(b, x.head[x.at:])
+		x.at += int64(n)
+		return n, nil
 	}
 	if x.r != nil && x.next != x.at {
 		x.r.Close()

@@ -41,6 +41,8 @@ type MountedMailbox struct {
 	Mailbox mesh.MailboxID
 	// Mover moves the user's messages into and out of the shared mailbox.
 	Mover Mover
+
+	prefetched *prefetched // set by Cache.Mount
 }
 
 // Join combines a user's own mailbox and shared mailboxes into one Mail, in which the shared
@@ -70,15 +72,20 @@ type member struct {
 	folder string
 }
 
-func (j *joined) byFolder(ctx context.Context, folder string) (box member, err error) {
+// mountOf returns the shared mailbox that has a folder, or nil, and the folder's name there.
+func (j *joined) mountOf(folder string) (mount *MountedMailbox, name string) {
 	for i := range j.mounts {
-		mount := &j.mounts[i]
-		if folder == mount.Name {
-			box = member{mount: mount, folder: inbox}
-		} else if name, ok := strings.CutPrefix(folder, mount.Name+"/"); ok {
-			box = member{mount: mount, folder: name}
+		if folder == j.mounts[i].Name {
+			mount, name = &j.mounts[i], inbox
+		} else if inner, ok := strings.CutPrefix(folder, j.mounts[i].Name+"/"); ok {
+			mount, name = &j.mounts[i], inner
 		}
 	}
+	return mount, name
+}
+
+func (j *joined) byFolder(ctx context.Context, folder string) (box member, err error) {
+	box.mount, box.folder = j.mountOf(folder)
 	if box.mount == nil {
 		return member{Mail: j.own, folder: folder}, nil
 	}

@@ -457,7 +457,8 @@ func (m *Mailbox) wait(ctx context.Context, seen uint64, folders func(context.Co
 	}
 }
 
-// fingerprint returns a nonzero hash that changes whenever one of the folders does.
+// fingerprint returns a nonzero hash that changes whenever one of the folders does. A Cache compares its own result
+// with that of another office, so the computation must not change.
 func fingerprint(all []Folder, err error) (uint64, error) {
 	h := fnv.New64a()
 	for _, f := range all {

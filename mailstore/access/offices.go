@@ -73,6 +73,9 @@ type (
 		Replaces ID               `json:"Older"`
 		Flags    []mailstore.Flag `json:"Flags"`
 		Received time.Time        `json:"Received"`
+		// IsStream says that the body holds any number of messages (see streamHeader), and the response their IDs. It has
+		// no path of its own, because an older office might close the connection without responding to a long request.
+		IsStream bool `json:"IsStream,omitempty"`
 	}
 	changesRequest struct {
 		Folder string           `json:"Folder"`
@@ -105,10 +108,12 @@ var (
 	rpcDelete       = rpc[[]ID, none]{"delete"}
 	rpcChanges      = rpc[changesRequest, Changes]{"changes"}
 	rpcWait         = rpc[mailboxState, mailboxState]{"wait"}
+	rpcView         = rpc[viewRequest, snapshot]{"view"}
 )
 
 const (
-	pathPart = "part"
-	pathText = "text"
-	pathAdd  = "add"
+	pathPart   = "part"
+	pathText   = "text"
+	pathAdd    = "add"
+	pathExport = "export"
 )

@@ -63,6 +63,8 @@ func Handler(path string, open func(context.Context, mesh.MailboxID) (Mail, erro
 		}
 		return mailboxState{now}, err
 	})
+	register(s, rpcView, takeSnapshot)
+	s.handle("POST", pathExport, s.export)
 	s.handle("GET", pathPart, s.part)
 	s.handle("GET", pathText, s.text)
 	s.handle("POST", pathAdd, s.add)
@@ -172,15 +174,20 @@ func (s *server) add(w http.ResponseWriter, r *http.Request, m Mail) (err error)
 		return err
 	}
 	n := NewMessage{Content: r.Body, Size: max(r.ContentLength, 0), Flags: q.Flags, Received: q.Received}
-	var id ID
-	if q.Folder == "" {
-		id, err = m.SaveDraft(r.Context(), n, q.Replaces)
-	} else {
-		id, err = m.Add(r.Context(), q.Folder, n)
+	var added any
+	switch {
+	case q.IsStream:
+		if added, err = addAll(r.Context(), m, q.Folder, readStream(r.Body)); err == nil {
+			io.Copy(io.Discard, r.Body) // as before an error response
+		}
+	case q.Folder == "":
+		added, err = m.SaveDraft(r.Context(), n, q.Replaces)
+	default:
+		added, err = m.Add(r.Context(), q.Folder, n)
 	}
 	if err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", "application/json")
-	return json.NewEncoder(w).Encode(id)
+	return json.NewEncoder(w).Encode(added)
 }

@@ -14,10 +14,6 @@ import (
 	"posthouse/transport"
 )
 
-// batchSize is the number of messages that a move copies before it deletes their originals. At most
-// this many messages are in both mailboxes while the move is interrupted.
-const batchSize = 20
-
 // pendingMove describes a move of messages between two mailboxes. It is stored as CBOR until the
 // move has ended; see Transfers.
 type pendingMove struct {
@@ -56,41 +52,23 @@ func isRefusal(err error) bool {
 		mailstore.ErrQuota, mailstore.ErrTooMany, transport.ErrNoSpace}, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
-// moveMessages moves messages in batches and returns the IDs of the moved messages. existing maps
-// originals to the copies that an earlier attempt made. If ended is false, some messages may be in
-// both mailboxes.
-func moveMessages(ctx context.Context, from, to Mail, ids []ID, folder string, existing map[ID]ID) (moved []ID, ended bool, err error) {
-	for batch := range slices.Chunk(ids, batchSize) {
-		copies, ended, err := moveBatch(ctx, from, to, batch, folder, existing)
-		moved = append(moved, copies...)
-		if err != nil {
+// moveMessages moves messages in batches and returns the IDs of the moved messages. begin is as for copyBatch. If
+// ended is false, some messages may be in both mailboxes.
+func moveMessages(ctx context.Context, from, to Mail, ids []ID, folder string, begin func() error) (moved []ID, ended bool, err error) {
+	for len(ids) > 0 {
+		b, err := copyBatch(ctx, from, to, ids, folder, begin)
+		copies, ended, err := finishBatch(ctx, from, to, b.originals, b.copies, err)
+		if moved, ids = append(moved, copies...), b.rest; err != nil {
 			return moved, ended, err
 		}
 	}
 	return moved, true, nil
 }
 
-// moveBatch copies messages and deletes the originals. If either mailbox refuses, it deletes the
-// copies instead.
-func moveBatch(ctx context.Context, from, to Mail, ids []ID, folder string, existing map[ID]ID) (moved []ID, ended bool, err error) {
-	messages, err := from.Messages(ctx, ids)
-	if err != nil {
-		return nil, isRefusal(err), err
-	}
-	var originals, copies []ID
-	for i := range messages {
-		m := &messages[i]
-		id, isCopied := existing[m.ID]
-		if !isCopied && err == nil {
-			id, err = copyMessage(ctx, from, to, m, folder)
-			if isCopied = err == nil; errors.Is(err, mailstore.ErrExpunged) {
-				err = nil
-			}
-		}
-		if isCopied {
-			originals, copies = append(originals, m.ID), append(copies, id)
-		}
-	}
+// finishBatch deletes the originals of the copies that were made before copying ended with copyErr, which may be nil.
+// If either mailbox refuses, it deletes the copies instead.
+func finishBatch(ctx context.Context, from, to Mail, originals, copies []ID, copyErr error) (moved []ID, ended bool, err error) {
+	err = copyErr
 	if len(copies) == 0 {
 		return nil, err == nil || isRefusal(err), err
 	}
@@ -103,7 +81,7 @@ func moveBatch(ctx context.Context, from, to Mail, ids []ID, folder string, exis
 			return nil, false, deleteErr // the copies must stay, because some originals may be gone
 		}
 		if err != nil {
-			return nil, false, err // the failed request may have made one more copy
+			return nil, false, err // the failed request may have made more copies
 		}
 		err = deleteErr
 	}
@@ -114,14 +92,15 @@ func moveBatch(ctx context.Context, from, to Mail, ids []ID, folder string, exis
 // findCopies returns the copies that an interrupted move made of messages that are still at the
 // source, keyed by original. If the destination folder was renamed, it updates p.Folder.
 func (p *pendingMove) findCopies(ctx context.Context, from, to Mail) (map[ID]ID, error) {
-	// Batches are moved in order, so only the first batch that is still at the source can have copies.
+	// Batches are moved in order, so only the first messages that are still at the source can have copies.
 	var originals []Message
 	for batch := range slices.Chunk(p.messageIDs(), batchSize) {
-		var err error
-		if originals, err = from.Messages(ctx, batch); err != nil {
+		messages, err := from.Messages(ctx, batch)
+		if err != nil {
 			return nil, err
 		}
-		if len(originals) > 0 {
+		if originals = append(originals, messages...); len(originals) >= batchSize {
+			originals = originals[:batchSize]
 			break
 		}
 	}

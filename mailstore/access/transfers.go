@@ -110,10 +110,6 @@ func (p *pendingMove) sourcePrefix() string {
 
 // start records a move and performs it.
 func (t *Transfers) start(ctx context.Context, p pendingMove, from, to Mail, ids []ID) ([]ID, error) {
-	// If either mailbox is unreachable from the start, the move fails and is not retried.
-	if _, err := from.Messages(ctx, ids[:1]); err != nil {
-		return nil, err
-	}
 	folders, err := to.Folders(ctx)
 	if err != nil {
 		return nil, err
@@ -129,12 +125,16 @@ func (t *Transfers) start(ctx context.Context, p pendingMove, from, to Mail, ids
 		return nil, err
 	}
 	key := p.sourcePrefix() + ids[0].String()
-	err = t.d.Rows().Update(context.WithoutCancel(ctx), key, func(tx *rows.Tx) error { tx.Put(key, record); return nil })
-	if err != nil {
-		return nil, fmt.Errorf("record the move: %w", err)
-	}
-	moved, ended, err := moveMessages(ctx, from, to, ids, p.Folder, nil)
-	if !ended || t.remove(ctx, key) != nil {
+	// If either mailbox is unreachable from the start, the move fails and is not retried.
+	isRecorded := false
+	moved, ended, err := moveMessages(ctx, from, to, ids, p.Folder, sync.OnceValue(func() error {
+		if err := t.d.Rows().Update(context.WithoutCancel(ctx), key, func(tx *rows.Tx) error { tx.Put(key, record); return nil }); err != nil {
+			return fmt.Errorf("record the move: %w", err)
+		}
+		isRecorded = true
+		return nil
+	}))
+	if isRecorded && (!ended || t.remove(ctx, key) != nil) {
 		select {
 		case t.interrupted <- struct{}{}:
 		default:
@@ -246,7 +246,10 @@ func (t *Transfers) resume(ctx context.Context, p *pendingMove) (ended bool, err
 	if err != nil {
 		return isRefusal(err), err
 	}
-	_, ended, err = moveMessages(ctx, from, to, p.messageIDs(), p.Folder, copies)
+	if _, ended, err = finishBatch(ctx, from, to, slices.Collect(maps.Keys(copies)), slices.Collect(maps.Values(copies)), nil); err != nil {
+		return ended, err
+	}
+	_, ended, err = moveMessages(ctx, from, to, p.messageIDs(), p.Folder, nil)
 	return ended, err
 }
 

@@ -35,6 +35,7 @@ type Mailboxes struct {
 	h           part.Host
 	state       *domain.Machine
 	folderCache FolderCache
+	pageCache   access.Cache
 	imap        atomic.Pointer[imapd.Server] // set while the listeners are running
 	changed     task.Signal                  // permissions may have changed
 }
@@ -167,7 +168,11 @@ func (s *Mailboxes) OpenCombined(ctx context.Context, userID mesh.ID, mailbox me
 	}
 	var others []access.MountedMailbox
 	for _, b := range AccessibleMailboxes(s.state, userID) {
-		others = append(others, s.Attachable(userID, b))
+		mount := s.Attachable(userID, b)
+		if u, ok := s.state.User(userID); ok && b.Home != s.h.Offices.Self() {
+			mount = s.pageCache.Mount(userID, fmt.Sprint(b.Home, b.Permission, GrantsOf(s.state, u, b.User)), mount)
+		}
+		others = append(others, mount)
 	}
 	return access.Join(own, others), nil
 }
@@ -204,6 +209,9 @@ func (s *Mailboxes) folders(userID mesh.ID, b AccessibleMailbox, open func(conte
 		return all
 	}
 }
+
+// RunCache keeps the cache behind OpenCombined up to date until ctx is done.
+func (s *Mailboxes) RunCache(ctx context.Context) error { return s.pageCache.Run(ctx) }
 
 // Run closes the sessions of users whose access has changed, until ctx is done.
 func (s *Mailboxes) Run(ctx context.Context) error {

@@ -63,7 +63,7 @@ func (s *Service) Part() part.Part {
 	handlers[access.GrantedPath] = s.handler(access.GrantedPath, s.openGranted)
 	p := part.Part{
 		Name: "mail", RegisterData: s.register,
-		Run: []func(context.Context) error{s.runIndexer, shared.Run, shared.Transfers.Run,
+		Run: []func(context.Context) error{s.runIndexer, shared.Run, shared.RunCache, shared.Transfers.Run,
 			func(ctx context.Context) error { return s.local.RunMarkCleanup(ctx) },
 			func(ctx context.Context) error { return s.listings.Run(ctx) }},
 		OnChange: func(c domain.Change) {

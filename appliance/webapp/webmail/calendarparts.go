@@ -12,24 +12,10 @@ import (
 	"posthouse/mailstore/access"
 )
 
-// calendarParts returns a message's iCalendar parts (RFC 6047) and attached .ics files. It skips attached messages.
-func calendarParts(p *access.Part) (parts []*access.Part) {
-	switch {
-	case p == nil || p.Message != nil:
-		return nil
-	case p.Type == "text/calendar", p.Type == "application/ics", len(p.Parts) == 0 && strings.HasSuffix(strings.ToLower(p.Name), ".ics"):
-		return []*access.Part{p}
-	}
-	for i := range p.Parts {
-		parts = append(parts, calendarParts(&p.Parts[i])...)
-	}
-	return parts
-}
-
 // readCalendar returns the calendar data of a message in UTF-8, or nil if it has none. Files that are not scheduling messages, such
 // as one for each leg of a journey, are merged.
 func readCalendar(v *request, m *access.Message) ([]byte, error) {
-	parts := calendarParts(m.Body)
+	parts := m.Body.CalendarParts()
 	if len(parts) == 0 {
 		return nil, nil
 	}

@@ -187,7 +187,7 @@ func (s *Webmail) loadConversation(v *request, p *readPage, ref access.Ref) erro
 		c.countArrivals(v.URL.Query().Get("refresh"))
 		return nil
 	}
-	if len(unread) > 0 && v.Request.Header.Get("Sec-Purpose") == "" { // a prefetch is not a visit
+	if len(unread) > 0 && isVisit(v) {
 		err := v.Mail.SetFlags(ctx, unread, mailstore.FlagsAdd, mailstore.Seen)
 		if err != nil && !errors.Is(err, access.ErrForbidden) { // a shared folder may be read-only
 			return err

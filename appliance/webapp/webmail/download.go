@@ -24,6 +24,7 @@ func requestedMessage(v *request) (*access.Message, error) {
 	if err != nil {
 		return nil, fileNotFound()
 	}
+	access.Prefetch(v.Context(), v.Mail, access.View{Open: ref})
 	id, err := access.Resolve(v.Context(), v.Mail, ref)
 	if err != nil {
 		return nil, err

@@ -18,8 +18,8 @@ import (
 
 const (
 	pageSize = 50 // messages on one page of a list
-	// parallelRows is the number of rows that are loaded concurrently. In a mailbox at another office,
-	// each row takes one or two round trips.
+	// parallelRows is the number of rows that are loaded concurrently. In a mailbox at an office that runs an older
+	// version, each row takes one or two round trips.
 	parallelRows = 16
 	maxRowNames  = 3 // correspondents named in a row
 )
@@ -101,7 +101,7 @@ func (s *Webmail) loadList(v *request, p *readPage) error {
 	}
 	p.listed = s.folderTraits(v, p, p.Folder)
 	p.RetentionDays = s.retentionDays(v, p)
-	q.Order = p.searchOrder(p.Sort)
+	q.Order = p.Sort.searchOrder(p.folders[p.Folder].Use)
 	page, err := v.Mail.Search(v.Context(), p.Folder, q, p.Offset, pageSize)
 	if err != nil {
 		return err

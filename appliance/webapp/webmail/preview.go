@@ -9,14 +9,11 @@ import (
 	"posthouse/mailstore/access"
 )
 
-const (
-	previewChars       = 120     // in a row or a collapsed message
-	previewSourceBytes = 8 << 10 // of the body that are read for a preview
-)
+const previewChars = 120 // in a row or a collapsed message
 
 // preview returns the first words that the author wrote, or the words around a search match.
 func (s *Webmail) preview(v *request, p *readPage, m *access.Message, found highlighter) string {
-	text, isHTML, err := content.FirstText(v.Context(), v.Mail, m, previewSourceBytes)
+	text, isHTML, err := content.FirstText(v.Context(), v.Mail, m, access.PreviewBytes)
 	if err != nil {
 		return "" // opening the message reports the error
 	}

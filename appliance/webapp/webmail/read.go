@@ -79,14 +79,16 @@ func (s *Webmail) read(v *request) error {
 		}
 		p.Unavailable = v.Lang.T("This message is no longer available.")
 	}
+	var err error
+	if p.IsThreaded, err = s.isThreaded(v, p.location); err != nil {
+		return err
+	}
+	s.prefetchPage(v, p, true)
 	folders, err := v.Mail.Folders(v.Context())
 	if err != nil {
 		return err
 	}
 	p.indexFolders(v, folders)
-	if p.IsThreaded, err = s.isThreaded(v, p.location); err != nil {
-		return err
-	}
 
 	// The conversation comes first, so that the list and the counts show it as read.
 	if ref, err := access.ParseRef(p.Open); err == nil {
@@ -97,6 +99,10 @@ func (s *Webmail) read(v *request) error {
 			return err
 		}
 	}
+	isChanged := p.Conversation != nil && p.Conversation.markedRead
+	if isChanged { // the first call may not have foreseen the change
+		s.prefetchPage(v, p, false)
+	}
 	p.State = initialState(v)
 	if err := s.loadList(v, p); err != nil {
 		return err
@@ -105,7 +111,7 @@ func (s *Webmail) read(v *request) error {
 		http.Redirect(v.ResponseWriter, v.Request, p.edgeURL(), http.StatusSeeOther)
 		return nil
 	}
-	if p.Conversation != nil && p.Conversation.markedRead {
+	if isChanged || p.State != 0 { // the counts must not be older than the state
 		if folders, err = v.Mail.Folders(v.Context()); err != nil {
 			return err
 		}

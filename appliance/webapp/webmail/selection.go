@@ -41,6 +41,7 @@ func errTooManySelected(v *request) error {
 // or search at the URL back.
 func (s *Webmail) selectMessages(v *request, back, action string) (sel *selection, err error) {
 	sel = &selection{}
+	access.Prefetch(v.Context(), v.Mail, access.View{})
 	if removesFromFolder(action) {
 		if sel.folders, err = v.Mail.Folders(v.Context()); err != nil {
 			return nil, err

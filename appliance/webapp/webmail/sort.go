@@ -37,9 +37,9 @@ func parseSortOrder(text string) sortOrder {
 // IsByDate reports whether the order is chronological.
 func (o sortOrder) IsByDate() bool { return o == sortNewest || o == sortOldest }
 
-// searchOrder returns what a sort order means in the listed folder.
-func (p *readPage) searchOrder(o sortOrder) access.Order {
-	switch use := p.folders[p.Folder].Use; {
+// searchOrder returns what a sort order means in a folder with the given special use.
+func (o sortOrder) searchOrder(use mailstore.SpecialUse) access.Order {
+	switch {
 	case o == sortOldest:
 		return access.OldestFirst
 	case o == sortSize:
@@ -56,12 +56,14 @@ func (p *readPage) searchOrder(o sortOrder) access.Order {
 func (p *readPage) SortTitle() string { return p.lang.T(orderTitles[p.order]) }
 
 // IsSortUnsupported reports whether the mailbox is at an older office, which ignored the requested order.
-func (p *readPage) IsSortUnsupported() bool { return p.order != p.searchOrder(p.Sort) }
+func (p *readPage) IsSortUnsupported() bool {
+	return p.order != p.Sort.searchOrder(p.folders[p.Folder].Use)
+}
 
 // SortLinks returns the entries of the sort menu. Each leads to the first page.
 func (p *readPage) SortLinks() (links []filter) {
 	for _, o := range sortOrders {
-		order := p.searchOrder(o)
+		order := o.searchOrder(p.folders[p.Folder].Use)
 		links = append(links, filter{Title: p.lang.T(orderTitles[order]), IsActive: order == p.order,
 			Address: location{Folder: p.Folder, Search: p.Search, Sort: o}.ListURL()})
 	}

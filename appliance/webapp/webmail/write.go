@@ -197,6 +197,7 @@ func (s *Webmail) startDraft(v *request, q url.Values) (*composeForm, error) {
 	if err != nil {
 		return nil, errDraftNotFound
 	}
+	access.Prefetch(v.Context(), v.Mail, access.View{Open: ref})
 	original, err := compose.LoadOriginal(v.Context(), v.Mail, ref)
 	if err != nil {
 		return nil, err
