@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// firstFailoverSeed is the seed from which every third random plan is a FailoverPlan. Tests rely on the plans of lower seeds.
+// firstFailoverSeed is the seed from which every third random plan is a FailoverPlan, and plans have conditions.
+// Tests rely on the plans of lower seeds.
 const firstFailoverSeed = 600
 
 // FailoverPlan returns a random plan with replicas on. Besides the faults of NewPlan, offices are cut off, lose power or burn

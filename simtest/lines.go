@@ -40,20 +40,39 @@ type quality struct {
 type pipe struct {
 	bandwidth int64     // bits per second; 0 means no limit
 	free      time.Time // when the most recent packet has been transmitted
+	rival     *rival    // nil unless the pipe is busy
+}
+
+func (p *pipe) catchUp(now time.Time) {
+	if p.rival != nil {
+		p.rival.catchUp(p, now)
+	}
 }
 
 // full reports whether a packet that arrives at the given time is dropped.
-func (p *pipe) full(at time.Time) bool { return p.bandwidth > 0 && p.free.Sub(at) > lineBuffer }
+func (p *pipe) full(at time.Time) bool {
+	p.catchUp(at)
+	return p.bandwidth > 0 && p.free.Sub(at) > lineBuffer
+}
+
+func (p *pipe) transmissionTime(bytes int) time.Duration {
+	return time.Duration(int64(bytes) * 8 * int64(time.Second) / p.bandwidth)
+}
 
 // pass queues a packet at the given time and returns when its transmission ends.
 func (p *pipe) pass(at time.Time, bytes int) time.Time {
 	if p.bandwidth == 0 {
 		return at
 	}
+	p.catchUp(at)
+	return p.enqueue(at, bytes+headers)
+}
+
+func (p *pipe) enqueue(at time.Time, bytes int) time.Time {
 	if p.free.After(at) {
 		at = p.free
 	}
-	p.free = at.Add(time.Duration(int64(bytes+headers) * 8 * int64(time.Second) / p.bandwidth))
+	p.free = at.Add(p.transmissionTime(bytes))
 	return p.free
 }
 
@@ -63,6 +82,13 @@ const headers = 28
 // uplink is the state of an office's Internet connection.
 type uplink struct {
 	up, down pipe // with equal bandwidth
+}
+
+func (u *uplink) side(d Direction) *pipe {
+	if d == Download {
+		return &u.down
+	}
+	return &u.up
 }
 
 // lineBuffer is the longest queueing delay at a bottleneck. Further packets are dropped, as in a router with a full
@@ -222,7 +248,7 @@ func (w *World) latency(p simnet.Packet) time.Duration {
 	if u := w.uplinks[way[0]]; u != nil {
 		sent = u.up.pass(now, len(p.Data))
 	}
-	extra, q := w.lines[way].extra, w.qualities[way]
+	extra, q := w.lines[way].extra+w.routes[way], w.qualities[way]
 	if late := w.lines[way].late; late > 0 && w.random.Float64() < late {
 		return sent.Sub(now) + w.Latency + extra + time.Duration(w.random.Int64N(int64(lateBy)))
 	}

@@ -78,6 +78,9 @@ const (
 	EvFlipped Kind = "flipped" // flip a bit in N percent of the packets
 	EvNarrow  Kind = "narrow"  // drop packets of more than N bytes
 
+	EvReroute Kind = "reroute" // the round trip between A and B is Span above normal, also after the faults end
+	EvBusy    Kind = "busy"    // a transfer fills A's uplink in the Direction Way, also after the faults end; N is 1, or 0 to end it
+
 	EvRenumber Kind = "renumber" // A's router gets the public address and port Way; the DNS follows
 
 	EvClock Kind = "clock" // A's wall clock is set to an offset of Span
@@ -155,9 +158,21 @@ func RandomPlan(seed uint64, nodes int, length time.Duration) Plan {
 	if nodes == 0 {
 		nodes = []int{3, 5, 3, 5, 2}[seed%5]
 	}
-	if seed >= firstFailoverSeed && seed%3 == 0 {
-		return FailoverPlan(seed, nodes, length)
+	if seed < firstFailoverSeed {
+		return membershipPlan(seed, nodes, length)
 	}
+	plan := membershipPlan
+	if seed%3 == 0 {
+		plan = FailoverPlan
+	}
+	p := plan(seed, nodes, length)
+	p.conditions(rand.New(rand.NewPCG(seed, 14)))
+	return p
+}
+
+// membershipPlan returns a random plan without replicas. It adds changes of membership, packet faults, clocks and narrow
+// uplinks to NewPlan.
+func membershipPlan(seed uint64, nodes int, length time.Duration) Plan {
 	p := NewPlan(seed, nodes, length)
 	p.members(rand.New(rand.NewPCG(seed, 5)))
 	p.packets(rand.New(rand.NewPCG(seed, 6)))

@@ -234,6 +234,10 @@ func (x *player) do(e Event) {
 		}
 		x.r.Faults[e.Do]++
 		return
+	case EvReroute, EvBusy:
+		x.setCondition(e)
+		x.r.Faults[e.Do]++
+		return
 	case EvShut:
 		w.note("external mail servers become unreachable")
 		w.Outside.Shut()
@@ -610,6 +614,7 @@ func (x *player) checkRecovery() {
 			w.violation(HealsInTime, "%s has mail on hold (recipients: %d)", o.Name, n)
 		}
 	}
+	x.checkSpeed()
 	time.Sleep(2 * time.Second)
 	x.checkLineage()
 	x.checkRevoked()

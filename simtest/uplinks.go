@@ -3,6 +3,7 @@ package simtest
 import (
 	"math"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -42,11 +43,11 @@ func (p *Plan) fits() int {
 	return fits
 }
 
-// Measured with one large message between two idle offices, at 64 kbit/s to 2 Mbit/s, mail gets 0.71 to 0.86 of an
-// uplink. idleTraffic is what the master sends to each further office, in bits per second, and messageCost is the
-// overhead per message in bytes.
+// Measured with one large message between two idle offices, at 64 kbit/s to 2 Mbit/s, mail gets 1.13 to 1.23 of an
+// uplink, because compression removes the quarter that base64 adds. idleTraffic is what the master sends to each further
+// office, in bits per second, and messageCost is the overhead per message in bytes.
 const (
-	uplinkShare      = 0.7
+	uplinkShare      = 1.1
 	uplinkOffices    = 2 // offices whose idle traffic uplinkShare already includes
 	idleTraffic      = 7500
 	uplinkLeast      = 0.5 // share of the line that remains, however much the mesh needs
@@ -54,8 +55,15 @@ const (
 	sharedLineFactor = 1.5 // slowdown from concurrent transfers and retransmissions
 )
 
-// drainTime returns how long the mail now queued for other nodes may take over the offices' uplinks, or 0 if there are
-// none.
+// Beside another user's transfer, a large message gets 0.54 to 1.1 of an uplink of up to 2 Mbit/s. On one of 20 Mbit/s it
+// gets 2 to 3.4 Mbit/s, because QUIC's window grows slowly at the round trip of a full buffer.
+const (
+	busyShare     = 0.5 // of mailBandwidth
+	busyBandwidth = 2e6 // at most, in bits per second
+)
+
+// drainTime returns how long the mail now queued for other nodes may take over the offices' uplinks and under the lines'
+// conditions, or 0 if there are none.
 func (w *World) drainTime() (longest time.Duration) {
 	up, down := map[string]int64{}, map[string]int64{}
 	offices := w.members()
@@ -81,16 +89,40 @@ func (w *World) drainTime() (longest time.Duration) {
 		}
 	}
 	for _, o := range offices {
-		w.mu.Lock()
-		u := w.uplinks[o.Addr]
-		w.mu.Unlock()
-		if u == nil {
-			continue
-		}
-		bits := float64(8 * max(up[o.Name], down[o.Name]))
-		longest = max(longest, time.Duration(sharedLineFactor*bits/mailBandwidth(u.up.bandwidth, len(offices))*float64(time.Second)))
+		longest = max(longest, w.uplinkTime(o, Upload, up[o.Name]), w.uplinkTime(o, Download, down[o.Name]))
 	}
-	return longest
+	return longest + transferRounds*w.conditionDelay()
+}
+
+// uplinkTime returns how long mail of the given size may take over an office's uplink, or 0 if it has none.
+func (w *World) uplinkTime(o *Office, d Direction, bytes int64) time.Duration {
+	offices := len(w.members())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	u := w.uplinks[o.Addr]
+	if u == nil {
+		return 0
+	}
+	rate := mailBandwidth(u.up.bandwidth, offices)
+	if u.side(d).rival != nil {
+		rate = min(busyShare*rate, busyBandwidth)
+	}
+	return transferTime(bytes, rate)
+}
+
+// lineTime returns how long mail of the given size may take over the line between two offices, or 0 if that is unlimited.
+func (w *World) lineTime(from, to *Office, bytes int64) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	q := w.qualities[[2]netip.Addr{from.Addr, to.Addr}]
+	if q == nil || q.Bandwidth == 0 {
+		return 0
+	}
+	return transferTime(bytes, mailBandwidth(q.Bandwidth, uplinkOffices))
+}
+
+func transferTime(bytes int64, bitsPerSecond float64) time.Duration {
+	return time.Duration(sharedLineFactor * float64(8*bytes) / bitsPerSecond * float64(time.Second))
 }
 
 // mailBandwidth returns the part of an uplink that is available to mail, in bits per second.

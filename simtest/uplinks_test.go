@@ -122,9 +122,8 @@ func TestAHubSendsALargeMessageToEachBranchOverANarrowLine(t *testing.T) {
 	needs := time.Duration(len(branches) * large * 8 * int(time.Second) / bandwidth)
 	t.Logf("%d messages of %d bytes were there after %v, the line needs %v; small ones beside them after %v at most", len(branches), large,
 		there, needs, beside)
-	// 62 to 66 s in a dozen runs: bulk traffic uses a fifth less than the full line. No other office's mail waits
-	// longer than the line's buffer.
-	if most := needs * 3 / 2; there > most {
+	// About 40 s, because compression saves a quarter. No other office's mail waits longer than the line's buffer.
+	if most := needs * 5 / 4; there > most {
 		t.Errorf("the large messages took %v, more than %v", there, most)
 	}
 	if beside > localLimit {

@@ -52,10 +52,11 @@ type World struct {
 	oldServerRoots *x509.CertPool
 
 	mu        sync.Mutex
-	lines     map[[2]netip.Addr]line     // faults by source and destination; absent means none
-	qualities map[[2]netip.Addr]*quality // absent means only World.Latency
-	uplinks   map[netip.Addr]*uplink     // absent means unlimited bandwidth
-	routers   map[netip.Addr]*router     // by the office's private address; absent means no NAT
+	lines     map[[2]netip.Addr]line          // faults by source and destination; absent means none
+	qualities map[[2]netip.Addr]*quality      // absent means only World.Latency
+	routes    map[[2]netip.Addr]time.Duration // one-way delay added by Reroute
+	uplinks   map[netip.Addr]*uplink          // absent means unlimited bandwidth
+	routers   map[netip.Addr]*router          // by the office's private address; absent means no NAT
 	random    *mathrand.Rand
 
 	renumbered time.Time // when a router's address last changed
@@ -97,7 +98,7 @@ func NewWorld(tb testing.TB, offices ...string) *World {
 		uplinks: map[netip.Addr]*uplink{}, routers: map[netip.Addr]*router{}, keeper: record.NewRecorder(nil), reading: make(chan struct{}),
 		membershipLock: make(chan struct{}, 1), random: mathrand.New(mathrand.NewPCG(1, 1)),
 		tcp: map[string]*bufpipe.Listener{}, conns: map[*conn]bool{}, served: map[*served]bool{}, nodes: map[string]string{},
-		deferring: map[string]bool{}, began: time.Now(), NewVerifier: passwords.NewWeakVerifier}
+		routes: map[[2]netip.Addr]time.Duration{}, deferring: map[string]bool{}, began: time.Now(), NewVerifier: passwords.NewWeakVerifier}
 	w.Outside = newOutside(w)
 	w.ledger = newLedger(w)
 	for i, name := range offices {

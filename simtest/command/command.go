@@ -51,7 +51,8 @@ the nodes.
         30 seconds.
         --jobs    number of seeds to run in parallel (default: number of processors)
         --with    run only plans with this fault, as named in the final summary
-                  (uplink: low-bandwidth connections; failover: replicas are on)
+                  (uplink: low-bandwidth connections; failover: replicas are on;
+                  reroute: a rising delay; busy: competing traffic)
         --shrink  spend up to this long reducing a failing plan to fewer events
         --story   print the events of each run
         --trace   print all events and node logs, running one seed at a time

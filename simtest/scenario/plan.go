@@ -130,6 +130,11 @@ func (p *planner) event(e Event) {
 	case "lossy":
 		p.add(at, simtest.Event{Do: simtest.EvLossy, A: who, B: others, Way: way, N: int(e.Loss)})
 		undo(simtest.Event{Do: simtest.EvLossy, A: who, B: others, Way: way})
+	case "reroute":
+		p.add(at, simtest.Event{Do: simtest.EvReroute, A: who, B: others, Span: time.Duration(e.By)})
+		undo(simtest.Event{Do: simtest.EvReroute, A: who, B: others})
+	case "upload", "download": // the verb is the simtest.Direction
+		each(simtest.Event{Do: simtest.EvBusy, Way: e.verb(), N: 1}, simtest.Event{Do: simtest.EvBusy, Way: e.verb()})
 	case "flap":
 		dice := p.gen(11)
 		some := func(d time.Duration) time.Duration { // 0.5 to 1.5 times d

@@ -99,6 +99,11 @@ type Event struct {
 	Flap  Names `toml:"flap"`  // repeatedly cut for Down and restored for Up
 	Heal  Names `toml:"heal"`
 
+	// Verbs on the conditions of lines. Without For, they outlast the end of the faults.
+	Reroute  Names `toml:"reroute"`  // the round trip to the offices From, default all, is longer by By
+	Upload   Names `toml:"upload"`   // another user's transfer fills the office's Bandwidth
+	Download Names `toml:"download"` // the same toward the office
+
 	Renumber Names `toml:"renumber"` // one office's router moves to the address SeenAt; the DNS follows
 
 	// Verbs on nodes.
@@ -149,6 +154,7 @@ type verb struct{ may, must string }
 var verbs = map[string]verb{
 	"cut": {may: "for from toward"}, "slow": {"for from toward by", "by"}, "lossy": {"for from toward loss", "loss"},
 	"flap": {"for from down up", "for down up"}, "heal": {may: "from"},
+	"reroute": {"for from by", "by"}, "upload": {may: "for"}, "download": {may: "for"},
 	"renumber": {"seen_at", "seen_at"},
 	"kill":     {may: "for"}, "stop": {may: "for"}, "start": {}, "restart": {may: "down up"},
 	"full_disk": {may: "for"}, "free_disk": {}, "slow_disk": {"for by", "by"}, "clock": {"for by", "by"}, "burn": {},
@@ -335,6 +341,11 @@ func (c *checker) event(i int, e Event) {
 	if e.Send < 0 || e.Send > 1_000_000 {
 		c.bad("event.send", i, "expected 1 to 1,000,000 messages")
 	}
+	for _, o := range c.s.Office {
+		if o.Bandwidth == 0 && (slices.Contains(e.Upload, o.Name) || slices.Contains(e.Download, o.Name)) {
+			c.bad("event."+name, i, "%s also requires \"bandwidth\" in its [[office]] table", o.Name)
+		}
+	}
 	c.names("event."+name, i, e.who())
 	c.names("event.toward", i, e.Toward)
 	c.names("event.to", i, e.To)
@@ -378,9 +389,9 @@ func (c *checker) routers() {
 	}
 	for i, e := range c.s.Event {
 		switch e.verb() {
-		case "slow":
+		case "slow", "reroute":
 			if some {
-				c.bad("event.slow", i, "cannot be combined with offices that have seen_at")
+				c.bad("event."+e.verb(), i, "cannot be combined with offices that have seen_at")
 			}
 		case "renumber":
 			if len(e.Renumber) != 1 || !behind(e.Renumber[0]) {

@@ -52,6 +52,8 @@ func TestProblemsNameKeyLineAndSuggestion(t *testing.T) {
 			`x:16: office.seen_at: "198.51.100.10": expected an address and a port`},
 		{"a slow line behind a router", "[[office]]\nname = \"praha\"\nseen_at = \"198.51.100.10:50001\"\n[[event]]\nslow = \"hq\"\nby = \"1 s\"",
 			`x:18: event.slow: cannot be combined with offices that have seen_at`},
+		{"an upload without a bandwidth", "[[event]]\nupload = \"hq\"", `x:15: event.upload: hq also requires "bandwidth"`},
+		{"a route that is longer by nothing", "[[event]]\nreroute = \"hq\"", `x:15: event.reroute: also requires "by"`},
 		{"a failover without replicas", "[[event]]\nfail_over = \"hq\"", `x:15: event.fail_over: requires replicas = true`},
 		{"a move back without a failover", "[[event]]\nmove_back = \"hq\"", `x:15: event.move_back: hq has no earlier fail_over event`},
 		{"a name twice", "[[office]]\nname = \"hq\"", `x:15: office.name: "hq" is listed twice`},
@@ -157,6 +159,26 @@ func TestOfficeBandwidth(t *testing.T) {
 	if got, want := (&config.Problems{File: "x", List: problems}).Error(),
 		`x:6: office.bandwidth: "2 kbit/s": expected a bandwidth`; !strings.Contains(got, want) {
 		t.Errorf("got %q, want it to contain %q", got, want)
+	}
+}
+
+func TestConditionsEndOnlyIfTheyHaveADuration(t *testing.T) {
+	s, problems := Parse(strings.Replace(good, "name = \"hq\"", "name = \"hq\"\nbandwidth = \"2 Mbit/s\"", 1) +
+		"[[event]]\nat = \"1 min\"\nreroute = \"hq\"\nby = \"300 ms\"\nfor = \"1 min\"\n" +
+		"[[event]]\nat = \"3 min\"\nupload = \"hq\"\nfor = \"1 min\"\n[[event]]\nat = \"5 min\"\ndownload = \"hq\"\n")
+	if len(problems) > 0 {
+		t.Fatal(problems)
+	}
+	var got []string
+	for _, e := range s.Plan(1, false).Events {
+		if e.Do == simtest.EvReroute || e.Do == simtest.EvBusy {
+			got = append(got, e.String())
+		}
+	}
+	want := []string{"1m0s reroute hq / plzen 300ms", "2m0s reroute hq / plzen", "3m0s busy hq upload 1", "4m0s busy hq upload",
+		"5m0s busy hq download 1"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
