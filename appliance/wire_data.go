@@ -8,6 +8,7 @@ import (
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/copyrate"
 	"posthouse/appliance/data/failover"
 	"posthouse/appliance/data/filetransfer"
 	"posthouse/appliance/data/hosted"
@@ -100,12 +101,21 @@ func newMailboxes(n *Node) *mailboxes {
 	return ms
 }
 
+func copyLimitsPart(n *Node) Part {
+	return copyrate.Part(n.host("copy limits"), func(rates map[mesh.NodeID]int64) { n.cluster.Link.SetCopyLimits(rates) })
+}
+
+// saturatedCopyLimit returns the limit that holds back copies to an office, in bits per second, or 0.
+func (n *Node) saturatedCopyLimit(to mesh.NodeID) int64 {
+	return 8 * n.cluster.Link.SaturatedCopyLimit(to)
+}
+
 func newBackups(n *Node) *backup.Backups {
-	return backup.New(n.host("backup"), backup.Deps{EncodeOffice: n.cluster.Recovery.EncodeOffice})
+	return backup.New(n.host("backup"), backup.Deps{EncodeOffice: n.cluster.Recovery.EncodeOffice, SaturatedLimit: n.saturatedCopyLimit})
 }
 
 func newReplicas(n *Node) *replicator.Replicator {
-	return replicator.New(n.host("replicas"), replicator.Deps{Moves: n.mailboxes.Moves,
+	return replicator.New(n.host("replicas"), replicator.Deps{Moves: n.mailboxes.Moves, SaturatedLimit: n.saturatedCopyLimit,
 		IsRolledBack:    func(id mesh.NodeID) bool { return n.cluster.Recovery.IsRolledBack(id) },
 		IsInMaintenance: func() bool { return maintenance.IsOn(n.state, n.record.NodeID) },
 		OnTakeover: func(ctx context.Context, m mesh.MailboxID, r *takeover.Record) error {

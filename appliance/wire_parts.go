@@ -69,6 +69,7 @@ func makeParts(n *Node) (parts, error) {
 		n.userData.CalendarsPart(),
 		n.directories.Part(),
 		n.mailboxes.Moves.Part(),
+		copyLimitsPart(n),
 		n.replicas.Part(),
 		n.failover.Part(),
 		try(oldServerPart(n)),

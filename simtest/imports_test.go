@@ -223,7 +223,7 @@ func TestEveryPackageHasDocComment(t *testing.T) {
 var shared = []string{
 	"certs/acme", "certs/ca", "certs/renewal", "certs/sharedcert", "certs/uploaded",
 	"cluster/join", "cluster/maintenance", "cluster/membership", "cluster/merge", "cluster/record", "cluster/rollback",
-	"data/arrival", "data/backup", "data/replicas", "data/takeover",
+	"data/arrival", "data/backup", "data/copyrate", "data/replicas", "data/takeover",
 	"mailflow/connectivity", "mailflow/dnsrecords", "mailflow/mailinglists", "mailflow/officemail", "mailflow/recall",
 	"mailflow/routing", "mailflow/sendmail", "mailflow/sourceip", "mailflow/tracking",
 	"monitor/alertmail", "monitor/alerts", "monitor/metrics",

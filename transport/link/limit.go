@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -16,6 +17,20 @@ func (e *Endpoint) SetCopyLimits(limits map[mesh.NodeID]int64) {
 	defer e.mu.Unlock()
 	e.copyLimits = limits
 	e.applyCopyLimits()
+}
+
+// SaturatedCopyLimit returns the limit that has been holding back copies to a peer for the last several seconds, or 0 if
+// there is none or the copies are slower for another reason.
+func (e *Endpoint) SaturatedCopyLimit(to mesh.NodeID) int64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if p := e.peers[to]; p != nil && p.copies.isSaturated() {
+		return e.copyLimits[to]
+	}
+	if e.copies.isSaturated() {
+		return e.copyLimits[e.self]
+	}
+	return 0
 }
 
 // applyCopyLimits updates the throttles. The caller holds e.mu.
@@ -34,6 +49,21 @@ type throttle struct {
 	mu   sync.Mutex
 	rate float64   // stream bytes per second
 	next time.Time // when the next chunk is due
+	load float64   // the recently used share of rate, as of next
+}
+
+// loadPeriod is the time constant of throttle.load.
+const loadPeriod = 5 * time.Second
+
+// loadAt returns the load after it has decayed until the given time. The caller holds mu.
+func (t *throttle) loadAt(at time.Time) float64 {
+	return t.load * math.Exp(-max(at.Sub(t.next), 0).Seconds()/loadPeriod.Seconds())
+}
+
+func (t *throttle) isSaturated() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.rate > 0 && t.loadAt(time.Now()) > 0.75
 }
 
 func (t *throttle) setRate(onLine int64) {
@@ -65,10 +95,12 @@ func (t *throttle) wait(ctx context.Context, n int) {
 	if t.rate > 0 {
 		// A little unused time is saved, so that late timers and a second throttle do not lower the rate.
 		if earliest := time.Now().Add(-20 * time.Millisecond); t.next.Before(earliest) {
-			t.next = earliest
+			t.load, t.next = t.loadAt(earliest), earliest
 		}
 		d = time.Until(t.next)
-		t.next = t.next.Add(time.Duration(float64(n) / t.rate * float64(time.Second)))
+		seconds := float64(n) / t.rate
+		t.next = t.next.Add(time.Duration(seconds * float64(time.Second)))
+		t.load += (1 - t.load) * seconds / loadPeriod.Seconds()
 	}
 	t.mu.Unlock()
 	if d > 0 {

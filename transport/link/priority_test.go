@@ -148,6 +148,14 @@ func TestCopyLimits(t *testing.T) {
 				if got := used(); got > 1.02*tc.want || got < 0.9*tc.want {
 					t.Errorf("two streams use %.3f of the line, want %.2f", got, tc.want)
 				}
+				if got := from.SaturatedCopyLimit(s.sink.id); (got == mbit/2) != (tc.want < 0.9) {
+					t.Errorf("the saturated limit is %d", got)
+				}
+				from.SetCopyLimits(map[mesh.NodeID]int64{tc.limited: 4 * mbit})
+				used()
+				if got := from.SaturatedCopyLimit(s.sink.id); got != 0 {
+					t.Errorf("a limit of %d is saturated, although the line is slower", got)
+				}
 				from.SetCopyLimits(nil)
 				if got := used(); got < 0.9 {
 					t.Errorf("without the limit, they use %.2f of the line", got)

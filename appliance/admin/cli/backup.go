@@ -48,6 +48,8 @@ shown only once and is not stored at any office.`,
 			for _, o := range s.Offices {
 				switch {
 				case !s.On:
+				case o.Progress != nil:
+					row(o, "running: "+describeCopyProgress(o.Progress))
 				case o.Running:
 					row(o, "running")
 				case o.Error != "":

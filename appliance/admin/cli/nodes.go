@@ -64,9 +64,12 @@ then approve or reject the request.`,
 		`  posthouse node pending
   posthouse node approve plzen`)
 	pending.Use, pending.Short = "pending", "List pending join requests"
-	show := withHelp(nodes.show(a),
+	details := nodes
+	details.head += " COPY-LIMIT"
+	details.row = func(m apitypes.Member) []any { return append(nodes.row(m), describeCopyLimit(m.CopyLimit)) }
+	show := withHelp(details.show(a),
 		`Shows the details of one office, one field per line. For the meaning of the fields, see
-posthouse node list --help.`,
+posthouse node list --help, and posthouse node set --help for the copy limit.`,
 		`  posthouse node show plzen
   posthouse node show plzen --json`)
 	show.Short = "Show office details"
@@ -113,6 +116,20 @@ unreachable, even if they are running.`,
 token.`,
 			`  posthouse node refuse plzen`))
 	return c
+}
+
+func describeCopyLimit(l *apitypes.CopyLimit) string {
+	if l == nil {
+		return "none"
+	}
+	text := l.String()
+	if !l.IsActive {
+		text += " (not in effect now)"
+	}
+	if len(l.IgnoredBy) > 0 {
+		text += "; not obeyed by " + apitypes.FormatList(l.IgnoredBy) + " until Posthouse is updated there"
+	}
+	return text
 }
 
 // spokenFlags adds clearer names for two flags. --candidate and --member still work for scripts.
@@ -258,6 +275,7 @@ func (a *app) setNode() *cobra.Command {
 		priority           int
 		replaces, outbound string
 		client, shown      string
+		limit, limitHours  string
 	)
 	c := a.asks(&cobra.Command{Use: "set OFFICE", Short: "Change an office's settings, or have it replace a lost office",
 		Args: usage(cobra.ExactArgs(1)),
@@ -281,6 +299,12 @@ name instead. Their clients then connect directly, but cannot connect at all whi
 office is unreachable. Clients that are already set up keep their current host name. Use
 --client-name "" to return to the shared host name.
 
+With --copy-limit, the office sends replicas, backups, archive copies and moved mailboxes
+at no more than that rate in total, and each other office sends them to it at no more than
+that rate. Mail, users' sessions and restores are not limited. With --copy-limit-hours,
+the limit applies only during those hours of each day. They are in the company's time
+zone, unless you add another, as in "7-18 Europe/London".
+
 If an office's disk is lost, revoke the office, add a new one, and use --replaces to
 reassign the users to the new office. They get empty mailboxes and receive the mail that
 other offices have queued for them.`,
@@ -288,16 +312,19 @@ other offices have queued for them.`,
   posthouse node set plzen --can-lead=false
   posthouse node set plzen --outbound direct
   posthouse node set plzen --client-name plzen.company.com
+  posthouse node set plzen --copy-limit 1Mbit --copy-limit-hours 7-18
+  posthouse node set plzen --copy-limit none
   posthouse node set hq --priority 100
   posthouse node set plzen --replaces plzen`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
 			r := apitypes.NodeChange{Name: args[0], Replaces: replaces, Candidate: ifSet(c, "candidate", candidate), MX: ifSet(c, "mx", mx),
 				Priority: ifSet(c, "priority", priority), Outbound: ifSet(c, "outbound", outbound),
-				ClientName: ifSet(c, "client-name", client), DisplayName: ifSet(c, "shown-as", shown)}
+				ClientName: ifSet(c, "client-name", client), DisplayName: ifSet(c, "shown-as", shown),
+				CopyLimit: ifSet(c, "copy-limit", limit), CopyLimitHours: ifSet(c, "copy-limit-hours", limitHours)}
 			if r == (apitypes.NodeChange{Name: args[0]}) {
 				return &ExitError{exUsage,
-					errors.New("no settings specified; use --can-lead, --client-name, --mx, --outbound, --priority, --replaces or --shown-as\n" +
-						"For details, see posthouse node set --help")}
+					errors.New("no settings specified; use --can-lead, --client-name, --copy-limit, --mx, --outbound, --priority, " +
+						"--replaces or --shown-as\nFor details, see posthouse node set --help")}
 			}
 			var moved []string
 			var replicated int
@@ -314,6 +341,13 @@ other offices have queued for them.`,
 				return err
 			}
 			fmt.Fprintf(a.Out, "Updated %s.\n", args[0])
+			if r.CopyLimit != nil || r.CopyLimitHours != nil {
+				m, _, err := nodes.find(c.Context(), n, args[0])
+				if err != nil {
+					return err
+				}
+				a.line("Copy limit: " + describeCopyLimit(m.CopyLimit))
+			}
 			if replaces == "" {
 				return nil
 			}
@@ -335,6 +369,8 @@ other offices have queued for them.`,
 		"how the office sends mail to the Internet: master (through the master), direct or none")
 	c.Flags().StringVar(&client, "client-name", "", "host name for the mail clients of the office's users (default: the shared host name)")
 	c.Flags().StringVar(&shown, "shown-as", "", "display name in web pages and messages, such as Plzeň (default: the office name)")
+	c.Flags().StringVar(&limit, "copy-limit", "", "highest rate of replicas, backups and other copies, such as 1Mbit or 500kbit, or none")
+	c.Flags().StringVar(&limitHours, "copy-limit-hours", "", "hours in which the copy limit applies, such as 7-18 or 22:30-6, or always")
 	c.Flags().IntVar(&priority, "priority", 0, "election priority; the available master candidate with the highest priority becomes master")
 	c.Flags().StringVar(&replaces, "replaces", "",
 		"revoked office to replace (may have the same name as OFFICE); its users get empty mailboxes at OFFICE")

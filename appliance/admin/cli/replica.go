@@ -259,7 +259,9 @@ func (a *app) printReplicas(list apitypes.Replicas) error {
 			if o.IsChosen {
 				at += " (chosen)"
 			}
-			if o.State == apitypes.ReplicasCopying && o.TotalBytes > 0 {
+			if o.FirstCopy != nil {
+				state += " " + describeCopyProgress(o.FirstCopy)
+			} else if o.State == apitypes.ReplicasCopying && o.TotalBytes > 0 { // the office runs an older version
 				state += fmt.Sprintf(" %s of %s", apitypes.FormatSize(o.CopiedBytes), apitypes.FormatSize(o.TotalBytes))
 			}
 			complete := o.Mailboxes - len(o.Incomplete)
@@ -269,6 +271,18 @@ func (a *app) printReplicas(list apitypes.Replicas) error {
 			add(o.Office, at, state, fmt.Sprintf("%d of %d", complete, o.Mailboxes), lag, apitypes.FormatSize(o.StoredBytes))
 		}
 	})
+}
+
+// describeCopyProgress returns a text such as "12 MB of 80 MB, 150 KB/s, about 7 min left".
+func describeCopyProgress(p *apitypes.CopyProgress) string {
+	text := apitypes.FormatSize(p.CopiedBytes) + " of " + apitypes.FormatSize(p.TotalBytes)
+	if left := time.Duration(p.SecondsLeft) * time.Second; left > 0 {
+		text += fmt.Sprintf(", %s/s, about %s left", apitypes.FormatSize(p.BytesPerSecond), apitypes.FormatDuration(left))
+	}
+	if p.LimitBitsPerSecond > 0 {
+		text += ", limited to " + apitypes.FormatBitRate(p.LimitBitsPerSecond)
+	}
+	return text
 }
 
 func (a *app) printReplicaDetails(o apitypes.ReplicaStatus) {

@@ -230,7 +230,8 @@ func (f *fakeOps) served() []api.Route {
 				apitypes.ReplicasInterrupted, apitypes.ReplicasDiverged, apitypes.ReplicasHomeDown} {
 				list.Offices = append(list.Offices, apitypes.ReplicaStatus{Office: evil, At: evil, State: state, Mailboxes: 2, LagSeconds: 4,
 					TotalBytes: 9, Diverged: []string{evil}, Error: evil, Summary: evil, CanFailOver: true,
-					Drill: &apitypes.Drill{Problems: []string{evil}}})
+					FirstCopy: apitypes.CopyProgress{CopiedBytes: 3e9, TotalBytes: 9e9, BytesPerSecond: 150e3, LimitBitsPerSecond: 1e6}.WithEstimate(),
+					Drill:     &apitypes.Drill{Problems: []string{evil}}})
 			}
 			return list, nil
 		}),

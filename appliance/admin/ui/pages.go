@@ -25,6 +25,7 @@ var functions = template.FuncMap{
 	"mb":         func(bytes int64) int64 { return bytes >> 20 },
 	"join":       strings.Join,
 	"withoutIDs": binding.DisplayText,
+	"bitRate":    apitypes.FormatBitRate,
 	"spark":      spark,
 	"sum":        sum,
 	"bars":       bars,

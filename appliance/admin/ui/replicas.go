@@ -45,6 +45,9 @@ type replicaStatus struct{ apitypes.ReplicaStatus }
 // CopiedPercent returns the progress of the initial copy of the office's mailboxes to their
 // replicas, from 0 to 100.
 func (r *replicaStatus) CopiedPercent() int64 {
+	if p := r.FirstCopy; p != nil {
+		return 100 * p.CopiedBytes / max(p.TotalBytes, 1)
+	}
 	return min(100, 100*r.CopiedBytes/max(r.TotalBytes, 1))
 }
 

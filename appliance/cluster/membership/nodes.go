@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/copyrate"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -27,6 +28,9 @@ func (ms *Members) ChangeNode(ctx context.Context, r apitypes.NodeChange) error 
 		if err := ms.checkClientName(ctx, x, *r.ClientName); err != nil {
 			return err
 		}
+	}
+	if err := copyrate.Change(ctx, ms.cl.Company, x, r.CopyLimit, r.CopyLimitHours); err != nil {
+		return err
 	}
 	if r.DisplayName != nil {
 		if err := ms.setDisplayName(ctx, x.Name, *r.DisplayName); err != nil {

@@ -172,6 +172,8 @@ type Member struct {
 	// ReplicasAt is the name of the office that stores the replicas of this office's mailboxes. It
 	// is omitted if there is none.
 	ReplicasAt string `json:"replicas_at,omitempty"`
+	// CopyLimit limits the office's replicas, backups and other copies. It is omitted if there is no limit.
+	CopyLimit *CopyLimit `json:"copy_limit,omitempty"`
 	// MeshPort is the UDP port on which other offices connect to this office. It is omitted for the
 	// default port.
 	MeshPort string `json:"mesh_port,omitempty"`
@@ -705,6 +707,14 @@ type NodeChange struct {
 	// ClientName is the host name that the office's users enter in mail clients. An empty string
 	// selects the host name that all offices share.
 	ClientName *string `json:"client_name,omitempty"`
+	// CopyLimit is the highest rate of the office's replicas, backups and other copies, such as "1Mbit",
+	// "500 kbit/s" or "200kB/s". It must be at least 100 kbit/s. "none" or an empty string removes the
+	// limit and its hours.
+	CopyLimit *string `json:"copy_limit,omitempty"`
+	// CopyLimitHours is the part of each day in which the copy limit applies, such as "7-18" or
+	// "22:30-6:00". It is in the company's time zone unless another follows, as in "7-18 Europe/London".
+	// With "always" or an empty string, the limit always applies.
+	CopyLimitHours *string `json:"copy_limit_hours,omitempty"`
 	// Replaces names a revoked office that the office being updated replaces. It takes over the revoked
 	// office's users, who start with empty mailboxes, and receives the mail that is queued for them. The
 	// two offices may have the same name.

@@ -91,6 +91,8 @@ type OfficeBackup struct {
 	// Running is true while a backup is in progress.
 	Running bool   `json:"running,omitempty"`
 	Error   string `json:"error,omitempty"` // why the last attempt failed
+	// Progress is the progress of a running backup. Files that earlier backups have stored count as copied.
+	Progress *CopyProgress `json:"progress,omitempty"`
 	// Expires is the time from which the backup can be deleted because the office no longer belongs to the
 	// company. Only Backup.LatestStored sets it.
 	Expires time.Time `json:"expires,omitzero"`

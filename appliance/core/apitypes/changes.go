@@ -66,6 +66,7 @@ var SettingLabels = []ChangeLabel{
 		"*": "Certificates are now issued by %s", "none": "Certificates are now issued by the company's own certificate authority"}},
 	{"certificates.common", "", nil},
 	{"certificates.public", "", nil},
+	{"copy-limits", "", nil}, // each change has its own entry
 	{"directory.", "directories", nil},
 	{"dkim.", "DKIM keys", nil},
 	{"domain.catch-all.", "routing for unknown addresses", map[string]string{"*": "Mail for unknown addresses at %s is now delivered to %s",

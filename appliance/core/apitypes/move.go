@@ -74,7 +74,7 @@ func (m *Move) DescribeProgress() string {
 	}
 	if took := time.Since(m.StartedAt); took > time.Second && m.Bytes > 0 && m.State == MoveCopying {
 		rate := float64(m.Bytes) / took.Seconds()
-		s += fmt.Sprintf(", %.1f MB/s, %s left", rate/(1<<20),
+		s += fmt.Sprintf(", %s/s, %s left", FormatSize(int64(rate)),
 			time.Duration(float64(m.TotalBytes-m.Bytes)/rate*float64(time.Second)).Round(time.Second))
 	}
 	if m.Error != "" {

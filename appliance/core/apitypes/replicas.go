@@ -77,6 +77,9 @@ type ReplicaStatus struct {
 	CopiedBytes int64 `json:"copied_bytes,omitempty"`
 	// TotalBytes is the total size of the mailboxes whose initial copy is in progress.
 	TotalBytes int64 `json:"total_bytes,omitempty"`
+	// FirstCopy is the progress toward complete replicas of all of the office's mailboxes. It is
+	// omitted unless State is "copying", and if the office runs an older version.
+	FirstCopy *CopyProgress `json:"first_copy,omitempty"`
 	// StoredBytes is the size of the replicas at the offices that responded.
 	StoredBytes int64 `json:"stored_bytes"`
 	// Error is the reason why replication last failed, in English.
@@ -226,6 +229,9 @@ type OfficeReplicas struct {
 	Outgoing []OutgoingReplica `json:"outgoing"`
 	// Stored describes the replicas that the office stores.
 	Stored []StoredReplica `json:"stored"`
+	// FirstCopy is the progress toward complete replicas of all of the office's mailboxes. It is
+	// omitted if no initial copy is in progress.
+	FirstCopy *CopyProgress `json:"first_copy,omitempty"`
 	// MailBytes is the size of the mailboxes that the office hosts.
 	MailBytes int64 `json:"mail_bytes"`
 	// FreeBytes is the free space on the office's disk.

@@ -19,6 +19,7 @@ import (
 	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/data/copyrate"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -45,6 +46,8 @@ type Deps struct {
 	// EncodeOffice returns this node's identity and company configuration as an encoded Office, or
 	// nil if the node does not belong to a company yet.
 	EncodeOffice func() ([]byte, error)
+	// SaturatedLimit returns the copy limit that holds back copies to an office, in bits per second, or 0.
+	SaturatedLimit func(mesh.NodeID) int64
 }
 
 // Backups runs this office's nightly backup and stores the backups of other offices.
@@ -61,6 +64,9 @@ type Backups struct {
 	isLoaded bool
 	extra    extraSchedule
 	stored   map[string]storedState // by NODE directory
+	// progress is that of the running or paused backup, or zero before it has compared its files.
+	progress apitypes.CopyProgress
+	meter    copyrate.Meter
 }
 
 // New creates the backup service. Nightly backups start when the node runs the tasks in Backups.Part.
@@ -169,8 +175,6 @@ const (
 	late  = 28 * time.Hour // at this age, a backup also runs by day
 	old   = 50 * time.Hour // at this age, an alert is raised
 	retry = 15 * time.Minute
-	// hold is how long a backup may block compaction. It continues after retry, which is longer than the housekeeping interval.
-	hold = 2 * time.Hour
 )
 
 // due reports whether a backup should start: at night, or by day if the night was missed.
@@ -190,6 +194,7 @@ func next(at time.Time) time.Time {
 
 func (b *Backups) run(ctx context.Context) error {
 	var wait time.Duration
+	var hold holdSchedule
 	paused := false
 	for was, wasKey, known := "", "", false; ; {
 		asked := false
@@ -237,7 +242,7 @@ func (b *Backups) run(ctx context.Context) error {
 			}
 		}
 		if isExtra := b.isExtraDue(); isExtra || asked || paused || b.due(last, b.Company.Now()) {
-			err := b.push(ctx, to, dial, key)
+			err := b.push(ctx, to, dial, key, &hold)
 			paused = errors.Is(err, ErrPaused)
 			if err != nil && ctx.Err() == nil {
 				if isExtra {
@@ -264,15 +269,33 @@ func (b *Backups) set(f func(*apitypes.OfficeBackup)) {
 	b.Lifecycle.Changes.Send()
 }
 
-func (b *Backups) push(ctx context.Context, to string, dial Dial, key string) error {
+func (b *Backups) push(ctx context.Context, to string, dial Dial, key string, hold *holdSchedule) error {
 	b.set(func(is *apitypes.OfficeBackup) { is.Running = true })
 	x := Summary{Office: b.Offices.Name(), At: b.Company.Now()}
 	began := time.Now()
-	sent, err := b.send(ctx, x, dial, key, began.Add(hold))
-	if err == nil {
+	isFirstReport, leftBytes := true, int64(0)
+	progress := func(copiedBytes, totalBytes int64) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if isFirstReport {
+			b.meter.Resume()
+		} else {
+			b.meter.Add(copiedBytes - b.progress.CopiedBytes)
+		}
+		isFirstReport, leftBytes = false, totalBytes-copiedBytes
+		b.progress = apitypes.CopyProgress{CopiedBytes: copiedBytes, TotalBytes: totalBytes}
+	}
+	sent, err := b.send(ctx, x, dial, Source{PublicKey: key, Deadline: began.Add(hold.next()), Progress: progress})
+	if errors.Is(err, ErrPaused) {
+		hold.recordPause(sent, leftBytes)
+	} else if err == nil {
+		*hold = holdSchedule{}
 		b.Log.Info("backup completed", "to", to, "bytes", sent, "took", time.Since(began))
 	}
 	b.set(func(is *apitypes.OfficeBackup) {
+		if !errors.Is(err, ErrPaused) {
+			b.progress = apitypes.CopyProgress{}
+		}
 		switch is.Running, is.Error = false, ""; {
 		case err == nil:
 			is.At, is.To = x.At, to
@@ -289,15 +312,15 @@ func (b *Backups) push(ctx context.Context, to string, dial Dial, key string) er
 	return err
 }
 
-// send calls Push with this office's data, which is not compacted meanwhile.
-func (b *Backups) send(ctx context.Context, x Summary, dial Dial, publicKey string, deadline time.Time) (sent int64, err error) {
-	office, err := b.EncodeOffice()
-	if err != nil {
+// send adds this office's data to s and calls Push. The data is not compacted meanwhile.
+func (b *Backups) send(ctx context.Context, x Summary, dial Dial, s Source) (sent int64, err error) {
+	s.FS, s.Dir, s.Node = b.Env.Disk, filepath.Join(b.Config.DataDir, "log"), b.Offices.Self()
+	if s.Office, err = b.EncodeOffice(); err != nil {
 		return 0, err
 	}
 	err = b.Store.Journal().Copy(ctx, func(names []string) (err error) {
-		sent, err = Push(ctx, Source{FS: b.Env.Disk, Dir: filepath.Join(b.Config.DataDir, "log"), FileNames: names, Office: office,
-			Node: b.Offices.Self(), PublicKey: publicKey, Deadline: deadline}, x, dial)
+		s.FileNames = names
+		sent, err = Push(ctx, s, x, dial)
 		return err
 	})
 	return sent, err
@@ -322,8 +345,15 @@ func (b *Backups) judge() {
 
 func (b *Backups) here(ctx context.Context) (apitypes.OfficeBackup, error) {
 	b.mu.Lock()
-	out, isLoaded := b.is, b.isLoaded
+	out, isLoaded, progress := b.is, b.isLoaded, b.progress
+	progress.BytesPerSecond = b.meter.BytesPerSecond()
 	b.mu.Unlock()
+	if out.Running && progress.TotalBytes > 0 {
+		if x, ok := b.keeper(); ok {
+			progress.LimitBitsPerSecond = b.SaturatedLimit(x.ID)
+		}
+		out.Progress = progress.WithEstimate()
+	}
 	to, dial, on := b.target(link.Bulk)
 	if on && !isLoaded && out.At.IsZero() && b.Lifecycle.CheckReady() == nil { // in the first minute after a start
 		ctx, cancel := context.WithTimeout(ctx, time.Second) // a page is waiting

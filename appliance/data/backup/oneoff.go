@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"net"
 	"path/filepath"
-	"time"
 )
 
 // Folder returns the local directory that the nightly backups are written to. It returns "" if backups
@@ -24,7 +23,7 @@ func (b *Backups) Folder() string {
 func (b *Backups) BackUpTo(ctx context.Context, folder, publicKey string) error {
 	store := &Store{FS: b.Env.Disk, Dir: folder}
 	dial := func(context.Context) (net.Conn, error) { return store.Connect(b.Offices.Self()), nil }
-	_, err := b.send(ctx, Summary{Office: b.Offices.Name(), At: b.Company.Now()}, dial, publicKey, time.Time{})
+	_, err := b.send(ctx, Summary{Office: b.Offices.Name(), At: b.Company.Now()}, dial, Source{PublicKey: publicKey})
 	return err
 }
 

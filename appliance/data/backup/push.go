@@ -12,6 +12,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"filippo.io/age"
@@ -36,6 +37,9 @@ type Source struct {
 	PublicKey string // the public key with which the files are encrypted
 	// Deadline is the time after which no new file is started. Zero means no deadline.
 	Deadline time.Time
+	// Progress, if not nil, is called with the bytes of the log's files that the destination has or that are on their
+	// way, and with their total: first before anything is sent, and then as they are read.
+	Progress func(copiedBytes, totalBytes int64)
 }
 
 // ErrPaused is returned when Push stops at Source.Deadline. The next Push resumes the backup.
@@ -72,6 +76,10 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 			delete(isStored, file)
 		}
 	}
+	count, err := s.startProgress(isStored)
+	if err != nil {
+		return 0, err
+	}
 	summary.Files = nil
 	add := func(name string, content *io.SectionReader) error {
 		file := keyed(name, s.PublicKey)
@@ -89,7 +97,11 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 			}
 			file += " " + source
 		}
-		if err := push(ctx, content, file, to, dial); err != nil {
+		var from io.Reader = content
+		if !strings.HasPrefix(name, outlinePrefix) && !strings.HasPrefix(name, officePrefix) {
+			from = io.TeeReader(content, count)
+		}
+		if err := push(ctx, from, file, to, dial); err != nil {
 			return fmt.Errorf("back up %s: %w", name, err)
 		}
 		sent += content.Size()
@@ -113,6 +125,38 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 		return sent, err
 	}
 	return sent, ask(ctx, dial, "keep\n"+string(b), func(r *bufio.Reader, _ net.Conn) error { return ok(r) })
+}
+
+// progressWriter counts the bytes that are written to it as copied.
+type progressWriter struct {
+	copiedBytes, totalBytes int64
+	report                  func(copiedBytes, totalBytes int64)
+}
+
+// Write implements io.Writer.
+func (p *progressWriter) Write(b []byte) (int, error) {
+	p.copiedBytes += int64(len(b))
+	p.report(p.copiedBytes, p.totalBytes)
+	return len(b), nil
+}
+
+// startProgress reports how much of the log is stored already, and returns the writer that counts the rest.
+func (s *Source) startProgress(isStored map[string]bool) (io.Writer, error) {
+	if s.Progress == nil {
+		return io.Discard, nil
+	}
+	sizes, err := fileSizes(s.FS, s.Dir)
+	if err != nil {
+		return nil, err
+	}
+	p := &progressWriter{report: s.Progress}
+	for _, name := range s.FileNames {
+		if p.totalBytes += sizes[name]; isStored[keyed(name, s.PublicKey)] {
+			p.copiedBytes += sizes[name]
+		}
+	}
+	s.Progress(p.copiedBytes, p.totalBytes)
+	return p, nil
 }
 
 // open calls f with a file of the log.

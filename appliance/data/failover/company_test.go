@@ -242,6 +242,8 @@ func (e electingOffices) Master() mesh.NodeID {
 	return e.Offices.Master()
 }
 
+func (o *office) FirstCopy(int64) *apitypes.CopyProgress { return nil }
+
 func (o *office) Outgoing() (all []replicas.Outgoing) {
 	o.with(func() { all = slices.Clone(o.outgoing) })
 	return all

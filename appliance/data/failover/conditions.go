@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/copyrate"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/monitor/metrics"
@@ -90,8 +91,13 @@ func (s *Service) ownConditions(add func(alerts.Condition)) {
 			WithNext("Free up disk space at %s, or choose another office: posthouse replica set %s --at OFFICE.", at, name))
 	}
 	if m, _ := s.Offices.View().Member(place); lag > maxLag && !m.Maintenance {
-		add(alerts.Warningf(alerts.ReplicaLagging, "", "The replicas of %s at the office %s are %s behind.", name, at, formatLag(lag)).
-			WithNext("Check the connection between the two offices. For details, see posthouse replica list."))
+		c := alerts.Warningf(alerts.ReplicaLagging, "", "The replicas of %s at the office %s are %s behind.", name, at, formatLag(lag)).
+			WithNext("Check the connection between the two offices. For details, see posthouse replica list.")
+		if limit := copyrate.Between(s.Company, self, place); limit > 0 && s.Offices.IsReachable(place) {
+			c = c.WithNext("Copies between the two offices are limited to %s. If the replicas do not catch up, raise the copy limit.",
+				apitypes.FormatBitRate(limit))
+		}
+		add(c)
 	}
 }
 

@@ -22,6 +22,9 @@ import (
 type Replicator interface {
 	// Outgoing describes the replicas of the mailboxes hosted at this office.
 	Outgoing() []replicas.Outgoing
+	// FirstCopy returns the progress toward complete replicas of those mailboxes, which have mailBytes in all,
+	// or nil if no first copy is in progress.
+	FirstCopy(mailBytes int64) *apitypes.CopyProgress
 	// Stored describes the replicas that this office stores for other offices.
 	Stored() []replicas.Stored
 	// PrepareFailover readies a replica at this office to become the live mailbox. homeVersion is the

@@ -98,6 +98,10 @@ func (s *Service) statusOf(x *domain.Node, v *survey) apitypes.ReplicaStatus {
 		st.State = apitypes.ReplicasNoRoom
 	case isFirst:
 		st.State = apitypes.ReplicasCopying
+		if p := home.FirstCopy; p != nil {
+			p.CopiedBytes = max(p.CopiedBytes, v.storedBytes(users, place.Office)) // the home forgets what it sent before a restart
+			st.FirstCopy = p.WithEstimate()
+		}
 	default:
 		st.State = apitypes.ReplicasReplicating
 	}

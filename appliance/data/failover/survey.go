@@ -46,6 +46,7 @@ func (s *Service) describeOffice(ctx context.Context) (o apitypes.OfficeReplicas
 	s.mu.Unlock()
 	o.Drill = s.reportOf(s.Offices.Self()).Drill
 	o.MailBytes, o.FreeBytes, err = s.DiskUsage(ctx)
+	o.FirstCopy = s.Replicator.FirstCopy(o.MailBytes)
 	return o, err
 }
 

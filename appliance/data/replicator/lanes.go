@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/data/copyrate"
 	"posthouse/mailstore/replica"
 	"posthouse/mesh"
 	"posthouse/transport/link"
@@ -21,10 +22,19 @@ const (
 	// heartbeatInterval bounds how much older than its last contact an idle replica appears.
 	heartbeatInterval = 10 * time.Second
 
-	smallRoundBytes    = 1 << 20
-	smallExchangeBytes = 2 << 20
-	largeRoundBytes    = 16 << 20
+	smallRoundBytes = 1 << 20
+	largeRoundBytes = 16 << 20
 )
+
+// roundBytes returns the sizes of a small and a large round. Under a copy limit they take about 2 s and a minute, so
+// that heartbeats and the changes of other mailboxes do not wait long behind them.
+func (s *sender) roundBytes(t *target) (small, large int64) {
+	rate := copyrate.Between(s.Company, s.Offices.Self(), t.office) / 8
+	if rate == 0 || t.class != link.Copy {
+		return smallRoundBytes, largeRoundBytes
+	}
+	return min(smallRoundBytes, 2*rate), min(largeRoundBytes, 60*rate)
+}
 
 // lane is a stream to a target's office, opened on first use.
 type lane struct {
@@ -61,10 +71,15 @@ func (l *lane) close() {
 
 // send performs the rounds of acquired sources and releases those.
 func (l *lane) send(t *target, sources []*source, rounds []*replica.Round) error {
+	ends := make([]func(), len(rounds))
+	for i, r := range rounds {
+		ends[i] = l.s.track(sources[i], r)
+	}
 	err := l.use(t, func(c *replica.Conn) error { return c.Send(rounds) })
-	for i, src := range sources {
-		rounds[i].Err = cmp.Or(rounds[i].Err, err)
-		l.s.release(src, rounds[i], nil)
+	for i, r := range rounds {
+		r.Err = cmp.Or(r.Err, err)
+		ends[i]()
+		l.s.release(sources[i], r, nil)
 	}
 	return err
 }
@@ -118,20 +133,21 @@ func (s *sender) sendSmall(l *lane, t *target) (hasMore bool, err error) {
 	var sources []*source
 	var rounds []*replica.Round
 	size := int64(0)
+	maxBytes, _ := s.roundBytes(t)
 	for _, src := range s.due(t, false) {
-		if size >= smallExchangeBytes || len(rounds) == replica.MaxRounds {
+		if size >= 2*maxBytes || len(rounds) == replica.MaxRounds {
 			hasMore = true
 			break
 		}
 		if !s.tryAcquire(src) {
 			continue
 		}
-		r, err := s.prepare(t.ctx, src, smallRoundBytes, false)
+		r, err := s.prepare(t.ctx, src, maxBytes, false)
 		if err != nil {
 			s.release(src, nil, err)
 			continue
 		}
-		if r.IsPartial() || r.Bytes() > smallRoundBytes {
+		if r.IsPartial() || r.Bytes() > maxBytes {
 			s.setLarge(src, true)
 			s.release(src, nil, nil)
 			continue
@@ -165,33 +181,23 @@ func (s *sender) runLarge(ctx context.Context) error {
 }
 
 func (s *sender) sendLarge(l *lane, t *target, src *source) {
-	r, err := s.prepare(t.ctx, src, largeRoundBytes, false)
+	_, maxBytes := s.roundBytes(t)
+	r, err := s.prepare(t.ctx, src, maxBytes, false)
 	if err != nil {
 		s.setLarge(src, false)
 		s.release(src, nil, err)
 		return
 	}
-	s.mu.Lock()
-	before := src.sent
-	if src.total = before + r.Bytes(); !src.isComplete {
-		src.total = max(src.total, r.MailboxBytes())
-	}
-	s.mu.Unlock()
-	r.Progress = func(sent int64) { s.mu.Lock(); src.sent = min(before+sent, src.total); s.mu.Unlock() }
 	if l.send(t, []*source{src}, []*replica.Round{r}); r.Err != nil || !r.IsPartial() {
 		s.setLarge(src, false) // after an error, the small lane decides when to try again
 		s.small.Notify()
-	} else {
-		r.Progress(r.Bytes())
 	}
 }
 
 func (s *sender) setLarge(src *source, isLarge bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if src.isLarge = isLarge; !isLarge && src.err == nil {
-		src.sent, src.total = 0, 0
-	}
+	src.isLarge = isLarge
 }
 
 func (s *sender) tryAcquire(src *source) bool {
@@ -205,7 +211,7 @@ func (s *sender) tryAcquire(src *source) bool {
 }
 
 // due returns the sources that need a round in one lane, most urgent first: complete replicas take
-// turns, and first copies are finished one after another.
+// turns, and then come first copies, of which large ones are finished one after another.
 func (s *sender) due(t *target, isLarge bool) (sources []*source) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -218,12 +224,12 @@ func (s *sender) due(t *target, isLarge bool) (sources []*source) {
 	slices.SortFunc(sources, func(a, b *source) int {
 		byID := slices.Compare(a.mailbox[:], b.mailbox[:])
 		switch {
-		case !isLarge || a.isComplete && b.isComplete:
-			return cmp.Or(a.lastRound.Compare(b.lastRound), byID)
-		case a.isComplete:
+		case a.isComplete && !b.isComplete:
 			return -1
-		case b.isComplete:
+		case b.isComplete && !a.isComplete:
 			return 1
+		case !isLarge || a.isComplete:
+			return cmp.Or(a.lastRound.Compare(b.lastRound), byID)
 		}
 		return byID
 	})

@@ -57,6 +57,8 @@ type Deps struct {
 	IsRolledBack func(mesh.NodeID) bool
 	// IsInMaintenance reports whether this office has been drained. An administrator then waits for its replicas.
 	IsInMaintenance func() bool
+	// SaturatedLimit returns the copy limit that holds back copies to an office, in bits per second, or 0.
+	SaturatedLimit func(mesh.NodeID) int64
 	// OnTakeover is called when a replica at this office becomes the live mailbox. It runs each
 	// feature's part.Part.OnTakeover hook.
 	OnTakeover func(context.Context, mesh.MailboxID, *takeover.Record) error

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/data/copyrate"
 	"posthouse/appliance/data/replicas"
 	"posthouse/mailstore"
 	"posthouse/mailstore/replica"
@@ -27,7 +28,8 @@ type sender struct {
 	// target is read for every change in the store, so it is replaced as a whole and needs no lock.
 	target atomic.Pointer[target]
 
-	mu sync.Mutex // guards the fields of each source that say so
+	mu          sync.Mutex // also guards the fields of each source that say so
+	firstCopies copyrate.Meter
 }
 
 // target is the office that stores this office's replicas, and the mailboxes that are sent to it.

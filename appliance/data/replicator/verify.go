@@ -78,7 +78,8 @@ func (s *sender) verify(l *lane, t *target, src *source, v *replicas.Verificatio
 			err = s.catch(func() (err error) { r, err = src.NextCheck(src.version, &next, checkBytes); return err })
 			hasCheckedMessages = r == nil && err == nil
 		} else {
-			r, err = s.prepare(t.ctx, src, largeRoundBytes, hasCheckedMessages)
+			_, maxBytes := s.roundBytes(t)
+			r, err = s.prepare(t.ctx, src, maxBytes, hasCheckedMessages)
 		}
 		if r == nil {
 			s.release(src, nil, err)

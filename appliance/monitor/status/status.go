@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/data/copyrate"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/monitor/alertmail"
 	"posthouse/appliance/monitor/alerts"
@@ -172,11 +173,13 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 		paths[p.ID] = p
 	}
 	s.Members = []apitypes.Member{}
+	copyLimits := copyrate.Describe(o.h.Company)
 	for _, m := range v.Members {
 		q := w.nodes[m.ID]
 		x := apitypes.Member{Name: m.Name, ID: m.ID.String(), Host: m.Host, State: string(m.State), Role: string(m.Role),
 			Outbound: string(m.Outbound), Version: m.Version, RTTMillis: float64(m.RTT.Microseconds()) / 1000, Path: "none",
 			QueuedRecipients: q.Waiting, Since: m.Since, Reachability: o.d.Reachability.Summary(m.ID), IsInMaintenance: m.Maintenance}
+		x.CopyLimit = copyLimits[m.ID]
 		if q.Messages > 0 {
 			x.OldestSeconds = int64(q.Oldest.Seconds())
 		}

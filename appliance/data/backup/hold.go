@@ -1,0 +1,25 @@
+package backup
+
+import "time"
+
+// firstHold is how long a backup may block compaction before it pauses. It continues after retry, which is longer
+// than the housekeeping interval.
+const firstHold = 2 * time.Hour
+
+// holdSchedule lengthens the attempts of a backup that gains too little between its pauses. Each attempt also sends a
+// new checkpoint of the index and the mail that has arrived since, so on a slow line it would otherwise never finish.
+type holdSchedule struct {
+	doublings int
+	leftBytes int64 // at the last pause; 0 before the first
+}
+
+// next returns how long the next attempt may block compaction.
+func (h *holdSchedule) next() time.Duration { return firstHold << h.doublings }
+
+// recordPause records an attempt that paused after sentBytes, with leftBytes still to send.
+func (h *holdSchedule) recordPause(sentBytes, leftBytes int64) {
+	if gained := h.leftBytes - leftBytes; h.leftBytes > 0 && gained < sentBytes/2 {
+		h.doublings++
+	}
+	h.leftBytes = max(leftBytes, 1)
+}
