@@ -145,6 +145,7 @@ func (c *imapClient) read(r *response) error {
 
 // begin buffers the start of a command.
 func (c *imapClient) begin(text string) {
+	c.conn.SetDeadline(time.Now().Add(replyTimeout)) // the last one may have passed while the session was unused
 	c.commands++
 	c.tag = "a" + strconv.Itoa(c.commands) + " "
 	c.w.WriteString(c.tag + text)

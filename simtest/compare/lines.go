@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // schedule says how the rigs of one work share the machine.
@@ -23,7 +25,11 @@ const (
 	background
 )
 
-const staggerStep = 2 * time.Second
+const (
+	staggerStep = 2 * time.Second
+	// relayNiceness keeps a busy server from delaying the packets of all lines.
+	relayNiceness = -15
+)
 
 // lineWork is a load on an emulated line. Each repetition of each side has a new rig.
 type lineWork struct {
@@ -61,7 +67,7 @@ func lineWorks() []lineWork {
 		timed("busy", near, staggered, row{Work: "200 kB, busy line", Target: 0.8},
 			transfer{users: 1, warmRuns: 3, send: single(withAttachment(200e3)), disturb: compete}),
 		timed("switching", near, staggered, row{Work: "200 kB, switching line", Target: 0.8},
-			transfer{users: 1, warmRuns: 1, send: single(withAttachment(200e3)), disturb: lengthen(near.roundTrip, 320*ms)}),
+			transfer{users: 1, warmRuns: 3, send: single(withAttachment(200e3)), disturb: lengthen(near.roundTrip, 320*ms)}),
 		timed("dsl-overtake", dsl, staggered, row{Work: "1 kB just after 4 MB, DSL", Limit: 2000},
 			transfer{users: 2, warmRuns: 1, send: overtake, mayConnect: true}),
 		timed("dsl-backlog", dsl, staggered, row{Work: "Backlog of 500 messages of prose, DSL", Target: 2.5},
@@ -112,6 +118,12 @@ func (w lineWork) measurement() measurement {
 // compareLines runs the selected works. Rigs are set up only while no rigs other than those in the background are measured.
 func (c *comparison) compareLines() error {
 	works := slices.DeleteFunc(lineWorks(), func(w lineWork) bool { return !c.groups.has(groupLines) || !c.lines.selects(w.name) })
+	if len(works) == 0 {
+		return nil
+	}
+	if err := unix.Setpriority(unix.PRIO_PGRP, 0, relayNiceness); err != nil {
+		return fmt.Errorf("raise the relay's priority: %w", err)
+	}
 	for _, w := range works {
 		c.results.add(w.measurement(), ours, nil, nil) // fixes the order of the rows
 	}

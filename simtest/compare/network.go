@@ -122,10 +122,12 @@ func openTUN(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// do runs f at the site. Sockets and processes that f creates on its own goroutine stay there.
+// do runs f at the site. Sockets and processes that f creates on its own goroutine stay there, and processes have the
+// normal priority.
 func (s *site) do(f func() error) error {
 	return onOwnThread(func() error {
-		if err := unix.Setns(int(s.namespace.Fd()), unix.CLONE_NEWNET); err != nil {
+		err := errors.Join(unix.Setns(int(s.namespace.Fd()), unix.CLONE_NEWNET), unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), 0))
+		if err != nil {
 			return fmt.Errorf("enter site: %w", err)
 		}
 		return f()

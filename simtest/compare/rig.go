@@ -54,11 +54,15 @@ func waitFor(limit time.Duration, f func() error) error {
 	}
 }
 
+func (r *rig) newCommand(site int, args ...string) *exec.Cmd {
+	return exec.Command(r.program, slices.Concat(args, []string{"--socket", r.dataDir(site) + ".sock"})...)
+}
+
 // command runs a Posthouse command at an office. It repeats the command after a temporary failure, as during a start.
 func (r *rig) command(site int, args ...string) (err error) {
 	const exitTemporary = 75
 	waitFor(setupLimit, func() error {
-		_, err = output(exec.Command(r.program, slices.Concat(args, []string{"--socket", r.dataDir(site) + ".sock"})...))
+		_, err = at(r.sites[site], func() (string, error) { return output(r.newCommand(site, args...)) })
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitTemporary {
 			return err
 		}
@@ -69,7 +73,7 @@ func (r *rig) command(site int, args ...string) (err error) {
 
 // query runs a Posthouse command at an office and decodes its JSON output.
 func (r *rig) query(site int, result any, args ...string) error {
-	data, err := exec.Command(r.program, slices.Concat(args, []string{"--json", "--socket", r.dataDir(site) + ".sock"})...).Output()
+	data, err := at(r.sites[site], r.newCommand(site, append(args, "--json")...).Output)
 	if err != nil {
 		return fmt.Errorf("run posthouse %s: %w", strings.Join(args, " "), err)
 	}
