@@ -17,9 +17,11 @@ import (
 const (
 	// Overhead is the number of bytes that a message adds on the wire: envelope, custody report, reply, QUIC, UDP and
 	// IP.
-	Overhead = 800
+	Overhead = 450
 	// perPacket is the factor by which packet headers inflate a large body.
 	perPacket = 1.06
+	// compressed is what compression leaves of an attachment in base64. Text shrinks further.
+	compressed = 0.76
 	// window is how many messages between two offices may be unacknowledged.
 	window = 64
 	// reconnect is the average time from a heal to the first message: an unreachable peer is dialed every three
@@ -28,7 +30,7 @@ const (
 )
 
 // Wire returns the number of bytes that a message of the given size takes on the wire.
-func Wire(size float64) float64 { return size*perPacket + Overhead }
+func Wire(size float64) float64 { return size*compressed*perPacket + Overhead }
 
 // Model is a mesh in which every office sends mail to every other.
 type Model struct {

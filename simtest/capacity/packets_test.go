@@ -19,8 +19,7 @@ func TestTheModelAgreesWithPackets(t *testing.T) {
 	for _, tc := range []struct {
 		bandwidth int64
 		each      int // messages sent at each office during the cut
-		// the median counts: over the narrowest line, 33 of 34 runs took 37 to 53 s, and one on a busy machine took an
-		// unexplained 66 s
+		// the median counts, because runs over the narrowest line vary
 		runs int
 	}{{64_000, 300, 3}, {256_000, 900, 1}, {1_000_000, 3000, 1}} {
 		t.Run(fmt.Sprintf("%d kbit/s", tc.bandwidth/1000), func(t *testing.T) {
@@ -106,8 +105,8 @@ func TestTheModelHoldsWhereItWasNotFitted(t *testing.T) {
 	want := o.Drained
 	t.Logf("%d messages of %d bytes each way of each pair were there %v after the heal; the model says %v (%.2f); %d waited in it, %.1f MB",
 		each, bytes, got.Round(time.Millisecond), want.Round(time.Millisecond), got.Seconds()/want.Seconds(), o.Waiting, o.Bytes/1e6)
-	// A dozen runs took 45 to 52 s. The time for the first connection varies, and bulk traffic backs off as the line's
-	// delay grows. The model includes neither.
+	// Nodes take about 36 s. The time for the first connection varies, and bulk traffic pauses to measure the line's
+	// delay. The model includes neither.
 	if off := got.Seconds() - want.Seconds(); off > 0.4*want.Seconds()+6 || -off > 0.3*want.Seconds() {
 		t.Errorf("%v and %v", got, want)
 	}
