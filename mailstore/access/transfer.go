@@ -27,6 +27,11 @@ type pendingMove struct {
 	UIDValidity uint32           `cbor:"6,keyasint,omitempty"`
 	ModSeq      mailstore.ModSeq `cbor:"7,keyasint,omitempty"`
 	Started     int64            `cbor:"8,keyasint"` // Unix seconds
+	// Copied lists the last batch that was recorded before its originals were deleted, each original followed by its
+	// copy, in the format of IDs. No message up to LastUID in the folder of these copies is the copy of another original.
+	// Without them, the copy of a message that was moved would pass for that of an identical one that was not.
+	Copied  []byte        `cbor:"9,keyasint,omitempty"`
+	LastUID mailstore.UID `cbor:"10,keyasint,omitempty"`
 }
 
 const packedIDBytes = 8
@@ -38,11 +43,30 @@ func packIDs(ids []ID) (packed []byte) {
 	return packed
 }
 
-func (p *pendingMove) messageIDs() (ids []ID) {
-	for b := p.IDs; len(b) >= packedIDBytes; b = b[packedIDBytes:] {
+func (p *pendingMove) messageIDs() []ID { return unpackIDs(p.IDs) }
+
+func unpackIDs(packed []byte) (ids []ID) {
+	for b := packed; len(b) >= packedIDBytes; b = b[packedIDBytes:] {
 		ids = append(ids, ID{Folder: binary.BigEndian.Uint32(b), UID: mailstore.UID(binary.BigEndian.Uint32(b[4:]))})
 	}
 	return ids
+}
+
+// setCopied notes a batch of copies, which is not empty.
+func (p *pendingMove) setCopied(originals, copies []ID) {
+	if earlier := unpackIDs(p.Copied); len(earlier) < 2 || earlier[1].Folder != copies[0].Folder {
+		p.LastUID = 0
+	}
+	p.Copied = nil
+	for i, id := range copies {
+		p.Copied, p.LastUID = append(p.Copied, packIDs([]ID{originals[i], id})...), max(p.LastUID, id.UID)
+	}
+}
+
+// moveRecorder stores the progress of a move. Both functions are nil for a move that is not recorded.
+type moveRecorder struct {
+	begin  func() error                       // as for copyBatch
+	copied func(originals, copies []ID) error // called before originals are deleted, unless they are the last
 }
 
 // isRefusal reports whether err is a definite response that a retry would not change. After any other
@@ -52,11 +76,16 @@ func isRefusal(err error) bool {
 		mailstore.ErrQuota, mailstore.ErrTooMany, transport.ErrNoSpace}, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
-// moveMessages moves messages in batches and returns the IDs of the moved messages. begin is as for copyBatch. If
-// ended is false, some messages may be in both mailboxes.
-func moveMessages(ctx context.Context, from, to Mail, ids []ID, folder string, begin func() error) (moved []ID, ended bool, err error) {
+// moveMessages moves messages in batches and returns the IDs of the moved messages. If ended is false, some
+// messages may be in both mailboxes.
+func moveMessages(ctx context.Context, from, to Mail, ids []ID, folder string, r moveRecorder) (moved []ID, ended bool, err error) {
 	for len(ids) > 0 {
-		b, err := copyBatch(ctx, from, to, ids, folder, begin)
+		b, err := copyBatch(ctx, from, to, ids, folder, r.begin)
+		if r.copied != nil && len(b.copies) > 0 && (len(b.rest) > 0 || err != nil) && !isRefusal(err) {
+			if err := r.copied(b.originals, b.copies); err != nil {
+				return moved, false, err
+			}
+		}
 		copies, ended, err := finishBatch(ctx, from, to, b.originals, b.copies, err)
 		if moved, ids = append(moved, copies...), b.rest; err != nil {
 			return moved, ended, err
@@ -111,13 +140,20 @@ func (p *pendingMove) findCopies(ctx context.Context, from, to Mail) (map[ID]ID,
 	if err != nil {
 		return nil, err
 	}
-	copies := map[ID]ID{}
+	copies, recorded := map[ID]ID{}, map[ID]ID{}
+	var last ID
+	for pairs := unpackIDs(p.Copied); len(pairs) >= 2; pairs = pairs[2:] {
+		recorded[pairs[0]], last = pairs[1], ID{Folder: pairs[1].Folder, UID: p.LastUID}
+	}
 	for _, original := range originals {
 		for i, candidate := range added {
 			if candidate.Size != original.Size || !candidate.Received.Equal(original.Received) {
 				continue
 			}
-			isCopy, err := haveSameContent(ctx, from, to, original.ID, candidate.ID)
+			if id := candidate.ID; id.Folder == last.Folder && id.UID <= last.UID && id != recorded[original.ID] {
+				continue
+			}
+			isCopy, err := haveSameContent(ctx, from, to, &original, &candidate)
 			if err != nil {
 				return nil, err
 			}
@@ -158,12 +194,15 @@ func (p *pendingMove) addedMessages(ctx context.Context, to Mail) (added []Messa
 	return added, nil
 }
 
-func haveSameContent(ctx context.Context, from, to Mail, original, candidate ID) (bool, error) {
-	a, err := contentHash(ctx, from, original)
+func haveSameContent(ctx context.Context, from, to Mail, original, candidate *Message) (bool, error) {
+	if !original.StableID.IsZero() && !candidate.StableID.IsZero() { // saves a round trip for each message
+		return original.StableID == candidate.StableID, nil
+	}
+	a, err := contentHash(ctx, from, original.ID)
 	if err != nil {
 		return false, err
 	}
-	b, err := contentHash(ctx, to, candidate)
+	b, err := contentHash(ctx, to, candidate.ID)
 	return err == nil && a == b, err
 }
 

@@ -82,7 +82,7 @@ func (t *Transfers) Mover(user mesh.ID, own mesh.MailboxID) Mover { return Mover
 func (m Mover) Move(ctx context.Context, from, to Endpoint, ids []ID, folder string) (moved []ID, err error) {
 	t := m.transfers
 	if t == nil {
-		moved, _, err = moveMessages(ctx, from.Mail, to.Mail, ids, folder, nil)
+		moved, _, err = moveMessages(ctx, from.Mail, to.Mail, ids, folder, moveRecorder{})
 		return moved, err
 	}
 	p := pendingMove{User: m.user, From: cmp.Or(from.Mailbox, m.own), To: cmp.Or(to.Mailbox, m.own), Folder: folder}
@@ -120,20 +120,15 @@ func (t *Transfers) start(ctx context.Context, p pendingMove, from, to Mail, ids
 		}
 	}
 	p.IDs, p.Started = packIDs(ids), t.d.Now().Unix()
-	record, err := cbor.Marshal(&p)
-	if err != nil {
-		return nil, err
-	}
 	key := p.sourcePrefix() + ids[0].String()
 	// If either mailbox is unreachable from the start, the move fails and is not retried.
-	isRecorded := false
-	moved, ended, err := moveMessages(ctx, from, to, ids, p.Folder, sync.OnceValue(func() error {
-		if err := t.d.Rows().Update(context.WithoutCancel(ctx), key, func(tx *rows.Tx) error { tx.Put(key, record); return nil }); err != nil {
-			return fmt.Errorf("record the move: %w", err)
-		}
-		isRecorded = true
-		return nil
-	}))
+	isRecorded, r := false, t.recorder(ctx, key, &p)
+	r.begin = sync.OnceValue(func() error {
+		err := t.save(ctx, key, &p)
+		isRecorded = err == nil
+		return err
+	})
+	moved, ended, err := moveMessages(ctx, from, to, ids, p.Folder, r)
 	if isRecorded && (!ended || t.remove(ctx, key) != nil) {
 		select {
 		case t.interrupted <- struct{}{}:
@@ -141,6 +136,25 @@ func (t *Transfers) start(ctx context.Context, p pendingMove, from, to Mail, ids
 		}
 	}
 	return moved, err
+}
+
+// recorder returns a moveRecorder that updates the record of a move.
+func (t *Transfers) recorder(ctx context.Context, key string, p *pendingMove) moveRecorder {
+	return moveRecorder{copied: func(originals, copies []ID) error {
+		p.setCopied(originals, copies)
+		return t.save(ctx, key, p)
+	}}
+}
+
+func (t *Transfers) save(ctx context.Context, key string, p *pendingMove) error {
+	record, err := cbor.Marshal(p)
+	if err == nil {
+		err = t.d.Rows().Update(context.WithoutCancel(ctx), key, func(tx *rows.Tx) error { tx.Put(key, record); return nil })
+	}
+	if err != nil {
+		return fmt.Errorf("record the move: %w", err)
+	}
+	return nil
 }
 
 // supersede cancels the user's interrupted moves of any of the given messages. It deletes the copies
@@ -221,7 +235,7 @@ func (t *Transfers) finish(ctx context.Context, key, prefix string) error {
 	if err != nil || p == nil {
 		return err
 	}
-	ended, err := t.resume(ctx, p)
+	ended, err := t.resume(ctx, key, p)
 	if !ended && (ctx.Err() != nil || t.d.Now().Sub(time.Unix(p.Started, 0)) < giveUpAfter) {
 		return err
 	}
@@ -231,7 +245,7 @@ func (t *Transfers) finish(ctx context.Context, key, prefix string) error {
 	return t.remove(ctx, key)
 }
 
-func (t *Transfers) resume(ctx context.Context, p *pendingMove) (ended bool, err error) {
+func (t *Transfers) resume(ctx context.Context, key string, p *pendingMove) (ended bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	from, err := t.d.Open(ctx, p.User, p.From)
@@ -242,14 +256,24 @@ func (t *Transfers) resume(ctx context.Context, p *pendingMove) (ended bool, err
 	if err != nil {
 		return isRefusal(err), err
 	}
-	copies, err := p.findCopies(ctx, from, to)
+	found, err := p.findCopies(ctx, from, to)
 	if err != nil {
 		return isRefusal(err), err
 	}
-	if _, ended, err = finishBatch(ctx, from, to, slices.Collect(maps.Keys(copies)), slices.Collect(maps.Values(copies)), nil); err != nil {
-		return ended, err
+	r := t.recorder(ctx, key, p)
+	if len(found) > 0 {
+		var originals, copies []ID
+		for original, id := range found {
+			originals, copies = append(originals, original), append(copies, id)
+		}
+		if err := r.copied(originals, copies); err != nil {
+			return false, err
+		}
+		if _, ended, err = finishBatch(ctx, from, to, originals, copies, nil); err != nil {
+			return ended, err
+		}
 	}
-	_, ended, err = moveMessages(ctx, from, to, p.messageIDs(), p.Folder, nil)
+	_, ended, err = moveMessages(ctx, from, to, p.messageIDs(), p.Folder, r)
 	return ended, err
 }
 

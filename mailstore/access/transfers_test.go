@@ -76,6 +76,8 @@ func TestAnInterruptedMoveLeavesNoDuplicates(t *testing.T) {
 		name                 string
 		writes               int
 		repeats, losesAccess bool
+		hasTwin              bool // the tenth and the last message are identical to the first
+		retryWrites          int  // after which a retry is interrupted too
 	}{
 		{name: "while copying", writes: 3},
 		{name: "before deleting", writes: batchSize},
@@ -84,6 +86,9 @@ func TestAnInterruptedMoveLeavesNoDuplicates(t *testing.T) {
 		{name: "repeated", writes: 3, repeats: true},
 		{name: "repeated in the second batch", writes: batchSize + 3, repeats: true},
 		{name: "undone", writes: 3, losesAccess: true},
+		{name: "twin in the second batch", writes: batchSize + 1, hasTwin: true},
+		{name: "twin, repeated", writes: batchSize + 1, hasTwin: true, repeats: true},
+		{name: "twin, interrupted twice", writes: 3, hasTwin: true, retryWrites: 1},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			folder := fmt.Sprint("Folder", i)
@@ -100,6 +105,9 @@ func TestAnInterruptedMoveLeavesNoDuplicates(t *testing.T) {
 			add(shared, 0) // an identical message that is not a copy
 			var ids []ID
 			for n := range count {
+				if test.hasTwin && (n == 9 || n == count-1) {
+					n = 0
+				}
 				ids = append(ids, add(own, n))
 			}
 			wantOwn, wantShared := []string(nil), append([]string{"00"}, subjectsIn(t, own, folder)...)
@@ -111,6 +119,13 @@ func TestAnInterruptedMoveLeavesNoDuplicates(t *testing.T) {
 			from, to := Endpoint{Mail: failingMail{own, &left}}, Endpoint{failingMail{shared, &left}, sharedID}
 			if _, err := restart().Mover(user, ownID).Move(ctx, from, to, ids, folder); !errors.Is(err, errPowerCut) {
 				t.Fatalf("Move: %v", err)
+			}
+			if left = test.retryWrites; left > 0 {
+				mailboxes[ownID] = from.Mail
+				if err := restart().finishAll(ctx); !errors.Is(err, errPowerCut) {
+					t.Fatalf("finishAll: %v", err)
+				}
+				mailboxes[ownID] = own
 			}
 			transfers := restart()
 			if test.repeats {
