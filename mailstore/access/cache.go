@@ -25,9 +25,11 @@ const (
 	maxCacheBytes = 32 << 20 // of all snapshots
 	// maxListBytes is more than mailstore allows a folder list to take.
 	maxListBytes = 4 << 20
+	// Each user has a list of their own, so those that exceed shortListBytes share a limit.
+	shortListBytes, maxLongListsBytes = 32 << 10, 128 << 20
 )
 
-var errListTooLarge = errors.New("the folder list exceeds 4 MiB")
+var errListTooLarge = errors.New("the folder list exceeds 4 MiB, or all long lists exceed 128 MiB")
 
 // Cache lets web pages show mailboxes at other offices with few round trips. For each user and mailbox, it holds the
 // folder list and the snapshot of the last page (see Prefetch), and watches the mailbox while the user is active. The
@@ -35,10 +37,11 @@ var errListTooLarge = errors.New("the folder list exceeds 4 MiB")
 type Cache struct {
 	watches sync.WaitGroup
 
-	mu      sync.Mutex
-	ctx     context.Context // of Run; nil unless it is running
-	entries map[cacheKey]*cacheEntry
-	bytes   int // of all snapshots
+	mu             sync.Mutex
+	ctx            context.Context // of Run; nil unless it is running
+	entries        map[cacheKey]*cacheEntry
+	bytes          int // of all snapshots
+	longListsBytes int
 }
 
 type cacheKey struct {
@@ -52,17 +55,19 @@ type cacheEntry struct {
 	open   func(context.Context) (Mail, error)
 	rights string
 
-	folders []Folder
-	state   uint64        // the fingerprint of folders; 0 if they were never listed
-	changed chan struct{} // closed and replaced when a list arrives or is no longer due
+	folders       []Folder
+	longListBytes int           // 0 for a short list
+	state         uint64        // the fingerprint of folders; 0 if they were never listed
+	changed       chan struct{} // closed and replaced when a list arrives or is no longer due
 	// isCurrent is set while the watch has no sign of a change since folders were listed.
 	isCurrent bool
 	dueBy     time.Time // callers wait for a new list until then
 	writes    int       // counts the user's changes, and those of the user's rights
 
-	last      *snapshot
-	lastState uint64
-	lastBytes int
+	last       *snapshot
+	lastState  uint64
+	lastWrites int // marks change no folder, so the state does not reflect all writes
+	lastBytes  int
 
 	usedAt     time.Time
 	waiters    int
@@ -100,7 +105,8 @@ func (c *Cache) Mount(user mesh.ID, rights string, m MountedMailbox) MountedMail
 		c.entries[cacheKey{user, m.Mailbox}] = e
 	}
 	if e.open = m.Open; !isKnown || e.rights != rights {
-		e.rights, e.folders, e.state = rights, nil, 0
+		e.rights = rights
+		e.dropFolders()
 		if !m.IsPartial {
 			e.folders = []Folder{{Name: inbox}}
 		}
@@ -162,13 +168,30 @@ func (e *cacheEntry) setFolders(folders []Folder) error {
 	for _, f := range folders {
 		size += len(f.Name) + len(f.Use) + len(f.Shared) + 128
 	}
-	if size > maxListBytes {
+	if size <= shortListBytes {
+		size = 0
+	}
+	c, growth := e.c, size-e.longListBytes
+	if size <= maxListBytes && c.longListsBytes+growth > maxLongListsBytes {
+		for _, other := range c.entries {
+			if other.restart == nil && other.longListBytes > 0 {
+				other.dropFolders()
+			}
+		}
+	}
+	if size > maxListBytes || c.longListsBytes+growth > maxLongListsBytes {
 		return errListTooLarge
 	}
-	e.folders, e.isCurrent = folders, true
+	c.longListsBytes += growth
+	e.folders, e.longListBytes, e.isCurrent = folders, size, true
 	e.state, _ = fingerprint(folders, nil)
 	e.notify()
 	return nil
+}
+
+func (e *cacheEntry) dropFolders() {
+	e.c.longListsBytes -= e.longListBytes
+	e.folders, e.longListBytes, e.state = nil, 0, 0
 }
 
 func (e *cacheEntry) dropSnapshot() {
@@ -281,7 +304,7 @@ func (m *cachedMail) Wait(ctx context.Context, seen uint64) (uint64, error) {
 func (e *cacheEntry) lastSnapshot() (s *snapshot, isAccurate bool) {
 	e.c.mu.Lock()
 	defer e.c.mu.Unlock()
-	return e.last, e.last != nil && e.isCurrent && e.lastState == e.state
+	return e.last, e.last != nil && e.isCurrent && e.lastState == e.state && e.lastWrites == e.writes
 }
 
 // beginView precedes the request for a snapshot, and reports whether to make it. Without a snapshot, the page needs the watch's list.
@@ -327,6 +350,6 @@ func (e *cacheEntry) endView(s *snapshot, writes int, isPage bool) {
 		}
 		oldest.dropSnapshot()
 	}
-	e.last, e.lastState, e.lastBytes = s, e.state, len(encoded)
+	e.last, e.lastState, e.lastWrites, e.lastBytes = s, e.state, writes, len(encoded)
 	c.bytes += len(encoded)
 }

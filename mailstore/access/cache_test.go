@@ -27,6 +27,7 @@ type home struct {
 	mu       sync.Mutex
 	served   Mail // nil refuses access
 	isOlder  bool
+	watchers []func() // of the rights
 	requests []string // except those of a watch
 }
 
@@ -47,12 +48,21 @@ func (h *home) serve(mail Mail) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.served = mail
+	for _, onChange := range h.watchers {
+		onChange()
+	}
+}
+
+func (h *home) watchRights(onChange func()) (stop func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.watchers = append(h.watchers, onChange)
+	return func() {}
 }
 
 func (h *home) RoundTrip(r *http.Request) (*http.Response, error) {
 	call, w := path.Base(r.URL.Path), httptest.NewRecorder()
 	h.mu.Lock()
-	served := h.served
 	if call != "wait" && call != "folders" {
 		h.requests = append(h.requests, call)
 	}
@@ -67,11 +77,13 @@ func (h *home) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Body = http.NoBody
 	}
 	Handler(Path, func(context.Context, mesh.MailboxID) (Mail, error) {
-		if served == nil {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.served == nil {
 			return nil, ErrForbidden
 		}
-		return served, nil
-	}, slog.New(slog.DiscardHandler)).ServeHTTP(w, r)
+		return h.served, nil
+	}, h.watchRights, slog.New(slog.DiscardHandler)).ServeHTTP(w, r)
 	return w.Result(), r.Context().Err()
 }
 
@@ -184,9 +196,13 @@ func TestLastPageIsUsedOnlyWhileAccurate(t *testing.T) {
 			{"nothing", "", "", func() {}},
 			{"a colleague's change", "", "locate", func() { flag(h, ref, "a") }},
 			{"the user's change", "", "locate", func() { flag(request(""), mounted(ref), "b") }},
+			{"the user's change that the folders do not show", "", "locate", func() {
+				must(t, request("").SetFlags(ctx, []ID{mounted(ref).ID}, mailstore.FlagsAdd, "b"))
+			}},
+			{"a change of other users' rights", "", "", func() { synctest.Wait(); h.serve(h.Mailbox) }},
 			{"other rights", "reader", "locate", func() {}},
 			{"a long pause", "", "locate", func() { time.Sleep(watchAfterUse + watchPeriod + time.Second) }},
-			{"a refusal by the home", "", "locate", func() { h.serve(nil); time.Sleep(watchPeriod + time.Second) }},
+			{"a refusal by the home", "", "locate", func() { synctest.Wait(); h.serve(nil) }},
 		} {
 			Prefetch(ctx, request(""), pageView(ref))
 			step.change()
@@ -253,6 +269,26 @@ func TestCachedFoldersFollowTheMailbox(t *testing.T) {
 			t.Errorf("%d messages right after the user added the second", got)
 		}
 	})
+}
+
+func TestFolderListsAreBounded(t *testing.T) {
+	var c Cache
+	long := []Folder{{Name: strings.Repeat("x", maxListBytes-1000)}}
+	add := func(folders []Folder) error {
+		e := &cacheEntry{c: &c, changed: make(chan struct{}), restart: func() {}}
+		c.entries[cacheKey{user: mesh.ID{byte(len(c.entries))}}] = e
+		return e.setFolders(folders)
+	}
+	c.entries = map[cacheKey]*cacheEntry{}
+	for range maxLongListsBytes / maxListBytes {
+		must(t, add(long))
+	}
+	if err := add(long); !errors.Is(err, errListTooLarge) {
+		t.Errorf("a long list beyond the limit: %v", err)
+	}
+	must(t, add([]Folder{{Name: inbox}}))
+	c.entries[cacheKey{}].restart = nil // its watch has ended
+	must(t, add(long))
 }
 
 func FuzzExcerpt(f *testing.F) {

@@ -33,7 +33,7 @@ func newRemoteMailbox(t *testing.T) (*Client, http.RoundTripper, *[]string) {
 			return nil, ErrForbidden
 		}
 		return store.Mailbox(m)
-	}, slog.New(slog.DiscardHandler)))
+	}, nil, slog.New(slog.DiscardHandler)))
 	return NewClient("plzen", Path, id, by), by, junkReports
 }
 

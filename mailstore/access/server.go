@@ -17,9 +17,11 @@ import (
 
 // Handler returns an HTTP handler that gives other offices access to the mailboxes hosted here. path
 // is Path or GrantedPath. The open function must return a mailbox only if the user in the context may
-// access it.
-func Handler(path string, open func(context.Context, mesh.MailboxID) (Mail, error), log *slog.Logger) http.Handler {
-	s := &server{path, open, log, http.NewServeMux()}
+// access it. watchRights, which may be nil, calls onChange whenever permissions may have changed, until stop is called.
+func Handler(path string, open func(context.Context, mesh.MailboxID) (Mail, error), watchRights func(onChange func()) (stop func()),
+	log *slog.Logger,
+) http.Handler {
+	s := &server{path, open, watchRights, log, http.NewServeMux()}
 	register(s, rpcFolders, func(ctx context.Context, m Mail, _ none) ([]Folder, error) { return m.Folders(ctx) })
 	register(s, rpcCreateFolder, func(ctx context.Context, m Mail, q nameRequest) (none, error) {
 		return none{}, m.CreateFolder(ctx, q.Name)
@@ -54,15 +56,7 @@ func Handler(path string, open func(context.Context, mesh.MailboxID) (Mail, erro
 	register(s, rpcChanges, func(ctx context.Context, m Mail, q changesRequest) (Changes, error) {
 		return m.Changes(ctx, q.Folder, q.Since)
 	})
-	register(s, rpcWait, func(ctx context.Context, m Mail, q mailboxState) (mailboxState, error) {
-		limited, cancel := context.WithTimeout(ctx, waitLimit)
-		defer cancel()
-		now, err := m.Wait(limited, q.State)
-		if limited.Err() != nil && ctx.Err() == nil {
-			err = nil // no change yet
-		}
-		return mailboxState{now}, err
-	})
+	s.handle("POST", rpcWait.path, s.wait)
 	register(s, rpcView, takeSnapshot)
 	s.handle("POST", pathExport, s.export)
 	s.handle("GET", pathPart, s.part)
@@ -72,20 +66,24 @@ func Handler(path string, open func(context.Context, mesh.MailboxID) (Mail, erro
 }
 
 type server struct {
-	path string
-	open func(context.Context, mesh.MailboxID) (Mail, error)
-	log  *slog.Logger
-	mux  *http.ServeMux
+	path        string
+	open        func(context.Context, mesh.MailboxID) (Mail, error)
+	watchRights func(onChange func()) (stop func())
+	log         *slog.Logger
+	mux         *http.ServeMux
+}
+
+func (s *server) openMailbox(ctx context.Context, r *http.Request) (Mail, error) {
+	var id mesh.MailboxID
+	if err := id.UnmarshalText([]byte(r.PathValue("mailbox"))); err != nil {
+		return nil, err
+	}
+	return s.open(ctx, id)
 }
 
 func (s *server) handle(method, path string, do func(http.ResponseWriter, *http.Request, Mail) error) {
 	s.mux.HandleFunc(method+" "+s.path+"{mailbox}/"+path, func(w http.ResponseWriter, r *http.Request) {
-		var id mesh.MailboxID
-		err := id.UnmarshalText([]byte(r.PathValue("mailbox")))
-		var m Mail
-		if err == nil {
-			m, err = s.open(r.Context(), id)
-		}
+		m, err := s.openMailbox(r.Context(), r)
 		if err == nil {
 			err = do(w, r, m)
 		}
@@ -100,7 +98,7 @@ func (s *server) handle(method, path string, do func(http.ResponseWriter, *http.
 			}
 		}
 		if code != http.StatusConflict {
-			s.log.Error("mail request from another office failed", "doing", path, "mailbox", id.String(), "err", err)
+			s.log.Error("mail request from another office failed", "doing", path, "mailbox", r.PathValue("mailbox"), "err", err)
 		}
 		io.Copy(io.Discard, r.Body) // the client reads the response only after sending its request
 		w.Header().Set("Content-Type", "application/json")
@@ -134,6 +132,42 @@ func decodeRequest(r io.Reader, x any) error {
 		return err
 	}
 	return fmt.Errorf("%w: %w", errUnsupported, err)
+}
+
+// wait opens the mailbox again whenever permissions change, because a Cache shows mail for as long as its wait lasts.
+func (s *server) wait(w http.ResponseWriter, r *http.Request, _ Mail) error {
+	var q mailboxState
+	if err := decodeRequest(http.MaxBytesReader(w, r.Body, maxRequestBytes), &q); err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(r.Context(), waitLimit)
+	defer cancel()
+	step := func() (uint64, error) {
+		ctx, cancel := context.WithCancel(limited)
+		defer cancel()
+		if s.watchRights != nil {
+			defer s.watchRights(cancel)()
+		}
+		now := q.State
+		m, err := s.openMailbox(ctx, r)
+		if err == nil {
+			now, err = m.Wait(ctx, q.State)
+		}
+		if err != nil && ctx.Err() != nil {
+			return q.State, nil // no change yet
+		}
+		return now, err
+	}
+	for {
+		now, err := step()
+		if err != nil {
+			return err
+		}
+		if now != q.State || limited.Err() != nil {
+			w.Header().Set("Content-Type", "application/json")
+			return json.NewEncoder(w).Encode(mailboxState{now})
+		}
+	}
 }
 
 func (s *server) part(w http.ResponseWriter, r *http.Request, m Mail) error {

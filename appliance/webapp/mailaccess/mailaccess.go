@@ -67,7 +67,7 @@ func (s *Service) Part() part.Part {
 			func(ctx context.Context) error { return s.local.RunMarkCleanup(ctx) },
 			func(ctx context.Context) error { return s.listings.Run(ctx) }},
 		OnChange: func(c domain.Change) {
-			if c.Parts&(domain.Users|domain.Groups|domain.Homes) != 0 {
+			if mayChangeRights(c) {
 				shared.NotifyChanged()
 			}
 		},
@@ -150,7 +150,19 @@ func (s *Service) handler(path string, open func(context.Context, *domain.User, 
 			return nil, access.ErrForbidden
 		}
 		return open(ctx, u, mailbox)
-	}, s.h.Log)
+	}, s.watchRights, s.h.Log)
+}
+
+func mayChangeRights(c domain.Change) bool {
+	return c.Parts&(domain.Users|domain.Groups|domain.Homes) != 0
+}
+
+func (s *Service) watchRights(onChange func()) (stop func()) {
+	return s.state.Watch(func(c domain.Change) {
+		if mayChangeRights(c) {
+			onChange()
+		}
+	})
 }
 
 // openWhole opens a local mailbox for a user who has access to all of it.

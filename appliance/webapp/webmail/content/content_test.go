@@ -54,7 +54,7 @@ func (o *office) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func connect(mail access.Mail) (access.Mail, *office) {
 	open := func(context.Context, mesh.MailboxID) (access.Mail, error) { return mail, nil }
-	o := &office{handler: access.Handler(access.Path, open, slog.New(slog.DiscardHandler))}
+	o := &office{handler: access.Handler(access.Path, open, nil, slog.New(slog.DiscardHandler))}
 	return access.NewClient("brno", access.Path, mesh.MailboxID{0: 1}, o), o
 }
 
