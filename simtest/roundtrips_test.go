@@ -167,6 +167,15 @@ func (c *clicker) act(what string, n int, form url.Values, want string) {
 	c.click(what, "/webmail/act", form, want)
 }
 
+// actAndUndo applies an action, undoes it, and checks that the list has the message again.
+func (c *clicker) actAndUndo(what string, n int, form url.Values, want string) {
+	c.t.Helper()
+	c.act(what, n, form, want)
+	undo := url.Values{"do": {"undo"}, "back": {c.url}, "did": {c.find(`name="did" value="([^"]*)"`)}}
+	c.click("undo: "+what, "/webmail/act", undo, "")
+	c.row(n)
+}
+
 // clickThrough uses a folder that holds the inquiries up to number last, which ends in 9.
 func (c *clicker) clickThrough(folder, filed, elsewhere string, last int) {
 	c.t.Helper()
@@ -180,6 +189,7 @@ func (c *clicker) clickThrough(folder, filed, elsewhere string, last int) {
 	c.click("list", list, nil, fmt.Sprintf("Start of %d.", last))
 	c.click("next page", c.find(`href="([^"]*)" rel="next"`), nil, "Start of 5.")
 	c.click("search", list+"&find=customer7%40example.org", nil, "Start of 7.")
+	c.click("sort by sender", list+"&sort=sender", nil, "Start of 0.")
 	c.load(list, nil)
 	open("open a conversation", last-7, end(last-9))
 	open("open a message", last, end(last))
@@ -187,12 +197,18 @@ func (c *clicker) clickThrough(folder, filed, elsewhere string, last int) {
 	c.click("attachment", page.find(`href="(/webmail/file[^"]*part=2)"`), nil, "the order")
 	c.click("reply form", page.find(`href="(/webmail/write[^"]*answer=[^"]*)"`), nil, end(last))
 	*c = page
+	c.actAndUndo("flag", last, url.Values{"do": {"flag"}}, "1 message flagged")
 	c.act("flag", last, url.Values{"do": {"flag"}}, "1 message flagged")
 	c.act("delete and open the next", last, url.Values{"do": {"delete"}}, end(last-1))
 	c.act("move", last-7, url.Values{"into": {filed}}, "3 messages moved")
 	c.act("move to another mailbox", last-1, url.Values{"into": {elsewhere}}, "1 message moved")
 	c.load("/webmail?"+url.Values{"in": {filed}}.Encode(), nil)
+	c.actAndUndo("delete from a subfolder", last-7, url.Values{"do": {"delete"}}, "3 messages deleted")
 	c.act("delete from a subfolder", last-7, url.Values{"do": {"delete"}}, "3 messages deleted")
+	c.load(list, nil)
+	c.actAndUndo("delete", last-2, url.Values{"do": {"delete"}}, "1 message deleted")
+	c.actAndUndo("move", last-2, url.Values{"into": {filed}}, "1 message moved")
+	c.actAndUndo("move to another mailbox", last-2, url.Values{"into": {elsewhere}}, "1 message moved")
 }
 
 // unreadInSales returns the count in the sidebar of the user's own inbox.
@@ -233,6 +249,12 @@ func TestRoundTripsPerClick(t *testing.T) {
 
 		c.where, c.limit = "shared", 3
 		c.clickThrough(salesFolder, salesFolder+"/Filed", "Taken", 99)
+		c.act("assign", 96, url.Values{"assign": {hqUser}}, "assigned to ")
+		assigned := c.find(`assigned to ([^<]*)<`)
+		c.actAndUndo("reassign", 96, url.Values{"assign": {plzenUser}}, "1 message assigned")
+		if got := c.find(`assigned to ([^<]*)<`); got != assigned {
+			t.Errorf("assigned to %s after the undo, want %s", got, assigned)
+		}
 		c.where, c.limit = "own", 0
 		c.clickThrough("INBOX", "Filed", "Taken", 99)
 		if got := c.unreadInSales(); got != "94" {
@@ -240,6 +262,7 @@ func TestRoundTripsPerClick(t *testing.T) {
 		}
 
 		c.limit = 3
+		c.actAndUndo("move to the shared mailbox", 82, url.Values{"into": {salesFolder}}, "3 messages moved")
 		c.act("move unread mail to the shared mailbox", 82, url.Values{"into": {salesFolder}}, "3 messages moved")
 		if got := c.find(`(?s)href="/webmail\?in=Shared%2Fsales".*?>(\d+)<`); got != "97" {
 			t.Errorf("%s unread messages right after 3 were added", got)

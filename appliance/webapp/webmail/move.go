@@ -68,7 +68,25 @@ func (p *readPage) deletedFrom(m *access.Message) string {
 type movedBatch struct {
 	from     folderKey
 	fromName string
-	refs     []access.Ref // at the destination
+	toInbox  string           // of the destination's mailbox
+	refs     []access.Ref     // at the destination
+	marks    []mailstore.Flag // that the move added
+}
+
+// asMoved returns the messages as the move left them in a shared mailbox, with no flags other than marks. It returns nil for the
+// user's own mailbox, and if their folder is not listed.
+func (b *movedBatch) asMoved(folders folderList) (messages []access.Entry) {
+	if len(b.refs) == 0 || b.refs[0].ID.SharedNumber == 0 {
+		return nil
+	}
+	f := folders.find(folderKey{b.toInbox, b.refs[0].ID.Folder})
+	if f == nil {
+		return nil
+	}
+	for _, ref := range b.refs {
+		messages = append(messages, access.Entry{ID: ref.ID, StableID: ref.StableID, Folder: f.Name, Flags: b.marks})
+	}
+	return messages
 }
 
 // applyMove performs one of the moveActions, and describes it in result. It leaves out the messages that
@@ -163,6 +181,16 @@ func moveBack(ctx context.Context, mail access.Mail, batches []movedBatch, accep
 		if f := folderList(folders).find(batch.from); f != nil {
 			to = f.Name
 		}
+		if messages := batch.asMoved(folders); len(messages) > 0 && messages[0].Folder != to {
+			// Locating them would take a round trip, and a move skips those that are gone.
+			back, err := moveBatch(ctx, mail, messages, to, folderList(folders).isTrash(to))
+			if err != nil {
+				return err
+			}
+			if len(back.refs) == len(messages) {
+				continue
+			}
+		}
 		messages, err := locate(ctx, mail, batch.refs, accept)
 		if err != nil {
 			return err
@@ -207,6 +235,9 @@ func moveBatch(ctx context.Context, mail access.Mail, messages []access.Entry, t
 	if err != nil || len(ids) == 0 {
 		return batch, err
 	}
+	if batch.toInbox = inboxOf(to); ids[0].SharedNumber == first.ID.SharedNumber { // to may be a special use
+		batch.toInbox = batch.from.inbox
+	}
 	for i, id := range ids {
 		batch.refs = append(batch.refs, access.Ref{ID: id})
 		if len(ids) == len(messages) { // otherwise it is unknown which messages were skipped
@@ -225,7 +256,8 @@ func moveBatch(ctx context.Context, mail access.Mail, messages []access.Entry, t
 		_ = mail.SetFlags(ctx, ids, mailstore.FlagsRemove, stale...)
 	}
 	if isTrash && first.Folder != inboxOf(first.Folder) && ids[0].SharedNumber == first.ID.SharedNumber {
-		_ = mail.SetFlags(ctx, ids, mailstore.FlagsAdd, access.OriginFlag(first.ID.Folder))
+		batch.marks = []mailstore.Flag{access.OriginFlag(first.ID.Folder)}
+		_ = mail.SetFlags(ctx, ids, mailstore.FlagsAdd, batch.marks...)
 	}
 	return batch, nil
 }

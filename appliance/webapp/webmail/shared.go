@@ -184,5 +184,8 @@ func setAssignee(ctx context.Context, mail access.Mail, messages []access.Entry,
 			return err
 		}
 	}
+	if len(others) == 0 && flag != "" {
+		return nil
+	}
 	return mail.SetFlags(ctx, idsOf(messages), mailstore.FlagsRemove, others...)
 }

@@ -67,6 +67,7 @@ func (s *Webmail) undoAction(v *request, back string) error {
 	if d == nil || !d.CanUndo() {
 		return &userError{http.StatusGone, i18n.Text("This action can no longer be undone.")}
 	}
+	access.Prefetch(v.Context(), v.Mail, access.View{})
 	if err := d.undo(v.Context(), v.Mail); err != nil {
 		if _, isFinal := errors.AsType[*userError](err); !isFinal { // for example, an office is unreachable
 			putBack()
