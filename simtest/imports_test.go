@@ -18,6 +18,7 @@ var allowedImporters = map[string][]string{
 	"github.com/hashicorp/raft":            {"mesh/election"},
 	"github.com/hashicorp/raft-wal":        {"mesh/election"},
 	"github.com/quic-go/quic-go":           {"transport/link"},
+	"github.com/coder/websocket":           {"transport/link/tunnel"},
 	"github.com/dgraph-io/badger":          {"mailstore/kv"},
 	"github.com/emersion/go-smtp":          {"appliance/demo/outside"},
 	"github.com/go-ldap/ldap":              {"mesh/directory/ldapdir"},
@@ -178,6 +179,7 @@ func forbidden(from, to string) string {
 		if slices.Contains(storagePackages, from) {
 			return "log and view know no mailboxes"
 		}
+	case from == "transport/link" && to == "transport/link/tunnel": // its second socket
 	case from == "mailstore/davd" && to == "mailstore/calendars": // as imapd is built on mailstore
 	case from == "mailstore/davfetch" && (to == "mailstore/calendars" || to == "mailstore/davclient"): // it copies from one to the other
 	case (from == "mailstore/imapd" || from == "mailstore/pop3d") && to == "mailstore/access": // every protocol that serves mail uses it

@@ -14,6 +14,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"posthouse/mesh"
+	"posthouse/transport/link/tunnel"
 )
 
 const (
@@ -71,7 +72,7 @@ func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 	due := true
 	for {
 		e.mu.Lock()
-		up, down := p.up, time.Since(p.since)
+		up, isOnUDP, down := p.up, p.isOnUDP(), time.Since(p.since)
 		now := !up && (due || p.kicked)
 		p.kicked = false
 		if now {
@@ -81,15 +82,18 @@ func (e *Endpoint) dialLoop(ctx context.Context, p *peer) {
 		e.mu.Unlock()
 		switch {
 		case up:
-			// The peer is connected, so cancel the remaining attempts. Those past their handshake continue (see round).
-			for _, f := range giveUp {
-				f()
+			// Cancel the remaining attempts, unless they could replace a tunnel. Those past their handshake continue (see round).
+			if isOnUDP {
+				for _, f := range giveUp {
+					f()
+				}
 			}
 			timer.Stop()
 			due = true // dial immediately when it goes down
 		case now:
 			due = false
 			timer.Reset(dialDelay(down))
+			rounds.Go(func() { e.tryTunnel(ctx, p) })
 			select {
 			case slot := <-free:
 				attempts, cancel := context.WithTimeout(ctx, dialRound)
@@ -129,35 +133,37 @@ func (e *Endpoint) round(ctx, attempts context.Context, p *peer, addrs []netip.A
 	if len(addrs) == 0 {
 		return errors.New("no address is known")
 	}
+	return staggered(attempts, len(addrs), func(attempt context.Context, i int) error {
+		if _, err := e.connect(ctx, attempt, p, net.UDPAddrFromAddrPort(addrs[i]), Control); err != nil {
+			return fmt.Errorf("dial %v: %w", addrs[i], err)
+		}
+		return nil
+	})
+}
+
+// staggered calls dial for 0 to n-1, dialStagger apart, and cancels the other calls when one succeeds.
+func staggered(attempts context.Context, n int, dial func(attempt context.Context, i int) error) error {
 	attempts, cancel := context.WithCancel(attempts)
 	defer cancel()
-	errs := make([]error, len(addrs))
+	errs := make([]error, n)
 	var wg sync.WaitGroup
-	for i, addr := range addrs {
+	for i := range n {
 		wg.Go(func() {
-			if i > 0 {
-				stagger := time.NewTimer(time.Duration(i) * dialStagger)
-				defer stagger.Stop()
-				select {
-				case <-attempts.Done():
-					errs[i] = attempts.Err()
-					return
-				case <-stagger.C:
-				}
-			}
-			if _, errs[i] = e.connect(ctx, attempts, p, addr, Control); errs[i] == nil {
+			if i > 0 && !sleep(attempts, time.Duration(i)*dialStagger) {
+				errs[i] = attempts.Err()
+			} else if errs[i] = dial(attempts, i); errs[i] == nil {
 				cancel()
 			}
 		})
 	}
 	wg.Wait()
 	var last error
-	for i, err := range errs {
+	for _, err := range errs {
 		if err == nil {
 			return nil
 		}
 		if last == nil || !errors.Is(err, context.Canceled) {
-			last = fmt.Errorf("dial %v: %w", addrs[i], err)
+			last = err
 		}
 	}
 	return last
@@ -166,8 +172,16 @@ func (e *Endpoint) round(ctx, attempts context.Context, p *peer, addrs []netip.A
 // errWrongNode means that the expected node is not at its address.
 var errWrongNode = errors.New("a different node responded at this address")
 
+// transportTo returns the transport that reaches a UDP address or the other end of a tunnel. Run must have started.
+func (e *Endpoint) transportTo(addr net.Addr) *quic.Transport {
+	if _, ok := addr.(*tunnel.Socket); ok {
+		return e.tunneled
+	}
+	return e.tr
+}
+
 // connect dials one address, expecting want. attempt limits the handshake, and ctx the hello.
-func (e *Endpoint) connect(ctx, attempt context.Context, want *peer, addr netip.AddrPort, class Class) (*session, error) {
+func (e *Endpoint) connect(ctx, attempt context.Context, want *peer, addr net.Addr, class Class) (*session, error) {
 	tlsc := e.deps.Identity.ClientTLS(func(key mesh.KeyHash) error {
 		e.mu.Lock()
 		defer e.mu.Unlock()
@@ -176,7 +190,7 @@ func (e *Endpoint) connect(ctx, attempt context.Context, want *peer, addr netip.
 		}
 		return e.checkKey(key)
 	}, alpnMesh)
-	conn, err := e.tr.Dial(attempt, net.UDPAddrFromAddrPort(addr), tlsc, e.quicConfig())
+	conn, err := e.transportTo(addr).Dial(attempt, addr, tlsc, e.quicConfig())
 	if err != nil {
 		return nil, wireError(err)
 	}
@@ -203,7 +217,7 @@ func (e *Endpoint) session(ctx context.Context, p *peer, class Class) (*session,
 	e.mu.Lock()
 	s := p.current(class)
 	e.mu.Unlock()
-	if s != nil && !s.isExpiring() && !s.predatesOutage(control) {
+	if s != nil && !s.isExpiring() && !s.predatesOutage(control) && (s.socket == nil || control.socket != nil) {
 		return s, nil
 	}
 	return e.dialClass(ctx, control, class)
@@ -235,7 +249,7 @@ func (e *Endpoint) dialClass(ctx context.Context, control *session, class Class)
 		case <-ctx.Done():
 		}
 	})
-	s, err := e.connect(ctx, ctx, p, control.addr(), class)
+	s, err := e.connect(ctx, ctx, p, control.conn.RemoteAddr(), class)
 	if err == nil && s.peer != p {
 		err = errWrongNode
 	}
@@ -246,6 +260,9 @@ func (e *Endpoint) dialClass(ctx context.Context, control *session, class Class)
 	s = p.current(class)
 	e.mu.Unlock()
 	if s == nil {
+		if control.socket == nil {
+			control.requestCheck() // a handshake needs full-size packets
+		}
 		return nil, fmt.Errorf("%w: dial for bulk: %w", ErrUnreachable, err)
 	}
 	return s, nil
@@ -275,7 +292,7 @@ func (s *session) request(ctx context.Context, h header) error {
 func (e *Endpoint) answerCallBack(ctx context.Context, c *Conn, class Class) {
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
 	defer cancel()
-	if _, err := e.connect(ctx, ctx, c.peer, c.s.addr(), class); err != nil {
+	if _, err := e.connect(ctx, ctx, c.peer, c.s.conn.RemoteAddr(), class); err != nil {
 		c.reset(streamNoRoute)
 		return
 	}

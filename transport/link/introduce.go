@@ -34,10 +34,10 @@ func isPublic(at netip.AddrPort) bool {
 	return at.Port() != 0 && a.Zone() == "" && !a.Is4In6() && a.IsGlobalUnicast() && !a.IsPrivate() && !carrierNAT.Contains(a)
 }
 
-// seekIntroduction asks a neighbor to introduce this node and p, if p is down and the back-off has elapsed.
+// seekIntroduction asks a neighbor to introduce this node and p, if p is not connected over UDP and the back-off has elapsed.
 func (e *Endpoint) seekIntroduction(ctx context.Context, p *peer) {
 	e.mu.Lock()
-	due := !p.up && !p.removed &&
+	due := !p.isOnUDP() && !p.removed &&
 		(p.introductions == 0 || time.Since(p.introducedAt) >= introduceAgain<<min(p.introductions-1, introduceDoublings))
 	if due {
 		p.introductions, p.introducedAt = p.introductions+1, time.Now()
@@ -99,7 +99,7 @@ func (e *Endpoint) seenAt(c *Conn, h header) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	p := e.peers[h.node]
-	if p == nil || p.up || time.Since(p.seenAt) < hintGap {
+	if p == nil || p.isOnUDP() || time.Since(p.seenAt) < hintGap {
 		return
 	}
 	now := time.Now()
@@ -108,6 +108,9 @@ func (e *Endpoint) seenAt(c *Conn, h header) {
 	}
 	p.seen, p.seenAt = at, now
 	p.kick(0)
+	if s := p.current(Control); s != nil {
+		s.requestCheck()
+	}
 }
 
 // toDial returns the candidates, preceded by the address that a neighbor has just reported, if any.

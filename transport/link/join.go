@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -28,9 +29,9 @@ const (
 type JoinConn struct {
 	*quic.Stream
 	conn     *quic.Conn
-	Key      mesh.KeyHash // the remote key, authenticated by the handshake
-	Addr     netip.AddrPort
-	Exporter []byte // 32 bytes, equal at both ends and unique to this session (RFC 8446 section 7.5)
+	Key      mesh.KeyHash   // the remote key, authenticated by the handshake
+	Addr     netip.AddrPort // through a tunnel, its port is 0, because the other side's UDP port is unknown
+	Exporter []byte         // 32 bytes, equal at both ends and unique to this session (RFC 8446 section 7.5)
 	isDialer bool
 	lifetime time.Duration
 	closed   chan struct{}
@@ -175,12 +176,13 @@ func (e *Endpoint) newJoin(conn *quic.Conn, st *quic.Stream, dialed bool) (*Join
 		return nil, fmt.Errorf("export keying material: %w", err)
 	}
 	j := &JoinConn{
-		Stream: st, conn: conn, Key: key, Addr: addrOf(conn), Exporter: exporter,
+		Stream: st, conn: conn, Key: key, Addr: joinAddrOf(conn), Exporter: exporter,
 		isDialer: dialed, lifetime: e.cfg.JoinLifetime, closed: make(chan struct{}),
 	}
 	if !e.spawn(j.supervise) {
 		return nil, ErrClosed
 	}
+	holdSocket(conn)
 	return j, nil
 }
 
@@ -193,8 +195,20 @@ func addrOf(conn *quic.Conn) netip.AddrPort {
 	return netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())
 }
 
+func joinAddrOf(conn *quic.Conn) netip.AddrPort {
+	if socket := socketOf(conn); socket != nil {
+		return netip.AddrPortFrom(socket.Remote().Addr(), 0)
+	}
+	return addrOf(conn)
+}
+
 func (e *Endpoint) acceptJoin(ctx context.Context, conn *quic.Conn) {
-	from := addrOf(conn).Addr()
+	from := joinAddrOf(conn).Addr()
+	if from.IsLoopback() && socketOf(conn) != nil {
+		// Anyone on the Internet would pass the checks of the source address as this machine.
+		conn.CloseWithError(codeRefused, "an office cannot join through a reverse proxy")
+		return
+	}
 	if !e.joinGate.enter(time.Now(), from, e.cfg.Joins) {
 		conn.CloseWithError(codeTooMany, "too many join requests: try again in a minute")
 		return
@@ -237,18 +251,48 @@ func (e *Endpoint) firstJoinBytes(ctx context.Context, conn *quic.Conn) (*JoinCo
 	return e.newJoin(conn, st, false)
 }
 
-// DialJoin connects to a node that may admit this one. expect checks that node's key during the handshake, and its
-// error is returned. Run must be in progress, but no peers need to be set.
+// DialJoin connects over UDP to a node that may admit this one. expect checks that node's key during the handshake, and
+// its error is returned. Run must be in progress, but no peers need to be set.
 func (e *Endpoint) DialJoin(ctx context.Context, addr netip.AddrPort, expect func(mesh.KeyHash) error) (*JoinConn, error) {
+	return e.dialJoin(ctx, net.UDPAddrFromAddrPort(addr), expect)
+}
+
+// DialJoinOrTunnel is like DialJoin. If the node does not answer, it tries a tunnel to httpsPort at the same IP address.
+func (e *Endpoint) DialJoinOrTunnel(ctx context.Context, addr netip.AddrPort, host string, httpsPort uint16,
+	expect func(mesh.KeyHash) error) (*JoinConn, error) {
+	j, err := e.DialJoin(ctx, addr, expect)
+	targets := tunnelTargets([]netip.AddrPort{addr}, host, httpsPort)
+	if err == nil || isAnswer(err) || len(targets) == 0 || e.deps.Tunnels == nil {
+		return j, err
+	}
+	opening, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
+	defer cancel()
+	socket, tunnelErr := e.deps.Tunnels.Dial(opening, targets[0])
+	if tunnelErr != nil {
+		return nil, fmt.Errorf("%w; %w", err, tunnelErr)
+	}
+	if j, err = e.dialJoin(ctx, socket, expect); err != nil {
+		socket.Close()
+	}
+	return j, err
+}
+
+// isAnswer reports whether a connection failed because one side refused the other, which shows that the path works.
+func isAnswer(err error) bool {
+	broken, ok := errors.AsType[*quic.TransportError](err)
+	return ok && (broken.Remote || broken.ErrorCode.IsCryptoError()) || errors.As(err, new(*quic.ApplicationError))
+}
+
+func (e *Endpoint) dialJoin(ctx context.Context, addr net.Addr, expect func(mesh.KeyHash) error) (*JoinConn, error) {
 	e.mu.Lock()
-	tr, running := e.tr, e.ctx != nil && e.ctx.Err() == nil
+	running := e.ctx != nil && e.ctx.Err() == nil
 	e.mu.Unlock()
 	if !running {
 		return nil, ErrClosed
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialRound)
 	defer cancel()
-	conn, err := tr.Dial(ctx, net.UDPAddrFromAddrPort(addr), e.deps.Identity.ClientTLS(expect, alpnJoin), e.quicConfig())
+	conn, err := e.transportTo(addr).Dial(ctx, addr, e.deps.Identity.ClientTLS(expect, alpnJoin), e.quicConfig())
 	if err != nil {
 		return nil, fmt.Errorf("join at %v: %w", addr, wireError(err))
 	}

@@ -1,6 +1,6 @@
 // Package link provides authenticated, encrypted QUIC connections to the other nodes of the mesh
 // over the node's single UDP socket. They carry streams for named services and datagrams for
-// gossip.
+// gossip. Where UDP fails, the same packets travel through a WebSocket (package tunnel).
 //
 // It maintains a permanent connection to each allowed peer (SetPeers, from the domain state),
 // reports peers going up or down (Watch), and relays through a third node when a peer is not
@@ -29,6 +29,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"posthouse/mesh"
+	"posthouse/transport/link/tunnel"
 )
 
 // Errors that callers can test with errors.Is.
@@ -150,6 +151,8 @@ type Deps struct {
 	Identity Identity
 	Random   io.Reader // crypto/rand.Reader; read by New only
 	Log      *slog.Logger
+	// Tunnels carries the packets where UDP fails, or is nil. Run uses it exclusively and closes it.
+	Tunnels *tunnel.Mux
 
 	// Facts is called for each hello.
 	Facts func() Facts
@@ -169,6 +172,9 @@ type Peer struct {
 	Key     mesh.KeyHash
 	Addrs   []netip.AddrPort // from the domain state
 	Learned []netip.AddrPort // addresses of earlier connections, which are also dialed
+	// HTTPSPort accepts tunnels at the same IP addresses; 0 means that none does. Host is the name to ask for there.
+	HTTPSPort uint16
+	Host      string
 }
 
 // Event reports that a direct connection to a peer came up or went down.
@@ -183,12 +189,15 @@ type PeerInfo struct {
 	Connected bool           // directly
 	Since     time.Time      // when Connected last changed
 	Met       bool           // it has been connected since this node started
-	Addr      netip.AddrPort // current or last known address
+	Addr      netip.AddrPort // current or last known UDP address
 	RTT       time.Duration  // smoothed; 0 when not connected
 	MinRTT    time.Duration
 	Via       mesh.NodeID // if not connected: a connected node that forwarded a stream to it in the last minute, with no failure since
 	Err       string      // if not connected: the error of the last attempt
 	Refused   bool        // if not connected: the peer does not admit this node
+	// If it is connected through a tunnel: the reason, and the other end of the TCP connection, which may be a proxy.
+	UDPFault   UDPFault
+	TunnelAddr netip.AddrPort
 }
 
 // Endpoint is a node's end of all its links. Its methods are safe for concurrent use and may be called before Run, but
@@ -204,7 +213,7 @@ type Endpoint struct {
 	copies   throttle // of everything that this node sends in class Copy
 
 	seq      atomic.Uint64 // numbers the outgoing connections
-	halfOpen atomic.Int64  // incoming handshakes in progress
+	halfOpen atomic.Int64  // incoming handshakes in progress over UDP
 
 	datagrams chan Datagram
 	joins     chan *JoinConn
@@ -215,6 +224,7 @@ type Endpoint struct {
 	// and it is never held during I/O.
 	mu           sync.Mutex
 	self         mesh.NodeID
+	httpsPort    uint16 // of this node
 	peers        map[mesh.NodeID]*peer
 	byKey        map[mesh.KeyHash]*peer
 	services     map[string]*Listener
@@ -226,6 +236,7 @@ type Endpoint struct {
 	ctx          context.Context // of Run; nil before
 	wg           *sync.WaitGroup // of Run; add to it only under mu and before ctx ends
 	tr           *quic.Transport
+	tunneled     *quic.Transport // on Deps.Tunnels
 }
 
 // New checks cfg and prepares an Endpoint. It starts nothing.
@@ -288,48 +299,75 @@ const (
 
 type halfOpenKey struct{}
 
-// Run serves until ctx ends, then closes every connection, waits for its goroutines and returns nil. An error means
-// that the socket could not be used. Run may be called only once.
-func (e *Endpoint) Run(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	reset := quic.StatelessResetKey(e.deps.Identity.StatelessResetKey())
-	tr := &quic.Transport{
-		Conn:              withReceiveOffload(e.deps.Conn),
-		StatelessResetKey: &reset,
+// newTransport returns a QUIC transport on conn, which counts its incoming handshakes in halfOpen.
+func newTransport(conn net.PacketConn, halfOpen *atomic.Int64) *quic.Transport {
+	return &quic.Transport{
+		Conn: conn,
 		// Eight bytes keep stateless resets and stray packets from matching a connection by chance.
 		ConnectionIDLength:  8,
-		VerifySourceAddress: func(net.Addr) bool { return e.halfOpen.Load() > validateAbove },
-		ConnContext: func(ctx context.Context, _ *quic.ClientInfo) (context.Context, error) {
-			if e.halfOpen.Add(1) > refuseAbove {
-				e.halfOpen.Add(-1)
+		VerifySourceAddress: func(net.Addr) bool { return halfOpen.Load() > validateAbove },
+		ConnContext: func(ctx context.Context, client *quic.ClientInfo) (context.Context, error) {
+			if socket, ok := client.RemoteAddr.(*tunnel.Socket); ok && !socket.AllowHandshake() {
 				return nil, ErrBusy
 			}
-			done := sync.OnceFunc(func() { e.halfOpen.Add(-1) })
+			if halfOpen.Add(1) > refuseAbove {
+				halfOpen.Add(-1)
+				return nil, ErrBusy
+			}
+			done := sync.OnceFunc(func() { halfOpen.Add(-1) })
 			context.AfterFunc(ctx, done)
 			return context.WithValue(ctx, halfOpenKey{}, done), nil
 		},
 	}
-	ln, err := tr.Listen(e.deps.Identity.ServerTLS(e.check, alpnMesh, alpnJoin), e.quicConfig())
+}
+
+// Run serves until ctx ends, then closes every connection, waits for its goroutines and returns nil. An error means
+// that the socket could not be used. Run may be called only once.
+func (e *Endpoint) Run(ctx context.Context) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	e.mu.Lock()
+	isSecond := e.wg != nil
+	if !isSecond {
+		e.wg = &wg
+	}
+	e.mu.Unlock()
+	if isSecond {
+		return errors.New("link: Run was called twice")
+	}
+	var listeners []*quic.Listener
+	listen := func(tr *quic.Transport) error {
+		ln, err := tr.Listen(e.deps.Identity.ServerTLS(e.check, alpnMesh, alpnJoin), e.quicConfig())
+		listeners = append(listeners, ln)
+		return err
+	}
+	tr := newTransport(withReceiveOffload(e.deps.Conn), &e.halfOpen)
+	tr.StatelessResetKey = new(quic.StatelessResetKey(e.deps.Identity.StatelessResetKey()))
+	defer func() { err = errors.Join(err, tr.Close()) }()
+	err = listen(tr)
+	var tunneled *quic.Transport
+	if err == nil && e.deps.Tunnels != nil {
+		// It has no reset key, or it would give anyone the tokens that end connections over UDP (RFC 9000 section 21.11).
+		tunneled = newTransport(e.deps.Tunnels, new(atomic.Int64))
+		defer tunneled.Close()
+		defer e.deps.Tunnels.Close() // first, to end the transport's read
+		err = listen(tunneled)
+	}
 	if err != nil {
-		tr.Close()
 		return fmt.Errorf("link: listen: %w", err)
 	}
 
-	var wg sync.WaitGroup
 	e.mu.Lock()
-	if e.ctx != nil {
-		e.mu.Unlock()
-		ln.Close()
-		tr.Close()
-		return errors.New("link: Run was called twice")
-	}
-	e.ctx, e.wg, e.tr = ctx, &wg, tr
+	e.ctx, e.tr, e.tunneled = ctx, tr, tunneled
 	for _, p := range e.peers {
 		e.startPeer(p)
 	}
 	wg.Go(func() { e.notify.run(ctx, e.deps) })
-	wg.Go(func() { e.acceptLoop(ctx, ln) })
+	for _, ln := range listeners {
+		wg.Go(func() { e.acceptLoop(ctx, ln) })
+	}
 	e.mu.Unlock()
 
 	<-ctx.Done()
@@ -352,10 +390,10 @@ func (e *Endpoint) Run(ctx context.Context) error {
 		c.Reset()
 	}
 	closeAll(open, codeBye, "shutting down")
-	ln.Close()
-	err = tr.Close()
-	wg.Wait()
-	return err
+	for _, ln := range listeners {
+		ln.Close()
+	}
+	return nil
 }
 
 // spawn runs f in a goroutine that Run waits for. It returns false without calling f if Run is not in progress.
@@ -414,9 +452,9 @@ func (e *Endpoint) acceptLoop(ctx context.Context, ln *quic.Listener) {
 	}
 }
 
-// SetPeers sets this node's ID and the complete list of admitted peers; an entry for this node is ignored. Peers that
-// were removed or whose key changed are disconnected before SetPeers returns, including their streams through third
-// nodes. New peers are dialed immediately.
+// SetPeers sets this node's ID and the complete list of admitted peers; of this node's own entry, only HTTPSPort is used.
+// Peers that were removed or whose key changed are disconnected before SetPeers returns, including their streams through
+// third nodes. New peers are dialed immediately.
 func (e *Endpoint) SetPeers(self mesh.NodeID, peers []Peer) {
 	e.mu.Lock()
 	e.self = self
@@ -425,6 +463,9 @@ func (e *Endpoint) SetPeers(self mesh.NodeID, peers []Peer) {
 	var gone []*peer
 	next := make(map[mesh.NodeID]Peer, len(peers))
 	for _, n := range peers {
+		if n.ID == self {
+			e.httpsPort = n.HTTPSPort
+		}
 		if n.ID != 0 && n.ID != self && n.Key != e.deps.Identity.Hash() {
 			next[n.ID] = n
 		}
@@ -456,9 +497,11 @@ func (e *Endpoint) SetPeers(self mesh.NodeID, peers []Peer) {
 			e.startPeer(p)
 			continue
 		}
-		if p.setAddrs(n.Addrs, n.Learned) {
+		if isNew := p.setAddrs(n.Addrs, n.Learned); isNew || p.httpsPort != n.HTTPSPort {
+			p.tunnelAt = time.Time{}
 			p.kick(hintGap)
 		}
+		p.host, p.httpsPort = n.Host, n.HTTPSPort
 	}
 	e.applyCopyLimits()
 	e.mu.Unlock()
@@ -538,9 +581,16 @@ func (e *Endpoint) Peers() []PeerInfo {
 		var conn *quic.Conn
 		if s := p.current(Control); s != nil {
 			conn = s.conn
+			if s.socket != nil {
+				info.UDPFault, info.TunnelAddr = p.udpFault, s.socket.Remote()
+			}
 		} else {
-			if p.err != nil {
-				info.Err, info.Refused = p.err.Error(), errors.Is(p.err, ErrNotAdmitted)
+			err := p.err
+			if err != nil && p.tunnelErr != nil {
+				err = fmt.Errorf("%w; %w", err, p.tunnelErr)
+			}
+			if err != nil {
+				info.Err, info.Refused = err.Error(), errors.Is(err, ErrNotAdmitted)
 			}
 			// A path through a node that is down does not count.
 			if by := e.peers[p.via]; by != nil && by.up && time.Since(p.viaAt) < time.Minute {

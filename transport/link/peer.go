@@ -16,6 +16,7 @@ import (
 
 	"posthouse/mesh"
 	"posthouse/mesh/panics"
+	"posthouse/transport/link/tunnel"
 )
 
 const (
@@ -65,13 +66,14 @@ type peer struct {
 	introductions int                // since it went down, or since another peer came up
 	introducedAt  time.Time          // of the last one
 	windows       [classes]float64   // that the pacers of its last connections reached; 0 if unknown
+	fallback
 }
 
 func newPeer(n Peer) *peer {
 	p := &peer{
 		id: n.ID, key: n.Key, since: time.Now(), stop: func() {},
 		wake: make(chan struct{}, 1), tried: make(chan struct{}),
-		spliced: map[*Conn]struct{}{},
+		spliced: map[*Conn]struct{}{}, fallback: fallback{host: n.Host, httpsPort: n.HTTPSPort},
 	}
 	for i := range p.dialing {
 		p.dialing[i] = make(chan struct{}, 1)
@@ -115,7 +117,7 @@ func (p *peer) candidates() []netip.AddrPort {
 }
 
 func (p *peer) lastAddr() netip.AddrPort {
-	if s := p.current(Control); s != nil {
+	if s := p.current(Control); s != nil && s.socket == nil {
 		return s.addr()
 	}
 	if all := p.candidates(); len(all) > 0 {
@@ -166,11 +168,13 @@ type session struct {
 	e        *Endpoint
 	peer     *peer
 	conn     *quic.Conn
+	socket   *tunnel.Socket // nil over UDP
 	class    Class
 	dialer   mesh.NodeID
 	seq      uint64
 	since    time.Time
 	out      *datagramQueue // control only
+	check    chan struct{}  // control only; see requestCheck
 	features features       // that both ends support
 	// pacers has one for the connection's class, unless that is Control. A Bulk connection to an older peer also has one for Copy.
 	pacers [classes]*pacer
@@ -182,11 +186,14 @@ type session struct {
 }
 
 // addr returns the peer's current address. If the peer dialed the connection and its router assigns another address or
-// port, QUIC follows (RFC 9000 section 9.3).
+// port, QUIC follows (RFC 9000 section 9.3). In a tunnel, it is the zero value.
 func (s *session) addr() netip.AddrPort { return addrOf(s.conn) }
 
 // isPreferred reports whether a is used rather than b if both came up simultaneously. Both sides reach the same result.
 func isPreferred(a, b *session) bool {
+	if (a.socket == nil) != (b.socket == nil) {
+		return a.socket == nil
+	}
 	if a.dialer != b.dialer {
 		return a.dialer < b.dialer
 	}
@@ -376,7 +383,10 @@ func (e *Endpoint) newSession(p *peer, conn *quic.Conn, h *hello, dialer mesh.No
 	s := &session{e: e, peer: p, conn: conn, class: h.Class, features: e.features & h.Features, dialer: dialer, seq: seq,
 		since: time.Now(), poke: make(chan struct{}, 1)}
 	if s.class == Control {
-		s.out = newDatagramQueue()
+		s.out, s.check = newDatagramQueue(), make(chan struct{}, 1)
+	}
+	if s.socket = holdSocket(conn); s.socket != nil {
+		s.socket.Admit()
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -449,11 +459,12 @@ func (e *Endpoint) establish(s *session, h *hello, answer func() error) error {
 func (e *Endpoint) markUp(p *peer, s *session, hasRestarted bool) {
 	p.err, p.via = nil, 0
 	e.learn(p, s)
+	e.notePath(p, p.sessions[Control][0])
 	p.markTried()
 	if !p.up || hasRestarted {
 		p.up, p.met, p.since = true, true, time.Now()
 		e.notify.event(Event{Peer: p.id, Up: true})
-		e.log.Info("peer up", "peer", p.id.String(), "addr", s.addr().String(), "anew", hasRestarted)
+		e.log.Info("peer up", "peer", p.id.String(), "addr", s.conn.RemoteAddr().String(), "anew", hasRestarted)
 		for _, x := range e.peers {
 			x.introductions = 0 // the new peer may be able to introduce unreachable ones
 		}
@@ -493,6 +504,13 @@ func (e *Endpoint) forget(s *session) {
 	if len(list) > 0 {
 		list[0].retired = false
 	}
+	var closed *quic.ApplicationError
+	if s.class == Control && i == 0 && errors.As(context.Cause(s.conn.Context()), &closed) && closed.ErrorCode == codeSizeLimited {
+		p.udpFault = UDPSizeLimited
+	}
+	if s.class == Control && i == 0 && len(list) > 0 {
+		e.notePath(p, list[0])
+	}
 	if s.class == Control && len(list) == 0 && p.up && !p.removed {
 		e.learn(p, s)
 		e.markDown(p, context.Cause(s.conn.Context()))
@@ -518,6 +536,11 @@ func (s *session) serve(ctx context.Context) {
 		e.spawn(func(context.Context) { s.out.run(s.conn) })
 		e.spawn(func(context.Context) { s.receiveDatagrams() })
 		e.spawn(func(context.Context) { s.receiveLargeDatagrams() })
+		if s.socket != nil {
+			e.spawn(s.seekUDP)
+		} else if s.features&featureTunnel != 0 && e.deps.Tunnels != nil {
+			e.spawn(func(context.Context) { s.watchUDP() })
+		}
 	}
 	s.supervise(ctx)
 	e.forget(s)

@@ -476,5 +476,7 @@ func (s *session) incoming(ctx context.Context, c *Conn) {
 		e.introduce(ctx, c, h.node)
 	case kindSeenAt:
 		e.seenAt(c, h)
+	case kindEcho:
+		answerEcho(c)
 	}
 }

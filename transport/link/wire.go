@@ -28,10 +28,11 @@ const (
 type features uint64
 
 const (
-	featureCopy features = 1 << iota // the class Copy
-	featureZstd                      // the flag Compressed
+	featureCopy   features = 1 << iota // the class Copy
+	featureZstd                        // the flag Compressed
+	featureTunnel                      // tunnels, kindEcho and codeSizeLimited
 
-	allFeatures = featureCopy | featureZstd
+	allFeatures = featureCopy | featureZstd | featureTunnel
 )
 
 // supported returns the nearest class that a node with these features understands.
@@ -62,6 +63,8 @@ const (
 	codeRefused   quic.ApplicationErrorCode = 4 // the hello was rejected; the reason text explains why
 	codeProtocol  quic.ApplicationErrorCode = 5 // invalid input
 	codeTooMany   quic.ApplicationErrorCode = 6 // joins, or connections of one peer
+	// codeSizeLimited means that the UDP path loses full-size packets, so the receiver should try a tunnel.
+	codeSizeLimited quic.ApplicationErrorCode = 7
 )
 
 // Codes with which streams are reset.
@@ -164,6 +167,8 @@ const (
 	// dial node now at the address in name. The first release refuses both.
 	kindIntroduce kind = 6
 	kindSeenAt    kind = 7
+	// kindEcho asks the receiver to send back the echoBytes that follow. It needs featureTunnel.
+	kindEcho kind = 8
 )
 
 // header opens every stream but the hello's: version, kind, class, node (8 bytes, big
@@ -214,7 +219,7 @@ func readHeader(r io.Reader) (h header, err error) {
 		ok = h.node == 0 && checkName(h.name) == nil
 	case kindVia, kindSpliced, kindIntroduce:
 		ok = h.node != 0 && n == 0
-	case kindPeers:
+	case kindPeers, kindEcho:
 		ok = h.node == 0 && n == 0
 	case kindCallBack:
 		ok = h.node == 0 && n == 0 && h.class != Control
