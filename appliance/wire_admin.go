@@ -133,7 +133,10 @@ func (n *Node) servePages(g *lifecycle.Group) error {
 		return err
 	}
 	return webserver.Start(n.host("web"), g, webserver.Deps{Console: console, Certificates: n.certs,
-		Wrap: func(h http.Handler) http.Handler { return n.setup.RedirectToSetup(n.cluster.CatchUp.Hold(h)) }})
+		Wrap: func(h http.Handler) http.Handler {
+			// Tunnels come first: QUIC authenticates them, and an office that is catching up may depend on one.
+			return n.cluster.Tunnels.Wrap(n.setup.RedirectToSetup(n.cluster.CatchUp.Hold(h)))
+		}})
 }
 
 // ApplySavedHost returns cfg with the host name that was entered during initial setup. It returns

@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"time"
 
 	"posthouse/appliance/core/config"
 	"posthouse/simtest/bufpipe"
@@ -61,6 +62,15 @@ type conn struct {
 	w        *World
 	from, to netip.Addr
 	node     bool // opened by a node rather than a client
+	isTunnel bool // from a node to an office's HTTPS port
+}
+
+// Read is delayed in a tunnel, because QUIC cannot measure a round trip that takes no time.
+func (c *conn) Read(p []byte) (int, error) {
+	if c.isTunnel {
+		defer time.Sleep(100 * time.Microsecond)
+	}
+	return c.Conn.Read(p)
 }
 
 func (c *conn) Close() error {
@@ -154,6 +164,7 @@ func (w *World) dial(ctx context.Context, from netip.AddrPort, address string) (
 		return nil, errRefused
 	}
 	c := &conn{Conn: p, w: w, from: from.Addr(), to: to.Addr(), node: from.Port() == nodePort}
+	c.isTunnel = c.node && to.Addr() != outsideAddr && (to.Port() == 443 || to.Port() == 8443)
 	w.mu.Lock()
 	w.conns[c] = true
 	w.mu.Unlock()

@@ -50,7 +50,8 @@ address. Before this office has joined, use --at to specify the office to test.`
 			d := doctor.Deps{Config: cfg, Resolver: names, Dial: machine.Dial, IsGateway: true, TestDomain: outside,
 				SystemResolver: machine.Resolver, Root: os.DirFS("/")}
 			if at != "" {
-				d.Offices = []string{at}
+				offices, https := join.ParseAddresses(at)
+				d.Offices, d.HTTPSPort = offices, https.Port
 			}
 			if addrs, err := net.InterfaceAddrs(); err == nil {
 				for _, x := range addrs {
@@ -78,6 +79,9 @@ address. Before this office has joined, use --at to specify the office to test.`
 				for _, alert := range s.Conditions {
 					if alert.Name == alerts.ListenerPortUnavailable && alert.Office == "" {
 						d.PortAlerts = append(d.PortAlerts, doctor.Finding{Text: alert.Text, NextStep: alert.NextStep})
+					}
+					if alert.Name == alerts.Tunneled && alert.Office == "" {
+						d.Tunnels = append(d.Tunnels, alert.Text+" "+alert.NextStep)
 					}
 				}
 				if filter, err := api.Filter.Call(c.Context(), node); err == nil {

@@ -30,6 +30,9 @@ var nodes = things[apitypes.Member]{"node", "the offices as seen from this offic
 		if m.QueuedRecipients > 0 {
 			oldest = apitypes.FormatDuration(time.Duration(m.OldestSeconds) * time.Second)
 		}
+		if m.TunnelReason != "" {
+			m.Path = "https"
+		}
 		return []any{m.Name, m.StateLabel(), m.RoleLabel(), mark(m.MX), m.Outbound, rtt, m.Path, m.QueuedRecipients, oldest, dash(m.Version)}
 	}}
 

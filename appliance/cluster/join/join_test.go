@@ -97,7 +97,7 @@ func newWorld(t *testing.T) *world {
 			}
 			return nil, errors.New("no such host")
 		},
-		Dial: func(ctx context.Context, addr string, expect func(mesh.KeyHash) error) (*Session, error) {
+		Dial: func(ctx context.Context, addr string, _ HTTPS, expect func(mesh.KeyHash) error) (*Session, error) {
 			if w.down.Load() || addr != "10.0.0.1:44337" {
 				return nil, errors.New("timeout")
 			}
@@ -212,7 +212,7 @@ func TestFailureCodes(t *testing.T) {
 			return Intent{Target: "company.test"}
 		}},
 		{"a host that is no mesh", "join.notmesh", func(w *world) Intent {
-			w.joiner.Dial = func(_ context.Context, _ string, expect func(mesh.KeyHash) error) (*Session, error) {
+			w.joiner.Dial = func(_ context.Context, _ string, _ HTTPS, expect func(mesh.KeyHash) error) (*Session, error) {
 				expect(mesh.KeyHash{9})
 				return nil, errors.New("no application protocol")
 			}
@@ -332,9 +332,9 @@ func TestJoinSkipsBranchOnlyOffice(t *testing.T) {
 		plain := *w.door
 		plain.RedirectHosts = func() string { return "hq.company.test" }
 		dial := w.joiner.Dial
-		w.joiner.Dial = func(ctx context.Context, addr string, expect func(mesh.KeyHash) error) (*Session, error) {
+		w.joiner.Dial = func(ctx context.Context, addr string, _ HTTPS, expect func(mesh.KeyHash) error) (*Session, error) {
 			if addr != "10.0.0.3:44337" {
-				return dial(ctx, addr, expect)
+				return dial(ctx, addr, HTTPS{}, expect)
 			}
 			a, b := net.Pipe()
 			go plain.Serve(ctx, &Session{b, b.SetDeadline, w.joiner.Key.Hash(), []byte("exporter")}, netip.MustParseAddrPort("10.0.0.2:44337"))

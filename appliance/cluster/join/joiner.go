@@ -107,8 +107,8 @@ type Joiner struct {
 	LookupSRV func(ctx context.Context, name string) ([]string, error)
 	// LookupHost returns the addresses of a host, which may have several.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
-	// Dial connects to a Server. It aborts the handshake if checkKey rejects the server's key.
-	Dial func(ctx context.Context, addr string, checkKey func(mesh.KeyHash) error) (*Session, error)
+	// Dial connects to a Server, through a tunnel if UDP is blocked. It aborts the handshake if checkKey rejects the server's key.
+	Dial func(ctx context.Context, addr string, https HTTPS, checkKey func(mesh.KeyHash) error) (*Session, error)
 	// IsKnownKey, if set, reports whether a server's key is trusted. Any other server is accepted
 	// only if it matches Intent.VerificationCode.
 	IsKnownKey func(mesh.KeyHash) bool
@@ -128,6 +128,8 @@ type Joiner struct {
 
 	// pendingAt is the server that holds this node's join request. The comparison code depends on its key.
 	pendingAt string
+	// https belongs to the addresses that were resolved last.
+	https HTTPS
 }
 
 // The pauses between attempts, and the time limit of one exchange.
@@ -246,6 +248,9 @@ func (j *Joiner) Probe(ctx context.Context, name string) (addr, code string, err
 		s, fail := j.dial(ctx, addr, func(mesh.KeyHash) error { return nil })
 		if fail == nil {
 			s.Conn.Close()
+			if j.https.Port != DefaultHTTPSPort {
+				addr += "," + j.https.URL()
+			}
 			return addr, identity.KeyCode(s.PeerKey), nil
 		}
 		err = fail
@@ -259,7 +264,9 @@ func (j *Joiner) resolve(ctx context.Context, text string) (addrs []string, name
 	j.OnProgress("resolving " + text)
 	ctx, cancel := context.WithTimeout(ctx, exchangeLimit)
 	defer cancel()
-	for name := range strings.SplitSeq(text, ",") {
+	var names []string
+	names, j.https = ParseAddresses(text)
+	for _, name := range names {
 		found, err := j.lookUpHosts(ctx, j.lookUpServers(ctx, name))
 		if addrs = append(addrs, found...); len(found) == 0 {
 			nameless = withoutAddress(name, err)
@@ -426,7 +433,7 @@ func (j *Joiner) dialChecked(ctx context.Context, addr string, in Intent, token 
 // dial connects to a server whose key expect accepts.
 func (j *Joiner) dial(ctx context.Context, addr string, expect func(mesh.KeyHash) error) (*Session, *Failure) {
 	var seen mesh.KeyHash
-	s, err := j.Dial(ctx, addr, func(k mesh.KeyHash) error {
+	s, err := j.Dial(ctx, addr, j.https, func(k mesh.KeyHash) error {
 		seen = k
 		if k == j.Key.Hash() {
 			return &Failure{Code: "join.self", Text: addr + " refers to this office.",

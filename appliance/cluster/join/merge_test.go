@@ -19,9 +19,9 @@ func TestANodeThatBringsUsersSkipsOlderServers(t *testing.T) {
 		updated.Company = func() Company { return Company{ID: mesh.ID{1}, Domain: "company.test"} }
 		updated.Merge = func(context.Context, Caller, []byte) ([]byte, *Verdict) { return nil, nil }
 		servers, dial := map[string]*Server{"10.0.0.3:44337": &older, "10.0.0.1:44337": &updated}, w.joiner.Dial
-		w.joiner.Dial = func(ctx context.Context, addr string, checkKey func(mesh.KeyHash) error) (*Session, error) {
+		w.joiner.Dial = func(ctx context.Context, addr string, _ HTTPS, checkKey func(mesh.KeyHash) error) (*Session, error) {
 			w.door = servers[addr]
-			return dial(ctx, "10.0.0.1:44337", checkKey)
+			return dial(ctx, "10.0.0.1:44337", HTTPS{}, checkKey)
 		}
 		in := Intent{Target: w.token.Encode(), JoinAddresses: "10.0.0.3,10.0.0.1"}
 		for _, w.joiner.NeedsMerge = range []bool{false, true} {

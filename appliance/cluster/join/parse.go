@@ -1,6 +1,47 @@
 package join
 
-import "strings"
+import (
+	"cmp"
+	"net"
+	"net/url"
+	"strconv"
+	"strings"
+)
+
+// DefaultHTTPSPort is where an office is assumed to accept tunnels until it has announced a port.
+const DefaultHTTPSPort = 443
+
+// HTTPS describes how to reach a server if UDP is blocked: on another port at the same IP address.
+type HTTPS struct {
+	Host string // the name to ask for, or ""
+	Port uint16
+}
+
+// URL returns the entry of an address list that ParseAddresses turns into h. Older versions skip it as an unknown name.
+func (h HTTPS) URL() string { return "https://" + net.JoinHostPort(h.Host, strconv.Itoa(int(h.Port))) }
+
+// ParseAddresses splits a comma-separated list of names and addresses. An entry such as https://hq.company.com:8443
+// gives the HTTPS port of all the others. It counts as a name only if there is no other.
+func ParseAddresses(text string) (names []string, https HTTPS) {
+	https.Port = DefaultHTTPSPort
+	for entry := range strings.SplitSeq(text, ",") {
+		if u, err := url.Parse(entry); err == nil && u.Scheme == "https" && u.Hostname() != "" {
+			if port, err := strconv.ParseUint(cmp.Or(u.Port(), "443"), 10, 16); err == nil {
+				https = HTTPS{Host: u.Hostname(), Port: uint16(port)}
+				continue
+			}
+		}
+		names = append(names, entry)
+	}
+	if len(names) == 0 {
+		names = []string{https.Host}
+	}
+	if https.Host == "" {
+		host, _, _ := net.SplitHostPort(names[0])
+		https.Host = cmp.Or(host, names[0])
+	}
+	return names, https
+}
 
 // ParseCommand extracts the join target and join address from pasted text. It accepts the whole
 // join command that "posthouse token add" prints, including sudo, quotes and line breaks, as well

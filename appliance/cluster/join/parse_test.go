@@ -1,6 +1,9 @@
 package join
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestParseCommand(t *testing.T) {
 	for text, want := range map[string][2]string{
@@ -18,6 +21,21 @@ func TestParseCommand(t *testing.T) {
 	} {
 		if target, at := ParseCommand(text); target != want[0] || at != want[1] {
 			t.Errorf("%q: %q at %q", text, target, at)
+		}
+	}
+}
+
+func TestParseAddresses(t *testing.T) {
+	for text, want := range map[string]string{
+		"hq.test,192.0.2.1":                 "hq.test 192.0.2.1 https://hq.test:443",
+		"hq.test:5000,https://hq.test:8443": "hq.test:5000 https://hq.test:8443",
+		"https://hq.test/":                  "hq.test https://hq.test:443",
+		"https://[2001:db8::1]:8443":        "2001:db8::1 https://[2001:db8::1]:8443",
+		"hq.test,https://hq.test:99999":     "hq.test https://hq.test:99999 https://hq.test:443",
+	} {
+		names, https := ParseAddresses(text)
+		if got := strings.Join(append(names, https.URL()), " "); got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}
 }

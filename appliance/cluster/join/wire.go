@@ -109,6 +109,8 @@ type Peer struct {
 	Addresses []string `cbor:"4,keyasint" json:"addresses"`
 	// Candidate is true if the office can become the master.
 	Candidate bool `cbor:"5,keyasint,omitempty" json:"candidate,omitempty"`
+	// HTTPSPort is the port on which the office accepts tunnels, or 0 if it does not. Older servers omit it.
+	HTTPSPort *uint16 `cbor:"6,keyasint,omitempty" json:"-"`
 }
 
 // proof is the response to a challenge.

@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"errors"
+	"net"
 	"net/netip"
 	"strings"
 	"time"
@@ -112,7 +113,9 @@ func (ms *Members) NeedsCandidates() bool { return len(ms.cl.candidates()) < eno
 func (ms *Members) admit(ctx context.Context, key mesh.KeyHash, q *join.Request, from netip.AddrPort, token mesh.ID,
 	actor string) join.Verdict {
 	addrs := q.Addresses
-	if len(addrs) == 0 {
+	if len(addrs) == 0 && from.Port() == 0 { // it came through a tunnel
+		addrs = []string{net.JoinHostPort(from.Addr().String(), join.DefaultPort)}
+	} else if len(addrs) == 0 {
 		addrs = []string{from.String()}
 	}
 	admission := &domain.AdmitNode{ID: q.Node, Name: q.Name, Host: q.Host, Key: key, Addresses: addrs, Voter: !q.BranchOnly,
@@ -156,7 +159,8 @@ func verdict(r domain.Result, err error) join.Verdict {
 func (ms *Members) fillResponse(a *join.Response) {
 	cl := ms.cl
 	for _, x := range cl.state.Members() {
-		a.Peers = append(a.Peers, join.Peer{ID: x.ID, Key: x.Key, Name: x.Name, Addresses: dialAddresses(x), Candidate: x.Candidate()})
+		a.Peers = append(a.Peers, join.Peer{ID: x.ID, Key: x.Key, Name: x.Name, Addresses: dialAddresses(x), Candidate: x.Candidate(),
+			HTTPSPort: new(cl.httpsPort(x.ID))})
 	}
 	for _, count := range cl.d.Accounts.UserCounts() {
 		a.UserCount += count

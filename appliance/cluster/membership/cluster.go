@@ -24,6 +24,7 @@ import (
 	"posthouse/mesh/domain"
 	"posthouse/mesh/identity"
 	"posthouse/transport/link"
+	"posthouse/transport/link/tunnel"
 )
 
 // Cluster is this node's membership in the mesh. The node calls, in this order: New, Connect, Record.Open, LoadKey,
@@ -33,6 +34,8 @@ type Cluster struct {
 	Record *record.File
 	Key    *identity.Key  // set by LoadKey
 	Link   *link.Endpoint // set by OpenLink
+	// Tunnels carries the link where UDP fails. The web server passes it the incoming WebSockets.
+	Tunnels *tunnel.Mux
 
 	Peers     *Peers
 	Elections *Elections
@@ -49,7 +52,7 @@ type Cluster struct {
 // New returns a Cluster for a node that runs the given software version. h.Log must not name a feature, because the
 // Cluster logs under several names.
 func New(h part.Host, rec *record.File, version string) *Cluster {
-	cl := &Cluster{Host: h, Record: rec, state: h.Company.State(), version: version}
+	cl := &Cluster{Host: h, Record: rec, state: h.Company.State(), version: version, Tunnels: tunnel.NewMux(h.Env.Dial)}
 	cl.Peers = &Peers{cl: cl}
 	cl.Peers.View.Store(&mesh.View{})
 	cl.Elections = &Elections{cl: cl, admitted: make(chan struct{}), restored: make(chan struct{})}

@@ -58,6 +58,9 @@ func (ps *Peers) buildGossip(heard func()) error {
 			cl.Recovery.ObserveGossip(e.Node, e.Tags.Boot, e.Tags.Digests[logDigest])
 			cl.observePublication(e)
 			if e.Status == gossip.Alive {
+				if port, ok := e.Tags.Digests[digestHTTPS]; ok {
+					cl.saveHTTPSPort(e.Node, uint16(port))
+				}
 				cl.Link.Hint(e.Node)
 			}
 			heard()
@@ -69,7 +72,8 @@ func (ps *Peers) buildGossip(heard func()) error {
 func (ps *Peers) tags() gossip.Tags {
 	cl := ps.cl
 	epoch, published := cl.Store.Publisher().Position()
-	digests := map[string]uint64{logDigest: cl.Store.Journal().Applied(), digestEpoch: epoch, digestNumber: published}
+	digests := map[string]uint64{logDigest: cl.Store.Journal().Applied(), digestEpoch: epoch, digestNumber: published,
+		digestHTTPS: uint64(cl.httpsPort(cl.id()))}
 	if cl.d.IsInternetDown() {
 		digests[digestOffline] = 1
 	}

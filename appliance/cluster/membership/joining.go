@@ -185,6 +185,7 @@ func (ms *Members) join(ctx context.Context, in join.Intent) {
 		ms.ReportProgress(apitypes.FormatSentence(err.Error()))
 		return
 	}
+	cl.saveHTTPSPorts(a.Peers)
 	ms.clearJoinAlerts("")
 	if a.Node != cl.id() {
 		// The key was admitted earlier, and node.json has been lost since then.
@@ -232,12 +233,12 @@ func (ms *Members) lookUpSRV(ctx context.Context, name string) ([]string, error)
 	return out, nil
 }
 
-func (ms *Members) dialJoin(ctx context.Context, addr string, expect func(mesh.KeyHash) error) (*join.Session, error) {
+func (ms *Members) dialJoin(ctx context.Context, addr string, https join.HTTPS, expect func(mesh.KeyHash) error) (*join.Session, error) {
 	a, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return nil, fmt.Errorf("address %q: %w", addr, err)
 	}
-	c, err := ms.cl.Link.DialJoin(ctx, a, expect)
+	c, err := ms.cl.Link.DialJoinOrTunnel(ctx, a, https.Host, https.Port, expect)
 	if err != nil {
 		return nil, err
 	}

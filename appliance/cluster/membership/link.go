@@ -28,7 +28,7 @@ import (
 func (cl *Cluster) OpenLink(socket net.PacketConn) (err error) {
 	cl.Recovery.Load(cl.Record.Get().PeerPositions)
 	cl.Link, err = link.New(link.Config{}, link.Deps{
-		Conn: socket, Identity: cl.Key, Random: cl.Env.Random, Log: cl.logger("link"),
+		Conn: socket, Tunnels: cl.Tunnels, Identity: cl.Key, Random: cl.Env.Random, Log: cl.logger("link"),
 		Facts: func() link.Facts {
 			f := link.Facts{BootCount: cl.Record.Boot, LogEnd: cl.Store.Journal().Applied()}
 			if ls := cl.state.Lineages(); len(ls) > 0 {

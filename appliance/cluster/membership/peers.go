@@ -115,7 +115,13 @@ func (ps *Peers) setPeers(known map[string][]netip.AddrPort) (names, away []stri
 	rec := cl.Record.Get()
 	var peers []link.Peer
 	add := func(id mesh.NodeID, key mesh.KeyHash, addrs []string) {
-		p := link.Peer{ID: id, Key: key}
+		p := link.Peer{ID: id, Key: key, HTTPSPort: cl.httpsPort(id)}
+		if x, ok := cl.state.Node(id); ok {
+			p.Host = x.Host
+		} else if len(addrs) > 0 {
+			_, https := join.ParseAddresses(addrs[max(0, slices.IndexFunc(addrs, isName))])
+			p.Host = https.Host
+		}
 		for _, a := range addrs {
 			if at, err := netip.ParseAddrPort(a); err == nil {
 				p.Addrs = append(p.Addrs, at)

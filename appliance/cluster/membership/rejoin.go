@@ -81,6 +81,7 @@ func (ms *Members) refreshMembers(ctx context.Context, in join.Intent) error {
 	if err != nil {
 		return unavailable(err)
 	}
+	cl.saveHTTPSPorts(a.Peers)
 	ms.fetched.Store(&a.Peers)
 	cl.Peers.NotifyChanged()
 	current := make(chan struct{})

@@ -70,8 +70,8 @@ func (ms *Members) CreateToken(ctx context.Context, r apitypes.TokenRequest) (ap
 	if _, err := cl.Propose(ctx, c); err != nil {
 		return apitypes.Token{}, err
 	}
-	return apitypes.Token{ID: c.ID.String(), Secret: t.Encode(), At: ms.withAddress(ctx, cl.d.Reachability.BestJoinAddress(members)),
-		Reusable: r.Reusable, Name: r.Name, Candidate: candidate,
+	at := cl.withHTTPSPort(ms.withAddress(ctx, cl.d.Reachability.BestJoinAddress(members)))
+	return apitypes.Token{ID: c.ID.String(), Secret: t.Encode(), At: at, Reusable: r.Reusable, Name: r.Name, Candidate: candidate,
 		Expires: cl.Now().Add(time.Duration(r.Hours) * time.Hour), State: "open"}, nil
 }
 

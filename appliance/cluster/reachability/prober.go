@@ -68,6 +68,7 @@ var (
 	errElsewhere = errors.New("the office's host name does not resolve to the address it is connected from")
 	errRefused   = errors.New("the mail server responded with a temporary or permanent rejection")
 	errAgain     = errors.New("the office was probed too recently")
+	errNoUDP     = errors.New("UDP may be blocked at the probing office")
 )
 
 // Probe tests whether an office's ports are reachable, at that office's request. host is its host

@@ -56,7 +56,7 @@ func NewService(h part.Host, m Mesh, isInternetUp func() bool) *Service {
 		PeerAddr: func(id mesh.NodeID) netip.Addr {
 			for _, p := range r.mesh.Link().Peers() {
 				if p.ID == id && p.Connected {
-					return p.Addr.Addr()
+					return cmp.Or(p.TunnelAddr, p.Addr).Addr()
 				}
 			}
 			return netip.Addr{}
@@ -65,6 +65,9 @@ func NewService(h part.Host, m Mesh, isInternetUp func() bool) *Service {
 			return r.h.Env.PublicResolver.LookupNetIP(ctx, "ip", host)
 		},
 		ProbeJoin: func(ctx context.Context, id mesh.NodeID, at netip.AddrPort) (bool, error) {
+			if !slices.ContainsFunc(r.mesh.Link().Peers(), func(p link.PeerInfo) bool { return p.Connected && p.UDPFault == "" }) {
+				return false, errNoUDP
+			}
 			socket, err := r.h.Env.ListenPacket(":0")
 			if err != nil {
 				return false, err

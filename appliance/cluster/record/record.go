@@ -40,6 +40,8 @@ type Record struct {
 	LearnedAddresses map[mesh.NodeID]netip.AddrPort `json:"learned,omitempty"`
 	JoinAddresses    map[string][]string            `json:"doors,omitempty"`
 	Domain           string                         `json:"domain,omitempty"`
+	// HTTPSPorts holds the port that each peer has announced, unless it is the default. 0 means that HTTPS is off.
+	HTTPSPorts map[mesh.NodeID]uint16 `json:"https_ports,omitempty"`
 	// Host is the fully qualified host name entered during setup; see appliance.ApplySavedHost.
 	Host string `json:"host,omitempty"`
 	// PeerPositions holds the last known position of each peer; see package rollback.

@@ -177,6 +177,9 @@ type Member struct {
 	// MeshPort is the UDP port on which other offices connect to this office. It is omitted for the
 	// default port.
 	MeshPort string `json:"mesh_port,omitempty"`
+	// TunnelReason is set if the direct connection to the office uses HTTPS instead of UDP. It is "udp-blocked" (the office
+	// does not respond over UDP) or "udp-mtu" (full-size UDP packets are lost).
+	TunnelReason string `json:"tunnel,omitempty"`
 }
 
 // Reachability is the result of testing whether an office can be reached from the Internet.

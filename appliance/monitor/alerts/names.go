@@ -96,6 +96,8 @@ const (
 	// NoDirectConnection reports that some offices are reachable only through a third office, which
 	// is normal behind NAT routers.
 	NoDirectConnection = "line.indirect"
+	// Tunneled reports that some offices are connected over HTTPS because UDP does not work.
+	Tunneled = "line.tunnel"
 	// SingleHub reports that the other offices can reach each other only through one office, which
 	// is therefore a single point of failure.
 	SingleHub = "mesh.hub"

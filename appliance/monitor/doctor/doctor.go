@@ -78,6 +78,10 @@ type Deps struct {
 	// Offices lists the other offices that this machine must reach, each as "host" or "host:port".
 	// They are looked up with SystemResolver.
 	Offices []string
+	// HTTPSPort is where to try a tunnel to those of the Offices that do not respond over UDP. 0 means not to try.
+	HTTPSPort uint16
+	// Tunnels describes the running node's connections that use HTTPS instead of UDP, and the reasons.
+	Tunnels []string
 	// SystemResolver resolves the other offices' host names (see Offices) in the same way as the node does.
 	SystemResolver SystemResolver
 	// InternalRecord is the record that this office's local DNS server should have, or nil if the
@@ -106,6 +110,9 @@ func Run(ctx context.Context, d Deps) []Finding {
 		out = append(out, d.fromOutside())
 	}
 	out = append(out, d.offices(ctx)...)
+	for _, text := range d.Tunnels {
+		out = append(out, ok("other office", "%s", text))
+	}
 	out = append(out, d.clock(), d.outside(ctx))
 	out = append(out, d.sender(ctx)...)
 	return append(out, d.memory(), d.disk())

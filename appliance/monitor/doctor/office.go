@@ -16,6 +16,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"posthouse/transport/link/tunnel"
 )
 
 // SystemResolver resolves names as the node does when it joins or connects to other offices,
@@ -113,6 +115,9 @@ func (d *Deps) office(ctx context.Context, at string) Finding {
 	switch best {
 	case answers:
 		return ok(check, "%s responds on UDP port %s.", host, port)
+	case tunnels:
+		return ok(check, "%s does not respond on UDP port %s, so traffic will use its HTTPS port %d. UDP is faster: check the firewalls "+
+			"between the offices, and that the MTU is at least 1280.", host, port, d.HTTPSPort)
 	case posthouse:
 		return Finding{Check: check, Text: fmt.Sprintf("%s is online, but UDP port %s is blocked.", host, port),
 			NextStep: "Check the firewalls between the offices, or ask your Internet provider."}
@@ -131,6 +136,7 @@ const (
 	nobody    presence = iota
 	machine            // something answers, or refuses
 	posthouse          // an office, by its greeting
+	tunnels            // an office that accepts a tunnel
 	answers            // at the mesh's UDP port
 )
 
@@ -141,9 +147,19 @@ func (d *Deps) look(ctx context.Context, host string, a netip.Addr, port string)
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
-	page := make(chan presence, 1)
+	page := make(chan presence, 2)
+	go func() { page <- d.tunnel(ctx, host, a) }()
 	go func() { page <- d.page(ctx, host, a) }()
-	return max(d.greeting(ctx, a), <-page)
+	return max(d.greeting(ctx, a), <-page, <-page)
+}
+
+// tunnel opens a tunnel to the HTTPS port and closes it again.
+func (d *Deps) tunnel(ctx context.Context, host string, a netip.Addr) presence {
+	target := tunnel.Target{Addr: netip.AddrPortFrom(a, d.HTTPSPort), Host: host}
+	if d.HTTPSPort == 0 || a.IsLoopback() || target.Probe(ctx, d.Dial) != nil { // offices on one machine use no tunnels
+		return nobody
+	}
+	return tunnels
 }
 
 // speaksQUIC requests the QUIC versions of a UDP port, which needs no key. A server answers a packet of an unknown version

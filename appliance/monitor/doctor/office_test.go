@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"posthouse/transport/link/tunnel"
 )
 
 // machineNames is what a machine finds by name.
@@ -110,5 +112,22 @@ func TestABlockedPortIsToldFromAWrongAddress(t *testing.T) {
 				t.Errorf("it says %+v, want %q", got, c.says)
 			}
 		})
+	}
+}
+
+func TestAnOfficeThatAcceptsATunnelPasses(t *testing.T) {
+	mux := tunnel.NewMux(nil)
+	defer mux.Close()
+	s := httptest.NewTLSServer(mux.Wrap(http.NotFoundHandler()))
+	defer s.Close()
+	d := Deps{Offices: []string{"203.0.113.1"}, HTTPSPort: 8443, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+		if address != "203.0.113.1:8443" {
+			return nil, os.ErrDeadlineExceeded
+		}
+		return new(net.Dialer).DialContext(ctx, network, s.Listener.Addr().String())
+	}}
+	const want = "does not respond on UDP port 44337, so traffic will use its HTTPS port 8443."
+	if got := d.offices(t.Context()); len(got) != 1 || !got[0].OK || !strings.Contains(got[0].Text, want) {
+		t.Errorf("got %+v, want %q", got, want)
 	}
 }

@@ -50,6 +50,7 @@ func (o *Monitor) conditions(s *apitypes.Status, m *meshSnapshot, w *waits) (out
 			NextStep: "No action is needed."})
 	}
 	o.linkConditions(s, m, w, add)
+	o.tunnelConditions(m, add)
 	for _, x := range o.h.Company.State().Members() {
 		if o.d.IsDiskFull(x.ID) {
 			add(alerts.Criticalf(alerts.DiskFull, x.Name, "The disk at the office %s is full: mail for its users is queued.", x.Name).
@@ -132,6 +133,33 @@ func (o *Monitor) linkConditions(s *apitypes.Status, m *meshSnapshot, w *waits, 
 	}
 	if len(indirect) > 0 {
 		add(indirectLinks(indirect))
+	}
+}
+
+// tunnelConditions reports the offices that are connected over HTTPS, in one alert for each reason.
+func (o *Monitor) tunnelConditions(m *meshSnapshot, add func(alerts.Condition)) {
+	for _, fault := range []link.UDPFault{link.UDPBlocked, link.UDPSizeLimited} {
+		var names []string
+		var since time.Time
+		for _, p := range m.Links {
+			if p.UDPFault == fault {
+				names = append(names, o.h.Company.State().NodeName(p.ID))
+				if since.IsZero() || p.Since.Before(since) {
+					since = p.Since
+				}
+			}
+		}
+		if len(names) == 0 {
+			continue
+		}
+		slices.Sort(names)
+		c := alerts.Noticef(alerts.Tunneled, string(fault), "Traffic to %s uses HTTPS because there is no response over UDP.",
+			apitypes.FormatList(names))
+		if fault == link.UDPSizeLimited {
+			c = c.WithText("Traffic to %s uses HTTPS because full-size UDP packets are lost.", apitypes.FormatList(names))
+		}
+		add(c.WithSince(since.UTC()).WithNext("Mail is not affected. To return to UDP, which is faster, allow UDP port %s between the offices "+
+			"and make sure that the MTU is at least 1280.", o.d.Cluster.Peers.MeshPort(o.h.Offices.Self())))
 	}
 }
 

@@ -25,6 +25,7 @@ var seenByAll = map[string]bool{
 	alerts.OfficeRevoked:        true,
 	alerts.DirectConnectionLost: true,
 	alerts.NoDirectConnection:   true,
+	alerts.Tunneled:             true,
 	alerts.SingleHub:            true,
 	alerts.Maintenance:          true,
 	alerts.JoinRequested:        true,

@@ -199,7 +199,7 @@ func (o *Monitor) collect(ctx context.Context) (s apitypes.Status, is Report, er
 		case m.ID == o.h.Offices.Self():
 			x.Path = "self"
 		case p.Connected:
-			x.Path = "direct"
+			x.Path, x.TunnelReason = "direct", string(p.UDPFault)
 		case p.Via != 0:
 			x.Path = "via " + state.NodeName(p.Via)
 		}
