@@ -15,14 +15,15 @@ import (
 
 // line is the bottleneck in front of one node, with a drop-tail buffer. All other nodes share it.
 type line struct {
-	mu     sync.Mutex
-	rate   float64       // bytes per second
-	rtt    time.Duration // when empty
-	buffer time.Duration
-	loss   float64
-	random *rand.Rand
-	free   time.Time // when the last packet has been transmitted
-	bytes  int
+	mu       sync.Mutex
+	rate     float64       // bytes per second
+	rtt      time.Duration // when empty
+	buffer   time.Duration
+	loss     float64
+	isUplink bool // it carries the node's outgoing packets instead
+	random   *rand.Rand
+	free     time.Time // when the last packet has been transmitted
+	bytes    int
 }
 
 func (l *line) drops() bool {
@@ -31,7 +32,17 @@ func (l *line) drops() bool {
 	return time.Until(l.free) > l.buffer || l.random.Float64() < l.loss
 }
 
+func (l *line) carries(p simnet.Packet) bool {
+	if l.isUplink {
+		return addrPort(p.From) == addrOfNode(1)
+	}
+	return addrPort(p.To) == addrOfNode(1)
+}
+
 func (l *line) delay(p simnet.Packet) time.Duration {
+	if !l.carries(p) {
+		return time.Microsecond
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.free.Before(time.Now()) {
@@ -81,37 +92,36 @@ func behindLine(t *testing.T, l *line, senders int, f func(*site), prepare ...fu
 	run(t, senders+1, func(t *testing.T, w *world) {
 		for i, n := range w.nodes {
 			n.stop()
-			settings := simnet.NodeBiDiLinkSettings{Latency: time.Microsecond}
-			if i == 0 {
-				settings = simnet.NodeBiDiLinkSettings{LatencyFunc: l.delay}
-			}
-			w.nodes[i] = w.makeOn(n.id, n.addr, 1, settings)
+			w.nodes[i] = w.makeOn(n.id, n.addr, 1, simnet.NodeBiDiLinkSettings{LatencyFunc: l.delay})
 		}
 		s := &site{line: l, t: t, w: w, sink: w.nodes[0], senders: w.nodes[1:]}
-		w.router = func(p *simnet.Packet) bool { return addrPort(p.To) != s.sink.addr || !l.drops() }
+		w.router = func(p *simnet.Packet) bool { return !l.carries(*p) || !l.drops() }
 		for _, n := range w.nodes {
 			n.SetPeers(n.id, w.peers())
 		}
 		for _, p := range prepare {
 			p(s)
 		}
-		listener := s.sink.listen("sink/1")
-		go func() {
-			for {
-				c, err := listener.Accept(t.Context())
-				if err != nil {
-					return
-				}
-				go func() {
-					defer c.Close()
-					io.Copy(io.Discard, c)
-				}()
-			}
-		}()
+		for _, n := range w.nodes {
+			go discard(t.Context(), n.listen("sink/1"))
+		}
 		w.startAll()
 		w.connected()
 		f(s)
 	})
+}
+
+func discard(ctx context.Context, l *Listener) {
+	for {
+		c, err := l.Accept(ctx)
+		if err != nil {
+			return
+		}
+		go func() {
+			defer c.Close()
+			io.Copy(io.Discard, c)
+		}()
+	}
 }
 
 // send returns how long it takes until the sink has confirmed the data.
@@ -140,11 +150,13 @@ type flow struct {
 }
 
 // flood starts a flow. Class Control is not paced, so it fills the buffer as a TCP transfer does.
-func (s *site) flood(from *node, class Class) *flow {
+func (s *site) flood(from *node, class Class) *flow { return s.floodTo(from, s.sink, class) }
+
+func (s *site) floodTo(from, to *node, class Class) *flow {
 	ctx, stop := context.WithCancel(s.t.Context())
 	f := &flow{stop: stop}
 	go func() {
-		c, err := from.Dial(ctx, s.sink.id, "sink/1", class)
+		c, err := from.Dial(ctx, to.id, "sink/1", class)
 		if err != nil {
 			s.t.Error(err)
 			return

@@ -210,6 +210,7 @@ type Endpoint struct {
 	codec *codec
 	// features is allFeatures, except in tests of older nodes.
 	features features
+	uplink   uplink
 	copies   throttle // of everything that this node sends in class Copy
 
 	seq      atomic.Uint64 // numbers the outgoing connections

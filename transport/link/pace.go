@@ -3,6 +3,7 @@ package link
 import (
 	"cmp"
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 type priority struct {
 	delay  time.Duration // queuing delay that it may add
 	period time.Duration // between measurements of the baseline
+	least  float64       // smallest window, in bytes
 	// yields makes the baseline the lowest round trip of two periods, so that the queues of other traffic count as its own.
 	yields bool
 }
@@ -20,18 +22,21 @@ type priority struct {
 // priority returns the priority of a paced class.
 func (c Class) priority() priority {
 	if c == Copy {
-		return priority{delay: 30 * time.Millisecond, period: 16 * time.Second, yields: true}
+		return priority{delay: 30 * time.Millisecond, period: 16 * time.Second, least: 2 * packet, yields: true}
 	}
-	return priority{delay: 150 * time.Millisecond, period: 4 * time.Second}
+	return priority{delay: 150 * time.Millisecond, period: 4 * time.Second, least: packet / 2}
 }
 
 const (
-	packet        = 1150 // stream bytes that fit in a packet
-	minWindow     = 2 * packet
+	packet        = 1150       // stream bytes that fit in a packet
 	burst         = 5 * packet // sent at once after a pause: a typical message, or 0.8 s at 64 kbit/s
 	initialWindow = burst + packet
 	maxWindow     = 64 << 20
 	chunk         = 28 * packet // maximum bytes in one paced write
+
+	// The first chunk after draining is so small that it delays no other connection's, and is acknowledged on its own.
+	probeBytes = 32
+	probeGap   = 30 * time.Millisecond // above the peer's acknowledgment delay
 )
 
 // pacer keeps a connection from filling the buffers on its path, where votes and pings would wait behind mail. It holds
@@ -40,8 +45,9 @@ const (
 // See "Pacing" in DESIGN.md.
 type pacer struct {
 	priority
-	stats func() quic.ConnectionStats
-	turn  chan struct{} // held by the writer that is next
+	stats  func() quic.ConnectionStats
+	uplink *uplink
+	turn   chan struct{} // held by the writer that is next
 
 	mu       sync.Mutex
 	window   float64   // bytes
@@ -58,8 +64,9 @@ type pacer struct {
 	base          time.Duration // round trip without our queue
 	lowest, prior time.Duration // lowest round trip in this period and in the one before; 0 if unknown
 	periodStart   time.Time
-	isDraining    bool // nothing is sent until nothing is in flight
-	hasQueued     bool // the path has shown a queue in this period
+	isDraining    bool   // nothing is sent until nothing is in flight and the uplink's pause has ended
+	lost          uint64 // packets at the start of the period
+	hasQueued     bool   // the path has shown a queue in this period
 }
 
 // flight is a chunk that has probably not been acknowledged yet.
@@ -69,10 +76,10 @@ type flight struct {
 	total int // bytes in flight just after it was sent
 }
 
-// newPacer starts with half the window that the peer's previous connection reached, which may be 0.
-func newPacer(prio priority, stats func() quic.ConnectionStats, learned float64) *pacer {
-	rtt := stats().MinRTT
-	return &pacer{priority: prio, stats: stats, turn: make(chan struct{}, 1), window: max(initialWindow, learned/2), base: rtt, lowest: rtt}
+// newPacer starts with a baseline of rtt, and half the window that the peer's previous connection reached, which may be 0.
+func newPacer(prio priority, stats func() quic.ConnectionStats, u *uplink, rtt time.Duration, learned float64) *pacer {
+	return &pacer{priority: prio, stats: stats, uplink: u, turn: make(chan struct{}, 1), window: max(initialWindow, learned/2),
+		base: rtt, lowest: rtt}
 }
 
 // learnedWindow returns the window, or 0 if too little was sent to test it.
@@ -112,47 +119,67 @@ func (p *pacer) isFasterThan(rate float64) bool {
 	return p.rate() > rate || p.stats().MinRTT < time.Millisecond && !p.hasQueued
 }
 
-// chunkBytes returns the size of the next write: whole packets, and little enough for other streams to get their turn.
+// chunkBytes returns the size of the next write: whole packets if the window allows, and little enough for other streams to get their turn.
 func (p *pacer) chunkBytes() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return min(chunk, max(1, int(p.window)/8/packet)*packet)
+	return min(chunk, max(1, int(p.window)/8/packet)*packet, int(p.window)/2)
 }
 
-// wait returns when n bytes may be sent, or when ctx has ended.
-func (p *pacer) wait(ctx context.Context, n int) {
+// wait returns when up to n bytes may be sent, or when ctx has ended, and reports how many. The caller then writes
+// them and calls wrote.
+func (p *pacer) wait(ctx context.Context, n int) int {
 	select {
 	case p.turn <- struct{}{}:
 		defer func() { <-p.turn }()
 	case <-ctx.Done():
-		return
+		return n
 	}
-	for d := p.admit(time.Now(), n); d > 0 && sleep(ctx, d); d = p.admit(time.Now(), n) {
+	for {
+		if admitted, d := p.admit(time.Now(), n); admitted > 0 || !sleep(ctx, d) {
+			return cmp.Or(admitted, n)
+		}
 	}
 }
 
-// admit counts n bytes as sent and returns 0, or returns how long to sleep before asking again.
-func (p *pacer) admit(now time.Time, n int) time.Duration {
+// wrote records that QUIC has taken a chunk, which its congestion control may have delayed.
+func (p *pacer) wrote(n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	if p.sentAt, p.polledAt = now, now; !p.yields && n > probeBytes {
+		p.uplink.occupy(now.Add(p.stats().LatestRTT))
+	}
+}
+
+// admit counts up to n bytes as sent and returns their number, or returns 0 and how long to sleep before asking again.
+func (p *pacer) admit(now time.Time, n int) (int, time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	st := p.stats()
 	p.observe(now, st)
-	p.renewBaseline(now, st)
+	hasDrained := p.renewBaseline(now, st)
 	// QUIC does not report acknowledgments, so a waiting writer polls for them.
 	poll := max(time.Millisecond, st.LatestRTT/16)
 	if len(p.flights) > 0 && (p.isDraining || float64(p.inFlight+n) > p.window) {
-		return max(poll, now.Sub(p.flights[0].at)/16)
+		return 0, max(poll, now.Sub(p.flights[0].at)/16)
 	}
-	if p.next.Before(now) {
+	if p.isDraining {
+		return 0, p.uplink.pausedUntil().Sub(now)
+	}
+	if p.next.Before(now) || hasDrained {
 		p.next = now
 	}
 	if early := p.next.Sub(now) - p.headStart(); early >= time.Millisecond {
-		return min(early, poll)
+		return 0, min(early, poll)
 	}
 	p.next, p.sentAt = p.next.Add(p.spacing(float64(n))), now
+	if hasDrained {
+		n, p.next = min(n, probeBytes), now.Add(probeGap+p.headStart())
+	}
 	p.inFlight += n
 	p.flights = append(p.flights, flight{at: now, bytes: n, total: p.inFlight})
-	return 0
+	return n, 0
 }
 
 // observe removes the flights that were sent more than a round trip before the last packet arrived, and adjusts the window.
@@ -174,17 +201,18 @@ func (p *pacer) observe(now time.Time, st quic.ConnectionStats) {
 	}
 	p.inFlight -= delivered
 	if delivered > 0 && isTimely {
-		p.adjust(rtt, total, delivered)
+		p.adjust(rtt, total, float64(delivered)/min(p.window, float64(st.CongestionWindow)))
 	}
 }
 
 // adjust updates the baseline and the window, given that the round trip was rtt with total bytes in flight.
-func (p *pacer) adjust(rtt time.Duration, total, delivered int) {
+// weight is the part of a round trip's bytes that this sample covers.
+func (p *pacer) adjust(rtt time.Duration, total int, weight float64) {
 	p.lowest = min(rtt, cmp.Or(p.lowest, rtt))
 	p.base = min(p.lowest, cmp.Or(p.prior, rtt))
 	queued, allowed := rtt-p.base, p.allowedDelay()
-	// The path delivered total bytes per rtt. The extra packet evens out the shares of connections on one line.
-	target := float64(total)*float64(p.base+allowed)/float64(rtt) + packet
+	// The path delivered total bytes per rtt. The extra bytes favor small windows, which evens out the shares of a line.
+	target := float64(total)*float64(p.base+allowed)/float64(rtt) + min(8*math.Sqrt(p.window), packet)
 	if queued < allowed/4 {
 		target = max(target, 2*float64(total))
 	}
@@ -192,38 +220,46 @@ func (p *pacer) adjust(rtt time.Duration, total, delivered int) {
 	case queued < allowed/2: // the writers may have been the limit, so the sample can only raise the window
 		p.window = max(p.window, target)
 	case queued > allowed || target > p.window:
-		p.window += (target - p.window) * min(1, float64(delivered)/p.window)
+		p.window += (target - p.window) * min(1, weight)
 		p.hasQueued = true
 	}
-	p.window = min(max(p.window, minWindow), maxWindow)
+	p.window = min(max(p.window, p.least), maxWindow)
 	p.isTested = p.isTested || float64(total) > p.window/2
 }
 
-// renewBaseline forgets old round trips at a moment when none of our bytes are queued on the path. If the connection
-// is not idle, it first drains them. Periods follow the wall clock, so all connections of all offices drain together,
-// and none mistakes the queue of another for the baseline.
-func (p *pacer) renewBaseline(now time.Time, st quic.ConnectionStats) {
+// renewBaseline forgets old round trips at a moment when none of this node's bytes are queued on the path. If the
+// connection is not idle, it first drains them, and reports when that has ended. Periods follow the wall clock, so all
+// connections of all offices drain together, and none mistakes the queue of another for the baseline.
+func (p *pacer) renewBaseline(now time.Time, st quic.ConnectionStats) (hasDrained bool) {
 	period := p.period
 	for period < 16*st.MinRTT { // draining leaves the line idle for a round trip
 		period *= 2
 	}
-	isDue := false
-	if start := now.Truncate(period); !start.Equal(p.periodStart) {
-		p.periodStart = start
-		p.isDraining = st.LatestRTT-st.MinRTT > p.delay/2
-		isDue = p.yields && !p.isDraining
-	}
 	isEmpty := len(p.flights) == 0
-	wasIdle := isEmpty && now.Sub(p.sentAt) > 2*st.LatestRTT
-	if isDue || isEmpty && p.isDraining || wasIdle && !p.yields {
+	wasIdle := isEmpty && !p.isDraining && now.Sub(p.sentAt) > 2*st.LatestRTT
+	isDue := wasIdle && !p.yields && !now.Before(p.uplink.busyUntil())
+	if start := now.Truncate(period); !start.Equal(p.periodStart) {
+		pause := st.LatestRTT * 5 / 4
+		if st.PacketsLost != p.lost { // QUIC goes on retransmitting for another round trip
+			pause += st.LatestRTT
+		}
+		p.periodStart, p.lost = start, st.PacketsLost
+		hasQueue := st.LatestRTT-min(st.MinRTT, p.base) > p.delay/2
+		p.isDraining = p.isDraining || !wasIdle && hasQueue && p.uplink.joinPause(start, now, pause)
+		isDue = isDue || p.yields && !p.isDraining
+	}
+	if p.isDraining && isEmpty {
+		late := now.Sub(p.uplink.pausedUntil())
+		// After probeGap, the other connections fill the queue again.
+		p.isDraining, hasDrained = late < 0, late >= 0 && (late < probeGap || p.yields)
+	}
+	if isDue || hasDrained {
 		if p.yields {
 			p.prior = p.lowest
 		}
-		if !wasIdle {
-			p.next = now.Add(p.headStart()) // a burst would spoil the measurements of other connections
-		}
-		p.lowest, p.isDraining, p.hasQueued = 0, false, false
+		p.lowest, p.hasQueued = 0, false
 	}
+	return hasDrained
 }
 
 // sleep waits for d and reports whether ctx is still live.

@@ -390,9 +390,14 @@ func (e *Endpoint) newSession(p *peer, conn *quic.Conn, h *hello, dialer mesh.No
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	// The handshake may have waited behind this node's other mail. The control connection has seen the line empty.
+	rtt := conn.ConnectionStats().MinRTT
+	if control := p.current(Control); control != nil {
+		rtt = min(rtt, control.conn.ConnectionStats().MinRTT)
+	}
 	for class := Bulk; class < classes; class++ {
 		if s.features.supported(class) == s.class {
-			s.pacers[class] = newPacer(class.priority(), conn.ConnectionStats, p.windows[class])
+			s.pacers[class] = newPacer(class.priority(), conn.ConnectionStats, &e.uplink, rtt, p.windows[class])
 		}
 	}
 	return s

@@ -150,14 +150,16 @@ func (c *Conn) write(p []byte) (written int, err error) {
 			for _, t := range throttles {
 				t.wait(ctx, n)
 			}
-			pace.wait(ctx, n)
+			n = pace.wait(ctx, n)
 		}
 		if d := c.stall.Load(); d > 0 {
 			n = min(n, chunk)
 			c.st.SetDeadline(time.Now().Add(time.Duration(d))) // a reply is not due before its request has been sent
 		}
 		n, err = c.st.Write(p[written : written+n])
-		c.written.Add(int64(n))
+		if c.written.Add(int64(n)); pace != nil {
+			pace.wrote(n)
+		}
 		if written += n; err != nil || written == len(p) {
 			return written, err
 		}
