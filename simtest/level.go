@@ -33,9 +33,9 @@ const (
 	levelTime = 2 * time.Minute
 	// levelSlack is how many extra goroutines an office may have, for services that were first used during the run.
 	levelSlack = 4
-	// quicEnds is how many connection endpoints a pair of offices may keep: two each for control, bulk and mail
-	// clients. That doubles if both offices dialed and a stream, such as Raft's, keeps the redundant connection open.
-	quicEnds = 12
+	// quicEnds is how many connection endpoints a pair of offices may keep: two for each of the four
+	// classes. That doubles if both offices dialed and a stream, such as Raft's, keeps the redundant connection open.
+	quicEnds = 16
 	// quicCosts is the number of goroutines per endpoint, including its streams.
 	quicCosts = 8
 	// raftStreams is how many idle streams Raft pools from one node to another (see mesh/election). The pool fills when
