@@ -249,6 +249,17 @@ func (a *Archive) Run(ctx context.Context) error {
 // Changed notifies the archive that the settings may have changed.
 func (a *Archive) Changed() { a.wake() }
 
+// AwaitSettings returns when the log says whether archiving is on as the settings do, or when ctx ends. Messages that
+// are accepted from then on are treated accordingly.
+func (a *Archive) AwaitSettings(ctx context.Context) {
+	for ctx.Err() == nil {
+		if _, on, err := a.d.Journal.View().Get(onKey); err != nil || on == a.d.Settings().On {
+			return
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
 // follow archives all outstanding records of the log.
 func (a *Archive) follow(ctx context.Context) error {
 	set := a.d.Settings()

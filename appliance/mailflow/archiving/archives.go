@@ -302,6 +302,11 @@ func (a *Archives) change(ctx context.Context, r apitypes.ArchiveChange) (apityp
 	if _, err := a.Company.Propose(ctx, &domain.SetSettings{Values: v}); err != nil {
 		return apitypes.Archive{}, err
 	}
+	if a.Lifecycle.CheckStarted() == nil {
+		brief, cancel := context.WithTimeout(ctx, 2*time.Second) // a full disk must not block the response
+		defer cancel()
+		a.own.AwaitSettings(brief)
+	}
 	return a.status(ctx)
 }
 
