@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"slices"
@@ -157,6 +158,9 @@ func (s *site) floodTo(from, to *node, class Class) *flow {
 	f := &flow{stop: stop}
 	go func() {
 		c, err := from.Dial(ctx, to.id, "sink/1", class)
+		for i := 0; i < 3 && errors.Is(err, ErrUnreachable); i++ { // a full buffer can drop the handshake, so the queue also retries
+			c, err = from.Dial(ctx, to.id, "sink/1", class)
+		}
 		if err != nil {
 			s.t.Error(err)
 			return

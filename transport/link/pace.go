@@ -51,10 +51,11 @@ type pacer struct {
 
 	mu       sync.Mutex
 	window   float64   // bytes
-	isTested bool      // the window has been in use
+	first    float64   // the initial window
 	flights  []flight  // oldest first
 	inFlight int       // sum of their bytes
 	next     time.Time // when the next chunk is due
+	heldAt   time.Time // when a writer last had to wait, for the pacer or for QUIC
 	sentAt   time.Time // of the last chunk
 
 	polledAt   time.Time
@@ -78,15 +79,15 @@ type flight struct {
 
 // newPacer starts with a baseline of rtt, and half the window that the peer's previous connection reached, which may be 0.
 func newPacer(prio priority, stats func() quic.ConnectionStats, u *uplink, rtt time.Duration, learned float64) *pacer {
-	return &pacer{priority: prio, stats: stats, uplink: u, turn: make(chan struct{}, 1), window: max(initialWindow, learned/2),
-		base: rtt, lowest: rtt}
+	window := max(initialWindow, learned/2)
+	return &pacer{priority: prio, stats: stats, uplink: u, turn: make(chan struct{}, 1), window: window, first: window, base: rtt, lowest: rtt}
 }
 
-// learnedWindow returns the window, or 0 if too little was sent to test it.
+// learnedWindow returns the window, or 0 if too little was sent to correct what the previous connection learned.
 func (p *pacer) learnedWindow() float64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.isTested {
+	if p.window >= p.first && p.window < 2*p.first {
 		return 0
 	}
 	return p.window
@@ -147,16 +148,27 @@ func (p *pacer) wrote(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
+	if now.Sub(p.sentAt) >= time.Millisecond {
+		p.heldAt = now
+	}
 	if p.sentAt, p.polledAt = now, now; !p.yields && n > probeBytes {
 		p.uplink.occupy(now.Add(p.stats().LatestRTT))
 	}
 }
 
 // admit counts up to n bytes as sent and returns their number, or returns 0 and how long to sleep before asking again.
-func (p *pacer) admit(now time.Time, n int) (int, time.Duration) {
+func (p *pacer) admit(now time.Time, n int) (admitted int, _ time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	defer func() {
+		if admitted == 0 {
+			p.heldAt = now
+		}
+	}()
 	st := p.stats()
+	if p.sentAt.IsZero() && p.window == initialWindow && now.Before(p.uplink.busyUntil()) {
+		p.window, n = packet, min(n, packet) // several first bursts together would overflow a narrow line
+	}
 	p.observe(now, st)
 	hasDrained := p.renewBaseline(now, st)
 	// QUIC does not report acknowledgments, so a waiting writer polls for them.
@@ -224,7 +236,6 @@ func (p *pacer) adjust(rtt time.Duration, total int, weight float64) {
 		p.hasQueued = true
 	}
 	p.window = min(max(p.window, p.least), maxWindow)
-	p.isTested = p.isTested || float64(total) > p.window/2
 }
 
 // renewBaseline forgets old round trips at a moment when none of this node's bytes are queued on the path. If the
@@ -244,8 +255,9 @@ func (p *pacer) renewBaseline(now time.Time, st quic.ConnectionStats) (hasDraine
 			pause += st.LatestRTT
 		}
 		p.periodStart, p.lost = start, st.PacketsLost
+		isBusy := now.Sub(p.heldAt) < 2*st.LatestRTT // otherwise a pause would only delay a user's click
 		hasQueue := st.LatestRTT-min(st.MinRTT, p.base) > p.delay/2
-		p.isDraining = p.isDraining || !wasIdle && hasQueue && p.uplink.joinPause(start, now, pause)
+		p.isDraining = p.isDraining || isBusy && hasQueue && p.uplink.joinPause(start, now, pause)
 		isDue = isDue || p.yields && !p.isDraining
 	}
 	if p.isDraining && isEmpty {
