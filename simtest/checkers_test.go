@@ -156,7 +156,7 @@ func TestCheckerDetectsLeaks(t *testing.T) {
 		},
 		"200 before the faults: 9 more in dial": func(l *resourceUsage) { l.goroutines["dial"] += 2*levelSlack + 1 },
 		"11 Raft streams":                       func(l *resourceUsage) { l.goroutines[raftEnd] = 11 },
-		"13 QUIC connection endpoints":          func(l *resourceUsage) { l.quic = 13 },
+		"17 QUIC connection endpoints":          func(l *resourceUsage) { l.quic = 17 },
 		"plzen has 5 files open":                func(l *resourceUsage) { l.files["plzen"] = 5 },
 		"outgoing connections: 1 open":          func(l *resourceUsage) { l.conns["hq"] = conns{dialled: 1} },
 		"incoming connections: 1 open":          func(l *resourceUsage) { l.conns["hq"] = conns{accepted: 1} },
