@@ -251,7 +251,7 @@ func (p *pacer) renewBaseline(now time.Time, st quic.ConnectionStats) (hasDraine
 	isDue := wasIdle && !p.yields && !now.Before(p.uplink.busyUntil())
 	if start := now.Truncate(period); !start.Equal(p.periodStart) {
 		pause := st.LatestRTT * 5 / 4
-		if st.PacketsLost != p.lost { // QUIC goes on retransmitting for another round trip
+		if st.PacketsLost != p.lost { // QUIC retransmits for another round trip
 			pause += st.LatestRTT
 		}
 		p.periodStart, p.lost = start, st.PacketsLost

@@ -226,7 +226,7 @@ func (q *Queue) full(d *dest) bool {
 	return len(d.window) >= maxWindow || q.windowLegs >= maxWindows && len(d.window) > 0
 }
 
-// hasEnough reports whether the window can do without further rows for now. If all its ready legs must wait, a later one
+// hasEnough reports whether the window currently needs no further rows. If all its ready legs must wait, a later one
 // may fit another lane, but rows are read for that only when the window has room for a whole batch.
 func (q *Queue) hasEnough(d *dest, now time.Duration) bool {
 	if !q.hasReady(d, now) {
