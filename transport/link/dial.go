@@ -283,16 +283,16 @@ func (s *session) request(ctx context.Context, h header) error {
 	defer context.AfterFunc(ctx, c.Reset)()
 	c.CloseWrite()
 	if _, err := c.Read(make([]byte, 1)); err != io.EOF {
-		return cmp.Or(err, errors.New("an answer that makes no sense"))
+		return cmp.Or(err, errors.New("unexpected response"))
 	}
 	return nil
 }
 
 // answerCallBack handles kindCallBack. It ends the stream once the connection is established.
 func (e *Endpoint) answerCallBack(ctx context.Context, c *Conn, class Class) {
-	ctx, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
+	attempt, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
 	defer cancel()
-	if _, err := e.connect(ctx, ctx, c.peer, c.s.conn.RemoteAddr(), class); err != nil {
+	if _, err := e.connect(ctx, attempt, c.peer, c.s.conn.RemoteAddr(), class); err != nil {
 		c.reset(streamNoRoute)
 		return
 	}

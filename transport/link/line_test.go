@@ -82,6 +82,7 @@ func (l *line) watch(d time.Duration) (median, worst time.Duration) {
 type site struct {
 	*line
 	t       *testing.T
+	ctx     context.Context // ends before the nodes stop
 	w       *world
 	sink    *node
 	senders []*node
@@ -95,7 +96,9 @@ func behindLine(t *testing.T, l *line, senders int, f func(*site), prepare ...fu
 			n.stop()
 			w.nodes[i] = w.makeOn(n.id, n.addr, 1, simnet.NodeBiDiLinkSettings{LatencyFunc: l.delay})
 		}
-		s := &site{line: l, t: t, w: w, sink: w.nodes[0], senders: w.nodes[1:]}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		s := &site{line: l, t: t, ctx: ctx, w: w, sink: w.nodes[0], senders: w.nodes[1:]}
 		w.router = func(p *simnet.Packet) bool { return !l.carries(*p) || !l.drops() }
 		for _, n := range w.nodes {
 			n.SetPeers(n.id, w.peers())
@@ -154,7 +157,7 @@ type flow struct {
 func (s *site) flood(from *node, class Class) *flow { return s.floodTo(from, s.sink, class) }
 
 func (s *site) floodTo(from, to *node, class Class) *flow {
-	ctx, stop := context.WithCancel(s.t.Context())
+	ctx, stop := context.WithCancel(s.ctx)
 	f := &flow{stop: stop}
 	go func() {
 		c, err := from.Dial(ctx, to.id, "sink/1", class)
@@ -168,6 +171,9 @@ func (s *site) floodTo(from, to *node, class Class) *flow {
 		context.AfterFunc(ctx, c.Reset)
 		for data := make([]byte, 8*packet); err == nil; f.bytes.Store(c.BytesWritten()) {
 			_, err = c.Write(data)
+		}
+		if ctx.Err() == nil {
+			s.t.Errorf("the transfer to node %d failed: %v", to.id, err)
 		}
 	}()
 	return f

@@ -361,7 +361,11 @@ func (e *Endpoint) tryGreet(ctx context.Context, conn *quic.Conn, want *peer, cl
 	if err != nil {
 		return nil, fmt.Errorf("open hello: %w", err)
 	}
-	st.SetDeadline(time.Now().Add(e.cfg.HandshakeTimeout))
+	wait := e.cfg.HandshakeTimeout
+	if class != Control { // the peer's answer may compete with the mail that it already sends
+		wait = headerWait
+	}
+	st.SetDeadline(time.Now().Add(wait))
 	stop := context.AfterFunc(ctx, func() { st.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	if _, err := st.Write(ours); err != nil {

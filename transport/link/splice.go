@@ -235,7 +235,7 @@ func (c *Conn) untrackSplice() {
 
 // acceptSpliced accepts a forwarded stream. Only the inner TLS handshake authenticates its sender.
 func (e *Endpoint) acceptSpliced(ctx context.Context, under *Conn, h header) {
-	ctx, cancel := context.WithTimeout(ctx, e.cfg.HandshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, headerWait)
 	defer cancel()
 	t := tls.Server(under, e.deps.Identity.ServerTLS(e.check, e.features.spliceProtocols()...))
 	if err := t.HandshakeContext(ctx); err != nil {
@@ -259,7 +259,7 @@ func (e *Endpoint) acceptSpliced(ctx context.Context, under *Conn, h header) {
 	if !e.trackSplice(c) {
 		return
 	}
-	c.SetReadDeadline(time.Now().Add(e.cfg.HandshakeTimeout))
+	c.SetReadDeadline(time.Now().Add(headerWait))
 	inner, err := readHeader(t)
 	if err != nil || inner.kind != kindService {
 		c.reset(streamProtocol)

@@ -451,10 +451,14 @@ func (s *session) acceptStreams() {
 	}
 }
 
+// headerWait limits how long an admitted peer may take to send a stream's header, or to finish the handshake of a
+// spliced stream. The sender already counts the stream as open, and on a full line its bytes can be dropped several times.
+const headerWait = 30 * time.Second
+
 // incoming reads a stream's header and dispatches the stream.
 func (s *session) incoming(ctx context.Context, c *Conn) {
 	e := s.e
-	c.st.SetReadDeadline(time.Now().Add(e.cfg.HandshakeTimeout))
+	c.st.SetReadDeadline(time.Now().Add(headerWait))
 	h, err := readHeader(c.st)
 	if err != nil {
 		e.log.Warn("stream refused", "peer", s.peer.id.String(), "err", err)
