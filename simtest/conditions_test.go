@@ -115,9 +115,8 @@ func TestMeshIsStableOnASaturatedUplink(t *testing.T) {
 		competing Direction
 	}{
 		{"a branch sends", 3, Uplink{"plzen", 128e3}, branches[:1], hq, 800_000, ""},
-		// At 256 kbit/s, the master can lose its role in the next two cases; see "Known problems" in DESIGN.md.
-		{"the master sends to four offices", 5, Uplink{"hq", 512e3}, hq, branches, 700_000, ""},
-		{"the master receives from four offices", 5, Uplink{"hq", 512e3}, branches, hq, 700_000, ""},
+		{"the master sends to four offices", 5, Uplink{"hq", 256e3}, hq, branches, 350_000, ""},
+		{"the master receives from four offices", 5, Uplink{"hq", 256e3}, branches, hq, 350_000, ""},
 		{"the master sends to four offices beside an upload", 5, Uplink{"hq", 2e6}, hq, branches, 2_600_000, Upload},
 		{"a branch receives beside a download", 3, Uplink{"plzen", 512e3}, hq, branches[:1], 2_800_000, Download},
 	} {

@@ -73,7 +73,7 @@ type Command struct {
 type Config struct {
 	Self      mesh.NodeID
 	Heartbeat time.Duration // also the election timeout; default 3 s
-	Lease     time.Duration // default 1.5 s
+	Lease     time.Duration // how long a master lasts without a majority; default 2.5 s, which outlasts drops on a full line
 	Commit    time.Duration // default 1 s
 	TakeBack  time.Duration // steady contact before a node of higher priority regains the master role; default 60 s
 	DeadFor   time.Duration // before a spare replaces a silent voter; default 10 min
@@ -194,7 +194,7 @@ func New(cfg Config, d Deps) (*Election, error) {
 		}
 	}
 	def(&cfg.Heartbeat, 3*time.Second)
-	def(&cfg.Lease, 1500*time.Millisecond)
+	def(&cfg.Lease, 2500*time.Millisecond)
 	def(&cfg.Commit, time.Second)
 	def(&cfg.TakeBack, defaultTakeBack)
 	def(&cfg.DeadFor, defaultDeadFor)
