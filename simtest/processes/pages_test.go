@@ -81,7 +81,7 @@ func newBrowser(t *testing.T) tab {
 func (b tab) another() tab {
 	var mu sync.Mutex
 	var refused []string
-	ctx, cancel := chromedp.NewContext(b.ctx, chromedp.WithListener(func(event any) {
+	ctx := browsertest.NewContext(b.t, b.ctx, chromedp.WithListener(func(event any) {
 		if said, ok := event.(*log.EventEntryAdded); ok && strings.Contains(said.Entry.Text, "Content Security Policy") {
 			mu.Lock()
 			defer mu.Unlock()
@@ -89,16 +89,12 @@ func (b tab) another() tab {
 		}
 	}))
 	b.t.Cleanup(func() {
-		cancel()
 		mu.Lock()
 		defer mu.Unlock()
 		if refused != nil {
 			b.t.Errorf("in the browser's console: %q", refused)
 		}
 	})
-	if err := chromedp.Do(ctx); err != nil { // the tab lives as long as the context that opened it
-		b.t.Fatal(err)
-	}
 	return tab{b.t, ctx}
 }
 

@@ -30,9 +30,7 @@ func signedInBrowser(t *testing.T, s *Server) (*browsertest.Browser, *httptest.S
 func chromium(t *testing.T, s *Server) (ctx context.Context, at string) {
 	node := httptest.NewTLSServer(s.PublicHandler())
 	t.Cleanup(node.Close)
-	ctx, cancel := chromedp.NewContext(browsertest.Allocator(t))
-	t.Cleanup(cancel)
-	ctx, cancel = context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(browsertest.NewContext(t, browsertest.Allocator(t)), time.Minute)
 	t.Cleanup(cancel)
 	if err := chromedp.Do(ctx, chromedp.Navigate(node.URL+"/login"), chromedp.SendKeys(chromedp.CSS("[name=name]"), "anna"),
 		chromedp.SendKeys(chromedp.CSS("[name=password]"), "right"), chromedp.Click(chromedp.CSS("main button")),

@@ -102,18 +102,29 @@ func (b *Browser) NewTab() *Browser {
 	return openTab(b.t, b.ctx)
 }
 
+// NewContext opens a tab in the browser of parent, or starts one if parent is an allocator. The tab is closed when the
+// test ends. Chromium occasionally crashes while it starts, before it has loaded any page; it is then started again.
+func NewContext(t testing.TB, parent context.Context, options ...chromedp.ContextOption) context.Context {
+	t.Helper()
+	for attempt := 1; ; attempt++ {
+		ctx, cancel := chromedp.NewContext(parent, options...)
+		t.Cleanup(cancel)
+		err := chromedp.Do(ctx) // the tab lives as long as the context of its first action
+		if err == nil {
+			return ctx
+		}
+		if attempt == 3 || !strings.Contains(err.Error(), "chrome failed to start") {
+			t.Fatalf("open a tab: %v", err)
+		}
+		t.Logf("attempt %d: %v", attempt, err)
+	}
+}
+
 func openTab(t testing.TB, parent context.Context) *Browser {
 	t.Helper()
 	b := &Browser{t, &tab{fileChoice: make(chan cdp.BackendNodeID, 1)}}
-	var cancel context.CancelFunc
-	b.ctx, cancel = chromedp.NewContext(parent, chromedp.WithListener(b.handleEvent))
-	t.Cleanup(func() {
-		b.CheckErrors()
-		cancel()
-	})
-	if err := chromedp.Do(b.ctx); err != nil { // the tab lives as long as the context of its first action
-		t.Fatalf("open a tab: %v", err)
-	}
+	b.ctx = NewContext(t, parent, chromedp.WithListener(b.handleEvent))
+	t.Cleanup(b.CheckErrors)
 	call(b, emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true})
 	call(b, page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: mouseHook})
 	b.Desktop()

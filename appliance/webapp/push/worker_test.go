@@ -16,6 +16,7 @@ import (
 	"github.com/chromedp/cdproto/target"
 	"github.com/chromedp/chromedp"
 
+	"posthouse/appliance/webapp/browsertest"
 	"posthouse/appliance/webapp/layout"
 )
 
@@ -36,8 +37,7 @@ func TestPartABrowserShowsWhatIsSent(t *testing.T) {
 	defer cancel()
 	ctx, end := chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox)...)
 	defer end()
-	ctx, leave := chromedp.NewContext(ctx)
-	defer leave()
+	ctx = browsertest.NewContext(t, ctx)
 	registered := make(chan serviceworker.RegistrationID, 100)
 	run := func(script string) (got string) {
 		t.Helper()

@@ -27,6 +27,7 @@ import (
 
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/webapp/browsertest"
 	"posthouse/appliance/webapp/layout"
 	"posthouse/appliance/webapp/outbox/outboxtest"
 	"posthouse/appliance/webapp/portal"
@@ -175,8 +176,7 @@ func browser(t *testing.T, at string) (ctx context.Context, show func(address st
 	ctx, cancel := chromedp.NewExecAllocator(t.Context(),
 		append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.IgnoreCertErrors)...)
 	t.Cleanup(cancel)
-	ctx, cancel = chromedp.NewContext(ctx)
-	t.Cleanup(cancel)
+	ctx = browsertest.NewContext(t, ctx)
 	if err := chromedp.Do(ctx, screen(1280, "light")); err != nil {
 		t.Fatal(err)
 	}
