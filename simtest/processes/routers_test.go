@@ -1,6 +1,7 @@
 package processes
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -23,11 +24,12 @@ import (
 // with the process that namespaced has started, and none has a route out.
 type internet struct {
 	*Mesh
-	t     *testing.T
-	state demo.State
-	zone  string            // the DNS server's zone file
-	at    map[string]string // public addresses, by office
-	procs map[string]*Proc
+	t        *testing.T
+	state    demo.State
+	zone     string            // the DNS server's zone file
+	at       map[string]string // public addresses, by office
+	programs map[string]string // by office, if not the current one
+	procs    map[string]*Proc
 }
 
 const nameServer = "203.0.113.53"
@@ -176,7 +178,10 @@ func (in *internet) start(office string) {
 	p := &Proc{m: in.Mesh, Office: office}
 	in.procs[office] = p
 	in.t.Cleanup(p.Kill)
+	current := in.bin
+	in.bin = cmp.Or(in.programs[office], current)
 	p.Exec()
+	in.bin = current
 	p.Ready(5 * time.Second)
 }
 

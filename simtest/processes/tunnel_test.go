@@ -11,7 +11,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 )
 
-// The branch can only dial out, and its router drops all UDP except DNS.
+// The branch can only dial out, and its router drops all UDP except DNS. The other branch runs a release without tunnels.
 func TestPartOfficeWithoutUDP(t *testing.T) {
 	t.Parallel()
 	for _, tool := range []string{"ip", "nft", "unshare"} {
@@ -19,10 +19,12 @@ func TestPartOfficeWithoutUDP(t *testing.T) {
 			t.Skip("needs root and nftables; make parts installs it")
 		}
 	}
+	older := program(t, "2219652")
 	if !namespaced(t) {
 		return
 	}
 	in := newInternet(t)
+	in.programs = map[string]string{"brno": older}
 	in.office("hq")
 	in.branch("brno", "masquerade")
 	in.branch("plzen", "masquerade")
