@@ -38,6 +38,8 @@ var allowedImporters = map[string][]string{
 	"github.com/hashicorp/go-hclog":        {"mesh/election"},
 	"github.com/google/btree":              {"mailstore/kv"},
 	"filippo.io/age":                       {"appliance/data/backup"},
+	"github.com/minio":                     {"appliance/data/backup/s3"},
+	"github.com/johannesboyne/gofakes3":    {},
 	"github.com/ProtonMail/go-crypto":      {"appliance/cluster/updates"},
 	"github.com/tdewolff/parse":            {"appliance/webapp/webmail/sanitize"},
 	"rsc.io/qr":                            {"appliance/webapp/layout"},

@@ -80,17 +80,22 @@ func (m *Mesh) measure(office string, f func()) cost {
 	}
 	used, written := cpu(m.tb, m.Node(office).PID), m.logged(office)
 	f()
-	c := cost{cpu: cpu(m.tb, m.Node(office).PID) - used, log: m.logged(office) - written}
-	status, err := os.ReadFile(proc + "status")
+	return cost{cpu: cpu(m.tb, m.Node(office).PID) - used, log: m.logged(office) - written, peak: peakMemory(m.tb, m.Node(office).PID)}
+}
+
+// peakMemory returns the most bytes that a process has had resident.
+func peakMemory(tb testing.TB, pid int) int64 {
+	tb.Helper()
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
-		m.tb.Fatal(err)
+		tb.Fatal(err)
 	}
+	var kibibytes int64
 	_, peak, _ := strings.Cut(string(status), "VmHWM:")
-	if _, err := fmt.Sscan(peak, &c.peak); err != nil {
-		m.tb.Fatal(err)
+	if _, err := fmt.Sscan(peak, &kibibytes); err != nil {
+		tb.Fatal(err)
 	}
-	c.peak <<= 10
-	return c
+	return kibibytes << 10
 }
 
 // colleagues returns the users of the first office, and has their passwords cached.

@@ -19,9 +19,9 @@ import (
 )
 
 func (a *app) backup() *cobra.Command {
-	c := &cobra.Command{Use: "backup", Short: "Back up each office's mail to another office or a folder",
-		Long: `Every night, each office backs up its new mail and calendar data to another office or to a
-folder. The folder must be on a disk or network share that is mounted at each office.
+	c := &cobra.Command{Use: "backup", Short: "Back up each office's mail to another office, a folder or an S3 bucket",
+		Long: `Every night, each office backs up its new mail and calendar data to another office, a folder
+or an S3 bucket. A folder must be on a disk or share that is mounted at each office.
 Backups are encrypted, so the office that stores them cannot read them. The backup key is
 shown only once and is not stored at any office.`,
 		Example: `  posthouse backup on praha
@@ -73,13 +73,19 @@ shown only once and is not stored at any office.`,
 		})
 	}
 	var newKey bool
-	var keep string
-	on := a.asks(&cobra.Command{Use: "on OFFICE|/FOLDER", Short: "Turn on nightly backups to an office or a folder",
+	var keep, via string
+	var access apitypes.BucketAccess
+	on := a.asks(&cobra.Command{Use: "on OFFICE|/FOLDER|s3://BUCKET/PREFIX", Short: "Turn on nightly backups to an office, folder or bucket",
 		Args: usage(cobra.RangeArgs(1, 2)),
 		Long: `Turns on nightly backups. OFFICE stores the backups of all other offices. The backup of
 OFFICE itself is stored at another office. Alternatively, specify a folder as an absolute
 path. Each office must have a disk or share mounted there that the posthouse user can
 write to.
+
+For an S3 bucket, add --endpoint. The command prompts for the access key and the secret key
+(in a script, pass them as two lines on standard input) and tests them. One master candidate
+receives the backups of all offices, including its own, and copies them to the bucket.
+To change other settings later, repeat the bucket's URL without --endpoint.
 
 The first time you run the command, it shows the backup key. Nothing can be restored
 without this key. If the key is lost, use --new-key to create a new one; all mail is then
@@ -90,6 +96,7 @@ default 7 daily, 4 weekly and 12 monthly ones. They share unchanged files. The s
 until you pass --keep again. Lower numbers and --keep=off take effect after 7 days.`,
 		Example: `  posthouse backup on praha
   posthouse backup on /mnt/backup
+  posthouse backup on s3://company-backup/mail --endpoint https://s3.example.com --keep
   posthouse backup on praha --keep
   posthouse backup on praha --keep=14,8,24`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, args []string) error {
@@ -97,7 +104,11 @@ until you pass --keep again. Lower numbers and --keep=off take effect after 7 da
 			if err != nil {
 				return err
 			}
-			s, err := api.ChangeBackup.Call(c.Context(), n, apitypes.BackupChange{To: args[0], NewKey: newKey, Keep: retention})
+			change := apitypes.BackupChange{To: args[0], NewKey: newKey, Keep: retention, Via: via}
+			if change.Bucket, err = a.askBucketAccess(change.To, access); err != nil {
+				return err
+			}
+			s, err := api.ChangeBackup.Call(c.Context(), n, change)
 			if err != nil {
 				return err
 			}
@@ -109,15 +120,22 @@ until you pass --keep again. Lower numbers and --keep=off take effect after 7 da
 			if a.json {
 				return show(s)
 			}
-			when := "within minutes"
-			if slices.Contains(s.Unreachable, s.To) {
-				fmt.Fprintf(a.Out, "%s is currently unreachable.\n", s.To)
+			when, office := "within minutes", s.To
+			if s.Bucket != nil {
+				office = s.Bucket.Office
+				a.printBucket(s.Bucket)
+				fmt.Fprintln(a.Out, "Keep the bucket's URL, endpoint and credentials with the backup key. A restore needs all of them.")
+			}
+			if slices.Contains(s.Unreachable, office) {
+				fmt.Fprintf(a.Out, "%s is currently unreachable.\n", office)
 				when = "when that office is reachable again"
 			}
 			fmt.Fprintf(a.Out, "The first backups will run %s, then every night. To check on them: posthouse backup status\n", when)
 			a.printRetention(s)
 			return nil
 		})})
+	bucketFlags(on, &access)
+	on.Flags().StringVar(&via, "via", "", "master candidate that copies the backups to the bucket (default: the storing office, or this one)")
 	on.Flags().BoolVar(&newKey, "new-key", false, "replace a lost backup key; all mail is backed up again with the new key")
 	on.Flags().StringVar(&keep, "keep", "", "keep `DAILY,WEEKLY,MONTHLY` restore points, or off for only the latest backup")
 	on.Flags().Lookup("keep").NoOptDefVal = apitypes.ProposedRetention().String()
@@ -144,6 +162,7 @@ of lost offices.`,
 				return err
 			}
 			if err = show(s); err == nil && !a.json {
+				a.printBucket(s.Bucket)
 				a.printRetention(s)
 			}
 			return err
@@ -161,11 +180,13 @@ func withMachine(state, machine string) string {
 
 func (a *app) restore() *cobra.Command {
 	var r apitypes.RestoreRequest
+	var access apitypes.BucketAccess
 	c := &cobra.Command{Use: "restore [OFFICE]", Short: "Restore an office or its mail from a backup", Args: usage(cobra.MaximumNArgs(1)),
 		Long: `To recover a lost office, run this command on an empty machine, with --from set to the
 backup folder. The machine becomes that office, with its users, passwords, settings,
 mail, calendars and contacts. If the restore is interrupted, run the same command again
-to resume.
+to resume. For an S3 bucket, set --from to its URL and add --endpoint; the command prompts
+for the access key and the secret key before the backup key.
 
 Alternatively, reassign the lost office's users to another office (posthouse node set
 --replaces) and restore there. Their old mail returns to its original folders, alongside
@@ -191,13 +212,15 @@ key at a master candidate. That office decrypts the backup and sends the mail to
 user's home office. A branch-only office never needs or asks for the key.`,
 		Example: `  posthouse restore --from /mnt/backup
   posthouse restore plzen --from /mnt/backup
+  posthouse restore plzen --from s3://company-backup/mail --endpoint https://s3.example.com
   posthouse restore plzen
   posthouse restore plzen --missing --from /mnt/praha
   posthouse restore --user eva@company.com --as-of 2026-12-18 --message invoice
   posthouse restore --user jan@company.com --as-of 2026-12-18 --to eva@company.com
   posthouse restore plzen --user eva@company.com --folder INBOX
   posthouse restore plzen --user eva@company.com --message invoice`}
-	c.Flags().StringVar(&r.From, "from", "", "local folder to restore from (on an empty machine, the entire office is restored)")
+	c.Flags().StringVar(&r.From, "from", "", "local folder or S3 bucket to restore from (on an empty machine, the entire office is restored)")
+	bucketFlags(c, &access)
 	c.Flags().StringVar(&r.User, "user", "",
 		"restore only this user's missing items into a folder, a calendar and an address book, each named Restored")
 	c.Flags().StringVar(&r.Folder, "folder", "", "with --user, restore only this folder and its subfolders")
@@ -222,7 +245,10 @@ user's home office. A branch-only office never needs or asks for the key.`,
 		if c.Flags().Changed("as-of") && r.AsOf == "" { // an unset variable in a script must not select the latest backup
 			return &ExitError{exUsage, errors.New("--as-of requires a date, such as 2026-12-18")}
 		}
-		if r.From != "" {
+		if r.Bucket, err = a.askBucketAccess(r.From, access); err != nil {
+			return err
+		}
+		if r.From != "" && !apitypes.IsBucketURL(r.From) {
 			if r.From, err = filepath.Abs(r.From); err != nil {
 				return err
 			}

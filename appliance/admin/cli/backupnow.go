@@ -17,7 +17,7 @@ func (a *app) backupNow() *cobra.Command {
 	c := &cobra.Command{Use: "now", Short: "Back up this office, or all offices, now", Args: usage(cobra.NoArgs),
 		Long: `Backs up this office and waits for the backup to finish. Only changes since the last
 backup are transferred. With --all, backs up every office and fails if any of them could
-not be backed up.`,
+not be backed up. If backups go to a bucket, it also waits until they have been copied there.`,
 		Example: `  posthouse backup now
   posthouse backup now --all`,
 		RunE: a.on(func(c *cobra.Command, n *api.Client, _ []string) error {
@@ -35,12 +35,17 @@ not be backed up.`,
 				}
 			}
 			if all {
-				return a.backUpAll(c.Context(), n, append([]string{s.Node}, others...))
+				err = a.backUpAll(c.Context(), n, append([]string{s.Node}, others...))
+			} else {
+				err = a.backUpHere(c.Context(), n)
 			}
-			if err := a.backUpHere(c.Context(), n); err != nil {
+			if err == nil {
+				err = a.awaitBucket(c.Context(), n)
+			}
+			if err != nil {
 				return err
 			}
-			if len(others) > 0 {
+			if len(others) > 0 && !all {
 				fmt.Fprintf(a.Out, "Not backed up: %s. To back up all offices: posthouse backup now --all\n", apitypes.FormatList(others))
 			}
 			return nil

@@ -19,7 +19,7 @@ func keepFlag(c *cobra.Command, value string, args []string) (*apitypes.BackupRe
 	isSet := c.Flags().Changed("keep")
 	if len(args) > 1 {
 		if !isSet {
-			return nil, &ExitError{exUsage, errors.New("specify one office or folder")}
+			return nil, &ExitError{exUsage, errors.New("specify one office, folder or bucket")}
 		}
 		value = args[1]
 	}

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"posthouse/appliance/data/backup/s3/s3test"
 	"posthouse/mesh/directory/slapdtest"
 )
 
@@ -16,4 +17,10 @@ func TestPartScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	runScripts(t, "testdata/part", "DIRECTORY", s.URL, "DIRECTORY_CA", ca, "BASE", slapdtest.Base, "READER", slapdtest.Reader)
+}
+
+// The script in testdata/bucket backs up to a real S3 server, and restores from it.
+func TestPartBucket(t *testing.T) {
+	endpoint, _ := s3test.Start(t)
+	runScripts(t, "testdata/bucket", "S3", endpoint)
 }

@@ -144,7 +144,7 @@ func (a *app) completeOfficeRestore(ctx context.Context, n *api.Client, r apityp
 		return report, nil, nil
 	}
 	if err := api.Restore.Do(ctx, n,
-		apitypes.RestoreRequest{Office: s.Node, Key: r.Key, From: r.From, AsOf: r.AsOf, Missing: true}); err != nil {
+		apitypes.RestoreRequest{Office: s.Node, Key: r.Key, From: r.From, Bucket: r.Bucket, AsOf: r.AsOf, Missing: true}); err != nil {
 		return report, []string{err.Error()}, nil
 	}
 	state, err := watch(ctx, a, func() (apitypes.RestoreState, error) {

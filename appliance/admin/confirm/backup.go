@@ -2,9 +2,22 @@ package confirm
 
 import (
 	"fmt"
+	"strings"
 
 	"posthouse/appliance/core/apitypes"
 )
+
+// withBucket adds to the confirmation of a backup change that the current bucket is given up.
+func withBucket(c apitypes.Confirmation, now apitypes.Backup, r apitypes.BackupChange) apitypes.Confirmation {
+	if now.Bucket == nil || strings.TrimSuffix(r.To, "/") == now.Bucket.URL {
+		return c
+	}
+	if c.Text == "" {
+		c = apitypes.Confirmf("Backups will no longer be copied to %s.", now.Bucket.URL).WithAction("Change the backup location")
+	}
+	return c.WithLine("The backups in %s will be kept until you delete them. To restore them, you will need the bucket's credentials.",
+		now.Bucket.URL)
+}
 
 // withRestorePoints adds the effect of a backup change on existing restore points to its confirmation.
 func withRestorePoints(c apitypes.Confirmation, now apitypes.Backup, r apitypes.BackupChange) apitypes.Confirmation {

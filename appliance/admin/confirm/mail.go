@@ -51,7 +51,7 @@ func (b *Builder) ChangeBackup(ctx context.Context, r apitypes.BackupChange) (ap
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	return withRestorePoints(b.backupChange(now, r), now, r), nil
+	return withRestorePoints(withBucket(b.backupChange(now, r), now, r), now, r), nil
 }
 
 func (b *Builder) backupChange(now apitypes.Backup, r apitypes.BackupChange) apitypes.Confirmation {

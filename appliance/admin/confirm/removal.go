@@ -87,9 +87,9 @@ func backupEffects(backup apitypes.Backup, office string, remaining int) (lines 
 	switch isFolder := len(backup.To) > 0 && backup.To[0] == '/'; {
 	case !backup.On || isFolder:
 		return lines
-	case remaining < 2:
+	case remaining < 2 && backup.Bucket == nil:
 		text = "No other office will be left to store backups. Choose a backup folder instead."
-	case backup.To == office:
+	case backup.To == office || backup.Bucket != nil && backup.Bucket.Office == office:
 		text = "New backups will be stored at another office."
 	default:
 		return lines

@@ -281,7 +281,7 @@ func (s *Server) acts() map[string]action {
 			}
 			b, err := api.ChangeBackup.Call(ctx, s.node,
 				apitypes.BackupChange{To: cmp.Or(strings.TrimSpace(r.PostFormValue("folder")), r.PostFormValue("to")),
-					NewKey: r.PostFormValue("new_key") != "", Keep: keep})
+					NewKey: r.PostFormValue("new_key") != "", Keep: keep, Bucket: bucketAccessOf(r), Via: r.PostFormValue("via")})
 			if err != nil || b.Key == "" {
 				return done{Back: "/system"}, err
 			}

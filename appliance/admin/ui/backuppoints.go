@@ -18,5 +18,15 @@ func retentionOf(r *http.Request) (*apitypes.BackupRetention, error) {
 	return &keep, err
 }
 
+// bucketAccessOf returns the endpoint and credentials in a backup form, or nil if it has no such fields.
+func bucketAccessOf(r *http.Request) *apitypes.BucketAccess {
+	field := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
+	if field("endpoint") == "" {
+		return nil
+	}
+	return &apitypes.BucketAccess{Endpoint: field("endpoint"), Region: field("region"), AccessKey: field("access_key"),
+		SecretKey: field("secret_key")}
+}
+
 // pointTime formats the time of a restore point, which may be years old.
 func (x speaker) pointTime(t time.Time) string { return t.In(x.zone()).Format("2006-01-02 15:04") }

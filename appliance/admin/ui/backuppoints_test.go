@@ -1,6 +1,8 @@
 package ui
 
 import (
+	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,4 +32,19 @@ func TestPartRestorePointsAreProposedAndListed(t *testing.T) {
 	b.Fill("#restore-points [name=daily]", "14")
 	b.ClickText("#restore-points button", "Save")
 	b.WaitText("#restore-points", "14 daily, 4 weekly and 12 monthly")
+}
+
+func TestBucketIsChosenInTheConsole(t *testing.T) {
+	s, ops := newServer(t)
+	ops.backup.Store(&apitypes.Backup{})
+	h := s.PublicHandler()
+	cookie := login(t, h)
+	browser(h, "POST", "/act/backup",
+		"to=s3://offsite/mail&endpoint=https://s3.example.com&access_key=access&secret_key=secret&daily=7&weekly=0&monthly=0", cookie)
+	page, _ := io.ReadAll(browser(h, "GET", "/system", "", cookie).Body)
+	for _, want := range []string{"which copies the backups to s3://offsite/mail", "not in the bucket yet", `value="https://s3.example.com"`} {
+		if !strings.Contains(string(page), want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
 }

@@ -270,6 +270,9 @@ func (f *fakeOps) served() []api.Route {
 			if old := f.backup.Load(); old != nil {
 				b := *old
 				b.On, b.To, b.Keep = true, r.To, *r.Keep
+				if r.Bucket != nil && *r.Bucket == (apitypes.BucketAccess{Endpoint: r.Bucket.Endpoint, AccessKey: "access", SecretKey: "secret"}) {
+					b.Bucket = &apitypes.BucketStatus{URL: r.To, Endpoint: r.Bucket.Endpoint, Office: "hq", IsKnown: true, Pending: []string{"hq"}}
+				}
 				f.backup.Store(&b)
 				return b, nil
 			}

@@ -15,8 +15,10 @@ type Backup struct {
 	On bool `json:"on"`
 	// To is the backup destination: either the name of the office that stores the backups, or a
 	// folder path that is the same at every office. The office that stores the backups sends its
-	// own backup to another office.
+	// own backup to another office. If backups go to an S3 bucket, To is its URL.
 	To string `json:"to,omitempty"`
+	// Bucket describes the S3 bucket. It is omitted if backups do not go to one.
+	Bucket *BucketStatus `json:"bucket,omitempty"`
 	// Offices holds the status of each office that responded.
 	Offices     []OfficeBackup `json:"offices"`
 	Unreachable []string       `json:"silent,omitempty"` // names of the offices that did not respond
@@ -98,6 +100,8 @@ type OfficeBackup struct {
 	Expires time.Time `json:"expires,omitzero"`
 	// Stored lists the backups that this office stores.
 	Stored []StoredBackup `json:"keeps,omitempty"`
+	// Bucket describes the S3 bucket. It is omitted unless this office copies the backups there.
+	Bucket *BucketStatus `json:"bucket,omitempty"`
 	// MailBytes is the size of the office's stored mail, which serves as an estimate of the size of its
 	// first backup. It is omitted once the office has a backup.
 	MailBytes int64 `json:"mail_bytes,omitempty"`
@@ -116,7 +120,7 @@ type StoredBackup struct {
 	IsFormer bool `json:"former,omitempty"`
 	// At is when the backup was made.
 	At time.Time `json:"at"`
-	// Folder is the folder that contains the backup. It is omitted if the backup is in the data
+	// Folder is the folder, or the URL of the bucket, that contains the backup. It is omitted if the backup is in the data
 	// directory of the office that stores it.
 	Folder string `json:"folder,omitempty"`
 	// Bytes is the size of the backup.
@@ -139,9 +143,15 @@ type StoredBackup struct {
 
 // BackupChange turns backups on or off, or changes their destination.
 type BackupChange struct {
-	// To is the name of the office, or the path of the folder, that stores the backups. An empty
-	// string turns backups off.
+	// To is the name of the office, the path of the folder, or the URL of the S3 bucket (s3://bucket/prefix)
+	// that stores the backups. An empty string turns backups off.
 	To string `json:"to"`
+	// Bucket specifies how to reach the bucket in To, which is tested first. It can be omitted for the
+	// bucket that is in use.
+	Bucket *BucketAccess `json:"bucket,omitempty"`
+	// Via is the name of the master candidate that receives the backups and copies them to the bucket. The
+	// default is the one that stores them now, or else the office that receives the request.
+	Via string `json:"via,omitempty"`
 	// NewKey creates a new backup key to replace a lost one. All data is then backed up again.
 	NewKey bool `json:"new_key,omitempty"`
 	// Keep sets the number of daily, weekly and monthly restore points to keep. If it is omitted,
@@ -176,6 +186,8 @@ type RestoreRequest struct {
 	// configured backup destination. A node that has not joined a company yet restores the whole office:
 	// it takes that office's identity and restores the company, its users and all mail.
 	From string `json:"from,omitempty"`
+	// Bucket specifies how to reach the S3 bucket, if From is a URL such as s3://bucket/prefix instead of a path.
+	Bucket *BucketAccess `json:"bucket,omitempty"`
 	// User limits the restore to the user with this address. Only missing messages are restored,
 	// into a folder named "Restored".
 	User string `json:"user,omitempty"`

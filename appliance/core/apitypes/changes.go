@@ -55,6 +55,8 @@ var SettingLabels = []ChangeLabel{
 	{"archive.days", "archive retention period", map[string]string{"*": "The archive retention period is now %s days"}},
 	{"archive.on", "archive", map[string]string{"yes": "Turned on archiving", "none": "Turned off archiving"}},
 	{"archive.outside", "archive scope", map[string]string{"yes": "Only external mail is now archived"}},
+	{"backup.bucket", "backup bucket", nil},
+	{"backup.credentials", "credentials for the backup bucket", nil},
 	{"backup.folder", "", nil},
 	{"backup.keep", "restore points", map[string]string{"off": "Backups no longer keep restore points",
 		"*": "Backups now keep daily, weekly and monthly restore points: %s"}},

@@ -31,6 +31,9 @@ type TheftReport struct {
 	// Smarthost is the smart host whose password was stored on the machine. It is omitted if there
 	// is none.
 	Smarthost string `json:"smarthost,omitempty"`
+	// Bucket is the URL of the backup bucket whose credentials were stored on the machine. It is omitted if
+	// there is none.
+	Bucket string `json:"bucket,omitempty"`
 }
 
 // Describe returns sentences that state which data was on the stolen machine and what must be done.
@@ -60,6 +63,10 @@ func (t *TheftReport) Describe() (lines []string) {
 	}
 	for _, d := range t.Directories {
 		lines = append(lines, fmt.Sprintf("Passwords of users from the directory %s can only be changed in that directory.", d))
+	}
+	if t.Bucket != "" {
+		lines = append(lines, fmt.Sprintf("The thief can delete the backups in %s. "+
+			"Revoke the bucket's access key at the provider now, and enter a new one in Posthouse.", t.Bucket))
 	}
 	if t.Smarthost != "" {
 		lines = append(lines, fmt.Sprintf("Change the password for the smart host %s, both at the provider and in Posthouse.", t.Smarthost))

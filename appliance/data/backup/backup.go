@@ -5,7 +5,8 @@
 // destination lacks. Each file is encrypted to a public key. No node has the private key, which is
 // shown to an administrator once, so the office that stores a backup cannot read it. The schedule
 // and the choice of destination are in backups.go. The office that stores a backup also keeps its
-// restore points (history.go), prunes them (retention.go) and checks their files (verify.go).
+// restore points (history.go), prunes them (retention.go) and checks their files (verify.go). It can
+// also copy the backups to an S3 bucket (offsite.go).
 package backup
 
 import (

@@ -67,6 +67,9 @@ type Backups struct {
 	// progress is that of the running or paused backup, or zero before it has compared its files.
 	progress apitypes.CopyProgress
 	meter    copyrate.Meter
+	offsite  offsiteState
+
+	bucketWake task.Signal
 }
 
 // New creates the backup service. Nightly backups start when the node runs the tasks in Backups.Part.
@@ -107,11 +110,17 @@ func (b *Backups) Part(confirm func(context.Context, apitypes.BackupChange) (api
 		},
 		Services:   []part.Service{{Name: Service, Serve: func(_ context.Context, c *link.Conn) error { return b.kept.Serve(c.Peer(), c) }}},
 		Conditions: b.conditions,
-		Run:        []func(context.Context) error{b.run},
+		OnChange: func(c domain.Change) {
+			if c.Parts&(domain.Values|domain.Nodes|domain.Secrets) != 0 {
+				b.bucketWake.Notify()
+			}
+		},
+		Run: []func(context.Context) error{b.run},
 		// These count days, so they run several times a day, even at a node that restarts daily.
 		Tasks: []task.Task{
 			{Name: "backup expiry", Delay: time.Hour, Step: task.Every(6*time.Hour, b.expire)},
 			{Name: "restore point pruning", Step: task.Every(6*time.Hour, b.maintain)},
+			{Name: "bucket update", Wake: &b.bucketWake, Step: b.updateBucket},
 		},
 	}
 }
@@ -152,6 +161,9 @@ func checkFolder(folder, data string) error {
 
 // keeper returns the node that stores this office's backup.
 func (b *Backups) keeper() (*domain.Node, bool) {
+	if x, ok := b.writer(); ok {
+		return x, true
+	}
 	to, err := mesh.ParseNodeID(placeOf(b.state.Settings().Values))
 	if err != nil {
 		return nil, false
@@ -232,7 +244,7 @@ func (b *Backups) run(ctx context.Context) error {
 		}
 		b.mu.Unlock()
 		if !known && !asked {
-			if x, err := List(ctx, b.Offices.Self(), dial); err == nil {
+			if x, err := b.listOwn(ctx, dial); err == nil {
 				if known, last = true, x.At; !x.At.IsZero() {
 					b.set(func(is *apitypes.OfficeBackup) { is.At, is.To = x.At, to })
 				}
@@ -394,7 +406,8 @@ func (b *Backups) here(ctx context.Context) (apitypes.OfficeBackup, error) {
 			return out, err
 		}
 	}
-	slices.SortFunc(out.Stored, func(a, b apitypes.StoredBackup) int { return strings.Compare(a.Office, b.Office) })
+	b.describeBucket(&out)
+	slices.SortStableFunc(out.Stored, func(a, b apitypes.StoredBackup) int { return strings.Compare(a.Office, b.Office) })
 	return out, nil
 }
 
@@ -422,10 +435,16 @@ func (b *Backups) status(ctx context.Context) (apitypes.Backup, error) {
 			out.To = x.Name
 		}
 	}
+	if out.Bucket = b.bucketStatus(); out.Bucket != nil {
+		out.To = out.Bucket.URL
+	}
 	var err error
 	out.Unreachable, err = api.CallAll(ctx, b.Offices, api.OfficeTimeout, api.OfficeBackup.Call, b.here,
-		func(_ string, o apitypes.OfficeBackup) {
+		func(office string, o apitypes.OfficeBackup) {
 			out.Offices = append(out.Offices, identifyMachines(b.state, o))
+			if o.Bucket != nil && out.Bucket != nil && office == out.Bucket.Office {
+				out.Bucket = o.Bucket
+			}
 		})
 	slices.SortFunc(out.Offices, func(a, b apitypes.OfficeBackup) int { return strings.Compare(a.Office, b.Office) })
 	out.Space = totalSpace(out.Offices)
@@ -434,11 +453,16 @@ func (b *Backups) status(ctx context.Context) (apitypes.Backup, error) {
 
 // change implements api.ChangeBackup. The write is conditional, so that a concurrent change cannot replace a key that was just shown.
 func (b *Backups) change(ctx context.Context, r apitypes.BackupChange) (out apitypes.Backup, err error) {
+	if err := b.checkBucket(ctx, r); err != nil {
+		return out, err
+	}
 	var secret string
 	if _, err := b.Company.Update(ctx, func() (_ domain.Body, err error) {
-		v := map[string]string{settingTo: ""}
-		secret, err = b.planChange(r, v)
-		return &domain.SetSettings{Values: v}, err
+		change := &domain.SetSettings{Values: map[string]string{settingTo: ""}}
+		if err = b.planBucket(r, change); err == nil {
+			secret, err = b.planChange(r, change.Values)
+		}
+		return change, err
 	}); err != nil {
 		return out, err
 	}
@@ -455,7 +479,7 @@ func (b *Backups) planChange(r apitypes.BackupChange, v map[string]string) (secr
 				NextStep: "At each office, mount a disk or network share at that path and make it writable by the posthouse user."}
 		}
 		v[settingTo], v[settingFolder] = filepath.Clean(r.To), filepath.Clean(r.To)
-	} else if r.To != "" {
+	} else if r.To != "" && !apitypes.IsBucketURL(r.To) {
 		x, ok := b.state.NodeByName(r.To)
 		if !ok || !x.Member() {
 			return "", apitypes.Errorf(apitypes.NotFound, "node.unknown", "There is no office named %s.", r.To)

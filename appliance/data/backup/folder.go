@@ -19,8 +19,13 @@ func Find(disk log.FS, folder, office string) (nodeID mesh.NodeID, x Summary, er
 	if err := readable(folder); err != nil {
 		return 0, x, err
 	}
+	return choose((&Store{FS: disk, Dir: folder}).All(), folder, office)
+}
+
+// choose is Find for the latest backups in a folder or a bucket.
+func choose(all map[mesh.NodeID]Summary, folder, office string) (nodeID mesh.NodeID, x Summary, err error) {
 	var names []string
-	for id, y := range (&Store{FS: disk, Dir: folder}).All() {
+	for id, y := range all {
 		names = append(names, y.Office)
 		if (office == "" || strings.EqualFold(y.Office, office) || strings.EqualFold(id.String(), office)) && y.At.After(x.At) {
 			nodeID, x = id, y
@@ -31,7 +36,7 @@ func Find(disk log.FS, folder, office string) (nodeID mesh.NodeID, x Summary, er
 	e := &apitypes.Error{Kind: apitypes.NotFound, Code: "backup.none"}
 	switch {
 	case len(names) == 0:
-		e = e.WithText("%s contains no complete backup.", folder).WithNext("Specify the folder that was passed to posthouse backup on.")
+		e = e.WithText("%s contains no complete backup.", folder).WithNext("Specify the location that was passed to posthouse backup on.")
 	case nodeID == 0:
 		e = e.WithText("%s contains no backup of %s, only of %s.", folder, office, apitypes.FormatList(names))
 	case office == "" && len(names) > 1:

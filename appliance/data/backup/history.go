@@ -289,11 +289,16 @@ func (h *history) removeEntry(name string) error {
 // writeSealed stores v as a line of JSON followed by a line with its SHA-256. A flipped bit in a
 // manifest or the policy could otherwise delete files that are still needed.
 func (h *history) writeSealed(name string, v any) error {
-	b, err := json.Marshal(v)
+	b, err := seal(v)
 	if err != nil {
 		return err
 	}
-	return put(h.FS, h.path(""), name, bytes.NewReader(fmt.Appendf(nil, "%s\n%x\n", b, sha256.Sum256(b))))
+	return put(h.FS, h.path(""), name, bytes.NewReader(b))
+}
+
+func seal(v any) ([]byte, error) {
+	b, err := json.Marshal(v)
+	return fmt.Appendf(nil, "%s\n%x\n", b, sha256.Sum256(b)), err
 }
 
 func unseal(b []byte) (payload []byte, ok bool) {

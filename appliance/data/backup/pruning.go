@@ -166,6 +166,7 @@ func checkLocal(ctx context.Context) error {
 
 // refresh updates the cached state and the damage condition of a history. The store is locked.
 func (b *Backups) refresh(dir string) {
+	b.requestBucketUpdate()
 	h, err := b.kept.load(dir)
 	if err != nil {
 		b.Log.Warn("could not read restore points", "dir", dir, "err", err)
@@ -208,8 +209,9 @@ func damageCondition(d apitypes.DamagedBackup, subject string, zone *time.Locati
 	return c
 }
 
-// conditions warns while this office's backups go to an office that deletes restore points.
+// conditions warns while this office's backups go to an office that deletes restore points, or the bucket is behind.
 func (b *Backups) conditions(_ time.Time, add func(alerts.Condition)) {
+	b.bucketConditions(add)
 	if x, ok := b.keeper(); ok && x.Level < requiredLevel && !b.retention().IsOff() {
 		add(alerts.Warningf(alerts.RestorePointsUnsupported, "", "%s runs a version that cannot keep restore points.", x.Name).
 			WithNext("Update Posthouse at that office."))

@@ -37,18 +37,26 @@ func ReadStored(ctx context.Context, nodeID mesh.NodeID, x Summary, file string,
 	return n, fileSize, nil
 }
 
-// serveRange handles read. Its arguments are the file's name, its version, an offset and a length.
-func (s *Store) serveRange(of mesh.NodeID, args []string, to io.Writer) (err error) {
+// parseRange parses the arguments of read: the file's name, its version, an offset and a length.
+func parseRange(args []string) (version int, offset, length int64, err error) {
 	if len(args) != 4 {
-		return errors.New("invalid read request")
+		return 0, 0, 0, errors.New("invalid read request")
 	}
 	var numbers [3]int64
 	for i, arg := range args[1:] {
 		if numbers[i], err = strconv.ParseInt(arg, 10, 64); err != nil || numbers[i] < 0 {
-			return errors.New("invalid read request")
+			return 0, 0, 0, errors.New("invalid read request")
 		}
 	}
-	version, offset, length := int(numbers[0]), numbers[1], numbers[2]
+	return int(numbers[0]), numbers[1], numbers[2], nil
+}
+
+// serveRange handles read.
+func (s *Store) serveRange(of mesh.NodeID, args []string, to io.Writer) error {
+	version, offset, length, err := parseRange(args)
+	if err != nil {
+		return err
+	}
 	f, err := s.openStored(of, args[0], version)
 	if err != nil {
 		return err

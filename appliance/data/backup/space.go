@@ -77,6 +77,9 @@ func totalSpace(offices []apitypes.OfficeBackup) (space apitypes.BackupSpace) {
 	latest, counted := map[string]apitypes.StoredBackup{}, map[location]bool{}
 	for _, o := range offices {
 		for _, x := range o.Stored {
+			if apitypes.IsBucketURL(x.Folder) { // a copy, which takes no disk space
+				continue
+			}
 			if at := (location{x.Office, x.Machine, x.Folder}); x.Folder == "" || !counted[at] { // offices may mount the same share
 				space.UsedBytes += max(x.UsedBytes, x.Bytes)
 				counted[at] = true

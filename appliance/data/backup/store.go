@@ -98,19 +98,9 @@ func (s *Store) Connect(peer mesh.NodeID) net.Conn {
 func (s *Store) Serve(peer mesh.NodeID, c net.Conn) error {
 	defer c.Close()
 	r := bufio.NewReaderSize(c, pieceSize)
-	line, err := readLine(r)
+	words, point, err := readRequest(r)
 	if err != nil {
 		return err
-	}
-	words, point := strings.Fields(line), 0
-	if len(words) > 2 && words[0] == "at" {
-		if point, err = strconv.Atoi(words[1]); err != nil || point <= 0 {
-			return errors.New("invalid restore point")
-		}
-		words = words[2:]
-	}
-	if len(words) == 0 {
-		return errors.New("empty request")
 	}
 	switch words[0] {
 	case "put", "keep":
@@ -127,7 +117,7 @@ func (s *Store) Serve(peer mesh.NodeID, c net.Conn) error {
 		return json.NewEncoder(c).Encode(different)
 	}
 	if len(words) < 2 {
-		return errors.New("unknown request")
+		return errUnknownRequest
 	}
 	of, err := mesh.ParseNodeID(words[1])
 	if err != nil {
@@ -152,7 +142,27 @@ func (s *Store) Serve(peer mesh.NodeID, c net.Conn) error {
 	case "read":
 		return s.serveRange(of, words[2:], c)
 	}
-	return errors.New("unknown request")
+	return errUnknownRequest
+}
+
+var errUnknownRequest = errors.New("unknown request")
+
+// readRequest returns the words of a request, and the restore point that it selects, or 0.
+func readRequest(r *bufio.Reader) (words []string, point int, err error) {
+	line, err := readLine(r)
+	if err != nil {
+		return nil, 0, err
+	}
+	if words = strings.Fields(line); len(words) > 2 && words[0] == "at" {
+		if point, err = strconv.Atoi(words[1]); err != nil || point <= 0 {
+			return nil, 0, errors.New("invalid restore point")
+		}
+		words = words[2:]
+	}
+	if len(words) == 0 {
+		return nil, 0, errors.New("empty request")
+	}
+	return words, point, nil
 }
 
 // serveWrite handles put and keep.

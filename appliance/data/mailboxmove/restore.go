@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -57,13 +56,6 @@ func errWrongKey() error {
 
 func errRestoreRunning() error {
 	return apitypes.Errorf(apitypes.Conflict, "restore.running", "Another restore is already running at this office.")
-}
-
-// folderDialer connects to the backups in a folder on this machine.
-func (rs *restorer) folderDialer(folder string) backup.Dial {
-	return func(context.Context) (net.Conn, error) {
-		return (&backup.Store{FS: rs.Env.Disk, Dir: folder}).Connect(rs.Offices.Self()), nil
-	}
 }
 
 // branchOnly reports whether an office must never receive the backup key.
@@ -175,8 +167,8 @@ func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 	}
 	src := keptBackup{key: r.Key}
 	if r.From != "" {
-		src.dial = rs.folderDialer(r.From)
-		src.of, src.kept, err = backup.Find(rs.Env.Disk, r.From, r.Office)
+		src.dial = backup.DialFrom(rs.Host, r)
+		src.of, src.kept, err = backup.FindFrom(ctx, rs.Host, r)
 	}
 	if r.User != "" && r.AsOf != "" {
 		e, _ := errors.AsType[*apitypes.Error](err)
@@ -185,9 +177,7 @@ func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 		}
 	}
 	if r.From == "" {
-		var from mesh.NodeID
-		from, src.of, src.kept, err = rs.find(ctx, r.Office)
-		src.dial = rs.BackupDialer(from)
+		src.dial, src.of, src.kept, err = rs.find(ctx, r.Office)
 	}
 	if err != nil {
 		return out, err
@@ -323,30 +313,31 @@ func (rs *restorer) restoreUserAsOf(ctx context.Context, r apitypes.RestoreReque
 }
 
 // find locates the latest backup of an office, which may no longer be a member.
-func (rs *restorer) find(ctx context.Context, office string) (from, of mesh.NodeID, kept backup.Summary, err error) {
-	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
-	defer cancel()
+func (rs *restorer) find(ctx context.Context, office string) (from backup.Dial, of mesh.NodeID, kept backup.Summary, err error) {
 	var silent []string
-	for _, keeper := range rs.Company.State().Members() {
-		if !rs.Offices.IsReachable(keeper.ID) {
-			silent = append(silent, keeper.Name)
+	deadline := time.Now().Add(api.OfficeTimeout)
+	for _, keeper := range rs.storages() {
+		ctx, cancel := limitListing(ctx, keeper.name, time.Until(deadline))
+		defer cancel()
+		if keeper.isUnreachable {
+			silent = append(silent, keeper.name)
 			continue
 		}
 		for _, id := range rs.nodesNamed(office) {
-			x, err := backup.List(ctx, id, rs.BackupDialer(keeper.ID))
+			x, err := backup.List(ctx, id, keeper.dial)
 			if err != nil {
-				silent = append(silent, keeper.Name)
+				silent = append(silent, keeper.name)
 				break
 			}
-			if x.At.After(kept.At) || !x.At.IsZero() && x.At.Equal(kept.At) && keeper.ID == rs.Offices.Self() {
-				from, of, kept = keeper.ID, id, x
+			if x.At.After(kept.At) || !x.At.IsZero() && x.At.Equal(kept.At) && keeper.office == rs.Offices.Self() {
+				from, of, kept = keeper.dial, id, x
 			}
 		}
 	}
-	if from == 0 {
+	if from == nil {
 		e := apitypes.Errorf(apitypes.NotFound, "backup.none", "No reachable office has a backup of %s.", office).
 			WithNext("If the backup is in a folder on this machine: posthouse restore %s --from FOLDER", office)
-		return 0, 0, kept, pointList{unreachable: silent}.withUnreachable(e)
+		return nil, 0, kept, pointList{unreachable: silent}.withUnreachable(e)
 	}
 	return from, of, kept, nil
 }

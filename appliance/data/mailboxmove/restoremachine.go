@@ -20,11 +20,11 @@ import (
 // chooseMachine returns the node ID of the replaced machine whose backup a request needs. If it needs none, or
 // selects a machine itself, chooseMachine returns r.Office.
 func (rs *restorer) chooseMachine(ctx context.Context, r apitypes.RestoreRequest) (string, error) {
-	machines, lost := rs.machinesFor(r)
+	machines, lost := rs.machinesFor(ctx, r)
 	if _, err := mesh.ParseNodeID(r.Office); err == nil || len(machines) < 2 || len(lost) == 0 {
 		return r.Office, nil
 	}
-	list := rs.listPoints(ctx, machines, r.From, r.From == "")
+	list := rs.listPoints(ctx, machines, r, r.From == "")
 	points := list.points
 	if r.AsOf != "" {
 		points, _ = list.onOrBefore(r.AsOf, rs.Company.TimeZone())
@@ -65,7 +65,7 @@ func (rs *restorer) chooseMachine(ctx context.Context, r apitypes.RestoreRequest
 
 // machinesFor returns the machines whose backups a request can mean, and those among them whose users were
 // given empty mailboxes.
-func (rs *restorer) machinesFor(r apitypes.RestoreRequest) (machines []mesh.NodeID, lost []*domain.Node) {
+func (rs *restorer) machinesFor(ctx context.Context, r apitypes.RestoreRequest) (machines []mesh.NodeID, lost []*domain.Node) {
 	state := rs.Company.State()
 	u, hasUser := state.Login(r.User)
 	for _, deleted := range state.DeletedUsers(0) {
@@ -74,7 +74,7 @@ func (rs *restorer) machinesFor(r apitypes.RestoreRequest) (machines []mesh.Node
 		}
 	}
 	if r.Office == "" && r.User == "" && r.From != "" {
-		if _, only, err := backup.Find(rs.Env.Disk, r.From, ""); err == nil { // otherwise the restore reports the error
+		if _, only, err := backup.FindFrom(ctx, rs.Host, r); err == nil { // otherwise the restore reports the error
 			r.Office = only.Office
 		}
 	}

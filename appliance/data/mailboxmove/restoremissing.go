@@ -288,7 +288,7 @@ func (rs *restorer) previousBackups(ctx context.Context, r apitypes.RestoreReque
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(wanted)) {
-		for _, p := range rs.listPoints(ctx, []mesh.NodeID{id}, r.From, true).points {
+		for _, p := range rs.listPoints(ctx, []mesh.NodeID{id}, r, true).points {
 			if !p.at.Before(before) || len(wanted[id]) == 0 {
 				continue
 			}

@@ -81,11 +81,9 @@ type pointList struct {
 	unreachable []string // the offices that may store others
 }
 
-// listPoints returns the points of some offices in a folder, unless it is "", and at all offices if
-// asksOffices is set.
-func (rs *restorer) listPoints(ctx context.Context, offices []mesh.NodeID, folder string, asksOffices bool) (list pointList) {
-	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout/2) // the request may come from another office, which waits no longer
-	defer cancel()
+// listPoints returns the points of some offices in r.From, unless it is "", and at all offices and in the
+// company's bucket if asksOffices is set.
+func (rs *restorer) listPoints(ctx context.Context, offices []mesh.NodeID, r apitypes.RestoreRequest, asksOffices bool) (list pointList) {
 	type destination struct {
 		name   string
 		dial   backup.Dial
@@ -93,17 +91,19 @@ func (rs *restorer) listPoints(ctx context.Context, offices []mesh.NodeID, folde
 		failed bool
 	}
 	var all []*destination
-	if folder != "" {
-		all = append(all, &destination{name: folder, dial: rs.folderDialer(folder)})
+	if r.From != "" {
+		all = append(all, &destination{name: r.From, dial: backup.DialFrom(rs.Host, r)})
 	}
-	for _, x := range rs.Company.State().Members() {
+	for _, x := range rs.storages() {
 		if asksOffices {
-			all = append(all, &destination{name: x.Name, dial: rs.BackupDialer(x.ID), failed: !rs.Offices.IsReachable(x.ID)})
+			all = append(all, &destination{name: x.name, dial: x.dial, failed: x.isUnreachable})
 		}
 	}
 	var asking sync.WaitGroup
 	for _, d := range all {
 		asking.Go(func() {
+			ctx, cancel := limitListing(ctx, d.name, api.OfficeTimeout/2) // the request may come from another office, which waits no longer
+			defer cancel()
 			for i := 0; i < len(offices) && !d.failed; i++ {
 				points, err := pointsAt(ctx, offices[i], d.dial)
 				d.points, d.failed = append(d.points, points...), err != nil
@@ -173,7 +173,7 @@ func (rs *restorer) officeAsOf(ctx context.Context, r apitypes.RestoreRequest, l
 	if isOurs && !strings.EqualFold(r.Office, x.ID.String()) {
 		offices = rs.nodesNamed(x.Name) // a replacement machine has another ID
 	}
-	list := rs.listPoints(ctx, offices, r.From, r.From == "")
+	list := rs.listPoints(ctx, offices, r, r.From == "")
 	if !isOurs { // only the backup knows the company's time zone
 		var company *domain.Machine
 		err := backup.ErrNoBackup
@@ -210,7 +210,7 @@ func (rs *restorer) mailboxAsOf(ctx context.Context, r apitypes.RestoreRequest) 
 			offices = append(offices, x.ID)
 		}
 	}
-	list := rs.listPoints(ctx, offices, r.From, r.From == "")
+	list := rs.listPoints(ctx, offices, r, r.From == "")
 	points, err := list.onOrBefore(r.AsOf, zone)
 	if err != nil {
 		return m, src, err

@@ -230,6 +230,8 @@ const (
 	// BackupOverdue reports that this office's last backup attempt failed and that it has no recent
 	// backup.
 	BackupOverdue = "backup.old"
+	// BucketBehind reports that backups cannot be copied to the S3 bucket, or that it lacks a recent one.
+	BucketBehind = "backup.bucket"
 	// BackupDamaged reports that a backup that this office stores contains damaged files.
 	BackupDamaged = "backup.damaged"
 	// RestorePointsUnsupported reports that the office that stores this office's backups runs a

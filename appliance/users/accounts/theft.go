@@ -13,6 +13,7 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/backup"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -116,6 +117,7 @@ func (acc *Accounts) TheftReport(_ context.Context, name string) (apitypes.Theft
 		if s := acc.state.Settings(); s.Values["smarthost.user"] != "" {
 			out.Smarthost = s.Smarthost
 		}
+		out.Bucket = backup.BucketURL(acc.state)
 	}
 	return out, nil
 }

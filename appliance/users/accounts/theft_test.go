@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"posthouse/appliance/core/api"
@@ -55,6 +56,17 @@ func TestWhoHasTheOldPasswordAfterATheftIsKnown(t *testing.T) {
 	do(&domain.UpdateUser{User: eva.ID, Attributes: map[string]string{knownAttribute: "0"}}) // the password is a later one
 	if now, err := acc.TheftReport(t.Context(), "plzen"); err != nil || len(now.Users) != 0 {
 		t.Errorf("with a new password: %+v, %v", now, err)
+	}
+}
+
+func TestTheftOfACandidateNamesTheBucket(t *testing.T) {
+	acc, _, do := withBranch(t)
+	do(&domain.SetSettings{Values: map[string]string{"backup.bucket": `{"url":"s3://offsite/mail"}`}})
+	for office, isNamed := range map[string]bool{"hq": true, "plzen": false} {
+		report, err := acc.TheftReport(t.Context(), office)
+		if text := fmt.Sprint(report.Describe()); err != nil || strings.Contains(text, "s3://offsite/mail") != isNamed {
+			t.Errorf("%s: %s, %v", office, text, err)
+		}
 	}
 }
 

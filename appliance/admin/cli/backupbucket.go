@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+)
+
+// bucketFlags adds the flags that locate a bucket. The credentials have none, because other users can read a command line.
+func bucketFlags(c *cobra.Command, access *apitypes.BucketAccess) {
+	c.Flags().StringVar(&access.Endpoint, "endpoint", "", "`URL` of the S3 service that has the bucket, such as https://s3.example.com")
+	c.Flags().StringVar(&access.Region, "region", "", "the bucket's region, if the S3 service does not report it")
+}
+
+// askBucketAccess adds the credentials to the values of bucketFlags. It returns nil if none of those flags was given.
+func (a *app) askBucketAccess(location string, access apitypes.BucketAccess) (_ *apitypes.BucketAccess, err error) {
+	switch {
+	case access == apitypes.BucketAccess{}:
+		return nil, nil
+	case !apitypes.IsBucketURL(location) || access.Endpoint == "":
+		return nil, &ExitError{exUsage, errors.New("specify a bucket and its endpoint: s3://bucket/prefix --endpoint https://s3.example.com")}
+	}
+	if access.AccessKey, err = a.secret("Access key: "); err == nil {
+		access.SecretKey, err = a.secret("Secret key: ")
+	}
+	access.AccessKey, access.SecretKey = strings.TrimSpace(access.AccessKey), strings.TrimSpace(access.SecretKey)
+	return &access, err
+}
+
+// printBucket describes the bucket, if there is one.
+func (a *app) printBucket(s *apitypes.BucketStatus) {
+	if s == nil {
+		return
+	}
+	fmt.Fprintln(a.Out, printable(fmt.Sprintf("%s receives the backups and copies them to %s at %s.", s.Office, s.URL, s.Endpoint)))
+	if len(s.Pending) > 0 {
+		fmt.Fprintf(a.Out, "Not yet in the bucket: the latest backup of %s.\n", printable(apitypes.FormatList(s.Pending)))
+	}
+	if s.Error != "" {
+		fmt.Fprintln(a.Out, "The last attempt failed:", printable(s.Error))
+	}
+}
+
+// awaitBucket waits until the bucket, if there is one, has the latest backups.
+func (a *app) awaitBucket(ctx context.Context, n *api.Client) error {
+	for {
+		b, err := api.Backup.Call(ctx, n)
+		switch s := b.Bucket; {
+		case err != nil || s == nil:
+			return err
+		case !s.IsKnown:
+			fmt.Fprintf(a.Out, "%s copies the backup to %s. To check, run at that office: posthouse backup status\n", s.Office, s.URL)
+			return nil
+		case len(s.Pending) == 0:
+			fmt.Fprintf(a.Out, "Copied to %s.\n", s.URL)
+			return nil
+		case !s.Running && s.Error != "":
+			return &apitypes.Error{Kind: apitypes.Unavailable, Code: "backup.failed", Text: s.Error}
+		}
+		if !sleep(ctx, 500*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,313 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/data/backup/s3"
+	"posthouse/mesh"
+)
+
+// A bucket holds the backups of each office below the prefix that the administrator chose:
+//
+//	NODE/index-NUMBER.json  a bucketIndex, sealed like a manifest; the highest intact one counts
+//	NODE/files/SHA256.json  a bucketManifest
+//	NODE/files/SHA256.age   an encrypted file, as the storing office received it
+//
+// An update writes the files, then the manifest, then the next index, and only then deletes anything. No intact object
+// is overwritten with other content, so the bucket is restorable after a crash, even if a write is not atomic.
+
+// bucketIndex lists the backups of one office in a bucket.
+type bucketIndex struct {
+	Version int           `json:"version"` // always 1
+	Entries []bucketEntry `json:"entries"` // oldest first; the last one is the latest backup
+	Policy  policy        `json:"policy"`
+	Expiry  dayCount      `json:"expiry,omitzero"`
+
+	number  int      // the highest in use
+	objects []string // the names of all indexes; more than one means that an update was not finished
+}
+
+// bucketEntry is a backup in a bucket.
+type bucketEntry struct {
+	Point
+	Office   string    `json:"office"`
+	MadeAt   time.Time `json:"made_at"`  // Summary.At, by the sender's clock
+	Manifest string    `json:"manifest"` // its SHA-256
+}
+
+// bucketManifest maps the files of a backup to objects.
+type bucketManifest struct {
+	Summary Summary               `json:"summary"`
+	Files   map[string]bucketFile `json:"files"`
+}
+
+type bucketFile struct {
+	SHA256    string `json:"sha256"`
+	SizeBytes int64  `json:"bytes"`
+}
+
+func indexPrefix(of mesh.NodeID) string { return of.String() + "/index-" }
+func filesPrefix(of mesh.NodeID) string { return of.String() + "/files/" }
+
+func (f bucketFile) object(of mesh.NodeID) string  { return filesPrefix(of) + f.SHA256 + ending }
+func (e bucketEntry) object(of mesh.NodeID) string { return filesPrefix(of) + e.Manifest + ".json" }
+
+// latest returns the zero value if there is no backup.
+func (ix bucketIndex) latest() bucketEntry {
+	if len(ix.Entries) == 0 {
+		return bucketEntry{}
+	}
+	return ix.Entries[len(ix.Entries)-1]
+}
+
+// lacks reports whether a backup belongs in the bucket and is not there. An older one does not, because it would displace
+// a better one. A date in the future is ignored, or one wrong clock would stop all further copies.
+func (ix bucketIndex) lacks(x Summary, now time.Time) bool {
+	last := ix.latest().MadeAt
+	return len(x.Files) > 0 && !x.At.Equal(last) && (x.At.After(last) || last.After(now))
+}
+
+// manifests returns the entries in the form that the retention rules take.
+func (ix bucketIndex) manifests() (out []manifest) {
+	for _, e := range ix.Entries {
+		out = append(out, manifest{Point: e.Point})
+	}
+	return out
+}
+
+// points returns the restore points, oldest first.
+func (ix bucketIndex) points() []Point {
+	if ix.Policy.Applied.IsOff() {
+		return nil
+	}
+	return retain(ix.manifests(), ix.Policy.Applied)
+}
+
+// readIndex returns an index with Version 0 if the bucket has no backup of the office.
+func readIndex(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID) (bucketIndex, error) {
+	sizes, err := bucket.List(ctx, indexPrefix(of))
+	if err != nil {
+		return bucketIndex{}, err
+	}
+	var ix bucketIndex
+	for _, name := range slices.Sorted(maps.Keys(sizes)) {
+		if _, err := fmt.Sscanf(strings.TrimPrefix(name, indexPrefix(of)), "%d.json", &ix.number); err == nil {
+			ix.objects = append(ix.objects, name)
+		}
+	}
+	for _, name := range slices.Backward(ix.objects) {
+		b, err := bucket.Read(ctx, name)
+		if err != nil {
+			return ix, err
+		}
+		if payload, ok := unseal(b); ok {
+			if json.Unmarshal(payload, &ix) != nil || ix.Version != 1 {
+				return ix, fmt.Errorf("%s in the bucket was written by a newer version: install that version first", name)
+			}
+			return ix, nil
+		}
+	}
+	// Deleting starts with the oldest index, so if none is missing, no update has ever finished.
+	if ix.number > len(ix.objects) {
+		return ix, fmt.Errorf("the index of %s in the bucket is damaged: recover it at the provider, or choose another prefix", of)
+	}
+	return ix, nil
+}
+
+// readBucketManifest returns errManifest if the manifest is missing or damaged.
+func readBucketManifest(ctx context.Context, bucket *s3.Bucket, of mesh.NodeID, e bucketEntry) (m bucketManifest, err error) {
+	b, err := bucket.Read(ctx, e.object(of))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return m, err
+	}
+	if fmt.Sprintf("%x", sha256.Sum256(b)) != e.Manifest || json.Unmarshal(b, &m) != nil {
+		return m, errManifest
+	}
+	return m, nil
+}
+
+// bucketUpdate brings the backups of one office in a bucket up to date. The bucket has its own history, to which an update
+// adds at most one backup. What the store lacks is therefore never a reason to delete anything.
+type bucketUpdate struct {
+	bucket *s3.Bucket
+	store  *Store
+	of     mesh.NodeID
+	// expiry returns from when a backup that was made at a given time may be deleted, and after how many counted days.
+	// The time is zero if the backup is kept.
+	expiry func(made time.Time) (from time.Time, days int)
+	// isCurrent reports whether the bucket is still wanted, and mayDelete whether this office is certain to be its writer.
+	isCurrent, mayDelete func() bool
+}
+
+var errSuperseded = errors.New("the backup settings have changed")
+
+// run returns the index that is in the bucket afterward.
+func (u bucketUpdate) run(ctx context.Context) (bucketIndex, error) {
+	old, err := readIndex(ctx, u.bucket, u.of)
+	if err != nil {
+		return old, err
+	}
+	ix, now := old, u.store.Now()
+	ix.Entries = slices.Clone(old.Entries)
+	if err := u.addLatest(ctx, &ix, now); err != nil || ix.Version == 0 {
+		return old, err
+	}
+	ix.Policy = ix.Policy.advance(u.store.Retention(), now)
+	from, days := u.expiry(ix.latest().MadeAt)
+	if today := now.Format(time.DateOnly); from.IsZero() || len(ix.Entries) == 0 {
+		ix.Expiry = dayCount{}
+	} else if today != ix.Expiry.LastDay {
+		ix.Expiry = dayCount{Version: 1, Days: ix.Expiry.Days + 1, LastDay: today}
+	}
+	isAdded := len(ix.Entries) > len(old.Entries)
+	if !isAdded && ix.Policy == old.Policy && ix.Expiry == old.Expiry && len(old.objects) == 1 {
+		return old, nil
+	}
+	stored, uses, err := u.inspect(ctx, &ix)
+	if err != nil {
+		return old, err
+	}
+	mayDelete := u.mayDelete()
+	switch {
+	case mayDelete && ix.Expiry.Days > days && !now.Before(from):
+		ix.Entries = nil
+	case ix.latest().IsDamaged && isAdded:
+		return old, errors.New("files disappeared from the bucket during the upload")
+	case ix.latest().IsDamaged:
+		mayDelete = false
+	case mayDelete:
+		points, latest := retain(ix.manifests(), ix.Policy.Applied), ix.latest().ID
+		ix.Entries = slices.DeleteFunc(ix.Entries, func(e bucketEntry) bool {
+			return e.ID != latest && !slices.ContainsFunc(points, func(p Point) bool { return p.ID == e.ID && isRetained(p) })
+		})
+	}
+	b, err := seal(ix)
+	if err == nil {
+		err = u.bucket.Write(ctx, fmt.Sprintf("%s%010d.json", indexPrefix(u.of), ix.number+1), b)
+	}
+	if err != nil {
+		return old, err
+	}
+	if !mayDelete {
+		return ix, nil
+	}
+	for _, e := range ix.Entries {
+		for _, name := range uses[e.ID] {
+			delete(stored, name)
+		}
+	}
+	for _, name := range append(slices.Sorted(maps.Keys(stored)), old.objects...) {
+		if err := u.bucket.Remove(ctx, name); err != nil {
+			return ix, err
+		}
+	}
+	return ix, nil
+}
+
+// inspect marks the entries that lack an object. It returns the objects in the bucket, and those that each entry uses.
+func (u bucketUpdate) inspect(ctx context.Context, ix *bucketIndex) (stored map[string]int64, uses map[int][]string, err error) {
+	if stored, err = u.bucket.List(ctx, filesPrefix(u.of)); err != nil {
+		return nil, nil, err
+	}
+	uses = map[int][]string{}
+	for i := range ix.Entries {
+		e := &ix.Entries[i]
+		m, err := readBucketManifest(ctx, u.bucket, u.of, *e)
+		if e.IsDamaged = errors.Is(err, errManifest); err != nil && !e.IsDamaged {
+			return nil, nil, err
+		}
+		uses[e.ID] = []string{e.object(u.of)}
+		for _, f := range m.Files {
+			uses[e.ID] = append(uses[e.ID], f.object(u.of))
+			e.IsDamaged = e.IsDamaged || stored[f.object(u.of)] != f.SizeBytes
+		}
+	}
+	return stored, uses, nil
+}
+
+// addLatest uploads the store's latest backup, if the bucket lacks it, and adds it to ix.
+func (u bucketUpdate) addLatest(ctx context.Context, ix *bucketIndex, now time.Time) error {
+	dir := u.store.of(u.of)
+	x := u.store.read(dir)
+	if from, _ := u.expiry(x.At); !ix.lacks(x, now) || !from.IsZero() && !now.Before(from) {
+		return nil
+	}
+	h, err := u.store.snapshot(dir)
+	if err != nil {
+		return err
+	}
+	if x = h.latest; len(x.Files) == 0 { // it has expired meanwhile
+		return nil
+	}
+	stored, err := u.bucket.List(ctx, filesPrefix(u.of))
+	if err != nil {
+		return err
+	}
+	m := bucketManifest{Summary: x, Files: map[string]bucketFile{}}
+	m.Summary.Point, m.Summary.Versions, m.Summary.Turnover = 0, nil, Turnover{} // these describe the store
+	for _, name := range x.Files {
+		if !u.isCurrent() {
+			return errSuperseded
+		}
+		if m.Files[name], err = u.upload(ctx, h, name, stored); err != nil {
+			return err
+		}
+	}
+	b, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	e := bucketEntry{Point: Point{ID: ix.number + 1, At: x.At, Bytes: x.SizeBytes}, Office: x.Office, MadeAt: x.At,
+		Manifest: fmt.Sprintf("%x", sha256.Sum256(b))}
+	_, e.KeyMark = unkeyed(x.Files[0])
+	if i := slices.IndexFunc(h.manifests, func(p manifest) bool { return p.ID == x.Point }); i >= 0 {
+		e.At = h.manifests[i].At.In(now.Location()) // the sender is not trusted to date a restore point
+		classify(&e.Point, ix.manifests())
+	}
+	ix.Version, ix.Entries = 1, append(ix.Entries, e)
+	return u.bucket.Write(ctx, e.object(u.of), b)
+}
+
+// upload copies a file of the latest backup unless it is among the stored objects. It refuses a damaged file.
+func (u bucketUpdate) upload(ctx context.Context, h *history, name string, stored map[string]int64) (f bucketFile, err error) {
+	local := storedFile{h, name, filepath.Join(h.dir, name)}
+	size := h.current[name]
+	// An unfinished backup may have replaced the file.
+	retired := pointFile{Name: name, Version: h.latest.versionOf(name)}.retiredName()
+	if retiredSize, ok := h.entries[retired]; ok {
+		local, size = storedFile{h, retired, h.path(retired)}, retiredSize
+	}
+	want, err := h.readChecksum(local.name)
+	if f = (bucketFile{want.SHA256, size}); err != nil || size > 0 && stored[f.object(u.of)] == size {
+		return f, err
+	}
+	err = withFile(h.FS, local.path, func(content *io.SectionReader) error {
+		hash := sha256.New()
+		if _, err := io.Copy(hash, content); err != nil {
+			return err
+		}
+		f = bucketFile{hex.EncodeToString(hash.Sum(nil)), content.Size()}
+		switch {
+		case f.SizeBytes == 0 || want.SHA256 != "" && want.SHA256 != f.SHA256:
+			return errors.Join(fmt.Errorf("%s is damaged; the next backup replaces it", local.path),
+				u.store.verifyFile(ctx, local, new(apitypes.BackupVerification))) // marks it
+		case stored[f.object(u.of)] == f.SizeBytes: // an older version stored it without a checksum
+			return nil
+		}
+		return u.bucket.Put(ctx, f.object(u.of), content)
+	})
+	return f, err
+}

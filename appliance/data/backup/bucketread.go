@@ -1,0 +1,195 @@
+package backup
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/data/backup/s3"
+	"posthouse/mesh"
+	"posthouse/mesh/panics"
+)
+
+// DialFrom returns a Dial that reads the backups in r.From, which is a folder on this machine or a bucket.
+func DialFrom(h part.Host, r apitypes.RestoreRequest) Dial {
+	if !apitypes.IsBucketURL(r.From) {
+		return func(context.Context) (net.Conn, error) {
+			return (&Store{FS: h.Env.Disk, Dir: r.From}).Connect(h.Offices.Self()), nil
+		}
+	}
+	return dialBucket(h.Log, func() (*s3.Bucket, error) { return openFrom(h, r) })
+}
+
+// FindFrom is Find for r.Office in r.From, which is a folder on this machine or a bucket.
+func FindFrom(ctx context.Context, h part.Host, r apitypes.RestoreRequest) (mesh.NodeID, Summary, error) {
+	if !apitypes.IsBucketURL(r.From) {
+		return Find(h.Env.Disk, r.From, r.Office)
+	}
+	ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
+	defer cancel()
+	bucket, err := openFrom(h, r)
+	if err != nil {
+		return 0, Summary{}, err
+	}
+	names, err := bucket.List(ctx, "")
+	if err != nil {
+		return 0, Summary{}, err
+	}
+	dial, all, isOpened := DialFrom(h, r), map[mesh.NodeID]Summary{}, map[string]bool{}
+	var unreadable error
+	for name := range names {
+		id, err := mesh.ParseNodeID(strings.TrimSuffix(name, "/"))
+		if err != nil {
+			continue
+		}
+		switch x, err := List(ctx, id, dial); {
+		case isBucketFailure(err):
+			return 0, Summary{}, err
+		case err != nil: // damage to one office's backup must not block the others
+			unreadable = err
+		case len(x.Files) > 0:
+			all[id], isOpened[x.Office] = x, isOpened[x.Office] || x.CheckKey(r.Key) == nil
+		}
+	}
+	// Another company may use the same prefix and the same office names.
+	maps.DeleteFunc(all, func(_ mesh.NodeID, x Summary) bool { return isOpened[x.Office] && x.CheckKey(r.Key) != nil })
+	id, x, err := choose(all, r.From, r.Office)
+	if unreadable != nil && (err != nil || r.Office == "") {
+		return 0, Summary{}, unreadable
+	}
+	return id, x, err
+}
+
+// isBucketFailure reports whether the S3 service caused an error, as opposed to the content of an object.
+func isBucketFailure(err error) bool {
+	_, ok := errors.AsType[*apitypes.Error](err)
+	return ok
+}
+
+func openFrom(h part.Host, r apitypes.RestoreRequest) (*s3.Bucket, error) {
+	if r.Bucket == nil {
+		r.Bucket = new(apitypes.BucketAccess) // Open names what is missing
+	}
+	return s3.Open(r.From, *r.Bucket, h.Env.DialSearch)
+}
+
+// dialBucket returns a Dial that serves the reading requests of Service from a bucket. It reads each index once, so all
+// of its streams see the same latest backup.
+func dialBucket(log *slog.Logger, open func() (*s3.Bucket, error)) Dial {
+	r := &bucketReader{open: sync.OnceValues(open)}
+	return func(ctx context.Context) (net.Conn, error) {
+		here, there := net.Pipe()
+		c := &replyConn{Conn: here}
+		go func() {
+			defer there.Close()
+			c.failure = panics.Catch(log, "bucket request", func() error { return r.serve(ctx, there) })
+		}()
+		return c, nil
+	}
+}
+
+// replyConn reports why its in-process server ended the stream.
+type replyConn struct {
+	net.Conn
+	failure error // set before the other end is closed
+}
+
+// Read implements io.Reader.
+func (c *replyConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err == io.EOF && c.failure != nil {
+		err = c.failure
+	}
+	return n, err
+}
+
+type bucketReader struct {
+	open      func() (*s3.Bucket, error)
+	indexes   sync.Map // bucketIndex by mesh.NodeID
+	manifests sync.Map // bucketManifest by SHA-256
+}
+
+// cached returns the value for a key, and calls load if there is none.
+func cached[T any](cache *sync.Map, key any, load func() (T, error)) (T, error) {
+	stored, ok := cache.Load(key)
+	if !ok {
+		value, err := load()
+		if err != nil {
+			return value, err
+		}
+		stored, _ = cache.LoadOrStore(key, value)
+	}
+	return stored.(T), nil
+}
+
+func (r *bucketReader) serve(ctx context.Context, c net.Conn) error {
+	words, point, err := readRequest(bufio.NewReader(c))
+	if err != nil || len(words) < 2 {
+		return errors.Join(errUnknownRequest, err)
+	}
+	of, err := mesh.ParseNodeID(words[1])
+	if err != nil {
+		return err
+	}
+	bucket, err := r.open()
+	if err != nil {
+		return err
+	}
+	ix, err := cached(&r.indexes, of, func() (bucketIndex, error) { return readIndex(ctx, bucket, of) })
+	if err != nil {
+		return err
+	}
+	if words[0] == "points" {
+		return json.NewEncoder(c).Encode(ix.points())
+	}
+	var m bucketManifest
+	if i := slices.IndexFunc(ix.Entries, func(e bucketEntry) bool { return e.ID == point || point == 0 && e.ID == ix.latest().ID }); i >= 0 {
+		e := ix.Entries[i]
+		m, err = cached(&r.manifests, e.Manifest, func() (bucketManifest, error) { return readBucketManifest(ctx, bucket, of, e) })
+		if err != nil {
+			return err
+		}
+		if point != 0 {
+			m.Summary.At, m.Summary.Point = e.At, point
+		}
+	}
+	if words[0] == "list" {
+		m.Summary.Protocol = protocol
+		return json.NewEncoder(c).Encode(m.Summary)
+	}
+	if len(words) < 3 {
+		return errUnknownRequest
+	}
+	switch f, ok := m.Files[words[2]]; {
+	case !ok:
+		return fs.ErrNotExist
+	case words[0] == "get":
+		w := newPieces(c)
+		if err := bucket.Get(ctx, f.object(of), 0, f.SizeBytes, w); err != nil {
+			return err
+		}
+		return w.Close()
+	case words[0] == "read":
+		_, offset, length, err := parseRange(words[2:])
+		if err == nil {
+			err = binary.Write(c, binary.BigEndian, f.SizeBytes)
+		}
+		if err != nil {
+			return err
+		}
+		return bucket.Get(ctx, f.object(of), offset, min(length, max(0, f.SizeBytes-offset)), c)
+	}
+	return errUnknownRequest
+}

@@ -1,0 +1,361 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/officelevel"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
+	"posthouse/appliance/core/task"
+	"posthouse/appliance/data/backup/s3"
+	"posthouse/appliance/monitor/alerts"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+// With a bucket, one master candidate, the writer, receives the backups of all offices, including its own, and copies
+// them to the bucket. The setting backup.place names it, so older offices send their backups there too.
+
+const (
+	// bucketLevel is the domain.Level from which an office can be the writer.
+	bucketLevel = 5
+	// credentialsSecret holds the bucket's apitypes.BucketAccess as JSON.
+	credentialsSecret = "backup.credentials"
+	// BucketTimeout limits the requests for which an administrator waits.
+	BucketTimeout = 25 * time.Second
+)
+
+// bucketLocation is the public part of the bucket's settings.
+type bucketLocation struct {
+	URL      string `json:"url"`
+	Endpoint string `json:"endpoint"`
+	Region   string `json:"region,omitempty"`
+}
+
+// bucketSetting names the bucket to which backups are copied. It counts only while backup.place is a node ID.
+var bucketSetting = setting.Key[bucketLocation]{Name: "backup.bucket", Codec: setting.JSON[bucketLocation]()}
+
+// BucketURL returns the bucket whose credentials the master candidates have, or "".
+func BucketURL(state *domain.Machine) string { return bucketSetting.Get(state).URL }
+
+// offsiteState is what the writer knows about the bucket.
+type offsiteState struct {
+	settings string    // the writerSettings to which the rest applies
+	since    time.Time // when they took effect
+	indexes  map[mesh.NodeID]bucketIndex
+	due      time.Time // of the next update, monotonic; zero if one was requested
+	err      error     // of the last update
+	failures int       // in a row
+	running  bool
+}
+
+// writer returns the office that writes the bucket, or false if backups do not go to one. If the chosen office is no longer
+// a master candidate, all offices select the same successor.
+func (b *Backups) writer() (*domain.Node, bool) {
+	chosen, err := mesh.ParseNodeID(placeOf(b.state.Settings().Values))
+	if err != nil || BucketURL(b.state) == "" {
+		return nil, false
+	}
+	candidates := slices.DeleteFunc(slices.Clone(b.state.Members()), func(x *domain.Node) bool { return !x.Candidate() })
+	if i := slices.IndexFunc(candidates, func(x *domain.Node) bool { return x.ID == chosen }); i >= 0 {
+		return candidates[i], true
+	}
+	if len(candidates) == 0 {
+		return nil, false
+	}
+	return slices.MaxFunc(candidates, func(x, y *domain.Node) int {
+		return cmp.Or(cmp.Compare(x.Priority, y.Priority), cmp.Compare(y.ID, x.ID))
+	}), true
+}
+
+// writerSettings identifies the bucket and its credentials. It returns "" unless this office is the writer.
+func (b *Backups) writerSettings() string {
+	if x, ok := b.writer(); !ok || x.ID != b.Offices.Self() {
+		return ""
+	}
+	return fmt.Sprint(bucketSetting.Get(b.state), b.state.Settings().Secrets[credentialsSecret].Version)
+}
+
+func openBucket(h part.Host) (*s3.Bucket, error) {
+	var access apitypes.BucketAccess
+	text, err := h.Company.State().Secret(credentialsSecret)
+	if err != nil || json.Unmarshal(text, &access) != nil {
+		return nil, apitypes.Errorf(apitypes.Unavailable, "bucket.credentials", "This office cannot read the credentials for the bucket.").
+			WithNext("Enter the access key and the secret key for the bucket.")
+	}
+	return s3.Open(BucketURL(h.Company.State()), access, h.Env.DialSearch)
+}
+
+// DialBucket returns the URL of the company's bucket and a Dial that reads it. The Dial is nil if there is no bucket or
+// this office is branch-only. It keeps serving the backups that it saw first, so use a new one for each restore.
+func DialBucket(h part.Host) (url string, dial Dial) {
+	if url = BucketURL(h.Company.State()); url == "" || !h.Offices.IsCandidate(h.Offices.Self()) {
+		return url, nil
+	}
+	return url, dialBucket(h.Log, func() (*s3.Bucket, error) { return openBucket(h) })
+}
+
+// listOwn returns this office's latest backup. A restored writer finds it only in the bucket, and must not replace it at
+// once, because the other offices may still need it for their own restore.
+func (b *Backups) listOwn(ctx context.Context, dial Dial) (Summary, error) {
+	x, err := List(ctx, b.Offices.Self(), dial)
+	if _, bucket := DialBucket(b.Host); bucket != nil && err == nil && len(x.Files) == 0 && b.writerSettings() != "" {
+		if copied, err := List(ctx, b.Offices.Self(), bucket); err == nil {
+			return copied, nil
+		}
+	}
+	return x, err
+}
+
+// checkBucket tests the bucket in a request, if there is one.
+func (b *Backups) checkBucket(ctx context.Context, r apitypes.BackupChange) error {
+	if !apitypes.IsBucketURL(r.To) {
+		if r.Bucket != nil || r.Via != "" {
+			return apitypes.Errorf(apitypes.Usage, "bucket.url", "These options apply only to a bucket, such as s3://bucket/prefix.")
+		}
+		return nil
+	}
+	if err := b.Company.CheckCanAdminister(); err != nil {
+		return err
+	}
+	if r.Bucket == nil && strings.TrimSuffix(r.To, "/") == BucketURL(b.state) {
+		return nil
+	}
+	if err := officelevel.Require(b.state.Members(), bucketLevel, "backup.version"); err != nil {
+		return err
+	}
+	bucket, err := openFrom(b.Host, apitypes.RestoreRequest{From: r.To, Bucket: r.Bucket})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
+	defer cancel()
+	return bucket.Check(ctx)
+}
+
+// planBucket adds the bucket in r and its writer to change. For any other destination, it removes the bucket.
+func (b *Backups) planBucket(r apitypes.BackupChange, change *domain.SetSettings) error {
+	if !apitypes.IsBucketURL(r.To) {
+		if BucketURL(b.state) != "" {
+			change.Values[bucketSetting.Name], change.Secrets = "", map[string]*domain.Sealed{credentialsSecret: nil}
+		}
+		return nil
+	}
+	writer := b.Offices.Self()
+	if r.Via != "" {
+		x, err := b.Company.NodeByName(r.Via)
+		if err != nil {
+			return err
+		}
+		if writer = x.ID; !x.Candidate() {
+			return apitypes.Errorf(apitypes.Conflict, "bucket.branch", "%s is a branch-only office and never receives the bucket's credentials.",
+				x.Name).WithNext("Choose a master candidate.")
+		}
+	} else if id, err := mesh.ParseNodeID(placeOf(b.state.Settings().Values)); err == nil && b.Offices.IsCandidate(id) {
+		writer = id // it has the backups already
+	}
+	change.Values[settingTo] = writer.String()
+	if r.Bucket == nil {
+		if change.Values[bucketSetting.Name] = bucketSetting.Text(b.state.Settings().Values); BucketURL(b.state) == "" {
+			return errSuperseded
+		}
+		return nil
+	}
+	text, err := json.Marshal(r.Bucket)
+	if err != nil {
+		return err
+	}
+	sealed, err := b.state.SealSecret(credentialsSecret, text)
+	if err != nil {
+		return err
+	}
+	change.Secrets = map[string]*domain.Sealed{credentialsSecret: sealed}
+	return bucketSetting.Put(change.Values, bucketLocation{strings.TrimSuffix(r.To, "/"), r.Bucket.Endpoint, r.Bucket.Region})
+}
+
+func (b *Backups) editOffsite(edit func(*offsiteState)) {
+	b.mu.Lock()
+	edit(&b.offsite)
+	b.mu.Unlock()
+	b.Lifecycle.Changes.Send()
+}
+
+// requestBucketUpdate does not block.
+func (b *Backups) requestBucketUpdate() {
+	b.mu.Lock()
+	b.offsite.due = time.Time{}
+	b.mu.Unlock()
+	b.bucketWake.Notify()
+}
+
+// updateBucket is the step of the writer's task. It returns no error, because bucketConditions reports failures.
+func (b *Backups) updateBucket(ctx context.Context) (time.Duration, error) {
+	const interval = 6 * time.Hour // retention and expiry count days
+	settings := b.writerSettings()
+	b.mu.Lock()
+	if b.offsite.settings != settings {
+		b.offsite = offsiteState{settings: settings, since: b.Company.Now(), indexes: map[mesh.NodeID]bucketIndex{}}
+	}
+	wait := time.Until(b.offsite.due)
+	b.mu.Unlock()
+	if settings == "" {
+		return task.UntilWoken, nil
+	} else if wait > 0 {
+		return wait, nil
+	}
+	b.editOffsite(func(s *offsiteState) { s.running, s.due = true, time.Now().Add(interval) })
+	b.recordTakeover(ctx)
+	err := b.updateOffices(ctx, settings)
+	if err != nil && ctx.Err() == nil {
+		b.Log.Warn("could not update the bucket", "err", err)
+	}
+	b.editOffsite(func(s *offsiteState) {
+		if s.running, s.err = false, err; err == nil {
+			s.failures = 0
+		} else if s.failures++; !s.due.IsZero() {
+			s.due = time.Now().Add(retry)
+		}
+	})
+	return 0, nil
+}
+
+// recordTakeover stores that this office has succeeded the writer, so that a change of priorities does not move the role again.
+func (b *Backups) recordTakeover(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
+	defer cancel()
+	self := b.Offices.Self().String()
+	if err := setting.Edit(ctx, b.Company, func(changes map[string]string) error {
+		if b.writerSettings() != "" {
+			changes[settingTo], changes[settingToOld] = self, self
+		}
+		return nil
+	}); err != nil {
+		b.Log.Warn("could not record that this office writes the bucket", "err", err)
+	}
+}
+
+// updateOffices updates the backups of this company's current and former offices. It never touches another company's.
+func (b *Backups) updateOffices(ctx context.Context, settings string) (failure error) {
+	bucket, err := openBucket(b.Host)
+	if err != nil {
+		return err
+	}
+	u := bucketUpdate{bucket: bucket, store: b.kept, isCurrent: func() bool { return b.writerSettings() == settings }}
+	u.mayDelete = func() bool { // an office that is cut off may have a successor
+		ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
+		defer cancel()
+		return b.Company.WaitUntilCaughtUp(ctx) == nil && u.isCurrent()
+	}
+	u.expiry = func(made time.Time) (time.Time, int) {
+		return b.earliestExpiry(u.of, made), retentionDays(b.state, u.of)
+	}
+	// Uploads can take days, so the status first learns what the bucket has.
+	for _, step := range []func() (bucketIndex, error){
+		func() (bucketIndex, error) { return readIndex(ctx, bucket, u.of) },
+		func() (bucketIndex, error) { return u.run(ctx) },
+	} {
+		for _, x := range b.state.Nodes() {
+			u.of = x.ID
+			ix, err := step()
+			if err == nil || len(ix.Entries) > 0 {
+				b.editOffsite(func(s *offsiteState) { s.indexes[x.ID] = ix })
+			}
+			if failure = cmp.Or(failure, err); isBucketFailure(err) || errors.Is(err, errSuperseded) {
+				return err
+			}
+		}
+	}
+	return failure
+}
+
+// offsiteSnapshot returns false unless this office is the writer.
+func (b *Backups) offsiteSnapshot() (offsiteState, bool) {
+	settings := b.writerSettings()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := b.offsite
+	if s.indexes = maps.Clone(s.indexes); s.settings != settings {
+		s = offsiteState{since: b.Company.Now()}
+	}
+	return s, settings != ""
+}
+
+// bucketStatus returns what every office knows about the bucket, or nil if there is none.
+func (b *Backups) bucketStatus() *apitypes.BucketStatus {
+	x, ok := b.writer()
+	if !ok {
+		return nil
+	}
+	at := bucketSetting.Get(b.state)
+	return &apitypes.BucketStatus{URL: at.URL, Endpoint: at.Endpoint, Region: at.Region, Office: x.Name}
+}
+
+// describeBucket adds the bucket and its backups to the status of the writer.
+func (b *Backups) describeBucket(out *apitypes.OfficeBackup) {
+	s, isWriter := b.offsiteSnapshot()
+	status := b.bucketStatus()
+	if !isWriter || status == nil {
+		return
+	}
+	out.Bucket, status.IsKnown, status.Running = status, true, s.running || s.due.IsZero()
+	if s.err != nil {
+		status.Error = explainFailure(s.err).Error()
+	}
+	for _, x := range b.state.Nodes() {
+		ix := s.indexes[x.ID]
+		if x.Member() && ix.lacks(b.kept.read(b.kept.of(x.ID)), b.Company.Now()) {
+			status.Pending = append(status.Pending, x.Name)
+		}
+		if e := ix.latest(); e.ID != 0 {
+			out.Stored = append(out.Stored, apitypes.StoredBackup{Office: x.Name, Node: x.ID, At: e.MadeAt, Folder: status.URL, Bytes: e.Bytes,
+				Expires: b.earliestExpiry(x.ID, e.MadeAt), Points: ix.points(), PrunableAt: ix.Policy.lowersAt()})
+		}
+	}
+}
+
+// bucketConditions warns while the bucket cannot be written or lacks a recent backup.
+func (b *Backups) bucketConditions(add func(alerts.Condition)) {
+	url := BucketURL(b.state)
+	if x, ok := b.writer(); ok && x.Level < bucketLevel {
+		add(alerts.Warningf(alerts.BucketBehind, "", "Backups are not being copied to %s, because %s runs an older version.", url, x.Name).
+			WithNext("Update Posthouse at that office."))
+		return
+	}
+	s, isWriter := b.offsiteSnapshot()
+	if !isWriter {
+		return
+	}
+	var behind []string
+	for _, x := range b.state.Members() {
+		at := s.indexes[x.ID].latest().At
+		if at.IsZero() { // its first copy gets the same time
+			at = time.UnixMilli(max(s.since.UnixMilli(), int64(x.Admitted)))
+		}
+		if b.Company.Now().Sub(at) > old {
+			behind = append(behind, x.Name)
+		}
+	}
+	if s.failures > 1 { // one failure may be a brief outage
+		e := explainFailure(s.err)
+		add(alerts.Warningf(alerts.BucketBehind, "", "Backups cannot be copied to %s. %v", url, e.TextPhrase()).WithNext("%v", e.NextPhrase()))
+	} else if len(behind) > 0 {
+		add(alerts.Warningf(alerts.BucketBehind, "", "%s has no backup of %s from the last two days.", url, apitypes.FormatList(behind)).
+			WithNext("Check the backups of those offices, and whether the line to the bucket is fast enough."))
+	}
+}
+
+func explainFailure(err error) *apitypes.Error {
+	if e, ok := errors.AsType[*apitypes.Error](err); ok {
+		return e
+	}
+	return &apitypes.Error{Text: apitypes.FormatSentence(err.Error()), NextStep: "Posthouse will retry automatically."}
+}

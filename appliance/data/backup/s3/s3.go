@@ -1,0 +1,198 @@
+// Package s3 reads and writes the objects below one prefix of an S3 bucket, for package backup. It uses only the
+// endpoint and the credentials that it is given, never those of the environment or of a cloud's metadata service.
+// Its errors are worded for administrators and contain no credentials.
+package s3
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"posthouse/appliance/core/apitypes"
+)
+
+const (
+	// dialTimeout lets a command report a firewall that drops packets while the administrator still waits.
+	dialTimeout = 10 * time.Second
+	// stallTimeout ends a connection that makes no progress. A transfer has no total limit, because lines can be slow.
+	stallTimeout = 2 * time.Minute
+	// maxSingleBytes is the largest object that is sent in one request. Smaller ones avoid multipart uploads, whose
+	// parts remain in the bucket after a crash.
+	maxSingleBytes = 1 << 30
+	// maxReadBytes bounds the memory that Read spends on one object.
+	maxReadBytes = 64 << 20
+)
+
+var locationPattern = regexp.MustCompile(`^s3://([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])((?:/[\w-][\w.-]*)*)/?$`)
+
+// DialFunc opens a network connection.
+type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+// Bucket is a prefix in a bucket. Object names are relative to it. A Bucket is safe for concurrent use.
+type Bucket struct {
+	client             *minio.Core
+	name, prefix, host string
+}
+
+// Open validates a location such as s3://bucket/prefix and its access data. It sends no request.
+func Open(location string, access apitypes.BucketAccess, dial DialFunc) (*Bucket, error) {
+	match := locationPattern.FindStringSubmatch(location)
+	if match == nil || len(location) > 512 {
+		return nil, apitypes.Errorf(apitypes.Usage, "bucket.url",
+			"Specify the bucket as s3://bucket/prefix, using only letters, digits, periods, hyphens and underscores.")
+	}
+	errEndpoint := apitypes.Errorf(apitypes.Usage, "bucket.endpoint",
+		"Specify the endpoint as a URL without a path, such as https://s3.example.com.")
+	endpoint, err := url.Parse(access.Endpoint)
+	if err != nil || endpoint.Scheme != "https" && endpoint.Scheme != "http" ||
+		strings.TrimSuffix(access.Endpoint, "/") != endpoint.Scheme+"://"+endpoint.Host {
+		return nil, errEndpoint
+	}
+	if access.AccessKey == "" || access.SecretKey == "" {
+		return nil, apitypes.Errorf(apitypes.Usage, "bucket.credentials", "Enter the access key and the secret key for the bucket.")
+	}
+	client, err := minio.NewCore(endpoint.Host, &minio.Options{
+		Creds: credentials.NewStaticV4(access.AccessKey, access.SecretKey, ""), Secure: endpoint.Scheme == "https",
+		Region: access.Region, MaxRetries: 3,
+		Transport: &http.Transport{DialContext: dial.withTimeouts, DisableCompression: true, IdleConnTimeout: 30 * time.Second},
+	})
+	if err != nil {
+		return nil, errEndpoint
+	}
+	return &Bucket{client: client, name: match[1], prefix: strings.TrimPrefix(match[2]+"/", "/"), host: endpoint.Host}, nil
+}
+
+func (dial DialFunc) withTimeouts(ctx context.Context, network, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	c, err := dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return stallConn{c}, nil
+}
+
+// stallConn fails after stallTimeout without progress in either direction.
+type stallConn struct{ net.Conn }
+
+// Read implements io.Reader.
+func (c stallConn) Read(b []byte) (int, error) {
+	c.SetDeadline(time.Now().Add(stallTimeout))
+	return c.Conn.Read(b)
+}
+
+// Write implements io.Writer.
+func (c stallConn) Write(b []byte) (int, error) {
+	c.SetDeadline(time.Now().Add(stallTimeout))
+	return c.Conn.Write(b)
+}
+
+// Check writes, lists, reads and deletes a test object.
+func (b *Bucket) Check(ctx context.Context) error {
+	name := "check-" + rand.Text()
+	if _, err := b.List(ctx, name); err != nil { // first, because some servers create a missing bucket on a write
+		return err
+	}
+	if err := b.Write(ctx, name, []byte(name)); err != nil {
+		return err
+	}
+	_, err := b.Read(ctx, name)
+	return cmp.Or(err, b.Remove(ctx, name))
+}
+
+// List returns the sizes of the objects whose names start with prefix. Like a directory listing, it does not descend
+// past the next slash: such objects are represented by one name that ends with it.
+func (b *Bucket) List(ctx context.Context, prefix string) (map[string]int64, error) {
+	sizes := map[string]int64{}
+	for object := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + prefix}) {
+		if object.Err != nil {
+			return nil, b.explain(object.Err)
+		}
+		if name, ok := strings.CutPrefix(object.Key, b.prefix); ok && strings.HasPrefix(name, prefix) {
+			sizes[name] = object.Size
+		}
+	}
+	return sizes, b.explain(ctx.Err()) // a canceled listing just ends
+}
+
+// Put stores an object. The server verifies its checksum.
+func (b *Bucket) Put(ctx context.Context, name string, content *io.SectionReader) error {
+	_, err := b.client.Client.PutObject(ctx, b.name, b.prefix+name, io.NewSectionReader(content, 0, content.Size()), content.Size(),
+		minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true, DisableMultipart: content.Size() <= maxSingleBytes})
+	return b.explain(err)
+}
+
+// Write is Put for content that is in memory.
+func (b *Bucket) Write(ctx context.Context, name string, content []byte) error {
+	return b.Put(ctx, name, io.NewSectionReader(bytes.NewReader(content), 0, int64(len(content))))
+}
+
+// Get copies a range of an object to w. The error matches fs.ErrNotExist if there is no such object.
+func (b *Bucket) Get(ctx context.Context, name string, offset, length int64, w io.Writer) error {
+	if length == 0 {
+		return nil
+	}
+	var options minio.GetObjectOptions
+	if err := options.SetRange(offset, offset+length-1); err != nil {
+		return err
+	}
+	body, _, _, err := b.client.GetObject(ctx, b.name, b.prefix+name, options)
+	if err != nil {
+		return b.explain(err)
+	}
+	defer body.Close()
+	_, err = io.CopyN(w, body, length)
+	return b.explain(err)
+}
+
+// Read returns a small object. The error matches fs.ErrNotExist if there is no such object.
+func (b *Bucket) Read(ctx context.Context, name string) ([]byte, error) {
+	body, _, _, err := b.client.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
+	if err != nil {
+		return nil, b.explain(err)
+	}
+	defer body.Close()
+	content, err := io.ReadAll(io.LimitReader(body, maxReadBytes+1))
+	if len(content) > maxReadBytes {
+		err = fmt.Errorf("%s exceeds %d bytes", name, maxReadBytes)
+	}
+	return content, b.explain(err)
+}
+
+// Remove deletes an object, which need not exist.
+func (b *Bucket) Remove(ctx context.Context, name string) error {
+	return b.explain(b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
+}
+
+func (b *Bucket) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	switch reply, _ := errors.AsType[minio.ErrorResponse](err); {
+	case reply.Code == minio.NoSuchKey:
+		return fmt.Errorf("read from the bucket %s: %w", b.name, fs.ErrNotExist)
+	case reply.Code == minio.NoSuchBucket:
+		return apitypes.Errorf(apitypes.NotFound, "bucket.missing", "The bucket %s does not exist at %s.", b.name, b.host).
+			WithNext("Check its name, or create it at your provider.")
+	case reply.Code != "RequestTimeTooSkewed" && (reply.StatusCode == http.StatusForbidden || reply.StatusCode == http.StatusUnauthorized):
+		// The server's message is left out, because it may quote the access key.
+		return apitypes.Errorf(apitypes.Usage, "bucket.denied", "%s denied access to the bucket %s (%s).", b.host, b.name, reply.Code).
+			WithNext("Check the access key and the secret key. They must allow listing, reading, writing and deleting objects.")
+	}
+	return apitypes.Errorf(apitypes.Unavailable, "bucket.failed", "A request for the bucket %s at %s failed: %s.", b.name, b.host,
+		strings.TrimSuffix(err.Error(), ".")).WithNext("Check the endpoint, the region, the firewall and this server's clock.")
+}
