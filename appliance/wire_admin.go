@@ -189,6 +189,9 @@ func newStatus(n *Node) *status.Monitor {
 			return apitypes.Status{Version: n.version, JoiningCompany: n.switchover.Switchover.Plan().Company, Domain: n.record.Get().Domain}
 		},
 		AcknowledgeRestore: n.mailboxes.Moves.AcknowledgeRestore,
+		AcknowledgeDamagedMail: func(ctx context.Context, name, subject string) error {
+			return n.mailboxes.Repairs.Acknowledge(ctx, name, subject)
+		},
 		CollectAlerts: func(now time.Time, add func(alerts.Condition)) {
 			for _, p := range n.parts {
 				if p.Conditions != nil {

@@ -16,6 +16,7 @@ import (
 	"posthouse/appliance/data/localstore"
 	"posthouse/appliance/data/mailboxmove"
 	"posthouse/appliance/data/offline"
+	"posthouse/appliance/data/repair"
 	"posthouse/appliance/data/replicator"
 	"posthouse/appliance/data/retention"
 	"posthouse/appliance/data/takeover"
@@ -23,6 +24,7 @@ import (
 	"posthouse/appliance/mailflow/routing"
 	"posthouse/mailstore/log"
 	"posthouse/mailstore/rules"
+	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport/queue"
@@ -30,8 +32,14 @@ import (
 
 func openStore(ctx context.Context, n *Node) error {
 	err := n.store.Open(ctx, localstore.Hooks{
-		Quota: n.mailboxes.Quota, FullChanged: n.space.Notify, Space: n.space.OnDiskSpace, Load: n.mailboxes.Moves.Open,
+		Quota: n.mailboxes.Quota, FullChanged: n.space.Notify, Space: n.space.OnDiskSpace, Damaged: n.mailboxes.Repairs.Suspect,
 		WordsLog: n.logger("words"),
+		Load: func(ctx context.Context) error {
+			if err := n.mailboxes.Moves.Open(ctx); err != nil {
+				return err
+			}
+			return n.mailboxes.Repairs.Open(ctx)
+		},
 		Home: func(m mesh.MailboxID) (mesh.NodeID, uint64) {
 			home, version, _ := routing.DeliveryHome(n.state, m)
 			return home, version
@@ -64,10 +72,11 @@ func newQueue(n *Node) *queue.Queue {
 	})
 }
 
-// mailboxes pairs the hosted mailboxes with the service that moves them, because each needs the other.
+// mailboxes pairs the hosted mailboxes with the services that move and repair them, because they need each other.
 type mailboxes struct {
 	*hosted.Mailboxes
-	Moves *mailboxmove.Mover
+	Moves   *mailboxmove.Mover
+	Repairs *repair.Service
 }
 
 func newMailboxes(n *Node) *mailboxes {
@@ -78,7 +87,7 @@ func newMailboxes(n *Node) *mailboxes {
 		TakeOver: func(ctx context.Context, m mesh.MailboxID, a mailboxmove.Arrival, version uint64, release func()) error {
 			return n.replicas.TakeOver(ctx, m, a, version, release)
 		},
-		Outbox: movingOutbox{n},
+		Outbox: movingOutbox{n}, Repairs: func() mailboxmove.Repairs { return ms.Repairs },
 		OpenBackup: func(ctx context.Context, disk log.FS, dir string) (*mailboxmove.OpenedBackup, error) {
 			return offline.OpenBackup(ctx, disk, dir, n.env.ViewOptions)
 		},
@@ -90,6 +99,7 @@ func newMailboxes(n *Node) *mailboxes {
 			return n.userData.ReattachFolderShares(ctx, user, names)
 		},
 	})
+	ms.Repairs = repair.New(n.host("repair"), repair.Deps{Moves: ms.Moves, Index: func() *words.Index { return n.store.Words }})
 	ms.Mailboxes = hosted.New(n.host("mailboxes"), hosted.Deps{
 		Moves: ms.Moves, HandoverRows: mailboxmove.HandoverRows, StateAge: n.cluster.Elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
 		Nights: func() map[mesh.MailboxID]int { return n.record.Get().OwnerlessNights },
@@ -116,6 +126,7 @@ func newBackups(n *Node) *backup.Backups {
 
 func newReplicas(n *Node) *replicator.Replicator {
 	return replicator.New(n.host("replicas"), replicator.Deps{Moves: n.mailboxes.Moves, SaturatedLimit: n.saturatedCopyLimit,
+		Repairs:         n.mailboxes.Repairs,
 		IsRolledBack:    func(id mesh.NodeID) bool { return n.cluster.Recovery.IsRolledBack(id) },
 		IsInMaintenance: func() bool { return maintenance.IsOn(n.state, n.record.NodeID) },
 		OnTakeover: func(ctx context.Context, m mesh.MailboxID, r *takeover.Record) error {

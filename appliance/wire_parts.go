@@ -70,6 +70,7 @@ func makeParts(n *Node) (parts, error) {
 		n.directories.Part(),
 		n.mailboxes.Moves.Part(),
 		copyLimitsPart(n),
+		n.mailboxes.Repairs.Part(),
 		n.replicas.Part(),
 		n.failover.Part(),
 		try(oldServerPart(n)),

@@ -153,6 +153,13 @@ func (mb *Mailbox) Delta(since *Position, o DeltaOptions) (*Delta, error) {
 	return d, nil
 }
 
+// expunges reports whether the delta names a message as expunged.
+func (d *Delta) expunges(folder uint32, uid UID) bool {
+	return slices.ContainsFunc(d.Folders, func(f FolderDelta) bool {
+		return f.ID == folder && slices.ContainsFunc(f.Expunged, func(r [2]UID) bool { return r[0] <= uid && uid <= r[1] })
+	})
+}
+
 func (d *Delta) addEvents(events []Event) {
 	isNew := map[uint64]bool{} // by record
 	for i := range d.Messages {
@@ -376,7 +383,7 @@ func (s *Store) AddSums(d *Delta, since *Position) {
 		if m := &d.Messages[i]; d.IsCheck || m.DeletedOn == 0 && m.ref.Seq <= since.Record {
 			var err error
 			m.Sum, err = s.sumOf(m.ref)
-			m.IsDamaged = errors.Is(err, log.ErrDamaged)
+			m.IsDamaged = log.IsDamage(err)
 		} else if m.ref.Seq > since.Record && m.Size >= minOfferBytes {
 			m.Offer = s.offer(m)
 		}

@@ -44,21 +44,7 @@ func (mb *Mailbox) Extent(p Position) (Position, error) {
 // flags and all missing UIDs (RFC 7162 section 3.2.6). It works on a held mailbox, and is idempotent.
 func (mb *Mailbox) JumpAhead(ctx context.Context, extent *Position) error {
 	defer panics.Abort()
-	var folders []*Folder
-	err := mb.reshape(ctx, mb.write, func() ([]log.Entry, []*recordEffect, error) {
-		// The limits keep half of each range for later use; some clients treat UIDs as signed.
-		r := folderRecord{Op: opShape, Counter: min(extent.Counter+counterJump, renewStep/2), Subscribed: sortedNames(mb.subscribed)}
-		folders = mb.sortedFolders()
-		for _, f := range folders {
-			x := shapedFolder{ID: f.id, Name: f.name, Use: f.use}
-			if i, ok := extent.find(f.id); ok {
-				from := extent.Folders[i]
-				x.UIDNext, x.ModSeq = UID(max(uint64(from.UIDNext), min(uint64(from.UIDNext)+uidJump, 1<<30))), from.ModSeq+modSeqJump
-			}
-			r.All = append(r.All, x)
-		}
-		return []log.Entry{mb.folderEntry(r)}, noEffects(1), nil
-	})
+	folders, err := mb.jumpCounters(ctx, extent)
 	if err != nil {
 		return err
 	}
@@ -85,4 +71,23 @@ func (mb *Mailbox) JumpAhead(ctx context.Context, extent *Position) error {
 	}
 	mb.mu.Lock()
 	return mb.write(ctx, entries, noEffects(len(entries)))
+}
+
+// jumpCounters advances the counters beyond an extent, and returns the folders.
+func (mb *Mailbox) jumpCounters(ctx context.Context, extent *Position) (folders []*Folder, err error) {
+	err = mb.reshape(ctx, mb.write, func() ([]log.Entry, []*recordEffect, error) {
+		// The limits keep half of each range for later use; some clients treat UIDs as signed.
+		r := folderRecord{Op: opShape, Counter: min(extent.Counter+counterJump, renewStep/2), Subscribed: sortedNames(mb.subscribed)}
+		folders = mb.sortedFolders()
+		for _, f := range folders {
+			x := shapedFolder{ID: f.id, Name: f.name, Use: f.use}
+			if i, ok := extent.find(f.id); ok {
+				from := extent.Folders[i]
+				x.UIDNext, x.ModSeq = UID(max(uint64(from.UIDNext), min(uint64(from.UIDNext)+uidJump, 1<<30))), from.ModSeq+modSeqJump
+			}
+			r.All = append(r.All, x)
+		}
+		return []log.Entry{mb.folderEntry(r)}, noEffects(1), nil
+	})
+	return folders, err
 }

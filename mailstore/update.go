@@ -239,19 +239,32 @@ func (u *Update) findSources(wanted map[stamp][]int) error {
 	if len(wanted) == 0 {
 		return nil
 	}
-	mb := u.mb
+	mb, isClaimed := u.mb, map[string]bool{}
+	for i := range u.d.Messages {
+		isClaimed[string(u.d.Messages[i].Sum)] = true
+	}
 	offer := func(m *msg, from source) {
 		key := stamp{m.received, m.size}
 		if len(wanted[key]) == 0 {
 			return
 		}
 		sum, _ := mb.s.sumOf(m.ref()) // nil if it is unreadable
+		// A message that is damaged at the home has no Sum. Among others of its date and size, it is the one
+		// that would otherwise be lost.
 		isTaken := false
+		wouldBeLost := func() bool { return !isClaimed[string(sum)] && u.d.expunges(from.folder, from.uid) }
 		wanted[key] = slices.DeleteFunc(wanted[key], func(i int) bool {
-			if x := &u.d.Messages[i]; isTaken || sum == nil || !x.IsDamaged && !bytes.Equal(sum, x.Sum) {
+			x := &u.d.Messages[i]
+			if isTaken || sum == nil || !x.IsDamaged && !bytes.Equal(sum, x.Sum) {
 				return false
 			}
-			u.sources[i], isTaken = from, from.deletedKey != nil // a deleted message can be recovered only once
+			if _, hasGuess := u.sources[i]; x.IsDamaged && !wouldBeLost() && (hasGuess || from.deletedKey == nil) {
+				if !hasGuess {
+					u.sources[i] = from
+				}
+				return false
+			}
+			u.sources[i], isTaken = from, from.deletedKey != nil || x.IsDamaged // a deleted message can be recovered only once
 			return true
 		})
 		if len(wanted[key]) == 0 {

@@ -99,6 +99,11 @@ func TestDamageInTheLogIsReported(t *testing.T) {
 			t.Fatal(cs)
 		}
 		t.Log(cs[0].Text)
+		d.Close(t)
+		j, _ = started(t, d) // the loss outlasts the process that rebuilt the view
+		if gaps, err := j.Gaps(); err != nil || len(gaps) != 1 || gaps[0] != (journal.Gap{First: 1, Last: 1}) {
+			t.Errorf("the gaps are %v: %v", gaps, err)
+		}
 	})
 }
 

@@ -237,17 +237,24 @@ func (j *Journal) start(ctx context.Context, progress func(done, total uint64)) 
 		if err := j.room(ctx); err != nil {
 			return err
 		}
-		last = r.Seq
 		// Even if this record is unchanged, later ones may have been dropped.
-		r.Compacted = r.Compacted || r.Seq <= whole
+		if r.Compacted = r.Compacted || r.Seq <= whole; !r.Compacted {
+			if err := j.noteGap(last, r.Seq); err != nil {
+				return err
+			}
+		}
+		last = r.Seq
 		return j.apply(r, false)
 	})
+	if err == nil {
+		err = j.noteGap(last, end+1)
+	}
 	if err != nil {
 		return fmt.Errorf("replay after record %d: %w", last, err)
 	}
 	progress(max(last, end), end)
 	j.noteDamage(j.lg.Report())
-	j.applied.Store(last)
+	j.applied.Store(j.view.Applied())
 	j.marked = max(j.lg.Report().Mark, j.view.Durable())
 	if n > 0 {
 		j.slog.Info("log replayed", "records", n, "took", time.Since(begun))

@@ -300,7 +300,7 @@ func (l *Log) copy(ctx context.Context, out *rewriter, old *segment, decide func
 	w := newWalker(in, old.name, old.size, old.h)
 	w.strict, w.bodies, w.until = true, true, old.until
 	var bad *Damage
-	w.onDamage = func(d Damage) { bad = &d }
+	w.onDamage = func(d Damage) { bad = &d; l.reportRecords(d) }
 	w.onRecord = func(r *scanned) error {
 		if err := context.Cause(ctx); err != nil {
 			return err
@@ -324,6 +324,7 @@ func (l *Log) copy(ctx context.Context, out *rewriter, old *segment, decide func
 	}
 	if isTruncated(w, old) {
 		bad = &Damage{File: old.name, Offset: w.end, What: "the segment is truncated"}
+		l.opt.Damaged(w.last+1, old.until)
 	}
 	if bad != nil {
 		return fmt.Errorf("%v: %w", *bad, ErrDamaged)

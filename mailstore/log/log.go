@@ -93,6 +93,9 @@ type Options struct {
 
 	// Refused, if not nil, is called whenever a group or a large body does not fit on the disk. It must not block.
 	Refused func()
+	// Damaged, if not nil, is called with each range of records in which a read, a replay or a compaction finds damage. It
+	// must not block or use the log.
+	Damaged func(first, last uint64)
 
 	FS FS // nil: Disk
 	// Position is the sequence up to which the view is durable, or 0 without a view. Damage at or before it is never
@@ -132,6 +135,9 @@ func (o *Options) defaults() error {
 	}
 	if o.Patience == 0 {
 		o.Patience = patience
+	}
+	if o.Damaged == nil {
+		o.Damaged = func(uint64, uint64) {}
 	}
 	if o.Refused == nil {
 		o.Refused = func() {}

@@ -190,12 +190,12 @@ const BufferSize = recordReadBytes
 func (l *Log) RecordInto(ref Ref, buf []byte) (Record, error) {
 	o, ref, err := l.find(ref)
 	if err != nil {
-		return Record{}, fmt.Errorf("record %d: %w", ref.Seq, err)
+		return Record{}, fmt.Errorf("record %d: %w", ref.Seq, l.reportRead(ref.Seq, err))
 	}
 	defer l.files.put(o)
 	r, meta, err := o.record(ref, buf)
 	if err != nil {
-		return Record{}, fmt.Errorf("record %d: %w", ref.Seq, err)
+		return Record{}, fmt.Errorf("record %d: %w", ref.Seq, l.reportRead(ref.Seq, err))
 	}
 	return r.record(ref.Segment, ref.Offset, meta), nil
 }
@@ -294,6 +294,14 @@ func (b *body) Size() int64 {
 
 // Open implements transport.Body.
 func (b *body) Open() (transport.BodyReader, error) {
+	r, err := b.open()
+	if spooled, ok := r.(*bodyReader); ok {
+		spooled.seq = b.ref.Seq
+	}
+	return r, b.l.reportRead(b.ref.Seq, err)
+}
+
+func (b *body) open() (transport.BodyReader, error) {
 	o, r, ref, err := b.load()
 	if err != nil {
 		return nil, fmt.Errorf("body of record %d: %w", b.ref.Seq, err)
@@ -341,6 +349,7 @@ func (l *Log) openBody(number uint64, size int64, crc uint32) (transport.BodyRea
 type bodyReader struct {
 	c   *files
 	o   *openFile
+	seq uint64 // of its record; 0 for a draft
 	pos int64
 
 	last atomic.Pointer[chunkBuffer] // the chunk read last; nil while a ReadAt is using it
@@ -406,7 +415,7 @@ func (r *bodyReader) ReadAt(p []byte, off int64) (n int, err error) {
 		if index := off / chunkSize; b.data == nil || b.index != index {
 			b.index = index
 			if b.data, err = r.o.chunk(index, b.space[:]); err != nil {
-				return n, err
+				return n, r.c.l.reportRead(r.seq, err)
 			}
 		}
 		k := copy(p[n:], b.data[off%chunkSize:])

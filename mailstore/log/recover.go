@@ -420,6 +420,7 @@ func (l *Log) noteDamage(x Damage) {
 	}
 	l.mu.Unlock()
 	if !known {
+		l.reportRecords(x)
 		l.opt.Logger.Error("the log is damaged", "file", x.File, "offset", x.Offset, "what", x.What, "first", x.First, "last", x.Last)
 	}
 }

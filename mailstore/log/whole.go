@@ -16,7 +16,7 @@ func (l *Log) RecordWithBody(ref Ref, buf []byte) (rec Record, body []byte, err 
 		l.files.put(o)
 	}
 	if err != nil {
-		return Record{}, nil, fmt.Errorf("record %d: %w", ref.Seq, err)
+		return Record{}, nil, fmt.Errorf("record %d: %w", ref.Seq, l.reportRead(ref.Seq, err))
 	}
 	return rec, body, nil
 }

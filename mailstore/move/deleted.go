@@ -34,10 +34,13 @@ func requestedDeleted(deleted []mailstore.DeletedMessage, indexes []int) (out []
 	return out, nil
 }
 
-// sendDeleted sends a deleted message. It skips a message that compaction has removed, because that
-// message cannot be restored at the source either.
+// sendDeleted sends a deleted message. It skips a message that compaction has removed or that is damaged,
+// because that message cannot be restored at the source either.
 func sendDeleted(c *Conn, d *mailstore.DeletedMessage) error {
 	m, err := d.Message()
+	if err == nil {
+		_, err = mailstore.Sum(m.Body) // a large body is checked only as it is read
+	}
 	if err != nil {
 		return nil
 	}

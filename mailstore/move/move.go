@@ -25,6 +25,7 @@ import (
 
 	"posthouse/mailstore"
 	"posthouse/mailstore/journal"
+	"posthouse/mailstore/log"
 	"posthouse/mailstore/mime"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -214,6 +215,9 @@ func Send(ctx context.Context, d Deps, c *Conn, m mesh.MailboxID, last bool, tel
 		return 0, err
 	}
 	err = sendAll(ctx, d, c, mb, &p, &l, deleted, tell)
+	if log.IsDamage(err) { // the peer is waiting for the message, so it will not answer
+		return 0, err
+	}
 	if err == nil {
 		err = c.Write(&item{})
 	}

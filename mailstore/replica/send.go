@@ -46,11 +46,6 @@ func (c *Conn) exchange(rounds []*Round) ([]answer, error) {
 	for _, r := range rounds {
 		if d := r.plan.Delta; d != nil {
 			r.source.d.Store.AddSums(d, &r.source.checkpoint.Position)
-			for i := range d.Messages {
-				if d.IsCheck && d.Messages[i].Sum == nil {
-					r.Unreadable++
-				}
-			}
 		}
 		q.Plans = append(q.Plans, r.plan)
 	}
@@ -186,10 +181,7 @@ func (c *Conn) sendMessage(r *Round, m *mailstore.DeltaMessage) error {
 		return c.w.WriteByte(bodyIntact)
 	case m.DeletedOn != 0 && errors.Is(readErr, log.ErrGone): // it cannot be recovered here either
 		return c.w.WriteByte(bodyDamaged)
-	case errors.Is(readErr, log.ErrDamaged):
-		if !r.plan.Delta.IsCheck {
-			r.Unreadable++
-		}
+	case errors.Is(readErr, log.ErrDamaged): // the read has reported it; see log.Options.Damaged
 		return c.w.WriteByte(bodyDamaged)
 	}
 	r.Err = fmt.Errorf("read message %d of folder %d: %w", m.UID, m.Folder, readErr)

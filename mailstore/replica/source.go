@@ -55,9 +55,9 @@ type Round struct {
 	// Progress, if set, is called with the number of message bytes sent so far.
 	Progress func(sent int64)
 	// Send sets the following fields. Repaired counts messages and rows that differed although they had
-	// not changed, and Unreadable the messages that are damaged at this node.
-	Err                  error
-	Repaired, Unreadable int
+	// not changed.
+	Err      error
+	Repaired int
 
 	source *Source
 	plan   plan

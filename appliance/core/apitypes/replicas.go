@@ -114,6 +114,8 @@ type Drill struct {
 	// Repaired is the number of messages and other items that the drill replaced in the replicas
 	// because they did not match the mailbox.
 	Repaired int `json:"repaired"`
+	// Restored names the damaged messages, with their users, that were fetched back from the replicas since the last drill.
+	Restored string `json:"restored,omitempty"`
 	// BackupFiles is the number of backup files that were checked.
 	BackupFiles int `json:"backup_files"`
 	// DamagedBackups is the number of damaged backups. Each has an entry at the end of Problems.
@@ -128,6 +130,9 @@ func (d *Drill) Describe() []string {
 		Pluralize(d.Messages, "message", "messages"))}
 	if d.Repaired > 0 {
 		lines = append(lines, fmt.Sprintf("Repaired %s in the replicas.", Pluralize(d.Repaired, "difference", "differences")))
+	}
+	if d.Restored != "" {
+		lines = append(lines, fmt.Sprintf("Damaged messages were restored: %s.", d.Restored))
 	}
 	if d.BackupFiles > 0 {
 		lines = append(lines, fmt.Sprintf("Checked %s.", Pluralize(d.BackupFiles, "backup file", "backup files")))
@@ -254,6 +259,8 @@ type OutgoingReplica struct {
 	State string `json:"state"`
 	// IsComplete is true if a failover can use the replica.
 	IsComplete bool `json:"complete"`
+	// IsDamaged is true if the mailbox has damaged messages, which the replica may lack.
+	IsDamaged bool `json:"damaged,omitempty"`
 	// Lag is how far the replica is behind the mailbox, in nanoseconds. It is measured from the
 	// oldest change that may not have reached the replica.
 	Lag time.Duration `json:"lag"`

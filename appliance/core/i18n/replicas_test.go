@@ -8,8 +8,9 @@ import (
 )
 
 func TestDrillReportsAreTranslated(t *testing.T) {
-	drill := apitypes.Drill{Mailboxes: 6, Messages: 70, Repaired: 2, BackupFiles: 9}
+	drill := apitypes.Drill{Mailboxes: 6, Messages: 70, Repaired: 2, BackupFiles: 9, Restored: "a@b.test (INBOX, 2027-01-03 04:00:00)"}
 	for _, text := range append(drill.Describe(),
+		"Damaged messages could not be repaired: a@b.test (INBOX, 2027-01-03 04:00:00). Restore them from a backup.",
 		"If plzen were lost now, 6 users would fail over to hq and 4 s of mail would be missing. Last verified on 3 January.",
 		"If plzen were lost now, 6 users would fail over to hq and no mail would be missing. Not verified yet.",
 		"plzen is down. 1 user would fail over to hq, using replicas that are 5 min old.",

@@ -331,7 +331,7 @@ func (b *Backups) send(ctx context.Context, x Summary, dial Dial, s Source) (sen
 		return 0, err
 	}
 	err = b.Store.Journal().Copy(ctx, func(names []string) (err error) {
-		s.FileNames = names
+		s.FileNames, s.Check = names, b.Store.Journal().CheckSegment
 		sent, err = Push(ctx, s, x, dial)
 		return err
 	})

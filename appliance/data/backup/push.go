@@ -37,6 +37,8 @@ type Source struct {
 	PublicKey string // the public key with which the files are encrypted
 	// Deadline is the time after which no new file is started. Zero means no deadline.
 	Deadline time.Time
+	// Check, if not nil, is called before a log file is sent, to find damage in it.
+	Check func(ctx context.Context, name string) error
 	// Progress, if not nil, is called with the bytes of the log's files that the destination has or that are on their
 	// way, and with their total: first before anything is sent, and then as they are read.
 	Progress func(copiedBytes, totalBytes int64)
@@ -89,6 +91,11 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 		}
 		if !s.Deadline.IsZero() && time.Now().After(s.Deadline) {
 			return ErrPaused
+		}
+		if s.Check != nil {
+			if err := s.Check(ctx, name); err != nil {
+				return fmt.Errorf("back up %s: %w", name, err)
+			}
 		}
 		if there.Protocol >= protocol {
 			source, err := sourceID(content)

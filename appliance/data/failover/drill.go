@@ -144,9 +144,8 @@ func (s *Service) verifyReplicas(ctx context.Context, d *apitypes.Drill) {
 		text := "The replicas could not be verified."
 		d.Problems = append(d.Problems, text+" "+apitypes.FormatSentence(err.Error()))
 	}
-	if v.Unreadable > 0 {
-		text := fmt.Sprintf("%s at this office could not be read. The copies in the replicas are kept.",
-			apitypes.Pluralize(v.Unreadable, "message", "messages"))
+	if d.Restored = apitypes.FormatList(v.Restored); len(v.Damaged) > 0 {
+		text := fmt.Sprintf("Damaged messages could not be repaired: %s. Restore them from a backup.", apitypes.FormatList(v.Damaged))
 		d.Problems = append(d.Problems, text)
 	}
 	byReason := map[string][]string{}

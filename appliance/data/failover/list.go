@@ -63,6 +63,8 @@ func (s *Service) statusOf(x *domain.Node, v *survey) apitypes.ReplicaStatus {
 	for _, u := range users {
 		out, stored := outgoing[u.Mailbox], v.complete(u)
 		switch {
+		case out.IsDamaged:
+			st.Incomplete = append(st.Incomplete, u.Address)
 		case out.IsComplete && isUsable:
 			protected.add(u, st.At, out.Lag)
 		case len(stored) > 0:

@@ -40,6 +40,7 @@ func decodeReport(data []byte) (r report) {
 // bounded shortens the problems of a drill, which may be nil, to the limits above.
 func bounded(d *apitypes.Drill) *apitypes.Drill {
 	if d != nil {
+		d.Restored = shorten(d.Restored)
 		d.Problems = d.Problems[:min(len(d.Problems), maxProblems)]
 		for i, p := range d.Problems {
 			d.Problems[i] = shorten(p)

@@ -34,7 +34,7 @@ func (s *Service) describeOffice(ctx context.Context) (o apitypes.OfficeReplicas
 	}
 	for _, r := range s.Replicator.Outgoing() {
 		o.Outgoing = append(o.Outgoing, apitypes.OutgoingReplica{Mailbox: r.Mailbox, State: string(r.State), IsComplete: r.IsComplete,
-			Lag: r.Lag, SentBytes: r.SentBytes, TotalBytes: r.TotalBytes, Error: r.Error})
+			IsDamaged: r.IsDamaged, Lag: r.Lag, SentBytes: r.SentBytes, TotalBytes: r.TotalBytes, Error: r.Error})
 	}
 	for _, r := range s.Replicator.Stored() {
 		o.Stored = append(o.Stored, apitypes.StoredReplica{Mailbox: r.Mailbox, IsComplete: r.IsComplete, IsDiverged: r.IsDiverged,

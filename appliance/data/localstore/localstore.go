@@ -61,9 +61,11 @@ type Hooks struct {
 	Renamed     func(ctx context.Context, m mesh.MailboxID, from, to string)
 	// Space is called when the disk becomes full, and when it has room again.
 	Space func(isFull bool)
+	// Damaged is documented in log.Options.
+	Damaged func(first, last uint64)
 	// Register registers the other users of the log. It is called when the Store's fields are set, before the log is replayed.
 	Register func()
-	// Load reads the pending mailbox moves once the log has been replayed.
+	// Load reads the pending mailbox moves and repairs once the log has been replayed.
 	Load func(context.Context) error
 	// WordsLog is the logger of the search index.
 	WordsLog *slog.Logger
@@ -76,6 +78,7 @@ func (s *Store) Open(ctx context.Context, hooks Hooks) (err error) {
 	journalOpts.View = h.Env.ViewOptions
 	journalOpts.View.Dir = viewDir(h.Config.DataDir)
 	journalOpts.Log.FS, journalOpts.Logger, journalOpts.Space = h.Env.Disk, h.Log, hooks.Space
+	journalOpts.Log.Damaged = hooks.Damaged
 	if s.Journal, err = journal.Open(ctx, journalOpts); err != nil {
 		return fmt.Errorf("open the store: %w", err)
 	}
@@ -97,7 +100,7 @@ func (s *Store) Open(ctx context.Context, hooks Hooks) (err error) {
 	}
 	s.UpdateAlerts()
 	if err := hooks.Load(ctx); err != nil {
-		return fmt.Errorf("load pending mailbox moves: %w", err)
+		return fmt.Errorf("load pending mailbox moves and repairs: %w", err)
 	}
 	return nil
 }

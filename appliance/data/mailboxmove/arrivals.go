@@ -40,6 +40,11 @@ func (v *Mover) serves(ctx context.Context, u *domain.User, version uint64) *mov
 // take receives a copy of a mailbox of the peer. interrupt makes the stream fail.
 func (v *Mover) take(ctx context.Context, peer mesh.NodeID, c *move.Conn, interrupt func(), u *domain.User, q moveQuestion) error {
 	m := u.Mailbox
+	if a, _, _ := v.copyOf(m); a.Replica != nil && u.Home == peer { // before the lock, so that a failover need not wait
+		if err := v.Repairs().CheckReplica(ctx, m); err != nil {
+			return c.Write(&moveReply{Error: err.Error()})
+		}
+	}
 	was, end, err := v.BeginCopy(peer, m, q.Version, interrupt)
 	if errors.Is(err, errEarlierMailbox) {
 		return c.Write(&moveReply{Error: err.Error()})

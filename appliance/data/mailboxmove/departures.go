@@ -261,6 +261,9 @@ func (v *Mover) try(ctx, copying context.Context, j *moveJob) (moved bool, err e
 	if v.Store.Mail().Held(j.box) {
 		return false, errors.New("the outcome of the mailbox's previous move is not known yet")
 	}
+	if err := v.Repairs().CheckDeparture(copying, j.box); err != nil {
+		return false, err
+	}
 	var before apitypes.Move // the totals of earlier rounds
 	tell := func(messages int, bytes, of int64) {
 		v.set(j, func(m *apitypes.Move) {

@@ -48,11 +48,20 @@ type Outbox interface {
 	Rescan()
 }
 
+// Repairs keeps a move or a handover from deleting the last intact copy of a message. repair.Service documents the methods.
+type Repairs interface {
+	CheckDeparture(context.Context, mesh.MailboxID) error
+	CheckReplica(context.Context, mesh.MailboxID) error
+	RepairFrom(ctx context.Context, m mesh.MailboxID, formerHome mesh.NodeID) error
+}
+
 // Deps holds the dependencies of a Mover.
 type Deps struct {
 	// Rules returns the store of mail rules.
 	Rules  func() *rules.Store
 	Outbox Outbox
+	// Repairs returns the service that repairs damaged mail.
+	Repairs func() Repairs
 	// EnsureMailbox creates the mailbox of a user hosted at this office if it does not exist yet.
 	// It returns false for a mailbox that is hosted elsewhere.
 	EnsureMailbox func(context.Context, mesh.MailboxID) (bool, error)

@@ -193,6 +193,9 @@ func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *do
 	if _, err := v.EnsureMailbox(ctx, u.Mailbox); err != nil { // completes a takeover
 		return refuse(err)
 	}
+	if err := v.Repairs().RepairFrom(ctx, u.Mailbox, peer); err != nil {
+		return refuse(err)
+	}
 	end, err := v.receive(u.Mailbox)
 	if err != nil {
 		return refuse(err)

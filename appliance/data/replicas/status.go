@@ -35,6 +35,8 @@ type Outgoing struct {
 	State   State
 	// IsComplete reports that the replica is known to be complete, so a failover can use it.
 	IsComplete bool
+	// IsDamaged reports that the mailbox has damaged messages, which the replica may lack.
+	IsDamaged bool
 	// Lag is the age of the oldest change that the replica may lack, or zero if it lacks none.
 	Lag time.Duration
 	// SentBytes and TotalBytes give the progress of the transfer that is running.
@@ -66,9 +68,9 @@ type Verification struct {
 	Bytes int64
 	// Repaired counts the messages and other records that differed at the replica and were replaced.
 	Repaired int
-	// Unreadable counts the messages that are damaged at this office and cannot be read. Their copies
-	// in the replica are left untouched.
-	Unreadable int
+	// Restored names the messages that this office has fetched back since the last verification, and
+	// Damaged those that it still cannot read. Each name includes the user.
+	Restored, Damaged []string
 	// Failed maps each mailbox that could not be compared to the reason.
 	Failed map[mesh.MailboxID]string
 }

@@ -26,18 +26,24 @@ const (
 	// would keep an idle disk busy.
 	saveInterval = 10 * time.Minute
 	confirmedKey = "replica/confirmed"
+	// repairLevel is the domain.Level from which a home answers with queryAnswer.IsNeeded.
+	repairLevel = 5
 )
 
 type query struct {
 	Mailbox mesh.MailboxID `cbor:"1,keyasint"`
 	Epoch   uint32         `cbor:"2,keyasint"`
+	// IsOff reports that replicas are off, so the replica is dropped unless it is needed.
+	IsOff bool `cbor:"3,keyasint,omitempty"`
 }
 
 type queryAnswer struct {
-	// IsSuperseded reports that the mailbox continues the replica and has a complete one at another office.
+	// IsSuperseded reports that the mailbox continues the replica, is intact, and has a complete one at another office.
 	IsSuperseded bool `cbor:"1,keyasint,omitempty"`
 	// IsDiverged reports that the mailbox does not continue the replica.
 	IsDiverged bool `cbor:"2,keyasint,omitempty"`
+	// IsNeeded reports that the replica may have the only intact copy of a message.
+	IsNeeded bool `cbor:"3,keyasint,omitempty"`
 }
 
 // runCleanup removes the replicas that are no longer needed, and saves the heartbeats.
@@ -94,8 +100,14 @@ func (r *Replicator) isNeeded(ctx context.Context, m mesh.MailboxID, a arrival.R
 		return false, false
 	case !r.Offices.IsReachable(u.Home):
 		return true, false
-	case !replicas.IsEnabled(r.Company.State()) || !self.Candidate():
+	case !self.Candidate():
 		return false, false
+	case !replicas.IsEnabled(r.Company.State()):
+		if home, ok := r.Company.State().Node(u.Home); !ok || home.Level < repairLevel {
+			return false, false
+		}
+		answer, err := r.ask(ctx, u.Home, query{Mailbox: m, IsOff: true})
+		return err != nil || answer.IsNeeded, false
 	case a.Replica.IsDiverged:
 		return true, true
 	}
@@ -148,6 +160,9 @@ func (r *Replicator) serveQuery(ctx context.Context, c *link.Conn) error {
 			r.sender.mu.Lock()
 			answer.IsSuperseded = src.isKnown && src.isComplete && src.err == nil
 			r.sender.mu.Unlock()
+		}
+		if (answer.IsSuperseded || q.IsOff) && r.Offices.IsCandidate(c.Peer()) && r.Repairs.NeedsCopy(ctx, q.Mailbox, c.Peer()) {
+			answer.IsSuperseded, answer.IsNeeded = false, true
 		}
 	}
 	return move.Write(c, &answer)

@@ -142,7 +142,7 @@ func (s *sender) sendSmall(l *lane, t *target) (hasMore bool, err error) {
 		if !s.tryAcquire(src) {
 			continue
 		}
-		r, err := s.prepare(t.ctx, src, maxBytes, false)
+		r, err := s.prepare(t, src, maxBytes, false)
 		if err != nil {
 			s.release(src, nil, err)
 			continue
@@ -182,7 +182,7 @@ func (s *sender) runLarge(ctx context.Context) error {
 
 func (s *sender) sendLarge(l *lane, t *target, src *source) {
 	_, maxBytes := s.roundBytes(t)
-	r, err := s.prepare(t.ctx, src, maxBytes, false)
+	r, err := s.prepare(t, src, maxBytes, false)
 	if err != nil {
 		s.setLarge(src, false)
 		s.release(src, nil, err)

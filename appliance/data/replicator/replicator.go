@@ -47,11 +47,21 @@ type Copies interface {
 	PrepareFailover(ctx context.Context, m mesh.MailboxID, homeVersion uint64) error
 }
 
+// Repairs knows about damage to this office's mail. repair.Service documents the methods.
+type Repairs interface {
+	MustCompare(m mesh.MailboxID, office mesh.NodeID) bool
+	IsDamaged(mesh.MailboxID) bool
+	NeedsCopy(ctx context.Context, m mesh.MailboxID, office mesh.NodeID) bool
+	Repair(context.Context) error
+	TakeReport() (restored, damaged []string)
+}
+
 // Deps holds the dependencies of a Replicator.
 type Deps struct {
 	// Moves is the service that moves mailboxes. The Replicator uses it because it manages all mailbox
 	// copies at this office, including replicas.
-	Moves Copies
+	Moves   Copies
+	Repairs Repairs
 	// IsRolledBack reports whether an office is known to be running on an outdated copy of its disk,
 	// such as an old snapshot.
 	IsRolledBack func(mesh.NodeID) bool

@@ -188,14 +188,15 @@ func (src *source) acquire() {
 }
 
 // errNotReady postpones a round without counting as a failure.
-var errNotReady = errors.New("the mailbox is being created, moved or taken over")
+var errNotReady = errors.New("the mailbox is being created, moved, taken over or repaired")
 
 // prepare returns the next round of an acquired source.
-func (s *sender) prepare(ctx context.Context, src *source, maxBytes int64, listsAll bool) (r *replica.Round, err error) {
-	if store := s.Store.Mail(); s.Moves.IsIncomingCopy(src.mailbox) || !store.Has(src.mailbox) || store.Held(src.mailbox) {
+func (s *sender) prepare(t *target, src *source, maxBytes int64, listsAll bool) (r *replica.Round, err error) {
+	if store := s.Store.Mail(); s.Moves.IsIncomingCopy(src.mailbox) || !store.Has(src.mailbox) || store.Held(src.mailbox) ||
+		s.Repairs.MustCompare(src.mailbox, t.office) {
 		return nil, errNotReady
 	}
-	err = s.catch(func() (err error) { r, err = src.Next(ctx, src.version, maxBytes, listsAll); return err })
+	err = s.catch(func() (err error) { r, err = src.Next(t.ctx, src.version, maxBytes, listsAll); return err })
 	return r, err
 }
 
@@ -260,7 +261,7 @@ func (r *Replicator) Outgoing() (all []replicas.Outgoing) {
 	defer s.mu.Unlock()
 	for m, src := range t.sources {
 		x := replicas.Outgoing{Mailbox: m, Office: t.office, State: src.state(), IsComplete: src.isComplete,
-			SentBytes: src.sent, TotalBytes: src.total}
+			IsDamaged: r.Repairs.IsDamaged(m), SentBytes: src.sent, TotalBytes: src.total}
 		if since := src.BehindSince(); !since.IsZero() {
 			x.Lag = max(time.Since(since), time.Nanosecond)
 		}

@@ -16,6 +16,10 @@ type noCopies struct{ Copies }
 
 func (noCopies) IsIncomingCopy(mesh.MailboxID) bool { return false }
 
+type noDamage struct{ Repairs }
+
+func (noDamage) MustCompare(mesh.MailboxID, mesh.NodeID) bool { return false }
+
 func TestMailboxIsRetriedAfterAPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hq := parttest.NewOffice(t)
@@ -24,7 +28,7 @@ func TestMailboxIsRetriedAfterAPanic(t *testing.T) {
 		if err := hq.Mail.Create(t.Context(), m, 0); err != nil {
 			t.Fatal(err)
 		}
-		s := New(hq.Host(), Deps{Moves: noCopies{}}).sender
+		s := New(hq.Host(), Deps{Moves: noCopies{}, Repairs: noDamage{}}).sender
 		src := &source{Source: replica.NewSource(replica.Deps{}, m), mailbox: m}
 		to := &target{ctx: t.Context(), sources: map[mesh.MailboxID]*source{m: src}}
 		s.tryAcquire(src)

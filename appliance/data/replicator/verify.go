@@ -21,14 +21,17 @@ const (
 )
 
 // Verify compares each mailbox hosted here with its replica, using checksums of the messages and
-// other records, and repairs the replica. It reads all mail at both offices, so it spends half of its
+// other records, and repairs both. It reads all mail at both offices, so it spends half of its
 // time pausing to limit the load. progress, if not nil, receives the number of mailboxes that are
-// done. Verify returns an error only if ctx ends.
+// done. Verify returns an error only if ctx ends or the store fails.
 func (r *Replicator) Verify(ctx context.Context, progress func(done, total int)) (replicas.Verification, error) {
 	s, t := r.sender, r.sender.target.Load()
 	v := replicas.Verification{Failed: map[mesh.MailboxID]string{}}
 	if t.office == 0 {
 		return v, nil
+	}
+	if err := r.Repairs.Repair(ctx); err != nil { // rounds wait for the recovery of lost records
+		return v, err
 	}
 	own := *t // its stream also ends with ctx
 	own.ctx, own.cancel = context.WithCancel(t.ctx)
@@ -55,7 +58,9 @@ func (r *Replicator) Verify(ctx context.Context, progress func(done, total int))
 	if progress != nil {
 		progress(len(mailboxes), len(mailboxes))
 	}
-	return v, nil
+	err := r.Repairs.Repair(ctx)
+	v.Restored, v.Damaged = r.Repairs.TakeReport()
+	return v, err
 }
 
 // verify brings one replica up to date, compares its messages, and then everything else.
@@ -79,7 +84,7 @@ func (s *sender) verify(l *lane, t *target, src *source, v *replicas.Verificatio
 			hasCheckedMessages = r == nil && err == nil
 		} else {
 			_, maxBytes := s.roundBytes(t)
-			r, err = s.prepare(t.ctx, src, maxBytes, hasCheckedMessages)
+			r, err = s.prepare(t, src, maxBytes, hasCheckedMessages)
 		}
 		if r == nil {
 			s.release(src, nil, err)
@@ -97,7 +102,7 @@ func (s *sender) verify(l *lane, t *target, src *source, v *replicas.Verificatio
 		case r == nil:
 		case isCheck:
 			v.Messages, v.Bytes = v.Messages+next.Messages-at.Messages, v.Bytes+next.Bytes-at.Bytes
-			v.Repaired, v.Unreadable = v.Repaired+r.Repaired, v.Unreadable+r.Unreadable
+			v.Repaired += r.Repaired
 			at, failures, isCurrent = next, 0, src.BehindSince().IsZero()
 		case r.HasDelta() && !r.IsPartial() && hasCheckedMessages:
 			v.Repaired += r.Repaired

@@ -6,6 +6,8 @@ func (c Condition) CanAcknowledge() bool {
 	switch c.Name {
 	case OfficeRestored, RolledBack, KeyRestored, MeshDamaged, ArchiveUnreadable, JoinFailed:
 		return true
+	case StoreDamaged, MailLost, MailRepaired:
+		return true
 	}
 	return false
 }

@@ -225,6 +225,20 @@ const (
 	UploadedCertificateDamaged = "tls.given"
 )
 
+// Damaged mail. Package data/localstore raises StoreDamaged, and data/repair raises the others.
+const (
+	// StoreDamaged reports a damaged place in the message log. It is journal.CondDamaged.
+	StoreDamaged = "store.damaged"
+	// MailDamaged reports that mail is damaged or missing, and that an office that may have a copy has not returned it yet.
+	MailDamaged = "mail.damaged"
+	// MailLost reports that mail is damaged or may be missing, and that no other office has a copy.
+	MailLost = "mail.lost"
+	// MailRepaired reports that damaged mail was replaced with an intact copy.
+	MailRepaired = "mail.repaired"
+	// ReplicaDamaged reports that a replica that this office stores has damaged messages.
+	ReplicaDamaged = "replica.damaged"
+)
+
 // Backups. Package data/mailboxmove raises OfficeRestored, and data/backup raises the others.
 const (
 	// BackupOverdue reports that this office's last backup attempt failed and that it has no recent

@@ -53,6 +53,13 @@ func (o *Monitor) acknowledge(ctx context.Context, r apitypes.AlertAcknowledgmen
 			if err := o.d.AcknowledgeRestore(c.Subject); err != nil {
 				return count, err
 			}
+		case alerts.MailLost, alerts.MailRepaired:
+			if err := o.d.AcknowledgeDamagedMail(ctx, c.Name, c.Subject); err != nil {
+				return count, err
+			}
+		case alerts.StoreDamaged:
+			o.h.Store.Journal().AcknowledgeDamage()
+			o.h.Alerts.Clear(c.Name, c.Subject)
 		case alerts.MeshDamaged:
 			o.d.Cluster.Recovery.AcknowledgeDamage()
 		default:

@@ -83,6 +83,8 @@ type Deps struct {
 	// FullMailboxes returns the mailboxes that their home offices report as full, as the keys of a new
 	// map. The values start at 0, so that the caller can count each mailbox's waiting messages in it.
 	FullMailboxes func() map[mesh.MailboxID]int
+	// AcknowledgeDamagedMail ends an alerts.MailLost or alerts.MailRepaired alert.
+	AcknowledgeDamagedMail func(ctx context.Context, name, subject string) error
 	// AcknowledgeRestore ends the alerts.OfficeRestored alert with the given subject.
 	AcknowledgeRestore func(subject string) error
 	// SetupPage returns the URL of a new node's setup page and the code that grants access to it.

@@ -1,0 +1,113 @@
+package repair
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
+	"posthouse/mailstore"
+	"posthouse/mailstore/journal"
+	"posthouse/mailstore/journal/journaltest"
+	"posthouse/mailstore/kv"
+	"posthouse/mailstore/mime"
+	"posthouse/mailstore/words"
+	"posthouse/mesh"
+	"posthouse/transport"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// testStore is a store whose disk the test can damage.
+type testStore struct {
+	part.Store
+	journal *journal.Journal
+	mail    *mailstore.Store
+}
+
+func (s testStore) Journal() *journal.Journal { return s.journal }
+func (s testStore) Mail() *mailstore.Store    { return s.mail }
+
+// damageOne delivers a message, damages its body, and returns it with the bytes that were served.
+func damageOne(t *testing.T, size int) (_ *Service, _ *mailstore.DamagedMessage, served []byte) {
+	disk, m, h := journaltest.NewDisk(t), mesh.MailboxID{1}, parttest.NewOffice(t).Host()
+	j := disk.Open(t)
+	mail := mailstore.New(j, mailstore.Options{})
+	h.Store = testStore{journal: j, mail: mail}
+	must(t, j.Start(t.Context()))
+	must(t, mail.Create(t.Context(), m, 0))
+	text, draft := "Subject: a\r\n\r\npay 100\r\n"+strings.Repeat("x\r\n", size/3), j.NewDraft()
+	_, err := draft.WriteString(text)
+	must(t, err)
+	must(t, draft.Seal(t.Context()))
+	structure, err := mime.Parse(strings.NewReader(text), int64(len(text)))
+	must(t, err)
+	_, err = mail.Deliver(t.Context(), &mailstore.Delivery{Envelope: transport.Envelope{ID: transport.MessageID{1}},
+		Rcpts: []transport.Recipient{{Mailbox: m}}, Draft: draft, Structure: structure})
+	must(t, err)
+	files, err := disk.FS.ReadDir("log")
+	must(t, err)
+	for _, file := range files {
+		if at := bytes.Index(disk.FS.Peek("log/"+file.Name), []byte("pay 100")); at >= 0 {
+			f, err := disk.FS.OpenFile("log/" + file.Name)
+			must(t, err)
+			_, err = f.WriteAt([]byte{0}, int64(at))
+			must(t, err)
+			must(t, f.Close())
+		}
+	}
+	damaged, err := mail.FindDamaged(t.Context(), m, func(uint64) bool { return true })
+	if err != nil || len(damaged) != 1 {
+		t.Fatal(damaged, err)
+	}
+	return New(h, Deps{Index: func() *words.Index { return nil }}), &damaged[0], []byte("Return-Path: <>\r\n" + text)
+}
+
+func TestOnlyTheOriginalReplacesADamagedMessage(t *testing.T) {
+	for name, c := range map[string]struct {
+		size      int
+		isIndexed bool
+	}{"by its hash": {100, true}, "by its record": {100, false}, "by the record of a large body": {300 << 10, false}} {
+		t.Run(name, func(t *testing.T) {
+			s, x, original := damageOne(t, c.size)
+			sum := sha256.Sum256(original)
+			if c.isIndexed {
+				index, err := words.Open(t.Context(), kv.Options{Dir: t.TempDir(), Memory: true})
+				must(t, err)
+				defer index.Close()
+				e := words.ThreadEntry{Mailbox: x.Mailbox, Record: x.Info.Record}
+				copy(e.StableID[7:], sum[:])
+				must(t, index.AddThreads(t.Context(), []words.ThreadEntry{e}, e.Record))
+				s.Index = func() *words.Index { return index }
+			}
+			for _, text := range [][]byte{bytes.Replace(original, []byte("100"), []byte("900"), 1),
+				bytes.Replace(original, []byte("Path"), []byte("Bath"), 1), original} {
+				claim := offer{Folder: x.Folder, UID: x.Info.UID, Stamp: stampOf(&x.Info), Sum: sum}
+				isReplaced, err := s.replace(t.Context(), x, &source{reply: reply{SharesUIDs: true, Offers: []offer{claim}},
+					read: func(_ int, w io.Writer) error { _, err := w.Write(text); return err }})
+				if err != nil || isReplaced != bytes.Equal(text, original) {
+					t.Errorf("%.40q replaced it: %v, %v", text, isReplaced, err)
+				}
+			}
+		})
+	}
+}
+
+func TestStoredStateFormat(t *testing.T) {
+	damaged := map[mesh.MailboxID]map[uint64]bool{{1}: {7: true}}
+	data, err := cbor.Marshal(&state{Damaged: damaged, Gaps: [][2]uint64{{4, 5}}, LossRecord: 9, HasLoss: true})
+	if got := hex.EncodeToString(data); err != nil || got != "a401a15001000000000000000000000000000000a107f50281820405030904f5" {
+		t.Errorf("got %s, %v", got, err)
+	}
+}
