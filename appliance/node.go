@@ -20,6 +20,7 @@ import (
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/cluster/switchover"
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/clock"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/lifecycle"
@@ -30,6 +31,7 @@ import (
 	"posthouse/appliance/data/localstore"
 	"posthouse/appliance/data/replicator"
 	"posthouse/appliance/data/retention"
+	"posthouse/appliance/mailflow/archiving"
 	"posthouse/appliance/mailflow/filtering"
 	"posthouse/appliance/mailflow/freespace"
 	"posthouse/appliance/mailflow/localdelivery"
@@ -75,6 +77,7 @@ type Node struct {
 	// What part.Host provides.
 	life    lifecycle.State
 	alerts  *alerts.Registry
+	clock   *clock.Guard
 	log     *slog.Logger
 	state   *domain.Machine
 	company company
@@ -111,6 +114,7 @@ type Node struct {
 	store     *localstore.Store
 
 	// wire_mailflow.go
+	archives      *archiving.Archives
 	domains       *maildomains.Domains
 	filter        *filtering.Filter
 	history       *tracking.History
@@ -150,7 +154,7 @@ type Node struct {
 // through a closure, because a method value such as n.later.F would bind a nil pointer.
 func New(cfg *config.Config, env environment.Environment, version string) (_ *Node, err error) {
 	n := &Node{cfg: cfg, env: env.WithDefaults(), version: version, state: domain.NewMachine()}
-	n.life.Began = time.Now()
+	n.life.Began, n.clock = time.Now(), clock.NewGuard(n.env.Now)
 	n.life.SetStage("this office is starting")
 	n.alerts = alerts.New(n.life.Changes.Send)
 	n.recentLog = logs.NewBuffer(n.env.Now)
@@ -165,9 +169,10 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 
 	n.store = localstore.New(n.host("store"))
 	n.audit = audit.New(n.host("audit"))
-	n.history = tracking.New(n.now)
+	n.history = tracking.New(n.now, n.clock.Now)
 	n.disk = newDiskMonitor(n)
 	n.space = newSpace(n)
+	n.archives = archiving.New(n.host("archive"), archiving.Deps{IsBackedUp: func() bool { return n.backups.CanHoldArchive() }})
 	n.backups = newBackups(n)
 
 	n.router = newRouter(n)

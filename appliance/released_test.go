@@ -329,7 +329,7 @@ func (r *released) moves(t *testing.T) {
 }
 
 func (r *released) history(t *testing.T) {
-	h := tracking.New(func() time.Time { return r.now })
+	h := tracking.New(func() time.Time { return r.now }, time.Now)
 	h.Open(r.Rows)
 	found, err := h.Find(tracking.Query{Text: "praha 3", Since: r.now.Add(-time.Hour), DisplayName: func(string) string { return "" }})
 	if err != nil || !slices.ContainsFunc(found, func(m tracking.Message) bool {

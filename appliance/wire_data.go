@@ -53,10 +53,11 @@ func openStore(ctx context.Context, n *Node) error {
 			n.queue = newQueue(n)
 		},
 	})
-	if err == nil {
-		n.history.Open(n.store.Rows)
+	if err != nil {
+		return err
 	}
-	return err
+	n.history.Open(n.store.Rows)
+	return n.clock.Load(n.store.Rows)
 }
 
 func newQueue(n *Node) *queue.Queue {
@@ -121,7 +122,8 @@ func (n *Node) saturatedCopyLimit(to mesh.NodeID) int64 {
 }
 
 func newBackups(n *Node) *backup.Backups {
-	return backup.New(n.host("backup"), backup.Deps{EncodeOffice: n.cluster.Recovery.EncodeOffice, SaturatedLimit: n.saturatedCopyLimit})
+	return backup.New(n.host("backup"), backup.Deps{EncodeOffice: n.cluster.Recovery.EncodeOffice, SaturatedLimit: n.saturatedCopyLimit,
+		Archives: n.archives})
 }
 
 func newReplicas(n *Node) *replicator.Replicator {

@@ -3,8 +3,8 @@ package appliance
 import (
 	"errors"
 
-	"posthouse/appliance/mailflow/archiving"
 	"posthouse/appliance/mailflow/footers"
+	"posthouse/appliance/monitor/clocks"
 	"posthouse/appliance/webapp/manual"
 	"posthouse/appliance/webapp/snooze"
 )
@@ -24,6 +24,7 @@ func makeParts(n *Node) (parts, error) {
 		logsPart(n),
 		connectionsPart(n),
 		n.disk.Part(),
+		clocks.Part(n.host("clocks")),
 		n.logo.Part(),
 		manual.Part(n.logger("web")),
 		newSettings(n).Part(),
@@ -57,7 +58,7 @@ func makeParts(n *Node) (parts, error) {
 		n.mailAccess.Part(),
 		pop3Part(n),
 		n.queueAdmin.QuarantinePart(n.confirmations.DeleteQuarantined),
-		archiving.New(n.host("archive")).Part(n.confirmations.ChangeArchive),
+		n.archives.Part(n.confirmations.ChangeArchive),
 		n.backups.Part(n.confirmations.ChangeBackup),
 		n.audit.Part(),
 		n.history.Part(historyDeps(n)),

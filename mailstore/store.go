@@ -29,6 +29,8 @@ type Options struct {
 	Home func(mesh.MailboxID) (home mesh.NodeID, version uint64)
 	// Now is the wall clock. Nil: time.Now.
 	Now func() time.Time
+	// TrustedNow is the time by which deleted messages expire. Nil: Now.
+	TrustedNow func() time.Time
 	// FullChanged, if not nil, is called when the result of Full or FoundRoom may have changed. It must not block.
 	FullChanged func()
 	// Renamed, if not nil, is called before RenameFolder returns, once for a folder and its children. It is not called
@@ -90,6 +92,9 @@ func New(j *journal.Journal, opt Options) *Store {
 	}
 	if opt.Now == nil {
 		opt.Now = time.Now
+	}
+	if opt.TrustedNow == nil {
+		opt.TrustedNow = opt.Now
 	}
 	s := &Store{
 		j: j, opt: opt, stored: func(Stored) {}, changed: func(mesh.MailboxID, Event) {},

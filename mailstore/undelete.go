@@ -75,8 +75,8 @@ type erasure struct {
 
 // oldestDeleted is the first day whose deleted messages are kept.
 func (s *Store) oldestDeleted() uint32 {
-	keep := uint32(s.opt.KeepDeleted)
-	return max(max(s.today(), keep)-keep, s.erased.upTo+1)
+	keep, today := uint32(s.opt.KeepDeleted), min(s.today(), uint32(max(s.opt.TrustedNow().Unix(), 0)/secondsPerDay))
+	return max(max(today, keep)-keep, s.erased.upTo+1)
 }
 
 // Deleted returns the recoverable messages, most recently deleted first. It omits those that still have a copy in the
@@ -213,9 +213,20 @@ func (f *Folder) keepDeleted(uids []UID, day uint32, b *batch) error {
 			f.mb.s.changed(f.mb.id, Event{isDeletion: true, day: day, folder: f.id, msg: f.msgs[i]})
 		}
 	}
+	view, prefix, keep := f.mb.s.j.View(), deletedPrefix(f.mb.id), f.mb.s.opt.KeepDeleted
+	// Only the record's own date is known during a replay. A clock that jumps ahead makes every day look old, so the rows of
+	// a day stay until keep later days have rows.
+	var days []uint32
+	for next := uint32(0); len(days) <= keep; next = days[len(days)-1] + 1 {
+		known := len(days)
+		err := view.Scan(prefix, deletedKey(f.mb.id, next, 0, 0), func(k, _ []byte) bool { days = append(days, deletedDay(k)); return false })
+		if err != nil || len(days) == known || days[0]+uint32(keep) >= day {
+			return err
+		}
+	}
 	n := 0
-	return f.mb.s.j.View().Scan(deletedPrefix(f.mb.id), nil, func(k, _ []byte) bool {
-		if deletedDay(k)+uint32(f.mb.s.opt.KeepDeleted) >= day {
+	return view.Scan(prefix, nil, func(k, _ []byte) bool {
+		if deletedDay(k) != days[0] {
 			return false
 		}
 		b.Delete(slices.Clone(k))

@@ -179,6 +179,7 @@ type Deps struct {
 	// RemovedSince returns the replacements for a mailbox in older rows, such as a backup. It may be nil.
 	RemovedSince func(rows.Reader, mesh.MailboxID) (Replacements, error)
 	Now          func() time.Time
+	TrustedNow   func() time.Time // the time by which deleted objects and old rows expire; the default is Now
 	Log          *slog.Logger
 }
 
@@ -202,6 +203,9 @@ type Store struct {
 
 // New returns a Store.
 func New(d Deps) *Store {
+	if d.TrustedNow == nil {
+		d.TrustedNow = d.Now
+	}
 	if d.Changed == nil {
 		d.Changed = func(mesh.MailboxID) {}
 	}

@@ -31,6 +31,8 @@ var (
 
 // office is a store whose users send each other mail.
 type office struct {
+	clockError time.Duration // the part of later that is not trusted
+
 	*testing.T
 	disk  *journaltest.Disk
 	rows  *rows.Store
@@ -85,6 +87,7 @@ func (w *office) open() {
 	}
 	w.s = calendars.New(calendars.Deps{
 		Rows: w.rows, Now: func() time.Time { return now.Add(w.later) },
+		TrustedNow: func() time.Time { return now.Add(w.later - w.clockError) },
 		Person: func(m mesh.MailboxID) (calendars.Person, bool) {
 			for a, b := range people {
 				if b == m {

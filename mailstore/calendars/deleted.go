@@ -40,7 +40,7 @@ func (x *change) keepDeleted(c *Collection, o *Object) error {
 // forgetDeleted removes the deleted objects that have expired.
 func (x *change) forgetDeleted() error {
 	return scan(x.t, x.space().deleted(""), func(slot string, d Deleted) bool {
-		if x.now.Sub(d.At) > KeptFor {
+		if x.d.TrustedNow().Sub(d.At) > KeptFor {
 			x.t.Delete(x.space().deleted(slot))
 		}
 		return true
@@ -63,7 +63,7 @@ func (s *Store) Deleted(m mesh.MailboxID, kind Kind) (all []Deleted, err error) 
 		}
 	}
 	err = scan(s.d.Rows, in(m).deleted(""), func(_ string, d Deleted) bool {
-		if d.Kind == kind && s.d.Now().Sub(d.At) <= KeptFor {
+		if d.Kind == kind && s.d.TrustedNow().Sub(d.At) <= KeptFor {
 			all = append(all, d)
 		}
 		return true

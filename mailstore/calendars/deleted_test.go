@@ -32,7 +32,13 @@ func TestDeletedObjectsAreRecoverable(t *testing.T) {
 	w.must(w.write("eva@x", "1.ics", ""))
 	deleted("1.ics", "2.ics")
 
-	w.later = calendars.KeptFor + 90*time.Minute
+	w.later, w.clockError = 400*24*time.Hour, 399*24*time.Hour
+	if err := w.s.Reindex(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	deleted("1.ics", "2.ics")
+
+	w.later, w.clockError = calendars.KeptFor+90*time.Minute, 0
 	deleted("1.ics")
 	if err := w.s.Reindex(t.Context()); err != nil {
 		t.Fatal(err)

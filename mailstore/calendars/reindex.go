@@ -131,7 +131,7 @@ func (s *Store) reindex(ctx context.Context, m mesh.MailboxID, p Person) error {
 		if err := (&change{Store: s, t: t, p: p, now: s.d.Now()}).forgetDeleted(); err != nil {
 			return err
 		}
-		now := s.d.Now().Unix()
+		now := s.d.TrustedNow().Unix()
 		return scan(t, in(m).box+"s/", func(k string, v seen) bool {
 			if now-v.At > int64(keepSeen/time.Second) {
 				t.Delete(in(m).box + "s/" + k)

@@ -149,7 +149,7 @@ func (s *Store) forgetLedgers(ctx context.Context, m mesh.MailboxID) error {
 	return s.update(ctx, m, func(t *rows.Tx) error {
 		var expired []string
 		err := scan(t, in(m).box+"q/", func(id string, row ledgerRow) bool {
-			if s.d.Now().Sub(time.Unix(row.At, 0)) > keepSeen {
+			if s.d.TrustedNow().Sub(time.Unix(row.At, 0)) > keepSeen {
 				expired = append(expired, id)
 			}
 			return true

@@ -4,7 +4,8 @@
 //
 // The archive follows the message log, which retains records until they are archived, so a crash
 // leaves no gap and delivery never waits for the archive. Master candidates keep copies of the
-// files (copies.go). An Indexer builds the search index (index.go).
+// files (copies.go). An office that has lost records gets them back from there (restart.go). An
+// Indexer builds the search index (index.go).
 package archive
 
 import (
@@ -60,6 +61,7 @@ const (
 	Reading = "reading" // a user read the archive
 	// Unreadable is a message that could not be read from the message log. The record has its known metadata.
 	Unreadable = "unreadable"
+	Restarted  = "restarted" // the first record of a new chain; see restart.go
 )
 
 // Message is the metadata of a message in the log.
@@ -88,6 +90,11 @@ type Deps struct {
 	Decode   func(log.Record) (m Message, ok bool, err error)
 	Settings func() Settings
 	Now      func() time.Time
+	// TrustedNow is the time by which records expire. The default is Now.
+	TrustedNow func() time.Time
+	// Epoch returns a number that is 0 until the office loses data, and then rises to at least the Unix time with each
+	// loss. Optional.
+	Epoch func() (uint64, error)
 	// Unreadable is called for each record of that kind. Optional.
 	Unreadable func(*Record)
 	Log        *slog.Logger
@@ -117,6 +124,8 @@ type Archive struct {
 	seq   uint64            // last archived record of the message log
 	until time.Time
 	since time.Time // of the file's first record
+	// skipped is the number of unused record numbers below next, or nil if it must be counted again.
+	skipped *uint64
 }
 
 const (
@@ -146,6 +155,9 @@ type event struct {
 func New(d Deps) *Archive {
 	if d.Log == nil {
 		d.Log = slog.New(slog.DiscardHandler)
+	}
+	if d.TrustedNow == nil {
+		d.TrustedNow = d.Now
 	}
 	pack, err := flate.NewWriter(nil, flate.BestSpeed)
 	if err != nil {
@@ -274,10 +286,11 @@ func (a *Archive) follow(ctx context.Context) error {
 	}
 	if now := a.d.Now(); set.Keep > 0 && (set.Keep != a.expiredBy || now.Sub(a.expired).Abs() >= expireEvery) {
 		// An unreadable old file must not prevent archiving new mail.
-		if err := errors.Join(a.rotate(set.Keep), Expire(a.d.FS, a.d.Dir, set.Keep, now, false)); err != nil {
+		if err := errors.Join(a.rotate(set.Keep), Expire(a.d.FS, a.d.Dir, set.Keep, a.d.TrustedNow(), false)); err != nil {
 			a.d.Log.Warn("remove old records of the archive", "err", err)
 		}
 		a.expired, a.expiredBy = now, set.Keep
+		a.recount()
 	}
 	for ctx.Err() == nil {
 		for a.d.Journal.Applied() < a.newest.Load() {
@@ -435,8 +448,9 @@ func (a *Archive) Progress() (s Progress, err error) {
 	if a.d.Settings().On {
 		err = a.open()
 	}
-	if a.next > 0 {
-		s.Records, s.Until = a.next-1, a.until
+	if err == nil && a.next > 0 {
+		s.Records, err = a.count()
+		s.Until = a.until
 	}
 	a.mu.Unlock()
 	if err == nil {
@@ -470,7 +484,7 @@ func Expire(fs log.FS, dir string, keep time.Duration, now time.Time, ended bool
 	return nil
 }
 
-// youngerThan reports whether a file's last record was written after t.
+// youngerThan reports whether a file has a record that is dated after t. After a clock was set back, that need not be the last.
 func youngerThan(fs log.FS, name string, t time.Time) (bool, error) {
 	f, err := fs.OpenFile(name)
 	if err != nil {
@@ -478,13 +492,15 @@ func youngerThan(fs log.FS, name string, t time.Time) (bool, error) {
 	}
 	defer f.Close()
 	places, size, err := offsets(f)
+	isDamaged := len(places) > 0 // a file without a readable date stays
 	for _, at := range slices.Backward(places) {
 		x, _, _, err := readRecord(f, at, size)
-		if err != nil || x != nil { // otherwise the record is damaged
-			return x != nil && time.Unix(x.At, 0).After(t), err
+		if err != nil || x != nil && time.Unix(x.At, 0).After(t) {
+			return err == nil, err
 		}
+		isDamaged = isDamaged && x == nil
 	}
-	return len(places) > 0, err
+	return isDamaged, err
 }
 
 func files(fs log.FS, dir string) (names []string, err error) {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,6 +33,8 @@ type office struct {
 	now  func() time.Time
 	lost []string // subjects archived as unreadable
 	end  func()
+
+	epoch atomic.Uint64
 }
 
 func newOffice(t *testing.T) *office {
@@ -49,7 +52,8 @@ func (o *office) settings() Settings {
 func (o *office) open() {
 	o.j = o.disk.Open(o)
 	o.a = New(Deps{Journal: o.j, FS: o.fs, Dir: "archive", Settings: o.settings,
-		Now: func() time.Time { return o.now() }, Unreadable: func(x *Record) { o.lost = append(o.lost, x.Subject) },
+		Epoch: func() (uint64, error) { return o.epoch.Load(), nil },
+		Now:   func() time.Time { return o.now() }, Unreadable: func(x *Record) { o.lost = append(o.lost, x.Subject) },
 		Decode: func(r log.Record) (Message, bool, error) {
 			who, subject, _ := strings.Cut(string(r.Meta), " ")
 			if subject == "panic" {

@@ -3,6 +3,7 @@ package archive
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -25,14 +26,30 @@ import (
 // Service is the name under which streams are opened.
 const Service = "archive/1"
 
+// Dial opens a stream to an archive or a copy.
+type Dial func(context.Context) (net.Conn, error)
+
 // Serve handles one request for the archive's files.
 func (a *Archive) Serve(c net.Conn) error {
+	return serve(c, a.d.FS, a.d.Dir, a.synced)
+}
+
+// ServeCopy handles one request for the files of the copy in dir.
+func ServeCopy(c net.Conn, fs log.FS, dir string) error {
+	return serve(c, fs, dir, func() ([]string, int64, error) {
+		names, err := files(fs, dir)
+		return names, -1, err
+	})
+}
+
+// serve handles one request. contents returns the files and the size of the last one, or -1 for all of it.
+func serve(c net.Conn, fs log.FS, dir string, contents func() ([]string, int64, error)) error {
 	defer c.Close()
 	line, err := bufio.NewReader(io.LimitReader(c, 100)).ReadString('\n')
 	if err != nil {
 		return err
 	}
-	names, end, err := a.synced()
+	names, end, err := contents()
 	if err != nil {
 		return err
 	}
@@ -42,13 +59,13 @@ func (a *Archive) Serve(c net.Conn) error {
 		if what != "list" && what != name {
 			continue
 		}
-		f, err := a.d.FS.OpenFile(filepath.Join(a.d.Dir, name))
+		f, err := fs.OpenFile(filepath.Join(dir, name))
 		if err != nil {
 			return err
 		}
 		defer f.Close()
 		size := end
-		if i < len(names)-1 {
+		if i < len(names)-1 || end < 0 {
 			if size, err = f.Size(); err != nil {
 				return err
 			}
@@ -82,6 +99,9 @@ func (a *Archive) synced() (names []string, end int64, err error) {
 	if err = a.open(); err == nil {
 		err = a.file.Sync()
 	}
+	if err == nil {
+		names, err = files(a.d.FS, a.d.Dir) // open may have added or removed one
+	}
 	return names, a.at, err
 }
 
@@ -91,24 +111,11 @@ var ErrReplaced = errors.New("the archive is not a continuation of its copy")
 
 // Fetch updates the copy in dir from the archive that dial reaches, and returns the number of bytes received. Files
 // that the source has removed stay until Expire, and files that have expired here are not fetched again.
-func Fetch(ctx context.Context, fs log.FS, dir string, dial func(context.Context) (net.Conn, error)) (n int64, err error) {
+func Fetch(ctx context.Context, fs log.FS, dir string, dial Dial) (n int64, err error) {
 	if err := fs.MkdirAll(dir); err != nil {
 		return 0, err
 	}
-	sizes := map[string]int64{}
-	var order []string
-	err = ask(ctx, dial, "list", func(r io.Reader) error {
-		s := bufio.NewScanner(io.LimitReader(r, 1<<20))
-		for s.Scan() && s.Text() != "" {
-			name, size, ok := strings.Cut(s.Text(), " ")
-			k, err := strconv.ParseInt(size, 10, 64)
-			if !ok || err != nil || !strings.HasSuffix(name, ".arc") || strings.ContainsAny(name, "/\\") {
-				return errors.New("the list is not understood")
-			}
-			sizes[name], order = k, append(order, name)
-		}
-		return s.Err()
-	})
+	order, sizes, err := list(ctx, dial)
 	if err != nil {
 		return 0, err
 	}
@@ -116,14 +123,23 @@ func Fetch(ctx context.Context, fs log.FS, dir string, dial func(context.Context
 	if err != nil {
 		return 0, err
 	}
-	for _, name := range order {
-		if len(have) > 0 && name < have[0] {
+	for i, name := range order {
+		path := filepath.Join(dir, name)
+		// An office may have got earlier chains back after the copy began.
+		if len(have) > 0 && name < have[0] && !startsChain(fs, filepath.Join(dir, have[0])) {
 			if _, same := sizes[have[0]]; !same {
 				return n, ErrReplaced
 			}
 			continue
 		}
-		k, err := fetchFile(ctx, fs, filepath.Join(dir, name), sizes[name], dial)
+		if i+1 < len(order) && isLonger(fs, path, sizes[name]) {
+			if isStart, err := remoteStartsChain(ctx, order[i+1], dial); err != nil {
+				return n, err
+			} else if isStart { // the office has yet to get the end of this chain back
+				continue
+			}
+		}
+		k, err := fetchFile(ctx, fs, path, sizes[name], dial)
 		if n += k; err != nil {
 			return n, fmt.Errorf("copy %s: %w", name, err)
 		}
@@ -131,7 +147,33 @@ func Fetch(ctx context.Context, fs log.FS, dir string, dial func(context.Context
 	return n, fs.SyncDir(dir)
 }
 
-func fetchFile(ctx context.Context, fs log.FS, path string, size int64, dial func(context.Context) (net.Conn, error)) (n int64, err error) {
+// list returns the names of the files that dial reaches, in order, and their sizes.
+func list(ctx context.Context, dial Dial) (names []string, sizes map[string]int64, err error) {
+	sizes = map[string]int64{}
+	err = ask(ctx, dial, "list", func(r io.Reader) error {
+		s := bufio.NewScanner(io.LimitReader(r, 1<<20))
+		for s.Scan() {
+			if s.Text() == "" {
+				return nil
+			}
+			name, size, ok := strings.Cut(s.Text(), " ")
+			k, err := strconv.ParseInt(size, 10, 64)
+			if !ok || err != nil || !strings.HasSuffix(name, ".arc") || strings.ContainsAny(name, "/\\") {
+				return errors.New("the list is not understood")
+			}
+			sizes[name], names = k, append(names, name)
+		}
+		return cmp.Or(s.Err(), io.ErrUnexpectedEOF)
+	})
+	return names, sizes, err
+}
+
+func isLonger(fs log.FS, path string, size int64) bool {
+	f, err := fs.Stat(path)
+	return err == nil && f.Size > size
+}
+
+func fetchFile(ctx context.Context, fs log.FS, path string, size int64, dial Dial) (n int64, err error) {
 	f, err := fs.OpenFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return fetchNewFile(ctx, fs, path, size, dial)
@@ -160,8 +202,7 @@ func fetchFile(ctx context.Context, fs log.FS, path string, size int64, dial fun
 
 // fetchNewFile copies a file that the copy does not have yet. The file gets its name only once its header is
 // synced, because Verify must report a file without a header as truncated.
-func fetchNewFile(ctx context.Context, fs log.FS, path string, size int64, dial func(context.Context) (net.Conn, error)) (n int64,
-	err error) {
+func fetchNewFile(ctx context.Context, fs log.FS, path string, size int64, dial Dial) (n int64, err error) {
 	temporary := path + ".new"
 	fs.Remove(temporary) // left by a crash; if it remains, Create fails
 	f, err := fs.Create(temporary)
@@ -192,8 +233,7 @@ func fetchNewFile(ctx context.Context, fs log.FS, path string, size int64, dial 
 }
 
 // extendCopy extends a file from have to size bytes, if the source starts with the same data.
-func extendCopy(ctx context.Context, f log.File, name string, have, size int64, dial func(context.Context) (net.Conn, error)) (n int64,
-	err error) {
+func extendCopy(ctx context.Context, f log.File, name string, have, size int64, dial Dial) (n int64, err error) {
 	if have > size {
 		return 0, ErrReplaced
 	}
@@ -233,7 +273,7 @@ func intactEnd(f log.File, size int64) (at int64) {
 	}
 }
 
-func ask(ctx context.Context, dial func(context.Context) (net.Conn, error), what string, read func(io.Reader) error) error {
+func ask(ctx context.Context, dial Dial, what string, read func(io.Reader) error) error {
 	c, err := dial(ctx)
 	if err != nil {
 		return err

@@ -107,7 +107,7 @@ func Verify(fs log.FS, dir string) (records uint64, flaws []Flaw, err error) {
 				return nil
 			}
 			switch {
-			case i == 0:
+			case i == 0, isChainStart(first, before):
 			case first != next:
 				flaws = append(flaws, Flaw{next, fmt.Sprintf("records %d to %d are missing", next, first-1)})
 			case before != last:
@@ -116,7 +116,8 @@ func Verify(fs log.FS, dir string) (records uint64, flaws []Flaw, err error) {
 			next, last = first, before
 			for at := int64(header); ; {
 				b, sum, end, err := readBytes(f, at, size)
-				if errors.Is(err, errCut) && i == len(names)-1 { // it is being written
+				if errors.Is(err, errCut) && (i == len(names)-1 || startsChain(fs, filepath.Join(dir, names[i+1]))) {
+					// It is being written, or its office was lost while it was being copied.
 					err = io.EOF
 				}
 				if errors.Is(err, errCut) {

@@ -23,6 +23,11 @@ func (a *Archive) write(x *Record) error {
 	if x.Seq != 0 && x.Seq <= a.seq {
 		return nil
 	}
+	return a.append(x)
+}
+
+// append adds a record to the open file. The caller holds a.mu.
+func (a *Archive) append(x *Record) error {
 	x.Number = a.next
 	b, err := cbor.Marshal(x)
 	if err != nil {
@@ -58,8 +63,20 @@ func chained(before [sha256.Size]byte, b []byte) (sum [sha256.Size]byte) {
 	return sum
 }
 
-// open opens the last file and finds its end. The caller holds a.mu.
+// open makes the archive ready for the next record. The caller holds a.mu.
 func (a *Archive) open() error {
+	start, err := a.chainStart()
+	if err == nil {
+		err = a.openLast(max(start, 1))
+	}
+	if err != nil || a.next > start {
+		return err
+	}
+	return a.restart(start)
+}
+
+// openLast opens the last file and finds its end. An empty archive begins with the given number. The caller holds a.mu.
+func (a *Archive) openLast(start uint64) error {
 	if a.file != nil {
 		return nil
 	}
@@ -74,7 +91,7 @@ func (a *Archive) open() error {
 		return err
 	}
 	if len(names) == 0 {
-		a.next = 1
+		a.next, a.last = start, [sha256.Size]byte{}
 		return a.begin()
 	}
 	f, err := a.d.FS.OpenFile(filepath.Join(a.d.Dir, names[len(names)-1]))
@@ -91,7 +108,7 @@ func (a *Archive) open() error {
 		if err := a.d.FS.Remove(filepath.Join(a.d.Dir, names[len(names)-1])); err != nil {
 			return err
 		}
-		return a.open()
+		return a.openLast(start)
 	}
 	first, last, err := readHead(f)
 	if err != nil {
@@ -159,7 +176,20 @@ func (a *Archive) recoverSeq(name string) error {
 func (a *Archive) rotate(keep time.Duration) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if err := a.open(); err != nil || a.at == header || a.d.Now().Sub(a.since) < keep/10 {
+	if err := a.open(); err != nil || a.at == header || a.d.Now().Sub(a.since).Abs() < keep/10 {
+		return err
+	}
+	return a.begin()
+}
+
+// Seal starts a new file unless the current one is empty, so that all records so far are in files that no longer change.
+func (a *Archive) Seal() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if names, err := files(a.d.FS, a.d.Dir); err != nil || len(names) == 0 {
+		return err
+	}
+	if err := a.open(); err != nil || a.at == header {
 		return err
 	}
 	return a.begin()

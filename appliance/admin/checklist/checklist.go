@@ -162,7 +162,7 @@ func (s *Checklist) seen() ([]apitypes.DNSRecord, time.Time) {
 	records, at := s.d.CachedDNS()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now := s.h.Now(); now.Sub(at) > fresh && now.Sub(s.tried) > fresh {
+	if now := s.h.Now(); now.Sub(at).Abs() > fresh && now.Sub(s.tried).Abs() > fresh {
 		s.tried = now
 		s.checkDNS.Notify()
 	}

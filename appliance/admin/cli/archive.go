@@ -42,6 +42,14 @@ candidates hold copies. Every access to the archive is also recorded.`,
 			fmt.Fprintf(a.Err, "No response from %s.\n", apitypes.FormatList(s.Unreachable))
 		}
 		fmt.Fprintln(a.Out, s.DescribePolicy())
+		if warning := s.DescribeMissingCopies(); warning != "" {
+			fmt.Fprintln(a.Out, warning)
+		}
+		for _, o := range s.Offices {
+			if o.IsRetrieving {
+				fmt.Fprintf(a.Out, "%s is retrieving its earlier records from the copies. Searches include them meanwhile.\n", o.Office)
+			}
+		}
 		return nil
 	}
 	var r apitypes.ArchiveChange

@@ -83,6 +83,9 @@ address. Before this office has joined, use --at to specify the office to test.`
 					if alert.Name == alerts.Tunneled && alert.Office == "" {
 						d.Tunnels = append(d.Tunnels, alert.Text+" "+alert.NextStep)
 					}
+					if alert.Name == alerts.ClockDiffers {
+						d.ClockAlert = doctor.Finding{Text: alert.Text, NextStep: alert.NextStep}
+					}
 				}
 				if filter, err := api.Filter.Call(c.Context(), node); err == nil {
 					rspamd, err := netip.ParseAddrPort(filter.Rspamd)

@@ -55,7 +55,8 @@ func (el *Elections) run(ctx context.Context) error {
 	}
 	defer l.Close()
 	e, err := election.New(election.Config{Self: cl.id(), TakeBack: time.Duration(cl.Config.TakeBackDelay)}, election.Deps{
-		Machine: cl.state, Storage: storage, Network: raftNetwork{cl, l}, Forward: raftNetwork{cl, l}, Members: el.voters,
+		Machine: guardedState{cl.state, cl.TrustedNow},
+		Storage: storage, Network: raftNetwork{cl, l}, Forward: raftNetwork{cl, l}, Members: el.voters,
 		Trusted: func(id mesh.NodeID) bool { return !cl.Recovery.IsRolledBack(id) }, MayLead: el.mayLead, Refused: el.refusedLeader,
 		BeforeAbandon: cl.d.Reconciler.SaveChanges,
 		Reached:       cl.Peers.IsReachable, Since: el.commandsSince, Now: cl.Now, Rand: cl.Env.Random, Logger: cl.logger("election"),

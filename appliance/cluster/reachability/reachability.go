@@ -87,6 +87,9 @@ const (
 
 // due reports whether an office needs another probe although its address is unchanged.
 func (r Result) due(now time.Time) bool {
+	if r.ProbedAt.After(now) { // the clock was set back
+		return true
+	}
 	if r.Join != Reachable || r.Mail != Reachable {
 		return now.Sub(r.ProbedAt) >= retryInterval
 	}

@@ -50,7 +50,7 @@ func (p Preview) Confirmation() apitypes.Confirmation {
 	add(true, "The other company's retention rules for Trash and Junk apply. This server's rules and exceptions are not carried over.")
 	add(p.HasOldServer, "Imports from the old mail server will stop and must be set up again.")
 	add(p.HasArchive, "The mail archive is kept. The other company's administrators can search the archive, "+
-		"and that company's retention period applies, which may delete older messages. The backup does not include the archive.")
+		"and that company's retention period applies, which may delete older messages.")
 	add(p.HasArchiveCopies, "The archives of closed offices can no longer be searched, and the same retention period applies to them. "+
 		"Export what you need first.")
 	add(p.HasBackups, "Keep your backup key: you need it to restore existing backups and the one that is about to be made.")

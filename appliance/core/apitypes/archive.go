@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"fmt"
 	"time"
+
+	"posthouse/appliance/core/i18n/phrase"
 )
 
 // Archive holds the archive settings and the archive status of each office.
@@ -35,6 +37,21 @@ func (a Archive) DescribePolicy() string {
 	return what + " is archived and kept " + long + "."
 }
 
+// DescribeMissingCopies returns a warning about the archives that have no second copy, or "" if there are none.
+func (a Archive) DescribeMissingCopies() string {
+	var offices []string
+	for _, o := range a.Offices {
+		if o.HasNoCopy {
+			offices = append(offices, o.Office)
+		}
+	}
+	if len(offices) == 0 {
+		return ""
+	}
+	return phrase.New("The archive of %s has no second copy, so a disk failure would destroy it. "+
+		"Turn on backups, or add another master candidate.", FormatList(offices)).String()
+}
+
 // FormatRetention formats a retention period: in years if days is a multiple of 366, and in days
 // otherwise.
 func FormatRetention(days int) string {
@@ -55,6 +72,11 @@ type OfficeArchive struct {
 	Waiting int       `json:"waiting"` // number of messages that have not been written to the archive yet
 	// CopyOf lists the offices whose archives this office stores copies of.
 	CopyOf []string `json:"copy_of,omitempty"`
+	// HasNoCopy is true if neither another office nor a backup stores this office's archive.
+	HasNoCopy bool `json:"no_copy,omitempty"`
+	// IsRetrieving is true while an office that was restored may still lack records that its copies have.
+	// Searches include the copies meanwhile.
+	IsRetrieving bool `json:"retrieving,omitempty"`
 }
 
 // ArchiveChange replaces the archive settings.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/clock"
 	"posthouse/appliance/core/config"
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/i18n"
@@ -39,12 +40,22 @@ type Host struct {
 	Config *config.Config
 	// Env is the only way to reach the network, files and randomness.
 	Env *environment.Environment
+	// Clock backs TrustedNow. It may be nil in tests.
+	Clock *clock.Guard
 	// Log adds the feature's name to each record.
 	Log *slog.Logger
 }
 
 // Now returns the wall-clock time in UTC. Use Company.Now for times that users read.
 func (h Host) Now() time.Time { return h.Env.Now().UTC() }
+
+// TrustedNow returns the time by which old data is deleted. It does not follow a wall clock that jumps ahead.
+func (h Host) TrustedNow() time.Time {
+	if h.Clock == nil {
+		return h.Now()
+	}
+	return h.Clock.Now()
+}
 
 // Company reads and changes the replicated company configuration on behalf of the caller in ctx.
 // CompanyReader documents the methods in the first group.

@@ -73,6 +73,8 @@ type Summary struct {
 	Protocol    int  `json:"protocol,omitempty"`     // the destination's protocol version: 2, or 0 if it lacks restore points and checksums
 	KeepsPoints bool `json:"keeps_points,omitempty"` // the destination keeps restore points, so the next backup will become one
 	IsFull      bool `json:"full,omitempty"`         // the destination is full: it has no space for more files
+
+	KeepsArchive bool `json:"keeps_archive,omitempty"` // the destination keeps the files of mail archives; see archive.go
 }
 
 // NewKey generates a company's backup key pair. The secret key must be shown only to an

@@ -48,6 +48,8 @@ type Deps struct {
 	EncodeOffice func() ([]byte, error)
 	// SaturatedLimit returns the copy limit that holds back copies to an office, in bits per second, or 0.
 	SaturatedLimit func(mesh.NodeID) int64
+	// Archives may be nil.
+	Archives Archives
 }
 
 // Backups runs this office's nightly backup and stores the backups of other offices.
@@ -189,10 +191,11 @@ const (
 	retry = 15 * time.Minute
 )
 
-// due reports whether a backup should start: at night, or by day if the night was missed.
+// due reports whether a backup should start: at night, or by day if the night was missed. A backup from the future
+// was dated by a wrong clock, so its age is unknown.
 func (b *Backups) due(at, now time.Time) bool {
 	age := now.Sub(at)
-	return age > late || age > apart && now.Hour() < night
+	return age < -time.Minute || age > late || age > apart && now.Hour() < night
 }
 
 // next returns when the backup after the one at the given time is due. at must be in the company's time zone.
@@ -332,6 +335,9 @@ func (b *Backups) send(ctx context.Context, x Summary, dial Dial, s Source) (sen
 	}
 	err = b.Store.Journal().Copy(ctx, func(names []string) (err error) {
 		s.FileNames, s.Check = names, b.Store.Journal().CheckSegment
+		if s.ArchiveNames, err = b.sealArchive(); err != nil {
+			return err
+		}
 		sent, err = Push(ctx, s, x, dial)
 		return err
 	})
@@ -343,7 +349,7 @@ func (b *Backups) judge() {
 	b.mu.Lock()
 	is := b.is
 	b.mu.Unlock()
-	if is.Error == "" || b.Company.Now().Sub(is.At) < old {
+	if is.Error == "" || b.Company.Now().Sub(is.At).Abs() < old {
 		b.Alerts.Clear(alerts.BackupOverdue, "")
 		return
 	}

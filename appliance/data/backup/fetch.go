@@ -51,7 +51,7 @@ func Fetch(ctx context.Context, fs log.FS, dir string, nodeID mesh.NodeID, secre
 	for i, file := range x.Files {
 		progress(100 * i / len(x.Files))
 		name, _ := unkeyed(file)
-		if strings.HasPrefix(name, officePrefix) || strings.HasPrefix(name, outlinePrefix) ||
+		if strings.HasPrefix(name, officePrefix) || strings.HasPrefix(name, outlinePrefix) || isArchived(name) ||
 			slices.ContainsFunc(there, func(f log.FileInfo) bool { return f.Name == name }) {
 			continue
 		}

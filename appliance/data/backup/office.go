@@ -124,7 +124,7 @@ func Install(dataDir string) error {
 			return err
 		}
 	}
-	for _, name := range []string{"log", "election", "node.key", "node.json"} {
+	for _, name := range []string{"log", "archive", "archive-copies", "election", "node.key", "node.json"} {
 		if _, err := os.Stat(filepath.Join(from, name)); errors.Is(err, os.ErrNotExist) {
 			continue // moved before an interruption
 		}

@@ -40,11 +40,12 @@ func (b *Backups) RemoveFrom(folder string) error {
 	return err
 }
 
-// SizeBytes returns the size of the message log, which is about the size of a first backup.
+// SizeBytes returns the size of the message log and of the archives without another copy: about that of a first backup.
 func (b *Backups) SizeBytes() (total int64, err error) {
 	sizes, err := fileSizes(b.Env.Disk, filepath.Join(b.Config.DataDir, "log"))
 	for _, size := range sizes {
 		total += size
 	}
-	return total, err
+	names, archiveErr := b.archiveFiles()
+	return total + (&Summary{Files: names}).ArchiveBytes(), errors.Join(err, archiveErr)
 }

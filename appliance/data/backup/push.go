@@ -12,6 +12,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,6 +30,8 @@ type Source struct {
 	FS        log.FS   // the file system that holds Dir
 	Dir       string   // directory of the message log
 	FileNames []string // the log's files, which are immutable
+	// ArchiveNames are the files of mail archives, which are beside Dir; see archiveName.
+	ArchiveNames []string
 	// Office is the office's identity and company configuration, as returned by Office.Encode. If it
 	// is nil, only the message log is backed up.
 	Office []byte
@@ -67,6 +70,9 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 	}
 	if there.Received == nil { // the storing office runs an older version
 		there.Received = there.Files
+	}
+	if !there.KeepsArchive { // it would delete them after each backup
+		s.ArchiveNames = nil
 	}
 	isStored := setOf(there.Received)
 	if there.KeepsPoints {
@@ -127,6 +133,9 @@ func Push(ctx context.Context, s Source, summary Summary, dial Dial) (sent int64
 			return sent, err
 		}
 	}
+	if err := s.addArchive(add); err != nil {
+		return sent, err
+	}
 	b, err := json.Marshal(summary)
 	if err != nil {
 		return sent, err
@@ -157,7 +166,10 @@ func (s *Source) startProgress(isStored map[string]bool) (io.Writer, error) {
 		return nil, err
 	}
 	p := &progressWriter{report: s.Progress}
-	for _, name := range s.FileNames {
+	for _, name := range s.ArchiveNames {
+		_, sizes[name] = parseArchived(name)
+	}
+	for _, name := range slices.Concat(s.FileNames, s.ArchiveNames) {
 		if p.totalBytes += sizes[name]; isStored[keyed(name, s.PublicKey)] {
 			p.copiedBytes += sizes[name]
 		}

@@ -209,6 +209,7 @@ func (s *Store) list(of mesh.NodeID, point int, isSender bool) (x Summary, err e
 		if x.Received, err = s.received(s.of(of)); err != nil {
 			return x, err
 		}
+		x.KeepsArchive = true
 		x.KeepsPoints, x.IsFull = x.Point != 0 || s.Retention != nil && !s.Retention().IsOff(), s.isFull()
 	}
 	x.Protocol = protocol

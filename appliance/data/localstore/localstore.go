@@ -48,8 +48,8 @@ func viewDir(data string) string { return filepath.Join(data, "view") }
 
 // MailOptions returns the mail store options that the running node and the offline commands share. Every option that
 // affects what is stored or retained belongs here: otherwise an offline compaction discards what the node keeps.
-func MailOptions(now func() time.Time) mailstore.Options {
-	return mailstore.Options{Now: now, KeepDeleted: keepDeletedDays}
+func MailOptions(now, trustedNow func() time.Time) mailstore.Options {
+	return mailstore.Options{Now: now, TrustedNow: trustedNow, KeepDeleted: keepDeletedDays}
 }
 
 // Hooks connect the store to the rest of the node.
@@ -82,7 +82,7 @@ func (s *Store) Open(ctx context.Context, hooks Hooks) (err error) {
 	if s.Journal, err = journal.Open(ctx, journalOpts); err != nil {
 		return fmt.Errorf("open the store: %w", err)
 	}
-	mailOpts := MailOptions(h.Now)
+	mailOpts := MailOptions(h.Now, h.TrustedNow)
 	mailOpts.Self, mailOpts.Quota, mailOpts.Home = h.Offices.Self(), hooks.Quota, hooks.Home
 	mailOpts.FullChanged, mailOpts.Renamed = hooks.FullChanged, hooks.Renamed
 	s.Mail = mailstore.New(s.Journal, mailOpts)

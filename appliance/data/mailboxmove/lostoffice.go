@@ -76,7 +76,7 @@ func (rs *restorer) become(ctx context.Context, src keptBackup, o *lostOffice) e
 	if err := rs.Machine.CheckNotRunning(ctx, o.self); err != nil {
 		return err
 	}
-	if err := rs.fetch(ctx, backup.StagingDir(rs.Config.DataDir, src.of), src); err != nil {
+	if err := rs.fetchMachine(ctx, backup.StagingDir(rs.Config.DataDir, src.of), src); err != nil {
 		if _, isForUser := errors.AsType[*apitypes.Error](err); isForUser {
 			return err
 		}

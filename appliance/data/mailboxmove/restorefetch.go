@@ -83,7 +83,7 @@ func (rs *restorer) fetch(ctx context.Context, dir string, src keptBackup) error
 		return err
 	}
 	dir = filepath.Join(dir, "log")
-	need := src.kept.SizeBytes
+	need := src.kept.SizeBytes - src.kept.ArchiveBytes()
 	there, err := rs.Env.Disk.ReadDir(dir)
 	if err != nil {
 		return err
@@ -95,6 +95,15 @@ func (rs *restorer) fetch(ctx context.Context, dir string, src keptBackup) error
 		return err
 	}
 	return backup.Fetch(ctx, rs.Env.Disk, dir, src.of, src.key, src.dial, rs.reportFetched)
+}
+
+// fetchMachine is fetch for the restore of a machine, which also needs the mail archives in the backup.
+func (rs *restorer) fetchMachine(ctx context.Context, dir string, src keptBackup) error {
+	if err := rs.fetch(ctx, dir, src); err != nil || src.kept.ArchiveBytes() == 0 {
+		return err
+	}
+	rs.job.step(func(s *apitypes.RestoreState) { s.Step = "fetching the archive" })
+	return backup.FetchArchive(ctx, rs.Env.Disk, dir, src.of, src.key, src.dial, rs.checkRoom)
 }
 
 // checkRoom returns an error unless the disk has neededBytes free.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/clock"
 	"posthouse/appliance/data/localstore"
 	"posthouse/appliance/data/mailboxmove"
 	"posthouse/appliance/mailflow/archiving"
@@ -31,6 +32,8 @@ type Store struct {
 	*journal.Journal
 	Mail *mailstore.Store
 	Rows *rows.Store
+	// trustedNow is the time by which deleted mail expires.
+	trustedNow func() time.Time
 }
 
 // Open opens the store in a data directory. The caller calls Start or Rebuild, and finally Close.
@@ -48,7 +51,9 @@ func open(ctx context.Context, opts journal.Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the store: %w", err)
 	}
-	o := &Store{j, mailstore.New(j, localstore.MailOptions(time.Now)), rows.New(j, time.Now)}
+	o := &Store{Journal: j, trustedNow: time.Now}
+	o.Mail = mailstore.New(j, localstore.MailOptions(time.Now, func() time.Time { return o.trustedNow() }))
+	o.Rows = rows.New(j, time.Now)
 	archive.New(archive.Deps{Journal: j, Decode: archiving.Decode}) // it determines which records the log must keep
 	resend.RegisterKeeper(j, o.Rows)
 	localstore.RegisterQueue(j, queue.Deps{
@@ -111,6 +116,11 @@ func Compact(ctx context.Context, dataDir string) (t journal.Tidied, err error) 
 	if err := o.Start(ctx); err != nil {
 		return t, fmt.Errorf("open the store: %w", err)
 	}
+	guard := clock.NewGuard(time.Now)
+	if err := guard.Load(o.Rows); err != nil {
+		return t, err
+	}
+	o.trustedNow = guard.Now
 	if t, err = o.Tidy(ctx, journal.TidyOptions{Force: true}); err != nil {
 		return t, fmt.Errorf("compact the store: %w", err)
 	}

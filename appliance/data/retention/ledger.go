@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/clock"
 	"posthouse/appliance/core/part"
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
@@ -23,10 +24,8 @@ const (
 	maxFolderMarks = 400
 	// maxMailboxMarks leaves 4 marks for each of mailstore.MaxFolders.
 	maxMailboxMarks = 8000
-	// jumpSeconds is the least difference between the wall clock and the observed time that counts as a jump.
-	// The store dates deletions by the wall clock, so a larger error would end their recovery too soon.
-	jumpSeconds = 7 * daySeconds
-	// holdSeconds is how long nothing is deleted after a jump, so that the clock can be corrected.
+	// holdSeconds is how long nothing is deleted after a jump, so that the clock can be corrected. The store
+	// dates deletions by the wall clock, so a wrong one would change the time for their recovery.
 	holdSeconds = 7 * daySeconds
 )
 
@@ -99,16 +98,11 @@ func coveredFolders(folders []access.Folder, p policy) (covered []coveredFolder)
 }
 
 // advance moves the clock forward. observed is the monotonic time since the ledger was saved, or negative if
-// that was before a restart or at another office. Then the wall clock decides, but counts at most one day.
+// that was before a restart or at another office.
 func (l *ledger) advance(wall, observed int64) {
-	shown := wall - l.Wall
-	if observed < 0 {
-		if observed = min(max(shown, 0), daySeconds); shown-observed > jumpSeconds {
-			observed = 0
-		}
-	}
-	l.Clock, l.Wall = l.Clock+observed, wall
-	if max(shown-observed, observed-shown) > jumpSeconds {
+	counted, isJump := clock.Count(wall-l.Wall, observed)
+	l.Clock, l.Wall = l.Clock+counted, wall
+	if isJump {
 		l.HoldUntil = l.Clock + holdSeconds
 	}
 }

@@ -77,7 +77,7 @@ func (s *Service) run(ctx context.Context) error {
 func (s *Service) hasMissedRun(ctx context.Context) bool {
 	last, err := s.lastRun(ctx)
 	now := s.h.Company.Now()
-	return err == nil && last.At.Before(nextRun(now).AddDate(0, 0, -1))
+	return err == nil && (last.At.Before(nextRun(now).AddDate(0, 0, -1)) || last.At.After(now))
 }
 
 // followRules starts or ends the tracking of the folders whose policy has changed, and reports whether that

@@ -40,6 +40,7 @@ var (
 // Archives manages this node's archive and its copies of other offices' archives.
 type Archives struct {
 	part.Host
+	d       Deps
 	state   *domain.Machine
 	own     *archive.Archive // set by RegisterData
 	copying sync.Mutex       // held while a copy is brought up to date
@@ -47,10 +48,17 @@ type Archives struct {
 	expired time.Time        // when copy last removed expired records
 	// interrupt ends the current update of the copies in the background. It is nil before the first.
 	interrupt atomic.Pointer[context.CancelFunc]
+	retrieved sync.Map // the retrievals that have succeeded since the start
+}
+
+// Deps holds the dependencies of Archives.
+type Deps struct {
+	// IsBackedUp reports whether this office's backups can include the archive.
+	IsBackedUp func() bool
 }
 
 // New creates the manager of this node's mail archives. It does not access the disk.
-func New(h part.Host) *Archives { return &Archives{Host: h, state: h.Company.State()} }
+func New(h part.Host, d Deps) *Archives { return &Archives{Host: h, d: d, state: h.Company.State()} }
 
 // Part returns the API operations, services and background tasks that the node registers for the
 // archive. The confirmReduction function builds the confirmation prompt for a change that causes less
@@ -65,14 +73,14 @@ func (a *Archives) Part(confirmReduction func(context.Context, apitypes.ArchiveC
 			api.VerifyArchive.Handle(a.verify), api.VerifyOfficeArchive.Handle(a.verifyHere),
 		},
 		Services: []part.Service{{Name: archive.Service, Serve: func(_ context.Context, c *link.Conn) error {
-			if x, ok := a.state.Node(c.Peer()); !ok || !x.Candidate() {
+			if x, ok := a.state.Node(c.Peer()); !ok || !x.Candidate() || a.Lifecycle.CheckReady() != nil {
 				return c.Close()
 			}
 			return a.own.Serve(c)
-		}}},
+		}}, {Name: copyService, Serve: a.serveCopy}},
 		RegisterData: func() {
 			a.own = archive.New(archive.Deps{Journal: a.Store.Journal(), FS: a.Env.Disk, Dir: a.dir(), Decode: Decode,
-				Settings: a.settings, Now: a.Now, Unreadable: a.unreadable, Log: a.Log})
+				Settings: a.settings, Now: a.Now, TrustedNow: a.TrustedNow, Epoch: a.Store.Rows().Epoch, Unreadable: a.unreadable, Log: a.Log})
 		},
 		OnChange: func(c domain.Change) {
 			if c.Parts&domain.Values != 0 && a.own != nil {
@@ -80,10 +88,18 @@ func (a *Archives) Part(confirmReduction func(context.Context, apitypes.ArchiveC
 			}
 		},
 		RemovalBlocker: a.leaving,
-		Run:            []func(context.Context) error{func(ctx context.Context) error { return a.own.Run(ctx) }},
-		Tasks: []task.Task{{Name: "archive copies", Step: a.copy},
+		Run:            []func(context.Context) error{a.run},
+		Tasks: []task.Task{{Name: "archive copies", Step: a.copy}, {Name: "archive retrieval", Step: a.retrieve},
 			{Name: "archive index", Delay: indexEvery, Step: task.Every(indexEvery, a.newIndexer())}},
 	}
+}
+
+// run waits for the end of the startup, because only then does the epoch show whether the office has lost data.
+func (a *Archives) run(ctx context.Context) error {
+	if a.Lifecycle.WaitUntilReady(ctx) != nil {
+		return nil
+	}
+	return a.own.Run(ctx)
 }
 
 func (a *Archives) dir() string { return filepath.Join(a.Config.DataDir, "archive") }
@@ -208,7 +224,7 @@ const expireEvery = time.Hour
 func (a *Archives) expire(keep time.Duration) error {
 	for _, of := range a.storedCopies() {
 		x, ok := a.state.Node(of)
-		if err := archive.Expire(a.Env.Disk, a.copyDir(of), keep, a.Now(), !ok || !x.Member() || !a.keeps(of)); err != nil {
+		if err := archive.Expire(a.Env.Disk, a.copyDir(of), keep, a.TrustedNow(), !ok || !x.Member() || !a.keeps(of)); err != nil {
 			return err
 		}
 	}
@@ -236,6 +252,10 @@ func (a *Archives) fetch(ctx context.Context, x *domain.Node, class link.Class) 
 
 // leaving implements part.Part.RemovalBlocker: an office may leave only when the copies of its archive are complete.
 func (a *Archives) leaving(ctx context.Context, node mesh.NodeID) (string, error) {
+	if x, ok := a.state.Node(node); ok && x.Level >= retrievalLevel &&
+		slices.ContainsFunc(a.pendingRetrievals(), func(r retrieval) bool { return r.from == node }) {
+		return "archived mail that " + a.Offices.Name() + " has not retrieved yet", nil
+	}
 	if !a.settings().On {
 		return "", nil
 	}
@@ -269,7 +289,9 @@ func (a *Archives) here(context.Context) (apitypes.OfficeArchive, error) {
 		return apitypes.OfficeArchive{}, err
 	}
 	s, err := a.own.Progress()
-	out := apitypes.OfficeArchive{Office: a.Offices.Name(), Records: s.Records, Until: s.Until, Waiting: s.Waiting}
+	out := apitypes.OfficeArchive{Office: a.Offices.Name(), Records: s.Records, Until: s.Until, Waiting: s.Waiting,
+		HasNoCopy:    len(a.keepers(a.Offices.Self())) == 0 && !a.d.IsBackedUp(),
+		IsRetrieving: slices.ContainsFunc(a.pendingRetrievals(), func(r retrieval) bool { return r.of == a.Offices.Self() })}
 	for _, x := range a.state.Members() {
 		if x.ID != a.Offices.Self() && a.keeps(x.ID) {
 			out.CopyOf = append(out.CopyOf, x.Name)
@@ -330,7 +352,7 @@ func (a *Archives) verifyHere(context.Context) ([]apitypes.VerifiedArchive, erro
 			if v, err = check(a.copyDir(x.ID), x.Name, true); v.Records == 0 && !x.Member() {
 				continue // it had no archive, or other offices have the copy
 			}
-			if slices.ContainsFunc(a.Alerts.Conditions(), func(c alerts.Condition) bool {
+			if x.Member() && slices.ContainsFunc(a.Alerts.Conditions(), func(c alerts.Condition) bool {
 				return c.Name == alerts.ArchiveReplaced &&
 					c.Subject == x.Name
 			}) {

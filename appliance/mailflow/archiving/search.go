@@ -136,19 +136,31 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apityp
 			}
 		})
 	}
+	// An office that completes its archive during the search must count as incomplete, so this comes first.
+	var incomplete []string
+	unknown, err := api.CallAll(ctx, a.Offices, api.OfficeTimeout, api.OfficeArchive.Call, a.here,
+		func(office string, o apitypes.OfficeArchive) {
+			if o.IsRetrieving {
+				incomplete = append(incomplete, office)
+			}
+		})
+	if incomplete = append(incomplete, unknown...); err != nil {
+		return out, err
+	}
 	silent, err := look()
 	if err != nil {
 		return out, err
 	}
-	for _, x := range a.state.Nodes() { // copies stand in for unreachable and former offices
+	for _, x := range a.state.Nodes() { // copies stand in for unreachable, restored and former offices
 		away := func(x *domain.Node) bool { return slices.Contains(silent, x.Name) }
-		if !x.Member() || away(x) {
+		needsCopy := away(x) || slices.Contains(incomplete, x.Name)
+		if !x.Member() || needsCopy {
 			q.Copies = append(q.Copies, x.ID.String())
 		}
 		if !x.Member() { // a member may come back with more than its copies have
 			found.Add(x.ID.String())
 		}
-		if x.Member() && away(x) && !slices.ContainsFunc(a.keepers(x.ID), func(k *domain.Node) bool { return !away(k) }) {
+		if x.Member() && needsCopy && !slices.ContainsFunc(a.keepers(x.ID), func(k *domain.Node) bool { return !away(k) }) {
 			out.Unreachable = append(out.Unreachable, x.Name)
 		}
 	}

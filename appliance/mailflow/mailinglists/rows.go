@@ -186,7 +186,7 @@ func (s *Service) allow(t *rows.Tx, l List, name string, limit int, period time.
 	return true, put(t, key, row)
 }
 
-// isOlder reports whether a stored time is more than age ago.
+// isOlder reports whether a stored time is more than age ago, so that its data can be deleted.
 func (s *Service) isOlder(unix int64, age time.Duration) bool {
-	return s.h.Company.Now().Sub(time.Unix(unix, 0)) > age
+	return s.h.TrustedNow().Sub(time.Unix(unix, 0)) > age
 }

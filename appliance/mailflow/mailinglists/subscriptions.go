@@ -142,7 +142,7 @@ func (s *Service) requestedAddress(r rows.Reader, l List, secret string) (string
 	if err != nil {
 		return "", err
 	}
-	if row == nil || s.isOlder(row.Time, RequestLifetime) {
+	if row == nil || s.h.Now().Sub(time.Unix(row.Time, 0)) > RequestLifetime {
 		return "", ErrInvalidToken
 	}
 	m, ok := s.member(&memberRow{ID: row.ID, Address: row.Address})

@@ -193,7 +193,7 @@ func (s *Service) storeAnswer(ctx context.Context, m mesh.MailboxID, message ide
 
 // sweep deletes the rows that have expired.
 func (s *Service) sweep(ctx context.Context) error {
-	now := s.h.Now()
+	now := s.h.TrustedNow()
 	var expired []string
 	err := s.h.Store.Rows().Range(sentPrefix, "", sentDayPrefix(now.Add(-sentRetention)), func(key string, _ []byte) bool {
 		expired = append(expired, key)

@@ -15,7 +15,7 @@ import (
 
 func TestASentMessageIsFoundByItsIDAmongThoseOfTheSameLogIn(t *testing.T) {
 	sentAt := time.Now().Add(-3 * time.Hour)
-	h := New(func() time.Time { return sentAt })
+	h := New(func() time.Time { return sentAt }, time.Now)
 	h.Open(open(t, journaltest.NewDisk(t)))
 	pass := func(n byte, login string) {
 		env := transport.Envelope{ID: transport.MessageID{n}, Login: login}

@@ -58,7 +58,7 @@ const chunkPrefix = "history/"
 // History stores what happened to recent messages (see Step) and periodic measurements of the mesh
 // (see Sample). It is safe for concurrent use.
 type History struct {
-	now func() time.Time
+	now, trustedNow func() time.Time
 
 	mu     sync.Mutex
 	rows   *rows.Store // nil until Open
@@ -68,9 +68,9 @@ type History struct {
 	states states
 }
 
-// New returns an empty History.
-func New(now func() time.Time) *History {
-	return &History{now: now, hours: map[int64]map[string]int{}}
+// New returns an empty History. Its entries are dated by now and expire by trustedNow.
+func New(now, trustedNow func() time.Time) *History {
+	return &History{now: now, trustedNow: trustedNow, hours: map[int64]map[string]int{}}
 }
 
 // Open sets the store in which the history is saved.
@@ -189,7 +189,7 @@ func (h *History) flush(ctx context.Context) error {
 			key += "+"
 		}
 		t.Put(key, b)
-		return r.Range(chunkPrefix, "", chunkKey(now.Add(-keep)), func(k string, _ []byte) bool {
+		return r.Range(chunkPrefix, "", chunkKey(h.trustedNow().Add(-keep)), func(k string, _ []byte) bool {
 			t.Delete(k)
 			return true
 		})

@@ -32,7 +32,7 @@ func TestSimplifySteps(t *testing.T) {
 }
 
 func TestSearchIgnoresCaseAndAccents(t *testing.T) {
-	h := New(time.Now)
+	h := New(time.Now, time.Now)
 	h.Add(Step{MessageID: "a1", At: 1, Action: "accepted", From: "joe@example.net", Subject: "Nabídka: Żółty łoś",
 		To: []string{"anna.b@company.test"}})
 	for text, found := range map[string]bool{"nabidka": true, "NABÍDKA": true, "zolty los": true, "blazkova": true,

@@ -24,7 +24,7 @@ func open(t *testing.T, d *journaltest.Disk) *rows.Store {
 
 func TestFindMatchesAnyDetailOfAMessage(t *testing.T) {
 	d := journaltest.NewDisk(t)
-	h := New(time.Now)
+	h := New(time.Now, time.Now)
 	h.Open(open(t, d))
 	h.Add(Step{MessageID: "a1", Action: "accepted", From: "ada@example.net", Subject: "Offer for January", To: []string{"eva@x", "jan@x"}})
 	h.Add(Step{MessageID: "b2", Action: "accepted", From: "bob@example.net", Subject: "Hello", To: []string{"jan@x"}})
@@ -53,7 +53,7 @@ func TestFindMatchesAnyDetailOfAMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.Crash(t)
-	h = New(time.Now)
+	h = New(time.Now, time.Now)
 	h.Open(open(t, d))
 	look()
 	if err := h.recall(); err != nil {
@@ -68,13 +68,21 @@ func TestFindMatchesAnyDetailOfAMessage(t *testing.T) {
 	if err := h.flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	if got := ids("eva@x"); fmt.Sprint(got) != "[c31 a12]" {
+		t.Error("after the clock has jumped:", got)
+	}
+	h.trustedNow = h.now
+	h.Add(Step{MessageID: "d4", Action: "accepted", To: []string{"other@y"}})
+	if err := h.flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	if got := ids("eva@x"); fmt.Sprint(got) != "[c31]" {
 		t.Error("after a month:", got)
 	}
 }
 
 func TestStepsAddedDuringAFlushAreWrittenNext(t *testing.T) {
-	h := New(time.Now)
+	h := New(time.Now, time.Now)
 	h.Open(open(t, journaltest.NewDisk(t)))
 	h.Add(Step{MessageID: "a1", Action: "accepted"})
 	<-h.wake.C()
@@ -93,7 +101,7 @@ func TestStepsAddedDuringAFlushAreWrittenNext(t *testing.T) {
 
 func TestOfficesAndEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := New(time.Now)
+		h := New(time.Now, time.Now)
 		for i := range 90 {
 			h.AddSample(Sample{Online: map[string]bool{"hq": true, "plzen": i < 80}, Master: map[bool]string{true: "plzen", false: "hq"}[i < 80],
 				QueuedRecipients: i})

@@ -51,13 +51,13 @@ func (w *Tracker) Update(cs []alerts.Condition, now time.Time) (out []Alert) {
 		}
 		again := s.told && c.Stage > s.Stage
 		s.last, s.Condition = now, c
-		if again || !s.told && now.Sub(s.first) >= after {
+		if again || !s.told && now.Sub(s.first).Abs() >= after {
 			s.told = true
 			out = append(out, Alert{Condition: c})
 		}
 	}
 	for key, s := range w.known {
-		if gone := now.Sub(s.last); gone > 0 && !s.told || gone >= quiet {
+		if gone := now.Sub(s.last).Abs(); gone > 0 && !s.told || gone >= quiet {
 			if delete(w.known, key); s.told {
 				out = append(out, Alert{Condition: s.Condition, IsResolved: true})
 			}

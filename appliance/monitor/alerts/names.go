@@ -193,6 +193,14 @@ const (
 	SenderLimitExceeded = "sender.limit"
 )
 
+// The wall clock. Package monitor/clocks raises these alerts.
+const (
+	// ClockDiffers reports that more offices contradict this office's clock than confirm it.
+	ClockDiffers = "clock.differs"
+	// ClockJumped reports that this office keeps old data longer because its clock has jumped ahead.
+	ClockJumped = "clock.jumped"
+)
+
 // The mail archive. Package mailflow/archiving raises these alerts.
 const (
 	// ArchiveUnreadable reports that a disk read error has left messages in the archive without

@@ -96,6 +96,8 @@ type Deps struct {
 	// NeedsClamAV is true if this machine must run ClamAV, and so needs enough memory for it. That is the
 	// case if the mail filter is on and uses the rspamd on this machine.
 	NeedsClamAV bool
+	// ClockAlert is the running node's alert that the offices' clocks differ, if there is one.
+	ClockAlert Finding
 }
 
 // stepLimit is the timeout of each network request.
@@ -271,8 +273,11 @@ func (d *Deps) fromOutside() Finding {
 	return ok(check, "%s The DNS records point to other offices instead. To change this, %s", text, open)
 }
 
-// clock asks the kernel whether a time server keeps the clock (adjtimex(2)).
+// clock asks the kernel whether a time server keeps the clock (adjtimex(2)). A difference between the offices comes first.
 func (d *Deps) clock() Finding {
+	if d.ClockAlert.Text != "" {
+		return Finding{Check: "clock", Text: d.ClockAlert.Text, NextStep: d.ClockAlert.NextStep}
+	}
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
 	now := time.Now().Format("2006-01-02 15:04:05 -0700")

@@ -66,7 +66,7 @@ func (r *Reporter) Next(now time.Time, current Report) (Report, bool) {
 		if first[key] = now; !r.first[key].IsZero() {
 			first[key] = r.first[key]
 		}
-		if now.Sub(first[key]) >= ReportDelay {
+		if now.Sub(first[key]).Abs() >= ReportDelay {
 			lasting = append(lasting, c)
 		}
 	}
@@ -81,7 +81,7 @@ func (r *Reporter) Next(now time.Time, current Report) (Report, bool) {
 		}
 		w.Since = w.Since.Truncate(time.Second)
 	}
-	if !r.news(current) && now.Sub(r.at) < textEvery {
+	if !r.news(current) && now.Sub(r.at).Abs() < textEvery {
 		return Report{}, false
 	}
 	same := slices.EqualFunc(current.Conditions, r.said.Conditions, func(a, b alerts.Condition) bool {

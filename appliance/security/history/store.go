@@ -278,7 +278,8 @@ func (s *Service) prune(ctx context.Context) error {
 	}
 	store := s.h.Store.Rows()
 	var expired []string
-	err := store.Range(rowPrefix, "", dayPrefix(today-apitypes.SignInRetentionDays), func(key string, _ []byte) bool {
+	oldest := dayOf(s.h.TrustedNow().UnixNano()) - apitypes.SignInRetentionDays
+	err := store.Range(rowPrefix, "", dayPrefix(oldest), func(key string, _ []byte) bool {
 		expired = append(expired, key)
 		return true
 	})

@@ -248,7 +248,7 @@ func (n *Service) load(ctx context.Context) error {
 		l := &list{}
 		if err := json.Unmarshal(value, l); err != nil || l.Version != listVersion {
 			n.h.Log.Warn("cannot read stored user import", "key", key, "err", err)
-		} else if n.h.Now().Sub(l.Began) > listLife {
+		} else if n.h.TrustedNow().Sub(l.Began) > listLife {
 			old = append(old, key)
 		} else {
 			n.lists[l.ID] = l
@@ -275,7 +275,7 @@ func (n *Service) expire(ctx context.Context) error {
 	var expired []string
 	n.mu.Lock()
 	for id, l := range n.lists {
-		if !l.Ended.IsZero() && n.h.Now().Sub(l.Began) > listLife {
+		if !l.Ended.IsZero() && n.h.TrustedNow().Sub(l.Began) > listLife {
 			expired = append(expired, id)
 		}
 	}

@@ -91,7 +91,8 @@ func (p *Service) CalendarsPart() part.Part {
 // openCalendars creates the calendar store and its DAV server.
 func (p *Service) openCalendars() {
 	p.calendars = calendars.New(calendars.Deps{
-		Rows: p.Store.Rows(), Now: p.Now, Log: p.NewLogger("calendars"), Person: p.person, Ours: p.isCompanyAddress, Send: p.send,
+		Now: p.Now, TrustedNow: p.TrustedNow,
+		Rows: p.Store.Rows(), Log: p.NewLogger("calendars"), Person: p.person, Ours: p.isCompanyAddress, Send: p.send,
 		Waits: p.explainDelay, Words: func(address string) calendars.Words { return p.languageOf(address) }, Main: p.mainAddress,
 		Changed: p.busyChanged, Room: p.roomName, CannotName: p.cannotName, Users: calendarUsers{p}, UpdateAddresses: p.Addresses.Update,
 		Members: p.groupMembers, OtherRooms: p.otherRooms, AwaitTakeover: p.AwaitTakeover, IsResource: p.isResource, BookMigrated: p.bookMigrated,
