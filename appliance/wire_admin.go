@@ -163,6 +163,7 @@ func newConfirmations(n *Node) *confirm.Builder {
 		FindQueued: n.queueAdmin.Find, ListQuarantined: n.queueAdmin.ListQuarantined, Replicas: replicaChecks{n},
 		DescribeAccessRules: n.security.rules.DescribeOfficeRemoval, PromoteToMaster: n.cluster.Elections.Promote,
 		UnreachableVoters: n.cluster.Elections.UnreachableVoters,
+		PromotionAdvice:   n.mailboxes.Moves.PromotionAdvice,
 		MailboxSizes:      n.mailboxes.Sizes,
 		ArchiveStatus:     func(ctx context.Context) (apitypes.Archive, error) { return api.Archive.Call(ctx, n.API()) },
 		BackupStatus:      func(ctx context.Context) (apitypes.Backup, error) { return api.Backup.Call(ctx, n.API()) },

@@ -94,15 +94,15 @@ func newMailboxes(n *Node) *mailboxes {
 		},
 		BulkTransport: func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.BulkTransport(to, user) },
 		BackUpSoon:    n.backups.BackUpSoon, References: n.references.List,
-		BackupDialer: n.backups.Dialer,
-		NotifyUser:   n.mailer.NotifyOnce,
+		BackupDialer: n.backups.Dialer, BackupMayExist: n.backups.MayExist, RetryDeferred: n.space.RetryDeferred,
+		NotifyUser: n.mailer.NotifyOnce,
 		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {
 			return n.userData.ReattachFolderShares(ctx, user, names)
 		},
 	})
 	ms.Repairs = repair.New(n.host("repair"), repair.Deps{Moves: ms.Moves, Index: func() *words.Index { return n.store.Words }})
 	ms.Mailboxes = hosted.New(n.host("mailboxes"), hosted.Deps{
-		Moves: ms.Moves, HandoverRows: mailboxmove.HandoverRows, StateAge: n.cluster.Elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
+		Moves: ms.Moves, MoveRows: mailboxmove.MailboxRows, StateAge: n.cluster.Elections.StateAge, IsPending: n.reconciler.IsPendingMailbox,
 		Nights: func() map[mesh.MailboxID]int { return n.record.Get().OwnerlessNights },
 		SaveNights: func(nights map[mesh.MailboxID]int) error {
 			return n.record.Update(func(r *record.Record) { r.OwnerlessNights = nights })

@@ -187,6 +187,7 @@ func newLocalDelivery(n *Node) *localdelivery.Store {
 			}
 			return n.mailboxes.AwaitTakeover(ctx, m)
 		},
+		Deferral:   func(m mesh.MailboxID) (*transport.Fault, error) { return n.mailboxes.Moves.Deferral(m) },
 		OnJunk:     func(a *part.Arrival) { n.history.Add(tracking.JunkStep(a.Envelope, a.Structure, a.Recipient.Address)) },
 		AfterHooks: func(ctx context.Context, d *mailstore.Delivery) error { return n.resend.RecordConsumed(ctx, d) }})
 }

@@ -49,11 +49,13 @@ type Place struct {
 	Flags []Flag
 	// Done means that the message was already processed, so no copy is stored.
 	Done bool
+	// Refusal, if not nil, is the recipient's result, and no copy is stored. Other recipients are not affected.
+	Refusal *transport.Fault
 }
 
 // IsDefault reports whether p is the default: the message goes to INBOX without flags.
 func (p *Place) IsDefault() bool {
-	return p.Use == "" && len(p.Folders) == 0 && len(p.Flags) == 0 && !p.Done
+	return p.Use == "" && len(p.Folders) == 0 && len(p.Flags) == 0 && !p.Done && p.Refusal == nil
 }
 
 func (d *Delivery) place(rcpt int) Place {
@@ -256,6 +258,10 @@ func (s *Store) claimAll(d *Delivery, p *Pending) (list []pendingCopy, err error
 		}
 		if id.IsZero() || !mb.isPresent() {
 			p.results[i] = s.moved(id)
+			continue
+		}
+		if refusal := d.place(i).Refusal; refusal != nil {
+			p.results[i] = refusal.Result("")
 			continue
 		}
 		p.results[i] = resultDelivered

@@ -13,7 +13,6 @@ import (
 	"posthouse/appliance/data/backup"
 	"posthouse/mailstore/kv"
 	"posthouse/mailstore/log/simfs"
-	"posthouse/mesh"
 	"posthouse/mesh/election"
 )
 
@@ -299,6 +298,11 @@ func (l *lifecycle) backUp() map[string][]byte {
 			return err == nil && !b.Running && !b.At.Before(began)
 		})
 	}
+	return l.storedBackups()
+}
+
+// storedBackups returns the files of all backups that offices store, by their path in a backup folder.
+func (l *lifecycle) storedBackups() map[string][]byte {
 	files := map[string][]byte{}
 	for _, o := range l.w.members() { // hq's own backup is at another office
 		root := filepath.Join(o.cfg.DataDir, "backups")
@@ -331,9 +335,15 @@ func (l *lifecycle) replaceMachine() (*Office, string) {
 		l.settle()
 	}
 	time.Sleep(steady)
-	o, folder, disk := l.affectedOffice(), l.t.TempDir(), simfs.New()
+	o := l.affectedOffice()
 	l.note("%s is lost and restored", o.Name)
 	l.scheduled.isStopped = l.scheduled.isStopped || o.Name == l.eva.home
+	return o, l.restoreMachine(o, files)
+}
+
+// restoreMachine destroys an office and restores it on an empty machine. It returns the backup folder, which holds files.
+func (l *lifecycle) restoreMachine(o *Office, files map[string][]byte) string {
+	folder, disk := l.t.TempDir(), simfs.New()
 	for name, content := range files {
 		dir := filepath.Join(folder, filepath.Dir(name))
 		l.must(os.MkdirAll(dir, 0o700)) // the node checks its permissions on the real file system
@@ -356,7 +366,7 @@ func (l *lifecycle) replaceMachine() (*Office, string) {
 		o.start()
 	}()
 	l.w.Until("the restore has ended", 5*time.Minute, func() bool { return o.Status().State == serving && !l.isRestoring(o.process()) })
-	return o, folder
+	return folder
 }
 
 func (l *lifecycle) isRestoring(p *process) bool {
@@ -394,9 +404,10 @@ func (l *lifecycle) restoreMissingMailboxes(o *Office, folder string) {
 func (l *lifecycle) installStaged(o *Office) {
 	o.waitExited()
 	l.must(backup.Install(o.cfg.DataDir))
-	var nodeID mesh.NodeID
-	l.must(nodeID.UnmarshalText([]byte(l.w.Office("hq").sees(o.Name).ID)))
-	disk, from, to := o.disk(), filepath.Join(backup.StagingDir(o.cfg.DataDir, nodeID), "log"), filepath.Join(o.cfg.DataDir, "log")
+	staging := filepath.Dir(backup.StagingDir(o.cfg.DataDir, 0))
+	staged, err := o.disk().ReadDir(staging)
+	l.must(err)
+	disk, from, to := o.disk(), filepath.Join(staging, staged[0].Name, "log"), filepath.Join(o.cfg.DataDir, "log")
 	for _, dir := range []string{to, from} {
 		files, err := disk.ReadDir(dir)
 		l.must(err)

@@ -58,6 +58,10 @@ func (f *Fault) Result(by string) Result {
 // ErrNoSpace rejects new messages while free disk space is below the minimum (RFC 5321 section 4.2.3).
 var ErrNoSpace = &Fault{Code: 452, Enhanced: "4.3.1", Text: "Insufficient system storage, try again later"}
 
+// StatusAwaitsRestore is the enhanced status (RFC 3463 section 3.3: mailbox disabled) with which a home defers mail until
+// the mailbox has been restored. Such mail does not expire.
+const StatusAwaitsRestore = "4.2.1"
+
 // ErrUncertain means that a message may or may not have been stored: its record was appended, but the log failed or the
 // wait was canceled before the sync. The client gets neither an acceptance nor a rejection; the connection ends without
 // a reply (RFC 5321 section 4.2.5).

@@ -118,7 +118,10 @@ func TestIntegrationDestroyedOfficeIsRestoredAtAnother(t *testing.T) {
 	}
 	send("after the fire")
 	eva.Home = "praha"
-	m.WaitFor("new mail arrives at praha", 20*time.Second, func() bool { in, _ := m.Inbox(eva); return slices.Contains(in, "after the fire") })
+	m.WaitFor("the mailbox awaits its restore", 20*time.Second, func() bool {
+		list, err := api.AwaitedRestores.Call(ctx, m.API("praha"))
+		return err == nil && slices.ContainsFunc(list.Mailboxes, func(x apitypes.AwaitingMailbox) bool { return x.User == eva.Address })
+	})
 
 	if _, err := api.Restore.Call(ctx, m.API("praha"), apitypes.RestoreRequest{Office: "plzen", Key: lost}); err == nil {
 		t.Error("another key opens it")
@@ -156,6 +159,7 @@ func TestIntegrationDestroyedOfficeIsRestoredAtAnother(t *testing.T) {
 	})
 	first := restore(apitypes.RestoreRequest{})
 	t.Logf("%d messages of %d people in %v", first.Messages, first.Users, time.Since(began))
+	m.WaitFor("new mail arrives at praha", 20*time.Second, func() bool { in, _ := m.Inbox(eva); return slices.Contains(in, "after the fire") })
 	after := slices.DeleteFunc(all(eva), func(x string) bool { return strings.HasPrefix(x, "INBOX after the fire") })
 	if d := cmp.Diff(before, after); d != "" {
 		t.Error(d)

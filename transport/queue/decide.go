@@ -250,7 +250,7 @@ func (p *Policy) answered(now time.Duration, dest transport.Destination, l *row,
 		}
 		c.Due = now + withJitter(p.AskRetry[min(c.Attempts, len(p.AskRetry))-1], jitter())
 	default: // Deferred, or an unknown outcome
-		if now-l.since(r) >= p.lifetime(dest) && !takenByGateway(dest) {
+		if now-l.since(r) >= p.lifetime(dest) && !takenByGateway(dest) && !awaitsRestore(dest, &res) {
 			c.Last = p.expired(dest, &res, "")
 			p.fail(l, r, &c)
 			break
@@ -304,7 +304,8 @@ func (p *Policy) tick(now time.Duration, dest transport.Destination, l *row, r *
 		return c, true
 	case r.State != Waiting:
 		return c, false
-	case age >= p.lifetime(dest) && !(inMesh(dest) && ev.Unanswered && ev.Member) && !takenByGateway(dest):
+	case age >= p.lifetime(dest) && !(inMesh(dest) && ev.Unanswered && ev.Member) && !takenByGateway(dest) &&
+		!awaitsRestore(dest, &r.Last):
 		c.Last = p.expired(dest, &r.Last, ev.Reason)
 		p.fail(l, r, &c)
 		return c, true
@@ -401,6 +402,12 @@ func (p *Policy) lifetime(d transport.Destination) time.Duration {
 // inMesh reports whether the destination is a home node.
 func inMesh(d transport.Destination) bool {
 	return d.Scope == transport.ScopeLocal || d.Scope == transport.ScopeNode
+}
+
+// awaitsRestore reports whether a home has deferred a recipient until its mailbox is restored. The recipient then waits
+// until Policy.UndeliverableAfter, when an administrator decides.
+func awaitsRestore(d transport.Destination, last *transport.Result) bool {
+	return inMesh(d) && last.Enhanced == transport.StatusAwaitsRestore
 }
 
 // takenByGateway reports whether the destination is a gateway that has accepted the message. The gateway, not the

@@ -210,6 +210,32 @@ func TestExpiryAtGatewayIsFinalWithoutReport(t *testing.T) {
 	}
 }
 
+func TestMailThatAwaitsARestoreDoesNotExpire(t *testing.T) {
+	p, noJitter := Policy{}.withDefaults(), func() float64 { return 0 }
+	reply := transport.Result{Outcome: transport.Deferred, Code: 450, Enhanced: transport.StatusAwaitsRestore}
+	l := &row{ID: msgID(1), From: anna, Origin: transport.OriginSubmission, Rcpts: []rcpt{{State: Waiting, R: user(anna), Last: reply}}}
+	answered, tick := event{Kind: evAnswers, Answers: []answer{{Result: reply}}}, event{Kind: evTick}
+	for name, test := range map[string]struct {
+		age  time.Duration
+		dest transport.Destination
+		ev   event
+		want State
+	}{
+		"deferred again":        {p.MeshLife + day, toPlzen, answered, Waiting},
+		"the home was revoked":  {p.MeshLife + day, toPlzen, tick, Waiting},
+		"for an administrator":  {p.UndeliverableAfter + day, toPlzen, tick, Undeliverable},
+		"at an external server": {p.OutsideLife, toFar, answered, Done},
+	} {
+		r := l.Rcpts[0]
+		for _, c := range p.Step(test.age, test.dest, l, test.ev, noJitter) {
+			c.apply(&r)
+		}
+		if r.State != test.want || (r.DueReports&reportFailed != 0) != (test.want == Done) {
+			t.Errorf("%s: state %v with the reports %v, want %v", name, r.State, r.DueReports, test.want)
+		}
+	}
+}
+
 func TestFailedReportToExternalAddressIsDropped(t *testing.T) {
 	p := Policy{}.withDefaults()
 	l := &row{ID: msgID(1), Origin: transport.OriginOutside}

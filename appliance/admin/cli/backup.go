@@ -181,6 +181,7 @@ func withMachine(state, machine string) string {
 func (a *app) restore() *cobra.Command {
 	var r apitypes.RestoreRequest
 	var access apitypes.BucketAccess
+	var declines bool
 	c := &cobra.Command{Use: "restore [OFFICE]", Short: "Restore an office or its mail from a backup", Args: usage(cobra.MaximumNArgs(1)),
 		Long: `To recover a lost office, run this command on an empty machine, with --from set to the
 backup folder. The machine becomes that office, with its users, passwords, settings,
@@ -188,9 +189,13 @@ mail, calendars and contacts. If the restore is interrupted, run the same comman
 to resume. For an S3 bucket, set --from to its URL and add --endpoint; the command prompts
 for the access key and the secret key before the backup key.
 
+If all offices were lost, the command names the office whose backup has the newest users
+and settings. Restore that one first, and run posthouse mesh promote there.
+
 Alternatively, reassign the lost office's users to another office (posthouse node set
 --replaces) and restore there. Their old mail returns to its original folders, alongside
-any new mail and without duplicates.
+any new mail and without duplicates. Until then, mail for these users, lists and rooms is
+queued. With --decline, it is delivered without a restore, and no key is needed.
 
 Users who moved to the office after its backup get their mailboxes from the newest backup
 of another office that contains them. If there is none, the command names those users and
@@ -215,6 +220,7 @@ user's home office. A branch-only office never needs or asks for the key.`,
   posthouse restore plzen --from s3://company-backup/mail --endpoint https://s3.example.com
   posthouse restore plzen
   posthouse restore plzen --missing --from /mnt/praha
+  posthouse restore plzen --decline
   posthouse restore --user eva@company.com --as-of 2026-12-18 --message invoice
   posthouse restore --user jan@company.com --as-of 2026-12-18 --to eva@company.com
   posthouse restore plzen --user eva@company.com --folder INBOX
@@ -227,6 +233,7 @@ user's home office. A branch-only office never needs or asks for the key.`,
 	c.Flags().StringVar(&r.Message, "message", "", "with --user, restore only messages with these words in the subject or sender")
 	c.Flags().BoolVar(&r.Missing, "missing", false,
 		"restore the mailboxes that the office's backup lacked from the backups of other offices")
+	c.Flags().BoolVar(&declines, "decline", false, "restore nothing, and deliver the mail that is queued until the restore")
 	c.Flags().StringVar(&r.AsOf, "as-of", "", "use the newest restore point on or before this day, such as 2026-12-18")
 	c.Flags().StringVar(&r.To, "to", "", "with --user, restore into this user's mailbox instead, for example after a deletion")
 	c.RunE = a.on(func(c *cobra.Command, n *api.Client, args []string) (err error) {
@@ -235,6 +242,9 @@ user's home office. A branch-only office never needs or asks for the key.`,
 			r.Office = args[0]
 		case r.From == "" && r.User == "":
 			return &ExitError{exUsage, errors.New("specify the office to restore, or a backup folder such as --from /mnt/backup")}
+		}
+		if declines {
+			return a.declineRestore(c, n, r)
 		}
 		if r.Folder+r.Message != "" && r.User == "" {
 			return &ExitError{exUsage, errors.New("--folder and --message require --user")}

@@ -396,6 +396,7 @@ func (a *app) adviseRestore(ctx context.Context, n *api.Client, lost, by string)
 	for _, o := range s.Offices {
 		if slices.ContainsFunc(o.Stored, func(k apitypes.StoredBackup) bool { return strings.EqualFold(k.Office, lost) }) {
 			fmt.Fprintf(a.Out, "To restore the old mail, run this at %s: posthouse restore %s\n", by, lost)
+			fmt.Fprintf(a.Out, "New mail is queued until then. To deliver it without a restore: posthouse restore %s --decline\n", lost)
 			return nil
 		}
 	}

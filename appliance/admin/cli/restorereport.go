@@ -86,6 +86,9 @@ func (a *app) printRestoreReport(r apitypes.RestoreReport, skipped []string) {
 	if r.IsPending {
 		line("Users who moved to %s after the backup can be identified only when there is a master. Then run: posthouse backup report", r.Office)
 	}
+	for _, advice := range r.Order.Advise(r.Office) {
+		line("%s", advice)
+	}
 	if len(r.Review) > 0 {
 		line("Review these entries. Any that were removed after the backup may be in effect again:")
 		for _, ref := range r.Review {

@@ -7,6 +7,7 @@ import (
 	"context"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -55,6 +56,8 @@ type Deps struct {
 	// PromoteToMaster promotes this office to master or, for an unconfirmed request, only reports what may
 	// be lost (see api.Promote).
 	PromoteToMaster func(context.Context, apitypes.PromoteRequest) (apitypes.PromoteResult, error)
+	// PromotionAdvice returns the sentences that say whether this office's restored backup is the one to promote.
+	PromotionAdvice func() []*phrase.Message
 	// UnreachableVoters returns the offices that vote in master elections but are currently
 	// unreachable.
 	UnreachableVoters func() []mesh.Member

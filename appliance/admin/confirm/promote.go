@@ -33,6 +33,9 @@ func (b *Builder) Promote(ctx context.Context, r apitypes.PromoteRequest) (apity
 		q = q.WithText("Are %s permanently lost? If only the connection is down, users there are still working. "+
 			"In that case, cancel and have the connection repaired.", apitypes.FormatList(names))
 	}
+	for _, advice := range b.d.PromotionAdvice() {
+		q = q.WithLine("%v", advice)
+	}
 	q.Lines, q.RequiredInput = append(q.Lines, would.PossibleLosses...), strings.Join(names, " ")
 	return q, nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/part/parttest"
 	"posthouse/mesh"
@@ -21,6 +22,7 @@ func promoting(t *testing.T, now time.Time, away []mesh.Member, lose ...string) 
 	praha.Apply(&domain.SetSettings{Values: map[string]string{part.TimeZoneSetting: "UTC"}})
 	praha.Env.Now = func() time.Time { return now }
 	b := New(praha.Host(), Deps{UnreachableVoters: func() []mesh.Member { return away },
+		PromotionAdvice: func() []*phrase.Message { return nil },
 		PromoteToMaster: func(_ context.Context, r apitypes.PromoteRequest) (apitypes.PromoteResult, error) {
 			if r.Confirm {
 				t.Error("the question does it")

@@ -249,7 +249,8 @@ func (s *Server) acts() map[string]action {
 			return done{Back: "/domain"}, api.ChangeDomain.Do(ctx, s.node, c)
 		},
 		"node-revoke": simple(s, "/system", api.RevokeNode), "node-leave": s.closeOffice, "office-restore": s.restoreOffice,
-		"mail-restore": s.restoreMail, "mail-import": s.importMail, "old-server": s.saveOldServer, "old-mail": s.copyOldMail,
+		"restore-decline": s.declineRestore,
+		"mail-restore":    s.restoreMail, "mail-import": s.importMail, "old-server": s.saveOldServer, "old-mail": s.copyOldMail,
 		"old-mail-schedule": s.changeImportSchedule, "old-mail-deletions": s.decideImportDeletions, "old-mail-cutover": s.startCutover,
 		"office-new": s.changeNewPeople, "office-set": s.changeOffice, "office-name": s.nameOffice, "provider": s.changeProvider,
 		"office-copy-limit": s.changeCopyLimit,

@@ -259,6 +259,9 @@ func (f *fakeOps) served() []api.Route {
 		api.RestoreStatus.Handle(func(context.Context, apitypes.RestoreRequest) (apitypes.RestoreState, error) {
 			return apitypes.RestoreState{Office: evil, Progress: apitypes.Progress{Error: evil, Skipped: []string{evil}}}, nil
 		}),
+		api.AwaitedRestores.Handle(func(context.Context) (apitypes.AwaitedRestores, error) {
+			return apitypes.AwaitedRestores{Mailboxes: []apitypes.AwaitingMailbox{{User: evil, Office: evil, Home: evil}}}, nil
+		}),
 		api.RestoreReports.Handle(func(context.Context) (apitypes.RestoreReportList, error) {
 			return apitypes.RestoreReportList{Reports: []apitypes.RestoreReport{{Office: evil, ReportedBy: evil, Unreachable: []string{evil},
 				Missing:   []apitypes.MissingMailbox{{User: evil, PreviousOffices: []string{evil}}},

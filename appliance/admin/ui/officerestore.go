@@ -67,9 +67,17 @@ func (s *Server) officeRestorePage(ctx context.Context, x *frame, _ *http.Reques
 		restoreChoices
 		Home      string // the office that is selected at first
 		Restoring *apitypes.RestoreState
+		Awaited   map[string]apitypes.AwaitedRestores // by lost office
 	}{restoreChoices: s.restoreChoices(ctx, x), Home: x.Status.Node}
 	if state.User == "" && state.Office != "" {
 		body.Restoring = &state
+	}
+	if list, err := api.AwaitedRestores.Call(ctx, s.node); err == nil { // a branch-only office has only the alert
+		body.Awaited = map[string]apitypes.AwaitedRestores{}
+		for _, m := range list.Mailboxes {
+			body.Awaited[m.Office] = apitypes.AwaitedRestores{Mailboxes: append(body.Awaited[m.Office].Mailboxes, m)}
+			body.Home = m.Office
+		}
 	}
 	x.Body = body
 	return nil
@@ -77,4 +85,8 @@ func (s *Server) officeRestorePage(ctx context.Context, x *frame, _ *http.Reques
 
 func (s *Server) restoreOffice(ctx context.Context, r *http.Request) (done, error) {
 	return done{Back: officeRestorePath, Quiet: true}, api.Restore.Do(ctx, s.node, restoreRequest(r))
+}
+
+func (s *Server) declineRestore(ctx context.Context, r *http.Request) (done, error) {
+	return done{Back: officeRestorePath}, api.DeclineRestore.Do(ctx, s.node, apitypes.RestoreRefusal{Office: r.PostFormValue("office")})
 }

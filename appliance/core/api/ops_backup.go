@@ -21,6 +21,11 @@ var (
 	Restore = newOp[apitypes.RestoreRequest, apitypes.RestoreState]("backup/restore", companyAdmin, destructive)
 	// RestoreStatus returns the progress of a restore.
 	RestoreStatus = newOp[apitypes.RestoreRequest, apitypes.RestoreState]("backup/restoring", companyAdmin, readOnly)
+	// AwaitedRestores lists the mailboxes whose mail is queued until they are restored from a backup.
+	AwaitedRestores = newRead[apitypes.AwaitedRestores]("backup/awaited", companyAdmin)
+	// DeclineRestore delivers the mail of mailboxes that await a restore, and returns those that were waiting. Their backup
+	// can still be restored later.
+	DeclineRestore = newOp[apitypes.RestoreRefusal, apitypes.AwaitedRestores]("backup/decline", companyAdmin, destructive)
 	// RestoreReports returns the reports on office restores that no administrator has acknowledged yet.
 	RestoreReports = newRead[apitypes.RestoreReportList]("backup/reports", companyAdmin)
 	// OfficeRestoreReports returns the reports of the restores that ran at this office. Internal: used

@@ -234,6 +234,9 @@ type RestoreState struct {
 	// RestartsAsOffice is true if a whole office has been restored onto this node, which now restarts to
 	// take over that office's identity.
 	RestartsAsOffice bool `json:"returns,omitempty"`
+	// Order says which office to promote if all offices were lost. It is set when one of several offices is restored
+	// onto this node, before its mail is fetched.
+	Order *RestoreOrder `json:"order,omitempty"`
 }
 
 // AsError returns the job's failure as an Error with the given code, or nil if the job has not

@@ -25,6 +25,8 @@ type RestoreReport struct {
 	// They are determined once the restored office has received the current list of users from the
 	// master.
 	IsPending bool `json:"pending,omitempty"`
+	// Order says which office to promote if all offices were lost. It is set only while IsPending is true.
+	Order *RestoreOrder `json:"order,omitempty"`
 	// Recovered lists the mailboxes that were taken from the backups of other offices.
 	Recovered []RecoveredMailbox `json:"recovered,omitempty"`
 	// Missing lists the mailboxes that the backup does not contain and that have not been recovered.

@@ -18,6 +18,7 @@ import (
 type Moves interface {
 	CompleteArrival(ctx context.Context, m mesh.MailboxID, version uint64) error
 	Release(mesh.MailboxID)
+	MarkEmptyStart(context.Context, mesh.MailboxID) error
 	IsIncomingCopy(mesh.MailboxID) bool
 	Replicas() map[mesh.MailboxID]arrival.Record
 	DropReplica(ctx context.Context, m mesh.MailboxID, seen arrival.Record) error
@@ -27,8 +28,8 @@ type Moves interface {
 // Deps holds the dependencies of Mailboxes.
 type Deps struct {
 	Moves Moves
-	// HandoverRows returns the key prefix of a mailbox's handover record, which is deleted with the mailbox.
-	HandoverRows func(mesh.MailboxID) string
+	// MoveRows returns the key prefixes of a mailbox's records of handovers and restores, which are deleted with the mailbox.
+	MoveRows func(mesh.MailboxID) []string
 	// StateAge returns the time since this office last knew that its company configuration was current.
 	StateAge func() time.Duration
 	// IsPending reports whether a mailbox awaits an administrator's decision after a conflict, and must be kept.
@@ -57,7 +58,7 @@ func (ms *Mailboxes) Part() part.Part {
 		Name:        "mailboxes",
 		Ops:         []api.Route{api.MailboxSizes.Handle(ms.localSizes), api.MailboxUsage.Handle(ms.localUsage)},
 		OnArrival:   ms.warn,
-		MailboxRows: func(m mesh.MailboxID) []string { return []string{quotaWarningKey(m), ms.d.HandoverRows(m)} },
+		MailboxRows: func(m mesh.MailboxID) []string { return append(ms.d.MoveRows(m), quotaWarningKey(m)) },
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Homes) != 0 {
 				ms.changed.Notify()
@@ -93,6 +94,9 @@ func (ms *Mailboxes) Prepare(ctx context.Context, m mesh.MailboxID) (bool, error
 		return false, nil
 	}
 	ms.d.Moves.Release(m) // a mailbox that once moved away from here is still held
+	if err := ms.d.Moves.MarkEmptyStart(ctx, m); err != nil {
+		return true, err
+	}
 	return true, ms.h.Store.Mail().Create(ctx, m, ms.epochs(version))
 }
 

@@ -23,10 +23,10 @@ import (
 // This file has the new home's side of a former home's return after a failover. See appliance/data/DESIGN.md,
 // "The former home returns".
 
-// HandoverRows returns the key prefix of a mailbox's handover records. When a former home office
+// handoverRows returns the key prefix of a mailbox's handover records. When a former home office
 // returns after a failover, it hands over mail to the new one. The records track which messages have
 // been received.
-func HandoverRows(m mesh.MailboxID) string { return part.SettingsRows(m) + "handover/" }
+func handoverRows(m mesh.MailboxID) string { return part.SettingsRows(m) + "handover/" }
 
 // lastTakeoverFrom returns the record of a mailbox's latest failover away from an office, or nil.
 func lastTakeoverFrom(r rows.Reader, m mesh.MailboxID, office mesh.NodeID) (*takeover.Record, error) {
@@ -40,8 +40,8 @@ func lastTakeoverFrom(r rows.Reader, m mesh.MailboxID, office mesh.NodeID) (*tak
 }
 
 // checkFormerHome reports whether an office, which may be nil, has hosted a user. The domain state does not list
-// one that took over on the abandoned side of a split, so a master candidate may claim that with its record.
-// trusted is that record, or nil if the office may have been stolen.
+// a move or failover that a promotion has discarded, so a master candidate is believed. trusted is the takeover
+// record that the office claims, or nil if the office may have been stolen.
 func checkFormerHome(u *domain.User, office *domain.Node, claimed *takeover.Record) (trusted *takeover.Record, isFormerHome bool) {
 	if office == nil {
 		return nil, false
@@ -49,7 +49,7 @@ func checkFormerHome(u *domain.User, office *domain.Node, claimed *takeover.Reco
 	if office.Candidate() {
 		trusted = claimed
 	}
-	return trusted, trusted != nil || slices.Contains(u.Before, office.ID)
+	return trusted, office.Candidate() || slices.Contains(u.Before, office.ID)
 }
 
 // separation is the failover at which a live mailbox and an old one at a former home went apart. From is that
@@ -109,7 +109,7 @@ func (v *Mover) servesCopyFrom(ctx context.Context, peer mesh.NodeID, u *domain.
 func (v *Mover) acceptHandover(ctx context.Context, c *move.Conn, box *mailstore.Mailbox, split *separation) error {
 	m := box.ID()
 	return move.AcceptHandover(ctx, v.deps(), c, box, move.Handover{
-		Position: split.Position, Key: fmt.Sprintf("%s%016x", HandoverRows(m), split.Version), Space: part.SettingsRows(m),
+		Position: split.Position, Key: fmt.Sprintf("%s%016x", handoverRows(m), split.Version), Space: part.SettingsRows(m),
 		// Rules are not taken, because a stolen office could use them to forward mail.
 		Finish: func(old rows.Reader, mail move.HandoverResult) error {
 			items, err := v.Store.Calendars().AcceptHandover(ctx, m, old, split.forCalendars(mail.IsDiverged))

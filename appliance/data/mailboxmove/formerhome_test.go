@@ -63,12 +63,12 @@ func TestOnlyAFormerHomeMayHandOver(t *testing.T) {
 		trusted      *takeover.Record
 		isFormerHome bool
 	}{
-		"branch-only former home":    {&domain.Node{ID: 1}, record, nil, true},
-		"other branch-only office":   {&domain.Node{ID: 2}, record, nil, false},
-		"candidate that took over":   {&domain.Node{ID: 2, Voter: true}, record, record, true},
-		"candidate without a record": {&domain.Node{ID: 2, Voter: true}, nil, nil, false},
-		"revoked candidate":          {&domain.Node{ID: 2, Voter: true, Removed: 1}, record, nil, false},
-		"unknown office":             {nil, record, nil, false},
+		"branch-only former home":  {&domain.Node{ID: 1}, record, nil, true},
+		"other branch-only office": {&domain.Node{ID: 2}, record, nil, false},
+		"candidate that took over": {&domain.Node{ID: 2, Voter: true}, record, record, true},
+		"candidate after a move":   {&domain.Node{ID: 2, Voter: true}, nil, nil, true},
+		"revoked candidate":        {&domain.Node{ID: 2, Voter: true, Removed: 1}, record, nil, false},
+		"unknown office":           {nil, record, nil, false},
 	} {
 		if trusted, ok := checkFormerHome(u, test.office, test.claimed); trusted != test.trusted || ok != test.isFormerHome {
 			t.Errorf("%s: got %v, %t", name, trusted, ok)

@@ -72,10 +72,12 @@ func openLost(ctx context.Context, src keptBackup) (*lostOffice, error) {
 }
 
 // become turns this node into the office in a backup. It can be repeated after an interruption.
-func (rs *restorer) become(ctx context.Context, src keptBackup, o *lostOffice) error {
+func (rs *restorer) become(ctx context.Context, r apitypes.RestoreRequest, src keptBackup, o *lostOffice) error {
 	if err := rs.Machine.CheckNotRunning(ctx, o.self); err != nil {
 		return err
 	}
+	order := rs.findOrder(ctx, r, o)
+	rs.job.step(func(s *apitypes.RestoreState) { s.Order = order })
 	if err := rs.fetchMachine(ctx, backup.StagingDir(rs.Config.DataDir, src.of), src); err != nil {
 		if _, isForUser := errors.AsType[*apitypes.Error](err); isForUser {
 			return err
@@ -85,7 +87,7 @@ func (rs *restorer) become(ctx context.Context, src keptBackup, o *lostOffice) e
 	}
 	if err := rs.records.put(restoreRecord{Owner: src.of, Node: src.of, Office: o.self.Name, BackupTime: src.kept.At,
 		RestoredAt: rs.Company.Now(), LostAt: rs.Company.Now(), Mailboxes: hostedAt(o.company, src.of), IsPending: true,
-		AwaitsReadmission: len(o.company.Members()) > 1}); err != nil {
+		AwaitsReadmission: len(o.company.Members()) > 1, Order: order}); err != nil {
 		return err
 	}
 	if err := o.Stage(rs.Config.DataDir, src.of); err != nil {

@@ -76,6 +76,10 @@ type Deps struct {
 	BulkTransport func(to mesh.NodeID, user string) http.RoundTripper
 	// BackupDialer returns a function that connects to the backup service on storageNode.
 	BackupDialer func(storageNode mesh.NodeID) backup.Dial
+	// BackupMayExist reports whether a lost machine may have a backup.
+	BackupMayExist func(ctx context.Context, lost mesh.NodeID) bool
+	// RetryDeferred makes all offices retry the mail that this office has deferred. It does not block.
+	RetryDeferred func()
 	// OpenBackup opens the backup that was downloaded into dir on disk.
 	OpenBackup func(ctx context.Context, disk log.FS, dir string) (*OpenedBackup, error)
 	// ReattachFolderShares repairs a local user's folder shares after a restore has recreated the
@@ -140,17 +144,22 @@ func (v *Mover) Part() part.Part {
 			api.Moves.Handle(v.everywhere), api.OfficeMoves.Handle(v.here),
 		}, v.restorer.ops()...),
 		Services: []part.Service{{Name: service, Serve: v.serve}},
-		Calls:    []peer.Endpoint{peer.Guard(v.Offices, "GET "+restoredPath, peer.ForUser, http.HandlerFunc(v.restorer.serve))},
+		Calls: []peer.Endpoint{peer.Guard(v.Offices, "GET "+restoredPath, peer.ForUser, http.HandlerFunc(v.restorer.serve)),
+			awaitedCall.Handle(v.Offices, v.restorer.serveAwaited)},
 		OnPeerUp: func(mesh.NodeID) { v.look.Notify() },
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Homes|domain.Nodes) != 0 {
 				v.look.Notify()
 			}
+			if c.Parts&(domain.Homes|domain.Users) != 0 {
+				v.restorer.waits.changed.Notify()
+			}
 		},
 		Conditions:     v.restorer.conditions,
 		RemovalBlocker: v.leaving,
 		Run:            []func(context.Context) error{v.run, v.settleAll, v.returnOld, v.runHandovers, v.restorer.job.run},
-		Tasks:          []task.Task{{Name: "check of restored mailboxes", Step: v.restorer.findMissing}},
+		Tasks: []task.Task{{Name: "check of restored mailboxes", Step: v.restorer.findMissing},
+			{Name: "check of mailboxes that await a restore", Wake: &v.restorer.waits.changed, Step: v.restorer.watchWaiting}},
 	}
 }
 
@@ -170,6 +179,9 @@ func (d *dependencies) deps() move.Deps {
 func RowPrefixes(m mesh.MailboxID) []string {
 	return []string{"cal/" + m.String() + "/", "rules/" + m.String() + "/", "fetch/" + m.String() + "/"}
 }
+
+// MailboxRows returns the key prefixes of the rows that this package stores for a mailbox.
+func MailboxRows(m mesh.MailboxID) []string { return []string{handoverRows(m), emptyStartRow(m)} }
 
 // sleep reports false if ctx was done first.
 func sleep(ctx context.Context, d time.Duration) bool {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"posthouse/appliance/core/apitypes"
@@ -150,7 +151,7 @@ func (v *Mover) returnOne(ctx context.Context, m mesh.MailboxID, u *domain.User)
 		})
 	})
 	if err == nil && reply.Takeover != nil {
-		err = v.Outbox.TransferUnsent(ctx, m, u.Home)
+		err = errors.Join(v.Outbox.TransferUnsent(ctx, m, u.Home), v.restorer.markFailedOver(u, box, reply.Takeover))
 	}
 	now, isOld := v.isOld(m)
 	if err == nil && isOld && reply.Takeover != nil && now.HomeVersion != u.HomeVersion {
@@ -184,8 +185,11 @@ func (v *Mover) sendOld(ctx context.Context, c *move.Conn, box *mailstore.Mailbo
 func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *domain.User, q moveQuestion) error {
 	sender, _ := v.Company.State().Node(peer)
 	theirs, isFormerHome := checkFormerHome(u, sender, q.Takeover)
-	if u.Home != v.Offices.Self() || u.HomeVersion != q.Version || !isFormerHome {
+	if u.Home != v.Offices.Self() || u.HomeVersion != q.Version {
 		return c.Write(&moveReply{Error: "the offices do not yet agree on the user's current and previous home offices"})
+	}
+	if !isFormerHome {
+		return c.Write(&moveReply{Error: "the user is not known to have been hosted here; make this office a master candidate"})
 	}
 	refuse := func(err error) error { return errors.Join(err, c.Write(&moveReply{Error: err.Error()})) }
 	v.merging.Lock() // one at a time: each may hold 256 MB of calendars
@@ -218,6 +222,9 @@ func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *do
 	if err := c.Write(&moveReply{}); err != nil {
 		return err
 	}
+	if split == nil && theirs == nil && !slices.Contains(u.Before, peer) {
+		return v.mergeDiscardedMove(ctx, c, box, u)
+	}
 	merge := move.Merge
 	if split != nil { // the former home was rolled back to an older release
 		merge = move.MergeExceptDeleted
@@ -225,5 +232,22 @@ func (v *Mover) merge(ctx context.Context, peer mesh.NodeID, c *move.Conn, u *do
 	// Rules are not taken, because a stolen office could use them to forward mail.
 	return merge(ctx, v.deps(), c, box, apitypes.OldMailFolder(v.Company.State().NodeName(peer)), func(old rows.Reader) error {
 		return v.mergeCalendars(ctx, u.Mailbox, old, split)
+	})
+}
+
+// mergeDiscardedMove takes a mailbox that had moved to a master candidate by a change that a promotion has discarded.
+// It continues the mailbox here, so its mail goes into the original folders. If this office was restored from a
+// backup, the mailbox's other data is restored as from a newer backup, because it may exist nowhere else.
+func (v *Mover) mergeDiscardedMove(ctx context.Context, c *move.Conn, box *mailstore.Mailbox, u *domain.User) error {
+	rs := v.restorer
+	return move.MergeExceptDeleted(ctx, v.deps(), c, box, "", func(old rows.Reader) error {
+		defer v.BackUpSoon()
+		if !slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool { return r.Node == v.Offices.Self() }) {
+			return v.mergeCalendars(ctx, u.Mailbox, old, nil)
+		}
+		if _, err := rs.restoreRows(ctx, u.Mailbox, old, u.Mailbox); err != nil {
+			return err
+		}
+		return errors.Join(rs.endWaitAfterRestore(ctx, u.Mailbox, old, u.Mailbox), rs.markFound(u))
 	})
 }

@@ -26,6 +26,7 @@ type restorer struct {
 	dependencies
 	job     *job[apitypes.RestoreState]
 	records *recordStore
+	waits   waitState
 	taking  sync.Mutex // held while restored mail is received
 }
 
@@ -46,7 +47,8 @@ func newRestorer(d dependencies) *restorer {
 
 func (rs *restorer) ops() []api.Route {
 	return []api.Route{api.Restore.HandleWithConfirmation(rs.confirm, rs.begin), api.RestoreStatus.Handle(rs.restoring),
-		api.RestoreReports.Handle(rs.allReports), api.OfficeRestoreReports.Handle(rs.localReports)}
+		api.RestoreReports.Handle(rs.allReports), api.OfficeRestoreReports.Handle(rs.localReports),
+		api.AwaitedRestores.Handle(rs.awaited), api.DeclineRestore.HandleWithConfirmation(rs.confirmDecline, rs.decline)}
 }
 
 func errWrongKey() error {
@@ -216,7 +218,7 @@ func (rs *restorer) restore(ctx context.Context, r apitypes.RestoreRequest) (out
 			if err := rs.Machine.CheckCanRestore(lost.self); err != nil {
 				return out, err
 			}
-			work = func(ctx context.Context) error { return rs.become(ctx, src, lost) }
+			work = func(ctx context.Context) error { return rs.become(ctx, r, src, lost) }
 		}
 	}
 	return rs.start(src, r.User, found, work)
@@ -426,6 +428,9 @@ func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, sr
 	}
 	if s := rs.job.get(); isComplete && (s.Users > 0 || len(elsewhere) == 0) && len(s.Skipped) == skipped {
 		rs.markRestored(ctx, src.of)
+	}
+	if then == nil && r.User+r.AsOf == "" {
+		rs.releaseNewcomers(ctx, src.of, old)
 	}
 	return rs.missed(r, src, elsewhere)
 }

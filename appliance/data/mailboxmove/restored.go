@@ -45,8 +45,8 @@ type restoredQuestion struct {
 	InPlace bool `cbor:"2,keyasint,omitempty"`
 	// Source is set if the mailbox is one that the restore of an office reported as missing.
 	Source *backupSource `cbor:"3,keyasint,omitempty"`
-	// SharedFolders names the folders in the backup that the user shares now. It is set only with Source,
-	// because in a mailbox that was not lost, a folder of the same name may be a different one.
+	// SharedFolders names the folders in the backup that the user shares now. It is set only with Source or for a
+	// lost machine's backup, because in a mailbox that was not lost, a folder of the same name may be a different one.
 	SharedFolders []sharedFolder `cbor:"4,keyasint,omitempty"`
 }
 
@@ -65,12 +65,13 @@ func sharedFolders(u *domain.User, backup *mailstore.Mailbox) (all []sharedFolde
 	return all
 }
 
-func (rs *restorer) reattachShares(ctx context.Context, u *domain.User, folders []sharedFolder) error {
-	if len(folders) == 0 {
-		return nil
+func (rs *restorer) reattachShares(ctx context.Context, u *domain.User, q restoredQuestion) error {
+	empty, err := readEmptyStart(rs.Store.Rows(), u.Mailbox)
+	if err != nil || len(q.SharedFolders) == 0 || empty == nil && q.Source == nil { // for example, it continued from a replica
+		return err
 	}
 	names := map[uint32]string{}
-	for _, f := range folders {
+	for _, f := range q.SharedFolders {
 		names[f.UIDValidity] = f.Name
 	}
 	return rs.ReattachFolderShares(ctx, u.ID, names)
@@ -138,7 +139,10 @@ func (rs *restorer) take(ctx context.Context, conn io.ReadWriter, u *domain.User
 	err = move.Merge(ctx, rs.deps(), c, box, "", func(old rows.Reader) (err error) {
 		if q.InPlace {
 			a.Entries, err = rs.restoreRows(ctx, u.Mailbox, old, q.BackupMailbox)
-			if err = errors.Join(err, rs.reattachShares(ctx, u, q.SharedFolders)); err == nil && q.Source != nil {
+			if err = errors.Join(err, rs.reattachShares(ctx, u, q)); err == nil {
+				err = rs.endWaitAfterRestore(ctx, u.Mailbox, old, q.BackupMailbox)
+			}
+			if err == nil && q.Source != nil {
 				err = rs.markRecovered(u.Mailbox, *q.Source)
 			}
 		} else {
@@ -227,8 +231,8 @@ func (rs *restorer) mailbox(ctx context.Context, old *OpenedBackup, from mesh.Ma
 	if err != nil {
 		return err
 	}
-	q := restoredQuestion{BackupMailbox: from, InPlace: r.User == "", Source: source}
-	if source != nil {
+	q := restoredQuestion{BackupMailbox: from, InPlace: r.User == "" && !p.OmitsRows, Source: source}
+	if source != nil || q.InPlace && rs.job.get().IsFormer {
 		q.SharedFolders = sharedFolders(u, was)
 	}
 	before, sent := rs.job.get().Messages, 0

@@ -12,6 +12,8 @@ import (
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/takeover"
+	"posthouse/mailstore"
+	"posthouse/mailstore/move"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -135,6 +137,11 @@ func (rs *restorer) newRecord(ctx context.Context, src keptBackup) (restoreRecor
 		if u.Home != rs.Offices.Self() && !rs.branchOnly(u.Home) || !cameAfterBackup(u, lost, then.company) {
 			continue
 		}
+		if taken, err := lastTakeoverFrom(rs.Store.Rows(), u.Mailbox, lost.ID); err != nil {
+			return r, err
+		} else if taken != nil {
+			continue // a failover has recovered it
+		}
 		if _, ok := inBackup[u.Mailbox]; ok {
 			r.Outdated = append(r.Outdated, u.Mailbox)
 		} else {
@@ -158,6 +165,29 @@ func (r *restoreRecord) markRecovered(m mesh.MailboxID, from backupSource) {
 	recovered := map[mesh.MailboxID]backupSource{m: from}
 	maps.Copy(recovered, r.Recovered)
 	r.Recovered = recovered
+}
+
+// markFound records that a mailbox has its data back without a backup: from a replica, or from another office.
+func (rs *restorer) markFound(u *domain.User) error {
+	return rs.records.updateEach(func(r *restoreRecord) {
+		isIt := func(m mesh.MailboxID) bool { return m == u.Mailbox }
+		r.Missing, r.Outdated = slices.DeleteFunc(slices.Clone(r.Missing), isIt), slices.DeleteFunc(slices.Clone(r.Outdated), isIt)
+		if r.IsPending { // so that recordMissing does not add it
+			mailboxes := map[mesh.MailboxID]uint64{}
+			maps.Copy(mailboxes, r.Mailboxes)
+			r.Mailboxes, mailboxes[u.Mailbox] = mailboxes, u.HomeVersion
+		}
+	})
+}
+
+// markFailedOver is called with the old mailbox that this office has handed over after a failover. A replica that
+// the mailbox does not continue predates this office's restore, so it had what the backup lacked.
+func (rs *restorer) markFailedOver(u *domain.User, old *mailstore.Mailbox, taken *takeover.Record) error {
+	state, err := old.State()
+	if err != nil || move.Continues(state, &taken.Position) {
+		return err
+	}
+	return rs.markFound(u)
 }
 
 // beginMissing implements api.Restore for a request with Missing set.

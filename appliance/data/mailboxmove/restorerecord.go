@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 )
@@ -37,6 +38,7 @@ type restoreRecord struct {
 	Missing           []mesh.MailboxID                `json:"missing,omitempty"`
 	Outdated          []mesh.MailboxID                `json:"outdated,omitempty"`
 	Recovered         map[mesh.MailboxID]backupSource `json:"recovered,omitempty"`
+	Order             *apitypes.RestoreOrder          `json:"order,omitempty"`
 }
 
 // backupSource identifies the backup that a mailbox was taken from.

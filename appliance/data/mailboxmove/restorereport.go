@@ -67,6 +67,9 @@ func (rs *restorer) users(boxes []mesh.MailboxID) (out []*domain.User) {
 func (rs *restorer) report(r restoreRecord) apitypes.RestoreReport {
 	out := apitypes.RestoreReport{Office: rs.officeName(r), ReportedBy: rs.Offices.Name(), BackupTime: r.BackupTime, LostAt: r.LostAt,
 		IsPending: r.IsPending, Machine: backup.MachineOf(rs.Company.State(), r.Node)}
+	if r.IsPending {
+		out.Order = r.Order
+	}
 	for _, u := range rs.users(slices.Collect(maps.Keys(r.Recovered))) {
 		from := r.Recovered[u.Mailbox]
 		out.Recovered = append(out.Recovered, apitypes.RecoveredMailbox{User: u.Address, Office: from.Office, BackupTime: from.Time})
@@ -141,8 +144,9 @@ func (rs *restorer) allReports(ctx context.Context) (out apitypes.RestoreReportL
 	return out, err
 }
 
-// conditions adds one alert for each restore that has not been acknowledged.
+// conditions adds one alert for each restore that has not been acknowledged, and for each one that is awaited.
 func (rs *restorer) conditions(_ time.Time, add func(alerts.Condition)) {
+	rs.waitConditions(add)
 	for _, r := range rs.records.list() {
 		report := rs.report(r)
 		c := alerts.Condition{Name: alerts.OfficeRestored, Subject: report.Office, Severity: alerts.SeverityNotice, Since: r.RestoredAt.UTC(),
@@ -155,6 +159,9 @@ func (rs *restorer) conditions(_ time.Time, add func(alerts.Condition)) {
 			c.Severity = alerts.SeverityWarning
 			c = c.WithText("%v These mailboxes have not been restored: %s.", c.TextPhrase(), apitypes.FormatList(addresses))
 			c.NextStep = "For the reasons and the next step, run: posthouse backup report."
+		}
+		for _, advice := range report.Order.Advise(r.Office) {
+			c = c.WithText("%v %v", c.TextPhrase(), advice)
 		}
 		if deleted := rs.deletedAddresses(r.Missing); len(deleted) > 0 {
 			c = c.WithText("%v The backup does not contain the mail of these deleted users: %s.", c.TextPhrase(), apitypes.FormatList(deleted))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/part/parttest"
 	"posthouse/appliance/data/takeover"
 	"posthouse/mailstore/journal/journaltest"
 	"posthouse/mailstore/rows"
@@ -69,6 +70,23 @@ func TestRowsThatExceedOneLogRecordAreRestored(t *testing.T) {
 	for key, want := range content {
 		if got, err := live.Get(key); err != nil || string(got) != want {
 			t.Errorf("%s has %d bytes, %v; want %d", key, len(got), err, len(want))
+		}
+	}
+}
+
+func TestEmptyStartFormat(t *testing.T) {
+	o, m := parttest.NewOffice(t), mesh.MailboxID{1}
+	o.Open()
+	for stored, isWaiting := range map[string]bool{
+		`{"machines":["0000000000000002"]}`: true, `{"machines":["0000000000000002"],"released":true}`: false} {
+		if err := o.Rows.Update(t.Context(), "test", func(tx *rows.Tx) error {
+			tx.Put("rules/"+m.String()+"/empty-start", []byte(stored))
+			return nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+		if e, err := readEmptyStart(o.Rows, m); err != nil || e == nil || e.Machines[0] != 2 || e.isWaiting() != isWaiting {
+			t.Errorf("%s is read as %+v, %v", stored, e, err)
 		}
 	}
 }

@@ -35,6 +35,8 @@ type Tracker struct {
 	h       part.Host
 	d       Deps
 	changed task.Signal
+	// isRetryDue is set by RetryDeferred.
+	isRetryDue atomic.Bool
 }
 
 // New returns a Tracker.
@@ -90,6 +92,12 @@ func (t *Tracker) OnDiskSpace(isFull bool) {
 // Notify reports that this office's full mailboxes may have changed. It does not block.
 func (t *Tracker) Notify() { t.changed.Notify() }
 
+// RetryDeferred makes all offices retry the mail that this office has deferred. It does not block.
+func (t *Tracker) RetryDeferred() {
+	t.isRetryDue.Store(true)
+	t.Notify()
+}
+
 // announce keeps this office's notice up to date. It is not a task, because other offices relay mail here before
 // this office is ready.
 func (t *Tracker) announce(ctx context.Context) error {
@@ -97,7 +105,7 @@ func (t *Tracker) announce(ctx context.Context) error {
 	var room uint64
 	for isFirst := true; ; isFirst = false {
 		full, hasFoundRoom := t.h.Store.Mail().Full(), t.h.Store.Mail().FoundRoom()
-		if hasFoundRoom {
+		if hasFoundRoom = t.isRetryDue.Swap(false) || hasFoundRoom; hasFoundRoom {
 			room++
 		}
 		t.Notices.Set(notice.Facts{Full: t.DiskFull.Load(), Mailboxes: full, Room: room})

@@ -12,6 +12,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mesh"
 	"posthouse/mesh/panics"
+	"posthouse/transport"
 )
 
 // Deps holds what a Store needs from other features.
@@ -26,6 +27,8 @@ type Deps struct {
 	// WaitForMailbox blocks until hooks may run for a mailbox. It must wait for a takeover: a replica is held, but could be
 	// released before the store takes the message, which would then bypass the hooks.
 	WaitForMailbox func(context.Context, mesh.MailboxID) error
+	// Deferral returns the reply for a mailbox that accepts no mail yet, or nil. No hook runs for such a recipient.
+	Deferral func(mesh.MailboxID) (*transport.Fault, error)
 	// OnJunk is called for each recipient whose copy goes to the junk folder.
 	OnJunk func(*part.Arrival)
 	// AfterHooks is called when the hooks have decided for all recipients. An error defers the message.
@@ -84,8 +87,12 @@ func (s *Store) applyHooks(ctx context.Context, d *mailstore.Delivery) error {
 		if d.Draft == nil {
 			a.Body = s.h.Store.Journal().Body(d.Source)
 		}
+		var err error
+		if a.Refusal, err = s.d.Deferral(m); err != nil {
+			return err
+		}
 		for _, p := range s.d.Parts() {
-			if p.OnArrival == nil || a.Done || a.IsFinal || a.Use == mailstore.Sent { // a user's own sent copy is not new mail
+			if p.OnArrival == nil || a.Refusal != nil || a.Done || a.IsFinal || a.Use == mailstore.Sent { // a user's own sent copy is not new mail
 				continue
 			}
 			if err := p.OnArrival(ctx, &a); err != nil {

@@ -35,6 +35,7 @@ func TestAPanicInAHookDefersOnlyItsMessage(t *testing.T) {
 	s := New(o.Host(), Deps{Parts: func() []part.Part { return []part.Part{{OnArrival: hook}} },
 		PrepareMailbox: func(context.Context, mesh.MailboxID) (bool, error) { return true, nil },
 		WaitForMailbox: func(context.Context, mesh.MailboxID) error { return nil },
+		Deferral:       func(mesh.MailboxID) (*transport.Fault, error) { return nil, nil },
 		AfterHooks:     func(context.Context, *mailstore.Delivery) error { return nil },
 		Start: func(ctx context.Context, d *mailstore.Delivery, hooks func(context.Context, *mailstore.Delivery) error) (*mailstore.Pending,
 			error) {

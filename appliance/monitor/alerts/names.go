@@ -247,7 +247,7 @@ const (
 	ReplicaDamaged = "replica.damaged"
 )
 
-// Backups. Package data/mailboxmove raises OfficeRestored, and data/backup raises the others.
+// Backups. Package data/mailboxmove raises OfficeRestored and RestoreAwaited, and data/backup raises the others.
 const (
 	// BackupOverdue reports that this office's last backup attempt failed and that it has no recent
 	// backup.
@@ -261,6 +261,8 @@ const (
 	RestorePointsUnsupported = "backup.no-points"
 	// OfficeRestored reports that an office was restored from a backup.
 	OfficeRestored = "office.restored"
+	// RestoreAwaited reports that mailboxes at this office defer their mail until they are restored from a backup.
+	RestoreAwaited = "restore.awaited"
 )
 
 // Replicas and failover. A replica is a continuously updated copy of a mailbox at another office,

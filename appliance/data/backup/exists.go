@@ -1,0 +1,39 @@
+package backup
+
+import (
+	"context"
+	"path/filepath"
+
+	"posthouse/appliance/core/api"
+	"posthouse/mesh"
+)
+
+// MayExist reports whether a lost machine may have a backup. It is false only if the offices that could store one
+// and the bucket have none. A backup folder proves nothing, because each office may mount its own disk there.
+func (b *Backups) MayExist(ctx context.Context, lost mesh.NodeID) bool {
+	values := b.state.Settings().Values
+	place := placeOf(values)
+	if filepath.IsAbs(place) || place == "" && values[settingFolder] != "" {
+		return true
+	}
+	keeperID, _ := mesh.ParseNodeID(place) // 0 if backups are off
+	keeper, ok := b.state.Node(keeperID)
+	isKeeperKnown := ok && keeper.Member()
+	ctx, cancel := context.WithTimeout(ctx, api.OfficeTimeout)
+	defer cancel()
+	isStoredAt := func(dial Dial) bool {
+		kept, err := List(ctx, lost, dial)
+		return err != nil || len(kept.Files) > 0
+	}
+	for _, x := range b.state.Members() {
+		if !b.Offices.IsReachable(x.ID) {
+			if !isKeeperKnown || x.ID == keeperID {
+				return true
+			}
+		} else if isStoredAt(b.Dialer(x.ID)) {
+			return true
+		}
+	}
+	url, bucket := DialBucket(b.Host)
+	return url != "" && (bucket == nil || isStoredAt(bucket))
+}

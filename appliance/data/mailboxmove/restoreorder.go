@@ -1,0 +1,92 @@
+package mailboxmove
+
+import (
+	"context"
+	"slices"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/appliance/core/part"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+// If all offices were lost, the promoted one decides which users and settings the company has. A change that only
+// another office's backup holds, such as an offboarding, is discarded.
+
+// isNewerState compares two copies of a company's state by their position in its history, because clocks may differ.
+func isNewerState(a, b *domain.Machine) bool {
+	position := func(m *domain.Machine) []uint64 {
+		var generation uint64
+		for _, l := range m.Lineages() {
+			generation = max(generation, l.Generation)
+		}
+		index, _ := m.Applied()
+		return []uint64{generation, index}
+	}
+	return slices.Compare(position(a), position(b)) > 0
+}
+
+// findOrder compares the company state in a lost office's backup with that in the other offices' backups in the
+// request's folder. It returns nil if there are no other offices.
+func (rs *restorer) findOrder(ctx context.Context, r apitypes.RestoreRequest, lost *lostOffice) *apitypes.RestoreOrder {
+	others := slices.DeleteFunc(lost.company.Members(), func(x *domain.Node) bool { return x.ID == lost.self.ID })
+	if len(others) == 0 {
+		return nil
+	}
+	order := new(apitypes.RestoreOrder)
+	var first *domain.Machine // the newest state of a master candidate
+	newest, isSeen := lost.company, map[mesh.NodeID]bool{}
+	for queue := append([]*domain.Node{lost.self}, others...); len(queue) > 0; queue = queue[1:] {
+		x, state := queue[0], lost.company
+		if isSeen[x.ID] {
+			continue
+		}
+		if isSeen[x.ID] = true; x.ID != lost.self.ID {
+			state = rs.stateInFolder(ctx, r, x.ID, lost.company)
+		}
+		if state == nil {
+			order.Unchecked = append(order.Unchecked, x.Name)
+			continue
+		}
+		if isNewerState(state, newest) {
+			newest, order.NewerBranch = state, x.Name
+		}
+		if x.Candidate() && (first == nil || isNewerState(state, first)) {
+			first, order.First = state, x.Name
+			queue = append(queue, state.Members()...) // offices may have joined since
+		}
+	}
+	if first != nil && !isNewerState(newest, first) {
+		order.NewerBranch = ""
+	}
+	return order
+}
+
+// stateInFolder returns the company state in an office's backup as of the request's date, or nil if the request's
+// folder has none that its key opens. company supplies the time zone.
+func (rs *restorer) stateInFolder(ctx context.Context, r apitypes.RestoreRequest, of mesh.NodeID, company *domain.Machine) *domain.Machine {
+	list := rs.listPoints(ctx, []mesh.NodeID{of}, r, false)
+	if r.AsOf != "" {
+		list.points, _ = list.onOrBefore(r.AsOf, part.CompanyReader{Machine: company}.TimeZone())
+	}
+	if len(list.points) == 0 {
+		return nil
+	}
+	_, state, err := list.points[0].openState(ctx, r.Key)
+	if err != nil {
+		rs.Log.Warn("cannot read the company state in another office's backup", "node_id", of.String(), "err", err)
+	}
+	return state
+}
+
+// PromotionAdvice returns what an administrator must know before promoting this office. It is empty unless the office
+// was restored from a backup and has had no master since.
+func (v *Mover) PromotionAdvice() (advice []*phrase.Message) {
+	for _, r := range v.restorer.records.list() {
+		if r.IsPending {
+			advice = append(advice, r.Order.Advise(r.Office)...)
+		}
+	}
+	return advice
+}
