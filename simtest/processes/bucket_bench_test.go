@@ -72,11 +72,17 @@ func BenchmarkBucket(b *testing.B) {
 	backupPeak = max(backupPeak, secondPeak)
 
 	m.Kill("hq")
-	empty, began := m.Spare("empty", 40), time.Now()
-	m.typed("empty", credentials+key+"\n", "restore", "--from", location, "--endpoint", endpoint)
+	if err := os.RemoveAll(m.Node("hq").DataDir); err != nil {
+		b.Fatal(err)
+	}
+	empty := &Proc{m: m, Office: "hq"}
+	b.Cleanup(empty.Kill)
+	empty.Exec()
+	empty.Ready(5 * time.Second)
+	began := time.Now()
+	m.typed("hq", credentials+key+"\n", "restore", "--from", location, "--endpoint", endpoint)
 	b.Logf("restore: %v", time.Since(began))
 	restorePeak := peakMemory(b, empty.Pid())
-	user.Home = "empty"
 	c, inbox, err := m.folder(user, "INBOX")
 	if err != nil || int(inbox.NumMessages) < count {
 		b.Fatalf("the restored inbox: %+v, %v", inbox, err)
