@@ -17,14 +17,16 @@ import (
 	"posthouse/transport/link"
 )
 
-// A backup ends with the files of the mail archives that have no other copy. In memory they are files like any other, so
+// A backup ends with the files of the mail archives, if it needs them. In memory they are files like any other, so
 // restore points, checksums and pruning cover them. In JSON they are listed apart, because older versions would restore
 // them into the message log.
 
 // Archives are the mail archives at this office.
 type Archives interface {
-	// UncopiedDirs returns the directories, relative to the data directory, of those that no other office keeps.
-	UncopiedDirs() []string
+	// HasKeeper reports whether another office keeps copies of them.
+	HasKeeper() bool
+	// Dirs returns their directories, relative to the data directory.
+	Dirs() []string
 	// Seal ends the file that is being written.
 	Seal() error
 }
@@ -52,12 +54,18 @@ func (b *Backups) CanHoldArchive() bool {
 	return isOn && b.PublicKey() != "" && (!isAtOffice || x.Level >= archiveLevel)
 }
 
-// archiveFiles returns the names in a backup of the archive files that have no other copy.
+// includesArchive reports whether the archive has no copy at another office, or the backup can outlast all offices.
+func (b *Backups) includesArchive() bool {
+	isOutside := BucketURL(b.state) != "" || filepath.IsAbs(placeOf(b.state.Settings().Values))
+	return b.Archives != nil && (isOutside || !b.Archives.HasKeeper())
+}
+
+// archiveFiles returns the names in a backup of the archive's files.
 func (b *Backups) archiveFiles() (names []string, err error) {
-	if b.Archives == nil {
+	if !b.includesArchive() {
 		return nil, nil
 	}
-	for _, dir := range b.Archives.UncopiedDirs() {
+	for _, dir := range b.Archives.Dirs() {
 		sizes, err := fileSizes(b.Env.Disk, filepath.Join(b.Config.DataDir, dir))
 		if err != nil {
 			return nil, err
@@ -74,7 +82,7 @@ func (b *Backups) archiveFiles() (names []string, err error) {
 // sealArchive returns the archive files for a backup. Call it after the log's files are fixed, so that every message is
 // either in these files or still waiting in that log.
 func (b *Backups) sealArchive() ([]string, error) {
-	if b.Archives == nil || len(b.Archives.UncopiedDirs()) == 0 {
+	if !b.includesArchive() {
 		return nil, nil
 	}
 	if err := b.Archives.Seal(); err != nil { // the mail is backed up anyway, and so is the unfinished file

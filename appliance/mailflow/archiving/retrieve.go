@@ -101,12 +101,12 @@ func (a *Archives) retrieveOne(ctx context.Context, r retrieval) (err error) {
 	return err
 }
 
-// UncopiedDirs returns the directories, relative to the data directory, of the archives that no other office keeps.
-func (a *Archives) UncopiedDirs() (dirs []string) {
-	if len(a.keepers(a.Offices.Self())) > 0 {
-		return nil
-	}
-	dirs = []string{filepath.Base(a.dir())}
+// HasKeeper reports whether another office keeps a copy of this office's archive.
+func (a *Archives) HasKeeper() bool { return len(a.keepers(a.Offices.Self())) > 0 }
+
+// Dirs returns the directories, relative to the data directory, of this office's archive and its copies of former offices'.
+func (a *Archives) Dirs() []string {
+	dirs := []string{filepath.Base(a.dir())}
 	for _, of := range a.storedCopies() {
 		if x, ok := a.state.Node(of); !ok || !x.Member() {
 			dirs = append(dirs, filepath.Join("archive-copies", of.String()))
