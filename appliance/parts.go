@@ -127,6 +127,13 @@ func (ps parts) tookOver(ctx context.Context, m mesh.MailboxID, r *takeover.Reco
 	return nil
 }
 
+func (ps parts) handoverRules() (all []part.HandoverRule) {
+	for _, p := range ps {
+		all = append(all, p.HandoverRules...)
+	}
+	return all
+}
+
 func (ps parts) peerUp(id mesh.NodeID) {
 	for _, p := range ps {
 		if p.OnPeerUp != nil {

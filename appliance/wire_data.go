@@ -7,6 +7,7 @@ import (
 	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/copyrate"
 	"posthouse/appliance/data/failover"
@@ -95,7 +96,7 @@ func newMailboxes(n *Node) *mailboxes {
 		BulkTransport: func(to mesh.NodeID, user string) http.RoundTripper { return n.userData.BulkTransport(to, user) },
 		BackUpSoon:    n.backups.BackUpSoon, References: n.references.List,
 		BackupDialer: n.backups.Dialer, BackupMayExist: n.backups.MayExist, RetryDeferred: n.space.RetryDeferred,
-		NotifyUser: n.mailer.NotifyOnce,
+		NotifyUser: n.mailer.NotifyOnce, HandoverRules: func() []part.HandoverRule { return n.parts.handoverRules() },
 		ReattachFolderShares: func(ctx context.Context, user mesh.ID, names map[uint32]string) error {
 			return n.userData.ReattachFolderShares(ctx, user, names)
 		},

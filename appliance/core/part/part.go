@@ -58,6 +58,8 @@ type Part struct {
 	// SettingsRows, because released versions refuse to move a mailbox with records under a prefix that
 	// they do not recognize.
 	MailboxRows func(mesh.MailboxID) []string
+	// HandoverRules declare which changes to those records are kept when a former home office returns after a failover.
+	HandoverRules []HandoverRule
 	// References describes the feature's data that points at users or addresses, such as forwarding
 	// rules. A feature that sets References or MailboxRows must be covered by the lifecycle test in
 	// simtest.

@@ -110,8 +110,10 @@ func (v *Mover) acceptHandover(ctx context.Context, c *move.Conn, box *mailstore
 	m := box.ID()
 	return move.AcceptHandover(ctx, v.deps(), c, box, move.Handover{
 		Position: split.Position, Key: fmt.Sprintf("%s%016x", handoverRows(m), split.Version), Space: part.SettingsRows(m),
-		// Rules are not taken, because a stolen office could use them to forward mail.
 		Finish: func(old rows.Reader, mail move.HandoverResult) error {
+			if err := v.mergeRows(ctx, m, old, split, mail.IsDiverged); err != nil {
+				return err
+			}
 			items, err := v.Store.Calendars().AcceptHandover(ctx, m, old, split.forCalendars(mail.IsDiverged))
 			if err != nil {
 				return err

@@ -69,6 +69,8 @@ type Deps struct {
 	// failover. version is the user's domain.User.HomeVersion after the failover. TakeOver calls
 	// release to make the mailbox writable once that is safe.
 	TakeOver func(ctx context.Context, m mesh.MailboxID, a Arrival, version uint64, release func()) error
+	// HandoverRules returns the rules of all parts.
+	HandoverRules func() []part.HandoverRule
 	// NotifyUser sends a translated message to a user, unless this office has sent one with that ID before.
 	NotifyUser func(ctx context.Context, id transport.MessageID, u *domain.User, subject, text string) error
 	// BulkTransport returns an HTTP transport for large transfers to another office on behalf of a
@@ -157,6 +159,7 @@ func (v *Mover) Part() part.Part {
 		},
 		Conditions:     v.restorer.conditions,
 		RemovalBlocker: v.leaving,
+		OnTakeover:     v.recordRows,
 		Run:            []func(context.Context) error{v.run, v.settleAll, v.returnOld, v.runHandovers, v.restorer.job.run},
 		Tasks: []task.Task{{Name: "check of restored mailboxes", Step: v.restorer.findMissing},
 			{Name: "check of mailboxes that await a restore", Wake: &v.restorer.waits.changed, Step: v.restorer.watchWaiting}},

@@ -78,7 +78,7 @@ func New(h part.Host, d Deps) *Service { return &Service{h: h, d: d, state: h.Co
 // Part returns the delivery hook and the daily cleanup task. The node must register them after the
 // spam filter's hook, which marks junk.
 func (s *Service) Part() part.Part {
-	return part.Part{Name: "mailinglists", OnArrival: s.arrive,
+	return part.Part{Name: "mailinglists", OnArrival: s.arrive, HandoverRules: s.handoverRules(),
 		Tasks:       []task.Task{{Name: "mailing list cleanup", Step: task.Every(day, s.cleanUpAll)}},
 		MailboxRows: func(m mesh.MailboxID) []string { return []string{RowPrefix(m)} }}
 }

@@ -50,7 +50,8 @@ func New(h part.Host, open func(context.Context, mesh.MailboxID) (access.Mail, e
 // Part returns the task that moves snoozed messages back when they are due.
 func (s *Service) Part() part.Part {
 	return part.Part{Name: "snooze", Tasks: []task.Task{{Name: "return of snoozed messages", Step: s.checkAll}},
-		MailboxRows: func(m mesh.MailboxID) []string { return []string{RowPrefix(m)} }}
+		HandoverRules: []part.HandoverRule{{Prefix: entriesPrefix, Apply: acceptEntry, Finish: s.parkHandedOver}},
+		MailboxRows:   func(m mesh.MailboxID) []string { return []string{RowPrefix(m)} }}
 }
 
 // Status is what is known about a message that was snoozed. The message may have been moved since.

@@ -1,0 +1,33 @@
+package part
+
+import (
+	"context"
+
+	"posthouse/mailstore/rows"
+	"posthouse/mesh"
+)
+
+// HandoverRule declares rows whose changes at a former home office matter when that office returns after a failover. Changes
+// to rows without a rule are discarded. The office may have been stolen, so a rule must accept nothing that redirects mail or
+// grants access, and must validate what it stores.
+type HandoverRule struct {
+	// Prefix returns the key prefix of the rows, which starts with SettingsRows.
+	Prefix func(mesh.MailboxID) string
+	// Apply is called for each row that the former home has added, changed or deleted since the takeover. All changes of a
+	// mailbox share one transaction, which is committed once, after the mail has been handed over.
+	Apply func(*rows.Tx, RowChange) error
+	// Finish, if not nil, is called after that transaction with the keys of the rows that Apply has changed, if there are any.
+	Finish func(ctx context.Context, m mesh.MailboxID, keys []string) error
+}
+
+// RowChange is a former home's change to a row.
+type RowChange struct {
+	Mailbox mesh.MailboxID
+	Key     string
+	// Theirs is the former home's value, and Ours the current one. Either is nil if that office has no such row.
+	Theirs, Ours []byte
+	// IsConflict is true if the row has changed here too.
+	IsConflict bool
+	// IsFromCandidate is true if the former home is a master candidate, and so may vouch for the users of other offices.
+	IsFromCandidate bool
+}

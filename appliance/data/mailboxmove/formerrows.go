@@ -1,0 +1,153 @@
+package mailboxmove
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/data/takeover"
+	"posthouse/mailstore/rows"
+	"posthouse/mesh"
+)
+
+// Rows have no revisions. To find a former home's changes to those with a part.HandoverRule, a takeover records their digests.
+
+// rowBaseline describes a mailbox's rows at a takeover. A mailbox without such rows has none until its handover.
+type rowBaseline struct {
+	// Digests is keyed by what follows part.SettingsRows in a row's key.
+	Digests map[string]uint64 `cbor:"1,keyasint,omitempty"`
+	// IsMerged replaces Digests once the changes are applied, so that a repeated handover does not undo later ones.
+	IsMerged bool `cbor:"2,keyasint,omitempty"`
+}
+
+// maxRuleBytes bounds the rows in a baseline and the changes of a handover. It exceeds what the features' own limits allow.
+const maxRuleBytes = rows.MaxValue
+
+func baselineKey(m mesh.MailboxID, version uint64) string {
+	return fmt.Sprintf("%srows/%016x", handoverRows(m), version)
+}
+
+// digestOf returns 0 only for a row that does not exist.
+func digestOf(value []byte) uint64 {
+	if value == nil {
+		return 0
+	}
+	sum := sha256.Sum256(value)
+	return binary.BigEndian.Uint64(sum[:]) | 1
+}
+
+func putBaseline(t *rows.Tx, key string, b rowBaseline) error {
+	value, err := cbor.Marshal(b)
+	t.Put(key, value)
+	return err
+}
+
+func getBaseline(r rows.Reader, key string) (b rowBaseline, err error) {
+	value, err := r.Get(key)
+	if err == nil && value != nil {
+		err = cbor.Unmarshal(value, &b)
+	}
+	return b, err
+}
+
+// recordRows implements part.Part.OnTakeover.
+func (v *Mover) recordRows(ctx context.Context, m mesh.MailboxID, record *takeover.Record) error {
+	space, key := part.SettingsRows(m), baselineKey(m, record.Version)
+	return v.Store.Rows().Update(ctx, space, func(t *rows.Tx) error {
+		digests, size := map[string]uint64{}, 0
+		for _, rule := range v.HandoverRules() {
+			if err := t.Scan(rule.Prefix(m), func(key string, value []byte) bool {
+				if size += len(key); size < maxRuleBytes { // what a stolen office has replicated must not prevent the takeover
+					digests[key[len(space):]] = digestOf(value)
+				}
+				return size < maxRuleBytes
+			}); err != nil {
+				return err
+			}
+		}
+		if planted, err := t.Get(key); err != nil || planted == nil && len(digests) == 0 {
+			return err
+		}
+		t.Removal() // a failover must also work on a full disk
+		return putBaseline(t, key, rowBaseline{Digests: digests})
+	})
+}
+
+// mergeRows passes the changes in a former home's rows, old, to the rules.
+func (v *Mover) mergeRows(ctx context.Context, m mesh.MailboxID, old rows.Reader, split *separation, isDiverged bool) error {
+	rules, key := v.HandoverRules(), baselineKey(m, split.Version)
+	changed := make([][]string, len(rules))
+	err := v.Store.Rows().Update(ctx, part.SettingsRows(m), func(t *rows.Tx) error {
+		base, err := getBaseline(t, key)
+		if err == nil && !base.IsMerged && split.isReversed {
+			base, err = getBaseline(old, key)
+		}
+		if err != nil || base.IsMerged {
+			return err
+		}
+		size := 0
+		for i, rule := range rules {
+			changes, err := base.findChanges(t, old, m, rule.Prefix(m), isDiverged)
+			if err != nil {
+				return err
+			}
+			for _, c := range changes {
+				if size += len(c.Key) + len(c.Theirs); size > maxRuleBytes {
+					return errors.New("the former home office sent more changed settings than a mailbox can have")
+				}
+				c.IsFromCandidate = v.Offices.IsCandidate(split.From)
+				if err := rule.Apply(t, c); err != nil {
+					return err
+				}
+				if now, err := t.Get(c.Key); err != nil {
+					return err
+				} else if !bytes.Equal(now, c.Ours) {
+					changed[i] = append(changed[i], c.Key)
+				}
+			}
+		}
+		return putBaseline(t, key, rowBaseline{IsMerged: true})
+	})
+	for i, rule := range rules {
+		if err == nil && rule.Finish != nil && len(changed[i]) > 0 {
+			err = rule.Finish(ctx, m, changed[i])
+		}
+	}
+	return err
+}
+
+// findChanges returns the former home's changes under a prefix, by key. If that office has diverged, as after a restore, a row of
+// the baseline may just be older there, so only new rows count.
+func (b rowBaseline) findChanges(ours, theirs rows.Reader, m mesh.MailboxID, prefix string, isDiverged bool) ([]part.RowChange, error) {
+	space, values := part.SettingsRows(m), map[string][]byte{}
+	for name := range b.Digests {
+		if strings.HasPrefix(space+name, prefix) {
+			values[space+name] = nil
+		}
+	}
+	if err := theirs.Scan(prefix, func(key string, value []byte) bool { values[key] = append([]byte{}, value...); return true }); err != nil {
+		return nil, err
+	}
+	var changes []part.RowChange
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		was := b.Digests[key[len(space):]]
+		if digestOf(values[key]) == was || isDiverged && was != 0 {
+			continue
+		}
+		current, err := ours.Get(key)
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, part.RowChange{Mailbox: m, Key: key, Theirs: values[key], Ours: current, IsConflict: digestOf(current) != was})
+	}
+	return changes, nil
+}
