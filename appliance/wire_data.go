@@ -81,6 +81,15 @@ type mailboxes struct {
 	Repairs *repair.Service
 }
 
+// awaitsRestore reports whether a local mailbox may be empty only because its backup has not been restored yet.
+func (ms *mailboxes) awaitsRestore(ctx context.Context, m mesh.MailboxID) bool {
+	if isHere, err := ms.Prepare(ctx, m); err != nil || !isHere {
+		return true
+	}
+	fault, err := ms.Moves.Deferral(m)
+	return fault != nil || err != nil
+}
+
 func newMailboxes(n *Node) *mailboxes {
 	ms := new(mailboxes)
 	ms.Moves = mailboxmove.New(n.host("move"), mailboxmove.Deps{

@@ -40,6 +40,7 @@ import (
 func newUserData(n *Node) (*userdata.Service, error) {
 	return userdata.New(n.host("personal"), userdata.Deps{Accounts: n.accounts, AwaitTakeover: n.mailboxes.AwaitTakeover,
 		Sign: n.sign, Authenticate: n.logins.AuthenticateHTTP, FindUser: n.directories.UserByLogin,
+		AwaitsRestore:   n.mailboxes.awaitsRestore,
 		OnAuthenticated: ui.MarkAuthenticated,
 		Gate:            n.security.gate,
 		SubmitMessage:   n.mailer.Submit,

@@ -106,6 +106,11 @@ func (c *Calendar) RoomRequest(o *ical.Component, room string) *ical.Component {
 			a.SetParam("PARTSTAT", "NEEDS-ACTION") // a room does not explain a refusal that the organizer already has
 		}
 	}
+	return c.invitationTo(room, o)
+}
+
+// invitationTo returns the request for all dates of o to which a room is invited, or nil if none takes place.
+func (c *Calendar) invitationTo(room string, o *ical.Component) *ical.Component {
 	view := c.view(room, o)
 	if cancelled(view) {
 		return nil

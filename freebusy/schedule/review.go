@@ -10,16 +10,24 @@ import (
 )
 
 // Review resolves the conflicts within Checked: those that have come closer since a room's series were booked, and
-// those with restored bookings and later blocks. A block never loses, a series loses the date to a single booking or an
-// older series, and of two single bookings the one that the room has confirmed last stays, because a restored one may
-// have been canceled since the backup. Review returns an answer for each booking that changes, by its index, and stops
-// after limit of them.
+// those with later blocks. A block never loses, a series loses the date to a single booking or an older series, and of
+// two single bookings the one that the room has confirmed first stays. Review returns an answer for each booking that
+// changes, by its index, and stops after limit of them.
 func (c *Calendar) Review(r Room, bookings []Booking, limit int) map[int]Answer {
+	return c.review(r, bookings, limit, c.rank)
+}
+
+// ReviewByAge is like Review for a room that has regained bookings. Series rank like single bookings.
+func (c *Calendar) ReviewByAge(r Room, bookings []Booking, limit int) map[int]Answer {
+	return c.review(r, bookings, limit, func(b Booking) int64 { return min(c.rank(b), singleRank) })
+}
+
+func (c *Calendar) review(r Room, bookings []Booking, limit int, rankOf func(Booking) int64) map[int]Answer {
 	taken := c.newTimeline(bookings, freebusy.Interval{Start: c.Now, End: c.Now.Add(Checked + alternativesWithin)})
 	var order []int
 	ranks, confirmed := make([]int64, len(bookings)), make([]string, len(bookings))
 	for i, b := range bookings {
-		if ranks[i] = c.rank(b); ranks[i] == singleRank {
+		if ranks[i] = rankOf(b); ranks[i] == singleRank {
 			confirmed[i] = c.lastReply(b.Object)
 		}
 		if ranks[i] != blockRank {
@@ -27,7 +35,7 @@ func (c *Calendar) Review(r Room, bookings []Booking, limit int) map[int]Answer 
 		}
 	}
 	slices.SortStableFunc(order, func(a, b int) int {
-		return cmp.Or(cmp.Compare(ranks[a], ranks[b]), cmp.Compare(confirmed[b], confirmed[a]))
+		return cmp.Or(cmp.Compare(ranks[a], ranks[b]), cmp.Compare(confirmed[a], confirmed[b]))
 	})
 	for rank, i := range order { // no two are equal from here on
 		for _, s := range taken.byBooking[i] {

@@ -147,6 +147,8 @@ type Deps struct {
 	Send func(context.Context, Mail) error
 	// Changed, if not nil, is called when a user's free/busy information may have changed. It must not block.
 	Changed func(mesh.MailboxID)
+	// ComparisonDue, if not nil, is called by RequestComparison. It must not block.
+	ComparisonDue func()
 	// SharesRestored, if not nil, is called after RestoreSettings, so that ShowMembers is called again.
 	SharesRestored func()
 	// Main is schedule.Calendar.Main.
@@ -209,6 +211,9 @@ func New(d Deps) *Store {
 	if d.Changed == nil {
 		d.Changed = func(mesh.MailboxID) {}
 	}
+	if d.ComparisonDue == nil {
+		d.ComparisonDue = func() {}
+	}
 	if d.Main == nil {
 		d.Main = func(a string) string { return a }
 	}
@@ -266,6 +271,7 @@ func New(d Deps) *Store {
 //	cal/M/f/COLLECTION            Feed: a subscription to an Internet calendar
 //	cal/M/l/HASH OF SECRET        Link: the secret grants read access to a calendar
 //	cal/M/i                       when Reindex last recomputed M, in Unix seconds
+//	cal/M/n                       History: when meetings and bookings were last compared
 //	cal/M/d                       how many objects M has deleted
 //	cal/M/d/NUMBER                Deleted: a recently deleted object
 //	cal/M/d/m-HASH OF KEY         Deleted: removed or replaced by a Migration

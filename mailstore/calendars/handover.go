@@ -71,8 +71,9 @@ type handover struct {
 //
 // A handover that has finished may be repeated, because its confirmation can be lost. It then overwrites nothing:
 // any further change to an existing object becomes a copy.
-func (s *Store) AcceptHandover(ctx context.Context, m mesh.MailboxID, from rows.Reader, failover Handover) (HandoverResult, error) {
-	var result HandoverResult
+func (s *Store) AcceptHandover(
+	ctx context.Context, m mesh.MailboxID, from rows.Reader, failover Handover,
+) (result HandoverResult, err error) {
 	p, ok := s.d.Person(m)
 	if !ok {
 		return result, ErrNoCollection
@@ -95,9 +96,7 @@ func (s *Store) AcceptHandover(ctx context.Context, m mesh.MailboxID, from rows.
 	}
 	defer func() { // also for what was added before an error
 		s.d.Changed(m)
-		if p.Room != nil { // it may have accepted other bookings while it lacked these
-			s.roomArrived(m)
-		}
+		err = cmp.Or(err, s.RequestComparison(ctx, m))
 	}()
 	for _, c := range collections {
 		if err := h.mergeCollection(ctx, c); err != nil {
@@ -110,7 +109,7 @@ func (s *Store) AcceptHandover(ctx context.Context, m mesh.MailboxID, from rows.
 	}); err != nil {
 		return result, err
 	}
-	err := scan(s.d.Rows, in(m).handedOver(h.Version, ""), func(_ string, o outcome) bool {
+	err = scan(s.d.Rows, in(m).handedOver(h.Version, ""), func(_ string, o outcome) bool {
 		switch o {
 		case outcomeApplied:
 			result.Applied++

@@ -32,22 +32,29 @@ const (
 	userProperty = "X-POSTHOUSE-USER"
 	// formerOrganizerProperty has the ID of a user who has handed the meeting over.
 	formerOrganizerProperty = "X-POSTHOUSE-FORMER-ORGANIZER"
+	// calendarProperty has the ID of the user whose calendar holds a meeting with a room. That user need not be the organizer.
+	calendarProperty = "X-POSTHOUSE-CALENDAR"
 )
 
 // identify returns a scheduling message with the IDs of its participants and former organizers.
 func (x *change) identify(m *ical.Component) *ical.Component {
 	out := &ical.Component{Name: m.Name, Props: slices.Clone(m.Props), Sub: m.Sub}
-	seen := map[string]bool{}
+	seen, hasRoom := map[string]bool{}, false
 	for _, e := range m.Events() {
 		for _, p := range append(e.All("ORGANIZER"), e.All("ATTENDEE")...) {
 			address := ical.Address(p)
 			if seen[address] {
 				continue
 			}
-			seen[address] = true
+			seen[address], hasRoom = true, hasRoom || x.d.IsResource(address)
 			if id := x.d.Users.ID(address); id != "" {
 				out.Add(&ical.Property{Name: userProperty, Value: id + " " + address})
 			}
+		}
+	}
+	if hasRoom && method(m) != "REPLY" {
+		if owner, ok := x.d.Person(x.p.Mailbox); ok { // x.p may be a secretary
+			out.Add(&ical.Property{Name: calendarProperty, Value: x.d.Users.ID(owner.Address)})
 		}
 	}
 	for _, id := range x.formerOrganizers {

@@ -71,7 +71,7 @@ func (s *Store) BookMigrated(ctx context.Context, room mesh.MailboxID, request R
 		if a.Refusal != nil {
 			answer.Reason = a.Refusal.Reason
 		}
-		put(x.t, x.space().ledger(request.UID), ledgerRow{*a.Ledger, x.now.Unix()})
+		put(x.t, x.space().ledger(request.UID), ledgerRow{*a.Ledger, x.now.Unix(), invitation.Value(calendarProperty)})
 		if err = x.received(at, request.UID, stored, a.Received, false); errors.Is(err, errNothing) {
 			return ErrTooMany
 		}

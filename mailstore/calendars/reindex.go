@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/freebusy/schedule"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/panics"
@@ -90,7 +91,7 @@ func (s *Store) reindex(ctx context.Context, m mesh.MailboxID, p Person) error {
 	}
 	defer s.d.Changed(m)
 	if p.Room != nil {
-		if err := s.review(ctx, p); err != nil {
+		if err := s.review(ctx, p, (*schedule.Calendar).Review); err != nil {
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ package calendars
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,10 +33,8 @@ func (s *Store) Restore(ctx context.Context, m mesh.MailboxID, from rows.Reader,
 	defer func() { // also for what was added before an error
 		if n > 0 {
 			s.d.Changed(m)
-			if p.Room != nil { // it may have accepted other bookings while it lacked these
-				s.roomArrived(m)
-			}
 		}
+		err = cmp.Or(err, s.RequestComparison(ctx, m))
 	}()
 	for _, c := range cs {
 		if c.ID == "" || c.Kind == Inbox {

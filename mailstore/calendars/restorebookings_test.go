@@ -15,34 +15,41 @@ func (w *office) restoreRoom(backup *office) []string {
 			w.Fatal(err)
 		}
 	}
-	if err := w.s.ReindexArrivedRooms(w.Context()); err != nil {
+	comparison, err := w.s.BeginComparison(w.Context(), people["room@x"], now)
+	if err == nil {
+		_, err = comparison.Apply(w.Context(), nil)
+	}
+	if err != nil {
 		w.Fatal(err)
 	}
 	return w.postAndRead()
 }
 
-func TestRestoredBookingsYieldToABookingMadeMeanwhile(t *testing.T) {
+func TestBookingsMadeMeanwhileYieldToARestoredOne(t *testing.T) {
 	backup, live := newOffice(t), newOffice(t)
-	const overlapping = 6 // more than one transaction declines
-	for i := range overlapping + 1 {
-		backup.must(backup.write("eva@x", fmt.Sprint(i), event(fmt.Sprint(i), 10+i, "eva@x", "room@x")))
-	}
+	backup.must(backup.write("eva@x", "old", strings.Replace(event("old", 10, "eva@x", "room@x"), "PT1H", "PT6H", 1)))
 	backup.post()
 	live.later = time.Hour
-	live.must(live.write("jan@x", "new", strings.Replace(event("new", 10, "jan@x", "room@x"), "PT1H", "PT6H", 1)))
+	const overlapping = 6 // more than one transaction declines
+	for i := range overlapping + 1 {
+		live.must(live.write("jan@x", fmt.Sprint(i), event(fmt.Sprint(i), 10+i, "jan@x", "room@x")))
+	}
 	live.post()
 	texts := live.restoreRoom(backup)
 	if len(texts) != overlapping {
 		t.Errorf("%d refusals, want %d", len(texts), overlapping)
 	}
 	for _, text := range texts {
-		if !strings.HasPrefix(text, "eva@x: Roo is unavailable: Planning") || !strings.Contains(text, "Available alternatives:") {
+		if !strings.HasPrefix(text, "jan@x: Roo is unavailable: Planning") || !strings.Contains(text, "Available alternatives:") {
 			t.Errorf("the refusal is %q", text)
 		}
 	}
-	live.check("eva@x", "0 DECLINED 2.0", "1 DECLINED 2.0", "2 DECLINED 2.0", "3 DECLINED 2.0", "4 DECLINED 2.0", "5 DECLINED 2.0",
-		"6 ACCEPTED 2.0")
-	live.check("jan@x", "new ACCEPTED ACCEPTED 2.0")
+	var want []string
+	for i := range overlapping {
+		want = append(want, fmt.Sprint(i, " ACCEPTED DECLINED 2.0"))
+	}
+	live.check("jan@x", append(want, "6 ACCEPTED ACCEPTED 2.0")...)
+	live.check("eva@x", "old ACCEPTED 2.0")
 	if texts := live.restoreRoom(backup); len(texts) > 0 || len(live.all("room@x")) != 2 {
 		t.Errorf("after a second restore, the room has %q and sends %q", live.all("room@x"), texts)
 	}

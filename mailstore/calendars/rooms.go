@@ -19,6 +19,8 @@ import (
 type ledgerRow struct {
 	Ledger schedule.Ledger `cbor:"1,keyasint"`
 	At     int64           `cbor:"2,keyasint"` // when it was written, in Unix seconds
+	// Calendar is the ID of the user whose calendar has the meeting. It is "" if a mail client or an older release sent the request.
+	Calendar string `cbor:"3,keyasint,omitempty"`
 }
 
 func (s space) ledger(uid string) string { return s.uid("q", uid) }
@@ -28,6 +30,7 @@ type roomBooking struct {
 	schedule.Booking
 	collection string
 	object     Object
+	calendar   string // see ledgerRow
 }
 
 // bookings reads the room's objects that may touch a period, except the one with a UID.
@@ -50,7 +53,7 @@ func (x *change) bookings(period freebusy.Interval, exceptUID string) (all []roo
 				unreadable = err
 				return false
 			}
-			all = append(all, roomBooking{schedule.Booking{Object: data}, c.ID, o})
+			all = append(all, roomBooking{Booking: schedule.Booking{Object: data}, collection: c.ID, object: o})
 			return true
 		})
 		if err != nil || unreadable != nil {
@@ -62,7 +65,7 @@ func (x *change) bookings(period freebusy.Interval, exceptUID string) (all []roo
 		if err != nil {
 			return nil, err
 		}
-		all[i].Ledger = row.Ledger
+		all[i].Ledger, all[i].calendar = row.Ledger, row.Calendar
 	}
 	return all, nil
 }
@@ -92,14 +95,18 @@ func (x *change) book(who *schedule.Calendar, uid string, old, data *ical.Compon
 	if err != nil {
 		return schedule.Received{}, err
 	}
-	x.recordAnswer(uid, a)
+	calendar := ""
+	if from.IsCalendar {
+		calendar = data.Value(calendarProperty)
+	}
+	x.recordAnswer(uid, calendar, a)
 	return a.Received, nil
 }
 
 // recordAnswer stores the ledger of a room's answer, and the message that explains a refusal.
-func (x *change) recordAnswer(uid string, a schedule.Answer) {
+func (x *change) recordAnswer(uid, calendar string, a schedule.Answer) {
 	if a.Ledger != nil {
-		put(x.t, x.space().ledger(uid), ledgerRow{*a.Ledger, x.now.Unix()})
+		put(x.t, x.space().ledger(uid), ledgerRow{*a.Ledger, x.now.Unix(), calendar})
 	}
 	if a.Refusal != nil {
 		x.explainRefusal(a.Refusal)
@@ -109,9 +116,12 @@ func (x *change) recordAnswer(uid string, a schedule.Answer) {
 // reviewBatchSize is how many bookings lose dates in one transaction.
 const reviewBatchSize = 4
 
-// review resolves the conflicts between a room's bookings; see schedule.Calendar.Review. A booking loses its
+// reviewFunc is schedule.Calendar.Review or a variant.
+type reviewFunc func(c *schedule.Calendar, r schedule.Room, bookings []schedule.Booking, limit int) map[int]schedule.Answer
+
+// review resolves the conflicts between a room's bookings. A booking loses its
 // dates in the same transaction that stores the messages to its organizer.
-func (s *Store) review(ctx context.Context, p Person) error {
+func (s *Store) review(ctx context.Context, p Person, resolve reviewFunc) error {
 	if err := s.d.UpdateAddresses(ctx, p.Mailbox); err != nil {
 		return err
 	}
@@ -122,14 +132,14 @@ func (s *Store) review(ctx context.Context, p Person) error {
 			if err != nil {
 				return err
 			}
-			answers := s.owned(p, x.now, "").Review(*p.Room, withoutPlaces(bookings), reviewBatchSize)
+			answers := resolve(s.owned(p, x.now, ""), *p.Room, withoutPlaces(bookings), reviewBatchSize)
 			changed = len(answers)
 			for _, i := range slices.Sorted(maps.Keys(answers)) {
 				o, a := bookings[i].object, answers[i]
 				if err := x.received(place{Collection: bookings[i].collection, Name: o.Name}, o.UID, &o, a.Received, false); err != nil {
 					return err
 				}
-				x.recordAnswer(o.UID, a)
+				x.recordAnswer(o.UID, bookings[i].calendar, a)
 				x.tell(a.Tell, o.UID)
 			}
 			return nil

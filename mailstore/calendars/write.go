@@ -475,6 +475,7 @@ func (s *Store) Invite(ctx context.Context, m mesh.MailboxID, data *ical.Compone
 		if x.p.Room != nil {
 			return x.book(who, uid, old, data, from, known)
 		}
+		data.Del(calendarProperty)
 		if old == nil {
 			if ms, err := x.forwardReply(uid, data, from); err != nil || ms != nil {
 				return schedule.Received{Applied: true, Tell: ms}, err

@@ -55,6 +55,7 @@ func (p *Service) CalendarsPart() part.Part {
 			"POST /plan/book":                  http.NewCrossOriginProtection().Handler(p.portal.RequireSession(p.pages.Book)),
 		},
 		Calls: []peer.Endpoint{migratedBookingCall.Handle(p.Offices, p.serveMigratedBooking),
+			differencesCall.Handle(p.Offices, p.comparer.serveDifferences), comparisonCall.Handle(p.Offices, p.comparer.serveComparison),
 			transferProbe.Handle(p.Offices, serveTransferProbe)},
 		MailboxRows:  func(m mesh.MailboxID) []string { return []string{calendars.RowPrefix(m)} },
 		References:   p.calendarReferences(),
@@ -63,7 +64,11 @@ func (p *Service) CalendarsPart() part.Part {
 		OnTakeover: func(ctx context.Context, m mesh.MailboxID, r *takeover.Record) error {
 			return p.calendars.TakeOver(ctx, m, r.Version, r.Position.Epoch != 0)
 		},
+		OnPeerUp: func(mesh.NodeID) { p.comparer.notify() },
 		OnChange: func(c domain.Change) {
+			if c.Parts&(domain.Users|domain.Homes|domain.Nodes) != 0 {
+				p.comparer.notify()
+			}
 			if c.Parts&(domain.Users|domain.Homes) != 0 {
 				p.republish.Notify()
 			}
@@ -75,6 +80,7 @@ func (p *Service) CalendarsPart() part.Part {
 		Tasks: []task.Task{
 			{Name: "free/busy publication", Wake: &p.republish, Step: p.publish},
 			{Name: "calendars of shared mailboxes", Wake: &p.members.changed, Step: task.Every(task.UntilWoken, p.members.update)},
+			{Name: "comparison of room bookings", Wake: &p.comparer.wake, Step: p.comparer.step},
 			{Name: "release of room bookings", Delay: releaseInterval, Step: task.Every(releaseInterval, p.releaseAbandonedBookings)},
 		},
 	}
@@ -96,6 +102,7 @@ func (p *Service) openCalendars() {
 		Waits: p.explainDelay, Words: func(address string) calendars.Words { return p.languageOf(address) }, Main: p.mainAddress,
 		Changed: p.busyChanged, Room: p.roomName, CannotName: p.cannotName, Users: calendarUsers{p}, UpdateAddresses: p.Addresses.Update,
 		Members: p.groupMembers, OtherRooms: p.otherRooms, AwaitTakeover: p.AwaitTakeover, IsResource: p.isResource, BookMigrated: p.bookMigrated,
+		ComparisonDue:  p.comparer.notify,
 		SharesRestored: func() { p.members.restored.Store(true); p.members.changed.Notify() },
 		RemovedSince: func(backup rows.Reader, m mesh.MailboxID) (calendars.Replacements, error) {
 			changes, err := p.Addresses.ChangesSince(backup, m)
@@ -336,6 +343,11 @@ func (p *Service) arrived(ctx context.Context, a *part.Arrival) (err error) {
 		return filter.Proven(a.Envelope, a.Structure.Envelope.From, header, p.IsCompanyHost)
 	}
 	a.Done, err = p.calendars.Arrived(ctx, a.Recipient.Mailbox, a.Structure, a.Body, from, known)
+	if room, ok := p.state.UserByMailbox(a.Recipient.Mailbox); ok && err == nil && isCalendar && isResource(room) &&
+		a.Envelope.EntryNode != who.Home && slices.Contains(who.Before, a.Envelope.EntryNode) {
+		// A former home may send a change that the organizer's calendar lacks, even after its handover.
+		return p.calendars.RequestComparison(ctx, room.Mailbox)
+	}
 	return err
 }
 

@@ -77,6 +77,8 @@ type Deps struct {
 	// AwaitTakeover blocks until a mailbox is ready for use after a failover to this office. The mailbox
 	// is ready once the read-only replica stored here has become the live mailbox.
 	AwaitTakeover func(context.Context, mesh.MailboxID) error
+	// AwaitsRestore reports whether a local user's mailbox may be empty only because its backup has not been restored yet.
+	AwaitsRestore func(context.Context, mesh.MailboxID) bool
 	// Addresses keeps stored addresses up to date after renames. It must be notified of every
 	// company address that rules and calendars store.
 	Addresses AddressTracker
@@ -137,6 +139,7 @@ type Service struct {
 	calendarPages *calendar.Pages // the calendar in a browser
 
 	contactGroups *groups.Service
+	comparer      *bookingComparer
 
 	// These are set once the parts are registered.
 	calendars *calendars.Store
@@ -159,6 +162,7 @@ func New(h part.Host, d Deps) (*Service, error) {
 	p := &Service{Host: h, Deps: d, state: h.Company.State(), writing: make(chan struct{}, maxLinkRenders),
 		changed: map[mesh.MailboxID]bool{}, resumed: map[mesh.MailboxID]bool{}, sharing: make(chan struct{}, 1)}
 	p.members = &members{Service: p}
+	p.comparer = &bookingComparer{Service: p, progress: map[mesh.MailboxID]*comparisonProgress{}}
 	var err error
 	p.pages, err = scheduling.New(scheduling.Deps{
 		CompanyName: h.Company.Name, LogoURL: d.LogoURL, ProviderLabel: func() string { return signin.ProviderLabel(p.state) },
