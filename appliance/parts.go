@@ -134,6 +134,19 @@ func (ps parts) handoverRules() (all []part.HandoverRule) {
 	return all
 }
 
+// inherit collects the parts' changes for a machine that replaces a lost one.
+func (ps parts) inherit(s *part.Succession) error {
+	for _, p := range ps {
+		if p.Inherit == nil {
+			continue
+		}
+		if err := p.Inherit(s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (ps parts) peerUp(id mesh.NodeID) {
 	for _, p := range ps {
 		if p.OnPeerUp != nil {

@@ -69,6 +69,7 @@ func meshPart(n *Node) Part {
 		OnChange:       func(c domain.Change) { n.parts.changed(c) },
 		OnPeerUp:       func(id mesh.NodeID) { n.parts.peerUp(id) },
 		RemovalBlocker: func(ctx context.Context, id mesh.NodeID) (string, error) { return n.parts.removalBlocker(ctx, id) },
+		Inherit:        func(s *part.Succession) error { return n.parts.inherit(s) },
 		OnIndirectRoute: func(id mesh.NodeID) {
 			n.queue.PeerUp(id)
 			n.relay.PeerUp(id)

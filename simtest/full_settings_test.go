@@ -71,6 +71,27 @@ func TestEmergencyOperationsWorkWithFullSettings(t *testing.T) {
 	})
 }
 
+func TestReplicasAreMadeAgainAndAnOfficeIsReplacedWithFullSettings(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		a := replicaAdmin{t, w, w.Office("hq").API()}
+		a.must(api.ChangeNode.Do(Ctx(), a.at, apitypes.NodeChange{Name: "praha", Outbound: new("none")}))
+		a.fillSettings(t)
+		for range 3 { // earlier emergencies have used a part of the reserve
+			a.must(api.RotateDKIMKeys.Do(Ctx(), a.at, api.None{}))
+		}
+		w.LoseDisk("praha")
+		a.await("praha", apitypes.ReplicasHomeDown)
+		a.must(api.RevokeNode.Do(Ctx(), a.at, "praha"))
+		a.must(api.FailOver.Do(Ctx(), a.at, apitypes.FailoverRequest{Office: "praha"}))
+		if at := a.await("plzen", apitypes.ReplicasReplicating).At; at != "hq" {
+			t.Errorf("the replicas that praha stored are at %q", at)
+		}
+		w.Office("praha").gateway = false // requesting an MX record would add an ordinary setting
+		a.must(w.Replace("praha", time.Minute))
+		w.Until("the new machine has the setting", time.Minute, func() bool { return w.Office("hq").sees("praha").Outbound == "none" })
+	})
+}
+
 // An older version keeps no reserve, so it can have stored all values. Here, unpublished DKIM keys use up the reserve.
 func TestEmergencyOperationsWithoutAReserve(t *testing.T) {
 	runMesh(t, three, func(t *testing.T, w *World) {

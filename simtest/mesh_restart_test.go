@@ -230,10 +230,7 @@ func TestOfficeReturnsToUnknownMaster(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if err := api.TransferMaster.Do(Ctx(), w.Office("plzen").API(), "hq"); err != nil {
-			t.Fatal(err)
-		}
-		w.Until("the new node leads", time.Minute, func() bool { return w.Office("plzen").Status().Master == "hq" })
+		w.Until("the new node leads by its inherited priority", time.Minute, func() bool { return w.Office("plzen").Status().Master == "hq" })
 		if err := w.addUser("plzen", "late", "plzen"); err != nil {
 			t.Fatal(err)
 		}

@@ -115,7 +115,8 @@ var reservedPrefixes = []string{
 	"dkim.",             // key rotation, also after a theft
 	"failover.deleted.", // failover: the offices of deleted users
 	"maintenance.",      // maintenance and drain
-	"replica.lost.",     // failover
+	successorKey,        // a new machine replaces a lost one
+	"replica.",          // failover, and new places for the replicas that a lost office stored
 	"stolen.",           // theft of an office
 	"updates.",          // starting an update of all offices, and stopping one that failed
 }
@@ -123,8 +124,9 @@ var reservedPrefixes = []string{
 // ValueCount returns the number of values in the settings, which MaxValues and MaxOrdinaryValues limit.
 func (m *Machine) ValueCount() int { return len(m.Settings().Values) }
 
-// CheckReserve returns a *Refusal with the code Limit if c adds a key that is not reserved for emergencies and leaves
-// more than MaxOrdinaryValues values in the settings. Prepare calls it. So should the proposer, because older masters do not.
+// CheckReserve returns a *Refusal with the code Limit if c increases the number of keys that are not reserved for
+// emergencies and leaves more than MaxOrdinaryValues values in the settings. Prepare calls it. So should the proposer, because
+// older masters do not.
 func (m *Machine) CheckReserve(c *Command) error {
 	b, ok := c.Body.(*SetSettings)
 	if !ok {
@@ -136,12 +138,19 @@ func (m *Machine) CheckReserve(c *Command) error {
 	if _, isRetry := m.s.results[c.ID]; isRetry || len(merged(stored, b.Values)) <= MaxOrdinaryValues {
 		return nil
 	}
+	added := 0
 	for key, value := range b.Values {
-		isReserved := slices.ContainsFunc(reservedPrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
-		if value != "" && stored[key] == "" && !isReserved {
-			return no(Limit, "the settings can contain at most %d values. Remove settings that are no longer needed, "+
-				"such as catch-all addresses or footers", MaxOrdinaryValues).Err()
+		switch {
+		case slices.ContainsFunc(reservedPrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) }):
+		case value != "" && stored[key] == "":
+			added++
+		case value == "" && stored[key] != "":
+			added--
 		}
+	}
+	if added > 0 {
+		return no(Limit, "the settings can contain at most %d values. Remove settings that are no longer needed, "+
+			"such as catch-all addresses or footers", MaxOrdinaryValues).Err()
 	}
 	return nil
 }

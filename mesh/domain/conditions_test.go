@@ -113,6 +113,8 @@ func TestReservedValues(t *testing.T) {
 		{"a reserved key", 102, setValue("replica.lost.1", "yes"), OK},
 		{"a reserved and an ordinary key", 103, &SetSettings{Values: map[string]string{"stolen.1": "x", "more": "x"}}, Limit},
 		{"another reserved key", 104, setValue("stolen.1", "x"), OK},
+		{"a new place for replicas", 108, setValue("replica.1", "2"), OK},
+		{"a key that takes the place of another", 109, &SetSettings{Values: map[string]string{"filler.100": "", "moved": "x"}}, OK},
 		{"a change", 105, setValue("last", "y"), OK},
 		{"the removal of an absent key", 106, setValue("more", ""), OK},
 		{"a removal", 107, setValue("last", ""), OK},

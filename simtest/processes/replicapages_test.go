@@ -12,8 +12,8 @@ import (
 	"posthouse/appliance/webapp/browsertest"
 )
 
-// An administrator turns replicas on, verifies them, drains and resumes an office, and fails over the lost master.
-// PICTURES=directory saves screenshots.
+// An administrator accepts that an office has no copy, turns replicas on, verifies them, drains and resumes an office, and
+// fails over the lost master. PICTURES=directory saves screenshots.
 func TestPartConsoleRunsReplicasMaintenanceAndFailover(t *testing.T) {
 	t.Parallel()
 	b := browsertest.Start(t)
@@ -46,9 +46,22 @@ func TestPartConsoleRunsReplicasMaintenanceAndFailover(t *testing.T) {
 	b.Fill("[name=password]", admin.Password+"\n")
 	b.WaitVisible("#state")
 
-	b.Open(origin + "/system")
+	b.WaitText("main", "Mail has no copy on another machine at these offices: hq and plzen.")
+	audit("no-copy-overview")
+	b.ClickText("main a", "Review…")
+	b.Click("#copies form:has([value=hq]) button")
+	b.WaitText("#copies", "risk accepted")
+	audit("no-copy")
+	waitText("/", "main", "at these offices: plzen.")
+	b.ClickText("main a", "Review…")
+	b.Click("#copies form:has([name=undo]) button")
+	b.WaitGone("#copies form:has([name=undo])")
+	waitText("/", "main", "at these offices: hq and plzen.")
+
+	b.ClickText(".first-steps a", "Set up replicas")
 	b.ClickText("#replicas button", "Turn on replicas")
 	b.WaitText(".said", "Replicas are on")
+	b.WaitGone("#copies")
 	waitText("/system", "#replicas", "plzen, current")
 	waitText("/system", "#replicas", "hq, current")
 	b.ClickText("#replicas button", "Verify now")

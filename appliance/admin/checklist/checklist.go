@@ -1,5 +1,5 @@
 // Package checklist implements the "Getting started" checklist for a new company: offices, users,
-// mail filter, backup, certificate and DNS. The node detects when a step is complete, and an
+// mail filter, backup, replicas, certificate and DNS. The node detects when a step is complete, and an
 // administrator can skip a step.
 //
 // The package does not perform the steps. The admin console links each one to the relevant page.
@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -106,6 +107,9 @@ func (s *Checklist) list(context.Context) ([]apitypes.ChecklistStep, error) {
 	aside, key := state.Settings().Values, s.d.BackupKey()
 	if add(apitypes.StepBackup, key != ""); key != "" {
 		add(apitypes.StepBackupKey, aside[asideKey+apitypes.StepBackupKey] == key) // a new key must be stored again
+	}
+	if len(state.Members()) > 1 {
+		add(apitypes.StepReplicas, replicas.IsEnabled(state))
 	}
 	add(apitypes.StepCertificate, s.d.HasTrustedCertificate())
 	records, at := s.seen()

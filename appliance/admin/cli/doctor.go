@@ -28,7 +28,8 @@ func (a *app) doctor() *cobra.Command {
 	c := a.listing(&cobra.Command{Use: "doctor", Short: "Check ports, DNS, the clock, outgoing mail, memory and the disk",
 		Long: `Checks the environment that this office depends on. Prints one line per check, with the
 next step for each failure, and exits with 1 if any check fails. The command also works
-before the office has joined a company.
+before the office has joined a company. A note names the offices whose mail has no copy
+on another machine; it does not change the exit code.
 
 To test outgoing mail, the command connects to an external mail server, waits for the
 greeting and disconnects. Incoming connections are tested every night by another office.
@@ -75,7 +76,7 @@ address. Before this office has joined, use --at to specify the office to test.`
 						d.Offices = append(d.Offices, net.JoinHostPort(m.Host, cmp.Or(m.MeshPort, join.DefaultPort)))
 					}
 				}
-				d.HasOtherOffices = len(s.Members) > 1
+				d.HasOtherOffices, d.Alerts = len(s.Members) > 1, s.Conditions
 				for _, alert := range s.Conditions {
 					if alert.Name == alerts.ListenerPortUnavailable && alert.Office == "" {
 						d.PortAlerts = append(d.PortAlerts, doctor.Finding{Text: alert.Text, NextStep: alert.NextStep})
@@ -104,7 +105,9 @@ address. Before this office has joined, use --at to specify the office to test.`
 				wrong = wrong || !f.OK
 				if !a.json {
 					word := "error"
-					if f.OK {
+					if f.IsNotice {
+						word = "note"
+					} else if f.OK {
 						word = "ok"
 					}
 					fmt.Fprintln(a.Out, printable(strings.TrimSpace(fmt.Sprintf("%-5s  %-12s  %s %s", word, f.Check, f.Text, f.NextStep))))

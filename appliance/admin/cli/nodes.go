@@ -113,7 +113,7 @@ If the network between offices is split, the offices on the other side are shown
 unreachable, even if they are running.`,
 		`  posthouse node list
   posthouse node list --json`),
-		show, a.setNode(), a.leave(), a.failover(), a.revoke(), a.stolen(), a.acknowledge(), pending, approve,
+		show, a.setNode(), a.leave(), a.failover(), a.revoke(), a.acceptRisk(), a.stolen(), a.acknowledge(), pending, approve,
 		withHelp(a.one("refuse ID|NAME|CODE", "Reject a join request", "Rejected the join request from %s.\n", api.RejectJoin.Do),
 			`Rejects a join request. The office can send a new request after an hour, or join with a
 token.`,
@@ -252,12 +252,9 @@ func livesAt(ctx context.Context, n *api.Client, node string) (who []string, err
 }
 
 func (a *app) revoke() *cobra.Command {
-	return a.asksAlways(withHelp(a.one("revoke OFFICE", "Revoke an office's access immediately, for example after a theft",
-		"Revoked access for %[1]s. The office's mail is kept and its users remain assigned to it, in case it rejoins.\n"+
-			"If replicas are on, its users can continue at another office: posthouse node failover %[1]s\n"+
-			"If you recover the machine, run posthouse token add, then run this on that machine: posthouse join TOKEN\n"+
-			"If the machine is lost, add a new office and reassign the users: posthouse node set NEW --replaces %[1]s\n",
-		api.RevokeNode.Do),
+	c := &cobra.Command{Use: "revoke OFFICE", Short: "Revoke an office's access immediately, for example after a theft",
+		Args: usage(cobra.ExactArgs(1)), RunE: a.on(a.runRevoke)}
+	return a.asksAlways(withHelp(c,
 		`Revokes an office's access immediately: all other offices disconnect from it. Use this
 command if a machine is stolen or destroyed. A revoked office keeps its mail but accepts
 no new mail.
@@ -310,7 +307,9 @@ zone, unless you add another, as in "7-18 Europe/London".
 
 If an office's disk is lost, revoke the office, add a new one, and use --replaces to
 reassign the users to the new office. They get empty mailboxes and receive the mail that
-other offices have queued for them.`,
+other offices have queued for them. Users who were failed over keep their mailboxes.
+If the new office has the same name or no users of its own, it also inherits the lost
+office's automatic groups, access rules, administrators and settings.`,
 		Example: `  posthouse node set praha --mx
   posthouse node set plzen --can-lead=false
   posthouse node set plzen --outbound direct
@@ -353,6 +352,9 @@ other offices have queued for them.`,
 			}
 			if replaces == "" {
 				return nil
+			}
+			if err := a.adviseMoveBack(c.Context(), n, args[0]); err != nil || len(moved) == 0 {
+				return err
 			}
 			if replicated > 0 {
 				fmt.Fprintf(a.Out, "%s from the replicas at %s.\n", apitypes.Pluralize(replicated, "mailbox continues", "mailboxes continue"), args[0])

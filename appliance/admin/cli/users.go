@@ -402,7 +402,7 @@ standard input. The roles are:
   mesh     company administrator: full access
   domain   domain administrator: users, groups, aliases, rooms, the mail queue and the
            quarantine, but not offices, backups or other administrators
-  office   office administrator: the users hosted at one office, and their mail
+  office   office administrator: the users of one office, and their mail
   auditor  auditor: can only search, export and verify the archive`,
 		`  posthouse admin add anna
   posthouse admin add petr --role domain --person petr@company.com

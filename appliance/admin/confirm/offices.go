@@ -68,6 +68,13 @@ func (b *Builder) RevokeNode(ctx context.Context, name string) (apitypes.Confirm
 		"to send or receive messages. The other offices will queue mail for these users until the office rejoins or is replaced.",
 		b.describeOffice(ctx, x)).WithAction("Revoke %s", x.Name).
 		WithSuccess("Access for %s was revoked. Mail for its users is queued until the office rejoins or is replaced.", x.Name)
+	if !slices.ContainsFunc(b.h.Company.State().Users(), func(u *domain.User) bool {
+		_, isRoom := accounts.RoomOf(u)
+		return u.Home == x.ID && !isRoom
+	}) {
+		q = q.WithText("%v Once its access is revoked, the other offices will refuse its connections.", b.describeOffice(ctx, x)).
+			WithSuccess("Access for %s was revoked.", x.Name)
+	}
 	q.RequiredInput = x.Name
 	if b.h.Offices.IsOnline(x.ID) {
 		q.Lines = append(q.Lines, "Revoke an office's access only if its machine is stolen or broken. "+
@@ -156,29 +163,34 @@ func (b *Builder) ChangeNode(ctx context.Context, r apitypes.NodeChange) (q apit
 		}
 		add(text, phrase.New("Stop sending external mail"), phrase.New("%s no longer sends external mail.", x.Name))
 	}
-	for _, old := range b.h.Company.State().Nodes() {
-		_, home := b.h.Company.State().UserCount(old.ID)
-		if r.Replaces != "" && !old.Member() && home > 0 && strings.EqualFold(old.Name, r.Replaces) {
-			text, err := b.describeReplacement(ctx, old, x)
-			if err != nil {
-				return q, err
-			}
-			add(phrase.For(text), phrase.New("Use %s to replace %s", x.Name, old.Name),
-				phrase.New("Users from %s are now hosted at %s.", old.Name, x.Name))
-			q.Lines = slices.Concat(q.Lines, b.groupEffects(old), b.d.DescribeAccessRules(old.ID))
+	if r.Replaces == "" {
+		return q, nil
+	}
+	plan, err := accounts.PlanReplacement(b.h.Company.State(), r.Replaces, x)
+	for _, step := range plan {
+		sentences, lines, err := b.describeReplacement(ctx, step, x)
+		if err != nil {
+			return q, err
+		}
+		if len(sentences) > 0 {
+			add(phrase.For(strings.Join(sentences, " ")), phrase.New("Use %s to replace %s", x.Name, step.Old.Name),
+				phrase.New("%s has replaced %s.", x.Name, step.Old.Name))
+			q.Lines = append(q.Lines, lines...)
 		}
 	}
-	return q, nil
+	return q, err
 }
 
-// describeReplacement says which mailboxes the users of a revoked office get at the office that replaces it.
-func (b *Builder) describeReplacement(ctx context.Context, old, by *domain.Node) (string, error) {
-	users := slices.DeleteFunc(b.h.Company.State().Users(), func(u *domain.User) bool { return u.Home != old.ID })
-	replicated, err := b.d.Replicas.CheckRehome(ctx, users, old, by.ID)
-	if err != nil {
-		return "", err
+// describeReplacement says which mailboxes the users of a revoked office get at the office that replaces it, and what happens
+// to their groups and rules. It returns the main sentences and further lines.
+func (b *Builder) describeReplacement(ctx context.Context, r accounts.Replacement, by *domain.Node) (sentences, lines []string, err error) {
+	state, old, replicated := b.h.Company.State(), r.Old, 0
+	users := slices.DeleteFunc(state.Users(), func(u *domain.User) bool { return u.Home != old.ID })
+	if r.HasMailboxes {
+		if replicated, err = b.d.Replicas.CheckRehome(ctx, users, old, by.ID); err != nil {
+			return nil, nil, err
+		}
 	}
-	var sentences []string
 	empty := b.describeHosted(old.ID)
 	if replicated > 0 {
 		text := fmt.Sprintf("%s from %s will be recovered from replicas at the office %s.",
@@ -190,5 +202,16 @@ func (b *Builder) describeReplacement(ctx context.Context, old, by *domain.Node)
 			"To recover the old mail, restore a backup or let the old machine rejoin.", by.Name, empty, old.Name)
 		sentences = append(sentences, text)
 	}
-	return strings.Join(sentences, " "), nil
+	switch {
+	case r.Inherits:
+		text := fmt.Sprintf("%s will inherit the users, automatic groups, access rules, administrators and settings of %s.", by.Name, old.Name)
+		sentences = append(sentences, text)
+	case replicated < len(users) && state.CurrentOffice(old.ID) != by.ID:
+		lines = slices.Concat(b.groupEffects(old), b.d.DescribeAccessRules(old.ID))
+		for _, g := range accounts.OfficeGroups(state, by.ID) {
+			text := fmt.Sprintf("Users who get a new mailbox at the office %s will join the group %s.", by.Name, g.Address)
+			lines = append(lines, text)
+		}
+	}
+	return sentences, lines, nil
 }

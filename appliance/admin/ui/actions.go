@@ -256,7 +256,7 @@ func (s *Server) acts() map[string]action {
 		"office-copy-limit": s.changeCopyLimit,
 		"office-stolen":     s.sayStolen, "stolen-letters": s.stolenLetters, "office-replace": s.replaceOffice,
 		"replicas": s.changeReplicas, "replicas-place": s.placeReplicas, "replicas-verify": s.verifyReplicas,
-		"replicas-reset": simple(s, replicasPath, api.ResetReplicas), "failover": s.failOver,
+		"replicas-reset": simple(s, replicasPath, api.ResetReplicas), "failover": s.failOver, "accept-risk": s.acceptRisk,
 		"node-drain": s.drainOffice, "node-resume": s.resumeOffice,
 		"node-lead": simple(s, "/system", api.TransferMaster),
 		"token-add": func(ctx context.Context, r *http.Request) (done, error) {

@@ -40,6 +40,11 @@ func (l replicaList) All() (all []*replicaStatus) {
 	return all
 }
 
+// WithoutCopy returns the offices whose mail has no copy on another machine.
+func (l replicaList) WithoutCopy() []apitypes.ReplicaStatus {
+	return slices.DeleteFunc(slices.Clone(l.Offices), func(r apitypes.ReplicaStatus) bool { return !r.HasNoCopy })
+}
+
 type replicaStatus struct{ apitypes.ReplicaStatus }
 
 // CopiedPercent returns the progress of the initial copy of the office's mailboxes to their
@@ -78,6 +83,11 @@ func (s *Server) changeReplicas(ctx context.Context, r *http.Request) (done, err
 func (s *Server) placeReplicas(ctx context.Context, r *http.Request) (done, error) {
 	return done{Back: replicasPath, Message: i18n.Text("Saved.")},
 		api.PlaceReplicas.Do(ctx, s.node, apitypes.ReplicaPlacement{Office: r.PostFormValue("name"), At: r.PostFormValue("at")})
+}
+
+func (s *Server) acceptRisk(ctx context.Context, r *http.Request) (done, error) {
+	return done{Back: "/system#copies", Message: i18n.Text("Saved.")},
+		api.AcceptRisk.Do(ctx, s.node, apitypes.RiskAcceptance{Office: r.PostFormValue("name"), Undo: r.PostFormValue("undo") == "yes"})
 }
 
 func (s *Server) verifyReplicas(ctx context.Context, _ *http.Request) (done, error) {

@@ -89,6 +89,7 @@ type Deps struct {
 		Promote(context.Context, apitypes.PromoteRequest) (apitypes.Confirmation, error)
 	}
 	Failover interface {
+		CheckRehome(ctx context.Context, users []*domain.User, old *domain.Node, to mesh.NodeID) (replicated int, err error)
 		PrepareReplacement(ctx context.Context, old *domain.Node, by mesh.NodeID) error
 		OfficeRevoked(context.Context, mesh.NodeID)
 	}
@@ -101,6 +102,7 @@ type Deps struct {
 	}
 	Reachability interface {
 		BestJoinAddress(others []*domain.Node) string
+		KeepsMX(*domain.Node) bool
 		SetKeepsMX(ctx context.Context, office *domain.Node, keeps bool) error
 	}
 	Reconciler interface {
@@ -121,6 +123,8 @@ type Deps struct {
 	CheckCandidate func(name string, level uint32) error
 	// CheckClientName returns an error if the office's certificate cannot include the host name.
 	CheckClientName func(ctx context.Context, name string, office *domain.Node) error
+	// Inherit runs the Inherit hooks of all parts.
+	Inherit func(*part.Succession) error
 	// RecordAdminFailure counts an administrator's failed sign-in and returns how long to delay the response.
 	RecordAdminFailure func(from netip.Addr, name string, now time.Time) time.Duration
 	// LocalAddress returns the IP address at which other machines reach a listener.

@@ -15,6 +15,18 @@ import (
 // ChangeNode changes the settings of an office, or makes it the replacement for a revoked office.
 // It implements api.ChangeNode.
 func (ms *Members) ChangeNode(ctx context.Context, r apitypes.NodeChange) error {
+	if err := ms.configure(ctx, r); err != nil || r.Replaces == "" {
+		return err
+	}
+	if err := ms.replace(ctx, r.Replaces, r.Name); err != nil {
+		return err
+	}
+	// An inherited value must not take the place of a default that the request asks for.
+	return ms.configure(ctx, r)
+}
+
+// configure applies all of r except Replaces.
+func (ms *Members) configure(ctx context.Context, r apitypes.NodeChange) error {
 	x, err := ms.cl.Company.NodeByName(r.Name)
 	if err != nil {
 		return err
@@ -54,9 +66,6 @@ func (ms *Members) ChangeNode(ctx context.Context, r apitypes.NodeChange) error 
 		if _, err := ms.cl.Propose(ctx, c); err != nil {
 			return err
 		}
-	}
-	if r.Replaces != "" {
-		return ms.replace(ctx, r.Replaces, x)
 	}
 	return nil
 }
@@ -104,29 +113,6 @@ func (ms *Members) checkClientName(ctx context.Context, x *domain.Node, name str
 		return nil
 	}
 	return ms.cl.d.CheckClientName(ctx, name, x)
-}
-
-// replace moves the users of all revoked nodes named lost to another node.
-func (ms *Members) replace(ctx context.Context, lost string, by *domain.Node) error {
-	cl := ms.cl
-	found := false
-	for _, old := range cl.state.Nodes() {
-		if _, people := cl.state.UserCount(old.ID); old.Member() || people == 0 || !strings.EqualFold(old.Name, lost) {
-			continue
-		}
-		found = true
-		if err := cl.d.Failover.PrepareReplacement(ctx, old, by.ID); err != nil {
-			return err
-		}
-		if _, err := cl.Propose(ctx, &domain.ReplaceNode{Old: old.ID, New: by.ID}); err != nil {
-			return err
-		}
-	}
-	if !found {
-		return apitypes.Errorf(apitypes.NotFound, "node.nobody",
-			"There is no revoked office named %s that hosted users. If the office is lost, revoke its access first.", lost)
-	}
-	return nil
 }
 
 // RevokeNode revokes an office's access: it first removes the node from the voters in master

@@ -169,7 +169,7 @@ func (m *Mesh) CallHome(ctx context.Context, address string, call func(context.C
 		u, ok = m.h.Company.State().Login(address)
 	}
 	if ok {
-		if err := m.h.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
+		if err := m.h.Company.CheckUserAccess(ctx, u); err != nil {
 			return false, err
 		}
 	}

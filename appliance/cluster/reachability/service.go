@@ -85,7 +85,8 @@ func NewService(h part.Host, m Mesh, isInternetUp func() bool) *Service {
 
 // Part returns the loop that has this office probed.
 func (r *Service) Part() part.Part {
-	return part.Part{Name: "reach", Run: []func(context.Context) error{r.run}}
+	return part.Part{Name: "reach", Run: []func(context.Context) error{r.run},
+		Inherit: func(s *part.Succession) error { s.MoveKey(keepsMX.Name); return nil }}
 }
 
 func (r *Service) run(ctx context.Context) error {

@@ -15,6 +15,9 @@ var (
 	// diverged replica may have changes that its mailbox lacks. The request is the name of the office
 	// that hosts the mailboxes. The response is the number of replicas deleted.
 	ResetReplicas = newOp[string, int]("replicas/reset", companyAdmin, destructive)
+	// AcceptRisk stops the alerts that an office's mail has no copy on another machine, or resumes them. The
+	// acceptance ends when the office gets such a copy.
+	AcceptRisk = newOp[apitypes.RiskAcceptance, None]("replicas/accept-risk", companyAdmin, harmless)
 	// VerifyReplicas starts a drill at every reachable office. A drill compares mailboxes with their
 	// replicas, repairs differences and checks backup files. Use Replicas to follow the progress.
 	VerifyReplicas = newOp[None, apitypes.DrillStart]("replicas/verify", companyAdmin, harmless)

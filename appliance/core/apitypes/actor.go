@@ -66,7 +66,7 @@ type Actor struct {
 	Valid func() bool
 }
 
-// CanManageOffice reports whether the actor may manage the users hosted at the office home. Only an
+// CanManageOffice reports whether the actor may manage the users of the office home. Only an
 // OfficeAdmin is restricted to one office. It does not check whether the actor's role allows a
 // particular operation.
 func (a Actor) CanManageOffice(home mesh.NodeID) bool {

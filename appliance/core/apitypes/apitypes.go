@@ -720,7 +720,9 @@ type NodeChange struct {
 	CopyLimitHours *string `json:"copy_limit_hours,omitempty"`
 	// Replaces names a revoked office that the office being updated replaces. It takes over the revoked
 	// office's users, who start with empty mailboxes, and receives the mail that is queued for them. The
-	// two offices may have the same name.
+	// two offices may have the same name. If they do, or if the replacement has no users of its own, it also
+	// inherits the users who were failed over, and the office's automatic groups, access rules and settings.
+	// The request can be repeated.
 	Replaces string `json:"replaces,omitempty"`
 }
 

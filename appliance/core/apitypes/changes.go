@@ -39,6 +39,7 @@ var SettingLabels = []ChangeLabel{
 	{"quota", "default mailbox quota", map[string]string{"*": "The default mailbox quota is now %s",
 		"none": "Removed the default mailbox quota"}},
 	{"take-back time", "master failback delay", nil},
+	{"accepted-risks", "", nil}, // each change has its own entry
 	{"access.rules.", "access rules", nil},
 	{"admin.role.", "", map[string]string{"mesh": "%s is now a company administrator",
 		"domain": "%s is now a domain administrator", "auditor": "%s is now an auditor",
@@ -121,6 +122,7 @@ var SettingLabels = []ChangeLabel{
 	{"mx.", "", nil}, // which the line of the office says
 	{"newcomers.", "defaults for new users", nil},
 	{"office.name.", "office name", map[string]string{"*": "The display name for %s is now %s"}},
+	{"office.successor.", "", nil}, // the replacement has its own entry
 	{"oldserver", "old mail server", nil},
 	{"oldserver.credential", "password for the old server", nil},
 	{"oldserver.cutover", "cutover status", nil},

@@ -64,6 +64,8 @@ const (
 	// StepBackupKey is the step in which the administrator saves the backup key. A StepChange marks
 	// it as done.
 	StepBackupKey = "key"
+	// StepReplicas is the step that turns on replicas. It is shown only if the company has several offices.
+	StepReplicas = "replicas"
 	// StepCertificate is the step that sets up the TLS certificate.
 	StepCertificate = "certificate"
 	// StepDNS is the step that publishes the DNS records that are needed before incoming mail is
@@ -82,6 +84,5 @@ const (
 )
 
 // ChecklistStepNames lists all steps of the Getting started checklist in display order.
-var ChecklistStepNames = []string{StepOffice, StepUsers, StepFilter, StepBackup, StepBackupKey, StepCertificate, StepDNS, StepMailImport,
-	StepCutover,
-	StepPasswords, StepFinalImport}
+var ChecklistStepNames = []string{StepOffice, StepUsers, StepFilter, StepBackup, StepBackupKey, StepReplicas, StepCertificate, StepDNS,
+	StepMailImport, StepCutover, StepPasswords, StepFinalImport}

@@ -103,7 +103,7 @@ type OfficeConnectionFilter struct {
 	UserID string `json:"user_id,omitempty"`
 	// Protocol is imap, submission, smtp (incoming mail), pop3, ldap or web.
 	Protocol string `json:"protocol,omitempty"`
-	// HomeID selects the connections of the users whose home office has this node ID.
+	// HomeID selects the connections of the users who belong to the office with this node ID.
 	HomeID string `json:"home_id,omitempty"`
 }
 

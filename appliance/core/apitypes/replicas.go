@@ -17,6 +17,14 @@ type Replicas struct {
 	Offices []ReplicaStatus `json:"offices"`
 }
 
+// RiskAcceptance records that an administrator accepts that an office's mail has no copy on another machine.
+type RiskAcceptance struct {
+	// Office is the name of the office.
+	Office string `json:"office"`
+	// Undo withdraws the acceptance, so that the office is reported again.
+	Undo bool `json:"undo,omitempty"`
+}
+
 // ReplicaState summarizes the replicas of an office's mailboxes. Normally it is "off", "copying"
 // (an initial copy is not complete) or "replicating". The storing office can cause "interrupted"
 // (it is unreachable or outdated), "no-room" (it lacks disk space) or "unplaced" (there is none).
@@ -63,6 +71,10 @@ type ReplicaStatus struct {
 	State ReplicaState `json:"state"`
 	// Mailboxes is the number of users, shared mailboxes and rooms that the office hosts.
 	Mailboxes int `json:"mailboxes"`
+	// HasNoCopy is true if the office has mail, and neither replicas nor a backup on another machine are set up for it.
+	HasNoCopy bool `json:"no_copy,omitempty"`
+	// IsRiskAccepted is true if an administrator has accepted that the office's mail has no copy.
+	IsRiskAccepted bool `json:"risk_accepted,omitempty"`
 	// Incomplete lists the addresses of the mailboxes that have no complete replica.
 	Incomplete []string `json:"incomplete,omitempty"`
 	// Diverged lists the addresses of the mailboxes whose replicas may have changes that the
@@ -206,6 +218,8 @@ type Failover struct {
 	Failed []string `json:"failed,omitempty"`
 	// AgeSeconds is the time since the least current replica in Moved was last known to be up to date.
 	AgeSeconds int64 `json:"age_s"`
+	// LowOnSpace lists the offices that take over mailboxes although their disks are full or almost full.
+	LowOnSpace []string `json:"low_on_space,omitempty"`
 	// NeedsPromotion is true if the responding office must become master before the failover can
 	// run. It is set only when the failover is being planned.
 	NeedsPromotion bool `json:"needs_promotion,omitempty"`

@@ -87,6 +87,11 @@ func (c CompanyReader) CheckOfficeAccess(ctx context.Context, office mesh.NodeID
 	return nil
 }
 
+// CheckUserAccess is CheckOfficeAccess for the office that a user belongs to, which a failover does not change.
+func (c CompanyReader) CheckUserAccess(ctx context.Context, u *domain.User) error {
+	return c.CheckOfficeAccess(ctx, c.Machine.OfficeOf(u))
+}
+
 // ActorName returns the name under which the caller appears in the audit log, or "" if there is no caller.
 func (c CompanyReader) ActorName(ctx context.Context) string {
 	name := apitypes.ActorFromContext(ctx).Name

@@ -68,6 +68,7 @@ type Company interface {
 	MaxMessageBytes() int64
 	NodeByName(name string) (*domain.Node, error)
 	CheckOfficeAccess(ctx context.Context, office mesh.NodeID) error
+	CheckUserAccess(ctx context.Context, u *domain.User) error
 	ActorName(ctx context.Context) string
 
 	// CheckCanAdminister returns a user-facing error at a branch-only office, which may not change the company.

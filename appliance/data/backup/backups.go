@@ -112,6 +112,7 @@ func (b *Backups) Part(confirm func(context.Context, apitypes.BackupChange) (api
 		},
 		Services:   []part.Service{{Name: Service, Serve: func(_ context.Context, c *link.Conn) error { return b.kept.Serve(c.Peer(), c) }}},
 		Conditions: b.conditions,
+		Inherit:    inherit,
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Values|domain.Nodes|domain.Secrets) != 0 {
 				b.bucketWake.Notify()
@@ -381,6 +382,9 @@ func (b *Backups) here(ctx context.Context) (apitypes.OfficeBackup, error) {
 		}
 	}
 	out.Office = b.Offices.Name()
+	if DestinationOf(b.state).IsLost {
+		out.Error = "No other office is available to store the backup."
+	}
 	if _, there := b.state.NodeByName(out.To); !there && !filepath.IsAbs(out.To) {
 		out.At = time.Time{} // it was lost with the office that stored it
 	}

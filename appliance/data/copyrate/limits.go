@@ -137,6 +137,16 @@ func withLimit(state *domain.Machine, all map[string]limit, office *domain.Node,
 	return changed
 }
 
+// inherit gives an office's limit to a replacement with another name, unless that has one.
+func inherit(s *part.Succession) error {
+	all, err := limits.Read(s.Stored)
+	if err != nil || all[keyOf(s.Old)] == (limit{}) || all[keyOf(s.New)] != (limit{}) {
+		return nil // a value that cannot be read limits nothing
+	}
+	all[keyOf(s.New)] = all[keyOf(s.Old)]
+	return limits.Put(s.Changes, all)
+}
+
 // Part returns the loop that calls apply with the limits that are in force, in bytes per second, whenever they may have changed.
 func Part(h part.Host, apply func(map[mesh.NodeID]int64)) part.Part {
 	changed := new(task.Signal)
@@ -162,7 +172,7 @@ func Part(h part.Host, apply func(map[mesh.NodeID]int64)) part.Part {
 			}
 		}
 	}
-	return part.Part{Name: "copy limits", Run: []func(context.Context) error{run}, OnChange: func(c domain.Change) {
+	return part.Part{Name: "copy limits", Run: []func(context.Context) error{run}, Inherit: inherit, OnChange: func(c domain.Change) {
 		if c.Parts&(domain.Nodes|domain.Values) != 0 {
 			changed.Notify()
 		}

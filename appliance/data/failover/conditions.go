@@ -9,7 +9,6 @@ import (
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/monitor/metrics"
-	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -54,7 +53,7 @@ func (s *Service) ownConditions(add func(alerts.Condition)) {
 	case !hasOtherCandidate(state, self):
 		add(alerts.Noticef(alerts.ReplicaUnplaced, "",
 			"The users at the office %s have no replica, because there is no other master candidate.", name).
-			WithNext("Add an office as a master candidate, or rely on backups."))
+			WithNext("Add an office as a master candidate."))
 		return
 	case place == 0 || replicas.IsLost(state, place):
 		add(alerts.Warningf(alerts.ReplicaUnplaced, "",
@@ -109,7 +108,7 @@ func (s *Service) failoverConditions(add func(alerts.Condition)) {
 		if !isRoom(u) {
 			waiting[u.Home]++
 		}
-		if office := accounts.OfficeOf(u); office != u.Home {
+		if office := state.OfficeOf(u); office != u.Home {
 			away[office]++
 		}
 	}

@@ -58,7 +58,7 @@ func (s *Service) failOver(ctx context.Context, r apitypes.FailoverRequest) (f a
 			return f, err
 		}
 	}
-	f.Staying, f.Rooms = addresses(p.staying), addresses(p.rooms)
+	f.Staying, f.Rooms, f.LowOnSpace = addresses(p.staying), addresses(p.rooms), p.full
 	f.Summary, f.NextSteps = s.summarizeFailover(&f), append(s.nextSteps(p, &f), f.NextSteps...)
 	return f, nil
 }
@@ -287,7 +287,7 @@ func (s *Service) nextSteps(p *plan, f *apitypes.Failover) (steps []string) {
 		text := fmt.Sprintf("To try the remaining mailboxes again, run: posthouse node failover %s.", name)
 		steps = append(steps, text)
 	}
-	steps = append(steps, p.addRemaining(apitypes.Confirmation{}).Lines...)
+	steps = append(steps, p.addWarnings(apitypes.Confirmation{}).Lines...)
 	if len(offices) > 0 && p.home.Member() {
 		text := fmt.Sprintf("When %s is running again, move its users back: posthouse move USER --to %s.", name, name)
 		steps = append(steps, text)

@@ -1,17 +1,20 @@
 // Package failover is the administrator's side of replicas. It turns them on and off, decides where
 // they are stored, reports their state, runs the monthly drill, and makes the replicas of a lost office
-// the live mailboxes. It copies no mail; package replicator does.
+// the live mailboxes. It also reports the offices whose mail has no copy on another machine. It copies no mail;
+// package replicator does.
 package failover
 
 import (
 	"context"
 	"sync"
+	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/replicas"
+	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/mesh/publish"
@@ -68,8 +71,9 @@ type Deps struct {
 type Service struct {
 	part.Host
 	Deps
-	changed     task.Signal // the placement may be out of date
-	drillWanted task.Signal // an administrator has started a drill
+	changed       task.Signal // the placement may be out of date
+	folderChanged task.Signal // the backup folder may be another one
+	drillWanted   task.Signal // an administrator has started a drill
 
 	publishing chan struct{} // holds a token while this office's report is changed and stored
 
@@ -91,6 +95,7 @@ func (s *Service) Part() part.Part {
 			api.ChangeReplicas.HandleWithConfirmation(s.confirmChange, s.change),
 			api.PlaceReplicas.Handle(s.place),
 			api.ResetReplicas.HandleWithConfirmation(s.confirmReset, s.reset),
+			api.AcceptRisk.Handle(api.NoResult(s.acceptRisk)),
 			api.VerifyReplicas.Handle(s.startDrills),
 			api.PlanFailover.Handle(s.preview),
 			api.FailOver.HandleWithConfirmation(s.confirmFailover, s.failOver),
@@ -103,12 +108,15 @@ func (s *Service) Part() part.Part {
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Nodes|domain.Values) != 0 {
 				s.changed.Notify()
+				s.folderChanged.Notify()
 			}
 		},
-		Conditions: s.conditions,
+		Conditions: func(now time.Time, add func(alerts.Condition)) { s.conditions(now, add); s.copyConditions(now, add) },
+		Inherit:    s.inherit,
 		Run:        []func(context.Context) error{s.runPlacement},
 		Tasks: []task.Task{
 			{Name: "replica drill schedule", Step: task.Daily(drillHour, s.Company.Now, s.scheduleDrill)},
+			{Name: "backup folder check", Wake: &s.folderChanged, Step: s.checkFolder},
 			{Name: "replica drill", Delay: task.UntilWoken, Wake: &s.drillWanted, Step: s.runDrill},
 		},
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/replicas"
 	"posthouse/appliance/users/accounts"
@@ -211,4 +212,13 @@ func (s *Service) PrepareReplacement(ctx context.Context, old *domain.Node, by m
 		}
 	}
 	return s.rehomeDeleted(ctx, old, v)
+}
+
+// inherit gives a replacement the place that an administrator chose for the replicas of its office.
+func (s *Service) inherit(x *part.Succession) error {
+	state := s.Company.State()
+	if p := replicas.PlacementOf(state, x.Old.ID); p.IsChosen && p.Office != x.New.ID && !replicas.PlacementOf(state, x.New.ID).IsChosen {
+		x.Changes[replicas.PlacementKey(x.New.ID)] = p.Value()
+	}
+	return nil
 }

@@ -39,6 +39,7 @@ func (s *Service) statusOf(x *domain.Node, v *survey) apitypes.ReplicaStatus {
 	users, home := hostedAt(state, x.ID), v.offices[x.ID]
 	st := apitypes.ReplicaStatus{Office: x.Name, State: apitypes.ReplicasOff, Mailboxes: len(users), Drill: s.reportOf(x.ID).Drill,
 		FailedOver: addresses(failedOverFrom(state, x.ID))}
+	st.HasNoCopy, st.IsRiskAccepted = s.copiesOf(x) != hasCopy, isRiskAccepted(state, x.ID)
 	outgoing := map[mesh.MailboxID]apitypes.OutgoingReplica{}
 	if home != nil {
 		st.Drill, st.DrillProgress = bounded(home.Drill), home.DrillProgress
@@ -192,5 +193,5 @@ func hasOtherCandidate(state *domain.Machine, office mesh.NodeID) bool {
 
 // failedOverFrom returns the users of an office whom a failover has moved to another office.
 func failedOverFrom(state *domain.Machine, office mesh.NodeID) []*domain.User {
-	return slices.DeleteFunc(state.Users(), func(u *domain.User) bool { return u.Home == office || accounts.OfficeOf(u) != office })
+	return slices.DeleteFunc(state.Users(), func(u *domain.User) bool { return u.Home == office || state.OfficeOf(u) != office })
 }

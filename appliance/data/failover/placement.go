@@ -129,6 +129,7 @@ func (s *Service) runPlacement(ctx context.Context) error {
 			continue
 		}
 		s.logPlacementError(ctx, s.updateSettings(ctx, s.obsoleteSettings))
+		s.logPlacementError(ctx, s.updateSettings(ctx, s.obsoleteRisks))
 		if len(s.displaced()) == 0 {
 			nextSurvey, wait = time.Time{}, minRetryInterval
 		} else if !time.Now().Before(nextSurvey) {
@@ -230,6 +231,11 @@ func (s *Service) obsoleteSettings() map[string]string {
 		for _, x := range homes(state) {
 			needed[replicas.PlacementKey(x.ID)] = replicas.PlacementOf(state, x.ID).Office != 0
 			needed[replicas.LostKey(x.ID)] = x.Member() && s.isDown(x)
+		}
+		for _, x := range state.Nodes() { // a replacement inherits an administrator's choice
+			if x.Revoked && state.CurrentOffice(x.ID) == x.ID && replicas.PlacementOf(state, x.ID).IsChosen {
+				needed[replicas.PlacementKey(x.ID)] = true
+			}
 		}
 		maps.DeleteFunc(obsolete, func(key, _ string) bool { return needed[key] })
 	}

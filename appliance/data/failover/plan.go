@@ -8,6 +8,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/replicas"
+	storereplica "posthouse/mailstore/replica"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -22,6 +23,8 @@ type plan struct {
 	staying, rooms []*domain.User
 	// storesFor names the offices whose replicas the lost office stored, unless it was failed over before.
 	storesFor []string
+	// full names the offices that would take over mailboxes but have hardly any disk space.
+	full []string
 }
 
 // move is a mailbox and its usable replicas, the most current first.
@@ -46,6 +49,11 @@ func (s *Service) newPlan(home *domain.Node, v *survey) *plan {
 			p.staying = append(p.staying, u)
 		default:
 			p.moves = append(p.moves, move{u, complete})
+		}
+	}
+	for _, m := range p.moves {
+		if at := m.replicas[0].office; storereplica.AvailableBytes(v.offices[at.ID].FreeBytes) == 0 && !slices.Contains(p.full, at.Name) {
+			p.full = append(p.full, at.Name)
 		}
 	}
 	if p.isDown && !replicas.IsLost(state, home.ID) {
@@ -141,7 +149,7 @@ func (s *Service) preview(ctx context.Context, name string) (apitypes.Failover, 
 		return apitypes.Failover{}, err
 	}
 	f := apitypes.Failover{Office: p.home.Name, Moved: []apitypes.FailoverMove{}, Staying: addresses(p.staying), Rooms: addresses(p.rooms),
-		AgeSeconds: seconds(p.protection().lag), NeedsPromotion: p.hasWork() && !s.CanElect()}
+		AgeSeconds: seconds(p.protection().lag), NeedsPromotion: p.hasWork() && !s.CanElect(), LowOnSpace: p.full}
 	for _, m := range p.moves {
 		f.Moved = append(f.Moved, apitypes.FailoverMove{Address: m.user.Address, To: m.replicas[0].office.Name})
 	}
@@ -203,7 +211,7 @@ func (s *Service) describe(p *plan) apitypes.Confirmation {
 			"quarantine. Mail that other offices relayed to the failed office will be sent again. "+
 			"If the office returns with its disk, the missing mail will be restored.", name)
 	}
-	q = p.addRemaining(q)
+	q = p.addWarnings(q)
 	if len(p.storesFor) > 0 {
 		q = q.WithLine("The replicas of %s that are stored at %s will be re-created at another master candidate, if one is left.",
 			apitypes.FormatList(p.storesFor), name)
@@ -216,8 +224,12 @@ func (s *Service) describe(p *plan) apitypes.Confirmation {
 	return q
 }
 
-// addRemaining adds lines about the mailboxes that the plan leaves at the lost office.
-func (p *plan) addRemaining(q apitypes.Confirmation) apitypes.Confirmation {
+// addWarnings adds lines about the offices that lack disk space, and the mailboxes that the plan leaves at the lost office.
+func (p *plan) addWarnings(q apitypes.Confirmation) apitypes.Confirmation {
+	for _, name := range p.full {
+		q = q.WithLine("The disk at the office %s is full or almost full. Free up space there: while it is full, "+
+			"the users who fail over to that office cannot work and their mail is queued.", name)
+	}
 	if len(p.staying) > 0 {
 		q = q.WithLine("These mailboxes have no complete replica, so they stay at the office %s and their mail is queued: %s.", p.home.Name,
 			apitypes.FormatList(addresses(p.staying)))

@@ -20,6 +20,8 @@ type report struct {
 	// NoRoomAt is the office that has no room for this office's replicas, if there is one.
 	NoRoomAt mesh.NodeID     `json:"no_room_at,omitempty"`
 	Drill    *apitypes.Drill `json:"drill,omitempty"`
+	// LocalFolder is the backup folder, if it is on this office's own machine.
+	LocalFolder string `json:"local_folder,omitempty"`
 }
 
 // Limits on the text that one office can have the others display.

@@ -144,7 +144,7 @@ func (s *Service) authorize(ctx context.Context, address string) (u *domain.User
 	u, ok := s.h.Company.State().Login(address)
 	if !ok {
 		return nil, nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)
-	} else if err := s.h.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
+	} else if err := s.h.Company.CheckUserAccess(ctx, u); err != nil {
 		return nil, nil, err
 	} else if u.Home == s.h.Offices.Self() {
 		return u, nil, nil

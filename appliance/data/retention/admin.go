@@ -61,7 +61,7 @@ func (s *Service) plan(ctx context.Context, c apitypes.RetentionChange) (e edit,
 		return e, err
 	}
 	if e.scope.user != nil {
-		err = s.h.Company.CheckOfficeAccess(ctx, e.scope.user.Home)
+		err = s.h.Company.CheckUserAccess(ctx, e.scope.user)
 	} else if apitypes.ActorFromContext(ctx).Role == apitypes.OfficeAdmin {
 		err = apitypes.Errorf(apitypes.Denied, "denied", "An office administrator can manage only the retention rules of that office's users.")
 	}
@@ -206,7 +206,7 @@ func (s *Service) list(ctx context.Context) (out apitypes.Retention, err error) 
 		scopes = append(scopes, scope{level: domainLevel, domain: d})
 	}
 	for _, u := range rs.state.Users() {
-		if u.Attributes[ruleKey] != "" && actor.CanManageOffice(u.Home) {
+		if u.Attributes[ruleKey] != "" && actor.CanManageOffice(rs.state.OfficeOf(u)) {
 			scopes = append(scopes, rs.userScope(u))
 		}
 	}

@@ -177,7 +177,7 @@ func (s *Service) Change(ctx context.Context, address string, settings Settings)
 		if err != nil {
 			return nil, err
 		}
-		if err := s.h.Company.CheckOfficeAccess(ctx, l.Home); err != nil {
+		if err := s.h.Company.CheckUserAccess(ctx, l.User); err != nil {
 			return nil, err
 		}
 		attributes, err := s.attributes(l, settings)

@@ -75,6 +75,7 @@ func (s *Sender) Part() part.Part {
 		PublicHandlers: map[string]http.Handler{"GET " + mtasts.Path: http.HandlerFunc(s.servePolicy)},
 		Tasks:          []task.Task{{Name: "gateway check", Delay: collectInterval, Step: task.Every(collectInterval, s.collect)}},
 		Run:            []func(context.Context) error{s.watchLine},
+		Inherit:        func(x *part.Succession) error { x.MoveKey(outboundMode.Name); return nil },
 	}
 }
 

@@ -269,6 +269,10 @@ const (
 // and a failover makes that office host the mailbox. Package mailflow/resend raises ResendDelayed,
 // and data/failover raises the others.
 const (
+	// NoCopy reports the offices whose mail has neither a replica nor a backup on another machine.
+	NoCopy = "copy.none"
+	// CopyLost reports that an office's mail has no copy because no other office is left to store one.
+	CopyLost = "copy.lost"
 	// ReplicationUnsupported reports that an office runs a version of Posthouse without replication.
 	ReplicationUnsupported = "replica.outdated"
 	// ReplicaUnplaced reports that no other office is available to store replicas of this office's

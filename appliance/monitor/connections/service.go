@@ -63,7 +63,7 @@ func (s *Service) newSelection(ctx context.Context, f apitypes.ConnectionFilter)
 		if !ok {
 			return x, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", f.User)
 		}
-		if err := s.company.CheckOfficeAccess(ctx, u.Home); err != nil {
+		if err := s.company.CheckUserAccess(ctx, u); err != nil {
 			return x, err
 		}
 		x.user, x.UserID = u.Address, u.ID.String()
@@ -125,7 +125,7 @@ func (s *Service) validate(office string, c apitypes.Connection, x selection) (a
 	state := s.company.State()
 	number, isOwn := strings.CutPrefix(c.ID, office+":")
 	u, _ := state.Login(c.User)
-	if !isOwn || !token.MatchString(number) || !token.MatchString(c.Protocol) || !matches(x.OfficeConnectionFilter, c.ID, c.Protocol, u) {
+	if !isOwn || !token.MatchString(number) || !token.MatchString(c.Protocol) || !s.matches(x.OfficeConnectionFilter, c.ID, c.Protocol, u) {
 		return c, false
 	}
 	if c.Office, c.User = office, ""; u != nil {
@@ -141,16 +141,17 @@ func (s *Service) validate(office string, c apitypes.Connection, x selection) (a
 }
 
 // matches applies a filter to a connection. u is nil if the connection has no user.
-func matches(f apitypes.OfficeConnectionFilter, id, protocol string, u *domain.User) bool {
+func (s *Service) matches(f apitypes.OfficeConnectionFilter, id, protocol string, u *domain.User) bool {
 	return (f.ID == "" || f.ID == id) && (f.Protocol == "" || f.Protocol == protocol) &&
-		(f.UserID == "" || u != nil && f.UserID == u.ID.String()) && (f.HomeID == "" || u != nil && f.HomeID == u.Home.String())
+		(f.UserID == "" || u != nil && f.UserID == u.ID.String()) &&
+		(f.HomeID == "" || u != nil && f.HomeID == s.company.State().OfficeOf(u).String())
 }
 
 // eachLocal calls f for this office's connections that match, oldest first.
 func (s *Service) eachLocal(filter apitypes.OfficeConnectionFilter, f func(e entry, id string, u *domain.User)) {
 	for _, e := range s.registry.entries() {
 		u, _ := s.company.State().User(e.User)
-		if id := fmt.Sprintf("%s:%s-%d", s.offices.Name(), s.run, e.id); matches(filter, id, e.Protocol, u) {
+		if id := fmt.Sprintf("%s:%s-%d", s.offices.Name(), s.run, e.id); s.matches(filter, id, e.Protocol, u) {
 			f(e, id, u)
 		}
 	}

@@ -24,15 +24,18 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/config"
+	"posthouse/appliance/monitor/alerts"
 )
 
 // Finding is the result of one check.
 type Finding struct {
 	// Check identifies the check: "ports", "name", "reverse name", "own network", "from outside",
-	// "other office", "clock", "outside", "sender", "memory" or "disk".
+	// "other office", "clock", "outside", "sender", "memory", "disk" or "copies".
 	Check string `json:"check"`
 	// OK is true if the check passed.
 	OK bool `json:"ok"`
+	// IsNotice is true if the check passed, but found something that an administrator should consider.
+	IsNotice bool `json:"notice,omitempty"`
 	// Text describes what the check found.
 	Text     string `json:"text"`
 	NextStep string `json:"next,omitempty"` // what to do if the check failed
@@ -73,6 +76,8 @@ type Deps struct {
 	// PortAlerts lists the running node's alerts about optional ports that it could not open. The checks
 	// cannot detect this by connecting, because another program may answer on such a port.
 	PortAlerts []Finding
+	// Alerts lists the running node's alerts. Those about mail without a copy become findings.
+	Alerts []alerts.Condition
 	// HasOtherMX reports whether another office accepts mail from the Internet.
 	HasOtherMX bool
 	// Offices lists the other offices that this machine must reach, each as "host" or "host:port".
@@ -117,7 +122,17 @@ func Run(ctx context.Context, d Deps) []Finding {
 	}
 	out = append(out, d.clock(), d.outside(ctx))
 	out = append(out, d.sender(ctx)...)
-	return append(out, d.memory(), d.disk())
+	return slices.Concat(out, []Finding{d.memory(), d.disk()}, d.copies())
+}
+
+// copies reports the offices whose mail has no copy on another machine.
+func (d *Deps) copies() (out []Finding) {
+	for _, c := range d.Alerts {
+		if isNotice := c.Name == alerts.NoCopy; isNotice || c.Name == alerts.CopyLost {
+			out = append(out, Finding{Check: "copies", OK: isNotice, IsNotice: isNotice, Text: c.Text, NextStep: c.NextStep})
+		}
+	}
+	return out
 }
 
 func ok(check, format string, args ...any) Finding {

@@ -41,6 +41,8 @@ var seenByAll = map[string]bool{
 	alerts.SecurityNotEnforced:  true,
 	alerts.MergeRequested:       true,
 	alerts.SettingsNearlyFull:   true,
+	alerts.NoCopy:               true,
+	alerts.CopyLost:             true,
 	alerts.MergeStalled:         true,
 	alerts.MergeAddressTaken:    true,
 }

@@ -63,6 +63,7 @@ func (s *Service) Part() part.Part {
 		},
 		References: &part.References{Kinds: []apitypes.ReferenceKind{apitypes.RefAccessRule}, InCompany: s.references},
 		Conditions: s.conditions,
+		Inherit:    inherit,
 		Run:        []func(context.Context) error{s.persistHits},
 	}
 }

@@ -60,13 +60,19 @@ func (c *conditions) export(state *domain.Machine) apitypes.AccessConditions {
 		}
 		return deleted(id)
 	}
+	offices := func(ids []mesh.NodeID) []string { // without the machines whose replacements are listed
+		return formatAll(slices.DeleteFunc(slices.Clone(ids), func(id mesh.NodeID) bool {
+			current := state.CurrentOffice(id)
+			return current != id && slices.Contains(ids, current)
+		}), office)
+	}
 	return apitypes.AccessConditions{
 		Protocols:   c.Protocols.names(apitypes.AccessProtocols),
 		Networks:    slices.Concat(c.Networks, formatAll(c.Ranges, addrRange.String)),
 		Users:       slices.Concat(formatAll(c.Accounts, account), c.Patterns),
 		Groups:      formatAll(c.Groups, group),
-		Offices:     formatAll(c.Offices, office),
-		ConnectedTo: formatAll(c.ConnectedTo, office),
+		Offices:     offices(c.Offices),
+		ConnectedTo: offices(c.ConnectedTo),
 		Credentials: c.Credentials.names(apitypes.AccessCredentials),
 		Times:       formatAll(c.Times, window.String),
 	}
@@ -130,6 +136,11 @@ func (d *document) parseConditions(state *domain.Machine, in apitypes.AccessCond
 		Offices:     parseIDs(p, in.Offices, old.Offices, office),
 		ConnectedTo: parseIDs(p, in.ConnectedTo, old.ConnectedTo, office),
 		Times:       parseAll(p, in.Times, parseWindow),
+	}
+	for _, id := range old.Offices { // see inherit
+		if current := state.CurrentOffice(id); slices.Contains(c.Offices, current) && !slices.Contains(c.Offices, id) {
+			c.Offices = append(c.Offices, id)
+		}
 	}
 	for _, f := range parseAll(p, in.Protocols, parseProtocol) {
 		c.Protocols |= f

@@ -144,7 +144,7 @@ func (set *ruleSet) subjectOf(a signin.Attempt, now time.Time) *subject {
 	if u == nil {
 		return s
 	}
-	s.user, s.office = u.ID, accounts.OfficeOf(u)
+	s.user, s.office = u.ID, set.state.OfficeOf(u)
 	at := strings.LastIndexByte(u.Address, '@')
 	local := strings.ToLower(u.Address[:at])
 	s.localParts = append(s.localParts, local)

@@ -2,6 +2,7 @@ package accessrules
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -53,6 +54,27 @@ func (s *Service) DescribeOfficeRemoval(office mesh.NodeID) []string {
 		strings.Join(rules, ", "))}
 }
 
+// inherit adds a replacement to the rules that name its office. The lost machine stays in them, because older offices
+// still count the users who were failed over for that machine.
+func inherit(s *part.Succession) error {
+	d, isChanged := decodeDocument(storedText(s.Stored)), false
+	for i := range d.rules {
+		for _, c := range d.rules[i].sides() {
+			for _, offices := range []*[]mesh.NodeID{&c.Offices, &c.ConnectedTo} {
+				if slices.Contains(*offices, s.Old.ID) && !slices.Contains(*offices, s.New.ID) {
+					*offices, isChanged = append(*offices, s.New.ID), true
+				}
+			}
+		}
+	}
+	if !isChanged {
+		return nil
+	}
+	values, err := d.encode()
+	maps.Copy(s.Changes, values)
+	return err
+}
+
 // isDangling reports whether conditions name a group, office or mail domain that is gone, which changes the outcome for
 // other users. A script or a directory sync can delete one without a confirmation. A deleted user affects no one else.
 func (set *ruleSet) isDangling(c *conditions) bool {
@@ -60,7 +82,7 @@ func (set *ruleSet) isDangling(c *conditions) bool {
 		_, exists := set.state.Group(id)
 		return !exists
 	}) || slices.ContainsFunc(slices.Concat(c.Offices, c.ConnectedTo), func(id mesh.NodeID) bool {
-		x, ok := set.state.Node(id)
+		x, ok := set.state.Node(set.state.CurrentOffice(id))
 		return !ok || !x.Member()
 	}) || slices.ContainsFunc(c.Patterns, func(pattern string) bool {
 		_, host, hasHost := strings.Cut(pattern, "@")

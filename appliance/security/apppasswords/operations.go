@@ -19,7 +19,7 @@ func (s *Service) managedUser(ctx context.Context, address string) (*domain.User
 	if !ok {
 		return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)
 	}
-	return u, s.h.Company.CheckOfficeAccess(ctx, u.Home)
+	return u, s.h.Company.CheckUserAccess(ctx, u)
 }
 
 // list handles api.AppPasswords.

@@ -80,7 +80,7 @@ func (s *Service) matchesAccount(q *query, a credentials.Account, name string) b
 		return true
 	}
 	u, ok := s.state.UserOrDeleted(a.ID)
-	return ok && u.Home == q.Home
+	return ok && s.state.OfficeOf(u) == q.Home
 }
 
 // currentName returns an account's name, or former if the account no longer exists.
@@ -199,7 +199,7 @@ func (s *Service) selectAccounts(ctx context.Context, q *query, name string) err
 		address += "@" + s.h.Company.Name()
 	}
 	if u, ok := s.state.Login(address); ok {
-		if err := s.h.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
+		if err := s.h.Company.CheckUserAccess(ctx, u); err != nil {
 			return err
 		}
 		q.Accounts = append(q.Accounts, credentials.Account{ID: u.ID})

@@ -41,7 +41,7 @@ func (s *Service) managedUser(ctx context.Context, address string) (*domain.User
 	if !ok {
 		return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)
 	}
-	if err := s.h.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
+	if err := s.h.Company.CheckUserAccess(ctx, u); err != nil {
 		return nil, err
 	}
 	if u.Home == s.h.Offices.Self() {

@@ -89,7 +89,7 @@ func (s *Service) list(who apitypes.Actor) []apitypes.TwoFactorAccount {
 		}
 	}
 	for _, u := range s.state.Users() {
-		if signsIn(u) && who.CanManageOffice(u.Home) {
+		if signsIn(u) && who.CanManageOffice(s.state.OfficeOf(u)) {
 			add(credentials.Account{ID: u.ID}, apitypes.TwoFactorAccount{Account: u.Address, Name: u.Name, Office: s.state.NodeName(u.Home),
 				AppPasswords: len(credentials.AppPasswordsOf(u))})
 		}

@@ -77,7 +77,7 @@ func New(h part.Host, d Deps) *Accounts {
 
 // Part returns the operations, health conditions and scheduled tasks to register with the node.
 func (acc *Accounts) Part() part.Part {
-	return part.Part{Name: "accounts", Ops: acc.ops(), OnChange: acc.onChange, References: acc.references(),
+	return part.Part{Name: "accounts", Ops: acc.ops(), OnChange: acc.onChange, References: acc.references(), Inherit: inherit,
 		Conditions: func(now time.Time, add func(alerts.Condition)) { acc.stolen(now, add); acc.alertUnread(now, add) },
 		Tasks:      []task.Task{{Name: "scheduled account changes", Wake: &acc.scheduler.changed, Step: acc.runDue}}}
 }

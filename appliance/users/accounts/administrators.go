@@ -34,9 +34,11 @@ func (acc *Accounts) Administrators(context.Context) ([]apitypes.Administrator, 
 	return out, nil
 }
 
+const rolePrefix = "admin.role."
+
 // roleKey returns the settings key of an administrator's role and, for an office administrator, the office's node ID. An absent
 // key means a company administrator, so the key is written before the account is created.
-func roleKey(a mesh.ID) string { return "admin.role." + a.String() }
+func roleKey(a mesh.ID) string { return rolePrefix + a.String() }
 
 // Actor returns the identity with which an administrator calls the API: the name, role and office.
 // For an identity that becomes invalid when the account changes, use SessionActor.
@@ -65,7 +67,7 @@ func (acc *Accounts) ManagesUsers(ctx context.Context, addresses ...string) (som
 	all = true
 	for _, a := range addresses {
 		u, ok := acc.state.Login(a)
-		ok = ok && who.CanManageOffice(u.Home)
+		ok = ok && who.CanManageOffice(acc.state.OfficeOf(u))
 		some, all = some || ok, all && ok
 	}
 	return some, all

@@ -67,7 +67,7 @@ func (acc *Accounts) CheckCanResetCredentials(ctx context.Context, u *domain.Use
 	if err := acc.h.Company.CheckCanAdminister(); err != nil {
 		return err
 	}
-	return acc.CheckOfficeAccess(ctx, u.Home)
+	return acc.h.Company.CheckUserAccess(ctx, u)
 }
 
 // DescribePasswordReset describes the app passwords and second factors that u would lose in a

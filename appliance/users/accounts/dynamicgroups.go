@@ -47,8 +47,8 @@ func (acc *Accounts) filling(group mesh.ID) filling {
 }
 
 // has reports whether a user belongs in the group, which requires being able to sign in.
-func (f filling) has(u *domain.User) bool {
-	return !u.Disabled && isPerson(u) && (f.office == 0 || OfficeOf(u) == f.office)
+func (f filling) has(state *domain.Machine, u *domain.User) bool {
+	return !u.Disabled && isPerson(u) && (f.office == 0 || state.OfficeOf(u) == state.CurrentOffice(f.office))
 }
 
 // isRemoved reports whether an office was revoked or decommissioned.
@@ -57,18 +57,20 @@ func isRemoved(state *domain.Machine, office mesh.NodeID) bool {
 	return ok && !x.Member()
 }
 
-// isObsolete reports whether a group must switch to manual membership, because its office was removed
-// and will not host the members again. The group would otherwise lose them, for example when the office
-// is replaced.
+// isObsolete reports whether a group must switch to manual membership, because its office was decommissioned, or was revoked
+// and its users are being assigned to other offices. The group would otherwise lose them. Until then, the group of a revoked
+// office stays automatic, for a replacement to inherit.
 func (f filling) isObsolete(state *domain.Machine, g *domain.Group) bool {
-	if f.office == 0 || !isRemoved(state, f.office) {
+	x, ok := state.Node(f.office)
+	if !ok || x.Member() {
 		return false
 	}
 	_, hosted := state.UserCount(f.office)
-	return hosted == 0 || slices.ContainsFunc(g.Members, func(t domain.Target) bool {
+	isDissolved := !x.Revoked && hosted == 0 || slices.ContainsFunc(g.Members, func(t domain.Target) bool {
 		u, ok := state.User(t.ID)
-		return ok && u.Deleted == 0 && u.Home != f.office
+		return ok && state.OfficeOf(u) != f.office
 	})
+	return isDissolved && state.CurrentOffice(f.office) == f.office // last, because a replacement may have happened meanwhile
 }
 
 // OfficeGroups returns the groups that automatically contain all users at an office.
@@ -80,9 +82,9 @@ func OfficeGroups(state *domain.Machine, office mesh.NodeID) []*domain.Group {
 }
 
 // members returns the users who belong in the group now.
-func (f filling) members(people []*domain.User) (out []domain.Target) {
+func (f filling) members(state *domain.Machine, people []*domain.User) (out []domain.Target) {
 	for _, u := range people {
-		if f.has(u) {
+		if f.has(state, u) {
 			out = append(out, domain.Target{ID: u.ID})
 		}
 	}
@@ -91,9 +93,9 @@ func (f filling) members(people []*domain.User) (out []domain.Target) {
 
 // change returns the command that corrects a group's members, or nil if they are correct. A deleted user stays listed, and is a
 // member again when restored.
-func (f filling) change(g *domain.Group, people []*domain.User, inForce func(mesh.ID) bool) *domain.ChangeMembers {
+func (f filling) change(state *domain.Machine, g *domain.Group, people []*domain.User, inForce func(mesh.ID) bool) *domain.ChangeMembers {
 	c, here := &domain.ChangeMembers{Group: g.ID}, map[mesh.ID]bool{}
-	for _, t := range f.members(people) {
+	for _, t := range f.members(state, people) {
 		here[t.ID] = true
 	}
 	for _, t := range g.Members {
@@ -129,7 +131,7 @@ func (acc *Accounts) everybody(f filling) string {
 // newFilling parses a scope as the API names it. It returns was if with is nil.
 func (acc *Accounts) newFilling(was filling, with *string) (filling, error) {
 	switch {
-	case with == nil:
+	case with == nil || *with == acc.everybody(was): // the office may be revoked, and a new machine may have its name
 		return was, nil
 	case *with == "":
 		return filling{}, nil

@@ -35,7 +35,7 @@ func TestAGroupThatFillsItselfHasThoseWhoMayLogIn(t *testing.T) {
 		{filling{on: true, office: plzen}, []domain.Target{{ID: mesh.ID{2}}},
 			[]domain.Target{{ID: mesh.ID{1}}, {ID: mesh.ID{3}}, {Address: "x@elsewhere.test"}}},
 	} {
-		c := tc.f.change(g, people, inForce)
+		c := tc.f.change(domain.NewMachine(), g, people, inForce)
 		if c == nil || !slices.Equal(c.Add, tc.add) || !slices.Equal(c.Remove, tc.remove) {
 			t.Errorf("%+v: %+v", tc.f, c)
 		}
@@ -43,8 +43,9 @@ func TestAGroupThatFillsItselfHasThoseWhoMayLogIn(t *testing.T) {
 			t.Errorf("%+v is read as %+v", tc.f, fillingOf(tc.f.value()))
 		}
 	}
-	whole := &domain.Group{ID: g.ID, Members: append([]domain.Target{{ID: mesh.ID{9}}}, filling{on: true}.members(people)...)}
-	if c := (filling{on: true}).change(whole, people, inForce); c != nil {
+	everybody := filling{on: true}.members(domain.NewMachine(), people)
+	whole := &domain.Group{ID: g.ID, Members: append([]domain.Target{{ID: mesh.ID{9}}}, everybody...)}
+	if c := (filling{on: true}).change(domain.NewMachine(), whole, people, inForce); c != nil {
 		t.Errorf("a group that is right is changed: %+v", c)
 	}
 }

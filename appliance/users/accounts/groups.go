@@ -147,7 +147,7 @@ func (acc *Accounts) changedGroup(r apitypes.GroupChange, was filling) (g domain
 		if old != nil && fill == was && len(r.Members) > 0 && !sameMembers(r.Members, acc.apiGroup(old).Members) {
 			return g, fill, acc.fillsItself(old, fill)
 		}
-		g.Members = fill.members(acc.state.Users())
+		g.Members = fill.members(acc.state, acc.state.Users())
 	case old != nil && was.on && len(r.Members) == 0:
 		g.Members = old.Members // manual membership starts with the current members
 	default:

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,7 +16,7 @@ import (
 
 // FailoverAttribute is the user attribute that names the user's own office while a failover has
 // moved the mailbox to another one. See FailoverValue.
-const FailoverAttribute = "failover.from"
+const FailoverAttribute = domain.FailoverAttribute
 
 // FailoverValue returns the FailoverAttribute value that records a user's own office when a failover
 // moves the mailbox away from it. The homeVersion argument is the User.HomeVersion after the
@@ -26,19 +25,8 @@ func FailoverValue(office mesh.NodeID, homeVersion uint64) string {
 	return fmt.Sprintf("%s %d", office, homeVersion)
 }
 
-// OfficeOf returns the office that a user belongs to. That is the office that hosts the mailbox,
-// unless a failover has moved the mailbox away. In that case, the office may have been removed since.
-func OfficeOf(u *domain.User) mesh.NodeID {
-	id, rest, ok := strings.Cut(u.Attributes[FailoverAttribute], " ")
-	if !ok {
-		return u.Home
-	}
-	office, err := mesh.ParseNodeID(id)
-	if version, _ := strconv.ParseUint(rest, 10, 64); err != nil || u.HomeVersion > version {
-		return u.Home
-	}
-	return office
-}
+// OfficeOf returns u.OwnNode, which a replacement does not change. For the user's current office, see domain.Machine.OfficeOf.
+func OfficeOf(u *domain.User) mesh.NodeID { return u.OwnNode() }
 
 // KeepOffice makes a user stay with the current office through the next change of the home version. It must
 // succeed before a change that is not an administrator's choice of office, such as a failover.
@@ -168,14 +156,14 @@ func (acc *Accounts) restoreOffice(body domain.Body, kept mesh.NodeID) []domain.
 
 // joinsHost reports whether setting a user's home to an office ends a failover from a removed office.
 func (acc *Accounts) joinsHost(u *domain.User, to mesh.NodeID) bool {
-	return to == u.Home && isRemoved(acc.state, OfficeOf(u))
+	return to == u.Home && isRemoved(acc.state, acc.state.OfficeOf(u))
 }
 
 // rehome assigns a user of a removed office to the office to. The mailbox starts empty unless it, or its
 // replica, is already there.
 func (acc *Accounts) rehome(ctx context.Context, u *domain.User, to mesh.NodeID) error {
 	if acc.joinsHost(u, to) {
-		err := acc.CheckOfficeAccess(ctx, OfficeOf(u))
+		err := acc.h.Company.CheckUserAccess(ctx, u)
 		if err == nil {
 			_, err = acc.h.Company.Propose(ctx, &domain.UpdateUser{User: u.ID, Attributes: map[string]string{FailoverAttribute: ""}})
 		}

@@ -232,7 +232,7 @@ func (acc *Accounts) checkRankOf(ctx context.Context, addresses ...string) error
 		}
 		id, _ := LinkedAdminID(u)
 		if slices.ContainsFunc(acc.state.Admins(), func(a *domain.Admin) bool { return a.ID == id && outranks(acc.Actor(a).Role, caller) }) {
-			return cmp.Or(acc.CheckOfficeAccess(ctx, u.Home), error(apitypes.Errorf(apitypes.Denied, "denied.administrator",
+			return cmp.Or(acc.h.Company.CheckUserAccess(ctx, u), error(apitypes.Errorf(apitypes.Denied, "denied.administrator",
 				"%s has an administrator role for the whole company.", DisplayName(u)).
 				WithNext("Ask a company administrator to make this change.")))
 		}

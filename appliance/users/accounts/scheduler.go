@@ -105,7 +105,7 @@ func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) 
 			continue
 		} else if g, there := acc.state.Group(id); !there || f.isObsolete(acc.state, g) {
 			gone[key] = ""
-		} else if c := f.change(g, people, inForce); c != nil {
+		} else if c := f.change(acc.state, g, people, inForce); c != nil {
 			propose(c)
 		}
 	}

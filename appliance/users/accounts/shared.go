@@ -207,7 +207,7 @@ func (acc *Accounts) holder(ctx context.Context, address string) (h holder, err 
 				WithNext("To make the address available: posthouse alias delete %s", address)
 		}
 		h.person, h.name = u, u.Name
-		return h, acc.CheckOfficeAccess(ctx, u.Home)
+		return h, acc.h.Company.CheckUserAccess(ctx, u)
 	}
 	var targets []domain.Target
 	if h.group = acc.groupByAddress(address); h.group != nil {

@@ -27,7 +27,7 @@ func (acc *Accounts) same(a, b string) bool {
 func (acc *Accounts) user(ctx context.Context, address string) (*domain.User, error) {
 	if u, ok := acc.state.Login(address); ok {
 		if _, room := RoomOf(u); !room {
-			return u, acc.CheckOfficeAccess(ctx, u.Home)
+			return u, acc.h.Company.CheckUserAccess(ctx, u)
 		}
 	}
 	return nil, apitypes.Errorf(apitypes.NotFound, "user.unknown", "User %s does not exist.", address)
@@ -42,12 +42,16 @@ func (acc *Accounts) mayTake(ctx context.Context, address string) error {
 		return nil // the proposal is refused
 	}
 	for _, x := range acc.state.Resolve(a).Recipients {
-		if err := acc.CheckOfficeAccess(ctx, x.Home); err != nil {
+		office := x.Home
+		if u, ok := acc.state.UserByMailbox(x.Mailbox); ok {
+			office = acc.state.OfficeOf(u)
+		}
+		if err := acc.CheckOfficeAccess(ctx, office); err != nil {
 			return err
 		}
 	}
 	if was, ok := acc.deletedUser(address); ok {
-		return acc.CheckOfficeAccess(ctx, was.Home)
+		return acc.h.Company.CheckUserAccess(ctx, was)
 	}
 	return nil
 }
@@ -84,7 +88,7 @@ func (acc *Accounts) Users(ctx context.Context) ([]apitypes.User, error) {
 	out := []apitypes.User{}
 	aliases, sizes := acc.aliases(), acc.d.MailboxSizes(ctx)
 	for _, u := range acc.state.Users() {
-		if _, room := RoomOf(u); !room && !IsList(u) && apitypes.ActorFromContext(ctx).CanManageOffice(u.Home) {
+		if _, room := RoomOf(u); !room && !IsList(u) && apitypes.ActorFromContext(ctx).CanManageOffice(acc.state.OfficeOf(u)) {
 			x := acc.apiUserWith(u, aliases)
 			if used, ok := sizes[x.Mailbox]; ok {
 				x.UsedBytes = &used
@@ -377,7 +381,7 @@ func (acc *Accounts) DeleteUser(ctx context.Context, address string) error {
 func (acc *Accounts) DeletedUsers(ctx context.Context) ([]apitypes.User, error) {
 	out := []apitypes.User{}
 	for _, u := range acc.state.DeletedUsers(domain.TimeOf(acc.h.Company.Now())) {
-		if !apitypes.ActorFromContext(ctx).CanManageOffice(u.Home) {
+		if !apitypes.ActorFromContext(ctx).CanManageOffice(acc.state.OfficeOf(u)) {
 			continue
 		}
 		x := acc.apiUser(u)
@@ -404,7 +408,7 @@ func (acc *Accounts) RestoreUser(ctx context.Context, address string) (apitypes.
 		return apitypes.User{}, apitypes.Errorf(apitypes.NotFound, "user.unknown", "There is no deleted user %s to restore.", address).
 			WithNext("See posthouse user list --deleted.")
 	}
-	if err := acc.CheckOfficeAccess(ctx, u.Home); err != nil {
+	if err := acc.h.Company.CheckUserAccess(ctx, u); err != nil {
 		return apitypes.User{}, err
 	}
 	warning := acc.mailboxWarning(ctx, u) // first, because a restored user without a mailbox gets an empty one

@@ -115,7 +115,8 @@ func (d *Directories) Part() part.Part {
 				api.NoResult(d.delete)),
 			api.DirectoryServers.Handle(d.servers), api.TestDirectory.Handle(d.test),
 		},
-		Tasks: []task.Task{{Name: "directory sync", Step: task.Every(compareEvery, d.syncAll)}},
+		Tasks:   []task.Task{{Name: "directory sync", Step: task.Every(compareEvery, d.syncAll)}},
+		Inherit: func(s *part.Succession) error { s.ReplaceID(setting); return nil }, // in source.Homes and source.Offices
 	}
 }
 

@@ -138,7 +138,7 @@ func (n *Service) company(ctx context.Context) (*listimport.Company, error) {
 			Hosts: []string{x.Host, x.ClientName}})
 	}
 	for _, u := range n.state.Users() {
-		if _, room := accounts.RoomOf(u); !room && who.CanManageOffice(u.Home) {
+		if _, room := accounts.RoomOf(u); !room && who.CanManageOffice(n.state.OfficeOf(u)) {
 			_, several := sharing.MailboxOf(u)
 			c.Users = append(c.Users, apitypes.User{Address: u.Address, Name: u.Name, Aliases: u.Aliases, Home: n.state.NodeName(u.Home),
 				Shared: several, Disabled: u.Disabled, Directory: n.d.Accounts.DirectoryName(u.ID), Title: u.Attributes[accounts.JobTitleAttribute],
@@ -183,7 +183,7 @@ func (n *Service) invited(ctx context.Context, r apitypes.InvitationRequest) (us
 		us = append(us, u)
 	}
 	for _, u := range us {
-		if err := n.h.Company.CheckOfficeAccess(ctx, u.Home); err != nil {
+		if err := n.h.Company.CheckUserAccess(ctx, u); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -43,7 +43,7 @@ func (s *Service) withReference(ctx context.Context, key apitypes.ReferenceKey, 
 	var office mesh.NodeID // zero for groups and settings, which an office administrator may not change
 	u, isUser := s.h.Company.State().User(holder)
 	if isUser {
-		office = u.Home
+		office = s.h.Company.State().OfficeOf(u)
 	}
 	if err := s.h.Company.CheckOfficeAccess(ctx, office); err != nil {
 		return err

@@ -49,6 +49,9 @@ func (s *Service) parse(ctx context.Context, q apitypes.ReferenceQuery) (selecti
 		}
 		sel.office = x.ID
 	}
+	if sel.user != nil {
+		return sel, s.h.Company.CheckUserAccess(ctx, sel.user)
+	}
 	return sel, s.h.Company.CheckOfficeAccess(ctx, sel.office)
 }
 

@@ -152,7 +152,7 @@ func (f offices) CallHome(ctx context.Context, address string, call func(context
 	if !ok {
 		return true, nil
 	}
-	if err := f.o.Host().Company.CheckOfficeAccess(ctx, u.Home); err != nil {
+	if err := f.o.Host().Company.CheckUserAccess(ctx, u); err != nil {
 		return false, err
 	}
 	return f.callAt(ctx, u.Home, call)

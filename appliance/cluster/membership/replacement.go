@@ -1,0 +1,126 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/setting"
+	"posthouse/appliance/users/accounts"
+	"posthouse/mesh/domain"
+)
+
+// replace has the office with the given name take over from all revoked nodes named lost. It can be repeated.
+func (ms *Members) replace(ctx context.Context, lost, name string) error {
+	by, err := ms.cl.Company.NodeByName(name)
+	if err != nil {
+		return err
+	}
+	plan, err := accounts.PlanReplacement(ms.cl.state, lost, by)
+	if err != nil {
+		return err
+	}
+	for _, r := range plan {
+		if err := ms.takeOver(ctx, r, by); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (ms *Members) takeOver(ctx context.Context, r accounts.Replacement, by *domain.Node) error {
+	cl := ms.cl
+	// The office is inherited first, because a machine that already has users no longer counts as new.
+	if r.Inherits {
+		if r.HasMailboxes {
+			users := slices.DeleteFunc(cl.state.Users(), func(u *domain.User) bool { return u.Home != r.Old.ID })
+			if _, err := cl.d.Failover.CheckRehome(ctx, users, r.Old, by.ID); err != nil {
+				return err
+			}
+		}
+		if err := ms.inherit(ctx, r.Old, by); err != nil {
+			return err
+		}
+	}
+	if r.HasMailboxes {
+		if err := cl.d.Failover.PrepareReplacement(ctx, r.Old, by.ID); err != nil {
+			return err
+		}
+	} else if r.Old.ReplacedBy != 0 {
+		return nil // restores look for the old machine's mailboxes at that office
+	}
+	_, err := cl.Propose(ctx, &domain.ReplaceNode{Old: r.Old.ID, New: by.ID})
+	return err
+}
+
+// inherit makes by the successor of old. One command changes all settings and, with them, the office of the users, so no
+// user is without the office's groups or rules in between. It comes last, so that an interrupted call is repeated in full.
+func (ms *Members) inherit(ctx context.Context, old, by *domain.Node) error {
+	cl := ms.cl
+	if err := ms.inheritRecords(ctx, old, by); err != nil {
+		return err
+	}
+	err := setting.Edit(ctx, cl.Company, func(changes map[string]string) error {
+		if current := cl.state.CurrentOffice(old.ID); current != old.ID && current != by.ID {
+			return apitypes.Errorf(apitypes.Conflict, "node.replaced", "%s has already been replaced by %s.", old.Name, cl.state.NodeName(current))
+		}
+		key, value := domain.SuccessorSetting(old, by.ID)
+		changes[key] = value
+		s := &part.Succession{Old: old, New: by, Stored: cl.state.Settings().Values, Changes: changes}
+		if _, isTaken := cl.state.NodeByName(old.Name); !isTaken {
+			s.Move(domain.OfficeNameKey+strings.ToLower(old.Name), domain.OfficeNameKey+strings.ToLower(by.Name))
+		}
+		return cl.d.Inherit(s)
+	})
+	if err != nil {
+		return err
+	}
+	return cl.Company.RecordAudit(ctx, fmt.Sprintf("%s inherited the users, groups, rules and settings of %s", by.Name, old.Name))
+}
+
+// inheritRecords passes on what is stored outside the settings: the devices, and the values in the node's record.
+func (ms *Members) inheritRecords(ctx context.Context, old, by *domain.Node) error {
+	cl := ms.cl
+	for {
+		isDone := false
+		_, err := cl.Company.Update(ctx, func() (domain.Body, error) {
+			devices := cl.state.AllDevices()
+			i := slices.IndexFunc(devices, func(d *domain.Device) bool { return d.Node == old.ID })
+			if isDone = i < 0; isDone {
+				return nil, nil
+			}
+			device := *devices[i]
+			device.Node = by.ID
+			return &domain.PutDevice{Device: device}, nil
+		})
+		if err != nil {
+			return err
+		}
+		if isDone {
+			break
+		}
+	}
+	c := domain.UpdateNode{Node: by.ID}
+	if by.Priority == 0 && old.Priority != 0 {
+		c.Priority = &old.Priority
+	}
+	if !by.MX && cl.d.Reachability.KeepsMX(old) {
+		c.MX = new(true)
+	}
+	if by.ClientName == "" && old.ClientName != "" {
+		if err := ms.checkClientName(ctx, by, old.ClientName); err == nil {
+			c.ClientName = &old.ClientName
+		} else if err := cl.Company.RecordAudit(ctx,
+			fmt.Sprintf("%s cannot use the host name %s, which the office had for mail clients", by.Name, old.ClientName)); err != nil {
+			return err
+		}
+	}
+	if c == (domain.UpdateNode{Node: by.ID}) {
+		return nil
+	}
+	_, err := cl.Propose(ctx, &c)
+	return err
+}

@@ -1,0 +1,63 @@
+package accounts
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/mesh/domain"
+)
+
+// Replacement says what an office takes over from one removed node.
+type Replacement struct {
+	Old *domain.Node
+	// HasMailboxes reports that Old still hosts mailboxes, possibly only of deleted users.
+	HasMailboxes bool
+	// Inherits reports that the office becomes the successor of Old; see domain.Machine.CurrentOffice.
+	Inherits bool
+}
+
+// PlanReplacement returns what by takes over from the removed nodes named lost, the most recent first. It inherits their office
+// if it has the same name or no users of its own, who would gain the lost office's rights. The result is empty if the
+// replacement is complete, and the error says that there is nothing to replace.
+func PlanReplacement(state *domain.Machine, lost string, by *domain.Node) (plan []Replacement, err error) {
+	users := append(state.Users(), state.DeletedUsers(0)...)
+	canInherit := strings.EqualFold(by.Name, lost) ||
+		!slices.ContainsFunc(state.Users(), func(u *domain.User) bool { return isPerson(u) && state.OfficeOf(u) == by.ID })
+	err = apitypes.Errorf(apitypes.NotFound, "node.nobody",
+		"There is no revoked office named %s that hosted users. If the office is lost, revoke its access first.", lost)
+	isReplaced := false
+	for _, old := range state.Nodes() {
+		if old.Member() || !strings.EqualFold(old.Name, lost) {
+			continue
+		}
+		current := state.CurrentOffice(old.ID)
+		r := Replacement{Old: old, HasMailboxes: slices.ContainsFunc(users, func(u *domain.User) bool { return u.Home == old.ID })}
+		isOpen := current == old.ID && (old.Revoked || r.HasMailboxes) // a decommissioned office has no successor
+		r.Inherits = isOpen && canInherit
+		switch {
+		case r.Inherits || r.HasMailboxes || current == by.ID && old.ReplacedBy == 0:
+			plan = append(plan, r)
+		case current == by.ID || old.ReplacedBy == by.ID:
+			isReplaced = true
+		case isOpen:
+			err = apitypes.Errorf(apitypes.NotFound, "node.nobody", "%s hosts no mailboxes, and %s has users of its own.", old.Name, by.Name).
+				WithNext("To continue the lost office, add a new machine and use that as the replacement.")
+		}
+	}
+	if len(plan) == 0 && !isReplaced {
+		return nil, err
+	}
+	slices.SortFunc(plan, func(a, b Replacement) int { return cmp.Compare(b.Old.Removed, a.Old.Removed) })
+	return plan, nil
+}
+
+// inherit passes on an office's defaults for new users, its automatic groups and its administrators.
+func inherit(s *part.Succession) error {
+	s.MoveKey(defaultsKey.Name)
+	s.ReplaceID(fillsValue)
+	s.ReplaceID(rolePrefix)
+	return nil
+}
