@@ -34,11 +34,13 @@ func (p *Part) Text(r io.Reader) io.Reader {
 
 // guess passes UTF-8 through. From the first invalid byte on, it decodes the input as windows-1252.
 type guess struct {
-	r    io.Reader
-	buf  [4096]byte
-	n    int
-	err  error
-	rest io.Reader // set once the input is not UTF-8
+	r   io.Reader
+	buf [4096]byte
+	n   int
+	// valid counts the bytes at the start of buf that are known to be UTF-8. A short Read may have left part of a character there.
+	valid int
+	err   error
+	rest  io.Reader // set once the input is not UTF-8
 }
 
 func (g *guess) Read(p []byte) (int, error) {
@@ -46,7 +48,7 @@ func (g *guess) Read(p []byte) (int, error) {
 		if g.rest != nil {
 			return g.rest.Read(p)
 		}
-		whole := 0
+		whole := g.valid
 		for whole < g.n {
 			if g.buf[whole] < utf8.RuneSelf {
 				whole++
@@ -63,7 +65,7 @@ func (g *guess) Read(p []byte) (int, error) {
 		}
 		if whole > 0 {
 			n := copy(p, g.buf[:whole])
-			g.n = copy(g.buf[:], g.buf[n:g.n])
+			g.n, g.valid = copy(g.buf[:], g.buf[n:g.n]), whole-n
 			return n, nil
 		}
 		if g.n > 0 && (g.err != nil || utf8.FullRune(g.buf[:g.n])) {
