@@ -9,7 +9,6 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/users/accounts"
 	"posthouse/mesh/domain"
 )
 
@@ -55,7 +54,7 @@ func TestFailoverUsesTheMostCurrentCompleteReplica(t *testing.T) {
 		c.setOff("plzen", false)
 		time.Sleep(2 * placementInterval)
 		hq.expectAlerts("replica.returned")
-		if accounts.OfficeOf(c.user(anna)) != anna.Home {
+		if c.user(anna).OwnNode() != anna.Home {
 			c.t.Error("a failover changed the office that the user belongs to")
 		}
 		c.propose(&domain.SetHome{User: anna.ID, Home: 1})
@@ -296,7 +295,7 @@ func TestUsersNeverJoinTheOfficeOfTheirReplica(t *testing.T) {
 			}
 			time.Sleep(2 * placementInterval)
 			c.expectHome(david, wantHome)
-			if got := accounts.OfficeOf(c.user(david)); got != david.Home {
+			if got := c.user(david).OwnNode(); got != david.Home {
 				c.t.Errorf("%s: the user belongs to %s", steps, c.state.NodeName(got))
 			}
 		})

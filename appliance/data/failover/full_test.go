@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"posthouse/appliance/data/replicas"
-	"posthouse/appliance/users/accounts"
 	"posthouse/mesh/domain"
 )
 
@@ -66,7 +65,7 @@ func TestFailoverWithoutRoomInTheAttributes(t *testing.T) {
 		c.must(err)
 		c.expectHome(petr, "hq")
 		c.expectText(f.NextSteps, "in the account petr@company.test, notifications were turned off")
-		if u := c.user(petr); accounts.OfficeOf(u) != petr.Home || len(u.Attributes) != domain.MaxAttributes {
+		if u := c.user(petr); u.OwnNode() != petr.Home || len(u.Attributes) != domain.MaxAttributes {
 			c.t.Errorf("the attributes are %v", u.Attributes)
 		}
 		c.expectHome(eva, "plzen") // nothing of hers may be removed

@@ -50,7 +50,7 @@ func TestAbandonedMoveKeepsAFailedOverUsersOffice(t *testing.T) {
 	if err := v.point(t.Context(), &domain.SetHome{User: anna, Home: 1, IfVersion: 1}); err != nil {
 		t.Fatal(err)
 	}
-	if u, _ := hq.State.User(anna); accounts.OfficeOf(u) != 2 {
-		t.Errorf("the user now belongs to %s", accounts.OfficeOf(u))
+	if u, _ := hq.State.User(anna); u.OwnNode() != 2 {
+		t.Errorf("the user now belongs to %s", u.OwnNode())
 	}
 }

@@ -9,7 +9,6 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
-	"posthouse/appliance/users/accounts"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -84,7 +83,7 @@ func (rs *restorer) machinesFor(ctx context.Context, r apitypes.RestoreRequest) 
 			continue
 		}
 		machines = append(machines, x.ID)
-		if hasUser && (!slices.Contains(u.Before, x.ID) || r.Office == "" && accounts.OfficeOf(u) == x.ID) {
+		if hasUser && (!slices.Contains(u.Before, x.ID) || r.Office == "" && u.OwnNode() == x.ID) {
 			continue // the user was never there, or continued from a replica
 		}
 		if at, isPending := backup.RestoreOf(state, x.ID); !x.Member() && (isPending || !at.IsZero()) {

@@ -25,14 +25,11 @@ func FailoverValue(office mesh.NodeID, homeVersion uint64) string {
 	return fmt.Sprintf("%s %d", office, homeVersion)
 }
 
-// OfficeOf returns u.OwnNode, which a replacement does not change. For the user's current office, see domain.Machine.OfficeOf.
-func OfficeOf(u *domain.User) mesh.NodeID { return u.OwnNode() }
-
 // KeepOffice makes a user stay with the current office through the next change of the home version. It must
 // succeed before a change that is not an administrator's choice of office, such as a failover.
 // If the user's attributes are full, the note replaces a notification device, as in an offboarding.
 func KeepOffice(ctx context.Context, u *domain.User, propose func(context.Context, domain.Body) (domain.Result, error)) error {
-	note := map[string]string{FailoverAttribute: FailoverValue(OfficeOf(u), u.HomeVersion+1)}
+	note := map[string]string{FailoverAttribute: FailoverValue(u.OwnNode(), u.HomeVersion+1)}
 	if u.Attributes[FailoverAttribute] == note[FailoverAttribute] {
 		return nil
 	}
@@ -54,7 +51,7 @@ func noteOffice(u *domain.User, value string) []domain.Body {
 func (acc *Accounts) recordOffice(body domain.Body) []domain.Body {
 	if c, ok := body.(*domain.DeleteUser); ok && replicas.IsEnabled(acc.state) {
 		if u, ok := acc.state.User(c.User); ok && len(u.Attributes) < domain.MaxAttributes-1 { // recordOwnedGroups needs one too
-			return noteOffice(u, FailoverValue(OfficeOf(u), u.HomeVersion+1))
+			return noteOffice(u, FailoverValue(u.OwnNode(), u.HomeVersion+1))
 		}
 	}
 	return nil
@@ -76,9 +73,9 @@ func KeepDeletedOffices(ctx context.Context, state *domain.Machine, lost mesh.No
 	propose func(context.Context, domain.Body) (domain.Result, error)) error {
 	var entries []string
 	for _, u := range state.DeletedUsers(0) {
-		isNoted := u.Attributes[FailoverAttribute] == FailoverValue(OfficeOf(u), u.HomeVersion+1)
+		isNoted := u.Attributes[FailoverAttribute] == FailoverValue(u.OwnNode(), u.HomeVersion+1)
 		if u.Home == lost && !isNoted && keptOffice(state, u) == 0 {
-			entries = append(entries, deletionTag(u)+"="+OfficeOf(u).String())
+			entries = append(entries, deletionTag(u)+"="+u.OwnNode().String())
 		}
 	}
 	for chunk := range slices.Chunk(entries, deletedPerValue) {
@@ -148,7 +145,7 @@ func (acc *Accounts) restoreOffice(body domain.Body, kept mesh.NodeID) []domain.
 	if !ok {
 		return nil
 	}
-	if office := cmp.Or(kept, OfficeOf(u)); office != u.Home {
+	if office := cmp.Or(kept, u.OwnNode()); office != u.Home {
 		return noteOffice(u, FailoverValue(office, u.HomeVersion))
 	}
 	return noteOffice(u, "")

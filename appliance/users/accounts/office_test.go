@@ -19,7 +19,7 @@ func TestFailedOverUsersBelongToTheirOfficeUntilMoved(t *testing.T) {
 	}
 	for version, want := range map[uint64]mesh.NodeID{4: 2, 5: 2, 6: 1} {
 		u := &domain.User{Home: 1, HomeVersion: version, Attributes: map[string]string{"failover.from": stored}}
-		if got := OfficeOf(u); got != want {
+		if got := u.OwnNode(); got != want {
 			t.Errorf("at home version %d, the user belongs to %s, want %s", version, got, want)
 		}
 	}
@@ -57,8 +57,8 @@ func TestDeletedUsersKeepTheirOfficeThroughFailovers(t *testing.T) {
 	wantRestoredAt := func(id mesh.ID, want mesh.NodeID) {
 		t.Helper()
 		must(acc.h.Company.Propose(t.Context(), &domain.RestoreUser{User: id}))
-		if u, _ := state.User(id); u.Home != hq || OfficeOf(u) != want {
-			t.Errorf("%s is hosted at %s and belongs to %s, want %s", u.Address, u.Home, OfficeOf(u), want)
+		if u, _ := state.User(id); u.Home != hq || u.OwnNode() != want {
+			t.Errorf("%s is hosted at %s and belongs to %s, want %s", u.Address, u.Home, u.OwnNode(), want)
 		}
 	}
 	wantDue := func(when string, want int) (todo []func(context.Context) error) {
