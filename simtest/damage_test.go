@@ -146,7 +146,7 @@ func TestDamagedRecordsReturnAfterARebuild(t *testing.T) {
 			runDamage(t, "hq", func(s *damageStory, w *World) {
 				before, err := w.Open("plzen", false)
 				s.must(err)
-				for range 20 { // the log goes on
+				for range 20 { // append later records to the log
 					w.mail("plzen", "praha", "other", 1)
 				}
 				time.Sleep(5 * time.Second)

@@ -21,7 +21,7 @@ import (
 	"posthouse/transport"
 )
 
-// An empty mailbox that stands in for a lost one has no rules, list members or bookings, so it would mishandle mail.
+// An empty mailbox that replaces a lost one has no rules, list members or bookings, so it would mishandle mail.
 // It defers mail until it is restored. See "Mailboxes that await a restore" in appliance/data/DESIGN.md.
 
 const (

@@ -151,7 +151,7 @@ func (a *Archives) search(ctx context.Context, r apitypes.ArchiveSearch) (apityp
 	if err != nil {
 		return out, err
 	}
-	for _, x := range a.state.Nodes() { // copies stand in for unreachable, restored and former offices
+	for _, x := range a.state.Nodes() { // search the copies for unreachable, restored and former offices
 		away := func(x *domain.Node) bool { return slices.Contains(silent, x.Name) }
 		needsCopy := away(x) || slices.Contains(incomplete, x.Name)
 		if !x.Member() || needsCopy {

@@ -39,7 +39,7 @@ func (s *Service) acceptHeldPost(t *rows.Tx, c part.RowChange) error {
 	return put(t, c.Key, &row)
 }
 
-// acceptUnsubscription removes a member who has left at the former home. The log names each change for the administrator.
+// acceptUnsubscription removes a member who unsubscribed at the former home. The log names each change for the administrator.
 func (s *Service) acceptUnsubscription(t *rows.Tx, c part.RowChange) error {
 	l := List{User: &domain.User{Mailbox: c.Mailbox}}
 	key := c.Key[len(l.key(memberRows, "")):]
