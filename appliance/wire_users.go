@@ -11,6 +11,7 @@ import (
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/officemail"
 	"posthouse/appliance/mailflow/routing"
+	"posthouse/appliance/monitor/clocks"
 	"posthouse/appliance/monitor/connections"
 	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/security/signin"
@@ -45,6 +46,7 @@ func newAccounts(n *Node) *accounts.Accounts {
 		MailboxUsage: func(ctx context.Context, u *domain.User) (apitypes.MailboxUsage, bool) {
 			return n.mailboxes.Usage(ctx, u)
 		},
+		IsClockDisputed:   func(ctx context.Context) bool { return clocks.IsDisputed(ctx, n.host("clocks")) },
 		CheckRehome:       replicaChecks{n}.CheckRehome,
 		AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.IsMailboxPassword,
 		IsForwardingBlocked: n.forwardingPolicy().Blocks, ListReferences: n.listReferences,

@@ -74,11 +74,17 @@ func (m *monitor) check(ctx context.Context) error {
 	return m.h.Clock.Save(ctx, m.isDisputed)
 }
 
-// compare raises the alert if more offices contradict this clock than confirm it. The others show it from this office's
-// report. Offices that are unreachable or older do not count.
-func (m *monitor) compare(ctx context.Context) {
+// IsDisputed asks the other offices for the time, and reports whether more contradict this office's clock than confirm it.
+func IsDisputed(ctx context.Context, h part.Host) bool {
+	m := &monitor{h: h}
+	m.poll(ctx)
+	return m.isDisputed
+}
+
+// poll sets differing and isDisputed, and returns the largest difference. Offices that are unreachable or older do not count.
+func (m *monitor) poll(ctx context.Context) (largest time.Duration) {
 	m.comparedAt, m.comparedWall, m.differing = time.Now(), m.h.Now(), nil
-	agreeing, largest := 0, time.Duration(0)
+	agreeing := 0
 	for _, x := range m.h.Company.State().Members() {
 		if x.ID == m.h.Offices.Self() || !m.h.Offices.IsReachable(x.ID) {
 			continue
@@ -92,7 +98,14 @@ func (m *monitor) compare(ctx context.Context) {
 			m.differing, largest = append(m.differing, x.Name), max(largest, difference)
 		}
 	}
-	if m.isDisputed = len(m.differing) > agreeing; !m.isDisputed {
+	m.isDisputed = len(m.differing) > agreeing
+	return largest
+}
+
+// compare raises the alert if this clock is disputed. The other offices show it from this office's report.
+func (m *monitor) compare(ctx context.Context) {
+	largest := m.poll(ctx)
+	if !m.isDisputed {
 		m.h.Alerts.Clear(alerts.ClockDiffers, "")
 		return
 	}

@@ -55,6 +55,8 @@ type Deps struct {
 	ReplaceCodeKey func(context.Context) error
 	// IsForwardingBlocked reports whether the company forbids forwarding to an address.
 	IsForwardingBlocked func(address string) bool
+	// IsClockDisputed reports whether more offices contradict this office's clock than confirm it.
+	IsClockDisputed func(context.Context) bool
 }
 
 // Accounts creates, changes and deletes users, groups, aliases, rooms, shared mailboxes, devices

@@ -47,6 +47,7 @@ func company(b testing.TB, aliases int) *Accounts {
 	h.Company = &testCompany{Company: h.Company, propose: propose, now: time.Now}
 	h.Offices = &testOffices{Offices: h.Offices, master: hq.ID}
 	return New(h, Deps{SourceOf: func(mesh.ID) Source { return Source{} },
+		IsClockDisputed: func(context.Context) bool { return false },
 		EditCredentials: func(_ context.Context, account credentials.Account, c credentials.Change) error {
 			command, err := c.Command(state, account, time.Now())
 			if command != nil {

@@ -2,6 +2,7 @@ package accounts
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -24,6 +25,8 @@ const (
 	// lookAgain limits the wait for a date, because the clock may be set in the meantime.
 	lookAgain = time.Hour
 )
+
+var errClockDisputed = errors.New("a step is due by this office's clock, which other offices contradict")
 
 // scheduler is the state of runDue.
 type scheduler struct {
@@ -123,7 +126,13 @@ func (acc *Accounts) due() (todo []func(context.Context) error, next time.Time) 
 	}
 	on := func(at time.Time, do func(context.Context) error) {
 		if !at.After(acc.h.Company.Now()) {
-			todo = append(todo, do)
+			todo = append(todo, func(ctx context.Context) error {
+				// After a jump or an outage, only the other offices can tell whether the date has come.
+				if at.After(acc.h.TrustedNow()) && acc.d.IsClockDisputed(ctx) {
+					return errClockDisputed
+				}
+				return do(ctx)
+			})
 		} else if next.IsZero() || at.Before(next) {
 			next = at
 		}
