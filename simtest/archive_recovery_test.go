@@ -86,26 +86,6 @@ func (s archiveStory) restoreMachine(o *Office, files map[string][]byte) {
 	o.start()
 }
 
-// moveStaged does on a simulated disk what backup.Install does with real files.
-func (s archiveStory) moveStaged(disk *simfs.FS, from, to string) {
-	s.must(disk.MkdirAll(to))
-	for _, dir := range []string{to, from} {
-		files, err := disk.ReadDir(dir)
-		s.must(err)
-		for _, f := range files {
-			path := filepath.Join(dir, f.Name)
-			if dir == from && f.Dir {
-				s.moveStaged(disk, path, filepath.Join(to, f.Name))
-			} else if dir == from {
-				disk.Poke(filepath.Join(to, f.Name), disk.Peek(path))
-			}
-			if !f.Dir {
-				disk.Poke(path, nil)
-			}
-		}
-	}
-}
-
 func (s archiveStory) wantNoAlert(name string) {
 	s.t.Helper()
 	for _, o := range s.w.members() {

@@ -51,6 +51,10 @@ func (l *lifecycle) check() {
 	l.checkSecurity()
 	l.checkFilter()
 	l.checkParts()
+	if l.disasters != nil {
+		l.checkArchive()
+		l.checkHall()
+	}
 	for _, violation := range l.w.violations {
 		l.t.Error(violation)
 	}
@@ -149,6 +153,9 @@ func (l *lifecycle) checkMail() {
 			continue
 		}
 		tracked, other := l.listMail(a)
+		if l.disasters != nil {
+			tracked = l.disasters.withoutRebuiltTwins(tracked)
+		}
 		l.compare("the mail that "+a.role+" can read", tracked, l.visibleMail(a))
 		if slices.Contains(l.newcomers, a) && len(other) > 0 {
 			l.t.Errorf("%s has received %q", a.role, other)
@@ -318,6 +325,9 @@ func (l *lifecycle) listReferences(query apitypes.ReferenceQuery) (all []string)
 		l.t.Errorf("the references at %q are missing", list.Unreachable)
 	}
 	for _, r := range list.References {
+		if strings.HasPrefix(r.Holder, officeGroup) || strings.HasPrefix(r.Target, officeGroup) {
+			continue // these follow from the user's office; see listAccess
+		}
 		all = append(all, fmt.Sprintf("%s holder=%s target=%s label=%s disabled=%v paused=%v", r.Kind, l.roleOf(r.Holder), l.roleOf(r.Target),
 			r.Label, r.Disabled, r.Paused))
 	}

@@ -37,7 +37,7 @@ func (l *lifecycle) must(err error) {
 	}
 }
 
-// admin returns the API of hq, which is never offline, closed or lost.
+// admin returns the API of hq, which is never offline or closed, and is lost only with the whole company.
 func (l *lifecycle) admin() *api.Client { return l.w.Office("hq").API() }
 
 func (l *lifecycle) dialIMAP(office string, config *tls.Config) *imapclient.Client {
@@ -284,7 +284,9 @@ func (l *lifecycle) send(office string, user *account, from, to, message string)
 	l.must(err)
 	defer c.close()
 	codes, err := c.send(from, []string{to}, message)
-	l.must(err)
+	if l.must(err); codes[0] == 250 && l.disasters != nil {
+		l.disasters.archived = append(l.disasters.archived, l.find(`Subject: (.*)\r`, message))
+	}
 	return codes[0]
 }
 

@@ -350,23 +350,34 @@ func (l *lifecycle) restoreMachine(o *Office, files map[string][]byte) string {
 		l.must(disk.MkdirAll(dir))
 		disk.Poke(filepath.Join(folder, name), content)
 	}
+	l.startEmptyMachine(o, disk)
+	l.restoreEmptyMachine(o, apitypes.RestoreRequest{From: folder})
+	return folder
+}
+
+// startEmptyMachine replaces an office's machine with one that has the given disk and no company.
+func (l *lifecycle) startEmptyMachine(o *Office, disk *simfs.FS) {
 	o.PowerCut(simfs.LoseAll, DropView)
 	o.waitExited()
 	o.wipe(disk, election.NewMemStorage())
 	l.must(os.RemoveAll(o.cfg.DataDir))
-	o.votesOnDisk = true // the restore writes the election's files
+	o.votesOnDisk = true // a restore writes the election's files
 	o.Start()
 	l.w.Until("the empty machine has started", time.Minute, func() bool { return o.Status().State == "fresh" && o.Status().Code != "" })
+}
+
+// restoreEmptyMachine restores an office from the folder or bucket in r.
+func (l *lifecycle) restoreEmptyMachine(o *Office, r apitypes.RestoreRequest) {
+	r.Office, r.Key = o.Name, l.backupKey
 	func() {
 		defer o.lock()() // delays the restart
 		empty := o.process()
-		l.must(api.Restore.Do(Ctx(), empty.api, apitypes.RestoreRequest{Office: o.Name, From: folder, Key: l.backupKey}))
+		l.must(api.Restore.Do(Ctx(), empty.api, r))
 		l.w.Until("the node exits to become the office", time.Minute, func() bool { return !l.isRestoring(empty) && !o.Up() })
 		l.installStaged(o)
 		o.start()
 	}()
 	l.w.Until("the restore has ended", 5*time.Minute, func() bool { return o.Status().State == serving && !l.isRestoring(o.process()) })
-	return folder
 }
 
 func (l *lifecycle) isRestoring(p *process) bool {
@@ -399,25 +410,34 @@ func (l *lifecycle) restoreMissingMailboxes(o *Office, folder string) {
 	l.must(api.AcknowledgeAlerts.Do(Ctx(), o.API(), apitypes.AlertAcknowledgment{}))
 }
 
-// installStaged does what "posthouse serve" does between two runs of a node. backup.Install handles
-// only real files, so the message log is moved on the simulated disk here.
+// installStaged does what "posthouse serve" does between two runs of a node.
 func (l *lifecycle) installStaged(o *Office) {
 	o.waitExited()
 	l.must(backup.Install(o.cfg.DataDir))
 	staging := filepath.Dir(backup.StagingDir(o.cfg.DataDir, 0))
 	staged, err := o.disk().ReadDir(staging)
 	l.must(err)
-	disk, from, to := o.disk(), filepath.Join(staging, staged[0].Name, "log"), filepath.Join(o.cfg.DataDir, "log")
+	l.moveStaged(o.disk(), filepath.Join(staging, staged[0].Name), o.cfg.DataDir)
+	o.view = &kv.Memory{}
+	o.view.KeepHistory()
+}
+
+// moveStaged does on a simulated disk what backup.Install does with real files.
+func (l *lifecycle) moveStaged(disk *simfs.FS, from, to string) {
+	l.must(disk.MkdirAll(to))
 	for _, dir := range []string{to, from} {
 		files, err := disk.ReadDir(dir)
 		l.must(err)
 		for _, f := range files {
-			if dir == from {
-				disk.Poke(filepath.Join(to, f.Name), disk.Peek(filepath.Join(from, f.Name)))
+			path := filepath.Join(dir, f.Name)
+			if dir == from && f.Dir {
+				l.moveStaged(disk, path, filepath.Join(to, f.Name))
+			} else if dir == from {
+				disk.Poke(filepath.Join(to, f.Name), disk.Peek(path))
 			}
-			disk.Poke(filepath.Join(dir, f.Name), nil)
+			if !f.Dir {
+				disk.Poke(path, nil)
+			}
 		}
 	}
-	o.view = &kv.Memory{}
-	o.view.KeepHistory()
 }

@@ -30,7 +30,7 @@ const (
 func (l *lifecycle) build() {
 	w := l.w
 	l.phone, l.stepBegan = newPhone(l.t), time.Now()
-	w.push = l.phone
+	w.push, w.otherHosts = l.phone, map[string]netip.Addr{bucketHost: netip.MustParseAddr("203.0.113.90")}
 	for _, o := range w.Offices {
 		o.cfg.Listen.HTTPS = netip.AddrPortFrom(o.Addr, 443).String()
 	}

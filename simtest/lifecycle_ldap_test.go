@@ -14,6 +14,11 @@ func (l *lifecycle) turnOnLDAP() {
 // checkLDAP checks that every office lists the current addresses. Eva searches if she can sign in, and otherwise Olga.
 func (l *lifecycle) checkLDAP() {
 	want := []string{l.at("all"), l.at("sales"), l.at("room"), l.address(l.list)}
+	if l.disasters != nil {
+		for _, local := range l.disasters.listed {
+			want = append(want, l.at(local))
+		}
+	}
 	for _, a := range l.accounts {
 		if !a.isDeleted && !a.isOffboarded {
 			want = append(want, l.address(a))

@@ -79,6 +79,7 @@ type lifecycle struct {
 
 	offline     *Office // the office that is offline during the current event, or nil
 	sinceBackup *lifecycleEvent
+	disasters   *disasterModel // nil unless the sequence has disasters
 
 	hasReplicas      bool
 	hasEvaFailedOver bool

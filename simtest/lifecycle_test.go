@@ -173,24 +173,38 @@ func TestLifecycleUserDeletedAfterMovingToALostOffice(t *testing.T) {
 	})
 }
 
-// TestLifecycleRandomSequences runs seeds 1 to the value of LIFECYCLE_SEEDS. By default it runs seed 1
+// lifecycleSeeds returns the seeds from 1 to the value of LIFECYCLE_SEEDS or, if that is not set, the defaults.
+func lifecycleSeeds(t *testing.T, defaults ...int) (seeds []int) {
+	text := os.Getenv("LIFECYCLE_SEEDS")
+	if text == "" {
+		return defaults
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil {
+		t.Fatalf("LIFECYCLE_SEEDS: %v", err)
+	}
+	for i := range n {
+		seeds = append(seeds, i+1)
+	}
+	return seeds
+}
+
+// bringEvaBack ends a sequence, because only Eva can see all of her data.
+func (l *lifecycle) bringEvaBack() {
+	for _, e := range []lifecycleEvent{restoreUser, undoOffboarding} { // only Eva can see all of her data
+		if e.isPossible(l) {
+			l.apply(lifecycleStep{event: e})
+		}
+	}
+}
+
+// By default, TestLifecycleRandomSequences runs seed 1
 // and two that have found defects: 7 restores an offboarded user from another office's backup, and 16
 // offboards a user whose office is disconnected. Each seed is a subtest, such as seed=7.
 // Seeds that are multiples of three have replicas from the start, and include failovers.
 func TestLifecycleRandomSequences(t *testing.T) {
 	const steps = 10
-	seeds := []int{1, 7, 16}
-	if text := os.Getenv("LIFECYCLE_SEEDS"); text != "" {
-		n, err := strconv.Atoi(text)
-		if err != nil {
-			t.Fatalf("LIFECYCLE_SEEDS: %v", err)
-		}
-		seeds = nil
-		for i := range n {
-			seeds = append(seeds, i+1)
-		}
-	}
-	for _, seed := range seeds {
+	for _, seed := range lifecycleSeeds(t, 1, 7, 16) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			runLifecycle(t, uint64(seed), func(l *lifecycle) {
 				officeEvents := []lifecycleEvent{closeOffice, restoreOffice}
@@ -201,11 +215,7 @@ func TestLifecycleRandomSequences(t *testing.T) {
 				for range steps {
 					l.apply(l.randomStep(officeEvents))
 				}
-				for _, e := range []lifecycleEvent{restoreUser, undoOffboarding} { // only Eva can see all of her data
-					if e.isPossible(l) {
-						l.apply(lifecycleStep{event: e})
-					}
-				}
+				l.bringEvaBack()
 			})
 		})
 	}
