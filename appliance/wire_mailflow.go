@@ -157,6 +157,7 @@ func newRouter(n *Node) *routing.Router {
 	return routing.New(n.host("routing"), routing.Deps{StateAge: n.cluster.Elections.StateAge,
 		IsUnreadable: func() bool { return n.cluster.Elections.DataError() != nil },
 		IsRevoked:    n.cluster.Peers.IsRevoked, IsPendingMailbox: n.reconciler.IsPendingMailbox, IsMailboxFull: n.space.IsMailboxFull,
+		Outbound: func(id mesh.NodeID) mesh.Outbound { return n.sending.Outbound(id) },
 		IsPendingAddress: func(a mesh.Address) bool {
 			return n.reconciler.IsPendingAddress(a) || merge.IsPendingDomain(n.state, a.Domain)
 		},

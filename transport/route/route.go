@@ -7,6 +7,7 @@
 package route
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -67,6 +68,9 @@ type State struct {
 	Lookup Lookup
 	// Age is the time since the last contact with the master, when the domain state was known to be current.
 	Age time.Duration
+	// OutboundOf returns the mode of a signed-in user's own office, which need not be this one. If it is nil or returns
+	// "", this node's mode applies.
+	OutboundOf func(login string) mesh.Outbound
 }
 
 // CurrentFor is the maximum Age at which an unknown recipient is rejected permanently on port 25.
@@ -245,6 +249,15 @@ func Gateways(v *mesh.View, rank func(mesh.NodeID) int) []mesh.NodeID {
 	return ids
 }
 
+// outbound returns the mode that decides whether a message may have external recipients.
+func (s State) outbound(env *transport.Envelope) mesh.Outbound {
+	self, _ := s.View.Member(s.View.Self)
+	if env.Login == "" || s.OutboundOf == nil {
+		return self.Outbound
+	}
+	return cmp.Or(s.OutboundOf(env.Login), self.Outbound)
+}
+
 // isInternal reports whether a message comes from within the company.
 func isInternal(o transport.Origin) bool { return o != transport.OriginOutside && o != 0 }
 
@@ -255,7 +268,7 @@ func (s State) resolve(env *transport.Envelope, a mesh.Address) (Resolution, *tr
 		if !isInternal(env.Origin) {
 			return res, transport.Faultf(550, "5.7.1", "Relaying denied: sign in to send to other domains")
 		}
-		if self, _ := s.View.Member(s.View.Self); self.Outbound == mesh.OutboundNone && env.Origin != transport.OriginLocal {
+		if env.Origin != transport.OriginLocal && s.outbound(env) == mesh.OutboundNone {
 			return res, transport.Faultf(550, "5.7.1", "This office does not send mail to other domains")
 		}
 	case res.Elsewhere:

@@ -35,6 +35,8 @@ type Deps struct {
 	IsPendingMailbox func(mesh.MailboxID) bool
 	// IsMailboxFull reports whether a mailbox's home has announced that it is over its quota.
 	IsMailboxFull func(home mesh.NodeID, m mesh.MailboxID) bool
+	// Outbound returns how an office sends mail to the Internet.
+	Outbound func(mesh.NodeID) mesh.Outbound
 	// Verify asks the server at host and port whether it accepts mail for address; see callout.Callout.Verify.
 	Verify func(ctx context.Context, client netip.Addr, host string, port uint16, address string) error
 	// OnReject is called for each recipient that is refused in an SMTP session.
@@ -97,7 +99,14 @@ func DeliveryHome(state *domain.Machine, m mesh.MailboxID) (home mesh.NodeID, ve
 
 // Routing returns the current input of routing decisions.
 func (r *Router) Routing() route.State {
-	return route.State{View: r.h.Offices.View(), Lookup: r, Age: r.d.StateAge()}
+	return route.State{View: r.h.Offices.View(), Lookup: r, Age: r.d.StateAge(), OutboundOf: r.outboundOf}
+}
+
+func (r *Router) outboundOf(login string) mesh.Outbound {
+	if u, ok := r.state.Login(login); ok {
+		return r.d.Outbound(r.state.OfficeOf(u))
+	}
+	return ""
 }
 
 // ResolveReport routes a delivery report to an address, for the queue.
