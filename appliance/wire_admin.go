@@ -191,6 +191,9 @@ func newStatus(n *Node) *status.Monitor {
 		},
 		AcknowledgeRestore: n.mailboxes.Moves.AcknowledgeRestore,
 		AcknowledgeDamagedMail: func(ctx context.Context, name, subject string) error {
+			if n.mailboxes.Moves.AcknowledgeLoss(subject) {
+				return nil
+			}
 			return n.mailboxes.Repairs.Acknowledge(ctx, name, subject)
 		},
 		CollectAlerts: func(now time.Time, add func(alerts.Condition)) {

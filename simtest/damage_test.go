@@ -296,3 +296,115 @@ func TestDamagedReplicaDoesNotReplaceAnIntactMailbox(t *testing.T) {
 		s.awaitMail("hq")
 	})
 }
+
+func (s *damageStory) setCandidate(office string, isCandidate bool) {
+	s.must(api.ChangeNode.Do(Ctx(), s.w.Office("hq").API(), apitypes.NodeChange{Name: office, Candidate: &isCandidate}))
+}
+
+func (s *damageStory) awaitNoReplicas(office string) {
+	s.t.Helper()
+	s.w.Until(office+" drops its replicas", 3*time.Minute, func() bool {
+		return len(s.w.replicaReport(s.t, office).Stored) == 0 && !s.w.Office(office).has(alerts.ReplicaKept)
+	})
+}
+
+func TestBranchOnlyOfficeKeepsAReplicaUntilTheMailboxIsIntact(t *testing.T) {
+	runDamage(t, "praha", func(s *damageStory, w *World) {
+		w.Stop("plzen")
+		s.damage("plzen", "old 13")
+		s.setCandidate("praha", false)
+		s.awaitAlert("praha", alerts.ReplicaKept, damagedUser)
+		if c := w.Office("praha").says(alerts.ReplicaKept); c.SeverityName != "warning" {
+			t.Errorf("the alert is %+v", c)
+		}
+		w.Start("plzen")
+		s.awaitNoReplicas("praha")
+		s.awaitMail("plzen")
+	})
+}
+
+func TestIncompleteReplicaIsKeptUntilTheMailboxIsIntact(t *testing.T) {
+	runDamage(t, "", func(s *damageStory, w *World) {
+		hq := w.Office("hq").API()
+		c, err := w.smtp("plzen", 25, "", "")
+		s.must(err)
+		for i := range 12 {
+			const from = "somebody@example.net"
+			_, err = c.send(from, []string{damagedUser}, attachmentText(from, damagedUser, fmt.Sprint("large ", i), (400+i)<<10))
+			s.must(err)
+		}
+		c.close()
+		s.must(api.ChangeNode.Do(Ctx(), hq, apitypes.NodeChange{Name: "plzen", CopyLimit: new("100kbit")}))
+		w.Until("all offices have the limit", time.Minute, w.Equal)
+		s.must(api.ChangeReplicas.Do(Ctx(), hq, apitypes.ReplicasChange{On: true}))
+		s.place("praha")
+		w.Until("praha has a part of the mailbox", 5*time.Minute, func() bool {
+			time.Sleep(time.Second)
+			return slices.ContainsFunc(w.replicaReport(t, "praha").Stored, func(x apitypes.StoredReplica) bool {
+				return !x.IsComplete && x.Bytes > 4000
+			})
+		})
+		w.Stop("plzen")
+		s.damage("plzen", "old 13")
+		s.must(api.ChangeReplicas.Do(Ctx(), hq, apitypes.ReplicasChange{}))
+		s.awaitAlert("praha", alerts.ReplicaKept, damagedUser)
+		w.Start("plzen")
+		s.awaitNoReplicas("praha")
+		s.awaitMail("plzen")
+	})
+}
+
+// endOldMailbox checks that plzen names the damaged message of its old mailbox, and deletes that only when told to.
+func (s *damageStory) endOldMailbox() {
+	s.t.Helper()
+	plzen := s.w.Office("plzen")
+	s.awaitAlert("plzen", alerts.MailLost, "damaged messages: "+damagedUser+" (INBOX, ")
+	if time.Sleep(2 * time.Minute); plzen.has(alerts.MoveIncomplete) || !plzen.has(alerts.MailLost) {
+		s.t.Errorf("the alerts are %+v", plzen.Status().Conditions)
+	}
+	s.w.Stop("plzen") // the alert returns only if the mailbox was kept
+	s.w.Start("plzen")
+	s.awaitAlert("plzen", alerts.MailLost, damagedUser)
+	s.must(api.AcknowledgeAlerts.Do(Ctx(), s.w.Office("hq").API(), apitypes.AlertAcknowledgment{Office: "plzen"}))
+	time.Sleep(10 * time.Second)
+	if plzen.has(alerts.MailLost) || plzen.has(alerts.MoveIncomplete) {
+		s.t.Errorf("after the acknowledgment, the alerts are %+v", plzen.Status().Conditions)
+	}
+	s.must(api.MoveMailbox.Do(Ctx(), s.w.Office("hq").API(), apitypes.MoveRequest{User: damagedUser, To: "plzen"}))
+	s.w.Until("the move back, which an old mailbox prevents", time.Minute, func() bool {
+		return s.w.lastMove(s.t, "hq").State == apitypes.MoveDone
+	})
+}
+
+func TestHandoverWithADamagedMessageCanBeEnded(t *testing.T) {
+	runDamage(t, "hq", func(s *damageStory, w *World) {
+		w.Cut("plzen").FromAll()
+		s.failOver()
+		for _, subject := range []string{"old 30", "old 31", "old 32"} {
+			s.must(w.Submit("plzen", "somebody@example.net", damagedUser, subject))
+			time.Sleep(time.Second)
+		}
+		s.damage("plzen", "old 31")
+		w.HealAll()
+		s.endOldMailbox()
+		s.subjects = append(s.subjects, "old 30", "old 32")
+		s.awaitMail("plzen")
+	})
+}
+
+func TestOldMailboxWithADamagedMessageCanBeEnded(t *testing.T) {
+	runDamage(t, "", func(s *damageStory, w *World) {
+		hq := w.Office("hq").API()
+		w.Stop("plzen")
+		s.damage("plzen", "old 13")
+		s.must(api.RevokeNode.Do(Ctx(), hq, "plzen"))
+		s.must(api.ChangeUser.Do(Ctx(), hq, apitypes.UserChange{Address: damagedUser, Home: new("hq")}))
+		w.Start("plzen")
+		time.Sleep(time.Minute) // plzen learns that it was revoked
+		w.join(t, "plzen", apitypes.JoinRequest{Target: w.token, At: w.joinAddress("hq")})
+		s.endOldMailbox()
+		if n := w.messageCount("plzen", "plzen", "From plzen"); n != len(s.subjects)-1 {
+			t.Errorf("%d messages were transferred", n)
+		}
+	})
+}

@@ -61,10 +61,12 @@ type candidate struct {
 	folders []uint32 // none for a deleted message
 	open    func() (*mailstore.Message, error)
 	origin  func() (mailstore.Origin, error)
+
+	folderName string // of the first copy
 }
 
 // HandOver sends what a mailbox has beyond the baseline. The mailbox must not change meanwhile. HandOver returns
-// nil when everything is on disk at the new home.
+// nil when everything is on disk at the new home, or a *DamageError if everything else is.
 func HandOver(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, base Baseline, progress Progress) error {
 	state, err := mb.State()
 	if err != nil {
@@ -82,6 +84,7 @@ func HandOver(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, base 
 		return err
 	}
 	var unreadable error // the other messages are still handed over
+	var damage DamageError
 	sent, done, total := 0, int64(0), int64(0)
 	for _, x := range candidates {
 		total += x.info.Size
@@ -97,7 +100,7 @@ func HandOver(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, base 
 			done += x.info.Size
 			offer, message, err := x.describe(base, plan.IsDiverged)
 			// A deleted message that compaction has removed is not recoverable here either.
-			if err != nil && len(x.folders) > 0 {
+			if err != nil && len(x.folders) > 0 && !damage.note(err, x.folderName, &x.info) {
 				unreadable = cmp.Or(unreadable, err)
 			}
 			if message != nil {
@@ -115,7 +118,7 @@ func HandOver(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, base 
 	if err := c.Write(&handoverBatch{}); err != nil {
 		return err
 	}
-	return cmp.Or(d.sendRows(c, d.RowPrefixes(mb.ID())), unreadable)
+	return cmp.Or(d.sendRows(c, d.RowPrefixes(mb.ID())), unreadable, damage.orNil())
 }
 
 // Continues reports whether a mailbox is at the position or has grown from it. Comparing the counters also
@@ -149,7 +152,7 @@ func findCandidates(mb *mailstore.Mailbox, plan *handoverPlan, p *mailstore.Posi
 				continue
 			}
 			if found := byRecord[info.Record]; found == nil {
-				byRecord[info.Record] = &candidate{info: info, folders: []uint32{x.ID},
+				byRecord[info.Record] = &candidate{info: info, folders: []uint32{x.ID}, folderName: x.Name,
 					open:   func() (*mailstore.Message, error) { return f.Message(info.UID) },
 					origin: func() (mailstore.Origin, error) { return f.Origin(info.UID) }}
 			} else if !slices.Contains(found.folders, x.ID) {

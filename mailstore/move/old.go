@@ -14,6 +14,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"posthouse/mailstore"
+	"posthouse/mailstore/log"
 	"posthouse/mailstore/rows"
 )
 
@@ -29,6 +30,35 @@ type Part struct {
 	Message func(*mailstore.Message) bool
 	// OmitsRows omits the mailbox's rows, such as calendars.
 	OmitsRows bool
+
+	damage *DamageError // if not nil, it collects the damaged messages, which are then skipped
+}
+
+// DamageError reports that a mailbox was transferred completely, except for damaged messages.
+type DamageError struct{ Messages []Damaged }
+
+// Damaged names a message that cannot be read.
+type Damaged struct {
+	Folder   string
+	Received time.Time
+}
+
+func (e *DamageError) Error() string { return fmt.Sprintf("damaged messages: %d", len(e.Messages)) }
+
+// note adds a message if err is damage, and reports whether it did.
+func (e *DamageError) note(err error, folder string, info *mailstore.Info) bool {
+	if e == nil || !log.IsDamage(err) {
+		return false
+	}
+	e.Messages = append(e.Messages, Damaged{folder, info.Received})
+	return true
+}
+
+func (e *DamageError) orNil() error {
+	if len(e.Messages) == 0 {
+		return nil
+	}
+	return e
 }
 
 // folderBatch lists some messages of one folder of the old mailbox. An empty batch is the last, and the rows follow it.
@@ -47,13 +77,15 @@ type oldMessage struct {
 	Flags    []mailstore.Flag
 }
 
-// Give sends an old mailbox. It returns nil once all of it is on disk at the other end.
+// Give sends an old mailbox. It returns nil once all of it is on disk at the other end, or a *DamageError if the rest is.
 func Give(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, tell Progress) error {
+	var damage DamageError
 	_, err := GivePart(ctx, d, c, mb, Part{
 		Folder:  func(x mailstore.FolderInfo) (string, mailstore.SpecialUse) { return x.Name, "" },
 		Message: func(*mailstore.Message) bool { return true },
+		damage:  &damage,
 	}, tell)
-	return err
+	return cmp.Or(err, damage.orNil())
 }
 
 // GivePart is Give for a part of a mailbox. It returns how many messages of that part the
@@ -95,15 +127,17 @@ func GivePart(ctx context.Context, d Deps, c *Conn, mb *mailstore.Mailbox, p Par
 				i := infos[0]
 				infos = infos[1:]
 				m, err := f.Message(i.UID)
-				if err != nil {
-					return there, err
-				}
-				if !p.Message(m) {
+				if err == nil && !p.Message(m) {
 					done += i.Size
 					continue
 				}
-				sum, err := mailstore.Sum(m.Body)
-				if err != nil {
+				var sum [32]byte
+				if err == nil {
+					sum, err = mailstore.Sum(m.Body)
+				}
+				if p.damage.note(err, part.Folder, &i) {
+					continue
+				} else if err != nil {
 					return there, err
 				}
 				part.Messages = append(part.Messages, oldMessage{Received: i.Received.Unix(), Size: i.Size, Sum: sum, Flags: i.Flags})

@@ -124,6 +124,7 @@ type Mover struct {
 	tells int                           // number of reports that are being sent
 
 	lastHandover *handover
+	losses       map[mesh.MailboxID]oldLoss
 }
 
 // New creates the service that moves and restores mailboxes. Call Open before any mailbox is
@@ -131,7 +132,7 @@ type Mover struct {
 func New(h part.Host, deps Deps) *Mover {
 	d := dependencies{h, deps}
 	return &Mover{dependencies: d, restorer: newRestorer(d), coming: newIOLock(), merging: newIOLock(),
-		begin: make(chan *moveJob, 1000), handovers: make(chan *handover, 1),
+		begin: make(chan *moveJob, 1000), handovers: make(chan *handover, 1), losses: map[mesh.MailboxID]oldLoss{},
 		jobs: map[mesh.MailboxID]*moveJob{}, came: map[mesh.MailboxID]Arrival{}, takes: map[mesh.MailboxID]*reception{}}
 }
 
@@ -157,7 +158,7 @@ func (v *Mover) Part() part.Part {
 				v.restorer.waits.changed.Notify()
 			}
 		},
-		Conditions:     v.restorer.conditions,
+		Conditions:     v.conditions,
 		RemovalBlocker: v.leaving,
 		OnTakeover:     v.recordRows,
 		Run:            []func(context.Context) error{v.run, v.settleAll, v.returnOld, v.runHandovers, v.restorer.job.run},

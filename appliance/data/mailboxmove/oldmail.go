@@ -68,7 +68,11 @@ func (v *Mover) returnAll(ctx context.Context) (left int, first error) {
 	}
 	for _, m := range old {
 		if u, ok := v.isOld(m); ok {
-			if err := v.returnOne(ctx, m, u); err != nil {
+			hasLoss, err := v.settleLoss(ctx, u)
+			if !hasLoss {
+				err = v.returnOne(ctx, m, u)
+			}
+			if _, isLoss := errors.AsType[*oldLoss](err); err != nil && !isLoss {
 				left++
 				if first == nil {
 					first = fmt.Errorf("%s: %w", u.Address, err)
@@ -150,12 +154,19 @@ func (v *Mover) returnOne(ctx context.Context, m mesh.MailboxID, u *domain.User)
 			v.set(j, func(x *apitypes.Move) { x.Messages, x.Bytes, x.TotalBytes = messages, bytes, of })
 		})
 	})
+	damage, isDamaged := errors.AsType[*move.DamageError](err)
+	if isDamaged {
+		err = nil
+	}
 	if err == nil && reply.Takeover != nil {
 		err = errors.Join(v.Outbox.TransferUnsent(ctx, m, u.Home), v.restorer.markFailedOver(u, box, reply.Takeover))
 	}
 	now, isOld := v.isOld(m)
 	if err == nil && isOld && reply.Takeover != nil && now.HomeVersion != u.HomeVersion {
 		err = errors.New("the user's home office changed during the transfer") // its replica may lack what was sent
+	}
+	if err == nil && isOld && isDamaged {
+		err = v.recordLoss(u, damage)
 	}
 	if err != nil || !isOld {
 		v.Release(m)

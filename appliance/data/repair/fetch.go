@@ -61,6 +61,9 @@ func (s *Service) ask(ctx context.Context, office mesh.NodeID, mb *mailstore.Mai
 	if err := errors.Join(c.Write(q), c.Read(&from.reply)); err != nil {
 		return err
 	}
+	// Any office can claim to have a former replica, so its messages must match a checksum.
+	u, ok := s.Company.State().UserByMailbox(mb.ID())
+	from.SharesUIDs = from.SharesUIDs && (s.Offices.IsCandidate(office) || ok && slices.Contains(u.Before, office))
 	if err := use(from); err != nil {
 		return err
 	}

@@ -33,8 +33,14 @@ func (s *Service) IsDamaged(m mesh.MailboxID) bool {
 
 // NeedsCopy reports whether an office must keep its replica, because the mailbox is not known to be intact. It reads
 // the mailbox unless it is reading another one; the office asks again.
-func (s *Service) NeedsCopy(ctx context.Context, m mesh.MailboxID, office mesh.NodeID) bool {
-	if s.MustCompare(m, office) || s.IsDamaged(m) {
+func (s *Service) NeedsCopy(ctx context.Context, m mesh.MailboxID, office mesh.NodeID) (isNeeded bool) {
+	s.setHolder(copyAt{m, office}, true)
+	defer func() { s.setHolder(copyAt{m, office}, isNeeded) }()
+	s.mu.Lock()
+	hasLoss := s.state.HasLoss
+	s.mu.Unlock()
+	// Only the replicas of candidates are compared after a loss, so any other waits until the loss is acknowledged.
+	if hasLoss && !s.Offices.IsCandidate(office) || s.MustCompare(m, office) || s.IsDamaged(m) {
 		return true
 	}
 	select {
@@ -45,6 +51,15 @@ func (s *Service) NeedsCopy(ctx context.Context, m mesh.MailboxID, office mesh.N
 	}
 	isIntact, err := s.isIntact(ctx, m)
 	return err != nil || !isIntact
+}
+
+// setHolder records whether repairs ask an office for its copy even if it is branch-only.
+func (s *Service) setHolder(c copyAt, isHolder bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.holders[c] = true; !isHolder {
+		delete(s.holders, c)
+	}
 }
 
 // isIntact reads all messages of a mailbox, unless it has just done so. It ignores damage that was acknowledged.
@@ -107,7 +122,9 @@ func (s *Service) RepairFrom(ctx context.Context, m mesh.MailboxID, formerHome m
 	if isIntact, err := s.isIntact(ctx, m); err != nil || isIntact {
 		return err
 	}
-	if err := s.repair(ctx, copyAt{m, formerHome}); err != nil {
+	s.setHolder(copyAt{m, formerHome}, true)
+	defer s.setHolder(copyAt{m, formerHome}, false)
+	if err := s.Repair(ctx); err != nil {
 		return err
 	}
 	s.mu.Lock()

@@ -78,6 +78,7 @@ type Service struct {
 	suspects []journal.Gap             // records that are not examined yet
 	reported map[journal.Gap]time.Time // when each range last became a suspect
 	damaged  map[mesh.MailboxID][]mailstore.DamagedMessage
+	holders  map[copyAt]bool // the copies that their offices are waiting to delete
 	asked    map[copyAt]bool // for the mailbox's damaged messages
 	compared map[copyAt]bool // since state.LossRecord was set
 	intactAt map[mesh.MailboxID]time.Time
@@ -87,7 +88,7 @@ type Service struct {
 
 // New returns a Service. Call Open before any mailbox is served.
 func New(h part.Host, d Deps) *Service {
-	return &Service{Host: h, Deps: d, repairing: make(chan struct{}, 1), reading: make(chan struct{}, 1),
+	return &Service{Host: h, Deps: d, repairing: make(chan struct{}, 1), reading: make(chan struct{}, 1), holders: map[copyAt]bool{},
 		reported: map[journal.Gap]time.Time{}, asked: map[copyAt]bool{}, compared: map[copyAt]bool{}, intactAt: map[mesh.MailboxID]time.Time{}}
 }
 
@@ -182,10 +183,7 @@ func (s *Service) step(ctx context.Context) (time.Duration, error) {
 
 // Repair examines the suspect records, and fetches damaged and lost messages from the offices that were not asked yet.
 // An office that does not respond is not an error; the alerts report what is left.
-func (s *Service) Repair(ctx context.Context) error { return s.repair(ctx, copyAt{}) }
-
-// repair is Repair with one more copy to ask for, unless extra is zero.
-func (s *Service) repair(ctx context.Context, extra copyAt) error {
+func (s *Service) Repair(ctx context.Context) error {
 	select {
 	case s.repairing <- struct{}{}:
 		defer func() { <-s.repairing }()
@@ -197,11 +195,8 @@ func (s *Service) repair(ctx context.Context, extra copyAt) error {
 		return err
 	}
 	for m, messages := range damaged {
-		if offices := s.candidates(); s.isHosted(m) {
-			if m == extra.mailbox && !slices.Contains(offices, extra.office) {
-				offices = append(offices, extra.office)
-			}
-			s.repairMailbox(ctx, m, messages, offices)
+		if s.isHosted(m) {
+			s.repairMailbox(ctx, m, messages, s.sources(m))
 		}
 	}
 	lossErr := s.recoverLost(ctx)
@@ -282,6 +277,19 @@ func (s *Service) candidates() (offices []mesh.NodeID) {
 	for _, x := range s.Company.State().Members() {
 		if x.Candidate() && x.ID != s.Offices.Self() {
 			offices = append(offices, x.ID)
+		}
+	}
+	return offices
+}
+
+// sources returns the candidates, and then the other offices that have reported a copy of a mailbox.
+func (s *Service) sources(m mesh.MailboxID) []mesh.NodeID {
+	offices := s.candidates()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.holders {
+		if c.mailbox == m && !slices.Contains(offices, c.office) {
+			offices = append(offices, c.office)
 		}
 	}
 	return offices

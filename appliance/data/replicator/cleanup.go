@@ -5,15 +5,19 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/arrival"
 	"posthouse/appliance/data/replicas"
+	"posthouse/appliance/monitor/alerts"
 	"posthouse/mailstore/move"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 	"posthouse/transport/link"
 )
 
@@ -33,8 +37,8 @@ const (
 type query struct {
 	Mailbox mesh.MailboxID `cbor:"1,keyasint"`
 	Epoch   uint32         `cbor:"2,keyasint"`
-	// IsOff reports that replicas are off, so the replica is dropped unless it is needed.
-	IsOff bool `cbor:"3,keyasint,omitempty"`
+	// IsUnwanted reports that the replica is dropped unless it is needed, even if no other one supersedes it.
+	IsUnwanted bool `cbor:"3,keyasint,omitempty"`
 }
 
 type queryAnswer struct {
@@ -74,15 +78,39 @@ func (r *Replicator) runCleanup(ctx context.Context) error {
 
 // removeUnneeded reports whether any replica is left that this office no longer updates.
 func (r *Replicator) removeUnneeded(ctx context.Context, stored map[mesh.MailboxID]arrival.Record) (isWaiting bool) {
+	var unusable []string // the users whose kept replicas no failover can use
 	for m, a := range stored {
 		isNeeded, isPlacedHere := r.isNeeded(ctx, m, a)
-		if isNeeded {
-			isWaiting = isWaiting || !isPlacedHere
-		} else if err := r.Moves.DropReplica(ctx, m, a); err != nil {
+		if !isNeeded {
+			isWaiting = r.Moves.DropReplica(ctx, m, a) != nil || isWaiting
+		} else if !isPlacedHere {
 			isWaiting = true
+			if u, ok := r.Company.State().UserByMailbox(m); ok && (!a.Ready || r.isBranchOnly()) {
+				unusable = append(unusable, u.Address)
+			}
 		}
 	}
+	r.reportKept(unusable)
 	return isWaiting
+}
+
+func (r *Replicator) isBranchOnly() bool { return !r.Offices.IsCandidate(r.Offices.Self()) }
+
+// reportKept warns at a branch-only office, which should store no mail of other offices.
+func (r *Replicator) reportKept(addresses []string) {
+	if len(addresses) == 0 {
+		r.Alerts.Clear(alerts.ReplicaKept, "")
+		return
+	}
+	newAlert := alerts.Noticef
+	if slices.Sort(addresses); r.isBranchOnly() {
+		newAlert = alerts.Warningf
+	}
+	r.Alerts.Set(newAlert(alerts.ReplicaKept, "",
+		"This office still stores former replicas of %s, because they may have the only intact copy of some mail.",
+		apitypes.FormatList(addresses)).
+		WithNext("Start the users' home office and resolve its alerts about damaged mail. " +
+			"If this alert remains, make this office a master candidate again and check its replicas."))
 }
 
 // isNeeded decides whether to keep a replica. One whose home is unreachable is always kept, because it
@@ -96,18 +124,10 @@ func (r *Replicator) isNeeded(ctx context.Context, m mesh.MailboxID, a arrival.R
 	case !ok || !self.Member() || u.Home == self.ID || replicas.IsEnabled(r.Company.State()) &&
 		replicas.PlacementOf(r.Company.State(), u.Home).Office == self.ID:
 		return true, true
-	case !a.Ready:
-		return false, false
 	case !r.Offices.IsReachable(u.Home):
 		return true, false
-	case !self.Candidate():
-		return false, false
-	case !replicas.IsEnabled(r.Company.State()):
-		if home, ok := r.Company.State().Node(u.Home); !ok || home.Level < repairLevel {
-			return false, false
-		}
-		answer, err := r.ask(ctx, u.Home, query{Mailbox: m, IsOff: true})
-		return err != nil || answer.IsNeeded, false
+	case !a.Ready || !self.Candidate() || !replicas.IsEnabled(r.Company.State()):
+		return r.isNeededForRepair(ctx, u, a), false
 	case a.Replica.IsDiverged:
 		return true, true
 	}
@@ -116,6 +136,23 @@ func (r *Replicator) isNeeded(ctx context.Context, m mesh.MailboxID, a arrival.R
 		r.markDiverged(ctx, m, u.Home, u.HomeVersion)
 	}
 	return err != nil || !answer.IsSuperseded, false
+}
+
+// isNeededForRepair decides about a replica that no failover will use. It is kept until the home has read the mailbox.
+func (r *Replicator) isNeededForRepair(ctx context.Context, u *domain.User, a arrival.Record) bool {
+	awaitsReset := a.Ready && replicas.IsEnabled(r.Company.State()) // if it has diverged
+	if awaitsReset && a.Replica.IsDiverged {
+		return true
+	}
+	if home, ok := r.Company.State().Node(u.Home); !ok || home.Level < repairLevel {
+		return false
+	}
+	answer, err := r.ask(ctx, u.Home, query{Mailbox: u.Mailbox, Epoch: a.Replica.Position.Epoch, IsUnwanted: true})
+	if err == nil && awaitsReset && answer.IsDiverged {
+		r.markDiverged(ctx, u.Mailbox, u.Home, u.HomeVersion)
+		return true
+	}
+	return err != nil || answer.IsNeeded
 }
 
 // markDiverged makes a replica wait for an administrator. After an error, the next cleanup tries again.
@@ -152,7 +189,7 @@ func (r *Replicator) serveQuery(ctx context.Context, c *link.Conn) error {
 	if err := errors.Join(move.Read(c, &q), r.Lifecycle.CheckStarted()); err != nil {
 		return err
 	}
-	var answer queryAnswer
+	answer := queryAnswer{IsNeeded: true} // unless the mailbox is here to be read
 	if mb, err := r.Store.Mail().Mailbox(q.Mailbox); err == nil && !r.Store.Mail().IsLeaving(q.Mailbox) {
 		answer.IsDiverged = mb.Epoch() != q.Epoch
 		t := r.sender.target.Load()
@@ -161,9 +198,8 @@ func (r *Replicator) serveQuery(ctx context.Context, c *link.Conn) error {
 			answer.IsSuperseded = src.isKnown && src.isComplete && src.err == nil
 			r.sender.mu.Unlock()
 		}
-		if (answer.IsSuperseded || q.IsOff) && r.Offices.IsCandidate(c.Peer()) && r.Repairs.NeedsCopy(ctx, q.Mailbox, c.Peer()) {
-			answer.IsSuperseded, answer.IsNeeded = false, true
-		}
+		answer.IsNeeded = (answer.IsSuperseded || q.IsUnwanted) && r.Repairs.NeedsCopy(ctx, q.Mailbox, c.Peer())
+		answer.IsSuperseded = answer.IsSuperseded && !answer.IsNeeded
 	}
 	return move.Write(c, &answer)
 }

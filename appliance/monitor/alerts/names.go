@@ -281,6 +281,9 @@ const (
 	// ReplicaDiverged reports that replication has stopped for some mailboxes because their
 	// replicas may contain mail that the mailboxes lack.
 	ReplicaDiverged = "replica.diverged"
+	// ReplicaKept reports that an office keeps former replicas that no failover can use, because they may have the only
+	// intact copy of some mail.
+	ReplicaKept = "replica.kept"
 	// ReplicaNoSpace reports that the replicas of this office's mailboxes are not updated because
 	// the office that stores them lacks disk space.
 	ReplicaNoSpace = "replica.no-room"
