@@ -12,6 +12,8 @@ import (
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/mailstore"
+	"posthouse/mailstore/access"
 )
 
 func TestCutOffHomeHandsOverHeldPostsUnsubscriptionsAndSnoozeTimes(t *testing.T) {
@@ -75,5 +77,41 @@ func TestCutOffHomeHandsOverHeldPostsUnsubscriptionsAndSnoozeTimes(t *testing.T)
 		}
 		time.Sleep(time.Until(until) + time.Minute)
 		h.checkInbox(hq, "local", "replicated", "Items recovered from plzen")
+	})
+}
+
+func TestCutOffHomeHandsOverWhoAnsweredAMessage(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		h := newHomeLoss(t, w, "plzen", "hq")
+		const there, here = access.AnsweredByPrefix + "praha@" + Domain, access.AnsweredByPrefix + "hq@" + Domain
+		find := func(at *Office, subject string) (access.Mail, access.ID) {
+			mail, err := at.mail("plzen", "plzen")
+			h.must(err)
+			page, err := mail.Search(Ctx(), "INBOX", access.Query{Subject: []string{subject}}, 0, 1)
+			h.must(err)
+			return mail, page.Messages[0].ID
+		}
+		mark := func(at *Office, subject string, flag mailstore.Flag) {
+			mail, id := find(at, subject)
+			h.must(mail.SetFlags(Ctx(), []access.ID{id}, mailstore.FlagsAdd, flag))
+		}
+		h.receive(h.lost, "replicated")
+		h.replicate(h.lost)
+		w.Cut("plzen").FromAll()
+		h.failOver()
+		h.receive(h.lost, "local")
+		mark(h.lost, "replicated", there)
+		mark(h.lost, "local", there)
+		mark(h.survivor, "replicated", here)
+		w.HealAll()
+		h.waitForHandover()
+
+		for subject, want := range map[string][]mailstore.Flag{"replicated": {here, there}, "local": {there}} {
+			mail, id := find(h.survivor, subject)
+			m, err := mail.Message(Ctx(), id)
+			if h.must(err); !slices.Equal(m.Flags, want) {
+				t.Errorf("%s has the flags %q, want %q", subject, m.Flags, want)
+			}
+		}
 	})
 }

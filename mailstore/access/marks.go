@@ -292,6 +292,39 @@ func (d *MarkDeps) changeRow(tx *rows.Tx, key string, changes []markChange) erro
 	return err
 }
 
+// UserMarkPrefix returns the key prefix of the rows whose marks name users. prefix is that of MarkDeps.Location.
+func UserMarkPrefix(prefix string) string { return prefix + userRows }
+
+// MergeUserMarks adds the marks in another office's value of a row to the local row. It removes none, and ignores what
+// is not a valid mark for that row.
+func MergeUserMarks(tx *rows.Tx, key string, value []byte) error {
+	var theirs markRow
+	ours, err := readMarkRow(tx, key)
+	if err != nil || json.Unmarshal(value, &theirs) != nil {
+		return nil // an unreadable row must not keep a mailbox from being handed over
+	}
+	isChanged := false
+	for name, entry := range theirs {
+		if id, err := ParseStableID(name); err != nil || !strings.HasSuffix(key, "/"+userKey(id).row) {
+			continue
+		}
+		marks, has := ours[name].Marks, map[mailstore.Flag]bool{}
+		for _, mark := range marks {
+			has[mark.Flag] = true
+		}
+		for _, mark := range entry.Marks {
+			if isUserMark(mark.Flag) && !has[mark.Flag] {
+				marks, has[mark.Flag], isChanged = append(marks, mark), true, true
+				ours[name] = markEntry{Marks: marks}
+			}
+		}
+	}
+	if value, err = json.Marshal(ours); isChanged && err == nil && len(value) <= maxMarkRowBytes {
+		tx.Put(key, value)
+	}
+	return err
+}
+
 // markChanges returns the changes that apply the marks among flags to one message.
 func (m *Mailbox) markChanges(f *folder, info *mailstore.Info, op mailstore.FlagOp, flags []mailstore.Flag,
 ) (changes []markChange, err error) {

@@ -176,3 +176,22 @@ func TestMarksOfDeletedMessagesExpire(t *testing.T) {
 	cleanAfter(0, 2)
 	cleanAfter(2*keepMissingMarks, 0)
 }
+
+func TestMergeUserMarksOnlyAddsValidMarks(t *testing.T) {
+	former, m := newMarkedMailbox(t), newMarkedMailbox(t)
+	addMessage(t, former, "INBOX", simple("a"), testDate, "by:eva@x", "re:jan@x")
+	id := addMessage(t, m, "INBOX", simple("a"), testDate, "by:eva@x", "re:ota@x").ID
+	var key, value string
+	must(t, former.rows.Scan(UserMarkPrefix(markSpace+"marks/"), func(k string, v []byte) bool { key, value = k, string(v); return true }))
+	for _, row := range [][2]string{
+		{key, value}, {key, value}, {key, ""}, {key, "null"}, {key + "0", value},
+		{key, strings.Replace(value, "re:jan@x", `\\Deleted`, 1)},
+		{key, strings.Replace(value, `"flag":"re:jan@x"`, `"flag":"re:new@x"},{"flag":"re:big@x","binding":"`+
+			strings.Repeat("x", maxMarkRowBytes)+`"},{"flag":"re:jan@x"`, 1)},
+	} {
+		must(t, m.rows.Update(t.Context(), markSpace, func(tx *rows.Tx) error { return MergeUserMarks(tx, row[0], []byte(row[1])) }))
+		if m.wantFlags(id, "by:eva@x", "re:ota@x", "re:jan@x"); m.countRows() != 1 {
+			t.Fatalf("%d rows after %.100q", m.countRows(), row)
+		}
+	}
+}

@@ -101,7 +101,10 @@ func (v *Mover) mergeRows(ctx context.Context, m mesh.MailboxID, old rows.Reader
 				return err
 			}
 			for _, c := range changes {
-				if size += len(c.Key) + len(c.Theirs); size > maxRuleBytes {
+				if !bytes.Equal(c.Theirs, c.Ours) { // without a baseline, every row is among the changes
+					size += len(c.Key) + len(c.Theirs)
+				}
+				if size > maxRuleBytes {
 					return errors.New("the former home office sent more changed settings than a mailbox can have")
 				}
 				c.IsFromCandidate = v.Offices.IsCandidate(split.From)

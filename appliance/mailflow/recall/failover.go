@@ -2,8 +2,12 @@ package recall
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"slices"
 
+	"posthouse/appliance/core/part"
+	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/transport"
 )
@@ -44,4 +48,14 @@ func (s *Service) WithdrawAgain(ctx context.Context, affected map[transport.Mess
 		}
 	}
 	return nil
+}
+
+// acceptRecall continues a recall that was requested at the sender's former home. This office withdraws messages as a
+// candidate, so a request from a branch-only office could name anyone's message.
+func acceptRecall(t *rows.Tx, c part.RowChange) error {
+	var r recall
+	if !c.IsFromCandidate || c.Ours != nil || json.Unmarshal(c.Theirs, &r) != nil || slices.Contains(r.Submissions, nil) {
+		return nil
+	}
+	return put(t, c.Key, &r)
 }

@@ -129,7 +129,9 @@ func (s *Service) Part() part.Part {
 		Name: "recall", Calls: []peer.Endpoint{s.endpoint(findPath), s.endpoint(relayPath), s.endpoint(withdrawPath)},
 		Tasks:       []task.Task{{Name: "message recall", Wake: &s.wake, Step: s.retryAndSweep}},
 		MailboxRows: func(m mesh.MailboxID) []string { return []string{rowPrefix(m)} },
-		OnPeerUp:    func(mesh.NodeID) { s.wake.Notify() },
+		HandoverRules: []part.HandoverRule{{Prefix: recallsPrefix, Apply: acceptRecall,
+			Finish: func(context.Context, mesh.MailboxID, []string) error { s.wake.Notify(); return nil }}},
+		OnPeerUp: func(mesh.NodeID) { s.wake.Notify() },
 		OnChange: func(c domain.Change) {
 			if c.Parts&domain.Homes != 0 {
 				s.wake.Notify()

@@ -12,9 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/peer"
 	"posthouse/mailstore"
 	"posthouse/mailstore/log/simfs"
+	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 	"posthouse/transport"
@@ -401,4 +403,31 @@ func crashesAt(t *testing.T, victim mesh.NodeID, isInTransit bool, point int) (h
 		c.wantMail(boris, "INBOX/"+notice)
 	})
 	return hasCrashed
+}
+
+func TestHandoverContinuesARecallOnlyFromACandidate(t *testing.T) {
+	inCompany(t, func(c *company) {
+		c.send(brno, boris)
+		c.cut(plzen)
+		c.recall("boris=pending")
+		key := recallsPrefix(anna) + messageKey(anna, messageID).String()
+		pending, err := c.offices[brno].Rows.Get(key)
+		c.must(err)
+		c.Apply(&domain.SetHome{User: c.User("anna").ID, Home: hq}) // the replica lacked the request
+		c.cut(0)
+		handOver := func(value []byte, isFromCandidate bool) {
+			rule := c.offices[hq].service.Part().HandoverRules[0]
+			c.must(c.offices[hq].Rows.Update(c.t.Context(), "test", func(t *rows.Tx) error {
+				return rule.Apply(t, part.RowChange{Mailbox: anna, Key: key, Theirs: value, IsFromCandidate: isFromCandidate})
+			}))
+			c.must(rule.Finish(c.t.Context(), anna, []string{key}))
+			wait(retryInterval)
+		}
+		handOver(pending, false)
+		handOver([]byte(`{"submissions":[null]}`), true)
+		c.wantMail(boris, "INBOX/"+original)
+		handOver(pending, true)
+		c.wantStatus("boris=recalled")
+		c.wantMail(boris, "INBOX/"+notice)
+	})
 }

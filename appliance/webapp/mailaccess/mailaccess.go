@@ -16,6 +16,7 @@ import (
 	"posthouse/mailstore"
 	"posthouse/mailstore/access"
 	"posthouse/mailstore/listing"
+	"posthouse/mailstore/rows"
 	"posthouse/mailstore/words"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -75,6 +76,11 @@ func (s *Service) Part() part.Part {
 			_, prefix := SubscriptionRows(m)
 			return []string{prefix}
 		},
+		// Without the marks, a colleague would answer a message again. They grant nothing, so any office may add them.
+		HandoverRules: []part.HandoverRule{{
+			Prefix: func(m mesh.MailboxID) string { _, prefix := markRows(m); return access.UserMarkPrefix(prefix) },
+			Apply:  func(t *rows.Tx, c part.RowChange) error { return access.MergeUserMarks(t, c.Key, c.Theirs) },
+		}},
 	}
 	for path, h := range handlers { // each checks the user itself, and reports a refusal in its own protocol
 		p.Calls = append(p.Calls, peer.Guard(s.h.Offices, path, peer.AnyOffice, h))
