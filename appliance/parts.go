@@ -102,6 +102,9 @@ func (ps parts) removeRows(ctx context.Context, store *rows.Store, m mesh.Mailbo
 // Parts returns the node's features, so that tests can check what each one declares.
 func (n *Node) Parts() []Part { return slices.Clone(n.parts) }
 
+// Company returns the node's access to the domain state, so that tests can store what no operation creates.
+func (n *Node) Company() part.Company { return n.host("test").Company }
+
 // Rows returns the node's key-value store, so that tests can compare its keys with the prefixes
 // that the features declare in Part.MailboxRows.
 func (n *Node) Rows() *rows.Store { return n.store.Rows }

@@ -12,6 +12,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/mesh"
+	"posthouse/mesh/domain"
 )
 
 // setUpPlzen gives the office plzen one of everything, and praha a shared mailbox for its own users.
@@ -30,6 +31,29 @@ func (a replicaAdmin) setUpPlzen() {
 	a.must(api.ChangeNode.Do(Ctx(), a.at, apitypes.NodeChange{Name: "plzen", DisplayName: new("Pilsen"), Outbound: new("none"),
 		Priority: new(7), ClientName: new("west." + Domain), CopyLimit: new("50Mbit"), MX: new(true)}))
 	a.must(api.ChangeBackup.Do(Ctx(), a.at, apitypes.BackupChange{To: "plzen"}))
+
+	a.w.serveDirectory(a.t)
+	a.must(api.CreateDirectory.Do(Ctx(), a.at, apitypes.DirectoryChange{URL: new(directoryURL), BaseDN: new("dc=company")}))
+	a.must(api.ChangeDirectory.Do(Ctx(), a.at, apitypes.DirectoryChange{Name: "company", Office: "plzen", URL: new(directoryURL),
+		HomeRules: []string{"ou:West=plzen", "hq"}}))
+	plzen, err := mesh.ParseNodeID(a.w.Office("hq").sees("plzen").ID)
+	a.must(err)
+	_, err = a.w.Office("hq").process().node.Company().Propose(Ctx(), &domain.PutDevice{Device: domain.Device{ID: mesh.ID{1}, Name: "copier",
+		Node: plzen, CIDR: copierAddress + "/32", Senders: []string{"hq@" + Domain}}})
+	a.must(err)
+}
+
+const copierAddress = "10.9.0.9"
+
+// isAccepted reports whether an office accepts a message on its submission port, from a device if user is "".
+func (a replicaAdmin) isAccepted(office, user, from, to string) bool {
+	a.t.Helper()
+	c, err := a.w.smtpFrom(netip.MustParseAddr(copierAddress), office, 587, user, testPassword)
+	a.must(err)
+	defer c.close()
+	answers, err := c.send(from, []string{to}, text(from, to, "scan"))
+	a.must(err)
+	return answers[0] == 250
 }
 
 // expectRightsOfPlzen checks the groups, rules and administrators of the user plzen, who signs in at the given office.
@@ -47,6 +71,9 @@ func (a replicaAdmin) expectRightsOfPlzen(at, scope string) {
 		a.must(err)
 		if canRead := a.w.messageCount(at, user, "Shared/payroll") >= 0; canRead != isMember || verdict.Allowed != isMember {
 			a.t.Errorf("%s reads the payroll: %v, may use DAV: %v", user, canRead, verdict.Allowed)
+		}
+		if address := user + "@" + Domain; a.isAccepted(at, address, address, "somebody@"+outsideDomain) != isMember {
+			a.t.Errorf("%s may write to external addresses: %v", user, !isMember)
 		}
 	}
 	for _, m := range a.w.Office("hq").Status().Members {
@@ -88,6 +115,16 @@ func (a replicaAdmin) expectSettingsOfPlzen(office string) {
 	}
 	if backup, err := api.Backup.Call(Ctx(), a.at); err != nil || backup.To != office {
 		a.t.Errorf("the backups go to %q, %v", backup.To, err)
+	}
+	directories, err := api.Directories.Call(Ctx(), a.at)
+	a.must(err)
+	if d := directories[0]; !slices.Equal(d.HomeRules, []string{"ou:West=" + office, "hq"}) || d.Offices[office] != directoryURL {
+		a.t.Errorf("the directory is %+v", d)
+	}
+	for _, at := range []string{office, "praha"} {
+		if got := a.isAccepted(at, "", "hq@"+Domain, "hq@"+Domain); got != (at == office) {
+			a.t.Errorf("%s accepts mail from the copier: %v", at, got)
+		}
 	}
 }
 

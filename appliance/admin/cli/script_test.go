@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -42,7 +43,7 @@ func runScripts(t *testing.T, dir string, variables ...string) {
 			"exits": exits, "configure": configure, "await": await, "capture": capture, "on": on, "send": send, "submit": submit,
 			"accounted": accounted, "until": until, "as": as, "asks": asks, "interact": interact, "press": press, "judge": judge,
 			"disk": disk, "signin": signInAsUser, "provider": startProvider, "ssosignin": signInThroughProvider,
-			"holdimap":  holdIMAP,
+			"holdimap": holdIMAP, "damage": damageLog,
 			"oldserver": startOldServer, "inbox": changeInbox,
 		},
 		Setup: func(e *testscript.Env) error {
@@ -96,6 +97,22 @@ func await(ts *testscript.TestScript, _ bool, args []string) {
 		<-time.After(25 * time.Millisecond)
 	}
 	ts.Fatalf("%s is not %s: %s", args[0], args[1], last)
+}
+
+// damage DIR TEXT zeroes each occurrence of TEXT in the message log of a data directory.
+func damageLog(ts *testscript.TestScript, _ bool, args []string) {
+	files, err := filepath.Glob(filepath.Join(ts.MkAbs(args[0]), "log", "*"))
+	ts.Check(err)
+	places := 0
+	for _, name := range files {
+		content, err := os.ReadFile(name)
+		ts.Check(err)
+		places += bytes.Count(content, []byte(args[1]))
+		ts.Check(os.WriteFile(name, bytes.ReplaceAll(content, []byte(args[1]), make([]byte, len(args[1]))), 0o600))
+	}
+	if places == 0 {
+		ts.Fatalf("the log does not contain %q", args[1])
+	}
 }
 
 // disk VAR sets VAR to an empty folder on another disk than the nodes' data.
