@@ -17,6 +17,7 @@ import (
 	"posthouse/appliance/data/localstore"
 	"posthouse/appliance/data/mailboxmove"
 	"posthouse/appliance/data/offline"
+	"posthouse/appliance/data/recovery"
 	"posthouse/appliance/data/repair"
 	"posthouse/appliance/data/replicator"
 	"posthouse/appliance/data/retention"
@@ -163,6 +164,11 @@ func newFailover(n *Node) *failover.Service {
 		HasBackups:    func() bool { return n.backups.PublicKey() != "" },
 		VerifyBackups: n.backups.Verify,
 	})
+}
+
+func recoveryPart(n *Node) Part {
+	return recovery.New(n.host("recovery"),
+		recovery.Deps{API: n.API, Failover: n.failover, CanElect: n.failover.CanElect, Usage: n.mailboxes.Usage}).Part()
 }
 
 // replicaChecks gives access to n.failover, which documents the methods, to the components that are created before it.

@@ -74,6 +74,7 @@ func makeParts(n *Node) (parts, error) {
 		n.mailboxes.Repairs.Part(),
 		n.replicas.Part(),
 		n.failover.Part(),
+		recoveryPart(n),
 		try(oldServerPart(n)),
 		try(filesPart(n)),
 		n.userData.MailPart(),

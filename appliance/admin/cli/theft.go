@@ -39,7 +39,7 @@ have not changed their password yet.`,
 			fmt.Fprintln(a.Out, "To check the DNS records: posthouse domain dns --check")
 		}
 		if t.Mailboxes > 0 {
-			fmt.Fprintf(a.Out, "To give the revoked office's users mailboxes at another office: posthouse node set OFFICE --replaces %s\n", t.Office)
+			fmt.Fprintf(a.Out, "To let the office's users continue: posthouse recover %s\n", t.Office)
 		}
 		return nil
 	})

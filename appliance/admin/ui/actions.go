@@ -257,7 +257,7 @@ func (s *Server) acts() map[string]action {
 		"office-stolen":     s.sayStolen, "stolen-letters": s.stolenLetters, "office-replace": s.replaceOffice,
 		"replicas": s.changeReplicas, "replicas-place": s.placeReplicas, "replicas-verify": s.verifyReplicas,
 		"replicas-reset": simple(s, replicasPath, api.ResetReplicas), "failover": s.failOver, "accept-risk": s.acceptRisk,
-		"node-drain": s.drainOffice, "node-resume": s.resumeOffice,
+		"node-drain": s.drainOffice, "node-resume": s.resumeOffice, "recover": s.recoverOffice,
 		"node-lead": simple(s, "/system", api.TransferMaster),
 		"token-add": func(ctx context.Context, r *http.Request) (done, error) {
 			t, err := api.CreateToken.Call(ctx, s.node, apitypes.TokenRequest{BranchOnly: r.PostFormValue("member") != ""})

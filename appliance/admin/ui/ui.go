@@ -242,6 +242,7 @@ func (s *Server) publicHandler(patterns *[]string) http.Handler {
 	mux.HandleFunc("GET /system/office", s.page(s.officePage))
 	mux.HandleFunc("GET "+officeRestorePath, s.page(s.officeRestorePage))
 	mux.HandleFunc("GET "+restoreReportPath, s.page(s.restoreReportPage))
+	mux.HandleFunc("GET "+recoveryPath, s.page(s.recoveryPage))
 	mux.HandleFunc("GET /system/stolen", s.page(s.stolenPage))
 	mux.HandleFunc("GET /people/find", s.findPeople)
 	mux.HandleFunc("GET "+certificatePath, s.page(s.certificatePage))

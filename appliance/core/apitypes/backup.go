@@ -206,6 +206,9 @@ type RestoreRequest struct {
 	// To is the address of another user who receives the restored mail, for example because User
 	// has been deleted. If it is omitted, the mail goes to User.
 	To string `json:"to,omitempty"`
+	// IsRecovery limits the restore to the mailboxes that lack the backup's mail because their machine was lost: those that
+	// started empty, and those that continue from an older replica. Internal: used by the operation recovery/start.
+	IsRecovery bool `json:"recovery,omitempty"`
 }
 
 // RestoreState is the progress of the current or most recent restore at an office.

@@ -3,8 +3,10 @@ package backup
 import (
 	"context"
 	"path/filepath"
+	"time"
 
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/part"
 	"posthouse/mesh"
 )
 
@@ -36,4 +38,17 @@ func (b *Backups) MayExist(ctx context.Context, lost mesh.NodeID) bool {
 	}
 	url, bucket := DialBucket(b.Host)
 	return url != "" && (bucket == nil || isStoredAt(bucket))
+}
+
+// LatestInBucket returns the time of a machine's latest backup in the company's bucket. Unlike the backup status, it does not
+// need the office that writes the bucket.
+func LatestInBucket(ctx context.Context, h part.Host, machine mesh.NodeID) (at time.Time, ok bool) {
+	_, bucket := DialBucket(h)
+	if bucket == nil {
+		return at, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
+	defer cancel()
+	kept, err := List(ctx, machine, bucket)
+	return kept.At, err != nil || len(kept.Files) > 0 // the restore reports a bucket that does not respond
 }

@@ -280,7 +280,7 @@ func (s *Service) nextSteps(p *plan, f *apitypes.Failover) (steps []string) {
 	if len(offices) > 0 && p.isDown {
 		// Any office serves any user, so one name is enough even if the mailboxes went to several.
 		if to, ok := state.NodeByName(offices[0]); ok {
-			steps = dnsSteps(state.Settings().ClientName, p.home, to)
+			steps = s.DNSSteps(p.home, to)
 		}
 	}
 	if len(f.Failed) > 0 {
@@ -299,8 +299,12 @@ func (s *Service) nextSteps(p *plan, f *apitypes.Failover) (steps []string) {
 	return steps
 }
 
-// dnsSteps says how the mail clients of a lost office's users reach the office that took over.
-// shared is the company's shared host name, which only master candidates have a certificate for.
+// DNSSteps says how the mail clients of a lost office's users reach the office that took over.
+func (s *Service) DNSSteps(lost, to *domain.Node) []string {
+	return dnsSteps(s.Company.State().Settings().ClientName, lost, to)
+}
+
+// dnsSteps implements DNSSteps. shared is the company's shared host name, which only master candidates have a certificate for.
 func dnsSteps(shared string, lost, to *domain.Node) []string {
 	name := lost.ClientName
 	if name == "" && (lost.Candidate() || !lost.Member()) { // a removed office's former role is unknown

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -151,14 +152,9 @@ func (s *Service) planRehome(ctx context.Context, users []*domain.User, old *dom
 	if err := s.Company.CheckCanAdminister(); err != nil {
 		return nil, nil, err
 	}
-	v, err := s.survey(ctx)
+	v, err := s.surveyFor(ctx, old)
 	if err != nil {
 		return nil, nil, err
-	}
-	if place := replicas.PlacementOf(state, old.ID).Office; place != 0 && v.offices[place] == nil {
-		return nil, nil, apitypes.Errorf(apitypes.Unavailable, "failover.no-replica",
-			"The replicas of %s are stored at %s, which is not responding.", old.Name, state.NodeName(place)).
-			WithNext("Try again when that office is back, or revoke its access if it is lost too.")
 	}
 	var moves []move
 	var elsewhere []*domain.User
@@ -212,6 +208,57 @@ func (s *Service) PrepareReplacement(ctx context.Context, old *domain.Node, by m
 		}
 	}
 	return s.rehomeDeleted(ctx, old, v)
+}
+
+// HostTemporarily gives the remaining users of a revoked office (old) mailboxes at another office. As after a failover, they
+// keep their own office's groups and rules, and a later replacement inherits them.
+func (s *Service) HostTemporarily(ctx context.Context, old *domain.Node, at mesh.NodeID) error {
+	users := hostedAt(s.Company.State(), old.ID)
+	errs := make([]error, len(users))
+	forEach(len(users), func(i int) { errs[i] = accounts.KeepOffice(ctx, users[i], s.Company.Propose) })
+	err := cmp.Or(errs...)
+	if err == nil {
+		err = accounts.KeepDeletedOffices(ctx, s.Company.State(), old.ID, s.Company.Propose)
+	}
+	if err == nil {
+		err = s.PrepareReplacement(ctx, old, at)
+	}
+	if err == nil {
+		_, err = s.Company.Propose(ctx, &domain.ReplaceNode{Old: old.ID, New: at})
+	}
+	return err
+}
+
+// BestReplicas returns the replica that a failover would use for each mailbox of an office, which may still be running.
+// It fails if the office that stores the replicas does not respond.
+func (s *Service) BestReplicas(ctx context.Context, home *domain.Node) (map[mesh.MailboxID]replicas.Best, error) {
+	state, best := s.Company.State(), map[mesh.MailboxID]replicas.Best{}
+	users := hostedAt(state, home.ID)
+	if !replicas.IsEnabled(state) || len(users) == 0 {
+		return best, nil
+	}
+	v, err := s.surveyFor(ctx, home)
+	if err != nil {
+		return nil, err
+	}
+	for _, u := range users {
+		if complete := v.complete(u); len(complete) > 0 {
+			best[u.Mailbox] = replicas.Best{Office: complete[0].office.Name, AsOf: s.Now().Add(-complete[0].Age)}
+		}
+	}
+	return best, nil
+}
+
+// surveyFor is like survey, but fails if the office that stores the replicas of home does not respond.
+func (s *Service) surveyFor(ctx context.Context, home *domain.Node) (*survey, error) {
+	v, err := s.survey(ctx)
+	state := s.Company.State()
+	if place := replicas.PlacementOf(state, home.ID).Office; err == nil && place != 0 && v.offices[place] == nil {
+		return nil, apitypes.Errorf(apitypes.Unavailable, "failover.no-replica",
+			"The replicas of %s are stored at %s, which is not responding.", home.Name, state.NodeName(place)).
+			WithNext("Try again when that office is back, or revoke its access if it is lost too.")
+	}
+	return v, err
 }
 
 // inherit gives a replacement the place that an administrator chose for the replicas of its office.

@@ -404,6 +404,13 @@ func (rs *restorer) mailboxes(ctx context.Context, r apitypes.RestoreRequest, sr
 		if record.Recovered[u.Mailbox].Time.After(record.BackupTime) {
 			continue // a newer copy has been restored
 		}
+		if r.IsRecovery {
+			if isNeeded, err := rs.needsBackup(ctx, u, src); err != nil {
+				return err
+			} else if !isNeeded {
+				continue
+			}
+		}
 		if u.Home != rs.Offices.Self() && !rs.branchOnly(u.Home) {
 			elsewhere[rs.Company.State().NodeName(u.Home)]++
 			isComplete = isComplete && !rs.isReplacedBy(src.of, u.Home)
@@ -464,6 +471,7 @@ func (rs *restorer) missed(r apitypes.RestoreRequest, src keptBackup, elsewhere 
 		return apitypes.Errorf(apitypes.NotFound, "restore.none", format, args...)
 	}
 	switch {
+	case r.IsRecovery: // other offices restore their own users
 	case s.Users == 0 && len(homes) > 0 && r.AsOf != "":
 		return none("the users in the backup of the office %s are now hosted at %s: repeat the restore there with the same date", r.Office,
 			apitypes.FormatList(homes))

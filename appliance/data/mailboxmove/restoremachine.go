@@ -9,6 +9,7 @@ import (
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/replicas"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
 )
@@ -83,7 +84,7 @@ func (rs *restorer) machinesFor(ctx context.Context, r apitypes.RestoreRequest) 
 			continue
 		}
 		machines = append(machines, x.ID)
-		if hasUser && (!slices.Contains(u.Before, x.ID) || r.Office == "" && u.OwnNode() == x.ID) {
+		if hasUser && (!slices.Contains(u.Before, x.ID) || r.Office == "" && u.OwnNode() == x.ID && !rs.startedEmpty(u)) {
 			continue // the user was never there, or continued from a replica
 		}
 		if at, isPending := backup.RestoreOf(state, x.ID); !x.Member() && (isPending || !at.IsZero()) {
@@ -91,6 +92,26 @@ func (rs *restorer) machinesFor(ctx context.Context, r apitypes.RestoreRequest) 
 		}
 	}
 	return machines, lost
+}
+
+// startedEmpty reports whether a local mailbox has replaced a lost one and has not been restored. An unreadable mark
+// counts as set, because a restore only adds what is missing.
+func (rs *restorer) startedEmpty(u *domain.User) bool {
+	e, err := readEmptyStart(rs.Store.Rows(), u.Mailbox)
+	return e != nil || err != nil
+}
+
+// needsBackup reports whether a recovery restores a user's mailbox here. Restoring any other would only bring back the mail
+// that its user has deleted since the backup.
+func (rs *restorer) needsBackup(ctx context.Context, u *domain.User, src keptBackup) (bool, error) {
+	if u.Home != rs.Offices.Self() {
+		return rs.branchOnly(u.Home) && rs.isReplacedBy(src.of, u.Home), nil
+	}
+	if _, err := rs.EnsureMailbox(ctx, u.Mailbox); err != nil {
+		return false, err
+	}
+	taken, err := lastTakeoverFrom(rs.Store.Rows(), u.Mailbox, src.of)
+	return rs.startedEmpty(u) || taken != nil && taken.AsOf < src.kept.At.Add(-replicas.StaleMargin).Unix(), err
 }
 
 // isReplacedBy reports whether an office took over a lost machine's users or its name.

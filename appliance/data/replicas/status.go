@@ -74,3 +74,13 @@ type Verification struct {
 	// Failed maps each mailbox that could not be compared to the reason.
 	Failed map[mesh.MailboxID]string
 }
+
+// Best describes the replica that a failover would use for a mailbox.
+type Best struct {
+	Office string    // name of the office that stores it
+	AsOf   time.Time // it has every change up to this time
+}
+
+// StaleMargin is how much newer than a replica a backup must be before a recovery restores it too. It allows for the
+// time between heartbeats, and for clocks that differ slightly.
+const StaleMargin = time.Minute

@@ -246,7 +246,7 @@ func (o *Monitor) peopleWithoutHome(w *waits, now time.Time, add func(alerts.Con
 			continue
 		}
 		c := alerts.Condition{Name: alerts.HomeRevoked, Subject: x.Name, Severity: alerts.SeverityCritical, Since: now.Add(-r.Oldest)}.
-			WithNext("Let %s rejoin, or assign its mailboxes to another office: posthouse node set NEW --replaces %s.", x.Name, x.Name)
+			WithNext("Let %s rejoin, or recover its mailboxes: posthouse recover %s.", x.Name, x.Name)
 		var says []string
 		if k := len(people); k > 0 {
 			says = append(says, fmt.Sprintf("%s no mailbox because their home office %s was revoked: %s.",

@@ -19,13 +19,18 @@ type Replacement struct {
 	Inherits bool
 }
 
-// PlanReplacement returns what by takes over from the removed nodes named lost, the most recent first. It inherits their office
-// if it has the same name or no users of its own, who would gain the lost office's rights. The result is empty if the
+// CanInherit reports whether by may continue the office named lost. It needs the same name or no users of its own, who would
+// gain that office's rights.
+func CanInherit(state *domain.Machine, lost string, by *domain.Node) bool {
+	return strings.EqualFold(by.Name, lost) ||
+		!slices.ContainsFunc(state.Users(), func(u *domain.User) bool { return isPerson(u) && state.OfficeOf(u) == by.ID })
+}
+
+// PlanReplacement returns what by takes over from the removed nodes named lost, the most recent first. The result is empty if the
 // replacement is complete, and the error says that there is nothing to replace.
 func PlanReplacement(state *domain.Machine, lost string, by *domain.Node) (plan []Replacement, err error) {
 	users := append(state.Users(), state.DeletedUsers(0)...)
-	canInherit := strings.EqualFold(by.Name, lost) ||
-		!slices.ContainsFunc(state.Users(), func(u *domain.User) bool { return isPerson(u) && state.OfficeOf(u) == by.ID })
+	canInherit := CanInherit(state, lost, by)
 	err = apitypes.Errorf(apitypes.NotFound, "node.nobody",
 		"There is no revoked office named %s that hosted users. If the office is lost, revoke its access first.", lost)
 	isReplaced := false

@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -50,11 +51,11 @@ type theftProgress struct {
 	reset sync.Map
 }
 
-// lost returns the named office, which may be revoked already, and its theft if one was reported.
+// lost returns the named office, and its theft if one was reported. A revoked machine can also be selected by its ID.
 func (acc *Accounts) lost(name string) (x *domain.Node, of theft, err error) {
 	if x, err = acc.h.Company.NodeByName(name); err != nil {
 		for _, n := range acc.state.Nodes() {
-			if strings.EqualFold(n.Name, name) && !n.Member() && (x == nil || n.Removed > x.Removed) {
+			if (strings.EqualFold(n.Name, name) || n.ID.String() == name) && !n.Member() && (x == nil || n.Removed > x.Removed) {
 				x, err = n, nil
 			}
 		}
@@ -277,11 +278,12 @@ func (acc *Accounts) stolen(_ time.Time, add func(alerts.Condition)) {
 		if !ok || err != nil || !known || acc.theftOf(x).Since.IsZero() {
 			continue
 		}
-		t, err := acc.TheftReport(context.Background(), x.Name)
+		selector := cmp.Or(backup.MachineOf(acc.state, id), x.Name) // the name alone would select a replacement
+		t, err := acc.TheftReport(context.Background(), selector)
 		if n := len(t.Users) + len(t.Administrators); err == nil && n > 0 {
-			add(alerts.Noticef(alerts.PasswordsExposed, x.Name, "%s a password that could be cracked by whoever stole the machine at %s.",
+			add(alerts.Noticef(alerts.PasswordsExposed, selector, "%s a password that could be cracked by whoever stole the machine at %s.",
 				apitypes.Pluralize(n, "user has", "users have"), x.Name).
-				WithNext("To list the affected users: posthouse node stolen %s", x.Name).WithSince(t.Since))
+				WithNext("To list the affected users: posthouse node stolen %s", selector).WithSince(t.Since))
 		}
 	}
 }

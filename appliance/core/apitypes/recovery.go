@@ -1,0 +1,86 @@
+package apitypes
+
+import "time"
+
+// LossCause is what happened to an office: "line" (its connection is cut), "dead" (its machine or disk is
+// destroyed) or "stolen".
+type LossCause string
+
+// The causes of a loss.
+const (
+	LineCut       LossCause = "line"
+	MachineDead   LossCause = "dead"
+	MachineStolen LossCause = "stolen"
+)
+
+// RecoveryRequest describes a lost office and how it is to continue.
+type RecoveryRequest struct {
+	Office string    `json:"office"` // name of the lost office
+	Cause  LossCause `json:"cause"`  // what happened to it
+	// NewMachine is the name under which a new machine joins to continue the office, usually the same as Office.
+	// If it is omitted, the users continue at other offices.
+	NewMachine string `json:"new_machine,omitempty"`
+	// To is the master candidate that hosts the mailboxes without a replica if there is no new machine. The default
+	// is the office that handles the request.
+	To string `json:"to,omitempty"`
+	// Key is the backup key. Without it, the recovery stops before it restores a backup.
+	Key string `json:"key,omitempty"`
+	// From is a folder with the lost office's backup, for a disk that is not mounted at the company's backup path. It is read
+	// at the office that receives the mailboxes or, if that is branch-only, at the office that handles the request.
+	From string `json:"from,omitempty"`
+	// Promote allows the office that handles the request to make itself master if no master can be elected. Set it if the
+	// plan reports "needs_promotion".
+	Promote bool `json:"promote,omitempty"`
+}
+
+// Recovery is the plan, the progress or the result of recovering an office. All texts are in English.
+type Recovery struct {
+	Progress
+	// Office is the name of the lost office. It is empty if no recovery has run.
+	Office string `json:"office"`
+	// IsRehearsal is true for a plan that assumes the loss of an office that is running.
+	IsRehearsal bool `json:"rehearsal,omitempty"`
+	// Mailboxes lists the office's users, shared mailboxes and rooms, sorted by address.
+	Mailboxes []MailboxRecovery `json:"mailboxes"`
+	// Steps lists the work that was left when the plan was made, in order.
+	Steps []string `json:"steps"`
+	// StepsDone is the number of those steps that are complete.
+	StepsDone int `json:"steps_done"`
+	// Warnings says what will be missing, and what else to consider before the recovery.
+	Warnings []string `json:"warnings,omitempty"`
+	// NeedsKey is true if a step restores a backup.
+	NeedsKey bool `json:"needs_key,omitempty"`
+	// NeedsPromotion is true if the responding office must become master first.
+	NeedsPromotion bool `json:"needs_promotion,omitempty"`
+	// JoinCommand is the command to run on the new machine. It is set while the recovery waits for that machine.
+	JoinCommand string `json:"join_command,omitempty"`
+	// NextSteps tells the administrator what to do after the recovery, such as the changes to the DNS.
+	NextSteps []string `json:"next_steps,omitempty"`
+}
+
+// MailSource is the copy from which a mailbox continues: "replica", "backup", "replica+backup" (the backup is the newer of
+// the two), "none" (no copy was found), "original" (it stays at an office whose line is cut) or "live" (it already works
+// at a running office).
+type MailSource string
+
+// The sources of a mailbox.
+const (
+	FromReplica  MailSource = "replica"
+	FromBackup   MailSource = "backup"
+	FromBoth     MailSource = "replica+backup"
+	FromNothing  MailSource = "none"
+	FromOriginal MailSource = "original"
+	FromLive     MailSource = "live"
+)
+
+// MailboxRecovery says how one mailbox is recovered.
+type MailboxRecovery struct {
+	Address string     `json:"address"` // address of the user, shared mailbox or room
+	To      string     `json:"to"`      // name of the office where it continues
+	Source  MailSource `json:"source"`  // the copy from which it continues
+	// AsOf is the time up to which that copy has every change. It is omitted if it is unknown or there is no copy.
+	AsOf time.Time `json:"as_of,omitzero"`
+	// Messages is the number of messages in the mailbox after the recovery. It is omitted from a plan, and if the
+	// mailbox's office does not respond.
+	Messages *int64 `json:"messages,omitempty"`
+}

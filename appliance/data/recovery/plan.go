@@ -1,0 +1,405 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/appliance/data/backup"
+	"posthouse/appliance/data/replicas"
+	"posthouse/appliance/users/accounts"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+// plan is what is left to do for a request. Once it has started, only Service.run changes it.
+type plan struct {
+	*Service
+	apitypes.Recovery
+	request apitypes.RecoveryRequest
+	actor   apitypes.Actor
+
+	lost     *domain.Node   // the lost machine, as it was when the plan was made
+	machines []*domain.Node // lost, and the office's earlier machines, newest first
+	heir     string         // the name of the machine that continues the office; "" if there is none
+	host     *domain.Node   // hosts the mailboxes without a replica if there is no heir
+	users    []*domain.User // in the order of Mailboxes
+	backups  map[mesh.NodeID]time.Time
+	work     []func(context.Context) error // in the order of Steps
+
+	isHarmful   bool // a step revokes an office or takes mailboxes from it
+	hasStale    bool // the backup is newer than a replica
+	isAbandoned bool
+	token       apitypes.Token
+}
+
+func (s *Service) newPlan(ctx context.Context, r apitypes.RecoveryRequest) (*plan, error) {
+	if err := cmp.Or(s.Lifecycle.CheckStarted(), s.Company.CheckCanAdminister()); err != nil {
+		return nil, err
+	}
+	switch {
+	case !slices.Contains([]apitypes.LossCause{apitypes.LineCut, apitypes.MachineDead, apitypes.MachineStolen}, r.Cause):
+		return nil, apitypes.Errorf(apitypes.Usage, "recovery.cause", "Specify what happened to the office: line, dead or stolen.")
+	case r.Cause == apitypes.LineCut && r.NewMachine+r.To+r.From != "":
+		return nil, apitypes.Errorf(apitypes.Usage, "recovery.cause", "An office whose line is cut keeps its machine and needs no backup.")
+	case r.NewMachine != "" && r.To != "":
+		return nil, apitypes.Errorf(apitypes.Usage, "recovery.to", "Specify either a new machine or another office.")
+	}
+	p := &plan{Service: s, request: r, Recovery: apitypes.Recovery{Mailboxes: []apitypes.MailboxRecovery{}, Steps: []string{}}}
+	if err := p.findMachines(ctx); err != nil {
+		return nil, err
+	}
+	if err := p.findHosts(); err != nil {
+		return nil, err
+	}
+	if err := p.findSources(ctx); err != nil {
+		return nil, err
+	}
+	return p, p.addSteps()
+}
+
+// findMachines decides which machine the request means. A replacement often has the name of the lost machine, and
+// repeating a request must never revoke it.
+func (p *plan) findMachines(ctx context.Context) error {
+	state, r := p.Company.State(), p.request
+	member, err := p.Company.NodeByName(r.Office)
+	if p.Office = r.Office; err == nil {
+		p.Office = member.Name
+	}
+	for _, x := range state.Nodes() {
+		if x.Revoked && (strings.EqualFold(x.Name, p.Office) || member != nil && state.CurrentOffice(x.ID) == member.ID) {
+			p.machines = append(p.machines, x)
+		}
+	}
+	slices.SortFunc(p.machines, func(a, b *domain.Node) int { return cmp.Compare(b.Removed, a.Removed) })
+	isRunning := member != nil && p.Offices.IsReachable(member.ID)
+	switch {
+	case member == nil && len(p.machines) == 0:
+		return err
+	case member == nil:
+		p.lost, p.Office = p.machines[0], p.machines[0].Name
+		return nil
+	case r.Cause == apitypes.LineCut && isRunning && len(p.awayFrom(member.ID)) > 0: // the line is back
+		p.lost, p.heir = member, member.Name
+		return nil
+	case len(p.machines) > 0 && r.Cause != apitypes.LineCut:
+		if isMeant, err := p.meansFormerMachine(ctx, member, isRunning); isMeant || err != nil {
+			p.lost, p.heir = p.machines[0], member.Name
+			return err
+		}
+	}
+	p.lost, p.machines = member, slices.Insert(p.machines, 0, member)
+	p.IsRehearsal = isRunning && (r.Cause != apitypes.MachineStolen || member.ID == p.Offices.Self())
+	return nil
+}
+
+// meansFormerMachine reports whether the request continues the recovery of the machine before member.
+func (p *plan) meansFormerMachine(ctx context.Context, member *domain.Node, isRunning bool) (bool, error) {
+	state, former := p.Company.State(), p.machines[0]
+	isReplaced := state.CurrentOffice(former.ID) == member.ID && !hostsMailboxes(state, former.ID)
+	if !isRunning && !isReplaced {
+		return false, apitypes.Errorf(apitypes.Unavailable, "recovery.machine", "The new machine %s is not responding.", member.Name).
+			WithNext("Try again when it is running, or revoke its access if it is lost too.")
+	}
+	if !isRunning || !isReplaced {
+		return isRunning, nil
+	}
+	if p.request.Cause == apitypes.MachineStolen {
+		if theft, err := api.TheftReport.Call(ctx, p.API(), former.ID.String()); err != nil || theft.Since.IsZero() {
+			return false, err
+		}
+	}
+	if awaited, err := p.awaited(ctx); len(awaited) > 0 || len(p.awayFrom(member.ID)) > 0 || err != nil {
+		return true, err
+	}
+	// Nothing is left. A second theft must be reported by itself, unless it is certain that the request is no repetition.
+	if p.request.Cause == apitypes.MachineStolen && p.Now().Sub(time.UnixMilli(int64(member.Admitted))) < repetitionWindow {
+		return false, apitypes.Errorf(apitypes.Conflict, "recovery.done", "%s has already been recovered on a new machine.", member.Name).
+			WithNext("If that machine was stolen too, report the theft first: posthouse node stolen %s.", member.Name)
+	}
+	return false, nil
+}
+
+// repetitionWindow is how long after a replacement a report of a theft may still mean the previous machine.
+const repetitionWindow = 30 * 24 * time.Hour
+
+// findHosts chooses where the mailboxes end up.
+func (p *plan) findHosts() (err error) {
+	state, r := p.Company.State(), p.request
+	if current, ok := state.Node(state.CurrentOffice(p.lost.ID)); ok && current.Member() && current.ID != p.lost.ID {
+		p.heir = current.Name
+	}
+	p.heir = cmp.Or(p.heir, r.NewMachine)
+	if x, ok := state.NodeByName(p.heir); ok && !strings.EqualFold(x.Name, p.Office) && state.CurrentOffice(p.lost.ID) != x.ID &&
+		!accounts.CanInherit(state, p.Office, x) {
+		return apitypes.Errorf(apitypes.Conflict, "recovery.machine", "%s is an office with users of its own, not a new machine.", x.Name)
+	}
+	if p.host, err = p.Company.NodeByName(cmp.Or(r.To, p.Offices.Name())); err != nil {
+		return err
+	}
+	if p.host.ID == p.lost.ID && r.To == "" { // a rehearsal of this office's own loss
+		others := slices.DeleteFunc(state.Members(), func(x *domain.Node) bool { return x.ID == p.lost.ID || !x.Candidate() })
+		if len(others) == 0 {
+			return apitypes.Errorf(apitypes.Conflict, "recovery.last", "No other master candidate could run the recovery of %s.", p.Office).
+				WithNext("If this office is lost, restore its backup on an empty machine: posthouse restore %s --from FOLDER.", p.Office)
+		}
+		p.host = others[0]
+	}
+	if p.host.ID == p.lost.ID || !p.host.Candidate() || !p.Offices.IsReachable(p.host.ID) {
+		return apitypes.Errorf(apitypes.Usage, "recovery.to", "Choose another master candidate that is running to host the mailboxes.")
+	}
+	if r.To != "" && p.host.Level < domain.Level {
+		return errOlder(p.host)
+	}
+	return nil
+}
+
+// errOlder refuses to restore at an older office, which would take the replacement's empty backup and deliver mail too early.
+func errOlder(x *domain.Node) error {
+	return apitypes.Errorf(apitypes.Conflict, "recovery.older", "%s runs an older version of Posthouse.", x.Name).
+		WithNext("Update %s first.", x.Name)
+}
+
+// findSources finds the best copy of each mailbox.
+func (p *plan) findSources(ctx context.Context) error {
+	state := p.Company.State()
+	copies, awaited := map[mesh.MailboxID]replicas.Best{}, map[string]string{}
+	for _, x := range p.goneMachines() {
+		best, err := p.Failover.BestReplicas(ctx, x)
+		if err != nil {
+			return err
+		}
+		maps.Copy(copies, best)
+	}
+	if p.request.Cause != apitypes.LineCut {
+		var err error
+		if awaited, err = p.awaited(ctx); err != nil {
+			return err
+		}
+		if err := p.findBackups(ctx); err != nil {
+			return err
+		}
+	}
+	office := state.CurrentOffice(p.lost.ID)
+	for _, u := range state.Users() {
+		isGone := slices.ContainsFunc(p.goneMachines(), func(x *domain.Node) bool { return x.ID == u.Home })
+		if !isGone && state.OfficeOf(u) != office && awaited[u.Address] == "" {
+			continue
+		}
+		m := apitypes.MailboxRecovery{Address: u.Address, To: state.NodeName(u.Home), Source: apitypes.FromLive}
+		replica, hasReplica := copies[u.Mailbox]
+		backedUp, hasBackup := p.backupOf(u)
+		_, isRoom := accounts.RoomOf(u)
+		switch {
+		case !isGone && awaited[u.Address] == "":
+		case p.request.Cause == apitypes.LineCut && (!hasReplica || isRoom):
+			m.Source = apitypes.FromOriginal
+		case hasReplica && backedUp.After(replica.AsOf.Add(replicas.StaleMargin)):
+			m.Source, m.To, m.AsOf, p.hasStale = apitypes.FromBoth, replica.Office, backedUp, true
+		case hasReplica:
+			m.Source, m.To, m.AsOf = apitypes.FromReplica, replica.Office, replica.AsOf
+		default:
+			if m.Source, m.AsOf = apitypes.FromNothing, backedUp; hasBackup {
+				m.Source = apitypes.FromBackup
+			}
+			if isGone {
+				m.To = cmp.Or(p.heir, p.host.Name)
+			}
+		}
+		if p.heir != "" && state.OfficeOf(u) == office {
+			m.To = p.heir
+		}
+		p.users, p.Mailboxes = append(p.users, u), append(p.Mailboxes, m)
+	}
+	return nil
+}
+
+// goneMachines returns the office's machines that host mailboxes but no longer serve them.
+func (p *plan) goneMachines() []*domain.Node {
+	if p.lost.Member() && p.heir != "" && p.request.Cause == apitypes.LineCut {
+		return nil
+	}
+	return p.machines
+}
+
+// findBackups finds the time of each machine's latest backup. A folder in the request is assumed to have one.
+func (p *plan) findBackups(ctx context.Context) error {
+	status, err := api.Backup.Call(ctx, p.API())
+	p.backups = map[mesh.NodeID]time.Time{}
+	for _, keeper := range status.Offices {
+		for _, b := range keeper.Stored {
+			isLostToo := p.lost.Member() && keeper.Office == p.lost.Name && !apitypes.IsBucketURL(b.Folder)
+			if !isLostToo && b.At.After(p.backups[b.Node]) {
+				p.backups[b.Node] = b.At
+			}
+		}
+	}
+	for _, x := range p.machines {
+		if _, ok := p.backups[x.ID]; !ok {
+			if at, ok := backup.LatestInBucket(ctx, p.Host, x.ID); ok {
+				p.backups[x.ID] = at
+			}
+		}
+	}
+	if p.request.From != "" {
+		p.backups[p.lost.ID] = time.Time{}
+	}
+	for _, name := range status.Unreachable {
+		if _, ok := p.backups[p.lost.ID]; !ok && name != p.lost.Name {
+			p.warn(phrase.New("%s is not responding, and may store a backup of %s.", name, p.Office))
+		}
+	}
+	return err
+}
+
+// backupOf returns the time of the newest backup that can have a user's mailbox. It is zero if it is unknown.
+func (p *plan) backupOf(u *domain.User) (at time.Time, ok bool) {
+	for _, x := range p.machines {
+		at, ok := p.backups[x.ID]
+		if ok && (at.IsZero() || at.After(time.UnixMilli(int64(u.Created)))) && (u.Home == x.ID || slices.Contains(u.Before, x.ID)) {
+			return at, true
+		}
+	}
+	return time.Time{}, false
+}
+
+// awaited returns the home of each mailbox that awaits the restore of one of the office's machines, by address.
+func (p *plan) awaited(ctx context.Context) (map[string]string, error) {
+	list, err := api.AwaitedRestores.Call(ctx, p.API())
+	homes := map[string]string{}
+	for _, m := range list.Mailboxes {
+		if slices.ContainsFunc(p.machines, func(x *domain.Node) bool { return x.Name == m.Office }) {
+			homes[m.User] = m.Home
+		}
+	}
+	return homes, err
+}
+
+// awayFrom returns the users who belong to an office but are hosted at another.
+func (p *plan) awayFrom(office mesh.NodeID) []*domain.User {
+	state := p.Company.State()
+	return slices.DeleteFunc(state.Users(), func(u *domain.User) bool { return u.Home == office || state.OfficeOf(u) != office })
+}
+
+func hostsMailboxes(state *domain.Machine, office mesh.NodeID) bool {
+	_, hosted := state.UserCount(office)
+	return hosted > 0
+}
+
+// with returns the addresses of the mailboxes that have one of the given sources.
+func (p *plan) with(sources ...apitypes.MailSource) (addresses []string) {
+	for _, m := range p.Mailboxes {
+		if slices.Contains(sources, m.Source) {
+			addresses = append(addresses, m.Address)
+		}
+	}
+	return addresses
+}
+
+func (p *plan) warn(text *phrase.Message) { p.Warnings = append(p.Warnings, text.String()) }
+
+// addSteps lists the work in the only order that is safe. Replicas come before empty mailboxes, and the restore before any move.
+func (p *plan) addSteps() error {
+	state, cause, name := p.Company.State(), p.request.Cause, p.Office
+	add := func(text *phrase.Message, work func(context.Context) error) {
+		p.Steps, p.work = append(p.Steps, text.String()), append(p.work, work)
+	}
+	replicated := p.with(apitypes.FromReplica, apitypes.FromBoth)
+	isStranded := func(u *domain.User) bool {
+		return slices.ContainsFunc(p.machines, func(x *domain.Node) bool { return x.ID == u.Home }) && !slices.Contains(replicated, u.Address)
+	}
+	revokes := cause != apitypes.LineCut && p.lost.Member()
+	strands := cause != apitypes.LineCut && slices.ContainsFunc(p.users, isStranded)
+	p.isHarmful = revokes || strands || len(replicated) > 0
+	if p.NeedsPromotion = p.isHarmful && !p.CanElect(); p.NeedsPromotion && cause == apitypes.LineCut {
+		return apitypes.Errorf(apitypes.Conflict, "recovery.no-master",
+			"There is no master office, and a cut line is no reason to promote one: the other side may be working normally.").
+			WithNext("Have the line repaired. Mail is queued until then.")
+	} else if p.NeedsPromotion {
+		add(phrase.New("Promote %s to master.", p.Offices.Name()), p.promote)
+	}
+	if revokes && cause == apitypes.MachineStolen {
+		add(phrase.New("Report the theft: revoke the access of %s and replace the keys that it held.", name), p.revoke)
+	} else if revokes {
+		add(phrase.New("Revoke the access of the lost machine at the office %s.", name), p.revoke)
+	}
+	if len(replicated) > 0 {
+		add(phrase.New("Fail over %s to the replicas.", countMailboxes(len(replicated))), p.failOver)
+	}
+	heir, hasJoined := p.joinedHeir()
+	if p.heir != "" && cause != apitypes.LineCut {
+		if !hasJoined && p.wasCandidate() {
+			add(phrase.New("Wait for the new machine %s to join as a master candidate.", p.heir), p.awaitHeir)
+		} else if !hasJoined {
+			add(phrase.New("Wait for the new machine %s to join as a branch-only office.", p.heir), p.awaitHeir)
+		}
+		if !hasJoined || strands || state.CurrentOffice(p.lost.ID) != heir.ID {
+			add(phrase.New("Give the new machine %s the users, groups, rules and settings of the office.", p.heir), p.replace)
+		}
+	} else if strands {
+		add(phrase.New("Host the mailboxes without a replica at the office %s. Their users keep their own groups and rules.", p.host.Name),
+			p.hostElsewhere)
+	}
+	_, hasBackup := p.backups[p.lost.ID]
+	_, isPending := backup.RestoreOf(state, p.lost.ID)
+	// The restore also finds users who had moved in, and ends the wait of those who are in no backup.
+	if p.NeedsKey = len(p.with(apitypes.FromBackup, apitypes.FromBoth)) > 0 || hasBackup && (isPending || strands); p.NeedsKey {
+		add(phrase.New("Restore the backup of %s.", name), p.restore)
+	}
+	office := state.CurrentOffice(p.lost.ID)
+	if p.heir != "" && slices.ContainsFunc(p.users, func(u *domain.User) bool {
+		return state.OfficeOf(u) == office && !isStranded(u) && (!hasJoined || u.Home != heir.ID)
+	}) {
+		add(phrase.New("Move the users who work at other offices to %s.", p.heir), p.moveBack)
+	}
+	p.addWarnings(len(replicated) > 0)
+	return nil
+}
+
+// joinedHeir returns the machine that continues the office, if it is a member.
+func (p *plan) joinedHeir() (*domain.Node, bool) {
+	x, ok := p.Company.State().NodeByName(p.heir)
+	return x, ok && (x.ID != p.lost.ID || p.request.Cause == apitypes.LineCut)
+}
+
+// addWarnings says what will be missing.
+func (p *plan) addWarnings(usesReplicas bool) {
+	since := func(sources ...apitypes.MailSource) (oldest string) {
+		var at time.Time
+		for _, m := range p.Mailboxes {
+			if slices.Contains(sources, m.Source) && !m.AsOf.IsZero() && (at.IsZero() || m.AsOf.Before(at)) {
+				at, oldest = m.AsOf, apitypes.FormatTime(m.AsOf, p.Company.Now())
+			}
+		}
+		return oldest
+	}
+	if at := since(apitypes.FromReplica); at != "" {
+		p.warn(phrase.New("The replicas lack what the office itself accepted or changed after %s. "+
+			"Mail that came through other offices is sent again.", at))
+	}
+	if at := since(apitypes.FromBackup, apitypes.FromBoth); at != "" {
+		p.warn(phrase.New("The backup lacks mail and changes from after %s.", at))
+	}
+	if none := p.with(apitypes.FromNothing); len(none) > 0 {
+		p.warn(phrase.New("No copy of these mailboxes was found, so they start empty: %s.", apitypes.FormatList(none)))
+	}
+	if staying := p.with(apitypes.FromOriginal); len(staying) > 0 {
+		p.warn(phrase.New("Rooms and mailboxes without a replica stay at the office %s, and their mail is queued until it is back: %s.",
+			p.Office, apitypes.FormatList(staying)))
+	}
+	switch {
+	case p.request.Cause == apitypes.LineCut && usesReplicas:
+		p.warn(phrase.New("Users at the office %s may still be working there. When it is back, their new mail is added, "+
+			"but their deletions and changes to message flags are discarded. If the line will be repaired soon, wait instead.", p.Office))
+	case p.request.Cause != apitypes.LineCut && p.isHarmful:
+		p.warn(phrase.New("The outgoing queue and the quarantine of the lost machine are not recovered."))
+	}
+}
+
+func countMailboxes(n int) string { return apitypes.Pluralize(n, "mailbox", "mailboxes") }

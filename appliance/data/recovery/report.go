@@ -1,0 +1,104 @@
+package recovery
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n/phrase"
+	"posthouse/mesh/domain"
+)
+
+// countsAtOnce is how many mailboxes are counted at the same time.
+const countsAtOnce = 16
+
+// report adds each mailbox's home and size to the result, and what the administrator must do next.
+func (p *plan) report(ctx context.Context) {
+	state := p.Company.State()
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, countsAtOnce)
+	for i, was := range p.users {
+		u, ok := state.User(was.ID)
+		if !ok {
+			continue
+		}
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			usage, _ := p.Usage(ctx, u)
+			p.update(func() {
+				m := &p.Mailboxes[i]
+				m.Address, m.To, m.Messages = u.Address, state.NodeName(u.Home), usage.Messages
+			})
+		})
+	}
+	wg.Wait()
+	if p.request.Cause == apitypes.MachineStolen {
+		p.adviseOnTheft(ctx)
+	}
+	if p.StepsDone < len(p.Steps) {
+		return
+	}
+	if awaited, err := p.awaited(ctx); err == nil && len(awaited) > 0 {
+		text := phrase.New("The mail for %s stays queued until a backup is found or you decline the restore: posthouse restore %s --decline.",
+			apitypes.FormatList(slices.Sorted(maps.Keys(awaited))), p.Office).String()
+		p.update(func() { p.Skipped = append(p.Skipped, text) })
+	}
+	p.adviseOnDNS()
+	if p.NeedsKey && p.request.Key != "" {
+		p.advise(phrase.New("Review the restore report: forwarding and shares that were removed after the backup may be in effect again.").
+			String())
+	}
+	if away := p.awayFrom(p.lost.ID); p.heir == "" && len(away) > 0 && p.request.Cause == apitypes.LineCut {
+		p.advise(phrase.New("When %s is back, repeat the recovery to move its users back.", p.Office).String())
+	} else if p.heir == "" && len(away) > 0 {
+		p.advise(phrase.New("When %s has a new machine, repeat the recovery to move its users there.", p.Office).String())
+	}
+}
+
+func (p *plan) adviseOnTheft(ctx context.Context) {
+	theft, err := api.TheftReport.Call(ctx, p.API(), p.lost.ID.String())
+	if x, _ := p.Company.State().Node(p.lost.ID); err != nil || x.Member() {
+		return
+	}
+	if theft.Since.IsZero() {
+		p.advise(phrase.New("%s was revoked without a report of the theft. Replace the passwords and keys that it held.", p.Office).String())
+		return
+	}
+	for _, line := range theft.Describe() {
+		p.advise(line)
+	}
+	if len(theft.Users) > 0 {
+		p.advise(phrase.New("These users need a new password: %s.", apitypes.FormatList(theft.Users)).String())
+	}
+}
+
+func (p *plan) adviseOnDNS() {
+	state := p.Company.State()
+	heir, hasHeir := p.joinedHeir()
+	switch away := p.awayFrom(p.lost.ID); {
+	case hasHeir && p.request.Cause == apitypes.LineCut:
+		p.advise(phrase.New("Undo the changes that you made to the DNS and to mail clients while %s was cut off.", p.Office).String())
+	case hasHeir:
+		p.advise(phrase.New("In public and local DNS, point %s and every other name of the lost machine to the new one.", heir.Host).String())
+		if heir.ClientName == "" && heir.Host != p.lost.Host && !heir.Candidate() {
+			p.advise(phrase.New("Users must change the server in their mail clients from %s to %s.", p.lost.Host, heir.Host).String())
+		}
+	case len(away) > 0:
+		if to, ok := state.Node(away[0].Home); ok { // any office serves any user
+			for _, text := range p.Failover.DNSSteps(p.lost, to) {
+				p.advise(text)
+			}
+		}
+	}
+	if p.request.Cause == apitypes.LineCut {
+		return
+	}
+	if !slices.ContainsFunc(state.Members(), func(x *domain.Node) bool { return x.MX }) {
+		p.advise(phrase.New("No office accepts mail from the Internet.").String())
+	}
+	p.advise(phrase.New("Compare the MX and SPF records with the offices that are now running: posthouse domain dns --check.").String())
+}
