@@ -185,8 +185,8 @@ func TestRecoveryAddsABackupThatIsNewerThanTheReplica(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		w.mail("plzen", "plzen", "backed up", 3)
 		s.wantMessages("plzen", "plzen", 5)
-		s.at = "plzen"
-		s.backUp()
+		a.must(api.BackUpNow.Do(Ctx(), w.Office("plzen").API(), apitypes.BackupRequest{}))
+		time.Sleep(time.Minute)
 		w.LoseDisk("plzen")
 		r := apitypes.RecoveryRequest{Office: "plzen", Cause: apitypes.MachineDead, NewMachine: "plzen", Key: s.backupKey}
 		time.Sleep(time.Minute)

@@ -127,7 +127,7 @@ func (s *Service) failoverConditions(add func(alerts.Condition)) {
 
 func offerFailover(x *domain.Node, at string) alerts.Condition {
 	return alerts.Noticef(alerts.FailoverAvailable, x.Name, "%s is down. The office's replicas are stored at %s.", x.Name, at).
-		WithNext("If the office's server is down, not just disconnected, run: posthouse node failover %s.", x.Name)
+		WithNext("If the office is lost, recover it: posthouse recover %s.", x.Name)
 }
 
 // Metrics returns the monitoring metrics for this office's replicas, or nil while the office is starting.

@@ -330,7 +330,7 @@ func (p *plan) addSteps() error {
 		add(phrase.New("Revoke the access of the lost machine at the office %s.", name), p.revoke)
 	}
 	if len(replicated) > 0 {
-		add(phrase.New("Fail over %s to the replicas.", countMailboxes(len(replicated))), p.failOver)
+		add(phrase.Plural("Fail over %d mailbox to its replica.|Fail over %d mailboxes to their replicas.", len(replicated)), p.failOver)
 	}
 	heir, hasJoined := p.joinedHeir()
 	if p.heir != "" && cause != apitypes.LineCut {
@@ -401,5 +401,3 @@ func (p *plan) addWarnings(usesReplicas bool) {
 		p.warn(phrase.New("The outgoing queue and the quarantine of the lost machine are not recovered."))
 	}
 }
-
-func countMailboxes(n int) string { return apitypes.Pluralize(n, "mailbox", "mailboxes") }

@@ -294,7 +294,7 @@ func (p *plan) moveBack(ctx context.Context) error {
 				running, started[u.ID] = running+1, true
 			}
 		}
-		p.update(func() { p.Step = phrase.New("Moved %d of %d mailboxes.", total-len(away), total).String() + text })
+		p.update(func() { p.Step = phrase.New("Mailboxes moved: %d of %d.", total-len(away), total).String() + text })
 		if running > 0 || len(away) == 0 {
 			return len(away) == 0, nil
 		}
