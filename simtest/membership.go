@@ -143,12 +143,16 @@ func (w *World) renewToken(o, door *Office) {
 
 // Promote makes an office the master without a majority. The offices in forget never return.
 func (w *World) Promote(office string, forget ...string) error {
+	return w.requestPromotion(office, apitypes.PromoteRequest{Confirm: true, Forget: forget})
+}
+
+func (w *World) requestPromotion(office string, request apitypes.PromoteRequest) error {
 	p := w.Office(office).process()
 	if p == nil {
 		return fmt.Errorf("promote: %s is down", office)
 	}
 	w.promoting.Store(true)
-	r, err := api.Promote.Call(Ctx(), p.api, apitypes.PromoteRequest{Confirm: true, Forget: forget})
+	r, err := api.Promote.Call(Ctx(), p.api, request)
 	if err == nil && !r.Done {
 		err = fmt.Errorf("promote: the promotion was not carried out")
 	}

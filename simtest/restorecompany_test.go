@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"errors"
 	"maps"
 	"strings"
 	"testing"
@@ -51,7 +52,7 @@ func (s *pointStory) wantAdvice(o *Office, want string) {
 	if order := reports[0].Order; order == nil || order.First != "praha" || order.NewerBranch != "" || len(order.Unchecked) > 0 {
 		s.t.Errorf("%s reports the order %+v", o.Name, order)
 	}
-	q, err := api.Promote.FetchConfirmation(Ctx(), o.API(), apitypes.PromoteRequest{Confirm: true})
+	q, err := api.Promote.FetchConfirmation(Ctx(), o.API(), apitypes.PromoteRequest{Confirm: true, DiscardsNewer: true})
 	s.must(err)
 	for _, text := range []string{o.condition(alerts.OfficeRestored), strings.Join(q.Lines, " ")} {
 		if !strings.Contains(text, want) {
@@ -66,7 +67,13 @@ func TestCompanyRestoreMergesTheMailOfADiscardedMove(t *testing.T) {
 		hq, praha := w.Office("hq"), w.Office("praha")
 		s.restoreMachine(hq, files)
 		s.wantAdvice(hq, "restore and promote praha first")
-		s.must(w.Promote("hq"))
+		for _, r := range []apitypes.PromoteRequest{{}, {Confirm: true}, {Confirm: true, Forget: []string{"praha"}}} {
+			e, ok := errors.AsType[*apitypes.Error](api.Promote.Do(Ctx(), hq.API(), r))
+			if !ok || e.Code != apitypes.CodeNewerBackup || !strings.Contains(e.NextStep, "Restore praha") || hq.Status().Master != "" {
+				t.Fatalf("%+v at the office with the older backup: %+v", r, e)
+			}
+		}
+		s.must(w.requestPromotion("hq", apitypes.PromoteRequest{Confirm: true, DiscardsNewer: true}))
 		s.restoreMachine(w.Office("plzen"), files)
 		s.restoreMachine(praha, files)
 		w.Until("Anna has all her mail", 5*time.Minute, func() bool {

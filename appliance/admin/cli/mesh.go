@@ -77,6 +77,9 @@ normally. Any changes that they made after the connection was lost would be disc
 If the other offices do reconnect, they accept the new master, and users created there are
 recovered with their mail. posthouse mesh forked lists the discarded changes.
 
+An office that was restored from a backup is refused if another master candidate's backup
+has newer users and settings. Restore and promote that office instead.
+
 To confirm, you must enter the names of the lost offices. In a script, the command only
 reports what could be lost, unless --yes is specified.`,
 		Args: usage(cobra.NoArgs),
@@ -95,11 +98,16 @@ reports what could be lost, unless --yes is specified.`,
 				fmt.Fprintf(a.Out, "This office is now the master.\n")
 				return nil
 			}
-			fmt.Fprintf(a.Out, "%s\nTo proceed: posthouse mesh promote --yes\n", strings.Join(got.PossibleLosses, "\n"))
+			next := "posthouse mesh promote --yes"
+			if r.DiscardsNewer {
+				next += " --discard-newer"
+			}
+			fmt.Fprintf(a.Out, "%s\nTo proceed: %s\n", strings.Join(got.PossibleLosses, "\n"), next)
 			return nil
 		})}
 	c.Flags().BoolVar(&r.Confirm, "yes", false, "promote without asking for confirmation")
 	c.Flags().StringSliceVar(&r.Revoke, "revoke", nil, "offices to revoke, for example because they were stolen")
 	c.Flags().StringSliceVar(&r.Forget, "forget", nil, "offices that will not return, for example because they were destroyed")
+	c.Flags().BoolVar(&r.DiscardsNewer, "discard-newer", false, "promote a restored office although another backup has newer settings")
 	return c
 }

@@ -97,6 +97,7 @@ type Deps struct {
 		CollectDeleted(context.Context, *domain.Node) error
 		AdoptDeleted(context.Context)
 		DeletedBlocker(remover mesh.NodeID) string
+		CheckPromotion() error
 		IsRestoredOffice() bool
 		MarkReadmitted() error
 	}

@@ -108,6 +108,9 @@ func (el *Elections) Promote(ctx context.Context, r apitypes.PromoteRequest) (ap
 			"%s is the master and is reachable, so manual promotion is not needed.", cl.state.NodeName(s.Master)).
 			WithNext("To transfer the master role, run: posthouse mesh transfer.")
 	}
+	if err := cl.d.Moves.CheckPromotion(); err != nil && !r.DiscardsNewer {
+		return apitypes.PromoteResult{}, err
+	}
 	known, others := "has them now, with no contact with other offices since it started", "the other offices"
 	if now := cl.Company.Now(); !s.Contact.IsZero() {
 		known = "had them at " + apitypes.FormatTime(s.Contact, now)

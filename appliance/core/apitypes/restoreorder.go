@@ -14,6 +14,21 @@ type RestoreOrder struct {
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 
+// CodeNewerBackup is the error code for a promotion that is refused because another office must be restored and promoted.
+const CodeNewerBackup = "mesh.newer-backup"
+
+// CheckPromotion returns an error if promoting the restored office named self would discard changes that a master
+// candidate's backup has. o may be nil.
+func (o *RestoreOrder) CheckPromotion(self string) error {
+	if o == nil || o.First == "" || o.First == self || o.NewerBranch == self {
+		return nil
+	}
+	return Errorf(Conflict, CodeNewerBackup,
+		"The backup of %s has newer users and settings. Promoting this office would discard those changes, such as an offboarding.", o.First).
+		WithNext("Restore %s if it was lost, and promote it instead. If its backup is unusable or may be forged, "+
+			"run: posthouse mesh promote --discard-newer.", o.First)
+}
+
 // Advise returns the sentences about the office to promote, for the restored office named self. o may be nil.
 func (o *RestoreOrder) Advise(self string) (advice []*phrase.Message) {
 	if o == nil {

@@ -90,3 +90,14 @@ func (v *Mover) PromotionAdvice() (advice []*phrase.Message) {
 	}
 	return advice
 }
+
+// CheckPromotion returns an error if this office was restored from a backup, has had no master since, and is not the one
+// to promote.
+func (v *Mover) CheckPromotion() error {
+	for _, r := range v.restorer.records.list() {
+		if r.IsPending {
+			return r.Order.CheckPromotion(r.Office)
+		}
+	}
+	return nil
+}
