@@ -2,6 +2,9 @@ package simtest
 
 import (
 	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -147,6 +150,54 @@ func TestMailAndBookingsWaitForTheRestore(t *testing.T) {
 		if hq.has(alerts.RestoreAwaited) || praha.has(alerts.RestoreAwaited) {
 			t.Error("the alert has not ended")
 		}
+	})
+}
+
+func TestRestoreDoesNotUndoARemovalSilently(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		const owner, colleague = "plzen@" + Domain, "praha@" + Domain
+		s, hq := newBackupStory(t, w), w.Office("hq")
+		hq.enableWeb()
+		list := newList(t, w, "news", "plzen", subscriberAddress, colleague)
+		s.must(w.Submit("plzen", customerAddress, list, "welcome"))
+		expectPostOnce(t, w, "welcome", "praha")
+		link, err := url.Parse(w.Outside.acceptances(delivery{"welcome", subscriberAddress})[0].unsubscribeURL)
+		s.must(err)
+		s.must(api.ChangeMailRules.Do(Ctx(), hq.API(), apitypes.MailRulesChange{Address: owner, ForwardTo: new(colleague)}))
+		s.must(api.ShareCalendar.Do(Ctx(), hq.API(), apitypes.CalendarShare{Owner: owner, With: colleague, Access: apitypes.AccessRead}))
+		s.backUp()
+		s.burnAndRevoke()
+		s.replacePlzenWith("hq")
+		s.wantAwaiting("news", "plzen")
+
+		remove := func(wantStatus int, wantCode string) {
+			t.Helper()
+			for _, form := range []url.Values{nil, {"List-Unsubscribe": {"One-Click"}}} {
+				if status, _ := hq.browse("hq", link.Path, form); status != wantStatus {
+					t.Errorf("the link with the form %v has the status %d, want %d", form, status, wantStatus)
+				}
+			}
+			for i, err := range []error{
+				api.RemoveListMembers.Do(Ctx(), hq.API(), apitypes.ListAddresses{List: list, Addresses: []string{colleague}}),
+				api.ShareCalendar.Do(Ctx(), hq.API(), apitypes.CalendarShare{Owner: owner, With: colleague, Access: apitypes.AccessNone}),
+			} {
+				if e, _ := errors.AsType[*apitypes.Error](err); (err == nil) != (wantCode == "") || err != nil && (e == nil || e.Code != wantCode) {
+					t.Errorf("removal %d: %v, want the code %q", i, err, wantCode)
+				}
+			}
+		}
+		remove(http.StatusServiceUnavailable, "restore.awaited")
+		s.must(api.ChangeMailRules.Do(Ctx(), hq.API(), apitypes.MailRulesChange{Address: owner, ForwardTo: new("")}))
+		w.mail("hq", "plzen", "private", 1)
+		if got := s.restore(apitypes.RestoreRequest{Office: "plzen"}); got.Error != "" {
+			t.Fatal(got.Error)
+		}
+		w.Until("the mail stays with its recipient", time.Minute,
+			func() bool { return len(bySubject(t, w, "hq", "plzen", "INBOX")["private 0"]) == 1 })
+		if forwarded := bySubject(t, w, "praha", "praha", "INBOX")["private 0"]; len(forwarded) > 0 {
+			t.Error("the forwarding has come back")
+		}
+		remove(http.StatusOK, "")
 	})
 }
 

@@ -181,13 +181,22 @@ func (s *Store) row(key string) ([]byte, error) {
 
 // Set replaces a user's settings. After a change of the vacation reply, every sender gets it again.
 func (s *Store) Set(ctx context.Context, m mesh.MailboxID, r Rules) error {
+	return s.set(ctx, m, r, false)
+}
+
+// SetBeforeRestore is like Set, but also stores the zero value, so that Restore does not replace it.
+func (s *Store) SetBeforeRestore(ctx context.Context, m mesh.MailboxID, r Rules) error {
+	return s.set(ctx, m, r, true)
+}
+
+func (s *Store) set(ctx context.Context, m mesh.MailboxID, r Rules, storesZero bool) error {
 	return s.d.Rows.Update(ctx, prefix(m), func(t *rows.Tx) error {
 		if old, _ := s.Get(m); old.Vacation != r.Vacation || old.Until != r.Until { // unreadable settings count as unset
 			if err := forgetReplies(t, m); err != nil {
 				return err
 			}
 		}
-		if r == (Rules{}) {
+		if r == (Rules{}) && !storesZero {
 			t.Delete(setKey(m))
 			return nil
 		}

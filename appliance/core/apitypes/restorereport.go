@@ -114,3 +114,9 @@ func (r RestoreReport) CanRetry() bool {
 	}
 	return false
 }
+
+// AwaitsRestore returns the error for a removal that the pending restore of a mailbox would undo.
+func AwaitsRestore(address string) error {
+	return Errorf(Unavailable, "restore.awaited", "%s is waiting to be restored from a backup.", address).
+		WithNext("Repeat this change after the restore.")
+}

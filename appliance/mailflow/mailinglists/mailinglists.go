@@ -60,6 +60,8 @@ type Deps struct {
 	Queue Queue
 	// PrepareMailbox completes any pending creation or failover of a mailbox. It returns false if this office does not host it.
 	PrepareMailbox func(context.Context, mesh.MailboxID) (bool, error)
+	// AwaitsRestore reports whether a local mailbox may be empty only because its backup has not been restored yet.
+	AwaitsRestore func(context.Context, mesh.MailboxID) bool
 	// BaseURL returns the URL, without a final slash, of the company's web pages.
 	BaseURL func() string
 }

@@ -256,6 +256,9 @@ func (s *Service) changeMembers(ctx context.Context, l List, names []string, cha
 	if err != nil {
 		return err
 	}
+	if err := s.checkRestored(ctx, l); err != nil {
+		return err
+	}
 	return s.update(ctx, l, func(t *rows.Tx, _ *mailstore.Mailbox) error {
 		for _, address := range addresses {
 			key, row, err := s.findMember(s.h.Store.Rows(), l, address) // not t: a member may be named twice

@@ -61,6 +61,7 @@ func newOffice(t *testing.T, policy Policy) *office {
 	o.host.Apply(&domain.CreateUser{User: domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{2}, Address: colleague, Home: hq}})
 	o.host.Open()
 	o.Service = New(o.host.Host(), Deps{Users: o, Queue: o, BaseURL: func() string { return "https://mail.company.test" },
+		AwaitsRestore:  func(context.Context, mesh.MailboxID) bool { return false },
 		PrepareMailbox: func(context.Context, mesh.MailboxID) (bool, error) { return true, nil }})
 	var err error
 	o.list, err = o.Create(t.Context(), news, "", Settings{Name: new("News"), Policy: &policy, Subscription: new(SubscriptionAnyone),

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/part"
 	"posthouse/mailstore"
 	"posthouse/mailstore/rows"
@@ -161,6 +162,14 @@ func (s *Service) update(ctx context.Context, l List, f func(*rows.Tx, *mailstor
 		return ErrNotHome
 	}
 	return err
+}
+
+// checkRestored returns an error while l awaits its restore, which would bring back a member who leaves now.
+func (s *Service) checkRestored(ctx context.Context, l List) error {
+	if _, err := s.open(ctx, l); err != nil || !s.d.AwaitsRestore(ctx, l.Mailbox) {
+		return err
+	}
+	return apitypes.AwaitsRestore(l.Address)
 }
 
 func (l List) limitKey(name string) string {

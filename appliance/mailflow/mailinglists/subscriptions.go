@@ -183,11 +183,10 @@ func (s *Service) CheckUnsubscribe(ctx context.Context, token string) (address s
 	if err != nil {
 		return "", err
 	}
-	r, err := s.read(ctx, l)
-	if err != nil {
+	if err := s.checkRestored(ctx, l); err != nil {
 		return "", err
 	}
-	_, row, err := memberBySecret(r, l, secret)
+	_, row, err := memberBySecret(s.h.Store.Rows(), l, secret)
 	if err != nil {
 		return "", err
 	}
@@ -201,6 +200,9 @@ func (s *Service) CheckUnsubscribe(ctx context.Context, token string) (address s
 func (s *Service) Unsubscribe(ctx context.Context, token string) (address string, err error) {
 	l, secret, err := s.parseToken(token)
 	if err != nil {
+		return "", err
+	}
+	if err := s.checkRestored(ctx, l); err != nil {
 		return "", err
 	}
 	err = s.update(ctx, l, func(t *rows.Tx, _ *mailstore.Mailbox) error {

@@ -265,10 +265,13 @@ func (p mailRules) change(ctx context.Context, c apitypes.MailRulesChange) (apit
 			return apitypes.MailRules{}, err
 		}
 	}
-	if r != was {
-		if err := p.rules.Set(ctx, u.Mailbox, r); err != nil {
-			return apitypes.MailRules{}, err
-		}
+	if (r != was || c.ForwardTo != nil) && p.AwaitsRestore(ctx, u.Mailbox) { // forwarding that is turned off now must stay off
+		err = p.rules.SetBeforeRestore(ctx, u.Mailbox, r)
+	} else if r != was {
+		err = p.rules.Set(ctx, u.Mailbox, r)
+	}
+	if err != nil {
+		return apitypes.MailRules{}, err
 	}
 	if c.CalendarOnly != nil {
 		if err := p.rules.SetCalendarOnly(ctx, u.Mailbox, *c.CalendarOnly); err != nil {

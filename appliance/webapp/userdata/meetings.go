@@ -41,6 +41,10 @@ func (p *Service) share(ctx context.Context, r apitypes.CalendarShare) (isGrante
 	if i < 0 {
 		return false, apitypes.Errorf(apitypes.NotFound, "calendar.unknown", "%s has no calendar or address book named %s.", owner.Address, name)
 	}
+	_, isShared := cs[i].Shares[with.Mailbox.String()]
+	if !isShared && r.Access == apitypes.AccessNone && p.AwaitsRestore(ctx, owner.Mailbox) {
+		return false, apitypes.AwaitsRestore(owner.Address) // the backup may have the share
+	}
 	err = p.changeShares(ctx, owner, cs[i].ID, func(shares map[string]bool) {
 		if r.Access == apitypes.AccessNone {
 			delete(shares, with.Mailbox.String())
