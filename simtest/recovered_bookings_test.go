@@ -2,11 +2,13 @@ package simtest
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/monitor/alerts"
 	"posthouse/freebusy/ical"
 	"posthouse/mailstore/calendars"
 )
@@ -150,10 +152,18 @@ func TestBookingsWaitForTheRestoreOfAMailbox(t *testing.T) {
 		s.must(api.MoveMailbox.Do(Ctx(), s.admin(), apitypes.MoveRequest{User: hall, To: "hq"})) // the hall compares too
 		time.Sleep(2 * time.Minute)
 		s.awaitBusy(0, 1)
+		if s.hq.has(alerts.BookingsNotCompared) {
+			t.Error("a short delay is reported")
+		}
+		time.Sleep(30 * time.Minute)
+		if c := s.hq.says(alerts.BookingsNotCompared); !strings.Contains(c.Text, "compared with hq since") {
+			t.Errorf("the pending comparison is reported as %+v", c)
+		}
 		if state := s.restore(apitypes.RestoreRequest{Office: "plzen"}); state.Error != "" {
 			t.Fatal(state.Error)
 		}
 		s.awaitBusy(0)
 		s.awaitNotice("plzen", "Hall is no longer booked: lost")
+		w.Until("the notice has ended", time.Minute, func() bool { return !s.hq.has(alerts.BookingsNotCompared) })
 	})
 }

@@ -367,6 +367,10 @@ const (
 // admin/companysettings raises it.
 const SettingsNearlyFull = "settings.nearly-full"
 
+// BookingsNotCompared reports that rooms and calendars have long been unable to compare their bookings with a reachable
+// office. Package webapp/userdata raises it.
+const BookingsNotCompared = "room.not-compared"
+
 // Faults in background work. Package core/task raises these alerts.
 const (
 	// TaskFailing reports that a background task has failed repeatedly for some time.

@@ -8,8 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/peer"
 	"posthouse/appliance/core/task"
+	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/users/accounts"
 	"posthouse/mailstore/calendars"
 	"posthouse/mesh"
@@ -21,6 +23,8 @@ const (
 	maxReportBytes = 2 << 20
 	// The delay before a comparison is attempted again doubles between these bounds.
 	minComparisonDelay, maxComparisonDelay = 2 * time.Second, 10 * time.Minute
+	// comparisonNoticeDelay allows for a few attempts at the longest delay.
+	comparisonNoticeDelay = 30 * time.Minute
 )
 
 // differencesQuery is limited to the users with the given IDs, unless there are none.
@@ -63,6 +67,7 @@ type bookingComparer struct {
 
 type comparisonProgress struct {
 	began calendars.History
+	since time.Time
 	done  map[mesh.NodeID]bool // guarded by bookingComparer.mu
 }
 
@@ -120,17 +125,44 @@ func (c *bookingComparer) findDue(ctx context.Context, all []*domain.User) (room
 	maps.DeleteFunc(c.progress, func(m mesh.MailboxID, p *comparisonProgress) bool { return due[m] != p.began })
 	for m, history := range due {
 		if c.progress[m] == nil {
-			c.progress[m] = &comparisonProgress{began: history, done: map[mesh.NodeID]bool{}}
+			c.progress[m] = &comparisonProgress{began: history, since: time.Now(), done: map[mesh.NodeID]bool{}}
 		}
 	}
 	return rooms, users, isWaiting, nil
+}
+
+// conditions names the offices that have delayed a comparison for long. An unreachable office has its own alert.
+func (c *bookingComparer) conditions(_ time.Time, add func(alerts.Condition)) {
+	var names []string
+	for _, office := range c.state.Members() {
+		if (office.ID == c.Offices.Self() || c.Offices.IsReachable(office.ID)) && c.isOverdue(office.ID) {
+			names = append(names, office.Name)
+		}
+	}
+	if len(names) > 0 {
+		add(alerts.Noticef(alerts.BookingsNotCompared, "",
+			"Room bookings have not been compared with %s since a restore, failover or move, so a room may be booked twice.",
+			apitypes.FormatList(names)).
+			WithNext("Update older offices and finish any restore. If this persists, check the logs of the offices."))
+	}
+}
+
+func (c *bookingComparer) isOverdue(office mesh.NodeID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.progress {
+		if !p.done[office] && time.Since(p.since) > comparisonNoticeDelay {
+			return true
+		}
+	}
+	return false
 }
 
 // step implements task.Step. An office that does not respond, or runs an older version, is asked again later.
 func (c *bookingComparer) step(ctx context.Context) (time.Duration, error) {
 	all := c.state.Users()
 	if !slices.ContainsFunc(all, isResource) {
-		return task.UntilWoken, nil
+		all = nil // nothing is due without rooms
 	}
 	rooms, users, isOpen, err := c.findDue(ctx, all)
 	if err != nil {

@@ -64,7 +64,8 @@ func (p *Service) CalendarsPart() part.Part {
 		OnTakeover: func(ctx context.Context, m mesh.MailboxID, r *takeover.Record) error {
 			return p.calendars.TakeOver(ctx, m, r.Version, r.Position.Epoch != 0)
 		},
-		OnPeerUp: func(mesh.NodeID) { p.comparer.notify() },
+		Conditions: p.comparer.conditions,
+		OnPeerUp:   func(mesh.NodeID) { p.comparer.notify() },
 		OnChange: func(c domain.Change) {
 			if c.Parts&(domain.Users|domain.Homes|domain.Nodes) != 0 {
 				p.comparer.notify()
