@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -46,6 +47,7 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 type Bucket struct {
 	client             *minio.Core
 	name, prefix, host string
+	maxSingleBytes     int64
 }
 
 // Open validates a location such as s3://bucket/prefix and its access data. It sends no request.
@@ -73,7 +75,8 @@ func Open(location string, access apitypes.BucketAccess, dial DialFunc) (*Bucket
 	if err != nil {
 		return nil, errEndpoint
 	}
-	return &Bucket{client: client, name: match[1], prefix: strings.TrimPrefix(match[2]+"/", "/"), host: endpoint.Host}, nil
+	return &Bucket{client: client, name: match[1], prefix: strings.TrimPrefix(match[2]+"/", "/"), host: endpoint.Host,
+		maxSingleBytes: maxSingleBytes}, nil
 }
 
 func (dial DialFunc) withTimeouts(ctx context.Context, network, address string) (net.Conn, error) {
@@ -132,7 +135,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) (map[string]int64, err
 // Put stores an object. The server verifies its checksum.
 func (b *Bucket) Put(ctx context.Context, name string, content *io.SectionReader) error {
 	_, err := b.client.Client.PutObject(ctx, b.name, b.prefix+name, io.NewSectionReader(content, 0, content.Size()), content.Size(),
-		minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true, DisableMultipart: content.Size() <= maxSingleBytes})
+		minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true, DisableMultipart: content.Size() <= b.maxSingleBytes})
 	return b.explain(err)
 }
 
@@ -181,6 +184,11 @@ func (b *Bucket) Remove(ctx context.Context, name string) error {
 func (b *Bucket) explain(err error) error {
 	if err == nil {
 		return nil
+	}
+	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return apitypes.Errorf(apitypes.Unavailable, "bucket.certificate", "The certificate of %s is not trusted: %s.", b.host, e.Err.Error()).
+			WithNext("Check the endpoint's host name and this server's clock. To trust a private CA, copy its certificate to " +
+				"/usr/local/share/ca-certificates as a .crt file, run update-ca-certificates, and restart Posthouse.")
 	}
 	switch reply, _ := errors.AsType[minio.ErrorResponse](err); {
 	case reply.Code == minio.NoSuchKey:
