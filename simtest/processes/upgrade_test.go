@@ -24,6 +24,8 @@ func TestUpgrade(t *testing.T) {
 			t.Run("its company is updated", func(t *testing.T) { upgrade(t, old, Binary(t), has) })
 			if has.replicas {
 				t.Run("it keeps shared bodies", func(t *testing.T) { rollBackSharedBodies(t, old, Binary(t)) })
+				t.Run("it restores a backup with the archive", func(t *testing.T) { restoreWithRelease(t, old) })
+				t.Run("repairs and comparisons wait for it", func(t *testing.T) { recoverBesideRelease(t, old, Binary(t)) })
 			}
 		})
 	}
