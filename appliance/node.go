@@ -25,6 +25,7 @@ import (
 	"posthouse/appliance/core/environment"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/part"
+	"posthouse/appliance/core/proxies"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/backup"
 	"posthouse/appliance/data/failover"
@@ -93,6 +94,7 @@ type Node struct {
 	confirmations *confirm.Builder
 	connections   connections.Registry
 	disk          *diskspace.Monitor
+	proxies       *proxies.Resolver
 	recentLog     *logs.Buffer
 	setup         *setup.Wizard
 	status        *status.Monitor
@@ -160,6 +162,8 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.recentLog = logs.NewBuffer(n.env.Now)
 	n.log = slog.New(panics.Watch(n.recentLog.Handler(env.Logger.With("node", cfg.Name).Handler()), task.AlertOnPanic(n.alerts)))
 	n.company = company{part.CompanyReader{Machine: n.state, Office: cfg.Name, Clock: n.now}, n}
+	n.proxies = proxies.New(cfg, n.logger("proxies"))
+	n.env.Listen = n.proxies.Listen(n.env.Listen)
 
 	n.record = record.New(n.env.Files, cfg.DataDir)
 	n.cluster = newCluster(n)

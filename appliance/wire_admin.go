@@ -15,6 +15,7 @@ import (
 	"posthouse/appliance/admin/ui"
 	"posthouse/appliance/admin/webserver"
 	"posthouse/appliance/certs/manager"
+	"posthouse/appliance/cluster/maintenance"
 	"posthouse/appliance/cluster/record"
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
@@ -120,6 +121,7 @@ func (n *Node) newConsole() (*ui.Server, error) {
 		CompanyName: n.company.Name, IsAllowedAddr: n.logins.IsAllowedAddr, PublicRoutes: n.parts.publicHandlers(), CheckReady: n.life.CheckReady,
 		ProviderLabel: func() string { return signin.ProviderLabel(n.state) }, TimeZone: n.company.TimeZone,
 		WaitUntilCaughtUp: n.company.WaitUntilCaughtUp, Language: n.company.ChosenLanguage,
+		IsInternal: n.security.rules.IsInternal, IsInMaintenance: func() bool { return maintenance.IsOn(n.state, n.record.NodeID) },
 		LogoURL: n.logo.URL, Version: n.version, Log: n.logger("web"),
 		Metrics: metrics.New(n.status.Status, func() []metrics.Metric {
 			return slices.Concat(n.store.Metrics(), n.failover.Metrics(), n.disk.Metrics())
@@ -135,7 +137,7 @@ func (n *Node) servePages(g *lifecycle.Group) error {
 	return webserver.Start(n.host("web"), g, webserver.Deps{Console: console, Certificates: n.certs,
 		Wrap: func(h http.Handler) http.Handler {
 			// Tunnels come first: QUIC authenticates them, and an office that is catching up may depend on one.
-			return n.cluster.Tunnels.Wrap(n.setup.RedirectToSetup(n.cluster.CatchUp.Hold(h)))
+			return n.proxies.Handler(n.cluster.Tunnels.Wrap(n.setup.RedirectToSetup(n.cluster.CatchUp.Hold(h))))
 		}})
 }
 

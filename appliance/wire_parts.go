@@ -23,6 +23,7 @@ func makeParts(n *Node) (parts, error) {
 		n.status.AcknowledgePart(),
 		logsPart(n),
 		connectionsPart(n),
+		{Name: "proxies", Conditions: n.proxies.Conditions},
 		n.disk.Part(),
 		clocks.Part(n.host("clocks")),
 		n.logo.Part(),

@@ -43,6 +43,7 @@ func newUserData(n *Node) (*userdata.Service, error) {
 		AwaitsRestore:   n.mailboxes.awaitsRestore,
 		OnAuthenticated: ui.MarkAuthenticated,
 		Gate:            n.security.gate,
+		IsInternal:      n.security.rules.IsInternal,
 		SubmitMessage:   n.mailer.Submit,
 		ForwardMessage:  n.mailer.Forward, Addresses: n.references.Tracker(),
 		OnForwarded: func(env *transport.Envelope, st *mime.Structure, by rules.Person, to string, kept bool) {

@@ -29,6 +29,7 @@ var allowedImporters = map[string][]string{
 	"blitiri.com.ar/go/spf":                {"appliance/mailflow/dnsrecords"},
 	"github.com/miekg/dns":                 {"appliance/demo/outside", "appliance/core/resolver"},
 	"github.com/BurntSushi/toml":           {"appliance/core/config"},
+	"github.com/pires/go-proxyproto":       {"appliance/core/proxies"},
 	"github.com/prometheus":                {"appliance/admin/ui", "appliance/monitor/metrics"},
 	"github.com/spf13/cobra":               {"appliance/admin/cli"},
 	"github.com/caddyserver/certmagic":     {"appliance/certs/acme"},

@@ -282,7 +282,8 @@ No hit is counted. The exit code is 0 whether the sign-in would be allowed or re
 func (a *app) accessNetwork() *cobra.Command {
 	c := &cobra.Command{Use: "network", Short: "Manage the named networks that access rules can use",
 		Long: `The network "offices" always exists. It is where the two-factor mode "external" asks for no
-second factor. Until you define it, it consists of all private and loopback addresses.`,
+second factor. Until you define it, it consists of all private and loopback addresses.
+It also limits who can read free/busy times and metrics without signing in.`,
 		Example: `  posthouse access network set offices 10.0.0.0/8 203.0.113.0/24
   posthouse access network list`}
 	list := a.listing(&cobra.Command{Use: "list", Short: "List the named networks", Args: usage(cobra.NoArgs),

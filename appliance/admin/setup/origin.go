@@ -18,7 +18,7 @@ type origin struct{ Address, Network, Chosen string }
 func originOf(r *http.Request) *origin {
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	a := at.Addr().Unmap().WithZone("")
-	if err != nil || (apitypes.AdminNetworks{}).Allows(a) {
+	if err != nil || apitypes.IsLocalAddr(a) {
 		return nil
 	}
 	return &origin{a.String(), apitypes.SurroundingNetwork(a).String(), r.PostFormValue("from")}

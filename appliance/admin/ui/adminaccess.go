@@ -27,7 +27,14 @@ func (s *Server) near(h http.Handler) http.Handler {
 
 func (s *Server) isNear(r *http.Request) bool {
 	a := remote(r)
-	return apitypes.AdminNetworks{}.Allows(a) || s.d.IsAllowedAddr(a)
+	switch path := r.URL.Path; {
+	case a.IsUnspecified() && (path == "/livez" || path == "/readyz"): // a listed proxy's probe
+		return true
+	case path == "/metrics":
+		return a.IsLoopback() || s.d.IsInternal(a) || s.d.IsAllowedAddr(a)
+	}
+	// The network "offices" does not apply, so that defining it cannot lock administrators out.
+	return apitypes.IsLocalAddr(a) || s.d.IsAllowedAddr(a)
 }
 
 func (s *Server) tooFar(w http.ResponseWriter, r *http.Request) {

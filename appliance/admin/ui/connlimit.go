@@ -13,8 +13,8 @@ import (
 // Connection limits. At a limit, a new connection replaces one that has no request in progress. Idle clients therefore cannot
 // lock others out, and clients reconnect by themselves.
 const (
-	// strangersPerAddr limits the unauthenticated connections from one address, except loopback. An address can be that of a
-	// whole office or a proxy.
+	// strangersPerAddr limits the unauthenticated connections from one address, except a proxy's (see isProxy). An address
+	// can be that of a whole office.
 	strangersPerAddr = 50
 	maxConns         = 2000 // in total
 )
@@ -63,6 +63,9 @@ type visitor struct {
 	since          time.Time // when it became idle; meaningless while it is busy
 }
 
+// isProxy reports whether the connection may serve many users: it comes from a listed HTTP proxy or from this machine.
+func (v *visitor) isProxy() bool { return v.addr.IsUnspecified() || v.addr.IsLoopback() }
+
 func (d *door) enter(c net.Conn) *visitor {
 	v := &visitor{Conn: c, d: d, addr: addrOf(c.RemoteAddr().String()), stranger: true, since: time.Now()}
 	if v.addr.Is6() && !v.addr.IsLoopback() {
@@ -85,7 +88,7 @@ func (d *door) take(v *visitor) (out *visitor, in bool) {
 	defer d.mu.Unlock()
 	full := true
 	switch {
-	case d.strangers[v.addr] >= strangersPerAddr && !v.addr.IsLoopback():
+	case d.strangers[v.addr] >= strangersPerAddr && !v.isProxy():
 		out = d.waits(func(x *visitor) bool { return x.stranger && x.addr == v.addr })
 	case len(d.inside) >= maxConns:
 		out = d.waits(func(*visitor) bool { return true })
@@ -109,7 +112,7 @@ func (d *door) take(v *visitor) (out *visitor, in bool) {
 // unauthenticated ones, then the address that has the most of them, then the longest idle time.
 func (d *door) waits(may func(*visitor) bool) (out *visitor) {
 	crowd := func(v *visitor) int {
-		if !v.stranger || v.addr.IsLoopback() { // a proxy on this machine serves many users
+		if !v.stranger || v.isProxy() {
 			return 0
 		}
 		return d.strangers[v.addr]

@@ -101,6 +101,23 @@ func TestStrangersHoldFiftyConnectionsAnAddress(t *testing.T) {
 	})
 }
 
+// A listed HTTP proxy has the address 0.0.0.0, and carries the requests of many clients.
+func TestProxyIsExemptFromTheLimitPerAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := serveDoor(t)
+		first := l.dial("0.0.0.0:1")
+		for i := range strangersPerAddr {
+			time.Sleep(time.Millisecond)
+			l.dial(fmt.Sprintf("0.0.0.0:%d", i+2))
+		}
+		synctest.Wait()
+		io.WriteString(first, "GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
+		if got, _ := closedAfter(first); !strings.Contains(got, "200 OK") {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
 // A company that thousands of connections come to, from hundreds of addresses, which send
 // nothing, or a byte now and then: who wants a page gets it at once.
 func TestSilentConnectionsKeepNobodyOut(t *testing.T) {

@@ -418,6 +418,7 @@ func newServer(t *testing.T) (*Server, *fakeOps) {
 		Log:              slog.New(slog.NewTextHandler(io.Discard, nil)),
 		CheckReady:       func() error { return errors.New("the store is not open yet") },
 		CheckAdminSignIn: func() error { return nil }, IsAllowedAddr: func(a netip.Addr) bool { return a == otherOffice },
+		IsInternal:  apitypes.IsLocalAddr,
 		CompanyName: func() string { return "company.test" }, IsMailbox: func(name string) bool { return name == "hugo" || name == "jana" },
 		IsAdministrator: func(name string) bool { return strings.HasPrefix(name, "jana") },
 		PublicRoutes:    map[string]http.Handler{}, CandidateURL: func() string { return "https://hq.company.test/" },

@@ -113,12 +113,16 @@ type Deps struct {
 	// IsAllowedAddr reports whether an IP address belongs to another office or has been allowed by
 	// an administrator.
 	IsAllowedAddr func(netip.Addr) bool
+	// IsInternal reports whether an IP address is in an office's local network.
+	IsInternal func(netip.Addr) bool
 	// PublicRoutes maps http.ServeMux patterns to the handlers that are open to the whole Internet.
 	PublicRoutes map[string]http.Handler
 	// WaitUntilCaughtUp blocks until this office has applied every committed change.
 	WaitUntilCaughtUp func(context.Context) error
 	// CheckReady returns nil if the node accepts mail.
 	CheckReady func() error
+	// IsInMaintenance reports whether this office has been drained.
+	IsInMaintenance func() bool
 	// TimeZone returns the time zone for displayed times.
 	TimeZone func() *time.Location
 	// Language returns the company's language, or nil if none has been chosen.
@@ -287,9 +291,13 @@ func (s *Server) publicHandler(patterns *[]string) http.Handler {
 // machines adds the monitoring endpoints.
 func (s *Server) machines(mux router) {
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("ok\n")) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
 		if err := s.d.CheckReady(); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		if r.URL.Query().Has("serving") && s.d.IsInMaintenance() {
+			http.Error(w, "this office is in maintenance", http.StatusServiceUnavailable)
 			return
 		}
 		w.Write([]byte("ok\n"))

@@ -56,11 +56,29 @@ func (o AdminNetworks) String() string {
 	return strings.Join(slices.Compact(words), ",")
 }
 
-// Allows reports whether administrators may sign in from addr. Loopback, private and link-local
-// addresses count as an office's local network and are always allowed.
-func (o AdminNetworks) Allows(addr netip.Addr) bool {
-	return o.all && addr.IsValid() || addr.IsLoopback() || addr.IsPrivate() || addr.IsLinkLocalUnicast() ||
-		slices.ContainsFunc(o.networks, func(p netip.Prefix) bool { return p.Contains(addr) })
+// Allows reports whether administrators may sign in from addr. Local addresses are always allowed.
+func (o AdminNetworks) Allows(addr netip.Addr) bool { return IsLocalAddr(addr) || o.Lists(addr) }
+
+// Lists reports whether the setting itself covers addr.
+func (o AdminNetworks) Lists(addr netip.Addr) bool {
+	return o.all && addr.IsValid() || slices.ContainsFunc(o.networks, func(p netip.Prefix) bool { return p.Contains(addr) })
+}
+
+// localNetworks is constant.
+var localNetworks = []netip.Prefix{
+	netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("172.16.0.0/12"), netip.MustParsePrefix("192.168.0.0/16"),
+	netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("169.254.0.0/16"),
+	netip.MustParsePrefix("fc00::/7"), netip.MustParsePrefix("fe80::/10"), netip.MustParsePrefix("::1/128"),
+}
+
+// LocalNetworks returns the private, loopback and link-local networks. They are the default of OfficesNetwork.
+func LocalNetworks() []netip.Prefix { return slices.Clone(localNetworks) }
+
+// IsLocalAddr reports whether a client's address is in LocalNetworks. A listed proxy is never local, because package
+// proxies replaces its address with 0.0.0.0.
+func IsLocalAddr(addr netip.Addr) bool {
+	addr = addr.Unmap().WithZone("")
+	return slices.ContainsFunc(localNetworks, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
 // SurroundingNetwork returns the /24 (IPv4) or /48 (IPv6) network that contains addr. When an

@@ -55,6 +55,11 @@ type Config struct {
 	// greeting delay and the limit on rejected recipients, in CIDR notation such as "10.0.0.0/8".
 	// Loopback addresses are always exempt. Default: none.
 	TrustedNetworks []string `toml:"trusted"`
+	// TrustedProxies lists the addresses or networks of the reverse proxies and load balancers that
+	// may name a client's address, such as "10.9.0.2". They must use the PROXY protocol, or
+	// X-Forwarded-For on HTTPS. Remove this key and the proxy before you roll back to a version
+	// without it. Default: none.
+	TrustedProxies []string `toml:"trusted_proxies"`
 	// Rspamd is the address of the rspamd service that scans mail entering at this node, as
 	// "address:port". Default: "127.0.0.1:11333".
 	Rspamd string `toml:"rspamd"`
@@ -265,6 +270,13 @@ func (c *Config) Validate() []Problem {
 			bad("trusted", "%q: expected a network, such as \"10.0.0.0/8\"", n)
 		}
 	}
+	for _, n := range c.TrustedProxies {
+		if p := parseProxy(n); !p.IsValid() {
+			bad("trusted_proxies", "%q: expected an address or a network, such as \"10.9.0.2\"", n)
+		} else if p.Bits() == 0 {
+			bad("trusted_proxies", "%q: this would let every client choose its own address; list only the proxies", n)
+		}
+	}
 	for _, l := range []struct{ key, addr string }{
 		{"listen.smtp", c.Listen.SMTP}, {"listen.submission", c.Listen.Submission}, {"listen.submissions", c.Listen.Submissions},
 		{"listen.imap", c.Listen.IMAP}, {"listen.imaps", c.Listen.IMAPS}, {"listen.https", c.Listen.HTTPS}, {"listen.http", c.Listen.HTTP},
@@ -282,6 +294,26 @@ func (c *Config) Validate() []Problem {
 		bad("tls.certificate", "set both certificate and key, or neither")
 	}
 	return ps
+}
+
+// ProxyNetworks returns the parsed TrustedProxies of a valid Config.
+func (c *Config) ProxyNetworks() (networks []netip.Prefix) {
+	for _, n := range c.TrustedProxies {
+		networks = append(networks, parseProxy(n))
+	}
+	return networks
+}
+
+// parseProxy returns an invalid prefix unless s is an address or a network that a peer can match.
+func parseProxy(s string) netip.Prefix {
+	p, _ := netip.ParsePrefix(s)
+	if a, err := netip.ParseAddr(s); err == nil {
+		p = netip.PrefixFrom(a, a.BitLen())
+	}
+	if p.Addr().Is4In6() {
+		return netip.Prefix{}
+	}
+	return p
 }
 
 func validName(s string) bool {

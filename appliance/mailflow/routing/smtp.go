@@ -93,8 +93,9 @@ func (r Senders) Check(_ context.Context, s *smtpd.Session, from mesh.Address, _
 		return transport.OriginSubmission, nil
 	}
 	isSender := func(a string) bool { return r.state.AddressKey(a) == r.state.AddressKey(from.String()) }
+	isFrom := func(p netip.Prefix) bool { return p.Contains(s.Remote) && !s.Remote.IsUnspecified() } // a proxy is never a device
 	for _, device := range r.state.Devices(r.h.Offices.Self()) {
-		if p, err := netip.ParsePrefix(device.CIDR); err == nil && p.Contains(s.Remote) && slices.ContainsFunc(device.Senders, isSender) {
+		if p, err := netip.ParsePrefix(device.CIDR); err == nil && isFrom(p) && slices.ContainsFunc(device.Senders, isSender) {
 			return transport.OriginDevice, nil
 		}
 	}

@@ -42,6 +42,15 @@ const (
 	ListenerPortUnavailable = "listener.closed"
 )
 
+// Reverse proxies and load balancers. Package core/proxies raises these alerts, whose Subject is the proxy's address.
+const (
+	// ProxyUnlisted reports that a local address that is not in trusted_proxies sent a PROXY header
+	// or X-Forwarded-For.
+	ProxyUnlisted = "proxy.unlisted"
+	// ProxyHeaderMissing reports that a listed proxy connected without a valid PROXY header.
+	ProxyHeaderMissing = "proxy.header"
+)
+
 // This office's membership in the company. Package monitor/status raises these alerts.
 const (
 	// NotSetUp reports that this office has neither created nor joined a company, so it does not

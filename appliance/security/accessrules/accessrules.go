@@ -129,6 +129,12 @@ func (s *Service) IsOfficeNetwork(a netip.Addr) bool {
 	return contains(s.current().offices, normalize(a))
 }
 
+// IsInternal reports whether a client may read free/busy times and metrics without signing in. A definition of
+// "offices" can only narrow that: released versions required a sign-in from the public addresses that it lists.
+func (s *Service) IsInternal(a netip.Addr) bool {
+	return apitypes.IsLocalAddr(a) && s.IsOfficeNetwork(a)
+}
+
 // DependsOnTime reports whether any enabled rule applies only at certain times.
 func (s *Service) DependsOnTime() bool { return s.current().dependsOnTime }
 

@@ -20,8 +20,8 @@ var networkName = regexp.MustCompile(`^\pL[\pL\d-]{0,39}$`)
 
 // privateRanges returns the private, loopback and link-local addresses, the default of the network "offices".
 func privateRanges() (out []addrRange) {
-	for prefix := range strings.FieldsSeq("10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 127.0.0.0/8 169.254.0.0/16 fc00::/7 fe80::/10 ::1/128") {
-		out = append(out, prefixRange(netip.MustParsePrefix(prefix)))
+	for _, p := range apitypes.LocalNetworks() {
+		out = append(out, prefixRange(p))
 	}
 	return out
 }

@@ -150,13 +150,13 @@ func (s *Service) SignedInUser(r *http.Request) (portal.User, string) {
 // AdminNetworksSetting is the settings key of the apitypes.AdminNetworks from which administrators may sign in.
 const AdminNetworksSetting = "admins-from"
 
-// IsAllowedAddr reports whether an address is in the administrators' networks, or is one from which another office
+// IsAllowedAddr reports whether an address is listed in AdminNetworksSetting, or is one from which another office
 // connects. That office's users come from the same address.
 func (s *Service) IsAllowedAddr(a netip.Addr) bool {
-	if o, err := apitypes.ParseAdminNetworks(s.state.Settings().Values[AdminNetworksSetting]); err == nil && o.Allows(a) {
+	if o, err := apitypes.ParseAdminNetworks(s.state.Settings().Values[AdminNetworksSetting]); err == nil && o.Lists(a) {
 		return true
 	}
-	if s.h.Lifecycle.CheckReady() != nil {
+	if a.IsUnspecified() || s.h.Lifecycle.CheckReady() != nil { // a proxy is never an office
 		return false
 	}
 	for _, p := range s.d.Peers() {

@@ -175,12 +175,12 @@ func withoutSession(r *http.Request) *http.Request {
 	return out
 }
 
-// RequireAuthUnlessPrivate is like RequireAuth, but clients on a private network need not
-// authenticate. Those are the clients whose IP address is private, loopback or link-local.
-func (p *Portal) RequireAuthUnlessPrivate(h http.HandlerFunc) http.Handler {
+// RequireAuthUnless is like RequireAuth, but clients whose IP address isExempt accepts need not
+// authenticate.
+func (p *Portal) RequireAuthUnless(isExempt func(netip.Addr) bool, h http.HandlerFunc) http.Handler {
 	known := p.RequireAuth(func(w http.ResponseWriter, r *http.Request, _ User) { h(w, r) })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if a := ClientAddr(r); a.IsLoopback() || a.IsPrivate() || a.IsLinkLocalUnicast() {
+		if isExempt(ClientAddr(r)) {
 			h(w, r)
 			return
 		}

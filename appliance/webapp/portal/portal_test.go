@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/signin"
 	"posthouse/mesh"
@@ -60,7 +61,7 @@ func TestOnlyOwnNetworksNeedNoLogin(t *testing.T) {
 			return User{Address: address}, nil
 		},
 	})
-	h := p.RequireAuthUnlessPrivate(http.NotFound) // what is served may say who exists
+	h := p.RequireAuthUnless(apitypes.IsLocalAddr, http.NotFound) // what is served may say who exists
 	for _, x := range []struct {
 		from, password string
 		want           int

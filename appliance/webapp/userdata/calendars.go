@@ -47,7 +47,7 @@ func (p *Service) CalendarsPart() part.Part {
 		PublicHandlers: map[string]http.Handler{
 			davd.Prefix: dav, "/.well-known/caldav": toRoot, "/.well-known/carddav": toRoot,
 			"PROPFIND /{$}": dav, "OPTIONS /{$}": dav, // some clients query the root
-			"GET /freebusy/{file}":             p.portal.RequireAuthUnlessPrivate(p.writeIFB),
+			"GET /freebusy/{file}":             p.portal.RequireAuthUnless(p.IsInternal, p.writeIFB),
 			"GET " + linkPath + "{who}/{file}": http.HandlerFunc(p.serveLink),
 			"GET /plan":                        p.portal.RequireSessionWithFallback(p.pages.ServeFindTime, p.pages.ServeFindTime),
 			"GET /plan/rooms":                  p.portal.RequireSessionWithFallback(p.pages.ServeRooms, p.pages.ServeRooms),

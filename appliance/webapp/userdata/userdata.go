@@ -11,6 +11,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"sync"
 
 	"posthouse/appliance/core/apitypes"
@@ -86,6 +87,8 @@ type Deps struct {
 	Authenticate func(context.Context, signin.Request) (portal.User, error)
 	// Gate decides whether a browser session may start and continue.
 	Gate portal.Gate
+	// IsInternal reports whether a client may read free/busy times without signing in.
+	IsInternal func(netip.Addr) bool
 	// FindUser looks up a user by sign-in name: an email address or an LDAP account name.
 	FindUser func(name string) (*domain.User, bool)
 	// Sign signs data with this office's key, for verification by identity.VerifySignature.
