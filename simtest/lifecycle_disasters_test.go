@@ -27,11 +27,15 @@ const (
 func always(*lifecycle) bool { return true }
 
 var (
-	damageMessage  = lifecycleEvent{name: "damage a message", isPossible: always, do: (*lifecycle).damageMessage}
-	damageSectors  = lifecycleEvent{name: "damage sectors and rebuild the index", isPossible: always, do: (*lifecycle).damageSectors}
-	setClockAhead  = lifecycleEvent{name: "set a clock ahead", isPossible: always, do: func(l *lifecycle) { l.runWithWrongClock(1) }}
-	setClockBack   = lifecycleEvent{name: "set a clock back", isPossible: always, do: func(l *lifecycle) { l.runWithWrongClock(-1) }}
-	restoreCompany = lifecycleEvent{name: "restore the company", isPossible: always, do: (*lifecycle).restoreCompany}
+	damageMessage       = lifecycleEvent{name: "damage a message", isPossible: always, do: (*lifecycle).damageMessage}
+	damageSectors       = lifecycleEvent{name: "damage sectors and rebuild the index", isPossible: always, do: (*lifecycle).damageSectors}
+	setClockAhead       = lifecycleEvent{name: "set a clock ahead", isPossible: always, do: func(l *lifecycle) { l.runWithWrongClock(1) }}
+	setClockBack        = lifecycleEvent{name: "set a clock back", isPossible: always, do: func(l *lifecycle) { l.runWithWrongClock(-1) }}
+	restoreCompany      = lifecycleEvent{name: "restore the company", isPossible: always, do: (*lifecycle).restoreCompany}
+	recoverOnNewMachine = lifecycleEvent{name: "recover an office on a new machine", isPossible: always,
+		do: func(l *lifecycle) { l.loseOffice(true) }}
+	recoverElsewhere = lifecycleEvent{name: "recover an office without a new machine", do: func(l *lifecycle) { l.loseOffice(false) },
+		isPossible: func(l *lifecycle) bool { return len(l.w.members()) > 3 }}
 )
 
 // Each seed has every disaster once, in random order, with other events between them. Even seeds have replicas.
@@ -45,13 +49,14 @@ func TestLifecycleDisasters(t *testing.T) {
 					l.replicate()
 					officeEvents = append(officeEvents, failOverOffice)
 				}
-				disasters := []lifecycleEvent{damageMessage, damageSectors, setClockAhead, setClockBack, restoreCompany}
-				for _, i := range l.random.Perm(len(disasters)) {
+				steps := []lifecycleStep{{event: damageMessage}, {event: damageSectors}, {event: setClockAhead}, {event: setClockBack}}
+				losses := []lifecycleStep{{event: restoreCompany}, {event: recoverOnNewMachine}, {event: recoverElsewhere}}
+				for _, i := range l.random.Perm(len(steps) + len(losses)) {
 					if l.random.IntN(2) == 0 {
 						l.apply(l.randomStep(officeEvents))
 					}
-					s := lifecycleStep{event: disasters[i]}
-					if s.event.name == restoreCompany.name {
+					s := slices.Concat(steps, losses)[i]
+					if i >= len(steps) {
 						s.sinceBackup = new(l.randomEvent(accountEvents))
 					}
 					l.apply(s)
@@ -258,15 +263,29 @@ func (l *lifecycle) restoreCompany() {
 		return err == nil && len(list.Reports) == len(offices) &&
 			!slices.ContainsFunc(list.Reports, func(r apitypes.RestoreReport) bool { return r.IsPending })
 	})
-	for _, r := range list.Reports {
-		if len(r.Missing)+len(r.Outdated) > 0 {
-			l.note("%s lacks %+v, outdated %q", r.Office, r.Missing, r.Outdated)
-		}
+	report := list.Reports[slices.IndexFunc(list.Reports, func(r apitypes.RestoreReport) bool { return r.Office == l.disasters.rita.home })]
+	isNamed := report.BackupTime.Before(before.at) // the archive is in the same backup
+	l.checkLoss(before, isNamed, isNamed)
+}
+
+// loseOffice burns an office and recovers it. Its backup lacks the event in l.sinceBackup; its replicas lack nothing.
+func (l *lifecycle) loseOffice(hasNewMachine bool) {
+	o, event := l.affectedOffice(), *l.sinceBackup
+	if event.name == moveUser.name { // she moves to the office that is lost
+		o = l.w.Office(pickOne(l, l.officesExcept("hq", l.eva.home)))
+		event.do = func(l *lifecycle) { l.move(l.address(l.eva), l.eva.home, o.Name); l.eva.home = o.Name }
 	}
-	before.isArchiveRestored = true
-	l.checkLoss(before, list.Reports)
-	for _, o := range offices {
-		l.must(api.AcknowledgeAlerts.Do(Ctx(), o.API(), apitypes.AlertAcknowledgment{}))
-	}
+	l.prepareLoss(o)
+	time.Sleep(70 * time.Second) // the archive is copied every minute
+	l.backUpToBucket()
+	event.happen(l)
+	l.settle()
+	before := l.workAfterBackup()
 	l.replicateIfOn()
+	result := l.burnAndRecover(o, hasNewMachine)
+	warns := func(text string) bool { return strings.Contains(fmt.Sprint(result.Warnings), text) }
+	isNamed := warns("The backup lacks mail") && slices.ContainsFunc(result.Mailboxes, func(m apitypes.MailboxRecovery) bool {
+		return l.owner(m.Address) == l.disasters.rita && m.Source == apitypes.FromBackup && m.AsOf.Before(before.at)
+	})
+	l.checkLoss(before, isNamed && !l.hasReplicas, warns("The archive"))
 }

@@ -1,19 +1,22 @@
 package simtest
 
 import (
+	"os"
+	"slices"
 	"testing"
 	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
 	"posthouse/mailstore/log/simfs"
+	"posthouse/mesh/election"
 )
 
 var (
 	failOverOffice = lifecycleEvent{name: "fail over an office that returns", do: (*lifecycle).failOverAndReturn,
 		isPossible: func(*lifecycle) bool { return true }}
 	// Deleted users have no replicas, so Eva must exist.
-	burnOffice = lifecycleEvent{name: "fail over an office that has burned down", do: (*lifecycle).burnOffice,
+	burnOffice = lifecycleEvent{name: "recover an office that has burned down", do: (*lifecycle).burnOffice,
 		isPossible: func(l *lifecycle) bool { return evaExists(l) && len(l.w.members()) > 3 }}
 )
 
@@ -95,26 +98,40 @@ func (l *lifecycle) workAtDisconnectedOffice(o *Office) {
 	l.eva.store("Projects", stored)
 }
 
-// burnOffice destroys an office, fails it over and revokes it. A second failover then moves its rooms.
+// burnOffice destroys an office whose replicas are current, and recovers it at the other offices.
 func (l *lifecycle) burnOffice() {
 	l.replicate()
-	o := l.affectedOffice()
-	l.note("%s burns down", o.Name)
-	o.PowerCut(simfs.LoseAll, DropView)
-	l.failOver(o)
-	l.must(api.RevokeNode.Do(Ctx(), l.admin(), o.Name))
-	o.apart.Store(true)
-	rooms, err := api.Rooms.Call(Ctx(), l.admin())
-	l.must(err)
-	for _, room := range rooms {
-		if !l.isMember(room.Home) {
-			l.must(api.FailOver.Do(Ctx(), l.admin(), apitypes.FailoverRequest{Office: o.Name}))
-			break
-		}
-	}
+	l.burnAndRecover(l.affectedOffice(), false)
 }
 
-func (l *lifecycle) isMember(office string) bool { return l.w.Office("hq").sees(office).Name != "" }
+// burnAndRecover destroys an office, runs "posthouse recover", and updates the model.
+func (l *lifecycle) burnAndRecover(o *Office, hasNewMachine bool) apitypes.Recovery {
+	l.note("%s burns down", o.Name)
+	r := apitypes.RecoveryRequest{Office: o.Name, Cause: apitypes.MachineDead, Key: l.backupKey}
+	o.PowerCut(simfs.LoseAll, DropView)
+	if o.apart.Store(true); hasNewMachine {
+		r.NewMachine = o.Name
+		o.waitExited()
+		o.wipe(simfs.New(), election.NewMemStorage())
+		l.must(os.RemoveAll(o.cfg.DataDir))
+	}
+	result, err := l.w.recoverOffice("hq", r)
+	if l.must(err); result.Error != "" || len(result.Skipped) > 0 {
+		l.t.Fatalf("the recovery failed: %+v", result)
+	}
+	if l.eva.home == o.Name {
+		l.hasEvaFailedOver, l.scheduled.isStopped = l.hasEvaFailedOver || l.hasReplicas && !l.eva.isDeleted, true
+	}
+	l.readHomes()
+	deleted, err := api.DeletedUsers.Call(Ctx(), l.admin())
+	l.must(err)
+	for _, a := range []*account{l.eva, l.security.vera} {
+		if i := slices.IndexFunc(deleted, func(u apitypes.User) bool { return u.Mailbox == a.mailbox }); i >= 0 {
+			a.home = deleted[i].Home
+		}
+	}
+	return result
+}
 
 // Eva is failed over, restored from a backup, and failed over again when the room's office burns down.
 func TestLifecycleFailover(t *testing.T) {

@@ -32,11 +32,8 @@ type disasterModel struct {
 // beforeLoss describes the company just before an office is lost.
 type beforeLoss struct {
 	at     time.Time
-	office string   // Rita's home
-	mail   string   // the subject of her message that no backup has
+	mail   string   // the subject of Rita's message that no backup has
 	access []string // see listAccess
-
-	isArchiveRestored bool // no copy of the archive has survived
 }
 
 // prepareForDisasters turns on the archive and the backups to a bucket, and adds Rita, the hall, and a shared mailbox
@@ -139,7 +136,7 @@ func (l *lifecycle) workAfterBackup() beforeLoss {
 	l.bookHall(d.second, passed)
 	l.bookHall(d.first, passed+1)
 	l.shareRitasCalendar(apitypes.AccessNone)
-	x := beforeLoss{at: time.Now(), office: d.rita.home, mail: l.sendToRita(d.rita.home)}
+	x := beforeLoss{at: time.Now(), mail: l.sendToRita(d.rita.home)}
 	l.settle()
 	if x.access = l.listAccess(); len(x.access) == 0 {
 		l.t.Fatal("no one can open the shared mailbox of an office")
@@ -147,29 +144,26 @@ func (l *lifecycle) workAfterBackup() beforeLoss {
 	return x
 }
 
-// checkLoss accepts the loss of what workAfterBackup has done only if a report names it, and updates the model. A third
+// checkLoss accepts the loss of what workAfterBackup has done only where it was named, and updates the model. A third
 // user then requests the same times in the hall.
-func (l *lifecycle) checkLoss(x beforeLoss, reports []apitypes.RestoreReport) {
+func (l *lifecycle) checkLoss(x beforeLoss, isMailNamed, isArchiveNamed bool) {
 	d := l.disasters
 	l.settle()
-	var report apitypes.RestoreReport
-	if i := slices.IndexFunc(reports, func(r apitypes.RestoreReport) bool { return r.Office == x.office }); i >= 0 {
-		report = reports[i]
-	}
-	isNamed, isLate := !report.BackupTime.IsZero() && report.BackupTime.Before(x.at), func(s string) bool { return s == x.mail }
-	if mail, _ := l.listMail(d.rita); isNamed && !slices.Contains(mail, "INBOX: "+x.mail) {
+	isLate := func(subject string) bool { return subject == x.mail }
+	if mail, _ := l.listMail(d.rita); isMailNamed && !slices.Contains(mail, "INBOX: "+x.mail) {
 		l.note("Rita's last message is lost")
 		d.rita.mail["INBOX"] = slices.DeleteFunc(d.rita.mail["INBOX"], isLate)
 	}
-	if isNamed && x.isArchiveRestored {
+	if isArchiveNamed {
 		d.archived = slices.DeleteFunc(d.archived, isLate)
 	}
 	if l.events(l.dana, d.rita) != nil {
 		l.note("Rita's share is back")
-		if !slices.ContainsFunc(report.Review, func(r apitypes.Reference) bool {
-			return l.owner(r.Holder) == d.rita && l.owner(r.Target) == l.dana
-		}) {
-			l.t.Errorf("Dana can read Rita's calendar again, and the report does not name the share: %+v", report)
+		list, err := api.RestoreReports.Call(Ctx(), l.admin())
+		l.must(err)
+		isShare := func(r apitypes.Reference) bool { return l.owner(r.Holder) == d.rita && l.owner(r.Target) == l.dana }
+		if !slices.ContainsFunc(list.Reports, func(r apitypes.RestoreReport) bool { return slices.ContainsFunc(r.Review, isShare) }) {
+			l.t.Errorf("Dana can read Rita's calendar again, and no report names the share: %+v", list)
 		}
 	}
 	l.shareRitasCalendar(apitypes.AccessNone)
@@ -177,6 +171,10 @@ func (l *lifecycle) checkLoss(x beforeLoss, reports []apitypes.RestoreReport) {
 	for slot := len(d.slots) - 2; slot < len(d.slots); slot++ {
 		l.bookHall(l.owner(l.at("admin")), slot)
 	}
+	for _, o := range l.w.members() {
+		l.must(api.AcknowledgeAlerts.Do(Ctx(), o.API(), apitypes.AlertAcknowledgment{}))
+	}
+	l.replicateIfOn()
 }
 
 func slotUID(user *account, slot int) string { return fmt.Sprint("slot-", slot, "-", user.role) }
