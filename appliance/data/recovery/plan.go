@@ -399,5 +399,8 @@ func (p *plan) addWarnings(usesReplicas bool) {
 			"but their deletions and changes to message flags are discarded. If the line will be repaired soon, wait instead.", p.Office))
 	case p.request.Cause != apitypes.LineCut && p.isHarmful:
 		p.warn(phrase.New("The outgoing queue and the quarantine of the lost machine are not recovered."))
+		if p.IsArchiving() {
+			p.warn(phrase.New("The archive may lack mail that the office accepted in its last minute, or while it was cut off."))
+		}
 	}
 }

@@ -36,6 +36,10 @@ type Deps struct {
 	CanElect func() bool
 	// Usage returns the size of a mailbox, or false if its home does not respond.
 	Usage func(context.Context, *domain.User) (apitypes.MailboxUsage, bool)
+	// HasMailbox reports whether a user's home stores the mailbox. It fails if that office cannot be asked.
+	HasMailbox func(context.Context, *domain.User) (bool, error)
+	// IsArchiving reports whether new mail is archived.
+	IsArchiving func() bool
 }
 
 // Service runs one recovery at a time. It is safe for concurrent use.

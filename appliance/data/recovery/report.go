@@ -47,6 +47,7 @@ func (p *plan) report(ctx context.Context) {
 			apitypes.FormatList(slices.Sorted(maps.Keys(awaited))), p.Office).String()
 		p.update(func() { p.Skipped = append(p.Skipped, text) })
 	}
+	p.adviseOnDeletedUsers(ctx)
 	p.adviseOnDNS()
 	if p.NeedsKey && p.request.Key != "" {
 		p.advise(phrase.New("Review the restore report: forwarding and shares that were removed after the backup may be in effect again.").
@@ -56,6 +57,24 @@ func (p *plan) report(ctx context.Context) {
 		p.advise(phrase.New("When %s is back, repeat the recovery to move its users back.", p.Office).String())
 	} else if p.heir == "" && len(away) > 0 {
 		p.advise(phrase.New("When %s has a new machine, repeat the recovery to move its users there.", p.Office).String())
+	}
+}
+
+// adviseOnDeletedUsers names the deleted users who had no replica, because a restore skips them.
+func (p *plan) adviseOnDeletedUsers(ctx context.Context) {
+	var addresses []string
+	for _, u := range p.Company.State().DeletedUsers(0) {
+		wasHosted := func(x *domain.Node) bool { return u.Home == x.ID || slices.Contains(u.Before, x.ID) }
+		if p.request.Cause == apitypes.LineCut || !slices.ContainsFunc(p.machines, wasHosted) {
+			continue
+		}
+		if has, _ := p.HasMailbox(ctx, u); !has { // it fails for a user whose home is still the lost machine
+			addresses = append(addresses, u.Address)
+		}
+	}
+	if slices.Sort(addresses); len(addresses) > 0 {
+		p.advise(phrase.New("The mailboxes of these deleted users were not recovered: %s. "+
+			"If you restore such a user, restore the mail from the backup of %s.", apitypes.FormatList(addresses), p.Office).String())
 	}
 }
 

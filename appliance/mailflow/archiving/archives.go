@@ -119,6 +119,9 @@ func (a *Archives) storedCopies() (offices []mesh.NodeID) {
 	return offices
 }
 
+// IsOn reports whether new mail is archived.
+func (a *Archives) IsOn() bool { return archiveOn.Get(a.state) }
+
 func (a *Archives) settings() archive.Settings {
 	return archive.Settings{On: archiveOn.Get(a.state), OutsideOnly: archiveOutside.Get(a.state),
 		Keep: time.Duration(archiveDays.Get(a.state)) * 24 * time.Hour}
