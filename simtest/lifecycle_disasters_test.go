@@ -129,6 +129,13 @@ func (l *lifecycle) awaitCondition(o *Office, name, text string) {
 	})
 }
 
+// restoreMail runs a restore at a running office.
+func (l *lifecycle) restoreMail(at string, r apitypes.RestoreRequest) {
+	if state := (&pointStory{lifecycle: l, at: at}).restore(r); state.Error != "" || len(state.Skipped) > 0 {
+		l.t.Fatalf("the restore failed: %+v", state)
+	}
+}
+
 // canReadProjects reports whether all messages in a user's folder Projects are readable.
 func (l *lifecycle) canReadProjects(owner *account) bool {
 	c := l.imap(owner)
@@ -146,10 +153,7 @@ func (l *lifecycle) repairDamage(owner *account, user string) {
 		l.awaitCondition(o, alerts.MailRepaired, l.address(owner))
 	} else {
 		l.awaitCondition(o, alerts.MailLost, l.address(owner)+" (Projects, ")
-		story := &pointStory{lifecycle: l, at: o.Name}
-		if state := story.restore(apitypes.RestoreRequest{Office: o.Name, User: user}); state.Error != "" || len(state.Skipped) > 0 {
-			l.t.Fatalf("the restore failed: %+v", state)
-		}
+		l.restoreMail(o.Name, apitypes.RestoreRequest{Office: o.Name, User: user})
 	}
 	l.w.Until("the mail is readable", 3*time.Minute, func() bool {
 		time.Sleep(time.Second)
@@ -268,6 +272,18 @@ func (l *lifecycle) restoreCompany() {
 	l.checkLoss(before, isNamed, isNamed)
 }
 
+// recoverDeletedUsers restores Eva and Vera, then their mailboxes from a lost machine's backup, and deletes them again.
+func (l *lifecycle) recoverDeletedUsers(machine string) {
+	l.note("the deleted users are recovered")
+	l.isEvaWithoutMailbox = true
+	restoreUser.happen(l)
+	l.isEvaWithoutMailbox = false
+	l.settle()
+	l.restoreMail(l.eva.home, apitypes.RestoreRequest{Office: machine})
+	l.settle()
+	deleteUser.happen(l)
+}
+
 // loseOffice burns an office and recovers it. Its backup lacks the event in l.sinceBackup; its replicas lack nothing.
 func (l *lifecycle) loseOffice(hasNewMachine bool) {
 	o, event := l.affectedOffice(), *l.sinceBackup
@@ -282,7 +298,11 @@ func (l *lifecycle) loseOffice(hasNewMachine bool) {
 	l.settle()
 	before := l.workAfterBackup()
 	l.replicateIfOn()
+	machine, isEvaLeftOut := o.sees(o.Name).ID, l.eva.isDeleted && l.eva.home == o.Name
 	result := l.burnAndRecover(o, hasNewMachine)
+	if isEvaLeftOut && strings.Contains(fmt.Sprint(result.NextSteps), "deleted users were not recovered: "+l.eva.local+"@") {
+		l.recoverDeletedUsers(machine)
+	}
 	warns := func(text string) bool { return strings.Contains(fmt.Sprint(result.Warnings), text) }
 	isNamed := warns("The backup lacks mail") && slices.ContainsFunc(result.Mailboxes, func(m apitypes.MailboxRecovery) bool {
 		return l.owner(m.Address) == l.disasters.rita && m.Source == apitypes.FromBackup && m.AsOf.Before(before.at)

@@ -240,8 +240,8 @@ func (l *lifecycle) restoreEva() {
 		l.removeAlias(newcomer)
 	}
 	restored, err := api.RestoreUser.Call(Ctx(), l.admin(), eva)
-	if l.must(err); restored.MailboxWarning != "" {
-		l.t.Errorf("restoring Eva warns: %s", restored.MailboxWarning)
+	if l.must(err); (restored.MailboxWarning != "") != l.isEvaWithoutMailbox {
+		l.t.Errorf("restoring Eva warns: %q", restored.MailboxWarning)
 	}
 	l.eva.isDeleted = false
 	l.must(api.ChangeSettings.Do(Ctx(), l.admin(), apitypes.SettingsChange{Postmaster: &eva}))

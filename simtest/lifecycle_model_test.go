@@ -81,9 +81,10 @@ type lifecycle struct {
 	sinceBackup *lifecycleEvent
 	disasters   *disasterModel // nil unless the sequence has disasters
 
-	hasReplicas      bool
-	hasEvaFailedOver bool
-	isPhoneSignedOut bool // offboarding and deletion end the subscription, even if they are undone
+	hasReplicas         bool
+	hasEvaFailedOver    bool
+	isEvaWithoutMailbox bool // she is deleted, and her mailbox is only in a backup
+	isPhoneSignedOut    bool // offboarding and deletion end the subscription, even if they are undone
 }
 
 func (l *lifecycle) next() int { l.serial++; return l.serial }
