@@ -43,7 +43,7 @@ type Archives struct {
 	d       Deps
 	state   *domain.Machine
 	own     *archive.Archive // set by RegisterData
-	copying sync.Mutex       // held while a copy is brought up to date
+	copying chan struct{}    // a lock, held while a copy is brought up to date; not a mutex, because it is held during transfers
 	lost    int              // the number of messages that were archived as unreadable since the start
 	expired time.Time        // when copy last removed expired records
 	// interrupt ends the current update of the copies in the background. It is nil before the first.
@@ -58,7 +58,9 @@ type Deps struct {
 }
 
 // New creates the manager of this node's mail archives. It does not access the disk.
-func New(h part.Host, d Deps) *Archives { return &Archives{Host: h, d: d, state: h.Company.State()} }
+func New(h part.Host, d Deps) *Archives {
+	return &Archives{Host: h, d: d, state: h.Company.State(), copying: make(chan struct{}, 1)}
+}
 
 // Part returns the API operations, services and background tasks that the node registers for the
 // archive. The confirmReduction function builds the confirmation prompt for a change that causes less
@@ -215,8 +217,8 @@ func (a *Archives) copy(ctx context.Context) (next time.Duration, _ error) {
 
 // whileCopying calls f with a.copying held. It also unlocks after a panic, because the task is then repeated.
 func (a *Archives) whileCopying(f func()) {
-	a.copying.Lock()
-	defer a.copying.Unlock()
+	a.copying <- struct{}{}
+	defer func() { <-a.copying }()
 	f()
 }
 
@@ -276,13 +278,15 @@ func (a *Archives) leaving(ctx context.Context, node mesh.NodeID) (string, error
 	if interrupt := a.interrupt.Load(); interrupt != nil {
 		(*interrupt)()
 	}
-	if a.copying.TryLock() {
-		defer a.copying.Unlock()
+	select {
+	case a.copying <- struct{}{}:
+		defer func() { <-a.copying }()
 		ctx, cancel := context.WithTimeout(ctx, copyTurn)
 		defer cancel()
 		if a.fetch(ctx, x, link.Bulk) == nil {
 			return "", nil
 		}
+	default:
 	}
 	return "an archive whose copy at " + a.Offices.Name() + " is incomplete", nil
 }
