@@ -145,6 +145,27 @@ func (p *Service) publish(ctx context.Context) (time.Duration, error) {
 	return task.UntilWoken, nil
 }
 
+// renewBusyTimes returns a step that publishes free/busy information again if its period is a month off, because the
+// calendar has not changed for that long or the clock was wrong. It looks whenever the date has changed.
+func (p *Service) renewBusyTimes() task.Step {
+	var checkedDay time.Time
+	return task.Every(time.Minute, func(context.Context) error {
+		today := p.Now().Truncate(24 * time.Hour)
+		if today.Equal(checkedDay) {
+			return nil
+		}
+		checkedDay = today
+		for _, u := range p.state.Users() {
+			var b busyPiece
+			x, ok := p.Store.Publisher().Get(p.Offices.Self(), BusyKind+"/"+u.Mailbox.String())
+			if ok && cbor.Unmarshal(x.Data, &b) == nil && today.Add(freebusy.Known).Sub(time.Unix(b.Until, 0)).Abs() >= freebusy.Past {
+				p.busyChanged(u.Mailbox)
+			}
+		}
+		return nil
+	})
+}
+
 // withdrawPublications withdraws what this office published for a mailbox that has left. It would be taken for
 // current if the mailbox came back.
 func (p *Service) withdrawPublications(ctx context.Context, m mesh.MailboxID) error {

@@ -80,6 +80,7 @@ func (p *Service) CalendarsPart() part.Part {
 		Run: []func(context.Context) error{func(ctx context.Context) error { return p.calendars.Run(ctx) }, p.files.Run},
 		Tasks: []task.Task{
 			{Name: "free/busy publication", Wake: &p.republish, Step: p.publish},
+			{Name: "free/busy renewal", Step: p.renewBusyTimes()},
 			{Name: "calendars of shared mailboxes", Wake: &p.members.changed, Step: task.Every(task.UntilWoken, p.members.update)},
 			{Name: "comparison of room bookings", Wake: &p.comparer.wake, Step: p.comparer.step},
 			{Name: "release of room bookings", Delay: releaseInterval, Step: task.Every(releaseInterval, p.releaseAbandonedBookings)},
