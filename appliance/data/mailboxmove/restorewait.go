@@ -92,7 +92,14 @@ func (v *Mover) MarkEmptyStart(ctx context.Context, m mesh.MailboxID) error {
 	}) {
 		machines = append(machines, v.Offices.Self()) // this machine was restored, and the user arrived after its backup
 	}
-	if len(machines) == 0 {
+	mark := &emptyStart{Machines: machines}
+	if len(machines) == 0 { // a finished restore has skipped a user who was deleted then; a later one must reattach the shares
+		mark.IsReleased, mark.Machines = true, slices.DeleteFunc(slices.Clone(u.Before), func(id mesh.NodeID) bool {
+			restoredAt, _ := backup.RestoreOf(v.Company.State(), id)
+			return restoredAt.IsZero()
+		})
+	}
+	if len(mark.Machines) == 0 {
 		return nil
 	}
 	defer rs.waits.changed.Notify()
@@ -101,7 +108,7 @@ func (v *Mover) MarkEmptyStart(ctx context.Context, m mesh.MailboxID) error {
 		if v.Store.Mail().Has(m) { // another caller has created it, and it may have been restored since
 			return nil
 		}
-		return putEmptyStart(t, m, &emptyStart{Machines: machines})
+		return putEmptyStart(t, m, mark)
 	})
 }
 
