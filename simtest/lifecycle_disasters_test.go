@@ -281,6 +281,10 @@ func (l *lifecycle) recoverDeletedUsers(machine string) {
 	l.settle()
 	l.restoreMail(l.eva.home, apitypes.RestoreRequest{Office: machine})
 	l.settle()
+	// The room has released the meeting that her empty calendar lacked. It books it again only for a member of its group.
+	l.isRoomReleased = l.eva.isOffboarded
+	l.checkRoom()
+	l.checkOutside() // she has forwarded the notices about the restore
 	deleteUser.happen(l)
 }
 
