@@ -26,14 +26,21 @@ const (
 
 func (s space) reindexed() string { return s.box + "i" }
 
-// reindexPeriodically calls Reindex until ctx ends.
+// reindexPeriodically calls Reindex until ctx ends. It does so early after the clock has jumped, because a room does not
+// see the bookings that were indexed with a wrong date.
 func (s *Store) reindexPeriodically(ctx context.Context) {
-	for delay := reindexStartDelay; ; delay = reindexCheckInterval {
+	due, shown := time.Now().Add(reindexStartDelay), s.d.Now()
+	for {
 		select {
-		case <-time.After(delay):
+		case <-time.After(time.Minute):
 		case <-ctx.Done():
 			return
 		}
+		before := shown
+		if shown = s.d.Now(); time.Now().Before(due) && shown.Sub(before).Abs() < reindexInterval {
+			continue
+		}
+		due = time.Now().Add(reindexCheckInterval)
 		if err := s.Reindex(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, rows.ErrHeld) {
 			s.d.Log.Warn("recompute busy times", "err", err)
 		}
