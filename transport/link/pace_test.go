@@ -97,6 +97,10 @@ func bulkBeside(t *testing.T, rate float64, size int, share, later float64, most
 			}
 		})
 		time.Sleep(2 * bulkIdle) // the bulk connection closes
+		// The first transfer has measured the cost of the baseline pauses. One pause would be a third of the second one at
+		// 64 kbit/s, so that starts with a period.
+		period := Bulk.priority().period
+		time.Sleep(time.Until(time.Now().Truncate(period).Add(period)))
 		again := send(size/10, func() {})
 		used := func(size int, took time.Duration) float64 { return float64(size) / rate / took.Seconds() }
 		t.Logf("%.0f %% of the line, a tenth of that later %.0f %%; worst answer %v", 100*used(size, took), 100*used(size/10, again), worst)
