@@ -196,3 +196,20 @@ func TestRecoveryAddsABackupThatIsNewerThanTheReplica(t *testing.T) {
 		a.wantRecovery("hq", r, "plzen plzen replica+backup 5")
 	})
 }
+
+func TestRecoveryOfABranchOnlyOfficeRestoresAtTheCandidate(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		a, s := replicaAdmin{t, w, w.Office("hq").API()}, newBackupStory(t, w)
+		a.must(api.ChangeNode.Do(Ctx(), a.at, apitypes.NodeChange{Name: "plzen", Candidate: new(false)}))
+		w.mail("plzen", "plzen", "old", 3)
+		s.wantMessages("plzen", "plzen", 3)
+		s.backUp()
+		w.LoseDisk("plzen")
+		r := apitypes.RecoveryRequest{Office: "plzen", Cause: apitypes.MachineDead, NewMachine: "plzen", Key: s.backupKey}
+		a.wantRecovery("hq", r, "plzen plzen backup 3")
+		there, err := api.RestoreStatus.Call(Ctx(), w.Office("plzen").API(), apitypes.RestoreRequest{})
+		if err != nil || there.Office != "" || w.Office("hq").sees("plzen").Candidate {
+			t.Errorf("the new machine is a candidate, or has opened the backup: %+v, %v", there, err)
+		}
+	})
+}

@@ -188,6 +188,7 @@ func TestRestoreDoesNotUndoARemovalSilently(t *testing.T) {
 		}
 		remove(http.StatusServiceUnavailable, "restore.awaited")
 		s.must(api.ChangeMailRules.Do(Ctx(), hq.API(), apitypes.MailRulesChange{Address: owner, ForwardTo: new("")}))
+		s.must(api.ShareCalendar.Do(Ctx(), hq.API(), apitypes.CalendarShare{Owner: owner, With: "hq@" + Domain, Access: apitypes.AccessRead}))
 		w.mail("hq", "plzen", "private", 1)
 		if got := s.restore(apitypes.RestoreRequest{Office: "plzen"}); got.Error != "" {
 			t.Fatal(got.Error)
@@ -196,6 +197,9 @@ func TestRestoreDoesNotUndoARemovalSilently(t *testing.T) {
 			func() bool { return len(bySubject(t, w, "hq", "plzen", "INBOX")["private 0"]) == 1 })
 		if forwarded := bySubject(t, w, "praha", "praha", "INBOX")["private 0"]; len(forwarded) > 0 {
 			t.Error("the forwarding has come back")
+		}
+		if all, err := api.RestoreReports.Call(Ctx(), hq.API()); err != nil || len(all.Reports[0].Review) != 2 {
+			t.Errorf("a new share has displaced the backup's: %+v, %v", all, err)
 		}
 		remove(http.StatusOK, "")
 	})

@@ -111,3 +111,30 @@ func (s *Store) restoreCollection(t *rows.Tx, m mesh.MailboxID, was Collection) 
 	}
 	return s.changeIn(t, m, was.ID, func(c *Collection) error { c.Shares = maps.Clone(was.Shares); return nil })
 }
+
+// MergeShares adds the shares in a backup to those that a user has created in a mailbox that started empty.
+// RestoreSettings would keep only the latter. It skips collections whose shares follow a shared mailbox's members.
+func (s *Store) MergeShares(ctx context.Context, m mesh.MailboxID, from rows.Reader, then mesh.MailboxID) error {
+	var olds []Collection
+	if err := scan(from, in(then).collection(""), func(_ string, c Collection) bool { olds = append(olds, c); return true }); err != nil {
+		return err
+	}
+	return s.update(ctx, m, func(t *rows.Tx) error {
+		for _, was := range olds {
+			now, _, nowErr := get[Collection](t, in(m).collection(was.ID))
+			keptNow, keptErr := t.Get(in(m).kept(was.ID))
+			keptThen, thenErr := from.Get(in(then).kept(was.ID))
+			if err := errors.Join(nowErr, keptErr, thenErr); err != nil {
+				return err
+			}
+			if len(now.Shares) == 0 || len(was.Shares) == 0 || keptNow != nil || keptThen != nil {
+				continue
+			}
+			maps.Copy(was.Shares, now.Shares)
+			if err := s.changeIn(t, m, was.ID, func(c *Collection) error { c.Shares = was.Shares; return nil }); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

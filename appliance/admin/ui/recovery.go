@@ -39,9 +39,10 @@ func (s *Server) recoveryPage(ctx context.Context, x *frame, r *http.Request) er
 	body := struct {
 		Request    apitypes.RecoveryRequest
 		Offices    []string
+		Previous   string // the office of the last recovery
 		Plan, Last *apitypes.Recovery
 		Problem    *apitypes.Error
-	}{Request: request}
+	}{Request: request, Previous: last.Office}
 	switch {
 	case request.Cause != "":
 		if plan, err := api.PlanRecovery.Call(ctx, s.node, request); err != nil {
@@ -49,7 +50,7 @@ func (s *Server) recoveryPage(ctx context.Context, x *frame, r *http.Request) er
 		} else {
 			body.Plan = &plan
 		}
-	case last.Office != "" && (request.Office == "" || last.Running && last.JoinCommand == ""):
+	case last.Office != "" && r.URL.Query().Has("result"), last.Running && (request.Office == "" || last.JoinCommand == ""):
 		body.Last = &last
 	}
 	for _, m := range x.Status.Members {
@@ -69,5 +70,5 @@ func (s *Server) recoverOffice(ctx context.Context, r *http.Request) (done, erro
 		}
 		return done{Back: recoveryPath + "?" + answers.Encode()}, err
 	}
-	return done{Back: recoveryPath, Quiet: true}, nil
+	return done{Back: recoveryPath + "?result=yes", Quiet: true}, nil
 }

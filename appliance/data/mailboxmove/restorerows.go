@@ -17,6 +17,10 @@ import (
 // restoreRows adds everything besides mail that a mailbox had in a backup and does not have now. from
 // is the mailbox's ID in the backup. It returns the number of events and contacts that it added.
 func (rs *restorer) restoreRows(ctx context.Context, m mesh.MailboxID, old rows.Reader, from mesh.MailboxID) (entries int, err error) {
+	var mergeErr error
+	if e, _ := readEmptyStart(rs.Store.Rows(), m); e != nil { // what the user has set up meanwhile must not displace the backup's
+		mergeErr = errors.Join(rs.Rules().MergeLists(ctx, m, old, from), rs.Store.Calendars().MergeShares(ctx, m, old, from))
+	}
 	entries, err = rs.Store.Calendars().Restore(ctx, m, old, from)
 	if err == nil {
 		err = rs.Store.Calendars().RestoreSettings(ctx, m, old, from)
@@ -26,7 +30,7 @@ func (rs *restorer) restoreRows(ctx context.Context, m mesh.MailboxID, old rows.
 		return entries, errors.Join(err, bad)
 	}
 	defer rs.Outbox.Rescan()
-	return entries, errors.Join(err, copyOtherRows(ctx, rs.Store.Rows(), m, old, from, settings.read, rs.Outbox.MarkRestored))
+	return entries, errors.Join(err, mergeErr, copyOtherRows(ctx, rs.Store.Rows(), m, old, from, settings.read, rs.Outbox.MarkRestored))
 }
 
 // recordingReader records the keys passed to Get.
