@@ -213,3 +213,23 @@ func TestRecoveryOfABranchOnlyOfficeRestoresAtTheCandidate(t *testing.T) {
 		}
 	})
 }
+
+func TestRecoveryMergesDivergedReplicasAndKeepsTheUsersAtHome(t *testing.T) {
+	runMesh(t, three, func(t *testing.T, w *World) {
+		a, s := replicaAdmin{t, w, w.Office("hq").API()}, newBackupStory(t, w)
+		a.replicatePlzenTo("praha")
+		a.must(w.Image("plzen"))
+		w.Until("plzen is running", time.Minute, w.isHealthy)
+		w.mail("plzen", "plzen", "only in the replica", 2)
+		time.Sleep(time.Minute)
+		a.must(w.Restore("plzen"))
+		a.await("plzen", apitypes.ReplicasDiverged)
+		w.mail("plzen", "plzen", "only at the office", 1)
+		s.wantMessages("plzen", "plzen", 1)
+		got, err := w.recoverOffice("hq", apitypes.RecoveryRequest{Office: "plzen", Cause: apitypes.MachineDead})
+		if err != nil || got.Error != "" || !got.IsBack || w.Home("plzen").Name != "plzen" || a.inboxSize("plzen", "plzen") < 3 {
+			t.Errorf("the result is %+v, %v", got, err)
+		}
+		a.await("plzen", apitypes.ReplicasReplicating)
+	})
+}

@@ -50,7 +50,7 @@ If no master candidate is left, start with posthouse restore on an empty machine
 			r.Cause = cmp.Or(r.Cause, apitypes.MachineDead)
 		}
 		if err == nil && r.Cause == "" {
-			err = a.askAboutLoss(&r)
+			err = a.askAboutLoss(ctx, n, &r)
 		}
 		if err != nil {
 			return err
@@ -89,7 +89,14 @@ If no master candidate is left, start with posthouse restore on an empty machine
 }
 
 // askAboutLoss asks for the cause and, unless a flag says so, where the office continues.
-func (a *app) askAboutLoss(r *apitypes.RecoveryRequest) error {
+func (a *app) askAboutLoss(ctx context.Context, n *api.Client, r *apitypes.RecoveryRequest) error {
+	probe, err := api.PlanRecovery.Call(ctx, n, apitypes.RecoveryRequest{Office: r.Office, Cause: apitypes.MachineDead})
+	if e, ok := errors.AsType[*apitypes.Error](err); ok && (e.Kind == apitypes.NotFound || e.Kind == apitypes.Denied) {
+		return err // no answer would help
+	} else if probe.IsBack {
+		r.Cause = apitypes.LineCut
+		return nil
+	}
 	causes := map[string]apitypes.LossCause{"1": apitypes.LineCut, "2": apitypes.MachineDead, "3": apitypes.MachineStolen}
 	answer, err := a.ask(fmt.Sprintf("What happened to %s?\n"+
 		"  1  line    Its connection is down, and the machine may still be running\n"+
@@ -121,6 +128,8 @@ func (a *app) printRecoveryPlan(p apitypes.Recovery) error {
 	}
 	if p.IsRehearsal {
 		a.line(fmt.Sprintf("%s is running. If it were lost now, this would be the plan.", p.Office))
+	} else if p.IsBack {
+		a.line(fmt.Sprintf("%s is running again.", p.Office))
 	}
 	a.line("")
 	type group struct{ to, source string }

@@ -40,6 +40,9 @@ type Recovery struct {
 	Office string `json:"office"`
 	// IsRehearsal is true for a plan that assumes the loss of an office that is running.
 	IsRehearsal bool `json:"rehearsal,omitempty"`
+	// IsBack is true if the office is running again, after a cut line or a restore, and only needs its users or the newer mail
+	// in its replicas back. The cause in the request then makes no difference, unless it is a theft.
+	IsBack bool `json:"back,omitempty"`
 	// Mailboxes lists the office's users, shared mailboxes and rooms, sorted by address.
 	Mailboxes []MailboxRecovery `json:"mailboxes"`
 	// Steps lists the work that was left when the plan was made, in order.

@@ -83,7 +83,7 @@ func (s *Service) ownConditions(add func(alerts.Condition)) {
 			"Replication has stopped for %s: the replicas at the office %s may contain mail that is missing from the "+
 				"mailboxes, as can happen after a restore.",
 			apitypes.FormatList(diverged), at).
-			WithNext("To keep that mail, run: posthouse node failover %s. To delete it, run: posthouse replica reset %s.", name, name))
+			WithNext("To keep that mail, run: posthouse recover %s. To delete it, run: posthouse replica reset %s.", name, name))
 	}
 	if hasNoRoom {
 		add(alerts.Warningf(alerts.ReplicaNoSpace, "", "The replicas of %s are not updated, because %s lacks disk space.", name, at).
@@ -118,7 +118,7 @@ func (s *Service) failoverConditions(add func(alerts.Condition)) {
 		case !s.isDown(x) && away[x.ID] > 0:
 			add(alerts.Noticef(alerts.OfficeReturned, x.Name,
 				"%s is running again. Still hosted at other offices since the failover: %s.", x.Name, countMailboxes(away[x.ID])).
-				WithNext("To move a user back, run: posthouse move USER --to %s.", x.Name))
+				WithNext("To move the users back, run: posthouse recover %s.", x.Name))
 		case waiting[x.ID] > 0 && place != 0 && !replicas.IsLost(state, x.ID) && s.isDown(x) && s.Offices.IsReachable(place):
 			add(offerFailover(x, state.NodeName(place)))
 		}

@@ -26,10 +26,11 @@ type plan struct {
 	actor   apitypes.Actor
 
 	lost     *domain.Node   // the lost machine, as it was when the plan was made
-	machines []*domain.Node // lost, and the office's earlier machines, newest first
+	machines []*domain.Node // lost, and the office's earlier machines, newest first; nil if the office is back
 	heir     string         // the name of the machine that continues the office; "" if there is none
 	host     *domain.Node   // hosts the mailboxes without a replica if there is no heir
 	users    []*domain.User // in the order of Mailboxes
+	diverged []string       // the mailboxes of an office that is back whose replicas may have newer mail
 	backups  map[mesh.NodeID]time.Time
 	work     []func(context.Context) error // in the order of Steps
 
@@ -85,16 +86,23 @@ func (p *plan) findMachines(ctx context.Context) error {
 	case member == nil:
 		p.lost, p.Office = p.machines[0], p.machines[0].Name
 		return nil
-	case r.Cause == apitypes.LineCut && isRunning && len(p.awayFrom(member.ID)) > 0: // the line is back
-		p.lost, p.heir = member, member.Name
-		return nil
 	case len(p.machines) > 0 && r.Cause != apitypes.LineCut:
 		if isMeant, err := p.meansFormerMachine(ctx, member, isRunning); isMeant || err != nil {
 			p.lost, p.heir = p.machines[0], member.Name
 			return err
 		}
 	}
-	p.lost, p.machines = member, slices.Insert(p.machines, 0, member)
+	if p.lost = member; isRunning && r.Cause != apitypes.MachineStolen {
+		list, err := api.Replicas.Call(ctx, p.API())
+		if i := slices.IndexFunc(list.Offices, func(o apitypes.ReplicaStatus) bool { return o.Office == member.Name && o.CanFailOver }); i >= 0 {
+			p.diverged = list.Offices[i].Diverged
+		}
+		if p.IsBack = len(p.diverged) > 0 || p.hasUsersAway(member, member.ID); p.IsBack || err != nil {
+			p.heir, p.machines, p.request.Cause = member.Name, nil, apitypes.LineCut
+			return err
+		}
+	}
+	p.machines = slices.Insert(p.machines, 0, member)
 	p.IsRehearsal = isRunning && (r.Cause != apitypes.MachineStolen || member.ID == p.Offices.Self())
 	return nil
 }
@@ -115,7 +123,7 @@ func (p *plan) meansFormerMachine(ctx context.Context, member *domain.Node, isRu
 			return false, err
 		}
 	}
-	if awaited, err := p.awaited(ctx); len(awaited) > 0 || len(p.awayFrom(member.ID)) > 0 || err != nil {
+	if awaited, err := p.awaited(ctx); len(awaited) > 0 || p.hasUsersAway(member, former.ID) || err != nil {
 		return true, err
 	}
 	// Nothing is left. A second theft must be reported by itself, unless it is certain that the request is no repetition.
@@ -170,7 +178,7 @@ func errOlder(x *domain.Node) error {
 func (p *plan) findSources(ctx context.Context) error {
 	state := p.Company.State()
 	copies, awaited := map[mesh.MailboxID]replicas.Best{}, map[string]string{}
-	for _, x := range p.goneMachines() {
+	for _, x := range p.machines {
 		best, err := p.Failover.BestReplicas(ctx, x)
 		if err != nil {
 			return err
@@ -188,7 +196,7 @@ func (p *plan) findSources(ctx context.Context) error {
 	}
 	office := state.CurrentOffice(p.lost.ID)
 	for _, u := range state.Users() {
-		isGone := slices.ContainsFunc(p.goneMachines(), func(x *domain.Node) bool { return x.ID == u.Home })
+		isGone := slices.ContainsFunc(p.machines, func(x *domain.Node) bool { return x.ID == u.Home })
 		if !isGone && state.OfficeOf(u) != office && awaited[u.Address] == "" {
 			continue
 		}
@@ -197,6 +205,8 @@ func (p *plan) findSources(ctx context.Context) error {
 		backedUp, hasBackup := p.backupOf(u)
 		_, isRoom := accounts.RoomOf(u)
 		switch {
+		case slices.Contains(p.diverged, u.Address):
+			m.Source = apitypes.FromReplica
 		case !isGone && awaited[u.Address] == "":
 		case p.request.Cause == apitypes.LineCut && (!hasReplica || isRoom):
 			m.Source = apitypes.FromOriginal
@@ -218,14 +228,6 @@ func (p *plan) findSources(ctx context.Context) error {
 		p.users, p.Mailboxes = append(p.users, u), append(p.Mailboxes, m)
 	}
 	return nil
-}
-
-// goneMachines returns the office's machines that host mailboxes but no longer serve them.
-func (p *plan) goneMachines() []*domain.Node {
-	if p.lost.Member() && p.heir != "" && p.request.Cause == apitypes.LineCut {
-		return nil
-	}
-	return p.machines
 }
 
 // findBackups finds the time of each machine's latest backup. A folder in the request is assumed to have one.
@@ -285,6 +287,11 @@ func (p *plan) awaited(ctx context.Context) (map[string]string, error) {
 func (p *plan) awayFrom(office mesh.NodeID) []*domain.User {
 	state := p.Company.State()
 	return slices.DeleteFunc(state.Users(), func(u *domain.User) bool { return u.Home == office || state.OfficeOf(u) != office })
+}
+
+// hasUsersAway reports whether users who were taken from one of an office's machines are still hosted elsewhere.
+func (p *plan) hasUsersAway(office *domain.Node, from mesh.NodeID) bool {
+	return slices.ContainsFunc(p.awayFrom(office.ID), func(u *domain.User) bool { return (u.OwnNode() == office.ID) == (from == office.ID) })
 }
 
 func hostsMailboxes(state *domain.Machine, office mesh.NodeID) bool {
@@ -354,7 +361,7 @@ func (p *plan) addSteps() error {
 	}
 	office := state.CurrentOffice(p.lost.ID)
 	if p.heir != "" && slices.ContainsFunc(p.users, func(u *domain.User) bool {
-		return state.OfficeOf(u) == office && !isStranded(u) && (!hasJoined || u.Home != heir.ID)
+		return state.OfficeOf(u) == office && !isStranded(u) && (!hasJoined || u.Home != heir.ID || len(p.diverged) > 0)
 	}) {
 		add(phrase.New("Move the users who work at other offices to %s.", p.heir), p.moveBack)
 	}
@@ -365,7 +372,7 @@ func (p *plan) addSteps() error {
 // joinedHeir returns the machine that continues the office, if it is a member.
 func (p *plan) joinedHeir() (*domain.Node, bool) {
 	x, ok := p.Company.State().NodeByName(p.heir)
-	return x, ok && (x.ID != p.lost.ID || p.request.Cause == apitypes.LineCut)
+	return x, ok && (x.ID != p.lost.ID || p.IsBack)
 }
 
 // addWarnings says what will be missing.
@@ -394,6 +401,7 @@ func (p *plan) addWarnings(usesReplicas bool) {
 			p.Office, apitypes.FormatList(staying)))
 	}
 	switch {
+	case p.IsBack:
 	case p.request.Cause == apitypes.LineCut && usesReplicas:
 		p.warn(phrase.New("Users at the office %s may still be working there. When it is back, their new mail is added, "+
 			"but their deletions and changes to message flags are discarded. If the line will be repaired soon, wait instead.", p.Office))

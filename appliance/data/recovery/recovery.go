@@ -102,7 +102,10 @@ func (s *Service) confirm(ctx context.Context, r apitypes.RecoveryRequest) (q ap
 		return q, err
 	}
 	q = apitypes.Confirmf("The machine at the office %s will be given up. It can return only by joining again.", p.Office)
-	if r.Cause == apitypes.LineCut {
+	if p.IsBack {
+		q = apitypes.Confirmf("The mailboxes at the office %s will be merged with their replicas. "+
+			"Deletions and changes to message flags since its restore are discarded.", p.Office)
+	} else if r.Cause == apitypes.LineCut {
 		q = apitypes.Confirmf("The users of the office %s will continue from their replicas until it is back.", p.Office)
 	} else if !p.lost.Member() {
 		q = apitypes.Confirmf("The mailboxes of the revoked office %s will be assigned to other machines.", p.Office)
@@ -138,7 +141,7 @@ func (s *Service) start(ctx context.Context, r apitypes.RecoveryRequest) (apityp
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := s.current; old != nil && old.Running {
-		if old.JoinCommand == "" && strings.EqualFold(old.Office, p.Office) && old.request == r {
+		if old.JoinCommand == "" && strings.EqualFold(old.Office, p.Office) && old.request == p.request {
 			return old.snapshot(), nil
 		} else if old.JoinCommand == "" {
 			return apitypes.Recovery{}, apitypes.Errorf(apitypes.Conflict, "recovery.running", "The recovery of %s is still running.", old.Office).

@@ -99,7 +99,8 @@ func (p *plan) adviseOnDNS() {
 	state := p.Company.State()
 	heir, hasHeir := p.joinedHeir()
 	switch away := p.awayFrom(p.lost.ID); {
-	case hasHeir && p.request.Cause == apitypes.LineCut:
+	case len(p.diverged) > 0: // its users have kept their server
+	case p.IsBack:
 		p.advise(phrase.New("Undo the changes that you made to the DNS and to mail clients while %s was cut off.", p.Office).String())
 	case hasHeir:
 		p.advise(phrase.New("In public and local DNS, point %s and every other name of the lost machine to the new one.", heir.Host).String())

@@ -294,7 +294,9 @@ func (p *plan) moveBack(ctx context.Context) error {
 				running, started[u.ID] = running+1, true
 			}
 		}
-		p.update(func() { p.Step = phrase.New("Mailboxes moved: %d of %d.", total-len(away), total).String() + text })
+		if len(away) < total || text != "" {
+			p.update(func() { p.Step = phrase.New("Mailboxes moved: %d of %d.", total-len(away), total).String() + text })
+		}
 		if running > 0 || len(away) == 0 {
 			return len(away) == 0, nil
 		}
