@@ -47,7 +47,9 @@ func TestMergeListsKeepsBothSides(t *testing.T) {
 	j := journaltest.NewDisk(t).Open(t)
 	store, ctx := rows.New(j, time.Now), t.Context()
 	s, backup, live := New(Deps{Rows: store}), mesh.MailboxID{1}, mesh.MailboxID{2}
-	filing := func(folder string) Rule { return Rule{If: []Condition{{What: Subject, Text: folder}}, Then: Action{Folder: folder}} }
+	filing := func(folder string) Rule {
+		return Rule{If: []Condition{{What: Subject, Text: folder}}, Then: Action{Folder: folder}}
+	}
 	err := errors.Join(j.Start(ctx),
 		s.SetList(ctx, backup, []Rule{filing("Old")}), s.SetList(ctx, live, []Rule{filing("New")}),
 		s.SetSender(ctx, backup, "a.test", Blocked), s.SetSender(ctx, backup, "b.test", Blocked), s.SetSender(ctx, live, "b.test", Allowed),
