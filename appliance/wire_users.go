@@ -46,6 +46,9 @@ func newAccounts(n *Node) *accounts.Accounts {
 		MailboxUsage: func(ctx context.Context, u *domain.User) (apitypes.MailboxUsage, bool) {
 			return n.mailboxes.Usage(ctx, u)
 		},
+		StoredAt: func(id mesh.NodeID) (archives, backups []*domain.Node) {
+			return n.archives.StoredAt(id), n.backups.StoredAt(id)
+		},
 		IsClockDisputed:   func(ctx context.Context) bool { return clocks.IsDisputed(ctx, n.host("clocks")) },
 		CheckRehome:       replicaChecks{n}.CheckRehome,
 		AuthenticateAdmin: n.logins.AuthenticateAdmin, IsMailboxPassword: n.logins.IsMailboxPassword,

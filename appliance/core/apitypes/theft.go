@@ -2,6 +2,7 @@ package apitypes
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -14,9 +15,11 @@ type TheftReport struct {
 	// reported.
 	Since time.Time `json:"since,omitzero"`
 	// WasCandidate is true if the office was a master candidate, which stores the company's secrets
-	// and all password hashes.
+	// and all password hashes. It is also true if the office was removed before the report, because its role is then unknown.
 	WasCandidate bool `json:"can_lead"`
 	Mailboxes    int  `json:"mailboxes"` // number of mailboxes hosted at the office
+	// Disk lists the mail that was on the machine when it was reported stolen.
+	Disk DiskContents `json:"disk"`
 	// Users lists the addresses of the users who still need a new password.
 	Users []string `json:"people"`
 	// Administrators lists the names of the administrators who still need a new password.
@@ -36,11 +39,59 @@ type TheftReport struct {
 	Bucket string `json:"bucket,omitempty"`
 }
 
+// DiskContents lists the mail that an office's machine stores.
+type DiskContents struct {
+	Mailboxes int `json:"mailboxes"` // number of mailboxes hosted at the office
+	// FormerMailboxes is the number of mailboxes that were moved or failed over from the office.
+	FormerMailboxes int `json:"former_mailboxes,omitempty"`
+	// Replicas lists the other offices whose mailboxes have replicas on the machine.
+	Replicas []OfficeMailboxes `json:"replicas,omitempty"`
+	// Archives names the offices whose archives are on the machine.
+	Archives []string `json:"archives,omitempty"`
+	// Backups names the offices whose encrypted backups are on the machine.
+	Backups []string `json:"backups,omitempty"`
+	// IsIncomplete is true if the machine may have more replicas, archives and backups than are listed.
+	IsIncomplete bool `json:"incomplete,omitempty"`
+}
+
+// OfficeMailboxes is a number of mailboxes of one office.
+type OfficeMailboxes struct {
+	Office    string `json:"office"`    // name of the office
+	Mailboxes int    `json:"mailboxes"` // number of mailboxes
+}
+
+// Describe returns sentences that state what a thief finds on the disk. They name every office, for a breach notification.
+func (d DiskContents) Describe() (lines []string) {
+	if d.Mailboxes > 0 {
+		lines = append(lines, fmt.Sprintf("The disk contains mail from %s.", Pluralize(d.Mailboxes, "mailbox", "mailboxes")))
+	}
+	if d.FormerMailboxes > 0 {
+		lines = append(lines, fmt.Sprintf("The disk may still contain mail that has moved to other offices (%s).",
+			Pluralize(d.FormerMailboxes, "mailbox", "mailboxes")))
+	}
+	for _, r := range d.Replicas {
+		lines = append(lines, fmt.Sprintf("The disk contains the replicas of the office %s (%s).", r.Office,
+			Pluralize(r.Mailboxes, "mailbox", "mailboxes")))
+	}
+	if len(d.Archives) > 0 {
+		lines = append(lines, fmt.Sprintf("The disk contains the mail archives of these offices: %s.", strings.Join(d.Archives, ", ")))
+	}
+	if len(d.Backups) > 0 {
+		lines = append(lines, fmt.Sprintf("The disk contains encrypted backups of these offices: %s.", strings.Join(d.Backups, ", ")))
+	}
+	if d.IsIncomplete {
+		lines = append(lines, "Not all copies on the disk are known. A master candidate can have replicas, archives and backups of any office.")
+	}
+	return append(lines, "The disk may contain relayed, queued, quarantined and deleted mail, also of users at other offices.",
+		"The disk contains the company's address book, password hashes, second-factor secrets and the keys of the machine's certificates.",
+		"Unless the disk itself is encrypted, the thief can read everything except backups.")
+}
+
 // Describe returns sentences that state which data was on the stolen machine and what must be done.
 func (t *TheftReport) Describe() (lines []string) {
-	if t.Mailboxes > 0 {
-		lines = append(lines, fmt.Sprintf("The disk contains mail from %s.", Pluralize(t.Mailboxes, "mailbox", "mailboxes")))
-	}
+	disk := t.Disk
+	disk.Mailboxes = max(disk.Mailboxes, t.Mailboxes) // an older office reports no Disk
+	lines = disk.Describe()
 	if t.WasCandidate {
 		lines = append(lines, "The office was a master candidate, so its disk contains the company's keys, which are replaced immediately. "+
 			"You must publish the new DKIM records in DNS.")

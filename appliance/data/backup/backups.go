@@ -163,7 +163,19 @@ func checkFolder(folder, data string) error {
 }
 
 // keeper returns the node that stores this office's backup.
-func (b *Backups) keeper() (*domain.Node, bool) {
+func (b *Backups) keeper() (*domain.Node, bool) { return b.keeperOf(b.Offices.Self()) }
+
+// StoredAt returns the offices, including former ones, whose backups the settings place at an office.
+func (b *Backups) StoredAt(office mesh.NodeID) (of []*domain.Node) {
+	for _, x := range b.state.Nodes() {
+		if k, ok := b.keeperOf(x.ID); ok && k.ID == office {
+			of = append(of, x)
+		}
+	}
+	return of
+}
+
+func (b *Backups) keeperOf(office mesh.NodeID) (*domain.Node, bool) {
 	if x, ok := b.writer(); ok {
 		return x, true
 	}
@@ -171,13 +183,13 @@ func (b *Backups) keeper() (*domain.Node, bool) {
 	if err != nil {
 		return nil, false
 	}
-	if x, ok := b.state.Node(to); ok && x.Member() && x.ID != b.Offices.Self() {
+	if x, ok := b.state.Node(to); ok && x.Member() && x.ID != office {
 		return x, true
 	}
 	// The storing office's own backup goes to the other office with the highest priority.
 	var best *domain.Node
 	for _, x := range b.state.Members() {
-		if x.ID != b.Offices.Self() && (best == nil || x.Priority > best.Priority || x.Priority == best.Priority && x.ID < best.ID) {
+		if x.ID != office && (best == nil || x.Priority > best.Priority || x.Priority == best.Priority && x.ID < best.ID) {
 			best = x
 		}
 	}

@@ -84,7 +84,8 @@ func (p *plan) adviseOnTheft(ctx context.Context) {
 		return
 	}
 	if theft.Since.IsZero() {
-		p.advise(phrase.New("%s was revoked without a report of the theft. Replace the passwords and keys that it held.", p.Office).String())
+		p.advise(phrase.New("%s was revoked without a report of the theft. Report it on the command line, with the machine ID %s.",
+			p.Office, p.lost.ID.String()).String())
 		return
 	}
 	for _, line := range theft.Describe() {

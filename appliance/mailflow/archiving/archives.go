@@ -163,6 +163,19 @@ func (a *Archives) keeps(of mesh.NodeID) bool {
 	return slices.ContainsFunc(a.keepers(of), func(x *domain.Node) bool { return x.ID == a.Offices.Self() })
 }
 
+// StoredAt returns the offices, including former ones, whose archives the settings place at an office.
+func (a *Archives) StoredAt(office mesh.NodeID) (of []*domain.Node) {
+	if !a.settings().On && len(a.storedCopies()) == 0 { // turning the archive off deletes nothing
+		return nil
+	}
+	for _, x := range a.state.Nodes() {
+		if x.ID == office || slices.ContainsFunc(a.keepers(x.ID), func(k *domain.Node) bool { return k.ID == office }) {
+			of = append(of, x)
+		}
+	}
+	return of
+}
+
 // keepers returns the offices that store a copy of an archive: the other master candidates with the highest priority.
 func (a *Archives) keepers(of mesh.NodeID) []*domain.Node {
 	var cs []*domain.Node

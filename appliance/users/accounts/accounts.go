@@ -55,6 +55,8 @@ type Deps struct {
 	ReplaceCodeKey func(context.Context) error
 	// IsForwardingBlocked reports whether the company forbids forwarding to an address.
 	IsForwardingBlocked func(address string) bool
+	// StoredAt returns the offices whose archives and backups an office stores. It may be nil.
+	StoredAt func(mesh.NodeID) (archives, backups []*domain.Node)
 	// IsClockDisputed reports whether more offices contradict this office's clock than confirm it.
 	IsClockDisputed func(context.Context) bool
 }

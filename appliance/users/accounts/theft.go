@@ -28,6 +28,7 @@ const (
 	theftValue     = "stolen."
 	knownAttribute = "password.stolen"
 	marksAtOnce    = 16
+	maxTheftBytes  = 4 << 10 // the limit of a setting
 )
 
 type theft struct {
@@ -40,6 +41,8 @@ type theft struct {
 	// Admins lists the administrators whose password hashes were on the stolen machine. It maps
 	// each ID to the Admin.CredVersion at the time of the theft.
 	Admins map[string]uint64 `json:"admins,omitempty"`
+	// Disk is stored because users and copies move after a theft. It is nil if an older version wrote the record.
+	Disk *apitypes.DiskContents `json:"disk,omitempty"`
 }
 
 // theftProgress holds what the settings do not record about thefts. Both maps have mesh.NodeID keys.
@@ -90,6 +93,12 @@ func (acc *Accounts) TheftReport(_ context.Context, name string) (apitypes.Theft
 		return apitypes.TheftReport{}, err
 	}
 	out := apitypes.TheftReport{Office: x.Name, Since: t.Since, WasCandidate: t.WasCandidate || x.Candidate(), Users: []string{}}
+	if !x.Member() && t.Since.IsZero() {
+		out.WasCandidate = true // a removal erases the role
+	}
+	if out.Disk = acc.diskOf(x); t.Disk != nil {
+		out.Disk = *t.Disk
+	}
 	for _, u := range acc.state.Users() {
 		if u.Home == x.ID {
 			out.Mailboxes++
@@ -130,7 +139,10 @@ func (acc *Accounts) sayingStolen(ctx context.Context, name string) (apitypes.Co
 		return apitypes.Confirmation{}, err
 	}
 	if x, _, _ := acc.lost(name); !x.Member() {
-		return apitypes.Confirmation{}, apitypes.Errorf(apitypes.Conflict, "stolen.gone", "Office %s has already been removed.", x.Name)
+		q := apitypes.Confirmation{Lines: now.Describe()}.
+			WithText("Office %s has already been removed. Its role is no longer known, so it is treated as a master candidate.", x.Name)
+		return q.WithAction("Report the theft of the machine at the office %s", x.Name).
+			WithSuccess("Access for %s has been revoked. The remaining steps are listed below.", x.Name), nil
 	}
 	q, err := api.RevokeNode.FetchConfirmation(ctx, acc.d.APIClient(), name)
 	if err != nil {
@@ -153,11 +165,13 @@ func (acc *Accounts) ReportStolen(ctx context.Context, name string) (apitypes.Th
 	if err != nil {
 		return now, err
 	}
-	if !x.Member() {
-		return now, apitypes.Errorf(apitypes.Conflict, "stolen.gone", "Office %s has already been removed.", x.Name)
+	if !x.Member() && !x.Revoked { // the key of a decommissioned office could join again
+		if _, err := acc.h.Company.Propose(ctx, &domain.RevokeNode{Node: x.ID}); err != nil {
+			return now, err
+		}
 	}
 	t := theft{Version: 1, Since: acc.h.Company.Now().UTC().Truncate(time.Second), WasCandidate: now.WasCandidate, IsPending: true,
-		Admins: map[string]uint64{}}
+		Admins: map[string]uint64{}, Disk: &now.Disk}
 	if t.WasCandidate {
 		for _, a := range acc.state.Admins() {
 			t.Admins[a.ID.String()] = a.CredVersion
@@ -169,13 +183,15 @@ func (acc *Accounts) ReportStolen(ctx context.Context, name string) (apitypes.Th
 		return now, err
 	}
 	lacksKeys := t.WasCandidate && acc.state.ValueCount() >= domain.MaxValues // new DKIM keys need a value too
-	if err := api.RevokeNode.Do(ctx, acc.d.APIClient(), x.Name); err != nil {
-		return now, errors.Join(err, acc.noteTheft(context.WithoutCancel(ctx), x, nil))
+	if x.Member() {                                                           // otherwise the name may be a replacement's
+		if err := api.RevokeNode.Do(ctx, acc.d.APIClient(), x.Name); err != nil {
+			return now, errors.Join(err, acc.noteTheft(context.WithoutCancel(ctx), x, nil))
+		}
 	}
 	if isUnrecorded || lacksKeys {
 		return now, settingsFullError(x.Name, isUnrecorded, lacksKeys)
 	}
-	return acc.TheftReport(ctx, x.Name)
+	return acc.TheftReport(ctx, x.ID.String())
 }
 
 var errSettingsFull = errors.New("the settings have no room to record the theft")
@@ -199,6 +215,10 @@ func (acc *Accounts) noteTheft(ctx context.Context, x *domain.Node, t *theft) er
 	value := ""
 	if t != nil {
 		b, err := json.Marshal(t)
+		if len(b) > maxTheftBytes && t.Disk != nil {
+			t.Disk = &apitypes.DiskContents{Mailboxes: t.Disk.Mailboxes, FormerMailboxes: t.Disk.FormerMailboxes, IsIncomplete: true}
+			b, err = json.Marshal(t)
+		}
 		if err != nil {
 			return err
 		}

@@ -167,3 +167,36 @@ func TestTheftIsHandledWithFullSettings(t *testing.T) {
 		t.Errorf("the theft was not recorded; %d steps are due", len(todo))
 	}
 }
+
+func TestARemovedMachineCanBeReportedStolen(t *testing.T) {
+	for _, hasLeft := range []bool{false, true} {
+		acc, eva, do := withBranch(t)
+		do(&domain.SetHome{User: eva.ID, Home: 1, IfVersion: 2})
+		do(&domain.RevokeNode{Node: 2, Left: hasLeft})
+		do(&domain.AdmitNode{ID: 3, Name: "plzen", Key: mesh.KeyHash{3}, Seal: mesh.SealKey{3}, Level: domain.Level})
+		machine := mesh.NodeID(2).String()
+		if q, err := acc.sayingStolen(t.Context(), machine); err != nil || !strings.Contains(q.Text, "treated as a master candidate") {
+			t.Errorf("confirmation: %+v, %v", q, err)
+		}
+		report, err := acc.ReportStolen(t.Context(), machine)
+		if err != nil || report.Since.IsZero() || !report.WasCandidate || !report.Disk.IsIncomplete || report.Disk.FormerMailboxes != 1 {
+			t.Errorf("report: %+v, %v", report, err)
+		}
+		stolen, _ := acc.state.Node(2)
+		replacement, _ := acc.state.Node(3)
+		if todo, _ := acc.due(); !stolen.Revoked || !replacement.Member() || len(todo) != 1 {
+			t.Errorf("stolen %+v, replacement %+v, %d steps due", stolen, replacement, len(todo))
+		}
+	}
+}
+
+func TestATheftIsRecordedIfItsOfficesDoNotFit(t *testing.T) {
+	acc, _, do := withBranch(t)
+	do(&domain.RevokeNode{Node: 2})
+	x, _ := acc.state.Node(2)
+	disk := apitypes.DiskContents{Mailboxes: 7, Archives: strings.Fields(strings.Repeat("an-office ", 1000))}
+	err := acc.noteTheft(t.Context(), x, &theft{Version: 1, Disk: &disk})
+	if got := acc.theftOf(x).Disk; err != nil || got == nil || !got.IsIncomplete || got.Mailboxes != 7 {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
