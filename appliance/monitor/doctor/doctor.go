@@ -30,7 +30,7 @@ import (
 // Finding is the result of one check.
 type Finding struct {
 	// Check identifies the check: "ports", "name", "reverse name", "own network", "from outside",
-	// "other office", "clock", "outside", "sender", "memory", "disk" or "copies".
+	// "other office", "clock", "outside", "sender", "memory", "disk", "encryption" or "copies".
 	Check string `json:"check"`
 	// OK is true if the check passed.
 	OK bool `json:"ok"`
@@ -122,7 +122,7 @@ func Run(ctx context.Context, d Deps) []Finding {
 	}
 	out = append(out, d.clock(), d.outside(ctx))
 	out = append(out, d.sender(ctx)...)
-	return slices.Concat(out, []Finding{d.memory(), d.disk()}, d.copies())
+	return slices.Concat(out, []Finding{d.memory(), d.disk()}, d.encryption(), d.copies())
 }
 
 // copies reports the offices whose mail has no copy on another machine.

@@ -153,7 +153,7 @@ func TestEachFindingSaysWhatToDo(t *testing.T) {
 			seen := false
 			for _, f := range Run(t.Context(), d) {
 				seen = seen || f.Check == c.check
-				if f.OK == (f.NextStep != "") {
+				if (f.OK && !f.IsNotice) == (f.NextStep != "") {
 					t.Errorf("%s: ok %t, next step %q", f.Check, f.OK, f.NextStep)
 				}
 				if f.Check == c.check && (f.OK != c.ok || !strings.Contains(f.Text+" "+f.NextStep, c.says)) {
