@@ -90,6 +90,7 @@ func newResend(n *Node) *resend.Service {
 func newMailingLists(n *Node) *mailinglists.Service {
 	return mailinglists.New(n.host("mailinglists"), mailinglists.Deps{Users: n.accounts, PrepareMailbox: n.mailboxes.Prepare,
 		Queue: officemail.ListQueue{Mailer: n.mailer}, AwaitsRestore: n.mailboxes.awaitsRestore,
+		Forwarding: n.forwardingPolicy(), OnExternalChange: n.security.forwarding.Recheck,
 		BaseURL: func() string { // the shared host name leads to reachable offices, and outlives any one of them
 			return strings.TrimSuffix(n.cluster.Members.ConsoleURL(&domain.Node{Host: n.state.Settings().ClientName}), "/")
 		}})

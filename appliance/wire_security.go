@@ -60,7 +60,8 @@ func newSecurity(n *Node) *security {
 }
 
 func (n *Node) forwardingPolicy() forwarding.Policy {
-	return forwarding.Policy{State: n.state, Resolve: n.router.Resolve}
+	return forwarding.Policy{State: n.state, Resolve: n.router.Resolve,
+		IsExternalList: func(m mesh.MailboxID) bool { return n.lists.IsExternal(m) }}
 }
 
 // twoFactorDeps returns what the flows of users and administrators share.

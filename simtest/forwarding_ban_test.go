@@ -79,3 +79,37 @@ func TestForbiddingExternalForwarding(t *testing.T) {
 		}
 	})
 }
+
+// The lists have another home than the user, and the external member joins the inner one after the ban.
+func TestForbiddenForwardingDoesNotLeaveThroughAList(t *testing.T) {
+	runMesh(t, []string{"hq", "plzen"}, func(t *testing.T, w *World) {
+		const user = "plzen@" + Domain
+		a := replicaAdmin{t, w, w.Office("hq").API()}
+		inner := newList(t, w, "partners", "hq", "hq@"+Domain)
+		outer := newList(t, w, "everyone", "hq", inner)
+		a.must(api.ChangeSettings.Do(Ctx(), a.at, apitypes.SettingsChange{ExternalForwarding: new("forbid")}))
+		w.Until("all offices have the change", time.Minute, w.Equal)
+		a.must(api.ChangeMailRules.Do(Ctx(), a.at, apitypes.MailRulesChange{Address: user, ForwardTo: &outer}))
+		addToList(t, w, inner, subscriberAddress)
+		isInInbox := func(subject string) func() bool {
+			return func() bool { return strings.Contains(w.subjectsIn("plzen", "INBOX"), subject) }
+		}
+		w.Until("the user is notified", time.Minute, isInInbox("no longer forwarded"))
+		list, err := api.ExternalForwarding.Call(Ctx(), a.at)
+		if err != nil || len(list.Forwards) != 1 || list.Forwards[0].To != outer || !slices.Equal(list.Exempt, []string{outer, inner}) {
+			t.Errorf("listed: %+v, %v", list, err)
+		}
+		a.must(w.Submit("hq", "customer@"+outsideDomain, user, "offer"))
+		w.Until("the message stays in the inbox", time.Minute, isInInbox("offer"))
+		a.must(w.Submit("hq", "customer@"+outsideDomain, outer, "post"))
+		expectPostOnce(t, w, "post")
+		if got := w.Outside.acceptances(delivery{"offer", subscriberAddress}); len(got) != 0 {
+			t.Errorf("the forwarded message left the company: %v", got)
+		}
+		a.must(api.RemoveListMembers.Do(Ctx(), a.at, apitypes.ListAddresses{List: inner, Addresses: []string{subscriberAddress}}))
+		w.Until("the forwarding is internal again", time.Minute, func() bool {
+			list, err := api.ExternalForwarding.Call(Ctx(), a.at)
+			return err == nil && len(list.Forwards)+len(list.Exempt)+len(list.Unreachable) == 0
+		})
+	})
+}

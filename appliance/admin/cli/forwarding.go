@@ -39,7 +39,8 @@ To block them, use posthouse settings set --external-forwarding forbid.`,
 				fmt.Fprintf(a.Err, "No response from %s. Mailboxes there are not listed.\n", strings.Join(list.Unreachable, ", "))
 			}
 			if len(list.Exempt) > 0 {
-				fmt.Fprintf(a.Err, "Aliases and groups always deliver to their external recipients: %s.\n", strings.Join(list.Exempt, ", "))
+				fmt.Fprintf(a.Err, "Aliases, groups and mailing lists always deliver to their external recipients: %s.\n",
+					strings.Join(list.Exempt, ", "))
 			}
 			return nil
 		})})

@@ -10,6 +10,7 @@ import (
 	"posthouse/appliance/admin/audit"
 	"posthouse/appliance/cluster/reachability"
 	"posthouse/appliance/data/failover"
+	"posthouse/appliance/mailflow/mailinglists"
 	"posthouse/appliance/monitor/status"
 	"posthouse/appliance/webapp/logo"
 	"posthouse/appliance/webapp/userdata"
@@ -21,6 +22,7 @@ import (
 var Kinds = map[string]publish.Audience{
 	userdata.BusyKind: publish.Members, userdata.ShareKind: publish.Members, status.PublicationKind: publish.Members,
 	reachability.PublicationKind: publish.Members,
+	mailinglists.PublicationKind: publish.Members,
 	logo.PublicationKind:         publish.Members,
 	failover.PublicationKind:     publish.Candidates,
 	userdata.EndedSessionKind:    publish.Members, audit.PublicationKind: publish.Candidates,

@@ -17,7 +17,7 @@ type ExternalForwarding struct {
 	// Forwards lists the forwarding settings and rules of mailboxes, sorted by mailbox and rule
 	// number. It omits rules that are paused because their owner cannot sign in.
 	Forwards []ExternalForward `json:"forwards"`
-	// Exempt lists the aliases and groups that have external recipients. They are exempt from the ban on
+	// Exempt lists the aliases, groups and mailing lists that have external recipients. They are exempt from the ban on
 	// external forwarding: mail addressed to them is still delivered.
 	Exempt []string `json:"exempt,omitempty"`
 	// Unreachable names the offices that did not respond or run an older version. Their mailboxes

@@ -125,6 +125,7 @@ type HeldPost struct {
 	// Reason is why the post is held: "moderated" (the list is moderated), "not-member" (only
 	// members may post), "unverified" (the author's address may be forged), "forwarded"
 	// (someone other than the author may have passed it on), "junk" (spam),
+	// "forwarding-ban" (a mailbox's forwarding would reach external members although that is forbidden),
 	// "automatic" (sent by a program or another list) or "failover" (the list's former home office
 	// may have sent it already).
 	Reason string `json:"reason"`

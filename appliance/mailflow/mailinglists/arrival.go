@@ -261,6 +261,9 @@ func (s *Service) reasonToHold(ctx context.Context, t *rows.Tx, l List, m *messa
 	if reason, err := s.applyPolicy(t, l, m); err != nil || reason != "" {
 		return reason, err
 	}
+	if isForbidden, err := s.isForbiddenForward(t, l, m); err != nil || isForbidden {
+		return ReasonForwardingBan, err
+	}
 	if m.env.Origin == transport.OriginOutside && m.env.List == "" && !m.isProven && !m.isSecondHand && m.isAutomatic() {
 		return ReasonAutomatic, nil
 	}

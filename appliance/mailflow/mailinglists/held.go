@@ -28,6 +28,8 @@ const (
 	ReasonJunk       Reason = "junk"       // the spam filter classified the post as spam
 	ReasonAutomatic  Reason = "automatic"  // a program or another list sent the post
 	ReasonFailover   Reason = "failover"   // the post may already have been distributed before a failover
+
+	ReasonForwardingBan Reason = "forwarding-ban" // a mailbox forwarded the post, and external forwarding is forbidden
 )
 
 const (

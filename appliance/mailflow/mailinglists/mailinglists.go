@@ -9,6 +9,7 @@ package mailinglists
 import (
 	"context"
 	"io"
+	"sync/atomic"
 
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
@@ -56,8 +57,11 @@ type Queue interface {
 
 // Deps holds what a Service needs from other features.
 type Deps struct {
-	Users Users
-	Queue Queue
+	Users      Users
+	Queue      Queue
+	Forwarding Forwarding
+	// OnExternalChange is called when the result of IsExternal may have changed. It must not block.
+	OnExternalChange func()
 	// PrepareMailbox completes any pending creation or failover of a mailbox. It returns false if this office does not host it.
 	PrepareMailbox func(context.Context, mesh.MailboxID) (bool, error)
 	// AwaitsRestore reports whether a local mailbox may be empty only because its backup has not been restored yet.
@@ -72,16 +76,26 @@ type Service struct {
 	d     Deps
 	state *domain.Machine
 	dmarc dmarcCache
+
+	membersChanged task.Signal
+	hasNewRows     atomic.Bool
 }
 
 // New returns a Service. It handles mail once Service.Part is registered with the node.
 func New(h part.Host, d Deps) *Service { return &Service{h: h, d: d, state: h.Company.State()} }
 
-// Part returns the delivery hook and the daily cleanup task. The node must register them after the
+// Part returns the delivery hook and the background tasks. The node must register them after the
 // spam filter's hook, which marks junk.
 func (s *Service) Part() part.Part {
 	return part.Part{Name: "mailinglists", OnArrival: s.arrive, HandoverRules: s.handoverRules(),
-		Tasks:       []task.Task{{Name: "mailing list cleanup", Step: task.Every(day, s.cleanUpAll)}},
+		Tasks: []task.Task{{Name: "mailing list cleanup", Step: task.Every(day, s.cleanUpAll)},
+			{Name: "mailing list publication", Wake: &s.membersChanged, Step: s.publishExternal}},
+		RegisterData: s.watchMembers,
+		OnChange: func(c domain.Change) {
+			if c.Parts&(domain.Values|domain.Users|domain.Homes|domain.Groups|domain.Aliases|domain.Domains) != 0 {
+				s.membersChanged.Notify()
+			}
+		},
 		MailboxRows: func(m mesh.MailboxID) []string { return []string{RowPrefix(m)} }}
 }
 

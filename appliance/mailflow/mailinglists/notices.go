@@ -107,6 +107,8 @@ func (r Reason) Describe(lang *i18n.Language) string {
 		return lang.T("The sender's address could not be verified and may be forged.")
 	case ReasonForwarded:
 		return lang.T("Someone other than the author may have forwarded this message to the list.")
+	case ReasonForwardingBan:
+		return lang.T("A mailbox forwarded this message automatically. The list has external members, and external forwarding is forbidden.")
 	case ReasonJunk:
 		return lang.T("The post looks like spam.")
 	case ReasonAutomatic:

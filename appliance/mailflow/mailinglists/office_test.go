@@ -50,7 +50,8 @@ type office struct {
 	queued   []sent
 	accepted map[transport.MessageID]bool
 	// crashesAfterSend makes the next Send fail although it has queued its message.
-	crashesAfterSend bool
+	crashesAfterSend  bool
+	forbidsForwarding bool
 }
 
 func newOffice(t *testing.T, policy Policy) *office {
@@ -60,7 +61,7 @@ func newOffice(t *testing.T, policy Policy) *office {
 	o.host.Env.Now, o.host.MailOptions.Now, o.host.Env.Resolver = now, now, dmarcRecords{}
 	o.host.Apply(&domain.CreateUser{User: domain.User{ID: identity.NewID(), Mailbox: mesh.MailboxID{2}, Address: colleague, Home: hq}})
 	o.host.Open()
-	o.Service = New(o.host.Host(), Deps{Users: o, Queue: o, BaseURL: func() string { return "https://mail.company.test" },
+	o.Service = New(o.host.Host(), Deps{Users: o, Queue: o, Forwarding: o, BaseURL: func() string { return "https://mail.company.test" },
 		AwaitsRestore:  func(context.Context, mesh.MailboxID) bool { return false },
 		PrepareMailbox: func(context.Context, mesh.MailboxID) (bool, error) { return true, nil }})
 	var err error
@@ -98,6 +99,11 @@ func (o *office) must(err error) {
 func (o *office) CheckNewMailbox(context.Context, string, mesh.NodeID) error { return nil }
 func (o *office) ResolveNames(names []string) ([]string, error)              { return names, nil }
 func (o *office) Check(string) *transport.Fault                              { return nil }
+
+func (o *office) IsForbidden() bool { return o.forbidsForwarding }
+func (o *office) LeadsOutside(address string) bool {
+	return !strings.HasSuffix(address, "@company.test")
+}
 
 func (o *office) MergeColleagues(_, names []string, _ []mesh.ID) (ids []mesh.ID, _ error) {
 	for _, name := range names {

@@ -244,3 +244,23 @@ func TestPersonalFields(t *testing.T) {
 		}
 	}
 }
+
+func TestForbiddenForwardingIsHeldAtTheHome(t *testing.T) {
+	o := newOffice(t, PolicyAnyone)
+	expect := func(m *incoming, want string) {
+		t.Helper()
+		if got := o.deliver(m); got != want {
+			t.Errorf("the post is in %q, want %q", got, want)
+		}
+	}
+	expect(o.fromOutside(stranger, "").forwarded(""), archiveFolder)
+	o.forbidsForwarding = true
+	expect(o.fromOutside(stranger, "Delivered-To: "+colleague+"\r\n"), archiveFolder)
+	o.take()
+	expect(o.fromOutside(stranger, "").forwarded(""), HeldFolder)
+	if posts, _ := o.take(); len(posts) != 0 || o.held()[0].Reason != ReasonForwardingBan {
+		t.Errorf("sent %v, held %+v", posts, o.held())
+	}
+	o.must(o.RemoveMembers(t.Context(), o.list, []string{reader}))
+	expect(o.fromOutside(stranger, "").forwarded(""), archiveFolder)
+}

@@ -67,7 +67,7 @@ func confirmation(list apitypes.ExternalForwarding) apitypes.Confirmation {
 			"Those mailboxes keep forwarding mail until the office reconnects.", strings.Join(list.Unreachable, ", "))
 	}
 	if len(list.Exempt) > 0 {
-		c = c.WithLine("Aliases and groups still deliver to their external recipients: %s.", apitypes.FormatList(list.Exempt))
+		c = c.WithLine("Aliases, groups and mailing lists still deliver to their external recipients: %s.", apitypes.FormatList(list.Exempt))
 	}
 	return c
 }

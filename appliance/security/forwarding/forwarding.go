@@ -71,6 +71,9 @@ func (s *Service) Part() part.Part {
 	}
 }
 
+// Recheck has the Service look for newly blocked forwarding. It does not block.
+func (s *Service) Recheck() { s.changed.Notify() }
+
 // List returns the forwarding settings and rules, at all offices, that send mail out of the
 // company. It handles the api.ExternalForwarding operation.
 func (s *Service) List(ctx context.Context) (apitypes.ExternalForwarding, error) {
@@ -106,13 +109,18 @@ func (s *Service) credible(office string, forwards []apitypes.ExternalForward) (
 	return out
 }
 
-// exempt returns the sorted addresses of the aliases and groups that lead outside.
+// exempt returns the sorted addresses of the aliases, groups and mailing lists that lead outside.
 func (s *Service) exempt() (addresses []string) {
 	for _, a := range s.state.Aliases() {
 		addresses = append(addresses, a.Address)
 	}
 	for _, g := range s.state.Groups() {
 		addresses = append(addresses, g.Address)
+	}
+	for _, u := range s.state.Users() {
+		if accounts.IsList(u) {
+			addresses = append(addresses, u.Address)
+		}
 	}
 	slices.Sort(addresses)
 	return slices.DeleteFunc(addresses, func(a string) bool { return !s.d.Policy.LeadsOutside(a) })

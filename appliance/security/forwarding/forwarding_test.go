@@ -52,6 +52,7 @@ func resolve(a mesh.Address) route.Resolution {
 		"eva":        {Kind: route.Found, Targets: []route.Target{colleague}},
 		"board":      {Kind: route.Found, Targets: []route.Target{colleague, remote("lawyer@firm.example")}},
 		"old-server": {Kind: route.Found, Targets: []route.Target{remote(a.String())}},
+		"partners":   {Kind: route.Found, Targets: []route.Target{{Recipient: transport.Recipient{Mailbox: mesh.MailboxID{3}}}}},
 		"srs":        {Kind: route.Found, Elsewhere: true},
 	}[a.Local]
 }
@@ -59,7 +60,8 @@ func resolve(a mesh.Address) route.Resolution {
 func newOffice(t *testing.T, level uint32) *office {
 	o := &office{hq: parttest.NewOffice(t)}
 	o.hq.Apply(&domain.AdmitNode{ID: 2, Name: "praha", Key: mesh.KeyHash{2}, Seal: mesh.SealKey{2}, Level: level})
-	o.Service = New(o.hq.Host(), Deps{Policy: Policy{State: o.hq.State, Resolve: resolve}, Rules: func() Rules { return o }})
+	policy := Policy{State: o.hq.State, Resolve: resolve, IsExternalList: func(m mesh.MailboxID) bool { return m == mesh.MailboxID{3} }}
+	o.Service = New(o.hq.Host(), Deps{Policy: policy, Rules: func() Rules { return o }})
 	return o
 }
 
@@ -74,7 +76,7 @@ func TestBlocks(t *testing.T) {
 		for address, leadsOutside := range map[string]bool{
 			"anna@private.example": true, "anna@[192.0.2.1]": true, "board@company.test": true, "srs@company.test": true,
 			"eva@company.test": false, "old-server@company.test": false, "unknown@company.test": false, "": false,
-			binding.Placeholder(anna, mesh.ID{1}): false,
+			binding.Placeholder(anna, mesh.ID{1}): false, "partners@company.test": true,
 		} {
 			if got, want := o.d.Policy.Blocks(address), leadsOutside && value != ""; got != want {
 				t.Errorf("setting %q: Blocks(%q) = %v", value, address, got)

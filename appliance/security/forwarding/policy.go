@@ -23,6 +23,8 @@ type Policy struct {
 	// Resolve finds the recipients of an address as delivery does, including a domain's catch-all
 	// address and the company's previous mail server.
 	Resolve func(mesh.Address) route.Resolution
+	// IsExternalList reports whether a mailbox is a mailing list with external recipients.
+	IsExternalList func(mesh.MailboxID) bool
 }
 
 // IsForbidden reports whether external forwarding is forbidden. An unknown value of the setting,
@@ -64,8 +66,11 @@ func (p Policy) LeadsOutside(address string) bool {
 	}
 	r := p.Resolve(a)
 	return r.Kind == route.Outside || r.Elsewhere || slices.ContainsFunc(r.Targets, func(t route.Target) bool {
+		if !t.Mailbox.IsZero() {
+			return p.IsExternalList(t.Mailbox)
+		}
 		to, err := mesh.ParseAddress(t.Address)
-		return t.Mailbox.IsZero() && (err != nil || !p.State.IsLocalDomain(to.Domain))
+		return err != nil || !p.State.IsLocalDomain(to.Domain)
 	})
 }
 
