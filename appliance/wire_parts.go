@@ -31,6 +31,7 @@ func makeParts(n *Node) (parts, error) {
 		newSettings(n).Part(),
 		meshPart(n),
 		n.accounts.Part(),
+		n.logins.Part(),
 		n.security.credentials.Part(),
 		n.security.rules.Part(),
 		n.security.factors.Part(),

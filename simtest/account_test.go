@@ -35,6 +35,25 @@ func TestPasswordGuessingIsThrottledAcrossListeners(t *testing.T) {
 	})
 }
 
+// hq rejects the wrong passwords, but the user's home accepts the correct one.
+func TestASignInAfterManyGuessesRaisesAWarning(t *testing.T) {
+	runMesh(t, []string{"hq", "plzen"}, func(t *testing.T, w *World) {
+		for i := range 20 {
+			if _, err := w.LogInAs("hq", "plzen", strings.Repeat("x", i+1)); err == nil {
+				t.Fatal("a wrong password was accepted")
+			}
+		}
+		c, err := w.LogInAs("hq", "plzen", testPassword)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Close()
+		w.Until("the warning names the user", time.Minute, func() bool {
+			return strings.Contains(w.Office("hq").says("password.guessed").Text, "plzen@"+Domain)
+		})
+	})
+}
+
 func TestAChangedPasswordEndsOpenSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := NewWorld(t, "hq", "plzen")

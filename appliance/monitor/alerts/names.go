@@ -336,6 +336,14 @@ const (
 	PasswordsExposed = "office.stolen"
 )
 
+// Password guessing. Package users/login raises these alerts.
+const (
+	// PasswordGuessed reports that a client entered an account's correct password after many wrong ones.
+	PasswordGuessed = "password.guessed"
+	// PasswordGuessing reports that many different wrong passwords were recently tried for some accounts.
+	PasswordGuessing = "password.guessing"
+)
+
 // LDAP directories that supply users and groups. Package users/ldapsync raises these alerts.
 const (
 	// DirectoryUnavailable reports that this office cannot check passwords with a directory and

@@ -46,6 +46,7 @@ func (s *Service) AuthenticateAdmin(ctx context.Context, name, password string, 
 		if known && from.IsValid() {
 			s.d.Gate().Record(signin.Attempt{Account: credentials.Account{ID: a.ID, IsAdmin: true}, Protocol: signin.Admin,
 				Proof: passwordProof(""), From: from}, signin.ErrWrongPassword)
+			s.noteAttempt(credentials.Account{ID: a.ID, IsAdmin: true}, from, password, ErrIncorrect)
 		}
 		delayFailure(ctx, &s.AdminFailures, from, name, began, end)
 		return apitypes.Actor{}, &apitypes.Error{Kind: apitypes.Denied, Code: "login", Text: "The user name or password is incorrect.",
@@ -56,6 +57,7 @@ func (s *Service) AuthenticateAdmin(ctx context.Context, name, password string, 
 		return apitypes.Actor{}, err
 	}
 	s.AdminFailures.Succeeded(from, name)
+	s.noteAttempt(credentials.Account{ID: a.ID, IsAdmin: true}, from, password, nil)
 	who := s.d.Accounts().SessionActor(a)
 	if !who.Valid() {
 		return apitypes.Actor{}, apitypes.Errorf(apitypes.Denied, "login.closed",

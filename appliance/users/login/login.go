@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"hash/maphash"
 	"net/http"
 	"net/netip"
 	"time"
@@ -83,6 +84,8 @@ type Service struct {
 	state  *domain.Machine
 	server *passwords.Server // for users who sign in at other offices
 	turns  passwords.Limiter // for HTTP, where a client can send many requests at once
+
+	guessLog guessLog
 }
 
 // New returns the Service of a node.
@@ -92,6 +95,8 @@ func New(h part.Host, d Deps) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{h: h, d: d, state: h.Company.State(), Checker: check}
+	s.guessLog = guessLog{seed: maphash.MakeSeed(), guesses: map[credentials.Account][]guess{},
+		guessed: map[credentials.Account]guessedPassword{}}
 	s.server = passwords.NewServer(check, s.localVerifier)
 	s.Failures.OnFailure = func(from netip.Addr, user string, times int) {
 		s.h.Log.Warn("wrong password", "from", from.String(), "user", user, "times", times)
@@ -180,6 +185,9 @@ type Result struct {
 // Deps.HomeError's if no office can tell; or a passwords.Restriction. The office that decides records the attempt.
 func (s *Service) LogIn(ctx context.Context, r signin.Request) (Result, error) {
 	l, err := s.authenticate(ctx, r)
+	if u, ok := s.d.Directories().UserByLogin(r.Name); ok && !u.Disabled {
+		s.noteAttempt(credentials.Account{ID: u.ID}, r.From, r.Password, err)
+	}
 	if err != nil {
 		return Result{}, err
 	}

@@ -1,0 +1,122 @@
+package login
+
+import (
+	"errors"
+	"hash/maphash"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/part"
+	"posthouse/appliance/monitor/alerts"
+	"posthouse/appliance/security/credentials"
+	"posthouse/appliance/users/passwords"
+)
+
+// Only different passwords count as guesses, because a client with an outdated password repeats it.
+const (
+	guessesBeforeSuccess = 20 // from one network within guessLife; a correct password from there then raises a warning
+	guessesPerHour       = 50 // from anywhere; they raise only a notice, because the Internet never stops guessing
+	maxGuesses           = 64 // remembered for each account
+	guessLife            = 24 * time.Hour
+)
+
+// guessLog watches the sign-ins of clients at this office. The sign-in history cannot, because it has the failures at this
+// office and the success at the user's home. Only existing accounts have entries.
+type guessLog struct {
+	seed maphash.Seed
+
+	mu      sync.Mutex
+	guesses map[credentials.Account][]guess // oldest first
+	guessed map[credentials.Account]guessedPassword
+}
+
+type guess struct {
+	network netip.Addr
+	hash    uint64
+	at      time.Time
+}
+
+type guessedPassword struct {
+	from    netip.Addr
+	at      time.Time
+	version uint64 // the account's CredVersion
+}
+
+// Part returns the alerts about password guessing.
+func (s *Service) Part() part.Part { return part.Part{Name: "login", Conditions: s.reportGuessing} }
+
+// noteAttempt records the result of a sign-in. A refusal after the password check also shows that the password is known.
+func (s *Service) noteAttempt(a credentials.Account, from netip.Addr, password string, err error) {
+	isCorrect := err == nil || errors.Is(err, passwords.AppPasswordRequired) || errors.Is(err, passwords.SecondFactorRequired) ||
+		errors.Is(err, passwords.AccessDenied)
+	if !isCorrect && !errors.Is(err, ErrIncorrect) || !from.IsValid() || credentials.LooksLikeAppPassword(password) {
+		return
+	}
+	l, now, network, version := &s.guessLog, s.h.Now(), passwords.ClientNetwork(from), s.passwordVersion(a)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !isCorrect {
+		hash := maphash.String(l.seed, password)
+		others := slices.DeleteFunc(l.guesses[a], func(g guess) bool { return g.network == network && g.hash == hash })
+		l.guesses[a] = append(slices.Delete(others, 0, max(0, len(others)+1-maxGuesses)), guess{network, hash, now})
+		return
+	}
+	isFromClient := func(g guess) bool { return g.network == network && now.Sub(g.at) < guessLife }
+	if count(l.guesses[a], isFromClient) >= guessesBeforeSuccess {
+		l.guesses[a], l.guessed[a] = slices.DeleteFunc(l.guesses[a], isFromClient), guessedPassword{from.Unmap(), now, version}
+	}
+}
+
+func count(guesses []guess, matches func(guess) bool) (n int) {
+	for _, g := range guesses {
+		if matches(g) {
+			n++
+		}
+	}
+	return n
+}
+
+func (s *Service) passwordVersion(a credentials.Account) uint64 {
+	if u, ok := s.state.User(a.ID); ok && !a.IsAdmin {
+		return u.CredVersion
+	}
+	for _, admin := range s.state.Admins() {
+		if admin.ID == a.ID {
+			return admin.CredVersion
+		}
+	}
+	return 0
+}
+
+// reportGuessing implements part.Part.Conditions. It also removes expired entries.
+func (s *Service) reportGuessing(_ time.Time, add func(alerts.Condition)) {
+	l, now := &s.guessLog, s.h.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for a, g := range l.guessed {
+		name, exists := a.Name(s.state)
+		if !exists || now.Sub(g.at) >= guessLife || g.version != s.passwordVersion(a) {
+			delete(l.guessed, a)
+			continue
+		}
+		add(alerts.Warningf(alerts.PasswordGuessed, name, "The correct password of %s was entered from %s after many wrong ones.", name, g.from).
+			WithNext("Check the sign-in history, and replace the password unless its owner made these attempts.").WithSince(g.at))
+	}
+	var targets []string
+	for a, guesses := range l.guesses {
+		if len(guesses) == 0 || now.Sub(guesses[len(guesses)-1].at) >= guessLife {
+			delete(l.guesses, a)
+		} else if count(guesses, func(g guess) bool { return now.Sub(g.at) < time.Hour }) >= guessesPerHour {
+			if name, exists := a.Name(s.state); exists {
+				targets = append(targets, name)
+			}
+		}
+	}
+	if slices.Sort(targets); len(targets) > 0 {
+		add(alerts.Noticef(alerts.PasswordGuessing, "", "Many wrong passwords were tried in the last hour for %s.", apitypes.FormatList(targets)).
+			WithNext("The sign-in history shows where they came from."))
+	}
+}
