@@ -212,5 +212,9 @@ func TestSetupInstructionsPointToAppPasswordsWhenTwoFactorApplies(t *testing.T) 
 		if err := sendWithPassword(w, "hq", p, p.Address, "hello"); err != nil {
 			t.Errorf("after a change of the main password: %v", err)
 		}
+		w.Until("the user is told of the change", time.Minute, func() bool {
+			trace, err := api.Trace.Call(Ctx(), w.Office("hq").API(), apitypes.TraceRequest{Text: "Your password was changed"})
+			return err == nil && len(trace.Messages) == 1
+		})
 	})
 }

@@ -360,8 +360,17 @@ func (p mailRules) settingsDeps() preferences.Deps {
 			case err != nil:
 				return err
 			}
-			_, err := p.Accounts.ChangeUser(r.Context(), apitypes.UserChange{Address: who.Address, Password: &password})
-			return err
+			ctx := context.WithoutCancel(r.Context()) // closing the connection must not suppress the message
+			if _, err := p.Accounts.ChangeUser(ctx, apitypes.UserChange{Address: who.Address, Password: &password}); err != nil {
+				return err
+			}
+			l := p.Notify.Language(who.Mailbox)
+			text := l.T("The password of %s was changed in Settings, from the IP address %s.", who.Address, check.From) + "\n\n" +
+				l.T("If you did not change it, contact your administrator immediately.") + "\n"
+			if err := p.Notify.Send(ctx, who.Address, l.T("Your password was changed"), text); err != nil {
+				p.Log.Warn("cannot notify user of password change", "user", who.Address, "err", err)
+			}
+			return nil
 		},
 		Now:             p.Company.Now,
 		HasMailingLists: func() bool { return slices.ContainsFunc(p.state.Users(), accounts.IsList) },
