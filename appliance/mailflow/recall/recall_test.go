@@ -47,6 +47,11 @@ func TestRecallFindsTheMessageWhereverItWasFiled(t *testing.T) {
 			c.must(err)
 			remove(c)
 		}},
+		"read and marked as unread": {place: mailstore.Place{Flags: seen}, state: Recalled, want: []string{"INBOX/" + notice},
+			then: func(c *company) {
+				_, _, err := c.folder(boris, "INBOX").SetFlags(c.t.Context(), first, mailstore.FlagsRemove, seen, 0)
+				c.must(err)
+			}},
 		"one copy read": {place: mailstore.Place{Folders: []string{"INBOX", "Archive"}}, state: AlreadyRead,
 			want: []string{"INBOX/" + original, "Archive/" + original}, then: func(c *company) {
 				_, _, err := c.folder(boris, "Archive").SetFlags(c.t.Context(), first, mailstore.FlagsAdd, seen, 0)
