@@ -212,9 +212,13 @@ func TestSetupInstructionsPointToAppPasswordsWhenTwoFactorApplies(t *testing.T) 
 		if err := sendWithPassword(w, "hq", p, p.Address, "hello"); err != nil {
 			t.Errorf("after a change of the main password: %v", err)
 		}
+		w.setTwoFactor("off", 0) // subjectsIn signs in with testPassword
+		reset := apitypes.UserChange{Address: p.Address, Password: new(testPassword)}
+		if err := api.ChangeUser.Do(Ctx(), w.Office("hq").API(), reset); err != nil {
+			t.Fatal(err)
+		}
 		w.Until("the user is told of the change", time.Minute, func() bool {
-			trace, err := api.Trace.Call(Ctx(), w.Office("hq").API(), apitypes.TraceRequest{Text: "Your password was changed"})
-			return err == nil && len(trace.Messages) == 1
+			return strings.Count(w.subjectsIn("hq", "INBOX"), "Your password was changed") == 1
 		})
 	})
 }
