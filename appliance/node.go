@@ -172,7 +172,7 @@ func New(cfg *config.Config, env environment.Environment, version string) (_ *No
 	n.switchover = newSwitchover(n)
 
 	n.store = localstore.New(n.host("store"))
-	n.audit = audit.New(n.host("audit"))
+	n.audit = newAudit(n)
 	n.history = tracking.New(n.now, n.clock.Now)
 	n.disk = newDiskMonitor(n)
 	n.space = newSpace(n)

@@ -4,15 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 
 	"posthouse/appliance/core/api"
+	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/lifecycle"
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
 	"posthouse/mesh/domain"
@@ -178,7 +179,11 @@ func (ps parts) removalBlocker(ctx context.Context, node mesh.NodeID) (string, e
 func (ps parts) publicHandlers() map[string]http.Handler {
 	all := map[string]http.Handler{}
 	for _, p := range ps {
-		maps.Copy(all, p.PublicHandlers)
+		for pattern, h := range p.PublicHandlers {
+			all[pattern] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // the audit log records the client
+				h.ServeHTTP(w, r.WithContext(apitypes.WithClient(r.Context(), portal.ClientAddr(r))))
+			})
+		}
 	}
 	return all
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/admin/audit"
 	"posthouse/appliance/admin/checklist"
 	"posthouse/appliance/admin/companysettings"
 	"posthouse/appliance/admin/confirm"
@@ -27,6 +28,7 @@ import (
 	"posthouse/appliance/mailflow/listeners"
 	"posthouse/appliance/mailflow/outbound"
 	"posthouse/appliance/mailflow/recall"
+	"posthouse/appliance/mailflow/tracking"
 	"posthouse/appliance/monitor/alerts"
 	"posthouse/appliance/monitor/connections"
 	"posthouse/appliance/monitor/diskspace"
@@ -225,4 +227,9 @@ func connectionsPart(n *Node) Part {
 // trackSession returns a function that lists a user's session on the Monitoring page until its result is called.
 func (n *Node) trackSession(p signin.Protocol, user mesh.ID, client netip.Addr, via mesh.NodeID) func(disconnect func()) (remove func()) {
 	return n.connections.Tracker(connections.Connection{Protocol: string(p), User: user, Client: client, Via: via})
+}
+
+func newAudit(n *Node) *audit.Log {
+	return audit.New(n.host("audit"), audit.Deps{Describe: tracking.DescribeCommand,
+		ActorOf: func(a *domain.Admin) apitypes.Actor { return n.accounts.Actor(a) }})
 }

@@ -66,6 +66,7 @@ func meshPart(n *Node) Part {
 				return nil, n.filter.HandleTraining(ctx, peer, body)
 			},
 		},
+		OnPropose:      n.audit.NoteProposal,
 		OnChange:       func(c domain.Change) { n.parts.changed(c) },
 		OnPeerUp:       func(id mesh.NodeID) { n.parts.peerUp(id) },
 		RemovalBlocker: func(ctx context.Context, id mesh.NodeID) (string, error) { return n.parts.removalBlocker(ctx, id) },

@@ -36,6 +36,7 @@ func (l *lifecycle) check() {
 	l.checkNewcomers()
 	l.checkTemplates()
 	l.checkLogo()
+	l.checkAuditLog()
 	l.checkRetention()
 	l.checkContactGroups()
 	l.checkHeldPost()

@@ -125,6 +125,7 @@ func (l *lifecycle) fillMailboxes() {
 	l.writeDrafts()
 	l.saveTemplates()
 	l.uploadLogo()
+	l.addAuditEntries()
 	l.snoozeMail()
 	l.setRetention()
 	l.scheduleMail()

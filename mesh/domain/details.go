@@ -16,6 +16,9 @@ import (
 // maxDetail limits a value in a detail, in bytes.
 const maxDetail = 200
 
+// maxDetailItems limits a list in a detail.
+const maxDetailItems = 200
+
 // detail records a value that the current command has changed.
 func (s *state) detail(what, was, is string) {
 	if was == is {
@@ -43,10 +46,10 @@ func (s *state) detailList(what string, was, is []string) {
 		return slices.DeleteFunc(slices.Clone(from), func(x string) bool { return there[x] })
 	}
 	if added := missing(is, was); len(added) > 0 {
-		s.details = append(s.details, what+" added: "+listed(added))
+		s.details = append(s.details, what+" added: "+listedUpTo(added, maxDetailItems))
 	}
 	if removed := missing(was, is); len(removed) > 0 {
-		s.details = append(s.details, what+" removed: "+listed(removed))
+		s.details = append(s.details, what+" removed: "+listedUpTo(removed, maxDetailItems))
 	}
 }
 

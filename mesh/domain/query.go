@@ -282,14 +282,20 @@ func (m *Machine) CommandsSince(index uint64) (entries []Entry, complete bool) {
 	return entries, complete
 }
 
-// Known returns the result of a command that was applied before.
-func (m *Machine) Known(command mesh.ID) (Result, bool) {
+// Command returns the journal entry of a command that was applied before.
+func (m *Machine) Command(id mesh.ID) (Entry, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if i, ok := m.s.results[command]; ok {
-		return m.s.journal[i].Res, true
+	if i, ok := m.s.results[id]; ok {
+		return m.s.journal[i], true
 	}
-	return Result{}, false
+	return Entry{}, false
+}
+
+// Known returns the result of a command that was applied before.
+func (m *Machine) Known(command mesh.ID) (Result, bool) {
+	e, ok := m.Command(command)
+	return e.Res, ok
 }
 
 func compareID(a, b mesh.ID) int { return strings.Compare(string(a[:]), string(b[:])) }

@@ -119,8 +119,9 @@ func (s *state) displayKey(key string) string {
 }
 
 // listed joins names for a sentence, and shortens a long list so that journal entries stay small.
-func listed(names []string) string {
-	const most = 5
+func listed(names []string) string { return listedUpTo(names, 5) }
+
+func listedUpTo(names []string, most int) string {
 	switch n := len(names); {
 	case n == 0:
 		return "nothing"

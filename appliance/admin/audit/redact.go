@@ -6,9 +6,10 @@ import (
 )
 
 // hasTokens reports whether a detail's subject is a value with hashes, nonces or keys: a password setup link
-// (accounts.SetupLinkAttribute) or stored credentials (package credentials).
+// (accounts.SetupLinkAttribute), stored credentials (package credentials) or a push subscription.
 func hasTokens(subject string) bool {
-	return subject == "password link" || subject == "signin apps" || subject == "signin factors" || strings.HasPrefix(subject, "admin factors")
+	return subject == "password link" || subject == "signin apps" || subject == "signin factors" ||
+		strings.HasPrefix(subject, "admin factors") || strings.HasPrefix(subject, "push device")
 }
 
 // redact returns a copy of details without token material. The result keeps the form "old → new",

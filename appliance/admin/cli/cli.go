@@ -181,7 +181,7 @@ Some checks also use these exit codes:
 		a.archive(), a.backup(), a.restore(), a.recoverOffice(), a.move(), a.withFileImport(a.imports()), a.export(),
 		a.node(), a.token(), a.mesh(), a.settings(), a.store(), a.doctor(),
 		a.replica(), a.update(), a.sendmail(), a.demo(), documents(), a.printVersion())
-	root.AddCommand(a.signIns(), a.domain(), a.merge(), a.certificate(), a.dkim(), a.access(), a.sso(), a.retention())
+	root.AddCommand(a.audit(), a.signIns(), a.domain(), a.merge(), a.certificate(), a.dkim(), a.access(), a.sso(), a.retention())
 	root.AddCommand(a.searchLog(), a.connection(), a.diskSpace(), a.logo(), a.readManual())
 	rejectUnknownCommands(root)
 	return root

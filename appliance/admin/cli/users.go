@@ -403,7 +403,7 @@ standard input. The roles are:
   domain   domain administrator: users, groups, aliases, rooms, the mail queue and the
            quarantine, but not offices, backups or other administrators
   office   office administrator: the users of one office, and their mail
-  auditor  auditor: can only search, export and verify the archive`,
+  auditor  auditor: can only read the archive, the audit log and the sign-in history`,
 		`  posthouse admin add anna
   posthouse admin add petr --role domain --person petr@company.com
   posthouse admin add ida --office plzen

@@ -77,7 +77,7 @@ type frame struct {
 }
 
 // can lists the parts of the console that a role may use.
-type can struct{ Mesh, Company, People, Archive bool }
+type can struct{ Mesh, Company, People, Security, Archive bool }
 
 // ManagedOffice returns the office to which an office administrator is restricted, or "" for other
 // roles.
@@ -96,7 +96,7 @@ func (x *frame) Can() can { return whatCan(x.Actor.Role) }
 func whatCan(r apitypes.Role) can {
 	return can{Mesh: api.IsAllowed(r, api.CreateToken), Company: api.IsAllowed(r, api.ChangeSettings),
 		People:  api.IsAllowed(r, api.CreateUser),
-		Archive: api.IsAllowed(r, api.SearchArchive)}
+		Archive: api.IsAllowed(r, api.SearchArchive), Security: api.IsAllowed(r, api.SearchSignIns)}
 }
 
 // page returns the handler for a page that requires a session. It also renders the page again after a failed action.
@@ -129,7 +129,8 @@ func (s *Server) page(f func(context.Context, *frame, *http.Request) error) http
 			x.Message = s.said(r)
 		}
 		var err error
-		if r.URL.Path != "/archive" && who.PasswordChangeReason == "" { // these pages do not need the status
+		isAuditing := who.Role == apitypes.Auditor && (r.URL.Path == auditPath || r.URL.Path == signInsPath)
+		if r.URL.Path != "/archive" && !isAuditing && who.PasswordChangeReason == "" { // these pages do not need the status
 			x.Status, err = api.Status.Call(ctx, s.node)
 		}
 		if err == nil {

@@ -37,7 +37,7 @@ type securityCard struct {
 }
 
 func (s *Server) securityTabs() []securityTab {
-	return []securityTab{s.accessTab(), s.signInsTab(), s.ssoTab()}
+	return []securityTab{s.accessTab(), s.signInsTab(), s.ssoTab(), s.auditTab()}
 }
 
 func (s *Server) securityCards() []securityCard {

@@ -48,16 +48,16 @@ func (s *Server) systemPage(ctx context.Context, x *frame, _ *http.Request) erro
 	}
 	events := toldOf(o.Events)
 	x.Body = struct {
-		Tokens          []apitypes.Token
-		Admins          []apitypes.Administrator
-		People          []apitypes.User // users who could become administrators; truncated in a large company
-		Roles           []choice
-		Events, Earlier []told
-		Backup          apitypes.Backup
-		Updates         updates
-		Replicas        replicaList
+		Tokens   []apitypes.Token
+		Admins   []apitypes.Administrator
+		People   []apitypes.User // users who could become administrators; truncated in a large company
+		Roles    []choice
+		Events   []told
+		Backup   apitypes.Backup
+		Updates  updates
+		Replicas replicaList
 	}{ts, as, us[:min(len(us), mostRows)],
-		roles(x.Status.Members), events[:min(len(events), 20)], events[min(len(events), 20):], b, versions, replicaList{replicas}}
+		roles(x.Status.Members), events[:min(len(events), 20)], b, versions, replicaList{replicas}}
 	return nil
 }
 
@@ -84,5 +84,5 @@ func roles(offices []apitypes.Member) []choice {
 	for _, o := range offices {
 		all = append(all, choice{string(apitypes.OfficeAdmin) + " " + o.Name, "users and mail at " + o.Name})
 	}
-	return append(all, choice{string(apitypes.Auditor), "read-only access to the archive"})
+	return append(all, choice{string(apitypes.Auditor), "read-only access to the archive and the logs"})
 }

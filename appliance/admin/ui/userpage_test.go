@@ -22,7 +22,7 @@ import (
 // userPageRoutes serves the operations of the user and device pages.
 func (f *fakeOps) userPageRoutes() []api.Route {
 	record := func(words ...any) error { f.did = append(f.did, strings.TrimSpace(fmt.Sprintln(words...))); return nil }
-	return append(signInRoutes(),
+	return append(signInRoutes(), auditRoute(),
 		api.UserDetails.Handle(func(ctx context.Context, address string) (apitypes.UserDetails, error) {
 			users, _ := f.Users(ctx)
 			if i := slices.IndexFunc(users, func(u apitypes.User) bool { return u.Address == address }); i >= 0 {

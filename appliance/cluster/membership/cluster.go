@@ -141,6 +141,8 @@ type Deps struct {
 
 	// Calls maps the methods of Ask that other features serve to their handlers.
 	Calls map[string]CallHandler
+	// OnPropose is called with the ID of each command before this office submits it.
+	OnPropose func(context.Context, mesh.ID)
 	// OnChange, OnPeerUp and RemovalBlocker call the hooks of those names in every part.Part.
 	OnChange       func(domain.Change)
 	OnPeerUp       func(mesh.NodeID)

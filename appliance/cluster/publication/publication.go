@@ -55,9 +55,6 @@ func (r Rows) Update(ctx context.Context, changed map[string][]byte) error {
 	}
 	return r.Store.Update(ctx, space, func(t *rows.Tx) error {
 		for key, value := range changed {
-			if strings.HasSuffix(key, "/"+audit.PublicationName) {
-				t.Removal() // the audit log must also record who frees space on a full disk
-			}
 			if value == nil {
 				t.Delete(keyPrefix + key)
 			} else {

@@ -89,6 +89,9 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte) (*htt
 	if err != nil {
 		return nil, fmt.Errorf("create request: %w", err)
 	}
+	if c.isPeer {
+		ForwardClient(req)
+	}
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, c.noAnswer(err)

@@ -34,7 +34,7 @@ var (
 	// SignOutEverywhere ends all of a user's sessions at all offices. Passwords keep working. The request is the user's email address.
 	SignOutEverywhere = newOp[string, None]("users/sign-out", domainAdmin|officeAdmin, destructive)
 	// SearchSignIns searches the sign-in history of all offices. Only a company administrator sees administrators' sign-ins.
-	SearchSignIns = newOp[apitypes.SignInSearch, apitypes.SignInList]("sign-ins/search", domainAdmin|officeAdmin, readOnly)
+	SearchSignIns = newOp[apitypes.SignInSearch, apitypes.SignInList]("sign-ins/search", domainAdmin|officeAdmin|auditor, readOnly)
 	// TwoFactorStatus returns the two-factor authentication policy and lists which accounts have enrolled.
 	TwoFactorStatus = newRead[apitypes.TwoFactorStatus]("two-factor", domainAdmin|officeAdmin)
 	// ResetTwoFactor removes the second factors of a user or an administrator. It ends all of that

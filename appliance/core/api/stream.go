@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -52,6 +53,16 @@ func NewStreamTransport(actor string, dial func(context.Context) (net.Conn, erro
 	}
 }
 
+// ClientHeader carries the original client's IP address. It is read only in requests from other nodes.
+const ClientHeader = "X-Posthouse-Client"
+
+// ForwardClient passes the client address in the request's context to another node, for its audit log.
+func ForwardClient(r *http.Request) {
+	if address := apitypes.ClientFromContext(r.Context()); address != "" {
+		r.Header.Set(ClientHeader, address)
+	}
+}
+
 type peerKey struct{}
 
 // WithPeer returns a copy of ctx that records which node sent the request; see PeerFromContext.
@@ -75,7 +86,11 @@ func NewStreamServer() *StreamServer { return &StreamServer{make(chan net.Conn)}
 
 // Run serves requests with handler until ctx is done. Each request's context carries the actor.
 func (s *StreamServer) Run(ctx context.Context, handler http.Handler, log *slog.Logger) error {
-	server := &http.Server{Handler: panics.Handler(log, handler), ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10,
+	withClient := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		address, _ := netip.ParseAddr(r.Header.Get(ClientHeader))
+		handler.ServeHTTP(w, r.WithContext(apitypes.WithClient(r.Context(), address)))
+	})
+	server := &http.Server{Handler: panics.Handler(log, withClient), ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			if link, ok := c.(*stream).Conn.(interface{ Peer() mesh.NodeID }); ok {

@@ -17,7 +17,7 @@ const (
 	CompanyAdmin Role = "mesh"    // may do everything
 	DomainAdmin  Role = "domain"  // manages users and mail at all offices
 	OfficeAdmin  Role = "office"  // manages users and mail at one office
-	Auditor      Role = "auditor" // may only access the archive
+	Auditor      Role = "auditor" // may only read the archive, the audit log and the sign-in history
 )
 
 // The reasons why an administrator must change their password. See Actor.PasswordChangeReason.
@@ -80,7 +80,7 @@ type actorKey struct{}
 
 // WithActor returns a copy of ctx in which the caller is set to actor.
 func WithActor(ctx context.Context, actor Actor) context.Context {
-	return context.WithValue(ctx, actorKey{}, actor)
+	return context.WithValue(WithClient(ctx, actor.From), actorKey{}, actor)
 }
 
 // ActorFromContext returns the caller stored in ctx. If there is none, it returns the zero Actor,

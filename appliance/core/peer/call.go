@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"posthouse/appliance/core/api"
 	"posthouse/mesh"
 	"posthouse/mesh/peerjson"
 )
@@ -127,6 +128,7 @@ func (c Call[Req, Resp]) send(ctx context.Context, offices Offices, to mesh.Node
 	if err != nil {
 		return none, err
 	}
+	api.ForwardClient(r)
 	reply, err := offices.Transport(to, c.user).RoundTrip(r)
 	if err != nil {
 		return none, fmt.Errorf("%w: %w", ErrOffline, err)

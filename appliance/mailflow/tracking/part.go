@@ -31,7 +31,7 @@ type Users interface {
 type Audit interface {
 	// VisibleEvents returns the audit events for changes made locally at each office, limited to
 	// those that the caller may see.
-	VisibleEvents(ctx context.Context) []apitypes.Event
+	VisibleEvents(ctx context.Context) ([]apitypes.Event, error)
 	// Details describes what a command changed in the company configuration.
 	Details(domain.Entry) []string
 }
@@ -127,7 +127,11 @@ func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 	for _, x := range tr.Company.State().Members() {
 		o.Offices = append(o.Offices, apitypes.OfficeAvailability{Name: x.Name, Users: people[x.ID], Online: tr.h.Availability(x.Name)})
 	}
-	o.Events = append(append(o.Events, tr.h.Events()...), tr.Audit.VisibleEvents(ctx)...)
+	actions, err := tr.Audit.VisibleEvents(ctx)
+	if err != nil {
+		return o, err
+	}
+	o.Events = append(append(o.Events, tr.h.Events()...), actions...)
 	index, _ := tr.Company.State().Applied()
 	changes, _ := tr.Company.State().CommandsSince(index - min(index, 10*shownEvents))
 	if apitypes.ActorFromContext(ctx).Role == apitypes.OfficeAdmin {
@@ -135,13 +139,11 @@ func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 	}
 	many := 1
 	for _, e := range changes {
-		if e.Res.Code != domain.OK || e.Text == "" || strings.HasPrefix(e.Text, "changed nothing ") ||
-			strings.HasPrefix(e.Text, "changed firststeps") || slices.Contains(quiet, e.Kind) ||
-			strings.HasPrefix(e.Actor, "posthouse on ") && e.Kind != domain.KindSetHome {
+		text := DescribeCommand(tr.Company.State(), e)
+		if text == "" {
 			continue
 		}
-		text := strings.TrimSuffix(DescribeChange(e.Text, tr.Company.State().NodeName(e.Via)), " by "+e.Actor) // the actor is shown separately
-		x := apitypes.Event{At: e.At.Std(), Text: sentenceCase(text), By: e.Actor, Details: tr.Audit.Details(e)}
+		x := apitypes.Event{At: e.At.Std(), Text: text, By: e.Actor, Details: tr.Audit.Details(e)}
 		if k := len(o.Events) - 1; k >= 0 && o.Events[k].By == x.By && strings.HasPrefix(x.By, "directory ") { // hundreds at once
 			many++
 			x.Text, x.Details = fmt.Sprintf("%d changes to users and groups", many), nil
@@ -154,6 +156,16 @@ func (tr tracing) overview(ctx context.Context) (apitypes.Overview, error) {
 	slices.SortStableFunc(o.Events, func(a, b apitypes.Event) int { return b.At.Compare(a.At) })
 	o.Events = o.Events[:min(len(o.Events), shownEvents)]
 	return o, nil
+}
+
+// DescribeCommand returns the text of a command for the overview and the audit log, or "" if it was refused or is routine.
+func DescribeCommand(state *domain.Machine, e domain.Entry) string {
+	if e.Res.Code != domain.OK || e.Text == "" || strings.HasPrefix(e.Text, "changed nothing ") ||
+		strings.HasPrefix(e.Text, "changed firststeps") || slices.Contains(quiet, e.Kind) ||
+		strings.HasPrefix(e.Actor, "posthouse on ") && e.Kind != domain.KindSetHome {
+		return ""
+	}
+	return sentenceCase(strings.TrimSuffix(DescribeChange(e.Text, state.NodeName(e.Via)), " by "+e.Actor)) // the actor is shown separately
 }
 
 func sentenceCase(s string) string {

@@ -388,6 +388,9 @@ const SettingsNearlyFull = "settings.nearly-full"
 // office. Package webapp/userdata raises it.
 const BookingsNotCompared = "room.not-compared"
 
+// AuditFlood reports that one account or branch-only office has added unusually many entries to the audit log today.
+const AuditFlood = "audit.flood"
+
 // Faults in background work. Package core/task raises these alerts.
 const (
 	// TaskFailing reports that a background task has failed repeatedly for some time.

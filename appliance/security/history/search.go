@@ -188,7 +188,7 @@ func parseSearch(search apitypes.SignInSearch) (query, error) {
 // selectAccounts restricts q to what the caller may see, and to the accounts with the given name unless it is "".
 func (s *Service) selectAccounts(ctx context.Context, q *query, name string) error {
 	actor := apitypes.ActorFromContext(ctx)
-	if q.WithAdmins = actor.Role == apitypes.CompanyAdmin; actor.Role == apitypes.OfficeAdmin {
+	if q.WithAdmins = actor.Role == apitypes.CompanyAdmin || actor.Role == apitypes.Auditor; actor.Role == apitypes.OfficeAdmin {
 		q.Home = actor.Office
 	}
 	if name == "" {

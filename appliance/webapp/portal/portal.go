@@ -20,6 +20,7 @@ import (
 	"strings"
 	"time"
 
+	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/signin"
 	"posthouse/appliance/users/passwords"
@@ -356,7 +357,7 @@ func (p *Portal) choose(r *http.Request, who User, code string) {
 
 // clientField passes the client's address to the home, which throttles password guessing. It is read only in requests from
 // other nodes.
-const clientField = "X-Posthouse-Client"
+const clientField = api.ClientHeader
 
 type peerKey struct{}
 

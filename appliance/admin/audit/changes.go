@@ -1,0 +1,218 @@
+package audit
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/core/i18n"
+	"posthouse/mesh"
+	"posthouse/mesh/domain"
+)
+
+// PublicationKind is the category of the publication in which older offices share their latest 500 actions.
+const PublicationKind = "audit"
+
+const (
+	publicationName = PublicationKind + "/events"
+	// oldDetailsPrefix is followed by a command's index. Older versions store the details of the latest changes there.
+	oldDetailsPrefix = "audit/changes/"
+	// maxPending bounds the changes in memory while the disk is slow or full.
+	maxPending = 5 * domain.JournalSize
+	// proposalLifetime is far longer than a proposal can remain undecided.
+	proposalLifetime = time.Hour
+)
+
+// proposal is a command that this office has submitted for a client.
+type proposal struct {
+	from string
+	at   time.Time
+}
+
+// change is an applied command with what the journal of the domain state does not record.
+type change struct {
+	domain.Entry
+	from    string
+	details []string
+}
+
+// NoteProposal remembers the client address in ctx for a command that this office is about to propose.
+func (l *Log) NoteProposal(ctx context.Context, command mesh.ID) {
+	if from := apitypes.ClientFromContext(ctx); from != "" {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.proposals[command] = proposal{from, time.Now()}
+	}
+}
+
+// enqueue queues a change for collect. It runs before the next command is applied.
+func (l *Log) enqueue(c domain.Change) {
+	state := l.h.Company.State()
+	e, isCommand := state.Command(c.Command)
+	details := c.Details
+	if e.Kind == domain.KindCreateAdmin { // the role is a setting, which an earlier command has stored
+		if admin, ok := state.Admin(strings.TrimPrefix(e.Text, "made administrator ")); ok {
+			actor := l.d.ActorOf(admin)
+			details = []string{"role: none → " + actor.Role.DisplayName()}
+			if actor.Office != 0 {
+				details = append(details, "office: none → "+state.NodeName(actor.Office))
+			}
+		}
+	}
+	l.mu.Lock()
+	if isCommand && len(l.pending) < maxPending {
+		l.pending = append(l.pending, change{e, l.proposals[e.ID].from, details})
+	} else {
+		l.isJournalDue = true
+	}
+	delete(l.proposals, e.ID)
+	l.mu.Unlock()
+	l.collectWake.Notify()
+	if c.Parts&domain.Nodes != 0 { // there may be a new candidate
+		l.copyWake.Notify()
+	}
+}
+
+// collect stores the changes that this office has applied, and the actions that older offices have published.
+func (l *Log) collect(ctx context.Context) error {
+	select {
+	case l.collecting <- struct{}{}:
+		defer func() { <-l.collecting }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	l.mu.Lock()
+	changes, isJournalDue := l.pending, l.isJournalDue
+	queued := len(changes)
+	l.isJournalDue = false
+	maps.DeleteFunc(l.proposals, func(_ mesh.ID, p proposal) bool { return time.Since(p.at) > proposalLifetime })
+	l.mu.Unlock()
+	if isJournalDue {
+		journal, _ := l.h.Company.State().CommandsSince(0)
+		changes = slices.Clip(changes) // enqueue appends to the same array
+		for _, e := range journal {
+			if stored, err := read(l.h.Store.Rows(), keyOf(e)); stored == nil && err == nil {
+				changes = append(changes, change{Entry: e, details: l.oldDetails(e)})
+			}
+		}
+	}
+	err := l.storeChanges(ctx, changes)
+	l.mu.Lock()
+	if err != nil {
+		l.isJournalDue = l.isJournalDue || isJournalDue
+	} else {
+		l.pending = slices.Clone(l.pending[queued:])
+	}
+	l.mu.Unlock()
+	if err != nil {
+		return fmt.Errorf("write the audit log: %w", err)
+	}
+	return l.collectPublished(ctx)
+}
+
+func entryOf(e domain.Entry) entry {
+	return entry{Time: int64(e.At), Office: e.Via, ID: e.ID, Index: e.Index, Actor: e.Actor}
+}
+
+func keyOf(e domain.Entry) string { return new(entryOf(e)).key() }
+
+// storeChanges stores all changes at a candidate, and at a branch-only office those that it has proposed.
+func (l *Log) storeChanges(ctx context.Context, changes []change) error {
+	self, isCandidate := l.h.Offices.Self(), l.isCandidate()
+	for batch := range slices.Chunk(changes, batchRows) {
+		var entries []entry
+		for _, c := range batch {
+			if !isCandidate && c.Via != self {
+				continue
+			}
+			e := entryOf(c.Entry)
+			if e.Text = l.d.Describe(l.h.Company.State(), c.Entry); e.Text == "" {
+				continue
+			}
+			e.From, e.Details = c.from, redact(c.details)
+			lines, _ := apitypes.Event{Text: e.Text, Details: e.Details}.Describe()
+			if len(lines) == 0 {
+				lines = []string{e.Text}
+			}
+			for i, line := range lines { // a search must find the words that the page shows
+				lines[i] = i18n.All[0].Translate(line)
+			}
+			e.Text = strings.Join(lines, "\n")
+			entries = append(entries, e)
+		}
+		if err := l.store(ctx, l.withoutExpired(entries), nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Details returns the old and new values of a change, or nil if this office has no record of them.
+func (l *Log) Details(e domain.Entry) []string {
+	if stored, _ := read(l.h.Store.Rows(), keyOf(e)); stored != nil {
+		return stored.Details
+	}
+	return nil
+}
+
+func (l *Log) oldDetails(e domain.Entry) []string {
+	var row struct {
+		Command mesh.ID  `cbor:"2,keyasint"`
+		Details []string `cbor:"3,keyasint"`
+	}
+	value, err := l.h.Store.Rows().Get(fmt.Sprintf("%s%016x", oldDetailsPrefix, e.Index))
+	if value == nil || err != nil || cbor.Unmarshal(value, &row) != nil || row.Command != e.ID { // a promotion can replace the command
+		return nil
+	}
+	return row.Details
+}
+
+// collectPublished carries over the publications that have changed. Every candidate derives the same IDs from them.
+func (l *Log) collectPublished(ctx context.Context) error {
+	type event struct {
+		Time  int64  `cbor:"1,keyasint"` // Unix seconds
+		Text  string `cbor:"2,keyasint"`
+		Actor string `cbor:"3,keyasint"`
+	}
+	for _, office := range l.h.Company.State().Members() {
+		publication, _ := l.h.Store.Publisher().Get(office.ID, publicationName)
+		hash := sha256.Sum256(publication.Data)
+		if publication.Data == nil || hash == l.published[office.ID] {
+			continue
+		}
+		var list struct {
+			Events []event `cbor:"2,keyasint"`
+		}
+		if err := cbor.Unmarshal(publication.Data, &list); err != nil {
+			l.h.Log.Warn("cannot decode an office's audit events", "peer", office.Name, "err", err)
+		}
+		var entries []entry
+		repeats := map[event]int{}
+		for _, x := range list.Events[max(0, len(list.Events)-batchRows):] {
+			repeats[x]++
+			sum := sha256.Sum256(fmt.Appendf(nil, "%d %q %q", repeats[x], x.Actor, x.Text))
+			entries = append(entries, entry{Time: x.Time * 1000, Office: office.ID, ID: mesh.ID(sum[:]), Actor: x.Actor, Text: x.Text})
+		}
+		var from *sender
+		if office.ID != l.h.Offices.Self() {
+			if from = (&sender{office: office.ID, isBranch: !office.Candidate()}); l.isOverLimit(from) {
+				continue
+			}
+			if from.isBranch {
+				entries = l.distrust(office.ID, entries)
+			}
+		}
+		if err := l.store(ctx, l.withoutExpired(entries), from); err != nil {
+			return fmt.Errorf("carry over the audit events of %s: %w", office.Name, err)
+		}
+		l.published[office.ID] = hash
+	}
+	return nil
+}

@@ -1,0 +1,112 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"posthouse/appliance/core/apitypes"
+)
+
+const (
+	defaultLimit = 100
+	// recentEntries is how many entries VisibleEvents examines.
+	recentEntries = 2000
+)
+
+// scan calls visit with the entries from the given key on, newest first, until it returns false. It holds batchRows in memory.
+func (l *Log) scan(ctx context.Context, from string, visit func(key string, e *entry) bool) error {
+	if err := l.collect(ctx); err != nil && ctx.Err() == nil { // the stored entries remain readable on a full disk
+		l.h.Log.Warn("cannot add the latest changes to the audit log", "err", err)
+	}
+	self, isCandidate := l.h.Offices.Self(), l.isCandidate()
+	for next, wantsMore := entryPrefix+from, true; wantsMore && next != ""; {
+		var err, decodeErr error
+		next, err = l.h.Store.Rows().Page(entryPrefix, next, batchRows, func(key string, value []byte) bool {
+			var e entry
+			if decodeErr = cbor.Unmarshal(value, &e); decodeErr == nil && (isCandidate || e.Office == self) {
+				wantsMore = visit(key[len(entryPrefix):], &e)
+			}
+			return wantsMore && decodeErr == nil
+		})
+		if err = cmp.Or(err, decodeErr, ctx.Err()); err != nil {
+			return fmt.Errorf("read the audit log: %w", err)
+		}
+	}
+	return nil
+}
+
+// search implements api.SearchAudit.
+func (l *Log) search(ctx context.Context, q apitypes.AuditSearch) (apitypes.AuditList, error) {
+	list := apitypes.AuditList{Entries: []apitypes.AuditEntry{}}
+	switch err := l.h.Lifecycle.CheckStarted(); {
+	case err != nil:
+		return list, err
+	case q.Limit < 0 || q.Limit > apitypes.MaxAuditEntriesPerPage:
+		return list, apitypes.Errorf(apitypes.Usage, "audit.limit", "A page can have from 1 to %d entries.", apitypes.MaxAuditEntriesPerPage)
+	case !q.Until.IsZero() && !q.Until.After(q.Since):
+		return list, apitypes.Errorf(apitypes.Usage, "audit.period", "The end date is before the start date.")
+	}
+	from := q.Page
+	if !q.Until.IsZero() {
+		from = max(from, timeKey(q.Until.UnixMilli()-1))
+	}
+	state := l.h.Company.State()
+	words, by := strings.Fields(strings.ToLower(q.Words)), strings.ToLower(strings.TrimSpace(q.By))
+	err := l.scan(ctx, from, func(key string, e *entry) bool {
+		x := apitypes.AuditEntry{ID: key, At: time.UnixMilli(e.Time).UTC(), Office: state.NodeName(e.Office), By: e.Actor, From: e.From,
+			Text: e.Text, Details: e.Details}
+		if e.Received != 0 {
+			x.Received = time.UnixMilli(e.Received).UTC()
+		}
+		switch {
+		case x.At.Before(q.Since):
+			return false
+		case !isActor(x.By, by) || !hasWords(&x, words):
+		case len(list.Entries) == cmp.Or(q.Limit, defaultLimit):
+			list.NextPage = key
+		default:
+			list.Entries = append(list.Entries, x)
+		}
+		return list.NextPage == ""
+	})
+	for _, office := range state.Members() {
+		if l.isCandidate() && !l.h.Offices.IsReachable(office.ID) {
+			list.Unreachable = append(list.Unreachable, office.Name)
+		}
+	}
+	return list, err
+}
+
+func isActor(actor, name string) bool {
+	rest, ok := strings.CutPrefix(strings.ToLower(actor), name)
+	return name == "" || ok && (rest == "" || rest[0] == '@' || rest[0] == ' ')
+}
+
+func hasWords(e *apitypes.AuditEntry, words []string) bool {
+	text := strings.ToLower(strings.Join(append([]string{e.Text, e.By, e.From, e.Office}, e.Details...), " "))
+	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
+}
+
+// VisibleEvents returns the recent actions at the offices that the caller in ctx may manage, oldest first. It omits the changes
+// to the company configuration, but stores them first, so that Details has them.
+func (l *Log) VisibleEvents(ctx context.Context) (events []apitypes.Event, err error) {
+	if l.h.Lifecycle.CheckStarted() != nil {
+		return nil, nil
+	}
+	actor, count := apitypes.ActorFromContext(ctx), 0
+	err = l.scan(ctx, "", func(_ string, e *entry) bool {
+		if e.Index == 0 && actor.CanManageOffice(e.Office) {
+			events = append(events, apitypes.Event{At: time.UnixMilli(e.Time).UTC().Truncate(time.Second), Text: e.Text, By: e.Actor})
+		}
+		count++
+		return count < recentEntries
+	})
+	slices.Reverse(events)
+	return events, err
+}
