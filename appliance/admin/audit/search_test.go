@@ -23,11 +23,14 @@ func BenchmarkSearchMillion(b *testing.B) {
 	hq := prepare(b, parttest.NewOffice(b))
 	var options journal.Options
 	options.Log.FS, options.Log.Dir, options.View.Dir = log.Disk{}, filepath.Join(b.TempDir(), "log"), filepath.Join(b.TempDir(), "view")
-	j, err := journal.Open(b.Context(), options)
-	must(b, err)
-	defer j.Close()
-	hq.Rows = rows.New(j, time.Now)
-	must(b, j.Start(b.Context()))
+	open := func() *journal.Journal {
+		j, err := journal.Open(b.Context(), options)
+		must(b, err)
+		hq.Rows = rows.New(j, time.Now)
+		must(b, j.Start(b.Context()))
+		return j
+	}
+	j := open()
 	began := time.Now().AddDate(-1, 0, 0).UnixMilli()
 	for n := int64(0); n < 1_000_000; {
 		entries := make([]entry, batchRows)
@@ -38,6 +41,9 @@ func BenchmarkSearchMillion(b *testing.B) {
 		}
 		must(b, hq.store(b.Context(), entries, nil))
 	}
+	j.Close() // the buffers of the bulk load would raise the garbage collector's target
+	j = open()
+	defer j.Close()
 	held := func() int64 {
 		samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 		metrics.Read(samples)
@@ -64,6 +70,7 @@ func BenchmarkSearchMillion(b *testing.B) {
 	}
 	close(done)
 	extra := float64(<-peak-before) / 1e6
+	b.Logf("%d MB before the search, %v for it", before/1e6, b.Elapsed())
 	if b.ReportMetric(extra, "extra-MB"); extra >= 100 {
 		b.Errorf("the search took %.0f MB", extra)
 	}
