@@ -409,9 +409,6 @@ func (l *lifecycle) checkRoom() {
 	for week := range 4 {
 		want = append(want, icalTime(l.start["weekly"].AddDate(0, 0, 7*week)))
 	}
-	if l.isRoomReleased = l.isRoomReleased && !l.eva.canSignIn(); l.isRoomReleased {
-		want = nil
-	}
 	l.w.within(time.Minute, func() bool { // the room's office publishes its bookings
 		busy, err := api.FreeBusy.Call(Ctx(), l.admin(),
 			apitypes.FreeBusyRequest{Address: l.at("room"), From: time.Now(), To: time.Now().AddDate(0, 2, 0)})

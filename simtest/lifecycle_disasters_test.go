@@ -273,16 +273,17 @@ func (l *lifecycle) restoreCompany() {
 }
 
 // recoverDeletedUsers restores Eva and Vera, then their mailboxes from a lost machine's backup, and deletes them again.
-func (l *lifecycle) recoverDeletedUsers(machine string) {
+func (l *lifecycle) recoverDeletedUsers(office string) {
 	l.note("the deleted users are recovered")
 	l.isEvaWithoutMailbox = true
 	restoreUser.happen(l)
 	l.isEvaWithoutMailbox = false
+	l.w.Until("all offices know that Eva is back", time.Minute, l.w.Equal)
+	result, err := l.w.recoverOffice("hq", apitypes.RecoveryRequest{Office: office, Cause: apitypes.MachineDead, Key: l.backupKey})
+	if l.must(err); result.Error != "" || len(result.Skipped) > 0 {
+		l.t.Fatalf("the repeated recovery failed: %+v", result)
+	}
 	l.settle()
-	l.restoreMail(l.eva.home, apitypes.RestoreRequest{Office: machine})
-	l.settle()
-	// The room has released the meeting that her empty calendar lacked. It books it again only for a member of its group.
-	l.isRoomReleased = l.eva.isOffboarded
 	l.checkRoom()
 	l.checkOutside() // she has forwarded the notices about the restore
 	deleteUser.happen(l)
@@ -302,10 +303,10 @@ func (l *lifecycle) loseOffice(hasNewMachine bool) {
 	l.settle()
 	before := l.workAfterBackup()
 	l.replicateIfOn()
-	machine, isEvaLeftOut := o.sees(o.Name).ID, l.eva.isDeleted && l.eva.home == o.Name
+	isEvaLeftOut := l.eva.isDeleted && l.eva.home == o.Name
 	result := l.burnAndRecover(o, hasNewMachine)
 	if isEvaLeftOut && strings.Contains(fmt.Sprint(result.NextSteps), "deleted users were not recovered: "+l.eva.local+"@") {
-		l.recoverDeletedUsers(machine)
+		l.recoverDeletedUsers(o.Name)
 	}
 	warns := func(text string) bool { return strings.Contains(fmt.Sprint(result.Warnings), text) }
 	isNamed := warns("The backup lacks mail") && slices.ContainsFunc(result.Mailboxes, func(m apitypes.MailboxRecovery) bool {

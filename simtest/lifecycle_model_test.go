@@ -82,7 +82,6 @@ type lifecycle struct {
 	disasters   *disasterModel // nil unless the sequence has disasters
 
 	hasReplicas         bool
-	isRoomReleased      bool // until Eva moves her meeting again
 	hasEvaFailedOver    bool
 	isEvaWithoutMailbox bool // she is deleted, and her mailbox is only in a backup
 	isPhoneSignedOut    bool // offboarding and deletion end the subscription, even if they are undone

@@ -84,22 +84,15 @@ func (v *Mover) MarkEmptyStart(ctx context.Context, m mesh.MailboxID) error {
 		return nil
 	}
 	machines := slices.DeleteFunc(slices.Clone(u.Before), func(id mesh.NodeID) bool {
-		_, isPending := backup.RestoreOf(v.Company.State(), id)
-		return !isPending
+		restoredAt, isPending := backup.RestoreOf(v.Company.State(), id)
+		return !isPending && restoredAt.IsZero() // a finished restore has skipped a user who was deleted then
 	})
 	if slices.ContainsFunc(rs.records.list(), func(r restoreRecord) bool {
 		return r.Node == v.Offices.Self() && (r.IsPending || slices.Contains(r.Missing, m))
 	}) {
 		machines = append(machines, v.Offices.Self()) // this machine was restored, and the user arrived after its backup
 	}
-	mark := &emptyStart{Machines: machines}
-	if len(machines) == 0 { // a finished restore has skipped a user who was deleted then; a later one must reattach the shares
-		mark.IsReleased, mark.Machines = true, slices.DeleteFunc(slices.Clone(u.Before), func(id mesh.NodeID) bool {
-			restoredAt, _ := backup.RestoreOf(v.Company.State(), id)
-			return restoredAt.IsZero()
-		})
-	}
-	if len(mark.Machines) == 0 {
+	if len(machines) == 0 {
 		return nil
 	}
 	defer rs.waits.changed.Notify()
@@ -108,7 +101,7 @@ func (v *Mover) MarkEmptyStart(ctx context.Context, m mesh.MailboxID) error {
 		if v.Store.Mail().Has(m) { // another caller has created it, and it may have been restored since
 			return nil
 		}
-		return putEmptyStart(t, m, mark)
+		return putEmptyStart(t, m, &emptyStart{Machines: machines})
 	})
 }
 
@@ -240,6 +233,8 @@ func (rs *restorer) waitConditions(add func(alerts.Condition)) {
 			apitypes.FormatList(addresses[machine]), name).WithNext("To restore the mailboxes, run: posthouse restore %s.", name)
 		if machine == rs.Offices.Self() {
 			c = c.WithNext("To restore the missing mailboxes, run: posthouse restore %s --missing.", name)
+		} else if _, isPending := backup.RestoreOf(rs.Company.State(), machine); !isPending { // the name now selects a newer backup
+			c = c.WithNext("To recover the mail from a backup, run: posthouse recover %s.", name)
 		}
 		add(c.WithNext("%v To deliver the mail without a restore, run: posthouse restore %s --decline.", c.NextPhrase(), name))
 	}

@@ -74,7 +74,7 @@ func (p *plan) adviseOnDeletedUsers(ctx context.Context) {
 	}
 	if slices.Sort(addresses); len(addresses) > 0 {
 		p.advise(phrase.New("The mailboxes of these deleted users were not recovered: %s. "+
-			"If you restore such a user, restore the mail from the backup of %s.", apitypes.FormatList(addresses), p.Office).String())
+			"If you restore such a user, repeat the recovery of %s.", apitypes.FormatList(addresses), p.Office).String())
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"posthouse/appliance/data/backup"
 	"posthouse/mesh/domain"
 )
 
@@ -29,6 +30,9 @@ func (acc *Accounts) mailboxWarning(ctx context.Context, u *domain.User) string 
 		text = fmt.Sprintf("The mailbox may be empty: %s did not confirm that it has the mail.", home)
 	} else {
 		return ""
+	}
+	if at, isPending := backup.RestoreOf(state, backupOf); isPending || !at.IsZero() { // the new mailbox will await that backup
+		return text + " " + fmt.Sprintf("To recover the mail from a backup, run: posthouse recover %s.", state.NodeName(backupOf))
 	}
 	return text + " " + fmt.Sprintf("To recover the mail from a backup, run: posthouse restore %s --user %s", state.NodeName(backupOf),
 		u.Address)
