@@ -173,6 +173,10 @@ func TestRecoveryOfTheOnlyVoterPromotesWithConsent(t *testing.T) {
 		if got.NeedsKey || w.Office("plzen").Status().Master != "plzen" {
 			t.Errorf("the result is %+v", got)
 		}
+		r.Cause = apitypes.MachineStolen // the machine turns out to be missing
+		if got, err := w.recoverOffice("plzen", r); err != nil || got.StepsDone != 1 || !strings.Contains(fmt.Sprint(got.NextSteps), "DKIM") {
+			t.Errorf("the late report of a theft: %+v, %v", got, err)
+		}
 	})
 }
 

@@ -62,7 +62,7 @@ func (s *Service) newPlan(ctx context.Context, r apitypes.RecoveryRequest) (*pla
 	if err := p.findSources(ctx); err != nil {
 		return nil, err
 	}
-	return p, p.addSteps()
+	return p, p.addSteps(ctx)
 }
 
 // findMachines decides which machine the request means. A replacement often has the name of the lost machine, and
@@ -312,7 +312,7 @@ func (p *plan) with(sources ...apitypes.MailSource) (addresses []string) {
 func (p *plan) warn(text *phrase.Message) { p.Warnings = append(p.Warnings, text.String()) }
 
 // addSteps lists the work in the only order that is safe. Replicas come before empty mailboxes, and the restore before any move.
-func (p *plan) addSteps() error {
+func (p *plan) addSteps(ctx context.Context) error {
 	state, cause, name := p.Company.State(), p.request.Cause, p.Office
 	add := func(text *phrase.Message, work func(context.Context) error) {
 		p.Steps, p.work = append(p.Steps, text.String()), append(p.work, work)
@@ -322,6 +322,13 @@ func (p *plan) addSteps() error {
 		return slices.ContainsFunc(p.machines, func(x *domain.Node) bool { return x.ID == u.Home }) && !slices.Contains(replicated, u.Address)
 	}
 	revokes := cause != apitypes.LineCut && p.lost.Member()
+	if cause == apitypes.MachineStolen && !revokes { // it may have been revoked as dead
+		theft, err := api.TheftReport.Call(ctx, p.API(), p.lost.ID.String())
+		if err != nil {
+			return err
+		}
+		revokes = theft.Since.IsZero()
+	}
 	strands := cause != apitypes.LineCut && slices.ContainsFunc(p.users, isStranded)
 	p.isHarmful = revokes || strands || len(replicated) > 0
 	if p.NeedsPromotion = p.isHarmful && !p.CanElect(); p.NeedsPromotion && cause == apitypes.LineCut {

@@ -80,12 +80,7 @@ func (p *plan) adviseOnDeletedUsers(ctx context.Context) {
 
 func (p *plan) adviseOnTheft(ctx context.Context) {
 	theft, err := api.TheftReport.Call(ctx, p.API(), p.lost.ID.String())
-	if x, _ := p.Company.State().Node(p.lost.ID); err != nil || x.Member() {
-		return
-	}
-	if theft.Since.IsZero() {
-		p.advise(phrase.New("%s was revoked without a report of the theft. Report it on the command line, with the machine ID %s.",
-			p.Office, p.lost.ID.String()).String())
+	if err != nil || theft.Since.IsZero() {
 		return
 	}
 	for _, line := range theft.Describe() {

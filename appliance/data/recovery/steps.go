@@ -89,7 +89,9 @@ func (p *plan) revoke(ctx context.Context) error {
 	}
 	return retry(ctx, settleTime, func() error {
 		switch x, _ := p.Company.State().Node(p.lost.ID); {
-		case !x.Member(): // the name may now be another machine's
+		case !x.Member() && p.request.Cause == apitypes.MachineStolen: // the name may now be another machine's
+			return api.ReportStolen.Do(ctx, p.API(), x.ID.String())
+		case !x.Member():
 			return nil
 		case p.request.Cause == apitypes.MachineStolen:
 			return api.ReportStolen.Do(ctx, p.API(), x.Name)

@@ -183,7 +183,8 @@ func (acc *Accounts) ReportStolen(ctx context.Context, name string) (apitypes.Th
 		return now, err
 	}
 	lacksKeys := t.WasCandidate && acc.state.ValueCount() >= domain.MaxValues // new DKIM keys need a value too
-	if x.Member() {                                                           // otherwise the name may be a replacement's
+
+	if x.Member() { // otherwise the name may be a replacement's
 		if err := api.RevokeNode.Do(ctx, acc.d.APIClient(), x.Name); err != nil {
 			return now, errors.Join(err, acc.noteTheft(context.WithoutCancel(ctx), x, nil))
 		}
