@@ -189,7 +189,8 @@ func (m *Manifest) NotCarriedOver() []string {
 		"Push subscriptions are not carried over. Users must turn notifications on again.",
 		"The joining server's certificate authority is not carried over, so mail clients will see a new certificate.",
 		"Users will be signed out in all browsers.",
-		"The joining server's audit log, join tokens, join requests and records of former offices are not carried over.",
+		"The joining server's join tokens, join requests and records of former offices are not carried over.",
+		"Export the joining server's audit log first, because the company may not receive all of its entries.",
 	}
 	add := func(count int, format string) {
 		if count > 0 {

@@ -84,6 +84,7 @@ func (d DiskContents) Describe() (lines []string) {
 	}
 	return append(lines, "The disk may contain relayed, queued, quarantined and deleted mail, also of users at other offices.",
 		"The disk contains the company's address book, password hashes, second-factor secrets and the keys of the machine's certificates.",
+		"The disk contains the audit log: the office's own entries or, at a master candidate, those of the whole company.",
 		"Unless the disk itself is encrypted, the thief can read everything except backups.")
 }
 
