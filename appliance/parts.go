@@ -13,6 +13,7 @@ import (
 	"posthouse/appliance/core/part"
 	"posthouse/appliance/core/task"
 	"posthouse/appliance/data/takeover"
+	"posthouse/appliance/security/apitokens"
 	"posthouse/appliance/webapp/portal"
 	"posthouse/mailstore/rows"
 	"posthouse/mesh"
@@ -214,7 +215,7 @@ func (n *Node) operations() []api.Route {
 	for _, p := range n.parts {
 		all = append(all, p.Ops...)
 	}
-	return api.Guard(all, n.accounts.CheckRank)
+	return api.Guard(api.Guard(all, n.accounts.CheckRank), apitokens.CheckRequest)
 }
 
 // serveStreams serves the streams of one service concurrently until ctx is done or the link closes, and then waits

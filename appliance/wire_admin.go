@@ -115,7 +115,8 @@ func newSettings(n *Node) *companysettings.Service {
 
 func (n *Node) newConsole() (*ui.Server, error) {
 	return ui.New(ui.Deps{API: n.operations(), WatchStatus: n.status.Watch, AuthenticateAdmin: n.logins.AuthenticateAdmin,
-		ResumeSession: n.logins.ResumeAdmin, LookupAdmin: n.lookupAdmin, AdminNotBefore: n.logins.AdminNotBefore, Gate: n.security.gate,
+		AuthenticateToken: n.logins.AuthenticateToken, ResumeSession: n.logins.ResumeAdmin, LookupAdmin: n.lookupAdmin,
+		AdminNotBefore: n.logins.AdminNotBefore, Gate: n.security.gate,
 		TwoFactor: new(twoFactorDeps(n)), NotifyAdmin: n.security.policy.NotifyAccount, CheckAdminSignIn: n.company.CheckCanAdminister,
 		Now: n.now, OfficeName: n.cfg.Name, DisplayName: n.state.OfficeDisplayName, CandidateURL: n.cluster.Members.CandidateURL,
 		BranchURL: n.cluster.Members.BranchURL, BranchOnlyName: n.cluster.Members.BranchOnlyName, SignedInUser: n.logins.SignedInUser,

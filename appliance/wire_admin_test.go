@@ -2,21 +2,26 @@ package appliance
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
+	"net/netip"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"posthouse/appliance/core/api"
 	"posthouse/appliance/core/apitypes"
+	"posthouse/appliance/security/credentials"
 	"posthouse/appliance/webapp/browsertest"
 )
 
@@ -214,4 +219,57 @@ func TestPartOpenFormReportsAConflict(t *testing.T) {
 	b.Click(form + "button.main")
 	b.WaitText(".said", "Saved.")
 	c.expectSales("Shop: anna ida")
+}
+
+func TestExpiredAPITokenIsRefused(t *testing.T) {
+	n, _ := startNode(t, t.TempDir())
+	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
+		t.Fatal(err)
+	}
+	for lifetime, want := range map[time.Duration]string{time.Hour: "<nil>", 0: "has expired"} {
+		token, text, err := credentials.NewToken(rand.Reader, n.state, n.state.Admins()[0], "x", n.now(), n.now().Add(lifetime))
+		if err = errors.Join(err, credentials.EditTokens(t.Context(), n.host("test").Company,
+			func([]credentials.Token) ([]credentials.Token, error) { return []credentials.Token{token}, nil })); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := n.logins.AuthenticateToken(t.Context(), text, netip.IPv6Loopback()); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("with %v left: %v", lifetime, err)
+		}
+	}
+}
+
+func TestPartAPITokensInTheConsole(t *testing.T) {
+	c, b := newConsoleTest(t), browsertest.Start(t)
+	c.check(api.CreateAdministrator.Do(c.ctx, c.node,
+		apitypes.AdministratorChange{Name: "vera", Password: "correct horse", Role: apitypes.Auditor}))
+	status := func(token string) int {
+		r, err := http.NewRequest("POST", c.server.URL+api.Prefix+"administrators/tokens", nil)
+		c.check(err)
+		r.Header.Set("Authorization", "Bearer "+token)
+		code, _ := c.read(c.server.Client().Do(r)) // the client's cookie must not make up for a revoked token
+		return code
+	}
+	for _, admin := range []string{"admin", "vera"} {
+		b.Open(c.server.URL + "/login?next=/account")
+		b.Fill("[name=name]", admin)
+		b.Fill("[name=password]", "correct horse\n")
+		b.ClickText("a", "Manage API tokens")
+		b.ClickText("summary", "New API token")
+		b.Fill("[action='/act/api-token-add'] [name=name]", "hr-sync")
+		b.ClickText("button", "Create token")
+		token := strings.TrimSpace(b.WaitText("pre", "pht_"))
+		if got := status(token); got != http.StatusOK {
+			t.Errorf("the new token of %s gets %d", admin, got)
+		}
+		b.ClickText("a", "Back")
+		b.WaitText(".needs", "from 127.0.0.1")
+		b.ClickText("summary", "New API token")             //SHOT
+		b.Screenshot("/var/tmp/w/tokens-" + admin + ".png") //SHOT
+		b.ClickText("button", "Revoke…")
+		b.ClickText("button", "Revoke API token")
+		b.WaitText("main", "None yet.")
+		if got := status(token); got != http.StatusForbidden {
+			t.Errorf("the revoked token of %s gets %d", admin, got)
+		}
+	}
 }

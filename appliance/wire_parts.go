@@ -37,6 +37,7 @@ func makeParts(n *Node) (parts, error) {
 		n.security.factors.Part(),
 		n.security.policy.Part(),
 		try(appPasswordsPart(n)),
+		apiTokensPart(n),
 		try(n.security.history.Part(n.userData.Portal().RequireVerifiedSession)),
 		n.references.Part(),
 		assignmentsPart(n),

@@ -8,6 +8,7 @@ import (
 	"posthouse/appliance/core/apitypes"
 	"posthouse/appliance/core/i18n"
 	"posthouse/appliance/security/accessrules"
+	"posthouse/appliance/security/apitokens"
 	"posthouse/appliance/security/apppasswords"
 	"posthouse/appliance/security/credentials/editor"
 	"posthouse/appliance/security/factors"
@@ -91,6 +92,11 @@ func appPasswordsPart(n *Node) (Part, error) {
 			return err
 		}})
 	return s.Part(), err
+}
+
+func apiTokensPart(n *Node) Part {
+	return apitokens.New(n.host("apitokens"), apitokens.Deps{SessionActor: n.accounts.SessionActor, LastUses: n.security.history.TokenUses,
+		Notify: n.security.policy.NotifyAccount}).Part()
 }
 
 // ssoPart signs users in through the company's OpenID Connect provider.

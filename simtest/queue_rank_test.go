@@ -23,7 +23,8 @@ func TestDomainAdministratorLeavesHigherMailInTheQueue(t *testing.T) {
 		succeeds(t, api.ChangeFilter.Do(Ctx(), admin, apitypes.FilterChange{Settings: map[string]string{"encrypted-archives": "quarantine"}}))
 		w.Until("all offices have the changes", time.Minute, w.Equal)
 		w.Stop("praha")
-		karel := apitypes.WithActor(context.Background(), apitypes.Actor{Name: "karel", Role: apitypes.DomainAdmin})
+		// Another office finds the role by the caller's name, even if that also names a token.
+		karel := apitypes.WithActor(context.Background(), apitypes.Actor{Name: "karel", Role: apitypes.DomainAdmin}.WithToken("cleanup"))
 
 		for _, office := range two {
 			client, err := w.smtp(office, 25, "", "")

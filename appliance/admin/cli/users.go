@@ -372,7 +372,7 @@ administrator. For the other roles, see posthouse admin add --help.`,
 			`Shows an administrator's role and creation date. The role mesh means company
 administrator. For the other roles, see posthouse admin add --help.`,
 			`  posthouse admin show anna`),
-		a.adminTwoFactor())
+		a.adminTwoFactor(), a.apiToken())
 	var (
 		r      apitypes.AdministratorChange
 		person string
@@ -438,7 +438,7 @@ remain. With --person, links the account to a user.`,
 		withHelp(with("passwd NAME", "Set an administrator's password",
 			"%s has a new password and has been signed out everywhere.\n",
 			api.ChangeAdministrator),
-			"Sets an administrator's password and signs the administrator out of the admin console.",
+			"Sets an administrator's password, which ends the account's sessions and revokes its API tokens.",
 			`  posthouse admin passwd anna`))
 	c.AddCommand(a.asks(withHelp(a.remove("NAME", "Delete an administrator (a mailbox with the same name is kept)",
 		"%s is no longer an administrator.\n",

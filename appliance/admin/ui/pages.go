@@ -129,7 +129,8 @@ func (s *Server) page(f func(context.Context, *frame, *http.Request) error) http
 			x.Message = s.said(r)
 		}
 		var err error
-		isAuditing := who.Role == apitypes.Auditor && (r.URL.Path == auditPath || r.URL.Path == signInsPath)
+		isAuditing := who.Role == apitypes.Auditor &&
+			(r.URL.Path == auditPath || r.URL.Path == signInsPath || strings.HasPrefix(r.URL.Path, accountPath))
 		if r.URL.Path != "/archive" && !isAuditing && who.PasswordChangeReason == "" { // these pages do not need the status
 			x.Status, err = api.Status.Call(ctx, s.node)
 		}

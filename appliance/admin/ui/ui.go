@@ -54,6 +54,8 @@ type Deps struct {
 	// AuthenticateAdmin authenticates an administrator by name and password. On each later request, the server
 	// calls Valid on the returned Actor to check that the session may continue.
 	AuthenticateAdmin func(ctx context.Context, name, password string, from netip.Addr) (apitypes.Actor, error)
+	// AuthenticateToken returns the caller of an API request with a bearer token. It applies the access rules itself.
+	AuthenticateToken func(ctx context.Context, token string, from netip.Addr) (apitypes.Actor, error)
 	// ResumeSession checks that a saved session is still valid and returns its administrator. account
 	// is the session's apitypes.Actor.Account. It returns an error if the account or its password has
 	// changed since the session was saved.
@@ -234,6 +236,7 @@ func (s *Server) publicHandler(patterns *[]string) http.Handler {
 	s.routeRetention(mux)
 	s.routeMonitoring(mux)
 	s.routeLogo(mux)
+	s.routeAPITokens(mux)
 	s.routeFooter(mux)
 	s.routeMailingLists(mux)
 	mux.HandleFunc("GET /people/groups", s.page(s.groupsPage))
@@ -261,6 +264,9 @@ func (s *Server) publicHandler(patterns *[]string) http.Handler {
 		mux.HandleFunc("POST /act/"+name, s.act(f, mux))
 	}
 	mux.HandleFunc(api.Prefix, func(w http.ResponseWriter, r *http.Request) {
+		if s.serveWithToken(w, r) {
+			return
+		}
 		who := s.actor(r)
 		if who.PasswordChangeReason != "" {
 			http.Error(w, "Change your password first at "+accountPath+".", http.StatusForbidden)

@@ -39,7 +39,7 @@ func Handler(ops []Route, watch WatchFunc) http.Handler {
 		allowed := func(h http.HandlerFunc) http.HandlerFunc {
 			return func(w http.ResponseWriter, r *http.Request) {
 				if err := mayNot(apitypes.ActorFromContext(r.Context()), o.Operation); err != nil {
-					fail(w, err)
+					WriteError(w, err)
 					return
 				}
 				h(w, r)
@@ -60,7 +60,7 @@ func Handler(ops []Route, watch WatchFunc) http.Handler {
 
 func answer(w http.ResponseWriter, a any, err error) {
 	if err != nil {
-		fail(w, err)
+		WriteError(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
@@ -70,7 +70,8 @@ func answer(w http.ResponseWriter, a any, err error) {
 	e.Encode(a) // an error here is the client's line: nobody is left to tell
 }
 
-func fail(w http.ResponseWriter, err error) {
+// WriteError responds with an error as a failed operation does.
+func WriteError(w http.ResponseWriter, err error) {
 	var e *apitypes.Error
 	if !errors.As(err, &e) {
 		e = &apitypes.Error{Kind: apitypes.Internal, Code: "internal", Text: err.Error() + "."}
@@ -83,7 +84,7 @@ func fail(w http.ResponseWriter, err error) {
 // events is the live status as server-sent events, one JSON status each.
 func events(watch WatchFunc, w http.ResponseWriter, r *http.Request) {
 	if err := mayNot(apitypes.ActorFromContext(r.Context()), Status); err != nil {
-		fail(w, err)
+		WriteError(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "text/event-stream")

@@ -100,7 +100,7 @@ func serveOp(o requestMaker, path string, f untypedHandler) http.HandlerFunc {
 		d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest))
 		d.DisallowUnknownFields()
 		if err := d.Decode(request); err != nil && !errors.Is(err, io.EOF) {
-			fail(w, apitypes.Errorf(apitypes.Usage, "request", "Invalid request for %s: %v.", path, err))
+			WriteError(w, apitypes.Errorf(apitypes.Usage, "request", "Invalid request for %s: %v.", path, err))
 			return
 		}
 		response, err := f(r.Context(), request)

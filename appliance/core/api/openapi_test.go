@@ -50,10 +50,11 @@ func TestReferenceIsCurrent(t *testing.T) {
 	document, err := json.MarshalIndent(object{
 		"openapi":  "3.1.0",
 		"info":     object{"title": "Posthouse API", "version": "1", "description": apiDescription},
-		"security": []object{{"session": []string{}}},
+		"security": []object{{"token": []string{}}, {"session": []string{}}},
 		"paths":    paths,
 		"components": object{"schemas": g.schemas, "responses": object{"Error": failure},
-			"securitySchemes": object{"session": object{"type": "apiKey", "in": "cookie", "name": "__Host-posthouse"}}},
+			"securitySchemes": object{"token": object{"type": "http", "scheme": "bearer"},
+				"session": object{"type": "apiKey", "in": "cookie", "name": "__Host-posthouse"}}},
 	}, "", " ")
 	if err != nil {
 		t.Fatal(err)

@@ -13,4 +13,11 @@ var (
 	DeleteAdministrator = newOp[string, None]("administrators/delete", companyAdmin, destructive)
 	// ChangeOwnPassword changes the calling administrator's password.
 	ChangeOwnPassword = newOp[apitypes.OwnPasswordChange, None]("administrators/password", domainAdmin|officeAdmin|auditor, harmless)
+	// APITokens lists API tokens and their last use.
+	APITokens = newOp[apitypes.APITokenQuery, apitypes.APITokenList]("administrators/tokens", domainAdmin|officeAdmin|auditor, readOnly)
+	// CreateAPIToken creates an API token, returns it and notifies its administrator. It cannot be called with a token.
+	CreateAPIToken = newOp[apitypes.APITokenRequest, apitypes.NewAPIToken](
+		"administrators/tokens/create", domainAdmin|officeAdmin|auditor, harmless)
+	// RevokeAPIToken revokes an API token.
+	RevokeAPIToken = newOp[apitypes.APITokenRef, None]("administrators/tokens/revoke", domainAdmin|officeAdmin|auditor, destructive)
 )

@@ -45,7 +45,7 @@ func (r Role) DisplayName() string {
 
 // Actor is the caller of an operation.
 type Actor struct {
-	Name string // name or address of the caller, or LocalActor
+	Name string // name or address of the caller, or LocalActor; see also WithToken
 	// Role is the caller's administrator role. It is empty if the caller is not an administrator.
 	Role   Role
 	Office mesh.NodeID // office whose users an OfficeAdmin manages

@@ -76,14 +76,14 @@ type SignIn struct {
 	Reason string `json:"reason,omitempty"`
 	// Protocol is "imap", "pop3", "submission", "dav", "ldap", "web", "admin" or "other".
 	Protocol string `json:"protocol"`
-	// Method is the credential that was used: "password", "app-password" or "sso" (single sign-on).
+	// Method is the credential that was used: "password", "app-password", "api-token" or "sso" (single sign-on).
 	Method string `json:"method"`
 	// Factor is the second factor that was used: "code", "passkey", "recovery-code",
 	// "trusted-computer" or "provider" (checked by the single sign-on provider).
 	Factor string `json:"factor,omitempty"`
-	// AppPassword is the name of the app password that was used, if any.
+	// AppPassword is the name of the app password or API token that was used, if any.
 	AppPassword string `json:"app_password,omitempty"`
-	// AppPasswordID is the ID of the app password that was used, if any.
+	// AppPasswordID is the ID of the app password or API token that was used, if any.
 	AppPasswordID string `json:"app_password_id,omitempty"`
 	// From is the client's IP address. It is omitted if it is unknown.
 	From string `json:"from,omitempty"`

@@ -115,7 +115,7 @@ func addMembers(state *domain.Machine, id mesh.ID, members map[mesh.ID]bool) {
 
 func credentialOf(p signin.Proof) (kinds flags) {
 	switch {
-	case p.Method == signin.AppPassword:
+	case p.Method == signin.AppPassword, p.Method == signin.APIToken:
 		return appPassword
 	case p.Method == signin.SingleSignOn:
 		kinds = singleSignOn

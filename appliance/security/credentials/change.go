@@ -161,7 +161,11 @@ func (c Change) adminCommand(state *domain.Machine, account Account, now time.Ti
 	if err != nil || value == old {
 		return nil, err
 	}
-	return &domain.SetSettings{Values: map[string]string{key: value}}, nil
+	changes := map[string]string{key: value}
+	if c.IfSignedIn != nil { // the owner's own change, such as an enrollment, must not stop scripts
+		err = keepTokens(state, account.ID, parseFactors(value).NotBefore, changes)
+	}
+	return &domain.SetSettings{Values: changes}, err
 }
 
 func (c Change) editAppPasswords(text string) (string, error) {

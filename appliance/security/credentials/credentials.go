@@ -1,4 +1,4 @@
-// Package credentials defines what an account has besides its main password: app passwords, second
+// Package credentials defines what an account has besides its main password: app passwords, API tokens, second
 // factors, a single sign-on identity and the time of the last "Sign out everywhere". It reads them from
 // the domain state and computes changes to them. Package editor applies the changes at the master.
 //

@@ -104,6 +104,9 @@ func (s *Service) Record(a signin.Attempt, err error) {
 				e.AppPasswordName = p.Name
 			}
 		}
+	} else if e.Method == signin.APIToken {
+		t, _ := credentials.TokenByID(s.state, e.AppPasswordID)
+		e.AppPasswordName = cmp.Or(t.Name, e.AppPasswordID)
 	}
 	s.recordNew(key, name, e)
 }

@@ -20,7 +20,7 @@ func (s *Service) isSessionOpen(u *domain.User, e *entry) bool {
 }
 
 func (s *Service) sessionsOf(ctx context.Context, u *domain.User) apitypes.UserSessions {
-	r := s.summarize(ctx, u.ID)
+	r := s.summarize(ctx, credentials.Account{ID: u.ID})
 	out := apitypes.UserSessions{Address: u.Address, HasSecondFactor: credentials.FactorsOf(u).IsEnrolled(),
 		IsTwoFactorOff: signin.PolicyOf(s.state).Mode == signin.Off, Sessions: []apitypes.SignIn{}, Unreachable: r.unreachable}
 	for i := range r.hits {

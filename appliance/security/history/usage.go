@@ -72,15 +72,15 @@ func hasAppPassword(u *domain.User, id string) bool {
 	return slices.ContainsFunc(credentials.AppPasswordsOf(u), func(p credentials.AppPassword) bool { return p.ID == id })
 }
 
-// summarizeHere returns what this office knows of a user's successful sign-ins: the last one of each app password and protocol,
-// the recent ones with the main password by address, and those that began a browser session that is still open.
+// summarizeHere returns what this office knows of an account's successful sign-ins: the last one of each app password or API token
+// and protocol, the recent ones with the main password by address, and those that began a browser session that is still open.
 func (s *Service) summarizeHere(ctx context.Context, account credentials.Account) ([]hit, error) {
 	u, ok := s.state.User(account.ID)
-	if !ok {
+	if !ok && !account.IsAdmin {
 		return nil, nil
 	}
 	var all []entry
-	if u.Home == s.h.Offices.Self() {
+	if ok && u.Home == s.h.Offices.Self() {
 		r, err := s.read(s.h.Store.Rows(), lastUsedKey(u.Mailbox))
 		if err != nil {
 			return nil, err
@@ -107,7 +107,7 @@ func (s *Service) summarizeHere(ctx context.Context, account credentials.Account
 		isMainPassword := e.AppPasswordID == "" && e.Protocol.IsForClients()
 		if isMainPassword {
 			k.from = e.From
-		} else if s.isSessionOpen(u, &e) {
+		} else if ok && s.isSessionOpen(u, &e) {
 			k.session = e.Session
 		}
 		if !e.isSuccess() || seen[k] || isMainPassword && addresses[e.Protocol] == maxMainPasswordClients {
@@ -122,10 +122,11 @@ func (s *Service) summarizeHere(ctx context.Context, account credentials.Account
 }
 
 // summarize merges the results of summarizeHere from all offices, with the latest use first.
-func (s *Service) summarize(ctx context.Context, user mesh.ID) results {
+func (s *Service) summarize(ctx context.Context, account credentials.Account) results {
 	ctx, cancel := context.WithTimeout(ctx, summaryTimeout)
 	defer cancel()
-	r := s.collect(ctx, query{Accounts: []credentials.Account{{ID: user}}, Outcome: apitypes.SignInSuccess, IsSummary: true})
+	r := s.collect(ctx, query{Accounts: []credentials.Account{account}, WithAdmins: account.IsAdmin, Outcome: apitypes.SignInSuccess,
+		IsSummary: true})
 	slices.SortStableFunc(r.hits, func(a, b hit) int { return cmp.Compare(b.Entry.Last, a.Entry.Last) })
 	return r
 }
@@ -133,7 +134,7 @@ func (s *Service) summarize(ctx context.Context, user mesh.ID) results {
 // Usage returns when a user's credentials were last used. It may be called at the user's home
 // office and at any office that can become the master. It does not check the caller's permissions.
 func (s *Service) Usage(ctx context.Context, user mesh.ID) apitypes.CredentialUsage {
-	r := s.summarize(ctx, user)
+	r := s.summarize(ctx, credentials.Account{ID: user})
 	usage := apitypes.CredentialUsage{AppPasswords: map[string]apitypes.CredentialUse{}, Unreachable: r.unreachable}
 	merge := func(use apitypes.CredentialUse, e *entry) apitypes.CredentialUse {
 		if use.At.IsZero() {
@@ -157,4 +158,15 @@ func (s *Service) Usage(ctx context.Context, user mesh.ID) apitypes.CredentialUs
 		}
 	}
 	return usage
+}
+
+// TokenUses returns the last use of each of an administrator's API tokens by its ID, and the offices that did not respond.
+func (s *Service) TokenUses(ctx context.Context, admin mesh.ID) (uses map[string]*apitypes.CredentialUse, unreachable []string) {
+	r, uses := s.summarize(ctx, credentials.Account{ID: admin, IsAdmin: true}), map[string]*apitypes.CredentialUse{}
+	for _, h := range r.hits {
+		if e := h.Entry; e.Method == signin.APIToken && uses[e.AppPasswordID] == nil {
+			uses[e.AppPasswordID] = &apitypes.CredentialUse{At: timeOf(e.Last), From: addressText(e.From), Protocols: []string{string(e.Protocol)}}
+		}
+	}
+	return uses, r.unreachable
 }

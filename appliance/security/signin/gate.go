@@ -62,6 +62,8 @@ func (g *Gate) Permit(a Attempt) error {
 
 func (g *Gate) checkProof(a Attempt) error {
 	switch {
+	case a.Method == APIToken && a.Protocol == Admin:
+		return nil
 	case a.Method == AppPassword && !a.Protocol.IsForClients():
 		return passwords.MainPasswordRequired
 	case a.Method == AppPassword && !g.hasAppPassword(a):

@@ -100,6 +100,8 @@ func proofLabel(l *i18n.Language, e apitypes.SignIn) string {
 			return l.T("Revoked or unknown app password")
 		}
 		return l.T("App password “%s”", e.AppPassword)
+	case APIToken:
+		return l.T("API token “%s”", e.AppPassword)
 	case SingleSignOn:
 		method = l.T("Single sign-on")
 	}

@@ -53,6 +53,8 @@ const (
 	Password Method = "password"
 	// AppPassword means that the client presented one of the user's app passwords.
 	AppPassword Method = "app-password"
+	// APIToken means that a script presented one of an administrator's API tokens.
+	APIToken Method = "api-token"
 	// SingleSignOn means that the user signed in at the company's OpenID Connect provider.
 	SingleSignOn Method = "sso"
 )
@@ -82,7 +84,7 @@ type Proof struct {
 	Method Method
 	// Factor is the second factor, or "" if none was presented.
 	Factor Factor
-	// AppPasswordID identifies the app password if Method is AppPassword.
+	// AppPasswordID identifies the credential if Method is AppPassword or APIToken.
 	AppPasswordID string
 }
 

@@ -237,5 +237,9 @@ func (acc *Accounts) DeleteAdministrator(ctx context.Context, name string) error
 			return err
 		}
 	}
+	// The tokens stopped working with the account. Removing them frees their room in the settings.
+	if err := credentials.RevokeTokens(ctx, acc.h.Company, func(t credentials.Token) bool { return t.Admin == a.ID }); err != nil {
+		return err
+	}
 	return acc.setRole(ctx, a.ID, "")
 }

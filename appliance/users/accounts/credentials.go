@@ -152,9 +152,16 @@ func (acc *Accounts) exposedAccounts(x *domain.Node, wasCandidate bool) (exposed
 	return exposed
 }
 
-// removeExposedCredentials follows up on a theft. It replaces the secret behind the codes first, so that
+// removeExposedCredentials follows up on a theft. It replaces the secret behind the codes before it removes factors, so that
 // nobody enrolls again under the stolen one.
 func (acc *Accounts) removeExposedCredentials(ctx context.Context, x *domain.Node, wasCandidate bool) error {
+	// A candidate could add tokens. Any office had the mail of its users, in which an administrator may have kept one.
+	if err := credentials.RevokeTokens(ctx, acc.h.Company, func(t credentials.Token) bool {
+		u := acc.LinkedUser(t.Admin)
+		return wasCandidate || u != nil && hadHashOf(x, false, u)
+	}); err != nil {
+		return err
+	}
 	if wasCandidate {
 		if err := acc.d.ReplaceCodeKey(ctx); err != nil {
 			return err

@@ -193,7 +193,7 @@ func (acc *Accounts) checkQuarantineRank(ctx context.Context, s *apitypes.QueueS
 // office names the administrator but not the role, which is therefore looked up.
 func (acc *Accounts) MailRankCheck(ctx context.Context) func(from string, recipients []string, isQuarantined bool) error {
 	if caller := apitypes.ActorFromContext(ctx); caller.Role == apitypes.CompanyAdmin && caller.Name != apitypes.LocalActor {
-		if a, ok := acc.state.Admin(caller.Name); ok {
+		if a, ok := acc.state.Admin(caller.AdminName()); ok {
 			ctx = apitypes.WithActor(ctx, acc.Actor(a))
 		}
 	}

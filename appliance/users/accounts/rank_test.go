@@ -52,6 +52,8 @@ var unrankedOperations = []api.Operation{
 	api.AddListMembers, api.RemoveListMembers, api.ResumeListMembers, api.HeldPosts, api.ShowHeldPost, api.ApprovePost, api.RejectPost,
 	api.DeleteRoom, api.DeleteDevice, api.SetFooter, api.RemoveFooter, api.ChangeMembers, api.DeleteGroup, api.ChangeSenders,
 	api.ChangeFilter, api.CreateDomain, api.ChangeDomain,
+	// A lesser administrator may name only her own account.
+	api.APITokens, api.CreateAPIToken, api.RevokeAPIToken,
 	// See TestRankCoversDomainAliases.
 	api.DeleteDomain,
 	// These only deliver mail to its own recipients.
