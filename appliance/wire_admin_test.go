@@ -273,3 +273,48 @@ func TestPartAPITokensInTheConsole(t *testing.T) {
 		}
 	}
 }
+
+func TestDomainAdministratorCannotRedirectHigherMailOrAccess(t *testing.T) {
+	c := newConsoleTest(t)
+	const ida = "ida@company.test"
+	c.check(api.CreateAdministrator.Do(c.ctx, c.node,
+		apitypes.AdministratorChange{Name: "karel", Password: "correct horse", Role: apitypes.DomainAdmin}))
+	karel := apitypes.WithActor(t.Context(), apitypes.Actor{Name: "karel", Role: apitypes.DomainAdmin})
+	expectUnchangedIsAccepted := func() {
+		t.Helper()
+		s, err := api.Settings.Call(karel, c.node)
+		c.check(err)
+		c.check(api.ChangeSettings.Do(karel, c.node, apitypes.SettingsChange{AdminsFrom: &s.AdminsFrom, Postmaster: &s.Postmaster,
+			ClientName: &s.ClientName, Smarthost: &s.Smarthost, Language: new("de")}))
+	}
+	expectUnchangedIsAccepted()
+	c.check(api.ChangeSettings.Do(c.ctx, c.node, apitypes.SettingsChange{AdminsFrom: new("203.0.113.7"), Postmaster: new("anna@company.test"),
+		Smarthost: new("relay.example.net"), SmarthostUser: new("company"), SmarthostPassword: new("secret")}))
+	expectUnchangedIsAccepted()
+
+	references, err := api.References.Call(karel, c.node, apitypes.ReferenceQuery{User: "anna@company.test"})
+	c.check(err)
+	i := slices.IndexFunc(references.References, func(r apitypes.Reference) bool { return r.Kind == apitypes.RefPostmaster })
+	errs := []error{
+		api.TransferReference.Do(karel, c.node, apitypes.ReferenceTransfer{ReferenceKey: references.References[i].ReferenceKey, To: ida}),
+		api.CreateAlias.Do(karel, c.node, apitypes.Alias{Address: "Postmaster@company.test", Target: ida}),
+		api.ChangeUser.Do(karel, c.node, apitypes.UserChange{Address: ida, NewAddress: new("postmaster@company.test")})}
+	for _, r := range []apitypes.SettingsChange{{AdminsFrom: new("anywhere")}, {AdminsFrom: new("")}, {Postmaster: new(ida)},
+		{ClientName: new("other.company.test")}, {Smarthost: new("other.example.net")}, {SmarthostUser: new("")},
+		{SmarthostUser: new("karel"), SmarthostPassword: new("his own")}} {
+		errs = append(errs, api.ChangeSettings.Do(karel, c.node, r))
+	}
+	for i, err := range errs {
+		if !strings.Contains(fmt.Sprint(err), "Only a company administrator") {
+			t.Errorf("request %d: %v", i, err)
+		}
+	}
+
+	c.post("/login", url.Values{"name": {"karel"}, "password": {"correct horse"}}, http.StatusOK)
+	form := c.open("/domain")["/act/settings"]
+	c.post("/act/settings", form, http.StatusOK)
+	form.Del("shown_values") // as from a script or an older page
+	c.post("/act/settings", form, http.StatusOK)
+	form.Set("postmaster", ida)
+	c.post("/act/settings", form, http.StatusForbidden)
+}

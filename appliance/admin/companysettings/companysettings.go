@@ -106,7 +106,39 @@ func (s *Service) command(ctx context.Context, r apitypes.SettingsChange) (domai
 		}
 		c.Values[login.AdminNetworksSetting] = networks.String()
 	}
-	return c, cmp.Or(CheckTimeZone(c.Values[part.TimeZoneSetting]), CheckLanguage(c.Values[part.LanguageSetting]))
+	return c, cmp.Or(s.checkRole(ctx, c), CheckTimeZone(c.Values[part.TimeZoneSetting]), CheckLanguage(c.Values[part.LanguageSetting]))
+}
+
+// checkRole reserves for company administrators the settings that lead to their access or mail: where the console is open,
+// who gets alerts, and the servers that receive outgoing mail and mail clients' passwords. Unchanged values are accepted,
+// because forms and scripts submit them with the other settings.
+func (s *Service) checkRole(ctx context.Context, c *domain.SetSettings) error {
+	if apitypes.ActorFromContext(ctx).Role != apitypes.DomainAdmin {
+		return nil
+	}
+	stored := s.company.State().Settings()
+	current, _ := apitypes.ParseAdminNetworks(stored.Values[login.AdminNetworksSetting]) // it was checked when it was set
+	networks, hasNetworks := c.Values[login.AdminNetworksSetting]
+	if hasNetworks && networks != current.String() || differs(c.Postmaster, stored.Postmaster) || differs(c.ClientName, stored.ClientName) ||
+		differs(c.Smarthost, stored.Smarthost) || changesSecrets(c, stored) {
+		return apitypes.Errorf(apitypes.Denied, "denied", "Only a company administrator can change the administrators' networks, "+
+			"the postmaster, the smart host or the shared host name.")
+	}
+	return nil
+}
+
+func differs[T comparable](requested *T, stored T) bool {
+	return requested != nil && *requested != stored
+}
+
+// changesSecrets reports whether c sets or removes a secret, which is the smart host's password.
+func changesSecrets(c *domain.SetSettings, stored domain.Settings) bool {
+	for key, secret := range c.Secrets {
+		if _, isStored := stored.Secrets[key]; secret != nil || isStored {
+			return true
+		}
+	}
+	return false
 }
 
 // Postmaster returns the contribution for the recipient of mail to postmaster@.
@@ -116,7 +148,7 @@ func Postmaster(state *domain.Machine, users *accounts.Accounts) Contribution {
 			s.Postmaster = users.TargetAddress(domain.Target{ID: state.Settings().Postmaster})
 		},
 		Change: func(_ context.Context, r apitypes.SettingsChange, c *domain.SetSettings) error {
-			if r.Postmaster == nil {
+			if r.Postmaster == nil || *r.Postmaster == "" && state.Settings().Postmaster.IsZero() {
 				return nil
 			}
 			if c.Postmaster = new(users.ResolveTarget(*r.Postmaster).ID); c.Postmaster.IsZero() {

@@ -29,7 +29,26 @@ func (acc *Accounts) CheckRank(ctx context.Context, o api.Operation, request any
 	case api.HandOver:
 		return acc.checkHandoverRank(ctx, request.(*apitypes.Handover))
 	}
-	return acc.checkRankOf(ctx, acc.subjects(o, request)...)
+	subjects := acc.subjects(o, request)
+	if slices.ContainsFunc(subjects, isPostmasterAddress) {
+		return acc.checkMayChangePostmaster(ctx)
+	}
+	return acc.checkRankOf(ctx, subjects...)
+}
+
+// isPostmasterAddress reports whether a name or address is postmaster@. Whatever owns that address gets the alerts and the
+// administrators' security messages, regardless of the postmaster setting.
+func isPostmasterAddress(address string) bool {
+	local, _, _ := strings.Cut(bare(strings.TrimSpace(address)), "@")
+	return strings.EqualFold(strings.NewReplacer(`"`, "", `\`, "").Replace(local), "postmaster")
+}
+
+func (acc *Accounts) checkMayChangePostmaster(ctx context.Context) error {
+	if role := apitypes.ActorFromContext(ctx).Role; role == "" || role == apitypes.CompanyAdmin {
+		return nil
+	}
+	return cmp.Or(acc.CheckOfficeAccess(ctx, 0), error(apitypes.Errorf(apitypes.Denied, "denied.administrator",
+		"Only a company administrator can assign or use the postmaster's address.")))
 }
 
 // subjects returns the addresses that a request acts on or claims. Users who only gain something, such as a group's members,

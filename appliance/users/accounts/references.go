@@ -169,6 +169,11 @@ func (acc *Accounts) changeReference(ctx context.Context, r part.Reference, to *
 	if to != nil && to.ID == r.HolderID {
 		return apitypes.Errorf(apitypes.Usage, "reference.successor", "Choose a user other than %s.", to.Address)
 	}
+	if r.Kind == apitypes.RefPostmaster {
+		if err := acc.checkMayChangePostmaster(ctx); err != nil {
+			return err
+		}
+	}
 	if r.Kind == apitypes.RefRoomGroup { // rooms are not an office administrator's to change
 		if err := acc.CheckOfficeAccess(ctx, 0); err != nil {
 			return err
