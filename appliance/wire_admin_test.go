@@ -263,8 +263,6 @@ func TestPartAPITokensInTheConsole(t *testing.T) {
 		}
 		b.ClickText("a", "Back")
 		b.WaitText(".needs", "from 127.0.0.1")
-		b.ClickText("summary", "New API token")             //SHOT
-		b.Screenshot("/var/tmp/w/tokens-" + admin + ".png") //SHOT
 		b.ClickText("button", "Revoke…")
 		b.ClickText("button", "Revoke API token")
 		b.WaitText("main", "None yet.")
