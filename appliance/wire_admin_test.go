@@ -223,7 +223,8 @@ func TestPartOpenFormReportsAConflict(t *testing.T) {
 
 func TestExpiredAPITokenIsRefused(t *testing.T) {
 	n, _ := startNode(t, t.TempDir())
-	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test", AdminPassword: "correct horse"}); err != nil {
+	if _, err := n.cluster.Members.Init(t.Context(), apitypes.InitRequest{Domain: "company.test",
+		AdminPassword: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
 	for lifetime, want := range map[time.Duration]string{time.Hour: "<nil>", 0: "has expired"} {

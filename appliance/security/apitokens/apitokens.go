@@ -209,7 +209,8 @@ func (s *Service) confirmRevocation(ctx context.Context, r apitypes.APITokenRef)
 	if err != nil {
 		return apitypes.Confirmation{}, err
 	}
-	return apitypes.Confirmf("Scripts that use the API token “%s” of %s will stop working.", r.Name, a.Name).WithAction("Revoke API token"), nil
+	return apitypes.Confirmf("Scripts that use the API token “%s” of %s will stop working.", r.Name, a.Name).
+		WithAction("Revoke API token"), nil
 }
 
 func (s *Service) revoke(ctx context.Context, r apitypes.APITokenRef) error {
